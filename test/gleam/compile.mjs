@@ -1,5 +1,5 @@
 // compile.mjs COMPILER OUT: Gleam's own compiler over the package in erl/, its examples, its tests here and the examples in
-// its documentation. Leaves in OUT
+// its documentation. COMPILER is the program, or the folder of the old one (compilers.mjs). Leaves in OUT
 //   erl/             the Erlang that the compiler made
 //   externals.term   [{Module, Function, Arity, Where}.] of the package's @external lines
 //   blocks.term      [{Module, shared | alone | no_node, Where}.] of the documentation's examples that are run
@@ -9,8 +9,8 @@
 // example with it are compiled first, so that nothing leans on what its users do not have.
 import fs from 'node:fs'
 import path from 'node:path'
-import { pathToFileURL } from 'node:url'
-import { modules, forOldCompiler } from './source.mjs'
+import { old, program } from './compilers.mjs'
+import { code, modules } from './source.mjs'
 import { blocks } from './blocks.mjs'
 import { externals } from './externals.mjs'
 import { findings } from './rules.mjs'
@@ -37,30 +37,25 @@ const docs = [
 ]
 
 const all = [...standins, ...remora, ...tests, ...examples.flat()]
+const known = new Map(all.map((m) => [m.name, code(m.text)]))
 const wrong = [
-  ...standins.flatMap((m) => findings(m, all, false)),
-  ...remora.flatMap((m) => findings(m, all, !m.name.includes('/internal/'))),
-  ...[...tests, ...examples.flat(), ...docs].flatMap((m) => findings(m, all, false)),
+  ...standins.flatMap((m) => findings(m, known, false)),
+  ...remora.flatMap((m) => findings(m, known, !m.name.includes('/internal/'))),
+  ...[...tests, ...examples.flat(), ...docs].flatMap((m) => findings(m, known, false)),
 ]
 if (wrong.length) {
   console.error(wrong.join('\n'))
   process.exit(1)
 }
 
-// The file says "module" in no way that Node 18 hears, so it is given the name that does.
-const copy = path.join(out, 'gleam_wasm.mjs')
 fs.mkdirSync(path.join(out, 'erl'), { recursive: true })
-fs.copyFileSync(path.join(compiler, 'gleam_wasm.js'), copy)
-const wasm = await import(pathToFileURL(path.resolve(copy)))
-wasm.initSync(fs.readFileSync(path.join(compiler, 'gleam_wasm_bg.wasm')))
-wasm.init(false)
+const gleam = fs.statSync(compiler).isDirectory() ? await old(compiler, out) : program(compiler, out)
 
 compile('the package', [...standins, ...remora])
 for (const example of examples) compile(path.dirname(example[0].file), [...standins, ...remora, ...example])
-for (const [file, text] of compile('everything', [...all, ...docs])) {
-  const name = path.basename(file)
+// What is deprecated has its example, too.
+for (const [name, text] of compile('everything', [...all, ...docs], /^warning: (?!Deprecated)/m))
   if (!name.includes('@@')) fs.writeFileSync(path.join(out, 'erl', name), text)
-}
 
 const quoted = (text) => `"${text.replace(/["\\]/g, '\\$&')}"`
 const atom = (text) => `'${text.replaceAll('/', '@')}'`
@@ -76,12 +71,10 @@ fs.writeFileSync(
 )
 console.log(`${remora.length} modules, ${docs.length} examples in documentation (${docs.length - run.length} not run)`)
 
-function compile(what, sources) {
-  const sourceFiles = { '/gleam.toml': 'name = "remora"\nversion = "1.0.0"\n' }
-  for (const { name, text } of sources) sourceFiles[`/src/${name}.gleam`] = forOldCompiler(text)
-  const { Ok, Err } = wasm.compile({ target: 'erlang', mode: 'Dev', dependencies: [], sourceFiles })
-  if (Ok) return [...Ok]
-  const shown = docs.reduce((text, block) => text.replaceAll(`/src/${block.name}.gleam`, block.where), Err)
-  console.error(`${what} does not compile:\n${shown}`)
+function compile(what, sources, refused = /^warning: /m) {
+  const { files, warnings, error } = gleam(sources)
+  if (files && !refused.test(warnings)) return files
+  const shown = docs.reduce((text, block) => text.replaceAll(`/src/${block.name}.gleam`, block.where), error ?? warnings)
+  console.error(`${what} ${files ? 'has warnings' : 'does not compile'}:\n${shown}`)
   process.exit(1)
 }

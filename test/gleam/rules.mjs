@@ -1,4 +1,4 @@
-// rules.mjs: what the compiler of the tests does not say. It is older than the Gleam that the package is for and gives no
+// rules.mjs: what the old compiler (compilers.mjs) does not say. It is older than the Gleam that the package is for and gives no
 // warnings, so this asks for what current Gleam refuses or warns of, and for the rules of the package's public face.
 // Each finding is a line `file:line: text`.
 import { code, imports, lineOf } from './source.mjs'
@@ -6,16 +6,15 @@ import { blocks } from './blocks.mjs'
 
 const reserved = 'auto delegate derive echo else implement macro test external'.split(' ')
 
-// `all` is every module that an import can name; `faces` says that the module is one that users see.
-export function findings(module, all, faces) {
-  return [...language(module, all), ...(faces ? face(module) : [])].map(([index, text]) => {
+// `known` has the code of every module that an import can name; `faces` says that the module is one that users see.
+export function findings(module, known, faces) {
+  return [...language(module, known), ...(faces ? face(module) : [])].map(([index, text]) => {
     return `${module.file}:${lineOf(module.text, index)}: ${text}`
   })
 }
 
-function* language({ text }, all) {
+function* language({ text }, known) {
   const plain = code(text)
-  const known = new Map(all.map((m) => [m.name, code(m.text)]))
   const body = plain.replace(/^import\s+[a-z0-9_/]+(\.\{[^}]*\})?(\s+as\s+[a-z0-9_]+)?/gm, (m) => ' '.repeat(m.length))
   for (const { module, as, names, index } of imports(text)) {
     const source = known.get(module)

@@ -1,5 +1,5 @@
 // source.mjs: Gleam sources as text. Finds them, blanks out what is no code, and rewrites a copy for the compiler that
-// the tests can have: 0.30, the last one that npm carries. The package itself is written for Gleam 1.x.
+// every machine can have: 0.30, the last one that npm carries. The package itself is written for Gleam 1.x.
 import fs from 'node:fs'
 import path from 'node:path'
 

@@ -26,23 +26,25 @@ pub const bit_array: Decoder(BitArray) = Decoder(decode_bit_array)
 
 pub const dynamic: Decoder(Dynamic) = Decoder(decode_dynamic)
 
+// Public, because Gleam 1.14 makes no code for a private external function
+// that a public constant names.
 @external(erlang, "gleam_standin_ffi", "decode_string")
-fn decode_string(data: Dynamic) -> #(String, List(DecodeError))
+pub fn decode_string(data: Dynamic) -> #(String, List(DecodeError))
 
 @external(erlang, "gleam_standin_ffi", "decode_int")
-fn decode_int(data: Dynamic) -> #(Int, List(DecodeError))
+pub fn decode_int(data: Dynamic) -> #(Int, List(DecodeError))
 
 @external(erlang, "gleam_standin_ffi", "decode_float")
-fn decode_float(data: Dynamic) -> #(Float, List(DecodeError))
+pub fn decode_float(data: Dynamic) -> #(Float, List(DecodeError))
 
 @external(erlang, "gleam_standin_ffi", "decode_bool")
-fn decode_bool(data: Dynamic) -> #(Bool, List(DecodeError))
+pub fn decode_bool(data: Dynamic) -> #(Bool, List(DecodeError))
 
 @external(erlang, "gleam_standin_ffi", "decode_bit_array")
-fn decode_bit_array(data: Dynamic) -> #(BitArray, List(DecodeError))
+pub fn decode_bit_array(data: Dynamic) -> #(BitArray, List(DecodeError))
 
 @external(erlang, "gleam_standin_ffi", "decode_dynamic")
-fn decode_dynamic(data: Dynamic) -> #(Dynamic, List(DecodeError))
+pub fn decode_dynamic(data: Dynamic) -> #(Dynamic, List(DecodeError))
 
 pub fn run(data: Dynamic, decoder: Decoder(t)) -> Result(t, List(DecodeError)) {
   case decoder.function(data) {
