@@ -61,6 +61,13 @@ endfunction()
 # Messages name files as the repository does, not folders of the machine that compiled them, nor as ccache hands them on.
 add_compile_options(-fmacro-prefix-map=${PROJECT_SOURCE_DIR}/= -fmacro-prefix-map=../../=)
 
+# The presets make a warning an error. What a compiler says that is newer than those of `make portable` stops nobody's build.
+set(untried_GNU 15)
+set(untried_Clang 20)
+if(CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL "${untried_${CMAKE_CXX_COMPILER_ID}}")
+  set(CMAKE_COMPILE_WARNING_AS_ERROR OFF)
+endif()
+
 # Flags for our own targets only; they never reach those who use the installed library.
 add_library(remora_flags INTERFACE)
 target_compile_options(remora_flags INTERFACE
@@ -70,6 +77,8 @@ target_compile_options(remora_flags INTERFACE
   $<$<NOT:$<BOOL:${REMORA_WHOLE_ROOMS}>>:-Wshadow>
   $<$<AND:$<CXX_COMPILER_ID:GNU>,$<BOOL:${REMORA_WHOLE_ROOMS}>>:-Wshadow=local>
   $<$<CXX_COMPILER_ID:GNU>:-Wduplicated-cond -Wduplicated-branches -Wlogical-op>)
+# gcc looks for garbage in its memory from 128 MiB on, and finds little: a twentieth of a build. From 512 MiB on, then.
+target_compile_options(remora_flags INTERFACE $<$<CXX_COMPILER_ID:GNU>:--param=ggc-min-heapsize=524288>)
 # To gcc's optimiser and its sanitizers Boost's own headers look so.
 if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND (REMORA_SANITIZE OR CMAKE_BUILD_TYPE STREQUAL Release))
   target_compile_options(remora_flags INTERFACE -Wno-null-dereference)

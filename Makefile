@@ -25,7 +25,7 @@ help:
 	@echo "make static   a program for any Linux              make static-arm64  the same for 64-bit ARM"
 	@echo "make package  the packages for Hex, in build/package  make deb  a Debian package, in build/deb"
 	@echo "make release-check  tries all of these as users do; needs root"
-	@echo "make portable  builds and runs the units with the compilers and libraries of newer Debians, SUITES=\"trixie\""
+	@echo "make portable  builds and runs the units with the compilers and libraries of newer Debians; TOOLS=trixie/g++/1.83 is one"
 	@echo "make reference  writes the settings into cnode/package/remora.toml and the manual"
 
 # Each target installs what it needs, and no more: .ci/packages says what for.
@@ -134,7 +134,7 @@ release-check: deps-release static-arm64 package deb
 	@test/support/release.sh
 
 portable:
-	@test/support/portable.sh $(SUITES)
+	@test/support/portable.sh $(TOOLS)
 
 clean:
 	@rm -rf build priv/remora CMakeUserPresets.json

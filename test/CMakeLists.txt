@@ -1,19 +1,22 @@
 # doctest units (and the scripts of spec/ and bytes of wire/ that they read), fuzz targets, test programs.
 find_package(doctest REQUIRED)
 
+# Behind remora_flags: to clang a later -Wextra takes them back.
+add_library(test_flags INTERFACE)
+target_compile_options(test_flags INTERFACE -Wno-missing-field-initializers # {.one = that matters}
+  $<$<CXX_COMPILER_ID:GNU>:-Wno-restrict>) # "text" + string, GCC bug 105651
+
 # Whole nodes in virtual time, for all programs that have some.
 add_library(world OBJECT support/world.cpp)
-target_compile_options(world PRIVATE -Wno-missing-field-initializers -O1)
+target_compile_options(world PRIVATE -O1)
 target_include_directories(world PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
-target_link_libraries(world PUBLIC remora PRIVATE remora_flags)
+target_link_libraries(world PUBLIC remora PRIVATE remora_flags test_flags)
 file(GLOB UNIT_SOURCES CONFIGURE_DEPENDS unit/*.cpp)
 add_executable(unit ${UNIT_SOURCES})
 remora_whole_rooms(unit "/([a-z]+)_[a-z0-9_]+\\.cpp$")
 target_compile_options(unit PRIVATE -O0) # what it tests is the library; half the time of the build would be its own
 target_include_directories(unit PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
-target_link_libraries(unit PRIVATE world remora_cli remora remora_flags doctest::doctest)
-target_compile_options(unit PRIVATE -Wno-missing-field-initializers # {.one = that matters}
-  $<$<CXX_COMPILER_ID:GNU>:-Wno-restrict>) # "text" + string, GCC bug 105651
+target_link_libraries(unit PRIVATE world remora_cli remora remora_flags test_flags doctest::doctest)
 if(REMORA_PRECOMPILE)
   target_precompile_headers(unit PRIVATE ${REMORA_PRECOMPILED} <doctest/doctest.h>)
 endif()
@@ -35,9 +38,7 @@ target_include_directories(sim PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
 if(REMORA_PRECOMPILE)
   target_precompile_headers(sim PRIVATE ${REMORA_PRECOMPILED})
 endif()
-target_link_libraries(sim PRIVATE world remora remora_flags)
-target_compile_options(sim PRIVATE -Wno-missing-field-initializers
-  $<$<CXX_COMPILER_ID:GNU>:-Wno-restrict>)
+target_link_libraries(sim PRIVATE world remora remora_flags test_flags)
 add_test(NAME sim COMMAND sim --runs 300)
 add_test(NAME sim_repeats COMMAND sim --runs 10 --repeat)
 add_test(NAME sim_checkers COMMAND sim --self-test)
@@ -63,6 +64,7 @@ set_target_properties(testnode PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRE
 # The peer that OTP's own suites get, see otp/run.sh.
 file(GLOB OTP_SOURCES CONFIGURE_DEPENDS otp/native/*.cpp)
 add_executable(otp_peer ${OTP_SOURCES})
+remora_whole_rooms(otp_peer "/(native)/[a-z_]+\\.cpp$")
 target_compile_options(otp_peer PRIVATE -O1 -D_GLIBCXX_ASSERTIONS)
 target_link_libraries(otp_peer PRIVATE remora remora_flags)
 set_target_properties(otp_peer PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/otp)
@@ -106,18 +108,16 @@ add_executable(envelope bench/envelope.cpp)
 target_link_libraries(envelope PRIVATE remora remora_flags)
 set_target_properties(envelope PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/bench)
 add_executable(reconcile bench/reconcile.cpp)
-target_link_libraries(reconcile PRIVATE remora remora_flags)
-target_compile_options(reconcile PRIVATE -Wno-missing-field-initializers)
+target_link_libraries(reconcile PRIVATE remora remora_flags test_flags)
 set_target_properties(reconcile PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/bench)
 
 add_executable(scopes bench/scopes.cpp)
-target_link_libraries(scopes PRIVATE remora remora_flags)
-target_compile_options(scopes PRIVATE -Wno-missing-field-initializers)
+target_link_libraries(scopes PRIVATE remora remora_flags test_flags)
 set_target_properties(scopes PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/bench)
 
 add_executable(hot_paths bench/hot_paths.cpp)
-target_link_libraries(hot_paths PRIVATE world remora remora_flags)
-target_compile_options(hot_paths PRIVATE -O1 -Wno-missing-field-initializers)
+target_link_libraries(hot_paths PRIVATE world remora remora_flags test_flags)
+target_compile_options(hot_paths PRIVATE -O1)
 set_target_properties(hot_paths PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/bench)
 
 # What runs under sanitizers: all of the library, and nothing that no test starts there.

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <iterator>
 
 namespace remora::base {
 
@@ -87,7 +86,7 @@ void append_escape(std::string& out, std::uint32_t c) {
   case '\r': out += "\\r"; break;
   case '\t': out += "\\t"; break;
   case 0x1b: out += "\\e"; break;
-  default: fmt::format_to(std::back_inserter(out), "\\x{{{:X}}}", c);
+  default: out += fmt::format("\\x{{{:X}}}", c);
   }
 }
 
@@ -117,7 +116,7 @@ std::string to_json_line(std::string_view json) {
     if (c.size == 0)
       out += "\ufffd";
     else if (is_control(c.value))
-      fmt::format_to(std::back_inserter(out), "\\u{:04x}", c.value);
+      out += fmt::format("\\u{:04x}", c.value);
     else
       out += json.substr(0, size);
     json.remove_prefix(size);

@@ -215,7 +215,8 @@ private:
   endpoints out_;
 };
 
-json::value parsed(std::string_view body, json::monotonic_resource& memory, json::error_code& error) {
+json::value parsed(std::string_view body, json::monotonic_resource& memory,
+                   boost::system::error_code& error) {
   json::parse_options how;
   how.max_depth = depth_max;
   return json::parse(json::string_view(body.data(), body.size()), error, &memory, how);
@@ -224,7 +225,7 @@ json::value parsed(std::string_view body, json::monotonic_resource& memory, json
 // A Status says in words what it does not like, and names neither token nor key.
 std::string message_of(std::string_view body) {
   json::monotonic_resource memory;
-  json::error_code error;
+  boost::system::error_code error;
   auto const status = parsed(body, memory, error);
   if (error) return {};
   auto const message = text_of(member(status, "message")).substr(0, message_max);
@@ -280,7 +281,7 @@ endpoints read_endpoints(kubernetes const& of, alike const& own, document const&
                          std::size_t nodes_max) {
   if (said.status != 200) return {.trouble = refusal(of, said)};
   json::monotonic_resource memory;
-  json::error_code error;
+  boost::system::error_code error;
   auto const value = parsed(said.body, memory, error);
   if (error)
     return {.trouble = failed{cause::bad_answer,

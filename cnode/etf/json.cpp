@@ -9,7 +9,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <iterator>
 #include <optional>
 #include <vector>
 
@@ -26,7 +25,7 @@ void append_escaped(std::string& out, std::uint32_t c) {
     out += '\\';
     out += static_cast<char>(c);
   } else if (base::is_control(c)) {
-    fmt::format_to(std::back_inserter(out), "\\u{:04x}", c);
+    out += fmt::format("\\u{:04x}", c);
   } else {
     base::append_utf8(out, c);
   }
@@ -176,7 +175,7 @@ private:
   void integer(view v) {
     auto const small = v.integer();
     if (small && *small >= -exact_integer_max && *small <= exact_integer_max)
-      fmt::format_to(std::back_inserter(out_), "{}", *small);
+      out_ += fmt::format("{}", *small);
     else
       text(print(v, {.bytes_max = bytes_max_}));
   }
@@ -199,7 +198,7 @@ private:
     auto const bytes = v.bytes().subspan(6);
     out_ += "{\"b64\":\"";
     append_base64(out_, bounded(bytes));
-    fmt::format_to(std::back_inserter(out_), "\",\"bits\":{}}}", 8 * (bytes.size() - 1) + v.bytes()[5]);
+    out_ += fmt::format("\",\"bits\":{}}}", 8 * (bytes.size() - 1) + v.bytes()[5]);
   }
 
   // Base64 cannot hold an ellipsis: cut bytes are simply missing.
@@ -218,9 +217,10 @@ private:
       if (!values(left, nesting, first)) return static_cast<void>(out_ += improper ? "]}" : "]");
     }
     if (at_[0] == tag::string) {
-      for (auto const c : take().bytes().subspan(3)) {
+      auto const characters = take().bytes().subspan(3);
+      for (auto const c : characters) {
         if (full()) break;
-        fmt::format_to(std::back_inserter(out_), "{}{}", first ? "" : ",", c);
+        out_ += fmt::format("{}{}", first ? "" : ",", c);
         first = false;
       }
       out_ += ']';

@@ -12,7 +12,6 @@
 #include <algorithm>
 #include <array>
 #include <bit>
-#include <iterator>
 #include <vector>
 
 namespace remora::etf {
@@ -49,12 +48,12 @@ void append_quoted(std::string& out, std::uint32_t c, char quote, bool wide) {
   } else if (between(c, ' ', '~') || between(c, 0xa0, 0xff) || (c > 0xff && wide)) {
     base::append_utf8(out, c);
   } else if (c > 0xff) {
-    fmt::format_to(std::back_inserter(out), "\\x{{{:X}}}", c);
+    out += fmt::format("\\x{{{:X}}}", c);
   } else if (auto const at = escaped.find(static_cast<char>(c)); c < 0x80 && at != std::string_view::npos) {
     out += '\\';
     out += names[at];
   } else {
-    fmt::format_to(std::back_inserter(out), "\\{:03o}", c);
+    out += fmt::format("\\{:03o}", c);
   }
 }
 
@@ -155,7 +154,7 @@ private:
 
   void integer(view v) {
     if (auto const small = v.integer()) {
-      fmt::format_to(std::back_inserter(out_), "{}", *small);
+      out_ += fmt::format("{}", *small);
       return;
     }
     auto const big = as_big_integer(v).value_or(big_integer{});
@@ -290,7 +289,7 @@ private:
     for (; parts > 0 && !full(); --parts) take();
   }
 
-  void append_number(std::uint64_t number) { fmt::format_to(std::back_inserter(out_), "{}", number); }
+  void append_number(std::uint64_t number) { out_ += fmt::format("{}", number); }
 
   void binary(view v, std::int64_t depth) {
     auto const bytes = v.binary().value_or(base::bytes_view{});
@@ -377,20 +376,19 @@ private:
     auto const uniq = take();
     out_ += "#Fun<";
     append_atom(out_, module.atom_text().value_or(""), options_.unicode);
-    fmt::format_to(std::back_inserter(out_), ".{}.{}>", load_be<std::uint32_t>(fun.bytes().data() + 22),
-                   uniq.integer().value_or(0));
+    out_ +=
+        fmt::format(".{}.{}>", load_be<std::uint32_t>(fun.bytes().data() + 22), uniq.integer().value_or(0));
     at_ = fun.bytes().data() + fun.bytes().size();
   }
 
   void identifier(view v) {
     out_ += v.what() == kind::pid ? "#Pid<" : v.what() == kind::port ? "#Port<" : "#Ref<";
     append_atom(out_, v.node_text().value_or(""), options_.unicode);
-    if (auto const p = v.as_pid())
-      fmt::format_to(std::back_inserter(out_), ".{}.{}.{}>", p->id, p->serial, p->creation);
-    if (auto const p = v.as_port()) fmt::format_to(std::back_inserter(out_), ".{}.{}>", p->id, p->creation);
+    if (auto const p = v.as_pid()) out_ += fmt::format(".{}.{}.{}>", p->id, p->serial, p->creation);
+    if (auto const p = v.as_port()) out_ += fmt::format(".{}.{}>", p->id, p->creation);
     if (auto const r = v.as_reference()) {
-      fmt::format_to(std::back_inserter(out_), ".{}", r->creation);
-      for (auto const word : r->used()) fmt::format_to(std::back_inserter(out_), ".{}", word);
+      out_ += fmt::format(".{}", r->creation);
+      for (auto const word : r->used()) out_ += fmt::format(".{}", word);
       out_ += '>';
     }
   }

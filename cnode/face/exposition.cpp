@@ -4,8 +4,6 @@
 
 #include <fmt/format.h>
 
-#include <iterator>
-
 namespace remora::face {
 
 namespace {
@@ -46,9 +44,8 @@ void exposition::begin(family const& f) {
   bool const newer = form_ == form::openmetrics;
   auto const name = newer ? f.name : std::string_view(name_);
   auto const type = !newer && f.type == metric_type::info ? metric_type::gauge : f.type;
-  auto const out = std::back_inserter(out_);
-  fmt::format_to(out, "# HELP {} {}\n# TYPE {} {}\n", name, f.help, name, name_of(type));
-  if (newer && !f.unit.empty()) fmt::format_to(out, "# UNIT {} {}\n", name, f.unit);
+  out_ += fmt::format("# HELP {} {}\n# TYPE {} {}\n", name, f.help, name, name_of(type));
+  if (newer && !f.unit.empty()) out_ += fmt::format("# UNIT {} {}\n", name, f.unit);
 }
 
 void exposition::sample(std::string_view suffix, double value, std::span<label const> labels,
@@ -57,13 +54,13 @@ void exposition::sample(std::string_view suffix, double value, std::span<label c
   out_ += suffix;
   char before = '{';
   auto const put = [&](std::string_view key, std::string_view text) {
-    fmt::format_to(std::back_inserter(out_), "{}{}=\"{}\"", before, key, in_label(text));
+    out_ += fmt::format("{}{}=\"{}\"", before, key, in_label(text));
     before = ',';
   };
   for (auto const& [key, text] : labels) put(key, text);
   if (!le.empty()) put("le", le);
   if (before == ',') out_ += '}';
-  fmt::format_to(std::back_inserter(out_), " {}\n", value);
+  out_ += fmt::format(" {}\n", value);
 }
 
 void exposition::add(double value, std::span<label const> labels) { sample({}, value, labels); }

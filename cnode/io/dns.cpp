@@ -6,6 +6,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#define CARES_NO_DEPRECATED // what c-ares 1.28 wants instead is not in the 1.18 of Debian 12
 #include <ares.h>
 #include <arpa/nameser.h>
 #include <functional>

@@ -165,7 +165,7 @@ asio::awaitable<void> web::shared::converse(shared& all, visitor_ptr who) {
       co_return co_await std::move(going);
     }
     auto text = web_head(answer, asked.version() == 10, goes_on);
-    fmt::format_to(std::back_inserter(text), "Content-Length: {}\r\n\r\n", answer.body.size());
+    text += fmt::format("Content-Length: {}\r\n\r\n", answer.body.size());
     if (!head) text += answer.body;
     within(all.limits.request_time, who);
     auto const unsent = co_await who->connection.write_all(text);

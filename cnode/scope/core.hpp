@@ -131,7 +131,7 @@ private:
 
   template <class Effect>
   void emit(Effect&& e) {
-    out_->push_back(std::forward<Effect>(e));
+    out_->emplace_back(std::forward<Effect>(e));
   }
   void tell(request_id id, outcome what, etf::pid holder = {}) {
     emit(answer{.id = id, .what = what, .holder = std::move(holder)});

@@ -6,14 +6,15 @@
 #
 #   work=FOLDER suite=trixie; read_suite "deb deb-src"; apt-get -c "$work/apt.conf" ..
 #   unpack_into ROOT PACKAGE...
+#   suite=trixie; keep_root ROOT PACKAGE...
 #
-# fail TEXT... is the caller's.
+# architecture=arm64 takes those of another processor. fail TEXT... is the caller's.
 # shellcheck shell=sh disable=SC2154
 keyring=/usr/share/keyrings/debian-archive-keyring.gpg
+codename=$(. /etc/os-release && echo "${VERSION_CODENAME:-}")
 
 read_suite() { # TYPES: deb, deb-src or both
   [ -r "$keyring" ] || fail "no $keyring: apt-get install debian-archive-keyring"
-  codename=$(. /etc/os-release && echo "${VERSION_CODENAME:-}")
   uri=$(mirror)
   [ -n "$uri" ] ||
     fail "no 'deb' source for '$codename' in /etc/apt/sources.list or /etc/apt/sources.list.d to take the mirror from"
@@ -44,6 +45,18 @@ unpack_into() { # ROOT PACKAGE...
   # Without the right to make a device an empty file does: reads end at once, and little is written.
   mknod -m 666 "$into/dev/null" c 1 3 2>/dev/null || : > "$into/dev/null"
   mknod -m 666 "$into/dev/urandom" c 1 9 2>/dev/null || true
+}
+
+# Both steps, unless the root is there already with just these packages.
+keep_root() { # ROOT PACKAGE...
+  [ "$(cat "$1/.packages" 2>/dev/null)" != "$*" ] || return 0
+  work=$1.apt
+  rm -rf "$1" "$work"
+  mkdir -p "$1"
+  read_suite deb
+  unpack_into "$@"
+  rm -rf "$work"
+  echo "$*" >"$1/.packages"
 }
 
 # The first URI of a `deb` source for this machine's release, from both formats that apt reads.
@@ -94,6 +107,8 @@ Dir::Etc::sourceparts "$work/none";
 Dir::Etc::preferences "$work/none/preferences";
 Dir::Etc::preferencesparts "$work/none";
 Dir::Log "$work/log";
+APT::Architecture "${architecture:=$(dpkg --print-architecture)}";
+APT::Architectures "$architecture";
 APT::Install-Recommends "false";
 APT::Default-Release "";
 APT::Sandbox::User "";

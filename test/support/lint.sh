@@ -33,7 +33,7 @@ check() { # NAME COMMAND...
 format() { git ls-files '*.cpp' '*.hpp' | xargs clang-format --dry-run -Werror; }
 
 tidy() {
-  sed -E 's/ -W(duplicated-cond|duplicated-branches|logical-op|no-null-dereference|no-restrict)//g; s/ -Werror//g; s/ -Winvalid-pch//g; s/ -include [^ ]*cmake_pch.hxx//g' \
+  sed -E 's/ -W(duplicated-cond|duplicated-branches|logical-op|no-null-dereference|no-restrict)//g; s/ -Werror//g; s/ -(Winvalid-pch|-param=[^ ]*)//g; s/ -include [^ ]*cmake_pch.hxx//g' \
     build/release/compile_commands.json >"$work/compile_commands.json"
   settings=$(cat .clang-tidy $(git ls-files 'cnode/*.hpp') "$work/compile_commands.json" | cksum)
   export work settings

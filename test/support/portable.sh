@@ -1,56 +1,47 @@
 #!/bin/sh
-# portable.sh [SUITE..]: builds the program and the units with the compiler and the libraries of other Debians (trixie unless
-# said), and runs the units there. Takes minutes: run by hand before a release, by `make portable'.
+# portable.sh [SUITE/COMPILER/BOOST...]: builds the program, the example and the units with the compilers and libraries of other
+# Debians, and runs the units there. A warning is an error, as it is for `make build`. Takes five minutes for each: run by hand
+# before a release, by `make portable'. Needs root. Ends with `N passed, N failed`.
 #
-# Each has a root of its own, build/SUITE, whose packages are unpacked and not installed (debian.sh). What it builds stays
+# Each has a root of its own below build/portable, whose packages are unpacked and not installed (debian.sh). What it builds stays
 # there, for the next time.
-set -eu
-here=$(cd "$(dirname "$0")" && pwd)
-top=$here/../..
-# Newer ones have the last of those to choose from.
-packages="base-files dash coreutils grep sed gawk findutils $(
-  awk '/^[a-z0-9]+:/ { inside = $1 == "build:"; next } inside && !/^#/' "$top/.ci/packages" | sed 's/[^ ]*|//g'
-)"
+set -u
+top=$(cd "$(dirname "$0")/../.." && pwd)
+dir=$top/build/portable
+mkdir -p "$dir"
+. "$top/test/support/checks.sh"
+. "$top/test/support/debian.sh"
+# Debian 13 as it comes; the compiler and the Boost of Ubuntu 24.04; Debian 13's clang and its newest Boost.
+[ $# -gt 0 ] || set -- trixie/g++/1.83 trixie/g++-13/1.83 trixie/clang++/1.88
+libraries=$(awk '/^[a-z0-9]+:/ { inside = $1 == "build:"; next } inside && !/^#/' "$top/.ci/packages" | sed 's/libboost[^ ]*//')
 
 fail() {
-  echo "portable $suite: $*" >&2
+  echo "portable: $*" >&2
   exit 1
 }
 
-. "$here/debian.sh"
-
-inside() { # COMMAND..: in the root, with nothing of this machine's environment
-  env -i PATH=/usr/bin:/usr/sbin HOME=/root LANG=C.UTF-8 CC=gcc CXX=g++ chroot "$root" "$@"
+inside() { # COMMAND...: in the root, with nothing of this machine's environment
+  env -i PATH=/usr/bin:/usr/sbin HOME=/root LANG=C.UTF-8 CC=gcc CXX="$compiler" \
+    unshare --mount sh -c 'mount -t proc proc "$0/proc" && exec chroot "$0" "$@"' "$root" "$@"
 }
 
-[ $# -gt 0 ] || set -- trixie
-for suite in "$@"; do
-  root=$top/build/$suite
-  work=$root.apt
-  [ -e "$root/.packages" ] || {
-    rm -rf "$root" "$work"
-    mkdir -p "$root"
-    read_suite deb
-    # shellcheck disable=SC2086 # a list of words
-    unpack_into "$root" $packages
-    rm -rf "$work"
-    echo 'root:x:0:0:root:/root:/bin/sh' >"$root/etc/passwd"
-    : >"$root/.packages"
-  }
+builds_with() ( # SUITE COMPILER BOOST
+  suite=$1
+  compiler=$2
+  root=$dir/$1-$2-$3
+  # shellcheck disable=SC2086 # a list of words
+  keep_root "$root" base-files dash coreutils grep sed gawk findutils $libraries "$(echo "$2" | sed 's/clang++/clang/')" "libboost$3-dev"
+  echo 'root:x:0:0:root:/root:/bin/sh' >"$root/etc/passwd"
+  # An older g++ would link with a libstdc++ of its own, which is too old for Debian's libraries.
+  for own in "$root"/usr/lib/gcc/*/*/libstdc++.so; do ln -sf "/usr/lib/$(uname -m)-linux-gnu/libstdc++.so.6" "$own"; done
   # Files keep their times, so that only what changed is built again.
   rm -rf "$root/src"
   mkdir "$root/src"
-  (cd "$top" && git ls-files -z | xargs -0 cp --parents --no-dereference --preserve=timestamps -t "$root/src")
-  inside cmake -S /src -B /out -G Ninja -Wno-dev >"$root/configure.log" 2>&1 || {
-    cat "$root/configure.log" >&2
-    fail "cmake refuses"
-  }
-  echo "portable $suite: $(inside g++ -dumpfullversion), $(grep -m1 -o 'Boost.*version "[0-9.]*"' "$root/configure.log" || true)"
-  inside cmake --build /out --target remora_program unit
-  inside /out/cnode/remora --version
-  # One case looks into /proc, which the folder has not.
-  code=0
-  inside /out/test/unit --no-colors=true --test-case-exclude='process: no core*' >"$root/unit.log" || code=$?
-  tail -n 3 "$root/unit.log"
-  [ "$code" = 0 ] || fail "units failed, see $root/unit.log"
-done
+  (cd "$top" && git ls-files -z | xargs -0 cp --parents --no-dereference --preserve=timestamps -t "$root/src") &&
+    inside cmake -S /src -B /out -G Ninja -Wno-dev -DCMAKE_COMPILE_WARNING_AS_ERROR=ON &&
+    inside cmake --build /out --target remora_program calc unit -- -k 0 && inside /out/cnode/remora --version &&
+    inside /out/test/unit --no-colors=true
+)
+
+for tools in "$@"; do check "it builds with $tools, and its units pass" builds_with $(echo "$tools" | tr / ' '); done
+finish

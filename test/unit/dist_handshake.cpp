@@ -357,7 +357,7 @@ TEST_CASE("nok and not_allowed are the acceptor's last words") {
 TEST_CASE("a dynamic name is given by the acceptor") {
   std::uint64_t const flags = (dist::flag::ours | dist::flag::name_me) & ~dist::flag::published;
   auto b = acceptor();
-  auto const& n = expect<handshake::named>(say(b, name_message("h", flags)));
+  auto const n = expect<handshake::named>(say(b, name_message("h", flags)));
   CHECK(n.wants_name);
   CHECK(n.name == "h");
   b.decide(dist::status::named, start, "1x2y@h", 4711);

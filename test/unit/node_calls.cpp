@@ -78,7 +78,8 @@ struct calls {
   // Nothing of the last call is left at the caller, nor at anybody whom it asked.
   void check_clean() {
     w.run();
-    auto const& p = w.as(last).raw();
+    auto caller = w.as(last);
+    auto const& p = caller.raw();
     CHECK(p.mailbox.empty());
     CHECK(p.monitors.empty());
     CHECK(p.aliases.empty());

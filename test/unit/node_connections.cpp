@@ -251,7 +251,8 @@ TEST_CASE("connections: nobody there: monitors, links and spawns hear noconnecti
   CHECK(s.w.log(s.p) == lines{"{'EXIT',gone,noconnection}", "{'DOWN',R1,process,gone,noconnection}",
                               "{spawn_reply,R2,error,noconnection}"});
   CHECK(s.w.take_trace() == lines{"a: no connection to x@h: nobody is there"});
-  auto const& p = s.w.as(s.p).raw();
+  auto sender = s.w.as(s.p);
+  auto const& p = sender.raw();
   CHECK((p.links.empty() && p.monitors.empty() && p.spawns.empty()));
 }
 

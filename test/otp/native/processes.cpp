@@ -110,7 +110,7 @@ void offer_spawn(node::functions& to, std::string_view name, node::spawn_options
     });
 }
 
-std::string text_of(value const& name) { return std::string(name.as<etf::atom>()->text()); }
+std::string atom_text(value const& name) { return std::string(name.as<etf::atom>()->text()); }
 
 // Node, module, function, arguments, and how long, perhaps.
 node::task<node::call_result> ask(node::self me, values a) {
@@ -118,7 +118,7 @@ node::task<node::call_result> ask(node::self me, values a) {
   if (a.size() > 4 && a[4].as<std::int64_t>() != nullptr)
     limit = std::chrono::milliseconds(*a[4].as<std::int64_t>());
   auto const at = *a[0].as<etf::atom>();
-  auto answer = co_await me.rpc(at, text_of(a[1]), text_of(a[2]), a[3].term(), limit);
+  auto answer = co_await me.rpc(at, atom_text(a[1]), atom_text(a[2]), a[3].term(), limit);
   co_return answer;
 }
 
