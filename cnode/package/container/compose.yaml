@@ -6,13 +6,16 @@ services:
   app:
     image: app
     environment:
-      COOKIE: ${COOKIE:?choose a cookie}
+      REMORA_COOKIE: ${COOKIE:?choose a cookie}
     # The container's address is the host of the node's name: others reach it there. (In place of the image's own entrypoint,
     # which would take this for its arguments.)
     entrypoint:
       - sh
-      - -c
-      - ERL_FLAGS="-name app@$$(hostname -i) -setcookie $$COOKIE" exec /app/entrypoint.sh run
+      - -ec
+      - |
+        export HOME=/tmp # the VM reads its cookie there; ps would show one in -setcookie
+        (umask 077 && printf %s "$$REMORA_COOKIE" >~/.erlang.cookie)
+        ERL_FLAGS="-name app@$$(hostname -i)" exec /app/entrypoint.sh run
     # In the application: remora.discover(discovery.dns("app", "app")), for nodes app@ADDRESS of the host name app, and
     # remora.with_drain_timeout(10_000).
     read_only: true

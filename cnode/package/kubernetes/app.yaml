@@ -80,21 +80,22 @@ spec:
       containers:
         - name: app
           image: app
+          command: [sh, -ec]
+          args:
+            - |
+              export HOME=/tmp # the VM reads its cookie there; ps would show one in -setcookie
+              (umask 077 && printf %s "$REMORA_COOKIE" >~/.erlang.cookie)
+              ERL_FLAGS="-name app@$POD_IP" exec /app/entrypoint.sh run
           env:
             - name: POD_IP
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
-            - name: COOKIE
+            - name: REMORA_COOKIE # for the VM, and for `remora` when it asks this node
               valueFrom:
                 secretKeyRef:
                   name: app-cookie
                   key: cookie
-            - name: ERL_FLAGS
-              value: -name app@$(POD_IP) -setcookie $(COOKIE)
-            # For `remora`, when it asks this node.
-            - name: REMORA_COOKIE
-              value: $(COOKIE)
           # The companion knows whether its node is in the cluster; a VM that hangs is started again.
           readinessProbe:
             exec:

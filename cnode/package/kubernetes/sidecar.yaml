@@ -60,5 +60,10 @@ spec:
       containers:
         - name: app
           image: app
-          command: [sh, -c, 'ERL_FLAGS="-name app@$POD_IP -setcookie $REMORA_COOKIE" exec /app/entrypoint.sh run']
+          command: [sh, -ec]
+          args:
+            - |
+              export HOME=/tmp # the VM reads its cookie there; ps would show one in -setcookie
+              (umask 077 && printf %s "$REMORA_COOKIE" >~/.erlang.cookie)
+              ERL_FLAGS="-name app@$POD_IP" exec /app/entrypoint.sh run
           env: *environment

@@ -53,6 +53,12 @@ spec:
       containers:
         - name: app
           image: app
+          command: [sh, -ec]
+          args:
+            - |
+              export HOME=/tmp # the VM reads its cookie there; ps would show one in -setcookie
+              (umask 077 && printf %s "$REMORA_COOKIE" >~/.erlang.cookie)
+              ERL_FLAGS="-name $NODE" exec /app/entrypoint.sh run
           env:
             - name: POD_NAME
               valueFrom:
@@ -60,16 +66,11 @@ spec:
                   fieldPath: metadata.name
             - name: NODE
               value: app@$(POD_NAME).voters.default.svc.cluster.local
-            - name: COOKIE
+            - name: REMORA_COOKIE # for the VM, and for `remora` when it asks this node
               valueFrom:
                 secretKeyRef:
                   name: app-cookie
                   key: cookie
-            - name: ERL_FLAGS
-              value: -name $(NODE) -setcookie $(COOKIE)
-            # For `remora`, when it asks this node.
-            - name: REMORA_COOKIE
-              value: $(COOKIE)
           readinessProbe:
             exec:
               command: [remora, probe, --quorum, "3"]
