@@ -34,5 +34,6 @@ for name in remora remora_beam; do
   mkdir "$out/$name/priv"
   install -m 755 "$1" "$out/$name/priv/remora"
   cp "$out/programs.sha256" "$out/$name/priv"
+  "$root/cnode/package/sbom.sh" >"$out/$name/priv/remora.spdx"
   "$root/cnode/package/hex.escript" "$erl/remora.app.src" "$out/$name" "$out/$name-$version.tar"
 done

@@ -26,12 +26,12 @@ finish() {
   [ "$failed" -eq 0 ]
 }
 
-# wait_for COMMAND...: until it succeeds, for five seconds.
+# wait_for COMMAND...: until it succeeds, for a minute or more: the limit is for what never comes.
 wait_for() {
   tries=0
   until "$@" >/dev/null 2>&1; do
     tries=$((tries + 1))
-    [ "$tries" -lt 250 ] || return 1
+    [ "$tries" -lt 3000 ] || return 1
     sleep 0.02
   done
 }

@@ -17,7 +17,7 @@ is_clean() { [ -z "$(lintian --allow-root "$out/remora_${version}_"*.deb | tee /
 has_root() {
   [ ! -e "$debian/.complete" ] || return 0
   rm -rf "$debian"
-  debootstrap --variant=minbase bookworm "$debian" "$(codename=bookworm mirror)" && touch "$debian/.complete"
+  debootstrap --variant=minbase bookworm "$debian" "$(mirror)" && touch "$debian/.complete"
 }
 inside() { chroot "$debian" "$@"; }
 is_installed() { # VERSION
@@ -37,7 +37,7 @@ leaves_nothing() {
 }
 exposes_little() { # at most 2.0 of 10
   sed 's|@bindir@|/usr/bin|' "$root/cnode/package/remora@.service.in" >"$out/remora@node.service"
-  systemd-analyze security --offline=true --threshold=20 "$out/remora@node.service" | tail -n 1
+  systemd-analyze security --offline=true --threshold=20 "$out/remora@node.service"
 }
 
 mkdir -p "$out"

@@ -10,7 +10,6 @@ dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 . "$root/test/support/checks.sh"
 
-runs_on_arm64() { [ "$(qemu-aarch64-static build/programs/aarch64-linux --version)" = "$(cnode/package/version.sh)" ]; }
 has_valid_manifests() {
   npm=build/manifests
   mkdir -p $npm && cp test/support/manifests.mjs $npm &&
@@ -25,10 +24,13 @@ makes_the_same_bytes() {
 }
 
 check "the static program runs anywhere" test/support/static.sh "build/programs/$(uname -m)-linux"
-check "that for 64-bit ARM runs" runs_on_arm64
-check "the packages for Hex are all that a project needs" test/support/package.sh build/package
+check "that for 64-bit ARM is fetched by a VM on ARM, and is its companion" test/package/arm64.sh build/package
+check "the packages for Hex are all that a project needs" test/package/run.sh build/package
+check "the Gleam package is tested where there is only the old compiler" \
+  env GLEAM= REMORA_BIN="build/programs/$(uname -m)-linux" test/gleam/run.sh
 check "the Debian package is clean" test/support/deb.sh
 check "the examples for Kubernetes are valid" has_valid_manifests
 check "the probes of RabbitMQ, ejabberd and Phoenix are right" test/support/probe_others.sh "build/programs/$(uname -m)-linux"
+for suite in bookworm trixie; do check "make run works on a $suite that has only make" test/support/newcomer.sh $suite; done
 check "the same sources make the same program" makes_the_same_bytes
 finish

@@ -24,7 +24,7 @@ is_small() {
   echo "$size bytes, $packed packed"
   [ "$size" -le 12000000 ] && [ "$packed" -le 4000000 ]
 }
-needs_nothing() { ! readelf -lW "$program" | grep -E 'INTERP|NEEDED'; }
+needs_nothing() { ! readelf -ldW "$program" | grep -E 'INTERP|NEEDED'; }
 
 # A node, asked by the same program, which finds its host's address in that root's /etc/hosts.
 serves_in() { # ROOT

@@ -1,0 +1,11 @@
+%% shop: starts a companion, uses it, and ends its VM.
+-module(shop).
+-export([start/2, init/1]).
+
+start(_, _) ->
+    {ok, _} = supervisor:start_link(?MODULE, []),
+    ok = remora_registry:register(<<"printer">>, self()),
+    io:format("every node finds the printer~n"),
+    halt().
+
+init([]) -> {ok, {#{}, [remora:child_spec()]}}.
