@@ -14,7 +14,7 @@ cases() ->
      nodes_and_connections, connect_errors, nodes_told, events_told,
      atoms_stay, atom_budget, settings, correlation_ids, log_backends,
      not_running_at_all, errors_are_sentences, read_your_writes,
-     start_a_node, start_a_node_and_epmd]. % the last: the others' `global' parts from whom it did not quite meet
+     start_a_node_on_loopback, start_a_node, start_a_node_and_epmd]. % the last: the others' `global' parts from whom it did not quite meet
 
 peers() -> [pg_peer(), pg_peer(), pg_peer()].
 pg_peer() -> maps:merge(#{otp_args => ["-kernel", "start_pg", "true"]}, shim_ct:peer_opts(?MODULE)).
@@ -758,6 +758,27 @@ start_a_node(Config) ->
         filename:join(proplists:get_value(priv_dir, Config), "fresh.log")),
     ?assertEqual({line, list_to_binary(string:replace(Name, "@", "_remora@"))}, remora_ct:await_line(Program, 20_000)),
     ?assertEqual(0, remora_ct:await_exit(Program, 10_000)).
+
+%% The cookie of the first example is known to all the world. Each start decides anew, and what the user has set counts first.
+start_a_node_on_loopback(Config) ->
+    {ok, Peer, _} = peer:start_link(#{connection => standard_io, args => ["-pa", filename:dirname(code:which(remora_sup))],
+                                      env => [{"ERL_EPMD_PORT", integer_to_list(remora_ct:epmd_port(Config))}]}),
+    Call = fun(M, F, A) -> peer:call(Peer, M, F, A, 60_000) end,
+    ReachedAt = fun(Host) ->
+        Name = atom_to_list(remora_ct:unique("near")),
+        ok = Call(remora_cluster, start_node, [list_to_binary([Name, $@, Host]), list_to_binary(remora_ct:cookie(Config))]),
+        {port, Port, _} = Call(erl_epmd, port_please, [Name, "127.0.0.1"]),
+        Reached = [Ip || Ip <- ["127.0.0.1", "127.0.0.2"], {ok, S} <- [gen_tcp:connect(Ip, Port, [])], gen_tcp:close(S) =:= ok],
+        ok = Call(remora_cluster, stop_node, []),
+        Reached
+    end,
+    ?assertEqual(["127.0.0.1"], ReachedAt("127.0.0.1")),
+    ?assertEqual(["127.0.0.1"], ReachedAt("localhost")),
+    ?assertEqual(["127.0.0.2"], ReachedAt("127.0.0.2")),
+    ?assertEqual(["127.0.0.1", "127.0.0.2"], ReachedAt("host.example")),
+    ok = Call(application, set_env, [kernel, inet_dist_use_interface, {0, 0, 0, 0}]),
+    ?assertEqual(["127.0.0.1", "127.0.0.2"], ReachedAt("127.0.0.1")),
+    peer:stop(Peer).
 
 %% As `erl -name' does it, where `gleam run' has started the VM. And again when a companion is to be started and epmd has gone.
 start_a_node_and_epmd(Config) ->

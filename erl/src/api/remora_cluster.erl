@@ -21,7 +21,8 @@
 %% ---- this VM ----------------------------------------------------------------------------------------------------------
 
 %% @doc Makes this VM a node, `<<"name@host">>', a long name where the host has a dot. One atom is made of it and one
-%% of the cookie. Where no epmd runs it is started, as `erl -name' does.
+%% of the cookie. Where no epmd runs it is started, as `erl -name' does. Where the host is `localhost' or a loopback address,
+%% the VM listens there alone, as its companion does, unless the kernel's `inet_dist_use_interface' is set.
 -spec start_node(Name :: binary(), Cookie :: binary()) -> ok | {error, start_node_error()}.
 start_node(Name, Cookie) ->
     case {is_alive(), node_name(Name), is_cookie(Cookie)} of
@@ -58,9 +59,28 @@ is_cookie(_) -> false.
 
 start_net(Node, Domain, Cookie) ->
     remora_epmd:start(),
-    case net_kernel:start(Node, #{name_domain => Domain}) of
+    case listening_on(interface(Node), fun() -> net_kernel:start(Node, #{name_domain => Domain}) end) of
         {ok, _} -> true = erlang:set_cookie(Cookie), ok;
         {error, Reason} -> {error, why_not_started(Node, Reason)}
+    end.
+
+%% No other machine can use such a name. But one that knows the cookie could connect, and that of an example is known.
+interface(Node) ->
+    [_, Host] = string:split(atom_to_list(Node), "@"),
+    case inet:parse_address(Host) of
+        {ok, {127, _, _, _} = Address} -> Address;
+        {ok, {0, 0, 0, 0, 0, 0, 0, 1}} -> loopback;
+        _ when Host =:= "localhost" -> loopback;
+        _ -> any
+    end.
+
+%% For this start only: the next one may have another name.
+listening_on(Interface, Start) ->
+    case application:get_env(kernel, inet_dist_use_interface) of
+        undefined when Interface =/= any ->
+            ok = application:set_env(kernel, inet_dist_use_interface, Interface),
+            try Start() after application:unset_env(kernel, inet_dist_use_interface) end;
+        _ -> Start()
     end.
 
 %% net_kernel says of most only that it did not start; epmd can be asked.

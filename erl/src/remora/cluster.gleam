@@ -112,6 +112,10 @@ pub type Health {
 /// and `-setcookie` do at its start. Where both can be given as flags or in
 /// `vm.args`, prefer that.
 ///
+/// With `localhost` or `127.0.0.1` as its host, only this machine can connect.
+/// With any other, choose a cookie that nobody can guess: who has it can run
+/// code in this VM.
+///
 /// ```gleam
 /// import remora/cluster
 ///
