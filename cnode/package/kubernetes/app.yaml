@@ -114,10 +114,12 @@ spec:
           securityContext:
             allowPrivilegeEscalation: false
             runAsNonRoot: true
+            runAsUser: 65532 # without it, an image whose user is root or a name does not start
             capabilities:
               drop: [ALL]
 ---
-# Whoever reaches these ports and has the cookie can run code in every VM.
+# Whoever reaches these ports and has the cookie can run code in every VM. This lets nobody else in, at any port: add a rule
+# for those of your application, and one for the metrics.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -56,6 +56,8 @@ spec:
           command: [sh, -ec]
           args:
             - |
+              # With fsGroup each mount lets the group write everywhere, and remora refuses a folder that others may write.
+              [ ! -d /data/election ] || chmod -R go-w /data/election
               export HOME=/tmp # the VM reads its cookie there; ps would show one in -setcookie
               (umask 077 && printf %s "$REMORA_COOKIE" >~/.erlang.cookie)
               ERL_FLAGS="-name $NODE" exec /app/entrypoint.sh run
@@ -90,6 +92,7 @@ spec:
           securityContext:
             allowPrivilegeEscalation: false
             runAsNonRoot: true
+            runAsUser: 65532 # without it, an image whose user is root or a name does not start
             capabilities:
               drop: [ALL]
   volumeClaimTemplates:
