@@ -10,7 +10,7 @@ out=$(cd "$1" && pwd)
 source=$out/remora-$version
 rm -rf "$source"
 mkdir "$source"
-cp -R "$root/cnode/package/debian" "$root/README.md" "$source"
+cp -R "$root/cnode/package/debian" "$root/README.md" "$root/CHANGELOG.md" "$source"
 mkdir "$source/cnode" "$source/erl"
 cp -R "$root/cnode/doc" "$source/cnode"
 cp -R "$root/erl/doc" "$source/erl"

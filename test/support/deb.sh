@@ -25,6 +25,12 @@ is_installed() { # VERSION
     [ "$(inside remora --version)" = "$version" ]
 }
 has_a_cookie() { [ "$(stat -c '%a %U %s' "$debian/etc/remora/cookie")" = "400 root 40" ]; }
+has_its_pages() { for page in README.md CHANGELOG.md cnode/doc erl/doc; do diff -r "$root/$page" "$debian/usr/share/doc/remora/$page" || return 1; done; }
+# The machine is booted for that one command, and ends with its exit code (systemd-run-generator(8)).
+runs_under_systemd() {
+  inside apt-get install -y -q --no-install-recommends systemd dbus erlang-base && cp "$root/test/package/unit.sh" "$debian/root" &&
+    timeout 600 systemd-nspawn -q -D "$debian" --register=no --keep-unit --private-network --boot systemd.run=/root/unit.sh </dev/null
+}
 keeps_settings() {
   echo "# ours" >>"$debian/etc/remora/node.toml"
   cookie=$(cat "$debian/etc/remora/cookie")
@@ -47,6 +53,8 @@ check "the unit exposes little" exposes_little
 check "there is a Debian 12 of its own" has_root
 check "it is installed" is_installed "$version"
 check "it has a cookie that root alone can read" has_a_cookie
+check "its pages are where their links lead" has_its_pages
+check "its unit runs under systemd, whose watchdog it feeds" runs_under_systemd
 check "an upgrade keeps the settings" keeps_settings
 check "purged, it leaves nothing" leaves_nothing
 finish
