@@ -123,14 +123,14 @@ static-arm64: deps-arm64
 	@cmake --build build/static-arm64 --target remora_program
 	@install -D build/static-arm64/cnode/remora build/programs/aarch64-linux
 
-package: deps-package static
+package: deps-package static $(if $(filter aarch64,$(shell uname -m)),,static-arm64)
 	@cnode/package/package.sh build/package build/programs/$$(uname -m)-linux \
 	  $$(find build/programs -name '*-linux' ! -name "$$(uname -m)-linux")
 
 deb: deps-deb build
 	@cnode/package/deb.sh build/deb
 
-release-check: deps-release static-arm64 package deb
+release-check: deps-release package deb
 	@test/support/release.sh
 
 portable:

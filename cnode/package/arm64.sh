@@ -12,7 +12,9 @@ apt() {
     -o Dir::State::status=/dev/null -o Dir::Cache="$dir" -o APT::Sandbox::User= "$@"
 }
 apt update
-apt download libssl-dev libc-ares-dev erlang-dev libboost1.81-dev libfmt-dev libspdlog-dev libtomlplusplus-dev libcli11-dev \
-  libfmt9 libspdlog1.10 libtomlplusplus3
+# The headers, and the packages that they name by version: CMake wants to see those files, too.
+boost=$(dpkg-query -S /usr/include/boost/version.hpp | cut -d: -f1)
+apt download libssl-dev libc-ares-dev erlang-dev "$boost" libfmt-dev libspdlog-dev libtomlplusplus-dev libcli11-dev \
+  $(dpkg-query -W -f '${Depends}\n' libfmt-dev libspdlog-dev libtomlplusplus-dev | grep -oE 'lib(fmt|spdlog|tomlplusplus)[0-9][^ ,]*')
 for package in *.deb; do dpkg -x "$package" ../root; done
 touch ../complete

@@ -41,8 +41,8 @@ PackageCopyrightText: NOASSERTION
 ExternalRef: PACKAGE-MANAGER purl pkg:deb/debian/$name@$(echo "$found" | sed 's/:/%3A/; s/+/%2B/g')
 Relationship: SPDXRef-remora STATIC_LINK SPDXRef-$(echo "$name" | tr -c 'A-Za-z0-9.\n' -)
 SPDX
-done <<'LIBRARIES'
-libboost1.81-dev BSL-1.0
+done <<LIBRARIES
+$(dpkg-query -S /usr/include/boost/version.hpp | cut -d: -f1) BSL-1.0
 libfmt-dev MIT
 libspdlog-dev MIT
 libssl-dev Apache-2.0
@@ -51,5 +51,5 @@ libcli11-dev BSD-3-Clause
 libtomlplusplus-dev MIT
 erlang-dev Apache-2.0
 libc6-dev LGPL-2.1-or-later
-libstdc++-12-dev GPL-3.0-or-later WITH GCC-exception-3.1
+libstdc++-$(g++ -dumpversion)-dev GPL-3.0-or-later WITH GCC-exception-3.1
 LIBRARIES

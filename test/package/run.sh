@@ -21,7 +21,7 @@ fits_hex() { # 8 MiB packed and 64 MiB unpacked; Hex's own library has looked, t
   for tarball in "$packages"/*.tar; do [ "$(stat -c %s "$tarball")" -le $((8 << 20)) ] || return 1; done
 }
 knows_its_programs() {
-  [ -s "$packages/remora/priv/programs.sha256" ] && cd "$packages" && sha256sum -c remora/priv/programs.sha256
+  cd "$packages" && grep -q aarch64 remora/priv/programs.sha256 && sha256sum -c remora/priv/programs.sha256
 }
 # gleam.toml says which pages there are.
 links_lead_to_pages() {

@@ -8,14 +8,16 @@ server=http://localhost:8000
 . /src/test/support/checks.sh
 cp -R /src/test/package/*/ "$HOME"
 
-says() { # TEXT COMMAND...; the limit is for what hangs
-  text=$1
-  shift
+ends() { # CODE TEXT COMMAND...; the limit is for what hangs
+  wanted=$1
+  text=$2
+  shift 2
   timeout 600 "$@" >"$dir/said" 2>&1 </dev/null
+  code=$?
   cat "$dir/said"
-  grep -qF "$text" "$dir/said"
+  [ "$code" = "$wanted" ] && grep -qF "$text" "$dir/said"
 }
-works() { says "every node finds the printer" "$@"; }
+works() { ends 0 "every node finds the printer" "$@"; }
 
 has_no_compiler() { for name in cc gcc c++ g++ clang make cmake; do ! command -v $name || return 1; done; }
 
@@ -38,8 +40,8 @@ rebar3_release() (
 )
 mix_run() (cd "$HOME/mix" && mix deps.get && works elixir --name mix@127.0.0.1 -S mix run)
 mix_install() (
-  cd "$HOME/mix" && rm deps/remora/priv/remora && says REMORA_PROGRAMS mix remora.install &&
-    says "is remora $version" mix remora.install "$server" && mix_run
+  cd "$HOME/mix" && rm deps/remora/priv/remora && ends 1 REMORA_PROGRAMS mix remora.install &&
+    ends 0 "is remora $version" mix remora.install "$server" && mix_run
 )
 mix_release() (
   cd "$HOME/mix" && MIX_ENV=prod mix release --path ../mix.release && cd .. && rm -r mix && works mix.release/bin/shop start
@@ -60,11 +62,11 @@ gleam_run() (
     sed '1,/^```gleam$/d; /^```$/,$d' /src/README.md >src/hello.gleam && works gleam run && ! grep -i warning "$dir/said"
 )
 gleam_without_a_node() (
-  cd "$HOME/gleam" && grep -v cluster src/hello.gleam >src/alone.gleam && says "call cluster.start_node" gleam run -m alone
+  cd "$HOME/gleam" && grep -v cluster src/hello.gleam >src/alone.gleam && ends 1 "call cluster.start_node" gleam run -m alone
 )
 gleam_install() (
-  cd "$HOME/gleam" && rm build/packages/remora/priv/remora && says remora/install gleam run &&
-    says "is remora $version" gleam run -m remora/install "$server" && works gleam run
+  cd "$HOME/gleam" && rm build/packages/remora/priv/remora && ends 1 remora/install gleam run &&
+    ends 0 "is remora $version" gleam run -m remora/install "$server" && works gleam run
 )
 gleam_shipment() (
   cd "$HOME/gleam" && cp /src/erl/examples/hello/src/hello.gleam src && gleam export erlang-shipment &&
@@ -90,7 +92,7 @@ check "a registry has the package" has_a_registry
 check "gleam run -m remora/install fetches a program that is missing" gleam_install
 check "gleam export erlang-shipment has the program" gleam_shipment
 for file in container/compose.yaml fly/fly.toml kubernetes/app.yaml kubernetes/voters.yaml kubernetes/sidecar.yaml; do
-  check "$file starts it" starts_the_shipment $file
+  check "the command of $file starts it" starts_the_shipment $file
 done
 check "mix run starts a companion" mix_run
 check "mix remora.install fetches a program that is missing" mix_install

@@ -44,7 +44,7 @@ text({binary, {not_found, Searched}}) ->
 text({binary, {not_executable, Path}}) ->
     ["The file ", Path, " is there, but cannot be executed: its mode does not let this user (chmod +x), or it is for another "
      "machine. Fetch the one for this machine with `gleam run -m remora/install URL' or `mix remora.install URL', or build it "
-     "with make and set REMORA_BIN."];
+     "with make and set REMORA_BIN. It runs on Linux only: on macOS, Windows or BSD, run this VM in a Linux container."];
 text({binary, {wrong_version, Found, Wanted}}) ->
     ["The program was asked for its version and said ", quoted(Found), "; this package is remora ", Wanted,
      " and works with a program of the same release. Change the older of the two."];

@@ -144,7 +144,8 @@ text(no_url) ->
 text(no_list) ->
     "this is no released package: it has no list of programs. Build one with make, and set REMORA_BIN to it";
 text({platform, Machine}) ->
-    ["there is no program for ", Machine, "; build one with make on such a machine, and set REMORA_BIN to it"];
+    ["there is no program for ", Machine, ". On Linux, build one with make and set REMORA_BIN to it; elsewhere, run the VM in a "
+     "Linux container"];
 text({not_fetched, Url, Why}) -> ["could not fetch ", Url, ": ", Why];
 text({wrong_hash, Url}) -> ["what is at ", Url, " is not the program of this release: its SHA-256 is another. Nothing was changed"];
 text({not_written, Path, Why}) -> ["could not write ", Path, ": ", file:format_error(Why)].

@@ -129,7 +129,9 @@ pub fn describe_binary_error(error: BinaryError) -> String {
       path
       <> " cannot be executed: its mode does not let this user, or it is for "
       <> "another machine. Fetch the one for this machine with `gleam run -m "
-      <> "remora/install URL`, or build it with make and set REMORA_BIN"
+      <> "remora/install URL`, or build it with make and set REMORA_BIN. It "
+      <> "runs on Linux only: on macOS, Windows or BSD, run this VM in a Linux "
+      <> "container"
     WrongVersion(path, found, wanted) ->
       path
       <> " says that it is \""
