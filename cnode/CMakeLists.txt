@@ -74,6 +74,9 @@ set_source_files_properties(io/version.cpp PROPERTIES COMPILE_DEFINITIONS REMORA
 add_executable(remora_program main.cpp)
 set_target_properties(remora_program PROPERTIES OUTPUT_NAME remora)
 target_link_libraries(remora_program PRIVATE remora_cli remora_flags)
+if(REMORA_STATIC)
+  target_sources(remora_program PRIVATE package/static.cpp)
+endif()
 
 if(PROJECT_IS_TOP_LEVEL)
   add_subdirectory(package)

@@ -2,8 +2,7 @@
 # and of fmt, spdlog and toml++, which Debian has as shared libraries only, the headers are compiled. What nothing calls
 # is left out. The same sources make the same bytes, wherever they are built.
 #
-# glibc would load a resolver at run time; names are looked up by c-ares, so that nothing here asks for it but --allow-user,
-# which reads /etc/passwd.
+# The linker warns of functions that load libraries at run time. Names are looked up by c-ares; static.cpp sees to the rest.
 set(OPENSSL_USE_STATIC_LIBS ON)
 set(CMAKE_FIND_LIBRARY_SUFFIXES .a)
 add_compile_options(-ffunction-sections -fdata-sections)

@@ -16,10 +16,6 @@ case $otp in
 *) echo "usage: source.sh 25|27|29 DEST" >&2; exit 2 ;;
 esac
 
-fail() {
-  echo "source.sh: $*" >&2
-  exit 1
-}
 . "$here/debian.sh"
 
 [ ! -e "$dest/.source" ] || exit 0

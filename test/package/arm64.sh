@@ -6,11 +6,6 @@ root=$(cd "$(dirname "$0")/../.." && pwd)
 machine=$root/build/users/arm64
 . "$root/test/support/debian.sh"
 
-fail() {
-  echo "arm64.sh: $*" >&2
-  exit 1
-}
-
 suite=trixie architecture=arm64 keep_root "$machine" base-files dash coreutils sed erlang-base erlang-inets erlang-ssl
 echo "127.0.0.1 localhost" >"$machine/etc/hosts"
 package=$machine/srv/remora

@@ -12,11 +12,6 @@ mkdir -p "$dir"
 . "$root/test/support/checks.sh"
 . "$root/test/support/debian.sh"
 
-fail() {
-  echo "run.sh: $*" >&2
-  exit 1
-}
-
 fits_hex() { # 8 MiB packed and 64 MiB unpacked; Hex's own library has looked, too
   for tarball in "$packages"/*.tar; do [ "$(stat -c %s "$tarball")" -le $((8 << 20)) ] || return 1; done
 }
@@ -42,6 +37,7 @@ serves_a_user() ( # SUITE
   cp "$packages"/*.tar "$packages"/*.gz "$machine/packages"
   cp "$gleam" "$machine/usr/bin/gleam"
   ln -sf gawk "$machine/usr/bin/awk"
+  install -D /etc/ssl/certs/ca-certificates.crt "$machine/etc/ssl/certs/ca-certificates.crt" # rebar3 wants some, also for http
   echo "127.0.0.1 localhost" >"$machine/etc/hosts"
   # All that is started in there ends with it.
   # shellcheck disable=SC2016 # of the inner shell

@@ -8,10 +8,15 @@
 #   unpack_into ROOT PACKAGE...
 #   suite=trixie; keep_root ROOT PACKAGE...
 #
-# architecture=arm64 takes those of another processor. fail TEXT... is the caller's.
+# architecture=arm64 takes those of another processor. fail TEXT... ends the script.
 # shellcheck shell=sh disable=SC2154
 keyring=/usr/share/keyrings/debian-archive-keyring.gpg
 codename=$(. /etc/os-release && echo "${VERSION_CODENAME:-}")
+
+fail() {
+  echo "${0##*/}: $*" >&2
+  exit 1
+}
 
 read_suite() { # TYPES: deb, deb-src or both
   [ -r "$keyring" ] || fail "no $keyring: apt-get install debian-archive-keyring"

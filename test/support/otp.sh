@@ -24,11 +24,6 @@ here=$(cd "$(dirname "$0")" && pwd)
 dest=${2:-$here/../../build/otp$otp}
 case $dest in /*) ;; *) dest=$PWD/$dest ;; esac
 
-fail() {
-  echo "otp$otp: $*" >&2
-  exit 1
-}
-
 . "$here/debian.sh"
 
 check() {

@@ -15,11 +15,6 @@ mkdir -p "$dir"
 [ $# -gt 0 ] || set -- trixie/g++/1.83 trixie/g++-13/1.83 trixie/clang++/1.88
 libraries=$(awk '/^[a-z0-9]+:/ { inside = $1 == "build:"; next } inside && !/^#/' "$top/.ci/packages" | sed 's/libboost[^ ]*//')
 
-fail() {
-  echo "portable: $*" >&2
-  exit 1
-}
-
 inside() { # COMMAND...: in the root, with nothing of this machine's environment
   env -i PATH=/usr/bin:/usr/sbin HOME=/root LANG=C.UTF-8 CC=gcc CXX="$compiler" \
     unshare --mount sh -c 'mount -t proc proc "$0/proc" && exec chroot "$0" "$@"' "$root" "$@"

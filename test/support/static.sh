@@ -1,11 +1,12 @@
 #!/bin/sh
-# static.sh PROGRAM: the static program runs where nothing else is: in an empty root, and in one of musl and busybox. Needs
-# root, for chroot. Ends with `N passed, N failed`.
+# static.sh PROGRAM: the static program runs where nothing else is: in an empty root, and in one of musl and busybox. So it
+# does beside a newer glibc. Needs root, for chroot. Ends with `N passed, N failed`.
 set -u
 root=$(cd "$(dirname "$0")/../.." && pwd)
 program=$1
 dir=$(mktemp -d "${TMPDIR:-/tmp}/static.XXXXXX")
 . "$root/test/support/checks.sh"
+. "$root/test/support/debian.sh"
 node=
 port=$((20000 + $$ % 12000)) # below those that the system hands out
 export REMORA_COOKIE=static
@@ -47,9 +48,20 @@ serves_beside_musl() {
   # No glibc and its configuration: /lib has musl's loader alone.
   [ ! -e "$dir/musl/lib64" ] && chroot "$dir/musl" /bin/busybox true && serves_in "$dir/musl"
 }
+# Its files name libraries to be loaded, for users and for OpenSSL.
+serves_beside_another_glibc() {
+  other=$root/build/other-glibc
+  (suite=trixie keep_root "$other" base-files openssl-provider-legacy) && mkdir -p "$other/usr/lib/ssl" || return 1
+  echo "passwd: files compat" >"$other/etc/nsswitch.conf"
+  echo "known:x:7:7::/:" >"$other/etc/passwd"
+  printf '%s\n' openssl_conf=all '[all]' providers=these '[these]' default=on legacy=on '[on]' activate=1 >"$other/usr/lib/ssl/openssl.cnf"
+  serves_in "$other" && ! knows_user unknown && knows_user known
+}
+knows_user() { ! chroot "$other" /remora ping static@here.example --port "$port" --allow-user "$1" 2>&1 | grep "is not a user"; }
 
 check "it is at most 12 MB, 4 MB packed" is_small
 check "it needs no loader and no library" needs_nothing
 check "it serves in an empty root" serves_alone
 check "it serves beside musl" serves_beside_musl
+check "it serves beside another glibc, and loads nothing of it" serves_beside_another_glibc
 finish

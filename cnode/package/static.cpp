@@ -1,0 +1,13 @@
+// A part of the static program only: it loads no library of the machine that it runs on. Such a library brings
+// that machine's libc along, and two of them in one process crash. Two files of a machine can name some.
+#include <nss.h>
+#include <openssl/crypto.h>
+
+namespace {
+
+[[gnu::constructor]] void load_no_library() {
+  ::__nss_configure_lookup("passwd", "files");                 // nsswitch.conf: systemd, sss, ldap
+  ::OPENSSL_init_crypto(OPENSSL_INIT_NO_LOAD_CONFIG, nullptr); // openssl.cnf: providers, engines
+}
+
+} // namespace
