@@ -2,7 +2,7 @@
 # unit.sh: what an administrator does with the unit of the Debian package, under a systemd that test/support/deb.sh has booted.
 set -eux
 show() { systemctl show --value -p "$1" remora@node; }
-answers() { remora ping --cookie-file /etc/remora/cookie calc@127.0.0.1; }
+answers() { remora status --allow-user remora --cookie-file /etc/remora/cookie calc@127.0.0.1; }
 trap 'journalctl --no-pager -u remora@node' EXIT
 
 mkdir -p /run/systemd/system/remora@.service.d
@@ -10,6 +10,7 @@ printf '[Service]\nWatchdogSec=6\n' >/run/systemd/system/remora@.service.d/soone
 systemctl daemon-reload
 systemctl start remora@node # returns when the node says that it is ready
 answers
+remora drain --allow-user remora --cookie-file /etc/remora/cookie calc@127.0.0.1
 systemctl reload remora@node
 
 # The watchdog is fed, and ends a node that hangs.

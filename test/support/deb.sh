@@ -29,7 +29,7 @@ has_its_pages() { for page in README.md CHANGELOG.md cnode/doc erl/doc; do diff 
 # The machine is booted for that one command, and ends with its exit code (systemd-run-generator(8)).
 runs_under_systemd() {
   inside apt-get install -y -q --no-install-recommends systemd dbus erlang-base && cp "$root/test/package/unit.sh" "$debian/root" &&
-    timeout 600 systemd-nspawn -q -D "$debian" --register=no --keep-unit --private-network --boot systemd.run=/root/unit.sh </dev/null
+    timeout 600 systemd-nspawn -q -D "$debian" --register=no --keep-unit --private-network --boot quiet systemd.run=/root/unit.sh </dev/null
 }
 keeps_settings() {
   echo "# ours" >>"$debian/etc/remora/node.toml"
