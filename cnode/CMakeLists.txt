@@ -75,7 +75,7 @@ add_executable(remora_program main.cpp)
 set_target_properties(remora_program PROPERTIES OUTPUT_NAME remora)
 target_link_libraries(remora_program PRIVATE remora_cli remora_flags)
 if(REMORA_STATIC)
-  target_sources(remora_program PRIVATE package/static.cpp)
+  target_sources(remora_program PRIVATE static.cpp)
 endif()
 
 if(PROJECT_IS_TOP_LEVEL)

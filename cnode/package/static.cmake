@@ -2,7 +2,7 @@
 # and of fmt, spdlog and toml++, which Debian has as shared libraries only, the headers are compiled. What nothing calls
 # is left out. The same sources make the same bytes, wherever they are built.
 #
-# The linker warns of functions that load libraries at run time. Names are looked up by c-ares; static.cpp sees to the rest.
+# The linker warns of functions that load libraries at run time. Names are looked up by c-ares; ../static.cpp sees to the rest.
 set(OPENSSL_USE_STATIC_LIBS ON)
 set(CMAKE_FIND_LIBRARY_SUFFIXES .a)
 add_compile_options(-ffunction-sections -fdata-sections)
