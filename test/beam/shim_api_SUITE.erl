@@ -14,7 +14,7 @@ cases() ->
      nodes_and_connections, connect_errors, nodes_told, events_told,
      atoms_stay, atom_budget, settings, correlation_ids, log_backends,
      not_running_at_all, errors_are_sentences, read_your_writes,
-     start_a_node_on_loopback, start_a_node, start_a_node_and_epmd]. % the last: the others' `global' parts from whom it did not quite meet
+     start_a_node_on_loopback, start_a_node_again, start_a_node, start_a_node_and_epmd]. % the last: the others' `global' parts from whom it did not quite meet
 
 peers() -> [pg_peer(), pg_peer(), pg_peer()].
 pg_peer() -> maps:merge(#{otp_args => ["-kernel", "start_pg", "true"]}, shim_ct:peer_opts(?MODULE)).
@@ -761,8 +761,7 @@ start_a_node(Config) ->
 
 %% The cookie of the first example is known to all the world. Each start decides anew, and what the user has set counts first.
 start_a_node_on_loopback(Config) ->
-    {ok, Peer, _} = peer:start_link(#{connection => standard_io, args => ["-pa", filename:dirname(code:which(remora_sup))],
-                                      env => [{"ERL_EPMD_PORT", integer_to_list(remora_ct:epmd_port(Config))}]}),
+    Peer = no_node(Config),
     Call = fun(M, F, A) -> peer:call(Peer, M, F, A, 60_000) end,
     ReachedAt = fun(Host) ->
         Name = atom_to_list(remora_ct:unique("near")),
@@ -779,6 +778,20 @@ start_a_node_on_loopback(Config) ->
     ok = Call(application, set_env, [kernel, inet_dist_use_interface, {0, 0, 0, 0}]),
     ?assertEqual(["127.0.0.1", "127.0.0.2"], ReachedAt("127.0.0.1")),
     peer:stop(Peer).
+
+%% net_kernel:stop/0 returns early a few times in a hundred. The next start then found the VM a node, or its name taken.
+start_a_node_again(Config) ->
+    Peer = no_node(Config),
+    Name = list_to_binary([atom_to_list(remora_ct:unique("again")), "@127.0.0.1"]),
+    Round = fun(_) -> {remora_cluster:start_node(Name, <<"c">>), remora_cluster:stop_node(), node()} end,
+    ?assertEqual([{ok, ok, nonode@nohost}], lists:usort(peer:call(Peer, lists, map, [Round, lists:seq(1, 200)], 120_000))),
+    peer:stop(Peer).
+
+%% A VM as `gleam run' starts it.
+no_node(Config) ->
+    {ok, Peer, _} = peer:start_link(#{connection => standard_io, args => ["-pa", filename:dirname(code:which(remora_sup))],
+                                      env => [{"ERL_EPMD_PORT", integer_to_list(remora_ct:epmd_port(Config))}]}),
+    Peer.
 
 %% As `erl -name' does it, where `gleam run' has started the VM. And again when a companion is to be started and epmd has gone.
 start_a_node_and_epmd(Config) ->

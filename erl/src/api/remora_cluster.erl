@@ -17,6 +17,7 @@
 -type start_node_error() :: already_started | bad_name | bad_cookie | no_epmd | {name_taken, node()} | {failed, term()}.
 -type health() :: healthy | isolated.
 
+-define(STOP_MS, 2000).
 
 %% ---- this VM ----------------------------------------------------------------------------------------------------------
 
@@ -85,21 +86,20 @@ listening_on(Interface, Start) ->
 
 %% net_kernel says of most only that it did not start; epmd can be asked.
 why_not_started(Node, Reason) ->
-    [Name, _] = string:split(atom_to_list(Node), "@"),
-    case erl_epmd:names("localhost") of
-        {error, _} -> no_epmd; % nor could it be started
-        {ok, Names} ->
-            case lists:keymember(Name, 1, Names) of
-                true -> {name_taken, Node};
-                false -> {failed, Reason}
-            end
+    case remora_epmd:has(Node) of
+        no_epmd -> no_epmd; % nor could it be started
+        true -> {name_taken, Node};
+        false -> {failed, Reason}
     end.
 
-%% @doc Of a node that start_node/2 started: one that was started by the command line cannot be stopped.
+%% @doc Of a node that start_node/2 started: one that was started by the command line cannot be stopped. When it returns, the VM
+%% is no node and its name is free, so start_node/2 may follow at once.
 -spec stop_node() -> ok | {error, not_distributed | not_allowed}.
 stop_node() ->
+    Node = node(),
     case net_kernel:stop() of
-        ok -> ok;
+        %% It returns before the VM has given up its name, and before epmd has noticed: a few times in a hundred.
+        ok -> remora_time:await(fun() -> node() =/= Node andalso remora_epmd:has(Node) =/= true end, ?STOP_MS);
         {error, not_found} -> {error, not_distributed};
         {error, _} -> {error, not_allowed}
     end.

@@ -2,10 +2,9 @@
 %%% @private
 -module(remora_epmd).
 
--export([start/0]).
+-export([start/0, has/1]).
 
--define(PAUSE_MS, 10).
--define(TRIES, 200).
+-define(START_MS, 2000).
 
 %% @doc Unless one runs, or `-start_epmd false' says that this VM is not to.
 -spec start() -> ok.
@@ -14,15 +13,16 @@ start() ->
         true -> ok;
         false ->
             _ = os:cmd("\"$BINDIR/epmd\" -daemon"),
-            await(?TRIES)
+            remora_time:await(fun is_there/0, ?START_MS) % it answers a moment after it was started
     end.
 
-%% It answers a moment after it was started.
-await(0) -> ok;
-await(Tries) ->
-    case is_there() of
-        true -> ok;
-        false -> receive after ?PAUSE_MS -> await(Tries - 1) end
+%% @doc Whether the name of this node, without its host, is registered.
+-spec has(node()) -> boolean() | no_epmd.
+has(Node) ->
+    [Name, _] = string:split(atom_to_list(Node), "@"),
+    case erl_epmd:names("localhost") of
+        {ok, Names} -> lists:keymember(Name, 1, Names);
+        {error, _} -> no_epmd
     end.
 
 is_there() -> element(1, erl_epmd:names("localhost")) =:= ok.

@@ -2,9 +2,11 @@
 %%% @private
 -module(remora_time).
 
--export([deadline/1, left/1, limited/1]).
+-export([deadline/1, left/1, limited/1, await/2]).
 
 -export_type([deadline/0]).
+
+-define(PAUSE_MS, 5).
 
 -type deadline() :: integer() | infinity. % of the monotonic clock, in ms
 
@@ -19,3 +21,12 @@ left(Deadline) when is_integer(Deadline) -> limited(Deadline - erlang:monotonic_
 %% @doc As `receive' takes it: from 0 to 49 days.
 -spec limited(integer()) -> 0..16#FFFFFFFF.
 limited(Ms) -> max(0, min(Ms, 16#FFFFFFFF)).
+
+%% @doc Pauses until Condition is true, for about Ms at most. For what comes in a moment, and sends no message. It counts its
+%% pauses, so a VM that stands still does not use them up.
+-spec await(Condition :: fun(() -> boolean()), Ms :: integer()) -> ok.
+await(Condition, Ms) ->
+    case Ms =< 0 orelse Condition() of
+        true -> ok;
+        false -> receive after ?PAUSE_MS -> await(Condition, Ms - ?PAUSE_MS) end
+    end.
