@@ -5,6 +5,7 @@
 -export([start/0, has/1]).
 
 -define(START_MS, 2000).
+-define(ASK_MS, 5000).
 
 %% @doc Unless one runs, or `-start_epmd false' says that this VM is not to.
 -spec start() -> ok.
@@ -16,11 +17,11 @@ start() ->
             remora_time:await(fun is_there/0, ?START_MS) % it answers a moment after it was started
     end.
 
-%% @doc Whether the name of this node, without its host, is registered.
+%% @doc Whether the name of this node, without its host, is registered. An epmd that does not answer counts as none.
 -spec has(node()) -> boolean() | no_epmd.
 has(Node) ->
-    [Name, _] = string:split(atom_to_list(Node), "@"),
-    case erl_epmd:names("localhost") of
+    [Name, _] = string:split(atom_to_binary(Node), "@"),
+    case remora_lookup:epmd_names(<<"localhost">>, ?ASK_MS) of
         {ok, Names} -> lists:keymember(Name, 1, Names);
         {error, _} -> no_epmd
     end.
