@@ -5,7 +5,7 @@ SUITES ?=
 SEED ?= 1
 RUNS ?= 2000
 
-.PHONY: reference all deps build programs run test unit sim sim-discovery sim-election sim-membership sim-scopes beam deploys otp-suites asan otp27 otp29 bench fuzz lint fmt clean install help static static-arm64 package deb release-check portable
+.PHONY: reference all deps build programs run test test-full retest test-list unit sim sim-discovery sim-election sim-membership sim-scopes beam deploys otp-suites asan otp27 otp29 bench fuzz lint fmt clean install help static static-arm64 package deb release-check portable
 all: build
 
 help:
@@ -26,7 +26,7 @@ help:
 	@echo "make package  the packages for Hex, in build/package  make deb  a Debian package, in build/deb"
 	@echo "make release-check  tries all of these as users do; needs root"
 	@echo "make portable  builds and runs the units with the compilers and libraries of newer Debians; TOOLS=trixie/g++/1.83 is one"
-	@echo "make reference  writes the settings into cnode/package/remora.toml and the manual"
+	@echo "make reference  writes the settings into priv/remora.toml and the manual"
 
 # Each target installs what it needs, and no more: .ci/packages says what for.
 deps:
@@ -52,8 +52,22 @@ run: deps-run build
 	@cmake --build build/release --target calc
 	@test/support/run.sh
 
+# T and CASE reach the shell as variables, so that they need no quoting here.
+select_tests = REMORA_CASE="$${CASE:-$${REMORA_CASE:-}}" test/support/test.sh $${T:+--tests-regex "$$T"}
+
 test: deps-test programs
-	@test/support/test.sh
+	@$(select_tests) --label-regex quick
+
+test-full: deps-test deps-full programs
+	@$(select_tests) --label-regex full
+
+retest: programs
+	@test/support/test.sh --rerun-failed
+
+test-list: build/release/build.ninja
+	@cmake --build build/release --target build.ninja > /dev/null
+	@for tier in quick full; do echo "$$tier:"; \
+	  ctest --test-dir build/release --show-only --label-regex $$tier --fixture-exclude-any '.*' | sed -n 's/.*#[0-9]*: /  /p'; done
 
 unit: programs
 	@build/release/test/unit
@@ -87,16 +101,16 @@ deploys: programs otp27 otp29
 otp-suites: programs otp27 otp29
 	@failed=0; for otp in 25 27 29; do test/otp/run.sh $$otp || failed=1; done; exit $$failed
 
-asan: deps-test build/asan/build.ninja
+asan: deps-test deps-full build/asan/build.ninja
 	@cmake --build build/asan --target sanitized
 
-otp27 otp29: deps-test
+otp27 otp29: deps-test deps-full
 	@test/support/otp.sh $(@:otp%=%) build/$@
 
-bench: deps-test deps-bench programs
+bench: deps-test deps-full deps-bench programs
 	@test/bench/run.sh
 
-fuzz: deps-test
+fuzz: deps-test deps-full
 	@test/fuzz/run.sh $(SECONDS_EACH)
 
 lint: deps-lint programs

@@ -4,8 +4,8 @@ defmodule Remora.MixProject do
   use Mix.Project
 
   # Beside this file in a checkout, and in src in a package.
-  [file] = Path.wildcard("{.,src}/remora.app.src")
-  {:ok, [{:application, :remora, app}]} = :file.consult(file)
+  file = Enum.find(["remora.app.src", "src/remora.app.src"], &File.exists?(Path.join(__DIR__, &1)))
+  {:ok, [{:application, :remora, app}]} = :file.consult(Path.join(__DIR__, file))
   @version to_string(app[:vsn])
 
   def project do

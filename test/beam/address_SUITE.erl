@@ -59,5 +59,5 @@ release(Config) ->
     case proplists:get_value(name, proplists:get_value(tc_group_properties, Config, [])) of
         otp27 -> 27;
         otp29 -> 29;
-        _ -> 25
+        _ -> ?OTP_RELEASE
     end.

@@ -61,7 +61,7 @@ optfile(Release, Certificate, More) ->
     ok = file:write_file(filename:join(Place, Name), Text),
     filename:join(Seen, Name).
 
-place(25, Dir) -> {Dir, Dir};
+place(?OTP_RELEASE, Dir) -> {Dir, Dir};
 place(Release, _) ->
     Seen = remora_ct:tmp_path("authority"),
     {remora_ct:outside(Release, Seen), Seen}.

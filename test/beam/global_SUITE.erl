@@ -410,7 +410,7 @@ asker(#{opts := Opts}) ->
     Key = {asker, maps:get(epmd_port, Opts)},
     case persistent_term:get(Key, none) of
         none ->
-            Asker = remora_ct:start_peer(Opts#{name => asker, hidden => true, release => 25,
+            Asker = remora_ct:start_peer(Opts#{name => asker, hidden => true, release => ?OTP_RELEASE,
                                                modules => [?MODULE]}),
             persistent_term:put(Key, Asker),
             Asker;

@@ -39,7 +39,16 @@
 all() -> [{group, group_name(R)} || R <- releases(), not lists:member($+, R)].
 all(mixed) -> [{group, group_name(R)} || R <- releases()].
 
-releases() -> string:lexemes(os:getenv("REMORA_OTP", "25 27 29 25+27 27+29"), " ").
+releases() ->
+    case string:lexemes(os:getenv("REMORA_OTP", ""), " ") of
+        [] -> default_releases();
+        Releases -> Releases
+    end.
+
+%% The machine's release and the newer ones that otp.sh unpacks: each alone, and each mixed with the next.
+default_releases() ->
+    Releases = [integer_to_list(R) || R <- [?OTP_RELEASE | [Newer || Newer <- [27, 29], Newer > ?OTP_RELEASE]]],
+    Releases ++ [Older ++ "+" ++ Newer || {Older, Newer} <- lists:zip(lists:droplast(Releases), tl(Releases))].
 
 group_name(Releases) -> list_to_atom("otp" ++ Releases).
 
@@ -62,7 +71,7 @@ tls(Suite, Config) ->
             Authority = authority:new(filename:join(dir(Config), "authority")),
             Certificate = authority:issue(Authority, "node", #{}),
             ok = raw_dist:over_tls(Certificate),
-            true = os:putenv("REMORA_TLS_OPTFILE", authority:optfile(25, Certificate, [])), % for commands
+            true = os:putenv("REMORA_TLS_OPTFILE", authority:optfile(?OTP_RELEASE, Certificate, [])), % for commands
             [{authority, Authority}, {tls, Certificate} | Config];
         false -> Config
     end.
@@ -75,7 +84,7 @@ stop_suite(Config) ->
 %% Starts the OTP nodes that the cases of a group share; Peers is one map of options for each.
 start_group(Group, Config, Peers) ->
     Releases = releases_of(Group),
-    case [R || R <- Releases, R =/= 25, not filelib:is_file(filename:join(otp_root(R), ".otp"))] of
+    case [R || R <- Releases, R =/= ?OTP_RELEASE, not filelib:is_file(filename:join(otp_root(R), ".otp"))] of
         [Missing | _] ->
             {skip, lists:concat(["no OTP ", Missing, " in ", otp_root(Missing), ": run 'make otp", Missing, "'"])};
         [] ->
@@ -154,7 +163,7 @@ tmp_dir() -> os:getenv("TMPDIR", "/tmp").
 tmp_path(Name) -> filename:join(tmp_dir(), Name ++ "_" ++ os:getpid()).
 
 %% What a VM of this release has as Path, as it is called out here.
-outside(25, Path) -> Path;
+outside(?OTP_RELEASE, Path) -> Path;
 outside(Release, Path) -> otp_root(Release) ++ Path.
 
 %% ---- epmd ------------------------------------------------------------------------------------------
@@ -189,7 +198,7 @@ answers(Port) ->
 %% tls, a certificate of authority:issue/3, and tls_options, more of its option file;
 %% enter [string()], a command that starts it elsewhere and becomes it.
 start_peer(Opts = #{name := Name, dir := Dir}) ->
-    Release = maps:get(release, Opts, 25),
+    Release = maps:get(release, Opts, ?OTP_RELEASE),
     Log = filename:join(Dir, lists:concat([Name, "-otp", Release, ".log"])),
     PeerOpts = #{connection => standard_io, name => Name, host => host(Opts), longnames => true,
                  exec => logged(maps:get(enter, Opts, []) ++ erl(Release)), args => peer_args(Opts), env => [{"PROGRAM_LOG", Log} | peer_env(Opts)],
@@ -213,7 +222,7 @@ held_peer(Log, PeerOpts) ->
     {ok, Server, Node} = peer:start(PeerOpts),
     {Server, Node}.
 
-erl(25) -> [os:find_executable("erl")];
+erl(?OTP_RELEASE) -> [os:find_executable("erl")];
 erl(Release) -> [os:getenv("REMORA_IN_OTP"), otp_root(Release), "erl"].
 
 %% A program whose standard error goes to the file PROGRAM_LOG. The shell becomes the program: same pid.
@@ -232,7 +241,7 @@ peer_args(Opts) ->
            {4, false} -> [];
            {4, true} -> ["-proto_dist", "inet_tls"]
        end
-    ++ lists:append([["-ssl_dist_optfile", authority:optfile(maps:get(release, Opts, 25), Tls, maps:get(tls_options, Opts, []))]
+    ++ lists:append([["-ssl_dist_optfile", authority:optfile(maps:get(release, Opts, ?OTP_RELEASE), Tls, maps:get(tls_options, Opts, []))]
                      || {ok, Tls} <- [maps:find(tls, Opts)]])
     ++ ["-hidden" || maps:get(hidden, Opts, false)]
     ++ kernel(net_ticktime, maps:find(ticktime, Opts))
@@ -299,10 +308,10 @@ object_code(Peer, Module) ->
     {Module, File, object_code(compiler(Peer), Peer, Module, Beam)}.
 
 %% OTP 29 does not load what 25 has compiled: it compiles it itself.
-compiler(#{release := 29}) -> 29;
-compiler(_) -> 25.
+compiler(#{release := Release}) when Release =:= 29, Release > ?OTP_RELEASE -> 29;
+compiler(_) -> machine.
 
-object_code(25, _, Module, Beam) ->
+object_code(machine, _, Module, Beam) ->
     {ok, Module, Chunks} = beam_lib:all_chunks(Beam),
     {ok, Code} = beam_lib:build_module([Chunk || {Name, _} = Chunk <- Chunks, Name =/= "Dbgi"]),
     Code;
@@ -353,7 +362,7 @@ remora_args(Opts = #{name := Name}) ->
     ++ flag("--epmd-port", maps:find(epmd_port, Opts))
     ++ flag("--net-ticktime", maps:find(ticktime, Opts))
     ++ flag("--port", maps:find(port, Opts))
-    ++ lists:append([["--dist-tls-optfile", authority:optfile(25, Tls, [])] || {ok, Tls} <- [maps:find(tls, Opts)]])
+    ++ lists:append([["--dist-tls-optfile", authority:optfile(?OTP_RELEASE, Tls, [])] || {ok, Tls} <- [maps:find(tls, Opts)]])
     ++ lists:append([["--app-node", Node] || Node <- maps:get(app_nodes, Opts, owners() -- [lists:concat([Name, "@", host(Opts)])])])
     ++ case maps:get(lifeline, Opts, true) of true -> ["--lifeline", "stdin"]; false -> [] end
     ++ maps:get(args, Opts, []).

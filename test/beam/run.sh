@@ -3,7 +3,7 @@
 # by default) against real OTP nodes. Ends with the line `N passed, N failed' and says the same by its exit code.
 #
 #   REMORA_OTP="25 27 25+27"   releases to test          REMORA_NUT=remora|beam   the node under test
-#   REMORA_CASE=ping           only this case, of one SUITE
+#   REMORA_CASE=ping           only this case            REMORA_TIER=quick|full   see select_cth.erl
 #   REMORA_BIN, REMORA_TESTNODE, REMORA_CALC, REMORA_OTP_ROOTS   other places
 #   REMORA_LANE=-a           added to the folders of build/ that it writes, for two runs at once
 #   REMORA_BEAMS=DIR         what `run.sh --compile` has compiled, for several runs
@@ -15,7 +15,6 @@ root=$(cd "$(dirname "$0")/../.." && pwd)
 here=$root/test/beam
 beams=${REMORA_BEAMS:-$root/build/beam${REMORA_LANE:-}}
 logs=$root/build/ct${REMORA_LANE:-}
-export REMORA_OTP="${REMORA_OTP:-25 27 29 25+27 27+29}"
 export REMORA_NUT="${REMORA_NUT:-remora}"
 export REMORA_BIN="${REMORA_BIN:-$root/priv/remora}"
 export REMORA_TESTNODE="${REMORA_TESTNODE:-$root/build/release/test/support/testnode}"
@@ -54,16 +53,19 @@ for suite in "$@"; do
   suites="$suites${suites:+,}$name"
 done
 
-only=""
-[ -z "${REMORA_CASE:-}" ] || only=", {group, all}, {testcase, [$(echo "$REMORA_CASE" | tr ' ' ',')]}"
 export TMPDIR="${TMPDIR:-$root/build/tmp}"
 mkdir -p "$TMPDIR"
 cd "$logs"
 erl -noshell -noinput -pa "$beams" -eval "
-  ct:run_test([{dir, \"$beams\"}, {suite, [$suites]}, {logdir, \"$logs\"}, {ct_hooks, [plain_cth]},
-               {auto_compile, false}, {basic_html, true}, {abort_if_missing_suites, true}$only]), halt()." \
+  ct:run_test([{dir, \"$beams\"}, {suite, [$suites]}, {logdir, \"$logs\"}, {ct_hooks, [select_cth, plain_cth]},
+               {auto_compile, false}, {basic_html, true}, {abort_if_missing_suites, true}]), halt()." \
   >"$logs/stdout.log" </dev/null || true
 
+# Under ctest, the case that was asked for may be in another suite.
+if [ -e "$REMORA_CT_RESULT.empty" ] && [ -n "${REMORA_TIER:-}" ] && [ -n "${REMORA_CASE:-}" ]; then
+  echo "0 passed, 0 failed"
+  exit 0
+fi
 [ -s "$REMORA_CT_RESULT" ] || {
   tail -n 20 "$logs/stdout.log" >&2
   echo "run.sh: common_test ended without a result; its output is in $logs/stdout.log" >&2

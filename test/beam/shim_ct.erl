@@ -27,11 +27,11 @@ start_vm(Config, Name, Options) ->
     remora_ct:start_peer(maps:merge((remora_ct:opts(Config))#{name => remora_ct:unique(Name), release => Release}, Options)).
 
 %% Newer releases have roots of their own here, in which the program is put: once, for that starts a dozen programs.
-program(#{release := 25}) -> os:getenv("REMORA_BIN", "priv/remora");
+program(#{release := ?OTP_RELEASE}) -> os:getenv("REMORA_BIN", "priv/remora");
 program(#{release := Release}) ->
     case persistent_term:get({?MODULE, program, Release}, none) of
         none ->
-            Command = lists:join(" ", [os:getenv("REMORA_INTO_OTP"), remora_ct:otp_root(Release), program(#{release => 25})]),
+            Command = lists:join(" ", [os:getenv("REMORA_INTO_OTP"), remora_ct:otp_root(Release), program(#{release => ?OTP_RELEASE})]),
             Place = string:trim(os:cmd(lists:flatten(Command))),
             persistent_term:put({?MODULE, program, Release}, Place),
             Place;

@@ -285,7 +285,7 @@ ping_listener(Config, Certificate) ->
         receive stop -> ok end
     end),
     ok = ssl:controlling_process(L, Server),
-    File = authority:optfile(25, proplists:get_value(tls, Config), []),
+    File = authority:optfile(?OTP_RELEASE, proplists:get_value(tls, Config), []),
     {1, Said} = program(Config, ["ping", "x@127.0.0.1", "--port", integer_to_list(Port), "--dist-tls-optfile", File]),
     Server ! stop,
     Said.

@@ -1,12 +1,12 @@
-// compile.mjs COMPILER OUT: Gleam's own compiler over the package in erl/, its examples, its tests here and the examples in
+// compile.mjs COMPILER OUT LIBRARIES: Gleam's own compiler over the package in erl/, its examples, its tests and the examples in
 // its documentation. COMPILER is the program, or the folder of the old one (compilers.mjs). Leaves in OUT
 //   erl/             the Erlang that the compiler made
 //   externals.term   [{Module, Function, Arity, Where}.] of the package's @external lines
 //   blocks.term      [{Module, shared | alone | no_node, Where}.] of the documentation's examples that are run
 // and ends with 1 when it, or rules.mjs, found something.
 //
-// Everything is compiled as one package, beside stand-ins for those that a package manager would bring; the package alone and each
-// example with it are compiled first, so that nothing leans on what its users do not have.
+// Everything is compiled as one package, against the compiled LIBRARIES or, with the old compiler, together with their stand-ins.
+// The package alone and each example with it are compiled first, so that nothing leans on what its users do not have.
 import fs from 'node:fs'
 import path from 'node:path'
 import { old, program } from './compilers.mjs'
@@ -15,14 +15,14 @@ import { blocks } from './blocks.mjs'
 import { externals } from './externals.mjs'
 import { findings } from './rules.mjs'
 
-const [compiler, out] = process.argv.slice(2)
+const [compiler, out, libraries] = process.argv.slice(2)
 const here = import.meta.dirname ?? path.dirname(new URL(import.meta.url).pathname)
 const root = path.join(here, '../..')
 process.chdir(root)
 
 const standins = modules('test/gleam/standins')
 const remora = modules('erl/src')
-const tests = modules('test/gleam/test')
+const tests = modules('erl/test')
 const examples = (fs.existsSync('erl/examples') ? fs.readdirSync('erl/examples').sort() : [])
   .map((name) => modules(`erl/examples/${name}/src`))
   .filter((found) => found.length)
@@ -36,8 +36,8 @@ const docs = [
   }),
 ]
 
-const all = [...standins, ...remora, ...tests, ...examples.flat()]
-const known = new Map(all.map((m) => [m.name, code(m.text)]))
+const all = [...remora, ...tests, ...examples.flat()]
+const known = new Map([...standins, ...all].map((m) => [m.name, code(m.text)]))
 const wrong = [
   ...standins.flatMap((m) => findings(m, known, false)),
   ...remora.flatMap((m) => findings(m, known, !m.name.includes('/internal/'))),
@@ -49,10 +49,10 @@ if (wrong.length) {
 }
 
 fs.mkdirSync(path.join(out, 'erl'), { recursive: true })
-const gleam = fs.statSync(compiler).isDirectory() ? await old(compiler, out) : program(compiler, out)
+const gleam = fs.statSync(compiler).isDirectory() ? await old(compiler, out) : program(compiler, out, libraries)
 
-compile('the package', [...standins, ...remora])
-for (const example of examples) compile(path.dirname(example[0].file), [...standins, ...remora, ...example])
+compile('the package', remora)
+for (const example of examples) compile(path.dirname(example[0].file), [...remora, ...example])
 // What is deprecated has its example, too.
 for (const [name, text] of compile('everything', [...all, ...docs], /^warning: (?!Deprecated)/m))
   if (!name.includes('@@')) fs.writeFileSync(path.join(out, 'erl', name), text)
@@ -72,7 +72,7 @@ fs.writeFileSync(
 console.log(`${remora.length} modules, ${docs.length} examples in documentation (${docs.length - run.length} not run)`)
 
 function compile(what, sources, refused = /^warning: /m) {
-  const { files, warnings, error } = gleam(sources)
+  const { files, warnings, error } = gleam(libraries ? sources : [...standins, ...sources])
   if (files && !refused.test(warnings)) return files
   const shown = docs.reduce((text, block) => text.replaceAll(`/src/${block.name}.gleam`, block.where), error ?? warnings)
   console.error(`${what} ${files ? 'has warnings' : 'does not compile'}:\n${shown}`)

@@ -7,9 +7,10 @@ import { pathToFileURL } from 'node:url'
 import { forOldCompiler } from './source.mjs'
 
 const toml = 'name = "remora"\nversion = "1.0.0"\n'
+const dependencies = '[dependencies]\n' + ['stdlib', 'erlang', 'otp'].map((name) => `gleam_${name} = ">= 0.1.0"\n`).join('')
 
 // The program `gleam`, as users have it.
-export function program(gleam, out) {
+export function program(gleam, out, libraries) {
   const cwd = path.join(out, 'package')
   const made = path.join(cwd, 'out/_gleam_artefacts')
   return (sources) => {
@@ -19,8 +20,8 @@ export function program(gleam, out) {
       fs.mkdirSync(path.dirname(file), { recursive: true })
       fs.writeFileSync(file, text)
     }
-    fs.writeFileSync(path.join(cwd, 'gleam.toml'), toml)
-    const words = 'compile-package --target erlang --no-beam --package . --lib . --out out'.split(' ')
+    fs.writeFileSync(path.join(cwd, 'gleam.toml'), toml + dependencies)
+    const words = 'compile-package --target erlang --no-beam --package . --out out --lib'.split(' ').concat(libraries)
     const { status, stderr, error } = spawnSync(gleam, words, { cwd, encoding: 'utf8' })
     if (status !== 0) return { error: error?.message ?? stderr }
     const names = fs.readdirSync(made).filter((name) => name.endsWith('.erl'))

@@ -1,10 +1,10 @@
 #!/bin/sh
-# reference.sh: writes what the program says of itself into the documents: its settings into remora.toml and remora.1 of
-# cnode/package, its metrics into cnode/doc/observability.md.
+# reference.sh: writes what the program says of itself into the documents: its settings into priv/remora.toml and
+# cnode/package/remora.1, its metrics into cnode/doc/observability.md.
 set -eu
 cd "$(dirname "$0")/../.."
 remora=${REMORA_BIN:-priv/remora}
-"$remora" settings >cnode/package/remora.toml
+"$remora" settings >priv/remora.toml
 "$remora" settings --manual >build/options.1
 awk '
   /^\.\\" make reference writes/ { print; while ((getline line <"build/options.1") > 0) print line; inside = 1; next }

@@ -206,13 +206,14 @@ TEST_CASE("settings: what can never have an effect is a warning that names the s
 
 TEST_CASE("settings: the example configuration and the manual are what the program says") {
   auto const text_of = [](std::string const& name) {
-    std::ifstream in(std::string(checkout) + "/cnode/package/" + name);
+    std::ifstream in(std::string(checkout) + "/" + name);
     std::stringstream out;
     out << in.rdbuf();
     return out.str();
   };
-  CHECK_MESSAGE(text_of("remora.toml") == cli::example_file(), "make reference");
-  CHECK_MESSAGE(text_of("remora.1").find(cli::manual_options()) != std::string::npos, "make reference");
+  CHECK_MESSAGE(text_of("priv/remora.toml") == cli::example_file(), "make reference");
+  CHECK_MESSAGE(text_of("cnode/package/remora.1").find(cli::manual_options()) != std::string::npos,
+                "make reference");
 }
 
 } // namespace cli_settings_test

@@ -123,8 +123,7 @@ os_process_is_there(OsPid) -> filelib:is_dir("/proc/" ++ integer_to_list(OsPid))
 
 %% A VM that is no node, with our code, whose epmd is at this port: what Fun gives there.
 in_plain_vm(EpmdPort, Fun) ->
-    Dir = filename:dirname(code:which(?MODULE)),
-    {ok, Peer, _} = peer:start(#{connection => standard_io, wait_boot => 30_000, args => ["-pa", Dir],
+    {ok, Peer, _} = peer:start(#{connection => standard_io, wait_boot => 30_000, args => ["-pa" | gleam_test_vm:code_path()],
                                  env => [{"ERL_EPMD_PORT", integer_to_list(EpmdPort)}]}),
     try peer:call(Peer, erlang, apply, [Fun, []], 30_000)
     after peer:stop(Peer)

@@ -1,0 +1,90 @@
+%% gleam_docs: runs the Gleam examples of the documentation on the nodes of gleam_test_vm, and checks that the Erlang functions
+%% that the package calls exist. compile.mjs has listed both in REMORA_GLEAM_OUT. Names select examples by their module.
+-module(gleam_docs).
+-export([run/1, settle/1]).
+-import(gleam_tests, [one/2, with_companion/1, beams/1]).
+
+-define(EXAMPLE_MS, 300_000).
+
+run(Names) ->
+    Checks = checks(Names),
+    [Checks, examples(Names)].
+
+%% ---- what Erlang says of the modules -------------------------------------------------------------------
+
+checks([]) ->
+    [one("every @external is there", fun() -> [] = missing() end),
+     one("every call is there", fun() -> [] = undefined_calls() end)];
+checks(_) -> [].
+
+missing() ->
+    [{Where, M, F, A} || {M, F, A, Where} <- out("externals.term"), not exported(M, F, A)].
+
+exported(M, F, A) ->
+    _ = code:ensure_loaded(M),
+    erlang:function_exported(M, F, A) orelse erlang:is_builtin(M, F, A).
+
+undefined_calls() ->
+    {ok, _} = xref:start(gleam_calls, [{xref_mode, functions}]),
+    ok = xref:set_default(gleam_calls, [{warnings, false}, {verbose, false}]),
+    ok = xref:set_library_path(gleam_calls, code:get_path() -- [dir(), "."]),
+    Ours = [M || M <- beams("remora*.beam")],
+    [{ok, _} = xref:add_module(gleam_calls, filename:join(dir(), atom_to_list(M))) || M <- beams("*.beam")],
+    {ok, Calls} = xref:analyze(gleam_calls, undefined_function_calls),
+    xref:stop(gleam_calls),
+    [Call || {{M, _, _}, _} = Call <- Calls, lists:member(M, Ours)].
+
+%% ---- examples of the documentation ----------------------------------------------------------------------
+
+examples(Only) ->
+    Blocks = [B || {M, _, _} = B <- out("blocks.term"), Only =:= [] orelse lists:member(M, Only)],
+    Shared = [{Where, M} || {M, shared, Where} <- Blocks],
+    Alone = [{Where, M, How} || {M, How, Where} <- Blocks, How =/= shared],
+    [case Shared of
+         [] -> [];
+         _ -> with_companion(fun() -> [one("the example at " ++ W, fun() -> M:main() end) || {W, M} <- Shared] end)
+     end,
+     [one("the example at " ++ W, fun() -> in_fresh_vm(How, M) end) || {W, M, How} <- Alone]].
+
+%% By the node's standard input and output: the connection is the example's business, and may end. The node before had the
+%% same name, and others that are late to hear of its end leave this one for it.
+in_fresh_vm(How, Module) ->
+    {ok, Peer, _} = case How of
+                        alone -> gleam_test_vm:start_node(fresh);
+                        no_node -> gleam_test_vm:start_plain_vm()
+                    end,
+    try
+        ok = peer:call(Peer, ?MODULE, settle, [fun() -> Module:main() end], ?EXAMPLE_MS)
+    after
+        peer:stop(Peer)
+    end.
+
+%% A main has done what it does when it has returned, or sleeps forever.
+settle(Main) ->
+    {Pid, Ref} = spawn_monitor(Main),
+    settle(Pid, Ref, erlang:monotonic_time(millisecond) + ?EXAMPLE_MS div 2).
+
+settle(Pid, Ref, Deadline) ->
+    receive
+        {'DOWN', Ref, process, Pid, normal} -> ok;
+        {'DOWN', Ref, process, Pid, Why} -> error(Why)
+    after 20 ->
+        case sleeps_forever(Pid) of
+            true -> ok;
+            false ->
+                erlang:monotonic_time(millisecond) < Deadline orelse error({still_in, process_info(Pid, current_function)}),
+                settle(Pid, Ref, Deadline)
+        end
+    end.
+
+sleeps_forever(Pid) ->
+    case process_info(Pid, current_stacktrace) of
+        {current_stacktrace, Stack} -> lists:keymember(sleep_forever, 2, Stack);
+        undefined -> false
+    end.
+
+out(Name) ->
+    {ok, Terms} = file:consult(filename:join(os:getenv("REMORA_GLEAM_OUT"), Name)),
+    Terms.
+
+dir() -> filename:dirname(code:which(?MODULE)).

@@ -1,0 +1,149 @@
+# Every test that ctest runs, in two tiers: the label `quick` is `make test`, and `full` is `make test-full`.
+#
+# support/test.sh gives ctest four slots per core. A test that mostly waits for nodes takes one slot, and a test that computes
+# takes four, so that it cannot starve tests with timeouts. COST is the usual duration in seconds: ctest starts long tests first.
+
+# remora_test(NAME TIER COST [COMPUTES] [ALONE] [NEEDS fixture...] [PROVIDES fixture] [LOCKS resource...] [ENV name=value...]
+#             RUN command...)
+#
+# The command runs in the top directory. If its output ends with `N passed, N failed`, those are its cases; otherwise it is one.
+function(remora_test name tier cost)
+  cmake_parse_arguments(PARSE_ARGV 3 test "COMPUTES;ALONE" "PROVIDES" "NEEDS;LOCKS;ENV;RUN")
+  add_test(NAME ${name} COMMAND ${test_RUN} WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
+  math(EXPR timeout "600 + 6 * ${cost}") # It ends a test that hangs, and must not be reached on a busy machine.
+  set(slots 1)
+  if(test_COMPUTES)
+    set(slots 4)
+  endif()
+  set_tests_properties(${name} PROPERTIES LABELS ${tier} COST ${cost} TIMEOUT ${timeout} PROCESSORS ${slots}
+    RUN_SERIAL ${test_ALONE} FIXTURES_REQUIRED "${test_NEEDS}" FIXTURES_SETUP "${test_PROVIDES}"
+    RESOURCE_LOCK "${test_LOCKS}" ENVIRONMENT "${test_ENV}")
+endfunction()
+
+# ---- Units ----------------------------------------------------------------------------------------------------------
+
+# There is one test for each directory of cnode, and `other` has every case that these leave.
+function(remora_units prefix tier program)
+  set(patterns)
+  foreach(part cli discovery dist door etf face global hosts io node pg raft scope swim)
+    remora_test(${prefix}.${part} ${tier} 5 COMPUTES ${ARGN}
+      RUN test/support/doctest.sh ${program} --source-file=*unit/${part}_*)
+    list(APPEND patterns *unit/${part}_*)
+  endforeach()
+  list(JOIN patterns , patterns)
+  remora_test(${prefix}.other ${tier} 5 COMPUTES ${ARGN}
+    RUN test/support/doctest.sh ${program} --source-file-exclude=${patterns})
+endfunction()
+
+remora_units(unit quick $<TARGET_FILE:unit>)
+
+# ---- Simulators -----------------------------------------------------------------------------------------------------
+
+# The numbers are seeds to run: in the quick tier, in the full tier, twice each to compare the traces, and under sanitizers.
+function(remora_simulator name quick full repeated sanitized)
+  remora_test(sim.${name} quick 3 COMPUTES RUN sim ${ARGN} --runs ${quick} --keep-going)
+  math(EXPR next "${quick} + 1")
+  math(EXPR rest "${full} - ${quick}")
+  remora_test(sim.${name}.long full 20 COMPUTES RUN sim ${ARGN} --seed ${next} --runs ${rest} --keep-going)
+  remora_test(sim.${name}.repeats full 3 COMPUTES RUN sim ${ARGN} --seed 5000 --runs ${repeated} --repeat)
+  remora_test(sim.${name}.checkers full 5 COMPUTES RUN sim ${ARGN} --self-test)
+  if(is_release)
+    remora_test(asan.sim.${name} full 40 COMPUTES NEEDS asan
+      RUN build/asan/test/sim ${ARGN} --seed 10000 --runs ${sanitized} --keep-going)
+  endif()
+endfunction()
+
+# The scripts look for their programs in build/release, so other builds have only units, simulators and fuzz corpora.
+string(COMPARE EQUAL "${PROJECT_BINARY_DIR}" "${PROJECT_SOURCE_DIR}/build/release" is_release)
+
+remora_simulator(cluster 200 2000 50 150)
+remora_simulator(discovery 50 500 50 100 --discovery)
+remora_simulator(election 50 500 50 60 --election)
+remora_simulator(membership 40 400 20 40 --membership)
+remora_simulator(scopes 200 2000 50 100 --scopes)
+remora_test(sim.membership.table full 20 COMPUTES RUN sim --membership --table --short)
+
+file(GLOB fuzz_targets CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}/fuzz fuzz/fuzz_*.cpp)
+list(TRANSFORM fuzz_targets REPLACE "fuzz_(.*)\\.cpp" "\\1")
+foreach(target ${fuzz_targets})
+  if(REMORA_SANITIZE)
+    remora_test(corpus.${target} quick 1 COMPUTES RUN replay_${target} test/fuzz/corpus/${target})
+  elseif(is_release)
+    remora_test(asan.corpus.${target} full 1 COMPUTES NEEDS asan
+      RUN build/asan/test/replay_${target} test/fuzz/corpus/${target})
+  endif()
+endforeach()
+
+if(NOT is_release)
+  return()
+endif()
+
+# ---- What other tests need ------------------------------------------------------------------------------------------
+
+remora_test(setup.suites quick 1000 PROVIDES suites RUN test/beam/run.sh --compile)
+remora_test(setup.gleam quick 1000 PROVIDES gleam RUN test/gleam/build.sh)
+remora_test(setup.otp27 full 1000 PROVIDES otp RUN test/support/otp.sh 27)
+remora_test(setup.otp29 full 1000 PROVIDES otp RUN test/support/otp.sh 29)
+remora_test(setup.asan full 1000 ALONE PROVIDES asan RUN make -s asan)
+
+# ---- Common Test ----------------------------------------------------------------------------------------------------
+
+# The quick tier runs each suite on the machine's OTP. The full tier runs it on the other releases, and runs the cases and groups
+# that are named here: they need root, Chromium or Prometheus, or take minutes. `all` is the whole suite.
+set(full_only_discovery epmd_of_other_hosts multicast_with_secret multicast_of_ipv6 partition_heals)
+set(full_only_election hosts read_only_disk)
+set(full_only_face metrics_are_clean prometheus_scrapes alerts_and_dashboard)
+set(full_only_membership hosts)
+set(full_only_page all)
+set(full_only_program cookie_of_somebody_else silent_name_server)
+set(full_only_rolling all)
+set(full_only_scope_cut all)
+set(full_only_shim_guard other_users_listeners)
+
+# These take longest on one release, in seconds. The others take less than 20.
+set(costs shim_singleton 190 scope 85 scope_fence 75 shim_election 65 global 65 election 55 shim 55 shim_membership 55 door 55
+  shim_discovery 45 discovery 45 tls 40 shim_race 35 shim_many 35 model 30 program 30 frame 25 handshake 25 membership 25
+  page 60 rolling 60 scope_cut 30)
+
+file(GLOB suites CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}/beam beam/*_SUITE.erl)
+list(TRANSFORM suites REPLACE "_SUITE.erl" "")
+list(REMOVE_ITEM suites deploy) # `make deploys` runs it.
+foreach(suite ${suites})
+  set(cost 10)
+  if(";${costs};" MATCHES ";${suite};([0-9]+);")
+    set(cost ${CMAKE_MATCH_1})
+  endif()
+  list(JOIN full_only_${suite} " " full_only)
+  set(environment REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam REMORA_FULL_ONLY=${full_only})
+  if(NOT full_only STREQUAL all)
+    remora_test(suite.${suite} quick ${cost} NEEDS suites
+      ENV ${environment} REMORA_TIER=quick REMORA_LANE=-${suite} RUN test/beam/run.sh ${suite})
+  endif()
+  file(STRINGS beam/${suite}_SUITE.erl runs_on_each_release REGEX "suite\\.hrl|remora_ct:all")
+  if(full_only OR runs_on_each_release)
+    math(EXPR cost "3 * ${cost}")
+    remora_test(suite.${suite}.full full ${cost} NEEDS suites otp
+      ENV ${environment} REMORA_TIER=full REMORA_LANE=-${suite}.full RUN test/beam/run.sh ${suite})
+  endif()
+endforeach()
+
+remora_test(otp.25 full 100 RUN test/otp/run.sh --short 25)
+remora_test(otp.27 full 100 NEEDS otp RUN test/otp/run.sh --short 27)
+remora_test(otp.29 full 100 NEEDS otp RUN test/otp/run.sh --short 29)
+remora_test(otp.package_compiles full 20 COMPUTES NEEDS otp RUN test/support/package_compiles.sh build/otp27 build/otp29)
+
+# ---- The package, its examples and the manual -----------------------------------------------------------------------
+
+set(with_gleam NEEDS gleam ENV BEAMS=${PROJECT_SOURCE_DIR}/build/gleam/beams)
+remora_test(gleam.package quick 75 ${with_gleam} RUN test/gleam/run.sh)
+remora_test(gleam.docs quick 120 ${with_gleam} RUN test/gleam/docs.sh)
+remora_test(examples full 100 ${with_gleam} LOCKS checkout RUN test/support/examples.sh)
+remora_test(readme full 60 LOCKS checkout RUN test/support/readme.sh)
+remora_test(install.prefix full 30 COMPUTES LOCKS checkout RUN test/support/install.sh)
+
+# ---- Everything else ------------------------------------------------------------------------------------------------
+
+remora_units(asan.unit full build/asan/test/unit NEEDS asan)
+remora_test(cost.reconcile full 5 COMPUTES RUN reconcile --limit 10)
+remora_test(cost.instructions full 20 COMPUTES RUN test/bench/instructions.sh)
+remora_test(spin full 100 COMPUTES RUN test/model/run.sh)
