@@ -58,6 +58,18 @@ prints() {
   fi
 }
 
+prints tour <<'END'
+b  discovery: found a@127.0.0.1
+b  global name: sent a page to "printer"
+b  broadcast: sent the news to 2 members
+b  rpc: tour.add(2, 3) on a@127.0.0.1 is 5
+b  monitor: watching the printer
+a  received: a page to print
+a  received: the news
+a is killed with SIGKILL
+b  monitor: the printer is down: the connection to its node is lost
+END
+
 prints two_nodes <<'END'
 connected: True
 the shop is found by its name
