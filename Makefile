@@ -5,13 +5,15 @@ SUITES ?=
 SEED ?= 1
 RUNS ?= 2000
 
-.PHONY: reference all deps build programs run test test-full retest test-list unit sim sim-discovery sim-election sim-membership sim-scopes beam deploys otp-suites asan otp27 otp29 bench fuzz lint fmt clean install help static static-arm64 package deb release-check portable
+.PHONY: reference all deps build programs run test test-full retest test-list api unit sim sim-discovery sim-election sim-membership sim-scopes beam deploys otp-suites asan otp27 otp29 bench fuzz lint fmt clean install help static static-arm64 package deb release-check portable
 all: build
 
 help:
 	@echo "make build    priv/remora, a Release build        make bench   ratios against a raw ei loop and a BEAM node"
 	@echo "make run      a small cluster, shown step by step  make fuzz    each fuzz target for SECONDS_EACH=60"
-	@echo "make test     everything that CI runs              make lint    clang-format and clang-tidy"
+	@echo "make test     the quick tier; T=scope CASE=name    make lint    the linters, on new files or FILES=..."
+	@echo "make test-full  all other tests                    make retest  the tests that failed last time"
+	@echo "make test-list  the names of the tests             make api     adds new entries to the API listing"
 	@echo "make unit     doctest units only                   make fmt     formats the sources"
 	@echo "make sim      simulated clusters, SEED=1 RUNS=2000; build/release/test/sim --seed N --trace shows one"
 	@echo "make sim-discovery  the same of discovery: sources that fail and lie, nodes that die and return"
@@ -58,7 +60,7 @@ select_tests = REMORA_CASE="$${CASE:-$${REMORA_CASE:-}}" test/support/test.sh $$
 test: deps-test programs
 	@$(select_tests) --label-regex quick
 
-test-full: deps-test deps-full programs
+test-full: deps-test deps-full deps-lint programs
 	@$(select_tests) --label-regex full
 
 retest: programs
@@ -113,14 +115,18 @@ bench: deps-test deps-full deps-bench programs
 fuzz: deps-test deps-full
 	@test/fuzz/run.sh $(SECONDS_EACH)
 
-lint: deps-lint programs
-	@test/support/lint.sh
+lint: deps-build deps-lint
+	@test/support/lint.sh $(FILES)
+
+api: build
+	@test/compat/api.sh --add
 
 reference: build
 	@test/support/reference.sh
 
 fmt: deps-lint
 	@git ls-files '*.cpp' '*.hpp' | xargs clang-format -i
+	@test/support/new_files.sh | grep '\.gleam$$' | xargs -r "$$(test/gleam/compiler.sh --required)" format
 
 install: build
 	@cmake --install build/release --prefix $(PREFIX)

@@ -85,6 +85,7 @@ remora_test(setup.gleam quick 1000 PROVIDES gleam RUN test/gleam/build.sh)
 remora_test(setup.otp27 full 1000 PROVIDES otp RUN test/support/otp.sh 27)
 remora_test(setup.otp29 full 1000 PROVIDES otp RUN test/support/otp.sh 29)
 remora_test(setup.asan full 1000 ALONE PROVIDES asan RUN make -s asan)
+remora_test(setup.static full 1000 ALONE PROVIDES static RUN make -s static)
 
 # ---- Common Test ----------------------------------------------------------------------------------------------------
 
@@ -139,11 +140,24 @@ remora_test(gleam.package quick 75 ${with_gleam} RUN test/gleam/run.sh)
 remora_test(gleam.docs quick 120 ${with_gleam} RUN test/gleam/docs.sh)
 remora_test(examples full 100 ${with_gleam} LOCKS checkout RUN test/support/examples.sh)
 remora_test(readme full 60 LOCKS checkout RUN test/support/readme.sh)
+remora_test(demo.without_gleam full 20 ENV GLEAM= RUN test/support/run.sh)
 remora_test(install.prefix full 30 COMPUTES LOCKS checkout RUN test/support/install.sh)
+remora_test(install.sources full 200 COMPUTES RUN test/package/sources.sh)
+remora_test(install.hex full 150 COMPUTES NEEDS static RUN test/package/hex.sh)
+
+# ---- Compatibility with the baseline --------------------------------------------------------------------------------
+
+remora_test(compat.state quick 5 RUN test/compat/state.sh)
+remora_test(compat.api full 15 COMPUTES RUN test/compat/api.sh)
+remora_test(compat.api_breaks full 15 COMPUTES RUN test/compat/api_breaks.sh)
+remora_test(compat.examples full 120 RUN test/compat/examples.sh)
+remora_test(compat.native full 30 COMPUTES NEEDS suites LOCKS checkout ENV REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam
+  RUN test/compat/native.sh)
 
 # ---- Everything else ------------------------------------------------------------------------------------------------
 
 remora_units(asan.unit full build/asan/test/unit NEEDS asan)
 remora_test(cost.reconcile full 5 COMPUTES RUN reconcile --limit 10)
 remora_test(cost.instructions full 20 COMPUTES RUN test/bench/instructions.sh)
+remora_test(lint.findings full 90 COMPUTES RUN test/support/lint_findings.sh)
 remora_test(spin full 100 COMPUTES RUN test/model/run.sh)

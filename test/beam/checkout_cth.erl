@@ -9,6 +9,7 @@ init(_Id, _Opts) ->
               {"REMORA_CALC", "build/release/test/examples/calc"}, {"REMORA_OTP_ROOTS", "build"},
               {"REMORA_IN_OTP", "test/support/in_otp.sh"}, {"REMORA_INTO_OTP", "test/support/into_otp.sh"}],
     [os:putenv(Name, filename:join(Top, Place)) || {Name, Place} <- Places, os:getenv(Name) =:= false],
+    os:getenv("REMORA_OTP") =/= false orelse os:putenv("REMORA_OTP", erlang:system_info(otp_release)),
     {ok, []}.
 
 %% rebar3 compiles from a folder of links.

@@ -16,7 +16,9 @@ fits_hex() { # 8 MiB packed and 64 MiB unpacked; Hex's own library has looked, t
   for tarball in "$packages"/*.tar; do [ "$(stat -c %s "$tarball")" -le $((8 << 20)) ] || return 1; done
 }
 knows_its_programs() {
-  cd "$packages" && grep -q aarch64 remora/priv/programs.sha256 && sha256sum -c remora/priv/programs.sha256
+  cd "$packages" || return 1
+  for platform in ${PLATFORMS:-aarch64}; do grep -q "$platform" remora/priv/programs.sha256 || return 1; done
+  sha256sum -c remora/priv/programs.sha256
 }
 # gleam.toml says which pages there are.
 links_lead_to_pages() {
@@ -32,8 +34,10 @@ serves_a_user() ( # SUITE
   machine=$dir/$suite
   keep_root "$machine" base-files dash coreutils grep sed gawk tar gzip hostname openssl rebar3 elixir erlang-hex
   for folder in src packages home app tmp; do rm -rf "${machine:?}/$folder" && mkdir -m 777 "$machine/$folder"; done
-  (cd "$root" && cp -R --parents README.md erl/gleam.toml erl/examples/hello cnode/package test/package test/support \
-    test/gleam/standins "$machine/src")
+  (cd "$root" && cp -R --parents README.md erl/gleam.toml erl/examples/hello cnode/package test/package test/support "$machine/src")
+  for name in gleam_stdlib gleam_erlang gleam_otp; do
+    mkdir -p "$machine/src/libraries/$name" && cp -R "$libraries/$name/src" "$libraries/$name/gleam.toml" "$machine/src/libraries/$name"
+  done
   cp "$packages"/*.tar "$packages"/*.gz "$machine/packages"
   cp "$gleam" "$machine/usr/bin/gleam"
   ln -sf gawk "$machine/usr/bin/awk"
@@ -48,6 +52,7 @@ serves_a_user() ( # SUITE
 
 gleam=$("$root/test/gleam/compiler.sh")
 [ -n "$gleam" ] || fail "there is no Gleam compiler: put gleam or micromamba into PATH"
+libraries=$("$root/test/gleam/libraries.sh") || exit 1
 check "the packages fit into Hex" fits_hex
 check "they know their programs" knows_its_programs
 check "the pages of the Gleam package link to each other" links_lead_to_pages

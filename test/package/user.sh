@@ -51,10 +51,7 @@ mix_release() (
 
 # Gleam unpacks the package itself, from where it keeps what it has fetched. The code is the first example of README.md.
 gleam_run() (
-  for name in gleam_stdlib gleam_erlang gleam_otp; do
-    mkdir -p "$HOME/$name/src" && printf 'name = "%s"\nversion = "1.0.0"\n' $name >"$HOME/$name/gleam.toml"
-  done
-  cp -R /src/test/gleam/standins/* "$HOME/gleam_erlang/src" # to Gleam nothing in gleam_stdlib has an effect
+  cp -R /src/libraries/* "$HOME"
   tarball=/packages/remora-$version.tar
   checksum=$(sha256sum <"$tarball" | cut -c -64 | tr a-f A-F)
   for name in "remora-$version" "$checksum"; do install -D "$tarball" "$HOME/.cache/gleam/hex/hexpm/packages/$name.tar"; done

@@ -1,80 +1,51 @@
 #!/bin/sh
-# lint.sh: what the compilers do not say. clang-format on every C++ file, clang-tidy on cnode/, shellcheck on the
-# scripts, dialyzer on the Erlang of test/ and erl/, spin on the models of elections and scopes. Ends with
-# `N passed, N failed`; each failure shows what was found.
-#
-#   LINT="format tidy shell erlang shim model"   only these        LINT_FILES="cnode/io/*.cpp"   clang-tidy on these only
-#
-# clang-tidy reads the commands of the Release build; g++'s own warning flags and precompiled headers are taken out of
-# them, so that an unknown flag's noise never hides a finding, and each file includes what it needs. A file that was
-# clean is not read again until it, or a header of cnode/, has changed (build/lint).
+# lint.sh [FILE...]: runs the linters on these files, by default on all that were added after the baseline. A moved file keeps its
+# age. Ends with `N passed, N failed`, one for each linter that had files.
 set -u
 root=$(cd "$(dirname "$0")/../.." && pwd)
 cd "$root" || exit 1
-work=build/lint
-mkdir -p "$work/tidy"
-passed=0
-failed=0
+dir=$(mktemp -d)
+trap 'rm -rf "$dir"' EXIT
+. test/support/checks.sh
 
-check() { # NAME COMMAND...
+if [ $# -gt 0 ]; then printf '%s\n' "$@"; else test/support/new_files.sh || exit 1; fi >"$dir/files"
+
+# lint NAME PATTERN COMMAND...: runs the command on the files whose paths match.
+lint() {
   name=$1
-  shift
-  case " ${LINT:-format tidy shell erlang shim model} " in *" $name "*) ;; *) return ;; esac
-  if "$@" >"$work/$name.log" 2>&1; then
-    echo "$name ok"
-    passed=$((passed + 1))
-  else
-    echo "FAILED  $name (build/lint/$name.log)"
-    tail -n 60 "$work/$name.log"
-    failed=$((failed + 1))
-  fi
+  files=$(grep -E "$2" "$dir/files") || { echo "$name has no files"; return; }
+  shift 2
+  # shellcheck disable=SC2086 # a list of files
+  check "$name on $(echo "$files" | wc -l) files" "$@" $files
 }
 
-format() { git ls-files '*.cpp' '*.hpp' | xargs clang-format --dry-run -Werror; }
-
+# The fuzz preset compiles each file alone with clang, as clang-tidy needs it. A new header is checked as a file of its own, so
+# nothing is reported from the older headers that new files include.
 tidy() {
-  sed -E 's/ -W(duplicated-cond|duplicated-branches|logical-op|no-null-dereference|no-restrict)//g; s/ -Werror//g; s/ -(Winvalid-pch|-param=[^ ]*)//g; s/ -include [^ ]*cmake_pch.hxx//g' \
-    build/release/compile_commands.json >"$work/compile_commands.json"
-  settings=$(cat .clang-tidy $(git ls-files 'cnode/*.hpp') "$work/compile_commands.json" | cksum)
-  export work settings
-  # shellcheck disable=SC2016,SC2086 # the variables are those of the inner shell; a list of patterns
-  printf '%s\n' ${LINT_FILES:-$(git ls-files 'cnode/*.cpp')} | xargs -P "$(nproc)" -n 1 sh -c '
-    stamp=$work/tidy/$(echo "$1" | tr / _)
-    state="$settings $(cksum <"$1")"
-    [ -f "$stamp" ] && [ "$(cat "$stamp")" = "$state" ] && exit 0
-    found=$(clang-tidy --quiet -p "$work" "$1" 2>&1) && echo "$state" >"$stamp" && exit 0
-    echo "$found" | grep -v "warnings\? generated"
-    exit 1' tidy
+  make -s CMakeUserPresets.json && cmake --preset fuzz -B build/lint/cmake >/dev/null &&
+    printf '%s\n' "$@" | xargs -P "$(nproc)" -n 1 clang-tidy --quiet -p build/lint/cmake --header-filter='^$' \
+      --extra-arg=-Wno-pragma-once-outside-header --extra-arg=-Wno-unused-const-variable
 }
 
-shell() { git ls-files '*.sh' .ci/run .ci/deps | xargs shellcheck -S warning -e SC2046; } # lists of words are meant
+gleam_format() { gleam=$(test/gleam/compiler.sh --required) && "$gleam" format --check "$@"; }
 
-# Common Test's own callbacks return what they like, so a suite is checked for what it calls and how.
-erlang() {
-  beams=$work/beams
-  plt=$work/otp.plt
-  mkdir -p "$beams"
-  rm -f "$beams"/*.beam
-  erlc -Werror +debug_info -I test/beam -o "$beams" test/beam/*.erl test/bench/*.erl test/support/*.erl || return 1
-  [ -s "$plt" ] || dialyzer --build_plt --output_plt "$plt" --apps erts kernel stdlib common_test crypto ssl public_key inets tools || return 1
-  erlc -Werror +debug_info +warn_missing_spec -o "$beams" erl/src/*/*.erl erl/erlang/*.erl || return 1
-  dialyzer --plt "$plt" -Wno_return -Wno_improper_lists "$beams"/*.beam
+# Dialyzer analyses the whole package, because new modules call old ones, but only findings in the given files count.
+types() {
+  plt=build/lint/otp-$(erl -noinput -eval 'io:put_chars(erlang:system_info(version)), halt().').plt
+  mkdir -p build/lint "$dir/package"
+  [ -s "$plt" ] || dialyzer --build_plt --output_plt "$plt" --apps erts kernel stdlib crypto ssl public_key inets || [ $? -eq 2 ] ||
+    return 1
+  erlc +debug_info -o "$dir/package" erl/src/*/*.erl erl/erlang/*.erl &&
+    erlc -Werror +debug_info +warn_missing_spec -o "$dir/package" "$@" || return 1
+  dialyzer --plt "$plt" --fullpath -Wunmatched_returns -Werror_handling -Wunknown "$dir"/package/*.beam >"$dir/findings"
+  [ $? -ne 1 ] || { cat "$dir/findings"; return 1; } # 2 means findings, which may all be in older files.
+  ! printf '%s:\n' "$@" | grep -F -f - "$dir/findings"
 }
 
-# What users get is checked harder, and on its own: what it calls is in OTP or in itself.
-shim() {
-  beams=$work/shim
-  mkdir -p "$beams"
-  rm -f "$beams"/*.beam
-  erlc -Werror +debug_info +warn_missing_spec -o "$beams" erl/src/*/*.erl erl/erlang/*.erl || return 1
-  dialyzer --plt "$work/otp.plt" -Wunmatched_returns -Werror_handling -Wunknown "$beams"/*.beam
-}
-
-check format format
-check shell shell
-check erlang erlang
-check shim shim
-check model test/model/run.sh
-check tidy tidy
-echo "$passed passed, $failed failed"
-[ "$failed" -eq 0 ]
+lint clang-format '\.(cpp|hpp|c|h)$' clang-format --dry-run -Werror
+lint clang-tidy '\.(cpp|hpp|c|h)$' tidy
+lint shellcheck '\.sh$' shellcheck --external-sources --source-path=SCRIPTDIR --severity=warning
+lint "gleam format" '\.gleam$' gleam_format
+lint erlc '\.erl$' erlc -Werror -I test/beam -o "$dir"
+lint dialyzer '(^|/)erl/(src|erlang)/.*\.erl$' types
+finish

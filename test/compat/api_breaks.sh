@@ -1,0 +1,34 @@
+#!/bin/sh
+# api_breaks.sh: breaks the API of a copy in each way that api.sh must notice. Ends with `N passed, N failed`.
+set -u
+root=$(cd "$(dirname "$0")/../.." && pwd)
+dir=$(mktemp -d)
+trap 'rm -rf "$dir"' EXIT
+. "$root/test/support/checks.sh"
+
+"$root/test/support/copy_tree.sh" "$dir/tree"
+cd "$dir/tree/erl" || exit 1
+sed -i 's/^pub fn get_node_basename(/fn get_node_basename(/; s/^\(pub fn refresh(\)within /\1timeout /' src/remora.gleam
+sed -i 's/^pub type Conflict {/&\n  Planted/' src/remora/registry.gleam
+printf '\npub fn planted() -> Nil {\n  Nil\n}\n' >>src/remora/registry.gleam
+sed -i 's|^\(-export(\[\)locate/1, |\1|' src/companion/remora_binary.erl
+cat >"$dir/remora" <<END
+#!/bin/sh
+"$root/priv/remora" "\$@" 2>&1 | grep -vE '^  (undrain|--watch) |^#name-lease |remora_peer_up'
+END
+chmod +x "$dir/remora"
+
+fails() { ! REMORA_BIN=$dir/remora "$root/test/compat/api.sh" "$dir/tree" >"$dir/report" 2>&1; }
+reports() { grep -F "$1" "$dir/report" || { cat "$dir/report"; return 1; }; }
+
+check "the check fails" fails
+check "a removed Gleam function" reports "gone or changed: gleam remora fn get_node_basename("
+check "a changed label" reports "gone or changed: gleam remora fn refresh(within: "
+check "a new constructor" reports "gone or changed: gleam remora/registry type Conflict/0"
+check "a function that is not listed" reports "not listed: gleam remora/registry fn planted()"
+check "a removed Erlang export" reports "gone or changed: erlang remora_binary function locate/1"
+check "a removed command" reports "gone or changed: command remora undrain"
+check "a removed flag" reports "gone or changed: flag remora status --watch"
+check "a removed TOML key" reports "gone or changed: toml election.name-lease"
+check "a removed metric" reports "gone or changed: metric remora_peer_up gauge"
+finish

@@ -1,0 +1,65 @@
+#!/bin/sh
+# sources.sh: new projects depend on remora's sources in each way that the manual names, and start a companion. run.sh tests the
+# packages for Hex. Ends with `N passed, N failed`.
+set -u
+root=$(cd "$(dirname "$0")/../.." && pwd)
+dir=$(mktemp -d)
+. "$root/test/support/checks.sh"
+. "$root/test/support/epmd.sh"
+trap 'stop_epmd; rm -rf "$dir"' EXIT
+trap 'exit 130' INT TERM
+
+# A repository of the working tree, so that uncommitted changes are tested too.
+make_repository() {
+  "$root/test/support/copy_tree.sh" "$dir/remora" && cd "$dir/remora" && git init -q -b main && git add -A &&
+    git -c user.name=test -c user.email=test@localhost commit -q -m "The working tree"
+}
+
+# Each project must find the program through its dependency, and not through REMORA_BIN or the user's home.
+starts_a_companion() { # COMMAND...
+  HOME=$dir/home "$@" >"$dir/printed" 2>&1 </dev/null
+  cat "$dir/printed"
+  grep -q "every node finds the printer" "$dir/printed"
+}
+
+mix_project() ( # NAME OPTIONS
+  cp -R "$root/test/package/mix" "$dir/$1" && cd "$dir/$1" && sed -i "s|{:remora, [^}]*}|{:remora, $2}|" mix.exs &&
+    mix deps.get && mix compile && starts_a_companion elixir --name "$1@127.0.0.1" -S mix run
+)
+
+rebar3_by_git() (
+  cp -R "$root/test/package/rebar3" "$dir/rebar3" && cd "$dir/rebar3" &&
+    echo "{deps, [{remora, {git, \"file://$dir/remora\", {branch, \"main\"}}}]}." >rebar.config && rebar3 compile &&
+    starts_a_companion erl -noinput -name rebar3@127.0.0.1 -pa _build/default/lib/*/ebin \
+      -eval 'io:format("~p~n", [application:ensure_all_started(shop)]), halt(1).'
+)
+
+# The code is the first example of README.md.
+gleam_by_path() (
+  gleam=$("$root/test/gleam/compiler.sh" --required) && "$root/test/gleam/project.sh" "$root/erl/examples/hello" "$dir/gleam" &&
+    cd "$dir/gleam" && sed '1,/^```gleam$/d; /^```$/,$d' "$root/README.md" >src/hello.gleam && starts_a_companion "$gleam" run
+)
+
+has_priv() { [ -f "$dir/remora/erl/priv/remora.toml" ]; }
+
+# The suites of the package are those that call it.
+rebar3_lists_every_suite() {
+  grep -lE 'shim_ct|shimnode|remora_(sup|scope|registry|install|singleton)' "$root"/test/beam/*_SUITE.erl | while read -r file; do
+    suite=$(basename "$file" .erl)
+    [ "$suite" = deploy_SUITE ] || grep -qw "$suite" "$root/rebar.config" || { echo "rebar.config lacks $suite"; exit 1; }
+  done
+}
+
+unset REMORA_BIN
+MIX_REBAR3=$(command -v rebar3)
+export MIX_REBAR3
+mkdir "$dir/home"
+start_epmd || exit 1
+(make_repository) || exit 1
+check "a clone has priv/" has_priv
+check "rebar3 ct has every suite of the package" rebar3_lists_every_suite
+check "mix, by path" mix_project path "path: \"$root/erl\""
+check "mix, by git" mix_project git "git: \"file://$dir/remora\", branch: \"main\""
+check "rebar3, by git" rebar3_by_git
+check "Gleam, by path" gleam_by_path
+finish
