@@ -1,5 +1,5 @@
 %%% @doc Which nodes are alive, by SWIM: the companions probe each other by datagrams, so that a node that hangs is
-%%% known to all of them in about a second, whatever its connections say.
+%%% known to all of them in a few seconds, whatever its connections say.
 %%%
 %%% ```
 %%% {ok, _} = remora:start_link(#{membership => #{interval => 200}}),

@@ -1,5 +1,5 @@
 //// Which nodes are alive, by SWIM: the companions probe each other by
-//// datagrams, so a node that hangs is known to all of them in about a second,
+//// datagrams, so a node that hangs is known to all of them in a few seconds,
 //// whatever its connections say.
 ////
 //// ```gleam
