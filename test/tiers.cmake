@@ -136,7 +136,7 @@ remora_test(otp.package_compiles full 20 COMPUTES NEEDS otp RUN test/support/pac
 # ---- The package, its examples and the manual -----------------------------------------------------------------------
 
 set(with_gleam NEEDS gleam ENV BEAMS=${PROJECT_SOURCE_DIR}/build/gleam/beams)
-remora_test(gleam.package quick 75 ${with_gleam} RUN test/gleam/run.sh)
+remora_test(gleam.package quick 75 RUN test/gleam/run.sh)
 remora_test(gleam.docs quick 120 ${with_gleam} RUN test/gleam/docs.sh)
 remora_test(examples full 100 ${with_gleam} LOCKS checkout RUN test/support/examples.sh)
 remora_test(readme full 60 LOCKS checkout RUN test/support/readme.sh)

@@ -34,11 +34,21 @@ if [ "$REMORA_NUT" = remora ]; then
   done
 fi
 
+changed() { # SOURCE...
+  for source in "$@"; do
+    beam=${source##*/}
+    # shellcheck disable=SC3013 # dash has -nt
+    [ "$beams/${beam%.erl}.beam" -nt "$source" ] || echo "$source"
+  done
+}
 [ -n "${REMORA_BEAMS:-}" ] || {
-  rm -rf "$beams"
+  # A new or deleted module, a changed header or another OTP means that everything is compiled again.
+  inputs=$({ ls "$here"/*.erl "$root"/erl/src/*/*.erl; find "$here" "$root/erl/src" -name '*.hrl' -exec cat {} +; cat "$0" "$(command -v erl)"; } | cksum)
+  [ "$(cat "$beams/inputs" 2>/dev/null)" = "$inputs" ] || rm -rf "$beams"
   mkdir -p "$beams"
-  erlc -Werror +debug_info -I "$here" -o "$beams" "$here"/*.erl
-  erlc -Werror +debug_info +warn_missing_spec -o "$beams" "$root"/erl/src/*/*.erl "$root"/erl/erlang/*.erl
+  changed "$here"/*.erl | xargs -r erlc -Werror +debug_info -I "$here" -o "$beams"
+  changed "$root"/erl/src/*/*.erl "$root"/erl/erlang/*.erl | xargs -r erlc -Werror +debug_info +warn_missing_spec -o "$beams"
+  echo "$inputs" >"$beams/inputs"
 }
 [ "${1:-}" != --compile ] || exit 0
 rm -rf "$logs"

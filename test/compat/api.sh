@@ -28,12 +28,13 @@ sort -o "$dir/found" "$dir/found"
 sort "$listing" | comm -23 - "$dir/found" >"$dir/gone"
 sort "$listing" | comm -13 - "$dir/found" >"$dir/new"
 sed 's/^/gone or changed: /' "$dir/gone"
-sed 's/^/not listed: /' "$dir/new"
+[ -n "$add" ] || sed 's/^/not listed: /' "$dir/new"
 if [ -s "$dir/gone" ]; then
   echo "FAILED  the released API must keep working: restore these entries, and add and deprecate instead"
   exit 1
 elif [ -n "$add" ]; then
   cp "$dir/found" "$listing"
+  sed 's/^/added: /' "$dir/new"
 elif [ -s "$dir/new" ]; then
   echo "FAILED  run \`make api\` to add the new entries to test/compat/api.txt"
   exit 1

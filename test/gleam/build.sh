@@ -1,13 +1,14 @@
 #!/bin/sh
-# build.sh: compiles the Gleam package of erl/, its examples, the examples in its documentation and its tests with Gleam's own
-# compiler, and all Erlang with erlc; leaves the beams in build/gleam/beams. Says what is wrong, and ends with 1, otherwise.
+# build.sh [DIRECTORY]: compiles the Gleam package of erl/, its examples, the examples in its documentation and its tests with Gleam's own
+# compiler, and all Erlang with erlc; leaves the beams in DIRECTORY/beams, by default build/gleam/beams. Says what is
+# wrong, and ends with 1, otherwise.
 #
 # compiler.sh finds the compiler and libraries.sh its libraries. Where there is no compiler, npm brings an old one, once, which
 # uses the stand-ins: package-lock.json says which, with its checksum.
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
 here=$root/test/gleam
-work=$root/build/gleam
+work=${1:-$root/build/gleam}
 out=$work/out
 beams=$work/beams
 

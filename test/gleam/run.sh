@@ -5,7 +5,7 @@
 # Without a Gleam compiler it runs the same tests from the beams that build.sh makes with an old compiler and stand-ins.
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
-work=$root/build/gleam
+work=$root/build/gleam-test
 REMORA_BIN=$(realpath "${REMORA_BIN:-$root/priv/remora}")
 export REMORA_BIN
 gleam=$("$root/test/gleam/compiler.sh")
@@ -13,10 +13,10 @@ gleam=$("$root/test/gleam/compiler.sh")
 set -- "$@" ${REMORA_CASE:-}
 
 if [ -n "$gleam" ]; then
-  "$root/test/gleam/project.sh" "$root/erl" "$work/package"
-  cd "$work/package"
+  "$root/test/gleam/project.sh" "$root/erl" "$work"
+  cd "$work"
   exec "$gleam" test -- "$@"
 fi
-[ -n "${BEAMS:-}" ] || "$root/test/gleam/build.sh"
+"$root/test/gleam/build.sh" "$work"
 cd "$work"
-exec erl +Bd -noinput -pa "${BEAMS:-$work/beams}" -s remora_test main -extra "$@"
+exec erl +Bd -noinput -pa "$work/beams" -s remora_test main -extra "$@"

@@ -5,11 +5,18 @@ root=$(cd "$(dirname "$0")/../.." && pwd)
 report=$root/build/release/ctest.xml
 export TMPDIR="$root/build/tmp" UBSAN_OPTIONS=print_stacktrace=1
 unset MAKEFLAGS MAKELEVEL # Tests that run make must not inherit the variables of `make test`.
+failures=$root/build/release/Testing/Temporary/LastTestsFailed.log
+# Without this file, ctest's --rerun-failed runs every test of both tiers.
+if [ "${1:-}" = --rerun-failed ] && [ ! -s "$failures" ]; then
+  echo "No failed test is left to run again."
+  exit 0
+fi
 rm -rf "$TMPDIR" "$report"
 mkdir -p "$TMPDIR"
 
 ctest --test-dir "$root/build/release" --parallel "${CTEST_PARALLEL_LEVEL:-$((4 * $(nproc)))}" --output-on-failure \
   --no-tests=error --output-junit "$report" --test-output-truncation head "$@"
 code=$?
+[ "$code" -ne 0 ] || rm -f "$failures"
 touch "$report"
 awk -f "$root/test/support/count.awk" "$report" && [ "$code" -eq 0 ]
