@@ -789,7 +789,8 @@ start_a_node_again(Config) ->
 
 %% A VM as `gleam run' starts it.
 no_node(Config) ->
-    {ok, Peer, _} = peer:start_link(#{connection => standard_io, args => ["-pa", filename:dirname(code:which(remora_sup))],
+    Path = [filename:dirname(code:which(Module)) || Module <- [remora_sup, ?MODULE]], % rebar3 keeps them apart.
+    {ok, Peer, _} = peer:start_link(#{connection => standard_io, args => ["-pa" | Path],
                                       env => [{"ERL_EPMD_PORT", integer_to_list(remora_ct:epmd_port(Config))}]}),
     Peer.
 
