@@ -5,7 +5,7 @@ SUITES ?=
 SEED ?= 1
 RUNS ?= 2000
 
-.PHONY: reference all deps build programs run test test-full retest test-list api unit sim sim-discovery sim-election sim-membership sim-scopes beam deploys otp-suites asan otp27 otp29 bench fuzz lint fmt clean install help static static-arm64 package deb release-check portable
+.PHONY: reference all deps build programs run test test-full retest test-list api model unit sim sim-discovery sim-election sim-membership sim-scopes beam deploys otp-suites asan otp27 otp29 bench fuzz lint fmt clean install help static static-arm64 package deb release-check portable
 all: build
 
 help:
@@ -22,6 +22,7 @@ help:
 	@echo "make sim-scopes     the same of native scopes: connections that fail, companions that hang, die and return"
 	@echo "make beam     Common Test, SUITES=\"link call\"      make otp27 otp29  newer OTPs beside the machine's own"
 	@echo "make deploys  a singleton through rolling restarts of five VMs, ROUNDS=20; for half an hour"
+	@echo "make model    spin on the models of elections and scopes, for a quarter of an hour"
 	@echo "make otp-suites  OTP's own test suites with native nodes as their peers, for most of an hour"
 	@echo "make install  PREFIX=/usr/local                    make clean   removes build/ and priv/remora"
 	@echo "make static   a program for any Linux              make static-arm64  the same for 64-bit ARM"
@@ -117,6 +118,9 @@ fuzz: deps-test deps-full
 
 lint: deps-build deps-lint
 	@test/support/lint.sh $(FILES)
+
+model: deps-model
+	@test/model/run.sh
 
 api: build
 	@test/compat/api.sh --add
