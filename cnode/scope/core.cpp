@@ -48,6 +48,7 @@ std::optional<base::time_point> core::next_deadline() const {
   each_peer([&](peer const& p) {
     at(p.until);
     at(p.ack_at);
+    at(p.retry_at);
     if (p.sweep) at(now_);
   });
   return when;
@@ -64,6 +65,7 @@ void core::on(tick const& /*e*/) {
     else if (p.until && now_ >= *p.until)
       drop_all(p, reason::gone);
     if (p.ack_at && now_ >= *p.ack_at) acknowledge(p, true);
+    if (p.retry_at && now_ >= *p.retry_at) retry(p);
     if (p.sweep) sweep(p);
     forget_if_empty(p);
   });

@@ -202,6 +202,7 @@ private:
   void on(peer& p, bye const& m);
   void on(peer& p, none const& m);
   void ask(peer& p);
+  void retry(peer& p);
   void stop_following(peer& p);
   bool carry_out(peer& p, operation const& o, std::uint64_t seq);
   void fetch(peer& p, bucket_sums const& theirs);

@@ -14,6 +14,8 @@ namespace remora::scope {
 namespace {
 constexpr std::size_t ack_every = 16; // messages; a window has more
 constexpr auto ack_pause = std::chrono::milliseconds(100);
+constexpr auto retry_backoff_min = std::chrono::milliseconds(500); // It is below the default claim_wait.
+constexpr base::duration retry_backoff_max = std::chrono::seconds(30);
 
 // Is the entry still the claim that was made with this stamp, and shown to nobody?
 bool still_waits(entry const& e, owner_id owner, std::uint64_t stamp) {
@@ -24,15 +26,27 @@ bool still_waits(entry const& e, owner_id owner, std::uint64_t stamp) {
 void core::ask(peer& p) {
   stop_following(p);
   p.session = p.fetch = ++last_session_;
+  p.retry_backoff = retry_backoff_min;
+  p.retry_at = now_ + p.retry_backoff;
   emit(send{
       p.node,
       write_(have{
           .session = p.session, .self = log_.incarnation(), .incarnation = p.incarnation, .seq = p.seq})});
 }
 
+// A node drops the request if it has not started any scope yet, although the connection stays up. Each retry begins a new
+// session, so the backoff must grow until a slow peer's answer can arrive in time.
+void core::retry(peer& p) {
+  auto const backoff = std::min(2 * p.retry_backoff, retry_backoff_max);
+  ask(p);
+  p.retry_backoff = backoff;
+  p.retry_at = now_ + backoff;
+}
+
 // What is still missing is not behind the last operation.
 void core::stop_following(peer& p) {
   p.open = false;
+  p.retry_at.reset();
   p.asks_again = false;
   p.ack_at.reset();
   p.unacknowledged = 0;
@@ -55,6 +69,7 @@ void core::on(peer& p, log_begins const& m) {
   }
   bool const before = p.caught_up();
   p.open = true;
+  p.retry_at.reset();
   p.target = m.seq;
   if (std::exchange(p.marked, false)) emit(unreachable{.node = p.node, .vm = p.vm, .now = false});
   if (m.sums) {

@@ -45,7 +45,9 @@ struct core::peer {
 
   // Its log.
   std::uint32_t session = 0;
-  bool open = false; // it has answered in this session
+  bool open = false;                          // it has answered in this session
+  std::optional<base::time_point> retry_at{}; // Without an answer by then, the request is sent again.
+  base::duration retry_backoff{};
   etf::atom vm{};
   std::uint64_t incarnation = 0;
   std::uint64_t seq = 0;

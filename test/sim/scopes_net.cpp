@@ -148,6 +148,7 @@ void scopes_net::feed(index n, scope::event const& e) {
     if (auto const* const s = std::get_if<scope::send>(&effect)) {
       auto const to = find(s->to);
       if (!to || !connected(n, *to)) continue;
+      if (std::holds_alternative<scope::peer_up>(e) && chance(10)) continue; // The peer had no scope yet.
       auto message = s->message;
       auto copies = tamper ? tamper(n, *to, message) : 1;
       for (messages_ += copies; copies > 0; --copies)

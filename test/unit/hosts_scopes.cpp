@@ -155,6 +155,21 @@ TEST_CASE("hosts: a node without the scope, and one that starts it later") {
   CHECK(n.ask("c@h", "{scopes,{find,s,k}}") == "{error,{no_scope,s}}");
 }
 
+// The first request of a reaches b before b has any scope, and a replaces the monitor that would have said so.
+TEST_CASE("hosts: two nodes that start their scopes while packets are late see each other's entries") {
+  nodes n({"a@h", "b@h"});
+  n.w().stall("b@h", "a@h", true);
+  n.ask("a@h", "{scopes,{start,s,#{}}}");
+  n.ask("b@h", "{scopes,{start,s,#{}}}");
+  n.ask("b@h", "{scopes,{start,t,#{}}}");
+  n.ask("a@h", "{scopes,{start,t,#{}}}");
+  n.w().stall("b@h", "a@h", false);
+  n.w().pass(1s);
+  auto const pid = n.process("b@h");
+  CHECK(n.ask("b@h", fmt::format("{{put_name,s,k,{},[],arbitrated}}", pid)) == "ok");
+  CHECK(n.ask("a@h", "{scopes,{find,s,k}}") == fmt::format("{{ok,{},[]}}", pid));
+}
+
 TEST_CASE("hosts: what is no request of native scopes, and what is beyond a limit") {
   nodes n({"a@h"});
   CHECK(n.ask("a@h", "{scopes,{start,s,#{grace=>-1}}}") ==

@@ -432,6 +432,25 @@ TEST_CASE("scope: a companion that is started again and told the same changes no
   CHECK(c.bytes < 4'096);
 }
 
+TEST_CASE("scope: a peer that never answers is asked with backoff, and one that has answered is not") {
+  cluster c({"a"});
+  c.start("b");
+  c.keeps_sent = true;
+  auto const requests_of_a = [&] {
+    return std::ranges::count_if(c.sent, [](auto const& one) {
+      return one.first.first == "a" && etf::print(one.second).find("{have,") != std::string::npos;
+    });
+  };
+  c.deaf.insert({"a", "b"});
+  c.connect("a", "b");
+  c.pass(70s);
+  CHECK(requests_of_a() == 8); // At 0, 0.5, 1.5, 3.5, 7.5, 15.5, 31.5 and 61.5 s.
+  c.deaf.clear();
+  c.pass(70s);
+  CHECK(requests_of_a() == 8);
+  CHECK(c.at("a").follows(etf::atom("b@h")) == c.at("b").log_here());
+}
+
 TEST_CASE("scope: a companion that is connected before its scope begins again changes nothing at others") {
   for (auto const* const says : {"none", "noproc"}) {
     cluster c({"a", "b"});
