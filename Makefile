@@ -55,8 +55,10 @@ run: deps-run build
 	@cmake --build build/release --target calc
 	@test/support/run.sh
 
-# T and CASE reach the shell as variables, so that they need no quoting here.
-select_tests = REMORA_CASE="$${CASE:-$${REMORA_CASE:-}}" test/support/test.sh $${T:+--tests-regex "$$T"}
+# T and CASE reach the shell unexpanded and as variables, so that a `$` or a quote in them keeps its meaning.
+test test-full: export REMORA_TESTS := $(value T)
+test test-full: export REMORA_CASE := $(value CASE)
+select_tests = test/support/test.sh $${REMORA_TESTS:+--tests-regex "$$REMORA_TESTS"}
 
 test: deps-test programs
 	@$(select_tests) --label-regex quick
