@@ -91,7 +91,8 @@ remora_test(setup.static full 1000 ALONE PROVIDES static RUN make -s static)
 
 # The quick tier runs each suite on the machine's OTP. The full tier runs it on the other releases, and runs the cases and groups
 # that are named here: they need root, Chromium or Prometheus, or take minutes. `all` is the whole suite.
-set(full_only_discovery epmd_of_other_hosts multicast_with_secret multicast_of_ipv6 partition_heals)
+set(full_only_discovery epmd_of_other_hosts multicast_with_secret multicast_of_ipv6 partition_heals attempts_leave_nothing)
+set(full_only_door cookie_on_stdin)
 set(full_only_election hosts read_only_disk)
 set(full_only_face metrics_are_clean prometheus_scrapes alerts_and_dashboard)
 set(full_only_membership hosts)
@@ -99,6 +100,7 @@ set(full_only_page all)
 set(full_only_program cookie_of_somebody_else silent_name_server)
 set(full_only_rolling all)
 set(full_only_scope_cut all)
+set(full_only_shim cookie_is_hidden)
 set(full_only_shim_guard other_users_listeners)
 
 # These take longest on one release, in seconds. The others take less than 20.
