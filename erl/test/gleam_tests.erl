@@ -5,7 +5,7 @@
 %%
 %% A test is run in a process of its own and passes when that ends in order. Names narrow it to some modules or functions.
 -module(gleam_tests).
--export([run/1, one/2, with_companion/1, beams/1]).
+-export([run/1, one/2, with_companion/1, beams/1, dir/0]).
 
 -define(TEST_MS, 300_000).
 

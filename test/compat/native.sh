@@ -8,13 +8,7 @@ dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 
 git -C "$root" show "$baseline:test/examples/calc.cpp" >"$dir/calc.cpp"
-cat >"$dir/CMakeLists.txt" <<'END'
-cmake_minimum_required(VERSION 3.25)
-project(baseline LANGUAGES CXX)
-find_package(remora 0.2 REQUIRED)
-add_executable(calc calc.cpp)
-target_link_libraries(calc PRIVATE remora::remora)
-END
+cp "$root/test/support/outside/CMakeLists.txt" "$dir"
 cmake --install "$root/build/release" --prefix "$dir/prefix" >/dev/null
 cmake -S "$dir" -B "$dir/build" -G Ninja -DCMAKE_PREFIX_PATH="$dir/prefix"
 cmake --build "$dir/build"

@@ -2,7 +2,7 @@
 %% that the package calls exist. compile.mjs has listed both in REMORA_GLEAM_OUT. Names select examples by their module.
 -module(gleam_docs).
 -export([run/1, settle/1]).
--import(gleam_tests, [one/2, with_companion/1, beams/1]).
+-import(gleam_tests, [one/2, with_companion/1, beams/1, dir/0]).
 
 -define(EXAMPLE_MS, 300_000).
 
@@ -86,5 +86,3 @@ sleeps_forever(Pid) ->
 out(Name) ->
     {ok, Terms} = file:consult(filename:join(os:getenv("REMORA_GLEAM_OUT"), Name)),
     Terms.
-
-dir() -> filename:dirname(code:which(?MODULE)).

@@ -50,8 +50,7 @@ serves_a_user() ( # SUITE
     chroot --userspec=65532:65532 "$0" /src/test/package/user.sh' "$machine"
 )
 
-gleam=$("$root/test/gleam/compiler.sh")
-[ -n "$gleam" ] || fail "there is no Gleam compiler: put gleam or micromamba into PATH"
+gleam=$("$root/test/gleam/compiler.sh" --required) || exit 1
 libraries=$("$root/test/gleam/libraries.sh") || exit 1
 check "the packages fit into Hex" fits_hex
 check "they know their programs" knows_its_programs

@@ -47,13 +47,7 @@ says_its_version() {
 builds_outside() {
   mkdir -p "$dir/outside"
   cp "$prefix/share/doc/remora/examples/calc.cpp" "$dir/outside"
-  cat >"$dir/outside/CMakeLists.txt" <<'CMAKE'
-cmake_minimum_required(VERSION 3.25)
-project(outside LANGUAGES CXX)
-find_package(remora 0.2 REQUIRED)
-add_executable(calc calc.cpp)
-target_link_libraries(calc PRIVATE remora::remora)
-CMAKE
+  cp "$root/test/support/outside/CMakeLists.txt" "$dir/outside"
   cmake -S "$dir/outside" -B "$dir/outside/build" -G Ninja -DCMAKE_PREFIX_PATH="$prefix" -DCMAKE_BUILD_TYPE=Release \
     -DCMAKE_CXX_FLAGS="-Wall -Wextra -Wpedantic -Werror" && cmake --build "$dir/outside/build"
 }
