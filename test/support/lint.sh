@@ -46,6 +46,7 @@ lint clang-format '\.(cpp|hpp|c|h)$' clang-format --dry-run -Werror
 lint clang-tidy '\.(cpp|hpp|c|h)$' tidy
 # SC2119 objects to leaving out optional arguments, and SC2317 takes functions that `check` or a trap calls for unreachable.
 lint shellcheck '\.sh$' shellcheck --external-sources --source-path=SCRIPTDIR --exclude=SC2119,SC2317
+lint flake8 '\.py$' flake8
 lint "gleam format" '\.gleam$' gleam_format
 lint erlc '\.erl$' erlc -Werror -I test/beam -o "$dir"
 lint dialyzer '(^|/)erl/(src|erlang)/.*\.erl$' types

@@ -24,6 +24,7 @@ check "clean files pass" accepts_clean_files
 check clang-format finds format.cpp 'int  f();' clang-format-violations
 check clang-tidy finds tidy.hpp 'struct BadName {};' readability-identifier-naming
 check shellcheck finds script.sh '#!/bin/sh\ncd somewhere\nls' SC2164
+check flake8 finds unused.py 'import os' F401
 check "gleam format" finds format.gleam 'pub fn  main() { Nil }' "FAILED  gleam format"
 check erlc finds unused.erl '-module(unused).\nf() -> ok.' "f/0 is unused"
 check "missing -spec" finds erl/src/untyped.erl '-module(untyped).\n-export([f/0]).\nf() -> ok.' "missing specification"
