@@ -4,8 +4,9 @@ SECONDS_EACH ?= 60
 SUITES ?=
 SEED ?= 1
 RUNS ?= 2000
+MINUTES ?= 5
 
-.PHONY: reference all deps build programs run test test-full retest test-list api model unit sim sim-discovery sim-election sim-membership sim-scopes beam deploys otp-suites asan otp27 otp29 bench fuzz lint fmt clean install help static static-arm64 package deb release-check portable
+.PHONY: reference all deps build programs run test test-full retest test-list api model unit sim sim-discovery sim-election sim-membership sim-scopes beam chaos deploys otp-suites asan otp27 otp29 bench fuzz lint fmt clean install help static static-arm64 package deb release-check portable
 all: build
 
 help:
@@ -21,6 +22,7 @@ help:
 	@echo "make sim-membership  detection times, traffic and false deaths of membership, up to 10,000 members"
 	@echo "make sim-scopes     the same of native scopes: connections that fail, companions that hang, die and return"
 	@echo "make beam     Common Test, SUITES=\"link call\"      make otp27 otp29  newer OTPs beside the machine's own"
+	@echo "make chaos    random faults in a cluster of real VMs, SEED=1 MINUTES=5; needs root"
 	@echo "make deploys  a singleton through rolling restarts of five VMs, ROUNDS=20; for half an hour"
 	@echo "make model    spin on the models of elections and scopes, for a quarter of an hour"
 	@echo "make otp-suites  OTP's own test suites with native nodes as their peers, for most of an hour"
@@ -96,6 +98,9 @@ sim-scopes: programs
 
 beam: programs otp27 otp29
 	@test/beam/run.sh $(SUITES)
+
+chaos: deps-chaos build
+	@test/chaos/run.sh --seed $(SEED) --minutes $(MINUTES)
 
 deploys: ROUNDS = 20
 deploys: programs otp27 otp29

@@ -135,6 +135,19 @@ remora_test(otp.27 full 100 NEEDS otp RUN test/otp/run.sh --short 27)
 remora_test(otp.29 full 100 NEEDS otp RUN test/otp/run.sh --short 29)
 remora_test(otp.package_compiles full 20 COMPUTES NEEDS otp RUN test/support/package_compiles.sh build/otp27 build/otp29)
 
+# ---- Fault injection ------------------------------------------------------------------------------------------------
+
+# Each cluster runs with the default leases, so it takes four slots, and only one runs at a time. The seed plays a fixed number
+# of rounds, so that a busy machine gets the same faults.
+set(one_cluster COMPUTES LOCKS chaos)
+remora_test(chaos.checker full 35 ${one_cluster} RUN test/chaos/run.sh --self-test)
+remora_test(chaos.seed full 60 ${one_cluster} RUN test/chaos/run.sh --seed 1 --rounds 3 --only healing)
+file(GLOB scenarios CONFIGURE_DEPENDS chaos/scenarios/*.steps)
+foreach(script ${scenarios})
+  get_filename_component(scenario ${script} NAME_WE)
+  remora_test(chaos.${scenario} full 70 ${one_cluster} RUN test/chaos/run.sh --script ${script})
+endforeach()
+
 # ---- The package, its examples and the manual -----------------------------------------------------------------------
 
 set(with_gleam NEEDS gleam ENV BEAMS=${PROJECT_SOURCE_DIR}/build/gleam/beams)

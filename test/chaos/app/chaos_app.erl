@@ -1,0 +1,44 @@
+%% The application under test on one host: remora and a singleton under one supervisor, as the documentation shows them.
+%% The application only records what it sees. The checkers run outside the cluster, where no fault reaches them.
+-module(chaos_app).
+-behaviour(application).
+-behaviour(supervisor).
+
+-export([main/0, setting/1, has_first_supervisor/0]).
+-export([start/2, stop/1, init/1]).
+
+%% The control connection comes last, because the harness takes it as the sign that the VM has booted.
+main() ->
+    ok = application:load({application, chaos, [{mod, {?MODULE, []}}, {vsn, "1"}, {applications, [kernel, stdlib]}]}),
+    case application:start(chaos, permanent) of
+        ok ->
+            persistent_term:put(first_supervisor, whereis(remora_sup)),
+            chaos_workload:init(),
+            chaos_subscriber:start(),
+            chaos_tables:start_scopes(),
+            chaos_workload:start(setting(workers)),
+            chaos_control:start(setting(control_socket));
+        {error, Reason} ->
+            chaos_log:history(boot_failed, #{reason => chaos_log:text(Reason)}),
+            halt(3)
+    end.
+
+%% The harness passes each setting as `-chaos Key Value'.
+setting(Key) ->
+    {ok, Value} = application:get_env(chaos, Key),
+    Value.
+
+has_first_supervisor() -> whereis(remora_sup) =:= persistent_term:get(first_supervisor).
+
+start(_Type, _Arguments) -> supervisor:start_link({local, ?MODULE}, ?MODULE, []).
+
+stop(_State) -> ok.
+
+init([]) -> {ok, {#{strategy => rest_for_one}, [remora:child_spec(options()), chaos_singleton:child_spec()]}}.
+
+%% Failure detection, elections and leases keep their default timing, because that is what users run.
+options() ->
+    #{discovery => #{sources => [{nodes, setting(nodes)}]},
+      membership => #{},
+      election => #{voters => setting(voters), state_dir => filename:absname("state")},
+      drain_timeout => 5_000}.

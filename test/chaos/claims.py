@@ -1,0 +1,132 @@
+"""A model of the entries that each process must have, may have and must not have, given what remora told it."""
+import enum
+from collections import defaultdict, namedtuple
+from dataclasses import dataclass, field
+
+from records import Problem, error_of, host_of, is_ok, vm_of
+
+# After these errors a registration may exist all the same.
+UNCERTAIN_ERRORS = ('timeout', 'not_running', 'already_named')
+ABSENT_ERRORS = ('not_there', 'not_joined')
+# A failed unregister may still take effect for this many seconds, and one whose caller died for that many.
+FAILED_UNREGISTER_SECONDS = 30
+ANNOUNCED_UNREGISTER_SECONDS = 1
+
+# Updating or unregistering a name acts on whoever has it by then, who may not be the caller.
+Write = namedtuple('Write', 'operation pid effective_until')
+
+
+class Has(enum.Enum):
+    NO = enum.auto()
+    MAYBE = enum.auto()
+    YES = enum.auto()
+
+
+@dataclass
+class Claim:
+    """What is known about the entry of one process under one key."""
+    since: float
+    has: Has = Has.NO
+    possible_metadata: set = field(default_factory=set)
+    was_unregistered: bool = False
+
+
+class Claims:
+    def __init__(self):
+        self._claims = {}
+        self._writes = defaultdict(list)
+
+    # ---- Following the history ----
+
+    def read(self, record):
+        match record.type:
+            case 'call' if record.operation == 'register':
+                self._register(record, self._claim_of(record))
+            case 'call' if record.operation == 'update':
+                self._update(record, self._claim_of(record))
+            case 'call' if record.operation == 'unregister':
+                self._unregister(record, self._claim_of(record))
+            case 'unregistering':
+                self._add_write(record, 'unregister', ANNOUNCED_UNREGISTER_SECONDS)
+            case 'name_conflict':
+                self._doubt(record, lambda pid: pid == record.pid)
+            case 'name_lost':
+                self._doubt(record, lambda pid: host_of(pid) == host_of(record.pid))
+
+    def _claim_of(self, call):
+        return self._claims.setdefault((call.table, call.key, call.pid), Claim(since=call.began))
+
+    def _register(self, call, claim):
+        if is_ok(call.result):
+            if claim.has != Has.MAYBE:
+                claim.possible_metadata.clear()
+            claim.possible_metadata.add(call.metadata)
+            claim.has, claim.since = Has.YES, call.began
+        elif error_of(call.result) in UNCERTAIN_ERRORS and call.table != 'pg':  # remora undoes a failed pg join.
+            claim.possible_metadata.add(call.metadata)
+            if claim.has == Has.NO:
+                claim.has = Has.MAYBE
+
+    def _update(self, call, claim):
+        if is_ok(call.result) and claim.has == Has.YES:
+            claim.possible_metadata.clear()
+        claim.possible_metadata.add(call.metadata)
+        self._add_write(call, 'update', 0)
+
+    def _unregister(self, call, claim):
+        is_absent = is_ok(call.result) or error_of(call.result) in ABSENT_ERRORS
+        claim.has = Has.NO if is_absent and claim.has != Has.MAYBE else Has.MAYBE
+        claim.was_unregistered = is_ok(call.result)
+        if call.table not in ('pg', 'scope_group'):
+            self._add_write(call, 'unregister', 0 if is_ok(call.result) else FAILED_UNREGISTER_SECONDS)
+
+    def _add_write(self, record, operation, seconds):
+        self._writes[record.table, record.key].append(Write(operation, record.pid, record.time + seconds))
+
+    def _doubt(self, notice, concerns):
+        """A notice of a lost name can cross a new registration, so afterwards either state is right."""
+        for (table, key, pid), claim in self._claims.items():
+            if (table, key) == (notice.table, notice.key) and concerns(pid):
+                claim.has = Has.MAYBE
+
+    # ---- Comparing with the tables ----
+
+    def problems(self, entries, living):
+        """`entries` maps each entry to the greatest number of times that one VM lists it."""
+        self._claims = {subject: claim for subject, claim in self._claims.items() if subject[2] in living}
+        for entry, copies in entries.items():
+            if kind := self._judge_entry(entry, copies, living):
+                yield Problem(kind, entry[:3], f'{entry}; the history gives {self._claims.get(entry[:3])}', entry[:2])
+        present = {entry[:3] for entry in entries}
+        for subject, claim in self._claims.items():
+            if claim.has == Has.YES and subject not in present and not self._may_be_removed(*subject):
+                yield Problem('lost-silently', subject, ' '.join(subject), subject[:2])
+
+    def _judge_entry(self, entry, copies, living):
+        claim = self._claims.get(entry[:3])
+        if entry.pid not in living:
+            return 'dead-has-entry'
+        if claim is None or claim.has == Has.NO:
+            return None if claim and self._may_be_back(entry, claim) else 'entry-not-wanted'
+        if copies > 1:
+            return 'member-twice'
+        if claim.has == Has.YES and entry.metadata not in claim.possible_metadata:
+            return None if self._writes_of_others(*entry[:3]) else 'stale-metadata'
+        return None
+
+    def _may_be_back(self, entry, claim):
+        """As in OTP's global, an unregister may reach only one side of a partition. An update by another process of
+        the same VM may also have written the entry again."""
+        if entry.table == 'global' and claim.was_unregistered:
+            return True
+        return any(write.operation == 'update' and vm_of(write.pid) == vm_of(entry.pid)
+                   for write in self._writes_of_others(*entry[:3]))
+
+    def _may_be_removed(self, table, key, pid):
+        """Any process can unregister a global name, but only processes of the same VM can unregister one in a scope."""
+        return any(write.operation == 'unregister' and (table == 'global' or vm_of(write.pid) == vm_of(pid))
+                   for write in self._writes_of_others(table, key, pid))
+
+    def _writes_of_others(self, table, key, pid):
+        since = self._claims[table, key, pid].since
+        return [write for write in self._writes[table, key] if write.pid != pid and write.effective_until >= since]

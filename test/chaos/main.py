@@ -1,0 +1,128 @@
+"""The command line of the chaos test. run.sh starts it inside the namespaces that isolate it."""
+import argparse
+import itertools
+import os
+import shlex
+import shutil
+import sys
+import tempfile
+import time
+import traceback
+from pathlib import Path
+
+import schedule
+import script
+import self_test
+from checker import Checker
+from cluster import Cluster
+from report import KNOWN_FAULTS, Report
+from settings import Settings
+from steps import Steps
+
+LOG_ROOT = Path(__file__).resolve().parents[2] / 'build' / 'chaos'
+
+
+def argument_parser():
+    parser = argparse.ArgumentParser(prog='test/chaos/run.sh', allow_abbrev=False)
+    mode = parser.add_mutually_exclusive_group(required=True)
+    mode.add_argument('--seed', type=int, help='play the random faults of this seed')
+    mode.add_argument('--script', type=Path, metavar='FILE', help='play these steps, one per line; see steps.py')
+    mode.add_argument('--self-test', action='store_true', help='plant errors, all of which the checkers must report')
+    length = parser.add_mutually_exclusive_group()
+    length.add_argument('--minutes', type=float, default=5, help='with --seed: start no round after this time (5)')
+    length.add_argument('--rounds', type=int, help='with --seed: play this many rounds')
+    parser.add_argument('--only', choices=['healing'], help='print the findings of known faults, but do not fail')
+    parser.add_argument('--set', action='append', default=[], metavar='NAME=VALUE', help='see settings.py')
+    return parser
+
+
+def read_plan(options):
+    """Returns the settings and the lines of the script. A mistake in them raises before any VM has started."""
+    settings = Settings() if options.seed is None else schedule.settings_for(options.seed)
+    lines = script.read(options.script, settings) if options.script else []
+    for assignment in options.set:
+        name, _, value = assignment.partition('=')
+        settings.set(name, value)
+    return settings, lines
+
+
+def play_script(steps, lines, report):
+    """Stops at the first failure, because a broken cluster would fail every later check too."""
+    for line in ['start', 'quiet', *lines]:
+        steps.play(line)
+        if line.startswith(('quiet', 'expect')) and not report.end_case(line):
+            return
+
+
+def play_seed(steps, settings, options, report):
+    deadline = time.monotonic() + 60 * options.minutes
+    steps.play('start', 'quiet')
+    report.end_case('the cluster forms')
+    for lines in itertools.islice(schedule.rounds(settings), options.rounds):
+        findings_before = report.findings.total()
+        report.counts['rounds'] += 1
+        steps.play(*lines)
+        is_last = report.counts['rounds'] == options.rounds if options.rounds else time.monotonic() >= deadline
+        if report.findings.total() > findings_before and not is_last:
+            steps.play('kill_both', 'start', 'quiet')  # Otherwise the damage would fail every later round too.
+        report.end_case(f'round {report.counts["rounds"]}')
+        if is_last:
+            return
+
+
+def play(options, settings, lines, log_dir, report):
+    report.say(settings)
+    cluster = Cluster(settings, log_dir, report)
+    checker = Checker(cluster, report)
+    steps = Steps(cluster, checker, report)
+    if options.self_test:
+        return self_test.run(steps, report)
+    if options.script:
+        play_script(steps, lines, report)
+    else:
+        play_seed(steps, settings, options, report)
+    checker.finish()
+    report.end_case('the logs and resources at the end')
+
+
+def repeat_command(options, report):
+    """A seed is repeated by its number of rounds, because the rounds that fit into some minutes vary."""
+    words = [f'REMORA_BIN={os.environ["CHAOS_PROGRAM"]}'] if os.environ.get('REMORA_BIN') else []
+    words.append('test/chaos/run.sh')
+    if options.seed is None:
+        return shlex.join(words + sys.argv[1:])
+    words += ['--seed', str(options.seed), '--rounds', str(report.counts['rounds'])]
+    words += ['--only', options.only] if options.only else []
+    return shlex.join(words + [f'--set={assignment}' for assignment in options.set])
+
+
+def main():
+    parser = argument_parser()
+    options = parser.parse_args()
+    if 'CHAOS_EBIN' not in os.environ:
+        parser.error('start the test with run.sh, which isolates it from the network of this machine')
+    try:
+        settings, lines = read_plan(options)
+    except (OSError, ValueError) as error:
+        parser.error(str(error))
+
+    LOG_ROOT.mkdir(parents=True, exist_ok=True)
+    log_dir = Path(tempfile.mkdtemp(prefix=time.strftime('%Y%m%d-%H%M%S-'), dir=LOG_ROOT))
+    report = Report(log_dir / 'output', tolerated=KNOWN_FAULTS if options.only else set())
+    try:
+        play(options, settings, lines, log_dir, report)
+    except Exception:
+        report.write(traceback.format_exc())
+        report.case('the harness runs to its end', passed=False)
+
+    report.write_totals()
+    if report.failed:
+        report.write(f'The logs are in {log_dir}. To repeat the run:\n  {repeat_command(options, report)}')
+    else:
+        shutil.rmtree(log_dir, ignore_errors=True)
+    report.write(f'{report.passed} passed, {report.failed} failed')
+    return 1 if report.failed else 0
+
+
+if __name__ == '__main__':
+    sys.exit(main())

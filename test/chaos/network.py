@@ -1,0 +1,54 @@
+"""One network namespace per host, all on one bridge, and the nftables rules that drop packets between them."""
+import subprocess
+
+LOSS_PERCENT = 20
+
+
+def address(number):
+    return f'10.77.0.{number}'
+
+
+def command_on(number, *command):
+    """Returns the command line that runs a command on a host. `ip` execs it, so the process id is the command's."""
+    return ['ip', 'netns', 'exec', f'host{number}', *command]
+
+
+def create(numbers):
+    _ip('link add name switch type bridge')
+    _ip('link set switch up')
+    for number in numbers:
+        _create_host(number)
+
+
+def _create_host(number):
+    namespace = f'host{number}'
+    _ip(f'netns add {namespace}')
+    _ip(f'link add name port{number} type veth peer name eth0 netns {namespace}')
+    _ip(f'link set port{number} master switch up')
+    _ip(f'-n {namespace} address add {address(number)}/24 dev eth0')
+    _ip(f'-n {namespace} link set eth0 up')
+    _ip(f'-n {namespace} link set lo up')
+    _nft(number, 'add table inet chaos; add chain inet chaos faults { type filter hook input priority 0; }')
+
+
+def drop(senders, receivers):
+    """The receiver drops the packets, so the sender gets no error, as in a real partition."""
+    for receiver in receivers:
+        for sender in senders:
+            _nft(receiver, f'add rule inet chaos faults ip saddr {address(sender)} drop')
+
+
+def lose_packets(number):
+    _nft(number, f'add rule inet chaos faults iifname eth0 numgen random mod 100 < {LOSS_PERCENT} drop')
+
+
+def heal(number):
+    _nft(number, 'flush chain inet chaos faults')
+
+
+def _ip(arguments):
+    subprocess.run(['ip', *arguments.split()], check=True)
+
+
+def _nft(number, commands):
+    subprocess.run(command_on(number, 'nft', commands), check=True)

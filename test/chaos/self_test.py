@@ -1,0 +1,101 @@
+"""Plants an error of every kind, and passes only if the checkers report each one."""
+import convergence
+from report import KINDS
+
+# Each of these calls of app/chaos_plant.erl must cause these kinds of finding.
+PLANTS = {
+    'dead_entry()': ['dead-has-entry', 'views-differ', 'events-differ'],
+    'lost_entry()': ['lost-silently'],
+    'unwanted_entry()': ['entry-not-wanted'],
+    'stale_metadata()': ['stale-metadata'],
+    'double_member()': ['member-twice'],
+    'crashed_call()': ['call-crashed'],
+    'late_call()': ['late-call'],
+    'falling_fence()': ['fenced-token'],
+}
+
+# A healthy cluster repairs these errors or cannot be made to have them, so they go into a copy of a real snapshot.
+FALSE_FIELDS = {
+    'not-whole': {'companion_peers': ()},
+    'leader': {'leader': ('error', 'no_leader')},
+    'singleton-not-found': {'singleton_lookup': ('error', 'nobody')},
+    'supervisor-gave-up': {'has_first_supervisor': False},
+    'global-differs': {'otp_global': ()},
+    'fenced-not-held': {'tokens': ()},
+}
+
+
+def run(steps, report):
+    steps.play('start', 'quiet')
+    if not report.end_case('a healthy cluster has no findings'):
+        return
+    report.tolerated = set(KINDS)
+    test = SelfTest(steps, report)
+    test.falsify_snapshots()
+    test.plant_in_tables()
+    test.plant_singletons()
+    test.disturb_healthy_hosts()
+    test.break_vms()
+    for kind in KINDS:
+        report.case(f'the checkers report {kind}', passed=kind in test.detected)
+
+
+class SelfTest:
+    def __init__(self, steps, report):
+        self.detected = set()
+        self._steps = steps
+        self._cluster = steps.cluster
+        self._checker = steps.checker
+        self._report = report
+
+    def falsify_snapshots(self):
+        healthy, host = self._checker.snapshots, self._cluster.hosts[0]
+        for kind, fields in FALSE_FIELDS.items():
+            problems = convergence.problems(healthy | {host: healthy[host] | fields}, self._checker.claims)
+            self._expect([kind], lambda: self._checker.report_problems(problems))
+        for descriptors in 10, 10, 100, 200:
+            self._checker.resources.add('a planted process', {'descriptors': descriptors})
+        self._expect(['growth'], self._checker.resources.check)
+
+    def plant_in_tables(self):
+        for call, kinds in PLANTS.items():
+            self._expect_after(kinds, f'eval 1 chaos_plant:{call}')
+        self._expect_after(['expectation'], 'expect 1 false')
+
+    def plant_singletons(self):
+        """The plants name the host by its number, because the roles change when there are two singletons."""
+        host, token = self._checker.roles['other'].number, self._checker.ledger.newest.token
+        self._expect_after(['singleton-count', 'token-twice'], f'eval {host} chaos_plant:second_singleton({token})')
+        self._expect_after(['wrote-after-a-greater-token'], f'eval {host} chaos_plant:second_singleton({token - 1})')
+        self._steps.play(f'eval {host} gen_server:stop(chaos_singleton)', 'kill_both', 'start', 'quiet')
+
+    def disturb_healthy_hosts(self):
+        """It only reads the logs while it waits, because a quiet point would end the watch."""
+        self._expect(['companion-down', 'singleton-moved'],
+                     lambda: self._steps.play('watch_all_but other', 'kill_companion singleton'),
+                     poll=self._checker.read_logs)
+
+    def break_vms(self):
+        self._cluster.hosts[0].program = '/bin/false'
+        self._expect_after(['vm-ended', 'not-running'], 'eval 1 halt()')
+        self._expect_after(['boot-failed'], 'expect_boot 1')
+        self._cluster.settings.patience = 1  # A paused VM never exits, so there is nothing to wait for.
+        self._expect(['no-graceful-stop'], lambda: self._steps.play('pause_vm 2', 'stop_vm 2', 'start 2'))
+
+    def _expect_after(self, kinds, line):
+        self._expect(kinds, lambda: self._steps.play(line), poll=lambda: self._checker.quiet_point(seconds=0))
+
+    def _expect(self, kinds, plant, poll=lambda: None):
+        """Only findings that come after the plant count, so that one plant cannot stand in for another."""
+        before = self._report.findings.copy()
+
+        def reported():
+            return set(kinds) & set(self._report.findings - before)
+
+        def has_all():
+            poll()
+            return reported() == set(kinds)
+
+        plant()
+        self._cluster.wait_until(has_all)
+        self.detected |= reported()

@@ -1,0 +1,22 @@
+"""What `--set NAME=VALUE` and a script's `set NAME VALUE` can change."""
+from dataclasses import dataclass
+
+
+@dataclass
+class Settings:
+    hosts: int = 3
+    net_ticktime: int = 60
+    # This many processes per VM make random calls, from the step `work` to the next quiet point.
+    workers: int = 0
+    # The workers and the schedule of faults draw from this seed.
+    seed: int = 1
+    # The harness waits this many seconds for anything that must happen, such as a boot or convergence.
+    patience: int = 120
+    # A call may exceed its timeout, and a resumed singleton may write, for this many seconds. Lower it on an idle
+    # machine for a stricter test.
+    slack: int = 20
+
+    def set(self, name, value):
+        if name not in vars(self):
+            raise ValueError(f'unknown setting {name}; the settings are {", ".join(vars(self))}')
+        setattr(self, name, int(value))
