@@ -52,6 +52,12 @@ std::optional<term_error> atom_problem(base::bytes_view text) {
 constexpr std::size_t rewrites_kept_max = 4096;
 constexpr std::size_t frames_kept_max = 4096;
 
+// Assigning `{}` to a vector would keep its capacity.
+template <class Item>
+void release_if_large(std::vector<Item>& items, std::size_t kept_max) {
+  if (items.capacity() > kept_max) std::vector<Item>().swap(items);
+}
+
 // Is this the shortest encoding of an integer of 32 bits or of a sign and magnitude?
 bool is_shortest(std::int32_t value) { return value < 0 || value > 255; }
 bool is_shortest(std::uint8_t sign, base::bytes_view magnitude, bool small_head) {
@@ -105,7 +111,6 @@ public:
       if (pos_ + growth_ > self_.limits_.bytes_max) return term_error::too_large;
     }
     base::work::add(steps);
-    if (self_.frames_.capacity() > frames_kept_max) self_.frames_ = {};
     self_.canonical_ = self_.rewrites_.empty();
     self_.growth_ = growth_;
     return pos_;
@@ -319,7 +324,6 @@ private:
     std::sort(fields.begin(), fields.end());
     bool const twice = std::adjacent_find(fields.begin(), fields.end()) != fields.end();
     base::work::add(count);
-    if (fields.capacity() > frames_kept_max) fields = {};
     return twice ? fail(term_error::record) : nest(0, count, 0);
   }
 
@@ -417,7 +421,9 @@ private:
 
 base::result<std::size_t, term_error> reader::validate(base::bytes_view bytes, std::span<atom const> cached) {
   auto const size = walk(*this, bytes, cached).run();
-  if (!size && rewrites_.capacity() > rewrites_kept_max) rewrites_ = {}; // else a copy gives them back
+  release_if_large(frames_, frames_kept_max);
+  release_if_large(fields_, frames_kept_max);
+  if (!size) release_if_large(rewrites_, rewrites_kept_max); // else a copy gives them back
   return size;
 }
 
@@ -440,7 +446,7 @@ void reader::copy(base::bytes_view term, std::span<atom const> cached, base::buf
 
 std::size_t reader::copy_beginning(base::bytes_view term, std::span<atom const> cached, base::buffer& out) {
   std::size_t const rest = copy_canonical(term, rewrites_, cached, out);
-  if (rewrites_.capacity() > rewrites_kept_max) rewrites_ = {};
+  release_if_large(rewrites_, rewrites_kept_max);
   return rest;
 }
 

@@ -7,6 +7,7 @@
 #include "hosts/renewal.hpp"
 #include "io/clock.hpp"
 #include "io/cookie.hpp"
+#include "io/memory.hpp"
 #include "io/owner_socket.hpp"
 #include "io/process.hpp"
 #include "io/resolve.hpp"
@@ -360,6 +361,7 @@ void runtime::parts::begin(std::uint32_t creation) {
     driver.serve(std::move(*acceptor));
     serve_owner();
     io::asio::co_spawn(context, look_at_own_host(), io::rethrow);
+    io::asio::co_spawn(context, io::trim_memory_after_bursts(core.counts()), io::rethrow);
   }
   driver.settle();
   if (keys_watch) io::asio::co_spawn(context, read_keys(keys_path), io::rethrow); // the start took a while

@@ -129,6 +129,8 @@ public:
   void add_owner(etf::atom node) { owners_.push_back(std::move(node)); }
   // That one dials us, so we wait for it, and no two attempts meet. Empty: nobody does.
   void leave_dialling_to(etf::atom name) { dials_us_ = std::move(name); }
+  // While suspended, this node dials only its owners, and waits for other nodes to dial it.
+  void suspend_dialling(bool suspended);
   std::uint32_t creation() const { return creation_; }
   core_options const& options() const { return options_; }
   base::time_point now() const { return now_; }
@@ -211,6 +213,14 @@ private:
                         dist::payload const& payload = {});
   send_status queue_signal(peer& p, std::uint64_t sender, etf::view control, dist::payload const& payload);
 
+  // Backpressure (backpressure.cpp).
+  std::size_t congestion_mark() const { return options_.limits.connection.out.bytes_max / 4; }
+  void note_congestion(peer& p, std::size_t added);
+  void note_progress(peer& p);
+  bool throttle(process& p); // True: it must not run now, and is scheduled again later.
+  void hold_connection(process& p, connection_id via); // It is not read until release_mailbox(p).
+  void release_throttled(std::vector<local_id> const& all);
+
   // Signals in (signals.cpp).
   void on_signal(peer& from, dist::signal& s, connection_id via);
   void on(peer& from, dist::link const& m, etf::term const& payload, connection_id via);
@@ -283,6 +293,7 @@ private:
   base::time_point started_;
   std::vector<etf::atom> owners_;
   etf::atom dials_us_{};
+  bool dialling_suspended_ = false;
   base::random random_;
   bool leaving_ = false;
 

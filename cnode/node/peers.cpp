@@ -135,10 +135,22 @@ peer* core::want_peer(etf::atom const& name) {
     p.parked = true;
   } else if (name == dials_us_) {
     await(p, options_.setup_time);
+  } else if (dialling_suspended_ && !is_owner(name)) {
+    await(p, options_.setup_time);
+    p.dial_deferred = true;
   } else {
     dial(p);
   }
   return &p;
+}
+
+void core::suspend_dialling(bool suspended) {
+  dialling_suspended_ = suspended;
+  if (suspended) return;
+  for (auto const* const entry : base::in_order(peers_)) {
+    auto& p = *entry->second;
+    if (std::exchange(p.dial_deferred, false) && p.where == peer::state::awaited) dial(p);
+  }
 }
 
 peer& core::new_peer(etf::atom const& name) {
@@ -694,6 +706,7 @@ void core::tell_noconnection(peer const& gone, no_connection const& why) {
       schedule(*p);
     }
   wake_writers(gone.name, gone.waiting_writable);
+  release_throttled(gone.throttled);
 }
 
 // Some may wait for something else by now: their time was over.
@@ -738,9 +751,11 @@ void core::written(connection_id id, std::size_t count, base::time_point now) {
   wire.written(count);
   counts_.bytes_out += count;
   c->traffic.written(count);
-  if (!was_busy || wire.out().busy()) return;
-  if (auto* const p = find_peer(c->peer.text()))
-    wake_writers(p->name, std::exchange(p->waiting_writable, {}));
+  if (!was_busy) return;
+  if (auto* const p = c->owner) {
+    note_progress(*p);
+    if (!wire.out().busy()) wake_writers(p->name, std::exchange(p->waiting_writable, {}));
+  }
   run_ready();
 }
 

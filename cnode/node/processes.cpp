@@ -157,6 +157,7 @@ void core::run_all() {
 void core::resume(process& p) {
   p.scheduled = false;
   if (p.dying) return finish(p, std::move(*p.dying));
+  if (throttle(p)) return;
   set_deadline(p, std::nullopt);
   auto const next = std::exchange(p.waiting, {}).resume;
   running_ = &p;
@@ -391,7 +392,10 @@ void core::deliver(process& p, etf::term message, connection_id via, etf::atom c
   }
   p.mailbox_bytes += message.size();
   (urgent ? p.urgent : p.mailbox).push_back({.message = std::move(message), .speaker = speaker});
-  if (via == 0 || !mailbox_full(p)) return;
+  if (via != 0 && mailbox_full(p)) hold_connection(p, via);
+}
+
+void core::hold_connection(process& p, connection_id via) {
   auto* const c = find_connection(via);
   if (c == nullptr || !c->wire || std::find(p.held.begin(), p.held.end(), via) != p.held.end()) return;
   p.held.push_back(via);

@@ -32,7 +32,7 @@ self::timed_receive_awaiter self::receive_until(std::optional<base::time_point> 
 
 bool self::receive_awaiter::await_ready() {
   message_ = me_.node().take_message(me_.raw(), pattern_);
-  return message_.has_value();
+  return message_.has_value() && me_.raw().congests.empty();
 }
 
 void self::receive_awaiter::await_suspend(std::coroutine_handle<> caller) {
@@ -42,11 +42,12 @@ void self::receive_awaiter::await_suspend(std::coroutine_handle<> caller) {
                        .peer = {},
                        .resume = caller};
   me_.node().release_mailbox(me_.raw());
+  if (message_) me_.node().schedule(me_.raw()); // It yields only so that it can be throttled.
 }
 
 bool self::timed_receive_awaiter::await_ready() {
   message_ = me_.node().take_message(me_.raw(), pattern_);
-  return message_.has_value();
+  return message_.has_value() && me_.raw().congests.empty();
 }
 
 void self::timed_receive_awaiter::await_suspend(std::coroutine_handle<> caller) {
@@ -57,6 +58,7 @@ void self::timed_receive_awaiter::await_suspend(std::coroutine_handle<> caller) 
                        .resume = caller};
   me_.node().set_deadline(me_.raw(), deadline_);
   me_.node().release_mailbox(me_.raw());
+  if (message_) me_.node().schedule(me_.raw()); // It yields only so that it can be throttled.
 }
 
 namespace {
@@ -80,7 +82,7 @@ struct sleep_awaiter {
 } // namespace
 
 void self::wait_until(std::optional<base::time_point> deadline) {
-  if (process_->waiting.for_what == waiting::what::message && !process_->scheduled)
+  if (process_->waiting.for_what == waiting::what::message && !process_->scheduled && !process_->throttled)
     node_->set_deadline(*process_, deadline);
 }
 
@@ -199,6 +201,7 @@ std::optional<etf::pid> self::spawn_for(etf::atom const& speaker, std::size_t by
   auto& child = node_->new_process(std::move(run), process_->leader, process_->initial_call);
   child.parent = process_->pid;
   if (speaker.empty()) return child.pid;
+  child.works_for = speaker;
   child.kept = base::tally(node_->ledger_.of(speaker.text()));
   child.kept.add(sizeof(node::process) + bytes);
   return child.pid;

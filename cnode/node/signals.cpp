@@ -285,9 +285,12 @@ void core::on(peer& from, dist::spawn_request const& m, etf::term const& payload
   auto& child = new_process(spawned_body(module, function, payload), *m.leader.as_pid(),
                             fmt::format("{}:{}/{}", module, function, m.arity));
   child.parent = by;
+  child.works_for = from.name;
   if (options.link) child.links.add(by, from.links);
   child.kept = base::tally(ledger_.of(from.name.text())); // until it ends, which is not the connection's end
   child.kept.add(sizeof(process) + payload.size());
+  // Calls arrive faster than they end. The peer waits until this one has ended, or needs a message.
+  if (ledger_.bytes_of(from.name.text()) > ledger_.max() / 2) hold_connection(child, via);
   if (options.monitor) monitors::add(from.monitors, req, child.id, child.watchers, {.by = by, .name = {}});
   std::uint32_t const flags =
       (options.link ? dist::spawn_flag_link : 0U) | (options.monitor ? dist::spawn_flag_monitor : 0U);

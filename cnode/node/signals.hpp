@@ -21,6 +21,7 @@ send_status core::signal_to(std::string_view node, std::uint64_t sender, bool di
   ++counts_.signals_out;
   ++p->wire->traffic.signals_out;
   mark_writable(*p->wire);
+  if (out.busy()) note_congestion(*p, scratch_.bytes().size() + payload.size());
   if (out.overflown()) {
     overflown_.push_back(p->connection);
     return send_status::dropped;

@@ -95,6 +95,10 @@ public:
   node::waiting waiting;
   std::optional<base::time_point> deadline; // of what it waits for
   bool scheduled = false;
+  etf::atom works_for{};           // The peer that it was spawned for, if any.
+  etf::atom congests{};            // The peer whose congested outbox it has added much to.
+  std::size_t congested_bytes = 0; // What it has added to congested outboxes since it last waited.
+  bool throttled = false;          // It is ready to run, and waits for one of these two peers.
   std::optional<no_connection> connect_failure; // to the peer that it waited for
   std::optional<etf::term> end_reason;          // of a body that returns, unless normal
   std::optional<etf::term> dying;               // killed while it ran, or before it ran
@@ -145,6 +149,7 @@ struct peer {
   bool parked = false;          // awaited, without proof: dialled at the deadline
   bool fans_out = false;        // it has said that it takes messages by fan_out_name
   bool is_alive = false;        // it gave a sign of life when it was asked
+  bool dial_deferred = false;   // awaited only because dialling is suspended
   bool overflown = false;       // more than peer_queue_bytes_max: given up at the end of this step
   connection_id connection = 0; // 0 while its attempt has not come yet
   carrier* wire = nullptr;      // the same, while up
@@ -167,6 +172,9 @@ struct peer {
   bool takes_exit_payload() const { return where != state::up || (flags & dist::flag::exit_payload) != 0; }
   std::vector<local_id> waiting_connected;
   std::vector<local_id> waiting_writable;
+  // Set while its outbox is congested. If it reads nothing until then, it counts as stalled.
+  std::optional<base::time_point> stalls_at;
+  std::vector<local_id> throttled;
 
   void add_orphan(etf::reference const& ref, etf::term const& reason) {
     if (orphans.emplace(ref, reason).second) kept.add(orphan_bytes(reason));

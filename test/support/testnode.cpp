@@ -198,6 +198,7 @@ void prepare(runtime& node) {
   node.spawn(node::serve(std::make_shared<trapper>()), "trapper", "testnode:init/1");
   auto& f = node.functions();
   f.add("calc", "add", [](std::int64_t a, std::int64_t b) { return a + b; });
+  f.add("calc", "zeros", [](std::int64_t size) { return std::string(static_cast<std::size_t>(size), '\0'); });
   f.add("calc", "crash", [](etf::term const& reason) -> etf::term {
     throw node::raised{node::raised::kind::error, reason};
   });

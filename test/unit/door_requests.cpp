@@ -883,6 +883,7 @@ TEST_CASE("door: a receiver that does not read loses its connection, and the nod
   auto const p = pid_text(s.process("a@h"));
   for (int i = 0; i < 3'000 && s.w.at("a@h").connected("b@h"); ++i)
     s.ask(fmt::format("{{{},pg,{{group,{}}},{}}}", "join", i, p));
+  s.w.pass(2s); // The door waits a second for the receiver to read.
   CHECK_FALSE(s.w.at("a@h").connected("b@h"));
   CHECK(s.requests("a@h").mirror().streams() == 0);
   CHECK(s.w.at("a@h").connected("c@h"));
