@@ -14,7 +14,9 @@
 //             once, and says so if it is reached; if nobody does until the suspicion ends, it is dead. Not while its
 //             companion is alive and has reported it reached: then packets are lost, and the word is on its way
 //
-// So one reporter cannot have a VM declared dead that others reach, whatever it says, and a VM that hangs is found in
+// A VM whose companion is declared dead, and which has not answered since that one was suspected, is dead with it.
+//
+// Otherwise one reporter cannot have a VM declared dead that others reach, whatever it says, and a VM that hangs is found in
 // seconds instead of net_ticktime. The reporters are its companion (the node that was started by it), and others as
 // long as fewer than three do. A report counts while its reporter is there.
 #include "swim/machine.hpp"
@@ -145,6 +147,9 @@ void core::machine::beam_period() {
     last_beam_probed_ = *next;
     if (auto& p = peers_.at(*next); p.probe == 0) probe_vm(*next, p);
   }
+  // Its own VM is probed every period, so the time to detect a hang does not grow with the cluster.
+  if (auto const own = peers_.find(names_.find(app_)); own != peers_.end() && own->second.probe == 0)
+    probe_vm(own->first, own->second);
   for (auto& [n, b] : beams_) {
     if (b.unheard_until && now_ >= *b.unheard_until) judge(n);
     if (b.said || now_ < b.say_from) continue;
@@ -161,9 +166,31 @@ void core::machine::beam_period() {
 
 void core::machine::probe_vm(id n, peer& p) {
   if (p.as != talks::beam) return;
+  if (p.probe == 0) p.unanswered_since = now_;
   p.probe = ++last_beam_probe_;
   p.probed = now_;
   out_->emplace_back(probe_beam{names_.name(n), p.probe});
+}
+
+// Its companion is suspected, perhaps because their host is gone.
+void core::machine::probe_vms_of(id companion) {
+  for (auto const n : beam_peers_)
+    if (auto const b = beams_.find(n); b != beams_.end() && b->second.companion == companion)
+      if (auto& p = peers_.at(n); p.probe == 0) probe_vm(n, p);
+}
+
+// Its companion has died. A VM that has been silent meanwhile has gone with it, and needs no suspicion of its own.
+void core::machine::judge_vms_of(id companion, base::duration silence) {
+  for (auto const n : beam_peers_) {
+    auto const b = beams_.find(n);
+    auto const& p = peers_.at(n);
+    auto const* const e = entry_of(n);
+    if (b == beams_.end() || b->second.companion != companion || e == nullptr || !e->beam || !e->live())
+      continue;
+    if (p.probe == 0 || now_ - p.unanswered_since < silence) continue;
+    die(n, self_.node);
+    own_report(n, reach::silent);
+  }
 }
 
 void core::machine::on(beam_answered const& e) {
@@ -337,7 +364,7 @@ bool core::machine::doubt_beam(id n, std::string const& by) {
   suspicion s{.since = now_, .min = suspicion_min()};
   s.max = s.min;
   // Time for the others to probe it, over connections that may have to send again what was lost.
-  s.until = now_ + std::max<base::duration>(s.min + 2 * o_.interval, doubt_min);
+  s.until = now_ + std::max<base::duration>(s.min + 2 * interval(), doubt_min);
   suspicions_[n] = s;
   suspicion_ends_.emplace(s.until, n);
   set_beam(n, status::suspect, change::suspected, by);

@@ -14,6 +14,7 @@ namespace {
 
 using namespace std::chrono_literals;
 
+constexpr base::duration stretched_timeout_max = 400ms;
 constexpr base::duration forget_pause = 10s;
 constexpr base::duration left_kept = 10min; // longer than any saying of it is on its way
 constexpr base::duration dead_kept = 24h;   // so that a partition of a night merges by itself
@@ -24,8 +25,9 @@ std::shared_ptr<directory> make_directory() { return std::make_shared<directory>
 
 core::machine::machine(identity self, options o, std::shared_ptr<directory> shared, std::uint64_t seed,
                        limits l)
-    : self_(std::move(self)), o_(o), l_(l), shared_(shared != nullptr ? std::move(shared) : make_directory()),
-      names_(*shared_), random_(seed), order_(names_) {
+    : self_(std::move(self)), o_(effective(o)), l_(l),
+      shared_(shared != nullptr ? std::move(shared) : make_directory()), names_(*shared_), random_(seed),
+      order_(names_) {
   base::check(!find_wrong(o_), "swim: options are looked at before they are used");
   base::check(is_name(self_.node, l_), "swim: this node has a name");
   me_ = names_.take(self_.node); // its entry takes another
@@ -65,6 +67,7 @@ std::optional<base::time_point> core::machine::earliest_timer() const {
   for (auto const& r : relays_) out = base::earliest(out, r.nacked || !o_.lifeguard ? r.until : r.nack_at);
   if (!suspicion_ends_.empty()) out = base::earliest(out, suspicion_ends_.begin()->first);
   out = base::earliest(out, gossip_at_);
+  out = base::earliest(out, next_suspect_ping());
   out = base::earliest(out, greeting_ends_);
   out = base::earliest(out, revive_at_);
   return base::earliest(out, forget_at_);
@@ -95,6 +98,7 @@ void core::machine::on(tick const&) {
   if (now_ >= next_period_) period();
   revive_timer();
   relay_timers();
+  ping_suspects();
   suspicion_timers();
   greeting_timers();
   sync_timers();
@@ -112,7 +116,7 @@ void core::machine::note_lateness() {
   worsen(1);
   if (probe_ && !probe_->answered && !probe_->excused) {
     probe_->excused = true;
-    auto const rest = o_.interval - probe_timeout();
+    auto const rest = interval() - probe_timeout();
     if (probe_->direct) probe_->direct_until = now_ + probe_timeout();
     next_period_ = std::max(next_period_, now_ + rest + (probe_->direct ? probe_timeout() : 0ns));
   }
@@ -172,9 +176,9 @@ void core::machine::on(renew const&) {
 
 void core::machine::on(configure const& e) {
   base::check(!find_wrong(e.options), "swim: options are looked at before they are used");
-  bool const paced = o_.interval != e.options.interval;
+  bool const paced = o_.interval != effective(e.options).interval;
   bool const synced = o_.sync_interval != e.options.sync_interval;
-  o_ = e.options;
+  o_ = effective(e.options);
   if (!running_) return;
   if (paced) {
     phase_ = base::duration(
@@ -230,8 +234,19 @@ std::uint64_t core::machine::period_number() const {
   return static_cast<std::uint64_t>(std::max<std::int64_t>(wall, 0) / o_.interval.count());
 }
 
+// A short interval suits a local network. Where answers take longer than its probe timeout, all times stretch, until that
+// timeout covers a round trip between continents. Where packets are lost, they double at least.
+base::duration core::machine::interval() const {
+  auto const timeout = o_.interval * 2 / 5;
+  auto const needed =
+      std::max(network_.slowest_round_trip() * 5 / 4, network_.is_lossy() ? 2 * timeout : timeout);
+  auto const wanted = std::min(needed, stretched_timeout_max);
+  if (o_.probe_timeout > 0ns || !o_.lifeguard || wanted <= timeout) return o_.interval;
+  return o_.interval * ((wanted + timeout - 1ns) / timeout);
+}
+
 base::duration core::machine::probe_timeout() const {
-  return o_.probe_timeout > 0ns ? o_.probe_timeout : o_.interval * 2 / 5;
+  return o_.probe_timeout > 0ns ? o_.probe_timeout : interval() * 2 / 5;
 }
 
 // Lifeguard and memberlist have alpha * log10(n) intervals, with alpha 4 or 5: gossip there goes by probes
@@ -240,7 +255,7 @@ base::duration core::machine::probe_timeout() const {
 base::duration core::machine::suspicion_min() {
   if (o_.suspicion_min > 0ns) return o_.suspicion_min;
   double const factor = std::max(2.0, std::log10(static_cast<double>(live_remora())));
-  return base::duration(static_cast<std::int64_t>(static_cast<double>(o_.interval.count()) * factor));
+  return base::duration(static_cast<std::int64_t>(static_cast<double>(interval().count()) * factor));
 }
 
 base::duration core::machine::patience() const { return std::max<base::duration>(2 * o_.interval, 1s); }

@@ -13,6 +13,7 @@
 #include "swim/directory.hpp"
 #include "swim/envelope.hpp"
 #include "swim/messages.hpp"
+#include "swim/network_quality.hpp"
 #include "swim/order.hpp"
 #include "swim/queue.hpp"
 #include "swim/suspicion.hpp"
@@ -108,6 +109,7 @@ private:
     base::duration greeting_time{}; // until it is taken for a VM
     std::uint64_t probe = 0;        // of a VM, unanswered; 0: none
     base::time_point probed{};
+    base::time_point unanswered_since{}; // While `probe` is set.
     unsigned strikes = 0;
   };
 
@@ -168,6 +170,7 @@ private:
   base::time_point next_on_grid(base::time_point from) const;
   std::uint64_t period_number() const;
   std::size_t live_remora() const { return walked_; } // this node included
+  base::duration interval() const;
   base::duration probe_timeout() const;
   base::duration suspicion_min();
   base::duration patience() const;
@@ -187,6 +190,8 @@ private:
   void got_ping_req(message const& m, address const& from);
   void got_ack(message const& m, address const& from);
   void got_nack(message const& m);
+  std::optional<base::time_point> next_suspect_ping() const;
+  void ping_suspects();
   void probe_soon(id n);
   id random_live();
 
@@ -256,6 +261,8 @@ private:
   void beam_lost(id n);
   void beam_period();
   void probe_vm(id n, peer& p);
+  void probe_vms_of(id companion);
+  void judge_vms_of(id companion, base::duration silence);
   void got_report(update const& u);
   void own_report(id n, reach state);
   void spread_report(id n); // this node's own
@@ -342,6 +349,8 @@ private:
   base::time_point next_period_{};
   std::optional<probe> probe_;
   std::uint32_t last_sequence_ = 0;
+  network_quality network_;
+  base::time_point suspects_pinged_{};
   std::vector<relay> relays_;
   base::time_point strays_since_{};
   std::size_t strays_ = 0; // since then
@@ -372,6 +381,7 @@ private:
   std::vector<id> came_or_went_; // members that report, in this event
   std::uint64_t last_beam_probe_ = 0;
   id last_beam_probed_ = none;
+  id last_greeted_ = none;
   std::uint32_t last_version_ = 0;
 
   swim::metrics metrics_;

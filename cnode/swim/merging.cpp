@@ -263,6 +263,7 @@ void core::machine::suspect(id n, std::string_view by, std::uint32_t confirmatio
   spread(n);
   say(change::suspected, n, std::string(by));
   if (mine && o_.lifeguard) ping(n, 0); // it hears at once
+  probe_vms_of(n);
 }
 
 void core::machine::confirm(id n, std::string_view by) {
@@ -315,6 +316,7 @@ void core::machine::die(id n, std::string_view by) {
   if (!e.beam) spread(n);
   say(change::died, n, first);
   if (o_.expel == expelling::dead && peers_.contains(n)) out_->emplace_back(expel{names_.name(n)});
+  if (!e.beam) judge_vms_of(n, suspicion_min() / 2);
 }
 
 // ---- this node

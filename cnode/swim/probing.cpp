@@ -17,6 +17,7 @@ namespace {
 using namespace std::chrono_literals;
 constexpr int ill_max = 8; // Lifeguard, section IV.A: S
 constexpr std::size_t soon_max = 64;
+constexpr std::size_t suspect_pingers_max = 128;
 constexpr base::duration lately = 10min;
 } // namespace
 
@@ -28,7 +29,7 @@ void core::machine::period() {
   end_probe();
   beam_period();
   begin_probe();
-  auto const length = o_.interval * (1 + ill_);
+  auto const length = interval() * (1 + ill_);
   next_period_ = next_on_grid(now_ + length - o_.interval / 4);
 }
 
@@ -44,6 +45,7 @@ void core::machine::begin_probe() {
   ++metrics_.probes;
   probe_ = probe{.target = target, .sequence = ++last_sequence_, .began = now_};
   probe_->direct_until = now_ + probe_timeout() * (1 + ill_);
+  network_.probe_sent(probe_->sequence, target, now_);
   ping(target, probe_->sequence);
   if (facts_of(entries_[target]).at.port == 0) ask_helpers(); // no datagram reaches it
 }
@@ -95,6 +97,7 @@ void core::machine::end_probe() {
   auto const p = *std::exchange(probe_, std::nullopt);
   auto const* const e = entry_of(p.target);
   if (p.answered) {
+    network_.probe_succeeded();
     worsen(-1);
     return;
   }
@@ -148,6 +151,23 @@ void core::machine::revive_more() {
   }
 }
 
+// Gossip may fail to bring a refutation to every member in time when packets are lost. So a member asks the suspect itself,
+// repeatedly, before it declares it dead. In a large cluster that would flood the suspect, and suspicions last longer there.
+std::optional<base::time_point> core::machine::next_suspect_ping() const {
+  if (!o_.lifeguard || live_remora() > suspect_pingers_max) return std::nullopt;
+  for (auto const& [until, n] : suspicion_ends_)
+    if (!entries_[n].beam)
+      return std::max(until - suspicions_.at(n).min * 4 / 5, suspects_pinged_ + o_.interval / 5);
+  return std::nullopt;
+}
+
+void core::machine::ping_suspects() {
+  if (auto const due = next_suspect_ping(); !due || now_ < *due) return;
+  suspects_pinged_ = now_;
+  for (auto const& [until, n] : suspicion_ends_)
+    if (!entries_[n].beam && now_ < until && now_ >= until - suspicions_.at(n).min * 4 / 5) ping(n, 0);
+}
+
 void core::machine::probe_soon(id n) {
   if (soon_.size() < soon_max && std::find(soon_.begin(), soon_.end(), n) == soon_.end()) soon_.push_back(n);
 }
@@ -182,7 +202,7 @@ void core::machine::got_ping_req(message const& m, address const& from) {
                      .node = std::string(m.node),
                      .epoch = m.epoch,
                      .nack_at = now_ + probe_timeout() * 4 / 5,
-                     .until = now_ + o_.interval});
+                     .until = now_ + interval()});
   auto question = head(message_kind::ping, last_sequence_);
   question.target = m.target;
   auto const n = names_.find(m.target);
@@ -210,6 +230,7 @@ void core::machine::got_ack(message const& m, address const& from) {
     question.flags |= message::introduce;
     send(place_of(m, from), question);
   }
+  network_.ack_received(m.sequence, n, now_);
   if (probe_ && probe_->sequence == m.sequence && m.sequence != 0) {
     if (probe_->direct && !probe_->answered) metrics_.round_trips.add(now_ - probe_->began);
     probe_->answered = true;

@@ -42,10 +42,15 @@ std::vector<base::setting> settings_of(options& o) {
   };
 }
 
+options effective(options o) {
+  if (o.interval == options{}.interval && o.probe_timeout > o.interval * 4 / 5) o.interval = 1s;
+  return o;
+}
+
 std::optional<wrong_option> find_wrong(options const& o) {
   auto copy = o;
   if (auto const wrong = base::find_wrong(settings_of(copy), base::time_unit::milliseconds)) return wrong;
-  if (o.probe_timeout > o.interval * 4 / 5)
+  if (o.probe_timeout > effective(o).interval * 4 / 5)
     return wrong_option{"probe_timeout", "must not be longer than four fifths of the interval"};
   return std::nullopt;
 }

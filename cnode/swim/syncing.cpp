@@ -221,6 +221,11 @@ void core::machine::sync_timers() {
       now_ + every / 2 +
       base::duration(static_cast<std::int64_t>(random_.below(static_cast<std::uint64_t>(every.count()))));
   if (auto const with = random_remora_peer()) sync_with(*with, message_kind::sync, false);
+  // A peer that is taken for a VM only because it never answered is greeted again, each in its turn.
+  if (beam_peers_.empty()) return;
+  auto const next = beam_peers_.upper_bound(last_greeted_);
+  last_greeted_ = next != beam_peers_.end() ? *next : *beam_peers_.begin();
+  introduce(last_greeted_, message_kind::hello);
 }
 
 // While news is on its way views differ; if they do for longer, something was missed. The pause between two

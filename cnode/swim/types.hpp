@@ -61,11 +61,11 @@ struct member {
 enum class expelling : std::uint8_t { never, dead }; // does a dead verdict disconnect the peer?
 
 struct options {
-  base::duration interval = std::chrono::seconds(1); // between two probes
-  base::duration probe_timeout{};                    // of a direct probe; 0: two fifths of the interval
-  std::uint32_t indirect_probes = 3;                 // helpers that are asked
-  base::duration suspicion_min{};                    // 0: as the interval and the number of members say
-  std::uint32_t suspicion_max_factor = 6;            // without confirmations: so many times suspicion_min
+  base::duration interval = std::chrono::milliseconds(300); // between two probes
+  base::duration probe_timeout{};         // of a direct probe; 0: two fifths of the interval
+  std::uint32_t indirect_probes = 3;      // helpers that are asked
+  base::duration suspicion_min{};         // 0: as the interval and the number of members say
+  std::uint32_t suspicion_max_factor = 6; // without confirmations: so many times suspicion_min
   base::duration sync_interval = std::chrono::seconds(30); // of push-pull; scaled with the number of members
   expelling expel = expelling::never;
   bool lifeguard = true; // false: plain SWIM, to compare with
@@ -90,6 +90,8 @@ std::vector<base::setting> settings_of(options& o);
 
 using base::wrong_option;
 std::optional<wrong_option> find_wrong(options const& o);
+// A probe_timeout that does not fit the default interval selects one second, the default that it may have been written for.
+options effective(options o);
 
 // ---- events
 

@@ -225,19 +225,33 @@ void membership_net::obey(index from, swim::effect& e) {
         if (hosts_[to].core == nullptr || is_cut(from, to) ||
             (peer_passes && !peer_passes(from, to, p->bytes)))
           return;
-        return deliver(to, sky.delay_max, swim::peer_message{hosts_[from].name, std::move(p->bytes)});
+        return deliver(to, stream_delay(from, to),
+                       swim::peer_message{hosts_[from].name, std::move(p->bytes)});
       }
     return;
   }
   if (auto const* const b = std::get_if<swim::probe_beam>(&e)) {
     for (auto const to : hosts_[from].connected)
       if (hosts_[to].name == b->node && hosts_[to].up && !hosts_[to].hung && !is_cut(from, to) &&
-          !is_cut(to, from))
-        deliver(from, sky.delay_max * 2, swim::beam_answered{b->node, b->id});
+          !is_cut(to, from)) {
+        auto const there = stream_delay(from, to);
+        deliver(from, stream_delay(to, from, there), swim::beam_answered{b->node, b->id});
+      }
     return;
   }
   if (auto const* const t = std::get_if<swim::tell>(&e))
     if (on_news) on_news(from, t->news);
+}
+
+base::duration membership_net::stream_delay(index from, index to, base::duration sent_after) {
+  auto delay = sent_after + sky.delay_max;
+  if (!sky.retransmits) return delay;
+  if (hosts_[from].app == hosts_[to].name || hosts_[to].app == hosts_[from].name) return sent_after + 100us;
+  for (base::duration timeout = 200ms + 2 * sky.delay_max; below(million) < sky.loss; timeout *= 2)
+    delay += timeout;
+  auto& last = streams_[pair_of(from, to)];
+  last = std::max(last, now_ + delay);
+  return last - now_;
 }
 
 void membership_net::send(index from, swim::send_packet& s) {

@@ -14,6 +14,7 @@
 #include <boost/unordered/unordered_flat_set.hpp>
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <set>
@@ -32,6 +33,8 @@ public:
     std::uint32_t loss = 0;      // of a million
     std::uint32_t doubled = 0;   // of a million
     std::uint32_t overtaken = 0; // of a million: ten times as late
+    bool retransmits =
+        false; // Connections suffer the loss too, as delay: TCP's timeout doubles, and order is kept.
   };
   struct host {
     std::string name;
@@ -112,13 +115,15 @@ private:
   void obey(index from, swim::effect& e);
   std::optional<base::time_point> runs_not_before(host& h);
   void send(index from, swim::send_packet& s);
+  base::duration stream_delay(index from, index to, base::duration sent_after = {});
 
   base::random random_;
   base::time_point now_{};
   std::shared_ptr<swim::directory> directory_ = swim::make_directory();
   std::vector<host> hosts_;
   boost::unordered_flat_set<std::uint64_t> cuts_;
-  std::vector<happening> queue_; // a heap
+  std::map<std::uint64_t, base::time_point> streams_; // When the last message of each direction arrives.
+  std::vector<happening> queue_;                      // a heap
   std::vector<swim::event> events_;
   std::vector<std::uint32_t> events_free_;
   std::vector<std::function<void()>> deeds_;

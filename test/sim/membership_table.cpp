@@ -1,6 +1,7 @@
 #include "sim/membership_table.hpp"
 
 #include "base/check.hpp"
+#include "sim/membership_defaults.hpp"
 #include "sim/membership_net.hpp"
 
 #include <fmt/format.h>
@@ -415,7 +416,11 @@ constexpr part parts[] = {{"detection", print_detection},
                           {"starved", print_starved},
                           {"steady", print_steady},
                           {"restart", print_restart},
-                          {"merge", print_merge}};
+                          {"merge", print_merge},
+                          {"defaults", [](report& r, bool is_short, std::uint64_t seed) {
+                             for (auto const& [what, kept] : measure_membership_defaults(is_short, seed))
+                               r.promise(what, kept);
+                           }}};
 
 } // namespace
 

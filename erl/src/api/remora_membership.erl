@@ -14,7 +14,7 @@
 %%% cannot reach them.
 %%%
 %%% Options, of {@link start_service/1} and of `membership' in {@link remora_options}: `interval' (ms between two
-%%% probes, 1,000), `probe_timeout' (ms; two fifths of the interval), `indirect_probes' (how many others are asked to
+%%% probes, 300), `probe_timeout' (ms; two fifths of the interval), `indirect_probes' (how many others are asked to
 %%% probe a node that did not answer, 3), `suspicion_min' (ms that a suspected node has at least; by the number of
 %%% members), `suspicion_max_factor' (so many times as long without confirmations, 6), `sync_interval' (ms between two
 %%% exchanges of all, 30,000), `expel' (`never' or `dead': whether a dead node is disconnected as well), `port' (of

@@ -197,7 +197,7 @@ pub fn default_options() -> Options {
   Options([])
 }
 
-/// Milliseconds between two probes. Defaults to 1000.
+/// Milliseconds between two probes. Defaults to 300.
 ///
 /// ```gleam
 /// import remora
