@@ -58,6 +58,7 @@ public:
   }
 
   discovery::status status() const;
+  bool running() const { return state_ == state::running; }
   std::size_t known_count() const { return nodes_.all().size(); }
 
 private:
@@ -590,6 +591,8 @@ void core::handle(event const& e, base::time_point now, effects& out) { machine_
 std::optional<base::time_point> core::next_deadline() const { return machine_->next_deadline(); }
 
 discovery::status core::status() const { return machine_->status(); }
+
+bool core::running() const { return machine_->running(); }
 
 std::size_t core::known_count() const { return machine_->known_count(); }
 

@@ -69,7 +69,10 @@ answer disconnect(node::self me, std::optional<hosts::names> const& n, etf::view
   auto const peer = node_of(request);
   if (!peer) return error("badarg");
   if (!me.node().connected(peer->text())) return error("not_connected");
-  if (n) n->part(*peer);
+  if (n) {
+    n->keep_apart(*peer);
+    n->part(*peer);
+  }
   me.node().disconnect(peer->text(), "disconnect");
   return make(am("ok"));
 }

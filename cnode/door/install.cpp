@@ -18,7 +18,7 @@ installed install(node::core& node, otp::about const& program, hosts::begin cons
   install_discovery(node, requests, out.discoverer, out.given);
   install_application(requests, out.application);
   install_companions(node, requests, out.application);
-  install_membership(requests, out.membership, out.given);
+  install_membership(node, requests, out.membership, out.given);
   install_election(requests, out.election, out.given);
   install_scopes(requests, out.scopes, out.given);
   install_status(node, program);

@@ -22,7 +22,7 @@
 //   {membership, started | stopped}                   with stopped go all members
 //   {member, Node, Status, Incarnation, Map}          new, or changed. Status: alive | suspect | dead | left.
 //       Map: #{kind => remora | beam, creation => N, companion => Node | none, address => Text | none,
-//              metadata => #{Text => Text}}
+//              metadata => #{Text => Text}}, and restarted => true if the dead one is not the node that is connected now
 //   {unmember, Node}   {member_leader, Node}   {member_event, From, Name, Payload}
 //
 // Names of nodes are binaries: they come from the network, and are not to become atoms.
@@ -104,8 +104,9 @@ void put_pairs(etf::builder& b, std::string_view bytes) {
 }
 
 // Node, Status, Incarnation, Map
-void put_member(etf::builder& b, swim::member const& m) {
-  b.binary(m.node).atom(swim::name_of(m.status)).unsigned_integer(m.incarnation).map(5);
+void put_member(etf::builder& b, swim::member const& m, bool restarted = false) {
+  b.binary(m.node).atom(swim::name_of(m.status)).unsigned_integer(m.incarnation).map(restarted ? 6 : 5);
+  if (restarted) b.atom("restarted").boolean(true);
   b.atom("kind").atom(swim::name_of(m.kind)).atom("creation").unsigned_integer(m.creation);
   b.atom("companion");
   put_text_or_none(b, m.companion);
@@ -115,10 +116,19 @@ void put_member(etf::builder& b, swim::member const& m) {
   put_pairs(b, m.metadata);
 }
 
-etf::term member_change(swim::member const& m) {
+// Membership may hear of a death only after the node has started again and connected.
+bool has_restarted(node::core const& node, hosts::membership const& all, swim::member const& m) {
+  if (m.status != swim::status::dead) return false;
+  auto const connected = node.creation_of(m.node);
+  auto const now = all.find(m.node);
+  return (connected != 0 && m.creation != 0 && connected != m.creation) ||
+         (now && now->status == swim::status::alive);
+}
+
+etf::term member_change(swim::member const& m, bool restarted) {
   etf::builder b;
   b.tuple(5).atom("member");
-  put_member(b, m);
+  put_member(b, m, restarted);
   return b.take();
 }
 
@@ -227,13 +237,14 @@ answer tuple(hosts::membership& m, etf::view request) {
   return error("badarg");
 }
 
-void tell_stream(mirror_changes& to, swim::news const& n) {
+void tell_stream(mirror_changes& to, node::core const& node, hosts::membership const& m,
+                 swim::news const& n) {
   std::visit(base::overload{
                  [&](swim::member_changed const& c) {
                    if (c.what == swim::change::forgotten)
                      to.changed(*make(tup(am("unmember"), c.member.node)));
                    else
-                     to.changed(*member_change(c.member));
+                     to.changed(*member_change(c.member, has_restarted(node, m, c.member)));
                  },
                  [&](swim::event_heard const& e) {
                    to.changed(*make(tup(am("member_event"), e.from, e.name, e.payload)));
@@ -245,7 +256,7 @@ void tell_stream(mirror_changes& to, swim::news const& n) {
 
 } // namespace
 
-void install_membership(router& requests, hosts::membership const& m, given const& values) {
+void install_membership(node::core& node, router& requests, hosts::membership const& m, given const& values) {
   requests.on("membership", 2,
               [m = hosts::membership(m), values](node::self, ticket const& whom,
                                                  etf::view request) mutable -> answer {
@@ -258,14 +269,20 @@ void install_membership(router& requests, hosts::membership const& m, given cons
               });
   auto& to = requests.mirror();
   auto all = m;
-  all.observe([&to](swim::news const& n) { tell_stream(to, n); });
+  auto const observed = std::make_shared<hosts::membership>(m); // Its observer must not own it.
+  all.observe([&to, &node, weak = std::weak_ptr(observed)](swim::news const& n) {
+    if (auto const members = weak.lock()) tell_stream(to, node, *members, n);
+  });
   all.observe_running(
       [&to](bool on) { to.changed(*make(tup(am("membership"), am(on ? "started" : "stopped")))); });
-  requests.on_snapshot([m](mirror_changes& now) {
-    if (!m.started()) return;
+  requests.on_snapshot([&node, observed](mirror_changes& now) {
+    auto const& members = *observed;
+    if (!members.started()) return;
     now.changed(*make(tup(am("membership"), am("started"))));
-    for (auto const& one : m.members()) now.changed(*member_change(one));
-    if (auto const leader = m.leader(); !leader.empty()) now.changed(*make(tup(am("member_leader"), leader)));
+    for (auto const& one : members.members())
+      now.changed(*member_change(one, has_restarted(node, members, one)));
+    if (auto const leader = members.leader(); !leader.empty())
+      now.changed(*make(tup(am("member_leader"), leader)));
   });
 }
 

@@ -19,7 +19,7 @@ void install_election(router& requests, hosts::election const& e, given const& a
 void install_feeds(node::core& node, router& requests, hosts::groups g, std::optional<hosts::names> const& n);
 void install_groups(node::core& node, router& requests, hosts::groups const& g);
 void install_log(router& requests);
-void install_membership(router& requests, hosts::membership const& m, given const& all);
+void install_membership(node::core& node, router& requests, hosts::membership const& m, given const& all);
 void install_names(node::core& node, router& requests, hosts::names const& n);
 void install_rpc(node::core& node, router& requests, hosts::drainer const& d);
 void install_scopes(router& requests, hosts::scopes const& s, given const& all);

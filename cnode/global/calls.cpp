@@ -7,11 +7,12 @@ namespace remora::global {
 using etf::am;
 using etf::imp;
 
-void calls::ask(etf::atom const& node, etf::view request) {
+void calls::ask(etf::atom const& node, etf::view request, etf::term undo) {
   etf::destination const to(server_name, node.text());
   if (watched_.insert(node).second) s_.emit(watch{as_, to});
+  in_round_ = true;
   auto const tag = s_.next_id();
-  open_.emplace_back(tag, node);
+  open_.push_back({tag, node, std::move(undo)});
   s_.emit(send{as_, to, gen_call(s_.pid(as_), tag, request), false}); // the watch dials
 }
 
@@ -30,27 +31,47 @@ bool calls::heard(etf::view message) {
   if (!pair) return false;
   auto const tag = (*pair)[0].unsigned_integer();
   if (!tag) return false;
-  auto const found = std::find_if(open_.begin(), open_.end(), [&](auto const& o) {
-    return o.first == *tag && o.second == s_.speaker(); // the node that was asked answers
-  });
-  if (found == open_.end()) return false;
-  replies_.emplace_back(found->second, etf::term((*pair)[1]));
-  open_.erase(found);
-  return true;
+  auto const is_answered = [&](call const& c) {
+    return c.tag == *tag && c.node == s_.speaker(); // the node that was asked answers
+  };
+  if (auto const found = std::ranges::find_if(open_, is_answered); found != open_.end()) {
+    replies_.emplace_back(found->node, etf::term((*pair)[1]));
+    open_.erase(found);
+    return true;
+  }
+  if (auto const late = std::ranges::find_if(unanswered_, is_answered); late != unanswered_.end()) {
+    if ((*pair)[1].is_atom("true")) granted_late_.push_back(std::move(*late));
+    unanswered_.erase(late);
+    if (!in_round_) undo_late_grants();
+  }
+  return false;
+}
+
+void calls::give_up(call c) {
+  if (c.undo.empty()) return;
+  if (unanswered_.size() >= s_.opts.limit.unanswered_max) unanswered_.pop_front();
+  unanswered_.push_back(std::move(c));
+}
+
+void calls::undo_late_grants() {
+  for (auto const& c : std::exchange(granted_late_, {})) tell(c.node, *c.undo);
 }
 
 bool calls::gone(etf::atom const& node) {
-  return std::erase_if(open_, [&](auto const& o) { return o.second == node; }) > 0;
+  for (auto const& c : open_)
+    if (c.node == node) give_up(c);
+  return std::erase_if(open_, [&](call const& c) { return c.node == node; }) > 0;
 }
 
 std::vector<etf::atom> calls::silent() const {
   std::vector<etf::atom> out;
-  for (auto const& [tag, node] : open_)
+  for (auto const& [tag, node, undo] : open_)
     if (std::find(out.begin(), out.end(), node) == out.end()) out.push_back(node);
   return out;
 }
 
 void calls::abandon() {
+  for (auto& c : open_) give_up(std::move(c));
   open_.clear();
   replies_.clear();
 }
@@ -59,6 +80,8 @@ void calls::end() {
   abandon();
   for (auto const& node : watched_) s_.emit(unwatch{as_, etf::destination(server_name, node.text())});
   watched_.clear();
+  in_round_ = false;
+  undo_late_grants();
 }
 
 } // namespace remora::global

@@ -5,10 +5,14 @@
 // From is {Pid, Tag} with an integer for the tag: OTP answers Pid ! {Tag, Reply} then (gen.erl, reply/2).
 // What is only told has {Pid, [alias | Ref]} with a reference of the member's own that is nobody's alias: its
 // answer goes there, and never onto the wire. The pid has to be ours, for it says whose the lock is.
+//
+// A member that was paused can handle a set_lock after the connection that brought it has closed. It then reconnects to monitor
+// the holder, so the lock would stay for ever. Its late `true` is the sign of that, and is answered with del_lock.
 #pragma once
 
 #include "global/state.hpp"
 
+#include <deque>
 #include <optional>
 #include <set>
 #include <utility>
@@ -25,7 +29,8 @@ class calls {
 public:
   calls(state& s, role as) : s_(s), as_(as) {}
 
-  void ask(etf::atom const& node, etf::view request);  // we wait for its answer
+  // We wait for its answer. `undo` is sent if that is `true` and comes after we have stopped waiting.
+  void ask(etf::atom const& node, etf::view request, etf::term undo = {});
   void tell(etf::atom const& node, etf::view request); // we do not; what follows on the connection follows it
 
   bool heard(etf::view message);    // an answer that we waited for
@@ -39,11 +44,23 @@ public:
   void forget(etf::atom const& node) { watched_.erase(node); }
 
 private:
+  struct call {
+    std::uint64_t tag;
+    etf::atom node;
+    etf::term undo;
+  };
+
+  void give_up(call c);
+  void undo_late_grants();
+
   state& s_;
   role as_;
-  std::vector<std::pair<std::uint64_t, etf::atom>> open_; // few: one for each member
+  std::vector<call> open_;         // few: one for each member
+  std::deque<call> unanswered_;    // Given up, the oldest first.
+  std::vector<call> granted_late_; // Undone when the round ends, because it may hold the same lock.
   std::vector<std::pair<etf::atom, etf::term>> replies_;
   std::set<etf::atom> watched_;
+  bool in_round_ = false;
 };
 
 } // namespace remora::global

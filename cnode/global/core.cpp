@@ -10,7 +10,10 @@ using etf::tup;
 
 core::core(std::array<etf::pid, roles> pids, std::uint32_t creation, options opts, std::uint64_t seed)
     : state_(std::move(pids), creation, opts, seed), locker_(state_), registrar_(state_), partitions_(state_),
-      joining_(state_, locker_, partitions_), comparing_(state_), mutual_(state_, joining_, partitions_) {
+      joining_(state_, locker_, partitions_), comparing_(state_), mutual_(state_, joining_, partitions_),
+      mesh_(state_), lock_expiry_(state_) {
+  locker_.on_stalled = [this](etf::atom const& node) { joining_.abort(node); };
+  joining_.on_doubt = [this] { mutual_.look_soon(); };
   locker_.on_locked = [this](etf::atom const& node, std::uint64_t tag, lock_id const& id) {
     joining_.locked(node, tag, id);
   };
@@ -34,15 +37,20 @@ void core::handle(event const& e, base::time_point now, effects& out) {
   if (state_.take_unsettled()) {
     comparing_.unsettled();
     mutual_.unsettled();
+    mesh_.unsettled();
   }
+  lock_expiry_.update();
   joined_ = joined_ || (state_.nodes.knows_others() && state_.nodes.whole());
   state_.end(out);
 }
 
 std::optional<base::time_point> core::next_deadline() const {
-  auto const next = base::earliest(base::earliest(locker_.next_deadline(), registrar_.next_deadline()),
-                                   base::earliest(joining_.next_deadline(), partitions_.next_deadline()));
-  return base::earliest(next, base::earliest(comparing_.next_deadline(), mutual_.next_deadline()));
+  std::optional<base::time_point> next;
+  for (auto const& when : {locker_.next_deadline(), registrar_.next_deadline(), joining_.next_deadline(),
+                           partitions_.next_deadline(), comparing_.next_deadline(), mutual_.next_deadline(),
+                           mesh_.next_deadline(), lock_expiry_.next_deadline()})
+    next = base::earliest(next, when);
+  return next;
 }
 
 void core::on(tick const&) {
@@ -52,11 +60,19 @@ void core::on(tick const&) {
   partitions_.wake();
   comparing_.wake();
   mutual_.wake();
+  mesh_.wake();
+}
+
+void core::on(app_state const& e) {
+  state_.app_hangs = e.hangs;
+  mesh_.unsettled();
 }
 
 void core::on(node_up const& e) {
   state_.unsettle(); // it may know us already, or we it
   state_.nodes.connected(e.node, e.creation, e.is_app_node);
+  partitions_.connected(e.node);
+  mesh_.connected(e.node);
   joining_.node_up(e.node);
 }
 
@@ -121,7 +137,8 @@ void core::on(message const& e) {
   case role::name_server: return at_name_server(*e.what);
   case role::locker: return locker_.heard(*e.what);
   case role::registrar:
-    if (!comparing_.heard(*e.what) && !mutual_.heard(*e.what)) registrar_.heard(*e.what);
+    if (!comparing_.heard(*e.what) && !mutual_.heard(*e.what) && !mesh_.heard(*e.what))
+      registrar_.heard(*e.what);
     return;
   }
 }
@@ -134,9 +151,14 @@ void core::at_name_server(etf::view m) {
   if (*tag == "$gen_cast" && *arity == 2) return joining_.cast(*m.element(1));
   if (*tag == "init_connect_ack") return joining_.init_connect_ack(m);
   if (*tag == "cancel_connect") return joining_.cancel_connect(m);
-  if (*tag == "lost_connection") return partitions_.on_lost_connection(m);
-  if (*tag == "remove_connection" && *arity == 2 && m.element(1)->is_atom())
-    return partitions_.on_remove_connection(etf::atom(*m.element(1)->atom_text()));
+  if (*tag == "lost_connection") {
+    mesh_.unsettled(); // The VM may drop a node that this one keeps.
+    return partitions_.on_lost_connection(m);
+  }
+  if (*tag == "remove_connection" && *arity == 2 && m.element(1)->is_atom()) {
+    etf::atom const node(*m.element(1)->atom_text());
+    return state_.potentially_known(node) ? partitions_.on_remove_connection(node) : joining_.doubt(node);
+  }
   if (*tag == "whereis" && *arity == 3) { // obsolete: {whereis, Name, From}
     auto const* const e = find(*m.element(1));
     state_.emit(reply{etf::term(*m.element(2)), e != nullptr ? make(e->pid) : make(am("undefined"))});

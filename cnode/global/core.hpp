@@ -8,14 +8,17 @@
 //   registry.find(name)                                 whereis, at any time
 //
 // The parts: names and locks are tables (state), the locker and joining bring partitions together, the
-// registrar puts names in, partitions drops nodes that others have lost, comparing and mutual find what a cut has torn.
+// registrar puts names in, partitions drops nodes that others have lost, comparing and mutual find what a cut has torn,
+// mesh redials missing connections, and lock_expiry frees a lock that was left behind.
 // Calls to the name server are answered at once, whatever the locker and the registrar wait for: two joining
 // nodes would wait for each other otherwise.
 #pragma once
 
 #include "global/comparing.hpp"
 #include "global/joining.hpp"
+#include "global/lock_expiry.hpp"
 #include "global/locker.hpp"
+#include "global/mesh.hpp"
 #include "global/mutual.hpp"
 #include "global/partitions.hpp"
 #include "global/registrar.hpp"
@@ -41,6 +44,7 @@ public:
   bool joined() const { return joined_ || state_.nodes.whole(); }
   std::size_t sessions() const { return joining_.sessions(); }
   std::size_t remembered_losses() const { return partitions_.remembered(); }
+  std::vector<missing_link> missing_links() const { return mesh_.missing(); }
 
 private:
   void on(node_up const& e);
@@ -54,6 +58,9 @@ private:
   void on(callback_answer const& e);
   void on(part const& e);
   void on(tick const& e);
+  void on(keep_apart const& e) { mesh_.keep_apart(e.node); }
+  void on(discovery_state const& e) { mesh_.set_discovery(e); }
+  void on(app_state const& e);
 
   void at_name_server(etf::view message);
   void call(etf::view from, etf::view request);
@@ -67,6 +74,8 @@ private:
   joining joining_;
   comparing comparing_;
   mutual mutual_;
+  mesh mesh_;
+  lock_expiry lock_expiry_;
   bool joined_ = false;
 };
 

@@ -45,6 +45,9 @@ struct line {
     return fmt::format("{} unwatches {}", name_of(e.as), text(e.whom));
   }
   std::string operator()(connect const& e) const { return fmt::format("connect {}", e.node.text()); }
+  std::string operator()(connect_app const& e) const {
+    return fmt::format("connect {} to {}", e.app.text(), e.node.text());
+  }
   std::string operator()(disconnect const& e) const { return fmt::format("disconnect {}", e.node.text()); }
   std::string operator()(kill const& e) const { return fmt::format("kill {}", text(e.whom)); }
   std::string operator()(resolve_there const& e) const {

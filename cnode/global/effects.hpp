@@ -48,6 +48,11 @@ struct connect { // connect_result comes back
   etf::atom node;
   friend bool operator==(connect const&, connect const&) = default;
 };
+struct connect_app { // Has the application's VM connect to that node. No result comes back.
+  etf::atom app;
+  etf::atom node;
+  friend bool operator==(connect_app const&, connect_app const&) = default;
+};
 struct disconnect {
   etf::atom node;
   friend bool operator==(disconnect const&, disconnect const&) = default;
@@ -98,7 +103,7 @@ struct notice { // for the log
 };
 
 using effect = std::variant<send, reply, watch, unwatch, connect, disconnect, kill, resolve_there,
-                            ask_callback, resolution, answer, notice>;
+                            ask_callback, resolution, answer, notice, connect_app>;
 using effects = std::vector<effect>;
 std::string describe(effect const& e); // one line
 
@@ -155,9 +160,21 @@ struct callback_answer {
 struct part { // the connection to that node is about to be closed here, on purpose
   etf::atom node;
 };
+struct keep_apart { // That node is disconnected for good, so mesh.hpp does not redial it.
+  etf::atom node;
+};
+struct discovery_state {
+  bool running = false;
+  bool connects_app = false;
+  friend bool operator==(discovery_state const&, discovery_state const&) = default;
+};
+struct app_state {
+  bool hangs = false;
+};
 struct tick {}; // the deadline has come
 
-using event = std::variant<node_up, node_down, connect_result, message, watched_ended, request,
-                           resolve_request, resolved_there, callback_answer, part, tick>;
+using event =
+    std::variant<node_up, node_down, connect_result, message, watched_ended, request, resolve_request,
+                 resolved_there, callback_answer, part, tick, keep_apart, discovery_state, app_state>;
 
 } // namespace remora::global

@@ -197,6 +197,17 @@ bool joining::doubts(etf::atom const& node) const {
   return found == sessions_.end() || (found->second.peer_tag.empty() && !found->second.quiet_until);
 }
 
+void joining::doubt(etf::atom const& node) {
+  if (!s_.nodes.is_up(node)) return;
+  begun_.insert(node);
+  on_doubt();
+}
+
+void joining::abort(etf::atom const& node) {
+  drop(node, true);
+  restart(node);
+}
+
 std::vector<etf::atom> joining::doubted() const {
   std::vector<etf::atom> out;
   for (auto const& [node, creation] : s_.nodes.up())
@@ -258,6 +269,11 @@ void joining::on_lock_set(etf::view message, bool tagged) {
   auto const set = message.element(2)->boolean();
   if (!pid || !set) return s_.complain("a lock_set of another shape", message);
   auto const found = sessions_.find(pid->node);
+  // Its locker holds the locks of its whole partition until it gets an answer, without a timeout.
+  if (found == sessions_.end() && *set) {
+    locker_.refuse(*pid);
+    doubt(pid->node);
+  }
   if (found == sessions_.end() || found->second.quiet_until) return;
   if (tagged && message.element(4)->unsigned_integer() != found->second.my_tag) return;
   locker_.lock_set(*pid, *set, found->second.my_tag);

@@ -6,6 +6,7 @@
 #include "global/locker.hpp"
 #include "global/partitions.hpp"
 
+#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -21,6 +22,7 @@ struct operation { // {insert, {Name, Pid, Method}} or {delete, Name}
 class joining {
 public:
   joining(state& s, locker& l, partitions& p);
+  std::function<void()> on_doubt; // doubted() has grown.
 
   void node_up(etf::atom const& node);
   void connected(etf::atom const& node, bool up);
@@ -30,6 +32,10 @@ public:
   // Connected nodes that may know us when we do not know them, or the other way round (mutual.hpp).
   std::vector<etf::atom> doubted() const;
   bool doubts(etf::atom const& node) const;
+  // That node has acted on a session or a membership that this one does not have.
+  void doubt(etf::atom const& node);
+  bool is_out_of_step(etf::atom const& node) const { return begun_.contains(node); }
+  void abort(etf::atom const& node); // Its session has stalled, and starts again.
   void trust(etf::atom const& node) { begun_.erase(node); }
   bool has_session(etf::atom const& node) const { return sessions_.contains(node); }
   void cast(etf::view message); // of another name server
@@ -109,7 +115,7 @@ private:
   std::map<etf::atom, session> sessions_;
   std::map<etf::atom, etf::term> early_; // init_connects without a session, and the latest one while quiet
   std::set<etf::atom> introducing_;
-  std::set<etf::atom> begun_; // known, and began a session with this connection all the same
+  std::set<etf::atom> begun_; // known, and began a session with this connection all the same; or see doubt()
   std::map<std::uint64_t, clash> clashes_;
 };
 

@@ -54,6 +54,7 @@ void locker::wake() {
     if (s_.locks().global() != nullptr || !choose()) set_timer();
     return;
   }
+  if (phase_ == phase::wait_peer) return on_stalled(etf::atom(peer_.node));
   if (!locking_now()) return;
   std::string names;
   for (auto const& node : calls_.silent())
@@ -133,6 +134,7 @@ void locker::locked() {
   answer(peer_, true);
   if (!ours_) return enter_have_lock();
   phase_ = phase::wait_peer;
+  deadline_ = s_.now() + 2 * s_.opts.call_timeout; // A node that hangs must not keep this partition locked.
   if (auto const found = words_.find(peer_.node); found != words_.end()) {
     auto const w = found->second;
     words_.erase(found);
@@ -142,6 +144,7 @@ void locker::locked() {
 
 void locker::enter_have_lock() {
   phase_ = phase::have_lock;
+  deadline_.reset();
   on_locked(peer_.node, peer_.my_tag, id_);
 }
 

@@ -36,10 +36,13 @@ public:
   explicit locker(state& s);
   // Called when both partitions are locked: lock_is_set(node, tag, lock).
   std::function<void(etf::atom const&, std::uint64_t, lock_id const&)> on_locked;
+  // Called when the other node has not locked its partition in time. It must cancel the session.
+  std::function<void(etf::atom const&)> on_stalled;
 
   void add(candidate peer);
   void cancel(etf::atom const& node, std::uint64_t my_tag, announcement const* last_words = nullptr);
   void lock_set(etf::pid const& peer_locker, bool set, std::uint64_t my_tag);
+  void refuse(etf::pid const& peer_locker);
   void heard(etf::view message);
   void gone(etf::atom const& node, bool watch_fired);
   void wake();
@@ -64,7 +67,6 @@ private:
   void enter_have_lock();
   void free_all();
   void answer(candidate const& peer, bool set);
-  void refuse(etf::pid const& peer_locker);
   void take_words();
   void set_timer();
   bool choose();

@@ -21,8 +21,9 @@ locking::result locking::begin(lock_id const& id, std::vector<etf::atom> const& 
     }
   }
   auto const request = make(tup(am("set_lock"), id.whole()));
+  auto const undo = make(tup(am("del_lock"), id.whole()));
   for (auto const& node : nodes)
-    if (node != s_.us) calls_.ask(node, *request);
+    if (node != s_.us) calls_.ask(node, *request, undo);
   return look();
 }
 

@@ -63,7 +63,7 @@ void mutual::on_answer(etf::atom const& node, bool knows_us) {
   if (!joining_.doubts(node)) return look_.forget_difference(node);
   bool const known = s_.nodes.is_known(node);
   // Neither knows the other, and the session that would mend it waits for its turn.
-  bool const on_the_way = !knows_us && !known && joining_.has_session(node);
+  bool const on_the_way = !knows_us && !known && joining_.has_session(node) && !joining_.is_out_of_step(node);
   if (on_the_way || (knows_us && known)) {
     look_.alike(node);
     return joining_.trust(node);

@@ -28,7 +28,8 @@ class mutual {
 public:
   mutual(state& s, joining& j, partitions& p) : s_(s), joining_(j), partitions_(p) {}
 
-  void unsettled();              // something happened after which nodes may differ
+  void unsettled(); // something happened after which nodes may differ
+  void look_soon() { look_.again(s_.now()); }
   bool heard(etf::view message); // an answer
   void lost(etf::atom const& node);
   void connected(etf::atom const& node, bool up); // the result of a connect

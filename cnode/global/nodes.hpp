@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 
 namespace remora::global {
@@ -24,6 +25,9 @@ public:
   bool is_up(etf::atom const& n) const { return up_.contains(n); }
   bool is_known(etf::atom const& n) const { return known_.contains(n); }
   bool is_app(etf::atom const& n) const { return apps_.contains(n); }
+  std::optional<etf::atom> app() const {
+    return apps_.empty() ? std::nullopt : std::optional(*apps_.begin());
+  }
 
   // Nobody is about to join, and all that others have told of are there.
   bool whole() const {

@@ -31,12 +31,19 @@ std::optional<partitions::doubt> partitions::drop(etf::atom const& node) {
 }
 
 void partitions::lost(etf::atom const& node) {
+  connected_at_.erase(node);
   if (auto said = drop(node)) doubts_.push_back(std::move(*said));
 }
 
 void partitions::not_reached(etf::atom const& node) {
   unaware of;
-  if (auto const said = drop(node)) settle(*said, of);
+  auto const said = drop(node);
+  if (said && !s_.app_hangs) settle(*said, of); // Otherwise it failed because this node cannot dial.
+}
+
+bool partitions::connected_after(etf::atom const& node, base::time_point time) const {
+  auto const found = connected_at_.find(node);
+  return found != connected_at_.end() && found->second > time;
 }
 
 void partitions::on_lost_connection(etf::view message) {
@@ -47,6 +54,7 @@ void partitions::on_lost_connection(etf::view message) {
   key const pair{etf::atom(*(*m)[1].atom_text()), etf::atom(*(*m)[4].atom_text())};
   if (!on()) return;
   gone_.put({s_.speaker(), pair.second}, true, s_.now()); // who tells others of it has dropped it before
+  if (s_.nodes.is_up(s_.speaker()) && !s_.potentially_known(s_.speaker())) return;
   if (auto const* const before = seen_.find(pair);
       before != nullptr && *before->incarnation == (*m)[2] && *operation <= before->operation)
     return;
@@ -81,7 +89,7 @@ void partitions::settle(doubt const& d, unaware& of) {
   auto const [found, first] = of.try_emplace(lost);
   if (first) found->second = who_has(lost);
   for (auto const& node : found->second)
-    if (node != by) s_.send_plain(node, d.message);
+    if (node != by && !connected_after(node, d.since)) s_.send_plain(node, d.message);
   // One such message has a node drop who was lost. Who was lost itself has to drop each that has lost it.
   std::erase_if(found->second, [&](etf::atom const& node) { return node != lost; });
   // A companion that left its VM because another node had lost that VM would leave the VM alone, and itself with
@@ -109,10 +117,10 @@ void partitions::leave(etf::atom const& node) {
   s_.send_plain(node, make(tup(am("remove_connection"), s_.us)));
   if (s_.nodes.is_up(node)) s_.nodes.expect_loss(node);
   forget(node);
+  s_.unsettle(); // It ignores the request if it does not know us, and the connection stays.
 }
 
 void partitions::on_remove_connection(etf::atom const& node) {
-  if (!s_.potentially_known(node)) return;
   s_.log(notice::level::warning,
          fmt::format("global: disconnected {} in order to prevent overlapping partitions", node.text()));
   s_.nodes.expect_loss(node);

@@ -4,6 +4,10 @@
 // A node that ends is lost by all, each at its own moment, and OTP drops at once, with a warning, whom somebody
 // else has lost a moment earlier. So native nodes wait: they drop whom they have not lost themselves by then,
 // and they tell OTP's nodes only what those have not noticed by then.
+//
+// A node that was paused loses all its connections at once, and its reports would make everybody drop healthy nodes. So a report
+// stays in the partition that it is about: it is neither accepted from a node that has not begun to join, nor passed to a
+// node that connected after it.
 #pragma once
 
 #include "base/lapsing_map.hpp"
@@ -22,6 +26,7 @@ public:
   std::function<void(etf::atom const&)> forget; // session, known, pending, synced
 
   bool on() const { return s_.opts.prevent_overlapping_partitions; }
+  void connected(etf::atom const& node) { connected_at_.insert_or_assign(node, s_.now()); }
   void lost(etf::atom const& node);        // nodedown
   void not_reached(etf::atom const& node); // it was introduced: others have it
   void part(etf::atom const& node);        // before its connection is closed because somebody wants so
@@ -51,7 +56,11 @@ private:
   bool has_lost(etf::atom const& node, etf::atom const& lost) const {
     return gone_.find({node, lost}) != nullptr;
   }
-  bool is_ours(etf::atom const& node) const { return node == s_.us || s_.nodes.is_app(node); }
+  // A VM that hangs is dropped like any other node: its companion does not follow it out of the cluster.
+  bool is_ours(etf::atom const& node) const {
+    return node == s_.us || (s_.nodes.is_app(node) && !s_.app_hangs);
+  }
+  bool connected_after(etf::atom const& node, base::time_point time) const;
   void request_part(etf::atom const& removed);
 
   state& s_;
@@ -60,6 +69,7 @@ private:
   base::lapsing_map<key, report> seen_;
   base::lapsing_map<key, bool> gone_; // for whom somebody is gone: they said so, or told others of it
   std::deque<doubt> doubts_;          // in order
+  std::map<etf::atom, base::time_point> connected_at_;
 };
 
 } // namespace remora::global

@@ -42,6 +42,8 @@ struct application::shared : host {
   std::string dialled{};        // the VM that cannot dial
   std::string judged_for{};     // the VM of the last front that did
   bool lost_in_silence = false; // its connection ended because nothing came: it may still be there
+  bool hangs = false;
+  observers<bool> hanging{};
 
   // Whether there may be a VM whose challenge it is, and nobody to ask.
   bool vm_may_live() const {
@@ -60,8 +62,16 @@ struct application::shared : host {
       node().answer_challenge(c.id);
     }
   }
+  // A dial that cannot answer its challenge would also displace the peer's own attempt, so none is made.
+  void update_hanging() {
+    bool const now = who ? who->silent : lost_in_silence;
+    if (std::exchange(hangs, now) == now) return;
+    node().suspend_dialling(now && !judged_for.empty());
+    hanging.tell(now);
+  }
   // The front has changed: those that wait are looked at again.
   void guard_again() {
+    update_hanging();
     auto again = std::exchange(waiting, {});
     for (auto const& [question, c] : std::exchange(asked, {})) again.push_back(c);
     for (auto const& c : again) guard(c);
@@ -161,6 +171,12 @@ std::optional<std::string> application::vm() const {
 }
 std::uint32_t application::creation() const { return all_->who ? all_->who->pid.creation : 0; }
 bool application::silent() const { return all_->who && all_->who->silent; }
+bool application::hangs() const { return all_->hangs; }
+void application::observe_hanging(std::function<void(bool)> told) { all_->hanging.add(std::move(told)); }
+std::optional<std::string> application::absent_vm() const {
+  bool const absent = !all_->who && (all_->expected || all_->lost_in_silence);
+  return absent ? std::optional(all_->judged_for) : std::nullopt;
+}
 void application::observe(std::function<void(change, std::string const& vm)> told) {
   all_->changes.add(std::move(told));
 }

@@ -44,6 +44,11 @@ public:
   std::optional<std::string> vm() const; // its node's name
   std::uint32_t creation() const;        // 0 without a VM
   bool silent() const;
+  // It is silent, or its connection has timed out since.
+  bool hangs() const;
+  void observe_hanging(std::function<void(bool hangs)> told);
+  // The VM that started this node or last stood for it, while nobody does. Its name is empty before it first came.
+  std::optional<std::string> absent_vm() const;
   void observe(std::function<void(change, std::string const& vm)> told); // several may
 
 private:

@@ -226,6 +226,9 @@ void discoverer::shared::warn_of_open_sources(std::vector<discovery::source> con
 
 void discoverer::shared::handle(std::shared_ptr<run> const& r, discovery::event const& e) {
   r->handle(e, node.now(), [&](auto const& what) { perform(r, what); });
+  if (names && r == main)
+    names->set_discovery({.running = r->core.running() && !r->settings.core.sources.empty(),
+                          .connects_app = r->settings.core.who != side::companion});
   rearm();
 }
 
@@ -319,6 +322,7 @@ void discoverer::shared::dial(std::shared_ptr<run> const& r, std::string const& 
 
 // In the order of door/cluster's disconnect: `global` first, so that nobody reports a lost connection.
 void discoverer::shared::perform(std::shared_ptr<run> const& r, discovery::disconnect const& e) {
+  if (names && etf::is_node_text(e.node)) names->keep_apart(etf::atom(e.node));
   if (e.where == side::app) {
     if (front) return tell_front(e);
     return handle_later(r, discovery::disconnected{e.where, e.node, "not_running"});

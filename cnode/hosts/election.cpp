@@ -10,6 +10,7 @@
 #include <fmt/format.h>
 
 #include <map>
+#include <set>
 #include <utility>
 
 namespace remora::hosts {
@@ -520,6 +521,14 @@ void election::give_way() {
   a.lead_no_more();
   a.stand_down([](auto const& c) { return c.token == 0; }, shared::ending::at_once);
   for (auto const& one : held()) a.asked_back.tell(one);
+}
+
+std::vector<std::string> election::unheld_names() const {
+  if (!all_->now) return {};
+  std::set<std::string> names;
+  for (auto const& [owner, c] : all_->now->candidates)
+    if (c.token == 0 && !all_->now->led.contains(c.name)) names.insert(c.name);
+  return {names.begin(), names.end()};
 }
 
 void election::take_back() {

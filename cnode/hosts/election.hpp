@@ -96,8 +96,9 @@ public:
   std::optional<raft::core::holder> leader_of(std::string const& name) const;
   std::vector<holding> held() const;
   std::vector<std::pair<std::string, raft::core::holder>>
-  led() const;                          // named elections, as they were last told
-  base::histogram const& saves() const; // how long its state took to the disk
+  led() const;                                   // named elections, as they were last told
+  std::vector<std::string> unheld_names() const; // Those that a process here campaigns for and nobody holds.
+  base::histogram const& saves() const;          // how long its state took to the disk
 
   // Every piece of news; several observers may.
   void observe(std::function<void(raft::news const&)> told);

@@ -55,13 +55,19 @@ struct neighbours {
     if (c == nullptr) return;
     if (c->what == swim::change::left) discoverer.node_left(c->member.node);
     if (c->what == swim::change::joined) discoverer.node_back(c->member.node);
-    if (c->member.kind != swim::kind::remora) return;
+    if (c->member.kind != swim::kind::remora) return hear_of_vm(*c);
+    if (c->what != swim::change::died) scopes.vm_alive(c->member.node); // It may have been a VM before.
     if (c->what == swim::change::died) {
       election.suspected_dead(c->member.node);
       auto const now = membership.find(c->member.node); // one that was started again died and is alive
       if (!now || now->status == swim::status::dead) scopes.dead(c->member.node);
     }
     look();
+  }
+  // A VM that only lost its connections, which nobody is blamed for, has the scope's grace period to come back.
+  void hear_of_vm(swim::member_changed const& c) {
+    if (c.what == swim::change::died && !c.by.empty()) scopes.vm_dead(c.member.node);
+    if (c.what == swim::change::joined || c.what == swim::change::forgotten) scopes.vm_alive(c.member.node);
   }
   void election_runs(bool on) {
     if (!on) return;
@@ -84,6 +90,9 @@ void introduce(node::core& node, all& hosts) {
   });
   hosts.membership.observe([weak](swim::news const& n) {
     if (auto const now = weak.lock()) now->hear(n);
+  });
+  hosts.membership.observe_running([weak](bool on) {
+    if (auto const now = weak.lock(); now && !on) now->scopes.forget_dead_vms();
   });
   hosts.election.observe_running([weak](bool on) {
     if (auto const now = weak.lock()) now->election_runs(on);
@@ -114,6 +123,7 @@ all install(node::core& node, begin const& now) {
     out.names.emplace(node, *now.registry);
     out.discoverer.set_names(*out.names);
     out.membership.set_names(*out.names);
+    out.application.observe_hanging([names = *out.names](bool hangs) { names.set_app_hangs(hangs); });
   }
   introduce(node, out);
   return out;

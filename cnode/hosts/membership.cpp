@@ -6,6 +6,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
 
 namespace remora::hosts {
@@ -13,6 +14,11 @@ namespace remora::hosts {
 using etf::am;
 using etf::make;
 using etf::tup;
+
+namespace {
+constexpr auto vm_answer_time_min =
+    std::chrono::seconds(2); // An answer that TCP had to send again still counts.
+} // namespace
 
 struct membership::shared : peer_host {
   explicit shared(node::core& node)
@@ -183,7 +189,8 @@ void membership::shared::perform(swim::probe_beam const& e) {
   self().spawn([all = shared_from_this(), this, e](node::self me) -> node::task<> {
     auto const request = make(tup(am("is_auth"), me.node().name()));
     auto const answer =
-        co_await me.call(node::destination("net_kernel", e.node), request, settings.core.interval * 2);
+        co_await me.call(node::destination("net_kernel", e.node), request,
+                         std::max<base::duration>(2 * settings.core.interval, vm_answer_time_min));
     if (answer.has_value() && me.speaker().text() == e.node)
       handle(swim::beam_answered{.node = e.node, .id = e.id});
   });

@@ -57,6 +57,7 @@ struct names::shared : std::enable_shared_from_this<shared> {
   observers<etf::view, etf::pid const*> changes;
   base::histogram took;
   std::uint64_t clashes = 0;
+  global::discovery_state discovery; // Discovery may start before the core does.
 
   global::core const* core() const { return run_now ? &run_now->core : nullptr; }
 
@@ -80,6 +81,7 @@ struct names::shared : std::enable_shared_from_this<shared> {
   void perform(global::watch const& e);
   void perform(global::unwatch const& e);
   void perform(global::connect const& e);
+  void perform(global::connect_app const& e);
   void perform(global::disconnect const& e) { node.disconnect(e.node.text(), "global"); }
   void perform(global::kill const& e);
   void perform(global::resolve_there const& e);
@@ -126,6 +128,7 @@ void names::shared::begin() {
   run_now = std::make_shared<core_host<global::core, global::effects>>(pids, node.creation(), options,
                                                                        node.random().next());
   run_now->core.keep_changes();
+  handle(discovery);
   for (auto const& name : node.peers(true, false)) up(etf::atom(name));
 }
 
@@ -211,6 +214,13 @@ void names::shared::perform(global::connect const& e) {
   self(role::name_server).spawn([all = shared_from_this(), peer = e.node](node::self me) -> node::task<> {
     bool const up = co_await me.connect(peer);
     all->handle(global::connect_result{peer, up});
+  });
+}
+
+void names::shared::perform(global::connect_app const& e) {
+  self(role::name_server).spawn([e](node::self me) -> node::task<> {
+    auto const arguments = make(etf::lst(e.node));
+    (void)co_await me.rpc(e.app, "net_kernel", "connect_node", arguments, me.node().options().setup_time);
   });
 }
 
@@ -358,6 +368,16 @@ std::uint64_t names::clashes() const { return all_->clashes; }
 base::histogram const& names::requests() const { return all_->took; }
 
 void names::part(etf::atom const& node) const { all_->handle(global::part{node}); }
+void names::keep_apart(etf::atom const& node) const { all_->handle(global::keep_apart{node}); }
+void names::set_app_hangs(bool hangs) const { all_->handle(global::app_state{hangs}); }
+
+void names::set_discovery(global::discovery_state now) const {
+  if (std::exchange(all_->discovery, now) != now) all_->handle(now);
+}
+
+std::vector<global::missing_link> names::missing_links() const {
+  return all_->core() != nullptr ? all_->core()->missing_links() : std::vector<global::missing_link>();
+}
 
 void names::observe(std::function<void(etf::view name, etf::pid const* pid)> told) const {
   all_->changes.add(std::move(told));

@@ -10,6 +10,7 @@
 
 #include <map>
 #include <optional>
+#include <set>
 #include <utility>
 
 namespace remora::hosts {
@@ -46,6 +47,7 @@ struct scopes::shared : peer_host {
   std::function<std::int64_t()> unix_ms{};
   etf::atom vm{};
   std::uint32_t vm_creation = 0;
+  std::set<std::string> dead_vms{}; // For scopes that start later.
   std::map<std::string, shared_run, std::less<>> runs{};
   std::map<std::string, beginning, std::less<>> early{};
   node::destination there{scopes_process, std::string_view()};
@@ -122,6 +124,7 @@ void scopes::shared::begin(std::string const& name, beginning const& b) {
                                        b.options, node().random().next(), limits.scope);
   runs.emplace(name, r);
   running_changed.tell(name, true);
+  for (auto const& dead : dead_vms) handle(*r, scope::vm_verdict{etf::atom(dead), true});
   for (auto const& peer : peers()) {
     handle(*r, scope::peer_up{etf::atom(peer)});
     look_for(peer);
@@ -295,6 +298,15 @@ void scopes::vm_here(std::string const& vm, std::uint32_t creation) {
   all_->handle_all(scope::vm_here{all_->vm, creation});
 }
 void scopes::vm_gone() { all_->handle_all(scope::vm_gone{}); }
+void scopes::vm_dead(std::string const& vm) {
+  if (all_->dead_vms.insert(vm).second) all_->handle_all(scope::vm_verdict{etf::atom(vm), true});
+}
+void scopes::vm_alive(std::string const& vm) {
+  if (all_->dead_vms.erase(vm) > 0) all_->handle_all(scope::vm_verdict{etf::atom(vm), false});
+}
+void scopes::forget_dead_vms() {
+  for (auto const& vm : std::set(all_->dead_vms)) vm_alive(vm);
+}
 void scopes::dead(std::string const& node) { all_->handle_all(scope::peer_dead{etf::atom(node)}); }
 
 } // namespace remora::hosts

@@ -57,7 +57,10 @@ public:
   // From outside.
   void vm_here(std::string const& vm, std::uint32_t creation);
   void vm_gone();
-  void dead(std::string const& node); // membership is sure
+  void dead(std::string const& node);  // membership is sure
+  void vm_dead(std::string const& vm); // It hangs, says membership. Its companion may live.
+  void vm_alive(std::string const& vm);
+  void forget_dead_vms();
 
 private:
   struct shared;

@@ -124,6 +124,20 @@ void core::on(peer_dead const& e) {
   forget_if_empty(*p);
 }
 
+// Its companion keeps the entries, for the VM may resume. Here they go as if the two hosts were partitioned.
+void core::on(vm_verdict const& e) {
+  if (e.dead)
+    dead_vms_.insert(e.vm);
+  else
+    dead_vms_.erase(e.vm);
+  each_peer([&](peer& p) {
+    bool const takes_part = p.state == peer::link::asked || p.state == peer::link::follows;
+    if (p.vm != e.vm) return;
+    if (e.dead) drop_all(p, reason::gone);
+    if (takes_part) ask(p);
+  });
+}
+
 void core::on(peer_absent const& e) {
   if (auto* const p = find_peer(e.node); p != nullptr && p->state == peer::link::asked) not_there_yet(*p);
 }
@@ -219,6 +233,16 @@ std::optional<core::progress> core::follows(etf::atom const& node) const {
   if (p == nullptr || !p->caught_up() || p->fetching || p->sweep) return std::nullopt;
   return progress{
       .incarnation = p->incarnation, .seq = p->seq, .settled = p->settled, .sum = p->entries.sums.all()};
+}
+
+std::vector<etf::atom> core::out_of_sync(base::time_point asked_before) const {
+  std::vector<etf::atom> out;
+  each_peer([&](peer const& p) {
+    bool const takes_part = p.state == peer::link::asked || p.state == peer::link::follows;
+    bool const is_behind = takes_part && (!p.caught_up() || p.fetching) && p.asked_at < asked_before;
+    if (p.state == peer::link::refused || (is_behind && !dead_vms_.contains(p.vm))) out.push_back(p.node);
+  });
+  return out;
 }
 
 } // namespace remora::scope

@@ -27,6 +27,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -83,6 +84,8 @@ public:
   progress log_here() const;
   // That of another companion, as far as it was followed. None while parts are missing.
   std::optional<progress> follows(etf::atom const& node) const;
+  // Connected nodes whose log this one has asked for since before that time and still lacks, or has refused.
+  std::vector<etf::atom> out_of_sync(base::time_point asked_before) const;
 
 private:
   found found_at(place at) const;
@@ -124,6 +127,7 @@ private:
   void on(peer_up const& e);
   void on(peer_down const& e);
   void on(peer_dead const& e);
+  void on(vm_verdict const& e);
   void on(peer_absent const& e);
   void on(received const& e);
   void on(tick const& e);
@@ -202,6 +206,7 @@ private:
   void on(peer& p, bye const& m);
   void on(peer& p, none const& m);
   void ask(peer& p);
+  void send_have(peer& p, base::duration backoff);
   void retry(peer& p);
   void stop_following(peer& p);
   bool carry_out(peer& p, operation const& o, std::uint64_t seq);
@@ -255,6 +260,7 @@ private:
 
   std::vector<std::unique_ptr<peer>> peers_; // by owner_id - 1
   boost::unordered_flat_map<etf::atom, owner_id> ids_;
+  std::set<etf::atom> dead_vms_; // The logs of their companions are not followed.
   std::uint32_t
       last_session_; // from a random number on: an answer to a former start of this node is none to us
   std::uint64_t pumped_ = 0; // up to which message all have got what they may

@@ -24,10 +24,15 @@ bool still_waits(entry const& e, owner_id owner, std::uint64_t stamp) {
 } // namespace
 
 void core::ask(peer& p) {
+  p.asked_at = now_;
+  send_have(p, retry_backoff_min);
+}
+
+void core::send_have(peer& p, base::duration backoff) {
   stop_following(p);
   p.session = p.fetch = ++last_session_;
-  p.retry_backoff = retry_backoff_min;
-  p.retry_at = now_ + p.retry_backoff;
+  p.retry_backoff = backoff;
+  p.retry_at = now_ + backoff;
   emit(send{
       p.node,
       write_(have{
@@ -36,12 +41,7 @@ void core::ask(peer& p) {
 
 // A node drops the request if it has not started any scope yet, although the connection stays up. Each retry begins a new
 // session, so the backoff must grow until a slow peer's answer can arrive in time.
-void core::retry(peer& p) {
-  auto const backoff = std::min(2 * p.retry_backoff, retry_backoff_max);
-  ask(p);
-  p.retry_backoff = backoff;
-  p.retry_at = now_ + backoff;
-}
+void core::retry(peer& p) { send_have(p, std::min(2 * p.retry_backoff, retry_backoff_max)); }
 
 // What is still missing is not behind the last operation.
 void core::stop_following(peer& p) {
@@ -66,6 +66,10 @@ void core::on(peer& p, log_begins const& m) {
       p.asks_again = true;
       return;
     }
+  }
+  if (!vm.empty() && dead_vms_.contains(etf::atom(vm))) {
+    p.vm = etf::atom(vm);
+    return; // The request is repeated, so a companion that gets another VM is followed again.
   }
   bool const before = p.caught_up();
   p.open = true;

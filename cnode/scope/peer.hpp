@@ -48,6 +48,7 @@ struct core::peer {
   bool open = false;                          // it has answered in this session
   std::optional<base::time_point> retry_at{}; // Without an answer by then, the request is sent again.
   base::duration retry_backoff{};
+  base::time_point asked_at{}; // Retries do not move it.
   etf::atom vm{};
   std::uint64_t incarnation = 0;
   std::uint64_t seq = 0;

@@ -109,7 +109,7 @@ void core::on(peer& p, ack const& m) {
 
 // An objection. Of a third one's name we know better, if we hear that one ourselves: it would object itself.
 void core::on(peer& p, held const& m) {
-  if (m.incarnation != log_.incarnation()) return;
+  if (m.incarnation != log_.incarnation() || dead_vms_.contains(m.holder.node)) return;
   auto const* const c = claim_of(m.stamp);
   if (c == nullptr || m.owner == self_.node.text()) return;
   if (m.owner != p.node.text()) {

@@ -106,6 +106,10 @@ struct peer_down {
 struct peer_dead { // membership is sure
   etf::atom node;
 };
+struct vm_verdict { // Membership has declared another companion's VM dead, or alive again.
+  etf::atom vm;
+  bool dead;
+};
 struct peer_absent { // it is connected, and has no native scopes
   etf::atom node;
 };
@@ -116,7 +120,7 @@ struct received {
 struct tick {};
 struct stop {};
 using event = std::variant<put, drop, restore, restored, ended, vm_here, vm_gone, peer_up, peer_down,
-                           peer_dead, peer_absent, received, tick, stop>;
+                           peer_dead, vm_verdict, peer_absent, received, tick, stop>;
 
 // ---- what comes of it
 

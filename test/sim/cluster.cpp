@@ -41,6 +41,8 @@ cluster::cluster(settings const& s)
   std::size_t const count = s.nodes.value_or(drawn);
   for (std::size_t i = 0; i < count; ++i)
     members_.push_back({.name = fmt::format("{}@h{}", static_cast<char>('a' + i), below(2))});
+  if (count >= 4 && count % 2 == 0 && chance(50))
+    for (std::size_t i = 1; i < count; i += 2) members_[i].vm = members_[i - 1].name;
 }
 
 cluster::~cluster() = default;
@@ -81,6 +83,7 @@ void cluster::start(member& m) {
   note(fmt::format("start {} for the {}. time", m.name, m.incarnation));
   node::core_options options;
   options.limits.connection.tick_time = tick_time_;
+  if (!m.vm.empty()) options.app_nodes = {m.vm};
   auto const creation = static_cast<std::uint32_t>(1000 * (&m - members_.data() + 1) + m.incarnation);
   m.core = &world_.add(m.name, options, creation);
   m.core->wake(now()); // processes are spawned at this time
@@ -131,9 +134,10 @@ void cluster::thaw(member& m) {
 }
 
 void cluster::connect_all() {
+  auto const is_listed = [&](member const& m) { return m.vm.empty() || !find(m.vm)->up; };
   for (auto* const a : acting())
     for (auto* const b : running())
-      if (a != b && !b->leaving && !a->core->connected(b->name)) {
+      if (a != b && !b->leaving && is_listed(*b) && !a->core->connected(b->name)) {
         a->core->wake(now());
         a->core->connect(etf::atom(b->name));
       }

@@ -37,6 +37,7 @@ struct member {
   node::core* core = nullptr;
   std::optional<door::installed> services;
   std::size_t processes_at_start = 0;
+  std::string vm{}; // Of a companion.
 
   bool acts() const { return up && !frozen && !leaving; }
 };
@@ -69,6 +70,8 @@ public:
   base::duration up_to(base::duration bound);
   base::time_point now() const { return world_.now(); }
   bool calm() const { return calm_; } // no faults in this run, and all nodes there from the start
+  // The members are VMs and their companions, and discovery lists only the VMs, as applications do.
+  bool paired() const { return !members_.back().vm.empty(); }
   bool mutated(std::string_view name) const { return settings_.mutant == name; }
   bool pop() const { return pop_; } // prevent_overlapping_partitions, of all nodes alike
   base::duration tick_time() const { return tick_time_; }

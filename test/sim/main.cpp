@@ -171,7 +171,7 @@ bool self_test(options const& o) {
   std::cerr << "sim [--seed N] [--runs M] [--trace] [--lines L] [--nodes K] [--only links,groups,names]\n"
                "    [--repeat] [--keep-going] [--self-test] [--discovery | --election | --election-times | "
                "--membership | --scopes]\n"
-               "sim --membership --table [--short] [--only detection,starved,steady,restart,merge]\n"
+               "sim --membership --table [--short] [--only detection,starved,steady,restart,merge,defaults]\n"
                "sim --membership --node-hours N [--seed N]\n";
   std::exit(2);
 }

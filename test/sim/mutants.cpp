@@ -35,6 +35,8 @@ std::vector<mutant> const& mutants() {
   auto const all_arrive = [](op, etf::view) { return 1U; }; // the fault is elsewhere: cluster::mutated()
   static std::vector<mutant> const all = {
       {"nobody_heals", "links", "connections", all_arrive},
+      {"no_comparison", "links", "connections",
+       [](op, etf::view p) { return is(p, "$gen_call") && p.element(2)->is_atom("get_known") ? 0U : 1U; }},
       {"storm", "links", "storm", all_arrive},
       {"no_answer", "links", "stuck", all_arrive},
       {"deaf_to_nodedown", "links", "nodeup", all_arrive},

@@ -11,10 +11,11 @@ using namespace std::chrono_literals;
 
 namespace {
 
-constexpr auto quiet_time = 10s;               // without a signal: at rest
-constexpr auto healing_time_max = 600s;        // to get there, from the last fault on
-constexpr std::uint64_t signals_max = 200'000; // of a whole run
-constexpr std::uint64_t rest_signals_max = 0;  // in a minute at rest
+constexpr auto quiet_time = 10s;                        // without a signal: at rest
+constexpr auto healing_time_max = 600s;                 // to get there, from the last fault on
+constexpr std::uint64_t signals_max = 200'000;          // of a whole run
+constexpr std::uint64_t rest_signals_max = 0;           // in a minute at rest
+constexpr std::uint64_t companion_rest_signals_max = 8; // It asks its VM every 16 s (global/mesh.hpp).
 
 void check_requests(cluster& c) {
   for (auto const& r : c.requests())
@@ -89,6 +90,7 @@ outcome run(settings const& s) {
 
   c.note(fmt::format("{} nodes, prevent_overlapping_partitions {}{}", c.members().size(),
                      c.pop() ? "on" : "off", c.calm() ? ", calm" : ""));
+  if (c.paired()) c.note("every second node is the companion of the one before");
   // Some are there from the beginning, the others come during the storm.
   for (auto& m : c.members()) {
     if (c.calm() || c.chance(70))
@@ -141,7 +143,8 @@ outcome run(settings const& s) {
 
   auto const before = c.signals();
   c.pass(60s);
-  if (auto const more = c.signals() - before; more > rest_signals_max)
+  auto const comparisons = c.paired() ? c.members().size() / 2 * companion_rest_signals_max : 0;
+  if (auto const more = c.signals() - before; more > rest_signals_max + comparisons)
     c.complain("storm", fmt::format("{} signals in a minute at rest", more));
   all_rest(true);
   return ends();

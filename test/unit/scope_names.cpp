@@ -298,6 +298,31 @@ TEST_CASE("scope: behind grace the entries go, at once if membership is sure") {
   }
 }
 
+TEST_CASE("scope: the entries of a dead VM go although its companion lives, and return with the VM") {
+  cluster c({"a", "b"});
+  c.claim("a", "k", 1);
+  c.claim("a", "other", 3);
+  c.run();
+  c.on("b", scope::vm_verdict{etf::atom("va@h"), true});
+  c.pass(1min);
+  CHECK(c.holder("b", "k") == "-");
+  c.cut("a", "b");
+  c.connect("a", "b");
+  c.pass(1min);
+  CHECK(c.holder("b", "other") == "-");
+  CHECK(c.at("b").out_of_sync(c.now).empty());
+  c.take("b");
+  c.claim("b", "k", 2);
+  c.pass(2s);
+  CHECK(c.holder("b", "k") == "b2");
+  c.on("b", scope::vm_verdict{etf::atom("va@h"), false});
+  c.pass(1s);
+  for (auto const* const node : {"a", "b"}) {
+    CHECK(c.holder(node, "other") == "a3");
+    CHECK(c.holder(node, "k") == "a1"); // It is settled as after a partition.
+  }
+}
+
 TEST_CASE("scope: one that stops in order is gone at once") {
   cluster c({"a", "b"});
   c.claim("a", "k", 1);

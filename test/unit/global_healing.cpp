@@ -1,0 +1,224 @@
+// What `global` does about locks that are left behind, missing connections, and reports from a node that was paused.
+#include "unit/global_alone.hpp"
+
+#include "etf/print.hpp"
+
+#include <algorithm>
+
+namespace global_healing_test {
+
+using namespace remora;
+using namespace std::chrono_literals;
+using global::role;
+
+namespace {
+
+struct member_of : test::alone {
+  // The first of them is the VM if it is called app@h.
+  explicit member_of(std::vector<std::string> const& nodes) {
+    for (auto const& node : nodes) join(node);
+    pass(500ms);
+  }
+  void join(std::string const& node) {
+    hears(node, fmt::format("{{'$gen_cast',{{new_nodes,'{0}',[],[],[{{'{0}',8}}],[]}}}}", node));
+    feed(global::node_up{etf::atom(node), 7, node == "app@h"});
+  }
+  void hears(std::string const& speaker, std::string const& text, role at = role::name_server) {
+    feed(global::message{at, *etf::parse(text), etf::atom(speaker)});
+  }
+  // Afterwards `out` has the effects of the whole time.
+  void pass(base::duration time) {
+    global::effects all;
+    auto const end = now + time;
+    for (auto due = core.next_deadline(); due && *due <= end; due = core.next_deadline()) {
+      now = std::max(now, *due);
+      feed(global::tick{});
+      all.insert(all.end(), out.begin(), out.end());
+    }
+    now = end;
+    out = all;
+  }
+  // The tag of the last call to that node whose text has `request`.
+  std::string tag_of(std::string const& node, std::string const& request) const {
+    std::string tag;
+    for (auto const& effect : out) {
+      auto const* const s = std::get_if<global::send>(&effect);
+      if (s != nullptr && s->to.where().text() == node &&
+          etf::print(s->message).find(request) != std::string::npos)
+        tag = etf::print(etf::term(*s->message->element(1)->element(1)));
+    }
+    return tag;
+  }
+  // Waits for the next comparison with that node, and answers it.
+  void knows(std::string const& node, std::string const& members) {
+    out.clear();
+    for (int i = 0; i < 200 && tag_of(node, "get_known").empty(); ++i) pass(100ms);
+    REQUIRE_FALSE(tag_of(node, "get_known").empty());
+    hears(node, fmt::format("{{{},{}}}", tag_of(node, "get_known"), members), role::registrar);
+  }
+  void registers() {
+    feed(global::request{1, global::request::what::register_name, *etf::parse("name"),
+                         test::pid_of("m@h", 9)});
+  }
+  bool did(std::string_view what) const { return !sent(what).empty(); }
+  bool is_locked() const { return core.tables().locks().global() != nullptr; }
+};
+
+std::string init_connect_of(std::string const& node) {
+  return fmt::format(
+      "{{'$gen_cast',{{init_connect,{{8,77}},'{0}',{{locker,no_longer_a_pid,[],#Pid<{0}.2.0.7>}}}}}}", node);
+}
+
+} // namespace
+
+TEST_CASE("global: a lock that a paused member grants after its connection has closed is freed") {
+  member_of s({"p@h"});
+  s.registers();
+  auto const tag = s.tag_of("p@h", "set_lock");
+  s.feed(global::node_down{etf::atom("p@h")});
+  s.feed(global::watched_ended{role::registrar, etf::destination(global::server_name, "p@h")});
+  s.feed(global::node_up{etf::atom("p@h")});
+  SUBCASE("at once") {
+    s.hears("p@h", "{" + tag + ",true}", role::registrar);
+    CHECK(s.did("{del_lock,{global,#Pid<m@h.3.0.7>}}"));
+    s.hears("p@h", "{" + tag + ",true}", role::registrar);
+    CHECK(s.out.empty());
+  }
+  SUBCASE("after the round that is under way, which has the same lock") {
+    s.join("q@h");
+    s.registers();
+    s.hears("p@h", "{" + tag + ",true}", role::registrar);
+    CHECK(s.out.empty());
+    s.pass(5s);
+    CHECK_FALSE(s.tag_of("p@h", "del_lock").empty());
+  }
+  SUBCASE("unless it was refused") {
+    s.hears("p@h", "{" + tag + ",false}", role::registrar);
+    CHECK(s.out.empty());
+  }
+}
+
+TEST_CASE("global: a locker that waits in a session that this node has dropped is refused, and reconnected") {
+  member_of s({"p@h"});
+  s.hears("p@h", "{'$gen_cast',{lock_set,#Pid<p@h.2.0.7>,true,[],5}}");
+  CHECK(s.did("#Pid<p@h.2.0.7> | {lock_set,#Pid<m@h.2.0.7>,false,"));
+  s.knows("p@h", "[]");
+  s.knows("p@h", "[]");
+  CHECK(s.did("disconnect p@h"));
+}
+
+TEST_CASE("global: a node that has dropped this one before their session began is reconnected") {
+  member_of s({});
+  s.feed(global::node_up{etf::atom("p@h")});
+  s.hears("p@h", "{remove_connection,'p@h'}");
+  s.knows("p@h", "[]");
+  s.knows("p@h", "[]");
+  CHECK(s.did("disconnect p@h"));
+}
+
+TEST_CASE("global: a node that hangs while it joins does not keep this one locked") {
+  member_of s({});
+  s.feed(global::node_up{etf::atom("p@h")});
+  s.hears("p@h", init_connect_of("p@h"));
+  s.pass(200ms);
+  s.hears("p@h", "{" + s.tag_of("p@h", "set_lock") + ",true}", role::locker);
+  REQUIRE(s.is_locked());
+  s.pass(9s);
+  CHECK(s.did("cancel_connect"));
+  CHECK(s.did("del_lock"));
+  CHECK_FALSE(s.is_locked());
+}
+
+TEST_CASE("global: a lock expires only if the locker of a node that is not a member holds it") {
+  member_of s({"q@h"});
+  bool expires = false;
+  std::string requester = "[#Pid<p@h.9.0.7>,#Pid<x@h.2.0.7>]";
+  SUBCASE("a stranger's locker") { expires = true; }
+  SUBCASE("a member's locker") { s.join("p@h"); }
+  SUBCASE("a process of the user") { requester = "#Pid<p@h.9.0.7>"; }
+  REQUIRE(s.call("{set_lock,{global," + requester + "}}") == "true");
+  s.pass(3s);
+  CHECK(s.is_locked());
+  s.pass(2s);
+  CHECK(s.is_locked() != expires);
+}
+
+TEST_CASE("global: a companion dials what its VM knows, until it is connected") {
+  member_of s({"app@h"});
+  s.knows("app@h", "['m@h','x@h']");
+  CHECK(s.did("connect x@h"));
+  CHECK(s.core.missing_links().empty()); // It may be connecting just now.
+  for (int i = 0; i < 10; ++i) {
+    s.knows("app@h", "['m@h','x@h']");
+    CHECK(s.did("connect x@h"));
+  }
+  CHECK(s.core.missing_links() == std::vector<global::missing_link>{{etf::atom("m@h"), etf::atom("x@h")}});
+  s.join("x@h");
+  CHECK(s.core.missing_links().empty());
+  s.knows("app@h", "['m@h','x@h']");
+  CHECK(s.out.empty());
+}
+
+TEST_CASE("global: a node that was disconnected on purpose is not redialled") {
+  member_of s({"app@h", "x@h"});
+  SUBCASE("here") {
+    s.feed(global::keep_apart{etf::atom("x@h")});
+    CHECK(s.did("{remora_names,x@h} | {apart,1,m@h}"));
+  }
+  SUBCASE("there") { s.hears("x@h", "{apart,1,'x@h'}", role::registrar); }
+  s.feed(global::node_down{etf::atom("x@h")});
+  s.knows("app@h", "['m@h','x@h']");
+  CHECK(s.out.empty());
+  s.join("x@h");
+  s.feed(global::node_down{etf::atom("x@h")});
+  s.knows("app@h", "['m@h','x@h']");
+  CHECK(s.did("connect x@h"));
+}
+
+TEST_CASE("global: only with discovery are other members compared, and the VM connected") {
+  member_of s({"app@h", "p@h"});
+  s.knows("app@h", "['m@h']");
+  CHECK(s.out.empty());
+  s.pass(1min);
+  CHECK(s.tag_of("p@h", "get_known").empty());
+  s.feed(global::discovery_state{.running = true, .connects_app = true});
+  s.knows("app@h", "['m@h']");
+  CHECK(s.did("connect app@h to p@h"));
+  s.knows("p@h", "['m@h','x@h']");
+  CHECK(s.did("connect x@h"));
+  s.knows("p@h", "['x@h']"); // It is in another partition.
+  CHECK(s.out.empty());
+}
+
+TEST_CASE("global: the losses of a node that was paused cost no other node") {
+  member_of s({"app@h", "b@h"});
+  SUBCASE("a node that has just reconnected reports them") {
+    s.feed(global::node_up{etf::atom("p@h")});
+    s.hears("p@h", "{lost_connection,'p@h',99,7,'b@h'}");
+    s.pass(200ms);
+    CHECK(s.out.empty());
+  }
+  SUBCASE("this node was paused, and its VM reconnects at once") {
+    for (auto const* const node : {"app@h", "b@h"}) s.feed(global::node_down{etf::atom(node)});
+    s.pass(10ms);
+    s.feed(global::node_up{etf::atom("app@h"), 7, true});
+    s.hears("app@h", init_connect_of("app@h"));
+    s.pass(95ms);
+    CHECK_FALSE(s.did("lost_connection"));
+  }
+  SUBCASE("its VM hangs: it drops the VM, not the node that has lost it") {
+    s.feed(global::app_state{.hangs = true});
+    s.hears("b@h", "{lost_connection,'b@h',99,7,'app@h'}");
+    s.pass(200ms);
+    CHECK(s.did("{global_name_server,app@h} | {remove_connection"));
+    CHECK(s.core.tables().nodes.is_known(etf::atom("b@h")));
+  }
+  SUBCASE("its VM hangs: it does not blame a node that it cannot dial") {
+    s.feed(global::app_state{.hangs = true});
+    s.hears("b@h", "{'$gen_cast',{new_nodes,'b@h',[],[],[{'x@h',8}],[]}}");
+    s.feed(global::connect_result{etf::atom("x@h"), false});
+    CHECK_FALSE(s.did("lost_connection"));
+  }
+}
+
+} // namespace global_healing_test
