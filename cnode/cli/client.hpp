@@ -32,6 +32,7 @@ struct probe_options {
   bool alive = false;              // else whether it is ready
   std::size_t quorum = 0;          // of so many nodes more than half have to be alive; 0: not asked
   std::vector<std::string> sees{}; // and it has to be connected to these
+  bool healthy = false;            // and it must have no problem at all
 };
 int probe(client_options o, std::string node, probe_options const& how); // no node: the one of this user here
 

@@ -6,6 +6,7 @@
 #include "cli/visit.hpp"
 #include "etf/builder.hpp"
 #include "face/diagnosis.hpp"
+#include "face/reading.hpp"
 #include "face/reasons.hpp"
 #include "io/cookie.hpp"
 #include "io/epmd.hpp"
@@ -118,6 +119,12 @@ void ask_nodes(client_options const& o, std::string const& node, std::vector<fin
     auto const views = co_await me.rpc(etf::atom(node), "remora", "views", none, timeout_of(o));
     if (report && views) {
       for (auto& f : face::examine(*report, *views)) out.push_back(std::move(f));
+    } else if (report && face::is_of_first_release(*report)) {
+      out.push_back({"release", health::unknown,
+                     fmt::format("it runs an older release ({}), which cannot say what others see",
+                                 face::text_of(*report, "version"))});
+    } else if (auto const& failed = report ? views : report; !is_undefined(failed.error().reason)) {
+      out.push_back({"cluster", health::ill, why_failed("asking for its status", failed.error().reason)});
     } else {
       out.push_back({"cluster", health::unknown, "it is no remora node, and cannot say what others see",
                      "ask the companion of an application"});
@@ -142,10 +149,13 @@ int doctor(client_options const& o, std::string const& node) {
     if (found.back().is == health::well) found.push_back(check_port(o, node));
     if (found.back().is == health::well) ask_nodes(o, node, found);
   }
+  auto const on = this_terminal();
   if (o.json)
     print_term(o, face::findings_term(found));
   else
-    std::fputs(face::show_findings(found).finish({.colours = this_terminal().colours}).c_str(), stdout);
+    std::fputs(
+        face::show_findings(found).finish({.colours = on.colours, .width = on.width, .wraps = true}).c_str(),
+        stdout);
   bool const ill =
       std::any_of(found.begin(), found.end(), [](finding const& f) { return f.is == health::ill; });
   return ill ? exit_failed : exit_ok;

@@ -1,5 +1,5 @@
 // remora probe [NODE]: is it alive, is it ready? One line and an exit code, for Kubernetes, systemd and scripts: it starts no
-// VM. A remora node says itself why it is not ready (face/readiness); of any other node of the BEAM it is asked what those
+// VM. A remora node says itself why it is not ready (face/verdict); of any other node of the BEAM it is asked what those
 // can say: whom they are connected to, and whether their `global` is in sync.
 #include "cli/visit.hpp"
 #include "etf/builder.hpp"
@@ -35,6 +35,8 @@ node::task<reasons> plain_reasons(probing p, std::size_t connected) {
   reasons out;
   if (p.how.quorum != 0 && 2 * (connected + 1) <= p.how.quorum)
     out.push_back(fmt::format("{} of {} nodes are alive: no quorum", connected + 1, p.how.quorum));
+  auto const older = co_await older_release(p.me, p.options, p.node);
+  if (older) co_return out; // The first release has no global:sync/0.
   auto const synced = co_await p.ask("global", "sync", make(std::vector<int>{}));
   if (!synced || !(*synced)->is_atom("ok")) out.emplace_back("its global names are not in sync");
   co_return out;
@@ -58,12 +60,25 @@ node::task<reasons> why_not_ready(probing p) {
   co_return out;
 }
 
-int say(client_options const& o, std::string const& node, std::string_view what, reasons const& why) {
+// Those that leave it ready. VMs and older releases report none.
+node::task<reasons> other_problems(probing p) {
+  auto const problems = co_await p.ask("remora", "problems", make(std::vector<int>{}));
+  reasons out;
+  if (!problems) co_return out;
+  for (auto const one : face::items_in(*problems))
+    if (!face::is_true(one, "blocks_readiness")) out.push_back(face::text_of(one, "text"));
+  co_return out;
+}
+
+int say(client_options const& o, std::string const& node, std::string_view what, reasons const& why,
+        reasons const& problems = {}) {
   if (o.json) {
     etf::builder b;
-    b.map(3).atom("node").binary(node).atom(what).atom(why.empty() ? "true" : "false");
-    b.atom("why").copy(make(why));
+    b.map(4).atom("node").binary(node).atom(what).atom(why.empty() ? "true" : "false");
+    b.atom("why").copy(make(why)).atom("problems").copy(make(problems));
     print_term(o, b.take());
+  } else if (why.empty() && !problems.empty()) {
+    print_line(fmt::format("{} is {}, but not healthy: {}", node, what, fmt::join(problems, "; ")));
   } else if (why.empty()) {
     print_line(fmt::format("{} is {}", node, what));
   } else {
@@ -75,14 +90,20 @@ int say(client_options const& o, std::string const& node, std::string_view what,
 } // namespace
 
 int probe(client_options o, std::string node, probe_options const& how) {
-  auto const* const what = how.alive ? "alive" : "ready";
+  auto const* const what = how.alive ? "alive" : how.healthy ? "healthy" : "ready";
   if (node.empty())
     if (auto const found = find_node_here(o, node); !found) return refused(found.error());
   visit one(o, node);
   one.on_failure([&](std::string const& why) { (void)say(o, node, what, {why}); });
   return one.run([&](node::self me) -> node::task<int> {
     probing const p{.me = me, .options = o, .node = node, .how = how};
-    if (!how.alive) co_return say(o, node, what, co_await why_not_ready(p));
+    if (!how.alive) {
+      auto why = co_await why_not_ready(p);
+      reasons problems;
+      if (why.empty()) problems = co_await other_problems(p);
+      if (how.healthy) why.insert(why.end(), problems.begin(), problems.end());
+      co_return say(o, node, what, why, problems);
+    }
     auto const answer = co_await ask_presence(me, o, node);
     co_return say(o, node, what, answer ? reasons{} : reasons{"it does not answer"});
   });

@@ -139,6 +139,9 @@ void add_health(command_line& l) {
       ->description("Is it in its cluster, too? This is asked without a flag")
       ->excludes(alive);
   probes
+      .add_flag("--healthy", how->healthy, "Fail on any problem that it sees, also one that leaves it ready")
+      ->excludes(alive);
+  probes
       .add_option("--quorum", how->quorum, "How many nodes the cluster has: more than half have to be alive")
       ->check(CLI::Range(1, 1'000'000))
       ->excludes(alive);

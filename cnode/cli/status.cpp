@@ -33,6 +33,7 @@ face::terminal this_terminal() {
 namespace {
 
 constexpr auto look_again = std::chrono::seconds(1);
+constexpr std::size_t default_width = 80; // Of output that goes to a pipe or a file.
 
 // What a plain OTP node can say of itself, with the keys of a report.
 node::task<node::call_result> otp_report(node::self me, client_options const& o, std::string const& node) {
@@ -66,6 +67,8 @@ void draw(face::sheet const& what, bool again) {
   bool const screen = again && on.height > 1;
   if (!screen) {
     on.height = 0;
+    on.wraps = true;
+    if (on.width == 0) on.width = default_width;
     std::fputs((what.finish(on) + (again ? "\n" : "")).c_str(), stdout);
     return;
   }
@@ -83,9 +86,15 @@ int status(client_options const& o, std::string const& node, status_options cons
         etf::term before;
         while (true) {
           auto const said = co_await ask_report(me, o, node, how.all);
-          if (!said && how.all && is_undefined(said.error().reason))
+          if (!said && how.all && is_undefined(said.error().reason)) {
+            auto const older = co_await older_release(me, o, node);
             co_return refused(
-                fmt::format("{} is not a remora node; ask the companion of an application", node));
+                older
+                    ? fmt::format(
+                          "{} runs an older release ({}), which cannot say what others see; ask a newer node",
+                          node, *older)
+                    : fmt::format("{} is not a remora node; ask the companion of an application", node));
+          }
           if (!said)
             co_return refused(why_failed(fmt::format("asking {} for its status", node), said.error().reason));
           if (o.json)

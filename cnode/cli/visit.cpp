@@ -218,4 +218,11 @@ std::string visit::no_connection() const {
   return text;
 }
 
+node::task<std::optional<std::string>> older_release(node::self me, client_options const& o,
+                                                     std::string node) {
+  auto const none = etf::make(std::vector<int>{});
+  auto const version = co_await me.rpc(etf::atom(node), "remora", "version", none, timeout_of(o));
+  co_return version ? (*version)->text(64) : std::nullopt;
+}
+
 } // namespace remora::cli

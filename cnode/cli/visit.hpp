@@ -61,4 +61,8 @@ private:
   bool over_tls_ = false;
 };
 
+// For a node that lacks a function of this release: its version if it is a remora node, and nothing if it is a VM.
+node::task<std::optional<std::string>> older_release(node::self me, client_options const& o,
+                                                     std::string node);
+
 } // namespace remora::cli

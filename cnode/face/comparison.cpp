@@ -2,9 +2,9 @@
 
 #include "face/reading.hpp"
 #include "face/sheet.hpp"
+#include "face/verdict.hpp"
 
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cstdlib>
@@ -17,15 +17,7 @@ namespace remora::face {
 namespace {
 
 constexpr std::int64_t clock_slack_ms = 3'000; // the nodes are not asked at one moment
-constexpr std::size_t told_max = 5;            // nodes that are named
 constexpr std::size_t compared_max = 1'000;    // a node may claim to see any number of them
-
-std::string few(std::vector<std::string> const& names) {
-  auto const shown = std::min(names.size(), told_max);
-  auto text =
-      fmt::format("{}", fmt::join(names.begin(), names.begin() + static_cast<std::ptrdiff_t>(shown), ", "));
-  return shown == names.size() ? text : fmt::format("{} and {} more", text, names.size() - shown);
-}
 
 // What most have is what they should have; the others are named.
 void compare_values(std::vector<etf::view> const& views, std::string const& about, std::string const& todo,
@@ -37,9 +29,9 @@ void compare_values(std::vector<etf::view> const& views, std::string const& abou
   auto const most = std::max_element(by_value.begin(), by_value.end(), [](auto const& a, auto const& b) {
     return a.second.size() < b.second.size();
   });
-  auto text = fmt::format("{} on {}", most->first, few(most->second));
+  auto text = fmt::format("{} on {}", most->first, name_a_few(most->second));
   for (auto const& [value, nodes] : by_value)
-    if (value != most->first) text += fmt::format("; {} on {}", value, few(nodes));
+    if (value != most->first) text += fmt::format("; {} on {}", value, name_a_few(nodes));
   out.push_back({about, text, todo});
 }
 
@@ -97,7 +89,7 @@ std::vector<difference> compare(etf::view views) {
       if (m.rows[i][j] == sight::misses) missed.push_back(m.names[j]);
     if (!missed.empty())
       out.push_back(
-          {"links", fmt::format("{} does not see {}", m.names[i], few(missed)),
+          {"links", fmt::format("{} does not see {}", m.names[i], name_a_few(missed)),
            "discovery connects nodes that it lists; `remora status` of that node says why one is missing"});
   }
   for (auto const v : all) // who was not asked is no difference
@@ -108,9 +100,10 @@ std::vector<difference> compare(etf::view views) {
     return [key = std::move(key)](etf::view v) { return text_in(part_of(part_of(v, "settings"), key)); };
   };
   compare_values(
-      all, "version", "update the older ones; neighbouring releases work together",
+      all, "version", "some nodes run an older release; neighbouring releases work together",
       [](etf::view v) { return text_of(v, "kind") == "remora" ? text_of(v, "version") : std::string(); },
       out);
+  if (!out.empty() && out.back().about == "version") out.back().is_fault = false;
   compare_values(all, "net_ticktime",
                  "give all nodes the same, VMs included: -kernel net_ticktime, --net-ticktime",
                  setting("net_ticktime"), out);
@@ -122,6 +115,18 @@ std::vector<difference> compare(etf::view views) {
       all, "leader", "the cluster is cut, or an election is under way",
       [](etf::view v) { return text_of(v, "leader"); }, out);
   compare_clocks(all, out);
+  return out;
+}
+
+std::vector<difference> reported_problems(etf::view views) {
+  std::map<std::pair<std::string, std::string>, std::vector<std::string>> reporters;
+  for (auto const v : items_in(views))
+    for (auto const p : items_of(v, "problems"))
+      reporters[{text_of(p, "text"), text_of(p, "todo")}].push_back(text_of(v, "node"));
+  std::vector<difference> out;
+  out.reserve(reporters.size());
+  for (auto const& [problem, nodes] : reporters)
+    out.push_back({name_a_few(nodes), problem.first, problem.second});
   return out;
 }
 

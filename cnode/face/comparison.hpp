@@ -14,6 +14,7 @@ struct difference {
   std::string about; // links, version, net_ticktime, ..
   std::string text;  // who has what
   std::string todo;
+  bool is_fault = true; // False for versions: they differ in every rolling upgrade.
 };
 
 enum class sight : std::uint8_t { itself, sees, misses, silent };
@@ -26,5 +27,8 @@ struct matrix {
 
 matrix who_sees_whom(etf::view views);
 std::vector<difference> compare(etf::view views);
+
+// The problems that the nodes report of themselves (face/verdict.hpp). `about` names the nodes that report the same one.
+std::vector<difference> reported_problems(etf::view views);
 
 } // namespace remora::face

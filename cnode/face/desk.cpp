@@ -4,11 +4,12 @@
 #include "face/listing.hpp"
 #include "face/page.hpp"
 #include "face/query.hpp"
-#include "face/readiness.hpp"
 #include "face/reasons.hpp"
+#include "face/verdict.hpp"
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <charconv>
 
 namespace remora::face {
@@ -73,11 +74,11 @@ answer desk::show(request const& r, std::string_view path) {
 }
 
 answer desk::ready(bool may_look) const {
-  auto const why = why_not_ready(subject_);
-  if (why.empty()) return {.body = "ready\n"};
-  auto out = refusal(503, "not ready");
+  auto const problems = find_problems(subject_);
+  bool const is_ready = std::ranges::none_of(problems, &problem::blocks_readiness);
+  auto out = is_ready ? answer{.body = "ready\n"} : refusal(503, "not ready");
   if (may_look)
-    for (auto const& one : why) out.body += one + "\n";
+    for (auto const& one : problems) out.body += one.text + "\n";
   return out;
 }
 

@@ -52,10 +52,28 @@ void examine_views(etf::view views, std::vector<finding>& out) {
     for (auto const& d : differ) {
       if (d.about != a.about) continue;
       found = true;
-      out.push_back({std::string(a.check), health::ill, d.text, d.todo});
+      if (d.is_fault)
+        out.push_back({std::string(a.check), health::ill, d.text, d.todo});
+      else
+        out.push_back({std::string(a.check), health::well, fmt::format("{}: {}", d.text, d.todo)});
     }
-    if (!found) out.push_back({std::string(a.check), health::well, std::string(a.fine)});
+    bool const has_problem = std::ranges::any_of(out, [&](finding const& f) { return f.check == a.check; });
+    if (!found && !has_problem) out.push_back({std::string(a.check), health::well, std::string(a.fine)});
   }
+}
+
+void examine_problems(etf::view report, etf::view views, std::vector<finding>& out) {
+  for (auto const p : items_of(report, "problems")) {
+    auto const kind = text_of(p, "kind");
+    auto const check = is_true(p, "blocks_readiness") ? "ready" : kind == "link" ? "links" : kind;
+    out.push_back({check, health::ill, text_of(p, "text"), text_of(p, "todo")});
+  }
+  auto const is_told = [&](auto const& is) { return std::ranges::any_of(out, is); };
+  for (auto const& p : reported_problems(views))
+    if (!is_told([&](finding const& f) { return f.text == p.text; }))
+      out.push_back({"other nodes", health::ill, fmt::format("{}: {}", p.about, p.text), p.todo});
+  if (!is_told([](finding const& f) { return f.check == "limits"; }))
+    out.push_back({"limits", health::well, "none is nearly reached"});
 }
 
 void examine_membership(etf::view m, std::vector<finding>& out) {
@@ -110,25 +128,38 @@ void examine_limits(etf::view report, std::vector<finding>& out) {
   if (!full) out.push_back({"limits", health::well, "none is nearly reached"});
 }
 
+// It has no verdict of its own, so what can be told is read from its report.
+void examine_older_release(etf::view report, std::vector<finding>& out) {
+  out.push_back(
+      {"release", health::unknown,
+       fmt::format("it runs an older release ({}), which does not check links, scopes and voters itself",
+                   text_of(report, "version"))});
+  for (auto const& why : texts_of(report, "not_ready")) out.push_back({"ready", health::ill, why});
+  if (text_of(part_of(report, "election"), "leader") == "none")
+    out.push_back({"leader", health::ill, "there is no leader"});
+  examine_discovery(part_of(report, "discovery"), out);
+  examine_limits(report, out);
+}
+
 } // namespace
 
 std::vector<finding> examine(etf::view report, etf::view views) {
   std::vector<finding> out;
-  for (auto const& why : texts_of(report, "not_ready")) out.push_back({"ready", health::ill, why});
+  bool const is_older = part_of(report, "problems").empty();
+  if (!is_older) examine_problems(report, views, out);
   // What a node has found out about its own name: others are led elsewhere.
   for (auto const w : items_of(report, "warnings"))
     if (auto const event = text_of(w, "event"); event == "own_host" || event == "name_in_use")
       out.push_back({"its name", health::ill, text_of(w, "text")});
-  examine_views(views, out);
   if (auto const m = part_of(report, "membership"); !m.empty()) examine_membership(m, out);
-  if (auto const d = part_of(report, "discovery"); !d.empty()) examine_discovery(d, out);
+  if (is_older) examine_older_release(report, out);
+  examine_views(views, out);
   if (auto const tls = part_of(report, "tls"); !tls.empty()) {
     auto const left = number_of(tls, "days_left");
     out.push_back({"certificate", left < days_left_min ? health::ill : health::well,
                    fmt::format("it is valid for {} days more", left),
                    left < days_left_min ? "issue a new one; the node reads it by itself" : ""});
   }
-  examine_limits(report, out);
   return out;
 }
 

@@ -18,9 +18,17 @@ using texts = std::vector<std::string>;
 
 std::string shown(etf::view v) { return etf::print(v, {.bytes_max = shown_bytes_max}); }
 
-// Text stands in a term as it is, whether an atom, a binary or a string has it.
+bool contains(std::string_view text, std::string_view wanted) {
+  return text.find(wanted) != std::string_view::npos;
+}
+
+// Letters stand in a term as they are, whether an atom, a binary or a string has them, and that search is much faster. Numbers
+// and punctuation exist only in the printed form.
 bool has_text(etf::view term, std::string_view wanted) {
-  return wanted.empty() || base::as_text(term.bytes()).find(wanted) != std::string_view::npos;
+  auto const is_letter = [](char c) { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_'; };
+  auto const bytes = base::as_text(term.bytes());
+  if (std::ranges::all_of(wanted, is_letter)) return contains(bytes, wanted);
+  return contains(shown(term), wanted) || (bytes.size() > shown_bytes_max / 2 && contains(bytes, wanted));
 }
 
 etf::term rows_term(texts const& columns, std::size_t found, std::vector<texts> const& rows) {
@@ -71,7 +79,7 @@ etf::term list_groups(hosts::groups const& g, std::string_view wanted, std::size
     auto const* const scope = g.find(name);
     if (scope == nullptr) continue;
     for (auto const group : scope->groups())
-      if (has_text(group, wanted)) found.push_back({name, group, scope});
+      if (has_text(group, wanted) || contains(name, wanted)) found.push_back({name, group, scope});
   }
   std::vector<texts> rows;
   auto const less = [](auto const& a, auto const& b) {

@@ -1,9 +1,11 @@
 #include "face/metrics.hpp"
 
 #include "face/limits.hpp"
+#include "face/verdict.hpp"
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <array>
 #include <initializer_list>
 #include <utility>
@@ -240,6 +242,15 @@ constexpr std::
                 "remora_loop_delay_seconds", type::histogram, "seconds", "",
                 "How much later than asked a timer of the program runs; what makes it late delays everything",
                 [](look const& l, samples& to) { to.add(l.loop_delay); }},
+            metric{"remora_problems", type::gauge, "", "kind",
+                   "Problems of each kind that the node sees; `remora status` names them",
+                   [](look const& l, samples& to) {
+                     auto const found = find_problems(l.of);
+                     for (std::size_t i = 0; i < problem_kinds.size(); ++i) {
+                       auto const count = std::ranges::count(found, static_cast<problem_kind>(i), &problem::kind);
+                       to.add(static_cast<double>(count), {problem_kinds.at(i)});
+                     }
+                   }},
             metric{"remora_limit_used_ratio", type::gauge, "ratio", "limit",
                    "How much of a limit is in use, 1 is all of it; where each peer or process has the limit, "
                    "the fullest",

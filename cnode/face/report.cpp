@@ -3,8 +3,8 @@
 #include "dist/flags.hpp"
 #include "door/discovery_terms.hpp"
 #include "face/limits.hpp"
-#include "face/readiness.hpp"
 #include "face/record.hpp"
+#include "face/verdict.hpp"
 
 #include <algorithm>
 #include <array>
@@ -184,7 +184,12 @@ etf::term report(subject const& s) {
   out.add("uptime_ms", ms_of(node.now() - node.started_at())).add("time_unix_ms", s.system.unix_ms());
   out.add("visible", atoms(node.peers(true, false))).add("hidden_peers", atoms(node.peers(false, true)));
   out.add("processes", node.process_count()).add("settings", settings_record(s));
-  out.add("not_ready", why_not_ready(s)).add("limits", limit_records(s)).add("peers", peer_records(s));
+  auto const problems = find_problems(s);
+  std::vector<std::string> not_ready;
+  for (auto const& one : problems)
+    if (one.blocks_readiness()) not_ready.push_back(one.text);
+  out.add("problems", problems_term(problems));
+  out.add("not_ready", not_ready).add("limits", limit_records(s)).add("peers", peer_records(s));
   if (h.application.vm())
     out.add("vm", record().add("node", *h.application.vm()).add("silent", h.application.silent()).take());
   if (h.names) out.add("names", names_record(*h.names));
@@ -214,7 +219,7 @@ etf::term own_view(subject const& s) {
   if (h.names) out.add("names", h.names->count());
   if (h.membership.started()) out.add("alive", h.membership.count(swim::status::alive));
   if (h.election.started()) out.add("leader", text_or_none(h.election.status().leader));
-  return out.take();
+  return out.add("problems", problems_term(find_problems(s))).take();
 }
 
 } // namespace remora::face

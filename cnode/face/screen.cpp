@@ -8,6 +8,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <span>
 #include <utility>
 
 namespace remora::face {
@@ -16,6 +17,7 @@ namespace {
 
 constexpr std::size_t members_shown_max = 20;
 constexpr std::size_t limits_shown_max = 5;
+constexpr std::size_t absent_shown_max = 5;
 constexpr double limit_near = 0.8;
 
 cell right(std::string text, paint as = paint::plain) { return {std::move(text), as, true}; }
@@ -25,15 +27,37 @@ bool is_visitor(etf::view peer) {
   return is_true(peer, "hidden") && text_of(peer, "node").starts_with("remora-");
 }
 
+void put_verdict(etf::view r, sheet& to) {
+  auto const why = texts_of(r, "not_ready");
+  auto const problems = items_of(r, "problems");
+  bool const is_healthy = why.empty() && problems.empty();
+  to.row({{text_of(r, "node"), paint::title},
+          {is_healthy    ? "ready"
+           : why.empty() ? "ready, but not healthy"
+                         : "not ready",
+           is_healthy ? paint::good : paint::bad}});
+  if (part_of(r, "problems").empty()) {
+    for (auto const& one : why) to.line("  " + one, paint::bad);
+    return to.line("  an older release, which does not check links, scopes and voters itself", paint::dim);
+  }
+  if (problems.empty()) return;
+  to.title("Problems");
+  for (auto const p : problems) {
+    to.line("  " + text_of(p, "text"), paint::bad);
+    if (auto const todo = text_of(p, "todo"); !todo.empty()) to.line("    -> " + todo, paint::dim);
+  }
+  to.title("Node");
+}
+
 void put_head(etf::view r, sheet& to) {
   auto const release = text_of(r, "otp_release");
-  auto const why = texts_of(r, "not_ready");
-  to.row({{text_of(r, "node"), paint::title},
-          {release.empty() ? (why.empty() ? "ready" : "not ready") : "",
-           why.empty() ? paint::good : paint::bad}});
-  if (!release.empty())
-    return to.line(fmt::format("  OTP {}, {} processes", release, number_of(r, "processes")));
-  for (auto const& one : why) to.line("  " + one, paint::bad);
+  if (!release.empty() || is_of_first_release(r)) {
+    to.line(text_of(r, "node"), paint::title);
+    auto const what = release.empty() ? fmt::format("remora {}, an older release", text_of(r, "version"))
+                                      : "OTP " + release;
+    return to.line(fmt::format("  {}, {} processes", what, number_of(r, "processes")));
+  }
+  put_verdict(r, to);
   auto const settings = part_of(r, "settings");
   to.line(fmt::format(
       "  remora {}, up for {}, port {}, {} between nodes, {} processes, process {} of the system",
@@ -72,8 +96,8 @@ void put_peers(etf::view r, etf::view before, sheet& to) {
           right("rtt", paint::dim),
           right("received", paint::dim),
           right("sent", paint::dim),
+          {"waits", paint::dim, true, true},
           right("messages", paint::dim),
-          right("waits", paint::dim),
           {"release", paint::dim}});
   auto const earlier = items_of(before, "peers");
   double const seconds =
@@ -98,14 +122,16 @@ void put_peers(etf::view r, etf::view before, sheet& to) {
             right(fmt::format("{:.1f} ms", static_cast<double>(number_of(p, "rtt_us")) / 1'000)),
             right(f.show("bytes_in")),
             right(f.show("bytes_out")),
-            right(std::to_string(number_of(p, "messages_in") + number_of(p, "messages_out"))),
             right(show_bytes(number_of(p, "waiting_bytes"))),
+            right(std::to_string(number_of(p, "messages_in") + number_of(p, "messages_out"))),
             {text_of(p, "otp")}});
   }
 }
 
+bool is_down(etf::view link) { return !link.empty() && !link.is_atom("undefined") && !is_true(link, "up"); }
+
 void put_link(std::string const& node, std::string_view whose, etf::view link, sheet& to) {
-  if (link.empty() || link.is_atom("undefined") || is_true(link, "up")) return;
+  if (!is_down(link)) return;
   auto const word = text_of(link, "reason");
   auto const failures = number_of(link, "failures");
   to.row({{"  " + node},
@@ -127,10 +153,14 @@ void put_discovery(etf::view d, sheet& to) {
             : is_true(s, "answered") ? cell{fmt::format("{} nodes", number_of(s, "nodes"))}
                                      : cell{"no answer yet", paint::dim}});
   }
-  for (auto const n : items_of(d, "nodes")) {
+  auto nodes = items_of(d, "nodes");
+  std::erase_if(nodes,
+                [](etf::view n) { return !is_down(part_of(n, "companion")) && !is_down(part_of(n, "app")); });
+  for (auto const n : std::span(nodes).first(std::min(nodes.size(), absent_shown_max))) {
     put_link(text_of(n, "node"), "", part_of(n, "companion"), to);
     put_link(text_of(n, "node"), " with the VM", part_of(n, "app"), to);
   }
+  if (nodes.size() > absent_shown_max) to.line("  more are not connected; `--json` lists them", paint::dim);
 }
 
 void put_names(etf::view r, sheet& to) {
@@ -214,12 +244,26 @@ void put_warnings(etf::view r, sheet& to) {
             {text_of(w, "text"), text_of(w, "level") == "error" ? paint::bad : paint::plain}});
 }
 
+void put_cluster_verdict(etf::view views, sheet& to) {
+  auto all = reported_problems(views);
+  for (auto& d : compare(views)) all.push_back(std::move(d));
+  for (bool const faults : {true, false}) {
+    auto const is_shown = [&](difference const& d) { return d.is_fault == faults; };
+    if (std::ranges::any_of(all, is_shown)) to.title(faults ? "Problems" : "Releases");
+    for (auto const& d : all) {
+      if (!is_shown(d)) continue;
+      to.line(fmt::format("  {}: {}", d.about, d.text), faults ? paint::bad : paint::plain);
+      if (!d.todo.empty()) to.line("    -> " + d.todo, paint::dim);
+    }
+  }
+}
+
 } // namespace
 
 sheet show_report(etf::view report, etf::view before) {
   sheet out;
   put_head(report, out);
-  if (!text_of(report, "otp_release").empty()) {
+  if (!text_of(report, "otp_release").empty() || is_of_first_release(report)) {
     auto const nodes = texts_of(report, "visible");
     out.title(fmt::format("Peers: {}", nodes.size()));
     for (auto const& n : nodes) out.line("  " + n);
@@ -237,6 +281,7 @@ sheet show_report(etf::view report, etf::view before) {
 
 sheet show_views(etf::view views) {
   sheet out;
+  put_cluster_verdict(views, out);
   auto const m = who_sees_whom(views);
   out.title("Who sees whom: rows see columns");
   std::vector<cell> head{{""}, {""}};
@@ -261,12 +306,7 @@ sheet show_views(etf::view views) {
              right(part_of(v, "names").empty() ? "" : fmt::format("{} names", number_of(v, "names"))),
              {leader.empty() || leader == "none" ? "" : "leader " + leader}});
   }
-  auto const differ = compare(views);
-  out.title(differ.empty() ? "They agree" : "They disagree");
-  for (auto const& d : differ) {
-    out.row({{"  " + d.about}, {d.text, paint::bad}});
-    out.line("    " + d.todo, paint::dim);
-  }
+  if (compare(views).empty() && reported_problems(views).empty()) out.title("They agree");
   return out;
 }
 

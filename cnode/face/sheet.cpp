@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <array>
+#include <numeric>
 #include <utility>
 
 namespace remora::face {
@@ -26,6 +27,15 @@ std::string first_columns(std::string_view text, std::size_t count) {
     --count;
   }
   return std::string(text.substr(0, at));
+}
+
+// Takes as many words from the front as fit into `count` columns. A longer word is split.
+std::string take_words(std::string& text, std::size_t count) {
+  auto taken = first_columns(text, std::max<std::size_t>(count, 1));
+  if (taken.size() < text.size() && text[taken.size()] != ' ')
+    if (auto const space = taken.rfind(' '); space != std::string::npos && space > 0) taken.resize(space);
+  text.erase(0, text.find_first_not_of(' ', taken.size()));
+  return taken;
 }
 
 std::string_view code_of(paint p) {
@@ -50,7 +60,73 @@ void sheet::line(std::string text, paint as) { lines_.push_back({.cells = {{std:
 
 void sheet::row(std::vector<cell> cells) { lines_.push_back({.cells = std::move(cells), .in_table = true}); }
 
+sheet sheet::wrapped(std::size_t width) const {
+  sheet out;
+  for (auto at = lines_.begin(); at != lines_.end();) {
+    auto const end = std::find_if(at, lines_.end(), [](one const& l) { return !l.in_table; });
+    if (end != at) {
+      out.add_wrapped({at, end}, width);
+      at = end;
+    } else if (auto const& cells = (at++)->cells; cells.empty()) {
+      out.lines_.emplace_back();
+    } else {
+      out.add_wrapped(0, cells.front(), width);
+    }
+  }
+  return out;
+}
+
+// Later lines are indented further than the first.
+void sheet::add_wrapped(std::size_t indent, cell const& text, std::size_t width) {
+  auto const own_indent = std::min(text.text.find_first_not_of(' '), text.text.size());
+  indent = std::min(indent + own_indent, width / 2);
+  auto rest = base::to_line(text.text.substr(own_indent));
+  auto margin = indent;
+  do {
+    line(std::string(margin, ' ') + take_words(rest, width - margin), text.as);
+    margin = std::min(indent + 2, width / 2);
+  } while (!rest.empty());
+}
+
+// The last column wraps within itself. If that would leave it too narrow, each row becomes running text.
+void sheet::add_wrapped(std::vector<one> table, std::size_t width) {
+  std::vector<std::size_t> widths;
+  for (auto const& r : table)
+    for (std::size_t c = 0; c < r.cells.size(); ++c) {
+      if (c == widths.size()) widths.push_back(0);
+      widths[c] = std::max(widths[c], columns(base::to_line(r.cells[c].text)));
+    }
+  auto const start_of = [&](std::size_t column) {
+    return std::accumulate(widths.begin(), widths.begin() + static_cast<std::ptrdiff_t>(column),
+                           column * gap.size());
+  };
+  auto const fits = [&] { return widths.empty() || start_of(widths.size() - 1) + widths.back() <= width; };
+  auto const& head = table.front().cells;
+  if (auto const optional = std::ranges::find_if(head, &cell::optional); optional != head.end() && !fits())
+    widths.resize(static_cast<std::size_t>(optional - head.begin()));
+  bool const is_columns = fits() || start_of(widths.size() - 1) <= width * 2 / 3;
+  for (auto& r : table) {
+    if (r.cells.size() > widths.size()) r.cells.resize(widths.size());
+    if (!is_columns) {
+      cell joined{"", r.cells.size() > 1 ? r.cells[1].as : paint::plain};
+      for (auto const& c : r.cells) joined.text += c.text + std::string(gap);
+      add_wrapped(0, joined, width);
+    } else if (fits() || r.cells.size() < widths.size()) {
+      row(std::move(r.cells));
+    } else {
+      auto rest = base::to_line(r.cells.back().text);
+      do {
+        r.cells.back().text = take_words(rest, width - start_of(widths.size() - 1));
+        r.cells.back().to_right = false;
+        row(r.cells);
+        for (auto& c : r.cells) c.text.clear();
+      } while (!rest.empty());
+    }
+  }
+}
+
 std::string sheet::finish(terminal const& on) const {
+  if (on.wraps && on.width > 0) return wrapped(on.width).finish({.colours = on.colours, .width = on.width});
   std::string out;
   std::vector<std::size_t> widths; // of the table that the line is in
   std::size_t table_end = 0;

@@ -13,6 +13,7 @@ struct terminal {
   bool colours = false;
   std::size_t width = 0;  // 0: any
   std::size_t height = 0; // likewise: lines that fit
+  bool wraps = false;     // Text beyond the width continues on the next line, instead of being cut.
 };
 
 enum class paint { plain, title, good, bad, dim };
@@ -21,6 +22,8 @@ struct cell {
   std::string text;
   paint as = paint::plain;
   bool to_right = false; // numbers
+  bool optional =
+      false; // In the first row of a table that wraps: this column and the rest go if it is too wide.
 };
 
 class sheet {
@@ -35,6 +38,10 @@ private:
     std::vector<cell> cells;
     bool in_table = false;
   };
+  sheet wrapped(std::size_t width) const;
+  void add_wrapped(std::size_t indent, cell const& text, std::size_t width);
+  void add_wrapped(std::vector<one> table, std::size_t width);
+
   std::vector<one> lines_;
 };
 

@@ -4,6 +4,7 @@
 #include "face/reading.hpp"
 #include "face/record.hpp"
 #include "face/report.hpp"
+#include "face/verdict.hpp"
 
 #include <map>
 #include <memory>
@@ -46,11 +47,14 @@ node::task<etf::term> otp_view(node::self me, std::string peer, bool settings) {
   auto const nodes = co_await me.rpc(node, "erlang", "nodes", no_arguments(), view_time);
   if (!nodes) co_return silent_view(peer);
   record out;
-  out.add("node", peer).add("kind", am("otp")).add("answered", true);
+  // The first release of remora has no view of its own.
+  auto const older = co_await me.rpc(node, "remora", "version", no_arguments(), view_time);
+  out.add("node", peer).add("kind", am(older ? "remora" : "otp")).add("answered", true);
   std::vector<std::string> sees;
   for (auto const one : items_in(*nodes)) sees.push_back(text_in(one));
   out.add("sees", sees);
-  if (!settings) co_return out.take();
+  if (older) out.add("version", text_in(*older));
+  if (older || !settings) co_return out.take();
   auto const release =
       co_await me.rpc(node, "erlang", "system_info", make(lst(am("otp_release"))), view_time);
   if (release) out.add("version", "OTP " + text_in(*release));
@@ -106,6 +110,7 @@ void install(subject const& s) {
   f.add("remora", "view", [shared] { return own_view(*shared); });
   f.add("remora", "why_not_ready",
         [shared](std::uint64_t quorum_of) { return why_not_ready(*shared, quorum_of); });
+  f.add("remora", "problems", [shared] { return problems_term(find_problems(*shared)); });
   f.add("remora", "views", 0,
         [shared](node::self me, etf::term) { return collect_views(me, *shared, true); });
 }

@@ -8,7 +8,7 @@
 
 cases() -> [metrics_are_clean, prometheus_scrapes, alerts_and_dashboard, series_do_not_grow, not_ready_when_cut_off,
             other_addresses_need_a_token, names_of_others_are_refused,
-            doctor_finds_what_is_wrong, doctor_compares_nodes, doctor_compares_clocks, status_of_all, json_is_documented,
+            doctor_finds_what_is_wrong, doctor_compares_nodes, doctor_compares_clocks, tools_report_lost_voters, status_of_all, json_is_documented,
             probe_remora, probe_plain_node].
 
 peers() -> [#{}].
@@ -86,11 +86,11 @@ series_do_not_grow(Config) ->
 
 %% Two of three do not answer: the one that is left is in the smaller part.
 not_ready_when_cut_off(Config) ->
-    Quick = ["--membership", "--membership-interval", "0.2", "--membership-probe-timeout", "0.08"],
-    First = remora(Config, Quick),
+    Member = ["--membership"],
+    First = remora(Config, Member),
     List = ["--discover", lists:concat(["nodes:", maps:get(node, First)]), "--discover-poll", "1"],
-    Second = remora(Config, Quick ++ List),
-    with_face(Config, Quick ++ List, fun(_, Port) ->
+    Second = remora(Config, Member ++ List),
+    with_face(Config, Member ++ List, fun(_, Port) ->
         Ready = fun() -> element(1, web_client:get(Port, "/readyz")) end,
         wait_until(fun() -> members(Port) =:= 3 end, ?WAIT),
         wait_until(fun() -> Ready() =:= 200 end, ?WAIT),
@@ -161,21 +161,21 @@ doctor_finds_what_is_wrong(Config) ->
 
 %% Two values of a setting, another membership key, and datagrams that come to nobody.
 doctor_compares_nodes(Config) ->
-    Quick = ["--membership", "--membership-interval", "0.2", "--membership-probe-timeout", "0.08"],
-    First = remora(Config, Quick),
+    Member = ["--membership"],
+    First = remora(Config, Member),
     connect(peer(1, Config), First),
     Ask = fun() -> element(2, doctor(Config, [atom_to_list(maps:get(node, First))], [])) end,
     Fine = [<<"net_ticktime">>, <<"links">>, <<"clocks">>],
     wait_until(fun() -> lists:all(fun(Check) -> maps:get(Check, Ask()) =:= <<"fine">> end, Fine) end, ?WAIT), % both ends know
     List = ["--discover", lists:concat(["nodes:", maps:get(node, First)]), "--discover-poll", "1"],
-    Other = remora(Config, Quick ++ List ++ ["--net-ticktime", "30", "--prevent-overlapping-partitions", "false"]),
+    Other = remora(Config, Member ++ List ++ ["--net-ticktime", "30", "--prevent-overlapping-partitions", "false"]),
     Expected = #{<<"net_ticktime">> => <<"wrong">>, <<"partitions">> => <<"wrong">>, <<"membership key">> => <<"fine">>,
                  <<"datagrams">> => <<"fine">>},
     wait_until(fun() -> maps:with(maps:keys(Expected), Ask()) =:= Expected end, ?WAIT),
     ?assertEqual(0, remora_ct:stop(Other)),
     Key = file(Config, "key", "0123456789abcdef0123456789abcdef\n"),
     ok = file:change_mode(Key, 8#400),
-    Stranger = remora(Config, Quick ++ List ++ ["--membership-key-file", Key]),
+    Stranger = remora(Config, Member ++ List ++ ["--membership-key-file", Key]),
     wait_until(fun() -> maps:get(<<"membership key">>, Ask()) =:= <<"wrong">> end, ?WAIT),
     wait_until(fun() -> maps:get(<<"datagrams">>, Ask()) =:= <<"wrong">> end, ?WAIT),
     [?assertEqual(0, remora_ct:stop(N)) || N <- [Stranger, First]].
@@ -191,6 +191,29 @@ doctor_compares_clocks(Config) ->
     wait_until(fun() -> maps:get(<<"clocks">>, Ask()) =:= <<"wrong">> end, ?WAIT),
     ?assertEqual(0, remora_ct:stop(Ahead)),
     wait_until(fun() -> maps:get(<<"clocks">>, Ask()) =:= <<"fine">> end, ?WAIT),
+    ?assertEqual(0, remora_ct:stop(First)).
+
+%% The node that is left stays ready, because the others have left gracefully, and every tool says that it is not healthy.
+tools_report_lost_voters(Config) ->
+    Names = [unique("voter") || _ <- [1, 2, 3]],
+    Voters = lists:flatten(lists:join(",", [Name ++ "@127.0.0.1" || Name <- Names])),
+    Start = fun(Name) ->
+        Args = ["--membership", "--voters", Voters, "--discover", "nodes:" ++ Voters,
+                "--state-dir", filename:join(proplists:get_value(priv_dir, Config), Name)],
+        remora_ct:start_remora((remora_ct:opts(Config))#{name => list_to_atom(Name), args => Args})
+    end,
+    [#{node := Node} = First, Second, Third] = lists:map(Start, Names),
+    Asked = atom_to_list(Node),
+    Says = fun(Command, Text) -> string:find(element(2, client(Config, Command ++ [Asked], [])), Text) =/= nomatch end,
+    wait_until(fun() -> probe(Config, ["--healthy", Asked]) =:= {0, Asked ++ " is healthy"} end, ?WAIT),
+    ?assertEqual(0, remora_ct:stop(Third)),
+    wait_until(fun() -> Says(["status"], "1 of 3 voters cannot be reached") end, ?WAIT),
+    ?assertMatch({1, #{<<"voter">> := <<"wrong">>}}, doctor(Config, [Asked], [])),
+    ?assertEqual(0, remora_ct:stop(Second)),
+    [wait_until(fun() -> Says(Command, "there is no leader") end, ?WAIT) || Command <- [["status"], ["status", "--all"], ["probe"]]],
+    ?assertMatch({1, #{<<"leader">> := <<"wrong">>}}, doctor(Config, [Asked], [])),
+    ?assertMatch({0, _}, probe(Config, [Asked])),
+    ?assertMatch({1, _}, probe(Config, ["--healthy", Asked])),
     ?assertEqual(0, remora_ct:stop(First)).
 
 %% {exit code, #{check => worst verdict}}

@@ -98,7 +98,7 @@ TEST_CASE("face: what the doctor finds in a report") {
   std::string wrong;
   for (auto const& f : face::examine(report, term_of("[]")))
     if (f.is == face::health::ill) wrong += f.check + ",";
-  CHECK(wrong == "membership key,datagrams,discovery,certificate,limits,");
+  CHECK(wrong == "membership key,datagrams,discovery,limits,certificate,");
 }
 
 TEST_CASE("face: a terminal's width and height hold, and a peer's text does not move its cursor") {
@@ -215,8 +215,13 @@ TEST_CASE("face: a page of many names, those with a text in them, in their order
   CHECK(page("", 0) == "120 50 <<\"name 000\">>");
   CHECK(page("", 100) == "120 20 <<\"name 100\">>");
   CHECK(page("name 11", 0) == "10 10 <<\"name 110\">>");
+  all.names->ask(global::request::what::re_register_name, term_of("{device,40123}"), processes.front(), {},
+                 {});
+  w.pass(1s);
+  for (auto const* const wanted : {"40123", "012", "{device,40123}", "device"})
+    CHECK(page(wanted, 0).starts_with(wanted == std::string_view("012") ? "2 2 " : "1 1 {device,40123}"));
   CHECK(page("nothing", 0) == "0 0 -");
-  CHECK(page("", 1'000'000) == "120 0 -");
+  CHECK(page("", 1'000'000) == "121 0 -");
   CHECK(face::query_value("/list?of=names&find=a%20b%2B+c&from=7", "find") == "a b+ c");
   CHECK(face::query_value("/list", "find").empty());
 

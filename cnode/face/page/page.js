@@ -5,6 +5,7 @@ const state = { report: null, views: [], events: [], reasons: new Map(), chosen:
 const events_max = 10000,
   events_shown = 100,
   nodes_shown = 40,
+  absent_shown = 5,
   page_rows = 50,
   samples_max = 60;
 const by = id => document.getElementById(id);
@@ -52,6 +53,7 @@ const is_visitor = peer => peer.hidden && peer.node.startsWith('remora-');
 const peers = () => list(state.report.peers).filter(peer => !is_visitor(peer));
 const members = () => list(state.report.membership?.members);
 const listed = () => list(state.report.discovery?.nodes).filter(n => n.companion && typeof n.companion === 'object');
+const absent = () => listed().filter(one => !one.companion.up);
 
 // ---- what there is, now or at a moment of the last hour
 
@@ -64,14 +66,20 @@ function cluster() {
     return Object.assign(nodes.get(name), more);
   };
   node(self);
-  for (const peer of peers())
+  // Thousands of listed nodes may be absent. The graph has a few of them, and the list of problems counts all.
+  const missing = absent();
+  const left_out = new Set(missing.slice(absent_shown).map(one => one.node));
+  const is_crowded = left_out.size > 0;
+  for (const peer of peers().filter(peer => peer.state === 'up' || !is_crowded))
     node(peer.node, { kind: peer.kind === 'otp' ? 'vm' : 'companion', status: peer.state === 'up' ? 'up' : 'gone' });
   for (const member of members()) {
     const status = { alive: 'up', suspect: 'suspect', dead: 'gone', left: 'left' }[member.status];
     if (status !== 'left') node(member.node, { kind: member.kind === 'beam' ? 'vm' : 'companion', status });
   }
   if (state.report.vm) node(state.report.vm.node, { kind: 'vm' });
-  for (const one of listed()) if (!one.companion.up) node(one.node, { status: 'gone', reason: one.companion.reason });
+  for (const one of missing)
+    if (!left_out.has(one.node) || nodes.has(one.node))
+      node(one.node, { status: 'gone', reason: one.companion.reason });
   const sees = new Map();
   const hidden = new Set(state.views.filter(view => view.hidden).map(view => view.node)); // nobody lists these
   for (const view of state.views) {
@@ -160,42 +168,23 @@ function last_word(name) {
   return 'Nothing was heard of it in the last hour.';
 }
 
+// The node's own verdict, and what only the views of all nodes show.
 function problems() {
-  const out = list(state.report.not_ready).map(text => [text, 'Load balancers send it no traffic: /readyz says so.']);
-  for (const one of listed())
-    if (!one.companion.up)
-      out.push([
-        `${one.node} is listed and not connected`,
-        explain(one.companion.reason) + ` ${one.companion.failures} attempts so far.`,
-      ]);
-  for (const source of list(state.report.discovery?.sources))
-    if (source.trouble?.t) out.push([`${source.source} does not answer`, source.trouble.t.join(': ')]);
-  for (const member of members())
-    if (member.status === 'suspect' || member.status === 'dead')
-      out.push([`${member.node} is ${member.status} for ${time(member.for_ms)}`, last_word(member.node)]);
-  const shown = cluster();
-  if (state.at === null)
-    for (const link of shown.links)
-      if (link.as === 'half')
-        out.push([
-          `${link.a} and ${link.b} are connected on one side only`,
-          'One of the two has lost the connection, and the other has not noticed yet. After the tick time both know.',
-        ]);
-  if (state.report.election && state.report.election.leader === 'none')
+  const sentence = text => text && `${text[0].toUpperCase()}${text.slice(1)}. `;
+  const out = list(state.report.problems).map(problem => [
+    problem.text,
+    sentence(String(problem.todo)) +
+      (problem.blocks_readiness ? '/readyz fails, so load balancers send it no traffic.' : 'The node stays ready.'),
+  ]);
+  const half = state.at === null ? cluster().links.filter(link => link.as === 'half') : [];
+  const missing = new Set(absent().map(one => one.node));
+  const one_sided = half.filter(link => !missing.has(link.a) && !missing.has(link.b));
+  if (one_sided.length)
     out.push([
-      'There is no leader',
-      state.report.election.abstains !== 'none'
-        ? state.report.election.abstains
-        : 'A majority of the voters has to be connected.',
+      `${one_sided[0].a} and ${one_sided[0].b} are connected on one side only` +
+        (one_sided.length > 1 ? `, and ${one_sided.length - 1} more pairs` : ''),
+      'One of the two has lost the connection, and the other has not noticed yet. After the tick time both know.',
     ]);
-  if (state.report.vm?.silent)
-    out.push([
-      `The VM ${state.report.vm.node} does not answer`,
-      'It hangs, or has too little processor time. Its companion still runs.',
-    ]);
-  for (const limit of list(state.report.limits))
-    if (limit.max && limit.used / limit.max > 0.8)
-      out.push([`${limit.limit} is nearly reached: ${limit.used} of ${limit.max}`, 'What is beyond it is refused.']);
   return out;
 }
 
@@ -643,9 +632,10 @@ function show_head() {
     ready = !list(r.not_ready).length;
   document.title = `${r.node} – remora`;
   by('node').textContent = r.node;
-  const word = ready ? 'ready' : 'not ready'; // said aloud when it changes, and only then
+  const healthy = !list(r.problems).length;
+  const word = !ready ? 'not ready' : healthy ? 'ready' : 'ready, but not healthy'; // said aloud when it changes, and only then
   if (by('ready').textContent !== word) by('ready').textContent = word;
-  by('ready').className = `pill ${ready ? 'good' : 'bad'}`;
+  by('ready').className = `pill ${!ready ? 'bad' : healthy ? 'good' : 'half'}`;
   by('about').textContent =
     `remora ${r.version}, up for ${time(r.uptime_ms)}, ${peers().filter(peer => peer.state === 'up').length} peers` +
     (r.vm ? `, companion of ${r.vm.node}` : '');

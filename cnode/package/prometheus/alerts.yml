@@ -11,19 +11,30 @@ groups:
           summary: "{{ $labels.instance }} does not answer"
           description: "The program has ended, hangs, or cannot be reached. Its log says why it left."
       - alert: RemoraNoLeader
-        expr: remora_election_has_leader == 0
+        expr: max without (kind) (remora_problems{kind="leader"}) > 0 or remora_election_has_leader == 0
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} knows no leader"
           description: "A leader needs a majority of the voters, connected with each other. `remora status --all` shows who sees whom."
       - alert: RemoraCutOff
-        expr: sum by (instance) (remora_members{status=~"dead|suspect"}) > sum by (instance) (remora_members{status="alive"})
+        # An older release has no remora_problems.
+        expr: >
+          max by (instance) (remora_problems{kind="minority"}) > 0
+          or sum by (instance) (remora_members{status=~"dead|suspect"}) > sum by (instance) (remora_members{status="alive"})
+          unless on (instance) remora_problems
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} sees less than half of the members"
           description: "It is in the smaller part of a cluster that is cut, and /readyz says so."
+      - alert: RemoraUnhealthy
+        expr: remora_problems{kind=~"starting|vm|link|scope|voter|election_name"} > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has a problem of the kind {{ $labels.kind }}"
+          description: "`remora status` of that node names it, and says what to do."
       - alert: RemoraConnectionsFlap
         expr: sum by (instance) (rate(remora_peer_losses_total[10m])) * 600 > 10
         for: 5m

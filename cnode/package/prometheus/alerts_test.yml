@@ -10,7 +10,19 @@ tests:
       - {series: 'remora_members{instance="a",status="dead"}', values: '0x10 2x20'}
       - {series: 'remora_limit_used_ratio{instance="a",limit="processes_max"}', values: '0.5x10 0.9x20'}
       - {series: 'remora_peer_busy{instance="a",peer="b@h"}', values: '0x10 1x20'}
+      - {series: 'remora_problems{instance="a2",kind="link"}', values: '0x10 1x20'}
+      - {series: 'remora_problems{instance="a2",kind="minority"}', values: '0x30'}
+      - {series: 'remora_members{instance="a2",status="alive"}', values: '3x30'}
+      - {series: 'remora_members{instance="a2",status="dead"}', values: '9x30'} # They were replaced.
     alert_rule_test:
+      - {eval_time: 4m, alertname: RemoraUnhealthy, exp_alerts: []}
+      - eval_time: 14m
+        alertname: RemoraUnhealthy
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a2, kind: link}
+            exp_annotations:
+              summary: "a2 has a problem of the kind link"
+              description: "`remora status` of that node names it, and says what to do."
       - {eval_time: 4m, alertname: RemoraNoLeader, exp_alerts: []}
       - {eval_time: 4m, alertname: RemoraCutOff, exp_alerts: []}
       - {eval_time: 4m, alertname: RemoraLimitNear, exp_alerts: []}

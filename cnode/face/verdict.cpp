@@ -1,0 +1,284 @@
+#include "face/verdict.hpp"
+
+#include "face/limits.hpp"
+#include "face/reasons.hpp"
+#include "face/record.hpp"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <chrono>
+#include <map>
+#include <set>
+#include <span>
+#include <utility>
+
+namespace remora::face {
+
+namespace {
+
+constexpr auto time_to_settle = std::chrono::seconds(3); // A node that has just joined is still connecting.
+constexpr auto death_reported_for = std::chrono::minutes(10); // Membership remembers it for a day.
+constexpr double limit_ratio_max = 0.8;
+constexpr std::size_t named_max = 3;
+constexpr std::size_t reasons_named_max = 5;
+
+using node_names = std::vector<std::string>;
+
+std::string are(node_names const& names) { return name_a_few(names) + (names.size() == 1 ? " is" : " are"); }
+
+class examination {
+public:
+  explicit examination(subject const& s)
+      : subject_(s), hosts_(s.hosts), members_(hosts_.membership.members()),
+        discovery_(hosts_.discoverer.configured() ? hosts_.discoverer.status() : discovery::status{}) {
+    for (auto const& one : discovery_.nodes) listed_.insert(one.node);
+  }
+
+  std::vector<problem> run(std::size_t quorum_of) && {
+    check_start();
+    check_majority();
+    check_vm();
+    if (quorum_of > 0) check_quorum(quorum_of);
+    check_links();
+    check_sources();
+    check_listed_nodes();
+    check_members();
+    check_scopes();
+    if (hosts_.election.started()) check_election();
+    check_limits();
+    std::ranges::stable_partition(found_, &problem::blocks_readiness);
+    return std::move(found_);
+  }
+
+private:
+  void add(problem_kind kind, std::string text, std::string_view todo = {}) {
+    found_.push_back({kind, std::move(text), std::string(todo)});
+  }
+  bool reaches(std::string const& node) const {
+    return subject_.node.name() == std::string_view(node) || subject_.node.connected(node);
+  }
+
+  void check_start() {
+    if (hosts_.drainer.draining()) add(problem_kind::draining, "it drains: it is about to leave");
+    auto const& sources = discovery_.sources;
+    if (!sources.empty() && std::ranges::none_of(sources, &discovery::source_status::answered))
+      add(problem_kind::starting, "no source of discovery has answered yet");
+    else if (discovery_.now == discovery::status::state::running && !discovery_.first_round_over)
+      add(problem_kind::starting, "it is still connecting to the nodes that discovery has found");
+    if (hosts_.names && !hosts_.names->joined())
+      add(problem_kind::starting, "its `global` is not in sync with the cluster yet");
+    if (hosts_.membership.started() && !hosts_.membership.joined())
+      add(problem_kind::starting, "it has not heard yet who the members of the cluster are");
+  }
+
+  // A fixed list may hold only seeds, and a multicast group forgets the other side of a partition.
+  bool discovery_lists_all_nodes() const {
+    return !listed_.empty() && std::ranges::all_of(discovery_.sources, [](auto const& s) {
+      return s.answered && !s.trouble &&
+             (s.source.starts_with("kubernetes") || s.source.starts_with("dns") ||
+              s.source.starts_with("srv"));
+    });
+  }
+
+  // Dead members that discovery no longer lists have been replaced. Otherwise a pod that keeps crashing under new names would
+  // outnumber the living, and no node would be ready.
+  std::set<std::string_view> replaced_members() const {
+    std::set<std::string_view> out;
+    if (!discovery_lists_all_nodes()) return out;
+    for (auto const& one : members_)
+      if (one.status == swim::status::dead && !listed_.contains(one.node)) out.insert(one.node);
+    for (auto const& vm : members_) {
+      if (listed_.contains(vm.node)) out.erase(vm.companion);
+      if (listed_.contains(vm.companion)) out.erase(vm.node);
+    }
+    return out;
+  }
+
+  void check_majority() {
+    std::size_t seen = 1;
+    std::size_t known = 1;
+    if (hosts_.membership.started()) {
+      seen = hosts_.membership.count(swim::status::alive);
+      known = members_.size() - hosts_.membership.count(swim::status::left) - replaced_members().size();
+    } else {
+      for (auto const& one : discovery_.nodes) {
+        if (one.companion) ++known;
+        if (one.companion && one.companion->up) ++seen;
+      }
+    }
+    if (2 * seen < known)
+      add(problem_kind::minority,
+          fmt::format("this node sees {} of {} nodes: it is on the smaller side of a partition", seen, known),
+          "check the network between the hosts, and whether the other nodes run");
+  }
+
+  void check_vm() {
+    constexpr std::string_view todo =
+        "the VM is paused, swapped out or short of CPU time; resume or restart it";
+    auto const& app = hosts_.application;
+    if (auto const vm = app.vm(); vm && app.silent())
+      add(problem_kind::vm, fmt::format("the VM of its application, {}, does not answer", *vm), todo);
+    else if (auto const absent = app.absent_vm(); absent && absent->empty())
+      add(problem_kind::starting, "the VM of its application has not connected yet");
+    else if (absent)
+      add(problem_kind::vm, fmt::format("the VM of its application, {}, is not connected", *absent), todo);
+  }
+
+  // A VM and its companion count as one.
+  void check_quorum(std::size_t quorum_of) {
+    if (!hosts_.membership.started())
+      return add(problem_kind::minority, "a quorum is counted by membership, which does not run here");
+    std::set<std::string_view> companions;
+    for (auto const& one : members_) companions.insert(one.companion);
+    auto const alive = static_cast<std::size_t>(std::ranges::count_if(members_, [&](auto const& one) {
+      return one.status == swim::status::alive && !companions.contains(one.node);
+    }));
+    if (2 * alive <= quorum_of)
+      add(problem_kind::minority, fmt::format("{} of {} nodes are alive: no quorum", alive, quorum_of));
+  }
+
+  // Only `global` needs a connection to every member.
+  void check_links() {
+    if (!hosts_.names) return;
+    std::string const own_name(subject_.node.name().text());
+    std::map<std::string, std::set<std::string>> missing;
+    for (auto const& link : hosts_.names->missing_links())
+      missing[std::string(link.from.text())].emplace(link.to.text());
+    for (auto const& one : members_)
+      if (one.status == swim::status::alive && one.for_so_long >= time_to_settle && !reaches(one.node))
+        missing[own_name].insert(one.node);
+    for (auto const& [from, to] : missing) {
+      // A node that misses most of the living is itself the fault.
+      bool const is_isolated = from == own_name && to.size() > subject_.node.peers(true, false).size() + 1;
+      add(is_isolated ? problem_kind::minority : problem_kind::link,
+          fmt::format("{} is not connected to {}", from, name_a_few({to.begin(), to.end()})),
+          "if this lasts, check the firewall between the two; a name can have two holders meanwhile");
+    }
+  }
+
+  void check_sources() {
+    for (auto const& s : discovery_.sources)
+      if (s.trouble)
+        add(problem_kind::discovery, fmt::format("{}: {}", s.source, s.trouble->text),
+            "nodes that only this source lists are not found until it answers");
+  }
+
+  void check_listed_nodes() {
+    std::map<std::string_view, node_names> by_reason;
+    for (auto const& one : discovery_.nodes) {
+      auto const& link = one.companion ? one.companion : one.app;
+      if (!link || link->up) continue;
+      bool const has_room = by_reason.size() < reasons_named_max || by_reason.contains(link->reason);
+      auto const reason = link->reason.empty() ? std::string_view("not tried yet") : link->reason;
+      by_reason[has_room ? reason : "other reasons"].push_back(one.node);
+    }
+    for (auto const& [reason, nodes] : by_reason) {
+      auto const* const known = find_reason(reason);
+      add(problem_kind::discovery,
+          fmt::format("{} listed and not connected: {}", are(nodes),
+                      known != nullptr ? known->means : reason),
+          known != nullptr ? known->todo : std::string_view());
+    }
+  }
+
+  void check_members() {
+    node_names dead;
+    node_names suspect;
+    for (auto const& one : members_) {
+      if (one.status == swim::status::suspect) suspect.push_back(one.node);
+      if (one.status == swim::status::dead && (one.for_so_long < death_reported_for || reaches(one.node)))
+        dead.push_back(one.node);
+    }
+    if (!dead.empty())
+      add(problem_kind::member, are(dead) + " dead",
+          "it crashed, hangs or cannot be reached; a node that is stopped gracefully is not reported");
+    if (!suspect.empty())
+      add(problem_kind::member, are(suspect) + " suspect",
+          "it has missed a probe, and has a moment to answer");
+  }
+
+  void check_scopes() {
+    node_names scopes;
+    std::set<std::string> nodes;
+    for (auto const& name : hosts_.scopes.names()) {
+      auto const behind = hosts_.scopes.find(name)->out_of_sync(subject_.node.now() - time_to_settle);
+      if (!behind.empty()) scopes.push_back(name);
+      for (auto const& node : behind) nodes.emplace(node.text());
+    }
+    if (!scopes.empty())
+      add(problem_kind::scope,
+          fmt::format("the scope {} not in sync with {}", are(scopes),
+                      name_a_few({nodes.begin(), nodes.end()})),
+          "lookups here miss the entries of that node; it hangs, or the log says why it was refused");
+  }
+
+  void check_election() {
+    auto const status = hosts_.election.status();
+    if (status.leader.empty())
+      add(problem_kind::leader, "there is no leader",
+          "a majority of the voters must run and be connected; singletons and fenced names wait for it");
+    node_names lost;
+    for (auto const& voter : status.config.voters) {
+      auto const member = hosts_.membership.find(voter.node);
+      if (!reaches(voter.node) || (member && member->status == swim::status::dead))
+        lost.push_back(voter.node);
+    }
+    if (!lost.empty())
+      add(problem_kind::voter,
+          fmt::format("{} of {} voters cannot be reached: {}", lost.size(), status.config.voters.size(),
+                      name_a_few(lost)),
+          "start it again, or remove it from the voters if it is gone for good");
+    if (auto const why = hosts_.election.why_abstaining(); !why.empty())
+      add(problem_kind::voter, "this node does not vote: " + why);
+    if (auto const names = hosts_.election.unheld_names(); !names.empty())
+      add(problem_kind::election_name, "nobody holds the election name " + name_a_few(names),
+          "it needs a leader, and a candidate whose node neither drains nor hangs");
+  }
+
+  void check_limits() {
+    for (auto const& use : limits_of(subject_, subject_.system.usage()))
+      if (use.ratio() >= limit_ratio_max)
+        add(problem_kind::limits,
+            fmt::format("{} is nearly reached: {} of {}", use.limit, static_cast<std::uint64_t>(use.used),
+                        static_cast<std::uint64_t>(use.max)),
+            use.limit == "descriptors" ? "raise LimitNOFILE of the unit, or ulimit -n"
+                                       : "what is beyond it is refused; `remora settings` lists the limits");
+  }
+
+  subject const& subject_;
+  hosts::all const& hosts_;
+  std::vector<swim::member> members_;
+  discovery::status discovery_;
+  std::set<std::string_view> listed_;
+  std::vector<problem> found_;
+};
+
+} // namespace
+
+std::vector<problem> find_problems(subject const& s, std::size_t quorum_of) {
+  return examination(s).run(quorum_of);
+}
+
+etf::term problems_term(std::vector<problem> const& all) {
+  std::vector<etf::term> out;
+  out.reserve(all.size());
+  for (auto const& one : all)
+    out.push_back(record()
+                      .add("kind", etf::am(problem_kinds.at(static_cast<std::size_t>(one.kind))))
+                      .add("text", one.text)
+                      .add("todo", one.todo)
+                      .add("blocks_readiness", one.blocks_readiness())
+                      .take());
+  return etf::make(out);
+}
+
+std::string name_a_few(std::vector<std::string> const& names) {
+  auto const named = std::span(names).first(std::min(names.size(), named_max));
+  auto const text = fmt::to_string(fmt::join(named, ", "));
+  return named.size() == names.size() ? text
+                                      : fmt::format("{} and {} more", text, names.size() - named.size());
+}
+
+} // namespace remora::face

@@ -1,0 +1,191 @@
+// The health verdict, and how status and doctor show it.
+#include "face/verdict.hpp"
+
+#include "door/install.hpp"
+#include "face/chronicle.hpp"
+#include "face/diagnosis.hpp"
+#include "face/readiness.hpp"
+#include "face/report.hpp"
+#include "face/screen.hpp"
+#include "support/frames.hpp"
+#include "support/world.hpp"
+
+#include <doctest/doctest.h>
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <sstream>
+
+namespace face_verdict_test {
+
+using namespace remora;
+using namespace remora::test;
+using namespace std::chrono_literals;
+
+namespace {
+
+struct examined {
+  explicit examined(node::core_options options = {})
+      : node(w.add("a@h", std::move(options))),
+        hosts(door::install(node, {.version = "1.2.3"}, {.pg_scopes = {}, .registry = global::options{}})),
+        subject{.node = node,
+                .hosts = hosts,
+                .program = {.version = "1.2.3"},
+                .system = {.usage = [] { return face::process_usage{}; },
+                           .unix_ms = [] { return std::int64_t{1'700'000'000'000}; },
+                           .round_trip = [](node::connection_id) { return std::optional<base::duration>(); },
+                           .port = [] { return std::uint16_t{4'000}; }}} {
+    w.run();
+  }
+  door::installed add(std::string const& name) {
+    auto out =
+        door::install(w.add(name), {.version = "1.2.3"}, {.pg_scopes = {}, .registry = global::options{}});
+    w.run();
+    return out;
+  }
+  lines problems() const {
+    lines out;
+    for (auto const& p : face::find_problems(subject))
+      out.push_back(fmt::format("{}: {}", face::problem_kinds.at(static_cast<std::size_t>(p.kind)), p.text));
+    return out;
+  }
+  bool is_ready() const { return face::why_not_ready(subject).empty(); }
+  etf::term views() const { return etf::make(std::vector{face::own_view(subject)}); }
+  bool doctor_objects() const {
+    return std::ranges::any_of(face::examine(face::report(subject), views()),
+                               [](auto const& f) { return f.is == face::health::ill; });
+  }
+
+  world w;
+  node::core& node;
+  door::installed hosts;
+  face::subject subject;
+};
+
+std::size_t widest_line(std::string const& text) {
+  std::istringstream in(text);
+  std::size_t widest = 0;
+  for (std::string line; std::getline(in, line);) widest = std::max(widest, line.size());
+  return widest;
+}
+
+constexpr face::terminal in_a_pipe{.width = 80, .wraps = true};
+
+} // namespace
+
+TEST_CASE("verdict: without a leader a node stays ready, and every tool says what is wrong") {
+  examined s;
+  CHECK(s.problems().empty());
+  CHECK_FALSE(s.doctor_objects());
+  REQUIRE_FALSE(s.hosts.election.start({}).has_value());
+  s.hosts.election.campaign("billing", s.w.probe(s.node));
+  s.w.pass(1s);
+  CHECK(s.problems() ==
+        lines{"leader: there is no leader", "election_name: nobody holds the election name billing"});
+  CHECK(s.is_ready());
+  CHECK(s.doctor_objects());
+  CHECK(face::show_report(face::report(s.subject))
+            .finish(in_a_pipe)
+            .starts_with("a@h  ready, but not healthy\n\nProblems\n  there is no leader\n"));
+  auto const all = face::show_views(s.views()).finish(in_a_pipe);
+  CHECK(all.starts_with("Problems\n"));
+  CHECK(all.find("They agree") == std::string::npos);
+}
+
+TEST_CASE("verdict: a scope whose peer does not answer is out of sync") {
+  examined s;
+  auto other = s.add("b@h");
+  other.scopes.start("devices", {});
+  s.node.connect(etf::atom("b@h"));
+  s.w.pass(5s);
+  s.w.freeze("b@h", true);
+  s.hosts.scopes.start("devices", {});
+  s.w.pass(1s);
+  CHECK(s.problems().empty());
+  s.w.pass(3s);
+  CHECK(s.problems() == lines{"scope: the scope devices is not in sync with b@h"});
+  CHECK(s.is_ready());
+  s.w.freeze("b@h", false);
+  s.w.pass(1s);
+  CHECK(s.problems().empty());
+}
+
+TEST_CASE(
+    "verdict: a link that the VM has and its companion cannot make is a problem until it is redialled") {
+  node::core_options options;
+  options.app_nodes = {"vm@h"};
+  examined s(options);
+  auto const vm = s.add("vm@h");
+  auto const other = s.add("b@h");
+  for (auto const* const name : {"vm@h", "b@h"}) s.node.connect(etf::atom(name));
+  s.w.pass(10s);
+  s.w.unreachable("b@h");
+  s.hosts.names->part(etf::atom("b@h"));
+  s.w.pass(10s);
+  CHECK(s.problems() == lines{"link: a@h is not connected to b@h"});
+  CHECK(s.is_ready());
+  s.w.unreachable("b@h", false);
+  s.w.pass(20s);
+  CHECK(s.node.connected("b@h"));
+  CHECK(s.problems().empty());
+}
+
+TEST_CASE("verdict: ten thousand absent nodes are one problem, and status fits 80 columns") {
+  examined s;
+  discovery::node_list absent;
+  for (int i = 0; i < 10'000; ++i)
+    absent.nodes.push_back(fmt::format("orders_{:05}@orders.production.svc.cluster.local", i));
+  hosts::discovery_settings settings;
+  settings.core.sources = {absent};
+  settings.core.backoff_min = settings.core.backoff_max = 1h;
+  REQUIRE_FALSE(s.hosts.discoverer.begin(settings).has_value());
+  s.w.pass(1s);
+  auto const found = face::find_problems(s.subject);
+  REQUIRE(std::ranges::count(found, face::problem_kind::discovery, &face::problem::kind) == 1);
+  auto const listed = std::ranges::find(found, face::problem_kind::discovery, &face::problem::kind);
+  CHECK(listed->text.find("and 9997 more are listed and not connected") != std::string::npos);
+  auto const text = face::show_report(face::report(s.subject)).finish(in_a_pipe);
+  CHECK(widest_line(text) <= 80);
+  CHECK(std::ranges::count(text, '\n') < 70);
+}
+
+TEST_CASE("verdict: an older release is named as such, and is no fault") {
+  auto const views =
+      t("[#{node=>'a@h',answered=>true,kind=>remora,version=><<\"0.2.0\">>,sees=>[<<\"b@h\">>]},"
+        "#{node=>'b@h',answered=>true,kind=>remora,version=><<\"0.1.0\">>,sees=>[<<\"a@h\">>]}]");
+  auto const report = t("#{node=>'a@h',version=><<\"0.2.0\">>,not_ready=>[]}");
+  auto const findings = face::examine(report, views);
+  CHECK(std::ranges::none_of(findings, [](auto const& f) { return f.is == face::health::ill; }));
+  CHECK(face::show_findings(findings).finish({}).find("older release (0.2.0)") != std::string::npos);
+  CHECK(face::show_views(views).finish({}).starts_with("Releases\n"));
+  auto const first =
+      face::show_report(t("#{node=>'b@h',version=><<\"0.1.0\">>,visible=>['a@h'],processes=>9}"));
+  CHECK(first.finish({}) == "b@h\n  remora 0.1.0, an older release, 9 processes\n\nPeers: 1\n  a@h\n");
+}
+
+TEST_CASE("face: a table that is too wide loses no word") {
+  face::sheet s;
+  s.row({{"  one"}, {"the quick brown fox jumps over the lazy dog"}});
+  s.row({{"  three"}, {"short"}});
+  s.line("  a line that is longer than the terminal is wide");
+  CHECK(s.finish({.width = 30, .wraps = true}) == "  one    the quick brown fox\n"
+                                                  "         jumps over the lazy\n"
+                                                  "         dog\n"
+                                                  "  three  short\n"
+                                                  "  a line that is longer than\n"
+                                                  "    the terminal is wide\n");
+}
+
+TEST_CASE("face: visits of the command line are no events") {
+  face::chronicle events;
+  events.keep_events();
+  for (auto const* const peer : {"remora-0-1a2b3c4d@h", "remora-0@h"}) {
+    std::vector<std::pair<std::string, std::string>> const fields{{"peer", peer}};
+    events.add({"info", "peer_up", peer, fields}, base::time_point(1s), 1'000);
+  }
+  std::uint64_t seen = 0;
+  CHECK(events.after(seen, 1'000).find("remora-0@h") != std::string::npos);
+  CHECK(seen == 1);
+}
+
+} // namespace face_verdict_test
