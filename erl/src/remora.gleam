@@ -194,7 +194,8 @@ pub type Event {
   /// A node is connected to the companion. Companions of other VMs are told,
   /// too; `cluster.companions` has their names.
   NodeUp(node: String)
-  /// A node is not any more. The reason is one word.
+  /// A node is not any more. The reason is one word. With membership, a node
+  /// that hangs is down with `"died"`, and up again if it resumes.
   NodeDown(node: String, reason: String)
   /// While the companion was away this process got a name of ours; `None`: it
   /// could not be registered again for another reason, which the log has.

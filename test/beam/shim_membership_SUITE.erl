@@ -236,8 +236,9 @@ monitors_hear_verdicts(Config) ->
         [?assertEqual(Wanted, [Event || {remora_node, _, Event} <- shim_ct:heard(Vm, L, 6)]) || L <- [One, All]],
         settled(Vm),
         ?assertEqual(Wanted, [Event || {remora_node, _, Event} <- rcall(Vm, shimnode, heard, [One])]),
-        %% What is told of connections stays that.
-        ?assertEqual([{node_down, N3, connection_closed}, {node_up, N3}, {node_down, N3, net_tick_timeout}, {node_up, N3}],
+        %% Listeners hear the same.
+        ?assertEqual([{node_down, N3, died}, {node_up, N3}, {node_down, N3, net_tick_timeout}, {node_up, N3}, {node_down, N3, died},
+                      {node_up, N3}],
                      [Event || {remora_event, _, Event} <- rcall(Vm, shimnode, heard, [Events])])
     end).
 
@@ -456,12 +457,11 @@ beats(Config) ->
 %% What the head of remora_membership shows is so.
 doc_example(Config) -> shim_ct:doc_example(vm(Config), remora_membership).
 
-options() -> #{interval => 200, probe_timeout => 80}.
 %% Who is held up by a busy machine is not suspected.
 patient() -> #{interval => 3_000, probe_timeout => 2_000}.
 
 %% Three VMs with a companion each, that know all six.
-cluster(Config) -> cluster(Config, options()).
+cluster(Config) -> cluster(Config, #{}).
 cluster(Config, Options) ->
     Vms = [A | Others] = remora_ct:peers(Config),
     [connect(A, P) || P <- Others],
@@ -564,7 +564,7 @@ leaves(Config) ->
     await_status(Vm, companion(Third), left),
     ?assertEqual({error, not_started}, rcall(Third, remora_membership, alive, [])),
     ?assertEqual([], [E || {died, #{node := N}} = E <- events(Vm, Listener), N =:= companion(Third)]),
-    ok = rcall(Third, remora_membership, start_service, [options()]),
+    ok = rcall(Third, remora_membership, start_service, []),
     await_status(Vm, companion(Third), alive).
 
 metadata_and_events(Config) ->
@@ -630,7 +630,7 @@ who_has_a_feature(Config) ->
 %% As when releases are mixed: the last node that is replaced makes it true for all.
 all_have_a_feature(Config) ->
     Vms = remora_ct:peers(Config),
-    [{ok, _} = shim_ct:start(P, #{membership => #{interval => 200, metadata => #{release => "1"}}}) || P <- Vms],
+    [{ok, _} = shim_ct:start(P, #{membership => #{metadata => #{release => "1"}}}) || P <- Vms],
     [connect(vm(Config), P) || P <- tl(Vms)],
     wait_until(fun() -> lists:all(fun(P) -> rcall(P, remora_health, alive_count, []) =:= {ok, 3} end, Vms) end, 20_000),
     Listeners = [{P, element(1, rcall(P, shimnode, hear, [fun() -> {ok, _, false} = remora_membership:subscribe_feature(sums) end]))} || P <- Vms],

@@ -9,7 +9,8 @@
 %%%     `companion_up'. Reasons: `{exit_status, Status, LastText}', `connection_lost', `stopped', `shim_restarted',
 %%%     `mirror_restarted'.</li>
 %%% <li>`{node_up, Node}', `{node_down, Node, Reason}': a node connected to the companion, or is no longer; the
-%%%     reason is one word.</li>
+%%%     reason is one word. With membership, a node that hangs is down with the reason `died', long before its connection is
+%%%     lost, and up again if it resumes. These are the events of {@link remora_monitor}.</li>
 %%% <li>`{name_lost, Name, Holder}': while the companion was away somebody else registered a name of ours, or gave our
 %%%     process another one (`none'). It is no longer ours.</li>
 %%% <li>`{membership_lost, Scope, Group, Pid}': the companion refused a membership that we had before, because its

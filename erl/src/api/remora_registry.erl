@@ -7,7 +7,8 @@
 %%% registered itself as soon as it has its `ok'. While there is no companion they are `{error, not_running}'; names of
 %%% living processes are registered again when it is back.
 %%%
-%%% It is a `via' module: `{via, remora_registry, Name}' names a gen_server, from Erlang and from Elixir.
+%%% It is a `via' module: `{via, remora_registry, Name}' names a gen_server, from Erlang and from Elixir. As with
+%%% `{global, Name}', the start of such a server waits while another node hangs.
 -module(remora_registry).
 
 -export([register/2, register/3, register/4, re_register/2, re_register/3, unregister/1, unregister/2,
@@ -203,7 +204,20 @@ unsubscribe(Ref) -> remora_subscriptions:unsubscribe(Ref).
 register_name(Name, Pid) ->
     case register(Name, Pid) of
         ok -> yes;
+        {error, {member_timeout, _}} -> register_name_later(Name, Pid);
+        {error, Reason} when Reason =:= busy; Reason =:= timeout -> register_name_later(Name, Pid);
         {error, _} -> no
+    end.
+
+%% An attempt that timed out may have succeeded all the same.
+register_name_later(Name, Pid) ->
+    case remora_retry:pause() andalso register_name(Name, Pid) of
+        yes -> yes;
+        _ ->
+            case whereis(Name) of
+                {ok, Pid} -> yes;
+                _ -> no
+            end
     end.
 
 -spec unregister_name(term()) -> ok.

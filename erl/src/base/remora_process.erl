@@ -6,7 +6,7 @@
 %%% @private
 -module(remora_process).
 
--export([of_port/1, tell_port/2, close_port/1, number/1, is_gone/1, await_gone/2, kill/1]).
+-export([of_port/1, of_number/1, tell_port/2, close_port/1, number/1, is_gone/1, await_gone/2, kill/1]).
 -export_type([process/0]).
 
 -type process() :: {Number :: pos_integer(), Began :: binary() | unknown} | none.
@@ -17,12 +17,15 @@
 -spec of_port(port()) -> process().
 of_port(Port) ->
     case erlang:port_info(Port, os_pid) of
-        {os_pid, Number} ->
-            case began(Number) of
-                gone -> none;
-                Began -> {Number, Began}
-            end;
+        {os_pid, Number} -> of_number(Number);
         undefined -> none % it has ended; its status is on the way
+    end.
+
+-spec of_number(pos_integer()) -> process().
+of_number(Number) ->
+    case began(Number) of
+        gone -> none;
+        Began -> {Number, Began}
     end.
 
 %% @doc What a port that has ended is told is lost, and its owner hears of the end.

@@ -30,7 +30,7 @@
 %%% (`-proto_dist inet_tls -ssl_dist_optfile FILE').
 -module(remora_options).
 
--export([seal/1, check/1, companion_name/1, arguments/1, wants_cookie/1, drain_max/0]).
+-export([seal/1, check/1, companion_name/1, arguments/1, identifying_arguments/1, wants_cookie/1, drain_max/0]).
 
 -export_type([given/0, options/0, problem/0]).
 
@@ -244,8 +244,8 @@ full(Name) ->
 -spec arguments(options()) -> [string() | binary()].
 arguments(#{companion := Node, visibility := Visibility, pg_scopes := Scopes, log_level := Level} = Options) ->
     Args = [unicode:characters_to_binary(Arg) || Arg <- maps:get(args, Options)],
-    ["run", "--name", atom_to_binary(Node), "--lifeline", "stdin", "--log-format", "term",
-     "--log-level", atom_to_list(Level)]
+    identifying_arguments(Node)
+        ++ ["--log-level", atom_to_list(Level)]
         ++ ["--hidden" || Visibility =:= hidden]
         ++ lists:append([["--cluster-id", unicode:characters_to_binary(Id)] || {ok, Id} <- [maps:find(cluster_id, Options)]])
         ++ lists:append([["--require", unicode:characters_to_binary([key(Key), "=", Value])]
@@ -258,6 +258,11 @@ arguments(#{companion := Node, visibility := Visibility, pg_scopes := Scopes, lo
         ++ lists:append([Pair || [Flag, _] = Pair <- like_this_vm(), not lists:member(list_to_binary(Flag), Args)])
         ++ lists:append([Pair || Pair <- tls_files(), not says_tls(Args)])
         ++ Args.
+
+%% @private
+%% @doc The first arguments, by which a companion of this package is recognised among the processes of the machine.
+-spec identifying_arguments(node()) -> [string() | binary()].
+identifying_arguments(Node) -> ["run", "--name", atom_to_binary(Node), "--lifeline", "stdin", "--log-format", "term"].
 
 at(Port) when is_integer(Port) -> integer_to_list(Port);
 at(Address) -> unicode:characters_to_binary(Address).

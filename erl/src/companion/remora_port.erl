@@ -87,8 +87,18 @@ pause(#{restart_intensity := {Restarts, Seconds}}) -> min(?PAUSE_MAX_MS, (Second
 start(#{binary := Where, companion := Node, start_timeout := Timeout} = Options) ->
     case is_alive() andalso right_program(Where) of
         false -> {error, not_distributed};
-        {ok, Path} -> start(Path, Node, Options, Timeout);
+        {ok, Path} -> start_over_orphan(Path, Node, Options, Timeout);
         {error, _} = Error -> Error
+    end.
+
+start_over_orphan(Path, Node, Options, Timeout) ->
+    case start(Path, Node, Options, Timeout) of
+        {error, {companion, {Taken, _}}} = Error when Taken =:= name_taken; Taken =:= address_in_use ->
+            case remora_orphan:kill(Node) of
+                true -> start(Path, Node, Options, Timeout);
+                false -> Error
+            end;
+        Result -> Result
     end.
 
 right_program(Where) ->

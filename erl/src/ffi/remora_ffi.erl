@@ -195,7 +195,9 @@ subscribe_events(Owner, Forward) ->
 
 tell_now(Forward) ->
     case ?MODULE:nodes() of
-        {ok, Nodes} -> tell_all(Forward, [companion_up | [{node_up, Node} || Node <- Nodes]]);
+        {ok, Nodes} ->
+            Up = [{node_up, Node} || Node <- Nodes, remora_mirror:node_state(Node) =/= died],
+            tell_all(Forward, [companion_up | Up]);
         {error, _} -> ok
     end.
 

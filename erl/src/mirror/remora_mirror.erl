@@ -551,10 +551,14 @@ tell_one({registered, Name, _} = Event) -> to([names, {name, Name}], remora_regi
 tell_one({unregistered, Name} = Event) -> to([names, {name, Name}], remora_registry, Event);
 tell_one({join, Scope, Group, Pids}) -> to([{scope, Scope}, {group, Scope, Group}], remora_groups, {join, Group, Pids});
 tell_one({leave, Scope, Group, Pids}) -> to([{scope, Scope}, {group, Scope, Group}], remora_groups, {leave, Group, Pids});
-tell_one({node_up, _} = Event) -> remora_subscriptions:event(Event);
-tell_one({node_down, _, _} = Event) -> remora_subscriptions:event(Event);
-tell_one({reachable, Node}) -> to([nodes, {node, Node}], remora_node, {up, Node});
-tell_one({unreachable, Node, Reason}) -> to([nodes, {node, Node}], remora_node, {down, Node, Reason});
+tell_one({node_up, _}) -> ok; % Listeners hear whether it can be reached, which also depends on membership.
+tell_one({node_down, _, _}) -> ok;
+tell_one({reachable, Node}) ->
+    remora_subscriptions:event({node_up, Node}),
+    to([nodes, {node, Node}], remora_node, {up, Node});
+tell_one({unreachable, Node, Reason}) ->
+    remora_subscriptions:event({node_down, Node, Reason}),
+    to([nodes, {node, Node}], remora_node, {down, Node, Reason});
 tell_one({native, Scope, {_, Key} = Of, Event}) ->
     to([{native, Scope}, {native, Scope, Of}], remora_scope, Event),
     remora_subscriptions:tell_of_key(Scope, Key, remora_scope, Event);

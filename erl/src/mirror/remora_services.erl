@@ -130,7 +130,11 @@ term(Services) ->
 %% @doc By the verdict of the others, be it connected or not.
 -spec is_dead(node() | binary(), ets:table()) -> boolean().
 is_dead(Node, Members) when is_atom(Node) -> is_dead(atom_to_binary(Node), Members);
-is_dead(Node, Members) -> was(ets:lookup(Members, Node)) =:= dead.
+is_dead(Node, Members) ->
+    case ets:lookup(Members, Node) of
+        [{_, dead, _, Map, _}] -> not is_map_key(restarted, Map); % The verdict on an earlier start says nothing of this one.
+        _ -> false
+    end.
 
 %% Of those that are connected: a name that no atom has is not.
 reachable_all(Names, {Members, _, Nodes}) ->

@@ -46,7 +46,7 @@ import remora/internal/door
 import remora/internal/subscription
 import remora/internal/text
 import remora/messaging.{type Remote}
-import remora/unavailable.{type Unavailable, NotRunning}
+import remora/unavailable.{type Unavailable, NotRunning, Timeout}
 
 /// A name, and the codec of the messages for the process that has it.
 pub opaque type GlobalName(message) {
@@ -263,6 +263,10 @@ pub fn register_subject(
 /// time that it is started, so the name follows it through restarts. Put remora
 /// before it in the same supervisor.
 ///
+/// A global name needs every node. While one hangs, the start waits, and with it
+/// the supervisor, until that node resumes or is disconnected after
+/// `net_ticktime`. Waiting uses up none of the supervisor's restarts.
+///
 /// ```gleam
 /// import gleam/otp/actor
 /// import gleam/otp/static_supervisor as supervisor
@@ -291,7 +295,7 @@ pub fn supervised(
   name: GlobalName(message),
   builder: actor.Builder(state, message, Subject(message)),
 ) -> ChildSpecification(Subject(message)) {
-  supervision.worker(fn() { start_actor(name, builder) })
+  supervision.worker(fn() { start_named(name, builder, child.Blocked) })
 }
 
 /// Starts an actor and gives it a name. When the name cannot be had, the actor
@@ -314,11 +318,21 @@ pub fn start_actor(
   name: GlobalName(message),
   builder: actor.Builder(state, message, Subject(message)),
 ) -> actor.StartResult(Subject(message)) {
+  start_named(name, builder, child.Never)
+}
+
+fn start_named(
+  name: GlobalName(message),
+  builder: actor.Builder(state, message, Subject(message)),
+  on_timeout: fn(String) -> child.Refusal,
+) -> actor.StartResult(Subject(message)) {
   use subject <- child.start(builder)
   use error <- result.map_error(register_subject(name, subject))
   case error {
     Unavailable(NotRunning) | Busy ->
       child.NotNow(describe_register_error(error))
+    MemberTimeout(_) | Unavailable(Timeout) ->
+      on_timeout(describe_register_error(error))
     _ -> child.Never(describe_register_error(error))
   }
 }

@@ -8,6 +8,8 @@ import gleam/result
 pub type Refusal {
   /// It may be in a moment: the companion is started again, or busy.
   NotNow(why: String)
+  /// A node does not answer. That lasts until it resumes or is disconnected.
+  Blocked(why: String)
   Never(why: String)
 }
 
@@ -42,6 +44,14 @@ fn patiently(
       process.sleep(pause_ms)
       patiently(run, left - 1)
     }
+    Error(Blocked(why)) ->
+      case pause() {
+        True -> patiently(run, tries)
+        False -> Error(why)
+      }
     Error(refusal) -> Error(refusal.why)
   }
 }
+
+@external(erlang, "remora_retry", "pause")
+fn pause() -> Bool

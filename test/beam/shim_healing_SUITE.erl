@@ -1,0 +1,98 @@
+%% shim_healing_SUITE: what applications see when another VM hangs or a companion is killed. All settings are the defaults.
+-module(shim_healing_SUITE).
+-define(OWN_TESTCASE, true).
+-include("suite.hrl").
+
+-define(WAIT, 20_000).
+
+cases() ->
+    [hung_vm_loses_its_entries_until_it_resumes, hung_vm_is_not_ready_and_the_others_are, killed_companion_is_down_once,
+     named_server_starts_after_a_hang, companion_of_a_running_vm_is_no_orphan].
+
+peers() -> shim_ct:peers(?MODULE, 3).
+
+init_per_testcase(_, Config) ->
+    Vms = [First | Others] = remora_ct:peers(Config),
+    [connect(First, Vm) || Vm <- Others],
+    [{ok, _} = shim_ct:start(Vm, #{membership => #{}}) || Vm <- Vms],
+    [wait_until(fun() -> {ok, 3} =:= rcall(Vm, remora_health, alive_count, []) end, ?WAIT) || Vm <- Vms],
+    await_healthy(Config),
+    Config.
+
+end_per_testcase(_, Config) ->
+    [remora_ct:thaw(Vm) || Vm <- remora_ct:peers(Config)],
+    [shim_ct:stop(Vm) || Vm <- remora_ct:peers(Config)],
+    [rcall(Vm, shimnode, forget, []) || Vm <- remora_ct:peers(Config)],
+    shim_ct:apart(Config).
+
+hung_vm_loses_its_entries_until_it_resumes(Config) ->
+    [Vm, _, #{node := Node} = Hung] = Vms = remora_ct:peers(Config),
+    [ok = rcall(Each, remora_scope, start, [rooms]) || Each <- Vms],
+    [Pid] = rcall(Hung, shimnode, spawn_idle, [1]),
+    ok = rcall(Hung, remora_scope, register, [rooms, lobby, Pid]),
+    ok = rcall(Hung, remora_scope, join, [rooms, players, Pid]),
+    Seen = fun() -> rcall(Vm, remora_scope, count, [rooms]) end,
+    wait_until(fun() -> Seen() =:= {ok, #{names => 1, members => 1}} end, ?WAIT),
+    Listener = listen(Vm),
+    ok = remora_ct:freeze(Hung),
+    wait_until(fun() -> Seen() =:= {ok, #{names => 0, members => 0}} end, ?WAIT),
+    wait_until(fun() -> changes(Vm, Listener, Node) =:= [{down, died}] end, ?WAIT),
+    ok = remora_ct:thaw(Hung),
+    wait_until(fun() -> Seen() =:= {ok, #{names => 1, members => 1}} end, ?WAIT),
+    wait_until(fun() -> changes(Vm, Listener, Node) =:= [{down, died}, up] end, ?WAIT),
+    ?assertMatch({ok, Pid, _}, rcall(Vm, remora_scope, lookup, [rooms, lobby])).
+
+hung_vm_is_not_ready_and_the_others_are(Config) ->
+    [Vm, _, Hung] = remora_ct:peers(Config),
+    ok = remora_ct:freeze(Hung),
+    wait_until(fun() -> lists:member({vm, true}, problems(Vm, Hung)) end, ?WAIT),
+    wait_until(fun() -> problems(Vm, Vm) =:= [{member, false}] end, ?WAIT),
+    ok = remora_ct:thaw(Hung),
+    await_healthy(Config).
+
+killed_companion_is_down_once(Config) ->
+    [Vm, _, Other] = remora_ct:peers(Config),
+    Listener = listen(Vm),
+    shim_ct:gone(shim_ct:kill_companion(Other)),
+    shim_ct:await_up(Other),
+    wait_until(fun() -> length(changes(Vm, Listener, companion(Other))) >= 2 end, ?WAIT),
+    await_healthy(Config),
+    ?assertMatch([{down, _}, up], changes(Vm, Listener, companion(Other))).
+
+%% The start outlasts the timeout of one registration, which would otherwise count as a restart.
+named_server_starts_after_a_hang(Config) ->
+    [Vm, _, Hung] = remora_ct:peers(Config),
+    ok = remora_ct:freeze(Hung),
+    Start = fun() -> gen_server:start({via, remora_registry, desk}, shimnode, [], []) end,
+    Starting = rcall(Vm, shimnode, in_background, [Start]),
+    [?assertMatch({error, _}, rcall(Vm, remora_registry, register, [other, Starting])) || _ <- [1, 2]],
+    ok = remora_ct:thaw(Hung),
+    {ok, Server} = rcall(Vm, shimnode, result, [Starting]),
+    ?assertEqual({ok, Server}, rcall(Vm, remora_registry, whereis, [desk])),
+    ok = rcall(Vm, gen_server, stop, [Server]).
+
+%% test/chaos/scenarios/orphan.steps has the companion whose VM is gone.
+companion_of_a_running_vm_is_no_orphan(Config) ->
+    [Vm, Other, _] = remora_ct:peers(Config),
+    Companion = #{os_pid => shim_ct:os_pid(Other)},
+    ?assertNot(rcall(Vm, remora_orphan, kill, [companion(Other)])),
+    ?assert(remora_ct:alive(Companion)).
+
+companion(#{node := Node}) -> binary_to_atom(binary:replace(atom_to_binary(Node), <<"@">>, <<"_remora@">>)).
+
+problems(Asking, Of) ->
+    [{Kind, Blocks} || #{kind := Kind, blocks_readiness := Blocks} <- rcall(Asking, erpc, call, [companion(Of), remora, problems, []])].
+
+await_healthy(Config) ->
+    Vms = remora_ct:peers(Config),
+    wait_until(fun() -> [] =:= lists:append([problems(Vm, Vm) || Vm <- Vms]) end, ?WAIT).
+
+listen(Vm) ->
+    {Listener, {ok, _}} = rcall(Vm, shimnode, hear, [fun remora_events:subscribe/0]),
+    Listener.
+
+changes(Vm, Listener, Node) ->
+    lists:filtermap(fun({_, _, {node_down, N, Reason}}) when N =:= Node -> {true, {down, Reason}};
+                       ({_, _, {node_up, N}}) when N =:= Node -> {true, up};
+                       (_) -> false
+                    end, rcall(Vm, shimnode, heard, [Listener])).
