@@ -15,7 +15,7 @@ all() -> [{group, alone}, {group, hosts}].
 groups() ->
     [{alone, [], [voters_given, resigning, bootstrap_expect, minority_has_no_leader, add_and_remove, state_survives, broken_state,
                   read_only_state, read_only_disk, full_disk, hanging_disk, observer, candidates, hanging_vm, requests, command_line]},
-     {hosts, [], [leader_killed, leader_stopped, leader_cut, hears_nothing, transfer, random_faults]}].
+     {hosts, [], [leader_killed, leader_stopped, leader_cut, hears_nothing, lossy, transfer, random_faults]}].
 suite() -> [{timetrap, {minutes, 5}}].
 
 init_per_suite(Config) ->
@@ -85,8 +85,7 @@ voter(Config, I) ->
     {Program, Args} = discovery_parts:start_on(hosts(Config), I, remora_ct:remora_program(),
         ["run", "--name", atom_to_list(name(I)), "--listen", Address, "--no-epmd", "--port", Port, "--lifeline", "stdin",
          "--prevent-overlapping-partitions", "false", "--discover", "nodes:" ++ All, "--discover-poll", "1",
-         "--state-dir", State, "--voters", All, "--election-timeout-min", "0.15", "--election-timeout-max", "0.3",
-         "--election-heartbeat", "0.04", "--election-name-lease", "0.5", "--log-format", "json",
+         "--state-dir", State, "--voters", All, "--log-format", "json",
          "--app-node", atom_to_list(maps:get(node, driver(Config)))]),
     Log = filename:join(dir(Config), "voter" ++ integer_to_list(I) ++ ".log"),
     Voter = remora_ct:start_ready(Program, Args, [{"REMORA_COOKIE", remora_ct:cookie(Config)}], Log),
@@ -96,7 +95,7 @@ voter_of(Config, I) -> ets:lookup_element(proplists:get_value(voters, Config), I
 
 leader_killed(Config) ->
     Times = [killed_once(Config) || _ <- lists:seq(1, ?ROUNDS)],
-    report("the leader is killed: a new leader", Times, 100, 1_000).
+    report("the leader is killed: a new leader", Times, 250, 1_000).
 killed_once(Config) ->
     {Leader, Term} = await_leader(Config),
     Watch = watch_others(Config, Leader),
@@ -110,7 +109,7 @@ killed_once(Config) ->
 
 leader_stopped(Config) ->
     Times = [stopped_once(Config) || _ <- lists:seq(1, ?ROUNDS)],
-    report("the leader is stopped: a new leader", Times, 250, 450).
+    report("the leader is stopped: a new leader", Times, 750, 1_500).
 stopped_once(Config) ->
     {Leader, Term} = await_leader(Config),
     Watch = watch_others(Config, Leader),
@@ -133,7 +132,7 @@ leader_cut(Config) ->
         {Own, _} = remora_ct:elapsed(parts(Config), fun() ->
             wait_until(fun() -> length([L || L <- remora_ct:log_lines(voter_of(Config, Leader)), is_lost(L)]) > Log end, ?WAIT) end),
         ct:pal("the leader is cut off: another one after ~.1f ms; it says so itself ~b ms later", [Ms, Own]),
-        ?assert(Ms + Own < 2_000)
+        ?assert(Ms + Own < 4_000)
     after discovery_parts:heal(hosts(Config), Leader)
     end,
     settle(Config).
@@ -151,10 +150,20 @@ hears_nothing(Config) ->
     end,
     settle(Config).
 
+%% A fifth of the packets to each voter is lost, and the leader stays.
+lossy(Config) ->
+    settle(Config),
+    Before = await_leader(Config),
+    Voters = lists:seq(1, ?VOTERS),
+    [discovery_parts:filter(hosts(Config), I, "numgen random mod 100 < 20 drop") || I <- Voters],
+    receive after 30_000 -> ok end,
+    [discovery_parts:filter_off(hosts(Config), I) || I <- Voters],
+    ?assertEqual(Before, await_leader(Config)).
+
 transfer(Config) ->
     Times = [transferred_once(Config) || _ <- lists:seq(1, 2 * ?ROUNDS)],
     _ = told("leadership is handed over", Times, 10, 200),
-    ?assert(lists:min(Times) =< 100). % an election without it takes 150 at least, and the others may have met a slow disk
+    ?assert(lists:min(Times) =< 100). % an election without it takes 500 at least, and the others may have met a slow disk
 transferred_once(Config) ->
     {Leader, Term} = await_leader(Config),
     To = 1 + Leader rem ?VOTERS,
@@ -182,7 +191,7 @@ random_faults(Config) ->
     ?assertEqual([], smaller_later(Claims)),
     ?assertEqual([], overlapping(Claims)).
 
-%% One fault at a time, for up to a second, then some time without; each kind is counted. And when leaders were asked to
+%% One fault at a time, for up to two seconds, then some time without; each kind is counted. And when leaders were asked to
 %% hand over, in the middle of what faults have left.
 faults(Config, Until, Counts, HandedOver) ->
     case erlang:monotonic_time(millisecond) >= Until of
@@ -191,7 +200,7 @@ faults(Config, Until, Counts, HandedOver) ->
             I = rand:uniform(?VOTERS),
             Kind = lists:nth(rand:uniform(6), [kill, stop, cut, deaf, two_cuts, transfer]),
             From = member_watch:now_us(),
-            Done = fault(Config, Kind, I, rand:uniform(1_000)),
+            Done = fault(Config, Kind, I, rand:uniform(2_000)),
             To = member_watch:now_us() + case Done of ok -> 0; _ -> 2_000_000 end, % it may be done yet
             receive after rand:uniform(700) -> ok end,
             faults(Config, Until, maps:update_with(Kind, fun(N) -> N + 1 end, 1, Counts), [{From, To} || Kind =:= transfer] ++ HandedOver)
@@ -376,7 +385,7 @@ resigning(Config) ->
     ?assertEqual([], [M || {Leader, Term, {Next, Later}} = M <- Moves, Next =:= Leader orelse Later =/= Term + 1]).
 
 bootstrap_expect(Config) ->
-    Nodes = three(Config, fun(_, _) -> ["--membership", "--membership-interval", "0.2", "--bootstrap-expect", "3"] end),
+    Nodes = three(Config, fun(_, _) -> ["--membership", "--bootstrap-expect", "3"] end),
     Leader = one_leader(Config, Nodes),
     #{voters := Voters} = status(Config, Leader),
     ?assertEqual(lists:sort([atom_to_binary(N) || N <- nodes_of(Nodes)]), lists:sort(Voters)),

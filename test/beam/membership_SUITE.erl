@@ -28,7 +28,7 @@ init_per_group(alone, Config) ->
     [{driver, Driver} | Config];
 init_per_group(hosts, Config) ->
     case discovery_parts:may_have_hosts() of
-        true -> [{cluster, host_cluster:start(Config, ?MODULE, ?HOSTS, fun(_) -> quick() end)} | Config];
+        true -> [{cluster, host_cluster:start(Config, ?MODULE, ?HOSTS, fun(_) -> ["--membership"] end)} | Config];
         Skip -> Skip
     end.
 end_per_group(alone, Config) -> remora_ct:stop(proplists:get_value(driver, Config));
@@ -50,8 +50,6 @@ end_per_testcase(_, Config) ->
         undefined -> ok;
         Things -> [remora_ct:stop(T) || {_, T} <- lists:reverse(ets:tab2list(Things))], ok
     end.
-
-quick() -> ["--membership", "--membership-interval", "0.2", "--membership-probe-timeout", "0.08", "--membership-sync-interval", "2"].
 
 %% ---- on hosts ----------------------------------------------------------------------------------------------------
 
@@ -122,28 +120,20 @@ one_way_cut(Config) ->
 lossy(Config) ->
     C = #{hosts := Hosts} = cluster(Config),
     [discovery_parts:filter(Hosts, I, "numgen random mod 100 < 20 drop") || I <- hosts()],
-    try patiently(C, fun() -> await_probes(C, 1, 30) end)
+    try await_probes(C, 1, 60)
     after [discovery_parts:filter_off(Hosts, I) || I <- hosts()]
     end,
     ?assertEqual([], deaths(C)),
     await_all_alive(C).
 
-%% With times that a busy machine keeps, too.
-patiently(C, Fun) ->
-    Run = fun(Options) -> [ok = host_cluster:door(C, I, {membership, {start, Options}}) || I <- hosts()] end,
-    Run(#{interval => 600, probe_timeout => 240}),
-    try Fun() after Run(#{}) end.
-
 %% A node that has a fifth of its time only, in slices, is slow and not dead.
 starved(Config) ->
     C = cluster(Config),
     Thing = #{os_pid => host_cluster:companion_os_pid(C, 2)},
-    patiently(C, fun() ->
-        Starver = spawn_link(fun() -> starve(Thing) end),
-        await_probes(C, 1, 30),
-        Starver ! {stop, self()},
-        receive stopped -> ok end
-    end),
+    Starver = spawn_link(fun() -> starve(Thing) end),
+    await_probes(C, 1, 60),
+    Starver ! {stop, self()},
+    receive stopped -> ok end,
     ?assertEqual([], deaths(C)),
     await_all_alive(C).
 
@@ -442,12 +432,7 @@ forget(Config, #{os_pid := Pid} = Thing) ->
 start(Config, Args) -> start(Config, Args, "127.0.0.1").
 start(Config, Args, Host) ->
     note(Config, remora_ct:start_remora((remora_ct:opts(Config))#{name => remora_ct:unique("member"), host => Host, dir => dir(Config),
-                                                                  args => ["--log-format", "json" | times(Args)] ++ Args})).
-times(Args) ->
-    case lists:member("--membership-interval", Args) of
-        true -> ["--membership"];
-        false -> quick()
-    end.
+                                                                  args => ["--log-format", "json", "--membership" | Args]})).
 start_off(Config) -> note(Config, remora_ct:start_remora((remora_ct:opts(Config))#{name => remora_ct:unique("member"), dir => dir(Config)})).
 
 two(Config, Args) ->

@@ -60,8 +60,7 @@ killed(Config, Page, First, Node, Tries) ->
 %% The cable of a host is pulled out: nobody is told, and the page says it all the same.
 shows_a_cut(Config) ->
     Port = remora_ct:free_port(),
-    Args = fun(I) -> ["--membership", "--membership-interval", "0.2", "--membership-probe-timeout", "0.08"
-                      | [A || I =:= 1, A <- ["--metrics", integer_to_list(Port)]]] end,
+    Args = fun(I) -> ["--membership" | [A || I =:= 1, A <- ["--metrics", integer_to_list(Port)]]] end,
     #{hosts := Hosts} = Cluster = host_cluster:start(Config, ?MODULE, 3, Args),
     Page = browser:open(url(Port), discovery_parts:enter(Hosts, 1)),
     Is = fun(Classes) -> ["(c => [", lists:join(",", [["'", C, "'"] || C <- Classes]), "].some(x => c?.contains(x)))(document.querySelector('",
@@ -137,7 +136,7 @@ cpu_ms(#{os_pid := Pid}) ->
 start(Config) -> start(Config, ["--discover", "local-epmd", "--discover-poll", "1"]).
 start(Config, More) ->
     Port = remora_ct:free_port(),
-    Args = ["--metrics", integer_to_list(Port), "--membership", "--membership-interval", "0.2", "--membership-probe-timeout", "0.08" | More],
+    Args = ["--metrics", integer_to_list(Port), "--membership" | More],
     {Port, remora_ct:start_remora((remora_ct:opts(Config))#{name => remora_ct:unique("page"), args => Args})}.
 
 url(Port) -> "http://127.0.0.1:" ++ integer_to_list(Port) ++ "/".

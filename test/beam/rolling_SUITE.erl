@@ -100,11 +100,10 @@ begin_vm(Config, Names, Name) ->
     Options = maps:update_with(modules, fun(Modules) -> [shim_singleton_SUITE, ledger | Modules] end, shim_ct:peer_opts(?MODULE)),
     Release = hd(proplists:get_value(releases, Config)),
     Vm = remora_ct:start_peer(maps:merge((remora_ct:opts(Config))#{name => Name, release => Release}, Options)),
-    Election = #{voters => [lists:concat([N, "_remora@127.0.0.1"]) || N <- Names], state_dir => filename:join(folder(), Name),
-                 heartbeat => 30, timeout_min => 150, timeout_max => 300},
+    Election = #{voters => [lists:concat([N, "_remora@127.0.0.1"]) || N <- Names], state_dir => filename:join(folder(), Name)},
     ok = rcall(Vm, filelib, ensure_path, [filename:join(folder(), Name)]),
     ok = rcall(Vm, shim_singleton_SUITE, start_app, [
-        #{binary => {at, shim_ct:program(Vm)}, election => Election, membership => #{interval => 200},
+        #{binary => {at, shim_ct:program(Vm)}, election => Election, membership => #{},
           discovery => #{sources => [local_epmd]}}, maps:get(node, peer(1, Config)), #{shutdown => ?SHUTDOWN_MS}]),
     wait_until(fun() -> is_ready(Vm) end, ?WAIT),
     begin_calls(Vm).

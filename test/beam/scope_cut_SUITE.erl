@@ -32,8 +32,7 @@ end_per_suite(Config) ->
     remora_ct:stop_suite(Config).
 
 election(Dir) ->
-    #{voters => [atom_to_binary(host_cluster:name(I)) || I <- hosts()], state_dir => Dir, timeout_min => 300, timeout_max => 600,
-      heartbeat => 60}.
+    #{voters => [atom_to_binary(host_cluster:name(I)) || I <- hosts()], state_dir => Dir}.
 
 init_per_testcase(_, Config) ->
     wait_until(fun() -> lists:all(fun(I) -> is_ok(on(Config, I, remora_election, current_leader, [])) end, hosts()) end, 30_000),

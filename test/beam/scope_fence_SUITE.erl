@@ -36,8 +36,7 @@ start(Config, #{node := Node} = Vm) ->
 
 election(Config, #{node := Node}) ->
     #{voters => [binary:replace(atom_to_binary(N), <<"@">>, <<"_remora@">>) || #{node := N} <- vms(Config)],
-      state_dir => filename:join(folder(Config), Node), timeout_min => 300, timeout_max => 600, heartbeat => 60,
-      name_lease => ?NAME_LEASE}.
+      state_dir => filename:join(folder(Config), Node), name_lease => ?NAME_LEASE}.
 
 folder(Config) -> remora_ct:tmp_path("scope_fence_" ++ proplists:get_value(unique, Config)).
 

@@ -47,8 +47,8 @@ start(Config, Vm, Node) ->
     ok = rcall(Vm, ?MODULE, start_app, [Options, ledger(Config)]).
 
 election(Config, #{node := Node}) ->
-    #{voters => [companion(P) || P <- vms(Config)], state_dir => filename:join(folder(Config), Node), timeout_min => 300,
-      timeout_max => 600, heartbeat => 60, name_lease => proplists:get_value(name_lease, Config)}.
+    #{voters => [companion(P) || P <- vms(Config)], state_dir => filename:join(folder(Config), Node),
+      name_lease => proplists:get_value(name_lease, Config)}.
 
 folder(Config) -> remora_ct:tmp_path("shim_singleton_" ++ proplists:get_value(unique, Config)).
 
@@ -380,7 +380,7 @@ other_nodes_are_preferred(Config) ->
 
 with_regions(Config) ->
     [rcall(Vm, ?MODULE, stop_singleton, []) || Vm <- vms(Config)],
-    [ok = rcall(Vm, remora_membership, start_service, [#{interval => 200, metadata => Said}])
+    [ok = rcall(Vm, remora_membership, start_service, [#{metadata => Said}])
      || {Vm, Said} <- lists:zip(vms(Config), [#{region => eu}, #{region => us}, #{}])],
     vms(Config).
 
