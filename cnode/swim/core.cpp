@@ -239,7 +239,7 @@ std::uint64_t core::machine::period_number() const {
 base::duration core::machine::interval() const {
   auto const timeout = o_.interval * 2 / 5;
   auto const needed =
-      std::max(network_.slowest_round_trip() * 5 / 4, network_.is_lossy() ? 2 * timeout : timeout);
+      std::max(network_.slow_round_trip() * 5 / 4, network_.is_lossy() ? 2 * timeout : timeout);
   auto const wanted = std::min(needed, stretched_timeout_max);
   if (o_.probe_timeout > 0ns || !o_.lifeguard || wanted <= timeout) return o_.interval;
   return o_.interval * ((wanted + timeout - 1ns) / timeout);

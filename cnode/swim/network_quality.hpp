@@ -26,7 +26,7 @@ public:
   void ack_received(std::uint32_t sequence, directory::id from, base::time_point now) {
     for (auto& probe : probes_) {
       if (sequence == 0 || probe.sequence != sequence || probe.to != from) continue;
-      slowest_[0] = std::max(slowest_[0], now - probe.sent);
+      slowest_[0].add(now - probe.sent);
       probe = {};
     }
   }
@@ -34,7 +34,13 @@ public:
   // The latest probe has ended, and its target lives. Without a direct answer, a packet was lost.
   void probe_succeeded() { losses_ = (losses_ << 1U) | (probes_[0].sequence != 0 ? 1U : 0U); }
 
-  base::duration slowest_round_trip() const { return std::max(slowest_[0], slowest_[1]); }
+  // The very slowest answer does not count: one late answer comes from a node that was paused, not from a slow network.
+  base::duration slow_round_trip() const {
+    auto both = slowest_[0];
+    both.add(slowest_[1].first);
+    both.add(slowest_[1].second);
+    return both.second;
+  }
   bool is_lossy() const { return std::popcount(losses_) >= lossy_from; }
 
 private:
@@ -47,8 +53,17 @@ private:
     base::time_point sent{};
   };
 
-  std::array<open_probe, 2> probes_{};      // The latest first.
-  std::array<base::duration, 2> slowest_{}; // Of this window, and of the one before.
+  struct two_slowest {
+    base::duration first{};
+    base::duration second{};
+    void add(base::duration time) {
+      second = std::max(second, std::min(first, time));
+      first = std::max(first, time);
+    }
+  };
+
+  std::array<open_probe, 2> probes_{};   // The latest first.
+  std::array<two_slowest, 2> slowest_{}; // Of this window, and of the one before.
   base::time_point window_ends_{};
   std::uint32_t losses_ = 0; // One bit for each probe.
 };
