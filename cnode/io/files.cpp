@@ -1,5 +1,6 @@
 #include "io/files.hpp"
 
+#include "base/text_file.hpp"
 #include "io/descriptor.hpp"
 
 #include <fmt/format.h>
@@ -53,7 +54,14 @@ text_found read_text_file(std::string const& path, std::size_t bytes_max, readin
     if (count < 0)
       return give_up(kind::unreadable, fmt::format("cannot read {}: {}", path, std::strerror(errno)));
     text.resize(had + static_cast<std::size_t>(count));
-    if (count == 0) return {boost::system::in_place_value, std::move(text)};
+    if (count > 0) continue;
+    if (!how.decodes) return {boost::system::in_place_value, std::move(text)};
+    auto decoded = base::decode_text(text);
+    if (!decoded)
+      return give_up(kind::unreadable,
+                     fmt::format("{} line {}: {}", path, decoded.error().line, decoded.error().cause));
+    if (how.wipes) OPENSSL_cleanse(text.data(), text.size());
+    return {boost::system::in_place_value, std::move(*decoded)};
   }
   return give_up(kind::too_large, fmt::format("{} is larger than {} bytes", path, bytes_max));
 }

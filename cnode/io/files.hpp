@@ -21,6 +21,7 @@ struct file_problem {
 struct reading {
   std::function<std::string(struct stat const&)> check{}; // of the open file: why it is refused, or nothing
   bool wipes = false;                                     // nothing that was read stays anywhere else
+  bool decodes = false; // Applies base::decode_text(). Otherwise the bytes come back unchanged.
 };
 
 base::result<std::string, file_problem> read_text_file(std::string const& path, std::size_t bytes_max,
