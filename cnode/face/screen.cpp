@@ -302,7 +302,7 @@ sheet show_views(etf::view views) {
     bool const there = is_true(v, "answered");
     out.row({{"  " + text_of(v, "node")},
              {there ? text_of(v, "version") : "no answer", there ? paint::plain : paint::bad},
-             right(fmt::format("{} peers", items_of(v, "sees").size())),
+             right(there ? fmt::format("{} peers", items_of(v, "sees").size()) : ""),
              right(part_of(v, "names").empty() ? "" : fmt::format("{} names", number_of(v, "names"))),
              {leader.empty() || leader == "none" ? "" : "leader " + leader}});
   }

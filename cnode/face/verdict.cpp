@@ -193,7 +193,7 @@ private:
     }
     if (!dead.empty())
       add(problem_kind::member, are(dead) + " dead",
-          "it crashed, hangs or cannot be reached; a node that is stopped gracefully is not reported");
+          "it crashed, hangs or cannot be reached; a VM that is drained before it stops is not reported");
     if (!suspect.empty())
       add(problem_kind::member, are(suspect) + " suspect",
           "it has missed a probe, and has a moment to answer");

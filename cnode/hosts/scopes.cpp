@@ -106,8 +106,10 @@ struct scopes::shared : peer_host {
 
 // ---- the process
 
-// They were started before the node ran.
+// A scope that was started before this process ran could neither ask its peers nor learn which of them are VMs.
 void scopes::shared::began() {
+  if (!runs.empty())
+    for (auto const& peer : peers()) peer_came(peer);
   for (auto const& [name, b] : std::exchange(early, {})) begin(name, b);
 }
 

@@ -459,7 +459,7 @@ std::string core::describe_rivals(peer const& p, carrier const& c) const {
 void core::lost_again(carrier const& c) {
   auto const& l = options_.limits;
   if (!c.took_over || now_ - *c.took_over >= l.taken_within || rivals_.size() >= l.peers_max) return;
-  if (++rivals_[c.peer] > 1) return;
+  if (++rivals_[c.peer] != l.taken_back_max) return; // Once may be a restart, and then the peer has stopped.
   tell(notice{.level = "warning",
               .text = fmt::format(
                   "another node is called {}, too: {} gave it the place of this one, whose creation is "

@@ -40,7 +40,8 @@ hung_vm_loses_its_entries_until_it_resumes(Config) ->
     ok = remora_ct:thaw(Hung),
     wait_until(fun() -> Seen() =:= {ok, #{names => 1, members => 1}} end, ?WAIT),
     wait_until(fun() -> changes(Vm, Listener, Node) =:= [{down, died}, up] end, ?WAIT),
-    ?assertMatch({ok, Pid, _}, rcall(Vm, remora_scope, lookup, [rooms, lobby])).
+    ?assertMatch({ok, Pid, _}, rcall(Vm, remora_scope, lookup, [rooms, lobby])),
+    await_healthy(Config).
 
 hung_vm_is_not_ready_and_the_others_are(Config) ->
     [Vm, _, Hung] = remora_ct:peers(Config),

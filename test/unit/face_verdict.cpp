@@ -92,6 +92,16 @@ TEST_CASE("verdict: without a leader a node stays ready, and every tool says wha
   CHECK(all.find("They agree") == std::string::npos);
 }
 
+TEST_CASE("verdict: a scope waits for no node that has no scopes, such as a VM") {
+  examined s;
+  s.add("b@h");
+  s.node.connect(etf::atom("b@h"));
+  s.w.pass(5s);
+  s.hosts.scopes.start("devices", {});
+  s.w.pass(5s);
+  CHECK(s.problems().empty());
+}
+
 TEST_CASE("verdict: a scope whose peer does not answer is out of sync") {
   examined s;
   auto other = s.add("b@h");
