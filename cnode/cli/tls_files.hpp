@@ -19,6 +19,7 @@ struct tls_files {
   std::string crlfile;
   dist::tls_names names = dist::tls_names::host;
   base::duration connection_age{};
+  bool from_vm = false; // The VM's evaluated options come first on standard input.
 };
 std::vector<base::setting> settings_of(tls_files& f);
 

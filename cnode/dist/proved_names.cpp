@@ -2,6 +2,9 @@
 
 #include "base/address.hpp"
 
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
 #include <algorithm>
 
 namespace remora::dist {
@@ -35,6 +38,35 @@ bool proves(proved_names const& proved, std::string_view node) {
     return at != std::string_view::npos && std::string_view(one).substr(0, of_node) == node.substr(0, at) &&
            is_host(std::string_view(one).substr(of_node + 1), host);
   });
+}
+
+std::string why_not_proved(std::vector<std::string> const& proved, std::string_view node) {
+  return fmt::format("its certificate is for {}, and not for {}; remora needs the host in subjectAltName in "
+                     "both directions, unless "
+                     "the client options have server_name_indication",
+                     proved.empty() ? "no node" : fmt::to_string(fmt::join(proved, ", ")), node);
+}
+
+proved_names names_of_caller(tls_options const& options, certificate_names const& names) {
+  if (options.names == tls_names::node) return names.nodes;
+  auto const& expected = options.client.server_name;
+  if (expected && (expected->empty() || proves(names.hosts, *expected))) return std::nullopt;
+  return names.hosts;
+}
+
+std::string why_callee_is_refused(tls_options const& options, certificate_names const& names,
+                                  std::string_view node) {
+  if (options.names == tls_names::node && !proves(names.nodes, node))
+    return why_not_proved(names.nodes, node);
+  auto const expected = options.client.server_name.value_or(std::string(node));
+  if (expected.empty()) return {};
+  if (!proves(names.hosts, expected)) return why_not_proved(names.hosts, expected);
+  auto exact = names.hosts;
+  std::erase_if(exact, [](std::string const& host) { return host.starts_with("*."); });
+  if (options.client.matches_wildcards.value_or(true) || proves(exact, expected)) return {};
+  return fmt::format("its certificate covers {} only by a wildcard, which needs customize_hostname_check "
+                     "with the https rule",
+                     expected);
 }
 
 } // namespace remora::dist

@@ -6,6 +6,8 @@
 // A star stands for the whole first label of a host and no more (RFC 6125, 6.4.3).
 #pragma once
 
+#include "dist/tls_options.hpp"
+
 #include <optional>
 #include <string>
 #include <string_view>
@@ -13,10 +15,26 @@
 
 namespace remora::dist {
 
+// How the description of a TLS alert from the peer starts.
+inline constexpr std::string_view refused_by_peer = "it refused this node's TLS";
+
 // None: nothing was to be proved. On plain TCP the cookie is all there is.
 using proved_names = std::optional<std::vector<std::string>>;
 
 // `node` is name@host, or a host alone: that of a node which wants to be given a name.
 bool proves(proved_names const& proved, std::string_view node);
+std::string why_not_proved(std::vector<std::string> const& proved, std::string_view node);
+
+struct certificate_names {
+  std::vector<std::string> hosts;
+  std::vector<std::string> nodes;
+};
+
+// The names under which a peer with this certificate may connect. The client's server_name_indication relaxes this too,
+// because it says that certificates here do not name their hosts.
+proved_names names_of_caller(tls_options const& options, certificate_names const& names);
+// It is empty if the certificate is right for the node that was dialled.
+std::string why_callee_is_refused(tls_options const& options, certificate_names const& names,
+                                  std::string_view node);
 
 } // namespace remora::dist

@@ -10,15 +10,24 @@
 
 #include "base/result.hpp"
 #include "base/time.hpp"
+#include "etf/term.hpp"
 
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace remora::dist {
 
 enum class revocation : std::uint8_t { unchecked, peer, chain };
+
+struct tls_identity {
+  std::string certfile;
+  std::string keyfile;
+  std::string password;
+  friend bool operator==(tls_identity const&, tls_identity const&) = default;
+};
 
 // One side of a connection: who accepts, or who dials.
 struct tls_side {
@@ -34,7 +43,22 @@ struct tls_side {
   bool tls_1_2 = true;
   bool tls_1_3 = true;
   int depth = 10;      // certificates between a peer's and its authority's; OTP's
-  std::string ciphers; // of TLS 1.2, as OpenSSL names them; empty: those that keep past talks secret
+  std::string ciphers; // OpenSSL's or IANA's names, with colons; empty: those with forward secrecy
+  std::vector<tls_identity> more_identities{}; // The rest of certs_keys, for other types of keys.
+  std::vector<std::string> cacerts{};          // DER. They replace cacertfile.
+  std::string dhfile{};
+  // Each of these four is OpenSSL's default when empty.
+  std::vector<std::string> signatures{};
+  std::vector<std::string> certificate_signatures{};
+  std::vector<std::string> curves{}; // Of TLS 1.2.
+  std::vector<std::string> groups{}; // Of TLS 1.3.
+  bool crl_is_optional = false;      // A certificate passes if its issuer has no current list.
+  bool client_renegotiation = true;
+  bool names_authorities = true; // The server tells the client whom it trusts.
+  int handshake_bytes_max = 0;   // 0: OpenSSL's limit.
+  // Of the client. The name that a certificate must have instead of the peer's host; empty: any.
+  std::optional<std::string> server_name{};
+  std::optional<bool> matches_wildcards{}; // Of the client. If unset, it does.
   friend bool operator==(tls_side const&, tls_side const&) = default;
 };
 
@@ -46,11 +70,18 @@ struct tls_options {
   tls_side client;
   tls_names names = tls_names::host;
   base::duration connection_age{}; // at which a connection is made anew; 0: never
+  bool needs_root = false; // As in OTP, a chain must end at a root that is not the peer's own certificate.
+  bool is_of_vm = false;   // A VM reads the same files, so certificates that it skips are skipped here.
   friend bool operator==(tls_options const&, tls_options const&) = default;
 };
 
 // The text of an ssl_dist_optfile. The error is a sentence, without anything of the file but its keys.
 base::result<tls_options, std::string> read_dist_optfile(std::string_view text);
+
+// The same as a term, such as a VM has made of its file and flags.
+base::result<tls_options, std::string> read_dist_options(etf::view sides);
+// Only server_name_indication, which a companion with files of its own still shares with its VM.
+void inherit_server_name(etf::view sides, tls_options& into);
 
 // One side has from the other what it does not say: its certificate, and its authorities.
 void complete(tls_options& o);

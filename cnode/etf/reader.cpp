@@ -450,4 +450,11 @@ std::size_t reader::copy_beginning(base::bytes_view term, std::span<atom const> 
   return rest;
 }
 
+std::optional<term> from_external(base::bytes_view bytes) {
+  base::buffer canonical;
+  if (bytes.empty() || bytes[0] != tag::version || !reader().read(bytes.subspan(1), {}, canonical))
+    return std::nullopt;
+  return term(std::move(canonical));
+}
+
 } // namespace remora::etf

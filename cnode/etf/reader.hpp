@@ -108,4 +108,7 @@ private:
   std::array<std::string, 2> nodes_;     // names that were right: nearly all pids are of one end or the other
 };
 
+// Reads the result of term_to_binary/1.
+std::optional<term> from_external(base::bytes_view bytes);
+
 } // namespace remora::etf

@@ -1,5 +1,7 @@
 #include "io/stream.hpp"
 
+#include "dist/proved_names.hpp"
+
 #include <boost/asio/post.hpp>
 #include <boost/asio/ssl/error.hpp>
 
@@ -87,10 +89,35 @@ asio::awaitable<error_code> shake_hands(tcp::socket& socket, SSL* ssl) {
   }
 }
 
+namespace {
+// Some of these rules are stricter than OTP's, so the message says how to satisfy them.
+std::string_view advice_for(long verdict) {
+  switch (verdict) {
+  case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
+  case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
+  case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
+  case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
+    return "; it must be issued under a root certificate in cacertfile. remora checks that unless the "
+           "options have "
+           "{verify, verify_none}";
+  case X509_V_ERR_EE_KEY_TOO_SMALL:
+  case X509_V_ERR_CA_KEY_TOO_SMALL:
+  case X509_V_ERR_CA_MD_TOO_WEAK:
+    return "; remora needs RSA keys of 2048 bits or more, and signatures with SHA-224 or better";
+  case X509_V_ERR_INVALID_PURPOSE: return "; its extendedKeyUsage needs both serverAuth and clientAuth";
+  case X509_V_ERR_INVALID_CA: return "; remora needs basicConstraints CA:true and keyCertSign in each issuer";
+  case X509_V_ERR_UNSUPPORTED_SIGNATURE_ALGORITHM: return "; see signature_algs and signature_algs_cert";
+  case X509_V_ERR_UNABLE_TO_GET_CRL: return "; crl_check needs a list from each issuer, even an empty one";
+  default: return {};
+  }
+}
+} // namespace
+
 std::string why_refused(SSL* ssl, error_code const& ec) {
   long const verdict = SSL_get_verify_result(ssl);
   if (verdict != X509_V_OK && SSL_get_verify_mode(ssl) != SSL_VERIFY_NONE)
-    return fmt::format("its certificate was refused: {}", X509_verify_cert_error_string(verdict));
+    return fmt::format("its certificate was refused: {}{}", X509_verify_cert_error_string(verdict),
+                       advice_for(verdict));
   if (ec == asio::error::eof) return "it closed the connection during the TLS handshake";
   return describe(ec);
 }
@@ -105,10 +132,18 @@ std::string describe(error_code const& ec) {
   switch (reason) {
   case SSL_R_WRONG_VERSION_NUMBER:
   case SSL_R_HTTP_REQUEST: return "it does not speak TLS, and this node does";
-  case SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE: return "it showed no certificate";
-  case SSL_R_UNSUPPORTED_PROTOCOL: return "it speaks no version of TLS that this node speaks";
+  case SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE:
+    return "it showed no certificate; remora needs one unless the server options have {fail_if_no_peer_cert, "
+           "false}";
+  case SSL_R_NO_SHARED_CIPHER:
+    return "it has no cipher or curve in common with this node; without the option ciphers, remora needs "
+           "ECDHE or DHE with GCM, "
+           "ChaCha20 or CCM";
+  case SSL_R_UNSUPPORTED_PROTOCOL:
+    return "it speaks no version of TLS that this node speaks; remora needs 1.2 or 1.3, as far as versions "
+           "allows them";
   default:
-    return fmt::format("{}: {}", is_alert ? "it refused this node's TLS" : "TLS failed",
+    return fmt::format("{}: {}", is_alert ? dist::refused_by_peer : "TLS failed",
                        words != nullptr ? words : "no reason is given");
   }
 }

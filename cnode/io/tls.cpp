@@ -3,11 +3,10 @@
 #include "base/address.hpp"
 #include "base/node_name.hpp"
 #include "io/clock.hpp"
+#include "io/tls_verify.hpp"
 
 #include <fmt/chrono.h>
 #include <fmt/format.h>
-#include <openssl/err.h>
-#include <openssl/x509v3.h>
 
 #include <algorithm>
 #include <ctime>
@@ -17,80 +16,8 @@ namespace remora::io {
 
 namespace {
 
-// Of TLS 1.2, in which the peer's choice could otherwise be a key that opens all that was ever recorded, or a mode with
-// known attacks (RFC 9325, 4.2). OTP offers them all; those of TLS 1.3 are as good.
-constexpr std::string_view default_ciphers =
-    "ECDHE+AESGCM:ECDHE+CHACHA20:ECDHE+AESCCM:DHE+AESGCM:DHE+CHACHA20:DHE+AESCCM";
-
 // Files behind a link into another folder, or on a server, change without a word.
 constexpr auto renew_time = std::chrono::minutes(10);
-constexpr std::size_t read_bytes = 64U << 10U; // several records with one read
-
-std::string openssl_problem() {
-  auto const code = ERR_peek_last_error();
-  char const* const words = ERR_reason_error_string(code);
-  ERR_clear_error();
-  return words != nullptr ? words : "OpenSSL does not say why";
-}
-
-// Instead of OpenSSL's own, which asks at the terminal.
-int give_password(char* into, int size, int /*writing*/, void* password) {
-  auto const& text = *static_cast<std::string const*>(password);
-  if (text.empty() || text.size() > static_cast<std::size_t>(size)) return 0;
-  std::copy(text.begin(), text.end(), into);
-  return static_cast<int>(text.size());
-}
-
-std::string load_certificate(SSL_CTX* c, dist::tls_side const& side) {
-  auto password = side.password;
-  SSL_CTX_set_default_passwd_cb(c, give_password);
-  SSL_CTX_set_default_passwd_cb_userdata(c, &password);
-  auto const& key = side.keyfile.empty() ? side.certfile : side.keyfile;
-  std::string wrong;
-  if (SSL_CTX_use_certificate_chain_file(c, side.certfile.c_str()) != 1)
-    wrong = fmt::format("the certificate {} cannot be used: {}", side.certfile, openssl_problem());
-  else if (SSL_CTX_use_PrivateKey_file(c, key.c_str(), SSL_FILETYPE_PEM) != 1)
-    wrong = fmt::format("the key {} cannot be used: {}", key, openssl_problem());
-  SSL_CTX_set_default_passwd_cb_userdata(c, nullptr); // it ends here
-  OPENSSL_cleanse(password.data(), password.size());
-  return wrong;
-}
-
-std::string load_revoked(X509_STORE* store, dist::tls_side const& side) {
-  if (!side.crlfile.empty()) {
-    auto* const file = X509_STORE_add_lookup(store, X509_LOOKUP_file());
-    if (file == nullptr || X509_load_crl_file(file, side.crlfile.c_str(), X509_FILETYPE_PEM) < 1)
-      return fmt::format("the list of revoked certificates {} cannot be used: {}", side.crlfile,
-                         openssl_problem());
-  }
-  if (!side.crldir.empty()) {
-    auto* const folder = X509_STORE_add_lookup(store, X509_LOOKUP_hash_dir());
-    if (folder == nullptr || X509_LOOKUP_add_dir(folder, side.crldir.c_str(), X509_FILETYPE_PEM) != 1)
-      return fmt::format("the folder of revoked certificates {} cannot be used: {}", side.crldir,
-                         openssl_problem());
-  }
-  if (side.revoked != dist::revocation::unchecked)
-    X509_STORE_set_flags(store, side.revoked == dist::revocation::peer
-                                    ? X509_V_FLAG_CRL_CHECK
-                                    : X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
-  return {};
-}
-
-std::string load_authorities(SSL_CTX* c, dist::tls_side const& side, bool server) {
-  SSL_CTX_set_verify(c,
-                     !side.verifies                        ? SSL_VERIFY_NONE
-                     : server && side.asks_for_certificate ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT
-                                                           : SSL_VERIFY_PEER,
-                     nullptr);
-  SSL_CTX_set_verify_depth(c, side.depth);
-  if (!side.verifies) return {};
-  if (SSL_CTX_load_verify_file(c, side.cacertfile.c_str()) != 1)
-    return fmt::format("the authorities {} cannot be used: {}", side.cacertfile, openssl_problem());
-  if (server) SSL_CTX_set_client_CA_list(c, SSL_load_client_CA_file(side.cacertfile.c_str()));
-  auto* const store = SSL_CTX_get_cert_store(c);
-  X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN); // whoever is in that file is believed, root or not
-  return load_revoked(store, side);
-}
 
 std::int64_t end_of(X509 const* certificate) {
   std::tm at{};
@@ -100,51 +27,6 @@ std::int64_t end_of(X509 const* certificate) {
 
 std::int64_t seconds_until(std::int64_t unix_time) {
   return unix_time - static_cast<std::int64_t>(std::time(nullptr));
-}
-
-std::string text_of(ASN1_STRING const* s) {
-  auto const* const bytes = ASN1_STRING_get0_data(s);
-  return {reinterpret_cast<char const*>(bytes), static_cast<std::size_t>(ASN1_STRING_length(s))};
-}
-
-std::string common_name(X509_NAME const* name) {
-  int const at = X509_NAME_get_index_by_NID(name, NID_commonName, -1);
-  return at < 0 ? std::string() : text_of(X509_NAME_ENTRY_get_data(X509_NAME_get_entry(name, at)));
-}
-
-std::string address_text_of(ASN1_OCTET_STRING const* bytes) {
-  auto const text = text_of(bytes);
-  if (text.size() != 4 && text.size() != 16) return {};
-  base::ip_address out{.v6 = text.size() == 16};
-  std::transform(text.begin(), text.end(), out.bytes.begin(),
-                 [](char c) { return static_cast<std::uint8_t>(c); });
-  return base::write_address(out);
-}
-
-// As inet_tls_dist:cert_nodes/1 reads them: each commonName of a directoryName is a node's, at each of the hosts.
-std::vector<std::string> names_in(X509* certificate, dist::tls_names wanted) {
-  std::set<std::string> hosts;
-  std::set<std::string> names;
-  auto* const all =
-      static_cast<GENERAL_NAMES*>(X509_get_ext_d2i(certificate, NID_subject_alt_name, nullptr, nullptr));
-  for (int i = 0; i < sk_GENERAL_NAME_num(all); ++i) {
-    auto const* const one = sk_GENERAL_NAME_value(all, i);
-    if (one->type == GEN_DNS) hosts.insert(text_of(one->d.dNSName));
-    if (one->type == GEN_IPADD) hosts.insert(address_text_of(one->d.iPAddress));
-    if (one->type == GEN_DIRNAME) names.insert(common_name(one->d.directoryName));
-  }
-  GENERAL_NAMES_free(all);
-  // No part of a name has an @ or a zero, which would make it another one.
-  auto const odd = [](std::string const& s) {
-    return s.empty() || s.find('@') != std::string::npos || s.find('\0') != std::string::npos;
-  };
-  std::erase_if(hosts, odd);
-  std::erase_if(names, odd);
-  if (wanted == dist::tls_names::host) return {hosts.begin(), hosts.end()};
-  std::vector<std::string> nodes;
-  for (auto const& name : names)
-    for (auto const& host : hosts) nodes.push_back(fmt::format("{}@{}", name, host));
-  return nodes;
 }
 
 event tls_event(io::level level, std::string name, std::string text) {
@@ -160,35 +42,10 @@ tls::tls(asio::io_context& context, worker& files, dist::tls_options options,
 
 tls::~tls() { pause_->cancel(); }
 
-base::result<tls::context_ptr, std::string> tls::make_context(dist::tls_side const& side, bool server) {
-  using result = base::result<context_ptr, std::string>;
-  auto const wrong = [](std::string why) { return result(boost::system::in_place_error, std::move(why)); };
-  context_ptr out(SSL_CTX_new(server ? TLS_server_method() : TLS_client_method()));
-  if (!out) return wrong("OpenSSL has no TLS: " + openssl_problem());
-  auto* const c = out.get();
-  SSL_CTX_set_min_proto_version(c, side.tls_1_2 ? TLS1_2_VERSION : TLS1_3_VERSION);
-  SSL_CTX_set_max_proto_version(c, side.tls_1_3 ? TLS1_3_VERSION : TLS1_2_VERSION);
-  auto const& ciphers = side.ciphers.empty() ? std::string(default_ciphers) : side.ciphers;
-  if (SSL_CTX_set_cipher_list(c, ciphers.c_str()) != 1)
-    return wrong(fmt::format("none of the ciphers {} is known to OpenSSL", ciphers));
-  // No session is taken up again: each connection is proved anew, by the certificates and lists of now.
-  SSL_CTX_set_session_cache_mode(c, SSL_SESS_CACHE_OFF);
-  SSL_CTX_set_num_tickets(c, 0);
-  SSL_CTX_set_options(c, SSL_OP_NO_TICKET | SSL_OP_NO_COMPRESSION | SSL_OP_IGNORE_UNEXPECTED_EOF |
-                             SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_ALLOW_CLIENT_RENEGOTIATION);
-  SSL_CTX_set_mode(c, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER |
-                          SSL_MODE_RELEASE_BUFFERS);
-  SSL_CTX_set_read_ahead(c, 1);
-  SSL_CTX_set_default_read_buffer_len(c, read_bytes);
-  if (auto problem = load_certificate(c, side); !problem.empty()) return wrong(std::move(problem));
-  if (auto problem = load_authorities(c, side, server); !problem.empty()) return wrong(std::move(problem));
-  return {boost::system::in_place_value, std::move(out)};
-}
-
 tls::made tls::make_contexts(dist::tls_options const& o) {
-  auto server = make_context(o.server, true);
+  auto server = make_tls_context(o, true);
   if (!server) return {boost::system::in_place_error, server.error()};
-  auto client = make_context(o.client, false);
+  auto client = make_tls_context(o, false);
   if (!client) return {boost::system::in_place_error, client.error()};
   auto out = std::make_shared<contexts>();
   out->server = std::move(*server);
@@ -203,8 +60,10 @@ std::string tls::begin() {
   if (!first) return first.error();
   now_used_ = std::move(**first);
   std::set<std::string> paths;
-  for (auto const* const side : {&options_.server, &options_.client})
-    paths.insert({side->certfile, side->keyfile, side->cacertfile, side->crlfile});
+  for (auto const* const side : {&options_.server, &options_.client}) {
+    paths.insert({side->certfile, side->keyfile, side->cacertfile, side->crlfile, side->dhfile});
+    for (auto const& other : side->more_identities) paths.insert({other.certfile, other.keyfile});
+  }
   paths.erase("");
   for (auto const& path : paths)
     watches_.emplace_back(context_.get_executor(), files_, path,
@@ -265,49 +124,39 @@ void tls::warn_of_end() {
 asio::awaitable<tls::greeted> tls::accept(tcp::socket socket) {
   ssl_ptr ssl(SSL_new(now_used_.server.get()));
   if (ssl) SSL_set_accept_state(ssl.get());
-  return greet(std::move(socket), std::move(ssl), options_.server);
+  return greet(std::move(socket), std::move(ssl), {});
 }
 
 asio::awaitable<tls::greeted> tls::dial(tcp::socket socket, std::string node) {
   ssl_ptr ssl(SSL_new(now_used_.client.get()));
-  std::string const host(base::host_of(node));
-  if (ssl) {
-    SSL_set_connect_state(ssl.get());
-    // OTP wants an address as a dNSName, where OpenSSL wants an iPAddress: there dist::proves() takes both.
-    if (!base::read_address(host)) {
-      auto* const wanted = SSL_get0_param(ssl.get());
-      // SSL_set_tlsext_host_name is a macro with an old cast. Literals are not sent (RFC 6066, 3).
-      SSL_ctrl(ssl.get(), SSL_CTRL_SET_TLSEXT_HOSTNAME, TLSEXT_NAMETYPE_host_name,
-               const_cast<char*>(host.c_str()));
-      X509_VERIFY_PARAM_set_hostflags(wanted, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS |
-                                                  X509_CHECK_FLAG_NEVER_CHECK_SUBJECT);
-      if (options_.client.verifies) X509_VERIFY_PARAM_set1_host(wanted, host.data(), host.size());
-    }
-  }
-  auto greeting = greet(std::move(socket), std::move(ssl), options_.client);
-  auto out = co_await std::move(greeting);
-  if (out.stream && !dist::proves(out.proved, node)) {
-    out.stream.reset();
-    out.error =
-        fmt::format("its certificate is for {}, and not for {}",
-                    out.proved->empty() ? "no node" : fmt::to_string(fmt::join(*out.proved, ", ")), node);
-  }
-  co_return out;
+  auto name = options_.client.server_name.value_or(std::string(base::host_of(node)));
+  if (ssl) SSL_set_connect_state(ssl.get());
+  // SSL_set_tlsext_host_name is a macro with an old cast. Literals are not sent (RFC 6066, 3).
+  if (ssl && !name.empty() && !base::read_address(name))
+    SSL_ctrl(ssl.get(), SSL_CTRL_SET_TLSEXT_HOSTNAME, TLSEXT_NAMETYPE_host_name, name.data());
+  return greet(std::move(socket), std::move(ssl), std::move(node));
 }
 
-asio::awaitable<tls::greeted> tls::greet(tcp::socket socket, ssl_ptr ssl, dist::tls_side const& side) {
+asio::awaitable<tls::greeted> tls::greet(tcp::socket socket, ssl_ptr ssl, std::string dialled) {
+  auto const& side = dialled.empty() ? options_.server : options_.client;
   greeted out;
   if (!ssl) {
-    out.error = "no TLS on this socket: " + openssl_problem();
+    out.error = "no TLS on this socket: " + last_openssl_error();
     co_return out;
   }
-  if (auto const failed = co_await shake_hands(socket, ssl.get())) {
-    out.error = why_refused(ssl.get(), failed);
-    co_return out;
+  verify_by(ssl.get(), options_);
+  auto const failed = co_await shake_hands(socket, ssl.get());
+  out.error = failed ? why_refused(ssl.get(), failed) : why_group_is_refused(ssl.get(), side);
+  auto* const certificate = SSL_get0_peer_certificate(ssl.get());
+  if (out.error.empty() && certificate != nullptr && side.verifies) {
+    dist::certificate_names const names{.hosts = names_in(certificate, dist::tls_names::host),
+                                        .nodes = names_in(certificate, dist::tls_names::node)};
+    if (dialled.empty())
+      out.proved = dist::names_of_caller(options_, names);
+    else
+      out.error = dist::why_callee_is_refused(options_, names, dialled);
   }
-  if (auto* const certificate = SSL_get0_peer_certificate(ssl.get()); certificate != nullptr && side.verifies)
-    out.proved = names_in(certificate, options_.names);
-  out.stream.emplace(std::move(socket), std::move(ssl));
+  if (out.error.empty()) out.stream.emplace(std::move(socket), std::move(ssl));
   co_return out;
 }
 

@@ -16,6 +16,7 @@
 #include "dist/tls_options.hpp"
 #include "io/event.hpp"
 #include "io/stream.hpp"
+#include "io/tls_context.hpp"
 #include "io/watch.hpp"
 #include "io/worker.hpp"
 #include "otp/otp.hpp"
@@ -51,20 +52,16 @@ public:
   otp::about::certificate own_certificate() const; // the one that ends first
 
 private:
-  struct context_free {
-    void operator()(SSL_CTX* c) const { SSL_CTX_free(c); }
-  };
-  using context_ptr = std::unique_ptr<SSL_CTX, context_free>;
   struct contexts {
-    context_ptr server;
-    context_ptr client;
+    tls_context server;
+    tls_context client;
     std::int64_t until = 0; // when the first of our certificates ends, in s of Unix time
   };
   using made = base::result<std::shared_ptr<contexts>, std::string>;
 
-  static base::result<context_ptr, std::string> make_context(dist::tls_side const& side, bool server);
   static made make_contexts(dist::tls_options const& o);
-  asio::awaitable<greeted> greet(tcp::socket socket, ssl_ptr ssl, dist::tls_side const& side);
+  asio::awaitable<greeted> greet(tcp::socket socket, ssl_ptr ssl,
+                                 std::string dialled); // Empty when accepting.
   asio::awaitable<void> renew();
   asio::awaitable<void> renew_in_time();
   void warn_of_end();

@@ -1,4 +1,5 @@
 // What OTP's option file says of TLS, and whom a certificate speaks for.
+#include "dist/pem.hpp"
 #include "dist/proved_names.hpp"
 #include "dist/tls_options.hpp"
 
@@ -73,24 +74,87 @@ TEST_CASE("an ssl_dist_optfile: each side proves itself unless it says otherwise
 }
 
 TEST_CASE("an ssl_dist_optfile: what cannot be honoured is refused with words") {
-  CHECK(refusal("{verify_fun, {fun inet_tls_dist:verify_client/3, []}}").find("function of Erlang") !=
-        std::string::npos);
-  CHECK(refusal("{versions, ['tlsv1.2', 'tlsv1.1']}").find("'tlsv1.1'") != std::string::npos);
-  CHECK(refusal("{versions, []}") == "server: versions must be a list of 'tlsv1.2' and 'tlsv1.3'");
+  CHECK(refusal("{verify_fun, {fun ours:verify/3, []}}").find("function of Erlang") != std::string::npos);
+  CHECK(refusal("{versions, ['tlsv1.1']}").find("'tlsv1.1'") != std::string::npos);
+  CHECK(refusal("{versions, []}") == "server: versions is []; remora needs 'tlsv1.2' or 'tlsv1.3' in it");
   CHECK(refusal("{certfile, 5}") == "server: certfile must be a string that is not empty");
   CHECK(refusal("{verify, true}") == "server: verify must be verify_peer or verify_none");
-  CHECK(refusal("{psk_identity, \"x\"}") == "server: psk_identity is not known here");
+  CHECK(refusal("{psk_identity, \"x\"}").starts_with("server: psk_identity is not known here"));
   CHECK(refusal("{crl_cache, {ssl_crl_cache, {internal, [{http, 5000}]}}}").find("ssl_crl_hash_dir") !=
         std::string::npos);
-  CHECK(refusal("inet6") == "server: an option is no {Key, Value}");
+  CHECK(refusal("binary") == "server: an option is no {Key, Value}");
   CHECK(refusal("{depth, -1}") == "server: depth must be a number from 0 to 255");
-  CHECK(refusal("{ciphers, [#{cipher => aes_128_gcm}]}").find("ciphers must be") != std::string::npos);
+  CHECK(refusal("{ciphers, [#{cipher => aes_128_gcm}]}").find("ciphers has an element") != std::string::npos);
   CHECK_FALSE(dist::read_dist_optfile("[{server, []}].").has_value());
   CHECK_FALSE(dist::read_dist_optfile("{server, []}.").has_value());
   CHECK_FALSE(dist::read_dist_optfile("[{both, []}].").has_value());
   auto const secret = dist::read_dist_optfile(R"([{server, [{password, "swordfish" "} oops])");
   REQUIRE_FALSE(secret.has_value());
   CHECK(secret.error().find("swordfish") == std::string::npos);
+}
+
+TEST_CASE("an ssl_dist_optfile: the last of two options counts, and the last of two lists") {
+  auto const read = dist::read_dist_optfile(R"(
+    [{server, [{certfile, "first.pem"}, {psk_identity, "x"}]}, {client, []},
+     {server, [{verify, verify_none}, {certs_keys, [#{certfile => "a.pem"}, #{certfile => "b.pem", keyfile => "b.key"}]},
+               {certfile, "ignored.pem"}, {verify, verify_peer}]}].)");
+  REQUIRE(read.has_value());
+  CHECK(read->server.verifies);
+  CHECK(read->server.certfile == "a.pem");
+  CHECK(read->server.more_identities == std::vector<dist::tls_identity>{{"b.pem", "b.key", ""}});
+}
+
+TEST_CASE("an ssl_dist_optfile: algorithms in each of OTP's spellings, and the https rule") {
+  auto const read = dist::read_dist_optfile(file(
+      R"({ciphers, [#{key_exchange => any, cipher => aes_256_gcm, mac => aead, prf => sha384},
+                    #{key_exchange => ecdhe_rsa, cipher => aes_128_cbc, mac => sha, prf => default_prf}]},
+         {signature_algs, [{sha, rsa}, eddsa_ed25519, rsa_pss_rsae_sha256]})",
+      "{customize_hostname_check, [{match_fun, public_key:pkix_verify_hostname_match_fun (https)}]}"));
+  REQUIRE(read.has_value());
+  CHECK(read->server.ciphers == "TLS_AES_256_GCM_SHA384:TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA");
+  CHECK(read->server.signatures == std::vector<std::string>{"RSA+SHA1", "ed25519", "rsa_pss_rsae_sha256"});
+  CHECK(read->client.matches_wildcards == true);
+  CHECK(refusal("\n\n{certfile, os:getenv(\"CERT\")}").starts_with("line 3: "));
+}
+
+TEST_CASE("server_name_indication and customize_hostname_check decide which name a certificate needs") {
+  dist::tls_options options;
+  dist::certificate_names const names{.hosts = {"*.shop.test"}, .nodes = {}};
+  CHECK(dist::why_callee_is_refused(options, names, "a@a.shop.test").empty());
+  CHECK_FALSE(dist::why_callee_is_refused(options, names, "a@10.0.0.1").empty());
+  CHECK_FALSE(dist::proves(dist::names_of_caller(options, names), "a@10.0.0.1"));
+  options.client.server_name = "any.shop.test";
+  CHECK(dist::why_callee_is_refused(options, names, "a@10.0.0.1").empty());
+  CHECK(dist::proves(dist::names_of_caller(options, names), "a@10.0.0.1"));
+  options.client.matches_wildcards = false;
+  CHECK(dist::why_callee_is_refused(options, names, "a@10.0.0.1").find("wildcard") != std::string::npos);
+  options.client.server_name = "";
+  CHECK(dist::why_callee_is_refused(options, names, "a@10.0.0.1").empty());
+  options.names = dist::tls_names::node;
+  CHECK_FALSE(dist::why_callee_is_refused(options, names, "a@10.0.0.1").empty());
+}
+
+TEST_CASE("PEM reads the same after pasting, and an error names the line but not the text") {
+  std::string const clean = "-----BEGIN CERTIFICATE-----\nQUJD\nREVG\n-----END CERTIFICATE-----\n";
+  for (auto const* const form :
+       {"Subject: x\r\n-----BEGIN CERTIFICATE-----\r\nQUJDREVG\r\n-----END CERTIFICATE-----",
+        "  -----BEGIN CERTIFICATE----- \n\n  QUJD\xC2\xA0\n\tREVG\n  -----END CERTIFICATE-----\n",
+        "-----BEGIN CERTIFICATE----- QUJD REVG -----END CERTIFICATE-----",
+        R"("-----BEGIN CERTIFICATE-----\nQUJD\nREVG\n-----END CERTIFICATE-----\n")",
+        "# -----BEGIN CERTIFICATE-----\n# b2xk\n# -----END CERTIFICATE-----\n"
+        "-----BEGIN CERTIFICATE-----\nQUJDREVG\n-----END CERTIFICATE-----\n"}) {
+    auto const blocks = dist::read_pem(form);
+    REQUIRE_MESSAGE(blocks.has_value(), form);
+    REQUIRE(blocks->size() == 1);
+    CHECK(blocks->front().text == dist::read_pem(clean)->front().text);
+  }
+  CHECK(dist::read_pem(clean.substr(0, clean.size() - 1) + clean)->size() == 2);
+  CHECK(dist::read_pem(" \n").error() == "is empty");
+  CHECK(dist::read_pem("\x30\x82\x01\x02").error().starts_with("is binary DER"));
+  CHECK(dist::read_pem("\n-----BEGIN X-----\nQUJD\n").error() ==
+        "is truncated: the block that begins in line 2 has no END line");
+  CHECK(dist::read_pem("-----BEGIN X-----\nQUJD\nse*ret\n-----END X-----").error() ==
+        "has a character in line 3 that is not base64");
 }
 
 TEST_CASE("a certificate speaks for its hosts, or its nodes, and nobody else") {
