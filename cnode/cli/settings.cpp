@@ -64,6 +64,25 @@ std::vector<setting> node_settings(settings& s) {
        .help = "Port to listen on",
        .fits = {1, 65'535},
        .zero = "chosen by the system"},
+      {.key = "port_min",
+       .at = &n.port_min,
+       .help = "Without --port, the lowest port to listen on, as OTP's inet_dist_listen_min",
+       .fits = {1, 65'535},
+       .zero = "any"},
+      {.key = "port_max",
+       .at = &n.port_max,
+       .help = "The highest one",
+       .fits = {1, 65'535},
+       .zero = "--port-min"},
+      {.key = "companion_port",
+       .at = &n.companion_port,
+       .help = "With --no-epmd, the port of nodes whose name ends in _remora",
+       .fits = {1, 65'535},
+       .zero = "--port"},
+      {.key = "dial_from",
+       .at = &n.dial_from,
+       .help = "Source IP address of outgoing connections; else the system chooses",
+       .value = "ADDRESS"},
       {.key = "epmd_port",
        .at = &n.epmd_port,
        .help = "Port of epmd, here and on other hosts",
@@ -75,7 +94,7 @@ std::vector<setting> node_settings(settings& s) {
       {.key = "net_ticktime",
        .at = &n.net_tick_time,
        .help = "Silence in s after which a peer is lost; the same on all nodes, BEAM nodes included",
-       .fits = {4, 86'400}},
+       .fits = {1, dist::tick_seconds_max}},
       {.key = "net_setuptime",
        .at = &n.net_setup_time,
        .help = "Time to connect, and for each phase of a handshake",
@@ -406,6 +425,8 @@ result to_runtime_options(settings const& s) {
   if (s.no_epmd && out.port == 0)
     return wrong("--no-epmd needs --port: without epmd every node listens on the same known port");
   out.epmd = !s.no_epmd;
+  if (out.port_max != 0 && (out.port_min == 0 || out.port_min > out.port_max))
+    return wrong(fmt::format("{} needs a --port-min that is not above it", written(s, "port-max")));
   auto const kind = read_kind(s);
   if (!kind) return wrong(kind.error());
   out.kind = *kind;

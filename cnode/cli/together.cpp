@@ -47,7 +47,7 @@ void find_unused(settings const& s, runtime_options const& o, std::vector<std::s
   bool const epmds = has_source<epmd_hosts>(o) || has_source<hosts_file>(o);
   constexpr std::string_view no_api = "without --discover kubernetes:..";
   constexpr std::string_view no_group = "without --discover multicast:..";
-  std::array<without_use, 10> const all{{
+  std::array<without_use, 11> const all{{
       {"kubernetes-server", api, no_api},
       {"kubernetes-token-file", api, no_api},
       {"kubernetes-ca-file", api, no_api},
@@ -57,6 +57,7 @@ void find_unused(settings const& s, runtime_options const& o, std::vector<std::s
       {"discover-interface", group, no_group},
       {"discover-allow-user", epmds, "without --discover local-epmd"},
       {"epmd-port", o.epmd, "with --no-epmd"},
+      {"companion-port", !o.epmd, "without --no-epmd"},
       {"metrics-token-file", !o.metrics.empty(), "without --metrics"},
   }};
   for (auto const& one : all)

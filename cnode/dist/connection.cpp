@@ -139,8 +139,26 @@ void connection::opened(std::uint64_t negotiated, base::time_point now) {
   inbound_.emplace(negotiated, limits_.in);
   out_.open(negotiated);
   last_received_ = now;
-  next_tick_ = now + limits_.tick_time / ticks_per_tick_time;
+  next_tick_ = now + tick_period(now);
   accepted_at_tick_ = out_.accepted();
+}
+
+void connection::take_tick_times(connection_limits const& from, base::time_point now) {
+  limits_.tick_time = from.tick_time;
+  limits_.earlier_tick_time = from.earlier_tick_time;
+  limits_.tick_transition_ends = from.tick_transition_ends;
+  next_tick_ = std::min(next_tick_, now + tick_period(now));
+}
+
+base::duration connection::tick_period(base::time_point now) const {
+  bool const is_changing = now < limits_.tick_transition_ends;
+  return (is_changing ? std::min(limits_.tick_time, limits_.earlier_tick_time) : limits_.tick_time) /
+         ticks_per_tick_time;
+}
+
+base::time_point connection::silent_until() const {
+  return std::max(last_received_ + limits_.tick_time,
+                  std::min(last_received_ + limits_.earlier_tick_time, limits_.tick_transition_ends));
 }
 
 void connection::resume(base::time_point now) {
@@ -152,7 +170,7 @@ std::optional<base::time_point> connection::next_deadline() const {
   if (closed_) return std::nullopt;
   if (!connected()) return handshake_.next_deadline();
   if (paused_) return next_tick_;
-  return base::earliest(next_tick_, last_received_ + limits_.tick_time);
+  return base::earliest(next_tick_, silent_until());
 }
 
 std::optional<connection::event> connection::wake(base::time_point now) {
@@ -163,14 +181,14 @@ std::optional<connection::event> connection::wake(base::time_point now) {
     auto& f = std::get<handshake::failed>(*outcome);
     return close(std::string(describe(f.why)), std::move(f.detail), name_of(f.why));
   }
-  if (!paused_ && now - last_received_ >= limits_.tick_time)
+  if (!paused_ && now >= silent_until())
     return close("net_tick_timeout", fmt::format("nothing was received for {} s",
                                                  std::chrono::duration<double>(limits_.tick_time).count()));
   if (now >= next_tick_) {
     // As dist_util:send_tick: only when nothing was written since the last look and nothing waits to be.
     if (out_.accepted() == accepted_at_tick_ && out_.empty()) out_.push_raw(tick);
     accepted_at_tick_ = out_.accepted();
-    next_tick_ = now + limits_.tick_time / ticks_per_tick_time;
+    next_tick_ = now + tick_period(now);
   }
   return std::nullopt;
 }

@@ -22,11 +22,17 @@
 
 namespace remora::dist {
 
+inline constexpr std::int64_t tick_seconds_max =
+    100'000'000; // Three years, which still fit into a time point.
+
 struct connection_limits {
   inbound_limits in;
   outbox_limits out;
   base::duration tick_time =
       std::chrono::seconds(60); // silence for so long ends it; a tick leaves each quarter
+  // Until a change has reached all nodes, ticks follow the shorter of the two times, and the timeout the longer one.
+  base::duration earlier_tick_time{};
+  base::time_point tick_transition_ends{};
 };
 
 class connection {
@@ -51,6 +57,8 @@ public:
   void decide(status answer, base::time_point now, std::string given_name = {},
               std::uint32_t given_creation = 0);
   void answer(base::time_point now);
+  void use_cookie(std::string cookie) { handshake_.use_cookie(std::move(cookie)); }
+  void take_tick_times(connection_limits const& from, base::time_point now);
   bool challenged() const { return handshake_.challenged_us(); }
   bool awaits_ack() const { return handshake_.awaits_ack(); }
   handshake::up proceed(base::time_point now);
@@ -76,6 +84,8 @@ private:
   std::optional<event> next_frame();
   event close(std::string reason, std::string detail = {}, std::string_view word = {});
   void flush_handshake();
+  base::duration tick_period(base::time_point now) const;
+  base::time_point silent_until() const;
   void opened(std::uint64_t negotiated, base::time_point now);
   base::bytes_view unread() const { return input_.view().subspan(read_); }
   void consume(std::size_t count);

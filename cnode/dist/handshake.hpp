@@ -98,6 +98,9 @@ public:
   void decide(status answer, base::time_point now, std::string given_name = {},
               std::uint32_t given_creation = 0);
   void answer(base::time_point now);
+  void use_cookie(std::string cookie) {
+    config_.cookie = std::move(cookie);
+  } // Before decide(), for this peer.
   outcome proceed();
   void refuse_name(); // instead of proceed(): the node that is connected under this name lives
 

@@ -167,7 +167,8 @@ terms warning_records(chronicle const& c) {
 
 etf::term settings_record(subject const& s) {
   record out;
-  out.add("net_ticktime", s.program.net_tick_time);
+  out.add("net_ticktime",
+          std::int64_t{s.node.options().limits.connection.tick_time / std::chrono::seconds(1)});
   if (s.hosts.names)
     out.add("prevent_overlapping_partitions", s.hosts.names->options().prevent_overlapping_partitions);
   return out.add("tls", s.node.options().over_tls).take();

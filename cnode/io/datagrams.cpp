@@ -129,7 +129,9 @@ ip::address for_others(ip::address const& found, asio::any_io_executor const& on
 asio::awaitable<base::result<ip::address, std::string>> look_up_own_address(std::string host,
                                                                             dns_options dns) {
   using result = base::result<ip::address, std::string>;
-  auto const found = co_await look_up(host, dns);
+  dns_answer found;
+  if (dns.first != nullptr) found.addresses = co_await (*dns.first)(host);
+  if (found.addresses.empty()) found = co_await look_up(host, dns);
   for (bool const v4 : {true, false})
     for (auto const& address : found.addresses)
       if (address.is_v4() == v4)

@@ -179,6 +179,7 @@ asio::awaitable<discovery::answer> lookups::find(discovery::question_id id, disc
   dns_options dns;
   dns.servers = std::move(dns_servers);
   dns.turns = options_.turns;
+  dns.first = options_.first;
   if (auto* const q = std::get_if<discovery::epmd_names>(&what)) {
     bool const here = q->host.empty() || q->host == options_.own_host;
     lists_here_ = lists_here_ || here;

@@ -28,6 +28,7 @@ struct lookup_options {
   std::uint16_t epmd_port = 4369; // on every host
   users allowed_users{};          // whose listeners this machine's epmd may lead to
   dns_turns* turns = nullptr;     // of all look-ups of this node
+  host_finder const* first = nullptr;
   std::size_t document_bytes_max = discovery::limits{}.document_bytes_max;
   std::size_t file_bytes_max = discovery::limits{}.file_bytes_max;
 };

@@ -25,6 +25,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -67,11 +68,15 @@ private:
   std::shared_ptr<state> state_;
 };
 
+// Another resolver, which resolve() asks before DNS. It returns no address for a host that it does not know.
+using host_finder = std::function<asio::awaitable<std::vector<asio::ip::address>>(std::string host)>;
+
 struct dns_options {
   std::vector<std::string> servers{}; // IP[:PORT], [IPv6]:PORT; empty: the system's
   std::chrono::milliseconds wait = std::chrono::milliseconds(800); // for the first try, double for the next
   int tries = 2;                                                   // at each server
   dns_turns* turns = nullptr;                                      // none: it is asked at once
+  host_finder const* first = nullptr;
 };
 
 // IP, IP:PORT, [IPv6]:PORT as c-ares takes it; the error is a sentence.

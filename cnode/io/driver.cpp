@@ -78,6 +78,10 @@ bool is_here(tcp::socket const& s) {
 
 } // namespace
 
+std::uint16_t fixed_port_of(std::string_view node, std::uint16_t port, std::uint16_t companion_port) {
+  return companion_port != 0 && base::basename_of(node).ends_with("_remora") ? companion_port : port;
+}
+
 driver::driver(asio::io_context& context, node::core& core, driver_options options,
                std::function<void(node::effect const&)> told)
     : context_(context), core_(core), options_(options), told_(std::move(told)), timer_(context) {}
@@ -192,7 +196,7 @@ asio::awaitable<void> driver::reach(node::connection_id id, std::string node) {
   };
   auto found = co_await find(node);
   if (!found.error.empty()) co_return fail(std::move(found.error), found.word);
-  auto c = co_await connect_any(found.addresses, found.port);
+  auto c = co_await connect_any(found.addresses, found.port, options_.source);
   if (!c.socket.is_open()) co_return fail("it is registered but does not accept: " + c.error, "unreachable");
   if (!is_here(c.socket)) {
     if (node == known_.first)
@@ -220,7 +224,9 @@ asio::awaitable<void> driver::reach(node::connection_id id, std::string node) {
 // Where it listens, if it is one to be met.
 asio::awaitable<lookup_result> driver::find(std::string node) {
   lookup_result found;
-  auto const port = node == known_.first ? std::optional(known_.second) : options_.peer_port;
+  auto port = options_.peer_port;
+  if (port) port = fixed_port_of(node, *port, options_.companion_port);
+  if (node == known_.first) port = known_.second;
   if (port) {
     auto host = co_await resolve(std::string(base::host_of(node)), options_.dns);
     found.port = *port;

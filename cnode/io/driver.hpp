@@ -31,7 +31,12 @@ struct driver_options {
   std::function<bool(std::uint16_t port)> may_dial{};
   io::tls* tls = nullptr;           // all connections are made by it, in both directions
   std::size_t greetings_max = 1024; // TLS handshakes of those who connect, at the same time
+  std::uint16_t companion_port = 0; // See runtime_options.
+  std::optional<asio::ip::address> source{};
 };
+
+// Where a node listens in a cluster without epmd.
+std::uint16_t fixed_port_of(std::string_view node, std::uint16_t port, std::uint16_t companion_port);
 
 class driver {
 public:

@@ -26,6 +26,11 @@ bool is_own_name(std::string_view host) {
 } // namespace
 
 asio::awaitable<resolved> resolve(std::string host, dns_options dns) {
+  if (dns.first != nullptr) {
+    auto asking = (*dns.first)(host);
+    auto known = co_await std::move(asking);
+    if (!known.empty()) co_return resolved{.addresses = std::move(known), .error = {}};
+  }
   auto found = co_await look_up(host, dns);
   resolved out;
   out.addresses = std::move(found.addresses);
@@ -83,6 +88,13 @@ struct race {
   std::string errors{};
 };
 
+// The runtime has checked at its start that the address is one of this machine.
+void bind_to(tcp::socket& socket, asio::ip::address const& source) {
+  error_code ec;
+  socket.open(source.is_v6() ? tcp::v6() : tcp::v4(), ec);
+  socket.bind({source, 0}, ec);
+}
+
 asio::awaitable<void> attempt(std::shared_ptr<race> r, tcp::socket& socket, tcp::endpoint to) {
   auto [ec] = co_await socket.async_connect(to, as_result);
   --r->under_way;
@@ -98,7 +110,8 @@ asio::awaitable<void> attempt(std::shared_ptr<race> r, tcp::socket& socket, tcp:
 
 } // namespace
 
-asio::awaitable<connected> connect_any(std::vector<asio::ip::address> addresses, std::uint16_t port) {
+asio::awaitable<connected> connect_any(std::vector<asio::ip::address> addresses, std::uint16_t port,
+                                       std::optional<asio::ip::address> source) {
   auto const executor = co_await asio::this_coro::executor;
   auto const r = std::make_shared<race>(executor);
   struct closing { // also when this coroutine is cancelled
@@ -113,6 +126,7 @@ asio::awaitable<connected> connect_any(std::vector<asio::ip::address> addresses,
     if (next != all.end()) {
       ++r->under_way;
       auto& socket = r->sockets.emplace_back(executor);
+      if (source && source->is_v6() == next->is_v6()) bind_to(socket, *source);
       asio::co_spawn(executor, attempt(r, socket, {*next++, port}), rethrow);
     }
     r->ended.expires_after(next != all.end() ? attempt_delay : std::chrono::hours(1));

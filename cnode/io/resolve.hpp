@@ -3,6 +3,7 @@
 
 #include "io/dns.hpp"
 
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -26,6 +27,7 @@ struct connected {
   tcp::socket socket;
   std::string error;
 };
-asio::awaitable<connected> connect_any(std::vector<asio::ip::address> addresses, std::uint16_t port);
+asio::awaitable<connected> connect_any(std::vector<asio::ip::address> addresses, std::uint16_t port,
+                                       std::optional<asio::ip::address> source = {});
 
 } // namespace remora::io

@@ -54,12 +54,11 @@ node::core_options core_options_of(runtime_options const& o) {
   return out;
 }
 
-io::driver_options driver_options_of(runtime_options const& o, io::dns_turns& turns) {
+io::driver_options driver_options_of(runtime_options const& o) {
   return {.epmd_port = o.epmd_port,
           .peer_port = o.epmd ? std::nullopt : std::optional(o.port),
           .busy_wait = o.busy_wait,
           .setup_time = o.net_setup_time,
-          .dns = {.turns = &turns},
           .kind = o.kind,
           .any_kind = o.app_nodes};
 }
@@ -96,6 +95,17 @@ bool has_ipv6() {
   return !ec;
 }
 
+boost::system::error_code listen_at(io::tcp::acceptor& a, io::tcp::endpoint const& at) {
+  boost::system::error_code ec;
+  a.close(ec);
+  a.open(at.protocol(), ec);
+  if (!ec) a.set_option(io::tcp::acceptor::reuse_address(true), ec);
+  if (!ec && at.address() == io::asio::ip::address_v6::any()) a.set_option(io::asio::ip::v6_only(false), ec);
+  if (!ec) a.bind(at, ec);
+  if (!ec) a.listen(io::asio::socket_base::max_listen_connections, ec);
+  return ec;
+}
+
 } // namespace
 
 // ---- what it is made of
@@ -112,8 +122,13 @@ std::unique_ptr<io::tls> runtime::parts::made_tls() {
 }
 
 io::driver_options runtime::parts::dialling_options() {
-  auto out = driver_options_of(options, turns);
+  auto out = driver_options_of(options);
   out.tls = tls ? &*tls : nullptr;
+  out.dns = dns();
+  out.companion_port = options.companion_port;
+  boost::system::error_code not_an_address;
+  if (auto const source = io::asio::ip::make_address(options.dial_from, not_an_address); !not_an_address)
+    out.source = source;
   out.greetings_max = core.options().limits.handshakes_max;
   out.may_dial = [this](std::uint16_t at) {
     if (options.listener_users.empty()) return !lookups || lookups->may_dial(at);
@@ -243,6 +258,12 @@ bool runtime::parts::check() {
     fail(run_status::no_cookie, cookie_problem);
     return false;
   }
+  if (auto const source = dialling_options().source;
+      !options.dial_from.empty() && !(source && io::is_of_this_machine(*source))) {
+    fail(run_status::bad_address,
+         fmt::format("--dial-from {} is no IP address of this machine", options.dial_from));
+    return false;
+  }
   if (tls) {
     auto problem = dist::find_missing(*options.tls);
     if (problem.empty()) problem = tls->begin();
@@ -286,6 +307,18 @@ io::asio::ip::address runtime::parts::listen_address(boost::system::error_code& 
   return ip::address_v6::any();
 }
 
+// OTP takes a range from its bottom, so going down from the top leaves each VM of this host its usual port. The last resort is a
+// port outside the range, because many VMs are given a single port although no firewall needs it.
+std::vector<std::uint16_t> runtime::parts::ports_to_try() const {
+  if (!options.epmd) return {io::fixed_port_of(options.name, options.port, options.companion_port)};
+  std::vector<std::uint16_t> out;
+  if (options.port == 0 && options.port_min != 0)
+    for (auto next = std::max(options.port_min, options.port_max); next >= options.port_min; --next)
+      out.push_back(next);
+  out.push_back(options.port);
+  return out;
+}
+
 bool runtime::parts::listen() {
   boost::system::error_code ec;
   auto const address = listen_address(ec);
@@ -294,23 +327,31 @@ bool runtime::parts::listen() {
          fmt::format("--listen {} is no IP address; give one of this machine's", options.listen));
     return false;
   }
-  io::tcp::endpoint const endpoint(address, options.port);
   io::tcp::acceptor a(context);
-  a.open(endpoint.protocol(), ec);
-  if (!ec) a.set_option(io::tcp::acceptor::reuse_address(true), ec);
-  if (!ec && address == io::asio::ip::address_v6::any()) a.set_option(io::asio::ip::v6_only(false), ec);
-  if (!ec) a.bind(endpoint, ec);
-  if (!ec) a.listen(io::asio::socket_base::max_listen_connections, ec);
+  std::uint16_t tried = 0;
+  for (auto const next : ports_to_try()) {
+    tried = next;
+    ec = listen_at(a, {address, tried});
+    if (ec != io::asio::error::address_in_use) break;
+  }
   if (ec) {
     bool const taken = ec == io::asio::error::address_in_use;
     fail(taken ? run_status::address_in_use : run_status::bad_address,
-         fmt::format("cannot listen on {} port {}: {}; {}", address.to_string(), options.port, ec.message(),
+         fmt::format("cannot listen on {} port {}: {}; {}", address.to_string(), tried, ec.message(),
                      taken ? "stop what listens there, or choose another --port"
                            : "choose another --listen address"));
     return false;
   }
   port = a.local_endpoint().port();
   acceptor.emplace(std::move(a));
+  if (tried == 0 && options.port_min != 0)
+    tell({io::level::warning,
+          "port_range",
+          fmt::format("no port from {} to {} is free, so it listens on {}. Behind a firewall that opens only "
+                      "that range, other hosts "
+                      "cannot reach it: widen inet_dist_listen_max or --port-max, or give --port",
+                      options.port_min, std::max(options.port_min, options.port_max), port),
+          {}});
   return true;
 }
 
@@ -383,7 +424,7 @@ void runtime::parts::serve_owner() {
 // Others dial the host of this node's name. That it leads elsewhere may be meant, where something forwards the port;
 // most often it is a mistake, and nobody ever comes. A host that nobody knows yet may be published later.
 io::asio::awaitable<void> runtime::parts::look_at_own_host() {
-  auto const there = (co_await io::resolve(host(), {.turns = &turns})).addresses;
+  auto const there = (co_await io::resolve(host(), dns())).addresses;
   boost::system::error_code ec;
   auto const ours = listen_address(ec);
   bool const heard = std::any_of(there.begin(), there.end(), [&](auto const& a) {

@@ -78,6 +78,12 @@ struct runtime_options {
   std::string metrics{};
   std::string metrics_token_file{};
   node::node_limits limits{};
+  // Without `port`, it listens on a free one of these, as with OTP's inet_dist_listen_min and inet_dist_listen_max.
+  std::uint16_t port_min = 0;
+  std::uint16_t port_max = 0;
+  // Without epmd, nodes whose name ends in _remora listen here instead of on `port`, so that they can share a host with a VM.
+  std::uint16_t companion_port = 0;
+  std::string dial_from{}; // The source address of connections that it makes; empty: the system chooses.
 };
 
 enum class run_status : std::uint8_t {

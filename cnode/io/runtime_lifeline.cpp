@@ -18,7 +18,7 @@ namespace remora {
 
 namespace {
 
-constexpr std::size_t lifeline_line_max = 16U << 10U;
+constexpr std::size_t lifeline_line_max = 1U << 20U;
 constexpr auto owner_end_time =
     std::chrono::milliseconds(20); // between the ends of a VM's pipe and of its connection
 
@@ -77,6 +77,7 @@ io::asio::awaitable<void> runtime::parts::read_lifeline() {
 //   app-node NAME@HOST       the VM that started it
 //   dial NAME@HOST PORT      that VM listens there and cannot dial this node: it has another epmd, or none
 //   given HANDLE HEX         a path or a secret, in hexadecimal (door/given.hpp)
+//   vm-settings HEX          the settings that a running VM can change, as a term (remora_vm_settings.erl)
 //   vm-stays                 the lifeline ends next, and that VM goes on: else its end is the VM's
 //
 // Also called by a request that names what has not been read yet. False: the lifeline has ended.
@@ -125,6 +126,10 @@ void runtime::parts::hear_line(std::string line) {
       core.leave_dialling_to({});
       core.connect(app);
     }
+  } else if (word == "vm-settings") {
+    auto const bytes = of_hex(rest);
+    auto const settings = bytes ? etf::from_external(base::as_bytes(*bytes)) : std::nullopt;
+    known = settings && follow_vm(*settings);
   } else if (word == "given") {
     auto const end = rest.find(' ');
     auto value = end == std::string::npos ? std::nullopt : of_hex(rest.substr(end + 1));

@@ -44,6 +44,7 @@ struct runtime::parts {
   std::function<otp::about::certificate()> own_certificate() const;
   otp::about program() const;
   std::string host() const { return std::string(base::host_of(options.name)); }
+  io::dns_options dns() { return {.turns = &turns, .first = &vm_resolver}; }
   void tell(io::event const& e);
   void hear(node::effect const& e);
   bool is_told_by_discovery(node::effect const& e) const;
@@ -62,6 +63,7 @@ struct runtime::parts {
   io::asio::awaitable<void> start_up();
   bool start_services();
   io::asio::ip::address listen_address(boost::system::error_code& ec) const;
+  std::vector<std::uint16_t> ports_to_try() const;
   bool listen();
   void start_registration();
   void on_registration(io::registration::news news, std::uint32_t creation, std::string const& detail);
@@ -99,10 +101,15 @@ struct runtime::parts {
   bool read_what_is_there();
   void hear_line(std::string line);
 
+  // runtime_vm.cpp
+  bool follow_vm(etf::view settings);
+  io::asio::awaitable<std::vector<io::asio::ip::address>> resolve_by_vm(std::string host);
+
   runtime_options options;
   std::string cookie_problem;
   io::asio::io_context context{1};
   io::dns_turns turns;
+  io::host_finder vm_resolver = [this](std::string host) { return resolve_by_vm(std::move(host)); };
   io::worker files{context};
   node::core core;
   std::unique_ptr<io::tls> tls; // none: connections are plain
@@ -128,6 +135,7 @@ struct runtime::parts {
   io::asio::steady_timer leave_timer;
   io::asio::posix::stream_descriptor lifeline;
   bool lifeline_open = false;
+  bool vm_resolves = false;  // Its inetrc may know hosts that DNS does not.
   bool vm_stays = false;     // though it closes the lifeline
   std::string lifeline_line; // as far as it has come
   std::optional<io::tcp::acceptor> acceptor;

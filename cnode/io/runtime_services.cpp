@@ -14,7 +14,8 @@ void runtime::parts::look_up_for_discovery() {
                          .epmd_port = options.epmd_port,
                          .allowed_users = options.discovery_users.empty() ? io::users{::geteuid()}
                                                                           : options.discovery_users,
-                         .turns = &turns},
+                         .turns = &turns,
+                         .first = &vm_resolver},
       io::lookups::listeners{
           .answered = [this, &d](discovery::question_id id,
                                  discovery::answer a) { enter([&] { d.answered(id, std::move(a)); }); },
@@ -82,8 +83,8 @@ io::asio::awaitable<void> runtime::parts::prepare_membership(hosts::membership_s
   boost::system::error_code ec;
   auto const own = io::own_address(s.address, listen_address(ec), host());
   if (!own || *own) co_return;
-  io::dns_options const dns{.turns = &turns};
-  auto found = co_await io::look_up_own_address(host(), dns);
+  auto const resolver = dns();
+  auto found = co_await io::look_up_own_address(host(), resolver);
   own_address.emplace(std::move(found));
 }
 
@@ -107,7 +108,9 @@ base::result<swim::address, std::string> runtime::parts::open_datagrams(hosts::m
   auto opened = open(s.port != 0 ? s.port : port);
   // Of a number that the system has chosen for the distribution only that port is free. Nobody counts on it, and others are
   // told the address.
-  if (!opened && s.port == 0 && options.port == 0) opened = open(0);
+  if (s.port == 0)
+    for (auto const other : ports_to_try())
+      if (!opened) opened = open(other);
   if (!opened) return opening(boost::system::in_place_error, opened.error());
   datagrams = std::move(*opened);
   keys_path = s.key_file;

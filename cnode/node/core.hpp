@@ -13,6 +13,7 @@
 // obvious the line that keeps it says so.
 #pragma once
 
+#include "node/admission.hpp"
 #include "node/figures.hpp"
 #include "node/functions.hpp"
 #include "node/state.hpp"
@@ -131,6 +132,9 @@ public:
   void leave_dialling_to(etf::atom name) { dials_us_ = std::move(name); }
   // While suspended, this node dials only its owners, and waits for other nodes to dial it.
   void suspend_dialling(bool suspended);
+  // As net_kernel:set_net_ticktime/2. Calling it again with the same time prolongs the transition.
+  void set_tick_time(base::duration time, base::duration transition);
+  void set_admission(node::admission rules) { admission_ = std::move(rules); }
   std::uint32_t creation() const { return creation_; }
   core_options const& options() const { return options_; }
   base::time_point now() const { return now_; }
@@ -293,6 +297,7 @@ private:
   base::time_point started_;
   std::vector<etf::atom> owners_;
   etf::atom dials_us_{};
+  node::admission admission_{};
   bool dialling_suspended_ = false;
   base::random random_;
   bool leaving_ = false;

@@ -129,6 +129,7 @@ peer* core::want_peer(etf::atom const& name) {
   if (leaving_ || name == name_ || !etf::is_node_name(name.text()) ||
       peers_.size() >= options_.limits.peers_max)
     return nullptr;
+  if (!admission_.allows(name.text()) && !is_owner(name)) return nullptr;
   auto& p = new_peer(name);
   if (somebody_says(name.text())) {
     await(p, options_.limits.unproven_wait);
@@ -150,6 +151,18 @@ void core::suspend_dialling(bool suspended) {
   for (auto const* const entry : base::in_order(peers_)) {
     auto& p = *entry->second;
     if (std::exchange(p.dial_deferred, false) && p.where == peer::state::awaited) dial(p);
+  }
+}
+
+void core::set_tick_time(base::duration time, base::duration transition) {
+  auto& limits = options_.limits.connection;
+  if (time != limits.tick_time) limits.earlier_tick_time = std::exchange(limits.tick_time, time);
+  if (limits.earlier_tick_time == base::duration::zero()) return;
+  limits.tick_transition_ends = std::max(limits.tick_transition_ends, now_ + transition);
+  for (auto const& [id, c] : connections_) {
+    if (!c->wire) continue;
+    c->wire->take_tick_times(limits, now_);
+    watch_deadline(c->wire->next_deadline());
   }
 }
 
@@ -186,6 +199,7 @@ void core::dialled(connection_id id, std::uint32_t challenge, base::time_point n
   if (c == nullptr) return; // given up meanwhile: the driver was told to hang up
   c->address = address_text(to);
   auto config = handshake_config(challenge);
+  if (auto const* const cookie = admission_.cookie_of(c->peer.text())) config.cookie = *cookie;
   auto const rival = rivals_.find(c->peer);
   config.yields = rival != rivals_.end() && rival->second >= options_.limits.taken_back_max;
   c->wire.emplace(dist::handshake::initiate(std::move(config), std::string(c->peer.text()), now),
@@ -274,21 +288,19 @@ void core::handle(connection_id id, dist::connection::event& e) {
 void core::on_named(connection_id id, dist::handshake::named const& n) {
   auto& c = *find_connection(id);
   auto& wire = *c.wire;
-  if (!dist::proves(c.proved, n.name)) {
+  auto const turn_away = [&](std::string reason, std::string detail) {
     c.peer = etf::atom(n.name);
     wire.decide(dist::status::not_allowed, now_);
     mark_writable(c);
-    return refuse(id, "not_proved",
-                  fmt::format("its certificate is for {}, and not for {}",
-                              c.proved->empty() ? "no node" : fmt::to_string(fmt::join(*c.proved, ", ")),
-                              n.name));
-  }
-  if (peers_.size() >= options_.limits.peers_max && find_peer(n.name) == nullptr) {
-    c.peer = etf::atom(n.name);
-    wire.decide(dist::status::not_allowed, now_);
-    mark_writable(c);
-    return refuse(id, "peers_max", fmt::format("there are {} peers already", peers_.size()));
-  }
+    refuse(id, std::move(reason), std::move(detail));
+  };
+  if (!dist::proves(c.proved, n.name))
+    return turn_away("not_proved", dist::why_not_proved(*c.proved, n.name));
+  if (!admission_.allows(n.name) && !is_owner(etf::atom(n.name)))
+    return turn_away("not_allowed", "net_kernel:allow/1 in the application's VM does not list it");
+  if (peers_.size() >= options_.limits.peers_max && find_peer(n.name) == nullptr)
+    return turn_away("peers_max", fmt::format("there are {} peers already", peers_.size()));
+  if (auto const* const cookie = admission_.cookie_of(n.name)) wire.use_cookie(*cookie);
   if (n.wants_name) { // a dynamic name: hidden, and it does not listen
     auto given = fmt::format("{}@{}", base36(random_.next()), n.name);
     if (!etf::is_node_text(given)) {
@@ -591,6 +603,8 @@ void core::on_closed(connection_id id, std::string reason, std::string detail, b
   ++counts_.handshakes_failed;
   if (!socket_lives && c.wire && c.wire->awaits_ack())
     detail += "; most likely its cookie is not that of this node";
+  // In TLS 1.3 a peer refuses our certificate only after our part of that handshake is over.
+  if (word.empty() && options_.over_tls && detail.starts_with(dist::refused_by_peer)) word = "tls";
   if (word.empty()) word = "handshake_closed"; // by the peer, without a word: most likely the cookies differ
   // So ends an attempt that lost a race: closed before it has said its name, or where another one of that
   // name is up.

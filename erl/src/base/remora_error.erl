@@ -22,8 +22,10 @@ text({distribution, Carrier}) ->
     ["This VM speaks with other nodes by ", Carrier, " (-proto_dist). A companion speaks inet_tcp, inet6_tcp, inet_tls and "
      "inet6_tls, so it could not connect."];
 text(no_ssl_dist_optfile) ->
-    "This VM speaks TLS with other nodes, without an option file that its companion could read, too. Give both one: "
-    "erl -proto_dist inet_tls -ssl_dist_optfile FILE, in the place of -ssl_dist_opt.";
+    "This VM speaks TLS with other nodes, but has no TLS options, so its companion has no certificate. Give it some: "
+    "erl -proto_dist inet_tls -ssl_dist_optfile FILE.";
+text({vm_setting, Name, Why}) ->
+    ["The companion cannot follow the setting ", term(Name), " of this VM: ", Why, "."];
 text({option, Key, Value}) ->
     ["The start option ", term(Key), " was given as ", term(Value), ", which is not one of its values, or there is no "
      "such option. remora_options lists them."];
@@ -52,7 +54,8 @@ text({companion, {name_taken, Text}}) ->
     ["The companion's name is taken: ", Text, ". Give it another one with the option companion => Name, or end the node "
      "that has it."];
 text({companion, {no_epmd, Text}}) ->
-    ["The companion found no epmd: ", Text, ". Start one with epmd -daemon, or set ERL_EPMD_PORT to its port."];
+    ["The companion found no epmd: ", Text, ". Start one with epmd -daemon, or set ERL_EPMD_PORT to its port."
+     | [[" It cannot use this VM's -epmd_module ", term(Module), "."] || Module <- [net_kernel:epmd_module()], Module =/= erl_epmd]];
 text({companion, {address_in_use, Text}}) ->
     ["The companion cannot listen: ", Text, ". Give it another port, args => [\"--port\", \"0\"] for any."];
 text({companion, {bad_address, Text}}) ->
@@ -69,6 +72,8 @@ text({companion, {timeout, Ms}}) ->
 text({companion, {cookie_mismatch, Node}}) ->
     ["The node ", text_of(Node), " listens, but refused the handshake: most likely its cookie is another one. Give both "
      "the same, with -setcookie, erlang:set_cookie/2 or ~/.erlang.cookie."];
+text({companion, {tls, Node, Text}}) ->
+    ["The TLS connection between this VM and ", text_of(Node), " failed: ", Text, "."];
 text({companion, {unreachable, Node}}) ->
     ["There is no node ", text_of(Node), ": epmd does not know it, or nothing listens on its port. Start it, or correct "
      "the name and host."];

@@ -25,12 +25,11 @@
 %%%     {@link remora_election}. Left out: they are started by start_service/1, or by the program's own options.</li>
 %%% </ul>
 %%%
-%%% What both nodes must have alike is taken from this VM, unless `args' say it: net_ticktime,
-%%% prevent_overlapping_partitions, the address that the distribution listens on, and TLS with its option file
-%%% (`-proto_dist inet_tls -ssl_dist_optfile FILE').
+%%% The companion follows this VM's distribution settings and TLS options, unless `args' say otherwise; the page about VM
+%%% settings lists them.
 -module(remora_options).
 
--export([seal/1, check/1, companion_name/1, arguments/1, identifying_arguments/1, wants_cookie/1, drain_max/0]).
+-export([seal/1, check/1, companion_name/1, arguments/1, wants_cookie/1, drain_max/0]).
 
 -export_type([given/0, options/0, problem/0]).
 
@@ -106,7 +105,7 @@ distribution(Given) ->
     case lists:member(Carrier, ["inet_tcp", "inet6_tcp" | ?TLS]) of
         false -> {error, {distribution, Carrier}};
         true ->
-            case lists:member(Carrier, ?TLS) andalso tls_files() =:= [] andalso not says_tls(maps:get(args, Given, [])) of
+            case remora_vm_tls:is_used() andalso not remora_vm_tls:has_options() andalso not says_tls(maps:get(args, Given, [])) of
                 true -> {error, no_ssl_dist_optfile};
                 false -> ok
             end
@@ -116,13 +115,6 @@ carrier() ->
     case init:get_argument(proto_dist) of
         {ok, [[Carrier | _] | _]} -> Carrier;
         _ -> "inet_tcp"
-    end.
-
-%% The file that OTP itself reads: certificates, keys, whom to believe.
-tls_files() ->
-    case {lists:member(carrier(), ?TLS), init:get_argument(ssl_dist_optfile)} of
-        {true, {ok, [[File]]}} -> [["--dist-tls-optfile", File]];
-        _ -> []
     end.
 
 %% args may say all of it themselves.
@@ -244,7 +236,7 @@ full(Name) ->
 -spec arguments(options()) -> [string() | binary()].
 arguments(#{companion := Node, visibility := Visibility, pg_scopes := Scopes, log_level := Level} = Options) ->
     Args = [unicode:characters_to_binary(Arg) || Arg <- maps:get(args, Options)],
-    identifying_arguments(Node)
+    remora_orphan:identifying_arguments(Node)
         ++ ["--log-level", atom_to_list(Level)]
         ++ ["--hidden" || Visibility =:= hidden]
         ++ lists:append([["--cluster-id", unicode:characters_to_binary(Id)] || {ok, Id} <- [maps:find(cluster_id, Options)]])
@@ -255,14 +247,9 @@ arguments(#{companion := Node, visibility := Visibility, pg_scopes := Scopes, lo
         ++ lists:append([["--config", Path] || {ok, Path} <- [maps:find(config, Options)]])
         ++ lists:append([["--metrics", at(Address)] || {ok, Address} <- [maps:find(metrics, Options)]])
         ++ lists:append([["--metrics-token-file", Path] || {ok, Path} <- [maps:find(metrics_token_file, Options)]])
-        ++ lists:append([Pair || [Flag, _] = Pair <- like_this_vm(), not lists:member(list_to_binary(Flag), Args)])
-        ++ lists:append([Pair || Pair <- tls_files(), not says_tls(Args)])
+        ++ remora_vm_settings:arguments(Args)
+        ++ ["--dist-tls-from-vm" || remora_vm_tls:is_used()]
         ++ Args.
-
-%% @private
-%% @doc The first arguments, by which a companion of this package is recognised among the processes of the machine.
--spec identifying_arguments(node()) -> [string() | binary()].
-identifying_arguments(Node) -> ["run", "--name", atom_to_binary(Node), "--lifeline", "stdin", "--log-format", "term"].
 
 at(Port) when is_integer(Port) -> integer_to_list(Port);
 at(Address) -> unicode:characters_to_binary(Address).
@@ -270,30 +257,3 @@ at(Address) -> unicode:characters_to_binary(Address).
 %% @doc Does the program read the cookie from its standard input?
 -spec wants_cookie(options()) -> boolean().
 wants_cookie(Options) -> not maps:is_key(cookie_file, Options).
-
-%% Unless args say otherwise.
-like_this_vm() -> tick_time() ++ partitions() ++ interface().
-
-tick_time() ->
-    case net_kernel:get_net_ticktime() of
-        60 -> []; % the default of both
-        Seconds when is_integer(Seconds) -> [["--net-ticktime", integer_to_list(Seconds)]];
-        {ongoing_change_to, Seconds} -> [["--net-ticktime", integer_to_list(Seconds)]];
-        ignored -> []
-    end.
-
-partitions() ->
-    case application:get_env(kernel, prevent_overlapping_partitions) of
-        {ok, false} -> [["--prevent-overlapping-partitions", "false"]];
-        _ -> []
-    end.
-
-interface() ->
-    case application:get_env(kernel, inet_dist_use_interface) of
-        {ok, Address} when is_tuple(Address) ->
-            case inet:ntoa(Address) of
-                {error, einval} -> [];
-                Text -> [["--listen", Text]]
-            end;
-        _ -> []
-    end.

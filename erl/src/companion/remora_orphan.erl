@@ -6,11 +6,15 @@
 %%% @private
 -module(remora_orphan).
 
--export([kill/1]).
+-export([kill/1, identifying_arguments/1]).
 
 -define(KILLED_MS, 2_000).
 -define(ANCESTORS_MAX, 64).
 -define(VM_SPAWNER, <<"erl_child_setup">>). % The emulator's helper, which is the parent of every port program.
+
+%% @doc The first arguments of each companion that this package starts.
+-spec identifying_arguments(node()) -> [string() | binary()].
+identifying_arguments(Node) -> ["run", "--name", atom_to_binary(Node), "--lifeline", "stdin", "--log-format", "term"].
 
 %% @doc Kills the orphans that have this node name, and returns whether there were any and all are gone.
 -spec kill(node()) -> boolean().
@@ -31,7 +35,7 @@ os_processes() ->
     end.
 
 is_companion(Number, Companion) ->
-    Identifying = [iolist_to_binary(Argument) || Argument <- remora_options:identifying_arguments(Companion)],
+    Identifying = [iolist_to_binary(Argument) || Argument <- identifying_arguments(Companion)],
     [_Program | Arguments] = binary:split(read(Number, "cmdline"), <<0>>, [global]),
     lists:prefix(Identifying, Arguments) andalso owner(Number) =:= owner(self).
 

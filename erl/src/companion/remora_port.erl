@@ -19,7 +19,7 @@
 -module(remora_port).
 -behaviour(gen_server).
 
--export([start_link/1, os_pid/0, replace/1, invite/0]).
+-export([start_link/1, os_pid/0, replace/1, invite/0, refusal/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 -define(WAITING_MAX, 100).  % messages in our mailbox, of up to 64 KB
@@ -27,6 +27,8 @@
 -define(KILLED_MS, 1_000). % until a killed one is gone
 -define(ENDS_MS, 1_000).   % for a program that ended without its cookie to end so again
 -define(PAUSE_MAX_MS, 5_000). % before another try; the supervisor waits with us
+
+-define(FOLLOW_MS, 1_000).    % between two looks at the settings of this VM
 
 -record(state, {
     port :: port(),
@@ -37,6 +39,9 @@
     last = <<>> :: binary(),
     left_out = 0 :: non_neg_integer(),
     exited = false :: boolean(),
+    %% Why the last handshake failed, in its words.
+    refusal = none :: binary() | none,
+    followed = new :: remora_vm_settings:followed() | new,
     %% How often something was given.
     given = 0 :: non_neg_integer()
 }).
@@ -63,11 +68,20 @@ invite() ->
     catch exit:{noproc, _} -> error % it is managed elsewhere
     end.
 
+%% @doc What the companion has logged about a failed handshake since this was last asked.
+-spec refusal() -> binary() | none.
+refusal() ->
+    try gen_server:call(?MODULE, refusal)
+    catch exit:{noproc, _} -> none % It is managed elsewhere.
+    end.
+
 -spec init(remora_options:options()) -> {ok, #state{}} | {stop, term()}.
 init(Options) ->
     process_flag(trap_exit, true), % for terminate/2
     case {start(Options), remora_state:was_live()} of
-        {{ok, Ready}, _} -> {ok, Ready};
+        {{ok, Ready}, _} ->
+            remora_vm_settings:warn_of_one_port(),
+            {ok, follow(Ready)};
         {{error, Reason}, false} -> {stop, {shutdown, Reason}};
         {{error, Reason}, true} ->
             remora_log:own(error, "~ts", [remora_error:format(Reason)]),
@@ -87,8 +101,23 @@ pause(#{restart_intensity := {Restarts, Seconds}}) -> min(?PAUSE_MAX_MS, (Second
 start(#{binary := Where, companion := Node, start_timeout := Timeout} = Options) ->
     case is_alive() andalso right_program(Where) of
         false -> {error, not_distributed};
-        {ok, Path} -> start_over_orphan(Path, Node, Options, Timeout);
+        {ok, Path} -> start_beside_vm(Path, Node, Options, Timeout);
         {error, _} = Error -> Error
+    end.
+
+start_beside_vm(Path, Node, Options, Timeout) ->
+    case remora_vm_settings:check(Options) of
+        ok ->
+            case start_over_orphan(Path, Node, Options, Timeout) of
+                {error, {companion, {no_epmd, _}}} = Error ->
+                    case remora_state:was_live() orelse remora_vm_settings:do_without_epmd() of
+                        installed -> start_beside_vm(Path, Node, Options, Timeout);
+                        {error, _} = Refused -> Refused;
+                        _ -> Error
+                    end;
+                Result -> Result
+            end;
+        Refused -> Refused
     end.
 
 start_over_orphan(Path, Node, Options, Timeout) ->
@@ -144,14 +173,23 @@ start_until(Path, Node, Options, Deadline) ->
 
 open(Path, Node, Options) ->
     Port = open_port({spawn_executable, Path},
-                     [{args, remora_options:arguments(Options)}, {env, [{"REMORA_COOKIE", false}]},
+                     [{args, remora_options:arguments(Options)},
+                      {env, [{"REMORA_COOKIE", false} | remora_vm_settings:environment()]},
                       stream, binary, exit_status, stderr_to_stdout, use_stdio, hide]),
     #state{port = Port, process = remora_process:of_port(Port), node = Node}.
 
 give_cookie(#state{port = Port, node = Node}, Options) ->
     Cookie = [[atom_to_binary(erlang:get_cookie(Node), latin1), $\n] || remora_options:wants_cookie(Options)],
-    remora_process:tell_port(Port, [Cookie, "app-node ", atom_to_binary(node()), $\n]),
+    Tls = [remora_vm_tls:handover() || remora_vm_tls:is_used()],
+    {Settings, _} = remora_vm_settings:follow(new),
+    remora_process:tell_port(Port, [Tls, Cookie, "app-node ", atom_to_binary(node()), $\n, Settings]),
     ok.
+
+follow(#state{port = Port, followed = Before} = State) ->
+    {Line, Now} = remora_vm_settings:follow(Before),
+    Line =:= [] orelse remora_process:tell_port(Port, Line),
+    _ = erlang:send_after(?FOLLOW_MS, self(), follow),
+    State#state{followed = Now}.
 
 await_ready(#state{port = Port} = State, Deadline) ->
     receive
@@ -176,6 +214,7 @@ start_error(Status, Text) -> {exit_status, Status, Text}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}}.
 handle_call(os_pid, _From, #state{process = Process} = State) -> {reply, {ok, remora_process:number(Process)}, State};
+handle_call(refusal, _From, #state{refusal = Refusal} = State) -> {reply, Refusal, State#state{refusal = none}};
 handle_call(invite, _From, #state{port = Port} = State) ->
     case remora_link:listen_port() of
         {ok, Number} ->
@@ -207,6 +246,8 @@ handle_info({Port, {exit_status, Status}}, #state{port = Port, node = Node} = St
     {stop, {shutdown, {companion, {exit_status, Status, Last}}}, Next#state{exited = true}};
 handle_info({'EXIT', Port, Reason}, #state{port = Port} = State) ->
     {stop, {shutdown, {companion, {port, Reason}}}, State};
+handle_info(follow, State) ->
+    {noreply, follow(State)};
 handle_info(_Other, State) ->
     {noreply, State}.
 
@@ -249,7 +290,10 @@ ended(#state{output = Output} = State) -> lists:foldl(fun line/2, State, remora_
 
 line(ready, State) -> State;
 line({Level, Meta, Text}, #state{left_out = LeftOut} = State) ->
-    Next = State#state{last = Text},
+    Next = case Meta of
+               #{event := <<"handshake_failed">>} -> State#state{last = Text, refusal = Text};
+               #{} -> State#state{last = Text}
+           end,
     {message_queue_len, Waiting} = process_info(self(), message_queue_len),
     case Waiting > ?WAITING_MAX andalso logger:compare_levels(Level, warning) =:= lt of
         true -> Next#state{left_out = LeftOut + 1};

@@ -34,6 +34,7 @@
 -define(AGAIN_MS, 1_000).            % what was not possible is tried again
 -define(LOOKS_MAX, 5).               % at what has changed each time
 -define(COMES_PAUSE_MS, 10).
+-define(REFUSAL_MS, 1_000).          % for the companion to log why a handshake failed
 -define(PAUSE_MS, 100).              % before the first reconnection; doubles
 -define(PAUSE_MAX_MS, 5_000).
 
@@ -195,9 +196,27 @@ comes(Node, Deadline) ->
     end.
 
 why_unreachable(Node) ->
+    case remora_vm_tls:is_used() of
+        true -> why_refused_under_tls(Node, remora_time:deadline(?REFUSAL_MS));
+        false -> why_unreachable(Node, {cookie_mismatch, Node})
+    end.
+
+why_unreachable(Node, IfItListens) ->
     case remora_link:why_not(Node) of
-        handshake_closed -> {cookie_mismatch, Node};
+        handshake_closed -> IfItListens;
         _ -> {unreachable, Node}
+    end.
+
+%% OTP does not say why a handshake failed. The companion logs it, also when this VM has refused its certificate.
+why_refused_under_tls(Node, Deadline) ->
+    case {remora_port:refusal(), remora_time:left(Deadline)} of
+        {none, 0} -> why_unreachable(Node, {tls, Node, <<"its log says whether a certificate or the cookie was refused">>});
+        {none, _} -> receive after ?COMES_PAUSE_MS -> why_refused_under_tls(Node, Deadline) end;
+        {Text, _} ->
+            case string:find(Text, "its cookie is not ours") of
+                nomatch -> {tls, Node, Text};
+                _ -> {cookie_mismatch, Node}
+            end
     end.
 
 hello(Node, Deadline, Timeout) ->

@@ -27,11 +27,13 @@
 
 -type start_error() :: remora_options:problem()
                      | remora_binary:problem()
+                     | {vm_setting, Name :: atom(), Why :: string()}
                      | {membership, {no_socket, Text :: binary()}}
                      | {companion, {usage | name_taken | no_epmd | address_in_use | bad_address, Text :: binary()}}
                      | {companion, {exit_status, non_neg_integer(), LastText :: binary()}}
                      | {companion, {not_started, term()}}
                      | {companion, {timeout, Ms :: pos_integer()}}
+                     | {companion, {tls, node(), binary()}}
                      | {companion, {cookie_mismatch | unreachable | no_door | not_owner, node()}}
                      | {companion, {protocol, Found :: term(), Wanted :: pos_integer()}}
                      | {companion, {lost, node(), term()}}

@@ -347,7 +347,8 @@ fn reason_in_words(reason: String) -> String {
     "no_epmd" -> "its host has no epmd"
     "host_unknown" -> "its host is not known"
     "cookie_mismatch" -> "it has another cookie"
-    "handshake_closed" -> "it refused, most likely for another cookie"
+    "handshake_closed" ->
+      "it refused, most likely for another cookie or, under TLS, a certificate"
     "name_in_use" -> "another node with this one's name is connected to it"
     _ -> reason
   }
