@@ -17,10 +17,17 @@ namespace {
 constexpr std::size_t huge_block_min = 4U << 20U;
 constexpr std::size_t huge_page = 2U << 20U;
 
+// A program's handler for failed allocations also hears of those that bypass operator new.
+void check_allocated(void const* memory) {
+  if (memory != nullptr) return;
+  if (auto const handler = std::get_new_handler()) handler();
+  check(false, "buffer: out of memory");
+}
+
 block* grow_huge(block* old, std::size_t capacity) {
   std::size_t const size = (sizeof(block) + capacity + huge_page - 1) / huge_page * huge_page;
   void* const memory = std::aligned_alloc(huge_page, size);
-  check(memory != nullptr, "buffer: out of memory");
+  check_allocated(memory);
   madvise(memory, size, MADV_HUGEPAGE); // a wish: where it is refused the pages are small
   auto* const grown = new (memory) block;
   if (old != nullptr) {
@@ -37,7 +44,7 @@ block* grow_huge(block* old, std::size_t capacity) {
 block* grow(block* old, std::size_t capacity) {
   if (capacity >= huge_block_min) return grow_huge(old, capacity);
   void* const memory = std::realloc(old, sizeof(block) + capacity);
-  check(memory != nullptr, "buffer: out of memory");
+  check_allocated(memory);
   block* const grown = old != nullptr ? static_cast<block*>(memory) : new (memory) block;
   grown->capacity = capacity;
   return grown;

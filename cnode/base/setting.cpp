@@ -1,5 +1,6 @@
 #include "base/setting.hpp"
 
+#include "base/duration_text.hpp"
 #include "base/overload.hpp"
 
 #include <fmt/format.h>
@@ -134,9 +135,28 @@ struct number_at {
   }
 };
 
+std::optional<std::string> assign_duration_text(setting const& s, std::string const& text,
+                                                double unit_seconds) {
+  auto const seconds = parse_seconds(text);
+  if (!seconds) return R"(must be a number, or a duration with a unit such as "5s" or "200ms")";
+  constexpr double whole_max = 1e15;
+  double const amount = *seconds / unit_seconds;
+  std::string_view const unit = unit_seconds == 1 ? " s" : " us";
+  if (!is_time(s) && std::abs(amount - std::round(amount)) > 1e-6)
+    return fmt::format("{} must be a whole number of{}", text, unit);
+  auto const value =
+      is_time(s) ? written(amount) : written(std::int64_t{std::llround(std::min(amount, whole_max))});
+  if (std::visit(assigner{s, value, time_unit::seconds}, s.at)) return std::nullopt;
+  if (s.fits.from == s.fits.to) return fmt::format("{} is too large", text);
+  return fmt::format("{} is out of range; {}", text, range_of(s, 1, unit));
+}
+
 } // namespace
 
 std::optional<std::string> assign(setting const& s, written const& value, time_unit unit) {
+  if (auto const* const text = std::get_if<std::string>(&value);
+      text != nullptr && unit == time_unit::seconds)
+    if (auto const unit_seconds = seconds_per_unit(s)) return assign_duration_text(s, *text, *unit_seconds);
   if (std::visit(assigner{s, value, unit}, s.at)) return std::nullopt;
   if (auto const* const text = std::get_if<std::string>(&value); text != nullptr && !s.words.empty())
     return fmt::format("{} is unknown; there {}: {}", *text, s.words.size() == 1 ? "is" : "are",
@@ -147,8 +167,12 @@ std::optional<std::string> assign(setting const& s, written const& value, time_u
   if (!n || !std::visit(number_at{}, s.at) || (!whole && !takes_all))
     return fmt::format("must be {}", kind_of(s));
   if (s.fits.from == s.fits.to) return fmt::format("{} is too large, or below 0", number(*n));
-  return fmt::format("{} is out of range; {}", number(*n),
-                     range_of(s, is_time(s) ? per_second(unit) : 1, name_of(s, unit)));
+  bool const fits_as_milliseconds =
+      unit == time_unit::seconds && seconds_per_unit(s) == 1.0 && fits(s, *n / 1'000);
+  return fmt::format("{} is out of range; {}{}", number(*n),
+                     range_of(s, is_time(s) ? per_second(unit) : 1, name_of(s, unit)),
+                     fits_as_milliseconds ? fmt::format(R"(; write "{}ms" for milliseconds)", number(*n))
+                                          : "");
 }
 
 written unfit_for(setting const& s) { return takes_text(s) ? written(false) : written(std::string()); }

@@ -1,11 +1,16 @@
 #include "cli/config_file.hpp"
 
+#include "base/duration_text.hpp"
+#include "base/toml_depth.hpp"
+#include "base/utf8.hpp"
+#include "io/files.hpp"
+
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 #include <toml++/toml.h>
 
 #include <algorithm>
-#include <fstream>
+#include <new>
 #include <optional>
 
 namespace remora::cli {
@@ -15,6 +20,8 @@ namespace {
 using done = base::result<void, std::string>;
 done failed(std::string why) { return {boost::system::in_place_error, std::move(why)}; }
 
+constexpr std::size_t config_bytes_max = 1U << 20U;
+constexpr std::size_t config_depth_max = 16;
 constexpr std::string_view source_key = "source"; // [[discovery.source]]
 
 std::optional<std::vector<std::string>> texts_of(toml::node const& value) {
@@ -86,9 +93,9 @@ private:
     for (auto const& s : in.all) {
       if (file_name(in, s) != key) continue;
       auto const what = as_written(value);
-      auto const problem = base::assign(s, what.value_or(base::unfit_for(s)), base::time_unit::seconds);
-      if (problem) return failed(fmt::format("{}: {} {}", place(value), key, *problem));
-      into_.written[option_name(in, s)] = fmt::format("{}: {}", place(value), key);
+      if (auto const problem = apply_setting(into_, in, s, what.value_or(base::unfit_for(s)),
+                                             fmt::format("{}: {}", place(value), key)))
+        return failed(*problem);
       return {boost::system::in_place_value};
     }
     return failed(fmt::format("{}: there is no setting {}; there are: {}", place(value), key, keys_of(in)));
@@ -113,17 +120,51 @@ private:
   std::vector<section> sections_;
 };
 
+// toml++ checks the encoding a block ahead of what it parses, so its own error may name the wrong line.
+std::optional<base::text_error> find_bad_encoding(std::string_view text) {
+  for (auto const& line : base::lines_of(text))
+    if (!base::is_utf8(line.text))
+      return base::text_error{line.number, "invalid UTF-8; save the file as UTF-8"};
+  return std::nullopt;
+}
+
+// What to do about the usual causes of a syntax error in this line.
+std::string_view syntax_hint(std::string_view text, std::size_t number) {
+  auto const lines = base::lines_of(text);
+  auto const found = std::ranges::find(lines, number, &base::text_line::number);
+  if (found == lines.end()) return {};
+  auto const line = base::trim(found->text.substr(0, found->text.find('#')));
+  auto const has = [&](std::string_view part) { return found->text.find(part) != std::string_view::npos; };
+  if (line.starts_with('%') || line.starts_with(';') || line.starts_with("//"))
+    return "; comments start with #";
+  if (base::parse_seconds(line.substr(line.find('=') + 1))) return "; put a duration with a unit in quotes";
+  if (has("\u201c") || has("\u2018")) return "; use straight quotes";
+  if (has("\u00a0") || has("\u200b")) return "; the line has a no-break or zero-width space";
+  return {};
+}
+
+done read_config_text(std::string const& path, std::string const& text, settings& into) {
+  for (auto const& problem : {find_bad_encoding(text), base::find_deep_nesting(text, config_depth_max)})
+    if (problem) return failed(fmt::format("{} line {}: {}", path, problem->line, problem->cause));
+  try {
+    return reader(path, into).read_all(toml::parse(text));
+  } catch (toml::parse_error const& e) {
+    auto const line = e.source().begin.line;
+    return failed(fmt::format("the configuration {} cannot be read: {} (line {}){}", path, e.description(),
+                              line, syntax_hint(text, line)));
+  }
+}
+
 } // namespace
 
 done read_config(std::string const& path, settings& into) {
-  std::ifstream file(path);
-  file.peek();
-  if (file.bad()) return failed(fmt::format("the configuration {} cannot be read; is it a file?", path));
+  if (path == "/dev/null") return {boost::system::in_place_value}; // Scripts use it for "no configuration".
   try {
-    return reader(path, into).read_all(toml::parse_file(path));
-  } catch (toml::parse_error const& e) {
-    return failed(fmt::format("the configuration {} cannot be read: {} (line {})", path, e.description(),
-                              e.source().begin.line));
+    auto const text = io::read_text_file(path, config_bytes_max, {.decodes = true});
+    if (!text) return failed(fmt::format("the configuration {} cannot be read: {}", path, text.error().why));
+    return read_config_text(path, *text, into);
+  } catch (std::bad_alloc const&) {
+    return failed(fmt::format("the configuration {} cannot be read: out of memory", path));
   }
 }
 

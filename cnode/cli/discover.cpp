@@ -86,14 +86,9 @@ base::result<configured_source, std::string> read_source(source_table const& tab
 
 base::result<std::string, std::string> read_secret(std::string const& path) {
   using result = base::result<std::string, std::string>;
-  constexpr std::size_t secret_bytes_max = 4'096;
-  auto const refuse = [](std::string why) { return result(boost::system::in_place_error, std::move(why)); };
-  auto found = io::read_secret_file(path, "secret", secret_bytes_max);
-  if (!found) return refuse(fmt::format("the secret: {}", found.error().why));
-  std::string text = std::move(*found);
-  while (text.ends_with('\n') || text.ends_with('\r')) text.pop_back();
-  if (text.empty()) return refuse(fmt::format("the secret file {} is empty; write one into it", path));
-  return result(boost::system::in_place_value, std::move(text));
+  auto found = io::read_one_secret(path, "secret");
+  if (!found) return result(boost::system::in_place_error, fmt::format("the secret: {}", found.error()));
+  return result(boost::system::in_place_value, std::move(found->value));
 }
 
 } // namespace remora::cli

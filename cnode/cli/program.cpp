@@ -1,5 +1,6 @@
 #include "cli/program.hpp"
 
+#include "base/duration_text.hpp"
 #include "cli/client.hpp"
 #include "cli/completion.hpp"
 #include "cli/exit_code.hpp"
@@ -26,6 +27,7 @@
 #include <functional>
 #include <iostream>
 #include <memory>
+#include <new>
 #include <string>
 #include <string_view>
 #include <unistd.h>
@@ -36,15 +38,35 @@ namespace remora::cli {
 
 namespace {
 
+// Takes a number of seconds or a duration with a unit. `seconds` holds the default.
+void add_seconds_option(CLI::App& app, std::string const& name, double& seconds, std::string const& help,
+                        double seconds_min) {
+  auto const take = [name, &seconds, seconds_min, usual = seconds](std::string const& text) {
+    auto const with_unit = base::parse_seconds(text);
+    if (with_unit) seconds = *with_unit;
+    bool const read = with_unit || CLI::detail::lexical_cast(text, seconds);
+    bool const fits = read && seconds >= seconds_min && seconds <= 86'400; // NaN fails both comparisons.
+    if (!fits)
+      throw CLI::ValidationError(
+          name,
+          fmt::format("it is {} to 86400, not {}; give seconds, or a unit as in 200ms", seconds_min, text));
+    if (auto const warning = with_unit ? std::nullopt : base::milliseconds_warning(seconds, usual))
+      complain(fmt::format("warning: {} {}", name, *warning));
+  };
+  app.add_option_function<std::string>(name, take, help + ", in s or with a unit: 200ms, 5s, 2m")
+      ->type_name("TIME");
+}
+
+// A client command has nothing to save, and unwinding would need memory itself.
+[[noreturn]] void exit_out_of_memory() {
+  std::fputs("remora: out of memory; the answer may be too large for this process's memory limit\n", stderr);
+  std::_Exit(exit_failed);
+}
+
 void add_client_options(CLI::App& app, client_options& o) {
   app.add_option("--epmd-port", o.epmd_port, "Port of epmd; else ERL_EPMD_PORT, else 4369")
       ->check(CLI::Range(1, 65'535));
-  app.add_option("--timeout", o.timeout, "Time for the connection and for each answer, in s")
-      ->check([](std::string const& text) { // nan is in no range, and outside of none
-        double seconds = 0;
-        bool const fits = CLI::detail::lexical_cast(text, seconds) && seconds >= 0.001 && seconds <= 86'400;
-        return fits ? std::string() : "it is 0.001 to 86400, not " + text;
-      });
+  add_seconds_option(app, "--timeout", o.timeout, "Time for the connection and for each answer", 0.001);
   app.add_flag("--json", o.json, "Print JSON");
 }
 
@@ -150,11 +172,10 @@ void add_health(command_line& l) {
       ->excludes(alive);
 
   auto const within = std::make_shared<double>(10);
-  l.visit(
-       "drain", "Have a node give away what it leads and end its calls, before it is stopped",
-       [&l, within] { return drain(l.client, l.node, *within); }, own_node)
-      .add_option("--within", *within, "Time that it has, in s")
-      ->check(CLI::Range(0.0, 86'400.0));
+  auto& drains = l.visit(
+      "drain", "Have a node give away what it leads and end its calls, before it is stopped",
+      [&l, within] { return drain(l.client, l.node, *within); }, own_node);
+  add_seconds_option(drains, "--within", *within, "Time that it has", 0);
   l.visit(
       "undrain", "Have a node that drains stay after all", [&l] { return undrain(l.client, l.node); },
       own_node);
@@ -298,6 +319,7 @@ int program(int argc, char const* const* argv) {
       return static_cast<int>(exit_usage);
     }
     if (run->parsed()) return cli::run(l.node_settings);
+    std::set_new_handler(exit_out_of_memory);
     for (auto const& [command, does] : l.commands)
       if (command->parsed()) return does();
     return EXIT_FAILURE;

@@ -24,6 +24,7 @@ std::string comment(std::string text) {
 constexpr std::string_view file_head =
     R"(# All settings of `remora run --config FILE`, with their defaults. The command line wins over this file.
 # `remora settings` prints it. An unknown key, or a value of the wrong type, ends the program with exit code 2.
+# A time is a number of seconds, or a string with a unit: "200ms", "5s", "2m", "1h".
 
 )";
 

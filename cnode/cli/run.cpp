@@ -50,13 +50,11 @@ void refuse(int argc, char const* const* argv, std::string const& what) {
 
 // A setting as an option of the command line. What is wrong with its value is told by the name that was written.
 void add_setting(CLI::App& app, section const& in, base::setting const& one, settings& into) {
-  auto const name = option_name(in, one);
-  auto const option = "--" + name;
+  auto const option = "--" + option_name(in, one);
   auto const help = base::describe(one);
-  auto const take = [one, name, option, &into](base::written const& value) {
-    if (auto const problem = base::assign(one, value, base::time_unit::seconds))
-      throw CLI::ValidationError(fmt::format("{} {}", option, *problem));
-    into.written[name] = option;
+  auto const take = [in = section{in.name, in.prefix, {}}, one, option, &into](base::written const& value) {
+    if (auto const problem = apply_setting(into, in, one, value, option))
+      throw CLI::ValidationError(*problem);
   };
   if (base::is_flag(one)) {
     app.add_flag_function(
@@ -79,7 +77,8 @@ void add_run_options(CLI::App& app, settings& s, std::string& config) {
     for (auto const& one : in.all) add_setting(app, in, one, s);
   app.add_option("--config", config, "TOML file with these settings; the command line wins")
       ->type_name("PATH");
-  app.footer("Sources of --discover: " + source_forms());
+  app.footer("A time is a number of seconds, or has a unit: 200ms, 5s, 2m, 1h.\nSources of --discover: " +
+             source_forms());
 }
 
 std::optional<int> parse_command_line(CLI::App& app, int argc, char const* const* argv, settings& s,
@@ -128,6 +127,7 @@ int run(settings const& s, std::function<void(runtime&)> const& prepare) {
   io::keep_memory_private();
   if (auto const problem = io::raise_descriptor_limit(); !problem.empty())
     log({io::level::warning, "descriptors", problem, {}});
+  for (auto const& [option, text] : s.warnings) log({io::level::warning, "setting", text, {}});
   auto options = to_runtime_options(s);
   if (!options) {
     complain(options.error());

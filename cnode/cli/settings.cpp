@@ -1,5 +1,7 @@
 #include "cli/settings.hpp"
 
+#include "base/duration_text.hpp"
+#include "base/own_name.hpp"
 #include "cli/together.hpp"
 #include "etf/reader.hpp"
 #include "io/cookie.hpp"
@@ -75,7 +77,8 @@ std::vector<setting> node_settings(settings& s) {
       {.key = "net_ticktime",
        .at = &n.net_tick_time,
        .help = "Silence in s after which a peer is lost; the same on all nodes, BEAM nodes included",
-       .fits = {4, 86'400}},
+       .fits = {4, 86'400},
+       .value = "SECONDS"},
       {.key = "net_setuptime",
        .at = &n.net_setup_time,
        .help = "Time to connect, and for each phase of a handshake",
@@ -112,7 +115,8 @@ std::vector<setting> node_settings(settings& s) {
        .at = &s.busy_wait,
        .help =
            "Time in us to look for a request that surely follows, before sleeping: calls are answered sooner",
-       .fits = {0, 1'000}},
+       .fits = {0, 1'000},
+       .value = "MICROSECONDS"},
       {.key = "outbox_high_mark",
        .at = &wire.out.high_mark,
        .help = "Bytes that wait for one peer, above which senders wait, too",
@@ -251,6 +255,7 @@ base::result<std::string, std::string> full_name(settings const& s) {
     return bad(fmt::format("{} is not a valid node name; a node name is NAME@HOST, at most 255 characters, "
                            "with one @ and no blank",
                            full));
+  if (auto const why = base::find_wrong_in_own_name(full)) return bad(*why);
   bool const dotted = full.find('.', full.find('@')) != std::string::npos;
   if (!s.sname.empty() && dotted)
     return bad(fmt::format("--sname {} has a long host; use --name for it", full));
@@ -389,6 +394,23 @@ std::string file_name(section const& in, setting const& s) {
 std::string written(settings const& s, std::string const& option) {
   auto const found = s.written.find(option);
   return found != s.written.end() ? found->second : "--" + option;
+}
+
+std::optional<std::string> apply_setting(settings& into, section const& in, base::setting const& s,
+                                         base::written const& value, std::string const& place) {
+  if (auto const problem = base::assign(s, value, base::time_unit::seconds))
+    return fmt::format("{} {}", place, *problem);
+  auto const option = option_name(in, s);
+  into.written[option] = place;
+  into.warnings.erase(option);
+  if (!base::seconds_per_unit(s)) return std::nullopt;
+  settings defaults;
+  for (auto const& other : sections_of(defaults))
+    for (auto const& one : other.all)
+      if (other.name == in.name && one.key == s.key)
+        if (auto const warning = base::milliseconds_warning(one, value))
+          into.warnings[option] = fmt::format("{} {}", place, *warning);
+  return std::nullopt;
 }
 
 std::string short_host() {

@@ -11,6 +11,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -50,6 +51,8 @@ struct settings {
   hosts::discovery_settings discovery;
   // How the user wrote a setting: "--voters", "remora.toml line 3: voters"; by option_name().
   std::map<std::string, std::string> written;
+  // Warnings about values that were accepted, by option_name(), so that a flag replaces the warning of the file.
+  std::map<std::string, std::string> warnings;
 };
 
 // The settings of one subject: a table of the TOML file, and a prefix on the command line.
@@ -68,6 +71,10 @@ base::result<runtime_options, std::string> to_runtime_options(settings const& s)
 
 // Where the user wrote it, as "remora.toml line 3: voters", else the option.
 std::string written(settings const& s, std::string const& option);
+
+// Assigns a value from the command line or the file, where it was written as `place`. Returns the error, if any.
+std::optional<std::string> apply_setting(settings& into, section const& in, base::setting const& s,
+                                         base::written const& value, std::string const& place);
 
 std::string short_host(); // of this machine
 

@@ -186,8 +186,12 @@ int visit::run(std::function<node::task<int>(node::self)> const& work, exit_code
   us.on_event([this](io::event const& e) { hear(e); });
   int code = interrupted;
   us.spawn([&](node::self me) -> node::task<> {
-    connected_ = co_await me.connect(etf::atom(node_));
-    if (connected_) code = co_await work(me);
+    try {
+      connected_ = co_await me.connect(etf::atom(node_));
+      if (connected_) code = co_await work(me);
+    } catch (std::exception const& e) { // Otherwise only this process would end, and the command would hang.
+      code = refused(e.what());
+    }
     us.stop();
   });
   if (auto const ended = us.run(); ended.status == run_status::bad_tls)

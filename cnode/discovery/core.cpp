@@ -374,6 +374,8 @@ void core::machine::take_listing(asking& s) {
   for (auto const& name : l.kept) nodes_.keep(s.slot(), name, s.answers);
   if (leaves_out_unready(s.what())) nodes_.keep_connected(s.slot(), s.answers);
   if (!l.trouble) l.trouble = std::move(too_many);
+  // One bad line in a file must not keep a node from becoming ready.
+  if (l.trouble && l.trouble->why == cause::bad_file && !l.nodes.empty()) s.has_answered = true;
   if (!l.trouble) {
     s.has_answered = true;
     if (!l.nodes.empty() || !l.kept.empty())

@@ -1,11 +1,21 @@
 #include "discovery/files.hpp"
 
+#include "base/address.hpp"
 #include "base/keyed_hash.hpp"
+#include "base/node_name.hpp"
+#include "base/text_file.hpp"
+#include "base/utf8.hpp"
 #include "discovery/node_name.hpp"
 
 #include <boost/unordered/unordered_flat_set.hpp>
 
 #include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <cstdint>
+#include <utility>
 
 namespace remora::discovery {
 
@@ -33,11 +43,7 @@ private:
   boost::unordered_flat_set<std::string, base::keyed> seen_;
 };
 
-bool is_space(char c) { return c == ' ' || c == '\t' || c == '\r' || c == '\n' || c == '\f' || c == '\v'; }
-
-std::string_view without_mark(std::string_view text) { // editors of Windows begin a file with U+FEFF
-  return text.starts_with("\xef\xbb\xbf") ? text.substr(3) : text;
-}
+bool is_space(char c) { return static_cast<unsigned char>(c) <= ' '; } // As in erl_scan.
 
 // The terms of .hosts.erlang, as far as hosts need Erlang's syntax.
 class hosts_reader {
@@ -96,11 +102,27 @@ private:
     while (!left_.empty() && left_.front() != '\n') {
       char c = take();
       if (c == quote) return out;
-      if (c == '\\' && !left_.empty() && left_.front() != '\n') c = take(); // \' and \\: hosts have no others
+      if (c == '\\' && !left_.empty() && left_.front() != '\n') c = escaped();
       out += c;
     }
     left_ = before;
     return std::nullopt;
+  }
+  // The character after a backslash. An escape that is not printable ASCII gives a space, which no host name has.
+  char escaped() {
+    bool const braces = left_.starts_with("x{");
+    bool const hex = left_.starts_with('x');
+    if (!hex && (left_.front() < '0' || left_.front() > '7')) {
+      char const c = take();
+      return std::string_view("bdefnrstv^").find(c) == std::string_view::npos ? c : ' ';
+    }
+    left_.remove_prefix(braces ? 2 : hex ? 1 : 0);
+    auto const digits = left_.substr(0, braces ? left_.size() : hex ? 2 : 3);
+    std::uint32_t code = 0;
+    auto const read = std::from_chars(digits.data(), digits.data() + digits.size(), code, hex ? 16 : 8);
+    left_.remove_prefix(static_cast<std::size_t>(read.ptr - digits.data()));
+    if (braces && (!left_.starts_with('}') || take() != '}')) return ' ';
+    return code > ' ' && code <= '~' ? static_cast<char>(code) : ' ';
   }
   // A dot ends a term when something empty follows (erl_scan).
   bool ends() {
@@ -116,29 +138,77 @@ private:
   collector found_;
 };
 
+std::string_view without_comment(std::string_view line) {
+  if (line.starts_with(';') || line.starts_with("//")) return {};
+  for (std::size_t i = 0; i < line.size(); ++i)
+    if ((line[i] == '#' || line[i] == '%') &&
+        (i == 0 || is_space(line[i - 1]) ||
+         std::string_view(".,;]'\"").find(line[i - 1]) != std::string_view::npos))
+      return line.substr(0, i);
+  return line;
+}
+
+// Removes the syntax around a name that was copied from a list in Erlang, Elixir, JSON or YAML.
+std::string_view bare_name(std::string_view item) {
+  static constexpr std::array<std::pair<std::string_view, std::string_view>, 5> quotes{
+      {{"'", "'"}, {"\"", "\""}, {":\"", "\""}, {"\u2018", "\u2019"}, {"\u201c", "\u201d"}}};
+  item = base::trim(item);
+  if (item.starts_with("- ") || item.starts_with('[')) item = base::trim(item.substr(1));
+  if (item.ends_with('.')) item = base::trim(item.substr(0, item.size() - 1));
+  if (item.ends_with(']') && item.find('[') == std::string_view::npos)
+    item = base::trim(item.substr(0, item.size() - 1));
+  for (auto const& [open, close] : quotes)
+    if (item.size() > open.size() + close.size() && item.starts_with(open) && item.ends_with(close))
+      return base::trim(item.substr(open.size(), item.size() - open.size() - close.size()));
+  return item;
+}
+
+// Stricter than is_node_name(), because punctuation here is a mistake that would otherwise be dialled forever.
+std::optional<std::string_view> find_wrong_in_listed_name(std::string_view name) {
+  if (!is_node_name(name)) return "it is not a valid node name (name@host)";
+  if (name.find_first_of("'\"`[]{}()<>=|$\\") != std::string_view::npos || name.starts_with(':'))
+    return "the node name has a stray quote, bracket or other punctuation";
+  for (auto rest = name; !rest.empty();) {
+    auto const c = base::first_code_point(rest);
+    if (c.value == 0xa0 || c.value == 0xfeff || (c.value >= 0x2000 && c.value <= 0x206f))
+      return "the node name has an invisible character or typographic punctuation";
+    rest.remove_prefix(c.size);
+  }
+  auto const host = base::host_of(name);
+  if (host.find(':') == std::string_view::npos)
+    return is_host(host.substr(0, host.size() - (host.ends_with('.') ? 1 : 0)))
+               ? std::nullopt
+               : std::optional<std::string_view>("the host is not a valid host name");
+  if (base::read_address(host.substr(0, host.find('%')))) return std::nullopt;
+  return "the host is not an IPv6 address, and a node name has no port";
+}
+
+file_content unreadable(base::text_error const& error) {
+  return {.entries = {}, .wrong = fmt::format("line {}: {}", error.line, error.cause)};
+}
+
 } // namespace
 
 file_content read_hosts_file(std::string_view text, std::size_t entries_max) {
-  return hosts_reader(without_mark(text), entries_max).read();
+  auto const decoded = base::decode_text(text);
+  return decoded ? hosts_reader(*decoded, entries_max).read() : unreadable(decoded.error());
 }
 
 file_content read_node_file(std::string_view text, std::size_t entries_max) {
+  auto const decoded = base::decode_text(text);
+  if (!decoded) return unreadable(decoded.error());
   collector found(entries_max);
-  text = without_mark(text);
-  for (std::size_t number = 1; !text.empty(); ++number) {
-    auto const end = text.find('\n');
-    auto line = text.substr(0, end);
-    text.remove_prefix(end == std::string_view::npos ? text.size() : end + 1);
-    for (std::size_t i = 0; i < line.size(); ++i)
-      if (line[i] == '#' && (i == 0 || is_space(line[i - 1]))) line = line.substr(0, i);
-    while (!line.empty() && is_space(line.front())) line.remove_prefix(1);
-    while (!line.empty() && is_space(line.back())) line.remove_suffix(1);
-    if (line.empty()) continue;
-    if (is_node_name(line))
-      found.add(std::string(line), number);
-    else
-      found.wrong(number, "it is not a valid node name (name@host)");
-  }
+  for (auto const& line : base::lines_of(*decoded))
+    for (auto rest = without_comment(base::trim(line.text)); !rest.empty();) {
+      auto const item = rest.substr(0, rest.find_first_of(",;"));
+      rest.remove_prefix(std::min(item.size() + 1, rest.size()));
+      auto const name = bare_name(item);
+      if (name.empty()) continue;
+      if (auto const why = find_wrong_in_listed_name(name))
+        found.wrong(line.number, *why);
+      else
+        found.add(std::string(name), line.number);
+    }
   return found.take();
 }
 

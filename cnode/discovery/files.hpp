@@ -3,7 +3,10 @@
 //
 //   .hosts.erlang   'host.example.org'.     Erlang terms as net_adm:host_file/0 reads them: atoms, or strings;
 //                                           % begins a comment
-//   node file       app@host.example.org    one node a line; # at the start or after a space begins a comment
+//   node file       app@host.example.org    nodes on separate lines or between commas, with or without quotes;
+//                                           # or % begins a comment, except inside a name
+//
+// Both readers take the file's bytes and decode them with base::decode_text().
 #pragma once
 
 #include <cstddef>

@@ -3,12 +3,14 @@
 #include "io/clock.hpp"
 #include "io/secret_file.hpp"
 
+#include <boost/algorithm/hex.hpp>
 #include <fmt/format.h>
 
 #include <cerrno>
 #include <cstdlib>
 #include <cstring>
 #include <fcntl.h>
+#include <iterator>
 #include <optional>
 #include <poll.h>
 #include <sys/stat.h>
@@ -21,31 +23,45 @@ namespace {
 using cookie_found = base::result<std::string, std::string>;
 
 constexpr std::size_t cookie_bytes_max = 255; // OTP makes an atom of it
+constexpr std::size_t cookie_file_bytes_max = 64U << 10U;
 constexpr std::size_t created_chars = 20;
 
 cookie_found no_cookie(std::string why) { return {boost::system::in_place_error, std::move(why)}; }
 
-cookie_found check_text(std::string text, std::string const& source) {
-  while (!text.empty() && (text.back() == '\n' || text.back() == '\r' || text.back() == ' ')) text.pop_back();
+cookie_found check_size(std::string text, std::string const& source) {
   if (text.empty()) return no_cookie(fmt::format("the cookie in {} is empty; write one into it", source));
   if (text.size() > cookie_bytes_max)
     return no_cookie(fmt::format("the cookie in {} has {} characters; at most {} are allowed", source,
                                  text.size(), cookie_bytes_max));
+  return {boost::system::in_place_value, std::move(text)};
+}
+
+cookie_found check_text(std::string text, std::string const& source) {
+  while (!text.empty() && (text.back() == '\n' || text.back() == '\r' || text.back() == ' ')) text.pop_back();
   if (text.find('\n') != std::string::npos)
     return no_cookie(fmt::format("the cookie in {} has more than one line; leave only the cookie", source));
-  return {boost::system::in_place_value, std::move(text)};
+  return check_size(std::move(text), source);
+}
+
+// VMs read a .erlang.cookie too, and must find the same cookie in it.
+cookie_found cookie_in_file(std::string& bytes, std::string const& path) {
+  bool const is_otp_file = path.substr(path.rfind('/') + 1) == ".erlang.cookie";
+  auto cookie = is_otp_file ? base::parse_otp_cookie(bytes) : base::parse_cookie(bytes);
+  wipe(bytes);
+  if (!cookie)
+    return no_cookie(
+        fmt::format("the cookie file {} line {}: {}", path, cookie.error().line, cookie.error().cause));
+  return check_size(std::move(cookie->value), path);
 }
 
 // Nothing: there is no such file.
 std::optional<cookie_found> read_file_if_there(std::string const& path) {
-  auto text = read_secret_file(path, "cookie", cookie_bytes_max + 2); // a newline and a carriage return
-  if (text) return check_text(std::move(*text), path);
+  auto text = read_secret_file(path, "cookie", cookie_file_bytes_max);
+  if (text) return cookie_in_file(*text, path);
   using kind = file_problem::kind;
   switch (text.error().what) {
   case kind::missing: return std::nullopt;
   case kind::too_large:
-    return no_cookie(fmt::format("the cookie in {} has more than {} characters; at most {} are allowed", path,
-                                 cookie_bytes_max, cookie_bytes_max));
   case kind::unreadable: return no_cookie(fmt::format("the cookie file: {}", text.error().why));
   case kind::refused: break;
   }
@@ -94,6 +110,19 @@ cookie_found line_failed(std::string_view what) {
       fmt::format("the cookie is to be {}, but {}; write the cookie and a newline", line_source, what));
 }
 
+bool is_hex_line(std::string const& line) { return line.starts_with('\0'); }
+
+cookie_found cookie_in_line(std::string line) {
+  if (!is_hex_line(line)) return check_text(std::move(line), std::string(line_source));
+  std::string cookie;
+  try {
+    boost::algorithm::unhex(line.begin() + 1, line.end(), std::back_inserter(cookie));
+  } catch (boost::algorithm::hex_decode_error const&) {
+    return line_failed("it starts with a NUL byte and is not hexadecimal");
+  }
+  return check_size(std::move(cookie), std::string(line_source));
+}
+
 } // namespace
 
 // Byte by byte: what is read beyond the line could not be given back.
@@ -114,9 +143,10 @@ cookie_found read_cookie_line(int descriptor, std::chrono::milliseconds limit) {
     if (count < 0) return line_failed(fmt::format("it cannot be read ({})", std::strerror(errno)));
     if (count == 0 && text.empty()) return line_failed("it ended without one");
     if (count == 0) return line_failed("it ended before the end of that line");
-    if (c == '\n') return check_text(std::move(text), std::string(line_source));
+    if (c == '\n') return cookie_in_line(std::move(text));
     text.push_back(c);
-    if (text.size() > cookie_bytes_max + 1) // one more than allowed: a carriage return may stand there
+    // The extra byte is for a carriage return, or for the NUL byte before hexadecimal digits.
+    if (text.size() > cookie_bytes_max * (is_hex_line(text) ? 2 : 1) + 1)
       return no_cookie(fmt::format("the cookie in {} has more than {} characters; at most {} are allowed",
                                    line_source, cookie_bytes_max, cookie_bytes_max));
   }

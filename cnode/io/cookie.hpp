@@ -4,7 +4,8 @@
 // 0400 in the home directory when there is none. The cookie is never part of an error.
 //
 // `--cookie-file -` is the first line of standard input: how a program that starts this one hands the cookie
-// over, for what stands in arguments, environments and files can be read by others.
+// over, for what stands in arguments, environments and files can be read by others. A line that starts
+// with a NUL byte holds the cookie in hexadecimal, so that it can have any bytes.
 #pragma once
 
 #include "base/result.hpp"

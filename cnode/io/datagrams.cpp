@@ -142,40 +142,14 @@ asio::awaitable<base::result<ip::address, std::string>> look_up_own_address(std:
                   host, found.problem ? found.problem->text : "no address"));
 }
 
-namespace {
-
-using keys_result = base::result<std::vector<std::string>, std::string>;
-
-keys_result keys_in(std::string_view text, std::string const& path) {
-  using result = keys_result;
-  auto const refuse = [](std::string why) { return result(boost::system::in_place_error, std::move(why)); };
-  std::vector<std::string> keys;
-  for (std::size_t from = 0; from < text.size();) {
-    auto const to = std::min(text.find('\n', from), text.size());
-    auto line = text.substr(from, to - from);
-    from = to + 1;
-    while (line.ends_with('\r') || line.ends_with(' ')) line.remove_suffix(1);
-    if (line.empty() || line.starts_with('#')) continue;
-    if (line.size() < swim::envelope::key_bytes_min)
-      return refuse(fmt::format("a key in {} is too short; it has at least {} characters", path,
-                                swim::envelope::key_bytes_min));
-    keys.emplace_back(line);
-  }
-  if (keys.empty()) return refuse(fmt::format("there is no key in {}; write one a line", path));
-  if (keys.size() > swim::envelope::keys_max)
-    return refuse(fmt::format("there are {} keys in {}; at most {} can be used", keys.size(), path,
-                              swim::envelope::keys_max));
-  return result(boost::system::in_place_value, std::move(keys));
-}
-
-} // namespace
-
-keys_result read_keys(std::string const& path) {
+base::result<std::vector<std::string>, std::string> read_keys(std::string const& path) {
   auto text = read_secret_file(path, "key", key_file_bytes_max);
-  if (!text) return keys_result(boost::system::in_place_error, text.error().why);
-  auto found = keys_in(*text, path);
+  if (!text) return text.error().why;
+  auto keys = base::parse_keys(*text, swim::envelope::key_bytes_min, swim::envelope::keys_max);
   wipe(*text);
-  return found;
+  if (!keys) return fmt::format("{} line {}: {}", path, keys.error().line, keys.error().cause);
+  if (keys->empty()) return fmt::format("there is no key in {}; write one a line", path);
+  return std::move(*keys);
 }
 
 } // namespace remora::io

@@ -65,7 +65,7 @@ own_address(std::string const& given, asio::ip::address const& listen, std::stri
 asio::awaitable<base::result<asio::ip::address, std::string>> look_up_own_address(std::string host,
                                                                                   dns_options dns);
 
-// A key a line, of at least swim::envelope::key_bytes_min bytes; blank lines and those with a # are none.
+// Reads a key file by base::parse_keys(). Each key has at least swim::envelope::key_bytes_min bytes.
 base::result<std::vector<std::string>, std::string> read_keys(std::string const& path);
 
 } // namespace remora::io

@@ -2,6 +2,7 @@
 
 #include "base/check.hpp"
 #include "base/node_name.hpp"
+#include "base/own_name.hpp"
 #include "etf/reader.hpp"
 #include "face/views.hpp"
 #include "hosts/renewal.hpp"
@@ -237,6 +238,10 @@ bool runtime::parts::check() {
   if (options.name.size() > own_name_bytes_max) {
     fail(run_status::bad_name, fmt::format("the node name has {} bytes; at most {} are allowed",
                                            options.name.size(), own_name_bytes_max));
+    return false;
+  }
+  if (auto const why = base::find_wrong_in_own_name(options.name)) {
+    fail(run_status::bad_name, *why);
     return false;
   }
   if (!cookie_problem.empty()) {

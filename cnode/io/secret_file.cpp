@@ -5,6 +5,7 @@
 
 #include <cstdlib>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 namespace remora::io {
@@ -18,12 +19,24 @@ bool is_credential(std::string const& path) {
   return credentials != nullptr && *credentials == '/' && path.starts_with(std::string(credentials) + "/");
 }
 
+// Under fsGroup, Kubernetes mounts a Secret read-only, with mode 0440 and a group that it adds to the pod's processes.
+// Root's own group is what any file of root gets, so it shows no such intent unless the mount is read-only.
+bool is_shared_on_purpose(struct stat const& info, std::string const& path) {
+  if (info.st_gid != ::getegid() && ::group_member(info.st_gid) == 0) return false;
+  struct statvfs mount {};
+  return (info.st_uid == 0 && info.st_gid != 0) ||
+         (::statvfs(path.c_str(), &mount) == 0 && (mount.f_flag & ST_RDONLY) != 0);
+}
+
 // What is wrong with it, or nothing.
 std::string look(struct stat const& info, std::string const& path, std::string const& what) {
   bool const credential = is_credential(path);
-  if ((info.st_mode & (credential ? 07U : 077U)) != 0)
-    return fmt::format("the {} file {} can be read by others than its owner; `chmod 400 {}`", what, path,
-                       path);
+  unsigned const forbidden = credential ? 07U : is_shared_on_purpose(info, path) ? 037U : 077U;
+  if ((info.st_mode & forbidden) != 0)
+    return fmt::format(
+        "the {} file {} can be read by others than its owner; `chmod 400 {}`, or mount a Kubernetes "
+        "Secret with defaultMode 0440 and an fsGroup",
+        what, path, path);
   if (!credential && info.st_uid != ::geteuid() && info.st_uid != 0)
     return fmt::format(
         "the {} file {} belongs to the user {}, who could exchange it; it has to be this user's "
@@ -39,6 +52,19 @@ base::result<std::string, file_problem> read_secret_file(std::string const& path
   return read_text_file(
       path, bytes_max,
       {.check = [&](struct stat const& info) { return look(info, path, what); }, .wipes = true});
+}
+
+base::result<base::found_secret, std::string> read_one_secret(std::string const& path,
+                                                              std::string const& what) {
+  constexpr std::size_t file_bytes_max = 64U << 10U;
+  auto text = read_secret_file(path, what, file_bytes_max);
+  if (!text) return text.error().why;
+  auto secret = base::parse_secret(*text);
+  wipe(*text);
+  if (!secret) return fmt::format("{} line {}: {}", path, secret.error().line, secret.error().cause);
+  if (secret->value.empty())
+    return fmt::format("the {} file {} is empty or has only comments; write one into it", what, path);
+  return std::move(*secret);
 }
 
 void wipe(std::string& secret) {

@@ -3,9 +3,12 @@
 // read it. Links are followed, as OTP does with its cookie and as Kubernetes makes its secrets of them; what
 // counts is the file at their end. A pipe or a device under that name is not waited for.
 //
+// Its group may read it too where only an administrator can have arranged that, as Kubernetes does under fsGroup.
+//
 // What was read on the way is wiped.
 #pragma once
 
+#include "base/secret_text.hpp"
 #include "io/files.hpp"
 
 namespace remora::io {
@@ -13,6 +16,10 @@ namespace remora::io {
 // `what` is what it should hold, in an error: "cookie". The error is a sentence, and never has a byte of it.
 base::result<std::string, file_problem> read_secret_file(std::string const& path, std::string const& what,
                                                          std::size_t bytes_max);
+
+// Reads a file that holds one secret, by base::parse_secret(). A file without one is an error.
+base::result<base::found_secret, std::string> read_one_secret(std::string const& path,
+                                                              std::string const& what);
 
 void wipe(std::string& secret); // and empties it
 

@@ -45,6 +45,21 @@ std::optional<std::string> sync_folder(std::string const& dir) {
   return out;
 }
 
+// Syncs the folder and those above it on its file system, since `mkdir -p` may have made several.
+std::optional<std::string> sync_new_folder(std::string dir) {
+  struct stat here {};
+  if (::stat(dir.c_str(), &here) != 0) return problem("look at", dir);
+  if (auto why = sync_folder(dir)) return why;
+  for (struct stat above{};; here = above) {
+    dir += "/..";
+    if (::stat(dir.c_str(), &above) != 0 || above.st_dev != here.st_dev || above.st_ino == here.st_ino) break;
+    // This user cannot have made an entry in a folder that it may not change, and cannot sync one that it may not read.
+    if (::faccessat(AT_FDCWD, dir.c_str(), R_OK | W_OK, AT_EACCESS) != 0) break;
+    if (auto why = sync_folder(dir)) return why;
+  }
+  return std::nullopt;
+}
+
 // A write that hung may go on when its node is over, and another one of this program has its name: it does not put its
 // file in the place of a newer one.
 std::optional<std::string> replace(std::string const& path, std::string const& bytes,
@@ -73,8 +88,11 @@ state_files::content read_now(std::string const& path) {
         fmt::format("others may write into the folder {}: give it to this user, and `chmod go-w` it", dir));
   auto found = read_text_file(path, bytes_max);
   if (found) return result(boost::system::in_place_value, std::move(*found));
-  if (found.error().what == file_problem::kind::missing)
+  if (found.error().what == file_problem::kind::missing) {
+    // The folder may be new, whoever made it. A crash that lost it would let this node vote twice in one term.
+    if (auto why = sync_new_folder(dir)) return refuse(std::move(*why));
     return result(boost::system::in_place_value, std::nullopt);
+  }
   // What is larger than any state is none: its checksum says so.
   if (found.error().what == file_problem::kind::too_large)
     return result(boost::system::in_place_value, std::string());

@@ -236,16 +236,16 @@ base::result<std::string, std::string> read_access_token(std::string const& path
   auto const wrong = [](std::string why) {
     return token_read(boost::system::in_place_error, std::move(why));
   };
-  auto text = read_secret_file(path, "token", access::token_bytes_max + 1); // and the end of its line
-  if (!text) return wrong(text.error().why);
-  while (text->ends_with('\n') || text->ends_with('\r')) text->pop_back();
+  auto found = read_one_secret(path, "token");
+  if (!found) return wrong(found.error());
+  auto* const text = &found->value;
   bool const word = std::all_of(text->begin(), text->end(), [](char c) { return c > ' ' && c < '\x7f'; });
   if (word && text->size() >= access::token_bytes_min && text->size() <= access::token_bytes_max)
     return token_read(boost::system::in_place_value, std::move(*text));
   wipe(*text);
   return wrong(fmt::format(
-      "the token in {} has to be one word of {} to {} characters; `openssl rand -hex 32` makes one", path,
-      access::token_bytes_min, access::token_bytes_max));
+      "{} line {}: the token has to be one word of {} to {} characters; `openssl rand -hex 32` makes one",
+      path, found->line, access::token_bytes_min, access::token_bytes_max));
 }
 
 } // namespace remora::io

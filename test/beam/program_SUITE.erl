@@ -6,7 +6,8 @@
 -include_lib("kernel/include/file.hrl").
 
 cases() ->
-    [ping, visitors_have_few_names, names, nodes, status, status_in_a_terminal, call, call_arguments, json_of_every_command,
+    [ping, visitors_have_few_names, names, nodes, status, status_in_a_terminal, call, call_out_of_memory, times_with_units,
+     call_arguments, json_of_every_command,
      no_such_node, no_such_function, wrong_arguments, says_what_is_wrong, client_with_wrong_cookie, node_with_wrong_cookie,
      no_epmd, mute_epmd, global_names, name_taken, address_in_use, no_such_address, wrong_names,
      a_service_is_killed, leaves_on_sigterm, leaves_on_sigint, leaves_at_once, leaves_when_told_twice, leaves_when_told_until_the_end,
@@ -14,7 +15,7 @@ cases() ->
      tells_its_service_manager,
      config_file, config_mistakes, command_line_wins,
      cookie_is_created, cookie_in_xdg_place, cookie_order, cookie_file_mistakes, cookie_behind_a_link, cookie_of_somebody_else,
-     cookie_of_systemd, cookie_is_never_told,
+     cookie_file_as_otp, own_name_as_otp, cookie_of_systemd, cookie_is_never_told,
      ready_is_the_only_line, json_logs, term_logs, full_disk, closed_output, log_reader_stops, strangers_have_few_lines, names_that_forge,
      silent_name_server, keeps_its_memory_private, version_and_help].
 
@@ -430,6 +431,53 @@ config_file(Config) ->
     connect(peer(1, Config), Remora),
     ?assert(lists:member('configured@127.0.0.1', rcall(peer(1, Config), erlang, nodes, [hidden]))),
     ?assertEqual(0, remora_ct:stop(Remora)).
+
+%% Memory runs out while the answer is received under the smallest limit, and while it is printed under the largest.
+call_out_of_memory(Config) ->
+    [?assertMatch({1, [], ["remora: out of memory" ++ _]},
+                  shell(Config, "ulimit -v " ++ Limit ++ "; exec \"$0\" call --timeout 1m " ++ peer_text(Config)
+                                ++ " binary copy '<<200>>' 40000000"))
+     || Limit <- ["60000", "150000", "220000"]].
+
+times_with_units(Config) ->
+    Node = peer_text(Config),
+    ?assertMatch({0, [_], []}, client(Config, ["ping", "--timeout", "30000ms", Node])),
+    ?assertMatch({0, [_], ["remora: warning: --timeout 5000 means 5000 seconds" ++ _]},
+                 client(Config, ["ping", "--timeout", "5000", Node])),
+    ?assertMatch({2, [], [_]}, client(Config, ["drain", "--within", "2d", Node])),
+    %% The node has no name, so it stops after the warnings.
+    File = file(Config, "times.toml", "[membership]\ninterval = 1000\n"),
+    {2, [], Warned} = client(Config, ["run", "--config", File]),
+    match(Warned, "times.toml line 2: interval 1000 means 1000 seconds"),
+    {2, [], [Overridden]} = client(Config, ["run", "--config", File, "--membership-interval", "1s"]),
+    match([Overridden], "give the node one name").
+
+%% remora accepts the file if erl does, and then has the same cookie.
+cookie_file_as_otp(Config) ->
+    [begin
+         Home = home(Config),
+         cookie_file(filename:join(Home, ".erlang.cookie"), Bytes),
+         %% The VM's exit code is 10 plus that of the ping, or 1 if it does not start.
+         Ping = "halt(10 + list_to_integer(lists:last(string:lexemes(os:cmd(\"" ++ bin()
+                ++ " ping \" ++ atom_to_list(node()) ++ \"; echo $?\"), \"\\n\")))).",
+         case erl(Config, text(remora_ct:unique("vm")) ++ "@127.0.0.1", Ping, env_at(Home)) of
+             1 -> ?assertMatch({_, {2, [], [_]}}, {Bytes, client(Config, ["ping", "x@127.0.0.1"], env_at(Home))});
+             Code -> ?assertEqual({Bytes, 10}, {Bytes, Code})
+         end
+     end || Bytes <- [<<"a\r\n">>, <<" a b \n \n">>, <<"'a'">>, <<"a\t\n">>, <<"\na">>, <<"# c\na">>, <<"a", 16#e9>>,
+                      <<16#ef, 16#bb, 16#bf, "a">>, <<16#ff, 16#fe, "a", 0>>]].
+
+own_name_as_otp(Config) ->
+    [begin
+         ?assertEqual(1, erl(Config, Name, "halt().", env_at(home(Config)))),
+         {2, [], Lines} = client(Config, ["run", "--name", Name]),
+         match(Lines, "not a valid node name; OTP allows only")
+     end || Name <- ["my.app@127.0.0.1", "a+b@127.0.0.1"]].
+
+erl(Config, Name, Expression, Env) ->
+    Arguments = ["+S1", "-noinput", "-name", Name, "-kernel", "inet_dist_use_interface", "{127,0,0,1}", "-eval", Expression],
+    Quiet = [{"ERL_CRASH_DUMP_SECONDS", "0"} | Env],
+    element(1, finished(remora_ct:start_program(os:find_executable("erl"), Arguments, env(Config, Quiet), log(Config)))).
 
 config_mistakes(Config) ->
     [begin

@@ -9,7 +9,7 @@ cases() ->
     [start_order, one_per_vm, options_reach_the_program, wrong_options, starts_again, in_a_supervisor,
      not_distributed, binary_not_found, binary_not_executable, binary_of_a_former_place, a_reused_number, without_proc, wrong_version, never_ready, no_epmd, name_taken,
      address_in_use, usage, ends_before_ready, ends_before_the_cookie, managed_elsewhere, managed_elsewhere_and_drained, cookie_mismatch, no_companion_there, connection_ends_at_once,
-     cookie_is_hidden, cookie_file, versions_agree,
+     cookie_is_hidden, cookie_byte_for_byte, cookie_file, versions_agree,
      log_lines, warnings_are_seen_by_default, long_and_broken_lines, output_in_any_pieces, output_that_breaks_off,
      vm_that_cannot_dial, killed_and_back, connected_anew, partitions_spare_it, restarts_are_limited, vm_death, vm_stop, vm_stop_drains,
      stops_are_quiet, frozen, frozen_and_full, out_of_reach].
@@ -416,6 +416,19 @@ cookie_is_hidden(Config) ->
     rcall(Vm, shimnode, release_logs, []).
 
 shown(Term) -> unicode:characters_to_binary(io_lib:format("~tp ~tw", [Term, Term])).
+
+%% The start succeeds only after a handshake between the VM and its companion.
+cookie_byte_for_byte(Config) ->
+    Vm = vm(Config),
+    Usual = rcall(Vm, erlang, get_cookie, []),
+    try
+        [begin
+             true = rcall(Vm, erlang, set_cookie, [list_to_atom(Cookie)]),
+             shim_ct:with(Vm, #{}, fun() -> ok end)
+         end || Cookie <- [" spaces ", " ", "return\r", "two\nlines", [$c, 16#e9, 16#ff], lists:seq(0, 254)]]
+    after
+        rcall(Vm, erlang, set_cookie, [Usual])
+    end.
 
 cookie_file(Config) ->
     Vm = vm(Config),

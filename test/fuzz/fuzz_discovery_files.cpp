@@ -21,7 +21,8 @@ void check_shape(discovery::file_content const& got, std::string_view text, std:
   if (!got.wrong) return;
   must(got.wrong->starts_with("line ") && got.wrong->size() < 200, "what is wrong has a line, and is short");
   auto const line = std::stoul(got.wrong->substr(5));
-  auto const lines = 1 + static_cast<std::size_t>(std::count(text.begin(), text.end(), '\n'));
+  auto const lines = 1 + static_cast<std::size_t>(
+                             std::ranges::count_if(text, [](char c) { return c == '\n' || c == '\r'; }));
   must(line >= 1 && line <= lines, "the line is one of the file");
 }
 
@@ -49,7 +50,7 @@ extern "C" int LLVMFuzzerTestOneInput(std::uint8_t const* data, std::size_t size
   written = "#\n";
   for (auto const& node : nodes.entries) {
     must(discovery::is_node_name(node), "a node has a name");
-    written += node + "\n";
+    written += "'" + node + "'\n";
   }
   check_again(nodes, written, discovery::read_node_file);
   return 0;

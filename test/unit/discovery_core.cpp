@@ -634,6 +634,16 @@ TEST_CASE("discovery: a node file is watched; a change is taken at once") {
   CHECK(p.answer(6, failed{cause::no_file, "/n: no such file"}).size() == 2);
 }
 
+TEST_CASE("discovery: a node file with one bad line has answered, and the line is reported") {
+  options o = custom_only();
+  o.sources = {node_file{"/n"}};
+  paper p(o);
+  p.start();
+  p.answer(2, text{"our nodes\nb@h"});
+  CHECK(p.c.status().sources[0].answered);
+  CHECK(p.c.status().sources[0].trouble.has_value());
+}
+
 TEST_CASE("discovery: a watch that cannot be set up is tried again each round") {
   options o = custom_only();
   o.sources = {node_file{"/n"}};

@@ -62,6 +62,14 @@ TEST_CASE("cookie: the first line, and not a byte behind it") {
   CHECK(outcome(std::string(255, 'x') + "\r\n") == "cookie " + std::string(255, 'x'));
 }
 
+TEST_CASE("cookie: a line in hexadecimal carries any bytes") {
+  std::string const mark(1, '\0');
+  CHECK(outcome(mark + "200AE90D20\n") == "cookie  \n\xe9\r ");
+  CHECK(outcome(mark + std::string(510, '7') + "\n") == "cookie " + std::string(255, 'w'));
+  CHECK(outcome(mark + std::string(512, '7') + "\n").ends_with("at most 255 are allowed"));
+  CHECK(outcome(mark + "777\n").find("not hexadecimal") != std::string::npos);
+}
+
 TEST_CASE("cookie: a line that is none says what to do, and never what it was") {
   CHECK(outcome("\n") == "the cookie in the first line of standard input is empty; write one into it");
   auto const ended =

@@ -149,9 +149,18 @@ open(Path, Node, Options) ->
     #state{port = Port, process = remora_process:of_port(Port), node = Node}.
 
 give_cookie(#state{port = Port, node = Node}, Options) ->
-    Cookie = [[atom_to_binary(erlang:get_cookie(Node), latin1), $\n] || remora_options:wants_cookie(Options)],
+    Cookie = [cookie_line(erlang:get_cookie(Node)) || remora_options:wants_cookie(Options)],
     remora_process:tell_port(Port, [Cookie, "app-node ", atom_to_binary(node()), $\n]),
     ok.
+
+%% The program trims a plain line, so a cookie with spaces or control characters travels as a NUL byte and hexadecimal.
+-spec cookie_line(atom()) -> iodata().
+cookie_line(Cookie) ->
+    Bytes = atom_to_binary(Cookie, latin1),
+    case [Byte || <<Byte>> <= Bytes, Byte =< $\s] of
+        [] -> [Bytes, $\n];
+        _ -> [0, binary:encode_hex(Bytes), $\n]
+    end.
 
 await_ready(#state{port = Port} = State, Deadline) ->
     receive
