@@ -417,17 +417,17 @@ cookie_is_hidden(Config) ->
 
 shown(Term) -> unicode:characters_to_binary(io_lib:format("~tp ~tw", [Term, Term])).
 
-%% The start succeeds only after a handshake between the VM and its companion.
+%% The start succeeds only after a handshake between the VM and its companion. The VM is a new one, because the
+%% suite's VMs are connected to each other and would refuse a companion with another cookie.
 cookie_byte_for_byte(Config) ->
-    Vm = vm(Config),
-    Usual = rcall(Vm, erlang, get_cookie, []),
+    Vm = shim_ct:start_vm(Config, "cookies", shim_ct:peer_opts(?MODULE)),
     try
         [begin
              true = rcall(Vm, erlang, set_cookie, [list_to_atom(Cookie)]),
              shim_ct:with(Vm, #{}, fun() -> ok end)
          end || Cookie <- [" spaces ", " ", "return\r", "two\nlines", [$c, 16#e9, 16#ff], lists:seq(0, 254)]]
     after
-        rcall(Vm, erlang, set_cookie, [Usual])
+        remora_ct:stop(Vm)
     end.
 
 cookie_file(Config) ->
