@@ -143,7 +143,7 @@ std::string_view without_comment(std::string_view line) {
   for (std::size_t i = 0; i < line.size(); ++i)
     if ((line[i] == '#' || line[i] == '%') &&
         (i == 0 || is_space(line[i - 1]) ||
-         std::string_view(".,;]'\"").find(line[i - 1]) != std::string_view::npos))
+         std::string_view(".,;[]'\"").find(line[i - 1]) != std::string_view::npos))
       return line.substr(0, i);
   return line;
 }
@@ -166,7 +166,7 @@ std::string_view bare_name(std::string_view item) {
 // Stricter than is_node_name(), because punctuation here is a mistake that would otherwise be dialled forever.
 std::optional<std::string_view> find_wrong_in_listed_name(std::string_view name) {
   if (!is_node_name(name)) return "it is not a valid node name (name@host)";
-  if (name.find_first_of("'\"`[]{}()<>=|$\\") != std::string_view::npos || name.starts_with(':'))
+  if (name.find_first_of("'\"`[]{}()<>=|$\\") != std::string_view::npos || name.find_first_of(":#%") == 0)
     return "the node name has a stray quote, bracket or other punctuation";
   for (auto rest = name; !rest.empty();) {
     auto const c = base::first_code_point(rest);

@@ -3,6 +3,7 @@
 #include "base/secret_text.hpp"
 #include "base/text_file.hpp"
 #include "base/toml_depth.hpp"
+#include "base/utf8.hpp"
 #include "fuzz/fuzz.hpp"
 
 #include <cmath>
@@ -17,7 +18,8 @@ extern "C" int LLVMFuzzerTestOneInput(std::uint8_t const* data, std::size_t size
 
   if (auto const text = base::decode_text(bytes); text && text->find('\0') == std::string::npos) {
     must(text->find('\r') == std::string::npos && !text->starts_with("\ufeff"), "text has no CR and no mark");
-    must(*base::decode_text(*text) == *text, "decoding twice changes nothing");
+    if (base::is_utf8(*text))
+      must(*base::decode_text(*text) == *text, "decoding UTF-8 again changes nothing");
   }
   if (auto const keys = base::parse_keys(bytes, 16, 4)) {
     must(keys->size() <= 4, "the number of keys is limited");

@@ -18,7 +18,7 @@ TEST_CASE("node list: every saved form gives the nodes of the clean file") {
   forms.insert(forms.end(),
                {"% ours\n'a@10.0.0.1'. % first\n'b@fd00::1'.%second\n", "a@10.0.0.1,\nb@fd00::1,\n",
                 "; c@h\n// d@h\na@10.0.0.1; b@fd00::1", "['a@10.0.0.1', 'b@fd00::1'].",
-                "[\n  \"a@10.0.0.1\",\n  \"b@fd00::1\"\n]\n", R"([:"a@10.0.0.1", :"b@fd00::1"])",
+                "[#c@h\n  \"a@10.0.0.1\",\n  \"b@fd00::1\"\n]\n", R"([:"a@10.0.0.1", :"b@fd00::1"])",
                 "- a@10.0.0.1\n- \"b@fd00::1\"\n", "a@10.0.0.1.\nb@fd00::1.\n",
                 "\u2018a@10.0.0.1\u2019\u00a0\n\u200b\u201cb@fd00::1\u201d\n",
                 "# caf\xe9\na@10.0.0.1\nb@fd00::1"});
