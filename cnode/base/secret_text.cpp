@@ -42,6 +42,19 @@ std::string_view value_in(std::string_view line) {
   return quoted ? word.substr(1, word.size() - 2) : word;
 }
 
+// Colour codes or NUL padding would make a text file pass for binary, and its comments for a part of the secret.
+std::optional<text_error> find_damaged_line(std::vector<text_line> const& lines) {
+  for (auto const& line : lines) {
+    if (line.text.find("\x1b[") != std::string_view::npos)
+      return text_error{line.number, "there is a terminal escape sequence; save the file without colours"};
+    auto const unpadded = without_trailing(line.text, std::string_view("\r\0", 2));
+    if (unpadded.size() < line.text.size() && line.text.find('\0') != std::string_view::npos &&
+        !has_binary_bytes(unpadded) && (lines.size() > 1 || !unpadded.empty()))
+      return text_error{line.number, "the line ends with a NUL byte; remove it"};
+  }
+  return std::nullopt;
+}
+
 // The decoded lines of a file, which are wiped when it goes out of scope.
 class secret_lines {
 public:
@@ -53,11 +66,7 @@ public:
     if (!decoded_ && wide) error = decoded_.error();
     if (!decoded_ || (marked && !wide)) return;
     all = lines_of(*decoded_);
-    // Colour codes would make a text file pass for binary, and its comments for keys.
-    bool const utf8 = is_utf8(*decoded_);
-    for (auto const& line : all)
-      if (!error && line.text.find("\x1b[") != std::string_view::npos && utf8)
-        error = text_error{line.number, "there is a terminal escape sequence; save the file without colours"};
+    if (is_utf8(*decoded_)) error = find_damaged_line(all);
     std::ranges::copy_if(all, std::back_inserter(values),
                          [](auto const& line) { return !is_comment(line.text); });
     is_text = wide || (!has_binary_bytes(*decoded_) &&

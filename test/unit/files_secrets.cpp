@@ -110,6 +110,7 @@ TEST_CASE("secret files: an error has the file, the line and the cause") {
     CHECK(read("\xff\xfe" + test::widened(word, 0, 1) + "x") ==
           "FILE line 1: invalid UTF-16; save the file as UTF-8");
     CHECK(read("\x1b[32m# our key\x1b[0m\n"s + word).starts_with("FILE line 1: there is a terminal escape"));
+    CHECK(read("# our key\0\n"s + word) == "FILE line 1: the line ends with a NUL byte; remove it");
     CHECK(read(std::string(65'537, 'x')) == "FILE is larger than 65536 bytes");
   }
 }
