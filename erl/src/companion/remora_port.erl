@@ -179,7 +179,7 @@ open(Path, Node, Options) ->
     #state{port = Port, process = remora_process:of_port(Port), node = Node}.
 
 give_cookie(#state{port = Port, node = Node}, Options) ->
-    Cookie = [[atom_to_binary(erlang:get_cookie(Node), latin1), $\n] || remora_options:wants_cookie(Options)],
+    Cookie = [cookie_line(erlang:get_cookie(Node)) || remora_options:wants_cookie(Options)],
     Tls = [remora_vm_tls:handover() || remora_vm_tls:is_used()],
     {Settings, _} = remora_vm_settings:follow(new),
     remora_process:tell_port(Port, [Tls, Cookie, "app-node ", atom_to_binary(node()), $\n, Settings]),
@@ -190,6 +190,15 @@ follow(#state{port = Port, followed = Before} = State) ->
     Line =:= [] orelse remora_process:tell_port(Port, Line),
     _ = erlang:send_after(?FOLLOW_MS, self(), follow),
     State#state{followed = Now}.
+
+%% The program trims a plain line, so a cookie with spaces or control characters travels as a NUL byte and hexadecimal.
+-spec cookie_line(atom()) -> iodata().
+cookie_line(Cookie) ->
+    Bytes = atom_to_binary(Cookie, latin1),
+    case [Byte || <<Byte>> <= Bytes, Byte =< $\s] of
+        [] -> [Bytes, $\n];
+        _ -> [0, binary:encode_hex(Bytes), $\n]
+    end.
 
 await_ready(#state{port = Port} = State, Deadline) ->
     receive
