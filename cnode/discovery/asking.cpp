@@ -19,6 +19,7 @@ asking::asking(source what, std::size_t slot, context about, options const& o)
                                                         .members_max = o.limit.members_max,
                                                         .packet_bytes_max = o.limit.packet_bytes_max},
                                        about_.crypto, about_.seed);
+  if (auto const* const k = std::get_if<kubernetes>(&what_)) kubernetes_.emplace(*k);
 }
 
 void asking::begin(question_id& last_id, base::time_point now, options const& o, effects& out) {
@@ -26,6 +27,9 @@ void asking::begin(question_id& last_id, base::time_point now, options const& o,
   nodes_.clear();
   kept_.clear();
   troubles_.clear();
+  warning_.reset();
+  keeps_connected_ = leaves_out_unready(what_);
+  if (kubernetes_) kubernetes_->begin_round();
   if (auto const* const list = std::get_if<node_list>(&what_)) nodes_ = list->nodes;
   ask_all(questions_of(what_, about_.own_node), last_id, now, o, out);
 }
@@ -45,7 +49,12 @@ bool asking::answered(question_id id, answer const& said, question_id& last_id, 
   if (found == open_.end()) return false;
   auto const asked = std::move(found->second.asked);
   open_.erase(found);
-  auto p = read(what_, asked, said, about_.own_node, o.limit);
+  auto p = kubernetes_ ? kubernetes_->read(asked, said, about_.own_node, o.limit)
+                       : read(what_, asked, said, about_.own_node, o.limit);
+  if (p.trouble && p.trouble->retry_after)
+    held_until_ = now + std::clamp(*p.trouble->retry_after, retry_after_min, retry_after_max);
+  if (p.warning) warning_ = std::move(p.warning);
+  keeps_connected_ = keeps_connected_ || p.keeps_connected;
   nodes_.insert(nodes_.end(), std::make_move_iterator(p.nodes.begin()),
                 std::make_move_iterator(p.nodes.end()));
   kept_.insert(kept_.end(), std::make_move_iterator(p.kept.begin()), std::make_move_iterator(p.kept.end()));
@@ -68,16 +77,24 @@ bool asking::tick(question_id& last_id, base::time_point now, options const& o, 
 }
 
 std::optional<base::time_point> asking::next_deadline() const {
-  std::optional<base::time_point> out;
+  auto out = held_until_; // No question is open meanwhile.
   if (!open_.empty()) out = open_.begin()->second.until;
   if (auto const* const g = group()) out = base::earliest(out, g->next_deadline());
   return out;
 }
 
+bool asking::release_if_due(base::time_point now) {
+  if (!held_until_ || now < *held_until_) return false;
+  held_until_.reset();
+  return true;
+}
+
 asking::listing asking::take() {
   listing out{.nodes = std::exchange(nodes_, {}),
               .kept = std::exchange(kept_, {}),
-              .trouble = trouble_of(what_, about_.own_node, std::exchange(troubles_, {}))};
+              .trouble = trouble_of(what_, about_.own_node, std::exchange(troubles_, {})),
+              .warning = std::exchange(warning_, {}),
+              .keeps_connected = keeps_connected_};
   std::sort(out.nodes.begin(), out.nodes.end());
   out.nodes.erase(std::unique(out.nodes.begin(), out.nodes.end()), out.nodes.end());
   return out;
@@ -88,10 +105,20 @@ void asking::stand(question_id& last_id, effects& out) {
     standing_trouble_.reset(); // it has lasted since the last round
     return;
   }
-  auto q = standing_question_of(what_);
-  if (!q) return;
+  standing_question_ = kubernetes_ ? kubernetes_->watch() : standing_question_of(what_);
+  if (!standing_question_) return;
   standing_ = ++last_id;
-  out.emplace_back(ask{standing_, std::move(*q)});
+  out.emplace_back(ask{standing_, *standing_question_});
+}
+
+void asking::hold_standing(base::duration retry_after, base::time_point now) {
+  standing_held_until_ = now + std::min(retry_after, retry_after_max);
+}
+
+bool asking::close_outdated_watch(effects& out) {
+  if (!kubernetes_ || kubernetes_->watch() == standing_question_) return false;
+  if (standing_ != 0) out.emplace_back(forget{std::exchange(standing_, 0)});
+  return true;
 }
 
 void asking::standing_failed(failed why) {

@@ -4,8 +4,10 @@
 
 #include "base/time.hpp"
 #include "discovery/gossip.hpp"
+#include "discovery/kubernetes.hpp"
 #include "discovery/types.hpp"
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -18,6 +20,9 @@ namespace remora::discovery {
 
 class asking {
 public:
+  static constexpr base::duration retry_after_min = std::chrono::seconds(1);
+  static constexpr base::duration retry_after_max = std::chrono::minutes(10);
+
   struct context {
     std::string own_node;
     std::uint64_t boot_id = 0;
@@ -44,10 +49,16 @@ public:
   bool tick(question_id& last_id, base::time_point now, options const& o, effects& out);
   std::optional<base::time_point> next_deadline() const;
 
+  // A server has sent Retry-After. Until then the source is not asked, and its trouble stays.
+  bool is_held() const { return held_until_.has_value(); }
+  bool release_if_due(base::time_point now); // True once, when that time is over.
+
   struct listing {
     std::vector<std::string> nodes; // sorted, each once
     std::vector<std::string> kept;  // as they came: if they are listed, they stay
     std::optional<failed> trouble;  // none: the listing is complete
+    std::optional<failed> warning{};
+    bool keeps_connected = false; // No connected node is missing from it.
   };
   listing take();
 
@@ -55,6 +66,9 @@ public:
   void stand(question_id& last_id, effects& out);
   void standing_failed(failed why);
   std::optional<failed> const& standing_trouble() const { return standing_trouble_; }
+  void hold_standing(base::duration retry_after, base::time_point now);
+  bool may_stand(base::time_point now) const { return !is_held() && now >= standing_held_until_; }
+  bool close_outdated_watch(effects& out); // True if another resource is to be watched now.
   question_id standing() const { return standing_; }
   gossip* group() { return standing_ != 0 ? gossip_.get() : nullptr; }
   gossip const* group() const { return standing_ != 0 ? gossip_.get() : nullptr; }
@@ -65,6 +79,7 @@ public:
   // For the status and the news, kept by the core.
   bool has_answered = false;
   std::optional<failure> trouble{};
+  std::optional<failure> warning{};
   std::uint64_t answers = 0; // complete or not
 
 private:
@@ -84,8 +99,14 @@ private:
   std::vector<std::string> nodes_;
   std::vector<std::string> kept_;
   std::vector<failed> troubles_;
+  std::optional<failed> warning_;
+  bool keeps_connected_ = false;
+  std::optional<base::time_point> held_until_;
+  std::optional<kubernetes_requests> kubernetes_;
 
   question_id standing_ = 0; // none
+  std::optional<question> standing_question_;
+  base::time_point standing_held_until_ = base::time_point::min();
   std::optional<failed> standing_trouble_;
   std::unique_ptr<gossip> gossip_;
 };

@@ -10,6 +10,7 @@
 #include "base/random.hpp"
 #include "discovery/asking.hpp"
 #include "discovery/dialler.hpp"
+#include "discovery/lookup.hpp"
 #include "discovery/node_name.hpp"
 #include "discovery/nodes.hpp"
 
@@ -103,11 +104,13 @@ private:
   void begin_asking(asking& s); // and what stands
   void stand(asking& s);
   void ask_source(asking& s);
+  void ask_between_polls(asking& s);
   void take_listing(asking& s);
   std::optional<failed> list(asking& s, std::vector<std::string> const& nodes);
   bool allowed(std::string const& name) const;
   void unlisted(known_node& n);
   void set_trouble(asking& s, std::optional<failed> const& trouble);
+  void set_warning(asking& s, std::optional<failed> const& warning);
   void standing_failed(asking& s, answer const& said);
   void announce(asking& s);
   void expire(asking& s);
@@ -261,7 +264,7 @@ void core::machine::begin_asking(asking& s) {
 }
 
 void core::machine::stand(asking& s) {
-  s.stand(last_id_, *out_);
+  if (s.may_stand(now_)) s.stand(last_id_, *out_);
   if (s.group() != nullptr) announce(s);
 }
 
@@ -362,6 +365,7 @@ void core::machine::ask_source(asking& s) {
     s.has_answered = true;
     return set_trouble(s, s.standing_trouble());
   }
+  if (s.is_held()) return;
   s.begin(last_id_, now_, o_, *out_);
   if (!s.open()) take_listing(s);
 }
@@ -372,14 +376,18 @@ void core::machine::take_listing(asking& s) {
   ++s.answers;
   auto too_many = list(s, l.nodes);
   for (auto const& name : l.kept) nodes_.keep(s.slot(), name, s.answers);
-  if (leaves_out_unready(s.what())) nodes_.keep_connected(s.slot(), s.answers);
+  if (l.keeps_connected) nodes_.keep_connected(s.slot(), s.answers);
   if (!l.trouble) l.trouble = std::move(too_many);
   if (!l.trouble) {
     s.has_answered = true;
     if (!l.nodes.empty() || !l.kept.empty())
       for (auto* const n : nodes_.miss(s.slot(), s.answers, o_.grace)) unlisted(*n);
   }
+  // Some name servers fail for one family only. As for glibc, the addresses of the other are an answer.
+  if (!l.nodes.empty() && asks_for_both_families(s.what(), self_.node)) s.has_answered = true;
   set_trouble(s, l.trouble);
+  set_warning(s, l.warning);
+  if (s.close_outdated_watch(*out_)) stand(s);
   if (s.wants_again()) ask_source(s);
 }
 
@@ -416,6 +424,12 @@ void core::machine::set_trouble(asking& s, std::optional<failed> const& trouble)
   if (s.trouble) say(source_failed{*s.trouble});
 }
 
+void core::machine::set_warning(asking& s, std::optional<failed> const& warning) {
+  std::optional<failure> fresh;
+  if (warning) fresh = failure{s.label(), warning->why, warning->text};
+  if (std::exchange(s.warning, fresh) != fresh && fresh) say(source_failed{*fresh, true});
+}
+
 void core::machine::on(answered const& e) {
   if (auto* const s = find_source(e.id, false)) {
     if (s->answered(e.id, e.what, last_id_, now_, o_, *out_)) take_listing(*s);
@@ -430,15 +444,20 @@ void core::machine::standing_failed(asking& s, answer const& said) {
   s.standing_failed(f != nullptr ? *f : failed{cause::bad_answer, "it has ended"});
   if (s.standing_trouble() && std::holds_alternative<multicast>(s.what()))
     set_trouble(s, s.standing_trouble());
+  if (f != nullptr && f->retry_after) s.hold_standing(*f->retry_after, now_);
   next_stand_ = now_ + standing_pause;
 }
 
 void core::machine::on(changed const& e) {
   auto* const s = find_source(e.watch, true);
-  if (s == nullptr || state_ != state::running) return;
-  if (s->open()) return s->begin_again_after(); // it may have been read before it changed
+  if (s != nullptr) ask_between_polls(*s);
+}
+
+void core::machine::ask_between_polls(asking& s) {
+  if (state_ != state::running || s.is_held()) return;
+  if (s.open()) return s.begin_again_after(); // it may have been read before it changed
   if (round_.at == stage::none) return begin_round(false);
-  ask_source(*s);
+  ask_source(s);
   if (round_.at == stage::dialling) next_round_ = true; // which says what came of it
 }
 
@@ -498,6 +517,7 @@ void core::machine::on(tick const& e) {
   dialler_.tick(now_, *out_);
   for (auto const& s : sources_) {
     if (s->tick(last_id_, now_, o_, *out_)) take_listing(*s);
+    if (s->release_if_due(now_)) ask_between_polls(*s);
     if (s->group() == nullptr) continue;
     if (state_ == state::running && s->group()->is_deaf(now_)) { // its interface is another one now
       s->close(*out_);
@@ -510,8 +530,10 @@ void core::machine::on(tick const& e) {
     begin_round(false);
   if (state_ == state::running && next_stand_ && now_ >= *next_stand_) {
     next_stand_.reset();
-    for (auto const& s : sources_)
+    for (auto const& s : sources_) {
       if (s->standing() == 0) stand(*s);
+      if (!s->may_stand(now_)) next_stand_ = now_ + standing_pause;
+    }
   }
 }
 
@@ -561,7 +583,7 @@ discovery::status core::machine::status() const {
     out.sources.push_back({.source = s->label(),
                            .nodes = nodes_.count_of(s->slot()),
                            .answered = s->has_answered,
-                           .trouble = s->trouble});
+                           .trouble = s->trouble ? s->trouble : s->warning});
   for (auto const& [name, n] : nodes_.all()) {
     if (!n.listed()) continue;
     node_status one{.node = name};

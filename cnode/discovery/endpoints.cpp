@@ -11,6 +11,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <functional>
+#include <set>
 
 namespace remora::discovery {
 
@@ -18,7 +20,7 @@ namespace {
 
 namespace json = boost::json;
 
-constexpr std::size_t depth_max = 32;    // these documents are seven deep
+constexpr std::size_t depth_max = 32;    // the managed fields of a pod are about half as deep
 constexpr std::size_t message_max = 200; // characters of the server's own words
 
 std::string encoded(std::string_view text) {
@@ -37,6 +39,11 @@ std::string encoded(std::string_view text) {
 json::value const* member(json::value const& of, std::string_view name) {
   auto const* const object = of.if_object();
   return object != nullptr ? object->if_contains(name) : nullptr;
+}
+
+json::value const* member(json::value const& of, std::string_view outer, std::string_view inner) {
+  auto const* const found = member(of, outer);
+  return found != nullptr ? member(*found, inner) : nullptr;
 }
 
 std::string_view text_of(json::value const* v) {
@@ -72,40 +79,60 @@ public:
 
   endpoints read(json::value const& document) {
     auto const kind = text_of(member(document, "kind"));
-    if (of_.slices && kind == "EndpointSliceList")
-      slices(document);
-    else if (!of_.slices && kind == "Endpoints")
+    std::string_view const wanted = of_.pods ? "PodList" : of_.slices ? "EndpointSliceList" : "EndpointsList";
+    if (kind == wanted)
+      list(document);
+    else if (kind == "Endpoints" && wanted == "EndpointsList")
       one(document);
-    else if (!of_.slices && kind == "EndpointsList")
-      list(document, [this](json::value const& item) { one(item); });
     else
-      wrong(cause::bad_answer, of_.slices
-                                   ? "the API server's document is no EndpointSliceList"
-                                   : "the API server's document is neither Endpoints nor EndpointsList");
+      wrong(cause::bad_answer, fmt::format("the API server's document is no {}", wanted));
+    if (of_.how == addressing::hostname) drop_nameless_duplicates();
+    if (of_.slices || of_.pods) keep_one_family();
+    for (auto const& p : places_) add(p);
+    if (out_.trouble) out_.warning.reset();
     return std::move(out_);
   }
 
 private:
-  // Of one pod, as both kinds of document have it.
+  // One address of one pod, as every kind of document has it.
   struct place {
     std::string_view ip;
     std::string_view hostname;
     std::string_view service;
+    bool is_wanted = true; // Otherwise it is not dialled, and stays if it is connected.
+
+    bool is_v6() const { return ip.find(':') != std::string_view::npos; }
   };
 
   void wrong(cause why, std::string text) {
     if (!out_.trouble) out_.trouble = failed{why, std::move(text)};
   }
 
-  template <class Each>
-  void list(json::value const& document, Each each) {
+  void list(json::value const& document) {
     auto const items = elements_of(document, "items");
     if (items.wrong) return wrong(cause::bad_answer, "`items` of the API server's list is not an array");
-    if (items.list != nullptr)
-      for (auto const& item : *items.list) each(item);
-    auto const* const meta = member(document, "metadata");
-    if (meta != nullptr && !text_of(member(*meta, "continue")).empty())
+    if (!text_of(member(document, "metadata", "continue")).empty())
       wrong(cause::bad_answer, "the API server sent only a part of its list");
+    if (items.list == nullptr || items.list->empty()) {
+      out_.warning = failed{cause::no_such_name, what_is_missing()};
+      return;
+    }
+    for (auto const& item : *items.list) {
+      if (of_.pods)
+        pod(item);
+      else if (of_.slices)
+        slice(item);
+      else
+        one(item);
+    }
+  }
+
+  std::string what_is_missing() const {
+    auto const what = of_.pods              ? std::string("pod")
+                      : of_.service.empty() ? std::string("Service")
+                                            : "Service named " + of_.service;
+    if (of_.selector.empty()) return fmt::format("the namespace {} has no {}", of_.ns, what);
+    return fmt::format("in the namespace {}, the selector `{}` matches no {}", of_.ns, of_.selector, what);
   }
 
   // ---- Endpoints
@@ -121,36 +148,21 @@ private:
     if (subsets.wrong) return wrong(cause::bad_answer, "`subsets` of an Endpoints is not an array");
     if (subsets.list == nullptr) return;
     for (auto const& subset : *subsets.list) {
-      addresses(subset, "addresses", service, out_.nodes);
-      addresses(subset, "notReadyAddresses", service, of_.not_ready ? out_.nodes : out_.not_ready);
+      addresses(subset, "addresses", service, true);
+      addresses(subset, "notReadyAddresses", service, of_.not_ready);
     }
   }
 
   void addresses(json::value const& subset, std::string_view which, std::string_view service,
-                 std::vector<std::string>& to) {
+                 bool is_wanted) {
     auto const all = elements_of(subset, which);
     if (all.wrong) wrong(cause::bad_answer, fmt::format("`{}` of a subset is not an array", which));
     if (all.list == nullptr) return;
     for (auto const& a : *all.list)
-      add({text_of(member(a, "ip")), text_of(member(a, "hostname")), service}, to);
+      places_.push_back({text_of(member(a, "ip")), text_of(member(a, "hostname")), service, is_wanted});
   }
 
   // ---- EndpointSlices
-
-  // A service with both families has slices of each, with the same pods. A node has one name, so one family counts:
-  // that of this node's own address, if it is there.
-  void slices(json::value const& document) {
-    bool v4 = false;
-    bool v6 = false;
-    list(document, [&](json::value const& item) {
-      v4 = v4 || text_of(member(item, "addressType")) == "IPv4";
-      v6 = v6 || text_of(member(item, "addressType")) == "IPv6";
-    });
-    std::string_view const other = own_.is_v6 && v6 ? "IPv4" : v4 ? "IPv6" : "";
-    list(document, [&](json::value const& item) {
-      if (auto const type = text_of(member(item, "addressType")); type.empty() || type != other) slice(item);
-    });
-  }
 
   void slice(json::value const& item) {
     auto const* const meta = member(item, "metadata");
@@ -167,18 +179,64 @@ private:
         return is_true(conditions != nullptr ? member(*conditions, what) : nullptr, unknown);
       };
       bool const wanted = !says("terminating", false) && (of_.not_ready || says("ready", true));
-      add({has_ip ? text_of(&where.list->front()) : std::string_view(), text_of(member(each, "hostname")),
-           service},
-          wanted ? out_.nodes : out_.not_ready);
+      places_.push_back({has_ip ? text_of(&where.list->front()) : std::string_view(),
+                         text_of(member(each, "hostname")), service, wanted});
     }
+  }
+
+  // ---- pods
+
+  void pod(json::value const& item) {
+    auto const* const status = member(item, "status");
+    if (status == nullptr) return wrong(cause::bad_answer, "a pod has no `status`");
+    auto const phase = text_of(member(*status, "phase"));
+    if (phase == "Succeeded" || phase == "Failed") return; // Its address may belong to another pod by now.
+    auto const service = text_of(member(item, "spec", "subdomain"));
+    if (!of_.service.empty() && service != of_.service) return;
+    auto const conditions = elements_of(*status, "conditions");
+    auto const ips = elements_of(*status, "podIPs");
+    if (conditions.wrong || ips.wrong)
+      return wrong(cause::bad_answer, "`conditions` or `podIPs` of a pod is not an array");
+    if (ips.list == nullptr) return; // It has no address yet.
+    bool const is_ready =
+        conditions.list != nullptr && std::ranges::any_of(*conditions.list, [](json::value const& c) {
+          return text_of(member(c, "type")) == "Ready" && text_of(member(c, "status")) == "True";
+        });
+    bool const is_terminating = !text_of(member(item, "metadata", "deletionTimestamp")).empty();
+    auto const hostname = service.empty() ? std::string_view() : text_of(member(item, "spec", "hostname"));
+    for (auto const& ip : *ips.list)
+      places_.push_back(
+          {text_of(member(ip, "ip")), hostname, service, !is_terminating && (is_ready || of_.not_ready)});
   }
 
   // ---- names
 
-  void add(place const& a, std::vector<std::string>& to) {
+  // A pod has a host name only in the Service that is its subdomain. Other Services list it too, which is no fault.
+  void drop_nameless_duplicates() {
+    std::set<std::string_view> named_ips;
+    std::set<std::string_view> naming_services;
+    for (auto const& p : places_) {
+      if (p.hostname.empty()) continue;
+      named_ips.insert(p.ip);
+      naming_services.insert(p.service);
+    }
+    if (named_ips.empty()) return;
+    std::erase_if(places_, [&](place const& p) {
+      return p.hostname.empty() && (named_ips.contains(p.ip) || !naming_services.contains(p.service));
+    });
+  }
+
+  // A dual-stack pod is listed once for each family, but its node has one name. This node's family counts if it is there.
+  void keep_one_family() {
+    auto const is_own = [&](place const& p) { return p.is_v6() == own_.is_v6; };
+    if (std::ranges::any_of(places_, is_own)) std::erase_if(places_, std::not_fn(is_own));
+  }
+
+  void add(place const& a) {
     if (out_.nodes.size() + out_.not_ready.size() >= nodes_max_)
       return wrong(cause::too_large, fmt::format("the API server lists more than {} addresses", nodes_max_));
-    if (&to == &out_.not_ready && of_.how == addressing::hostname && a.hostname.empty()) return;
+    if (!a.is_wanted && of_.how == addressing::hostname && a.hostname.empty()) return;
+    auto& to = a.is_wanted ? out_.nodes : out_.not_ready;
     auto const host = host_of(a);
     if (!host) return;
     if (auto name = make_node_name(own_.basename, *host))
@@ -212,6 +270,7 @@ private:
   kubernetes const& of_;
   alike const& own_;
   std::size_t nodes_max_;
+  std::vector<place> places_;
   endpoints out_;
 };
 
@@ -239,18 +298,21 @@ std::string message_of(std::string_view body) {
 failed refusal(kubernetes const& of, document const& from) {
   auto const said = [&](cause why, std::string_view what) {
     return failed{why,
-                  fmt::format("the API server answered {}{}{}", from.status, message_of(from.body), what)};
+                  fmt::format("the API server answered {}{}{}", from.status, message_of(from.body), what),
+                  from.retry_after};
   };
   switch (from.status) {
   case 401: return said(cause::unauthorized, "; is the token file that of this cluster, and not expired?");
   case 403:
+    if (of.pods)
+      return said(cause::forbidden, "; the service account's role needs `list` and `watch` of pods");
     return said(cause::forbidden,
                 of.slices ? "; the service account's role needs `list` and `watch` of endpointslices "
                             "in the group discovery.k8s.io"
                           : "; the service account's role needs `get` and `list` of endpoints");
   case 404:
-    return said(cause::no_such_name, of.slices ? "; it has no EndpointSlices: leave out `slices`"
-                                               : "; are namespace and service written right?");
+    return said(cause::no_such_name, of.slices && !of.pods ? "; it has no EndpointSlices"
+                                                           : "; are namespace and service written right?");
   case 429: return said(cause::server_error, "");
   default: return said(from.status >= 500 ? cause::server_error : cause::bad_answer, "");
   }
@@ -259,6 +321,9 @@ failed refusal(kubernetes const& of, document const& from) {
 } // namespace
 
 std::string endpoints_target(kubernetes const& of) {
+  if (of.pods) // Finished pods pile up, and would count towards the size limit of the document.
+    return fmt::format("/api/v1/namespaces/{}/pods?labelSelector={}&fieldSelector={}", encoded(of.ns),
+                       encoded(of.selector), encoded("status.phase!=Failed,status.phase!=Succeeded"));
   if (of.slices) {
     auto labels = of.service.empty() ? std::string() : fmt::format("{}={}", service_label, of.service);
     if (!of.selector.empty()) labels += (labels.empty() ? "" : ",") + of.selector;

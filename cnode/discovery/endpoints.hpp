@@ -1,5 +1,5 @@
-// What a Kubernetes API server lists of services: which of their pods are ready, and what their nodes are called. In
-// Endpoints and EndpointsList (core/v1), or in an EndpointSliceList (discovery.k8s.io/v1).
+// What a Kubernetes API server lists: which pods are ready, and what their nodes are called. In an EndpointSliceList
+// (discovery.k8s.io/v1), or in Endpoints, an EndpointsList or a PodList (core/v1).
 //
 //   ip         base@10.2.0.7
 //   pod        base@10-2-0-7.NAMESPACE.pod.DOMAIN           the pod's own record, made of its address
@@ -27,7 +27,7 @@ namespace remora::discovery {
 // Path and query of the question, percent-encoded. A service by itself is got by its name, which a role that
 // may only `get` allows; with a selector it is listed.
 std::string endpoints_target(kubernetes const& of);
-// The same of slices, held open: the server says whatever changes, and the list is asked for again. So nothing depends
+// The same of slices or pods, held open: the server says whatever changes, and the list is asked for again. So nothing depends
 // on what it says, nor on whether it has forgotten what was before.
 std::string changes_target(kubernetes const& of);
 
@@ -41,6 +41,7 @@ struct endpoints {
   std::vector<std::string> nodes{};     // in the document's order, with repetitions
   std::vector<std::string> not_ready{}; // likewise
   std::optional<failed> trouble{};      // none: this is all that there is
+  std::optional<failed> warning{};      // The list has no item: the selector or the service matches nothing.
 };
 endpoints read_endpoints(kubernetes const& of, alike const& own, document const& said, std::size_t nodes_max);
 

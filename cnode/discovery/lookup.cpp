@@ -129,6 +129,7 @@ struct answer_reader {
     out.nodes = std::move(found.nodes);
     out.kept = std::move(found.not_ready);
     out.trouble = std::move(found.trouble);
+    out.warning = std::move(found.warning);
   }
   void operator()(kubernetes_dns const& s) { addresses_of(name_or_own(s.basename, own_node)); }
   void operator()(multicast const&) {}
@@ -153,12 +154,12 @@ struct answer_reader {
   }
 };
 
+} // namespace
+
 bool asks_for_both_families(source const& s, std::string_view own_node) {
   return (std::holds_alternative<dns_name>(s) || std::holds_alternative<kubernetes_dns>(s)) &&
          questions_of(s, own_node).size() == 2;
 }
-
-} // namespace
 
 bool lists_for_others(source const& s, std::string_view own_node) {
   auto const address = own_address(own_node);
@@ -199,7 +200,7 @@ std::optional<question> standing_question_of(source const& s) {
   if (auto const* const m = std::get_if<multicast>(&s))
     return join_group{m->group, m->port, m->interface, m->ttl};
   if (auto const* const f = std::get_if<node_file>(&s)) return watch{f->path};
-  if (auto const* const k = std::get_if<kubernetes>(&s); k != nullptr && k->slices)
+  if (auto const* const k = std::get_if<kubernetes>(&s); k != nullptr && (k->slices || k->pods))
     return watch_https{{k->server, changes_target(*k), k->token_file, k->ca_file}};
   return std::nullopt;
 }

@@ -6,7 +6,7 @@
 //   epmd_hosts       epmd_names of each host              name@host
 //   dns_name         resolve a, resolve aaaa              basename@address
 //   dns_service      resolve srv                          basename@target
-//   kubernetes       http_get; with slices watch_https stands        endpoints.hpp
+//   kubernetes       http_get; watch_https stands         kubernetes.hpp, endpoints.hpp
 //   kubernetes_dns   resolve a, aaaa of SERVICE.NS.svc.DOMAIN
 //   multicast        nothing; join_group stands           gossip.hpp
 //   hosts_file       read_file, then epmd_names
@@ -25,6 +25,7 @@ namespace remora::discovery {
 
 std::vector<question> questions_of(source const& s, std::string_view own_node);
 std::optional<question> standing_question_of(source const& s);
+bool asks_for_both_families(source const& s, std::string_view own_node); // A and AAAA, in two questions.
 
 // What one answer says.
 struct piece {
@@ -32,6 +33,8 @@ struct piece {
   std::vector<std::string> kept{};  // likewise: not to be dialled for this, nor missing
   std::vector<question> more{};
   std::optional<failed> trouble{}; // what is missing, and why; the nodes count all the same
+  std::optional<failed> warning{}; // The answer is complete, but hints at a wrong setting.
+  bool keeps_connected = false;    // The answer may leave out nodes that still run.
 };
 piece read(source const& s, question const& asked, answer const& said, std::string_view own_node,
            limits const& limit);

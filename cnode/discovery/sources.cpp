@@ -43,7 +43,7 @@ std::string describe(source const& s) {
                           auto out = "kubernetes " + base_at(e.basename, e.ns);
                           if (!e.service.empty()) out += "/" + e.service;
                           if (!e.selector.empty()) out += "?" + e.selector;
-                          return out;
+                          return e.pods ? out + " (pods)" : out;
                         },
                         [](kubernetes_dns const& e) {
                           return "kubernetes-dns " +
@@ -87,7 +87,7 @@ std::vector<base::setting> settings_of(source& s) {
                 {.key = "namespace", .at = &k.ns, .help = "Namespace of the pods"},
                 {.key = "selector",
                  .at = &k.selector,
-                 .help = "Labels of the pods, as kubectl's -l takes them"},
+                 .help = "Labels of Services, or of pods if no Service matches, as kubectl's -l takes them"},
                 {.key = "service", .at = &k.service, .help = "Only the endpoints of this service"},
                 {.key = "addressing",
                  .at = base::enumerator_at(k.how),
@@ -111,8 +111,10 @@ std::vector<base::setting> settings_of(source& s) {
                 {.key = "slices",
                  .at = &k.slices,
                  .help =
-                     "Whether EndpointSlices are asked for instead of Endpoints, and watched: changes are "
-                     "taken at once"}};
+                     "Whether EndpointSlices are listed and watched if the role allows it; else Endpoints"},
+                {.key = "pods",
+                 .at = &k.pods,
+                 .help = "Whether the selector is matched against pods only, and no Service is consulted"}};
           },
           [](kubernetes_dns& k) -> all {
             return {{.key = "basename", .at = &k.basename, .help = basename},
@@ -155,6 +157,7 @@ wrong check_basename(std::string const& name, std::string_view of) {
   return in_source(fmt::format("{}: `{}` cannot stand before the @ of a node name", of, name));
 }
 wrong check_host(std::string const& host, std::string_view of, std::string_view what) {
+  if (host.starts_with('[') && host.find(':') != std::string::npos && make_node_name("any", host)) return {};
   if (is_host(host.ends_with('.') ? std::string_view(host).substr(0, host.size() - 1) : host)) return {};
   return in_source(host.empty() ? fmt::format("{} needs a {}", of, what)
                                 : fmt::format("{}: `{}` is no {}", of, host, what));
@@ -228,6 +231,10 @@ struct source_check {
       return w;
     if (!s.service.empty())
       if (auto w = check_label(s.service, of, "service")) return w;
+    if (s.pods && !s.service.empty() && s.how != addressing::hostname)
+      return in_source(
+          "kubernetes: with `pods`, a service only applies to addressing `hostname`; leave it out");
+    if (s.pods && !s.slices) return in_source("kubernetes: `pods` lists no Endpoints; leave out `slices`");
     if (!is_server(s.server))
       return in_source(
           "kubernetes needs the API server's address, https://HOST[:PORT]: give it, or run in a pod, where "
@@ -312,6 +319,12 @@ source kubernetes_of(std::string_view rest) {
   return k;
 }
 
+source kubernetes_pods_of(std::string_view rest) {
+  auto out = kubernetes_of(rest);
+  std::get<kubernetes>(out).pods = true;
+  return out;
+}
+
 source kubernetes_dns_of(std::string_view rest) {
   auto [base, where] = split_base(rest);
   auto const dot = where.find('.');
@@ -331,7 +344,7 @@ source group_of(std::string_view rest) {
   return m;
 }
 
-constexpr std::array<source_kind, 10> kinds{{
+constexpr std::array<source_kind, 11> kinds{{
     {"local-epmd", "", [](std::string_view) -> source { return epmd_hosts{{""}}; }},
     {"nodes", "NAME@HOST,..", nodes_of},
     {"epmd", "HOST,..", hosts_of},
@@ -340,6 +353,7 @@ constexpr std::array<source_kind, 10> kinds{{
     {"hosts-file", "PATH", [](std::string_view rest) -> source { return hosts_file{std::string(rest)}; }},
     {"file", "PATH", [](std::string_view rest) -> source { return node_file{std::string(rest)}; }},
     {"kubernetes", "[BASE@]NAMESPACE[/SERVICE][?SELECTOR]", kubernetes_of},
+    {"kubernetes-pods", "[BASE@]NAMESPACE[?SELECTOR]", kubernetes_pods_of},
     {"kubernetes-dns", "[BASE@]SERVICE.NAMESPACE", kubernetes_dns_of},
     {"multicast", "GROUP:PORT", group_of},
 }};

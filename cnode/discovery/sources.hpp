@@ -50,7 +50,8 @@ struct kubernetes { // the endpoints that the API server lists as ready
   std::string token_file{}; // read anew for each question: the token changes
   std::string ca_file{};
   bool not_ready = false; // those that are not ready are listed as the others are
-  bool slices = false;    // EndpointSlices are asked for, and watched
+  bool slices = true;     // EndpointSlices are listed and watched, if the role allows it
+  bool pods = false;      // pods are listed and watched, and no Service is consulted
   friend bool operator==(kubernetes const&, kubernetes const&) = default;
 };
 struct kubernetes_dns { // A and AAAA of a headless service: basename@address

@@ -177,6 +177,7 @@ struct targets { // to resolve srv
 struct document { // to http_get, whatever the status
   unsigned status = 0;
   std::string body;
+  std::optional<base::duration> retry_after{}; // The Retry-After header.
   friend bool operator==(document const&, document const&) = default;
 };
 struct text { // to read_file
@@ -189,7 +190,8 @@ struct listed { // to list_by_app
 };
 struct failed {
   cause why = cause::unknown;
-  std::string text; // what was tried, what was found
+  std::string text;                            // what was tried, what was found
+  std::optional<base::duration> retry_after{}; // The server wants no request for so long.
   friend bool operator==(failed const&, failed const&) = default;
 };
 using answer = std::variant<names, addresses, targets, document, text, listed, failed>;
@@ -335,6 +337,7 @@ struct dropped { // disconnected because it is missing
 };
 struct source_failed {
   discovery::failure failure;
+  bool is_warning = false; // The source has answered, and the round does not fail.
   friend bool operator==(source_failed const&, source_failed const&) = default;
 };
 using news = std::variant<refreshed, paused, resumed, stopped, connect_failed, dropped, source_failed>;
@@ -382,7 +385,7 @@ struct source_status {
   std::string source;
   std::size_t nodes = 0;
   bool answered = false;                       // at least once, since it is configured
-  std::optional<discovery::failure> trouble{}; // of the last answer
+  std::optional<discovery::failure> trouble{}; // of the last answer, or a warning about it
 };
 struct link_status {
   bool up = false;

@@ -25,7 +25,7 @@
 //
 //   local_epmd | {nodes, [Node]} | {epmd, [Host]} | {dns, Basename, Host} | {dns_srv, Basename, Service}
 //   {kubernetes, #{basename, namespace, selector, service, addressing => ip | pod | hostname, domain, server,
-//                  token_file, ca_file}}
+//                  token_file, ca_file, not_ready, slices, pods}}
 //   {kubernetes_dns, #{basename, namespace, service, domain}}
 //   {multicast, #{group, port, secret, interface, ttl}} | {hosts_file, Path} | {file, Path} | custom
 //

@@ -55,6 +55,9 @@ node::notice to_notice(discovery::news const& n) {
           },
           [](discovery::source_failed const& e) {
             auto const& f = e.failure;
+            if (e.is_warning)
+              return line("warning", "discovery_warning", fmt::format("discovery: {}: {}", f.source, f.text),
+                          {{"source", f.source}, {"detail", f.text}});
             return line(
                 "warning", "discovery_failed",
                 fmt::format("discovery: {} failed: {}: {}", f.source, discovery::name_of(f.why), f.text),

@@ -15,7 +15,9 @@
 #include <openssl/ssl.h>
 
 #include <algorithm>
+#include <charconv>
 #include <chrono>
+#include <ctime>
 #include <memory>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -97,6 +99,18 @@ asio::awaitable<error_code> ask(connection& c, std::string const& target) {
   wipe(text);
   wipe(c.token);
   co_return failed;
+}
+
+// Seconds or a date (RFC 9110, 10.2.3).
+std::optional<base::duration> retry_after(response_parser const& parser) {
+  static constexpr std::int64_t seconds_max = 86'400; // It keeps the duration from overflowing.
+  std::string const text(parser.get()[http::field::retry_after]);
+  std::int64_t seconds = 0;
+  if (std::tm date{}; ::strptime(text.c_str(), "%a, %d %b %Y %H:%M:%S GMT", &date) != nullptr)
+    seconds = ::timegm(&date) - std::time(nullptr);
+  else if (std::from_chars(text.data(), text.data() + text.size(), seconds).ec != std::errc())
+    return std::nullopt;
+  return std::chrono::seconds(std::clamp<std::int64_t>(seconds, 0, seconds_max));
 }
 
 // What would end a line of the request, or be another one.
@@ -221,7 +235,9 @@ asio::awaitable<https_answer> get_https(https_request request, worker& files) {
   while (!parser.is_done())
     if (auto const failed = co_await read_http(*(*c)->tls, (*c)->bytes, parser))
       co_return read_problem(request, failed);
-  co_return discovery::document{.status = parser.get().result_int(), .body = std::move(parser.get().body())};
+  co_return discovery::document{.status = parser.get().result_int(),
+                                .body = std::move(parser.get().body()),
+                                .retry_after = retry_after(parser)};
 }
 
 namespace {
@@ -261,9 +277,13 @@ asio::awaitable<discovery::failed> follow_https(https_request request, worker& f
   if (!*made) co_return made->error();
   auto const& c = *made;
   parser.body_limit(boost::none); // not sooner: of a length that is told it makes room for all
-  if (parser.get().result() != http::status::ok)
-    co_return request_failed(cause::server_error, fmt::format("{} answered {} to a watch", request.server,
-                                                              parser.get().result_int()));
+  if (parser.get().result() != http::status::ok) {
+    auto refusal =
+        request_failed(cause::server_error,
+                       fmt::format("{} answered {} to a watch", request.server, parser.get().result_int()));
+    refusal.retry_after = retry_after(parser);
+    co_return refusal;
+  }
   asio::steady_timer gather(co_await asio::this_coro::executor);
   auto const waits = std::make_shared<bool>(false); // outlives this, as the timer's last word may
   while (!parser.is_done()) {

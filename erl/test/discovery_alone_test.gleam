@@ -251,6 +251,14 @@ pub fn sources_that_fail_test() {
     )
     |> once
   let assert strategy.KubernetesFailed(_) = down
+  let assert Error(remora.DiscoveryFailed([#(source, _)])) =
+    unreachable_api() |> discovery.with_pod_selector("app=shop") |> once
+  let assert "kubernetes app@prod?app=shop (pods)" = source
+  let assert Error(remora.InvalidSource(_, _)) =
+    unreachable_api()
+    |> discovery.with_pod_selector("app=shop")
+    |> discovery.with_endpoints
+    |> once
   // A name server that nobody is.
   let assert Error(remora.DiscoveryFailed([#(_, silent)])) =
     remora.dns("app", "app.test")
@@ -356,6 +364,15 @@ fn announced(port: Int, ttl: Int) -> remora.Builder {
   discovery.multicast(group: "233.252.1.32", port: port, secret: "s3cret")
   |> discovery.with_ttl(ttl)
   |> remora.discover(remora.new(), _)
+}
+
+fn unreachable_api() -> discovery.Source(discovery.Kubernetes(discovery.Api)) {
+  discovery.kubernetes(basename: "app", namespace: "prod")
+  |> discovery.with_api(
+    server: "https://127.0.0.1:9",
+    token_file: "/nowhere/token",
+    ca_file: "/nowhere/ca.crt",
+  )
 }
 
 // Names of pods are those of a service.

@@ -19,7 +19,7 @@ suite() -> [{timetrap, {minutes, 2}}].
 
 parts() ->
     [dns_addresses, dns_addresses_of_ipv6, dns_services, dns_failures, dns_servers_in_order,
-     kubernetes_endpoints, kubernetes_slices, kubernetes_failures, kubernetes_trust,
+     kubernetes_endpoints, kubernetes_slices, kubernetes_failures, kubernetes_retry_after, kubernetes_trust,
      epmd_of_this_machine, epmd_of_other_hosts, hosts_file, file_is_watched,
      multicast_with_secret, multicast_of_ipv6,
      missing_nodes, missing_nodes_kept,
@@ -151,17 +151,18 @@ dns_servers_in_order(Config) ->
 
 %% ---- Kubernetes ----------------------------------------------------------------------------------------------------
 
+%% The role forbids EndpointSlices.
 kubernetes_endpoints(Config) ->
     [A, B, C] = [live(Config, "127.0.1." ++ integer_to_list(N)) || N <- [2, 3, 4]],
     #{api := Api} = K = kubernetes(Config),
-    discovery_parts:serve(Api, {document, discovery_parts:endpoints([address(A), address(B)], [address(C)])}),
+    discovery_parts:serve(Api, {without_slices, {document, discovery_parts:endpoints([address(A), address(B)], [address(C)])}}),
     Us = seeker(Config, ["--discover", "kubernetes:app@shop?app=shop" | api(K)]),
     sees(Config, Us, [A, B]),
-    [{Target, right} | _] = discovery_parts:asked(Api),
+    [{Target, right} | _] = [Asked || {<<"/api/", _/binary>>, _} = Asked <- discovery_parts:asked(Api)],
     ?assertEqual(<<"/api/v1/namespaces/shop/endpoints?labelSelector=app%3Dshop">>, Target),
     %% It becomes ready; and the token is another from now on.
     token(K, "the-next-token"),
-    discovery_parts:serve(Api, {document, discovery_parts:endpoints([address(A), address(B), address(C)], [])}),
+    discovery_parts:serve(Api, {without_slices, {document, discovery_parts:endpoints([address(A), address(B), address(C)], [])}}),
     ?assertEqual(found([A, B, C]), refresh(Config, Us)),
     ?assertMatch({_, right}, lists:last(discovery_parts:asked(Api))),
     ?assertEqual([], [L || L <- remora_ct:log_lines(Us), string:find(L, "token-of-the-test") =/= nomatch]).
@@ -173,7 +174,7 @@ kubernetes_slices(Config) ->
     discovery_parts:serve(Api, {document, discovery_parts:slices([address(A)], [address(C)])}),
     File = filename:join(dir(Config), "slices.toml"),
     ok = file:write_file(File, "[[discovery.source]]\ntype = \"kubernetes\"\nbasename = \"app\"\nnamespace = \"shop\"\n"
-                               "service = \"app\"\nslices = true\n"),
+                               "service = \"app\"\n"),
     Us = seeker(Config, ["--config", File | api(K)]),
     sees(Config, Us, [A]),
     List = <<"/apis/discovery.k8s.io/v1/namespaces/shop/endpointslices?labelSelector=kubernetes.io%2Fservice-name%3Dapp">>,
@@ -196,7 +197,10 @@ kubernetes_failures(Config) ->
     #{api := Api} = K = kubernetes(Config),
     Document = discovery_parts:endpoints([address(A)], []),
     discovery_parts:serve(Api, {document, Document}),
-    Us = seeker(Config, ["--discover", "kubernetes:app@shop/app" | api(K)]),
+    File = filename:join(dir(Config), "endpoints.toml"), % No watch begins a round, so each refresh has its own.
+    ok = file:write_file(File, "[[discovery.source]]\ntype = \"kubernetes\"\nbasename = \"app\"\nnamespace = \"shop\"\n"
+                               "service = \"app\"\nslices = false\n"),
+    Us = seeker(Config, ["--config", File | api(K)]),
     sees(Config, Us, [A]),
     [begin
          discovery_parts:serve(Api, What),
@@ -210,6 +214,28 @@ kubernetes_failures(Config) ->
     ?assertEqual(found([A]), refresh(Config, Us)), % it reads the same file
     ok = file:delete(maps:get(token, K)),
     ?assertMatch({error, {discovery_failed, [{_, no_file, _}]}}, refresh(Config, Us)),
+    sees(Config, Us, [A]).
+
+%% Retry-After is seconds or a date. Until then not even a refresh reaches the server, and afterwards no poll is needed.
+kubernetes_retry_after(Config) ->
+    A = live(Config, "127.0.1.2"),
+    #{api := Api} = K = kubernetes(Config),
+    Lists = fun() -> length([T || {T, _} <- discovery_parts:asked(Api), string:find(T, "watch=1") =:= nomatch]) end,
+    Refused = fun(Header) ->
+        discovery_parts:serve(Api, {retry_after, Header}),
+        Node = seeker(Config, ["--discover", "kubernetes:app@shop/app" | api(K)]),
+        ?assertMatch({error, {discovery_failed, [{_, server_error, _}]}}, refresh(Config, Node)),
+        Node
+    end,
+    [begin
+         Held = Refused(Header),
+         Before = Lists(),
+         ?assertMatch({error, {discovery_failed, [{_, server_error, _}]}}, refresh(Config, Held)),
+         ?assertEqual(Before, Lists()),
+         forget(Config, Held)
+     end || Header <- ["600", "Fri, 31 Dec 2100 23:59:59 GMT"]],
+    Us = Refused("1"),
+    discovery_parts:serve(Api, {document, discovery_parts:slices([address(A)], [])}),
     sees(Config, Us, [A]).
 
 %% The token goes to nobody whom the given authority does not vouch for.

@@ -132,7 +132,7 @@ start_kubernetes(#{cert := Cert, key := Key}, TokenFile, Address, Where) ->
 
 stop_kubernetes(#{pid := Pid}) -> exit(Pid, kill).
 
-%% {document, Text} | {status, Code} | hang | truncated. Those who watch hear that there is something new.
+%% {document, Text} | {status, Code} | {retry_after, Header} | {without_slices, What} | hang | truncated. Those who watch hear that there is something new.
 serve(#{pid := Pid}, What) ->
     Pid ! {serve, What},
     ok.
@@ -153,7 +153,14 @@ kubernetes(TokenFile, What, Asked) ->
             Right = <<"Bearer ", (string:trim(Token))/binary>>,
             Verdict = case Given of Right -> right; none -> none; _ -> wrong end,
             Watches = string:find(Target, "watch=1") =/= nomatch,
-            From ! {answer, case Verdict of right when Watches -> put(From, watches), watch; right -> What; _ -> {status, 401} end},
+            IsOfSlices = string:find(Target, "endpointslices") =/= nomatch,
+            From ! {answer, case {Verdict, What} of
+                                {right, {without_slices, _}} when IsOfSlices -> {status, 403};
+                                {right, {without_slices, Rest}} -> Rest;
+                                {right, _} when Watches -> put(From, watches), watch;
+                                {right, _} -> What;
+                                _ -> {status, 401}
+                            end},
             kubernetes(TokenFile, What, [{Target, Verdict} | Asked])
     end.
 
@@ -193,6 +200,7 @@ answer(Tls, watch) ->
 answer(Tls, {status, Code}) ->
     Text = io_lib:format("{\"kind\":\"Status\",\"status\":\"Failure\",\"code\":~b}", [Code]),
     respond(Tls, Code, Text, iolist_size(Text));
+answer(Tls, {retry_after, Header}) -> ssl:send(Tls, ["HTTP/1.1 429 X\r\nRetry-After: ", Header, "\r\nContent-Length: 0\r\n\r\n"]);
 answer(Tls, truncated) -> respond(Tls, 200, "{\"kind\":\"EndpointsList\",\"items\":[", 10_000);
 answer(Tls, {document, Text}) -> respond(Tls, 200, Text, iolist_size(Text)).
 

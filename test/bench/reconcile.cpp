@@ -85,8 +85,12 @@ public:
 private:
   static d::options options() {
     d::options o;
-    o.sources = {d::kubernetes{
-        .basename = "app", .ns = "prod", .server = "https://k", .token_file = "/t", .ca_file = "/c"}};
+    o.sources = {d::kubernetes{.basename = "app",
+                               .ns = "prod",
+                               .server = "https://k",
+                               .token_file = "/t",
+                               .ca_file = "/c",
+                               .slices = false}};
     o.grace = 1;
     o.poll_jitter = 0;
     return o;

@@ -27,6 +27,7 @@ extern "C" int LLVMFuzzerTestOneInput(std::uint8_t const* data, std::size_t size
   discovery::kubernetes k{.basename = "app", .ns = "prod"};
   k.how = static_cast<discovery::addressing>(data[0] % 3);
   k.slices = data[0] / 15 % 2 == 1;
+  k.pods = data[0] >= 240;
   discovery::alike const own{.basename = "app", .is_v6 = data[0] / 30 % 2 == 1};
   discovery::document d{statuses.at(data[0] / 3 % statuses.size()),
                         std::string(reinterpret_cast<char const*>(data) + 1, size - 1)};

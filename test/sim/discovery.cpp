@@ -323,14 +323,18 @@ void simulation::make_options(host& h) {
     o.ask_timeout = between(200ms, 5s);
     o.who = std::array{d::side::both, d::side::both, d::side::companion, d::side::app}.at(below(4));
   }
-  std::vector<d::source> all = {
-      d::custom{},
-      d::dns_name{"v", "all.sim"},
-      d::dns_service{"v", "srv.sim"},
-      d::kubernetes{.basename = "v", .ns = "sim", .server = "https://k", .token_file = "/t", .ca_file = "/c"},
-      d::node_file{std::string(nodes_path)},
-      d::multicast{.group = "239.0.0.1", .port = 1, .secret = "s"},
-      d::node_list{{hosts_.front().app, hosts_.back().companion}}};
+  std::vector<d::source> all = {d::custom{},
+                                d::dns_name{"v", "all.sim"},
+                                d::dns_service{"v", "srv.sim"},
+                                d::kubernetes{.basename = "v",
+                                              .ns = "sim",
+                                              .server = "https://k",
+                                              .token_file = "/t",
+                                              .ca_file = "/c",
+                                              .slices = false},
+                                d::node_file{std::string(nodes_path)},
+                                d::multicast{.group = "239.0.0.1", .port = 1, .secret = "s"},
+                                d::node_list{{hosts_.front().app, hosts_.back().companion}}};
   d::epmd_hosts epmd;
   for (auto const& other : hosts_) epmd.hosts.push_back(other.address);
   all.push_back(chance(50) ? d::source(epmd) : d::source(d::hosts_file{std::string(hosts_path)}));

@@ -354,6 +354,7 @@ TEST_CASE("discovery: who is missing in `grace` complete answers is disconnected
 TEST_CASE("discovery: a pod that fails its readiness probe is listed still, and a new one is dialled once it "
           "is ready") {
   kubernetes k{.basename = "n", .ns = "shop", .server = "https://k", .token_file = "t", .ca_file = "c"};
+  k.slices = false;
   auto const says = [](std::string_view ready, std::string_view not_ready) {
     return document{
         200,

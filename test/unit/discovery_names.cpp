@@ -32,7 +32,7 @@ strings asked(source const& s, std::string_view own_node = "me@own.host") {
   return out;
 }
 
-kubernetes cluster() { return {.basename = "app", .ns = "prod", .server = "https://k8s"}; }
+kubernetes cluster() { return {.basename = "app", .ns = "prod", .server = "https://k8s", .slices = false}; }
 
 // As the API server of 1.29 answers, shortened.
 constexpr std::string_view endpoints_list = R"({
@@ -298,7 +298,7 @@ TEST_CASE("discovery: EndpointSlices that are not all, or none") {
   auto const gone = read_endpoints(k, {.basename = "app"}, document{410, R"({"kind":"Status"})"}, 100);
   CHECK(gone.trouble->text == "the API server answered 410");
   auto const old = read_endpoints(k, {.basename = "app"}, document{404, ""}, 100);
-  CHECK(old.trouble->text == "the API server answered 404; it has no EndpointSlices: leave out `slices`");
+  CHECK(old.trouble->text == "the API server answered 404; it has no EndpointSlices");
 }
 
 TEST_CASE("discovery: each status of the API server is a cause of its own, in its own words") {

@@ -10,8 +10,7 @@
 #   remora.new()
 #   |> remora.discover(
 #     discovery.kubernetes("app", "default")
-#     |> discovery.with_service("app")
-#     |> discovery.with_slices,
+#     |> discovery.with_service("app"),
 #   )
 #   |> remora.with_membership(membership.default_options())
 #
@@ -22,7 +21,7 @@ kind: ServiceAccount
 metadata:
   name: app
 ---
-# What discovery reads, and nothing else.
+# What discovery reads, and nothing else. To select pods by their own labels, add `list` and `watch` of pods.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -31,7 +30,7 @@ rules:
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
     verbs: [get, list, watch]
-  - apiGroups: [""] # without with_slices
+  - apiGroups: [""] # for with_endpoints
     resources: [endpoints]
     verbs: [get, list]
 ---
@@ -117,6 +116,8 @@ spec:
             runAsUser: 65532 # without it, an image whose user is root or a name does not start
             capabilities:
               drop: [ALL]
+            seccompProfile:
+              type: RuntimeDefault
 ---
 # Whoever reaches these ports and has the cookie can run code in every VM. This lets nobody else in, at any port: add a rule
 # for those of your application, and one for the metrics.

@@ -37,11 +37,18 @@ spec:
       labels:
         app: rabbitmq
     spec:
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 999 # rabbitmq
+        seccompProfile:
+          type: RuntimeDefault
       containers:
         - name: rabbitmq
           image: rabbitmq
           securityContext:
-            runAsUser: 999 # rabbitmq
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop: [ALL]
           env:
             - name: POD_NAME
               valueFrom:
@@ -81,11 +88,18 @@ spec:
       labels:
         app: ejabberd
     spec:
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 9000 # ejabberd
+        seccompProfile:
+          type: RuntimeDefault
       containers:
         - name: ejabberd
           image: ejabberd
           securityContext:
-            runAsUser: 9000 # ejabberd
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop: [ALL]
           env:
             - name: POD_NAME
               valueFrom:
@@ -127,9 +141,18 @@ spec:
       labels:
         app: phoenix
     spec:
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65534 # nobody
+        seccompProfile:
+          type: RuntimeDefault
       containers:
         - name: phoenix
           image: phoenix
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop: [ALL]
           env:
             - name: POD_IP
               valueFrom:

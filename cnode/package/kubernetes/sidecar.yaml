@@ -18,6 +18,11 @@ spec:
         app: app
     spec:
       serviceAccountName: app
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
       # Sidecars start in this order, and before the application (Kubernetes 1.29 and later).
       initContainers:
         # The VM would start epmd, too, but the companion registers before.
@@ -29,6 +34,10 @@ spec:
             tcpSocket:
               port: 4369
             periodSeconds: 1
+          securityContext: &restricted
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop: [ALL]
         - name: companion
           image: remora
           args:
@@ -54,7 +63,6 @@ spec:
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
-            runAsNonRoot: true
             capabilities:
               drop: [ALL]
       containers:
@@ -67,3 +75,4 @@ spec:
               (umask 077 && printf %s "$REMORA_COOKIE" >~/.erlang.cookie)
               ERL_FLAGS="-name app@$POD_IP" exec /app/entrypoint.sh run
           env: *environment
+          securityContext: *restricted

@@ -95,6 +95,8 @@ spec:
             runAsUser: 65532 # without it, an image whose user is root or a name does not start
             capabilities:
               drop: [ALL]
+            seccompProfile:
+              type: RuntimeDefault
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -21,7 +21,9 @@
 %%% <li>`{kubernetes, #{namespace := .., ..}}': the endpoints of the service `service', or of all that the `selector'
 %%%     chooses, asked of the API server; `addressing' makes Basename@IP (`ip'), the pod's DNS name (`pod') or its
 %%%     host name in the service (`hostname') of each ready address. `server', `token_file' and `ca_file' are the
-%%%     service account's unless they are said. `{kubernetes_dns, #{namespace := .., service := ..}}': the addresses
+%%%     service account's unless they are said. A selector that matches no service is matched against pods, and with
+%%%     `pods => true' against pods only. `slices => false' lists Endpoints instead of watching EndpointSlices.
+%%%     `{kubernetes_dns, #{namespace := .., service := ..}}': the addresses
 %%%     of a headless service.</li>
 %%% <li>`{multicast, #{group := IP, port := .., secret := ..}}': nodes that say so to a multicast group, signed with a
 %%%     secret that all have: text, a function that gives it, `{file, Path}' or `{env, Name}'.</li>

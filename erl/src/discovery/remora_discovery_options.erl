@@ -23,7 +23,7 @@
                 | {kubernetes, #{namespace := text(), basename => text(), selector => text(), service => text(),
                                  addressing => ip | pod | hostname, domain => text(), server => text(),
                                  token_file => file:name_all(), ca_file => file:name_all(), not_ready => boolean(),
-                                 slices => boolean()}}
+                                 slices => boolean(), pods => boolean()}}
                 | {kubernetes_dns, #{namespace := text(), service := text(), basename => text(), domain => text()}}
                 | {multicast, #{group := text(), port := inet:port_number(), secret := secret(), interface => text(),
                                 ttl => pos_integer()}}
@@ -228,9 +228,10 @@ field(multicast, secret, Secret) ->
     end;
 field(kubernetes, addressing, How) when How =:= ip; How =:= pod; How =:= hostname -> How;
 field(kubernetes, addressing, Other) -> not_right(kubernetes, Other, "addressing => ip, pod or hostname");
-field(kubernetes, Key, Whether) when is_boolean(Whether), Key =:= not_ready orelse Key =:= slices -> Whether;
+field(kubernetes, Key, Whether) when is_boolean(Whether), Key =:= not_ready orelse Key =:= slices orelse Key =:= pods -> Whether;
 field(kubernetes, not_ready, Other) -> not_right(kubernetes, Other, "not_ready => true or false");
 field(kubernetes, slices, Other) -> not_right(kubernetes, Other, "slices => true or false");
+field(kubernetes, pods, Other) -> not_right(kubernetes, Other, "pods => true or false");
 field(kubernetes, Key, Path) when Key =:= token_file; Key =:= ca_file -> path(kubernetes, Path);
 field(Kind, basename, Text) when Kind =/= multicast -> basename(Kind, Text);
 field(Kind, Key, Text) ->

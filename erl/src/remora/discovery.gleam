@@ -294,7 +294,8 @@ pub fn custom(own: Strategy) -> Source(Plain) {
 
 // ---- options of Kubernetes --------------------------------------------------
 
-/// Only pods whose service has these labels. Defaults to all.
+/// Only the pods of services with these labels. If no service has them, the
+/// pods that have them. Defaults to the pods of all services.
 ///
 /// ```gleam
 /// import remora
@@ -314,7 +315,30 @@ pub fn with_selector(
   set(source, raw.Selector(selector))
 }
 
-/// Only the pods of this service. `Hostname` needs it.
+/// The pods with these labels, whether or not a service selects them. The role
+/// of the pod's service account needs `list` and `watch` of `pods`.
+///
+/// ```gleam
+/// import remora
+/// import remora/discovery
+///
+/// remora.new()
+/// |> remora.discover(
+///   discovery.kubernetes(basename: "app", namespace: "prod")
+///   |> discovery.with_pod_selector("app=shop"),
+/// )
+/// |> remora.supervised
+/// ```
+pub fn with_pod_selector(
+  source: Source(Kubernetes(Api)),
+  selector: String,
+) -> Source(Kubernetes(Api)) {
+  source
+  |> set(raw.Selector(selector))
+  |> set(raw.Pods(True))
+}
+
+/// Only the pods of this service.
 ///
 /// ```gleam
 /// import remora
@@ -434,10 +458,9 @@ pub fn with_not_ready(
   set(source, raw.NotReady(True))
 }
 
-/// Asks for EndpointSlices instead of Endpoints, and watches them: a pod that
-/// comes or goes is known at once, and a service may have more than a thousand.
-/// The role of the pod's service account needs `list` and `watch` of
-/// `endpointslices` in the group `discovery.k8s.io`.
+/// Lists and watches EndpointSlices, which is the default. The role of the pod's
+/// service account needs `list` and `watch` of `endpointslices` in the group
+/// `discovery.k8s.io`. If it forbids them, Endpoints are polled.
 ///
 /// ```gleam
 /// import remora
@@ -452,6 +475,26 @@ pub fn with_not_ready(
 /// ```
 pub fn with_slices(source: Source(Kubernetes(Api))) -> Source(Kubernetes(Api)) {
   set(source, raw.Slices(True))
+}
+
+/// Polls Endpoints and never asks for EndpointSlices. A terminating pod is then
+/// disconnected before its grace period ends.
+///
+/// ```gleam
+/// import remora
+/// import remora/discovery
+///
+/// remora.new()
+/// |> remora.discover(
+///   discovery.kubernetes(basename: "app", namespace: "prod")
+///   |> discovery.with_endpoints,
+/// )
+/// |> remora.supervised
+/// ```
+pub fn with_endpoints(
+  source: Source(Kubernetes(Api)),
+) -> Source(Kubernetes(Api)) {
+  set(source, raw.Slices(False))
 }
 
 // ---- options of multicast ---------------------------------------------------

@@ -34,6 +34,7 @@ pub type Setting {
   CaFile(String)
   NotReady(Bool)
   Slices(Bool)
+  Pods(Bool)
   Group(String)
   Port(Int)
   Secret(fn() -> String)
