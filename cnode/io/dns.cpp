@@ -1,6 +1,10 @@
 #include "io/dns.hpp"
 
-#include <boost/algorithm/string/split.hpp>
+#include "discovery/dns_search.hpp"
+#include "discovery/resolv_conf.hpp"
+#include "io/clock.hpp"
+#include "io/files.hpp"
+
 #include <boost/asio/posix/stream_descriptor.hpp>
 
 #include <fmt/format.h>
@@ -8,13 +12,18 @@
 #include <algorithm>
 #define CARES_NO_DEPRECATED // what c-ares 1.28 wants instead is not in the 1.18 of Debian 12
 #include <ares.h>
+#include <arpa/inet.h>
 #include <arpa/nameser.h>
+#include <array>
+#include <cstdlib>
 #include <functional>
 #include <map>
 #include <memory>
 #include <netdb.h>
 #include <optional>
+#include <random>
 #include <sys/socket.h>
+#include <unistd.h>
 #include <utility>
 
 namespace remora::io {
@@ -25,6 +34,8 @@ using discovery::cause;
 using discovery::record;
 
 constexpr std::uint16_t dns_port = 53;
+constexpr std::size_t resolver_file_bytes_max = 64U << 10U;
+constexpr int ares_timeout_ms = 3'600'000; // It is never reached: dns_search keeps the time.
 
 cause cause_of(int status) {
   switch (status) {
@@ -42,97 +53,63 @@ cause cause_of(int status) {
   }
 }
 
-// Another server may do better: this one's answer, if it gave one, does not say what there is.
-bool worth_another(dns_answer const& a) {
-  return a.problem && a.problem->why != cause::no_such_name && a.problem->why != cause::query_error;
-}
-
 dns_answer no_records(cause why, std::string text) {
   dns_answer out;
   out.problem = discovery::failed{.why = why, .text = std::move(text)};
   return out;
 }
 
-// One channel of c-ares: its sockets watched, its timer kept. close() ends the question that runs.
+// One channel of c-ares, with its sockets watched. Closing it calls back for the queries that still run.
 class channel : public std::enable_shared_from_this<channel> {
 public:
-  explicit channel(asio::any_io_executor executor)
-      : executor_(std::move(executor)), timer_(executor_), done_(executor_) {}
+  explicit channel(asio::any_io_executor executor) : executor_(std::move(executor)) {}
   channel(channel const&) = delete;
   channel& operator=(channel const&) = delete;
   ~channel() { close(); }
 
-  // Where a host is looked for; records come from servers alone.
-  enum class where : std::uint8_t { servers, hosts_file };
-
-  // What is wrong with it, or nothing. Without servers: the system's.
-  std::optional<std::string> open(dns_options const& o, std::string const& server,
-                                  where looks = where::servers) {
+  // Returns a status of c-ares. A channel that is given no server serves for the hosts file.
+  int open(discovery::resolv_conf const& conf) {
     static int const ready = ares_library_init(ARES_LIB_INIT_ALL);
     ares_options set{};
-    set.flags = ARES_FLAG_NOCHECKRESP; // SERVFAIL and its kin are answers
-    set.timeout = static_cast<int>(o.wait.count());
-    set.tries = o.tries;
+    set.flags = ARES_FLAG_NOCHECKRESP | // SERVFAIL and its kin are answers
+                (conf.use_vc ? ARES_FLAG_USEVC : 0) | (conf.edns0 ? ARES_FLAG_EDNS : 0);
+    set.timeout = ares_timeout_ms;
+    set.tries = 1;
     set.sock_state_cb = [](void* self, ares_socket_t fd, int readable, int writable) {
       static_cast<channel*>(self)->watch(fd, readable != 0, writable != 0);
     };
     set.sock_state_cb_data = this;
-    std::string lookups = looks == where::servers ? "b" : "f"; // as ares_init_options(3) calls them
-    set.lookups = lookups.data();
-    constexpr int given =
-        ARES_OPT_FLAGS | ARES_OPT_TIMEOUTMS | ARES_OPT_TRIES | ARES_OPT_SOCK_STATE_CB | ARES_OPT_LOOKUPS;
-    int status = ready == ARES_SUCCESS ? ares_init_options(&ares_, &set, given) : ready;
-    if (status == ARES_SUCCESS && !server.empty()) status = ares_set_servers_ports_csv(ares_, server.c_str());
-    if (status == ARES_SUCCESS) return std::nullopt;
-    return fmt::format("the resolver cannot be set up{}{}: {}", server.empty() ? "" : " for the server ",
-                       server, ares_strerror(status));
+    std::string hosts_file_only = "f"; // ares_query() does not look at this.
+    set.lookups = hosts_file_only.data();
+    std::string no_file = "/dev/null";
+    set.resolvconf_path = no_file.data();
+    int given = ARES_OPT_FLAGS | ARES_OPT_TIMEOUTMS | ARES_OPT_TRIES | ARES_OPT_SOCK_STATE_CB |
+                ARES_OPT_LOOKUPS | ARES_OPT_RESOLVCONF;
+#ifdef ARES_OPT_MAXTIMEOUTMS // Newer releases cap the timeout at 5 s otherwise.
+    set.maxtimeout = ares_timeout_ms;
+    given |= ARES_OPT_MAXTIMEOUTMS;
+#endif
+    return ready == ARES_SUCCESS ? ares_init_options(&ares_, &set, given) : ready;
   }
 
-  // The servers of resolv.conf, each as open() takes it.
-  std::vector<std::string> servers() {
-    std::vector<std::string> out;
-#if ARES_VERSION >= 0x011800 // 1.24 writes them down itself, and warns of the list below
-    char* const listed = ares_ != nullptr ? ares_get_servers_csv(ares_) : nullptr;
-    if (listed != nullptr) boost::algorithm::split(out, listed, [](char c) { return c == ','; });
-    ares_free_string(listed);
-#else
-    ares_addr_port_node* list = nullptr;
-    if (ares_ == nullptr || ares_get_servers_ports(ares_, &list) != ARES_SUCCESS) return out;
-    for (auto const* s = list; s != nullptr; s = s->next) {
-      auto const port = s->udp_port != 0 ? s->udp_port : int{dns_port};
-      if (s->family == AF_INET) {
-        asio::ip::address_v4::bytes_type bytes;
-        std::copy_n(reinterpret_cast<unsigned char const*>(&s->addr.addr4), bytes.size(), bytes.begin());
-        out.push_back(fmt::format("{}:{}", asio::ip::address_v4(bytes).to_string(), port));
-      } else {
-        asio::ip::address_v6::bytes_type bytes;
-        std::copy_n(reinterpret_cast<unsigned char const*>(&s->addr.addr6), bytes.size(), bytes.begin());
-        out.push_back(fmt::format("[{}]:{}", asio::ip::address_v6(bytes).to_string(), port));
-      }
-    }
-    ares_free_data(list);
+  // `server` is as read_dns_server() writes it.
+  int use_server(std::string server) {
+    if (auto const percent = server.find('%'); percent != std::string::npos) {
+      auto const zone = server.substr(percent + 1, server.find(']') - percent - 1);
+      server.erase(percent, zone.size() + 1);
+#if ARES_VERSION >= 0x011800
+      server += "%" + zone;
+#else // Before 1.24 a server has no zone, but its socket can be bound to the interface.
+      ares_set_local_dev(ares_, zone.c_str());
 #endif
-    return out;
+    }
+    return ares_set_servers_ports_csv(ares_, server.c_str());
   }
 
   ares_channel get() const { return ares_; }
 
-  // Behind ares_search() and the like: until finish() was called from its callback.
-  asio::awaitable<void> wait(std::shared_ptr<channel> /*keeps this alive*/) {
-    arm_timer();
-    while (!finished_) {
-      done_.expires_at(asio::steady_timer::time_point::max());
-      co_await done_.async_wait(as_result); // throws when the coroutine is cancelled
-    }
-  }
-  void finish() {
-    finished_ = true;
-    done_.cancel();
-  }
-
   void close() {
     if (auto* const ares = std::exchange(ares_, nullptr)) ares_destroy(ares);
-    timer_.cancel();
   }
 
 private:
@@ -178,39 +155,13 @@ private:
   void ready(int fd, socket_ptr const& s, int read, int write) {
     if (ares_ == nullptr) return;
     ares_process_fd(ares_, read, write);
-    arm_timer();
     auto const found = sockets_.find(fd);
     if (found != sockets_.end() && found->second == s) arm(fd, s);
   }
 
-  void arm_timer() {
-    timeval left{};
-    if (ares_ == nullptr || finished_ || ares_timeout(ares_, nullptr, &left) == nullptr) return;
-    timer_.expires_after(std::chrono::seconds(left.tv_sec) + std::chrono::microseconds(left.tv_usec));
-    timer_.async_wait([self = weak_from_this()](error_code ec) {
-      auto const us = self.lock();
-      if (ec || !us || us->ares_ == nullptr) return;
-      ares_process_fd(us->ares_, ARES_SOCKET_BAD, ARES_SOCKET_BAD);
-      us->arm_timer();
-    });
-  }
-
   asio::any_io_executor executor_;
-  asio::steady_timer timer_;
-  asio::steady_timer done_;
   ares_channel ares_ = nullptr;
   std::map<int, socket_ptr> sockets_;
-  bool finished_ = false;
-};
-
-// The channel is closed however the coroutine ends: what c-ares still calls back meanwhile finds all in
-// place.
-struct closing {
-  explicit closing(std::shared_ptr<channel> c) : it(std::move(c)) {}
-  closing(closing const&) = delete;
-  closing& operator=(closing const&) = delete;
-  ~closing() { it->close(); }
-  std::shared_ptr<channel> it;
 };
 
 template <class Address>
@@ -249,26 +200,7 @@ int read_targets(unsigned char const* bytes, int size, std::vector<discovery::ta
   return status;
 }
 
-// What a callback of c-ares fills. It runs at most once, and no later than close().
-struct question {
-  channel* at;
-  record kind;
-  int status = ARES_ETIMEOUT;
-  dns_answer answer;
-};
-
-void on_records(void* data, int status, int /*timeouts*/, unsigned char* bytes, int size) {
-  auto& q = *static_cast<question*>(data);
-  q.status = status;
-  if (status == ARES_SUCCESS)
-    q.status = q.kind == record::srv ? read_targets(bytes, size, q.answer.targets)
-                                     : read_addresses(q.kind, bytes, size, q.answer.addresses);
-  q.at->finish();
-}
-
 void on_host(void* data, int status, int /*timeouts*/, ares_addrinfo* found) {
-  auto& q = *static_cast<question*>(data);
-  q.status = status;
   if (status == ARES_SUCCESS)
     for (auto const* n = found->nodes; n != nullptr; n = n->ai_next) {
       tcp::endpoint endpoint; // an address and a port in the system's form
@@ -276,72 +208,178 @@ void on_host(void* data, int status, int /*timeouts*/, ares_addrinfo* found) {
       std::copy_n(reinterpret_cast<unsigned char const*>(n->ai_addr), n->ai_addrlen,
                   reinterpret_cast<unsigned char*>(endpoint.data()));
       endpoint.resize(n->ai_addrlen);
-      q.answer.addresses.push_back(endpoint.address());
+      static_cast<std::vector<asio::ip::address>*>(data)->push_back(endpoint.address());
     }
   if (found != nullptr) ares_freeaddrinfo(found);
-  q.at->finish();
 }
 
-void find_host(ares_channel at, std::string const& host, question& q) {
+// The hosts file, and localhost, which is this machine whatever a server says (RFC 6761, 6.3). c-ares calls back at once.
+std::vector<asio::ip::address> in_hosts_file(asio::any_io_executor const& executor, std::string const& host) {
+  std::vector<asio::ip::address> out;
+  channel files(executor);
   ares_addrinfo_hints hints{};
   hints.ai_family = AF_UNSPEC;
   hints.ai_socktype = SOCK_STREAM;
-  ares_getaddrinfo(at, host.c_str(), nullptr, &hints, on_host, &q);
+  if (files.open({}) == ARES_SUCCESS)
+    ares_getaddrinfo(files.get(), host.c_str(), nullptr, &hints, on_host, &out);
+  files.close();
+  return out;
 }
 
-// Before anybody is asked: the hosts file, and localhost, which is this machine whatever a server says
-// (RFC 6761, 6.3).
-asio::awaitable<std::vector<asio::ip::address>> in_hosts_file(std::string host, dns_options options) {
-  question q{.at = nullptr, .kind = record::a, .answer = {}};
-  closing const at(std::make_shared<channel>(co_await asio::this_coro::executor));
-  q.at = at.it.get();
-  if (at.it->open(options, {}, channel::where::hosts_file)) co_return q.answer.addresses;
-  find_host(at.it->get(), host, q);
-  co_await at.it->wait(at.it); // it has ended already
-  co_return std::move(q.answer.addresses);
+// IPv6 may be in brackets, and IPv4 in the short forms that glibc and OTP accept, such as 127.1.
+std::optional<asio::ip::address> literal_address(std::string const& host) {
+  bool const bracketed = host.starts_with('[') && host.ends_with(']');
+  error_code ec;
+  auto const address = asio::ip::make_address(bracketed ? host.substr(1, host.size() - 2) : host, ec);
+  if (!ec) return address;
+  in_addr v4{};
+  bool const is_dotted_word =
+      host.find('.') != std::string::npos && host.find_first_of(" \t\n") == std::string::npos;
+  if (is_dotted_word && ::inet_aton(host.c_str(), &v4) != 0) return asio::ip::address_v4(ntohl(v4.s_addr));
+  return std::nullopt;
 }
 
-using starter = std::function<void(ares_channel, question&)>;
-
-// One server; without one, all of the system's.
-asio::awaitable<dns_answer> ask_at(std::string server, starter start, record kind, std::string what,
-                                   dns_options options) {
-  auto const executor = co_await asio::this_coro::executor;
-  question q{
-      .at = nullptr, .kind = kind, .answer = {}}; // outlives the channel, which may call back as it closes
-  closing const at(std::make_shared<channel>(executor));
-  q.at = at.it.get();
-  if (auto problem = at.it->open(options, server)) co_return no_records(cause::unknown, std::move(*problem));
-  start(at.it->get(), q);
-  co_await at.it->wait(at.it);
-  bool const found = q.status == ARES_SUCCESS || q.status == ARES_ENODATA; // ENODATA: none of that kind
-  if (found) co_return std::move(q.answer);
-  co_return no_records(cause_of(q.status),
-                       fmt::format("asked {} for {}: {}", server, what, ares_strerror(q.status)));
+// Like glibc, it takes a file that cannot be read for an empty one.
+std::string resolver_file(char const* path) {
+  if (path == nullptr) return {};
+  auto text = read_text_file(path, resolver_file_bytes_max);
+  return text ? std::move(*text) : std::string();
 }
 
-asio::awaitable<dns_answer> ask_servers(starter start, record kind, std::string what, dns_options options) {
+// The system's configuration, overridden by `options`. Its servers have ports.
+base::result<discovery::resolv_conf, std::string> resolver_for(dns_options const& options) {
+  discovery::resolver_environment environment;
+  if (char const* const text = std::getenv("LOCALDOMAIN")) environment.localdomain = text;
+  if (char const* const text = std::getenv("RES_OPTIONS")) environment.res_options = text;
+  if (std::array<char, 256> name{}; ::gethostname(name.data(), name.size() - 1) == 0)
+    environment.hostname = name.data();
+  auto conf = discovery::read_resolv_conf(resolver_file("/etc/resolv.conf"), environment);
+  if (!options.servers.empty()) conf.servers = options.servers;
+  if (options.wait.count() > 0) conf.timeout = options.wait;
+  if (options.tries > 0) conf.attempts = options.tries;
+  for (auto& server : conf.servers) {
+    auto checked = read_dns_server(server);
+    if (!checked) return {boost::system::in_place_error, checked.error()};
+    server = std::move(*checked);
+  }
+  if (conf.rotate && options.servers.empty()) {
+    auto const first = std::random_device()() % conf.servers.size();
+    std::ranges::rotate(conf.servers, conf.servers.begin() + static_cast<std::ptrdiff_t>(first));
+  }
+  return {boost::system::in_place_value, std::move(conf)};
+}
+
+// Carries out one dns_search. Each query has a channel of its own, because c-ares hides which server said what.
+class search_driver {
+public:
+  search_driver(asio::any_io_executor const& executor, std::string const& name, std::vector<record> kinds,
+                discovery::resolv_conf const& conf)
+      : conf_(conf), search_(name, std::move(kinds), conf), wake_(executor) {}
+  search_driver(search_driver const&) = delete;
+  search_driver& operator=(search_driver const&) = delete;
+
+  // `what` names the look-up in an error.
+  asio::awaitable<dns_answer> run(std::string what) {
+    while (true) {
+      has_news_ = false;
+      for (auto const& s : search_.advance(now())) transmit(s);
+      if (auto const& result = search_.result()) co_return answer_of(*result, what);
+      for (auto const& [id, q] : queries_)
+        if (!search_.is_open(id)) q.at->close();
+      if (has_news_) continue; // A query failed as it was sent.
+      wake_.expires_at(to_steady(search_.next_deadline().value_or(base::time_point::max())));
+      co_await wake_.async_wait(as_result); // throws when the coroutine is cancelled
+    }
+  }
+
+private:
+  using query_id = discovery::dns_search::query_id;
+  struct query {
+    search_driver* driver;
+    query_id id;
+    record kind;
+    std::shared_ptr<channel> at;
+    dns_answer records{};
+  };
+
+  void transmit(discovery::dns_search::send const& s) {
+    auto found = queries_.find(s.id);
+    if (found == queries_.end()) {
+      auto const at = std::make_shared<channel>(wake_.get_executor());
+      int status = at->open(conf_);
+      if (status == ARES_SUCCESS) status = at->use_server(s.server);
+      if (status != ARES_SUCCESS) return report(s.id, status);
+      found = queries_.emplace(s.id, query{this, s.id, s.kind, at}).first;
+    }
+    int const type = s.kind == record::a ? ns_t_a : s.kind == record::aaaa ? ns_t_aaaa : ns_t_srv;
+    ares_query(found->second.at->get(), s.name.c_str(), ns_c_in, type, on_reply, &found->second);
+  }
+
+  static void on_reply(void* data, int status, int /*timeouts*/, unsigned char* bytes, int size) {
+    if (status == ARES_EDESTRUCTION) return;
+    auto& q = *static_cast<query*>(data);
+    if (!q.driver->search_.is_open(q.id)) return;
+    if (status == ARES_SUCCESS)
+      status = q.kind == record::srv ? read_targets(bytes, size, q.records.targets)
+                                     : read_addresses(q.kind, bytes, size, q.records.addresses);
+    // A reply that has only a CNAME parses well, but has no address.
+    if (status == ARES_SUCCESS && q.kind != record::srv && q.records.addresses.empty()) status = ARES_ENODATA;
+    q.driver->report(q.id, status);
+  }
+
+  void report(query_id id, int status) {
+    if (status == ARES_SUCCESS || status == ARES_ENODATA) {
+      search_.replied(id, status == ARES_SUCCESS, now());
+    } else {
+      statuses_[cause_of(status)] = status;
+      search_.failed(id, cause_of(status), now());
+    }
+    has_news_ = true;
+    wake_.cancel();
+  }
+
+  dns_answer answer_of(discovery::dns_search::outcome const& result, std::string const& what) const {
+    if (result.failure)
+      return no_records(*result.failure, fmt::format("asked {} for {}: {}", result.server, what,
+                                                     ares_strerror(statuses_.at(*result.failure))));
+    dns_answer out;
+    for (auto const id : result.found_by) {
+      auto const& records = queries_.at(id).records;
+      out.addresses.insert(out.addresses.end(), records.addresses.begin(), records.addresses.end());
+      out.targets.insert(out.targets.end(), records.targets.begin(), records.targets.end());
+    }
+    return out;
+  }
+
+  discovery::resolv_conf conf_;
+  discovery::dns_search search_;
+  asio::steady_timer wake_;
+  bool has_news_ = false;
+  std::map<cause, int> statuses_{{cause::timeout, ARES_ETIMEOUT}}; // For the words of c-ares.
+  std::map<query_id, query> queries_;
+};
+
+// Without `kind` it looks for the addresses of both families.
+asio::awaitable<dns_answer> ask_servers(std::string name, std::optional<record> kind, dns_options options) {
   std::optional<dns_turns::turn> ours;
   if (options.turns != nullptr) ours.emplace(co_await options.turns->take());
-  auto servers = options.servers;
-  for (auto& s : servers) {
-    auto checked = read_dns_server(s);
-    if (!checked) co_return no_records(cause::query_error, checked.error());
-    s = std::move(*checked);
-  }
-  if (servers.empty()) {
-    auto const system = std::make_shared<channel>(co_await asio::this_coro::executor);
-    if (!system->open(options, {})) servers = system->servers();
-  }
-  auto out = no_records(cause::network,
-                        fmt::format("asked for {}: there is no name server in resolv.conf; give one with "
-                                    "--dns-server",
-                                    what));
-  for (auto const& server : servers) {
-    out = co_await ask_at(server, start, kind, what, options);
-    if (!worth_another(out)) break;
-  }
-  co_return out;
+  auto const conf = resolver_for(options);
+  if (!conf) co_return no_records(cause::query_error, conf.error());
+  std::vector<record> kinds(1, kind.value_or(record::a));
+  if (!kind) kinds.push_back(record::aaaa);
+  if (conf->no_aaaa) std::erase(kinds, record::aaaa);
+  if (kinds.empty()) co_return dns_answer();
+  auto const what = kind ? fmt::format("the records {} of {}", discovery::name_of(*kind), name)
+                         : fmt::format("the addresses of {}", name);
+  name = discovery::expand_host_alias(resolver_file(std::getenv("HOSTALIASES")), name);
+  auto const executor = co_await asio::this_coro::executor;
+  search_driver driver(executor, name, std::move(kinds), *conf);
+  co_return co_await driver.run(what);
+}
+
+dns_answer of_family(std::vector<asio::ip::address> addresses, record kind) {
+  std::erase_if(addresses, [&](auto const& a) { return a.is_v6() != (kind == record::aaaa); });
+  return {.addresses = std::move(addresses)};
 }
 
 } // namespace
@@ -356,6 +394,7 @@ base::result<std::string, std::string> read_dns_server(std::string const& text) 
   auto host = text;
   std::string port = std::to_string(dns_port);
   auto const whole = asio::ip::make_address(text, ec);
+  if (!ec) host = whole.to_string(); // It names the interface of a zone that is given as a number.
   if (ec) {
     auto const colon = text.rfind(':');
     if (colon == std::string::npos) return bad();
@@ -420,29 +459,27 @@ asio::awaitable<dns_turns::turn> dns_turns::take() {
 }
 
 asio::awaitable<dns_answer> ask_dns(std::string name, discovery::record kind, dns_options options) {
-  using discovery::record;
-  int const type = kind == record::a ? ns_t_a : kind == record::aaaa ? ns_t_aaaa : ns_t_srv;
-  starter const start = [name, type](ares_channel at, question& q) {
-    ares_search(at, name.c_str(), ns_c_in, type, on_records, &q);
-  };
-  auto const what = fmt::format("the records {} of {}", discovery::name_of(kind), name);
-  co_return co_await ask_servers(start, kind, what, options);
+  if (auto const literal = literal_address(name); literal && kind != record::srv)
+    co_return of_family(std::vector(1, *literal), kind);
+  auto out = co_await ask_servers(name, kind, options);
+  // The hosts file comes last here: a container's often has the name of its service, with its own address alone.
+  bool const is_unknown = out.problem && out.problem->why == cause::no_such_name;
+  if (!is_unknown || kind == record::srv || !options.servers.empty()) co_return out;
+  auto const executor = co_await asio::this_coro::executor;
+  auto listed = in_hosts_file(executor, name);
+  if (listed.empty()) co_return out;
+  co_return of_family(std::move(listed), kind);
 }
 
 asio::awaitable<dns_answer> look_up(std::string host, dns_options options) {
-  error_code ec;
-  auto const literal = asio::ip::make_address(host, ec);
-  if (!ec) {
-    dns_answer out;
-    out.addresses.push_back(literal);
-    co_return out;
-  }
+  auto const executor = co_await asio::this_coro::executor;
   dns_answer out;
-  out.addresses = co_await in_hosts_file(host, options);
+  if (auto const literal = literal_address(host))
+    out.addresses.push_back(*literal);
+  else
+    out.addresses = in_hosts_file(executor, host);
   if (!out.addresses.empty()) co_return out;
-  starter const start = [host](ares_channel at, question& q) { find_host(at, host, q); };
-  auto const what = fmt::format("the addresses of {}", host);
-  co_return co_await ask_servers(start, discovery::record::a, what, options);
+  co_return co_await ask_servers(host, std::nullopt, options);
 }
 
 } // namespace remora::io

@@ -9,11 +9,9 @@
 // other sources of nsswitch.conf (mdns, LDAP) are not followed: they are libraries that wait as they like.
 //
 // Each question reads resolv.conf anew, so that a changed one counts. It, and the hosts file, are files of
-// the system's administrator, read at once. Servers are asked one after the other:
-// the next one when a server does not answer, or says that it cannot (SERVFAIL, REFUSED, NOTIMP), as glibc
-// does. c-ares would do the same by itself, but then says ECONNREFUSED whatever the servers said (1.18,
-// ares_process.c, process_answer), so each of them gets a channel of its own. An answer that was cut off is
-// asked for again by TCP.
+// the system's administrator, read at once. c-ares only carries single queries, and repeats a truncated one by TCP.
+// The search list, the order of servers and the timeouts are in discovery/dns_search.hpp, because those of c-ares
+// differ from glibc's and between its own releases.
 //
 // The cancellation of the awaiting coroutine ends the question.
 #pragma once
@@ -69,9 +67,9 @@ private:
 
 struct dns_options {
   std::vector<std::string> servers{}; // IP[:PORT], [IPv6]:PORT; empty: the system's
-  std::chrono::milliseconds wait = std::chrono::milliseconds(800); // for the first try, double for the next
-  int tries = 2;                                                   // at each server
-  dns_turns* turns = nullptr;                                      // none: it is asked at once
+  std::chrono::milliseconds wait{0};  // for each try; 0: `timeout` of resolv.conf
+  int tries = 0;                      // at each server; 0: `attempts` of resolv.conf
+  dns_turns* turns = nullptr;         // none: it is asked at once
 };
 
 // IP, IP:PORT, [IPv6]:PORT as c-ares takes it; the error is a sentence.
@@ -84,6 +82,7 @@ struct dns_answer {
 };
 
 // The records of one kind. A name without a dot at its end is looked for in the system's search list as well.
+// An address stands for itself, and the hosts file for a name that the system's servers do not know.
 asio::awaitable<dns_answer> ask_dns(std::string name, discovery::record kind, dns_options options);
 
 // The addresses of a host, of both families: literals as they are, then the hosts file, then A and AAAA.

@@ -16,6 +16,8 @@ namespace remora::io {
 
 namespace {
 
+constexpr auto own_name_wait = std::chrono::milliseconds(2'400);
+
 bool is_own_name(std::string_view host) {
   std::array<char, 256> room{};
   if (::gethostname(room.data(), room.size() - 1) != 0) return false;
@@ -23,10 +25,21 @@ bool is_own_name(std::string_view host) {
   return !host.empty() && (host == own || host == own.substr(0, own.find('.'))); // whole, or short
 }
 
+// It resolves in any case, so silent servers must not use up the time of the caller.
+asio::awaitable<dns_answer> look_up_own_name(std::string host, dns_options dns) {
+  using namespace asio::experimental::awaitable_operators;
+  asio::steady_timer limit(co_await asio::this_coro::executor, own_name_wait);
+  auto looking = look_up(host, dns);
+  auto first = co_await (std::move(looking) || limit.async_wait(as_result));
+  auto* const found = std::get_if<dns_answer>(&first);
+  co_return found != nullptr ? std::move(*found) : dns_answer();
+}
+
 } // namespace
 
 asio::awaitable<resolved> resolve(std::string host, dns_options dns) {
-  auto found = co_await look_up(host, dns);
+  auto looking = is_own_name(host) ? look_up_own_name(host, dns) : look_up(host, dns);
+  auto found = co_await std::move(looking);
   resolved out;
   out.addresses = std::move(found.addresses);
   if (!out.addresses.empty()) co_return out;

@@ -35,6 +35,20 @@ pub fn both_kinds_test() {
   let assert True = list.contains(nodes, "app@fd00::7")
 }
 
+pub fn literals_test() {
+  let assert Ok([IpV6(64_768, 0, 0, 0, 0, 0, 0, 7)]) = ask([], "fd00::7")
+  let assert Ok([IpV4(10, 0, 0, 1)]) = ask([], "10.0.0.1")
+}
+
+pub fn search_domains_test() {
+  use <- tests.with_dns([#("short.b.test", A, addresses([#(10, 0, 0, 3)]))])
+  use <- with_search_domains(["a.test", "b.test"])
+  let assert Ok([IpV4(10, 0, 0, 3)]) = dns.lookup("short", within: 30_000)
+}
+
+@external(erlang, "tests_ffi", "with_search_domains")
+fn with_search_domains(domains: List(String), run: fn() -> a) -> a
+
 pub fn one_kind_is_enough_test() {
   let assert Ok([IpV4(10, 0, 0, 1)]) =
     ask(

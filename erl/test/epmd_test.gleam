@@ -11,6 +11,10 @@ pub fn the_nodes_of_the_tests_test() {
   let assert Ok(_other) = named("other")
 }
 
+pub fn an_ipv6_literal_test() {
+  let assert Ok([_, ..]) = epmd.names("::1", within: 5000)
+}
+
 pub fn a_host_that_is_none_test() {
   let assert Error(epmd.UnknownHost(_)) = epmd.names("no host", within: 1000)
   let assert Error(epmd.UnknownHost(_)) = epmd.names("", within: 1000)

@@ -3,7 +3,8 @@
 -export([unique/1, atom_count/0, identity/1, tag_of/1, eventually/2, on_other/1, together/0, elapsed/1, pid_text/1,
          register_global/2, whereis_global/1, unregister_global/1, pg_join/2, pg_members/1, send_raw/2, exit_pid/2,
          collector/0, collected/1, counter/0, kill_companion/0, companion_pid/0, os_process_is_there/1,
-         with_log/1, await_logged/2, listen_once/1, in_plain_vm/2, epmd_port/0, with_dns/2, dns_server/0, raise/1, process_count/0]).
+         with_log/1, await_logged/2, listen_once/1, in_plain_vm/2, epmd_port/0, with_dns/2, dns_server/0, raise/1, process_count/0,
+         with_search_domains/2]).
 
 -define(OTHER, 'other@127.0.0.1').
 
@@ -204,6 +205,11 @@ with_dns(Zone, Fun) ->
         unlink(Server),
         exit(Server, kill)
     end.
+
+with_search_domains(Domains, Fun) ->
+    Before = inet_db:res_option(search),
+    ok = inet_db:res_option(search, [binary_to_list(Domain) || Domain <- Domains]),
+    try Fun() after inet_db:res_option(search, Before) end.
 
 %% Within with_dns/2: where it is.
 dns_server() ->

@@ -8,6 +8,8 @@
 
 -export_type([asked/0]).
 
+-include_lib("kernel/include/inet.hrl").
+
 -define(EPMD_PORT, 4369).
 -define(EPMD_NAMES, 110). % erl_dist_protocol, NAMES_REQ
 -define(EPMD_ANSWER_MAX, 1_048_576). % some 20,000 nodes; what says more is no epmd
@@ -24,7 +26,7 @@
 epmd_names(Host, Ms) ->
     Deadline = remora_time:deadline(remora_time:limited(Ms)),
     Port = epmd_port(),
-    case epmd_connect(Host, Port, remora_time:left(Deadline)) of
+    case epmd_connect(Host, Port, Deadline) of
         {ok, Socket} ->
             Answer = epmd_answer(Socket, Deadline),
             gen_tcp:close(Socket),
@@ -32,9 +34,22 @@ epmd_names(Host, Ms) ->
         {error, Reason} -> {error, epmd_error(Reason, Host, Port, Ms)}
     end.
 
+%% gen_tcp looks a host up in one family only, even if it is an IPv6 literal.
+epmd_connect(Host, Port, Deadline) ->
+    Address = case parse_address(Host) of
+                  {ok, Literal} -> Literal;
+                  {error, _} -> unicode:characters_to_list(Host)
+              end,
+    case epmd_connect(Address, Port, [], Deadline) of
+        {error, nxdomain} -> epmd_connect(Address, Port, [inet6], Deadline);
+        Result -> Result
+    end.
+
+parse_address(Host) -> inet:parse_strict_address(binary_to_list(Host)).
+
 %% What is not a valid host name is an exit.
-epmd_connect(Host, Port, Ms) ->
-    try gen_tcp:connect(unicode:characters_to_list(Host), Port, [binary, {active, false}], Ms)
+epmd_connect(Address, Port, Family, Deadline) ->
+    try gen_tcp:connect(Address, Port, Family ++ [binary, {active, false}], remora_time:left(Deadline))
     catch exit:badarg -> {error, nxdomain}
     end.
 
@@ -85,11 +100,32 @@ epmd_error(Reason, Host, _, _) -> {epmd_unreachable, Host, atom_to_binary(Reason
 %% Both kinds at once; the error of the A records is told when there is nothing.
 -spec dns_lookup(text(), integer()) -> {ok, [tuple()]} | {error, term()}.
 dns_lookup(Host, Ms) ->
-    case is_host(Host) of
-        true ->
-            Asked = [async(fun() -> resolve(Host, Type, remora_time:limited(Ms)) end) || Type <- [a, aaaa]],
-            dns_result([resolved(await(One, infinity)) || One <- Asked]);
-        false -> {error, query_format_error}
+    Deadline = remora_time:deadline(remora_time:limited(Ms)),
+    case {parse_address(Host), is_host(Host)} of
+        {{ok, Literal}, _} -> {ok, [ip_address(Literal)]};
+        {_, true} ->
+            case both_families(fun resolve/3, Host, Deadline) of
+                {error, Reason} when Reason =/= timeout -> in_search_domains(Host, Deadline, Reason);
+                Result -> Result
+            end;
+        {_, false} -> {error, query_format_error}
+    end.
+
+both_families(Resolve, Host, Deadline) ->
+    Asked = [async(fun() -> Resolve(Host, Type, remora_time:left(Deadline)) end) || Type <- [a, aaaa]],
+    dns_result([resolved(await(One, infinity)) || One <- Asked]).
+
+%% This comes second, because getbyname/3 caches its answers and reports only the error of the last domain.
+in_search_domains(Host, Deadline, Reason) ->
+    case both_families(fun search/3, Host, Deadline) of
+        {ok, _} = Found -> Found;
+        {error, _} -> {error, Reason}
+    end.
+
+search(Host, Type, Ms) ->
+    case inet_res:getbyname(unicode:characters_to_list(Host), Type, Ms) of
+        {ok, #hostent{h_addr_list = Addresses}} -> {ok, Addresses};
+        {error, _} = Error -> Error
     end.
 
 is_host(Host) ->

@@ -2,7 +2,8 @@
 ////
 //// The system's name servers are asked for A and AAAA records by Erlang's own
 //// resolver; no companion is needed. A name that has records of one kind only
-//// is no error.
+//// is no error. A name that is not found as given is tried in the search domains,
+//// and an IP address stands for itself.
 ////
 //// ```gleam
 //// import remora/dns
