@@ -148,6 +148,11 @@ foreach(script ${scenarios})
   remora_test(chaos.${scenario} full 70 ${one_cluster} RUN test/chaos/run.sh --script ${script})
 endforeach()
 
+# ---- Discovery against glibc and a real Kubernetes control plane -----------------------------------------------------
+
+remora_test(discovery.resolver full 30 RUN test/discovery/run.sh resolver)
+remora_test(discovery.kubernetes full 60 COMPUTES RUN test/discovery/run.sh kubernetes)
+
 # ---- The package, its examples and the manual -----------------------------------------------------------------------
 
 set(with_gleam NEEDS gleam ENV BEAMS=${PROJECT_SOURCE_DIR}/build/gleam/beams)
