@@ -145,10 +145,11 @@ void dns_search::finish_without_records() {
 
 // Among failures the last server's counts.
 dns_search::query const& dns_search::best(std::size_t name, record kind) const {
-  query const* out = nullptr;
-  for (auto const& q : queries_)
-    if (q.name == name && q.kind == kind && (out == nullptr || q.at <= out->at)) out = &q;
-  base::check(out != nullptr, "dns: a name that was tried has a query of each kind");
+  auto const matches = [&](query const& q) { return q.name == name && q.kind == kind; };
+  auto out = std::ranges::find_if(queries_, matches);
+  base::check(out != queries_.end(), "dns: a name that was tried has a query of each kind");
+  for (auto q = out; q != queries_.end(); ++q)
+    if (matches(*q) && q->at <= out->at) out = q;
   return *out;
 }
 

@@ -1,6 +1,6 @@
 """Discovery against a real etcd, API server and controller manager. run.sh starts this.
 
-There is no kubelet: the test writes the status of its pods, and runs their nodes on addresses of the loopback interface.
+There is no kubelet: the test writes the status of its pods, and runs their nodes on the loopback interface.
 """
 import http.client
 import json
