@@ -69,7 +69,9 @@ base::result<configured_source, std::string> read_source(source_table const& tab
   for (auto const& [key, value] : table.values) {
     if (key == "type") continue;
     if (is_multicast(out.source) && key == secret_key) {
-      if (auto const* const path = std::get_if<std::string>(&value)) out.secret_file = *path;
+      auto const* const path = std::get_if<std::string>(&value);
+      if (path == nullptr) return refuse(fmt::format("{} must be a path in quotes", key));
+      out.secret_file = *path;
       continue;
     }
     auto name = key;

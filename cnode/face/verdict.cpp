@@ -162,7 +162,7 @@ private:
     for (auto const& s : discovery_.sources)
       if (s.trouble)
         add(problem_kind::discovery, fmt::format("{}: {}", s.source, s.trouble->text),
-            "nodes that only this source lists are not found until it answers");
+            "nodes that only this source lists are not found meanwhile");
   }
 
   void check_listed_nodes() {

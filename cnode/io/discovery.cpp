@@ -247,7 +247,7 @@ void fill_in_service_account(discovery::options& o) {
     if (k->token_file.empty()) k->token_file = folder + "token";
     if (k->ca_file.empty()) k->ca_file = folder + "ca.crt";
     if (!k->ns.empty()) continue;
-    if (auto ns = read_text_file(folder + "namespace", namespace_bytes_max)) {
+    if (auto ns = read_text_file(folder + "namespace", namespace_bytes_max, {.decodes = true})) {
       while (ns->ends_with('\n')) ns->pop_back();
       k->ns = std::move(*ns);
     }

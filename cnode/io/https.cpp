@@ -45,7 +45,7 @@ discovery::failed request_failed(cause why, std::string text) {
 // A token is one word of visible characters (RFC 6750, 2.1): anything else would be a header of its own.
 base::result<std::string, discovery::failed> read_token(std::string const& path) {
   using result = base::result<std::string, discovery::failed>;
-  auto text = read_text_file(path, token_bytes_max);
+  auto text = read_text_file(path, token_bytes_max, {.decodes = true});
   if (!text)
     return result(boost::system::in_place_error,
                   request_failed(cause::no_file, fmt::format("the token: {}", text.error().why)));
@@ -184,7 +184,9 @@ asio::awaitable<opened> open(https_request const& request, worker& files) {
   if (request.ca_file.empty()) {
     c->context.set_default_verify_paths(ec);
   } else {
-    auto const read = [path = request.ca_file] { return read_text_file(path, authority_bytes_max); };
+    auto const read = [path = request.ca_file] {
+      return read_text_file(path, authority_bytes_max, {.decodes = true});
+    };
     auto const pem = co_await files.run(request.ca_file, read);
     if (!pem)
       co_return request_failed(cause::no_file,

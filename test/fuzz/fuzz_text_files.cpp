@@ -1,9 +1,10 @@
-// Arbitrary bytes as a text file, as each kind of secret file, as a duration and as TOML for the nesting check.
+// Arbitrary bytes as a text file, as each kind of secret file, as PEM, as a duration and as TOML for the nesting check.
 #include "base/duration_text.hpp"
 #include "base/secret_text.hpp"
 #include "base/text_file.hpp"
 #include "base/toml_depth.hpp"
 #include "base/utf8.hpp"
+#include "dist/pem.hpp"
 #include "fuzz/fuzz.hpp"
 
 #include <cmath>
@@ -28,6 +29,7 @@ extern "C" int LLVMFuzzerTestOneInput(std::uint8_t const* data, std::size_t size
   }
   for (auto const parse : {base::parse_secret, base::parse_cookie, base::parse_otp_cookie})
     if (auto const secret = parse(bytes)) must(!secret->value.ends_with('\n'), "a secret has no line end");
+  if (auto const blocks = dist::read_pem(bytes)) must(!blocks->empty(), "PEM has a block");
   if (auto const seconds = base::parse_seconds(bytes))
     must(std::isfinite(*seconds) && *seconds >= 0, "a duration is finite and not negative");
   if (auto const deep = base::find_deep_nesting(bytes, 4))

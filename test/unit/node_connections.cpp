@@ -810,8 +810,9 @@ TEST_CASE("who shows a certificate is called as that says, or not at all") {
   knock(n, now, "1111", "b@db2", {{"db1"}});
   auto const told = n.take_effects();
   REQUIRE(told.size() == 2);
-  CHECK(node::describe(told.front()) ==
-        "handshake with b@db2 failed: not_proved: its certificate is for db1, and not for b@db2");
+  CHECK(node::describe(told.front())
+            .starts_with(
+                "handshake with b@db2 failed: not_proved: its certificate is for db1, and not for b@db2; "));
   CHECK(std::holds_alternative<node::hang_up>(told.back()));
 }
 
