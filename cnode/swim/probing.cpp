@@ -104,6 +104,9 @@ void core::machine::end_probe() {
   // memberlist's awareness: each nack that is missing, or one if nobody could be asked.
   worsen(p.helpers > 0 ? static_cast<int>(p.helpers - std::min(p.nacks, p.helpers)) : 1);
   if (e == nullptr || !e->live() || e->beam || p.excused) return;
+  // If no helper answered either, this node may be partitioned. Its probes are rare then, so it spends them on those helpers.
+  if (o_.lifeguard && p.nacks == 0 && soon_.empty())
+    soon_.assign(p.asked.begin(), p.asked.begin() + p.helpers);
   suspect(p.target, self_.node, o_.lifeguard ? p.nacks : 0);
 }
 

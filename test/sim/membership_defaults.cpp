@@ -50,6 +50,15 @@ public:
     return net_.now() - start;
   }
 
+  // Until a companion whose peers have all gone silent holds them dead.
+  base::duration time_to_find_itself_alone() {
+    auto const start = net_.now();
+    for (std::uint32_t i = 1; i < hosts_; ++i) net_.of(i).hung = net_.of(i + hosts_).hung = true;
+    while (net_.of(0).core->count(swim::status::dead) < 2 * (hosts_ - 1) && net_.now() < start + 1min)
+      net_.pass(10ms);
+    return net_.now() - start;
+  }
+
   std::size_t deaths_within(base::duration time) {
     std::size_t deaths = 0;
     net_.on_news = [&](membership_net::index, swim::news const& news) {
@@ -92,6 +101,16 @@ std::pair<std::string, bool> measure_hang(hang const& h, unsigned trials, std::u
           kept};
 }
 
+std::pair<std::string, bool> measure_isolation(unsigned trials, std::uint64_t seed) {
+  constexpr base::duration limit = 15s;
+  base::duration longest{};
+  for (unsigned trial = 0; trial < trials; ++trial)
+    longest = std::max(longest, default_cluster(5, false, seed + trial).time_to_find_itself_alone());
+  return {fmt::format("one host of 5 knows that it is alone after at most {} ms, within {} ms", longest / 1ms,
+                      limit / 1ms),
+          longest <= limit};
+}
+
 struct hardship {
   char const* what;
   std::function<void(membership_net&)> begin;
@@ -128,8 +147,9 @@ std::vector<std::pair<std::string, bool>> measure_membership_defaults(bool is_sh
                [](membership_net& net) { net.starve(0, 100ms, 400ms, 401ms); }},
   };
   std::vector<std::pair<std::string, bool>> out;
-  out.reserve(hangs.size() + 2 * hardships.size());
+  out.reserve(hangs.size() + 1 + 2 * hardships.size());
   for (auto const& h : hangs) out.push_back(measure_hang(h, is_short ? 10 : 100, seed));
+  out.push_back(measure_isolation(is_short ? 10 : 100, seed));
   for (auto const& h : hardships)
     for (bool const mixed : {false, true})
       out.push_back(measure_hardship(h, mixed, is_short ? 5min : 60min, seed));

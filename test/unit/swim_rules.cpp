@@ -257,7 +257,7 @@ TEST_CASE("swim rule: the health multiplier stretches periods and timeouts") {
   auto const began = p.now;
   until_sent(p, "ping_req");
   CHECK(p.now - began == 1600ms);
-  p.pass(20s);
+  p.pass(10s);
   CHECK(p.c.health().multiplier == 9); // and not more
   for (int i = 0; i < 200; ++i) {
     p.wake();
