@@ -57,7 +57,9 @@ node::task<node::call_result> ask_report(node::self me, client_options const& o,
   auto const function = all ? "views" : "status";
   auto const answer =
       co_await me.rpc(etf::atom(node), "remora", function, make(std::vector<int>{}), timeout_of(o));
-  if (answer || all || !is_undefined(answer.error().reason)) co_return answer;
+  // A VM with the package has a remora:status/0 too, which returns a tuple.
+  bool const is_vm = answer ? (*answer)->arity().has_value() : is_undefined(answer.error().reason);
+  if (all || !is_vm) co_return answer;
   co_return co_await otp_report(me, o, node);
 }
 

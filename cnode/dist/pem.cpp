@@ -21,6 +21,11 @@ std::size_t count_lines(std::string_view text) {
   return static_cast<std::size_t>(std::ranges::count(text, '\n'));
 }
 
+bool is_blank_line(std::string_view text) {
+  auto const end = text.find_first_not_of(" \t\r");
+  return end != std::string_view::npos && text[end] == '\n';
+}
+
 bool is_base64(char c) {
   return (c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '+' || c == '/' ||
          c == '=';
@@ -71,6 +76,7 @@ std::string why_no_block(std::string_view text) {
     return "is binary DER or PKCS #12, not PEM; convert it, for example with `openssl x509 -inform DER`";
   if (content.starts_with("LS0tLS1CRUdJT"))
     return "is PEM that was encoded once more; decode it with `base64 -d`";
+  if (text.find('\0') != std::string_view::npos) return "is binary or UTF-16, not PEM; save it as plain text";
   return "is not PEM: it has no line -----BEGIN ...-----";
 }
 
@@ -95,7 +101,8 @@ base::result<std::vector<pem_block>, std::string> read_pem(std::string_view text
       return fmt::format("has a damaged BEGIN marker in line {}", line);
     pem_block block{.label = std::string(rest.substr(0, label_size)),
                     .line = line,
-                    .starts_line = at == line_start,
+                    .starts_line =
+                        at == line_start && is_blank_line(rest.substr(label_size + pem_dashes.size())),
                     .is_encrypted = rest.starts_with("ENCRYPTED"),
                     .text = {}};
     auto const body = rest.substr(label_size + pem_dashes.size());

@@ -14,7 +14,7 @@ namespace remora::dist {
 struct pem_block {
   std::string label; // Such as CERTIFICATE.
   std::size_t line = 1;
-  bool starts_line = true; // OTP skips a block that does not.
+  bool starts_line = true; // Its BEGIN marker has a line to itself. OTP skips other blocks.
   bool is_encrypted = false;
   std::string text; // In the strict form of RFC 7468.
 };

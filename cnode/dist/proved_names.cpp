@@ -1,6 +1,7 @@
 #include "dist/proved_names.hpp"
 
 #include "base/address.hpp"
+#include "base/node_name.hpp"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -38,6 +39,11 @@ bool proves(proved_names const& proved, std::string_view node) {
     return at != std::string_view::npos && std::string_view(one).substr(0, of_node) == node.substr(0, at) &&
            is_host(std::string_view(one).substr(of_node + 1), host);
   });
+}
+
+bool proves_caller(proved_names const& proved, std::string_view node) {
+  auto const is_a_host = [](std::string const& one) { return one.find('@') == std::string::npos; };
+  return proves(proved, node) || (base::is_visitor_name(node) && std::ranges::any_of(*proved, is_a_host));
 }
 
 std::string why_not_proved(std::vector<std::string> const& proved, std::string_view node) {

@@ -23,6 +23,8 @@ using proved_names = std::optional<std::vector<std::string>>;
 
 // `node` is name@host, or a host alone: that of a node which wants to be given a name.
 bool proves(proved_names const& proved, std::string_view node);
+// A command such as `remora status` names itself after the host that it visits, so a certificate for any host will do for it.
+bool proves_caller(proved_names const& proved, std::string_view node);
 std::string why_not_proved(std::vector<std::string> const& proved, std::string_view node);
 
 struct certificate_names {

@@ -24,8 +24,9 @@ constexpr std::array reasons_known{
            "open its port in the firewall (inet_dist_listen_min and _max, or --port, make it a fixed one)"},
     reason{"foreign_user", "another user of this machine listens at its port",
            "--discover-allow-user, or --allow-user of a command, allows that user"},
-    reason{"tls", "the two do not agree on TLS",
-           "both need it or none; see the certificates and `remora doctor`"},
+    reason{"tls", "the TLS handshake failed",
+           "both need TLS, with certificates that are valid for each other; `remora ping` of that node gives "
+           "the cause"},
     reason{"other_cluster", "its cluster_id, or what it requires, is another",
            "give both the same --cluster-id and --require, or take it out of what discovery lists"},
     reason{"timeout", "it did not answer in time", "packets are dropped on the way, or the node hangs"},

@@ -53,7 +53,8 @@ public:
     if (like_otp) std::erase_if(blocks_, [](auto const& block) { return !block.starts_line; });
     if (!blocks_.empty()) return std::nullopt;
     return problem(
-        fmt::format("has a byte order mark or indentation in line {}, so OTP skips it", first_line));
+        fmt::format("has a byte order mark, indentation or joined lines in line {}, so the VM cannot read it",
+                    first_line));
   }
 
   auto all(std::string_view label) const {
@@ -111,14 +112,14 @@ tls_problem read_key(pem_file const& file, std::string_view password, key_ptr& i
 }
 
 tls_problem load_identity(SSL_CTX* context, std::string const& certfile, std::string const& keyfile,
-                          std::string_view password) {
+                          std::string_view password, bool like_otp) {
   pem_file certificates("certfile", certfile);
   pem_file keys(keyfile.empty() ? "certfile" : "keyfile", keyfile.empty() ? certfile : keyfile);
   std::vector<certificate_ptr> chain;
   key_ptr key;
-  if (auto problem = certificates.read()) return problem;
+  if (auto problem = certificates.read(pem_bytes_max, like_otp)) return problem;
   if (auto problem = read_certificates(certificates, chain)) return problem;
-  if (auto problem = keys.read()) return problem;
+  if (auto problem = keys.read(pem_bytes_max, like_otp)) return problem;
   if (auto problem = read_key(keys, password, key)) return problem;
   if (X509_check_private_key(chain.front().get(), key.get()) != 1)
     return keys.problem(
@@ -244,8 +245,11 @@ tls_problem configure(SSL_CTX* context, dist::tls_options const& options, bool i
   if (auto problem = set_algorithms(context, side)) return problem;
   // OpenSSL keeps one identity for each type of key, the last one. OTP prefers the first.
   for (auto const& other : std::views::reverse(side.more_identities))
-    if (auto problem = load_identity(context, other.certfile, other.keyfile, other.password)) return problem;
-  if (auto problem = load_identity(context, side.certfile, side.keyfile, side.password)) return problem;
+    if (auto problem =
+            load_identity(context, other.certfile, other.keyfile, other.password, options.is_of_vm))
+      return problem;
+  if (auto problem = load_identity(context, side.certfile, side.keyfile, side.password, options.is_of_vm))
+    return problem;
   if (auto problem = load_authorities(context, side, is_server, options.is_of_vm)) return problem;
   return is_server ? load_dh_parameters(context, side.dhfile) : std::nullopt;
 }

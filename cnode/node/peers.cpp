@@ -294,7 +294,7 @@ void core::on_named(connection_id id, dist::handshake::named const& n) {
     mark_writable(c);
     refuse(id, std::move(reason), std::move(detail));
   };
-  if (!dist::proves(c.proved, n.name))
+  if (!dist::proves_caller(c.proved, n.name))
     return turn_away("not_proved", dist::why_not_proved(*c.proved, n.name));
   if (!admission_.allows(n.name) && !is_owner(etf::atom(n.name)))
     return turn_away("not_allowed", "net_kernel:allow/1 in the application's VM does not list it");

@@ -495,7 +495,7 @@ config_mistakes(Config) ->
          {2, [], Lines} = client(Config, ["run", "--config", File]),
          match(Lines, Expected)
      end || {Line, Expected} <-
-        [{"port = 65536", "port 65536"}, {"net-ticktime = 1", "4 to 86400"}, {"net-setuptime = 0", "net-setuptime"},
+        [{"port = 65536", "port 65536"}, {"net-ticktime = 0", "1 to 100000000"}, {"net-setuptime = 0", "net-setuptime"},
          {"log-level = \"loud\"", "loud.*debug"}, {"log-format = \"xml\"", "xml.*json"}, {"no-epmd = true", "--port"},
          {"outbox-low-mark = 0", "outbox-low-mark"}, {"outbox-low-mark = 99999999", "must not decrease"}]].
 

@@ -7,7 +7,7 @@
 
 cases() ->
     [hung_vm_loses_its_entries_until_it_resumes, hung_vm_is_not_ready_and_the_others_are, killed_companion_is_down_once,
-     named_server_starts_after_a_hang, companion_of_a_running_vm_is_no_orphan].
+     named_server_starts_after_a_hang, companion_of_a_running_vm_is_no_orphan, status_of_a_vm].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -78,6 +78,12 @@ companion_of_a_running_vm_is_no_orphan(Config) ->
     Companion = #{os_pid => shim_ct:os_pid(Other)},
     ?assertNot(rcall(Vm, remora_orphan, kill, [companion(Other)])),
     ?assert(remora_ct:alive(Companion)).
+
+%% The package has a remora:status/0, like the program, but it is no older release of it.
+status_of_a_vm(Config) ->
+    [#{node := Node} | _] = remora_ct:peers(Config),
+    {0, Text} = face_SUITE:client(Config, ["status", atom_to_list(Node)], []),
+    ?assertMatch({Text, nomatch, {_, _}}, {Text, binary:match(Text, <<"older">>), binary:match(Text, <<"OTP">>)}).
 
 companion(#{node := Node}) -> binary_to_atom(binary:replace(atom_to_binary(Node), <<"@">>, <<"_remora@">>)).
 

@@ -145,12 +145,14 @@ files_are_explained(Config) ->
     ok = file:write_file(filename:join(dir(Config), "empty.pem"), ""),
     {ok, Pem} = file:read_file(filename:join(dir(Config), "node.pem")),
     ok = file:write_file(filename:join(dir(Config), "node.der"), [Der || {_, Der, _} <- public_key:pem_decode(Pem)]),
+    ok = file:write_file(filename:join(dir(Config), "marked.pem"), [<<16#FEFF/utf8>>, Pem]),
     [?assertMatch({Words, {match, _}}, {Words, re:run(start_error(Config, optfile(Config, Option)), Words)})
      || {Option, Words} <- [{"{certfile, \"@/absent.pem\"}", "certfile .*absent.pem does not exist"},
                             {"{cacertfile, \"@/empty.pem\"}", "cacertfile .*empty.pem is empty"},
                             {"{certfile, \"@/node.der\"}", "node.der is binary DER"},
                             {"{keyfile, \"@/encrypted.key\"}", "encrypted.key is encrypted; give"},
                             {"{keyfile, \"@/encrypted.key\"}, {password, \"wrong\"}", "the password is wrong"},
+                            {"{certfile, \"@/marked.pem\"}", "marked.pem has a byte order mark"},
                             {"{keyfile, \"@/good.key\"}", "good.key has the wrong key"}]].
 
 certificate_is_no_cookie(Config) ->

@@ -7,7 +7,7 @@
 
 cases() ->
     [port_range, full_port_range_is_a_warning, listen_and_connect_options, epmd_port, without_epmd, short_times, ticktime_changes,
-     ticktime_by_rpc, cookies_of_single_nodes, allowed_nodes, hosts_of_inetrc, refused_by_name].
+     ticktime_by_rpc, cookies_of_single_nodes, allowed_nodes, hosts_of_inetrc, without_connect_all, refused_by_name].
 
 peers() -> [].
 
@@ -117,6 +117,14 @@ hosts_of_inetrc(Config) ->
     {ok, _} = shim_ct:start(Vm),
     {ok, _} = shim_ct:start(Other, #{companion => <<"far@shop.invalid">>, visibility => hidden}),
     ?assertEqual(pong, rcall(Vm, erpc, call, [companion(Vm), net_adm, ping, ['far@shop.invalid']])).
+
+without_connect_all(Config) ->
+    [A, B] = Vms = [vm(Config, #{otp_args => ["-connect_all", "false"]}) || _ <- [1, 2]],
+    [{ok, _} = shim_ct:start(Vm, #{discovery => #{sources => [{nodes, [companion(A), companion(B)]}], side => companion}}) || Vm <- Vms],
+    await_log(A, "connect_all"),
+    [Pid] = rcall(A, shimnode, spawn_idle, [1]),
+    ok = rcall(A, remora_registry, register, [shop, Pid]),
+    wait_until(fun() -> rcall(B, remora_registry, whereis, [shop]) =:= {ok, Pid} end, ?WAIT).
 
 refused_by_name(Config) ->
     Vm = vm(Config, #{}),

@@ -134,6 +134,13 @@ TEST_CASE("server_name_indication and customize_hostname_check decide which name
   CHECK_FALSE(dist::why_callee_is_refused(options, names, "a@10.0.0.1").empty());
 }
 
+TEST_CASE("a command from another host needs a certificate for any host, unless certificates name nodes") {
+  dist::proved_names const host = std::vector<std::string>{"db1"};
+  CHECK(dist::proves_caller(host, "remora-0-93bc0fb2@db2"));
+  CHECK_FALSE(dist::proves_caller(host, "app@db2"));
+  CHECK_FALSE(dist::proves_caller(std::vector<std::string>{"app@db1"}, "remora-0-93bc0fb2@db2"));
+}
+
 TEST_CASE("PEM reads the same after pasting, and an error names the line but not the text") {
   std::string const clean = "-----BEGIN CERTIFICATE-----\nQUJD\nREVG\n-----END CERTIFICATE-----\n";
   for (auto const* const form :

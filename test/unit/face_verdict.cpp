@@ -43,6 +43,13 @@ struct examined {
     w.run();
     return out;
   }
+  // A node says this by itself when it has process groups, as every program does.
+  void connect_native(std::string const& name) {
+    node.connect(etf::atom(name));
+    w.pass(5s);
+    w.at(name).send({node::fan_out_name, "a@h"}, t("here"));
+    w.pass(1s);
+  }
   lines problems() const {
     lines out;
     for (auto const& p : face::find_problems(subject))
@@ -92,11 +99,10 @@ TEST_CASE("verdict: without a leader a node stays ready, and every tool says wha
   CHECK(all.find("They agree") == std::string::npos);
 }
 
-TEST_CASE("verdict: a scope waits for no node that has no scopes, such as a VM") {
+TEST_CASE("verdict: a scope waits for no node that has no scopes") {
   examined s;
   s.add("b@h");
-  s.node.connect(etf::atom("b@h"));
-  s.w.pass(5s);
+  s.connect_native("b@h");
   s.hosts.scopes.start("devices", {});
   s.w.pass(5s);
   CHECK(s.problems().empty());
@@ -106,8 +112,7 @@ TEST_CASE("verdict: a scope whose peer does not answer is out of sync") {
   examined s;
   auto other = s.add("b@h");
   other.scopes.start("devices", {});
-  s.node.connect(etf::atom("b@h"));
-  s.w.pass(5s);
+  s.connect_native("b@h");
   s.w.freeze("b@h", true);
   s.hosts.scopes.start("devices", {});
   s.w.pass(1s);

@@ -73,7 +73,8 @@ text({companion, {cookie_mismatch, Node}}) ->
     ["The node ", text_of(Node), " listens, but refused the handshake: most likely its cookie is another one. Give both "
      "the same, with -setcookie, erlang:set_cookie/2 or ~/.erlang.cookie."];
 text({companion, {tls, Node, Text}}) ->
-    ["The TLS connection between this VM and ", text_of(Node), " failed: ", Text, "."];
+    ["The TLS connection between this VM and ", text_of(Node), " failed: ", Text, ". The two connect like any other nodes: "
+     "the certificate must be valid, name this host, and serve both as client and as server."];
 text({companion, {unreachable, Node}}) ->
     ["There is no node ", text_of(Node), ": epmd does not know it, or nothing listens on its port. Start it, or correct "
      "the name and host."];

@@ -80,7 +80,7 @@ init(Options) ->
     process_flag(trap_exit, true), % for terminate/2
     case {start(Options), remora_state:was_live()} of
         {{ok, Ready}, _} ->
-            remora_vm_settings:warn_of_one_port(),
+            remora_vm_settings:warn(),
             {ok, follow(Ready)};
         {{error, Reason}, false} -> {stop, {shutdown, Reason}};
         {{error, Reason}, true} ->

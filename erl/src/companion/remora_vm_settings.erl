@@ -4,7 +4,7 @@
 %%% @private
 -module(remora_vm_settings).
 
--export([check/1, do_without_epmd/0, warn_of_one_port/0, arguments/1, environment/0, follow/1]).
+-export([check/1, do_without_epmd/0, warn/0, arguments/1, environment/0, follow/1]).
 -export_type([problem/0, followed/0]).
 
 -type problem() :: {vm_setting, Name :: atom(), Why :: string()}.
@@ -45,19 +45,26 @@ do_without_epmd() ->
         error ->
             ok = application:set_env(kernel, epmd_module, remora_no_epmd),
             case net_kernel:epmd_module() of
-                remora_no_epmd -> installed;
+                remora_no_epmd ->
+                    remora_log:own(notice, "this VM does without epmd, so its companion listens on port ~b", [fixed_port() + 1]),
+                    installed;
                 _ -> refuse(erl_epmd_port, ?ONE_PORT)
             end;
         _ -> needs_epmd
     end.
 
-%% @doc After a start: such a VM works with its own companion, but not with those of other hosts.
--spec warn_of_one_port() -> ok.
-warn_of_one_port() ->
-    case dials_one_port() of
-        true -> remora_log:own(warning, "with -erl_epmd_port " ?ONE_PORT, []);
-        false -> ok
-    end.
+%% @doc After a start: warns of the settings with which companions do not find each other as they usually do.
+-spec warn() -> ok.
+warn() ->
+    dials_one_port() andalso remora_log:own(warning, "with -erl_epmd_port " ?ONE_PORT, []),
+    Apart = [connect_all || kernel(connect_all, true) =:= false orelse init:get_argument(connect_all) =:= {ok, [["false"]]}]
+        ++ [hidden || init:get_argument(hidden) =/= error]
+        ++ [dist_listen || init:get_argument(dist_listen) =:= {ok, [["false"]]}]
+        ++ [global_groups || kernel(global_groups, []) =/= []],
+    [remora_log:own(warning, "with the setting ~s, OTP does not introduce this VM's companion to the others; names, scopes and "
+                             "membership are shared only among companions that discovery lists", [Name])
+     || Name <- lists:sublist(Apart, 1)],
+    ok.
 
 dials_one_port() -> fixed_port() =/= 0 andalso net_kernel:epmd_module() =:= erl_epmd.
 
@@ -78,9 +85,12 @@ arguments(Args) ->
             end,
     lists:append([[Flag | [text(Value) || Value =/= none]] || {Flag, Value} <- Pairs ++ Ports, not has_flag(Flag, Args)]).
 
-%% @doc The environment has the lowest priority, so the companion's own options and file still win.
+%% @doc The environment has the lowest priority, so the companion's own options and file still win. erl turns ERL_EPMD_PORT into one
+%% more flag at its start; a value that is not among them was set later, for the companion.
 -spec environment() -> [{string(), string()}].
-environment() -> [{"ERL_EPMD_PORT", Port} || {ok, [[Port | _] | _]} <- [init:get_argument(epmd_port)]].
+environment() ->
+    [{"ERL_EPMD_PORT", Port} || {ok, [[Port | _] | _] = All} <- [init:get_argument(epmd_port)],
+                                lists:member(os:getenv("ERL_EPMD_PORT", Port), lists:append(All))].
 
 port_range() ->
     case {kernel(inet_dist_listen_min, 0), kernel(inet_dist_listen_max, 0)} of
