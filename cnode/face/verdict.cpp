@@ -48,7 +48,8 @@ public:
     check_scopes();
     if (hosts_.election.started()) check_election();
     check_limits();
-    std::ranges::stable_partition(found_, &problem::blocks_readiness);
+    std::stable_partition(found_.begin(), found_.end(),
+                          [](problem const& p) { return p.blocks_readiness(); });
     return std::move(found_);
   }
 

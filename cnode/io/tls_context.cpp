@@ -10,8 +10,9 @@
 #include <openssl/pem.h>
 
 #include <algorithm>
+#include <functional>
 #include <optional>
-#include <ranges>
+#include <sstream>
 #include <utility>
 #include <vector>
 
@@ -57,8 +58,11 @@ public:
                     first_line));
   }
 
-  auto all(std::string_view label) const {
-    return std::views::filter(blocks_, [label](auto const& block) { return block.label.ends_with(label); });
+  std::vector<std::reference_wrapper<dist::pem_block const>> all(std::string_view label) const {
+    std::vector<std::reference_wrapper<dist::pem_block const>> found;
+    for (auto const& block : blocks_)
+      if (block.label.ends_with(label)) found.emplace_back(block);
+    return found;
   }
 
   std::string problem(std::string_view what) const { return fmt::format("the {} {}", name_, what); }
@@ -92,7 +96,7 @@ int give_password(char* into, int size, int /*writing*/, void* password) {
 }
 
 tls_problem read_certificates(pem_file const& file, std::vector<certificate_ptr>& into) {
-  for (auto const& block : file.all("CERTIFICATE")) {
+  for (dist::pem_block const& block : file.all("CERTIFICATE")) {
     into.emplace_back(PEM_read_bio_X509_AUX(open_block(block).get(), nullptr, give_password, nullptr));
     if (!into.back()) return file.damaged(block);
   }
@@ -102,7 +106,7 @@ tls_problem read_certificates(pem_file const& file, std::vector<certificate_ptr>
 tls_problem read_key(pem_file const& file, std::string_view password, key_ptr& into) {
   auto keys = file.all("PRIVATE KEY");
   if (keys.empty()) return file.lacks("PRIVATE KEY");
-  auto const& block = keys.front();
+  dist::pem_block const& block = keys.front();
   if (block.is_encrypted && password.empty())
     return file.problem(
         "is encrypted; give {password, ...} in the option file, or decrypt it with `openssl pkey`");
@@ -132,7 +136,7 @@ tls_problem load_identity(SSL_CTX* context, std::string const& certfile, std::st
 }
 
 tls_problem add_revoked(X509_STORE* store, pem_file const& file) {
-  for (auto const& block : file.all("CRL")) {
+  for (dist::pem_block const& block : file.all("CRL")) {
     std::unique_ptr<X509_CRL, freed_by<X509_CRL_free>> const list(
         PEM_read_bio_X509_CRL(open_block(block).get(), nullptr, give_password, nullptr));
     if (!list || X509_STORE_add_crl(store, list.get()) != 1) return file.damaged(block);
@@ -187,8 +191,8 @@ tls_problem set_versions_and_ciphers(SSL_CTX* context, dist::tls_side const& sid
   if (!side.ciphers.empty()) {
     std::string of_1_2;
     std::string of_1_3;
-    for (auto const part : std::views::split(side.ciphers, ':')) {
-      std::string const name(part.begin(), part.end());
+    std::istringstream names(side.ciphers);
+    for (std::string name; std::getline(names, name, ':');) {
       if (!name.starts_with("TLS_"))
         of_1_2 += name + ':';
       else if (std::string_view const known = OPENSSL_cipher_name(name.c_str()); known != "(NONE)")
@@ -244,9 +248,9 @@ tls_problem configure(SSL_CTX* context, dist::tls_options const& options, bool i
   set_verification(context, options, is_server);
   if (auto problem = set_algorithms(context, side)) return problem;
   // OpenSSL keeps one identity for each type of key, the last one. OTP prefers the first.
-  for (auto const& other : std::views::reverse(side.more_identities))
+  for (auto other = side.more_identities.rbegin(); other != side.more_identities.rend(); ++other)
     if (auto problem =
-            load_identity(context, other.certfile, other.keyfile, other.password, options.is_of_vm))
+            load_identity(context, other->certfile, other->keyfile, other->password, options.is_of_vm))
       return problem;
   if (auto problem = load_identity(context, side.certfile, side.keyfile, side.password, options.is_of_vm))
     return problem;

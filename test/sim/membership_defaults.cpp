@@ -54,7 +54,8 @@ public:
   base::duration time_to_find_itself_alone() {
     auto const start = net_.now();
     for (std::uint32_t i = 1; i < hosts_; ++i) net_.of(i).hung = net_.of(i + hosts_).hung = true;
-    while (net_.of(0).core->count(swim::status::dead) < 2 * (hosts_ - 1) && net_.now() < start + 1min)
+    while (net_.of(0).core->count(swim::status::dead) < std::size_t{2} * (hosts_ - 1) &&
+           net_.now() < start + 1min)
       net_.pass(10ms);
     return net_.now() - start;
   }

@@ -29,7 +29,7 @@ struct examined {
       : node(w.add("a@h", std::move(options))),
         hosts(door::install(node, {.version = "1.2.3"}, {.pg_scopes = {}, .registry = global::options{}})),
         subject{.node = node,
-                .hosts = hosts,
+                .hosts = static_cast<hosts::all const&>(hosts),
                 .program = {.version = "1.2.3"},
                 .system = {.usage = [] { return face::process_usage{}; },
                            .unix_ms = [] { return std::int64_t{1'700'000'000'000}; },

@@ -157,11 +157,16 @@ admission() ->
 cookies() ->
     Reply = alias([reply]),
     Read = fun(State) ->
-        Reply ! {Reply, [Row || Table <- tuple_to_list(State), is_reference(Table), Row <- ets:tab2list(Table)]},
+        Reply ! {Reply, [Row || Table <- tuple_to_list(State), is_table(Table), Row <- ets:tab2list(Table)]},
         State
     end,
     _ = sys:replace_state(auth, Read, ?ASK_MS),
     receive {Reply, Rows} -> lists:sort([{atom_to_binary(Node), Bytes} || {Node, Cookie} <- Rows, Bytes <- latin1(Cookie)]) end.
+
+is_table(Term) ->
+    try ets:info(Term, owner) =:= self()
+    catch error:badarg -> false
+    end.
 
 %% OTP cannot use any other cookie either.
 latin1(Cookie) -> [Bytes || Bytes <- [unicode:characters_to_binary(atom_to_list(Cookie), unicode, latin1)], is_binary(Bytes)].
