@@ -264,7 +264,8 @@ base::result<discovery::resolv_conf, std::string> resolver_for(dns_options const
   }
   if (conf.rotate && options.servers.empty()) {
     auto const first = std::random_device()() % conf.servers.size();
-    std::ranges::rotate(conf.servers, conf.servers.begin() + static_cast<std::ptrdiff_t>(first));
+    std::rotate(conf.servers.begin(), conf.servers.begin() + static_cast<std::ptrdiff_t>(first),
+                conf.servers.end());
   }
   return {boost::system::in_place_value, std::move(conf)};
 }
