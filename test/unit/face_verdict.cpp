@@ -47,7 +47,10 @@ struct examined {
   void connect_native(std::string const& name) {
     node.connect(etf::atom(name));
     w.pass(5s);
-    w.at(name).send({node::fan_out_name, "a@h"}, t("here"));
+    w.spawn(w.at(name), [](node::self me) -> node::task<> {
+      me.send(node::destination(node::fan_out_name, "a@h"), t("here"), false);
+      co_return;
+    });
     w.pass(1s);
   }
   lines problems() const {
