@@ -20,9 +20,11 @@
 #include "base/result.hpp"
 #include "etf/atom.hpp"
 #include "etf/canonical.hpp"
+#include "etf/term.hpp"
 
 #include <array>
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
