@@ -106,7 +106,7 @@ set(full_only_shim_guard other_users_listeners)
 # These take longest on one release, in seconds. The others take less than 20.
 set(costs shim_singleton 190 scope 85 scope_fence 75 shim_election 65 global 65 election 55 shim 55 shim_membership 55 door 55
   shim_discovery 45 discovery 45 tls 40 shim_race 35 shim_many 35 model 30 program 30 frame 25 handshake 25 membership 25
-  shim_healing 25 tls_parity 60 vm_settings 35 page 60 rolling 60 scope_cut 30)
+  shim_local 45 shim_healing 25 tls_parity 60 vm_settings 35 page 60 rolling 60 scope_cut 30)
 
 file(GLOB suites CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}/beam beam/*_SUITE.erl)
 list(TRANSFORM suites REPLACE "_SUITE.erl" "")

@@ -27,7 +27,7 @@ constexpr int protocol = 2; // of the door's requests; more with every change th
 
 etf::term hello(node::core const& node, otp::about const& program, hosts::groups const& g, ticket const& to) {
   etf::builder b;
-  b.tuple(2).atom("ok").map(7);
+  b.tuple(2).atom("ok").map(8);
   b.atom("protocol").integer(protocol);
   b.atom("version").binary(program.version);
   b.atom("node").atom(node.name());
@@ -36,6 +36,7 @@ etf::term hello(node::core const& node, otp::about const& program, hosts::groups
   b.atom("os_pid").integer(program.os_pid);
   auto const asking = to.speaker();
   b.atom("owner").boolean(asking && node.is_owner(*asking));
+  b.atom("entries").boolean(true);
   return b.take();
 }
 

@@ -8,9 +8,9 @@ namespace remora::door {
 namespace {
 
 constexpr std::array all{
-    request{
-        "hello", 0, allowed::anyone, "hello",
-        "{ok, #{protocol, version, node, creation, scopes, os_pid, owner}}; owner: whether the caller is"},
+    request{"hello", 0, allowed::anyone, "hello",
+            "{ok, #{protocol, version, node, creation, scopes, os_pid, owner, entries}}; owner: whether the "
+            "caller is"},
     request{"nodes", 2, allowed::anyone, "{nodes, visible | hidden | connected}", "[Node]"},
     request{"connect", 2, allowed::owner, "{connect, Node}", "ok | {error, Reason}"},
     request{"ping", 2, allowed::owner, "{ping, Node}", "pong | pang"},
@@ -50,6 +50,8 @@ constexpr std::array all{
     request{"drop_member", 4, allowed::owner, "{drop_member, Scope, Group, Pid}", "ok | {error, Reason}"},
     request{"scopes", 2, allowed::owner, "{scopes, What}", "as door/scopes.cpp says",
             "list status find members keys"},
+    request{"entries", 2, allowed::owner, "{entries, [Operation]}",
+            "[{Operation, Reason}]: the refused ones"},
     request{"rpc", 7, allowed::owner, "{rpc, Node, M, F, Args, Timeout, Meta}",
             "{ok, Result} | {error, Reason}"},
     request{"rpc_cast", 6, allowed::owner, "{rpc_cast, Node, M, F, Args, Meta}",

@@ -22,8 +22,9 @@ void watch_nodes(node::core& node, router const& requests) {
 }
 
 void watch_groups(router const& requests, hosts::groups& g) {
-  auto& to = requests.mirror();
-  g.observe([&to](hosts::groups::change const& c) {
+  auto& all = requests.mirror();
+  g.observe([&all](hosts::groups::change const& c) {
+    auto& to = c.logged ? all.echo() : all;
     switch (c.kind) {
     case hosts::groups::change::what::joined: return to.joined(c.scope, c.group, c.pids);
     case hosts::groups::change::what::left: return to.left(c.scope, c.group, c.pids);
@@ -31,6 +32,18 @@ void watch_groups(router const& requests, hosts::groups& g) {
     case hosts::groups::change::what::stopped: return to.scope_stopped(c.scope);
     }
   });
+}
+
+// The owner knows the memberships that it has logged.
+std::vector<etf::pid> members_for(mirror_changes const& reader, hosts::groups const& g,
+                                  std::string_view scope, etf::view group) {
+  pg::multiset logged;
+  for (auto const& pid : g.local_members(scope, group))
+    if (reader.is_for_owner() && g.is_logged(scope, pid)) logged.add(pid);
+  std::vector<etf::pid> out;
+  for (auto const& pid : g.members(scope, group))
+    if (!logged.remove(pid)) out.push_back(pid);
+  return out;
 }
 
 void watch_names(router const& requests, hosts::names const& n) {
@@ -55,8 +68,8 @@ void install_feeds(node::core& node, router& requests, hosts::groups g,
     for (auto const& peer : node.peers(false, true)) now.node_up(peer, true);
     for (auto const& name : g.scopes()) {
       now.scope_started(name);
-      auto const& scope = *g.find(name);
-      for (auto const group : scope.groups()) now.joined(name, group, scope.members(group));
+      for (auto const group : g.find(name)->groups())
+        now.joined(name, group, members_for(now, g, name, group));
     }
     if (n) n->for_each([&now](etf::view name, etf::pid const& pid) { now.named(name, pid); });
   });

@@ -20,7 +20,9 @@ installed install(node::core& node, otp::about const& program, hosts::begin cons
   install_companions(node, requests, out.application);
   install_membership(node, requests, out.membership, out.given);
   install_election(requests, out.election, out.given);
-  install_scopes(requests, out.scopes, out.given);
+  auto const logged = std::make_shared<logged_entry>();
+  install_scopes(requests, out.scopes, out.given, logged);
+  install_entries(requests, out.scopes, out.groups, logged);
   install_status(node, program);
   // A scope of groups is started again by itself (hosts/groups.hpp).
   for (auto const& pid : node.processes()) node.set_vital(pid);

@@ -95,7 +95,7 @@ void mirror_changes::clear() {
 // ---- the stream
 
 mirror::mirror(sender send, std::function<void()> wake, mirror_limits limits)
-    : mirror_changes(limits), send_(std::move(send)), wake_(std::move(wake)) {}
+    : mirror_changes(limits), send_(std::move(send)), wake_(std::move(wake)), echoes_(*this, limits) {}
 
 void mirror::added() {
   ++version_;
@@ -104,7 +104,29 @@ void mirror::added() {
   if (full()) flush();
 }
 
+bool mirror::echoes::wanted() const {
+  return std::any_of(of_.streams_.begin(), of_.streams_.end(), [](stream const& s) { return !s.owner; });
+}
+
+void mirror::echoes::added() {
+  if (count() == 1) of_.wake_();
+  if (full()) flush();
+}
+
+void mirror::echoes::flush() {
+  if (count() == 0) return;
+  for (auto const& s : of_.streams_)
+    if (!s.owner) of_.send_(s.to, message(s.ref, of_.told_, of_.told_));
+  clear();
+}
+
+mirror_changes& mirror::echo() {
+  if (count() > 0 && echoes_.wanted()) flush();
+  return echoes_;
+}
+
 void mirror::flush() {
+  echoes_.flush();
   if (count() > 0)
     for (auto const& s : streams_) send_(s.to, message(s.ref, told_, version_));
   clear();
@@ -114,8 +136,9 @@ void mirror::flush() {
 // What there is at the beginning, in parts.
 class mirror::snapshot final : public mirror_changes {
 public:
-  snapshot(mirror const& of, etf::reference const& ref, etf::pid const& to)
-      : mirror_changes(of.limits()), of_(of), ref_(ref), to_(to) {}
+  snapshot(mirror const& of, etf::reference const& ref, etf::pid const& to, bool owner)
+      : mirror_changes(of.limits()), of_(of), ref_(ref), to_(to), owner_(owner) {}
+  bool is_for_owner() const override { return owner_; }
   void finish() {
     add_synced();
     of_.send_(to_, message(ref_, 0, of_.version()));
@@ -132,13 +155,14 @@ private:
   mirror const& of_;
   etf::reference const& ref_;
   etf::pid const& to_;
+  bool owner_;
 };
 
 bool mirror::begin(etf::reference const& ref, etf::pid const& to,
                    std::function<void(mirror_changes& now)> const& tell_all, bool owner) {
   if (!has_room(owner)) return false;
   flush(); // to the others: the new one has it in what there is
-  snapshot now(*this, ref, to);
+  snapshot now(*this, ref, to, owner);
   tell_all(now);
   now.finish();
   streams_.push_back({.ref = ref, .to = to, .owner = owner});

@@ -19,6 +19,9 @@
 // of them, which ends with `synced`, from 0 to the version of then. So a receiver that is at a version has
 // all of it.
 //
+// What the VM ships in its log (entries.cpp) is not echoed to the owner's streams, and counts no version: the other
+// streams get it in messages whose From and To are equal.
+//
 // Changes are gathered until the node has done what it was at (or until they fill a message), and told to all
 // streams at once. Nothing waits here beyond that: a receiver that does not read fills its connection's
 // outbox, which closes the connection at its limit, as for every sender.
@@ -66,6 +69,8 @@ public:
   void left(std::string_view scope, scope::left const& e);
   void changed(etf::view change); // of a service that has shapes of its own (membership_door, election_door)
 
+  virtual bool is_for_owner() const { return false; }
+
 protected:
   explicit mirror_changes(mirror_limits const& limits) : limits_(limits) {}
   virtual bool wanted() const = 0; // is anybody there to hear?
@@ -95,6 +100,8 @@ public:
   mirror(sender send, std::function<void()> wake, mirror_limits limits = {});
   std::uint64_t version() const { return version_; }
   void flush(); // tells the streams what is gathered
+  // Takes a change that the owner has made itself, for the streams of others.
+  mirror_changes& echo();
 
   // A stream to `to` begins; `tell_all` says what there is now. False: has_room() was.
   bool begin(etf::reference const& ref, etf::pid const& to,
@@ -112,6 +119,16 @@ private:
     bool owner;
   };
   class snapshot;
+  class echoes final : public mirror_changes {
+  public:
+    echoes(mirror& of, mirror_limits const& limits) : mirror_changes(limits), of_(of) {}
+    bool wanted() const override;
+    void flush();
+
+  private:
+    void added() override;
+    mirror& of_;
+  };
 
   bool wanted() const override { return !streams_.empty(); }
   void added() override;
@@ -121,6 +138,7 @@ private:
   std::vector<stream> streams_; // few
   std::uint64_t version_ = 1;   // 0 is a receiver's that has nothing yet
   std::uint64_t told_ = 1;      // the streams are here
+  echoes echoes_;               // They are older than the changes that are gathered.
 };
 
 } // namespace remora::door

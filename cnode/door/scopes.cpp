@@ -15,6 +15,7 @@
 //   {scopes, {ended, [Pid]}}                 ok: processes of the VM
 //   {scopes, list}                           {ok, [Scope]}
 //   {scopes, {status, Scope}}                {ok, #{..}}
+//   {scopes, {synced, Scope}}                {ok, [Node]}: the nodes whose entries are all here
 //   {scopes, {find, Scope, Key}}             {ok, Pid, Metadata} | not_found
 //   {scopes, {members, Scope, Group}}        {ok, [{Pid, Metadata}]}
 //   {scopes, {keys, Scope, From, Max}}       {ok, [{name | member, Key, Pid, Metadata}], Next | done}: a part of what is there, Max at most
@@ -56,12 +57,6 @@ etf::term told_of(scope::answer const& a) {
   if (a.what == scope::outcome::ok) return ok();
   if (a.what == scope::outcome::taken) return make(tup(am("taken"), a.holder));
   return error(scope::name_of(a.what));
-}
-
-std::optional<kind> read_kind(etf::view v) {
-  if (v.is_atom("name")) return kind::name;
-  if (v.is_atom("member")) return kind::member;
-  return std::nullopt;
 }
 
 // ---- entries
@@ -215,6 +210,7 @@ answer look(scope::core const& c, std::string_view what, etf::view request) {
   auto const three = request.tuple<3>();
   auto const four = request.tuple<4>();
   if (what == "status" && request.arity() == 2U) return status_of(c);
+  if (what == "synced" && request.arity() == 2U) return make(tup(am("ok"), c.synced()));
   if (what == "members" && three) return members_of(c, (*three)[2]);
   if (what == "find" && three) {
     auto const found = c.find((*three)[2]);
@@ -256,9 +252,12 @@ answer carry_out(hosts::scopes& s, given const& all, etf::view request) {
 
 // ---- the stream
 
-void tell_news(mirror_changes& to, std::string_view scope, scope::news const& n) {
-  std::visit(base::overload{[&](scope::entered const* e) { to.entered(scope, *e); },
-                            [&](scope::left const* e) { to.left(scope, *e); },
+void tell_news(mirror& to, logged_entry const& logged, std::string_view scope, scope::news const& n) {
+  auto const stream_of = [&](etf::pid const& who) -> mirror_changes& {
+    return logged == who ? to.echo() : to;
+  };
+  std::visit(base::overload{[&](scope::entered const* e) { stream_of(e->who).entered(scope, *e); },
+                            [&](scope::left const* e) { stream_of(e->who).left(scope, *e); },
                             [&](scope::lost const* e) {
                               to.changed(*make(tup(am("lost"), am(scope), e->key, e->who, e->holder)));
                             },
@@ -274,7 +273,14 @@ etf::term runs(std::string_view scope, bool on) {
 
 } // namespace
 
-void install_scopes(router& requests, hosts::scopes const& s, given const& values) {
+std::optional<kind> read_kind(etf::view v) {
+  if (v.is_atom("name")) return kind::name;
+  if (v.is_atom("member")) return kind::member;
+  return std::nullopt;
+}
+
+void install_scopes(router& requests, hosts::scopes const& s, given const& values,
+                    std::shared_ptr<logged_entry const> const& logged) {
   add_entries(requests, s);
   requests.on("scopes", 2,
               [s = hosts::scopes(s), values](node::self, ticket const&, etf::view request) mutable -> answer {
@@ -282,7 +288,8 @@ void install_scopes(router& requests, hosts::scopes const& s, given const& value
               });
   auto& to = requests.mirror();
   auto all = s;
-  all.observe([&to](std::string_view scope, scope::news const& n) { tell_news(to, scope, n); });
+  all.observe(
+      [&to, logged](std::string_view scope, scope::news const& n) { tell_news(to, *logged, scope, n); });
   all.observe_running([&to](std::string_view scope, bool on) { to.changed(*runs(scope, on)); });
   requests.on_snapshot([s](mirror_changes& now) {
     for (auto const& name : s.names()) {

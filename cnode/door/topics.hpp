@@ -9,6 +9,9 @@
 
 namespace remora::door {
 
+// The process whose entry is being applied from the VM's log, if the VM needs no echo of it.
+using logged_entry = std::optional<etf::pid>;
+
 void install_application(router& requests, hosts::application const& a);
 void install_cluster(node::core& node, router& requests, otp::about const& program, hosts::groups const& g,
                      std::optional<hosts::names> const& n);
@@ -16,18 +19,23 @@ void install_companions(node::core& node, router& requests, hosts::application a
 void install_discovery(node::core& node, router& requests, hosts::discoverer const& d, given const& all);
 void install_draining(router& requests, hosts::drainer const& d, hosts::election e);
 void install_election(router& requests, hosts::election const& e, given const& all);
+void install_entries(router& requests, hosts::scopes const& s, hosts::groups const& g,
+                     std::shared_ptr<logged_entry> const& logged);
 void install_feeds(node::core& node, router& requests, hosts::groups g, std::optional<hosts::names> const& n);
 void install_groups(node::core& node, router& requests, hosts::groups const& g);
 void install_log(router& requests);
 void install_membership(node::core& node, router& requests, hosts::membership const& m, given const& all);
 void install_names(node::core& node, router& requests, hosts::names const& n);
 void install_rpc(node::core& node, router& requests, hosts::drainer const& d);
-void install_scopes(router& requests, hosts::scopes const& s, given const& all);
+void install_scopes(router& requests, hosts::scopes const& s, given const& all,
+                    std::shared_ptr<logged_entry const> const& logged = std::make_shared<logged_entry>());
 void install_status(node::core& node, otp::about const& program);
 
 // A process that works for a caller of the door and replies to it; it is ended when that one waits no longer.
 // False: processes_max.
 bool spawn_for(node::self me, ticket const& to, node::body work, bool at_any_price = true);
+
+std::optional<scope::kind> read_kind(etf::view v); // name | member
 
 // yes | {no, {taken, Pid}} | {no, named} | {error, {timeout, Node}} | {error, busy}
 etf::term to_term(global::outcome const& o);

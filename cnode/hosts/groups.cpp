@@ -4,11 +4,13 @@
 #include "base/in_order.hpp"
 #include "base/keyed_hash.hpp"
 #include "dist/flags.hpp"
+#include "etf/normal.hpp"
 #include "hosts/core_host.hpp"
 #include "hosts/releases.hpp"
 #include "node/server.hpp"
 
 #include <boost/unordered/unordered_flat_map.hpp>
+#include <boost/unordered/unordered_flat_set.hpp>
 
 #include <algorithm>
 #include <map>
@@ -74,6 +76,44 @@ public:
     carry_out();
     return done ? outcome::ok : outcome::not_joined;
   }
+  outcome join_logged(etf::view group, std::span<etf::pid const> who, etf::pid const& keeper) {
+    if (!keeper_) keeper_ = me_->monitor(keeper);
+    // The VM has checked the limit, so stale memberships must not cause a refusal. The replay joins the others again.
+    if (scope().local_count() + who.size() > limits_.memberships_local_max) leave_stale();
+    std::vector<etf::pid> fresh(who.begin(), who.end());
+    if (!stale_.empty())
+      if (auto const found = stale_.find(std::string(base::as_text(etf::normalised(group)->bytes())));
+          found != stale_.end())
+        std::erase_if(fresh, [&](auto const& pid) { return found->second.pids.remove(pid); });
+    std::vector<etf::pid> added;
+    for (auto const& pid : fresh)
+      if (logged_.insert(pid).second) added.push_back(pid);
+    auto const done = run_->core.join(group, fresh, fresh.size() > 1, run_->out);
+    if (done != pg::joined::ok)
+      for (auto const& pid : added) logged_.erase(pid);
+    tell_changes(true);
+    carry_out();
+    return done == pg::joined::ok ? outcome::ok : outcome::limit;
+  }
+  outcome leave_logged(etf::view group, std::span<etf::pid const> who) {
+    bool const done = run_->core.leave(group, who, who.size() > 1, run_->out);
+    tell_changes(true);
+    carry_out();
+    return done ? outcome::ok : outcome::not_joined;
+  }
+  bool is_logged(etf::pid const& who) const { return logged_.contains(who); }
+  void mark_stale() {
+    stale_.clear();
+    for (auto const group : scope().local_groups()) {
+      stale_group members{.name = etf::term(group), .pids = {}};
+      for (auto const& pid : scope().local_members(group))
+        if (is_logged(pid)) members.pids.add(pid);
+      if (!members.pids.empty()) stale_.emplace(base::as_text(group.bytes()), std::move(members));
+    }
+  }
+  void leave_stale() {
+    for (auto const& [bytes, group] : std::exchange(stale_, {})) leave_logged(group.name, group.pids.all());
+  }
   std::optional<etf::reference> subscribe(etf::pid const& who, std::optional<etf::view> group) {
     auto const ref = me_->monitor(who);
     if (run_->core.subscribe(ref, who, group)) return ref;
@@ -99,20 +139,29 @@ private:
     if (scope().peer_count() > before) releases_->met(me, std::string(me.speaker().text()));
   }
   void on_down(etf::reference const& ref) {
+    if (ref == keeper_) {
+      keeper_.reset();
+      mark_stale();
+      return leave_stale();
+    }
     if (auto const watched = watched_.find(ref); watched != watched_.end()) {
       auto const who = watched->second;
       watched_.erase(watched);
       watches_.erase(who);
+      logged_.erase(who);
       return handle(pg::watched_ended{who});
     }
     run_->core.unsubscribe(ref);
   }
 
-  void tell_changes() {
+  void tell_changes(bool logged = false) {
     using what = change::what;
     for (auto const& c : run_->core.take_changes())
-      told_->tell(
-          {.kind = c.joined ? what::joined : what::left, .scope = name_, .group = c.group, .pids = c.pids});
+      told_->tell({.kind = c.joined ? what::joined : what::left,
+                   .scope = name_,
+                   .group = c.group,
+                   .pids = c.pids,
+                   .logged = logged});
   }
   void carry_out() {
     tell_changes();
@@ -121,12 +170,14 @@ private:
   void perform(pg::send const& e) { me_->send(e.to, e.message, e.dial); }
   void perform(pg::notify const& e) { me_->send(e.subscriber, e.event, false); }
   void perform(pg::watch const& e) {
+    if (is_logged(e.who)) return;
     auto const ref = me_->monitor(e.who);
     watches_.emplace(e.who, ref);
     watched_.emplace(ref, e.who);
   }
   void perform(pg::unwatch const& e) {
     auto const found = watches_.find(e.who);
+    if (logged_.erase(e.who) > 0 && found == watches_.end()) return;
     base::check(found != watches_.end(), "groups: unwatch what is watched");
     me_->demonitor(found->second);
     watched_.erase(found->second);
@@ -144,6 +195,15 @@ private:
   std::unique_ptr<core_host<pg::scope, std::vector<pg::effect>>> run_;
   boost::unordered_flat_map<etf::pid, etf::reference> watches_;
   boost::unordered_flat_map<etf::reference, etf::pid> watched_;
+
+  struct stale_group {
+    etf::term name;
+    pg::multiset pids;
+  };
+  boost::unordered_flat_set<etf::pid> logged_;
+  std::map<std::string, stale_group>
+      stale_; // Not yet repeated by the replay, by the bytes of the group's name.
+  std::optional<etf::reference> keeper_;
 };
 
 struct groups::shared {
@@ -158,6 +218,7 @@ struct groups::shared {
   bool supervised;                                   // from the first scope on
   std::shared_ptr<observers<change const&>> changes; // those of all scopes
   std::shared_ptr<releases> met;
+  std::optional<etf::pid> keeper{};
 
   void tell(change::what kind, std::string_view scope) const {
     changes->tell({.kind = kind, .scope = scope});
@@ -275,6 +336,26 @@ groups::outcome groups::leave(std::string_view scope, etf::view group, etf::pid 
 groups::outcome groups::leave(std::string_view scope, etf::view group, std::span<etf::pid const> who) {
   auto* const p = all_->find(scope);
   return p != nullptr ? p->leave(group, who, true) : outcome::no_scope;
+}
+
+groups::outcome groups::join_logged(std::string_view scope, etf::view group, std::span<etf::pid const> who) {
+  auto* const p = all_->find(scope);
+  return p != nullptr && all_->keeper ? p->join_logged(group, who, *all_->keeper) : outcome::no_scope;
+}
+groups::outcome groups::leave_logged(std::string_view scope, etf::view group, std::span<etf::pid const> who) {
+  auto* const p = all_->find(scope);
+  return p != nullptr ? p->leave_logged(group, who) : outcome::no_scope;
+}
+bool groups::is_logged(std::string_view scope, etf::pid const& who) const {
+  auto const* const p = all_->find(scope);
+  return p != nullptr && p->is_logged(who);
+}
+void groups::begin_replay(etf::pid const& keeper) {
+  all_->keeper = keeper;
+  for (auto const& name : scopes()) all_->find(name)->mark_stale();
+}
+void groups::end_replay() {
+  for (auto const& name : scopes()) all_->find(name)->leave_stale();
 }
 
 std::span<etf::pid const> groups::members(std::string_view scope, etf::view group) const {

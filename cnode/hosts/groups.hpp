@@ -54,6 +54,14 @@ public:
   outcome leave(std::string_view scope, etf::view group, etf::pid const& who);
   outcome leave(std::string_view scope, etf::view group, std::span<etf::pid const> who);
 
+  // Memberships from the log of the application's VM. The VM reports their ends, so they are not monitored here.
+  outcome join_logged(std::string_view scope, etf::view group, std::span<etf::pid const> who);
+  outcome leave_logged(std::string_view scope, etf::view group, std::span<etf::pid const> who);
+  bool is_logged(std::string_view scope, etf::pid const& who) const;
+  // Those that are not joined again between these two calls are left. All are left when `keeper` ends or is unreachable.
+  void begin_replay(etf::pid const& keeper);
+  void end_replay();
+
   // Valid until the process waits; in no order, with repetitions. Empty where there is no such scope or
   // group.
   std::span<etf::pid const> members(std::string_view scope, etf::view group) const;
@@ -89,6 +97,7 @@ public:
     std::string_view scope;
     etf::view group{};
     std::span<etf::pid const> pids{};
+    bool logged = false; // It comes from the VM's log.
   };
   void observe(std::function<void(change const&)> told);
 

@@ -47,6 +47,7 @@ struct scopes::shared : peer_host {
   std::function<std::int64_t()> unix_ms{};
   etf::atom vm{};
   std::uint32_t vm_creation = 0;
+  bool vm_replays = false;          // The VM keeps its entries, and replays them to the next companion.
   std::set<std::string> dead_vms{}; // For scopes that start later.
   std::map<std::string, shared_run, std::less<>> runs{};
   std::map<std::string, beginning, std::less<>> early{};
@@ -74,7 +75,7 @@ struct scopes::shared : peer_host {
 
   void begin(std::string const& name, beginning const& b);
   void end_all();
-  void end(run& r); // it is in `runs` no more
+  void end(run& r, scope::stop const& how = {}); // it is in `runs` no more
   void down(etf::view message);
   shared_run find(std::string_view name) const {
     auto const found = runs.find(name);
@@ -134,11 +135,13 @@ void scopes::shared::begin(std::string const& name, beginning const& b) {
 }
 
 void scopes::shared::end_all() {
-  for (auto const& [name, r] : std::exchange(runs, {})) end(*r);
+  if (runs.empty()) return;
+  scope::stop const how{.vm_stays = vm_replays && node().connected(vm.text())};
+  for (auto const& [name, r] : std::exchange(runs, {})) end(*r, how);
 }
 
-void scopes::shared::end(run& r) {
-  handle(r, scope::stop{});
+void scopes::shared::end(run& r, scope::stop const& how) {
+  handle(r, how);
   r.end();
   running_changed.tell(r.name, false);
 }
@@ -278,6 +281,17 @@ bool scopes::restore(std::string_view scope, std::vector<scope::restore> const& 
   for (auto const& one : all) all_->handle(*r, one);
   return true;
 }
+bool scopes::restore(std::string_view scope, scope::restore entry, done answered) {
+  return all_->ask(scope, std::move(entry), std::move(answered));
+}
+// To a core, a replay is the same as a VM that lost its connection and is back.
+void scopes::begin_replay(std::string const& vm, std::uint32_t creation) {
+  all_->vm_replays = true;
+  vm_here(vm, creation);
+  vm_gone();
+  vm_here(vm, creation);
+}
+void scopes::end_replay() { all_->handle_all(scope::restored{}); }
 bool scopes::restored(std::string_view scope) {
   auto const r = all_->find(scope);
   if (r) all_->handle(*r, scope::restored{});

@@ -47,7 +47,11 @@ public:
   bool put(std::string_view scope, scope::put p, done told);
   bool drop(std::string_view scope, scope::drop d, done told);
   bool restore(std::string_view scope, std::vector<scope::restore> const& all);
+  bool restore(std::string_view scope, scope::restore entry, done told);
   bool restored(std::string_view scope);
+  // In every scope, the VM's entries that are not restored between these two calls are dropped.
+  void begin_replay(std::string const& vm, std::uint32_t creation);
+  void end_replay();
   void ended(std::vector<etf::pid> const& all); // processes of the VM, in every scope
 
   // What becomes of entries, before anybody is answered; and which scopes there are.

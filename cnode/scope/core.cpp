@@ -151,9 +151,10 @@ void core::on(received const& e) {
   std::visit([&](auto const& m) { on(*p, m); }, *said);
 }
 
-void core::on(stop const& /*e*/) {
+void core::on(stop const& e) {
   for (auto const& c : claims_)
     if (c.at != nowhere) give_up(c.at, outcome::withdrawn, {});
+  if (e.vm_stays && (own_.count > 0 || !restored_)) return;
   each_peer([&](peer const& p) {
     if (p.state == peer::link::asked || p.state == peer::link::follows) emit(send{p.node, write_(bye{})});
   });
@@ -233,6 +234,16 @@ std::optional<core::progress> core::follows(etf::atom const& node) const {
   if (p == nullptr || !p->caught_up() || p->fetching || p->sweep) return std::nullopt;
   return progress{
       .incarnation = p->incarnation, .seq = p->seq, .settled = p->settled, .sum = p->entries.sums.all()};
+}
+
+std::vector<etf::atom> core::synced() const {
+  std::vector<etf::atom> out{self_.node};
+  each_peer([&](peer const& p) {
+    if (!follows(p.node)) return;
+    out.push_back(p.node);
+    if (!p.vm.empty()) out.push_back(p.vm);
+  });
+  return out;
 }
 
 std::vector<etf::atom> core::out_of_sync(base::time_point asked_before) const {

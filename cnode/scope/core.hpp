@@ -84,6 +84,8 @@ public:
   progress log_here() const;
   // That of another companion, as far as it was followed. None while parts are missing.
   std::optional<progress> follows(etf::atom const& node) const;
+  // The companions whose entries are all here, this one included, and their VMs.
+  std::vector<etf::atom> synced() const;
   // Connected nodes whose log this one has asked for since before that time and still lacks, or has refused.
   std::vector<etf::atom> out_of_sync(base::time_point asked_before) const;
 
@@ -144,8 +146,9 @@ private:
   // writing.cpp
   std::optional<process> ours(etf::pid const& who) const;
   place mine(scope::kind kind, etf::view key, process const& who) const;
-  std::optional<outcome> misfit(scope::kind kind, etf::view key, process const& who,
-                                etf::view metadata) const;
+  std::optional<outcome> misfit(scope::kind kind, etf::view key, process const& who, etf::view metadata,
+                                std::size_t bytes_max) const;
+  outcome accept(restore const& e);
   std::uint64_t stamp_now();
   void follow_clock(std::uint64_t stamp);
   void put_name(put const& e, etf::view key, process const& who);

@@ -59,6 +59,14 @@ inline constexpr std::uint64_t fenced_bit = std::uint64_t{1} << 63U;
 constexpr std::uint64_t fenced_stamp(std::uint64_t token) { return fenced_bit | token; }
 constexpr bool is_fenced(std::uint64_t stamp) { return (stamp & fenced_bit) != 0; }
 
+enum class reason : std::uint8_t {
+  dropped,  // by request
+  ended,    // its process
+  conflict, // it gave way to another holder
+  gone,     // its owner
+};
+std::string_view name_of(reason r);
+
 // ---- what happens to it
 
 using request_id = std::uint64_t; // whoever asks chooses it; the answer has it
@@ -79,14 +87,17 @@ struct drop {
   scope::kind kind = scope::kind::name;
   etf::term key;
   etf::pid who{}; // of a member
+  scope::reason why = scope::reason::dropped;
+  bool if_holder = false; // A name is dropped only if `who` holds it.
 };
-// An entry that this owner had in an earlier incarnation, as it was. It is not asked whether it may.
+// An entry that the VM has accepted already. No other owner is asked; a clash is settled as a conflict.
 struct restore {
   scope::kind kind = scope::kind::name;
   etf::term key;
   etf::pid who;
   etf::term metadata;
   std::uint64_t stamp = 0;
+  request_id id = 0; // With 0 there is no answer.
 };
 struct restored {}; // that was all: others may have the log now
 struct ended {      // a process that was watched
@@ -118,7 +129,9 @@ struct received {
   etf::term message;
 };
 struct tick {};
-struct stop {};
+struct stop {
+  bool vm_stays = false; // Its next companion restores the entries, so peers keep them for the grace period.
+};
 using event = std::variant<put, drop, restore, restored, ended, vm_here, vm_gone, peer_up, peer_down,
                            peer_dead, vm_verdict, peer_absent, received, tick, stop>;
 
@@ -137,14 +150,6 @@ enum class outcome : std::uint8_t {
   fenced,             // its token is of one process: it is not moved
 };
 std::string_view name_of(outcome o);
-
-enum class reason : std::uint8_t {
-  dropped,  // by request
-  ended,    // its process
-  conflict, // it gave way to another holder
-  gone,     // its owner
-};
-std::string_view name_of(reason r);
 
 struct send { // to the process of that scope over there
   etf::atom to;

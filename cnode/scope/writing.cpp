@@ -26,7 +26,7 @@ void core::on(put const& e) {
   if (auto const there = own_sweep_ ? mine(e.kind, key, *who) : nowhere;
       there != nowhere && is_stale(table_[there]))
     drop_own(there, reason::ended);
-  if (auto const why = misfit(e.kind, key, *who, e.metadata)) return tell(e.id, *why);
+  if (auto const why = misfit(e.kind, key, *who, e.metadata, limits_.bytes_max)) return tell(e.id, *why);
   if (!restored_) return tell(e.id, outcome::busy);
   if (e.kind == kind::name)
     put_name(e, key, *who);
@@ -101,31 +101,46 @@ void core::on(drop const& e) {
   auto const key = as_key(e.key);
   auto const who = ours(e.who); // of a name nobody needs to say it
   auto const at = e.kind == kind::name || who ? mine(e.kind, key, who.value_or(process())) : nowhere;
-  if (at == nowhere) return tell(e.id, outcome::not_there);
+  if (at == nowhere || (e.if_holder && table_[at].who() != who)) return tell(e.id, outcome::not_there);
   if (table_[at].claimed)
     give_up(at, outcome::withdrawn, {});
   else
-    drop_own(at, reason::dropped);
+    drop_own(at, e.why);
   tell(e.id, outcome::ok);
+}
+
+void core::on(restore const& e) {
+  auto const done = accept(e);
+  if (e.id != 0) tell(e.id, done);
 }
 
 // Before `restored` nobody has our log, so nothing is written into it: whoever follows compares buckets first. Behind it, as
 // when the VM's connection was lost and is back, it is as any other entry.
-void core::on(restore const& e) {
+outcome core::accept(restore const& e) {
   auto const who = ours(e.who);
+  if (!who) return outcome::not_local;
   auto const key = as_key(e.key);
-  if (!who || misfit(e.kind, key, *who, e.metadata)) return;
-  if (own_.count >= limits_.entries_max && mine(e.kind, key, *who) == nowhere) return;
+  // The VM has checked its limits, but a replay's stale entries still count here. Followers take twice the limits.
+  std::size_t const factor = vm_tells_ || own_sweep_ ? 2 : 1;
+  if (auto const why = misfit(e.kind, key, *who, e.metadata, factor * limits_.bytes_max)) return *why;
+  auto const there = mine(e.kind, key, *who);
+  if (there == nowhere && own_.count >= factor * limits_.entries_max) return outcome::full;
+  if (there != nowhere && table_[there].claimed) {
+    give_up(there, outcome::taken, e.who);
+  } else if (there != nowhere && table_[there].native && !who->native) {
+    emit(lost{.key = key, .who = e.who, .holder = pid_of(table_[there])});
+    return outcome::ok;
+  }
   content const c{e.kind, key, *who, e.metadata, e.stamp, false};
   if (!is_fenced(e.stamp)) last_stamp_ = std::max(last_stamp_, e.stamp);
   if (restored_) {
-    auto const there = mine(e.kind, key, *who);
-    if (there == nowhere || (table_[there].who() == *who && !table_[there].claimed)) put_own(c, e.who);
-    return;
+    put_own(c, e.who);
+  } else {
+    bool const watched = table_.first_of(*who) != nowhere;
+    enter(own, c);
+    if (!watched) emit(watch{e.who});
   }
-  bool const watched = table_.first_of(*who) != nowhere;
-  enter(own, c);
-  if (!watched) emit(watch{e.who});
+  return outcome::ok;
 }
 
 void core::on(restored const& /*e*/) {
@@ -232,14 +247,14 @@ place core::mine(scope::kind kind, etf::view key, process const& who) const {
                             : table_.member(key, hash, who, own);
 }
 
-std::optional<outcome> core::misfit(scope::kind kind, etf::view key, process const& who,
-                                    etf::view metadata) const {
+std::optional<outcome> core::misfit(scope::kind kind, etf::view key, process const& who, etf::view metadata,
+                                    std::size_t bytes_max) const {
   if (key.bytes().size() > limits_.key_bytes_max) return outcome::key_too_large;
   if (metadata.bytes().size() > limits_.metadata_bytes_max) return outcome::metadata_too_large;
   auto const bytes = own_.bytes + key.bytes().size() + metadata.bytes().size();
-  if (bytes <= limits_.bytes_max) return std::nullopt;
+  if (bytes <= bytes_max) return std::nullopt;
   auto const there = mine(kind, key, who); // it is replaced
-  if (there != nowhere && bytes - table_[there].size() <= limits_.bytes_max) return std::nullopt;
+  if (there != nowhere && bytes - table_[there].size() <= bytes_max) return std::nullopt;
   return outcome::full;
 }
 

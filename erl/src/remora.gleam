@@ -26,12 +26,12 @@
 //// disconnects no node.
 ////
 //// One companion belongs to one VM, as epmd does, so the other modules need no
-//// handle. While it is away their functions return `unavailable.NotRunning` at
-//// once; the supervisor starts it again, and names and memberships of living
-//// processes are restored.
+//// handle. While it restarts, reads, joins and leaves go on, other writes wait
+//// for it, and calls such as RPC return `unavailable.NotRunning`.
 ////
 //// The VM has to be a node: start it with `-name app@host` or
-//// `cluster.start_node`. The companion is called `app_remora@host` then.
+//// `cluster.start_node`. The companion is called `app_remora@host` then. With
+//// `allow_standalone`, a VM without a name runs as a cluster of one.
 
 import gleam/erlang/process.{type Pid, type Subject}
 import gleam/int
@@ -46,6 +46,7 @@ import remora/cluster.{type ConnectError, type DisconnectError}
 import remora/discovery.{type Source}
 import remora/election
 import remora/internal/source
+import remora/internal/start_option.{type StartOption}
 import remora/internal/subscription
 import remora/internal/text
 import remora/log
@@ -60,23 +61,7 @@ pub opaque type Builder {
     discovery: List(Setting),
     name: Option(String),
     listener: Option(#(fn() -> Result(Pid, Nil), fn(Event) -> Nil)),
-    binary: Binary,
-    node_name: Option(String),
-    cookie_file: Option(String),
-    config_file: Option(String),
-    metrics: Option(String),
-    metrics_token_file: Option(String),
-    visibility: Visibility,
-    cluster_id: Option(String),
-    require: List(#(String, String)),
-    scopes: List(String),
-    log_level: log.Level,
-    max_new_atoms: Option(Int),
-    start_timeout: Int,
-    call_timeout: Int,
-    drain_timeout: Int,
-    membership: Option(membership.Options),
-    election: Option(election.Options),
+    options: List(StartOption(Visibility, Setting)),
   )
 }
 
@@ -119,7 +104,7 @@ pub type Side {
 /// |> remora.supervised
 /// ```
 pub fn with_metrics(builder: Builder, at address: String) -> Builder {
-  Builder(..builder, metrics: Some(address))
+  put(builder, start_option.Metrics(address))
 }
 
 /// A file with the token that each request for metrics has to have: one word of
@@ -134,7 +119,7 @@ pub fn with_metrics(builder: Builder, at address: String) -> Builder {
 /// |> remora.supervised
 /// ```
 pub fn with_metrics_token_file(builder: Builder, path: String) -> Builder {
-  Builder(..builder, metrics_token_file: Some(path))
+  put(builder, start_option.MetricsTokenFile(path))
 }
 
 /// Whether other nodes count the companion among `nodes()`.
@@ -148,7 +133,7 @@ pub type Visibility {
 /// Why remora did not start.
 pub type StartError {
   /// This VM is no node. Start it with `-name`, or call `cluster.start_node`
-  /// before.
+  /// before. `allow_standalone` lets remora run without a node name.
   NotDistributed
   /// Remora is started already. One belongs to a VM.
   AlreadyStarted(pid: Pid)
@@ -187,7 +172,7 @@ pub type StartError {
 
 /// Something happened to the companion, its nodes, or discovery.
 pub type Event {
-  /// The companion runs: calls and reads are answered from here on.
+  /// The companion runs: calls reach it from here on.
   CompanionUp
   /// It does not any more, and why. It is started again.
   CompanionDown(reason: String)
@@ -200,8 +185,8 @@ pub type Event {
   /// While the companion was away this process got a name of ours; `None`: it
   /// could not be registered again for another reason, which the log has.
   NameLost(name: String, by: Option(Pid))
-  /// The companion, started again, did not take this member back, because it
-  /// does not run the scope.
+  /// The companion refused this member, because it does not run the scope or
+  /// has reached a limit.
   MembershipLost(scope: String, group: String, pid: Pid)
   /// A round of discovery has ended: the nodes that were found and are connected,
   /// or what was not possible.
@@ -329,29 +314,7 @@ pub type Link {
 /// let assert Ok(_nodes) = remora.run_once(remora.new())
 /// ```
 pub fn new() -> Builder {
-  Builder(
-    sources: None,
-    discovery: [],
-    name: None,
-    listener: None,
-    binary: binary.search(),
-    node_name: None,
-    cookie_file: None,
-    config_file: None,
-    metrics: None,
-    metrics_token_file: None,
-    visibility: Visible,
-    cluster_id: None,
-    require: [],
-    scopes: [],
-    log_level: log.Info,
-    max_new_atoms: None,
-    start_timeout: 10_000,
-    call_timeout: 5000,
-    drain_timeout: 0,
-    membership: None,
-    election: None,
-  )
+  Builder(sources: None, discovery: [], name: None, listener: None, options: [])
 }
 
 /// Looks for nodes there, too; see `remora/discovery` for the sources. Nodes are
@@ -622,6 +585,10 @@ fn set(builder: Builder, setting: Setting) -> Builder {
   Builder(..builder, discovery: [setting, ..builder.discovery])
 }
 
+fn put(builder: Builder, new: StartOption(Visibility, Setting)) -> Builder {
+  Builder(..builder, options: [new, ..builder.options])
+}
+
 /// Tells a subject of each event from the start on.
 ///
 /// A named subject may belong to an actor that is started after remora, or
@@ -653,7 +620,7 @@ pub fn with_listener(builder: Builder, listener: Subject(Event)) -> Builder {
 /// |> remora.supervised
 /// ```
 pub fn with_binary(builder: Builder, binary: Binary) -> Builder {
-  Builder(..builder, binary: binary)
+  put(builder, start_option.Binary(binary))
 }
 
 /// The companion's name. Without `@host` it has this VM's host. By default it
@@ -667,7 +634,7 @@ pub fn with_binary(builder: Builder, binary: Binary) -> Builder {
 /// |> remora.supervised
 /// ```
 pub fn with_node_name(builder: Builder, name: String) -> Builder {
-  Builder(..builder, node_name: Some(name))
+  put(builder, start_option.Companion(name))
 }
 
 /// A file that the program reads the cookie from. By default the program is
@@ -681,7 +648,7 @@ pub fn with_node_name(builder: Builder, name: String) -> Builder {
 /// |> remora.supervised
 /// ```
 pub fn with_cookie_file(builder: Builder, path: String) -> Builder {
-  Builder(..builder, cookie_file: Some(path))
+  put(builder, start_option.CookieFile(path))
 }
 
 /// A configuration file for the program: TOML, all settings of `remora run`.
@@ -694,7 +661,7 @@ pub fn with_cookie_file(builder: Builder, path: String) -> Builder {
 /// |> remora.supervised
 /// ```
 pub fn with_config_file(builder: Builder, path: String) -> Builder {
-  Builder(..builder, config_file: Some(path))
+  put(builder, start_option.Config(path))
 }
 
 /// Whether other nodes count the companion among `nodes()`. Defaults to
@@ -708,7 +675,7 @@ pub fn with_config_file(builder: Builder, path: String) -> Builder {
 /// |> remora.supervised
 /// ```
 pub fn with_visibility(builder: Builder, visibility: Visibility) -> Builder {
-  Builder(..builder, visibility: visibility)
+  put(builder, start_option.Visibility(visibility))
 }
 
 /// Connects only nodes that say the same `cluster_id`, so that two clusters may
@@ -720,7 +687,7 @@ pub fn with_visibility(builder: Builder, visibility: Visibility) -> Builder {
 /// let _builder = remora.new() |> remora.with_cluster_id("shop")
 /// ```
 pub fn with_cluster_id(builder: Builder, cluster_id: String) -> Builder {
-  Builder(..builder, cluster_id: Some(cluster_id))
+  put(builder, start_option.ClusterId(cluster_id))
 }
 
 /// What other nodes have to say alike to be connected, each key with its value.
@@ -735,7 +702,7 @@ pub fn with_requirements(
   builder: Builder,
   require: List(#(String, String)),
 ) -> Builder {
-  Builder(..builder, require: require)
+  put(builder, start_option.Require(require))
 }
 
 /// Scopes of process groups that the companion takes part in, beside `pg`.
@@ -748,7 +715,7 @@ pub fn with_requirements(
 /// |> remora.supervised
 /// ```
 pub fn with_scopes(builder: Builder, scopes: List(String)) -> Builder {
-  Builder(..builder, scopes: scopes)
+  put(builder, start_option.PgScopes(scopes))
 }
 
 /// The lowest level of the companion's log lines. Defaults to `log.Info`. They
@@ -763,7 +730,7 @@ pub fn with_scopes(builder: Builder, scopes: List(String)) -> Builder {
 /// |> remora.supervised
 /// ```
 pub fn with_log_level(builder: Builder, level: log.Level) -> Builder {
-  Builder(..builder, log_level: level)
+  put(builder, start_option.LogLevel(level))
 }
 
 /// Allows so many atoms to be made out of names of nodes, modules, functions
@@ -778,7 +745,7 @@ pub fn with_log_level(builder: Builder, level: log.Level) -> Builder {
 /// |> remora.supervised
 /// ```
 pub fn with_max_new_atoms(builder: Builder, count: Int) -> Builder {
-  Builder(..builder, max_new_atoms: Some(count))
+  put(builder, start_option.MaxNewAtoms(count))
 }
 
 /// How long the companion may take to start, in milliseconds. Defaults to 10
@@ -792,7 +759,7 @@ pub fn with_max_new_atoms(builder: Builder, count: Int) -> Builder {
 /// |> remora.supervised
 /// ```
 pub fn with_start_timeout(builder: Builder, milliseconds: Int) -> Builder {
-  Builder(..builder, start_timeout: milliseconds)
+  put(builder, start_option.StartTimeout(milliseconds))
 }
 
 /// Takes part in membership from the first moment; see `remora/membership`.
@@ -811,7 +778,7 @@ pub fn with_membership(
   builder: Builder,
   options: membership.Options,
 ) -> Builder {
-  Builder(..builder, membership: Some(options))
+  put(builder, start_option.Membership(options))
 }
 
 /// Takes part in elections from the first moment; see `remora/election`.
@@ -829,7 +796,7 @@ pub fn with_membership(
 /// |> remora.supervised
 /// ```
 pub fn with_election(builder: Builder, options: election.Options) -> Builder {
-  Builder(..builder, election: Some(options))
+  put(builder, start_option.Election(options))
 }
 
 /// How long functions without a `within` wait for the companion, in
@@ -843,7 +810,7 @@ pub fn with_election(builder: Builder, options: election.Options) -> Builder {
 /// |> remora.supervised
 /// ```
 pub fn with_call_timeout(builder: Builder, milliseconds: Int) -> Builder {
-  Builder(..builder, call_timeout: milliseconds)
+  put(builder, start_option.CallTimeout(milliseconds))
 }
 
 /// On SIGTERM the companion drains before this VM stops, for so many
@@ -858,7 +825,23 @@ pub fn with_call_timeout(builder: Builder, milliseconds: Int) -> Builder {
 /// |> remora.supervised
 /// ```
 pub fn with_drain_timeout(builder: Builder, milliseconds: Int) -> Builder {
-  Builder(..builder, drain_timeout: milliseconds)
+  put(builder, start_option.DrainTimeout(milliseconds))
+}
+
+/// Lets remora start on a VM without a node name, as under `gleam test`. It
+/// then runs as a cluster of one and starts no program. Names, groups, scopes,
+/// singletons and events work. On a named VM this has no effect.
+///
+/// <!-- compile only: it needs a VM without a node name -->
+/// ```gleam
+/// import remora
+///
+/// remora.new()
+/// |> remora.allow_standalone
+/// |> remora.start_link
+/// ```
+pub fn allow_standalone(builder: Builder) -> Builder {
+  put(builder, start_option.AllowStandalone(True))
 }
 
 // ---- start and stop ---------------------------------------------------------
@@ -882,13 +865,15 @@ pub fn start(builder: Builder) -> actor.StartResult(Nil) {
 
 /// As `start`, with an error that says which cause it was.
 ///
+/// <!-- alone -->
 /// ```gleam
 /// import remora
 ///
-/// let assert Error(remora.AlreadyStarted(_pid)) =
-///   remora.start_link(remora.new())
 /// let assert Error(remora.InvalidDiscovery("grace", _text)) =
 ///   remora.start_link(remora.local_epmd() |> remora.with_grace(0))
+/// let assert Ok(_pid) = remora.start_link(remora.new())
+/// let assert Error(remora.AlreadyStarted(_pid)) =
+///   remora.start_link(remora.new())
 /// ```
 pub fn start_link(builder: Builder) -> Result(Pid, StartError) {
   do_start(options(builder), builder.name, builder.listener)
@@ -928,9 +913,10 @@ pub fn child_spec(builder: Builder) -> ChildSpecification(Nil) {
   supervised(builder)
 }
 
-/// Stops a remora that was started by `start`: the companion leaves the cluster
-/// in order, and then this returns. One that a supervisor started is ended by
-/// ending the supervisor; else that would start it again.
+/// Stops a remora that was started by `start`. All names, memberships and
+/// subscriptions of this VM end, the companion leaves the cluster gracefully,
+/// and then this returns. One that a supervisor started is ended by ending the
+/// supervisor; else that would start it again.
 ///
 /// ```gleam
 /// import remora
@@ -1159,6 +1145,7 @@ pub fn describe_start_error(error: StartError) -> String {
   case error {
     NotDistributed ->
       "this VM is not a node; start it with -name, or call cluster.start_node"
+      <> ", or use remora.allow_standalone"
     AlreadyStarted(pid) ->
       "remora is started already, as " <> string.inspect(pid)
     InvalidOption(name, given) -> name <> " cannot be " <> given
@@ -1235,53 +1222,14 @@ fn wrong_option(name: String, words: String) -> String {
 
 // ---- what Erlang does -------------------------------------------------------
 
-// As remora_ffi makes the options of remora_sup of it.
-type Options {
-  Options(
-    binary: Binary,
-    companion: Option(String),
-    cookie_file: Option(String),
-    config: Option(String),
-    metrics: Option(String),
-    metrics_token_file: Option(String),
-    visibility: Visibility,
-    cluster_id: Option(String),
-    require: List(#(String, String)),
-    pg_scopes: List(String),
-    log_level: log.Level,
-    max_new_atoms: Option(Int),
-    start_timeout: Int,
-    call_timeout: Int,
-    drain_timeout: Int,
-    discovery: Option(#(List(source.Source), List(Setting))),
-    membership: Option(membership.Options),
-    election: Option(election.Options),
-  )
-}
-
-fn options(builder: Builder) -> Options {
-  Options(
-    binary: builder.binary,
-    companion: builder.node_name,
-    cookie_file: builder.cookie_file,
-    config: builder.config_file,
-    metrics: builder.metrics,
-    metrics_token_file: builder.metrics_token_file,
-    visibility: builder.visibility,
-    cluster_id: builder.cluster_id,
-    require: builder.require,
-    pg_scopes: builder.scopes,
-    log_level: builder.log_level,
-    max_new_atoms: builder.max_new_atoms,
-    start_timeout: builder.start_timeout,
-    call_timeout: builder.call_timeout,
-    drain_timeout: builder.drain_timeout,
-    discovery: option.map(builder.sources, fn(sources) {
-      #(sources, builder.discovery)
-    }),
-    membership: builder.membership,
-    election: builder.election,
-  )
+fn options(builder: Builder) -> List(StartOption(Visibility, Setting)) {
+  case builder.sources {
+    None -> builder.options
+    Some(sources) -> [
+      start_option.Discovery(sources, builder.discovery),
+      ..builder.options
+    ]
+  }
 }
 
 fn connected() -> Result(List(String), RefreshError) {
@@ -1291,7 +1239,7 @@ fn connected() -> Result(List(String), RefreshError) {
 
 @external(erlang, "remora_ffi", "start_link")
 fn do_start(
-  options: Options,
+  options: List(StartOption(Visibility, Setting)),
   name: Option(String),
   listener: Option(#(fn() -> Result(Pid, Nil), fn(Event) -> Nil)),
 ) -> Result(Pid, StartError)

@@ -273,10 +273,11 @@ pub fn a_companion_is_killed_test() {
   }
   // It is started again, and has been told again.
   let away = fn() {
-    membership.alive() == Error(membership.Unavailable(NotRunning))
+    membership.metrics() == Error(membership.Unavailable(NotRunning))
   }
   let assert Ok(Nil) = tests.eventually(5000, away)
-  let assert Ok(Nil) = tests.eventually(10_000, again)
+  let assert Ok(_) = membership.alive()
+  let assert Ok(Nil) = tests.eventually(10_000, fn() { !away() && again() })
   let assert Ok(Nil) = membership.stop_service()
 }
 

@@ -10,8 +10,9 @@
 -define(BELOW, #{base => [],
                  mirror => [base],
                  discovery => [base],
-                 companion => [base, mirror, discovery],
-                 api => [base, mirror, discovery, companion],
+                 local => [base, mirror],
+                 companion => [base, mirror, local, discovery],
+                 api => [base, mirror, local, discovery, companion],
                  ffi => [base, mirror, companion, api],
                  erlang => [base, companion, api]}).
 

@@ -24,7 +24,7 @@ say(News) -> gen_server:call(remora, {stand, say, News}).
 said() -> gen_server:call(remora, {stand, said}).
 front() -> gen_server:call(remora, {stand, front}).
 
-%% How this request of membership or election is answered from here on, by itself, as a write and in a batch: an answer,
+%% How this request of membership or election is answered from here on, by itself, as a write and among many: an answer,
 %% `silent', or {late, Ms, Answer}. What is not said is ok.
 answer(Request, Answer) -> gen_server:call(remora, {stand, answer, Request, Answer}).
 
@@ -48,6 +48,7 @@ init([]) ->
     {ok, #{will => ok, front => none, ref => make_ref(), said => [], mirror => none, version => 1, snapshot => [],
            answers => #{}, cut => none, asked => [], beats => 0, creation => erlang:system_info(creation)}}.
 
+handle_call(Request, {of_many, From, _}, #{cut := Request} = State) -> handle_call(Request, From, State);
 handle_call(Request, {Pid, _}, #{cut := Request} = State) ->
     true = erlang:disconnect_node(node(Pid)),
     {noreply, State#{cut := none}};
@@ -67,15 +68,16 @@ handle_call({stand, snapshot, Changes}, _From, State) -> {reply, ok, State#{snap
 handle_call({stand, another}, _From, #{creation := Creation} = State) -> {reply, ok, State#{creation := Creation + 1}};
 handle_call({stand, asked}, _From, #{asked := Asked} = State) -> {reply, lists:reverse(Asked), State};
 handle_call({stand, beats}, _From, #{beats := Beats} = State) -> {reply, Beats, State};
+handle_call(hello, _From, #{answers := #{hello := Answer}} = State) -> {reply, Answer, State};
 handle_call(hello, _From, #{creation := Creation} = State) ->
-    {reply, {ok, #{protocol => 2, version => <<"0.1.0">>, node => node(), creation => Creation,
+    {reply, {ok, #{protocol => 2, entries => true, version => <<"0.1.0">>, node => node(), creation => Creation,
                    scopes => [pg], os_pid => list_to_integer(os:getpid())}}, State};
-handle_call(mirror, {Pid, _}, #{version := Version, snapshot := Snapshot} = State) ->
+handle_call(mirror, {Pid, _} = From, #{version := Version, snapshot := Snapshot} = State) ->
     Ref = make_ref(),
+    reply(From, {ok, Ref}),
     Pid ! {remora_mirror, Ref, 0, Version, [{scope, pg} | Snapshot] ++ [synced]},
-    {reply, {ok, Ref}, State#{mirror := {Pid, Ref}}};
-handle_call({batch, Requests}, _From, #{version := Version, answers := Answers} = State) ->
-    {reply, {Version, [maps:get(Request, Answers, ok) || Request <- Requests]}, lists:foldl(fun note/2, State, Requests)};
+    {noreply, State#{mirror := {Pid, Ref}}};
+handle_call({entries, _}, _From, State) -> {reply, [], State};
 handle_call({calls, Calls}, From, State) ->
     reply(From, []),
     {noreply, lists:foldl(fun({Id, Request}, Before) ->

@@ -234,11 +234,8 @@ via(Config) ->
     ?assertEqual({answer, hello}, rcall(Other, gen_server, call, [Name, hello])),
     %% It ends, and its supervisor starts it again before the companion knows.
     {ok, Next} = remora_ct:run(Vm, fun() ->
-        ok = sys:suspend(remora_scopes),
         shimnode:kill([Pid]),
-        Started = gen_server:start(Name, shimnode, [], []),
-        ok = sys:resume(remora_scopes),
-        Started
+        gen_server:start(Name, shimnode, [], [])
     end),
     everywhere(Config, server, Next).
 
@@ -339,7 +336,7 @@ ends_while_full(Config) ->
                    end,
             Fill(),
             shimnode:kill([Pid]),
-            sys:get_state(remora_scopes)
+            sys:get_status(remora_store)
         end)
     after remora_ct:thaw(Companion)
     end,

@@ -116,7 +116,7 @@ many(Config) ->
     wait_until(fun() -> rcall(Other, ets, info, [remora_scope_names, size]) =:= 1_001 end, 10_000),
     rcall(Vm, shimnode, forget, []),
     wait_until(fun() -> fences(Vm) =:= #{} end, 20_000),
-    wait_until(fun() -> [] =:= [N || {{campaign, N, _}, _} <- rcall(Vm, remora_intents, all, [])] end, 10_000),
+    wait_until(fun() -> [] =:= [N || {{campaign, N, _}, _} <- rcall(Vm, remora_rows, wanted, [])] end, 10_000),
     {ok, _} = fence(Other, {1, 1}, idle(Other)).
 
 beside_other_modes(Config) ->

@@ -36,8 +36,7 @@ start_order(Config) ->
         ?assert(lists:member(Companion, rcall(Vm, erlang, nodes, []))),
         wait_until(fun() -> lists:member(Companion, rcall(Other, erlang, nodes, [])) end, 5_000),
         Children = [Id || {Id, Pid, _, _} <- lists:reverse(rcall(Vm, supervisor, which_children, [remora_sup])), is_pid(Pid)],
-        ?assertEqual([remora_runner, remora_intents, remora_port, remora_mirror, remora_scopes, remora_beat, remora_server, remora_discovery,
-                      remora_fences], Children)
+        ?assertEqual([remora_local_sup, remora_port, remora_beat, remora_server, remora_discovery, remora_fences], Children)
     end),
     %% Nothing is left, and nobody lost a third node by it.
     ?assertEqual({error, not_running}, rcall(Vm, remora, status, [])),
@@ -114,19 +113,16 @@ starts_again(Config) ->
     Init = rcall(Vm, erlang, whereis, [init]),
     [begin
          {ok, _} = shim_ct:start(Vm),
-         %% The cluster keeps the name of a process that lives.
-         Expected = case N of 1 -> ok; _ -> {error, already_named} end,
-         ?assertEqual(Expected, rcall(Vm, remora_registry, register, [again, Init])),
+         ?assertEqual(ok, rcall(Vm, remora_registry, register, [again, Init])), % The shutdown has ended it.
          ?assertEqual({ok, Init}, rcall(Vm, remora_registry, whereis, [again])),
          Program = #{os_pid => shim_ct:os_pid(Vm)},
          ok = shim_ct:stop(Vm),
          ?assertNot(remora_ct:alive(Program)),
          ?assertEqual({error, not_running}, rcall(Vm, remora_registry, whereis, [again])),
          ?assertEqual({error, not_running}, shim_ct:stop(Vm))
-     end || N <- lists:seq(1, 5)],
+     end || _ <- lists:seq(1, 5)],
     ?assertEqual(12_345, rcall(Vm, remora_settings, max_message_size, [])),
-    ok = rcall(Vm, remora_settings, set_max_message_size, [10 * 1024 * 1024]),
-    _ = rcall(Vm, global, unregister_name, [again]).
+    ok = rcall(Vm, remora_settings, set_max_message_size, [10 * 1024 * 1024]).
 
 in_a_supervisor(Config) ->
     Vm = vm(Config),
@@ -336,8 +332,9 @@ managed_elsewhere(Config) ->
         ok = rcall(Vm, remora_groups, join, [managed, Pid]),
         ok = rcall(Vm, remora_registry, register, [managed, Pid]),
         remora_ct:kill(Remora),
-        wait_until(fun() -> {error, not_running} =:= rcall(Vm, remora_groups, members, [managed]) end, 5_000),
-        ?assertEqual({error, not_running}, rcall(Vm, remora_registry, register, [other, Pid])),
+        wait_until(fun() -> {error, not_running} =:= rcall(Vm, remora, status, []) end, 5_000),
+        ?assertEqual({ok, [Pid]}, rcall(Vm, remora_groups, members, [managed])),
+        ?assertEqual({error, timeout}, rcall(Vm, remora_registry, register, [other, Pid, random_exit, 100])),
         Again = remora_ct:start_remora((remora_ct:opts(Config))#{name => Name}),
         shim_ct:await_up(Vm),
         ?assertEqual({ok, [Pid]}, rcall(Vm, remora_groups, members, [managed])),
@@ -403,7 +400,7 @@ cookie_is_hidden(Config) ->
          ?assertEqual(nomatch, binary:match(Text, Cookie))
      end || File <- ["cmdline", "environ"]],
     [?assertEqual(nomatch, binary:match(shown(rcall(Vm, sys, get_status, [Name])), Cookie))
-     || Name <- [remora_port, remora_server, remora_mirror, remora_intents, remora_sup]],
+     || Name <- [remora_port, remora_server, remora_store, remora_subscribers, remora_sup]],
     %% A crash shows what there is.
     Program = shim_ct:kill_companion(Vm),
     shim_ct:gone(Program),
@@ -745,11 +742,12 @@ frozen(Config) ->
                  ?assertEqual({M, F, {error, timeout}}, {M, F, Result}),
                  ?assert(Ms < 4_000)
              end || {M, F, A} <- [{remora_registry, register, [other, Pid]}, {remora_registry, unregister, [frozen]},
-                                  {remora_registry, whereis_fresh, [frozen]}, {remora_groups, join, [g, Pid]},
+                                  {remora_registry, whereis_fresh, [frozen]}, {remora_groups, start_scope, [s]},
                                   {remora_groups, broadcast, [g, hello]}, {remora_rpc, call, [node(Pid), erlang, node, []]},
                                   {remora_rpc, call, [node(Pid), erlang, node, [], 200]},
                                   {remora_cluster, ping, [node(Pid)]}, {remora, status, []}]],
             ?assertEqual({ok, Pid}, rcall(Vm, remora_registry, whereis, [frozen])),
+            ?assertEqual(ok, rcall(Vm, remora_groups, join, [g, Pid])),
             ?assertEqual([{error, timeout}, {error, timeout}],
                          rcall(Vm, remora_rpc, multicall, [[node(Pid), node(Pid)], erlang, node, [], 200]))
         after remora_ct:thaw(Companion)

@@ -101,10 +101,10 @@ names_of_any_term(Config) ->
     [begin
          ?assertEqual({N, {ok, P}}, {N, rcall(Vm, remora_registry, whereis, [N])}),
          ?assertEqual({N, P}, {N, rcall(Plain, global, whereis_name, [N])}),
-         ?assertMatch({ok, P, random_exit}, rcall(Vm, remora_intents, find_name, [N]))
+         ?assertMatch({ok, {P, random_exit, _}}, rcall(Vm, remora_rows, wanted, [{global, N}]))
      end || {N, P} <- lists:zip(Names, Pids)],
     [ok = rcall(Vm, remora_registry, unregister, [N]) || N <- Names],
-    [?assertEqual(none, rcall(Vm, remora_intents, find_name, [N])) || N <- Names].
+    [?assertEqual(error, rcall(Vm, remora_rows, wanted, [{global, N}])) || N <- Names].
 
 dead_and_wrong(Config) ->
     Vm = vm(Config),
@@ -113,7 +113,7 @@ dead_and_wrong(Config) ->
     %% At once for the VM that it lived on, before anybody was told.
     ?assertEqual({error, not_found}, run(Vm, fun() -> shimnode:kill([Pid]), remora_registry:whereis(dies) end)),
     wait_until(fun() -> none =:= rcall(Vm, remora_mirror, peek, [dies]) end, 5_000),
-    wait_until(fun() -> [] =:= rcall(Vm, remora_intents, find, [rcall(Vm, remora_intents, name_key, [dies])]) end, 5_000),
+    wait_until(fun() -> error =:= rcall(Vm, remora_rows, wanted, [{global, dies}]) end, 5_000),
     ?assertEqual({error, badarg}, rcall(Vm, remora_registry, register, [no_pid, not_a_pid])),
     ?assertEqual({error, badarg}, rcall(Vm, remora_registry, re_register, [no_pid, "x"])),
     ?assertEqual({error, badarg}, rcall(Vm, remora_registry, register, [no_policy, idle(Vm), no_such_policy])).
@@ -147,7 +147,7 @@ policies(Config) ->
     [begin
          Pid = idle(Vm),
          ?assertEqual({Policy, ok}, {Policy, rcall(Vm, remora_registry, register, [{policy, Policy}, Pid, Policy])}),
-         ?assertMatch({ok, Pid, Policy}, rcall(Vm, remora_intents, find_name, [{policy, Policy}]))
+         ?assertMatch({ok, {Pid, Policy, _}}, rcall(Vm, remora_rows, wanted, [{global, {policy, Policy}}]))
      end || Policy <- [random_exit, random_notify, notify_all, lowest_pid, highest_pid, keep_local, kill_both,
                        {node_priority, [Node]}]],
     ?assertEqual(ok, rcall(Vm, remora_registry, register, [timed, idle(Vm), random_exit, 10_000])).
@@ -258,9 +258,9 @@ members_several_times(Config) ->
     members(Vm, often, [A, A]),
     ok = rcall(Vm, remora_groups, leave, [often, [A, A]]),
     members(Vm, often, []),
-    ?assertEqual([], intents(Vm)).
+    ?assertEqual([], joins(Vm)).
 
-intents(Vm) -> [Row || Row <- rcall(Vm, remora_intents, all, []), element(1, element(1, Row)) =:= member].
+joins(Vm) -> [Join || {join, _, _, _} = Join <- rcall(Vm, remora_rows, stored, [])].
 
 groups_of_any_term(Config) ->
     {Vm, Plain} = {vm(Config), plain(Config)},
@@ -276,7 +276,7 @@ groups_of_any_term(Config) ->
          {ok, [A]} = rcall(Vm, remora_groups, members, [G]),
          ok = rcall(Vm, remora_groups, leave, [G, A])
      end || G <- Groups],
-    ?assertEqual([], intents(Vm)).
+    ?assertEqual([], joins(Vm)).
 
 scopes(Config) ->
     {Vm, Plain} = {vm(Config), plain(Config)},
@@ -296,7 +296,7 @@ scopes(Config) ->
     wait_until(fun() -> [A] =:= rcall(Plain, pg, get_members, [Scope, g]) end, 5_000),
     ok = rcall(Vm, remora_groups, stop_scope, [Scope]),
     ?assertEqual(NoScope, rcall(Vm, remora_groups, members, [Scope, g])),
-    ?assertEqual([], intents(Vm)),
+    ?assertEqual([], joins(Vm)),
     wait_until(fun() -> [] =:= rcall(Plain, pg, get_members, [Scope, g]) end, 5_000),
     ?assertEqual({error, badarg}, rcall(Vm, remora_groups, start_scope, [<<"text">>])).
 
@@ -345,7 +345,7 @@ member_ends(Config) ->
     ok = rcall(Vm, shimnode, kill, [Pids]),
     wait_until(fun() -> {ok, []} =:= rcall(Vm, remora_groups, members, [mortal]) end, 5_000),
     wait_until(fun() -> [] =:= rcall(Plain, pg, get_members, [mortal]) end, 5_000),
-    wait_until(fun() -> [] =:= intents(Vm) end, 5_000).
+    wait_until(fun() -> [] =:= joins(Vm) end, 5_000).
 
 %% ---- rpc ------------------------------------------------------------------------------------------------------------
 
@@ -468,7 +468,8 @@ sizes(Config) ->
     ok = rcall(Vm, remora_settings, set_max_message_size, [10 * 1024 * 1024]),
     run(Vm, fun() ->
         Deep = lists:foldl(fun(_, T) -> [T] end, x, lists:seq(1, 1_000_001)), % as many as the companion reads, and one
-        ?assertError(system_limit, remora_groups:join(Deep, self()))
+        ?assertEqual({error, system_limit}, remora_groups:join(Deep, self())),
+        ?assertError(system_limit, remora_groups:members_fresh(Deep))
     end).
 
 %% ---- nodes ----------------------------------------------------------------------------------------------------------------

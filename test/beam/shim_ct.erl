@@ -114,7 +114,8 @@ reconnect(Vm, #{node := Node}) ->
 
 %% As if a message of the stream had been lost: ours is behind.
 lose() ->
-    _ = sys:replace_state(remora_mirror, fun(State) -> setelement(4, State, element(4, State) + 1_000) end),
+    Skip = fun(Mirror) -> setelement(3, Mirror, element(3, Mirror) + 1_000) end, % #mirror.version
+    _ = sys:replace_state(remora_store, fun(State) -> setelement(3, State, Skip(element(3, State))) end),
     ok.
 
 %% All at once, and again: `global' of one introduces those that are still connected to each other. And until it has heard of

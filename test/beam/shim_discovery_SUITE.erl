@@ -662,11 +662,11 @@ wrong_options(Config) ->
                  {sources, #{sources => [everywhere]}, "local_epmd"}, {sources, #{sources => [{dns, "a"}]}, "{dns, Basename"},
                  {sources, #{sources => lists:duplicate(17, local_epmd)}, "16"},
                  {sources, #{sources => [custom(), custom()]}, "more than one"},
-                 {nodes, #{sources => [{nodes, ["a"]}]}, "NAME@HOST"}, {epmd, #{sources => [{epmd, [5]}]}, "hosts"},
+                 {nodes, #{sources => [{nodes, ["a"]}]}, "name@host"}, {epmd, #{sources => [{epmd, [5]}]}, "hosts"},
                  {dns, #{sources => [{dns, <<>>, <<>>}]}, "Hostname"}, {dns, #{sources => [{dns, 5, "a"}]}, "basename"},
                  {file, #{sources => [{file, ""}]}, "path"}, {hosts_file, #{sources => [{hosts_file, 5}]}, "path"},
                  {kubernetes, #{sources => [{kubernetes, #{}}]}, "namespace"},
-                 {kubernetes, #{sources => [{kubernetes, #{namespace => "a", addressing => mac}}]}, "ip, pod or hostname"},
+                 {kubernetes, #{sources => [{kubernetes, #{namespace => "a", addressing => mac}}]}, "ip, pod, hostname"},
                  {kubernetes, #{sources => [{kubernetes, #{namespace => "a", colour => red}}]}, "colour"},
                  {kubernetes_dns, #{sources => [{kubernetes_dns, #{namespace => "a"}}]}, "service"},
                  {multicast, #{sources => [{multicast, #{group => "233.252.1.32", port => 0, secret => "s3cret"}}]}, "65535"},
@@ -678,18 +678,32 @@ wrong_options(Config) ->
                   "NO_SUCH"},
                  {custom, #{sources => [{custom, #{discover => fun ?MODULE:look/0, connect => fun ?MODULE:look/0}}]}, "connect/1"},
                  {side, #{side => left}, "companion"}, {side, #{sources => [own()], side => both}, "functions"},
-                 {poll_interval, #{poll_interval => -1}, "milliseconds"}, {poll_jitter, #{poll_jitter => 0.95}, "0.9"},
-                 {grace, #{grace => 0}, "1 or more"}, {keep_missing_nodes, #{keep_missing_nodes => 1}, "true"},
+                 {poll_interval, #{poll_interval => -1}, "100 to 86400000 ms"}, {poll_jitter, #{poll_jitter => 0.95}, "0.9"},
+                 {grace, #{grace => 0}, "1 to 1000"}, {keep_missing_nodes, #{keep_missing_nodes => 1}, "true"},
                  {dial_limit, #{dial_limit => 0}, "1 or more"}, {dial_timeout, #{dial_timeout => infinity}, "milliseconds"},
-                 {backoff_min, #{backoff_min => 1.5}, "milliseconds"}, {backoff_max, #{backoff_max => 0}, "milliseconds"},
-                 {ask_timeout, #{ask_timeout => 0}, "milliseconds"}, {dns_servers, #{dns_servers => [5]}, "IP"}]],
+                 {backoff_min, #{backoff_min => 1.5}, "whole number"}, {backoff_max, #{backoff_max => 0}, "1 to 3600000 ms"},
+                 {ask_timeout, #{ask_timeout => 0}, "milliseconds"}, {dns_servers, #{dns_servers => [5]}, "IP"},
+                 {allow, #{allow => <<"a@*">>}, "list"}, {<<"grace">>, #{<<"grace">> => 1}, "atom"},
+                 {sources, #{sources => [custom]}, "{custom, Fun}"}, {sources, #{sources => [5]}, "local_epmd"},
+                 {sources, #{sources => [local_epmd | local_epmd]}, "list"},
+                 {dns_srv, #{sources => [{dns_srv, "a", "no such name"}]}, "no such name"},
+                 {kubernetes, #{sources => [{kubernetes, #{namespace => false}}]}, "namespace"},
+                 {kubernetes, #{sources => [{kubernetes, #{namespace => "a", selector => ""}}]}, "empty"}]],
     %% What only the companion can judge is an error of the start too, and nothing is left of it.
     [begin
          {error, {discovery_option, _, Text}} = shim_ct:start(Vm, #{discovery => Discovery}),
          ?assert(is_binary(Text) andalso Text =/= <<>>),
          ?assertEqual(undefined, Sup())
      end || Discovery <- [#{dns_servers => ["nowhere"]}, #{backoff_min => 500, backoff_max => 100}, #{poll_interval => 20},
-                          #{sources => [{multicast, #{group => "10.0.0.1", port => 4000, secret => "s3cret"}}]}]].
+                          #{sources => [{multicast, #{group => "10.0.0.1", port => 4000, secret => "s3cret"}}]}]],
+    %% A round with custom functions is validated too, even if the companion has no other part in it.
+    {ok, _} = shim_ct:start(Vm),
+    Once = fun(Options) -> rcall(Vm, remora_discovery, run_once, [Options]) end,
+    says(Vm, {ok, []}),
+    ?assertEqual({ok, []}, Once(#{sources => [own()], grace => 1})),
+    ?assertMatch({error, {discovery_option, grace, _}}, Once(#{sources => [own()], grace => 0})),
+    says(Vm, raise),
+    ?assertMatch({error, {discovery_option, nodes, _}}, Once(#{sources => [custom(), {nodes, ["a"]}]})).
 
 %% Not in what the VM says of its processes, nor in what a failed start logs, nor in any error.
 secrets_are_hidden(Config) ->
@@ -711,6 +725,9 @@ secrets_are_hidden(Config) ->
     wait_until(fun() -> rcall(Vm, erlang, whereis, [remora_discovery]) =/= Front end, 5_000),
     shim_ct:stop(Vm),
     {error, _} = shim_ct:start(Vm, #{discovery => #{sources => [Source, {epmd, []}, nonsense]}}),
+    [{error, _} = shim_ct:start(Vm, #{discovery => Misplaced})
+     || Misplaced <- [#{secret => Secret}, #{sources => [{multicats, #{secret => Secret}}]},
+                      #{sources => [{kubernetes, #{namespace => "a", token => Secret}}]}]],
     Logs = rcall(Vm, shimnode, logs, []),
     ?assertNotEqual([], Logs),
     ?assertEqual(nomatch, string:find(io_lib:format("~tp", [Logs]), Secret)),

@@ -276,7 +276,7 @@ campaigns_told_again(Config) ->
         [ok = call(Vm, campaign, [N, P]) || {N, P} <- [{n, A}, {n, A}, {n, B}, {<<"m">>, A}, {gone, C}]],
         ok = call(Vm, resign, [n, B]),
         ok = rcall(Vm, shimnode, kill, [[C]]),
-        wait_until(fun() -> [] =:= [x || {{campaign, <<"gone">>, _}, _} <- rcall(Vm, remora_intents, all, [])] end, 5_000),
+        wait_until(fun() -> [] =:= [x || {{campaign, <<"gone">>, _}, _} <- rcall(Vm, remora_rows, wanted, [])] end, 5_000),
         Before = length(asked(Second)),
         another(Vm, Second, [{election, started}]),
         [Start | Campaigns] = lists:nthtail(Before, asked(Second)),
@@ -284,10 +284,10 @@ campaigns_told_again(Config) ->
         %% One that is refused is given up.
         answer(Second, {election, {campaign, <<"m">>, A}}, {error, too_many}),
         another(Vm, Second, [{election, started}]),
-        wait_until(fun() -> [{campaign, <<"n">>, A}] =:= [K || {{campaign, _, _} = K, _} <- rcall(Vm, remora_intents, all, [])] end, 5_000),
+        wait_until(fun() -> [{campaign, <<"n">>, A}] =:= [K || {{campaign, _, _} = K, _} <- rcall(Vm, remora_rows, wanted, [])] end, 5_000),
         %% Who stops it, stops all.
         ok = call(Vm, stop_service, []),
-        ?assertEqual([], rcall(Vm, remora_intents, all, [])),
+        ?assertEqual([], rcall(Vm, remora_rows, wanted, [])),
         Stopped = length(asked(Second)),
         another(Vm, Second, []),
         ?assertEqual([], lists:nthtail(Stopped, asked(Second)))
@@ -300,17 +300,17 @@ campaigner_ends(Config) ->
         ok = call(Vm, campaign, [n, A]),
         ok = call(Vm, campaign, [n, B]),
         ok = rcall(Vm, shimnode, kill, [[A]]),
-        wait_until(fun() -> 1 =:= length(rcall(Vm, remora_intents, all, [])) end, 5_000),
+        wait_until(fun() -> 1 =:= length(rcall(Vm, remora_rows, wanted, [])) end, 5_000),
         %% Not the process that watches, but the next of it.
-        ok = rcall(Vm, ?MODULE, kill_intents, []),
+        ok = rcall(Vm, ?MODULE, kill_store, []),
         shim_ct:await_up(Vm),
         ok = rcall(Vm, shimnode, kill, [[B]]),
-        wait_until(fun() -> [] =:= rcall(Vm, remora_intents, all, []) end, 5_000),
+        wait_until(fun() -> [] =:= rcall(Vm, remora_rows, wanted, []) end, 5_000),
         _ = Second
     end).
 
-kill_intents() ->
-    Pid = whereis(remora_intents),
+kill_store() ->
+    Pid = whereis(remora_store),
     Ref = monitor(process, Pid),
     exit(Pid, kill),
     receive {'DOWN', Ref, process, Pid, _} -> ok end.
@@ -318,22 +318,27 @@ kill_intents() ->
 %% ---- what is wrong --------------------------------------------------------------------------------------------------
 
 options_are_checked(Config) ->
-    beside_a_stand(Config, fun(Vm, Second) ->
+    shim_ct:with(vm(Config), #{}, fun() ->
+        Vm = vm(Config),
         [begin
              {error, {election_option, Key, Text}} = call(Vm, start_service, [#{Key => Value}]),
              ?assert(is_binary(Text)),
              ?assert(nomatch =/= string:find(shim_ct:error_text({election_option, Key, Text}), io_lib:format("~tp", [Key])))
          end || {Key, Value} <- [{heartbeat, 0}, {timeout_min, x}, {timeout_max, -1}, {lease, -1}, {name_lease, 0}, {priority, 1.5},
                                  {voters, <<"a@h">>}, {voters, [nohost]}, {voters, [<<"@h">>]}, {voters, [5]}, {bootstrap_expect, -1},
-                                 {observer, 1}, {state_dir, 7}, {state_dir, ""}, {unheard_of, 1}]],
+                                 {observer, 1}, {state_dir, 7}, {state_dir, ""}, {unheard_of, 1}, {<<"lease">>, 1},
+                                 {voters, ['a@h' | 'b@h']}, {heartbeat, 50.5}]],
         ?assertMatch({error, {election_option, election, _}}, call(Vm, start_service, [x])),
-        ?assertEqual([], asked(Second)),
+        ?assertEqual({error, not_started}, call(Vm, status, [])),
+        ?assertEqual([], rcall(Vm, remora_rows, wanted, []))
+    end),
+    beside_a_stand(Config, fun(Vm, Second) ->
         ok = call(Vm, start_service, [#{voters => ['a@h', "b@h", <<"c@h">>], state_dir => "/tmp/x", observer => false, lease => 0}]),
         ?assertEqual([{election, {start, #{voters => [<<"a@h">>, <<"b@h">>, <<"c@h">>], state_dir => <<"/tmp/x">>, observer => false,
                                            lease => 0}}}], asked(Second)),
         answer(Second, {election, {start, #{priority => 3}}}, {error, {option, priority, <<"too much">>}}),
         ?assertEqual({error, {election_option, priority, <<"too much">>}}, call(Vm, start_service, [#{priority => 3}])),
-        ?assertMatch([{{service, election}, #{lease := 0}, _}], rcall(Vm, remora_intents, all, []))
+        ?assertMatch([{{service, election}, #{lease := 0}}], rcall(Vm, remora_rows, wanted, []))
     end).
 
 wrong_option_at_the_start(Config) ->
@@ -343,7 +348,7 @@ wrong_option_at_the_start(Config) ->
     Start = fun(Options) -> shim_ct:start(Vm, #{binary => {managed_elsewhere, Node}, election => Options}) end,
     try
         ?assertEqual({error, {election_option, priority, <<"too much">>}}, Start(#{priority => 5})),
-        ?assertMatch({error, {election_option, priority, _}}, Start(#{priority => -1})),
+        ?assertMatch({error, {election_option, priority, _}}, shim_ct:start(Vm, #{election => #{priority => -1}})),
         {ok, _} = Start(#{priority => 6}),
         ?assertEqual({election, {start, #{priority => 6}}}, lists:last(asked(Second)))
     after

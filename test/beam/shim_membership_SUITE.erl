@@ -67,7 +67,7 @@ who_drains_is_no_partition(Config) ->
     ?assertNot(lists:keymember(remora_log_filter, 1, maps:get(filters, rcall(vm(Config), logger, get_primary_config, [])))).
 
 %% The mirror has seen all that was sent before.
-settled(Vm) -> _ = rcall(Vm, sys, get_state, [remora_mirror]), ok.
+settled(Vm) -> _ = rcall(Vm, sys, get_state, [remora_store]), ok.
 
 map() -> #{kind => remora, creation => 7, companion => none, address => <<"127.0.0.1:4000">>, metadata => #{}}.
 member(Node, Status, N) -> {member, Node, Status, N, map()}.
@@ -264,7 +264,7 @@ stops_and_starts(Config) ->
         ?assertEqual({error, not_started}, rcall(Vm, remora_membership, stop_service, [])),
         ?assertEqual([{membership, {start, #{interval => 200, expel => dead, address => <<"10.0.0.7">>}}}, {membership, {start, #{}}},
                       {membership, stop}, {membership, stop}], asked(Second)),
-        ?assertEqual([], rcall(Vm, remora_intents, all, []))
+        ?assertEqual([], rcall(Vm, remora_rows, wanted, []))
     end).
 
 asked(Second) -> [Request || Request <- rcall(Second, doorstand, asked, []), element(1, Request) =/= app].
@@ -301,7 +301,8 @@ told_again(Config) ->
     end).
 
 options_are_checked(Config) ->
-    beside_a_stand(Config, fun(Vm, Second) ->
+    shim_ct:with(vm(Config), #{}, fun() ->
+        Vm = vm(Config),
         [begin
              {error, {membership_option, Key, Text}} = rcall(Vm, remora_membership, start_service, [#{Key => Value}]),
              ?assert(is_binary(Text)),
@@ -309,14 +310,17 @@ options_are_checked(Config) ->
          end || {Key, Value} <- [{interval, 0}, {interval, soon}, {probe_timeout, -1}, {suspicion_min, 1.5}, {sync_interval, 0},
                                  {indirect_probes, x}, {suspicion_max_factor, 0}, {expel, always}, {port, 65536}, {address, 17},
                                  {key_file, ""}, {metadata, [{a, b}]}, {metadata, #{a => 5}}, {metadata, #{a => binary:copy(<<"x">>, 600)}},
-                                 {unheard_of, 1}]],
+                                 {unheard_of, 1}, {<<"interval">>, 1}, {interval, 1 bsl 70}, {expel, "dead"}, {address, ""}]],
         ?assertMatch({error, {membership_option, membership, _}}, rcall(Vm, remora_membership, start_service, [[{interval, 1}]])),
-        ?assertEqual([], asked(Second)),
+        ?assertEqual({error, not_started}, rcall(Vm, remora_membership, alive, [])),
+        ?assertEqual([], rcall(Vm, remora_rows, wanted, []))
+    end),
+    beside_a_stand(Config, fun(Vm, Second) ->
         ok = rcall(Second, doorstand, answer, [{membership, {start, #{port => 1}}}, {error, {no_socket, <<"not allowed">>}}]),
         ?assertEqual({error, {no_socket, <<"not allowed">>}}, rcall(Vm, remora_membership, start_service, [#{port => 1}])),
         ok = rcall(Second, doorstand, answer, [{membership, {start, #{port => 2}}}, {error, {option, port, <<"not that one">>}}]),
         ?assertEqual({error, {membership_option, port, <<"not that one">>}}, rcall(Vm, remora_membership, start_service, [#{port => 2}])),
-        ?assertEqual([], rcall(Vm, remora_intents, all, []))
+        ?assertEqual([], rcall(Vm, remora_rows, wanted, []))
     end).
 
 %% A start with options that cannot be fails, with the same words.
@@ -332,7 +336,7 @@ fails_at_the_start(Config, Said, Wanted) ->
     try
         ?assertEqual({error, Wanted}, Start(#{membership => #{interval => 5}})),
         ?assertEqual({error, not_running}, rcall(Vm, remora_membership, alive, [])),
-        ?assertMatch({error, {membership_option, interval, _}}, Start(#{membership => #{interval => 0}})),
+        ?assertMatch({error, {membership_option, interval, _}}, shim_ct:start(Vm, #{membership => #{interval => 0}})),
         {ok, _} = Start(#{membership => #{interval => 6}}),
         ?assertEqual({membership, {start, #{interval => 6}}}, lists:last(asked(Second)))
     after

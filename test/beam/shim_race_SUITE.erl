@@ -11,8 +11,8 @@ cases() ->
     [back_within_a_second, callers_under_kills, listeners_hear_no_restart, others_were_there, scopes_come_back,
      taken_while_away, ends_while_away, name_with_two_owners, another_name_meanwhile, taken_away, refused_scope,
      gap_is_filled, former_stream, nonsense_in_the_stream, mirror_crashes, server_crashes, connection_breaks,
-     breaks_in_replay, intents_crash, listener_ends,
-     yes_before_the_end, leave_before_the_end, unregister_before_the_end, one_key_two_writers, late_row, yes_is_noted_late, answer_never_came, answers_lost_with_the_server,
+     breaks_in_replay, watchers_crash, listener_ends,
+     writes_in_flight_at_the_end, writes_to_a_frozen_companion, replay_removes_what_is_not_held,
      leaves_where_it_is_not,
      churn_and_kills].
 
@@ -41,9 +41,14 @@ replace(Vm) ->
     wait_until(fun() -> rcall(Vm, remora_state, epoch, []) =/= Up andalso rcall(Vm, ?MODULE, has_replayed, []) end, 10_000).
 
 has_replayed() ->
-    try remora_state:is_up() andalso element(8, sys:get_state(remora_server)) =:= [] % #state.open
+    try remora_state:is_up() andalso shipper_field(17) =:= #{} % #shipper.unconfirmed
     catch exit:_ -> false % it is started anew
     end.
+
+shipper_field(N) -> element(N, element(2, sys:get_state(remora_store))).
+mirror_field(N) -> element(N, element(3, sys:get_state(remora_store))).
+held(Vm) -> rcall(Vm, remora_rows, stored, []).
+wanted_name(Vm, Name) -> rcall(Vm, remora_rows, wanted, [{global, Name}]).
 
 %% ---- replay -----------------------------------------------------------------------------------------------------------
 
@@ -111,17 +116,17 @@ callers_under_kills(Config) ->
     [begin
          ?assertEqual({Kind, #{}}, {Kind, maps:without(allowed(Kind, hd(Pids), There), All)}),
          ?assert(Longest < 6_000),
-         ?assert(maps:get({error, not_running}, All, 0) > 0)
+         ?assertEqual({Kind, Kind =:= rpc}, {Kind, is_map_key({error, not_running}, All)})
      end || {Kind, {All, Longest}} <- Results],
     %% And nothing is left of them.
     [rcall(Vm, shimnode, kill, [P]) || {_, P} <- Callers],
     consistent(Vm, cluster(Config)).
 
-allowed(whereis, Pid, _) -> [{ok, Pid}, {error, not_running}];
-allowed(members, _, _) -> [ok, {error, not_running}];
+allowed(whereis, Pid, _) -> [{ok, Pid}];
+allowed(members, _, _) -> [ok];
 %% A process whose unregister was not carried out has a name already.
-allowed(register, _, _) -> [ok, {error, not_running}, {error, already_named}, {error, busy}];
-allowed(join, _, _) -> [ok, {error, not_running}, {error, not_joined}];
+allowed(register, _, _) -> [ok, {error, already_named}, {error, busy}];
+allowed(join, _, _) -> [ok];
 allowed(rpc, _, There) -> [{ok, There}, {error, not_running}, {error, {nodedown, There}}].
 
 %% A restart changes nothing for who listens: the names and members are the same before and after.
@@ -166,7 +171,7 @@ others_were_there(Config) ->
     [replace(Vm) || _ <- [1, 2, 3]],
     ?assertEqual([], rcall(Vm, shimnode, heard, [Listener])),
     {Answers, _} = rcall(Vm, shimnode, load_result, [Reads]),
-    ?assertEqual([], maps:keys(Answers) -- [{ok, [There]}, {error, not_running}]).
+    ?assertEqual([], maps:keys(Answers) -- [{ok, [There]}]).
 
 scopes_come_back(Config) ->
     Vm = vm(Config),
@@ -193,7 +198,7 @@ taken_while_away(Config) ->
     away(Vm, fun() -> yes = rcall(Cluster, global, re_register_name, [contended, Theirs]) end),
     ?assert(lists:member({remora_event, Ref, {name_lost, contended, Theirs}}, shim_ct:heard(Vm, Listener, 3))),
     ?assertEqual({ok, Theirs}, rcall(Vm, remora_registry, whereis, [contended])),
-    ?assertEqual(none, rcall(Vm, remora_intents, find_name, [contended])),
+    ?assertEqual(error, wanted_name(Vm, contended)),
     ?assertMatch([_], [F || #{level := warning, msg := {F, [contended, O, T]}} <- rcall(Vm, shimnode, logs, []), O =:= Ours, T =:= Theirs]),
     rcall(Vm, shimnode, release_logs, []),
     %% The next restart leaves it alone.
@@ -216,15 +221,15 @@ ends_while_away(Config) ->
     [ok = rcall(Vm, remora_registry, register, [{ends, P}, P]) || P <- [A, B]],
     ok = rcall(Vm, remora_groups, join, [ends, [A, B, A]]),
     away(Vm, fun() ->
-        ?assertEqual({error, not_running}, rcall(Vm, remora_registry, whereis, [{ends, A}])),
-        ?assertEqual({error, not_running}, rcall(Vm, remora_groups, members, [ends])),
+        ?assertEqual({ok, A}, rcall(Vm, remora_registry, whereis, [{ends, A}])),
+        ?assertEqual({ok, [A, B, A]}, rcall(Vm, remora_groups, members, [ends])),
         rcall(Vm, shimnode, kill, [[A]])
     end),
     ?assertEqual({error, not_found}, rcall(Vm, remora_registry, whereis, [{ends, A}])),
     ?assertEqual({ok, [B]}, rcall(Vm, remora_groups, members, [ends])),
     ?assertEqual({ok, B}, rcall(Vm, remora_registry, whereis, [{ends, B}])),
     wait_until(fun() -> [B] =:= rcall(Cluster, pg, get_members, [ends]) end, 5_000),
-    ?assertEqual(2, length(rcall(Vm, remora_intents, all, []))).
+    ?assertEqual(2, length(held(Vm))).
 
 %% Two processes of this VM want the same name one after the other: only the last is told to the next companion.
 name_with_two_owners(Config) ->
@@ -232,7 +237,7 @@ name_with_two_owners(Config) ->
     [A, B] = rcall(Vm, shimnode, spawn_idle, [2]),
     ok = rcall(Vm, remora_registry, register, [moving, A]),
     ok = rcall(Vm, remora_registry, re_register, [moving, B]),
-    ?assertMatch({ok, B, random_exit}, rcall(Vm, remora_intents, find_name, [moving])),
+    ?assertMatch({ok, {B, random_exit, _}}, wanted_name(Vm, moving)),
     ok = rcall(Vm, shimnode, kill, [[A]]),
     replace(Vm),
     ?assertEqual({ok, B}, rcall(Vm, remora_registry, whereis, [moving])),
@@ -242,7 +247,7 @@ name_with_two_owners(Config) ->
     wait_until(fun() -> {ok, C} =:= rcall(Vm, remora_registry, whereis, [moving]) end, 5_000),
     replace(Vm),
     ?assertEqual({ok, C}, rcall(Vm, remora_registry, whereis, [moving])),
-    ?assertEqual(none, rcall(Vm, remora_intents, find_name, [moving])).
+    ?assertEqual(error, wanted_name(Vm, moving)).
 
 %% The process has another name by then, and as with global one only.
 another_name_meanwhile(Config) ->
@@ -258,7 +263,7 @@ another_name_meanwhile(Config) ->
     ?assert(lists:member({remora_event, Ref, {name_lost, former, none}}, shim_ct:heard(Vm, Listener, 3))),
     ?assertEqual({ok, Pid}, rcall(Vm, remora_registry, whereis, [latter])),
     ?assertEqual({error, not_found}, rcall(Vm, remora_registry, whereis, [former])),
-    ?assertEqual([], rcall(Vm, remora_intents, all, [])).
+    ?assertEqual([], held(Vm)).
 
 %% What another node has taken from a process is not given back to it by the next companion.
 taken_away(Config) ->
@@ -275,7 +280,7 @@ taken_away(Config) ->
     wait_until(fun() -> rcall(Vm, remora_registry, whereis, [given]) =:= {error, not_found} end, 5_000),
     replace(Vm),
     ?assertEqual([{error, not_found}, {error, not_found}], [rcall(Vm, remora_registry, whereis, [Name]) || Name <- [given, free]]),
-    ?assertEqual([], rcall(Vm, remora_intents, all, [])).
+    ?assertEqual([], held(Vm)).
 
 %% A membership in a scope that the new companion does not have is given up, and told.
 refused_scope(Config) ->
@@ -285,43 +290,42 @@ refused_scope(Config) ->
     ok = rcall(Vm, remora_groups, start_scope, [Scope]),
     ok = rcall(Vm, remora_groups, join, [Scope, g, Pid]),
     {Listener, {ok, Ref}} = rcall(Vm, shimnode, hear, [fun remora_events:subscribe/0]),
-    true = rcall(Vm, ets, delete, [remora_intents, {scope, Scope}]),
-    replace(Vm),
+    %% The store forgets that it has started the scope.
+    true = rcall(Vm, ets, delete, [remora_wanted, {pg_scope, Scope}]),
+    away(Vm, fun() -> rcall(Vm, shimnode, kill, [[rcall(Vm, erlang, whereis, [remora_store])]]) end),
     ?assert(lists:member({remora_event, Ref, {membership_lost, Scope, g, Pid}}, shim_ct:heard(Vm, Listener, 3))),
-    ?assertEqual([], rcall(Vm, remora_intents, all, [])).
+    ?assertEqual([], held(Vm)).
 
 %% ---- the stream -------------------------------------------------------------------------------------------------------------
 
 gap_is_filled(Config) ->
-    Vm = vm(Config),
-    [A, B, C] = rcall(Vm, shimnode, spawn_idle, [3]),
+    {Vm, Cluster} = {vm(Config), cluster(Config)},
+    [A, Named] = rcall(Vm, shimnode, spawn_idle, [2]),
+    [B, C] = rcall(Cluster, shimnode, spawn_idle, [2]),
     ok = rcall(Vm, remora_registry, register, [before, A]),
     ok = rcall(Vm, remora_groups, join, [gap, A]),
     {Listener, {ok, Ref, [A]}} = rcall(Vm, shimnode, hear, [fun() -> remora_groups:subscribe(gap) end]),
     Stream = stream(Vm),
     %% As if a message had been lost: ours is behind. And something in the tables that was never told.
-    ok = rcall(Vm, ?MODULE, lose, [remora_mirror]),
     true = rcall(Vm, ets, insert, [remora_names, {never_told, A}]),
-    ok = rcall(Vm, remora_groups, join, [gap, [B, C]]),
-    %% The caller's ok waits for the new stream, too.
+    ok = rcall(Vm, shim_ct, lose, []),
+    ok = rcall(Cluster, pg, join, [gap, [B, C]]),
+    [{remora_groups, Ref, {join, gap, Joined}}] = shim_ct:heard(Vm, Listener, 1),
+    ?assertEqual(lists:sort([B, C]), lists:sort(Joined)),
     ?assertEqual(lists:sort([A, B, C]), lists:sort(element(2, rcall(Vm, remora_groups, members, [gap])))),
     ?assertNotEqual(Stream, stream(Vm)),
     ?assertEqual({ok, A}, rcall(Vm, remora_registry, whereis, [before])),
     ?assertEqual({error, not_found}, rcall(Vm, remora_registry, whereis, [never_told])),
-    [{remora_groups, Ref, {join, gap, Joined}}] = shim_ct:heard(Vm, Listener, 1),
-    ?assertEqual(lists:sort([B, C]), lists:sort(Joined)),
-    %% The former stream has ended over there: a new one each time would not last long.
+    %% The caller's ok waits for the new stream. The former one has ended over there: a new one each time would not last long.
     [begin
-         ok = rcall(Vm, ?MODULE, lose, [remora_mirror]),
-         ok = rcall(Vm, remora_groups, join, [gap, A])
-     end || _ <- lists:seq(1, 50)],
-    ?assertEqual(53, length(element(2, rcall(Vm, remora_groups, members, [gap])))).
+         ok = rcall(Vm, shim_ct, lose, []),
+         ok = rcall(Vm, remora_registry, register, [N, Named]),
+         ?assertEqual({ok, Named}, rcall(Vm, remora_registry, whereis, [N])),
+         ok = rcall(Vm, remora_registry, unregister, [N])
+     end || N <- lists:seq(1, 50)],
+    ?assertEqual(3, length(element(2, rcall(Vm, remora_groups, members, [gap])))).
 
-stream(Vm) -> element(3, rcall(Vm, sys, get_state, [remora_mirror])).
-
-lose(Mirror) ->
-    _ = sys:replace_state(Mirror, fun(State) -> setelement(4, State, element(4, State) + 1_000) end),
-    ok.
+stream(Vm) -> rcall(Vm, ?MODULE, mirror_field, [2]). % #mirror.ref
 
 %% What a former companion, or a stream before a gap, still says.
 former_stream(Config) ->
@@ -329,7 +333,7 @@ former_stream(Config) ->
     Pid = idle(Vm),
     Former = stream(Vm),
     replace(Vm),
-    [rcall(Vm, erlang, send, [remora_mirror, {remora_mirror, Former, From, 99, [{name, zombie, Pid}, {join, pg, zombies, [Pid]}]}])
+    [rcall(Vm, erlang, send, [remora_store, {remora_mirror, Former, From, 99, [{name, zombie, Pid}, {join, pg, zombies, [Pid]}]}])
      || From <- [0, rcall(Vm, remora_state, version, [])]],
     ok = rcall(Vm, remora_groups, join, [living, Pid]),
     ?assertEqual({error, not_found}, rcall(Vm, remora_registry, whereis, [zombie])),
@@ -339,25 +343,25 @@ former_stream(Config) ->
 %% Messages are input: what is none of the stream's shapes changes nothing and ends nothing.
 nonsense_in_the_stream(Config) ->
     Vm = vm(Config),
-    Before = rcall(Vm, erlang, whereis, [remora_mirror]),
+    Before = rcall(Vm, erlang, whereis, [remora_store]),
     [begin
          rcall(Vm, erlang, send, [To, Message]),
          rcall(Vm, gen_server, cast, [To, Message]),
          ?assertEqual({error, unknown_request}, rcall(Vm, gen_server, call, [To, {no, Message}]))
-     end || To <- [remora_mirror, remora_server, remora_intents, remora_port],
+     end || To <- [remora_store, remora_server, remora_subscribers, remora_port],
             Message <- [hello, {remora_mirror, 1, 2}, {remora_mirror, x, 0, 1, []}, {nodedown, 'x@y'}, {make_ref(), x},
                         {'DOWN', make_ref(), process, self(), x}]],
     %% A change that a newer companion may know.
     wait_until(fun() -> % the true stream may go on in between
                    {Ref, Version} = {stream(Vm), rcall(Vm, remora_state, version, [])},
-                   rcall(Vm, erlang, send, [remora_mirror, {remora_mirror, Ref, Version, Version, [{newer, x}, {name, seen, Before}]}]),
+                   rcall(Vm, erlang, send, [remora_store, {remora_mirror, Ref, Version, Version, [{newer, x}, {name, seen, Before}]}]),
                    {ok, Before} =:= rcall(Vm, remora_registry, whereis, [seen])
                end, 5_000),
-    ?assertEqual(Before, rcall(Vm, erlang, whereis, [remora_mirror])),
+    ?assertEqual(Before, rcall(Vm, erlang, whereis, [remora_store])),
     ?assert(rcall(Vm, remora_state, is_up, [])).
 
 %% Its own crash costs the companion nothing.
-mirror_crashes(Config) -> crash(Config, remora_mirror, mirror_restarted).
+mirror_crashes(Config) -> crash(Config, remora_store, mirror_restarted).
 server_crashes(Config) -> crash(Config, remora_server, shim_restarted).
 
 crash(Config, Which, Why) ->
@@ -421,25 +425,24 @@ breaks_in_replay(Config) ->
     shim_ct:await_up(Vm).
 
 is_staged() ->
-    try element(5, sys:get_state(remora_mirror)) =/= undefined % #state.stage
+    try mirror_field(4) =/= undefined % #mirror.stage
     catch exit:_ -> false
     end.
 
-%% The tables are the supervisor's: intents and subscriptions are there again, and watched.
-intents_crash(Config) ->
+%% The tables are the supervisor's: entries and subscriptions are there again, and watched.
+watchers_crash(Config) ->
     Vm = vm(Config),
     [A, B] = rcall(Vm, shimnode, spawn_idle, [2]),
     ok = rcall(Vm, remora_groups, join, [kept, [A, B]]),
     {Listener, {ok, Ref, _}} = rcall(Vm, shimnode, hear, [fun() -> remora_groups:subscribe(kept) end]),
-    Process = rcall(Vm, erlang, whereis, [remora_intents]),
     Epoch = rcall(Vm, remora_state, epoch, []),
-    true = rcall(Vm, erlang, exit, [Process, kill]),
+    ok = rcall(Vm, shimnode, kill, [[rcall(Vm, erlang, whereis, [Name]) || Name <- [remora_subscribers, remora_store]]]),
     %% That it is up may still be said of the companion of before: its supervisor takes a moment to end it.
     wait_until(fun() -> rcall(Vm, remora_state, is_up, []) andalso rcall(Vm, remora_state, epoch, []) > Epoch end, 10_000),
     ?assertEqual(lists:sort([A, B]), lists:sort(element(2, rcall(Vm, remora_groups, members, [kept])))),
     ok = rcall(Vm, shimnode, kill, [[A]]),
     ?assertEqual([{remora_groups, Ref, {leave, kept, [A]}}], shim_ct:heard(Vm, Listener, 1)),
-    wait_until(fun() -> 1 =:= length(rcall(Vm, remora_intents, all, [])) end, 5_000),
+    ?assertEqual([{join, pg, kept, [B]}], held(Vm)),
     ok = rcall(Vm, shimnode, kill, [[Listener]]),
     wait_until(fun() -> [] =:= rcall(Vm, ets, tab2list, [remora_subscriptions]) end, 5_000).
 
@@ -459,115 +462,31 @@ listener_ends(Config) ->
         [begin ok = remora_groups:join({g, N}, Pid), ok = remora_groups:leave({g, N}, Pid) end || N <- lists:seq(1, 100)]
     end),
     wait_until(fun() -> [] =:= rcall(Vm, ets, tab2list, [remora_subscriptions]) end, 5_000),
-    wait_until(fun() -> {state, #{}, #{}} =:= rcall(Vm, sys, get_state, [remora_intents]) end, 5_000).
+    wait_until(fun() -> #{} =:= rcall(Vm, sys, get_state, [remora_subscribers]) end, 5_000),
+    ?assertEqual([], held(Vm)).
 
-%% ---- between the yes and the row ------------------------------------------------------------------------------------------
-%% The companion ends after it said yes and before the caller has noted it. The caller is where its code says: the same
-%% steps, with the companion replaced in between.
+%% ---- Writes that the companion has not acknowledged -----------------------------------------------------------------------
 
-yes_before_the_end(Config) ->
-    Vm = vm(Config),
-    Pid = idle(Vm),
-    {ok, yes, Version} = rcall(Vm, remora_write, ask, [{register_name, between, Pid, random_exit}]),
-    {ok, ok, Joined} = rcall(Vm, remora_write, ask, [{join, pg, between, Pid}]),
-    replace(Vm),
-    ?assertEqual({ok, []}, rcall(Vm, remora_groups, members, [between])),
-    ok = rcall(Vm, remora_write, note_name, [between, Pid, random_exit, Version]),
-    ok = rcall(Vm, remora_write, replayed, [Version, rcall(Vm, remora_intents, name_key, [between])]),
-    ok = rcall(Vm, remora_intents, joined, [pg, between, [Pid, Pid]]),
-    ok = rcall(Vm, remora_write, replayed, [Joined, {members, pg, between}, [Pid]]),
-    wait_until(fun() -> {ok, [Pid, Pid]} =:= rcall(Vm, remora_groups, members, [between]) end, 5_000),
-    ?assertEqual({ok, Pid}, rcall(Vm, remora_registry, whereis, [between])),
-    %% Asked twice it is done once.
-    ok = rcall(Vm, remora_write, replayed, [Joined, {members, pg, between}, [Pid]]),
-    rcall(Vm, sys, get_state, [remora_server]),
-    ?assertEqual({ok, [Pid, Pid]}, rcall(Vm, remora_groups, members, [between])),
-    ?assertMatch({ok, Pid, random_exit}, rcall(Vm, remora_intents, find_name, [between])).
-
-leave_before_the_end(Config) ->
+%% The companion ends with all of them unread. The next one gets each once.
+writes_in_flight_at_the_end(Config) ->
     {Vm, Cluster} = {vm(Config), cluster(Config)},
-    Pid = idle(Vm),
-    ok = rcall(Vm, remora_groups, join, [between, [Pid, Pid]]),
-    {ok, ok, Left} = rcall(Vm, remora_write, ask, [{leave, pg, between, Pid}]),
+    [Joins, Leaves, Registers, Unregisters] = rcall(Vm, shimnode, spawn_idle, [4]),
+    ok = rcall(Vm, remora_groups, join, [between, [Leaves, Leaves]]),
+    ok = rcall(Vm, remora_registry, register, [old, Unregisters]),
+    ok = remora_ct:freeze(#{os_pid => shim_ct:os_pid(Vm)}),
+    ok = rcall(Vm, remora_groups, join, [between, [Joins, Joins]]),
+    ok = rcall(Vm, remora_groups, leave, [between, Leaves]),
+    Asking = [rcall(Vm, shimnode, in_background, [Ask]) || Ask <- [fun() -> remora_registry:register(new, Registers, random_exit, 30_000) end,
+                                                                   fun() -> remora_registry:unregister(old, 30_000) end]],
+    wait_until(fun() -> map_size(rcall(Vm, ?MODULE, shipper_field, [14])) =:= 2 end, 5_000), % #shipper.asks
     replace(Vm),
-    ?assertEqual({ok, [Pid, Pid]}, rcall(Vm, remora_groups, members, [between])),
-    ok = rcall(Vm, remora_intents, left, [pg, between, [Pid]]),
-    ok = rcall(Vm, remora_write, replayed, [Left, {members, pg, between}, [Pid]]),
-    wait_until(fun() -> {ok, [Pid]} =:= rcall(Vm, remora_groups, members, [between]) end, 5_000),
-    wait_until(fun() -> [Pid] =:= rcall(Cluster, pg, get_members, [between]) end, 5_000).
-
-unregister_before_the_end(Config) ->
-    {Vm, Cluster} = {vm(Config), cluster(Config)},
-    Pid = idle(Vm),
-    ok = rcall(Vm, remora_registry, register, [between, Pid]),
-    Rows = rcall(Vm, remora_intents, find, [rcall(Vm, remora_intents, name_key, [between])]),
-    {ok, ok, Version} = rcall(Vm, remora_write, ask, [{unregister_name, between}]),
-    ok = rcall(Vm, remora_mirror, await, [Version, 5_000]),
-    true = rcall(Vm, ets, insert, [remora_intents, Rows]), % as if the mirror had not heard of it in time
+    ?assertEqual([ok, ok], [rcall(Vm, shimnode, result, [Pid]) || Pid <- Asking]),
     replace(Vm),
-    ?assertEqual({ok, Pid}, rcall(Vm, remora_registry, whereis, [between])),
-    {ok, Pid} = rcall(Vm, remora_intents, drop_name, [between, Version]),
-    ok = rcall(Vm, remora_write, replayed, [Version, rcall(Vm, remora_intents, name_key, [between]), [Pid]]),
-    wait_until(fun() -> {error, not_found} =:= rcall(Vm, remora_registry, whereis, [between]) end, 5_000),
-    wait_until(fun() -> undefined =:= rcall(Cluster, global, whereis_name, [between]) end, 5_000).
+    consistent(Vm, Cluster),
+    ?assertEqual(lists:sort([Joins, Joins, Leaves]), lists:sort(rcall(Cluster, pg, get_members, [between]))),
+    ?assertEqual([Registers, undefined], [rcall(Cluster, global, whereis_name, [Name]) || Name <- [new, old]]).
 
-%% Rows written in another order than the companion answered.
-one_key_two_writers(Config) ->
-    Vm = vm(Config),
-    [A, B] = rcall(Vm, shimnode, spawn_idle, [2]),
-    {ok, yes, First} = rcall(Vm, remora_write, ask, [{register_name, late, A, random_exit}]),
-    {ok, ok, Gone} = rcall(Vm, remora_write, ask, [{unregister_name, late}]),
-    {ok, yes, Second} = rcall(Vm, remora_write, ask, [{register_name, late, B, random_exit}]),
-    Rows = [{put, A, First}, {drop, Gone}, {put, B, Second}],
-    [begin
-         [case Row of
-              {put, Pid, Version} -> ok = rcall(Vm, remora_write, note_name, [late, Pid, random_exit, Version]);
-              {drop, Version} -> rcall(Vm, remora_intents, drop_name, [late, Version])
-          end || Row <- Order],
-         ?assertMatch({Order, {ok, B, random_exit}}, {Order, rcall(Vm, remora_intents, find_name, [late])}),
-         true = rcall(Vm, ets, delete, [remora_intents, rcall(Vm, remora_intents, name_key, [late])])
-     end || Order <- permutations(Rows)].
-
-permutations([]) -> [[]];
-permutations(List) -> [[X | Rest] || X <- List, Rest <- permutations(List -- [X])].
-
-%% A yes that is noted after the name was given back leaves nothing; nor does a join noted after its leave, or after the
-%% end of its process.
-late_row(Config) ->
-    Vm = vm(Config),
-    [A, B] = rcall(Vm, shimnode, spawn_idle, [2]),
-    {ok, yes, First} = rcall(Vm, remora_write, ask, [{register_name, late, A, random_exit}]),
-    ok = rcall(Vm, remora_registry, unregister, [late]),
-    ok = rcall(Vm, remora_write, note_name, [late, A, random_exit, First]),
-    ?assertEqual(none, rcall(Vm, remora_intents, find_name, [late])),
-    below_zero = rcall(Vm, remora_intents, left, [pg, late, [A]]),
-    ok = rcall(Vm, remora_intents, joined, [pg, late, [A]]),
-    ?assertEqual([], rcall(Vm, remora_intents, all, [])),
-    ok = rcall(Vm, shimnode, kill, [[B]]),
-    ok = rcall(Vm, remora_intents, joined, [pg, late, [B]]),
-    wait_until(fun() -> [] =:= rcall(Vm, remora_intents, all, []) end, 5_000),
-    wait_until(fun() -> {state, #{}, #{}} =:= rcall(Vm, sys, get_state, [remora_intents]) end, 5_000).
-
-%% Just then the membership is set right: it is taken for one that nobody wants, and looked at once more.
-yes_is_noted_late(Config) ->
-    {Vm, Cluster} = {vm(Config), cluster(Config)},
-    Pid = idle(Vm),
-    Members = fun() -> rcall(Cluster, pg, get_members, [late]) end,
-    {ok, ok, _} = rcall(Vm, remora_write, ask, [remora_door:join(pg, late, Pid)]),
-    wait_until(fun() -> Members() =:= [Pid] end, 5_000),
-    ok = rcall(Vm, remora_write, differs, [{members, pg, late}, [Pid]]),
-    wait_until(fun() -> Members() =:= [] end, 5_000),
-    ok = rcall(Vm, remora_intents, joined, [pg, late, [Pid]]),
-    Back = fun() -> Members() =:= [Pid] end,
-    try wait_until(Back, 5_000)
-    catch error:{still_false_after_ms, _} -> % the second look was before it was noted
-        ok = rcall(Vm, remora_write, differs, [{members, pg, late}, [Pid]]),
-        wait_until(Back, 5_000)
-    end,
-    consistent(Vm, Cluster).
-
-%% The companion does it all the same. Who left has left; who joined asks again, and is a member once.
-answer_never_came(Config) ->
+writes_to_a_frozen_companion(Config) ->
     {Vm, Cluster} = {vm(Config), cluster(Config)},
     [Pid, Other] = rcall(Vm, shimnode, spawn_idle, [2]),
     ok = rcall(Vm, remora_groups, join, [held_up, Pid]),
@@ -576,22 +495,20 @@ answer_never_came(Config) ->
     Answers = try remora_ct:pmap(fun({F, P}) -> rcall(Vm, remora_groups, F, [held_up, P]) end, [{leave, Pid}, {join, Other}])
               after ok = remora_ct:thaw(Companion)
               end,
-    ?assertEqual([{error, timeout}, {error, timeout}], Answers),
+    ?assertEqual([ok, ok], Answers),
     ?assertEqual({error, not_joined}, rcall(Vm, remora_groups, leave, [held_up, Pid])),
-    ok = rcall(Vm, remora_groups, join, [held_up, Other]),
-    wait_until(fun() -> rcall(Cluster, pg, get_members, [held_up]) =:= [Other] end, 10_000),
     consistent(Vm, Cluster),
     ?assertEqual([Other], rcall(Cluster, pg, get_members, [held_up])),
     replace(Vm),
     consistent(Vm, Cluster),
     ?assertEqual([Other], rcall(Cluster, pg, get_members, [held_up])).
 
-%% The companion stays, and has more than what its callers were told.
-answers_lost_with_the_server(Config) ->
+%% The companion stays, and has more than the VM holds.
+replay_removes_what_is_not_held(Config) ->
     {Vm, Cluster} = {vm(Config), cluster(Config)},
     [Pid, Other] = rcall(Vm, shimnode, spawn_idle, [2]),
     ok = rcall(Vm, remora_groups, join, [lost, Pid]),
-    {ok, ok, _} = rcall(Vm, remora_write, ask, [remora_door:join(pg, lost, [Pid, Other])]),
+    {ok, []} = rcall(Vm, remora_door, call, [{entries, [{join, pg, lost, [Pid, Other]}]}]),
     wait_until(fun() -> length(rcall(Cluster, pg, get_members, [lost])) =:= 3 end, 5_000),
     ok = rcall(Vm, shimnode, kill, [[rcall(Vm, erlang, whereis, [remora_server])]]),
     wait_until(fun() -> rcall(Cluster, pg, get_members, [lost]) =:= [Pid] end, 10_000),
@@ -689,9 +606,8 @@ differences(Vm, Cluster) ->
     end.
 
 views() ->
-    Rows = remora_intents:all(),
-    Groups = lists:usort([G || {{member, _, _, G, _}, _} <- Rows] ++ element(2, remora_groups:groups())),
-    {[{N, P} || {{name, _, N}, P, _, _} <- Rows], ets:tab2list(remora_names),
+    Groups = element(2, remora_groups:groups()),
+    {[{N, P} || {{global, N}, {P, _, _}} <- remora_rows:wanted()], ets:tab2list(remora_names),
      [{G, lists:sort(element(2, remora_groups:members(G))), lists:sort(element(2, remora_groups:local_members(G))),
        lists:sort(element(2, remora_groups:members_fresh(G)))} || G <- Groups]}.
 

@@ -39,12 +39,8 @@ KINDS = {
     'growth': 'a VM or a companion keeps growing',
 }
 
-# These kinds come from two faults that remora still has: singletons can overlap, and the package can lose or resurrect
-# a write when its companion or one of its own processes crashes. Remove a kind when its fault is fixed.
-KNOWN_FAULTS = {
-    'wrote-after-a-greater-token', 'token-twice',
-    'lost-silently', 'entry-not-wanted', 'stale-metadata', 'member-twice', 'events-differ',
-}
+# These kinds come from a fault that remora still has: singletons can overlap. Remove them when it is fixed.
+KNOWN_FAULTS = {'wrote-after-a-greater-token', 'token-twice'}
 
 
 class Report:

@@ -10,7 +10,7 @@ WEIGHTS = {
     'crash': 3, 'stop_vm': 1, 'drain': 1, 'outage': 1,
 }
 FAULTS = [fault for fault, weight in WEIGHTS.items() for _ in range(weight)]
-CRASHING_PROCESSES = ['remora_server', 'remora_mirror', 'remora_intents']
+CRASHING_PROCESSES = ['remora_server', 'remora_store', 'remora_port']
 # Some faults end before anything has noticed them, and some outlast the leases and a net_ticktime of 8 s.
 FAULT_SECONDS = [0.1, 0.5, 1, 3, 3, 7, 12]
 

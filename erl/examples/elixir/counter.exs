@@ -24,8 +24,9 @@ defmodule Counter do
   end
 end
 
-# The companion first, then what uses it.
-{:ok, _} = Supervisor.start_link([:remora.child_spec(%{}), {Counter, 40}], strategy: :rest_for_one)
+# The companion first, then what uses it. The option is for VMs without a name, as in `mix test`.
+children = [:remora.child_spec(%{allow_standalone: true}), {Counter, 40}]
+{:ok, _} = Supervisor.start_link(children, strategy: :rest_for_one)
 
 IO.puts("Counter.add(2) is #{Counter.add(2)}")
 {:error, {:already_started, pid}} = Counter.start_link(0)

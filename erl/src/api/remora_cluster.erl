@@ -134,9 +134,9 @@ disconnect(Node) -> disconnect(Node, remora_state:call_timeout()).
 -spec disconnect(node(), timeout()) -> ok | {error, not_connected | badarg | timeout | not_running}.
 disconnect(Node, Timeout) -> ok_or_error(remora_write:ask(remora_door:disconnect(Node), Timeout)).
 
-ok_or_error({ok, ok, _}) -> ok;
-ok_or_error({ok, {error, Reason}, _}) when is_atom(Reason) -> {error, Reason};
-ok_or_error({ok, _, _}) -> {error, badarg};
+ok_or_error({ok, ok}) -> ok;
+ok_or_error({ok, {error, Reason}}) when is_atom(Reason) -> {error, Reason};
+ok_or_error({ok, _}) -> {error, badarg};
 ok_or_error({error, _} = Error) -> Error.
 
 %% @doc Before this VM is stopped: its companion gives away what it leads, its processes give back the elections that they
@@ -180,7 +180,7 @@ nodes() -> of_type(visible).
 hidden_nodes() -> of_type(hidden).
 
 of_type(Type) ->
-    try remora_state:is_up() andalso ets:select(remora_nodes, [{{'$1', Type}, [], ['$1']}]) of
+    try remora_state:is_running() andalso ets:select(remora_nodes, [{{'$1', Type}, [], ['$1']}]) of
         false -> {error, not_running};
         Nodes -> {ok, Nodes}
     catch error:badarg -> {error, not_running}
@@ -189,7 +189,7 @@ of_type(Type) ->
 %% @doc Those of both that are companions of other VMs. Each of them says so as soon as it is connected.
 -spec companions() -> {ok, [node()]} | {error, not_running}.
 companions() ->
-    try remora_state:is_up() andalso ets:match(remora_services, {{companion, '$1'}}) of
+    try remora_state:is_running() andalso ets:match(remora_services, {{companion, '$1'}}) of
         false -> {error, not_running};
         Rows -> {ok, lists:append(Rows)}
     catch error:badarg -> {error, not_running}
@@ -198,7 +198,7 @@ companions() ->
 %% @doc Visible and hidden ones.
 -spec connected_count() -> {ok, non_neg_integer()} | {error, not_running}.
 connected_count() ->
-    case remora_state:is_up() andalso ets:info(remora_nodes, size) of
+    case remora_state:is_running() andalso ets:info(remora_nodes, size) of
         Count when is_integer(Count) -> {ok, Count};
         _ -> {error, not_running}
     end.
@@ -206,7 +206,8 @@ connected_count() ->
 %% @doc `isolated': the companion runs, and is connected to no visible node but this VM's.
 -spec health() -> {ok, health()} | {error, not_running}.
 health() ->
-    case of_type(visible) of
+    case remora_state:is_up() andalso of_type(visible) of
+        false -> {error, not_running};
         {ok, Nodes} ->
             case Nodes -- [node()] of
                 [] -> {ok, isolated};

@@ -114,7 +114,7 @@ once(Options, Within) ->
 %% As a write: whoever reads which nodes are connected sees what a refresh has done.
 ask(What, Within) ->
     case remora_write:ask(remora_door:discovery(What), Within) of
-        {ok, Answer, _Version} -> remora_discovery_result:tidy(Answer);
+        {ok, Answer} -> remora_discovery_result:tidy(Answer);
         {error, _} = Error -> Error
     end.
 

@@ -94,12 +94,10 @@ start_service() -> start_service(#{}).
 start_service(Given) ->
     case remora_service_options:check(election, Given) of
         {ok, Options} ->
-            case remora_write:ask(remora_door:start_service(election, Options)) of
-                {ok, ok, Version} ->
-                    remora_intents:put_service(election, Options, Version),
-                    remora_write:replayed(Version, remora_intents:service_key(election));
-                {ok, {error, {option, Key, Text}}, _} when is_atom(Key), is_binary(Text) -> {error, {election_option, Key, Text}};
-                {ok, Answer, _} -> failed(Answer);
+            case remora_store:write({want, {service, election}, Options}) of
+                {ok, ok} -> ok;
+                {ok, {error, {option, Key, Text}}} when is_atom(Key), is_binary(Text) -> {error, {election_option, Key, Text}};
+                {ok, Answer} -> failed(Answer);
                 {error, _} = Error -> Error
             end;
         {error, _} = Error -> Error
@@ -107,11 +105,7 @@ start_service(Given) ->
 
 %% @doc A leader hands over before; campaigns at this node end. It is not started after a restart either.
 -spec stop_service() -> ok | {error, error()}.
-stop_service() ->
-    case remora_write:stop_service(election) of
-        {refused, Answer} -> failed(Answer);
-        Stopped -> Stopped
-    end.
+stop_service() -> done(remora_store:write({unwant, {service, election}})).
 
 %% ---- the leader -----------------------------------------------------------------------------------------------------
 
@@ -125,10 +119,10 @@ elect() -> elect(remora_state:call_timeout()).
 -spec elect(timeout()) -> {ok, Node :: binary(), token()} | {error, failure() | error()}.
 elect(Timeout) ->
     Deadline = remora_time:deadline(Timeout),
-    elect(Deadline, min(Deadline, remora_time:deadline(forming_ms(remora_intents:service_options(election))))).
+    elect(Deadline, min(Deadline, remora_time:deadline(forming_ms(remora_rows:wanted({service, election}))))).
 
-forming_ms(#{voters := [_ | _]} = Options) -> 3 * maps:get(timeout_max, Options, ?ELECTION_MAX_MS);
-forming_ms(#{bootstrap_expect := N} = Options) when N > 0 -> 3 * maps:get(timeout_max, Options, ?ELECTION_MAX_MS);
+forming_ms({ok, #{voters := [_ | _]} = Options}) -> 3 * maps:get(timeout_max, Options, ?ELECTION_MAX_MS);
+forming_ms({ok, #{bootstrap_expect := N} = Options}) when N > 0 -> 3 * maps:get(timeout_max, Options, ?ELECTION_MAX_MS);
 forming_ms(_) -> 0.
 
 elect(Deadline, Formed) ->
@@ -144,9 +138,9 @@ elect(Deadline, Formed) ->
 
 elect_once(Timeout) ->
     case remora_write:ask(remora_door:election(elect), Timeout) of
-        {ok, {ok, Node, Token}, _} when is_binary(Node), is_integer(Token) -> {ok, Node, Token};
-        {ok, {error, timeout}, _} -> {error, no_leader};
-        {ok, Answer, _} -> failed(Answer);
+        {ok, {ok, Node, Token}} when is_binary(Node), is_integer(Token) -> {ok, Node, Token};
+        {ok, {error, timeout}} -> {error, no_leader};
+        {ok, Answer} -> failed(Answer);
         {error, _} = Error -> Error
     end.
 
@@ -233,7 +227,7 @@ transfer(To) -> to_node(To, fun remora_door:transfer/1).
 
 %% @doc Of the leader itself, `not_leader' elsewhere: to the node that it thinks best.
 -spec resign() -> ok | {error, failure() | error()}.
-resign() -> written(remora_write:ask(remora_door:election(resign))).
+resign() -> done(remora_write:ask(remora_door:election(resign))).
 
 %% @doc The leader is asked to. One change at a time; `busy' while another is under way.
 -spec add_voter(node() | binary()) -> ok | {error, failure() | error()}.
@@ -245,7 +239,7 @@ remove_voter(Node) -> to_node(Node, fun remora_door:remove_voter/1).
 
 to_node(Node, Request) ->
     case name(Node) of
-        {ok, Name} -> written(remora_write:ask(Request(Name)));
+        {ok, Name} -> done(remora_write:ask(Request(Name)));
         error -> {error, badarg}
     end.
 
@@ -261,14 +255,7 @@ campaign(Name) -> campaign(Name, self()).
 -spec campaign(text(), pid()) -> ok | {error, failure() | error()}.
 campaign(Given, Pid) when is_pid(Pid), node(Pid) =:= node() ->
     case name(Given) of
-        {ok, Name} ->
-            case remora_write:ask(remora_door:campaign(Name, Pid)) of
-                {ok, ok, Version} ->
-                    remora_intents:put_campaign(Name, Pid, Version),
-                    remora_write:replayed(Version, remora_intents:campaign_key(Name, Pid));
-                {ok, Answer, _} -> failed(Answer);
-                {error, _} = Error -> Error
-            end;
+        {ok, Name} -> done(remora_store:write({want, {campaign, Name, Pid}, []}));
         error -> {error, badarg}
     end;
 campaign(_, _) -> {error, badarg}.
@@ -281,15 +268,7 @@ resign(Name) -> resign(Name, self()).
 -spec resign(text(), pid()) -> ok | {error, failure() | error()}.
 resign(Given, Pid) when is_pid(Pid) ->
     case name(Given) of
-        {ok, Name} ->
-            case remora_write:ask(remora_door:resign_name(Name, Pid)) of
-                {ok, Answer, Version} when Answer =:= ok; Answer =:= {error, not_campaigning} ->
-                    remora_intents:drop_campaign(Name, Pid),
-                    _ = remora_write:replayed(Version, remora_intents:campaign_key(Name, Pid)),
-                    Answer;
-                {ok, Answer, _} -> failed(Answer);
-                {error, _} = Error -> Error
-            end;
+        {ok, Name} -> done(remora_store:write({unwant, {campaign, Name, Pid}}));
         error -> {error, badarg}
     end;
 resign(_, _) -> {error, badarg}.
@@ -349,9 +328,6 @@ name(Given) ->
 %% ---- answers --------------------------------------------------------------------------------------------------------
 
 read(Read) -> remora_state:read_service(election, Read).
-
-written({ok, Answer, _}) -> done({ok, Answer});
-written({error, _} = Error) -> Error.
 
 done({ok, ok}) -> ok;
 done({ok, Answer}) -> failed(Answer);

@@ -3,8 +3,9 @@
 %%% {remora_event, Ref, Event}:
 %%%
 %%% <ul>
-%%% <li>`companion_up': calls and reads are answered from here on.</li>
-%%% <li>`{companion_down, Reason}': they are answered `{error, not_running}' from here on. It is started again (or, when
+%%% <li>`companion_up': calls reach the companion from here on.</li>
+%%% <li>`{companion_down, Reason}': reads and local writes go on, other writes wait, and calls such as RPC are answered
+%%%     `{error, not_running}'. It is started again (or, when
 %%%     it is managed elsewhere, waited for), told again what this VM had registered and joined, and then there is
 %%%     `companion_up'. Reasons: `{exit_status, Status, LastText}', `connection_lost', `stopped', `shim_restarted',
 %%%     `mirror_restarted'.</li>

@@ -18,6 +18,7 @@
 -type key() :: {Scope :: atom(), Key :: term()}.
 
 -define(AGAIN_MS, 250).   % what was not possible is tried again
+-define(RESTART_MS, 5).
 -define(ANSWER_MS, 100).  % for an answer behind the deadline to come
 -define(SETTLED_MS, 1_000). % by then it is seen whether a request without an answer was carried out
 
@@ -56,13 +57,20 @@ register(Scope, Key, Pid, Metadata, Timeout) ->
             try gen_server:call(?MODULE, Request, Within)
             catch
                 exit:{timeout, _} -> {error, timeout};
-                exit:_ -> {error, not_running}
+                exit:_ -> % This process is restarted with the companion.
+                    receive after ?RESTART_MS -> register(Scope, Key, Pid, Metadata, remora_time:left(Deadline)) end
             end;
         {error, _} = Error -> Error
     end.
 
 %% Without a leader there is nobody who could say yes.
 led(Deadline) ->
+    case remora_store:write(ready, remora_time:left(Deadline)) of
+        {ok, ok} -> has_leader(Deadline);
+        {error, _} = Error -> Error
+    end.
+
+has_leader(Deadline) ->
     case remora_election:current_leader() of
         {ok, _, _} -> ok;
         {error, Why} when Why =:= no_leader; Why =:= not_configured ->
@@ -244,15 +252,19 @@ won({Scope, Of} = Key, Token, #state{fences = Fences} = State) ->
 
 put_name({Scope, Of} = Key, Metadata, Token, #state{fences = Fences} = State) ->
     #{Key := #fence{pid = Pid}} = Fences,
-    Request = remora_door:put_name(Scope, Of, Pid, Metadata, {fenced, Token}),
-    Asked = try remora_write:ask_name(Request, remora_state:call_timeout())
-            catch error:system_limit -> {ok, {error, badarg}, 0} % a key or metadata that no message can hold
-            end,
-    case Asked of
-        {ok, ok, _} -> answer(Key, {ok, Token}, State);
-        {ok, {taken, Holder}, _} -> give_up(Key, {taken, Holder}, State);
-        {ok, {error, Why}, _} -> give_up(Key, Why, State);
-        {ok, _, _} -> give_up(Key, badarg, State);
+    Put = fun(Timeout) ->
+              case remora_store:write({put, Scope, name, Of, Pid, Metadata, {fenced, Token}}, Timeout) of
+                  {ok, {taken, Holder}} -> {error, {taken, Holder}};
+                  Answer -> Answer
+              end
+          end,
+    Timeout = remora_state:call_timeout(),
+    IsHeld = fun(Holder) -> node(Holder) =/= node() orelse is_process_alive(Holder) end,
+    case remora_holder:register(Put(Timeout), Put, IsHeld, remora_time:deadline(Timeout)) of
+        {ok, ok} -> answer(Key, {ok, Token}, State);
+        {error, {taken, _} = Taken} -> give_up(Key, Taken, State);
+        {ok, {error, Why}} -> give_up(Key, Why, State);
+        {ok, _} -> give_up(Key, badarg, State);
         {error, Why} -> % it may have been carried out, or be so in a moment
             _ = erlang:send_after(?SETTLED_MS, self(), {settle, Key}),
             answer(Key, {error, Why}, State)

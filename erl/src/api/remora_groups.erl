@@ -2,9 +2,8 @@
 %%%
 %%% What joins here is a member for `pg:get_members/2' on every node that runs the scope, and the other way round. A
 %%% process may be in a group several times, and leaves it as often. It leaves when it ends. The default scope is `pg';
-%%% others are started by {@link start_scope/1} or the option `pg_scopes'. Reads are from this VM's mirror, and see what
-%%% the caller itself joined as soon as it has its `ok'. Memberships of living processes are joined again when a
-%%% companion is back.
+%%% others are started by {@link start_scope/1} or the option `pg_scopes'. Joins, leaves and reads are served in this VM,
+%%% also while the companion restarts. Other nodes see a join a moment later.
 %%%
 %%% Scopes are atoms; groups are any terms.
 -module(remora_groups).
@@ -31,63 +30,38 @@ join(Group, PidOrPids) -> join(?SCOPE, Group, PidOrPids).
 
 %% @doc One process, or each of a list. They may be processes of any node.
 -spec join(scope(), group(), pid() | [pid()]) -> ok | {error, error()}.
-join(Scope, Group, PidOrPids) ->
-    %% Of a join whose answer did not come nothing stays: who asks again would be a member twice.
-    write(Scope, Group, PidOrPids, fun remora_door:join/3, fun remora_intents:joined/3, {members, Scope, Group}).
+join(Scope, Group, PidOrPids) -> write(join, Scope, Group, PidOrPids).
 
 -spec leave(group(), pid() | [pid()]) -> ok | {error, not_joined | error()}.
 leave(Group, PidOrPids) -> leave(?SCOPE, Group, PidOrPids).
 
 %% @doc Once for each time that it joined. `not_joined': none of them is a member through this companion.
 -spec leave(scope(), group(), pid() | [pid()]) -> ok | {error, not_joined | error()}.
-leave(Scope, Group, PidOrPids) ->
-    write(Scope, Group, PidOrPids, fun remora_door:leave/3, fun remora_intents:left/3,
-          {noted_members, remora_state:epoch(), Scope, Group}).
+leave(Scope, Group, PidOrPids) -> write(leave, Scope, Group, PidOrPids).
 
-write(Scope, Group, PidOrPids, Request, Note, What) ->
+write(Change, Scope, Group, PidOrPids) ->
     case is_atom(Scope) andalso pids(PidOrPids) of
         false -> {error, badarg};
-        Pids ->
-            case remora_write:ask(Request(Scope, Group, PidOrPids)) of
-                {ok, ok, Version} ->
-                    %% Of those that leave together, some may not have been members.
-                    Note(Scope, Group, Pids) =:= below_zero andalso remora_write:differs(What, Pids),
-                    remora_write:replayed(Version, {members, Scope, Group}, Pids);
-                {ok, not_joined, _} -> {error, not_joined};
-                {ok, {error, Reason}, _} -> {error, Reason};
-                {ok, _, _} -> {error, badarg};
-                {error, _} = Error -> remora_write:differs(What, Pids), Error % it may be done all the same
-            end
+        Pids -> done(remora_store:write({Change, Scope, Group, Pids}))
     end.
+
+done({ok, ok}) -> ok;
+done({ok, not_joined}) -> {error, not_joined};
+done({ok, {error, _} = Error}) -> Error;
+done({ok, _}) -> {error, badarg};
+done({error, _} = Error) -> Error.
 
 pids(Pid) when is_pid(Pid) -> [Pid];
 pids(Pids) -> is_list(Pids) andalso lists:all(fun erlang:is_pid/1, Pids) andalso Pids.
 
 %% @doc Takes part in a scope from here on, also after a restart of the companion. It is no error when it runs.
 -spec start_scope(scope()) -> ok | {error, name_taken | error()}.
-start_scope(Scope) when is_atom(Scope) ->
-    case remora_write:ask(remora_door:start_scope(Scope)) of
-        {ok, ok, Version} ->
-            remora_intents:put_scope(Scope),
-            remora_write:replayed(Version, remora_intents:scope_key(Scope));
-        {ok, {error, Reason}, _} -> {error, Reason};
-        {ok, _, _} -> {error, badarg};
-        {error, _} = Error -> Error
-    end;
+start_scope(Scope) when is_atom(Scope) -> done(remora_store:write({want, {pg_scope, Scope}, []}));
 start_scope(_) -> {error, badarg}.
 
 %% @doc With all memberships in it that are ours.
 -spec stop_scope(scope()) -> ok | {error, error()}.
-stop_scope(Scope) when is_atom(Scope) ->
-    case remora_write:ask(remora_door:stop_scope(Scope)) of
-        {ok, Answer, Version} when Answer =:= ok; Answer =:= {error, {no_scope, Scope}} -> % an earlier one may have stopped it
-            remora_intents:drop_scope(Scope),
-            remora_write:replayed(Version, remora_intents:scope_key(Scope)),
-            Answer;
-        {ok, {error, Reason}, _} -> {error, Reason};
-        {ok, _, _} -> {error, badarg};
-        {error, _} = Error -> Error
-    end;
+stop_scope(Scope) when is_atom(Scope) -> done(remora_store:write({unwant, {pg_scope, Scope}}));
 stop_scope(_) -> {error, badarg}.
 
 %% ---- reads ------------------------------------------------------------------------------------------------------------
@@ -97,13 +71,14 @@ members(Group) -> members(?SCOPE, Group).
 
 %% @doc From the mirror, one for each membership. A group without members is an empty list.
 -spec members(scope(), group()) -> {ok, [pid()]} | {error, not_running | {no_scope, scope()}}.
-members(Scope, Group) ->
-    case remora_state:is_up() of
-        true ->
-            try {ok, ets:lookup_element(remora_groups, {Scope, Group}, 2)}
-            catch error:badarg -> none_in(Scope)
-            end;
-        false -> {error, not_running}
+members(Scope, Group) -> read(Scope, fun() -> remora_pg_rows:members(Scope, Group) end).
+
+read(Scope, Read) ->
+    try remora_state:is_running() andalso Read() of
+        false -> {error, not_running};
+        [] -> none_in(Scope);
+        Found -> {ok, Found}
+    catch error:badarg -> {error, not_running} % the tables are gone
     end.
 
 none_in(Scope) ->
@@ -118,12 +93,7 @@ local_members(Group) -> local_members(?SCOPE, Group).
 
 %% @doc Those that this VM joined.
 -spec local_members(scope(), group()) -> {ok, [pid()]} | {error, not_running | {no_scope, scope()}}.
-local_members(Scope, Group) ->
-    case remora_state:is_up() andalso none_in(Scope) of
-        {ok, []} -> {ok, remora_intents:local_members(Scope, Group)};
-        {error, _} = Error -> Error;
-        false -> {error, not_running}
-    end.
+local_members(Scope, Group) -> read(Scope, fun() -> remora_pg_rows:own(Scope, Group) end).
 
 -spec closest(group()) -> {ok, pid()} | {error, no_member | not_running | {no_scope, scope()}}.
 closest(Group) -> closest(?SCOPE, Group).
@@ -147,7 +117,7 @@ members_fresh(Group) -> members_fresh(?SCOPE, Group).
 %% @doc Asks the companion.
 -spec members_fresh(scope(), group()) -> {ok, [pid()]} | {error, error()}.
 members_fresh(Scope, Group) ->
-    case remora_door:call(remora_door:get_members(Scope, Group)) of
+    case remora_store:call_after_writes(remora_door:get_members(Scope, Group), remora_state:call_timeout()) of
         {ok, Members} when is_list(Members) -> {ok, Members};
         {ok, {error, Reason}} -> {error, Reason};
         {ok, _} -> {error, badarg};
@@ -159,18 +129,12 @@ groups() -> groups(?SCOPE).
 
 %% @doc Those that have members.
 -spec groups(scope()) -> {ok, [group()]} | {error, not_running | {no_scope, scope()}}.
-groups(Scope) ->
-    Pattern = {{{'$1', '$2'}, '_'}, [{'=:=', '$1', {const, Scope}}], ['$2']},
-    case remora_state:is_up() andalso none_in(Scope) of
-        {ok, []} -> {ok, ets:select(remora_groups, [Pattern])};
-        {error, _} = Error -> Error;
-        false -> {error, not_running}
-    end.
+groups(Scope) -> read(Scope, fun() -> remora_pg_rows:groups(Scope) end).
 
 %% @doc Those that the companion runs.
 -spec scopes() -> {ok, [scope()]} | {error, not_running}.
 scopes() ->
-    try remora_state:is_up() andalso ets:tab2list(remora_scopes) of
+    try remora_state:is_running() andalso ets:tab2list(remora_scopes) of
         false -> {error, not_running};
         Rows -> {ok, [Scope || {Scope} <- Rows]}
     catch error:badarg -> {error, not_running}
@@ -182,17 +146,16 @@ scopes() ->
 broadcast(Group, Message) -> broadcast(?SCOPE, Group, Message).
 
 %% @doc To every member, once for each membership; to how many. The message goes to the companion once. `system_limit': all that
-%% one VM would get is more than 96 MiB, and nobody gets it.
+%% one VM would get is more than 96 MiB, and nobody gets it. While the companion restarts, the caller sends to each member itself.
 -spec broadcast(scope(), group(), term()) ->
     {ok, Count :: non_neg_integer()} | {error, error() | remora_messaging:too_large()}.
 broadcast(Scope, Group, Message) ->
-    case remora_messaging:check_size(Message) of
+    case remora_state:is_up() andalso not remora_state:is_standalone() andalso remora_messaging:check_size(Message) of
+        false -> send_to(members(Scope, Group), Message);
         ok ->
-            try remora_door:call(remora_door:broadcast(Scope, Group, Message)) of
+            try remora_store:call_after_writes(remora_door:broadcast(Scope, Group, Message), remora_state:call_timeout()) of
                 {ok, {ok, Count}} -> {ok, Count};
-                {ok, {error, Reason}} -> {error, Reason};
-                {ok, _} -> {error, badarg};
-                {error, _} = Error -> Error
+                Failed -> done(Failed)
             catch error:system_limit -> {error, system_limit}
             end;
         {error, _} = Error -> Error
@@ -205,14 +168,13 @@ broadcast_local(Group, Message) -> broadcast_local(?SCOPE, Group, Message).
 %% @doc To those that this VM joined.
 -spec broadcast_local(scope(), group(), term()) ->
     {ok, Count :: non_neg_integer()} | {error, not_running | {no_scope, scope()} | remora_messaging:too_large()}.
-broadcast_local(Scope, Group, Message) ->
-    case remora_messaging:check_size(Message) of
-        ok ->
-            case local_members(Scope, Group) of
-                {ok, Pids} -> lists:foreach(fun(Pid) -> Pid ! Message end, Pids), {ok, length(Pids)};
-                {error, _} = Error -> Error
-            end;
-        {error, _} = Error -> Error
+broadcast_local(Scope, Group, Message) -> send_to(local_members(Scope, Group), Message).
+
+send_to(Members, Message) ->
+    case {remora_messaging:check_size(Message), Members} of
+        {ok, {ok, Pids}} -> lists:foreach(fun(Pid) -> Pid ! Message end, Pids), {ok, length(Pids)};
+        {ok, Error} -> Error;
+        {TooLarge, _} -> TooLarge
     end.
 
 %% ---- changes ------------------------------------------------------------------------------------------------------------
@@ -224,7 +186,7 @@ subscribe(Group) -> subscribe(?SCOPE, Group).
 %% `{remora_groups, Ref, {join | leave, Group, [Pid]}}'. It outlives companions: when one is back, what is different is
 %% told.
 -spec subscribe(scope(), group()) -> {ok, reference(), [pid()]} | {error, not_running | timeout | {no_scope, scope()}}.
-subscribe(Scope, Group) -> remora_mirror:subscribe_group(Scope, Group, self()).
+subscribe(Scope, Group) -> remora_store:subscribe({group, Scope, Group}, self()).
 
 -spec subscribe_scope() ->
     {ok, reference(), #{group() => [pid()]}} | {error, not_running | timeout | {no_scope, scope()}}.
@@ -233,7 +195,7 @@ subscribe_scope() -> subscribe_scope(?SCOPE).
 %% @doc All groups of a scope.
 -spec subscribe_scope(scope()) ->
     {ok, reference(), #{group() => [pid()]}} | {error, not_running | timeout | {no_scope, scope()}}.
-subscribe_scope(Scope) -> remora_mirror:subscribe_scope(Scope, self()).
+subscribe_scope(Scope) -> remora_store:subscribe({scope, Scope}, self()).
 
 %% @doc No more of them. Those that are in the caller's mailbox are taken out.
 -spec unsubscribe(reference()) -> ok | {error, not_running}.

@@ -29,8 +29,8 @@ cluster() ->
 -spec node(erlang:node() | binary()) -> {ok, node_health()} | {error, not_running | timeout}.
 node(Node) when is_atom(Node) -> ?MODULE:node(atom_to_binary(Node));
 node(Node) ->
-    case {is_own(Node), remora_membership:member(Node)} of
-        {_, {error, not_running}} -> {error, not_running};
+    case {is_own(Node), remora_state:is_up() andalso remora_membership:member(Node)} of
+        {_, Unknown} when Unknown =:= false; Unknown =:= {error, not_running} -> {error, not_running};
         {true, _} -> own();
         {false, {ok, #{status := alive}}} -> {ok, healthy};
         {false, {ok, #{status := suspect}}} -> {ok, suspect};
@@ -100,7 +100,8 @@ count(Status) ->
 %% This VM is alive, whatever others believe at the moment.
 counts() ->
     Own = atom_to_binary(erlang:node()),
-    case remora_membership:members() of
+    case remora_state:is_up() andalso remora_membership:members() of
+        false -> {error, not_running}; % Without a companion the tables are too old for a verdict.
         {ok, Members} ->
             Others = [Status || #{node := Node, status := Status} <- without_companions(Members), Node =/= Own],
             Count = fun(Status) -> length([S || S <- Others, S =:= Status]) end,

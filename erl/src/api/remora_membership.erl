@@ -86,19 +86,20 @@ start_service() -> start_service(#{}).
 start_service(Given) ->
     case remora_service_options:check(membership, Given) of
         {ok, Options} ->
-            Said = maps:with([metadata], remora_intents:service_options(membership)),
+            Said = case remora_rows:wanted({service, membership}) of
+                       {ok, Before} -> maps:with([metadata], Before);
+                       error -> #{}
+                   end,
             start_checked(maps:merge(Said, Options));
         {error, _} = Error -> Error
     end.
 
 start_checked(Options) ->
-    case remora_write:ask(remora_door:start_service(membership, Options)) of
-        {ok, ok, Version} ->
-            remora_intents:put_service(membership, Options, Version),
-            remora_write:replayed(Version, remora_intents:service_key(membership));
-        {ok, {error, {no_socket, Text} = Reason}, _} when is_binary(Text) -> {error, Reason};
-        {ok, {error, Reason}, _} -> {error, known(remora_service_options:problem(membership, Reason))};
-        {ok, _, _} -> {error, badarg};
+    case remora_store:write({want, {service, membership}, Options}) of
+        {ok, ok} -> ok;
+        {ok, {error, {no_socket, Text} = Reason}} when is_binary(Text) -> {error, Reason};
+        {ok, {error, Reason}} -> {error, known(remora_service_options:problem(membership, Reason))};
+        {ok, _} -> {error, badarg};
         {error, _} = Error -> Error
     end.
 
@@ -108,12 +109,7 @@ known(_) -> badarg.
 
 %% @doc Others see this node as one that has left. It is not started any more after a restart either.
 -spec stop_service() -> ok | {error, error()}.
-stop_service() ->
-    case remora_write:stop_service(membership) of
-        {refused, {error, Reason}} -> {error, known(Reason)};
-        {refused, _} -> {error, badarg};
-        Stopped -> Stopped
-    end.
+stop_service() -> written(remora_store:write({unwant, {service, membership}})).
 
 -spec is_started() -> boolean().
 is_started() -> read(fun() -> ok end) =:= ok.
@@ -198,13 +194,9 @@ read(Read) -> remora_state:read_service(membership, Read).
 set_metadata(Given) ->
     case remora_service_options:check_metadata(Given) of
         {ok, Metadata} ->
-            case remora_write:ask(remora_door:set_metadata(Metadata)) of
-                {ok, ok, Version} ->
-                    remora_intents:add_to_service(membership, metadata, Metadata, Version),
-                    remora_write:replayed(Version, remora_intents:service_key(membership));
-                {ok, {error, too_large}, _} -> remora_service_options:metadata_too_large(Metadata);
-                {ok, Answer, _} -> failed(Answer);
-                {error, _} = Error -> Error
+            case remora_store:write({metadata, Metadata}) of
+                {ok, {error, too_large}} -> remora_service_options:metadata_too_large(Metadata);
+                Answer -> written(Answer)
             end;
         {error, _} = Error -> Error
     end.
@@ -276,7 +268,7 @@ all_have(Feature) ->
 -spec subscribe_feature(text() | atom()) -> {ok, reference(), boolean()} | {error, badarg | timeout | not_running}.
 subscribe_feature(Feature) ->
     case remora_text:word(Feature) of
-        {ok, Key} -> remora_mirror:subscribe_feature(Key, self());
+        {ok, Key} -> remora_store:subscribe({feature, Key}, self());
         error -> {error, badarg}
     end.
 
@@ -308,7 +300,7 @@ ask(Request) ->
         {error, _} = Error -> Error
     end.
 
-written({ok, Answer, _}) -> done(Answer);
+written({ok, Answer}) -> done(Answer);
 written({error, _} = Error) -> Error.
 
 done(ok) -> ok;

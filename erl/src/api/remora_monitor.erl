@@ -14,7 +14,11 @@
 
 %% @doc One node, each time it comes and goes. If it is not connected, or dead, that is the first message.
 -spec monitor_node(node()) -> {ok, reference()} | {error, not_running | timeout}.
-monitor_node(Node) -> remora_mirror:subscribe_node(Node, self()).
+monitor_node(Node) ->
+    case remora_store:subscribe({node, Node}, self()) of
+        {ok, Ref, _Now} -> {ok, Ref};
+        {error, _} = Error -> Error
+    end.
 
 %% @doc All of them.
 -spec monitor_nodes() -> {ok, reference()} | {error, not_running}.

@@ -4,8 +4,8 @@
 %%% processes share lock rounds, so that many register much faster than by `global:register_name/2'.
 %%%
 %%% Reads ({@link whereis/1}, {@link names/0}) are from this VM's mirror: no message, no wait. A process finds what it
-%%% registered itself as soon as it has its `ok'. While there is no companion they are `{error, not_running}'; names of
-%%% living processes are registered again when it is back.
+%%% registered itself as soon as it has its `ok'. While the companion restarts, reads go on and writes wait for it;
+%%% names of living processes are registered again.
 %%%
 %%% It is a `via' module: `{via, remora_registry, Name}' names a gen_server, from Erlang and from Elixir. As with
 %%% `{global, Name}', the start of such a server waits while another node hangs.
@@ -34,7 +34,6 @@
 -type register_error() :: {taken, pid()} | already_named | {member_timeout, node()} | busy | badarg | timeout | not_running.
 
 -define(POLICY, random_exit).
--define(ENDED_MS, 5). % until the companion has heard of an end
 
 %% @equiv register(Name, Pid, random_exit)
 -spec register(term(), pid()) -> ok | {error, register_error()}.
@@ -43,22 +42,17 @@ register(Name, Pid) -> register(Name, Pid, ?POLICY).
 -spec register(term(), pid(), policy()) -> ok | {error, register_error()}.
 register(Name, Pid, Policy) -> register(Name, Pid, Policy, remora_state:call_timeout()).
 
-%% @doc Any term may be a name, and any process of the cluster have it. Timeout in ms.
+%% @doc Any term of up to 1 MiB may be a name, and any process of the cluster have it. Timeout in ms.
 -spec register(term(), pid(), policy(), timeout()) -> ok | {error, register_error()}.
-register(Name, Pid, Policy, Timeout) when is_pid(Pid) -> register_until(Name, Pid, Policy, remora_time:deadline(Timeout));
+register(Name, Pid, Policy, Timeout) when is_pid(Pid) ->
+    Deadline = remora_time:deadline(Timeout),
+    Write = {register_name, Name, Pid, Policy},
+    registered(Write, remora_store:write(Write, Timeout), Deadline);
 register(_, _, _, _) -> {error, badarg}.
 
-%% A process that is restarted may ask before the companion has heard of the end of the one before it.
-register_until(Name, Pid, Policy, Deadline) ->
-    Answer = remora_write:ask(remora_door:register_name(Name, Pid, Policy), remora_time:left(Deadline)),
-    case answer(Answer, Name, Pid, Policy) of
-        {error, {taken, Holder}} = Taken when node(Holder) =:= node() ->
-            case is_process_alive(Holder) orelse remora_time:left(Deadline) =:= 0 of
-                true -> Taken;
-                false -> receive after ?ENDED_MS -> register_until(Name, Pid, Policy, Deadline) end
-            end;
-        Result -> Result
-    end.
+registered({_, Name, Pid, _} = Write, Answer, Deadline) ->
+    IsHeld = fun(Holder) -> remora_mirror:peek(Name) =:= {ok, Holder} andalso remora_holder:is_alive(Holder, Deadline) end,
+    remora_holder:register(answer(Answer, Pid), fun(Left) -> answer(remora_store:write(Write, Left), Pid) end, IsHeld, Deadline).
 
 %% @equiv re_register(Name, Pid, random_exit)
 -spec re_register(term(), pid()) -> ok | {error, register_error()}.
@@ -67,44 +61,38 @@ re_register(Name, Pid) -> re_register(Name, Pid, ?POLICY).
 %% @doc Whoever has the name: it is Pid's now.
 -spec re_register(term(), pid(), policy()) -> ok | {error, register_error()}.
 re_register(Name, Pid, Policy) when is_pid(Pid) ->
-    answer(remora_write:ask(remora_door:re_register_name(Name, Pid, Policy)), Name, Pid, Policy);
+    answer(remora_store:write({re_register_name, Name, Pid, Policy}), Pid);
 re_register(_, _, _) -> {error, badarg}.
 
 %% @doc The results in the order of the pairs. Requests of up to 4,096 names each, in which they share lock rounds; each has the
 %% time of one call.
 -spec register_many([{term(), pid()}]) -> [ok | {error, register_error()}].
-register_many(Pairs) -> registered_by(fun remora_write:many/1, Pairs).
+register_many(Pairs) -> register_all(Pairs, fun remora_state:call_timeout/0).
 
 %% @doc The same, with one time limit for all of them.
 -spec register_many([{term(), pid()}], timeout()) -> [ok | {error, register_error()}].
-register_many(Pairs, Timeout) -> registered_by(fun(Requests) -> remora_write:many(Requests, Timeout) end, Pairs).
+register_many(Pairs, Timeout) ->
+    Deadline = remora_time:deadline(Timeout),
+    register_all(Pairs, fun() -> remora_time:left(Deadline) end).
 
-registered_by(Ask, Pairs) ->
-    Right = [Pair || {_, Pid} = Pair <- Pairs, is_pid(Pid)],
-    Answers = Ask([remora_door:register_name(Name, Pid, ?POLICY) || {Name, Pid} <- Right]),
-    in_order(Pairs, lists:zip(Right, Answers)).
+register_all(Pairs, TimeoutOfPart) ->
+    Writes = [{register_name, Name, Pid, ?POLICY} || {Name, Pid} <- Pairs, is_pid(Pid)],
+    Answers = remora_store:write_all(Writes, TimeoutOfPart),
+    in_order(Pairs, lists:zip(Writes, Answers), remora_time:deadline(TimeoutOfPart())).
 
-in_order([], []) -> [];
-in_order([Pair | Pairs], [{Pair, Answer} | Answers]) ->
-    {Name, Pid} = Pair,
-    [answer(Answer, Name, Pid, ?POLICY) | in_order(Pairs, Answers)];
-in_order([_ | Pairs], Answers) -> [{error, badarg} | in_order(Pairs, Answers)].
+in_order([], [], _) -> [];
+in_order([{Name, Pid} | Pairs], [{{_, Name, Pid, _} = Write, Answer} | Answers], Deadline) ->
+    [registered(Write, Answer, Deadline) | in_order(Pairs, Answers, Deadline)];
+in_order([_ | Pairs], Answers, Deadline) -> [{error, badarg} | in_order(Pairs, Answers, Deadline)].
 
-answer({ok, yes, Version}, Name, Pid, Policy) ->
-    remora_write:note_name(Name, Pid, Policy, Version),
-    remora_write:replayed(Version, remora_intents:name_key(Name));
-%% From before a start of the companion, say. It is to have it, so it is told to the next one too.
-answer({ok, {no, {taken, Pid}}, Version}, Name, Pid, Policy) ->
-    remora_write:note_name(Name, Pid, Policy, Version),
-    {error, already_named};
-answer({ok, {no, {taken, Holder}}, _}, _, _, _) -> {error, {taken, Holder}};
-answer({ok, {no, named}, _}, _, _, _) -> {error, already_named};
-answer({ok, {error, {timeout, Node}}, _}, _, _, _) -> {error, {member_timeout, Node}};
-answer({ok, {error, busy}, _}, _, _, _) -> {error, busy};
-answer({ok, {error, aborted}, _}, _, _, _) -> {error, busy};
-answer({ok, {error, system_limit}, _}, _, _, _) -> {error, busy};
-answer({ok, _, _}, _, _, _) -> {error, badarg};
-answer({error, Reason}, _, _, _) -> {error, Reason}.
+answer({ok, yes}, _) -> ok;
+answer({ok, {no, {taken, Pid}}}, Pid) -> {error, already_named};
+answer({ok, {no, {taken, Holder}}}, _) -> {error, {taken, Holder}};
+answer({ok, {no, named}}, _) -> {error, already_named};
+answer({ok, {error, {timeout, Node}}}, _) -> {error, {member_timeout, Node}};
+answer({ok, {error, Busy}}, _) when Busy =:= busy; Busy =:= aborted; Busy =:= system_limit -> {error, busy};
+answer({ok, _}, _) -> {error, badarg};
+answer({error, Reason}, _) -> {error, Reason}.
 
 %% @equiv unregister(Name, 5_000)
 -spec unregister(term()) -> ok | {error, {member_timeout, node()} | busy | timeout | not_running}.
@@ -113,12 +101,11 @@ unregister(Name) -> unregister(Name, remora_state:call_timeout()).
 %% @doc Whoever has it. As with global it is no error when nobody does.
 -spec unregister(term(), timeout()) -> ok | {error, {member_timeout, node()} | busy | timeout | not_running}.
 unregister(Name, Timeout) ->
-    case remora_write:ask(remora_door:unregister_name(Name), Timeout) of
-        {ok, ok, Version} ->
-            Had = [Pid || {ok, Pid} <- [remora_intents:drop_name(Name, Version)]],
-            remora_write:replayed(Version, remora_intents:name_key(Name), Had);
-        {ok, {error, {timeout, Node}}, _} -> {error, {member_timeout, Node}};
-        {ok, {error, _}, _} -> {error, busy};
+    case remora_store:write({unwant, {global, Name}}, Timeout) of
+        {ok, ok} -> ok;
+        {ok, {error, {timeout, Node}}} -> {error, {member_timeout, Node}};
+        {ok, {error, badarg}} -> ok; % No name is that large.
+        {ok, {error, _}} -> {error, busy};
         {error, _} = Error -> Error
     end.
 
@@ -127,14 +114,19 @@ unregister(Name, Timeout) ->
 %% @doc From the mirror. A process of this VM that has ended is not found any more, at once.
 -spec whereis(term()) -> {ok, pid()} | {error, not_found | not_running}.
 whereis(Name) ->
-    case remora_state:is_up() andalso remora_mirror:peek(Name) of
+    case remora_state:is_running() andalso remora_mirror:peek(Name) of
         {ok, Pid} when node(Pid) =:= node() ->
             case is_process_alive(Pid) of
                 true -> {ok, Pid};
                 false -> {error, not_found}
             end;
         {ok, _} = Found -> Found;
-        none -> {error, not_found};
+        none ->
+            %% Nothing reports the names that were registered with `global' directly when there is no companion.
+            case remora_state:is_standalone() andalso global:whereis_name(Name) of
+                Pid when is_pid(Pid) -> {ok, Pid};
+                _ -> {error, not_found}
+            end;
         _ -> {error, not_running}
     end.
 
@@ -153,7 +145,7 @@ whereis_fresh(Name, Timeout) ->
 %% @doc All of them, from the mirror.
 -spec names() -> {ok, [term()]} | {error, not_running}.
 names() ->
-    try remora_state:is_up() andalso ets:select(remora_names, [{{'$1', '_'}, [], ['$1']}]) of
+    try remora_state:is_running() andalso ets:select(remora_names, [{{'$1', '_'}, [], ['$1']}]) of
         false -> {error, not_running};
         Names -> {ok, Names}
     catch error:badarg -> {error, not_running}
@@ -203,10 +195,10 @@ unsubscribe(Ref) -> remora_subscriptions:unsubscribe(Ref).
 -spec register_name(term(), pid()) -> yes | no.
 register_name(Name, Pid) ->
     case register(Name, Pid) of
-        ok -> yes;
         {error, {member_timeout, _}} -> register_name_later(Name, Pid);
         {error, Reason} when Reason =:= busy; Reason =:= timeout -> register_name_later(Name, Pid);
-        {error, _} -> no
+        {error, already_named} -> no;
+        Result -> remora_holder:via_answer(Name, Result)
     end.
 
 %% An attempt that timed out may have succeeded all the same.
@@ -228,7 +220,7 @@ unregister_name(Name) ->
 -spec whereis_name(term()) -> pid() | undefined.
 whereis_name(Name) ->
     case whereis(Name) of
-        {ok, Pid} -> Pid;
+        {ok, Pid} -> remora_holder:for_via(Pid);
         {error, _} -> undefined
     end.
 

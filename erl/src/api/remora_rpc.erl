@@ -23,7 +23,7 @@ call(Node, Module, Function, Args, Timeout) ->
     case check(Node, Module, Function, Args) of
         ok ->
             Began = erlang:monotonic_time(),
-            Result = answer(remora_door:call(request(Node, Module, Function, Args, Timeout), Timeout)),
+            Result = answer(remora_store:call_after_writes(request(Node, Module, Function, Args, Timeout), Timeout)),
             ok = remora_telemetry:call(Began, Node, {Module, Function, length(Args)}, Result),
             Result;
         {error, _} = Error -> Error
@@ -49,7 +49,8 @@ answer({error, _} = Error) -> Error.
 cast(Node, Module, Function, Args) ->
     case check(Node, Module, Function, Args) of
         ok ->
-            case remora_door:call(remora_door:rpc_cast(Node, Module, Function, Args, remora_log:correlation_meta())) of
+            Request = remora_door:rpc_cast(Node, Module, Function, Args, remora_log:correlation_meta()),
+            case remora_store:call_after_writes(Request, remora_state:call_timeout()) of
                 {ok, ok} -> ok;
                 {ok, _} -> {error, badarg};
                 {error, _} = Error -> Error
@@ -65,6 +66,7 @@ multicall(Nodes, Module, Function, Args) -> multicall(Nodes, Module, Function, A
 -spec multicall([node()], module(), atom(), [term()], timeout()) -> [{ok, Result :: term()} | {error, error()}].
 multicall(Nodes, Module, Function, Args, Timeout) ->
     Deadline = remora_time:deadline(Timeout),
+    _ = remora_store:flush(Timeout),
     Asked = [ask(Node, Module, Function, Args, Timeout, Deadline) || Node <- Nodes],
     [answer(remora_door:receive_answer(Request, Deadline)) || Request <- Asked].
 

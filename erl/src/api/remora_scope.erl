@@ -18,7 +18,7 @@
 %%% that is greater than all before it. cnode/doc/scopes.md says who can say yes when, and why.
 %%%
 %%% Entries are of processes of this VM; they go when the process ends. Metadata is any term of up to 4 KiB, a key one of up to
-%%% 1 KiB. What is registered stays when the companion is started again, and nobody notices.
+%%% 1 KiB. While the companion restarts, only arbitrated and fenced registrations wait for it; everything else goes on.
 %%%
 %%% It is a `via' module: `{via, remora_scope, {Scope, Key}}' names a gen_server.
 -module(remora_scope).
@@ -65,14 +65,10 @@ start(Scope) -> start(Scope, #{}).
 %% as they are.
 -spec start(scope(), options()) -> ok | {error, term()}.
 start(Scope, Options) when is_atom(Scope), is_map(Options) ->
-    case not is_pattern(Scope) andalso remora_write:ask(remora_door:start_native(Scope, Options)) of
+    case not is_pattern(Scope) andalso remora_store:write({want, {scope, Scope}, Options}) of
         false -> {error, badarg};
-        {ok, Answer, Version} when Answer =:= ok; Answer =:= running ->
-            remora_intents:put_native(Scope, Options),
-            remora_write:replayed(Version, remora_intents:native_key(Scope));
-        {ok, {error, Reason}, _} -> {error, Reason};
-        {ok, _, _} -> {error, badarg};
-        {error, _} = Error -> Error
+        {ok, running} -> ok;
+        Answer -> done(Answer)
     end;
 start(_, _) -> {error, badarg}.
 
@@ -82,11 +78,7 @@ is_pattern(Scope) -> re:run(atom_to_binary(Scope), "^\\$[0-9]+$", [{capture, non
 
 %% @doc With all that this VM has in it. Others hear of it at once.
 -spec stop(scope()) -> ok | {error, error()}.
-stop(Scope) when is_atom(Scope) ->
-    try remora_intents:drop_native(Scope)
-    catch error:badarg -> ok % the tables are gone
-    end,
-    done(remora_write:ask(remora_door:stop_native(Scope)));
+stop(Scope) when is_atom(Scope) -> done(remora_store:write({unwant, {scope, Scope}}));
 stop(_) -> {error, badarg}.
 
 -spec scopes() -> {ok, [scope()]} | {error, not_running}.
@@ -106,21 +98,56 @@ register(Scope, Key, Pid, Metadata) -> register(Scope, Key, Pid, Metadata, #{}).
 %% it to what it writes to, and have that refuse a lower one than it has seen.
 -spec register(scope(), key(), pid(), metadata(), #{mode => mode(), timeout => timeout()}) ->
     ok | {ok, remora_election:token()} | {error, error()}.
-register(Scope, Key, Pid, Metadata, #{mode := fenced} = Options) when is_pid(Pid) ->
+register(Scope, Key, Pid, Metadata, Options) when is_atom(Scope), is_pid(Pid), is_map(Options) ->
+    Timeout = case Options of
+                  #{timeout := Given} -> Given;
+                  #{} -> remora_state:call_timeout()
+              end,
+    case maps:get(mode, Options, arbitrated) of
+        fenced -> register_fenced(Scope, Key, Pid, Metadata, Timeout);
+        Mode when Mode =:= arbitrated; Mode =:= eventual ->
+            Put = {put, Scope, name, Key, Pid, Metadata, Mode},
+            Deadline = remora_time:deadline(Timeout),
+            registered(Put, remora_store:write(Put, Timeout), Deadline);
+        _ -> {error, badarg}
+    end;
+register(_, _, _, _, _) -> {error, badarg}.
+
+registered(_Put, {ok, ok}, _Deadline) -> ok;
+registered({put, Scope, name, Key, _, _, _} = Put, Answer, Deadline) ->
+    Again = fun(Left) -> done(remora_store:write(Put, Left)) end,
+    remora_holder:register(done(Answer), Again, fun(Holder) -> is_held(Scope, Key, Holder, Deadline) end, Deadline).
+
+register_fenced(Scope, Key, Pid, Metadata, Timeout) ->
+    Deadline = remora_time:deadline(Timeout),
+    Register = fun(Left) -> remora_fences:register(Scope, Key, Pid, Metadata, Left) end,
     case read(fun() -> remora_scopes:is_started(Scope) end, fun(Is) -> Is end) of
-        true -> remora_fences:register(Scope, Key, Pid, Metadata, maps:get(timeout, Options, remora_state:call_timeout()));
+        true -> remora_holder:register(Register(Timeout), Register, fun(Holder) -> is_held(Scope, Key, Holder, Deadline) end, Deadline);
         false -> {error, {no_scope, Scope}};
         {error, _} = Error -> Error
-    end;
-register(Scope, Key, Pid, Metadata, Options) when is_pid(Pid), is_map(Options) ->
-    Request = remora_door:put_name(Scope, Key, Pid, Metadata, maps:get(mode, Options, arbitrated)),
-    done(remora_write:ask_name(Request, maps:get(timeout, Options, remora_state:call_timeout())));
-register(_, _, _, _, _) -> {error, badarg}.
+    end.
+
+%% Only the holder's own VM knows whether it has just ended or unregistered.
+is_held(Scope, Key, Holder, Deadline) ->
+    case lookup(Scope, Key) of
+        {ok, Holder, _} when node(Holder) =:= node() -> true;
+        {ok, Holder, _} ->
+            case remora_holder:ask_node(node(Holder), {?MODULE, lookup, [Scope, Key]}, unknown, Deadline) of
+                {ok, There, _} -> There =:= Holder;
+                {error, not_found} -> false;
+                {error, _} -> remora_holder:is_alive(Holder, Deadline);
+                unknown -> true
+            end;
+        _ -> false
+    end.
 
 %% @doc Many at a time, in messages of thousands, each of which has the time of one call; the results in their order.
 -spec register_many(scope(), [{key(), pid(), metadata()}]) -> [ok | {error, error()}].
 register_many(Scope, All) ->
-    many([remora_door:put_name(Scope, Key, Pid, Metadata, arbitrated) || {Key, Pid, Metadata} <- All]).
+    Puts = [{put, Scope, name, Key, Pid, Metadata, arbitrated} || {Key, Pid, Metadata} <- All],
+    Answers = many(Puts),
+    Deadline = remora_time:deadline(remora_state:call_timeout()),
+    lists:zipwith(fun(Put, Answer) -> registered(Put, Answer, Deadline) end, Puts, Answers).
 
 %% @doc From a process of this VM to another one, with its metadata. Nobody sees the name free, or without a holder.
 -spec re_register(scope(), key(), pid()) -> ok | {error, not_there | error()}.
@@ -132,22 +159,20 @@ re_register(Scope, Key, Pid, Metadata) -> move(Scope, Key, Pid, fun(_) -> Metada
 
 move(Scope, Key, Pid, Metadata) ->
     case holder(Scope, Key) of
-        {ok, From, Now} when is_pid(Pid) ->
-            done(remora_write:ask(remora_door:put_name(Scope, Key, Pid, Metadata(Now), {from, From})));
+        {ok, From, Now} when is_pid(Pid) -> write({put, Scope, name, Key, Pid, Metadata(Now), {from, From}});
         {ok, _, _} -> {error, badarg};
         {error, _} = Error -> Error
     end.
 
 %% @doc Of a process of this VM.
 -spec unregister(scope(), key()) -> ok | {error, not_there | error()}.
-unregister(Scope, Key) -> done(remora_write:ask(remora_door:drop_name(Scope, Key))).
+unregister(Scope, Key) -> write({drop, Scope, name, Key, any}).
 
 %% @doc Of a name that a process of this VM has.
 -spec update_metadata(scope(), key(), metadata()) -> ok | {error, not_there | error()}.
 update_metadata(Scope, Key, Metadata) ->
     case holder(Scope, Key) of
-        {ok, Pid, _} when node(Pid) =:= node() ->
-            done(remora_write:ask(remora_door:put_name(Scope, Key, Pid, Metadata, arbitrated)));
+        {ok, Pid, _} when node(Pid) =:= node() -> write({put, Scope, name, Key, Pid, Metadata, update});
         {ok, _, _} -> {error, not_local};
         {error, _} = Error -> Error
     end.
@@ -161,7 +186,7 @@ holder(Scope, Key) ->
 %% @doc From this VM's tables. A process of this VM that has ended is not found any more, at once.
 -spec lookup(scope(), key()) -> {ok, pid(), metadata()} | {error, not_found | not_running | {no_scope, scope()}}.
 lookup(Scope, Key) ->
-    try remora_state:is_up() andalso remora_scopes:find(Scope, Key) of
+    try remora_state:is_running() andalso remora_scopes:find(Scope, Key) of
         {ok, Pid, _} = Found ->
             case node(Pid) =/= node() orelse is_process_alive(Pid) of
                 true -> Found;
@@ -228,17 +253,16 @@ join(Scope, Group, Pid) -> join(Scope, Group, Pid, []).
 
 %% @doc A process is a member once; joining again changes its metadata.
 -spec join(scope(), key(), pid(), metadata()) -> ok | {error, error()}.
-join(Scope, Group, Pid, Metadata) when is_pid(Pid) ->
-    done(remora_write:ask(remora_door:put_member(Scope, Group, Pid, Metadata)));
+join(Scope, Group, Pid, Metadata) when is_pid(Pid) -> write({put, Scope, member, Group, Pid, Metadata, eventual});
 join(_, _, _, _) -> {error, badarg}.
 
 %% @doc Many at a time, as {@link register_many/2}.
 -spec join_many(scope(), [{Group :: key(), pid(), metadata()}]) -> [ok | {error, error()}].
 join_many(Scope, All) ->
-    many([remora_door:put_member(Scope, Group, Pid, Metadata) || {Group, Pid, Metadata} <- All]).
+    [done(Answer) || Answer <- many([{put, Scope, member, Group, Pid, Metadata, eventual} || {Group, Pid, Metadata} <- All])].
 
 -spec leave(scope(), key(), pid()) -> ok | {error, not_there | error()}.
-leave(Scope, Group, Pid) when is_pid(Pid) -> done(remora_write:ask(remora_door:drop_member(Scope, Group, Pid)));
+leave(Scope, Group, Pid) when is_pid(Pid) -> write({drop, Scope, member, Group, Pid});
 leave(_, _, _) -> {error, badarg}.
 
 -spec members(scope(), key()) -> {ok, [{pid(), metadata()}]} | {error, not_running | {no_scope, scope()}}.
@@ -316,11 +340,7 @@ unsubscribe(Ref) -> remora_subscriptions:unsubscribe(Ref).
 
 %% @doc `no' for whatever reason; {@link register/3} says which.
 -spec register_name({scope(), key()}, pid()) -> yes | no.
-register_name({Scope, Key}, Pid) ->
-    case register(Scope, Key, Pid) of
-        ok -> yes;
-        {error, _} -> no
-    end.
+register_name({Scope, Key} = Name, Pid) -> remora_holder:via_answer(Name, register(Scope, Key, Pid)).
 
 -spec unregister_name({scope(), key()}) -> ok.
 unregister_name({Scope, Key}) ->
@@ -328,7 +348,7 @@ unregister_name({Scope, Key}) ->
     ok.
 
 -spec whereis_name({scope(), key()}) -> pid() | undefined.
-whereis_name({Scope, Key}) -> whereis(Scope, Key).
+whereis_name({Scope, Key}) -> remora_holder:for_via(whereis(Scope, Key)).
 
 %% @doc Exits `{badarg, {Name, Message}}' where nobody has the name, as global:send/2.
 -spec send({scope(), key()}, term()) -> pid().
@@ -340,17 +360,19 @@ send({Scope, Key} = Name, Message) ->
 
 %% ---- answers ----------------------------------------------------------------------------------------------------------
 
-many(Requests) -> [done(Answer) || Answer <- remora_write:many(Requests)].
+write(Write) -> done(remora_store:write(Write)).
 
-done({ok, ok, _}) -> ok;
-done({ok, {taken, Holder}, _}) -> {error, {taken, Holder}};
-done({ok, {error, aborted}, _}) -> {error, busy};
-done({ok, {error, Reason}, _}) -> {error, Reason};
-done({ok, _, _}) -> {error, badarg};
+many(Writes) -> remora_store:write_all(Writes, fun remora_state:call_timeout/0).
+
+done({ok, ok}) -> ok;
+done({ok, {taken, Holder}}) -> {error, {taken, Holder}};
+done({ok, {error, aborted}}) -> {error, busy};
+done({ok, {error, Reason}}) -> {error, Reason};
+done({ok, _}) -> {error, badarg};
 done({error, _} = Error) -> Error.
 
 read(Read, Done) ->
-    try remora_state:is_up() andalso {read, Read()} of
+    try remora_state:is_running() andalso {read, Read()} of
         {read, Found} -> Done(Found);
         false -> {error, not_running}
     catch error:badarg -> {error, not_running} % the tables are gone

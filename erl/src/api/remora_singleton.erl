@@ -288,11 +288,11 @@ begin_turn(#state{name = Name} = State) ->
 %% service was stopped and started again, or all of remora was, and knows nothing of this process.
 seek(#state{name = Name} = State) ->
     Look = fun() ->
-               {ets:member(remora_services, {held, Name, self()}), remora_intents:find(remora_intents:campaign_key(Name, self()))}
+               {ets:member(remora_services, {held, Name, self()}), remora_rows:wanted({campaign, Name, self()})}
            end,
     case remora_state:read_service(election, Look) of
         {true, _} -> begin_turn(State);
-        {false, []} -> {noreply, stand(from_nothing(State))};
+        {false, error} -> {noreply, stand(from_nothing(State))};
         _ -> {noreply, watch(State)}
     end.
 

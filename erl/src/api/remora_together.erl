@@ -61,11 +61,10 @@ stand_or_see(Us, Candidate) ->
     end.
 
 stand(Candidate) ->
-    Key = remora_intents:campaign_key(?NAME, Candidate),
-    Before = remora_state:read_service(election, fun() -> remora_intents:find(Key) end),
+    Before = remora_rows:wanted({campaign, ?NAME, Candidate}),
     case remora_election:campaign(?NAME, Candidate) of
         ok ->
-            _ = [remora_subscriptions:subscribe({leader, ?NAME}, Candidate) || Before =:= []],
+            _ = [remora_subscriptions:subscribe({leader, ?NAME}, Candidate) || Before =:= error],
             ok;
         {error, Why} -> {again, Why}
     end.

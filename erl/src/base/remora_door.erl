@@ -10,17 +10,16 @@
 %%% A request that is beyond a limit of the companion, as a group whose name is nested a million deep, is an error of its
 %%% caller: system_limit, as of OTP's own functions.
 %%%
-%%% A call is one message there and one back, as remora_line says; the message is that of a gen_server:call. What changes
-%%% something is asked by remora_write.
+%%% A call is one message there and one back, as remora_line says; the message is that of a gen_server:call. What this VM
+%%% holds is written by remora_store.
 %%% @private
 -module(remora_door).
 
 -export([call/1, call/2, call_node/3, ask/2, receive_answer/2, answered/2, tell/1, try_tell/1, try_tell/2]).
--export([hello/0, mirror/0, demirror/1, batch/1, parts/2]).
+-export([hello/0, mirror/0, entries/1, parts/2]).
 -export([register_name/3, re_register_name/3, unregister_name/1, whereis_name/1]).
--export([join/3, leave/3, get_members/2, get_local_members/2, start_scope/1, stop_scope/1, broadcast/3]).
--export([put_name/5, drop_name/2, put_member/4, drop_member/3, start_native/2, stop_native/1, restore_native/2,
-         native_restored/1, scope_processes_ended/1]).
+-export([get_members/2, start_scope/1, stop_scope/1, broadcast/3]).
+-export([put_name/5, start_native/2, stop_native/1, native_synced/1]).
 -export([rpc/6, rpc_cast/5, connect/1, disconnect/1, ping/1, drain/1, undrain/0, log/3]).
 -export([configure_discovery/1, report_discovery/2, discovery/1, discover_once/1]).
 -export([app/1, start_service/2, stop_service/1, membership/1, set_metadata/1, user_event/2, merge/1, tell_hearsay/2]).
@@ -56,16 +55,13 @@ call(Request, Timeout) ->
     end.
 
 call_shared(Node, Line, Request, Timeout) ->
-    case not is_batch(Request) andalso erlang:external_size(Request) =< ?SHARED_BYTES of
+    case erlang:external_size(Request) =< ?SHARED_BYTES of
         true ->
             Ref = monitor(process, Line, [{alias, reply_demonitor}]),
             ok = remora_line:ask(Line, Ref, remora_time:deadline(Timeout), Request),
             await(Ref, Timeout);
         false -> call_line(Node, Line, Request, Timeout)
     end.
-
-is_batch({batch, _}) -> true;
-is_batch(_) -> false.
 
 %% The monitor's reference is also the address of the answer, which takes the monitor away.
 call_line(Node, Line, Request, Timeout) ->
@@ -111,7 +107,7 @@ too_late(Ref) ->
 %% a node without a door.
 -spec call_node(node(), request(), timeout()) -> {ok, Answer :: term()} | failure() | {error, noproc}.
 call_node(Node, Request, Timeout) ->
-    try gen_server:call({remora, Node}, Request, Timeout) of
+    try gen_server:call(remora_line:address(Node), Request, Timeout) of
         Answer -> {ok, Answer}
     catch
         exit:{timeout, {gen_server, call, _}} -> {error, timeout};
@@ -177,12 +173,8 @@ hello() -> hello.
 -spec mirror() -> request().
 mirror() -> mirror.
 
--spec demirror(reference()) -> request().
-demirror(Ref) -> {demirror, Ref}.
-
-%% At most 65,536 requests.
--spec batch([request()]) -> request().
-batch(Requests) -> {batch, Requests}.
+-spec entries(Operations :: [term()]) -> request().
+entries(Operations) -> {entries, Operations}.
 
 %% @doc What is too much for one message: in lists of so many, in their order.
 -spec parts([Item], pos_integer()) -> [[Item, ...]].
@@ -205,17 +197,8 @@ unregister_name(Name) -> {unregister_name, Name}.
 -spec whereis_name(term()) -> request().
 whereis_name(Name) -> {whereis_name, Name}.
 
--spec join(atom(), term(), pid() | [pid()]) -> request().
-join(Scope, Group, PidOrPids) -> {join, Scope, Group, PidOrPids}.
-
--spec leave(atom(), term(), pid() | [pid()]) -> request().
-leave(Scope, Group, PidOrPids) -> {leave, Scope, Group, PidOrPids}.
-
 -spec get_members(atom(), term()) -> request().
 get_members(Scope, Group) -> {get_members, Scope, Group}.
-
--spec get_local_members(atom(), term()) -> request().
-get_local_members(Scope, Group) -> {get_local_members, Scope, Group}.
 
 -spec start_scope(atom()) -> request().
 start_scope(Scope) -> {start_scope, Scope}.
@@ -228,17 +211,8 @@ broadcast(Scope, Group, Message) -> {broadcast, Scope, Group, Message}.
 
 %% Of native scopes.
 -spec put_name(atom(), term(), pid(), Metadata :: term(), How) -> request()
-              when How :: arbitrated | eventual | {from, pid()} | {fenced, Token :: pos_integer()}.
+              when How :: arbitrated | {fenced, Token :: pos_integer()}.
 put_name(Scope, Key, Pid, Metadata, How) -> {put_name, Scope, Key, Pid, Metadata, How}.
-
--spec drop_name(atom(), term()) -> request().
-drop_name(Scope, Key) -> {drop_name, Scope, Key}.
-
--spec put_member(atom(), term(), pid(), Metadata :: term()) -> request().
-put_member(Scope, Group, Pid, Metadata) -> {put_member, Scope, Group, Pid, Metadata}.
-
--spec drop_member(atom(), term(), pid()) -> request().
-drop_member(Scope, Group, Pid) -> {drop_member, Scope, Group, Pid}.
 
 -spec start_native(atom(), map()) -> request().
 start_native(Scope, Options) -> {scopes, {start, Scope, Options}}.
@@ -246,16 +220,8 @@ start_native(Scope, Options) -> {scopes, {start, Scope, Options}}.
 -spec stop_native(atom()) -> request().
 stop_native(Scope) -> {scopes, {stop, Scope}}.
 
-%% What this VM had there, a part at a time.
--spec restore_native(atom(), [{name | member, term(), pid(), Metadata :: term(), Stamp :: non_neg_integer()}]) -> request().
-restore_native(Scope, Entries) -> {scopes, {restore, Scope, Entries}}.
-
-%% That was all.
--spec native_restored(atom()) -> request().
-native_restored(Scope) -> {scopes, {restored, Scope}}.
-
--spec scope_processes_ended([pid()]) -> request().
-scope_processes_ended(Pids) -> {scopes, {ended, Pids}}.
+-spec native_synced(atom()) -> request().
+native_synced(Scope) -> {scopes, {synced, Scope}}.
 
 -spec rpc(node(), module(), atom(), [term()], timeout(), map()) -> request().
 rpc(Node, Module, Function, Args, Timeout, Meta) -> {rpc, Node, Module, Function, Args, Timeout, Meta}.

@@ -8,16 +8,16 @@
 -spec format(term()) -> binary().
 format({error, Reason}) -> format(Reason);
 format(Reason) ->
-    case unicode:characters_to_binary(text(Reason)) of
-        Text when is_binary(Text) -> Text;
-        _ -> unicode:characters_to_binary(io_lib:format("Unexpected: ~0tp.", [Reason])) % a path that is no text
+    try <<_/binary>> = unicode:characters_to_binary(text(Reason))
+    catch error:_ -> unicode:characters_to_binary(io_lib:format("Unexpected: ~0tp.", [Reason])) % A field is not text.
     end.
 
 %% ---- starting ---------------------------------------------------------------------------------------------------------
 
 text(not_distributed) ->
     "This VM is not distributed, or has no name of its own yet, so a companion could not connect to it. Start it with "
-    "-name or -sname and a name, or call remora_cluster:start_node/2 before.";
+    "-name or -sname and a name, or call remora_cluster:start_node/2 before. To run as a cluster of one without a "
+    "node name, give the start option allow_standalone => true.";
 text({distribution, Carrier}) ->
     ["This VM speaks with other nodes by ", Carrier, " (-proto_dist). A companion speaks inet_tcp, inet6_tcp, inet_tls and "
      "inet6_tls, so it could not connect."];
@@ -26,6 +26,7 @@ text(no_ssl_dist_optfile) ->
     "erl -proto_dist inet_tls -ssl_dist_optfile FILE.";
 text({vm_setting, Name, Why}) ->
     ["The companion cannot follow the setting ", term(Name), " of this VM: ", Why, "."];
+text({option, options, Given}) -> ["The start options must be a map, and were given as ", term(Given), "."];
 text({option, Key, Value}) ->
     ["The start option ", term(Key), " was given as ", term(Value), ", which is not one of its values, or there is no "
      "such option. remora_options lists them."];
@@ -36,6 +37,7 @@ text({membership_option, Key, Text}) when is_binary(Text) ->
 text({election_option, Key, Text}) when is_binary(Text) ->
     ["The option ", term(Key), " of the election is not right: ", Text, ". remora_election describes them."];
 text({membership, {no_socket, _} = Reason}) -> text(Reason);
+text({already_started, undefined}) -> "The name could not be registered, although no process has it. The log has the cause.";
 text({already_started, Pid}) ->
     ["A companion of this VM is already supervised by ", term(Pid), "; there is one for each VM. Use that one, or stop it "
      "before."];
@@ -86,6 +88,8 @@ text({companion, {not_owner, Node}}) ->
 text({companion, {protocol, Found, Wanted}}) ->
     ["The companion speaks version ", term(Found), " of the protocol; this package speaks ", term(Wanted), ". Use both "
      "of the same release."];
+text({companion, {too_old, Node}}) ->
+    ["The companion ", text_of(Node), " is managed elsewhere and is older than this package. Upgrade the companion first."];
 text({companion, {lost, Node, Reason}}) ->
     ["The companion ", text_of(Node), " went away while it was told what this VM has: ", term(Reason), ". It is tried "
      "again; the log says why it went."];
@@ -93,10 +97,11 @@ text({companion, {lost, Node, Reason}}) ->
 %% ---- calls ------------------------------------------------------------------------------------------------------------
 
 text(not_running) ->
-    "There is no companion now. It was not started, or it is being started again; remora_events tells when it is up.";
+    "Remora is not started, or the call needs the companion (RPC, status, connecting) and the companion is restarting. "
+    "remora_events reports when it is up.";
 text(timeout) ->
-    "The companion, or the node behind it, did not answer in time. Whether the request was carried out is not known; ask, "
-    "or repeat it.";
+    "The companion, or the node behind it, did not answer in time. For a write, it can also mean that a restarting "
+    "companion was not back in time. Whether the request was carried out is not known; check, or repeat it.";
 text({taken, Pid}) -> ["The name belongs to the process ", term(Pid), " on ", text_of(node(Pid)), "."];
 text(already_named) ->
     "The process has a name already, and as with global it has one only. Take that one back before, or name another "
@@ -105,14 +110,17 @@ text({member_timeout, Node}) ->
     ["The node ", text_of(Node), " did not answer while all nodes of the cluster were asked, so nothing was registered. "
      "Repeat it; a node that stays silent is lost after its tick time."];
 text(busy) ->
-    "Too many requests wait for the lock of the names already, or another change of the voters is under way. Repeat it.";
+    "Too many registrations are pending, or another change of the voters is under way. Repeat it.";
 text(not_found) -> "No process has this name.";
 text(not_joined) -> "The process is not a member of the group through this companion.";
+text(no_member) -> "The group has no members.";
 text({no_scope, Scope}) ->
-    ["The companion does not run the scope ", term(Scope), ". Start it with remora_groups:start_scope/1 or the option "
-     "pg_scopes."];
+    ["The scope ", term(Scope), " is not started on this node. For remora_scope, call remora_scope:start/1. For "
+     "remora_groups, call remora_groups:start_scope/1 or list it in the start option pg_scopes."];
 text(name_taken) -> "Another process of the companion has this name, so a scope cannot have it.";
-text(system_limit) -> "A limit of the companion is reached; cnode/doc/operations.md lists them.";
+text(system_limit) ->
+    "A limit of the companion is reached, such as 256 native scopes, 1,024 pg scopes, 1,000,000 groups or local members "
+    "in a pg scope, or 64 KiB for a group's name. `remora status' shows the limits that are filling up.";
 text(badarg) -> "An argument is of the wrong type.";
 text({nodedown, Node}) -> ["The node ", text_of(Node), " is not connected, and could not be reached."];
 text({undef, {Module, Function, Arity}}) ->
@@ -125,6 +133,21 @@ text({too_large, Bytes, Max}) ->
 text(noproc) -> "There is no such process.";
 text({exit, Reason}) -> ["The process ended before it answered: ", term(Reason), "."];
 text(not_connected) -> "The node is not connected.";
+text({left, Pending}) when is_list(Pending) ->
+    ["The drain did not finish in time and continues. Still pending: ", lists:join("; ", Pending), "."];
+
+%% ---- native scopes and singletons -------------------------------------------------------------------------------------
+
+text(key_too_large) -> "The key is larger than 1 KiB in the external term format.";
+text(metadata_too_large) -> "The metadata is larger than 4 KiB in the external term format.";
+text(full) -> "This VM has reached its limit in the scope: 4,000,000 entries, or 1 GiB of keys and metadata.";
+text(not_local) -> "The process runs on another node. Make the call on that node.";
+text(not_there) -> "No process of this VM holds the name, or the process is not a member of the group.";
+text(withdrawn) -> "The process exited, or the name was unregistered, before the registration completed.";
+text(fenced) -> "A fenced name cannot move to another process. Unregister it, then register the new process.";
+text(not_fenced) -> "The name has no fencing token, because it was not registered with mode => fenced.";
+text(nobody) -> "The singleton is not running on any node now. remora_singleton:whereis/2 waits for it.";
+text({lost, Reason}) -> ["The singleton exited during the call and may have handled the request: ", term(Reason), "."];
 
 %% ---- discovery --------------------------------------------------------------------------------------------------------
 
@@ -153,12 +176,27 @@ text(no_leader) -> "Nobody leads now. More than half of the voters must be there
 text(not_leader) -> "This node does not lead, or not surely.";
 text(is_voter) -> "The node is a voter already.";
 text(not_voter) -> "The node is not a voter.";
-text(too_many) -> "There are too many of them; cnode/doc/operations.md lists the limits.";
+text(too_many) ->
+    "A limit of the election is reached: 31 voters, 10,000 names, 10,000 campaigns of one node, or 1,024 candidates for "
+    "one name.";
 text(stale_token) -> "The token is of a former leader.";
-text(unknown_token) -> "The token is of no leader that there was.";
+text(unknown_token) -> "No leader was ever given this fencing token.";
 text(stopped) -> "The election was stopped meanwhile.";
 text(not_campaigning) -> "The process does not campaign for this name.";
 text(not_held) -> "The process does not hold the name, or not surely.";
+text({only, Alive}) -> ["Too few VMs were alive when the timeout expired: ", term(Alive), ", including this one."];
+
+%% ---- installing the program -------------------------------------------------------------------------------------------
+
+text(no_url) -> "No server is named. Give the URL of the directory with the programs, as an argument or in REMORA_PROGRAMS.";
+text(no_list) ->
+    "This is not a released package: it has no list of programs. Build one with make, and set REMORA_BIN to it.";
+text({platform, Machine}) ->
+    ["There is no program for ", Machine, ". On Linux, build one with make and set REMORA_BIN to it; elsewhere, run the VM "
+     "in a Linux container."];
+text({not_fetched, Url, Why}) -> ["Could not fetch ", Url, ": ", Why, "."];
+text({wrong_hash, Url}) -> ["The file at ", Url, " is not the program of this release: its SHA-256 differs. Nothing was changed."];
+text({not_written, Path, Why}) -> ["Could not write ", Path, ": ", file:format_error(Why), "."];
 
 %% ---- the rest ---------------------------------------------------------------------------------------------------------
 
@@ -168,19 +206,30 @@ text({no_such_atom, Text}) ->
 text({atom_budget, Max}) ->
     ["The budget of ", term(Max), " new atoms is spent. Atoms are never freed: see remora_settings:set_max_new_atoms/1."];
 text({too_long, Text}) -> ["An atom has at most 255 characters; this text has more: ", quoted(head(Text)), "..."];
+text(node_budget) -> "The budget of atoms for node names is spent. Raise it with remora_settings:set_max_node_atoms/1.";
 text(no_crypto) -> "The application crypto is not installed.";
 text(host_unknown) -> "The host in the node's name is not known.";
 text(no_epmd) -> "No epmd answers there. Start one with epmd -daemon.";
+text(epmd_failed) -> "The service on the epmd port of the node's host does not answer like an epmd.";
 text(not_registered) -> "epmd answers, but does not know such a node.";
 text(other_cluster) -> "Its cluster_id, or what it requires, is another than this node's.";
 text(unreachable) -> "Nothing listens at the node's port.";
 text(handshake_closed) -> "The node closed the handshake; most likely the cookies differ.";
 text(bad_cookie) -> "The cookies differ.";
 text(name_in_use) -> "Another node with this node's name is connected there. Give one of them another name.";
+text(wrong_name) -> "A different node answers at the node's port: its epmd is out of date, or the port is forwarded.";
+text(not_allowed) ->
+    "The other node does not allow this one (see net_kernel:allow/1 there); or, for stop_node/0, this VM got its name on "
+    "the command line and cannot give it up.";
+text(missing_flags) -> "The node is older than OTP 25. Upgrade it.";
+text(malformed) -> "The service on the node's port does not speak Erlang's distribution handshake.";
+text(leaving) -> "The companion is shutting down and makes no new connections.";
+text(connection_closed) -> "The node closed the connection, or exited.";
 text(already_started) -> "This VM is a node already.";
 text(bad_name) -> "A node name is NAME@HOST, of at most 255 characters.";
 text({name_taken, Node}) -> ["epmd knows a node ", text_of(Node), " already."];
 text({failed, Reason}) -> ["net_kernel did not start: ", term(Reason), "."];
+text({failed_to_start_child, _, Reason}) -> text(Reason);
 text({shutdown, Reason}) -> text(Reason);
 text({Reason, {child, _, _, _, _, _, _, _, _, _}}) -> text(Reason);
 text(Other) -> ["Unexpected: ", term(Other), "."].

@@ -25,7 +25,7 @@
 -module(remora_line).
 
 -export([start_link/1, stop/1, init/2]).
--export([alone/0, not_alone/1, ask/4, send/3]).
+-export([alone/0, not_alone/1, ask/4, send/3, address/1]).
 
 -define(CALLS_MAX, 4_096).          % requests of one message: with SHARED_BYTES of remora_door a third of what is taken
 -define(TAKEN_MS, 1_000).           % without an answer so long, it does not wait for one any more
@@ -87,14 +87,20 @@ ask(Line, Ref, Deadline, Request) ->
 
 %% @doc As a gen_server:call, to the door of a companion.
 -spec send(node(), From :: {pid(), Tag :: term()}, Request :: term()) -> ok | nosuspend | noconnect.
-send(Node, From, Request) -> erlang:send({remora, Node}, {'$gen_call', From, Request}, [noconnect, nosuspend]).
+send(Node, From, Request) -> erlang:send(address(Node), {'$gen_call', From, Request}, [noconnect, nosuspend]).
+
+%% @doc remora_standalone is in this VM, which may get a node name later. A send to a local name that is not registered
+%% would raise an error.
+-spec address(node()) -> {remora, node()}.
+address(nonode@nohost) -> {remora, node()};
+address(Node) -> {remora, Node}.
 
 %% ---- the process --------------------------------------------------------------------------------------------------
 
 %% @private
 -spec init(pid(), node()) -> no_return().
 init(Parent, Node) ->
-    true = erlang:monitor_node(Node, true),
+    Node =:= nonode@nohost orelse erlang:monitor_node(Node, true),
     remora_state:set_shared(false),
     proc_lib:init_ack(Parent, {ok, self()}),
     loop(#line{node = Node}).

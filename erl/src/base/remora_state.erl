@@ -1,25 +1,29 @@
 %%% @doc What every process of this VM may read without asking anybody: whether a companion runs, which one, and the
 %%% mirror's tables.
 %%%
-%%% The shape is that of pg's table: one process writes (`remora_mirror'; the row of the companion: `remora_server'),
-%%% everybody reads. Five numbers sit in one atomics array, so the common question "is it there?" costs no lookup:
+%%% The shape is that of pg's table: one process writes (`remora_store'; the row of the companion: `remora_server'),
+%%% everybody reads. A few numbers sit in one atomics array, so the common question "is it there?" costs no lookup:
 %%%
-%%%   up        1 while a companion answers, the mirror has all that it has, and the intents are replayed; 0 when not;
+%%%   running   1 from the moment that the first companion is up until remora stops; reads and writes are served
+%%%   up        1 while a companion answers, the mirror has all that it has, and the log is replayed; 0 when not;
 %%%             2 when not, and it is not yet told why
+%%%   backlog   1 while the companion has not acknowledged the whole log
 %%%   version   how far the mirror is (remora_write compares it with the version of an answer)
 %%%   shared    1 while processes share messages to the companion (remora_line)
 %%%   turn      since when one process asks alone, in ms of the system's time; 0: none does
-%%%   epoch     one more each time that a companion, or the connection to it, is a new one
+%%%   epoch     counts the connections to a companion; a version means something only within one
 %%%
-%%% The order of a start, which the races of remora_intents lean on: open/3 makes the next epoch, then the intents are
-%%% replayed, then live/0. Callers reach the companion only between live/0 and down/0. Nobody is told here: the writer
-%%% says so to others (remora_presence).
+%%% Callers reach the companion only between live/0 and down/0. Nobody is told here: the writer says so to others
+%%% (remora_presence).
 %%%
-%%% The tables belong to the supervisor: they outlive each of its children.
+%%% The tables belong to the supervisor: they outlive each of its children. All but remora_info also outlive a restart of the
+%%% supervisor (remora_keeper).
 %%% @private
 -module(remora_state).
 
--export([create/1, open/3, live/0, lost/0, down/0, was_live/0]).
+-export([create/1, kept_tables/0, create_kept_tables/1]).
+-export([is_running/0, stopped/0, has_backlog/0, set_backlog/1, is_standalone/0]).
+-export([open/3, live/0, lost/0, down/0, was_live/0]).
 -export([is_up/0, companion/0, line/0, call_timeout/0, epoch/0, version/0, set_version/1]).
 -export([shared/0, set_shared/1, take_turn/2, give_back_turn/1]).
 -export([read_service/2]).
@@ -30,55 +34,72 @@
 -define(EPOCH, 3).
 -define(SHARED, 4).
 -define(TURN, 5).
+-define(RUNNING, 6).
+-define(BACKLOG, 7).
+-define(CALL_TIMEOUT, 8).
 
 -define(DOWN, 0).
 -define(LIVE, 1).
 -define(LOST, 2).
 
--type table() :: remora_info | remora_names | remora_groups | remora_scopes | remora_nodes
-               | remora_members | remora_services | remora_intents | remora_subscriptions
-               | remora_scope_names | remora_scope_members | remora_native.
--export_type([table/0]).
-
-%% @doc Makes the tables; the caller owns them.
--spec create(CallTimeout :: timeout()) -> ok.
+%% @doc Makes the table of one start; the caller owns it.
+-spec create(CallTimeout :: pos_integer()) -> ok.
 create(CallTimeout) ->
-    Read = [public, named_table, {read_concurrency, true}],
-    remora_info = ets:new(remora_info, [set | Read]),           % rows of what is said below
-    remora_names = ets:new(remora_names, [set | Read]),         % {Name, Pid}
-    remora_groups = ets:new(remora_groups, [set | Read]),       % {{Scope, Group}, [Pid]}
-    remora_scopes = ets:new(remora_scopes, [set | Read]),       % {Scope}
-    remora_nodes = ets:new(remora_nodes, [set | Read]),         % {Node, visible | hidden}
-    remora_members = ets:new(remora_members, [set | Read]),     % {Node, Status, Incarnation, Map, LearntMs}
-    remora_services = ets:new(remora_services, [set | Read]),   % membership and election, see remora_services
-    remora_intents = ets:new(remora_intents, [ordered_set, {write_concurrency, true} | Read]), % see remora_intents
-    remora_scope_names = ets:new(remora_scope_names, [set | Read]),             % native scopes, see remora_scopes
-    remora_scope_members = ets:new(remora_scope_members, [ordered_set | Read]), %
-    remora_native = ets:new(remora_native, [set | Read]),                       %
-    %% {Topic, Ref, Pid}. No row is there twice, and a bag would compare a new one with all others of its topic.
-    remora_subscriptions = ets:new(remora_subscriptions, [duplicate_bag | Read]),
-    true = ets:insert(remora_info, {call_timeout, CallTimeout}),
-    case persistent_term:get(?MODULE, none) of
-        none -> persistent_term:put(?MODULE, atomics:new(?TURN, [{signed, false}]));
-        Numbers -> atomics:put(Numbers, ?UP, ?DOWN)
-    end.
+    remora_info = ets:new(remora_info, [set, public, named_table, {read_concurrency, true}]), % rows of what is said below
+    persistent_term:get(?MODULE, none) =:= none andalso persistent_term:put(?MODULE, atomics:new(?CALL_TIMEOUT, [{signed, false}])),
+    ok = set_flag(?RUNNING, false),
+    ok = atomics:put(numbers(), ?UP, ?DOWN),
+    atomics:put(numbers(), ?CALL_TIMEOUT, CallTimeout).
 
-%% @doc A companion answers; it is not yet for everybody. `same': it is the one that we had, and may still have what it
-%% was told.
--spec open(node(), Creation :: non_neg_integer(), Line :: pid()) -> new | same.
+-spec kept_tables() -> [atom()].
+kept_tables() -> [Table || {Table, _} <- kept()].
+
+-spec create_kept_tables(Heir :: pid()) -> ok.
+create_kept_tables(Heir) ->
+    lists:foreach(fun({Table, Type}) -> ets:new(Table, [Type, public, named_table, {read_concurrency, true}, {heir, Heir, none}]) end, kept()).
+
+kept() ->
+    [{remora_names, set},                 % {Name, Pid}
+     {remora_groups, set},                % see remora_pg_rows
+     {remora_scopes, set},                % {Scope}
+     {remora_nodes, set},                 % {Node, visible | hidden}
+     {remora_members, set},               % {Node, Status, Incarnation, Map, LearntMs}
+     {remora_services, set},              % membership and election, see remora_services
+     {remora_wanted, set},                % see remora_rows
+     {remora_scope_names, set},           % native scopes, see remora_scopes
+     {remora_scope_members, ordered_set}, %
+     {remora_native, set},                %
+     %% {Topic, Ref, Pid}. No row is there twice, and a bag would compare a new one with all others of its topic.
+     {remora_subscriptions, duplicate_bag}].
+
+%% @doc True also while the companion restarts.
+-spec is_running() -> boolean().
+is_running() -> number(?RUNNING) =:= 1.
+
+-spec stopped() -> ok.
+stopped() -> set_flag(?RUNNING, false).
+
+-spec has_backlog() -> boolean().
+has_backlog() -> number(?BACKLOG) =:= 1.
+
+-spec set_backlog(boolean()) -> ok.
+set_backlog(Any) -> set_flag(?BACKLOG, Any).
+
+-spec is_standalone() -> boolean().
+is_standalone() -> info(companion, undefined) =:= nonode@nohost.
+
+%% @doc A companion answers; it is not yet for everybody.
+-spec open(node(), Creation :: non_neg_integer(), Line :: pid()) -> ok.
 open(Node, Creation, Line) ->
-    Same = info(incarnation, none) =:= {Node, Creation},
     true = ets:insert(remora_info, [{companion, Node, Line}, {incarnation, {Node, Creation}}]),
-    ok = atomics:add(numbers(), ?EPOCH, 1),
-    case Same of
-        true -> same;
-        false -> new
-    end.
+    ok = set_version(0),
+    atomics:add(numbers(), ?EPOCH, 1).
 
 %% @doc From here on callers reach it, and reads are answered. False: it was so already.
 -spec live() -> boolean().
 live() ->
     true = ets:insert(remora_info, {was_live, true}),
+    ok = set_flag(?RUNNING, true),
     atomics:exchange(numbers(), ?UP, ?LIVE) =/= ?LIVE.
 
 %% @doc Has one ever been, since the supervisor was started?
@@ -109,7 +130,7 @@ is_up() ->
 %% @doc What Read finds in the tables of a service, while that runs.
 -spec read_service(membership | election, fun(() -> Answer)) -> Answer | {error, not_started | not_running}.
 read_service(Service, Read) ->
-    try {is_up(), ets:member(remora_services, Service)} of
+    try {is_running(), ets:member(remora_services, Service)} of
         {true, true} -> Read();
         {true, false} -> {error, not_started};
         {false, _} -> {error, not_running}
@@ -134,7 +155,11 @@ line() ->
     end.
 
 -spec call_timeout() -> timeout().
-call_timeout() -> info(call_timeout, 5_000).
+call_timeout() ->
+    case number(?CALL_TIMEOUT) of
+        0 -> 5_000; % remora was never started.
+        Ms -> Ms
+    end.
 
 -spec epoch() -> non_neg_integer().
 epoch() -> number(?EPOCH).
@@ -149,8 +174,10 @@ set_version(Version) -> atomics:put(numbers(), ?VERSION, Version).
 shared() -> atomics:get(numbers(), ?SHARED) =:= 1.
 
 -spec set_shared(boolean()) -> ok.
-set_shared(true) -> atomics:put(numbers(), ?SHARED, 1);
-set_shared(false) -> atomics:put(numbers(), ?SHARED, 0).
+set_shared(Shared) -> set_flag(?SHARED, Shared).
+
+set_flag(Which, true) -> atomics:put(numbers(), Which, 1);
+set_flag(Which, false) -> atomics:put(numbers(), Which, 0).
 
 %% @doc False: another process has it, for less than MaxMs.
 -spec take_turn(Now :: pos_integer(), MaxMs :: pos_integer()) -> boolean().

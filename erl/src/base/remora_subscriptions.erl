@@ -1,15 +1,15 @@
 %%% @doc Which process listens to what. A message is `{Tag, Ref, Event}': Tag says which module describes the event,
 %%% Ref is of the subscription.
 %%%
-%%% Subscriptions are rows of a table, so they outlive companions. The process remora_intents writes them, and takes out
+%%% Subscriptions are rows of a table, so they outlive companions. The process remora_subscribers writes them, and takes out
 %%% those of processes that have ended; whatever has news reads them.
 %%% @private
 -module(remora_subscriptions).
 
 -export([subscribe/2, unsubscribe/1]).
 -export([is_none/0, is_any/1, features/0, tell/3, tell_of_key/4, event/1]).
-%% remora_intents
--export([to_row/1, of_row/1]).
+%% remora_subscribers
+-export([to_row/1]).
 
 -export_type([topic/0]).
 
@@ -36,9 +36,9 @@ flush(Ref) ->
     after 0 -> ok
     end.
 
-%% remora_intents ends only with the whole of remora, and asks nobody. Who did not wait would be told of what it cannot end.
+%% There is no timeout: a caller that gave up would stay subscribed, without a reference to unsubscribe with.
 call(Request) ->
-    try gen_server:call(remora_intents, Request, infinity)
+    try gen_server:call(remora_subscribers, Request, infinity)
     catch exit:{_, {gen_server, call, _}} -> {error, not_running}
     end.
 
@@ -76,10 +76,6 @@ begins_with(Key, Prefix) ->
 -spec to_row(subscription()) -> tuple().
 to_row({{native, Scope, {prefix, Prefix}}, Ref, Pid}) -> {{native, Scope, prefix}, Ref, Pid, Prefix};
 to_row(Subscription) -> Subscription.
-
--spec of_row(tuple()) -> subscription().
-of_row({{native, Scope, prefix}, Ref, Pid, Prefix}) -> {{native, Scope, {prefix, Prefix}}, Ref, Pid};
-of_row(Row) -> Row.
 
 %% @doc One of those that remora_events describes.
 -spec event(remora_events:event()) -> ok.

@@ -28,7 +28,7 @@ start_link() -> gen_server:start_link({local, ?MODULE}, ?MODULE, [], []).
 %% @doc A companion answers. It is told before anything is asked of it: it dials nobody until somebody here can say whose a
 %% challenge is, and names that are told again need the nodes that it dials.
 -spec greet(node()) -> ok.
-greet(Companion) -> gen_server:cast(?MODULE, {greet, Companion}).
+greet(Companion) -> gen_server:call(?MODULE, {greet, Companion}, infinity).
 
 -spec init([]) -> {ok, #state{}}.
 init([]) ->
@@ -37,10 +37,10 @@ init([]) ->
     {ok, #state{}}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}}.
+handle_call({greet, Companion}, _From, _State) -> {reply, ok, say(#state{companion = Companion})};
 handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
 
 -spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
-handle_cast({greet, Companion}, _State) -> {noreply, say(#state{companion = Companion})};
 handle_cast(_Other, State) -> {noreply, State}.
 
 %% The next one is as long after this one as it is, however long that took: it is a sign of life, no clock.

@@ -27,7 +27,7 @@ main(Arguments) ->
     case install(Url, Priv) of
         {ok, Path} -> io:format("~ts is remora ~ts~n", [Path, remora_binary:wanted()]);
         {error, Problem} ->
-            io:format(standard_error, "remora: ~ts~n", [text(Problem)]),
+            io:format(standard_error, "remora: ~ts~n", [remora_error:format(Problem)]),
             erlang:halt(1)
     end.
 
@@ -138,14 +138,3 @@ first_error([Step | Steps]) ->
         ok -> first_error(Steps);
         Error -> Error
     end.
-
-text(no_url) ->
-    "no server is named; say where the programs are: the URL of their folder, as an argument or in REMORA_PROGRAMS";
-text(no_list) ->
-    "this is no released package: it has no list of programs. Build one with make, and set REMORA_BIN to it";
-text({platform, Machine}) ->
-    ["there is no program for ", Machine, ". On Linux, build one with make and set REMORA_BIN to it; elsewhere, run the VM in a "
-     "Linux container"];
-text({not_fetched, Url, Why}) -> ["could not fetch ", Url, ": ", Why];
-text({wrong_hash, Url}) -> ["what is at ", Url, " is not the program of this release: its SHA-256 is another. Nothing was changed"];
-text({not_written, Path, Why}) -> ["could not write ", Path, ": ", file:format_error(Why)].

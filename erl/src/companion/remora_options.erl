@@ -1,6 +1,8 @@
 %%% @doc The options of a start, checked, with what is left out filled in; and the command line that comes of them.
 %%%
 %%% <ul>
+%%% <li>`allow_standalone': with `true', a VM without a node name runs remora as a cluster of one and starts no program.
+%%%     Otherwise its start fails with `not_distributed'. It has no effect on a named VM.</li>
 %%% <li>`companion': the node name of the companion, `<<"name@host">>' or an atom. Left out: that of this VM with
 %%%     `_remora' after the name, so `app@h' has `app_remora@h'. One atom is made of it.</li>
 %%% <li>`binary': `search', `{at, Path}' (see {@link remora_binary}) or `{managed_elsewhere, Node}': a companion that
@@ -36,7 +38,8 @@
 -define(TLS, ["inet_tls", "inet6_tls"]).
 
 -type level() :: debug | info | notice | warning | error.
--type given() :: #{companion => binary() | node(),
+-type given() :: #{allow_standalone => boolean(),
+                   companion => binary() | node(),
                    binary => remora_binary:where() | {managed_elsewhere, binary() | node()},
                    cookie_file => file:name_all(),
                    visibility => visible | hidden,
@@ -57,8 +60,9 @@
                    membership => remora_membership:options(),
                    election => remora_election:options()}.
 %% All of them but cluster_id, cookie_file, config, metrics, metrics_token_file, discovery, membership and election are there.
--type options() :: #{companion := node(),
-                     binary := remora_binary:where() | {managed_elsewhere, node()},
+-type options() :: #{allow_standalone => boolean(),
+                     companion := node(),
+                     binary := remora_binary:where() | {managed_elsewhere, node()} | {standalone, Unused :: [atom()]},
                      cookie_file => file:name_all(),
                      visibility := visible | hidden,
                      cluster_id => unicode:chardata(),
@@ -89,12 +93,19 @@ seal(Given) -> Given.
 check(Given) when is_map(Given) ->
     Distribution = distribution(Given),
     case {has_name(), maps:fold(fun check/3, [], maps:without([discovery, membership, election], Given))} of
-        {false, _} -> {error, not_distributed};
+        {_, [{Key, Value} | _]} -> {error, {option, Key, Value}};
+        {false, []} when map_get(allow_standalone, Given) ->
+            standalone(with_services([membership, election], maps:merge(defaults(), Given)), Given);
+        {false, []} -> {error, not_distributed};
         {true, []} when Distribution =/= ok -> Distribution;
-        {true, []} -> with_services([membership, election], maps:merge(defaults(), Given));
-        {true, [{Key, Value} | _]} -> {error, {option, Key, Value}}
+        {true, []} -> with_services([membership, election], maps:merge(defaults(), Given))
     end;
 check(Other) -> {error, {option, options, Other}}.
+
+standalone({ok, Options}, Given) ->
+    Unused = [Key || Key <- [discovery, metrics, config, args], is_map_key(Key, Given)],
+    {ok, (maps:remove(discovery, Options))#{companion => nonode@nohost, binary := {standalone, Unused}}};
+standalone(Error, _Given) -> Error.
 
 %% With `-sname undefined' a VM is distributed, and has no name before it has met another node.
 has_name() -> is_alive() andalso node() =/= nonode@nohost.
@@ -153,6 +164,7 @@ check(Key, Value, Wrong) ->
         false -> [{Key, Value} | Wrong]
     end.
 
+is_right(allow_standalone, Allow) -> is_boolean(Allow);
 is_right(companion, Name) -> is_node_name(Name);
 is_right(binary, search) -> true;
 is_right(binary, {at, Path}) -> is_path(Path);

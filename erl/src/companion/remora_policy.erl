@@ -25,14 +25,13 @@ kill_both(_Name, First, Second) ->
     exit(Second, kill),
     none.
 
-%% @doc The list is known where the name was registered: to the intents of this VM. Without it, and among nodes that are
+%% @doc The list is known where the name was registered: to this VM. Without it, and among nodes that are
 %% not in it, the lower pid stays.
 -spec node_priority(term(), pid(), pid()) -> pid().
 node_priority(Name, First, Second) ->
-    Nodes = try remora_intents:find_name(Name) of
-                {ok, _Pid, {node_priority, List}} -> List;
+    Nodes = case remora_rows:wanted({global, Name}) of
+                {ok, {_Pid, {node_priority, List}, _}} -> List;
                 _ -> []
-            catch error:badarg -> [] % the application does not run (any more)
             end,
     case {rank(node(First), Nodes), rank(node(Second), Nodes)} of
         {A, B} when A < B -> kept(Name, First, Second);

@@ -6,17 +6,19 @@
 %%%
 %%% One companion belongs to one VM, as epmd and net_kernel do; a second start is `{error, {already_started, Pid}}'.
 %%%
-%%%   remora_runner      runs what processes of other VMs call here together
-%%%   remora_intents     what this VM wants of its companion, and who listens
-%%%   remora_port        the program; none when it is managed elsewhere
-%%%   remora_mirror      the copy that reads are answered from
+%%%   remora_local_sup   what needs no companion: remora_store, which writes the tables; remora_subscribers; and
+%%%                      remora_runner, which runs what processes of other VMs call here together
+%%%   remora_port        the program; none when it is managed elsewhere, and remora_standalone on a VM without a name
 %%%   remora_beat        says to the companion who this VM is, and that it does not hang
-%%%   remora_server      the connection, replay
+%%%   remora_server      the connection
 %%%   remora_discovery   finding and connecting other nodes (remora_discovery_front)
 %%%   remora_fences      stands for names of native scopes that are won by an election
 %%%
-%%% rest_for_one: a new program has a new stream and is told everything again; a crash of the mirror or the connection
-%%% leaves the program running. All tables belong to the supervisor.
+%%% rest_for_one: a new program has a new stream and is told everything again; a crash of the store or the connection
+%%% leaves the program running.
+%%%
+%%% What this VM's processes hold survives every restart, also that of this supervisor with the same options within ten
+%%% seconds. {@link stop/0} ends all of it.
 -module(remora_sup).
 -behaviour(supervisor).
 
@@ -34,26 +36,31 @@
                      | {companion, {not_started, term()}}
                      | {companion, {timeout, Ms :: pos_integer()}}
                      | {companion, {tls, node(), binary()}}
-                     | {companion, {cookie_mismatch | unreachable | no_door | not_owner, node()}}
+                     | {companion, {cookie_mismatch | unreachable | no_door | not_owner | too_old, node()}}
                      | {companion, {protocol, Found :: term(), Wanted :: pos_integer()}}
                      | {companion, {lost, node(), term()}}
                      | {already_started, pid()}.
 
 -define(STOP_MS, 20_000).
+-define(RELEASE_MS, 2_000).
 
 %% @doc Returns when the companion answers and reads are answered. The error is for {@link remora_error:format/1}; it
 %% is no exit, also for a caller that does not trap exits.
 -spec start_link(remora_options:given()) -> {ok, pid()} | {error, start_error()}.
 start_link(Given) ->
     case remora_options:check(Given) of
-        {ok, Options} -> start_checked(Options);
+        {ok, Options} -> start_checked(Given, Options);
         {error, _} = Error -> Error
     end.
 
 %% The children are added one by one: a supervisor whose start fails would end its caller.
-start_checked(Options) ->
-    case supervisor:start_link({local, ?MODULE}, ?MODULE, Options) of
-        {ok, Sup} -> start_children(Sup, children(Options));
+start_checked(Given, Options) ->
+    IsRestart = remora_keeper:has_tables(),
+    case supervisor:start_link({local, ?MODULE}, ?MODULE, {remora_options:seal(Given), Options}) of
+        {ok, Sup} ->
+            Started = start_children(Sup, children(Options)),
+            _ = Started =:= {ok, Sup} orelse IsRestart orelse remora_keeper:finish(),
+            Started;
         {error, {already_started, _}} = Error -> Error
     end.
 
@@ -97,31 +104,42 @@ end_sup(Sup) ->
 child_spec(Options) ->
     #{id => remora, start => {?MODULE, start_link, [remora_options:seal(Options)]}, type => supervisor, shutdown => infinity}.
 
-%% @doc For one that was started by start_link/1 alone: the companion leaves in order, and then this returns. A child of
-%% a supervisor is ended there.
+%% @doc Ends all that this VM's processes hold, and the companion leaves gracefully. It is for a supervisor that was
+%% started by start_link/1 alone; the child of another supervisor is stopped there.
 -spec stop() -> ok | {error, not_running}.
 stop() ->
     case whereis(?MODULE) of
-        undefined -> {error, not_running};
-        Sup -> remora_presence:down(stopped), end_sup(Sup), ok
+        undefined -> ok = remora_keeper:finish(), {error, not_running};
+        Sup ->
+            _ = remora_state:is_up() andalso release(remora_time:deadline(?RELEASE_MS)),
+            remora_presence:down(stopped),
+            end_sup(Sup),
+            remora_keeper:finish()
     end.
 
+%% Memberships of pg groups end with this supervisor. The services of a companion that is managed elsewhere go on.
+release(Deadline) ->
+    Held = [Id || {Id, _} <- remora_rows:wanted(), lists:member(element(1, Id), [global, campaign, scope])],
+    remora_store:write_all([{unwant, Id} || Id <- Held], fun() -> remora_time:left(Deadline) end).
+
 %% @private
--spec init(remora_options:options()) -> {ok, {supervisor:sup_flags(), []}}.
-init(#{restart_intensity := {Restarts, Seconds}, call_timeout := CallTimeout, pg_scopes := Scopes} = Options) ->
+-spec init({remora_options:given(), remora_options:options()}) -> {ok, {supervisor:sup_flags(), []}}.
+init({Given, #{restart_intensity := {Restarts, Seconds}, call_timeout := CallTimeout, pg_scopes := Scopes} = Options}) ->
     ok = remora_state:create(CallTimeout),
-    lists:foreach(fun remora_intents:put_scope/1, Scopes),
-    lists:foreach(fun(Service) -> remora_intents:start_with(Service, Options) end, [membership, election]),
+    Wanted = [{{pg_scope, Scope}, []} || Scope <- Scopes]
+        ++ [{{service, Service}, Value} || {Service, Value} <- maps:to_list(maps:with([membership, election], Options))],
+    _ = [remora_rows:store({set, Id, Value}) || remora_keeper:take_tables(Given) =:= new, {Id, Value} <- Wanted],
     ok = remora_farewell:install(maps:get(drain_timeout, Options)),
     maps:get(max_new_atoms, Options) > 0 andalso remora_settings:set_atom_budget(maps:get(max_new_atoms, Options)),
     {ok, {#{strategy => rest_for_one, intensity => Restarts, period => Seconds}, []}}.
 
-children(Options) ->
-    [#{id => remora_runner, start => {remora_runner, start_link, []}},
-     #{id => remora_intents, start => {remora_intents, start_link, []}},
-     #{id => remora_port, start => {remora_port, start_link, [Options]}, shutdown => 10_000},
-     #{id => remora_mirror, start => {remora_mirror, start_link, []}},
-     #{id => remora_scopes, start => {remora_scopes, start_link, []}},
+children(#{restart_intensity := Intensity} = Options) ->
+    Companion = case Options of
+                    #{binary := {standalone, _}} -> remora_standalone;
+                    #{} -> remora_port
+                end,
+    [#{id => remora_local_sup, start => {remora_local_sup, start_link, [Intensity]}, type => supervisor},
+     #{id => Companion, start => {Companion, start_link, [Options]}, shutdown => 10_000},
      #{id => remora_beat, start => {remora_beat, start_link, []}},
      #{id => remora_server, start => {remora_server, start_link, [Options]}},
      #{id => remora_discovery, start => {remora_discovery_front, start_link, [Options]}},

@@ -11,13 +11,23 @@
 -spec run(remora_discovery:options(), timeout() | default) -> remora_discovery:result() | {error, term()}.
 run(Given, Within) ->
     case remora_discovery_options:check(remora_discovery_options:seal(Given)) of
-        {ok, Checked} -> round(Checked, remora_time:deadline(within(Within, Checked)));
+        {ok, Checked} -> validated_round(Checked, remora_time:deadline(within(Within, Checked)));
         {error, _} = Error -> Error
     end.
 
 %% A round asks and dials; the companion keeps to both limits.
 within(default, #{ask_timeout := Ask, dial_timeout := Dial}) -> Ask + Dial + remora_state:call_timeout();
 within(Within, _) -> Within.
+
+%% A round with custom functions may never reach the companion. If one runs, an empty round has it validate the options
+%% that this VM does not check.
+validated_round(#{functions := Functions, options := Options} = Checked, Deadline) ->
+    Others = maps:without([sources, dial_limit, dial_timeout, ask_timeout], Options),
+    case map_size(Functions) > 0 andalso Others =/= #{} andalso Others =/= #{side => app}
+         andalso remora_door:call(remora_door:discover_once(Others), min(remora_state:call_timeout(), remora_time:left(Deadline))) of
+        {ok, {error, {option, Key, Text}}} -> {error, remora_discovery_options:problem(Key, Text)};
+        _ -> round(Checked, Deadline)
+    end.
 
 round(#{functions := Functions} = Checked, Deadline) when map_size(Functions) =:= 0 -> by_companion(Checked, Deadline);
 round(#{functions := #{discover := Discover} = Functions, options := #{sources := Sources}} = Checked, Deadline) ->
@@ -35,14 +45,14 @@ round(#{functions := #{discover := Discover} = Functions, options := #{sources :
 failed(Text) -> {<<"custom">>, by_app, Text}.
 
 beside(Failure, {error, {discovery_failed, Failures}}) -> {error, {discovery_failed, [Failure | Failures]}};
-beside(_, {error, Reason}) when is_atom(Reason) -> {error, Reason}; % no round was made
+beside(_, {error, Reason}) when is_atom(Reason); element(1, Reason) =:= discovery_option -> {error, Reason}; % no round was made
 beside(Failure, _) -> {error, {discovery_failed, [Failure]}}.
 
 by_companion(Checked, Deadline) ->
     Request = remora_door:discover_once(remora_discovery_options:request(Checked)),
     Ask = fun() -> remora_door:call(Request, remora_time:left(Deadline)) end,
     case remora_discovery_front:stand_in(Checked, Ask) of
-        {ok, {error, {option, Key, Text}}} -> {error, {discovery_option, Key, Text}};
+        {ok, {error, {option, Key, Text}}} -> {error, remora_discovery_options:problem(Key, Text)};
         {ok, Answer} -> remora_discovery_result:tidy(Answer);
         {error, _} = Error -> Error
     end.

@@ -1,15 +1,15 @@
-%%% @doc What discovery may be given, checked, and as the companion's door wants it. {@link remora_discovery} says what
-%%% each option means.
+%%% @doc Converts the options of discovery to the terms that the companion reads. {@link remora_discovery} says what each
+%%% option means.
 %%%
-%%% What has the wrong shape is refused here, before anything runs, with the list of what is right; what only the
-%%% companion can judge (is this an address of a group? a name that can be asked for?) it refuses in the same form.
+%%% The companion validates names, ranges and sources; problem/2 turns its answer into the error that callers see. This
+%%% module refuses only what it cannot convert, and checks what this VM uses itself: secrets, functions and three limits.
 %%%
 %%% Secrets are sealed as soon as they are given: kept in a fun, which prints as one, so that no crash report, no
 %%% supervisor's report and no error has them. They are opened where the request to the companion is made.
 %%% @private
 -module(remora_discovery_options).
 
--export([seal/1, check/1, request/1, without_functions/1, listed/1]).
+-export([seal/1, check/1, request/1, problem/2, without_functions/1, listed/1]).
 
 -export_type([given/0, source/0, functions/0, checked/0, problem/0, secret/0]).
 
@@ -55,12 +55,11 @@
                      ask_timeout := pos_integer()}.
 -type problem() :: {discovery_option, Key :: term(), Text :: binary()}.
 
-%% What the companion takes where nothing is said (cnode/discovery/types.hpp); the front keeps to the same.
+%% This VM limits its own connection attempts and calls of custom functions, also in a round without a companion.
 -define(DIAL_LIMIT, 64).
 -define(DIAL_TIMEOUT_MS, 7_000).
 -define(ASK_TIMEOUT_MS, 5_000).
 
--define(SOURCES_MAX, 16).
 -define(NODE_MAX, 255). % characters of an atom
 -define(SHOWN_DEPTH, 12).
 
@@ -137,62 +136,43 @@ functions(#{sources := Sources}) ->
     end;
 functions(_) -> #{}.
 
-option(sources, Sources) when is_list(Sources), length(Sources) =< ?SOURCES_MAX ->
-    [source(Source) || Source <- Sources];
-option(sources, Sources) when is_list(Sources) ->
-    wrong(sources, ["there are ", integer_to_list(length(Sources)), ", and at most ", integer_to_list(?SOURCES_MAX),
-                    " can be combined"]);
+option(Key, _) when not is_atom(Key) -> wrong(Key, "the name of an option is an atom");
+option(sources, Sources) when length(Sources) >= 0 -> [source(Source) || Source <- Sources];
 option(sources, _) -> wrong(sources, "it is not a list of sources");
-option(side, Side) when Side =:= app; Side =:= companion; Side =:= both -> Side;
-option(side, Other) -> not_right(side, Other, "app, companion or both");
-option(allow, Patterns) when is_list(Patterns) ->
-    [text(allow, Pattern, "a list of patterns of node names, as <<\"app@10.0.0.*\">>") || Pattern <- Patterns];
-option(allow, Other) -> not_right(allow, Other, "a list of patterns of node names");
-option(keep_missing_nodes, Keep) when is_boolean(Keep) -> Keep;
-option(keep_missing_nodes, Other) -> not_right(keep_missing_nodes, Other, "true or false");
-option(poll_jitter, Part) when is_number(Part), Part >= 0, Part =< 0.9 -> float(Part);
-option(poll_jitter, Other) -> not_right(poll_jitter, Other, "a part of the poll interval, from 0.0 to 0.9");
-option(dns_servers, Servers) when is_list(Servers) ->
-    [text(dns_servers, Server, "a list of IP addresses, each with :PORT behind it or not") || Server <- Servers];
-option(poll_interval, Ms) when is_integer(Ms), Ms >= 0 -> Ms;
-option(poll_interval, Other) -> not_right(poll_interval, Other, "milliseconds, or 0 for no rounds but those asked for");
-option(Key, Value) when Key =:= dial_timeout; Key =:= backoff_min; Key =:= backoff_max; Key =:= ask_timeout ->
-    positive(Key, Value, "milliseconds, 1 or more");
-option(Key, Value) when Key =:= grace; Key =:= dial_limit -> positive(Key, Value, "a number, 1 or more");
-option(Key, _) ->
-    wrong(Key, "there is no such option; there are sources, side, allow, poll_interval, poll_jitter, grace, keep_missing_nodes, "
-          "dial_limit, dial_timeout, backoff_min, backoff_max, ask_timeout and dns_servers").
+option(allow, Patterns) when length(Patterns) >= 0 -> [text(allow, P, "a list of patterns of node names") || P <- Patterns];
+option(dns_servers, Servers) when length(Servers) >= 0 -> [text(dns_servers, S, "a list of IP addresses") || S <- Servers];
+option(poll_jitter, Part) when is_float(Part) -> Part;
+option(dial_limit, Count) -> positive(dial_limit, Count, "a number, 1 or more");
+option(Key, Ms) when Key =:= dial_timeout; Key =:= ask_timeout -> positive(Key, Ms, "milliseconds, 1 or more");
+option(Key, Value) -> plain(Key, Value).
 
 positive(_, Value, _) when is_integer(Value), Value > 0 -> Value;
-positive(Key, Value, Right) -> not_right(Key, Value, Right).
+positive(Key, Value, Right) -> wrong(Key, ["it is ", shown(Value), ", and should be ", Right]).
+
+plain(Key, Value) when is_float(Value) -> wrong(Key, "it must be a whole number"); % The companion would accept 1.5 ms.
+plain(_, Value) when is_integer(Value); is_atom(Value) -> Value;
+plain(_, _) -> not_an_atom. % The companion refuses this too, and the value, which may be a secret, stays out of reports.
 
 %% ---- sources --------------------------------------------------------------------------------------------------------
 
-source(local_epmd) -> local_epmd;
-source({nodes, Nodes}) when is_list(Nodes) -> {nodes, [node_name(nodes, Node) || Node <- Nodes]};
-source({epmd, Hosts}) when is_list(Hosts) -> {epmd, [text(epmd, Host, "a list of hosts") || Host <- Hosts]};
-source({dns, Basename, Hostname}) -> {dns, basename(dns, Basename), text(dns, Hostname, "{dns, Basename, Hostname}")};
-source({dns_srv, Basename, Service}) ->
-    {dns_srv, basename(dns_srv, Basename), text(dns_srv, Service, "{dns_srv, Basename, Service}")};
-source({hosts_file, Path}) -> {hosts_file, path(hosts_file, Path)};
-source({file, Path}) -> {file, path(file, Path)};
-source({kubernetes, Map}) when is_map(Map) -> {kubernetes, fields(kubernetes, [namespace], Map)};
-source({kubernetes_dns, Map}) when is_map(Map) -> {kubernetes_dns, fields(kubernetes_dns, [namespace, service], Map)};
-source({multicast, Map}) when is_map(Map) -> {multicast, fields(multicast, [group, port, secret], Map)};
+source({nodes, Nodes}) when length(Nodes) >= 0 -> {nodes, [node_text(Node) || Node <- Nodes]};
+source({epmd, Hosts}) when length(Hosts) >= 0 -> {epmd, [text(epmd, Host, "a list of hosts") || Host <- Hosts]};
+source({Kind, Basename, Name}) when Kind =:= dns; Kind =:= dns_srv ->
+    {Kind, basename(Kind, Basename), text(Kind, Name, ["{", shown(Kind), ", Basename, Hostname}"])};
+source({Kind, Path}) when Kind =:= file; Kind =:= hosts_file -> {Kind, text(Kind, Path, "a path")};
+source({Kind, #{} = Map}) when Kind =:= kubernetes; Kind =:= kubernetes_dns -> {Kind, fields(Kind, maps:merge(#{basename => ""}, Map))};
+source({multicast, #{secret := _} = Map}) -> {multicast, fields(multicast, Map)};
+source({multicast, #{}}) -> wrong(multicast, "secret is missing");
 source({custom, Discover}) when is_function(Discover, 0) -> {custom, #{discover => Discover}};
 source({custom, #{discover := _} = Functions}) ->
     _ = maps:map(fun(Key, Function) -> is_custom(Key, Function) orelse wrong_function(Key) end, Functions),
     {custom, Functions};
-source(Source) ->
-    wrong(sources, ["found ", kind(Source), " that is not a valid source; there are local_epmd, {nodes, [Node]}, {epmd, [Host]}, "
-                    "{dns, Basename, Hostname}, {dns_srv, Basename, Service}, {kubernetes, #{namespace := ..}}, "
-                    "{kubernetes_dns, #{namespace := .., service := ..}}, {multicast, #{group := .., port := .., "
-                    "secret := ..}}, {hosts_file, Path}, {file, Path} and {custom, Function}"]).
-
-%% Not all of it: it may have a secret.
-kind(Source) when is_tuple(Source), is_atom(element(1, Source)) -> ["{", shown(element(1, Source)), ", ..}"];
-kind(Source) when is_atom(Source) -> shown(Source);
-kind(_) -> "something".
+source(Source) when Source =:= custom; element(1, Source) =:= custom ->
+    wrong(sources, "a custom source is {custom, Fun} or {custom, #{discover := Fun}}, where Fun takes no arguments");
+source(Source) when is_atom(Source) -> Source;
+%% The companion refuses the rest and lists the valid forms. It gets only the tag, because the source may hold a secret.
+source(Source) when is_atom(element(1, Source)) -> {element(1, Source)};
+source(_) -> {}.
 
 is_custom(discover, Function) -> is_function(Function, 0);
 is_custom(list, Function) -> is_function(Function, 0);
@@ -204,19 +184,8 @@ is_custom(_, _) -> false.
 wrong_function(Key) ->
     wrong(custom, [shown(Key), " is none of its functions; they are discover/0, connect/1, disconnect/1 and list/0"]).
 
-fields(Kind, Needed, Map) ->
-    case [Key || Key <- Needed, not is_map_key(Key, Map)] of
-        [] -> with_basename(Kind, maps:map(fun(Key, Value) -> field(Kind, Key, Value) end, Map));
-        [Missing | _] -> wrong(Kind, [shown(Missing), " is missing"])
-    end.
+fields(Kind, Map) -> maps:map(fun(Key, Value) -> field(Kind, Key, Value) end, Map).
 
-with_basename(multicast, Map) -> Map;
-with_basename(_, Map) -> Map#{basename => maps:get(basename, Map, own_basename())}.
-
-field(multicast, port, Port) when is_integer(Port), Port > 0, Port < 65536 -> Port;
-field(multicast, port, Other) -> not_right(multicast, Other, "port => 1 to 65535");
-field(multicast, ttl, Hops) when is_integer(Hops), Hops > 0 -> Hops;
-field(multicast, ttl, Other) -> not_right(multicast, Other, "ttl => 1 to 255");
 field(multicast, secret, Secret) when is_binary(Secret); is_list(Secret) ->
     field(multicast, secret, fun() -> Secret end);
 field(multicast, secret, Secret) ->
@@ -226,27 +195,16 @@ field(multicast, secret, Secret) ->
             wrong(multicast, ["there is no secret in what was given", where(Secret), "; a secret is text, a function that "
                               "gives it, {file, Path} or {env, Name}"])
     end;
-field(kubernetes, addressing, How) when How =:= ip; How =:= pod; How =:= hostname -> How;
-field(kubernetes, addressing, Other) -> not_right(kubernetes, Other, "addressing => ip, pod or hostname");
-field(kubernetes, Key, Whether) when is_boolean(Whether), Key =:= not_ready orelse Key =:= slices orelse Key =:= pods -> Whether;
-field(kubernetes, not_ready, Other) -> not_right(kubernetes, Other, "not_ready => true or false");
-field(kubernetes, slices, Other) -> not_right(kubernetes, Other, "slices => true or false");
-field(kubernetes, pods, Other) -> not_right(kubernetes, Other, "pods => true or false");
-field(kubernetes, Key, Path) when Key =:= token_file; Key =:= ca_file -> path(kubernetes, Path);
-field(Kind, basename, Text) when Kind =/= multicast -> basename(Kind, Text);
-field(Kind, Key, Text) ->
-    case lists:member(Key, text_fields(Kind)) of
-        true -> text(Kind, Text, [shown(Key), " => Text"]);
-        false -> wrong(Kind, ["it has no ", shown(Key), "; see the type source() of remora_discovery"])
+field(Kind, basename, Text) -> basename(Kind, Text);
+field(Kind, Key, Value) ->
+    case lists:member(Key, [namespace, selector, service, domain, server, token_file, ca_file, group, interface]) of
+        true -> text(Kind, Value, [shown(Key), " => Text"]);
+        false -> plain(Kind, Value)
     end.
 
 where({file, Path}) -> [", the file ", shown(Path)];
 where({env, Name}) -> [", the environment variable ", shown(Name)];
 where(_) -> "".
-
-text_fields(kubernetes) -> [namespace, selector, service, domain, server];
-text_fields(kubernetes_dns) -> [namespace, service, domain];
-text_fields(multicast) -> [group, interface].
 
 %% Empty: that of this VM.
 basename(Kind, Given) ->
@@ -258,40 +216,17 @@ basename(Kind, Given) ->
 
 own_basename() -> hd(binary:split(atom_to_binary(node()), <<"@">>)).
 
-path(Kind, Given) -> text(Kind, Given, "a path").
-
+%% The companion would read empty text as an option that was left out.
 text(Kind, Given, Right) ->
     case remora_text:chars(Given) of
         {ok, <<_, _/binary>> = Text} -> Text;
-        _ -> wrong(Kind, ["it is ", Right])
+        _ -> wrong(Kind, ["it must be ", Right, ", and text must not be empty"])
     end.
 
-node_name(Kind, Node) ->
-    case as_node(Node) of
-        {ok, Text} -> Text;
-        error -> wrong(Kind, ["found ", shown(Node), ", which is no NAME@HOST of at most ", integer_to_list(?NODE_MAX),
-                              " characters"])
-    end.
+node_text(Node) when is_atom(Node) -> atom_to_binary(Node);
+node_text(Node) -> text(nodes, Node, "a list of NAME@HOST").
 
-as_node(Node) when is_atom(Node) -> as_node(atom_to_binary(Node));
-as_node(Node) ->
-    case remora_text:chars(Node) of
-        {ok, Text} ->
-            case binary:split(Text, <<"@">>, [global]) of
-                [<<_, _/binary>>, <<_, _/binary>>] when byte_size(Text) =< 4 * ?NODE_MAX ->
-                    case string:length(Text) =< ?NODE_MAX of
-                        true -> {ok, Text};
-                        false -> error
-                    end;
-                _ -> error
-            end;
-        error -> error
-    end.
-
--spec not_right(atom(), term(), unicode:chardata()) -> no_return().
-not_right(Key, Value, Right) -> wrong(Key, ["it is ", shown(Value), ", and should be ", Right]).
-
--spec wrong(atom(), unicode:chardata()) -> no_return().
+-spec wrong(term(), unicode:chardata()) -> no_return().
 wrong(Key, Text) -> throw({?MODULE, Key, Text}).
 
 shown(Term) -> io_lib:format("~0tP", [Term, ?SHOWN_DEPTH]).
@@ -313,26 +248,41 @@ request_source({kubernetes, Map}) ->
                           end, Map)};
 request_source(Source) -> Source.
 
+%% @doc The companion's refusal of an option. It reports every wrong source under `sources' and starts the text with the
+%% kind of the source, which callers get as the key.
+-spec problem(term(), binary()) -> problem().
+problem(sources, Text) ->
+    case re:run(Text, "^([a-z_-]+)(?:: | needs a )", [{capture, all_but_first, binary}]) of
+        {match, [<<"srv">>]} -> {discovery_option, dns_srv, Text};
+        {match, [Kind]} -> {discovery_option, binary_to_atom(binary:replace(Kind, <<"-">>, <<"_">>)), Text};
+        nomatch -> {discovery_option, sources, Text}
+    end;
+problem(Key, Text) -> {discovery_option, Key, Text}.
+
 %% @doc Without the custom source: what the companion can do alone.
 -spec without_functions(checked()) -> checked().
 without_functions(#{options := #{sources := Sources} = Options} = Checked) ->
-    Checked#{options := Options#{sources := [S || S <- Sources, element(1, tuple(S)) =/= custom]}, functions := #{}};
+    Checked#{options := Options#{sources := lists:keydelete(custom, 1, Sources)}, functions := #{}};
 without_functions(Checked) -> Checked.
-
-tuple(Source) when is_tuple(Source) -> Source;
-tuple(Source) -> {Source}.
 
 %% @doc What a function of the user says that there is, as text; the sentence why it is of no use.
 -spec listed(term()) -> {ok, [binary()]} | {error, binary()}.
 listed({ok, Nodes}) when is_list(Nodes) ->
     try
-        {ok, lists:usort([node_name(custom, Node) || Node <- Nodes])}
+        {ok, lists:usort([node_name(Node) || Node <- Nodes])}
     catch
         throw:{?MODULE, _, Text} -> {error, unicode:characters_to_binary(["the function ", Text])};
         error:_ -> {error, <<"the function gave no proper list">>}
     end;
 listed({error, Why}) -> {error, why(Why)};
 listed(_) -> {error, <<"the function gave neither {ok, [Node]} nor {error, Why}">>}.
+
+node_name(Node) ->
+    Text = case remora_text:word(Node) of {ok, Word} when byte_size(Word) =< 4 * ?NODE_MAX -> Word; _ -> <<>> end,
+    case {binary:split(Text, <<"@">>, [global]), string:length(Text) =< ?NODE_MAX} of
+        {[<<_, _/binary>>, <<_, _/binary>>], true} -> Text;
+        _ -> wrong(custom, ["found ", shown(Node), ", which is no NAME@HOST of at most ", shown(?NODE_MAX), " characters"])
+    end.
 
 why(Why) ->
     case remora_text:chars(Why) of

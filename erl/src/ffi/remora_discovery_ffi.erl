@@ -1,4 +1,4 @@
-%%% @doc Discovery as Gleam's `remora' sees it: what remora_ffi is for the rest. Its builder's sources and settings are
+%%% @doc Discovery as Gleam's `remora' sees it. Its builder's sources and settings are
 %%% constructors that are nearly remora_discovery's options already; errors and events are told in Gleam's.
 %%% @private
 -module(remora_discovery_ffi).

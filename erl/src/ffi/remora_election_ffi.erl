@@ -1,4 +1,4 @@
-%%% @doc The election as Gleam's module sees it: what remora_ffi is for the rest.
+%%% @doc The election as Gleam's module sees it.
 %%% @private
 -module(remora_election_ffi).
 

@@ -1,4 +1,4 @@
-%%% @doc Membership, gossip and health as Gleam's modules see them: what remora_ffi is for the rest.
+%%% @doc Membership, gossip and health as Gleam's modules see them.
 %%% @private
 -module(remora_membership_ffi).
 
@@ -7,7 +7,7 @@
 -export([start/1, stop/0, alive/0, suspect/0, members/0, members_with_status/0, leader/0, metrics/0, set_metadata/1, event/2,
          subscribe/2, all_have/1, subscribe_feature/3]).
 %% gossip
--export([local_view/0, send_to/2, merge/1]).
+-export([local_view/0, send_to/2, merge/1, pick_random/2]).
 %% health
 -export([node_health/1, cluster_health/0, alive_count/0, suspect_count/0, dead_count/0, greatest/0]).
 %% remora_election_ffi
@@ -205,6 +205,11 @@ send_to(Node, Entries) ->
 merge(Entries) -> done(remora_membership:merge(hearsay(Entries))).
 
 hearsay(Entries) -> [{Node, Status, Incarnation} || {gossip_entry, Node, Status, Incarnation, _} <- Entries].
+
+-spec pick_random([T], integer()) -> [T].
+pick_random(List, Count) ->
+    Shuffled = [X || {_, X} <- lists:sort([{rand:uniform(), X} || X <- List])],
+    lists:sublist(Shuffled, max(0, Count)).
 
 %% ---- health ---------------------------------------------------------------------------------------------------------
 

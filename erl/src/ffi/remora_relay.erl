@@ -6,13 +6,13 @@
 %%% as global does. A door ends with its owner, and when it is told that its name is no longer its own.
 %%%
 %%% A listener is subscribed for a subject: it gives each event to a function that sends it on. It ends with the
-%%% subject's owner, when it is stopped, and when remora is. One that is given a way to ask for the owner outlives the
+%%% subject's owner, when it is stopped, and when remora is shut down. One that is given a way to ask for the owner outlives the
 %%% owner of a named subject: another process has the name then, or will.
 %%% @private
 -module(remora_relay).
 
--export([door/3, is_door/2, listen/4, attempt/1, stop/1, await_orphan/2]).
--export([open_door/3, start_listening/5]).
+-export([door/3, is_door/2, listen/4, listen/5, attempt/1, stop/1, await_orphan/2]).
+-export([open_door/3, start_listening/6]).
 
 -define(DOOR, '$remora_door').
 -define(STOP, '$remora_stop').
@@ -106,17 +106,22 @@ more(N) -> io_lib:format(" (and ~b before it)", [N]).
 %% and Ended when remora stops.
 -spec listen(owner(), subscribe(), Handle :: fun((term()) -> term()), Ended :: fun(() -> term())) ->
     {ok, pid(), Now :: term()} | {error, term()}.
-listen(Owner, Subscribe, Handle, Ended) ->
-    {Pid, Monitor} = proc_lib:spawn_opt(?MODULE, start_listening, [self(), Owner, Subscribe, Handle, Ended], [monitor]),
+listen(Owner, Subscribe, Handle, Ended) -> listen(Owner, Subscribe, Handle, Ended, remora_subscriptions).
+
+%% @doc The listener lasts as long as Table. remora_info ends with each start; remora_subscriptions outlives a restart.
+-spec listen(owner(), subscribe(), fun((term()) -> term()), fun(() -> term()), Table :: remora_info | remora_subscriptions) ->
+    {ok, pid(), Now :: term()} | {error, term()}.
+listen(Owner, Subscribe, Handle, Ended, Table) ->
+    {Pid, Monitor} = proc_lib:spawn_opt(?MODULE, start_listening, [self(), Owner, Subscribe, Handle, Ended, Table], [monitor]),
     receive
         {Pid, Answer} -> demonitor(Monitor, [flush]), Answer;
         {'DOWN', Monitor, process, Pid, Reason} -> {error, Reason}
     end.
 
 %% @private
--spec start_listening(pid(), owner(), subscribe(), fun((term()) -> term()), fun(() -> term())) -> ok.
-start_listening(Starter, Owner, Subscribe, Handle, Ended) ->
-    Monitors = {watch(Owner), monitor(process, remora_sup)},
+-spec start_listening(pid(), owner(), subscribe(), fun((term()) -> term()), fun(() -> term()), atom()) -> ok.
+start_listening(Starter, Owner, Subscribe, Handle, Ended, Table) ->
+    Monitors = {watch(Owner), watch_remora(ets:whereis(Table))},
     case Subscribe() of
         {ok, Ref} -> listening(Starter, none, Ref, Monitors, {Owner, Handle, Ended});
         {ok, Ref, Now} -> listening(Starter, Now, Ref, Monitors, {Owner, Handle, Ended});
@@ -130,11 +135,20 @@ watch(Owner) ->
         {error, nil} -> none
     end.
 
+%% The table may have a new owner when this one ends.
+watch_remora(undefined) -> ended;
+watch_remora(Table) ->
+    case ets:info(Table, owner) of
+        undefined -> ended;
+        Pid -> {Table, monitor(process, Pid)}
+    end.
+
 listening(Starter, Now, Ref, Monitors, Listener) ->
     Starter ! {self(), {ok, self(), Now}},
     listener_loop(Ref, Monitors, Listener).
 
-listener_loop(Ref, {Watched, Remora} = Monitors, {Owner, Handle, Ended} = Listener) ->
+listener_loop(_Ref, {_, ended}, {_, _, Ended}) -> Ended(), ok;
+listener_loop(Ref, {Watched, {Table, TableOwner} = Remora} = Monitors, {Owner, Handle, _} = Listener) ->
     receive
         {_, Ref, Event} -> Handle(Event), listener_loop(Ref, Monitors, Listener);
         {'DOWN', Watched, process, Pid, _} ->
@@ -142,7 +156,7 @@ listener_loop(Ref, {Watched, Remora} = Monitors, {Owner, Handle, Ended} = Listen
                 true -> listener_loop(Ref, {none, Remora}, Listener);
                 false -> ok
             end;
-        {'DOWN', Remora, process, _, _} -> Ended(), ok;
+        {'DOWN', TableOwner, process, _, _} -> listener_loop(Ref, {Watched, watch_remora(Table)}, Listener);
         ?STOP -> ok;
         _ -> listener_loop(Ref, Monitors, Listener)
     end.

@@ -1,39 +1,25 @@
-%%% @doc This VM's copy of native scopes, and the process that watches those who have something in them.
-%%%
-%%% The tables are written by remora_mirror, from the companion's stream (cnode/door/scopes.cpp has the shapes); here is what
-%%% a change does to them, and what of it is news. Rows:
+%%% @doc The tables of native scopes. remora_store writes them: this VM's own entries, and those of other nodes from the
+%%% companion's stream (cnode/door/scopes.cpp has the shapes). Functions that write return the news for subscribers.
 %%%
 %%%   remora_scope_names     {{Scope, Key}, Pid, Metadata, Stamp, Mark}
 %%%   remora_scope_members   {{Scope, Hash, Group, Pid}, Metadata, Stamp, Mark}     ordered: the members of a group are one range
-%%%   remora_native          {{scope, Scope}}     {{unreachable, Scope, Node}, Mark}     {mark, Mark}
-%%%                          {{displaced, Scope, Key}, Pid, Metadata, Stamp}     {restoring}
+%%%   remora_native          {{scope, Scope}, Mark}     {{unreachable, Scope, Node}, Mark}     {mark, Mark}
+%%%                          {{hidden, Scope, Key}, Pid, Metadata, Stamp, Mark}
 %%%
-%%% They are not staged as the other tables are. A new companion begins with what this VM tells it (fold_own/3), and hears
-%%% from the others within seconds; until then readers keep what they had. Each stream has a mark, and each row that of the
-%%% stream which said it last: what a stream has not said after a while is gone (sweep/1). So a companion that is started
-%%% again is no event. Names that others have taken while this VM was cut off come before its own are told again: whose
-%%% they were is kept until then, for the companion to judge, or two processes would go on with one name.
+%%% The stream never changes a row whose Mark is `own'. Another node's holder of the same name is kept as hidden until the
+%%% companion has settled the conflict.
 %%%
-%%% The process has one monitor for each process of this VM that has, or had, an entry, and tells the companion of their ends:
-%%% of all that came at once in one message. What the companion does not take just now it is told later: a name whose process
-%%% has ended would be taken for all other nodes until then.
+%%% The mark of any other row is that of the stream which reported it last. Readers keep these rows while a new companion
+%%% catches up, so its restart is no event; the rows that it does not report again are swept.
 %%% @private
 -module(remora_scopes).
--behaviour(gen_server).
 
--export([start_link/0]).
-%% remora_mirror
--export([begin_stream/0, change/1, is_said_again/1, sweep/1]).
-%% remora_server
--export([restoring/1]).
+-export([entry/4, put_own/6, drop_own/5, clear/1, own/0]).
+-export([begin_stream/0, change/2, is_said_again/2, is_empty/0, sweep/1, sweep/3]).
 %% readers, in the caller
--export([find/2, find_stamped/2, own_fenced/1, names/2, groups/2, count/1, members/2, count_members/2, is_started/1, started/0, is_reachable/2, fold_own/3]).
--export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
+-export([find/2, find_stamped/2, own_fenced/1, names/2, groups/2, count/1, members/2, count_members/2, is_started/1, started/0, is_reachable/2]).
 
--export_type([entry/0, stamp/0]).
-
-%% As the companion is told it again.
--type entry() :: {name | member, Key :: term(), pid(), Metadata :: term(), Stamp :: non_neg_integer()}.
+-export_type([stamp/0]).
 
 %% When it was registered, by its owner's clock in us; or the token of the election that it was won by.
 -type stamp() :: {time, non_neg_integer()} | {token, non_neg_integer()}.
@@ -42,101 +28,156 @@
 -define(NAMES, remora_scope_names).
 -define(MEMBERS, remora_scope_members).
 -define(NATIVE, remora_native).
--define(ENDED_MAX, 10_000). % of one message
--define(AGAIN_MS, 100).
--define(CHUNK, 1_000).
 
-%% ---- changes, in remora_mirror --------------------------------------------------------------------------------------
+%% ---- This VM's entries ----------------------------------------------------------------------------------------------
+
+-spec entry(atom(), name | member, term(), pid() | any) -> {own, pid(), term(), non_neg_integer()} | {foreign, pid()} | none.
+entry(Scope, name, Key, _) ->
+    case ets:lookup(?NAMES, {Scope, Key}) of
+        [{_, Pid, Metadata, Stamp, own}] -> {own, Pid, Metadata, Stamp};
+        [{_, Pid, _, _, _}] -> {foreign, Pid};
+        [] -> none
+    end;
+entry(Scope, member, Group, Pid) ->
+    case ets:lookup(?MEMBERS, member_id(Scope, Group, Pid)) of
+        [{_, Metadata, Stamp, own}] -> {own, Pid, Metadata, Stamp};
+        _ -> none
+    end.
+
+-spec put_own(atom(), name | member, term(), pid(), term(), non_neg_integer()) -> [term()].
+put_own(Scope, Kind, Key, Pid, Metadata, Stamp) -> put_entry(Scope, Kind, Key, Pid, Metadata, Stamp, own).
+
+-spec drop_own(atom(), name | member, term(), pid(), atom()) -> [term()].
+drop_own(Scope, member, Group, Pid, Why) -> drop_member(Scope, Group, Pid, Why);
+drop_own(Scope, name, Key, Pid, Why) ->
+    case ets:take(?NATIVE, {hidden, Scope, Key}) of
+        [] -> drop_name(Scope, Key, Pid, Why);
+        [{_, Holder, Metadata, Stamp, Mark}] ->
+            true = ets:insert(?NAMES, {{Scope, Key}, Holder, Metadata, Stamp, Mark}),
+            [unregistered(Scope, Key, Pid, Why) || Why =/= conflict] ++ [registered(Scope, Key, Holder, Metadata)]
+    end.
+
+%% @doc The scope ends in this VM, with all its entries.
+-spec clear(atom()) -> [term()].
+clear(Scope) -> end_scope(Scope, []).
+
+-spec own() -> [tuple()].
+own() ->
+    ets:select(?NAMES, [{{{'$1', '$2'}, '$3', '$4', '$5', own}, [], [{{put, '$1', name, '$2', '$3', '$4', '$5'}}]}])
+        ++ ets:select(?MEMBERS, [{{{'$1', '_', '$2', '$3'}, '$4', '$5', own}, [], [{{put, '$1', member, '$2', '$3', '$4', '$5'}}]}]).
+
+%% ---- The stream -----------------------------------------------------------------------------------------------------
 
 %% @doc From here on rows get a new mark.
 -spec begin_stream() -> Mark :: pos_integer().
 begin_stream() -> ets:update_counter(?NATIVE, mark, 1, {mark, 0}).
 
 %% @doc Carries it out; the news that it is. `no': it is not of a native scope.
--spec change(term()) -> [term()] | no.
-change({entered, Scope, name, Key, Pid, Metadata, Stamp}) when is_pid(Pid) ->
-    watch(Pid),
-    Before = ets:lookup(?NAMES, {Scope, Key}),
-    [keep_displaced(Row) || {_, Own, _, _, _} = Row <- Before, Own =/= Pid, node(Own) =:= node()],
-    true = ets:insert(?NAMES, {{Scope, Key}, Pid, Metadata, Stamp, mark()}),
-    case Before of
-        [{_, Pid, Metadata, _, _}] -> [];
-        _ -> [{native, Scope, {name, Key}, {registered, Key, Pid, Metadata}}]
-    end;
-change({entered, Scope, member, Group, Pid, Metadata, Stamp}) when is_pid(Pid) ->
-    watch(Pid),
-    Id = member_id(Scope, Group, Pid),
-    Before = ets:lookup(?MEMBERS, Id),
-    true = ets:insert(?MEMBERS, {Id, Metadata, Stamp, mark()}),
-    case Before of
-        [{_, Metadata, _, _}] -> [];
-        _ -> [{native, Scope, {group, Group}, {joined, Group, Pid, Metadata}}]
-    end;
-change({left, Scope, name, Key, Pid, Reason}) ->
-    true = ets:delete(?NAMES, {Scope, Key}),
-    [{native, Scope, {name, Key}, {unregistered, Key, Pid, Reason}}];
-change({left, Scope, member, Group, Pid, Reason}) ->
-    true = ets:delete(?MEMBERS, member_id(Scope, Group, Pid)),
-    [{native, Scope, {group, Group}, {left, Group, Pid, Reason}}];
-change({lost, Scope, Key, Pid, Holder}) when node(Pid) =:= node() ->
-    true = exit(Pid, {name_conflict, {Scope, Key}, Holder}),
-    [];
-change({lost, _, _, _, _}) -> []; % a native process: the companion has told it
-change({unreachable, Scope, Node, Vm, Now}) when is_boolean(Now) ->
+-spec change(term(), Mark :: pos_integer()) -> [term()] | no.
+change({entered, Scope, Kind, Key, Pid, Metadata, Stamp}, Mark) when node(Pid) =/= node() ->
+    put_entry(Scope, Kind, Key, Pid, Metadata, Stamp, Mark);
+%% The companion shows a process of this VM as the holder, and will not report the end of any other.
+change({entered, Scope, name, Key, Pid, _, Stamp}, _) when is_pid(Pid) ->
+    drop_foreign_name(Scope, Key, conflict) ++ [{confirmed, Scope, Key, Pid, Stamp}];
+change({left, Scope, name, Key, Pid, Reason}, _) when node(Pid) =/= node() -> drop_foreign_name(Scope, Key, Reason);
+change({left, Scope, member, Group, Pid, Reason}, _) when node(Pid) =/= node() -> drop_member(Scope, Group, Pid, Reason);
+change({lost, _, _, Pid, _} = Lost, _) when node(Pid) =:= node() -> [Lost];
+change({unreachable, Scope, Node, Vm, Now}, Mark) when is_boolean(Now) ->
     [case Now of
-         true -> ets:insert(?NATIVE, {{unreachable, Scope, N}, mark()});
+         true -> ets:insert(?NATIVE, {{unreachable, Scope, N}, Mark});
          false -> ets:delete(?NATIVE, {unreachable, Scope, N})
      end || N <- [Node, Vm]],
     [];
-change({native, Scope}) ->
-    true = ets:insert(?NATIVE, {{scope, Scope}}),
+change({native, Scope}, Mark) ->
+    true = ets:insert(?NATIVE, {{scope, Scope}, Mark}),
     [];
-change({no_native, Scope}) ->
-    true = ets:delete(?NATIVE, {scope, Scope}),
-    true = ets:match_delete(?NATIVE, {{unreachable, Scope, '_'}, '_'}),
-    true = ets:match_delete(?NATIVE, {{displaced, Scope, '_'}, '_', '_', '_'}),
-    drop(Scope, {const, Scope}, []);
-change(_Other) -> no.
+%% A companion that shuts down ends its scopes too. Those that this VM has started go on at the next one.
+change({no_native, Scope}, _) ->
+    [{scope_ended, {scope, Scope}} | case ets:member(remora_wanted, {scope, Scope}) of
+                                         true -> [];
+                                         false -> end_scope(Scope, [{'=/=', '$9', own}])
+                                     end];
+change(_Other, _) -> no.
 
 %% @doc Is it an entry that a stream before this one had said?
--spec is_said_again(term()) -> boolean().
-is_said_again({entered, Scope, name, Key, _, _, _}) -> is_old(ets:lookup(?NAMES, {Scope, Key}));
-is_said_again({entered, Scope, member, Group, Pid, _, _}) -> is_old(ets:lookup(?MEMBERS, member_id(Scope, Group, Pid)));
-is_said_again(_) -> false.
+-spec is_said_again(term(), Mark :: pos_integer()) -> boolean().
+is_said_again({entered, Scope, name, Key, _, _, _}, Mark) -> is_old(ets:lookup(?NAMES, {Scope, Key}), Mark);
+is_said_again({entered, Scope, member, Group, Pid, _, _}, Mark) -> is_old(ets:lookup(?MEMBERS, member_id(Scope, Group, Pid)), Mark);
+is_said_again(_, _) -> false.
 
-is_old([Row]) -> element(tuple_size(Row), Row) < mark();
-is_old([]) -> false.
+is_old([Row], Mark) -> element(tuple_size(Row), Row) < Mark;
+is_old([], _) -> false.
 
-%% @doc From before a stream is asked for until fold_own/3 has told all.
--spec restoring(boolean()) -> ok.
-restoring(true) ->
-    %% Unless the last try did not come to its end: of what came behind fold_own/3 the companion knows.
-    _ = ets:insert_new(?NATIVE, {restoring}) andalso ets:match_delete(?NATIVE, {{displaced, '_', '_'}, '_', '_', '_'}),
-    ok;
-restoring(false) -> true = ets:delete(?NATIVE, restoring), ok.
-
-keep_displaced({{Scope, Key}, Pid, Metadata, Stamp, _}) ->
-    ets:member(?NATIVE, restoring) andalso ets:insert(?NATIVE, {{displaced, Scope, Key}, Pid, Metadata, Stamp}).
+-spec is_empty() -> boolean().
+is_empty() -> ets:info(?NAMES, size) + ets:info(?MEMBERS, size) =:= 0.
 
 %% @doc What no stream has said since that one began: gone while nobody looked.
 -spec sweep(Mark :: pos_integer()) -> [term()].
 sweep(Mark) ->
-    _ = ets:select_delete(?NATIVE, [{{{unreachable, '_', '_'}, '$1'}, [{'<', '$1', Mark}], [true]}]),
-    drop('$1', '$1', [{'<', '$9', Mark}]).
+    _ = ets:select_delete(?NATIVE, [{{Key, '$1'}, [{'<', '$1', Mark}], [true]} || Key <- [{unreachable, '_', '_'}, {scope, '_'}]]),
+    drop_all([{'<', '$9', Mark}], gone).
 
-drop(Scope, Of, Guards) ->
-    Left = fun(Kind) -> [{{left, Of, Kind, '$2', '$3', gone}}] end,
-    Names = ets:select(?NAMES, [{{{Scope, '$2'}, '$3', '_', '_', '$9'}, Guards, Left(name)}]),
-    Members = ets:select(?MEMBERS, [{{{Scope, '_', '$2', '$3'}, '_', '_', '$9'}, Guards, Left(member)}]),
-    lists:append([change(Gone) || Gone <- Names ++ Members]).
+%% @doc The same for the nodes whose entries the companion has all reported.
+-spec sweep(atom(), [node()], Mark :: pos_integer()) -> [term()].
+sweep(Scope, Nodes, Mark) ->
+    [ets:delete_object(?NATIVE, Row) || Node <- Nodes, Row <- ets:lookup(?NATIVE, {unreachable, Scope, Node}), is_old([Row], Mark)],
+    drop_all([{'<', '$9', Mark}, {'=:=', '$1', {const, Scope}}, {is_map_key, {node, '$3'}, {const, maps:from_keys(Nodes, [])}}], gone).
 
-mark() -> ets:lookup_element(?NATIVE, mark, 2).
+%% ---- Rows -----------------------------------------------------------------------------------------------------------
+
+put_entry(Scope, name, Key, Pid, Metadata, Stamp, Mark) ->
+    Row = {{Scope, Key}, Pid, Metadata, Stamp, Mark},
+    case ets:insert_new(?NAMES, Row) orelse ets:lookup(?NAMES, {Scope, Key}) of
+        true -> [registered(Scope, Key, Pid, Metadata)];
+        [{_, _, _, _, own}] when Mark =/= own -> hide(Row), [];
+        [{_, Holder, Before, _, BeforeMark} = Replaced] ->
+            Mark =:= own andalso BeforeMark =/= own andalso hide(Replaced),
+            true = ets:insert(?NAMES, Row),
+            [registered(Scope, Key, Pid, Metadata) || {Holder, Before} =/= {Pid, Metadata}]
+    end;
+put_entry(Scope, member, Group, Pid, Metadata, Stamp, Mark) ->
+    Id = member_id(Scope, Group, Pid),
+    Row = {Id, Metadata, Stamp, Mark},
+    IsNews = ets:insert_new(?MEMBERS, Row) orelse begin
+                                                      Before = ets:lookup_element(?MEMBERS, Id, 2),
+                                                      ets:insert(?MEMBERS, Row) andalso Before =/= Metadata
+                                                  end,
+    [{native, Scope, {group, Group}, {joined, Group, Pid, Metadata}} || IsNews].
+
+hide({{Scope, Key}, _, _, _, _} = Row) -> ets:insert(?NATIVE, setelement(1, Row, {hidden, Scope, Key})).
+
+drop_foreign_name(Scope, Key, Why) ->
+    case entry(Scope, name, Key, any) of
+        {foreign, Pid} -> drop_name(Scope, Key, Pid, Why);
+        {own, _, _, _} -> true = ets:delete(?NATIVE, {hidden, Scope, Key}), [];
+        none -> []
+    end.
+
+drop_name(Scope, Key, Pid, Why) ->
+    true = ets:delete(?NAMES, {Scope, Key}),
+    [unregistered(Scope, Key, Pid, Why)].
+
+drop_member(Scope, Group, Pid, Why) ->
+    [{native, Scope, {group, Group}, {left, Group, Pid, Why}} || _ <- ets:take(?MEMBERS, member_id(Scope, Group, Pid))].
+
+end_scope(Scope, Guards) ->
+    true = ets:delete(?NATIVE, {scope, Scope}),
+    true = ets:match_delete(?NATIVE, {{unreachable, Scope, '_'}, '_'}),
+    drop_all([{'=:=', '$1', {const, Scope}} | Guards], gone).
+
+%% The guards see the scope as $1, the process as $3 and the mark as $9.
+drop_all(Guards, Why) ->
+    _ = ets:select_delete(?NATIVE, [{{{hidden, '$1', '_'}, '$3', '_', '_', '$9'}, Guards, [true]}]),
+    Names = ets:select(?NAMES, [{{{'$1', '$2'}, '$3', '_', '_', '$9'}, Guards, [{{'$1', '$2', '$3'}}]}]),
+    Members = ets:select(?MEMBERS, [{{{'$1', '_', '$2', '$3'}, '_', '_', '$9'}, Guards, [{{'$1', '$2', '$3'}}]}]),
+    lists:append([drop_name(Scope, Key, Pid, Why) || {Scope, Key, Pid} <- Names]
+                 ++ [drop_member(Scope, Group, Pid, Why) || {Scope, Group, Pid} <- Members]).
+
+registered(Scope, Key, Pid, Metadata) -> {native, Scope, {name, Key}, {registered, Key, Pid, Metadata}}.
+unregistered(Scope, Key, Pid, Why) -> {native, Scope, {name, Key}, {unregistered, Key, Pid, Why}}.
 
 %% An ordered table takes 1 and 1.0 for the same key, hence the hash.
 member_id(Scope, Group, Pid) -> {Scope, erlang:phash2(Group), Group, Pid}.
-
-watch(Pid) when node(Pid) =:= node() -> gen_server:cast(?MODULE, {watch, Pid});
-watch(_Pid) -> ok.
 
 %% ---- readers --------------------------------------------------------------------------------------------------------
 
@@ -158,8 +199,8 @@ find_stamped(Scope, Key) ->
 %% @doc Names that processes of this VM have by a token.
 -spec own_fenced(atom()) -> [{Key :: term(), pid()}].
 own_fenced(Scope) ->
-    Pattern = {{Scope, '$1'}, '$2', '_', '$3', '_'},
-    ets:select(?NAMES, [{Pattern, [{'=:=', {node, '$2'}, node()}, {'>=', '$3', ?TOKENS}], [{{'$1', '$2'}}]}]).
+    Pattern = {{Scope, '$1'}, '$2', '_', '$3', own},
+    ets:select(?NAMES, [{Pattern, [{'>=', '$3', ?TOKENS}], [{{'$1', '$2'}}]}]).
 
 %% @doc Those whose keys are binaries that begin so.
 -spec names(atom(), Prefix :: binary()) -> [{Key :: binary(), pid(), Metadata :: term()}].
@@ -192,83 +233,8 @@ members(Scope, Group) ->
 is_started(Scope) -> ets:member(?NATIVE, {scope, Scope}).
 
 -spec started() -> [atom()].
-started() -> ets:select(?NATIVE, [{{{scope, '$1'}}, [], ['$1']}]).
+started() -> ets:select(?NATIVE, [{{{scope, '$1'}, '_'}, [], ['$1']}]).
 
 %% @doc False: the connection to its node is lost, and what is known of it may be old.
 -spec is_reachable(atom(), pid()) -> boolean().
 is_reachable(Scope, Pid) -> not ets:member(?NATIVE, {unreachable, Scope, node(Pid)}).
-
-%% @doc What living processes of this VM have, some at a time: for a companion that does not know it.
--spec fold_own(atom(), fun(([entry()], Acc) -> Acc), Acc) -> Acc.
-fold_own(Scope, Do, Acc) ->
-    Local = [{'=:=', {node, '$2'}, node()}],
-    Names = {{{Scope, '$1'}, '$2', '$3', '$4', '_'}, Local, [{{name, '$1', '$2', '$3', '$4'}}]},
-    Members = {{{Scope, '_', '$1', '$2'}, '$3', '$4', '_'}, Local, [{{member, '$1', '$2', '$3', '$4'}}]},
-    Displaced = {{{displaced, Scope, '$1'}, '$2', '$3', '$4'}, [], [{{name, '$1', '$2', '$3', '$4'}}]},
-    in_parts(?NATIVE, Displaced, Do, in_parts(?MEMBERS, Members, Do, in_parts(?NAMES, Names, Do, Acc))).
-
-%% Others write meanwhile.
-in_parts(Table, Pattern, Do, Acc) ->
-    true = ets:safe_fixtable(Table, true),
-    try fold(ets:select(Table, [Pattern], ?CHUNK), Do, Acc)
-    after ets:safe_fixtable(Table, false)
-    end.
-
-fold('$end_of_table', _Do, Acc) -> Acc;
-fold({Found, Next}, Do, Acc) ->
-    Living = [Entry || {_, _, Pid, _, _} = Entry <- Found, is_process_alive(Pid)],
-    fold(ets:select(Next), Do, Do(Living, Acc)).
-
-%% ---- the process that watches ---------------------------------------------------------------------------------------
-
--record(state, {watched = #{} :: #{pid() => reference()},
-                untold = [] :: [pid()]}). % have ended; as long as there are any, a timer runs
-
--spec start_link() -> gen_server:start_ret().
-start_link() -> gen_server:start_link({local, ?MODULE}, ?MODULE, [], []).
-
-%% Of those that have ended meanwhile, the monitor says so at once.
--spec init([]) -> {ok, #state{}}.
-init([]) ->
-    Local = [{'=:=', {node, '$1'}, node()}],
-    Own = ets:select(?NAMES, [{{'_', '$1', '_', '_', '_'}, Local, ['$1']}])
-        ++ ets:select(?MEMBERS, [{{{'_', '_', '_', '$1'}, '_', '_', '_'}, Local, ['$1']}]),
-    {ok, lists:foldl(fun add/2, #state{}, Own)}.
-
--spec handle_call(term(), gen_server:from(), #state{}) -> {reply, {error, unknown_request}, #state{}}.
-handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
-
--spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
-handle_cast({watch, Pid}, State) -> {noreply, add(Pid, State)};
-handle_cast(_Other, State) -> {noreply, State}.
-
--spec handle_info(term(), #state{}) -> {noreply, #state{}}.
-handle_info({'DOWN', _, process, Pid, _}, #state{watched = Watched, untold = Before} = State) ->
-    Ended = more_ended([Pid], 1),
-    Untold = case Before of
-                 [] -> tell(Ended);
-                 _ -> Ended ++ Before
-             end,
-    {noreply, State#state{watched = maps:without(Ended, Watched), untold = Untold}};
-handle_info(tell_again, #state{untold = Untold} = State) -> {noreply, State#state{untold = tell(Untold)}};
-handle_info(_Other, State) -> {noreply, State}.
-
-more_ended(Ended, ?ENDED_MAX) -> Ended;
-more_ended(Ended, Count) ->
-    receive {'DOWN', _, process, Pid, _} -> more_ended([Pid | Ended], Count + 1)
-    after 0 -> Ended
-    end.
-
-%% Those that are left: the connection is full, or there is no companion just now.
-tell([]) -> [];
-tell(Ended) ->
-    {Now, Later} = lists:split(min(?ENDED_MAX, length(Ended)), Ended),
-    case remora_door:try_tell(remora_door:scope_processes_ended(Now)) of
-        ok -> tell(Later);
-        _ ->
-            _ = erlang:send_after(?AGAIN_MS, self(), tell_again),
-            Ended
-    end.
-
-add(Pid, #state{watched = Watched} = State) when is_map_key(Pid, Watched) -> State;
-add(Pid, #state{watched = Watched} = State) -> State#state{watched = Watched#{Pid => monitor(process, Pid)}}.

@@ -122,7 +122,7 @@ pub type Health {
 /// let assert Error(cluster.AlreadyStarted) =
 ///   cluster.start_node("app@127.0.0.1", "secret")
 /// ```
-@external(erlang, "remora_ffi", "start_node")
+@external(erlang, "remora_cluster_ffi", "start_node")
 pub fn start_node(
   name name: String,
   cookie cookie: String,
@@ -136,7 +136,7 @@ pub fn start_node(
 ///
 /// let assert Error(cluster.StopNotAllowed) = cluster.stop_node()
 /// ```
-@external(erlang, "remora_ffi", "stop_node")
+@external(erlang, "remora_cluster_ffi", "stop_node")
 pub fn stop_node() -> Result(Nil, StopError)
 
 /// Has the companion connect to a node. It tries again by itself when the
@@ -148,7 +148,7 @@ pub fn stop_node() -> Result(Nil, StopError)
 /// let assert Error(cluster.NoSuchAtom("unheard_of@127.0.0.1")) =
 ///   cluster.connect("unheard_of@127.0.0.1")
 /// ```
-@external(erlang, "remora_ffi", "connect")
+@external(erlang, "remora_cluster_ffi", "connect")
 pub fn connect(node: String) -> Result(Nil, ConnectError)
 
 /// Waits until so many VMs are alive, this one included. One of those that ask
@@ -161,7 +161,7 @@ pub fn connect(node: String) -> Result(Nil, ConnectError)
 /// let assert Error(cluster.OnlyAlive(_count)) =
 ///   cluster.await(nodes: 99, within: 10)
 /// ```
-@external(erlang, "remora_ffi", "await_cluster")
+@external(erlang, "remora_cluster_ffi", "await_cluster")
 pub fn await(
   nodes count: Int,
   within milliseconds: Int,
@@ -176,7 +176,7 @@ pub fn await(
 /// let assert Error(cluster.NotConnected("unheard_of@127.0.0.1")) =
 ///   cluster.disconnect("unheard_of@127.0.0.1")
 /// ```
-@external(erlang, "remora_ffi", "disconnect")
+@external(erlang, "remora_cluster_ffi", "disconnect")
 pub fn disconnect(node: String) -> Result(Nil, DisconnectError)
 
 /// The visible nodes that the companion is connected to, without companions and
@@ -187,7 +187,7 @@ pub fn disconnect(node: String) -> Result(Nil, DisconnectError)
 ///
 /// let assert Ok(_nodes) = cluster.nodes()
 /// ```
-@external(erlang, "remora_ffi", "nodes")
+@external(erlang, "remora_cluster_ffi", "nodes")
 pub fn nodes() -> Result(List(String), Unavailable)
 
 /// The hidden nodes that the companion is connected to. Read here, without a
@@ -198,7 +198,7 @@ pub fn nodes() -> Result(List(String), Unavailable)
 ///
 /// let assert Ok(_nodes) = cluster.hidden_nodes()
 /// ```
-@external(erlang, "remora_ffi", "hidden_nodes")
+@external(erlang, "remora_cluster_ffi", "hidden_nodes")
 pub fn hidden_nodes() -> Result(List(String), Unavailable)
 
 /// The companions of other VMs that this VM's companion is connected to. Read
@@ -209,7 +209,7 @@ pub fn hidden_nodes() -> Result(List(String), Unavailable)
 ///
 /// let assert Ok(_companions) = cluster.companions()
 /// ```
-@external(erlang, "remora_ffi", "companions")
+@external(erlang, "remora_cluster_ffi", "companions")
 pub fn companions() -> Result(List(String), Unavailable)
 
 /// How many of `nodes` there are.
@@ -219,7 +219,7 @@ pub fn companions() -> Result(List(String), Unavailable)
 ///
 /// let assert Ok(_count) = cluster.connected_count()
 /// ```
-@external(erlang, "remora_ffi", "connected_count")
+@external(erlang, "remora_cluster_ffi", "connected_count")
 pub fn connected_count() -> Result(Int, Unavailable)
 
 /// This VM's name; `nonode@nohost` when it is no node.
@@ -229,7 +229,7 @@ pub fn connected_count() -> Result(Int, Unavailable)
 ///
 /// let assert "app@127.0.0.1" = cluster.self_node()
 /// ```
-@external(erlang, "remora_ffi", "self_node")
+@external(erlang, "remora_cluster_ffi", "self_node")
 pub fn self_node() -> String
 
 /// The companion's name.
@@ -239,7 +239,7 @@ pub fn self_node() -> String
 ///
 /// let assert Ok("app_remora@127.0.0.1") = cluster.companion()
 /// ```
-@external(erlang, "remora_ffi", "companion")
+@external(erlang, "remora_cluster_ffi", "companion")
 pub fn companion() -> Result(String, Unavailable)
 
 /// Whether a node answers the companion, which connects to it for this. No
@@ -251,7 +251,7 @@ pub fn companion() -> Result(String, Unavailable)
 ///
 /// let assert False = cluster.ping("unheard_of@127.0.0.1")
 /// ```
-@external(erlang, "remora_ffi", "ping")
+@external(erlang, "remora_cluster_ffi", "ping")
 pub fn ping(node: String) -> Bool
 
 /// Whether this VM is a node.
@@ -393,5 +393,5 @@ pub fn describe_await_error(error: AwaitError) -> String {
   }
 }
 
-@external(erlang, "remora_ffi", "hidden_count")
+@external(erlang, "remora_cluster_ffi", "hidden_count")
 fn hidden_count() -> Result(Int, Unavailable)

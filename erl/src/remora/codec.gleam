@@ -775,41 +775,41 @@ fn sized(size: Int, decoder: Decoder(a)) -> Decoder(a) {
   })
 }
 
-@external(erlang, "remora_ffi", "identity")
+@external(erlang, "remora_codec_ffi", "identity")
 fn to_dynamic(value: a) -> Dynamic
 
-@external(erlang, "remora_ffi", "identity")
+@external(erlang, "remora_codec_ffi", "identity")
 fn believe(term: Dynamic) -> a
 
-@external(erlang, "remora_ffi", "read_nil")
+@external(erlang, "remora_codec_ffi", "read_nil")
 fn read_nil(term: Dynamic) -> Result(Nil, Nil)
 
-@external(erlang, "remora_ffi", "read_pid")
+@external(erlang, "remora_codec_ffi", "read_pid")
 fn read_pid(term: Dynamic) -> Result(Pid, Pid)
 
-@external(erlang, "remora_ffi", "read_option")
+@external(erlang, "remora_codec_ffi", "read_option")
 fn read_option(term: Dynamic) -> Result(Option(Dynamic), Nil)
 
-@external(erlang, "remora_ffi", "is_tuple_of")
+@external(erlang, "remora_codec_ffi", "is_tuple_of")
 fn is_tuple_of(term: Dynamic, size: Int) -> Bool
 
-@external(erlang, "remora_ffi", "is_proper_list")
+@external(erlang, "remora_codec_ffi", "is_proper_list")
 fn is_list(term: Dynamic) -> Bool
 
-@external(erlang, "remora_ffi", "constructor_name")
+@external(erlang, "remora_codec_ffi", "constructor_name")
 fn constructor_name(constructor: constructor, arity: Int) -> Dynamic
 
-@external(erlang, "remora_ffi", "is_made_by")
+@external(erlang, "remora_codec_ffi", "is_made_by")
 fn is_made_by(term: Dynamic, constructor: Dynamic, arity: Int) -> Bool
 
-@external(erlang, "remora_ffi", "encode_fields")
+@external(erlang, "remora_codec_ffi", "encode_fields")
 fn encode_fields(term: Dynamic, fields: List(fn(Dynamic) -> Dynamic)) -> Dynamic
 
-@external(erlang, "remora_ffi", "read_tag")
+@external(erlang, "remora_codec_ffi", "read_tag")
 fn read_tag(term: Dynamic) -> Result(#(String, Int), Nil)
 
-@external(erlang, "remora_ffi", "encode_term")
+@external(erlang, "remora_codec_ffi", "encode_term")
 fn encode_term(term: Dynamic, limit: Int) -> Result(BitArray, EncodeError)
 
-@external(erlang, "remora_ffi", "decode_term")
+@external(erlang, "remora_codec_ffi", "decode_term")
 fn decode_term(bits: BitArray, limit: Int) -> Result(Dynamic, DecodeError)

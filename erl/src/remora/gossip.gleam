@@ -97,7 +97,7 @@ pub fn merge_single(entry: GossipEntry) -> Result(Nil, MembershipError) {
 /// let assert [] = gossip.pick_random_peers([], 2)
 /// let assert ["a"] = gossip.pick_random_peers(["a"], 2)
 /// ```
-@external(erlang, "remora_ffi", "pick_random")
+@external(erlang, "remora_membership_ffi", "pick_random")
 pub fn pick_random_peers(nodes: List(String), count: Int) -> List(String)
 
 /// A sentence for people: what was found and what to do.

@@ -144,7 +144,7 @@ pub fn join(group: String, pid: Pid) -> Result(Nil, GroupError) {
 ///
 /// let assert Ok(Nil) = groups.join_in("pg", "doc join_in", process.self())
 /// ```
-@external(erlang, "remora_ffi", "join")
+@external(erlang, "remora_groups_ffi", "join")
 pub fn join_in(
   scope scope: String,
   group group: String,
@@ -175,7 +175,7 @@ pub fn leave(group: String, pid: Pid) -> Result(Nil, GroupError) {
 /// let assert Error(groups.NotJoined) =
 ///   groups.leave_in("pg", "doc leave_in", process.self())
 /// ```
-@external(erlang, "remora_ffi", "leave")
+@external(erlang, "remora_groups_ffi", "leave")
 pub fn leave_in(
   scope scope: String,
   group group: String,
@@ -309,7 +309,7 @@ pub fn members(group: String) -> Result(List(Pid), GroupError) {
 /// let assert Error(groups.NoSuchAtom("doc no such scope")) =
 ///   groups.members_in("doc no such scope", "workers")
 /// ```
-@external(erlang, "remora_ffi", "members")
+@external(erlang, "remora_groups_ffi", "members")
 pub fn members_in(
   scope scope: String,
   group group: String,
@@ -333,7 +333,7 @@ pub fn local_members(group: String) -> Result(List(Pid), GroupError) {
 ///
 /// let assert Ok([]) = groups.local_members_in("pg", "doc local_members_in")
 /// ```
-@external(erlang, "remora_ffi", "local_members")
+@external(erlang, "remora_groups_ffi", "local_members")
 pub fn local_members_in(
   scope scope: String,
   group group: String,
@@ -405,7 +405,7 @@ pub fn groups() -> Result(List(String), GroupError) {
 ///
 /// let assert Ok(_names) = groups.groups_in("pg")
 /// ```
-@external(erlang, "remora_ffi", "groups")
+@external(erlang, "remora_groups_ffi", "groups")
 pub fn groups_in(scope: String) -> Result(List(String), GroupError)
 
 /// Sends a message to every member, once for each time that it joined, and says
@@ -540,7 +540,7 @@ pub fn unsubscribe(subscription: Subscription) -> Nil {
 /// let assert Ok([]) = groups.members_in("doc_billing", "workers")
 /// let assert Ok(Nil) = groups.stop_scope("doc_billing")
 /// ```
-@external(erlang, "remora_ffi", "start_scope")
+@external(erlang, "remora_groups_ffi", "start_scope")
 pub fn start_scope(scope: String) -> Result(Nil, GroupError)
 
 /// Has the companion take part in a scope no longer. What this VM joined in it
@@ -552,7 +552,7 @@ pub fn start_scope(scope: String) -> Result(Nil, GroupError)
 /// let assert Error(groups.NoSuchAtom("doc never started")) =
 ///   groups.stop_scope("doc never started")
 /// ```
-@external(erlang, "remora_ffi", "stop_scope")
+@external(erlang, "remora_groups_ffi", "stop_scope")
 pub fn stop_scope(scope: String) -> Result(Nil, GroupError)
 
 /// A sentence for people: what was tried and what to do.
@@ -582,10 +582,10 @@ pub fn describe_group_error(error: GroupError) -> String {
   }
 }
 
-@external(erlang, "remora_ffi", "closest")
+@external(erlang, "remora_groups_ffi", "closest")
 fn closest_member(scope: String, group: String) -> Result(Pid, GroupError)
 
-@external(erlang, "remora_ffi", "join_door")
+@external(erlang, "remora_groups_ffi", "join_door")
 fn join_door(
   scope: String,
   group: String,
@@ -594,28 +594,28 @@ fn join_door(
   forward: fn(Dynamic) -> Result(Nil, String),
 ) -> Result(Nil, GroupError)
 
-@external(erlang, "remora_ffi", "leave_door")
+@external(erlang, "remora_groups_ffi", "leave_door")
 fn leave_door(
   scope: String,
   group: String,
   subject: Subject(message),
 ) -> Result(Nil, GroupError)
 
-@external(erlang, "remora_ffi", "broadcast")
+@external(erlang, "remora_groups_ffi", "broadcast")
 fn broadcast_term(
   scope: String,
   group: String,
   term: Dynamic,
 ) -> Result(Int, GroupError)
 
-@external(erlang, "remora_ffi", "broadcast_local")
+@external(erlang, "remora_groups_ffi", "broadcast_local")
 fn broadcast_term_local(
   scope: String,
   group: String,
   term: Dynamic,
 ) -> Result(Int, GroupError)
 
-@external(erlang, "remora_ffi", "subscribe_group")
+@external(erlang, "remora_groups_ffi", "subscribe_group")
 fn subscribe_group(
   scope: String,
   group: String,
@@ -623,7 +623,7 @@ fn subscribe_group(
   forward: fn(GroupEvent) -> Nil,
 ) -> Result(#(Pid, List(Pid)), GroupError)
 
-@external(erlang, "remora_ffi", "subscribe_groups")
+@external(erlang, "remora_groups_ffi", "subscribe_groups")
 fn subscribe_groups(
   scope: String,
   owner: Pid,

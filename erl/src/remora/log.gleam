@@ -152,7 +152,7 @@ pub fn error_with_correlation(
 ///
 /// log.log(log.Info, "started", [], None)
 /// ```
-@external(erlang, "remora_ffi", "log")
+@external(erlang, "remora_settings_ffi", "log")
 pub fn log(
   level: Level,
   message: String,
@@ -172,7 +172,7 @@ pub fn log(
 /// let assert Some("order-7") = inside
 /// let assert None = log.correlation_id()
 /// ```
-@external(erlang, "remora_ffi", "with_correlation_id")
+@external(erlang, "remora_settings_ffi", "with_correlation_id")
 pub fn with_correlation_id(id: String, run: fn() -> a) -> a
 
 /// The correlation id of this process, if it has one.
@@ -183,7 +183,7 @@ pub fn with_correlation_id(id: String, run: fn() -> a) -> a
 ///
 /// let assert None = log.correlation_id()
 /// ```
-@external(erlang, "remora_ffi", "correlation_id")
+@external(erlang, "remora_settings_ffi", "correlation_id")
 pub fn correlation_id() -> Option(String)
 
 /// A new id: no other node of the cluster has made it or will. With
@@ -195,7 +195,7 @@ pub fn correlation_id() -> Option(String)
 /// let id = log.generate_correlation_id()
 /// let assert True = id != log.generate_correlation_id()
 /// ```
-@external(erlang, "remora_ffi", "generate_correlation_id")
+@external(erlang, "remora_settings_ffi", "generate_correlation_id")
 pub fn generate_correlation_id() -> String
 
 /// The least level that is written from now on, in the whole VM. The default
@@ -208,7 +208,7 @@ pub fn generate_correlation_id() -> String
 /// let assert log.Warn = log.level()
 /// log.set_level(log.Debug)
 /// ```
-@external(erlang, "remora_ffi", "set_log_level")
+@external(erlang, "remora_settings_ffi", "set_log_level")
 pub fn set_level(level: Level) -> Nil
 
 /// The least level that is written.
@@ -218,7 +218,7 @@ pub fn set_level(level: Level) -> Nil
 ///
 /// let assert log.Debug = log.level()
 /// ```
-@external(erlang, "remora_ffi", "get_log_level")
+@external(erlang, "remora_settings_ffi", "get_log_level")
 pub fn level() -> Level
 
 /// The same as `level`.
@@ -241,7 +241,7 @@ pub fn get_level() -> Level {
 /// log.set_backend(log.ErlangLogger)
 /// let assert log.ErlangLogger = log.backend()
 /// ```
-@external(erlang, "remora_ffi", "set_log_backend")
+@external(erlang, "remora_settings_ffi", "set_log_backend")
 pub fn set_backend(backend: Backend) -> Nil
 
 /// Where lines go.
@@ -251,7 +251,7 @@ pub fn set_backend(backend: Backend) -> Nil
 ///
 /// let assert log.ErlangLogger = log.backend()
 /// ```
-@external(erlang, "remora_ffi", "get_log_backend")
+@external(erlang, "remora_settings_ffi", "get_log_backend")
 pub fn backend() -> Backend
 
 /// The same as `backend`.
@@ -275,7 +275,7 @@ pub fn get_backend() -> Backend {
 /// log.error("nobody reads this", [])
 /// log.enable_logging()
 /// ```
-@external(erlang, "remora_ffi", "disable_logging")
+@external(erlang, "remora_settings_ffi", "disable_logging")
 pub fn disable_logging() -> Nil
 
 /// Writes lines again.
@@ -285,5 +285,5 @@ pub fn disable_logging() -> Nil
 ///
 /// log.enable_logging()
 /// ```
-@external(erlang, "remora_ffi", "enable_logging")
+@external(erlang, "remora_settings_ffi", "enable_logging")
 pub fn enable_logging() -> Nil

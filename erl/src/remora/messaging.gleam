@@ -377,40 +377,40 @@ pub fn describe_call_error(error: CallError) -> String {
   }
 }
 
-@external(erlang, "remora_ffi", "send")
+@external(erlang, "remora_messaging_ffi", "send")
 fn send_term(pid: Pid, term: Dynamic) -> Result(Nil, SendError)
 
-@external(erlang, "remora_ffi", "send_name")
+@external(erlang, "remora_messaging_ffi", "send_name")
 fn send_name(name: String, term: Dynamic) -> Result(Nil, SendError)
 
-@external(erlang, "remora_ffi", "send_batch")
+@external(erlang, "remora_messaging_ffi", "send_batch")
 fn send_terms(messages: List(#(Pid, Dynamic))) -> List(Result(Nil, SendError))
 
-@external(erlang, "remora_ffi", "call")
+@external(erlang, "remora_messaging_ffi", "call")
 fn call_term(
   pid: Pid,
   milliseconds: Int,
   make_term: fn(Dynamic) -> Dynamic,
 ) -> Result(Dynamic, CallError)
 
-@external(erlang, "remora_ffi", "call_all")
+@external(erlang, "remora_messaging_ffi", "call_all")
 fn call_terms(
   asked: List(#(Pid, fn(Dynamic) -> Dynamic)),
   milliseconds: Int,
 ) -> List(#(Pid, Result(Dynamic, CallError)))
 
-@external(erlang, "remora_ffi", "call_server")
+@external(erlang, "remora_messaging_ffi", "call_server")
 fn server_call(
   pid: Pid,
   request: Dynamic,
   milliseconds: Int,
 ) -> Result(Dynamic, CallError)
 
-@external(erlang, "remora_ffi", "reply")
+@external(erlang, "remora_messaging_ffi", "reply")
 fn send_reply(address: Dynamic, term: Dynamic) -> Result(Nil, SendError)
 
-@external(erlang, "remora_ffi", "read_address")
+@external(erlang, "remora_messaging_ffi", "read_address")
 fn read_address(term: Dynamic) -> Result(Dynamic, Dynamic)
 
-@external(erlang, "remora_ffi", "address_correlation")
+@external(erlang, "remora_messaging_ffi", "address_correlation")
 fn address_correlation(address: Dynamic) -> Option(String)

@@ -204,17 +204,17 @@ pub fn describe_down_reason(reason: DownReason) -> String {
   }
 }
 
-@external(erlang, "remora_ffi", "down_reason")
+@external(erlang, "remora_cluster_ffi", "down_reason")
 fn down_reason(reason: process.ExitReason) -> DownReason
 
-@external(erlang, "remora_ffi", "subscribe_node")
+@external(erlang, "remora_cluster_ffi", "subscribe_node")
 fn subscribe_node(
   owner: Pid,
   node: String,
   forward: fn(NodeEvent) -> Nil,
 ) -> Result(Pid, Unavailable)
 
-@external(erlang, "remora_ffi", "subscribe_nodes")
+@external(erlang, "remora_cluster_ffi", "subscribe_nodes")
 fn subscribe_nodes(
   owner: Pid,
   forward: fn(NodeEvent) -> Nil,

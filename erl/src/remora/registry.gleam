@@ -190,7 +190,7 @@ pub fn register(name: String, pid: Pid) -> Result(Nil, RegisterError) {
 ///     registry.LowestPid,
 ///   )
 /// ```
-@external(erlang, "remora_ffi", "register_name")
+@external(erlang, "remora_registry_ffi", "register_name")
 pub fn register_with(
   name: String,
   pid: Pid,
@@ -208,7 +208,7 @@ pub fn register_with(
 /// let assert Ok(Nil) = registry.re_register("the one", process.self())
 /// let assert True = registry.whereis("the one") == Ok(process.self())
 /// ```
-@external(erlang, "remora_ffi", "re_register_name")
+@external(erlang, "remora_registry_ffi", "re_register_name")
 pub fn re_register(name: String, pid: Pid) -> Result(Nil, RegisterError)
 
 /// Gives names to many processes at once; the results are in the same order.
@@ -224,7 +224,7 @@ pub fn re_register(name: String, pid: Pid) -> Result(Nil, RegisterError)
 /// let assert [Ok(Nil), Ok(Nil)] =
 ///   registry.register_many([#("shard 1", a), #("shard 2", b)])
 /// ```
-@external(erlang, "remora_ffi", "register_many")
+@external(erlang, "remora_registry_ffi", "register_many")
 pub fn register_many(
   names: List(#(String, Pid)),
 ) -> List(Result(Nil, RegisterError))
@@ -377,7 +377,7 @@ pub fn register_subject_with(
 /// let assert Ok(Nil) = registry.unregister("gone soon")
 /// let assert Error(registry.NotFound) = registry.whereis("gone soon")
 /// ```
-@external(erlang, "remora_ffi", "unregister_name")
+@external(erlang, "remora_registry_ffi", "unregister_name")
 pub fn unregister(name: String) -> Result(Nil, UnregisterError)
 
 /// The process that has a name. Read here, without a message.
@@ -387,7 +387,7 @@ pub fn unregister(name: String) -> Result(Nil, UnregisterError)
 ///
 /// let assert Error(registry.NotFound) = registry.whereis("nobody")
 /// ```
-@external(erlang, "remora_ffi", "whereis")
+@external(erlang, "remora_registry_ffi", "whereis")
 pub fn whereis(name: String) -> Result(Pid, LookupError)
 
 /// The process that has a name, as the companion knows it at this moment: a
@@ -398,7 +398,7 @@ pub fn whereis(name: String) -> Result(Pid, LookupError)
 ///
 /// let assert Error(registry.NotFound) = registry.whereis_fresh("nobody")
 /// ```
-@external(erlang, "remora_ffi", "whereis_fresh")
+@external(erlang, "remora_registry_ffi", "whereis_fresh")
 pub fn whereis_fresh(name: String) -> Result(Pid, LookupError)
 
 /// The process that has a name, to send messages to. Read here, without a
@@ -501,7 +501,7 @@ pub fn is_registered(name: String) -> Bool {
 /// let assert Ok(names) = registry.names()
 /// let assert True = list.contains(names, "listed")
 /// ```
-@external(erlang, "remora_ffi", "names")
+@external(erlang, "remora_registry_ffi", "names")
 pub fn names() -> Result(List(String), Unavailable)
 
 /// Tells a subject of each change from here on, until its owner ends or it is
@@ -599,7 +599,7 @@ fn did_not_answer(node: String) -> String {
   "the node " <> node <> " did not answer while all were asked; try again"
 }
 
-@external(erlang, "remora_ffi", "register_door")
+@external(erlang, "remora_registry_ffi", "register_door")
 fn register_door(
   name: String,
   conflict: Conflict,
@@ -607,10 +607,10 @@ fn register_door(
   forward: fn(Dynamic) -> Result(Nil, String),
 ) -> Result(Nil, RegisterError)
 
-@external(erlang, "remora_ffi", "await_name")
+@external(erlang, "remora_registry_ffi", "await_name")
 fn await_name(name: String, milliseconds: Int) -> Result(Pid, LookupError)
 
-@external(erlang, "remora_ffi", "await_name_async")
+@external(erlang, "remora_registry_ffi", "await_name_async")
 fn await_name_async(
   owner: Pid,
   name: String,
@@ -618,7 +618,7 @@ fn await_name_async(
   tell: fn(Result(Pid, LookupError)) -> Nil,
 ) -> Nil
 
-@external(erlang, "remora_ffi", "subscribe_names")
+@external(erlang, "remora_registry_ffi", "subscribe_names")
 fn subscribe_names(
   owner: Pid,
   forward: fn(NameEvent) -> Nil,

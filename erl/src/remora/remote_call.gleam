@@ -87,7 +87,7 @@ pub type RaiseClass {
 /// let assert Error(remote_call.RpcRaised(_error, "badarith")) =
 ///   remote_call.call(other, "erlang", "div", arguments)
 /// ```
-@external(erlang, "remora_ffi", "rpc")
+@external(erlang, "remora_messaging_ffi", "rpc")
 pub fn call(
   node node: String,
   module module: String,
@@ -110,7 +110,7 @@ pub fn call(
 ///     within: 50,
 ///   )
 /// ```
-@external(erlang, "remora_ffi", "rpc")
+@external(erlang, "remora_messaging_ffi", "rpc")
 pub fn call_with_timeout(
   node node: String,
   module module: String,
@@ -164,7 +164,7 @@ pub fn call_typed(
 /// let assert Ok(Nil) =
 ///   remote_call.cast("other@127.0.0.1", "erlang", "garbage_collect", [])
 /// ```
-@external(erlang, "remora_ffi", "rpc_cast")
+@external(erlang, "remora_messaging_ffi", "rpc_cast")
 pub fn cast(
   node node: String,
   module module: String,
@@ -184,7 +184,7 @@ pub fn cast(
 /// let assert Ok(_name) = there.result
 /// let assert Error(_cause) = not_there.result
 /// ```
-@external(erlang, "remora_ffi", "rpc_multicall")
+@external(erlang, "remora_messaging_ffi", "rpc_multicall")
 pub fn multicall(
   nodes: List(String),
   module module: String,

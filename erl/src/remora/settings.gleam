@@ -53,7 +53,7 @@ pub fn describe_setting_error(error: SettingError) -> String {
 /// let assert True = settings.allows_atom_creation()
 /// settings.set_allow_atom_creation(False)
 /// ```
-@external(erlang, "remora_ffi", "set_allow_atom_creation")
+@external(erlang, "remora_settings_ffi", "set_allow_atom_creation")
 pub fn set_allow_atom_creation(allow: Bool) -> Nil
 
 /// Whether text may become atoms; see `set_allow_atom_creation`.
@@ -64,7 +64,7 @@ pub fn set_allow_atom_creation(allow: Bool) -> Nil
 /// settings.set_allow_atom_creation(False)
 /// let assert False = settings.allows_atom_creation()
 /// ```
-@external(erlang, "remora_ffi", "is_allow_atom_creation")
+@external(erlang, "remora_settings_ffi", "is_allow_atom_creation")
 pub fn allows_atom_creation() -> Bool
 
 /// The same as `allows_atom_creation`.
@@ -106,7 +106,7 @@ pub fn set_max_new_atoms(count: Int) -> Result(Nil, SettingError) {
 /// let assert Ok(Nil) = settings.set_max_new_atoms(7)
 /// let assert 7 = settings.max_new_atoms()
 /// ```
-@external(erlang, "remora_ffi", "get_max_new_atoms")
+@external(erlang, "remora_settings_ffi", "get_max_new_atoms")
 pub fn max_new_atoms() -> Int
 
 /// The same as `max_new_atoms`.
@@ -132,7 +132,7 @@ pub fn get_max_new_atoms() -> Int {
 /// settings.set_use_crypto_ids(True)
 /// let assert True = settings.uses_crypto_ids()
 /// ```
-@external(erlang, "remora_ffi", "set_use_crypto_ids")
+@external(erlang, "remora_settings_ffi", "set_use_crypto_ids")
 pub fn set_use_crypto_ids(use_crypto: Bool) -> Nil
 
 /// Whether correlation ids are unguessable; see `set_use_crypto_ids`.
@@ -143,7 +143,7 @@ pub fn set_use_crypto_ids(use_crypto: Bool) -> Nil
 /// settings.set_use_crypto_ids(False)
 /// let assert False = settings.uses_crypto_ids()
 /// ```
-@external(erlang, "remora_ffi", "is_use_crypto_ids")
+@external(erlang, "remora_settings_ffi", "is_use_crypto_ids")
 pub fn uses_crypto_ids() -> Bool
 
 /// The same as `uses_crypto_ids`.
@@ -185,7 +185,7 @@ pub fn set_max_message_size(bytes: Int) -> Result(Nil, SettingError) {
 ///
 /// let assert 10_485_760 = settings.max_message_size()
 /// ```
-@external(erlang, "remora_ffi", "get_max_message_size")
+@external(erlang, "remora_settings_ffi", "get_max_message_size")
 pub fn max_message_size() -> Int
 
 /// The same as `max_message_size`.
@@ -208,8 +208,8 @@ const most_new_atoms: Int = 1_000_000
 // in one frame shall fit beside it.
 const largest_message: Int = 134_217_728
 
-@external(erlang, "remora_ffi", "put_max_new_atoms")
+@external(erlang, "remora_settings_ffi", "put_max_new_atoms")
 fn put_max_new_atoms(count: Int) -> Nil
 
-@external(erlang, "remora_ffi", "put_max_message_size")
+@external(erlang, "remora_settings_ffi", "put_max_message_size")
 fn put_max_message_size(bytes: Int) -> Nil

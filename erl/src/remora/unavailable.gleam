@@ -23,10 +23,11 @@
 
 /// Why the companion did not do what it was asked.
 pub type Unavailable {
-  /// No companion runs. It is started again by itself when it has crashed:
-  /// `remora.CompanionUp` tells when it is back.
+  /// Remora is not started, or the call needs the companion (RPC, status,
+  /// connecting) and it is restarting. `remora.CompanionUp` reports its return.
   NotRunning
   /// The companion did not answer in time. It may have done what it was asked.
+  /// For a write, it can also mean that the companion was not back in time.
   Timeout
 }
 

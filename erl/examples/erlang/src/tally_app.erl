@@ -11,4 +11,4 @@ stop(_State) -> ok.
 
 init([]) ->
     Tally = #{id => tally, start => {tally, start_link, []}},
-    {ok, {#{strategy => rest_for_one}, [remora:child_spec(), Tally]}}.
+    {ok, {#{strategy => rest_for_one}, [remora:child_spec(#{allow_standalone => true}), Tally]}}.

@@ -1,0 +1,47 @@
+%%% @doc Writes the rows of remora_subscriptions, and removes those of processes that have ended.
+%%% @private
+-module(remora_subscribers).
+-behaviour(gen_server).
+
+-export([start_link/0]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
+
+-define(TABLE, remora_subscriptions).
+
+%% Each subscription has a monitor, whose tag is its reference.
+-type state() :: #{reference() => {Row :: tuple(), Monitor :: reference()}}.
+
+-spec start_link() -> gen_server:start_ret().
+start_link() -> gen_server:start_link({local, ?MODULE}, ?MODULE, [], []).
+
+-spec init([]) -> {ok, state()}.
+init([]) -> {ok, ets:foldl(fun watch/2, #{}, ?TABLE)}.
+
+-spec handle_call(term(), gen_server:from(), state()) -> {reply, term(), state()}.
+handle_call({subscribe, Topic, Pid}, _From, State) ->
+    Ref = make_ref(),
+    Row = remora_subscriptions:to_row({Topic, Ref, Pid}),
+    true = ets:insert(?TABLE, Row),
+    {reply, {ok, Ref}, watch(Row, State)};
+handle_call({unsubscribe, Ref}, _From, State) -> {reply, ok, remove(Ref, State)};
+handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
+
+-spec handle_cast(term(), state()) -> {noreply, state()}.
+handle_cast(_Other, State) -> {noreply, State}.
+
+-spec handle_info(term(), state()) -> {noreply, state()}.
+handle_info({Ref, _Monitor, process, _, _}, State) -> {noreply, remove(Ref, State)};
+handle_info(_Other, State) -> {noreply, State}.
+
+watch(Row, State) ->
+    {Ref, Pid} = {element(2, Row), element(3, Row)},
+    State#{Ref => {Row, monitor(process, Pid, [{tag, Ref}])}}.
+
+remove(Ref, State) ->
+    case maps:take(Ref, State) of
+        {{Row, Monitor}, Others} ->
+            true = demonitor(Monitor),
+            true = ets:delete_object(?TABLE, Row),
+            Others;
+        error -> State
+    end.

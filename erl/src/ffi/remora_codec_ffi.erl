@@ -1,0 +1,79 @@
+%%% @doc The Erlang side of the Gleam module remora/codec.
+%%% @private
+-module(remora_codec_ffi).
+
+-export([identity/1, read_nil/1, read_pid/1, read_option/1, is_tuple_of/2, is_proper_list/1, constructor_name/2, is_made_by/3,
+         encode_fields/2, read_tag/1, encode_term/2, decode_term/2]).
+
+-import(remora_text, [text/1]).
+
+-type text() :: binary().
+-type option(T) :: {some, T} | none.
+
+-spec identity(Term) -> Term.
+identity(Term) -> Term.
+
+-spec read_nil(term()) -> {ok, nil} | {error, nil}.
+read_nil(nil) -> {ok, nil};
+read_nil(_) -> {error, nil}.
+
+%% The error has a placeholder: decoders go on after one, to find all errors.
+-spec read_pid(term()) -> {ok, pid()} | {error, pid()}.
+read_pid(Pid) when is_pid(Pid) -> {ok, Pid};
+read_pid(_) -> {error, self()}.
+
+-spec read_option(term()) -> {ok, option(term())} | {error, nil}.
+read_option(none) -> {ok, none};
+read_option({some, _} = Some) -> {ok, Some};
+read_option(_) -> {error, nil}.
+
+-spec is_tuple_of(term(), non_neg_integer()) -> boolean().
+is_tuple_of(Term, Size) -> is_tuple(Term) andalso tuple_size(Term) =:= Size.
+
+-spec is_proper_list(term()) -> boolean().
+is_proper_list(Term) -> is_list(Term) andalso try length(Term) of _ -> true catch error:badarg -> false end.
+
+%% A value is {constructor, Field, ...}, and without fields the atom alone: Gleam's names of them are asked of a value
+%% that the constructor makes. What is no constructor has none.
+-spec constructor_name(function(), pos_integer()) -> atom().
+constructor_name(Constructor, Arity) ->
+    try apply(Constructor, lists:duplicate(Arity, nil)) of
+        Value when tuple_size(Value) =:= Arity + 1, is_atom(element(1, Value)) -> element(1, Value);
+        _ -> nil
+    catch _:_ -> nil
+    end.
+
+-spec is_made_by(term(), Constructor :: atom(), Arity :: non_neg_integer()) -> boolean().
+is_made_by(Term, Constructor, 0) -> Term =:= Constructor;
+is_made_by(Term, Constructor, Arity) -> is_tuple_of(Term, Arity + 1) andalso element(1, Term) =:= Constructor.
+
+-spec encode_fields(term(), [fun((term()) -> term())]) -> term().
+encode_fields(Term, []) -> Term;
+encode_fields(Term, Encoders) ->
+    [Constructor | Fields] = tuple_to_list(Term),
+    list_to_tuple([Constructor | [Encode(Field) || {Encode, Field} <- lists:zip(Encoders, Fields)]]).
+
+-spec read_tag(term()) -> {ok, {text(), integer()}} | {error, nil}.
+read_tag({Name, Version, _}) when is_binary(Name), is_integer(Version) -> {ok, {text(Name), Version}};
+read_tag(_) -> {error, nil}.
+
+-spec encode_term(term(), pos_integer()) -> {ok, binary()} | {error, {too_large, pos_integer(), pos_integer()}}.
+encode_term(Term, Limit) ->
+    case term_to_binary(Term) of
+        Bits when byte_size(Bits) =< Limit -> {ok, Bits};
+        Bits -> {error, {too_large, byte_size(Bits), Limit}}
+    end.
+
+%% A compressed term says how large it becomes before anything is unpacked (erl_ext_dist, 1: tag 80).
+-spec decode_term(bitstring(), pos_integer()) ->
+    {ok, term()} | {error, not_a_term | {too_large_to_decode, pos_integer(), pos_integer()}}.
+decode_term(<<131, 80, Size:32, _/binary>>, Limit) when Size > Limit -> {error, {too_large_to_decode, Size, Limit}};
+decode_term(Bits, Limit) when byte_size(Bits) > Limit -> {error, {too_large_to_decode, byte_size(Bits), Limit}};
+decode_term(Bits, _) when is_binary(Bits) ->
+    try binary_to_term(Bits, [safe, used]) of
+        {Term, Used} when Used =:= byte_size(Bits) -> {ok, Term};
+        _ -> {error, not_a_term}
+    catch
+        error:badarg -> {error, not_a_term}
+    end;
+decode_term(_, _) -> {error, not_a_term}.

@@ -1,0 +1,167 @@
+%%% @doc The Erlang side of the Gleam modules remora/messaging and remora/remote_call.
+%%% @private
+-module(remora_messaging_ffi).
+
+-export([send/2, send_name/2, send_batch/1, call/3, call_all/2, call_server/3, reply/2, read_address/1, address_correlation/1,
+         rpc/4, rpc/5, rpc_cast/4, rpc_multicall/5]).
+
+-import(remora_shared_ffi, [done/1, with_atoms/3, atom_error/1]).
+-import(remora_text, [text/1, shown/1]).
+
+-define(REPLY_TO, remora_reply_to). % {remora_reply_to, 1, Alias, CorrelationId}: where a call wants its answer
+-define(REPLY, remora_reply). % {remora_reply, Alias, Term}: the answer
+
+-type text() :: binary().
+-type option(T) :: {some, T} | none.
+
+%% ---- messaging ------------------------------------------------------------------------------------------------------
+
+-spec send(pid(), term()) -> {ok, nil} | {error, {too_large, pos_integer(), pos_integer()}}.
+send(Pid, Term) -> done(remora_messaging:send(Pid, Term)).
+
+-spec send_name(text(), term()) -> {ok, nil} | {error, term()}.
+send_name(Name, Term) ->
+    case remora_registry_ffi:whereis(Name) of
+        {ok, Pid} -> send(Pid, Term);
+        {error, not_found} -> {error, {no_such_name, Name}};
+        {error, {lookup_unavailable, Why}} -> {error, {unavailable, Why}}
+    end.
+
+-spec send_batch([{pid(), term()}]) -> [{ok, nil} | {error, term()}].
+send_batch(Messages) -> [send(Pid, Term) || {Pid, Term} <- Messages].
+
+%% The answer comes to an alias, which ends with it, with the time, or with the process that was asked.
+-spec call(pid(), integer(), fun((term()) -> term())) -> {ok, term()} | {error, term()}.
+call(Pid, Ms, MakeTerm) ->
+    Alias = erlang:monitor(process, Pid, [{alias, reply_demonitor}]),
+    Term = MakeTerm({?REPLY_TO, 1, Alias, remora_settings_ffi:correlation_id()}),
+    case remora_messaging:send(Pid, Term) of
+        ok -> called(Pid, Alias, remora_time:limited(Ms));
+        {error, {too_large, Bytes, Max}} ->
+            demonitor(Alias, [flush]),
+            {error, {call_too_large, Bytes, Max}}
+    end.
+
+called(Pid, Alias, Ms) ->
+    receive
+        {?REPLY, Alias, Answer} -> {ok, Answer};
+        {'DOWN', Alias, process, _, Reason} -> call_failed(Pid, {call_down, shown(Reason)})
+    after Ms ->
+        demonitor(Alias, [flush]),
+        receive {?REPLY, Alias, Answer} -> {ok, Answer}
+        after 0 -> call_failed(Pid, call_timeout)
+        end
+    end.
+
+%% As remora_messaging:call/3 does it: a reader that follows a correlation id finds the failure in the companion's log.
+call_failed(Pid, Reason) ->
+    case remora_settings_ffi:correlation_id() of
+        {some, Id} ->
+            Text = text(io_lib:format("a call to ~p failed: ~ts", [Pid, shown(Reason)])),
+            remora_door:tell(remora_door:log(debug, Text, #{correlation => Id, node => node(Pid)}));
+        none -> ok
+    end,
+    {error, Reason}.
+
+%% Each with the function that makes its message.
+-spec call_all([{pid(), fun((term()) -> term())}], integer()) -> [{pid(), {ok, term()} | {error, term()}}].
+call_all(Asked, Ms) ->
+    Makers = maps:from_list(Asked),
+    Correlation = remora_settings_ffi:correlation_id(),
+    Question = fun(Pids) -> question(maps:with(Pids, Makers), Correlation) end,
+    Answers = maps:from_list(remora_ask:all(maps:keys(Makers), Question, remora_time:limited(Ms))),
+    [{Pid, call_result(maps:get(Pid, Answers))} || {Pid, _} <- Asked].
+
+question(Makers, Correlation) ->
+    {fun(Pid, Ref) ->
+         Term = (maps:get(Pid, Makers))({?REPLY_TO, 1, Ref, Correlation}),
+         case remora_messaging:check_size(Term) of
+             ok -> {ok, Term};
+             {error, _} = Error -> Error
+         end
+     end,
+     fun({?REPLY, Ref, Answer}) -> {Ref, Answer};
+        (_) -> no
+     end}.
+
+-spec call_server(pid(), term(), integer()) -> {ok, term()} | {error, term()}.
+call_server(Pid, Request, Ms) -> call_result(remora_messaging:call(Pid, Request, remora_time:limited(Ms))).
+
+call_result({ok, _} = Ok) -> Ok;
+call_result({error, timeout}) -> {error, call_timeout};
+call_result({error, {too_large, Bytes, Max}}) -> {error, {call_too_large, Bytes, Max}};
+call_result({error, {nodedown, _}}) -> {error, {call_down, <<"noconnection">>}};
+call_result({error, {exit, Reason}}) -> {error, {call_down, shown(Reason)}};
+call_result({error, Reason}) -> {error, {call_down, shown(Reason)}}.
+
+-spec reply(term(), term()) -> {ok, nil} | {error, {too_large, pos_integer(), pos_integer()}}.
+reply({?REPLY_TO, 1, Alias, _}, Term) ->
+    case remora_messaging:check_size(Term) of
+        ok -> Alias ! {?REPLY, Alias, Term}, {ok, nil};
+        {error, _} = Error -> Error
+    end.
+
+%% Of another node: nothing of it is believed. The error has a placeholder, as decoders want it.
+-spec read_address(term()) -> {ok, term()} | {error, term()}.
+read_address({?REPLY_TO, 1, Alias, none} = Address) when is_reference(Alias) -> {ok, Address};
+read_address({?REPLY_TO, 1, Alias, {some, Id}} = Address) when is_reference(Alias), is_binary(Id) ->
+    {ok, setelement(4, Address, {some, text(Id)})};
+read_address(_) -> {error, {?REPLY_TO, 1, make_ref(), none}}.
+
+-spec address_correlation(term()) -> option(text()).
+address_correlation({?REPLY_TO, 1, _, Correlation}) -> Correlation.
+
+%% ---- remote_call ----------------------------------------------------------------------------------------------------
+
+%% In the time of a call (with_call_timeout).
+-spec rpc(text(), text(), text(), [term()]) -> {ok, term()} | {error, term()}.
+rpc(Node, Module, Function, Args) -> rpc(Node, Module, Function, Args, remora_state:call_timeout()).
+
+-spec rpc(text(), text(), text(), [term()], integer()) -> {ok, term()} | {error, term()}.
+rpc(Node, Module, Function, Args, Ms) ->
+    with_rpc_atoms([Node, Module, Function],
+                   fun([N, M, F]) -> rpc_result(Node, remora_rpc:call(N, M, F, Args, remora_time:limited(Ms))) end).
+
+-spec rpc_cast(text(), text(), text(), [term()]) -> {ok, nil} | {error, term()}.
+rpc_cast(Node, Module, Function, Args) ->
+    with_rpc_atoms([Node, Module, Function], fun([N, M, F]) -> rpc_result(Node, done(remora_rpc:cast(N, M, F, Args))) end).
+
+%% Those whose names cannot be said are not asked; the others all at once.
+-spec rpc_multicall([text()], text(), text(), [term()], integer()) -> [{answer, text(), {ok, term()} | {error, term()}}].
+rpc_multicall(Names, Module, Function, Args, Ms) ->
+    Nodes = [{Name, remora_atoms:to_atom(Name)} || Name <- Names],
+    Known = [Node || {_, {ok, Node}} <- Nodes],
+    Asked = with_rpc_atoms([Module, Function],
+                           fun([M, F]) -> {ok, remora_rpc:multicall(Known, M, F, Args, remora_time:limited(Ms))} end),
+    case Asked of
+        {ok, Results} -> merged(Nodes, Results);
+        {error, _} = Error -> [{answer, Name, Error} || Name <- Names]
+    end.
+
+merged([], []) -> [];
+merged([{Name, {ok, _}} | Nodes], [Result | Results]) -> [{answer, Name, rpc_result(Name, Result)} | merged(Nodes, Results)];
+merged([{Name, {error, Reason}} | Nodes], Results) -> [{answer, Name, {error, rpc_atom_error(Reason)}} | merged(Nodes, Results)].
+
+rpc_result(_, {ok, _} = Ok) -> Ok;
+rpc_result(Node, {error, Reason}) -> {error, rpc_error(Node, Reason)}.
+
+rpc_error(_, timeout) -> rpc_timeout;
+rpc_error(Node, {nodedown, _}) -> {rpc_node_down, Node};
+rpc_error(_, {undef, {M, F, A}}) -> {rpc_undefined, text(M), text(F), A};
+rpc_error(_, {raised, Class, Reason}) -> {rpc_raised, raised(Class), shown(Reason)};
+rpc_error(_, {badrpc, Reason}) -> {rpc_bad_rpc, shown(Reason)};
+rpc_error(_, {too_large, Bytes, Max}) -> {rpc_too_large, Bytes, Max};
+rpc_error(_, not_running) -> {unavailable, not_running};
+rpc_error(_, Reason) -> {rpc_bad_rpc, shown(Reason)}.
+
+raised(error) -> raised_error;
+raised(exit) -> raised_exit;
+raised(throw) -> raised_throw.
+
+with_rpc_atoms(Texts, Fun) -> with_atoms(Texts, fun rpc_atom_error/1, Fun).
+
+rpc_atom_error(Reason) ->
+    case atom_error(Reason) of
+        {no_such_atom, Text} -> {rpc_no_such_atom, Text};
+        {atom_budget_spent, Max} -> {rpc_atom_budget_spent, Max}
+    end.

@@ -1,0 +1,72 @@
+%%% @doc Keeps the tables while an application's supervisor restarts remora, so that a restart loses nothing.
+%%%
+%%% This process is the heir of the tables, and is outside the supervision tree because it must outlive it. A start with the
+%%% same options takes the tables back. Anything else ends all that this VM held: a shutdown, a start with other options, or
+%%% no start within ten seconds.
+%%% @private
+-module(remora_keeper).
+
+-export([take_tables/1, has_tables/0, finish/0]).
+-export([init/2]).
+
+-define(RESTART_MS, 10_000).
+
+%% @doc The caller owns the tables afterwards. `new': they are empty.
+-spec take_tables(Options :: term()) -> kept | new.
+take_tables(Options) ->
+    case call({take, self(), Options}) of
+        kept ->
+            [receive {'ETS-TRANSFER', _, _, ?MODULE} -> ok end || _ <- remora_state:kept_tables()],
+            kept;
+        ended ->
+            {ok, Keeper} = proc_lib:start(?MODULE, init, [self(), Options]),
+            ok = remora_state:create_kept_tables(Keeper),
+            new
+    end.
+
+-spec has_tables() -> boolean().
+has_tables() -> whereis(?MODULE) =/= undefined.
+
+%% @doc After the supervisor has ended. The tables are gone when it returns.
+-spec finish() -> ok.
+finish() ->
+    _ = call(finish),
+    ok.
+
+call(Request) ->
+    Monitor = monitor(process, ?MODULE),
+    _ = [Keeper ! {Request, self(), Monitor} || Keeper <- [whereis(?MODULE)], is_pid(Keeper)],
+    receive
+        {Monitor, kept} -> true = demonitor(Monitor, [flush]), kept;
+        {'DOWN', Monitor, process, _, _} -> ended
+    end.
+
+-spec init(pid(), term()) -> ok.
+init(Supervisor, Options) ->
+    true = register(?MODULE, self()),
+    proc_lib:init_ack({ok, self()}),
+    await_end(Supervisor, Options).
+
+await_end(Supervisor, Options) ->
+    Monitor = monitor(process, Supervisor),
+    receive {'DOWN', Monitor, process, Supervisor, _} -> flush_transfers() end,
+    receive
+        {{take, Next, Options}, From, Ref} ->
+            [true = ets:give_away(Table, Next, ?MODULE) || Table <- remora_state:kept_tables()],
+            From ! {Ref, kept},
+            await_end(Next, Options);
+        {_Other, _From, _Ref} -> end_all()
+    after ?RESTART_MS -> end_all()
+    end.
+
+flush_transfers() ->
+    receive {'ETS-TRANSFER', _, _, _} -> flush_transfers()
+    after 0 -> ok
+    end.
+
+%% Global names are the only thing that outlasts the companion. `global' may wait for a node that hangs, hence the process.
+end_all() ->
+    Names = [{Name, Pid} || {{global, Name}, {Pid, _, _}} <- remora_rows:wanted()],
+    lists:foreach(fun ets:delete/1, [Table || Table <- remora_state:kept_tables(), ets:whereis(Table) =/= undefined]),
+    _ = [spawn(fun() -> [global:unregister_name(Name) || {Name, Pid} <- Names, global:whereis_name(Name) =:= Pid] end) || Names =/= []],
+    ok.

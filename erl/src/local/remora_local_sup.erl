@@ -1,0 +1,15 @@
+%%% @doc The processes that do not depend on a companion. They have a supervisor of their own, so that a crash of one of
+%%% them does not restart the program.
+%%% @private
+-module(remora_local_sup).
+-behaviour(supervisor).
+
+-export([start_link/1, init/1]).
+
+-spec start_link({Restarts :: non_neg_integer(), Seconds :: pos_integer()}) -> supervisor:startlink_ret().
+start_link(Intensity) -> supervisor:start_link({local, ?MODULE}, ?MODULE, Intensity).
+
+-spec init({non_neg_integer(), pos_integer()}) -> {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
+init({Restarts, Seconds}) ->
+    {ok, {#{strategy => one_for_one, intensity => Restarts, period => Seconds},
+          [#{id => Module, start => {Module, start_link, []}} || Module <- [remora_runner, remora_subscribers, remora_store]]}}.

@@ -1,0 +1,382 @@
+%%% @doc The only process that writes the tables. It carries out this VM's writes as remora_shipper decides them, and applies
+%%% the companion's stream (remora_mirror). The companion's answers arrive here behind the changes that they caused, so a
+%%% caller can read whatever its answer mentions.
+%%%
+%%% It never waits for the companion. After a crash it rebuilds its state from the tables, which outlive it.
+%%% @private
+-module(remora_store).
+-behaviour(gen_server).
+
+-export([start_link/0]).
+-export([write/1, write/2, write_all/2, flush/1, call_after_writes/2, await/2, subscribe/2]).
+%% For remora_server.
+-export([follow/3, replay/1]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2, format_status/1]).
+
+-type answer() :: {ok, Answer :: term()} | remora_door:failure().
+-type version() :: {Epoch :: non_neg_integer(), non_neg_integer()}.
+-export_type([answer/0, version/0]).
+
+-record(link, {
+    id :: reference(), % It tags what belongs to this connection.
+    node :: node(),
+    line :: pid(),
+    %% remora_server, while it waits for the stream or for the replay.
+    server = none :: {stream | replay | swap, gen_server:from()} | none,
+    names_due = false :: boolean(),
+    %% What the connection has not taken yet.
+    outbox = queue:new() :: queue:queue({Tag :: term(), remora_door:request()}),
+    %% Answers wait here while the mirror fills a gap, newest first.
+    deferred = none :: none | [remora_shipper:event()]
+}).
+-record(state, {
+    shipper :: remora_shipper:shipper(),
+    mirror = remora_mirror:new() :: remora_mirror:mirror(),
+    link = none :: #link{} | none,
+    features :: remora_news:features(),
+    awaiting = [] :: [{version(), gen_server:from()}]
+}).
+
+-define(TICK_MS, 1_000).
+-define(PAUSE_MS, 5).
+-define(NAMES_MS, 2_000).     % A start waits this long for the lock rounds of replayed global names.
+-define(RECONNECT_MS, 1_000). % A companion that ended its scopes because it shuts down is gone by then.
+-define(ENDED_MAX, 10_000).
+-define(AT_ONCE, 4_096).
+
+-spec start_link() -> gen_server:start_ret().
+start_link() -> gen_server:start_link({local, ?MODULE}, ?MODULE, [], []).
+
+%% ---- In the caller ----------------------------------------------------------------------------------------------------
+
+-spec write(remora_holdings:write()) -> answer().
+write(Write) -> write(Write, remora_state:call_timeout()).
+
+%% @doc `ready' changes nothing, and waits until there is a companion.
+-spec write(remora_holdings:write() | ready | flush, timeout()) -> answer().
+write(Write, Timeout) -> call({write, Write, remora_time:deadline(Timeout)}, Timeout).
+
+%% @doc Answers are in the order of the writes. Each part of 4,096 gets the timeout that the function returns then; after a
+%% part with a failure, the rest fail in the same way without being tried.
+-spec write_all([remora_holdings:write()], fun(() -> timeout())) -> [answer()].
+write_all(Writes, TimeoutOfPart) ->
+    {Answers, _} = lists:mapfoldl(fun(Part, false) ->
+                                          Answered = write_part(Part, remora_time:deadline(TimeoutOfPart())),
+                                          {Answered, lists:keyfind(error, 1, Answered)};
+                                     (Part, Failure) -> {[Failure || _ <- Part], Failure}
+                                  end, false, remora_door:parts(Writes, ?AT_ONCE)),
+    lists:append(Answers).
+
+write_part(Writes, Deadline) ->
+    Requests = [gen_server:send_request(?MODULE, {write, Write, Deadline}) || Write <- Writes],
+    [case gen_server:receive_response(Request, remora_time:left(Deadline)) of
+         {reply, Answer} -> Answer;
+         timeout -> {error, timeout};
+         {error, _} -> {error, not_running}
+     end || Request <- Requests].
+
+%% @doc Returns when the companion has all earlier writes, or there is none.
+-spec flush(timeout()) -> ok | remora_door:failure().
+flush(Timeout) ->
+    case remora_state:has_backlog() andalso write(flush, Timeout) of
+        {error, _} = Error -> Error;
+        _ -> ok
+    end.
+
+%% @doc A call to the companion that sees all earlier writes.
+-spec call_after_writes(remora_door:request(), timeout()) -> answer().
+call_after_writes(Request, Timeout) ->
+    case remora_state:has_backlog() of
+        false -> remora_door:call(Request, Timeout);
+        true ->
+            Deadline = remora_time:deadline(Timeout),
+            case flush(Timeout) of
+                ok -> remora_door:call(Request, remora_time:left(Deadline));
+                {error, _} = Error -> Error
+            end
+    end.
+
+%% @doc Until the tables are at a version of the stream, or its companion is gone, or the time is over.
+-spec await(version(), timeout()) -> ok.
+await(Version, Timeout) ->
+    _ = is_reached(Version) orelse call({await, Version}, Timeout),
+    ok.
+
+is_reached({Epoch, Version}) -> Epoch =/= remora_state:epoch() orelse remora_state:version() >= Version.
+
+%% @doc There is no timeout: a caller that gave up would stay subscribed, without a reference to unsubscribe with.
+-spec subscribe(remora_subscriptions:topic(), pid()) -> {ok, reference(), Now :: term()} | {error, term()}.
+subscribe(Topic, Pid) -> call({subscribe, Topic, Pid}, infinity).
+
+%% @doc Asks the companion for its stream. The connection ends with Line, and Line ends with this process.
+-spec follow(node(), Line :: pid(), timeout()) -> ok | {error, term()}.
+follow(Node, Line, Timeout) -> call({follow, Node, Line}, Timeout).
+
+%% @doc Returns when the companion has what this VM holds, and callers can reach it. A refusal fails only the first start.
+-spec replay(timeout()) -> ok | {refused, membership | election, Why :: term()} | {error, term()}.
+replay(Timeout) -> call(replay, Timeout).
+
+%% A request that found no process was not carried out, so it is safe to repeat while the supervisor restarts this one.
+call(Request, Timeout) ->
+    try gen_server:call(?MODULE, Request, Timeout)
+    catch
+        exit:{timeout, {gen_server, call, _}} -> {error, timeout};
+        exit:{noproc, {gen_server, call, _}} ->
+            case remora_state:is_running() andalso whereis(remora_sup) =/= undefined of
+                true when Timeout =:= infinity -> receive after ?PAUSE_MS -> call(Request, Timeout) end;
+                true when Timeout > ?PAUSE_MS -> receive after ?PAUSE_MS -> call(Request, Timeout - ?PAUSE_MS) end;
+                _ -> {error, not_running}
+            end;
+        exit:{_, {gen_server, call, _}} -> {error, not_running}
+    end.
+
+%% ---- The process ------------------------------------------------------------------------------------------------------
+
+-spec init([]) -> {ok, #state{}}.
+init([]) ->
+    process_flag(trap_exit, true),
+    remora_log_filter:add(),
+    remora_presence:down(mirror_restarted),
+    remora_state:set_backlog(false),
+    _ = erlang:send_after(?TICK_MS, self(), tick),
+    {Effects, Shipper} = remora_shipper:new(remora_rows:stored(), remora_shipper:limits()),
+    State = carry_out(Effects, [], #state{shipper = Shipper, features = remora_news:features()}),
+    case remora_state:incarnation() of
+        {Node, _} -> {ok, publish(remora_mirror:clear(Node, State#state.mirror), State)};
+        none -> {ok, State}
+    end.
+
+-spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}} | {noreply, #state{}}.
+handle_call({write, Write, Deadline}, From, State) ->
+    case remora_state:is_running() of
+        true -> {noreply, step({write, {From, Write, Deadline}}, State)};
+        false -> {reply, {error, not_running}, State}
+    end;
+handle_call({await, Version}, From, #state{awaiting = Awaiting} = State) ->
+    {noreply, answer_awaiting(State#state{awaiting = [{Version, From} | Awaiting]})};
+handle_call({subscribe, Topic, Pid}, _From, #state{features = Before} = State) ->
+    case remora_state:is_running() andalso remora_news:subscribe(Topic, Pid, Before) of
+        {Answer, Features} -> {reply, Answer, State#state{features = Features}};
+        false -> {reply, {error, not_running}, State}
+    end;
+handle_call({follow, Node, Line}, From, State) ->
+    Disconnected = disconnect(State),
+    true = link(Line),
+    Link = #link{id = make_ref(), node = Node, line = Line, server = {stream, From}},
+    {noreply, send(stream, remora_door:mirror(), Disconnected#state{link = Link})};
+handle_call(replay, From, #state{link = #link{server = none} = Link} = State) ->
+    {noreply, step({connected, whereis(remora_sup)}, State#state{link = Link#link{server = {replay, From}}})};
+handle_call(replay, _From, State) -> {reply, {error, not_running}, State};
+handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
+
+-spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
+handle_cast(_Other, State) -> {noreply, State}.
+
+-spec handle_info(term(), #state{}) -> {noreply, #state{}}.
+handle_info(Timer, State) when Timer =:= ship; Timer =:= gathered -> {noreply, step(Timer, State)};
+handle_info({{Id, Tag}, Answer}, #state{link = #link{id = Id}} = State) -> {noreply, on_link(Tag, Answer, State)};
+handle_info({remora_mirror, _, _, _, Changes} = Message, #state{mirror = Mirror, link = #link{}} = State) ->
+    case remora_mirror:received(Message, Mirror) of
+        gap -> {noreply, fill_gap(State)};
+        Received -> {noreply, publish(Received, observe_stamps(Changes, 0, State))}
+    end;
+handle_info({{?MODULE, ended}, _, process, Pid, _}, State) -> {noreply, step({ended, more_ended([Pid], 1)}, State)};
+handle_info({mirror, Timer}, #state{mirror = Mirror} = State) -> {noreply, publish(remora_mirror:timer(Timer, Mirror), State)};
+handle_info({'EXIT', Line, _}, #state{link = #link{line = Line}} = State) -> {noreply, disconnect(State)};
+handle_info(tick, State) ->
+    _ = erlang:send_after(?TICK_MS, self(), tick),
+    {noreply, step(tick, State)};
+handle_info(_Other, State) -> {noreply, State}.
+
+-spec terminate(term(), #state{}) -> ok.
+terminate(Reason, State) ->
+    remora_log_filter:remove(),
+    remora_state:lost(),
+    Reason =:= shutdown andalso remora_state:stopped(),
+    try disconnect(State) of _ -> ok
+    catch error:badarg -> ok % The tables are gone.
+    end.
+
+%% The state has a key for every entry, which no crash report should print.
+-spec format_status(gen_server:format_status()) -> gen_server:format_status().
+format_status(#{state := #state{link = Link}} = Status) -> Status#{state := #{connected => Link =/= none}};
+format_status(Status) -> Status.
+
+more_ended(Pids, ?ENDED_MAX) -> Pids;
+more_ended(Pids, Count) ->
+    receive {{?MODULE, ended}, _, process, Pid, _} -> more_ended([Pid | Pids], Count + 1)
+    after 0 -> Pids
+    end.
+
+%% ---- The log ----------------------------------------------------------------------------------------------------------
+
+step(Event, #state{shipper = Before} = State) ->
+    {Effects, Shipper} = remora_shipper:handle(Event, erlang:monotonic_time(millisecond), fun remora_rows:read/1, Before),
+    carry_out(Effects, [], State#state{shipper = Shipper}).
+
+carry_out([], Again, State) -> lists:foldr(fun step/2, State, Again);
+carry_out([{again, Event} | Effects], Again, State) -> carry_out(Effects, [Event | Again], State);
+carry_out([Effect | Effects], Again, State) -> carry_out(Effects, Again, perform(Effect, State)).
+
+perform({store, Change}, State) -> tell(remora_rows:store(Change), State);
+perform({reply, From, Answer}, State) -> gen_server:reply(From, Answer), State;
+perform({monitor, Pid}, State) -> _ = monitor(process, Pid, [{tag, {?MODULE, ended}}]), State;
+perform(ship, State) -> self() ! ship, State;
+perform(gather, State) -> _ = erlang:send_after(1, self(), gathered), State;
+perform({backlog, Any}, State) -> remora_state:set_backlog(Any), State;
+perform({send, [{Seq, Call}]}, State) when is_integer(Seq) -> send({call, Seq}, {write, with_handles(Call)}, State);
+perform({send, Calls}, State) -> send(calls, {calls, [{Id, with_handles(Call)} || {Id, Call} <- Calls]}, State);
+perform({exit, Pid, Reason}, State) -> true = exit(Pid, Reason), State;
+perform(reconnect, State) -> start_timer(?RECONNECT_MS, reconnect, State), State;
+perform({refused, What, Value, Why}, State) ->
+    case {What, State, remora_state:was_live()} of
+        {{service, Service}, #state{link = #link{server = {replay, From}} = Link}, false}
+          when element(1, Why) =:= option; element(1, Why) =:= no_socket ->
+            gen_server:reply(From, {refused, Service, Why}),
+            State#state{link = Link#link{server = none}};
+        _ -> report(What, Value, Why), State
+    end.
+
+%% A handle for a path is valid at one companion only, so it is made when the request is sent.
+with_handles({start_service, Service, Options}) -> remora_door:start_service(Service, Options);
+with_handles(Call) -> Call.
+
+report({global, Name}, {Pid, _, _}, {taken, Holder}) ->
+    remora_log:own(warning, "the name ~tp of ~p belongs to ~p, which registered it while the companion was away",
+                   [Name, Pid, Holder]),
+    remora_subscriptions:event({name_lost, Name, Holder});
+report({global, Name}, {Pid, _, _}, _Why) ->
+    remora_log:own(warning, "~p lost the name ~tp: it was unregistered or replaced while the companion was away", [Pid, Name]),
+    remora_subscriptions:event({name_lost, Name, none});
+report({leave, Scope, Group, Pids}, _, Why) ->
+    remora_log:own(warning, "the companion refuses ~0tP as members of ~0tP in the scope ~ts: ~0tp", [Pids, 10, Group, 10, Scope, Why]),
+    lists:foreach(fun(Pid) -> remora_subscriptions:event({membership_lost, Scope, Group, Pid}) end, lists:usort(Pids));
+report({drop, Scope, Kind, Key, Pid, _}, _, Why) ->
+    remora_log:own(warning, "the companion refuses ~p as ~ts ~0tP in the scope ~ts: ~0tp", [Pid, Kind, Key, 10, Scope, Why]);
+report({campaign, Name, Pid}, _, Why) ->
+    remora_log:own(warning, "the companion does not let ~p campaign for ~ts any more: ~ts", [Pid, Name, remora_error:format(Why)]);
+report({service, Service}, _, {option, Key, Text}) ->
+    remora_log:own(warning, "the companion does not start ~ts: the option ~0tp is wrong: ~ts", [Service, Key, Text]);
+report({service, Service}, _, Why) ->
+    remora_log:own(warning, "the companion does not start ~ts: ~ts", [Service, remora_error:format(Why)]);
+report({_, Scope}, _, Why) ->
+    remora_log:own(warning, "the companion does not start the scope ~ts: ~0tp", [Scope, Why]).
+
+%% ---- The connection ---------------------------------------------------------------------------------------------------
+
+send(Tag, Request, #state{link = #link{outbox = Outbox} = Link} = State) ->
+    Queued = State#state{link = Link#link{outbox = queue:in({Tag, Request}, Outbox)}},
+    case queue:is_empty(Outbox) of
+        true -> drain(Queued);
+        false -> Queued
+    end.
+
+drain(#state{link = #link{id = Id, node = Node, outbox = Outbox} = Link} = State) ->
+    case queue:out(Outbox) of
+        {{value, {Tag, Request}}, Rest} ->
+            case remora_line:send(Node, {self(), {Id, Tag}}, Request) of
+                ok -> drain(State#state{link = Link#link{outbox = Rest}});
+                nosuspend -> start_timer(?PAUSE_MS, drain, State), State;
+                noconnect -> State % The line ends next.
+            end;
+        {empty, _} -> State
+    end.
+
+start_timer(Ms, Tag, #state{link = #link{id = Id}}) ->
+    _ = erlang:send_after(Ms, self(), {{Id, Tag}, timer}),
+    ok.
+
+on_link({call, Seq}, {Version, Answer}, State) when is_integer(Version) -> on_link(calls, [{Seq, Answer}], State);
+on_link({call, Seq}, {error, _} = Refused, State) -> on_link(calls, [{Seq, Refused}], State);
+on_link(calls, Answers, #state{link = #link{deferred = Deferred} = Link} = State) when is_list(Answers) ->
+    Events = [{answer, Call, Answer} || {Call, Answer} <- Answers],
+    case Deferred of
+        none -> go_live_if_replayed(lists:foldl(fun step/2, State, Events));
+        _ -> State#state{link = Link#link{deferred = lists:reverse(Events, Deferred)}}
+    end;
+on_link(stream, {ok, Ref}, #state{mirror = Mirror, link = #link{server = Server} = Link} = State) when is_reference(Ref) ->
+    _ = [gen_server:reply(From, ok) || {stream, From} <- [Server]],
+    State#state{mirror = remora_mirror:begin_stream(Ref, Mirror), link = Link#link{server = none}};
+on_link({synced, Scope}, Answer, #state{mirror = Mirror} = State) ->
+    case Answer of
+        {_Version, {ok, Nodes}} -> publish(remora_mirror:synced(Scope, Nodes, Mirror), State);
+        _ -> State
+    end;
+on_link(drain, timer, State) -> drain(State);
+on_link(names, timer, #state{link = Link} = State) -> go_live_if_replayed(State#state{link = Link#link{names_due = true}});
+on_link(_Reconnect, _UnexpectedAnswer, State) -> reconnect(State).
+
+%% remora_server connects again, and the replay repairs whatever differs.
+reconnect(#state{link = #link{line = Line}} = State) ->
+    true = exit(Line, {shutdown, out_of_sync}),
+    disconnect(State).
+
+go_live_if_replayed(#state{link = #link{server = {replay, From}, names_due = Due} = Link, mirror = Mirror} = State) ->
+    case remora_shipper:progress(State#state.shipper) of
+        none -> State;
+        entries when not Due -> start_timer(?NAMES_MS, names, State), State;
+        _ -> publish(remora_mirror:go_live(Mirror), State#state{link = Link#link{server = {swap, From}}})
+    end;
+go_live_if_replayed(State) -> State.
+
+disconnect(#state{link = none} = State) -> State;
+disconnect(#state{link = #link{node = Node, server = Server}, mirror = Mirror} = State) ->
+    remora_state:lost(),
+    _ = [gen_server:reply(From, {error, not_running}) || {_, From} <- [Server]],
+    step(disconnected, publish(remora_mirror:clear(Node, Mirror), State#state{link = none})).
+
+%% ---- The stream -------------------------------------------------------------------------------------------------------
+
+fill_gap(#state{mirror = Mirror, link = #link{deferred = Deferred} = Link} = State) ->
+    case remora_mirror:is_staged(Mirror) of
+        true -> reconnect(State);
+        false when Deferred =:= none ->
+            remora_log:own(notice, "a change from the companion was lost; its whole state is requested again", []),
+            send(stream, remora_door:mirror(), State#state{link = Link#link{deferred = []}});
+        false -> State
+    end.
+
+observe_stamps([{entered, _, _, _, _, _, Stamp} | Changes], Latest, State) when Stamp > Latest, Stamp < 1 bsl 59 ->
+    observe_stamps(Changes, Stamp, State);
+observe_stamps([_ | Changes], Latest, State) -> observe_stamps(Changes, Latest, State);
+observe_stamps(_, 0, State) -> State;
+observe_stamps(_, Latest, State) -> step({stamp, Latest}, State).
+
+%% Subscribers hear of the companion's changes before those that this process makes in response.
+publish({News, Mirror}, Before) ->
+    State = Before#state{mirror = Mirror},
+    case lists:member(swapped, News) of
+        true ->
+            remora_presence:up(),
+            swapped(lists:foldl(fun react/2, tell(News, State), News));
+        false -> answer_awaiting(lists:foldl(fun react/2, tell(News, State), News))
+    end.
+
+tell(News, #state{features = Before} = State) ->
+    case remora_news:tell(News, Before) of
+        Before -> State;
+        Features -> State#state{features = Features}
+    end.
+
+react({native, _, _, _}, State) -> State;
+react({registered, Name, _}, State) -> step({name_changed, Name}, State);
+react({unregistered, Name}, State) -> step({name_changed, Name}, State);
+react({ask_synced, Scope}, #state{link = #link{outbox = Outbox}} = State) ->
+    case queue:is_empty(Outbox) of
+        true -> send({synced, Scope}, {write, remora_door:native_synced(Scope)}, State);
+        false -> State
+    end;
+react(Event, State) when element(1, Event) =:= lost; element(1, Event) =:= confirmed; element(1, Event) =:= scope_ended ->
+    step(Event, State);
+react(_News, State) -> State.
+
+swapped(#state{link = #link{server = Server, deferred = Deferred} = Link} = State) ->
+    _ = [gen_server:reply(From, ok) || {swap, From} <- [Server]],
+    Events = [live | [Event || Deferred =/= none, Event <- lists:reverse(Deferred)]],
+    answer_awaiting(lists:foldl(fun step/2, State#state{link = Link#link{server = none, deferred = none}}, Events)).
+
+answer_awaiting(#state{awaiting = []} = State) -> State;
+answer_awaiting(#state{awaiting = Awaiting, link = Link} = State) ->
+    {Reached, Later} = lists:partition(fun({Version, _}) -> Link =:= none orelse is_reached(Version) end, Awaiting),
+    _ = [gen_server:reply(From, ok) || {_, From} <- Reached],
+    State#state{awaiting = Later}.
