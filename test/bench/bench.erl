@@ -16,12 +16,13 @@
 %%   mirror_*, shim_*, replay            said in shim.erl
 %%   many_*, names_among_*               said in many.erl, the first with 64 callers
 %%   scope_*                             said in scopes.erl
+%%   write_*, lookup_*, vm_gone          said in writes.erl
 %%   seeds, redial                       said in discovery.erl
 %%   tls_*         the same as without tls_, over TLS (tls_bench.erl)
 %%   ready         from starting the program to its ready line, milliseconds
 %%   rss           resident memory of a program that is ready, has one peer and does nothing, MB
 %%
-%% BENCH_SYN is a folder with a compiled `syn' (github.com/ostinelli/syn), for rows beside native scopes.
+%% run.sh lists the variables that name the optional peers, `syn' and `group'.
 %% Environment, set by run.sh: REMORA_BIN, REMORA_TESTNODE (skipped when missing), BENCH_RAW_EI, BENCH_RUNS,
 %% BENCH_JSON, BENCH_DIR.
 -module(bench).
@@ -70,8 +71,19 @@ measures() ->
      {scope_busy, "us", {scopes, scope_busy}, [arbitrated, eventual, fenced, beam | scopes:syn()]},
      {scope_full, "us", {scopes, scope_full}, [arbitrated, eventual]},
      {scope_bulk, "names/s", {scopes, scope_bulk}, [arbitrated]},
-     {scope_lookup, "ns", {scopes, scope_lookup}, [arbitrated, beam]},
      {scope_members, "ns", {scopes, scope_members}, [arbitrated, beam]},
+     {write_register_1, "pairs/s", {writes, register_1}, [arbitrated, eventual | writes:peers()]},
+     {write_register_64, "pairs/s", {writes, register_64}, [arbitrated, eventual | writes:peers()]},
+     {write_join_1, "pairs/s", {writes, join_1}, [remora | writes:peers()]},
+     {write_join_64, "pairs/s", {writes, join_64}, [remora | writes:peers()]},
+     {write_pg_1, "pairs/s", {writes, pg_1}, [remora, beam]},
+     {write_pg_64, "pairs/s", {writes, pg_64}, [remora, beam]},
+     {write_global_1, "pairs/s", {writes, global_1}, [remora, beam]},
+     {write_global_64, "pairs/s", {writes, global_64}, [remora, beam]},
+     {write_spread, "ms", {writes, spread}, [eventual | writes:peers()]},
+     {lookup_local, "ns", {writes, lookup_local}, [remora, beam]},
+     {lookup_remote, "ns", {writes, lookup_remote}, [remora, beam]},
+     {vm_gone, "ms", {writes, vm_gone}, [remora]},
      {seeds, "ms", {discovery, seeds}, [remora]},
      {redial, "ms", {discovery, redial}, [remora]},
      {tls_call_p50, "us", {tls_bench, tls_call_p50}, [remora, beam]},
@@ -110,6 +122,20 @@ demands() ->
      {names_among_1000, remora, beam, at_most, 1.1},
      {names_among_10000, remora, beam, at_most, 1.1},
      {replay, remora, none, at_most, 2_000},
+     {write_register_1, eventual, syn, at_least, 2.0},
+     {write_register_64, eventual, syn, at_least, 2.0},
+     {write_register_1, arbitrated, syn, at_least, 0.25},
+     {write_register_64, arbitrated, syn, at_least, 1.5},
+     {write_join_1, remora, syn, at_least, 2.0},
+     {write_join_64, remora, syn, at_least, 2.0},
+     {write_pg_1, remora, beam, at_least, 1.0},
+     {write_pg_64, remora, beam, at_least, 1.5},
+     {write_global_1, remora, beam, at_least, 1.6},
+     {write_global_64, remora, beam, at_least, 15},
+     {write_spread, eventual, syn, at_most, 0.666}, % This is 1.5 times the speed of syn.
+     {lookup_local, remora, beam, at_most, 1.2},
+     {lookup_remote, remora, beam, at_most, 1.2},
+     {vm_gone, remora, none, at_most, 1_000},
      {seeds, remora, none, at_most, 1_000},
      {redial, remora, none, at_most, 500},
      {tls_call_p50, remora, beam, at_most, 1.0},
@@ -208,7 +234,7 @@ run_clusters(Runs, Opts) ->
 %% Modules with measures of their own, by the word for BENCH_ONLY.
 parts() ->
     [{"shim", shim, "package"}, {"many", many, "many callers"}, {"scopes", scopes, "native scopes"},
-     {"discovery", discovery, "discovery"}, {"tls", tls_bench, "TLS"}].
+     {"writes", writes, "writes"}, {"discovery", discovery, "discovery"}, {"tls", tls_bench, "TLS"}].
 
 run_part(_, _, 0, _) -> [];
 run_part(Module, Title, Runs, Opts) ->
@@ -220,7 +246,10 @@ run_part(Module, Title, Runs, Opts) ->
 run_one(Module, Title, Run, Runs, Started) ->
     io:format("~s, run ~b of ~b~n", [Title, Run, Runs]),
     [{Measure, Target, Module:Function(Target, Started)}
-     || {Measure, _, {M, Function}, Of} <- measures(), M =:= Module, Target <- rotate(Run, Of)].
+     || {Measure, _, {M, Function}, Of} <- measures(), M =:= Module, is_taken(Measure, Run), Target <- rotate(Run, Of)].
+
+%% These two take longer than all other measures of their family together.
+is_taken(Measure, Run) -> Run =< 3 orelse not lists:member(Measure, [write_spread, vm_gone]).
 
 run_cluster(Run, Runs, Cluster) ->
     io:format("cluster, run ~b of ~b~n", [Run, Runs]),
@@ -393,9 +422,9 @@ print(Medians, Judged, Runs) ->
     io:format("~-18s ~-8s ~12s ~12s ~12s  ~s~n", ["measure", "unit" | [atom_to_list(N) || N <- Names]] ++ ["others"]),
     [io:format("~-18s ~-8s ~12s ~12s ~12s  ~s~n", [Measure, Unit | [cell(Measure, N, Medians) || N <- Names]] ++ [others(Measure, Of, Medians)])
      || {Measure, Unit, _, Of} <- measures()],
-    io:format("~n~-18s ~-10s ~12s ~12s  ~s~n", ["measure", "against", "found", "target", ""]),
-    [io:format("~-18s ~-10s ~12s ~12s  ~s~n", [Measure, against(Other), number(Found), target(Sense, Limit), shown(Verdict)])
-     || {{Measure, _, Other, Sense, Limit}, Found, Verdict} <- Judged],
+    io:format("~n~-18s ~-14s ~-10s ~12s ~12s  ~s~n", ["measure", "of", "against", "found", "target", ""]),
+    [io:format("~-18s ~-14s ~-10s ~12s ~12s  ~s~n", [Measure, Target, against(Other), number(Found), target(Sense, Limit), shown(Verdict)])
+     || {{Measure, Target, Other, Sense, Limit}, Found, Verdict} <- Judged],
     io:format("~n~b ok, ~b missed, ~b skipped~n",
               [length([x || {_, _, V} <- Judged, V =:= Is]) || Is <- [ok, miss, skipped]]).
 
@@ -447,7 +476,7 @@ median_row(Measure, Target, Value) ->
     io_lib:format("{\"measure\":\"~s\",\"target\":\"~s\",\"unit\":\"~s\",\"value\":~.4f}",
                   [Measure, Target, Unit, float(Value)]).
 
-judged_row({{Measure, _, Other, Sense, Limit}, Found, Verdict}) ->
-    io_lib:format("{\"measure\":\"~s\",\"against\":\"~s\",\"sense\":\"~s\",\"limit\":~w,\"found\":~s,\"verdict\":\"~s\"}",
-                  [Measure, Other, Sense, Limit, case Found of none -> "null"; _ -> io_lib:format("~.4f", [float(Found)]) end,
+judged_row({{Measure, Target, Other, Sense, Limit}, Found, Verdict}) ->
+    io_lib:format("{\"measure\":\"~s\",\"target\":\"~s\",\"against\":\"~s\",\"sense\":\"~s\",\"limit\":~w,\"found\":~s,\"verdict\":\"~s\"}",
+                  [Measure, Target, Other, Sense, Limit, case Found of none -> "null"; _ -> io_lib:format("~.4f", [float(Found)]) end,
                    Verdict]).

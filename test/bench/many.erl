@@ -15,7 +15,7 @@
 -module(many).
 -export([start/1, stop/1, door/2, calls/2, messages/2, groups/2, names/2, among_1000/2, among_10000/2, families/0, table/1]).
 %% run on the nodes
--export([per_request/5, among/2, sink/0]).
+-export([per_request/5, run/3, among/2, sink/0]).
 
 -define(CALLERS, [1, 4, 16, 64, 256]).
 -define(REQUESTS, 20_000).

@@ -4,10 +4,13 @@
 #
 #   BENCH_RUNS=15         runs to take the median of
 #   BENCH_CLUSTER_RUNS=5  the same of the measures in a cluster and of the package; 0 leaves them out
-#   BENCH_ONLY=shim       the package's measures alone; also many, scopes, discovery, and tls
+#   BENCH_ONLY=shim       the package's measures alone; also many, scopes, writes, discovery, and tls
 #   BENCH_ONLY=scale      native scopes with up to a million names, a table of its own (scale.erl); BENCH_VMS="2 4 8"
 #                         and BENCH_SIZES="1000 1000000" among how many VMs, and with how many names
 #   BENCH_STRICT=1        fail when a target is missed
+#   BENCH_SYN=DIR         the ebin of github.com/ostinelli/syn; without it the targets against syn are skipped
+#   BENCH_GROUP=DIR       the ebin of github.com/phoenixframework/group, which is measured beside syn in `writes`
+#   BENCH_ELIXIR=DIR      the directory with elixir/ebin and logger/ebin of the Elixir that compiled group
 #   REMORA_BIN, REMORA_TESTNODE   other programs than priv/remora and build/release/test/support/testnode;
 #                         rows of a program that is not there are skipped with a notice
 #

@@ -64,7 +64,7 @@ of_size(Size, Count, Targets, Opts) ->
     [ok = remora_ct:rcall(Vm, ?MODULE, fill, [Size div Count], ?LONG) || Vm <- Vms],
     everywhere(Vms, Size),
     Memory = [(Now - Before) / Size || {Now, Before} <- [{resident(First), element(1, Empty)}, {tables(First), element(2, Empty)}]],
-    Lookup = remora_ct:rcall(First, scopes, lookup, [arbitrated], ?LONG),
+    Lookup = remora_ct:rcall(First, scopes, lookup, [], ?LONG),
     Writes = [[remora_ct:rcall(First, scopes, one, [Target], ?LONG), together(Target, Vms, Size)] || Target <- Targets],
     New = remora_ct:start_peer(Opts#{name => remora_ct:unique("new"), modules => scopes:modules()}),
     remora_ct:connect(New, First),

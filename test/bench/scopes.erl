@@ -5,12 +5,11 @@
 %%   scope_busy       us   a registration, 64 callers together, until the last has its answer; the same
 %%   scope_full       us   scope_one with 100,000 names in the scope
 %%   scope_bulk       names/s   register_many of 50,000, until the last VM sees them
-%%   scope_lookup     ns   from the VM's table, beside ets:lookup/2 (beam)
 %%   scope_members    ns   a group of 100 with metadata, beside pg:get_members/1 (beam)
 -module(scopes).
--export([start/1, stop/1, vms/2, modules/0, syn/0, scope_one/2, scope_busy/2, scope_full/2, scope_bulk/2, scope_lookup/2, scope_members/2]).
+-export([start/1, stop/1, vms/2, vms/3, modules/0, syn/0, scope_one/2, scope_busy/2, scope_full/2, scope_bulk/2, scope_members/2]).
 %% run on the nodes
--export([one/1, busy/1, together/3, full/1, bulk/1, lookup/1, members/1]).
+-export([one/1, busy/1, together/3, full/1, bulk/1, lookup/0, members/1, each/1]).
 
 -define(SCOPE, bench).
 -define(ONES, 301).
@@ -22,18 +21,17 @@
 start(Opts) -> #{vms => vms(3, Opts)}.
 
 %% That many VMs that have the scope, and syn's where it is there.
-vms(Count, Opts) ->
+vms(Count, Opts) -> vms(Count, Opts, election).
+
+%% Fenced names need an election; without one the companions have their default settings.
+vms(Count, Opts, Election) ->
     Vms = [remora_ct:start_peer(Opts#{name => remora_ct:unique("scopes"), modules => modules(),
                                       otp_args => ["-kernel", "start_pg", "true" | lists:append([["-pa", Syn] || Syn <- syn_at()])]})
            || _ <- lists:seq(1, Count)],
     [First | Others] = Vms,
     [remora_ct:connect(First, Vm) || Vm <- Others],
     Voters = [binary:replace(atom_to_binary(Node), <<"@">>, <<"_remora@">>) || #{node := Node} <- Vms],
-    [begin
-         Dir = filename:join(maps:get(dir, Opts), atom_to_list(Node)),
-         ok = filelib:ensure_path(Dir),
-         {ok, _} = shim_ct:start(Vm, #{election => #{voters => Voters, state_dir => Dir}})
-     end || Vm = #{node := Node} <- Vms],
+    [{ok, _} = shim_ct:start(Vm, settings(Election, Vm, Voters, Opts)) || Vm <- Vms],
     [ok = remora_ct:rcall(Vm, remora_scope, start, [?SCOPE]) || Vm <- Vms],
     Followers = fun(Vm) -> {ok, {ok, #{followers := F}}} = remora_ct:rcall(Vm, remora_door, call, [{scopes, {status, ?SCOPE}}]), F end,
     [remora_ct:wait_until(fun() -> Followers(Vm) =:= Count - 1 end, 10_000) || Vm <- Vms],
@@ -41,7 +39,13 @@ vms(Count, Opts) ->
      || [_] <- [syn()], Vm <- Vms],
     Vms.
 
-modules() -> [scopes, scale, remora_ct, shim_ct, shimnode | maps:get(modules, shim_ct:peer_opts(scopes))].
+settings(no_election, _, _, _) -> #{};
+settings(election, #{node := Node}, Voters, Opts) ->
+    Dir = filename:join(maps:get(dir, Opts), atom_to_list(Node)),
+    ok = filelib:ensure_path(Dir),
+    #{election => #{voters => Voters, state_dir => Dir}}.
+
+modules() -> [scopes, scale, writes, many, remora_ct, shim_ct, shimnode | maps:get(modules, shim_ct:peer_opts(scopes))].
 
 syn() -> [syn || _ <- syn_at()].
 syn_at() -> [Dir || Dir <- [os:getenv("BENCH_SYN", "")], Dir =/= ""].
@@ -51,7 +55,6 @@ stop(#{vms := Vms}) -> [remora_ct:stop(Vm) || Vm <- Vms], ok.
 scope_one(Target, Vms) -> there(one, Target, Vms).
 scope_busy(Target, Vms) -> there(busy, Target, Vms).
 scope_full(Target, Vms) -> there(full, Target, Vms).
-scope_lookup(Target, Vms) -> there(lookup, Target, Vms).
 scope_members(Target, Vms) -> there(members, Target, Vms).
 
 scope_bulk(_, #{vms := [Vm | Others]}) ->
@@ -117,8 +120,7 @@ register_one(fenced, Pid) -> {ok, _} = remora_scope:register(?SCOPE, {one, Pid},
 register_one(syn, Pid) -> syn:register(?SCOPE, {one, Pid}, Pid);
 register_one(beam, Pid) -> yes = global:register_name({one, Pid}, Pid), ok.
 
-lookup(beam) -> each(fun() -> ets:lookup(remora_scope_names, {?SCOPE, self()}) end);
-lookup(_) ->
+lookup() ->
     ok = remora_scope:register(?SCOPE, me, self(), data),
     Ns = each(fun() -> {ok, _, data} = remora_scope:lookup(?SCOPE, me) end),
     ok = remora_scope:unregister(?SCOPE, me),
