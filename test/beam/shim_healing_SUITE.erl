@@ -7,7 +7,7 @@
 
 cases() ->
     [hung_vm_loses_its_entries_until_it_resumes, hung_vm_is_not_ready_and_the_others_are, killed_companion_is_down_once,
-     named_server_starts_after_a_hang, companion_of_a_running_vm_is_no_orphan, status_of_a_vm].
+     named_server_starts_after_a_hang, companion_of_a_running_vm_is_no_orphan, status_of_a_vm, global_gets_a_lost_name_back].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -42,6 +42,18 @@ hung_vm_loses_its_entries_until_it_resumes(Config) ->
     wait_until(fun() -> changes(Vm, Listener, Node) =:= [{down, died}, up] end, ?WAIT),
     ?assertMatch({ok, Pid, _}, rcall(Vm, remora_scope, lookup, [rooms, lobby])),
     await_healthy(Config).
+
+%% OTP loses names in a race between a new connection and an old one. The call plants the result of that race.
+global_gets_a_lost_name_back(Config) ->
+    [Vm, Holder, Other] = remora_ct:peers(Config),
+    [Pid] = rcall(Holder, shimnode, spawn_idle, [1]),
+    ok = rcall(Holder, remora_registry, register, [lost, Pid]),
+    _ = rcall(Vm, gen_server, call, [global_name_server, {unregister, lost}]),
+    ?assertEqual(undefined, rcall(Vm, global, whereis_name, [lost])),
+    ok = shim_ct:stop(Other),
+    wait_until(fun() -> rcall(Vm, global, whereis_name, [lost]) =:= Pid end, ?WAIT),
+    ok = rcall(Holder, shimnode, kill, [[Pid]]),
+    wait_until(fun() -> rcall(Vm, global, whereis_name, [lost]) =:= undefined end, ?WAIT).
 
 hung_vm_is_not_ready_and_the_others_are(Config) ->
     [Vm, _, Hung] = remora_ct:peers(Config),
