@@ -31,8 +31,10 @@ std::string why_not(std::string_view what, std::string const& node, std::string_
     return fmt::format("{} refused: it keeps no terms, as it has no --state-dir; say it to each voter", node);
   if (what == "no_leader" && request == "remove")
     return fmt::format("{} refused: there is no leader now, or there would be none without this voter", node);
-  static constexpr std::array<std::pair<std::string_view, std::string_view>, 12> all{{
-      {"not_configured", "there are no voters yet; give all of them --voters or --bootstrap-expect"},
+  if (what == "not_voter" && request == "recover")
+    return fmt::format("{} refused: it may not lead, because it drains, observes or has priority 0", node);
+  static constexpr std::array<std::pair<std::string_view, std::string_view>, 15> all{{
+      {"not_configured", "there are no voters yet; give all nodes --cluster-size, or --voters"},
       {"no_leader", "there is no leader now; ask again when a majority of the voters is connected"},
       {"not_leader", "the node does not lead"},
       {"unknown_node", "that node is not connected to the leader, or takes no part in elections"},
@@ -42,6 +44,11 @@ std::string why_not(std::string_view what, std::string const& node, std::string_
       {"too_many", "there are as many voters as there can be"},
       {"timeout", "the voters did not answer in time; `remora leader` says whether there is a leader"},
       {"stopped", "the node has left the election meanwhile"},
+      {"automatic_voters",
+       "the voters are chosen automatically here; drain or stop a node to take its vote away"},
+      {"not_automatic",
+       "only automatic voters (--cluster-size) are recovered this way, not named ones or a Lease"},
+      {"has_leader", "it has a leader, so there is nothing to recover"},
       {"not_allowed", "only programs of the node's own user, on its machine, may change that"},
       {"badarg", "that is not a valid node name, or not a valid token"},
   }};
@@ -152,6 +159,8 @@ int leader(client_options const& o, std::string const& node) {
       print_line(fmt::format("{} leads in term {} with token {}", who, text_of(*status, "term"),
                              text_of(*status, "token")));
     if (who != "none") co_return exit_ok;
+    if (!text_of(*status, "why_no_leader").empty())
+      co_return refused(fmt::format("{} knows no leader: {}", node, text_of(*status, "why_no_leader")));
     auto const why = text_of(*status, "abstains");
     co_return refused(
         text_of(*status, "role") == "unconfigured"
@@ -170,6 +179,17 @@ int change_voters(client_options const& o, std::string const& ask_node, bool add
                         if (!answer || !(*answer)->is_atom("ok"))
                           return refused(explain(ask_node, "election", answer, what));
                         print_line(fmt::format("{} {}", voter, add ? "votes" : "votes no more"));
+                        return exit_ok;
+                      });
+}
+
+int recover_election(client_options const& o, std::string const& ask_node) {
+  return ask_as_owner(o, ask_node, make(tup(am("election"), am("recover"))), timeout_of(o),
+                      [&](node::call_result const& answer) -> int {
+                        auto const led = answer ? (*answer)->tuple<3>() : std::nullopt;
+                        if (!led) return refused(explain(ask_node, "election", answer, "recover"));
+                        print_line(
+                            fmt::format("{} leads a new cluster, and the connected nodes join it", ask_node));
                         return exit_ok;
                       });
 }

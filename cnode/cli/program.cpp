@@ -175,7 +175,9 @@ void add_health(command_line& l) {
   auto& drains = l.visit(
       "drain", "Have a node give away what it leads and end its calls, before it is stopped",
       [&l, within] { return drain(l.client, l.node, *within); }, own_node);
-  add_seconds_option(drains, "--within", *within, "Time that it has", 0);
+  add_seconds_option(drains, "--within", *within,
+                     "Time that it has, 10 by default; names are taken from their holders after half of it",
+                     0);
   l.visit(
       "undrain", "Have a node that drains stay after all", [&l] { return undrain(l.client, l.node); },
       own_node);
@@ -212,7 +214,8 @@ void add_names(command_line& l) {
 }
 
 void add_election(command_line& l) {
-  auto& election = *l.app.add_subcommand("election", "Change who votes in elections, and raise their tokens");
+  auto& election =
+      *l.app.add_subcommand("election", "Change the voters, raise the tokens, or recover a lost majority");
   election.require_subcommand(1);
   for (bool const add : {true, false}) {
     auto const voter = std::make_shared<std::string>();
@@ -237,6 +240,13 @@ void add_election(command_line& l) {
       });
   raises.footer("To be said to each voter. Tokens only grow by it; a leader is elected anew.");
   add_ask_option(raises, l.client, l.ask);
+  auto& recovers =
+      l.add(election, "recover", "Elect a leader again after a majority of automatic voters is lost",
+            [&l] { return recover_election(l.client, l.ask); });
+  recovers.footer(
+      "Run it on one node, and only when the missing nodes have stopped. If they still run behind a "
+      "partition, a singleton runs on both sides until they meet.");
+  add_ask_option(recovers, l.client, l.ask);
 }
 
 void add_members(command_line& l) {

@@ -492,7 +492,8 @@ result to_runtime_options(settings const& s) {
   bool const bootstraps = !election.core.voters.empty() || election.core.bootstrap_expect > 0;
   if (bootstraps && election.state_dir.empty() && !election.core.observer)
     return wrong("--voters and --bootstrap-expect need --state-dir: a voter keeps its vote in a file there");
-  out.start_election |= bootstraps;
+  out.start_election |=
+      bootstraps || election.core.cluster_size > 0 || !election.core.kubernetes_lease.empty();
   if (auto const refused = find_contradiction(s, out)) return wrong(*refused);
 
   auto cookie = io::find_cookie(s.cookie_file);

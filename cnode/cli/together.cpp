@@ -114,12 +114,14 @@ void find_idle_voters(settings const& s, runtime_options const& o, std::vector<s
   if (!e.voters.empty() && !has(e.voters, o.name) && !e.observer)
     out.push_back(
         fmt::format("{} does not name this node, {}: it never votes", written(s, "voters"), o.name));
-  bool const several = e.voters.size() > 1 || e.bootstrap_expect > 1;
+  bool const several = e.voters.size() > 1 || e.bootstrap_expect > 1 || e.cluster_size > 1;
   if (several && o.discovery->core.sources.empty() && runs_alone(o))
     out.push_back(
         fmt::format("{} connects no nodes, and there is no --discover: no leader is elected before others "
                     "connect to this node",
-                    written(s, e.voters.empty() ? "bootstrap-expect" : "voters")));
+                    written(s, e.cluster_size > 1 ? "cluster-size"
+                               : e.voters.empty() ? "bootstrap-expect"
+                                                  : "voters")));
 }
 
 // Where the name itself leads is looked at when the node runs (runtime::parts::look_at_own_host).

@@ -11,7 +11,6 @@ namespace {
 
 // Lines: this one, then KEY=VALUE.
 constexpr std::string_view first_line = "remora 1\n";
-constexpr std::string_view companion_suffix = "_remora"; // erl/src/companion/remora_options.erl
 
 } // namespace
 
@@ -68,7 +67,7 @@ std::optional<std::string> find_difference(kind const& ours, std::optional<kind>
 
 std::string companion_beside(std::string_view node) {
   std::string const name(base::basename_of(node));
-  return name.ends_with(companion_suffix) ? "" : name + std::string(companion_suffix);
+  return name.ends_with(base::companion_suffix) ? "" : name + std::string(base::companion_suffix);
 }
 
 } // namespace remora::dist

@@ -6,6 +6,8 @@
 //   {election, status}                    {ok, #{role, term, leader => Node | none, token, lease_left => ms, voters,
 //                                         version, unbound => [Node], abstains => Text | none}}; unbound: voters that
 //                                         do not count yet
+//                                         why_no_leader => Text is there when the cause is known
+//   {election, recover}                   {ok, Node, Token} | {error, Failure}: see raft::recover
 //   {election, elect}                     {ok, Node, Token} | {error, Failure}: waits for an election
 //   {election, resign}                    ok | {error, Failure}
 //   {election, {transfer, Node}}          ok | {error, Failure}
@@ -15,6 +17,7 @@
 //                                         node alone, and answered when it is on disk
 //   {election, {campaign, Name, Pid}}     ok | {error, too_many}: until Pid ends or resigns, or the election is stopped
 //   {election, {resign, Name, Pid}}       ok | {error, not_campaigning}
+//   {election, {abandon, Name, Pid}}      the same, and the name is free only when its lease has run out
 //   {election, {holds, Name, Pid}}        {ok, Token, LeaseLeftMs} | {error, not_held}
 //   {election, {leader, Name}}            {ok, Node, Token} | {error, no_leader}
 //
@@ -69,7 +72,10 @@ etf::term status_of(hosts::election const& e) {
   for (auto const& v : s.config.voters)
     if (v.instance == 0) unbound.push_back(v.node);
   etf::builder b;
-  b.tuple(2).atom("ok").map(9).atom("role").atom(raft::name_of(s.role)).atom("term").unsigned_integer(s.term);
+  auto const why = e.why_no_leader();
+  b.tuple(2).atom("ok").map(why.empty() ? 9 : 10);
+  if (!why.empty()) b.atom("why_no_leader").binary(why);
+  b.atom("role").atom(raft::name_of(s.role)).atom("term").unsigned_integer(s.term);
   b.atom("leader");
   put_text_or_none(b, s.leader);
   b.atom("token").unsigned_integer(s.token).atom("lease_left").integer(ms_of(s.lease_left));
@@ -102,8 +108,14 @@ hosts::election::done answering(ticket const& whom) {
 
 answer plain(hosts::election& e, ticket const& whom, std::string_view what) {
   if (what == "status") return status_of(e);
-  if (what == "stop") return e.stop(), ok();
-  if (what == "elect")
+  if (what == "stop")
+    e.depart([e, whom]() mutable {
+      e.stop();
+      whom.reply(ok());
+    });
+  else if (what == "recover")
+    e.recover(answering(whom));
+  else if (what == "elect")
     e.elect(answering(whom));
   else if (what == "resign")
     e.transfer({}, answering(whom));
@@ -148,6 +160,7 @@ answer of_candidate(hosts::election& e, etf::view what, etf::view name, etf::vie
     return done == campaigning::ok ? ok() : error("badarg");
   }
   if (what.is_atom("resign")) return e.withdraw(*text, *pid) ? ok() : error("not_campaigning");
+  if (what.is_atom("abandon")) return e.abandon(*text, *pid) ? ok() : error("not_campaigning");
   if (!what.is_atom("holds")) return error("badarg");
   auto const held = e.holds(*text, *pid);
   return held ? make(tup(am("ok"), held->token, ms_of(held->lease_left))) : error("not_held");

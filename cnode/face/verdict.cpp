@@ -28,6 +28,17 @@ using node_names = std::vector<std::string>;
 
 std::string are(node_names const& names) { return name_a_few(names) + (names.size() == 1 ? " is" : " are"); }
 
+std::string leader_advice(raft::options const& o, std::string_view node) {
+  if (!o.kubernetes_lease.empty())
+    return "singletons and fenced names wait until a connected node holds the Lease; check the API server "
+           "and discovery";
+  if (o.cluster_size > 0)
+    return fmt::format("singletons and fenced names wait; if the missing nodes have stopped for good, run "
+                       "`remora election recover --node {}` on that node's host",
+                       node);
+  return "a majority of the voters must run and be connected; singletons and fenced names wait for it";
+}
+
 class examination {
 public:
   explicit examination(subject const& s)
@@ -222,11 +233,15 @@ private:
 
   void check_election() {
     auto const status = hosts_.election.status();
-    if (status.leader.empty())
-      add(problem_kind::leader, "there is no leader",
-          "a majority of the voters must run and be connected; singletons and fenced names wait for it");
+    auto const& options = hosts_.election.settings().core;
+    if (status.leader.empty()) {
+      auto const why = hosts_.election.why_no_leader();
+      add(problem_kind::leader, "there is no leader" + (why.empty() ? "" : ": " + why),
+          leader_advice(options, subject_.node.name().text()));
+    }
     node_names lost;
     for (auto const& voter : status.config.voters) {
+      if (!options.kubernetes_lease.empty() || (options.cluster_size > 0 && status.leader.empty())) break;
       auto const member = hosts_.membership.find(voter.node);
       if (!reaches(voter.node) || (member && member->status == swim::status::dead))
         lost.push_back(voter.node);
@@ -235,7 +250,8 @@ private:
       add(problem_kind::voter,
           fmt::format("{} of {} voters cannot be reached: {}", lost.size(), status.config.voters.size(),
                       name_a_few(lost)),
-          "start it again, or remove it from the voters if it is gone for good");
+          options.cluster_size > 0 ? "start a node in its place; the leader then replaces the voter"
+                                   : "start it again, or remove it from the voters if it is gone for good");
     if (auto const why = hosts_.election.why_abstaining(); !why.empty())
       add(problem_kind::voter, "this node does not vote: " + why);
     if (auto const names = hosts_.election.unheld_names(); !names.empty())

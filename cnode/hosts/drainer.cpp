@@ -43,9 +43,13 @@ struct drainer::shared : host {
 std::vector<std::string> drainer::shared::left() const {
   std::vector<std::string> out;
   auto const s = election.status();
-  if (s.role == raft::role::leader && s.config.voters.size() > 1) out.emplace_back("it leads the cluster");
+  if (s.role == raft::role::leader && (s.config.voters.size() > 1 || s.is_needed))
+    out.emplace_back("it leads the cluster");
+  else if (s.is_needed)
+    out.emplace_back("no other node has taken over its vote");
   for (auto const& one : election.held())
     out.push_back(fmt::format("a process of it holds the election {}", one.name));
+  if (election.awaits_leases()) out.emplace_back("a process that had to give up an election may still run");
   if (auto const count = calls->from_before(); count > 0)
     out.push_back(fmt::format("{} calls are under way through it", count));
   return out;

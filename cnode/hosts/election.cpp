@@ -15,6 +15,24 @@
 
 namespace remora::hosts {
 
+namespace {
+
+constexpr auto departure_poll = std::chrono::milliseconds(2);
+constexpr auto survey_period = std::chrono::milliseconds(200);
+
+bool chooses_voters(election_settings const& s) {
+  return s.core.cluster_size > 0 || !s.core.kubernetes_lease.empty();
+}
+
+// Only these can change while the core runs.
+bool has_same_state(election_settings const& a, election_settings const& b) {
+  return a.state_dir == b.state_dir && a.core.kubernetes_lease == b.core.kubernetes_lease &&
+         a.core.kubernetes_lease_duration == b.core.kubernetes_lease_duration &&
+         (!a.state_dir.empty() || chooses_voters(a) == chooses_voters(b));
+}
+
+} // namespace
+
 struct election::shared : peer_host {
   explicit shared(node::core& node)
       : peer_host(node, "remora_election", "remora_raft", "remora_election:init/1") {}
@@ -41,6 +59,11 @@ struct election::shared : peer_host {
     std::multimap<base::time_point, std::uint64_t> leases{};
     std::map<std::string, raft::core::holder> led{};
     std::string abstains{};
+    std::string lease_problem{};
+    std::optional<base::time_point> poll_at{};
+    std::optional<base::time_point> survey_at{};
+    std::optional<base::time_point> departs_by{};
+    std::vector<std::function<void()>> after_departure{};
   };
 
   election_outside outside{};
@@ -54,6 +77,9 @@ struct election::shared : peer_host {
   std::string silent_vm{};
   bool looks = false;     // for the nodes that are seen, soon
   bool gives_way = false; // the node drains
+  bool yields = false;    // It drains, and its names are given back, so now leadership and vote may move.
+  std::optional<kubernetes_lease> lease{};
+  std::function<raft::seen()> survey{};
   raft::limits limits{};
   observers<raft::news const&> news{};
   observers<holding const&> holdings{};
@@ -71,18 +97,23 @@ struct election::shared : peer_host {
   void hear_other(etf::term const& message) override; // that a candidate has ended
   std::optional<base::time_point> next_deadline() const override {
     if (!now) return std::nullopt;
-    auto const when = now->core.next_deadline();
+    auto const when = base::earliest(now->core.next_deadline(), base::earliest(now->poll_at, now->survey_at));
     return now->leases.empty() ? when : base::earliest(when, now->leases.begin()->first);
   }
   void tick() override {
     end_leases(node().now());
     handle(raft::tick{});
+    if (now && now->survey_at && *now->survey_at <= node().now()) look_around();
+    if (now && now->poll_at && *now->poll_at <= node().now()) continue_leaving();
   }
   void ended() override { stop(); }
 
   raft::options options_now() const;
   std::optional<wrong> read_state(election_settings const& s);
+  base::result<std::optional<kubernetes_lease>, wrong> lease_of(election_settings const& s) const;
   void run_core();
+  void look_around();
+  void continue_leaving();
   void stop();
   void handle(raft::event const& e);
   void hear_role();
@@ -93,6 +124,7 @@ struct election::shared : peer_host {
   void perform(raft::persist const& e);
   void perform(raft::reply const& e) { now->requests.answer(e.id, e.result); }
   void perform(raft::tell const& e);
+  void perform(raft::lease_request const& e);
   void hear_news(raft::news const& n);
   void set_token(std::uint64_t owner, std::uint64_t token);
 
@@ -103,7 +135,10 @@ struct election::shared : peer_host {
   void give_back(std::uint64_t owner, ending how);
   void end_leases(base::time_point until);
   void stand(std::uint64_t owner, candidate& c);
-  bool may_stand(candidate const& c) const { return !gives_way && c.pid.node.text() != silent_vm; }
+  bool may_stand(candidate const& c) const {
+    return !gives_way && !now->departs_by && c.pid.node.text() != silent_vm;
+  }
+  bool withdraw(std::string const& name, etf::pid const& who, ending how);
   void lead_no_more();
   template <class Which>
   void stand_down(Which which, ending how);
@@ -132,13 +167,16 @@ void election::shared::hear_other(etf::term const& message) {
 // While its VM hangs, or the node drains, it does not stand.
 raft::options election::shared::options_now() const {
   auto out = settings.core;
-  if (gives_way || !silent_vm.empty()) out.priority = 0;
+  out.leaving = yields || (now && now->departs_by);
+  if (out.leaving || !silent_vm.empty()) out.priority = 0;
+  if (lease) out.kubernetes_lease = lease->full_name();
   return out;
 }
 
 // What is on the disk, or a new state, which is another voter than the one that may be in a configuration.
 std::optional<election::wrong> election::shared::read_state(election_settings const& s) {
   state.reset();
+  if (s.state_dir.empty() && chooses_voters(s)) state = raft::durable{.instance = outside.entropy()};
   if (s.state_dir.empty()) return std::nullopt;
   if (!outside.read) return wrong{.key = "state_dir", .text = "files cannot be read here"};
   auto found = outside.read(s.state_dir);
@@ -160,12 +198,60 @@ std::optional<election::wrong> election::shared::read_state(election_settings co
   return std::nullopt;
 }
 
+base::result<std::optional<kubernetes_lease>, election::wrong>
+election::shared::lease_of(election_settings const& s) const {
+  discovery::kubernetes access{.basename = {},
+                               .ns = {},
+                               .server = s.kubernetes_server,
+                               .token_file = s.kubernetes_token_file,
+                               .ca_file = s.kubernetes_ca_file};
+  if (s.core.kubernetes_lease.empty()) {
+    if (access.server.empty() && access.token_file.empty() && access.ca_file.empty()) return std::nullopt;
+    return wrong{.key = "kubernetes_lease", .text = "is missing, and the other kubernetes settings need it"};
+  }
+  if (!s.state_dir.empty())
+    return wrong{.key = "state_dir", .text = "is not used with kubernetes_lease; leave it out"};
+  if (!outside.call_api) return wrong{.key = "kubernetes_lease", .text = "no server can be asked here"};
+  outside.fill_in_service_account(access);
+  kubernetes_lease found(std::move(access), s.core.kubernetes_lease);
+  if (auto problem = found.find_wrong()) return *problem;
+  return std::optional(std::move(found));
+}
+
+void election::shared::look_around() {
+  now->survey_at.reset();
+  if (!chooses_voters(settings)) return;
+  now->survey_at = node().now() + survey_period;
+  rearm();
+  if (!now->core.status(node().now()).leader.empty()) return;
+  auto seen = survey ? survey() : raft::seen{};
+  seen.unix_ms = outside.unix_ms ? outside.unix_ms() : 0;
+  handle(seen);
+}
+
+// A new leader waits a whole lease for a name that was held at the handover and is then released. So names go first.
+void election::shared::continue_leaving() {
+  auto const r = now;
+  r->poll_at.reset();
+  if (gives_way && !yields) {
+    yields = std::ranges::none_of(r->candidates, [](auto const& c) { return c.second.token != 0; });
+    if (yields) lead_no_more();
+  }
+  if (r != now) return;
+  auto const at = node().now();
+  if (r->departs_by && (at >= *r->departs_by || !r->core.status(at).is_needed))
+    for (auto const& then : std::exchange(r->after_departure, {})) then();
+  if (!r->after_departure.empty() || (gives_way && !yields)) r->poll_at = at + departure_poll;
+  rearm();
+}
+
 void election::shared::run_core() {
   raft::identity us{.node = std::string(node().name().text())};
   now = std::make_shared<run>(std::move(us), options_now(), node().random().next());
   running_changed.tell(true);
   for (auto const& peer : peers()) peer_came(peer);
   handle(raft::start{.state = std::exchange(state, std::nullopt)});
+  if (now) look_around();
 }
 
 void election::shared::stop() {
@@ -182,6 +268,7 @@ void election::shared::stop() {
   }
   rearm();
   running_changed.tell(false);
+  for (auto const& then : std::exchange(was->after_departure, {})) then();
 }
 
 // ---- the core
@@ -210,7 +297,30 @@ void election::shared::request(Request r, done told) {
 
 void election::shared::perform(raft::send const& e) { send_peer(e.node, e.bytes); }
 
+void election::shared::perform(raft::lease_request const& e) {
+  outside.call_api(lease->to_api(e, outside.unix_ms()), [all = weak_from_this(), this,
+                                                         of = std::weak_ptr(now), id = e.id,
+                                                         verb = e.verb](api_answer const& said) {
+    auto const us = all.lock();
+    if (!us || of.lock() != now || !now) return;
+    auto const answer = lease->from_api(id, verb, said);
+    // A role that allows reading and forbids writing would otherwise be reported at every attempt.
+    bool const is_news =
+        answer.problem.empty() ? verb != raft::lease_verb::get : answer.problem != now->lease_problem;
+    if (is_news) now->lease_problem = answer.problem;
+    if (is_news && !answer.problem.empty())
+      node().tell(node::notice{.level = "warning",
+                               .text = "the Kubernetes Lease cannot be used: " + answer.problem,
+                               .event = "election"});
+    handle(answer);
+  });
+}
+
 void election::shared::perform(raft::persist const& e) {
+  if (settings.state_dir.empty())
+    return later([this, of = std::weak_ptr(now), id = e.id] {
+      if (of.lock() == now) handle(raft::saved{id});
+    });
   outside.write(settings.state_dir, raft::write_state(e.state),
                 [all = weak_from_this(), this, of = std::weak_ptr(now), id = e.id,
                  began = node().now()](std::optional<std::string> problem) {
@@ -380,6 +490,8 @@ void election::shared::drop(std::map<std::uint64_t, candidate>::iterator c, endi
   if (running()) self().demonitor(c->second.ref);
   now->by_name.erase({c->second.name, c->second.pid});
   now->by_monitor.erase(c->second.ref);
+  if (how == ending::at_once)
+    std::erase_if(now->leases, [&](auto const& one) { return one.second == owner; });
   give_back(owner, how);
   if (now) now->candidates.erase(owner);
 }
@@ -400,9 +512,13 @@ void election::prepare(election_settings const& s, std::function<void()> then) c
 std::optional<election::wrong> election::start(election_settings s) {
   auto& a = *all_;
   if (auto found = raft::find_wrong(s.core)) return found;
-  if (a.now && s.state_dir == a.settings.state_dir) {
+  auto lease = a.lease_of(s);
+  if (!lease) return lease.error();
+  if (a.now && has_same_state(s, a.settings)) {
     a.settings = std::move(s);
+    a.lease = std::move(*lease);
     a.handle(raft::configure{a.options_now()});
+    if (a.now) a.look_around();
     return std::nullopt;
   }
   if (auto found = a.read_state(s)) return found;
@@ -411,6 +527,7 @@ std::optional<election::wrong> election::start(election_settings s) {
     for (auto const& [owner, c] : a.now->candidates) stood.emplace_back(c.name, c.pid);
   a.stop();
   a.settings = std::move(s);
+  a.lease = std::move(*lease);
   a.wanted = true;
   a.need_peers();
   if (a.node().creation() != 0) a.run_core(); // else when the node runs
@@ -421,6 +538,18 @@ std::optional<election::wrong> election::start(election_settings s) {
 
 void election::stop() { all_->stop(); }
 bool election::started() const { return all_->now != nullptr; }
+election_settings const& election::settings() const { return all_->settings; }
+
+void election::depart(std::function<void()> then) {
+  auto& a = *all_;
+  if (!status().is_needed) return then();
+  a.now->after_departure.push_back(std::move(then));
+  if (a.now->departs_by) return;
+  a.now->departs_by = a.node().now() + 2 * a.settings.core.timeout_max;
+  a.now->poll_at = a.node().now();
+  a.stand_down([](auto const& c) { return c.token == 0; }, shared::ending::at_once);
+  a.handle(raft::configure{a.options_now()});
+}
 
 raft::status election::status() const {
   return all_->now ? all_->now->core.status(all_->node().now()) : raft::status();
@@ -431,6 +560,9 @@ std::string election::why_abstaining() const {
   if (now.saving < raft::limits{}.slow_save) return all_->now->abstains;
   return fmt::format("its state has been on its way to the disk for {} s",
                      std::chrono::floor<std::chrono::seconds>(now.saving).count());
+}
+std::string election::why_no_leader() const {
+  return all_->now ? all_->now->core.why_no_leader() : std::string();
 }
 base::duration election::lease_left() const {
   return all_->now ? all_->now->core.lease_left(all_->node().now()) : base::duration();
@@ -454,6 +586,8 @@ void election::raise(std::uint64_t token, done told) {
   all_->request(raft::raise{.token = token}, std::move(told));
 }
 
+void election::recover(done told) { all_->request(raft::recover{}, std::move(told)); }
+
 election::campaigning election::campaign(std::string const& name, etf::pid const& who) {
   auto& a = *all_;
   if (!a.now) return campaigning::not_started;
@@ -468,12 +602,19 @@ election::campaigning election::campaign(std::string const& name, etf::pid const
   return campaigning::ok;
 }
 
-bool election::withdraw(std::string const& name, etf::pid const& who) {
-  if (!all_->now) return false;
-  auto const found = all_->find(name, who);
-  if (found == all_->now->candidates.end()) return false;
-  all_->drop(found, shared::ending::at_once);
+bool election::shared::withdraw(std::string const& name, etf::pid const& who, ending how) {
+  if (!now) return false;
+  auto const found = find(name, who);
+  if (found == now->candidates.end()) return false;
+  drop(found, how);
   return true;
+}
+
+bool election::withdraw(std::string const& name, etf::pid const& who) {
+  return all_->withdraw(name, who, shared::ending::at_once);
+}
+bool election::abandon(std::string const& name, etf::pid const& who) {
+  return all_->withdraw(name, who, shared::ending::with_lease);
 }
 
 std::optional<election::hold> election::holds(std::string const& name, etf::pid const& who) const {
@@ -503,6 +644,8 @@ std::vector<std::pair<std::string, raft::core::holder>> election::led() const {
   return {all_->now->led.begin(), all_->now->led.end()};
 }
 
+bool election::awaits_leases() const { return all_->now && !all_->now->leases.empty(); }
+
 base::histogram const& election::saves() const { return all_->saves; }
 
 void election::observe(std::function<void(raft::news const&)> told) { all_->news.add(std::move(told)); }
@@ -517,10 +660,12 @@ void election::observe_asked_back(std::function<void(holding const&)> told) {
 
 void election::give_way() {
   auto& a = *all_;
-  if (std::exchange(a.gives_way, true) || !a.now) return;
-  a.lead_no_more();
+  if (std::exchange(a.gives_way, true)) return;
+  a.yields = !a.now;
+  if (!a.now) return;
   a.stand_down([](auto const& c) { return c.token == 0; }, shared::ending::at_once);
   for (auto const& one : held()) a.asked_back.tell(one);
+  if (a.now) a.continue_leaving();
 }
 
 std::vector<std::string> election::unheld_names() const {
@@ -536,6 +681,7 @@ void election::take_back() {
 }
 
 void election::stay() {
+  all_->yields = false;
   if (std::exchange(all_->gives_way, false) && all_->now) all_->stand_up();
 }
 
@@ -543,8 +689,8 @@ void election::app_silent(std::string const& vm) {
   auto& a = *all_;
   a.silent_vm = vm;
   if (!a.now) return;
-  a.lead_no_more();
   a.stand_down([&](auto const& c) { return c.pid.node.text() == vm; }, shared::ending::at_once);
+  if (a.now) a.lead_no_more();
 }
 
 void election::app_ended() {
@@ -569,8 +715,9 @@ void election::app_heard(std::string const&) {
 void election::suspected_dead(std::string const& node) {
   if (all_->now) all_->later([all = all_.get(), node] { all->handle(raft::suspected_dead{node}); });
 }
+void election::set_survey(std::function<raft::seen()> survey) { all_->survey = std::move(survey); }
 void election::seen(std::function<std::vector<std::string>()> nodes) {
-  if (!all_->now || std::exchange(all_->looks, true)) return;
+  if (!all_->now || chooses_voters(all_->settings) || std::exchange(all_->looks, true)) return;
   all_->later([all = all_.get(), nodes = std::move(nodes)] {
     all->looks = false;
     all->handle(raft::seen{.nodes = nodes()});

@@ -6,7 +6,8 @@
 //   election.campaign("billing", pid);                      a process stands for a named election
 //
 // What must survive a crash is in one small file, which whoever has set_outside() reads and writes; without a
-// folder for it the node is an observer. Messages go over the connections, as {remora_raft, Pid, Bytes} from
+// folder for it the node is an observer, unless the voters are automatic or a Kubernetes Lease decides.
+// Messages go over the connections, as {remora_raft, Pid, Bytes} from
 // process to process.
 //
 // The application's VM may hang while this node is well: its candidates are withdrawn then, and this node
@@ -15,6 +16,7 @@
 
 #include "base/histogram.hpp"
 #include "base/result.hpp"
+#include "hosts/kubernetes_lease.hpp"
 #include "node/core.hpp"
 #include "raft/core.hpp"
 #include "raft/file.hpp"
@@ -32,6 +34,10 @@ namespace remora::hosts {
 struct election_settings {
   raft::options core{};
   std::string state_dir{}; // a folder; the file in it has the node's name. Empty: nothing is kept
+  // These say how to reach the Kubernetes Lease. Without a server, the pod's service account is used.
+  std::string kubernetes_server{};
+  std::string kubernetes_token_file{};
+  std::string kubernetes_ca_file{};
   friend bool operator==(election_settings const&, election_settings const&) = default;
 };
 std::vector<base::setting> settings_of(election_settings& s);
@@ -48,6 +54,10 @@ struct election_outside {
                      std::function<void(std::optional<std::string>)> done)>
       write;
   std::function<std::uint64_t()> entropy; // the operating system's
+  std::function<std::int64_t()> unix_ms{};
+  std::function<void(discovery::kubernetes&)> fill_in_service_account{};
+  // It answers once, and never from inside the call.
+  std::function<void(api_request, std::function<void(api_answer)> done)> call_api{};
 };
 
 class election {
@@ -70,9 +80,13 @@ public:
   std::optional<wrong> start(election_settings s); // or changes how it runs
   void stop();                                     // a leader hands over, holders give back
   bool started() const;
+  // Before stop(): passes an automatic vote or the Kubernetes Lease on. It takes at most twice `timeout_max`.
+  void depart(std::function<void()> then);
+  election_settings const& settings() const;
 
   raft::status status() const;
   std::string why_abstaining() const; // a sentence, or nothing
+  std::string why_no_leader() const;  // a sentence, or nothing
   base::duration lease_left() const;  // of this node's leadership: 0 if it does not lead, or not surely
   base::duration name_lease() const;  // as it was set
 
@@ -83,11 +97,14 @@ public:
   void remove_voter(std::string node, done told);
   void check_token(std::uint64_t token, done told);
   void raise(std::uint64_t token, done told); // an owner's word to this node alone: raft::raise
+  void recover(done told);                    // raft::recover
 
   // Named elections. A candidate is a process, of this node or another; it is withdrawn when it ends.
   enum class campaigning : std::uint8_t { ok, not_started, too_many, bad_name };
   campaigning campaign(std::string const& name, etf::pid const& who);
   bool withdraw(std::string const& name, etf::pid const& who); // false: it did not stand
+  // The same for a process that may still be acting as the holder: the name is free only when its lease has run out.
+  bool abandon(std::string const& name, etf::pid const& who);
   struct hold {
     std::uint64_t token = 0;
     base::duration lease_left{};
@@ -95,6 +112,7 @@ public:
   std::optional<hold> holds(std::string const& name, etf::pid const& who) const; // only while it surely does
   std::optional<raft::core::holder> leader_of(std::string const& name) const;
   std::vector<holding> held() const;
+  bool awaits_leases() const; // A name was taken from a process that may still be running.
   std::vector<std::pair<std::string, raft::core::holder>>
   led() const;                                   // named elections, as they were last told
   std::vector<std::string> unheld_names() const; // Those that a process here campaigns for and nobody holds.
@@ -105,8 +123,8 @@ public:
   void observe_held(std::function<void(holding const&)> told);
   void observe_running(std::function<void(bool on)> told);
 
-  // While this node drains: it leads no more, and no candidate of it wins anything. Who holds a name is asked to give it
-  // back (observe_asked_back); what is still held when take_back() comes is taken.
+  // While this node drains, no candidate of it wins anything. Who holds a name is asked to give it back (observe_asked_back);
+  // what is still held when take_back() comes is taken. Then the node gives up its leadership and an automatic vote.
   void give_way();
   void take_back();
   void stay(); // it drains no more: all stand again
@@ -118,6 +136,8 @@ public:
   void app_ended(); // its VM is surely gone, and who held a name there with it
   void suspected_dead(std::string const& node);
   void seen(std::function<std::vector<std::string>()> nodes); // asked once for all that is heard at a time
+  // It is asked regularly while automatic voters or a Lease have no leader. The time is filled in here.
+  void set_survey(std::function<raft::seen()> survey);
 
 private:
   struct shared;

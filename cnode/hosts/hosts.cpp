@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <memory>
 #include <utility>
 
@@ -21,6 +22,23 @@ std::vector<std::string> alive_nodes(node::core const& node, membership const& m
   for (auto const& one : m.members())
     if (one.kind == swim::kind::remora && one.status == swim::status::alive) out.push_back(one.node);
   return out;
+}
+
+// A node that discovery lists and that gives no answer may be part of a running cluster. One that refuses us is not.
+std::string find_unaccounted(discoverer const& d) {
+  static constexpr std::array<std::string_view, 5> answers{"not_registered", "bad_cookie", "other_cluster",
+                                                           "handshake_closed", "wrong_name"};
+  if (!d.configured()) return {};
+  auto const status = d.status();
+  if (status.now != discovery::status::state::running || status.sources.empty()) return {};
+  if (!status.first_round_over || std::ranges::none_of(status.sources, &discovery::source_status::answered))
+    return "discovery has not finished its first round";
+  for (auto const& one : status.nodes) {
+    auto const& link = one.companion ? one.companion : one.app;
+    if (link && !link->up && std::ranges::find(answers, link->reason) == answers.end())
+      return fmt::format("discovery lists {}, which cannot be reached", one.node);
+  }
+  return {};
 }
 
 // What they hear of each other: the VM is a member and may hang, the death of a member starts an election, and the
@@ -93,6 +111,12 @@ void introduce(node::core& node, all& hosts) {
   });
   hosts.membership.observe_running([weak](bool on) {
     if (auto const now = weak.lock(); now && !on) now->scopes.forget_dead_vms();
+  });
+  hosts.election.set_survey([weak] {
+    auto const now = weak.lock();
+    if (!now) return raft::seen{};
+    return raft::seen{.nodes = now->node.peers(true, false),
+                      .unaccounted = find_unaccounted(now->discoverer)};
   });
   hosts.election.observe_running([weak](bool on) {
     if (auto const now = weak.lock()) now->election_runs(on);

@@ -37,13 +37,26 @@ std::vector<base::setting> settings_of(membership_settings& s) {
 
 std::vector<base::setting> settings_of(election_settings& s) {
   auto all = raft::settings_of(s.core);
-  all.insert(all.begin(),
-             {.key = "state_dir",
-              .at = &s.state_dir,
-              .help = "Folder for the term, the vote and the voters; without one the node is an observer",
-              .value = "PATH",
-              .option = "state-dir",
-              .confidential = true});
+  all.insert(all.begin(), {.key = "state_dir",
+                           .at = &s.state_dir,
+                           .help = "Folder for the term, the vote and the voters; named voters need one",
+                           .value = "PATH",
+                           .option = "state-dir",
+                           .confidential = true});
+  all.push_back({.key = "kubernetes_server",
+                 .at = &s.kubernetes_server,
+                 .help = "API server of the Kubernetes Lease, https://HOST[:PORT]; else that of this pod",
+                 .value = "URL"});
+  all.push_back({.key = "kubernetes_token_file",
+                 .at = &s.kubernetes_token_file,
+                 .help = "File with the bearer token for that server",
+                 .value = "PATH",
+                 .confidential = true});
+  all.push_back({.key = "kubernetes_ca_file",
+                 .at = &s.kubernetes_ca_file,
+                 .help = "PEM file with the certificate authority of that server",
+                 .value = "PATH",
+                 .confidential = true});
   return all;
 }
 

@@ -232,26 +232,28 @@ void lookups::ended(discovery::question_id id, std::exception_ptr const& problem
   if (!forgotten) told_.answered(id, std::move(answer));
 }
 
-void fill_in_service_account(discovery::options& o) {
+void fill_in_api_access(discovery::kubernetes& k) {
   static constexpr std::size_t namespace_bytes_max = 1'024;
   std::string const folder = "/var/run/secrets/kubernetes.io/serviceaccount/";
   char const* const host = std::getenv("KUBERNETES_SERVICE_HOST");
   char const* const port = std::getenv("KUBERNETES_SERVICE_PORT");
-  for (auto& source : o.sources) {
-    auto* const k = std::get_if<discovery::kubernetes>(&source);
-    if (k == nullptr || !k->server.empty() || host == nullptr || *host == '\0') continue;
-    std::string const where = host;
-    bool const v6 = where.find(':') != std::string::npos;
-    k->server = fmt::format("https://{}{}{}:{}", v6 ? "[" : "", where, v6 ? "]" : "",
-                            port != nullptr && *port != '\0' ? port : "443");
-    if (k->token_file.empty()) k->token_file = folder + "token";
-    if (k->ca_file.empty()) k->ca_file = folder + "ca.crt";
-    if (!k->ns.empty()) continue;
-    if (auto ns = read_text_file(folder + "namespace", namespace_bytes_max, {.decodes = true})) {
-      while (ns->ends_with('\n')) ns->pop_back();
-      k->ns = std::move(*ns);
-    }
+  if (!k.server.empty() || host == nullptr || *host == '\0') return;
+  std::string const where = host;
+  bool const v6 = where.find(':') != std::string::npos;
+  k.server = fmt::format("https://{}{}{}:{}", v6 ? "[" : "", where, v6 ? "]" : "",
+                         port != nullptr && *port != '\0' ? port : "443");
+  if (k.token_file.empty()) k.token_file = folder + "token";
+  if (k.ca_file.empty()) k.ca_file = folder + "ca.crt";
+  if (!k.ns.empty()) return;
+  if (auto ns = read_text_file(folder + "namespace", namespace_bytes_max, {.decodes = true})) {
+    while (ns->ends_with('\n')) ns->pop_back();
+    k.ns = std::move(*ns);
   }
+}
+
+void fill_in_service_account(discovery::options& o) {
+  for (auto& source : o.sources)
+    if (auto* const k = std::get_if<discovery::kubernetes>(&source)) fill_in_api_access(*k);
 }
 
 std::int64_t unix_ms() {

@@ -74,6 +74,7 @@ private:
 // Where a Kubernetes source names no server: that of the pod's service account, with its token, authority
 // and, where none is given, namespace. Does nothing outside of a pod.
 void fill_in_service_account(discovery::options& o);
+void fill_in_api_access(discovery::kubernetes& k); // The same for one source.
 
 std::int64_t unix_ms(); // the wall clock
 

@@ -88,13 +88,17 @@ discovery::failed read_problem(https_request const& r, error_code const& ec) {
                                                     r.server, ec.message()));
 }
 
-asio::awaitable<error_code> ask(connection& c, std::string const& target) {
+asio::awaitable<error_code> ask(connection& c, https_request const& r) {
   bool const v6 = c.at.host.find(':') != std::string::npos;
   auto text = fmt::format(
-      "GET {} HTTP/1.1\r\nHost: {}{}{}{}\r\nAccept: application/json\r\nUser-Agent: remora\r\n"
-      "Connection: close\r\n{}{}{}\r\n",
-      target, v6 ? "[" : "", c.at.host, v6 ? "]" : "", c.at.port == 443 ? "" : fmt::format(":{}", c.at.port),
-      c.token.empty() ? "" : "Authorization: Bearer ", c.token, c.token.empty() ? "" : "\r\n");
+      "{} {} HTTP/1.1\r\nHost: {}{}{}{}\r\nAccept: application/json\r\nUser-Agent: remora\r\n"
+      "Connection: close\r\n{}{}{}{}\r\n{}",
+      r.method, r.target, v6 ? "[" : "", c.at.host, v6 ? "]" : "",
+      c.at.port == 443 ? "" : fmt::format(":{}", c.at.port), c.token.empty() ? "" : "Authorization: Bearer ",
+      c.token, c.token.empty() ? "" : "\r\n",
+      r.json.empty() ? ""
+                     : fmt::format("Content-Type: application/json\r\nContent-Length: {}\r\n", r.json.size()),
+      r.json);
   auto const failed = co_await c.tls->write_all(text);
   wipe(text);
   wipe(c.token);
@@ -223,7 +227,7 @@ asio::awaitable<opened> open(https_request const& request, worker& files) {
     co_return request_failed(
         cause::network, fmt::format("no TLS with {}: {}", request.server, why_refused(tls.get(), failed)));
   c->tls.emplace(std::move(reached.socket), std::move(tls));
-  if (auto const unsent = co_await ask(*c, request.target)) co_return read_problem(request, unsent);
+  if (auto const unsent = co_await ask(*c, request)) co_return read_problem(request, unsent);
   co_return opened(boost::system::in_place_value, std::move(c));
 }
 

@@ -1,4 +1,4 @@
-// One HTTPS request by Boost.Beast: a GET with a bearer token, as the API server of Kubernetes takes it. Its answer is a
+// One HTTPS request by Boost.Beast: by default a GET, with a bearer token, as the API server of Kubernetes takes it. Its answer is a
 // document, or is held open and goes on.
 //
 //   auto const said = co_await io::get_https(request, files); // .server = "https://10.0.0.1:443", ..
@@ -28,6 +28,8 @@ struct https_request {
   std::string ca_file{};    // PEM; empty: the system's authorities
   std::size_t body_bytes_max = std::size_t{4} << 20U;
   dns_options dns{};
+  std::string method = "GET";
+  std::string json{}; // This is the body, if there is one.
 };
 
 // The document, whatever its status; or why there is none:

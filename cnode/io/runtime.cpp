@@ -549,6 +549,12 @@ void runtime::parts::drained(std::vector<std::string> const& left) {
 void runtime::parts::leave() {
   if (std::exchange(leaving, true)) return;
   if (manager) manager->stopping();
+  if (!started || !installed->election.status().is_needed) return close_down();
+  enter(
+      [this] { installed->election.depart([this] { io::asio::post(context, [this] { close_down(); }); }); });
+}
+
+void runtime::parts::close_down() {
   if (registration) registration->stop();
   driver.stop();
   if (web) web->stop();

@@ -78,6 +78,7 @@ struct runtime::parts {
   void reload();
   void drained(std::vector<std::string> const& left);
   void leave();
+  void close_down();
   void wait_until_closed();
 
   // runtime_services.cpp
@@ -88,6 +89,7 @@ struct runtime::parts {
   io::asio::awaitable<void> read_keys(std::string path);
   void serve_election();
   io::asio::awaitable<void> read_election_state();
+  io::asio::awaitable<void> call_api(hosts::api_request asked, std::function<void(hosts::api_answer)> done);
 
   // runtime_face.cpp
   face::subject subject();

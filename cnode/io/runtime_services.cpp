@@ -1,5 +1,7 @@
 #include "io/runtime_parts.hpp"
 
+#include "io/https.hpp"
+
 #include <fmt/format.h>
 
 #include <unistd.h>
@@ -163,7 +165,34 @@ void runtime::parts::serve_election() {
                                            enter([&] { done(std::move(problem)); });
                                          });
                      },
-                 .entropy = io::entropy});
+                 .entropy = io::entropy,
+                 .unix_ms = io::unix_ms,
+                 .fill_in_service_account = io::fill_in_api_access,
+                 .call_api =
+                     [this](hosts::api_request request, std::function<void(hosts::api_answer)> done) {
+                       io::asio::co_spawn(context, call_api(std::move(request), std::move(done)),
+                                          io::rethrow);
+                     }});
+}
+
+io::asio::awaitable<void> runtime::parts::call_api(hosts::api_request asked,
+                                                   std::function<void(hosts::api_answer)> done) {
+  using namespace io::asio::experimental::awaitable_operators;
+  co_await io::asio::post(context, io::asio::use_awaitable);
+  io::https_request const request{.server = asked.where.server,
+                                  .target = asked.where.target,
+                                  .token_file = asked.where.token_file,
+                                  .ca_file = asked.where.ca_file,
+                                  .dns = dns(),
+                                  .method = asked.method,
+                                  .json = asked.body};
+  io::asio::steady_timer limit(context, asked.timeout);
+  auto calling = io::get_https(request, files);
+  auto first = co_await (std::move(calling) || limit.async_wait(io::as_result));
+  auto* const said = std::get_if<io::https_answer>(&first);
+  discovery::failed const late{.why = discovery::cause::timeout,
+                               .text = request.server + " did not answer in time"};
+  enter([&] { done(said != nullptr ? std::move(*said) : late); });
 }
 
 io::asio::awaitable<void> runtime::parts::read_election_state() {

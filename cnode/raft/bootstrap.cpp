@@ -26,8 +26,10 @@ wire::body on_accept(durable& d, wire::accept const& m) {
   return wire::accepted{m.ballot};
 }
 
-proposal::proposal(raft::ballot number, std::vector<voter> nodes, bool unanimous, std::uint64_t cluster)
-    : number_(std::move(number)), nodes_(std::move(nodes)), unanimous_(unanimous), cluster_(cluster) {
+proposal::proposal(raft::ballot number, std::vector<voter> nodes, bool unanimous, std::uint64_t cluster,
+                   raft::term first_term)
+    : number_(std::move(number)), nodes_(std::move(nodes)), unanimous_(unanimous), cluster_(cluster),
+      first_term_(first_term) {
   base::check(cluster_ != 0 && !nodes_.empty(), "bootstrap: a proposal has nodes and a cluster id");
 }
 
@@ -41,7 +43,7 @@ std::optional<configuration> proposal::promised(std::string const& node, wire::p
   of->instance = m.instance;
   promises_.insert_or_assign(node, m);
   if (promises_.size() < (unanimous_ ? nodes_.size() : majority(nodes_.size()))) return std::nullopt;
-  value_ = configuration{cluster_, 0, 1, nodes_};
+  value_ = configuration{cluster_, first_term_, 1, nodes_};
   raft::ballot highest;
   for (auto const& [who, p] : promises_)
     if (p.accepted > highest) {

@@ -38,7 +38,8 @@ wire::body on_accept(durable& d, wire::accept const& m);
 class proposal {
 public:
   // `nodes`, sorted, and their instances as far as they are known.
-  proposal(raft::ballot number, std::vector<voter> nodes, bool unanimous, std::uint64_t cluster);
+  proposal(raft::ballot number, std::vector<voter> nodes, bool unanimous, std::uint64_t cluster,
+           raft::term first_term = 0);
 
   raft::ballot const& number() const { return number_; }
   std::vector<voter> const& nodes() const { return nodes_; }
@@ -52,6 +53,7 @@ private:
   std::vector<voter> nodes_;
   bool unanimous_;
   std::uint64_t cluster_;
+  raft::term first_term_;
   std::map<std::string, wire::promise> promises_;
   std::optional<configuration> value_;
   std::vector<std::string> accepted_;

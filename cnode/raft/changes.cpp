@@ -36,8 +36,7 @@ void core::machine::ask_change(bool add, std::string const& node, asker const& f
   if (auto const wrong = find_wrong_change(add, node, next)) return answer(from, *wrong);
   if (!add && node == self_.node) { // the asker asks the next leader again
     if (best_successor().empty()) return answer(from, failure::no_leader);
-    if (!handover_) handover_ = handover{{}, {}, false, now_ + options_.timeout_max};
-    return try_handover();
+    return step_down();
   }
   change_ = voter_change{add, node, from, false, now_ + patience()};
   advance_changes();
@@ -88,7 +87,10 @@ bool core::machine::can_install(configuration const& next) const {
 void core::machine::advance_changes() {
   if (!leads() || !is_committed()) return;
   if (change_ && change_->installed) change_ended(std::nullopt);
-  if (!change_) return mend_voters();
+  if (!change_) {
+    mend_voters();
+    return steer_voters();
+  }
   configuration next;
   if (auto const wrong = find_wrong_change(change_->add, change_->node, next)) return change_ended(wrong);
   if (!can_install(next)) return change_ended(failure::no_leader);

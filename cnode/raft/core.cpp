@@ -1,6 +1,7 @@
 #include "raft/core.hpp"
 
 #include "base/check.hpp"
+#include "base/node_name.hpp"
 #include "raft/machine.hpp"
 
 #include <fmt/format.h>
@@ -17,6 +18,7 @@ core::~core() = default;
 void core::handle(event const& e, base::time_point now, effects& out) { machine_->handle(e, now, out); }
 std::optional<base::time_point> core::next_deadline() const { return machine_->next_deadline(); }
 raft::status core::status(base::time_point now) const { return machine_->status(now); }
+std::string core::why_no_leader() const { return machine_->why_no_leader(); }
 base::duration core::lease_left(base::time_point now) const { return machine_->lease_left(now); }
 std::optional<core::holder> core::leader_of(std::string const& name) const {
   return machine_->leader_of(name);
@@ -64,6 +66,11 @@ void core::machine::on(start const& e) {
   saved_generation_ = vote_generation_ = generation_;
   // What it promised before a crash began before this moment, and on a clock of the same bounds.
   vote_from_ = now_ + at_least(std::max(d_.promise, lease()));
+  if (chooses_voters() && d_.promise == base::duration{})
+    vote_from_ = now_; // A new instance has promised nothing.
+  leaderless_since_ = now_;
+  form_from_ = now_ + 2 * options_.timeout_max;
+  start_lease();
   role_ = role::follower;
   leader_ = {}; // of another state, perhaps
   if (!has_disk_ && !options_.observer)
@@ -87,13 +94,14 @@ void core::machine::on(stop const&) {
   auto const next = led ? best_successor() : std::string{};
   // What somebody here still holds is free when the lease is over: he hears only now that he has to stop. So the
   // leader is not told to free it, be it another node or this one.
-  bool const holds = client_.holds();
+  // The same goes for an earlier start of this node, whose session lasts until the leader has confirmed ours.
+  bool const holds = client_.holds() || (!client_.has_session() && now_ < began_ + at_least(name_lease()));
   if (led) {
     if (!holds) desk_.leave(self_.node);
     give_way(next);
   }
   for (auto const& [node, p] : peers_)
-    if (p.speaks && node != next && !(holds && node == leader_.node))
+    if (p.speaks && node != next && !(holds && (node == leader_.node || (leader_.node.empty() && !led))))
       post_now(node, wire::leave{led ? of : 0});
   std::vector<news> over;
   client_.give_up(over);
@@ -121,6 +129,7 @@ void core::machine::on(stop const&) {
 
 void core::machine::on(configure const& e) {
   base::check(!find_wrong(e.options), "election: options are looked at before they are used");
+  if (!options_.leaving) leaving_since_ = now_;
   options_ = e.options;
   std::sort(options_.voters.begin(), options_.voters.end());
   if (!started_) return;
@@ -131,11 +140,14 @@ void core::machine::on(configure const& e) {
   if (options_.observer && leads()) stop_leading();
   if (options_.observer && campaign_) follow();
   for (auto const& [node, p] : peers_) post_now(node, own_hello(true));
+  if (is_automatic()) advance_changes();
 }
 
 base::duration core::machine::lease() const {
   return options_.lease == base::duration{} ? options_.timeout_min * 3 / 5 : options_.lease;
 }
+
+base::duration core::machine::name_lease() const { return std::max(options_.name_lease, name_lease_heard_); }
 
 base::duration core::machine::random_timeout() {
   auto const spread = static_cast<std::uint64_t>((options_.timeout_max - options_.timeout_min).count());
@@ -168,6 +180,8 @@ void core::machine::on(suspected_dead const& e) {
 void core::machine::on(seen const& e) {
   seen_ = e.nodes;
   std::sort(seen_.begin(), seen_.end());
+  clock_offset_ = std::chrono::milliseconds(e.unix_ms) - now_.time_since_epoch();
+  unaccounted_ = e.unaccounted;
   if (started_) form();
 }
 
@@ -175,8 +189,8 @@ wire::hello core::machine::own_hello(bool answer) const {
   return {answer,
           has_disk_ ? s_.instance : 0,
           options_.priority,
-          has_disk_ && !options_.observer,
-          options_.bootstrap_expect,
+          has_disk_ && !options_.observer && !(is_automatic() && options_.leaving),
+          expected(),
           s_.term,
           s_.config};
 }
@@ -192,6 +206,8 @@ void core::machine::on_message(std::string const& from, wire::hello const& m) {
   }
   bool const fresh = !p.speaks;
   p.speaks = true;
+  p.is_foreign = false;
+  if (p.instance != m.instance) p.heard = {};
   p.configured = m.config.cluster != 0;
   p.instance = m.instance;
   p.priority = m.priority;
@@ -199,10 +215,14 @@ void core::machine::on_message(std::string const& from, wire::hello const& m) {
   p.expect = m.expect;
   p.config = wire::stamp_of(m.config);
   if (!p.configured) p.config = {};
-  bool const news_here = believes(from) && adopt(m.config);
+  // A new automatic node joins only a cluster that has a leader, or one that it has helped to form.
+  bool const may_join =
+      !chooses_voters() || d_.config.cluster != 0 || is_voter(m.config, self_.node, d_.instance);
+  bool const news_here = may_join && believes(from) && adopt(m.config);
   if (m.answer || (!news_here && p.configured && s_.config.newer_than(m.config)))
     post_now(from, own_hello(false));
   if (leads() && fresh) beat_to(from, p);
+  if (is_automatic()) advance_changes();
   if (!configured_here()) form();
 }
 
@@ -244,7 +264,12 @@ void core::machine::on(message const& e) {
 }
 
 void core::machine::dispatch(std::string const& from, wire::envelope const& e) {
-  if (!started_ || !may_speak(from, e)) return;
+  if (!started_) return;
+  if (configured_here() && e.cluster != 0 && e.cluster != s_.config.cluster && yields_to(e)) {
+    is_foreign(from);
+    forget_cluster();
+  }
+  if (!may_speak(from, e)) return;
   std::visit([&](auto const& m) { on_message(from, m); }, e.body);
 }
 
@@ -258,7 +283,11 @@ bool core::machine::may_speak(std::string const& from, wire::envelope const& e) 
   if (from == self_.node) return !forming || own == 0;
   if (e.cluster != 0 && own != 0 && e.cluster != own) {
     is_foreign(from);
-    if (auto const p = peers_.find(from); p != peers_.end()) p->second.speaks = false;
+    if (auto const p = peers_.find(from); p != peers_.end()) {
+      p->second.speaks = false;
+      p->second.is_foreign = p->second.configured = true;
+      p->second.config = {};
+    }
     return false;
   }
   if (forming && own != 0) post_now(from, own_hello(false)); // it is too late for that
@@ -281,15 +310,20 @@ bool core::machine::may_speak(std::string const& from, wire::envelope const& e) 
 // a successor from an impostor: the owner can, with another list of voters. Only a node that has neither a
 // configuration nor a list believes any other.
 bool core::machine::counts(std::string const& node) const {
-  return find_voter(s_.config, node) != nullptr || find_voter(d_.config, node) != nullptr ||
-         std::binary_search(options_.voters.begin(), options_.voters.end(), node);
+  return find_voter(s_.config, node) != nullptr || find_voter(d_.config, node) != nullptr || is_listed(node);
+}
+
+// A node that does not vote may have a list of the voters' VMs.
+bool core::machine::is_listed(std::string const& node) const {
+  return std::ranges::binary_search(options_.voters, node) ||
+         std::ranges::binary_search(options_.voters, base::vm_of_companion(node));
 }
 
 // Terms are used up by counting, never by a word (limits::term_jump_max). A node without a configuration has
 // no idea of its own, and takes the terms with it.
 bool core::machine::can_be(raft::term t) const {
   auto const most = limits_.term_max;
-  if (d_.config.cluster == 0) return t <= most;
+  if (d_.config.cluster == 0 || chooses_voters()) return t <= most;
   auto const plus = [most](std::uint64_t a, std::uint64_t b) { return b > most - a ? most : a + b; };
   auto const ms = static_cast<std::uint64_t>(std::max<std::int64_t>((now_ - began_) / 1ms, 0));
   auto const rate = limits_.term_rate;
@@ -409,6 +443,7 @@ void core::machine::took_effect(configuration const& before) {
     abstain("its state was lost: it votes again when the leader has taken it in");
   if (!is_bound() && campaign_) follow();
   if (leads()) {
+    std::erase_if(followers_, [&](auto const& f) { return find_voter(s_.config, f.first) == nullptr; });
     recount();
     beat();
     after_answer();
@@ -423,11 +458,11 @@ void core::machine::took_effect(configuration const& before) {
 
 bool core::machine::may_adopt_cluster(configuration const& c) const {
   if (d_.config.cluster != 0) return d_.config.cluster == c.cluster;
+  if (!options_.kubernetes_lease.empty()) return c.cluster == lease_cluster();
   if (options_.voters.empty()) return true;
   // With a list of its own it forms, or joins, that cluster, and none that happens to be connected.
   if (find_voter(c, self_.node) != nullptr) return true;
-  return std::any_of(options_.voters.begin(), options_.voters.end(),
-                     [&](auto const& v) { return find_voter(c, v) != nullptr; });
+  return std::ranges::any_of(c.voters, [&](voter const& v) { return is_listed(v.node); });
 }
 
 bool core::machine::adopt(configuration const& c) {
@@ -460,6 +495,7 @@ void core::machine::run_deadlines() {
   if (due(election_)) election_due();
   if (due(form_at_)) form();
   if (due(greet_)) greet_again();
+  follow_lease();
   requests_due();
   send_claims();
 }
@@ -476,6 +512,7 @@ std::optional<base::time_point> core::machine::next_deadline() const {
   }
   if (handover_) out = base::earliest(out, handover_->until);
   if (change_) out = base::earliest(out, change_->until);
+  if (lease_ && clock_offset_) out = base::earliest(out, lease_->next_deadline());
   for (auto const& c : checks_) out = base::earliest(out, c.until);
   if (!due_.empty()) out = base::earliest(out, due_.begin()->first);
   return out;
@@ -497,13 +534,14 @@ raft::status core::machine::status(base::time_point now) const {
   out.token = leader_.node.empty() ? 0 : leader_.token;
   out.lease_left = lease_left(now);
   out.config = s_.config;
+  out.is_needed = is_needed();
   if (writing_) out.saving = now - writing_->since;
   auto const* const own = find_voter(s_.config, self_.node);
   if (!configured_here())
     out.role = role::unconfigured;
   else if (failing_ || (has_disk_ && !options_.observer && own != nullptr && own->instance != s_.instance))
     out.role = role::abstaining;
-  else if (!leads() && (!votes_at_all() || own == nullptr))
+  else if (!leads() && (!votes_at_all() || (own == nullptr && !lease_)))
     out.role = role::observer;
   else if (!leads() && told_slow_)
     out.role = role::abstaining;

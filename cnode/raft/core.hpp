@@ -34,6 +34,8 @@ public:
   std::optional<base::time_point> next_deadline() const;
 
   raft::status status(base::time_point now) const;
+  // With automatic voters or a Lease: what keeps this node from having a leader, if that is known.
+  std::string why_no_leader() const;
   // Does this node lead, and surely so at `now`? The time for which it surely goes on.
   base::duration lease_left(base::time_point now) const;
   struct holder {

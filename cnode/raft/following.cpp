@@ -78,12 +78,14 @@ void core::machine::lose_leader() {
   suspects_ = false;
   if (leader_.node.empty()) return;
   leader_.node.clear();
+  leaderless_since_ = now_;
   say(leader_lost{leader_.term});
 }
 
 // "The prior leader sends a TimeoutNow request to the target server. This request has the same effect as the
 // target server's election timer firing: the target server starts a new election" (3.10), without pre-vote.
 void core::machine::on_message(std::string const& from, wire::timeout_now const& m) {
+  if (lease_) return lease_->hurry(now_);
   bool const own_leader = promised_.node == from && promised_.term == m.term;
   if (leads() || !own_leader || m.term != d_.term || !may_stand()) return;
   release_promise();
@@ -92,7 +94,8 @@ void core::machine::on_message(std::string const& from, wire::timeout_now const&
 }
 
 void core::machine::on_message(std::string const& from, wire::names_held const& m) {
-  if (leads() || promised_.node != from || promised_.term != m.term || m.term != d_.term) return;
+  auto const& sender = lease_ ? leader_ : promised_;
+  if (leads() || sender.node != from || sender.term != m.term || m.term != d_.term) return;
   left_ = m;
 }
 

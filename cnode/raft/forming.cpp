@@ -25,21 +25,26 @@ std::vector<voter> core::machine::first_voters() const {
     if (!own || here < majority(out.size())) out.clear();
     return out;
   }
-  auto const expected = options_.bootstrap_expect;
-  if (expected == 0) return out;
+  auto const wanted = expected();
+  if (wanted == 0) return out;
   out.push_back({self_.node, s_.instance});
   for (auto const& node : seen_)
-    if (auto const* const p = free(node); p != nullptr && p->expect == expected)
+    if (auto const* const p = free(node); p != nullptr && p->expect == wanted)
       out.push_back({node, p->instance});
   std::sort(out.begin(), out.end(), [](voter const& a, voter const& b) { return a.node < b.node; });
-  if (out.size() < expected) return {};
-  out.resize(expected);
+  if (out.size() < wanted) return {};
+  out.resize(std::min<std::size_t>(wanted, limits_.voters_max));
   if (find_voter({.voters = out}, self_.node) == nullptr) out.clear();
   return out;
 }
 
 void core::machine::form() {
   if (configured_here() || d_.config.cluster != 0 || !votes_at_all()) return form_at_.reset();
+  if (!may_form()) {
+    proposal_.reset();
+    form_at_ = form_from_;
+    return;
+  }
   auto nodes = first_voters();
   if (nodes.empty()) {
     if (!proposal_) form_at_.reset();
@@ -67,12 +72,14 @@ void core::machine::form() {
   highest_ballot_ = std::max(highest_ballot_, d_.promised.number) + 1;
   auto const cluster = random_.next() | 1U;
   bool const unanimous = options_.voters.empty();
-  proposal_.emplace(ballot{highest_ballot_, self_.node}, std::move(nodes), unanimous, cluster);
+  proposal_.emplace(ballot{highest_ballot_, self_.node}, std::move(nodes), unanimous, cluster,
+                    is_automatic() ? clock_term() : 0);
   for (auto const& v : proposal_->nodes()) post(v.node, wire::prepare{proposal_->number()});
 }
 
 bool core::machine::takes_part_in_forming(std::string const& from) const {
   if (!votes_at_all() || configured_here() || d_.config.cluster != 0) return false;
+  if (is_automatic()) return why_not_forming().empty();
   if (options_.bootstrap_expect > 0) return true;
   return std::binary_search(options_.voters.begin(), options_.voters.end(), from) &&
          std::binary_search(options_.voters.begin(), options_.voters.end(), self_.node);
@@ -109,11 +116,12 @@ void core::machine::on_message(std::string const& from, wire::refused const& m) 
 // A node with another list does not accept it, nor does one that would not be a voter.
 void core::machine::on_message(std::string const& from, wire::accept const& m) {
   if (m.ballot.node != from || !takes_part_in_forming(from)) return;
-  if (find_voter(m.config, self_.node) == nullptr) return;
+  if (find_voter(m.config, self_.node) == nullptr || (m.config.term != 0 && !is_automatic())) return;
   if (!options_.voters.empty() &&
       !std::equal(m.config.voters.begin(), m.config.voters.end(), options_.voters.begin(),
                   options_.voters.end(), [](voter const& v, std::string const& n) { return v.node == n; }))
     return;
+  if (d_.accepted.number == 0) accepted_at_ = now_;
   auto out = on_accept(d_, m);
   highest_ballot_ = std::max(highest_ballot_, d_.promised.number);
   if (std::holds_alternative<wire::accepted>(out)) changed_vote();

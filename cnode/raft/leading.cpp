@@ -25,7 +25,8 @@ void core::machine::become_leader() {
   campaign_.reset();
   election_.reset();
   role_ = role::leader;
-  token_ = token_of(d_.term, s_.config.version);
+  if (has_many_versions()) d_.config.version = 1; // The new term, below, keeps it the newest.
+  token_ = token_of(d_.term, d_.config.version);
   followers_.clear();
   rounds_.clear();
   last_round_ = 0;
@@ -35,12 +36,13 @@ void core::machine::become_leader() {
   std::optional<name_desk::name_set> left;
   if (auto const l = std::exchange(left_, std::nullopt); l && l->term + 1 == d_.term)
     left.emplace(l->all.begin(), l->all.end());
-  desk_.begin(d_.term, now_ + at_least(std::max(options_.name_lease, name_lease_heard_)), std::move(left));
+  desk_.begin(d_.term, now_ + at_least(name_lease()), std::move(left));
   for (auto& [node, p] : peers_) {
     p.table = 0;
     p.told = {};
   }
   table_told_ = 0;
+  planned_at_.reset();
   handover_.reset();
   change_.reset();
   checks_.clear();
@@ -80,13 +82,16 @@ void core::machine::give_way(std::string const& next) {
   lose_leader();
   if (held) // whoever wins
     for (auto const& [node, p] : peers_)
-      if (p.speaks && find_voter(s_.config, node) != nullptr) post_now(node, wire::names_held{of, *held});
+      if (p.speaks && (lease_ || find_voter(s_.config, node) != nullptr))
+        post_now(node, wire::names_held{of, *held});
   if (!next.empty()) post_now(next, wire::timeout_now{of});
 }
 
 // A voter has a later term, and does not hear this leader any more. The leader stands in a term that is later still,
 // and its followers, which hear it, vote for it again.
 void core::machine::stand_again(raft::term above) {
+  if (auto held = sure() ? desk_.held(now_) : std::nullopt)
+    left_ = wire::names_held{d_.term, std::move(*held)};
   stop_leading();
   lose_leader();
   if (above > d_.term) see_term(above);
@@ -111,7 +116,8 @@ void core::machine::beat() {
   client_.confirmed(d_.term, own.confirmed, own.over, own.lease, now_, told);
   say_all(std::move(told));
   for (auto& [node, p] : peers_)
-    if (p.speaks || find_voter(s_.config, node) != nullptr) beat_to(node, p);
+    if (p.speaks || (p.is_foreign && is_automatic()) || find_voter(s_.config, node) != nullptr)
+      beat_to(node, p);
   serve_names();
   for (auto& [node, p] : peers_)
     if (p.speaks && sure()) tell_table(node, &p); // again, if it was lost
@@ -145,11 +151,15 @@ void core::machine::on_message(std::string const& from, wire::heartbeat_reply co
   p->second.priority = m.priority;
   if (desk_.may_have(m.table)) p->second.table = std::max(p->second.table, m.table);
   auto const first = last_round_ - rounds_.size() + 1;
+  if (m.round >= first) {
+    if (now_ > p->second.heard + options_.timeout_max) p->second.steady_since = now_;
+    p->second.heard = now_;
+    p->second.answered_round_of = std::max(p->second.answered_round_of, rounds_.at(m.round - first));
+  }
   if (votes && m.round >= first) {
     auto const sent = rounds_.at(m.round - first);
     auto& f = followers_[from];
     if (f.instance != m.instance) f = follower{};
-    if (now_ > f.heard + options_.timeout_max) f.since = now_;
     f.instance = m.instance;
     f.sent = std::max(f.sent, sent);
     f.promised_until = std::max(f.promised_until, sent + surely(m.promise));
@@ -179,6 +189,7 @@ void core::machine::recount() {
     sent.push_back(f->second.sent);
   }
   lease_until_ = of_majority(promised, s_.config.voters.size()).value_or(base::time_point{});
+  if (lease_) lease_until_ = std::min(lease_until_, lease_->until());
   if (auto const s = of_majority(sent, s_.config.voters.size())) quorum_sent_ = std::max(quorum_sent_, *s);
 }
 
@@ -198,6 +209,7 @@ void core::machine::on_message(std::string const& from, wire::claims const& m) {
   if (!out) return;
   post(from, *out);
   serve_names();
+  try_handover();
 }
 
 void core::machine::serve_names() {
@@ -244,6 +256,8 @@ void core::machine::check_tokens() {
 // ---- handing over
 
 bool core::machine::can_take_over(std::string const& node) const {
+  if (auto const p = peers_.find(node); lease_)
+    return p != peers_.end() && p->second.priority > 0 && answers(node, p->second.instance);
   auto const f = followers_.find(node);
   return f != followers_.end() && node != self_.node && peers_.contains(node) &&
          is_voter(s_.config, node, f->second.instance) && f->second.priority > 0 &&
@@ -253,9 +267,9 @@ bool core::machine::can_take_over(std::string const& node) const {
 std::string core::machine::best_successor() const {
   std::string out;
   std::pair<std::uint32_t, base::time_point> best{};
-  for (auto const& [node, f] : followers_)
-    if (can_take_over(node) && std::pair(f.priority, f.heard) > best) {
-      best = {f.priority, f.heard};
+  for (auto const& [node, p] : peers_)
+    if (can_take_over(node) && std::pair(p.priority, p.heard) > best) {
+      best = {p.priority, p.heard};
       out = node;
     }
   return out;
@@ -266,10 +280,16 @@ void core::machine::ask_handover(std::string const& to, asker const& from, bool 
   if (to == self_.node || resigned) return answer(from, std::nullopt);
   if (handover_) return answer(from, failure::busy);
   auto const* const v = to.empty() ? nullptr : find_voter(s_.config, to);
-  if (!to.empty() && v == nullptr) return answer(from, failure::not_voter);
+  if (!to.empty() && v == nullptr && !lease_) return answer(from, failure::not_voter);
   if (!to.empty() && !peers_.contains(to)) return answer(from, failure::unknown_node);
-  if (to.empty() && s_.config.voters.size() == 1) return answer(from, failure::unknown_node);
+  if (to.empty() && (lease_ ? best_successor().empty() : s_.config.voters.size() == 1))
+    return answer(from, failure::unknown_node);
   handover_ = handover{to, from, true, now_ + options_.timeout_max};
+  try_handover();
+}
+
+void core::machine::step_down() {
+  if (!handover_) handover_ = handover{{}, {}, false, now_ + options_.timeout_max};
   try_handover();
 }
 
@@ -278,8 +298,11 @@ void core::machine::try_handover() {
   // What it leads by is on its own disk, or it would refuse its vote to a candidate that has yet to hear of
   // it: the saved configuration, and the answers to it, try again.
   if (d_.config != s_.config) return;
+  // A release or a grant that the next leader overtakes is dropped, and its name would then wait for a whole lease.
+  bool const names_move = desk_.awaits_confirmation() || client_.awaits_answer();
+  if (names_move && now_ + options_.timeout_max / 2 < handover_->until) return;
   auto const to = handover_->to.empty() ? best_successor() : handover_->to;
-  if (to.empty() || !can_take_over(to)) return;
+  if (to.empty() ? !lease_ : !can_take_over(to)) return;
   give_way(to);
 }
 
@@ -293,8 +316,9 @@ void core::machine::handover_failed(failure why) {
 void core::machine::perhaps_prefer() {
   if (handover_ || change_ || !sure() || !is_committed() || now_ < led_since_ + 2 * options_.timeout_max)
     return;
-  for (auto const& [node, f] : followers_) {
-    if (f.priority <= options_.priority || !can_take_over(node) || now_ < f.since + 4 * options_.timeout_max)
+  for (auto const& [node, p] : peers_) {
+    if (p.priority <= options_.priority || !can_take_over(node) ||
+        now_ < p.steady_since + 4 * options_.timeout_max)
       continue;
     auto& [not_before, pause] = not_to_[node];
     if (now_ < not_before) continue;

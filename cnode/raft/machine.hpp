@@ -6,6 +6,8 @@
 //   leading.cpp   heartbeats as they are sent: check-quorum, the lease, handing over
 //   changes.cpp   the voters, one at a time
 //   forming.cpp   the first configuration
+//   autopilot.cpp which voters an automatic cluster has
+//   leased.cpp    leadership by a Kubernetes Lease
 //   requests.cpp  what callers ask, here and from other nodes
 //
 // The disk. `d_` is what the node has decided, `s_` what its disk has. A message that says a term, a vote or
@@ -17,6 +19,7 @@
 #include "base/random.hpp"
 #include "raft/bootstrap.hpp"
 #include "raft/core.hpp"
+#include "raft/lease_client.hpp"
 #include "raft/messages.hpp"
 #include "raft/names_client.hpp"
 #include "raft/names_desk.hpp"
@@ -44,6 +47,7 @@ public:
   base::duration lease_left(base::time_point now) const;
   std::optional<holder> leader_of(std::string const& name) const;
   base::duration name_lease_left(std::uint64_t owner, base::time_point now) const;
+  std::string why_no_leader() const;
   std::uint64_t malformed_count() const { return malformed_; }
 
 private:
@@ -62,13 +66,25 @@ private:
     // .. and what was sent last: from there up to which version, when.
     std::pair<std::uint64_t, std::uint64_t> told{};
     base::time_point told_at{};
+    bool is_foreign = false;
+    // These are about its answers to this node's heartbeats.
+    base::time_point heard{};
+    base::time_point steady_since{};
+    base::time_point answered_round_of{};
+  };
+  struct census { // It leaves out the leader itself.
+    std::vector<std::string> staying, leaving, failing, dead, spare;
+    bool is_early = false; // A connected voter has not had the time to answer a new leader.
+  };
+  struct voter_plan {
+    bool add = false;
+    std::string node;
   };
   struct follower { // a voter, as the leader has heard of it in this term
     std::uint64_t instance = 0;
     base::time_point sent{};           // when the last round that it has answered was sent
     base::time_point promised_until{}; // counted from then
     base::time_point heard{};
-    base::time_point since{}; // answers without a gap
     wire::stamp config{};
     std::uint32_t priority = 0;
   };
@@ -139,8 +155,9 @@ private:
   void is_foreign(std::string const& node);
   bool may_speak(std::string const& from, wire::envelope const& e);
   bool counts(std::string const& node) const;
+  bool is_listed(std::string const& node) const;
   bool believes(std::string const& node) const {
-    return (d_.config.cluster == 0 && options_.voters.empty()) || counts(node);
+    return chooses_voters() || (d_.config.cluster == 0 && options_.voters.empty()) || counts(node);
   }
   bool can_be(raft::term t) const;
   bool is_told_of(std::string const& from, raft::term t);
@@ -163,6 +180,7 @@ private:
   void abstain(std::string text);
   bool saves_slowly() const { return writing_ && now_ - writing_->since >= limits_.slow_save; }
   base::duration lease() const;
+  base::duration name_lease() const; // It is the longest that any leader is known to have used.
   base::duration random_timeout();
   // Between two candidates that stand one after another.
   base::duration step() const { return options_.timeout_min / 20; }
@@ -173,6 +191,9 @@ private:
   bool votes_at_all() const { return has_disk_ && !options_.observer && !failing_; }
   bool may_vote() const { return votes_at_all() && now_ >= vote_from_; }
   bool may_stand() const;
+  bool is_automatic() const { return options_.cluster_size > 0; }
+  bool chooses_voters() const { return is_automatic() || !options_.kubernetes_lease.empty(); }
+  std::uint32_t expected() const { return std::max(options_.cluster_size, options_.bootstrap_expect); }
 
   // ---- voting.cpp
   void election_due();
@@ -219,6 +240,7 @@ private:
   void on_message(std::string const& from, wire::claims const& m);
   void serve_names();
   void tell_table(std::string const& node, peer* p);
+  void step_down();
   void try_handover();
   void perhaps_prefer();
   bool can_take_over(std::string const& node) const;
@@ -248,8 +270,31 @@ private:
   void on_message(std::string const& from, wire::accept const& m);
   void on_message(std::string const& from, wire::accepted const& m);
 
+  // ---- autopilot.cpp
+  bool answers(std::string const& node, std::uint64_t instance) const;
+  census take_census() const;
+  std::optional<voter_plan> plan_voters(census const& c) const;
+  void steer_voters();
+  bool has_many_versions() const { return is_automatic() && d_.config.version > limits_.version_max / 2; }
+  bool is_needed() const;
+  raft::term clock_term() const;
+  std::string why_not_forming() const;
+  bool may_form();
+  bool is_beyond_repair() const;
+  bool yields_to(wire::envelope const& foreign) const;
+  void forget_cluster();
+  void on(recover const& e);
+
+  // ---- leased.cpp
+  std::uint64_t lease_cluster() const;
+  void start_lease();
+  void on(lease_answer const& e);
+  void follow_lease();
+
   // ---- requests.cpp
   void on(elect const& e);
+  void await_leader(request_id id);
+  bool refuse_change(request_id id);
   void on(transfer const& e);
   void on(add_voter const& e);
   void on(remove_voter const& e);
@@ -353,6 +398,17 @@ private:
   deadline form_at_;
   bool waits_for_all_ = false; // some voters are not here yet
   std::uint64_t highest_ballot_ = 0;
+
+  // These serve automatic voters and the Kubernetes Lease.
+  std::optional<base::duration> clock_offset_; // It leads from the core's time to the time since 1970.
+  std::string unaccounted_;
+  base::time_point form_from_{};
+  base::time_point accepted_at_{};
+  base::time_point leaderless_since_{};
+  base::time_point leaving_since_{};
+  raft::term forgotten_term_ = 0;
+  deadline planned_at_;
+  std::optional<lease_client> lease_;
 
   std::map<request_id, waiting_request> requests_;
   std::set<std::pair<base::time_point, request_id>> due_; // these, by their ends

@@ -191,7 +191,7 @@ void fields(auto& io, base::one<refused> auto& m) { fields(io, m.promised); }
 void fields(auto& io, base::one<accept> auto& m) {
   fields(io, m.ballot);
   fields(io, m.config, may_be_none::no);
-  io.require(m.config.term == 0 && m.config.version == 1);
+  io.require(m.config.version == 1);
 }
 void fields(auto& io, base::one<accepted> auto& m) { fields(io, m.ballot); }
 void fields(auto& io, base::one<names_held> auto& m) {

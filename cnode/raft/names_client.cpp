@@ -55,6 +55,12 @@ void name_client::led(raft::term t) {
 
 void name_client::forget_leader() { led(0); }
 
+void name_client::leave_cluster(std::vector<news>& out) {
+  end_session(out);
+  forget_leader();
+  for (auto& [owner, o] : owners_) o.lost = 0;
+}
+
 // What an earlier leader gave counts until the session with this one is confirmed, also where it has taken the claim.
 base::time_point name_client::until_of(owner_state const& o) const {
   return o.term == term_ && until_ ? *until_ : o.until;

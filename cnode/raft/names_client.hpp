@@ -42,13 +42,16 @@ public:
 
   // What is over by `now`. To be called before anything else happens.
   void lapse(base::time_point now, std::vector<news>& out);
-  void give_up(std::vector<news>& out); // all of it: the node stops
-  void forget_leader();                 // until led()
+  void give_up(std::vector<news>& out);       // all of it: the node stops
+  void forget_leader();                       // until led()
+  void leave_cluster(std::vector<news>& out); // The candidates stay, for the next cluster.
 
   base::duration left(std::uint64_t owner, base::time_point now) const;
   std::optional<base::time_point> next_deadline() const;
   std::size_t size() const { return owners_.size(); }
   bool idle() const { return owners_.empty() && gone_.empty(); }
+  bool awaits_answer() const { return batch_.has_value(); }
+  bool has_session() const { return until_.has_value(); }
   // Does somebody here have a name, as far as he knows?
   bool holds() const { return !holding_.empty(); }
 

@@ -76,6 +76,7 @@ public:
   }
   std::uint64_t table_version() const { return version_; }
 
+  bool awaits_confirmation() const { return !unconfirmed_.empty(); }
   bool settled(base::time_point now) const { return now >= settles_; }
   base::time_point settles() const { return settles_; }
   enum class standing_of_token : std::uint8_t { current, stale, unknown, unsure };

@@ -25,13 +25,22 @@ bool core::machine::refuse_request(request_id id) {
 }
 
 void core::machine::on(elect const& e) {
-  if (refuse_request(e.id)) return;
+  if (!refuse_request(e.id)) await_leader(e.id);
+}
+
+void core::machine::await_leader(request_id id) {
   waiting_request r;
   r.elects = true;
   r.until = now_ + 3 * options_.timeout_max;
-  due_.emplace(r.until, e.id);
-  requests_.emplace(e.id, r);
-  if (!leader_.node.empty() && !suspects_) finish(e.id, led_by{leader_.node, leader_.token});
+  due_.emplace(r.until, id);
+  requests_.emplace(id, r);
+  if (!leader_.node.empty() && !suspects_) finish(id, led_by{leader_.node, leader_.token});
+}
+
+bool core::machine::refuse_change(request_id id) {
+  if (!started_ || !chooses_voters()) return refuse_request(id);
+  out_->emplace_back(reply{id, failure::automatic_voters});
+  return true;
 }
 
 void core::machine::on(transfer const& e) {
@@ -43,10 +52,10 @@ void core::machine::on(transfer const& e) {
   ask(e.id, {0, wire::asked::transfer, false, e.to, 0});
 }
 void core::machine::on(add_voter const& e) {
-  if (!refuse_request(e.id)) ask(e.id, {0, wire::asked::add_voter, false, e.node, 0});
+  if (!refuse_change(e.id)) ask(e.id, {0, wire::asked::add_voter, false, e.node, 0});
 }
 void core::machine::on(remove_voter const& e) {
-  if (!refuse_request(e.id)) ask(e.id, {0, wire::asked::remove_voter, false, e.node, 0});
+  if (!refuse_change(e.id)) ask(e.id, {0, wire::asked::remove_voter, false, e.node, 0});
 }
 void core::machine::on(check_token const& e) {
   if (!refuse_request(e.id)) ask(e.id, {0, wire::asked::check_token, false, {}, e.token});

@@ -31,6 +31,20 @@ std::vector<base::setting> settings_of(options& o) {
   constexpr double time_max = 3'600;
   constexpr base::setting::range some{0, limits{}.voters_max};
   return {
+      {.key = "cluster_size",
+       .at = &o.cluster_size,
+       .help = "Number of nodes that you run; the voters are then chosen automatically, and need no folder",
+       .fits = {0, limits{}.observers_max},
+       .option = "cluster-size"},
+      {.key = "kubernetes_lease",
+       .at = &o.kubernetes_lease,
+       .help = "Instead of voters: the holder of this Kubernetes Lease leads, [NAMESPACE/]NAME",
+       .value = "NAME",
+       .option = "kubernetes-lease"},
+      {.key = "kubernetes_lease_duration",
+       .at = &o.kubernetes_lease_duration,
+       .help = "Time without a renewal after which another node takes the Kubernetes Lease",
+       .fits = {1, time_max}},
       {.key = "voters",
        .at = &o.voters,
        .help = "First voters, NAME@HOST,..; the same list on each of them",
@@ -81,6 +95,14 @@ std::optional<wrong_option> find_wrong(options const& o) {
     return wrong_option{"voters", fmt::format("there are at most {} voters", l.voters_max)};
   if (!o.voters.empty() && o.bootstrap_expect > 0)
     return wrong_option{"bootstrap_expect", "must be 0 where voters are listed"};
+  bool const names_voters = !o.voters.empty() || o.bootstrap_expect > 0;
+  if (o.cluster_size > 0 && names_voters)
+    return wrong_option{"cluster_size", "replaces voters and bootstrap_expect; leave them out"};
+  if (!o.kubernetes_lease.empty() && (names_voters || o.cluster_size > 0))
+    return wrong_option{"kubernetes_lease",
+                        "replaces cluster_size, voters and bootstrap_expect; leave them out"};
+  if (o.kubernetes_lease.empty() && o.kubernetes_lease_duration != options{}.kubernetes_lease_duration)
+    return wrong_option{"kubernetes_lease_duration", "has no effect without kubernetes_lease"};
   auto sorted = o.voters;
   std::sort(sorted.begin(), sorted.end());
   for (auto const& name : sorted)

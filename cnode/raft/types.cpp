@@ -33,9 +33,10 @@ std::string describe(result const& r) {
 } // namespace
 
 std::string_view name_of(failure f) {
-  return word(std::array<std::string_view, 12>{"not_configured", "no_leader", "not_leader", "unknown_node",
+  return word(std::array<std::string_view, 15>{"not_configured", "no_leader", "not_leader", "unknown_node",
                                                "is_voter", "not_voter", "busy", "too_many", "timeout",
-                                               "stale_token", "unknown_token", "stopped"},
+                                               "stale_token", "unknown_token", "stopped", "automatic_voters",
+                                               "not_automatic", "has_leader"},
               f);
 }
 std::string_view name_of(role r) {
@@ -71,6 +72,13 @@ std::string describe(event const& e) {
           [](campaign const& c) { return fmt::format("campaign {} {}", c.owner, c.name); },
           [](withdraw const& c) { return fmt::format("withdraw {}", c.owner); },
           [](stop const&) { return std::string("stop"); },
+          [](recover const& r) { return fmt::format("recover {}", r.id); },
+          [](lease_answer const& a) {
+            auto const outcome =
+                word(std::array<std::string_view, 4>{"failed", "found", "missing", "conflict"}, a.outcome);
+            return fmt::format("lease_answer {} {} {} term {}", a.id, outcome, a.record.holder,
+                               a.record.term);
+          },
       },
       e);
 }
@@ -97,17 +105,21 @@ std::string describe(news const& n) {
 }
 
 std::string describe(effect const& e) {
-  return std::visit(base::overload{
-                        [](send const& s) { return fmt::format("send {} {} bytes", s.node, s.bytes.size()); },
-                        [](persist const& p) {
-                          return fmt::format("persist {} term {} vote {} {}", p.id, p.state.term,
-                                             p.state.voted_for.empty() ? "-" : p.state.voted_for,
-                                             describe(p.state.config));
-                        },
-                        [](reply const& r) { return fmt::format("reply {} {}", r.id, describe(r.result)); },
-                        [](tell const& t) { return "tell " + describe(t.news); },
-                    },
-                    e);
+  return std::visit(
+      base::overload{
+          [](send const& s) { return fmt::format("send {} {} bytes", s.node, s.bytes.size()); },
+          [](persist const& p) {
+            return fmt::format("persist {} term {} vote {} {}", p.id, p.state.term,
+                               p.state.voted_for.empty() ? "-" : p.state.voted_for, describe(p.state.config));
+          },
+          [](reply const& r) { return fmt::format("reply {} {}", r.id, describe(r.result)); },
+          [](tell const& t) { return "tell " + describe(t.news); },
+          [](lease_request const& r) {
+            auto const verb = word(std::array<std::string_view, 3>{"get", "create", "update"}, r.verb);
+            return fmt::format("lease_request {} {} {} term {}", r.id, verb, r.record.holder, r.record.term);
+          },
+      },
+      e);
 }
 
 } // namespace remora::raft

@@ -75,6 +75,10 @@ struct options {
   std::vector<std::string> voters{};  // the first configuration, if there is none
   std::uint32_t bootstrap_expect = 0; // .. or as many unconfigured nodes as this
   bool observer = false;              // never votes
+  std::uint32_t cluster_size = 0;     // If it is set, the leader chooses the voters (autopilot.cpp).
+  std::string kubernetes_lease{};     // If it is set, the holder of this Lease leads (leased.cpp).
+  base::duration kubernetes_lease_duration = std::chrono::seconds(15);
+  bool leaving = false; // This is no setting: the node drains or stops, and wants to give up its vote.
   friend bool operator==(options const&, options const&) = default;
 };
 
@@ -120,6 +124,24 @@ constexpr std::uint64_t name_token_of(raft::term t, std::uint64_t count) {
 constexpr bool is_name_token(std::uint64_t token) { return (token & name_token_bit) != 0; }
 constexpr raft::term term_of(std::uint64_t token) { return token >> 20U; }
 
+// A cluster that keeps no state begins with a term from the clock, in tenths of a second since 2025. Its tokens are greater than
+// those of an earlier cluster, unless that had more than ten elections a second, or began on a clock that was further ahead than
+// its lifetime.
+constexpr raft::term term_at(base::duration since_1970) {
+  auto const tenths = (since_1970 - std::chrono::seconds(1'735'689'600)) / std::chrono::milliseconds(100);
+  return tenths > 0 ? static_cast<raft::term>(tenths) : 0;
+}
+
+struct lease_record {
+  std::string holder{}; // It is empty when the Lease is released.
+  raft::term term = 0;
+  base::duration duration{};
+  std::string version{};
+  std::string document{}; // The core hands it back with an update, and does not read it.
+};
+enum class lease_verb : std::uint8_t { get, create, update };
+enum class lease_outcome : std::uint8_t { failed, found, missing, conflict };
+
 // ---- events
 
 struct start {
@@ -148,6 +170,15 @@ struct suspected_dead { // membership's verdict
 };
 struct seen { // nodes that membership shows alive: for bootstrap_expect
   std::vector<std::string> nodes;
+  std::int64_t unix_ms = 0;
+  std::string
+      unaccounted{}; // Why nodes may run that this one does not see. It is empty if there is no such sign.
+};
+struct lease_answer {
+  std::uint64_t id = 0;
+  lease_outcome outcome = lease_outcome::failed;
+  lease_record record{};
+  std::string problem{};
 };
 struct configure {
   raft::options options;
@@ -180,6 +211,10 @@ struct raise {
   request_id id = 0;
   std::uint64_t token = 0;
 };
+// The owner vouches that the lost automatic voters have ended. This node begins a new cluster, which the others join.
+struct recover {
+  request_id id = 0;
+};
 // Named elections. `owner` is a candidate of this node, its id never used twice.
 struct campaign {
   std::uint64_t owner = 0;
@@ -192,7 +227,7 @@ struct stop {}; // a leader hands over; nothing is sent after it
 
 using event = std::variant<start, tick, message, peer_up, peer_down, saved, save_failed, suspected_dead, seen,
                            configure, elect, transfer, add_voter, remove_voter, check_token, raise, campaign,
-                           withdraw, stop>;
+                           withdraw, stop, recover, lease_answer>;
 std::string describe(event const& e);
 
 // ---- effects
@@ -220,6 +255,10 @@ enum class failure : std::uint8_t {
   stale_token,
   unknown_token,
   stopped,
+  // These never leave the node, because earlier releases cannot read them.
+  automatic_voters,
+  not_automatic,
+  has_leader,
 };
 std::string_view name_of(failure f);
 
@@ -280,7 +319,16 @@ struct tell {
   raft::news news;
 };
 
-using effect = std::variant<send, persist, reply, tell>;
+// It is answered by a lease_answer with the same id.
+struct lease_request {
+  std::uint64_t id = 0;
+  lease_verb verb = lease_verb::get;
+  lease_record record{};
+  bool acquires = false;
+  base::duration timeout{};
+};
+
+using effect = std::variant<send, persist, reply, tell, lease_request>;
 using effects = std::vector<effect>;
 std::string describe(effect const& e);
 
@@ -297,6 +345,7 @@ struct status {
   base::duration lease_left{}; // of its own leadership; 0: it surely does not hold, or it does not lead
   configuration config{};
   base::duration saving{}; // so long its state has been on its way to the disk; 0: it is there
+  bool is_needed = false;  // It has an automatic vote or a Lease that it should pass on before it stops.
 };
 
 } // namespace remora::raft

@@ -15,7 +15,7 @@ constexpr unsigned hints_max = 3;
 } // namespace
 
 bool core::machine::may_stand() const {
-  return may_vote() && is_bound() && options_.priority > 0 && d_.term < limits_.term_max &&
+  return !lease_ && may_vote() && is_bound() && options_.priority > 0 && d_.term < limits_.term_max &&
          d_.config == s_.config;
 }
 
@@ -27,6 +27,7 @@ void core::machine::election_due() {
   if (leads()) return;
   if (campaign_) follow();
   lose_leader();
+  if (is_automatic() && is_beyond_repair()) forget_cluster();
   if (!has_disk_) return; // there is nothing to wait for but a heartbeat
   if (d_.term >= limits_.term_max) abstain("there are no terms left");
   if (!may_stand()) return set_election(std::max(now_ + random_timeout(), vote_from_));
@@ -38,6 +39,7 @@ void core::machine::election_due() {
 // leader may be alive, and rely on it.
 void core::machine::hurry_election() {
   if (leads() || campaign_) return;
+  if (lease_) lease_->hurry(now_);
   suspects_ = true;
   if (!may_vote() || !is_bound() || options_.priority == 0) lose_leader();
   auto const at = std::max({now_, promised_until_, vote_from_}) + turn();

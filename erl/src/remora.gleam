@@ -781,6 +781,22 @@ pub fn with_membership(
   put(builder, start_option.Membership(options))
 }
 
+/// The only setting that singletons need: the number of nodes that you run. It
+/// is short for `with_election` with `election.with_cluster_size`, and the later
+/// of the two counts.
+///
+/// ```gleam
+/// import remora
+///
+/// remora.new() |> remora.with_cluster_size(3) |> remora.supervised
+/// ```
+pub fn with_cluster_size(builder: Builder, nodes: Int) -> Builder {
+  with_election(
+    builder,
+    election.default_options() |> election.with_cluster_size(nodes),
+  )
+}
+
 /// Takes part in elections from the first moment; see `remora/election`.
 ///
 /// ```gleam

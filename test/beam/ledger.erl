@@ -6,7 +6,7 @@
 -module(ledger).
 
 -export([open/0, close/0, writes/1, turns/0, refused/0, gap_after/1]).
--export([start_writer/3, writer/4]).
+-export([start_writer/3, writer/4, start_stubborn_writer/2]).
 
 -define(WRITE_MS, 3).
 -define(RECENT_US, 100_000).
@@ -69,6 +69,10 @@ clock() -> os:perf_counter(microsecond). % CLOCK_MONOTONIC
 
 %% For remora_singleton:child_spec/3: {ledger, start_writer, [Node of the ledger, StartMs]}.
 start_writer(Ledger, StartMs, Held) -> proc_lib:start_link(?MODULE, writer, [self(), Ledger, StartMs, Held]).
+
+%% It writes on until it is killed.
+start_stubborn_writer(Ledger, #{token := Token} = Held) ->
+    {ok, spawn_link(fun() -> process_flag(trap_exit, true), write(Ledger, Token, Held) end)}.
 
 writer(Parent, Ledger, StartMs, #{token := Token} = Held) ->
     receive after StartMs -> ok end,

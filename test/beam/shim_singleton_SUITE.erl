@@ -6,7 +6,8 @@
 
 -define(NAME_LEASE, 2_000). % a VM on a busy machine stands still for a second now and then
 
-cases() -> [one_runs, stops_in_order, drained, start_together, rolling_restart, vm_is_killed, vm_hangs, companion_is_killed, ends_by_itself, hands_over,
+cases() -> [one_runs, stops_in_order, drained, start_together, rolling_restart, vm_is_killed, vm_hangs, companion_is_killed, connection_is_restarted,
+            remora_stops_under_it, ends_by_itself, hands_over,
             calls_wait, nobody_without_a_majority, starts_slowly, companion_is_silent, companion_hangs_at_a_start, remora_is_restarted, service_is_restarted,
             preferred_node_comes, preferred_node_drains, preferred_node_fails, other_nodes_are_preferred].
 
@@ -167,6 +168,28 @@ companion_is_killed(Config) ->
     _ = writes(Config, Token),
     shim_ct:gone(Program),
     shim_ct:await_up(Vm),
+    judged(Config).
+
+%% The companion still holds the name, and the next turn has a greater token all the same.
+connection_is_restarted(Config) ->
+    {Node, Token} = writes(Config, 0),
+    [Vm] = [V || #{node := N} = V <- vms(Config), N =:= Node],
+    ok = rcall(Vm, shimnode, kill, [[rcall(Vm, erlang, whereis, [remora_server])]]),
+    _ = writes(Config, Token),
+    judged(Config).
+
+%% The process takes its whole `shutdown' to end. Meanwhile the companion is killed, and its successor leaves gracefully.
+remora_stops_under_it(Config) ->
+    [ok = rcall(Vm, ?MODULE, stop_singleton, []) || Vm <- vms(Config)],
+    Before = lists:max([0 | [T || {_, T, _, _} <- rcall(ledger_node(Config), ledger, turns, [])]]),
+    Spec = remora_singleton:child_spec(only, {ledger, start_stubborn_writer, [ledger(Config)]}, #{shutdown => 1_000}),
+    [{ok, _} = rcall(Vm, supervisor, start_child, [singleton_app, Spec]) || Vm <- vms(Config)],
+    {Node, Token} = writes(Config, Before),
+    [Vm] = [V || #{node := N} = V <- vms(Config), N =:= Node],
+    shim_ct:gone(shim_ct:kill_companion(Vm)),
+    shim_ct:await_up(Vm),
+    ok = rcall(Vm, supervisor, terminate_child, [singleton_app, remora]),
+    _ = writes(Config, Token),
     judged(Config).
 
 %% A crash is its supervisor's: it is started again, and somebody runs it.

@@ -13,9 +13,9 @@
 #     |> discovery.with_service("app"),
 #   )
 #   |> remora.with_membership(membership.default_options())
+#   |> remora.with_cluster_size(3)
 #
-# Of these pods each has another name, so none can vote: for elections and singletons see voters.yaml. With its `discover' as a
-# second source these find the voters, too.
+# The last line is for elections and singletons, and repeats `replicas`. With fewer than three replicas, prefer lease.yaml.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

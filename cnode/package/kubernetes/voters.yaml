@@ -1,4 +1,4 @@
-# An application whose nodes vote, for elections and singletons: each pod has the same name and the same disk after a restart.
+# An application with named voters: each pod has the same name and the same disk after a restart. app.yaml needs neither.
 # Account, role, cookie and network policy are those of app.yaml, and so are the probes.
 #
 # In the application, for nodes app@app-0.voters.default.svc.cluster.local and so on:

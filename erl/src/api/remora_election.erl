@@ -3,8 +3,7 @@
 %%% this?
 %%%
 %%% ```
-%%% Voters = [<<"a_remora@10.0.0.1">>, <<"b_remora@10.0.0.2">>, <<"c_remora@10.0.0.3">>],
-%%% {ok, _} = remora:start_link(#{election => #{voters => Voters, state_dir => "/var/lib/app"}}),
+%%% {ok, _} = remora:start_link(#{election => #{cluster_size => 3}}),
 %%% ok = remora_election:campaign(<<"billing">>),
 %%% case remora_election:holds(<<"billing">>) of
 %%%     {ok, _Token} -> do_the_work;
@@ -13,9 +12,9 @@
 %%% '''
 %%%
 %%% <ul>
-%%% <li>Who votes: the companions of the first configuration, `voters' at all of them alike, or as many as
-%%%     `bootstrap_expect' that membership shows; afterwards it is changed by {@link add_voter/1} and
-%%%     {@link remove_voter/1}. Until there is one: `not_configured'.</li>
+%%% <li>Who votes: with `cluster_size' the leader chooses the voters. With `kubernetes_lease' nobody votes, and the holder
+%%%     of that Lease leads. Otherwise the first voters are `voters', or as many nodes as `bootstrap_expect', and
+%%%     {@link add_voter/1} and {@link remove_voter/1} change them. Until there are any: `not_configured'.</li>
 %%% <li>Who leads is a companion, by its node name. Reads of this VM's copy ({@link current_leader/0}, {@link leader/1},
 %%%     {@link current_term/0}) say who it was when last heard. {@link am_i_leader/0}, {@link fencing_token/0} and
 %%%     {@link holds/1} ask the companion, and are true only while the lease surely holds: the time that is left counts
@@ -26,8 +25,10 @@
 %%%     that it led and that was held through it is over at once, and subscribers are told.</li>
 %%% </ul>
 %%%
-%%% Options, of {@link start_service/1} and of `election' in {@link remora_options}: `voters', `bootstrap_expect',
-%%% `state_dir' (term and vote are kept there; without one a node is an observer), `observer' (never votes),
+%%% Options, of {@link start_service/1} and of `election' in {@link remora_options}: `cluster_size'; or `kubernetes_lease'
+%%% (`"NAME"' or `"NAMESPACE/NAME"') with `kubernetes_lease_duration' (15,000 ms) and, outside a pod, `kubernetes_server',
+%%% `kubernetes_token_file' and `kubernetes_ca_file'; or `voters' (VMs or their companions) or `bootstrap_expect', with
+%%% `state_dir' (term and vote are kept there; without one such a node is an observer). Then `observer' (never votes),
 %%% `priority' (1; 0 never stands, and a leader hands over to a greater one); in ms `heartbeat' (100), `timeout_min'
 %%% and `timeout_max' (500 and 1,000), `lease' (three fifths of timeout_min), `name_lease' (2,000).
 %%%
@@ -37,14 +38,20 @@
 
 -export([start_service/0, start_service/1, stop_service/0]).
 -export([elect/0, elect/1, current_leader/0, current_term/0, am_i_leader/0, fencing_token/0, check_token/1, status/0]).
--export([transfer/1, resign/0, add_voter/1, remove_voter/1]).
+-export([transfer/1, resign/0, add_voter/1, remove_voter/1, recover/0]).
 -export([campaign/1, campaign/2, resign/1, resign/2, leader/1, holds/1, holds/2, holds_until/3]).
 -export([subscribe/0, subscribe/1, unsubscribe/1]).
 
 -export_type([options/0, status/0, event/0, name_event/0, failure/0, error/0, token/0]).
 
 -type text() :: unicode:chardata() | atom().
--type options() :: #{voters => [node() | unicode:chardata()],
+-type options() :: #{cluster_size => non_neg_integer(),
+                     kubernetes_lease => text(),
+                     kubernetes_lease_duration => pos_integer(),
+                     kubernetes_server => unicode:chardata(),
+                     kubernetes_token_file => file:name_all(),
+                     kubernetes_ca_file => file:name_all(),
+                     voters => [node() | unicode:chardata()],
                      bootstrap_expect => non_neg_integer(),
                      state_dir => file:name_all(),
                      observer => boolean(),
@@ -64,9 +71,11 @@
                     lease_left := non_neg_integer(), % ms of the own leadership
                     voters := [binary()],
                     version := non_neg_integer(),    % of the configuration
-                    abstains := binary() | none}.
+                    abstains := binary() | none,
+                    why_no_leader => binary()}.      % It is there when the cause is known.
 -type failure() :: not_configured | no_leader | not_leader | unknown_node | is_voter | not_voter | busy | too_many
-                 | stale_token | unknown_token | stopped | not_campaigning | not_held.
+                 | stale_token | unknown_token | stopped | not_campaigning | not_held
+                 | automatic_voters | not_automatic | has_leader.
 -type error() :: not_started | badarg | timeout | not_running.
 -type event() :: {leader, Node :: binary(), Term :: non_neg_integer(), token()}
                | {no_leader, Term :: non_neg_integer()}
@@ -123,6 +132,8 @@ elect(Timeout) ->
 
 forming_ms({ok, #{voters := [_ | _]} = Options}) -> 3 * maps:get(timeout_max, Options, ?ELECTION_MAX_MS);
 forming_ms({ok, #{bootstrap_expect := N} = Options}) when N > 0 -> 3 * maps:get(timeout_max, Options, ?ELECTION_MAX_MS);
+forming_ms({ok, Options}) when is_map_key(cluster_size, Options); is_map_key(kubernetes_lease, Options) ->
+    5 * maps:get(timeout_max, Options, ?ELECTION_MAX_MS);
 forming_ms(_) -> 0.
 
 elect(Deadline, Formed) ->
@@ -237,6 +248,15 @@ add_voter(Node) -> to_node(Node, fun remora_door:add_voter/1).
 -spec remove_voter(node() | binary()) -> ok | {error, failure() | error()}.
 remove_voter(Node) -> to_node(Node, fun remora_door:remove_voter/1).
 
+%% @doc After a majority of automatic voters is lost, this node begins a new cluster, and the connected nodes join it. Call it
+%% only when the missing nodes have stopped: if they run behind a partition, both sides have a leader until they meet.
+-spec recover() -> ok | {error, failure() | error()}.
+recover() ->
+    case remora_write:ask(remora_door:election(recover)) of
+        {ok, {ok, _Node, _Token}} -> ok;
+        Other -> done(Other)
+    end.
+
 to_node(Node, Request) ->
     case name(Node) of
         {ok, Name} -> done(remora_write:ask(Request(Name)));
@@ -335,7 +355,7 @@ done({error, _} = Error) -> Error.
 
 failed({error, Reason}) ->
     Known = [not_configured, no_leader, not_leader, unknown_node, is_voter, not_voter, busy, too_many, timeout, stale_token,
-             unknown_token, stopped, not_campaigning, not_held, not_started],
+             unknown_token, stopped, not_campaigning, not_held, not_started, automatic_voters, not_automatic, has_leader],
     case lists:member(Reason, Known) of
         true -> {error, Reason};
         false -> {error, badarg}

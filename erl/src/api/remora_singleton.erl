@@ -1,31 +1,36 @@
 %%% @doc Exactly one process in the cluster, under the supervisors of all of its nodes.
 %%%
 %%% ```
-%%% init([]) -> {ok, {#{}, [remora_sup:child_spec(#{election => #{..}}),
+%%% init([]) -> {ok, {#{}, [remora_sup:child_spec(#{election => #{cluster_size => 3}}),
 %%%                         remora_singleton:child_spec(billing, {billing_server, start_link, [Options]})]}}.
 %%% '''
 %%%
-%%% Each node has this child. They stand for the named election `billing' ({@link remora_election}), and where it is held,
-%%% `billing_server:start_link(Options, Held)' is called. Held says with which token; give that to what you write to.
+%%% Every node has this child. The children campaign for the name `billing' ({@link remora_election}), and the winner calls
+%%% `billing_server:start_link(Options, Held)'. Held has the token of this turn; pass it to whatever you write to.
 %%%
 %%% <ul>
-%%% <li>Losing the election is no crash: the process is stopped, `shutdown' first, before anybody else may hold the name,
-%%%     and this child waits for its next turn. No supervisor notices, and no name clash ends anything.</li>
-%%% <li>When the process ends by itself, this child ends with the same reason: its supervisor decides, and another node may
-%%%     be the next.</li>
-%%% <li>Without a majority of the voters nobody runs it. {@link status/1} says why, and after 5 s so does the log.</li>
-%%% <li>A VM that hangs and goes on may still run it for a moment, beside the next one. The token tells them apart.</li>
+%%% <li>The start function may return whatever a supervisor accepts. After `ignore' this node no longer campaigns. A failure
+%%%     is logged, another node tries, and this one tries again with backoff. No supervisor counts it.</li>
+%%% <li>The next turn begins after the process and all that it has started and linked have ended, or after its lease.</li>
+%%% <li>Losing the election is not a crash: the process is shut down, and this child waits for its next turn.</li>
+%%% <li>When the process exits by itself, this child exits with the same reason, and its supervisor decides.</li>
+%%% <li>While nobody runs it, {@link status/1} says why, and after 5 s so does the log.</li>
+%%% <li>A paused VM that resumes may run it for a moment beside its successor. The token tells them apart.</li>
 %%% </ul>
 %%%
-%%% {@link call/3} finds it wherever it is, and waits while it moves.
+%%% {@link call/3} finds it on any node, and waits while it moves.
 %%%
-%%% Options of {@link child_spec/3}: `shutdown', ms that the process has to end (500; at most half of the election's
-%%% `name_lease'); `handover', a function of its pid. When the node stops in order, what it returns goes to the others, and
-%%% the next one finds it in Held. Have the process end with that answer, so that it takes nothing in behind it. The function has
-%%% `handover_timeout' ms (1,000), and what it returns may be 64 KiB. `prefer': where it would rather
-%%% run, the best first, for example `[{metadata, region, eu}, {node, 'app@spare'}]'. Who stops in order gives it to the best
-%%% of the others; and when a better node than its own has been there for 3 s, it moves there, in order. Nodes say their
-%%% metadata themselves ({@link remora_membership:set_metadata/1}). Give all nodes the same list.
+%%% Options of {@link child_spec/3}:
+%%% <ul>
+%%% <li>`shutdown': how long the process tree has to end before it is killed, in ms (500), or `infinity'. When the lease is
+%%%     lost, it has at most half of `name_lease'.</li>
+%%% <li>`handover': a function of the pid that is called at a graceful stop. The next turn, and no later one, finds its result
+%%%     in Held. Have the process exit with that answer, so that it accepts no more work. The function has `handover_timeout'
+%%%     ms (1,000), and may return 64 KiB.</li>
+%%% <li>`prefer': the nodes to run on, the best first, for example `[{metadata, region, eu}, {node, 'app@spare'}]'. A graceful
+%%%     stop passes it to the best other node, and it moves when a better node has been there for 3 s. Nodes publish metadata
+%%%     with {@link remora_membership:set_metadata/1}. Give all nodes the same list.</li>
+%%% </ul>
 -module(remora_singleton).
 -behaviour(gen_server).
 
@@ -38,19 +43,18 @@
 -type start() :: {module(), atom(), [term()]}.
 %% What the function gets behind its own arguments. handed_over: of the one before, if that stopped in order just now.
 -type held() :: #{name := binary(), token := remora_election:token(), holder := pid(), handed_over := {ok, term()} | none}.
--type options() :: #{shutdown => pos_integer(), handover => fun((pid()) -> term()), handover_timeout => pos_integer(),
+-type options() :: #{shutdown => timeout(), handover => fun((pid()) -> term()), handover_timeout => pos_integer(),
                      prefer => [remora_preference:preference()]}.
--type status() :: {runs, pid(), remora_election:token()} | {waits, elsewhere | no_leader | remora_election:failure() | remora_election:error()}.
+-type status() :: {runs, pid(), remora_election:token()}
+                | {waits, elsewhere | starting | ignored | {start_failed, term()} | remora_election:failure() | remora_election:error()}.
 
--define(SHUTDOWN_MS, 500).
--define(HANDOVER_MS, 1_000).
--define(HANDOVER_BYTES, 65_536).
--define(TELL_MS, 200).       % for the others to have taken it
--define(FRESH_MS, 10_000).   % so long a handover is one
--define(LOOK_MS, 250).       % between two looks at the lease
--define(SEEK_MS, 1_000).     % and, while it does not run here, for a lease of which no event told
--define(AGAIN_MS, 250).      % what was not possible is tried again
--define(PATIENCE_MS, 5_000). % without anybody who runs it: it is told
+-define(DEFAULTS, #{shutdown => 500, handover_timeout => 1_000, prefer => []}).
+-define(STOP_SLACK_MS, 2_000).
+-define(SEEK_MS, 1_000).     % A waiting child looks for a lease that no event has reported.
+-define(AGAIN_MS, 250).
+-define(BACKOFF_MS, 250).    % It follows a failed start, and doubles.
+-define(BACKOFF_MAX_MS, 5_000).
+-define(PATIENCE_MS, 5_000). % After this time without anybody who runs it, the log says why.
 -define(BETTER_MS, 3_000).   % a better node is there for so long before it moves to it: no flapping node has it come and go
 -define(BETTER_MAX_MS, 300_000). % where it does not stay there, twice as long each time, up to this
 -define(STAYS_MS, 60_000).
@@ -63,21 +67,22 @@
     start :: start(),
     options :: options(),
     ref = none :: reference() | none, % events of the election
-    waits = no_leader :: term(),
-    since = remora_time:deadline(0) :: integer(),
-    told = false :: boolean(),
-    child = none :: pid() | none,
-    token = 0 :: remora_election:token(),
-    until = 0 :: integer(),
-    look = none :: reference() | none, % the timer; an earlier one counts no more
     joined = false :: boolean(), % the group of those that stand for it
-    aside = false :: boolean(),  % it does not stand until another one has the name
-    %% The timer; who would run it on a better node.
-    better = {none, #{}} :: {reference() | none, #{pid() => SinceMs :: integer()}},
+    turn = none :: pid() | none, % This is the candidate, a remora_turn_server.
+    %% With `aside' it does not campaign until another node has the name.
+    status = {waits, no_leader} :: status() | aside,
+    token = 0 :: remora_election:token(),
+    timer = none :: reference() | none, % An earlier timer no longer counts.
+    backoff = ?BACKOFF_MS :: pos_integer(),
+    since = remora_time:deadline(0) :: integer(),
+    told = none :: binary() | none,
+    better = #{} :: #{pid() => SinceMs :: integer()}, % who would run it on a better node
     pause = ?BETTER_MS :: pos_integer(),
     gave = none :: integer() | none, % when it moved to a better node
-    gift = none :: {remora_election:token(), term(), AtMs :: integer()} | none
+    handover = remora_handover:new() :: remora_handover:handover()
 }).
+
+-define(IS_ACTIVE(Status), (Status =:= {waits, starting} orelse (is_tuple(Status) andalso element(1, Status) =:= runs))).
 
 %% ---- for supervisors ------------------------------------------------------------------------------------------------
 
@@ -87,13 +92,19 @@ child_spec(Name, Start) -> child_spec(Name, Start, #{}).
 
 -spec child_spec(unicode:chardata() | atom(), start(), options()) -> supervisor:child_spec().
 child_spec(Name, Start, Options) ->
-    #{id => {?MODULE, Name}, start => {?MODULE, start_link, [Name, Start, Options]},
-      shutdown => maps:get(shutdown, Options, ?SHUTDOWN_MS) + maps:get(handover_timeout, Options, ?HANDOVER_MS) + 2_000}.
+    Shutdown = case maps:merge(?DEFAULTS, Options) of
+                   #{shutdown := Ms, handover_timeout := More} when is_integer(Ms), is_integer(More) -> Ms + More + ?STOP_SLACK_MS;
+                   #{} -> infinity
+               end,
+    #{id => {?MODULE, Name}, start => {?MODULE, start_link, [Name, Start, Options]}, shutdown => Shutdown}.
 
 -spec start_link(unicode:chardata() | atom(), start(), options()) -> gen_server:start_ret().
-start_link(Given, {_, _, _} = Start, Options) ->
-    case {remora_text:word(Given), remora_preference:check(maps:get(prefer, Options, []))} of
-        {{ok, Name}, {ok, Prefer}} when Name =/= <<>> ->
+start_link(Given, {_, _, _} = Start, GivenOptions) ->
+    #{shutdown := Shutdown, handover_timeout := Handover, prefer := Nodes} = Options = maps:merge(?DEFAULTS, GivenOptions),
+    case {remora_text:word(Given), remora_preference:check(Nodes)} of
+        {{ok, Name}, {ok, Prefer}} when Name =/= <<>>, is_integer(Handover), is_integer(Shutdown) orelse Shutdown =:= infinity ->
+            _ = [remora_log:own(warning, "the singleton ~ts has no option ~0tp", [Name, Key])
+                 || Key <- maps:keys(Options) -- [handover | maps:keys(?DEFAULTS)]],
             gen_server:start_link(?MODULE, {Name, Start, Options#{prefer => Prefer}}, []);
         _ -> {error, badarg}
     end.
@@ -112,7 +123,7 @@ whereis(Given) ->
 holder(Name) ->
     case remora_election:leader(Name) of
         {ok, _, Token} ->
-            case remora_groups:members(turn(Name, Token)) of
+            case remora_groups:members(remora_turn_server:group(Name, Token)) of
                 {ok, Pids} -> living(Pids);
                 {error, _} -> {error, not_running}
             end;
@@ -134,7 +145,7 @@ whereis(Given, Timeout) ->
     case ?MODULE:whereis(Given) of
         {error, nobody} ->
             {ok, Name} = remora_text:word(Given),
-            case remora_groups:subscribe(all_turns(Name)) of
+            case remora_groups:subscribe(remora_turn_server:group(Name)) of
                 {ok, Ref, _} ->
                     Answer = await(Name, Ref, remora_time:deadline(Timeout)),
                     _ = remora_groups:unsubscribe(Ref),
@@ -186,248 +197,172 @@ status(Child) -> gen_server:call(Child, status).
 -spec token(held()) -> {ok, remora_election:token()} | {error, not_held | remora_election:error()}.
 token(#{name := Name, holder := Holder}) -> remora_election:holds(Name, Holder).
 
-all_turns(Name) -> {?MODULE, Name}.
-turn(Name, Token) -> {?MODULE, Name, Token}.
-waiting(Name) -> {?MODULE, waiting, Name}.
-groups(Name, Token) -> [turn(Name, Token), all_turns(Name)]. % that the process is in
-
 %% ---- the child of each node -----------------------------------------------------------------------------------------
 
 -spec init({binary(), start(), options()}) -> {ok, #state{}, {continue, stand}}.
 init({Name, Start, Options}) ->
-    process_flag(trap_exit, true), % for terminate/2, and the process that it runs
+    process_flag(trap_exit, true), % for terminate/2
     {ok, #state{name = Name, start = Start, options = Options}, {continue, stand}}.
 
 -spec handle_continue(stand, #state{}) -> {noreply, #state{}}.
 handle_continue(stand, State) -> {noreply, stand(State)}.
 
-%% Once it stands, it does so until it ends, whatever becomes of companions.
-stand(#state{name = Name, ref = none} = State) ->
+%% A write would wait for a companion that is away, and so would this child's supervisor.
+stand(State) ->
+    case remora_state:is_up() of
+        true -> campaign(State);
+        false -> again(not_running, State)
+    end.
+
+campaign(#state{name = Name, ref = none} = State) ->
     case remora_election:subscribe(Name) of
-        {ok, Ref} -> stand(State#state{ref = Ref});
+        {ok, Ref} -> campaign(State#state{ref = Ref});
         {error, Why} -> again(Why, State)
     end;
-stand(#state{name = Name, joined = false} = State) ->
-    case remora_groups:join(waiting(Name), self()) of
-        ok -> stand(State#state{joined = true});
+campaign(#state{name = Name, joined = false} = State) ->
+    case remora_groups:join(remora_turn_server:waiting_group(Name), self()) of
+        ok -> campaign(State#state{joined = true});
         {error, Why} -> again(Why, State)
     end;
-stand(#state{name = Name} = State) ->
-    case remora_election:campaign(Name) of
-        ok -> seek_again(patient(State#state{waits = elsewhere, aside = false}));
+campaign(#state{name = Name, turn = none, start = Start, options = Options} = State) ->
+    {Turn, _Monitor} = remora_turn_server:start(Name, Start, Options),
+    campaign(State#state{turn = Turn});
+campaign(#state{name = Name, turn = Turn} = State) ->
+    case remora_election:campaign(Name, Turn) of
+        ok -> set_timer(?SEEK_MS, seek, State#state{status = {waits, elsewhere}});
         {error, Why} -> again(Why, State)
     end.
 
-again(Why, State) ->
-    _ = erlang:send_after(?AGAIN_MS, self(), stand),
-    tell(from_nothing(State#state{waits = Why})).
+again(Why, State) -> set_timer(?AGAIN_MS, stand, watch(from_nothing(State#state{status = {waits, Why}}))).
 
 %% Its subscription and its membership may be gone, with all of remora: both are made anew.
-from_nothing(#state{name = Name, ref = Ref} = State) ->
+from_nothing(#state{name = Name, ref = Ref, handover = Handover} = State) ->
     _ = [remora_election:unsubscribe(Ref) || is_reference(Ref)],
-    _ = remora_groups:leave(waiting(Name), self()),
-    State#state{ref = none, joined = false}.
+    _ = remora_groups:leave(remora_turn_server:waiting_group(Name), self()),
+    State#state{ref = none, joined = false, handover = remora_handover:forget(Handover)}.
 
-patient(State) ->
-    _ = erlang:send_after(?PATIENCE_MS, self(), patience),
-    State.
+set_timer(Ms, What, State) -> State#state{timer = erlang:start_timer(Ms, self(), What)}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}}.
 handle_call(status, _From, State) -> {reply, said(State), State};
-handle_call({handed_over, Token, Term}, _From, State) ->
-    {reply, ok, State#state{gift = {Token, Term, erlang:monotonic_time(millisecond)}}};
-handle_call({would_run, Instead}, _From, #state{child = Child} = State) ->
-    {reply, Child =:= none andalso rank(node(), State) < rank(Instead, State), State};
-handle_call(step_aside, _From, #state{name = Name, child = none} = State) ->
-    _ = remora_election:resign(Name),
-    {reply, ok, seek_again(State#state{aside = true})};
+handle_call({handed_over, Token, Term}, _From, State) -> {reply, ok, keep_handover(Token, Term, State)};
+handle_call({would_run, Instead}, _From, #state{status = Status} = State) ->
+    {reply, not ?IS_ACTIVE(Status) andalso rank(node(), State) < rank(Instead, State), State};
+handle_call(step_aside, _From, #state{name = Name, turn = Turn, status = {waits, elsewhere}} = State) ->
+    _ = remora_state:is_up() andalso remora_election:resign(Name, Turn),
+    remora_turn_server:tell(Turn, stop),
+    {reply, ok, set_timer(?SEEK_MS, stand, State#state{turn = none, status = aside})};
 handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
 
-said(#state{child = Child, token = Token}) when is_pid(Child) -> {runs, Child, Token};
 %% Who holds a name is known from the last leader: without one, nobody does.
-said(#state{name = Name, waits = elsewhere}) ->
+said(#state{name = Name, status = Status}) when Status =:= {waits, elsewhere}; Status =:= aside ->
     case [Why || {error, Why} <- [remora_election:current_leader(), remora_election:leader(Name)]] of
         [] -> {waits, elsewhere};
         [Why | _] -> {waits, Why}
     end;
-said(#state{waits = Why}) -> {waits, Why}.
+said(#state{status = Status}) -> Status.
 
 -spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
+handle_cast({turn_began, Token}, State) -> {noreply, turn_began(Token, State)};
 handle_cast(_Other, State) -> {noreply, State}.
 
 -spec handle_info(term(), #state{}) -> {noreply, #state{}} | {stop, term(), #state{}}.
-handle_info({remora_election, Ref, Event}, #state{ref = Ref} = State) -> on(Event, State);
-handle_info({timeout, Look, look}, #state{look = Look, child = none} = State) -> seek(seek_again(State));
-handle_info({timeout, Look, look}, #state{look = Look} = State) -> {noreply, look(State)};
-handle_info({timeout, Look, better}, #state{better = {Look, _}, child = Child} = State) when is_pid(Child) ->
-    {noreply, look_for_better(State)};
-handle_info({'EXIT', Child, Reason}, #state{child = Child} = State) -> {stop, Reason, State#state{child = none}};
-handle_info(stand, #state{child = none} = State) -> {noreply, stand(State)};
-handle_info(patience, #state{child = none} = State) ->
-    case said(State) of
-        {waits, elsewhere} -> {noreply, State};
-        {waits, _} -> {noreply, patient(tell(State))}
-    end;
+handle_info({remora_election, Ref, Event}, #state{ref = Ref} = State) -> {noreply, on(Event, State)};
+handle_info({timeout, Timer, stand}, #state{timer = Timer} = State) -> {noreply, stand(State)};
+handle_info({timeout, Timer, seek}, #state{timer = Timer} = State) -> {noreply, seek(set_timer(?SEEK_MS, seek, State))};
+handle_info({timeout, Timer, better}, #state{timer = Timer} = State) -> {noreply, look_for_better(State)};
+handle_info({remora_turn_server, Turn, {running, Pid}}, #state{turn = Turn, name = Name, token = Token} = State) ->
+    remora_log:own(notice, "~ts runs here, with token ~b", [Name, Token]),
+    {noreply, better_again(#{}, longer_pause(State#state{status = {runs, Pid, Token}, backoff = ?BACKOFF_MS}))};
+handle_info({remora_turn_server, _Turn, {handed_over, Token, Term}}, State) -> {noreply, keep_handover(Token, Term, State)};
+handle_info({remora_turn_server, Turn, {finished, Outcome}}, #state{turn = Turn} = State) ->
+    finished(Outcome, State#state{turn = none, timer = none, since = remora_time:deadline(0), told = none});
+handle_info({'DOWN', _, process, Turn, Reason}, #state{turn = Turn} = State) -> {stop, Reason, State#state{turn = none}};
 handle_info(_Other, State) -> {noreply, State}.
 
-on({held, _, Pid, _}, #state{child = none} = State) when Pid =:= self() -> begin_turn(State);
-on({unheld, _, Pid}, #state{child = Child} = State) when Pid =:= self(), is_pid(Child) -> {noreply, lose(State)};
-on({asked_back, _, Pid}, #state{child = Child} = State) when Pid =:= self(), is_pid(Child) -> {noreply, give_back(State)};
-on({led, _, _, _}, #state{child = none, aside = true} = State) -> {noreply, stand(State)};
-on(_Other, State) -> {noreply, State}.
-
-begin_turn(#state{name = Name} = State) ->
-    case remora_election:holds_until(Name, self(), ?AGAIN_MS) of
-        {ok, Token, Until} -> run(State#state{token = Token, until = Until});
-        {error, Why} when Why =:= timeout; Why =:= not_running ->
-            {noreply, State#state{look = erlang:start_timer(?HEARSAY_MS, self(), look)}}; % seek/1 comes back to it
-        {error, _} -> {noreply, State} % it is over already
-    end.
-
-%% It is held, and nobody runs it: the event came when the companion could not be asked. Or nobody stands for it any more: the
-%% service was stopped and started again, or all of remora was, and knows nothing of this process.
-seek(#state{name = Name} = State) ->
-    Look = fun() ->
-               {ets:member(remora_services, {held, Name, self()}), remora_rows:wanted({campaign, Name, self()})}
-           end,
-    case remora_state:read_service(election, Look) of
-        {true, _} -> begin_turn(State);
-        {false, error} -> {noreply, stand(from_nothing(State))};
-        _ -> {noreply, watch(State)}
-    end.
-
-%% Somebody ran it, and nobody does any more.
-watch(State) ->
-    case said(State) of
-        {waits, elsewhere} -> State#state{since = remora_time:deadline(0), told = false};
-        _ -> tell(State)
-    end.
-
-seek_again(State) -> State#state{look = erlang:start_timer(?SEEK_MS, self(), look)}.
-
-run(#state{name = Name, start = {M, F, A}, token = Token} = State) ->
-    Held = #{name => Name, token => Token, holder => self(), handed_over => handed_over(State)},
-    Guard = guard(State),
-    Started = apply(M, F, A ++ [Held]),
-    _ = [remora_groups:join(Group, Child) =:= ok orelse spawn(fun() -> join_later(Group, Child) end)
-         || {ok, Child} <- [Started], is_pid(Child), Group <- groups(Name, Token)],
-    case {relieve(Guard), Started} of
-        {lost, {ok, Child}} when is_pid(Child) -> % it was faster than the end of the lease
-            true = link(Child),
-            {noreply, lose(State#state{child = Child, until = erlang:monotonic_time(millisecond)})};
-        {lost, {error, _}} -> {noreply, seek_again(patient(State#state{waits = elsewhere}))};
-        {Until, {ok, Child}} when is_pid(Child) ->
-            true = link(Child),
-            remora_log:own(notice, "~ts runs here, with token ~b", [Name, Token]),
-            {noreply, look(better_again(#{}, longer_pause(State#state{child = Child, until = Until, gift = none, told = false})))};
-        {_, {error, Reason}} -> {stop, Reason, State};
-        {_, Other} -> {stop, {bad_return_value, Other}, State}
-    end.
-
-%% While the process starts and becomes known, this one cannot look at the lease. Another one does: it kills what is being
-%% started when the lease ends, and answers until when it is held.
-guard(#state{name = Name, token = Token, until = Until}) ->
-    Self = self(),
-    {links, Before} = process_info(Self, links),
-    spawn_monitor(fun() -> guard(monitor(process, Self), Self, Before, {Name, Token}, Until) end).
-
-guard(Monitor, Whose, Before, {Name, Token} = Turn, Until) ->
-    Left = Until - erlang:monotonic_time(millisecond),
-    Pause = max(5, min(?LOOK_MS, Left div 3)),
-    receive
-        started -> exit({until, Until});
-        {'DOWN', Monitor, process, _, _} -> ok
-    after Pause ->
-        case remora_election:holds_until(Name, Whose, Pause) of
-            {ok, Token, Longer} -> guard(Monitor, Whose, Before, Turn, max(Until, Longer));
-            {error, Why} when Left > 10, Why =:= timeout orelse Why =:= not_running -> guard(Monitor, Whose, Before, Turn, Until);
-            _ ->
-                kill_new(Monitor, Whose, Before)
-        end
-    end.
-
-%% Also what it has yet to start.
-kill_new(Monitor, Whose, Before) ->
-    _ = case process_info(Whose, links) of
-            {links, Now} -> [exit(Pid, kill) || Pid <- Now -- Before, is_pid(Pid)];
-            undefined -> []
-        end,
-    receive
-        started -> exit({until, lost});
-        {'DOWN', Monitor, process, _, _} -> ok
-    after 5 -> kill_new(Monitor, Whose, Before)
-    end.
-
-relieve({Guard, Monitor}) ->
-    Guard ! started,
-    receive {'DOWN', Monitor, process, Guard, {until, Until}} -> Until end.
-
-handed_over(#state{gift = {Token, Term, At}, token = Now}) when Token < Now ->
-    case erlang:monotonic_time(millisecond) - At < ?FRESH_MS of
-        true -> {ok, Term};
-        false -> none
+on({held, _, Turn, Token}, #state{turn = Turn, status = Status} = State) when not ?IS_ACTIVE(Status) -> begin_turn(Token, State);
+on({unheld, _, Turn}, #state{turn = Turn} = State) ->
+    remora_turn_server:tell(Turn, unheld),
+    State;
+%% It campaigns again, and its companion lets it win if the node stays after all.
+on({asked_back, _, Turn}, #state{turn = Turn} = State) -> give_away(remora_preference:best(others(State)), "this node drains", State);
+on({led, _, Node, Token}, #state{status = Status} = Before) ->
+    State = case Node =:= atom_to_binary(remora_state:companion()) of
+                true -> Before;
+                false -> turn_began(Token, Before)
+            end,
+    case Status of
+        aside -> stand(State);
+        _ -> State
     end;
-handed_over(_) -> none.
+on(_Other, State) -> State.
 
-%% The lease is looked at often enough that the process can end in order before it does.
-look(#state{name = Name, token = Token, until = Until} = State) ->
-    case time_left(State) of
-        Left when Left =< 0 -> lose(State);
-        Left ->
-            case remora_election:holds_until(Name, self(), min(Left, ?LOOK_MS)) of
-                {ok, Token, Longer} -> look_again(State#state{until = max(Until, Longer)});
-                {error, Why} when Why =:= timeout; Why =:= not_running -> look_again(State); % it may be back in time
-                _ -> lose(State)
-            end
+%% The others learn of the turn from the election too, but a node that is cut off from the leader would miss a short one.
+begin_turn(Token, #state{turn = Turn, handover = Before} = State) ->
+    {Gift, Handover} = remora_handover:take(Token, erlang:monotonic_time(millisecond), Before),
+    remora_turn_server:tell(Turn, {won, Token, Gift}),
+    _ = [erlang:send(Pid, {'$gen_cast', {turn_began, Token}}, [nosuspend, noconnect]) || Pid <- waiting_others(State)],
+    State#state{status = {waits, starting}, token = Token, handover = Handover, timer = none}.
+
+turn_began(Token, #state{handover = Handover} = State) -> State#state{handover = remora_handover:turn_began(Token, Handover)}.
+
+keep_handover(Token, Term, #state{handover = Handover} = State) ->
+    State#state{handover = remora_handover:keep(Token, Term, erlang:monotonic_time(millisecond), Handover)}.
+
+finished({exited, Reason}, State) -> {stop, Reason, State};
+finished(ignored, #state{name = Name} = State) ->
+    remora_log:own(notice, "the start function of ~ts returned ignore, so this node leaves it to the others", [Name]),
+    {noreply, from_nothing(State#state{status = {waits, ignored}})};
+finished({start_failed, Reason} = Failure, #state{name = Name, backoff = Backoff} = State) ->
+    remora_log:own(error, "~ts failed to start: ~0tp; this node tries again in ~b ms at the earliest", [Name, Reason, Backoff]),
+    {noreply, set_timer(Backoff, stand, State#state{status = {waits, Failure}, backoff = min(2 * Backoff, ?BACKOFF_MAX_MS)})};
+finished(stopped, State) -> {noreply, stand(State)};
+finished(Outcome, #state{name = Name} = State) ->
+    Outcome =:= lost andalso remora_log:own(notice, "~ts runs here no more: its election is lost", [Name]),
+    {noreply, stand(from_nothing(State))}.
+
+%% It is held, and nobody runs it: the event was missed. Or nobody stands for it any more: the service was stopped and started
+%% again, or all of remora was, and knows nothing of this process.
+seek(#state{name = Name, turn = Turn} = State) ->
+    Look = fun() -> {ets:lookup(remora_services, {held, Name, Turn}), remora_rows:wanted({campaign, Name, Turn})} end,
+    case remora_state:read_service(election, Look) of
+        {[{_, Token}], _} -> begin_turn(Token, State);
+        {[], error} -> stand(from_nothing(State));
+        _ -> watch(State)
     end.
 
-%% Callers find it by its groups, and the companion may not have taken it into them at first.
-join_later(Group, Child) ->
-    receive after ?AGAIN_MS -> ok end,
-    is_process_alive(Child) andalso remora_groups:join(Group, Child) =/= ok andalso join_later(Group, Child).
-
-look_again(State) -> State#state{look = erlang:start_timer(max(5, min(?LOOK_MS, time_left(State) div 3)), self(), look)}.
-
-time_left(#state{child = none, until = Until}) -> Until - erlang:monotonic_time(millisecond);
-time_left(#state{until = Until} = State) -> Until - shutdown(State) - erlang:monotonic_time(millisecond).
-shutdown(#state{options = Options}) -> maps:get(shutdown, Options, ?SHUTDOWN_MS).
-
-lose(#state{name = Name} = State) ->
-    Stopped = stop_child(State),
-    remora_log:own(notice, "~ts runs here no more: its election is lost", [Name]),
-    seek_again(patient(Stopped#state{waits = elsewhere})).
-
-%% The node drains. It stands again, and its companion lets it win when the node stays after all.
-give_back(State) -> give_away(remora_preference:best(others(State)), "this node drains", State).
+%% The log says once for each cause why nobody runs it.
+watch(#state{name = Name, since = Since, told = Told} = State) ->
+    case {said(State), remora_time:deadline(0)} of
+        {{waits, elsewhere}, Now} -> State#state{since = Now, told = none};
+        {{waits, Why}, Now} when Now - Since >= ?PATIENCE_MS ->
+            Text = unicode:characters_to_binary(remora_singleton_advice:explain(Why)),
+            Text =/= Told andalso remora_log:own(warning, "nobody runs ~ts: ~ts", [Name, Text]),
+            State#state{since = Now, told = Text};
+        _ -> State
+    end.
 
 %% To these, or to the one that has waited longest.
 give_away(To, Why, #state{name = Name} = State) ->
-    Stopped = stop_in_order(To, State),
-    remora_log:own(notice, "~ts runs here no more: ~ts", [Name, Why]),
-    _ = remora_election:campaign(Name),
-    seek_again(patient(Stopped#state{waits = elsewhere})).
+    remora_log:own(notice, "~ts stops here: ~ts", [Name, Why]),
+    stop_turn(To, State),
+    State#state{timer = none}.
 
-%% Never longer than the lease, if that still is.
-stop_child(#state{child = Child, until = Until} = State) ->
-    Left = max(0, min(shutdown(State), Until - erlang:monotonic_time(millisecond))),
-    true = exit(Child, shutdown),
-    receive {'EXIT', Child, _} -> ok
-    after Left ->
-        true = exit(Child, kill),
-        receive {'EXIT', Child, _} -> ok end
-    end,
-    State#state{child = none}. % and is in no group any more
+%% The one that has waited longest is next. So who is not meant does not wait, until somebody has the name.
+stop_turn(To, #state{turn = Turn} = State) ->
+    _ = To =/= [] andalso remora_turn_server:ask_all(waiting_others(State) -- To, step_aside),
+    remora_turn_server:tell(Turn, stop).
 
-%% Once for each cause.
-tell(#state{name = Name, since = Since, told = false} = State) ->
-    case erlang:monotonic_time(millisecond) - Since >= ?PATIENCE_MS of
-        true ->
-            {waits, Why} = said(State),
-            remora_log:own(notice, "nobody runs ~ts: ~0tp", [Name, Why]),
-            State#state{told = true};
-        false -> State
-    end;
-tell(State) -> State.
+%% The name is given back before the supervisor goes on to stop remora.
+-spec terminate(term(), #state{}) -> ok.
+terminate(_Reason, #state{turn = none}) -> ok;
+terminate(_Reason, #state{name = Name, turn = Turn, status = Status} = State) ->
+    stop_turn([Pid || ?IS_ACTIVE(Status), Pid <- remora_preference:best(others(State))], State),
+    receive {'DOWN', _, process, Turn, _} -> ok end,
+    _ = ?IS_ACTIVE(Status) andalso remora_door:call(remora_door:resign_name(Name, Turn), ?AGAIN_MS),
+    ok.
+
+waiting_others(#state{name = Name}) -> remora_turn_server:candidates(Name) -- [self()].
 
 %% ---- where it would rather run ----------------------------------------------------------------------------------------
 
@@ -438,7 +373,7 @@ others(#state{options = #{prefer := []}}) -> [];
 others(State) -> [{rank(node(Pid), State), Pid} || Pid <- waiting_others(State), remora_preference:is_there(node(Pid))].
 
 better_again(_, #state{options = #{prefer := []}} = State) -> State;
-better_again(Known, State) -> State#state{better = {erlang:start_timer(?BETTER_LOOK_MS, self(), better), Known}}.
+better_again(Known, State) -> set_timer(?BETTER_LOOK_MS, better, State#state{better = Known}).
 
 %% It is back: what it was given to may not be able to run it.
 longer_pause(#state{gave = none} = State) -> State;
@@ -449,79 +384,13 @@ longer_pause(#state{gave = At, pause = Pause} = State) ->
     end.
 
 %% They are asked, too: where nodes have other lists, it would go to and fro.
-look_for_better(#state{better = {_, Before}, pause = Pause} = State) ->
+look_for_better(#state{better = Before, pause = Pause} = State) ->
     {Now, Own} = {erlang:monotonic_time(millisecond), rank(node(), State)},
     Better = [{Rank, Pid} || {Rank, Pid} <- others(State), Rank < Own],
     Known = maps:from_list([{Pid, maps:get(Pid, Before, Now)} || {_, Pid} <- Better]),
     Ready = remora_preference:best([One || {_, Pid} = One <- Better, Now - maps:get(Pid, Known) >= Pause]),
-    case [Pid || {Pid, {reply, true}} <- ask_all(Ready, {would_run, node()}, State)] of
+    case [Pid || {Pid, {reply, true}} <- remora_turn_server:ask_all(Ready, {would_run, node()})] of
         [] -> better_again(Known, State);
         [First | _] = To ->
             give_away(To, ["it moves to ", atom_to_binary(node(First)), ", which is preferred"], State#state{gave = Now})
     end.
-
-%% The one that has waited longest is next. So who is not meant does not wait, until somebody has the name.
-make_way([], _) -> ok;
-make_way(To, State) ->
-    _ = ask_all(waiting_others(State) -- To, step_aside, State),
-    ok.
-
-%% ---- in order -------------------------------------------------------------------------------------------------------
-
--spec terminate(term(), #state{}) -> ok.
-terminate(_Reason, #state{child = none}) -> ok;
-terminate(_Reason, State) ->
-    _ = stop_in_order(remora_preference:best(others(State)), State),
-    ok.
-
-stop_in_order(To, #state{name = Name, token = Token, until = Until} = State) ->
-    Last = case remora_election:holds_until(Name, self(), max(0, min(?LOOK_MS, time_left(State)))) of
-               {ok, Token, Longer} -> State#state{until = max(Until, Longer)};
-               _ -> State
-           end,
-    make_way(To, Last),
-    Given = hand_over(Last),
-    Stopped = stop_child(Last), % what it would still answer, the next one would not know
-    _ = [ask_all(waiting_others(Stopped), {handed_over, Token, Term}, Stopped) || {ok, Term} <- [Given]],
-    _ = remora_election:resign(Name),
-    Stopped.
-
-%% Within the lease: nobody else may run it meanwhile. From here on no caller finds the process.
-hand_over(#state{name = Name, child = Child, token = Token, options = #{handover := Give} = Options} = State) ->
-    Within = max(0, min(maps:get(handover_timeout, Options, ?HANDOVER_MS), time_left(State) - ?TELL_MS)),
-    {Self, Ref} = {self(), make_ref()},
-    {Pid, Monitor} = spawn_monitor(fun() ->
-        _ = [remora_groups:leave(Group, Child) || Group <- groups(Name, Token)],
-        Self ! {Ref, Give(Child)}
-    end),
-    receive
-        {Ref, Term} ->
-            true = demonitor(Monitor, [flush]),
-            case erlang:external_size(Term) =< ?HANDOVER_BYTES of
-                true -> {ok, Term};
-                false ->
-                    remora_log:own(warning, "what ~ts hands over is larger than 64 KiB, and was left out", [Name]),
-                    none
-            end;
-        {'DOWN', Monitor, process, Pid, Reason} ->
-            remora_log:own(warning, "~ts could not hand over: ~0tp", [Name, Reason]),
-            none
-    after Within ->
-        true = demonitor(Monitor, [flush]),
-        true = exit(Pid, kill),
-        remora_log:own(warning, "~ts did not hand over within ~b ms", [Name, Within]),
-        none
-    end;
-hand_over(_) -> none.
-
-waiting_others(#state{name = Name}) ->
-    case remora_groups:members(waiting(Name)) of
-        {ok, Pids} -> [Pid || Pid <- lists:usort(Pids), Pid =/= self()];
-        {error, _} -> []
-    end.
-
-%% All at once, and no longer than the lease: {Pid, {reply, Answer} | timeout | {error, _}}.
-ask_all(Pids, Request, State) ->
-    Asked = [{Pid, gen_server:send_request(Pid, Request)} || Pid <- Pids],
-    Deadline = remora_time:deadline(max(0, min(?TELL_MS, time_left(State)))),
-    [{Pid, gen_server:receive_response(Id, remora_time:left(Deadline))} || {Pid, Id} <- Asked].

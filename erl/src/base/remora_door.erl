@@ -24,6 +24,7 @@
 -export([configure_discovery/1, report_discovery/2, discovery/1, discover_once/1]).
 -export([app/1, start_service/2, stop_service/1, membership/1, set_metadata/1, user_event/2, merge/1, tell_hearsay/2]).
 -export([election/1, transfer/1, add_voter/1, remove_voter/1, check_token/1, campaign/2, resign_name/2, holds/2]).
+-export([abandon/2]).
 
 -type request() :: term().
 -type failure() :: {error, not_running | timeout}.
@@ -266,7 +267,8 @@ app(What) -> {app, What}.
 
 -spec start_service(remora_service_options:service(), map()) -> request().
 start_service(Service, Options) ->
-    {Service, {start, maps:map(fun(Key, Path) when Key =:= key_file; Key =:= state_dir -> remora_given:give(Path);
+    {Service, {start, maps:map(fun(Key, Path) when Key =:= key_file; Key =:= state_dir; Key =:= kubernetes_token_file;
+                                                  Key =:= kubernetes_ca_file -> remora_given:give(Path);
                                   (_, Value) -> Value
                                end, Options)}}.
 
@@ -288,7 +290,7 @@ merge(Entries) -> {membership, {merge, Entries}}.
 -spec tell_hearsay(To :: binary(), [remora_membership:hearsay()]) -> request().
 tell_hearsay(To, Entries) -> {membership, {tell, To, Entries}}.
 
--spec election(status | elect | resign) -> request().
+-spec election(status | elect | resign | recover) -> request().
 election(What) -> {election, What}.
 
 -spec transfer(binary()) -> request().
@@ -308,6 +310,9 @@ campaign(Name, Pid) -> {election, {campaign, Name, Pid}}.
 
 -spec resign_name(Name :: binary(), pid()) -> request().
 resign_name(Name, Pid) -> {election, {resign, Name, Pid}}.
+
+-spec abandon(Name :: binary(), pid()) -> request().
+abandon(Name, Pid) -> {election, {abandon, Name, Pid}}.
 
 -spec holds(Name :: binary(), pid()) -> request().
 holds(Name, Pid) -> {election, {holds, Name, Pid}}.

@@ -26,6 +26,8 @@ text(no_ssl_dist_optfile) ->
     "erl -proto_dist inet_tls -ssl_dist_optfile FILE.";
 text({vm_setting, Name, Why}) ->
     ["The companion cannot follow the setting ", term(Name), " of this VM: ", Why, "."];
+text({option, Key, _}) when Key =:= cluster_size; Key =:= kubernetes_lease ->
+    ["The option ", term(Key), " belongs inside the start option election: election => #{", term(Key), " => ...}."];
 text({option, options, Given}) -> ["The start options must be a map, and were given as ", term(Given), "."];
 text({option, Key, Value}) ->
     ["The start option ", term(Key), " was given as ", term(Value), ", which is not one of its values, or there is no "
@@ -152,8 +154,8 @@ text({lost, Reason}) -> ["The singleton exited during the call and may have hand
 %% ---- discovery --------------------------------------------------------------------------------------------------------
 
 text(not_configured) ->
-    "It was not said what is needed for this: for discovery the option discovery, with sources; for an election voters, or "
-    "bootstrap_expect.";
+    "It was not said what is needed for this: for discovery the option discovery, with sources; for an election "
+    "cluster_size, kubernetes_lease or voters.";
 text(paused) -> "Discovery is paused; remora_discovery:resume/1 lets it go on.";
 text(shut_down) -> "Discovery was shut down. It begins again when remora is started again.";
 text({discovery_failed, Failures}) when is_list(Failures) ->
@@ -179,6 +181,12 @@ text(not_voter) -> "The node is not a voter.";
 text(too_many) ->
     "A limit of the election is reached: 31 voters, 10,000 names, 10,000 campaigns of one node, or 1,024 candidates for "
     "one name.";
+text(automatic_voters) -> "The voters are chosen automatically. Drain or stop a node to take its vote away.";
+text(not_automatic) -> "Only automatic voters (cluster_size) are recovered this way, not named ones or a Lease.";
+text(has_leader) -> "There is a leader, so there is nothing to recover.";
+text(starting) -> "The singleton's start function is running on this node.";
+text(ignored) -> "The singleton's start function returned ignore, so this node does not run it.";
+text({start_failed, Reason}) -> ["The singleton failed to start on this node, which will try again: ", term(Reason), "."];
 text(stale_token) -> "The token is of a former leader.";
 text(unknown_token) -> "No leader was ever given this fencing token.";
 text(stopped) -> "The election was stopped meanwhile.";

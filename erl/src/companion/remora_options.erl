@@ -227,9 +227,7 @@ complete(Options) ->
 
 %% @doc What the companion of a VM is called when nothing else is said.
 -spec companion_name(Vm :: binary()) -> binary().
-companion_name(Vm) ->
-    [Own | Host] = binary:split(Vm, <<"@">>),
-    iolist_to_binary([Own, "_remora" | [[$@, H] || H <- Host]]).
+companion_name(Vm) -> remora_service_options:companion_name(Vm).
 
 %% With a host, and as an atom.
 full(Node) when is_atom(Node) -> full(atom_to_binary(Node));

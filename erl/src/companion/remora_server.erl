@@ -207,7 +207,10 @@ hello(Node, Deadline, Timeout) ->
 
 open(Node, Creation, Deadline, #state{line = Line} = State) ->
     Node =:= nonode@nohost orelse remora_beat:greet(Node),
-    _ = stays(Node, Deadline, State),
+    _ = case remora_services:is_drained() of
+            true -> drain_again(Node, Creation, Deadline);
+            false -> stays(Node, Deadline, State)
+        end,
     case remora_store:follow(Node, Line, remora_time:left(Deadline)) of
         ok ->
             await_known(Node, Deadline, State),
@@ -224,6 +227,13 @@ replayed(Failure, #state{node = Node, line = Line}) ->
                 {refused, Service, Why} -> remora_service_options:problem(Service, Why);
                 {error, Reason} -> {companion, {lost, Node, Reason}}
             end}.
+
+%% A new companion drains before it hears of any candidate. The same one says in its snapshot whether it still drains.
+drain_again(Node, Creation, Deadline) ->
+    case remora_state:incarnation() of
+        {Node, Creation} -> remora_services:set_drained(false);
+        _ -> remora_door:call_node(Node, remora_door:drain(0), remora_time:left(Deadline))
+    end.
 
 %% One that somebody else runs may have drained for the VM that was here before.
 stays(Node, Deadline, #state{options = #{binary := {managed_elsewhere, _}}}) ->

@@ -3,7 +3,7 @@
 %%% @private
 -module(remora_service_options).
 
--export([check/2, problem/2]).
+-export([check/2, problem/2, companion_name/1]).
 -export([check_metadata/1, metadata_too_large/1]).
 
 -export_type([service/0, problem/0]).
@@ -33,11 +33,26 @@ tag(election) -> election_option.
 
 option(Key, _) when not is_atom(Key) -> wrong(Key, "the name of an option is an atom");
 option(metadata, Value) -> metadata(Value);
-option(voters, Nodes) when length(Nodes) >= 0 -> [text(voters, remora_text:word(Node)) || Node <- Nodes];
-option(Key, Value) when Key =:= address; Key =:= key_file; Key =:= state_dir -> text(Key, remora_text:chars(Value));
+option(voters, Nodes) when length(Nodes) >= 0 -> companions([text(voters, remora_text:word(Node)) || Node <- Nodes]);
+option(kubernetes_lease = Key, Name) -> text(Key, remora_text:word(Name));
+option(Key, Value) when Key =:= address; Key =:= key_file; Key =:= state_dir; Key =:= kubernetes_server;
+                        Key =:= kubernetes_token_file; Key =:= kubernetes_ca_file -> text(Key, remora_text:chars(Value));
 option(Key, Value) when is_float(Value) -> wrong(Key, "it must be a whole number"); % The companion would accept 1.5 ms.
 option(_, Value) when is_integer(Value); is_atom(Value) -> Value;
 option(_, _) -> not_an_atom. % The companion refuses this too, and the value, which may be a secret, stays out of reports.
+
+%% A list that names this VM is a list of VMs, and it is their companions that vote.
+companions(Voters) ->
+    case lists:member(atom_to_binary(node()), Voters) of
+        true -> [case string:find(Voter, "_remora@") of nomatch -> companion_name(Voter); _ -> Voter end || Voter <- Voters];
+        false -> Voters
+    end.
+
+%% @doc What the companion of a VM is called when nothing else is said.
+-spec companion_name(Vm :: binary()) -> binary().
+companion_name(Vm) ->
+    [Own | Host] = binary:split(Vm, <<"@">>),
+    iolist_to_binary([Own, "_remora" | [[$@, H] || H <- Host]]).
 
 %% The companion would read empty text as an option that was left out.
 text(_, {ok, <<_, _/binary>> = Text}) -> Text;

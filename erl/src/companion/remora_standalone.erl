@@ -24,6 +24,7 @@
 }).
 
 -define(NODE, <<"nonode@nohost">>).
+-define(TOKEN_EPOCH_US, 1_735_689_600_000_000).
 -define(LEASE_MS, 3_600_000).
 
 %% @doc Options of the start that cannot apply here are named in the log.
@@ -32,10 +33,11 @@ start_link(#{binary := {standalone, Unused}}) ->
     Unused =/= [] andalso remora_log:own(notice, "this VM has no node name, so remora runs standalone and does not use ~0tp", [Unused]),
     gen_server:start_link({local, remora}, ?MODULE, [], []).
 
-%% Nothing is on disk, so the clock makes tokens grow from one run to the next.
+%% Nothing is on disk, so the clock makes tokens grow from one run to the next. It is the formula of automatic voters
+%% (raft::term_at), so they also grow when the application becomes a cluster.
 -spec init([]) -> {ok, #state{}}.
 init([]) ->
-    Token = os:system_time(microsecond),
+    Token = max(1, ((os:system_time(microsecond) - ?TOKEN_EPOCH_US) bsl 20) div 100_000),
     {ok, start(election, #state{token = Token, first_token = Token})}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {noreply, #state{}}.
@@ -163,7 +165,8 @@ election({campaign, Name, Pid}, #state{elections = Elections} = S) ->
              #{Name := {Token, Pids}} -> watch(Pid, S#state{elections = Elections#{Name := {Token, Pids ++ ([Pid] -- Pids)}}});
              #{} -> elect(Name, [Pid], watch(Pid, S))
          end};
-election({resign, Name, Pid}, S) ->
+election(recover, S) -> {{error, has_leader}, S};
+election({End, Name, Pid}, S) when End =:= resign; End =:= abandon ->
     case resign(Name, Pid, S) of
         S -> {{error, not_campaigning}, S};
         Resigned -> {ok, Resigned}

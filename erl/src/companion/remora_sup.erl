@@ -13,6 +13,7 @@
 %%%   remora_server      the connection
 %%%   remora_discovery   finding and connecting other nodes (remora_discovery_front)
 %%%   remora_fences      stands for names of native scopes that are won by an election
+%%%   remora_global_repair   gives this VM's `global' names that it has lost
 %%%
 %%% rest_for_one: a new program has a new stream and is told everything again; a crash of the store or the connection
 %%% leaves the program running.
@@ -117,9 +118,11 @@ stop() ->
             remora_keeper:finish()
     end.
 
-%% Memberships of pg groups end with this supervisor. The services of a companion that is managed elsewhere go on.
+%% Memberships of pg groups end with this supervisor. The services of a companion that is managed elsewhere go on. The holder of an
+%% election still runs, so its name is free only after its lease.
 release(Deadline) ->
-    Held = [Id || {Id, _} <- remora_rows:wanted(), lists:member(element(1, Id), [global, campaign, scope])],
+    _ = [remora_door:call(remora_door:abandon(Name, Pid), remora_time:left(Deadline)) || {{campaign, Name, Pid}, _} <- remora_rows:wanted()],
+    Held = [Id || {Id, _} <- remora_rows:wanted(), lists:member(element(1, Id), [global, scope])],
     remora_store:write_all([{unwant, Id} || Id <- Held], fun() -> remora_time:left(Deadline) end).
 
 %% @private
@@ -143,4 +146,5 @@ children(#{restart_intensity := Intensity} = Options) ->
      #{id => remora_beat, start => {remora_beat, start_link, []}},
      #{id => remora_server, start => {remora_server, start_link, [Options]}},
      #{id => remora_discovery, start => {remora_discovery_front, start_link, [Options]}},
-     #{id => remora_fences, start => {remora_fences, start_link, []}}].
+     #{id => remora_fences, start => {remora_fences, start_link, []}},
+     #{id => remora_global_repair, start => {remora_global_repair, start_link, []}}].

@@ -2,7 +2,7 @@
 %%% @private
 -module(remora_election_ffi).
 
--export([options/1, start/1, stop/0]).
+-export([options/1, start/1, stop/0, recover/0]).
 -export([elect/0, current_leader/0, current_term/0, fencing_token/0, check_token/1, status/0]).
 -export([transfer/1, resign/0, add_voter/1, remove_voter/1]).
 -export([campaign/1, resign_name/1, leader/1, holds/1, held/1]).
@@ -30,11 +30,13 @@ start(Settings) ->
     end.
 
 -spec stop() -> {ok, nil} | {error, error()}.
-stop() ->
-    case remora_election:stop_service() of
-        ok -> {ok, nil};
-        {error, Reason} -> {error, failure(Reason)}
-    end.
+stop() -> finished(remora_election:stop_service()).
+
+-spec recover() -> {ok, nil} | {error, error()}.
+recover() -> finished(remora_election:recover()).
+
+finished(ok) -> {ok, nil};
+finished({error, Reason}) -> {error, failure(Reason)}.
 
 %% ---- the leader -----------------------------------------------------------------------------------------------------
 

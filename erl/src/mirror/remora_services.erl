@@ -20,6 +20,7 @@
 -module(remora_services).
 
 -export([change/2, difference/4, gone/2, seen/1, unseen_is_over/2]).
+-export([is_drained/0, set_drained/1]).
 -export([is_dead/2, member_map/1, member/2, metadata/2, is_draining/1, greatest/1, all_have/2]).
 
 -export_type([tables/0, key/0]).
@@ -93,11 +94,20 @@ change({held, Name, Pid, Token}, {_, Services, _}) when is_binary(Name), is_pid(
 change({unheld, Name, Pid}, {_, Services, _}) when is_binary(Name), is_pid(Pid) ->
     [{named, Name, {unheld, Name, Pid}} || was_there({held, Name, Pid}, Services)];
 change({asked_back, Name, Pid}, _) when is_binary(Name), is_pid(Pid) -> [{named, Name, {asked_back, Name, Pid}}];
+change({draining, Is}, _) when is_boolean(Is) -> set_drained(Is), [];
 change({abstains, none}, {_, Services, _}) ->
     [{election, {abstains, none}} || was_there(abstains, Services)];
 change({abstains, Text}, {_, Services, _}) when is_binary(Text) ->
     [{election, {abstains, Text}} || is_other({abstains, Text}, Services)];
 change(_Other, _Tables) -> no.
+
+%% @doc Has the owner drained this node? The row is not part of a snapshot, because it outlives the companion.
+-spec is_drained() -> boolean().
+is_drained() -> ets:member(remora_services, drained).
+
+-spec set_drained(boolean()) -> true.
+set_drained(true) -> ets:insert(remora_services, {drained});
+set_drained(false) -> ets:delete(remora_services, drained).
 
 started(Service, Services) -> [{Service, started} || ets:insert_new(Services, {Service})].
 

@@ -50,6 +50,12 @@ pub opaque type Options {
 
 // These are options of remora_election as they are written in Erlang.
 type Setting {
+  ClusterSize(Int)
+  KubernetesLease(String)
+  KubernetesLeaseDuration(Int)
+  KubernetesServer(String)
+  KubernetesTokenFile(String)
+  KubernetesCaFile(String)
   Voters(List(String))
   BootstrapExpect(Int)
   StateDir(String)
@@ -191,8 +197,8 @@ pub opaque type Subscription {
 
 // ---- starting ---------------------------------------------------------------
 
-/// Usual options. Without `with_state_dir` this node never votes; without
-/// `with_voters` or `with_bootstrap_expect` at any node there are no voters.
+/// Usual options. They name no voters, so add `with_cluster_size`,
+/// `with_kubernetes_lease`, or `with_voters` and `with_state_dir`.
 ///
 /// ```gleam
 /// import remora/election
@@ -204,8 +210,94 @@ pub fn default_options() -> Options {
   Options([])
 }
 
-/// The first voters: companions, the same at all of them. They count once, when
-/// there are none yet; afterwards `add_voter` and `remove_voter` change them.
+/// The number of nodes that you run. The first election waits for that many.
+/// After that the leader chooses the voters, which need neither stable names
+/// nor a folder.
+///
+/// ```gleam
+/// import remora/election
+///
+/// let _options = election.default_options() |> election.with_cluster_size(3)
+/// ```
+pub fn with_cluster_size(options: Options, nodes: Int) -> Options {
+  with(options, ClusterSize(nodes))
+}
+
+/// Instead of voters, the holder of this Kubernetes Lease leads. The name is
+/// `NAME` in the pod's namespace, or `NAMESPACE/NAME`.
+///
+/// ```gleam
+/// import remora/election
+///
+/// let _options =
+///   election.default_options() |> election.with_kubernetes_lease("app")
+/// ```
+pub fn with_kubernetes_lease(options: Options, name: String) -> Options {
+  with(options, KubernetesLease(name))
+}
+
+/// How long a Lease that is not renewed stays with its holder. Defaults to
+/// 15,000 milliseconds.
+///
+/// ```gleam
+/// import remora/election
+///
+/// let _options =
+///   election.default_options()
+///   |> election.with_kubernetes_lease("app")
+///   |> election.with_kubernetes_lease_duration(30_000)
+/// ```
+pub fn with_kubernetes_lease_duration(
+  options: Options,
+  milliseconds: Int,
+) -> Options {
+  with(options, KubernetesLeaseDuration(milliseconds))
+}
+
+/// How to reach the Lease from outside a pod.
+///
+/// ```gleam
+/// import remora/election
+///
+/// let _options =
+///   election.default_options()
+///   |> election.with_kubernetes_lease("default/app")
+///   |> election.with_kubernetes_server(
+///     "https://127.0.0.1:6443",
+///     token_file: "token",
+///     ca_file: "ca.crt",
+///   )
+/// ```
+pub fn with_kubernetes_server(
+  options: Options,
+  url: String,
+  token_file token_file: String,
+  ca_file ca_file: String,
+) -> Options {
+  options
+  |> with(KubernetesServer(url))
+  |> with(KubernetesTokenFile(token_file))
+  |> with(KubernetesCaFile(ca_file))
+}
+
+/// After a majority of automatic voters is lost, this node begins a new cluster,
+/// and the connected nodes join it. Call it only when the missing nodes have
+/// stopped: behind a partition they would keep a leader of their own.
+///
+/// ```gleam
+/// import remora/election
+///
+/// let assert Error(election.NotStarted) = {
+///   let _ = election.stop_service()
+///   election.recover()
+/// }
+/// ```
+@external(erlang, "remora_election_ffi", "recover")
+pub fn recover() -> Result(Nil, ElectionError)
+
+/// The first voters: VMs or their companions, the same on all of them. They count
+/// once, when there are none yet; afterwards `add_voter` and `remove_voter`
+/// change them. Each needs `with_state_dir`.
 ///
 /// ```gleam
 /// import remora

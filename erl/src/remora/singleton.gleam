@@ -9,10 +9,10 @@
 //// import remora/messaging
 //// import remora/singleton
 ////
+//// // At the start, this is `remora.with_cluster_size(1)`.
 //// let assert Ok(Nil) =
 ////   election.default_options()
-////   |> election.with_voters(["app_remora@127.0.0.1"])
-////   |> election.with_state_dir("state")
+////   |> election.with_cluster_size(1)
 ////   |> election.start_service_with
 //// // The group is its address: it has one member, wherever that is.
 //// let bills = groups.group("bills", codec.int)
@@ -36,10 +36,10 @@
 //// let assert Ok(Nil) = messaging.send(to, 40)
 //// ```
 ////
-//// Each node has this child. They stand for the election of that name
-//// (`remora/election`), and where it is won the actor is started. A node that
-//// loses it stops the actor before another one starts it. That is no crash: no
-//// supervisor notices. Without a majority of the voters nobody runs it.
+//// Every node has this child. The children campaign for that name
+//// (`remora/election`), and the winner starts the actor. A node that loses the
+//// name stops the actor before another one starts it, and no supervisor notices.
+//// If the start fails, the failure is logged and another node tries.
 ////
 //// The actor gets the token of its turn. Give it to what you write to, and have
 //// that refuse one that is lower than it has seen: a virtual machine that hung
@@ -113,6 +113,16 @@ pub fn supervised_with(
       Error(why) -> Error(actor.InitFailed(why))
     }
   })
+  |> supervision.timeout(stop_time(options.settings))
+}
+
+// The supervisor has to wait longer than the actor may take.
+fn stop_time(settings: List(Setting)) -> Int {
+  case settings {
+    [Shutdown(milliseconds), ..] -> milliseconds + 5000
+    [_, ..rest] -> stop_time(rest)
+    [] -> 5000
+  }
 }
 
 @external(erlang, "remora_singleton_ffi", "start_link")
@@ -133,9 +143,9 @@ pub fn default_options() -> Options {
   Options([])
 }
 
-/// How many milliseconds the actor has to end when another node is to run it.
-/// Defaults to 500, and should be at most half of the election's
-/// `with_name_lease`.
+/// How many milliseconds the actor, and all that it has started, have to end
+/// before they are killed. Defaults to 500. When the lease is lost, they have at
+/// most half of the election's `with_name_lease`.
 ///
 /// ```gleam
 /// import remora/singleton

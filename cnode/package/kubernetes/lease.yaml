@@ -1,0 +1,81 @@
+# A singleton with any number of replicas, including one and two. The holder of the Lease `app` leads, so there are no voters.
+#
+# In the application:
+#   remora.new()
+#   |> remora.with_election(
+#     election.default_options() |> election.with_kubernetes_lease("app"),
+#   )
+#
+# This is the least that a singleton needs: pods that are not connected leave it to the holder of the Lease. To connect them, so
+# that all can call it and it moves within milliseconds, keep the Role and the RoleBinding, and take the rest from app.yaml.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: app
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: remora-lease
+rules:
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    verbs: [create] # Kubernetes cannot restrict this verb to a name.
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    resourceNames: [app]
+    verbs: [get, update]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: remora-lease
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: remora-lease
+subjects:
+  - kind: ServiceAccount
+    name: app
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: app
+spec:
+  replicas: 2
+  selector:
+    matchLabels:
+      app: app
+  template:
+    metadata:
+      labels:
+        app: app
+    spec:
+      serviceAccountName: app
+      containers:
+        - name: app
+          image: app
+          command: [sh, -ec]
+          args:
+            - |
+              export HOME=/tmp # The VM writes a random cookie there.
+              ERL_FLAGS="-name app@$POD_IP" exec /app/entrypoint.sh run
+          env:
+            - name: POD_IP
+              valueFrom:
+                fieldRef:
+                  fieldPath: status.podIP
+          # The container ends with its VM, so the Lease is released first. app.yaml shows how `remora` gets into PATH.
+          lifecycle:
+            preStop:
+              exec:
+                command: [sh, -c, 'HOME=/tmp remora drain --within 10']
+          securityContext:
+            allowPrivilegeEscalation: false
+            runAsNonRoot: true
+            runAsUser: 65532
+            capabilities:
+              drop: [ALL]
+            seccompProfile:
+              type: RuntimeDefault

@@ -1,0 +1,53 @@
+// Leadership by a Kubernetes Lease. Its holder is the only voter of its own term, so heartbeats, named elections and tokens work
+// as they do with voters.
+#include "raft/machine.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace remora::raft {
+
+// FNV-1a, because all nodes of all releases must compute the same number.
+std::uint64_t core::machine::lease_cluster() const {
+  std::uint64_t hash = 0xcbf29ce484222325U;
+  for (char const c : options_.kubernetes_lease)
+    hash = (hash ^ static_cast<unsigned char>(c)) * 0x100000001b3U;
+  return hash | 1U;
+}
+
+// Nodes that are not connected may share a name, so the identity has the instance too.
+void core::machine::start_lease() {
+  lease_.reset();
+  if (has_disk_ && !options_.kubernetes_lease.empty())
+    lease_.emplace(fmt::format("{}_{:016x}", self_.node, d_.instance), options_.kubernetes_lease_duration);
+}
+
+void core::machine::on(lease_answer const& e) {
+  if (!started_ || !lease_) return;
+  lease_->answered(e, now_);
+  auto const t = lease_->term();
+  if (t <= d_.term || t > limits_.term_max) return;
+  see_term(t);
+  d_.voted_for = self_.node;
+  d_.config = {lease_cluster(), t, 1, {{self_.node, d_.instance}}};
+  role_ = role::candidate;
+  campaign_ = campaigning{false, t, 0};
+  set_election(now_ + random_timeout());
+  post(self_.node, wire::vote{false, t, t, true, d_.instance});
+}
+
+void core::machine::follow_lease() {
+  if (!lease_ || !clock_offset_) return;
+  bool const wants = options_.priority > 0 && !options_.observer && !options_.leaving;
+  if (leads() && (lease_->term() != d_.term || now_ >= lease_->until())) {
+    stop_leading();
+    lose_leader();
+  }
+  if (leads() && !wants) step_down();
+  if (lease_->term() != 0 && !leads() && !campaign_) lease_->release(now_);
+  if (auto request = lease_->next({wants, d_.term + 1, clock_term()}, now_))
+    out_->emplace_back(std::move(*request));
+}
+
+} // namespace remora::raft

@@ -1,0 +1,38 @@
+%%% @doc Finds the processes below a process: those that a member of the tree has spawned and is linked to.
+%%% @private
+-module(remora_tree).
+
+-export([below/1, is_supervisor/1, orphans_of/1]).
+
+%% @doc The roots and all below them, parents first. A supervisor that is killed in this order restarts nothing.
+-spec below([pid()]) -> [pid()].
+below(Roots) -> below(Roots, maps:from_keys(Roots, [])).
+
+below([], _Members) -> [];
+below(Level, Members) ->
+    Children = lists:usort([Pid || Member <- Level, Pid <- local_links(Member), not is_map_key(Pid, Members),
+                                   is_map_key(parent(Pid), Members)]),
+    Level ++ below(Children, maps:merge(Members, maps:from_keys(Children, []))).
+
+-spec is_supervisor(pid()) -> boolean().
+is_supervisor(Pid) ->
+    case node(Pid) =:= node() andalso proc_lib:initial_call(Pid) of
+        {supervisor, _, _} -> true;
+        _ -> false
+    end.
+
+%% @doc The links of a process that was killed are gone, so this looks at every process of the VM.
+-spec orphans_of(pid()) -> [pid()].
+orphans_of(Parent) -> [Pid || Pid <- processes(), parent(Pid) =:= Parent].
+
+local_links(Member) ->
+    case node(Member) =:= node() andalso process_info(Member, links) of
+        {links, Links} -> [Pid || Pid <- Links, is_pid(Pid), node(Pid) =:= node()];
+        _ -> []
+    end.
+
+parent(Pid) ->
+    case process_info(Pid, parent) of
+        {parent, Parent} -> Parent;
+        undefined -> undefined
+    end.
