@@ -85,6 +85,7 @@ sim: programs sim-election
 sim-election: RUNS = 10000
 sim-election: programs
 	@build/release/test/sim --election --seed $(SEED) --runs $(RUNS)
+	@build/release/test/sim --churn --seed $(SEED) --runs $(RUNS)
 
 sim-discovery: programs
 	@build/release/test/sim --discovery --seed $(SEED) --runs $(RUNS)
@@ -99,14 +100,17 @@ sim-scopes: programs
 beam: programs otp27 otp29
 	@test/beam/run.sh $(SUITES)
 
+chaos: ARBITER = voters
 chaos: deps-chaos build
-	@test/chaos/run.sh --seed $(SEED) --minutes $(MINUTES)
+	@test/chaos/run.sh --seed $(SEED) --minutes $(MINUTES) --set arbiter=$(ARBITER)
 
 deploys: ROUNDS = 20
 deploys: programs otp27 otp29
 	@REMORA_OTP=25 REMORA_ROUNDS=$(ROUNDS) REMORA_VMS=5 REMORA_FIGURES=$(CURDIR)/build/deploys.txt test/beam/run.sh rolling
 	@cat build/deploys.txt
 	@test/beam/run.sh deploy
+	@for arbiter in automatic lease; do for size in 1 2 3 5; do \
+	  test/chaos/run.sh --deploys $(ROUNDS) --set hosts=$$size --set arbiter=$$arbiter || exit 1; done; done
 
 otp-suites: programs otp27 otp29
 	@failed=0; for otp in 25 27 29; do test/otp/run.sh $$otp || failed=1; done; exit $$failed

@@ -59,6 +59,7 @@ string(COMPARE EQUAL "${PROJECT_BINARY_DIR}" "${PROJECT_SOURCE_DIR}/build/releas
 remora_simulator(cluster 200 2000 50 150)
 remora_simulator(discovery 50 500 50 100 --discovery)
 remora_simulator(election 50 500 50 60 --election)
+remora_simulator(churn 50 1000 50 60 --churn)
 remora_simulator(membership 40 400 20 40 --membership)
 remora_simulator(scopes 200 2000 50 100 --scopes)
 remora_test(sim.membership.table full 20 COMPUTES RUN sim --membership --table --short)
@@ -106,7 +107,7 @@ set(full_only_shim_guard other_users_listeners)
 # These take longest on one release, in seconds. The others take less than 20.
 set(costs shim_singleton 190 scope 85 scope_fence 75 shim_election 65 global 65 election 55 shim 55 shim_membership 55 door 55
   shim_discovery 45 discovery 45 tls 40 shim_race 35 shim_many 35 model 30 program 30 frame 25 handshake 25 membership 25
-  shim_local 45 shim_healing 25 tls_parity 60 vm_settings 35 page 60 rolling 60 scope_cut 30)
+  automatic_voters 70 singleton_tree 30 shim_local 45 shim_healing 25 tls_parity 60 vm_settings 35 page 60 rolling 60 scope_cut 30)
 
 file(GLOB suites CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}/beam beam/*_SUITE.erl)
 list(TRANSFORM suites REPLACE "_SUITE.erl" "")
@@ -141,7 +142,11 @@ remora_test(otp.package_compiles full 20 COMPUTES NEEDS otp RUN test/support/pac
 # of rounds, so that a busy machine gets the same faults.
 set(one_cluster COMPUTES LOCKS chaos)
 remora_test(chaos.checker full 35 ${one_cluster} RUN test/chaos/run.sh --self-test)
-remora_test(chaos.seed full 60 ${one_cluster} RUN test/chaos/run.sh --seed 1 --rounds 3 --only healing)
+remora_test(chaos.seed full 60 ${one_cluster} RUN test/chaos/run.sh --seed 1 --rounds 3)
+remora_test(chaos.deploys.automatic full 90 ${one_cluster}
+  RUN test/chaos/run.sh --deploys 4 --set hosts=2 --set arbiter=automatic)
+remora_test(chaos.deploys.lease full 120 ${one_cluster}
+  RUN test/chaos/run.sh --deploys 2 --set hosts=2 --set arbiter=lease)
 file(GLOB scenarios CONFIGURE_DEPENDS chaos/scenarios/*.steps)
 foreach(script ${scenarios})
   get_filename_component(scenario ${script} NAME_WE)

@@ -8,15 +8,12 @@ from claims import Claims
 from history import HistoryChecker
 from ledger import LedgerChecker
 from records import Log, Problem, is_ok
-from report import KNOWN_FAULTS
 from resources import ResourceChecker
 from watch import Watch
 
 POLL_SECONDS = 0.7
 # A VM that does not answer in this time is asked again at the next poll.
 ANSWER_SECONDS = 20
-# This exceeds every retry timer of the package, so a known fault that has not changed for so long is permanent.
-KNOWN_FAULT_SECONDS = 35
 FINDINGS_PER_KIND = 3
 
 
@@ -81,16 +78,11 @@ class Checker:
     def _wait_for_convergence(self, deadline):
         """Returns the problems that remain. Snapshots are not atomic, so it takes two clean polls in a row."""
         clean_polls = 0
-        subjects, unchanged_since = None, None
         while True:
             self._cluster.sleep(POLL_SECONDS)
             problems = self._poll()
             clean_polls = 0 if problems or self._create_anchors() else clean_polls + 1
-            now = time.monotonic()
-            if subjects != (current := {problem[:2] for problem in problems}):
-                subjects, unchanged_since = current, now
-            are_known = problems and all(problem.kind in KNOWN_FAULTS for problem in problems)
-            if clean_polls == 2 or now > deadline or are_known and now - unchanged_since > KNOWN_FAULT_SECONDS:
+            if clean_polls == 2 or time.monotonic() > deadline:
                 return problems
 
     def _poll(self):

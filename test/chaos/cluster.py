@@ -1,23 +1,34 @@
 """All hosts of a run. The harness has one thread, so it supervises the VMs whenever it waits."""
 import time
 
+import lease_server
 import network
-from host import Host
+from host import Host, companion_node, vm_node
 from records import host_of
 
 POLL_SECONDS = 0.05
 
 
 class Cluster:
-    def __init__(self, settings, log_dir, report):
+    def __init__(self, settings, log_dir, report, node_file=None):
+        """Discovery reads the node file if there is one, and has a fixed list otherwise."""
         self.settings = settings
         self.log_dir = log_dir
-        self.hosts = [Host(number, settings, log_dir, report) for number in range(1, settings.hosts + 1)]
+        self.hosts = []
+        self._report = report
+        self._node_file = node_file
         self._is_working = False
-        network.create(host.number for host in self.hosts)
-        for host in self.hosts:
-            host.application_flags = self._application_flags()
-            host.start_epmd()
+        network.create_switch()
+        self._environment = lease_server.start(log_dir) if settings.arbiter == 'lease' else {}
+
+    def add_host(self):
+        host = Host(len(self.hosts) + 1, self.settings, self.log_dir, self._report)
+        self.hosts.append(host)
+        network.create_host(host.number)
+        host.application_flags = self._application_flags()
+        host.environment = self._environment
+        host.start_epmd()
+        return host
 
     def host_of(self, pid_or_node):
         return self.hosts[host_of(pid_or_node) - 1]
@@ -58,9 +69,14 @@ class Cluster:
 
     def _application_flags(self):
         """The number of voters is odd, so a cluster of four also has a companion that does not vote."""
-        voters = self.hosts if len(self.hosts) % 2 else self.hosts[:-1]
-        return ['nodes', _erlang_atoms(host.vm_node for host in self.hosts),
-                'voters', _erlang_atoms(host.companion_node for host in voters),
+        numbers = range(1, self.settings.hosts + 1)
+        voters = _erlang_atoms(map(companion_node, numbers if len(numbers) % 2 else numbers[:-1]))
+        election = {'voters': f'#{{voters=>{voters},state_dir=>"state"}}',
+                    'automatic': f'#{{cluster_size=>{self.settings.hosts}}}',
+                    'lease': '#{kubernetes_lease=>"app"}'}[self.settings.arbiter]
+        fixed_list = f'{{nodes,{_erlang_atoms(map(vm_node, numbers))}}}'
+        return ['source', f'{{file,"{self._node_file}"}}' if self._node_file else fixed_list,
+                'election', election,
                 'log_dir', f'"{self.log_dir}"',
                 'seed', str(self.settings.seed),
                 'workers', str(self.settings.workers)]

@@ -20,20 +20,30 @@ def send_signal(pids, number):
             os.kill(pid, number)
 
 
+def vm_node(number):
+    return f'n{number}@{network.address(number)}'
+
+
+def companion_node(number):
+    return f'n{number}_remora@{network.address(number)}'
+
+
 class Host:
     def __init__(self, number, settings, log_dir, report):
         self.number = number
         self.name = f'n{number}'
-        self.vm_node = f'{self.name}@{network.address(number)}'
-        self.companion_node = f'{self.name}_remora@{network.address(number)}'
+        self.vm_node = vm_node(number)
+        self.companion_node = companion_node(number)
         self.program = os.environ['CHAOS_PROGRAM']
         self.application_flags = []
+        self.environment = {}
         self.launches = 0
         self.failed_boots = 0
         self._settings = settings
         self._report = report
         self._log_path = log_dir / f'{self.name}.log'
         self._home = log_dir / self.name
+        self._epmd = None
         self._vm = None
         self._control = None
         self._is_stopping = False
@@ -42,7 +52,19 @@ class Host:
         (self._home / 'state').mkdir(parents=True)
 
     def start_epmd(self):
-        self._spawn('epmd')
+        self._epmd = self._spawn('epmd')
+
+    def remove(self):
+        """Waits for a graceful stop that has begun, and then takes the host off the network."""
+        if self._is_stopping:
+            self._wait_for_exit()
+        network.unplug(self.number)
+        self._epmd.kill()
+        self._epmd.wait()
+
+    def command(self, *arguments):
+        """Runs the program on this host, and returns its exit status."""
+        return self._spawn('env', 'REMORA_COOKIE=chaos', self.program, *arguments).wait()
 
     def start_vm(self):
         if self._is_stopping:
@@ -139,7 +161,7 @@ class Host:
     def _spawn(self, *command):
         """The caller's environment is left out, because variables such as ERL_FLAGS would change the defaults."""
         environment = {'PATH': os.environ['PATH'], 'HOME': self._home, 'TMPDIR': self._home, 'LANG': 'C.UTF-8',
-                       'REMORA_BIN': self.program, 'ERL_CRASH_DUMP_SECONDS': '0'}
+                       'REMORA_BIN': self.program, 'ERL_CRASH_DUMP_SECONDS': '0', **self.environment}
         with self._log_path.open('a') as log:
             print(f'==== {command[0]} starts at {self._report.clock(time.time())}', file=log, flush=True)
             return subprocess.Popen(network.command_on(self.number, *command), cwd=self._home, env=environment,

@@ -1,8 +1,6 @@
 """Checks the singleton's ledger as a store with fencing would: no token may follow a greater one."""
 from collections import defaultdict
 
-from records import vm_of
-
 
 class LedgerChecker:
     def __init__(self, cluster, report):
@@ -40,9 +38,6 @@ class LedgerChecker:
         return self._cluster.host_of(last_write.pid).seconds_paused(since, last_write.time) > 0
 
     def _check_owner(self, start):
-        """A VM that still holds the election may restart the singleton with the same token."""
         owner = self._owners.setdefault(start.token, start.pid)
-        if vm_of(owner) != vm_of(start.pid):
+        if owner != start.pid:
             self._report.finding('token-twice', f'{owner} and {start.pid} had token {start.token}')
-        elif owner != start.pid:
-            self._report.say(f'note: {start.pid} has token {start.token}, as {owner} had')

@@ -15,7 +15,8 @@ import script
 import self_test
 from checker import Checker
 from cluster import Cluster
-from report import KNOWN_FAULTS, Report
+from deploys import Deploys
+from report import Report
 from settings import Settings
 from steps import Steps
 
@@ -28,10 +29,10 @@ def argument_parser():
     mode.add_argument('--seed', type=int, help='play the random faults of this seed')
     mode.add_argument('--script', type=Path, metavar='FILE', help='play these steps, one per line; see steps.py')
     mode.add_argument('--self-test', action='store_true', help='plant errors, all of which the checkers must report')
+    mode.add_argument('--deploys', type=int, metavar='N', help='play N rolling deploys; see deploys.py')
     length = parser.add_mutually_exclusive_group()
     length.add_argument('--minutes', type=float, default=5, help='with --seed: start no round after this time (5)')
     length.add_argument('--rounds', type=int, help='with --seed: play this many rounds')
-    parser.add_argument('--only', choices=['healing'], help='print the findings of known faults, but do not fail')
     parser.add_argument('--set', action='append', default=[], metavar='NAME=VALUE', help='see settings.py')
     return parser
 
@@ -72,7 +73,11 @@ def play_seed(steps, settings, options, report):
 
 def play(options, settings, lines, log_dir, report):
     report.say(settings)
+    if options.deploys:
+        return Deploys(settings, log_dir, report).play(options.deploys)
     cluster = Cluster(settings, log_dir, report)
+    for _ in range(settings.hosts):
+        cluster.add_host()
     checker = Checker(cluster, report)
     steps = Steps(cluster, checker, report)
     if options.self_test:
@@ -92,7 +97,6 @@ def repeat_command(options, report):
     if options.seed is None:
         return shlex.join(words + sys.argv[1:])
     words += ['--seed', str(options.seed), '--rounds', str(report.counts['rounds'])]
-    words += ['--only', options.only] if options.only else []
     return shlex.join(words + [f'--set={assignment}' for assignment in options.set])
 
 
@@ -108,7 +112,7 @@ def main():
 
     LOG_ROOT.mkdir(parents=True, exist_ok=True)
     log_dir = Path(tempfile.mkdtemp(prefix=time.strftime('%Y%m%d-%H%M%S-'), dir=LOG_ROOT))
-    report = Report(log_dir / 'output', tolerated=KNOWN_FAULTS if options.only else set())
+    report = Report(log_dir / 'output')
     try:
         play(options, settings, lines, log_dir, report)
     except Exception:

@@ -2,6 +2,7 @@
 import subprocess
 
 LOSS_PERCENT = 20
+SWITCH = 254  # The harness itself, and so the API server, has this number.
 
 
 def address(number):
@@ -13,14 +14,19 @@ def command_on(number, *command):
     return ['ip', 'netns', 'exec', f'host{number}', *command]
 
 
-def create(numbers):
-    _ip('link add name switch type bridge')
+def create_switch():
+    _ip('link set lo up')
+    # Without an address of its own, a bridge changes it when hosts come and go, and their ARP caches go stale.
+    _ip('link add name switch address 02:00:00:00:00:01 type bridge')
+    _ip(f'address add {address(SWITCH)}/24 dev switch')
     _ip('link set switch up')
-    for number in numbers:
-        _create_host(number)
 
 
-def _create_host(number):
+def unplug(number):
+    _ip(f'link delete port{number}')
+
+
+def create_host(number):
     namespace = f'host{number}'
     _ip(f'netns add {namespace}')
     _ip(f'link add name port{number} type veth peer name eth0 netns {namespace}')

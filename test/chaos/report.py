@@ -13,8 +13,10 @@ KINDS = {
     'late-call': 'a call returned long after its timeout',
     'fenced-token': 'the token of a fenced name did not grow with a new holder',
     # ledger.py reports these.
-    'token-twice': 'two VMs ran the singleton with the same token',
+    'token-twice': 'two turns of the singleton had the same token',
     'wrote-after-a-greater-token': 'the singleton wrote after its successor had started',
+    # deploys.py reports this.
+    'deploy-stalled': 'the pods did not agree on a leader, or nobody ran the singleton',
     # watch.py reports these.
     'companion-down': 'a healthy VM lost its companion',
     'singleton-moved': 'the singleton stopped on a healthy VM',
@@ -39,13 +41,10 @@ KINDS = {
     'growth': 'a VM or a companion keeps growing',
 }
 
-# These kinds come from a fault that remora still has: singletons can overlap. Remove them when it is fixed.
-KNOWN_FAULTS = {'wrote-after-a-greater-token', 'token-twice'}
-
 
 class Report:
-    def __init__(self, path, tolerated):
-        self.tolerated = tolerated
+    def __init__(self, path):
+        self.tolerated = set()
         self.findings = Counter()
         self.counts = Counter()
         self.passed = 0

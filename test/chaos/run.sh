@@ -16,6 +16,10 @@ program=$(realpath -m "${REMORA_BIN:-$root/priv/remora}")
 [ -x "$program" ] || give_up "$program is missing; run make, or set REMORA_BIN"
 unshare --net true || give_up "network namespaces need root"
 
+case "$*" in
+*arbiter=lease*) KUBE_BIN=$("$root/test/support/kubernetes.sh") || give_up "there is no Kubernetes API server" ;;
+esac
+
 dir=$(mktemp -d)
 namespace=
 clean_up() {
@@ -31,7 +35,7 @@ erlc -o "$dir" "$root"/erl/src/*/*.erl "$root"/erl/erlang/*.erl "$here"/app/*.er
 
 # The harness gets its own network, mounts and process ids, so its faults cannot reach anything else on the machine. The
 # inner shell is process 1: it reaps orphans, and when it ends, the kernel kills all nodes. `ip netns` writes to /run.
-CHAOS_EBIN=$dir CHAOS_PROGRAM=$program unshare --net --mount --pid --fork --mount-proc --kill-child \
+KUBE_BIN=${KUBE_BIN:-} PYTHONPATH=$root/test/support CHAOS_EBIN=$dir CHAOS_PROGRAM=$program unshare --net --mount --pid --fork --mount-proc --kill-child \
   sh -c 'mount -t tmpfs none /run && "$@"; exit $?' sh python3 -B "$here/main.py" "$@" &
 namespace=$!
 wait "$namespace"

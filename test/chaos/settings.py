@@ -5,6 +5,8 @@ from dataclasses import dataclass
 @dataclass
 class Settings:
     hosts: int = 3
+    # `voters` are named and have disks, `automatic` is cluster_size, and `lease` starts a Kubernetes API server.
+    arbiter: str = 'voters'
     net_ticktime: int = 60
     # This many processes per VM make random calls, from the step `work` to the next quiet point.
     workers: int = 0
@@ -19,4 +21,6 @@ class Settings:
     def set(self, name, value):
         if name not in vars(self):
             raise ValueError(f'unknown setting {name}; the settings are {", ".join(vars(self))}')
-        setattr(self, name, int(value))
+        if name == 'arbiter' and value not in ('voters', 'automatic', 'lease'):
+            raise ValueError(f'unknown arbiter {value}; use voters, automatic or lease')
+        setattr(self, name, value if name == 'arbiter' else int(value))

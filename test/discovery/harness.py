@@ -35,10 +35,10 @@ def start_epmd():
 class Node:
     """A `remora run` that lasts for a `with` block, and shows its log if the block fails."""
 
-    def __init__(self, name, *flags, prefix=()):
+    def __init__(self, name, *flags, prefix=(), hidden=True):
         self.name = name
         self.path = Path(f'{name}.log')
-        self.process = start(self.path, *prefix, REMORA, 'run', '--name', name, '--hidden', *flags)
+        self.process = start(self.path, *prefix, REMORA, 'run', '--name', name, *['--hidden'] * hidden, *flags)
 
     def __enter__(self):
         wait_for(lambda: self.process.poll() is not None or self.ask('ping').returncode == 0, self.name)

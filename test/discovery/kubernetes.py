@@ -2,82 +2,31 @@
 
 There is no kubelet: the test writes the status of its pods, and runs their nodes on the loopback interface.
 """
-import http.client
 import json
-import os
 import re
-import ssl
 import subprocess
 from pathlib import Path
 
-from harness import PATIENCE, REMORA, Node, report, run, start, start_epmd, wait_for
+from api_server import MANIFESTS, SERVER, ApiServer, collection
+from harness import REMORA, Node, report, run, start_epmd, wait_for
 
-SERVER = 'https://127.0.0.1:6443'
-MANIFESTS = Path(__file__).resolve().parents[2] / 'cnode' / 'package' / 'kubernetes'
-GROUPS = {'Role': 'apis/rbac.authorization.k8s.io/v1', 'RoleBinding': 'apis/rbac.authorization.k8s.io/v1',
-          'Deployment': 'apis/apps/v1', 'StatefulSet': 'apis/apps/v1', 'NetworkPolicy': 'apis/networking.k8s.io/v1'}
+server = ApiServer(Path.cwd())
+request, must, answers = server.request, server.must, server.answers
 RULES = {'slices': {'apiGroups': ['discovery.k8s.io'], 'resources': ['endpointslices'], 'verbs': ['list', 'watch']},
          'endpoints': {'apiGroups': [''], 'resources': ['endpoints'], 'verbs': ['get', 'list']},
          'pods': {'apiGroups': [''], 'resources': ['pods'], 'verbs': ['list', 'watch']}}
 
 
-def request(method, path, body=None, content_type='application/json'):
-    """Returns the status, the warnings and the body."""
-    context = ssl.create_default_context(cafile='api.crt')
-    connection = http.client.HTTPSConnection('127.0.0.1', 6443, context=context, timeout=PATIENCE)
-    text = body if body is None or isinstance(body, str) else json.dumps(body)
-    connection.request(method, path, text, {'Authorization': 'Bearer admin', 'Content-Type': content_type})
-    response = connection.getresponse()
-    return response.status, response.getheader('Warning', ''), response.read().decode()
-
-
-def must(*arguments):
-    status, _, body = request(*arguments)
-    assert status < 300, body
-    return json.loads(body)
-
-
-def answers(path, text=''):
-    try:
-        status, _, body = request('GET', path)
-    except OSError:
-        return False
-    return status == 200 and text in body
-
-
 def start_control_plane():
-    subprocess.run('ip address add 10.99.0.1/16 dev lo && ip address add fd00:99::1/64 dev lo && '
-                   'openssl req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=api -keyout api.key -out api.crt '
-                   '-addext subjectAltName=IP:127.0.0.1 2>/dev/null', shell=True, check=True)
-    Path('tokens.csv').write_text('admin,admin,1,"system:masters"\n')
+    subprocess.run('ip address add 10.99.0.1/16 dev lo && ip address add fd00:99::1/64 dev lo', shell=True, check=True)
+    server.start('10.99.0.1')
     Path('kubeconfig').write_text(json.dumps({
         'clusters': [{'name': 'c', 'cluster': {'server': SERVER, 'certificate-authority': 'api.crt'}}],
         'users': [{'name': 'u', 'user': {'token': 'admin'}}],
         'contexts': [{'name': 'x', 'context': {'cluster': 'c', 'user': 'u'}}], 'current-context': 'x'}))
-    programs = Path(os.environ['KUBE_BIN'])
-    start('etcd.log', programs / 'etcd', '--data-dir=etcd')
-    wait_for(lambda: run('ss', '-Hltn', 'sport = :2379').stdout, 'etcd')
-
-    # Both exit if their own start takes too long, as it can on a busy machine.
-    def start_until(condition, name, *flags):
-        process = start(f'{name}.log', programs / name, *flags)
-
-        def is_up():
-            nonlocal process
-            if process.poll() is not None:
-                print(*Path(f'{name}.log').read_text().splitlines()[-3:], sep='\n')
-                process = start(f'{name}.log', programs / name, *flags)
-            return condition()
-        wait_for(is_up, name)
-
-    start_until(lambda: answers('/readyz'), 'kube-apiserver', '--etcd-servers=http://127.0.0.1:2379',
-                '--tls-cert-file=api.crt', '--tls-private-key-file=api.key', '--cert-dir=certs',
-                '--advertise-address=10.99.0.1', '--service-cluster-ip-range=10.96.0.0/16,fd00:96::/112',
-                '--service-account-key-file=api.key', '--service-account-signing-key-file=api.key',
-                f'--service-account-issuer={SERVER}', '--token-auth-file=tokens.csv', '--authorization-mode=RBAC')
-    start_until(lambda: answers('/api/v1/namespaces/default/serviceaccounts/default'), 'kube-controller-manager',
-                '--kubeconfig=kubeconfig', '--leader-elect=false', '--secure-port=0',
-                '--controllers=endpoint,endpointslice,serviceaccount')
+    server.start_until(lambda: answers('/api/v1/namespaces/default/serviceaccounts/default'), 'kube-controller-manager',
+                       '--kubeconfig=kubeconfig', '--leader-elect=false', '--secure-port=0',
+                       '--controllers=endpoint,endpointslice,serviceaccount')
     must('POST', '/api/v1/nodes', {'metadata': {'name': 'worker'}})
 
 
@@ -93,8 +42,7 @@ class Namespace:
             self.allow(rule)
 
     def path(self, kind, name=''):
-        plural = re.sub('ys$', 'ies', kind.lower() + 's')
-        return f'/{GROUPS.get(kind, "api/v1")}/namespaces/{self.name}/{plural}/{name}'.rstrip('/')
+        return f'{collection(self.name, kind)}/{name}'.rstrip('/')
 
     def write_token(self, account):
         reply = must('POST', self.path('ServiceAccount', account) + '/token', {'spec': {}})
@@ -250,6 +198,57 @@ def shipped_role_suffices():
         seeker.shows(ns.node(1))
 
 
+def lease_candidate(ns, name):
+    return Node(f'{name}{ns.number}@10.99.0.1', '--kubernetes-lease', f'{ns.name}/app',
+                '--election-kubernetes-server', SERVER, '--election-kubernetes-token-file', f'{ns.name}.token',
+                '--election-kubernetes-ca-file', 'api.crt', hidden=False)
+
+
+def allow_leases(ns):
+    for document in (MANIFESTS / 'lease.yaml').read_text().split('\n---\n'):
+        assert apply(ns, document)[0] == 201
+    ns.write_token('app')
+
+
+def token_of_leader(node):
+    answer = ''
+
+    def leads():
+        nonlocal answer
+        answer = node.ask('leader').stdout
+        return f'{node.name} leads' in answer
+    wait_for(leads, f'{node.name} to lead')
+    return int(answer.split()[-1])
+
+
+def lease_without_role():
+    ns = Namespace(13)
+    with lease_candidate(ns, 'a') as node:
+        node.logs('get, create and update of leases')
+        wait_for(lambda: 'answered 403' in node.ask('doctor').stdout, 'the doctor to name the cause')
+        allow_leases(ns)
+        token_of_leader(node)
+
+
+def lease_is_passed_on():
+    """The two nodes are not connected, so only the Lease keeps them apart."""
+    ns = Namespace(14)
+    allow_leases(ns)
+    lease = ns.path('Lease', 'app')
+    with lease_candidate(ns, 'a') as first:
+        token = token_of_leader(first)
+        must('PATCH', lease, {'metadata': {'labels': {'team': 'billing'}}}, 'application/merge-patch+json')
+        with lease_candidate(ns, 'b') as second:
+            wait_for(lambda: f'held by {first.name}' in second.ask('leader').stdout, 'the holder to be named')
+            first.process.terminate()
+            later = token_of_leader(second)
+            stored = must('GET', lease)
+            assert later > token and stored['metadata']['labels'] == {'team': 'billing'}, stored
+            assert stored['spec']['leaseTransitions'] >= 1 and stored['spec']['leaseDurationSeconds'] == 15, stored
+            must('DELETE', lease)
+            wait_for(lambda: token_of_leader(second) > later, 'a greater token from a new Lease')
+
+
 start_control_plane()
 start_epmd()
 report({
@@ -265,4 +264,6 @@ report({
     'a role without rules is an error that names the rule': role_without_rules,
     'the manifests pass PodSecurity restricted': manifests_are_restricted,
     'the role of the manifests suffices': shipped_role_suffices,
+    'a Lease without a role is an error that names the rule': lease_without_role,
+    'a Lease is passed on, and tokens grow after it is deleted': lease_is_passed_on,
 })

@@ -1,7 +1,6 @@
 #!/bin/sh
 # run.sh resolver | kubernetes: compares remora with glibc's resolver, or runs it against a real Kubernetes control plane. Needs
-# root. KUBE_BIN names a directory with etcd, kube-apiserver and kube-controller-manager; otherwise micromamba installs
-# conda-forge's below build/. Ends with `N passed, N failed`.
+# root. test/support/kubernetes.sh provides the servers. Ends with `N passed, N failed`.
 set -u
 root=$(cd "$(dirname "$0")/../.." && pwd)
 
@@ -11,23 +10,14 @@ give_up() {
   exit 1
 }
 
-install_kubernetes() {
-  [ ! -e "$1/installed" ] || return 0
-  command -v micromamba >/dev/null || give_up "this needs a Kubernetes control plane: put micromamba into PATH, or set KUBE_BIN"
-  mkdir -p "${1%/*}"
-  rm -rf "$1"
-  micromamba create -q -y -p "$1" -c conda-forge etcd kubernetes-server || give_up "micromamba cannot install Kubernetes"
-  touch "$1/installed"
-}
-
 case ${1:-} in
 resolver) ;;
-kubernetes) [ -n "${KUBE_BIN:-}" ] || install_kubernetes "$root/build/kubernetes" ;;
+kubernetes) KUBE_BIN=$("$root/test/support/kubernetes.sh") || give_up "there is no Kubernetes control plane" ;;
 *) give_up "usage: run.sh resolver | kubernetes" ;;
 esac
 REMORA_BIN=$(realpath -m "${REMORA_BIN:-$root/priv/remora}")
-KUBE_BIN=$(realpath -m "${KUBE_BIN:-$root/build/kubernetes/bin}")
-export REMORA_BIN KUBE_BIN
+PYTHONPATH=$root/test/support
+export REMORA_BIN KUBE_BIN PYTHONPATH
 [ -x "$REMORA_BIN" ] || give_up "$REMORA_BIN is missing; run make, or set REMORA_BIN"
 unshare --net true || give_up "network namespaces need root"
 

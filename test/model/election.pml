@@ -23,6 +23,14 @@
 #define TOLD 1 /* whether leaders are asked, which is most of the states */
 #endif
 
+#ifndef DISKLESS
+#define DISKLESS 0 /* With 1, a node may restart once without its state, as an automatic voter does. */
+#endif
+#ifndef LAST_TERM
+#define LAST_TERM TERMS
+#endif
+#define GONE 3 /* This bit stands for the instance that has ended. It keeps its seat and its past votes. */
+
 #define BIT(n) (1 << (n))
 #define SIZE(m) (((m) & 1) + (((m) >> 1) & 1) + (((m) >> 2) & 1) + (((m) >> 3) & 1))
 #define QUORUM(set, mask) (2 * SIZE((set) & (mask)) > SIZE(mask))
@@ -53,6 +61,7 @@ byte promising[TERMS + 1]; /* whose answer is under way, and its promise still g
 byte counted[TERMS + 1];   /* whose promise the leader counts on */
 byte has_config[TERMS + 1]; /* who has answered that it has the leader's configuration */
 byte last_sure;
+bool wiped;
 
 byte n, m, t, to; /* of the step */
 
@@ -130,6 +139,37 @@ inline stand(x, by) { /* voting.cpp, start_vote */
   granted[term[x] * N + x] = granted[term[x] * N + x] | BIT(x)
 }
 
+#define RENAME(mask, x) mask = (((mask) & BIT(x)) != 0 -> ((mask) & ~BIT(x)) | BIT(GONE) : (mask))
+
+/* autopilot.cpp: the node comes back as a new instance, which is in no configuration and waits for no promise. */
+inline wipe(x) {
+  stop_leading(x);
+  stop_running(x);
+#ifndef BREAK_INSTANCE
+  t = 0;
+  do
+  :: t < (TERMS + 1) * N ->
+     RENAME(granted[t], x);
+     if
+     :: t < N -> RENAME(config[t], x); voted[t] = (voted[t] == x + 1 -> GONE + 1 : voted[t])
+     :: else
+     fi;
+     if
+     :: t <= TERMS ->
+        RENAME(said[t], x); RENAME(said_config[t], x); RENAME(promising[t], x); RENAME(counted[t], x);
+        RENAME(has_config[t], x);
+        leader[t] = (leader[t] == x + 1 -> GONE + 1 : leader[t])
+     :: else
+     fi;
+     t++
+  :: else -> break
+  od;
+#endif
+  term[x] = 0; voted[x] = 0; config_term[x] = 0; config_version[x] = 0; config[x] = 0;
+  called[x] = 0; promised[x] = 0; waits[x] = false;
+  wiped = true
+}
+
 inline pick(x, below) {
   x = 0;
   do
@@ -153,9 +193,9 @@ init {
        pick(m, N);
        if
        /* election_due: the timeout, after its promise. */
-       :: leads[n] == 0 && VOTER(n) && !waits[n] && promised[n] == 0 && term[n] < TERMS -> stand(n, 0)
+       :: leads[n] == 0 && VOTER(n) && !waits[n] && promised[n] == 0 && term[n] < LAST_TERM -> stand(n, 0)
        /* stand_again: a leader that heard of a later term, or is at its end. */
-       :: leads[n] != 0 && VOTER(n) && !waits[n] && term[n] < TERMS -> stop_leading(n); stand(n, 0)
+       :: leads[n] != 0 && VOTER(n) && !waits[n] && term[n] < LAST_TERM -> stop_leading(n); stand(n, 0)
        /* ask_vote. */
        :: n != m && runs[n] != 0 && leads[m] == 0 && !waits[m] && runs[n] >= term[m] &&
 #ifndef BREAK_PROMISE
@@ -273,7 +313,7 @@ init {
           :: else -> break
           od
 #endif
-       :: called[n] != 0 && called[n] == term[n] && leads[n] == 0 && VOTER(n) && !waits[n] && term[n] < TERMS ->
+       :: called[n] != 0 && called[n] == term[n] && leads[n] == 0 && VOTER(n) && !waits[n] && term[n] < LAST_TERM ->
           promised[n] = 0;
           t = called[n];
           stand(n, t)
@@ -285,12 +325,16 @@ init {
           true ->
           tell(n);
           config_version[n]++;
-          config[n] = config[n] ^ BIT(m);
+          if
+          :: config[n] = config[n] ^ BIT(m)
+          :: (config[n] & BIT(GONE)) != 0 -> config[n] = config[n] & ~BIT(GONE)
+          fi;
           has_config[leads[n]] = 0
        /* It hears of a later term. */
        :: term[m] > term[n] -> t = term[m]; see_term(n, t)
        /* 6.2: no majority answers. */
        :: leads[n] != 0 -> stop_leading(n)
+       :: DISKLESS && !wiped -> wipe(n)
        /* Killed and started. */
        :: true ->
           stop_leading(n);

@@ -37,6 +37,8 @@ check() {
 
 check election whole 0 -DTOLD=0 "-DVERSIONS=${VERSIONS:-1}"
 check election told 0 -DVERSIONS=0
+check election diskless 0 -DDISKLESS=1 -DTOLD=0 -DVERSIONS=2 -DLAST_TERM=2
+check election INSTANCE 1 -DBREAK_INSTANCE -DDISKLESS=1 -DTOLD=0 -DVERSIONS=2 -DLAST_TERM=2
 for rule in PROMISE OLD_CONFIG ORDER WAIT DISK HANDOVER COMMITTED OWN_VOTE; do
   check election "$rule" 1 "-DBREAK_$rule" -DVERSIONS=2
 done

@@ -43,4 +43,10 @@ struct election_mutant {
 };
 std::vector<election_mutant> const& election_mutants();
 
+// Nodes without disks come and go under new names, with automatic voters or a Kubernetes Lease. A rolling deploy and a complete
+// replacement must need no help. After any other faults the name is held again, at worst after one `recover`. No two nodes lead
+// or hold the name at the same time, and its tokens grow.
+outcome run_churn(settings const& s);
+std::vector<election_mutant> const& churn_mutants();
+
 } // namespace remora::sim

@@ -20,7 +20,8 @@ base::duration election_world::between(base::duration from, base::duration to) {
 election_world::host& election_world::add(raft::options o, bool keeps_state, double rate) {
   auto h = std::make_unique<host>();
   h->index = hosts_.size();
-  h->name = fmt::format("{}@h", static_cast<char>('a' + static_cast<char>(h->index)));
+  h->name = fmt::format("{}@h", static_cast<char>('a' + static_cast<char>(h->index % 26)));
+  if (h->index >= 26) h->name.insert(1, std::to_string(h->index / 26));
   h->o = std::move(o);
   h->keeps_state = keeps_state;
   h->rate = rate;
@@ -105,7 +106,7 @@ void election_world::start(host& h) {
     h.disk->promised = h.disk->accepted = {};
     h.disk->accepted_config = {};
   }
-  h.core = std::make_unique<raft::core>(raft::identity{h.name}, h.o, random_.next());
+  h.core = std::make_unique<raft::core>(raft::identity{h.name}, h.o, random_.next(), limits);
   note(fmt::format("{} starts", h.name));
   feed(h, raft::start{h.keeps_state ? h.disk : std::nullopt});
   for (auto& other : hosts_)
@@ -188,6 +189,11 @@ raft::request_id election_world::ask(host& h, std::function<raft::event(raft::re
 
 election_world::pair_of_hosts& election_world::between_hosts(std::size_t a, std::size_t b) {
   return pairs_[std::minmax(a, b)];
+}
+
+bool election_world::reaches(host const& from, host const& to) {
+  auto const& p = between_hosts(from.index, to.index);
+  return p.connected && !p.cut && !to.paused;
 }
 
 void election_world::reconnect(host& a, host& b) {

@@ -85,7 +85,10 @@ public:
     jitter_ = jitter;
   }
   void reconnect(host& a, host& b);
+  bool reaches(host const& from, host const& to);
 
+  void after(base::duration time, std::function<void()> what);
+  void deliver(host& h, raft::event e);
   void feed(host& h, raft::event const& e);
   void pass(base::duration time);
   base::time_point now() const { return now_; }
@@ -106,6 +109,7 @@ public:
   bool failed() const { return !complaints_.empty(); }
   outcome result() const { return {complaints_, trace_, steps_}; }
 
+  raft::limits limits{};
   std::function<void(host&)> after_step;
   std::function<void(host&, raft::effect const&)> on_effect;
   std::function<void(host&, raft::request_id, raft::result const&)> on_reply;
@@ -121,8 +125,6 @@ private:
   };
   base::time_point local(host const& h, base::time_point at) const;
   pair_of_hosts& between_hosts(std::size_t a, std::size_t b);
-  void after(base::duration time, std::function<void()> what);
-  void deliver(host& h, raft::event e);
   void carry_out(host& h, raft::effect& e);
   void send(host& h, raft::send& s);
   void transmit(std::size_t from, std::size_t to, std::string bytes);

@@ -54,6 +54,7 @@ std::vector<fault> faults_of(Mutants const& all) {
 constexpr std::array worlds{
     world{"discovery", run_discovery, [] { return faults_of(discovery_mutants()); }},
     world{"election", run_election, [] { return faults_of(election_mutants()); }},
+    world{"churn", run_churn, [] { return faults_of(churn_mutants()); }},
     world{"membership", run_membership, [] { return faults_of(membership_mutants()); }},
     world{"scopes", run_scopes, [] { return faults_of(scopes_mutants()); }},
     world{"election-times", run_election_times, [] { return std::vector<fault>(); }},
@@ -169,7 +170,8 @@ bool self_test(options const& o) {
 
 [[noreturn]] void usage() {
   std::cerr << "sim [--seed N] [--runs M] [--trace] [--lines L] [--nodes K] [--only links,groups,names]\n"
-               "    [--repeat] [--keep-going] [--self-test] [--discovery | --election | --election-times | "
+               "    [--repeat] [--keep-going] [--self-test] [--discovery | --election | --churn | "
+               "--election-times | "
                "--membership | --scopes]\n"
                "sim --membership --table [--short] [--only detection,starved,steady,restart,merge,defaults]\n"
                "sim --membership --node-hours N [--seed N]\n";

@@ -38,7 +38,7 @@ init([]) -> {ok, {#{strategy => rest_for_one}, [remora:child_spec(options()), ch
 
 %% Failure detection, elections and leases keep their default timing, because that is what users run.
 options() ->
-    #{discovery => #{sources => [{nodes, setting(nodes)}]},
+    #{discovery => #{sources => [setting(source)]},
       membership => #{},
-      election => #{voters => setting(voters), state_dir => filename:absname("state")},
+      election => setting(election),
       drain_timeout => 5_000}.

@@ -1,0 +1,193 @@
+"""Rolling deploys in which every pod gets a new name, a new address and an empty disk. The ledger judges the singleton.
+
+Deploys take turns to start the new pod first and to stop the old one first. Each is followed by one fault on the pod
+that runs the singleton. At the end all pods are killed and replaced at once.
+"""
+import itertools
+import signal
+import statistics
+from collections import defaultdict
+
+import network
+from cluster import Cluster
+from host import send_signal
+from ledger import LedgerChecker
+from records import Log, is_ok
+
+FAULT_SECONDS = 4
+
+
+class Stalled(Exception):
+    pass
+
+
+class Deploys:
+    def __init__(self, settings, log_dir, report):
+        if settings.arbiter == 'voters':
+            raise ValueError('named voters cannot get new names; set the arbiter automatic or lease')
+        self._settings = settings
+        self._report = report
+        self._node_file = log_dir / 'nodes'
+        self._cluster = Cluster(settings, log_dir, report, self._node_file)
+        self._ledger = LedgerChecker(self._cluster, report)
+        self._log = Log(log_dir / 'ledger')
+        self._pods = []
+        self._last_write = {}
+        self._causes = {}
+        self._gaps = defaultdict(list)
+
+    def play(self, deploys):
+        faults = itertools.cycle([self._kill_vm, self._pause_vm, self._partition, self._lose_host])
+        try:
+            self._start(self._settings.hosts)
+            for number in range(1, deploys + 1):
+                self._deploy(surges=number % 2 == 1)
+                next(faults)(self._holder())
+                self._settle()
+                self._end_case(f'deploy {number}')
+            if self._settings.arbiter == 'lease':
+                self._lose_api_server()
+            self._replace_all()
+        except Stalled as stalled:
+            self._report.finding('deploy-stalled', str(stalled))
+        self._end_case('the pods are replaced at once')
+        for cause, gaps in sorted(self._gaps.items()):
+            self._report.say(f'gap after {cause}: p50 {statistics.median(gaps):.0f} ms, '
+                             f'longest of {len(gaps)} {max(gaps):.0f} ms')
+
+    def _deploy(self, surges):
+        for old in list(self._pods):
+            if surges:
+                self._start(1)
+            self._blame(old, 'a graceful stop')
+            old.stop_vm()
+            self._remove(old)
+            if not surges:
+                self._start(1)
+            self._settle()
+
+    # ---- Faults ----
+
+    def _kill_vm(self, pod):
+        self._blame(pod, 'a killed VM')
+        pod.kill_vm()
+        self._remove(pod)
+        self._start(1)
+
+    def _lose_host(self, pod):
+        """Automatic voters do not survive the loss of their only voter, so the documented command is needed."""
+        survivors = [other for other in self._pods if other is not pod]
+        needs_recovery = (survivors and self._settings.arbiter == 'automatic'
+                          and self._election(pod)['voters'] == (pod.companion_node,))
+        self._blame(pod, 'the loss of the only voter' if needs_recovery else 'a lost host')
+        self._kill_both([pod])
+        if needs_recovery:
+            self._await('the recovery', lambda: survivors[0].command(
+                'election', 'recover', '--node', survivors[0].companion_node) == 0)
+        self._start(1)
+
+    def _pause_vm(self, pod):
+        self._blame(pod, 'a paused VM')
+        pod.pause_vm()
+        self._cluster.sleep(FAULT_SECONDS)
+        pod.resume()
+
+    def _partition(self, pod):
+        self._blame(pod, 'a partition')
+        others = [other.number for other in self._pods if other is not pod]
+        network.drop([pod.number], others)
+        network.drop(others, [pod.number])
+        self._heal_after(FAULT_SECONDS)
+
+    def _lose_api_server(self):
+        self._blame(self._holder(), 'an outage of the API server')
+        network.drop([network.SWITCH], [pod.number for pod in self._pods])
+        self._await('the singleton to stop', lambda: not any(map(self._runs_singleton, self._pods)))
+        self._heal_after(0)
+        self._settle()
+
+    def _replace_all(self):
+        self._blame(self._holder(), 'the loss of all pods')
+        self._kill_both(list(self._pods))
+        self._start(self._settings.hosts)
+
+    def _heal_after(self, seconds):
+        self._cluster.sleep(seconds)
+        for pod in self._pods:
+            network.heal(pod.number)
+
+    # ---- Pods ----
+
+    def _start(self, count):
+        new = [self._cluster.add_host() for _ in range(count)]
+        self._pods += new
+        self._publish()
+        for pod in new:
+            pod.start_vm()
+        self._settle()
+
+    def _kill_both(self, pods):
+        send_signal([pid for pod in pods for pid in pod.vm_pids() + pod.companion_pids()], signal.SIGKILL)
+        for pod in pods:
+            pod.kill_vm()
+            self._remove(pod)
+
+    def _remove(self, pod):
+        self._await(f'{pod.name} to end', lambda: not pod.companion_pids())
+        pod.remove()
+        self._pods.remove(pod)
+        self._publish()
+
+    def _publish(self):
+        draft = self._node_file.with_suffix('.new')
+        draft.write_text(''.join(f'{pod.vm_node}\n' for pod in self._pods))
+        draft.rename(self._node_file)
+
+    # ---- Checks ----
+
+    def _await(self, what, condition):
+        if not self._cluster.wait_until(condition, 0.1):
+            raise Stalled(f'still waiting for {what}: {[(pod.name, self._election(pod)) for pod in self._pods]}')
+
+    def _settle(self):
+        self._await('one leader and one singleton', self._is_settled)
+        self._read_ledger()
+
+    def _is_settled(self):
+        views = [self._election(pod) for pod in self._pods]
+        if not all(views) or len({view['leader'] for view in views}) > 1:
+            return False
+        companions = {pod.companion_node for pod in self._pods}
+        voters = set(views[0]['voters'])
+        wanted = 1 if self._settings.arbiter == 'lease' else (min(len(companions), 5) - 1) | 1
+        return (views[0]['leader'] in companions and voters <= companions and len(voters) == wanted
+                and sum(map(self._runs_singleton, self._pods)) == 1)
+
+    def _election(self, pod):
+        answer = pod.ask('remora_election:status()')
+        return answer[1] if is_ok(answer) else None
+
+    def _runs_singleton(self, pod):
+        return pod.ask('is_pid(whereis(chaos_singleton))') is True
+
+    def _holder(self):
+        self._read_ledger()
+        return self._cluster.host_of(self._ledger.newest.pid)
+
+    def _blame(self, pod, cause):
+        """The next gap is counted under this cause, if the pod runs the singleton."""
+        if self._holder() is pod:
+            self._causes[self._ledger.newest.token] = cause + ('' if len(self._pods) > 1 else ', with one pod')
+
+    def _read_ledger(self):
+        for record in self._log.new_records():
+            before = self._ledger.newest
+            self._ledger.read(record)
+            if before and record.token > before.token and before.token in self._causes:
+                self._gaps[self._causes[before.token]].append(1000 * (record.time - self._last_write[before.token]))
+            self._last_write[record.token] = record.time
+
+    def _end_case(self, name):
+        self._read_ledger()
+        self._ledger.report_late_writes()
+        self._report.end_case(name)
