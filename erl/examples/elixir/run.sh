@@ -9,9 +9,6 @@ top=$here/../../..
 mkdir -p "$here/_build"
 (cd "$top" && rebar3 compile) >"$here/_build/log" 2>&1 || { cat "$here/_build/log" >&2; exit 1; }
 cookie=$(od -An -N8 -tx8 /dev/urandom | tr -d ' ')
-STATE_DIR=$(mktemp -d)
-export STATE_DIR
-trap 'rm -rf "$STATE_DIR"' EXIT
 [ $# -gt 0 ] || set -- counter devices discovery singleton
 for name in "$@"; do
   elixir --name "$name$$@127.0.0.1" --cookie "$cookie" --erl "-kernel logger_level error" \

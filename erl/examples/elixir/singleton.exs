@@ -20,11 +20,9 @@ defmodule Billing do
   def handle_call(:sum, _from, sum), do: {:stop, :normal, sum, sum}
 end
 
-# The same at all nodes. Here one companion votes, so that the example runs alone; take three or five.
-voters = [String.replace("#{node()}", "@", "_remora@")]
-
 children = [
-  :remora.child_spec(%{election: %{voters: voters, state_dir: System.fetch_env!("STATE_DIR")}}),
+  # The number of your nodes. It is 1 here, so that the example runs alone.
+  :remora.child_spec(%{election: %{cluster_size: 1}}),
   # Before: {Highlander, {Billing, 40}}
   :remora_singleton.child_spec(:billing, {Billing, :start_link, [40]}, %{handover: &GenServer.call(&1, :sum)})
 ]
@@ -32,5 +30,5 @@ children = [
 {:ok, _} = Supervisor.start_link(children, strategy: :rest_for_one)
 
 # From any node. It waits while nobody runs it.
-{:ok, sum} = :remora_singleton.call(:billing, {:add, 2}, 10_000)
+{:ok, sum} = :remora_singleton.call(:billing, {:add, 2}, 30_000)
 IO.puts("billing has #{sum}")
