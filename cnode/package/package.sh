@@ -21,7 +21,8 @@ done
 
 cp -R "$erl"/src/* "$erl/gleam.toml" "$out/remora/src/"
 mv "$out/remora/src/gleam.toml" "$out/remora"
-for folder in api base companion discovery mirror; do cp -R "$erl/src/$folder" "$out/remora_beam/src"; done
+cp -R "$erl"/src/*/ "$out/remora_beam/src"
+rm -r "$out/remora_beam/src/ffi" "$out/remora_beam/src/remora" # These two serve only Gleam.
 cp -R "$erl/erlang" "$erl/mix.exs" "$root/cnode/package/rebar.config" "$out/remora_beam"
 cp -R "$erl/lib/mix" "$out/remora_beam/lib"
 cp "$erl/remora.app.src" "$out/remora_beam/src"
