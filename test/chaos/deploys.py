@@ -9,7 +9,6 @@ import statistics
 from collections import defaultdict
 
 import network
-from cluster import Cluster
 from host import send_signal
 from ledger import LedgerChecker
 from records import Log, is_ok
@@ -22,15 +21,14 @@ class Stalled(Exception):
 
 
 class Deploys:
-    def __init__(self, settings, log_dir, report):
-        if settings.arbiter == 'voters':
-            raise ValueError('named voters cannot get new names; set the arbiter automatic or lease')
-        self._settings = settings
+    def __init__(self, cluster, node_file, report):
+        """The cluster's discovery must read the node file."""
+        self._settings = cluster.settings
         self._report = report
-        self._node_file = log_dir / 'nodes'
-        self._cluster = Cluster(settings, log_dir, report, self._node_file)
+        self._node_file = node_file
+        self._cluster = cluster
         self._ledger = LedgerChecker(self._cluster, report)
-        self._log = Log(log_dir / 'ledger')
+        self._log = Log(cluster.log_dir / 'ledger')
         self._pods = []
         self._last_write = {}
         self._causes = {}

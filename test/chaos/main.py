@@ -44,6 +44,8 @@ def read_plan(options):
     for assignment in options.set:
         name, _, value = assignment.partition('=')
         settings.set(name, value)
+    if options.deploys and settings.arbiter == 'voters':
+        raise ValueError('named voters cannot get new names; set the arbiter automatic or lease')
     return settings, lines
 
 
@@ -74,7 +76,8 @@ def play_seed(steps, settings, options, report):
 def play(options, settings, lines, log_dir, report):
     report.say(settings)
     if options.deploys:
-        return Deploys(settings, log_dir, report).play(options.deploys)
+        node_file = log_dir / 'nodes'
+        return Deploys(Cluster(settings, log_dir, report, node_file), node_file, report).play(options.deploys)
     cluster = Cluster(settings, log_dir, report)
     for _ in range(settings.hosts):
         cluster.add_host()

@@ -1,5 +1,6 @@
 """Plants an error of every kind, and passes only if the checkers report each one."""
 import convergence
+from deploys import Deploys
 from report import KINDS
 
 # Each of these calls of app/chaos_plant.erl must cause these kinds of finding.
@@ -36,6 +37,7 @@ def run(steps, report):
     test.plant_singletons()
     test.disturb_healthy_hosts()
     test.break_vms()
+    test.stall_deploy()
     for kind in KINDS:
         report.case(f'the checkers report {kind}', passed=kind in test.detected)
 
@@ -81,6 +83,11 @@ class SelfTest:
         self._expect_after(['boot-failed'], 'expect_boot 1')
         self._cluster.settings.patience = 1  # A paused VM never exits, so there is nothing to wait for.
         self._expect(['no-graceful-stop'], lambda: self._steps.play('pause_vm 2', 'stop_vm 2', 'start 2'))
+
+    def stall_deploy(self):
+        """The voters of this cluster are named, so new pods never have a vote among themselves."""
+        deploys = Deploys(self._cluster, self._cluster.log_dir / 'nodes', self._report)
+        self._expect(['deploy-stalled'], lambda: deploys.play(1))
 
     def _expect_after(self, kinds, line):
         self._expect(kinds, lambda: self._steps.play(line), poll=lambda: self._checker.quiet_point(seconds=0))
