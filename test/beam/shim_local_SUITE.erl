@@ -42,14 +42,16 @@ sees(Vm, Key, Holder) -> wait_until(fun() -> scope(Vm, whereis, [Key]) =:= Holde
 pg_has(Vm, Group, Pids) -> wait_until(fun() -> rcall(Vm, pg, get_members, [Group]) =:= Pids end, 10_000).
 companion(Vm) -> #{os_pid => shim_ct:os_pid(Vm)}.
 
+%% These VMs have no discovery, and a late report about a companion of the previous case can make `global' disconnect them.
 meet(Config) ->
+    [First, Second] = Vms = vms(Config),
     Follows = fun(Vm) ->
                   case rcall(Vm, remora_door, call, [{scopes, {status, ?SCOPE}}]) of
                       {ok, {ok, #{followers := 1}}} -> true;
                       _ -> false
                   end
               end,
-    [wait_until(fun() -> Follows(Vm) end, 10_000) || Vm <- vms(Config)].
+    wait_until(fun() -> connect(First, Second), lists:all(Follows, Vms) end, 60_000).
 
 %% The supervisor cannot start another companion while Do runs.
 away(Vm, Do) ->
