@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 namespace remora::global {
 
 using etf::am;
@@ -13,13 +15,25 @@ constexpr auto remembered_for = std::chrono::hours(1);          // lost_conn_inf
 constexpr auto noticed_within = std::chrono::milliseconds(100); // by all, when a node ends
 constexpr auto same_end =
     std::chrono::seconds(1); // what is said of a node so soon after it was lost is about that
+constexpr auto reports_last =
+    std::chrono::seconds(10); // So long a large cluster may go on reporting one loss.
 constexpr unsigned creation_bits = 32;
 constexpr std::uint64_t extension_max = std::uint64_t{1} << 27U; // the whole stays below 2^59
 } // namespace
 
 partitions::partitions(state& s)
     : s_(s), incarnation_((s.random.below(extension_max) << creation_bits) + s.creation),
-      seen_(remembered_for, s.opts.limit.lost_max), gone_(same_end, s.opts.limit.lost_max) {}
+      seen_(remembered_for, s.opts.limit.lost_max), gone_(same_end, s.opts.limit.lost_max),
+      told_(reports_last, s.opts.limit.lost_max) {}
+
+void partitions::forget_told(etf::atom const& node) {
+  if (told_.find(node) != nullptr) told_.put(node, false, s_.now());
+}
+
+void partitions::connected(etf::atom const& node) {
+  connected_at_.insert_or_assign(node, s_.now());
+  forget_told(node);
+}
 
 std::optional<partitions::doubt> partitions::drop(etf::atom const& node) {
   gone_.put({s_.us, node}, true, s_.now());
@@ -37,6 +51,7 @@ void partitions::lost(etf::atom const& node) {
 
 void partitions::not_reached(etf::atom const& node) {
   unaware of;
+  forget_told(node); // The others have it again.
   auto const said = drop(node);
   if (said && !s_.app_hangs) settle(*said, of); // Otherwise it failed because this node cannot dial.
 }
@@ -76,6 +91,16 @@ std::vector<etf::atom> partitions::who_has(etf::atom const& lost) const {
   return out;
 }
 
+bool partitions::is_redundant(doubt const& d) const {
+  auto const& lost = d.pair.second;
+  if (lost == s_.us || s_.nodes.is_up(lost)) return false;
+  auto const is_of_another = [&](doubt const& other) {
+    return other.pair.second == lost && other.pair.first != s_.us;
+  };
+  auto const* const told = told_.find(lost);
+  return (told != nullptr && *told) || (d.pair.first == s_.us && std::ranges::any_of(doubts_, is_of_another));
+}
+
 void partitions::settle(unaware& of) {
   auto const d = std::move(doubts_.front());
   doubts_.pop_front();
@@ -86,12 +111,15 @@ void partitions::settle(doubt const& d, unaware& of) {
   auto const& by = d.pair.first;
   auto const& lost = d.pair.second;
   if (has_lost(s_.us, lost) && s_.potentially_known(lost)) return; // it is back
-  auto const [found, first] = of.try_emplace(lost);
-  if (first) found->second = who_has(lost);
-  for (auto const& node : found->second)
-    if (node != by && !connected_after(node, d.since)) s_.send_plain(node, d.message);
-  // One such message has a node drop who was lost. Who was lost itself has to drop each that has lost it.
-  std::erase_if(found->second, [&](etf::atom const& node) { return node != lost; });
+  if (!is_redundant(d)) {
+    auto const [found, first] = of.try_emplace(lost);
+    if (first) found->second = who_has(lost);
+    for (auto const& node : found->second)
+      if (node != by && !connected_after(node, d.since)) s_.send_plain(node, d.message);
+    // One such message has a node drop who was lost. Who was lost itself has to drop each that has lost it.
+    std::erase_if(found->second, [&](etf::atom const& node) { return node != lost; });
+    if (lost != s_.us && !s_.nodes.is_up(lost)) told_.put(lost, true, s_.now());
+  }
   // A companion that left its VM because another node had lost that VM would leave the VM alone, and itself with
   // the others: it leaves the other node, as the VM does.
   if (by == s_.us || (is_ours(by) && is_ours(lost))) return;
@@ -129,7 +157,8 @@ void partitions::on_remove_connection(etf::atom const& node) {
 }
 
 std::optional<base::time_point> partitions::next_deadline() const {
-  auto const when = base::earliest(seen_.next_deadline(), gone_.next_deadline());
+  auto const when =
+      base::earliest(base::earliest(seen_.next_deadline(), gone_.next_deadline()), told_.next_deadline());
   return doubts_.empty() ? when : base::earliest(when, doubts_.front().since + noticed_within);
 }
 
@@ -138,6 +167,7 @@ void partitions::wake() {
   while (!doubts_.empty() && doubts_.front().since + noticed_within <= s_.now()) settle(of);
   seen_.lapse(s_.now());
   gone_.lapse(s_.now());
+  told_.lapse(s_.now());
 }
 
 } // namespace remora::global

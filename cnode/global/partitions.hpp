@@ -3,7 +3,8 @@
 //
 // A node that ends is lost by all, each at its own moment, and OTP drops at once, with a warning, whom somebody
 // else has lost a moment earlier. So native nodes wait: they drop whom they have not lost themselves by then,
-// and they tell OTP's nodes only what those have not noticed by then.
+// and they tell OTP's nodes only what those have not noticed by then. Every OTP node passes each report on to all others,
+// so a native node makes no report of its own where it can pass on another's, and passes on one for each node that it has lost.
 //
 // A node that was paused loses all its connections at once, and its reports would make everybody drop healthy nodes. So a report
 // stays in the partition that it is about: it is neither accepted from a node that has not begun to join, nor passed to a
@@ -26,7 +27,7 @@ public:
   std::function<void(etf::atom const&)> forget; // session, known, pending, synced
 
   bool on() const { return s_.opts.prevent_overlapping_partitions; }
-  void connected(etf::atom const& node) { connected_at_.insert_or_assign(node, s_.now()); }
+  void connected(etf::atom const& node);
   void lost(etf::atom const& node);        // nodedown
   void not_reached(etf::atom const& node); // it was introduced: others have it
   void part(etf::atom const& node);        // before its connection is closed because somebody wants so
@@ -52,6 +53,8 @@ private:
   std::optional<doubt> drop(etf::atom const& node);            // what is to be said of it, if anything
   void settle(unaware& of);
   void settle(doubt const& d, unaware& of);
+  void forget_told(etf::atom const& node);
+  bool is_redundant(doubt const& d) const;
   std::vector<etf::atom> who_has(etf::atom const& lost) const;
   bool has_lost(etf::atom const& node, etf::atom const& lost) const {
     return gone_.find({node, lost}) != nullptr;
@@ -67,8 +70,9 @@ private:
   std::uint64_t incarnation_;
   std::int64_t operation_ = 0;
   base::lapsing_map<key, report> seen_;
-  base::lapsing_map<key, bool> gone_; // for whom somebody is gone: they said so, or told others of it
-  std::deque<doubt> doubts_;          // in order
+  base::lapsing_map<key, bool> gone_;       // for whom somebody is gone: they said so, or told others of it
+  base::lapsing_map<etf::atom, bool> told_; // All others have had a report about these from this node.
+  std::deque<doubt> doubts_;                // in order
   std::map<etf::atom, base::time_point> connected_at_;
 };
 

@@ -114,7 +114,10 @@ void core::machine::own_report(id n, reach state) {
   r->companion = names_.name(n) == app_;
   r->heard = now_;
   auto const* const e = entry_of(n);
-  b.said = b.said || r->companion || state == reach::silent || (e != nullptr && e->at != status::alive);
+  bool const refutes = state == reach::reached && e != nullptr && e->at != status::alive;
+  // While its companion reaches it, a report of silence changes nothing, and an overloaded cluster would make thousands.
+  bool const accuses = state == reach::silent && !companion_reaches(n);
+  b.said = b.said || r->companion || accuses || refutes;
   if (b.said) spread_report(n);
   judge(n);
 }
@@ -152,8 +155,10 @@ void core::machine::beam_period() {
     probe_vm(own->first, own->second);
   for (auto& [n, b] : beams_) {
     if (b.unheard_until && now_ >= *b.unheard_until) judge(n);
-    if (b.said || now_ < b.say_from) continue;
+    if (b.said) continue;
     auto const* const own = report_of(b, me_);
+    if (own != nullptr && own->state == reach::silent && !companion_reaches(n)) own_report(n, reach::silent);
+    if (b.said || now_ < b.say_from) continue;
     if (own == nullptr || own->state == reach::lost) continue;
     auto const reporters = std::count_if(b.reports.begin(), b.reports.end(), [&](report const& r) {
       return r.state != reach::lost && r.reporter != me_ && counts(r);
@@ -246,6 +251,8 @@ void core::machine::got_report(update const& u) {
   auto* r = report_of(b, by);
   if (r == nullptr) {
     if (b.reports.size() >= reports_max) {
+      // It would displace another report of a loss, which is news again when it comes back, and the gossip would never end.
+      if (u.state == reach::lost) return;
       auto const spent = std::find_if(b.reports.begin(), b.reports.end(), [&](report const& each) {
         return each.reporter != me_ && (!counts(each) || each.state == reach::lost);
       });

@@ -549,6 +549,21 @@ TEST_CASE("global: lost_connection is relayed once, and drops the lost node") {
   CHECK(s.core.tables().nodes.known().empty());
 }
 
+TEST_CASE("global: however many report a node that has ended, one report is passed on") {
+  knows_b s;
+  s.feed(global::node_down{s.b});
+  s.now += 50ms;
+  s.hears("a@h", "{lost_connection,'a@h',99,7,'b@h'}");
+  s.wait_until_noticed();
+  REQUIRE(s.out.size() == 1); // It is not this node's own, which every OTP node would pass on.
+  CHECK_FALSE(s.sent("{global_name_server,c@h} | {lost_connection,a@h,99,7,b@h}").empty());
+  s.now += 2s;
+  s.feed(global::tick{});
+  s.hears("a@h", "{lost_connection,'d@h',98,1,'b@h'}");
+  s.wait_until_noticed();
+  CHECK(s.out.empty());
+}
+
 TEST_CASE("global: of a node that has ended only those hear who have not noticed it") {
   knows_b s;
   s.hears("a@h", "{lost_connection,'a@h',99,7,'b@h'}");

@@ -148,6 +148,30 @@ TEST_CASE("swim: a VM is a member by its connections") {
   CHECK(p.all_see("z@h", status::dead));
 }
 
+TEST_CASE("swim: the gossip about a lost VM ends, also when more nodes report it than are kept") {
+  std::vector<std::string> nodes;
+  for (char letter = 'a'; letter < 'y'; ++letter) nodes.push_back(letter + std::string("@h"));
+  pond p(nodes);
+  p.pass(10s);
+  auto const packets_in = [&](base::duration time) {
+    std::size_t count = 0;
+    p.lost = [&](auto const&, auto const&) { return ++count == 0; };
+    p.pass(time);
+    p.lost = nullptr;
+    return count;
+  };
+  auto const at_rest = packets_in(5s);
+  for (auto const& n : nodes) p.connect(n, "z@h");
+  p.pass(10s);
+  for (auto const& n : nodes) {
+    p.disconnect(n, "z@h");
+    p.pass(100ms);
+  }
+  p.pass(20s);
+  CHECK(p.all_see("z@h", status::dead));
+  CHECK(packets_in(5s) <= at_rest * 11 / 10);
+}
+
 TEST_CASE("swim: a companion says whose it is when it meets somebody") {
   pond p({"a@h", "b@h", "c@h"});
   p.pass(2s);
