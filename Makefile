@@ -101,8 +101,9 @@ beam: programs otp27 otp29
 	@test/beam/run.sh $(SUITES)
 
 chaos: ARBITER = voters
+chaos: VISIBILITY = visible
 chaos: deps-chaos build
-	@test/chaos/run.sh --seed $(SEED) --minutes $(MINUTES) --set arbiter=$(ARBITER)
+	@test/chaos/run.sh --seed $(SEED) --minutes $(MINUTES) --set arbiter=$(ARBITER) --set visibility=$(VISIBILITY)
 
 deploys: ROUNDS = 20
 deploys: programs otp27 otp29

@@ -107,7 +107,13 @@ set(full_only_shim_guard other_users_listeners)
 # These take longest on one release, in seconds. The others take less than 20.
 set(costs shim_singleton 190 scope 85 scope_fence 75 shim_election 65 global 65 election 55 shim 55 shim_membership 55 door 55
   shim_discovery 45 discovery 45 tls 40 shim_race 35 shim_many 35 model 30 program 30 frame 25 handshake 25 membership 25
-  automatic_voters 70 singleton_tree 30 shim_local 45 shim_healing 25 tls_parity 60 vm_settings 35 page 60 rolling 60 scope_cut 30)
+  automatic_voters 70 hidden 65 singleton_tree 30 shim_local 45 shim_healing 25 tls_parity 60 vm_settings 35 page 60 rolling 60 scope_cut 30)
+
+# The suites of the package run again with hidden companions, and with both kinds in one cluster. shim_many is about calls that
+# share the way through a visible companion, and shim about starting and stopping a single one.
+set(with_mixed automatic_voters scope scope_fence shim_api shim_election shim_membership)
+set(with_hidden ${with_mixed} shim_discovery shim_guard shim_healing shim_local shim_race shim_singleton tls
+  vm_settings)
 
 file(GLOB suites CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}/beam beam/*_SUITE.erl)
 list(TRANSFORM suites REPLACE "_SUITE.erl" "")
@@ -123,6 +129,12 @@ foreach(suite ${suites})
     remora_test(suite.${suite} quick ${cost} NEEDS suites
       ENV ${environment} REMORA_TIER=quick REMORA_LANE=-${suite} RUN test/beam/run.sh ${suite})
   endif()
+  foreach(visibility hidden mixed)
+    if(suite IN_LIST with_${visibility})
+      remora_test(suite.${suite}.${visibility} full ${cost} NEEDS suites ENV ${environment} REMORA_TIER=quick
+        REMORA_VISIBILITY=${visibility} REMORA_LANE=-${suite}.${visibility} RUN test/beam/run.sh ${suite})
+    endif()
+  endforeach()
   file(STRINGS beam/${suite}_SUITE.erl runs_on_each_release REGEX "suite\\.hrl|remora_ct:all")
   if(full_only OR runs_on_each_release)
     math(EXPR cost "3 * ${cost}")
@@ -143,6 +155,10 @@ remora_test(otp.package_compiles full 20 COMPUTES NEEDS otp RUN test/support/pac
 set(one_cluster COMPUTES LOCKS chaos)
 remora_test(chaos.checker full 35 ${one_cluster} RUN test/chaos/run.sh --self-test)
 remora_test(chaos.seed full 60 ${one_cluster} RUN test/chaos/run.sh --seed 1 --rounds 3)
+foreach(visibility hidden mixed)
+  remora_test(chaos.seed.${visibility} full 60 ${one_cluster}
+    RUN test/chaos/run.sh --seed 1 --rounds 3 --set visibility=${visibility})
+endforeach()
 remora_test(chaos.deploys.automatic full 90 ${one_cluster}
   RUN test/chaos/run.sh --deploys 4 --set hosts=2 --set arbiter=automatic)
 remora_test(chaos.deploys.lease full 120 ${one_cluster}

@@ -23,6 +23,10 @@ inline std::string vm_of_companion(std::string_view node) {
   return std::string(node).erase(name.size() - companion_suffix.size(), companion_suffix.size());
 }
 
+inline std::string default_companion_of(std::string_view vm) {
+  return std::string(vm).insert(basename_of(vm).size(), companion_suffix);
+}
+
 // The name under which a command such as `remora status` connects: remora-NUMBER-8HEXDIGITS@HOST (io/visitor_name.hpp).
 inline bool is_visitor_name(std::string_view node) {
   constexpr std::string_view prefix = "remora-";

@@ -54,8 +54,13 @@ node::task<reasons> why_not_ready(probing p) {
     out = co_await plain_reasons(p, seen.size());
   else
     out.push_back(why_failed("asking it", own.error().reason));
+  auto reached = seen;
+  if (own && !p.how.sees.empty()) { // A hidden companion reaches nodes that erlang:nodes() does not list.
+    auto const view = co_await p.ask("remora", "view", make(std::vector<int>{}));
+    if (view) reached = face::texts_of(**view, "sees");
+  }
   for (auto const& wanted : p.how.sees)
-    if (std::find(seen.begin(), seen.end(), wanted) == seen.end())
+    if (std::find(reached.begin(), reached.end(), wanted) == reached.end())
       out.push_back(fmt::format("it is not connected to {}", wanted));
   co_return out;
 }

@@ -149,7 +149,8 @@ std::optional<std::string> find_contradiction(settings const& s, runtime_options
   if (e.observer && has(e.voters, o.name))
     return fmt::format("{} names this node, and {} says that it never votes; leave one of them out",
                        written(s, "voters"), written(s, "election-observer"));
-  if (o.hidden && (o.start_election || o.start_membership))
+  bool const is_companion = !o.app_nodes.empty() || o.lifeline_stdin;
+  if (o.hidden && !is_companion && (o.start_election || o.start_membership))
     return fmt::format("{}: nodes do not hear hidden ones in membership and elections; leave it out, or {}",
                        written(s, "hidden"),
                        written(s, o.start_membership ? "membership"

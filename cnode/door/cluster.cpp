@@ -27,7 +27,7 @@ constexpr int protocol = 2; // of the door's requests; more with every change th
 
 etf::term hello(node::core const& node, otp::about const& program, hosts::groups const& g, ticket const& to) {
   etf::builder b;
-  b.tuple(2).atom("ok").map(8);
+  b.tuple(2).atom("ok").map(9);
   b.atom("protocol").integer(protocol);
   b.atom("version").binary(program.version);
   b.atom("node").atom(node.name());
@@ -37,6 +37,7 @@ etf::term hello(node::core const& node, otp::about const& program, hosts::groups
   auto const asking = to.speaker();
   b.atom("owner").boolean(asking && node.is_owner(*asking));
   b.atom("entries").boolean(true);
+  b.atom("hidden").boolean(node.options().hidden);
   return b.take();
 }
 
@@ -78,6 +79,41 @@ answer disconnect(node::self me, std::optional<hosts::names> const& n, etf::view
   return make(am("ok"));
 }
 
+// A hidden companion has its VM do these three, because the VM's connections are the cluster. As in discovery, the VM dials
+// only a node that has proved itself to the companion.
+node::task<etf::term> through_vm(node::self me, hosts::gateway way, std::string what, std::string peer) {
+  if (what != "disconnect") {
+    auto const reached = co_await way.reach(me, peer);
+    if (!reached) co_return what == "ping" ? make(am("pang")) : error(reached.error().word);
+    if (way.is_hidden_companion(peer)) co_return make(am(what == "ping" ? "pong" : "ok"));
+  }
+  auto const companion = way.companion_of(peer);
+  auto const arguments = make(etf::lst(am(peer)));
+  auto const done = co_await me.rpc(etf::atom(way.vm()), "remora_gateway", what, arguments, std::nullopt);
+  if (what == "disconnect") {
+    bool const was_connected = me.node().connected(peer);
+    me.node().disconnect(peer, "disconnect");
+    if (companion) me.node().disconnect(*companion, "disconnect");
+    if (was_connected || companion) co_return ok();
+  }
+  co_return done ? *done : error("connection_closed");
+}
+
+// A request about this node or its VM is the same in both modes.
+router::handler by_mode(std::optional<hosts::gateway> const& way, router::handler directly) {
+  return [way, directly = std::move(directly)](node::self me, ticket const& to, etf::view request) -> answer {
+    auto const peer = node_of(request);
+    if (!way || !way->attached() || !peer || *peer == me.node().name() || peer->text() == way->vm())
+      return directly(me, to, request);
+    std::string const what(*request.element(0)->atom_text());
+    bool const room = spawn_for(me, to, [to, way, what, peer](node::self worker) -> node::task<> {
+      auto const said = co_await through_vm(worker, *way, what, std::string(peer->text()));
+      to.reply(said);
+    });
+    return room ? std::nullopt : answer(error("system_limit"));
+  };
+}
+
 answer nodes(node::core const& node, etf::view request) {
   auto const kind = *request.element(1);
   bool const all = kind.is_atom("connected");
@@ -88,15 +124,16 @@ answer nodes(node::core const& node, etf::view request) {
 } // namespace
 
 void install_cluster(node::core& node, router& requests, otp::about const& program, hosts::groups const& g,
-                     std::optional<hosts::names> const& n) {
+                     std::optional<hosts::names> const& n, std::optional<hosts::gateway> const& way) {
   auto& us = node;
   requests.on("hello", 0, [&us, program, g](node::self, ticket const& to, etf::view) -> answer {
     return hello(us, program, g, to);
   });
-  requests.on("connect", 2, connect);
-  requests.on("ping", 2, ping);
-  requests.on("disconnect", 2,
-              [n](node::self me, ticket const&, etf::view request) { return disconnect(me, n, request); });
+  requests.on("connect", 2, by_mode(way, connect));
+  requests.on("ping", 2, by_mode(way, ping));
+  requests.on("disconnect", 2, by_mode(way, [n](node::self me, ticket const&, etf::view request) {
+                return disconnect(me, n, request);
+              }));
   requests.on("nodes", 2, [&us](node::self, ticket const&, etf::view request) { return nodes(us, request); });
 }
 

@@ -47,7 +47,8 @@ etf::term companion(std::string_view node) { return make(tup(am("companion"), am
 
 } // namespace
 
-void install_companions(node::core& node, router& requests, hosts::application a) {
+void install_companions(node::core& node, router& requests, hosts::application a,
+                        std::optional<hosts::gateway> way) {
   auto const all = std::make_shared<introductions>(node);
   a.observe([all](hosts::application::change what, std::string const& vm) {
     if (what == hosts::application::change::here) all->serve(vm);
@@ -58,12 +59,14 @@ void install_companions(node::core& node, router& requests, hosts::application a
     if (auto const* const down = std::get_if<node::peer_down>(&e)) all->companions.erase(down->node);
   });
   auto& stream = requests.mirror();
-  requests.on("companion_of", 2, [all, &stream](node::self me, ticket const&, etf::view request) -> answer {
-    std::string const who(me.speaker().text());
-    if (!request.element(1)->is_atom() || !me.node().connected(who)) return error("badarg");
-    if (all->companions.insert(who).second) stream.changed(*companion(who));
-    return ok();
-  });
+  requests.on("companion_of", 2,
+              [all, &stream, way](node::self me, ticket const&, etf::view request) mutable -> answer {
+                std::string const who(me.speaker().text());
+                if (!request.element(1)->is_atom() || !me.node().connected(who)) return error("badarg");
+                if (all->companions.insert(who).second) stream.changed(*companion(who));
+                if (way) way->hear_companion(who, std::string(*request.element(1)->atom_text()));
+                return ok();
+              });
   requests.on_snapshot([all](mirror_changes& now) {
     for (auto const& one : all->companions) now.changed(*companion(one));
   });

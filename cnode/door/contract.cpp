@@ -9,8 +9,8 @@ namespace {
 
 constexpr std::array all{
     request{"hello", 0, allowed::anyone, "hello",
-            "{ok, #{protocol, version, node, creation, scopes, os_pid, owner, entries}}; owner: whether the "
-            "caller is"},
+            "{ok, #{protocol, version, node, creation, scopes, os_pid, owner, entries, hidden}}; owner: "
+            "whether the caller is"},
     request{"nodes", 2, allowed::anyone, "{nodes, visible | hidden | connected}", "[Node]"},
     request{"connect", 2, allowed::owner, "{connect, Node}", "ok | {error, Reason}"},
     request{"ping", 2, allowed::owner, "{ping, Node}", "pong | pang"},
@@ -62,6 +62,9 @@ constexpr std::array all{
     request{"undrain", 0, allowed::owner, "undrain", "ok"},
     request{"companion_of", 2, allowed::anyone, "{companion_of, Vm}",
             "ok; the node that asks is the companion of Vm"},
+    request{"member", 0, allowed::anyone, "member",
+            "ok; the hidden node that asks takes part in scopes, membership and elections"},
+    request{"gateway", 2, allowed::owner, "{gateway, What}", "as door/gateway.cpp says"},
     request{"discovery", 2, allowed::owner, "{discovery, What}", "as door/discovery.cpp says", "status"},
     request{"membership", 2, allowed::owner, "{membership, What}", "as door/membership.cpp says",
             "members metrics health"},

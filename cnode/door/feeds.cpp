@@ -3,6 +3,8 @@
 
 #include "etf/reader.hpp"
 
+#include <memory>
+
 namespace remora::door {
 
 namespace {
@@ -13,12 +15,52 @@ std::string_view as_word(node::peer_down const& e) {
   return !word.empty() && etf::is_atom_text(base::as_bytes(word)) ? word : "connection_closed";
 }
 
-void watch_nodes(node::core& node, router const& requests) {
+// A hidden companion reports the visible peers of its VM as its own, so applications see the same nodes in both modes.
+class node_feed {
+public:
+  node_feed(node::core const& node, std::optional<hosts::gateway> way) : node_(node), way_(std::move(way)) {}
+
+  void tell_up(mirror_changes& to, std::string const& peer) const {
+    bool const is_of_vm = way_ && way_->active() && (way_->vm_sees(peer) || peer == way_->vm());
+    to.node_up(peer, !is_of_vm && node_.is_hidden(peer));
+  }
+  void tell_down(mirror_changes& to, std::string const& peer, std::string_view reason) const {
+    if (way_ && way_->vm_sees(peer)) return;
+    if (node_.connected(peer))
+      tell_up(to, peer); // It is only hidden now.
+    else
+      to.node_down(peer, reason);
+  }
+  void tell_all(mirror_changes& to) const {
+    for (bool const hidden : {false, true})
+      for (auto const& peer : node_.peers(!hidden, hidden)) tell_up(to, peer);
+    if (!way_) return;
+    for (auto const& [peer, about] : way_->vm_peers())
+      if (!node_.connected(peer)) tell_up(to, peer);
+  }
+
+private:
+  node::core const& node_;
+  std::optional<hosts::gateway> way_;
+};
+
+std::shared_ptr<node_feed> watch_nodes(node::core& node, router const& requests,
+                                       std::optional<hosts::gateway> const& way) {
   auto& to = requests.mirror();
-  node.observe_peers([&to](node::effect const& e) {
-    if (auto const* const up = std::get_if<node::peer_up>(&e)) to.node_up(up->node, up->hidden);
-    if (auto const* const down = std::get_if<node::peer_down>(&e)) to.node_down(down->node, as_word(*down));
+  auto feed = std::make_shared<node_feed>(node, way);
+  node.observe_peers([&to, feed](node::effect const& e) {
+    if (auto const* const up = std::get_if<node::peer_up>(&e)) feed->tell_up(to, up->node);
+    if (auto const* const down = std::get_if<node::peer_down>(&e))
+      feed->tell_down(to, down->node, as_word(*down));
   });
+  if (way)
+    way->observe([&to, weak = std::weak_ptr(feed)](hosts::gateway::change const& c) {
+      using what = hosts::gateway::change::what;
+      auto const now = weak.lock();
+      if (now && (c.kind == what::vm_sees || c.kind == what::attached)) now->tell_up(to, c.node);
+      if (now && c.kind == what::vm_lost) now->tell_down(to, c.node, c.reason);
+    });
+  return feed;
 }
 
 void watch_groups(router const& requests, hosts::groups& g) {
@@ -58,14 +100,13 @@ void watch_names(router const& requests, hosts::names const& n) {
 
 } // namespace
 
-void install_feeds(node::core& node, router& requests, hosts::groups g,
-                   std::optional<hosts::names> const& n) {
-  watch_nodes(node, requests);
+void install_feeds(node::core& node, router& requests, hosts::groups g, std::optional<hosts::names> const& n,
+                   std::optional<hosts::gateway> const& way) {
+  auto const nodes = watch_nodes(node, requests, way);
   watch_groups(requests, g);
   if (n) watch_names(requests, *n);
-  requests.on_snapshot([&node, g, n](mirror_changes& now) {
-    for (auto const& peer : node.peers(true, false)) now.node_up(peer, false);
-    for (auto const& peer : node.peers(false, true)) now.node_up(peer, true);
+  requests.on_snapshot([nodes, g, n](mirror_changes& now) {
+    nodes->tell_all(now);
     for (auto const& name : g.scopes()) {
       now.scope_started(name);
       for (auto const group : g.find(name)->groups())

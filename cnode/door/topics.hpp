@@ -14,14 +14,17 @@ using logged_entry = std::optional<etf::pid>;
 
 void install_application(router& requests, hosts::application const& a);
 void install_cluster(node::core& node, router& requests, otp::about const& program, hosts::groups const& g,
-                     std::optional<hosts::names> const& n);
-void install_companions(node::core& node, router& requests, hosts::application a);
+                     std::optional<hosts::names> const& n, std::optional<hosts::gateway> const& way = {});
+void install_companions(node::core& node, router& requests, hosts::application a,
+                        std::optional<hosts::gateway> way = {});
 void install_discovery(node::core& node, router& requests, hosts::discoverer const& d, given const& all);
 void install_draining(router& requests, hosts::drainer const& d, hosts::election e);
 void install_election(router& requests, hosts::election const& e, given const& all);
 void install_entries(router& requests, hosts::scopes const& s, hosts::groups const& g,
                      std::shared_ptr<logged_entry> const& logged);
-void install_feeds(node::core& node, router& requests, hosts::groups g, std::optional<hosts::names> const& n);
+void install_feeds(node::core& node, router& requests, hosts::groups g, std::optional<hosts::names> const& n,
+                   std::optional<hosts::gateway> const& way = {});
+void install_gateway(router& requests, hosts::gateway const& way, std::optional<hosts::names> const& n);
 void install_groups(node::core& node, router& requests, hosts::groups const& g);
 void install_log(router& requests);
 void install_membership(node::core& node, router& requests, hosts::membership const& m, given const& all);

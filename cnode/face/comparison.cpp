@@ -62,6 +62,8 @@ matrix who_sees_whom(etf::view views) {
     else
       seen.try_emplace(node);
     if (is_true(v, "hidden")) hidden.insert(node);
+    for (auto const& other : texts_of(v, "sees_hidden")) // One that hangs cannot say so itself.
+      if (hidden.size() < compared_max) hidden.insert(other);
     for (auto const& other : sees)
       if (seen.size() < compared_max) seen.try_emplace(other);
   }

@@ -16,6 +16,7 @@ namespace remora::face {
 namespace {
 
 constexpr std::int64_t days_left_min = 14;
+constexpr std::size_t visible_peers_large = 31; // That is 16 VMs with their companions.
 constexpr double limit_fullest = 0.8;
 constexpr double probes_lost_max = 0.5;   // of all: datagrams do not come through
 constexpr std::int64_t probes_judged = 5; // fewer say nothing
@@ -95,6 +96,17 @@ void examine_membership(etf::view m, std::vector<finding>& out) {
         {"datagrams", health::well, fmt::format("{} of {} probes were answered", probes - failed, probes)});
 }
 
+// It is advice and no fault: a large cluster with visible companions works, at four times the connections.
+void examine_size(etf::view report, std::vector<finding>& out) {
+  auto const peers = texts_of(report, "visible").size();
+  if (peers < visible_peers_large || is_true(report, "hidden") || part_of(report, "vm").empty()) return;
+  out.push_back(
+      {"size", health::well,
+       fmt::format("this companion has {} visible peers; with the option `visibility => hidden` a cluster of "
+                   "this size needs half the connections, and recovers sooner from the loss of a node",
+                   peers)});
+}
+
 void examine_discovery(etf::view d, std::vector<finding>& out) {
   for (auto const s : items_of(d, "sources"))
     if (auto const trouble = part_of(s, "trouble").tuple<2>())
@@ -154,6 +166,7 @@ std::vector<finding> examine(etf::view report, etf::view views) {
   if (auto const m = part_of(report, "membership"); !m.empty()) examine_membership(m, out);
   if (is_older) examine_older_release(report, out);
   examine_views(views, out);
+  examine_size(report, out);
   if (auto const tls = part_of(report, "tls"); !tls.empty()) {
     auto const left = number_of(tls, "days_left");
     out.push_back({"certificate", left < days_left_min ? health::ill : health::well,

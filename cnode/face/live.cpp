@@ -80,7 +80,7 @@ void live::build(std::shared_ptr<shared> const& all) {
 // At once when a peer has come or gone.
 void live::ask_views(std::shared_ptr<shared> const& all) {
   auto& a = *all;
-  auto peers = a.of.node.peers(true, false);
+  auto peers = a.of.hosts.gateway.cluster_nodes();
   if (a.asking || (a.of.node.now() - a.asked < views_each && peers == a.asked_peers && a.states > 0)) return;
   a.asking = true;
   a.asked = a.of.node.now();

@@ -214,8 +214,13 @@ etf::term own_view(subject const& s) {
   auto const& h = s.hosts;
   record out;
   out.add("node", s.node.name()).add("kind", am("remora")).add("answered", true);
-  out.add("version", s.program.version).add("sees", s.node.peers(true, false));
+  out.add("version", s.program.version).add("sees", h.gateway.cluster_nodes());
   out.add("hidden", s.node.options().hidden);
+  auto hidden_members = s.node.members();
+  std::erase_if(hidden_members, [&](auto const& peer) {
+    return !s.node.is_hidden(peer) || h.gateway.vm_sees(peer) || peer == h.gateway.vm();
+  });
+  if (!hidden_members.empty()) out.add("sees_hidden", hidden_members);
   out.add("time_unix_ms", s.system.unix_ms()).add("settings", settings_record(s));
   if (h.names) out.add("names", h.names->count());
   if (h.membership.started()) out.add("alive", h.membership.count(swim::status::alive));

@@ -69,7 +69,8 @@ private:
     found_.push_back({kind, std::move(text), std::string(todo)});
   }
   bool reaches(std::string const& node) const {
-    return subject_.node.name() == std::string_view(node) || subject_.node.connected(node);
+    return subject_.node.name() == std::string_view(node) || subject_.node.connected(node) ||
+           hosts_.gateway.vm_sees(node);
   }
 
   void check_start() {
@@ -158,12 +159,13 @@ private:
     std::map<std::string, std::set<std::string>> missing;
     for (auto const& link : hosts_.names->missing_links())
       missing[std::string(link.from.text())].emplace(link.to.text());
+    for (auto const& node : hosts_.gateway.missing()) missing[own_name].insert(node);
     for (auto const& one : members_)
       if (one.status == swim::status::alive && one.for_so_long >= time_to_settle && !reaches(one.node))
         missing[own_name].insert(one.node);
     for (auto const& [from, to] : missing) {
       // A node that misses most of the living is itself the fault.
-      bool const is_isolated = from == own_name && to.size() > subject_.node.peers(true, false).size() + 1;
+      bool const is_isolated = from == own_name && to.size() > hosts_.gateway.cluster_nodes().size() + 1;
       add(is_isolated ? problem_kind::minority : problem_kind::link,
           fmt::format("{} is not connected to {}", from, name_a_few({to.begin(), to.end()})),
           "if this lasts, check the firewall between the two; a name can have two holders meanwhile");

@@ -31,10 +31,11 @@ etf::term silent_view(std::string const& peer) {
 }
 
 // What OTP nodes must have alike with all others.
-node::task<etf::term> otp_settings(node::self me, etf::atom peer) {
-  auto const ticktime = co_await me.rpc(peer, "net_kernel", "get_net_ticktime", no_arguments(), view_time);
+node::task<etf::term> otp_settings(node::self me, hosts::gateway way, etf::atom peer) {
+  auto const ticktime =
+      co_await way.rpc(me, peer, "net_kernel", "get_net_ticktime", no_arguments(), view_time);
   auto const asked = make(lst(am("kernel"), am("prevent_overlapping_partitions")));
-  auto const prevents = co_await me.rpc(peer, "application", "get_env", asked, view_time);
+  auto const prevents = co_await way.rpc(me, peer, "application", "get_env", asked, view_time);
   record out;
   if (ticktime && (*ticktime)->integer()) out.add("net_ticktime", *(*ticktime)->integer());
   auto const set = prevents ? (*prevents)->tuple<2>() : std::nullopt;
@@ -42,13 +43,13 @@ node::task<etf::term> otp_settings(node::self me, etf::atom peer) {
   co_return out.take();
 }
 
-node::task<etf::term> otp_view(node::self me, std::string peer, bool settings) {
+node::task<etf::term> otp_view(node::self me, hosts::gateway way, std::string peer, bool settings) {
   etf::atom const node(peer);
-  auto const nodes = co_await me.rpc(node, "erlang", "nodes", no_arguments(), view_time);
+  auto const nodes = co_await way.rpc(me, node, "erlang", "nodes", no_arguments(), view_time);
   if (!nodes) co_return silent_view(peer);
   record out;
   // The first release of remora has no view of its own.
-  auto const older = co_await me.rpc(node, "remora", "version", no_arguments(), view_time);
+  auto const older = co_await way.rpc(me, node, "remora", "version", no_arguments(), view_time);
   out.add("node", peer).add("kind", am(older ? "remora" : "otp")).add("answered", true);
   std::vector<std::string> sees;
   for (auto const one : items_in(*nodes)) sees.push_back(text_in(one));
@@ -56,40 +57,43 @@ node::task<etf::term> otp_view(node::self me, std::string peer, bool settings) {
   if (older) out.add("version", text_in(*older));
   if (older || !settings) co_return out.take();
   auto const release =
-      co_await me.rpc(node, "erlang", "system_info", make(lst(am("otp_release"))), view_time);
+      co_await way.rpc(me, node, "erlang", "system_info", make(lst(am("otp_release"))), view_time);
   if (release) out.add("version", "OTP " + text_in(*release));
-  auto const time = co_await me.rpc(node, "os", "system_time", make(lst(am("millisecond"))), view_time);
+  auto const time = co_await way.rpc(me, node, "os", "system_time", make(lst(am("millisecond"))), view_time);
   if (time) out.add("time_unix_ms", *time);
-  auto const theirs = co_await otp_settings(me, node);
+  auto const theirs = co_await otp_settings(me, way, node);
   out.add("settings", theirs);
   co_return out.take();
 }
 
-node::task<etf::term> view_of(node::self me, std::string peer, bool settings) {
-  auto const said = co_await me.rpc(etf::atom(peer), "remora", "view", no_arguments(), view_time);
+node::task<etf::term> view_of(node::self me, hosts::gateway way, std::string peer, bool settings) {
+  if (way.is_behind_vm(peer)) co_return co_await otp_view(me, way, std::move(peer), settings);
+  auto const said = co_await way.rpc(me, etf::atom(peer), "remora", "view", no_arguments(), view_time);
   if (said)
     co_return text_of(**said, "node") == peer ? *said : silent_view(peer); // it speaks for nobody else
   if (is_gone(said.error().reason)) co_return silent_view(peer);
-  co_return co_await otp_view(me, std::move(peer), settings);
+  co_return co_await otp_view(me, way, std::move(peer), settings);
 }
 
 // One of those that ask at the same time.
-node::task<> ask_peer(node::self me, etf::pid to, etf::term ref, std::string peer, bool settings) {
-  auto const seen = co_await view_of(me, peer, settings);
+node::task<> ask_peer(node::self me, hosts::gateway way, etf::pid to, etf::term ref, std::string peer,
+                      bool settings) {
+  auto const seen = co_await view_of(me, way, peer, settings);
   me.send(to, make(tup(ref, peer, seen.size() <= view_bytes_max ? seen : silent_view(peer))), false);
 }
 
 } // namespace
 
 node::task<etf::term> collect_views(node::self me, subject const& s, bool settings) {
-  auto peers = me.node().peers(true, false);
+  auto const way = s.hosts.gateway;
+  auto peers = way.cluster_nodes();
   if (peers.size() > asked_max) peers.resize(asked_max);
   auto const ref = make(me.make_ref());
   auto const us = me.pid();
   std::map<std::string, etf::term> seen;
   for (auto const& peer : peers) {
     seen.emplace(peer, silent_view(peer));
-    me.spawn([=](node::self asker) { return ask_peer(asker, us, ref, peer, settings); });
+    me.spawn([=](node::self asker) { return ask_peer(asker, way, us, ref, peer, settings); });
   }
   auto const until = me.node().now() + view_time;
   auto const is_answer = [&ref](etf::view m) { return m.arity() == 3U && *m.element(0) == *ref; };

@@ -47,6 +47,7 @@ struct discoverer::shared : host {
 
   node::core& node;
   std::optional<hosts::names> names{};
+  std::optional<gateway> way{};
   discovery_outside outside{};
   std::shared_ptr<run> main{};
   std::vector<std::shared_ptr<run>> once{};
@@ -55,6 +56,10 @@ struct discoverer::shared : host {
   bool lists_by_itself() const { return own && !own->core.sources.empty(); }
   bool configured() const { return main && (lists_by_itself() || front || main->stopped); }
   std::set<std::string> app_links{};
+  std::set<std::string>
+      indirect_links{}; // VMs that count as linked to this hidden node, because their companions are.
+  std::set<std::string>
+      spared_app{}; // Listed hidden companions, which count as linked to the VM and are not.
   std::map<discovery::question_id, question> questions{}; // by our id
   discovery::question_id last_question = 0;
   discovery::request_id last_request = 0;
@@ -89,6 +94,9 @@ struct discoverer::shared : host {
   void end(std::shared_ptr<run> const& r);
   discovery::wall_clock wall() const;
   void on_peer(node::effect const& e);
+  void on_gateway(gateway::change const& c);
+  bool is_linked_indirectly(std::string const& peer) const { return way && way->has_companion(peer); }
+  bool is_hidden_companion(std::string const& peer) const { return way && way->is_hidden_companion(peer); }
 
   template <class Request>
   bool request(done told);
@@ -265,9 +273,18 @@ void discoverer::shared::on_peer(node::effect const& e) {
     told_links.erase({side::companion, up->node});
     handle_all_later(discovery::link_up{side::companion, up->node, !up->incoming});
   }
-  if (auto const* const down = std::get_if<node::peer_down>(&e))
-    handle_all_later(
-        discovery::link_down{side::companion, down->node, down->word.empty() ? down->reason : down->word});
+  auto const* const down = std::get_if<node::peer_down>(&e);
+  if (down == nullptr) return;
+  if (is_linked_indirectly(down->node)) return (void)indirect_links.insert(down->node);
+  auto const& reason = down->word.empty() ? down->reason : down->word;
+  handle_all_later(discovery::link_down{side::companion, down->node, reason});
+  if (spared_app.erase(down->node) > 0) handle_all_later(discovery::link_down{side::app, down->node, reason});
+}
+
+void discoverer::shared::on_gateway(gateway::change const& c) {
+  if (is_linked_indirectly(c.node) || indirect_links.erase(c.node) == 0 || node.connected(c.node)) return;
+  handle_all_later(
+      discovery::link_down{side::companion, c.node, c.reason.empty() ? "connection_closed" : c.reason});
 }
 
 // ---- effects
@@ -303,6 +320,10 @@ void discoverer::shared::perform(std::shared_ptr<run> const& r, discovery::send_
 
 void discoverer::shared::perform(std::shared_ptr<run> const& r, discovery::connect const& e) {
   if (e.where == side::companion) return dial(r, e.node);
+  if (is_hidden_companion(e.node)) {
+    spared_app.insert(e.node);
+    return handle_later(r, discovery::link_up{side::app, e.node});
+  }
   if (front) return tell_front(e);
   handle_later(r, discovery::link_failed{e.where, e.node, "not_running"});
 }
@@ -314,7 +335,12 @@ void discoverer::shared::dial(std::shared_ptr<run> const& r, std::string const& 
     return handle_later(r,
                         discovery::link_failed{side::companion, peer, !name ? "bad_name" : "system_limit"});
   self().spawn([all = shared_from_this(), this, r, peer](node::self me) -> node::task<> {
-    auto const reached = co_await me.reach(etf::atom(peer));
+    auto attempt = way ? way->reach(me, peer) : me.reach(etf::atom(peer));
+    auto const reached = co_await std::move(attempt);
+    if (reached && !r->stopped && is_linked_indirectly(peer)) {
+      indirect_links.insert(peer);
+      handle(r, discovery::link_up{side::companion, peer});
+    }
     if (reached || r->stopped) co_return;
     handle(r, discovery::link_failed{side::companion, peer, reached.error().word, reached.error().text});
   });
@@ -324,6 +350,7 @@ void discoverer::shared::dial(std::shared_ptr<run> const& r, std::string const& 
 void discoverer::shared::perform(std::shared_ptr<run> const& r, discovery::disconnect const& e) {
   if (names && etf::is_node_text(e.node)) names->keep_apart(etf::atom(e.node));
   if (e.where == side::app) {
+    if (spared_app.erase(e.node) > 0) return handle_later(r, discovery::disconnected{e.where, e.node});
     if (front) return tell_front(e);
     return handle_later(r, discovery::disconnected{e.where, e.node, "not_running"});
   }
@@ -331,6 +358,8 @@ void discoverer::shared::perform(std::shared_ptr<run> const& r, discovery::disco
   if (node.connected(e.node)) {
     if (names) names->part(etf::atom(e.node));
     node.disconnect(e.node, "discovery");
+  } else if (is_linked_indirectly(e.node)) {
+    if (auto const companion = way->companion_of(e.node)) node.disconnect(*companion, "discovery");
   } else {
     failure = "not_connected";
   }
@@ -383,6 +412,13 @@ void discoverer::shared::log(discovery::news const& n) {
 discoverer::discoverer(node::core& node) : all_(std::make_shared<shared>(node)) {}
 
 void discoverer::set_names(names n) { all_->names.emplace(std::move(n)); }
+
+void discoverer::set_gateway(gateway const& way) {
+  all_->way = way;
+  way.observe([weak = std::weak_ptr(all_)](gateway::change const& c) {
+    if (auto const all = weak.lock()) all->on_gateway(c);
+  });
+}
 
 void discoverer::set_outside(discovery_outside outside) { all_->outside = std::move(outside); }
 

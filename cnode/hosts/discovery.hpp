@@ -63,6 +63,7 @@ public:
 
   explicit discoverer(node::core& node);
   void set_names(names n); // they hear before a link is ended on purpose
+  void set_gateway(gateway const& way);
   void set_outside(discovery_outside outside);
 
   // The settings of the program itself, from now on; they stay whatever the application does. Without a

@@ -219,7 +219,11 @@ struct groups::shared {
   std::shared_ptr<observers<change const&>> changes; // those of all scopes
   std::shared_ptr<releases> met;
   std::optional<etf::pid> keeper{};
+  std::optional<gateway> way{};
 
+  void offer(std::string_view scope) const {
+    if (way) way->send(*etf::make(etf::tup(etf::am("scope"), etf::am(scope))));
+  }
   void tell(change::what kind, std::string_view scope) const {
     changes->tell({.kind = kind, .scope = scope});
   }
@@ -249,6 +253,7 @@ groups::outcome groups::shared::start(std::string_view name) {
   auto& r = scopes[std::string(name)];
   r = {.what = std::move(what), .id = p->id};
   watch(r);
+  offer(name);
   tell(change::what::started, name);
   return outcome::ok;
 }
@@ -296,6 +301,15 @@ groups::groups(node::core& node, groups_limits limits)
                                            .supervised = false,
                                            .changes = std::make_shared<observers<change const&>>(),
                                            .met = std::make_shared<releases>()})) {}
+
+void groups::set_gateway(gateway const& way) {
+  all_->way = way;
+  way.observe([weak = std::weak_ptr(all_)](gateway::change const& c) {
+    auto const all = weak.lock();
+    if (!all || c.kind != gateway::change::what::attached) return;
+    for (auto const& [name, r] : all->scopes) all->offer(name);
+  });
+}
 
 groups::outcome groups::start_scope(std::string_view name) {
   if (!std::exchange(all_->supervised, true))

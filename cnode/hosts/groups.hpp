@@ -10,6 +10,7 @@
 // is killed is started again with nothing in it, as OTP's supervisor does; those that had joined join again.
 #pragma once
 
+#include "hosts/gateway.hpp"
 #include "node/core.hpp"
 #include "pg/scope.hpp"
 
@@ -40,6 +41,8 @@ public:
   enum class whom : std::uint8_t { all, local };
 
   explicit groups(node::core& node, groups_limits limits = {});
+  // The gateway learns of each scope, and becomes its only peer (erl/src/gateway/remora_pg_bridge.erl).
+  void set_gateway(gateway const& way);
 
   outcome start_scope(std::string_view name); // ok too when it runs already
   outcome stop_scope(std::string_view name);

@@ -14,7 +14,7 @@ namespace {
 // Remora nodes that are alive, as far as this one can see.
 std::vector<std::string> alive_nodes(node::core const& node, membership const& m) {
   if (!m.started()) {
-    auto out = node.peers(true, false);
+    auto out = node.members();
     out.emplace_back(node.name().text());
     return out;
   }
@@ -25,9 +25,11 @@ std::vector<std::string> alive_nodes(node::core const& node, membership const& m
 }
 
 // A node that discovery lists and that gives no answer may be part of a running cluster. One that refuses us is not.
-std::string find_unaccounted(discoverer const& d) {
+std::string find_unaccounted(discoverer const& d, gateway const& way) {
   static constexpr std::array<std::string_view, 5> answers{"not_registered", "bad_cookie", "other_cluster",
                                                            "handshake_closed", "wrong_name"};
+  for (auto const& unreached : {way.awaited(), way.missing()})
+    if (!unreached.empty()) return fmt::format("{} is not connected yet", unreached.front());
   if (!d.configured()) return {};
   auto const status = d.status();
   if (status.now != discovery::status::state::running || status.sources.empty()) return {};
@@ -50,6 +52,7 @@ struct neighbours {
   hosts::election election;
   hosts::discoverer discoverer;
   hosts::scopes scopes;
+  hosts::gateway gateway;
 
   void look() {
     if (election.started() && election.status().role == raft::role::unconfigured)
@@ -100,8 +103,10 @@ void introduce(node::core& node, all& hosts) {
                                                           .membership = hosts.membership,
                                                           .election = hosts.election,
                                                           .discoverer = hosts.discoverer,
-                                                          .scopes = hosts.scopes});
+                                                          .scopes = hosts.scopes,
+                                                          .gateway = hosts.gateway});
   node.observe_peers([us](node::effect const&) { us->look(); });
+  node.observe_members([us](std::string const&) { us->look(); });
   std::weak_ptr const weak(us);
   hosts.application.observe([weak](application::change what, std::string const& vm) {
     if (auto const now = weak.lock()) now->hear(what, vm);
@@ -115,8 +120,8 @@ void introduce(node::core& node, all& hosts) {
   hosts.election.set_survey([weak] {
     auto const now = weak.lock();
     if (!now) return raft::seen{};
-    return raft::seen{.nodes = now->node.peers(true, false),
-                      .unaccounted = find_unaccounted(now->discoverer)};
+    return raft::seen{.nodes = now->node.members(),
+                      .unaccounted = find_unaccounted(now->discoverer, now->gateway)};
   });
   hosts.election.observe_running([weak](bool on) {
     if (auto const now = weak.lock()) now->election_runs(on);
@@ -135,7 +140,11 @@ all install(node::core& node, begin const& now) {
           .membership = membership,
           .election = election,
           .drainer = hosts::drainer(node, membership, election),
-          .scopes = hosts::scopes(node)};
+          .scopes = hosts::scopes(node),
+          .gateway = hosts::gateway(node)};
+  out.groups.set_gateway(out.gateway);
+  out.discoverer.set_gateway(out.gateway);
+  out.membership.set_gateway(out.gateway);
   for (auto const& scope : now.pg_scopes)
     if (out.groups.start_scope(scope) != groups::outcome::ok)
       node.tell(node::notice{
@@ -145,6 +154,7 @@ all install(node::core& node, begin const& now) {
           .event = "setting"});
   if (now.registry) {
     out.names.emplace(node, *now.registry);
+    out.names->set_gateway(out.gateway);
     out.discoverer.set_names(*out.names);
     out.membership.set_names(*out.names);
     out.application.observe_hanging([names = *out.names](bool hangs) { names.set_app_hangs(hangs); });

@@ -6,6 +6,7 @@
 #include "hosts/discovery.hpp"
 #include "hosts/drainer.hpp"
 #include "hosts/election.hpp"
+#include "hosts/gateway.hpp"
 #include "hosts/groups.hpp"
 #include "hosts/membership.hpp"
 #include "hosts/names.hpp"
@@ -35,6 +36,7 @@ struct all {
   hosts::election election;          // likewise
   hosts::drainer drainer;            // what has to be done before this node goes
   hosts::scopes scopes;              // native ones; none until they are started
+  hosts::gateway gateway;            // It rests unless this is a hidden companion.
 };
 all install(node::core& node, begin const& now);
 

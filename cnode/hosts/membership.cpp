@@ -7,6 +7,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 namespace remora::hosts {
@@ -37,6 +38,8 @@ struct membership::shared : peer_host {
   };
 
   std::optional<hosts::names> names{};
+  std::optional<gateway> way{};
+  std::set<std::string> behind_vm{}; // The core takes these VMs for peers.
   membership_outside outside{};
   membership_settings defaults{};
   membership_settings settings{};
@@ -71,6 +74,11 @@ struct membership::shared : peer_host {
   void stop();
   void renew();
   void handle(swim::event const& e);
+  void follow_vm(std::string const& peer, std::string const& reason);
+  node::task<> probe_through_vm(node::self me, swim::probe_beam e);
+  base::duration vm_answer_time() const {
+    return std::max<base::duration>(2 * settings.core.interval, vm_answer_time_min);
+  }
   void tell_other_key(swim::address const& from, swim::refused why);
   void tell_other_version(swim::address const& from, std::uint8_t theirs);
 
@@ -93,7 +101,16 @@ void membership::shared::peer_came(std::string const& peer) {
   look_for(peer); // there is none at a VM
 }
 void membership::shared::peer_went(std::string const& peer, std::string const& reason) {
-  handle(swim::peer_down{.node = peer, .reason = reason});
+  if (!behind_vm.contains(peer)) handle(swim::peer_down{.node = peer, .reason = reason});
+}
+void membership::shared::follow_vm(std::string const& peer, std::string const& reason) {
+  if (!now) return;
+  if (!way->is_behind_vm(peer)) {
+    if (behind_vm.erase(peer) > 0) handle(swim::peer_down{.node = peer, .reason = reason});
+  } else if (behind_vm.insert(peer).second) {
+    handle(swim::peer_up{.node = peer, .creation = way->vm_peers().at(peer).creation});
+    handle(swim::peer_is_silent{peer});
+  }
 }
 void membership::shared::peer_said(std::string peer, std::string bytes) {
   handle(swim::peer_message{.node = std::move(peer), .bytes = std::move(bytes)});
@@ -145,6 +162,9 @@ void membership::shared::run_core() {
   now = std::make_shared<run>(us, settings, keys, outside.boot_id(), node().random().next());
   running_changed.tell(true);
   for (auto const& peer : peers()) peer_came(peer);
+  behind_vm.clear();
+  if (way)
+    for (auto const& [peer, about] : way->vm_peers()) follow_vm(peer, {});
   if (vm) handle(swim::app_here{*vm});
   if (draining || !settings.metadata.empty()) tell_metadata();
   handle(swim::start{.wall = {.unix_ms = outside.unix_ms()}});
@@ -184,19 +204,36 @@ void membership::shared::perform(swim::send_peer const& e) { send_peer(e.node, e
 
 // What net_adm:ping asks, but of connected nodes only.
 void membership::shared::perform(swim::probe_beam const& e) {
-  if (!running() || !node().connected(e.node)) return;
-  if (node().process_count() >= node().options().limits.processes_max) return;
+  if (!running() || node().process_count() >= node().options().limits.processes_max) return;
+  if (behind_vm.contains(e.node)) {
+    self().spawn([all = shared_from_this(), this, e](node::self me) { return probe_through_vm(me, e); });
+    return;
+  }
+  if (!node().connected(e.node)) return;
   self().spawn([all = shared_from_this(), this, e](node::self me) -> node::task<> {
     auto const request = make(tup(am("is_auth"), me.node().name()));
-    auto const answer =
-        co_await me.call(node::destination("net_kernel", e.node), request,
-                         std::max<base::duration>(2 * settings.core.interval, vm_answer_time_min));
+    auto const answer = co_await me.call(node::destination("net_kernel", e.node), request, vm_answer_time());
     if (answer.has_value() && me.speaker().text() == e.node)
       handle(swim::beam_answered{.node = e.node, .id = e.id});
   });
 }
 
+// The gateway confirms the request at once, and passes on the answer. If it does not even confirm, then this node's own VM is
+// the one that hangs, and a member that is not doubted yet must not be blamed for that.
+node::task<> membership::shared::probe_through_vm(node::self me, swim::probe_beam e) {
+  way->send(*make(tup(am("probe"), am(e.node), me.pid())));
+  auto const confirmed = co_await me.receive_within(settings.core.interval / 2,
+                                                    [](etf::view m) { return m.is_atom("probing"); });
+  auto const member = now ? now->core.find(e.node) : std::nullopt;
+  if (!confirmed && member && member->status == swim::status::alive)
+    co_return handle(swim::beam_answered{.node = e.node, .id = e.id});
+  auto const answer =
+      co_await me.receive_within(vm_answer_time(), [](etf::view m) { return m.is_atom("answered"); });
+  if (answer) handle(swim::beam_answered{.node = e.node, .id = e.id});
+}
+
 void membership::shared::perform(swim::expel const& e) {
+  if (behind_vm.contains(e.node)) way->send(*make(tup(am("disconnect"), am(e.node))));
   if (!node().connected(e.node)) return;
   if (names) names->part(etf::atom(e.node));
   node().disconnect(e.node, "expelled");
@@ -230,6 +267,14 @@ void membership::shared::perform(swim::tell const& e) {
 
 membership::membership(node::core& node) : all_(std::make_shared<shared>(node)) {}
 void membership::set_names(names n) { all_->names.emplace(std::move(n)); }
+void membership::set_gateway(gateway const& way) {
+  all_->way = way;
+  way.observe([weak = std::weak_ptr(all_)](gateway::change const& c) {
+    auto const all = weak.lock();
+    if (all && (c.kind == gateway::change::what::vm_sees || c.kind == gateway::change::what::vm_lost))
+      all->follow_vm(c.node, c.reason);
+  });
+}
 void membership::set_outside(membership_outside outside) { all_->outside = std::move(outside); }
 void membership::set_defaults(membership_settings s) { all_->defaults = std::move(s); }
 membership_settings const& membership::defaults() const { return all_->defaults; }

@@ -6,7 +6,7 @@
 //   for (auto const& m : membership.members()) ..
 //
 // Datagrams leave and come through whoever has set_outside(); what is for one peer goes over its connection,
-// as {remora_swim, Pid, Bytes} from process to process. Hidden peers take no part.
+// as {remora_swim, Pid, Bytes} from process to process. A hidden companion probes other VMs through its own.
 #pragma once
 
 #include "base/result.hpp"
@@ -61,6 +61,7 @@ public:
 
   explicit membership(node::core& node);
   void set_names(names n); // they hear before a link is ended on purpose
+  void set_gateway(gateway const& way);
   void set_outside(membership_outside outside);
   void set_defaults(membership_settings s); // what the command line says, for whoever starts it
   membership_settings const& defaults() const;

@@ -58,8 +58,14 @@ struct names::shared : std::enable_shared_from_this<shared> {
   base::histogram took;
   std::uint64_t clashes = 0;
   global::discovery_state discovery; // Discovery may start before the core does.
+  std::optional<vm_names> of_vm;
 
   global::core const* core() const { return run_now ? &run_now->core : nullptr; }
+  bool is_through_vm() const { return of_vm && of_vm->way().active(); }
+  global::names_table const& table() const {
+    static global::names_table const none;
+    return is_through_vm() ? of_vm->table() : run_now ? core()->tables().names() : none;
+  }
 
   node::self& self(role r) { return *selves[static_cast<std::size_t>(r)]; }
   watcher& watches(role r) { return watchers[static_cast<std::size_t>(r)]; }
@@ -300,12 +306,31 @@ void names::ask(global::request::what wanted, etf::term name, etf::pid pid, glob
                        all->took.add(all->node.now() - began);
                        if (told) told(o);
                      });
-  all_->handle(global::request{.id = id,
-                               .wanted = wanted,
-                               .name = std::move(name),
-                               .pid = std::move(pid),
-                               .method = std::move(method)});
+  global::request const request{.id = id,
+                                .wanted = wanted,
+                                .name = std::move(name),
+                                .pid = std::move(pid),
+                                .method = std::move(method)};
+  if (all_->is_through_vm())
+    all_->of_vm->ask(request);
+  else
+    all_->handle(request);
 }
+
+void names::set_gateway(gateway const& way) const {
+  auto* const all = all_.get();
+  all->of_vm.emplace(
+      way, all->options.limit.requests_max,
+      [all](etf::view name, etf::pid const* pid) { all->changes.tell(name, pid); },
+      [all](std::uint64_t id, outcome const& o) {
+        all->perform(global::answer{id, o});
+      });
+  way.observe([weak = std::weak_ptr(all_)](gateway::change const& c) {
+    if (auto const us = weak.lock()) us->of_vm->hear(c);
+  });
+}
+
+vm_names& names::of_vm() const { return *all_->of_vm; }
 
 node::task<names::outcome> names::register_name(node::self me, etf::term name, etf::pid pid,
                                                 global::policy method) const {
@@ -342,8 +367,7 @@ node::task<etf::term> names::resolve(node::self me, etf::term method, etf::term 
 }
 
 etf::pid const* names::whereis(etf::view name) const {
-  if (all_->core() == nullptr) return nullptr;
-  auto const* const found = all_->core()->tables().names().find(name);
+  auto const* const found = all_->table().find(name);
   return found != nullptr ? &found->pid : nullptr;
 }
 
@@ -355,14 +379,11 @@ bool names::send(node::self me, etf::view name, etf::term const& message) const 
 
 std::vector<etf::term> names::registered_names() const {
   std::vector<etf::term> out;
-  if (all_->core() == nullptr) return out;
-  for (auto const& e : all_->core()->tables().names()) out.push_back(e.name);
+  for (auto const& e : all_->table()) out.push_back(e.name);
   return out;
 }
 
-std::size_t names::count() const {
-  return all_->core() != nullptr ? all_->core()->tables().names().size() : 0;
-}
+std::size_t names::count() const { return all_->table().size(); }
 global::options const& names::options() const { return all_->options; }
 std::uint64_t names::clashes() const { return all_->clashes; }
 base::histogram const& names::requests() const { return all_->took; }
@@ -384,16 +405,22 @@ void names::observe(std::function<void(etf::view name, etf::pid const* pid)> tol
 }
 
 void names::for_each(std::function<void(etf::view name, etf::pid const& pid)> const& look) const {
-  if (all_->core() == nullptr) return;
-  for (auto const& e : all_->core()->tables().names()) look(e.name, e.pid);
+  for (auto const& e : all_->table()) look(e.name, e.pid);
 }
 
-bool names::joined() const { return all_->core() == nullptr || all_->core()->joined(); }
+bool names::joined() const {
+  if (all_->is_through_vm()) return all_->of_vm->is_complete();
+  return all_->core() == nullptr || all_->core()->joined();
+}
 
 std::vector<etf::atom> names::known() const {
   std::vector<etf::atom> out;
-  if (all_->core() != nullptr)
+  if (all_->is_through_vm()) {
+    out.emplace_back(all_->of_vm->way().vm());
+    for (auto const& [node, about] : all_->of_vm->way().vm_peers()) out.emplace_back(node);
+  } else if (all_->core() != nullptr) {
     for (auto const& [node, version] : all_->core()->tables().nodes.known()) out.push_back(node);
+  }
   std::sort(out.begin(), out.end(), [](auto const& a, auto const& b) { return a.text() < b.text(); });
   return out;
 }

@@ -12,6 +12,7 @@
 
 #include "base/histogram.hpp"
 #include "global/core.hpp"
+#include "hosts/vm_names.hpp"
 #include "node/core.hpp"
 
 #include <functional>
@@ -69,6 +70,10 @@ public:
   using callback = std::function<node::task<std::optional<etf::pid>>(node::self, etf::term name,
                                                                      etf::pid theirs, etf::pid ours)>;
   global::policy policy_by(callback decide) const;
+
+  // Once that gateway is active, the names are those of the VM.
+  void set_gateway(gateway const& way) const;
+  vm_names& of_vm() const;
 
   // For the door, for rpc, and for the mirror.
   using done = std::function<void(outcome const&)>;

@@ -12,6 +12,9 @@ void peer_host::need_peers() {
   node().observe_peers([all = weak_from_this(), this](node::effect const& e) {
     if (auto const us = all.lock()) on_peer(e);
   });
+  node().observe_members([all = weak_from_this(), this](std::string const& peer) {
+    if (auto const us = all.lock(); us && wants_peers()) later([this, peer] { peer_came(peer); });
+  });
   need_process();
 }
 
@@ -57,8 +60,6 @@ void peer_host::hear(etf::term const& message) {
 
 void peer_host::on_peer(node::effect const& e) {
   if (!wants_peers()) return;
-  if (auto const* const up = std::get_if<node::peer_up>(&e); up != nullptr && !up->hidden)
-    later([this, peer = up->node] { peer_came(peer); });
   if (auto const* const down = std::get_if<node::peer_down>(&e))
     later([this, peer = down->node, why = down->word.empty() ? down->reason : down->word] {
       peer_went(peer, why);

@@ -1,5 +1,5 @@
 // A host whose process talks with those of the same name on other nodes: {Tag, Pid, Bytes}, over the
-// connections: a message of another node's pid than the connection's is not heard. Hidden peers take no part.
+// connections: a message of another node's pid than the connection's is not heard. Only members take part.
 // What happens in the middle of a step is heard after it.
 #pragma once
 
@@ -22,7 +22,7 @@ protected:
   peer_host(node::core& node, std::string_view name, std::string_view tag, std::string_view initial_call)
       : host(node, name, initial_call), name_(name), tag_(tag) {}
 
-  std::vector<std::string> peers() const { return node().peers(true, false); }
+  std::vector<std::string> peers() const { return node().members(); }
   void send_peer(std::string const& node, std::string const& bytes); // dropped when it is not connected
   // Is there such a process at that peer? If not, peer_has_none() hears it, a round trip later.
   void look_for(std::string const& node);

@@ -167,7 +167,7 @@ void runtime::parts::fail(run_status status, std::string detail) {
 bool runtime::parts::is_told_by_discovery(node::effect const& e) const {
   if (!installed) return false;
   if (auto const* const failed = std::get_if<node::dial_failed_notice>(&e))
-    return installed->discoverer.tells_of(failed->node);
+    return installed->discoverer.tells_of(failed->node) || installed->gateway.looks_for(failed->node);
   auto const* const refused = std::get_if<node::handshake_failed>(&e);
   return refused != nullptr && !refused->incoming && installed->discoverer.repeats(refused->node);
 }

@@ -122,6 +122,12 @@ public:
   // Hears peer_up and peer_down of every peer, hidden ones too, in the step in which they happen. For as long
   // as the node; several may.
   void observe_peers(std::function<void(effect const&)> told) { peers_observers_.push_back(std::move(told)); }
+  // The members of the cluster are the visible peers, and the hidden ones that are counted here until their connection ends.
+  void count_as_member(std::string_view peer);
+  // Hears of each peer that becomes a member. peer_down reports its end.
+  void observe_members(std::function<void(std::string const&)> told) {
+    members_observers_.push_back(std::move(told));
+  }
 
   // What there is.
   etf::atom const& name() const { return name_; }
@@ -140,6 +146,8 @@ public:
   base::time_point now() const { return now_; }
   base::time_point started_at() const { return started_; }
   std::vector<std::string> peers(bool visible, bool hidden) const; // sorted
+  std::vector<std::string> members() const;                        // sorted
+  bool is_member(std::string_view peer) const;
   bool connected(std::string_view peer) const;
   bool is_hidden(std::string_view peer) const;            // a connected one
   std::uint32_t creation_of(std::string_view peer) const; // of a connected one, else 0
@@ -334,6 +342,7 @@ private:
   std::set<std::pair<base::time_point, local_id>> deadlines_;
   etf::pid default_leader_;
   std::vector<std::function<void(effect const&)>> peers_observers_;
+  std::vector<std::function<void(std::string const&)>> members_observers_;
   etf::builder scratch_; // control messages on their way out
   node::functions functions_;
   node::counters counts_;

@@ -525,7 +525,10 @@ void core::on_up(connection_id id, dist::handshake::up const& up) {
     rivals_.erase(c.peer); // nobody else is there
   ++counts_.connections;
   tell_peer(peer_up{.node = up.peer, .hidden = p->hidden, .incoming = c.incoming});
-  if (!p->hidden) node_event("nodeup", p->name);
+  if (!p->hidden) {
+    for (auto const& told : members_observers_) told(up.peer);
+    node_event("nodeup", p->name);
+  }
   forget_queue(*p);
   for (auto& q : std::exchange(p->queue, {})) {
     if (drop_stale(*p, etf::view(q.control))) continue;
@@ -877,6 +880,22 @@ std::vector<std::string> core::peers(bool visible, bool hidden) const {
     if (p->where == peer::state::up && (p->hidden ? hidden : visible)) out.emplace_back(name.text());
   std::sort(out.begin(), out.end());
   return out;
+}
+
+std::vector<std::string> core::members() const {
+  auto out = peers(true, true);
+  std::erase_if(out, [this](auto const& name) { return !is_member(name); });
+  return out;
+}
+
+bool core::is_member(std::string_view name) const {
+  return connected(name) && (!is_hidden(name) || peers_.find(name)->second->counted);
+}
+
+void core::count_as_member(std::string_view name) {
+  if (!connected(name) || is_member(name)) return;
+  find_peer(name)->counted = true;
+  for (auto const& told : members_observers_) told(std::string(name));
 }
 
 bool core::connected(std::string_view name) const {

@@ -146,6 +146,7 @@ struct peer {
   etf::atom name;
   state where = state::dialling;
   bool hidden = false;
+  bool counted = false;         // It is hidden, and a member of the cluster all the same.
   bool parked = false;          // awaited, without proof: dialled at the deadline
   bool fans_out = false;        // it has said that it takes messages by fan_out_name
   bool is_alive = false;        // it gave a sign of life when it was asked

@@ -126,7 +126,7 @@ pub fn with_metrics_token_file(builder: Builder, path: String) -> Builder {
 pub type Visibility {
   /// They do, and connect to it as to each other.
   Visible
-  /// They do not; it connects to those that it is told to.
+  /// They do not. It has the same features, and works through its VM.
   Hidden
 }
 

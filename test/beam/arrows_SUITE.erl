@@ -11,8 +11,9 @@
                  mirror => [base],
                  discovery => [base],
                  local => [base, mirror],
-                 companion => [base, mirror, local, discovery],
-                 api => [base, mirror, local, discovery, companion],
+                 gateway => [base],
+                 companion => [base, mirror, local, discovery, gateway],
+                 api => [base, mirror, local, discovery, gateway, companion],
                  ffi => [base, mirror, companion, api],
                  erlang => [base, companion, api]}).
 

@@ -354,7 +354,7 @@ rpc_results(Config) ->
     [?assertEqual({ok, N}, rcall(Vm, remora_rpc, call, [N, erlang, node, []])) || N <- [Other, Plain, maps:get(node, Vm)]],
     {ok, Companion} = rcall(Vm, remora_cluster, companion, []),
     {ok, Names} = rcall(Vm, remora_rpc, call, [Companion, erlang, nodes, []]),
-    ?assert(lists:member(Plain, Names)),
+    ?assertEqual(shim_ct:is_visible(Vm), lists:member(Plain, Names)),
     true = run(Vm, fun() ->
         Big = binary:copy(<<"x">>, 5_000_000),
         {ok, Big} =:= remora_rpc:call(Plain, lists, last, [[Big]])
@@ -451,7 +451,11 @@ sizes(Config) ->
     {Vm, Plain = #{node := Node}} = {vm(Config), plain(Config)},
     {Listener, ok} = rcall(Plain, shimnode, hear, [fun() -> ok end]),
     ok = rcall(Vm, remora_registry, register, [sized, Listener]),
-    ok = rcall(Vm, remora_groups, join, [sized, Listener]),
+    ok = case shim_ct:is_visible(Vm) of
+             true -> rcall(Vm, remora_groups, join, [sized, Listener]);
+             false -> rcall(Plain, pg, join, [sized, Listener])
+         end,
+    wait_until(fun() -> rcall(Vm, remora_groups, members, [sized]) =:= {ok, [Listener]} end, 5_000),
     ?assertEqual(10 * 1024 * 1024, rcall(Vm, remora_settings, max_message_size, [])),
     ok = rcall(Vm, remora_settings, set_max_message_size, [1_000]),
     Large = binary:copy(<<"x">>, 1_001),
@@ -493,9 +497,10 @@ nodes_and_connections(Config) ->
     New = remora_ct:start_remora((remora_ct:opts(Config))#{name => remora_ct:unique("lonely"), hidden => true}),
     #{node := Lonely} = New,
     ?assertEqual(ok, rcall(Vm, remora_cluster, connect, [Lonely])),
-    ?assertEqual({ok, [Lonely]}, rcall(Vm, remora_cluster, hidden_nodes, [])),
+    OtherHidden = fun() -> element(2, rcall(Vm, remora_cluster, hidden_nodes, [])) -- element(2, rcall(Vm, remora_cluster, companions, [])) end,
+    ?assertEqual([Lonely], OtherHidden()),
     ?assertEqual(ok, rcall(Vm, remora_cluster, disconnect, [Lonely])),
-    ?assertEqual({ok, []}, rcall(Vm, remora_cluster, hidden_nodes, [])),
+    ?assertEqual([], OtherHidden()),
     ?assertEqual({error, not_connected}, rcall(Vm, remora_cluster, disconnect, [Lonely])),
     remora_ct:stop(New),
     ?assertEqual({ok, isolated}, run(Vm, fun() ->

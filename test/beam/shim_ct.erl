@@ -5,7 +5,7 @@
 -export([peer_opts/1, peers/2, start_vm/3, program/1, start/1, start/2, stop/1, with/3, os_pid/1, kill_companion/1, gone/1, await_up/1,
          heard/3, error_text/1]).
 -include_lib("stdlib/include/assert.hrl").
--export([doc_example/2, beside_a_stand/4, odd_answers/3, reconnect/2, lose/0, apart/1]).
+-export([doc_example/2, beside_a_stand/4, odd_answers/3, reconnect/2, lose/0, apart/1, is_visible/1]).
 -import(remora_ct, [rcall/4, wait_until/2]).
 
 %% Options of a peer that has the package: its modules, and those of a suite.
@@ -40,7 +40,17 @@ program(#{release := Release}) ->
 
 start(Peer) -> start(Peer, #{}).
 start(Peer, Options) ->
-    rcall(Peer, shimnode, start, [maps:merge(#{binary => {at, program(Peer)}}, Options)]).
+    rcall(Peer, shimnode, start, [maps:merge(#{binary => {at, program(Peer)}, visibility => visibility(Peer)}, Options)]).
+
+%% REMORA_VISIBILITY is visible, hidden or mixed. In a mixed cluster, the VMs whose names end in an even number are hidden.
+visibility(#{node := Node}) ->
+    [Name, _] = string:split(atom_to_list(Node), "@"),
+    case os:getenv("REMORA_VISIBILITY", "visible") of
+        "mixed" -> element(1 + lists:last(Name) rem 2, {hidden, visible});
+        Mode -> list_to_atom(Mode)
+    end.
+
+is_visible(Peer) -> visibility(Peer) =:= visible.
 
 stop(Peer) -> rcall(Peer, remora, stop, []).
 

@@ -179,7 +179,7 @@ clusters_apart(Config) ->
     wait_until(fun() -> Told(Second) =:= [{N3, other_cluster}] end, 10_000),
     ?assertEqual([{N1, other_cluster}, {N2, other_cluster}], Told(Third)),
     ?assertEqual([companion(Third)], rcall(Third, erlang, nodes, [connected])),
-    ?assertEqual(lists:sort([maps:get(node, Second), companion(Vm), companion(Second)]),
+    ?assertEqual(lists:sort([maps:get(node, Second), companion(Vm) | [companion(Second) || shim_ct:is_visible(Second)]]),
                  lists:sort(rcall(Vm, erlang, nodes, [connected]))),
     [wait_until(fun() -> lists:any(fun(L) -> re:run(L, Why) =/= nomatch end, remora_ct:log_lines(Peer)) end, 5_000)
      || {Peer, Why} <- [{Vm, "its release is 1.5; that of this node is 1.4"}, {Third, "its release is 1.4; that of this node is 1.5"}]].
@@ -548,7 +548,7 @@ frozen_companion(Config) ->
 pop_cut_heals(Config) ->
     Peers = [_, #{node := N2} = Second, #{node := N3}] = remora_ct:peers(Config),
     [start(P, #{sources => [nodes_source(Peers)], poll_interval => 1_000}, #{}) || P <- Peers],
-    All = lists:sort([Node || #{node := Node} <- Peers] ++ [companion(P) || P <- Peers]),
+    All = lists:sort([Node || #{node := Node} <- Peers] ++ [companion(P) || P <- Peers, shim_ct:is_visible(P)]),
     whole(Peers, All),
     together(Peers),
     Watch = [{P, rcall(P, shimnode, hear, [fun() -> net_kernel:monitor_nodes(true) end])} || P <- Peers],
@@ -564,7 +564,7 @@ whole(Peers, All) ->
                    lists:all(fun(#{node := Node} = P) ->
                                  case rcall(P, remora_cluster, nodes, []) of
                                      {ok, Seen} ->
-                                         All =:= lists:usort([companion(P) | Seen])
+                                         All =:= lists:usort([companion(P) || shim_ct:is_visible(P)] ++ Seen)
                                              andalso All =:= lists:usort([Node | rcall(P, erlang, nodes, [])]);
                                      {error, not_running} -> false
                                  end

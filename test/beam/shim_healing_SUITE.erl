@@ -43,14 +43,15 @@ hung_vm_loses_its_entries_until_it_resumes(Config) ->
     ?assertMatch({ok, Pid, _}, rcall(Vm, remora_scope, lookup, [rooms, lobby])),
     await_healthy(Config).
 
-%% OTP loses names in a race between a new connection and an old one. The call plants the result of that race.
+%% OTP loses names in a race between a new connection and an old one. The call and the node events plant the result of that race.
 global_gets_a_lost_name_back(Config) ->
-    [Vm, Holder, Other] = remora_ct:peers(Config),
+    [Vm, #{node := Node} = Holder, _] = remora_ct:peers(Config),
     [Pid] = rcall(Holder, shimnode, spawn_idle, [1]),
     ok = rcall(Holder, remora_registry, register, [lost, Pid]),
     _ = rcall(Vm, gen_server, call, [global_name_server, {unregister, lost}]),
     ?assertEqual(undefined, rcall(Vm, global, whereis_name, [lost])),
-    ok = shim_ct:stop(Other),
+    {_, Repair, _, _} = lists:keyfind(remora_global_repair, 1, rcall(Vm, supervisor, which_children, [remora_sup])),
+    [rcall(Vm, erlang, send, [Repair, {Change, Node}]) || Change <- [nodedown, nodeup]],
     wait_until(fun() -> rcall(Vm, global, whereis_name, [lost]) =:= Pid end, ?WAIT),
     ok = rcall(Holder, shimnode, kill, [[Pid]]),
     wait_until(fun() -> rcall(Vm, global, whereis_name, [lost]) =:= undefined end, ?WAIT).

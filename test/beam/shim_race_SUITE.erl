@@ -116,7 +116,7 @@ callers_under_kills(Config) ->
     [begin
          ?assertEqual({Kind, #{}}, {Kind, maps:without(allowed(Kind, hd(Pids), There), All)}),
          ?assert(Longest < 6_000),
-         ?assertEqual({Kind, Kind =:= rpc}, {Kind, is_map_key({error, not_running}, All)})
+         ?assertEqual({Kind, Kind =:= rpc andalso shim_ct:is_visible(Vm)}, {Kind, is_map_key({error, not_running}, All)})
      end || {Kind, {All, Longest}} <- Results],
     %% And nothing is left of them.
     [rcall(Vm, shimnode, kill, [P]) || {_, P} <- Callers],
@@ -355,7 +355,7 @@ nonsense_in_the_stream(Config) ->
     wait_until(fun() -> % the true stream may go on in between
                    {Ref, Version} = {stream(Vm), rcall(Vm, remora_state, version, [])},
                    rcall(Vm, erlang, send, [remora_store, {remora_mirror, Ref, Version, Version, [{newer, x}, {name, seen, Before}]}]),
-                   {ok, Before} =:= rcall(Vm, remora_registry, whereis, [seen])
+                   {ok, Before} =:= rcall(Vm, remora_mirror, peek, [seen])
                end, 5_000),
     ?assertEqual(Before, rcall(Vm, erlang, whereis, [remora_store])),
     ?assert(rcall(Vm, remora_state, is_up, [])).

@@ -60,7 +60,8 @@ without_epmd(Config) ->
     [A, B] = Vms = [Start(Host, Flags) || Host <- ["127.0.0.2", "127.0.0.3"]],
     [{ok, _} = shim_ct:start(Vm) || Vm <- Vms],
     connect(A, B),
-    [wait_until(fun() -> length(rcall(Vm, erpc, call, [companion(Vm), erlang, nodes, []])) =:= 3 end, ?WAIT) || Vm <- Vms],
+    Peers = fun(Vm) -> length(rcall(Vm, erpc, call, [companion(Vm), erlang, nodes, [connected]])) end,
+    [wait_until(fun() -> Peers(Vm) =:= case shim_ct:is_visible(Vm) of true -> 3; false -> 2 end end, ?WAIT) || Vm <- Vms],
     [Pid] = rcall(A, shimnode, spawn_idle, [1]),
     ok = rcall(A, remora_registry, register, [shop, Pid]),
     wait_until(fun() -> rcall(B, remora_registry, whereis, [shop]) =:= {ok, Pid} end, ?WAIT).
@@ -120,7 +121,8 @@ hosts_of_inetrc(Config) ->
 
 without_connect_all(Config) ->
     [A, B] = Vms = [vm(Config, #{otp_args => ["-connect_all", "false"]}) || _ <- [1, 2]],
-    [{ok, _} = shim_ct:start(Vm, #{discovery => #{sources => [{nodes, [companion(A), companion(B)]}], side => companion}}) || Vm <- Vms],
+    Options = #{visibility => visible, discovery => #{sources => [{nodes, [companion(A), companion(B)]}], side => companion}},
+    [{ok, _} = shim_ct:start(Vm, Options) || Vm <- Vms],
     await_log(A, "connect_all"),
     [Pid] = rcall(A, shimnode, spawn_idle, [1]),
     ok = rcall(A, remora_registry, register, [shop, Pid]),

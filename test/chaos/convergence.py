@@ -18,9 +18,12 @@ def problems(snapshots, claims):
 
 def _whole(snapshots):
     everyone = {node for host in snapshots for node in (host.vm_node, host.companion_node)}
+    visible = everyone - {host.companion_node for host in snapshots if host.is_hidden}
     for host, snapshot in snapshots.items():
-        expected = {'vm_peers': everyone - {host.vm_node},
-                    'companion_peers': everyone - {host.companion_node},
+        expected = {'vm_peers': visible - {host.vm_node},
+                    'vm_hidden_peers': {host.companion_node} - visible,
+                    'companion_peers': visible - {host.companion_node},
+                    'companions': {other.companion_node for other in snapshots if other is not host},
                     'members': everyone,
                     'unreachable': set()}
         for field, nodes in expected.items():

@@ -150,13 +150,20 @@ class Host:
             self._report.finding('no-graceful-stop', f'{self.name} still runs after {self._settings.patience} s')
         self.kill_vm()
 
+    @property
+    def is_hidden(self):
+        if self._settings.visibility == 'mixed':
+            return (self.number + self.launches) % 2 == 0
+        return self._settings.visibility == 'hidden'
+
     def _launch_vm(self):
         self.launches += 1
         self._control = Control(f'/run/{self.name}.{self.launches}')
         self._vm = self._spawn(
             'erl', *VM_FLAGS, '-name', self.vm_node, '-pa', os.environ['CHAOS_EBIN'],
             '-kernel', 'net_ticktime', str(self._settings.net_ticktime), 'logger_level', 'info', 'logger', LOGGER,
-            '-chaos', 'control_socket', f'"{self._control.path}"', *self.application_flags, '-s', 'chaos_app', 'main')
+            '-chaos', 'control_socket', f'"{self._control.path}"', *self.application_flags,
+            'visibility', 'hidden' if self.is_hidden else 'visible', '-s', 'chaos_app', 'main')
 
     def _spawn(self, *command):
         """The caller's environment is left out, because variables such as ERL_FLAGS would change the defaults."""

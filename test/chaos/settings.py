@@ -1,12 +1,16 @@
 """What `--set NAME=VALUE` and a script's `set NAME VALUE` can change."""
 from dataclasses import dataclass
 
+CHOICES = {'arbiter': ('voters', 'automatic', 'lease'), 'visibility': ('visible', 'hidden', 'mixed')}
+
 
 @dataclass
 class Settings:
     hosts: int = 3
     # `voters` are named and have disks, `automatic` is cluster_size, and `lease` starts a Kubernetes API server.
     arbiter: str = 'voters'
+    # In a `mixed` cluster every other companion is hidden, and a VM changes over each time it restarts.
+    visibility: str = 'visible'
     net_ticktime: int = 60
     # This many processes per VM make random calls, from the step `work` to the next quiet point.
     workers: int = 0
@@ -21,6 +25,6 @@ class Settings:
     def set(self, name, value):
         if name not in vars(self):
             raise ValueError(f'unknown setting {name}; the settings are {", ".join(vars(self))}')
-        if name == 'arbiter' and value not in ('voters', 'automatic', 'lease'):
-            raise ValueError(f'unknown arbiter {value}; use voters, automatic or lease')
-        setattr(self, name, value if name == 'arbiter' else int(value))
+        if name in CHOICES and value not in CHOICES[name]:
+            raise ValueError(f'unknown {name} {value}; use {", ".join(CHOICES[name])}')
+        setattr(self, name, value if name in CHOICES else int(value))

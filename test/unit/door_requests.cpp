@@ -183,7 +183,8 @@ TEST_CASE("door: hello, nodes, unknown requests") {
   doors s;
   s.meet();
   CHECK(s.ask("hello").starts_with("{ok,#{protocol => 2,version => <<\"1.2.3\">>,node => a@h,creation => "));
-  CHECK(s.ask("hello").ends_with(",scopes => [pg],os_pid => 42,owner => true,entries => true}}"));
+  CHECK(s.ask("hello").ends_with(
+      ",scopes => [pg],os_pid => 42,owner => true,entries => true,hidden => false}}"));
   CHECK(s.ask("{nodes,visible}") == "[b@h,c@h]");
   CHECK(s.ask("{nodes,hidden}") == "[]");
   CHECK(s.ask("{nodes,connected}", "b@h") == "[b@h,c@h]");

@@ -25,11 +25,11 @@
 
 %% ---- writes -----------------------------------------------------------------------------------------------------------
 
--spec join(group(), pid() | [pid()]) -> ok | {error, error()}.
+-spec join(group(), pid() | [pid()]) -> ok | {error, not_local | error()}.
 join(Group, PidOrPids) -> join(?SCOPE, Group, PidOrPids).
 
-%% @doc One process, or each of a list. They may be processes of any node.
--spec join(scope(), group(), pid() | [pid()]) -> ok | {error, error()}.
+%% @doc One process, or each of a list. They may be processes of any node, except beside a hidden companion: `not_local'.
+-spec join(scope(), group(), pid() | [pid()]) -> ok | {error, not_local | error()}.
 join(Scope, Group, PidOrPids) -> write(join, Scope, Group, PidOrPids).
 
 -spec leave(group(), pid() | [pid()]) -> ok | {error, not_joined | error()}.
@@ -42,7 +42,11 @@ leave(Scope, Group, PidOrPids) -> write(leave, Scope, Group, PidOrPids).
 write(Change, Scope, Group, PidOrPids) ->
     case is_atom(Scope) andalso pids(PidOrPids) of
         false -> {error, badarg};
-        Pids -> done(remora_store:write({Change, Scope, Group, Pids}))
+        Pids ->
+            case Change =:= join andalso lists:any(fun(Pid) -> node(Pid) =/= node() end, Pids) andalso remora_state:mode() of
+                hidden -> {error, not_local}; % OTP's pg takes only the processes of its own node.
+                _ -> done(remora_store:write({Change, Scope, Group, Pids}))
+            end
     end.
 
 done({ok, ok}) -> ok;
@@ -56,7 +60,11 @@ pids(Pids) -> is_list(Pids) andalso lists:all(fun erlang:is_pid/1, Pids) andalso
 
 %% @doc Takes part in a scope from here on, also after a restart of the companion. It is no error when it runs.
 -spec start_scope(scope()) -> ok | {error, name_taken | error()}.
-start_scope(Scope) when is_atom(Scope) -> done(remora_store:write({want, {pg_scope, Scope}, []}));
+start_scope(Scope) when is_atom(Scope) ->
+    case remora_state:mode() =:= hidden andalso remora_pg_bridge:is_name_taken(Scope) of
+        true -> {error, name_taken};
+        false -> done(remora_store:write({want, {pg_scope, Scope}, []}))
+    end;
 start_scope(_) -> {error, badarg}.
 
 %% @doc With all memberships in it that are ours.
@@ -146,11 +154,13 @@ scopes() ->
 broadcast(Group, Message) -> broadcast(?SCOPE, Group, Message).
 
 %% @doc To every member, once for each membership; to how many. The message goes to the companion once. `system_limit': all that
-%% one VM would get is more than 96 MiB, and nobody gets it. While the companion restarts, the caller sends to each member itself.
+%% one VM would get is more than 96 MiB, and nobody gets it. While the companion restarts, and beside a hidden
+%% one, the caller sends to each member itself.
 -spec broadcast(scope(), group(), term()) ->
     {ok, Count :: non_neg_integer()} | {error, error() | remora_messaging:too_large()}.
 broadcast(Scope, Group, Message) ->
-    case remora_state:is_up() andalso not remora_state:is_standalone() andalso remora_messaging:check_size(Message) of
+    IsRelayed = remora_state:is_up() andalso remora_state:mode() =:= visible andalso not remora_state:is_standalone(),
+    case IsRelayed andalso remora_messaging:check_size(Message) of
         false -> send_to(members(Scope, Group), Message);
         ok ->
             try remora_store:call_after_writes(remora_door:broadcast(Scope, Group, Message), remora_state:call_timeout()) of

@@ -114,7 +114,7 @@ unregister(Name, Timeout) ->
 %% @doc From the mirror. A process of this VM that has ended is not found any more, at once.
 -spec whereis(term()) -> {ok, pid()} | {error, not_found | not_running}.
 whereis(Name) ->
-    case remora_state:is_running() andalso remora_mirror:peek(Name) of
+    case peek(remora_state:mode(), Name) of
         {ok, Pid} when node(Pid) =:= node() ->
             case is_process_alive(Pid) of
                 true -> {ok, Pid};
@@ -130,13 +130,22 @@ whereis(Name) ->
         _ -> {error, not_running}
     end.
 
-%% @doc Asks the companion.
+peek(visible, Name) -> remora_mirror:peek(Name);
+peek(stopped, _Name) -> not_running;
+peek(hidden, Name) ->
+    case global:whereis_name(Name) of
+        undefined -> none;
+        Pid -> {ok, Pid}
+    end.
+
+%% @doc Asks the companion. A hidden one has only a copy, so this VM's `global' is read instead.
 -spec whereis_fresh(term()) -> {ok, pid()} | {error, not_found | not_running | timeout}.
 whereis_fresh(Name) -> whereis_fresh(Name, remora_state:call_timeout()).
 
 -spec whereis_fresh(term(), timeout()) -> {ok, pid()} | {error, not_found | not_running | timeout}.
 whereis_fresh(Name, Timeout) ->
-    case remora_door:call(remora_door:whereis_name(Name), Timeout) of
+    case remora_state:mode() =/= hidden andalso remora_door:call(remora_door:whereis_name(Name), Timeout) of
+        false -> whereis(Name);
         {ok, Pid} when is_pid(Pid) -> {ok, Pid};
         {ok, _} -> {error, not_found};
         {error, _} = Error -> Error
@@ -145,9 +154,12 @@ whereis_fresh(Name, Timeout) ->
 %% @doc All of them, from the mirror.
 -spec names() -> {ok, [term()]} | {error, not_running}.
 names() ->
-    try remora_state:is_running() andalso ets:select(remora_names, [{{'$1', '_'}, [], ['$1']}]) of
-        false -> {error, not_running};
-        Names -> {ok, Names}
+    try
+        case remora_state:mode() of
+            visible -> {ok, ets:select(remora_names, [{{'$1', '_'}, [], ['$1']}])};
+            hidden -> {ok, global:registered_names()};
+            stopped -> {error, not_running}
+        end
     catch error:badarg -> {error, not_running}
     end.
 

@@ -1,7 +1,8 @@
 %%% @doc Function calls on other nodes, through the companion, with each cause of failure told apart.
 %%%
 %%% A call is carried out as `erpc' does it, and with its guarantees. The caller's correlation id
-%%% ({@link remora_log:set_correlation/1}) goes along, and stands in the companion's log line about the call.
+%%% ({@link remora_log:set_correlation/1}) goes along, and stands in the companion's log line about the call. Beside a
+%%% hidden companion, which has no connection to other VMs, the call goes straight from this VM.
 -module(remora_rpc).
 
 -export([call/4, call/5, cast/4, multicall/4, multicall/5]).
@@ -23,11 +24,32 @@ call(Node, Module, Function, Args, Timeout) ->
     case check(Node, Module, Function, Args) of
         ok ->
             Began = erlang:monotonic_time(),
-            Result = answer(remora_store:call_after_writes(request(Node, Module, Function, Args, Timeout), Timeout)),
+            Result = case remora_state:mode() of
+                         hidden -> hd(from_this_vm([Node], Module, Function, Args, Timeout));
+                         _ -> answer(remora_store:call_after_writes(request(Node, Module, Function, Args, Timeout), Timeout))
+                     end,
             ok = remora_telemetry:call(Began, Node, {Module, Function, length(Args)}, Result),
             Result;
         {error, _} = Error -> Error
     end.
+
+from_this_vm(Nodes, Module, Function, Args, Timeout) ->
+    Deadline = remora_time:deadline(Timeout),
+    flush_joins(Timeout),
+    Answers = remora_erpc:multicall(Nodes, Module, Function, Args, remora_time:left(Deadline)),
+    _ = [log_call(Node, {Module, Function, length(Args)}, Answer, Meta)
+         || #{correlation := _} = Meta <- [remora_log:correlation_meta()], {Node, Answer} <- lists:zip(Nodes, Answers)],
+    Answers.
+
+%% The called function sees the groups that its caller has joined, as it does through a visible companion.
+flush_joins(Timeout) ->
+    _ = remora_store:flush(Timeout),
+    remora_gateway:flush(Timeout).
+
+log_call(Node, {Module, Function, Arity}, Answer, Meta) ->
+    Outcome = case Answer of {ok, _} -> ok; {error, Reason} -> Reason end,
+    Text = io_lib:format("rpc ~ts:~ts/~b on ~ts: ~0tP", [Module, Function, Arity, Node, Outcome, 8]),
+    remora_door:tell(remora_door:log(debug, unicode:characters_to_binary(Text), Meta#{node => Node})).
 
 request(Node, Module, Function, Args, Timeout) ->
     remora_door:rpc(Node, Module, Function, Args, Timeout, remora_log:correlation_meta()).
@@ -47,15 +69,18 @@ answer({error, _} = Error) -> Error.
 -spec cast(node(), module(), atom(), [term()]) ->
     ok | {error, badarg | not_running | timeout | remora_messaging:too_large()}.
 cast(Node, Module, Function, Args) ->
-    case check(Node, Module, Function, Args) of
-        ok ->
+    case {check(Node, Module, Function, Args), remora_state:mode()} of
+        {ok, hidden} ->
+            flush_joins(remora_state:call_timeout()),
+            erpc:cast(Node, Module, Function, Args);
+        {ok, _} ->
             Request = remora_door:rpc_cast(Node, Module, Function, Args, remora_log:correlation_meta()),
             case remora_store:call_after_writes(Request, remora_state:call_timeout()) of
                 {ok, ok} -> ok;
                 {ok, _} -> {error, badarg};
                 {error, _} = Error -> Error
             end;
-        {error, _} = Error -> Error
+        {Error, _} -> Error
     end.
 
 %% @equiv multicall(Nodes, Module, Function, Args, 5_000)
@@ -65,6 +90,18 @@ multicall(Nodes, Module, Function, Args) -> multicall(Nodes, Module, Function, A
 %% @doc All at once; the results in the order of the nodes.
 -spec multicall([node()], module(), atom(), [term()], timeout()) -> [{ok, Result :: term()} | {error, error()}].
 multicall(Nodes, Module, Function, Args, Timeout) ->
+    case remora_state:mode() of
+        hidden ->
+            Checked = [{Node, check(Node, Module, Function, Args)} || Node <- Nodes],
+            in_order(Checked, from_this_vm([Node || {Node, ok} <- Checked], Module, Function, Args, Timeout));
+        _ -> through_companion(Nodes, Module, Function, Args, Timeout)
+    end.
+
+in_order([], []) -> [];
+in_order([{_, ok} | Checked], [Answer | Answers]) -> [Answer | in_order(Checked, Answers)];
+in_order([{_, Error} | Checked], Answers) -> [Error | in_order(Checked, Answers)].
+
+through_companion(Nodes, Module, Function, Args, Timeout) ->
     Deadline = remora_time:deadline(Timeout),
     _ = remora_store:flush(Timeout),
     Asked = [ask(Node, Module, Function, Args, Timeout, Deadline) || Node <- Nodes],

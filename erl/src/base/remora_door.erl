@@ -15,7 +15,7 @@
 %%% @private
 -module(remora_door).
 
--export([call/1, call/2, call_node/3, ask/2, receive_answer/2, answered/2, tell/1, try_tell/1, try_tell/2]).
+-export([call/1, call/2, call_node/3, ask/2, receive_answer/2, answered/2, tell/1, try_tell/1, try_tell/2, tell_node/2]).
 -export([hello/0, mirror/0, entries/1, parts/2]).
 -export([register_name/3, re_register_name/3, unregister_name/1, whereis_name/1]).
 -export([get_members/2, start_scope/1, stop_scope/1, broadcast/3]).
@@ -24,7 +24,7 @@
 -export([configure_discovery/1, report_discovery/2, discovery/1, discover_once/1]).
 -export([app/1, start_service/2, stop_service/1, membership/1, set_metadata/1, user_event/2, merge/1, tell_hearsay/2]).
 -export([election/1, transfer/1, add_voter/1, remove_voter/1, check_token/1, campaign/2, resign_name/2, holds/2]).
--export([abandon/2]).
+-export([abandon/2, gateway/1]).
 
 -type request() :: term().
 -type failure() :: {error, not_running | timeout}.
@@ -166,10 +166,22 @@ try_tell(Node, Request) ->
         noconnect -> not_running
     end.
 
+%% @doc It waits while the connection is full, and is dropped if there is none.
+-dialyzer({no_improper_lists, tell_node/2}).
+-spec tell_node(node(), request()) -> ok.
+tell_node(Node, Request) ->
+    Nobody = erlang:alias(),
+    true = erlang:unalias(Nobody),
+    _ = erlang:send(remora_line:address(Node), {'$gen_call', {self(), [alias | Nobody]}, Request}, [noconnect]),
+    ok.
+
 %% ---- requests: cnode/door/contract.cpp has what is answered ------------------------------------------------------
 
 -spec hello() -> request().
 hello() -> hello.
+
+-spec gateway(What :: term()) -> request().
+gateway(What) -> {gateway, What}.
 
 -spec mirror() -> request().
 mirror() -> mirror.

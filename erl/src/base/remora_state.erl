@@ -5,6 +5,7 @@
 %%% everybody reads. A few numbers sit in one atomics array, so the common question "is it there?" costs no lookup:
 %%%
 %%%   running   1 from the moment that the first companion is up until remora stops; reads and writes are served
+%%%             (2 if that companion is hidden)
 %%%   up        1 while a companion answers, the mirror has all that it has, and the log is replayed; 0 when not;
 %%%             2 when not, and it is not yet told why
 %%%   backlog   1 while the companion has not acknowledged the whole log
@@ -22,7 +23,7 @@
 -module(remora_state).
 
 -export([create/1, kept_tables/0, create_kept_tables/1]).
--export([is_running/0, stopped/0, has_backlog/0, set_backlog/1, is_standalone/0]).
+-export([is_running/0, stopped/0, has_backlog/0, set_backlog/1, is_standalone/0, set_hidden/1, mode/0]).
 -export([open/3, live/0, lost/0, down/0, was_live/0]).
 -export([is_up/0, companion/0, line/0, call_timeout/0, epoch/0, version/0, set_version/1]).
 -export([shared/0, set_shared/1, take_turn/2, give_back_turn/1]).
@@ -74,7 +75,17 @@ kept() ->
 
 %% @doc True also while the companion restarts.
 -spec is_running() -> boolean().
-is_running() -> number(?RUNNING) =:= 1.
+is_running() -> number(?RUNNING) =/= 0.
+
+%% @doc Beside a hidden companion, this VM reads names, calls functions and broadcasts by itself.
+-spec mode() -> stopped | visible | hidden.
+mode() -> element(number(?RUNNING) + 1, {stopped, visible, hidden}).
+
+%% @doc It takes effect with live/0.
+-spec set_hidden(boolean()) -> ok.
+set_hidden(IsHidden) ->
+    true = ets:insert(remora_info, {hidden, IsHidden}),
+    ok.
 
 -spec stopped() -> ok.
 stopped() -> set_flag(?RUNNING, false).
@@ -99,7 +110,7 @@ open(Node, Creation, Line) ->
 -spec live() -> boolean().
 live() ->
     true = ets:insert(remora_info, {was_live, true}),
-    ok = set_flag(?RUNNING, true),
+    ok = atomics:put(numbers(), ?RUNNING, case info(hidden, false) of true -> 2; false -> 1 end),
     atomics:exchange(numbers(), ?UP, ?LIVE) =/= ?LIVE.
 
 %% @doc Has one ever been, since the supervisor was started?

@@ -2,7 +2,8 @@
 %%%
 %%% OTP drops a name when its monitor hits a connection that is just closing, and never compares names again. The companions do
 %%% compare, so after nodes have come or gone, this process looks for names that only the companion has. It copies one only if the
-%%% holder's own node confirms it.
+%%% holder's own node confirms it. A hidden companion has only a copy of this VM's names, so there the nodes that have
+%%% reconnected are asked for theirs.
 %%% @private
 -module(remora_global_repair).
 -behaviour(gen_server).
@@ -13,12 +14,14 @@
 -record(state, {
     timer = none :: reference() | none,
     looks_left = 0 :: non_neg_integer(),
+    dropped = [] :: [node()], % These have been disconnected since the last quiet time.
     missing = [] :: [{Name :: term(), pid()}] % These were missing at the previous look too, so they are not on their way.
 }).
 
 -define(LOOK_MS, 3_000).
 -define(LOOKS, 4). % The companions may need some seconds to agree first.
 -define(CALL_MS, 2_000).
+-define(DROPPED_MAX, 1_000).
 
 -spec start_link() -> gen_server:start_ret().
 start_link() -> gen_server:start_link(?MODULE, [], []).
@@ -35,21 +38,31 @@ handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
 handle_cast(_Other, State) -> {noreply, State}.
 
 -spec handle_info(term(), #state{}) -> {noreply, #state{}}.
-handle_info({Change, _Node}, _State) when Change =:= nodeup; Change =:= nodedown -> {noreply, look_later(?LOOKS, [])};
-handle_info({timeout, Timer, look}, #state{timer = Timer, looks_left = Left, missing = Before}) ->
-    Missing = missing(),
+handle_info({nodeup, _Node}, State) -> {noreply, look_later(?LOOKS, [], State)};
+handle_info({nodedown, Node}, #state{dropped = Dropped} = State) ->
+    {noreply, look_later(?LOOKS, [], State#state{dropped = lists:sublist([Node | Dropped -- [Node]], ?DROPPED_MAX)})};
+handle_info({timeout, Timer, look}, #state{timer = Timer, looks_left = Left, dropped = Dropped, missing = Before} = State) ->
+    Missing = missing(Dropped),
     Lost = ordsets:intersection(Before, Missing),
     _ = [spawn(fun() -> restore_all(Lost) end) || Lost =/= []], % A node that hangs must not hold up a shutdown.
-    {noreply, look_later(Left - 1, Missing)};
+    {noreply, look_later(Left - 1, Missing, State)};
 handle_info(_Other, State) -> {noreply, State}.
 
-look_later(0, _Missing) -> #state{};
-look_later(Left, Missing) -> #state{timer = erlang:start_timer(?LOOK_MS, self(), look), looks_left = Left, missing = Missing}.
+look_later(0, _Missing, _State) -> #state{};
+look_later(Left, Missing, State) -> State#state{timer = erlang:start_timer(?LOOK_MS, self(), look), looks_left = Left, missing = Missing}.
 
-missing() ->
+missing(Dropped) ->
     Peers = maps:from_keys(nodes(), []),
-    ordsets:from_list([Row || {Name, Pid} = Row <- ets:tab2list(remora_names), is_map_key(node(Pid), Peers),
-                              global:whereis_name(Name) =:= undefined]).
+    Expected = case remora_state:mode() of
+                   hidden -> held_by([Node || Node <- Dropped, is_map_key(Node, Peers)]);
+                   _ -> ets:tab2list(remora_names)
+               end,
+    ordsets:from_list([Row || {Name, Pid} = Row <- Expected, is_map_key(node(Pid), Peers), global:whereis_name(Name) =:= undefined]).
+
+%% The width of a row differs between OTP releases.
+held_by(Nodes) ->
+    Own = [{'$1', [{'=:=', {node, {element, 2, '$1'}}, {node}}], [{{{element, 1, '$1'}, {element, 2, '$1'}}}]}],
+    lists:append([Rows || {ok, Rows} <- erpc:multicall(Nodes, ets, select, [global_names, Own], ?CALL_MS)]).
 
 %% A VM that does not take part in `global' knows no nodes.
 restore_all(Lost) ->

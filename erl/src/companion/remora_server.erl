@@ -2,6 +2,7 @@
 %%%
 %%%   reach    the node answers to the distribution
 %%%   hello    what it is; another protocol than ours is refused
+%%%   gateway  a hidden companion learns this VM's peers and names, and connects to the other companions
 %%%   follow   remora_store asks for its stream
 %%%   known    this VM's `global' has exchanged names with the companion's, and at the first start with all nodes that are
 %%%            connected: a process that registers a name as soon as we are up is told `no' when the cluster has it,
@@ -122,7 +123,7 @@ connect_node(#state{options = #{start_timeout := Timeout} = Options} = State) ->
     case reach(Node, Deadline, Timeout) of
         {ok, Line} ->
             case hello(Node, Deadline, Timeout) of
-                {ok, Creation} -> open(Node, Creation, Deadline, State#state{node = Node, line = Line});
+                {ok, Creation, IsHidden} -> open(Node, Creation, IsHidden, Deadline, State#state{node = Node, line = Line});
                 {error, _} = Error -> remora_line:stop(Line), Error
             end;
         {error, _} = Error -> Error
@@ -196,7 +197,8 @@ why_refused_under_tls(Node, Deadline) ->
 hello(Node, Deadline, Timeout) ->
     case remora_door:call_node(Node, remora_door:hello(), remora_time:left(Deadline)) of
         {ok, {ok, #{protocol := ?PROTOCOL, owner := false}}} -> {error, {companion, {not_owner, Node}}};
-        {ok, {ok, #{protocol := ?PROTOCOL, entries := true, creation := Creation}}} when is_integer(Creation) -> {ok, Creation};
+        {ok, {ok, #{protocol := ?PROTOCOL, entries := true, creation := Creation} = Said}} when is_integer(Creation) ->
+            {ok, Creation, maps:get(hidden, Said, false)};
         {ok, {ok, #{protocol := ?PROTOCOL}}} -> {error, {companion, {too_old, Node}}};
         {ok, {ok, #{protocol := Other}}} -> {error, {companion, {protocol, Other, ?PROTOCOL}}};
         {ok, _} -> {error, {companion, {no_door, Node}}};
@@ -205,18 +207,32 @@ hello(Node, Deadline, Timeout) ->
         {error, not_running} -> {error, {companion, {lost, Node, noconnection}}}
     end.
 
-open(Node, Creation, Deadline, #state{line = Line} = State) ->
+open(Node, Creation, IsHidden, Deadline, #state{line = Line} = State) ->
     Node =:= nonode@nohost orelse remora_beat:greet(Node),
     _ = case remora_services:is_drained() of
             true -> drain_again(Node, Creation, Deadline);
             false -> stays(Node, Deadline, State)
         end,
+    use_gateway(IsHidden, Node, Deadline),
     case remora_store:follow(Node, Line, remora_time:left(Deadline)) of
         ok ->
             await_known(Node, Deadline, State),
             ok = remora_state:open(Node, Creation, Line),
             replayed(remora_store:replay(?REPLAY_MS), State);
         {error, _} = Error -> replayed(Error, State)
+    end.
+
+%% A scope asks only the companions that are connected, so the replay waits for those connections, a while.
+use_gateway(IsHidden, Node, Deadline) ->
+    remora_state:set_hidden(IsHidden),
+    case IsHidden of
+        true ->
+            remora_local_sup:set_gateway(Node),
+            remora_gateway:attach(),
+            Within = min(?KNOWN_MS, remora_time:left(Deadline) div 2),
+            _ = remora_time:await(fun() -> remora_gateway:awaited(remora_time:left(Deadline)) =:= [] end, Within),
+            ok;
+        false -> remora_local_sup:set_gateway(none)
     end.
 
 replayed(ok, State) -> {ok, State#state{up = true, pause = ?PAUSE_MS}};

@@ -117,16 +117,7 @@ request(Request, S) when Request =:= undrain; element(1, Request) =:= drain; ele
 request(Request, S) -> {{error, {unknown_request, Request}}, S}.
 
 rpc(Node, _, _, _, _) when Node =/= node() -> {error, {nodedown, Node}};
-rpc(Node, Module, Function, Args, Timeout) ->
-    try {ok, erpc:call(Node, Module, Function, Args, Timeout)}
-    catch
-        error:{erpc, timeout} -> {error, timeout};
-        error:{exception, undef, [{Module, Function, Args, _} | _]} -> {error, {undef, {Module, Function, length(Args)}}};
-        error:{exception, Reason, _} -> {error, {raised, error, Reason}};
-        exit:{exception, Reason} -> {error, {raised, exit, Reason}};
-        throw:Thrown -> {error, {raised, throw, Thrown}};
-        _:Reason -> {error, {badrpc, Reason}}
-    end.
+rpc(Node, Module, Function, Args, Timeout) -> remora_erpc:call(Node, Module, Function, Args, Timeout).
 
 %% ---- Names ------------------------------------------------------------------------------------------------------------
 

@@ -62,7 +62,8 @@ warn() ->
         ++ [dist_listen || init:get_argument(dist_listen) =:= {ok, [["false"]]}]
         ++ [global_groups || kernel(global_groups, []) =/= []],
     [remora_log:own(warning, "with the setting ~s, OTP does not introduce this VM's companion to the others; names, scopes and "
-                             "membership are shared only among companions that discovery lists", [Name])
+                             "membership are shared only among companions that discovery lists, and global names only among visible "
+                             "ones", [Name])
      || Name <- lists:sublist(Apart, 1)],
     ok.
 

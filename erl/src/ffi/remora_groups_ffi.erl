@@ -104,6 +104,6 @@ grouped(_, {ok, _} = Ok) -> Ok;
 grouped(Scope, {error, {no_scope, _}}) -> {error, {no_scope, Scope}};
 grouped(Scope, {error, name_taken}) -> {error, {scope_name_taken, Scope}};
 grouped(_, {error, system_limit}) -> {error, limit_reached};
-grouped(_, {error, badarg}) -> {error, {refused, <<"badarg">>}};
+grouped(_, {error, Why}) when Why =:= badarg; Why =:= not_local -> {error, {refused, atom_to_binary(Why)}};
 grouped(_, {error, Reason}) when Reason =:= timeout; Reason =:= not_running -> {error, {unavailable, Reason}};
 grouped(_, {error, _} = Error) -> Error. % not_joined, {too_large, ..}

@@ -4,10 +4,20 @@
 -module(remora_local_sup).
 -behaviour(supervisor).
 
--export([start_link/1, init/1]).
+-export([start_link/1, set_gateway/1, init/1]).
 
 -spec start_link({Restarts :: non_neg_integer(), Seconds :: pos_integer()}) -> supervisor:startlink_ret().
 start_link(Intensity) -> supervisor:start_link({local, ?MODULE}, ?MODULE, Intensity).
+
+%% @doc Only a hidden companion needs a gateway, and one that is managed elsewhere may come back in the other mode.
+-spec set_gateway(HiddenCompanion :: node() | none) -> ok.
+set_gateway(none) ->
+    _ = supervisor:terminate_child(?MODULE, remora_gateway),
+    _ = supervisor:delete_child(?MODULE, remora_gateway),
+    ok;
+set_gateway(Companion) ->
+    _ = supervisor:start_child(?MODULE, #{id => remora_gateway, start => {remora_gateway, start_link, [Companion]}}),
+    ok.
 
 -spec init({non_neg_integer(), pos_integer()}) -> {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
 init({Restarts, Seconds}) ->

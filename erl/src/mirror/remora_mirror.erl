@@ -341,5 +341,5 @@ other_members(#store{scopes = Scopes, groups = New}, #store{groups = Old}) ->
 
 other_nodes(#store{nodes = New, services = Services}, #store{nodes = Old}) ->
     [{down, Node, resynchronised} || {Node, _} <- ets:tab2list(Old), not ets:member(New, Node)]
-        ++ [{up, Node, Type} || {Node, Type} <- ets:tab2list(New), not ets:member(Old, Node)]
+        ++ [{up, Node, Type} || {Node, Type} = Row <- ets:tab2list(New), ets:lookup(Old, Node) =/= [Row]]
         ++ [{companion, Node} || [Node] <- ets:match(Services, {{companion, '$1'}})].

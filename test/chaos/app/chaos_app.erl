@@ -39,6 +39,7 @@ init([]) -> {ok, {#{strategy => rest_for_one}, [remora:child_spec(options()), ch
 %% Failure detection, elections and leases keep their default timing, because that is what users run.
 options() ->
     #{discovery => #{sources => [setting(source)]},
+      visibility => setting(visibility),
       membership => #{},
       election => setting(election),
       drain_timeout => 5_000}.

@@ -14,6 +14,8 @@ take() ->
           unreachable => lists:usort([node(Pid) || {Scope, _, Pid, _} <- Names, not remora_scope:is_reachable(Scope, Pid)]),
           workers => chaos_workload:workers(),
           vm_peers => nodes(),
+          vm_hidden_peers => nodes(hidden),
+          companions => value(remora_cluster:companions()),
           companion_peers => value(remora_cluster:nodes()),
           members => value(remora_membership:alive()),
           leader => remora_election:current_leader(),

@@ -1,0 +1,27 @@
+%%% @doc Calls that this VM makes itself, with the answers that a companion gives (cnode/door/rpc_outcome.hpp).
+%%% @private
+-module(remora_erpc).
+
+-export([call/5, multicall/5]).
+
+-type answer() :: {ok, Result :: term()} | {error, Reason :: term()}.
+
+-spec call(node(), module(), atom(), [term()], timeout()) -> answer().
+call(Node, Module, Function, Args, Timeout) -> hd(multicall([Node], Module, Function, Args, Timeout)).
+
+%% @doc The function runs in a process of its own also on this node, which erpc:call/5 does not promise.
+-spec multicall([node()], module(), atom(), [term()], timeout()) -> [answer()].
+multicall(Nodes, Module, Function, Args, Timeout) ->
+    Deadline = remora_time:deadline(Timeout),
+    Requests = [{Node, erpc:send_request(Node, Module, Function, Args)} || Node <- Nodes],
+    [try {ok, erpc:receive_response(Request, remora_time:left(Deadline))}
+     catch
+         error:{erpc, timeout} -> {error, timeout};
+         error:{erpc, noconnection} -> {error, {nodedown, Node}};
+         error:{erpc, Reason} -> {error, {badrpc, Reason}};
+         error:{exception, undef, [{Module, Function, Args, []} | _]} -> {error, {undef, {Module, Function, length(Args)}}};
+         error:{exception, Reason, _} -> {error, {raised, error, Reason}};
+         exit:{exception, Reason} -> {error, {raised, exit, Reason}};
+         throw:Thrown -> {error, {raised, throw, Thrown}};
+         _:Reason -> {error, {badrpc, Reason}}
+     end || {Node, Request} <- Requests].

@@ -1,0 +1,278 @@
+%% hidden_SUITE: two VMs with hidden companions beside a plain OTP node, at the default settings. The other suites of the package
+%% run with hidden companions too (test/tiers.cmake); these cases are about what is different.
+-module(hidden_SUITE).
+-define(OWN_TESTCASE, true).
+-define(MIXED, true).
+-include("suite.hrl").
+
+-define(WAIT, 20_000).
+-define(SCOPE, rooms).
+
+cases() ->
+    [cluster_does_not_notice, one_name_has_one_holder, names_of_plain_nodes_are_reported, hung_node_is_named_and_nothing_stays,
+     groups_in_both_directions, own_pg_scope_is_shared, killed_bridge_leaves_no_duplicates, killed_gateway_loses_nothing,
+     companion_faults_cost_no_connection, hung_vm_blames_nobody, changes_over_node_by_node, native_service_takes_part,
+     connects_through_the_vm, discovery_leaves_one_hidden_connection, status_of_all].
+
+peers() -> shim_ct:peers(?MODULE, 3).
+
+init_per_testcase(discovery_leaves_one_hidden_connection, Config) -> Config;
+init_per_testcase(_, Config) ->
+    [A, B, Plain] = remora_ct:peers(Config),
+    [connect(A, Vm) || Vm <- [B, Plain]],
+    [ok = rcall(Vm, global, sync, []) || Vm <- [A, B, Plain]],
+    {ok, _} = rcall(Plain, pg, start, [pg]),
+    [start(Vm, hidden) || Vm <- [A, B]],
+    [await_members(Vm, 5) || Vm <- [A, B]],
+    Config.
+
+end_per_testcase(_, Config) ->
+    Vms = remora_ct:peers(Config),
+    [remora_ct:thaw(Vm) || Vm <- Vms],
+    [shim_ct:stop(Vm) || Vm <- Vms],
+    [rcall(Vm, shimnode, forget, []) || Vm <- Vms],
+    [remora_ct:run(Vm, fun() -> [gen_server:stop(pg) || whereis(pg) =/= undefined] end) || Vm <- Vms],
+    shim_ct:apart(Config).
+
+start(Vm, Visibility) -> start(Vm, Visibility, #{}).
+start(Vm, Visibility, Options) ->
+    {ok, _} = shim_ct:start(Vm, Options#{visibility => Visibility, membership => #{}}),
+    ok = rcall(Vm, remora_scope, start, [?SCOPE]).
+
+idle(Vm) -> hd(rcall(Vm, shimnode, spawn_idle, [1])).
+name(#{node := Node}) -> Node.
+names(Vms) -> lists:sort(lists:map(fun name/1, Vms)).
+companion(Vm) -> binary_to_atom(remora_options:companion_name(atom_to_binary(name(Vm)))).
+await(Vm, Module, Function, Args, Wanted) -> wait_until(fun() -> rcall(Vm, Module, Function, Args) =:= Wanted end, ?WAIT).
+await_members(Vm, Count) -> wait_until(fun() -> length(element(2, rcall(Vm, remora_membership, alive, []))) =:= Count end, ?WAIT).
+listen(Vm, Subscribe) -> element(1, rcall(Vm, shimnode, hear, [Subscribe])).
+heard(Vm, Listener) -> rcall(Vm, shimnode, heard, [Listener]).
+
+await_groups(Vms, Plain, Group, Pids) ->
+    Is = fun(Members) -> lists:sort(Members) =:= lists:sort(Pids) end,
+    wait_until(fun() -> Is(rcall(Plain, pg, get_members, [Group])) end, ?WAIT),
+    [wait_until(fun() -> Is(element(2, rcall(Vm, remora_groups, members, [Group]))) end, ?WAIT) || Vm <- Vms].
+
+separate_vms(Config) ->
+    Vms = remora_ct:peers(Config),
+    wait_until(fun() ->
+                   [remora_ct:run(Vm, fun() -> lists:foreach(fun remora_link:disconnect/1, nodes()) end) || Vm <- Vms],
+                   lists:all(fun(Vm) -> rcall(Vm, erlang, nodes, []) =:= [] end, Vms)
+               end, ?WAIT).
+
+assert_unnoticed(Config) ->
+    [A, B, Plain] = Vms = remora_ct:peers(Config),
+    [?assertEqual(names(Vms -- [Vm]), lists:sort(rcall(Vm, erlang, nodes, []))) || Vm <- Vms],
+    [?assertEqual([companion(Vm)], rcall(Vm, erlang, nodes, [hidden])) || Vm <- [A, B]],
+    ?assertEqual([], rcall(Plain, erlang, nodes, [hidden])).
+
+cluster_does_not_notice(Config) ->
+    [A, B, Plain] = Vms = remora_ct:peers(Config),
+    Pid = idle(B),
+    ok = rcall(B, remora_groups, join, [group, Pid]),
+    await_groups([A], Plain, group, [Pid]),
+    ?assertEqual({ok, 1}, rcall(A, remora_groups, broadcast, [group, hello])),
+    [?assertEqual({ok, name(Vm)}, rcall(A, remora_rpc, call, [name(Vm), erlang, node, []])) || Vm <- Vms],
+    {ok, Seen} = rcall(A, remora_cluster, nodes, []),
+    ?assertEqual(names(Vms), lists:sort(Seen)),
+    ?assertEqual({ok, [companion(B)]}, rcall(A, remora_cluster, companions, [])),
+    assert_unnoticed(Config).
+
+one_name_has_one_holder(Config) ->
+    [A, B, Plain] = Vms = remora_ct:peers(Config),
+    Register = fun(Vm) when Vm =:= Plain -> remora_ct:run(Vm, fun() -> [global:register_name(N, hd(shimnode:spawn_idle(1))) =:= yes || N <- lists:seq(1, 20)] end);
+                  (Vm) -> [Answer =:= ok || Answer <- rcall(Vm, remora_registry, register_many, [lists:enumerate(rcall(Vm, shimnode, spawn_idle, [20])), ?WAIT])]
+               end,
+    [OfA, OfB, OfPlain] = remora_ct:pmap(Register, Vms),
+    ?assertEqual(lists:duplicate(20, [true]), lists:zipwith3(fun(X, Y, Z) -> [Won || Won <- [X, Y, Z], Won] end, OfA, OfB, OfPlain)),
+    [?assertEqual({ok, rcall(Plain, global, whereis_name, [N])}, rcall(Vm, remora_registry, whereis, [N])) || N <- lists:seq(1, 20), Vm <- [A, B]],
+    Holder = idle(A),
+    ok = rcall(A, remora_scope, register, [?SCOPE, lobby, Holder]),
+    ?assertEqual({error, {taken, Holder}}, rcall(B, remora_scope, register, [?SCOPE, lobby, idle(B)])).
+
+names_of_plain_nodes_are_reported(Config) ->
+    [A, _, Plain] = remora_ct:peers(Config),
+    Listener = listen(A, fun remora_registry:subscribe/0),
+    Hears = fun(Events) -> wait_until(fun() -> [Event || {remora_registry, _, Event} <- heard(A, Listener)] =:= Events end, ?WAIT) end,
+    [First, Second] = rcall(Plain, shimnode, spawn_idle, [2]),
+    yes = rcall(Plain, global, register_name, [printer, First]),
+    Hears([{registered, printer, First}]),
+    ok = rcall(Plain, shimnode, kill, [[First]]),
+    Hears([{registered, printer, First}, {unregistered, printer}]),
+    %% This name arrives when the two partitions join.
+    separate_vms(Config),
+    yes = rcall(Plain, global, register_name, [scanner, Second]),
+    connect(A, Plain),
+    Hears([{registered, printer, First}, {unregistered, printer}, {registered, scanner, Second}]),
+    await(A, remora_door, call, [{whereis_name, scanner}], {ok, Second}).
+
+hung_node_is_named_and_nothing_stays(Config) ->
+    [A, _, Plain] = Vms = remora_ct:peers(Config),
+    Pid = idle(A),
+    ok = remora_ct:freeze(Plain),
+    ?assertEqual({error, {member_timeout, name(Plain)}}, rcall(A, remora_registry, register, [late, Pid, random_exit, ?WAIT])),
+    ok = remora_ct:thaw(Plain),
+    [await(Vm, ets, tab2list, [global_locks], []) || Vm <- Vms],
+    [?assertEqual(undefined, rcall(Vm, global, whereis_name, [late])) || Vm <- Vms],
+    ?assertEqual(ok, rcall(A, remora_registry, register, [late, Pid])).
+
+groups_in_both_directions(Config) ->
+    [A, B, Plain] = remora_ct:peers(Config),
+    [Ours, Direct, Theirs] = [idle(Vm) || Vm <- [A, A, Plain]],
+    ok = rcall(A, remora_groups, join, [group, [Ours, Ours]]),
+    ok = rcall(A, pg, join, [group, Direct]),
+    ok = rcall(Plain, pg, join, [group, Theirs]),
+    await_groups([A, B], Plain, group, [Ours, Ours, Direct, Theirs]),
+    ok = rcall(A, remora_groups, leave, [group, Ours]),
+    ok = rcall(Plain, pg, leave, [group, Theirs]),
+    await_groups([A, B], Plain, group, [Ours, Direct]),
+    ?assertEqual({error, not_local}, rcall(A, remora_groups, join, [group, Theirs])),
+    ok = rcall(A, shimnode, kill, [[Ours]]),
+    await_groups([A, B], Plain, group, [Direct]),
+    ?assertEqual({error, name_taken}, rcall(A, remora_groups, start_scope, [net_kernel])).
+
+own_pg_scope_is_shared(Config) ->
+    [A, B, Plain] = remora_ct:peers(Config),
+    ok = shim_ct:stop(A),
+    ?assertEqual(undefined, rcall(A, erlang, whereis, [pg])),
+    {ok, Scope} = rcall(A, pg, start, [pg]),
+    start(A, hidden),
+    Pid = idle(A),
+    ok = rcall(A, remora_groups, join, [group, Pid]),
+    await_groups([A, B], Plain, group, [Pid]),
+    ok = shim_ct:stop(A),
+    await_groups([B], Plain, group, []),
+    ?assertEqual(Scope, rcall(A, erlang, whereis, [pg])).
+
+killed_bridge_leaves_no_duplicates(Config) ->
+    [A, B, Plain] = remora_ct:peers(Config),
+    [begin
+         Pid = idle(A),
+         ok = rcall(A, remora_groups, join, [Group, Pid]),
+         await_groups([A, B], Plain, Group, [Pid]),
+         [{pg, Bridge}] = rcall(A, ets, tab2list, [remora_gateway]),
+         ok = rcall(A, shimnode, kill, [[Victim(Bridge)]]),
+         wait_until(fun() -> [] =/= [New || {pg, New} <- rcall(A, ets, tab2list, [remora_gateway]), New =/= Bridge] end, ?WAIT),
+         await_groups([A, B], Plain, Group, [Pid])
+     end || {Group, Victim} <- [{bridge, fun(Bridge) -> Bridge end}, {scope, fun(_) -> rcall(A, erlang, whereis, [pg]) end}]].
+
+killed_gateway_loses_nothing(Config) ->
+    [A, B, Plain] = remora_ct:peers(Config),
+    Pid = idle(A),
+    ok = rcall(A, remora_registry, register, [printer, Pid]),
+    ok = rcall(A, remora_groups, join, [group, Pid]),
+    await_groups([A, B], Plain, group, [Pid]),
+    ok = rcall(A, shimnode, kill, [[rcall(A, erlang, whereis, [remora_gateway])]]),
+    Next = idle(A),
+    wait_until(fun() -> lists:member(rcall(A, remora_registry, register, [scanner, Next]), [ok, {error, already_named}]) end, ?WAIT),
+    ok = rcall(A, remora_groups, join, [group, Next]),
+    await_groups([A, B], Plain, group, [Pid, Next]),
+    ?assertEqual({ok, Pid}, rcall(A, remora_door, call, [{whereis_name, printer}])),
+    await_members(A, 5).
+
+companion_faults_cost_no_connection(Config) ->
+    [A, B, Plain] = Vms = remora_ct:peers(Config),
+    Listeners = [{Vm, listen(Vm, fun() -> net_kernel:monitor_nodes(true) end)} || Vm <- Vms],
+    Pid = idle(B),
+    ok = rcall(B, remora_registry, register, [printer, Pid]),
+    ok = rcall(B, remora_scope, register, [?SCOPE, lobby, Pid]),
+    Paused = #{os_pid => shim_ct:os_pid(B)},
+    ok = remora_ct:freeze(Paused),
+    try
+        await_members(A, 4),
+        {ok, Alive} = rcall(A, remora_membership, alive, []),
+        ?assertNot(lists:member(companion(B), Alive)),
+        ?assertEqual(yes, rcall(Plain, global, register_name, [scanner, idle(Plain)])),
+        ?assertEqual(ok, rcall(A, remora_registry, register, [copier, idle(A)]))
+    after remora_ct:thaw(Paused)
+    end,
+    shim_ct:gone(shim_ct:kill_companion(B)),
+    shim_ct:await_up(B),
+    [await_members(Vm, 5) || Vm <- [A, B]],
+    ?assertEqual(Pid, rcall(Plain, global, whereis_name, [printer])),
+    await(A, remora_scope, whereis, [?SCOPE, lobby], Pid),
+    assert_unnoticed(Config),
+    ok = shim_ct:stop(B),
+    await(Plain, global, whereis_name, [printer], undefined),
+    [?assertEqual([], heard(Vm, Listener)) || {Vm, Listener} <- Listeners].
+
+%% A companion probes the other VMs through its own, so it must not take its own VM's silence for theirs.
+hung_vm_blames_nobody(Config) ->
+    [A, B, Plain] = remora_ct:peers(Config),
+    ok = shim_ct:stop(B),
+    Listener = listen(A, fun remora_monitor:monitor_nodes/0),
+    await_members(A, 4),
+    Companion = companion(A),
+    Status = fun(Vm) ->
+                 {ok, Members} = rcall(Plain, gen_server, call, [{remora, Companion}, {membership, members}]),
+                 element(2, lists:keyfind(atom_to_binary(name(Vm)), 1, Members))
+             end,
+    ok = remora_ct:freeze(A),
+    wait_until(fun() -> Status(A) =:= dead end, ?WAIT),
+    ?assertEqual([alive, alive], [Status(Vm) || Vm <- [B, Plain]]),
+    ok = remora_ct:thaw(A),
+    await_members(A, 4),
+    ok = remora_ct:freeze(Plain),
+    wait_until(fun() -> [died] =:= [Why || {remora_node, _, {down, Node, Why}} <- heard(A, Listener), Node =:= name(Plain)] end, ?WAIT).
+
+changes_over_node_by_node(Config) ->
+    [A, B, Plain] = remora_ct:peers(Config),
+    [begin
+         ok = shim_ct:stop(Changed),
+         wait_until(fun() -> not lists:member(companion(Changed), rcall(Plain, erlang, nodes, [])) end, ?WAIT),
+         Holder = idle(Other),
+         ok = rcall(Other, remora_scope, register, [?SCOPE, Key, Holder]),
+         ok = rcall(Other, remora_registry, register, [Key, Holder]),
+         ok = rcall(Other, remora_groups, join, [Key, Holder]),
+         start(Changed, Visibility),
+         [await_members(Vm, 5) || Vm <- [A, B]],
+         ?assertEqual({error, {taken, Holder}}, rcall(Changed, remora_scope, register, [?SCOPE, Key, idle(Changed)])),
+         ?assertEqual({error, {taken, Holder}}, rcall(Changed, remora_registry, register, [Key, idle(Changed)])),
+         await_groups([A, B], Plain, Key, [Holder])
+     end || {Key, {Changed, Other, Visibility}} <- lists:enumerate([{A, B, visible}, {B, A, visible}, {A, B, hidden}, {B, A, hidden}])],
+    assert_unnoticed(Config).
+
+native_service_takes_part(Config) ->
+    [A, _, _] = remora_ct:peers(Config),
+    Native = remora_ct:start_remora((remora_ct:opts(Config))#{name => remora_ct:unique("native"), args => ["--membership"]}),
+    try
+        connect(A, Native),
+        await_members(A, 6),
+        Members = fun() -> element(2, rcall(A, gen_server, call, [{remora, name(Native)}, {membership, members}])) end,
+        wait_until(fun() -> length([alive || Member <- Members(), element(2, Member) =:= alive]) =:= 6 end, ?WAIT),
+        ?assertEqual({ok, name(Native)}, rcall(A, remora_rpc, call, [name(Native), erlang, node, []]))
+    after remora_ct:stop(Native)
+    end.
+
+connects_through_the_vm(Config) ->
+    [A, B, _] = remora_ct:peers(Config),
+    separate_vms(Config),
+    wait_until(fun() -> rcall(A, remora_cluster, nodes, []) =:= {ok, [name(A)]} end, ?WAIT),
+    ok = rcall(A, remora_cluster, connect, [name(B)]),
+    ?assertEqual([name(B)], rcall(A, erlang, nodes, [])),
+    ?assertEqual(names([A, B]), lists:sort(element(2, rcall(A, remora_cluster, nodes, [])))),
+    ?assertEqual(pong, rcall(A, remora_cluster, ping, [name(B)])),
+    ?assertEqual([companion(B)], rcall(B, erlang, nodes, [hidden])),
+    ok = rcall(A, remora_cluster, disconnect, [name(B)]),
+    ?assertEqual([], rcall(A, erlang, nodes, [])),
+    ?assertEqual({error, not_registered}, rcall(A, remora_cluster, connect, ['nobody@127.0.0.1'])).
+
+%% The first companion dials VMs that have none yet, and discovery lists the companions too, as epmd would.
+discovery_leaves_one_hidden_connection(Config) ->
+    Vms = remora_ct:peers(Config),
+    [begin
+         start(Vm, hidden, #{discovery => #{sources => [{nodes, names(Vms) ++ lists:map(fun companion/1, Vms)}]}}),
+         wait_until(fun() -> length(rcall(Vm, erlang, nodes, [])) =:= 2 end, ?WAIT)
+     end || Vm <- Vms],
+    [await_members(Vm, 6) || Vm <- Vms],
+    [wait_until(fun() -> element(1, rcall(Vm, remora_discovery, refresh, [?WAIT])) =:= ok end, ?WAIT) || Vm <- Vms],
+    [await(Vm, erlang, nodes, [hidden], [companion(Vm)]) || Vm <- Vms].
+
+status_of_all(Config) ->
+    [A, B, _] = Vms = remora_ct:peers(Config),
+    Views = rcall(A, erpc, call, [companion(A), remora, views, []]),
+    ?assertEqual(lists:sort([companion(A), companion(B) | names(Vms)]),
+                 lists:sort([binary_to_atom(iolist_to_binary(io_lib:format("~s", [Node]))) || #{node := Node, answered := true} <- Views])),
+    [await(Vm, erpc, call, [companion(Vm), remora, problems, []], []) || Vm <- [A, B]],
+    ?assertEqual([[atom_to_binary(companion(B))]], [Hidden || #{node := Node, sees_hidden := Hidden} <- Views, Node =:= companion(A)]),
+    assert_unnoticed(Config).
