@@ -7,6 +7,8 @@
 #   BENCH_ONLY=shim       the package's measures alone; also many, scopes, writes, discovery, and tls
 #   BENCH_ONLY=scale      native scopes with up to a million names, a table of its own (scale.erl); BENCH_VMS="2 4 8"
 #                         and BENCH_SIZES="1000 1000000" among how many VMs, and with how many names
+#   BENCH_ONLY=fleet      what a cluster costs without companions, with hidden and with visible ones, a table of its own
+#                         (fleet.erl); BENCH_VMS="32 64" sets the sizes, and BENCH_MODES="plain hidden" the columns
 #   BENCH_STRICT=1        fail when a target is missed
 #   BENCH_SYN=DIR         the ebin of github.com/ostinelli/syn; without it the targets against syn are skipped
 #   BENCH_GROUP=DIR       the ebin of github.com/phoenixframework/group, which is measured beside syn in `writes`
@@ -42,7 +44,13 @@ if [ "${BENCH_ONLY:-}" = scale ]; then
   draw scale scopes "native scopes: a registration by one caller" "names that are there"
   exit
 fi
+fleet() { erl -noshell -noinput -pa "$build" -s fleet main </dev/null; }
+if [ "${BENCH_ONLY:-}" = fleet ]; then
+  fleet
+  exit
+fi
 erl -noshell -noinput -pa "$build" -s bench main </dev/null
+[ -n "${BENCH_ONLY:-}" ] || [ "${BENCH_CLUSTER_RUNS:-}" = 0 ] || fleet
 for family in door calls messages groups names; do
   draw "$family" "$family" "$family: time of a request, all callers together" "processes that ask at the same time"
 done
