@@ -55,7 +55,7 @@ hello(Config) ->
     #{node := Node, creation := Creation, os_pid := Pid, version := Version} = nut(Config),
     {ok, Hello} = door(Config, hello),
     ?assertEqual(#{protocol => 2, version => list_to_binary(Version), node => Node, creation => Creation,
-                   scopes => [pg], os_pid => Pid, owner => true, entries => true}, Hello),
+                   scopes => [pg], os_pid => Pid, owner => true, entries => true, hidden => false}, Hello),
     ok = door(Config, {start_scope, second}),
     {ok, #{scopes := [pg, second]}} = door(Config, hello).
 
