@@ -48,7 +48,7 @@ epmd_port(Config) ->
 
 %% Two hosts with one port each, as in a release with ERL_DIST_PORT.
 without_epmd(Config) ->
-    Port = remora_ct:free_port() rem 10_000 + 20_000,
+    Port = 30_000 + 2 * rand:uniform(1_000), % Neither free_port/0 nor the kernel hands out this one or the next.
     Start = fun(Host, Flags) -> vm(Config, #{host => Host, no_epmd => true, port => Port, epmd_port => remora_ct:free_port(), otp_args => Flags}) end,
     Flags = case release(Config) of
                 25 ->
