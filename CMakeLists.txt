@@ -68,6 +68,10 @@ if(CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL "${untried_${CMAKE_CXX_COMPI
   set(CMAKE_COMPILE_WARNING_AS_ERROR OFF)
 endif()
 
+# The library links into plugins. Nobody replaces its functions there, so they may still be inlined.
+set(CMAKE_POSITION_INDEPENDENT_CODE ON)
+add_compile_options(-fno-semantic-interposition)
+
 # Flags for our own targets only; they never reach those who use the installed library.
 add_library(remora_flags INTERFACE)
 target_compile_options(remora_flags INTERFACE
@@ -94,7 +98,7 @@ if(REMORA_HARDEN AND NOT REMORA_SANITIZE AND NOT REMORA_FUZZ)
   if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 12)
     set(fortify 3)
   endif()
-  target_compile_options(remora_flags INTERFACE -fPIE -fstack-protector-strong
+  target_compile_options(remora_flags INTERFACE -fstack-protector-strong
     $<$<BOOL:${REMORA_HAS_STACK_CLASH_PROTECTION}>:-fstack-clash-protection>
     $<$<BOOL:${REMORA_HAS_CF_PROTECTION}>:-fcf-protection>
     $<$<NOT:$<CONFIG:Debug>>:-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=${fortify}>) # needs an optimiser

@@ -17,28 +17,24 @@ if(NOT TARGET remora::cares)
   message(FATAL_ERROR "no ares.h and libcares of c-ares: install libc-ares-dev, or set CARES_LIBRARY and CARES_INCLUDE_DIR")
 endif()
 
-# The command line, apart from the library: test programs and examples with the same options link it too. It is
-# the longest to compile, and what comes first here begins first.
-file(GLOB REMORA_CLI_SOURCES CONFIGURE_DEPENDS cli/*.cpp)
-find_package(CLI11 REQUIRED)
-find_package(spdlog REQUIRED)
-find_package(tomlplusplus REQUIRED)
-add_library(remora_cli STATIC ${REMORA_CLI_SOURCES})
-remora_whole_rooms(remora_cli "/([a-z]+)/[a-z0-9_]+\\.cpp$")
-target_compile_definitions(remora_cli PUBLIC SPDLOG_FMT_EXTERNAL)
-# Runs once, and its templates are large. -Os takes a third longer than -Og, for 180 KB that only a package has to save.
-set(optimise -Og)
-if(REMORA_STATIC)
-  set(optimise -Os)
-elseif(REMORA_SANITIZE)
-  set(optimise -O0)
+# Inside another project only the library is built, and the command line if that project links it and has its libraries.
+set(if_top_level)
+if(PROJECT_IS_TOP_LEVEL OR REMORA_TESTS)
+  set(if_top_level REQUIRED)
 endif()
-target_compile_options(remora_cli PRIVATE ${optimise})
-target_link_libraries(remora_cli
-  PUBLIC remora CLI11::CLI11
-  PRIVATE remora_flags)
-if(NOT REMORA_STATIC) # there the headers of these are compiled, see package/static.cmake
-  target_link_libraries(remora_cli PRIVATE spdlog::spdlog tomlplusplus::tomlplusplus)
+find_package(CLI11 ${if_top_level} QUIET)
+find_package(spdlog ${if_top_level} QUIET)
+find_package(tomlplusplus ${if_top_level} QUIET)
+if(CLI11_FOUND AND spdlog_FOUND AND tomlplusplus_FOUND)
+  include(cli/cli.cmake)
+endif()
+
+# Another project gets the headers as they are installed.
+set(headers ${CMAKE_CURRENT_SOURCE_DIR})
+if(NOT if_top_level)
+  set(headers ${CMAKE_CURRENT_BINARY_DIR}/include ${CMAKE_CURRENT_BINARY_DIR}/include/remora)
+  execute_process(COMMAND ${CMAKE_COMMAND} -D TO=${CMAKE_CURRENT_BINARY_DIR}/include/remora
+    -P ${CMAKE_CURRENT_SOURCE_DIR}/package/headers.cmake COMMAND_ERROR_IS_FATAL ANY)
 endif()
 
 file(GLOB REMORA_SOURCES CONFIGURE_DEPENDS
@@ -59,12 +55,13 @@ add_library(remora::remora ALIAS remora)
 target_compile_options(remora_steady PRIVATE $<$<CONFIG:Release>:-O1>
   $<$<CXX_COMPILER_ID:GNU>:-Wno-mismatched-new-delete>) # gcc for ARM: half of Asio's pair inlined
 foreach(part remora remora_steady)
-  target_include_directories(${part} PUBLIC
-    $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}> $<INSTALL_INTERFACE:include/remora>)
+  target_include_directories(${part} BEFORE PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
+  target_include_directories(${part} INTERFACE
+    "$<BUILD_INTERFACE:${headers}>" $<INSTALL_INTERFACE:include> $<INSTALL_INTERFACE:include/remora>)
   target_compile_features(${part} PUBLIC cxx_std_20)
   target_link_libraries(${part}
-    PUBLIC Boost::headers $<IF:$<BOOL:${REMORA_STATIC}>,fmt::fmt-header-only,fmt::fmt>
-    PRIVATE $<BUILD_INTERFACE:remora_flags> OpenSSL::SSL OpenSSL::Crypto remora::ei remora::cares Threads::Threads)
+    PUBLIC Boost::headers $<IF:$<BOOL:${REMORA_STATIC}>,fmt::fmt-header-only,fmt::fmt> remora::ei
+    PRIVATE $<BUILD_INTERFACE:remora_flags> OpenSSL::SSL OpenSSL::Crypto remora::cares Threads::Threads)
   remora_whole_rooms(${part} "/([a-z]+)/[a-z0-9_]+\\.cpp$")
   if(REMORA_PRECOMPILE)
     target_precompile_headers(${part} PRIVATE ${REMORA_PRECOMPILED}) # each its own: gcc fails when they share one
@@ -72,13 +69,6 @@ foreach(part remora remora_steady)
 endforeach()
 set_source_files_properties(io/version.cpp PROPERTIES COMPILE_DEFINITIONS REMORA_VERSION="${PROJECT_VERSION}"
   SKIP_PRECOMPILE_HEADERS ON)
-
-add_executable(remora_program main.cpp)
-set_target_properties(remora_program PROPERTIES OUTPUT_NAME remora)
-target_link_libraries(remora_program PRIVATE remora_cli remora_flags)
-if(REMORA_STATIC)
-  target_sources(remora_program PRIVATE static.cpp)
-endif()
 
 if(PROJECT_IS_TOP_LEVEL)
   add_subdirectory(package)

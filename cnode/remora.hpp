@@ -1,20 +1,20 @@
 // remora as a library: a native node of a BEAM cluster in a C++ program. This header is all that a service
-// needs.
-//
-//   runtime          a whole node: registers, listens, serves until told to stop       io/runtime.hpp
-//   node::functions  what others may call by rpc, erpc and spawn                        node/functions.hpp
-//   node::self       what a process does: receive, send, call, link, monitor, spawn     node/process.hpp
-//   node::server     a process that behaves as an OTP gen_server                        node/server.hpp
-//   etf::term, view  Erlang terms, owned and borrowed                                   etf/term.hpp
-//   etf::make        builds them                                                        etf/builder.hpp
-//   etf::print       terms as text                                                      etf/print.hpp
+// needs, and the headers that it includes are the public ones. remora.h is the same for C.
 #pragma once
 
-#include "etf/builder.hpp"
-#include "etf/print.hpp"
-#include "etf/term.hpp"
-#include "io/runtime.hpp"
-#include "node/core.hpp"
-#include "node/functions.hpp"
-#include "node/process.hpp"
-#include "node/server.hpp"
+#include "etf/builder.hpp"      // etf::make builds terms.
+#include "etf/convert.hpp"      // etf::encode and etf::decode convert them by type.
+#include "etf/ei.hpp"           // They pass to and from ei.
+#include "etf/print.hpp"        // etf::print shows them.
+#include "etf/term.hpp"         // etf::term owns one, and etf::view borrows it.
+#include "hosts/discovery.hpp"  // runtime::discovery()
+#include "hosts/election.hpp"   // runtime::election()
+#include "hosts/groups.hpp"     // runtime::groups(), which is OTP's pg
+#include "hosts/membership.hpp" // runtime::membership()
+#include "hosts/names.hpp"      // runtime::names(), which is OTP's global
+#include "io/runtime.hpp"       // runtime is a whole node.
+#include "node/failure.hpp"     // How calls fail.
+#include "node/functions.hpp"   // What others may call by rpc, erpc and spawn.
+#include "node/process.hpp"     // node::self is what a process does: receive, send, call, link, monitor.
+#include "node/server.hpp"      // node::server behaves as an OTP gen_server.
+#include "service.hpp"          // run_service is the main function of a supervised program.

@@ -83,6 +83,24 @@ add_executable(calc examples/calc.cpp)
 target_link_libraries(calc PRIVATE remora::remora remora_flags)
 set_target_properties(calc PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/examples)
 
+add_executable(double_ei examples/double_ei.c)
+target_link_libraries(double_ei PRIVATE remora::ei)
+add_executable(double_remora examples/double_remora.c)
+target_link_libraries(double_remora PRIVATE remora::service)
+set_target_properties(double_ei double_remora PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/examples)
+
+# What native_SUITE starts.
+add_executable(native_service support/native_service.cpp)
+target_compile_options(native_service PRIVATE -O1)
+target_link_libraries(native_service PRIVATE remora::service remora_flags)
+add_executable(c_api_check support/c_api_check.c)
+target_link_libraries(c_api_check PRIVATE remora::service)
+set_target_properties(native_service c_api_check PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/support)
+
+# Scripts build these. The target gives clang-tidy their flags.
+add_library(linted OBJECT EXCLUDE_FROM_ALL examples/store/store.cpp bench/native/c_node.c bench/native/nif.c bench/native/port.c)
+target_link_libraries(linted PRIVATE remora::remora)
+
 # What `make bench` runs beside the programs above.
 add_executable(lookup bench/lookup.cpp)
 target_link_libraries(lookup PRIVATE remora remora_flags)

@@ -43,16 +43,34 @@ block* grow_huge(block* old, std::size_t capacity) {
 
 block* grow(block* old, std::size_t capacity) {
   if (capacity >= huge_block_min) return grow_huge(old, capacity);
-  void* const memory = std::realloc(old, sizeof(block) + capacity);
+  auto const size = sizeof(block) + capacity;
+  void* const memory = old == nullptr ? std::malloc(size) : std::realloc(old, size);
   check_allocated(memory);
   block* const grown = old != nullptr ? static_cast<block*>(memory) : new (memory) block;
   grown->capacity = capacity;
   return grown;
 }
 
-void release(block* last) { std::free(last); }
+void release(block* last) {
+  if (last->adopts) {
+    void* adopted = nullptr;
+    std::memcpy(&adopted, last->data(), sizeof adopted);
+    std::free(adopted);
+  }
+  std::free(last);
+}
 
 } // namespace detail
+
+blob blob::adopt(void* memory, std::size_t size) {
+  blob out;
+  out.block_ = detail::grow(nullptr, sizeof memory);
+  out.block_->adopts = true;
+  std::memcpy(out.block_->data(), &memory, sizeof memory);
+  out.data_ = static_cast<std::uint8_t const*>(memory);
+  out.size_ = size;
+  return out;
+}
 
 void buffer::enlarge(std::size_t needed) {
   constexpr std::size_t least = 128; // most messages that OTP's own processes send, whole

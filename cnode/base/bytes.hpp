@@ -80,14 +80,20 @@ private:
 };
 
 namespace detail {
-// The head of one heap block: the bytes follow it. The count is not atomic: one thread owns all that remora
-// holds.
+// The head of one heap block: the bytes follow it. The count is atomic, because terms go to blocking work and
+// come from other threads.
 struct block {
   std::size_t size = 0;
   std::size_t capacity = 0;
   std::uint32_t references = 1;
+  bool adopts = false; // Only a pointer follows, to bytes that malloc gave to somebody else.
 
   std::uint8_t* data() { return reinterpret_cast<std::uint8_t*>(this + 1); }
+  void share() { __atomic_add_fetch(&references, 1, __ATOMIC_RELAXED); }
+  bool unshare() { // True for the last owner, which usually is the only one.
+    return __atomic_load_n(&references, __ATOMIC_ACQUIRE) == 1 ||
+           __atomic_sub_fetch(&references, 1, __ATOMIC_ACQ_REL) == 0;
+  }
 };
 block* grow(block* old, std::size_t capacity); // aborts when there is no memory
 void release(block* last);
@@ -152,46 +158,47 @@ private:
   detail::block* block_ = nullptr;
 };
 
-// Immutable shared bytes, all of a block or a part of it. Copies share; never hand one to another thread.
+// Immutable shared bytes, all of a block or a part of it. Copies share, also between threads.
 class blob {
 public:
   blob() = default;
   explicit blob(buffer&& bytes) : block_(std::exchange(bytes.block_, nullptr)) {
-    if (block_ != nullptr) size_ = block_->size;
+    if (block_ == nullptr) return;
+    data_ = block_->data();
+    size_ = block_->size;
   }
   blob(buffer&& bytes, std::size_t begin) : blob(std::move(bytes)) { // without its first bytes
     check(begin <= size_, "blob: begins within its bytes");
-    begin_ = begin;
+    data_ += begin;
     size_ -= begin;
   }
-  blob(blob const& other) : block_(other.block_), begin_(other.begin_), size_(other.size_) {
-    if (block_ != nullptr) ++block_->references;
+  // Takes over memory that came from malloc, and frees it with the last copy.
+  static blob adopt(void* memory, std::size_t size);
+  blob(blob const& other) : block_(other.block_), data_(other.data_), size_(other.size_) {
+    if (block_ != nullptr) block_->share();
   }
   blob(blob&& other) noexcept
-      : block_(std::exchange(other.block_, nullptr)), begin_(other.begin_),
+      : block_(std::exchange(other.block_, nullptr)), data_(std::exchange(other.data_, nullptr)),
         size_(std::exchange(other.size_, 0)) {}
   blob& operator=(blob other) noexcept {
     std::swap(block_, other.block_);
-    std::swap(begin_, other.begin_);
+    std::swap(data_, other.data_);
     std::swap(size_, other.size_);
     return *this;
   }
   ~blob() {
-    if (block_ != nullptr && --block_->references == 0) detail::release(block_);
+    if (block_ != nullptr && block_->unshare()) detail::release(block_);
   }
 
-  bytes_view view() const {
-    return block_ != nullptr ? bytes_view{block_->data() + begin_, size_} : bytes_view{};
-  }
+  bytes_view view() const { return {data_, size_}; }
   std::size_t size() const { return size_; }
   bool empty() const { return size_ == 0; }
 
   // A part that shares the bytes; `inside` is a view into this blob.
   blob part(bytes_view inside) const {
-    auto const all = view();
     check(contains(inside), "blob: a part lies inside");
     blob out(*this);
-    out.begin_ = begin_ + static_cast<std::size_t>(inside.data() - all.data());
+    out.data_ = inside.data();
     out.size_ = inside.size();
     return out;
   }
@@ -202,7 +209,7 @@ public:
 
 private:
   detail::block* block_ = nullptr;
-  std::size_t begin_ = 0;
+  std::uint8_t const* data_ = nullptr;
   std::size_t size_ = 0;
 };
 

@@ -141,7 +141,10 @@ int run(settings const& s, std::function<void(runtime&)> const& prepare) {
   node.on_ready([&](runtime::ready_info const& info) {
     announce({options->name, info.port, info.creation, std::string(version())});
   });
-  if (prepare) prepare(node);
+  if (prepare)
+    prepare(node);
+  else
+    node.warn_of_slow_handlers({}); // There is no code of a user to warn about.
   auto const result = node.run();
   io::block_signals();
   if (result.status != run_status::left) complain(result.detail);

@@ -496,6 +496,7 @@ result to_runtime_options(settings const& s) {
       bootstraps || election.core.cluster_size > 0 || !election.core.kubernetes_lease.empty();
   if (auto const refused = find_contradiction(s, out)) return wrong(*refused);
 
+  if (!out.cookie.empty()) return out; // The C API takes it as an argument.
   auto cookie = io::find_cookie(s.cookie_file);
   if (!cookie) return wrong(cookie.error());
   out.cookie = std::move(*cookie);

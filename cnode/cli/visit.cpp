@@ -183,6 +183,7 @@ int visit::run(std::function<node::task<int>(node::self)> const& work, exit_code
               .pg_scopes = {},
               .registry = {},
               .listener_users = users});
+  us.warn_of_slow_handlers({});
   us.on_event([this](io::event const& e) { hear(e); });
   int code = interrupted;
   us.spawn([&](node::self me) -> node::task<> {

@@ -1,7 +1,8 @@
 #include "etf/atom.hpp"
 
-#include "base/check.hpp"
 #include "base/utf8.hpp"
+#include "etf/invalid_term.hpp"
+#include "etf/reader.hpp"
 #include "etf/tags.hpp"
 
 #include <algorithm>
@@ -12,8 +13,9 @@
 namespace remora::etf {
 
 atom::rep::rep(std::string_view text)
-    : head(text.size() <= 255 ? 2 : 3), hash(hash_of(text)), node(is_node_name(text)) {
-  base::check(text.size() <= atom_bytes_max, "atom: at most 255 characters");
+    : head(text.size() <= 255 ? 2 : 3), hash(hash_of(text)), node(is_node_name(text)),
+      valid(is_atom_text(base::as_bytes(text))) {
+  if (text.size() > atom_bytes_max) throw invalid_term(std::string(describe(term_error::atom_too_long)));
   encoded.reserve(head + text.size());
   encoded.push_back(static_cast<char>(head == 2 ? tag::small_atom_utf8 : tag::atom_utf8));
   if (head == 3) encoded.push_back(static_cast<char>(text.size() >> 8U));

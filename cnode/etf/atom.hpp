@@ -1,6 +1,6 @@
 // An Erlang atom: immutable UTF-8 text of at most 255 characters. Shared by reference and compared by text;
-// there is no table that a peer could fill, an atom lives as long as somebody holds it. Not for other
-// threads.
+// there is no table that a peer could fill, an atom lives as long as somebody holds it. Copies may go to
+// other threads.
 #pragma once
 
 #include "base/keyed_hash.hpp"
@@ -37,6 +37,7 @@ public:
     return rep_ ? std::string_view(rep_->encoded) : std::string_view("w\0", 2);
   }
   bool empty() const { return !rep_; }
+  bool is_valid() const { return !rep_ || rep_->valid; } // The builder refuses any other.
   bool names_a_node() const { return rep_ && rep_->node; }
   std::size_t hash() const { return rep_ ? rep_->hash : hash_of({}); } // that of its text
   static std::size_t hash_of(std::string_view text) { return base::keyed_hash(text); }
@@ -48,13 +49,14 @@ public:
 
 private:
   // What is asked for with every message is worked out once.
-  struct rep : boost::intrusive_ref_counter<rep, boost::thread_unsafe_counter> {
+  struct rep : boost::intrusive_ref_counter<rep, boost::thread_safe_counter> {
     explicit rep(std::string_view text);
     std::string_view text() const { return std::string_view(encoded).substr(head); }
     std::string encoded;
     std::size_t head;
     std::size_t hash;
     bool node;
+    bool valid;
   };
   boost::intrusive_ptr<rep const> rep_;
 };

@@ -1,21 +1,44 @@
 #include "etf/builder.hpp"
 
-#include "base/check.hpp"
 #include "base/utf8.hpp"
 #include "base/work.hpp"
 #include "etf/encode.hpp"
+#include "etf/normal.hpp"
 #include "etf/reader.hpp"
 #include "etf/tags.hpp"
 
+#include <ei.h>
+
 #include <algorithm>
-#include <bit>
 #include <cmath>
 
 namespace remora::etf {
 
+namespace {
+
+constexpr std::size_t header_bytes = 5;
+
+void require(bool holds, char const* otherwise) {
+  if (!holds) throw invalid_term(otherwise);
+}
+
+// ei counts in int.
+int ei_count(std::size_t count) {
+  require(count <= INT32_MAX - header_bytes, "a term has more than 2^31 bytes or elements");
+  return static_cast<int>(count);
+}
+
+// Returns the most that the name takes when it is encoded.
+std::size_t copy_node_name(atom const& node, char (&to)[MAXATOMLEN_UTF8]) {
+  require(node.is_valid(), "an identifier has a node name that is no atom");
+  to[node.text().copy(to, atom_bytes_max)] = '\0';
+  return node.encoded().size();
+}
+
+} // namespace
+
 builder& builder::atom(std::string_view utf8) {
-  base::check(utf8.size() <= 255 || is_atom_text(base::as_bytes(utf8)),
-              "builder: an atom has at most 255 characters");
+  require_atom_text(utf8); // ei's own check accepts surrogates and overlong sequences.
   put_atom(bytes_, utf8);
   return *this;
 }
@@ -37,17 +60,15 @@ builder& builder::big_integer(bool negative, base::bytes_view magnitude) {
 }
 
 builder& builder::floating(double value) {
-  base::check(std::isfinite(value), "builder: Erlang has finite floats only");
-  bytes_.put(tag::new_float);
-  bytes_.put(std::bit_cast<std::uint64_t>(value));
+  require(std::isfinite(value), "a float is infinite or NaN");
+  put_by_ei(bytes_, 1 + sizeof value, ei_encode_double, value);
   return *this;
 }
 
 builder& builder::binary(base::bytes_view bytes) {
-  base::check(bytes.size() <= UINT32_MAX, "builder: a binary has at most 4 GiB");
-  bytes_.put(tag::binary);
-  bytes_.put(static_cast<std::uint32_t>(bytes.size()));
-  bytes_.append(bytes);
+  int const size = ei_count(bytes.size());
+  void const* const data = bytes.empty() ? static_cast<void const*>("") : bytes.data();
+  put_by_ei(bytes_, header_bytes + bytes.size(), ei_encode_binary, data, size);
   return *this;
 }
 
@@ -65,9 +86,8 @@ builder& builder::string(std::u32string_view characters) {
   if (characters.empty()) return nil();
   bool const latin1 = std::all_of(characters.begin(), characters.end(), [](auto c) { return c < 256; });
   if (latin1 && characters.size() <= UINT16_MAX) {
-    bytes_.put(tag::string);
-    bytes_.put(static_cast<std::uint16_t>(characters.size()));
-    for (auto const c : characters) bytes_.put(static_cast<std::uint8_t>(c));
+    std::string const text(characters.begin(), characters.end());
+    put_by_ei(bytes_, 3 + text.size(), ei_encode_string_len, text.data(), ei_count(text.size()));
     return *this;
   }
   list(characters.size());
@@ -76,14 +96,16 @@ builder& builder::string(std::u32string_view characters) {
 }
 
 builder& builder::pid(etf::pid const& p) {
-  bytes_.put(tag::new_pid);
-  atom(p.node);
-  bytes_.put(p.id);
-  bytes_.put(p.serial);
-  bytes_.put(p.creation);
+  erlang_pid id; // Clearing its kilobyte would cost more than encoding it.
+  auto const name_bytes = copy_node_name(p.node, id.node);
+  id.num = p.id;
+  id.serial = p.serial;
+  id.creation = p.creation;
+  put_by_ei(bytes_, 13 + name_bytes, ei_encode_pid, &id);
   return *this;
 }
 
+// ei_encode_port chooses between two tags, and the canonical form has one.
 builder& builder::port(etf::port const& p) {
   bytes_.put(tag::v4_port);
   atom(p.node);
@@ -93,62 +115,51 @@ builder& builder::port(etf::port const& p) {
 }
 
 builder& builder::reference(etf::reference const& r) {
-  base::check(r.count >= 1 && r.count <= reference_words_max, "builder: a reference has 1 to 5 words");
-  bytes_.put(tag::newer_reference);
-  bytes_.put(static_cast<std::uint16_t>(r.count));
-  atom(r.node);
-  bytes_.put(r.creation);
-  for (auto const word : r.used()) bytes_.put(word);
+  require(r.count >= 1 && r.count <= reference_words_max, "a reference does not have 1 to 5 words");
+  erlang_ref id;
+  auto const name_bytes = copy_node_name(r.node, id.node);
+  id.len = static_cast<int>(r.count);
+  std::copy(r.words.begin(), r.words.end(), id.n);
+  id.creation = r.creation;
+  put_by_ei(bytes_, 7 + name_bytes + sizeof id.n, ei_encode_ref, &id);
   return *this;
 }
 
+// ei_encode_fun takes C strings, and an atom may contain NUL.
 builder& builder::export_fun(std::string_view module, std::string_view function, std::uint8_t arity) {
   bytes_.put(tag::export_fun);
-  atom(module).atom(function);
-  bytes_.put(tag::small_integer);
-  bytes_.put(arity);
-  return *this;
+  return atom(module).atom(function).integer(arity);
 }
 
 builder& builder::copy(view v) {
-  base::check(!v.empty(), "builder: copy of a term");
+  require(!v.empty(), "a term is empty");
   bytes_.append(v.bytes());
   base::work::add_bytes(v.bytes().size());
   return *this;
 }
 
 builder& builder::tuple(std::size_t arity) {
-  base::check(arity <= UINT32_MAX, "builder: a tuple has at most 2^32-1 elements");
-  if (arity <= 255) {
-    bytes_.put(tag::small_tuple);
-    bytes_.put(static_cast<std::uint8_t>(arity));
-  } else {
-    bytes_.put(tag::large_tuple);
-    bytes_.put(static_cast<std::uint32_t>(arity));
-  }
+  put_by_ei(bytes_, header_bytes, ei_encode_tuple_header, ei_count(arity));
   return *this;
 }
 
 builder& builder::list(std::size_t length) {
-  if (length == 0) return *this;
-  base::check(length <= UINT32_MAX, "builder: a list is announced with at most 2^32-1 elements");
-  bytes_.put(tag::list);
-  bytes_.put(static_cast<std::uint32_t>(length));
+  if (length > 0) put_by_ei(bytes_, header_bytes, ei_encode_list_header, ei_count(length));
   return *this;
 }
 
 builder& builder::nil() {
-  bytes_.put(tag::nil);
+  put_by_ei(bytes_, 1, ei_encode_list_header, 0);
   return *this;
 }
 
 builder& builder::map(std::size_t pairs) {
-  base::check(pairs <= UINT32_MAX, "builder: a map has at most 2^32-1 pairs");
-  bytes_.put(tag::map);
-  bytes_.put(static_cast<std::uint32_t>(pairs));
+  put_by_ei(bytes_, header_bytes, ei_encode_map_header, ei_count(pairs));
+  has_keys_ = has_keys_ || pairs > 1;
   return *this;
 }
 
+// ei has no native records.
 builder& builder::record(std::string_view module, std::string_view name,
                          std::span<std::string const> fields) {
   bytes_.put(tag::native_record);
@@ -160,7 +171,8 @@ builder& builder::record(std::string_view module, std::string_view name,
 }
 
 term builder::take() {
-  base::check(is_one_term(bytes_.view()), "builder: exactly one term");
+  require(is_one_term(bytes_.view()), "the builder does not hold exactly one whole term");
+  require(!std::exchange(has_keys_, false) || !has_equal_keys(bytes_.view()), "a map has a duplicate key");
   return term(std::move(bytes_));
 }
 

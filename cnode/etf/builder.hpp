@@ -1,13 +1,16 @@
 // Writes canonical terms. Two ways: step by step, or a whole shape at once.
 //
-//   builder b;                                     term t = make(tup(am("reply"), ref, 42));
+//   etf::builder b;
 //   b.tuple(2).atom("ok").integer(1);
-//   term t = b.take();
+//   etf::term const stepwise = b.take();
+//   etf::term const at_once = etf::make(etf::tup(etf::am("ok"), 1));
 //
-// The builder counts nothing: after tuple(2) two terms have to follow. take() checks that what was written is
-// one whole term, and aborts otherwise, because that is a bug of ours and would cost a peer's connection.
+// The builder counts nothing: after tuple(2) two terms have to follow. It throws invalid_term for what Erlang
+// has no term for: infinity, NaN, an atom that is too long or not UTF-8, and in take() a map with a duplicate
+// key or anything but one whole term.
 #pragma once
 
+#include "etf/invalid_term.hpp"
 #include "etf/term.hpp"
 
 #include <concepts>
@@ -21,16 +24,17 @@ namespace remora::etf {
 
 class builder {
 public:
-  builder& atom(std::string_view utf8); // at most 255 characters, ours: longer aborts
+  builder& atom(std::string_view utf8); // at most 255 characters
   builder& atom(etf::atom const& a) {
-    bytes_.append(a.encoded());
+    if (!a.is_valid()) return atom(a.text());
+    bytes_.append(a.encoded()); // It keeps its encoding.
     return *this;
   }
   builder& boolean(bool value) { return atom(value ? "true" : "false"); }
   builder& integer(std::int64_t value);
   builder& unsigned_integer(std::uint64_t value);
   builder& big_integer(bool negative, base::bytes_view magnitude); // little-endian, any size
-  builder& floating(double value);                                 // finite: others abort
+  builder& floating(double value);                                 // finite
   builder& binary(base::bytes_view bytes);
   builder& binary(std::string_view text) { return binary(base::as_bytes(text)); }
   builder&
@@ -59,6 +63,7 @@ public:
 
 private:
   base::buffer bytes_;
+  bool has_keys_ = false; // A map of several pairs was written, so take() compares keys.
 };
 
 term atoms(std::span<std::string const> names); // a list

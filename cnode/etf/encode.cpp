@@ -2,12 +2,13 @@
 
 #include "etf/tags.hpp"
 
-#include <array>
+#include <ei.h>
 
 namespace remora::etf {
 
 namespace {
 
+// ei_encode_big always writes 111, and pads the digits to 16 bits.
 void put_big(base::buffer& out, bool negative, base::bytes_view magnitude) {
   base::check(magnitude.size() <= UINT32_MAX, "an integer has at most 4 GiB");
   bool const small = magnitude.size() <= 255;
@@ -28,32 +29,24 @@ base::bytes_view trimmed(base::bytes_view magnitude) {
 } // namespace
 
 void put_atom(base::buffer& out, std::string_view utf8) {
-  if (utf8.size() <= 255) {
-    std::uint8_t* const room = out.room(2 + utf8.size());
-    room[0] = tag::small_atom_utf8;
-    room[1] = static_cast<std::uint8_t>(utf8.size());
-    if (!utf8.empty()) std::memcpy(room + 2, utf8.data(), utf8.size());
-    out.commit(2 + utf8.size());
-  } else {
-    out.put(tag::atom_utf8);
-    out.put(static_cast<std::uint16_t>(utf8.size()));
-    out.append(utf8);
-  }
+  put_by_ei(out, 3 + utf8.size(), ei_encode_atom_len_as, utf8.empty() ? "" : utf8.data(),
+            static_cast<int>(utf8.size()), ERLANG_UTF8, ERLANG_UTF8);
 }
 
-// Not ei's encoders: they write 2^27..2^31-1 as 110, the emulator as 98, and equal terms must be equal bytes.
 void put_integer(base::buffer& out, bool negative, std::uint64_t magnitude) {
-  if (!negative && magnitude <= 255) {
-    out.put(tag::small_integer);
-    out.put(static_cast<std::uint8_t>(magnitude));
-  } else if (magnitude <= INT32_MAX || (negative && magnitude <= std::uint64_t{1} << 31U)) {
-    if (magnitude == 0) return put_integer(out, false, 0);
+  constexpr std::size_t bytes_max = 11;
+  constexpr std::uint64_t one = 1;
+  if (magnitude >= one << 27U && magnitude < (one << 31U) + (negative ? 1 : 0)) {
+    // ei writes these as 110 and the emulator as 98, and equal terms must be equal bytes.
     out.put(tag::integer);
     out.put(static_cast<std::uint32_t>(negative ? 0 - magnitude : magnitude));
-  } else {
-    std::array<std::uint8_t, 8> bytes{};
-    for (unsigned i = 0; i < 8; ++i) bytes[i] = static_cast<std::uint8_t>(magnitude >> (8 * i));
-    put_big(out, negative, trimmed(bytes));
+  } else if (!negative) {
+    put_by_ei(out, bytes_max, ei_encode_ulonglong, magnitude);
+  } else if (magnitude < one << 63U) {
+    put_by_ei(out, bytes_max, ei_encode_longlong, -static_cast<EI_LONGLONG>(magnitude));
+  } else { // ei has no signed type for these.
+    put_by_ei(out, bytes_max, ei_encode_ulonglong, magnitude);
+    out.data()[out.size() - sizeof magnitude - 1] = 1;
   }
 }
 

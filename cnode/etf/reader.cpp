@@ -3,6 +3,7 @@
 #include "base/utf8.hpp"
 #include "base/work.hpp"
 #include "etf/ids.hpp"
+#include "etf/invalid_term.hpp"
 #include "etf/normal.hpp"
 #include "etf/tags.hpp"
 
@@ -37,7 +38,21 @@ std::string_view describe(term_error error) {
 
 namespace {
 
+// Eight bytes at a time, because nearly every atom passes here, and nearly all are ASCII.
+bool is_ascii(base::bytes_view text) {
+  std::uint64_t seen = 0;
+  if (text.size() < sizeof seen) {
+    for (auto const c : text) seen |= c;
+  } else {
+    for (std::size_t i = 0; i + sizeof seen < text.size(); i += sizeof seen)
+      seen |= load_be<std::uint64_t>(&text[i]);
+    seen |= load_be<std::uint64_t>(&text[text.size() - sizeof seen]);
+  }
+  return (seen & 0x8080808080808080U) == 0;
+}
+
 std::optional<term_error> atom_problem(base::bytes_view text) {
+  if (text.size() <= atom_chars_max && is_ascii(text)) return std::nullopt;
   std::size_t characters = 0;
   while (!text.empty()) {
     std::size_t const size = base::utf8_size(text);
@@ -84,6 +99,10 @@ reader::reader(term_limits limits) : limits_(limits) {
 }
 
 bool is_atom_text(base::bytes_view text) { return !atom_problem(text); }
+void require_atom_text(std::string_view text) {
+  if (auto const problem = atom_problem(base::as_bytes(text)))
+    throw invalid_term(std::string(describe(*problem)));
+}
 bool is_node_text(std::string_view text) { return is_atom_text(base::as_bytes(text)) && is_node_name(text); }
 
 // The walk: an explicit stack of how many terms are still to come at each level, so depth is a number and not

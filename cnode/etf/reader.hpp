@@ -70,7 +70,8 @@ constexpr bool is_limit(term_error e) {
 
 // Is `text` the UTF-8 of at most 255 characters?
 bool is_atom_text(base::bytes_view text);
-bool is_node_text(std::string_view text); // and the name of a node?
+bool is_node_text(std::string_view text);      // and the name of a node?
+void require_atom_text(std::string_view text); // Throws invalid_term.
 
 class reader {
 public:

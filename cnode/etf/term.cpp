@@ -1,5 +1,6 @@
-// ei reads the numbers. Identifiers and atoms are read here: ei's structs carry a kilobyte of node name each
-// and its decoders do not know how long the input is, which only validated input makes harmless.
+// ei decodes, and only validated terms reach it, because its decoders do not know how long the input is. Two
+// things are done here instead. Atoms and node names are borrowed, where ei can only copy them. Terms are
+// measured without recursion: ei_skip_term overflows the stack on deep ones, and knows no native records.
 #include "etf/term.hpp"
 
 #include "base/check.hpp"
@@ -41,11 +42,32 @@ std::string_view atom_at(std::uint8_t const* at) {
   return base::as_text({at + head, atom_size(at) - head});
 }
 
-char const* ei_bytes(base::bytes_view bytes) { return reinterpret_cast<char const*>(bytes.data()); }
+// Runs one of ei_decode_* on the front of a term. Returns how many bytes it read: 0 for another type of term.
+template <class... Parameters, class... Arguments>
+std::size_t read_by_ei(base::bytes_view term, int (*decode)(char const*, int*, Parameters...),
+                       Arguments... arguments) {
+  int size = 0;
+  if (term.empty() || decode(reinterpret_cast<char const*>(term.data()), &size, arguments...) != 0) return 0;
+  return static_cast<std::size_t>(size);
+}
+
+// The number of parts of a tuple, list or map, and the bytes from the first of them on.
+struct compound {
+  std::uint32_t count;
+  base::bytes_view rest;
+};
+std::optional<compound> read_header(base::bytes_view term, int (*decode)(char const*, int*, int*)) {
+  int count = 0;
+  auto const size = read_by_ei(term, decode, &count);
+  if (size == 0) return std::nullopt;
+  return compound{static_cast<std::uint32_t>(count), term.subspan(size)};
+}
 
 } // namespace
 
-term_head head_of(std::uint8_t const* at) {
+namespace {
+
+[[gnu::always_inline]] inline term_head read_head(std::uint8_t const* at) {
   auto const u32 = [&] { return std::size_t{load_be<std::uint32_t>(at + 1)}; };
   switch (at[0]) {
   case tag::small_integer: return {.size = 2};
@@ -75,11 +97,15 @@ term_head head_of(std::uint8_t const* at) {
   }
 }
 
+} // namespace
+
+term_head head_of(std::uint8_t const* canonical) { return read_head(canonical); }
+
 std::size_t term_size(std::uint8_t const* canonical) {
   std::uint8_t const* at = canonical;
   std::size_t steps = 0;
   for (std::size_t pending = 1; pending > 0; --pending, ++steps) {
-    auto const head = head_of(at);
+    auto const head = read_head(at);
     at += head.size;
     pending += head.parts;
   }
@@ -93,8 +119,9 @@ bool is_one_term(base::bytes_view built) {
   std::array<std::uint8_t, 8> front{};
   std::size_t pending = 1;
   for (; pending > 0 && !built.empty(); --pending) {
-    std::copy_n(built.begin(), std::min(front.size(), built.size()), front.begin());
-    auto const head = head_of(front.data());
+    bool const is_short = built.size() < front.size();
+    if (is_short) std::copy(built.begin(), built.end(), front.begin());
+    auto const head = read_head(is_short ? front.data() : built.data());
     if (head.size > built.size()) return false;
     built = built.subspan(head.size);
     pending += head.parts;
@@ -138,40 +165,30 @@ std::optional<std::string_view> view::atom_text() const {
 }
 
 std::optional<std::int64_t> view::integer() const {
-  if (bytes_.empty()) return std::nullopt;
-  if (bytes_[0] == tag::small_integer) return bytes_[1];
-  if (bytes_[0] == tag::integer) return static_cast<std::int32_t>(load_be<std::uint32_t>(bytes_.data() + 1));
-  if (bytes_[0] != tag::small_big) return std::nullopt;
-  int index = 0;
   EI_LONGLONG value = 0;
-  if (ei_decode_longlong(ei_bytes(bytes_), &index, &value) != 0) return std::nullopt;
+  if (read_by_ei(bytes_, ei_decode_longlong, &value) == 0) return std::nullopt;
   return value;
 }
 
 std::optional<std::uint64_t> view::unsigned_integer() const {
-  if (bytes_.empty()) return std::nullopt;
-  if (bytes_[0] != tag::small_big) {
-    auto const value = integer();
-    if (!value || *value < 0) return std::nullopt;
-    return static_cast<std::uint64_t>(*value);
-  }
-  int index = 0;
   EI_ULONGLONG value = 0;
-  if (ei_decode_ulonglong(ei_bytes(bytes_), &index, &value) != 0) return std::nullopt;
+  if (read_by_ei(bytes_, ei_decode_ulonglong, &value) == 0) return std::nullopt;
   return value;
 }
 
 std::optional<double> view::floating() const {
-  if (bytes_.empty() || bytes_[0] != tag::new_float) return std::nullopt;
-  int index = 0;
   double value = 0;
-  if (ei_decode_double(ei_bytes(bytes_), &index, &value) != 0) return std::nullopt;
+  if (read_by_ei(bytes_, ei_decode_double, &value) == 0) return std::nullopt;
   return value;
 }
 
+// ei_decode_binary would copy.
 std::optional<base::bytes_view> view::binary() const {
-  if (bytes_.empty() || bytes_[0] != tag::binary) return std::nullopt;
-  return bytes_.subspan(5);
+  char const* data = nullptr;
+  std::size_t bits = 0;
+  if (read_by_ei(bytes_, ei_decode_bitstring, &data, nullptr, &bits) == 0 || bits % 8 != 0)
+    return std::nullopt;
+  return base::as_bytes({data, bits / 8});
 }
 
 std::optional<bool> view::boolean() const {
@@ -190,29 +207,25 @@ std::optional<borrowed_pid> view::borrow_pid() const {
 }
 
 std::optional<pid> view::as_pid() const {
-  auto const p = borrow_pid();
-  if (!p) return std::nullopt;
-  return pid{.node = atom::recent(p->node), .id = p->id, .serial = p->serial, .creation = p->creation};
+  erlang_pid id; // Clearing its kilobyte would cost more than decoding it.
+  if (read_by_ei(bytes_, ei_decode_pid, &id) == 0) return std::nullopt;
+  return pid{.node = atom::recent(*node_text()), .id = id.num, .serial = id.serial, .creation = id.creation};
 }
 
 std::optional<port> view::as_port() const {
-  if (bytes_.empty() || (bytes_[0] != tag::v4_port && bytes_[0] != tag::new_port)) return std::nullopt;
-  std::uint8_t const* const at = bytes_.data() + 1 + atom_size(bytes_.data() + 1);
-  bool const v4 = bytes_[0] == tag::v4_port;
-  return port{.node = atom::recent(atom_at(bytes_.data() + 1)),
-              .id = v4 ? load_be<std::uint64_t>(at) : load_be<std::uint32_t>(at),
-              .creation = load_be<std::uint32_t>(at + (v4 ? 8 : 4))};
+  erlang_port id;
+  if (read_by_ei(bytes_, ei_decode_port, &id) == 0) return std::nullopt;
+  return port{.node = atom::recent(*node_text()), .id = id.id, .creation = id.creation};
 }
 
 std::optional<reference> view::as_reference() const {
-  if (bytes_.empty() || bytes_[0] != tag::newer_reference) return std::nullopt;
-  reference ref;
-  ref.count = load_be<std::uint16_t>(bytes_.data() + 1);
+  erlang_ref id;
+  if (read_by_ei(bytes_, ei_decode_ref, &id) == 0) return std::nullopt;
+  reference ref{.node = atom::recent(*node_text()),
+                .creation = id.creation,
+                .count = static_cast<std::uint32_t>(id.len)};
   base::check(ref.count <= reference_words_max, "canonical reference: at most five words");
-  ref.node = atom::recent(atom_at(bytes_.data() + 3));
-  std::uint8_t const* at = bytes_.data() + 3 + atom_size(bytes_.data() + 3);
-  ref.creation = load_be<std::uint32_t>(at);
-  for (std::size_t i = 0; i < ref.count; ++i) ref.words[i] = load_be<std::uint32_t>(at += 4);
+  for (std::size_t i = 0; i < ref.count; ++i) ref.words[i] = id.n[i];
   return ref;
 }
 
@@ -228,16 +241,15 @@ std::optional<std::string_view> view::node_text() const {
 }
 
 std::optional<std::uint32_t> view::arity() const {
-  if (bytes_.empty()) return std::nullopt;
-  if (bytes_[0] == tag::small_tuple) return bytes_[1];
-  if (bytes_[0] == tag::large_tuple) return load_be<std::uint32_t>(bytes_.data() + 1);
-  return std::nullopt;
+  auto const header = read_header(bytes_, ei_decode_tuple_header);
+  return header ? std::optional(header->count) : std::nullopt;
 }
 
 bool view::tuple_elements(std::span<view> elements) const {
   std::size_t const count = elements.size();
-  if (arity() != count) return false;
-  auto rest = bytes_.subspan(bytes_[0] == tag::small_tuple ? 2 : 5);
+  auto const header = read_header(bytes_, ei_decode_tuple_header);
+  if (!header || header->count != count) return false;
+  auto rest = header->rest;
   for (std::size_t i = 0; i + 1 < count; ++i) { // the last one ends where the tuple ends
     std::size_t const size = term_size(rest.data());
     elements[i] = view(rest.first(size));
@@ -248,30 +260,26 @@ bool view::tuple_elements(std::span<view> elements) const {
 }
 
 std::optional<view> view::element(std::uint32_t index) const {
-  auto const count = arity();
-  if (!count || index >= *count) return std::nullopt;
-  auto rest = bytes_.subspan(bytes_[0] == tag::small_tuple ? 2 : 5);
-  bool const last = index + 1 == *count; // ends where the tuple ends
+  auto const header = read_header(bytes_, ei_decode_tuple_header);
+  if (!header || index >= header->count) return std::nullopt;
+  auto rest = header->rest;
+  bool const last = index + 1 == header->count; // ends where the tuple ends
   for (; index > 0; --index) rest = rest.subspan(term_size(rest.data()));
   return view(last ? rest : rest.first(term_size(rest.data())));
 }
 
 std::optional<list_view> view::list() const {
-  if (bytes_.empty()) return std::nullopt;
   list_view list;
-  switch (bytes_[0]) {
-  case tag::nil: list.rest_ = bytes_; return list;
-  case tag::string:
-    list.string_ = true;
-    list.left_ = load_be<std::uint16_t>(bytes_.data() + 1);
-    list.rest_ = bytes_.subspan(3);
+  if (auto const header = read_header(bytes_, ei_decode_list_header)) {
+    list.left_ = header->count;
+    list.rest_ = header->count == 0 ? bytes_ : header->rest;
     return list;
-  case tag::list:
-    list.left_ = load_be<std::uint32_t>(bytes_.data() + 1);
-    list.rest_ = bytes_.subspan(5);
-    return list;
-  default: return std::nullopt;
   }
+  if (bytes_.empty() || bytes_[0] != tag::string) return std::nullopt;
+  list.string_ = true; // ei_decode_string would copy.
+  list.left_ = load_be<std::uint16_t>(bytes_.data() + 1);
+  list.rest_ = bytes_.subspan(3);
+  return list;
 }
 
 std::optional<view> list_view::next() {
@@ -295,10 +303,11 @@ view list_view::tail() const {
 }
 
 std::optional<map_view> view::map() const {
-  if (bytes_.empty() || bytes_[0] != tag::map) return std::nullopt;
+  auto const header = read_header(bytes_, ei_decode_map_header);
+  if (!header) return std::nullopt;
   map_view map;
-  map.left_ = load_be<std::uint32_t>(bytes_.data() + 1);
-  map.rest_ = bytes_.subspan(5);
+  map.left_ = header->count;
+  map.rest_ = header->rest;
   return map;
 }
 

@@ -8,7 +8,7 @@
 // in one place, etf/reader, or are built so by etf/builder; everything behind trusts them and never checks
 // again.
 //
-//   term  owns its bytes (shared, immutable, one thread)
+//   term  owns its bytes (shared and immutable, so copies may go to other threads)
 //   view  borrows them: valid as long as the term, or the frame, that it was taken from
 //
 // Views are read by asking: every accessor answers std::nullopt when the term is of another shape.

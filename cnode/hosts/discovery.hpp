@@ -1,8 +1,8 @@
 // Discovery for native code and for the application beside us: one process that hosts the core
 // (discovery/core) and carries out what it decides. It starts with the first that asks for it.
 //
-//   discoverer.begin({.core = {.sources = {..}}});      from the command line, before the node runs, or later
-//   discoverer.refresh([](auto const& result) { .. });
+//   service.discovery().begin({.core = {.sources = {discovery::epmd_hosts{{"10.0.0.1"}}}}});
+//   service.discovery().refresh([](discovery::result const&) { std::puts("a round has ended"); });
 //
 // Links of this node are made here: an attempt is a process that reaches the peer. Links of the application's
 // VM are made by its front, a process over there that has called configure() and is told what to do; while

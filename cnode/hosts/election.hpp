@@ -1,9 +1,9 @@
 // Election for native code and for the application beside us: one process that hosts the core (raft/core),
 // named remora_election so that those of other nodes reach it. It rests until it is started.
 //
-//   election.start({.core = {.voters = {..}}, .state_dir = "/var/lib/remora"});
-//   if (election.lease_left() > 0s) ..                      this node leads, and surely so
-//   election.campaign("billing", pid);                      a process stands for a named election
+//   service.election().start({.core = {.voters = {"a@h", "b@h", "c@h"}}, .state_dir = "/var/lib/remora"});
+//   service.election().campaign("billing", me.pid());
+//   if (service.election().lease_left() > base::duration::zero()) std::puts("this node leads");
 //
 // What must survive a crash is in one small file, which whoever has set_outside() reads and writes; without a
 // folder for it the node is an observer, unless the voters are automatic or a Kubernetes Lease decides.

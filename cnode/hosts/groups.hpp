@@ -2,9 +2,10 @@
 // scope's name, as OTP's pg has them. What a scope decides is decided in pg/; this forwards its mailbox and
 // carries out its effects.
 //
-//   groups.join("pg", etf::make(etf::am("workers")), me.pid());
-//   for (auto const& pid : groups.members("pg", group)) ..
-//   groups.broadcast(me, "pg", group, message);
+//   auto const workers = etf::make(etf::am("workers"));
+//   service.groups().join("pg", workers, me.pid());
+//   for (auto const& pid : service.groups().members("pg", workers)) me.monitor(pid);
+//   service.groups().broadcast(me, "pg", workers, request);
 //
 // All of it from a process of the node or a function that it runs, once the node runs. A scope whose process
 // is killed is started again with nothing in it, as OTP's supervisor does; those that had joined join again.

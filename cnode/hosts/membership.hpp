@@ -2,8 +2,8 @@
 // named remora_membership so that those of other nodes reach it. It wraps what the core sends (swim/envelope)
 // and carries out what it decides. It rests until it is started.
 //
-//   membership.start({.core = {.interval = 200ms}});
-//   for (auto const& m : membership.members()) ..
+//   service.membership().start({.core = {.interval = std::chrono::milliseconds(200)}});
+//   for (auto const& member : service.membership().members()) std::puts(member.node.c_str());
 //
 // Datagrams leave and come through whoever has set_outside(); what is for one peer goes over its connection,
 // as {remora_swim, Pid, Bytes} from process to process. A hidden companion probes other VMs through its own.

@@ -2,9 +2,10 @@
 // server, registered as global_name_server, its locker and its registrar. What they do is decided in global/;
 // this forwards their mailboxes and carries out the effects.
 //
-//   auto const said = co_await names.register_name(me, etf::make(etf::am("printer")), me.pid());
-//   if (said == names::registered::yes) ..
-//   if (auto const* const pid = names.whereis(name)) me.send(*pid, message);
+//   auto const name = etf::make(etf::am("printer"));
+//   auto const outcome = co_await service.names().register_name(me, name, me.pid());
+//   if (outcome.said != hosts::names::outcome::what::yes) me.exit("name_taken");
+//   if (auto const* const pid = service.names().whereis(name)) me.send(*pid, request);
 //
 // All of it from a process of the node or a function that it runs, once the node runs. Names are terms; any
 // node of the cluster finds them with global:whereis_name/1, and the other way round.

@@ -21,6 +21,7 @@
 
 #include <algorithm>
 #include <csignal>
+#include <cstdio>
 #include <fstream>
 #include <sys/resource.h>
 #include <unistd.h>
@@ -31,6 +32,7 @@ namespace {
 
 constexpr rlim_t unproven_share = 4; // a quarter of them at most for those that have yet to prove themselves
 constexpr std::size_t own_name_bytes_max = 255; // epmd and membership have one byte for its length
+constexpr auto slow_handler_time = std::chrono::milliseconds(100);
 constexpr auto same_signal = std::chrono::seconds(1);
 // Or begins to drain, when it was sent the same signal.
 constexpr auto vm_stops_within = std::chrono::seconds(3);
@@ -107,13 +109,22 @@ boost::system::error_code listen_at(io::tcp::acceptor& a, io::tcp::endpoint cons
   return ec;
 }
 
+// OpenSSL writes to its sockets without MSG_NOSIGNAL.
+void block_sigpipe() {
+  sigset_t pipe;
+  sigemptyset(&pipe);
+  sigaddset(&pipe, SIGPIPE);
+  pthread_sigmask(SIG_BLOCK, &pipe, nullptr);
+}
+
 } // namespace
 
 // ---- what it is made of
 
-runtime::parts::parts(runtime_options o)
+runtime::parts::parts(runtime_options o, io::asio::io_context* shared)
     : options(with_epmd_port(std::move(o))), cookie_problem(find_missing_cookie(options)),
-      core(core_options_of(options)), tls(made_tls()),
+      own_context(shared == nullptr ? std::make_unique<io::asio::io_context>(1) : nullptr),
+      context(shared == nullptr ? *own_context : *shared), core(core_options_of(options)), tls(made_tls()),
       driver(context, core, dialling_options(), [this](node::effect const& e) { hear(e); }), signals(context),
       leave_timer(context), lifeline(context) {}
 
@@ -146,7 +157,9 @@ std::function<otp::about::certificate()> runtime::parts::own_certificate() const
 
 void runtime::parts::tell(io::event const& e) {
   events->add({io::name_of(e.level), e.name, e.text, e.fields}, io::now(), io::unix_ms());
-  if (event) event(e);
+  if (event) return event(e);
+  if (e.level == io::level::error || (e.level == io::level::warning && e.name == "slow_handler"))
+    (void)std::fprintf(stderr, "%s: %s: %s\n", options.name.c_str(), e.name.c_str(), e.text.c_str());
 }
 
 void runtime::parts::hear(node::effect const& e) {
@@ -160,7 +173,28 @@ void runtime::parts::hear(node::effect const& e) {
 
 void runtime::parts::fail(run_status status, std::string detail) {
   result = {.status = status, .detail = std::move(detail)};
-  context.stop();
+  end();
+}
+
+// A shared context goes on, so what would still reach the node from outside is closed.
+void runtime::parts::end() {
+  if (std::exchange(has_ended, true)) return;
+  close_posts();
+  if (pool) pool->stop();
+  if (own_context) return context.stop();
+  leaving = true;
+  boost::system::error_code ignored;
+  for (auto* const set : {&signals, &hangups}) {
+    set->cancel(ignored);
+    set->clear(ignored);
+  }
+  lifeline.cancel(ignored);
+  if (acceptor) acceptor->close(ignored);
+  if (registration) registration->stop();
+  if (web) web->stop();
+  driver.stop();
+  if (on_end) io::asio::post(context, [this] { on_end(result); });
+  running.reset();
 }
 
 // Discovery tells of what it tries, and when it tries again. What a handshake ended with is worth a line once.
@@ -174,8 +208,10 @@ bool runtime::parts::is_told_by_discovery(node::effect const& e) const {
 
 // Who dials us in vain does so again and again; and where there is no descriptor, there is none for the next one.
 bool runtime::parts::repeats_itself(node::effect const& e) {
-  if (auto const* const n = std::get_if<node::notice>(&e))
+  if (auto const* const n = std::get_if<node::notice>(&e)) {
+    if (n->event == "slow_handler") return !told.is_news(n->fields.front().second, io::now());
     return n->event == "no_descriptors" && !told.is_news(n->event, io::now());
+  }
   auto const* const failed = std::get_if<node::handshake_failed>(&e);
   return failed != nullptr && failed->incoming &&
          !told.is_news(fmt::format("{} {}", failed->node, failed->reason), io::now());
@@ -183,7 +219,18 @@ bool runtime::parts::repeats_itself(node::effect const& e) {
 
 // ---- the facade
 
-runtime::runtime(runtime_options options) : parts_(std::make_unique<parts>(std::move(options))) {
+runtime::runtime(runtime_options options) : parts_(std::make_unique<parts>(std::move(options), nullptr)) {
+  install();
+}
+
+runtime::runtime(runtime_options options, io::asio::io_context& context)
+    : parts_(std::make_unique<parts>(std::move(options), &context)) {
+  install();
+}
+
+void runtime::install() {
+  parts_->core.set_pool(std::bind_front(&parts::submit_blocking, parts_.get()));
+  warn_of_slow_handlers(slow_handler_time);
   parts_->installed.emplace(
       door::install(parts_->core, parts_->program(),
                     {.pg_scopes = parts_->options.pg_scopes, .registry = parts_->options.registry}));
@@ -199,6 +246,8 @@ runtime::runtime(runtime_options options) : parts_(std::make_unique<parts>(std::
 }
 
 runtime::~runtime() {
+  parts_->close_posts();
+  parts_->pool.reset();           // Its jobs use what follows.
   if (!parts_->installed) return; // their end must not reach what is gone
   parts_->installed->discoverer.set_outside({});
   parts_->installed->election.stop();
@@ -217,19 +266,32 @@ hosts::names& runtime::names() {
 void runtime::on_ready(std::function<void(ready_info const&)> told) { parts_->ready = std::move(told); }
 void runtime::on_event(std::function<void(io::event const&)> told) { parts_->event = std::move(told); }
 void runtime::on_reload(std::function<std::string()> reload) { parts_->reload_more = std::move(reload); }
-void runtime::stop() { parts_->leave(); }
 
 run_result runtime::run() {
   auto& p = *parts_;
-  if (!p.check()) return p.result;
-  p.watch_signals();
-  p.watch_hangups();
-  if (p.options.lifeline_stdin && !p.watch_lifeline()) return p.result;
-  if (p.options.accept && !p.listen()) return p.result;
-  if (!p.options.metrics.empty() && !p.serve_face()) return p.result;
-  io::asio::co_spawn(p.context, p.start_up(), io::rethrow);
+  if (!p.own_context) throw std::logic_error("a runtime on a shared io_context is started with start()");
+  start({});
   p.context.run();
   return p.result;
+}
+
+void runtime::start(std::function<void(run_result const&)> ended) {
+  auto& p = *parts_;
+  if (p.own_context && ended)
+    throw std::logic_error("a runtime without a shared io_context is started with run()");
+  p.on_end = std::move(ended);
+  p.running.emplace(p.context.get_executor());
+  if (!p.check()) return;
+  if (p.options.handle_signals) {
+    p.watch_signals();
+    p.watch_hangups();
+  } else if (p.tls) {
+    block_sigpipe();
+  }
+  if (p.options.lifeline_stdin && !p.watch_lifeline()) return;
+  if (p.options.accept && !p.listen()) return;
+  if (!p.options.metrics.empty() && !p.serve_face()) return;
+  io::asio::co_spawn(p.context, p.start_up(), io::rethrow);
 }
 
 io::asio::awaitable<void> runtime::parts::start_up() {
@@ -417,6 +479,7 @@ void runtime::parts::begin(std::uint32_t creation) {
       tell({io::level::warning, "service_manager", *problem, {}});
   }
   if (ready) ready({.port = port, .creation = creation});
+  io::asio::post(context, [this] { run_posted(); });
 }
 
 void runtime::parts::serve_owner() {
@@ -548,6 +611,7 @@ void runtime::parts::drained(std::vector<std::string> const& left) {
 
 void runtime::parts::leave() {
   if (std::exchange(leaving, true)) return;
+  close_posts();
   if (manager) manager->stopping();
   if (!started || !installed->election.status().is_needed) return close_down();
   enter(
@@ -572,7 +636,7 @@ void runtime::parts::close_down() {
 
 // Last words are being written; they have their own, shorter, time.
 void runtime::parts::wait_until_closed() {
-  if (driver.idle() || io::now() >= leave_until) return context.stop();
+  if (driver.idle() || io::now() >= leave_until) return end();
   leave_timer.expires_after(std::chrono::milliseconds(1));
   leave_timer.async_wait([this](boost::system::error_code ec) {
     if (!ec) wait_until_closed();

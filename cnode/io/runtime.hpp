@@ -1,15 +1,14 @@
 // A whole node in one object: what a program needs to take part in a cluster.
 //
-//   remora::runtime us({.name = "calc@127.0.0.1"});
-//   us.functions().add("calc", "add", [](std::int64_t a, std::int64_t b) { return a + b; });
-//   us.spawn(remora::node::serve<counter>(), "counter");
-//   auto const ended = us.run();
+//   remora::runtime calc({.name = "calc@127.0.0.1"});
+//   calc.functions().add("calc", "add", [](std::int64_t a, std::int64_t b) { return a + b; });
+//   auto const ended = calc.run();
 //   if (ended.status != remora::run_status::left) std::fprintf(stderr, "%s\n", ended.detail.c_str());
 //
 // run() registers with epmd, listens, and serves until SIGTERM, SIGINT, stop(), or the end of its lifeline;
 // then the node leaves the cluster in order: its processes end with `shutdown`, whoever watched them is told,
-// and the connections are closed. It handles SIGTERM and SIGINT from run() on, and ignores SIGPIPE. One
-// thread; none of this may be touched from another. test/examples/calc.cpp is a whole program.
+// and the connections are closed. The node has one thread. While it runs, other threads may call post() and
+// stop(), and nothing else. test/examples/calc.cpp is a whole program.
 #pragma once
 
 #include "dist/kind.hpp"
@@ -33,6 +32,10 @@
 #include <set>
 #include <string>
 #include <vector>
+
+namespace boost::asio {
+class io_context;
+}
 
 namespace remora {
 
@@ -84,6 +87,15 @@ struct runtime_options {
   // Without epmd, nodes whose name ends in _remora listen here instead of on `port`, so that they can share a host with a VM.
   std::uint16_t companion_port = 0;
   std::string dial_from{}; // The source address of connections that it makes; empty: the system chooses.
+  // True: SIGTERM and SIGINT stop the node, SIGHUP reloads, and SIGPIPE is ignored. False: no handler is
+  // installed, and with TLS the thread that starts the node blocks SIGPIPE.
+  bool handle_signals = true;
+};
+
+// The pool of functions::add_blocking and self::blocking.
+struct blocking_limits {
+  std::size_t threads = 0;       // 0: one for each core, and at least 4
+  std::size_t queued_max = 1024; // Jobs that wait for a thread. One more fails with `overloaded`.
 };
 
 enum class run_status : std::uint8_t {
@@ -114,9 +126,13 @@ class runtime {
 public:
   // Opens nothing yet: whatever can fail is told by run().
   explicit runtime(runtime_options options);
+  // Shares the caller's context: call start() instead of run(), and run the context on one thread. The node leaves
+  // timers in it, so end it with stop(), destroy this object before it, and do not run it again afterwards.
+  runtime(runtime_options options, boost::asio::io_context& context);
   runtime(runtime const&) = delete;
   runtime& operator=(runtime const&) = delete;
-  ~runtime(); // processes that still live are destroyed where they wait; nobody is told
+  // Waits for blocking work that has begun. Processes that still live are destroyed where they wait, silently.
+  ~runtime();
 
   // The node behind it, for what is not offered here; valid as long as this object.
   node::core& node();
@@ -147,7 +163,7 @@ public:
   // Set before run(). `told` runs once, when the node is registered and others can reach it.
   void on_ready(std::function<void(ready_info const&)> told);
   // Set before run(). `told` hears what a log would say: peers coming and going, refused handshakes, crashed
-  // processes. The event is valid during the call.
+  // processes. The event is valid during the call. Without it, errors and slow handlers go to standard error.
   void on_event(std::function<void(io::event const&)> told);
 
   // Set before run(). SIGHUP has the node read keys, certificates, tokens and the sources of discovery again; `reload` does
@@ -156,10 +172,39 @@ public:
 
   // Blocks until the node has left, or could not start. Once per object.
   run_result run();
-  // From within run(), in a process, function or handler: leave, then run() returns.
+  // The same without blocking, on a shared context. `ended` runs there once, with what run() would return.
+  void start(std::function<void(run_result const&)> ended);
+  // Leaves the cluster gracefully, and then run() returns. From any thread.
   void stop();
 
+  // From any thread: runs `f` on the node's thread as a new process, once the node has started, and in the order of
+  // posting. `f` takes nothing or a node::self, and may be a coroutine. False: the node has ended, or posted_max
+  // are waiting. What waits when the node ends is destroyed without running.
+  static constexpr std::size_t posted_max = 65'536;
+  template <class F>
+  [[nodiscard]] bool post(F f) {
+    return post_process([f = std::move(f)]([[maybe_unused]] node::self me) mutable -> node::task<> {
+      auto const call = [&]() -> decltype(auto) {
+        if constexpr (std::invocable<F&>)
+          return f();
+        else
+          return f(me);
+      };
+      if constexpr (etf::detail::is_a<decltype(call()), node::task>)
+        co_await call();
+      else
+        call();
+      co_return;
+    });
+  }
+
+  void limit_blocking(blocking_limits limits); // Before any blocking work; later it throws std::logic_error.
+  // Logs a warning when a function or process keeps the node's thread this long: 100 ms unless set. 0: never.
+  void warn_of_slow_handlers(base::duration longer_than);
+
 private:
+  bool post_process(node::body run);
+  void install();
   struct parts;
   std::unique_ptr<parts> parts_;
 };

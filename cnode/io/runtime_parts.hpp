@@ -4,6 +4,7 @@
 //   runtime_services.cpp   what discovery, membership and election ask of the system
 //   runtime_face.cpp       metrics, probes and the page
 //   runtime_lifeline.cpp   what whoever started the node says to it
+//   runtime_threads.cpp    blocking work, and what other threads post
 #pragma once
 
 #include "base/node_name.hpp"
@@ -25,18 +26,21 @@
 
 #include <boost/asio/posix/stream_descriptor.hpp>
 #include <boost/asio/signal_set.hpp>
+#include <boost/asio/thread_pool.hpp>
 
 #include <functional>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <string>
+#include <thread>
 #include <utility>
 #include <vector>
 
 namespace remora {
 
 struct runtime::parts {
-  explicit parts(runtime_options o);
+  parts(runtime_options o, io::asio::io_context* shared);
 
   // runtime.cpp
   std::unique_ptr<io::tls> made_tls();
@@ -80,6 +84,7 @@ struct runtime::parts {
   void leave();
   void close_down();
   void wait_until_closed();
+  void end();
 
   // runtime_services.cpp
   void look_up_for_discovery();
@@ -103,13 +108,19 @@ struct runtime::parts {
   bool read_what_is_there();
   void hear_line(std::string line);
 
+  // runtime_threads.cpp
+  bool submit_blocking(node::local_id process, std::function<void()> job);
+  void run_posted();
+  void close_posts();
+
   // runtime_vm.cpp
   bool follow_vm(etf::view settings);
   io::asio::awaitable<std::vector<io::asio::ip::address>> resolve_by_vm(std::string host);
 
   runtime_options options;
   std::string cookie_problem;
-  io::asio::io_context context{1};
+  std::unique_ptr<io::asio::io_context> own_context; // none: the caller shares one
+  io::asio::io_context& context;
   io::dns_turns turns;
   io::host_finder vm_resolver = [this](std::string host) { return resolve_by_vm(std::move(host)); };
   io::worker files{context};
@@ -151,6 +162,17 @@ struct runtime::parts {
   std::function<std::string()> reload_more;
   base::repeats told;
   run_result result;
+  // A node without sockets and signals has nothing pending, and must run all the same.
+  std::optional<io::asio::executor_work_guard<io::asio::io_context::executor_type>> running;
+  bool has_ended = false;
+  std::function<void(run_result const&)> on_end;
+
+  std::mutex posted_lock; // of the next two
+  std::vector<node::body> posted;
+  bool posts_closed = false;
+  blocking_limits pool_limits;
+  std::size_t pool_jobs = 0; // running or queued
+  std::optional<io::asio::thread_pool> pool;
 };
 
 } // namespace remora

@@ -93,6 +93,14 @@ public:
   std::vector<connection_id> take_writable();
   void leave(base::time_point now); // ends all processes (shutdown), then all connections
 
+  // `submit` runs a job of self::blocking on another thread, or returns false if too many wait. When the job has
+  // returned, the driver calls blocking_done() and wake(). Without a pool the job runs at once, as in tests.
+  using pool = std::function<bool(local_id, std::function<void()> job)>;
+  void set_pool(pool submit) { pool_ = std::move(submit); }
+  void blocking_done(local_id id);
+  // A process that runs longer without waiting causes a notice. An empty `clock` turns that off.
+  void watch_handlers(std::function<base::time_point()> clock, base::duration limit);
+
   // For native services, before and while it runs. A name that is not free (name_is_free) aborts.
   etf::pid spawn(body run, std::string_view name = {}, std::string_view initial_call = "native");
   // Keeps a name for a process that is spawned under it later: nobody registers it meanwhile.
@@ -263,7 +271,8 @@ private:
   process& new_process(body run, etf::pid leader, std::string initial_call);
   // `speaker`: the peer whose connection `via` is.
   void deliver(process& p, etf::term message, connection_id via = 0, etf::atom const& speaker = {},
-               bool urgent = false);
+               bool urgent = false, envelope const& sent = {});
+  void warn_if_slow(process const& p, base::time_point began);
   void schedule(process& p);
   void run_ready();
   void run_last();
@@ -333,6 +342,10 @@ private:
   std::uint64_t last_reference_ = 0;
   std::uint64_t last_unlink_ = 0;
   boost::unordered_flat_map<local_id, std::unique_ptr<process>> processes_;
+  std::map<local_id, std::unique_ptr<process>> ended_while_blocked_; // Kept until their jobs return.
+  pool pool_;
+  std::function<base::time_point()> stopwatch_;
+  base::duration handler_time_max_{};
   boost::unordered_flat_map<etf::atom, local_id, text_hash, text_equal> names_;
   std::set<std::string, std::less<>> reserved_;
   boost::unordered_flat_map<etf::reference, alias> aliases_;

@@ -4,19 +4,43 @@
 
 namespace remora::node {
 
+etf::dialect dialect_of(std::string_view module) {
+  return module.starts_with("Elixir.") ? etf::dialect::elixir : etf::dialect::erlang;
+}
+
+void functions::add(function_signature described, std::function<native_function(etf::dialect)> const& make) {
+  key at{described.module, described.name, described.arguments.size()};
+  auto plain = make(dialect_of(at.module));
+  table_.insert_or_assign(std::move(at),
+                          entry{std::move(described), std::move(plain), make(etf::dialect::gleam)});
+}
+
 void functions::add(std::string_view module, std::string_view name, std::size_t arity, native_function f) {
-  table_.insert_or_assign(key{std::string(module), std::string(name), arity}, std::move(f));
+  auto const shared = std::make_shared<native_function>(std::move(f)); // It may have state.
+  add({std::string(module), std::string(name), std::vector<etf::type>(arity), {}},
+      [&](etf::dialect) -> native_function {
+        return [shared](self me, etf::term arguments) { return (*shared)(me, std::move(arguments)); };
+      });
 }
 
 native_function const* functions::find(std::string_view module, std::string_view name,
                                        std::size_t arity) const {
+  bool const for_gleam = module.starts_with(gleam_prefix);
+  if (for_gleam) module.remove_prefix(gleam_prefix.size());
   auto const found = table_.find(borrowed_key{module, name, arity});
-  return found != table_.end() ? &found->second : nullptr;
+  if (found == table_.end()) return nullptr;
+  return for_gleam ? &found->second.for_gleam : &found->second.plain;
 }
 
 std::vector<std::string> functions::names() const {
   std::vector<std::string> out;
   for (auto const& [k, f] : table_) out.push_back(fmt::format("{}:{}/{}", k.module, k.name, k.arity));
+  return out;
+}
+
+std::vector<function_signature> functions::signatures() const {
+  std::vector<function_signature> out;
+  for (auto const& [k, f] : table_) out.push_back(f.described);
   return out;
 }
 

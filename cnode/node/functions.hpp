@@ -1,21 +1,29 @@
 // The functions that others may call here by rpc, erpc and spawn: a table of module, function and arity.
 // Whatever is not in it is undef, as on OTP.
 //
-//   functions.add("calc", "add", [](std::int64_t a, std::int64_t b) { return a + b; });
+//   node::functions& table = service.functions();
+//   table.add("calc", "add", [](int a, int b) { return std::int64_t{a} + b; });
+//   table.add_blocking("calc", "size", [](base::bytes_view data) { return data.size(); });
+//   table.add("calc", "later", [](node::self me, int ms) -> node::task<bool> {
+//     co_await me.sleep(std::chrono::milliseconds(ms));
+//     co_return true;
+//   });
 //
-// Arguments are decoded by their C++ types (std::int64_t, std::uint64_t, double, bool, std::string for any
-// chardata, etf::view for any term, etf::pid); an argument of another kind raises badarg. The result is
-// anything that etf::put() takes. A function that must wait for something takes node::self first and returns
-// task<etf::term>. A view among the arguments lives until the function returns, or its task ends.
+// Arguments and results are converted by their C++ types (etf/convert.hpp), and an argument of another type
+// raises badarg. Views among the arguments stay valid until the result has been encoded. Whatever a function
+// throws fails that one call (node/failure.hpp).
 #pragma once
 
 #include "etf/builder.hpp"
+#include "etf/convert.hpp"
+#include "node/failure.hpp"
 #include "node/process.hpp"
 #include "node/task.hpp"
 
 #include <array>
 #include <functional>
 #include <map>
+#include <memory>
 #include <span>
 #include <string>
 #include <string_view>
@@ -25,47 +33,22 @@
 
 namespace remora::node {
 
-// Thrown by a function: what the caller sees as error:Reason, exit:Reason or throw:Reason.
-struct raised {
-  enum class kind : std::uint8_t { error, exit, throw_ };
-  kind how;
-  etf::term reason;
-};
-[[noreturn]] inline void raise_error(std::string_view reason) {
-  throw raised{raised::kind::error, etf::make(etf::am(reason))};
-}
-
 // Runs with the arguments as a proper list of the table's arity.
 using native_function = std::function<task<etf::term>(self, etf::term arguments)>;
 
-namespace detail {
+// A function as generated bindings see it.
+struct function_signature {
+  std::string module;
+  std::string name;
+  std::vector<etf::type> arguments;
+  etf::type result;
+};
 
-template <class T>
-T decode_argument(etf::view v) {
-  auto const required = [](auto&& value) {
-    if (!value) raise_error("badarg");
-    return std::move(*value);
-  };
-  if constexpr (std::is_same_v<T, etf::view>)
-    return v;
-  else if constexpr (std::is_same_v<T, etf::term>)
-    return etf::term(v);
-  else if constexpr (std::is_same_v<T, bool>)
-    return required(v.boolean());
-  else if constexpr (std::is_same_v<T, std::int64_t>)
-    return required(v.integer());
-  else if constexpr (std::is_same_v<T, std::uint64_t>)
-    return required(v.unsigned_integer());
-  else if constexpr (std::is_same_v<T, std::string>)
-    return required(v.text());
-  else if constexpr (std::is_same_v<T, etf::pid>)
-    return required(v.as_pid());
-  else if constexpr (std::is_same_v<T, double>) {
-    if (auto const whole = v.integer()) return static_cast<double>(*whole);
-    return required(v.floating());
-  } else
-    static_assert(sizeof(T) == 0, "no argument of this type; take an etf::view");
-}
+// With this before its module's name, a function takes and returns Gleam's terms.
+inline constexpr std::string_view gleam_prefix = "gleam:";
+etf::dialect dialect_of(std::string_view module);
+
+namespace detail {
 
 template <std::size_t N>
 std::array<etf::view, N> spread(etf::view arguments) {
@@ -75,52 +58,137 @@ std::array<etf::view, N> spread(etf::view arguments) {
   return out;
 }
 
-template <class F>
-struct signature : signature<decltype(&F::operator())> {};
-template <class C, class R, class... As>
-struct signature<R (C::*)(As...) const> {
-  using result = R;
-  using arguments = std::tuple<std::decay_t<As>...>;
-};
-template <class C, class R, class... As>
-struct signature<R (C::*)(As...)> : signature<R (C::*)(As...) const> {};
-
-template <class F, class... As, std::size_t... I>
-etf::term call_plain(F const& f, etf::view arguments, std::type_identity<std::tuple<As...>>,
-                     std::index_sequence<I...>) {
-  auto const given = spread<sizeof...(As)>(arguments);
-  (void)given; // of nothing, for functions without arguments
-  if constexpr (std::is_void_v<std::invoke_result_t<F const&, As...>>) {
-    f(decode_argument<As>(given[I])...);
-    return etf::make(etf::am("ok"));
-  } else if constexpr (std::is_same_v<std::invoke_result_t<F const&, As...>, etf::term>) {
-    return f(decode_argument<As>(given[I])...);
-  } else {
-    return etf::make(f(decode_argument<As>(given[I])...));
+template <class T>
+T decode_argument(etf::view v, std::size_t position = 1, etf::dialect in = etf::dialect::erlang) {
+  try {
+    return etf::decode<T>(v, in);
+  } catch (etf::type_mismatch const& e) {
+    raise_badarg(position, e.what());
   }
 }
+
+// Calls what returns a result, or nothing, and encodes it.
+template <class Call>
+etf::term encode_result(Call call, etf::dialect in) {
+  using result = std::decay_t<decltype(call())>;
+  if constexpr (std::is_void_v<result>) {
+    call();
+    return etf::make(etf::am(in == etf::dialect::gleam ? "nil" : "ok"));
+  } else if constexpr (std::is_same_v<result, etf::term>) {
+    return call();
+  } else {
+    return etf::encode(call(), in);
+  }
+}
+
+template <class T>
+struct awaited : std::type_identity<std::decay_t<T>> {};
+template <class T>
+struct awaited<task<T>> : std::type_identity<T> {};
+
+template <bool TakesSelf, class Result, class... Parameters>
+struct typed_call {
+  using values = std::tuple<std::decay_t<Parameters>...>;
+  static constexpr bool may_wait = TakesSelf || etf::detail::is_a<Result, task>;
+
+  static function_signature describe(std::string_view module, std::string_view name) {
+    return {std::string(module),
+            std::string(name),
+            {etf::type_of<std::decay_t<Parameters>>()...},
+            etf::type_of<typename awaited<Result>::type>()};
+  }
+
+  template <std::size_t... I>
+  static values decode(etf::view arguments, [[maybe_unused]] etf::dialect in, std::index_sequence<I...>) {
+    [[maybe_unused]] auto const given = spread<sizeof...(I)>(arguments);
+    return values{decode_argument<std::decay_t<Parameters>>(given[I], I + 1, in)...};
+  }
+
+  template <class F>
+  static Result invoke(F& f, [[maybe_unused]] self me, values& decoded) {
+    return std::apply(
+        [&](auto&... value) -> Result {
+          if constexpr (TakesSelf)
+            return f(me, static_cast<Parameters&&>(value)...);
+          else
+            return f(static_cast<Parameters&&>(value)...);
+        },
+        decoded);
+  }
+
+  template <class F>
+  static etf::term call(F& f, self me, etf::view arguments, etf::dialect in) {
+    auto decoded = decode(arguments, in, std::index_sequence_for<Parameters...>());
+    return encode_result([&]() -> Result { return invoke(f, me, decoded); }, in);
+  }
+
+  template <class F>
+  static task<etf::term> run(std::shared_ptr<F> f, self me, etf::term arguments, etf::dialect in) {
+    if constexpr (!etf::detail::is_a<Result, task>) {
+      co_return call(*f, me, arguments, in);
+    } else {
+      auto decoded = decode(arguments, in, std::index_sequence_for<Parameters...>());
+      if constexpr (std::is_same_v<Result, task<>>) {
+        co_await invoke(*f, me, decoded);
+        co_return encode_result([] {}, in);
+      } else {
+        auto result = co_await invoke(*f, me, decoded);
+        co_return encode_result(
+            [&]() -> auto& { return result; }, in);
+      }
+    }
+  }
+
+  template <class F>
+  static task<etf::term> run_blocking(std::shared_ptr<F> f, self me, etf::term arguments, etf::dialect in) {
+    auto const work = [&] { return call(*f, me, arguments, in); };
+    co_return co_await me.blocking(work);
+  }
+};
+
+template <class Result, class... Parameters>
+typed_call<false, Result, Parameters...> typed_call_of(std::function<Result(Parameters...)> const&);
+template <class Result, class... Parameters>
+typed_call<true, Result, Parameters...> typed_call_of(std::function<Result(self, Parameters...)> const&);
+template <class F>
+using call_of = decltype(typed_call_of(std::declval<decltype(std::function(std::declval<F>()))>()));
 
 } // namespace detail
 
 class functions {
 public:
-  // A plain function: it returns at once.
+  // Runs on the node's thread, so it must not block. To wait, take node::self first and return a task.
   template <class F>
   void add(std::string_view module, std::string_view name, F f) {
-    using arguments = typename detail::signature<F>::arguments;
-    constexpr std::size_t arity = std::tuple_size_v<arguments>;
-    add(module, name, arity, [f = std::move(f)](self, etf::term given) -> task<etf::term> {
-      co_return detail::call_plain(f, given, std::type_identity<arguments>{},
-                                   std::make_index_sequence<arity>{});
-    });
+    using call = detail::call_of<F>;
+    add(call::describe(module, name),
+        [f = std::make_shared<F>(std::move(f))](etf::dialect in) -> native_function {
+          return [f, in](self me, etf::term given) { return call::run(f, me, std::move(given), in); };
+        });
   }
-  // One that may wait.
+  // Runs on the pool of self::blocking, with the conversions. Several calls run at the same time.
+  template <class F>
+  void add_blocking(std::string_view module, std::string_view name, F f) {
+    using call = detail::call_of<F>;
+    static_assert(!call::may_wait,
+                  "A blocking function runs on another thread, so it can neither take node::self "
+                  "nor return a task: use add() and co_await me.blocking(..).");
+    add(call::describe(module, name),
+        [f = std::make_shared<F>(std::move(f))](etf::dialect in) -> native_function {
+          return
+              [f, in](self me, etf::term given) { return call::run_blocking(f, me, std::move(given), in); };
+        });
+  }
+  // One that reads its arguments itself.
   void add(std::string_view module, std::string_view name, std::size_t arity, native_function f);
 
   native_function const* find(std::string_view module, std::string_view name, std::size_t arity) const;
-  std::vector<std::string> names() const; // "calc:add/2", sorted
+  std::vector<std::string> names() const;             // "calc:add/2", sorted
+  std::vector<function_signature> signatures() const; // sorted likewise
 
 private:
+  void add(function_signature described, std::function<native_function(etf::dialect)> const& make);
+
   struct key {
     std::string module;
     std::string name;
@@ -139,7 +207,12 @@ private:
     }
     bool operator()(auto const& a, auto const& b) const { return tie(a) < tie(b); }
   };
-  std::map<key, native_function, less> table_;
+  struct entry {
+    function_signature described;
+    native_function plain;
+    native_function for_gleam;
+  };
+  std::map<key, entry, less> table_;
 };
 
 } // namespace remora::node

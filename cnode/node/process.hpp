@@ -1,9 +1,10 @@
 // A native process: a pid, a mailbox, links, monitors, perhaps a registered name, and a coroutine.
 //
-//   node.spawn([](self me) -> task<> {
+//   service.spawn([](node::self me) -> node::task<> {
 //     while (true) {
 //       etf::term const message = co_await me.receive();
-//       ...
+//       auto const size = co_await me.blocking([&] { return etf::print(message).size(); });
+//       if (auto const sender = message->as_pid()) me.send(*sender, etf::make(size));
 //     }
 //   });
 //
@@ -17,6 +18,7 @@
 #include "etf/builder.hpp"
 #include "etf/destination.hpp"
 #include "etf/term.hpp"
+#include "node/failure.hpp"
 #include "node/task.hpp"
 
 #include <cstdint>
@@ -107,6 +109,22 @@ public:
   timed_receive_awaiter receive_until(std::optional<base::time_point> deadline,
                                       pattern wanted = {}); // none: never
   task<> sleep(base::duration time);                        // messages stay in the mailbox meanwhile
+  // Runs `work` on the runtime's pool of threads, and returns its result or throws its exception. Throws
+  // `overloaded` if the pool's queue is full. `work` must not use this object or the node. Let it capture by
+  // reference: the coroutine's variables outlive it even if the process is killed, and g++ before 12.3 destroys
+  // copies twice in a lambda that is written inside a co_await.
+  template <class Work>
+  task<std::invoke_result_t<Work&>> blocking(Work work) {
+    using result = std::invoke_result_t<Work&>;
+    if constexpr (std::is_void_v<result>) {
+      co_await run_blocking(std::ref(work));
+    } else {
+      std::optional<result> out;
+      auto const job = [&] { out.emplace(work()); };
+      co_await run_blocking(std::ref(job));
+      co_return std::move(*out);
+    }
+  }
   // Changes, from outside of its coroutine, until when this process waits in receive_until or receive_within.
   void wait_until(std::optional<base::time_point> deadline);
 
@@ -200,6 +218,7 @@ public:
 
 private:
   friend class core;
+  task<> run_blocking(std::function<void()> work);
   // The node that hands on one copy to all of them.
   peer const* fan_out_of(std::span<etf::pid const> to) const;
   struct open_rpc;

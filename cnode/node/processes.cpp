@@ -33,6 +33,7 @@ core::core(core_options options)
 }
 
 core::~core() {
+  ended_while_blocked_.clear();
   for (auto& [id, p] : processes_) p->coroutine = {}; // frames may refer to each other's processes
 }
 
@@ -157,10 +158,11 @@ void core::run_all() {
 void core::resume(process& p) {
   p.scheduled = false;
   if (p.dying) return finish(p, std::move(*p.dying));
-  if (throttle(p)) return;
+  if (p.is_blocked || throttle(p)) return;
   set_deadline(p, std::nullopt);
   auto const next = std::exchange(p.waiting, {}).resume;
   running_ = &p;
+  auto const began = stopwatch_ ? stopwatch_() : now_;
   try {
     if (!p.coroutine) {
       p.coroutine = p.run(self(*this, p));
@@ -173,12 +175,13 @@ void core::resume(process& p) {
     return finish(p, crash_reason(p));
   }
   running_ = nullptr;
+  if (stopwatch_) warn_if_slow(p, began);
   if (p.dying) return finish(p, std::move(*p.dying));
   if (!p.coroutine.done()) return;
   try {
     p.coroutine.take();
-  } catch (exit_process const& e) {
-    return finish(p, e.reason);
+  } catch (exit_process const&) {
+    return finish(p, current_failure().reason);
   } catch (...) {
     return finish(p, crash_reason(p));
   }
@@ -188,17 +191,10 @@ void core::resume(process& p) {
 // Within a handler: what escaped from a process's body. A bug of that service, not of the node: it costs the
 // process.
 etf::term core::crash_reason(process const& p) {
-  etf::term reason;
-  try {
-    throw;
-  } catch (raised const& r) {
-    reason = r.reason;
-  } catch (std::exception const& e) {
-    reason = etf::make(etf::tup(etf::am("cpp_exception"), e.what()));
-  } catch (...) {
-    reason = etf::make(etf::tup(etf::am("cpp_exception"), "unknown"));
-  }
-  report_crash(p, reason);
+  auto reason = current_failure().reason;
+  // The loggers of Erlang and Elixir expect the emulator's {Reason, Stack} from another node.
+  bool const is_logged_here = p.leader.node == name_ || p.leader.node.empty();
+  report_crash(p, is_logged_here ? reason : etf::make(etf::tup(reason, etf::lst())));
   return reason;
 }
 
@@ -236,7 +232,7 @@ void core::finish(process& p, etf::term reason) {
     effects_.emplace_back(vital_ended{.process = p.name.empty() ? p.initial_call : std::string(p.name.text()),
                                       .reason = reason});
   set_deadline(p, std::nullopt);
-  p.coroutine = {};
+  if (!p.is_blocked) p.coroutine = {};
   if (!p.name.empty()) // another may have it by now
     if (auto const found = names_.find(p.name); found != names_.end() && found->second == id)
       names_.erase(found);
@@ -252,6 +248,7 @@ void core::finish(process& p, etf::term reason) {
   p.urgent.clear();
   p.mailbox_bytes = 0;
   release_mailbox(p);
+  if (p.is_blocked) ended_while_blocked_.emplace(id, std::move(processes_.at(id)));
   processes_.erase(id);
 }
 
@@ -382,8 +379,14 @@ bool is_ours_to_say(process const& p, etf::view message, etf::atom const& us) {
 
 } // namespace
 
-void core::deliver(process& p, etf::term message, connection_id via, etf::atom const& speaker, bool urgent) {
+void core::deliver(process& p, etf::term message, connection_id via, etf::atom const& speaker, bool urgent,
+                   envelope const& sent) {
   if (p.dying || (!speaker.empty() && is_ours_to_say(p, message, name_))) return;
+  if (p.wants_envelopes) [[unlikely]] {
+    etf::builder b;
+    b.tuple(3).copy(message);
+    message = (sent.sender.empty() ? b.nil() : b.copy(sent.sender)).boolean(sent.sent_to_name).take();
+  }
   if (p.waiting.for_what == waiting::what::message && !p.waiting.message->has_value() &&
       (!*p.waiting.pattern || (*p.waiting.pattern)(message))) {
     *p.waiting.message = std::move(message);

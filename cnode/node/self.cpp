@@ -166,6 +166,11 @@ namespace {
 constexpr std::size_t shared_bytes_min =
     16U << 10U; // smaller terms are copied: sharing would keep the rest alive
 
+// A signal without its message would cost the connection.
+void require_term(etf::view message) {
+  if (message.empty()) throw etf::invalid_term("a term is empty");
+}
+
 void send_control(etf::builder& b, peer const& p, etf::pid const& from, etf::pid const& to) {
   bool const sender = p.where != peer::state::up || (p.flags & dist::flag::send_sender) != 0;
   if (sender)
@@ -177,6 +182,7 @@ void send_control(etf::builder& b, peer const& p, etf::pid const& from, etf::pid
 } // namespace
 
 send_status self::send(destination const& to, etf::term const& message, bool dial) {
+  require_term(message);
   auto const& node = to.where();
   if (node.empty() || node == node_->name_) {
     auto* const p = to.pid ? node_->find_process(*to.pid) : node_->find_registered(to.name.text());
@@ -217,6 +223,7 @@ std::size_t self::copies_for(std::span<etf::pid const> to) const {
 }
 
 send_status self::send_each(std::span<etf::pid const> to, etf::term const& message) {
+  require_term(message);
   auto const* const p = fan_out_of(to);
   if (p == nullptr) {
     auto out = send_status::sent;
@@ -234,6 +241,7 @@ send_status self::send_each(std::span<etf::pid const> to, etf::term const& messa
 }
 
 send_status self::send(etf::reference const& alias, etf::term const& message) {
+  require_term(message);
   if (alias.node != node_->name_)
     return node_->signal_to(
         alias.node.text(), process_->id, true,
@@ -528,6 +536,7 @@ void self::demonitor(etf::reference const& ref, bool flush) {
 }
 
 void self::exit_other(etf::pid const& other, etf::view reason) {
+  require_term(reason);
   if (other.node == node_->name_) {
     if (auto* const p = node_->find_process(other))
       node_->kill_or_deliver_exit(*p, process_->pid, etf::term(reason), false);
@@ -543,7 +552,10 @@ void self::exit_other(etf::pid const& other, etf::view reason) {
 
 void self::exit(etf::term reason) { throw exit_process{std::move(reason)}; }
 void self::exit(std::string_view reason) { exit(etf::make(etf::am(reason))); }
-void self::end_with(etf::term reason) { process_->end_reason = std::move(reason); }
+void self::end_with(etf::term reason) {
+  require_term(reason);
+  process_->end_reason = std::move(reason);
+}
 void self::lead(etf::pid const& other, etf::pid const& leader) {
   if (auto* const p = node_->find_process(other)) p->leader = leader;
   if (other.node == node_->name_) return;

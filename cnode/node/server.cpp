@@ -41,34 +41,84 @@ struct handling {
   process& p;
 };
 
+// A message as a gen_server tells them apart.
+struct sorted_message {
+  enum class kind : std::uint8_t { call, system, cast, info };
+  kind what;
+  etf::view request;
+  etf::view from{};
+};
+
+sorted_message sort_message(etf::view message) {
+  using kind = sorted_message::kind;
+  if (auto const triple = message.tuple<3>()) {
+    auto const& [tag, from, request] = *triple;
+    if (tag.is_atom("$gen_call") && from.arity() == 2U) return {kind::call, request, from};
+    if (tag.is_atom("system") && from.arity() == 2U) return {kind::system, request, from};
+  }
+  if (auto const pair = message.tuple<2>(); pair && (*pair)[0].is_atom("$gen_cast"))
+    return {kind::cast, (*pair)[1]};
+  return {kind::info, message};
+}
+
 // One server's loop state: whether sys:suspend holds its messages back.
+template <class Behaviour>
 class loop {
 public:
-  loop(self me, server& behaviour) : me_(me), behaviour_(behaviour) {}
+  loop(self me, Behaviour& behaviour) : me_(me), behaviour_(behaviour) {}
 
-  void handle(etf::term const& message) {
-    handling const now(me_.raw(), message);
-    if (auto const triple = message->tuple<3>()) {
-      auto const& [tag, from, request] = *triple;
-      if (tag.is_atom("$gen_call") && from.arity() == 2U)
-        return on_call({etf::term(from), me_.speaker()}, request);
-      if (tag.is_atom("system") && from.arity() == 2U)
-        return on_system({etf::term(from), me_.speaker()}, request);
+  // A plain server's handlers are called directly, so that a message costs it no coroutine.
+  task<> run() {
+    constexpr bool awaits = std::same_as<Behaviour, async_server>;
+    if constexpr (awaits)
+      co_await behaviour_.init(me_);
+    else
+      behaviour_.init(me_);
+    while (true) {
+      auto const message = co_await me_.receive(wanted());
+      handling const now(me_.raw(), message);
+      auto const m = sort_message(message);
+      if (m.what == sorted_message::kind::system) {
+        on_system(caller_of(m), m.request);
+      } else if (m.what == sorted_message::kind::call) {
+        auto const from = caller_of(m);
+        server::answer answer;
+        try {
+          if constexpr (awaits)
+            answer = co_await behaviour_.handle_call(me_, from, m.request);
+          else
+            answer = behaviour_.handle_call(me_, from, m.request);
+        } catch (overloaded const&) {
+          answer = make(tup(am("error"), am("overloaded")));
+        }
+        if (answer) reply(from, *answer);
+      } else if (m.what == sorted_message::kind::cast) {
+        if constexpr (awaits)
+          co_await behaviour_.handle_cast(me_, m.request);
+        else
+          behaviour_.handle_cast(me_, m.request);
+      } else {
+        if constexpr (awaits)
+          co_await behaviour_.handle_info(me_, m.request);
+        else
+          behaviour_.handle_info(me_, m.request);
+      }
     }
-    if (auto const pair = message->tuple<2>(); pair && (*pair)[0].is_atom("$gen_cast"))
-      return behaviour_.handle_cast(me_, (*pair)[1]);
-    behaviour_.handle_info(me_, message);
   }
 
+private:
   // While suspended only system messages are looked at.
   self::pattern wanted() const {
     if (!suspended_) return {};
     return [](etf::view m) { return m.arity() == 3U && (*m.tuple<3>())[0].is_atom("system"); };
   }
 
-private:
-  void on_call(caller const& from, etf::view request) {
-    if (auto const answer = behaviour_.handle_call(me_, from, request)) me_.reply(from, *answer);
+  caller caller_of(sorted_message const& m) const { return {etf::term(m.from), me_.speaker()}; }
+
+  // The node's own servers build no invalid terms, and must not end because an answer is large.
+  void reply(caller const& to, etf::term const& answer) {
+    if (!me_.raw().guarded) require_sendable(answer, me_.node().options().limits.connection.out.bytes_max);
+    me_.reply(to, answer);
   }
 
   void on_system(caller const& from, etf::view request) {
@@ -95,7 +145,7 @@ private:
   }
 
   self me_;
-  server& behaviour_;
+  Behaviour& behaviour_;
   bool suspended_ = false;
 };
 
@@ -105,12 +155,20 @@ bool abnormal(etf::view reason) {
   return !pair || !(*pair)[0].is_atom("shutdown");
 }
 
-void stopped(self me, server& behaviour, etf::term const& reason) {
-  behaviour.terminate(me, reason);
-  if (!abnormal(reason)) return;
-  auto const& p = me.raw();
-  me.node().tell(process_crashed{.process = p.name.empty() ? p.initial_call : std::string(p.name.text()),
-                                 .reason = reason});
+template <class Behaviour>
+task<> serve_until_stopped(self me, Behaviour& behaviour) {
+  try {
+    loop<Behaviour> messages(me, behaviour);
+    co_await messages.run();
+  } catch (...) {
+    auto const reason = current_failure().reason;
+    behaviour.terminate(me, reason);
+    auto const& p = me.raw();
+    if (abnormal(reason))
+      me.node().tell(process_crashed{.process = p.name.empty() ? p.initial_call : std::string(p.name.text()),
+                                     .reason = reason});
+    me.end_with(reason);
+  }
 }
 
 } // namespace
@@ -129,16 +187,11 @@ bool answer_system(self me, etf::view message, std::function<etf::term()> const&
 }
 
 body serve(std::shared_ptr<server> behaviour) {
-  return [behaviour = std::move(behaviour)](self me) -> task<> {
-    try {
-      behaviour->init(me);
-      loop messages(me, *behaviour);
-      while (true) messages.handle(co_await me.receive(messages.wanted()));
-    } catch (exit_process const& e) {
-      stopped(me, *behaviour, e.reason);
-      throw;
-    }
-  };
+  return [behaviour = std::move(behaviour)](self me) { return serve_until_stopped(me, *behaviour); };
+}
+
+body serve(std::shared_ptr<async_server> behaviour) {
+  return [behaviour = std::move(behaviour)](self me) { return serve_until_stopped(me, *behaviour); };
 }
 
 } // namespace remora::node

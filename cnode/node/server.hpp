@@ -1,15 +1,17 @@
 // A process that behaves as an OTP gen_server: calls, casts, other messages, sys:get_state/get_status and the
 // rest of what tools send (gen_server.erl, sys.erl; protocol.md 5.1).
 //
-//   class counter : public server {
-//     answer handle_call(self me, caller const&, etf::view request) override { return etf::make(++n_); }
+//   class counter : public node::server {
+//     answer handle_call(node::self, node::caller const&, etf::view) override { return etf::make(++n_); }
 //     etf::term state() const override { return etf::make(n_); }
 //     int n_ = 0;
 //   };
-//   us.spawn(serve<counter>(), "counter");
+//   service.spawn(node::serve<counter>(), "counter");
 //
-// A handler runs to its end before the next message; it must not block. me.exit(reason) stops the server:
-// terminate() runs, then its links and watchers are told.
+// A handler runs to its end before the next message. It must not block, but those of an async_server may
+// co_await. me.exit(reason) stops the server: terminate() runs, then its links and watchers are told. Any other
+// exception does the same with the reason of node/failure.hpp, except that a call whose handler throws
+// `overloaded` is answered {error, overloaded}.
 #pragma once
 
 #include "node/process.hpp"
@@ -42,10 +44,29 @@ public:
   virtual void handle_cast(self /*me*/, etf::view /*request*/) {}
   // Any other message: 'DOWN' of a monitor, 'EXIT' of a link where exits are trapped, what was sent with `!`.
   virtual void handle_info(self /*me*/, etf::view /*message*/) {}
-  // After me.exit(reason) and sys:terminate. An exit signal, and the node's leaving, end the process where it
+  // After an exception and sys:terminate. An exit signal, and the node's leaving, end the process where it
   // waits and destroy the behaviour: what must happen in any case belongs into the destructor.
   virtual void terminate(self /*me*/, etf::view /*reason*/) {}
   // What sys:get_state and sys:get_status show.
+  virtual etf::term state() const { return etf::make(etf::am("undefined")); }
+};
+
+// The same with handlers that are coroutines. A request stays valid until its handler ends, and other messages
+// wait in the mailbox meanwhile.
+class async_server {
+public:
+  using answer = server::answer;
+
+  async_server() = default;
+  async_server(async_server const&) = delete;
+  async_server& operator=(async_server const&) = delete;
+  virtual ~async_server() = default;
+
+  virtual task<> init(self /*me*/) { co_return; }
+  virtual task<answer> handle_call(self me, caller const& from, etf::view request) = 0;
+  virtual task<> handle_cast(self /*me*/, etf::view /*request*/) { co_return; }
+  virtual task<> handle_info(self /*me*/, etf::view /*message*/) { co_return; }
+  virtual void terminate(self /*me*/, etf::view /*reason*/) {}
   virtual etf::term state() const { return etf::make(etf::am("undefined")); }
 };
 
@@ -56,9 +77,11 @@ bool answer_system(self me, etf::view message, std::function<etf::term()> const&
 // The body of a process that serves: for runtime::spawn, core::spawn and self::spawn. The process shares the
 // behaviour.
 body serve(std::shared_ptr<server> behaviour);
+body serve(std::shared_ptr<async_server> behaviour);
 // The same with a behaviour made of these arguments.
-template <std::derived_from<server> Behaviour, class... Arguments>
-body serve(Arguments&&... arguments) {
+template <class Behaviour, class... Arguments>
+requires std::derived_from<Behaviour, server> || std::derived_from<Behaviour, async_server>
+    body serve(Arguments&&... arguments) {
   return serve(std::make_shared<Behaviour>(std::forward<Arguments>(arguments)...));
 }
 

@@ -98,12 +98,13 @@ void core::on(peer& from, dist::link const& m, etf::term const& /*payload*/, con
 }
 
 void core::on(peer& from, dist::send const& m, etf::term const& payload, connection_id via) {
-  if (auto* const p = local(m.to)) deliver(*p, payload, via, from.name);
+  if (auto* const p = local(m.to)) deliver(*p, payload, via, from.name, false, {.sender = m.from});
 }
 
 void core::on(peer& from, dist::reg_send const& m, etf::term const& payload, connection_id via) {
   if (m.name.is_atom(fan_out_name)) return fan_out(from, payload, via);
-  if (auto* const p = find_registered(*m.name.atom_text())) deliver(*p, payload, via, from.name);
+  if (auto* const p = find_registered(*m.name.atom_text()))
+    deliver(*p, payload, via, from.name, false, {.sender = m.from, .sent_to_name = true});
 }
 
 // Here and now, not by a process of its own: what the same sender sends behind it must not overtake.
@@ -318,21 +319,18 @@ etf::term end_of(raised const& r, etf::term const& stack) {
 
 // What the child runs. An unknown function is no failure of the spawn: the child starts, and dies of undef.
 body core::spawned_body(std::string_view module, std::string_view name, etf::term const& arguments) {
-  auto const stack =
-      etf::make(etf::lst(etf::tup(etf::am(module), etf::am(name), *arguments, std::vector<int>{})));
   auto const* const f = functions_.find(module, name, arguments->list()->left());
-  if (f == nullptr)
-    return [this, reason = etf::make(etf::tup(etf::am("undef"), stack))](self me) -> task<> {
-      report_crash(me.raw(), reason);
-      me.end_with(reason);
-      co_return;
-    };
-  return [this, f, arguments, stack](self me) -> task<> {
+  return [this, f, arguments, module = etf::atom::recent(module),
+          name = etf::atom::recent(name)](self me) -> task<> {
+    me.raw().runs_module = module;
+    me.raw().runs_function = name;
     std::optional<etf::term> reason;
     try {
+      if (f == nullptr) raise_error("undef");
       co_await (*f)(me, arguments);
-    } catch (raised const& r) {
-      reason = end_of(r, stack);
+    } catch (...) {
+      auto const r = current_failure();
+      reason = end_of(r, stack_trace(module.text(), name.text(), arguments, r.cause));
       if (r.how != raised::kind::exit) report_crash(me.raw(), *reason);
     }
     if (reason) me.end_with(*reason);

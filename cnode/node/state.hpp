@@ -52,6 +52,12 @@ struct letter {
   etf::atom speaker; // empty: a process of this node
 };
 
+// What only the control message tells about a message.
+struct envelope {
+  etf::view sender;
+  bool sent_to_name = false;
+};
+
 // A reference that is an address.
 struct alias {
   local_id owner = 0;
@@ -76,6 +82,11 @@ public:
   bool suspended = false; // a server held by sys:suspend: what it waits for is no reason to read more
   etf::term const* current = nullptr; // the message that its server handles
   bool node_monitor = false;
+  bool is_blocked = false; // Another thread works for it, and may use its coroutine's variables.
+  // It receives each message as {Message, Sender, SentToName}. Sender is [] where the signal names none.
+  bool wants_envelopes = false;
+  etf::atom runs_module{}; // The function that it runs for a caller, if any.
+  etf::atom runs_function{};
 
   std::deque<letter> mailbox;
   std::deque<letter> urgent; // received before all of `mailbox` (EEP 76)

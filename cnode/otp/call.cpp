@@ -11,11 +11,6 @@ using etf::tup;
 
 namespace {
 
-// [{Module, Function, ArgsOrArity, []}]
-etf::term stack_of(etf::atom const& module, etf::atom const& function, etf::view arguments) {
-  return make(lst(tup(module, function, arguments, std::vector<int>{})));
-}
-
 // Made by functions, not in braces within the coroutine: GCC 12 destroys the parts of such an aggregate
 // twice.
 outcome error_of(etf::term reason, etf::term stack) {
@@ -43,19 +38,20 @@ node::task<outcome> call_function(node::self me, etf::atom module, etf::atom fun
   auto const count = etf::proper_length(arguments);
   if (!count) { // what a BEAM raises, too
     auto const whole = make(lst(module, function, arguments));
-    co_return error_of(make(am("badarg")), stack_of(etf::atom("erlang"), etf::atom("apply"), whole));
+    co_return error_of(make(am("badarg")), node::stack_trace("erlang", "apply", whole));
   }
   auto const* const f = me.node().functions().find(module.text(), function.text(), *count);
-  if (f == nullptr) co_return error_of(make(am("undef")), stack_of(module, function, arguments));
+  if (f == nullptr)
+    co_return error_of(make(am("undef")), node::stack_trace(module.text(), function.text(), arguments));
+  me.raw().runs_module = module;
+  me.raw().runs_function = function;
   try {
     auto value = co_await (*f)(me, arguments);
+    node::require_sendable(value, me.node().options().limits.connection.out.bytes_max);
     co_return returned(std::move(value));
-  } catch (node::raised const& r) {
-    co_return raised_outcome(r, stack_of(module, function, arguments));
-  } catch (node::exit_process const& e) {
-    co_return exited(e.reason);
-  } catch (std::exception const& e) { // a bug of that function; the caller hears of it as of any error
-    co_return error_of(make(tup(am("cpp_exception"), e.what())), stack_of(module, function, arguments));
+  } catch (...) {
+    auto const r = node::current_failure();
+    co_return raised_outcome(r, node::stack_trace(module.text(), function.text(), arguments, r.cause));
   }
 }
 

@@ -15,8 +15,8 @@ node::task<etf::term> execute_call(node::self me, etf::term arguments) {
   auto const [result, module, function, args] = node::detail::spread<4>(arguments);
   if (!module.is_atom() || !function.is_atom()) node::raise_error("badarg");
   auto const result_ref = etf::term(result);
-  auto const o = co_await call_function(me, etf::atom(*module.atom_text()), etf::atom(*function.atom_text()),
-                                        etf::term(args));
+  auto const o = co_await call_function(me, etf::atom::recent(*module.atom_text()),
+                                        etf::atom::recent(*function.atom_text()), arguments.part(args));
   switch (o.ended) {
   case outcome::how::returned: me.end_with(make(tup(result_ref, am("return"), o.value))); break;
   case outcome::how::threw: me.end_with(make(tup(result_ref, am("throw"), o.value))); break;
@@ -29,8 +29,8 @@ node::task<etf::term> execute_call(node::self me, etf::term arguments) {
 node::task<etf::term> execute_cast(node::self me, etf::term arguments) {
   auto const [module, function, args] = node::detail::spread<3>(arguments);
   if (!module.is_atom() || !function.is_atom()) node::raise_error("badarg");
-  auto const o = co_await call_function(me, etf::atom(*module.atom_text()), etf::atom(*function.atom_text()),
-                                        etf::term(args));
+  auto const o = co_await call_function(me, etf::atom::recent(*module.atom_text()),
+                                        etf::atom::recent(*function.atom_text()), arguments.part(args));
   if (o.ended == outcome::how::error) me.end_with(make(tup(o.value, o.stack)));
   if (o.ended == outcome::how::exit) me.end_with(o.value);
   co_return make(am("ok"));

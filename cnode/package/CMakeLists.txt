@@ -21,13 +21,23 @@ install(FILES ${PROJECT_SOURCE_DIR}/priv/remora.toml ${PROJECT_SOURCE_DIR}/READM
 # README.md leads to them by these paths.
 install(DIRECTORY ${PROJECT_SOURCE_DIR}/cnode/doc DESTINATION ${CMAKE_INSTALL_DOCDIR}/cnode)
 install(DIRECTORY ${PROJECT_SOURCE_DIR}/erl/doc DESTINATION ${CMAKE_INSTALL_DOCDIR}/erl)
-install(FILES ${PROJECT_SOURCE_DIR}/test/examples/calc.cpp DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples)
+install(DIRECTORY ${PROJECT_SOURCE_DIR}/test/examples/ DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples)
 
 # The rooms below the command line; remora.hpp is the door.
 install(TARGETS remora EXPORT remora-targets ARCHIVE)
-install(DIRECTORY ${PROJECT_SOURCE_DIR}/cnode/ DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/remora
-  FILES_MATCHING PATTERN "*.hpp" PATTERN cli EXCLUDE PATTERN package EXCLUDE)
+install(TARGETS remora_cli EXPORT remora-service-targets ARCHIVE)
+install(CODE "cmake_path(ABSOLUTE_PATH CMAKE_INSTALL_PREFIX OUTPUT_VARIABLE prefix)
+  set(TO \"${CMAKE_INSTALL_INCLUDEDIR}/remora\")
+  cmake_path(ABSOLUTE_PATH TO BASE_DIRECTORY \"\${prefix}\")
+  set(TO \"\$ENV{DESTDIR}\${TO}\")
+  include(\"${CMAKE_CURRENT_SOURCE_DIR}/headers.cmake\")")
 set(cmake_dir ${CMAKE_INSTALL_LIBDIR}/cmake/remora)
 install(EXPORT remora-targets NAMESPACE remora:: DESTINATION ${cmake_dir})
+install(EXPORT remora-service-targets NAMESPACE remora:: DESTINATION ${cmake_dir})
+# Paths are relative to the file, because the prefix is given at installation.
+cmake_path(RELATIVE_PATH CMAKE_INSTALL_FULL_INCLUDEDIR BASE_DIRECTORY ${CMAKE_INSTALL_FULL_LIBDIR}/pkgconfig
+  OUTPUT_VARIABLE to_headers)
+configure_file(remora.pc.in remora.pc @ONLY)
+install(FILES ${CMAKE_CURRENT_BINARY_DIR}/remora.pc DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig)
 write_basic_package_version_file(remora-config-version.cmake COMPATIBILITY SameMinorVersion)
 install(FILES remora-config.cmake ei.cmake cares.cmake ${CMAKE_CURRENT_BINARY_DIR}/remora-config-version.cmake DESTINATION ${cmake_dir})

@@ -4,7 +4,7 @@ if(NOT TARGET remora::ei)
   find_path(EI_INCLUDE_DIR ei.h PATHS /usr/lib/erlang/usr/include /usr/local/lib/erlang/usr/include)
   find_library(EI_LIBRARY ei PATHS /usr/lib/erlang/usr/lib /usr/local/lib/erlang/usr/lib)
   if(EI_INCLUDE_DIR AND EI_LIBRARY)
-    add_library(remora::ei STATIC IMPORTED)
+    add_library(remora::ei STATIC IMPORTED GLOBAL)
     set_target_properties(remora::ei PROPERTIES
       IMPORTED_LOCATION "${EI_LIBRARY}" INTERFACE_INCLUDE_DIRECTORIES "${EI_INCLUDE_DIR}")
   endif()

@@ -2,7 +2,7 @@
 %% finds it.
 -module(shim_ct).
 
--export([peer_opts/1, peers/2, start_vm/3, program/1, start/1, start/2, stop/1, with/3, os_pid/1, kill_companion/1, gone/1, await_up/1,
+-export([peer_opts/1, peers/2, start_vm/3, program/1, reachable_from/2, start/1, start/2, stop/1, with/3, os_pid/1, kill_companion/1, gone/1, await_up/1,
          heard/3, error_text/1]).
 -include_lib("stdlib/include/assert.hrl").
 -export([doc_example/2, beside_a_stand/4, odd_answers/3, reconnect/2, lose/0, apart/1, is_visible/1]).
@@ -27,13 +27,15 @@ start_vm(Config, Name, Options) ->
     remora_ct:start_peer(maps:merge((remora_ct:opts(Config))#{name => remora_ct:unique(Name), release => Release}, Options)).
 
 %% Newer releases have roots of their own here, in which the program is put: once, for that starts a dozen programs.
-program(#{release := ?OTP_RELEASE}) -> os:getenv("REMORA_BIN", "priv/remora");
-program(#{release := Release}) ->
-    case persistent_term:get({?MODULE, program, Release}, none) of
+program(Peer) -> reachable_from(Peer, os:getenv("REMORA_BIN", "priv/remora")).
+
+reachable_from(#{release := ?OTP_RELEASE}, Program) -> Program;
+reachable_from(#{release := Release}, Program) ->
+    case persistent_term:get({?MODULE, Program, Release}, none) of
         none ->
-            Command = lists:join(" ", [os:getenv("REMORA_INTO_OTP"), remora_ct:otp_root(Release), program(#{release => ?OTP_RELEASE})]),
+            Command = lists:join(" ", [os:getenv("REMORA_INTO_OTP"), remora_ct:otp_root(Release), Program]),
             Place = string:trim(os:cmd(lists:flatten(Command))),
-            persistent_term:put({?MODULE, program, Release}, Place),
+            persistent_term:put({?MODULE, Program, Release}, Place),
             Place;
         Place -> Place
     end.

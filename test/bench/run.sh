@@ -9,6 +9,7 @@
 #                         and BENCH_SIZES="1000 1000000" among how many VMs, and with how many names
 #   BENCH_ONLY=fleet      what a cluster costs without companions, with hidden and with visible ones, a table of its own
 #                         (fleet.erl); BENCH_VMS="32 64" sets the sizes, and BENCH_MODES="plain hidden" the columns
+#   BENCH_ONLY=native     one function as a remora service, a port, a plain ei C-node and a NIF, a table of its own (native.erl)
 #   BENCH_STRICT=1        fail when a target is missed
 #   BENCH_SYN=DIR         the ebin of github.com/ostinelli/syn; without it the targets against syn are skipped
 #   BENCH_GROUP=DIR       the ebin of github.com/phoenixframework/group, which is measured beside syn in `writes`
@@ -44,6 +45,21 @@ if [ "${BENCH_ONLY:-}" = scale ]; then
   draw scale scopes "native scopes: a registration by one caller" "names that are there"
   exit
 fi
+native() {
+  for peer in port c_node; do cc -O2 -Wall -Wextra -Werror -pthread -o "$build/$peer" "$root/test/bench/native/$peer.c" -lei; done
+  cc -O2 -Wall -Wextra -Werror -shared -fPIC -o "$build/nif.so" "$root/test/bench/native/nif.c"
+  (
+    . "$root/test/support/epmd.sh"
+    trap stop_epmd EXIT
+    start_epmd
+    REMORA_COOKIE=bench$$ erl -noshell -noinput -pa "$build" -name bench@127.0.0.1 -setcookie "bench$$" -start_epmd false \
+      -run native main "$build" "$(dirname "$REMORA_TESTNODE")/native_service" </dev/null
+  )
+}
+if [ "${BENCH_ONLY:-}" = native ]; then
+  native
+  exit
+fi
 fleet() { erl -noshell -noinput -pa "$build" -s fleet main </dev/null; }
 if [ "${BENCH_ONLY:-}" = fleet ]; then
   fleet
@@ -51,6 +67,7 @@ if [ "${BENCH_ONLY:-}" = fleet ]; then
 fi
 erl -noshell -noinput -pa "$build" -s bench main </dev/null
 [ -n "${BENCH_ONLY:-}" ] || [ "${BENCH_CLUSTER_RUNS:-}" = 0 ] || fleet
+[ -n "${BENCH_ONLY:-}" ] || native
 for family in door calls messages groups names; do
   draw "$family" "$family" "$family: time of a request, all callers together" "processes that ask at the same time"
 done

@@ -23,13 +23,17 @@ installs() { cmake --install "$root/build/release" --prefix "$prefix"; }
 
 # Everything that is installed is told of here, so that nothing slips in or out unseen.
 is_complete() {
-  (cd "$prefix" && find . -type f ! -name '*.hpp' ! -path './share/doc/remora/*/doc/*' | sort) >"$dir/found"
+  (cd "$prefix" && find . -type f ! -name '*.hpp' ! -name '*.h' ! -path './share/doc/remora/*/doc/*' | sort) >"$dir/found"
   printf './%s\n' bin/remora lib/cmake/remora/cares.cmake lib/cmake/remora/ei.cmake lib/cmake/remora/remora-config-version.cmake \
-    lib/cmake/remora/remora-config.cmake lib/cmake/remora/remora-targets-release.cmake \
-    lib/cmake/remora/remora-targets.cmake lib/libremora.a lib/systemd/system/remora@.service \
+    lib/cmake/remora/remora-config.cmake lib/cmake/remora/remora-service-targets-release.cmake \
+    lib/cmake/remora/remora-service-targets.cmake lib/cmake/remora/remora-targets-release.cmake \
+    lib/cmake/remora/remora-targets.cmake lib/libremora.a lib/libremora_cli.a lib/pkgconfig/remora.pc lib/systemd/system/remora@.service \
     share/bash-completion/completions/remora \
     share/doc/remora/CHANGELOG.md share/doc/remora/LICENSE share/doc/remora/README.md \
-    share/doc/remora/examples/calc.cpp share/doc/remora/remora.toml share/fish/vendor_completions.d/remora.fish \
+    share/doc/remora/examples/calc.cpp share/doc/remora/examples/double_ei.c share/doc/remora/examples/double_remora.c \
+    share/doc/remora/examples/store/CMakeLists.txt share/doc/remora/examples/store/gleam.toml \
+    share/doc/remora/examples/store/src/app.gleam share/doc/remora/examples/store/store.cpp \
+    share/doc/remora/remora.toml share/fish/vendor_completions.d/remora.fish \
     share/man/man1/remora.1 share/zsh/site-functions/_remora >"$dir/expected"
   diff "$dir/expected" "$dir/found" && [ -f "$prefix/include/remora/remora.hpp" ] && has_its_documents
 }

@@ -193,6 +193,7 @@ node::task<etf::term> client_urgent(node::self me, etf::term arguments) {
 }
 
 void prepare(runtime& node) {
+  node.warn_of_slow_handlers({}); // The suites read its log, also after they have paused it.
   node.spawn(node::serve(std::make_shared<echo>()), "echo", "testnode:init/1");
   node.spawn(node::serve(std::make_shared<sink>()), "sink", "testnode:init/1");
   node.spawn(node::serve(std::make_shared<trapper>()), "trapper", "testnode:init/1");

@@ -112,7 +112,7 @@ TEST_CASE("every room includes only what its arrows allow") {
     REQUIRE_MESSAGE(known != rooms.end(), s.path, " is in a room that the picture does not have");
     seen.insert(s.room);
     for (auto const& file : includes(s, '"', '"')) {
-      if (file == "remora.hpp" && s.outer()) continue; // the public face of all of it
+      if (file.find('/') == std::string::npos && s.outer()) continue; // the public headers of cnode/ itself
       auto const from = file.substr(0, file.find('/'));
       bool const allowed =
           from == s.room || std::find(known->sees.begin(), known->sees.end(), from) != known->sees.end();
@@ -130,11 +130,11 @@ TEST_CASE("only io and cli see sockets, files, clocks and threads") {
   // Of C's headers only libraries that compute; and two that neither wait nor look around.
   static constexpr std::array<std::string_view, 2> computing = {"fmt/", "openssl/"};
   static std::map<std::string_view, std::string_view> const exceptions = {
-      {"sys/mman.h", "base/bytes.cpp"},    // memory in huge pages
-      {"arpa/inet.h", "base/address.cpp"}, // addresses as text
-      {"ei.h", "etf/term.cpp"}};
+      {"sys/mman.h", "base/bytes.cpp"},     // memory in huge pages
+      {"arpa/inet.h", "base/address.cpp"}}; // addresses as text
   auto const allowed = [&](std::string const& path, std::string_view file) {
     if (!file.ends_with(".h")) return std::find(outside.begin(), outside.end(), file) == outside.end();
+    if (file == "ei.h") return path.starts_with("etf/");
     auto const known = exceptions.find(file);
     return (known != exceptions.end() && known->second == path) ||
            std::any_of(computing.begin(), computing.end(), [&](auto of) { return file.starts_with(of); });

@@ -331,7 +331,8 @@ TEST_CASE("normal: a key that comes twice is found beside a value that has keys"
   b.map(2).integer(1).integer(1).integer(2).integer(1);
   key(b);
   b.integer(1);
-  CHECK(etf::has_equal_keys(b.take()->bytes()));
+  CHECK(etf::has_equal_keys(b.bytes()));
+  CHECK_THROWS_AS(b.take(), etf::invalid_term);
 }
 
 TEST_CASE("normal: the same as by recursion and copies") {
@@ -341,7 +342,7 @@ TEST_CASE("normal: the same as by recursion and copies") {
   for (int i = 0; i < 30'000; ++i) {
     etf::builder b;
     put_spelling(b, random, 1 + static_cast<unsigned>(i % 5));
-    auto const t = b.take();
+    etf::term const t(std::move(b.raw())); // take() refuses a duplicate key.
     bool const equal = plain_equal_keys(t);
     REQUIRE_MESSAGE(etf::has_equal_keys(t->bytes()) == equal, etf::print(t));
     if (equal) {

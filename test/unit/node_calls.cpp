@@ -186,7 +186,9 @@ TEST_CASE("rpc: what each end of the function looks like") {
   });
   CHECK(s.rpc("b@h", "m", "add", "[1,2]") == "3");
   s.check_clean();
-  CHECK(s.rpc("b@h", "m", "add", "[1,foo]") == "failed: {error,{exception,badarg,[{m,add,[1,foo],[]}]}}");
+  CHECK(s.rpc("b@h", "m", "add", "[1,foo]") ==
+        "failed: {error,{exception,badarg,[{m,add,[1,foo],[{error_info,#{cause => #{2 => "
+        "<<\"expected -9223372036854775808..9223372036854775807\">>},module => remora_native}}]}]}}");
   CHECK(s.rpc("b@h", "m", "raise", "[throw,ball]") == "failed: {throw,ball}");
   CHECK(s.rpc("b@h", "m", "raise", "[exit,bye]") == "failed: {exit,{exception,bye}}");
   CHECK(s.rpc("b@h", "m", "raise", "[error,{x,1}]") ==

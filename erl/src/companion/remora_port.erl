@@ -23,8 +23,6 @@
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 -define(WAITING_MAX, 100).  % messages in our mailbox, of up to 64 KB
--define(LEAVE_MS, 5_000).
--define(KILLED_MS, 1_000). % until a killed one is gone
 -define(ENDS_MS, 1_000).   % for a program that ended without its cookie to end so again
 -define(PAUSE_MAX_MS, 5_000). % before another try; the supervisor waits with us
 
@@ -179,7 +177,7 @@ open(Path, Node, Options) ->
     #state{port = Port, process = remora_process:of_port(Port), node = Node}.
 
 give_cookie(#state{port = Port, node = Node}, Options) ->
-    Cookie = [cookie_line(erlang:get_cookie(Node)) || remora_options:wants_cookie(Options)],
+    Cookie = [remora_program:cookie_line(Node) || remora_options:wants_cookie(Options)],
     Tls = [remora_vm_tls:handover() || remora_vm_tls:is_used()],
     {Settings, _} = remora_vm_settings:follow(new),
     remora_process:tell_port(Port, [Tls, Cookie, "app-node ", atom_to_binary(node()), $\n, Settings]),
@@ -191,15 +189,6 @@ follow(#state{port = Port, followed = Before} = State) ->
     _ = erlang:send_after(?FOLLOW_MS, self(), follow),
     State#state{followed = Now}.
 
-%% The program trims a plain line, so a cookie with spaces or control characters travels as a NUL byte and hexadecimal.
--spec cookie_line(atom()) -> iodata().
-cookie_line(Cookie) ->
-    Bytes = atom_to_binary(Cookie, latin1),
-    case [Byte || <<Byte>> <= Bytes, Byte =< $\s] of
-        [] -> [Bytes, $\n];
-        _ -> [0, binary:encode_hex(Bytes), $\n]
-    end.
-
 await_ready(#state{port = Port} = State, Deadline) ->
     receive
         {Port, {data, Data}} ->
@@ -207,19 +196,11 @@ await_ready(#state{port = Port} = State, Deadline) ->
                 {true, Ready} -> {ok, Ready};
                 {false, Next} -> await_ready(Next, Deadline)
             end;
-        {Port, {exit_status, Status}} -> {error, {companion, start_error(Status, (ended(State))#state.last)}};
+        {Port, {exit_status, Status}} -> {error, {companion, remora_program:start_error(Status, (ended(State))#state.last)}};
         {'EXIT', Port, Reason} -> {error, {companion, {not_started, Reason}}}
     after remora_time:left(Deadline) ->
         {waits, State}
     end.
-
-%% The exit codes of the program, cnode/cli/exit_code.hpp.
-start_error(2, Text) -> {usage, Text};
-start_error(3, Text) -> {name_taken, Text};
-start_error(4, Text) -> {no_epmd, Text};
-start_error(5, Text) -> {address_in_use, Text};
-start_error(6, Text) -> {bad_address, Text};
-start_error(Status, Text) -> {exit_status, Status, Text}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}}.
 handle_call(os_pid, _From, #state{process = Process} = State) -> {reply, {ok, remora_process:number(Process)}, State};
@@ -251,7 +232,7 @@ handle_info({Port, {data, Data}}, #state{port = Port} = State) ->
     {noreply, Next};
 handle_info({Port, {exit_status, Status}}, #state{port = Port, node = Node} = State) ->
     #state{last = Last} = Next = ended(State),
-    remora_log:own(error, "the companion ~ts ended ~ts; it said last: ~ts", [Node, status(Status), Last]),
+    remora_log:own(error, "the companion ~ts ended ~ts; it said last: ~ts", [Node, remora_program:describe_exit(Status), Last]),
     {stop, {shutdown, {companion, {exit_status, Status, Last}}}, Next#state{exited = true}};
 handle_info({'EXIT', Port, Reason}, #state{port = Port} = State) ->
     {stop, {shutdown, {companion, {port, Reason}}}, State};
@@ -260,10 +241,6 @@ handle_info(follow, State) ->
 handle_info(_Other, State) ->
     {noreply, State}.
 
-%% The emulator adds 128 to the number of a signal.
-status(Status) when Status > 128 -> io_lib:format("by signal ~b", [Status - 128]);
-status(Status) -> io_lib:format("with exit status ~b", [Status]).
-
 -spec terminate(term(), #state{}) -> ok.
 terminate({shutdown, {companion, Reason}}, #state{exited = true}) ->
     remora_presence:down(Reason);
@@ -271,22 +248,11 @@ terminate(_Reason, State) ->
     remora_presence:down(stopped),
     leave(State).
 
-%% Closing the port closes its standard input. There is no exit status after that; the helper of the emulator that is its
-%% parent takes it. What tells that it is gone, and its name free again, is that there is no such process.
 leave(#state{port = Port, node = Node, process = Process}) ->
     _ = try port_command(Port, "vm-stays\n", [nosuspend]) % one that hangs reads nothing
         catch error:badarg -> false
         end,
-    remora_process:close_port(Port),
-    case remora_process:await_gone(Process, remora_time:deadline(?LEAVE_MS)) of
-        true -> ok;
-        false ->
-            remora_log:own(error, "the companion ~ts (process ~b) does not leave within ~b ms; it is killed",
-                           [Node, remora_process:number(Process), ?LEAVE_MS]),
-            ok = remora_process:kill(Process),
-            _ = remora_process:await_gone(Process, remora_time:deadline(?KILLED_MS)),
-            ok
-    end.
+    remora_program:stop(Port, Process, ["the companion ", atom_to_binary(Node)]).
 
 %% ---- its log ----------------------------------------------------------------------------------------------------------
 

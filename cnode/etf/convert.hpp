@@ -1,0 +1,498 @@
+// Converts between C++ values and terms by their types. node::functions does so for arguments and results;
+// a server calls decode() and encode() itself.
+//
+//   auto const scores = etf::decode<std::map<std::string, std::vector<int>>>(request);
+//   etf::term const answer = etf::encode(std::tuple(scores.size(), std::optional(1.5)));
+//
+// cnode/doc/native.md has the table of types. Declare a struct or enum in its own namespace, after its
+// definition, with REMORA_MAP(user, id, name), REMORA_RECORD(user, id, name),
+// REMORA_ELIXIR_STRUCT(user, "MyApp.User", id, name) or REMORA_ENUM(colour, red, green). Outside any
+// namespace, REMORA_VARIANT(alias) names a std::variant for generated Gleam code.
+#pragma once
+
+#include "etf/builder.hpp"
+#include "etf/type.hpp"
+
+#include <boost/describe/class.hpp>
+#include <boost/describe/enum.hpp>
+#include <boost/describe/enumerators.hpp>
+#include <boost/describe/members.hpp>
+#include <boost/mp11/algorithm.hpp>
+
+#include <algorithm>
+#include <cmath>
+#include <cstddef>
+#include <limits>
+#include <optional>
+#include <stdexcept>
+#include <variant>
+
+#define REMORA_DETAIL_DECLARE(T, form, module)                                                               \
+  [[maybe_unused]] constexpr ::remora::etf::declaration remora_declaration(T const*) {                       \
+    return {::remora::etf::type::kind::form, #T, module};                                                    \
+  }
+#define REMORA_MAP(T, ...)                                                                                   \
+  BOOST_DESCRIBE_STRUCT(T, (), (__VA_ARGS__)) REMORA_DETAIL_DECLARE(T, map_struct, "")
+#define REMORA_RECORD(T, ...) BOOST_DESCRIBE_STRUCT(T, (), (__VA_ARGS__)) REMORA_DETAIL_DECLARE(T, record, "")
+#define REMORA_ELIXIR_STRUCT(T, module, ...)                                                                 \
+  BOOST_DESCRIBE_STRUCT(T, (), (__VA_ARGS__)) REMORA_DETAIL_DECLARE(T, elixir_struct, "Elixir." module)
+#define REMORA_ENUM(T, ...) BOOST_DESCRIBE_ENUM(T, __VA_ARGS__) REMORA_DETAIL_DECLARE(T, enumeration, "")
+#define REMORA_VARIANT(T)                                                                                    \
+  template <>                                                                                                \
+  inline constexpr std::string_view remora::etf::variant_name<T> = #T;
+
+namespace remora::etf {
+
+struct declaration {
+  type::kind form;
+  char const* name;
+  char const* module;
+};
+template <class Variant>
+inline constexpr std::string_view variant_name{};
+
+// A struct that contains itself is decoded by recursion, so the caller must not choose the depth.
+inline constexpr unsigned struct_depth_max = 256;
+
+// A term does not have the type that decode() was asked for. what() names that type.
+class type_mismatch : public std::invalid_argument {
+public:
+  using std::invalid_argument::invalid_argument;
+};
+
+namespace detail {
+
+template <class T, template <class...> class Template>
+inline constexpr bool is_a = false;
+template <template <class...> class Template, class... Arguments>
+inline constexpr bool is_a<Template<Arguments...>, Template> = true;
+
+template <class T, class... Others>
+concept one_of = (std::same_as<T, Others> || ...);
+template <class T>
+concept whole_number = std::integral<T> && !std::same_as<T, bool>;
+template <class T>
+concept byte_range = one_of<T, base::bytes_view, std::span<std::byte const>, std::vector<std::byte>>;
+template <class T>
+concept tuple_like = is_a<T, std::tuple> || is_a<T, std::pair>;
+template <class T>
+concept map_like = requires(T& map, typename T::key_type key, typename T::mapped_type value) {
+  map.emplace(std::move(key), std::move(value));
+};
+template <class T>
+concept declared = requires(T const* value) {
+  remora_declaration(value);
+};
+template <class T>
+concept declared_enum = declared<T> && std::is_enum_v<T>;
+template <class T>
+concept buildable = requires(builder& b, T const& value) {
+  put(b, value);
+};
+
+template <class T>
+constexpr declaration declaration_of = remora_declaration(static_cast<T const*>(nullptr));
+
+// `visit` gets an object with the members `name` and `pointer`.
+template <class T, class Visit>
+void each_field(Visit visit) {
+  boost::mp11::mp_for_each<boost::describe::describe_members<T, boost::describe::mod_public>>(visit);
+}
+template <class T, class Field>
+using field_type = std::remove_cvref_t<decltype(std::declval<T&>().*Field::pointer)>;
+
+template <class T>
+type describe_type(std::vector<std::string>& open);
+
+template <template <class...> class List, class... Parts>
+std::vector<type> describe_each(List<Parts...> const*, [[maybe_unused]] std::vector<std::string>& open) {
+  return {describe_type<Parts>(open)...};
+}
+
+// `open` has the structs that are being described, which ends the recursion for one that contains itself.
+template <class T>
+type describe_declared(std::vector<std::string>& open) {
+  type out{.what = declaration_of<T>.form,
+           .name = snake_case(declaration_of<T>.name),
+           .module = declaration_of<T>.module};
+  if constexpr (std::is_enum_v<T>) {
+    boost::mp11::mp_for_each<boost::describe::describe_enumerators<T>>(
+        [&](auto one) { out.labels.push_back(snake_case(one.name)); });
+  } else if (std::find(open.begin(), open.end(), out.name) == open.end()) {
+    open.push_back(out.name);
+    each_field<T>([&](auto field) {
+      out.labels.emplace_back(field.name);
+      out.parts.push_back(describe_type<field_type<T, decltype(field)>>(open));
+    });
+    open.pop_back();
+  }
+  return out;
+}
+
+template <class T>
+constexpr type::kind scalar_kind() {
+  using what = type::kind;
+  if (std::is_void_v<T>) return what::nothing;
+  if (std::same_as<T, std::monostate>) return what::nil;
+  if (std::same_as<T, bool>) return what::boolean;
+  if (std::floating_point<T>) return what::floating;
+  if (one_of<T, std::string, char const*>) return what::text;
+  if (std::same_as<T, std::string_view>) return what::borrowed_text;
+  if (one_of<T, atom, am>) return what::atom;
+  if (std::same_as<T, pid>) return what::pid;
+  return std::same_as<T, reference> ? what::reference : what::any;
+}
+
+template <class T>
+type describe_type([[maybe_unused]] std::vector<std::string>& open) {
+  using what = type::kind;
+  if constexpr (whole_number<T>)
+    return {
+        .what = what::integer, .min = std::numeric_limits<T>::min(), .max = std::numeric_limits<T>::max()};
+  else if constexpr (byte_range<T>)
+    return {.what = what::binary};
+  else if constexpr (declared<T>)
+    return describe_declared<T>(open);
+  else if constexpr (is_a<T, std::vector>)
+    return {.what = what::list, .parts = {describe_type<typename T::value_type>(open)}};
+  else if constexpr (is_a<T, std::optional>)
+    return {.what = what::optional, .parts = {describe_type<typename T::value_type>(open)}};
+  else if constexpr (map_like<T>)
+    return {
+        .what = what::map,
+        .parts = {describe_type<typename T::key_type>(open), describe_type<typename T::mapped_type>(open)}};
+  else if constexpr (tuple_like<T>)
+    return {.what = what::tuple, .parts = describe_each(static_cast<T const*>(nullptr), open)};
+  else if constexpr (is_a<T, std::variant>)
+    return variant_of(variant_name<T>, describe_each(static_cast<T const*>(nullptr), open));
+  else
+    return {.what = scalar_kind<T>()};
+}
+
+} // namespace detail
+
+template <class T>
+type const& type_of() {
+  static type const described = [] {
+    std::vector<std::string> open;
+    return detail::describe_type<T>(open);
+  }();
+  return described;
+}
+
+namespace detail {
+
+// Each read() returns false if the term has another type. A value is default-constructed and then filled.
+class value_reader {
+public:
+  explicit value_reader(dialect in) : in_(in) {}
+
+  template <class T>
+  bool read(view v, T& out) {
+    if constexpr (one_of<T, view, term>)
+      return assign(out, std::optional(T(v)));
+    else if constexpr (std::same_as<T, std::monostate>)
+      return is_nil(v);
+    else if constexpr (std::same_as<T, bool>)
+      return assign(out, v.boolean());
+    else if constexpr (whole_number<T>)
+      return read_integer(v, out);
+    else if constexpr (std::floating_point<T>)
+      return read_float(v, out);
+    else if constexpr (std::same_as<T, std::string>)
+      return assign(out, v.text(std::numeric_limits<std::int32_t>::max()));
+    else if constexpr (std::same_as<T, std::string_view> || byte_range<T>)
+      return read_binary(v, out);
+    else if constexpr (std::same_as<T, atom>)
+      return assign(out, v.atom_text());
+    else if constexpr (std::same_as<T, pid>)
+      return assign(out, v.as_pid());
+    else if constexpr (std::same_as<T, reference>)
+      return assign(out, v.as_reference());
+    else if constexpr (declared_enum<T>)
+      return read_enum(v, out);
+    else if constexpr (declared<T>)
+      return read_struct(v, out);
+    else if constexpr (is_a<T, std::vector>)
+      return read_list(v, out);
+    else if constexpr (is_a<T, std::optional>)
+      return read_optional(v, out);
+    else if constexpr (map_like<T>)
+      return read_map(v, out);
+    else if constexpr (tuple_like<T>)
+      return read_tuple(v, out, std::make_index_sequence<std::tuple_size_v<T>>());
+    else if constexpr (is_a<T, std::variant>)
+      return read_variant(v, out, std::make_index_sequence<std::variant_size_v<T>>());
+    else {
+      static_assert(sizeof(T) == 0, "remora cannot make this type from a term: declare it with REMORA_MAP, "
+                                    "REMORA_RECORD or REMORA_ENUM, or take an etf::view.");
+      return false;
+    }
+  }
+
+private:
+  template <class T, class Found>
+  static bool assign(T& out, std::optional<Found> found) {
+    if (found) out = T(std::move(*found));
+    return found.has_value();
+  }
+
+  static bool is_nil(view v) { return v.is_atom("nil") || v.is_atom("undefined"); }
+
+  template <class T>
+  static bool read_integer(view v, T& out) {
+    using limits = std::numeric_limits<T>;
+    if constexpr (limits::is_signed) {
+      auto const value = v.integer();
+      return value >= std::int64_t{limits::min()} && value <= std::int64_t{limits::max()} &&
+             assign(out, value);
+    } else {
+      auto const value = v.unsigned_integer();
+      return value <= std::uint64_t{limits::max()} && assign(out, value);
+    }
+  }
+
+  template <class T>
+  static bool read_float(view v, T& out) {
+    auto const value = v.floating();
+    if (!value) return assign(out, v.integer());
+    return std::abs(*value) <= std::numeric_limits<T>::max() && assign(out, value);
+  }
+
+  template <class T>
+  static bool read_binary(view v, T& out) {
+    auto const bytes = v.binary();
+    if (!bytes) return false;
+    auto const* const first = reinterpret_cast<typename T::value_type const*>(bytes->data());
+    out = T(first, first + bytes->size());
+    return true;
+  }
+
+  template <class T>
+  static bool read_enum(view v, T& out) {
+    bool found = false;
+    auto label = type_of<T>().labels.begin();
+    boost::mp11::mp_for_each<boost::describe::describe_enumerators<T>>([&](auto one) {
+      if (v.is_atom(*label++)) found = assign(out, std::optional(one.value));
+    });
+    return found;
+  }
+
+  template <class T>
+  bool read_struct(view v, T& out) {
+    if (depth_ == struct_depth_max) return false;
+    ++depth_;
+    bool const is_record = in_ == dialect::gleam || declaration_of<T>.form == type::kind::record;
+    bool const fits = is_record ? read_record(v, out) : read_fields(v, out);
+    --depth_;
+    return fits;
+  }
+
+  template <class T>
+  bool read_record(view v, T& out) {
+    using fields = boost::describe::describe_members<T, boost::describe::mod_public>;
+    auto const parts = v.tuple<boost::mp11::mp_size<fields>::value + 1>();
+    bool fits = parts && (*parts)[0].is_atom(type_of<T>().name);
+    std::size_t index = 0;
+    each_field<T>([&](auto field) { fits = fits && this->read((*parts)[++index], out.*field.pointer); });
+    return fits;
+  }
+
+  template <class T>
+  bool read_fields(view v, T& out) {
+    auto const map = v.map();
+    bool fits = map && (declaration_of<T>.form != type::kind::elixir_struct ||
+                        map->find("__struct__").value_or(view()).is_atom(declaration_of<T>.module));
+    each_field<T>([&](auto field) {
+      if (!fits) return;
+      auto const value = map->find(field.name);
+      fits = value ? this->read(*value, out.*field.pointer)
+                   : is_a<field_type<T, decltype(field)>, std::optional>;
+    });
+    return fits;
+  }
+
+  // ei's users often encode a list cell by cell, so a tail may be a list.
+  template <class T>
+  bool read_list(view v, T& out) {
+    out.clear();
+    for (auto list = v.list(); list; list = list->tail().list()) {
+      if (list->left() == 0) return true;
+      while (auto const item = list->next()) {
+        typename T::value_type value{};
+        if (!read(*item, value)) return false;
+        out.push_back(std::move(value));
+      }
+    }
+    return false;
+  }
+
+  template <class T>
+  bool read_optional(view v, std::optional<T>& out) {
+    out.reset();
+    if (in_ != dialect::gleam) return is_nil(v) || read(v, out.emplace());
+    auto const some = v.tuple<2>();
+    return v.is_atom("none") || (some && (*some)[0].is_atom("some") && read((*some)[1], out.emplace()));
+  }
+
+  // Two keys that become equal, such as "a" and <<"a">>, would lose a value.
+  template <class T>
+  bool read_map(view v, T& out) {
+    auto map = v.map();
+    if (!map) return false;
+    out.clear();
+    auto const count = map->left();
+    while (auto const entry = map->next()) {
+      typename T::key_type key{};
+      typename T::mapped_type value{};
+      if (!read(entry->key, key) || !read(entry->value, value)) return false;
+      out.emplace(std::move(key), std::move(value));
+    }
+    return out.size() == count;
+  }
+
+  template <class T, std::size_t... I>
+  bool read_tuple(view v, [[maybe_unused]] T& out, std::index_sequence<I...>) {
+    auto const parts = v.tuple<sizeof...(I)>();
+    return parts && (read((*parts)[I], std::get<I>(out)) && ...);
+  }
+
+  template <class T, std::size_t... I>
+  bool read_variant(view v, T& out, std::index_sequence<I...>) {
+    if (in_ != dialect::gleam) return (read(v, out.template emplace<I>()) || ...);
+    auto const pair = v.tuple<2>();
+    auto const tag = pair ? (*pair)[0] : v;
+    auto const value = pair ? (*pair)[1] : view(base::as_bytes("w\3nil"));
+    return ((tag.is_atom(type_of<T>().labels[I]) && read(value, out.template emplace<I>())) || ...);
+  }
+
+  dialect in_;
+  unsigned depth_ = 0;
+};
+
+class value_writer {
+public:
+  value_writer(builder& out, dialect in) : out_(out), in_(in) {}
+
+  template <class T>
+  void write(T const& value) {
+    if constexpr (std::same_as<T, std::monostate>)
+      out_.atom(in_ == dialect::erlang ? "undefined" : "nil");
+    else if constexpr (byte_range<T>)
+      out_.binary(base::bytes_view(reinterpret_cast<std::uint8_t const*>(value.data()), value.size()));
+    else if constexpr (declared_enum<T>)
+      write_enum(value);
+    else if constexpr (declared<T>)
+      write_struct(value);
+    else if constexpr (is_a<T, std::vector>)
+      write_list(value);
+    else if constexpr (is_a<T, std::optional>)
+      write_optional(value);
+    else if constexpr (map_like<T>)
+      write_map(value);
+    else if constexpr (tuple_like<T>)
+      write_tuple(value);
+    else if constexpr (is_a<T, std::variant>)
+      write_variant(value);
+    else if constexpr (buildable<T>)
+      put(out_, value);
+    else
+      static_assert(sizeof(T) == 0, "remora cannot make a term from this type: declare it with REMORA_MAP, "
+                                    "REMORA_RECORD or REMORA_ENUM, or return an etf::term.");
+  }
+
+private:
+  template <class T>
+  void write_enum(T value) {
+    std::string const* found = nullptr;
+    auto const* label = type_of<T>().labels.data();
+    boost::mp11::mp_for_each<boost::describe::describe_enumerators<T>>([&](auto one) {
+      if (found == nullptr && one.value == value) found = label;
+      ++label;
+    });
+    if (found == nullptr) throw invalid_term("a value of the enum " + type_of<T>().name + " has no name");
+    out_.atom(*found);
+  }
+
+  template <class T>
+  void write_struct(T const& value) {
+    auto const& described = type_of<T>();
+    bool const is_record = in_ == dialect::gleam || described.what == type::kind::record;
+    if (is_record)
+      out_.tuple(described.parts.size() + 1).atom(described.name);
+    else if (described.what == type::kind::elixir_struct)
+      out_.map(described.parts.size() + 1).atom("__struct__").atom(described.module);
+    else
+      out_.map(described.parts.size());
+    each_field<T>([&](auto field) {
+      if (!is_record) out_.atom(field.name);
+      this->write(value.*field.pointer);
+    });
+  }
+
+  template <class T>
+  void write_list(T const& items) {
+    out_.list(items.size());
+    for (typename T::const_reference item : items) write(item);
+    out_.nil();
+  }
+
+  template <class T>
+  void write_optional(std::optional<T> const& value) {
+    if (in_ == dialect::gleam) (value ? out_.tuple(2) : out_).atom(value ? "some" : "none");
+    if (value)
+      write(*value);
+    else if (in_ != dialect::gleam)
+      write(std::monostate());
+  }
+
+  template <class T>
+  void write_map(T const& map) {
+    out_.map(map.size());
+    for (auto const& [key, value] : map) {
+      write(key);
+      write(value);
+    }
+  }
+
+  template <class T>
+  void write_tuple(T const& parts) {
+    out_.tuple(std::tuple_size_v<T>);
+    std::apply([&](auto const&... part) { (this->write(part), ...); }, parts);
+  }
+
+  template <class T>
+  void write_variant(T const& value) {
+    if (in_ == dialect::gleam && !value.valueless_by_exception()) {
+      auto const& described = type_of<T>();
+      bool const is_bare = described.parts[value.index()].what == type::kind::nil;
+      (is_bare ? out_ : out_.tuple(2)).atom(described.labels[value.index()]);
+      if (is_bare) return;
+    }
+    std::visit([&](auto const& alternative) { this->write(alternative); }, value);
+  }
+
+  builder& out_;
+  dialect in_;
+};
+
+} // namespace detail
+
+// Throws type_mismatch. Views in the result point into the term.
+template <class T>
+T decode(view v, dialect in = dialect::erlang) {
+  T out{};
+  if (!detail::value_reader(in).read(v, out))
+    throw type_mismatch("expected " + erlang_spec(type_of<T>(), in));
+  return out;
+}
+
+// Throws invalid_term.
+template <class T>
+term encode(T const& value, dialect in = dialect::erlang) {
+  builder out;
+  detail::value_writer(out, in).write(value);
+  return out.take();
+}
+
+} // namespace remora::etf

@@ -1,0 +1,63 @@
+// Work that blocks: a process hands it to other threads, and is warned about if it blocks the node's own.
+#include "node/core.hpp"
+
+#include <fmt/format.h>
+
+namespace remora::node {
+
+namespace {
+
+struct blocking_awaiter {
+  process& p;
+  bool await_ready() const { return false; }
+  void await_suspend(std::coroutine_handle<> caller) {
+    p.waiting = {.for_what = waiting::what::time, .peer = {}, .resume = caller};
+  }
+  void await_resume() const {}
+};
+
+} // namespace
+
+task<> self::run_blocking(std::function<void()> work) {
+  if (!node_->pool_) co_return work();
+  std::exception_ptr error;
+  auto const job = [&] {
+    try {
+      work();
+    } catch (...) {
+      error = std::current_exception();
+    }
+  };
+  if (!node_->pool_(process_->id, job)) throw overloaded();
+  process_->is_blocked = true;
+  blocking_awaiter done{*process_};
+  co_await done;
+  if (error) std::rethrow_exception(error);
+}
+
+void core::blocking_done(local_id id) {
+  if (ended_while_blocked_.erase(id) > 0) return;
+  auto& p = *processes_.at(id);
+  p.is_blocked = false;
+  schedule(p);
+}
+
+void core::watch_handlers(std::function<base::time_point()> clock, base::duration limit) {
+  stopwatch_ = std::move(clock);
+  handler_time_max_ = limit;
+}
+
+void core::warn_if_slow(process const& p, base::time_point began) {
+  auto const took = stopwatch_() - began;
+  if (took <= handler_time_max_) return;
+  auto who = p.name.empty() ? p.initial_call : std::string(p.name.text());
+  if (!p.runs_function.empty()) who = fmt::format("{}:{}", p.runs_module.text(), p.runs_function.text());
+  tell(notice{.level = "warning",
+              .text = fmt::format("{} blocked the node's thread for {} ms, which delays every caller; move "
+                                  "that work to add_blocking or me.blocking",
+                                  who, std::chrono::duration_cast<std::chrono::milliseconds>(took).count()),
+              .event = "slow_handler",
+              .fields = {{"process", who}}});
+}
+
+} // namespace remora::node

@@ -1,0 +1,100 @@
+%%% @doc Starts, supervises and calls a native service: a C++ program whose `main' is `remora::run_service'. It needs a distributed VM
+%%% and epmd, but no companion.
+%%%
+%%% The service gets this VM's cookie, TLS options and distribution settings. Its output goes to `logger' with the metadata
+%%% `remora => native'. When it exits, so does the child, and the supervisor restarts both. When the child or the VM stops, the
+%%% service shuts down gracefully; a child kills it after 5 s.
+-module(remora_native).
+
+-export([child_spec/1, start_link/1, node/1, call/4, call/5, describe_error/1]).
+-export([format_error/2]).
+-export_type([options/0, service/0, start_error/0]).
+
+%% `name' identifies the service on this VM, and `program' is the path of its executable. `args' are further options of
+%% `remora run'. A service is `hidden' by default; a `visible' one is in `nodes()' and takes part in `global' and `pg'.
+%% `start_timeout' is 10,000 ms by default. A keyword list is accepted as well.
+-type options() :: #{name := atom() | binary(), program := file:filename_all(), args => [unicode:chardata()],
+                     visibility => hidden | visible, start_timeout => timeout()}
+                 | [{atom(), term()}].
+%% The name of a service of this VM, or the node name of any.
+-type service() :: atom() | binary().
+-type start_error() :: not_distributed
+                     | {bad_option, Key :: term(), Why :: string()}
+                     | {not_started, Program :: file:filename_all(), Reason :: term()}
+                     | {exited, Reason :: term()}
+                     | {timeout, timeout()}
+                     | {unreachable, node()}
+                     | remora_program:start_error().
+
+-define(DEFAULTS, #{args => [], visibility => hidden, start_timeout => 10_000}).
+-define(CALL_MS, 5_000).
+
+-spec child_spec(options()) -> supervisor:child_spec().
+child_spec(Options) when is_list(Options) -> child_spec(maps:from_list(Options));
+child_spec(Options) ->
+    #{id => {?MODULE, maps:get(name, Options, undefined)}, start => {?MODULE, start_link, [Options]}, shutdown => 7_000}.
+
+%% @doc Returns when the service can be called.
+-spec start_link(options()) -> {ok, pid()} | {error, {shutdown, start_error()}}.
+start_link(Options) when is_list(Options) -> start_link(maps:from_list(Options));
+start_link(Given) ->
+    Options = maps:merge(?DEFAULTS#{name => <<>>, program => undefined}, Given),
+    case {[{bad_option, Key, Why} || {Key, Value} <- maps:to_list(Options), Why <- check(Key, Value)], is_alive()} of
+        {[First | _], _} -> {error, {shutdown, First}};
+        {[], false} -> {error, {shutdown, not_distributed}};
+        {[], true} -> remora_native_port:start_link(Options#{node => ?MODULE:node(maps:get(name, Options))})
+    end.
+
+check(name, Name) when is_atom(Name) -> check(name, atom_to_binary(Name));
+check(name, Name) ->
+    IsValid = is_binary(Name) andalso re:run(Name, "\\A[A-Za-z0-9_-]{1,64}\\z") =/= nomatch,
+    ["is required, and has 1 to 64 letters, digits, _ or -" || not IsValid];
+check(program, Path) -> ["is required, and is the path of the executable" || not (is_binary(Path) orelse is_text(Path))];
+check(args, Args) -> ["must be a list of strings" || not (is_list(Args) andalso lists:all(fun is_text/1, Args))];
+check(visibility, Value) -> ["must be hidden or visible" || Value =/= hidden, Value =/= visible];
+check(start_timeout, Ms) ->
+    ["must be a positive number of milliseconds, or infinity" || not (Ms =:= infinity orelse is_integer(Ms) andalso Ms > 0)];
+check(_, _) -> ["is unknown; the options are name, program, args, visibility and start_timeout"].
+
+is_text(Term) ->
+    try is_binary(unicode:characters_to_binary(Term))
+    catch error:badarg -> false
+    end.
+
+%% @doc The service `store' of the VM `app@host' is the node `app_store@host'.
+-spec node(service()) -> node().
+node(Service) when is_atom(Service) -> ?MODULE:node(atom_to_binary(Service));
+node(Service) ->
+    case binary:match(Service, <<"@">>) of
+        nomatch ->
+            [Name, Host] = binary:split(atom_to_binary(erlang:node()), <<"@">>),
+            binary_to_atom(<<Name/binary, "_", Service/binary, "@", Host/binary>>);
+        _ -> binary_to_atom(Service)
+    end.
+
+%% @doc As call/5, with a timeout of 5 s.
+-spec call(service(), module(), atom(), [term()]) -> term().
+call(Service, Module, Function, Arguments) -> call(Service, Module, Function, Arguments, ?CALL_MS).
+
+%% @doc `erpc:call/5' on the service's node.
+-spec call(service(), module(), atom(), [term()], timeout()) -> term().
+call(Service, Module, Function, Arguments, Timeout) -> erpc:call(?MODULE:node(Service), Module, Function, Arguments, Timeout).
+
+-spec describe_error(start_error() | {shutdown, start_error()}) -> binary().
+describe_error({shutdown, Reason}) -> describe_error(Reason);
+describe_error(Reason) -> iolist_to_binary([unicode:characters_to_binary(text(Reason))]).
+
+text(not_distributed) -> "A native service needs a distributed VM. Start the VM with -name or -sname.";
+text({bad_option, Key, Why}) -> io_lib:format("The option ~0tp ~ts.", [Key, Why]);
+text({not_started, Program, Reason}) -> io_lib:format("Cannot run ~0tp: ~ts.", [Program, file:format_error(Reason)]);
+text({exited, Reason}) -> io_lib:format("The program exited at once (~0tp). Run it with the same options to see why.", [Reason]);
+text({timeout, Ms}) ->
+    io_lib:format("The program was not ready within ~0tp ms. Its main function must call remora::run_service.", [Ms]);
+text({unreachable, Node}) -> io_lib:format("This VM cannot connect to ~ts. The log says why.", [Node]);
+text({exit_status, Status, Line}) -> ["The program exited ", remora_program:describe_exit(Status), ". Its last line: ", Line];
+text({_Kind, Line}) -> ["The program could not start: ", Line].
+
+%% @doc OTP calls this to show which argument of a native function was wrong (EEP 54).
+%% @private
+-spec format_error(term(), erlang:stacktrace()) -> map().
+format_error(_Reason, [{_, _, _, Location} | _]) -> maps:get(cause, proplists:get_value(error_info, Location, #{}), #{}).

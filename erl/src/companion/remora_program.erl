@@ -1,0 +1,50 @@
+%%% @doc What the companion and a native service have in common as programs behind a port.
+%%% @private
+-module(remora_program).
+
+-export([cookie_line/1, start_error/2, describe_exit/1, stop/3]).
+-export_type([start_error/0]).
+
+-type start_error() :: {usage | name_taken | no_epmd | address_in_use | bad_address, LastLine :: binary()}
+                     | {exit_status, non_neg_integer(), LastLine :: binary()}.
+
+-define(LEAVE_MS, 5_000).
+-define(KILLED_MS, 1_000). % until a killed one is gone
+
+%% @doc The program trims a plain line, so a cookie with spaces or control characters travels as a NUL byte and hexadecimal.
+-spec cookie_line(node()) -> iodata().
+cookie_line(Node) ->
+    Bytes = atom_to_binary(erlang:get_cookie(Node), latin1),
+    case [Byte || <<Byte>> <= Bytes, Byte =< $\s] of
+        [] -> [Bytes, $\n];
+        _ -> [0, binary:encode_hex(Bytes), $\n]
+    end.
+
+%% @doc The exit codes are those of cnode/cli/exit_code.hpp.
+-spec start_error(non_neg_integer(), binary()) -> start_error().
+start_error(2, Text) -> {usage, Text};
+start_error(3, Text) -> {name_taken, Text};
+start_error(4, Text) -> {no_epmd, Text};
+start_error(5, Text) -> {address_in_use, Text};
+start_error(6, Text) -> {bad_address, Text};
+start_error(Status, Text) -> {exit_status, Status, Text}.
+
+%% @doc The emulator adds 128 to the number of a signal.
+-spec describe_exit(non_neg_integer()) -> io_lib:chars().
+describe_exit(Status) when Status > 128 -> io_lib:format("by signal ~b", [Status - 128]);
+describe_exit(Status) -> io_lib:format("with exit status ~b", [Status]).
+
+%% @doc Closes the program's standard input, and waits until it has exited and its node name is free. A closed port reports no exit
+%% status, so the process itself is watched.
+-spec stop(port(), remora_process:process(), Who :: unicode:chardata()) -> ok.
+stop(Port, Process, Who) ->
+    remora_process:close_port(Port),
+    case remora_process:await_gone(Process, remora_time:deadline(?LEAVE_MS)) of
+        true -> ok;
+        false ->
+            remora_log:own(error, "~ts (process ~b) does not leave within ~b ms; it is killed",
+                           [Who, remora_process:number(Process), ?LEAVE_MS]),
+            ok = remora_process:kill(Process),
+            _ = remora_process:await_gone(Process, remora_time:deadline(?KILLED_MS)),
+            ok
+    end.

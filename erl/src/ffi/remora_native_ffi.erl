@@ -1,0 +1,39 @@
+%%% @doc The Erlang side of remora/native.gleam.
+%%% @private
+-module(remora_native_ffi).
+
+-export([start/5, call/5]).
+
+-type call_error() :: timeout | unreachable | overloaded | undefined | {bad_argument, integer(), binary()} | {failed, binary()}.
+
+-spec start(binary(), binary(), [binary()], boolean(), integer()) -> {ok, pid()} | {error, binary()}.
+start(Name, Program, Args, IsVisible, Timeout) ->
+    Visibility = case IsVisible of true -> visible; false -> hidden end,
+    case remora_native:start_link(#{name => Name, program => Program, args => Args, visibility => Visibility,
+                                    start_timeout => Timeout}) of
+        {ok, Pid} -> {ok, Pid};
+        {error, Reason} -> {error, remora_native:describe_error(Reason)}
+    end.
+
+%% The prefix asks for Gleam's terms (cnode/node/functions.hpp).
+-spec call(binary(), binary(), binary(), tuple(), integer()) -> {ok, term()} | {error, call_error()}.
+call(Service, Module, Function, Arguments, Timeout) ->
+    try remora_native:call(Service, binary_to_atom(<<"gleam:", Module/binary>>), binary_to_atom(Function),
+                           tuple_to_list(Arguments), max(Timeout, 0)) of
+        Result -> {ok, Result}
+    catch
+        error:{erpc, timeout} -> {error, timeout};
+        error:{erpc, noconnection} -> {error, unreachable};
+        error:{exception, overloaded, _} -> {error, overloaded};
+        error:{exception, undef, _} -> {error, undefined};
+        error:{exception, Reason, Stack} -> {error, raised(Reason, maps:to_list(remora_native:format_error(Reason, Stack)))};
+        _:Reason -> {error, raised(Reason, [])}
+    end.
+
+raised(badarg, [{Position, Text}]) -> {bad_argument, Position, Text};
+raised({Tag, Text}, _) when is_binary(Text), Tag =:= cpp_exception orelse Tag =:= invalid_term ->
+    case unicode:characters_to_binary(Text) of
+        Text -> {failed, Text};
+        _ -> {failed, unicode:characters_to_binary(Text, latin1)}
+    end;
+raised(Reason, _) -> {failed, unicode:characters_to_binary(io_lib:format("~0tP", [Reason, 20]))}.

@@ -1,0 +1,7 @@
+cmake_minimum_required(VERSION 3.25)
+project(store CXX)
+find_package(remora REQUIRED)
+find_package(SQLite3 REQUIRED)
+find_package(ZLIB REQUIRED)
+add_executable(store store.cpp)
+target_link_libraries(store PRIVATE remora::service SQLite::SQLite3 ZLIB::ZLIB)
