@@ -4,7 +4,7 @@
 set -u
 root=$(cd "$(dirname "$0")/../.." && pwd)
 here=$root/test/chaos
-[ "${1:-}" != --help ] || exec python3 -B "$here/main.py" --help
+[ "${1:-}" != --help ] || PYTHONPATH=$root/test/support exec python3 -B "$here/main.py" --help
 
 give_up() {
   echo "FAILED  $1"
