@@ -31,7 +31,7 @@ help:
 	@echo "make package  the packages for Hex, in build/package  make deb  a Debian package, in build/deb"
 	@echo "make release-check  tries all of these as users do; needs root"
 	@echo "make portable  builds and runs the units with the compilers and libraries of newer Debians; TOOLS=trixie/g++/1.83 is one"
-	@echo "make reference  writes the settings into priv/remora.toml and the manual"
+	@echo "make reference  regenerates priv/remora.toml, and the settings and metrics in the manual"
 
 # Each target installs what it needs, and no more: .ci/packages says what for.
 deps:
@@ -137,7 +137,7 @@ model: deps-model
 api: build
 	@test/compat/api.sh --add
 
-reference: build
+reference: deps-reference build
 	@test/support/reference.sh
 
 fmt: deps-lint

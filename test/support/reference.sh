@@ -1,6 +1,6 @@
 #!/bin/sh
 # reference.sh: writes what the program says of itself into the documents: its settings into priv/remora.toml and
-# cnode/package/remora.1, its metrics into cnode/doc/observability.md.
+# cnode/package/remora.1, its metrics into cnode/doc/observability.md, and the start options into erl/doc/options.md.
 set -eu
 cd "$(dirname "$0")/../.."
 remora=${REMORA_BIN:-priv/remora}
@@ -17,3 +17,5 @@ awk '
   inside && !/^\|/ { inside = 0 }
   !inside { print }' cnode/doc/observability.md >build/observability.md
 cp build/observability.md cnode/doc/observability.md
+test/support/start_options.py >build/options.md
+cp build/options.md erl/doc/options.md

@@ -1,0 +1,129 @@
+#!/usr/bin/env python3
+"""Prints erl/doc/options.md with its tables of start options regenerated. `make reference` saves it, and readme.sh compares.
+
+The rows are the keys of the Erlang option types. The Gleam builders come from the Gleam sources, and the flags, TOML keys and
+defaults from the program.
+"""
+import os
+import re
+import subprocess
+import sys
+from dataclasses import dataclass
+from decimal import Decimal
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+PROGRAM = os.environ.get("REMORA_BIN", ROOT / "priv/remora")
+START_OPTIONS = "erl/src/companion/remora_options.erl"
+
+# For each table: the Erlang file and type with its keys, the Gleam module with its builders, and the prefix of its flags.
+TABLES = {
+    "start": (START_OPTIONS, "given", "erl/src/remora.gleam", ""),
+    "discovery": ("erl/src/discovery/remora_discovery_options.erl", "given", "erl/src/remora.gleam", "discover-"),
+    "membership": ("erl/src/api/remora_membership.erl", "options", "erl/src/remora/membership.gleam", "membership-"),
+    "election": ("erl/src/api/remora_election.erl", "options", "erl/src/remora/election.gleam", "election-"),
+}
+# The flags and builders whose names do not follow from the Erlang key.
+FLAGS = {"companion": "name", "visibility": "hidden", "pg_scopes": "pg-scope", "sources": "discover",
+         "poll_interval": "discover-poll", "keep_missing_nodes": "discover-keep-missing", "dns_servers": "dns-server"}
+BUILDERS = {"sources": "discover"}
+# The options that the program has no setting for.
+PACKAGE_ONLY = {"allow_standalone", "binary", "config", "args", "start_timeout", "call_timeout", "max_new_atoms",
+                "restart_intensity", "metadata"}
+
+
+@dataclass
+class Setting:
+    toml: str
+    default: str
+
+
+def read(path):
+    return (ROOT / path).read_text()
+
+
+def program(*arguments):
+    return subprocess.run([PROGRAM, *arguments], check=True, capture_output=True, text=True).stdout
+
+
+def duration(milliseconds):
+    return f"{milliseconds // 1000} s" if milliseconds % 1000 == 0 else f"{milliseconds} ms"
+
+
+def program_settings():
+    """Returns the settings by flag. The manual and the sample configuration list them in the same order."""
+    flags = re.findall(r"^\.It Fl -(\S+).*\n(.*)", program("settings", "--manual"), re.M)
+    keys, table = [], ""
+    for header, key, value in re.findall(r"^(?:\[(\w+)\]|#?([a-z-]+) = (.*))$", program("settings"), re.M):
+        if header:
+            table = header + "."
+        else:
+            keys.append((table + key, value))
+    settings = {}
+    for (flag, description), (key, value) in zip(flags, keys, strict=True):
+        if flag == "name" or value in ('""', "[]", "0"):
+            value = ""
+        elif "(in s;" in description:
+            value = duration(int(Decimal(value) * 1000))
+        settings[flag] = Setting(key, value.strip('"'))
+    return settings
+
+
+def erlang_keys(path, type_name):
+    body = re.search(rf"^-type {type_name}\(\) :: #{{(.*?)}}\.$", read(path), re.M | re.S).group(1)
+    return re.findall(r"^\s*(\w+) =>", body, re.M)
+
+
+def package_defaults():
+    body = re.search(r"^defaults\(\) ->\s*#{(.*?)}\.$", read(START_OPTIONS), re.M | re.S).group(1)
+    defaults = dict(re.findall(r"(\w+) => ({.*?}|[a-z1-9]\w*)", body))
+    return {key: duration(int(value)) if key.endswith("_timeout") else value for key, value in defaults.items()}
+
+
+def gleam_builders(path):
+    """Returns the builders by Erlang key. A builder applies the constructor that is named after its key."""
+    builders = {}
+    for name, body in re.findall(r"^pub fn (\w+)\(\s*\w+: (?:Builder|Options)\b(.*?)^}", read(path), re.M | re.S):
+        for constructor in re.findall(r"\b([A-Z]\w+)\(", body):
+            builders.setdefault(re.sub(r"(?<!^)(?=[A-Z])", "_", constructor).lower(), name)
+    return builders | BUILDERS
+
+
+def find_flag(key, prefix, settings):
+    if key in PACKAGE_ONLY:
+        return None
+    dashed = key.replace("_", "-")
+    for flag in (FLAGS.get(key), prefix + dashed, dashed):
+        if flag in settings:
+            return flag
+    sys.exit(f"start_options.py: the option {key} has no flag; add it to FLAGS or PACKAGE_ONLY")
+
+
+def table(name, settings):
+    erlang, type_name, gleam, prefix = TABLES[name]
+    builders = gleam_builders(gleam)
+    defaults = package_defaults() if name == "start" else {}
+    lines = ["| Erlang | Gleam | flag | TOML | default |", "|---|---|---|---|---|"]
+    for key in erlang_keys(erlang, type_name):
+        if key in TABLES:
+            continue
+        flag = find_flag(key, prefix, settings)
+        setting = settings.get(flag, Setting("", ""))
+        names = [key, builders.get(key), flag and "--" + flag, setting.toml]
+        cells = [f" `{text}` " if text else " " for text in names]
+        default = defaults.get(key, setting.default)
+        lines.append("|" + "|".join([*cells, f" {default} " if default else " "]) + "|")
+    return "".join(line + "\n" for line in lines)
+
+
+def main():
+    settings = program_settings()
+    page, count = re.subn(r"(<!-- make reference writes this table: (\w+) -->\n)(?:\|.*\n)*",
+                          lambda found: found[1] + table(found[2], settings), read("erl/doc/options.md"))
+    if count != len(TABLES):
+        sys.exit(f"start_options.py: erl/doc/options.md marks {count} tables instead of {len(TABLES)}")
+    print(page, end="")
+
+
+if __name__ == "__main__":
+    main()
