@@ -31,7 +31,7 @@ for name in remora remora_beam; do
   # cnode/doc is not in a package.
   sed -i -E 's|\[([^]]*)\]\(\.\./\.\./(cnode/doc/[^)#]*)[^)]*\)|\1 (`\2` in the source)|g' "$out/$name"/doc/*.md
   # Gleam makes doc/x.md the page x.html, and leaves links as they are.
-  [ "$name" = remora_beam ] || sed -i -E 's|\]\((doc/)?([a-z_]+)\.md(#[^)]*)?\)|](\2.html\3)|g' "$out/$name/README.md" "$out/$name"/doc/*.md
+  [ "$name" = remora_beam ] || sed -i -E 's|\]\((doc/)?([a-z0-9_]+)\.md(#[^)]*)?\)|](\2.html\3)|g' "$out/$name/README.md" "$out/$name"/doc/*.md
   mkdir "$out/$name/priv"
   install -m 755 "$1" "$out/$name/priv/remora"
   cp "$out/programs.sha256" "$out/$name/priv"
