@@ -1,4 +1,4 @@
-// Native scopes from outside (hosts/scopes, cnode/doc/scopes.md): what an application's shim asks the door.
+// Native scopes from outside (hosts/scopes, cnode/doc/scope_protocol.md): what an application's shim asks the door.
 //
 //   {put_name, Scope, Key, Pid, Metadata, How}                      ok | {taken, Holder} | {error, Reason}
 //       How: arbitrated | eventual; {from, Pid}: that process of the VM has the name, and gives it to this one;

@@ -1,5 +1,5 @@
 // One native scope at one companion: names and groups of all companions, of which this one owns those of its VM and its
-// own. cnode/doc/scopes.md is the protocol, and why one `yes` is one. Pure: requests, messages, and the coming and going
+// own. cnode/doc/scope_protocol.md is the protocol, and why one `yes` is one. Pure: requests, messages, and the coming and going
 // of nodes and processes go in; effects come out.
 //
 //   core c({.scope = "devices", .node = "a_remora@h", ..}, {}, seed);

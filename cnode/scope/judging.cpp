@@ -1,5 +1,5 @@
 // Names that more than one owner has entries of: which of them readers see, and who gives way. The table is in
-// cnode/doc/scopes.md; every companion computes the same, and each acts for its own entries only.
+// cnode/doc/scope_protocol.md; every companion computes the same, and each acts for its own entries only.
 #include "scope/core.hpp"
 
 #include "base/check.hpp"

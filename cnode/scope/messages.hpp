@@ -1,4 +1,4 @@
-// What companions say to each other about a scope: {remora_scope, Scope, Message}, and cnode/doc/scopes.md has a table of
+// What companions say to each other about a scope: {remora_scope, Scope, Message}, and cnode/doc/scope_protocol.md has a table of
 // the messages. They are terms, so the connection has validated them once, in time that their length bounds; read()
 // takes one apart and answers nothing for what is none. The views live as long as the message.
 //

@@ -1,4 +1,4 @@
-// What a native scope is told, and what it asks and says (cnode/doc/scopes.md). Values: they compare, and print the
+// What a native scope is told, and what it asks and says (cnode/doc/scope_protocol.md). Values: they compare, and print the
 // same in a log, a test and the simulator.
 //
 //   event     what goes into the core        effect    what comes out

@@ -1,7 +1,7 @@
 /* scope.pml: who may say yes to a name, as cnode/scope decides it, for spin to go through in full: three owners and one name
  * that each may ask for (arbitrated), over connections that are lost and made again.
  *
- * Source: cnode/doc/scopes.md. Lines say which function of cnode/scope they stand for. A log is its last word on the name,
+ * Source: cnode/doc/scope_protocol.md. Lines say which function of cnode/scope they stand for. A log is its last word on the name,
  * because nothing else is in it; what an owner has put goes to the others some time later (flush), and its answers to others at
  * once. A connection keeps the order of what it carries, and loses what is under way when it is cut. Stamps are any, as clocks
  * are. There is no time: a companion is passed over, and entries behind a lost connection go, whenever it likes.

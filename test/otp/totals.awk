@@ -1,4 +1,4 @@
-# totals.awk: how many of the cases of cases.txt pass, as the table of cnode/doc/operations.md. support/readme.sh compares.
+# totals.awk: how many of the cases of cases.txt pass, as the table of cnode/doc/testing.md. support/readme.sh compares.
 function row(name, of) {
   printf "| %s |", name
   for (i = 1; i <= releases; i++) printf " %s |", listed[of, release[i]] ? passes[of, release[i]] + 0 " of " listed[of, release[i]] : ""

@@ -1,4 +1,4 @@
-// The rules of cnode/doc/scopes.md, one by one: who gets `yes`, what a cut changes, and who gives way.
+// The rules of cnode/doc/scope_protocol.md, one by one: who gets `yes`, what a cut changes, and who gives way.
 #include "unit/scope_cluster.hpp"
 
 namespace scope_names_test {
