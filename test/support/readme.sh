@@ -7,7 +7,8 @@
 #                        that ends in & is waited for until its first line. `make test` is never run from here.
 #   <!-- file: PATH -->  the block below is that file.
 #
-# And what they list is there: make targets, exit codes, folders, requests, pages. Ends with `N passed, N failed`.
+# And what they list is there: make targets, exit codes, folders, requests, pages, headings, start options.
+# Ends with `N passed, N failed`.
 set -u
 root=$(cd "$(dirname "$0")/../.." && pwd)
 cd "$root" || exit 1
@@ -117,13 +118,19 @@ has_requests() {
   }' cnode/door/contract.cpp >"$dir/requests"
   sed -n '/^| request | who/,/^$/s/^\(| `[^`]*` | [a-z]*\).*/\1/p' cnode/doc/door.md | diff "$dir/requests" -
 }
-# Pages that the documents link to, and files of the repository that they name.
+prose() { awk '/^```/ { code = !code } !code' "$1"; }
+anchors() { prose "$1" | sed -n 's/^##* //p' | tr 'A-Z ' 'a-z-' | tr -cd 'a-z0-9_\n-'; }
+# Pages and headings that the documents link to, and files of the repository that they name.
 has_pages() {
   code=0
-  for document in README.md cnode/doc/*.md erl/doc/*.md; do
-    awk '/^```/ { code = !code } !code' "$document" >"$dir/prose"
-    for link in $(grep -o '](\([^):]*\))' "$dir/prose" | sed 's/^](//; s/)$//; s/#.*//'); do
-      [ -e "$(dirname "$document")/$link" ] || { echo "$document: no $link"; code=1; }
+  for document in README.md CHANGELOG.md erl/README.md cnode/doc/*.md erl/doc/*.md; do
+    prose "$document" >"$dir/prose"
+    for link in $(grep -o '](\([^):]*\))' "$dir/prose" | sed 's/^](//; s/)$//'); do
+      case $link in '#'*) page=$document ;; *) page=$(dirname "$document")/${link%%#*} ;; esac
+      case $link in
+        *'#'*) anchors "$page" | grep -qxF -- "${link#*#}" ;;
+        *) [ -e "$page" ] ;;
+      esac || { echo "$document: no $link"; code=1; }
     done
     for file in $(grep -oE '`(cnode|erl|test)/[A-Za-z0-9_/.]*`' "$dir/prose" | tr -d '`'); do
       [ -e "$file" ] || { echo "$document: no $file"; code=1; }
@@ -132,10 +139,22 @@ has_pages() {
   return $code
 }
 
+# Comments cite protocol.md by section number. A section is a heading, or an item in the list of transcripts.
+has_sections() {
+  code=0
+  for section in $(grep -rIohE --exclude='*.md' 'protocol\.md [0-9][0-9.,; ]*' cnode erl/src test | grep -oE '[0-9]+(\.[0-9]+)?' | sort -u); do
+    grep -qE "^(#+|-) $section\\.? " cnode/doc/protocol.md || { echo "protocol.md has no section $section"; code=1; }
+  done
+  return $code
+}
+has_start_options() {
+  test/support/start_options.py >"$dir/options.md" && diff erl/doc/options.md "$dir/options.md"
+}
+
 # What test/otp/cases.txt lists: the table, and its sum in README.md.
 has_otp_cases() {
   awk -f test/otp/totals.awk test/otp/cases.txt >"$dir/totals"
-  sed -n '/^| OTP.s own suite /,/^$/{/^| [`a]/p}' cnode/doc/operations.md | diff "$dir/totals" - &&
+  sed -n '/^| OTP.s own suite /,/^$/{/^| [`a]/p}' cnode/doc/testing.md | diff "$dir/totals" - &&
     grep -qF "**OTP's own tests**: $(sed -n 's/^| all: \([^|]*\) |.*/\1/p' "$dir/totals") " README.md
 }
 
@@ -156,6 +175,8 @@ check "has every exit code" has_exit_codes
 check "has every folder of cnode" has_folders
 check "has every request of the door" has_requests
 check "has the pages and files that it names" has_pages
+check "has the sections of protocol.md that comments cite" has_sections
+check "has the start options that make reference writes" has_start_options
 check "counts OTP's own tests" has_otp_cases
 for block in "$dir"/run*[0-9]; do check "does $(sed -n 's/^\$ //p' "$block" | head -n 1), ..." runs "$block"; done
 finish
