@@ -60,7 +60,7 @@ int ping(client_options const& o, std::string const& node) {
 }
 
 int names(client_options const& o, std::string const& host) {
-  if (host.empty()) return refused("HOST is empty; give a name or an address, or leave it out", exit_usage);
+  if (host.empty()) return refused("HOST is empty; give a name or an address, or omit it", exit_usage);
   auto const epmd_port = io::epmd_port_of(o.epmd_port);
   io::names_result found;
   bool const done = run_for(o, [&]() -> io::asio::awaitable<void> {
@@ -123,7 +123,7 @@ int call(client_options const& o, std::string const& node, std::string const& mo
     auto parsed = etf::parse_arguments(text);
     if (!parsed)
       return refused(
-          fmt::format("the argument {} is no Erlang term: {}", text, etf::describe(parsed.error())),
+          fmt::format("the argument {} is not an Erlang term: {}", text, etf::describe(parsed.error())),
           exit_usage);
     for (auto& t : *parsed) terms.push_back(std::move(t));
   }
@@ -143,10 +143,10 @@ namespace {
 std::optional<etf::term> one_term(std::string_view what, std::string const& text) {
   auto parsed = etf::parse_arguments(text);
   if (parsed && parsed->size() == 1) return std::move(parsed->front());
-  refused(
-      fmt::format("the {} {} is no Erlang term: {}; a {} is written as foo, 'Foo', <<\"foo\">> or {{foo,1}}",
-                  what, text, parsed ? "there is more than one" : etf::describe(parsed.error()), what),
-      exit_usage);
+  refused(fmt::format(
+              "the {} {} is not an Erlang term: {}; a {} is written as foo, 'Foo', <<\"foo\">> or {{foo,1}}",
+              what, text, parsed ? "expected one term, found several" : etf::describe(parsed.error()), what),
+          exit_usage);
   return std::nullopt;
 }
 
@@ -161,7 +161,8 @@ int whereis(client_options const& o, std::string const& ask, std::string const& 
     if (!found)
       co_return refused(why_failed(fmt::format("asking {} for {}", ask, name), found.error().reason));
     if (!(*found)->as_pid())
-      co_return refused(fmt::format("{} knows no {}: nobody in its cluster is registered so", ask, name));
+      co_return refused(fmt::format(
+          "{} has no process registered as {}; `remora registered` lists the global names", ask, name));
     co_return print_term(o, *found);
   });
 }
@@ -182,14 +183,19 @@ int registered(client_options const& o, std::string const& node) {
 
 namespace {
 
+// pg raises badarg for a scope that is not running.
+std::string why_pg_failed(std::string const& node, std::string const& function, std::string const& scope,
+                          etf::view reason) {
+  if (is_raised(reason, "badarg"))
+    return fmt::format("the pg scope {} is not running on {}; select another with --scope", scope, node);
+  return why_failed(fmt::format("asking {} for pg:{}", node, function), reason);
+}
+
 // What pg:Function(Scope, ...) answers, one term a line.
 node::task<int> ask_pg(node::self me, client_options const& o, std::string const& node,
                        std::string const& function, etf::term arguments, std::string const& scope) {
   auto const answer = co_await me.rpc(etf::atom(node), "pg", function, arguments, timeout_of(o));
-  if (!answer)
-    co_return refused(fmt::format(
-        "{}; does the scope {} run there? --scope names another",
-        why_failed(fmt::format("asking {} for pg:{}", node, function), answer.error().reason), scope));
+  if (!answer) co_return refused(why_pg_failed(node, function, scope, answer.error().reason));
   if (o.json) {
     co_return print_term(o, *answer);
   }
@@ -202,8 +208,7 @@ node::task<int> ask_pg(node::self me, client_options const& o, std::string const
 
 bool is_scope(std::string const& scope) {
   if (!scope.empty() && etf::is_atom_text(base::as_bytes(scope))) return true;
-  refused(fmt::format("--scope {} is not a valid name of a scope; an atom of 1 to 255 characters", scope),
-          exit_usage);
+  refused(fmt::format("--scope {} is not a valid scope name; use 1 to 255 characters", scope), exit_usage);
   return false;
 }
 
@@ -218,8 +223,7 @@ int groups(client_options const& o, std::string const& node, std::string const& 
     // A scope that does not run has no members either, and only this question fails.
     auto const runs =
         co_await me.rpc(etf::atom(node), "pg", "which_groups", make(etf::lst(am(scope))), timeout_of(o));
-    if (!runs)
-      co_return refused(fmt::format("the scope {} does not run on {}; --scope names another", scope, node));
+    if (!runs) co_return refused(why_pg_failed(node, "which_groups", scope, runs.error().reason));
     co_return co_await ask_pg(me, o, node, "get_members", make(etf::lst(am(scope), *wanted)), scope);
   });
 }

@@ -46,7 +46,7 @@ parsed parse_source(std::string const& spec) {
   if (found == nullptr || (rest.empty() != found->form.empty()) ||
       (found->form.empty() && colon != std::string::npos))
     return wrong_source(
-        fmt::format("--discover {} is not a valid source; there are: {}", spec, source_forms()));
+        fmt::format("--discover {} is not a valid source; use one of: {}", spec, source_forms()));
   return right(found->read(rest));
 }
 
@@ -61,7 +61,7 @@ base::result<configured_source, std::string> read_source(source_table const& tab
   if (found == nullptr) {
     std::vector<std::string_view> names;
     for (auto const& k : discovery::source_kinds()) names.push_back(k.name);
-    return refuse(fmt::format("there is no type of source {}; there are: {}", type.empty() ? "\"\"" : type,
+    return refuse(fmt::format("unknown source type {}; use one of: {}", type.empty() ? "\"\"" : type,
                               fmt::join(names, ", ")));
   }
   configured_source out{.source = found->read("")};

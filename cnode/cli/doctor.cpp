@@ -36,18 +36,19 @@ std::string todo_for(std::string_view word) {
 finding check_cookie(client_options const& o) {
   auto const cookie = io::find_cookie(o.cookie_file);
   if (!cookie)
-    return {"cookie", health::ill, cookie.error(), "the cookie of the cluster, in a file of this user alone"};
-  return {"cookie", health::well, "there is one, and nobody else can read it"};
+    return {"cookie", health::ill, cookie.error(),
+            "put the cluster's cookie in a file that only this user can read"};
+  return {"cookie", health::well, "found, and private to this user"};
 }
 
 finding check_descriptors() {
   rlimit files{};
   if (::getrlimit(RLIMIT_NOFILE, &files) != 0)
     return {"open files", health::unknown, "the limit cannot be read"};
-  auto const text = fmt::format("up to {} are allowed", files.rlim_max);
+  auto const text = fmt::format("the limit is {}", files.rlim_max);
   if (files.rlim_max >= descriptors_min) return {"open files", health::well, text};
   return {"open files", health::ill, text,
-          "each connection is one: raise LimitNOFILE of the unit, or ulimit -Hn"};
+          "each connection needs one; raise LimitNOFILE in the systemd unit, or ulimit -Hn"};
 }
 
 finding check_epmd(client_options const& o, std::string const& host) {
@@ -99,9 +100,11 @@ finding check_port(client_options const& o, std::string const& node) {
     auto reached = co_await io::connect_any(at.addresses, at.port);
     error = reached.socket.is_open() ? std::string() : reached.error;
   });
-  if (error.empty()) return {"port", health::well, fmt::format("{} accepts on port {}", node, at.port)};
+  if (error.empty())
+    return {"port", health::well, fmt::format("{} accepts connections on port {}", node, at.port)};
   return {"port", health::ill,
-          at.port == 0 ? error : fmt::format("port {} of {} does not accept: {}", at.port, node, error),
+          at.port == 0 ? error
+                       : fmt::format("port {} of {} does not accept connections: {}", at.port, node, error),
           todo_for(at.error.empty() ? "unreachable" : at.word)};
 }
 
@@ -110,10 +113,10 @@ void ask_nodes(client_options const& o, std::string const& node, std::vector<fin
   visit guest(o, node);
   guest.on_failure([&](std::string const& why) {
     out.push_back(
-        {"connection", health::ill, why, "the cookie, TLS, and whether the node hangs, in this order"});
+        {"connection", health::ill, why, "check the cookie, then TLS, then whether the node is hung"});
   });
   guest.run([&](node::self me) -> node::task<int> {
-    out.push_back({"connection", health::well, "it takes the cookie, and answers"});
+    out.push_back({"connection", health::well, "it accepts the cookie and answers"});
     auto const none = etf::make(std::vector<int>{});
     auto const report = co_await me.rpc(etf::atom(node), "remora", "status", none, timeout_of(o));
     auto const views = co_await me.rpc(etf::atom(node), "remora", "views", none, timeout_of(o));
@@ -121,13 +124,14 @@ void ask_nodes(client_options const& o, std::string const& node, std::vector<fin
       for (auto& f : face::examine(*report, *views)) out.push_back(std::move(f));
     } else if (report && face::is_of_first_release(*report)) {
       out.push_back({"release", health::unknown,
-                     fmt::format("it runs an older release ({}), which cannot say what others see",
+                     fmt::format("it runs an older release ({}), which cannot report other nodes' views",
                                  face::text_of(*report, "version"))});
     } else if (auto const& failed = report ? views : report; !is_undefined(failed.error().reason)) {
       out.push_back({"cluster", health::ill, why_failed("asking for its status", failed.error().reason)});
     } else {
-      out.push_back({"cluster", health::unknown, "it is no remora node, and cannot say what others see",
-                     "ask the companion of an application"});
+      out.push_back({"cluster", health::unknown,
+                     "it is not a remora node, so it cannot report other nodes' views",
+                     "query an application's companion instead"});
     }
     co_return exit_ok;
   });

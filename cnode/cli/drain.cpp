@@ -39,14 +39,14 @@ std::vector<std::string> still_there(etf::view answer) {
 
 int drain(client_options const& o, std::string const& node, double within) {
   auto const ms = static_cast<std::int64_t>(within * 1'000);
-  return tell_owner(o, node, make(tup(am("drain"), ms)), std::chrono::milliseconds(ms) + timeout_of(o),
-                    [](std::string const& who, etf::view answer) -> int {
-                      if (!answer.is_atom("ok"))
-                        return refused(fmt::format("{} drains, and is not done: {}", who,
-                                                   fmt::join(still_there(answer), "; ")));
-                      print_line(fmt::format("{} is drained: it can be stopped", who));
-                      return exit_ok;
-                    });
+  return tell_owner(
+      o, node, make(tup(am("drain"), ms)), std::chrono::milliseconds(ms) + timeout_of(o),
+      [](std::string const& who, etf::view answer) -> int {
+        if (!answer.is_atom("ok"))
+          return refused(fmt::format("{} is still draining: {}", who, fmt::join(still_there(answer), "; ")));
+        print_line(fmt::format("{} is drained: it can be stopped", who));
+        return exit_ok;
+      });
 }
 
 int undrain(client_options const& o, std::string const& node) {

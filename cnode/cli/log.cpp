@@ -141,7 +141,7 @@ public:
       auto const what = l.reason.empty() ? l.event : fmt::format("{} ({})", l.event, l.reason);
       put({io::level::warning,
            "left_out",
-           fmt::format("{} more lines were left out: {}", l.lines, what),
+           fmt::format("{} more lines were suppressed: {}", l.lines, what),
            {{"of", l.event}, {"reason", l.reason}, {"lines", std::to_string(l.lines)}}});
     }
   }
@@ -152,7 +152,7 @@ private:
   static std::string unread(std::uint64_t lines) {
     return to_line({io::level::warning,
                     "left_out",
-                    fmt::format("{} lines of this log were left out, because nobody read it", lines),
+                    fmt::format("{} log lines were dropped because the log was not being read", lines),
                     {{"of", "log"}, {"lines", std::to_string(lines)}}});
   }
 

@@ -26,30 +26,32 @@ namespace {
 // `request` was refused.
 std::string why_not(std::string_view what, std::string const& node, std::string_view request) {
   if (what == "too_many" && request == "raise")
-    return fmt::format("{} refused: the token is so great that hardly any are left above it", node);
+    return fmt::format("{} refused: the token is too large, and would leave too few above it", node);
   if (what == "not_voter" && request == "raise")
-    return fmt::format("{} refused: it keeps no terms, as it has no --state-dir; say it to each voter", node);
+    return fmt::format("{} refused: it has no --state-dir, so it stores no terms; run this on each voter",
+                       node);
   if (what == "no_leader" && request == "remove")
-    return fmt::format("{} refused: there is no leader now, or there would be none without this voter", node);
+    return fmt::format("{} refused: there is no leader, or there would be none without this voter", node);
   if (what == "not_voter" && request == "recover")
-    return fmt::format("{} refused: it may not lead, because it drains, observes or has priority 0", node);
+    return fmt::format("{} refused: it cannot lead, because it is draining, is an observer or has priority 0",
+                       node);
   static constexpr std::array<std::pair<std::string_view, std::string_view>, 15> all{{
       {"not_configured", "there are no voters yet; give all nodes --cluster-size, or --voters"},
-      {"no_leader", "there is no leader now; ask again when a majority of the voters is connected"},
-      {"not_leader", "the node does not lead"},
-      {"unknown_node", "that node is not connected to the leader, or takes no part in elections"},
-      {"is_voter", "it votes already"},
+      {"no_leader", "there is no leader; retry when a majority of the voters is connected"},
+      {"not_leader", "the node is not the leader"},
+      {"unknown_node", "that node is not connected to the leader, or does not take part in elections"},
+      {"is_voter", "it is already a voter"},
       {"not_voter", "it is not a voter"},
-      {"busy", "another change of the voters is under way; ask again"},
-      {"too_many", "there are as many voters as there can be"},
-      {"timeout", "the voters did not answer in time; `remora leader` says whether there is a leader"},
-      {"stopped", "the node has left the election meanwhile"},
+      {"busy", "another change of the voters is in progress; retry later"},
+      {"too_many", "the maximum number of voters is reached; remove one first"},
+      {"timeout", "the voters did not answer in time; check with `remora leader` whether there is a leader"},
+      {"stopped", "the node left the election during the request"},
       {"automatic_voters",
        "the voters are chosen automatically here; drain or stop a node to take its vote away"},
       {"not_automatic",
        "only automatic voters (--cluster-size) are recovered this way, not named ones or a Lease"},
       {"has_leader", "it has a leader, so there is nothing to recover"},
-      {"not_allowed", "only programs of the node's own user, on its machine, may change that"},
+      {"not_allowed", "permission denied; run this on the node's host, as the node's user"},
       {"badarg", "that is not a valid node name, or not a valid token"},
   }};
   for (auto const& [word, sentence] : all)
@@ -62,15 +64,15 @@ std::string explain(std::string const& node, std::string_view service, node::cal
                     std::string_view request = {}) {
   if (!answer) {
     if (answer.error().reason->is_atom("noproc"))
-      return fmt::format("{} is not a remora node; ask the companion of an application", node);
+      return fmt::format("{} is not a remora node; query an application's companion instead", node);
     if (answer.error().reason->is_atom("timeout"))
-      return fmt::format("{} did not answer in time; what was asked may still happen", node);
+      return fmt::format("{} did not answer in time; the request may still take effect", node);
     return why_failed(fmt::format("asking {}", node), *answer.error().reason);
   }
   auto const pair = (*answer)->tuple<2>();
   if (pair && (*pair)[1].is_atom("not_started"))
-    return fmt::format("{} does not run {} now; start it with `remora run --{}`, or from its application",
-                       node, service, service);
+    return fmt::format("{} is not running {}; start it with `remora run --{}`, or from its application", node,
+                       service, service);
   if (auto const word = pair ? (*pair)[1].atom_text() : std::nullopt) return why_not(*word, node, request);
   return fmt::format("{} answered {}", node, etf::print(pair ? (*pair)[1] : **answer));
 }
@@ -124,7 +126,7 @@ node::task<int> watch(node::self me, client_options const& o, std::string const&
     auto const five = message->tuple<5>();
     if (!five) continue;
     if ((*five)[0].is_atom("DOWN"))
-      co_return refused(fmt::format("{} is gone: {}", node, etf::print((*five)[4])));
+      co_return refused(fmt::format("lost the connection to {}: {}", node, etf::print((*five)[4])));
     if (!(*five)[0].is_atom("remora_mirror")) continue;
     for (auto const change : face::items_in((*five)[4])) print_change(o, change);
     if (std::ferror(stdout) != 0) co_return exit_failed; // nobody reads any more
@@ -164,7 +166,8 @@ int leader(client_options const& o, std::string const& node) {
     auto const why = text_of(*status, "abstains");
     co_return refused(
         text_of(*status, "role") == "unconfigured"
-            ? fmt::format("{} has no configuration yet: give all voters --voters or --bootstrap-expect", node)
+            ? fmt::format(
+                  "{} has no voters yet; give all nodes --cluster-size, --voters or --bootstrap-expect", node)
             : fmt::format("{} knows no leader in term {}{}{}", node, text_of(*status, "term"),
                           why == "none" ? "" : "; it does not vote: ", why == "none" ? "" : why));
   });
@@ -178,7 +181,7 @@ int change_voters(client_options const& o, std::string const& ask_node, bool add
                       [&](node::call_result const& answer) -> int {
                         if (!answer || !(*answer)->is_atom("ok"))
                           return refused(explain(ask_node, "election", answer, what));
-                        print_line(fmt::format("{} {}", voter, add ? "votes" : "votes no more"));
+                        print_line(fmt::format("{} {}", voter, add ? "votes" : "no longer votes"));
                         return exit_ok;
                       });
 }
@@ -200,7 +203,7 @@ int raise_tokens(client_options const& o, std::string const& ask_node, std::uint
       [&](node::call_result const& answer) -> int {
         if (!answer || !(*answer)->is_atom("ok"))
           return refused(explain(ask_node, "election", answer, "raise"));
-        print_line(fmt::format("{} takes part in no election whose token is {} or less", ask_node, token));
+        print_line(fmt::format("{} now only takes part in elections with a token above {}", ask_node, token));
         return exit_ok;
       });
 }

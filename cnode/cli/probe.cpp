@@ -53,7 +53,7 @@ node::task<reasons> why_not_ready(probing p) {
   else if (is_undefined(own.error().reason))
     out = co_await plain_reasons(p, seen.size());
   else
-    out.push_back(why_failed("asking it", own.error().reason));
+    out.push_back(why_failed("querying it", own.error().reason));
   auto reached = seen;
   if (own && !p.how.sees.empty()) { // A hidden companion reaches nodes that erlang:nodes() does not list.
     auto const view = co_await p.ask("remora", "view", make(std::vector<int>{}));

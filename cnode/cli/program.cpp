@@ -48,12 +48,12 @@ void add_seconds_option(CLI::App& app, std::string const& name, double& seconds,
     bool const fits = read && seconds >= seconds_min && seconds <= 86'400; // NaN fails both comparisons.
     if (!fits)
       throw CLI::ValidationError(
-          name,
-          fmt::format("it is {} to 86400, not {}; give seconds, or a unit as in 200ms", seconds_min, text));
+          name, fmt::format("must be between {} and 86400, got {}; give seconds, or a unit as in 200ms",
+                            seconds_min, text));
     if (auto const warning = with_unit ? std::nullopt : base::milliseconds_warning(seconds, usual))
       complain(fmt::format("warning: {} {}", name, *warning));
   };
-  app.add_option_function<std::string>(name, take, help + ", in s or with a unit: 200ms, 5s, 2m")
+  app.add_option_function<std::string>(name, take, help + ", in seconds or with a unit: 200ms, 5s, 2m")
       ->type_name("TIME");
 }
 
@@ -64,28 +64,27 @@ void add_seconds_option(CLI::App& app, std::string const& name, double& seconds,
 }
 
 void add_client_options(CLI::App& app, client_options& o) {
-  app.add_option("--epmd-port", o.epmd_port, "Port of epmd; else ERL_EPMD_PORT, else 4369")
+  app.add_option("--epmd-port", o.epmd_port, "epmd port. Default: ERL_EPMD_PORT, then 4369")
       ->check(CLI::Range(1, 65'535));
-  add_seconds_option(app, "--timeout", o.timeout, "Time for the connection and for each answer", 0.001);
+  add_seconds_option(app, "--timeout", o.timeout, "Timeout for connecting and for each reply", 0.001);
   app.add_flag("--json", o.json, "Print JSON");
 }
 
 void add_visit_options(CLI::App& app, client_options& o) {
   app.add_option("--cookie-file", o.cookie_file,
-                 "File with the cookie, - for standard input; else REMORA_COOKIE, else ~/.erlang.cookie");
-  app.add_option("--dist-tls-optfile", o.tls.optfile, "Speak TLS, as this ssl_dist_optfile of OTP says")
+                 "Cookie file, or - for standard input. Default: REMORA_COOKIE, then ~/.erlang.cookie");
+  app.add_option("--dist-tls-optfile", o.tls.optfile,
+                 "Use TLS, with the options in this OTP ssl_dist_optfile")
       ->envname("REMORA_TLS_OPTFILE");
-  app.add_option("--port", o.port, "Port that the node listens on, where it runs without epmd")
-      ->check(CLI::Range(1, 65'535));
-  app.add_option(
-      "--allow-user", o.allow_user,
-      "User whose node on this machine is asked, by name or number; else only this one's and root's");
+  app.add_option("--port", o.port, "The node's port, if it runs without epmd")->check(CLI::Range(1, 65'535));
+  app.add_option("--allow-user", o.allow_user,
+                 "Also connect to local nodes of this user (name or uid), besides your own and root's");
 }
 
 // Where a command is about the cluster: any node of it can be asked.
 void add_ask_option(CLI::App& app, client_options& o, std::string& node) {
   add_visit_options(app, o);
-  app.add_option("--node", node, "NAME@HOST of the node to ask; else REMORA_NODE")
+  app.add_option("--node", node, "Node to query, as NAME@HOST. Default: REMORA_NODE")
       ->envname("REMORA_NODE")
       ->required();
 }
@@ -93,7 +92,7 @@ void add_ask_option(CLI::App& app, client_options& o, std::string& node) {
 // What could not be written is no success.
 int unless_unwritten(int code) {
   if (std::fflush(stdout) == 0 && std::ferror(stdout) == 0 && std::cout.flush()) return code;
-  complain(fmt::format("the answer could not be written: {}", std::strerror(errno)));
+  complain(fmt::format("cannot write the output: {}", std::strerror(errno)));
   return code == EXIT_SUCCESS ? EXIT_FAILURE : code;
 }
 
@@ -129,61 +128,57 @@ struct command_line {
                   std::string const& without = {}) { // a node; empty: there has to be one
     auto& sub = add(app, name, what, std::move(does));
     add_visit_options(sub, client);
-    sub.add_option("NODE", node, without.empty() ? "NAME@HOST" : "NAME@HOST; without it " + without)
+    sub.add_option("NODE", node, without.empty() ? "NAME@HOST" : "NAME@HOST. Default: " + without)
         ->required(without.empty());
     return sub;
   }
 };
 
-constexpr char const* own_node = "the remora node of this user on this machine";
+constexpr char const* own_node = "this user's only remora node on this machine";
 
 void add_nodes(command_line& l) {
-  l.visit("ping", "Ask a node whether it is there", [&l] { return ping(l.client, l.node); });
+  l.visit("ping", "Check that a node answers", [&l] { return ping(l.client, l.node); });
   auto const host = std::make_shared<std::string>("127.0.0.1");
-  l.add(l.app, "names", "List the names that epmd knows on a host", [&l, host] {
+  l.add(l.app, "names", "List the nodes and ports registered with a host's epmd", [&l, host] {
      return names(l.client, *host);
-   }).add_option("HOST", *host, "Host or address; this machine without it");
+   }).add_option("HOST", *host, "Host name or address. Default: this machine");
   l.visit("nodes", "List the nodes that a node is connected to", [&l] { return nodes(l.client, l.node); });
   auto const how = std::make_shared<status_options>();
-  auto& looks = l.visit("status", "Show what a node says of itself, or of its cluster",
+  auto& looks = l.visit("status", "Show the status of a node or its cluster",
                         [&l, how] { return status(l.client, l.node, *how); });
-  looks.add_flag("--watch", how->watch, "Again each second, with rates, until interrupted");
-  looks.add_flag("--all", how->all, "Ask all nodes that it sees: who sees whom, and where they disagree");
+  looks.add_flag("--watch", how->watch, "Refresh every second, with rates, until interrupted");
+  looks.add_flag("--all", how->all, "Query every connected node, and show connectivity and disagreements");
 }
 
 void add_health(command_line& l) {
   auto const how = std::make_shared<probe_options>();
   auto& probes = l.visit(
-      "probe", "Ask whether a node is alive or ready, for Kubernetes and scripts",
+      "probe", "Check that a node is alive or ready, for Kubernetes and scripts",
       [&l, how] { return probe(l.client, l.node, *how); }, own_node);
-  auto* const alive = probes.add_flag("--alive", how->alive, "Does it answer?");
+  auto* const alive = probes.add_flag("--alive", how->alive, "Check only that the node answers");
   probes.add_flag("--ready")
-      ->description("Is it in its cluster, too? This is asked without a flag")
+      ->description("Also check that it has joined its cluster (the default)")
       ->excludes(alive);
-  probes
-      .add_flag("--healthy", how->healthy, "Fail on any problem that it sees, also one that leaves it ready")
+  probes.add_flag("--healthy", how->healthy, "Fail on any problem, even one that leaves the node ready")
       ->excludes(alive);
-  probes
-      .add_option("--quorum", how->quorum, "How many nodes the cluster has: more than half have to be alive")
+  probes.add_option("--quorum", how->quorum, "Cluster size; more than half of these nodes must be alive")
       ->check(CLI::Range(1, 1'000'000))
       ->excludes(alive);
-  probes.add_option("--sees", how->sees, "NAME@HOST that it has to be connected to; several may be given")
+  probes.add_option("--sees", how->sees, "NAME@HOST that the node must be connected to; may be repeated")
       ->allow_extra_args(false)
       ->excludes(alive);
 
   auto const within = std::make_shared<double>(10);
   auto& drains = l.visit(
-      "drain", "Have a node give away what it leads and end its calls, before it is stopped",
+      "drain", "Hand off leadership and singletons, and finish pending calls, before a shutdown",
       [&l, within] { return drain(l.client, l.node, *within); }, own_node);
   add_seconds_option(drains, "--within", *within,
-                     "Time that it has, 10 by default; names are taken from their holders after half of it",
-                     0);
+                     "Timeout, 10 by default; held names are revoked after half of it", 0);
   l.visit(
-      "undrain", "Have a node that drains stay after all", [&l] { return undrain(l.client, l.node); },
-      own_node);
+      "undrain", "Cancel a drain", [&l] { return undrain(l.client, l.node); }, own_node);
   l.visit(
-      "doctor", "Look for what goes wrong, and say what to do", [&l] { return doctor(l.client, l.node); },
-      "only this machine is looked at");
+      "doctor", "Diagnose common problems and suggest fixes", [&l] { return doctor(l.client, l.node); },
+      "check only this machine");
 }
 
 void add_names(command_line& l) {
@@ -195,22 +190,22 @@ void add_names(command_line& l) {
 
   auto const group = std::make_shared<std::string>();
   auto const pg_scope = std::make_shared<std::string>("pg");
-  auto& lists = l.visit("groups", "List the process groups that a node knows, or who is in one",
+  auto& lists = l.visit("groups", "List a node's pg groups, or the members of one",
                         [&l, group, pg_scope] { return groups(l.client, l.node, *pg_scope, *group); });
-  lists.add_option("GROUP", *group, "The group, an Erlang term: its members are listed");
-  lists.add_option("--scope", *pg_scope, "The scope; else pg");
+  lists.add_option("GROUP", *group, "Group whose members to list, as an Erlang term");
+  lists.add_option("--scope", *pg_scope, "The pg scope. Default: pg");
 
-  l.visit("scopes", "List the native scopes of a companion, and what is in them",
+  l.visit("scopes", "List a companion's native scopes, with entry counts",
           [&l] { return scopes(l.client, l.node); });
   struct entries {
     std::string scope, key, prefix;
   };
   auto const of = std::make_shared<entries>();
-  auto& native = l.visit("scope", "List what a native scope has, or who has a key there",
+  auto& native = l.visit("scope", "List the entries of a native scope, or look up one key",
                          [&l, of] { return scope(l.client, l.node, of->scope, of->key, of->prefix); });
-  native.add_option("SCOPE", of->scope, "Its name")->required();
-  native.add_option("KEY", of->key, "The key, an Erlang term: its holder and members are listed");
-  native.add_option("--prefix", of->prefix, "Only keys that are binaries and begin so");
+  native.add_option("SCOPE", of->scope, "Scope name")->required();
+  native.add_option("KEY", of->key, "Key whose holder and members to list, as an Erlang term");
+  native.add_option("--prefix", of->prefix, "List only binary keys with this prefix");
 }
 
 void add_election(command_line& l) {
@@ -219,26 +214,25 @@ void add_election(command_line& l) {
   election.require_subcommand(1);
   for (bool const add : {true, false}) {
     auto const voter = std::make_shared<std::string>();
-    auto& changes =
-        l.add(election, add ? "add" : "remove", add ? "Let a node vote" : "Let a node vote no more",
-              [&l, add, voter] { return change_voters(l.client, l.ask, add, *voter); });
+    auto& changes = l.add(election, add ? "add" : "remove", add ? "Add a voter" : "Remove a voter",
+                          [&l, add, voter] { return change_voters(l.client, l.ask, add, *voter); });
     changes.add_option("VOTER", *voter, "NAME@HOST")->required();
     add_ask_option(changes, l.client, l.ask);
   }
   auto const token = std::make_shared<std::uint64_t>(0);
   auto& raises = l.add(election, "raise",
-                       "Let every later leader's token be above one: for a cluster whose disks were lost",
+                       "Make all future fencing tokens exceed TOKEN, after the voters' disks were lost",
                        [&l, token] { return raise_tokens(l.client, l.ask, *token); });
-  raises.add_option("TOKEN", *token, "A token, or more than any that was handed out")
+  raises.add_option("TOKEN", *token, "The highest token issued so far, or a greater number")
       ->required()
       ->check([](std::string const& text) { // of -5 and of more than 64 bits it would make a number as well
         std::uint64_t whole = 0;
         auto const* const end = text.data() + text.size();
         auto const read = std::from_chars(text.data(), end, whole);
         bool const fits = read.ec == std::errc() && read.ptr == end;
-        return fits ? std::string() : "it is a whole number, not " + text;
+        return fits ? std::string() : "must be a whole number, got " + text;
       });
-  raises.footer("To be said to each voter. Tokens only grow by it; a leader is elected anew.");
+  raises.footer("Run it on each voter. It never lowers tokens, and it triggers a new election.");
   add_ask_option(raises, l.client, l.ask);
   auto& recovers =
       l.add(election, "recover", "Elect a leader again after a majority of automatic voters is lost",
@@ -253,8 +247,8 @@ void add_members(command_line& l) {
   auto const watching = std::make_shared<bool>(false);
   l.visit("members", "List the members of the cluster, as a node sees them", [&l, watching] {
      return members(l.client, l.node, *watching);
-   }).add_flag("--watch", *watching, "Then print each change, until interrupted");
-  l.visit("leader", "Show who leads, as a node knows it", [&l] { return leader(l.client, l.node); });
+   }).add_flag("--watch", *watching, "Keep printing changes until interrupted");
+  l.visit("leader", "Show the leader, as a node sees it", [&l] { return leader(l.client, l.node); });
   add_election(l);
 }
 
@@ -273,7 +267,7 @@ void add_call(command_line& l) {
   // The arguments are what is left over: as an option's values, CLI11 would take [1,2] for two of them, and
   // -1 for an option. What is left over and no term, as a misspelt option, is refused as such.
   calls.allow_extras();
-  calls.footer("What follows FUNCTION are its arguments, as Erlang terms.");
+  calls.footer("The words after FUNCTION are its arguments, as Erlang terms.");
 }
 
 } // namespace
@@ -285,7 +279,7 @@ int program(int argc, char const* const* argv) {
   app.set_version_flag("--version", std::string(version()));
   app.require_subcommand(1);
 
-  auto* const run = app.add_subcommand("run", "Join a cluster and serve until told to stop");
+  auto* const run = app.add_subcommand("run", "Run a node until it is stopped");
   auto const asks_for = [&](std::string_view word) {
     return std::find(argv, argv + argc, word) != argv + argc;
   };
@@ -294,12 +288,11 @@ int program(int argc, char const* const* argv) {
   auto* const reference =
       app.add_subcommand("settings", "Print all settings of run with their defaults, as a TOML file");
   bool manual = false;
-  reference->add_flag("--manual", manual, "Print them as a part of the manual page")->group("");
+  reference->add_flag("--manual", manual, "Print them as a section of the manual page")->group("");
   bool metrics = false;
-  reference->add_flag("--metrics", metrics, "Print the metrics of --metrics instead, as a table in Markdown");
+  reference->add_flag("--metrics", metrics, "Print the metrics instead, as a Markdown table");
   std::string shell;
-  auto* const completion =
-      app.add_subcommand("completion", "Print what makes a shell complete commands and options");
+  auto* const completion = app.add_subcommand("completion", "Print a shell completion script");
   completion->add_option("SHELL", shell)->required()->check(CLI::IsMember({"bash", "zsh", "fish"}));
   add_nodes(l);
   add_health(l);

@@ -22,20 +22,20 @@ std::string comment(std::string text) {
 }
 
 constexpr std::string_view file_head =
-    R"(# All settings of `remora run --config FILE`, with their defaults. The command line wins over this file.
-# `remora settings` prints it. An unknown key, or a value of the wrong type, ends the program with exit code 2.
+    R"(# All settings of `remora run --config FILE`, with their defaults. Flags override this file.
+# `remora settings` prints it. An unknown key, or a value of the wrong type, is an error (exit code 2).
 # A time is a number of seconds, or a string with a unit: "200ms", "5s", "2m", "1h".
 
 )";
 
 constexpr std::string_view sources = R"(
-# A source can also be written with names for its parts, as often as there are sources:
+# A source can also be a table. Repeat it for each source:
 #   [[discovery.source]]
 #   type = "kubernetes"
 #   basename = "app"
 #   namespace = "shop"
 #   selector = "app=shop"
-# A wrong key is told with the keys that there are.
+# The error for an unknown key lists the valid ones.
 )";
 
 // A hyphen is a minus sign in mdoc, and a line that begins with a dot or a quote is none of its own.

@@ -75,8 +75,7 @@ void add_setting(CLI::App& app, section const& in, base::setting const& one, set
 void add_run_options(CLI::App& app, settings& s, std::string& config) {
   for (auto const& in : sections_of(s))
     for (auto const& one : in.all) add_setting(app, in, one, s);
-  app.add_option("--config", config, "TOML file with these settings; the command line wins")
-      ->type_name("PATH");
+  app.add_option("--config", config, "TOML configuration file; flags override it")->type_name("PATH");
   app.footer("A time is a number of seconds, or has a unit: 200ms, 5s, 2m, 1h.\nSources of --discover: " +
              source_forms());
 }
@@ -113,7 +112,7 @@ namespace {
 std::string reload_log_level(settings const& s) {
   if (s.config.empty()) return {};
   if (written(s, "log-level") == "--log-level" && s.written.contains("log-level"))
-    return "the log level is that of the command line";
+    return "the log level is fixed by the command line";
   settings fresh;
   if (auto const read = read_config(s.config, fresh); !read) return read.error();
   open_log({.level = fresh.log_level, .format = s.log_format});

@@ -56,7 +56,7 @@ node::task<int> print_key(node::self me, client_options const& o, std::string co
     if (auto const pair = one.tuple<2>()) print_line("member  " + with_metadata((*pair)[0], (*pair)[1]));
     any = true;
   }
-  if (!any) co_return refused(fmt::format("nobody has {}", etf::print(key)));
+  if (!any) co_return refused(fmt::format("nothing is registered under {}", etf::print(key)));
   co_return exit_ok;
 }
 
@@ -97,7 +97,7 @@ int scopes(client_options const& o, std::string const& node) {
       if (o.json)
         print_term(o, make(tup(name, *status)));
       else
-        print_line(fmt::format("{:<24} {} entries, {} of them here; {} companions follow", etf::print(name),
+        print_line(fmt::format("{:<24} {} entries, {} local; replicated to {} companions", etf::print(name),
                                face::number_of(*status, "entries"), face::number_of(*status, "own"),
                                face::number_of(*status, "followers")));
     }

@@ -34,11 +34,11 @@ std::vector<setting> node_settings(settings& s) {
   return {
       {.key = "name",
        .at = &s.name,
-       .help = "Long node name, with the host by which other nodes reach it",
+       .help = "Long node name; other nodes must be able to reach its host",
        .value = "NAME@HOST"},
       {.key = "sname",
        .at = &s.sname,
-       .help = "Short node name; its host is this machine's",
+       .help = "Short node name, on this machine's host name",
        .value = "NAME"},
       {.key = "hidden", .at = &n.hidden, .help = "Do not appear in nodes() of peers"},
       {.key = "app_node",
@@ -47,19 +47,20 @@ std::vector<setting> node_settings(settings& s) {
        .value = "NAME@HOST"},
       {.key = "cluster_id",
        .at = &s.cluster_id,
-       .help = "Connect only to nodes with the same; they say it beside their name at epmd"},
+       .help = "Connect only to nodes that publish the same cluster id in epmd"},
       {.key = "require",
        .at = &s.require,
-       .help = "What other nodes have to say alike to be connected, as release=1.4; may be repeated",
+       .help = "Connect only to nodes that publish the same value, such as release=1.4; may be repeated",
        .value = "KEY=VALUE"},
       {.key = "cookie_file",
        .at = &s.cookie_file,
-       .help = "File with the cookie, - for the first line of standard input; else REMORA_COOKIE, else "
+       .help = "Cookie file, or - for the first line of standard input. Default: REMORA_COOKIE, then "
                "~/.erlang.cookie",
        .value = "PATH"},
       {.key = "listen",
        .at = &n.listen,
-       .help = "IP address to listen on; else loopback for a name on loopback, and all addresses for others",
+       .help = "IP address to listen on. Default: loopback if the node's host is loopback, otherwise all "
+               "addresses",
        .value = "ADDRESS"},
       {.key = "port",
        .at = &n.port,
@@ -73,7 +74,7 @@ std::vector<setting> node_settings(settings& s) {
        .zero = "any"},
       {.key = "port_max",
        .at = &n.port_max,
-       .help = "The highest one",
+       .help = "Without --port, the highest port to listen on",
        .fits = {1, 65'535},
        .zero = "--port-min"},
       {.key = "companion_port",
@@ -83,82 +84,81 @@ std::vector<setting> node_settings(settings& s) {
        .zero = "--port"},
       {.key = "dial_from",
        .at = &n.dial_from,
-       .help = "Source IP address of outgoing connections; else the system chooses",
+       .help = "Source IP address of outgoing connections. Default: chosen by the system",
        .value = "ADDRESS"},
       {.key = "epmd_port",
        .at = &n.epmd_port,
-       .help = "Port of epmd, here and on other hosts",
+       .help = "epmd port, on this host and on others",
        .fits = {1, 65'535},
-       .zero = "ERL_EPMD_PORT, else 4369"},
+       .zero = "ERL_EPMD_PORT, then 4369"},
       {.key = "no_epmd",
        .at = &s.no_epmd,
        .help = "Run without epmd: every node of the cluster listens on --port"},
       {.key = "net_ticktime",
        .at = &n.net_tick_time,
-       .help = "Silence in s after which a peer is lost; the same on all nodes, BEAM nodes included",
+       .help = "Seconds of silence after which a peer is disconnected; must match on all nodes and VMs",
        .fits = {1, dist::tick_seconds_max},
        .value = "SECONDS"},
       {.key = "net_setuptime",
        .at = &n.net_setup_time,
-       .help = "Time to connect, and for each phase of a handshake",
+       .help = "Timeout for connecting, and for each handshake phase",
        .fits = {0.001, 120}},
       {.key = "lifeline",
        .at = &s.lifeline,
-       .help = "Leave when standard input ends, as when the parent process is gone",
+       .help = "Shut down when standard input closes, as it does when the parent process exits",
        .words = lifelines},
       {.key = "drain_timeout",
        .at = &n.drain_time,
-       .help = "Time on SIGTERM to give away what this node leads and to end the calls that are under way",
+       .help = "On SIGTERM, time allowed to hand off leadership and finish pending calls",
        .fits = {0.001, 86'400},
-       .zero = "it leaves at once"},
+       .zero = "do not drain"},
       {.key = "pg_scope",
        .at = &n.pg_scopes,
-       .help = "Scope of process groups to be a member of, beside `pg`; may be repeated",
+       .help = "pg scope to join in addition to `pg`; may be repeated",
        .value = "SCOPE"},
       {.key = "prevent_overlapping_partitions",
        .at = &n.registry->prevent_overlapping_partitions,
-       .help = "As the parameter of OTP's kernel; the same on all nodes"},
+       .help = "OTP's kernel parameter of this name; must match on all nodes"},
       {.key = "global_call_timeout",
        .at = &n.registry->call_timeout,
-       .help = "Time for a node to answer while a global name is registered",
+       .help = "Timeout for each node's reply during a global registration",
        .fits = {0.01, 3'600}},
       {.key = "global_drop_frozen",
        .at = &n.registry->drop_frozen,
-       .help = "Disconnect a node that does not answer in that time"},
-      {.key = "log_level", .at = &s.log_level, .help = "Least level of what is logged", .words = log_levels},
+       .help = "Disconnect a node that exceeds --global-call-timeout"},
+      {.key = "log_level", .at = &s.log_level, .help = "Minimum log level", .words = log_levels},
       {.key = "log_format",
        .at = &s.log_format,
-       .help = "Lines of text, a JSON object a line, or what a port of an Erlang VM reads",
+       .help = "Plain text, one JSON object per line, or terms for an Erlang port",
        .words = log_formats},
       {.key = "busy_wait",
        .at = &s.busy_wait,
-       .help =
-           "Time in us to look for a request that surely follows, before sleeping: calls are answered sooner",
+       .help = "Microseconds to spin for an expected request before sleeping, which lowers call latency",
        .fits = {0, 1'000},
        .value = "MICROSECONDS"},
       {.key = "outbox_high_mark",
        .at = &wire.out.high_mark,
-       .help = "Bytes that wait for one peer, above which senders wait, too",
+       .help = "Bytes queued for one peer above which senders are suspended",
        .fits = bytes},
       {.key = "outbox_low_mark",
        .at = &wire.out.low_mark,
-       .help = "Bytes below which they go on",
+       .help = "Bytes queued for one peer below which senders resume",
        .fits = bytes},
       {.key = "outbox_bytes_max",
        .at = &wire.out.bytes_max,
-       .help = "Bytes that wait for one peer, above which its connection is closed",
+       .help = "Bytes queued for one peer above which its connection is closed",
        .fits = bytes},
       {.key = "message_bytes_max",
        .at = &wire.in.message_bytes_max,
-       .help = "Size of the largest message that is accepted",
+       .help = "Maximum size of an incoming message",
        .fits = bytes},
       {.key = "mailbox_bytes_max",
        .at = &n.limits.mailbox_bytes_max,
-       .help = "Bytes in one process's mailbox, above which its senders' connections are not read",
+       .help = "Bytes in one mailbox above which reading from its senders pauses",
        .fits = bytes},
       {.key = "processes_max",
        .at = &n.limits.processes_max,
-       .help = "Native processes at once",
+       .help = "Maximum number of native processes",
        .fits = {1, 1e9}},
   };
 }
@@ -169,46 +169,42 @@ std::vector<setting> discovery_settings(settings& s) {
   std::vector<setting> const more = {
       {.key = "allow_user",
        .at = &o.allow_users,
-       .help = "User, by name or number, whose nodes this machine's epmd may list; may be repeated; else "
-               "this user",
+       .help = "User (name or uid) whose local nodes may be discovered; may be repeated. Default: this user",
        .value = "USER"},
       {.key = "secret_file",
        .at = &o.secret_file,
-       .help = "File with the secret of a multicast group, that only its owner can read; else "
-               "REMORA_DISCOVERY_SECRET",
+       .help = "Multicast secret file (mode 0600). Default: REMORA_DISCOVERY_SECRET",
        .value = "PATH"},
-      {.key = "interface",
-       .at = &o.interface,
-       .help = "Network interface of a multicast group, by its name or an address"},
+      {.key = "interface", .at = &o.interface, .help = "Multicast network interface, by name or address"},
       {.key = "kubernetes_server",
        .at = &o.kubernetes_server,
-       .help = "API server, https://HOST[:PORT]; else that of the pod's service account",
+       .help = "Kubernetes API server, https://HOST[:PORT]. Default: the pod's",
        .value = "URL",
        .option = "kubernetes-server"},
       {.key = "kubernetes_token_file",
        .at = &o.kubernetes_token_file,
-       .help = "File with the token for it",
+       .help = "Bearer token file for the API server",
        .value = "PATH",
        .option = "kubernetes-token-file"},
       {.key = "kubernetes_ca_file",
        .at = &o.kubernetes_ca_file,
-       .help = "File with the authority of its certificate",
+       .help = "CA certificate file for the API server",
        .value = "PATH",
        .option = "kubernetes-ca-file"},
       {.key = "kubernetes_addressing",
        .at = &o.kubernetes_addressing,
-       .help = "What stands behind the @ of the nodes' names; else ip",
+       .help = "How the host part of node names is formed. Default: ip",
        .words = addressings,
        .option = "kubernetes-addressing"},
       {.key = "kubernetes_domain",
        .at = &o.kubernetes_domain,
-       .help = "Domain of the cluster; else cluster.local",
+       .help = "Kubernetes cluster domain. Default: cluster.local",
        .option = "kubernetes-domain"},
   };
   all.insert(all.end(), more.begin(), more.end());
   all.insert(all.begin(), {.key = "discover",
                            .at = &o.words,
-                           .help = "Where other nodes are listed; may be repeated",
+                           .help = "Discovery source; may be repeated",
                            .value = "SOURCE",
                            .option = "discover"});
   return all;
@@ -225,15 +221,13 @@ std::vector<setting> metrics_settings(runtime_options& n) {
   return {
       {.key = "listen",
        .at = &n.metrics,
-       .help =
-           "Serve metrics for Prometheus, /healthz, /readyz and a page about the cluster by HTTP; without an "
-           "address for this machine alone",
+       .help = "Serve Prometheus metrics, /healthz, /readyz and the dashboard over HTTP; on loopback unless "
+               "an address is given",
        .value = "[ADDRESS:]PORT",
        .option = "metrics"},
       {.key = "token_file",
        .at = &n.metrics_token_file,
-       .help = "File with the token that each request has to have; other addresses than this machine's own "
-               "need it",
+       .help = "File with the token that HTTP clients must send; required on any address but loopback",
        .value = "PATH"},
   };
 }
@@ -271,9 +265,9 @@ base::result<std::string, std::string> full_name(settings const& s) {
                            full, full));
   if (!has_host) full = fmt::format("{}@{}", full, short_host());
   if (!etf::is_node_text(full) || full.find(' ') != std::string::npos) // no host has one
-    return bad(fmt::format("{} is not a valid node name; a node name is NAME@HOST, at most 255 characters, "
-                           "with one @ and no blank",
-                           full));
+    return bad(fmt::format(
+        "{} is not a valid node name; use NAME@HOST, with at most 255 characters, one @ and no spaces",
+        full));
   if (auto const why = base::find_wrong_in_own_name(full)) return bad(*why);
   bool const dotted = full.find('.', full.find('@')) != std::string::npos;
   if (!s.sname.empty() && dotted)
@@ -302,13 +296,13 @@ base::result<dist::kind, std::string> read_kind(settings const& s) {
     bool const fresh =
         equals != std::string::npos && out.emplace(text.substr(0, equals), text.substr(equals + 1)).second;
     if (!fresh)
-      return fmt::format("{}: {} is not a valid requirement; KEY=VALUE, each KEY once", written(s, "require"),
-                         text);
+      return fmt::format("{}: {} is not a valid requirement; write KEY=VALUE, and use each KEY once",
+                         written(s, "require"), text);
   }
   if (auto const why = dist::find_wrong(out))
     return fmt::format("{}: {}", written(s, s.require.empty() ? "cluster-id" : "require"), *why);
   if (!out.empty() && s.no_epmd)
-    return fmt::format("{} cannot be used with --no-epmd: nodes say it beside their name at epmd",
+    return fmt::format("{} cannot be used with --no-epmd, because nodes publish it in epmd",
                        written(s, s.cluster_id.empty() ? "require" : "cluster-id"));
   return out;
 }
@@ -365,7 +359,7 @@ base::result<hosts::discovery_settings, std::string> to_discovery(settings const
 std::vector<base::setting> scope_settings(runtime_options& n) {
   std::vector<base::setting> all{{.key = "scope",
                                   .at = &n.scopes,
-                                  .help = "Native scope to take part in from the start; may be repeated",
+                                  .help = "Native scope to join at startup; may be repeated",
                                   .value = "SCOPE",
                                   .option = "scope"}};
   for (auto& one : scope::settings_of(n.scope)) all.push_back(std::move(one));
@@ -387,14 +381,13 @@ std::vector<section> sections_of(settings& s) {
       {.name = "discovery", .prefix = "discover-", .all = discovery_settings(s)},
       {.name = "membership",
        .prefix = "membership-",
-       .all = with_start(settings_of(n.membership), n.start_membership,
-                         "Take part in membership from the start; else when an application asks for it",
-                         "membership")},
+       .all =
+           with_start(settings_of(n.membership), n.start_membership,
+                      "Start membership at startup, instead of on the application's request", "membership")},
       {.name = "election",
        .prefix = "election-",
        .all = with_start(settings_of(n.election), n.start_election,
-                         "Take part in elections from the start; else when an application asks for it",
-                         "election")},
+                         "Start elections at startup, instead of on the application's request", "election")},
       {.name = "scopes", .prefix = "scope-", .all = scope_settings(n)},
   };
 }
@@ -461,7 +454,7 @@ result to_runtime_options(settings const& s) {
   for (auto const& [all, option] : {std::pair(&out.pg_scopes, "pg-scope"), std::pair(&out.scopes, "scope")})
     for (auto const& scope : *all)
       if (!is_scope_name(scope))
-        return wrong(fmt::format("{}: {} is not a valid name of a scope; an atom of 1 to 255 characters",
+        return wrong(fmt::format("{}: {} is not a valid scope name; use 1 to 255 characters",
                                  written(s, option), scope));
   out.pg_scopes.insert(out.pg_scopes.begin(), "pg");
   std::sort(out.pg_scopes.begin() + 1, out.pg_scopes.end());

@@ -92,10 +92,10 @@ int status(client_options const& o, std::string const& node, status_options cons
             auto const older = co_await older_release(me, o, node);
             co_return refused(
                 older
-                    ? fmt::format(
-                          "{} runs an older release ({}), which cannot say what others see; ask a newer node",
-                          node, *older)
-                    : fmt::format("{} is not a remora node; ask the companion of an application", node));
+                    ? fmt::format("{} runs an older release ({}), which cannot report other nodes' views; "
+                                  "query a newer node",
+                                  node, *older)
+                    : fmt::format("{} is not a remora node; query an application's companion instead", node));
           }
           if (!said)
             co_return refused(why_failed(fmt::format("asking {} for its status", node), said.error().reason));

@@ -61,31 +61,31 @@ std::vector<base::setting> settings_of(tls_files& f) {
   return {
       {.key = "optfile",
        .at = &f.optfile,
-       .help = "Speak TLS to all nodes, as this file of OTP says: that of -ssl_dist_optfile",
+       .help = "Use TLS for all connections, with the options in this OTP ssl_dist_optfile",
        .value = "PATH"},
       {.key = "certfile",
        .at = &f.certfile,
-       .help = "The same without such a file: PEM file with this node's certificate, and those between it "
-               "and its "
-               "authority",
+       .help = "Instead of an option file: PEM file with this node's certificate and its intermediates",
        .value = "PATH"},
-      {.key = "keyfile", .at = &f.keyfile, .help = "PEM file with its key; else certfile", .value = "PATH"},
+      {.key = "keyfile",
+       .at = &f.keyfile,
+       .help = "PEM file with the private key. Default: the certificate file",
+       .value = "PATH"},
       {.key = "cacertfile",
        .at = &f.cacertfile,
-       .help = "PEM file with the authorities whose certificates let a node in",
+       .help = "PEM file with the trusted CA certificates",
        .value = "PATH"},
       {.key = "crlfile",
        .at = &f.crlfile,
-       .help = "PEM file with the authorities' lists of revoked certificates",
+       .help = "PEM file with certificate revocation lists",
        .value = "PATH"},
       {.key = "names",
        .at = base::enumerator_at(f.names),
-       .help = "What a node's certificate has to name: the host of its name, or the node",
+       .help = "What a peer's certificate must name: its host, or the whole node",
        .words = what_is_proved},
       {.key = "connection_age",
        .at = &f.connection_age,
-       .help = "Age at which a connection is ended and made anew, so that certificates are looked at again; "
-               "0: never",
+       .help = "Age at which a connection is reopened, so that certificates are verified again; 0: never",
        .fits = {0, 31'536'000}},
       {.key = "from_vm",
        .at = &f.from_vm,
@@ -104,7 +104,8 @@ base::result<std::optional<dist::tls_options>, std::string> read_tls(tls_files c
     return result(boost::system::in_place_value, std::nullopt);
   }
   if (!f.optfile.empty() && one_by_one)
-    return wrong("--dist-tls-optfile names certificate, key and authorities itself; leave the others out");
+    return wrong(
+        "--dist-tls-optfile already names the certificate, key and CA; remove the other TLS file options");
   auto const source = !has_own_files ? "the TLS options of the VM" : f.optfile.empty() ? "TLS" : f.optfile;
   auto const of_vm = f.from_vm ? read_vm_options() : std::nullopt;
   if (f.from_vm && !of_vm)

@@ -91,7 +91,7 @@ void find_blind_sources(settings const& s, runtime_options const& o, std::vector
     if (auto const* const list = std::get_if<discovery::node_list>(&source)) {
       auto const refused = std::find_if_not(list->nodes.begin(), list->nodes.end(), allowed);
       if (refused != list->nodes.end())
-        out.push_back(fmt::format("{} does not allow {}, which is listed: it is never connected",
+        out.push_back(fmt::format("{} excludes the listed node {}, so it is never connected",
                                   written(s, "discover-allow"), *refused));
       if (std::all_of(list->nodes.begin(), list->nodes.end(), [&](auto const& n) { return n == o.name; }))
         out.push_back(
@@ -100,43 +100,39 @@ void find_blind_sources(settings const& s, runtime_options const& o, std::vector
     bool const by_epmd = std::holds_alternative<discovery::epmd_hosts>(source) ||
                          std::holds_alternative<discovery::hosts_file>(source);
     if (by_epmd && !o.epmd)
-      out.push_back(fmt::format("{}: {} asks epmd, and {} says that nodes run without it",
-                                written(s, "discover"), describe(source), written(s, "no-epmd")));
+      out.push_back(fmt::format("{}: {} needs epmd, but {} disables it", written(s, "discover"),
+                                describe(source), written(s, "no-epmd")));
   }
   if (!d.sources.empty() && d.who == discovery::side::app && runs_alone(o))
-    out.push_back(
-        fmt::format("{} has the application's VM connected to what is found, and there is no application",
-                    written(s, "discover-side")));
+    out.push_back(fmt::format("{} connects the application's VM, but no --app-node is given",
+                              written(s, "discover-side")));
 }
 
 void find_idle_voters(settings const& s, runtime_options const& o, std::vector<std::string>& out) {
   auto const& e = o.election.core;
   if (!e.voters.empty() && !has(e.voters, o.name) && !e.observer)
     out.push_back(
-        fmt::format("{} does not name this node, {}: it never votes", written(s, "voters"), o.name));
+        fmt::format("{} does not include this node, {}, so it never votes", written(s, "voters"), o.name));
   bool const several = e.voters.size() > 1 || e.bootstrap_expect > 1 || e.cluster_size > 1;
   if (several && o.discovery->core.sources.empty() && runs_alone(o))
-    out.push_back(
-        fmt::format("{} connects no nodes, and there is no --discover: no leader is elected before others "
-                    "connect to this node",
-                    written(s, e.cluster_size > 1 ? "cluster-size"
-                               : e.voters.empty() ? "bootstrap-expect"
-                                                  : "voters")));
+    out.push_back(fmt::format("{} does not connect nodes, and no --discover is given: no leader is elected "
+                              "until others connect to this node",
+                              written(s, e.cluster_size > 1 ? "cluster-size"
+                                         : e.voters.empty() ? "bootstrap-expect"
+                                                            : "voters")));
 }
 
 // Where the name itself leads is looked at when the node runs (runtime::parts::look_at_own_host).
 void find_unreachable(settings const& s, runtime_options const& o, std::vector<std::string>& out) {
   if (o.start_membership && is_loopback(o.membership.address) && !is_loopback(base::host_of(o.name)))
-    out.push_back(
-        fmt::format("{} is the address of each machine itself: no other one reaches this node there",
-                    written(s, "membership-address")));
+    out.push_back(fmt::format("{} is a loopback address, so other hosts cannot reach this node there",
+                              written(s, "membership-address")));
   auto const address = base::read_address(o.membership.address);
   if (o.start_membership && address &&
       !io::is_of_this_machine(io::asio::ip::make_address(o.membership.address)))
-    out.push_back(
-        fmt::format("{} is {}, which is not an address of this machine: others reach this node only if "
-                    "something there forwards its datagrams",
-                    written(s, "membership-address"), o.membership.address));
+    out.push_back(fmt::format("{} is {}, which is not an address of this machine; other nodes reach this one "
+                              "only if its datagrams are forwarded",
+                              written(s, "membership-address"), o.membership.address));
 }
 
 } // namespace
@@ -147,11 +143,12 @@ std::optional<std::string> find_contradiction(settings const& s, runtime_options
     return fmt::format("{}: {} is this node; give the name of the application's VM", written(s, "app-node"),
                        o.name);
   if (e.observer && has(e.voters, o.name))
-    return fmt::format("{} names this node, and {} says that it never votes; leave one of them out",
+    return fmt::format("{} includes this node, but {} forbids it to vote; remove one of the two",
                        written(s, "voters"), written(s, "election-observer"));
   bool const is_companion = !o.app_nodes.empty() || o.lifeline_stdin;
   if (o.hidden && !is_companion && (o.start_election || o.start_membership))
-    return fmt::format("{}: nodes do not hear hidden ones in membership and elections; leave it out, or {}",
+    return fmt::format("{} cannot be combined with {}: a hidden node takes part in membership and elections "
+                       "only as a companion; remove one of the two",
                        written(s, "hidden"),
                        written(s, o.start_membership ? "membership"
                                   : e.voters.empty() ? "election"

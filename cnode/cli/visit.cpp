@@ -44,9 +44,9 @@ int print_term(client_options const& o, etf::view term) {
     print_line(text);
   etf::reader levels({.depth_max = etf::print_depth_max});
   if (text.size() < etf::json_bytes_max && levels.validate(term.bytes(), {})) return exit_ok;
-  return refused(
-      fmt::format("the answer is not whole: what is nested deeper than {}, or beyond {} MiB, is `...`",
-                  etf::print_depth_max, etf::json_bytes_max >> 20U));
+  return refused(fmt::format(
+      "the output is truncated: `...` replaces whatever is nested deeper than {} or beyond {} MiB",
+      etf::print_depth_max, etf::json_bytes_max >> 20U));
 }
 
 int refused(std::string const& why, exit_code code) {
@@ -77,12 +77,14 @@ std::string why_failed(std::string const& what, etf::view reason) {
   return fmt::format("{} failed: {}", what, etf::print(reason));
 }
 
-bool is_undefined(etf::view reason) {
+bool is_raised(etf::view reason, std::string_view error) {
   auto const outer = reason.tuple<2>();
   if (!outer) return false;
   auto const inner = (*outer)[1].tuple<3>();
-  return inner && (*inner)[1].is_atom("undef");
+  return inner && (*inner)[1].is_atom(error);
 }
+
+bool is_undefined(etf::view reason) { return is_raised(reason, "undef"); }
 
 node::task<node::call_result> ask_presence(node::self me, client_options const& o, std::string const& node) {
   auto const request = etf::make(etf::tup(etf::am("is_auth"), me.node().name()));
@@ -106,7 +108,7 @@ namespace {
 base::result<std::string, std::string> owner_token(client_options const& o, std::string const& node) {
   if (o.port != 0) return io::ask_owner_token(node, o.port);
   io::lookup_result found;
-  found.error = fmt::format("epmd did not say within {} s where {} listens", o.timeout, node);
+  found.error = fmt::format("epmd did not report within {} s where {} listens", o.timeout, node);
   run_for(o, [&]() -> io::asio::awaitable<void> {
     found = co_await io::lookup(node, io::epmd_port_of(o.epmd_port), io::dns_options());
   });
@@ -136,8 +138,9 @@ base::result<void, std::string> find_node_here(client_options& o, std::string& n
   std::vector<std::string> names;
   for (auto const& one : all) names.push_back(one.node);
   return {boost::system::in_place_error,
-          all.empty() ? std::string("no remora node of this user runs here")
-                      : fmt::format("several nodes run here, say which: {}", fmt::join(names, ", "))};
+          all.empty()
+              ? std::string("this user has no remora node running on this machine")
+              : fmt::format("several nodes are running here; name one of: {}", fmt::join(names, ", "))};
 }
 
 namespace {

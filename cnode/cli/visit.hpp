@@ -24,6 +24,8 @@ base::duration timeout_of(client_options const& o);
 // Without a node: runs it to its end, or for as long as --timeout says; false: it took longer.
 bool run_for(client_options const& o, std::function<io::asio::awaitable<void>()> const& work);
 std::string why_failed(std::string const& what, etf::view reason);
+// Whether a remote call failed because the function raised this error.
+bool is_raised(etf::view reason, std::string_view error);
 bool is_undefined(etf::view reason); // of a failed rpc: there is no such function
 
 // Of this user on this machine, when no node is named: `node` and the port in `o` are filled in. The error is a sentence.

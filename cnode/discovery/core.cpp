@@ -325,8 +325,8 @@ result core::machine::round_result() {
       r.links.push_back({s, name,
                          !l.reason.empty() ? l.reason
                          : l.at == phase::dialling
-                             ? "it is still being dialled"
-                             : "not dialled yet: others are, as many as may be at once"});
+                             ? "the connection attempt is still pending"
+                             : "not dialled yet, because the limit of concurrent attempts is reached"});
     }
     if (wanted && connected && name != dialler_.app()) r.nodes.push_back(name);
   }

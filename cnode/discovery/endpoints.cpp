@@ -85,7 +85,7 @@ public:
     else if (kind == "Endpoints" && wanted == "EndpointsList")
       one(document);
     else
-      wrong(cause::bad_answer, fmt::format("the API server's document is no {}", wanted));
+      wrong(cause::bad_answer, fmt::format("the API server's response is not a valid {}", wanted));
     if (of_.how == addressing::hostname) drop_nameless_duplicates();
     if (of_.slices || of_.pods) keep_one_family();
     for (auto const& p : places_) add(p);
@@ -143,7 +143,7 @@ private:
     auto const* const notes = meta != nullptr ? member(*meta, "annotations") : nullptr;
     if (notes != nullptr && text_of(member(*notes, cut_annotation)) == "truncated")
       wrong(cause::too_large,
-            "the API server cut the Endpoints of a service at a thousand addresses; `slices` has all");
+            "the API server truncated a service's Endpoints at 1,000 addresses; use `slices` to list all");
     auto const subsets = elements_of(item, "subsets");
     if (subsets.wrong) return wrong(cause::bad_answer, "`subsets` of an Endpoints is not an array");
     if (subsets.list == nullptr) return;
@@ -242,7 +242,7 @@ private:
     if (auto name = make_node_name(own_.basename, *host))
       to.push_back(std::move(*name));
     else
-      wrong(cause::bad_answer, "an address of the API server's document makes no node name");
+      wrong(cause::bad_answer, "an address in the API server's response does not form a valid node name");
   }
 
   std::optional<std::string> host_of(place const& a) {
@@ -350,7 +350,7 @@ endpoints read_endpoints(kubernetes const& of, alike const& own, document const&
   auto const value = parsed(said.body, memory, error);
   if (error)
     return {.trouble = failed{cause::bad_answer,
-                              fmt::format("the API server's document of {} bytes is no JSON or not all of it",
+                              fmt::format("the API server's response of {} bytes is truncated or not JSON",
                                           said.body.size())}};
   return reader(of, own, nodes_max).read(value);
 }

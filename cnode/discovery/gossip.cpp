@@ -75,20 +75,21 @@ gossip::heard gossip::receive(std::string_view bytes, base::time_point now, std:
   auto const m = read(bytes);
   if (!m) return {outcome::malformed, {}, fmt::format("{} bytes that are not a valid packet", bytes.size())};
   if (!crypto_.is_signed(settings_.secret, m->covered, m->signature))
-    return {outcome::unproven, {}, "its signature is wrong: is the secret the same everywhere?"};
+    return {outcome::unproven, {}, "its signature is wrong; give all nodes the same secret"};
   if (!is_node_name(m->node) || m->interval_ms == 0)
-    return {outcome::malformed, {}, "it is signed, but its name or interval is none"};
+    return {outcome::malformed, {}, "it is signed, but its name or interval is invalid"};
   if (m->boot_id == settings_.boot_id) heard_self_ = now;
   if (m->boot_id == settings_.boot_id || m->node == settings_.node) return {outcome::own};
   auto const off = distance(m->sent_at, unix_ms);
   if (off > static_cast<std::uint64_t>(window / 1ms))
     return {outcome::clock,
             {},
-            fmt::format("{} says a time {} ms from ours: are the clocks right?", m->node, off)};
+            fmt::format("the clock of {} differs from this node's by {} ms; synchronise the clocks", m->node,
+                        off)};
 
   auto found = boots_.find(m->boot_id);
   if (found != boots_.end() && m->sequence <= found->second.sequence)
-    return {outcome::repeated, {}, fmt::format("{} has said that already", m->node)};
+    return {outcome::repeated, {}, fmt::format("{} sent this packet before", m->node)};
   if (found != boots_.end() && found->second.node != m->node)
     return {outcome::malformed, {}, fmt::format("{} and {} have one boot id", m->node, found->second.node)};
   if (found == boots_.end() && boots_.size() >= settings_.members_max)

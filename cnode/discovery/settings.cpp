@@ -16,23 +16,23 @@ constexpr std::array<std::string_view, 3> sides{"companion", "app", "both"};
 using namespace std::chrono_literals;
 using wrong = std::optional<wrong_option>;
 
+auto whole_ms(base::duration d) { return std::chrono::duration_cast<std::chrono::milliseconds>(d).count(); }
+
 wrong check_time(char const* key, base::duration value, base::duration from, base::duration to) {
   if (value >= from && value <= to) return {};
-  auto const ms = [](base::duration d) {
-    return std::chrono::duration_cast<std::chrono::milliseconds>(d).count();
-  };
-  return wrong_option{key, fmt::format("{} ms is not between {} and {}", ms(value), ms(from), ms(to))};
+  return wrong_option{
+      key, fmt::format("{} ms is not between {} and {}", whole_ms(value), whole_ms(from), whole_ms(to))};
 }
 
 wrong check_sources(options const& o) {
   if (o.sources.size() > o.limit.sources_max)
-    return wrong_option{"sources", fmt::format("{} sources, at most {} can be combined", o.sources.size(),
-                                               o.limit.sources_max)};
+    return wrong_option{"sources", fmt::format("{} sources are given; at most {} are allowed",
+                                               o.sources.size(), o.limit.sources_max)};
   for (auto const& s : o.sources)
     if (auto w = find_wrong(s, o.limit)) return w;
   for (auto at = o.sources.begin(); at != o.sources.end(); ++at)
     if (std::find(at + 1, o.sources.end(), *at) != o.sources.end())
-      return wrong_option{"sources", fmt::format("{} is there twice", describe(*at))};
+      return wrong_option{"sources", fmt::format("{} is listed twice", describe(*at))};
   return {};
 }
 
@@ -44,17 +44,17 @@ std::vector<base::setting> settings_of(options& o) {
   return {
       {.key = "poll_interval",
        .at = &o.poll_interval,
-       .help = "Time between two rounds of discovery",
+       .help = "Interval between polls of the sources",
        .fits = {0.1, 86'400},
-       .zero = "only when asked",
+       .zero = "only on request",
        .option = "discover-poll"},
       {.key = "poll_jitter",
        .at = &o.poll_jitter,
-       .help = "Share of that time by which a round may be early or late",
+       .help = "Random variation of the poll interval, as a fraction",
        .fits = {0, 0.9}},
       {.key = "grace",
        .at = &o.grace,
-       .help = "Complete answers without a node before it is disconnected",
+       .help = "Number of complete answers that must omit a node before it is disconnected",
        .fits = {1, 1'000}},
       {.key = "keep_missing_nodes",
        .at = &o.keep_missing_nodes,
@@ -62,31 +62,32 @@ std::vector<base::setting> settings_of(options& o) {
        .option = "discover-keep-missing"},
       {.key = "allow",
        .at = &o.allow,
-       .help = "Connect only nodes whose names match, with * and ? as in file names; may be repeated",
+       .help = "Connect only to nodes that match this pattern, with * and ? as wildcards; may be repeated",
        .value = "PATTERN"},
       {.key = "side",
        .at = base::enumerator_at(o.who),
-       .help = "Who is connected to the nodes that are found: this node, the application's VM, or both",
+       .help = "What connects to discovered nodes: this node, the application's VM, or both",
        .words = sides},
       {.key = "dial_limit",
        .at = &o.dial_limit,
-       .help = "Connection attempts at once; one without an outcome for half a second does not count",
+       .help =
+           "Maximum concurrent connection attempts; one that is pending for half a second no longer counts",
        .fits = {1, 10'000}},
       {.key = "dial_timeout",
        .at = &o.dial_timeout,
-       .help = "Time for each connection attempt",
+       .help = "Timeout for each connection attempt",
        .fits = {0.1, 120}},
       {.key = "backoff_min",
        .at = &o.backoff_min,
-       .help = "Longest delay after the first failed attempt; it doubles with each further one",
+       .help = "Maximum backoff after the first failed attempt; it doubles after each further one",
        .fits = {0.001, 3'600}},
       {.key = "backoff_max",
        .at = &o.backoff_max,
-       .help = "Longest delay between two attempts",
+       .help = "Upper limit of the backoff",
        .fits = {0.001, 3'600}},
       {.key = "ask_timeout",
        .at = &o.ask_timeout,
-       .help = "Time for each answer of a source",
+       .help = "Timeout for each query of a source",
        .fits = {0.01, 120}},
   };
 }
@@ -103,7 +104,9 @@ std::optional<wrong_option> find_wrong(options const& o) {
   auto copy = o;
   if (auto const w = base::find_wrong(settings_of(copy), base::time_unit::milliseconds)) return w;
   if (o.backoff_max < o.backoff_min)
-    return wrong_option{"backoff_max", "must not be shorter than backoff_min"};
+    return wrong_option{"backoff_max", fmt::format("the maximum backoff of {} ms is below the minimum of {} "
+                                                   "ms; raise the maximum or lower the minimum",
+                                                   whole_ms(o.backoff_max), whole_ms(o.backoff_min))};
   for (auto const& w :
        {check_time("fast_time", o.fast_time, 0ms, 1h), check_time("fast_max", o.fast_max, 1ms, 1h),
         check_time("announce_interval", o.announce_interval, 50ms, 60s)})

@@ -61,16 +61,15 @@ std::string describe(source const& s) {
 
 std::vector<base::setting> settings_of(source& s) {
   using all = std::vector<base::setting>;
-  static constexpr std::string_view basename =
-      "What stands before the @ of the nodes' names; else that of this node";
+  static constexpr std::string_view basename = "Part of the node names before the @. Default: this node's";
   static constexpr std::string_view domain = "Domain of the Kubernetes cluster";
   return std::visit(
       base::overload{
           [](node_list& n) -> all {
-            return {{.key = "nodes", .at = &n.nodes, .help = "The nodes, NAME@HOST each"}};
+            return {{.key = "nodes", .at = &n.nodes, .help = "Node names, each as NAME@HOST"}};
           },
           [](epmd_hosts& e) -> all {
-            return {{.key = "hosts", .at = &e.hosts, .help = "Hosts whose epmds are asked"}};
+            return {{.key = "hosts", .at = &e.hosts, .help = "Hosts whose epmd is queried"}};
           },
           [](dns_name& d) -> all {
             return {
@@ -91,19 +90,19 @@ std::vector<base::setting> settings_of(source& s) {
                 {.key = "service", .at = &k.service, .help = "Only the endpoints of this service"},
                 {.key = "addressing",
                  .at = base::enumerator_at(k.how),
-                 .help = "What stands behind the @ of the nodes' names",
+                 .help = "How the host part of node names is formed",
                  .words = addressings},
                 {.key = "domain", .at = &k.domain, .help = domain},
                 {.key = "server",
                  .at = &k.server,
-                 .help = "API server, https://HOST[:PORT]; else that of the pod"},
+                 .help = "API server, https://HOST[:PORT]. Default: the pod's"},
                 {.key = "token_file",
                  .at = &k.token_file,
                  .help = "File with the token for the API server",
                  .confidential = true},
                 {.key = "ca_file",
                  .at = &k.ca_file,
-                 .help = "File with the authority of the server's certificate",
+                 .help = "CA certificate file for the API server",
                  .confidential = true},
                 {.key = "not_ready",
                  .at = &k.not_ready,
@@ -127,18 +126,17 @@ std::vector<base::setting> settings_of(source& s) {
                     {.key = "port", .at = &m.port, .help = "UDP port of the group", .fits = ports},
                     {.key = "secret", .at = &m.secret, .help = "The same on all nodes", .confidential = true},
                     {.key = "interface", .at = &m.interface, .help = "Network interface, by name or address"},
-                    {.key = "ttl",
-                     .at = &m.ttl,
-                     .help = "Routers that a packet may pass, and one",
-                     .fits = {1, 255}}};
+                    {.key = "ttl", .at = &m.ttl, .help = "Multicast TTL", .fits = {1, 255}}};
           },
           [](hosts_file& f) -> all {
             return {
                 {.key = "path", .at = &f.path, .help = "A file like .hosts.erlang", .confidential = true}};
           },
           [](node_file& f) -> all {
-            return {
-                {.key = "path", .at = &f.path, .help = "A file with a node a line", .confidential = true}};
+            return {{.key = "path",
+                     .at = &f.path,
+                     .help = "A file with one node per line",
+                     .confidential = true}};
           },
           [](custom&) -> all { return {}; }},
       s);
@@ -154,13 +152,13 @@ wrong in_source(std::string text) { return wrong_option{"sources", std::move(tex
 
 wrong check_basename(std::string const& name, std::string_view of) {
   if (name.empty() || is_basename(name)) return {};
-  return in_source(fmt::format("{}: `{}` cannot stand before the @ of a node name", of, name));
+  return in_source(fmt::format("{}: `{}` is not valid before the @ of a node name", of, name));
 }
 wrong check_host(std::string const& host, std::string_view of, std::string_view what) {
   if (host.starts_with('[') && host.find(':') != std::string::npos && make_node_name("any", host)) return {};
   if (is_host(host.ends_with('.') ? std::string_view(host).substr(0, host.size() - 1) : host)) return {};
   return in_source(host.empty() ? fmt::format("{} needs a {}", of, what)
-                                : fmt::format("{}: `{}` is no {}", of, host, what));
+                                : fmt::format("{}: `{}` is not a valid {}", of, host, what));
 }
 // A name of Kubernetes (RFC 1123): it becomes a part of a path and of host names.
 wrong check_label(std::string const& name, std::string_view of, std::string_view what) {
@@ -168,9 +166,10 @@ wrong check_label(std::string const& name, std::string_view of, std::string_view
     return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '-' || c == '.';
   });
   if (right) return {};
-  return in_source(
-      name.empty() ? fmt::format("{} needs a {}", of, what)
-                   : fmt::format("{}: `{}` is no {}: lower-case letters, digits, - and .", of, name, what));
+  return in_source(name.empty()
+                       ? fmt::format("{} needs a {}", of, what)
+                       : fmt::format("{}: `{}` is not a valid {}; use lower-case letters, digits, - and .",
+                                     of, name, what));
 }
 wrong check_path(std::string const& path, std::string_view of) {
   if (!path.empty() && path.find('\0') == std::string::npos) return {};

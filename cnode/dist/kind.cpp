@@ -42,18 +42,19 @@ std::optional<std::string> find_wrong(kind const& k) {
   for (auto const& [key, value] : k) {
     if (key.empty() || value.empty()) return fmt::format("`{}={}` is not KEY=VALUE", key, value);
     if (!base::is_utf8(key + value) || base::has_control(key + value))
-      return fmt::format("{} has a character that is no part of a line", base::to_line(key));
+      return fmt::format("{} must not contain control characters", base::to_line(key));
   }
   if (auto const size = write_kind(k).size(); size > kind_bytes_max)
-    return fmt::format("takes {} bytes at epmd, at most {} are possible", size, kind_bytes_max);
+    return fmt::format("takes {} bytes in epmd; at most {} are allowed", size, kind_bytes_max);
   return std::nullopt;
 }
 
 std::optional<std::string> find_difference(kind const& ours, std::optional<kind> const& theirs) {
   if (ours.empty()) return std::nullopt;
   if (!theirs)
-    return fmt::format("it does not say its {}: no remora beside it does, or none that is called as usual",
-                       ours.contains(std::string(cluster_id_key)) ? cluster_id_key : ours.begin()->first);
+    return fmt::format(
+        "it publishes no {}: it has no companion with the default name, or that companion has none",
+        ours.contains(std::string(cluster_id_key)) ? cluster_id_key : ours.begin()->first);
   for (auto const& [key, value] : ours) {
     auto const found = theirs->find(key);
     if (found == theirs->end()) return fmt::format("it has no {}; that of this node is {}", key, value);

@@ -288,12 +288,12 @@ void replace_https_rule(std::string& text) {
 }
 
 std::string missing_of(tls_side const& side, std::string_view which) {
-  if (side.certfile.empty()) return fmt::format("the {} has no certfile: each side proves who it is", which);
+  if (side.certfile.empty())
+    return fmt::format("the {} has no certfile; each side needs a certificate", which);
   if (side.verifies && side.cacertfile.empty() && side.cacerts.empty())
-    return fmt::format(
-        "the {} has no cacertfile, and so nobody to believe; {{verify, verify_none}} would believe "
-        "everybody who has the cookie",
-        which);
+    return fmt::format("the {} has no cacertfile, so it can verify no peer; {{verify, verify_none}} would "
+                       "trust any peer with the cookie",
+                       which);
   if (side.revoked != revocation::unchecked && side.crlfile.empty() && side.crldir.empty())
     return fmt::format("the {} has crl_check without a crl_cache to look into", which);
   return {};
@@ -315,7 +315,7 @@ base::result<tls_options, std::string> read_dist_optfile(std::string_view text) 
 }
 
 base::result<tls_options, std::string> read_dist_options(etf::view sides) {
-  if (!sides.list()) return std::string("it is no list [{server, Options}, {client, Options}]");
+  if (!sides.list()) return std::string("it is not a list [{server, Options}, {client, Options}]");
   for (auto const one : elements_of(sides))
     if (auto const pair = one.tuple<2>();
         !pair || !((*pair)[0].is_atom("server") || (*pair)[0].is_atom("client")))

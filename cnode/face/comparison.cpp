@@ -44,7 +44,7 @@ void compare_clocks(std::vector<etf::view> const& views, std::vector<difference>
     out.push_back({"clock",
                    fmt::format("the clock of {} is {} {}", text_of(v, "node"),
                                show_time(std::abs(theirs - ours)), theirs > ours ? "ahead" : "behind"),
-                   "let NTP set the clocks of all hosts; certificates and logs depend on them"});
+                   "synchronise all hosts with NTP; certificates and logs depend on the clock"});
   }
 }
 
@@ -90,31 +90,31 @@ std::vector<difference> compare(etf::view views) {
     for (std::size_t j = 0; j < m.names.size(); ++j)
       if (m.rows[i][j] == sight::misses) missed.push_back(m.names[j]);
     if (!missed.empty())
-      out.push_back(
-          {"links", fmt::format("{} does not see {}", m.names[i], name_a_few(missed)),
-           "discovery connects nodes that it lists; `remora status` of that node says why one is missing"});
+      out.push_back({"links", fmt::format("{} does not see {}", m.names[i], name_a_few(missed)),
+                     "discovery connects the nodes that it lists; run `remora status` on that node to see "
+                     "why one is missing"});
   }
   for (auto const v : all) // who was not asked is no difference
     if (!is_true(v, "answered"))
       out.push_back({"links", fmt::format("{} did not answer in time", text_of(v, "node")),
-                     "it hangs, or is connected with others only; run `remora doctor` with its name"});
+                     "it is hung, or connected only to other nodes; run `remora doctor` with its name"});
   auto const setting = [](std::string key) {
     return [key = std::move(key)](etf::view v) { return text_in(part_of(part_of(v, "settings"), key)); };
   };
   compare_values(
-      all, "version", "some nodes run an older release; neighbouring releases work together",
+      all, "version", "some nodes run an older release; adjacent releases are compatible",
       [](etf::view v) { return text_of(v, "kind") == "remora" ? text_of(v, "version") : std::string(); },
       out);
   if (!out.empty() && out.back().about == "version") out.back().is_fault = false;
   compare_values(all, "net_ticktime",
-                 "give all nodes the same, VMs included: -kernel net_ticktime, --net-ticktime",
+                 "set the same value on all nodes and VMs: -kernel net_ticktime, --net-ticktime",
                  setting("net_ticktime"), out);
   compare_values(
       all, "prevent_overlapping_partitions",
-      "give all nodes the same, VMs included; else those without it stay connected where others part",
+      "set the same value on all nodes and VMs; otherwise some stay connected when others disconnect",
       setting("prevent_overlapping_partitions"), out);
   compare_values(
-      all, "leader", "the cluster is cut, or an election is under way",
+      all, "leader", "the cluster is partitioned, or an election is in progress",
       [](etf::view v) { return text_of(v, "leader"); }, out);
   compare_clocks(all, out);
   return out;

@@ -34,17 +34,16 @@ answer starting() { return refusal(503, "starting"); }
 answer too_long() { return refusal(431, "the headers are too long"); }
 
 answer desk::handle(request const& r) {
-  if (r.method != "GET" && r.method != "HEAD") return refusal(405, "everything here is read by GET");
+  if (r.method != "GET" && r.method != "HEAD") return refusal(405, "only GET is supported");
   auto const path = r.target.substr(0, r.target.find('?'));
   auto const verdict = access_.judge(r.host, r.authorization);
   // Whoever watches over the program has no token, and learns one word.
   if (path == "/healthz") return {.body = "ok\n"};
   if (path == "/readyz") return ready(verdict == access::verdict::ok);
   if (verdict == access::verdict::wrong_host)
-    return refusal(403, "ask by an address of this machine, by localhost, or by the host of the node's name");
+    return refusal(403, "the Host header must be an address of this machine, localhost, or the node's host");
   if (verdict == access::verdict::no_token) {
-    auto out =
-        refusal(401, "this needs the token of --metrics-token-file, as a bearer token or as the password");
+    auto out = refusal(401, "send the token of --metrics-token-file, as a bearer token or as the password");
     out.asks_token = true;
     return out;
   }
@@ -67,10 +66,11 @@ answer desk::show(request const& r, std::string_view path) {
   }
   if (path == "/events") {
     auto more = live_.open(read_number(r.last_event));
-    if (!more) return refusal(503, fmt::format("{} pages are open already; close one", live::viewers_max));
+    if (!more)
+      return refusal(503, fmt::format("{} dashboards are already open; close one", live::viewers_max));
     return {.type = "text/event-stream", .more = std::move(*more)};
   }
-  return refusal(404, "there are /, /metrics, /healthz and /readyz");
+  return refusal(404, "not found; use /, /metrics, /healthz or /readyz");
 }
 
 answer desk::ready(bool may_look) const {

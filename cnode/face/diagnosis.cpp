@@ -38,12 +38,12 @@ struct alike {
 };
 constexpr std::array<alike, 6> all_alike{{
     {"links", "links", "all nodes see each other"},
-    {"clock", "clocks", "they show the same time"},
-    {"version", "versions", "all remora nodes have the same"},
+    {"clock", "clocks", "they agree"},
+    {"version", "versions", "the same on all remora nodes"},
     {"net_ticktime", "net_ticktime", "the same on all nodes"},
     {"prevent_overlapping_partitions", "partitions",
      "prevent_overlapping_partitions is the same on all nodes"},
-    {"leader", "leader", "all nodes know the same"},
+    {"leader", "leader", "all nodes agree"},
 }};
 
 void examine_views(etf::view views, std::vector<finding>& out) {
@@ -74,23 +74,24 @@ void examine_problems(etf::view report, etf::view views, std::vector<finding>& o
     if (!is_told([&](finding const& f) { return f.text == p.text; }))
       out.push_back({"other nodes", health::ill, fmt::format("{}: {}", p.about, p.text), p.todo});
   if (!is_told([](finding const& f) { return f.check == "limits"; }))
-    out.push_back({"limits", health::well, "none is nearly reached"});
+    out.push_back({"limits", health::well, "none is near its maximum"});
 }
 
 void examine_membership(etf::view m, std::vector<finding>& out) {
   if (auto const refused = number_of(m, "datagrams_refused"); refused > 0)
-    out.push_back({"membership key", health::ill, fmt::format("{} datagrams had another key", refused),
+    out.push_back({"membership key", health::ill,
+                   fmt::format("{} datagrams were rejected, most likely because of a different key", refused),
                    "give all nodes the same cookie, or the same --membership-key-file"});
   else
-    out.push_back({"membership key", health::well, "no datagram had another one"});
+    out.push_back({"membership key", health::well, "no datagram was rejected"});
   auto const probes = number_of(m, "probes");
   auto const failed = number_of(m, "probes_failed");
   if (probes < probes_judged)
-    out.push_back({"datagrams", health::unknown, "there were too few probes of other members yet"});
+    out.push_back({"datagrams", health::unknown, "too few probes have been sent to tell"});
   else if (static_cast<double>(failed) > probes_lost_max * static_cast<double>(probes))
-    out.push_back(
-        {"datagrams", health::ill, fmt::format("{} of {} probes had no direct answer", failed, probes),
-         "open UDP between the hosts, at the number of the distribution's port or --membership-port"});
+    out.push_back({"datagrams", health::ill,
+                   fmt::format("{} of {} probes had no direct answer", failed, probes),
+                   "allow UDP between the hosts, on the distribution port or --membership-port"});
   else
     out.push_back(
         {"datagrams", health::well, fmt::format("{} of {} probes were answered", probes - failed, probes)});
@@ -134,10 +135,11 @@ void examine_limits(etf::view report, std::vector<finding>& out) {
     full = true;
     auto const name = text_of(l, "limit");
     out.push_back({"limits", health::ill, fmt::format("{}: {} of {}", name, used, max),
-                   name == "descriptors" ? "raise LimitNOFILE of the unit, or ulimit -n"
-                                         : "what is beyond it is refused: see cnode/doc/operations.md"});
+                   name == "descriptors"
+                       ? "raise LimitNOFILE in the systemd unit, or ulimit -n"
+                       : "requests beyond the limit are refused; `remora settings` lists the limits"});
   }
-  if (!full) out.push_back({"limits", health::well, "none is nearly reached"});
+  if (!full) out.push_back({"limits", health::well, "none is near its maximum"});
 }
 
 // It has no verdict of its own, so what can be told is read from its report.
@@ -170,8 +172,8 @@ std::vector<finding> examine(etf::view report, etf::view views) {
   if (auto const tls = part_of(report, "tls"); !tls.empty()) {
     auto const left = number_of(tls, "days_left");
     out.push_back({"certificate", left < days_left_min ? health::ill : health::well,
-                   fmt::format("it is valid for {} days more", left),
-                   left < days_left_min ? "issue a new one; the node reads it by itself" : ""});
+                   fmt::format("it is valid for another {} days", left),
+                   left < days_left_min ? "issue a new one; the node reloads it automatically" : ""});
   }
   return out;
 }

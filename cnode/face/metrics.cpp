@@ -157,310 +157,262 @@ void add_listed(look const& l, samples& to) {
   to.add(missing, {"missing"});
 }
 
-constexpr std::
-    array
-        all{
-            metric{"remora_build", type::info, "", "version node",
-                   "The version that runs, and the node's name",
-                   [](look const& l, samples& to) {
-                     to.add(1.0, {l.of.program.version, l.of.node.name().text()});
-                   }},
-            metric{"remora_peers", type::gauge, "", "state",
-                   "Other nodes: connected, being dialled, or expected to call", add_states},
-            metric{"remora_peer_up", type::gauge, "", "peer",
-                   "1 for each connected node; of `other` how many they are",
-                   [](look const& l, samples& to) {
-                     for (auto const& row : l.rows) to.add(number(row.peers), {row.label});
-                   }},
-            metric{"remora_peer_connected_seconds", type::gauge, "seconds", "peer",
-                   "How long the connection is there",
-                   [](look const& l, samples& to) {
-                     for (auto const& row : l.rows)
-                       if (row.peers > 0) to.add(seconds(l.now() - row.figures.since), {row.label});
-                   }},
-            metric{"remora_peer_rtt_seconds", type::gauge, "seconds", "peer",
-                   "Round trip to the peer's host, as the kernel measures it on the connection",
-                   [](look const& l, samples& to) {
-                     for (auto const& row : l.rows)
-                       if (row.label != peer_labels::other)
-                         if (auto const rtt = l.of.system.round_trip(row.figures.connection))
-                           to.add(seconds(*rtt), {row.label});
-                   }},
-            metric{"remora_peer_received_bytes", type::counter, "bytes", "peer",
-                   "Bytes that the peer has sent",
-                   [](look const& l, samples& to) {
-                     each_peer(l, to, [](auto const& f) { return number(f.traffic.bytes_in); });
-                   }},
-            metric{"remora_peer_sent_bytes", type::counter, "bytes", "peer", "Bytes that went to the peer",
-                   [](look const& l, samples& to) {
-                     each_peer(l, to, [](auto const& f) { return number(f.traffic.bytes_out); });
-                   }},
-            metric{"remora_peer_received_messages", type::counter, "", "peer",
-                   "Messages and other signals from the peer",
-                   [](look const& l, samples& to) {
-                     each_peer(l, to, [](auto const& f) { return number(f.traffic.signals_in); });
-                   }},
-            metric{"remora_peer_sent_messages", type::counter, "", "peer",
-                   "Messages and other signals to the peer",
-                   [](look const& l, samples& to) {
-                     each_peer(l, to, [](auto const& f) { return number(f.traffic.signals_out); });
-                   }},
-            metric{"remora_peer_outbox_bytes", type::gauge, "bytes", "peer",
-                   "Bytes that wait to be written to the peer",
-                   [](look const& l, samples& to) {
-                     each_peer(l, to, [](auto const& f) { return number(f.waiting_bytes); });
-                   }},
-            metric{"remora_peer_busy", type::gauge, "", "peer",
-                   "1 while the peer reads so slowly that those who send to it wait (outbox-high-mark)",
-                   [](look const& l, samples& to) {
-                     each_peer(l, to, [](auto const& f) { return f.busy ? 1.0 : 0.0; });
-                   }},
-            metric{"remora_peer_losses", type::counter, "", "reason", "Connections that were lost, by why",
-                   [](look const& l, samples& to) {
-                     for (auto const& [reason, count] : l.losses) to.add(number(count), {reason});
-                   }},
-            metric{"remora_connections", type::counter, "", "", "Connections that came up",
-                   [](look const& l, samples& to) { to.add(number(l.of.node.counts().connections)); }},
-            metric{"remora_handshakes_failed", type::counter, "", "",
-                   "Handshakes that came to nothing: another cookie, a name that is taken, strangers",
-                   [](look const& l, samples& to) { to.add(number(l.of.node.counts().handshakes_failed)); }},
-            metric{"remora_dials_failed", type::counter, "", "",
-                   "Nodes that could not be reached when they were wanted",
-                   [](look const& l, samples& to) { to.add(number(l.of.node.counts().dials_failed)); }},
-            metric{"remora_connections_refused", type::counter, "", "",
-                   "Connections that were ended because the peer broke the protocol or a limit",
-                   [](look const& l, samples& to) { to.add(number(l.of.node.counts().frames_refused)); }},
-            metric{"remora_processes", type::gauge, "", "", "Native processes that live",
-                   [](look const& l, samples& to) { to.add(number(l.of.node.process_count())); }},
-            metric{"remora_processes_spawned", type::counter, "", "", "Native processes that were started",
-                   [](look const& l, samples& to) { to.add(number(l.of.node.counts().spawned)); }},
-            metric{
-                "remora_call_duration_seconds", type::histogram, "seconds", "",
-                "Calls on other nodes, for the application and for services: from the request to the answer",
-                [](look const& l, samples& to) { to.add(l.of.node.calls()); }},
-            metric{
-                "remora_loop_delay_seconds", type::histogram, "seconds", "",
-                "How much later than asked a timer of the program runs; what makes it late delays everything",
-                [](look const& l, samples& to) { to.add(l.loop_delay); }},
-            metric{"remora_problems", type::gauge, "", "kind",
-                   "Problems of each kind that the node sees; `remora status` names them",
-                   [](look const& l, samples& to) {
-                     auto const found = find_problems(l.of);
-                     for (std::size_t i = 0; i < problem_kinds.size(); ++i) {
-                       auto const count = std::ranges::count(found, static_cast<problem_kind>(i), &problem::kind);
-                       to.add(static_cast<double>(count), {problem_kinds.at(i)});
-                     }
-                   }},
-            metric{"remora_limit_used_ratio", type::gauge, "ratio", "limit",
-                   "How much of a limit is in use, 1 is all of it; where each peer or process has the limit, "
-                   "the fullest",
-                   [](look const& l, samples& to) {
-                     for (auto const& use : limits_of(l.of, l.process)) to.add(use.ratio(), {use.limit});
-                   }},
+constexpr std::array all{
+    metric{"remora_build", type::info, "", "version node", "Version and node name",
+           [](look const& l, samples& to) {
+             to.add(1.0, {l.of.program.version, l.of.node.name().text()});
+           }},
+    metric{"remora_peers", type::gauge, "", "state", "Peers by connection state", add_states},
+    metric{"remora_peer_up", type::gauge, "", "peer", "1 for each connected peer; for `other`, their count",
+           [](look const& l, samples& to) {
+             for (auto const& row : l.rows) to.add(number(row.peers), {row.label});
+           }},
+    metric{"remora_peer_connected_seconds", type::gauge, "seconds", "peer", "Age of the connection",
+           [](look const& l, samples& to) {
+             for (auto const& row : l.rows)
+               if (row.peers > 0) to.add(seconds(l.now() - row.figures.since), {row.label});
+           }},
+    metric{"remora_peer_rtt_seconds", type::gauge, "seconds", "peer",
+           "TCP round-trip time, as measured by the kernel",
+           [](look const& l, samples& to) {
+             for (auto const& row : l.rows)
+               if (row.label != peer_labels::other)
+                 if (auto const rtt = l.of.system.round_trip(row.figures.connection))
+                   to.add(seconds(*rtt), {row.label});
+           }},
+    metric{"remora_peer_received_bytes", type::counter, "bytes", "peer", "Bytes received",
+           [](look const& l, samples& to) {
+             each_peer(l, to, [](auto const& f) { return number(f.traffic.bytes_in); });
+           }},
+    metric{"remora_peer_sent_bytes", type::counter, "bytes", "peer", "Bytes sent",
+           [](look const& l, samples& to) {
+             each_peer(l, to, [](auto const& f) { return number(f.traffic.bytes_out); });
+           }},
+    metric{"remora_peer_received_messages", type::counter, "", "peer", "Messages and other signals received",
+           [](look const& l, samples& to) {
+             each_peer(l, to, [](auto const& f) { return number(f.traffic.signals_in); });
+           }},
+    metric{"remora_peer_sent_messages", type::counter, "", "peer", "Messages and other signals sent",
+           [](look const& l, samples& to) {
+             each_peer(l, to, [](auto const& f) { return number(f.traffic.signals_out); });
+           }},
+    metric{"remora_peer_outbox_bytes", type::gauge, "bytes", "peer", "Bytes in the send queue",
+           [](look const& l, samples& to) {
+             each_peer(l, to, [](auto const& f) { return number(f.waiting_bytes); });
+           }},
+    metric{"remora_peer_busy", type::gauge, "", "peer", "1 while senders are suspended (outbox-high-mark)",
+           [](look const& l, samples& to) {
+             each_peer(l, to, [](auto const& f) { return f.busy ? 1.0 : 0.0; });
+           }},
+    metric{"remora_peer_losses", type::counter, "", "reason", "Connections lost",
+           [](look const& l, samples& to) {
+             for (auto const& [reason, count] : l.losses) to.add(number(count), {reason});
+           }},
+    metric{"remora_connections", type::counter, "", "", "Connections established",
+           [](look const& l, samples& to) { to.add(number(l.of.node.counts().connections)); }},
+    metric{"remora_handshakes_failed", type::counter, "", "", "Failed handshakes, as from a wrong cookie",
+           [](look const& l, samples& to) { to.add(number(l.of.node.counts().handshakes_failed)); }},
+    metric{"remora_dials_failed", type::counter, "", "", "Failed connection attempts",
+           [](look const& l, samples& to) { to.add(number(l.of.node.counts().dials_failed)); }},
+    metric{"remora_connections_refused", type::counter, "", "",
+           "Connections closed for violating the protocol or a limit",
+           [](look const& l, samples& to) { to.add(number(l.of.node.counts().frames_refused)); }},
+    metric{"remora_processes", type::gauge, "", "", "Live native processes",
+           [](look const& l, samples& to) { to.add(number(l.of.node.process_count())); }},
+    metric{"remora_processes_spawned", type::counter, "", "", "Native processes spawned",
+           [](look const& l, samples& to) { to.add(number(l.of.node.counts().spawned)); }},
+    metric{"remora_call_duration_seconds", type::histogram, "seconds", "",
+           "Duration of outgoing remote calls",
+           [](look const& l, samples& to) { to.add(l.of.node.calls()); }},
+    metric{"remora_loop_delay_seconds", type::histogram, "seconds", "", "Event loop delay",
+           [](look const& l, samples& to) { to.add(l.loop_delay); }},
+    metric{"remora_problems", type::gauge, "", "kind", "Current problems; `remora status` lists them",
+           [](look const& l, samples& to) {
+             auto const found = find_problems(l.of);
+             for (std::size_t i = 0; i < problem_kinds.size(); ++i) {
+               auto const count = std::ranges::count(found, static_cast<problem_kind>(i), &problem::kind);
+               to.add(static_cast<double>(count), {problem_kinds.at(i)});
+             }
+           }},
+    metric{"remora_limit_used_ratio", type::gauge, "ratio", "limit",
+           "Fraction of a limit in use, for the fullest peer or process",
+           [](look const& l, samples& to) {
+             for (auto const& use : limits_of(l.of, l.process)) to.add(use.ratio(), {use.limit});
+           }},
 
-            metric{"remora_global_names", type::gauge, "", "", "Names that are registered with global",
-                   [](look const& l, samples& to) {
-                     if_names(l, to, [](auto const& n) { return number(n.count()); });
-                   }},
-            metric{"remora_global_nodes", type::gauge, "", "", "Nodes that share these names, this one apart",
-                   [](look const& l, samples& to) {
-                     if_names(l, to, [](auto const& n) { return number(n.known().size()); });
-                   }},
-            metric{"remora_global_clashes", type::counter, "", "",
-                   "Names that were registered on both sides of a cut, and were decided when it healed",
-                   [](look const& l, samples& to) {
-                     if_names(l, to, [](auto const& n) { return number(n.clashes()); });
-                   }},
-            metric{"remora_global_request_duration_seconds", type::histogram, "seconds", "",
-                   "Registrations of global names by this node, with their lock rounds on all nodes",
-                   [](look const& l, samples& to) {
-                     if_names(l, to, [](auto const& n) { return n.requests(); });
-                   }},
-            metric{"remora_groups", type::gauge, "", "scope", "Process groups",
-                   [](look const& l, samples& to) {
-                     each_scope(l, to, [](auto const& s) { return number(s.group_count()); });
-                   }},
-            metric{"remora_group_memberships", type::gauge, "", "scope", "Memberships that were joined here",
-                   [](look const& l, samples& to) {
-                     each_scope(l, to, [](auto const& s) { return number(s.local_count()); });
-                   }},
+    metric{
+        "remora_global_names", type::gauge, "", "", "Registered global names",
+        [](look const& l, samples& to) { if_names(l, to, [](auto const& n) { return number(n.count()); }); }},
+    metric{"remora_global_nodes", type::gauge, "", "", "Other nodes that share the global names",
+           [](look const& l, samples& to) {
+             if_names(l, to, [](auto const& n) { return number(n.known().size()); });
+           }},
+    metric{"remora_global_clashes", type::counter, "", "", "Global name conflicts resolved after partitions",
+           [](look const& l, samples& to) {
+             if_names(l, to, [](auto const& n) { return number(n.clashes()); });
+           }},
+    metric{"remora_global_request_duration_seconds", type::histogram, "seconds", "",
+           "Duration of this node's global registrations",
+           [](look const& l, samples& to) { if_names(l, to, [](auto const& n) { return n.requests(); }); }},
+    metric{"remora_groups", type::gauge, "", "scope", "Process groups",
+           [](look const& l, samples& to) {
+             each_scope(l, to, [](auto const& s) { return number(s.group_count()); });
+           }},
+    metric{"remora_group_memberships", type::gauge, "", "scope", "Local group memberships",
+           [](look const& l, samples& to) {
+             each_scope(l, to, [](auto const& s) { return number(s.local_count()); });
+           }},
 
-            metric{"remora_members", type::gauge, "", "status",
-                   "Members of the cluster, as this node sees them", add_members},
-            metric{"remora_membership_health", type::gauge, "", "",
-                   "1: this node is well; more: it hears late, and gives others so many times the time",
-                   [](look const& l, samples& to) {
-                     if_member(l, to, number(l.hosts().membership.health().self.multiplier));
-                   }},
-            metric{"remora_probe_rtt_seconds", type::histogram, "seconds", "",
-                   "Direct probes of members that were answered",
-                   [](look const& l, samples& to) { if_member(l, to, l.members.round_trips); }},
-            metric{"remora_dissemination_duration_seconds", type::histogram, "seconds", "",
-                   "Changes of members and events: from when this node knew to when it had told its share of "
-                   "the others",
-                   [](look const& l, samples& to) { if_member(l, to, l.members.spreads); }},
-            metric{"remora_probes", type::counter, "", "", "Probes of members",
-                   [](look const& l, samples& to) { if_member(l, to, number(l.members.probes)); }},
-            metric{"remora_probes_failed", type::counter, "", "", "Probes without a direct answer",
-                   [](look const& l, samples& to) { if_member(l, to, number(l.members.probes_failed)); }},
-            metric{"remora_suspicions", type::counter, "", "", "Members that this node came to suspect",
-                   [](look const& l, samples& to) { if_member(l, to, number(l.members.suspicions)); }},
-            metric{"remora_refutations", type::counter, "", "", "Suspicions of this node that it has refuted",
-                   [](look const& l, samples& to) { if_member(l, to, number(l.members.refutations)); }},
-            metric{"remora_deaths", type::counter, "", "", "Members that were declared dead",
-                   [](look const& l, samples& to) { if_member(l, to, number(l.members.deaths)); }},
-            metric{"remora_datagrams_received_bytes", type::counter, "bytes", "", "Datagrams of membership",
-                   [](look const& l, samples& to) { if_member(l, to, number(l.members.bytes_in)); }},
-            metric{"remora_datagrams_sent_bytes", type::counter, "bytes", "", "Datagrams of membership",
-                   [](look const& l, samples& to) { if_member(l, to, number(l.members.bytes_out)); }},
-            metric{"remora_datagrams_refused", type::counter, "", "reason",
-                   "Datagrams that were not taken: another key or cookie, played again, or broken",
-                   add_refusals},
+    metric{"remora_members", type::gauge, "", "status", "Cluster members", add_members},
+    metric{"remora_membership_health", type::gauge, "", "", "Lifeguard's timeout multiplier; 1 is healthy",
+           [](look const& l, samples& to) {
+             if_member(l, to, number(l.hosts().membership.health().self.multiplier));
+           }},
+    metric{"remora_probe_rtt_seconds", type::histogram, "seconds", "", "Round-trip time of direct probes",
+           [](look const& l, samples& to) { if_member(l, to, l.members.round_trips); }},
+    metric{"remora_dissemination_duration_seconds", type::histogram, "seconds", "",
+           "Time taken to gossip a change or event",
+           [](look const& l, samples& to) { if_member(l, to, l.members.spreads); }},
+    metric{"remora_probes", type::counter, "", "", "Probes sent",
+           [](look const& l, samples& to) { if_member(l, to, number(l.members.probes)); }},
+    metric{"remora_probes_failed", type::counter, "", "", "Probes without a direct answer",
+           [](look const& l, samples& to) { if_member(l, to, number(l.members.probes_failed)); }},
+    metric{"remora_suspicions", type::counter, "", "", "Suspicions raised by this node",
+           [](look const& l, samples& to) { if_member(l, to, number(l.members.suspicions)); }},
+    metric{"remora_refutations", type::counter, "", "", "Suspicions refuted by this node",
+           [](look const& l, samples& to) { if_member(l, to, number(l.members.refutations)); }},
+    metric{"remora_deaths", type::counter, "", "", "Members declared dead",
+           [](look const& l, samples& to) { if_member(l, to, number(l.members.deaths)); }},
+    metric{"remora_datagrams_received_bytes", type::counter, "bytes", "", "Datagrams of membership",
+           [](look const& l, samples& to) { if_member(l, to, number(l.members.bytes_in)); }},
+    metric{"remora_datagrams_sent_bytes", type::counter, "bytes", "", "Datagrams of membership",
+           [](look const& l, samples& to) { if_member(l, to, number(l.members.bytes_out)); }},
+    metric{"remora_datagrams_refused", type::counter, "", "reason",
+           "Datagrams rejected as unauthentic, replayed or malformed", add_refusals},
 
-            metric{"remora_election_leader", type::gauge, "", "", "1 on the node that leads",
-                   [](look const& l, samples& to) {
-                     if_election(l, to, l.election.role == raft::role::leader ? 1.0 : 0.0);
-                   }},
-            metric{"remora_election_has_leader", type::gauge, "", "", "1 while this node knows of a leader",
-                   [](look const& l, samples& to) {
-                     if_election(l, to, l.election.leader.empty() ? 0.0 : 1.0);
-                   }},
-            metric{"remora_election_term", type::gauge, "", "",
-                   "The term of the election; each attempt makes a greater one",
-                   [](look const& l, samples& to) { if_election(l, to, number(l.election.term)); }},
-            metric{"remora_election_leader_changes", type::counter, "", "",
-                   "Leaders that were elected, as this node heard",
-                   [](look const& l, samples& to) { if_election(l, to, number(l.elections)); }},
-            metric{"remora_election_lease_seconds", type::gauge, "seconds", "",
-                   "So long this node surely leads without hearing from others; 0: it does not lead",
-                   [](look const& l, samples& to) { if_election(l, to, seconds(l.election.lease_left)); }},
-            metric{"remora_election_voters", type::gauge, "", "", "Nodes that vote",
-                   [](look const& l, samples& to) {
-                     if_election(l, to, number(l.election.config.voters.size()));
-                   }},
-            metric{"remora_election_save_duration_seconds", type::histogram, "seconds", "",
-                   "How long the state of the election took to the disk; nobody is answered before",
-                   [](look const& l, samples& to) { if_election(l, to, l.hosts().election.saves()); }},
+    metric{"remora_election_leader", type::gauge, "", "", "1 on the leader",
+           [](look const& l, samples& to) {
+             if_election(l, to, l.election.role == raft::role::leader ? 1.0 : 0.0);
+           }},
+    metric{"remora_election_has_leader", type::gauge, "", "", "1 while a leader is known",
+           [](look const& l, samples& to) { if_election(l, to, l.election.leader.empty() ? 0.0 : 1.0); }},
+    metric{"remora_election_term", type::gauge, "", "", "Current election term",
+           [](look const& l, samples& to) { if_election(l, to, number(l.election.term)); }},
+    metric{"remora_election_leader_changes", type::counter, "", "", "Leader changes observed",
+           [](look const& l, samples& to) { if_election(l, to, number(l.elections)); }},
+    metric{"remora_election_lease_seconds", type::gauge, "seconds", "",
+           "Remaining lease; 0 unless this node leads",
+           [](look const& l, samples& to) { if_election(l, to, seconds(l.election.lease_left)); }},
+    metric{"remora_election_voters", type::gauge, "", "", "Number of voters",
+           [](look const& l, samples& to) { if_election(l, to, number(l.election.config.voters.size())); }},
+    metric{"remora_election_save_duration_seconds", type::histogram, "seconds", "",
+           "Time taken to persist the election state",
+           [](look const& l, samples& to) { if_election(l, to, l.hosts().election.saves()); }},
 
-            metric{"remora_native_scope_entries", type::gauge, "", "scope",
-                   "Names and memberships of a native scope, of all companions",
-                   [](look const& l, samples& to) {
-                     each_native(l, to, [](scope::figures const& f) -> std::uint64_t { return f.entries; });
-                   }},
-            metric{"remora_native_scope_claims", type::gauge, "", "scope",
-                   "Names that were asked for here and wait for the word of others",
-                   [](look const& l, samples& to) {
-                     each_native(l, to, [](scope::figures const& f) -> std::uint64_t { return f.claims; });
-                   }},
-            metric{"remora_native_scope_conflicts", type::counter, "", "scope",
-                   "Names that a process here had and has lost to another one, after a cut",
-                   [](look const& l, samples& to) {
-                     each_native(l, to, [](scope::figures const& f) { return f.conflicts; });
-                   }},
-            metric{"remora_native_scope_claim_duration_seconds", type::histogram, "seconds", "",
-                   "How long names that were asked for waited until all companions had judged them",
-                   add_claims},
-            metric{"remora_native_scope_diverged", type::counter, "", "scope",
-                   "Comparisons at rest that failed, and were repaired: a bug if it is not 0",
-                   [](look const& l, samples& to) {
-                     each_native(l, to, [](scope::figures const& f) { return f.diverged; });
-                   }},
+    metric{"remora_native_scope_entries", type::gauge, "", "scope", "Names and memberships, cluster-wide",
+           [](look const& l, samples& to) {
+             each_native(l, to, [](scope::figures const& f) -> std::uint64_t { return f.entries; });
+           }},
+    metric{"remora_native_scope_claims", type::gauge, "", "scope", "Local registrations awaiting arbitration",
+           [](look const& l, samples& to) {
+             each_native(l, to, [](scope::figures const& f) -> std::uint64_t { return f.claims; });
+           }},
+    metric{"remora_native_scope_conflicts", type::counter, "", "scope", "Local names lost in conflicts",
+           [](look const& l, samples& to) {
+             each_native(l, to, [](scope::figures const& f) { return f.conflicts; });
+           }},
+    metric{"remora_native_scope_claim_duration_seconds", type::histogram, "seconds", "",
+           "Duration of arbitration", add_claims},
+    metric{"remora_native_scope_diverged", type::counter, "", "scope",
+           "Repaired checksum mismatches; any indicates a bug",
+           [](look const& l,
+              samples& to) { each_native(l, to, [](scope::figures const& f) { return f.diverged; }); }},
 
-            metric{"remora_discovery_source_up", type::gauge, "", "source",
-                   "1 when the last answer of the source was whole",
-                   [](look const& l, samples& to) {
-                     for (auto const& s : l.discovered.sources)
-                       to.add(s.answered && !s.trouble ? 1.0 : 0.0, {s.source});
-                   }},
-            metric{"remora_discovery_source_nodes", type::gauge, "", "source", "Nodes that the source lists",
-                   [](look const& l, samples& to) {
-                     for (auto const& s : l.discovered.sources) to.add(number(s.nodes), {s.source});
-                   }},
-            metric{"remora_discovery_nodes", type::gauge, "", "state", "Listed nodes, connected or not",
-                   add_listed},
-            metric{"remora_vm_up", type::gauge, "", "", "1 while the application's VM is there and answers",
-                   [](look const& l, samples& to) {
-                     auto const& vm = l.hosts().application;
-                     if (!vm.vm() && l.of.node.options().app_nodes.empty()) return; // it has none
-                     to.add(vm.vm() && !vm.silent() ? 1.0 : 0.0);
-                   }},
+    metric{
+        "remora_discovery_source_up", type::gauge, "", "source", "1 if the source's last answer was complete",
+        [](look const& l, samples& to) {
+          for (auto const& s : l.discovered.sources) to.add(s.answered && !s.trouble ? 1.0 : 0.0, {s.source});
+        }},
+    metric{"remora_discovery_source_nodes", type::gauge, "", "source", "Nodes that the source lists",
+           [](look const& l, samples& to) {
+             for (auto const& s : l.discovered.sources) to.add(number(s.nodes), {s.source});
+           }},
+    metric{"remora_discovery_nodes", type::gauge, "", "state", "Discovered nodes by connection state",
+           add_listed},
+    metric{"remora_vm_up", type::gauge, "", "", "1 while the application's VM responds",
+           [](look const& l, samples& to) {
+             auto const& vm = l.hosts().application;
+             if (!vm.vm() && l.of.node.options().app_nodes.empty()) return; // it has none
+             to.add(vm.vm() && !vm.silent() ? 1.0 : 0.0);
+           }},
 
-            metric{"process_cpu_seconds", type::counter,
-                   "seconds", "", "Time on a processor, the system's included",
-                   [](look const& l, samples& to) { to.add(l.process.cpu_seconds); }},
-            metric{"process_resident_memory_bytes", type::gauge, "bytes", "", "Memory in use",
-                   [](look const& l, samples& to) { to.add(number(l.process.resident_bytes)); }},
-            metric{"process_virtual_memory_bytes", type::gauge, "bytes", "", "Address space",
-                   [](look const& l, samples& to) { to.add(number(l.process.virtual_bytes)); }},
-            metric{"process_open_fds", type::gauge, "", "", "Open files and sockets",
-                   [](look const& l, samples& to) { to.add(number(l.process.descriptors)); }},
-            metric{"process_max_fds", type::gauge, "", "", "How many there may be",
-                   [](look const& l, samples& to) { to.add(number(l.process.descriptors_max)); }},
-            metric{
-                "process_start_time_seconds", type::gauge, "seconds", "", "When it was started, since 1970",
-                [](look const& l, samples& to) {
-                  to.add(number(static_cast<std::uint64_t>(l.of.system.unix_ms())) / 1e3 -
-                         seconds(l.now() - l.of.node.started_at()));
-                }},
+    metric{"process_cpu_seconds", type::counter, "seconds", "", "User and system CPU time",
+           [](look const& l, samples& to) { to.add(l.process.cpu_seconds); }},
+    metric{"process_resident_memory_bytes", type::gauge, "bytes", "", "Resident memory",
+           [](look const& l, samples& to) { to.add(number(l.process.resident_bytes)); }},
+    metric{"process_virtual_memory_bytes", type::gauge, "bytes", "", "Virtual memory",
+           [](look const& l, samples& to) { to.add(number(l.process.virtual_bytes)); }},
+    metric{"process_open_fds", type::gauge, "", "", "Open file descriptors",
+           [](look const& l, samples& to) { to.add(number(l.process.descriptors)); }},
+    metric{"process_max_fds", type::gauge, "", "", "File descriptor limit",
+           [](look const& l, samples& to) { to.add(number(l.process.descriptors_max)); }},
+    metric{"process_start_time_seconds", type::gauge, "seconds", "", "Start time since the Unix epoch",
+           [](look const& l, samples& to) {
+             to.add(number(static_cast<std::uint64_t>(l.of.system.unix_ms())) / 1e3 -
+                    seconds(l.now() - l.of.node.started_at()));
+           }},
 
-            // The names of prometheus.erl, and what the Erlang-Distribution dashboard joins them with.
-            metric{"rabbitmq_identity", type::info, "", "rabbitmq_node rabbitmq_cluster",
-                   "By this the dashboard Erlang-Distribution knows the node",
-                   [](look const& l, samples& to) {
-                     to.add(1.0, {l.of.node.name().text(), "remora"});
-                   }},
-            metric{"erlang_vm_dist_node_state", type::gauge, "", "peer", "The connection: 1 pending, 3 up",
-                   [](look const& l, samples& to) { each_peer(l, to, [](auto const&) { return 3.0; }); }},
-            metric{
-                "erlang_vm_dist_node_queue_size_bytes", type::gauge, "bytes", "peer",
-                "As remora_peer_outbox_bytes",
-                [](look const& l,
-                   samples& to) { each_peer(l, to, [](auto const& f) { return number(f.waiting_bytes); }); }},
-            metric{
-                "erlang_vm_dist_recv_bytes", type::gauge, "bytes", "peer",
-                "As remora_peer_received_bytes_total",
-                [](look const& l,
-                   samples&
-                       to) { each_peer(l, to, [](auto const& f) { return number(f.traffic.bytes_in); }); }},
-            metric{"erlang_vm_dist_recv_cnt", type::gauge, "", "peer", "Reads from the peer's socket",
-                   [](look const& l, samples& to) {
-                     each_peer(l, to, [](auto const& f) { return number(f.traffic.reads); });
-                   }},
-            metric{"erlang_vm_dist_recv_max_bytes", type::gauge, "bytes", "peer", "The largest of them",
-                   [](look const& l, samples& to) {
-                     each_peer(l, to, [](auto const& f) { return number(f.traffic.read_max); });
-                   }},
-            metric{"erlang_vm_dist_recv_avg_bytes", type::gauge, "bytes", "peer", "Their mean",
-                   [](look const& l, samples& to) {
-                     each_peer(l, to, [](auto const& f) {
-                       return f.traffic.reads == 0 ? 0.0 : number(f.traffic.bytes_in / f.traffic.reads);
-                     });
-                   }},
-            metric{
-                "erlang_vm_dist_send_bytes", type::gauge, "bytes", "peer", "As remora_peer_sent_bytes_total",
-                [](look const& l, samples& to) {
-                  each_peer(l, to, [](auto const& f) { return number(f.traffic.bytes_out); });
-                }},
-            metric{"erlang_vm_dist_send_cnt", type::gauge, "", "peer", "Writes to the peer's socket",
-                   [](look const& l, samples& to) {
-                     each_peer(l, to, [](auto const& f) { return number(f.traffic.writes); });
-                   }},
-            metric{"erlang_vm_dist_send_max_bytes", type::gauge, "bytes", "peer", "The largest of them",
-                   [](look const& l, samples& to) {
-                     each_peer(l, to, [](auto const& f) { return number(f.traffic.write_max); });
-                   }},
-            metric{"erlang_vm_dist_send_avg_bytes", type::gauge, "bytes", "peer", "Their mean",
-                   [](look const& l, samples& to) {
-                     each_peer(l, to, [](auto const& f) {
-                       return f.traffic.writes == 0 ? 0.0 : number(f.traffic.bytes_out / f.traffic.writes);
-                     });
-                   }},
-            metric{
-                "erlang_vm_dist_send_pend_bytes", type::gauge, "bytes", "peer", "As remora_peer_outbox_bytes",
-                [](look const& l, samples& to) {
-                  each_peer(l, to, [](auto const& f) { return number(f.waiting_bytes); });
-                }},
-        };
+    // The names of prometheus.erl, and what the Erlang-Distribution dashboard joins them with.
+    metric{"rabbitmq_identity", type::info, "", "rabbitmq_node rabbitmq_cluster",
+           "Identifies the node to RabbitMQ's dashboard",
+           [](look const& l, samples& to) { to.add(1.0, {l.of.node.name().text(), "remora"}); }},
+    metric{"erlang_vm_dist_node_state", type::gauge, "", "peer", "1 pending, 3 up",
+           [](look const& l, samples& to) { each_peer(l, to, [](auto const&) { return 3.0; }); }},
+    metric{"erlang_vm_dist_node_queue_size_bytes", type::gauge, "bytes", "peer",
+           "As remora_peer_outbox_bytes",
+           [](look const& l,
+              samples& to) { each_peer(l, to, [](auto const& f) { return number(f.waiting_bytes); }); }},
+    metric{"erlang_vm_dist_recv_bytes", type::gauge, "bytes", "peer", "As remora_peer_received_bytes_total",
+           [](look const& l, samples& to) {
+             each_peer(l, to, [](auto const& f) { return number(f.traffic.bytes_in); });
+           }},
+    metric{"erlang_vm_dist_recv_cnt", type::gauge, "", "peer", "Socket reads",
+           [](look const& l, samples& to) {
+             each_peer(l, to, [](auto const& f) { return number(f.traffic.reads); });
+           }},
+    metric{"erlang_vm_dist_recv_max_bytes", type::gauge, "bytes", "peer", "Largest size",
+           [](look const& l, samples& to) {
+             each_peer(l, to, [](auto const& f) { return number(f.traffic.read_max); });
+           }},
+    metric{"erlang_vm_dist_recv_avg_bytes", type::gauge, "bytes", "peer", "Mean size",
+           [](look const& l, samples& to) {
+             each_peer(l, to, [](auto const& f) {
+               return f.traffic.reads == 0 ? 0.0 : number(f.traffic.bytes_in / f.traffic.reads);
+             });
+           }},
+    metric{"erlang_vm_dist_send_bytes", type::gauge, "bytes", "peer", "As remora_peer_sent_bytes_total",
+           [](look const& l, samples& to) {
+             each_peer(l, to, [](auto const& f) { return number(f.traffic.bytes_out); });
+           }},
+    metric{"erlang_vm_dist_send_cnt", type::gauge, "", "peer", "Socket writes",
+           [](look const& l, samples& to) {
+             each_peer(l, to, [](auto const& f) { return number(f.traffic.writes); });
+           }},
+    metric{"erlang_vm_dist_send_max_bytes", type::gauge, "bytes", "peer", "Largest size",
+           [](look const& l, samples& to) {
+             each_peer(l, to, [](auto const& f) { return number(f.traffic.write_max); });
+           }},
+    metric{"erlang_vm_dist_send_avg_bytes", type::gauge, "bytes", "peer", "Mean size",
+           [](look const& l, samples& to) {
+             each_peer(l, to, [](auto const& f) {
+               return f.traffic.writes == 0 ? 0.0 : number(f.traffic.bytes_out / f.traffic.writes);
+             });
+           }},
+    metric{"erlang_vm_dist_send_pend_bytes", type::gauge, "bytes", "peer", "As remora_peer_outbox_bytes",
+           [](look const& l, samples& to) {
+             each_peer(l, to, [](auto const& f) { return number(f.waiting_bytes); });
+           }},
+};
 
 } // namespace
 
@@ -512,7 +464,7 @@ std::vector<described> all_metrics() {
 }
 
 std::string metrics_table() {
-  std::string out = "| metric | type | labels | what it is |\n|---|---|---|---|\n";
+  std::string out = "| metric | type | labels | meaning |\n|---|---|---|---|\n";
   for (auto const& one : all_metrics())
     out += fmt::format("| `{}` | {} | {} | {} |\n", one.name, one.type, one.labels, one.help);
   return out;

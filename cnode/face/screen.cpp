@@ -59,16 +59,16 @@ void put_head(etf::view r, sheet& to) {
   }
   put_verdict(r, to);
   auto const settings = part_of(r, "settings");
-  to.line(fmt::format(
-      "  remora {}, up for {}, port {}, {} between nodes, {} processes, process {} of the system",
-      text_of(r, "version"), show_time(number_of(r, "uptime_ms")), number_of(r, "port"),
-      is_true(settings, "tls") ? "TLS" : "no TLS", number_of(r, "processes"), number_of(r, "os_pid")));
+  to.line(fmt::format("  remora {}, up for {}, port {}, {} between nodes, {} processes, OS pid {}",
+                      text_of(r, "version"), show_time(number_of(r, "uptime_ms")), number_of(r, "port"),
+                      is_true(settings, "tls") ? "TLS" : "no TLS", number_of(r, "processes"),
+                      number_of(r, "os_pid")));
   if (auto const vm = part_of(r, "vm"); !vm.empty())
     to.line(fmt::format("  companion of {}{}", text_of(vm, "node"),
                         is_true(vm, "silent") ? ", which does not answer" : ""),
             is_true(vm, "silent") ? paint::bad : paint::plain);
   if (auto const tls = part_of(r, "tls"); !tls.empty())
-    to.line(fmt::format("  its certificate ends in {} days", number_of(tls, "days_left")),
+    to.line(fmt::format("  its certificate expires in {} days", number_of(tls, "days_left")),
             number_of(tls, "days_left") < 14 ? paint::bad : paint::plain);
 }
 
@@ -89,7 +89,7 @@ void put_peers(etf::view r, etf::view before, sheet& to) {
   auto peers = items_of(r, "peers");
   std::erase_if(peers, is_visitor);
   to.title(fmt::format("Peers: {}", peers.size()));
-  if (peers.empty()) return to.line("  none: nobody has connected, and nobody was found", paint::dim);
+  if (peers.empty()) return to.line("  none has connected or been discovered", paint::dim);
   to.row({{"  node", paint::dim},
           {"state", paint::dim},
           right("since", paint::dim),
@@ -137,8 +137,8 @@ void put_link(std::string const& node, std::string_view whose, etf::view link, s
   to.row({{"  " + node},
           {fmt::format("not connected{}: {}", whose, word.empty() ? "not tried yet" : word), paint::bad},
           {failures == 0 ? "" : fmt::format("{} attempts", failures)},
-          {is_true(link, "dialling") ? "now again"
-                                     : fmt::format("again in {}", show_time(number_of(link, "next_ms")))}});
+          {is_true(link, "dialling") ? "retrying now"
+                                     : fmt::format("retry in {}", show_time(number_of(link, "next_ms")))}});
   if (auto const* const known = find_reason(word))
     to.line(fmt::format("    {}{}{}", known->means, known->todo.empty() ? "" : ": ", known->todo),
             paint::dim);
@@ -166,7 +166,7 @@ void put_discovery(etf::view d, sheet& to) {
 void put_names(etf::view r, sheet& to) {
   to.title("Names and groups");
   if (auto const n = part_of(r, "names"); !n.empty())
-    to.line(fmt::format("  {} global names, shared with {} nodes; {} clashes after cuts",
+    to.line(fmt::format("  {} global names, shared with {} nodes; {} conflicts after partitions",
                         number_of(n, "registered"), number_of(n, "shared_with"), number_of(n, "clashes")));
   for (auto const s : items_of(r, "scopes"))
     to.row({{"  scope " + text_of(s, "scope")},
@@ -177,8 +177,8 @@ void put_names(etf::view r, sheet& to) {
     auto const diverged = number_of(s, "diverged");
     to.row({{"  native scope " + text_of(s, "scope")},
             right(fmt::format("{} entries", number_of(s, "entries"))),
-            right(fmt::format("{} of them here", number_of(s, "own"))),
-            diverged > 0 ? cell{fmt::format("{} comparisons failed", diverged), paint::bad}
+            right(fmt::format("{} local", number_of(s, "own"))),
+            diverged > 0 ? cell{fmt::format("{} checksum mismatches", diverged), paint::bad}
                          : right(fmt::format("{} other nodes", number_of(s, "companions")))});
   }
 }
@@ -187,7 +187,7 @@ void put_members(etf::view m, sheet& to) {
   to.title(fmt::format("Members: {} alive, {} suspect, {} dead, {} left", number_of(m, "alive"),
                        number_of(m, "suspect"), number_of(m, "dead"), number_of(m, "left")));
   if (number_of(m, "multiplier") > 1)
-    to.line("  this node hears late: its host has too little time, or datagrams are lost", paint::bad);
+    to.line("  probe replies arrive late: this host is short of CPU time, or datagrams are lost", paint::bad);
   auto all = items_of(m, "members");
   std::stable_partition(all.begin(), all.end(),
                         [](etf::view one) { return text_of(one, "status") != "alive"; });
@@ -215,7 +215,7 @@ void put_election(etf::view e, sheet& to) {
   to.line(fmt::format("  this node is {}; {} voters: {}", text_of(e, "role"), voters.size(),
                       fmt::join(voters, ", ")));
   if (auto const lease = number_of(e, "lease_ms"); lease > 0)
-    to.line(fmt::format("  its lease holds for {}", show_time(lease)));
+    to.line(fmt::format("  its lease is valid for {}", show_time(lease)));
   if (auto const why = text_of(e, "abstains"); why != "none")
     to.line("  it does not vote: " + why, paint::bad);
 }
@@ -226,7 +226,7 @@ void put_limits(etf::view r, sheet& to) {
     if (auto const max = number_of(l, "max"); max > 0 && number_of(l, "used") > 0)
       all.emplace_back(static_cast<double>(number_of(l, "used")) / static_cast<double>(max), l);
   std::sort(all.begin(), all.end(), [](auto const& a, auto const& b) { return a.first > b.first; });
-  to.title("Limits: the fullest");
+  to.title("Limits, fullest first");
   for (std::size_t i = 0; i < std::min(all.size(), limits_shown_max); ++i)
     to.row({{"  " + text_of(all[i].second, "limit")},
             right(fmt::format("{:.1f} %", all[i].first * 100),

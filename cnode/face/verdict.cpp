@@ -74,16 +74,16 @@ private:
   }
 
   void check_start() {
-    if (hosts_.drainer.draining()) add(problem_kind::draining, "it drains: it is about to leave");
+    if (hosts_.drainer.draining()) add(problem_kind::draining, "it is draining");
     auto const& sources = discovery_.sources;
     if (!sources.empty() && std::ranges::none_of(sources, &discovery::source_status::answered))
-      add(problem_kind::starting, "no source of discovery has answered yet");
+      add(problem_kind::starting, "no discovery source has answered yet");
     else if (discovery_.now == discovery::status::state::running && !discovery_.first_round_over)
       add(problem_kind::starting, "it is still connecting to the nodes that discovery has found");
     if (hosts_.names && !hosts_.names->joined())
       add(problem_kind::starting, "its `global` is not in sync with the cluster yet");
     if (hosts_.membership.started() && !hosts_.membership.joined())
-      add(problem_kind::starting, "it has not heard yet who the members of the cluster are");
+      add(problem_kind::starting, "it has not received the member list yet");
   }
 
   // A fixed list may hold only seeds, and a multicast group forgets the other side of a partition.
@@ -132,17 +132,18 @@ private:
         "the VM is paused, swapped out or short of CPU time; resume or restart it";
     auto const& app = hosts_.application;
     if (auto const vm = app.vm(); vm && app.silent())
-      add(problem_kind::vm, fmt::format("the VM of its application, {}, does not answer", *vm), todo);
+      add(problem_kind::vm, fmt::format("its application's VM, {}, does not answer", *vm), todo);
     else if (auto const absent = app.absent_vm(); absent && absent->empty())
-      add(problem_kind::starting, "the VM of its application has not connected yet");
+      add(problem_kind::starting, "its application's VM has not connected yet");
     else if (absent)
-      add(problem_kind::vm, fmt::format("the VM of its application, {}, is not connected", *absent), todo);
+      add(problem_kind::vm, fmt::format("its application's VM, {}, is not connected", *absent), todo);
   }
 
   // A VM and its companion count as one.
   void check_quorum(std::size_t quorum_of) {
     if (!hosts_.membership.started())
-      return add(problem_kind::minority, "a quorum is counted by membership, which does not run here");
+      return add(problem_kind::minority,
+                 "a quorum check needs membership, which is not running on this node");
     std::set<std::string_view> companions;
     for (auto const& one : members_) companions.insert(one.companion);
     auto const alive = static_cast<std::size_t>(std::ranges::count_if(members_, [&](auto const& one) {
@@ -210,7 +211,7 @@ private:
           "it crashed, hangs or cannot be reached; a VM that is drained before it stops is not reported");
     if (!suspect.empty())
       add(problem_kind::member, are(suspect) + " suspect",
-          "it has missed a probe, and has a moment to answer");
+          "it missed a probe, and is declared dead unless it answers soon");
   }
 
   void check_scopes() {
@@ -230,7 +231,7 @@ private:
       add(problem_kind::scope,
           fmt::format("the scope {} not in sync with {}", are(scopes),
                       name_a_few({nodes.begin(), nodes.end()})),
-          "lookups here miss the entries of that node; it hangs, or the log says why it was refused");
+          "local lookups miss that node's entries; check whether it is hung, and the log for a refusal");
   }
 
   void check_election() {
@@ -257,8 +258,8 @@ private:
     if (auto const why = hosts_.election.why_abstaining(); !why.empty())
       add(problem_kind::voter, "this node does not vote: " + why);
     if (auto const names = hosts_.election.unheld_names(); !names.empty())
-      add(problem_kind::election_name, "nobody holds the election name " + name_a_few(names),
-          "it needs a leader, and a candidate whose node neither drains nor hangs");
+      add(problem_kind::election_name, "no process holds the election name " + name_a_few(names),
+          "it needs a leader, and a candidate on a node that is neither draining nor hung");
   }
 
   void check_limits() {
@@ -267,8 +268,9 @@ private:
         add(problem_kind::limits,
             fmt::format("{} is nearly reached: {} of {}", use.limit, static_cast<std::uint64_t>(use.used),
                         static_cast<std::uint64_t>(use.max)),
-            use.limit == "descriptors" ? "raise LimitNOFILE of the unit, or ulimit -n"
-                                       : "what is beyond it is refused; `remora settings` lists the limits");
+            use.limit == "descriptors"
+                ? "raise LimitNOFILE in the systemd unit, or ulimit -n"
+                : "requests beyond the limit are refused; `remora settings` lists the limits");
   }
 
   subject const& subject_;

@@ -64,7 +64,7 @@ void comparing::on_compared(etf::atom const& node, bool knows_us, std::uint64_t 
   if (!s_.nodes.is_known(node) || (knows_us && theirs == now.ours)) return look_.alike(node);
   if (!look_.is_fault(node, now, s_.now())) return;
   s_.log(notice::level::warning,
-         fmt::format("global: {} and this node {}; they join anew", node.text(),
+         fmt::format("global: {} and this node {}; they are rejoining", node.text(),
                      knows_us ? "have different names" : "are not known to each other"));
   look_.forget_differences(); // one node at a time, for its names may be all that is missing
   s_.emit(send{role::registrar, etf::destination(comparing_name, node.text()),

@@ -73,8 +73,7 @@ void mutual::on_answer(etf::atom const& node, bool knows_us) {
 
 void mutual::redial(etf::atom const& node) {
   s_.log(notice::level::warning,
-         fmt::format("global: {} and this node are connected and not known to each other alike; they are "
-                     "connected anew",
+         fmt::format("global: {} and this node disagree on whether they have joined; reconnecting them",
                      node.text()));
   redialling_.insert(node);
   partitions_.leave(node);

@@ -153,8 +153,8 @@ void discoverer::shared::front_ended() {
   app_links.clear();
   for (auto const& [id, q] : questions)
     if (q.by_app)
-      handle_later(q.of, discovery::answered{
-                             q.id, discovery::failed{discovery::cause::by_app, "the application has ended"}});
+      handle_later(q.of, discovery::answered{q.id, discovery::failed{discovery::cause::by_app,
+                                                                     "the application has exited"}});
   handle_all(discovery::app_gone{});
   if (main && !main->stopped) (void)set(own ? *own : discovery_settings{});
 }
@@ -222,11 +222,10 @@ void discoverer::shared::warn_of_open_sources(std::vector<discovery::source> con
     if (warned_of.size() >= discovery::limits{}.sources_max || !warned_of.insert(text).second) continue;
     node.tell(node::notice{
         .level = "warning",
-        .text =
-            fmt::format("discovery by {}: whoever decides what it lists, or stands between, can get into the "
-                        "cluster without the cookie, because the distribution is not encrypted; let "
-                        "--discover-allow name your nodes, and see Security in README.md",
-                        text),
+        .text = fmt::format("discovery by {} without TLS: an attacker who controls the source or the network "
+                            "can join the cluster without the cookie; use TLS, or restrict node names with "
+                            "--discover-allow (see threat_model.md in the manual)",
+                            text),
         .event = "open_discovery",
         .fields = {}});
   }
@@ -299,8 +298,9 @@ void discoverer::shared::perform(std::shared_ptr<run> const& r, discovery::ask c
   } else if (front) {
     tell_front(list{ours});
   } else {
-    handle_later(r, discovery::answered{e.id, discovery::failed{discovery::cause::by_app,
-                                                                "there is no application that lists"}});
+    handle_later(
+        r, discovery::answered{e.id, discovery::failed{discovery::cause::by_app,
+                                                       "no application is connected to provide the list"}});
   }
 }
 

@@ -32,14 +32,16 @@ node::notice to_notice(discovery::news const& n) {
                          {"nodes", fmt::format("{}", fmt::join(e.result.nodes, " "))}});
           },
           [](discovery::paused const&) { return line("notice", "discovery_paused", "discovery is paused"); },
-          [](discovery::resumed const&) { return line("notice", "discovery_resumed", "discovery goes on"); },
+          [](discovery::resumed const&) {
+            return line("notice", "discovery_resumed", "discovery has resumed");
+          },
           [](discovery::stopped const&) {
-            return line("notice", "discovery_stopped", "discovery has ended");
+            return line("notice", "discovery_stopped", "discovery has stopped");
           },
           [](discovery::connect_failed const& e) {
             bool const for_people = e.reason == "other_cluster"; // nothing but another setting will help
             return line(for_people ? "warning" : "info", "connect_failed",
-                        fmt::format("discovery: the connection {}to {} failed: {}; again in {} ms",
+                        fmt::format("discovery: the connection {}to {} failed: {}; retrying in {} ms",
                                     whose(e.where), e.node, e.text.empty() ? e.reason : e.text,
                                     ms_of(e.next)),
                         {{"peer", e.node},
@@ -49,8 +51,8 @@ node::notice to_notice(discovery::news const& n) {
           },
           [](discovery::dropped const& e) {
             return line("notice", "discovery_dropped",
-                        fmt::format("discovery: {} is listed no longer: its connection {}is closed", e.node,
-                                    whose(e.where)),
+                        fmt::format("discovery: {} is no longer listed, so its connection {}is closed",
+                                    e.node, whose(e.where)),
                         {{"peer", e.node}, {"side", std::string(discovery::name_of(e.where))}});
           },
           [](discovery::source_failed const& e) {

@@ -48,18 +48,17 @@ std::vector<std::string> drainer::shared::left() const {
   else if (s.is_needed)
     out.emplace_back("no other node has taken over its vote");
   for (auto const& one : election.held())
-    out.push_back(fmt::format("a process of it holds the election {}", one.name));
-  if (election.awaits_leases()) out.emplace_back("a process that had to give up an election may still run");
+    out.push_back(fmt::format("one of its processes holds the election {}", one.name));
+  if (election.awaits_leases()) out.emplace_back("a process whose election was revoked may still be running");
   if (auto const count = calls->from_before(); count > 0)
-    out.push_back(fmt::format("{} calls are under way through it", count));
+    out.push_back(fmt::format("{} calls are in flight", count));
   return out;
 }
 
 void drainer::shared::begin(base::duration within) {
   if (std::exchange(draining, true)) return;
-  node().tell(node::notice{.level = "notice",
-                           .text = "this node drains: it gives away what it leads and holds",
-                           .event = "draining"});
+  node().tell(node::notice{
+      .level = "notice", .text = "draining: handing off leadership and held names", .event = "draining"});
   began_at = node().now();
   takes_back_at = began_at + within / 2;
   bool const alone = !membership.started() || membership.count(swim::status::alive) < 2;
@@ -108,7 +107,7 @@ drainer::drainer(node::core& node, hosts::membership m, hosts::election e)
 
 void drainer::begin(base::duration within, done told) {
   auto& a = *all_;
-  if (a.all.size() >= waiting_max) return told({"too many wait for it"});
+  if (a.all.size() >= waiting_max) return told({"too many callers are waiting for the drain"});
   a.need_process();
   a.begin(within);
   a.next = a.node().now();
@@ -123,9 +122,8 @@ void drainer::stay() {
   a.heard_at.reset();
   a.membership.set_draining(false);
   a.election.stay();
-  a.node().tell(
-      node::notice{.level = "notice", .text = "this node drains no more: it stays", .event = "draining"});
-  a.answer({"it stays after all"}, true);
+  a.node().tell(node::notice{.level = "notice", .text = "drain cancelled", .event = "draining"});
+  a.answer({"the drain was cancelled"}, true);
 }
 
 bool drainer::draining() const { return all_->draining; }

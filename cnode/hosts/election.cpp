@@ -191,8 +191,8 @@ std::optional<election::wrong> election::shared::read_state(election_settings co
   if (outside.set_aside) outside.set_aside(s.state_dir);
   node().tell(
       node::notice{.level = "error",
-                   .text = fmt::format("the election's state in {} cannot be used: {}. It was set aside, and "
-                                       "this node does not vote until the leader has taken it in again",
+                   .text = fmt::format("the election state in {} is unusable: {}. The file was set aside, "
+                                       "and this node does not vote until the leader readmits it",
                                        s.state_dir, read.error()),
                    .event = "election_state"});
   return std::nullopt;
@@ -558,7 +558,7 @@ std::string election::why_abstaining() const {
   auto const now = status();
   if (!all_->now || now.role != raft::role::abstaining) return {};
   if (now.saving < raft::limits{}.slow_save) return all_->now->abstains;
-  return fmt::format("its state has been on its way to the disk for {} s",
+  return fmt::format("writing its state to disk has been pending for {} s",
                      std::chrono::floor<std::chrono::seconds>(now.saving).count());
 }
 std::string election::why_no_leader() const {

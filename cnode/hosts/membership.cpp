@@ -130,16 +130,16 @@ std::optional<membership::wrong> membership::shared::check(membership_settings c
   if (auto found = swim::find_wrong(s.core)) return found;
   if (swim::write_metadata(s.metadata).size() > limits.metadata_bytes_max)
     return wrong{.key = "metadata",
-                 .text = fmt::format("is larger than {} bytes as it is sent", limits.metadata_bytes_max)};
+                 .text = fmt::format("is larger than {} bytes when encoded", limits.metadata_bytes_max)};
   return std::nullopt;
 }
 
 std::optional<membership::wrong> membership::shared::open(membership_settings const& s) {
   // Under TLS a cookie may be short, or everybody's: it does not keep strangers out there. Here it would have to.
   if (s.key_file.empty() && node().options().over_tls)
-    return wrong{
-        .key = "key_file",
-        .text = "is needed where nodes speak TLS: the key of membership is not taken from the cookie there"};
+    return wrong{.key = "key_file",
+                 .text =
+                     "is required with TLS, because the membership key is then not derived from the cookie"};
   auto found = base::result<std::vector<std::string>, std::string>(
       boost::system::in_place_value, std::vector{swim::key_of_cookie(node().options().cookie)});
   if (!s.key_file.empty()) {
@@ -381,23 +381,22 @@ void membership::packet(std::string_view datagram, swim::address const& from) {
 // Each is worth a line once: most likely somebody's cookie or key differs, or not all are updated yet.
 void membership::shared::tell_other_key(swim::address const& from, swim::refused why) {
   if (std::exchange(now->told_refused, true)) return;
-  node().tell(
-      node::notice{.level = "warning",
-                   .text = fmt::format("a datagram from {} is refused ({}): its cookie or membership key is "
-                                       "most likely another one; this is said once",
-                                       swim::describe(from), swim::name_of(why)),
-                   .event = "membership_refused",
-                   .fields = {{"from", swim::describe(from)}}});
+  node().tell(node::notice{.level = "warning",
+                           .text = fmt::format("rejected a datagram from {} ({}): its cookie or membership "
+                                               "key most likely differs; this is logged only once",
+                                               swim::describe(from), swim::name_of(why)),
+                           .event = "membership_refused",
+                           .fields = {{"from", swim::describe(from)}}});
 }
 
 void membership::shared::tell_other_version(swim::address const& from, std::uint8_t theirs) {
   if (std::exchange(now->told_version, true)) return;
   node().tell(node::notice{
       .level = "warning",
-      .text = fmt::format("a datagram from {} is refused (version {}, this node speaks {}): if a member of "
-                          "another release has sent it, the two probe each other over their connection only, "
-                          "until both have one release; this is said once",
-                          swim::describe(from), theirs, swim::envelope::version),
+      .text = fmt::format(
+          "rejected a datagram from {} (version {}, expected {}): members of different releases probe each "
+          "other over their connection until both are upgraded; this is logged only once",
+          swim::describe(from), theirs, swim::envelope::version),
       .event = "membership_refused",
       .fields = {{"from", swim::describe(from)}}});
 }
@@ -414,7 +413,7 @@ void membership::keys(base::result<std::vector<std::string>, std::string> found)
   if (!a.now) return;
   if (!found) {
     a.node().tell(node::notice{.level = "warning",
-                               .text = fmt::format("the membership keys stay as they are: {}", found.error()),
+                               .text = fmt::format("keeping the previous membership keys: {}", found.error()),
                                .event = "membership_keys"});
     return;
   }

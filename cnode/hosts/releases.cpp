@@ -48,13 +48,12 @@ node::task<> releases::compare(node::self me) {
   busy_ = false;
   if (old == 0) co_return;
   told_ = true;
-  me.node().tell(node::notice{
-      .level = "warning",
-      .text = fmt::format(
-          "OTP {} and OTP {} are in this cluster: the pg of {} ends when it hears from one of {}, and all "
-          "its groups with it; update those nodes",
-          old, fresh, old, fresh),
-      .event = "pg_releases"});
+  me.node().tell(
+      node::notice{.level = "warning",
+                   .text = fmt::format("OTP {} and OTP {} are in this cluster: pg on {} crashes and loses "
+                                       "its groups on a message from {}; upgrade the older nodes",
+                                       old, fresh, old, fresh),
+                   .event = "pg_releases"});
 }
 
 // The first such release among the peers with, or without, a flag; 0: there is none.

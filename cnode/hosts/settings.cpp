@@ -9,7 +9,7 @@ std::vector<base::setting> settings_of(discovery_settings& s) {
   auto all = discovery::settings_of(s.core);
   all.push_back({.key = "dns_servers",
                  .at = &s.dns_servers,
-                 .help = "DNS server for discovery, IP[:PORT]; may be repeated; else those of the system",
+                 .help = "DNS server for discovery, IP[:PORT]; may be repeated. Default: the system's",
                  .value = "ADDRESS",
                  .option = "dns-server"});
   return all;
@@ -21,15 +21,14 @@ std::vector<base::setting> settings_of(membership_settings& s) {
                  .at = &s.port,
                  .help = "UDP port",
                  .fits = {1, 65'535},
-                 .zero = "the number of the distribution's port"});
+                 .zero = "the same number as the distribution port"});
   all.push_back({.key = "address",
                  .at = &s.address,
-                 .help = "IP address at which others reach this node; else that of the host of its name"});
+                 .help = "IP address that other nodes send datagrams to. Default: that of the node's host"});
   all.push_back({.key = "key_file",
                  .at = &s.key_file,
-                 .help = "File with keys, one a line, that only its owner can read: the first seals, all "
-                         "open; else the key "
-                         "is derived from the cookie",
+                 .help = "Key file (mode 0600), one key per line. The first key encrypts, and all are tried "
+                         "for decryption. Default: derived from the cookie",
                  .value = "PATH",
                  .confidential = true});
   return all;
@@ -39,22 +38,22 @@ std::vector<base::setting> settings_of(election_settings& s) {
   auto all = raft::settings_of(s.core);
   all.insert(all.begin(), {.key = "state_dir",
                            .at = &s.state_dir,
-                           .help = "Folder for the term, the vote and the voters; named voters need one",
+                           .help = "Directory for the election state; required for named voters",
                            .value = "PATH",
                            .option = "state-dir",
                            .confidential = true});
   all.push_back({.key = "kubernetes_server",
                  .at = &s.kubernetes_server,
-                 .help = "API server of the Kubernetes Lease, https://HOST[:PORT]; else that of this pod",
+                 .help = "API server for the Kubernetes Lease, https://HOST[:PORT]. Default: the pod's",
                  .value = "URL"});
   all.push_back({.key = "kubernetes_token_file",
                  .at = &s.kubernetes_token_file,
-                 .help = "File with the bearer token for that server",
+                 .help = "Bearer token file for the Lease's API server",
                  .value = "PATH",
                  .confidential = true});
   all.push_back({.key = "kubernetes_ca_file",
                  .at = &s.kubernetes_ca_file,
-                 .help = "PEM file with the certificate authority of that server",
+                 .help = "CA certificate file for the Lease's API server",
                  .value = "PATH",
                  .confidential = true});
   return all;

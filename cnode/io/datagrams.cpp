@@ -58,7 +58,7 @@ std::string datagram_socket::bind(datagram_options const& options) {
   if (!ec) socket_.bind(at, ec);
   if (!ec) socket_.non_blocking(true, ec);
   if (ec)
-    return fmt::format("cannot hear datagrams on {} port {}: {}; choose another --membership-port",
+    return fmt::format("cannot listen for datagrams on {} port {}: {}; choose another --membership-port",
                        options.listen.to_string(), options.port, ec.message());
   error_code as_it_is;
   socket_.set_option(asio::socket_base::receive_buffer_size(buffer_bytes), as_it_is);
@@ -150,7 +150,7 @@ base::result<std::vector<std::string>, std::string> read_keys(std::string const&
   auto keys = base::parse_keys(*text, swim::envelope::key_bytes_min, swim::envelope::keys_max);
   wipe(*text);
   if (!keys) return fmt::format("{} line {}: {}", path, keys.error().line, keys.error().cause);
-  if (keys->empty()) return fmt::format("there is no key in {}; write one a line", path);
+  if (keys->empty()) return fmt::format("there is no key in {}; write one key per line", path);
   return std::move(*keys);
 }
 

@@ -389,7 +389,7 @@ base::result<std::string, std::string> read_dns_server(std::string const& text) 
   using result = base::result<std::string, std::string>;
   auto const bad = [&] {
     return result(boost::system::in_place_error,
-                  fmt::format("{} is no DNS server; write IP, IP:PORT or [IPv6]:PORT", text));
+                  fmt::format("{} is not a valid DNS server; write IP, IP:PORT or [IPv6]:PORT", text));
   };
   error_code ec;
   auto host = text;

@@ -176,8 +176,10 @@ asio::awaitable<tls::greeted> driver::secure(tcp::socket socket, std::string nod
   auto dialling = options_.tls->dial(std::move(socket), std::move(node));
   auto done = co_await (std::move(dialling) || limit.async_wait(as_result));
   if (auto* const greeted = std::get_if<tls::greeted>(&done)) co_return std::move(*greeted);
-  co_return tls::greeted{.stream = {},
-                         .error = "it accepts, and says nothing in TLS: its distribution may be plain"};
+  co_return tls::greeted{
+      .stream = {},
+      .error =
+          "it accepts the connection but does not answer the TLS handshake: its distribution may be plain"};
 }
 
 // The core gives an attempt up after setup_time, or earlier; what it waits for ends with it.
@@ -202,10 +204,9 @@ asio::awaitable<void> driver::reach(node::connection_id id, std::string node) {
     if (node == known_.first)
       co_return fail("it listens on this machine, and its host's name leads elsewhere", "host_unknown");
   } else if (options_.may_dial && !options_.may_dial(found.port)) {
-    co_return fail(
-        "another user of this machine listens at its port; --discover-allow-user, or --allow-user of a "
-        "command, allows that",
-        "foreign_user");
+    co_return fail("its port belongs to another user of this machine; allow that user with "
+                   "--discover-allow-user, or --allow-user for a command",
+                   "foreign_user");
   }
   auto const to = address_bytes(c.socket);
   tls::greeted made;

@@ -83,7 +83,7 @@ discovery::failed read_problem(https_request const& r, error_code const& ec) {
   if (cut) return request_failed(cause::bad_answer, fmt::format("{}: the answer was cut off", r.server));
   if (ec.category() == http::make_error_code(http::error::bad_status).category())
     return request_failed(cause::bad_answer,
-                          fmt::format("{}: the answer is no HTTP: {}", r.server, ec.message()));
+                          fmt::format("{}: the answer is not HTTP: {}", r.server, ec.message()));
   return request_failed(cause::network, fmt::format("{}: the connection was lost before the answer: {}",
                                                     r.server, ec.message()));
 }
@@ -193,12 +193,11 @@ asio::awaitable<opened> open(https_request const& request, worker& files) {
     };
     auto const pem = co_await files.run(request.ca_file, read);
     if (!pem)
-      co_return request_failed(cause::no_file,
-                               fmt::format("the authority's certificate: {}", pem.error().why));
+      co_return request_failed(cause::no_file, fmt::format("the CA certificate: {}", pem.error().why));
     c->context.add_certificate_authority(asio::buffer(*pem), ec);
   }
   if (ec)
-    co_return request_failed(cause::no_file, fmt::format("the authority's certificate {} cannot be used: {}",
+    co_return request_failed(cause::no_file, fmt::format("the CA certificate {} cannot be used: {}",
                                                          request.ca_file, ec.message()));
   auto const found = co_await look_up(at->host, request.dns);
   if (found.addresses.empty())

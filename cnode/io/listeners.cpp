@@ -98,7 +98,7 @@ base::result<ports, std::string> listeners() {
   bool const six = by_proc("/proc/net/tcp6", out);
   if (four || six) return {boost::system::in_place_value, std::move(out)};
   return {boost::system::in_place_error,
-          fmt::format("whose sockets listen on this machine cannot be seen: neither sock_diag ({}) nor "
+          fmt::format("cannot determine which users own the listening sockets: neither sock_diag ({}) nor "
                       "/proc/net/tcp can be read",
                       std::strerror(problem))};
 }

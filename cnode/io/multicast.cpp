@@ -140,8 +140,8 @@ asio::awaitable<void> group_socket::read(std::shared_ptr<group_socket> /*keeps t
       continue;
     if (ec) {
       auto const told = std::exchange(lost_, {});
-      auto const why = fmt::format("cannot hear {} port {} any more: {}", group_.address().to_string(),
-                                   group_.port(), ec.message());
+      auto const why = fmt::format("cannot receive from {} port {} any more: {}",
+                                   group_.address().to_string(), group_.port(), ec.message());
       leave();
       if (told) told(why);
       co_return;

@@ -39,8 +39,7 @@ std::string look(struct stat const& info, std::string const& path, std::string c
         what, path, path);
   if (!credential && info.st_uid != ::geteuid() && info.st_uid != 0)
     return fmt::format(
-        "the {} file {} belongs to the user {}, who could exchange it; it has to be this user's "
-        "or root's",
+        "the {} file {} belongs to the user {}, who could replace it; it must belong to this user or root",
         what, path, info.st_uid);
   return {};
 }

@@ -79,13 +79,14 @@ state_files::content read_now(std::string const& path) {
   using result = state_files::content;
   auto const refuse = [](std::string why) { return result(boost::system::in_place_error, std::move(why)); };
   auto const dir = folder_of(path);
-  if (::mkdir(dir.c_str(), S_IRWXU) != 0 && errno != EEXIST) return refuse(problem("make the folder", dir));
+  if (::mkdir(dir.c_str(), S_IRWXU) != 0 && errno != EEXIST)
+    return refuse(problem("create the directory", dir));
   // A user who may write there may put a link in the file's place, and have another file written over.
   struct stat info {};
   if (::stat(dir.c_str(), &info) != 0) return refuse(problem("look at", dir));
   if ((info.st_mode & (S_IWGRP | S_IWOTH)) != 0 || (info.st_uid != ::geteuid() && info.st_uid != 0))
-    return refuse(
-        fmt::format("others may write into the folder {}: give it to this user, and `chmod go-w` it", dir));
+    return refuse(fmt::format(
+        "other users can write to the directory {}; make this user its owner, and `chmod go-w` it", dir));
   auto found = read_text_file(path, bytes_max);
   if (found) return result(boost::system::in_place_value, std::move(*found));
   if (found.error().what == file_problem::kind::missing) {

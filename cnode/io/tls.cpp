@@ -92,7 +92,7 @@ asio::awaitable<void> tls::renew() {
   auto found = co_await files_.run("tls", read);
   if (!found) {
     told_(tls_event(level::warning, "tls_files",
-                    fmt::format("{}; new connections go on with what was there before", found.error())));
+                    fmt::format("{}; new connections keep using the previous files", found.error())));
     co_return;
   }
   bool const other = (*found)->until != now_used_.until;
@@ -111,13 +111,12 @@ void tls::warn_of_end() {
   auto const due = dist::due_warning(left);
   if (due && due != warned_)
     told_(tls_event(level::warning, "certificate_ends",
-                    left <= 0
-                        ? fmt::format("this node's certificate has ended on {:%Y-%m-%d %H:%M} UTC: no node "
-                                      "connects to it any more",
-                                      fmt::gmtime(now_used_.until))
-                        : fmt::format("this node's certificate ends on {:%Y-%m-%d %H:%M} UTC, in less than "
-                                      "{} days; put a new one in its place",
-                                      fmt::gmtime(now_used_.until), *due)));
+                    left <= 0 ? fmt::format("this node's certificate expired on {:%Y-%m-%d %H:%M} UTC, so no "
+                                            "node can connect; replace it",
+                                            fmt::gmtime(now_used_.until))
+                              : fmt::format("this node's certificate expires on {:%Y-%m-%d %H:%M} UTC, in "
+                                            "less than {} days; replace it",
+                                            fmt::gmtime(now_used_.until), *due)));
   warned_ = due;
 }
 

@@ -73,8 +73,7 @@ void core::machine::on(start const& e) {
   start_lease();
   role_ = role::follower;
   leader_ = {}; // of another state, perhaps
-  if (!has_disk_ && !options_.observer)
-    abstain("there is no directory for its state, so this node only observes");
+  if (!has_disk_ && !options_.observer) abstain("it has no state directory, so it only observes");
   if (has_disk_ && lease() > d_.promise) {
     d_.promise = lease();
     changed();
@@ -295,7 +294,7 @@ bool core::machine::may_speak(std::string const& from, wire::envelope const& e) 
   if (!is_told_of(from, wire::said_term(e.body))) return false;
   if (wire::is_for_voters(e.body) && !believes(from)) {
     ++malformed_;
-    distrust(from, "it speaks as a voter, and is none that is known here");
+    distrust(from, "it acts as a voter, but is not a known one");
     return false;
   }
   if (std::holds_alternative<wire::hello>(e.body) || std::holds_alternative<wire::leave>(e.body)) return true;
@@ -334,10 +333,9 @@ bool core::machine::can_be(raft::term t) const {
 bool core::machine::is_told_of(std::string const& from, raft::term t) {
   if (can_be(t)) return true;
   ++malformed_;
-  distrust(from,
-           fmt::format("it says term {}, and this node, whose term is {}, cannot believe so many "
-                       "elections; if it is true, `remora election raise {}` on this node takes it over",
-                       t, d_.term, token_of(t - 1, 0)));
+  distrust(from, fmt::format("it reports term {}, implausibly far above this node's term {}; if that is "
+                             "correct, run `remora election raise {}` on this node",
+                             t, d_.term, token_of(t - 1, 0)));
   return false;
 }
 
@@ -440,7 +438,7 @@ void core::machine::took_effect(configuration const& before) {
   form_at_.reset();
   auto const* const own = find_voter(s_.config, self_.node);
   if (has_disk_ && own != nullptr && own->instance != 0 && own->instance != s_.instance)
-    abstain("its state was lost: it votes again when the leader has taken it in");
+    abstain("its state was lost, so it does not vote until the leader readmits it");
   if (!is_bound() && campaign_) follow();
   if (leads()) {
     std::erase_if(followers_, [&](auto const& f) { return find_voter(s_.config, f.first) == nullptr; });
@@ -489,7 +487,7 @@ void core::machine::run_deadlines() {
     lose_leader();
   }
   if (saves_slowly() && !std::exchange(told_slow_, true))
-    abstain(fmt::format("its state has been on its way to the disk for {} s", limits_.slow_save / 1s));
+    abstain(fmt::format("writing its state to disk has been pending for {} s", limits_.slow_save / 1s));
   if (handover_ && now_ >= handover_->until) handover_failed(failure::timeout);
   if (change_ && now_ >= change_->until) change_ended(failure::timeout);
   if (due(election_)) election_due();

@@ -59,21 +59,21 @@ base::result<durable, std::string> read_state(std::string_view bytes) {
   auto const wrong = [](char const* text) { return base::result<durable, std::string>(std::string(text)); };
   if (bytes.empty()) return wrong("the state file is empty");
   if (!bytes.starts_with(magic.substr(0, std::min(magic.size(), bytes.size()))))
-    return wrong("the state file is not one of remora's elections");
-  if (bytes.size() < head_size + hash_size) return wrong("the state file ends too early");
+    return wrong("the state file is not a remora election file");
+  if (bytes.size() < head_size + hash_size) return wrong("the state file is truncated");
   if (static_cast<std::uint8_t>(bytes[magic.size()]) != version)
     return wrong("the state file is of another version of remora");
   auto const length = base::load_be<std::uint32_t>(base::as_bytes(bytes).data() + magic.size() + 1);
   auto const size = head_size + std::size_t{length} + hash_size;
-  if (bytes.size() < size) return wrong("the state file ends too early");
-  if (bytes.size() > size) return wrong("the state file has something behind its end");
+  if (bytes.size() < size) return wrong("the state file is truncated");
+  if (bytes.size() > size) return wrong("the state file has trailing bytes");
   if (sha256(bytes.substr(0, head_size + length)) != bytes.substr(head_size + length))
     return wrong("the state file is damaged: its checksum is wrong");
   limits const l;
   wire::reader r(bytes.substr(head_size, length), l);
   durable d;
   fields(r, d);
-  if (!r.ok() || !r.at_end()) return wrong("the state file has a right checksum and wrong fields");
+  if (!r.ok() || !r.at_end()) return wrong("the state file has a valid checksum but invalid fields");
   return d;
 }
 

@@ -103,7 +103,7 @@ base::time_point lease_client::next_deadline() const {
 std::string lease_client::why_no_leader() const {
   if (!problem_.empty()) return "the Kubernetes Lease cannot be used: " + problem_;
   if (!seen_ || seen_->holder.empty() || names_this_node()) return {};
-  return "the Kubernetes Lease is held by " + seen_->holder + ", which this node does not hear";
+  return "the Kubernetes Lease is held by " + seen_->holder + ", which this node cannot reach";
 }
 
 } // namespace remora::raft

@@ -16,12 +16,27 @@ bool is_node(std::string const& name) {
 
 std::optional<wrong_option> find_wrong_time(options const& o) {
   auto const lease = o.lease == base::duration{} ? o.timeout_min * 3 / 5 : o.lease;
-  if (o.timeout_min < 2 * o.heartbeat) return wrong_option{"timeout_min", "must be at least two heartbeats"};
+  auto const ms = [](base::duration d) { return std::chrono::duration<double, std::milli>(d).count(); };
+  if (o.timeout_min < 2 * o.heartbeat)
+    return wrong_option{
+        "timeout_min",
+        fmt::format("the minimum election timeout of {} ms must be at least two heartbeats of {} ms",
+                    ms(o.timeout_min), ms(o.heartbeat))};
   if (o.timeout_max < o.timeout_min)
-    return wrong_option{"timeout_max", "must not be shorter than timeout_min"};
-  if (lease > o.timeout_min) return wrong_option{"lease", "must not be longer than timeout_min"};
-  if (lease < o.heartbeat) return wrong_option{"lease", "must be at least one heartbeat"};
-  if (o.name_lease < 4 * o.heartbeat) return wrong_option{"name_lease", "must be at least four heartbeats"};
+    return wrong_option{"timeout_max", fmt::format("the maximum election timeout of {} ms is below the "
+                                                   "minimum of {} ms; raise the maximum or lower the minimum",
+                                                   ms(o.timeout_max), ms(o.timeout_min))};
+  if (lease > o.timeout_min)
+    return wrong_option{
+        "lease", fmt::format("the lease of {} ms must not exceed the minimum election timeout of {} ms",
+                             ms(lease), ms(o.timeout_min))};
+  if (lease < o.heartbeat)
+    return wrong_option{"lease", fmt::format("the lease of {} ms must be at least one heartbeat of {} ms",
+                                             ms(lease), ms(o.heartbeat))};
+  if (o.name_lease < 4 * o.heartbeat)
+    return wrong_option{"name_lease",
+                        fmt::format("the name lease of {} ms must be at least four heartbeats of {} ms",
+                                    ms(o.name_lease), ms(o.heartbeat))};
   return {};
 }
 
@@ -33,7 +48,8 @@ std::vector<base::setting> settings_of(options& o) {
   return {
       {.key = "cluster_size",
        .at = &o.cluster_size,
-       .help = "Number of nodes that you run; the voters are then chosen automatically, and need no folder",
+       .help =
+           "Number of nodes that you run; voters are then chosen automatically, and need no state directory",
        .fits = {0, limits{}.observers_max},
        .option = "cluster-size"},
       {.key = "kubernetes_lease",
@@ -47,39 +63,38 @@ std::vector<base::setting> settings_of(options& o) {
        .fits = {1, time_max}},
       {.key = "voters",
        .at = &o.voters,
-       .help = "First voters, NAME@HOST,..; the same list on each of them",
+       .help = "Initial voters, NAME@HOST,..; give every node the same list",
        .value = "NODES",
        .option = "voters"},
       {.key = "bootstrap_expect",
        .at = &o.bootstrap_expect,
-       .help =
-           "Instead of a list: this many nodes agree to be the first voters as soon as they see each other",
+       .help = "Instead of --voters: the first this many nodes to connect become the voters",
        .fits = some,
        .option = "bootstrap-expect"},
       {.key = "heartbeat",
        .at = &o.heartbeat,
-       .help = "Time between two heartbeats of a leader",
+       .help = "Interval between the leader's heartbeats",
        .fits = {0.001, time_max}},
       {.key = "timeout_min",
        .at = &o.timeout_min,
-       .help = "Least time without a leader before a node stands for election",
+       .help = "Minimum election timeout",
        .fits = {0.002, time_max}},
       {.key = "timeout_max",
        .at = &o.timeout_max,
-       .help = "Longest time without a leader before a node stands for election",
+       .help = "Maximum election timeout",
        .fits = {0.002, time_max}},
       {.key = "lease",
        .at = &o.lease,
-       .help = "Time that a leader surely leads after a heartbeat",
+       .help = "Duration of the leader's lease after each heartbeat",
        .fits = {0.001, time_max},
-       .zero = "three fifths of the least timeout"},
+       .zero = "three fifths of the minimum election timeout"},
       {.key = "name_lease",
        .at = &o.name_lease,
-       .help = "Time that the holder of a named election surely holds it after a heartbeat",
+       .help = "Duration of the lease on a named election after each heartbeat",
        .fits = {0.004, time_max}},
       {.key = "priority",
        .at = &o.priority,
-       .help = "Nodes with a higher one are preferred as leader",
+       .help = "Leadership priority; higher values are preferred",
        .fits = {0, 1'000'000},
        .zero = "never leads"},
       {.key = "observer", .at = &o.observer, .help = "Never vote"},
@@ -92,9 +107,9 @@ std::optional<wrong_option> find_wrong(options const& o) {
   if (auto const wrong = find_wrong_time(o)) return wrong;
   limits const l;
   if (o.voters.size() > l.voters_max)
-    return wrong_option{"voters", fmt::format("there are at most {} voters", l.voters_max)};
+    return wrong_option{"voters", fmt::format("at most {} voters are allowed", l.voters_max)};
   if (!o.voters.empty() && o.bootstrap_expect > 0)
-    return wrong_option{"bootstrap_expect", "must be 0 where voters are listed"};
+    return wrong_option{"bootstrap_expect", "cannot be combined with voters; remove one of the two"};
   bool const names_voters = !o.voters.empty() || o.bootstrap_expect > 0;
   if (o.cluster_size > 0 && names_voters)
     return wrong_option{"cluster_size", "replaces voters and bootstrap_expect; leave them out"};
@@ -106,7 +121,8 @@ std::optional<wrong_option> find_wrong(options const& o) {
   auto sorted = o.voters;
   std::sort(sorted.begin(), sorted.end());
   for (auto const& name : sorted)
-    if (!is_node(name)) return wrong_option{"voters", fmt::format("`{}` is not the name of a node", name)};
+    if (!is_node(name))
+      return wrong_option{"voters", fmt::format("`{}` is not a valid node name; use NAME@HOST", name)};
   auto const twice = std::adjacent_find(sorted.begin(), sorted.end());
   if (twice != sorted.end()) return wrong_option{"voters", fmt::format("`{}` is listed twice", *twice)};
   return {};

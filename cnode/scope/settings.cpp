@@ -13,15 +13,15 @@ std::vector<base::setting> settings_of(options& o) {
   return {
       {.key = "conflict",
        .at = base::enumerator_at(o.conflict),
-       .help = "Which holder keeps a name that two have after a cut",
+       .help = "Which holder keeps a name that was registered on both sides of a partition",
        .words = policies},
       {.key = "grace",
        .at = &o.grace,
-       .help = "Time that the entries of a node stay when its connection is lost",
+       .help = "How long a disconnected node's entries are kept",
        .fits = {0, 3'600}},
       {.key = "claim_wait",
        .at = &o.claim_wait,
-       .help = "Time that a registration waits for a node that says nothing",
+       .help = "How long a registration waits for an unresponsive node",
        .fits = {0.05, 60}},
   };
 }

@@ -445,8 +445,8 @@ bool core::machine::make_room(std::string_view node) {
   }
   if (!said_full_) {
     said_full_ = true;
-    say(limit_reached{fmt::format("{} members are known, as many as may be: {} and others are not taken in",
-                                  present_, node)});
+    say(limit_reached{
+        fmt::format("the limit of {} members is reached: {} and others are ignored", present_, node)});
   }
   return false;
 }

@@ -90,7 +90,7 @@ end_pod(Cluster, I) ->
     set(Cluster, I, Pod#{ready := false}),
     %% A call to a pod that has ended, whose host answers nothing any more, may be under way for longer.
     Said = remora(Cluster, I, "drain --within 10"),
-    ?assertNotEqual({nomatch, Said}, {re:run(Said, " is drained|drains, and is not done: [0-9]+ calls are under way"), Said}),
+    ?assertNotEqual({nomatch, Said}, {re:run(Said, " is drained|is still draining: [0-9]+ calls are in flight"), Said}),
     Told = pod:clock(),
     Calls = calls(Vm),
     ok = remora_ct:terminate(Vm),

@@ -516,7 +516,7 @@ hanging_disk(Config) ->
                                      #{abstains := Why} when is_binary(Why) -> string:find(Why, Part) =/= nomatch;
                                      _ -> false
                                  end end end,
-    wait_until(Says("on its way to the disk"), ?WAIT),
+    wait_until(Says("to disk has been pending"), ?WAIT),
     remora_ct:terminate(Us),
     ?assertEqual(0, remora_ct:await_exit(Us, 10_000)).
 

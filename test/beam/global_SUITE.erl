@@ -223,7 +223,7 @@ one_sided(Config, Who) ->
         ?assertEqual([], known(Other)),
         joined([B, N]),
         same_names([B, N], [of_b, of_n]),
-        true = lists:any(fun(Line) -> string:find(Line, "connected anew") =/= nomatch end, remora_ct:log_lines(N))
+        true = lists:any(fun(Line) -> string:find(Line, "reconnecting them") =/= nomatch end, remora_ct:log_lines(N))
     end).
 
 halt(Config) ->

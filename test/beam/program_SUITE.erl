@@ -45,7 +45,7 @@ says_what_is_wrong(Config) ->
     ?assertMatch({0, ["5"], []}, client(Config, ["call", text(Node), "erlang", "abs", "--", "-5"])),
     Full = os:cmd(lists:flatten(["REMORA_COOKIE=", remora_ct:cookie(Config), " ", bin(), " names --epmd-port ",
                                  integer_to_list(remora_ct:epmd_port(Config)), " 2>&1 >/dev/full; echo $?"])),
-    ?assertNotEqual(nomatch, string:find(Full, "could not be written")),
+    ?assertNotEqual(nomatch, string:find(Full, "cannot write the output")),
     ?assertEqual("1", lists:last(string:lexemes(Full, "\n"))).
 
 %% ---- clients -------------------------------------------------------------------------------------------
@@ -132,7 +132,7 @@ call(Config) ->
         Call(["gb_trees", "enter", "k", lists:duplicate(Levels, $[) ++ lists:duplicate(Levels, $]), "{0,nil}"])
     end,
     ?assertMatch({0, _, []}, Deep(1_023)),
-    ?assertMatch({1, _, ["remora: the answer is not whole" ++ _]}, Deep(1_024)).
+    ?assertMatch({1, _, ["remora: the output is truncated" ++ _]}, Deep(1_024)).
 
 %% What a shell hands over: several terms in one argument, negative numbers, atoms in need of quotes, options' looks.
 call_arguments(Config) ->
@@ -193,7 +193,7 @@ wrong_arguments(Config) ->
         [{[], "subcommand"}, {["no-such-command"], "no-such-command|subcommand"}, {["ping"], "NODE"}, {["ping", "nohost"], "NAME@HOST"},
          {["ping", "a@b@c"], "NAME@HOST"}, {["ping", "--no-such-option", text(Node)], "no-such-option"},
          {["call", text(Node)], "MODULE"}, {["call", text(Node), "m"], "FUNCTION"},
-         {["call", text(Node), "lists", "reverse", "[1"], "\\[1 is no Erlang term"},
+         {["call", text(Node), "lists", "reverse", "[1"], "\\[1 is not an Erlang term"},
          {["ping", text(Node), "--timeout", "0"], "timeout"}, {["ping", text(Node), "--port", "70000"], "port"},
          {["ping", text(Node), "--epmd-port", "x"], "epmd-port"}, {["run"], "--name"}, {["run", "--name", "x@127.0.0.1", "--port", "-1"], "port"}]].
 
@@ -258,7 +258,7 @@ global_names(Config) ->
          end || Asked <- [PeerNode, Node]]
     end),
     {2, [], Wrong} = client(Config, ["whereis", "{a", "--node", text(PeerNode)]),
-    match(Wrong, "no Erlang term"),
+    match(Wrong, "not an Erlang term"),
     run(Peer, fun() -> global:unregister_name({shard, 1}) end).
 
 name_taken(Config) ->
@@ -732,7 +732,7 @@ log_reader_stops(Config) ->
     remora_ct:thaw(Reader),
     %% It may say so more than once: each time some found no room between others that did.
     LeftOut = fun(Text) ->
-        case re:run(Text, "([0-9]+) lines of this log were left out, because nobody read it", [global, {capture, all_but_first, list}]) of
+        case re:run(Text, "([0-9]+) log lines were dropped because the log was not being read", [global, {capture, all_but_first, list}]) of
             {match, Counts} -> lists:sum([list_to_integer(Count) || [Count] <- Counts]);
             nomatch -> 0
         end
@@ -768,9 +768,9 @@ strangers_have_few_lines(Config) ->
         About = fun(Word) -> [L || L <- remora_ct:log_lines(Remora), string:find(L, Word) =/= nomatch] end,
         [Knock("Nxx") || _ <- lists:seq(1, 50)], % no name
         {Ms, _} = elapsed(fun() -> [Knock(Named(N)) || N <- lists:seq(1, 500)] end),
-        wait_until(fun() -> About("more lines were left out: handshake_failed") =/= [] end, 5_000),
-        [First | _] = About("more lines were left out"),
-        match(text(First), "[1-9][0-9]* more lines were left out: handshake_failed"),
+        wait_until(fun() -> About("more lines were suppressed: handshake_failed") =/= [] end, 5_000),
+        [First | _] = About("more lines were suppressed"),
+        match(text(First), "[1-9][0-9]* more lines were suppressed: handshake_failed"),
         ?assertMatch([_], About("malformed")),
         ?assert(length(About("made_up_")) =< 100 + Ms div 100 + 30)
     end).

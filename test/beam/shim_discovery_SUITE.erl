@@ -737,7 +737,7 @@ secrets_are_hidden(Config) ->
 sentences(_Config) ->
     [?assertNotEqual({Reason, nomatch}, {Reason, string:find(shim_ct:error_text(Reason), Words)})
      || {Reason, Words} <-
-            [{not_configured, "option discovery"}, {paused, "resume"}, {shut_down, "started again"},
+            [{not_configured, "discovery =>"}, {paused, "resume"}, {shut_down, "Restart remora"},
              {{discovery_failed, [{<<"dns app@a.b">>, no_such_name, <<"there is no such name">>}]}, "dns app@a.b: there is no"},
              {{connect_failed, [{'a@b', no_epmd}, {'c@d', my_reason}]}, "a@b, because no epmd"},
              {{connect_failed, [{'a@b', no_epmd}, {'c@d', my_reason}]}, "c@d: my reason"},

@@ -228,7 +228,7 @@ status_and_end(Config) ->
     Authority = proplists:get_value(authority, Config),
     Short = authority:issue(Authority, "short", #{more => "-days 2"}),
     Nut = remora_ct:start_node_like_nut(Config, #{tls => Short}),
-    says(Nut, "this node's certificate ends on .* in less than 3 days"),
+    says(Nut, "this node's certificate expires on .* in less than 3 days"),
     #{tls := #{days_left := Left, certificate_until := <<"20", _/binary>>}} =
         rcall(peer(1, Config), rpc, call, [maps:get(node, Nut), remora, status, []]),
     ?assert(Left =:= 1 orelse Left =:= 2),

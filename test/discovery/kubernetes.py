@@ -105,7 +105,7 @@ def outlives_several_rounds(ns, seeker):
     for n in range(2, 6):
         ns.add_pod(n)
         seeker.shows(ns.node(n))
-    assert 'listed no longer' not in seeker.log()
+    assert 'no longer listed' not in seeker.log()
     seeker.shows(ns.node(1))
 
 
@@ -118,7 +118,7 @@ def terminating_pod_stays(number, rule, rest):
         if rule == 'endpoints':  # Only slices tell that it is gone, and a better role is used without a restart.
             ns.allow('slices')
         must('DELETE', ns.path('Pod', 'p1') + '?gracePeriodSeconds=0')
-        seeker.logs(f'{ns.node(1)} is listed no longer')
+        seeker.logs(f'{ns.node(1)} is no longer listed')
 
 
 def two_services(number, rule):

@@ -163,10 +163,9 @@ TEST_CASE("settings: those that contradict each other are refused") {
     CHECK(said.find(what) != std::string::npos);
   };
   says({"--app-node", "a@127.0.0.1"}, "--app-node: a@127.0.0.1 is this node");
-  says({"--voters", "a@127.0.0.1,b@h", "--election-observer"},
-       "--election-observer says that it never votes");
-  says({"--hidden", "--voters", "a@127.0.0.1"}, "leave it out, or --voters");
-  says({"--hidden", "--membership"}, "leave it out, or --membership");
+  says({"--voters", "a@127.0.0.1,b@h", "--election-observer"}, "--election-observer forbids it to vote");
+  says({"--hidden", "--voters", "a@127.0.0.1"}, "--hidden cannot be combined with --voters");
+  says({"--hidden", "--membership"}, "--hidden cannot be combined with --membership");
 }
 
 TEST_CASE("settings: what can never have an effect is a warning that names the setting") {
@@ -186,20 +185,22 @@ TEST_CASE("settings: what can never have an effect is a warning that names the s
         {"--kubernetes-server has no effect", "--discover-interface has", "--discover-allow-user has"});
   warns({"--no-epmd", "--port", "4370", "--epmd-port", "4369"}, {"--epmd-port has no effect with --no-epmd"});
   warns({"--no-epmd", "--port", "4370", "--discover", "local-epmd"},
-        {"--discover: epmd this host asks epmd"});
+        {"--discover: epmd this host needs epmd"});
   warns({"--membership-interval", "0.5", "--membership-port", "4370"},
         {"--membership-interval has no effect"});
   warns({"--membership-interval", "0.5", "--lifeline", "stdin"},
         {}); // whoever started it may want membership later
   warns({"--discover", "nodes:b@h,a@10.0.0.7", "--discover-allow", "c@*"},
-        {"--discover-allow does not allow b@h"});
+        {"--discover-allow excludes the listed node b@h"});
   warns({"--discover", "nodes:a@10.0.0.7"}, {"lists no node but this one"});
-  warns({"--discover", "nodes:b@h", "--discover-side", "app"}, {"--discover-side has the application's VM"});
-  warns({"--state-dir", "/nowhere", "--voters", "b@h"}, {"--voters does not name this node, a@10.0.0.7"});
-  warns({"--state-dir", "/nowhere", "--voters", "b@h,a@10.0.0.7"}, {"--voters connects no nodes"});
-  warns({"--state-dir", "/nowhere", "--bootstrap-expect", "3"}, {"--bootstrap-expect connects no nodes"});
+  warns({"--discover", "nodes:b@h", "--discover-side", "app"},
+        {"--discover-side connects the application's VM"});
+  warns({"--state-dir", "/nowhere", "--voters", "b@h"}, {"--voters does not include this node, a@10.0.0.7"});
+  warns({"--state-dir", "/nowhere", "--voters", "b@h,a@10.0.0.7"}, {"--voters does not connect nodes"});
+  warns({"--state-dir", "/nowhere", "--bootstrap-expect", "3"},
+        {"--bootstrap-expect does not connect nodes"});
   warns({"--membership", "--membership-address", "127.0.0.1"},
-        {"--membership-address is the address of each"});
+        {"--membership-address is a loopback address"});
   warns({"--membership", "--membership-address", "192.0.2.1"},
         {"--membership-address is 192.0.2.1, which is not"});
 }

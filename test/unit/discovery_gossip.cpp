@@ -181,7 +181,7 @@ TEST_CASE("discovery: a clock that is too far off is told from a wrong secret") 
   CHECK(a.receive(*b.tick(at(0s), noon - 30'000), at(0s), noon).what == outcome::joined);
   auto const late = a.receive(*b.tick(at(2s), noon - 30'001), at(2s), noon);
   CHECK(late.what == outcome::clock);
-  CHECK(late.why == "b@h says a time 30001 ms from ours: are the clocks right?");
+  CHECK(late.why == "the clock of b@h differs from this node's by 30001 ms; synchronise the clocks");
   CHECK(a.receive(*b.tick(at(4s), noon + 30'001), at(4s), noon).what == outcome::clock);
   CHECK(a.receive(*b.tick(at(6s), INT64_MIN), at(6s), INT64_MAX).what == outcome::clock);
   auto c = member("c@h", 3, "another");
@@ -304,7 +304,7 @@ TEST_CASE("discovery: refused packets are news once a minute and fail no round")
     if (i == 0)
       CHECK(out ==
             lines{"tell source_failed multicast 239.1.2.3:4711: unauthorized: a packet from 192.0.2.7: its "
-                  "signature is wrong: is the secret the same everywhere?"});
+                  "signature is wrong; give all nodes the same secret"});
     else
       CHECK(out.empty());
   }

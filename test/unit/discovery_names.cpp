@@ -259,7 +259,7 @@ TEST_CASE("discovery: what is wrong in a Kubernetes document is said, the rest c
   auto const cut = read_list(addressing::ip, R"({"kind":"Endpoints","metadata":{"name":"web","annotations":{
       "endpoints.kubernetes.io/over-capacity":"truncated"}},"subsets":[{"addresses":[{"ip":"10.0.0.1"}]}]})");
   CHECK(cut.nodes == strings{"app@10.0.0.1"});
-  CHECK(cut.trouble->text.find("`slices` has all") != std::string::npos);
+  CHECK(cut.trouble->text.find("use `slices` to list all") != std::string::npos);
 }
 
 TEST_CASE("discovery: EndpointSlices: who is ready, of one family") {

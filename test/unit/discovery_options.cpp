@@ -65,18 +65,18 @@ TEST_CASE("discovery: options that can be used") {
 TEST_CASE("discovery: each wrong source is told what it needs") {
   CHECK(wrong(node_list{{"a@h", "b"}}) == "nodes: `b` is not a valid node name (name@host)");
   CHECK(wrong(epmd_hosts{}) == "epmd needs a host");
-  CHECK(wrong(epmd_hosts{{"a b"}}) == "epmd: `a b` is no host");
-  CHECK(wrong(dns_name{"a b", "x"}) == "dns: `a b` cannot stand before the @ of a node name");
+  CHECK(wrong(epmd_hosts{{"a b"}}) == "epmd: `a b` is not a valid host");
+  CHECK(wrong(dns_name{"a b", "x"}) == "dns: `a b` is not valid before the @ of a node name");
   CHECK(wrong(dns_name{"app", ""}) == "dns needs a host name");
-  CHECK(wrong(dns_service{"app", "a/b"}) == "srv: `a/b` is no service name");
+  CHECK(wrong(dns_service{"app", "a/b"}) == "srv: `a/b` is not a valid service name");
   auto k = cluster();
   k.ns = "";
   CHECK(wrong(k) == "kubernetes needs a namespace");
   k.ns = "../secrets";
-  CHECK(wrong(k).starts_with("kubernetes: `../secrets` is no namespace"));
+  CHECK(wrong(k).starts_with("kubernetes: `../secrets` is not a valid namespace"));
   k = cluster();
   k.service = "Web";
-  CHECK(wrong(k).starts_with("kubernetes: `Web` is no service"));
+  CHECK(wrong(k).starts_with("kubernetes: `Web` is not a valid service"));
   for (auto const* const server : {"", "http://10.0.0.1", "https://", "https://a/b", "https://u@h",
                                    "https://[::1", "https://fd00::1", "10.0.0.1"}) {
     k = cluster();
@@ -110,9 +110,9 @@ TEST_CASE("discovery: the limits of sources") {
   for (int i = 0; i < 16; ++i) o.sources.emplace_back(dns_name{"a", "h" + std::to_string(i)});
   CHECK_FALSE(find_wrong(o));
   o.sources.emplace_back(custom{});
-  CHECK(find_wrong(o)->text == "17 sources, at most 16 can be combined");
+  CHECK(find_wrong(o)->text == "17 sources are given; at most 16 are allowed");
   o.sources = {custom{}, custom{}};
-  CHECK(find_wrong(o)->text == "custom is there twice");
+  CHECK(find_wrong(o)->text == "custom is listed twice");
   CHECK(wrong(node_list{std::vector<std::string>(10'001, "a@h")}) ==
         "nodes: 10001 of them, at most 10000 can be listed");
   CHECK(wrong(epmd_hosts{std::vector<std::string>(1'025, "h")}) ==

@@ -41,8 +41,8 @@ TEST_CASE("kind: those meet that say the same") {
         "its cluster_id is blog; that of this node is shop");
   CHECK(why_not(shop, kind{{"cluster_id", "shop"}}) == "it has no release; that of this node is 1.4");
   CHECK(why_not({{"cluster_id", "shop"}}, shop) == "its release is 1.4; this node has none");
-  CHECK(why_not(shop, {}).starts_with("it does not say its cluster_id"));
-  CHECK(why_not({{"release", "1.4"}}, {}).starts_with("it does not say its release"));
+  CHECK(why_not(shop, {}).starts_with("it publishes no cluster_id"));
+  CHECK(why_not({{"release", "1.4"}}, {}).starts_with("it publishes no release"));
 }
 
 TEST_CASE("kind: what cannot be said") {
@@ -50,11 +50,11 @@ TEST_CASE("kind: what cannot be said") {
   CHECK_FALSE(find_wrong(shop).has_value());
   CHECK(find_wrong({{"", "x"}}) == "`=x` is not KEY=VALUE");
   CHECK(find_wrong({{"x", ""}}) == "`x=` is not KEY=VALUE");
-  CHECK(find_wrong({{"x", "a\nb"}}) == "x has a character that is no part of a line");
+  CHECK(find_wrong({{"x", "a\nb"}}) == "x must not contain control characters");
   auto const most = kind_bytes_max - std::string("remora 1\nx=\n").size();
   CHECK_FALSE(find_wrong({{"x", std::string(most, 'a')}}).has_value());
   CHECK(find_wrong({{"x", std::string(most + 1, 'a')}}) ==
-        "takes 501 bytes at epmd, at most 500 are possible");
+        "takes 501 bytes in epmd; at most 500 are allowed");
 }
 
 TEST_CASE("kind: the companion says it for its VM") {

@@ -91,7 +91,7 @@ TEST_CASE("verdict: without a leader a node stays ready, and every tool says wha
   s.hosts.election.campaign("billing", s.w.probe(s.node));
   s.w.pass(1s);
   CHECK(s.problems() ==
-        lines{"leader: there is no leader", "election_name: nobody holds the election name billing"});
+        lines{"leader: there is no leader", "election_name: no process holds the election name billing"});
   CHECK(s.is_ready());
   CHECK(s.doctor_objects());
   CHECK(face::show_report(face::report(s.subject))

@@ -69,7 +69,7 @@ TEST_CASE("secret files: a comment is never the secret") {
   for (auto const* const comment : {"# membership key of production\n", "% membership key of production\n",
                                     "; membership key of production\n", "// membership key of production\n"})
     for (auto const& form : test::saved_forms(comment)) {
-      CHECK(keys(form) == "FILE; write one a line");
+      CHECK(keys(form) == "FILE; write one key per line");
       CHECK(secret(form).starts_with("FILE is empty"));
       CHECK(token(form).starts_with("FILE is empty"));
       CHECK(cookie(form).starts_with("FILE is empty"));

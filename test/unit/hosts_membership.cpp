@@ -291,8 +291,7 @@ TEST_CASE("membership: a member of another version is refused with words, and pr
   CHECK(n.at(1).membership.refusals().malformed > 1);
   std::size_t said = 0;
   for (auto const& line : n.w().take_trace())
-    said += line.find("a: a datagram from [::2]:4000 is refused (version 1, this node speaks 2)") !=
-            std::string::npos;
+    said += line.find("a: rejected a datagram from [::2]:4000 (version 1, expected 2)") != std::string::npos;
   CHECK(said == 1);
 }
 

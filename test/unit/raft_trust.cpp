@@ -80,8 +80,7 @@ TEST_CASE("election, trust: that somebody is not heard is said once for each cau
   for (int i = 0; i < 10; ++i) c.say(heartbeat_of(7));
   auto const said = c.told<raft::distrusted>("a");
   REQUIRE(said.size() == 1);
-  CHECK(describe(raft::news(said.front())) ==
-        "distrusted x@h: it speaks as a voter, and is none that is known here");
+  CHECK(describe(raft::news(said.front())) == "distrusted x@h: it acts as a voter, but is not a known one");
   c.say(heartbeat_of(limits.term_max));
   REQUIRE(c.told<raft::distrusted>("a").size() == 2);
   CHECK(c.told<raft::distrusted>("a").back().text.find("remora election raise") != std::string::npos);

@@ -173,11 +173,10 @@ TEST_CASE("election's file: every truncation and every flipped bit is recognised
     wrong[bit / 8] = static_cast<char>(static_cast<unsigned char>(wrong[bit / 8]) ^ (1U << (bit % 8)));
     REQUIRE(raft::read_state(wrong).has_error());
   }
-  CHECK(raft::read_state(bytes + "x").error() == "the state file has something behind its end");
+  CHECK(raft::read_state(bytes + "x").error() == "the state file has trailing bytes");
   CHECK(raft::read_state("").error() == "the state file is empty");
-  CHECK(raft::read_state(std::string(200, '\0')).error() ==
-        "the state file is not one of remora's elections");
-  CHECK(raft::read_state(bytes.substr(0, 40)).error() == "the state file ends too early");
+  CHECK(raft::read_state(std::string(200, '\0')).error() == "the state file is not a remora election file");
+  CHECK(raft::read_state(bytes.substr(0, 40)).error() == "the state file is truncated");
 }
 
 TEST_CASE("election's file has these bytes") {

@@ -33,7 +33,7 @@ TEST_CASE("swim limit: members_max are known, further ones not, and that is said
   CHECK(paper::count(p.gossip({paper::alive("d@h")}), "limit") == 0);
   CHECK(p.c.members().size() == 4);
   auto const out = p.gossip({paper::alive("e@h")});
-  CHECK(out == lines{"news: limit: 4 members are known, as many as may be: e@h and others are not taken in"});
+  CHECK(out == lines{"news: limit: the limit of 4 members is reached: e@h and others are ignored"});
   CHECK(p.gossip({paper::alive("f@h")}).empty());
   CHECK_FALSE(p.c.find("e@h"));
   // Who is gone for longest gives way.

@@ -144,7 +144,7 @@ function explain(word) {
     ? known.means + (known.todo ? `. To do: ${known.todo}.` : '.')
     : word
       ? `${word}.`
-      : 'It was not tried yet.';
+      : 'No connection has been attempted yet.';
 }
 // Stays open when what is around it is drawn anew; `key` says which it is.
 const opened = new Set();
@@ -165,7 +165,7 @@ function last_word(name) {
         (event.todo ? `To do: ${event.todo}.` : '')
       );
   }
-  return 'Nothing was heard of it in the last hour.';
+  return 'There is no event about it in the last hour.';
 }
 
 // The node's own verdict, and what only the views of all nodes show.
@@ -183,7 +183,7 @@ function problems() {
     out.push([
       `${one_sided[0].a} and ${one_sided[0].b} are connected on one side only` +
         (one_sided.length > 1 ? `, and ${one_sided.length - 1} more pairs` : ''),
-      'One of the two has lost the connection, and the other has not noticed yet. After the tick time both know.',
+      'One node has lost the connection. The other will notice within net_ticktime.',
     ]);
   return out;
 }
@@ -319,7 +319,7 @@ function show_details() {
     make(
       'p',
       { class: node?.status === 'up' ? 'good' : node?.status === 'suspect' ? 'half' : 'bad' },
-      node?.status === 'up' ? 'alive' : node?.status === 'suspect' ? 'suspect: it does not answer' : 'not there',
+      node?.status === 'up' ? 'alive' : node?.status === 'suspect' ? 'suspect: it does not answer' : 'down',
     ),
     facts([
       ['is', node?.self ? 'this node' : node?.kind === 'vm' ? 'a VM' : 'a remora node'],
@@ -367,7 +367,7 @@ function show_matrix() {
           as = other === name ? 'itself' : !row ? 'silent' : row.has(other) ? 'sees' : 'misses';
         const words = {
           itself: 'itself',
-          silent: 'did not say',
+          silent: 'no answer',
           sees: `${name} sees ${other}`,
           misses: `${name} does not see ${other}`,
         }[as];
@@ -621,7 +621,7 @@ function show_cards() {
     .sort((a, b) => b.used / b.max - a.used / a.max)
     .slice(0, 5);
   card(
-    'Limits, the fullest',
+    'Limits, fullest first',
     full.map(limit => [limit.limit, `${((limit.used / limit.max) * 100).toFixed(1)} %`]),
   );
   by('cards').replaceChildren(...cards);

@@ -9,7 +9,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          description: "The program has ended, hangs, or cannot be reached. Its log says why it left."
+          description: "The program has exited, is hung, or is unreachable. Check its log."
       - alert: RemoraNoLeader
         expr: max without (kind) (remora_problems{kind="leader"}) > 0 or remora_election_has_leader == 0
         for: 30s
@@ -27,7 +27,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} sees less than half of the members"
-          description: "It is in the smaller part of a cluster that is cut, and /readyz says so."
+          description: "It is on the minority side of a partition, so /readyz fails."
       - alert: RemoraUnhealthy
         expr: remora_problems{kind=~"starting|vm|link|scope|voter|election_name"} > 0
         for: 2m
@@ -40,7 +40,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} loses connections again and again"
+          summary: "{{ $labels.instance }} keeps losing connections"
           description: "The label reason of remora_peer_losses_total says why."
       - alert: RemoraSlowPeer
         expr: max by (instance, peer) (remora_peer_busy) == 1
@@ -54,26 +54,26 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} suspects members all the time"
-          description: "Datagrams are lost, or hosts have too little processor time."
+          summary: "{{ $labels.instance }} keeps suspecting members"
+          description: "Datagrams are lost, or hosts are short of CPU time."
       - alert: RemoraDiscoveryFails
         expr: remora_discovery_source_up == 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: {{ $labels.source }} does not answer"
-          description: "Links stay; nodes that come are not found. `remora status` has the last answer."
+          description: "Existing connections stay, but new nodes are not found. `remora status` has the last answer."
       - alert: RemoraLimitNear
         expr: remora_limit_used_ratio > 0.8
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: {{ $labels.limit }} is {{ $value | humanizePercentage }} full"
-          description: "What is beyond it is refused. cnode/doc/operations.md has the settings."
+          description: "Requests beyond the limit are refused. cnode/doc/operations.md has the settings."
       - alert: RemoraLoopLate
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(remora_loop_delay_seconds_bucket[5m]))) > 0.1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is late by more than 100 ms"
-          description: "The host has too little processor time, or something holds the program up: leases and probes suffer."
+          description: "The host is short of CPU time, or the program is blocked. Leases and probes may time out."

@@ -40,14 +40,14 @@ tests:
           - exp_labels: {severity: critical, instance: a}
             exp_annotations:
               summary: "a sees less than half of the members"
-              description: "It is in the smaller part of a cluster that is cut, and /readyz says so."
+              description: "It is on the minority side of a partition, so /readyz fails."
       - eval_time: 14m
         alertname: RemoraLimitNear
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, limit: processes_max}
             exp_annotations:
               summary: "a: processes_max is 90% full"
-              description: "What is beyond it is refused. cnode/doc/operations.md has the settings."
+              description: "Requests beyond the limit are refused. cnode/doc/operations.md has the settings."
       - eval_time: 14m
         alertname: RemoraSlowPeer
         exp_alerts:

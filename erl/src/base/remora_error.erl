@@ -19,44 +19,42 @@ text(not_distributed) ->
     "-name or -sname and a name, or call remora_cluster:start_node/2 before. To run as a cluster of one without a "
     "node name, give the start option allow_standalone => true.";
 text({distribution, Carrier}) ->
-    ["This VM speaks with other nodes by ", Carrier, " (-proto_dist). A companion speaks inet_tcp, inet6_tcp, inet_tls and "
-     "inet6_tls, so it could not connect."];
+    ["This VM's distribution uses ", Carrier, " (-proto_dist), so a companion could not connect. Use inet_tcp, "
+     "inet6_tcp, inet_tls or inet6_tls."];
 text(no_ssl_dist_optfile) ->
-    "This VM speaks TLS with other nodes, but has no TLS options, so its companion has no certificate. Give it some: "
-    "erl -proto_dist inet_tls -ssl_dist_optfile FILE.";
+    "This VM uses TLS distribution without TLS options, so its companion has no certificate. Start it with erl -proto_dist "
+    "inet_tls -ssl_dist_optfile FILE.";
 text({vm_setting, Name, Why}) ->
     ["The companion cannot follow the setting ", term(Name), " of this VM: ", Why, "."];
 text({option, Key, _}) when Key =:= cluster_size; Key =:= kubernetes_lease ->
     ["The option ", term(Key), " belongs inside the start option election: election => #{", term(Key), " => ...}."];
 text({option, options, Given}) -> ["The start options must be a map, and were given as ", term(Given), "."];
 text({option, Key, Value}) ->
-    ["The start option ", term(Key), " was given as ", term(Value), ", which is not one of its values, or there is no "
-     "such option. remora_options lists them."];
+    ["The start option ", term(Key), " was given as ", term(Value), ". The option is unknown or the value is invalid; see "
+     "remora_options."];
 text({discovery_option, Key, Text}) when is_binary(Text) ->
-    ["The option ", term(Key), " of discovery is not right: ", Text, ". remora_discovery describes them."];
+    ["The option ", term(Key), " of discovery is invalid: ", Text, ". See remora_discovery."];
 text({membership_option, Key, Text}) when is_binary(Text) ->
-    ["The option ", term(Key), " of membership is not right: ", Text, ". remora_membership describes them."];
+    ["The option ", term(Key), " of membership is invalid: ", Text, ". See remora_membership."];
 text({election_option, Key, Text}) when is_binary(Text) ->
-    ["The option ", term(Key), " of the election is not right: ", Text, ". remora_election describes them."];
+    ["The option ", term(Key), " of the election is invalid: ", Text, ". See remora_election."];
 text({membership, {no_socket, _} = Reason}) -> text(Reason);
 text({already_started, undefined}) -> "The name could not be registered, although no process has it. The log has the cause.";
 text({already_started, Pid}) ->
-    ["A companion of this VM is already supervised by ", term(Pid), "; there is one for each VM. Use that one, or stop it "
-     "before."];
+    ["A companion of this VM is already supervised by ", term(Pid), ". A VM has only one: use it, or stop it first."];
 text({binary, {not_found, Searched}}) ->
-    ["The program remora was searched at ", lists:join(", ", Searched), " and is not there. Fetch it with "
-     "`gleam run -m remora/install URL' or `mix remora.install URL', build it with make, set REMORA_BIN, or give the option "
-     "binary => {at, Path}."];
+    ["The program remora was not found in ", lists:join(", ", Searched), ". Fetch it with `gleam run -m remora/install URL' "
+     "or `mix remora.install URL', build it with make, set REMORA_BIN, or give the option binary => {at, Path}."];
 text({binary, {not_executable, Path}}) ->
     ["The file ", Path, " is there, but cannot be executed: its mode does not let this user (chmod +x), or it is for another "
      "machine. Fetch the one for this machine with `gleam run -m remora/install URL' or `mix remora.install URL', or build it "
      "with make and set REMORA_BIN. It runs on Linux only: on macOS, Windows or BSD, run this VM in a Linux container."];
 text({binary, {wrong_version, Found, Wanted}}) ->
-    ["The program was asked for its version and said ", quoted(Found), "; this package is remora ", Wanted,
-     " and works with a program of the same release. Change the older of the two."];
+    ["The program reports the version ", quoted(Found), "; this package is remora ", Wanted,
+     " and needs a program of the same release. Upgrade the older of the two."];
 text({companion, {name_taken, Text}}) ->
-    ["The companion's name is taken: ", Text, ". Give it another one with the option companion => Name, or end the node "
-     "that has it."];
+    ["The companion's name is taken: ", Text, ". Choose another with the option companion => Name, or stop the node that "
+     "has it."];
 text({companion, {no_epmd, Text}}) ->
     ["The companion found no epmd: ", Text, ". Start one with epmd -daemon, or set ERL_EPMD_PORT to its port."
      | [[" It cannot use this VM's -epmd_module ", term(Module), "."] || Module <- [net_kernel:epmd_module()], Module =/= erl_epmd]];
@@ -67,15 +65,16 @@ text({companion, {bad_address, Text}}) ->
 text({companion, {usage, Text}}) ->
     ["The companion refused its options: ", Text, ". See the options args, config and cookie_file."];
 text({companion, {exit_status, Status, Text}}) ->
-    ["The companion ended with exit status ", term(Status), by_signal(Status), said(Text)];
+    ["The companion exited with status ", term(Status), by_signal(Status), said(Text)];
 text({companion, {not_started, Reason}}) ->
-    ["The companion's program could not be started by open_port/2: ", term(Reason), ". Is a limit of the system reached?"];
+    ["The companion's program could not be started by open_port/2: ", term(Reason), ". Check the system's process and file "
+     "limits."];
 text({companion, {timeout, Ms}}) ->
-    ["The companion was started, but was not ready within ", term(Ms), " ms. Its log lines say how far it came; the time "
-     "is the option start_timeout."];
+    ["The companion was started, but was not ready within ", term(Ms), " ms. Check its log, or raise the option "
+     "start_timeout."];
 text({companion, {cookie_mismatch, Node}}) ->
-    ["The node ", text_of(Node), " listens, but refused the handshake: most likely its cookie is another one. Give both "
-     "the same, with -setcookie, erlang:set_cookie/2 or ~/.erlang.cookie."];
+    ["The node ", text_of(Node), " refused the handshake, most likely because its cookie differs. Give both the same one, "
+     "with -setcookie, erlang:set_cookie/2 or ~/.erlang.cookie."];
 text({companion, {tls, Node, Text}}) ->
     ["The TLS connection between this VM and ", text_of(Node), " failed: ", Text, ". The two connect like any other nodes: "
      "the certificate must be valid, name this host, and serve both as client and as server."];
@@ -83,8 +82,8 @@ text({companion, {unreachable, Node}}) ->
     ["There is no node ", text_of(Node), ": epmd does not know it, or nothing listens on its port. Start it, or correct "
      "the name and host."];
 text({companion, {no_door, Node}}) ->
-    ["The node ", text_of(Node), " answers, but is not a companion: no process remora there says hello. Give the name of a "
-     "node that runs `remora run'."];
+    ["The node ", text_of(Node), " answers, but is not a companion: it has no process named remora. Name a node that runs "
+     "`remora run'."];
 text({companion, {not_owner, Node}}) ->
     ["The companion ", text_of(Node), " does not serve this VM. Start it with --app-node ", atom_to_binary(node()), "."];
 text({companion, {protocol, Found, Wanted}}) ->
@@ -93,8 +92,8 @@ text({companion, {protocol, Found, Wanted}}) ->
 text({companion, {too_old, Node}}) ->
     ["The companion ", text_of(Node), " is managed elsewhere and is older than this package. Upgrade the companion first."];
 text({companion, {lost, Node, Reason}}) ->
-    ["The companion ", text_of(Node), " went away while it was told what this VM has: ", term(Reason), ". It is tried "
-     "again; the log says why it went."];
+    ["The companion ", text_of(Node), " disconnected while this VM was restoring its state: ", term(Reason), ". The package "
+     "retries; see the log for the cause."];
 
 %% ---- calls ------------------------------------------------------------------------------------------------------------
 
@@ -106,13 +105,12 @@ text(timeout) ->
     "companion was not back in time. Whether the request was carried out is not known; check, or repeat it.";
 text({taken, Pid}) -> ["The name belongs to the process ", term(Pid), " on ", text_of(node(Pid)), "."];
 text(already_named) ->
-    "The process has a name already, and as with global it has one only. Take that one back before, or name another "
-    "process.";
+    "The process already has a global name, and can have only one. Unregister that name first.";
 text({member_timeout, Node}) ->
-    ["The node ", text_of(Node), " did not answer while all nodes of the cluster were asked, so nothing was registered. "
-     "Repeat it; a node that stays silent is lost after its tick time."];
+    ["The node ", text_of(Node), " did not answer, so nothing was registered. Retry; a node that stays silent is "
+     "disconnected after net_ticktime."];
 text(busy) ->
-    "Too many registrations are pending, or another change of the voters is under way. Repeat it.";
+    "Too many registrations are pending, or another change of the voters is in progress. Retry later.";
 text(not_found) -> "No process has this name.";
 text(not_joined) -> "The process is not a member of the group through this companion.";
 text(no_member) -> "The group has no members.";
@@ -133,7 +131,7 @@ text({too_large, Bytes, Max}) ->
     ["The message takes ", term(Bytes), " bytes, more than ", term(Max), ". Send less at a time, or raise "
      "remora_settings:set_max_message_size/1."];
 text(noproc) -> "There is no such process.";
-text({exit, Reason}) -> ["The process ended before it answered: ", term(Reason), "."];
+text({exit, Reason}) -> ["The process exited before it answered: ", term(Reason), "."];
 text(not_connected) -> "The node is not connected.";
 text({left, Pending}) when is_list(Pending) ->
     ["The drain did not finish in time and continues. Still pending: ", lists:join("; ", Pending), "."];
@@ -154,12 +152,12 @@ text({lost, Reason}) -> ["The singleton exited during the call and may have hand
 %% ---- discovery --------------------------------------------------------------------------------------------------------
 
 text(not_configured) ->
-    "It was not said what is needed for this: for discovery the option discovery, with sources; for an election "
-    "cluster_size, kubernetes_lease or voters.";
-text(paused) -> "Discovery is paused; remora_discovery:resume/1 lets it go on.";
-text(shut_down) -> "Discovery was shut down. It begins again when remora is started again.";
+    "The service is not configured. Discovery needs discovery => #{sources => [...]}; an election needs cluster_size, "
+    "kubernetes_lease or voters.";
+text(paused) -> "Discovery is paused. Call remora_discovery:resume/1.";
+text(shut_down) -> "Discovery was shut down. Restart remora to start it again.";
 text({discovery_failed, Failures}) when is_list(Failures) ->
-    ["Not all sources said which nodes there are, so nobody is disconnected. ",
+    ["Some discovery sources failed, so no node was disconnected. ",
      lists:join(" ", [[text_of(Source), ": ", Text, "."] || {Source, _Cause, Text} <- Failures])];
 text({connect_failed, Nodes}) when is_list(Nodes) -> ["Not connected: ", each(Nodes), "."];
 text({disconnect_failed, Nodes}) when is_list(Nodes) -> ["Not disconnected: ", each(Nodes), "."];
@@ -170,12 +168,13 @@ text(not_started) -> "The service is not started. Call its start_service/1, or s
 text({no_socket, Text}) when is_binary(Text) ->
     ["The companion cannot open the port for membership's datagrams: ", Text, ". Give it another one with the option port."];
 text({metadata_too_large, Bytes, Max}) ->
-    ["The metadata take ", term(Bytes), " bytes, more than ", term(Max), ". They are told to every node; say less."];
+    ["The metadata takes ", term(Bytes), " bytes, more than ", term(Max), ". Metadata is gossiped to every node, so make it "
+     "smaller."];
 text({event_too_large, Bytes, Max}) ->
     ["The event takes ", term(Bytes), " bytes, more than ", term(Max), ". It goes to every node; send a reference to more."];
-text(unknown_node) -> "The node is not known, not connected, or takes no part.";
-text(no_leader) -> "Nobody leads now. More than half of the voters must be there for that.";
-text(not_leader) -> "This node does not lead, or not surely.";
+text(unknown_node) -> "The node is unknown, not connected, or does not run this service.";
+text(no_leader) -> "There is no leader. An election needs a majority of the voters, or the Kubernetes Lease.";
+text(not_leader) -> "This node is not the leader, or its lease has expired.";
 text(is_voter) -> "The node is a voter already.";
 text(not_voter) -> "The node is not a voter.";
 text(too_many) ->
@@ -187,16 +186,16 @@ text(has_leader) -> "There is a leader, so there is nothing to recover.";
 text(starting) -> "The singleton's start function is running on this node.";
 text(ignored) -> "The singleton's start function returned ignore, so this node does not run it.";
 text({start_failed, Reason}) -> ["The singleton failed to start on this node, which will try again: ", term(Reason), "."];
-text(stale_token) -> "The token is of a former leader.";
+text(stale_token) -> "The fencing token belongs to a former leader.";
 text(unknown_token) -> "No leader was ever given this fencing token.";
-text(stopped) -> "The election was stopped meanwhile.";
+text(stopped) -> "The election was stopped during the call.";
 text(not_campaigning) -> "The process does not campaign for this name.";
-text(not_held) -> "The process does not hold the name, or not surely.";
+text(not_held) -> "The process does not hold the name, or its lease has expired.";
 text({only, Alive}) -> ["Too few VMs were alive when the timeout expired: ", term(Alive), ", including this one."];
 
 %% ---- installing the program -------------------------------------------------------------------------------------------
 
-text(no_url) -> "No server is named. Give the URL of the directory with the programs, as an argument or in REMORA_PROGRAMS.";
+text(no_url) -> "No URL was given. Pass the URL of the directory with the programs, as an argument or in REMORA_PROGRAMS.";
 text(no_list) ->
     "This is not a released package: it has no list of programs. Build one with make, and set REMORA_BIN to it.";
 text({platform, Machine}) ->
@@ -209,8 +208,8 @@ text({not_written, Path, Why}) -> ["Could not write ", Path, ": ", file:format_e
 %% ---- the rest ---------------------------------------------------------------------------------------------------------
 
 text({no_such_atom, Text}) ->
-    ["There is no atom ", quoted(Text), ", and none may be made of a string. If it should exist, load the module that has "
-     "it; else see remora_settings:set_allow_atom_creation/1."];
+    ["There is no atom ", quoted(Text), ", and creating atoms is disabled. Load the module that defines it, or see "
+     "remora_settings:set_allow_atom_creation/1."];
 text({atom_budget, Max}) ->
     ["The budget of ", term(Max), " new atoms is spent. Atoms are never freed: see remora_settings:set_max_new_atoms/1."];
 text({too_long, Text}) -> ["An atom has at most 255 characters; this text has more: ", quoted(head(Text)), "..."];
@@ -220,7 +219,7 @@ text(host_unknown) -> "The host in the node's name is not known.";
 text(no_epmd) -> "No epmd answers there. Start one with epmd -daemon.";
 text(epmd_failed) -> "The service on the epmd port of the node's host does not answer like an epmd.";
 text(not_registered) -> "epmd answers, but does not know such a node.";
-text(other_cluster) -> "Its cluster_id, or what it requires, is another than this node's.";
+text(other_cluster) -> "Its cluster_id or requirements differ from this node's.";
 text(unreachable) -> "Nothing listens at the node's port.";
 text(handshake_closed) -> "The node closed the handshake; most likely the cookies differ.";
 text(bad_cookie) -> "The cookies differ.";
@@ -233,7 +232,7 @@ text(missing_flags) -> "The node is older than OTP 25. Upgrade it.";
 text(malformed) -> "The service on the node's port does not speak Erlang's distribution handshake.";
 text(leaving) -> "The companion is shutting down and makes no new connections.";
 text(connection_closed) -> "The node closed the connection, or exited.";
-text(already_started) -> "This VM is a node already.";
+text(already_started) -> "This VM is already distributed.";
 text(bad_name) -> "A node name is NAME@HOST, of at most 255 characters.";
 text({name_taken, Node}) -> ["epmd knows a node ", text_of(Node), " already."];
 text({failed, Reason}) -> ["net_kernel did not start: ", term(Reason), "."];
@@ -245,8 +244,8 @@ text(Other) -> ["Unexpected: ", term(Other), "."].
 by_signal(Status) when Status > 128 -> [" (signal ", term(Status - 128), ")"];
 by_signal(_) -> "".
 
-said(<<>>) -> ", without a word.";
-said(Text) -> [". It said last: ", Text].
+said(<<>>) -> ", and printed nothing.";
+said(Text) -> [". Its last output was: ", Text].
 
 term(Term) -> io_lib:format("~0tP", [Term, 20]).
 
