@@ -32,14 +32,14 @@ says_what_is_wrong(Config) ->
      end || {Wanted, Args, Words} <-
          [{2, ["nosuch"], "nosuch is not a command"},
           {2, ["run", "--config", "/tmp", "--name", "x@127.0.0.1"], "/tmp cannot be read"},
-          {2, ["status", text(Node), "--timeout", "nan"], "not nan"},
-          {1, ["groups", text(Node), "g", "--scope", "nosuch"], "nosuch does not run"},
+          {2, ["status", text(Node), "--timeout", "nan"], "got nan"},
+          {1, ["groups", text(Node), "g", "--scope", "nosuch"], "nosuch is not running"},
           {2, ["call", text(Node), lists:duplicate(256, $m), "f"], "not a valid atom"},
           {2, ["call", text(Node), "erlang", <<16#ff>>], "not a valid atom"},
           {2, ["names", ""], "HOST is empty"},
           {2, ["run", "--name", "x@a host"], "not a valid node name"},
-          {2, ["election", "raise", "-5", "--node", text(Node)], "not -5"},
-          {2, ["election", "raise", "18446744073709551616", "--node", text(Node)], "not 18446744073709551616"}]],
+          {2, ["election", "raise", "-5", "--node", text(Node)], "got -5"},
+          {2, ["election", "raise", "18446744073709551616", "--node", text(Node)], "got 18446744073709551616"}]],
     ?assertMatch({2, _, ["remora: ERL_EPMD_PORT is foo," ++ _]},
                  finished(remora_ct:start_program(bin(), ["names"], [{"ERL_EPMD_PORT", "foo"}], log(Config)))),
     ?assertMatch({0, ["5"], []}, client(Config, ["call", text(Node), "erlang", "abs", "--", "-5"])),
@@ -254,7 +254,7 @@ global_names(Config) ->
              ?assertNotEqual(nomatch, string:find(Shown, text(node(Pid)))),
              ?assertMatch({0, ["{shard,1}"], []}, client(Config, ["registered", text(Asked)])),
              {1, [], Nobody} = client(Config, ["whereis", "nobody", "--node", text(Asked)]),
-             match(Nobody, "knows no nobody")
+             match(Nobody, "has no process registered as nobody")
          end || Asked <- [PeerNode, Node]]
     end),
     {2, [], Wrong} = client(Config, ["whereis", "{a", "--node", text(PeerNode)]),

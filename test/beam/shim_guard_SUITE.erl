@@ -172,7 +172,7 @@ owner_by_socket(Config) ->
                               " x@127.0.0.1 2>&1"]))
     end,
     Said = Run(""),
-    ?assertNotEqual({nomatch, Said}, {string:find(Said, "does not run election"), Said}),
+    ?assertNotEqual({nomatch, Said}, {string:find(Said, "is not running election"), Said}),
     case os:cmd("id -u") of
         "0" ++ _ -> ?assertMatch({match, _}, re:run(Run("setpriv --reuid 65534 --clear-groups "), "only the owner"));
         _ -> ok

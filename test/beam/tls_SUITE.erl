@@ -254,7 +254,7 @@ companion_of_a_vm(Config) ->
          end),
          %% Its key is not the cookie's here.
          {error, {membership_option, key_file, Text}} = shim_ct:start(Vm, #{membership => #{}}),
-         ?assertMatch({match, _}, re:run(Text, "speak TLS"))
+         ?assertMatch({match, _}, re:run(Text, "required with TLS"))
      end || [Vm, Other] <- [remora_ct:peers(Config), lists:reverse(remora_ct:peers(Config))]].
 
 %% ---- helpers ------------------------------------------------------------------------------------------

@@ -85,7 +85,7 @@ sources(Program) ->
 
 choices(Program, Source) ->
     ok = file:write_file("wrong.toml", ["[[discovery.source]]\n", Source, "\n"]),
-    [[Choices]] = matches("there are: (.*)", os:cmd(Program ++ " run --name a@127.0.0.1 --config wrong.toml"), [1]),
+    [[Choices]] = matches("(?:there are|use one of): (.*)", os:cmd(Program ++ " run --name a@127.0.0.1 --config wrong.toml"), [1]),
     string:lexemes(Choices, ", ").
 
 %% Each label is an entry of its own, so that a metric may gain one.
