@@ -141,11 +141,9 @@ has_pages() {
 
 # Comments cite protocol.md by section number. A section is a heading, or an item in the list of transcripts.
 has_sections() {
-  code=0
-  for section in $(grep -rIohE --exclude='*.md' 'protocol\.md [0-9][0-9.,; ]*' cnode erl/src test | grep -oE '[0-9]+(\.[0-9]+)?' | sort -u); do
-    grep -qE "^(#+|-) $section\\.? " cnode/doc/protocol.md || { echo "protocol.md has no section $section"; code=1; }
-  done
-  return $code
+  grep -rIohE --exclude='*.md' 'protocol\.md [0-9][0-9.,; ]*' cnode erl/src test | grep -oE '[0-9]+(\.[0-9]+)?' | sort -u >"$dir/cited"
+  sed -nE 's/^(#+|-) ([0-9]+(\.[0-9]+)?)\.? .*/\2/p' cnode/doc/protocol.md >"$dir/sections"
+  [ -s "$dir/cited" ] && ! grep -vxFf "$dir/sections" "$dir/cited"
 }
 has_start_options() {
   test/support/start_options.py >"$dir/options.md" && diff erl/doc/options.md "$dir/options.md"

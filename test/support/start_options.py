@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Prints erl/doc/options.md with its tables of start options regenerated. `make reference` saves it, and readme.sh compares.
+"""Prints erl/doc/options.md with its tables regenerated. `make reference` saves it, and readme.sh compares.
 
-The rows are the keys of the Erlang option types. The Gleam builders come from the Gleam sources, and the flags, TOML keys and
-defaults from the program.
+The rows are the keys of the Erlang option types. The Gleam builders come from the Gleam sources, and the flags,
+TOML keys and defaults from the program.
 """
 import os
 import re
@@ -16,7 +16,7 @@ ROOT = Path(__file__).resolve().parents[2]
 PROGRAM = os.environ.get("REMORA_BIN", ROOT / "priv/remora")
 START_OPTIONS = "erl/src/companion/remora_options.erl"
 
-# For each table: the Erlang file and type with its keys, the Gleam module with its builders, and the prefix of its flags.
+# For each table: the Erlang file and type with its keys, the Gleam module with its builders, and the flag prefix.
 TABLES = {
     "start": (START_OPTIONS, "given", "erl/src/remora.gleam", ""),
     "discovery": ("erl/src/discovery/remora_discovery_options.erl", "given", "erl/src/remora.gleam", "discover-"),
