@@ -45,6 +45,13 @@ std::string escaped(std::string_view text) {
   return out.starts_with('.') || out.starts_with('\'') ? "\\&" + out : out;
 }
 
+// mdoc wants each sentence on a line of its own.
+std::string by_sentence(std::string text) {
+  for (auto end = text.find(". "); end != std::string::npos; end = text.find(". ", end + 1))
+    text[end + 1] = '\n';
+  return text;
+}
+
 } // namespace
 
 std::string example_file() {
@@ -70,7 +77,7 @@ std::string manual_options() {
     for (auto const& one : in.all) {
       out += fmt::format(".It Fl -{}{}{}\n", option_name(in, one), base::is_flag(one) ? "" : " Ar ",
                          base::is_flag(one) ? "" : base::value_name(one));
-      out += escaped(base::describe(one)) + ".\n";
+      out += by_sentence(escaped(base::describe(one))) + ".\n";
     }
   return out;
 }

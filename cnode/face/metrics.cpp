@@ -369,28 +369,28 @@ constexpr std::array all{
     metric{"erlang_vm_dist_node_state", type::gauge, "", "peer", "1 pending, 3 up",
            [](look const& l, samples& to) { each_peer(l, to, [](auto const&) { return 3.0; }); }},
     metric{"erlang_vm_dist_node_queue_size_bytes", type::gauge, "bytes", "peer",
-           "As remora_peer_outbox_bytes",
+           "Equals remora_peer_outbox_bytes",
            [](look const& l,
               samples& to) { each_peer(l, to, [](auto const& f) { return number(f.waiting_bytes); }); }},
-    metric{"erlang_vm_dist_recv_bytes", type::gauge, "bytes", "peer", "As remora_peer_received_bytes_total",
-           [](look const& l, samples& to) {
-             each_peer(l, to, [](auto const& f) { return number(f.traffic.bytes_in); });
-           }},
+    metric{"erlang_vm_dist_recv_bytes", type::gauge, "bytes", "peer",
+           "Equals remora_peer_received_bytes_total",
+           [](look const& l,
+              samples& to) { each_peer(l, to, [](auto const& f) { return number(f.traffic.bytes_in); }); }},
     metric{"erlang_vm_dist_recv_cnt", type::gauge, "", "peer", "Socket reads",
            [](look const& l, samples& to) {
              each_peer(l, to, [](auto const& f) { return number(f.traffic.reads); });
            }},
-    metric{"erlang_vm_dist_recv_max_bytes", type::gauge, "bytes", "peer", "Largest size",
+    metric{"erlang_vm_dist_recv_max_bytes", type::gauge, "bytes", "peer", "Largest socket read",
            [](look const& l, samples& to) {
              each_peer(l, to, [](auto const& f) { return number(f.traffic.read_max); });
            }},
-    metric{"erlang_vm_dist_recv_avg_bytes", type::gauge, "bytes", "peer", "Mean size",
+    metric{"erlang_vm_dist_recv_avg_bytes", type::gauge, "bytes", "peer", "Mean socket read",
            [](look const& l, samples& to) {
              each_peer(l, to, [](auto const& f) {
                return f.traffic.reads == 0 ? 0.0 : number(f.traffic.bytes_in / f.traffic.reads);
              });
            }},
-    metric{"erlang_vm_dist_send_bytes", type::gauge, "bytes", "peer", "As remora_peer_sent_bytes_total",
+    metric{"erlang_vm_dist_send_bytes", type::gauge, "bytes", "peer", "Equals remora_peer_sent_bytes_total",
            [](look const& l, samples& to) {
              each_peer(l, to, [](auto const& f) { return number(f.traffic.bytes_out); });
            }},
@@ -398,17 +398,17 @@ constexpr std::array all{
            [](look const& l, samples& to) {
              each_peer(l, to, [](auto const& f) { return number(f.traffic.writes); });
            }},
-    metric{"erlang_vm_dist_send_max_bytes", type::gauge, "bytes", "peer", "Largest size",
+    metric{"erlang_vm_dist_send_max_bytes", type::gauge, "bytes", "peer", "Largest socket write",
            [](look const& l, samples& to) {
              each_peer(l, to, [](auto const& f) { return number(f.traffic.write_max); });
            }},
-    metric{"erlang_vm_dist_send_avg_bytes", type::gauge, "bytes", "peer", "Mean size",
+    metric{"erlang_vm_dist_send_avg_bytes", type::gauge, "bytes", "peer", "Mean socket write",
            [](look const& l, samples& to) {
              each_peer(l, to, [](auto const& f) {
                return f.traffic.writes == 0 ? 0.0 : number(f.traffic.bytes_out / f.traffic.writes);
              });
            }},
-    metric{"erlang_vm_dist_send_pend_bytes", type::gauge, "bytes", "peer", "As remora_peer_outbox_bytes",
+    metric{"erlang_vm_dist_send_pend_bytes", type::gauge, "bytes", "peer", "Equals remora_peer_outbox_bytes",
            [](look const& l, samples& to) {
              each_peer(l, to, [](auto const& f) { return number(f.waiting_bytes); });
            }},

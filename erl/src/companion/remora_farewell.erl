@@ -26,7 +26,7 @@ init(Ms) -> {ok, Ms}.
 handle_event(sigterm, Ms) ->
     case remora_door:call(remora_door:drain(Ms), Ms + 1_000) of
         {ok, {error, {left, Left}}} ->
-            remora_log:own(notice, "this VM stops, and after ~b ms of draining there was left: ~0tp", [Ms, Left]);
+            remora_log:own(notice, "this VM is stopping; still pending after a drain of ~b ms: ~0tp", [Ms, Left]);
         _ -> ok
     end,
     {ok, Ms};

@@ -251,7 +251,7 @@ handle_info({Port, {data, Data}}, #state{port = Port} = State) ->
     {noreply, Next};
 handle_info({Port, {exit_status, Status}}, #state{port = Port, node = Node} = State) ->
     #state{last = Last} = Next = ended(State),
-    remora_log:own(error, "the companion ~ts ended ~ts; it said last: ~ts", [Node, status(Status), Last]),
+    remora_log:own(error, "the companion ~ts ended ~ts; its last output was: ~ts", [Node, status(Status), Last]),
     {stop, {shutdown, {companion, {exit_status, Status, Last}}}, Next#state{exited = true}};
 handle_info({'EXIT', Port, Reason}, #state{port = Port} = State) ->
     {stop, {shutdown, {companion, {port, Reason}}}, State};
@@ -281,7 +281,7 @@ leave(#state{port = Port, node = Node, process = Process}) ->
     case remora_process:await_gone(Process, remora_time:deadline(?LEAVE_MS)) of
         true -> ok;
         false ->
-            remora_log:own(error, "the companion ~ts (process ~b) does not leave within ~b ms; it is killed",
+            remora_log:own(error, "the companion ~ts (process ~b) did not stop within ~b ms, so it is killed",
                            [Node, remora_process:number(Process), ?LEAVE_MS]),
             ok = remora_process:kill(Process),
             _ = remora_process:await_gone(Process, remora_time:deadline(?KILLED_MS)),

@@ -63,7 +63,7 @@ metadata(Given) ->
         {ok, Metadata} -> Metadata;
         {error, badarg} -> wrong(metadata, "it must be a map of text to text");
         {error, {metadata_too_large, Bytes, Max}} ->
-            wrong(metadata, io_lib:format("it takes ~b bytes, and at most ~b can be told to the others", [Bytes, Max]))
+            wrong(metadata, io_lib:format("it takes ~b bytes, and at most ~b are allowed", [Bytes, Max]))
     end.
 
 %% @doc As the companion wants it, and not more than there may be.

@@ -37,7 +37,7 @@ check_name(Companion) ->
         _ -> ok
     end.
 
-%% @doc After a start has failed for want of epmd: installs remora_no_epmd if this VM does without epmd. OTP 25 reads only the
+%% @doc After a start has failed for want of epmd: installs remora_no_epmd if this VM runs without epmd. OTP 25 reads only the
 %% flag, and later releases fail if the flag and the parameter are both set.
 -spec do_without_epmd() -> installed | needs_epmd | {error, problem()}.
 do_without_epmd() ->
@@ -46,7 +46,7 @@ do_without_epmd() ->
             ok = application:set_env(kernel, epmd_module, remora_no_epmd),
             case net_kernel:epmd_module() of
                 remora_no_epmd ->
-                    remora_log:own(notice, "this VM does without epmd, so its companion listens on port ~b", [fixed_port() + 1]),
+                    remora_log:own(notice, "this VM runs without epmd, so its companion listens on port ~b", [fixed_port() + 1]),
                     installed;
                 _ -> refuse(erl_epmd_port, ?ONE_PORT)
             end;

@@ -195,7 +195,7 @@ configured({ok, {ok, Ref}}, #state{early = Early} = State) when is_reference(Ref
                    (_, S) -> S
                 end, Told, Early);
 configured({ok, Refused}, State) ->
-    remora_log:own(warning, "the companion does not take the configuration of discovery: ~ts",
+    remora_log:own(warning, "the companion refused the discovery configuration: ~ts",
                    [remora_error:format(Refused)]),
     State;
 configured({error, not_running}, State) -> State;
@@ -253,7 +253,7 @@ news({refreshed, Result}, State) ->
 news(News, State) ->
     case is_news(News) of
         true -> remora_subscriptions:event(known(News));
-        false -> remora_log:own(notice, "news of discovery that this version does not know: ~0tP", [News, ?STATUS_DEPTH])
+        false -> remora_log:own(notice, "ignoring an unknown discovery event: ~0tP", [News, ?STATUS_DEPTH])
     end,
     State.
 

@@ -182,7 +182,7 @@ is_custom(_, _) -> false.
 
 -spec wrong_function(term()) -> no_return().
 wrong_function(Key) ->
-    wrong(custom, [shown(Key), " is none of its functions; they are discover/0, connect/1, disconnect/1 and list/0"]).
+    wrong(custom, [shown(Key), " is not one of its functions: discover/0, connect/1, disconnect/1 and list/0"]).
 
 fields(Kind, Map) -> maps:map(fun(Key, Value) -> field(Kind, Key, Value) end, Map).
 
