@@ -232,7 +232,8 @@ handle_info({Port, {data, Data}}, #state{port = Port} = State) ->
     {noreply, Next};
 handle_info({Port, {exit_status, Status}}, #state{port = Port, node = Node} = State) ->
     #state{last = Last} = Next = ended(State),
-    remora_log:own(error, "the companion ~ts ended ~ts; it said last: ~ts", [Node, remora_program:describe_exit(Status), Last]),
+    remora_log:own(error, "the companion ~ts ended ~ts; its last output was: ~ts",
+                   [Node, remora_program:describe_exit(Status), Last]),
     {stop, {shutdown, {companion, {exit_status, Status, Last}}}, Next#state{exited = true}};
 handle_info({'EXIT', Port, Reason}, #state{port = Port} = State) ->
     {stop, {shutdown, {companion, {port, Reason}}}, State};

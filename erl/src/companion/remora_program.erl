@@ -42,7 +42,7 @@ stop(Port, Process, Who) ->
     case remora_process:await_gone(Process, remora_time:deadline(?LEAVE_MS)) of
         true -> ok;
         false ->
-            remora_log:own(error, "~ts (process ~b) does not leave within ~b ms; it is killed",
+            remora_log:own(error, "~ts (process ~b) did not stop within ~b ms, so it is killed",
                            [Who, remora_process:number(Process), ?LEAVE_MS]),
             ok = remora_process:kill(Process),
             _ = remora_process:await_gone(Process, remora_time:deadline(?KILLED_MS)),
