@@ -4,9 +4,9 @@ set termoption noenhanced
 set output out
 set title what
 set xlabel x
-set ylabel "us"
+set ylabel y
 set logscale xy
 set grid
-set key top right
+set key below
 stats data skip 1 nooutput
 plot for [i = 2:STATS_columns] data using 1:i:xtic(1) with linespoints linewidth 2 pointtype 7 title columnhead(i)

@@ -26,10 +26,19 @@ main() ->
     io:format("| VMs | mode | connections | forming, s | forming, CPU s | idle, % | register, ms | kill, CPU s | lost |~n"
               "|---|---|---|---|---|---|---|---|---|~n"),
     Modes = [list_to_atom(Mode) || Mode <- words("BENCH_MODES", "plain hidden visible")],
-    _ = [lists:foldl(fun(Mode, Plain) -> print(Count, Mode, measure(Mode, Count, Opts), Plain) end, none, Modes)
-         || Size <- words("BENCH_VMS", "32"), Count <- [list_to_integer(Size)]],
+    Rows = [[Size | forming_times(list_to_integer(Size), Modes, Opts)] || Size <- words("BENCH_VMS", "8 16 32 64")],
+    ok = file:write_file(filename:join(Dir, "fleet.tsv"),
+                         [[lists:join($\t, Row), $\n] || Row <- [["VMs" | lists:map(fun atom_to_list/1, Modes)] | Rows]]),
     remora_ct:stop(Epmd),
     halt(0).
+
+%% Prints the rows of one size, and returns what is plotted.
+forming_times(Count, Modes, Opts) ->
+    Measure = fun(Mode, Plain) ->
+        {[_, Formed | _], _} = Result = measure(Mode, Count, Opts),
+        {io_lib:format("~.2f", [Formed]), print(Count, Mode, Result, Plain)}
+    end,
+    element(1, lists:mapfoldl(Measure, none, Modes)).
 
 words(Variable, Default) -> string:lexemes(os:getenv(Variable, Default), " ").
 

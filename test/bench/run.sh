@@ -36,9 +36,9 @@ cc -O2 -Wall -Wextra -Werror -pthread -o "$BENCH_RAW_EI" "$root/test/bench/raw_e
 erlc -Werror +debug_info -o "$build" "$root"/test/bench/*.erl "$root"/erl/src/*/*.erl "$root"/erl/erlang/*.erl \
   "$root/test/beam/remora_ct.erl" "$root/test/beam/authority.erl" "$root/test/beam/raw_dist.erl" "$root/test/beam/shim_ct.erl" \
   "$root/test/beam/shimnode.erl" "$root/test/beam/testnode.erl" "$root/test/beam/calc.erl"
-draw() { # TABLE NAME TITLE X
+draw() { # TABLE NAME TITLE X [Y]
   [ "$(wc -l <"$BENCH_DIR/$1.tsv")" -le 1 ] ||
-    gnuplot -e "data = '$BENCH_DIR/$1.tsv'; out = '$root/build/bench-$2.svg'; what = '$3'; x = '$4'" "$root/test/bench/curves.gp"
+    gnuplot -e "data = '$BENCH_DIR/$1.tsv'; out = '$root/build/bench-$2.svg'; what = '$3'; x = '$4'; y = '${5:-us}'" "$root/test/bench/curves.gp"
 }
 if [ "${BENCH_ONLY:-}" = scale ]; then
   erl -noshell -noinput -pa "$build" -s scale main </dev/null
@@ -60,7 +60,10 @@ if [ "${BENCH_ONLY:-}" = native ]; then
   native
   exit
 fi
-fleet() { erl -noshell -noinput -pa "$build" -s fleet main </dev/null; }
+fleet() {
+  erl -noshell -noinput -pa "$build" -s fleet main </dev/null
+  draw fleet fleet "time until a cluster has formed, on shared cores" VMs seconds
+}
 if [ "${BENCH_ONLY:-}" = fleet ]; then
   fleet
   exit
