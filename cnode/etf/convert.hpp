@@ -10,6 +10,7 @@
 // namespace, REMORA_VARIANT(alias) names a std::variant for generated Gleam code.
 #pragma once
 
+#include "base/utf8.hpp"
 #include "etf/builder.hpp"
 #include "etf/type.hpp"
 
@@ -230,6 +231,12 @@ public:
     }
   }
 
+  // After read() has failed for a term of this type.
+  std::string mismatch(type const& whole) const {
+    if (wrong_field_.empty()) return "expected " + erlang_spec(whole, in_);
+    return "expected " + erlang_spec(*wrong_type_, in_) + " in the field " + wrong_field_;
+  }
+
 private:
   template <class T, class Found>
   static bool assign(T& out, std::optional<Found> found) {
@@ -294,7 +301,9 @@ private:
     auto const parts = v.tuple<boost::mp11::mp_size<fields>::value + 1>();
     bool fits = parts && (*parts)[0].is_atom(type_of<T>().name);
     std::size_t index = 0;
-    each_field<T>([&](auto field) { fits = fits && this->read((*parts)[++index], out.*field.pointer); });
+    each_field<T>([&](auto field) {
+      fits = fits && this->read_field(field.name, (*parts)[++index], out.*field.pointer);
+    });
     return fits;
   }
 
@@ -306,10 +315,18 @@ private:
     each_field<T>([&](auto field) {
       if (!fits) return;
       auto const value = map->find(field.name);
-      fits = value ? this->read(*value, out.*field.pointer)
-                   : is_a<field_type<T, decltype(field)>, std::optional>;
+      if (value || !is_a<field_type<T, decltype(field)>, std::optional>)
+        fits = this->read_field(field.name, value, out.*field.pointer);
     });
     return fits;
+  }
+
+  template <class T>
+  bool read_field(char const* name, std::optional<view> v, T& out) {
+    if (v && read(*v, out)) return true;
+    if (wrong_field_.empty()) wrong_type_ = &type_of<T>();
+    wrong_field_ = wrong_field_.empty() ? name : name + ("." + wrong_field_);
+    return false;
   }
 
   // ei's users often encode a list cell by cell, so a tail may be a list.
@@ -359,7 +376,8 @@ private:
 
   template <class T, std::size_t... I>
   bool read_variant(view v, T& out, std::index_sequence<I...>) {
-    if (in_ != dialect::gleam) return (read(v, out.template emplace<I>()) || ...);
+    if (in_ != dialect::gleam) // An alternative that does not fit is no wrong field.
+      return ((read(v, out.template emplace<I>()) || (wrong_field_.clear(), false)) || ...);
     auto const pair = v.tuple<2>();
     auto const tag = pair ? (*pair)[0] : v;
     auto const value = pair ? (*pair)[1] : view(base::as_bytes("w\3nil"));
@@ -368,6 +386,8 @@ private:
 
   dialect in_;
   unsigned depth_ = 0;
+  std::string wrong_field_; // outer.inner
+  type const* wrong_type_ = nullptr;
 };
 
 class value_writer {
@@ -380,6 +400,8 @@ public:
       out_.atom(in_ == dialect::erlang ? "undefined" : "nil");
     else if constexpr (byte_range<T>)
       out_.binary(base::bytes_view(reinterpret_cast<std::uint8_t const*>(value.data()), value.size()));
+    else if constexpr (one_of<T, std::string, std::string_view, char const*>)
+      write_text(value);
     else if constexpr (declared_enum<T>)
       write_enum(value);
     else if constexpr (declared<T>)
@@ -402,6 +424,12 @@ public:
   }
 
 private:
+  // Gleam relies on every String being UTF-8.
+  void write_text(std::string_view text) {
+    if (in_ == dialect::gleam && !base::is_utf8(text)) throw invalid_term("a string is not UTF-8");
+    out_.binary(text);
+  }
+
   template <class T>
   void write_enum(T value) {
     std::string const* found = nullptr;
@@ -482,8 +510,8 @@ private:
 template <class T>
 T decode(view v, dialect in = dialect::erlang) {
   T out{};
-  if (!detail::value_reader(in).read(v, out))
-    throw type_mismatch("expected " + erlang_spec(type_of<T>(), in));
+  detail::value_reader reader(in);
+  if (!reader.read(v, out)) throw type_mismatch(reader.mismatch(type_of<T>()));
   return out;
 }
 

@@ -50,12 +50,13 @@ std::string map_spec(type const& t, std::vector<std::string> const& parts) {
 std::string snake_case(std::string_view cpp_name) {
   cpp_name.remove_prefix(cpp_name.rfind(':') + 1);
   std::string out;
-  unsigned char before = '_';
-  for (char const next : cpp_name) {
-    auto const c = static_cast<unsigned char>(next);
-    if (std::isupper(c) != 0 && std::islower(before) != 0) out += '_';
-    out += std::isalnum(c) != 0 ? static_cast<char>(std::tolower(c)) : '_';
-    before = c;
+  auto const at = [&](std::size_t i) {
+    return i < cpp_name.size() ? static_cast<unsigned char>(cpp_name[i]) : 0;
+  };
+  for (std::size_t i = 0; i < cpp_name.size(); ++i) {
+    bool const ends_acronym = std::isupper(at(i - 1)) != 0 && std::islower(at(i + 1)) != 0;
+    if (std::isupper(at(i)) != 0 && (std::islower(at(i - 1)) != 0 || ends_acronym)) out += '_';
+    out += std::isalnum(at(i)) != 0 ? static_cast<char>(std::tolower(at(i))) : '_';
   }
   return out;
 }

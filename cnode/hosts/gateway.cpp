@@ -206,7 +206,7 @@ std::vector<std::string> gateway::cluster_nodes() const {
   return out;
 }
 
-// A node of an older release never answers the introduction, so it is reported as missing.
+// A node of an older release never answers the introduction, so it stays awaited.
 std::vector<std::string> gateway::awaited() const {
   if (!active()) return {};
   auto out = all_->mesh->untried();

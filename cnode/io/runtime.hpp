@@ -151,7 +151,8 @@ public:
   // Starts a process, before run() or from a process or function while it runs. It first runs in run(). The
   // name is registered locally: {name, 'calc@host'} for others. A name that is taken aborts: names are the
   // program's own choice (a process that may lose such a race asks self::register_name). `initial_call` is
-  // what process_info and crash reports show.
+  // what process_info and crash reports show. A pid returned before run() lacks the node's creation, so it only
+  // serves this node's processes to send, call, link and monitor. Give others the process's own me.pid().
   etf::pid spawn(node::body run, std::string_view name = {}, std::string_view initial_call = "native") {
     return node().spawn(std::move(run), name, initial_call);
   }

@@ -171,6 +171,15 @@ void require_term(etf::view message) {
   if (message.empty()) throw etf::invalid_term("a term is empty");
 }
 
+// A pid that spawn() returned before the node had started has no creation.
+bool is_early(core const& node, etf::pid const& p) {
+  return p.creation == 0 && node.creation() != 0 && p.node == node.name();
+}
+etf::pid completed(core const& node, etf::pid p) {
+  if (is_early(node, p)) p.creation = node.creation();
+  return p;
+}
+
 void send_control(etf::builder& b, peer const& p, etf::pid const& from, etf::pid const& to) {
   bool const sender = p.where != peer::state::up || (p.flags & dist::flag::send_sender) != 0;
   if (sender)
@@ -183,6 +192,7 @@ void send_control(etf::builder& b, peer const& p, etf::pid const& from, etf::pid
 
 send_status self::send(destination const& to, etf::term const& message, bool dial) {
   require_term(message);
+  if (to.pid && is_early(*node_, *to.pid)) return send(completed(*node_, *to.pid), message);
   auto const& node = to.where();
   if (node.empty() || node == node_->name_) {
     auto* const p = to.pid ? node_->find_process(*to.pid) : node_->find_registered(to.name.text());
@@ -502,8 +512,8 @@ etf::pid self::spawn(node::body run, spawn_options options, etf::reference* moni
   return child.pid;
 }
 
-void self::link(etf::pid const& other) { node_->link(*process_, other); }
-void self::unlink(etf::pid const& other) { node_->unlink(*process_, other); }
+void self::link(etf::pid const& other) { node_->link(*process_, completed(*node_, other)); }
+void self::unlink(etf::pid const& other) { node_->unlink(*process_, completed(*node_, other)); }
 
 etf::reference self::make_ref() { return node_->new_reference(); }
 
@@ -519,6 +529,7 @@ void self::unalias(etf::reference const& ref) {
 }
 
 etf::reference self::monitor(destination const& other, bool alias) {
+  if (other.pid && is_early(*node_, *other.pid)) return monitor(completed(*node_, *other.pid), alias);
   auto const ref = node_->new_reference();
   if (alias) {
     process_->aliases.insert(ref);
@@ -538,7 +549,7 @@ void self::demonitor(etf::reference const& ref, bool flush) {
 void self::exit_other(etf::pid const& other, etf::view reason) {
   require_term(reason);
   if (other.node == node_->name_) {
-    if (auto* const p = node_->find_process(other))
+    if (auto* const p = node_->find_process(completed(*node_, other)))
       node_->kill_or_deliver_exit(*p, process_->pid, etf::term(reason), false);
     return;
   }

@@ -24,7 +24,7 @@ converts_types(Config) ->
                             {tuple, [{'é', {self(), make_ref()}}]}, {optional, [undefined, 1]},
                             {variant, [undefined, 1, {point, 1.0, 2.0}, <<"x">>]},
                             {item, [#{id => 1, note => <<"n">>}]},
-                            {user, [#{'__struct__' => 'Elixir.Shop.User', name => <<"Ada">>, likes => dark_blue}]},
+                            {user, [#{'__struct__' => 'Elixir.Shop.User', name => <<"Ada">>, likes => rgb_dark_blue}]},
                             {tree, [{tree, 1, [{tree, 2, []}]}]}, {later, [<<"x">>]}],
             V <- Values],
         ?assertEqual(#{id => 1, note => undefined}, call(t, item, [#{id => 1}])),
@@ -44,7 +44,7 @@ refuses_wrong_types(Config) ->
             V <- Values],
         {'EXIT', {{exception, badarg, Stack}, _}} = (catch call(t, second, [1, #{id => -1}])),
         Shown = unicode:characters_to_binary(erl_error:format_exception(error, badarg, Stack)),
-        ?assertNotEqual(nomatch, string:find(Shown, "argument 2: expected #{id := 0..65535, note => "), Shown)
+        ?assertNotEqual(nomatch, string:find(Shown, "argument 2: expected 0..65535 in the field id"), Shown)
     end).
 
 speaks_gleam(Config) ->
@@ -56,6 +56,9 @@ speaks_gleam(Config) ->
         ?assertEqual({ok, nil}, Call(pool, open, {})),
         ?assertEqual({error, {bad_argument, 1, <<"expected 0..255">>}}, Call(t, u8, {256})),
         ?assertEqual({error, {failed, <<"disk full">>}}, Call(fail, here, {exception})),
+        ?assertEqual({error, {bad_argument, 1, <<"expected -2147483648..2147483647 in the field children.type">>}},
+                     Call(t, tree, {{tree, 1, [{tree, 1 bsl 31, []}]}})),
+        ?assertEqual({error, {failed, <<"a string is not UTF-8">>}}, Call(pool, wait, {<<255>>})),
         ?assertEqual({error, undefined}, Call(t, missing, {}))
     end).
 

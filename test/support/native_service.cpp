@@ -12,8 +12,8 @@
 
 namespace shop {
 
-enum class colour { red, DarkBlue }; // NOLINT(readability-identifier-naming): Users have such names.
-REMORA_ENUM(colour, red, DarkBlue)
+enum class colour { red, RGBDarkBlue }; // NOLINT(readability-identifier-naming): Users have such names.
+REMORA_ENUM(colour, red, RGBDarkBlue)
 
 struct item {
   std::uint16_t id;

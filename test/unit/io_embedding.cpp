@@ -30,6 +30,23 @@ TEST_CASE("embedding: what another thread posts runs in order, and it can stop t
   CHECK_FALSE(service.post([] {}));
 }
 
+TEST_CASE("embedding: a process that was spawned before the start can be called by its pid") {
+  struct echo : node::server {
+    answer handle_call(node::self, node::caller const&, etf::view request) override {
+      return etf::term(request);
+    }
+  };
+  runtime service(unreachable_node());
+  auto const early = service.spawn(node::serve<echo>());
+  bool answered = false;
+  REQUIRE(service.post([&](node::self me) -> node::task<> {
+    answered = (co_await me.call(early, etf::make(1), std::chrono::minutes(1))).has_value();
+    service.stop();
+  }));
+  service.run();
+  CHECK(answered);
+}
+
 TEST_CASE("embedding: posting has a limit") {
   runtime service(unreachable_node());
   std::size_t accepted = 0;

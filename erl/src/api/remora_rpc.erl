@@ -41,7 +41,7 @@ from_this_vm(Nodes, Module, Function, Args, Timeout) ->
          || #{correlation := _} = Meta <- [remora_log:correlation_meta()], {Node, Answer} <- lists:zip(Nodes, Answers)],
     Answers.
 
-%% The called function sees the groups that its caller has joined, as it does through a visible companion.
+%% Sends the caller's joins ahead of the call. The called node's pg may still apply them after the function has begun.
 flush_joins(Timeout) ->
     _ = remora_store:flush(Timeout),
     remora_gateway:flush(Timeout).
