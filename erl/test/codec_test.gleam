@@ -161,7 +161,7 @@ pub fn variants_test() {
   let assert "expected Variant, found" <> _ = refused(tests.term(#(Point, 1)))
   let assert "expected Int, found String at 1" =
     refused(tests.term(#(tests.tag_of(Circle(1)), "wide")))
-  // A constructor that is not listed is refused where it arrives.
+  // `encode` cannot report a constructor that is not listed; `decode` does.
   let some = codec.variants([codec.variant1(Circle, codec.int)])
   let assert Ok(bits) = codec.encode(some, Point)
   let assert Error(codec.UnexpectedShape([_])) = codec.decode(some, bits)

@@ -4,8 +4,12 @@
 
 -export([identity/1, read_nil/1, read_pid/1, read_option/1, is_tuple_of/2, is_proper_list/1, constructor_name/2, is_made_by/3,
          encode_fields/2, read_tag/1, encode_term/2, decode_term/2]).
+-export([watch_unlisted/2, note_unlisted/1, placeholder/1, stop_probe/1, layout/1, construct/1]).
 
 -import(remora_text, [text/1]).
+
+-define(UNLISTED, '$remora_unlisted').
+-define(PROBE, '$remora_probe').
 
 -type text() :: binary().
 -type option(T) :: {some, T} | none.
@@ -52,6 +56,71 @@ encode_fields(Term, []) -> Term;
 encode_fields(Term, Encoders) ->
     [Constructor | Fields] = tuple_to_list(Term),
     list_to_tuple([Constructor | [Encode(Field) || {Encode, Field} <- lists:zip(Encoders, Fields)]]).
+
+%% An encoder returns a plain term, and a user's encoder may stand between this call and `variants'. So the missing
+%% constructor is reported through the process dictionary.
+-spec watch_unlisted(fun((A) -> term()), A) -> {ok, term()} | {error, text()}.
+watch_unlisted(Encode, Value) ->
+    Outer = put(?UNLISTED, none),
+    try Encode(Value) of
+        Term ->
+            case get(?UNLISTED) of
+                none -> {ok, Term};
+                Constructor -> {error, Constructor}
+            end
+    after
+        _ = case Outer of undefined -> erase(?UNLISTED); _ -> put(?UNLISTED, Outer) end
+    end.
+
+-spec note_unlisted(Term) -> Term.
+note_unlisted(Term) ->
+    _ = get(?UNLISTED) =:= none andalso put(?UNLISTED, constructor_text(Term)),
+    Term.
+
+%% The fields are left out, because they may be large or secret.
+constructor_text(Name) when is_atom(Name) ->
+    unicode:characters_to_binary([string:titlecase(Word) || Word <- string:split(atom_to_binary(Name), "_", all)]);
+constructor_text(Term) when is_atom(element(1, Term)) ->
+    <<(constructor_text(element(1, Term)))/binary, "/", (integer_to_binary(tuple_size(Term) - 1))/binary>>;
+constructor_text(_) -> <<"this value">>.
+
+%% Each attempt runs a decoder on a term that no decoder accepts, and passes on the value that it falls back to.
+-spec placeholder([fun((term(), fun((term()) -> no_return())) -> term())]) -> term().
+placeholder([]) -> nil;
+placeholder([Attempt | Others]) ->
+    try Attempt(?PROBE, fun found/1) of
+        _ -> placeholder(Others)
+    catch
+        throw:{?PROBE, Value} -> Value;
+        throw:?PROBE -> placeholder(Others)
+    end.
+
+-spec found(term()) -> no_return().
+found(Value) -> throw({?PROBE, Value}).
+
+%% A recursive codec would look for its placeholder for ever.
+-spec stop_probe(term()) -> nil.
+stop_probe(?PROBE) -> throw(?PROBE);
+stop_probe(_) -> nil.
+
+%% Build returns a value that has a marker in place of each field. The result has the fields in the order of the tuple. If
+%% the value is anything else, the constructor is a reference, which matches no term.
+-spec layout(fun(() -> {term(), [{reference(), Field}]})) -> {atom() | reference(), [Field]}.
+layout(Build) ->
+    try
+        case Build() of
+            {Constructor, []} when is_atom(Constructor) -> {Constructor, []};
+            {Value, Fields} ->
+                [Constructor | Markers] = tuple_to_list(Value),
+                true = is_atom(Constructor) andalso lists:sort(Markers) =:= lists:sort([Marker || {Marker, _} <- Fields]),
+                {Constructor, [proplists:get_value(Marker, Fields) || Marker <- Markers]}
+        end
+    catch error:_ -> {make_ref(), []}
+    end.
+
+-spec construct([term(), ...]) -> term().
+construct([Constructor]) -> Constructor;
+construct(Elements) -> list_to_tuple(Elements).
 
 -spec read_tag(term()) -> {ok, {text(), integer()}} | {error, nil}.
 read_tag({Name, Version, _}) when is_binary(Name), is_integer(Version) -> {ok, {text(Name), Version}};

@@ -2,17 +2,15 @@
 %%% @private
 -module(remora_messaging_ffi).
 
--export([send/2, send_name/2, send_batch/1, call/3, call_all/2, call_server/3, reply/2, read_address/1, address_correlation/1,
-         rpc/4, rpc/5, rpc_cast/4, rpc_multicall/5]).
+-export([send/2, send_name/2, call/3, call_all/2, call_server/3, rpc/4, rpc/5, rpc_cast/4, rpc_multicall/5]).
 
 -import(remora_shared_ffi, [done/1, with_atoms/3, atom_error/1]).
 -import(remora_text, [text/1, shown/1]).
 
--define(REPLY_TO, remora_reply_to). % {remora_reply_to, 1, Alias, CorrelationId}: where a call wants its answer
--define(REPLY, remora_reply). % {remora_reply, Alias, Term}: the answer
+-define(REPLY, remora_reply). % {remora_reply, Alias, Term}: the answer; see remora_reply
 
 -type text() :: binary().
--type option(T) :: {some, T} | none.
+-type make_term() :: fun((Address :: term()) -> {ok, term()} | {error, Why :: text()}).
 
 %% ---- messaging ------------------------------------------------------------------------------------------------------
 
@@ -27,25 +25,33 @@ send_name(Name, Term) ->
         {error, {lookup_unavailable, Why}} -> {error, {unavailable, Why}}
     end.
 
--spec send_batch([{pid(), term()}]) -> [{ok, nil} | {error, term()}].
-send_batch(Messages) -> [send(Pid, Term) || {Pid, Term} <- Messages].
-
 %% The answer comes to an alias, which ends with it, with the time, or with the process that was asked.
--spec call(pid(), integer(), fun((term()) -> term())) -> {ok, term()} | {error, term()}.
+-spec call(pid(), integer(), make_term()) -> {ok, term()} | {error, term()}.
 call(Pid, Ms, MakeTerm) ->
     Alias = erlang:monitor(process, Pid, [{alias, reply_demonitor}]),
-    Term = MakeTerm({?REPLY_TO, 1, Alias, remora_settings_ffi:correlation_id()}),
-    case remora_messaging:send(Pid, Term) of
-        ok -> called(Pid, Alias, remora_time:limited(Ms));
-        {error, {too_large, Bytes, Max}} ->
+    case request(MakeTerm, remora_reply:address(Alias, remora_settings_ffi:correlation_id())) of
+        {ok, Term} ->
+            Pid ! Term,
+            called(Pid, Alias, remora_time:limited(Ms));
+        {error, _} = Error ->
             demonitor(Alias, [flush]),
-            {error, {call_too_large, Bytes, Max}}
+            call_result(Error)
+    end.
+
+request(MakeTerm, Address) ->
+    case MakeTerm(Address) of
+        {ok, Term} ->
+            case remora_messaging:check_size(Term) of
+                ok -> {ok, Term};
+                {error, _} = Error -> Error
+            end;
+        {error, Why} -> {error, {remora_call_failed, Why}}
     end.
 
 called(Pid, Alias, Ms) ->
     receive
         {?REPLY, Alias, Answer} -> {ok, Answer};
-        {'DOWN', Alias, process, _, Reason} -> call_failed(Pid, {call_down, shown(Reason)})
+        {'DOWN', Alias, process, _, Reason} -> call_failed(Pid, {call_down, down_reason(Reason)})
     after Ms ->
         demonitor(Alias, [flush]),
         receive {?REPLY, Alias, Answer} -> {ok, Answer}
@@ -64,7 +70,7 @@ call_failed(Pid, Reason) ->
     {error, Reason}.
 
 %% Each with the function that makes its message.
--spec call_all([{pid(), fun((term()) -> term())}], integer()) -> [{pid(), {ok, term()} | {error, term()}}].
+-spec call_all([{pid(), make_term()}], integer()) -> [{pid(), {ok, term()} | {error, term()}}].
 call_all(Asked, Ms) ->
     Makers = maps:from_list(Asked),
     Correlation = remora_settings_ffi:correlation_id(),
@@ -73,13 +79,7 @@ call_all(Asked, Ms) ->
     [{Pid, call_result(maps:get(Pid, Answers))} || {Pid, _} <- Asked].
 
 question(Makers, Correlation) ->
-    {fun(Pid, Ref) ->
-         Term = (maps:get(Pid, Makers))({?REPLY_TO, 1, Ref, Correlation}),
-         case remora_messaging:check_size(Term) of
-             ok -> {ok, Term};
-             {error, _} = Error -> Error
-         end
-     end,
+    {fun(Pid, Ref) -> request(maps:get(Pid, Makers), remora_reply:address(Ref, Correlation)) end,
      fun({?REPLY, Ref, Answer}) -> {Ref, Answer};
         (_) -> no
      end}.
@@ -91,25 +91,11 @@ call_result({ok, _} = Ok) -> Ok;
 call_result({error, timeout}) -> {error, call_timeout};
 call_result({error, {too_large, Bytes, Max}}) -> {error, {call_too_large, Bytes, Max}};
 call_result({error, {nodedown, _}}) -> {error, {call_down, <<"noconnection">>}};
-call_result({error, {exit, Reason}}) -> {error, {call_down, shown(Reason)}};
-call_result({error, Reason}) -> {error, {call_down, shown(Reason)}}.
+call_result({error, {exit, Reason}}) -> {error, {call_down, down_reason(Reason)}};
+call_result({error, Reason}) -> {error, {call_down, down_reason(Reason)}}.
 
--spec reply(term(), term()) -> {ok, nil} | {error, {too_large, pos_integer(), pos_integer()}}.
-reply({?REPLY_TO, 1, Alias, _}, Term) ->
-    case remora_messaging:check_size(Term) of
-        ok -> Alias ! {?REPLY, Alias, Term}, {ok, nil};
-        {error, _} = Error -> Error
-    end.
-
-%% Of another node: nothing of it is believed. The error has a placeholder, as decoders want it.
--spec read_address(term()) -> {ok, term()} | {error, term()}.
-read_address({?REPLY_TO, 1, Alias, none} = Address) when is_reference(Alias) -> {ok, Address};
-read_address({?REPLY_TO, 1, Alias, {some, Id}} = Address) when is_reference(Alias), is_binary(Id) ->
-    {ok, setelement(4, Address, {some, text(Id)})};
-read_address(_) -> {error, {?REPLY_TO, 1, make_ref(), none}}.
-
--spec address_correlation(term()) -> option(text()).
-address_correlation({?REPLY_TO, 1, _, Correlation}) -> Correlation.
+down_reason({remora_call_failed, Why}) -> text(Why);
+down_reason(Reason) -> shown(Reason).
 
 %% ---- remote_call ----------------------------------------------------------------------------------------------------
 

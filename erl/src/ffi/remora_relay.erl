@@ -2,7 +2,8 @@
 %%%
 %%% A door has a global name, or is a member of a group, for a subject. What arrives is data of some node: it is given to
 %%% a function that decodes it and sends it on, and what that does not understand is logged and dropped, so the process
-%%% behind never meets it. Owner and door are linked: a name that is lost by a rule that kills takes the owner along,
+%%% behind never meets it; a call in it fails at once.
+%%% Owner and door are linked: a name that is lost by a rule that kills takes the owner along,
 %%% as global does. A door ends with its owner, and when it is told that its name is no longer its own.
 %%%
 %%% A listener is subscribed for a subject: it gives each event to a function that sends it on. It ends with the
@@ -18,6 +19,7 @@
 -define(STOP, '$remora_stop').
 -define(LOG_EVERY_MS, 1_000). % for one door; what is dropped in between is counted
 -define(SHOWN_DEPTH, 10).
+-define(WHY_BYTES, 1_000).
 
 -type forward() :: fun((term()) -> {ok, nil} | {error, Why :: binary()}).
 -type owner() :: pid() | fun(() -> {ok, pid()} | {error, nil}).
@@ -83,19 +85,30 @@ conflict(#{pid := Pid, key := Key}, Name) ->
 pass_on(Term, Key, #{forward := Forward} = Door) ->
     try Forward(Term) of
         {ok, nil} -> Door;
-        {error, Why} -> dropped(Why, Key, Door)
+        {error, Why} -> refuse(Term, Why, Key, Door)
     catch
-        _:Reason -> dropped(io_lib:format("~0tP", [Reason, ?SHOWN_DEPTH]), Key, Door)
+        _:Reason -> refuse(Term, io_lib:format("~0tP", [Reason, ?SHOWN_DEPTH]), Key, Door)
     end.
+
+refuse(Term, Cause, Key, Door) ->
+    Why = remora_text:cut(remora_text:text(Cause), ?WHY_BYTES),
+    Logged = dropped(Why, Key, Door),
+    nil = remora_reply:fail_calls(Term, <<"the receiver could not decode the request: ", Why/binary>>),
+    Logged.
 
 %% Not the term itself: it may be large, or secret.
 dropped(Why, Key, #{logged := Logged, dropped := Before} = Door) ->
     case erlang:monotonic_time(millisecond) of
         Now when Now - Logged >= ?LOG_EVERY_MS ->
-            remora_log:own(warning, "a message for ~0tp was dropped: ~ts~ts", [Key, Why, more(Before)]),
+            remora_log:own(warning, "a message for ~ts was dropped: ~ts~ts", [label(Key), Why, more(Before)]),
             Door#{logged := Now, dropped := 0};
         _ -> Door#{dropped := Before + 1}
     end.
+
+label({name, Name}) -> ["the name \"", remora_text:text(Name), "\""];
+label({group, Scope, Group, _Subject}) -> ["the group \"", remora_text:text(Group), "\" of the pg scope ", Scope];
+label({scope, Scope, Kind, Key, _Subject}) ->
+    ["the ", atom_to_binary(Kind), " \"", remora_text:text(Key), "\" of the scope ", Scope].
 
 more(0) -> "";
 more(N) -> io_lib:format(" (and ~b before it)", [N]).

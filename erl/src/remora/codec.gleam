@@ -309,6 +309,9 @@ pub opaque type Variant(value) {
 /// them. A value travels as the term that Gleam makes of it: the constructor's
 /// name as an atom, with its fields in a tuple.
 ///
+/// The compiler cannot check that the list is complete. Sending a value whose
+/// constructor is missing returns an error that names it, and sends nothing.
+///
 /// ```gleam
 /// import remora/codec
 ///
@@ -337,8 +340,7 @@ pub fn variants(all: List(Variant(value))) -> Codec(value) {
       let term = to_dynamic(value)
       case list.find(all, is_variant(term, _)) {
         Ok(variant) -> encode_fields(term, variant.fields)
-        // None of them: the other side says so.
-        Error(Nil) -> term
+        Error(Nil) -> note_unlisted(term)
       }
     },
     decode.then(decode.dynamic, fn(term) {
@@ -354,16 +356,168 @@ fn is_variant(term: Dynamic, variant: Variant(value)) -> Bool {
   is_made_by(term, variant.constructor, list.length(variant.fields))
 }
 
-// A decoder that fails needs a value all the same: the first one's.
+// A decoder that fails must still return a value of its type. It comes from
+// the first variant that can make one without recursion.
 fn no_variant(all: List(Variant(value))) -> Decoder(value) {
-  case all {
-    [first, ..] ->
-      decode.then(first.decoder, fn(value) {
-        decode.failure(value, expected: "Variant")
-      })
-      |> decode.collapse_errors("Variant")
-    [] -> decode.failure(believe(to_dynamic(Nil)), expected: "Variant")
+  list.map(all, fn(variant) {
+    fn(probe, found) { decode.run(probe, decode.map(variant.decoder, found)) }
+  })
+  |> placeholder
+  |> decode.failure(expected: "Variant")
+}
+
+/// The fields of one constructor, as `field` and `success` list them.
+pub opaque type Fields(value) {
+  Field(
+    label: String,
+    codec: Codec(Dynamic),
+    next: fn(Dynamic) -> Fields(value),
+  )
+  Complete(value: value)
+}
+
+/// A record with any number of fields. List each with `field`, and end with
+/// `success`. The value travels as the tuple that Gleam makes of it.
+///
+/// ```gleam
+/// import remora/codec
+/// import remora/messaging
+///
+/// pub type Order {
+///   Order(item: String, count: Int, to: String, reply: messaging.ReplyTo(Int))
+/// }
+///
+/// pub fn order() -> codec.Codec(Order) {
+///   codec.record({
+///     use item <- codec.field("item", codec.string)
+///     use count <- codec.field("count", codec.int)
+///     use to <- codec.field("to", codec.string)
+///     use reply <- codec.field("reply", messaging.reply_codec(codec.int))
+///     codec.success(Order(item, count, to, reply))
+///   })
+/// }
+/// ```
+pub fn record(fields: Fields(value)) -> Codec(value) {
+  variants([variant(fields)])
+}
+
+/// A constructor with any number of fields, for `variants`; see `record`.
+///
+/// ```gleam
+/// import remora/codec
+///
+/// pub type Shape {
+///   Point
+///   Box(width: Int, height: Int)
+/// }
+///
+/// pub fn main() {
+///   let box = {
+///     use width <- codec.field("width", codec.int)
+///     use height <- codec.field("height", codec.int)
+///     codec.success(Box(width, height))
+///   }
+///   let shape = codec.variants([codec.variant0(Point), codec.variant(box)])
+///   let assert Ok(bits) = codec.encode(shape, Box(2, 3))
+///   let assert Ok(Box(2, 3)) = codec.decode(shape, bits)
+/// }
+/// ```
+pub fn variant(fields: Fields(value)) -> Variant(value) {
+  let #(constructor, layout) = layout(fn() { with_markers(fields, []) })
+  Variant(
+    constructor,
+    list.map(layout, fn(field) { encoder(field.1) }),
+    read_fields(layout, 1, [constructor]),
+  )
+}
+
+/// One field of a `record` or `variant`. The label appears in decoding errors
+/// and is not sent.
+///
+/// Pass the field to the constructor unchanged, and do not branch on it: `next`
+/// runs once, with a marker, to find the field's position. Convert a field with
+/// `map` on its codec instead. Otherwise the constructor counts as missing.
+pub fn field(
+  label: String,
+  codec: Codec(a),
+  next: fn(a) -> Fields(value),
+) -> Fields(value) {
+  let untyped = Codec(encoder(codec), decode.map(codec.decoder, to_dynamic))
+  Field(label, untyped, fn(marker) { next(believe(marker)) })
+}
+
+/// Ends the fields of a `record` or `variant` with the value that they make.
+pub fn success(value: value) -> Fields(value) {
+  Complete(value)
+}
+
+type Labelled =
+  #(String, Codec(Dynamic))
+
+fn with_markers(
+  fields: Fields(value),
+  seen: List(#(Dynamic, Labelled)),
+) -> #(value, List(#(Dynamic, Labelled))) {
+  case fields {
+    Complete(value) -> #(value, seen)
+    Field(label, codec, next) -> {
+      let marker = new_marker()
+      with_markers(next(marker), [#(marker, #(label, codec)), ..seen])
+    }
   }
+}
+
+fn read_fields(
+  layout: List(Labelled),
+  position: Int,
+  read: List(Dynamic),
+) -> Decoder(value) {
+  case layout {
+    [] -> decode.success(construct(list.reverse(read)))
+    [#(label, codec), ..rest] ->
+      decode.field(position, codec.decoder, decode.success)
+      |> decode.map_errors(list.map(_, fn(error) { relabel(error, label) }))
+      |> decode.then(fn(value) {
+        read_fields(rest, position + 1, [value, ..read])
+      })
+  }
+}
+
+fn relabel(error: decode.DecodeError, label: String) -> decode.DecodeError {
+  decode.DecodeError(..error, path: [label, ..list.drop(error.path, 1)])
+}
+
+/// A codec that is built only when it is used, for a type that contains itself.
+/// Without `lazy`, the function that builds the codec would never return.
+///
+/// ```gleam
+/// import remora/codec
+///
+/// pub type Tree {
+///   Leaf
+///   Branch(left: Tree, right: Tree)
+/// }
+///
+/// pub fn tree() -> codec.Codec(Tree) {
+///   codec.variants([
+///     codec.variant0(Leaf),
+///     codec.variant2(Branch, codec.lazy(tree), codec.lazy(tree)),
+///   ])
+/// }
+///
+/// pub fn main() {
+///   let assert Ok(bits) = codec.encode(tree(), Branch(Leaf, Leaf))
+///   let assert Ok(Branch(Leaf, Leaf)) = codec.decode(tree(), bits)
+/// }
+/// ```
+pub fn lazy(build: fn() -> Codec(a)) -> Codec(a) {
+  Codec(
+    fn(value) { to_term(build(), value) },
+    decode.then(decode.dynamic, fn(term) {
+      stop_probe(term)
+      decoder(build())
+    }),
+  )
 }
 
 /// A constructor without fields; see `variants`.
@@ -398,7 +552,7 @@ pub fn variant0(constructor: value) -> Variant(value) {
 /// let assert Ok(Some(33)) = codec.decode(age, bits)
 /// ```
 pub fn variant1(constructor: fn(a) -> value, a: Codec(a)) -> Variant(value) {
-  Variant(constructor_name(constructor, 1), [field(a)], read1(constructor, a))
+  Variant(constructor_name(constructor, 1), [encoder(a)], read1(constructor, a))
 }
 
 fn read1(constructor: fn(a) -> value, a: Codec(a)) -> Decoder(value) {
@@ -429,7 +583,7 @@ pub fn variant2(
 ) -> Variant(value) {
   Variant(
     constructor_name(constructor, 2),
-    [field(a), field(b)],
+    [encoder(a), encoder(b)],
     read2(constructor, a, b),
   )
 }
@@ -444,8 +598,8 @@ fn read2(
   decode.success(constructor(a, b))
 }
 
-/// A constructor with three fields; see `variants`. One with more has a
-/// decoder of its own: see `from_decoder`.
+/// A constructor with three fields; see `variants`. For more fields, use
+/// `variant`.
 ///
 /// ```gleam
 /// import remora/codec
@@ -469,7 +623,7 @@ pub fn variant3(
 ) -> Variant(value) {
   Variant(
     constructor_name(constructor, 3),
-    [field(a), field(b), field(c)],
+    [encoder(a), encoder(b), encoder(c)],
     read3(constructor, a, b, c),
   )
 }
@@ -486,13 +640,14 @@ fn read3(
   decode.success(constructor(a, b, c))
 }
 
-fn field(codec: Codec(a)) -> fn(Dynamic) -> Dynamic {
+fn encoder(codec: Codec(a)) -> fn(Dynamic) -> Dynamic {
   fn(term) { codec.encode(believe(term)) }
 }
 
 /// A codec out of a decoder alone: a value travels as the term that it is. What
 /// Gleam's types are on the BEAM, the decoder has to read: `Job(7, "sweep")` is
-/// the tuple `{job, 7, <<"sweep">>}`, whose fields are 1 and 2.
+/// the tuple `{job, 7, <<"sweep">>}`, whose fields are 1 and 2. For your own
+/// types, `record` is shorter and labels the fields.
 ///
 /// ```gleam
 /// import gleam/dynamic/decode
@@ -640,9 +795,19 @@ pub fn term() -> Codec(Dynamic) {
   Codec(to_dynamic, decode.dynamic)
 }
 
-/// Any value as it is, **believed to be an `a` when it comes back**. Only for
-/// nodes that all run the same code, and whose cookie nobody else has: a value
-/// of another type is not refused, and the process that uses it crashes.
+/// Sends any value as it is, with no codec to write. It is for clusters in which
+/// all nodes run the same build. Messages may contain a `messaging.ReplyTo` or a
+/// `Subject`.
+///
+/// It gives up these things:
+///
+/// - Nothing is checked on arrival. A value of another type reaches the actor,
+///   which may crash or misbehave far from the cause.
+/// - Rolling upgrades. A type that differs between two builds is misread, and
+///   functions, including the codec inside a `ReplyTo`, run only on a node with
+///   the same version of their module.
+/// - Protection from other senders. Any process of the cluster that finds the
+///   name or group can send the actor any term.
 ///
 /// ```gleam
 /// import gleam/option.{Some}
@@ -655,7 +820,8 @@ pub fn unchecked() -> Codec(a) {
   Codec(to_dynamic, decode.map(decode.dynamic, believe))
 }
 
-/// A value as the term that is sent.
+/// A value as the term that is sent. A constructor that is missing from
+/// `variants` is left as it is; `try_to_term` reports it.
 ///
 /// ```gleam
 /// import gleam/dynamic/decode
@@ -666,6 +832,25 @@ pub fn unchecked() -> Codec(a) {
 /// ```
 pub fn to_term(codec: Codec(a), value: a) -> Dynamic {
   codec.encode(value)
+}
+
+/// As `to_term`, and fails if the value contains a constructor that is missing
+/// from `variants`. Every function that sends or stores a value uses this.
+///
+/// ```gleam
+/// import gleam/option.{None, Some}
+/// import remora/codec
+///
+/// let incomplete = codec.variants([codec.variant0(None)])
+/// let assert Ok(_term) = codec.try_to_term(incomplete, None)
+/// let assert Error("the codec has no variant for Some/1" <> _advice) =
+///   codec.try_to_term(incomplete, Some(1))
+/// ```
+pub fn try_to_term(codec: Codec(a), value: a) -> Result(Dynamic, String) {
+  case watch_unlisted(codec.encode, value) {
+    Ok(term) -> Ok(term)
+    Error(constructor) -> Error(text.missing_variant(constructor))
+  }
 }
 
 /// A term that came from elsewhere as a value. The only error is
@@ -687,7 +872,8 @@ pub fn from_term(codec: Codec(a), term: Dynamic) -> Result(a, DecodeError) {
 }
 
 /// A value as bytes in Erlang's external term format, at most
-/// `settings.max_message_size()` of them.
+/// `settings.max_message_size()` of them. `EncodeError` has no case for a
+/// constructor that is missing from `variants`: check with `try_to_term`.
 ///
 /// ```gleam
 /// import remora/codec
@@ -804,6 +990,29 @@ fn is_made_by(term: Dynamic, constructor: Dynamic, arity: Int) -> Bool
 
 @external(erlang, "remora_codec_ffi", "encode_fields")
 fn encode_fields(term: Dynamic, fields: List(fn(Dynamic) -> Dynamic)) -> Dynamic
+
+@external(erlang, "remora_codec_ffi", "watch_unlisted")
+fn watch_unlisted(encode: fn(a) -> Dynamic, value: a) -> Result(Dynamic, String)
+
+@external(erlang, "remora_codec_ffi", "note_unlisted")
+fn note_unlisted(term: Dynamic) -> Dynamic
+
+@external(erlang, "remora_codec_ffi", "placeholder")
+fn placeholder(attempts: List(fn(Dynamic, fn(value) -> Nil) -> a)) -> value
+
+@external(erlang, "remora_codec_ffi", "stop_probe")
+fn stop_probe(term: Dynamic) -> Nil
+
+@external(erlang, "erlang", "make_ref")
+fn new_marker() -> Dynamic
+
+@external(erlang, "remora_codec_ffi", "layout")
+fn layout(
+  build: fn() -> #(value, List(#(Dynamic, Labelled))),
+) -> #(Dynamic, List(Labelled))
+
+@external(erlang, "remora_codec_ffi", "construct")
+fn construct(constructor_and_fields: List(Dynamic)) -> value
 
 @external(erlang, "remora_codec_ffi", "read_tag")
 fn read_tag(term: Dynamic) -> Result(#(String, Int), Nil)

@@ -71,7 +71,8 @@ pub type GroupError {
   NoSuchAtom(text: String)
   /// All atoms that may be made are; see `settings.set_max_new_atoms`.
   AtomBudgetSpent(limit: Int)
-  /// The companion refused it for a reason that is remora's fault.
+  /// The request is invalid, for example because the message's constructor is
+  /// missing from `codec.variants`.
   Refused(reason: String)
   /// No companion runs, or it did not answer in time.
   Unavailable(why: Unavailable)
@@ -422,7 +423,16 @@ pub fn broadcast(
   group: Group(message),
   message: message,
 ) -> Result(Int, GroupError) {
-  broadcast_term(group.scope, group.name, codec.to_term(group.codec, message))
+  use term <- result.try(encode(group, message))
+  broadcast_term(group.scope, group.name, term)
+}
+
+fn encode(
+  group: Group(message),
+  message: message,
+) -> Result(Dynamic, GroupError) {
+  codec.try_to_term(group.codec, message)
+  |> result.map_error(Refused)
 }
 
 /// Sends a message to the members that joined through this VM.
@@ -438,11 +448,8 @@ pub fn broadcast_local(
   group: Group(message),
   message: message,
 ) -> Result(Int, GroupError) {
-  broadcast_term_local(
-    group.scope,
-    group.name,
-    codec.to_term(group.codec, message),
-  )
+  use term <- result.try(encode(group, message))
+  broadcast_term_local(group.scope, group.name, term)
 }
 
 /// Tells a subject of each change of a group from here on, until its owner ends

@@ -51,7 +51,8 @@ pub type SendError {
   /// It takes `bytes` bytes, and a message may have `limit`; see
   /// `settings.set_max_message_size`. No byte left.
   TooLarge(bytes: Int, limit: Int)
-  /// Nobody has this name now.
+  /// No process has this name now. Or the message's constructor is missing
+  /// from its `codec.variants`: then `name` is a sentence that says which one.
   NoSuchName(name: String)
   /// No companion runs, so it is not known who has the name. Messages to a
   /// `Remote` need none.
@@ -65,7 +66,8 @@ pub type CallError {
   CallTimeout
   /// The process is not there any more, or ended before it answered: the
   /// reason, `noproc` for a process that had ended before, `noconnection` for
-  /// a lost node.
+  /// a lost node. The reason is a sentence if the process is alive, but the
+  /// request or the reply could not be encoded, or the request not decoded.
   CallDown(reason: String)
   /// The message is too large; see `SendError`.
   CallTooLarge(bytes: Int, limit: Int)
@@ -128,7 +130,13 @@ pub fn send(
   to remote: Remote(message),
   message message: message,
 ) -> Result(Nil, SendError) {
-  send_term(remote.pid, codec.to_term(remote.codec, message))
+  result.try(encode(remote.codec, message), send_term(remote.pid, _))
+}
+
+// A new constructor of SendError would break every caller's `case`.
+fn encode(codec: Codec(a), value: a) -> Result(Dynamic, SendError) {
+  codec.try_to_term(codec, value)
+  |> result.map_error(NoSuchName)
 }
 
 /// Sends a message to whoever has the name now.
@@ -145,7 +153,7 @@ pub fn send_global(
   message: message,
   codec: Codec(message),
 ) -> Result(Nil, SendError) {
-  send_name(name, codec.to_term(codec, message))
+  result.try(encode(codec, message), send_name(name, _))
 }
 
 /// Sends many messages, in their order. Each has a result of its own, in the
@@ -162,11 +170,7 @@ pub fn send_global(
 pub fn send_batch(
   messages: List(#(Remote(message), message)),
 ) -> List(Result(Nil, SendError)) {
-  list.map(messages, fn(entry) {
-    let #(remote, message) = entry
-    #(remote.pid, codec.to_term(remote.codec, message))
-  })
-  |> send_terms
+  list.map(messages, fn(entry) { send(entry.0, entry.1) })
 }
 
 /// Sends a question and waits for its answer, `milliseconds` at most. The
@@ -208,7 +212,7 @@ pub fn call(
   sending make_message: fn(ReplyTo(reply)) -> message,
 ) -> Result(reply, CallError) {
   let make_term = fn(address) {
-    codec.to_term(remote.codec, make_message(ReplyTo(address, answer)))
+    codec.try_to_term(remote.codec, make_message(ReplyTo(address, answer)))
   }
   use term <- result.try(call_term(remote.pid, milliseconds, make_term))
   codec.from_term(answer, term)
@@ -242,7 +246,7 @@ pub fn call_all(
   let asked =
     list.map(remotes, fn(remote) {
       #(remote.pid, fn(address) {
-        codec.to_term(remote.codec, make_message(ReplyTo(address, answer)))
+        codec.try_to_term(remote.codec, make_message(ReplyTo(address, answer)))
       })
     })
   list.map(call_terms(asked, milliseconds), fn(answered) {
@@ -282,14 +286,17 @@ pub fn call_server(
   expecting answer: Codec(reply),
   sending message: message,
 ) -> Result(reply, CallError) {
-  let request = codec.to_term(remote.codec, message)
+  use request <- result.try(
+    codec.try_to_term(remote.codec, message)
+    |> result.map_error(CallDown),
+  )
   use term <- result.try(server_call(remote.pid, request, milliseconds))
   codec.from_term(answer, term)
   |> result.map_error(CallBadReply)
 }
 
 /// Answers a call. An answer to a caller that does not wait any more is
-/// dropped.
+/// dropped. If the answer cannot be sent, the call fails at once with the cause.
 ///
 /// ```gleam
 /// import remora/messaging
@@ -302,7 +309,12 @@ pub fn reply(
   to reply_to: ReplyTo(reply),
   with answer: reply,
 ) -> Result(Nil, SendError) {
-  send_reply(reply_to.address, codec.to_term(reply_to.codec, answer))
+  let sent =
+    result.try(encode(reply_to.codec, answer), send_reply(reply_to.address, _))
+  use error <- result.map_error(sent)
+  let why = "the reply could not be sent: " <> describe_send_error(error)
+  fail_calls(reply_to.address, why)
+  error
 }
 
 /// How the address for an answer travels inside a message, and with which codec
@@ -348,13 +360,17 @@ pub fn correlation_id(reply_to: ReplyTo(reply)) -> Option(String) {
 /// ```gleam
 /// import remora/messaging
 ///
-/// let assert "nobody has the name \"words\" now" =
+/// let assert "no process is registered as \"words\"" =
 ///   messaging.describe_send_error(messaging.NoSuchName("words"))
 /// ```
 pub fn describe_send_error(error: SendError) -> String {
   case error {
     TooLarge(bytes, limit) -> text.too_large(bytes, limit)
-    NoSuchName(name) -> "nobody has the name \"" <> name <> "\" now"
+    NoSuchName(name) ->
+      case text.is_missing_variant(name) {
+        True -> name
+        False -> "no process is registered as \"" <> name <> "\""
+      }
     Unavailable(why) -> unavailable.describe(why)
   }
 }
@@ -364,16 +380,16 @@ pub fn describe_send_error(error: SendError) -> String {
 /// ```gleam
 /// import remora/messaging
 ///
-/// let assert "the process ended before it answered: noconnection" =
+/// let assert "the call failed without a reply: noconnection" =
 ///   messaging.describe_call_error(messaging.CallDown("noconnection"))
 /// ```
 pub fn describe_call_error(error: CallError) -> String {
   case error {
-    CallTimeout -> "there was no answer in time"
-    CallDown(reason) -> "the process ended before it answered: " <> reason
+    CallTimeout -> "the call timed out; the process may still handle it"
+    CallDown(reason) -> "the call failed without a reply: " <> reason
     CallTooLarge(bytes, limit) -> text.too_large(bytes, limit)
     CallBadReply(error) ->
-      "the answer has another shape: " <> codec.describe_decode_error(error)
+      "the reply could not be decoded: " <> codec.describe_decode_error(error)
   }
 }
 
@@ -383,19 +399,16 @@ fn send_term(pid: Pid, term: Dynamic) -> Result(Nil, SendError)
 @external(erlang, "remora_messaging_ffi", "send_name")
 fn send_name(name: String, term: Dynamic) -> Result(Nil, SendError)
 
-@external(erlang, "remora_messaging_ffi", "send_batch")
-fn send_terms(messages: List(#(Pid, Dynamic))) -> List(Result(Nil, SendError))
-
 @external(erlang, "remora_messaging_ffi", "call")
 fn call_term(
   pid: Pid,
   milliseconds: Int,
-  make_term: fn(Dynamic) -> Dynamic,
+  make_term: fn(Dynamic) -> Result(Dynamic, String),
 ) -> Result(Dynamic, CallError)
 
 @external(erlang, "remora_messaging_ffi", "call_all")
 fn call_terms(
-  asked: List(#(Pid, fn(Dynamic) -> Dynamic)),
+  asked: List(#(Pid, fn(Dynamic) -> Result(Dynamic, String))),
   milliseconds: Int,
 ) -> List(#(Pid, Result(Dynamic, CallError)))
 
@@ -406,11 +419,14 @@ fn server_call(
   milliseconds: Int,
 ) -> Result(Dynamic, CallError)
 
-@external(erlang, "remora_messaging_ffi", "reply")
+@external(erlang, "remora_reply", "send")
 fn send_reply(address: Dynamic, term: Dynamic) -> Result(Nil, SendError)
 
-@external(erlang, "remora_messaging_ffi", "read_address")
+@external(erlang, "remora_reply", "fail_calls")
+fn fail_calls(address: Dynamic, why: String) -> Nil
+
+@external(erlang, "remora_reply", "read_address")
 fn read_address(term: Dynamic) -> Result(Dynamic, Dynamic)
 
-@external(erlang, "remora_messaging_ffi", "address_correlation")
+@external(erlang, "remora_reply", "correlation")
 fn address_correlation(address: Dynamic) -> Option(String)

@@ -29,7 +29,19 @@ pub fn atom_budget_spent(limit: Int) -> String {
 }
 
 pub fn refused(reason: String) -> String {
-  "the companion refused it, please report this: " <> reason
+  "the request was refused: " <> reason
+}
+
+const no_variant: String = "the codec has no variant for "
+
+pub fn missing_variant(constructor: String) -> String {
+  no_variant
+  <> constructor
+  <> "; list it in codec.variants, with its fields passed to it unchanged"
+}
+
+pub fn is_missing_variant(reason: String) -> Bool {
+  string.starts_with(reason, no_variant)
 }
 
 pub fn unexpected_shape(errors: List(decode.DecodeError)) -> String {
