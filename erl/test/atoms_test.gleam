@@ -2,7 +2,9 @@
 
 import gleam/dynamic.{type Dynamic}
 import gleam/erlang/process
+import gleam/list
 import gleam/string
+import remora
 import remora/cluster
 import remora/codec
 import remora/groups
@@ -10,6 +12,7 @@ import remora/messaging
 import remora/monitor
 import remora/registry
 import remora/remote_call
+import remora/scope
 import remora/settings
 import tests
 
@@ -34,7 +37,6 @@ fn with_random_names(count: Int) {
       messaging.send_global(name(), 1, codec.int)
     let assert Ok([]) = groups.members(name())
     let assert Error(groups.NoSuchAtom(_)) = groups.join_in(name(), "g", me)
-    let assert Error(groups.NoSuchAtom(_)) = groups.start_scope(name())
     let assert Error(cluster.NoSuchAtom(_)) = cluster.connect(node())
     let assert Error(cluster.NotConnected(_)) = cluster.disconnect(node())
     let assert False = cluster.ping(node())
@@ -55,7 +57,7 @@ pub fn a_hundred_thousand_names_make_no_atom_test() {
   // Once before, for what is loaded meanwhile.
   with_random_names(1)
   let before = tests.atom_count()
-  // Eleven of them each time.
+  // Ten of them each time.
   with_random_names(10_000)
   let assert True = tests.atom_count() == before
 }
@@ -108,4 +110,40 @@ pub fn what_is_no_text_at_all_test() {
   let assert Error(remote_call.RpcNoSuchAtom(_)) =
     remote_call.call(tests.other, bytes, "run", [])
   let _: Dynamic = tests.term(Nil)
+}
+
+// In a VM of its own, because the allowance is for the life of a VM.
+pub fn scope_names_have_an_allowance_of_their_own_test() {
+  use <- tests.in_plain_vm(tests.epmd_port())
+  let assert Ok(_) =
+    remora.new()
+    |> remora.allow_standalone
+    |> remora.with_scopes([tests.unique("declared")])
+    |> remora.start
+  let native = fn() {
+    scope.start(scope.new(tests.unique("native"), codec.int, codec.int))
+  }
+  let assert Ok(Nil) = groups.start_scope(tests.unique("pg"))
+  times(1022, fn(_) {
+    let assert Ok(Nil) = native()
+  })
+  let assert Error(scope.NoSuchAtom(_)) = native()
+  let assert Error(groups.NoSuchAtom(_)) = groups.start_scope(tests.unique("g"))
+  let assert Ok(Nil) = settings.set_max_new_atoms(1)
+  let assert Ok(Nil) = native()
+  let assert Error(scope.AtomBudgetSpent(1)) = native()
+}
+
+// A fresh VM has loaded none of these modules.
+pub fn a_module_of_the_code_path_needs_no_budget_test() {
+  use <- tests.in_plain_vm(tests.epmd_port())
+  let assert Ok(_) = remora.new() |> remora.allow_standalone |> remora.start
+  let here = cluster.self_node()
+  let assert Ok(_) = remote_call.call(here, "remora@binary", "search", [])
+  let assert Ok(Nil) = remote_call.cast(here, "gb_trees", "empty", [])
+  let assert [remote_call.Answer(_, Ok(_))] =
+    remote_call.multicall([here], "sofs", "empty_set", [], within: 5000)
+  use module <- list.each(["../ebin/digraph_utils", "remora@no_such_module"])
+  let assert Error(remote_call.RpcNoSuchAtom(_)) =
+    remote_call.call(here, module, "new", [])
 }

@@ -129,7 +129,7 @@ pub fn each_wrong_start_has_its_error_test() {
   let assert Error(remora.UsageRefused(_)) =
     remora.start_link(remora.with_cookie_file(none, "/nowhere/cookie"))
   let assert Error(remora.ScopeNotAllowed(_)) =
-    remora.start_link(remora.with_scopes(none, [tests.unique("scope")]))
+    remora.start_link(remora.with_scopes(none, [string.repeat("s", 256)]))
   let elsewhere = binary.managed_elsewhere("absent@127.0.0.1")
   let assert Error(remora.Unreachable("absent@127.0.0.1")) =
     remora.start_link(remora.with_binary(none, elsewhere))

@@ -6,9 +6,12 @@
 %%%
 %%% Nodes that discovery lists are connected by their names, so these become atoms without being allowed one by one;
 %%% they have a budget of their own, {@link remora_settings:set_max_node_atoms/1}. Until then they are binaries.
+%%%
+%%% What a program declares needs no budget: the first 1,024 names of scopes that it starts, and the modules and functions
+%%% of its code path.
 -module(remora_atoms).
 
--export([to_atom/1, existing/1, node/1, known_node/1]).
+-export([to_atom/1, existing/1, node/1, known_node/1, scope/1, learn_module/1]).
 -compile({no_auto_import, [node/1]}).
 -export_type([problem/0]).
 
@@ -35,6 +38,38 @@ existing(Text) when is_binary(Text) ->
     catch error:_ -> {error, why_not(Text)}
     end;
 existing(_) -> {error, badarg}.
+
+%% @private The name of a scope that is being started.
+-spec scope(binary()) -> {ok, atom()} | {error, problem()}.
+scope(Name) ->
+    case existing(Name) of
+        {error, {no_such_atom, _}} ->
+            case remora_settings:take_scope_atom() of
+                true -> {ok, binary_to_atom(Name)};
+                false -> to_atom(Name)
+            end;
+        Result -> Result
+    end.
+
+%% @private Makes the atoms of a module in the code path, as loading it would, but runs none of its code.
+-spec learn_module(binary()) -> ok.
+learn_module(Name) ->
+    IsUnloaded = case existing(Name) of
+                     {ok, Module} -> not erlang:module_loaded(Module);
+                     {error, {no_such_atom, _}} -> true;
+                     {error, _} -> false
+                 end,
+    case IsUnloaded andalso re:run(Name, "^[A-Za-z0-9_@.]+$", [dollar_endonly, {capture, none}]) of
+        match -> read_atoms(binary_to_list(Name) ++ ".beam", code:get_path());
+        _ -> ok
+    end.
+
+read_atoms(_File, []) -> ok;
+read_atoms(File, [Directory | Others]) ->
+    case erl_prim_loader:get_file(Directory ++ "/" ++ File) of
+        {ok, Beam, _} -> _ = beam_lib:chunks(Beam, [atoms]), ok;
+        error -> read_atoms(File, Others)
+    end.
 
 %% @doc The name of a node that is to be connected. `bad_name': it is none, that is one @ with something on both sides,
 %% and no control characters, as the companion has it.

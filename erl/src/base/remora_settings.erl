@@ -6,7 +6,7 @@
 
 -export([set_allow_atom_creation/1, is_allow_atom_creation/0, set_max_new_atoms/1, max_new_atoms/0,
          set_atom_budget/1, take_atom/0, new_atoms/0,
-         set_max_node_atoms/1, max_node_atoms/0, take_node_atom/0, node_atoms/0,
+         set_max_node_atoms/1, max_node_atoms/0, take_node_atom/0, node_atoms/0, take_scope_atom/0,
          set_use_crypto_ids/1, is_use_crypto_ids/0, set_max_message_size/1, max_message_size/0]).
 
 -define(ALLOW_ATOMS, 1).
@@ -16,10 +16,12 @@
 -define(MESSAGE_SIZE, 5).
 -define(MAX_NODE_ATOMS, 6).
 -define(NODE_ATOMS, 7).
--define(COUNT, 7).
+-define(SCOPE_ATOMS, 8).
+-define(COUNT, 8).
 
 -define(DEFAULT_MESSAGE_SIZE, 10 * 1024 * 1024).
 -define(DEFAULT_NODE_ATOMS, 16_384). % of the 1,048,576 that a VM has at first
+-define(MAX_SCOPE_ATOMS, 1_024).
 
 %% @doc May {@link remora_atoms} make atoms of strings? No, unless this is said, and not more than set_max_new_atoms/1.
 -spec set_allow_atom_creation(boolean()) -> ok.
@@ -65,6 +67,10 @@ node_atoms() -> load(?NODE_ATOMS).
 %% @private One of them; false when there is none left.
 -spec take_node_atom() -> boolean().
 take_node_atom() -> take(?NODE_ATOMS, max_node_atoms()).
+
+%% @private One of the atoms that names of scopes may become without a budget; false when there is none left.
+-spec take_scope_atom() -> boolean().
+take_scope_atom() -> take(?SCOPE_ATOMS, ?MAX_SCOPE_ATOMS).
 
 take(Which, Max) ->
     case atomics:add_get(all(), Which, 1) =< Max of

@@ -41,7 +41,7 @@ atom_budget(#{max_new_atoms := Max}) -> {error, {invalid_option, <<"with_max_new
 atom_budget(Given) -> scopes(Given).
 
 scopes(Given) ->
-    Atoms = [{Scope, remora_atoms:to_atom(Scope)} || Scope <- maps:get(pg_scopes, Given, [])],
+    Atoms = [{Scope, remora_atoms:scope(Scope)} || Scope <- maps:get(pg_scopes, Given, [])],
     case [Scope || {Scope, {error, _}} <- Atoms] of
         [] -> {ok, Given#{pg_scopes => [Atom || {_, {ok, Atom}} <- Atoms]}};
         [Wrong | _] -> {error, {scope_not_allowed, Wrong}}

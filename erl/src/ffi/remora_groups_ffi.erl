@@ -5,7 +5,7 @@
 -export([join/3, leave/3, join_door/5, leave_door/3, members/2, local_members/2, closest/2, groups/1, broadcast/3,
          broadcast_local/3, subscribe_group/4, subscribe_groups/3, start_scope/1, stop_scope/1]).
 
--import(remora_shared_ffi, [map_ok/2, with_door/4, with_atoms/2, atom_error/1, name_text/1, name_texts/1]).
+-import(remora_shared_ffi, [map_ok/2, with_door/4, atom_error/1, name_text/1, name_texts/1]).
 
 -type text() :: binary().
 -type forward() :: fun((term()) -> term()).
@@ -87,7 +87,11 @@ group_event(join) -> joined;
 group_event(leave) -> left.
 
 -spec start_scope(text()) -> {ok, nil} | {error, term()}.
-start_scope(Scope) -> with_atoms([Scope], fun([Atom]) -> grouped(Scope, remora_groups:start_scope(Atom)) end).
+start_scope(Scope) ->
+    case remora_atoms:scope(Scope) of
+        {ok, Atom} -> grouped(Scope, remora_groups:start_scope(Atom));
+        {error, Reason} -> {error, atom_error(Reason)}
+    end.
 
 -spec stop_scope(text()) -> {ok, nil} | {error, term()}.
 stop_scope(Scope) -> in_scope(Scope, fun remora_groups:stop_scope/1).

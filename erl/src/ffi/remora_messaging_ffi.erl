@@ -105,16 +105,19 @@ rpc(Node, Module, Function, Args) -> rpc(Node, Module, Function, Args, remora_st
 
 -spec rpc(text(), text(), text(), [term()], integer()) -> {ok, term()} | {error, term()}.
 rpc(Node, Module, Function, Args, Ms) ->
+    learn(Module, Function),
     with_rpc_atoms([Node, Module, Function],
                    fun([N, M, F]) -> rpc_result(Node, remora_rpc:call(N, M, F, Args, remora_time:limited(Ms))) end).
 
 -spec rpc_cast(text(), text(), text(), [term()]) -> {ok, nil} | {error, term()}.
 rpc_cast(Node, Module, Function, Args) ->
+    learn(Module, Function),
     with_rpc_atoms([Node, Module, Function], fun([N, M, F]) -> rpc_result(Node, done(remora_rpc:cast(N, M, F, Args))) end).
 
 %% Those whose names cannot be said are not asked; the others all at once.
 -spec rpc_multicall([text()], text(), text(), [term()], integer()) -> [{answer, text(), {ok, term()} | {error, term()}}].
 rpc_multicall(Names, Module, Function, Args, Ms) ->
+    learn(Module, Function),
     Nodes = [{Name, remora_atoms:to_atom(Name)} || Name <- Names],
     Known = [Node || {_, {ok, Node}} <- Nodes],
     Asked = with_rpc_atoms([Module, Function],
@@ -143,6 +146,13 @@ rpc_error(_, Reason) -> {rpc_bad_rpc, shown(Reason)}.
 raised(error) -> raised_error;
 raised(exit) -> raised_exit;
 raised(throw) -> raised_throw.
+
+%% A module of this build may not be loaded yet, and then its names are no atoms.
+learn(Module, Function) ->
+    case {remora_atoms:existing(Module), remora_atoms:existing(Function)} of
+        {{ok, _}, {ok, _}} -> ok;
+        _ -> remora_atoms:learn_module(Module)
+    end.
 
 with_rpc_atoms(Texts, Fun) -> with_atoms(Texts, fun rpc_atom_error/1, Fun).
 

@@ -11,7 +11,7 @@
 
 -spec start(text()) -> result(nil).
 start(Scope) ->
-    case remora_atoms:to_atom(Scope) of
+    case remora_atoms:scope(Scope) of
         {ok, Atom} -> answer(remora_scope:start(Atom));
         {error, Reason} -> {error, atom_error(Reason)}
     end.

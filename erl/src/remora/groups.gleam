@@ -307,8 +307,8 @@ pub fn members(group: String) -> Result(List(Pid), GroupError) {
 /// ```gleam
 /// import remora/groups
 ///
-/// let assert Error(groups.NoSuchAtom("doc no such scope")) =
-///   groups.members_in("doc no such scope", "workers")
+/// let assert Ok(Nil) = groups.start_scope("imports")
+/// let assert Ok([]) = groups.members_in("imports", "workers")
 /// ```
 @external(erlang, "remora_groups_ffi", "members")
 pub fn members_in(
@@ -536,13 +536,12 @@ pub fn unsubscribe(subscription: Subscription) -> Nil {
 }
 
 /// Has the companion take part in a scope from here on, also after it had to be
-/// started again. It is no error when it does. Scopes are atoms of Erlang.
+/// started again. It is no error when it does. The name becomes an atom; a VM's
+/// first 1,024 scope names need no atom budget.
 ///
 /// ```gleam
 /// import remora/groups
-/// import remora/settings
 ///
-/// let assert Ok(Nil) = settings.set_max_new_atoms(100)
 /// let assert Ok(Nil) = groups.start_scope("doc_billing")
 /// let assert Ok([]) = groups.members_in("doc_billing", "workers")
 /// let assert Ok(Nil) = groups.stop_scope("doc_billing")
@@ -556,8 +555,9 @@ pub fn start_scope(scope: String) -> Result(Nil, GroupError)
 /// ```gleam
 /// import remora/groups
 ///
-/// let assert Error(groups.NoSuchAtom("doc never started")) =
-///   groups.stop_scope("doc never started")
+/// let assert Ok(Nil) = groups.start_scope("reports")
+/// let assert Ok(Nil) = groups.stop_scope("reports")
+/// let assert Error(groups.NoScope(_)) = groups.members_in("reports", "daily")
 /// ```
 @external(erlang, "remora_groups_ffi", "stop_scope")
 pub fn stop_scope(scope: String) -> Result(Nil, GroupError)

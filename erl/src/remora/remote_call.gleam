@@ -5,6 +5,9 @@
 //// `wares/stock.count` is the Erlang function `wares@stock:count`. Arguments
 //// are `Dynamic`, and so is the result, unless `call_typed` decodes it.
 ////
+//// Modules and functions of this VM's code path, and connected nodes, can
+//// always be named. Other names need `settings.set_max_new_atoms`.
+////
 //// ```gleam
 //// import gleam/dynamic
 //// import gleam/dynamic/decode
