@@ -80,6 +80,10 @@ pub fn collected(pid: Pid) -> List(Dynamic)
 @external(erlang, "tests_ffi", "counter")
 pub fn counter() -> Pid
 
+/// A process of the companion.
+@external(erlang, "tests_ffi", "native_pid")
+pub fn native_pid() -> Pid
+
 @external(erlang, "tests_ffi", "kill_companion")
 pub fn kill_companion() -> Nil
 

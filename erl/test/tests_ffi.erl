@@ -4,7 +4,7 @@
          register_global/2, whereis_global/1, unregister_global/1, pg_join/2, pg_members/1, send_raw/2, exit_pid/2,
          collector/0, collected/1, counter/0, kill_companion/0, companion_pid/0, os_process_is_there/1,
          with_log/1, await_logged/2, listen_once/1, in_plain_vm/2, epmd_port/0, with_dns/2, dns_server/0, raise/1, process_count/0,
-         with_search_domains/2]).
+         with_search_domains/2, native_pid/0]).
 
 -define(OTHER, 'other@127.0.0.1').
 
@@ -115,6 +115,10 @@ counter() ->
 companion_pid() ->
     {ok, {ok, #{os_pid := OsPid}}} = remora_door:call(remora_door:hello()),
     OsPid.
+
+native_pid() ->
+    {ok, Companion} = remora_cluster:companion(),
+    erpc:call(Companion, erlang, whereis, [remora]).
 
 kill_companion() ->
     [] = os:cmd("kill -KILL " ++ integer_to_list(companion_pid())),

@@ -2,7 +2,7 @@
 %%% @private
 -module(remora_messaging_ffi).
 
--export([send/2, send_name/2, call/3, call_all/2, call_server/3, rpc/4, rpc/5, rpc_cast/4, rpc_multicall/5]).
+-export([send/2, send_name/2, call/3, call_all/2, call_server/3, actor_pid/1, rpc/4, rpc/5, rpc_cast/4, rpc_multicall/5]).
 
 -import(remora_shared_ffi, [done/1, with_atoms/3, atom_error/1]).
 -import(remora_text, [text/1, shown/1]).
@@ -93,6 +93,9 @@ call_result({error, {too_large, Bytes, Max}}) -> {error, {call_too_large, Bytes,
 call_result({error, {nodedown, _}}) -> {error, {call_down, <<"noconnection">>}};
 call_result({error, {exit, Reason}}) -> {error, {call_down, down_reason(Reason)}};
 call_result({error, Reason}) -> {error, {call_down, down_reason(Reason)}}.
+
+-spec actor_pid(pid()) -> {ok, pid()} | {error, term()}.
+actor_pid(Pid) -> call_result(hd(remora_relay:owners([Pid], remora_state:call_timeout()))).
 
 down_reason({remora_call_failed, Why}) -> text(Why);
 down_reason(Reason) -> shown(Reason).

@@ -1,6 +1,6 @@
 %%% @doc The processes that stand between the cluster and the subjects of Gleam processes. There are two kinds.
 %%%
-%%% A door has a global name, or is a member of a group, for a subject. What arrives is data of some node: it is given to
+%%% A door has a name, or is a member of a group, for a subject. What arrives is data of some node: it is given to
 %%% a function that decodes it and sends it on, and what that does not understand is logged and dropped, so the process
 %%% behind never meets it; a call in it fails at once.
 %%% Owner and door are linked: a name that is lost by a rule that kills takes the owner along,
@@ -12,10 +12,11 @@
 %%% @private
 -module(remora_relay).
 
--export([door/3, is_door/2, listen/4, listen/5, attempt/1, stop/1, await_orphan/2]).
+-export([door/3, is_door/2, key/1, owners/2, listen/4, listen/5, attempt/1, stop/1, await_orphan/2]).
 -export([open_door/3, start_listening/6]).
 
 -define(DOOR, '$remora_door').
+-define(OWNER, '$remora_owner').
 -define(STOP, '$remora_stop').
 -define(LOG_EVERY_MS, 1_000). % for one door; what is dropped in between is counted
 -define(SHOWN_DEPTH, 10).
@@ -37,29 +38,73 @@ door(Owner, Key, Forward) ->
     end.
 
 -spec is_door(pid(), Key :: term()) -> boolean().
-is_door(Pid, Key) when node(Pid) =:= node() ->
+is_door(Pid, Key) -> key(Pid) =:= {ok, Key}.
+
+%% @doc What a process of this VM is the door of.
+-spec key(pid()) -> {ok, Key :: term()} | error.
+key(Pid) when node(Pid) =:= node() ->
     case process_info(Pid, dictionary) of
-        {dictionary, Dictionary} -> lists:member({?DOOR, Key}, Dictionary);
-        undefined -> false
+        {dictionary, Dictionary} -> key_in(Dictionary);
+        undefined -> error
     end;
-is_door(_, _) -> false.
+key(_) -> error.
+
+key_in(Dictionary) ->
+    case lists:keyfind(?DOOR, 1, Dictionary) of
+        {_, Key} -> {ok, Key};
+        false -> error
+    end.
+
+%% @doc For each process, of any node: the owner if it is a door, else itself. It needs only process_info/2 of the other
+%% node, so it works with every release of this module, and with nodes that do not have it.
+-spec owners([pid()], timeout()) -> [{ok, pid()} | {error, noproc | noconnection | timeout}].
+owners(Pids, Timeout) ->
+    Deadline = remora_time:deadline(Timeout),
+    Requests = [{Pid, inspect(Pid)} || Pid <- Pids],
+    [owner(Pid, Request, Deadline) || {Pid, Request} <- Requests].
+
+inspect(Pid) when node(Pid) =:= node() -> {here, process_info(Pid, [dictionary, links])};
+inspect(Pid) -> {there, erpc:send_request(node(Pid), erlang, process_info, [Pid, [dictionary, links]])}.
+
+owner(Pid, {here, Info}, _) -> owner(Pid, Info);
+owner(Pid, {there, Request}, Deadline) ->
+    try owner(Pid, erpc:receive_response(Request, remora_time:left(Deadline)))
+    catch
+        error:{erpc, Why} when Why =:= timeout; Why =:= noconnection -> {error, Why};
+        error:_ -> {ok, Pid} % A native node may lack process_info/2, and it has no doors.
+    end.
+
+owner(Pid, [{dictionary, Dictionary}, {links, Links}]) ->
+    case {key_in(Dictionary), Links} of
+        {error, _} -> {ok, Pid};
+        {{ok, _}, []} -> {error, noproc};
+        {{ok, _}, [Link | _]} -> {ok, proplists:get_value(?OWNER, Dictionary, Link)} % Older doors have only the link.
+    end;
+owner(_, undefined) -> {error, noproc}.
 
 %% @doc The door of an owner that has ended is about to end. The next owner, an actor that was restarted, would be told that
 %% its name is taken.
 -spec await_orphan({ok, pid()} | {error, term()}, Key :: term()) -> ok.
 await_orphan({ok, Door}, Key) when node(Door) =:= node() ->
-    case is_door(Door, Key) andalso process_info(Door, links) of
-        {links, []} ->
+    case is_door(Door, Key) andalso is_orphan(Door) of
+        true ->
             Monitor = monitor(process, Door),
             receive {'DOWN', Monitor, process, Door, _} -> ok end;
-        _ -> ok
+        false -> ok
     end;
 await_orphan(_, _) -> ok.
+
+is_orphan(Door) ->
+    case owners([Door], 0) of
+        [{ok, Owner}] -> node(Owner) =:= node() andalso not is_process_alive(Owner);
+        [{error, _}] -> true
+    end.
 
 %% @private
 -spec open_door(pid(), term(), forward()) -> ok.
 open_door(Owner, Key, Forward) ->
     put(?DOOR, Key),
+    put(?OWNER, Owner),
     link(Owner),
     proc_lib:init_ack({ok, self()}),
     door_loop(#{owner => monitor(process, Owner), pid => Owner, key => Key, forward => Forward,
@@ -69,16 +114,16 @@ door_loop(#{owner := Owner, pid := Pid, key := Key} = Door) ->
     receive
         {'DOWN', Owner, process, Pid, _} -> ok;
         ?STOP -> leave(Pid), ok;
-        {global_name_conflict, Name} -> conflict(Door, Name);
-        {global_name_conflict, Name, _Other} -> conflict(Door, Name);
+        {global_name_conflict, _Name} -> conflict(Door);
+        {global_name_conflict, _Name, _Other} -> conflict(Door);
         Term -> door_loop(pass_on(Term, Key, Door))
     end.
 
 %% Our own end is not the owner's.
 leave(Pid) -> unlink(Pid).
 
-conflict(#{pid := Pid, key := Key}, Name) ->
-    remora_log:own(warning, "~0tp lost the name ~0tp to another process of the cluster", [Key, Name]),
+conflict(#{pid := Pid, key := Key}) ->
+    remora_log:own(warning, "~ts went to another process of the cluster", [label(Key)]),
     leave(Pid),
     ok.
 

@@ -3,7 +3,7 @@
 %%% @private
 -module(remora_shared_ffi).
 
--export([done/1, map_ok/2, listener/1, with_door/4, with_atoms/2, with_atoms/3, atom_error/1, name_text/1, name_texts/1]).
+-export([done/1, map_ok/2, listener/1, with_door/4, actors/1, with_atoms/2, with_atoms/3, atom_error/1, name_text/1, name_texts/1]).
 
 -spec done(ok | {error, Reason}) -> {ok, nil} | {error, Reason}.
 done(ok) -> {ok, nil};
@@ -29,6 +29,16 @@ with_door(Owner, Key, Forward, Fun) ->
 
 or_stop(_, {ok, nil}) -> {ok, nil};
 or_stop(Door, {error, _} = Error) -> remora_relay:stop(Door), Error.
+
+%% @doc Replaces each relay by its actor. Those that have exited, or whose node is gone, are left out.
+-spec actors([{pid(), Value}]) -> {ok, [{pid(), Value}]} | {error, timeout}.
+actors(Entries) ->
+    {Pids, Values} = lists:unzip(Entries),
+    Owners = remora_relay:owners(Pids, remora_state:call_timeout()),
+    case lists:member({error, timeout}, Owners) of
+        true -> {error, timeout};
+        false -> {ok, [{Owner, Value} || {{ok, Owner}, Value} <- lists:zip(Owners, Values)]}
+    end.
 
 %% @doc Calls Fun with the atoms of these texts, if the atom budget allows them all.
 -spec with_atoms([binary()], fun(([atom()]) -> Result)) -> Result | {error, term()}.

@@ -291,7 +291,8 @@ pub fn leave_subject(
 }
 
 /// The members on all nodes, one for each time that it joined. A group that
-/// nobody is in has none. Read here, without a message.
+/// nobody is in has none. Read here, without a message. A subject or an actor is
+/// listed by its relay; `actors` lists the actors.
 ///
 /// ```gleam
 /// import remora/groups
@@ -360,6 +361,25 @@ pub fn remotes(
 ) -> Result(List(Remote(message)), GroupError) {
   use pids <- result.map(members_in(group.scope, group.name))
   list.map(pids, messaging.remote(_, group.codec))
+}
+
+/// The members' own pids instead of their relays, to compare or monitor them.
+/// This asks the members' nodes; see `messaging.actor_pid`.
+///
+/// ```gleam
+/// import gleam/otp/actor
+/// import remora/codec
+/// import remora/groups
+///
+/// let cooks = groups.group("cooks", codec.int)
+/// let assert Ok(started) = groups.start_actor(cooks, actor.new(Nil))
+/// let assert True = groups.actors(cooks) == Ok([started.pid])
+/// ```
+pub fn actors(group: Group(message)) -> Result(List(Pid), GroupError) {
+  use pids <- result.try(members_in(group.scope, group.name))
+  door.actors(list.map(pids, fn(pid) { #(pid, Nil) }))
+  |> result.map(list.map(_, fn(found: #(Pid, Nil)) { found.0 }))
+  |> result.map_error(Unavailable)
 }
 
 /// The member to ask: one of this VM if there is one, else any. One on a node

@@ -95,9 +95,8 @@ pub fn remote(pid: Pid, codec: Codec(message)) -> Remote(message) {
   Remote(pid, codec)
 }
 
-/// The process: to be monitored, or compared. For a name that was registered
-/// with `registry.register_subject` it is the process that stands in front of
-/// the subject and checks what arrives.
+/// The process to which messages go. For a subject or an actor this is its relay:
+/// the process that decodes messages and exits with it. See `actor_pid`.
 ///
 /// ```gleam
 /// import gleam/erlang/process
@@ -110,6 +109,27 @@ pub fn remote(pid: Pid, codec: Codec(message)) -> Remote(message) {
 pub fn pid(remote: Remote(message)) -> Pid {
   remote.pid
 }
+
+/// The actor behind a relay, on any node; any other process is returned as it
+/// is. Names, groups, scopes and their events list a subject by its relay. Use
+/// this to compare pids, or to monitor the actor and get its exit reason.
+///
+/// For a process of another node, this asks that node and waits for at most
+/// `remora.with_call_timeout`.
+///
+/// ```gleam
+/// import gleam/erlang/process
+/// import remora/codec
+/// import remora/messaging
+/// import remora/registry
+///
+/// let name = registry.name("cashier", codec.int)
+/// let assert Ok(Nil) = registry.register_subject(name, process.new_subject())
+/// let assert Ok(relay) = registry.whereis("cashier")
+/// let assert True = messaging.actor_pid(relay) == Ok(process.self())
+/// ```
+@external(erlang, "remora_messaging_ffi", "actor_pid")
+pub fn actor_pid(pid: Pid) -> Result(Pid, CallError)
 
 /// Sends a message. Messages between two processes keep their order.
 ///

@@ -263,6 +263,10 @@ pub fn register_subject(
 /// time that it is started, so the name follows it through restarts. Put remora
 /// before it in the same supervisor.
 ///
+/// The start fails if another process has the name. If every node runs the same
+/// code, put the node into the name, or call `start_actor` from a
+/// `singleton.supervised` child.
+///
 /// A global name needs every node. While one hangs, the start waits, and with it
 /// the supervisor, until that node resumes or is disconnected after
 /// `net_ticktime`. Waiting uses up none of the supervisor's restarts.
@@ -380,7 +384,8 @@ pub fn register_subject_with(
 @external(erlang, "remora_registry_ffi", "unregister_name")
 pub fn unregister(name: String) -> Result(Nil, UnregisterError)
 
-/// The process that has a name. Read here, without a message.
+/// The process that has a name, read from this VM's copy. For a subject or an
+/// actor this is its relay; `whereis_actor` returns the actor.
 ///
 /// ```gleam
 /// import remora/registry
@@ -389,6 +394,27 @@ pub fn unregister(name: String) -> Result(Nil, UnregisterError)
 /// ```
 @external(erlang, "remora_registry_ffi", "whereis")
 pub fn whereis(name: String) -> Result(Pid, LookupError)
+
+/// As `whereis`, and returns the actor's own pid instead of its relay. For an
+/// actor of another node, this asks that node; see `messaging.actor_pid`.
+///
+/// ```gleam
+/// import gleam/otp/actor
+/// import remora/codec
+/// import remora/registry
+///
+/// let name = registry.name("doorman", codec.int)
+/// let assert Ok(started) = registry.start_actor(name, actor.new(Nil))
+/// let assert True = registry.whereis_actor("doorman") == Ok(started.pid)
+/// ```
+pub fn whereis_actor(name: String) -> Result(Pid, LookupError) {
+  use pid <- result.try(whereis(name))
+  case door.actors([#(pid, Nil)]) {
+    Ok([#(actor, _), ..]) -> Ok(actor)
+    Ok([]) -> Error(NotFound)
+    Error(why) -> Error(LookupUnavailable(why))
+  }
+}
 
 /// The process that has a name, as the companion knows it at this moment: a
 /// call.

@@ -1,8 +1,9 @@
 //// What stands in front of a subject that others in the cluster can reach.
 
 import gleam/dynamic.{type Dynamic}
-import gleam/erlang/process.{type Subject}
+import gleam/erlang/process.{type Pid, type Subject}
 import remora/codec.{type Codec}
+import remora/unavailable.{type Unavailable}
 
 /// What came from somewhere in the cluster becomes a message for the subject,
 /// or the sentence why it is none.
@@ -16,3 +17,7 @@ pub fn receive_term(
     Error(error) -> Error(codec.describe_decode_error(error))
   }
 }
+
+/// Replaces each relay by its actor, and leaves out those that are gone.
+@external(erlang, "remora_shared_ffi", "actors")
+pub fn actors(entries: List(#(Pid, a))) -> Result(List(#(Pid, a)), Unavailable)
