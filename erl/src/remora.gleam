@@ -51,6 +51,7 @@ import remora/internal/subscription
 import remora/internal/text
 import remora/log
 import remora/membership
+import remora/scope.{type Scope}
 import remora/strategy.{type DiscoveryError, type Strategy}
 import remora/unavailable.{type Unavailable}
 
@@ -62,6 +63,7 @@ pub opaque type Builder {
     name: Option(String),
     listener: Option(#(fn() -> Result(Pid, Nil), fn(Event) -> Nil)),
     options: List(StartOption(Visibility, Setting)),
+    scopes: List(fn() -> Result(Nil, String)),
   )
 }
 
@@ -157,8 +159,8 @@ pub type StartError {
   CookieMismatch(node: String)
   /// The companion's node cannot be reached from this VM.
   Unreachable(node: String)
-  /// A scope's name is no atom, and none may be made; see
-  /// `with_max_new_atoms`.
+  /// A scope's name is longer than 255 characters, or this VM has used its
+  /// 1,024 free scope names; see `with_max_new_atoms`.
   ScopeNotAllowed(scope: String)
   /// This option of discovery is not right: what it is and what it should be.
   InvalidDiscovery(option: String, text: String)
@@ -314,7 +316,14 @@ pub type Link {
 /// let assert Ok(_nodes) = remora.run_once(remora.new())
 /// ```
 pub fn new() -> Builder {
-  Builder(sources: None, discovery: [], name: None, listener: None, options: [])
+  Builder(
+    sources: None,
+    discovery: [],
+    name: None,
+    listener: None,
+    options: [],
+    scopes: [],
+  )
 }
 
 /// Looks for nodes there, too; see `remora/discovery` for the sources. Nodes are
@@ -705,7 +714,32 @@ pub fn with_requirements(
   put(builder, start_option.Require(require))
 }
 
-/// Scopes of process groups that the companion takes part in, beside `pg`.
+/// Starts a scope of `remora/scope` together with remora, so that the next
+/// child of your supervisor can use it. Call it once for each scope. If the
+/// scope cannot start, remora's start fails with `StartFailed`.
+///
+/// <!-- alone -->
+/// ```gleam
+/// import gleam/erlang/process
+/// import remora
+/// import remora/codec
+/// import remora/scope
+///
+/// let users = scope.new("users", codec.string, codec.int)
+/// let assert Ok(_) = remora.new() |> remora.with_scope(users) |> remora.start
+/// let assert Ok(Nil) = scope.register(users, "ann", process.self(), 1)
+/// ```
+pub fn with_scope(builder: Builder, declared: Scope(key, metadata)) -> Builder {
+  let start = fn() {
+    use error <- result.map_error(scope.start(declared))
+    let why = scope.describe_scope_error(error)
+    "the scope " <> scope.to_string(declared) <> " could not start: " <> why
+  }
+  Builder(..builder, scopes: list.append(builder.scopes, [start]))
+}
+
+/// Scopes of OTP's `pg` for `remora/groups`, in addition to the default one. For
+/// a scope of `remora/scope`, use `with_scope`.
 ///
 /// ```gleam
 /// import remora
@@ -733,9 +767,9 @@ pub fn with_log_level(builder: Builder, level: log.Level) -> Builder {
   put(builder, start_option.LogLevel(level))
 }
 
-/// Allows so many atoms to be made out of names of nodes, modules, functions
-/// and scopes; see `settings.set_allow_atom_creation`. By default there are
-/// none.
+/// Allows this many atoms to be made from text; see
+/// `settings.set_allow_atom_creation`. Defaults to 0. Discovered nodes, modules
+/// of the code path and the first 1,024 scope names need none of them.
 ///
 /// ```gleam
 /// import remora
@@ -892,7 +926,15 @@ pub fn start(builder: Builder) -> actor.StartResult(Nil) {
 ///   remora.start_link(remora.new())
 /// ```
 pub fn start_link(builder: Builder) -> Result(Pid, StartError) {
-  do_start(options(builder), builder.name, builder.listener)
+  let started = do_start(options(builder), builder.name, builder.listener)
+  use pid <- result.try(started)
+  case list.try_map(builder.scopes, fn(start_scope) { start_scope() }) {
+    Ok(_) -> Ok(pid)
+    Error(why) -> {
+      let _ = shutdown(within: 30_000)
+      Error(StartFailed(why))
+    }
+  }
 }
 
 /// Remora as a child of your supervisor.

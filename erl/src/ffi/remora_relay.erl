@@ -153,7 +153,7 @@ dropped(Why, Key, #{logged := Logged, dropped := Before} = Door) ->
 label({name, Name}) -> ["the name \"", remora_text:text(Name), "\""];
 label({group, Scope, Group, _Subject}) -> ["the group \"", remora_text:text(Group), "\" of the pg scope ", Scope];
 label({scope, Scope, Kind, Key, _Subject}) ->
-    ["the ", atom_to_binary(Kind), " \"", remora_text:text(Key), "\" of the scope ", Scope].
+    ["the ", case Kind of name -> "name"; member -> "group" end, " \"", remora_text:text(Key), "\" of the scope ", Scope].
 
 more(0) -> "";
 more(N) -> io_lib:format(" (and ~b before it)", [N]).

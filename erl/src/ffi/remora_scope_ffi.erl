@@ -2,17 +2,24 @@
 %%% @private
 -module(remora_scope_ffi).
 
--export([start/1, stop/1, register/5, register_fenced/4, holds/3, re_register/4, unregister/2, lookup/2]).
+-export([start/2, stop/1, register/5, register_fenced/4, holds/3, re_register/4, unregister/2, lookup/2]).
 -export([names/2, count/1, join/4, leave/3, members/2, broadcast/3, broadcast_local/3, subscribe/3]).
+-export([token/2, update_metadata/3, register_many/2, join_many/2, local_members/2, enter/6, leave_subject/3]).
 -compile({no_auto_import, [register/2, unregister/1]}).
+
+-define(FEW_LINKS, 32).
 
 -type text() :: binary().
 -type result(Value) :: {ok, Value} | {error, term()}.
+-type encoded() :: result({Key :: term(), pid(), Metadata :: term()}).
+-type owned() :: {Subject :: term(), Owner :: pid()}.
 
--spec start(text()) -> result(nil).
-start(Scope) ->
+%% The latest option comes first, and counts.
+-spec start(text(), [{policy | grace | claim_wait, term()}]) -> result(nil).
+start(Scope, Options) ->
+    Given = maps:from_list([{case Key of policy -> conflict; _ -> Key end, Value} || {Key, Value} <- lists:reverse(Options)]),
     case remora_atoms:scope(Scope) of
-        {ok, Atom} -> answer(remora_scope:start(Atom));
+        {ok, Atom} -> answer(remora_scope:start(Atom, Given));
         {error, Reason} -> {error, atom_error(Reason)}
     end.
 
@@ -34,7 +41,38 @@ holds(Scope, Key, Pid) -> in(Scope, fun(S) -> remora_scope:holds(S, Key, Pid) en
 re_register(Scope, Key, Pid, Metadata) -> in(Scope, fun(S) -> remora_scope:re_register(S, Key, Pid, Metadata) end).
 
 -spec unregister(text(), term()) -> result(nil).
-unregister(Scope, Key) -> in(Scope, fun(S) -> remora_scope:unregister(S, Key) end).
+unregister(Scope, Key) ->
+    in(Scope, fun(S) ->
+        Relays = name_relay(S, Key),
+        stop_relays(remora_scope:unregister(S, Key), [Relay || {Relay, _} <- Relays])
+    end).
+
+-spec token(text(), term()) -> result(remora_election:token()).
+token(Scope, Key) -> in(Scope, fun(S) -> remora_scope:token(S, Key) end).
+
+-spec update_metadata(text(), term(), term()) -> result(nil).
+update_metadata(Scope, Key, Metadata) -> in(Scope, fun(S) -> remora_scope:update_metadata(S, Key, Metadata) end).
+
+-spec register_many(text(), [encoded()]) -> [result(nil)].
+register_many(Scope, Entries) -> many(Scope, Entries, fun remora_scope:register_many/2).
+
+-spec join_many(text(), [encoded()]) -> [result(nil)].
+join_many(Scope, Entries) -> many(Scope, Entries, fun remora_scope:join_many/2).
+
+%% An entry that could not be encoded keeps its error and its place.
+many(Scope, Entries, Write) ->
+    Valid = [Entry || {ok, Entry} <- Entries],
+    case in(Scope, fun(S) -> {ok, Write(S, Valid)} end) of
+        {ok, Answers} -> merge(Entries, lists:map(fun answer/1, Answers));
+        {error, _} = Error -> merge(Entries, [Error || _ <- Valid])
+    end.
+
+merge([], []) -> [];
+merge([{ok, _} | Entries], [Answer | Answers]) -> [Answer | merge(Entries, Answers)];
+merge([Error | Entries], Answers) -> [Error | merge(Entries, Answers)].
+
+-spec local_members(text(), term()) -> result([{pid(), term()}]).
+local_members(Scope, Group) -> in(Scope, fun(S) -> remora_scope:local_members(S, Group) end).
 
 -spec lookup(text(), term()) -> result({pid(), term()}).
 lookup(Scope, Key) -> in(Scope, fun(S) -> remora_scope:lookup(S, Key) end).
@@ -82,6 +120,66 @@ change({joined, Group, Pid, Metadata}) -> {entered, member, Group, Pid, Metadata
 change({unregistered, Key, Pid, Reason}) -> {exited, name, Key, Pid, Reason};
 change({left, Group, Pid, Reason}) -> {exited, member, Group, Pid, Reason}.
 
+%% ---- Subjects -------------------------------------------------------------------------------------------------------
+
+%% A subject has one relay for each name or group, so entering again only changes the metadata.
+-spec enter(text(), name | member, term(), term(), owned(), fun((term()) -> term())) -> result(nil).
+enter(_, _, _, _, {_, Owner}, _) when node(Owner) =/= node() -> {error, not_local};
+enter(Scope, Kind, Key, Metadata, {Subject, Owner} = Owned, Forward) ->
+    Put = fun(Relay) when Kind =:= name -> register(Scope, Key, Relay, Metadata, arbitrated);
+             (Relay) -> join(Scope, Key, Relay, Metadata)
+          end,
+    case in(Scope, fun(S) -> {ok, relays(S, Kind, Key, Owned)} end) of
+        {ok, [Relay | _]} -> Put(Relay);
+        {ok, []} ->
+            case remora_shared_ffi:with_door(Owner, {scope, Scope, Kind, Key, Subject}, Forward, Put) of
+                {error, no_owner} -> {error, withdrawn};
+                Result -> Result
+            end;
+        {error, _} = Error -> Error
+    end.
+
+-spec leave_subject(text(), term(), owned()) -> result(nil).
+leave_subject(_, _, {_, Owner}) when node(Owner) =/= node() -> {error, not_local};
+leave_subject(Scope, Group, Owned) ->
+    in(Scope, fun(S) ->
+        case relays(S, member, Group, Owned) of
+            [Relay | _] -> stop_relays(remora_scope:leave(S, Group, Relay), [Relay]);
+            [] -> absent(remora_scope:count_members(S, Group))
+        end
+    end).
+
+absent({ok, _}) -> {error, not_there};
+absent({error, _} = Error) -> Error.
+
+%% The relay of an actor's previous run may still hold the name for a moment.
+relays(S, name, Key, {Subject, _}) ->
+    [Relay || {Relay, Id} <- name_relay(S, Key), remora_relay:await_orphan({ok, Relay}, Id) =:= ok,
+              remora_relay:is_door(Relay, {scope, atom_to_binary(S), name, Key, Subject})];
+relays(S, member, Group, {Subject, Owner}) ->
+    [Pid || Pid <- candidates(S, Group, Owner), remora_relay:is_door(Pid, {scope, atom_to_binary(S), member, Group, Subject})].
+
+%% A relay is both a link of its owner and a member. A group may be large, or an owner may be in many groups.
+candidates(S, Group, Owner) ->
+    case process_info(Owner, links) of
+        undefined -> [];
+        {links, Links} when length(Links) =< ?FEW_LINKS -> [Link || Link <- Links, is_pid(Link)];
+        {links, Links} ->
+            case remora_scope:local_members(S, Group) of
+                {ok, Members} -> maps:keys(maps:with(Links, maps:from_list(Members)));
+                {error, _} -> []
+            end
+    end.
+
+name_relay(S, Key) ->
+    [{Pid, Id} || {ok, Pid, _} <- [remora_scope:lookup(S, Key)], {ok, {scope, Scope, name, Of, _} = Id} <- [remora_relay:key(Pid)],
+                  Scope =:= atom_to_binary(S), Of =:= Key].
+
+stop_relays(ok, Relays) -> lists:foreach(fun remora_relay:stop/1, Relays);
+stop_relays({error, _} = Error, _) -> Error.
+
+%% ---- Answers --------------------------------------------------------------------------------------------------------
+
 %% A scope that is no atom was never started.
 in(Scope, Do) ->
     case remora_atoms:existing(Scope) of
@@ -94,8 +192,10 @@ answer({ok, Pid, Metadata}) -> {ok, {Pid, Metadata}};
 answer({ok, Value}) -> {ok, Value};
 answer({error, {no_scope, Scope}}) -> {error, {no_scope, atom_to_binary(Scope)}};
 answer({error, {taken, Pid}}) -> {error, {taken, Pid}};
+answer({error, {option, Key, Text}}) ->
+    {error, {refused, iolist_to_binary(["invalid option ", remora_text:text(Key), ": ", remora_text:text(Text)])}};
 answer({error, Why}) when Why =:= timeout; Why =:= not_running -> {error, {unavailable, Why}};
-answer({error, Why}) when Why =:= not_found; Why =:= not_there; Why =:= not_held -> {error, not_found};
+answer({error, Why}) when Why =:= not_found; Why =:= not_there; Why =:= not_held; Why =:= not_fenced -> {error, not_found};
 answer({error, Why}) when Why =:= not_configured; Why =:= not_started -> {error, no_election};
 answer({error, Why}) when Why =:= not_local; Why =:= key_too_large; Why =:= metadata_too_large; Why =:= full;
                           Why =:= busy; Why =:= withdrawn; Why =:= no_leader; Why =:= fenced -> {error, Why};

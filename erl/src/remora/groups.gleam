@@ -601,7 +601,7 @@ pub fn describe_group_error(error: GroupError) -> String {
     ScopeNameTaken(scope) ->
       "a process of another kind is called " <> scope <> " at the companion"
     TooLarge(bytes, limit) -> text.too_large(bytes, limit)
-    NoOwner -> "the subject's name is not registered with any process"
+    NoOwner -> text.no_owner
     NoSuchAtom(name) -> text.no_such_atom(name)
     AtomBudgetSpent(limit) -> text.atom_budget_spent(limit)
     Refused(reason) -> text.refused(reason)

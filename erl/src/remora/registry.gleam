@@ -579,7 +579,7 @@ pub fn describe_register_error(error: RegisterError) -> String {
     AlreadyNamed -> "the process has a name already, and can have one only"
     MemberTimeout(node) -> did_not_answer(node)
     Busy -> locked
-    NoOwner -> "the subject's name is not registered with any process"
+    NoOwner -> text.no_owner
     NoSuchAtom(name) -> text.no_such_atom(name)
     AtomBudgetSpent(limit) -> text.atom_budget_spent(limit)
     Refused(reason) -> text.refused(reason)

@@ -1,47 +1,88 @@
-//// Native scopes: names and groups of the whole cluster for many entries, with
-//// metadata. Devices, sessions, rooms, carts.
+//// Native scopes: cluster-wide names and groups with metadata, for up to
+//// millions of entries such as devices, sessions or rooms.
 ////
-//// A scope has keys of one type and metadata of one type, each with its codec:
+//// A scope has one codec for its keys and one for its metadata. Declare it with
+//// `remora.with_scope`, or call `start`. A `Name` or a `Group` adds the codec of
+//// the messages, so that an actor or a subject can receive them:
 ////
 //// ```gleam
 //// import gleam/erlang/process
 //// import remora/codec
+//// import remora/messaging
 //// import remora/scope
-//// import remora/settings
 ////
-//// pub fn devices() -> scope.Scope(String, Int) {
-////   scope.new("doc_devices", codec.string, codec.int)
-//// }
+//// let devices = scope.new("devices", codec.string, codec.int)
+//// let assert Ok(Nil) = scope.start(devices)
+//// let lamp = scope.name(devices, "lamp", codec.bool)
+//// let inbox = process.new_subject()
+//// let assert Ok(Nil) = scope.register_subject(lamp, inbox, 7)
 ////
-//// pub fn main() {
-////   let assert Ok(Nil) = settings.set_max_new_atoms(100)
-////   let assert Ok(Nil) = scope.start(devices())
-////   let me = process.self()
-////   let assert Ok(Nil) = scope.register(devices(), "lamp", me, 7)
-////   let assert Ok(scope.Entry(_me, 7)) = scope.lookup(devices(), "lamp")
-////   let assert Ok(Nil) = scope.stop(devices())
-//// }
+//// // On any node:
+//// let assert Ok(remote) = scope.remote(lamp)
+//// let assert Ok(Nil) = messaging.send(remote, True)
+////
+//// let assert Ok(True) = process.receive(inbox, within: 5000)
 //// ```
 ////
-//// Of several processes that ask for a name at the same time, one gets it. Two
-//// sides of a cut may both give it away; when they meet, the process that was
-//// later exits. With `register_fenced` only one side can, and each holder has a
-//// token. `remora/registry` and `remora/groups` are OTP's, for a few
-//// thousand names that every node must find.
+//// Each subject gets a relay process per name or group, which decodes messages
+//// and is the pid that the scope lists; see `messaging.actor_pid`. `register`
+//// and `join` take a plain pid and need no relay, but an actor that is entered
+//// that way discards what is sent to it.
+////
+//// If several processes register a name at the same time, one gets it. Both
+//// sides of a partition may grant a name; when they meet, one holder exits (see
+//// `with_conflict`). With `register_fenced`, only the majority can grant it.
+//// `remora/registry` and `remora/groups` use OTP's `global` and `pg` instead,
+//// and suit a few thousand names that nodes without remora must find too.
 
 import gleam/dynamic.{type Dynamic}
 import gleam/erlang/process.{type Pid, type Subject}
 import gleam/list
+import gleam/otp/actor
+import gleam/otp/supervision.{type ChildSpecification}
 import gleam/result
+import gleam/string
 import remora/codec.{type Codec}
+import remora/internal/child
+import remora/internal/door
 import remora/internal/subscription
 import remora/internal/text
-import remora/messaging.{type ReplyTo}
-import remora/unavailable.{type Unavailable}
+import remora/messaging.{type Remote, type ReplyTo}
+import remora/unavailable.{type Unavailable, NotRunning, Timeout}
 
 /// A scope, and the codecs of its keys and metadata.
 pub opaque type Scope(key, metadata) {
-  Scope(name: String, keys: Codec(key), metadata: Codec(metadata))
+  Scope(
+    name: String,
+    keys: Codec(key),
+    metadata: Codec(metadata),
+    options: List(Option),
+  )
+}
+
+// These are the options of remora_scope:start/2. The latest comes first.
+type Option {
+  Policy(Policy)
+  Grace(Int)
+  ClaimWait(Int)
+}
+
+/// Which of two holders keeps a name when a partition heals. The other exits.
+pub type Policy {
+  /// The one that registered first.
+  KeepFirst
+  /// The one that registered last.
+  KeepLast
+}
+
+/// A name in a scope, with the codec of the messages for its holder.
+pub opaque type Name(key, metadata, message) {
+  TypedName(scope: Scope(key, metadata), key: key, messages: Codec(message))
+}
+
+/// A group in a scope, with the codec of the messages for its members.
+pub opaque type Group(key, metadata, message) {
+  TypedGroup(scope: Scope(key, metadata), key: key, messages: Codec(message))
 }
 
 /// A holder or a member, and what was said of it.
@@ -112,14 +153,15 @@ pub type ScopeError {
   Fenced
   /// The companion does not take part in this scope; see `start`.
   NoScope(scope: String)
-  /// The scope is no atom, and none may be made; see
-  /// `settings.set_allow_atom_creation`.
+  /// This VM has used its 1,024 free scope names, or the name is longer than
+  /// 255 characters; see `settings.set_max_new_atoms`.
   NoSuchAtom(text: String)
   /// All atoms that may be made are; see `settings.set_max_new_atoms`.
   AtomBudgetSpent(limit: Int)
   /// The metadata there is of another type than this scope's codec reads.
   WrongMetadata(why: codec.DecodeError)
-  /// The companion refused it for a reason that is remora's fault.
+  /// The request is invalid: for example, a constructor is missing from
+  /// `codec.variants`, a message is too large, or an option is out of range.
   Refused(reason: String)
   /// No companion runs, or it did not answer in time.
   Unavailable(why: Unavailable)
@@ -143,49 +185,99 @@ pub fn new(
   keys: Codec(key),
   metadata: Codec(metadata),
 ) -> Scope(key, metadata) {
-  Scope(name, keys, metadata)
+  Scope(name, keys, metadata, [])
 }
 
-/// Takes part in the scope from here on, also after the companion had to be
-/// started again. It is no error when it does.
+/// The scope's name.
 ///
 /// ```gleam
 /// import remora/codec
 /// import remora/scope
-/// import remora/settings
 ///
-/// let assert Ok(Nil) = settings.set_max_new_atoms(100)
+/// let assert "carts" = scope.to_string(scope.new("carts", codec.int, codec.int))
+/// ```
+pub fn to_string(scope: Scope(key, metadata)) -> String {
+  scope.name
+}
+
+/// Sets which holder keeps a name after a partition. Defaults to `KeepFirst`.
+/// Options take effect when the scope starts. Give all nodes the same ones.
+///
+/// ```gleam
+/// import remora/codec
+/// import remora/scope
+///
+/// let assert Ok(Nil) =
+///   scope.new("sessions", codec.string, codec.int)
+///   |> scope.with_conflict(scope.KeepLast)
+///   |> scope.with_grace(10_000)
+///   |> scope.with_claim_wait(500)
+///   |> scope.start
+/// ```
+pub fn with_conflict(
+  scope: Scope(key, metadata),
+  policy: Policy,
+) -> Scope(key, metadata) {
+  Scope(..scope, options: [Policy(policy), ..scope.options])
+}
+
+/// Sets how long a node's entries stay after its connection is lost, in
+/// milliseconds. Defaults to 5000; the maximum is one hour.
+pub fn with_grace(
+  scope: Scope(key, metadata),
+  milliseconds: Int,
+) -> Scope(key, metadata) {
+  Scope(..scope, options: [Grace(milliseconds), ..scope.options])
+}
+
+/// Sets how long a registration waits for a node that does not answer, from 50
+/// to 60 000 milliseconds. Defaults to 1000.
+pub fn with_claim_wait(
+  scope: Scope(key, metadata),
+  milliseconds: Int,
+) -> Scope(key, metadata) {
+  Scope(..scope, options: [ClaimWait(milliseconds), ..scope.options])
+}
+
+/// Starts the scope on this node; it stays started when the companion restarts.
+/// Starting it again is no error and keeps its options. `remora.with_scope` does
+/// this for you. A VM's first 1,024 scope names need no atom budget.
+///
+/// ```gleam
+/// import remora/codec
+/// import remora/scope
+///
 /// let carts = scope.new("doc_start", codec.int, codec.string)
 /// let assert Ok(Nil) = scope.start(carts)
 /// let assert Ok(Nil) = scope.stop(carts)
 /// ```
 pub fn start(scope: Scope(key, metadata)) -> Result(Nil, ScopeError) {
-  do_start(scope.name)
+  do_start(scope.name, scope.options)
 }
 
-/// Takes part no longer. What this VM has in it goes.
+/// Stops the scope on this node, and removes the entries of this VM.
 ///
 /// ```gleam
 /// import remora/codec
 /// import remora/scope
 ///
-/// let carts = scope.new("doc never started", codec.int, codec.string)
-/// let assert Error(scope.NoScope("doc never started")) = scope.stop(carts)
+/// let carts = scope.new("old_carts", codec.int, codec.string)
+/// let assert Ok(Nil) = scope.start(carts)
+/// let assert Ok(Nil) = scope.stop(carts)
 /// ```
 pub fn stop(scope: Scope(key, metadata)) -> Result(Nil, ScopeError) {
   do_stop(scope.name)
 }
 
 /// Gives a name to a process of this VM, once all companions have been heard.
-/// A process that has it already gets the metadata.
+/// A process that has it already gets the metadata. For an actor that is to
+/// receive messages, use `register_subject` or `supervised`.
 ///
 /// ```gleam
 /// import gleam/erlang/process
 /// import remora/codec
 /// import remora/scope
-/// import remora/settings
 ///
-/// let assert Ok(Nil) = settings.set_max_new_atoms(100)
 /// let carts = scope.new("doc_register", codec.int, codec.string)
 /// let assert Ok(Nil) = scope.start(carts)
 /// let assert Ok(Nil) = scope.register(carts, 7, process.self(), "ann")
@@ -209,9 +301,7 @@ pub fn register(
 /// import gleam/erlang/process
 /// import remora/codec
 /// import remora/scope
-/// import remora/settings
 ///
-/// let assert Ok(Nil) = settings.set_max_new_atoms(100)
 /// let carts = scope.new("doc_eventually", codec.int, codec.string)
 /// let me = process.self()
 /// let assert Ok(Nil) = scope.start(carts)
@@ -227,26 +317,31 @@ pub fn register_eventually(
   put(scope, key, pid, metadata, Eventual)
 }
 
-/// As `register`, by an election: only the side of a cut that has the majority
-/// gives the name away, and each holder gets a token that is greater than all
-/// before it. Let the process give it to what it writes to, and have that refuse
-/// a lower one than it has seen. `remora/election` has to run, with voters.
+/// As `register`, by an election: only the side of a partition that has the
+/// majority grants the name, and each holder gets a greater token than all before
+/// it. Pass the token to your store, and have the store refuse a lower one than it
+/// has seen. The election must be running; see `remora.with_cluster_size`.
 ///
+/// <!-- alone -->
 /// ```gleam
 /// import gleam/erlang/process
+/// import remora
+/// import remora/cluster
 /// import remora/codec
 /// import remora/scope
-/// import remora/settings
 ///
-/// let assert Ok(Nil) = settings.set_max_new_atoms(100)
-/// let jobs = scope.new("doc_fenced", codec.string, codec.string)
-/// let assert Ok(Nil) = scope.start(jobs)
-/// case scope.register_fenced(jobs, "billing", process.self(), "") {
-///   Ok(_token) -> Nil
-///   Error(scope.NoElection) -> Nil
-///   Error(_somebody_else_has_it) -> Nil
-/// }
-/// let assert Ok(Nil) = scope.stop(jobs)
+/// let jobs = scope.new("jobs", codec.string, codec.string)
+/// let assert Ok(_) =
+///   remora.new()
+///   |> remora.with_cluster_size(1)
+///   |> remora.with_scope(jobs)
+///   |> remora.start
+/// let assert Ok(_role) = cluster.await(1, within: 30_000)
+///
+/// let me = process.self()
+/// let assert Ok(token) = scope.register_fenced(jobs, "billing", me, "")
+/// let assert True = scope.holds(jobs, "billing", me) == Ok(token)
+/// let assert True = scope.token(jobs, "billing") == Ok(token)
 /// ```
 pub fn register_fenced(
   scope: Scope(key, metadata),
@@ -254,23 +349,13 @@ pub fn register_fenced(
   pid: Pid,
   metadata: metadata,
 ) -> Result(Int, ScopeError) {
-  let term = codec.to_term(scope.metadata, metadata)
-  do_register_fenced(scope.name, codec.to_term(scope.keys, key), pid, term)
+  use key, metadata <- with_terms(scope, key, metadata)
+  do_register_fenced(scope.name, key, pid, metadata)
 }
 
-/// Does this process surely have the fenced name at this moment? Its token. The
-/// companion is asked. `NotFound` also on the side of a cut that has no
-/// majority.
-///
-/// ```gleam
-/// import gleam/erlang/process
-/// import remora/codec
-/// import remora/scope
-///
-/// let jobs = scope.new("doc never started", codec.string, codec.string)
-/// let assert Error(scope.NoScope(_)) =
-///   scope.holds(jobs, "billing", process.self())
-/// ```
+/// Asks the companion whether this process is guaranteed to hold the fenced name
+/// now, and returns its token. The error is `NotFound` if it is not, also on the
+/// minority side of a partition. `register_fenced` has an example.
 pub fn holds(
   scope: Scope(key, metadata),
   key: key,
@@ -279,15 +364,62 @@ pub fn holds(
   do_holds(scope.name, codec.to_term(scope.keys, key), pid)
 }
 
+/// The token of a fenced name's holder, from this VM's copy, which may be out of
+/// date. `NotFound` also if the name is not fenced. See `register_fenced`.
+pub fn token(scope: Scope(key, metadata), key: key) -> Result(Int, ScopeError) {
+  do_token(scope.name, codec.to_term(scope.keys, key))
+}
+
+/// As `register`, for many names in few requests. The results are in the same
+/// order.
+///
+/// ```gleam
+/// import gleam/erlang/process
+/// import remora/codec
+/// import remora/scope
+///
+/// let carts = scope.new("bulk_carts", codec.int, codec.string)
+/// let assert Ok(Nil) = scope.start(carts)
+/// let me = process.self()
+/// let assert [Ok(Nil), Ok(Nil)] =
+///   scope.register_many(carts, [#(1, me, "ann"), #(2, me, "ben")])
+/// ```
+pub fn register_many(
+  scope: Scope(key, metadata),
+  entries: List(#(key, Pid, metadata)),
+) -> List(Result(Nil, ScopeError)) {
+  do_register_many(scope.name, list.map(entries, encode_entry(scope, _)))
+}
+
+/// Replaces the metadata of a name that a process of this VM holds.
+///
+/// ```gleam
+/// import gleam/erlang/process
+/// import remora/codec
+/// import remora/scope
+///
+/// let users = scope.new("statuses", codec.string, codec.string)
+/// let assert Ok(Nil) = scope.start(users)
+/// let assert Ok(Nil) = scope.register(users, "ann", process.self(), "here")
+/// let assert Ok(Nil) = scope.update_metadata(users, "ann", "away")
+/// let assert Ok(scope.Entry(_pid, "away")) = scope.lookup(users, "ann")
+/// ```
+pub fn update_metadata(
+  scope: Scope(key, metadata),
+  key: key,
+  metadata: metadata,
+) -> Result(Nil, ScopeError) {
+  use key, metadata <- with_terms(scope, key, metadata)
+  do_update_metadata(scope.name, key, metadata)
+}
+
 /// Gives a name from a process of this VM to another one. Nobody sees it free.
 ///
 /// ```gleam
 /// import gleam/erlang/process
 /// import remora/codec
 /// import remora/scope
-/// import remora/settings
 ///
-/// let assert Ok(Nil) = settings.set_max_new_atoms(100)
 /// let carts = scope.new("doc_re_register", codec.int, codec.string)
 /// let assert Ok(Nil) = scope.start(carts)
 /// let assert Ok(Nil) = scope.register(carts, 7, process.self(), "ann")
@@ -302,8 +434,35 @@ pub fn re_register(
   pid: Pid,
   metadata: metadata,
 ) -> Result(Nil, ScopeError) {
-  let term = codec.to_term(scope.metadata, metadata)
-  do_re_register(scope.name, codec.to_term(scope.keys, key), pid, term)
+  use key, metadata <- with_terms(scope, key, metadata)
+  do_re_register(scope.name, key, pid, metadata)
+}
+
+fn encode(codec: Codec(a), value: a) -> Result(Dynamic, ScopeError) {
+  codec.try_to_term(codec, value)
+  |> result.map_error(Refused)
+}
+
+fn with_terms(
+  scope: Scope(key, metadata),
+  key: key,
+  metadata: metadata,
+  run: fn(Dynamic, Dynamic) -> Result(a, ScopeError),
+) -> Result(a, ScopeError) {
+  use key <- result.try(encode(scope.keys, key))
+  use metadata <- result.try(encode(scope.metadata, metadata))
+  run(key, metadata)
+}
+
+type Encoded =
+  Result(#(Dynamic, Pid, Dynamic), ScopeError)
+
+fn encode_entry(
+  scope: Scope(key, metadata),
+  entry: #(key, Pid, metadata),
+) -> Encoded {
+  use key, metadata <- with_terms(scope, entry.0, entry.2)
+  Ok(#(key, entry.1, metadata))
 }
 
 fn put(
@@ -313,18 +472,21 @@ fn put(
   metadata: metadata,
   mode: Mode,
 ) -> Result(Nil, ScopeError) {
-  let term = codec.to_term(scope.metadata, metadata)
-  do_register(scope.name, codec.to_term(scope.keys, key), pid, term, mode)
+  use key, metadata <- with_terms(scope, key, metadata)
+  do_register(scope.name, key, pid, metadata, mode)
 }
 
-/// Takes a name from a process of this VM.
+/// Releases a name that a process or a subject of this VM holds.
 ///
 /// ```gleam
+/// import gleam/erlang/process
 /// import remora/codec
 /// import remora/scope
 ///
-/// let carts = scope.new("doc never started", codec.int, codec.string)
-/// let assert Error(scope.NoScope(_)) = scope.unregister(carts, 7)
+/// let carts = scope.new("paid_carts", codec.int, codec.string)
+/// let assert Ok(Nil) = scope.start(carts)
+/// let assert Ok(Nil) = scope.register(carts, 7, process.self(), "ann")
+/// let assert Ok(Nil) = scope.unregister(carts, 7)
 /// ```
 pub fn unregister(
   scope: Scope(key, metadata),
@@ -333,14 +495,18 @@ pub fn unregister(
   do_unregister(scope.name, codec.to_term(scope.keys, key))
 }
 
-/// Who has a name, and its metadata. Read here, without a message.
+/// The holder of a name and its metadata, read from this VM's copy.
 ///
 /// ```gleam
+/// import gleam/erlang/process
 /// import remora/codec
 /// import remora/scope
 ///
-/// let carts = scope.new("doc never started", codec.int, codec.string)
-/// let assert Error(scope.NoScope(_)) = scope.lookup(carts, 7)
+/// let carts = scope.new("open_carts", codec.int, codec.string)
+/// let assert Ok(Nil) = scope.start(carts)
+/// let assert Ok(Nil) = scope.register(carts, 7, process.self(), "ann")
+/// let assert Ok(scope.Entry(_pid, "ann")) = scope.lookup(carts, 7)
+/// let assert Error(scope.NotFound) = scope.lookup(carts, 8)
 /// ```
 pub fn lookup(
   scope: Scope(key, metadata),
@@ -358,9 +524,7 @@ pub fn lookup(
 /// import gleam/erlang/process
 /// import remora/codec
 /// import remora/scope
-/// import remora/settings
 ///
-/// let assert Ok(Nil) = settings.set_max_new_atoms(100)
 /// let devices = scope.new("doc_names", codec.string, codec.int)
 /// let me = process.self()
 /// let assert Ok(Nil) = scope.start(devices)
@@ -383,14 +547,17 @@ pub fn names(
   })
 }
 
-/// How many names and memberships there are. It goes through the whole tables.
+/// Counts the names and memberships of all nodes. It scans the whole scope.
 ///
 /// ```gleam
+/// import gleam/erlang/process
 /// import remora/codec
 /// import remora/scope
 ///
-/// let carts = scope.new("doc never started", codec.int, codec.string)
-/// let assert Error(scope.NoScope(_)) = scope.count(carts)
+/// let rooms = scope.new("counted_rooms", codec.string, codec.string)
+/// let assert Ok(Nil) = scope.start(rooms)
+/// let assert Ok(Nil) = scope.join(rooms, "lobby", process.self(), "ann")
+/// let assert Ok(scope.Count(names: 0, members: 1)) = scope.count(rooms)
 /// ```
 pub fn count(scope: Scope(key, metadata)) -> Result(Count, ScopeError) {
   use found <- result.map(do_count(scope.name))
@@ -398,15 +565,13 @@ pub fn count(scope: Scope(key, metadata)) -> Result(Count, ScopeError) {
 }
 
 /// Makes a process of this VM a member of a group, once. Joining again changes
-/// its metadata.
+/// its metadata. For an actor that is to receive messages, use `join_subject`.
 ///
 /// ```gleam
 /// import gleam/erlang/process
 /// import remora/codec
 /// import remora/scope
-/// import remora/settings
 ///
-/// let assert Ok(Nil) = settings.set_max_new_atoms(100)
 /// let rooms = scope.new("doc_join", codec.string, codec.string)
 /// let me = process.self()
 /// let assert Ok(Nil) = scope.start(rooms)
@@ -422,21 +587,32 @@ pub fn join(
   pid: Pid,
   metadata: metadata,
 ) -> Result(Nil, ScopeError) {
-  let term = codec.to_term(scope.metadata, metadata)
-  do_join(scope.name, codec.to_term(scope.keys, group), pid, term)
+  use group, metadata <- with_terms(scope, group, metadata)
+  do_join(scope.name, group, pid, metadata)
 }
 
-/// Takes a process of this VM out of a group.
+/// As `join`, for many memberships at once. The results are in the same order.
 ///
 /// ```gleam
 /// import gleam/erlang/process
 /// import remora/codec
 /// import remora/scope
 ///
-/// let rooms = scope.new("doc never started", codec.string, codec.string)
-/// let assert Error(scope.NoScope(_)) =
-///   scope.leave(rooms, "lobby", process.self())
+/// let rooms = scope.new("bulk_rooms", codec.string, codec.string)
+/// let assert Ok(Nil) = scope.start(rooms)
+/// let me = process.self()
+/// let assert [Ok(Nil), Ok(Nil)] =
+///   scope.join_many(rooms, [#("lobby", me, "ann"), #("bar", me, "ann")])
+/// let assert Ok([scope.Entry(_me, "ann")]) = scope.local_members(rooms, "bar")
 /// ```
+pub fn join_many(
+  scope: Scope(key, metadata),
+  entries: List(#(key, Pid, metadata)),
+) -> List(Result(Nil, ScopeError)) {
+  do_join_many(scope.name, list.map(entries, encode_entry(scope, _)))
+}
+
+/// Removes a process of this VM from a group. `join` has an example.
 pub fn leave(
   scope: Scope(key, metadata),
   group: key,
@@ -445,15 +621,8 @@ pub fn leave(
   do_leave(scope.name, codec.to_term(scope.keys, group), pid)
 }
 
-/// The members on all nodes. A group that nobody is in has none.
-///
-/// ```gleam
-/// import remora/codec
-/// import remora/scope
-///
-/// let rooms = scope.new("doc never started", codec.string, codec.string)
-/// let assert Error(scope.NoScope(_)) = scope.members(rooms, "lobby")
-/// ```
+/// The members of a group on all nodes, read from this VM's copy. `join` has an
+/// example.
 pub fn members(
   scope: Scope(key, metadata),
   group: key,
@@ -462,16 +631,32 @@ pub fn members(
   |> result.try(list.try_map(_, entry(scope, _)))
 }
 
-/// Sends a message to every member, and says how many that were. It reaches
-/// their mailboxes as the codec makes it.
+/// The members of a group that are processes of this VM.
+pub fn local_members(
+  scope: Scope(key, metadata),
+  group: key,
+) -> Result(List(Entry(metadata)), ScopeError) {
+  do_local_members(scope.name, codec.to_term(scope.keys, group))
+  |> result.try(list.try_map(_, entry(scope, _)))
+}
+
+/// Sends a message to every member, and returns their number. A pid that entered
+/// with `join` gets the plain term, which an Erlang process can receive but a Gleam
+/// actor discards. Actors enter with `join_subject`; `publish` is the typed form.
 ///
 /// ```gleam
+/// import gleam/erlang/process
 /// import remora/codec
 /// import remora/scope
 ///
-/// let rooms = scope.new("doc never started", codec.string, codec.string)
-/// let assert Error(scope.NoScope(_)) =
-///   scope.broadcast(rooms, "lobby", codec.string, "hello")
+/// let rooms = scope.new("loud_rooms", codec.string, codec.string)
+/// let assert Ok(Nil) = scope.start(rooms)
+/// let inbox = process.new_subject()
+/// let lobby = scope.group(rooms, "lobby", codec.string)
+/// let assert Ok(Nil) = scope.join_subject(lobby, inbox, "ann")
+/// let assert Ok(1) = scope.broadcast(rooms, "lobby", codec.string, "all")
+/// let assert Ok(1) = scope.broadcast_local(rooms, "lobby", codec.string, "us")
+/// let assert Ok("all") = process.receive(inbox, within: 5000)
 /// ```
 pub fn broadcast(
   scope: Scope(key, metadata),
@@ -479,27 +664,18 @@ pub fn broadcast(
   messages: Codec(message),
   message: message,
 ) -> Result(Int, ScopeError) {
-  let term = codec.to_term(messages, message)
+  use term <- result.try(encode(messages, message))
   do_broadcast(scope.name, codec.to_term(scope.keys, group), term)
 }
 
 /// As `broadcast`, to the members of this VM.
-///
-/// ```gleam
-/// import remora/codec
-/// import remora/scope
-///
-/// let rooms = scope.new("doc never started", codec.string, codec.string)
-/// let assert Error(scope.NoScope(_)) =
-///   scope.broadcast_local(rooms, "lobby", codec.string, "hello")
-/// ```
 pub fn broadcast_local(
   scope: Scope(key, metadata),
   group: key,
   messages: Codec(message),
   message: message,
 ) -> Result(Int, ScopeError) {
-  let term = codec.to_term(messages, message)
+  use term <- result.try(encode(messages, message))
   do_broadcast_local(scope.name, codec.to_term(scope.keys, group), term)
 }
 
@@ -510,9 +686,7 @@ pub fn broadcast_local(
 /// import gleam/erlang/process
 /// import remora/codec
 /// import remora/scope
-/// import remora/settings
 ///
-/// let assert Ok(Nil) = settings.set_max_new_atoms(100)
 /// let devices = scope.new("doc_subscribe", codec.string, codec.int)
 /// let changes = process.new_subject()
 /// let assert Ok(Nil) = scope.start(devices)
@@ -544,9 +718,7 @@ pub fn subscribe(
 /// import gleam/erlang/process
 /// import remora/codec
 /// import remora/scope
-/// import remora/settings
 ///
-/// let assert Ok(Nil) = settings.set_max_new_atoms(100)
 /// let devices = scope.new("doc_unsubscribe", codec.string, codec.int)
 /// let assert Ok(Nil) = scope.start(devices)
 /// let assert Ok(subscription) =
@@ -587,21 +759,32 @@ fn event(
   }
 }
 
-/// Asks every member, and waits for their answers, `milliseconds` at most for
-/// all of them. Each has a result of its own; see `messaging.call`.
+/// Calls every member, and waits for at most `milliseconds` in all. Each member
+/// has its own result; see `messaging.call`.
 ///
 /// ```gleam
+/// import gleam/otp/actor
 /// import remora/codec
 /// import remora/messaging
 /// import remora/scope
 ///
-/// let rooms = scope.new("doc never started", codec.string, codec.string)
-/// let assert Error(scope.NoScope(_)) =
+/// let rooms = scope.new("polled_rooms", codec.string, codec.string)
+/// let assert Ok(Nil) = scope.start(rooms)
+/// let polls = messaging.reply_codec(codec.int)
+/// let voter =
+///   actor.new(Nil)
+///   |> actor.on_message(fn(state, reply_to) {
+///     let _ = messaging.reply(reply_to, 42)
+///     actor.continue(state)
+///   })
+/// let assert Ok(_) =
+///   scope.start_member(scope.group(rooms, "lobby", polls), "ann", voter)
+/// let assert Ok([messaging.Answer(_pid, Ok(42))]) =
 ///   scope.multi_call(
 ///     rooms,
 ///     "lobby",
-///     messaging.reply_codec(codec.int),
-///     waiting: 1000,
+///     polls,
+///     waiting: 5000,
 ///     expecting: codec.int,
 ///     sending: fn(reply_to) { reply_to },
 ///   )
@@ -635,41 +818,277 @@ fn entry(
   |> result.map_error(WrongMetadata)
 }
 
+// ---- typed names ------------------------------------------------------------
+
+/// A name with the codec of its messages. Make it in one function that senders
+/// and the receiver share. The module's first example uses it.
+pub fn name(
+  scope: Scope(key, metadata),
+  key: key,
+  messages: Codec(message),
+) -> Name(key, metadata, message) {
+  TypedName(scope, key, messages)
+}
+
+/// Gives a name to a subject of this VM, until its owner exits or `unregister`
+/// is called. Registering the same subject again replaces the metadata.
+///
+/// A message that the codec cannot decode is logged and dropped, and a call in
+/// it fails at once. If the name is lost in a conflict, the owner exits.
+pub fn register_subject(
+  name: Name(key, metadata, message),
+  subject: Subject(message),
+  metadata: metadata,
+) -> Result(Nil, ScopeError) {
+  enter(name.scope, Name, name.key, name.messages, subject, metadata)
+}
+
+fn enter(
+  scope: Scope(key, metadata),
+  what: What,
+  key: key,
+  messages: Codec(message),
+  subject: Subject(message),
+  metadata: metadata,
+) -> Result(Nil, ScopeError) {
+  use owner <- result.try(owner(subject))
+  use key, metadata <- with_terms(scope, key, metadata)
+  let forward = door.receive_term(messages, subject, _)
+  do_enter(scope.name, what, key, metadata, #(subject, owner), forward)
+}
+
+fn owner(subject: Subject(message)) -> Result(Pid, ScopeError) {
+  process.subject_owner(subject)
+  |> result.replace_error(Refused(text.no_owner))
+}
+
+/// The holder of a name, for `messaging.send` and `messaging.call`.
+pub fn remote(
+  name: Name(key, metadata, message),
+) -> Result(Remote(message), ScopeError) {
+  let key = codec.to_term(name.scope.keys, name.key)
+  use found <- result.map(do_lookup(name.scope.name, key))
+  messaging.remote(found.0, name.messages)
+}
+
+/// An actor with a name, as a child of your supervisor. It registers at each
+/// start, so the name follows it through restarts. The start fails if another
+/// process has the name. Put remora before it in the supervisor.
+///
+/// ```gleam
+/// import gleam/otp/actor
+/// import gleam/otp/static_supervisor as supervisor
+/// import remora/codec
+/// import remora/scope
+///
+/// let players = scope.new("players", codec.string, codec.int)
+/// let assert Ok(Nil) = scope.start(players)
+/// let ann = scope.name(players, "ann", codec.string)
+/// let red_team = scope.group(players, "red", codec.string)
+/// let assert Ok(_) =
+///   supervisor.new(supervisor.OneForOne)
+///   |> supervisor.add(scope.supervised(ann, 1, actor.new(Nil)))
+///   |> supervisor.add(scope.supervised_member(red_team, 1, actor.new(Nil)))
+///   |> supervisor.start
+/// let assert Ok(_remote) = scope.remote(ann)
+/// ```
+pub fn supervised(
+  name: Name(key, metadata, message),
+  metadata: metadata,
+  builder: actor.Builder(state, message, Subject(message)),
+) -> ChildSpecification(Subject(message)) {
+  use <- supervision.worker()
+  start_with(builder, register_subject(name, _, metadata), child.Blocked)
+}
+
+/// Starts an actor and gives it a name. If that fails, the actor is stopped and
+/// the error says why. While the companion restarts, this waits for it.
+///
+/// ```gleam
+/// import gleam/otp/actor
+/// import remora/codec
+/// import remora/scope
+///
+/// let games = scope.new("games", codec.int, codec.string)
+/// let assert Ok(Nil) = scope.start(games)
+/// let game = scope.name(games, 1, codec.string)
+/// let assert Ok(_) = scope.start_actor(game, "chess", actor.new(Nil))
+/// let assert Error(actor.InitFailed(_taken)) =
+///   scope.start_actor(game, "chess", actor.new(Nil))
+/// ```
+pub fn start_actor(
+  name: Name(key, metadata, message),
+  metadata: metadata,
+  builder: actor.Builder(state, message, Subject(message)),
+) -> actor.StartResult(Subject(message)) {
+  start_with(builder, register_subject(name, _, metadata), child.Never)
+}
+
+fn start_with(
+  builder: actor.Builder(state, message, Subject(message)),
+  enter: fn(Subject(message)) -> Result(Nil, ScopeError),
+  on_timeout: fn(String) -> child.Refusal,
+) -> actor.StartResult(Subject(message)) {
+  use subject <- child.start(builder)
+  use error <- result.map_error(enter(subject))
+  let why = describe_scope_error(error)
+  case error {
+    Unavailable(NotRunning) | Busy -> child.NotNow(why)
+    Unavailable(Timeout) -> on_timeout(why)
+    _ -> child.Never(why)
+  }
+}
+
+// ---- typed groups -----------------------------------------------------------
+
+/// A group with the codec of its messages.
+///
+/// ```gleam
+/// import gleam/erlang/process
+/// import remora/codec
+/// import remora/scope
+///
+/// let rooms = scope.new("rooms", codec.string, codec.string)
+/// let assert Ok(Nil) = scope.start(rooms)
+/// let lobby = scope.group(rooms, "lobby", codec.string)
+/// let inbox = process.new_subject()
+/// let assert Ok(Nil) = scope.join_subject(lobby, inbox, "ann")
+///
+/// let assert Ok(1) = scope.publish(lobby, "hello")
+/// let assert Ok("hello") = process.receive(inbox, within: 5000)
+/// let assert Ok([_remote]) = scope.remotes(lobby)
+/// let assert Ok([scope.Entry(_me, "ann")]) = scope.actors(lobby)
+/// let assert Ok(Nil) = scope.leave_subject(lobby, inbox)
+/// ```
+pub fn group(
+  scope: Scope(key, metadata),
+  key: key,
+  messages: Codec(message),
+) -> Group(key, metadata, message) {
+  TypedGroup(scope, key, messages)
+}
+
+/// Adds a subject of this VM to a group, until its owner exits or it leaves.
+/// Joining again replaces the metadata. Messages are decoded as for
+/// `register_subject`.
+pub fn join_subject(
+  group: Group(key, metadata, message),
+  subject: Subject(message),
+  metadata: metadata,
+) -> Result(Nil, ScopeError) {
+  enter(group.scope, Member, group.key, group.messages, subject, metadata)
+}
+
+/// Removes a subject from a group. The error is `NotFound` if it is no member.
+pub fn leave_subject(
+  group: Group(key, metadata, message),
+  subject: Subject(message),
+) -> Result(Nil, ScopeError) {
+  use owner <- result.try(owner(subject))
+  let key = codec.to_term(group.scope.keys, group.key)
+  do_leave_subject(group.scope.name, key, #(subject, owner))
+}
+
+/// An actor in a group, as a child of your supervisor. It joins at each start.
+/// `supervised` has an example.
+pub fn supervised_member(
+  group: Group(key, metadata, message),
+  metadata: metadata,
+  builder: actor.Builder(state, message, Subject(message)),
+) -> ChildSpecification(Subject(message)) {
+  use <- supervision.worker()
+  start_with(builder, join_subject(group, _, metadata), child.Blocked)
+}
+
+/// Starts an actor and adds it to a group. If that fails, the actor is stopped
+/// and the error says why. `multi_call` has an example.
+pub fn start_member(
+  group: Group(key, metadata, message),
+  metadata: metadata,
+  builder: actor.Builder(state, message, Subject(message)),
+) -> actor.StartResult(Subject(message)) {
+  start_with(builder, join_subject(group, _, metadata), child.Never)
+}
+
+/// Sends a message to every member, and returns their number. A message over
+/// `settings.max_message_size` is `Refused`, and nothing is sent.
+pub fn publish(
+  group: Group(key, metadata, message),
+  message: message,
+) -> Result(Int, ScopeError) {
+  use term <- result.try(encode(group.messages, message))
+  let key = codec.to_term(group.scope.keys, group.key)
+  case check_size(term) {
+    Ok(Nil) -> do_broadcast(group.scope.name, key, term)
+    Error(error) -> Error(Refused(messaging.describe_send_error(error)))
+  }
+}
+
+/// The members of a group, for `messaging.send` and `messaging.call_all`.
+pub fn remotes(
+  group: Group(key, metadata, message),
+) -> Result(List(Remote(message)), ScopeError) {
+  let key = codec.to_term(group.scope.keys, group.key)
+  use found <- result.map(do_members(group.scope.name, key))
+  list.map(found, fn(member) { messaging.remote(member.0, group.messages) })
+}
+
+/// As `members`, with the actors' own pids instead of their relays. This asks
+/// the members' nodes; see `messaging.actor_pid`.
+pub fn actors(
+  group: Group(key, metadata, message),
+) -> Result(List(Entry(metadata)), ScopeError) {
+  let key = codec.to_term(group.scope.keys, group.key)
+  use found <- result.try(do_members(group.scope.name, key))
+  door.actors(found)
+  |> result.map_error(Unavailable)
+  |> result.try(list.try_map(_, entry(group.scope, _)))
+}
+
+// ---- errors -----------------------------------------------------------------
+
 /// A sentence for people: what was tried and what to do.
 ///
 /// ```gleam
 /// import remora/scope
 ///
-/// let assert "nobody of this VM has it" =
-///   scope.describe_scope_error(scope.NotFound)
+/// let assert "the key is larger than the limit of 1 KiB" =
+///   scope.describe_scope_error(scope.KeyTooLarge)
 /// ```
 pub fn describe_scope_error(error: ScopeError) -> String {
   case error {
-    Taken(_) -> "another process has the name"
-    NotFound -> "nobody of this VM has it"
-    NotLocal -> "the process is not of this VM; ask on its own node"
-    KeyTooLarge -> "the key is larger than 1 KiB"
-    MetadataTooLarge -> "the metadata is larger than 4 KiB"
-    Full -> "this VM has as many entries in the scope as may be"
-    Busy -> "too many registrations wait; try again"
-    Withdrawn -> "the process ended before all nodes had answered"
-    NoLeader -> "no companion leads: a majority of the voters is not connected"
-    NoElection -> "the election does not run, or has no voters"
-    Fenced -> "its token is of one process; unregister it first"
+    Taken(by) -> "the name is already registered to " <> string.inspect(by)
+    NotFound ->
+      "there is no such entry; an entry can be changed only on its own node"
+    NotLocal -> "the process is on another node; make this call on that node"
+    KeyTooLarge -> "the key is larger than the limit of 1 KiB"
+    MetadataTooLarge -> "the metadata is larger than the limit of 4 KiB"
+    Full ->
+      "this VM has reached its limit of 4,000,000 entries or 1 GiB in the scope"
+    Busy -> "too many registrations are pending; try again"
+    Withdrawn ->
+      "the process exited or unregistered before the registration finished"
+    NoLeader ->
+      "there is no leader; check that a majority of the voters is connected"
+    NoElection ->
+      "the election is not configured; start with remora.with_cluster_size"
+    Fenced ->
+      "a fenced name cannot move to another process; unregister it first"
     NoScope(name) ->
-      "the companion does not take part in the scope "
+      "the scope "
       <> name
-      <> "; call scope.start first"
+      <> " is not started; use remora.with_scope or scope.start"
     NoSuchAtom(name) -> text.no_such_atom(name)
     AtomBudgetSpent(limit) -> text.atom_budget_spent(limit)
-    WrongMetadata(why) -> codec.describe_decode_error(why)
+    WrongMetadata(why) ->
+      "the metadata could not be decoded: " <> codec.describe_decode_error(why)
     Refused(reason) -> text.refused(reason)
     Unavailable(why) -> unavailable.describe(why)
   }
 }
 
 @external(erlang, "remora_scope_ffi", "start")
-fn do_start(scope: String) -> Result(Nil, ScopeError)
+fn do_start(scope: String, options: List(Option)) -> Result(Nil, ScopeError)
 
 @external(erlang, "remora_scope_ffi", "stop")
 fn do_stop(scope: String) -> Result(Nil, ScopeError)
@@ -754,3 +1173,51 @@ fn do_subscribe(
   owner: Pid,
   tell: fn(Change) -> Nil,
 ) -> Result(Pid, ScopeError)
+
+@external(erlang, "remora_scope_ffi", "token")
+fn do_token(scope: String, key: Dynamic) -> Result(Int, ScopeError)
+
+@external(erlang, "remora_scope_ffi", "update_metadata")
+fn do_update_metadata(
+  scope: String,
+  key: Dynamic,
+  metadata: Dynamic,
+) -> Result(Nil, ScopeError)
+
+@external(erlang, "remora_scope_ffi", "register_many")
+fn do_register_many(
+  scope: String,
+  entries: List(Encoded),
+) -> List(Result(Nil, ScopeError))
+
+@external(erlang, "remora_scope_ffi", "join_many")
+fn do_join_many(
+  scope: String,
+  entries: List(Encoded),
+) -> List(Result(Nil, ScopeError))
+
+@external(erlang, "remora_scope_ffi", "local_members")
+fn do_local_members(
+  scope: String,
+  group: Dynamic,
+) -> Result(List(#(Pid, Dynamic)), ScopeError)
+
+@external(erlang, "remora_scope_ffi", "enter")
+fn do_enter(
+  scope: String,
+  what: What,
+  key: Dynamic,
+  metadata: Dynamic,
+  subject_and_owner: #(Subject(message), Pid),
+  forward: fn(Dynamic) -> Result(Nil, String),
+) -> Result(Nil, ScopeError)
+
+@external(erlang, "remora_scope_ffi", "leave_subject")
+fn do_leave_subject(
+  scope: String,
+  group: Dynamic,
+  subject_and_owner: #(Subject(message), Pid),
+) -> Result(Nil, ScopeError)
+
+@external(erlang, "remora_messaging_ffi", "check_size")
+fn check_size(term: Dynamic) -> Result(Nil, messaging.SendError)

@@ -9,6 +9,9 @@ pub fn not_started(service: String) -> String {
   service <> " is not started; call start_service, or give remora its options"
 }
 
+pub const no_owner: String =
+  "no process is registered under the subject's name; start its actor first"
+
 pub fn too_large(bytes: Int, limit: Int) -> String {
   "a message of "
   <> int.to_string(bytes)

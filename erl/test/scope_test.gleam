@@ -1,0 +1,179 @@
+//// Native scopes: typed names and groups, and the writes for many entries.
+
+import gleam/erlang/process.{type Subject}
+import gleam/list
+import gleam/option.{None, Some}
+import gleam/otp/actor
+import gleam/otp/static_supervisor as supervisor
+import gleam/string
+import remora/codec
+import remora/messaging
+import remora/scope.{type Scope, Entry}
+import remora/settings
+import tests
+
+fn started() -> Scope(String, Int) {
+  let new = scope.new(tests.unique("scope"), codec.string, codec.int)
+  let assert Ok(Nil) = scope.start(new)
+  new
+}
+
+// It passes each message on, and exits normally at "stop".
+fn forwarder(to: Subject(String)) {
+  actor.new(Nil)
+  |> actor.on_message(fn(state, message) {
+    process.send(to, message)
+    case message {
+      "stop" -> actor.stop()
+      _ -> actor.continue(state)
+    }
+  })
+}
+
+pub fn an_actor_gets_what_is_sent_and_broadcast_test() {
+  tests.together()
+  let users = started()
+  let got = process.new_subject()
+  let ann = scope.name(users, "ann", codec.string)
+  let room = scope.group(users, "room", codec.string)
+  let assert Ok(actor) = scope.start_actor(ann, 1, forwarder(got))
+  let assert Ok(Nil) = scope.join_subject(room, actor.data, 2)
+
+  let assert Ok(remote) = scope.remote(ann)
+  let assert Ok(Nil) = tests.on_other(fn() { messaging.send(remote, "one") })
+  let assert Ok("one") = process.receive(got, within: 5000)
+  let assert Ok(1) = scope.broadcast(users, "room", codec.string, "two")
+  let assert Ok("two") = process.receive(got, within: 5000)
+  let assert Ok(1) = scope.publish(room, "three")
+  let assert Ok("three") = process.receive(got, within: 5000)
+  let assert True = scope.actors(room) == Ok([Entry(actor.pid, 2)])
+}
+
+pub fn supervised_actors_keep_their_entries_through_restarts_test() {
+  let users = started()
+  let got = process.new_subject()
+  let ann = scope.name(users, "ann", codec.string)
+  let room = scope.group(users, "room", codec.string)
+  let assert Ok(_) =
+    supervisor.new(supervisor.OneForOne)
+    // A start that finds the name taken would use up one more.
+    |> supervisor.restart_tolerance(intensity: 20, period: 3600)
+    |> supervisor.add(scope.supervised(ann, 1, forwarder(got)))
+    |> supervisor.add(scope.supervised_member(room, 1, forwarder(got)))
+    |> supervisor.start
+  let member = fn() {
+    case scope.remotes(room) {
+      Ok([one]) -> Ok(one)
+      _ -> Error(scope.NotFound)
+    }
+  }
+  use find <- list.each([fn() { scope.remote(ann) }, member])
+  use _ <- list.each(list.repeat(Nil, 10))
+  let assert Ok(before) = find()
+  let assert Ok(Nil) = messaging.send(before, "stop")
+  let assert Ok("stop") = process.receive(got, within: 5000)
+  let assert Ok(Nil) =
+    tests.eventually(10_000, fn() {
+      case find() {
+        Ok(now) -> messaging.pid(now) != messaging.pid(before)
+        Error(_) -> False
+      }
+    })
+}
+
+pub fn a_subject_has_one_relay_which_ends_with_its_name_test() {
+  let users = started()
+  let ann = scope.name(users, "ann", codec.string)
+  let inbox = process.new_subject()
+  let assert Ok(Nil) = scope.register_subject(ann, inbox, 1)
+  let assert Ok(Entry(relay, 1)) = scope.lookup(users, "ann")
+  let assert Ok(Nil) = scope.register_subject(ann, inbox, 2)
+  let assert True = scope.lookup(users, "ann") == Ok(Entry(relay, 2))
+  let assert Ok(Nil) = scope.update_metadata(users, "ann", 3)
+  let assert True = scope.lookup(users, "ann") == Ok(Entry(relay, 3))
+  let assert True =
+    scope.register_subject(ann, process.new_subject(), 4)
+    == Error(scope.Taken(relay))
+  let assert Error(scope.NotFound) = scope.token(users, "ann")
+
+  let assert Ok(Nil) = scope.unregister(users, "ann")
+  let assert False = process.is_alive(relay)
+  let assert Error(scope.NotFound) = scope.update_metadata(users, "ann", 5)
+}
+
+// With many groups, the relay is looked for in another way than with few.
+pub fn a_subject_is_a_member_once_test() {
+  let users = started()
+  let inbox = process.new_subject()
+  let keys = list.map(list.repeat("room", 50), tests.unique)
+  let room = scope.group(users, _, codec.string)
+  list.each(keys, fn(key) {
+    let assert Ok(Nil) = scope.join_subject(room(key), inbox, 1)
+    let assert Ok(Nil) = scope.join_subject(room(key), inbox, 2)
+  })
+  use key <- list.each(keys)
+  let assert Ok([Entry(relay, 2)]) = scope.local_members(users, key)
+  let assert Ok(Nil) = scope.leave_subject(room(key), inbox)
+  let assert False = process.is_alive(relay)
+  let assert Ok([]) = scope.members(users, key)
+  let assert Error(scope.NotFound) = scope.leave_subject(room(key), inbox)
+}
+
+pub fn a_subject_needs_an_owner_on_this_node_test() {
+  tests.together()
+  let ann = scope.name(started(), "ann", codec.string)
+  let assert Error(scope.NotLocal) =
+    scope.register_subject(ann, tests.on_other(process.new_subject), 1)
+  let unowned = process.named_subject(process.new_name("unowned"))
+  let assert Error(scope.Refused("no process is registered" <> _)) =
+    scope.register_subject(ann, unowned, 1)
+}
+
+pub fn an_undecodable_message_is_logged_with_its_group_test() {
+  let users = started()
+  let inbox = process.new_subject()
+  let room = scope.group(users, "room", codec.string)
+  let assert Ok(Nil) = scope.join_subject(room, inbox, 1)
+  let assert [#("warning", line, _)] =
+    tests.with_log(fn() {
+      let assert Ok(1) = scope.broadcast(users, "room", codec.int, 5)
+      let assert Ok(1) = scope.publish(room, "next")
+      let assert Ok("next") = process.receive(inbox, within: 5000)
+    })
+  let assert "a message for the group \"room\" of the scope scope_" <> _ = line
+}
+
+pub fn what_cannot_be_encoded_is_refused_test() {
+  let partial = codec.variants([codec.variant0(None)])
+  let users = scope.new(tests.unique("scope"), partial, partial)
+  let me = process.self()
+  let assert Ok(Nil) = scope.start(users)
+  let assert Error(scope.Refused("the codec has no variant for Some/1" <> _)) =
+    scope.register(users, Some(1), me, None)
+  let assert Error(scope.Refused(_)) = scope.join(users, None, me, Some(1))
+  let assert Error(scope.Refused(_)) =
+    scope.broadcast(users, None, partial, Some(1))
+  let assert Error(scope.Refused(_)) =
+    scope.publish(scope.group(users, None, partial), Some(1))
+  let assert [Error(scope.Refused(_)), Ok(Nil)] =
+    scope.join_many(users, [#(Some(1), me, None), #(None, me, None)])
+  let assert Ok(scope.Count(names: 0, members: 1)) = scope.count(users)
+
+  let assert Ok(Nil) = settings.set_max_message_size(100)
+  let assert Error(scope.Refused("a message of" <> _)) =
+    scope.group(users, None, codec.string)
+    |> scope.publish(string.repeat("x", 100))
+}
+
+pub fn each_of_many_names_has_its_own_result_test() {
+  let users = started()
+  let me = process.self()
+  let assert Ok(Nil) = scope.register(users, "ben", tests.collector(), 0)
+  let long = string.repeat("x", 2000)
+  let entries = [#("ann", me, 1), #("ben", me, 2), #(long, me, 3)]
+  let assert [Ok(Nil), Error(scope.Taken(_)), Error(scope.KeyTooLarge)] =
+    scope.register_many(users, entries)
+  let absent = scope.new(tests.unique("absent"), codec.string, codec.int)
+  let assert [Error(scope.NoScope(_)), _, _] =
+    scope.register_many(absent, entries)
+}
