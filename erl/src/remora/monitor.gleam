@@ -156,7 +156,8 @@ pub fn monitor_node(
   |> result.map(NodeMonitor)
 }
 
-/// As `monitor_node`, for every node.
+/// As `monitor_node`, for every node, including companions and remote shells.
+/// `monitor_app_nodes` leaves those out.
 ///
 /// ```gleam
 /// import gleam/erlang/process
@@ -170,6 +171,33 @@ pub fn monitor_nodes(
 ) -> Result(NodeMonitor, Unavailable) {
   subscription.owner(listener)
   |> subscribe_nodes(subscription.forward(listener))
+  |> result.map(NodeMonitor)
+}
+
+/// Reports the nodes that `cluster.nodes` lists: your VMs, without companions
+/// and hidden nodes. It begins with a `NodeUp` for each one that is connected.
+///
+/// A companion identifies itself just after it connects, so a `NodeUp` is
+/// delayed by 250 ms, or by 10 s for a node called `*_remora`. A node that
+/// disconnects within that time is not reported, and a companion that takes
+/// longer is.
+///
+/// ```gleam
+/// import gleam/erlang/process
+/// import remora/cluster
+/// import remora/monitor
+///
+/// let events = process.new_subject()
+/// let assert Ok(Nil) = cluster.connect("other@127.0.0.1")
+/// let assert Ok(watch) = monitor.monitor_app_nodes(events)
+/// let assert Ok(monitor.NodeUp(_node)) = process.receive(events, within: 5000)
+/// monitor.demonitor_node(watch)
+/// ```
+pub fn monitor_app_nodes(
+  listener: Subject(NodeEvent),
+) -> Result(NodeMonitor, Unavailable) {
+  subscription.owner(listener)
+  |> subscribe_app_nodes(subscription.forward(listener))
   |> result.map(NodeMonitor)
 }
 
@@ -216,6 +244,12 @@ fn subscribe_node(
 
 @external(erlang, "remora_cluster_ffi", "subscribe_nodes")
 fn subscribe_nodes(
+  owner: Pid,
+  forward: fn(NodeEvent) -> Nil,
+) -> Result(Pid, Unavailable)
+
+@external(erlang, "remora_app_nodes", "subscribe")
+fn subscribe_app_nodes(
   owner: Pid,
   forward: fn(NodeEvent) -> Nil,
 ) -> Result(Pid, Unavailable)
