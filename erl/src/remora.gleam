@@ -61,11 +61,16 @@ pub opaque type Builder {
     sources: Option(List(source.Source)),
     discovery: List(Setting),
     name: Option(String),
-    listener: Option(#(fn() -> Result(Pid, Nil), fn(Event) -> Nil)),
+    listener: Option(Listener),
+    discovery_listener: Option(Listener),
     options: List(StartOption(Visibility, Setting)),
     scopes: List(fn() -> Result(Nil, String)),
   )
 }
+
+// How to find the subject's owner, and how to send it an event.
+type Listener =
+  #(fn() -> Result(Pid, Nil), fn(Event) -> Nil)
 
 // These are options of remora_discovery as they are written in Erlang.
 type Setting {
@@ -179,7 +184,7 @@ pub type Event {
   /// It does not any more, and why. It is started again.
   CompanionDown(reason: String)
   /// A node is connected to the companion. Companions of other VMs are told,
-  /// too; `cluster.companions` has their names.
+  /// too; `monitor.monitor_app_nodes` leaves them out.
   NodeUp(node: String)
   /// A node is not any more. The reason is one word. With membership, a node
   /// that hangs is down with `"died"`, and up again if it resumes.
@@ -321,6 +326,7 @@ pub fn new() -> Builder {
     discovery: [],
     name: None,
     listener: None,
+    discovery_listener: None,
     options: [],
     scopes: [],
   )
@@ -616,6 +622,32 @@ pub fn with_listener(builder: Builder, listener: Subject(Event)) -> Builder {
   let owner = fn() { process.subject_owner(listener) }
   let forward = subscription.forward(listener)
   Builder(..builder, listener: Some(#(owner, forward)))
+}
+
+/// As `with_listener`, for `Refreshed`, `Paused`, `Resumed` and `Stopped` only,
+/// like barnacle's listener. A builder may have one listener of each kind.
+///
+/// ```gleam
+/// import gleam/erlang/process
+/// import remora
+///
+/// remora.local_epmd()
+/// |> remora.with_discovery_listener(process.new_subject())
+/// |> remora.supervised
+/// ```
+pub fn with_discovery_listener(
+  builder: Builder,
+  listener: Subject(Event),
+) -> Builder {
+  let owner = fn() { process.subject_owner(listener) }
+  let forward = subscription.forward(listener)
+  let filter = fn(event) {
+    case event {
+      Refreshed(_) | Paused | Resumed | Stopped -> forward(event)
+      _ -> Nil
+    }
+  }
+  Builder(..builder, discovery_listener: Some(#(owner, filter)))
 }
 
 /// Where the program is, or that somebody else runs the companion.
@@ -926,8 +958,8 @@ pub fn start(builder: Builder) -> actor.StartResult(Nil) {
 ///   remora.start_link(remora.new())
 /// ```
 pub fn start_link(builder: Builder) -> Result(Pid, StartError) {
-  let started = do_start(options(builder), builder.name, builder.listener)
-  use pid <- result.try(started)
+  let listeners = [builder.listener, builder.discovery_listener]
+  use pid <- result.try(do_start(options(builder), builder.name, listeners))
   case list.try_map(builder.scopes, fn(start_scope) { start_scope() }) {
     Ok(_) -> Ok(pid)
     Error(why) -> {
@@ -1299,7 +1331,7 @@ fn connected() -> Result(List(String), RefreshError) {
 fn do_start(
   options: List(StartOption(Visibility, Setting)),
   name: Option(String),
-  listener: Option(#(fn() -> Result(Pid, Nil), fn(Event) -> Nil)),
+  listeners: List(Option(Listener)),
 ) -> Result(Pid, StartError)
 
 @external(erlang, "remora_discovery_ffi", "run_once")

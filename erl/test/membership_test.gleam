@@ -61,7 +61,7 @@ pub fn who_is_a_member_test() {
     }
   }
   let assert Ok(Nil) = tests.eventually(5000, named)
-  let assert Ok(leader) = membership.current_leader()
+  let assert Ok(leader) = membership.greatest_node()
   let assert True = leader == tests.other
   let assert Ok([]) = membership.suspect()
   let assert Ok(members) = membership.members_with_status()
@@ -210,7 +210,7 @@ pub fn health_test() {
   let assert Ok(health.NodeHealthy) = health.node_health(tests.other)
   let assert Ok(health.NodeDown) = health.node_health("nobody@127.0.0.1")
   let assert Ok(_) = health.node_health(own)
-  let assert Ok("other@127.0.0.1") = health.current_leader()
+  let assert Ok("other@127.0.0.1") = health.greatest_node()
   // And by connections, without membership.
   let assert Ok(Nil) = membership.stop_service()
   let assert Error(membership.NotStarted) = membership.alive()
@@ -222,7 +222,7 @@ pub fn health_test() {
   let assert Ok(0) = health.suspect_count()
   let assert Ok(health.NodeHealthy) = health.node_health(own)
   let assert Ok(health.NodeHealthy) = health.node_health(tests.other)
-  let assert Ok("other@127.0.0.1") = health.current_leader()
+  let assert Ok("other@127.0.0.1") = health.greatest_node()
 }
 
 pub fn wrong_options_test() {

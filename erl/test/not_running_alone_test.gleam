@@ -120,7 +120,7 @@ pub fn membership_test() {
   let assert Error(membership.Unavailable(NotRunning)) =
     at_once(membership.members_with_status)
   let assert Error(membership.Unavailable(NotRunning)) =
-    at_once(membership.current_leader)
+    at_once(membership.greatest_node)
   let assert Error(membership.Unavailable(NotRunning)) =
     at_once(membership.metrics)
   let assert Error(membership.NotTold(membership.Unavailable(NotRunning))) =
@@ -141,7 +141,7 @@ pub fn membership_test() {
   let assert Error(NotRunning) = at_once(health.alive_count)
   let assert Error(NotRunning) = at_once(health.suspect_count)
   let assert Error(NotRunning) = at_once(health.dead_count)
-  let assert Error(NotRunning) = at_once(health.current_leader)
+  let assert Error(NotRunning) = at_once(health.greatest_node)
   let assert Error(NotRunning) = at_once(fn() { health.node_health("b@h") })
 }
 

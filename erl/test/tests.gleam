@@ -96,6 +96,12 @@ pub fn with_log(
   run: fn() -> a,
 ) -> List(#(String, String, List(#(String, String))))
 
+/// As `with_log`, without lowering logger's level.
+@external(erlang, "tests_ffi", "with_log_as_configured")
+pub fn with_log_as_configured(
+  run: fn() -> a,
+) -> List(#(String, String, List(#(String, String))))
+
 /// Within `with_log`: waits until a line has this field.
 @external(erlang, "tests_ffi", "await_logged")
 pub fn await_logged(key: String, value: String) -> Bool

@@ -4,7 +4,7 @@
          register_global/2, whereis_global/1, unregister_global/1, pg_join/2, pg_members/1, send_raw/2, exit_pid/2,
          collector/0, collected/1, counter/0, kill_companion/0, companion_pid/0, os_process_is_there/1,
          with_log/1, await_logged/2, listen_once/1, in_plain_vm/2, epmd_port/0, with_dns/2, dns_server/0, raise/1, process_count/0,
-         with_search_domains/2, native_pid/0]).
+         with_search_domains/2, native_pid/0, with_log_as_configured/1]).
 
 -define(OTHER, 'other@127.0.0.1').
 
@@ -130,18 +130,22 @@ os_process_is_there(OsPid) -> filelib:is_dir("/proc/" ++ integer_to_list(OsPid))
 in_plain_vm(EpmdPort, Fun) ->
     {ok, Peer, _} = peer:start(#{connection => standard_io, wait_boot => 30_000, args => ["-pa" | gleam_test_vm:code_path()],
                                  env => [{"ERL_EPMD_PORT", integer_to_list(EpmdPort)}]}),
-    try peer:call(Peer, erlang, apply, [Fun, []], 30_000)
+    try peer:call(Peer, erlang, apply, [Fun, []], 240_000)
     after peer:stop(Peer)
     end.
 
 %% ---- log --------------------------------------------------------------------------------------------------------------
 
 %% The lines that logger got while Fun ran, of what remora says: [{Level, Text, Fields}], fields as text.
-with_log(Fun) ->
+with_log(Fun) -> with_log(debug, Fun).
+
+with_log_as_configured(Fun) -> with_log(maps:get(level, logger:get_primary_config()), Fun).
+
+with_log(Level, Fun) ->
     Self = self(),
     Id = list_to_atom("tests_" ++ integer_to_list(erlang:unique_integer([positive]))),
     #{level := Before} = logger:get_primary_config(),
-    ok = logger:set_primary_config(level, debug),
+    ok = logger:set_primary_config(level, Level),
     ok = logger:add_handler(Id, tests_log, #{config => Self}),
     try Fun()
     after

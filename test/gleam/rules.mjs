@@ -59,7 +59,8 @@ function* face(module) {
     while (/^(@|\s+[a-z"]|\))/.test(lines[above])) attributes.push(lines[above--])
     if (attributes.includes('@internal')) continue
     if (!/^\/\/\/ ?/.test(lines[above] ?? '')) yield [m.index, `${m[2]} has no ///`]
-    if (m[1] === 'fn' && !new RegExp(`\\b${short}\\.${m[2]}\\b`).test(examples))
+    const isDeprecated = attributes.some((line) => line.startsWith('@deprecated'))
+    if (m[1] === 'fn' && !isDeprecated && !new RegExp(`\\b${short}\\.${m[2]}\\b`).test(examples))
       yield [m.index, `no example of the module uses ${short}.${m[2]}`]
   }
 }

@@ -51,7 +51,9 @@ error(Text) -> log(error, Text).
 
 write(logger, Level, Text, Meta) ->
     {Atoms, Fields} = fields(Meta),
-    logger:log(Level, "~ts", [Text], Atoms#{remora => application, fields => Fields});
+    %% logger applies a module's own level only to lines that name the module.
+    Origin = #{mfa => {?MODULE, log, 3}},
+    logger:log(Level, "~ts", [Text], maps:merge(Origin, Atoms#{remora => application, fields => Fields}));
 write(console, Level, Text, Meta) ->
     Values = [io_lib:format(" ~ts=~ts", [Key, printed(Value)]) || {Key, Value} <- lists:sort(maps:to_list(Meta))],
     Time = calendar:system_time_to_rfc3339(erlang:system_time(millisecond), [{unit, millisecond}, {offset, "Z"}]),

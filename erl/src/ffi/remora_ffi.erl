@@ -18,11 +18,11 @@
 %% ---- remora ---------------------------------------------------------------------------------------------------------
 
 %% Each option is a constructor of remora/internal/start_option.gleam. The latest comes first, and counts.
--spec start_link([term()], option(text()), option({remora_relay:owner(), forward()})) -> {ok, pid()} | {error, term()}.
-start_link(Options, Name, Listener) ->
+-spec start_link([term()], option(text()), [option({remora_relay:owner(), forward()})]) -> {ok, pid()} | {error, term()}.
+start_link(Options, Name, Listeners) ->
     Given = maps:from_list([option(Option) || Option <- lists:reverse(Options)]),
     case atom_budget(Given) of
-        {ok, Ready} -> started(remora_sup:start_link(Ready), maps:get(binary, Given, search), Name, Listener);
+        {ok, Ready} -> started(remora_sup:start_link(Ready), maps:get(binary, Given, search), Name, Listeners);
         {error, _} = Error -> Error
     end.
 
@@ -47,10 +47,10 @@ scopes(Given) ->
         [Wrong | _] -> {error, {scope_not_allowed, Wrong}}
     end.
 
-started({ok, Pid}, _, Name, Listener) ->
+started({ok, Pid}, _, Name, Listeners) ->
     persistent_term:put(?NAME, Name),
-    %% Each start subscribes the builder's listener, so it must not outlive this one.
-    _ = [listen_to_events(Owner, Forward, remora_info) || {some, {Owner, Forward}} <- [Listener]],
+    %% Each start subscribes the builder's listeners, so they must not outlive this one.
+    _ = [listen_to_events(Owner, Forward, remora_info) || {some, {Owner, Forward}} <- Listeners],
     {ok, Pid};
 started({error, {binary, _} = Reason}, Binary, _, _) ->
     Path = case remora_binary:locate(Binary) of

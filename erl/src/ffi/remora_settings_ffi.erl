@@ -76,6 +76,7 @@ generate_correlation_id() -> remora_log:generate_correlation_id().
 set_log_level(off) -> switch(level, off);
 set_log_level(Level) ->
     switch(level, on),
+    ok = logger:set_module_level(remora_log, level_out(Level)),
     nil(remora_log:set_level(level_out(Level))).
 
 -spec get_log_level() -> debug | info | warn | error | off.

@@ -134,14 +134,19 @@ pub fn dead_count() -> Result(Int, Unavailable)
 @external(erlang, "remora_health", "has_quorum")
 pub fn has_quorum(expected: Int) -> Bool
 
-/// The greatest name of the nodes that are there, as
-/// `membership.current_leader`: good for a hint, not for a decision. One leader
-/// is `remora/election`'s.
+/// As `membership.greatest_node`, and also works without membership. Each side
+/// of a partition has its own; for a leader, use `remora/election`.
 ///
 /// ```gleam
 /// import remora/health
 ///
-/// let assert Ok(_node) = health.current_leader()
+/// let assert Ok(_node) = health.greatest_node()
 /// ```
 @external(erlang, "remora_membership_ffi", "greatest")
-pub fn current_leader() -> Result(String, Unavailable)
+pub fn greatest_node() -> Result(String, Unavailable)
+
+/// The same as `greatest_node`.
+@deprecated("Each side of a partition has its own. Use election.current_leader, or greatest_node.")
+pub fn current_leader() -> Result(String, Unavailable) {
+  greatest_node()
+}

@@ -198,8 +198,9 @@ pub fn correlation_id() -> Option(String)
 @external(erlang, "remora_settings_ffi", "generate_correlation_id")
 pub fn generate_correlation_id() -> String
 
-/// The least level that is written from now on, in the whole VM. The default
-/// is `Debug`: what of it is shown is up to Erlang's `logger`.
+/// The least level that is written from now on, in the whole VM. It overrides the
+/// primary level of Erlang's `logger` for these lines. Until it is called, that
+/// level decides, and by default it hides `Info` and `Debug`.
 ///
 /// ```gleam
 /// import remora/log

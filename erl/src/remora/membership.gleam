@@ -1,6 +1,7 @@
 //// Which nodes are alive, by SWIM: the companions probe each other by
-//// datagrams, so a node that hangs is known to all of them in a few seconds,
-//// whatever its connections say.
+//// datagrams, so a node that hangs is declared dead even while its connections
+//// stay open. That takes about 3.5 s with the default probe interval of 1 s,
+//// and about 0.7 s with 200 ms.
 ////
 //// ```gleam
 //// import gleam/list
@@ -140,7 +141,7 @@ pub type MembershipEvent {
   MemberUpdated(member: Member)
   /// It was dead or had left for long, and is not listed any more.
   MemberForgotten(node: String)
-  /// See `current_leader`.
+  /// The greatest node name has changed; see `greatest_node`. It is no election.
   LeaderChanged(node: String)
   /// A member has called `event`.
   EventHeard(from: String, name: String, payload: BitArray)
@@ -481,19 +482,24 @@ pub fn members_with_status() -> Result(List(Standing), MembershipError)
 @external(erlang, "remora_membership_ffi", "members")
 pub fn members() -> Result(List(Member), MembershipError)
 
-/// The greatest name of your nodes that are alive or suspected: compare it with
-/// `cluster.self_node()`. In a cut cluster
-/// each side has its own, and two nodes may differ for a moment at any time:
-/// what must be done by one alone is for `remora/election`.
+/// The greatest name among your nodes that are alive or suspected. It is not a
+/// leader: each side of a partition has its own, and two nodes may disagree for a
+/// moment at any time. For work that only one node may do, use `remora/election`.
 ///
 /// ```gleam
 /// import remora/membership
 ///
 /// let assert Ok(Nil) = membership.start_service(500)
-/// let assert Ok(_node) = membership.current_leader()
+/// let assert Ok(_node) = membership.greatest_node()
 /// ```
 @external(erlang, "remora_membership_ffi", "leader")
-pub fn current_leader() -> Result(String, MembershipError)
+pub fn greatest_node() -> Result(String, MembershipError)
+
+/// The same as `greatest_node`.
+@deprecated("Each side of a partition has its own. Use election.current_leader, or greatest_node.")
+pub fn current_leader() -> Result(String, MembershipError) {
+  greatest_node()
+}
 
 /// Counts since the service was started: the companion is asked.
 ///
