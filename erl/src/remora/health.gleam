@@ -150,3 +150,14 @@ pub fn greatest_node() -> Result(String, Unavailable)
 pub fn current_leader() -> Result(String, Unavailable) {
   greatest_node()
 }
+
+/// The same as `unavailable.Unavailable`.
+@deprecated("Use unavailable.Unavailable.")
+pub type HealthError =
+  Unavailable
+
+/// The same as `unavailable.describe`.
+@deprecated("Use unavailable.describe.")
+pub fn describe_health_error(error: Unavailable) -> String {
+  unavailable.describe(error)
+}
