@@ -167,7 +167,7 @@ pub type StartError {
   /// A scope's name is longer than 255 characters, or this VM has used its
   /// 1,024 free scope names; see `with_max_new_atoms`.
   ScopeNotAllowed(scope: String)
-  /// This option of discovery is not right: what it is and what it should be.
+  /// This option of discovery is invalid: what it is and what it should be.
   InvalidDiscovery(option: String, text: String)
   /// This option of membership is not right: what it is and what it should be.
   InvalidMembership(option: String, text: String)
@@ -223,7 +223,7 @@ pub type RefreshError {
   ConnectFailed(nodes: List(#(String, ConnectError)))
   /// These could not be disconnected.
   DisconnectFailed(nodes: List(#(String, DisconnectError)))
-  /// This option of discovery is not right: what it is and what it should be.
+  /// This option of discovery is invalid: what it is and what it should be.
   InvalidSource(option: String, text: String)
   /// Discovery is paused. `resume` lets it go on.
   DiscoveryPaused
@@ -1237,16 +1237,16 @@ pub fn describe_start_error(error: StartError) -> String {
       "this VM is not a node; start it with -name, or call cluster.start_node"
       <> ", or use remora.allow_standalone"
     AlreadyStarted(pid) ->
-      "remora is started already, as " <> string.inspect(pid)
+      "remora is already started as " <> string.inspect(pid)
     InvalidOption(name, given) -> name <> " cannot be " <> given
     BinaryFailed(error) -> binary.describe_binary_error(error)
     UsageRefused(words) ->
-      "the companion does not take what it was given: " <> words
+      "the companion rejected its options: " <> words
     NameTaken(words) -> "the companion's name is taken: " <> words
     NoEpmd(words) -> "the companion needs an epmd: " <> words
     AddressUnavailable(words) -> "the companion cannot listen: " <> words
     CompanionEnded(status, words) ->
-      "the companion ended with exit code "
+      "the companion exited with code "
       <> int.to_string(status)
       <> ": "
       <> words
@@ -1254,8 +1254,8 @@ pub fn describe_start_error(error: StartError) -> String {
       "the companion did not start within "
       <> int.to_string(milliseconds)
       <> " ms"
-    CookieMismatch(node) -> node <> " has another cookie than this VM"
-    Unreachable(node) -> node <> " runs, and cannot be reached from this VM"
+    CookieMismatch(node) -> node <> " has a different cookie from this VM"
+    Unreachable(node) -> node <> " cannot be reached from this VM"
     ScopeNotAllowed(scope) -> text.no_such_atom(scope)
     InvalidDiscovery(name, words) -> wrong_option(name, words)
     InvalidMembership(name, words) ->
@@ -1271,7 +1271,7 @@ pub fn describe_start_error(error: StartError) -> String {
 /// ```gleam
 /// import remora
 ///
-/// let assert "discovery is paused; remora.resume lets it go on" =
+/// let assert "discovery is paused; call remora.resume" =
 ///   remora.describe_refresh_error(remora.DiscoveryPaused)
 /// ```
 pub fn describe_refresh_error(error: RefreshError) -> String {
@@ -1282,8 +1282,8 @@ pub fn describe_refresh_error(error: RefreshError) -> String {
     DisconnectFailed(nodes) ->
       "not disconnected: " <> each(nodes, cluster.describe_disconnect_error)
     InvalidSource(name, words) -> wrong_option(name, words)
-    DiscoveryPaused -> "discovery is paused; remora.resume lets it go on"
-    RefreshRefused(reason) -> "the companion did not do it: " <> reason
+    DiscoveryPaused -> "discovery is paused; call remora.resume"
+    RefreshRefused(reason) -> "the companion refused the request: " <> reason
     Unavailable(why) -> unavailable.describe(why)
   }
 }
@@ -1307,7 +1307,7 @@ fn each_source(sources: List(#(String, DiscoveryError))) -> String {
 }
 
 fn wrong_option(name: String, words: String) -> String {
-  "the option " <> name <> " of discovery is not right: " <> words
+  "the option " <> name <> " of discovery is invalid: " <> words
 }
 
 // ---- names of version 0.1 ---------------------------------------------------

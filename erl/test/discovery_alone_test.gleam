@@ -406,6 +406,6 @@ pub fn errors_are_sentences_test() {
   let assert ["dns app@app.test: there is no such name" <> _, second] =
     string.split(text, on: "; ")
   let assert "custom: it is locked" = second
-  let assert "the option grace of discovery is not right: it is 0" =
+  let assert "the option grace of discovery is invalid: it is 0" =
     remora.describe_start_error(remora.InvalidDiscovery("grace", "it is 0"))
 }

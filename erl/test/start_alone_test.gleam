@@ -82,7 +82,7 @@ pub fn wrong_options_of_both_test() {
   let wrong = election.default_options() |> election.with_heartbeat(60_000)
   let assert Error(remora.InvalidElection("timeout_min", text)) =
     remora.start_link(remora.new() |> remora.with_election(wrong))
-  let assert "the option timeout_min of the election is not right: " <> rest =
+  let assert "the option timeout_min of the election is invalid: " <> rest =
     remora.describe_start_error(remora.InvalidElection("timeout_min", text))
   let assert True = rest == text
   // Nothing is left of it.

@@ -127,18 +127,18 @@ pub fn describe_binary_error(error: BinaryError) -> String {
       <> "; fetch it with `gleam run -m remora/install URL`, or set REMORA_BIN"
     NotExecutable(path) ->
       path
-      <> " cannot be executed: its mode does not let this user, or it is for "
+      <> " cannot be executed: this user lacks permission, or it was built for "
       <> "another machine. Fetch the one for this machine with `gleam run -m "
       <> "remora/install URL`, or build it with make and set REMORA_BIN. It "
       <> "runs on Linux only: on macOS, Windows or BSD, run this VM in a Linux "
       <> "container"
     WrongVersion(path, found, wanted) ->
       path
-      <> " says that it is \""
+      <> " reports version \""
       <> found
       <> "\", and this package needs remora "
       <> wanted
-      <> "; change the older of the two"
+      <> "; upgrade the older of the two"
     RunsElsewhere(node) ->
       "the companion is the node "
       <> node

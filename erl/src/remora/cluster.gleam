@@ -284,12 +284,12 @@ pub fn health() -> Result(Health, Unavailable) {
 /// ```gleam
 /// import remora/cluster
 ///
-/// let assert "this VM is a node already" =
+/// let assert "this VM is already a node" =
 ///   cluster.describe_start_error(cluster.AlreadyStarted)
 /// ```
 pub fn describe_start_error(error: StartError) -> String {
   case error {
-    AlreadyStarted -> "this VM is a node already"
+    AlreadyStarted -> "this VM is already a node"
     InvalidNodeName(name) ->
       "\"" <> name <> "\" is not a valid node name; it has to be name@host"
     InvalidCookie ->
@@ -297,7 +297,7 @@ pub fn describe_start_error(error: StartError) -> String {
     NoEpmd ->
       "there is no epmd on this host, and it could not be started; run epmd -daemon"
     NameTaken(name) -> "another node on this host is called " <> name
-    StartFailed(reason) -> "this VM did not become a node: " <> reason
+    StartFailed(reason) -> "distribution could not start: " <> reason
   }
 }
 
@@ -313,7 +313,7 @@ pub fn describe_stop_error(error: StopError) -> String {
   case error {
     StopNotDistributed -> "this VM is not a node"
     StopNotAllowed ->
-      "this VM was made a node by its command line, and is one until it ends"
+      "this VM got its name from the command line, so it cannot stop being a node"
   }
 }
 
@@ -341,14 +341,14 @@ pub fn describe_connect_error(error: ConnectError) -> String {
 // The companion's words that people meet most.
 fn reason_in_words(reason: String) -> String {
   case reason {
-    "not_registered" -> "the epmd of its host does not know it"
+    "not_registered" -> "it is not registered with the epmd of its host"
     "other_cluster" ->
-      "its cluster_id, or what it requires, is another than this node's"
+      "its cluster_id or its requirements differ from this node's"
     "no_epmd" -> "its host has no epmd"
-    "host_unknown" -> "its host is not known"
-    "cookie_mismatch" -> "it has another cookie"
+    "host_unknown" -> "its host name does not resolve"
+    "cookie_mismatch" -> "its cookie differs"
     "handshake_closed" ->
-      "it refused, most likely for another cookie or, under TLS, a certificate"
+      "it closed the handshake; check the cookie and, with TLS, the certificates"
     "name_in_use" -> "another node with this one's name is connected to it"
     _ -> reason
   }
@@ -365,9 +365,9 @@ fn reason_in_words(reason: String) -> String {
 pub fn describe_disconnect_error(error: DisconnectError) -> String {
   case error {
     NotConnected(node) -> node <> " is not connected"
-    NotDisconnected(node, reason) -> node <> " is connected still: " <> reason
+    NotDisconnected(node, reason) -> node <> " is still connected: " <> reason
     DisconnectTimeout(node) ->
-      "the companion did not say in time whether " <> node <> " is disconnected"
+      "disconnecting " <> node <> " timed out; it may still be connected"
     DisconnectUnavailable(why) -> unavailable.describe(why)
   }
 }
@@ -385,7 +385,7 @@ pub fn describe_await_error(error: AwaitError) -> String {
     OnlyAlive(1) -> "no other node is alive"
     OnlyAlive(count) -> "only " <> int.to_string(count) <> " nodes are alive"
     NotDecided(reason) ->
-      "it is not decided which node is the first ("
+      "the first node could not be chosen ("
       <> reason
       <> ")"
       <> "; the election service has to run on a majority of its voters"

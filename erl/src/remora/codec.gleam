@@ -921,7 +921,7 @@ pub fn decoder(codec: Codec(a)) -> Decoder(a) {
 /// ```gleam
 /// import remora/codec
 ///
-/// let assert "a message of 11 bytes is larger than the limit of 10" =
+/// let assert "a message of 11 bytes is larger than the limit of 10" <> _ =
 ///   codec.describe_encode_error(codec.TooLarge(11, 10))
 /// ```
 pub fn describe_encode_error(error: EncodeError) -> String {
@@ -942,7 +942,7 @@ pub fn describe_encode_error(error: EncodeError) -> String {
 pub fn describe_decode_error(error: DecodeError) -> String {
   case error {
     NotATerm ->
-      "not a term in Erlang's external format, or one with an atom that this VM does not have"
+      "the bytes are not a term in Erlang's external format, or contain an atom that this VM does not have"
     TooLargeToDecode(bytes, limit) -> text.too_large(bytes, limit)
     UnexpectedShape(errors) -> text.unexpected_shape(errors)
   }

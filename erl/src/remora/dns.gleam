@@ -112,13 +112,13 @@ pub fn format_ip_address(address: IpAddress) -> String {
 pub fn describe_lookup_error(error: LookupError) -> String {
   case error {
     FormatError -> "the name server's answer could not be understood"
-    QueryFormatError -> "the host's name cannot be asked for; see its spelling"
-    ServerFailure -> "the name server has a problem; ask again later"
+    QueryFormatError -> "the host name is not valid; check its spelling"
+    ServerFailure -> "the name server failed; try again later"
     NoSuchDomain -> "there is no such name, or it has no addresses"
     Timeout -> "no name server answered in time"
-    NotImplemented -> "the name server does not do this"
-    Refused -> "the name server refused the question"
-    BadVersion -> "the name server speaks another version of the protocol"
+    NotImplemented -> "the name server does not support this query"
+    Refused -> "the name server refused the query"
+    BadVersion -> "the name server uses an unsupported protocol version"
     PosixError(reason) -> "the network failed: " <> reason
     Unknown -> "the lookup failed, and Erlang's resolver does not say why"
   }

@@ -149,7 +149,7 @@ pub type StartError {
 pub type ChangeError {
   /// There is no leader that could do it; and only the leader can resign.
   NotLeader
-  /// It is not connected, or takes no part.
+  /// It is not connected, or runs no election.
   UnknownNode(node: String)
   AlreadyVoter(node: String)
   NotVoter(node: String)
@@ -765,7 +765,7 @@ pub fn unsubscribe(subscription: Subscription) -> Nil {
 pub fn describe_election_error(error: ElectionError) -> String {
   case error {
     NotConfigured ->
-      "there are no voters yet; start with with_voters or with_bootstrap_expect"
+      "the election has no voters; set with_cluster_size or with_voters"
     NotStarted -> text.not_started("the election")
     Unavailable(why) -> unavailable.describe(why)
     Refused(reason) -> text.refused(reason)
@@ -783,7 +783,7 @@ pub fn describe_election_error(error: ElectionError) -> String {
 pub fn describe_start_error(error: StartError) -> String {
   case error {
     InvalidOption(option, words) ->
-      "the option " <> option <> " of the election is not right: " <> words
+      "the option " <> option <> " of the election is invalid: " <> words
     StartFailed(error) -> describe_election_error(error)
   }
 }
@@ -793,17 +793,17 @@ pub fn describe_start_error(error: StartError) -> String {
 /// ```gleam
 /// import remora/election
 ///
-/// let assert "nobody leads who could do it" =
+/// let assert "there is no leader to make the change; try again" =
 ///   election.describe_change_error(election.NotLeader)
 /// ```
 pub fn describe_change_error(error: ChangeError) -> String {
   case error {
-    NotLeader -> "nobody leads who could do it"
-    UnknownNode(node) -> node <> " is not connected, or takes no part"
-    AlreadyVoter(node) -> node <> " is a voter already"
+    NotLeader -> "there is no leader to make the change; try again"
+    UnknownNode(node) -> node <> " is not connected, or runs no election"
+    AlreadyVoter(node) -> node <> " is already a voter"
     NotVoter(node) -> node <> " is not a voter"
-    TooManyVoters -> "there are as many voters as there may be"
-    Busy -> "another change is under way; repeat it"
+    TooManyVoters -> "the limit of 31 voters is reached; remove one first"
+    Busy -> "another change is in progress; try again"
     NotChanged(error) -> describe_election_error(error)
   }
 }
@@ -813,12 +813,12 @@ pub fn describe_change_error(error: ChangeError) -> String {
 /// ```gleam
 /// import remora/election
 ///
-/// let assert "it is not held, or not surely" =
+/// let assert "the process does not hold the name, or its lease has expired" =
 ///   election.describe_hold_error(election.NotHeld)
 /// ```
 pub fn describe_hold_error(error: HoldError) -> String {
   case error {
-    NotHeld -> "it is not held, or not surely"
+    NotHeld -> "the process does not hold the name, or its lease has expired"
     HoldUnknown(error) -> describe_election_error(error)
   }
 }
@@ -828,14 +828,14 @@ pub fn describe_hold_error(error: HoldError) -> String {
 /// ```gleam
 /// import remora/election
 ///
-/// let assert "the token is of a former leader" =
+/// let assert "the token belongs to a former leader" =
 ///   election.describe_token_error(election.StaleToken)
 /// ```
 pub fn describe_token_error(error: TokenError) -> String {
   case error {
-    StaleToken -> "the token is of a former leader"
-    UnknownToken -> "the token is of no leader that there was"
-    NobodyToAsk -> "nobody leads now who could check the token"
+    StaleToken -> "the token belongs to a former leader"
+    UnknownToken -> "the fencing token is unknown"
+    NobodyToAsk -> "there is no leader to check the token; try again"
     NotChecked(error) -> describe_election_error(error)
   }
 }
@@ -850,11 +850,12 @@ pub fn describe_token_error(error: TokenError) -> String {
 /// ```
 pub fn describe_campaign_error(error: CampaignError) -> String {
   case error {
-    TooManyCampaigns -> "there are as many campaigns as there may be"
+    TooManyCampaigns ->
+      "the limit of 10,000 campaigns per node or 1,024 per name is reached"
     InvalidName(name) ->
       "\""
       <> name
-      <> "\" is not a valid name of an election; it has 1 to 255 bytes"
+      <> "\" is not a valid election name; it must have 1 to 255 bytes"
     NotCampaigning -> "the process does not campaign for this name"
     CampaignFailed(error) -> describe_election_error(error)
   }

@@ -70,7 +70,7 @@ pub fn describe_epmd_error(error: EpmdError) -> String {
       <> int.to_string(port)
       <> " of "
       <> host
-      <> "; a node that starts there starts one"
+      <> "; start a node there, or run epmd -daemon"
     EpmdTimeout(host, milliseconds) ->
       "the epmd of "
       <> host
@@ -78,7 +78,7 @@ pub fn describe_epmd_error(error: EpmdError) -> String {
       <> int.to_string(milliseconds)
       <> " ms"
     EpmdUnreachable(host, reason) ->
-      "the epmd of " <> host <> " cannot be asked: " <> reason
+      "the epmd of " <> host <> " is unreachable: " <> reason
     NotEpmd(host, port) ->
       "what listens on port "
       <> int.to_string(port)

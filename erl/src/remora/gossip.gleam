@@ -105,13 +105,13 @@ pub fn pick_random_peers(nodes: List(String), count: Int) -> List(String)
 /// ```gleam
 /// import remora/gossip
 ///
-/// let assert "b@h is not a member that takes part in membership itself" =
+/// let assert "b@h is unknown, or does not run membership" =
 ///   gossip.describe_gossip_error(gossip.UnknownNode("b@h"))
 /// ```
 pub fn describe_gossip_error(error: GossipError) -> String {
   case error {
     UnknownNode(node) ->
-      node <> " is not a member that takes part in membership itself"
+      node <> " is unknown, or does not run membership"
     NotTold(error) -> membership.describe_membership_error(error)
   }
 }

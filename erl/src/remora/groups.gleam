@@ -587,19 +587,19 @@ pub fn stop_scope(scope: String) -> Result(Nil, GroupError)
 /// ```gleam
 /// import remora/groups
 ///
-/// let assert "this process is not a member of the group through this VM" =
+/// let assert "the process did not join the group on this VM" =
 ///   groups.describe_group_error(groups.NotJoined)
 /// ```
 pub fn describe_group_error(error: GroupError) -> String {
   case error {
-    NotJoined -> "this process is not a member of the group through this VM"
+    NotJoined -> "the process did not join the group on this VM"
     NoMember -> "the group has no members"
     NoScope(scope) ->
-      "the companion does not run the scope " <> scope <> "; start it"
+      "the pg scope " <> scope <> " is not started; call groups.start_scope"
     LimitReached ->
       "the companion's limit of members, groups or scopes is reached"
     ScopeNameTaken(scope) ->
-      "a process of another kind is called " <> scope <> " at the companion"
+      "the companion has a process called " <> scope <> "; use another name"
     TooLarge(bytes, limit) -> text.too_large(bytes, limit)
     NoOwner -> text.no_owner
     NoSuchAtom(name) -> text.no_such_atom(name)

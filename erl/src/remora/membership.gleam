@@ -643,14 +643,14 @@ pub fn describe_membership_error(error: MembershipError) -> String {
 /// ```gleam
 /// import remora/membership
 ///
-/// let assert "the port for datagrams cannot be had: address in use" =
+/// let assert "the UDP port could not be opened: address in use" =
 ///   membership.describe_start_error(membership.NoSocket("address in use"))
 /// ```
 pub fn describe_start_error(error: StartError) -> String {
   case error {
     InvalidOption(option, words) ->
-      "the option " <> option <> " of membership is not right: " <> words
-    NoSocket(words) -> "the port for datagrams cannot be had: " <> words
+      "the option " <> option <> " of membership is invalid: " <> words
+    NoSocket(words) -> "the UDP port could not be opened: " <> words
     StartFailed(error) -> describe_membership_error(error)
   }
 }
@@ -667,9 +667,9 @@ pub fn describe_tell_error(error: TellError) -> String {
   case error {
     TooLarge(bytes, limit) ->
       int.to_string(bytes)
-      <> " bytes are more than the "
+      <> " bytes exceed the limit of "
       <> int.to_string(limit)
-      <> " that every node can be told"
+      <> " for data that is sent to all members"
     NotTold(error) -> describe_membership_error(error)
   }
 }

@@ -226,7 +226,7 @@ pub fn describe_down_reason(reason: DownReason) -> String {
   case reason {
     Normal -> "it had done its work"
     Killed -> "it was killed"
-    NoProcess -> "it had ended before"
+    NoProcess -> "it had already exited"
     NoConnection -> "the connection to its node is lost"
     Crashed(reason) -> "it crashed: " <> reason
   }

@@ -570,13 +570,14 @@ pub fn unsubscribe(subscription: Subscription) -> Nil {
 /// ```gleam
 /// import remora/registry
 ///
-/// let assert "the process has a name already, and can have one only" =
+/// let assert "the process already has a global name, and can have only one" =
 ///   registry.describe_register_error(registry.AlreadyNamed)
 /// ```
 pub fn describe_register_error(error: RegisterError) -> String {
   case error {
-    Taken(by) -> "the process " <> string.inspect(by) <> " has the name"
-    AlreadyNamed -> "the process has a name already, and can have one only"
+    Taken(by) -> "the name is already registered to " <> string.inspect(by)
+    AlreadyNamed ->
+      "the process already has a global name, and can have only one"
     MemberTimeout(node) -> did_not_answer(node)
     Busy -> locked
     NoOwner -> text.no_owner
@@ -592,7 +593,7 @@ pub fn describe_register_error(error: RegisterError) -> String {
 /// ```gleam
 /// import remora/registry
 ///
-/// let assert "the node b@h did not answer while all were asked; try again" =
+/// let assert "the node b@h did not answer during the update; try again" =
 ///   registry.describe_unregister_error(registry.UnregisterMemberTimeout("b@h"))
 /// ```
 pub fn describe_unregister_error(error: UnregisterError) -> String {
@@ -608,21 +609,21 @@ pub fn describe_unregister_error(error: UnregisterError) -> String {
 /// ```gleam
 /// import remora/registry
 ///
-/// let assert "nobody has the name now" =
+/// let assert "no process is registered under this name" =
 ///   registry.describe_lookup_error(registry.NotFound)
 /// ```
 pub fn describe_lookup_error(error: LookupError) -> String {
   case error {
-    NotFound -> "nobody has the name now"
+    NotFound -> "no process is registered under this name"
     LookupUnavailable(why) -> unavailable.describe(why)
   }
 }
 
 const locked: String =
-  "too many requests wait for the cluster's lock already; try again"
+  "too many requests are waiting for the cluster's lock; try again"
 
 fn did_not_answer(node: String) -> String {
-  "the node " <> node <> " did not answer while all were asked; try again"
+  "the node " <> node <> " did not answer during the update; try again"
 }
 
 @external(erlang, "remora_registry_ffi", "register_door")

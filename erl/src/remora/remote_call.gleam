@@ -206,8 +206,9 @@ pub fn multicall(
 /// ```
 pub fn describe_rpc_error(error: RpcError) -> String {
   case error {
-    RpcTimeout -> "there was no answer in time; the function may have run"
-    RpcNodeDown(node) -> node <> " is not there, or was lost before it answered"
+    RpcTimeout -> "the call timed out; the function may have run"
+    RpcNodeDown(node) ->
+      node <> " is unreachable, or disconnected during the call"
     RpcUndefined(module, function, arity) ->
       "the node has no function "
       <> module
@@ -218,7 +219,7 @@ pub fn describe_rpc_error(error: RpcError) -> String {
     RpcRaised(class, reason) -> class_text(class) <> ": " <> reason
     RpcBadRpc(reason) -> "the node refused the call: " <> reason
     RpcBadResult(errors) ->
-      "the result is not what was expected: " <> text.unexpected_shape(errors)
+      "the result could not be decoded: " <> text.unexpected_shape(errors)
     RpcTooLarge(bytes, limit) -> text.too_large(bytes, limit)
     RpcNoSuchAtom(name) -> text.no_such_atom(name)
     RpcAtomBudgetSpent(limit) -> text.atom_budget_spent(limit)
@@ -229,7 +230,7 @@ pub fn describe_rpc_error(error: RpcError) -> String {
 fn class_text(class: RaiseClass) -> String {
   case class {
     RaisedError -> "the function failed"
-    RaisedExit -> "the function ended its process"
-    RaisedThrow -> "the function threw, and nobody caught it"
+    RaisedExit -> "the function exited"
+    RaisedThrow -> "the function threw an uncaught value"
   }
 }

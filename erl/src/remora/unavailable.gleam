@@ -36,12 +36,13 @@ pub type Unavailable {
 /// ```gleam
 /// import remora/unavailable
 ///
-/// let assert "no companion runs; start remora, or wait until it is back" =
+/// let assert "remora is not running; start it, or retry after its restart" =
 ///   unavailable.describe(unavailable.NotRunning)
 /// ```
 pub fn describe(why: Unavailable) -> String {
   case why {
-    NotRunning -> "no companion runs; start remora, or wait until it is back"
-    Timeout -> "the companion did not answer in time"
+    NotRunning -> "remora is not running; start it, or retry after its restart"
+    Timeout ->
+      "the request to the companion timed out; it may still take effect"
   }
 }

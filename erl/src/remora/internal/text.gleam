@@ -6,7 +6,7 @@ import gleam/list
 import gleam/string
 
 pub fn not_started(service: String) -> String {
-  service <> " is not started; call start_service, or give remora its options"
+  service <> " is not started; call start_service, or configure it in the builder"
 }
 
 pub const no_owner: String =
@@ -17,12 +17,13 @@ pub fn too_large(bytes: Int, limit: Int) -> String {
   <> int.to_string(bytes)
   <> " bytes is larger than the limit of "
   <> int.to_string(limit)
+  <> "; send less, or raise it with settings.set_max_message_size"
 }
 
 pub fn no_such_atom(text: String) -> String {
-  "no atom has the text \""
+  "the atom \""
   <> text
-  <> "\"; allow new ones with settings.set_max_new_atoms"
+  <> "\" does not exist; allow new atoms with settings.set_max_new_atoms"
 }
 
 pub fn atom_budget_spent(limit: Int) -> String {
