@@ -146,7 +146,7 @@ pub fn has_quorum(expected: Int) -> Bool
 pub fn greatest_node() -> Result(String, Unavailable)
 
 /// The same as `greatest_node`.
-@deprecated("Each side of a partition has its own. Use election.current_leader, or greatest_node.")
+@deprecated("It is no leader. Use election.current_leader, or greatest_node.")
 pub fn current_leader() -> Result(String, Unavailable) {
   greatest_node()
 }

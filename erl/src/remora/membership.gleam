@@ -496,7 +496,7 @@ pub fn members() -> Result(List(Member), MembershipError)
 pub fn greatest_node() -> Result(String, MembershipError)
 
 /// The same as `greatest_node`.
-@deprecated("Each side of a partition has its own. Use election.current_leader, or greatest_node.")
+@deprecated("It is no leader. Use election.current_leader, or greatest_node.")
 pub fn current_leader() -> Result(String, MembershipError) {
   greatest_node()
 }
