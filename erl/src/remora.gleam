@@ -1043,7 +1043,7 @@ pub fn drain(within milliseconds: Int) -> Result(Nil, DrainError)
 @external(erlang, "remora_ffi", "undrain")
 pub fn undrain() -> Result(Nil, Unavailable)
 
-/// A sentence for people: what was found and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora
@@ -1223,7 +1223,7 @@ pub fn unsubscribe(subscription: Subscription) -> Nil {
 
 // ---- errors for people ------------------------------------------------------
 
-/// A sentence for people: what was tried, what was found and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora
@@ -1266,7 +1266,7 @@ pub fn describe_start_error(error: StartError) -> String {
   }
 }
 
-/// A sentence for people: what was tried and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora

@@ -111,7 +111,7 @@ pub fn version(binary: Binary) -> Result(String, BinaryError) {
   }
 }
 
-/// A sentence for people: what was tried, what was found and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/binary

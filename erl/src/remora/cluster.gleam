@@ -279,7 +279,7 @@ pub fn health() -> Result(Health, Unavailable) {
   Health(self_node(), companion, visible, hidden)
 }
 
-/// A sentence for people: what was tried and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/cluster
@@ -301,7 +301,7 @@ pub fn describe_start_error(error: StartError) -> String {
   }
 }
 
-/// A sentence for people: what was found and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/cluster
@@ -317,12 +317,12 @@ pub fn describe_stop_error(error: StopError) -> String {
   }
 }
 
-/// A sentence for people: what was tried and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/cluster
 ///
-/// let assert "b@h is not connected: it has another cookie" =
+/// let assert "b@h is not connected: its cookie differs" =
 ///   cluster.describe_connect_error(cluster.NotReached("b@h", "cookie_mismatch"))
 /// ```
 pub fn describe_connect_error(error: ConnectError) -> String {
@@ -354,7 +354,7 @@ fn reason_in_words(reason: String) -> String {
   }
 }
 
-/// A sentence for people: what was tried and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/cluster
@@ -372,7 +372,7 @@ pub fn describe_disconnect_error(error: DisconnectError) -> String {
   }
 }
 
-/// A sentence for people: what was found and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/cluster

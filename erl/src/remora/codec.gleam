@@ -916,7 +916,7 @@ pub fn decoder(codec: Codec(a)) -> Decoder(a) {
   codec.decoder
 }
 
-/// A sentence for people: what was tried and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/codec
@@ -929,7 +929,7 @@ pub fn describe_encode_error(error: EncodeError) -> String {
   text.too_large(bytes, limit)
 }
 
-/// A sentence for people: what was expected, what was found, and where.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import gleam/dynamic

@@ -101,7 +101,7 @@ pub fn format_ip_address(address: IpAddress) -> String {
   }
 }
 
-/// A sentence for people: what was found and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/dns

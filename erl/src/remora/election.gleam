@@ -754,12 +754,12 @@ pub fn unsubscribe(subscription: Subscription) -> Nil {
 
 // ---- errors for people ------------------------------------------------------
 
-/// A sentence for people: what was found and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/election
 ///
-/// let assert "the companion refused it, please report this: badarg" =
+/// let assert "the request was refused: badarg" =
 ///   election.describe_election_error(election.Refused("badarg"))
 /// ```
 pub fn describe_election_error(error: ElectionError) -> String {
@@ -772,12 +772,12 @@ pub fn describe_election_error(error: ElectionError) -> String {
   }
 }
 
-/// A sentence for people: what was found and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/election
 ///
-/// let assert "the option lease of the election is not right: too long" =
+/// let assert "the option lease of the election is invalid: too long" =
 ///   election.describe_start_error(election.InvalidOption("lease", "too long"))
 /// ```
 pub fn describe_start_error(error: StartError) -> String {
@@ -788,7 +788,7 @@ pub fn describe_start_error(error: StartError) -> String {
   }
 }
 
-/// A sentence for people: what was found and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/election
@@ -808,7 +808,7 @@ pub fn describe_change_error(error: ChangeError) -> String {
   }
 }
 
-/// A sentence for people: what was found.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/election
@@ -823,7 +823,7 @@ pub fn describe_hold_error(error: HoldError) -> String {
   }
 }
 
-/// A sentence for people: what was found.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/election
@@ -840,7 +840,7 @@ pub fn describe_token_error(error: TokenError) -> String {
   }
 }
 
-/// A sentence for people: what was found and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/election

@@ -54,7 +54,7 @@ pub fn names(
   list.map(names, fn(name) { Registration(name.0, name.1) })
 }
 
-/// A sentence for people: what was tried, what was found and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/epmd

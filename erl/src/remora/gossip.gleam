@@ -100,7 +100,7 @@ pub fn merge_single(entry: GossipEntry) -> Result(Nil, MembershipError) {
 @external(erlang, "remora_membership_ffi", "pick_random")
 pub fn pick_random_peers(nodes: List(String), count: Int) -> List(String)
 
-/// A sentence for people: what was found and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/gossip

@@ -582,7 +582,7 @@ pub fn start_scope(scope: String) -> Result(Nil, GroupError)
 @external(erlang, "remora_groups_ffi", "stop_scope")
 pub fn stop_scope(scope: String) -> Result(Nil, GroupError)
 
-/// A sentence for people: what was tried and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/groups

@@ -622,12 +622,12 @@ pub fn unsubscribe(subscription: Subscription) -> Nil {
 
 // ---- errors for people ------------------------------------------------------
 
-/// A sentence for people: what was found and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/membership
 ///
-/// let assert "the companion refused it, please report this: badarg" =
+/// let assert "the request was refused: badarg" =
 ///   membership.describe_membership_error(membership.Refused("badarg"))
 /// ```
 pub fn describe_membership_error(error: MembershipError) -> String {
@@ -638,7 +638,7 @@ pub fn describe_membership_error(error: MembershipError) -> String {
   }
 }
 
-/// A sentence for people: what was found and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/membership
@@ -655,12 +655,12 @@ pub fn describe_start_error(error: StartError) -> String {
   }
 }
 
-/// A sentence for people: what was found and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/membership
 ///
-/// let assert "600 bytes are more than the 512 that every node can be told" =
+/// let assert "600 bytes exceed the limit of 512" <> _ =
 ///   membership.describe_tell_error(membership.TooLarge(600, 512))
 /// ```
 pub fn describe_tell_error(error: TellError) -> String {

@@ -375,7 +375,7 @@ pub fn correlation_id(reply_to: ReplyTo(reply)) -> Option(String) {
   address_correlation(reply_to.address)
 }
 
-/// A sentence for people: what was tried and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/messaging
@@ -395,7 +395,7 @@ pub fn describe_send_error(error: SendError) -> String {
   }
 }
 
-/// A sentence for people: what was tried and what was found.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/messaging

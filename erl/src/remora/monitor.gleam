@@ -214,7 +214,7 @@ pub fn demonitor_node(monitor: NodeMonitor) -> Nil {
   subscription.stop(monitor.pid)
 }
 
-/// A sentence for people.
+/// The reason as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/monitor

@@ -565,7 +565,7 @@ pub fn unsubscribe(subscription: Subscription) -> Nil {
   subscription.stop(subscription.pid)
 }
 
-/// A sentence for people: what was tried and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/registry
@@ -588,7 +588,7 @@ pub fn describe_register_error(error: RegisterError) -> String {
   }
 }
 
-/// A sentence for people: what was tried and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/registry
@@ -604,7 +604,7 @@ pub fn describe_unregister_error(error: UnregisterError) -> String {
   }
 }
 
-/// A sentence for people: what was tried and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/registry

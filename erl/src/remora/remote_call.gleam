@@ -196,7 +196,7 @@ pub fn multicall(
   within milliseconds: Int,
 ) -> List(Answer)
 
-/// A sentence for people: what was tried and what was found.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/remote_call

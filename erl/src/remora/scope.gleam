@@ -1047,7 +1047,7 @@ pub fn actors(
 
 // ---- errors -----------------------------------------------------------------
 
-/// A sentence for people: what was tried and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/scope

@@ -21,7 +21,7 @@ pub type SettingError {
   OutOfRange(given: Int, lowest: Int, highest: Int)
 }
 
-/// A sentence for people: what was tried and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/settings

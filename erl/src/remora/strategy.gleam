@@ -167,7 +167,7 @@ pub fn discover_nodes(
   strategy.discover()
 }
 
-/// A sentence for people: what was tried and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/strategy

@@ -31,7 +31,7 @@ pub type Unavailable {
   Timeout
 }
 
-/// A sentence for people: what was found and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/unavailable
