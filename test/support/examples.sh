@@ -119,6 +119,12 @@ b has heard a, b and c
 c has heard a, b and c
 END
 
+prints lobby <<'END'
+three players are online, have been welcomed by RPC, and are invited by the matchmaker
+the matchmaker's VM is killed
+the others have told the chat, list two players, and are invited by a new matchmaker
+END
+
 prints chat <<'END'
 ann sees  ann: hello, is anybody here?
 ann sees  ben: yes, ben is
