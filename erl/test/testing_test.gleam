@@ -28,6 +28,24 @@ pub fn each_test_starts_remora_without_a_node_name_test() {
   let assert Error("this VM is not a node" <> _) = testing.start_peer("peer")
 }
 
+// The recipe of doc/testing_applications.md. A test's process may live on, as
+// under gleeunit, or exit and take remora with it.
+pub fn each_test_begins_with_a_shutdown_test() {
+  use <- tests.in_plain_vm(tests.epmd_port())
+  let one_test = fn() {
+    let _ = remora.shutdown(within: 20_000)
+    let assert Ok(_) = remora.new() |> remora.allow_standalone |> remora.start
+    registry.register("printer", process.self())
+  }
+  list.each(list.repeat(Nil, 30), fn(_) {
+    let done = process.new_subject()
+    process.spawn(fn() { process.send(done, one_test()) })
+    let assert Ok(Nil) = process.receive_forever(done)
+  })
+  use _ <- list.each(list.repeat(Nil, 30))
+  let assert Ok(Nil) = one_test()
+}
+
 pub fn each_test_starts_remora_on_a_node_test() {
   use <- tests.in_plain_vm(tests.epmd_port())
   let assert Ok(Nil) = cluster.start_node("lone@127.0.0.1", "secret")
