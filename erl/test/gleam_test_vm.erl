@@ -3,7 +3,7 @@
 %% The nodes have their own epmd, cookie and home directory, so they never meet the machine's nodes. A VM cannot change its epmd
 %% port after it has started, which is why the tests do not run in the VM that `gleam test' starts. The logs are in build/logs.
 -module(gleam_test_vm).
--export([run/1, run_here/3, start_node/1, start_plain_vm/0, code_path/0]).
+-export([run/1, run_here/3, start_node/1, start_plain_vm/0, stop_unconnected/1, code_path/0]).
 
 %% Runner:run(Names) returns a deep list of `good' and `bad'. The names are the VM's plain arguments.
 run(Runner) ->
@@ -19,7 +19,7 @@ run(Runner) ->
     {ok, App, _} = start_node(app),
     Names = [list_to_atom(Name) || Name <- init:get_plain_arguments(), Name =/= "--"],
     Results = peer:call(App, ?MODULE, run_here, [Runner, Names, Home], infinity),
-    peer:stop(App),
+    stop_unconnected(App),
     Failed = length([bad || bad <- Results]),
     io:format("~n~b passed, ~b failed~n", [length(Results) - Failed, Failed]),
     %% Under ctest, the case that was asked for may be in another test.
@@ -36,6 +36,14 @@ run_here(Runner, Names, Home) ->
 start_node(Name) -> peer:start((vm(Name))#{name => Name, host => "127.0.0.1", longnames => true}).
 
 start_plain_vm() -> peer:start(vm(no_node)).
+
+%% peer:stop/1 waits its whole timeout for the nodedown of a VM that is not connected to this one.
+stop_unconnected(Peer) ->
+    Monitor = monitor(process, Peer),
+    ok = peer:cast(Peer, init, stop, []),
+    receive {'DOWN', Monitor, process, Peer, _} -> ok
+    after 20_000 -> peer:stop(Peer)
+    end.
 
 vm(Name) ->
     Log = filename:join(os:getenv("REMORA_TEST_LOGS"), lists:concat([Name, ".log"])),

@@ -5,6 +5,8 @@
 //   <!-- alone, no node -->      runs in a fresh VM that is no node yet, as `gleam run` starts it
 //   <!-- compile only: why -->   is not run
 //   nothing                      runs in the VM of the tests, beside its companion and the node other@127.0.0.1
+//
+// A block of a Markdown page that is run also runs on two connected nodes, one after the other (gleam_docs.erl).
 
 // [{ name: 'doc/remora_codec_1', kind, where, text }] of a module's doc comments or of a Markdown file.
 export function blocks({ name, file, text }) {

@@ -1,10 +1,11 @@
 %% gleam_docs: runs the Gleam examples of the documentation on the nodes of gleam_test_vm, and checks that the Erlang functions
 %% that the package calls exist. compile.mjs has listed both in REMORA_GLEAM_OUT. Names select examples by their module.
 -module(gleam_docs).
--export([run/1, settle/1]).
+-export([run/1, settle/1, deploy/3]).
 -import(gleam_tests, [one/2, with_companion/1, beams/1, dir/0]).
 
 -define(EXAMPLE_MS, 300_000).
+-define(STANDBY_LOOKS, 100).
 
 run(Names) ->
     Checks = checks(Names),
@@ -44,7 +45,9 @@ examples(Only) ->
          [] -> [];
          _ -> with_companion(fun() -> [one("the example at " ++ W, fun() -> M:main() end) || {W, M} <- Shared] end)
      end,
-     [one("the example at " ++ W, fun() -> in_fresh_vm(How, M) end) || {W, M, How} <- Alone]].
+     [one("the example at " ++ W, fun() -> in_fresh_vm(How, M) end) || {W, M, How} <- Alone],
+     [one("the example at " ++ W ++ " on two nodes", fun() -> on_two_nodes(How, M) end)
+      || {M, How, W} <- Blocks, string:find(W, ".md:") =/= nomatch]].
 
 %% By the node's standard input and output: the connection is the example's business, and may end. The node before had the
 %% same name, and others that are late to hear of its end leave this one for it.
@@ -56,7 +59,56 @@ in_fresh_vm(How, Module) ->
     try
         ok = peer:call(Peer, ?MODULE, settle, [fun() -> Module:main() end], ?EXAMPLE_MS)
     after
-        peer:stop(Peer)
+        case How of
+            alone -> peer:stop(Peer);
+            no_node -> gleam_test_vm:stop_unconnected(Peer)
+        end
+    end.
+
+%% A reader deploys a page's example to every node. The second node starts it while the first still holds what it has taken.
+on_two_nodes(How, Module) ->
+    {ok, First, FirstNode} = gleam_test_vm:start_node(first),
+    {ok, Second, _} = gleam_test_vm:start_node(second),
+    try
+        true = peer:call(Second, net_kernel, connect_node, [FirstNode], ?EXAMPLE_MS),
+        ok = peer:call(Second, global, sync, [], ?EXAMPLE_MS),
+        done = peer:call(First, ?MODULE, deploy, [How, Module, ?EXAMPLE_MS div 40], ?EXAMPLE_MS),
+        _DoneOrStandby = peer:call(Second, ?MODULE, deploy, [How, Module, ?STANDBY_LOOKS], ?EXAMPLE_MS),
+        true = peer:call(First, erlang, apply, [fun() -> is_pid(whereis(deployed)) end, []], ?EXAMPLE_MS)
+    after
+        lists:foreach(fun peer:stop/1, [Second, First])
+    end.
+
+%% The process outlives main, as that of an application does. A fragment gets the remora that it assumes.
+deploy(How, Module, Looks) ->
+    Caller = self(),
+    {Pid, Ref} = spawn_monitor(fun() ->
+        true = register(deployed, self()),
+        _ = [{ok, _} = remora_sup:start_link(#{membership => #{}}) || How =:= shared],
+        _ = Module:main(),
+        Caller ! {self(), done},
+        receive after infinity -> ok end
+    end),
+    await_deployed(Pid, Ref, Module, Looks).
+
+%% A main that keeps pausing in a loop of its own is a standby: it waits for what the first node has.
+await_deployed(_, _, _, 0) -> standby;
+await_deployed(Pid, Ref, Module, Looks) ->
+    receive
+        {Pid, done} -> done;
+        {'DOWN', Ref, process, Pid, Why} -> error(Why)
+    after 20 ->
+        case {sleeps_forever(Pid), pauses_in(Pid, Module)} of
+            {true, _} -> done;
+            {_, true} -> await_deployed(Pid, Ref, Module, Looks - 1);
+            _ -> await_deployed(Pid, Ref, Module, Looks)
+        end
+    end.
+
+pauses_in(Pid, Module) ->
+    case process_info(Pid, current_stacktrace) of
+        {current_stacktrace, [{_, sleep, _, _} | _] = Stack} -> hd([M || {M, F, _, _} <- Stack, F =/= sleep]) =:= Module;
+        _ -> false
     end.
 
 %% A main has done what it does when it has returned, or sleeps forever.
