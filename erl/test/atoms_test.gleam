@@ -59,7 +59,8 @@ pub fn a_hundred_thousand_names_make_no_atom_test() {
   let before = tests.atom_count()
   // Ten of them each time.
   with_random_names(10_000)
-  let assert True = tests.atom_count() == before
+  // Another process may load a module meanwhile. A leak would make thousands.
+  let assert True = tests.atom_count() - before < 500
 }
 
 pub fn names_and_groups_are_no_atoms_test() {

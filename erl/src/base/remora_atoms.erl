@@ -54,21 +54,25 @@ scope(Name) ->
 %% @private Makes the atoms of a module in the code path, as loading it would, but runs none of its code.
 -spec learn_module(binary()) -> ok.
 learn_module(Name) ->
-    IsUnloaded = case existing(Name) of
-                     {ok, Module} -> not erlang:module_loaded(Module);
-                     {error, {no_such_atom, _}} -> true;
-                     {error, _} -> false
-                 end,
-    case IsUnloaded andalso re:run(Name, "^[A-Za-z0-9_@.]+$", [dollar_endonly, {capture, none}]) of
-        match -> read_atoms(binary_to_list(Name) ++ ".beam", code:get_path());
+    IsLoaded = case existing(Name) of
+                   {ok, Module} -> erlang:module_loaded(Module);
+                   {error, _} -> false
+               end,
+    case IsLoaded orelse available_modules() of
+        #{Name := File} -> _ = beam_lib:chunks(File, [atoms]), ok;
         _ -> ok
     end.
 
-read_atoms(_File, []) -> ok;
-read_atoms(File, [Directory | Others]) ->
-    case erl_prim_loader:get_file(Directory ++ "/" ++ File) of
-        {ok, Beam, _} -> _ = beam_lib:chunks(Beam, [atoms]), ok;
-        error -> read_atoms(File, Others)
+%% Listed once for each code path, so that an unknown name causes no file access.
+available_modules() ->
+    Path = code:get_path(),
+    case persistent_term:get(?MODULE, none) of
+        {Path, Modules} -> Modules;
+        _ ->
+            Modules = maps:from_list([{unicode:characters_to_binary(filename:rootname(File)), filename:join(Directory, File)}
+                                      || Directory <- lists:reverse(Path), File <- filelib:wildcard("*.beam", Directory)]),
+            persistent_term:put(?MODULE, {Path, Modules}),
+            Modules
     end.
 
 %% @doc The name of a node that is to be connected. `bad_name': it is none, that is one @ with something on both sides,
