@@ -46,6 +46,8 @@ pub fn describe_setting_error(error: SettingError) -> String {
 ///
 /// Names in the registry and of groups are never made into atoms.
 ///
+/// Modules of the code path and the first 1,024 scope names are always allowed.
+///
 /// ```gleam
 /// import remora/settings
 ///
