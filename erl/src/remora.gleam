@@ -51,6 +51,7 @@ import remora/internal/subscription
 import remora/internal/text
 import remora/log
 import remora/membership
+import remora/scope.{type Scope}
 import remora/strategy.{type DiscoveryError, type Strategy}
 import remora/unavailable.{type Unavailable}
 
@@ -60,10 +61,16 @@ pub opaque type Builder {
     sources: Option(List(source.Source)),
     discovery: List(Setting),
     name: Option(String),
-    listener: Option(#(fn() -> Result(Pid, Nil), fn(Event) -> Nil)),
+    listener: Option(Listener),
+    discovery_listener: Option(Listener),
     options: List(StartOption(Visibility, Setting)),
+    scopes: List(fn() -> Result(Nil, String)),
   )
 }
+
+// How to find the subject's owner, and how to send it an event.
+type Listener =
+  #(fn() -> Result(Pid, Nil), fn(Event) -> Nil)
 
 // These are options of remora_discovery as they are written in Erlang.
 type Setting {
@@ -157,10 +164,10 @@ pub type StartError {
   CookieMismatch(node: String)
   /// The companion's node cannot be reached from this VM.
   Unreachable(node: String)
-  /// A scope's name is no atom, and none may be made; see
-  /// `with_max_new_atoms`.
+  /// A scope's name is longer than 255 characters, or this VM has used its
+  /// 1,024 free scope names; see `with_max_new_atoms`.
   ScopeNotAllowed(scope: String)
-  /// This option of discovery is not right: what it is and what it should be.
+  /// This option of discovery is invalid: what it is and what it should be.
   InvalidDiscovery(option: String, text: String)
   /// This option of membership is not right: what it is and what it should be.
   InvalidMembership(option: String, text: String)
@@ -177,7 +184,7 @@ pub type Event {
   /// It does not any more, and why. It is started again.
   CompanionDown(reason: String)
   /// A node is connected to the companion. Companions of other VMs are told,
-  /// too; `cluster.companions` has their names.
+  /// too; `monitor.monitor_app_nodes` leaves them out.
   NodeUp(node: String)
   /// A node is not any more. The reason is one word. With membership, a node
   /// that hangs is down with `"died"`, and up again if it resumes.
@@ -216,7 +223,7 @@ pub type RefreshError {
   ConnectFailed(nodes: List(#(String, ConnectError)))
   /// These could not be disconnected.
   DisconnectFailed(nodes: List(#(String, DisconnectError)))
-  /// This option of discovery is not right: what it is and what it should be.
+  /// This option of discovery is invalid: what it is and what it should be.
   InvalidSource(option: String, text: String)
   /// Discovery is paused. `resume` lets it go on.
   DiscoveryPaused
@@ -314,7 +321,15 @@ pub type Link {
 /// let assert Ok(_nodes) = remora.run_once(remora.new())
 /// ```
 pub fn new() -> Builder {
-  Builder(sources: None, discovery: [], name: None, listener: None, options: [])
+  Builder(
+    sources: None,
+    discovery: [],
+    name: None,
+    listener: None,
+    discovery_listener: None,
+    options: [],
+    scopes: [],
+  )
 }
 
 /// Looks for nodes there, too; see `remora/discovery` for the sources. Nodes are
@@ -609,6 +624,32 @@ pub fn with_listener(builder: Builder, listener: Subject(Event)) -> Builder {
   Builder(..builder, listener: Some(#(owner, forward)))
 }
 
+/// As `with_listener`, for `Refreshed`, `Paused`, `Resumed` and `Stopped` only,
+/// like barnacle's listener. A builder may have one listener of each kind.
+///
+/// ```gleam
+/// import gleam/erlang/process
+/// import remora
+///
+/// remora.local_epmd()
+/// |> remora.with_discovery_listener(process.new_subject())
+/// |> remora.supervised
+/// ```
+pub fn with_discovery_listener(
+  builder: Builder,
+  listener: Subject(Event),
+) -> Builder {
+  let owner = fn() { process.subject_owner(listener) }
+  let forward = subscription.forward(listener)
+  let filter = fn(event) {
+    case event {
+      Refreshed(_) | Paused | Resumed | Stopped -> forward(event)
+      _ -> Nil
+    }
+  }
+  Builder(..builder, discovery_listener: Some(#(owner, filter)))
+}
+
 /// Where the program is, or that somebody else runs the companion.
 ///
 /// ```gleam
@@ -705,7 +746,32 @@ pub fn with_requirements(
   put(builder, start_option.Require(require))
 }
 
-/// Scopes of process groups that the companion takes part in, beside `pg`.
+/// Starts a scope of `remora/scope` together with remora, so that the next
+/// child of your supervisor can use it. Call it once for each scope. If the
+/// scope cannot start, remora's start fails with `StartFailed`.
+///
+/// <!-- alone -->
+/// ```gleam
+/// import gleam/erlang/process
+/// import remora
+/// import remora/codec
+/// import remora/scope
+///
+/// let users = scope.new("users", codec.string, codec.int)
+/// let assert Ok(_) = remora.new() |> remora.with_scope(users) |> remora.start
+/// let assert Ok(Nil) = scope.register(users, "ann", process.self(), 1)
+/// ```
+pub fn with_scope(builder: Builder, declared: Scope(key, metadata)) -> Builder {
+  let start = fn() {
+    use error <- result.map_error(scope.start(declared))
+    let why = scope.describe_scope_error(error)
+    "the scope " <> scope.to_string(declared) <> " could not start: " <> why
+  }
+  Builder(..builder, scopes: list.append(builder.scopes, [start]))
+}
+
+/// Scopes of OTP's `pg` for `remora/groups`, in addition to the default one. For
+/// a scope of `remora/scope`, use `with_scope`.
 ///
 /// ```gleam
 /// import remora
@@ -733,9 +799,9 @@ pub fn with_log_level(builder: Builder, level: log.Level) -> Builder {
   put(builder, start_option.LogLevel(level))
 }
 
-/// Allows so many atoms to be made out of names of nodes, modules, functions
-/// and scopes; see `settings.set_allow_atom_creation`. By default there are
-/// none.
+/// Allows this many atoms to be made from text; see
+/// `settings.set_allow_atom_creation`. Defaults to 0. Discovered nodes, modules
+/// of the code path and the first 1,024 scope names need none of them.
 ///
 /// ```gleam
 /// import remora
@@ -892,7 +958,15 @@ pub fn start(builder: Builder) -> actor.StartResult(Nil) {
 ///   remora.start_link(remora.new())
 /// ```
 pub fn start_link(builder: Builder) -> Result(Pid, StartError) {
-  do_start(options(builder), builder.name, builder.listener)
+  let listeners = [builder.listener, builder.discovery_listener]
+  use pid <- result.try(do_start(options(builder), builder.name, listeners))
+  case list.try_map(builder.scopes, fn(start_scope) { start_scope() }) {
+    Ok(_) -> Ok(pid)
+    Error(why) -> {
+      let _ = shutdown(within: 30_000)
+      Error(StartFailed(why))
+    }
+  }
 }
 
 /// Remora as a child of your supervisor.
@@ -969,7 +1043,7 @@ pub fn drain(within milliseconds: Int) -> Result(Nil, DrainError)
 @external(erlang, "remora_ffi", "undrain")
 pub fn undrain() -> Result(Nil, Unavailable)
 
-/// A sentence for people: what was found and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora
@@ -1149,7 +1223,7 @@ pub fn unsubscribe(subscription: Subscription) -> Nil {
 
 // ---- errors for people ------------------------------------------------------
 
-/// A sentence for people: what was tried, what was found and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora
@@ -1163,16 +1237,16 @@ pub fn describe_start_error(error: StartError) -> String {
       "this VM is not a node; start it with -name, or call cluster.start_node"
       <> ", or use remora.allow_standalone"
     AlreadyStarted(pid) ->
-      "remora is started already, as " <> string.inspect(pid)
+      "remora is already started as " <> string.inspect(pid)
     InvalidOption(name, given) -> name <> " cannot be " <> given
     BinaryFailed(error) -> binary.describe_binary_error(error)
     UsageRefused(words) ->
-      "the companion does not take what it was given: " <> words
+      "the companion rejected its options: " <> words
     NameTaken(words) -> "the companion's name is taken: " <> words
     NoEpmd(words) -> "the companion needs an epmd: " <> words
     AddressUnavailable(words) -> "the companion cannot listen: " <> words
     CompanionEnded(status, words) ->
-      "the companion ended with exit code "
+      "the companion exited with code "
       <> int.to_string(status)
       <> ": "
       <> words
@@ -1180,8 +1254,8 @@ pub fn describe_start_error(error: StartError) -> String {
       "the companion did not start within "
       <> int.to_string(milliseconds)
       <> " ms"
-    CookieMismatch(node) -> node <> " has another cookie than this VM"
-    Unreachable(node) -> node <> " runs, and cannot be reached from this VM"
+    CookieMismatch(node) -> node <> " has a different cookie from this VM"
+    Unreachable(node) -> node <> " cannot be reached from this VM"
     ScopeNotAllowed(scope) -> text.no_such_atom(scope)
     InvalidDiscovery(name, words) -> wrong_option(name, words)
     InvalidMembership(name, words) ->
@@ -1192,12 +1266,12 @@ pub fn describe_start_error(error: StartError) -> String {
   }
 }
 
-/// A sentence for people: what was tried and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora
 ///
-/// let assert "discovery is paused; remora.resume lets it go on" =
+/// let assert "discovery is paused; call remora.resume" =
 ///   remora.describe_refresh_error(remora.DiscoveryPaused)
 /// ```
 pub fn describe_refresh_error(error: RefreshError) -> String {
@@ -1208,8 +1282,8 @@ pub fn describe_refresh_error(error: RefreshError) -> String {
     DisconnectFailed(nodes) ->
       "not disconnected: " <> each(nodes, cluster.describe_disconnect_error)
     InvalidSource(name, words) -> wrong_option(name, words)
-    DiscoveryPaused -> "discovery is paused; remora.resume lets it go on"
-    RefreshRefused(reason) -> "the companion did not do it: " <> reason
+    DiscoveryPaused -> "discovery is paused; call remora.resume"
+    RefreshRefused(reason) -> "the companion refused the request: " <> reason
     Unavailable(why) -> unavailable.describe(why)
   }
 }
@@ -1233,7 +1307,152 @@ fn each_source(sources: List(#(String, DiscoveryError))) -> String {
 }
 
 fn wrong_option(name: String, words: String) -> String {
-  "the option " <> name <> " of discovery is not right: " <> words
+  "the option " <> name <> " of discovery is invalid: " <> words
+}
+
+// ---- names of version 0.1 ---------------------------------------------------
+
+/// The same as `new`.
+@deprecated("It is called new now.")
+pub fn none() -> Builder {
+  new()
+}
+
+/// Adds the sources of another builder, and its discovery options where this one
+/// sets none.
+@deprecated("Use remora.discover once for each source.")
+pub fn also(builder: Builder, other: Builder) -> Builder {
+  let sources = case builder.sources, other.sources {
+    None, sources | sources, None -> sources
+    Some(ours), Some(theirs) -> Some(list.append(ours, theirs))
+  }
+  let settings = list.append(builder.discovery, other.discovery)
+  Builder(..builder, sources: sources, discovery: settings)
+}
+
+/// The same as `discover` with `discovery.dns_srv`.
+@deprecated("Use remora.discover with discovery.dns_srv.")
+pub fn dns_srv(basename: String, service: String) -> Builder {
+  new() |> discover(discovery.dns_srv(basename, service))
+}
+
+/// The same as `discover` with `discovery.epmd`.
+@deprecated("Use remora.discover with discovery.epmd.")
+pub fn epmd_hosts(hosts: List(String)) -> Builder {
+  new() |> discover(discovery.epmd(hosts))
+}
+
+/// The same as `discover` with `discovery.file`.
+@deprecated("Use remora.discover with discovery.file.")
+pub fn file(path: String) -> Builder {
+  new() |> discover(discovery.file(path))
+}
+
+/// The same as `discover` with `discovery.hosts_file`.
+@deprecated("Use remora.discover with discovery.hosts_file.")
+pub fn hosts_file(path: String) -> Builder {
+  new() |> discover(discovery.hosts_file(path))
+}
+
+/// The same as `discover` with `discovery.kubernetes`.
+@deprecated("Use remora.discover with discovery.kubernetes.")
+pub fn kubernetes(
+  basename basename: String,
+  namespace namespace: String,
+  selector selector: String,
+) -> Builder {
+  discovery.kubernetes(basename, namespace)
+  |> discovery.with_selector(selector)
+  |> discover(new(), _)
+}
+
+/// The same as `discover` with `discovery.kubernetes_dns`.
+@deprecated("Use remora.discover with discovery.kubernetes_dns.")
+pub fn kubernetes_dns(
+  basename basename: String,
+  namespace namespace: String,
+  service service: String,
+) -> Builder {
+  new() |> discover(discovery.kubernetes_dns(basename, namespace, service))
+}
+
+/// The same as `discover` with `discovery.multicast`.
+@deprecated("Use remora.discover with discovery.multicast.")
+pub fn multicast(
+  group group: String,
+  port port: Int,
+  secret secret: String,
+) -> Builder {
+  new() |> discover(discovery.multicast(group, port, secret))
+}
+
+/// For `with_kubernetes_addressing`. New code uses `discovery.Addressing`.
+pub type Addressing {
+  Ip
+  Pod
+  Hostname
+}
+
+/// Sets the addressing of the builder's `kubernetes` sources.
+@deprecated("Use discovery.with_addressing on the source.")
+pub fn with_kubernetes_addressing(
+  builder: Builder,
+  addressing: Addressing,
+) -> Builder {
+  let inner = case addressing {
+    Ip -> source.Ip
+    Pod -> source.Pod
+    Hostname -> source.Hostname
+  }
+  set_on_sources(builder, source.Addressing(inner))
+}
+
+/// Sets the API server of the builder's `kubernetes` sources.
+@deprecated("Use discovery.with_api on the source.")
+pub fn with_kubernetes_api(
+  builder: Builder,
+  server server: String,
+  token_file token_file: String,
+  ca_file ca_file: String,
+) -> Builder {
+  builder
+  |> set_on_sources(source.Server(server))
+  |> set_on_sources(source.TokenFile(token_file))
+  |> set_on_sources(source.CaFile(ca_file))
+}
+
+/// Sets the domain of the builder's `kubernetes` and `kubernetes_dns` sources.
+@deprecated("Use discovery.with_domain on the source.")
+pub fn with_kubernetes_domain(builder: Builder, domain: String) -> Builder {
+  set_on_sources(builder, source.Domain(domain))
+}
+
+/// Sets the service of the builder's `kubernetes` sources.
+@deprecated("Use discovery.with_service on the source.")
+pub fn with_kubernetes_service(builder: Builder, service: String) -> Builder {
+  set_on_sources(builder, source.Service(service))
+}
+
+/// Sets the interface of the builder's `multicast` sources.
+@deprecated("Use discovery.with_interface on the source.")
+pub fn with_multicast_interface(builder: Builder, interface: String) -> Builder {
+  set_on_sources(builder, source.Interface(interface))
+}
+
+fn set_on_sources(builder: Builder, setting: source.Setting) -> Builder {
+  let set = list.map(_, fn(one) { source.set_if_supported(one, setting) })
+  Builder(..builder, sources: option.map(builder.sources, set))
+}
+
+/// The same as `unavailable.Unavailable`.
+@deprecated("Use unavailable.Unavailable.")
+pub type StatusError =
+  Unavailable
+
+/// The same as `unavailable.describe`.
+@deprecated("Use unavailable.describe.")
+pub fn describe_status_error(error: Unavailable) -> String {
+  unavailable.describe(error)
 }
 
 // ---- what Erlang does -------------------------------------------------------
@@ -1257,7 +1476,7 @@ fn connected() -> Result(List(String), RefreshError) {
 fn do_start(
   options: List(StartOption(Visibility, Setting)),
   name: Option(String),
-  listener: Option(#(fn() -> Result(Pid, Nil), fn(Event) -> Nil)),
+  listeners: List(Option(Listener)),
 ) -> Result(Pid, StartError)
 
 @external(erlang, "remora_discovery_ffi", "run_once")

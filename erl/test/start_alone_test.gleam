@@ -82,7 +82,7 @@ pub fn wrong_options_of_both_test() {
   let wrong = election.default_options() |> election.with_heartbeat(60_000)
   let assert Error(remora.InvalidElection("timeout_min", text)) =
     remora.start_link(remora.new() |> remora.with_election(wrong))
-  let assert "the option timeout_min of the election is not right: " <> rest =
+  let assert "the option timeout_min of the election is invalid: " <> rest =
     remora.describe_start_error(remora.InvalidElection("timeout_min", text))
   let assert True = rest == text
   // Nothing is left of it.
@@ -129,7 +129,7 @@ pub fn each_wrong_start_has_its_error_test() {
   let assert Error(remora.UsageRefused(_)) =
     remora.start_link(remora.with_cookie_file(none, "/nowhere/cookie"))
   let assert Error(remora.ScopeNotAllowed(_)) =
-    remora.start_link(remora.with_scopes(none, [tests.unique("scope")]))
+    remora.start_link(remora.with_scopes(none, [string.repeat("s", 256)]))
   let elsewhere = binary.managed_elsewhere("absent@127.0.0.1")
   let assert Error(remora.Unreachable("absent@127.0.0.1")) =
     remora.start_link(remora.with_binary(none, elsewhere))

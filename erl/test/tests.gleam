@@ -80,6 +80,10 @@ pub fn collected(pid: Pid) -> List(Dynamic)
 @external(erlang, "tests_ffi", "counter")
 pub fn counter() -> Pid
 
+/// A process of the companion.
+@external(erlang, "tests_ffi", "native_pid")
+pub fn native_pid() -> Pid
+
 @external(erlang, "tests_ffi", "kill_companion")
 pub fn kill_companion() -> Nil
 
@@ -89,6 +93,12 @@ pub fn os_process_is_there(os_pid: Int) -> Bool
 /// Level, text, and fields of the lines that remora logged meanwhile.
 @external(erlang, "tests_ffi", "with_log")
 pub fn with_log(
+  run: fn() -> a,
+) -> List(#(String, String, List(#(String, String))))
+
+/// As `with_log`, without lowering logger's level.
+@external(erlang, "tests_ffi", "with_log_as_configured")
+pub fn with_log_as_configured(
   run: fn() -> a,
 ) -> List(#(String, String, List(#(String, String))))
 

@@ -279,17 +279,17 @@ pub fn health() -> Result(Health, Unavailable) {
   Health(self_node(), companion, visible, hidden)
 }
 
-/// A sentence for people: what was tried and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/cluster
 ///
-/// let assert "this VM is a node already" =
+/// let assert "this VM is already a node" =
 ///   cluster.describe_start_error(cluster.AlreadyStarted)
 /// ```
 pub fn describe_start_error(error: StartError) -> String {
   case error {
-    AlreadyStarted -> "this VM is a node already"
+    AlreadyStarted -> "this VM is already a node"
     InvalidNodeName(name) ->
       "\"" <> name <> "\" is not a valid node name; it has to be name@host"
     InvalidCookie ->
@@ -297,11 +297,11 @@ pub fn describe_start_error(error: StartError) -> String {
     NoEpmd ->
       "there is no epmd on this host, and it could not be started; run epmd -daemon"
     NameTaken(name) -> "another node on this host is called " <> name
-    StartFailed(reason) -> "this VM did not become a node: " <> reason
+    StartFailed(reason) -> "distribution could not start: " <> reason
   }
 }
 
-/// A sentence for people: what was found and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/cluster
@@ -313,16 +313,16 @@ pub fn describe_stop_error(error: StopError) -> String {
   case error {
     StopNotDistributed -> "this VM is not a node"
     StopNotAllowed ->
-      "this VM was made a node by its command line, and is one until it ends"
+      "this VM got its name from the command line, so it cannot stop being a node"
   }
 }
 
-/// A sentence for people: what was tried and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/cluster
 ///
-/// let assert "b@h is not connected: it has another cookie" =
+/// let assert "b@h is not connected: its cookie differs" =
 ///   cluster.describe_connect_error(cluster.NotReached("b@h", "cookie_mismatch"))
 /// ```
 pub fn describe_connect_error(error: ConnectError) -> String {
@@ -341,20 +341,20 @@ pub fn describe_connect_error(error: ConnectError) -> String {
 // The companion's words that people meet most.
 fn reason_in_words(reason: String) -> String {
   case reason {
-    "not_registered" -> "the epmd of its host does not know it"
+    "not_registered" -> "it is not registered with the epmd of its host"
     "other_cluster" ->
-      "its cluster_id, or what it requires, is another than this node's"
+      "its cluster_id or its requirements differ from this node's"
     "no_epmd" -> "its host has no epmd"
-    "host_unknown" -> "its host is not known"
-    "cookie_mismatch" -> "it has another cookie"
+    "host_unknown" -> "its host name does not resolve"
+    "cookie_mismatch" -> "its cookie differs"
     "handshake_closed" ->
-      "it refused, most likely for another cookie or, under TLS, a certificate"
+      "it closed the handshake; check the cookie and, with TLS, the certificates"
     "name_in_use" -> "another node with this one's name is connected to it"
     _ -> reason
   }
 }
 
-/// A sentence for people: what was tried and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/cluster
@@ -365,14 +365,14 @@ fn reason_in_words(reason: String) -> String {
 pub fn describe_disconnect_error(error: DisconnectError) -> String {
   case error {
     NotConnected(node) -> node <> " is not connected"
-    NotDisconnected(node, reason) -> node <> " is connected still: " <> reason
+    NotDisconnected(node, reason) -> node <> " is still connected: " <> reason
     DisconnectTimeout(node) ->
-      "the companion did not say in time whether " <> node <> " is disconnected"
+      "disconnecting " <> node <> " timed out; it may still be connected"
     DisconnectUnavailable(why) -> unavailable.describe(why)
   }
 }
 
-/// A sentence for people: what was found and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/cluster
@@ -385,7 +385,7 @@ pub fn describe_await_error(error: AwaitError) -> String {
     OnlyAlive(1) -> "no other node is alive"
     OnlyAlive(count) -> "only " <> int.to_string(count) <> " nodes are alive"
     NotDecided(reason) ->
-      "it is not decided which node is the first ("
+      "the first node could not be chosen ("
       <> reason
       <> ")"
       <> "; the election service has to run on a majority of its voters"
@@ -395,3 +395,14 @@ pub fn describe_await_error(error: AwaitError) -> String {
 
 @external(erlang, "remora_cluster_ffi", "hidden_count")
 fn hidden_count() -> Result(Int, Unavailable)
+
+/// The same as `unavailable.Unavailable`.
+@deprecated("Use unavailable.Unavailable.")
+pub type ReadError =
+  Unavailable
+
+/// The same as `unavailable.describe`.
+@deprecated("Use unavailable.describe.")
+pub fn describe_read_error(error: Unavailable) -> String {
+  unavailable.describe(error)
+}

@@ -71,7 +71,8 @@ pub type GroupError {
   NoSuchAtom(text: String)
   /// All atoms that may be made are; see `settings.set_max_new_atoms`.
   AtomBudgetSpent(limit: Int)
-  /// The companion refused it for a reason that is remora's fault.
+  /// The request is invalid, for example because the message's constructor is
+  /// missing from `codec.variants`.
   Refused(reason: String)
   /// No companion runs, or it did not answer in time.
   Unavailable(why: Unavailable)
@@ -290,7 +291,8 @@ pub fn leave_subject(
 }
 
 /// The members on all nodes, one for each time that it joined. A group that
-/// nobody is in has none. Read here, without a message.
+/// nobody is in has none. Read here, without a message. A subject or an actor is
+/// listed by its relay; `actors` lists the actors.
 ///
 /// ```gleam
 /// import remora/groups
@@ -306,8 +308,8 @@ pub fn members(group: String) -> Result(List(Pid), GroupError) {
 /// ```gleam
 /// import remora/groups
 ///
-/// let assert Error(groups.NoSuchAtom("doc no such scope")) =
-///   groups.members_in("doc no such scope", "workers")
+/// let assert Ok(Nil) = groups.start_scope("imports")
+/// let assert Ok([]) = groups.members_in("imports", "workers")
 /// ```
 @external(erlang, "remora_groups_ffi", "members")
 pub fn members_in(
@@ -359,6 +361,25 @@ pub fn remotes(
 ) -> Result(List(Remote(message)), GroupError) {
   use pids <- result.map(members_in(group.scope, group.name))
   list.map(pids, messaging.remote(_, group.codec))
+}
+
+/// The members' own pids instead of their relays, to compare or monitor them.
+/// This asks the members' nodes; see `messaging.actor_pid`.
+///
+/// ```gleam
+/// import gleam/otp/actor
+/// import remora/codec
+/// import remora/groups
+///
+/// let cooks = groups.group("cooks", codec.int)
+/// let assert Ok(started) = groups.start_actor(cooks, actor.new(Nil))
+/// let assert True = groups.actors(cooks) == Ok([started.pid])
+/// ```
+pub fn actors(group: Group(message)) -> Result(List(Pid), GroupError) {
+  use pids <- result.try(members_in(group.scope, group.name))
+  door.actors(list.map(pids, fn(pid) { #(pid, Nil) }))
+  |> result.map(list.map(_, fn(found: #(Pid, Nil)) { found.0 }))
+  |> result.map_error(Unavailable)
 }
 
 /// The member to ask: one of this VM if there is one, else any. One on a node
@@ -422,7 +443,16 @@ pub fn broadcast(
   group: Group(message),
   message: message,
 ) -> Result(Int, GroupError) {
-  broadcast_term(group.scope, group.name, codec.to_term(group.codec, message))
+  use term <- result.try(encode(group, message))
+  broadcast_term(group.scope, group.name, term)
+}
+
+fn encode(
+  group: Group(message),
+  message: message,
+) -> Result(Dynamic, GroupError) {
+  codec.try_to_term(group.codec, message)
+  |> result.map_error(Refused)
 }
 
 /// Sends a message to the members that joined through this VM.
@@ -438,11 +468,8 @@ pub fn broadcast_local(
   group: Group(message),
   message: message,
 ) -> Result(Int, GroupError) {
-  broadcast_term_local(
-    group.scope,
-    group.name,
-    codec.to_term(group.codec, message),
-  )
+  use term <- result.try(encode(group, message))
+  broadcast_term_local(group.scope, group.name, term)
 }
 
 /// Tells a subject of each change of a group from here on, until its owner ends
@@ -529,13 +556,12 @@ pub fn unsubscribe(subscription: Subscription) -> Nil {
 }
 
 /// Has the companion take part in a scope from here on, also after it had to be
-/// started again. It is no error when it does. Scopes are atoms of Erlang.
+/// started again. It is no error when it does. The name becomes an atom; a VM's
+/// first 1,024 scope names need no atom budget.
 ///
 /// ```gleam
 /// import remora/groups
-/// import remora/settings
 ///
-/// let assert Ok(Nil) = settings.set_max_new_atoms(100)
 /// let assert Ok(Nil) = groups.start_scope("doc_billing")
 /// let assert Ok([]) = groups.members_in("doc_billing", "workers")
 /// let assert Ok(Nil) = groups.stop_scope("doc_billing")
@@ -549,32 +575,33 @@ pub fn start_scope(scope: String) -> Result(Nil, GroupError)
 /// ```gleam
 /// import remora/groups
 ///
-/// let assert Error(groups.NoSuchAtom("doc never started")) =
-///   groups.stop_scope("doc never started")
+/// let assert Ok(Nil) = groups.start_scope("reports")
+/// let assert Ok(Nil) = groups.stop_scope("reports")
+/// let assert Error(groups.NoScope(_)) = groups.members_in("reports", "daily")
 /// ```
 @external(erlang, "remora_groups_ffi", "stop_scope")
 pub fn stop_scope(scope: String) -> Result(Nil, GroupError)
 
-/// A sentence for people: what was tried and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/groups
 ///
-/// let assert "this process is not a member of the group through this VM" =
+/// let assert "the process did not join the group on this VM" =
 ///   groups.describe_group_error(groups.NotJoined)
 /// ```
 pub fn describe_group_error(error: GroupError) -> String {
   case error {
-    NotJoined -> "this process is not a member of the group through this VM"
+    NotJoined -> "the process did not join the group on this VM"
     NoMember -> "the group has no members"
     NoScope(scope) ->
-      "the companion does not run the scope " <> scope <> "; start it"
+      "the pg scope " <> scope <> " is not started; call groups.start_scope"
     LimitReached ->
       "the companion's limit of members, groups or scopes is reached"
     ScopeNameTaken(scope) ->
-      "a process of another kind is called " <> scope <> " at the companion"
+      "the companion has a process called " <> scope <> "; use another name"
     TooLarge(bytes, limit) -> text.too_large(bytes, limit)
-    NoOwner -> "the subject's name is not registered with any process"
+    NoOwner -> text.no_owner
     NoSuchAtom(name) -> text.no_such_atom(name)
     AtomBudgetSpent(limit) -> text.atom_budget_spent(limit)
     Refused(reason) -> text.refused(reason)

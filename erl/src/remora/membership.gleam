@@ -1,6 +1,7 @@
 //// Which nodes are alive, by SWIM: the companions probe each other by
-//// datagrams, so a node that hangs is known to all of them in a few seconds,
-//// whatever its connections say.
+//// datagrams, so a node that hangs is declared dead even while its connections
+//// stay open. That takes about 3.5 s with the default probe interval of 1 s,
+//// and about 0.7 s with 200 ms.
 ////
 //// ```gleam
 //// import gleam/list
@@ -140,7 +141,7 @@ pub type MembershipEvent {
   MemberUpdated(member: Member)
   /// It was dead or had left for long, and is not listed any more.
   MemberForgotten(node: String)
-  /// See `current_leader`.
+  /// The greatest node name has changed; see `greatest_node`. It is no election.
   LeaderChanged(node: String)
   /// A member has called `event`.
   EventHeard(from: String, name: String, payload: BitArray)
@@ -481,19 +482,24 @@ pub fn members_with_status() -> Result(List(Standing), MembershipError)
 @external(erlang, "remora_membership_ffi", "members")
 pub fn members() -> Result(List(Member), MembershipError)
 
-/// The greatest name of your nodes that are alive or suspected: compare it with
-/// `cluster.self_node()`. In a cut cluster
-/// each side has its own, and two nodes may differ for a moment at any time:
-/// what must be done by one alone is for `remora/election`.
+/// The greatest name among your nodes that are alive or suspected. It is not a
+/// leader: each side of a partition has its own, and two nodes may disagree for a
+/// moment at any time. For work that only one node may do, use `remora/election`.
 ///
 /// ```gleam
 /// import remora/membership
 ///
 /// let assert Ok(Nil) = membership.start_service(500)
-/// let assert Ok(_node) = membership.current_leader()
+/// let assert Ok(_node) = membership.greatest_node()
 /// ```
 @external(erlang, "remora_membership_ffi", "leader")
-pub fn current_leader() -> Result(String, MembershipError)
+pub fn greatest_node() -> Result(String, MembershipError)
+
+/// The same as `greatest_node`.
+@deprecated("It is no leader. Use election.current_leader, or greatest_node.")
+pub fn current_leader() -> Result(String, MembershipError) {
+  greatest_node()
+}
 
 /// Counts since the service was started: the companion is asked.
 ///
@@ -616,12 +622,12 @@ pub fn unsubscribe(subscription: Subscription) -> Nil {
 
 // ---- errors for people ------------------------------------------------------
 
-/// A sentence for people: what was found and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/membership
 ///
-/// let assert "the companion refused it, please report this: badarg" =
+/// let assert "the request was refused: badarg" =
 ///   membership.describe_membership_error(membership.Refused("badarg"))
 /// ```
 pub fn describe_membership_error(error: MembershipError) -> String {
@@ -632,38 +638,38 @@ pub fn describe_membership_error(error: MembershipError) -> String {
   }
 }
 
-/// A sentence for people: what was found and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/membership
 ///
-/// let assert "the port for datagrams cannot be had: address in use" =
+/// let assert "the UDP port could not be opened: address in use" =
 ///   membership.describe_start_error(membership.NoSocket("address in use"))
 /// ```
 pub fn describe_start_error(error: StartError) -> String {
   case error {
     InvalidOption(option, words) ->
-      "the option " <> option <> " of membership is not right: " <> words
-    NoSocket(words) -> "the port for datagrams cannot be had: " <> words
+      "the option " <> option <> " of membership is invalid: " <> words
+    NoSocket(words) -> "the UDP port could not be opened: " <> words
     StartFailed(error) -> describe_membership_error(error)
   }
 }
 
-/// A sentence for people: what was found and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/membership
 ///
-/// let assert "600 bytes are more than the 512 that every node can be told" =
+/// let assert "600 bytes exceed the limit of 512" <> _ =
 ///   membership.describe_tell_error(membership.TooLarge(600, 512))
 /// ```
 pub fn describe_tell_error(error: TellError) -> String {
   case error {
     TooLarge(bytes, limit) ->
       int.to_string(bytes)
-      <> " bytes are more than the "
+      <> " bytes exceed the limit of "
       <> int.to_string(limit)
-      <> " that every node can be told"
+      <> " for data that is sent to all members"
     NotTold(error) -> describe_membership_error(error)
   }
 }

@@ -263,6 +263,10 @@ pub fn register_subject(
 /// time that it is started, so the name follows it through restarts. Put remora
 /// before it in the same supervisor.
 ///
+/// The start fails if another process has the name. If every node runs the same
+/// code, put the node into the name, or call `start_actor` from a
+/// `singleton.supervised` child.
+///
 /// A global name needs every node. While one hangs, the start waits, and with it
 /// the supervisor, until that node resumes or is disconnected after
 /// `net_ticktime`. Waiting uses up none of the supervisor's restarts.
@@ -380,7 +384,8 @@ pub fn register_subject_with(
 @external(erlang, "remora_registry_ffi", "unregister_name")
 pub fn unregister(name: String) -> Result(Nil, UnregisterError)
 
-/// The process that has a name. Read here, without a message.
+/// The process that has a name, read from this VM's copy. For a subject or an
+/// actor this is its relay; `whereis_actor` returns the actor.
 ///
 /// ```gleam
 /// import remora/registry
@@ -389,6 +394,27 @@ pub fn unregister(name: String) -> Result(Nil, UnregisterError)
 /// ```
 @external(erlang, "remora_registry_ffi", "whereis")
 pub fn whereis(name: String) -> Result(Pid, LookupError)
+
+/// As `whereis`, and returns the actor's own pid instead of its relay. For an
+/// actor of another node, this asks that node; see `messaging.actor_pid`.
+///
+/// ```gleam
+/// import gleam/otp/actor
+/// import remora/codec
+/// import remora/registry
+///
+/// let name = registry.name("doorman", codec.int)
+/// let assert Ok(started) = registry.start_actor(name, actor.new(Nil))
+/// let assert True = registry.whereis_actor("doorman") == Ok(started.pid)
+/// ```
+pub fn whereis_actor(name: String) -> Result(Pid, LookupError) {
+  use pid <- result.try(whereis(name))
+  case door.actors([#(pid, Nil)]) {
+    Ok([#(actor, _), ..]) -> Ok(actor)
+    Ok([]) -> Error(NotFound)
+    Error(why) -> Error(LookupUnavailable(why))
+  }
+}
 
 /// The process that has a name, as the companion knows it at this moment: a
 /// call.
@@ -539,21 +565,22 @@ pub fn unsubscribe(subscription: Subscription) -> Nil {
   subscription.stop(subscription.pid)
 }
 
-/// A sentence for people: what was tried and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/registry
 ///
-/// let assert "the process has a name already, and can have one only" =
+/// let assert "the process already has a global name, and can have only one" =
 ///   registry.describe_register_error(registry.AlreadyNamed)
 /// ```
 pub fn describe_register_error(error: RegisterError) -> String {
   case error {
-    Taken(by) -> "the process " <> string.inspect(by) <> " has the name"
-    AlreadyNamed -> "the process has a name already, and can have one only"
+    Taken(by) -> "the name is already registered to " <> string.inspect(by)
+    AlreadyNamed ->
+      "the process already has a global name, and can have only one"
     MemberTimeout(node) -> did_not_answer(node)
     Busy -> locked
-    NoOwner -> "the subject's name is not registered with any process"
+    NoOwner -> text.no_owner
     NoSuchAtom(name) -> text.no_such_atom(name)
     AtomBudgetSpent(limit) -> text.atom_budget_spent(limit)
     Refused(reason) -> text.refused(reason)
@@ -561,12 +588,12 @@ pub fn describe_register_error(error: RegisterError) -> String {
   }
 }
 
-/// A sentence for people: what was tried and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/registry
 ///
-/// let assert "the node b@h did not answer while all were asked; try again" =
+/// let assert "the node b@h did not answer during the update; try again" =
 ///   registry.describe_unregister_error(registry.UnregisterMemberTimeout("b@h"))
 /// ```
 pub fn describe_unregister_error(error: UnregisterError) -> String {
@@ -577,26 +604,26 @@ pub fn describe_unregister_error(error: UnregisterError) -> String {
   }
 }
 
-/// A sentence for people: what was tried and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/registry
 ///
-/// let assert "nobody has the name now" =
+/// let assert "no process is registered under this name" =
 ///   registry.describe_lookup_error(registry.NotFound)
 /// ```
 pub fn describe_lookup_error(error: LookupError) -> String {
   case error {
-    NotFound -> "nobody has the name now"
+    NotFound -> "no process is registered under this name"
     LookupUnavailable(why) -> unavailable.describe(why)
   }
 }
 
 const locked: String =
-  "too many requests wait for the cluster's lock already; try again"
+  "too many requests are waiting for the cluster's lock; try again"
 
 fn did_not_answer(node: String) -> String {
-  "the node " <> node <> " did not answer while all were asked; try again"
+  "the node " <> node <> " did not answer during the update; try again"
 }
 
 @external(erlang, "remora_registry_ffi", "register_door")

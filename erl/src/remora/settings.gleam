@@ -21,7 +21,7 @@ pub type SettingError {
   OutOfRange(given: Int, lowest: Int, highest: Int)
 }
 
-/// A sentence for people: what was tried and what to do.
+/// The error as text, for a log or a user.
 ///
 /// ```gleam
 /// import remora/settings
@@ -45,6 +45,8 @@ pub fn describe_setting_error(error: SettingError) -> String {
 /// `set_max_new_atoms` says.
 ///
 /// Names in the registry and of groups are never made into atoms.
+///
+/// Modules of the code path and the first 1,024 scope names are always allowed.
 ///
 /// ```gleam
 /// import remora/settings

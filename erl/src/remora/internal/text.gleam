@@ -6,20 +6,24 @@ import gleam/list
 import gleam/string
 
 pub fn not_started(service: String) -> String {
-  service <> " is not started; call start_service, or give remora its options"
+  service <> " is not started; call start_service, or configure it in the builder"
 }
+
+pub const no_owner: String =
+  "no process is registered under the subject's name; start its actor first"
 
 pub fn too_large(bytes: Int, limit: Int) -> String {
   "a message of "
   <> int.to_string(bytes)
   <> " bytes is larger than the limit of "
   <> int.to_string(limit)
+  <> "; send less, or raise it with settings.set_max_message_size"
 }
 
 pub fn no_such_atom(text: String) -> String {
-  "no atom has the text \""
+  "the atom \""
   <> text
-  <> "\"; allow new ones with settings.set_max_new_atoms"
+  <> "\" does not exist; allow new atoms with settings.set_max_new_atoms"
 }
 
 pub fn atom_budget_spent(limit: Int) -> String {
@@ -29,7 +33,19 @@ pub fn atom_budget_spent(limit: Int) -> String {
 }
 
 pub fn refused(reason: String) -> String {
-  "the companion refused it, please report this: " <> reason
+  "the request was refused: " <> reason
+}
+
+const no_variant: String = "the codec has no variant for "
+
+pub fn missing_variant(constructor: String) -> String {
+  no_variant
+  <> constructor
+  <> "; list it in codec.variants, with its fields passed to it unchanged"
+}
+
+pub fn is_missing_variant(reason: String) -> Bool {
+  string.starts_with(reason, no_variant)
 }
 
 pub fn unexpected_shape(errors: List(decode.DecodeError)) -> String {
