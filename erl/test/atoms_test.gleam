@@ -56,11 +56,14 @@ fn atom(text: String) -> BitArray {
 pub fn a_hundred_thousand_names_make_no_atom_test() {
   // Once before, for what is loaded meanwhile.
   with_random_names(1)
-  let before = tests.atom_count()
-  // Ten of them each time.
-  with_random_names(10_000)
-  // Another process may load a module meanwhile. A leak would make thousands.
-  let assert True = tests.atom_count() - before < 500
+  // Another process may load a module during a round. A leak shows in each.
+  let assert True =
+    list.any([1, 2, 3], fn(_round) {
+      let before = tests.atom_count()
+      // Ten of them each time.
+      with_random_names(10_000)
+      tests.atom_count() == before
+    })
 }
 
 pub fn names_and_groups_are_no_atoms_test() {

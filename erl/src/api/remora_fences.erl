@@ -2,7 +2,7 @@
 %%%
 %%% Each such name has a named election ({@link remora_election}). This process stands for it; when it has won, the name is put
 %%% into the scope with the token as its stamp, and there the greatest token has the name. So who says `yes' is the leader of the
-%%% cluster, and what a scope lets through across a cut is settled by the same order. cnode/doc/scopes.md has the argument.
+%%% cluster, and what a scope lets through across a cut is settled by the same order. cnode/doc/scope_protocol.md has the argument.
 %%%
 %%% What is held follows the entry, and not the other way round: as long as a process of this VM has the name, this one stands for
 %%% its election, also after a companion was started again, and puts the new token in when it has won it anew. When the entry is

@@ -15,7 +15,7 @@
 %%% (`mode => arbitrated'). With `mode => eventual' nobody is asked, and the answer is there at once. Two sides of a cut may both
 %%% give a name away; when they meet, the scope's policy decides, and the process that loses exits with `{name_conflict,
 %%% {Scope, Key}, Holder}'. With `mode => fenced' only the side that has the majority gives it away, and each holder has a token
-%%% that is greater than all before it. cnode/doc/scopes.md says who can say yes when, and why.
+%%% that is greater than all before it. cnode/doc/scope_protocol.md says who can say yes when, and why.
 %%%
 %%% Entries are of processes of this VM; they go when the process ends. Metadata is any term of up to 4 KiB, a key one of up to
 %%% 1 KiB. While the companion restarts, only arbitrated and fenced registrations wait for it; everything else goes on.

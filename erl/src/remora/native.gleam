@@ -3,6 +3,36 @@
 ////
 //// `PROGRAM --describe gleam` prints a module with a typed function for each
 //// function of the service. Each of those takes a `Service`.
+////
+//// <!-- compile only: it needs the program -->
+//// ```gleam
+//// import gleam/otp/static_supervisor as supervisor
+//// import remora/native
+////
+//// let service =
+////   native.new("store", "build/store")
+////   |> native.with_args(["--log-level", "warning"])
+////   |> native.with_start_timeout(30_000)
+////   |> native.with_call_timeout(1000)
+//// supervisor.new(supervisor.OneForOne)
+//// |> supervisor.add(native.supervised(service))
+//// |> supervisor.start
+//// ```
+////
+//// Without a supervisor, and with a call as a generated module makes it:
+////
+//// <!-- compile only: it needs the program -->
+//// ```gleam
+//// import remora/native
+////
+//// let assert Ok(_) =
+////   native.new("calc", "build/calc") |> native.visible |> native.start
+//// let elsewhere = native.at("calc@10.0.0.2")
+//// case native.call_unchecked(elsewhere, "calc", "greet", #("Ada")) {
+////   Ok(greeting) -> greeting
+////   Error(error) -> native.describe_call_error(error)
+//// }
+//// ```
 
 import gleam/erlang/process.{type Pid}
 import gleam/int
@@ -22,6 +52,7 @@ pub opaque type Service {
   )
 }
 
+/// Why a call has no result.
 pub type CallError {
   /// The function may still be running.
   Timeout
@@ -94,6 +125,7 @@ pub fn call_unchecked(
   call(service.name, module, function, arguments, service.call_timeout)
 }
 
+/// The error as a sentence.
 pub fn describe_call_error(error: CallError) -> String {
   case error {
     Timeout -> "the service did not answer in time"
