@@ -1,7 +1,7 @@
 //// Which nodes are alive, by SWIM: the companions probe each other by
 //// datagrams, so a node that hangs is declared dead even while its connections
-//// stay open. That takes about 3.5 s with the default probe interval of 1 s,
-//// and about 0.7 s with 200 ms.
+//// stay open. That takes a few seconds at most. It is off until you start it
+//// or use `remora.with_membership`.
 ////
 //// ```gleam
 //// import gleam/list

@@ -221,7 +221,9 @@ pub fn describe_rpc_error(error: RpcError) -> String {
     RpcBadResult(errors) ->
       "the result could not be decoded: " <> text.unexpected_shape(errors)
     RpcTooLarge(bytes, limit) -> text.too_large(bytes, limit)
-    RpcNoSuchAtom(name) -> text.no_such_atom(name)
+    RpcNoSuchAtom(name) ->
+      "check the spelling (the Gleam module a/b is a@b): "
+      <> text.no_such_atom(name)
     RpcAtomBudgetSpent(limit) -> text.atom_budget_spent(limit)
     Unavailable(why) -> unavailable.describe(why)
   }

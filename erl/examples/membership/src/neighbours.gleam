@@ -16,8 +16,8 @@ import remora/cluster
 import remora/membership.{type Member, type MembershipEvent}
 
 /// A companion that finds the others, and takes part in membership with them
-/// from the first moment. A probe each 200 ms: who hangs is known to be dead in
-/// a second or two.
+/// from the first moment. A probe each 200 ms: a node that hangs is declared
+/// dead within seconds.
 pub fn start(
   nodes: List(String),
   street: String,
