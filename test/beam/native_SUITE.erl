@@ -166,7 +166,7 @@ start_errors(Config) ->
     with_service(Config, fun() ->
         Error = fun(Options) ->
             {error, Reason} = remora_native:start_link(maps:merge(#{name => other, program => Program}, Options)),
-            remora_native:describe_error(Reason)
+            remora_error:format(Reason)
         end,
         [?assertNotEqual(nomatch, string:find(Error(Options), Words), Error(Options))
          || {Options, Words} <- [{#{name => 'a@b'}, "option name"}, {#{visible => true}, "unknown"},

@@ -6,7 +6,7 @@
 %%% service shuts down gracefully; a child kills it after 5 s.
 -module(remora_native).
 
--export([child_spec/1, start_link/1, node/1, call/4, call/5, describe_error/1]).
+-export([child_spec/1, start_link/1, node/1, call/4, call/5]).
 -export([format_error/2]).
 -export_type([options/0, service/0, start_error/0]).
 
@@ -34,14 +34,14 @@ child_spec(Options) when is_list(Options) -> child_spec(maps:from_list(Options))
 child_spec(Options) ->
     #{id => {?MODULE, maps:get(name, Options, undefined)}, start => {?MODULE, start_link, [Options]}, shutdown => 7_000}.
 
-%% @doc Returns when the service can be called.
--spec start_link(options()) -> {ok, pid()} | {error, {shutdown, start_error()}}.
+%% @doc Returns when the service can be called. {@link remora_error:format/1} explains an error.
+-spec start_link(options()) -> {ok, pid()} | {error, {shutdown, {native, start_error()}}}.
 start_link(Options) when is_list(Options) -> start_link(maps:from_list(Options));
 start_link(Given) ->
     Options = maps:merge(?DEFAULTS#{name => <<>>, program => undefined}, Given),
     case {[{bad_option, Key, Why} || {Key, Value} <- maps:to_list(Options), Why <- check(Key, Value)], is_alive()} of
-        {[First | _], _} -> {error, {shutdown, First}};
-        {[], false} -> {error, {shutdown, not_distributed}};
+        {[First | _], _} -> {error, {shutdown, {native, First}}};
+        {[], false} -> {error, {shutdown, {native, not_distributed}}};
         {[], true} -> remora_native_port:start_link(Options#{node => ?MODULE:node(maps:get(name, Options))})
     end.
 
@@ -79,20 +79,6 @@ call(Service, Module, Function, Arguments) -> call(Service, Module, Function, Ar
 %% @doc `erpc:call/5' on the service's node.
 -spec call(service(), module(), atom(), [term()], timeout()) -> term().
 call(Service, Module, Function, Arguments, Timeout) -> erpc:call(?MODULE:node(Service), Module, Function, Arguments, Timeout).
-
--spec describe_error(start_error() | {shutdown, start_error()}) -> binary().
-describe_error({shutdown, Reason}) -> describe_error(Reason);
-describe_error(Reason) -> iolist_to_binary([unicode:characters_to_binary(text(Reason))]).
-
-text(not_distributed) -> "A native service needs a distributed VM. Start the VM with -name or -sname.";
-text({bad_option, Key, Why}) -> io_lib:format("The option ~0tp ~ts.", [Key, Why]);
-text({not_started, Program, Reason}) -> io_lib:format("Cannot run ~0tp: ~ts.", [Program, file:format_error(Reason)]);
-text({exited, Reason}) -> io_lib:format("The program exited at once (~0tp). Run it with the same options to see why.", [Reason]);
-text({timeout, Ms}) ->
-    io_lib:format("The program was not ready within ~0tp ms. Its main function must call remora::run_service.", [Ms]);
-text({unreachable, Node}) -> io_lib:format("This VM cannot connect to ~ts. The log says why.", [Node]);
-text({exit_status, Status, Line}) -> ["The program exited ", remora_program:describe_exit(Status), ". Its last line: ", Line];
-text({_Kind, Line}) -> ["The program could not start: ", Line].
 
 %% @doc OTP calls this to show which argument of a native function was wrong (EEP 54).
 %% @private

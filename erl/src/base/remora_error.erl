@@ -52,6 +52,18 @@ text({binary, {not_executable, Path}}) ->
 text({binary, {wrong_version, Found, Wanted}}) ->
     ["The program reports the version ", quoted(Found), "; this package is remora ", Wanted,
      " and needs a program of the same release. Upgrade the older of the two."];
+text({native, not_distributed}) -> "A native service needs a distributed VM. Start the VM with -name or -sname.";
+text({native, {bad_option, Key, Why}}) -> ["The option ", term(Key), " of the native service ", Why, "."];
+text({native, {not_started, Program, Reason}}) ->
+    ["The native service ", term(Program), " cannot be run: ", file:format_error(Reason), "."];
+text({native, {exited, Reason}}) ->
+    ["The native service exited without a status (", term(Reason), "). Run it with the same options to see why."];
+text({native, {timeout, Ms}}) ->
+    ["The native service was not ready within ", term(Ms), " ms. Its main function must call remora::run_service."];
+text({native, {unreachable, Node}}) -> ["This VM cannot connect to the native service ", term(Node), ". The log has the cause."];
+text({native, {exit_status, Status, Text}}) ->
+    ["The native service exited with status ", term(Status), by_signal(Status), said(Text)];
+text({native, {_Kind, Text}}) -> ["The native service could not start: ", Text, "."];
 text({companion, {name_taken, Text}}) ->
     ["The companion's name is taken: ", Text, ". Choose another with the option companion => Name, or stop the node that "
      "has it."];

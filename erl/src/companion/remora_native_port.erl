@@ -26,14 +26,14 @@
 -spec start_link(options()) -> gen_server:start_ret().
 start_link(Options) -> gen_server:start_link(?MODULE, {self(), Options}, []).
 
--spec init({pid(), options()}) -> {ok, #state{}} | {stop, {shutdown, remora_native:start_error()}}.
+-spec init({pid(), options()}) -> {ok, #state{}} | {stop, {shutdown, {native, remora_native:start_error()}}}.
 init({Parent, Options}) ->
     process_flag(trap_exit, true),
     case start(Options) of
         {ok, State} -> {ok, State};
         {error, Reason} ->
             unlink(Parent),
-            {stop, {shutdown, Reason}}
+            {stop, {shutdown, {native, Reason}}}
     end.
 
 start(#{program := Program, start_timeout := Timeout} = Options) ->
@@ -95,9 +95,9 @@ handle_info({Port, {data, Data}}, #state{port = Port} = State) ->
 handle_info({Port, {exit_status, Status}}, #state{port = Port, node = Node} = State) ->
     Last = last_line(State),
     remora_log:own(error, "the native service ~ts exited ~ts", [Node, remora_program:describe_exit(Status)]),
-    {stop, {shutdown, {exit_status, Status, Last}}, State};
+    {stop, {shutdown, {native, {exit_status, Status, Last}}}, State};
 handle_info({'EXIT', Port, Reason}, #state{port = Port} = State) ->
-    {stop, {shutdown, {exited, Reason}}, State};
+    {stop, {shutdown, {native, {exited, Reason}}}, State};
 handle_info(follow, State) ->
     {noreply, follow(State)};
 handle_info(_Other, State) ->

@@ -12,7 +12,7 @@ start(Name, Program, Args, IsVisible, Timeout) ->
     case remora_native:start_link(#{name => Name, program => Program, args => Args, visibility => Visibility,
                                     start_timeout => Timeout}) of
         {ok, Pid} -> {ok, Pid};
-        {error, Reason} -> {error, remora_native:describe_error(Reason)}
+        {error, Reason} -> {error, remora_error:format(Reason)}
     end.
 
 %% The prefix asks for Gleam's terms (cnode/node/functions.hpp).
