@@ -8,7 +8,7 @@
 
 cases() ->
     [converts_types, refuses_wrong_types, speaks_gleam, failures_cost_one_call, crashes_are_logged, blocking_work_is_bounded,
-     killed_while_blocked, async_server, slow_handler_warns, is_supervised, start_errors, describes_erlang,
+     killed_while_blocked, async_server, slow_handler_warns, is_supervised, cookie_is_no_argument, start_errors, describes_erlang,
      ei_loop_before_and_after, c_api, discovery_and_tls].
 
 peers() -> [shim_ct:peer_opts(?MODULE)].
@@ -145,9 +145,6 @@ is_supervised(Config) ->
         ok = listen_to_log(),
         {ok, Sup} = supervisor:start_link(?MODULE, {supervisor, [remora_native:child_spec([{name, s}, {program, Program}])]}),
         ?assertEqual([], nodes()),
-        First = call(os, getpid, []),
-        {ok, Arguments} = file:read_file("/proc/" ++ integer_to_list(First) ++ "/cmdline"),
-        ?assertEqual(nomatch, binary:match(Arguments, atom_to_binary(erlang:get_cookie()))),
         ok = call(io, say, [<<"a plain line">>]),
         await_log("a plain line"),
         ?assertError({erpc, noconnection}, call(fail, abort, [])),
@@ -160,6 +157,19 @@ is_supervised(Config) ->
         ?assert(remora_process:is_gone(Second)),
         receive {'DOWN', Server, _, _, Reason} -> ?assertEqual(shutdown, Reason) end
     end).
+
+%% The roots of newer releases have no /proc, so this VM reads it.
+cookie_is_no_argument(Config) ->
+    Program = service_program(Config),
+    {Service, OsPid} = run(peer(1, Config), fun() ->
+        {ok, Pid} = remora_native:start_link(#{name => s, program => Program, start_timeout => ?WAIT}),
+        unlink(Pid),
+        {Pid, call(os, getpid, [])}
+    end),
+    {ok, Arguments} = file:read_file(lists:concat(["/proc/", OsPid, "/cmdline"])),
+    ok = rcall(peer(1, Config), gen_server, stop, [Service]),
+    ?assertNotEqual(nomatch, string:find(Arguments, "--lifeline")),
+    ?assertEqual(nomatch, string:find(Arguments, remora_ct:cookie(Config))).
 
 start_errors(Config) ->
     Program = service_program(Config),

@@ -29,6 +29,6 @@ children = [
 
 {:ok, _} = Supervisor.start_link(children, strategy: :rest_for_one)
 
-# From any node. It waits while nobody runs it.
+# From any node. It waits while no node runs it.
 {:ok, sum} = :remora_singleton.call(:billing, {:add, 2}, 30_000)
 IO.puts("billing has #{sum}")

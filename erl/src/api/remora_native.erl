@@ -26,7 +26,8 @@
                      | {unreachable, node()}
                      | remora_program:start_error().
 
--define(DEFAULTS, #{args => [], visibility => hidden, start_timeout => 10_000}).
+%% The first two are required, so their defaults are invalid.
+-define(DEFAULTS, #{name => <<>>, program => undefined, args => [], visibility => hidden, start_timeout => 10_000}).
 -define(CALL_MS, 5_000).
 
 -spec child_spec(options()) -> supervisor:child_spec().
@@ -38,7 +39,7 @@ child_spec(Options) ->
 -spec start_link(options()) -> {ok, pid()} | {error, {shutdown, {native, start_error()}}}.
 start_link(Options) when is_list(Options) -> start_link(maps:from_list(Options));
 start_link(Given) ->
-    Options = maps:merge(?DEFAULTS#{name => <<>>, program => undefined}, Given),
+    Options = maps:merge(?DEFAULTS, Given),
     case {[{bad_option, Key, Why} || {Key, Value} <- maps:to_list(Options), Why <- check(Key, Value)], is_alive()} of
         {[First | _], _} -> {error, {shutdown, {native, First}}};
         {[], false} -> {error, {shutdown, {native, not_distributed}}};

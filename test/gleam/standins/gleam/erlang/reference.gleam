@@ -1,0 +1,3 @@
+//// Stands in for gleam/erlang/reference.
+
+pub type Reference
