@@ -233,7 +233,7 @@ public:
 
   // After read() has failed for a term of this type.
   std::string mismatch(type const& whole) const {
-    if (wrong_field_.empty()) return "expected " + erlang_spec(whole, in_);
+    if (wrong_type_ == nullptr || wrong_field_.empty()) return "expected " + erlang_spec(whole, in_);
     return "expected " + erlang_spec(*wrong_type_, in_) + " in the field " + wrong_field_;
   }
 
