@@ -87,13 +87,20 @@ base::result<std::vector<pem_block>, std::string> read_pem(std::string_view text
   std::size_t line = 1;
   std::size_t counted = 0;
   std::size_t line_start = 0;
+  std::optional<bool> is_comment; // Of the current line, which may have many markers.
   for (auto at = text.find(pem_begin); at != std::string_view::npos; at = text.find(pem_begin, at + 1)) {
     auto const passed = text.substr(counted, at - counted);
     line += count_lines(passed);
-    if (auto const last = passed.rfind('\n'); last != std::string_view::npos) line_start = counted + last + 1;
+    if (auto const last = passed.rfind('\n'); last != std::string_view::npos) {
+      line_start = counted + last + 1;
+      is_comment.reset();
+    }
     counted = at;
-    auto const before = base::trim(text.substr(line_start, at - line_start));
-    if (before.starts_with('#') || before.starts_with('%') || before.starts_with("//")) continue;
+    if (!is_comment) {
+      auto const before = base::trim(text.substr(line_start, at - line_start));
+      is_comment = before.starts_with('#') || before.starts_with('%') || before.starts_with("//");
+    }
+    if (*is_comment) continue;
 
     auto const rest = text.substr(at + pem_begin.size());
     auto const label_size = rest.substr(0, pem_label_max).find(pem_dashes);
