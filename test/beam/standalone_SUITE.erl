@@ -3,7 +3,7 @@
 -include_lib("stdlib/include/assert.hrl").
 -compile([export_all, nowarn_export_all]).
 
-all() -> [needs_the_option, names, groups, scopes, via_without_a_scope, fenced_names, singleton, cluster_of_one, store_crashes].
+all() -> [needs_the_option, names, groups, scopes, via_without_a_scope, log_lines_stay_lines, fenced_names, singleton, cluster_of_one, store_crashes].
 
 init_per_testcase(needs_the_option, Config) -> Config;
 init_per_testcase(_, Config) ->
@@ -71,6 +71,23 @@ via_without_a_scope(_) ->
         ?assertEqual({error, {already_started, undefined}}, gen_server:start({via, remora_scope, {none, 1}}, shimnode, [], [])),
         ?assertMatch([_], [Log || #{level := warning, msg := {_, Args}} = Log <- shimnode:logs(),
                                   lists:member(remora_error:format({no_scope, none}), Args)])
+    after shimnode:release_logs()
+    end.
+
+%% One line comes from the package, one from the program, and one from the application.
+log_lines_stay_lines(_) ->
+    Name = <<"tenant\nforged \e[31m", 16#2028/utf8, 16#9B/utf8>>,
+    Escaped = "tenant\\nforged \\e[31m\\x{2028}\\x{9B}",
+    Packet = term_to_binary({log, notice, 0, <<"election">>, Name, []}),
+    {[{notice, _, Text}], _} = remora_output:bytes(<<(byte_size(Packet)):32, Packet/binary>>, remora_output:new()),
+    ?assertEqual(Escaped, binary_to_list(Text)),
+    ok = shimnode:catch_logs(),
+    try
+        {ok, Singleton} = remora_singleton:start_link(Name, {?MODULE, start_server, [self()]}, #{}),
+        ok = remora_log:warning(Name),
+        Lines = fun() -> lists:sort([lists:flatten(io_lib:format(F, A)) || #{msg := {F, A}} <- shimnode:logs(), is_list(F)]) end,
+        remora_ct:wait_until(fun() -> length([Line || Line <- Lines(), lists:prefix(Escaped, Line)]) =:= 2 end, 10_000),
+        ok = gen_server:stop(Singleton)
     after shimnode:release_logs()
     end.
 

@@ -27,7 +27,7 @@
 -define(CORRELATION, '$remora_correlation').
 -define(CORRELATION_MAX, 256). % bytes; the companion takes no more
 
-%% @doc One line. Text is chardata.
+%% @doc One line. Text is chardata; line breaks and terminal codes in it are escaped.
 -spec log(level(), unicode:chardata()) -> ok.
 log(Level, Text) -> log(Level, Text, #{}).
 
@@ -35,7 +35,7 @@ log(Level, Text) -> log(Level, Text, #{}).
 log(Level, Text, Meta) ->
     case logger:compare_levels(Level, level()) of
         lt -> ok;
-        _ -> write(backend(), Level, Text, maps:merge(correlation_meta(), Meta))
+        _ -> write(backend(), Level, remora_text:line(Text), maps:merge(correlation_meta(), Meta))
     end.
 
 -spec debug(unicode:chardata()) -> ok.
@@ -57,7 +57,7 @@ write(logger, Level, Text, Meta) ->
 write(console, Level, Text, Meta) ->
     Values = [io_lib:format(" ~ts=~ts", [Key, printed(Value)]) || {Key, Value} <- lists:sort(maps:to_list(Meta))],
     Time = calendar:system_time_to_rfc3339(erlang:system_time(millisecond), [{unit, millisecond}, {offset, "Z"}]),
-    io:format(standard_error, "~ts ~ts ~ts~ts~n", [Time, Level, Text, Values]).
+    io:format(standard_error, "~ts ~ts ~ts~ts~n", [Time, Level, Text, remora_text:line(Values)]).
 
 %% logger's metadata has atoms as keys; nothing becomes one here.
 fields(Meta) ->
@@ -128,6 +128,20 @@ correlation_meta() ->
 
 %% ---- the shim's own ---------------------------------------------------------------------------------------------------
 
-%% @private
+%% @private Names in a line are the user's or a peer's text, and must not forge another line. A line that needs no
+%% escapes keeps its format and arguments, which filters match on.
 -spec own(level(), io:format(), [term()]) -> ok.
-own(Level, Format, Args) -> logger:log(Level, Format, Args, #{remora => shim}).
+own(Level, Format, Args) ->
+    Text = unwrapped(Format, Args),
+    case remora_text:line(Text) of
+        Text -> logger:log(Level, Format, Args, #{remora => shim});
+        Escaped -> logger:log(Level, "~ts", [Escaped], #{remora => shim})
+    end.
+
+unwrapped(Format, Args) ->
+    Unwrap = fun(#{control_char := Char} = Control) when Char =:= $p; Char =:= $P -> Control#{width := 0};
+                (Other) -> Other
+             end,
+    try remora_text:text(io_lib:build_text(lists:map(Unwrap, io_lib:scan_format(Format, Args))))
+    catch error:_ -> <<>> % logger reports arguments that do not fit their format, and escapes them.
+    end.

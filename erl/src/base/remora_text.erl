@@ -2,7 +2,7 @@
 %%% @private
 -module(remora_text).
 
--export([chars/1, word/1, text/1, shown/1, cut/2]).
+-export([chars/1, word/1, text/1, shown/1, cut/2, line/1]).
 
 -define(SHOWN_DEPTH, 30).
 
@@ -37,6 +37,20 @@ cut(Text, Max) ->
         {incomplete, Whole, _} -> Whole;
         Whole -> Whole
     end.
+
+%% @doc For a log: one line that a terminal does not obey. The escapes are those of to_line() in cnode/base/utf8.cpp.
+-spec line(term()) -> binary().
+line(Given) -> << <<(escaped(Char))/binary>> || <<Char/utf8>> <= text(Given) >>.
+
+escaped($\n) -> <<"\\n">>;
+escaped($\r) -> <<"\\r">>;
+escaped($\t) -> <<"\\t">>;
+escaped($\e) -> <<"\\e">>;
+%% The others are control characters, line separators, and the marks that change the direction of text.
+escaped(Char) when Char < 16#20; Char >= 16#7F, Char =< 16#9F; Char >= 16#2028, Char =< 16#202E;
+                   Char =:= 16#61C; Char =:= 16#200E; Char =:= 16#200F; Char >= 16#2066, Char =< 16#2069 ->
+    <<"\\x{", (integer_to_binary(Char, 16))/binary, "}">>;
+escaped(Char) -> <<Char/utf8>>.
 
 %% @doc As Erlang prints it, on one line.
 -spec shown(term()) -> binary().

@@ -78,7 +78,7 @@ of_packet(Packet) ->
 
 of_log(Level, Time, Event, Text, Fields) ->
     Meta = maps:merge(maps:from_list([{time, Time} || is_integer(Time)]), correlation(Fields)),
-    {level(Level), Meta#{remora => companion, event => Event, fields => Fields}, Text}.
+    {level(Level), Meta#{remora => companion, event => Event, fields => Fields}, remora_text:line(Text)}.
 
 correlation(#{<<"correlation">> := Id}) -> #{correlation => Id};
 correlation(_) -> #{}.
@@ -88,10 +88,4 @@ level(_) -> notice.
 
 of_text(Line) ->
     Kept = binary:part(Line, 0, min(byte_size(Line), ?LINE_BYTES)),
-    {notice, #{remora => companion, event => <<"output">>, fields => #{}}, valid(Kept)}.
-
-valid(Line) ->
-    case unicode:characters_to_binary(Line) of
-        Valid when is_binary(Valid) -> Valid;
-        _ -> unicode:characters_to_binary(Line, latin1)
-    end.
+    {notice, #{remora => companion, event => <<"output">>, fields => #{}}, remora_text:line(Kept)}.
