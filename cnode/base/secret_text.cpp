@@ -1,5 +1,6 @@
 #include "base/secret_text.hpp"
 
+#include "base/secret_doubts.hpp"
 #include "base/utf8.hpp"
 
 #include <fmt/format.h>
@@ -86,6 +87,15 @@ public:
     return second == std::string_view::npos || line[second] == ' ' || line[second] == '\t' ? values : all;
   }
 
+  // `used` are lines of this file.
+  std::optional<text_error> check_meaning(std::vector<text_line> used, text_warning const& warn) const {
+    for (auto& line : used) line.text = value_in(line.text);
+    auto const found = is_text ? find_doubt(used, all) : std::nullopt;
+    if (found && found->is_error) return found->where;
+    if (found && warn) warn(found->where);
+    return std::nullopt;
+  }
+
   std::optional<text_error> error;
   bool is_text = false;
   std::vector<text_line> all;
@@ -109,12 +119,23 @@ std::vector<text_line> binary_keys(std::string_view bytes) {
   return lines;
 }
 
+// The last line of wrapped base64 can be so short that it spells a word by chance.
+std::vector<text_line> without_base64_tail(std::vector<text_line> lines) {
+  constexpr std::size_t wrapped_min = 60;
+  constexpr std::string_view base64 = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/=";
+  if (lines.size() > 1 && lines[lines.size() - 2].text.size() >= wrapped_min &&
+      trim(lines.back().text).find_first_not_of(base64) == std::string_view::npos)
+    lines.back().text = lines[lines.size() - 2].text;
+  return lines;
+}
+
 } // namespace
 
 result<std::vector<std::string>, text_error> parse_keys(std::string_view bytes, std::size_t key_bytes_min,
-                                                        std::size_t keys_max) {
+                                                        std::size_t keys_max, text_warning const& warn) {
   secret_lines const file(bytes);
   if (file.error) return *file.error;
+  if (auto wrong = file.check_meaning(file.values, warn)) return *wrong;
   auto lines = file.is_text ? file.values : binary_keys(bytes);
   if (lines.size() > keys_max)
     return text_error{lines[keys_max].number,
@@ -131,12 +152,13 @@ result<std::vector<std::string>, text_error> parse_keys(std::string_view bytes, 
   return keys;
 }
 
-result<found_secret, text_error> parse_secret(std::string_view bytes) {
+result<found_secret, text_error> parse_secret(std::string_view bytes, text_warning const& warn) {
   secret_lines const file(bytes);
   if (file.error) return *file.error;
   if (!file.is_text) return found_secret{1, std::string(without_trailing(without_utf8_mark(bytes), "\r\n"))};
   auto const& lines = file.values_or_only_line();
   if (lines.empty()) return found_secret{};
+  if (auto wrong = file.check_meaning(without_base64_tail(lines), warn)) return *wrong;
   std::string_view const all(lines.front().text.begin(), lines.back().text.end());
   return found_secret{lines.front().number, std::string(lines.size() == 1 ? value_in(all) : trim(all))};
 }
@@ -148,6 +170,7 @@ result<found_secret, text_error> parse_cookie(std::string_view bytes) {
   if (lines.empty()) return found_secret{};
   if (lines.size() > 1)
     return text_error{lines[1].number, "there is more than one line; leave only the cookie"};
+  if (auto wrong = file.check_meaning(lines, {})) return *wrong;
   return found_secret{lines.front().number, std::string(without_trailing(lines.front().text, blanks))};
 }
 

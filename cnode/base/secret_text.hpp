@@ -6,20 +6,25 @@
 //
 // White space around a value is dropped. A value that is one word of at least
 // 16 bytes may be quoted or followed by a comment; anything else may be a passphrase, and is taken as it is.
+//
+// A line that may not be meant as a secret (base/secret_doubts.hpp) is an error, or goes to `warn`.
 #pragma once
 
 #include "base/text_file.hpp"
 
 #include <cstddef>
+#include <functional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 namespace remora::base {
 
+using text_warning = std::function<void(text_error const&)>;
+
 // One key on each line. The list is empty if the file has only comments.
 result<std::vector<std::string>, text_error> parse_keys(std::string_view bytes, std::size_t key_bytes_min,
-                                                        std::size_t keys_max);
+                                                        std::size_t keys_max, text_warning const& warn = {});
 
 struct found_secret {
   std::size_t line = 1;
@@ -27,7 +32,7 @@ struct found_secret {
 };
 
 // One secret. It may span lines, as the output of `openssl rand -base64 96` does.
-result<found_secret, text_error> parse_secret(std::string_view bytes);
+result<found_secret, text_error> parse_secret(std::string_view bytes, text_warning const& warn = {});
 
 // One line. Quotes and leading spaces are part of the cookie, as they are for OTP.
 result<found_secret, text_error> parse_cookie(std::string_view bytes);

@@ -1,7 +1,5 @@
 #include "cli/discover.hpp"
 
-#include "io/secret_file.hpp"
-
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -84,13 +82,6 @@ base::result<configured_source, std::string> read_source(source_table const& tab
       return refuse(fmt::format("{} {}", key, *problem));
   }
   return result(boost::system::in_place_value, std::move(out));
-}
-
-base::result<std::string, std::string> read_secret(std::string const& path) {
-  using result = base::result<std::string, std::string>;
-  auto found = io::read_one_secret(path, "secret");
-  if (!found) return result(boost::system::in_place_error, fmt::format("the secret: {}", found.error()));
-  return result(boost::system::in_place_value, std::move(found->value));
 }
 
 } // namespace remora::cli

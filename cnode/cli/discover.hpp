@@ -35,7 +35,4 @@ struct configured_source {
 };
 base::result<configured_source, std::string> read_source(source_table const& table);
 
-// A secret from a file that only its owner can read; the error is a sentence without it.
-base::result<std::string, std::string> read_secret(std::string const& path);
-
 } // namespace remora::cli

@@ -2,10 +2,12 @@
 
 #include "base/duration_text.hpp"
 #include "base/own_name.hpp"
+#include "cli/log.hpp"
 #include "cli/together.hpp"
 #include "etf/reader.hpp"
 #include "io/cookie.hpp"
 #include "io/listeners.hpp"
+#include "io/secret_file.hpp"
 
 #include <fmt/format.h>
 
@@ -335,7 +337,7 @@ base::result<hosts::discovery_settings, std::string> to_discovery(settings const
                       "REMORA_DISCOVERY_SECRET, the same on all nodes");
       auto secret = secret_file.empty()
                         ? base::result<std::string, std::string>(boost::system::in_place_value, given)
-                        : read_secret(secret_file);
+                        : io::read_discovery_secret(secret_file, complain);
       if (!secret) return refuse(secret.error());
       m->secret = std::move(*secret);
     }

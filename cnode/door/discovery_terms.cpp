@@ -34,46 +34,29 @@ constexpr std::string_view source_forms =
     "local_epmd, {nodes, [Node]}, {epmd, [Host]}, {dns, Basename, Host}, {dns_srv, Basename, Service}, "
     "{kubernetes, Map}, {kubernetes_dns, Map}, {multicast, Map}, {hosts_file, Path}, {file, Path}, custom";
 
-// {Kind, Map}
-problem read_map(discovery::source source, etf::view map, given const& all,
-                 std::vector<discovery::source>& into) {
-  auto const wrong = read_options(map, settings_of(source), all);
-  if (wrong) return fmt::format("{}: {}", wrong->key, wrong->text);
-  into.push_back(std::move(source));
-  return std::nullopt;
+// What an unset variable becomes in Erlang or Elixir. As text it would name a namespace or a host that nobody meant.
+bool is_absence(base::setting const& s, etf::view v) {
+  return std::holds_alternative<std::string*>(s.at) &&
+         (v.boolean() || v.is_atom("nil") || v.is_atom("undefined"));
 }
 
-// A tag and texts: {epmd, [Host]}, {dns, Base, Host}, ..
-bool read_plain(std::string_view tag, etf::view v, std::vector<discovery::source>& into) {
-  constexpr std::size_t items_max = 100'000; // the core has limits of its own
-  auto const arity = *v.arity();
-  auto const first = arity > 1 ? *v.element(1) : etf::view();
-  if (arity == 2 && (tag == "nodes" || tag == "epmd")) {
-    auto texts = read_texts(first, items_max);
-    if (!texts) return false;
-    if (tag == "nodes")
-      into.emplace_back(discovery::node_list{std::move(*texts)});
-    else
-      into.emplace_back(discovery::epmd_hosts{std::move(*texts)});
-    return true;
+// {Kind, Map}, or for a kind with one or two settings, the kind and their values in order.
+problem read_fields(etf::view v, std::vector<base::setting> const& settings, given const& all) {
+  auto const map = *v.arity() == 2 ? v.element(1)->map() : std::nullopt;
+  for (std::uint32_t i = 0; i < settings.size(); ++i) {
+    auto const value = map ? map->find(settings[i].key) : v.element(i + 1);
+    if (value && is_absence(settings[i], *value)) return fmt::format("{}: must be text", settings[i].key);
+    if (auto const wrong = map ? std::nullopt : read_option(settings[i], *value, all))
+      return fmt::format("{}: {}", settings[i].key, *wrong);
   }
-  auto one = arity > 1 ? read_text(first) : std::nullopt;
-  auto two = arity == 3 ? read_text(*v.element(2)) : std::nullopt;
-  if (arity == 3 && one && two && tag == "dns")
-    return into.emplace_back(discovery::dns_name{*one, *two}), true;
-  if (arity == 3 && one && two && tag == "dns_srv")
-    return into.emplace_back(discovery::dns_service{*one, *two}), true;
-  return false;
+  auto const wrong = map ? read_options(*v.element(1), settings, all) : std::nullopt;
+  return wrong ? problem(fmt::format("{}: {}", wrong->key, wrong->text)) : std::nullopt;
 }
 
-problem read_path(std::string_view tag, etf::view v, given const& all, std::vector<discovery::source>& into) {
-  auto path = read_given(v, all);
-  if (!path) return path.error();
-  if (tag == "file")
-    into.emplace_back(discovery::node_file{std::move(*path)});
-  else
-    into.emplace_back(discovery::hosts_file{std::move(*path)});
-  return std::nullopt;
+discovery::source_kind const* kind_of_tag(std::string_view tag) {
+  std::string name(tag == "dns_srv" ? "srv" : tag);
+  std::replace(name.begin(), name.end(), '_', '-');
+  return discovery::find_source_kind(name);
 }
 
 // What a source is called in a complaint: never its text, which may hold a secret.
@@ -84,7 +67,8 @@ std::string tag_of(etf::view v) {
   return tag ? fmt::format("{{{}, ..}}", *tag) : "a term that is neither an atom nor a tagged tuple";
 }
 
-problem read_source(etf::view v, given const& all, std::vector<discovery::source>& into) {
+problem read_source(etf::view v, std::string const& basename, given const& all,
+                    std::vector<discovery::source>& into) {
   auto const unknown = [&] {
     return fmt::format("{} is not a valid source; there are: {}", tag_of(v), source_forms);
   };
@@ -92,26 +76,29 @@ problem read_source(etf::view v, given const& all, std::vector<discovery::source
   if (v.is_atom("custom")) return into.emplace_back(discovery::custom{}), std::nullopt;
   auto const arity = v.arity();
   auto const tag = arity && *arity > 1 ? v.element(0)->atom_text() : std::nullopt;
-  if (!tag) return unknown();
-  auto const map = *arity == 2 ? *v.element(1) : etf::view();
-  auto const within = [&](problem p) { return p ? problem(fmt::format("{}: {}", *tag, *p)) : std::nullopt; };
-  if (*arity == 2 && map.what() == etf::kind::map) {
-    std::string name(*tag);
-    std::replace(name.begin(), name.end(), '_', '-');
-    auto const* const kind = discovery::find_source_kind(name);
-    return kind != nullptr ? within(read_map(kind->read(""), map, all, into)) : problem(unknown());
-  }
-  if (*arity == 2 && (*tag == "file" || *tag == "hosts_file")) return within(read_path(*tag, map, all, into));
-  return read_plain(*tag, v, into) ? std::nullopt : problem(unknown());
+  auto const* const kind = tag ? kind_of_tag(*tag) : nullptr;
+  if (kind == nullptr) return unknown();
+  auto source = kind->read("");
+  auto const settings = settings_of(source);
+  constexpr std::size_t positional_max = 2;
+  bool const is_map = *arity == 2 && v.element(1)->what() == etf::kind::map;
+  if (!is_map && (*arity != settings.size() + 1 || settings.size() > positional_max)) return unknown();
+  if (auto const wrong = read_fields(v, settings, all)) return fmt::format("{}: {}", *tag, *wrong);
+  for (auto const& s : settings)
+    if (auto* const* const text = std::get_if<std::string*>(&s.at); s.key == "basename" && (*text)->empty())
+      **text = basename;
+  into.push_back(std::move(source));
+  return std::nullopt;
 }
 
 // Added to those that are there; one that the program has by itself counts once.
-problem read_sources(etf::view v, given const& all, std::vector<discovery::source>& into) {
+problem read_sources(etf::view v, std::string const& basename, given const& all,
+                     std::vector<discovery::source>& into) {
   auto list = v.list();
   if (!list) return fmt::format("a list is expected, of: {}", source_forms);
   auto const own = into.size();
   while (auto const item = list->next()) {
-    if (auto wrong = read_source(*item, all, into)) return wrong;
+    if (auto wrong = read_source(*item, basename, all, into)) return wrong;
     auto const end_of_own = into.begin() + static_cast<std::ptrdiff_t>(own);
     if (std::find(into.begin(), end_of_own, into.back()) != end_of_own) into.pop_back();
   }
@@ -124,9 +111,16 @@ problem read_sources(etf::view v, given const& all, std::vector<discovery::sourc
 base::result<hosts::discovery_settings, wrong_option>
 read_settings(etf::view wanted, hosts::discovery_settings const& base, given const& all) {
   auto out = base;
-  auto const sources = [&](etf::view v) { return read_sources(v, all, out.core.sources); };
-  if (auto wrong = read_options(wanted, hosts::settings_of(out), all, {{"sources", sources}}))
+  std::string basename;
+  auto settings = hosts::settings_of(out);
+  settings.push_back(
+      {.key = "default_basename", .at = &basename, .help = "For sources that give no basename"});
+  std::optional<etf::view> sources; // They are read last, because they need the basename.
+  auto const keep = [&](etf::view v) { return sources = v, problem(); };
+  if (auto wrong = read_options(wanted, settings, all, {{"sources", keep}}))
     return {boost::system::in_place_error, std::move(*wrong)};
+  if (auto wrong = sources ? read_sources(*sources, basename, all, out.core.sources) : std::nullopt)
+    return {boost::system::in_place_error, wrong_option{"sources", std::move(*wrong)}};
   return {boost::system::in_place_value, std::move(out)};
 }
 

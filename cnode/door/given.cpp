@@ -9,6 +9,7 @@ namespace remora::door {
 struct given::state {
   std::deque<std::pair<std::string, std::string>> values{}; // the oldest first
   std::function<void()> read{};
+  secret_reader read_secret{};
 
   auto find(std::string_view handle) {
     return std::find_if(values.begin(), values.end(), [&](auto const& v) { return v.first == handle; });
@@ -35,6 +36,13 @@ std::optional<std::string> given::find(std::string_view handle) const {
     found = state_->find(handle);
   }
   return found != state_->values.end() ? std::optional(found->second) : std::nullopt;
+}
+
+void given::read_secrets_by(secret_reader read) { state_->read_secret = std::move(read); }
+
+base::result<std::string, std::string> given::secret_in(std::string const& path) const {
+  if (!state_->read_secret) return {boost::system::in_place_error, "files cannot be read here"};
+  return state_->read_secret(path);
 }
 
 } // namespace remora::door

@@ -3,6 +3,8 @@
 // request, which any node may send that can pose as the application. There a request has {given, Handle}.
 #pragma once
 
+#include "base/result.hpp"
+
 #include <functional>
 #include <memory>
 #include <optional>
@@ -23,6 +25,10 @@ public:
   // Before one is said to be missing, `read` looks whether it has come meanwhile.
   void on_missing(std::function<void()> read);
   std::optional<std::string> find(std::string_view handle) const;
+  // The secret in a file whose path was given. The error is a sentence.
+  using secret_reader = std::function<base::result<std::string, std::string>(std::string const& path)>;
+  void read_secrets_by(secret_reader read);
+  base::result<std::string, std::string> secret_in(std::string const& path) const;
 
 private:
   struct state;

@@ -38,13 +38,16 @@ base::result<std::string, std::string> read_given(etf::view v, given const& all)
   auto const failed = [](char const* why) {
     return base::result<std::string, std::string>(boost::system::in_place_error, why);
   };
-  auto const pair = v.tuple<2>();
+  auto pair = v.tuple<2>();
+  bool const names_file = pair && (*pair)[0].is_atom("secret_file");
+  if (names_file) pair = (*pair)[1].tuple<2>();
   auto const handle = pair && (*pair)[0].is_atom("given") ? (*pair)[1].binary() : std::nullopt;
   if (!handle)
     return failed("paths and secrets are not taken from a request; give them on the command line, in the "
                   "configuration, or on standard input");
   auto found = all.find(base::as_text(*handle));
   if (!found) return failed("nothing was given under this handle");
+  if (names_file) return all.secret_in(*found);
   return {boost::system::in_place_value, std::move(*found)};
 }
 
@@ -66,13 +69,13 @@ base::written as_written(base::setting const& s, etf::view v) {
   return base::unfit_for(s);
 }
 
-problem take(base::setting const& s, etf::view v, given const& all) {
+} // namespace
+
+problem read_option(base::setting const& s, etf::view v, given const& all) {
   if (!s.confidential) return base::assign(s, as_written(s, v), base::time_unit::milliseconds);
   auto found = read_given(v, all);
   return found ? base::assign(s, std::move(*found), base::time_unit::milliseconds) : problem(found.error());
 }
-
-} // namespace
 
 std::optional<base::wrong_option> read_options(etf::view wanted, std::vector<base::setting> const& settings,
                                                given const& all, std::vector<special> const& more) {
@@ -93,7 +96,8 @@ std::optional<base::wrong_option> read_options(etf::view wanted, std::vector<bas
       auto const text = key ? std::string(*key) : etf::print(entry->key, {.bytes_max = key_bytes_max});
       return base::wrong_option{text, fmt::format("there is no {}; there are: {}", text, names())};
     }
-    auto wrong = setting != settings.end() ? take(*setting, entry->value, all) : other->take(entry->value);
+    auto wrong =
+        setting != settings.end() ? read_option(*setting, entry->value, all) : other->take(entry->value);
     if (wrong) return base::wrong_option{std::string(*key), std::move(*wrong)};
   }
   return std::nullopt;

@@ -29,9 +29,10 @@ struct special {
   std::function<problem(etf::view)> take;
 };
 
-// A path or a secret: {given, Handle}, never a text.
+// A path or a secret: {given, Handle}, never a text. {secret_file, {given, Handle}} is the secret in that file.
 base::result<std::string, std::string> read_given(etf::view v, given const& all);
 
+problem read_option(base::setting const& s, etf::view v, given const& all);
 // A map of options, each into its place; times in ms.
 std::optional<base::wrong_option> read_options(etf::view wanted, std::vector<base::setting> const& settings,
                                                given const& all, std::vector<special> const& more = {});

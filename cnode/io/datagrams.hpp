@@ -5,6 +5,7 @@
 
 #include "base/result.hpp"
 #include "io/dns.hpp"
+#include "io/secret_file.hpp"
 #include "swim/types.hpp"
 
 #include <boost/asio/ip/udp.hpp>
@@ -66,6 +67,7 @@ asio::awaitable<base::result<asio::ip::address, std::string>> look_up_own_addres
                                                                                   dns_options dns);
 
 // Reads a key file by base::parse_keys(). Each key has at least swim::envelope::key_bytes_min bytes.
-base::result<std::vector<std::string>, std::string> read_keys(std::string const& path);
+base::result<std::vector<std::string>, std::string> read_keys(std::string const& path,
+                                                              file_warning const& warn = {});
 
 } // namespace remora::io

@@ -89,6 +89,9 @@ struct runtime::parts {
   // runtime_services.cpp
   void look_up_for_discovery();
   void serve_membership();
+  using keys_found = base::result<std::vector<std::string>, std::string>;
+  io::asio::awaitable<keys_found> load_keys(std::string path);
+  void warn_of_secret(std::string const& text);
   io::asio::awaitable<void> prepare_membership(hosts::membership_settings s);
   base::result<swim::address, std::string> open_datagrams(hosts::membership_settings const& s);
   io::asio::awaitable<void> read_keys(std::string path);
@@ -138,7 +141,6 @@ struct runtime::parts {
   std::string keys_path; // that it watches
   io::state_files state_files{context};
   // What was waited for before membership or election is started.
-  using keys_found = base::result<std::vector<std::string>, std::string>;
   std::optional<std::pair<std::string, keys_found>> keys;                         // of this path
   std::optional<base::result<io::asio::ip::address, std::string>> own_address;    // that was looked up
   std::optional<std::pair<std::string, io::state_files::content>> election_state; // of this folder

@@ -75,11 +75,24 @@ void runtime::parts::serve_membership() {
                  .boot_id = io::entropy});
 }
 
+io::asio::awaitable<runtime::parts::keys_found> runtime::parts::load_keys(std::string path) {
+  auto const doubt = std::make_shared<std::string>(); // The thread that reads may outlive this coroutine.
+  auto const read = [path, doubt] {
+    return io::read_keys(path, [&](std::string const& text) { *doubt = text; });
+  };
+  auto found = co_await files.run(path, read);
+  if (found && !doubt->empty()) warn_of_secret(*doubt);
+  co_return found;
+}
+
+void runtime::parts::warn_of_secret(std::string const& text) {
+  if (told.is_news(text, io::now())) tell({io::level::warning, "secret_file", text, {}});
+}
+
 io::asio::awaitable<void> runtime::parts::prepare_membership(hosts::membership_settings s) {
   keys.reset();
   if (!s.key_file.empty()) {
-    auto const read = [path = s.key_file] { return io::read_keys(path); };
-    auto found = co_await files.run(s.key_file, read);
+    auto found = co_await load_keys(s.key_file);
     keys.emplace(s.key_file, std::move(found));
   }
   boost::system::error_code ec;
@@ -125,8 +138,7 @@ base::result<swim::address, std::string> runtime::parts::open_datagrams(hosts::m
 
 // They have changed; whoever watches no more does not want them either.
 io::asio::awaitable<void> runtime::parts::read_keys(std::string path) {
-  auto const read = [path] { return io::read_keys(path); };
-  auto found = co_await files.run(path, read);
+  auto found = co_await load_keys(path);
   if (!keys_watch || !started) co_return; // begin() reads them again
   if (found && keys && keys->first == path && keys->second && *keys->second == *found) co_return;
   if (found) keys.emplace(path, found);

@@ -53,17 +53,33 @@ base::result<std::string, file_problem> read_secret_file(std::string const& path
       {.check = [&](struct stat const& info) { return look(info, path, what); }, .wipes = true});
 }
 
-base::result<base::found_secret, std::string> read_one_secret(std::string const& path,
-                                                              std::string const& what) {
+std::string at_line(std::string const& path, base::text_error const& error) {
+  return fmt::format("{} line {}: {}", path, error.line, error.cause);
+}
+
+base::text_warning warning_about(std::string const& path, file_warning const& warn) {
+  if (!warn) return {};
+  return [path, warn](base::text_error const& doubt) { warn(at_line(path, doubt)); };
+}
+
+base::result<base::found_secret, std::string>
+read_one_secret(std::string const& path, std::string const& what, file_warning const& warn) {
   constexpr std::size_t file_bytes_max = 64U << 10U;
   auto text = read_secret_file(path, what, file_bytes_max);
   if (!text) return text.error().why;
-  auto secret = base::parse_secret(*text);
+  auto secret = base::parse_secret(*text, warning_about(path, warn));
   wipe(*text);
-  if (!secret) return fmt::format("{} line {}: {}", path, secret.error().line, secret.error().cause);
+  if (!secret) return at_line(path, secret.error());
   if (secret->value.empty())
     return fmt::format("the {} file {} is empty or has only comments; write one into it", what, path);
   return std::move(*secret);
+}
+
+base::result<std::string, std::string> read_discovery_secret(std::string const& path,
+                                                             file_warning const& warn) {
+  auto found = read_one_secret(path, "secret", warn);
+  if (!found) return {boost::system::in_place_error, found.error()};
+  return {boost::system::in_place_value, std::move(found->value)};
 }
 
 void wipe(std::string& secret) {

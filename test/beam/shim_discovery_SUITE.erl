@@ -12,7 +12,7 @@ cases() ->
      attempts_that_fail, lost_links_come_back, nobody_is_dropped_wrongly, dropped_in_order, keep_missing,
      raises_hangs_lies, own_connections, own_connections_fail, own_list_is_asked, own_list_that_fails, connects_do_not_block,
      pause_and_resume, shut_down, killed_while_discovering, killed_while_paused, front_crashes, frozen_companion,
-     pop_cut_heals, once, once_beside_no_discovery, once_with_functions, not_configured, wrong_options, secrets_are_hidden, sentences,
+     pop_cut_heals, once, once_beside_no_discovery, once_with_functions, not_configured, wrong_options, secrets_are_hidden, secret_files, sentences,
      former_ref, orders_and_reports, names_become_atoms_within_a_budget, news_before_the_answer, refused_later, silent_at_first, jobs].
 
 peers() -> shim_ct:peers(?MODULE, 3).
@@ -663,14 +663,14 @@ wrong_options(Config) ->
                  {sources, #{sources => lists:duplicate(17, local_epmd)}, "16"},
                  {sources, #{sources => [custom(), custom()]}, "more than one"},
                  {nodes, #{sources => [{nodes, ["a"]}]}, "name@host"}, {epmd, #{sources => [{epmd, [5]}]}, "hosts"},
-                 {dns, #{sources => [{dns, <<>>, <<>>}]}, "Hostname"}, {dns, #{sources => [{dns, 5, "a"}]}, "basename"},
+                 {dns, #{sources => [{dns, <<>>, <<>>}]}, "host name"}, {dns, #{sources => [{dns, 5, "a"}]}, "basename"},
                  {file, #{sources => [{file, ""}]}, "path"}, {hosts_file, #{sources => [{hosts_file, 5}]}, "path"},
                  {kubernetes, #{sources => [{kubernetes, #{}}]}, "namespace"},
                  {kubernetes, #{sources => [{kubernetes, #{namespace => "a", addressing => mac}}]}, "ip, pod, hostname"},
                  {kubernetes, #{sources => [{kubernetes, #{namespace => "a", colour => red}}]}, "colour"},
                  {kubernetes_dns, #{sources => [{kubernetes_dns, #{namespace => "a"}}]}, "service"},
                  {multicast, #{sources => [{multicast, #{group => "233.252.1.32", port => 0, secret => "s3cret"}}]}, "65535"},
-                 {multicast, #{sources => [{multicast, #{group => "233.252.1.32", port => 1}}]}, "secret is missing"},
+                 {multicast, #{sources => [{multicast, #{group => "233.252.1.32", port => 1}}]}, "needs a secret"},
                  {multicast, #{sources => [{multicast, #{group => "233.252.1.32", port => 1, secret => ""}}]}, "no secret"},
                  {multicast, #{sources => [{multicast, #{group => "233.252.1.32", port => 1, secret => {file, "/nowhere"}}}]},
                   "/nowhere"},
@@ -688,6 +688,8 @@ wrong_options(Config) ->
                  {sources, #{sources => [local_epmd | local_epmd]}, "list"},
                  {dns_srv, #{sources => [{dns_srv, "a", "no such name"}]}, "no such name"},
                  {kubernetes, #{sources => [{kubernetes, #{namespace => false}}]}, "namespace"},
+                 {dns, #{sources => [{dns, "a", nil}]}, "hostname: must be text"},
+                 {dns_srv, #{sources => [{dns_srv, #{service => "no such name"}}]}, "no such name"},
                  {kubernetes, #{sources => [{kubernetes, #{namespace => "a", selector => ""}}]}, "empty"}]],
     %% What only the companion can judge is an error of the start too, and nothing is left of it.
     [begin
@@ -732,6 +734,25 @@ secrets_are_hidden(Config) ->
     ?assertNotEqual([], Logs),
     ?assertEqual(nomatch, string:find(io_lib:format("~tp", [Logs]), Secret)),
     rcall(Vm, shimnode, release_logs, []).
+
+%% The companion reads the file, by the rules of all its secret files.
+secret_files(Config) ->
+    Vm = vm(Config),
+    Path = remora_ct:tmp_path("secret"),
+    Start = fun(Text, Mode) ->
+        run(Vm, fun() -> ok = file:write_file(Path, Text), ok = file:change_mode(Path, Mode) end),
+        Source = #{group => "233.252.1.32", port => 45_893, secret => {file, Path}, interface => "127.0.0.1"},
+        shim_ct:start(Vm, #{discovery => #{sources => [{multicast, Source}]}})
+    end,
+    Secret = "0123456789abcdef0123456789abcdef",
+    [begin
+         {error, {discovery_option, multicast, Why}} = Start(Text, Mode),
+         ?assertMatch({_, {match, _}}, {Why, re:run(Why, Words)}),
+         ?assertEqual(nomatch, string:find(Why, Secret))
+     end || {Text, Mode, Words} <- [{"# the secret\n", 8#600, "has only comments"}, {["SECRET=", Secret], 8#600, "line 1: .*NAME=value"},
+                                    {Secret, 8#644, "can be read by others"}]],
+    ?assertMatch({ok, _}, Start(["# the secret\r\n", Secret, "\r\n"], 8#600)),
+    ok = rcall(Vm, file, delete, [Path]).
 
 %% Every error is a sentence that says what is wrong.
 sentences(_Config) ->

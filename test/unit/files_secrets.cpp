@@ -1,5 +1,4 @@
 // Key, secret, token and cookie files in the forms that people save.
-#include "cli/discover.hpp"
 #include "io/cookie.hpp"
 #include "io/datagrams.hpp"
 #include "io/secret_file.hpp"
@@ -43,7 +42,9 @@ std::string keys(std::string const& bytes) {
     return {boost::system::in_place_value, fmt::format("{}", fmt::join(*found, "|"))};
   });
 }
-std::string secret(std::string const& bytes) { return read_as("secret", bytes, cli::read_secret); }
+std::string secret(std::string const& bytes) {
+  return read_as("secret", bytes, [](auto const& path) { return io::read_discovery_secret(path); });
+}
 std::string token(std::string const& bytes) { return read_as("token", bytes, io::read_access_token); }
 std::string cookie(std::string const& bytes) { return read_as("cookie", bytes, io::find_cookie); }
 std::string otp_cookie(std::string const& bytes) { return read_as(".erlang.cookie", bytes, io::find_cookie); }
@@ -74,6 +75,65 @@ TEST_CASE("secret files: a comment is never the secret") {
       CHECK(token(form).starts_with("FILE is empty"));
       CHECK(cookie(form).starts_with("FILE is empty"));
     }
+}
+
+TEST_CASE("secret files: a line in doubt is refused with its number, unless it is marked as literal") {
+  for (auto const* const line :
+       {";the key of the shop", "//the key of the shop", "%%rotated-2026-12-01", "%rotated-2026-12-01",
+        "Membership key of the shop", "[membership-keys-prod]",
+        "production_membership_key:", "-----------------", "-- the key of the shop",
+        "REM the key of the shop", "<!--MembershipKeyOfTheShop-->"})
+    for (auto const read : {keys, secret}) {
+      CAPTURE(line);
+      for (auto const& form : test::saved_forms(fmt::format("{}\n{}\n", line, word)))
+        CHECK(read(form).starts_with("FILE line 1: this "));
+      CHECK(read(fmt::format("# ours\n{}\n{}\n", word, line)).starts_with("FILE line 3: this "));
+      CHECK(read(fmt::format("# literal\n{}\n{}\n", line, word)).starts_with(line));
+    }
+  for (auto const* const layout : {"KEY={}", "export REMORA_SHARED='{}'", "secret = \"{}\"",
+                                   "membership_key: {}", "RELEASE_COOKIE={}==", "\u201c{}\u201d",
+                                   "\u2018{}\u2019", ";the-key-of-the-shop", "//the key of the shop"})
+    for (auto const read : {keys, secret, token, cookie}) {
+      auto const line = fmt::format(fmt::runtime(layout), word);
+      CAPTURE(line);
+      auto const error = read("\n" + line + "\n");
+      CHECK(error.starts_with("FILE line 2: "));
+      CHECK(error.find(word) == std::string::npos);
+      CHECK(keys("# literal\n" + line) == line);
+    }
+}
+
+TEST_CASE("secret files: several passphrases keep their value, with a warning") {
+  for (auto const& text :
+       {"the first of two lines\nthe second of two lines"s, "membership-key-production\n"s + word}) {
+    std::vector<std::size_t> warned;
+    auto const warn = [&](base::text_error const& doubt) { warned.push_back(doubt.line); };
+    CHECK(base::parse_keys(text, 16, 8, warn)->size() == 2);
+    CHECK(base::parse_secret(text, warn)->value == text);
+    CHECK(warned == std::vector<std::size_t>{1, 1});
+  }
+}
+
+TEST_CASE("secret files: generated keys are never in doubt") {
+  std::mt19937 random(1); // NOLINT(cert-msc32-c,cert-msc51-cpp): The test has to repeat.
+  auto const generate = [&](std::string_view alphabet, std::size_t size) {
+    std::string out(size, ' ');
+    for (auto& c : out) c = alphabet[random() % alphabet.size()];
+    return out;
+  };
+  auto const base64 = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"s;
+  auto const warn = [](base::text_error const& doubt) { FAIL(doubt.cause); };
+  for (std::size_t round = 0; round < 10'000; ++round) {
+    for (auto const& alphabet : {"0123456789abcdef"s, base64, base64 + "!$&()*,-.:;<=>?@[]^_{|}~%"}) {
+      std::vector const two{generate(alphabet, 32), "//" + generate(alphabet, 41) + "="};
+      auto const text = two[0] + "\n" + two[1];
+      CAPTURE(text);
+      REQUIRE(base::parse_keys(text, 16, 8, warn).has_value());
+      REQUIRE(*base::parse_keys(text, 16, 8) == two);
+    }
+    auto const wrapped = generate(base64, 64) + "\n" + generate(base64, 4);
+    REQUIRE(base::parse_secret(wrapped, warn)->value == wrapped);
+  }
 }
 
 TEST_CASE("secret files: passwords and passphrases keep their value") {

@@ -64,7 +64,7 @@ with_nodes(Names, Checked) ->
     All = lists:usort(Names ++ lists:append([Nodes || {nodes, Nodes} <- Lists])),
     Without#{options := Options#{sources := [{nodes, All} | Others]}}.
 
-is_list_of_nodes({nodes, _}) -> true;
+is_list_of_nodes({nodes, Nodes}) when length(Nodes) >= 0 -> true;
 is_list_of_nodes(_) -> false.
 
 %% ---- functions of the user ------------------------------------------------------------------------------------------

@@ -73,13 +73,13 @@ seal(#{sources := Sources} = Given) when is_list(Sources) ->
     end;
 seal(Given) -> Given.
 
-seal_source({multicast, #{secret := Secret} = Map}) when is_binary(Secret); is_list(Secret) ->
-    {multicast, Map#{secret := fun() -> Secret end}};
+seal_source({Kind, #{secret := Secret} = Map}) when is_binary(Secret); is_list(Secret) ->
+    {Kind, Map#{secret := fun() -> Secret end}};
 seal_source(Source) -> Source.
 
-%% Read once, when discovery starts.
+%% Read once, when discovery starts. A file is read by the companion.
 open_secret(Secret) when is_function(Secret, 0) -> open_text(fun() -> {ok, Secret()} end);
-open_secret({file, Path}) -> open_text(fun() -> first_line(file:read_file(Path)) end);
+open_secret(Secret) when is_binary(Secret); is_list(Secret) -> open_text(fun() -> {ok, Secret} end);
 open_secret({env, Name}) ->
     open_text(fun() ->
                   case os:getenv(unicode:characters_to_list(Name)) of
@@ -89,14 +89,11 @@ open_secret({env, Name}) ->
               end);
 open_secret(_) -> error.
 
-first_line({ok, Text}) -> {ok, hd(binary:split(Text, [<<"\r">>, <<"\n">>]))};
-first_line({error, _} = Error) -> Error.
-
 open_text(Read) ->
     try
         {ok, Text} = Read(),
         <<_, _/binary>> = Secret = unicode:characters_to_binary(Text),
-        {ok, fun() -> Secret end}
+        {ok, Secret}
     catch _:_ -> error % not why: it may have the secret
     end.
 
@@ -137,6 +134,7 @@ functions(#{sources := Sources}) ->
 functions(_) -> #{}.
 
 option(Key, _) when not is_atom(Key) -> wrong(Key, "the name of an option is an atom");
+option(default_basename, _) -> wrong(default_basename, "there is no such option; give each source its basename");
 option(sources, Sources) when length(Sources) >= 0 -> [source(Source) || Source <- Sources];
 option(sources, _) -> wrong(sources, "it is not a list of sources");
 option(allow, Patterns) when length(Patterns) >= 0 -> [text(allow, P, "a list of patterns of node names") || P <- Patterns];
@@ -155,14 +153,7 @@ plain(_, _) -> not_an_atom. % The companion refuses this too, and the value, whi
 
 %% ---- sources --------------------------------------------------------------------------------------------------------
 
-source({nodes, Nodes}) when length(Nodes) >= 0 -> {nodes, [node_text(Node) || Node <- Nodes]};
-source({epmd, Hosts}) when length(Hosts) >= 0 -> {epmd, [text(epmd, Host, "a list of hosts") || Host <- Hosts]};
-source({Kind, Basename, Name}) when Kind =:= dns; Kind =:= dns_srv ->
-    {Kind, basename(Kind, Basename), text(Kind, Name, ["{", shown(Kind), ", Basename, Hostname}"])};
-source({Kind, Path}) when Kind =:= file; Kind =:= hosts_file -> {Kind, text(Kind, Path, "a path")};
-source({Kind, #{} = Map}) when Kind =:= kubernetes; Kind =:= kubernetes_dns -> {Kind, fields(Kind, maps:merge(#{basename => ""}, Map))};
-source({multicast, #{secret := _} = Map}) -> {multicast, fields(multicast, Map)};
-source({multicast, #{}}) -> wrong(multicast, "secret is missing");
+%% Only the companion knows the kinds and their settings, so a new kind needs nothing here.
 source({custom, Discover}) when is_function(Discover, 0) -> {custom, #{discover => Discover}};
 source({custom, #{discover := _} = Functions}) ->
     _ = maps:map(fun(Key, Function) -> is_custom(Key, Function) orelse wrong_function(Key) end, Functions),
@@ -170,9 +161,13 @@ source({custom, #{discover := _} = Functions}) ->
 source(Source) when Source =:= custom; element(1, Source) =:= custom ->
     wrong(sources, "a custom source is {custom, Fun} or {custom, #{discover := Fun}}, where Fun takes no arguments");
 source(Source) when is_atom(Source) -> Source;
-%% The companion refuses the rest and lists the valid forms. It gets only the tag, because the source may hold a secret.
-source(Source) when is_atom(element(1, Source)) -> {element(1, Source)};
-source(_) -> {}.
+source({Kind, #{} = Map}) when is_atom(Kind) -> sealed({Kind, maps:map(fun(Key, Value) -> field(Kind, Key, Value) end, Map)});
+source({Kind, Path}) when Kind =:= file; Kind =:= hosts_file -> source({Kind, #{path => Path}});
+source({nodes, _} = Source) -> Source; % remora_discovery_once adds to it.
+source(Source) -> sealed(Source).
+
+%% A source may hold a secret where it does not belong, such as under a misspelt key.
+sealed(Source) -> {sealed, fun() -> Source end}.
 
 is_custom(discover, Function) -> is_function(Function, 0);
 is_custom(list, Function) -> is_function(Function, 0);
@@ -184,37 +179,26 @@ is_custom(_, _) -> false.
 wrong_function(Key) ->
     wrong(custom, [shown(Key), " is not one of its functions: discover/0, connect/1, disconnect/1 and list/0"]).
 
-fields(Kind, Map) -> maps:map(fun(Key, Value) -> field(Kind, Key, Value) end, Map).
-
-field(multicast, secret, Secret) when is_binary(Secret); is_list(Secret) ->
-    field(multicast, secret, fun() -> Secret end);
-field(multicast, secret, Secret) ->
+%% Paths and secrets become {give, Text}: request/1 hands them over outside the request.
+field(Kind, secret, {file, Path}) -> {secret_file, field(Kind, path, Path)};
+field(Kind, secret, Secret) ->
     case open_secret(Secret) of
-        {ok, Sealed} -> Sealed;
+        {ok, Text} -> {give, Text};
         error ->
-            wrong(multicast, ["there is no secret in what was given", where(Secret), "; a secret is text, a function that "
-                              "gives it, {file, Path} or {env, Name}"])
+            wrong(Kind, ["there is no secret in what was given", where(Secret), "; a secret is text, a function that "
+                         "gives it, {file, Path} or {env, Name}"])
     end;
-field(Kind, basename, Text) -> basename(Kind, Text);
 field(Kind, Key, Value) ->
-    case lists:member(Key, [namespace, selector, service, domain, server, token_file, ca_file, group, interface]) of
-        true -> text(Kind, Value, [shown(Key), " => Text"]);
-        false -> plain(Kind, Value)
+    case is_path(Key) of
+        true -> {give, text(Kind, Value, [shown(Key), " => Path"])};
+        false when Key =/= basename, Value =:= "" orelse Value =:= <<>> -> text(Kind, Value, [shown(Key), " => Text"]);
+        false -> Value
     end.
 
-where({file, Path}) -> [", the file ", shown(Path)];
+is_path(Key) -> Key =:= path orelse (is_atom(Key) andalso lists:suffix("_file", atom_to_list(Key))).
+
 where({env, Name}) -> [", the environment variable ", shown(Name)];
 where(_) -> "".
-
-%% Empty: that of this VM.
-basename(Kind, Given) ->
-    case remora_text:chars(Given) of
-        {ok, <<>>} -> own_basename();
-        {ok, Text} -> Text;
-        error -> wrong(Kind, "its basename is not text")
-    end.
-
-own_basename() -> hd(binary:split(atom_to_binary(node()), <<"@">>)).
 
 %% The companion would read empty text as an option that was left out.
 text(Kind, Given, Right) ->
@@ -222,9 +206,6 @@ text(Kind, Given, Right) ->
         {ok, <<_, _/binary>> = Text} -> Text;
         _ -> wrong(Kind, ["it must be ", Right, ", and text must not be empty"])
     end.
-
-node_text(Node) when is_atom(Node) -> atom_to_binary(Node);
-node_text(Node) -> text(nodes, Node, "a list of NAME@HOST").
 
 -spec wrong(term(), unicode:chardata()) -> no_return().
 wrong(Key, Text) -> throw({?MODULE, Key, Text}).
@@ -236,17 +217,21 @@ shown(Term) -> io_lib:format("~0tP", [Term, ?SHOWN_DEPTH]).
 %% @doc Everything that the companion is told. Paths and secrets are given to it now, and only named here.
 -spec request(checked()) -> map().
 request(#{options := #{sources := Sources} = Options}) ->
-    Options#{sources := [request_source(Source) || Source <- Sources]};
+    Options#{sources := [request_source(Source) || Source <- Sources],
+             default_basename => hd(binary:split(atom_to_binary(node()), <<"@">>))};
 request(#{options := Options}) -> Options.
 
 request_source({custom, _}) -> custom;
-request_source({multicast, #{secret := Secret} = Map}) -> {multicast, Map#{secret := remora_given:give(Secret())}};
-request_source({File, Path}) when File =:= file; File =:= hosts_file -> {File, remora_given:give(Path)};
-request_source({kubernetes, Map}) ->
-    {kubernetes, maps:map(fun(Key, Path) when Key =:= token_file; Key =:= ca_file -> remora_given:give(Path);
-                             (_, Value) -> Value
-                          end, Map)};
+request_source({sealed, Open}) ->
+    case Open() of
+        {Kind, #{} = Map} -> {Kind, maps:map(fun(_, Value) -> give(Value) end, Map)};
+        Source -> Source
+    end;
 request_source(Source) -> Source.
+
+give({give, Text}) -> remora_given:give(Text);
+give({secret_file, Path}) -> {secret_file, give(Path)};
+give(Value) -> Value.
 
 %% @doc The companion's refusal of an option. It reports every wrong source under `sources' and starts the text with the
 %% kind of the source, which callers get as the key.

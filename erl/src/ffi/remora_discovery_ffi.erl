@@ -18,7 +18,7 @@ options(Sources, Settings) -> (map(Settings))#{sources => [source(Source) || Sou
 
 map(Settings) -> maps:from_list(lists:reverse(Settings)).
 
-source({Kind, Settings}) when Kind =:= kubernetes; Kind =:= kubernetes_dns; Kind =:= multicast -> {Kind, map(Settings)};
+source({Kind, [{_, _} | _] = Settings}) -> {Kind, map(Settings)};
 source({custom, Discover, Connect, Disconnect, List}) ->
     Given = [{connect, of_node(Run)} || {some, Run} <- [Connect]] ++ [{disconnect, of_node(Run)} || {some, Run} <- [Disconnect]]
         ++ [{list, Run} || {some, Run} <- [List]],
