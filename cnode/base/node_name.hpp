@@ -27,14 +27,4 @@ inline std::string default_companion_of(std::string_view vm) {
   return std::string(vm).insert(basename_of(vm).size(), companion_suffix);
 }
 
-// The name under which a command such as `remora status` connects: remora-NUMBER-8HEXDIGITS@HOST (io/visitor_name.hpp).
-inline bool is_visitor_name(std::string_view node) {
-  constexpr std::string_view prefix = "remora-";
-  constexpr std::size_t mark_size = 8;
-  auto const name = basename_of(node);
-  auto const dash = name.find_first_not_of("0123456789", prefix.size());
-  return name.starts_with(prefix) && dash != std::string_view::npos && dash > prefix.size() &&
-         name[dash] == '-' && name.size() == dash + 1 + mark_size;
-}
-
 } // namespace remora::base

@@ -12,6 +12,7 @@
 #include "io/listeners.hpp"
 #include "io/owner_socket.hpp"
 #include "io/runtime.hpp"
+#include "io/tls.hpp"
 #include "io/visitor_name.hpp"
 
 #include <fmt/format.h>
@@ -173,7 +174,10 @@ int visit::run(std::function<node::task<int>(node::self)> const& work, exit_code
     if (!user) return refused("--allow-user: " + user.error(), exit_usage);
     users.insert(*user);
   }
-  io::visitor_name const own_name(base::host_of(node_));
+  // Under TLS a node admits a name only with a certificate for its host.
+  auto const certified = *tls ? io::own_hosts(**tls) : std::vector<std::string>();
+  own_host_ = dist::provable_host(certified, base::host_of(node_));
+  io::visitor_name const own_name(own_host_);
   runtime us({.name = own_name.text(),
               .cookie = *cookie,
               .hidden = true,
@@ -185,7 +189,8 @@ int visit::run(std::function<node::task<int>(node::self)> const& work, exit_code
               .net_setup_time = timeout_of(options_),
               .pg_scopes = {},
               .registry = {},
-              .listener_users = users});
+              .listener_users = users,
+              .is_command = true});
   us.warn_of_slow_handlers({});
   us.on_event([this](io::event const& e) { hear(e); });
   int code = interrupted;
@@ -223,6 +228,12 @@ std::string visit::no_connection() const {
     text = fmt::format("{} closed the connection during the handshake; most likely its cookie differs from "
                        "this one: check --cookie-file, REMORA_COOKIE or ~/.erlang.cookie{}",
                        node_, over_tls_ ? "" : "; or it speaks TLS, which needs --dist-tls-optfile");
+  if (handshake_ && why_.starts_with(dist::describe(dist::handshake_error::not_allowed)))
+    text = fmt::format(
+        "{} does not admit this command, and its log says why. For a remora node, run the command on "
+        "its host, as its user or as root. From elsewhere, net_kernel:allow/1 in the VM must list the "
+        "host {}{}",
+        node_, own_host_, over_tls_ ? ", and the VM must accept the certificate" : "");
   return text;
 }
 

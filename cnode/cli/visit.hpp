@@ -56,6 +56,7 @@ private:
 
   client_options const& options_;
   std::string node_;
+  std::string own_host_; // In the name of this command.
   std::string why_;
   std::function<void(std::string const&)> failed_{};
   bool handshake_ = false;

@@ -141,12 +141,13 @@ void handshake::begin_message(std::size_t body) {
 // Initiator.
 
 void handshake::send_name() {
-  begin_message(name_head + config_.our_name.size());
+  begin_message(name_head + config_.our_name.size() + config_.pass.size());
   out_.put(static_cast<std::uint8_t>('N'));
   out_.put(config_.flags);
   out_.put(config_.creation);
   out_.put(static_cast<std::uint16_t>(config_.our_name.size()));
   out_.append(std::string_view(config_.our_name));
+  out_.append(std::string_view(config_.pass));
 }
 
 std::optional<handshake::outcome> handshake::on_status(std::string_view text, base::time_point now) {
@@ -242,7 +243,8 @@ handshake::outcome handshake::on_name(base::bytes_view body) {
   return named{.name = peer_,
                .flags = peer_flags_ & config_.flags,
                .creation = peer_creation_,
-               .wants_name = wants_name};
+               .wants_name = wants_name,
+               .pass = std::string(base::as_text(body.subspan(name_head + name.size())))};
 }
 
 void handshake::decide(status answer, base::time_point now, std::string given_name,

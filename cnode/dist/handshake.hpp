@@ -40,6 +40,7 @@ struct handshake_config {
   std::size_t length_bytes = 2; // of a message's length; 4 over TLS
   bool yields =
       false; // initiator: whom the peer takes for us, if it says `alive`, is another node of this name
+  std::string pass{}; // Initiator: bytes to send after the name, which OTP ignores (node/admission.hpp).
 };
 
 enum class handshake_error : std::uint8_t {
@@ -70,6 +71,7 @@ public:
     std::uint64_t flags;
     std::uint32_t creation;
     bool wants_name;
+    std::string pass{}; // Whatever follows the name.
   };
   struct lost_race {};       // initiator: nok; the peer's own attempt at us goes on instead
   struct challenged {        // initiator: the peer wants our proof before it has given its own; answer() must

@@ -1,7 +1,6 @@
 #include "dist/proved_names.hpp"
 
 #include "base/address.hpp"
-#include "base/node_name.hpp"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -41,9 +40,10 @@ bool proves(proved_names const& proved, std::string_view node) {
   });
 }
 
-bool proves_caller(proved_names const& proved, std::string_view node) {
-  auto const is_a_host = [](std::string const& one) { return one.find('@') == std::string::npos; };
-  return proves(proved, node) || (base::is_visitor_name(node) && std::ranges::any_of(*proved, is_a_host));
+std::string provable_host(std::vector<std::string> const& hosts, std::string_view wanted) {
+  if (hosts.empty() || proves(hosts, wanted)) return std::string(wanted);
+  auto const exact = std::ranges::find_if(hosts, [](auto const& host) { return !host.starts_with("*."); });
+  return exact != hosts.end() ? *exact : "remora" + hosts.front().substr(1);
 }
 
 std::string why_not_proved(std::vector<std::string> const& proved, std::string_view node) {

@@ -23,9 +23,15 @@ using proved_names = std::optional<std::vector<std::string>>;
 
 // `node` is name@host, or a host alone: that of a node which wants to be given a name.
 bool proves(proved_names const& proved, std::string_view node);
-// A command such as `remora status` names itself after the host that it visits, so a certificate for any host will do for it.
-bool proves_caller(proved_names const& proved, std::string_view node);
+// The host that a command with a certificate for `hosts` puts into its name: `wanted` if the certificate covers it.
+std::string provable_host(std::vector<std::string> const& hosts, std::string_view wanted);
 std::string why_not_proved(std::vector<std::string> const& proved, std::string_view node);
+
+// What the peer showed in the TLS handshake, for a VM to judge.
+struct shown_chain {
+  std::vector<std::string> certificates{}; // DER, in the order sent, the peer's own first.
+  bool is_local = false;                   // It comes from this machine, or has this node's own certificate.
+};
 
 struct certificate_names {
   std::vector<std::string> hosts;

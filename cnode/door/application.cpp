@@ -3,9 +3,13 @@
 //   {app, here}                    ok: the calling process stands for its VM from now on, until it ends or another calls
 //   {app, {here, [challenges]}}    the same, and it is asked {remora_app, {challenge, Id, Challenge}}
 //   {app, {ours | theirs, Id}}     ok: whether the VM has given that challenge in a handshake that is under way
+//   {app, {here, [certificates]}}  as `here`, and it is asked {remora_app, {certificates, Id, Role, Node, Address, [Der]}},
+//                                  where Role is that of this node: server | client. The list may have both words
+//   {app, {verdict, Id, ok | Why}} ok: whether the VM would admit that peer; Why is a text
 //   {app, beat}                    ok; from that process, each half second (hosts/application.hpp). The answer need not
 //                                  be waited for
 #include "door/answers.hpp"
+#include "door/option_terms.hpp"
 #include "door/topics.hpp"
 
 namespace remora::door {
@@ -17,6 +21,18 @@ etf::term whose_is(std::uint64_t id, std::uint32_t challenge) {
       etf::tup(etf::am("remora_app"), etf::tup(etf::am("challenge"), id, std::uint64_t{challenge})));
 }
 
+etf::term is_admitted(std::uint64_t id, node::applicant const& peer) {
+  auto const role = etf::am(peer.incoming ? "server" : "client");
+  return etf::make(etf::tup(etf::am("remora_app"), etf::tup(etf::am("certificates"), id, role, peer.node,
+                                                            peer.address, peer.chain.certificates)));
+}
+
+// Anything but `ok` is a refusal.
+std::optional<std::string> refusal_in(etf::view verdict) {
+  if (verdict.is_atom("ok")) return std::nullopt;
+  return read_text(verdict).value_or("it gave no reason");
+}
+
 bool has(etf::list_view all, std::string_view word) {
   while (auto const one = all.next())
     if (one->is_atom(word)) return true;
@@ -26,26 +42,33 @@ bool has(etf::list_view all, std::string_view word) {
 } // namespace
 
 void install_application(router& requests, hosts::application const& a) {
-  requests.on("app", 2,
-              [a = hosts::application(a)](node::self, ticket const& to, etf::view request) mutable -> answer {
-                auto const what = *request.element(1);
-                auto const who = to.caller();
-                if (!who || who->node != *to.speaker()) return error("badarg");
-                auto const pair = what.tuple<2>();
-                auto const asked_for = pair ? (*pair)[1].list() : std::nullopt;
-                auto const question = pair ? (*pair)[1].unsigned_integer() : std::nullopt;
-                if (what.is_atom("here"))
-                  a.here(*who);
-                else if (asked_for && (*pair)[0].is_atom("here"))
-                  a.here(*who, has(*asked_for, "challenges") ? whose_is : hosts::application::question());
-                else if (question && ((*pair)[0].is_atom("ours") || (*pair)[0].is_atom("theirs")))
-                  a.challenge_is(*who, *question, (*pair)[0].is_atom("ours"));
-                else if (what.is_atom("beat"))
-                  a.beat(*who);
-                else
-                  return error("badarg");
-                return ok();
-              });
+  requests.on(
+      "app", 2,
+      [a = hosts::application(a)](node::self, ticket const& to, etf::view request) mutable -> answer {
+        auto const what = *request.element(1);
+        auto const who = to.caller();
+        if (!who || who->node != *to.speaker()) return error("badarg");
+        auto const pair = what.tuple<2>();
+        auto const asked_for = pair ? (*pair)[1].list() : std::nullopt;
+        auto const question = pair ? (*pair)[1].unsigned_integer() : std::nullopt;
+        auto const verdict = what.tuple<3>();
+        auto const judged =
+            verdict && (*verdict)[0].is_atom("verdict") ? (*verdict)[1].unsigned_integer() : std::nullopt;
+        if (what.is_atom("here"))
+          a.here(*who);
+        else if (asked_for && (*pair)[0].is_atom("here"))
+          a.here(*who, has(*asked_for, "challenges") ? whose_is : hosts::application::question(),
+                 has(*asked_for, "certificates") ? is_admitted : hosts::application::certificate_question());
+        else if (judged)
+          a.verdict_is(*who, *judged, refusal_in((*verdict)[2]));
+        else if (question && ((*pair)[0].is_atom("ours") || (*pair)[0].is_atom("theirs")))
+          a.challenge_is(*who, *question, (*pair)[0].is_atom("ours"));
+        else if (what.is_atom("beat"))
+          a.beat(*who);
+        else
+          return error("badarg");
+        return ok();
+      });
 }
 
 } // namespace remora::door

@@ -1,6 +1,5 @@
 #include "face/chronicle.hpp"
 
-#include "base/node_name.hpp"
 #include "base/utf8.hpp"
 #include "face/reasons.hpp"
 
@@ -19,10 +18,9 @@ std::string cut(std::string_view text) {
 
 // Debug lines are not kept, but for the steps of membership and election: they are a story.
 bool belongs(happening const& h) {
-  bool const is_visit = (h.event == "peer_up" || h.event == "peer_down") &&
-                        std::ranges::any_of(h.fields, [](auto const& field) {
-                          return field.first == "peer" && base::is_visitor_name(field.second);
-                        });
+  bool const is_visit =
+      (h.event == "peer_up" || h.event == "peer_down") &&
+      std::ranges::any_of(h.fields, [](auto const& field) { return field.first == "command"; });
   if (is_visit) return false; // A probe comes every few seconds, and would bury all other events.
   return h.level != "debug" || h.event.starts_with("member") || h.event == "election";
 }

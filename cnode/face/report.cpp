@@ -45,7 +45,7 @@ etf::term peer_record(subject const& s, node::peer_figures const& p) {
   out.add("rtt_us", rtt ? std::chrono::duration_cast<std::chrono::microseconds>(*rtt).count() : 0);
   out.add("bytes_in", p.traffic.bytes_in).add("bytes_out", p.traffic.bytes_out);
   out.add("messages_in", p.traffic.signals_in).add("messages_out", p.traffic.signals_out);
-  return out.add("busy", p.busy).take();
+  return out.add("busy", p.busy).add("command", p.command).take();
 }
 
 terms peer_records(subject const& s) {

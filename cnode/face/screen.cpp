@@ -22,10 +22,8 @@ constexpr double limit_near = 0.8;
 
 cell right(std::string text, paint as = paint::plain) { return {std::move(text), as, true}; }
 
-// The node of somebody who asks, as this program does: it is gone in a moment.
-bool is_visitor(etf::view peer) {
-  return is_true(peer, "hidden") && text_of(peer, "node").starts_with("remora-");
-}
+// The owner's commands, such as this one, are gone in a moment.
+bool is_visitor(etf::view peer) { return is_true(peer, "command"); }
 
 void put_verdict(etf::view r, sheet& to) {
   auto const why = texts_of(r, "not_ready");

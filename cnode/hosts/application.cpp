@@ -24,20 +24,21 @@ struct application::shared : host {
     std::string vm;
     bool silent = false;
     question ask{};
+    certificate_question judge{};
   };
   std::optional<front> who{};
   std::optional<base::time_point> silent_at{}; // once it has beaten
   base::duration silence = silence_min;
   observers<change, std::string const&> changes{};
 
-  // Dials whose challenge is not answered yet: no more than are under way.
-  struct challenged {
+  // A handshake that waits for the front. There are no more of them than handshakes in flight.
+  struct held {
     node::connection_id id;
-    std::uint32_t challenge;
+    std::optional<std::uint32_t> challenge; // Without one, its certificates are in question.
   };
-  std::map<std::uint64_t, challenged> asked{}; // of the front
+  std::map<std::uint64_t, held> asked{}; // of the front
   std::uint64_t last_question = 0;
-  std::vector<challenged> waiting{}; // for a front that can say whose they are
+  std::vector<held> waiting{}; // for a front that can answer
   bool expected = false;
   std::string dialled{};        // the VM that cannot dial
   std::string judged_for{};     // the VM of the last front that did
@@ -49,18 +50,38 @@ struct application::shared : host {
   bool vm_may_live() const {
     return expected || (!judged_for.empty() && (lost_in_silence || node().connected(judged_for)));
   }
-  void guard(challenged const& c) {
-    if (!dialled.empty() && node().dialled_name(c.id) == dialled) return node().answer_challenge(c.id);
-    std::erase_if(waiting, [this](auto const& w) { return !node().waits_for_answer(w.id); });
-    std::erase_if(asked, [this](auto const& a) { return !node().waits_for_answer(a.second.id); });
-    if (who && who->ask && !who->silent) {
-      asked.emplace(++last_question, c);
-      self().send(who->pid, who->ask(last_question, c.challenge), false);
-    } else if (who ? who->ask != nullptr : vm_may_live()) {
-      waiting.push_back(c);
-    } else {
-      node().answer_challenge(c.id);
-    }
+  bool still_waits(held const& h) {
+    return h.challenge ? node().waits_for_answer(h.id) : node().awaiting_verdict(h.id) != nullptr;
+  }
+  // The VM cannot be asked about itself before it is connected. One that started this node is on this machine, so
+  // its name alone does not pass.
+  bool is_own_vm(held const& h) {
+    if (h.challenge) return !dialled.empty() && node().dialled_name(h.id) == dialled;
+    auto const& peer = *node().awaiting_verdict(h.id);
+    return node().is_owner(etf::atom(peer.node)) && (peer.chain.is_local || !expected);
+  }
+  void guard(held const& h) {
+    std::erase_if(waiting, [this](auto const& w) { return !still_waits(w); });
+    std::erase_if(asked, [this](auto const& a) { return !still_waits(a.second); });
+    if (!still_waits(h)) return;
+    bool const has_judge = !who ? vm_may_live() : h.challenge ? who->ask != nullptr : who->judge != nullptr;
+    if (!has_judge || is_own_vm(h))
+      return h.challenge ? node().answer_challenge(h.id) : node().give_verdict(h.id, std::nullopt);
+    if (!who || who->silent) return waiting.push_back(h);
+    asked.emplace(++last_question, h);
+    self().send(who->pid,
+                h.challenge ? who->ask(last_question, *h.challenge)
+                            : who->judge(last_question, *node().awaiting_verdict(h.id)),
+                false);
+  }
+  // The connection that the front's answer is about, if it was asked a question of this kind.
+  std::optional<node::connection_id> take_asked(etf::pid const& from, std::uint64_t number,
+                                                bool of_challenge) {
+    auto const found = asked.find(number);
+    if (!who || who->pid != from || found == asked.end() ||
+        found->second.challenge.has_value() != of_challenge)
+      return std::nullopt;
+    return asked.extract(found).mapped().id;
   }
   // A dial that cannot answer its challenge would also displace the peer's own attempt, so none is made.
   void update_hanging() {
@@ -122,12 +143,18 @@ application::application(node::core& node) : all_(std::make_shared<shared>(node)
     else
       node.answer_challenge(id);
   });
+  node.guard_certificates([weak = std::weak_ptr(all_), &node](node::connection_id id) {
+    if (auto const all = weak.lock())
+      all->guard({id, std::nullopt});
+    else
+      node.give_verdict(id, std::nullopt);
+  });
 }
 
 void application::expect() { all_->expected = true; }
 void application::dialled(std::string vm) { all_->dialled = std::move(vm); }
 
-void application::here(etf::pid const& who, question ask) {
+void application::here(etf::pid const& who, question ask, certificate_question judge) {
   auto& a = *all_;
   a.need_process();
   if (a.who && a.who->pid == who) return;
@@ -135,23 +162,28 @@ void application::here(etf::pid const& who, question ask) {
     a.self().demonitor(a.who->ref);
     a.leave();
   }
-  a.who = shared::front{
-      .pid = who, .ref = a.self().monitor(who), .vm = std::string(who.node.text()), .ask = std::move(ask)};
+  a.who = shared::front{.pid = who,
+                        .ref = a.self().monitor(who),
+                        .vm = std::string(who.node.text()),
+                        .ask = std::move(ask),
+                        .judge = std::move(judge)};
   if (a.who->ask) a.judged_for = a.who->vm;
   a.guard_again();
   a.changes.tell(change::here, a.who->vm);
 }
 
 void application::challenge_is(etf::pid const& who, std::uint64_t id_asked, bool ours) {
-  auto& a = *all_;
-  auto const found = a.asked.find(id_asked);
-  if (!a.who || a.who->pid != who || found == a.asked.end()) return;
-  auto const id = found->second.id;
-  a.asked.erase(found);
+  auto const id = all_->take_asked(who, id_asked, true);
+  if (!id) return;
   if (ours)
-    a.node().refuse_challenge(id);
+    all_->node().refuse_challenge(*id);
   else
-    a.node().answer_challenge(id);
+    all_->node().answer_challenge(*id);
+}
+
+void application::verdict_is(etf::pid const& who, std::uint64_t id_asked,
+                             std::optional<std::string> const& refusal) {
+  if (auto const id = all_->take_asked(who, id_asked, false)) all_->node().give_verdict(*id, refusal);
 }
 
 void application::beat(etf::pid const& who) {

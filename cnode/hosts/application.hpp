@@ -10,6 +10,9 @@
 // While nobody can say, because the VM is not here yet, or hangs, no challenge is answered, and this node connects to
 // nobody: others can connect to it. (What the VM gave before it hung may still be good when it goes on.) A VM that runs
 // without the package, or whose connection has ended, is none of this pair.
+//
+// Under TLS the front also judges the certificates of each new peer (core::guard_certificates), because OpenSSL and OTP
+// differ in what they accept. While nobody can judge, only the VM itself and the owner's commands get in.
 #pragma once
 
 #include "node/core.hpp"
@@ -33,9 +36,12 @@ public:
   void dialled(std::string vm);
   // What `who` is sent to learn whose a challenge is; it answers by challenge_is().
   using question = std::function<etf::term(std::uint64_t id, std::uint32_t challenge)>;
-  // Until it ends, or another takes its place. Without `ask` it does not judge challenges.
-  void here(etf::pid const& who, question ask = {});
+  // What `who` is sent to judge a peer's certificates; it answers by verdict_is().
+  using certificate_question = std::function<etf::term(std::uint64_t id, node::applicant const&)>;
+  // Until it ends, or another takes its place. Without `ask` it does not judge challenges, and without `judge` no certificates.
+  void here(etf::pid const& who, question ask = {}, certificate_question judge = {});
   void challenge_is(etf::pid const& who, std::uint64_t id, bool ours);
+  void verdict_is(etf::pid const& who, std::uint64_t id, std::optional<std::string> const& refusal);
   void beat(etf::pid const& who);
   // Its beats come each half second: with less than four of them, one that is late looks like a VM that hangs.
   static constexpr base::duration silence_min = std::chrono::seconds(2);

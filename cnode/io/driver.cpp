@@ -67,17 +67,6 @@ struct driver::session : std::enable_shared_from_this<session> {
   }
 };
 
-namespace {
-
-// A connection within this machine has one address at both ends.
-bool is_here(tcp::socket const& s) {
-  error_code ec;
-  auto const there = unmapped(s.remote_endpoint(ec).address());
-  return there.is_loopback() || there == unmapped(s.local_endpoint(ec).address());
-}
-
-} // namespace
-
 std::uint16_t fixed_port_of(std::string_view node, std::uint16_t port, std::uint16_t companion_port) {
   return companion_port != 0 && base::basename_of(node).ends_with("_remora") ? companion_port : port;
 }
@@ -128,14 +117,15 @@ asio::awaitable<void> driver::accept_loop() {
       continue;
     }
     auto const from = address_bytes(socket);
-    take(io::stream(std::move(socket)), from, {});
+    take({.stream = io::stream(std::move(socket))}, from);
   }
 }
 
-void driver::take(io::stream stream, std::vector<std::uint8_t> const& from, dist::proved_names proved) {
-  auto const id = core_.accepted(static_cast<std::uint32_t>(entropy()), now(), from, std::move(proved));
+void driver::take(tls::greeted made, std::vector<std::uint8_t> const& from) {
+  auto const id = core_.accepted(static_cast<std::uint32_t>(entropy()), now(), from, std::move(made.proved),
+                                 std::move(made.chain));
   if (id == 0) return; // we leave: closed as the stream leaves scope
-  open(id, std::move(stream));
+  open(id, std::move(*made.stream));
   settle();
 }
 
@@ -153,7 +143,7 @@ asio::awaitable<void> driver::greet(tcp::socket socket) {
   greetings_.erase(place);
   auto* const greeted = std::get_if<tls::greeted>(&done);
   if (greeted != nullptr && greeted->stream) {
-    take(std::move(*greeted->stream), from, std::move(greeted->proved));
+    take(std::move(*greeted), from);
     co_return;
   }
   auto why = greeted != nullptr ? std::move(greeted->error) : "it did not finish the TLS handshake in time";
@@ -200,7 +190,8 @@ asio::awaitable<void> driver::reach(node::connection_id id, std::string node) {
   if (!found.error.empty()) co_return fail(std::move(found.error), found.word);
   auto c = co_await connect_any(found.addresses, found.port, options_.source);
   if (!c.socket.is_open()) co_return fail("it is registered but does not accept: " + c.error, "unreachable");
-  if (!is_here(c.socket)) {
+  bool const is_local = is_here(c.socket);
+  if (!is_local) {
     if (node == known_.first)
       co_return fail("it listens on this machine, and its host's name leads elsewhere", "host_unknown");
   } else if (options_.may_dial && !options_.may_dial(found.port)) {
@@ -209,6 +200,7 @@ asio::awaitable<void> driver::reach(node::connection_id id, std::string node) {
                    "foreign_user");
   }
   auto const to = address_bytes(c.socket);
+  auto pass = options_.pass_for && is_local ? options_.pass_for(node, found.port) : std::string();
   tls::greeted made;
   if (options_.tls == nullptr) {
     made.stream.emplace(std::move(c.socket));
@@ -217,7 +209,7 @@ asio::awaitable<void> driver::reach(node::connection_id id, std::string node) {
     made = co_await std::move(securing);
   }
   if (!made.stream) co_return fail(std::move(made.error), "tls");
-  core_.dialled(id, static_cast<std::uint32_t>(entropy()), now(), to);
+  core_.dialled(id, static_cast<std::uint32_t>(entropy()), now(), to, std::move(made.chain), std::move(pass));
   if (core_.connection(id) != nullptr) open(id, std::move(*made.stream));
   settle();
 }

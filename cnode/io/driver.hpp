@@ -33,6 +33,8 @@ struct driver_options {
   std::size_t greetings_max = 1024; // TLS handshakes of those who connect, at the same time
   std::uint16_t companion_port = 0; // See runtime_options.
   std::optional<asio::ip::address> source{};
+  // What to send after this node's name to a node of this machine (node::command_pass).
+  std::function<std::string(std::string const& node, std::uint16_t port)> pass_for{};
 };
 
 // Where a node listens in a cluster without epmd.
@@ -67,7 +69,7 @@ private:
   asio::awaitable<void> accept_loop();
   asio::awaitable<void> greet(tcp::socket socket);
   bool evict_greeting();
-  void take(io::stream stream, std::vector<std::uint8_t> const& from, dist::proved_names proved);
+  void take(tls::greeted made, std::vector<std::uint8_t> const& from);
   asio::awaitable<void> dial(node::connection_id id, std::string node);
   asio::awaitable<void> reach(node::connection_id id, std::string node);
   asio::awaitable<lookup_result> find(std::string node);

@@ -6,6 +6,11 @@ namespace remora::io {
 
 namespace {
 
+event marked(event e, bool is_command) {
+  if (is_command) e.fields.emplace_back("command", "true");
+  return e;
+}
+
 level level_of(std::string const& otp) {
   if (otp == "debug") return level::debug;
   if (otp == "info") return level::info;
@@ -21,10 +26,13 @@ struct converter {
   event operator()(node::hang_up const&) const { return {level::debug, "hang_up", text, {}}; }
   event operator()(node::resume_reading const&) const { return {level::debug, "resume_reading", text, {}}; }
   event operator()(node::peer_up const& e) const {
-    return {level::info, "peer_up", text, {{"peer", e.node}, {"hidden", e.hidden ? "true" : "false"}}};
+    return marked({level::info, "peer_up", text, {{"peer", e.node}, {"hidden", e.hidden ? "true" : "false"}}},
+                  e.command);
   }
   event operator()(node::peer_down const& e) const {
-    return {level::info, "peer_down", text, {{"peer", e.node}, {"reason", e.reason}, {"detail", e.detail}}};
+    return marked(
+        {level::info, "peer_down", text, {{"peer", e.node}, {"reason", e.reason}, {"detail", e.detail}}},
+        e.command);
   }
   event operator()(node::handshake_failed const& e) const {
     return {level::warning,

@@ -147,6 +147,11 @@ io::driver_options runtime::parts::dialling_options() {
     auto const there = io::listeners();
     return there && io::belongs_to(*there, at, options.listener_users);
   };
+  if (options.is_command)
+    out.pass_for = [this](std::string const& node, std::uint16_t at) {
+      auto const token = io::ask_owner_token(node, at);
+      return token ? node::command_pass(*token, options.name) : std::string();
+    };
   return out;
 }
 
@@ -485,6 +490,7 @@ void runtime::parts::begin(std::uint32_t creation) {
 void runtime::parts::serve_owner() {
   auto token = io::new_owner_token();
   installed->requests.set_owner_token(token);
+  core.set_owner_token(token);
   if (auto const opened = io::owner_socket::open(context, options.name, port, std::move(token)); !opened)
     tell({io::level::warning, "owner_socket", opened.error(), {}});
 }

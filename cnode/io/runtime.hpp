@@ -90,6 +90,9 @@ struct runtime_options {
   // True: SIGTERM and SIGINT stop the node, SIGHUP reloads, and SIGPIPE is ignored. False: no handler is
   // installed, and with TLS the thread that starts the node blocks SIGPIPE.
   bool handle_signals = true;
+  // True for a short-lived client: it proves to the same user's nodes on this machine that it is their owner's, so that they
+  // admit it whatever their VMs allow. Getting that proof from a node that hangs blocks for up to a second.
+  bool is_command = false;
 };
 
 // The pool of functions::add_blocking and self::blocking.

@@ -71,6 +71,13 @@ error_code tls_error(SSL* ssl, int result) {
 
 } // namespace
 
+// A connection within this machine has one address at both ends.
+bool is_here(tcp::socket const& socket) {
+  error_code ec;
+  auto const there = unmapped(socket.remote_endpoint(ec).address());
+  return !ec && (there.is_loopback() || there == unmapped(socket.local_endpoint(ec).address()));
+}
+
 asio::awaitable<error_code> shake_hands(tcp::socket& socket, SSL* ssl) {
   error_code ec;
   socket.non_blocking(true, ec);

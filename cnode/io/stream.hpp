@@ -81,6 +81,8 @@ private:
   std::unique_ptr<records> tls_;
 };
 
+bool is_here(tcp::socket const& socket); // Whether its other end is on this machine.
+
 // `ssl` knows its side, and what to ask of the other one. Nothing but an error: a stream can be made of the two.
 asio::awaitable<error_code> shake_hands(tcp::socket& socket, SSL* ssl);
 // Of that error a sentence. What was found wrong with the certificate says more.

@@ -155,8 +155,18 @@ asio::awaitable<tls::greeted> tls::greet(tcp::socket socket, ssl_ptr ssl, std::s
     else
       out.error = dist::why_callee_is_refused(options_, names, dialled);
   }
-  if (out.error.empty()) out.stream.emplace(std::move(socket), std::move(ssl));
+  if (!out.error.empty()) co_return out;
+  auto const* const own = SSL_CTX_get0_certificate(now_used_.client.get());
+  out.chain = {.certificates = chain_of_peer(ssl.get()),
+               .is_local = is_here(socket) || (certificate != nullptr && X509_cmp(certificate, own) == 0)};
+  out.stream.emplace(std::move(socket), std::move(ssl));
   co_return out;
+}
+
+std::vector<std::string> own_hosts(dist::tls_options const& options) {
+  auto const context = make_tls_context(options, false);
+  if (!context) return {};
+  return names_in(SSL_CTX_get0_certificate(context->get()), dist::tls_names::host);
 }
 
 } // namespace remora::io

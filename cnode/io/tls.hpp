@@ -45,6 +45,7 @@ public:
     std::optional<io::stream> stream; // none: `error` says why
     dist::proved_names proved{};      // by the other side
     std::string error{};
+    dist::shown_chain chain{};
   };
   asio::awaitable<greeted> accept(tcp::socket socket);
   asio::awaitable<greeted> dial(tcp::socket socket, std::string node);
@@ -75,5 +76,8 @@ private:
   std::list<file_watch> watches_;
   std::shared_ptr<asio::steady_timer> pause_; // outlives this, as its last word may
 };
+
+// The hosts in the certificate that a node with these options shows when it dials. Empty if it cannot be read.
+std::vector<std::string> own_hosts(dist::tls_options const& options);
 
 } // namespace remora::io

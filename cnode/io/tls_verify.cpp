@@ -143,6 +143,22 @@ std::string why_group_is_refused(SSL* ssl, dist::tls_side const& side) {
                      used != nullptr ? used : "an unknown group", is_1_3 ? "supported_groups" : "eccs");
 }
 
+std::vector<std::string> chain_of_peer(SSL* ssl) {
+  std::vector<std::string> chain;
+  auto const add = [&chain](X509 const* certificate) {
+    auto& der =
+        chain.emplace_back(static_cast<std::size_t>(std::max(i2d_X509(certificate, nullptr), 0)), '\0');
+    auto* into = reinterpret_cast<unsigned char*>(der.data());
+    if (!der.empty()) i2d_X509(certificate, &into);
+  };
+  // On a server, OpenSSL's list lacks the peer's own certificate.
+  if (auto const* const own = SSL_get0_peer_certificate(ssl); own != nullptr && SSL_is_server(ssl) == 1)
+    add(own);
+  auto const* const sent = SSL_get_peer_cert_chain(ssl);
+  for (int i = 0; i < sk_X509_num(sent); ++i) add(sk_X509_value(sent, i));
+  return chain;
+}
+
 // As inet_tls_dist:cert_nodes/1 reads them: each commonName of a directoryName is a node's, at each of the hosts.
 std::vector<std::string> names_in(X509* certificate, dist::tls_names wanted) {
   std::set<std::string> hosts;

@@ -20,6 +20,9 @@ void verify_by(SSL* ssl, dist::tls_options const& options);
 // After the handshake. It is empty if the key exchange used a group that this version of TLS may use.
 std::string why_group_is_refused(SSL* ssl, dist::tls_side const& side);
 
+// After the handshake: the certificates that the peer sent, as DER, its own first.
+std::vector<std::string> chain_of_peer(SSL* ssl);
+
 // The hosts or the nodes in a certificate's subjectAltName.
 std::vector<std::string> names_in(X509* certificate, dist::tls_names wanted);
 

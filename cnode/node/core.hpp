@@ -68,12 +68,14 @@ public:
   // `from`, `to`: the bytes of the peer's IP address. 0: the node leaves, close it.
   // `proved`: what its certificate says that it may be called.
   connection_id accepted(std::uint32_t challenge, base::time_point now, base::bytes_view from = {},
-                         dist::proved_names proved = {});
+                         dist::proved_names proved = {}, dist::shown_chain chain = {});
   // There is no descriptor for one more connection: an unproven one is given up. False: there is none.
   bool make_room(base::time_point now);
   // Somebody connected, and its TLS failed: no connection here.
   void tls_failed(std::string why, std::string from);
-  void dialled(connection_id id, std::uint32_t challenge, base::time_point now, base::bytes_view to = {});
+  // `pass`: see command_pass().
+  void dialled(connection_id id, std::uint32_t challenge, base::time_point now, base::bytes_view to = {},
+               dist::shown_chain chain = {}, std::string pass = {});
   // `why` is a sentence, `word` the same in one: what waits for the connection hears it (self::reach).
   void dial_failed(connection_id id, std::string why, base::time_point now,
                    std::string_view word = "unreachable");
@@ -127,6 +129,11 @@ public:
   void refuse_challenge(connection_id id); // it is one of ours
   bool waits_for_answer(connection_id id);
   std::string_view dialled_name(connection_id id); // of the node at the other end; valid until the next event
+  // Under TLS, `ask` hears of each peer that this node's own rules admit, except a command with its pass. The handshake
+  // waits for give_verdict(), and fails without one. There is one guard.
+  void guard_certificates(std::function<void(connection_id)> ask) { certificate_guard_ = std::move(ask); }
+  applicant const* awaiting_verdict(connection_id id); // Null once it no longer waits.
+  void give_verdict(connection_id id, std::optional<std::string> const& refusal);
   // Hears peer_up and peer_down of every peer, hidden ones too, in the step in which they happen. For as long
   // as the node; several may.
   void observe_peers(std::function<void(effect const&)> told) { peers_observers_.push_back(std::move(told)); }
@@ -149,6 +156,7 @@ public:
   // As net_kernel:set_net_ticktime/2. Calling it again with the same time prolongs the transition.
   void set_tick_time(base::duration time, base::duration transition);
   void set_admission(node::admission rules) { admission_ = std::move(rules); }
+  void set_owner_token(std::string token) { owner_token_ = std::move(token); } // For command_pass().
   std::uint32_t creation() const { return creation_; }
   core_options const& options() const { return options_; }
   base::time_point now() const { return now_; }
@@ -185,7 +193,7 @@ private:
   dist::handshake_config handshake_config(std::uint32_t challenge) const;
   void pump(connection_id id);
   void handle(connection_id id, dist::connection::event& e);
-  void on_named(connection_id id, dist::handshake::named const& n);
+  void answer_name(carrier& c, dist::handshake::named const& n);
   void on_challenged(connection_id id, dist::handshake::challenged const& c);
   void on_lost_race(connection_id id);
   void evict_unproven(char const* why);
@@ -226,6 +234,11 @@ private:
   void close_overdrawn();
   void hang_up_all();
   void run_all();
+
+  // Admission (admitting.cpp).
+  void on_named(connection_id id, dist::handshake::named const& n);
+  void seek_verdict(carrier& c);
+  void turn_away(carrier& c, std::string reason, std::string detail);
 
   // Signals out: `sender` keeps the order of one process's signals (signals.cpp).
   template <class Write>
@@ -315,6 +328,7 @@ private:
   std::vector<etf::atom> owners_;
   etf::atom dials_us_{};
   node::admission admission_{};
+  std::string owner_token_{};
   bool dialling_suspended_ = false;
   base::random random_;
   bool leaving_ = false;
@@ -334,6 +348,7 @@ private:
       rivals_;                   // peers at which another node of this name takes our place: how often
   std::size_t queued_bytes_ = 0; // for all peers that are not up
   challenge_guard guard_;
+  std::function<void(connection_id)> certificate_guard_;
   std::optional<base::time_point>
       connections_deadline_; // no later than the earliest one of connections and peers
 

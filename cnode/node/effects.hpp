@@ -32,12 +32,14 @@ struct peer_up {
   std::string node;
   bool hidden;
   bool incoming;
+  bool command = false; // See peer_figures.
 };
 struct peer_down {
   std::string node;
   std::string reason;
   std::string detail;
   std::string word{}; // the reason in one word, where it is a sentence
+  bool command = false;
 };
 struct handshake_failed {
   std::string node; // empty when it never said its name

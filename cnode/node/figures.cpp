@@ -20,6 +20,7 @@ std::vector<peer_figures> core::figures() const {
       f.address = wire.address;
       f.hidden = p->hidden;
       f.incoming = wire.incoming;
+      f.command = p->command;
       f.remora = p->fans_out;
       f.flags = p->flags;
       f.creation = p->creation;

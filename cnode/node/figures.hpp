@@ -49,6 +49,7 @@ struct peer_figures {
   node::traffic traffic{};
   std::size_t waiting_bytes = 0; // to be written
   bool busy = false;             // more than the high mark: senders wait
+  bool command = false;          // It has proved to be a command of this node's owner (node/admission.hpp).
 };
 
 } // namespace remora::node

@@ -66,7 +66,7 @@ dist::handshake_config core::handshake_config(std::uint32_t challenge) const {
 }
 
 connection_id core::accepted(std::uint32_t challenge, base::time_point now, base::bytes_view from,
-                             dist::proved_names proved) {
+                             dist::proved_names proved, dist::shown_chain chain) {
   now_ = now;
   if (leaving_) return 0;
   if (unproven_.size() >= options_.limits.handshakes_max) evict_unproven("handshakes_max");
@@ -79,6 +79,7 @@ connection_id core::accepted(std::uint32_t challenge, base::time_point now, base
   state->origin = base::origin_of(from);
   state->address = address_text(from);
   state->proved = std::move(proved);
+  state->applicant.chain = std::move(chain);
   unproven_.insert(id);
   watch_deadline(state->wire->next_deadline());
   ++connections_changed_;
@@ -193,12 +194,15 @@ void core::dial(peer& p) {
 
 void core::connect(etf::atom const& peer) { want_peer(peer); }
 
-void core::dialled(connection_id id, std::uint32_t challenge, base::time_point now, base::bytes_view to) {
+void core::dialled(connection_id id, std::uint32_t challenge, base::time_point now, base::bytes_view to,
+                   dist::shown_chain chain, std::string pass) {
   now_ = now;
   auto* const c = find_connection(id);
   if (c == nullptr) return; // given up meanwhile: the driver was told to hang up
   c->address = address_text(to);
+  c->applicant.chain = std::move(chain);
   auto config = handshake_config(challenge);
+  config.pass = std::move(pass);
   if (auto const* const cookie = admission_.cookie_of(c->peer.text())) config.cookie = *cookie;
   auto const rival = rivals_.find(c->peer);
   config.yields = rival != rivals_.end() && rival->second >= options_.limits.taken_back_max;
@@ -206,7 +210,7 @@ void core::dialled(connection_id id, std::uint32_t challenge, base::time_point n
                   options_.limits.connection, now);
   if (auto* const p = find_peer(c->peer.text())) p->deadline.reset(); // the handshake has its own
   watch_deadline(c->wire->next_deadline());
-  mark_writable(*c);
+  seek_verdict(*c);
 }
 
 void core::dial_failed(connection_id id, std::string why, base::time_point now, std::string_view word) {
@@ -285,43 +289,28 @@ void core::handle(connection_id id, dist::connection::event& e) {
              e);
 }
 
-void core::on_named(connection_id id, dist::handshake::named const& n) {
-  auto& c = *find_connection(id);
+// The peer is admitted. What remains is whether there is room for it, and whether its name is connected already.
+void core::answer_name(carrier& c, dist::handshake::named const& n) {
+  auto const id = c.id;
   auto& wire = *c.wire;
-  auto const turn_away = [&](std::string reason, std::string detail) {
-    c.peer = etf::atom(n.name);
-    wire.decide(dist::status::not_allowed, now_);
-    mark_writable(c);
-    refuse(id, std::move(reason), std::move(detail));
-  };
-  if (!dist::proves_caller(c.proved, n.name))
-    return turn_away("not_proved", dist::why_not_proved(*c.proved, n.name));
-  if (!admission_.allows(n.name) && !is_owner(etf::atom(n.name)))
-    return turn_away("not_allowed", "net_kernel:allow/1 in the application's VM does not list it");
   if (peers_.size() >= options_.limits.peers_max && find_peer(n.name) == nullptr)
-    return turn_away("peers_max", fmt::format("there are {} peers already", peers_.size()));
+    return turn_away(c, "peers_max", fmt::format("there are {} peers already", peers_.size()));
   if (auto const* const cookie = admission_.cookie_of(n.name)) wire.use_cookie(*cookie);
   if (n.wants_name) { // a dynamic name: hidden, and it does not listen
     auto given = fmt::format("{}@{}", base36(random_.next()), n.name);
-    if (!etf::is_node_text(given)) {
-      wire.decide(dist::status::not_allowed, now_);
-      mark_writable(c);
-      return refuse(id, "bad_name", "there is no room for a name before its host");
-    }
+    if (!etf::is_node_text(given))
+      return turn_away(c, "bad_name", "there is no room for a name before its host");
     c.peer = etf::atom(given);
     auto const creation = etf::random_creation(random_.next());
     wire.decide(dist::status::named, now_, std::move(given), creation);
     return mark_writable(c);
   }
-  c.peer = etf::atom(n.name);
   c.creation = n.creation;
   mark_writable(c);
-  if (c.peer == name_) {
-    wire.decide(dist::status::not_allowed, now_);
-    return refuse(id, "own_name",
-                  fmt::format("{} has this node's own name; this one has creation {}",
-                              whereabouts(c.address, c.creation), creation_));
-  }
+  if (c.peer == name_)
+    return turn_away(c, "own_name",
+                     fmt::format("{} has this node's own name; this one has creation {}",
+                                 whereabouts(c.address, c.creation), creation_));
   auto* p = find_peer(n.name);
   if (p != nullptr && p->where == peer::state::up) return wire.decide(dist::status::alive, now_);
   // Both dial at once: the attempt of the greater name survives.
@@ -518,13 +507,14 @@ void core::on_up(connection_id id, dist::handshake::up const& up) {
   p->deadline.reset();
   p->flags = up.flags;
   p->hidden = (up.flags & dist::flag::published) == 0;
+  p->command = c.command;
   p->creation = up.creation;
   if (up.took_over)
     c.took_over = now_;
   else
     rivals_.erase(c.peer); // nobody else is there
   ++counts_.connections;
-  tell_peer(peer_up{.node = up.peer, .hidden = p->hidden, .incoming = c.incoming});
+  tell_peer(peer_up{.node = up.peer, .hidden = p->hidden, .incoming = c.incoming, .command = c.command});
   if (!p->hidden) {
     for (auto const& told : members_observers_) told(up.peer);
     node_event("nodeup", p->name);
@@ -604,6 +594,8 @@ void core::on_closed(connection_id id, std::string reason, std::string detail, b
     return drop_connection(id, false);
   }
   ++counts_.handshakes_failed;
+  if (c.awaits_verdict && word == dist::name_of(dist::handshake_error::timeout))
+    reason = "the application's VM did not judge its certificate within net_setuptime, and may be hanging";
   if (!socket_lives && c.wire && c.wire->awaits_ack())
     detail += "; most likely its cookie is not that of this node";
   // In TLS 1.3 a peer refuses our certificate only after our part of that handshake is over.
@@ -669,7 +661,8 @@ void core::peer_lost(etf::atom name, std::string reason, std::string detail, std
   tell_peer(peer_down{.node = std::string(name.text()),
                       .reason = std::move(reason),
                       .detail = std::move(detail),
-                      .word = std::string(word)});
+                      .word = std::string(word),
+                      .command = gone->command});
   if (!gone->hidden) node_event("nodedown", name);
 }
 
@@ -829,7 +822,7 @@ void core::wake_connections() {
     auto* const c = find_connection(id);
     if (c == nullptr || c->closing || !c->wire) continue;
     auto e = c->wire->wake(now_);
-    if (!c->wire->out().empty()) mark_writable(*c);
+    if (!c->wire->out().empty() && !c->awaits_verdict) mark_writable(*c);
     if (e) handle(id, *e);
   }
   std::vector<etf::atom> late;

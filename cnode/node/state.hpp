@@ -7,6 +7,7 @@
 #include "dist/connection.hpp"
 #include "dist/flags.hpp"
 #include "dist/proved_names.hpp"
+#include "node/admission.hpp"
 #include "node/effects.hpp"
 #include "node/figures.hpp"
 #include "node/links.hpp"
@@ -135,6 +136,11 @@ struct carrier {
   std::string address;        // of the other end, as text; empty: not known
   std::uint32_t creation = 0; // that an incoming one has said
   dist::proved_names proved;  // by an incoming one
+  node::applicant applicant{};
+  bool awaits_verdict = false;
+  std::optional<dist::handshake::named>
+      named{};          // What an incoming one has said, while it awaits the verdict.
+  bool command = false; // It has shown a command's pass.
   // When the peer gave us the place of another connection of our name: see core::lost_again().
   std::optional<base::time_point> took_over;
   std::size_t holds = 0; // full mailboxes that keep it from being read
@@ -157,6 +163,7 @@ struct peer {
   etf::atom name;
   state where = state::dialling;
   bool hidden = false;
+  bool command = false;         // See peer_figures.
   bool counted = false;         // It is hidden, and a member of the cluster all the same.
   bool parked = false;          // awaited, without proof: dialled at the deadline
   bool fans_out = false;        // it has said that it takes messages by fan_out_name

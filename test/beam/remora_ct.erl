@@ -26,6 +26,7 @@
 -export([rcall/4, rcall/5, run/2, run/3, load/2, log_lines/1, connect/2]).
 %% time and ports
 -export([pmap/2, wait_until/2, free_port/0, elapsed/1, elapsed/2, this_vm/0, queued/1, queued_since/2, remora_program/0]).
+-export([command/2, forwarded/2]).
 
 -define(HOST, "127.0.0.1").
 -define(READY_MS, 10_000).
@@ -624,6 +625,37 @@ release_holder(Holder) ->  % also of a thing released before
     Mon = monitor(process, Holder),
     Holder ! release,
     receive {'DOWN', Mon, process, Holder, _} -> ok end.
+
+%% Runs a command of remora with the suite's cookie and epmd. Returns its exit status, and its output with its errors.
+command(Config, Words) ->
+    Port = open_port({spawn_executable, remora_program()},
+                     [{args, [lists:concat([Word]) || Word <- Words]}, binary, exit_status, stderr_to_stdout,
+                      {env, [{"REMORA_COOKIE", lists:concat([cookie(Config)])}, {"ERL_EPMD_PORT", integer_to_list(epmd_port(Config))}]}]),
+    command_output(Port, []).
+
+command_output(Port, Output) ->
+    receive
+        {Port, {data, More}} -> command_output(Port, [Output, More]);
+        {Port, {exit_status, Status}} -> {Status, iolist_to_binary(Output)}
+    end.
+
+%% Calls Fun with another port that leads to Port for one connection. A command finds no owner's socket for it, as if it ran on
+%% another host.
+forwarded(Port, Fun) ->
+    {ok, Listener} = gen_tcp:listen(0, [binary, {ip, {127, 0, 0, 1}}]),
+    {ok, Front} = inet:port(Listener),
+    _ = spawn(fun() ->
+        {ok, In} = gen_tcp:accept(Listener),
+        {ok, Out} = gen_tcp:connect({127, 0, 0, 1}, Port, [binary]),
+        forward(#{In => Out, Out => In})
+    end),
+    try Fun(Front) after gen_tcp:close(Listener) end.
+
+forward(Other) ->
+    receive
+        {tcp, From, Bytes} -> _ = gen_tcp:send(maps:get(From, Other), Bytes), forward(Other);
+        _Closed -> ok
+    end.
 
 %% A program of the system: standard output as lines, standard error in the log file.
 start_program(Exec, Args, Env, Log) ->

@@ -3,6 +3,7 @@
 %%
 %% Each peer comes with the verdict that the VM must reach, so that no case passes because both refuse everybody. `either` is for
 %% releases that differ, and `{stricter, Words}` for a caller that only the companion refuses, with those words in its log.
+%% `at_most' only asks that the companion does not admit whom the VM refuses.
 -module(tls_parity_SUITE).
 -define(OWN_GROUP, true).
 -define(NO_NUT, true).
@@ -15,7 +16,8 @@
 cases() ->
     [usual_file, repeated_options, flags, intermediates_are_no_anchors, depth, revoked_peers, revoked_chains, revoked_if_known,
      cipher_names, cipher_maps, curves, signatures, certs_keys, evaluated_file, any_host, fixed_host, no_verification,
-     renegotiation, unknown_options_are_named, files_are_explained, certificate_is_no_cookie].
+     renegotiation, unknown_options_are_named, files_are_explained, certificate_is_no_cookie,
+     variants, offered_signatures, allowed_hosts, functions_of_the_vm, hanging_vm, commands].
 
 init_per_group(Group, Config) ->
     case remora_ct:start_group(Group, Config, []) of
@@ -161,6 +163,86 @@ certificate_is_no_cookie(Config) ->
          ?assertMatch({Text, {match, _}}, {Text, re:run(Text, "^The TLS connection .* failed: handshake")})
      end || Name <- ["foreign", "expired", "other_host", "server_only"]].
 
+variants(Config) ->
+    Names = tls_zoo:make_variants(dir(Config)),
+    Usable = [leaf_usages, leaf_unknown, by_rsa_root, by_p384_root, by_renewed_root, root_sha512, key_p384, with_root, unordered],
+    RefusedByOpenssl = [key_secp256k1, key_brainpool, by_constrained_root, root_sha1, rsa_root_sha1],
+    Verdicts = maps:from_list([{by_marked_root, no}] ++ [{Name, yes} || Name <- Usable] ++ [{Name, at_most} || Name <- RefusedByOpenssl]),
+    [compare(Config, optfile(Config, ["{cacertfile, \"@/variants.pem\"}, ", Versions]), [{{openssl, Name, []}, maps:get(Name, Verdicts, either)} || Name <- Names])
+     || Versions <- ["{versions, ['tlsv1.2']}", ?BOTH_VERSIONS]].
+
+%% The peer's certificate is good, and it signs the handshake with one algorithm only.
+offered_signatures(Config) ->
+    Signs = fun(Peer, Algorithm) -> {openssl, Peer, ["-tls1_2", "-sigalgs", Algorithm]} end,
+    Others = [Signs(good, "ECDSA+" ++ Hash) || Hash <- ["SHA1", "SHA224", "SHA512"]]
+        ++ [Signs(rsa, Name) || Name <- ["RSA+SHA1", "RSA+SHA224", "RSA-PSS+SHA256"]],
+    compare(Config, optfile(Config, ""), [{Signs(good, "ECDSA+SHA256"), yes} | [{Peer, at_most} || Peer <- Others]]).
+
+%% The caller's name is allowed, and its certificate is for another host.
+allowed_hosts(Config) ->
+    with_vm(Config, optfile(Config, "", "", "{server_name_indication, disable}"), fun(#{node := Node} = Vm) ->
+        ok = rcall(Vm, net_kernel, allow, [['127.0.0.1']]),
+        ?assertEqual([yes, yes, no, no], [admits_caller(Config, N, Peer) || Peer <- [good, other_host], N <- [Node, companion(Vm)]])
+    end).
+
+%% The companion cannot run these functions, so it has a file of its own, which trusts more.
+functions_of_the_vm(Config) ->
+    ["-ssl_dist_optfile", Own] = optfile(Config, "{cacertfile, \"@/both_roots.pem\"}"),
+    Read = fun(Name) -> {ok, Pem} = file:read_file(filename:join(dir(Config), Name)), Pem end,
+    ok = file:write_file(filename:join(dir(Config), "both_roots.pem"), [Read("root.pem"), Read("other_root.pem")]),
+    NoRsa = "{verify_fun, {fun(C, valid_peer, S) -> case element(2, element(2, element(8, element(2, C)))) of"
+            " {1, 2, 840, 113549, 1, 1, 1} -> {fail, rsa}; _ -> {valid, S} end;"
+            " (_, {bad_cert, unknown_ca}, S) -> {valid, S}; (_, {bad_cert, _} = R, _) -> {fail, R};"
+            " (_, {extension, _}, S) -> {unknown, S}; (_, _, S) -> {valid, S} end, []}}",
+    Middle = "{partial_chain, fun([Top, _]) -> {trusted_ca, Top}; (_) -> unknown_ca end}",
+    [with_vm(Config, optfile(Config, Option), #{args => ["--dist-tls-optfile", Own]}, fun(Vm) -> compare_on(Config, Vm, Peers) end)
+     || {Option, Peers} <- [{NoRsa, [{good, yes}, {foreign, yes}, {rsa, no}]},
+                            {Middle, [{good, yes}, {{openssl, under_other_middle, []}, yes}, {foreign, no}]}]].
+
+%% Without a verdict nobody new gets in, but connections stay and probes work.
+hanging_vm(Config) ->
+    Flags = optfile(Config, ""),
+    Other = start_vm(Config, ["-hidden" | Flags]),
+    try with_vm(Config, Flags, #{args => ["--net-setuptime", "2"]}, fun(Vm) ->
+        Companion = companion(Vm),
+        true = rcall(Other, net_kernel, connect_node, [Companion]),
+        remora_ct:freeze(Vm),
+        try
+            ?assertEqual(no, admits_caller(Config, Companion, good)),
+            ?assertEqual(pong, rcall(Other, net_adm, ping, [Companion])),
+            ?assertEqual([Companion], rcall(Other, erlang, nodes, [connected])),
+            ?assertMatch({0, _}, command(Config, "good", ["probe", "--alive", Companion]))
+        after remora_ct:thaw(Vm)
+        end,
+        wait_until(fun() -> admits_caller(Config, Companion, good) =:= yes end, ?WAIT),
+        await_log(Vm, "did not judge its certificate")
+    end)
+    after remora_ct:stop(Other)
+    end.
+
+%% A command that cannot reach the owner's socket is a peer like any other, and is named after its certificate's host.
+commands(Config) ->
+    with_vm(Config, optfile(Config, ""), fun(Vm) ->
+        Companion = companion(Vm),
+        ?assertEqual(no, admits_caller(Config, Companion, other_host, <<"remora-1-0000abcd">>)),
+        Remote = fun(Certificate) -> remora_ct:forwarded(port_of(Config, Companion), fun(Port) ->
+                     command(Config, Certificate, ["status", Companion, "--port", Port]) end)
+                 end,
+        {0, Shown} = Remote("other_host"),
+        ?assertMatch({match, _}, re:run(Shown, "remora-[0-9]+-[0-9a-f]{8}@shop.internal")),
+        ok = rcall(Vm, net_kernel, allow, [[Companion]]),
+        {1, Refusal} = Remote("other_host"),
+        ?assertMatch({match, _}, re:run(Refusal, "run the command on its host")),
+        {0, Local} = command(Config, "other_host", ["status", Companion]),
+        ?assertMatch({_, nomatch}, {Local, re:run(Local, "^  remora-", [multiline])})
+    end).
+
+command(Config, Certificate, Words) ->
+    File = fun(Name) -> filename:join(dir(Config), Name) end,
+    Options = [{certfile, File(Certificate ++ ".pem")}, {keyfile, File(Certificate ++ ".key")}, {cacertfile, File("root.pem")}],
+    ok = file:write_file(File("command.conf"), io_lib:format("~p.", [[{server, Options}, {client, Options}]])),
+    remora_ct:command(Config, Words ++ ["--dist-tls-optfile", File("command.conf")]).
+
 %% ---- the comparison ------------------------------------------------------------------------------------------------
 
 compare(Config, Flags, Peers) -> with_vm(Config, Flags, fun(Vm) -> compare_on(Config, Vm, Peers) end).
@@ -172,50 +254,69 @@ compare_on(Config, #{node := Node} = Vm, Peers) ->
     Rows = [{Peer, caller, Wanted, [admits_caller(Config, N, Peer) || N <- [Node, Companion]]} || {Peer, Wanted} <- Peers]
         ++ [{Peer, callee, Wanted, [admits_callee(Config, maps:get(N, Dial), Peer) || N <- [Node, Companion]]}
             || {Peer, Wanted} <- Peers, Peer =/= none],
+    ct:log("~p", [Rows]),
     ?assertEqual([], [Row || {_, Role, Wanted, Verdicts} = Row <- Rows, not is_right(Role, Wanted, Verdicts)]),
-    [wait_until(fun() -> re:run(io_lib:format("~0tp", [rcall(Vm, shimnode, logs, [])]), Words) =/= nomatch end, ?WAIT)
-     || {_, {stricter, Words}} <- Peers].
+    [await_log(Vm, Words) || {_, {stricter, Words}} <- Peers].
+
+await_log(Vm, Words) ->
+    wait_until(fun() -> re:run(io_lib:format("~0tp", [rcall(Vm, shimnode, logs, [])]), Words) =/= nomatch end, ?WAIT).
 
 is_right(_, either, [Vm, Companion]) -> Vm =:= Companion;
+is_right(_, at_most, Verdicts) -> Verdicts =/= [no, yes];
 is_right(Role, {Role, yes}, Verdicts) -> Verdicts =:= [yes, yes];
 is_right(_, {_, yes}, [Vm, Companion]) -> Vm =:= Companion;
 is_right(_, {stricter, _}, [_, Companion]) -> Companion =:= no;
 is_right(_, Wanted, Verdicts) -> Verdicts =:= [Wanted, Wanted].
 
 %% A caller is admitted if the node answers its name with `ok`.
-admits_caller(Config, Node, Peer) ->
+admits_caller(Config, Node, Peer) -> admits_caller(Config, Node, Peer, atom_to_binary(remora_ct:unique("caller"))).
+admits_caller(Config, Node, {openssl, _, _} = Peer, Name) ->
+    verdict(openssl_peer:calls(port_of(Config, Node), peer_options(Config, Peer), name_message(Name)));
+admits_caller(Config, Node, Peer, Name) ->
     case connect_to(Config, Node, Peer) of
         {ok, Socket} ->
-            Name = atom_to_binary(remora_ct:unique("caller")),
-            _ = ssl:send(Socket, <<$N, (raw_dist:flags()):64, 7:32, (byte_size(Name) + 10):16, Name/binary, "@127.0.0.1">>),
+            _ = ssl:send(Socket, name_message(Name)),
             Answer = ssl:recv(Socket, 0, ?WAIT),
             _ = ssl:close(Socket),
             verdict(Answer =:= {ok, <<"sok">>});
         {error, _} -> no
     end.
 
-connect_to(Config, Node, Peer) ->
+name_message(Name) -> <<$N, (raw_dist:flags()):64, 7:32, (byte_size(Name) + 10):16, Name/binary, "@127.0.0.1">>.
+
+connect_to(Config, Node, Peer) -> ssl:connect({127, 0, 0, 1}, port_of(Config, Node), peer_options(Config, Peer), ?WAIT).
+
+port_of(Config, Node) ->
     [Name, _] = string:split(atom_to_list(Node), "@"),
     {ok, #{port := Port}} = raw_dist:epmd_lookup(remora_ct:epmd_port(Config), Name),
-    ssl:connect({127, 0, 0, 1}, Port, peer_options(Config, Peer), ?WAIT).
+    Port.
 
 %% A node that is dialled is admitted if it is told the caller's name.
+admits_callee(Config, Dial, {openssl, _, _} = Peer) ->
+    verdict(openssl_peer:is_called(peer_options(Config, Peer), fun(Port) -> dial(Config, Dial, Port) end));
 admits_callee(Config, Dial, Peer) ->
     {ok, Listener} = ssl:listen(0, [{ip, {127, 0, 0, 1}} | peer_options(Config, Peer)]),
     {ok, {_, Port}} = ssl:sockname(Listener),
-    Name = atom_to_list(remora_ct:unique("callee")),
-    {ok, Registration, _} = raw_dist:epmd_register(remora_ct:epmd_port(Config), Name, Port),
-    {_, Dialling} = spawn_monitor(fun() -> Dial(list_to_atom(Name ++ "@127.0.0.1")) end),
+    Finish = dial(Config, Dial, Port),
     {ok, Accepted} = ssl:transport_accept(Listener, ?WAIT),
     Heard = case ssl:handshake(Accepted, ?WAIT) of
                 {ok, Socket} -> ssl:recv(Socket, 0, ?WAIT);
                 Error -> Error
             end,
     [_ = ssl:close(S) || S <- [Accepted, Listener]],
-    ok = gen_tcp:close(Registration),
-    receive {'DOWN', Dialling, process, _, normal} -> ok end,
+    Finish(),
     verdict(element(1, Heard) =:= ok).
 
+%% Returns a function that waits until the attempt is over.
+dial(Config, Dial, Port) ->
+    Name = atom_to_list(remora_ct:unique("callee")),
+    {ok, Registration, _} = raw_dist:epmd_register(remora_ct:epmd_port(Config), Name, Port),
+    {_, Dialling} = spawn_monitor(fun() -> Dial(list_to_atom(Name ++ "@127.0.0.1")) end),
+    fun() ->
+        receive {'DOWN', Dialling, process, _, normal} -> gen_tcp:close(Registration) end
+    end.
+
+peer_options(Config, {openssl, Name, More}) -> openssl_peer:arguments(filename:join(dir(Config), Name), More);
 peer_options(Config, Name) when is_atom(Name) -> peer_options(Config, {Name, []});
 peer_options(Config, {Name, More}) ->
     Path = filename:join(dir(Config), Name),
@@ -227,11 +328,12 @@ verdict(false) -> no.
 
 %% ---- VMs and their files -------------------------------------------------------------------------------------------
 
-with_vm(Config, Flags, Test) ->
+with_vm(Config, Flags, Test) -> with_vm(Config, Flags, #{}, Test).
+with_vm(Config, Flags, Options, Test) ->
     Vm = start_vm(Config, Flags),
     try
         rcall(Vm, shimnode, catch_logs, []),
-        {ok, _} = shim_ct:start(Vm),
+        {ok, _} = shim_ct:start(Vm, Options),
         Test(Vm)
     after remora_ct:stop(Vm)
     end.

@@ -7,7 +7,7 @@
 
 cases() ->
     [port_range, full_port_range_is_a_warning, listen_and_connect_options, epmd_port, without_epmd, short_times, ticktime_changes,
-     ticktime_by_rpc, cookies_of_single_nodes, allowed_nodes, hosts_of_inetrc, without_connect_all, refused_by_name].
+     ticktime_by_rpc, cookies_of_single_nodes, allowed_nodes, names_like_commands, hosts_of_inetrc, without_connect_all, refused_by_name].
 
 peers() -> [].
 
@@ -107,6 +107,20 @@ allowed_nodes(Config) ->
     {ok, _} = shim_ct:start(Vm),
     ?assertEqual([pong, pang], [rcall(From, net_adm, ping, [companion(Vm)]) || From <- [Friend, Stranger]]),
     ?assertEqual(pang, companion_pings(Vm, Stranger)).
+
+%% A command proves through the owner's socket what it is. A VM can only take its name.
+names_like_commands(Config) ->
+    Vm = vm(Config, #{}),
+    {ok, _} = shim_ct:start(Vm),
+    [Early, Late] = [vm(Config, #{name => Name, hidden => true}) || Name <- ['remora-1-0000abcd', 'remora-2-0000abcd']],
+    Status = ["status", companion(Vm)],
+    ?assertEqual(pong, rcall(Early, net_adm, ping, [companion(Vm)])),
+    ok = rcall(Vm, net_kernel, allow, [[companion(Vm)]]),
+    Remotely = fun(Port) -> remora_ct:command(Config, Status ++ ["--port", Port]) end,
+    wait_until(fun() -> {_, Text} = remora_ct:forwarded(port_of(Config, Vm), Remotely), re:run(Text, "does not admit") =/= nomatch end, ?WAIT),
+    ?assertEqual(pang, rcall(Late, net_adm, ping, [companion(Vm)])),
+    {0, Shown} = remora_ct:command(Config, Status),
+    ?assertEqual({match, [[<<"remora-1-0000abcd">>]]}, re:run(Shown, "^ +(remora-[0-9]+-[0-9a-f]{8})@", [global, multiline, {capture, [1], binary}])).
 
 %% Only the two VMs know the host.
 hosts_of_inetrc(Config) ->

@@ -134,11 +134,27 @@ TEST_CASE("server_name_indication and customize_hostname_check decide which name
   CHECK_FALSE(dist::why_callee_is_refused(options, names, "a@10.0.0.1").empty());
 }
 
-TEST_CASE("a command from another host needs a certificate for any host, unless certificates name nodes") {
-  dist::proved_names const host = std::vector<std::string>{"db1"};
-  CHECK(dist::proves_caller(host, "remora-0-93bc0fb2@db2"));
-  CHECK_FALSE(dist::proves_caller(host, "app@db2"));
-  CHECK_FALSE(dist::proves_caller(std::vector<std::string>{"app@db1"}, "remora-0-93bc0fb2@db2"));
+TEST_CASE("a command names itself after a host that its certificate proves") {
+  CHECK(dist::provable_host({}, "db2") == "db2");
+  CHECK(dist::provable_host({"db1", "db2"}, "db2") == "db2");
+  CHECK(dist::provable_host({"*.example.com", "db1"}, "db2") == "db1");
+  CHECK(dist::provable_host({"*.example.com"}, "db2") == "remora.example.com");
+}
+
+// Each of these would take minutes if a marker made the reader go over its line again.
+TEST_CASE("PEM of the greatest size is read in one pass") {
+  constexpr std::size_t half = 2U << 20U;
+  auto const repeated = [](std::string const& part) {
+    std::string out;
+    while (out.size() < half) out += part;
+    return out;
+  };
+  std::string const block = "-----BEGIN X-----QUJD-----END X-----";
+  CHECK_FALSE(dist::read_pem(std::string(half, ' ') + "#" + repeated("-----BEGIN ")).has_value());
+  CHECK(dist::read_pem(std::string(half, ' ') + repeated(block))->size() == half / block.size() + 1);
+  CHECK(dist::read_pem("-----BEGIN X-----" + repeated("\\n ") + "QUJD" + std::string(half, ' ') +
+                       "-----END X-----")
+            .has_value());
 }
 
 TEST_CASE("PEM reads the same after pasting, and an error names the line but not the text") {

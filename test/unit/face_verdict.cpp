@@ -1,5 +1,6 @@
 // The health verdict, and how status and doctor show it.
 #include "face/verdict.hpp"
+#include "io/event.hpp"
 
 #include "door/install.hpp"
 #include "face/chronicle.hpp"
@@ -194,15 +195,16 @@ TEST_CASE("face: a table that is too wide loses no word") {
                                                   "    the terminal is wide\n");
 }
 
-TEST_CASE("face: visits of the command line are no events") {
+TEST_CASE("face: visits of the command line are no events, but a peer that is only named like one is") {
   face::chronicle events;
   events.keep_events();
-  for (auto const* const peer : {"remora-0-1a2b3c4d@h", "remora-0@h"}) {
-    std::vector<std::pair<std::string, std::string>> const fields{{"peer", peer}};
-    events.add({"info", "peer_up", peer, fields}, base::time_point(1s), 1'000);
+  for (bool const command : {true, false}) {
+    auto const e = io::to_event(
+        node::peer_up{command ? "remora-0-1a2b3c4d@h" : "remora-1-1a2b3c4d@h", true, true, command});
+    events.add({"info", e.name, e.text, e.fields}, base::time_point(1s), 1'000);
   }
   std::uint64_t seen = 0;
-  CHECK(events.after(seen, 1'000).find("remora-0@h") != std::string::npos);
+  CHECK(events.after(seen, 1'000).find("remora-1-1a2b3c4d@h") != std::string::npos);
   CHECK(seen == 1);
 }
 

@@ -1029,4 +1029,80 @@ TEST_CASE("a guard holds our proof back until it knows whose challenge that is")
   CHECK(a.connection(reflected) == nullptr);
 }
 
+namespace {
+// A node under TLS whose certificate guard never answers by itself.
+struct guarded_node {
+  static node::core_options options() {
+    return {.name = "a@h", .over_tls = true, .cookie = "cookie", .limits = {}};
+  }
+  guarded_node() {
+    core.start(7, now);
+    core.set_owner_token("token");
+    core.guard_certificates([this](node::connection_id id) { asked.push_back(id); });
+  }
+  // A caller with a certificate for `host` says its name.
+  node::connection_id call(std::string const& name, std::string const& host, std::string pass = {}) {
+    auto const id = core.accepted(1, now, {}, std::vector{host}, {.certificates = {"der"}});
+    auto caller = dist::handshake::initiate({.our_name = name,
+                                             .flags = dist::flag::ours,
+                                             .cookie = "cookie",
+                                             .length_bytes = 4,
+                                             .pass = std::move(pass)},
+                                            "a@h", now);
+    auto const bytes = caller.output().view();
+    std::ranges::copy(bytes, core.input_room(id).begin());
+    core.received(id, bytes.size(), now);
+    return id;
+  }
+  std::string status_of(node::connection_id id) {
+    auto const parts = core.connection(id)->out().gather();
+    if (parts.empty()) return "";
+    return std::string(
+        base::as_text(parts.front().subspan(5, base::load_be<std::uint32_t>(parts.front().data()) - 1)));
+  }
+
+  node::core core{options()};
+  base::time_point now{};
+  std::vector<node::connection_id> asked;
+};
+} // namespace
+
+TEST_CASE("only its pass exempts a command from the allow list, the host rule and the certificate guard") {
+  guarded_node a;
+  std::string const name = "remora-1-0000abcd@h";
+  CHECK(a.status_of(a.call(name, "elsewhere")) == "not_allowed");
+  a.core.set_admission({.cookies = {}, .allowed = {"b@h"}});
+  for (auto const& pass : {std::string(), std::string("token"), node::command_pass("other", name),
+                           node::command_pass("token", "remora-2-0000abcd@h")})
+    CHECK(a.status_of(a.call(name, "h", pass)) == "not_allowed");
+  CHECK(a.status_of(a.call(name, "elsewhere", node::command_pass("token", name))) == "ok");
+  CHECK(a.asked.empty());
+}
+
+TEST_CASE("under TLS a handshake waits for the verdict on its certificates, and fails without one") {
+  guarded_node a;
+  auto const admitted = a.call("b@h", "h");
+  auto const refused = a.call("c@h", "h");
+  auto const unanswered = a.call("d@h", "h");
+  auto const dialled = dial_to(a.core, "e@h", 2, a.now);
+  REQUIRE(a.asked == std::vector{admitted, refused, unanswered, dialled});
+  CHECK(a.core.awaiting_verdict(admitted)->chain.certificates == std::vector<std::string>{"der"});
+  CHECK(a.status_of(admitted).empty());
+  CHECK_FALSE(a.core.reading_wanted(dialled));
+  a.core.give_verdict(admitted, std::nullopt);
+  a.core.give_verdict(admitted, "too late");
+  a.core.give_verdict(refused, "expired");
+  a.core.give_verdict(dialled, "expired");
+  CHECK(a.status_of(admitted) == "ok");
+  CHECK(a.core.reading_wanted(admitted));
+  CHECK(a.status_of(refused) == "not_allowed");
+  CHECK(a.core.connection(dialled) == nullptr);
+  a.core.take_effects();
+  a.core.wake(a.now + 8s);
+  CHECK(a.core.connection(unanswered) == nullptr);
+  CHECK(std::ranges::any_of(a.core.take_effects(), [](auto const& e) {
+    return node::describe(e).starts_with("handshake with d@h failed: the application's VM did not judge");
+  }));
+}
+
 } // namespace node_connections_test

@@ -49,8 +49,7 @@ const clock = t => new Date(t).toLocaleTimeString([], { hour12: false });
 const short_name = node => node.split('@')[0];
 const host = node => node.split('@')[1] || '';
 const list = value => (Array.isArray(value) ? value : []); // Erlang's [] and "" are one
-const is_visitor = peer => peer.hidden && peer.node.startsWith('remora-');
-const peers = () => list(state.report.peers).filter(peer => !is_visitor(peer));
+const peers = () => list(state.report.peers).filter(peer => !peer.command);
 const members = () => list(state.report.membership?.members);
 const listed = () => list(state.report.discovery?.nodes).filter(n => n.companion && typeof n.companion === 'object');
 const absent = () => listed().filter(one => !one.companion.up);

@@ -7,7 +7,8 @@
 %%%
 %%% This process has a high priority: a VM that is merely busy is not hanging.
 %%%
-%%% It also tells the companion whose a challenge is (remora_handshakes).
+%%% It also tells the companion whose a challenge is (remora_handshakes), and under TLS whether this VM would admit a peer
+%%% (remora_peer_verdict).
 %%% @private
 -module(remora_beat).
 -behaviour(gen_server).
@@ -52,6 +53,15 @@ handle_info({remora_app, {challenge, Question, Challenge}}, State) when is_integ
              end,
     _ = tell({Answer, Question}, State),
     {noreply, State};
+%% A verdict reads files and checks signatures, which must not delay the beats. The companion takes it only from this process.
+handle_info({remora_app, {certificates, Question, Role, Node, Address, Chain}}, State) ->
+    Beat = self(),
+    Peer = #{role => Role, node => Node, address => Address, chain => Chain},
+    _ = spawn(fun() -> Beat ! {verdict, Question, remora_peer_verdict:judge(Peer)} end),
+    {noreply, State};
+handle_info({verdict, _Question, _Verdict} = Answer, State) ->
+    _ = tell(Answer, State),
+    {noreply, State};
 handle_info(beat, State) ->
     Next = say(State),
     _ = erlang:send_after(?BEAT_MS, self(), beat),
@@ -66,7 +76,7 @@ say(#state{told = true} = State) ->
     _ = tell(beat, State),
     State;
 say(State) ->
-    case tell({here, [challenges]}, State) of
+    case tell({here, [challenges, certificates]}, State) of
         ok ->
             true = monitor_node(State#state.companion, true),
             say(State#state{told = true});

@@ -5,7 +5,7 @@
 %%% @private
 -module(remora_vm_tls).
 
--export([is_used/0, has_options/0, handover/0]).
+-export([is_used/0, has_options/0, handover/0, options_by_key/1, host_ids/1]).
 
 -spec is_used() -> boolean().
 is_used() ->
@@ -21,8 +21,37 @@ has_options() -> init:get_argument(ssl_dist_optfile) =/= error orelse init:get_a
 -spec handover() -> iodata().
 handover() ->
     Sides = [{server, options(server)}, {client, [{customize_hostname_check, []} | options(client)]}],
-    Bytes = term_to_binary([{Side, lists:map(fun plain/1, Options)} || {Side, Options} <- Sides]),
+    Bytes = term_to_binary([{Side, default_signatures(Options) ++ lists:map(fun plain/1, Options)}
+                            || {Side, Options} <- Sides]),
     [<<(byte_size(Bytes)):32>>, Bytes].
+
+%% @doc The options that count on one side. `cacerts' are DER.
+-spec options_by_key(server | client) -> #{atom() => term()}.
+options_by_key(Side) ->
+    ByKey = maps:from_list([Option || {_, _} = Option <- options(Side)]),
+    maps:merge(ByKey, maps:from_list([plain(Option) || {cacerts, _} = Option <- maps:to_list(ByKey)])).
+
+%% @doc What ssl looks for in the certificate of a server on this host. OTP 25 takes an address for a DNS name.
+-spec host_ids(string()) -> [{dns_id, string()} | {ip, inet:ip_address()}].
+host_ids(Host) ->
+    case {release(), inet:parse_strict_address(Host)} of
+        {Release, {ok, Address}} when Release > 25 -> [{ip, Address}];
+        _ -> [{dns_id, Host}]
+    end.
+
+%% Where the options name no signature algorithms, OpenSSL would accept more of them than OTP does.
+default_signatures(Options) ->
+    case lists:keymember(signature_algs, 1, Options) of
+        true -> [];
+        false -> [{signature_algs, offered_signatures(release(), proplists:get_value(versions, Options, ['tlsv1.2']))}]
+    end.
+
+offered_signatures(25, Versions) ->
+    {ok, Config} = ssl:handle_options([{versions, Versions}], client),
+    maps:get(signature_algs, element(2, Config));
+offered_signatures(_, Versions) ->
+    lists:uniq([Algorithm || Version <- ['tlsv1.3', 'tlsv1.2'], lists:member(Version, Versions),
+                             Algorithm <- apply(ssl, signature_algs, [default, Version])]).
 
 %% Of two options with one key, the companion takes the later one. From OTP 28 on, inet_tls_dist tells them itself.
 options(Side) ->
