@@ -8,12 +8,10 @@ from records import Problem, error_of, host_of, is_ok, vm_of
 # After these errors a registration may exist all the same.
 UNCERTAIN_ERRORS = ('timeout', 'not_running', 'already_named')
 ABSENT_ERRORS = ('not_there', 'not_joined')
-# A failed unregister may still take effect for this many seconds, and one whose caller died for that many.
-FAILED_UNREGISTER_SECONDS = 30
-ANNOUNCED_UNREGISTER_SECONDS = 1
 
-# Updating or unregistering a name acts on whoever has it by then, who may not be the caller.
-Write = namedtuple('Write', 'operation pid effective_until')
+# Updating or unregistering a name acts on whoever has it when the call is made, who may not be the caller. However late an
+# unregister takes effect, it must spare a registration that began after it.
+Write = namedtuple('Write', 'operation pid made_at')
 
 
 class Has(enum.Enum):
@@ -47,7 +45,7 @@ class Claims:
             case 'call' if record.operation == 'unregister':
                 self._unregister(record, self._claim_of(record))
             case 'unregistering':
-                self._add_write(record, 'unregister', ANNOUNCED_UNREGISTER_SECONDS)
+                self._add_write(record, 'unregister', record.time)
             case 'name_conflict':
                 self._doubt(record, lambda pid: pid == record.pid)
             case 'name_lost':
@@ -71,17 +69,17 @@ class Claims:
         if is_ok(call.result) and claim.has == Has.YES:
             claim.possible_metadata.clear()
         claim.possible_metadata.add(call.metadata)
-        self._add_write(call, 'update', 0)
+        self._add_write(call, 'update', call.time)
 
     def _unregister(self, call, claim):
         is_absent = is_ok(call.result) or error_of(call.result) in ABSENT_ERRORS
         claim.has = Has.NO if is_absent and claim.has != Has.MAYBE else Has.MAYBE
         claim.was_unregistered = is_ok(call.result)
         if call.table not in ('pg', 'scope_group'):
-            self._add_write(call, 'unregister', 0 if is_ok(call.result) else FAILED_UNREGISTER_SECONDS)
+            self._add_write(call, 'unregister', call.began)
 
-    def _add_write(self, record, operation, seconds):
-        self._writes[record.table, record.key].append(Write(operation, record.pid, record.time + seconds))
+    def _add_write(self, record, operation, made_at):
+        self._writes[record.table, record.key].append(Write(operation, record.pid, made_at))
 
     def _doubt(self, notice, concerns):
         """A notice of a lost name can cross a new registration, so afterwards either state is right."""
@@ -129,4 +127,4 @@ class Claims:
 
     def _writes_of_others(self, table, key, pid):
         since = self._claims[table, key, pid].since
-        return [write for write in self._writes[table, key] if write.pid != pid and write.effective_until >= since]
+        return [write for write in self._writes[table, key] if write.pid != pid and write.made_at >= since]

@@ -12,7 +12,8 @@ class Settings:
     # In a `mixed` cluster every other companion is hidden, and a VM changes over each time it restarts.
     visibility: str = 'visible'
     net_ticktime: int = 60
-    # This many processes per VM make random calls, from the step `work` to the next quiet point.
+    # This many processes per VM make random calls, from the step `work` to the next quiet point. With any
+    # workers, six more per VM hand names over to each other.
     workers: int = 0
     # The workers and the schedule of faults draw from this seed.
     seed: int = 1

@@ -6,7 +6,7 @@
 -module(chaos_tables).
 
 -export([all/0, scopes/0, start_scopes/0, until_ok/1]).
--export([call/3, unrecorded_call/4, record/5, has_entry/2]).
+-export([call/3, unrecorded_call/4, record/5, has_entry/2, is_free/2]).
 
 all() -> scopes() ++ [scope_group, global, pg].
 
@@ -56,6 +56,9 @@ unrecorded_call(unregister, scope_group, Key, _) -> remora_scope:leave(arbitrate
 unrecorded_call(unregister, Scope, Key, _) -> remora_scope:unregister(Scope, Key);
 unrecorded_call(update, Scope, Key, Metadata) -> remora_scope:update_metadata(Scope, Key, Metadata);
 unrecorded_call(holds, fenced, Key, _) -> remora_scope:holds(fenced, Key).
+
+is_free(global, Key) -> element(1, remora_registry:whereis(Key)) =/= ok;
+is_free(Scope, Key) -> remora_scope:whereis(Scope, Key) =:= undefined.
 
 %% Tells whether this VM shows the entry of the calling process.
 has_entry(global, Key) ->

@@ -1,18 +1,28 @@
 %% A process that registers, updates and unregisters entries at random. There are few keys, so that workers compete.
 -module(chaos_worker).
 
--export([work/2, obey/0, run/2]).
+-export([work/2, hand_over/3, obey/0, run/2]).
 
 -define(NAMES, 16).
 -define(GROUPS, 3).
 -define(MAX_ENTRIES, 6).
+-define(HANDED_NAMES, 4).
 
 %% Fast workers also exit now and then, whereas slow ones keep their entries across faults. Every fourth worker does
 %% not trap exits, so a name conflict kills it.
 work(Index, Generation) ->
-    rand:seed(exsss, {chaos_app:setting(seed), erlang:phash2(node()) + Index, Generation}),
+    seed(Index, Generation),
     process_flag(trap_exit, Index rem 4 =/= 0),
     loop(case Index rem 2 of 0 -> fast; 1 -> slow end, []).
+
+%% A rival takes a name as soon as it is free, keeps it briefly and unregisters it. Rivals outnumber these names, so an
+%% unregister that is late or repeated would hit a successor on another VM.
+hand_over(Table, Index, Generation) ->
+    seed(Index, Generation),
+    process_flag(trap_exit, true),
+    loop({rival, Table}, []).
+
+seed(Index, Generation) -> rand:seed(exsss, {chaos_app:setting(seed), erlang:phash2(node()) + Index, Generation}).
 
 obey() ->
     process_flag(trap_exit, true),
@@ -45,9 +55,19 @@ loop(Pace, Entries) ->
     end.
 
 delay(idle) -> infinity;
+delay({rival, _}) -> 20 + rand:uniform(80);
 delay(fast) -> 30 + rand:uniform(200);
 delay(slow) -> 200 + rand:uniform(900).
 
+%% A rival goes by what its VM shows, because a registration that timed out may have succeeded. If its name has vanished, it
+%% stops, as evidence for the next quiet point.
+act({rival, Table}, Entries) ->
+    Keys = [key("handed", Number) || Number <- lists:seq(1, ?HANDED_NAMES)],
+    case {[Key || Key <- Keys, chaos_tables:has_entry(Table, Key)], [Key || Key <- Keys, chaos_tables:is_free(Table, Key)]} of
+        {[Held | _], _} -> chaos_tables:call(unregister, Table, Held), lists:delete({Table, Held}, Entries);
+        {[], [_ | _] = Free} when Entries =:= [] -> add({Table, pick(Free)}, Entries);
+        {[], _} -> Entries
+    end;
 act(Pace, Entries) ->
     case rand:uniform(100) of
         Percent when Percent =< 3, Pace =:= fast -> exit(done);
@@ -97,6 +117,8 @@ random_entry() ->
         Table -> {Table, random_key("name", ?NAMES)}
     end.
 
-random_key(Prefix, Count) -> iolist_to_binary([Prefix, integer_to_list(rand:uniform(Count))]).
+random_key(Prefix, Count) -> key(Prefix, rand:uniform(Count)).
+
+key(Prefix, Number) -> iolist_to_binary([Prefix, integer_to_list(Number)]).
 
 pick(List) -> lists:nth(rand:uniform(length(List)), List).

@@ -5,6 +5,7 @@
 -export([workers/0, named_worker/1, create_anchors/1]).
 
 -define(TABLE, ?MODULE).
+-define(RIVALS, [global, global, arbitrated, arbitrated, fenced, fenced]).
 
 %% The table needs an owner that lives as long as the VM.
 init() ->
@@ -16,7 +17,10 @@ init() ->
 start(0) ->
     ok;
 start(Workers) ->
-    [spawn(fun() -> keep_worker(Index, 0) end) || Index <- lists:seq(1, Workers)],
+    [spawn(fun() -> keep_worker(fun(Generation) -> chaos_worker:work(Index, Generation) end, 0) end)
+     || Index <- lists:seq(1, Workers)],
+    [spawn(fun() -> keep_worker(fun(Generation) -> chaos_worker:hand_over(Table, -Index, Generation) end, 0) end)
+     || {Index, Table} <- lists:enumerate(?RIVALS)],
     spawn(fun call_singleton/0).
 
 resume() -> ets:insert(?TABLE, {suspended, false}).
@@ -58,16 +62,16 @@ create_anchors(Key) ->
      || IsNew, Table <- chaos_tables:all()],
     IsNew.
 
-keep_worker(Index, Generation) ->
+keep_worker(Work, Generation) ->
     wait_until_resumed(),
     {Pid, Monitor} = spawn_monitor(fun() ->
                                        ets:insert(?TABLE, {{worker, self()}}),
-                                       chaos_worker:work(Index, Generation)
+                                       Work(Generation)
                                    end),
     receive {'DOWN', Monitor, process, Pid, Reason} -> chaos_log:history(died, #{pid => Pid, reason => Reason}) end,
     ets:delete(?TABLE, {worker, Pid}),
     ets:delete(?TABLE, {busy, Pid}),
-    keep_worker(Index, Generation + 1).
+    keep_worker(Work, Generation + 1).
 
 call_singleton() ->
     wait_until_resumed(),
