@@ -160,9 +160,13 @@ pub fn what_cannot_be_encoded_is_refused_test() {
   let assert Ok(scope.Count(names: 0, members: 1)) = scope.count(users)
 
   let assert Ok(Nil) = settings.set_max_message_size(100)
+  let large = string.repeat("x", 100)
   let assert Error(scope.Refused("a message of" <> _)) =
-    scope.group(users, None, codec.string)
-    |> scope.publish(string.repeat("x", 100))
+    scope.publish(scope.group(users, None, codec.string), large)
+  let assert Error(scope.Refused("a message of" <> _)) =
+    scope.broadcast(users, None, codec.string, large)
+  let assert Error(scope.Refused("a message of" <> _)) =
+    scope.broadcast_local(users, None, codec.string, large)
 }
 
 pub fn each_of_many_names_has_its_own_result_test() {

@@ -138,6 +138,10 @@ groups(Config) ->
     ?assertMatch([hello | _], shim_ct:heard(First, Listener, 1)),
     ?assertEqual({ok, 0}, rcall(Second, remora_scope, broadcast_local, [?SCOPE, listeners, hello])),
     ?assertEqual({ok, 1}, rcall(First, remora_scope, broadcast_local, [?SCOPE, listeners, hello])),
+    Oversized = fun(Send) -> remora_scope:Send(?SCOPE, listeners, binary:copy(<<0>>, 11 bsl 20)) end,
+    [?assertMatch({error, {too_large, _, 10 bsl 20}}, remora_ct:run(First, fun() -> Oversized(Send) end))
+     || Send <- [broadcast, broadcast_local]],
+    ?assertEqual([hello], lists:usort(shim_ct:heard(First, Listener, 2))),
     ok = rcall(First, remora_scope, leave, [?SCOPE, {room, 1}, Pid]),
     ?assertEqual({error, not_there}, rcall(First, remora_scope, leave, [?SCOPE, {room, 1}, Pid])),
     [wait_until(fun() -> All(Vm) =:= Wanted -- [{Pid, 1}] end, 5_000) || Vm <- vms(Config)].

@@ -161,7 +161,7 @@ broadcast(Group, Message) -> broadcast(?SCOPE, Group, Message).
 broadcast(Scope, Group, Message) ->
     IsRelayed = remora_state:is_up() andalso remora_state:mode() =:= visible andalso not remora_state:is_standalone(),
     case IsRelayed andalso remora_messaging:check_size(Message) of
-        false -> send_to(members(Scope, Group), Message);
+        false -> remora_broadcast:send(members(Scope, Group), Message);
         ok ->
             try remora_store:call_after_writes(remora_door:broadcast(Scope, Group, Message), remora_state:call_timeout()) of
                 {ok, {ok, Count}} -> {ok, Count};
@@ -178,14 +178,7 @@ broadcast_local(Group, Message) -> broadcast_local(?SCOPE, Group, Message).
 %% @doc To those that this VM joined.
 -spec broadcast_local(scope(), group(), term()) ->
     {ok, Count :: non_neg_integer()} | {error, not_running | {no_scope, scope()} | remora_messaging:too_large()}.
-broadcast_local(Scope, Group, Message) -> send_to(local_members(Scope, Group), Message).
-
-send_to(Members, Message) ->
-    case {remora_messaging:check_size(Message), Members} of
-        {ok, {ok, Pids}} -> lists:foreach(fun(Pid) -> Pid ! Message end, Pids), {ok, length(Pids)};
-        {ok, Error} -> Error;
-        {TooLarge, _} -> TooLarge
-    end.
+broadcast_local(Scope, Group, Message) -> remora_broadcast:send(local_members(Scope, Group), Message).
 
 %% ---- changes ------------------------------------------------------------------------------------------------------------
 

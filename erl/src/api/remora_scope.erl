@@ -288,19 +288,18 @@ local_members(Scope, Group) ->
         {error, _} = Error -> Error
     end.
 
-%% @doc To every member; to how many.
--spec broadcast(scope(), key(), term()) -> {ok, Count :: non_neg_integer()} | {error, not_running | {no_scope, scope()}}.
-broadcast(Scope, Group, Message) -> send_to(members(Scope, Group), Message).
+%% @doc Sends to every member, and returns their number. A message over `max_message_size' is sent to none.
+-spec broadcast(scope(), key(), term()) ->
+    {ok, Count :: non_neg_integer()} | {error, not_running | {no_scope, scope()} | remora_messaging:too_large()}.
+broadcast(Scope, Group, Message) -> remora_broadcast:send(pids(members(Scope, Group)), Message).
 
 %% @doc To those of this VM.
 -spec broadcast_local(scope(), key(), term()) ->
-    {ok, Count :: non_neg_integer()} | {error, not_running | {no_scope, scope()}}.
-broadcast_local(Scope, Group, Message) -> send_to(local_members(Scope, Group), Message).
+    {ok, Count :: non_neg_integer()} | {error, not_running | {no_scope, scope()} | remora_messaging:too_large()}.
+broadcast_local(Scope, Group, Message) -> remora_broadcast:send(pids(local_members(Scope, Group)), Message).
 
-send_to({ok, Members}, Message) ->
-    lists:foreach(fun({Pid, _}) -> Pid ! Message end, Members),
-    {ok, length(Members)};
-send_to({error, _} = Error, _) -> Error.
+pids({ok, Members}) -> {ok, [Pid || {Pid, _} <- Members]};
+pids({error, _} = Error) -> Error.
 
 %% @equiv multi_call(Scope, Group, Request, CallTimeout)
 -spec multi_call(scope(), key(), term()) ->

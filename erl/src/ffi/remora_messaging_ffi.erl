@@ -2,7 +2,7 @@
 %%% @private
 -module(remora_messaging_ffi).
 
--export([send/2, send_name/2, check_size/1, call/3, call_all/2, call_server/3, actor_pid/1,
+-export([send/2, send_name/2, call/3, call_all/2, call_server/3, actor_pid/1,
          rpc/4, rpc/5, rpc_cast/4, rpc_multicall/5]).
 
 -import(remora_shared_ffi, [done/1, with_atoms/3, atom_error/1]).
@@ -25,9 +25,6 @@ send_name(Name, Term) ->
         {error, not_found} -> {error, {no_such_name, Name}};
         {error, {lookup_unavailable, Why}} -> {error, {unavailable, Why}}
     end.
-
--spec check_size(term()) -> {ok, nil} | {error, remora_messaging:too_large()}.
-check_size(Term) -> done(remora_messaging:check_size(Term)).
 
 %% The answer comes to an alias, which ends with it, with the time, or with the process that was asked.
 -spec call(pid(), integer(), make_term()) -> {ok, term()} | {error, term()}.

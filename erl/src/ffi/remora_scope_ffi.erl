@@ -86,11 +86,17 @@ leave(Scope, Group, Pid) -> in(Scope, fun(S) -> remora_scope:leave(S, Group, Pid
 -spec members(text(), term()) -> result([{pid(), term()}]).
 members(Scope, Group) -> in(Scope, fun(S) -> remora_scope:members(S, Group) end).
 
--spec broadcast(text(), term(), term()) -> result(non_neg_integer()).
-broadcast(Scope, Group, Message) -> in(Scope, fun(S) -> remora_scope:broadcast(S, Group, Message) end).
+%% The inner result tells of the message's size, which Gleam puts into words.
+-spec broadcast(text(), term(), term()) -> result(result(non_neg_integer())).
+broadcast(Scope, Group, Message) -> in(Scope, fun(S) -> sent(remora_scope:broadcast(S, Group, Message)) end).
 
--spec broadcast_local(text(), term(), term()) -> result(non_neg_integer()).
-broadcast_local(Scope, Group, Message) -> in(Scope, fun(S) -> remora_scope:broadcast_local(S, Group, Message) end).
+-spec broadcast_local(text(), term(), term()) -> result(result(non_neg_integer())).
+broadcast_local(Scope, Group, Message) ->
+    in(Scope, fun(S) -> sent(remora_scope:broadcast_local(S, Group, Message)) end).
+
+sent({ok, _} = Count) -> {ok, Count};
+sent({error, {too_large, _, _}} = TooLarge) -> {ok, TooLarge};
+sent({error, _} = Error) -> Error.
 
 -spec names(text(), text()) -> result([{text(), pid(), term()}]).
 names(Scope, Prefix) -> in(Scope, fun(S) -> remora_scope:names(S, Prefix) end).

@@ -643,6 +643,7 @@ pub fn local_members(
 /// Sends a message to every member, and returns their number. A pid that entered
 /// with `join` gets the plain term, which an Erlang process can receive but a Gleam
 /// actor discards. Actors enter with `join_subject`; `publish` is the typed form.
+/// A message over `settings.max_message_size` is `Refused`, and nothing is sent.
 ///
 /// ```gleam
 /// import gleam/erlang/process
@@ -665,7 +666,7 @@ pub fn broadcast(
   message: message,
 ) -> Result(Int, ScopeError) {
   use term <- result.try(encode(messages, message))
-  do_broadcast(scope.name, codec.to_term(scope.keys, group), term)
+  sent(do_broadcast(scope.name, codec.to_term(scope.keys, group), term))
 }
 
 /// As `broadcast`, to the members of this VM.
@@ -676,7 +677,16 @@ pub fn broadcast_local(
   message: message,
 ) -> Result(Int, ScopeError) {
   use term <- result.try(encode(messages, message))
-  do_broadcast_local(scope.name, codec.to_term(scope.keys, group), term)
+  sent(do_broadcast_local(scope.name, codec.to_term(scope.keys, group), term))
+}
+
+type Sent =
+  Result(Result(Int, messaging.SendError), ScopeError)
+
+fn sent(outcome: Sent) -> Result(Int, ScopeError) {
+  use count <- result.try(outcome)
+  use error <- result.map_error(count)
+  Refused(messaging.describe_send_error(error))
 }
 
 /// Tells a subject of each change from here on, until its owner ends or it is
@@ -1016,12 +1026,7 @@ pub fn publish(
   group: Group(key, metadata, message),
   message: message,
 ) -> Result(Int, ScopeError) {
-  use term <- result.try(encode(group.messages, message))
-  let key = codec.to_term(group.scope.keys, group.key)
-  case check_size(term) {
-    Ok(Nil) -> do_broadcast(group.scope.name, key, term)
-    Error(error) -> Error(Refused(messaging.describe_send_error(error)))
-  }
+  broadcast(group.scope, group.key, group.messages, message)
 }
 
 /// The members of a group, for `messaging.send` and `messaging.call_all`.
@@ -1145,18 +1150,10 @@ fn do_members(
 ) -> Result(List(#(Pid, Dynamic)), ScopeError)
 
 @external(erlang, "remora_scope_ffi", "broadcast")
-fn do_broadcast(
-  scope: String,
-  group: Dynamic,
-  message: Dynamic,
-) -> Result(Int, ScopeError)
+fn do_broadcast(scope: String, group: Dynamic, message: Dynamic) -> Sent
 
 @external(erlang, "remora_scope_ffi", "broadcast_local")
-fn do_broadcast_local(
-  scope: String,
-  group: Dynamic,
-  message: Dynamic,
-) -> Result(Int, ScopeError)
+fn do_broadcast_local(scope: String, group: Dynamic, message: Dynamic) -> Sent
 
 @external(erlang, "remora_scope_ffi", "names")
 fn do_names(
@@ -1218,6 +1215,3 @@ fn do_leave_subject(
   group: Dynamic,
   subject_and_owner: #(Subject(message), Pid),
 ) -> Result(Nil, ScopeError)
-
-@external(erlang, "remora_messaging_ffi", "check_size")
-fn check_size(term: Dynamic) -> Result(Nil, messaging.SendError)
