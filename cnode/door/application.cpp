@@ -5,6 +5,7 @@
 //   {app, {ours | theirs, Id}}     ok: whether the VM has given that challenge in a handshake that is under way
 //   {app, beat}                    ok; from that process, each half second (hosts/application.hpp). The answer need not
 //                                  be waited for
+//   {app, resumed}                 ok; a beat that reports a recent long gap to a new companion
 #include "door/answers.hpp"
 #include "door/topics.hpp"
 
@@ -25,25 +26,28 @@ bool has(etf::list_view all, std::string_view word) {
 
 } // namespace
 
-void install_application(router& requests, hosts::application const& a) {
+void install_application(router& requests, hosts::application const& a, hosts::scopes const& s) {
   requests.on("app", 2,
-              [a = hosts::application(a)](node::self, ticket const& to, etf::view request) mutable -> answer {
+              [a = hosts::application(a), s = hosts::scopes(s)](node::self, ticket const& to,
+                                                                etf::view request) mutable -> answer {
                 auto const what = *request.element(1);
                 auto const who = to.caller();
                 if (!who || who->node != *to.speaker()) return error("badarg");
                 auto const pair = what.tuple<2>();
                 auto const asked_for = pair ? (*pair)[1].list() : std::nullopt;
                 auto const question = pair ? (*pair)[1].unsigned_integer() : std::nullopt;
-                if (what.is_atom("here"))
+                if (what.is_atom("here")) {
                   a.here(*who);
-                else if (asked_for && (*pair)[0].is_atom("here"))
+                } else if (asked_for && (*pair)[0].is_atom("here")) {
                   a.here(*who, has(*asked_for, "challenges") ? whose_is : hosts::application::question());
-                else if (question && ((*pair)[0].is_atom("ours") || (*pair)[0].is_atom("theirs")))
+                } else if (question && ((*pair)[0].is_atom("ours") || (*pair)[0].is_atom("theirs"))) {
                   a.challenge_is(*who, *question, (*pair)[0].is_atom("ours"));
-                else if (what.is_atom("beat"))
+                } else if (what.is_atom("beat") || what.is_atom("resumed")) {
                   a.beat(*who);
-                else
+                  if (a.vm() == who->node.text()) s.vm_beat(what.is_atom("resumed"));
+                } else {
                   return error("badarg");
+                }
                 return ok();
               });
 }

@@ -47,8 +47,9 @@ struct scopes::shared : peer_host {
   std::function<std::int64_t()> unix_ms{};
   etf::atom vm{};
   std::uint32_t vm_creation = 0;
-  bool vm_replays = false;          // The VM keeps its entries, and replays them to the next companion.
-  std::set<std::string> dead_vms{}; // For scopes that start later.
+  bool vm_replays = false;              // The VM keeps its entries, and replays them to the next companion.
+  std::set<std::string> dead_vms{};     // For scopes that start later.
+  std::optional<scope::vm_beat> beat{}; // The same. `resumed` lasts until the VM's replay has ended.
   std::map<std::string, shared_run, std::less<>> runs{};
   std::map<std::string, beginning, std::less<>> early{};
   node::destination there{scopes_process, std::string_view()};
@@ -127,6 +128,7 @@ void scopes::shared::begin(std::string const& name, beginning const& b) {
                                        b.options, node().random().next(), limits.scope);
   runs.emplace(name, r);
   running_changed.tell(name, true);
+  if (beat) handle(*r, *beat);
   for (auto const& dead : dead_vms) handle(*r, scope::vm_verdict{etf::atom(dead), true});
   for (auto const& peer : peers()) {
     handle(*r, scope::peer_up{etf::atom(peer)});
@@ -291,7 +293,10 @@ void scopes::begin_replay(std::string const& vm, std::uint32_t creation) {
   vm_gone();
   vm_here(vm, creation);
 }
-void scopes::end_replay() { all_->handle_all(scope::restored{}); }
+void scopes::end_replay() {
+  if (all_->beat) all_->beat->resumed = false;
+  all_->handle_all(scope::restored{});
+}
 bool scopes::restored(std::string_view scope) {
   auto const r = all_->find(scope);
   if (r) all_->handle(*r, scope::restored{});
@@ -314,6 +319,10 @@ void scopes::vm_here(std::string const& vm, std::uint32_t creation) {
   all_->handle_all(scope::vm_here{all_->vm, creation});
 }
 void scopes::vm_gone() { all_->handle_all(scope::vm_gone{}); }
+void scopes::vm_beat(bool resumed) {
+  all_->beat = {.resumed = resumed || (all_->beat && all_->beat->resumed)};
+  all_->handle_all(scope::vm_beat{resumed});
+}
 void scopes::vm_dead(std::string const& vm) {
   if (all_->dead_vms.insert(vm).second) all_->handle_all(scope::vm_verdict{etf::atom(vm), true});
 }

@@ -61,6 +61,7 @@ public:
   // From outside.
   void vm_here(std::string const& vm, std::uint32_t creation);
   void vm_gone();
+  void vm_beat(bool resumed);          // See scope::vm_beat.
   void dead(std::string const& node);  // membership is sure
   void vm_dead(std::string const& vm); // It hangs, says membership. Its companion may live.
   void vm_alive(std::string const& vm);

@@ -43,7 +43,7 @@ std::optional<base::time_point> core::next_deadline() const {
   auto const at = [&](std::optional<base::time_point> t) { when = base::earliest(when, t); };
   at(flush_due());
   if (!claims_.empty()) at(claims_due());
-  if (own_sweep_) at(now_);
+  if (own_sweep_ || restamp_from_) at(now_);
   at(vm_back_by_);
   each_peer([&](peer const& p) {
     at(p.until);
@@ -59,6 +59,7 @@ void core::on(tick const& /*e*/) {
   if (!claims_.empty() && now_ >= claims_due()) pass_over();
   if (vm_back_by_ && now_ >= *vm_back_by_) vm_is_late();
   if (own_sweep_) sweep_own();
+  if (restamp_from_) restamp();
   each_peer([&](peer& p) {
     if (p.until && now_ > *p.until + late && !std::exchange(p.prolonged, true))
       p.until = now_ + time_to_read;

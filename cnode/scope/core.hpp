@@ -15,6 +15,7 @@
 #include "base/random.hpp"
 #include "base/time.hpp"
 #include "scope/buckets.hpp"
+#include "scope/hangs.hpp"
 #include "scope/log.hpp"
 #include "scope/messages.hpp"
 #include "scope/table.hpp"
@@ -126,6 +127,7 @@ private:
   void on(ended const& e);
   void on(vm_here const& e);
   void on(vm_gone const& e);
+  void on(vm_beat const& e);
   void on(peer_up const& e);
   void on(peer_down const& e);
   void on(peer_dead const& e);
@@ -149,7 +151,11 @@ private:
   std::optional<outcome> misfit(scope::kind kind, etf::view key, process const& who, etf::view metadata,
                                 std::size_t bytes_max) const;
   outcome accept(restore const& e);
+  std::uint64_t clock() const;
   std::uint64_t stamp_now();
+  void notice_release();
+  std::uint64_t stamp_on_return(scope::kind kind, process const& who, std::uint64_t stamp) const;
+  void restamp();
   void follow_clock(std::uint64_t stamp);
   void put_name(put const& e, etf::view key, process const& who);
   void tell_taken(request_id id, place first);
@@ -193,6 +199,8 @@ private:
   void on(peer& p, ack const& m);
   void on(peer& p, held const& m);
   void on(peer& p, want const& m);
+  void answer_have(peer& p, have const& m);
+  void answer_early(peer& p);
   void begin_log(peer& p, have const& m);
   std::optional<base::time_point> flush_due() const;
   void flush();
@@ -260,6 +268,8 @@ private:
   std::optional<base::time_point> vm_back_by_;
   std::optional<place> own_sweep_; // what it has not told goes
   bool late_sweep_ = false;        // .. because it was not back in time
+  scope::hangs hangs_{limits_.ahead_max};
+  std::optional<place> restamp_from_; // The VM's names from here on have yet to get the stamp of its return.
 
   std::vector<std::unique_ptr<peer>> peers_; // by owner_id - 1
   boost::unordered_flat_map<etf::atom, owner_id> ids_;

@@ -40,7 +40,7 @@ struct core::peer {
   std::uint32_t session_there = 0; // in which it asked
   base::time_point met{};          // its connection came up
   bool passed_over = false;        // it said nothing for claim_wait
-  std::optional<have> early{};     // it asked before this owner was restored
+  std::optional<have> early{};     // it asked before this owner was restored, or restamped
   std::optional<want> wants{};     // a part, when it has been sent all operations
 
   // Its log.

@@ -20,11 +20,22 @@ void core::on(peer& p, have const& m) {
     p.state = peer::link::asked;
     p.until.reset();
   }
-  if (restored_)
-    begin_log(p, m);
-  else
-    p.early = m;
+  if (m.incarnation != log_.incarnation()) notice_release();
+  answer_have(p, m);
   if (is_new) ask(p);
+}
+
+// A follower that has dropped our names must not get them back with their old stamps.
+void core::answer_have(peer& p, have const& m) {
+  p.early.reset();
+  if (!restored_ || (restamp_from_ && m.incarnation != log_.incarnation()))
+    p.early = m;
+  else
+    begin_log(p, m);
+}
+
+void core::answer_early(peer& p) {
+  if (auto const m = p.early) answer_have(p, *m);
 }
 
 // What it has is either in the ring, and the rest of that comes, or it compares buckets. Open claims that it has heard of are

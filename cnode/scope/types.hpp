@@ -107,7 +107,10 @@ struct vm_here { // from now on this owner speaks for its processes
   etf::atom vm;
   std::uint32_t creation = 0;
 };
-struct vm_gone {}; // .. as far as is known: it may only be cut off
+struct vm_gone {};      // .. as far as is known: it may only be cut off
+struct vm_beat {        // The VM runs. It says so twice a second.
+  bool resumed = false; // It has hung, before this companion knew it.
+};
 struct peer_up {
   etf::atom node;
 };
@@ -133,7 +136,7 @@ struct stop {
   bool vm_stays = false; // Its next companion restores the entries, so peers keep them for the grace period.
 };
 using event = std::variant<put, drop, restore, restored, ended, vm_here, vm_gone, peer_up, peer_down,
-                           peer_dead, vm_verdict, peer_absent, received, tick, stop>;
+                           peer_dead, vm_verdict, peer_absent, received, tick, stop, vm_beat>;
 
 // ---- what comes of it
 

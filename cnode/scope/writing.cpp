@@ -131,8 +131,9 @@ outcome core::accept(restore const& e) {
     emit(lost{.key = key, .who = e.who, .holder = pid_of(table_[there])});
     return outcome::ok;
   }
-  content const c{e.kind, key, *who, e.metadata, e.stamp, false};
   if (!is_fenced(e.stamp)) last_stamp_ = std::max(last_stamp_, e.stamp);
+  if (there == nowhere && (vm_tells_ || !restored_)) notice_release();
+  content const c{e.kind, key, *who, e.metadata, stamp_on_return(e.kind, *who, e.stamp), false};
   if (restored_) {
     put_own(c, e.who);
   } else {
@@ -151,7 +152,7 @@ void core::on(restored const& /*e*/) {
 void core::open_log() {
   if (std::exchange(restored_, true)) return;
   each_peer([&](peer& p) {
-    if (auto const m = std::exchange(p.early, std::nullopt)) begin_log(p, *m);
+    answer_early(p);
     if (p.open) acknowledge(p, true); // it can be judged now
   });
 }
@@ -176,6 +177,7 @@ void core::on(vm_here const& e) {
     return;
   }
   if (vm_tells_) begin_own_sweep(); // another one has none of the processes of before
+  hangs_.forget_vm();
   self_.vm_creation = e.creation;
   bool const is_first = self_.vm.empty();
   if (self_.vm != e.vm) speak_for(e.vm);
@@ -260,17 +262,51 @@ std::optional<outcome> core::misfit(scope::kind kind, etf::view key, process con
 
 // ---- the clock of stamps: hybrid logical, Kulkarni et al., "Logical Physical Clocks" (2014)
 
-std::uint64_t core::stamp_now() {
+std::uint64_t core::clock() const {
   auto const since = std::chrono::duration_cast<std::chrono::microseconds>(now_ - *began_).count();
   auto const wall = self_.unix_us + static_cast<std::uint64_t>(since);
-  return last_stamp_ = std::max(last_stamp_ + 1, wall);
+  return std::max(last_stamp_ + 1, wall);
 }
+
+std::uint64_t core::stamp_now() { return last_stamp_ = clock(); }
 
 void core::follow_clock(std::uint64_t stamp) {
   if (stamp <= last_stamp_) return;
   auto const ahead =
       std::chrono::duration_cast<std::chrono::microseconds>(now_ - *began_ + limits_.ahead_max).count();
   if (stamp <= self_.unix_us + static_cast<std::uint64_t>(ahead)) last_stamp_ = stamp;
+}
+
+// ---- names that return after their VM has hung
+
+void core::on(vm_beat const& e) { hangs_.beat(now_, clock(), e.resumed); }
+
+// Under keep_last the old stamps lose already.
+void core::notice_release() {
+  if (options_.conflict == policy::keep_first && hangs_.renew(now_, clock())) restamp_from_ = 0;
+}
+
+std::uint64_t core::stamp_on_return(scope::kind kind, process const& who, std::uint64_t stamp) const {
+  return kind == kind::name && !who.native ? hangs_.raised(stamp, clock()) : stamp;
+}
+
+// Each step covers a part of the table, so that the node stays responsive.
+void core::restamp() {
+  auto const end = std::min<std::size_t>(table_.end(), *restamp_from_ + limits_.sweep_places_max);
+  for (; *restamp_from_ < end; ++*restamp_from_) {
+    auto const& e = table_[*restamp_from_];
+    if (!e.used() || e.owner != own || e.claimed) continue;
+    auto const stamp = stamp_on_return(e.kind(), e.who(), e.stamp);
+    if (stamp == e.stamp) continue;
+    auto const mark = e.mark; // The VM has not mentioned the entry, so a sweep must still find it stale.
+    etf::term const metadata(e.metadata());
+    etf::term const key(e.key());
+    put_own({kind::name, key, e.who(), metadata, stamp, false}, pid_of(e));
+    table_[*restamp_from_].mark = mark;
+  }
+  if (*restamp_from_ < table_.end()) return;
+  restamp_from_.reset();
+  each_peer([&](peer& p) { answer_early(p); });
 }
 
 // ---- entries of ours

@@ -7,7 +7,7 @@
 
 -define(SCOPE, devices).
 
-cases() -> [names, moves, groups, by_prefix, calls_to_all, vm_stands_still, via, refusals, events, one_yes, many, processes_end, ends_while_full,
+cases() -> [names, moves, groups, by_prefix, calls_to_all, vm_stands_still, hung_holder_yields, via, refusals, events, one_yes, many, processes_end, ends_while_full,
             vm_is_killed, companion_is_killed, connection_breaks, taken_while_cut_off, front_crashes, reachable_again, two_clusters_meet].
 
 peers() -> [shim_ct:peer_opts(?MODULE) || _ <- [1, 2, 3]].
@@ -225,6 +225,32 @@ vm_stands_still(Config) ->
     receive after 3_000 -> ok end,
     ok = remora_ct:thaw(Vm),
     ?assertEqual([{Answers, {ok, 2}}, {Silent, {error, timeout}}], rcall(Vm, shimnode, result, [Asked])).
+
+%% The first VM hangs until membership has released its names. Its companion runs on, hangs too, or is killed.
+hung_holder_yields(Config) ->
+    [Vm, Other | _] = vms(Config),
+    [ok = rcall(Each, remora_membership, start_service, [#{}]) || Each <- vms(Config)],
+    IsWhole = fun(Each) -> {ok, Alive} = rcall(Each, remora_membership, alive, []), length(Alive) =:= 6 end,
+    [begin
+         wait_until(fun() -> lists:all(IsWhole, vms(Config)) end, 20_000),
+         [Hung, Spared] = rcall(Vm, shimnode, spawn_idle, [2]),
+         ok = register(Vm, {taken, Round}, Hung),
+         ok = register(Vm, {free, Round}, Spared),
+         everywhere(Config, {free, Round}, Spared),
+         Live = idle(Other),
+         Companion = #{os_pid => shim_ct:os_pid(Vm)},
+         Frozen = [Vm | [Companion || Round =:= hangs]],
+         lists:foreach(fun remora_ct:freeze/1, Frozen),
+         try
+             wait_until(fun() -> found(Other, {taken, Round}) =:= undefined end, 20_000),
+             wait_until(fun() -> register(Other, {taken, Round}, Live) =:= ok end, 20_000),
+             Round =:= is_killed andalso begin remora_ct:kill(Companion), timer:sleep(3_000) end % The gap must be long.
+         after lists:foreach(fun remora_ct:thaw/1, Frozen)
+         end,
+         everywhere(Config, {free, Round}, Spared),
+         everywhere(Config, {taken, Round}, Live),
+         wait_until(fun() -> not rcall(Vm, erlang, is_process_alive, [Hung]) end, 10_000)
+     end || Round <- [runs, hangs, is_killed]].
 
 answers_once() -> spawn(fun() -> receive {'$gen_call', From, N} -> gen_server:reply(From, N + 1) end end).
 

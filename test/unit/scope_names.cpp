@@ -303,6 +303,7 @@ TEST_CASE("scope: the entries of a dead VM go although its companion lives, and 
   c.claim("a", "k", 1);
   c.claim("a", "other", 3);
   c.run();
+  c.on("a", scope::vm_beat{});
   c.on("b", scope::vm_verdict{etf::atom("va@h"), true});
   c.pass(1min);
   CHECK(c.holder("b", "k") == "-");
@@ -319,7 +320,130 @@ TEST_CASE("scope: the entries of a dead VM go although its companion lives, and 
   c.pass(1s);
   for (auto const* const node : {"a", "b"}) {
     CHECK(c.holder(node, "other") == "a3");
-    CHECK(c.holder(node, "k") == "a1"); // It is settled as after a partition.
+    CHECK(c.holder(node, "k") == "b2");
+  }
+}
+
+namespace {
+
+void beat_for(cluster& c, base::duration time, std::initializer_list<char const*> nodes) {
+  for (auto const end = c.now + time; c.now < end; c.pass(500ms))
+    for (auto const* const node : nodes) c.on(node, scope::vm_beat{});
+}
+
+// The VM of "a" holds two names, and so does its replay.
+void replay(cluster& c) {
+  for (auto const* const key : {"k", "other"})
+    c.on("a", scope::restore{.key = cluster::term(key),
+                             .who = cluster::pid("a", 1),
+                             .metadata = cluster::term("[]"),
+                             .stamp = 1'000'000});
+  c.on("a", scope::restored{});
+  c.run();
+}
+
+cluster with_a_running_vm(scope::policy policy) {
+  cluster c({"a", "b", "c"}, {.conflict = policy}, {.sweep_places_max = 1});
+  replay(c);
+  beat_for(c, 2s, {"a", "b"});
+  return c;
+}
+
+void check_that_only_the_free_name_returned(cluster& c) {
+  beat_for(c, 2s, {"a", "b"});
+  for (auto const* const node : {"a", "b", "c"}) {
+    CHECK(c.holder(node, "k") == "b2");
+    CHECK(c.holder(node, "other") == "a1");
+  }
+  CHECK(std::ranges::count(c.take("a"), "lost k: a1 to b2") == 1);
+}
+
+} // namespace
+
+TEST_CASE("scope: a name that was released because its VM hung returns only if it is free") {
+  for (auto const policy : {scope::policy::keep_first, scope::policy::keep_last}) {
+    CAPTURE(policy);
+    auto const verdict = [](cluster& c, bool dead) {
+      for (auto const* const node : {"b", "c"}) c.on(node, scope::vm_verdict{etf::atom("va@h"), dead});
+      c.run();
+    };
+    auto const take = [](cluster& c) {
+      c.claim("b", "k", 2);
+      beat_for(c, 2s, {"b"});
+      REQUIRE(c.holder("b", "k") == "b2");
+    };
+    for (auto const hang : {0min, 10min}) { // The verdict ends while the VM still hangs.
+      auto c = with_a_running_vm(policy);
+      verdict(c, true);
+      beat_for(c, hang, {"b"});
+      take(c);
+      verdict(c, false);
+      check_that_only_the_free_name_returned(c);
+    }
+    { // The name is taken after the VM has resumed, but before the others know.
+      auto c = with_a_running_vm(policy);
+      beat_for(c, 2s, {"b"});
+      verdict(c, true);
+      beat_for(c, 2s, {"a", "b"});
+      c.write("b", "k", 2);
+      verdict(c, false);
+      check_that_only_the_free_name_returned(c);
+    }
+    { // The name was registered between two hangs.
+      auto c = with_a_running_vm(policy);
+      c.drop("a", "k");
+      beat_for(c, 2s, {"b"});
+      verdict(c, true);
+      verdict(c, false);
+      beat_for(c, 2s, {"a", "b"});
+      c.write("a", "k", 1);
+      beat_for(c, 2s, {"b"});
+      verdict(c, true);
+      take(c);
+      verdict(c, false);
+      check_that_only_the_free_name_returned(c);
+    }
+    { // The whole host hangs, and reconnects long after it has resumed.
+      auto c = with_a_running_vm(policy);
+      for (auto const* const node : {"b", "c"}) c.cut("a", node);
+      beat_for(c, 10s, {"b"});
+      take(c);
+      beat_for(c, 5min, {"a", "b"});
+      for (auto const* const node : {"b", "c"}) c.connect("a", node);
+      check_that_only_the_free_name_returned(c);
+    }
+    for (bool const new_companion : {false, true}) { // The companion loses the VM, which replays later.
+      auto c = with_a_running_vm(policy);
+      if (new_companion)
+        c.end("a");
+      else
+        c.on("a", scope::vm_gone{});
+      beat_for(c, 10s, {"b"});
+      take(c);
+      if (new_companion) {
+        c.start("a", true);
+        for (auto const* const node : {"b", "c"}) c.connect("a", node);
+      }
+      c.on("a", scope::vm_here{etf::atom("va@h"), 1});
+      c.on("a", scope::vm_beat{.resumed = new_companion});
+      c.run();
+      replay(c);
+      check_that_only_the_free_name_returned(c);
+    }
+  }
+}
+
+TEST_CASE("scope: a hang that released nothing does not decide a later partition") {
+  for (auto const& [hang, calm] : {std::pair(1s, 10s), std::pair(20s, 200s)}) {
+    auto c = with_a_running_vm(scope::policy::keep_first);
+    beat_for(c, hang, {"b"});
+    beat_for(c, calm, {"a", "b"});
+    for (auto const* const node : {"b", "c"}) c.cut("a", node);
+    beat_for(c, 6s, {"a", "b"});
+    c.write("b", "k", 2);
+    for (auto const* const node : {"b", "c"}) c.connect("a", node);
+    beat_for(c, 2s, {"a", "b"});
+    for (auto const* const node : {"a", "b", "c"}) CHECK(c.holder(node, "k") == "a1");
   }
 }
 

@@ -274,7 +274,7 @@ discovery(What) -> {discovery, What}.
 discover_once(Options) -> {discovery, {once, Options}}.
 
 %% From the process that stands for this VM.
--spec app(here | {here, [challenges]} | {ours | theirs, non_neg_integer()} | beat) -> request().
+-spec app(here | {here, [challenges]} | {ours | theirs, non_neg_integer()} | beat | resumed) -> request().
 app(What) -> {app, What}.
 
 -spec start_service(remora_service_options:service(), map()) -> request().

@@ -16,6 +16,8 @@
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(BEAT_MS, 500).
+-define(LONG_GAP_MS, 3_000). % As in cnode/scope/hangs.hpp.
+-define(RECENT_MS, 60_000).
 
 -record(state, {
     companion = none :: node() | none,
@@ -63,14 +65,28 @@ handle_info(_Other, State) -> {noreply, State}.
 %% Nobody waits for the answers. A connection that is full just now takes the next one.
 say(#state{companion = none} = State) -> State;
 say(#state{told = true} = State) ->
+    _ = note_beat(),
     _ = tell(beat, State),
     State;
 say(State) ->
     case tell({here, [challenges]}, State) of
         ok ->
             true = monitor_node(State#state.companion, true),
+            _ = note_beat() andalso tell(resumed, State),
             say(State#state{told = true});
         _ -> State
     end.
+
+%% Returns whether the beats have recently had a long gap, during which other nodes may have released this VM's scope
+%% names. A new companion has not seen that gap.
+note_beat() ->
+    Now = erlang:monotonic_time(millisecond),
+    RecentUntil = case remora_state:beats() of
+                      none -> Now;
+                      {Last, _} when Now - Last >= ?LONG_GAP_MS -> Now + ?RECENT_MS;
+                      {_, Until} -> Until
+                  end,
+    ok = remora_state:set_beats({Now, RecentUntil}),
+    Now < RecentUntil.
 
 tell(What, #state{companion = Companion}) -> remora_door:try_tell(Companion, remora_door:app(What)).
