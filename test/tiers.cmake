@@ -103,6 +103,7 @@ set(full_only_rolling all)
 set(full_only_scope_cut all)
 set(full_only_shim cookie_is_hidden)
 set(full_only_shim_guard other_users_listeners)
+set(full_only_vm_life network_comes_later)
 
 # These take longest on one release, in seconds. The others take less than 20.
 set(costs shim_singleton 190 scope 85 scope_fence 75 shim_election 65 global 65 election 55 shim 55 shim_membership 55 door 55

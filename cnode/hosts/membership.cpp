@@ -298,6 +298,15 @@ std::optional<membership::wrong> membership::start(membership_settings s) {
 }
 
 void membership::stop() { all_->stop(); }
+void membership::reopen() {
+  if (!started() || !all_->settings.address.empty()) return;
+  auto settings = all_->settings;
+  stop();
+  if (auto const found = start(std::move(settings)))
+    all_->node().tell(node::notice{.level = "error",
+                                   .text = fmt::format("membership has stopped: {}", found->text),
+                                   .event = "membership"});
+}
 bool membership::started() const { return all_->now != nullptr; }
 
 std::vector<swim::member> membership::members() const {

@@ -95,6 +95,7 @@ public:
   // From outside.
   void app_here(std::string vm);
   void app_gone();
+  void reopen(); // The address of this node's host has changed: it leaves, and joins with the new one.
   void packet(std::string_view datagram, swim::address const& from);
   void keys(base::result<std::vector<std::string>, std::string> found);
 

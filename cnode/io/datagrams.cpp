@@ -1,5 +1,6 @@
 #include "io/datagrams.hpp"
 
+#include "io/resolve.hpp"
 #include "io/secret_file.hpp"
 #include "swim/envelope.hpp"
 
@@ -113,10 +114,12 @@ own_address(std::string const& given, ip::address const& listen, std::string con
 
 namespace {
 
+bool is_placeholder(ip::address const& a) { return a == ip::make_address("127.0.1.1"); }
+
 // Debian writes 127.0.1.1 into /etc/hosts for a host's own name: to others that would be themselves. Then it is the address at
 // which the system's way to anywhere else begins; nothing is sent for that.
 ip::address for_others(ip::address const& found, asio::any_io_executor const& on) {
-  if (found != ip::make_address("127.0.1.1")) return found;
+  if (!is_placeholder(found)) return found;
   ip::udp::socket way(on, ip::udp::v4());
   error_code ec;
   way.connect({ip::make_address_v4("192.0.2.1"), 9}, ec);
@@ -126,12 +129,19 @@ ip::address for_others(ip::address const& found, asio::any_io_executor const& on
 
 } // namespace
 
-asio::awaitable<base::result<ip::address, std::string>> look_up_own_address(std::string host,
-                                                                            dns_options dns) {
+bool is_for_others(base::result<ip::address, std::string> const& found) {
+  return found && !is_placeholder(*found);
+}
+
+asio::awaitable<base::result<ip::address, std::string>> look_up_own_address(std::string host, dns_options dns,
+                                                                            bool hurry) {
   using result = base::result<ip::address, std::string>;
   dns_answer found;
   if (dns.first != nullptr) found.addresses = co_await (*dns.first)(host);
-  if (found.addresses.empty()) found = co_await look_up(host, dns);
+  if (found.addresses.empty()) {
+    auto looking = hurry ? look_up_briefly(host, dns) : look_up(host, dns);
+    found = co_await std::move(looking);
+  }
   for (bool const v4 : {true, false})
     for (auto const& address : found.addresses)
       if (address.is_v4() == v4)

@@ -91,7 +91,10 @@ void driver::serve(tcp::acceptor acceptor) {
   asio::co_spawn(context_, accept_loop(), rethrow);
 }
 
-void driver::know_port(std::string node, std::uint16_t port) { known_ = {std::move(node), port}; }
+void driver::know_port(std::string node, std::uint16_t port, std::optional<asio::ip::address> address) {
+  known_ = {std::move(node), port};
+  known_address_ = address;
+}
 
 std::optional<base::duration> driver::round_trip(node::connection_id id) const {
   auto const found = sessions_.find(id);
@@ -228,6 +231,11 @@ asio::awaitable<lookup_result> driver::find(std::string node) {
   auto port = options_.peer_port;
   if (port) port = fixed_port_of(node, *port, options_.companion_port);
   if (node == known_.first) port = known_.second;
+  if (node == known_.first && known_address_) {
+    found.port = *port;
+    found.addresses = {*known_address_};
+    co_return found;
+  }
   if (port) {
     auto host = co_await resolve(std::string(base::host_of(node)), options_.dns);
     found.port = *port;

@@ -48,9 +48,9 @@ public:
 
   void serve(tcp::acceptor acceptor); // accepts from now on
   void settle(); // after the core was touched from outside: carries out, flushes, arms the timer
-  void know_port(std::string node,
-                 std::uint16_t port); // of one node of this machine: nobody is asked for it any more
-  void stop();                        // accepts nothing more; open sessions are for the core to hang up
+  // Of one node of this machine: nobody is asked for it any more. With an address, its host is not resolved.
+  void know_port(std::string node, std::uint16_t port, std::optional<asio::ip::address> address = {});
+  void stop(); // accepts nothing more; open sessions are for the core to hang up
   bool idle() const { return sessions_.empty(); }
   std::optional<base::duration> round_trip(node::connection_id id) const; // as the kernel measures it
 
@@ -91,6 +91,7 @@ private:
   driver_options options_;
   std::function<void(node::effect const&)> told_;
   std::pair<std::string, std::uint16_t> known_{};
+  std::optional<asio::ip::address> known_address_{};
   std::optional<tcp::acceptor> acceptor_;
   boost::unordered_flat_map<node::connection_id, session_ptr> sessions_;
   boost::unordered_flat_map<node::connection_id, asio::steady_timer*> dials_; // until there is a session

@@ -25,8 +25,9 @@ bool is_own_name(std::string_view host) {
   return !host.empty() && (host == own || host == own.substr(0, own.find('.'))); // whole, or short
 }
 
-// It resolves in any case, so silent servers must not use up the time of the caller.
-asio::awaitable<dns_answer> look_up_own_name(std::string host, dns_options dns) {
+} // namespace
+
+asio::awaitable<dns_answer> look_up_briefly(std::string host, dns_options dns) {
   using namespace asio::experimental::awaitable_operators;
   asio::steady_timer limit(co_await asio::this_coro::executor, own_name_wait);
   auto looking = look_up(host, dns);
@@ -35,15 +36,13 @@ asio::awaitable<dns_answer> look_up_own_name(std::string host, dns_options dns) 
   co_return found != nullptr ? std::move(*found) : dns_answer();
 }
 
-} // namespace
-
 asio::awaitable<resolved> resolve(std::string host, dns_options dns) {
   if (dns.first != nullptr) {
     auto asking = (*dns.first)(host);
     auto known = co_await std::move(asking);
     if (!known.empty()) co_return resolved{.addresses = std::move(known), .error = {}};
   }
-  auto looking = is_own_name(host) ? look_up_own_name(host, dns) : look_up(host, dns);
+  auto looking = is_own_name(host) ? look_up_briefly(host, dns) : look_up(host, dns);
   auto found = co_await std::move(looking);
   resolved out;
   out.addresses = std::move(found.addresses);
@@ -101,7 +100,7 @@ struct race {
   std::string errors{};
 };
 
-// The runtime has checked at its start that the address is one of this machine.
+// A companion may start before this machine has the address. Until then the system chooses one.
 void bind_to(tcp::socket& socket, asio::ip::address const& source) {
   error_code ec;
   socket.open(source.is_v6() ? tcp::v6() : tcp::v4(), ec);

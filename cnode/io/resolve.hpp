@@ -17,6 +17,8 @@ struct resolved {
 // A host that nobody knows and that is this machine's own name is this machine: a system's resolver says so
 // too (nss-myhostname), and nodes of one machine meet by that name.
 asio::awaitable<resolved> resolve(std::string host, dns_options dns);
+// For a name that has a fallback, so that silent servers do not use up the time of the caller.
+asio::awaitable<dns_answer> look_up_briefly(std::string host, dns_options dns);
 std::vector<asio::ip::address> this_machine(); // its loopback addresses
 bool is_of_this_machine(asio::ip::address const& a);
 

@@ -326,7 +326,7 @@ bool runtime::parts::check() {
     return false;
   }
   if (auto const source = dialling_options().source;
-      !options.dial_from.empty() && !(source && io::is_of_this_machine(*source))) {
+      !options.dial_from.empty() && !(source && (is_companion() || io::is_of_this_machine(*source)))) {
     fail(run_status::bad_address,
          fmt::format("--dial-from {} is no IP address of this machine", options.dial_from));
     return false;

@@ -75,7 +75,8 @@ io::asio::awaitable<void> runtime::parts::read_lifeline() {
 // Whoever started this node says on its lifeline what shall stand in no request, a line each:
 //
 //   app-node NAME@HOST       the VM that started it
-//   dial NAME@HOST PORT      that VM listens there and cannot dial this node: it has another epmd, or none
+//   dial NAME@HOST PORT [IP] that VM listens there and cannot dial this node: it has another epmd, or none, or
+//                            its host's name does not lead to this machine
 //   given HANDLE HEX         a path or a secret, in hexadecimal (door/given.hpp)
 //   vm-settings HEX          the settings that a running VM can change, as a term (remora_vm_settings.erl)
 //   vm-stays                 the lifeline ends next, and that VM goes on: else its end is the VM's
@@ -121,7 +122,9 @@ void runtime::parts::hear_line(std::string line) {
     if (end != std::string::npos) std::from_chars(rest.data() + end + 1, rest.data() + rest.size(), at);
     known = at != 0 && core.is_owner(app) && app != core.name();
     if (known) {
-      driver.know_port(std::string(app.text()), at);
+      boost::system::error_code none;
+      auto const address = io::asio::ip::make_address(rest.substr(rest.rfind(' ') + 1), none);
+      driver.know_port(std::string(app.text()), at, none ? std::nullopt : std::optional(address));
       installed->application.dialled(std::string(app.text()));
       core.leave_dialling_to({});
       core.connect(app);

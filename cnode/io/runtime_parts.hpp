@@ -91,6 +91,7 @@ struct runtime::parts {
   void serve_membership();
   io::asio::awaitable<void> prepare_membership(hosts::membership_settings s);
   base::result<swim::address, std::string> open_datagrams(hosts::membership_settings const& s);
+  io::asio::awaitable<void> await_own_address();
   io::asio::awaitable<void> read_keys(std::string path);
   void serve_election();
   io::asio::awaitable<void> read_election_state();
@@ -114,6 +115,8 @@ struct runtime::parts {
   void close_posts();
 
   // runtime_vm.cpp
+  // A VM starts without its network, so its companion must too.
+  bool is_companion() const { return options.lifeline_stdin || !options.app_nodes.empty(); }
   bool follow_vm(etf::view settings);
   io::asio::awaitable<std::vector<io::asio::ip::address>> resolve_by_vm(std::string host);
 
@@ -142,6 +145,7 @@ struct runtime::parts {
   std::optional<std::pair<std::string, keys_found>> keys;                         // of this path
   std::optional<base::result<io::asio::ip::address, std::string>> own_address;    // that was looked up
   std::optional<std::pair<std::string, io::state_files::content>> election_state; // of this folder
+  bool awaits_own_address = false;
   std::shared_ptr<io::registration> registration;
   io::asio::signal_set signals;
   io::asio::signal_set hangups{context};

@@ -1,12 +1,18 @@
 #include "io/runtime_parts.hpp"
 
 #include "io/https.hpp"
+#include "io/resolve.hpp"
 
 #include <fmt/format.h>
 
 #include <unistd.h>
 
 namespace remora {
+
+namespace {
+constexpr auto own_address_pause_min = std::chrono::seconds(1);
+constexpr auto own_address_pause_max = std::chrono::seconds(4);
+} // namespace
 
 void runtime::parts::look_up_for_discovery() {
   auto& d = installed->discoverer;
@@ -86,8 +92,33 @@ io::asio::awaitable<void> runtime::parts::prepare_membership(hosts::membership_s
   auto const own = io::own_address(s.address, listen_address(ec), host());
   if (!own || *own) co_return;
   auto const resolver = dns();
-  auto found = co_await io::look_up_own_address(host(), resolver);
+  auto found = co_await io::look_up_own_address(host(), resolver, is_companion());
+  if (!io::is_for_others(found) && is_companion()) {
+    if (!found) {
+      tell({io::level::warning, "own_host", "membership uses loopback for now: " + found.error(), {}});
+      found = io::this_machine().front();
+    }
+    if (!std::exchange(awaits_own_address, true))
+      io::asio::co_spawn(context, await_own_address(), io::rethrow);
+  }
   own_address.emplace(std::move(found));
+}
+
+// Members learn a node's address when it joins, so membership restarts once the network has given it one.
+io::asio::awaitable<void> runtime::parts::await_own_address() {
+  io::asio::steady_timer timer(context);
+  for (auto pause = own_address_pause_min; !leaving; pause = std::min(2 * pause, own_address_pause_max)) {
+    timer.expires_after(pause);
+    (void)co_await timer.async_wait(io::as_result);
+    auto const resolver = dns();
+    auto found = co_await io::look_up_own_address(host(), resolver, false);
+    if (leaving || !started || !io::is_for_others(found)) continue;
+    bool const is_news = !own_address || *own_address != found;
+    own_address.emplace(std::move(found));
+    if (is_news) enter([this] { installed->membership.reopen(); });
+    break;
+  }
+  awaits_own_address = false;
 }
 
 base::result<swim::address, std::string> runtime::parts::open_datagrams(hosts::membership_settings const& s) {

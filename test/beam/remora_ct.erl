@@ -250,6 +250,7 @@ peer_args(Opts) ->
 
 %% The host part of a node's name is an address of this machine, and what it listens on.
 host(Opts) -> maps:get(host, Opts, ?HOST).
+address(#{interface := Address}) -> Address;
 address(Opts) ->
     {ok, Address} = inet:parse_address(host(Opts)),
     Address.

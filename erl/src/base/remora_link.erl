@@ -2,8 +2,9 @@
 %%% @private
 -module(remora_link).
 
--export([connect/1, disconnect/1, why_not/1, finds/1, listen_port/0]).
+-export([connect/1, disconnect/1, why_not/1, finds/1, listen_address/0]).
 
+-define(RESOLVE_MS, 1_000).
 -define(ASK_MS, 2_000). % each question to epmd or the port
 
 %% @doc Takes as long as net_kernel does: net_setuptime, 7 s, where nobody answers. The words are the companion's
@@ -54,23 +55,41 @@ address(Host) ->
 
 %% @doc Whether net_kernel can find a node of this host by its name. It cannot when the application has an epmd module
 %% of its own, when all nodes have one port (-erl_epmd_port, as ERL_DIST_PORT of releases), nor on a host without a
-%% dot when names are long, as app@localhost.
+%% dot when names are long, as app@localhost. Nor can it while the network is down, and the host's name does not lead here.
 -spec finds(node()) -> boolean().
 finds(Node) ->
     [Name, Host] = string:split(atom_to_list(Node), "@"),
     net_kernel:epmd_module() =:= erl_epmd
         andalso erl_epmd:listen_port_please(Name, Host) =:= {ok, 0}
-        andalso not (net_kernel:longnames() =:= true andalso string:find(Host, ".") =:= nomatch andalso string:find(Host, ":") =:= nomatch).
+        andalso not (net_kernel:longnames() =:= true andalso string:find(Host, ".") =:= nomatch andalso string:find(Host, ":") =:= nomatch)
+        andalso leads_here(Host).
 
-%% @doc Where this VM takes connections, whatever its epmd module tells others. OTP has no function for it: this is the
+%% The kernel binds a socket only to an address of its own.
+leads_here(Host) ->
+    Family = case listen_address() of
+                 {ok, {_, _, _, _, _, _, _, _}, _} -> inet6;
+                 _ -> inet
+             end,
+    case inet:getaddr(Host, Family, ?RESOLVE_MS) of
+        {ok, Address} ->
+            case gen_udp:open(0, [Family, {ip, Address}, {active, false}]) of
+                {ok, Socket} -> gen_udp:close(Socket) =:= ok;
+                {error, Why} -> Why =/= eaddrnotavail
+            end;
+        {error, _} -> false
+    end.
+
+%% @doc Where this VM takes connections of this machine, whatever its epmd module tells others. OTP has no function for it: this is the
 %% record `listen' of net_kernel's state (25 to 29).
--spec listen_port() -> {ok, inet:port_number()} | error.
-listen_port() ->
+-spec listen_address() -> {ok, inet:ip_address(), inet:port_number()} | error.
+listen_address() ->
     try sys:get_state(net_kernel, ?ASK_MS) of
         State ->
             Listeners = lists:append([Element || Element <- tuple_to_list(State), is_list(Element)]),
-            case [Port || {listen, _, _, {net_address, {_, Port}, _, By, _}, _} <- Listeners, By =:= tcp orelse By =:= tls] of
-                [Port | _] -> {ok, Port};
+            case [At || {listen, _, _, {net_address, {_, _} = At, _, By, _}, _} <- Listeners, By =:= tcp orelse By =:= tls] of
+                [{{0, 0, 0, 0}, Port} | _] -> {ok, {127, 0, 0, 1}, Port};
+                [{{0, 0, 0, 0, 0, 0, 0, 0}, Port} | _] -> {ok, {0, 0, 0, 0, 0, 0, 0, 1}, Port};
+                [{Address, Port} | _] -> {ok, Address, Port};
                 [] -> error
             end
     catch exit:_ -> error

@@ -19,7 +19,7 @@
 -module(remora_port).
 -behaviour(gen_server).
 
--export([start_link/1, os_pid/0, replace/1, invite/0, refusal/0]).
+-export([start_link/1, os_pid/0, replace/1, follow_name/0, invite/0, refusal/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 -define(WAITING_MAX, 100).  % messages in our mailbox, of up to 64 KB
@@ -32,6 +32,8 @@
     port :: port(),
     process :: remora_process:process(),
     node :: node(),
+    %% The name that this VM had when the program started. The program serves no other.
+    vm :: node(),
     output = remora_output:new() :: remora_output:output(),
     %% What it said last, for the reason of its end.
     last = <<>> :: binary(),
@@ -58,6 +60,13 @@ os_pid() ->
 %% @doc It runs, and cannot be reached any more.
 -spec replace(Why :: term()) -> ok.
 replace(Why) -> gen_server:cast(?MODULE, {replace, Why}).
+
+%% @doc If this VM has been renamed, the program is replaced, and the supervisor restarts the caller with it.
+-spec follow_name() -> same | renamed.
+follow_name() ->
+    try gen_server:call(?MODULE, follow_name, infinity)
+    catch exit:_ -> same % It is managed elsewhere, or is being replaced already.
+    end.
 
 %% @doc Has the companion dial this VM, which cannot dial it. Error: there is no program of ours, or nothing listens here.
 -spec invite() -> ok | error.
@@ -174,7 +183,7 @@ open(Path, Node, Options) ->
                      [{args, remora_options:arguments(Options)},
                       {env, [{"REMORA_COOKIE", false} | remora_vm_settings:environment()]},
                       stream, binary, exit_status, stderr_to_stdout, use_stdio, hide]),
-    #state{port = Port, process = remora_process:of_port(Port), node = Node}.
+    #state{port = Port, process = remora_process:of_port(Port), node = Node, vm = node()}.
 
 give_cookie(#state{port = Port, node = Node}, Options) ->
     Cookie = [remora_program:cookie_line(Node) || remora_options:wants_cookie(Options)],
@@ -202,13 +211,21 @@ await_ready(#state{port = Port} = State, Deadline) ->
         {waits, State}
     end.
 
--spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}}.
+-spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}} | {stop, term(), term(), #state{}}.
 handle_call(os_pid, _From, #state{process = Process} = State) -> {reply, {ok, remora_process:number(Process)}, State};
+handle_call(follow_name, _From, #state{vm = Vm} = State) ->
+    case node() of
+        Now when Now =:= Vm; Now =:= nonode@nohost -> {reply, same, State};
+        Now ->
+            remora_log:own(notice, "this VM was renamed from ~ts to ~ts, so its companion is replaced", [Vm, Now]),
+            {stop, {shutdown, {companion, renamed}}, renamed, State}
+    end;
 handle_call(refusal, _From, #state{refusal = Refusal} = State) -> {reply, Refusal, State#state{refusal = none}};
 handle_call(invite, _From, #state{port = Port} = State) ->
-    case remora_link:listen_port() of
-        {ok, Number} ->
-            remora_process:tell_port(Port, ["dial ", atom_to_binary(node()), $\s, integer_to_binary(Number), $\n]),
+    case remora_link:listen_address() of
+        {ok, Address, Number} ->
+            remora_process:tell_port(Port, ["dial ", atom_to_binary(node()), $\s, integer_to_binary(Number), $\s,
+                                            inet:ntoa(Address), $\n]),
             {reply, ok, State};
         error -> {reply, error, State}
     end;

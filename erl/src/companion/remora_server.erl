@@ -11,7 +11,8 @@
 %%%
 %%% A program of our own that ends takes this process along (rest_for_one): it begins anew beside a new one. One that was
 %%% there and cannot be reached is asked again and again, with longer pauses; a program of our own that stays out of reach
-%%% for its start_timeout is replaced. While this VM is no node (remora_cluster:stop_node/0) there is nobody to ask.
+%%% for its start_timeout is replaced. While this VM is no node (remora_cluster:stop_node/0) there is nobody to ask;
+%%% if it comes back under another name, the program is replaced.
 %%% @private
 -module(remora_server).
 -behaviour(gen_server).
@@ -72,9 +73,10 @@ handle_info({'EXIT', Line, _}, #state{line = Line, up = true} = State) ->
     {noreply, pause(patient(State#state{line = undefined, up = false}))};
 handle_info(connect, #state{up = false} = State) ->
     remora_presence:down(connection_lost),
-    case connect(State) of
+    case remora_port:follow_name() =:= same andalso connect(State) of
+        false -> {noreply, State};
         {ok, Next} -> {noreply, Next};
-        {error, not_distributed} -> {noreply, pause(patient(State))};
+        {error, not_distributed} -> {noreply, pause(patient(State#state{pause = ?PAUSE_MS}))};
         {error, Reason} ->
             remora_log:own(info, "~ts", [remora_error:format(Reason)]),
             remora_time:left(State#state.give_up) =:= 0 andalso remora_port:replace(Reason),
@@ -227,6 +229,7 @@ use_gateway(IsHidden, Node, Deadline) ->
     remora_state:set_hidden(IsHidden),
     case IsHidden of
         true ->
+            _ = [remora_local_sup:set_gateway(none) || {Former, _} <- [remora_state:incarnation()], Former =/= Node],
             remora_local_sup:set_gateway(Node),
             remora_gateway:attach(),
             Within = min(?KNOWN_MS, remora_time:left(Deadline) div 2),

@@ -59,7 +59,7 @@ start_checked(Given, Options) ->
     IsRestart = remora_keeper:has_tables(),
     case supervisor:start_link({local, ?MODULE}, ?MODULE, {remora_options:seal(Given), Options}) of
         {ok, Sup} ->
-            Started = start_children(Sup, children(Options)),
+            Started = start_children(Sup, children(Given, Options)),
             _ = Started =:= {ok, Sup} orelse IsRestart orelse remora_keeper:finish(),
             Started;
         {error, {already_started, _}} = Error -> Error
@@ -136,15 +136,15 @@ init({Given, #{restart_intensity := {Restarts, Seconds}, call_timeout := CallTim
     maps:get(max_new_atoms, Options) > 0 andalso remora_settings:set_atom_budget(maps:get(max_new_atoms, Options)),
     {ok, {#{strategy => rest_for_one, intensity => Restarts, period => Seconds}, []}}.
 
-children(#{restart_intensity := Intensity} = Options) ->
+children(Given, #{restart_intensity := Intensity} = Options) ->
     Companion = case Options of
                     #{binary := {standalone, _}} -> remora_standalone;
                     #{} -> remora_port
                 end,
     [#{id => remora_local_sup, start => {remora_local_sup, start_link, [Intensity]}, type => supervisor},
-     #{id => Companion, start => {Companion, start_link, [Options]}, shutdown => 10_000},
+     (remora_rename:child_spec(Companion, Companion, Given, Options))#{shutdown => 10_000},
      #{id => remora_beat, start => {remora_beat, start_link, []}},
-     #{id => remora_server, start => {remora_server, start_link, [Options]}},
-     #{id => remora_discovery, start => {remora_discovery_front, start_link, [Options]}},
+     remora_rename:child_spec(remora_server, remora_server, Given, Options),
+     remora_rename:child_spec(remora_discovery, remora_discovery_front, Given, Options),
      #{id => remora_fences, start => {remora_fences, start_link, []}},
      #{id => remora_global_repair, start => {remora_global_repair, start_link, []}}].
