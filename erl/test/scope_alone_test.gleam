@@ -1,9 +1,13 @@
 //// Scopes that the builder declares.
 
 import gleam/erlang/process
+import gleam/list
+import gleam/otp/actor
 import gleam/string
 import remora
+import remora/cluster
 import remora/codec
+import remora/messaging
 import remora/scope
 import remora/unavailable
 import tests
@@ -27,6 +31,37 @@ pub fn declared_scopes_are_ready_when_remora_has_started_test() {
     |> remora.start
   let assert Ok([]) = scope.members(rooms, "lobby")
   let assert Ok(Nil) = scope.register(users, "ann", process.self(), 1)
+  let assert Ok(Nil) = remora.shutdown(within: 20_000)
+}
+
+pub fn an_actor_with_a_fenced_name_gets_its_messages_test() {
+  let users = new_scope()
+  let assert Ok(_) =
+    remora.new()
+    |> remora.with_cluster_size(1)
+    |> remora.with_scope(users)
+    |> remora.start
+  let assert Ok(_) = cluster.await(1, within: 30_000)
+  let name = scope.name(users, _, messaging.reply_codec(codec.int))
+  let account =
+    actor.new(7)
+    |> actor.on_message(fn(balance, reply) {
+      let _ = messaging.reply(reply, balance)
+      actor.continue(balance)
+    })
+  let assert Ok(ann) = actor.start(account)
+  let assert Ok(one) = scope.register_subject_fenced(name("ann"), ann.data, 0)
+  let assert Ok(ben) = scope.start_actor(name("ben"), 0, account)
+  let assert Ok(two) = scope.register_fenced(users, "ben", ben.pid, 0)
+  list.each([#("ann", ann.pid, one), #("ben", ben.pid, two)], fn(holder) {
+    let assert True = scope.holds(users, holder.0, holder.1) == Ok(holder.2)
+    let assert Ok(remote) = scope.remote(name(holder.0))
+    let assert Ok(7) = messaging.call(remote, 5000, codec.int, fn(to) { to })
+  })
+  let assert Error(scope.Taken(_)) =
+    scope.register_subject_fenced(name("ann"), ben.data, 0)
+  let assert Error(scope.Fenced) =
+    scope.re_register_subject(name("ann"), ben.data, 0)
   let assert Ok(Nil) = remora.shutdown(within: 20_000)
 }
 

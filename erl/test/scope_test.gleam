@@ -81,6 +81,43 @@ pub fn supervised_actors_keep_their_entries_through_restarts_test() {
     })
 }
 
+pub fn a_name_moves_to_a_subject_and_not_to_an_actors_pid_test() {
+  let users = started()
+  let got = process.new_subject()
+  let ann = scope.name(users, "ann", codec.string)
+  let assert Ok(first) = scope.start_actor(ann, 1, actor.new(Nil))
+  let assert Ok(Entry(relay, 1)) = scope.lookup(users, "ann")
+  let assert Ok(next) = actor.start(forwarder(got))
+  let assert Error(scope.Refused(_)) =
+    scope.re_register(users, "ann", next.pid, 2)
+  let assert Ok(Nil) = scope.re_register(users, "ann", first.pid, 2)
+  let assert True = scope.lookup(users, "ann") == Ok(Entry(relay, 2))
+
+  let assert Ok(Nil) = scope.re_register_subject(ann, next.data, 3)
+  let assert False = process.is_alive(relay)
+  let assert True = process.is_alive(first.pid)
+  let assert Ok(remote) = scope.remote(ann)
+  let assert Ok(Nil) = messaging.send(remote, "moved")
+  let assert Ok("moved") = process.receive(got, within: 5000)
+  let free = scope.name(users, "ben", codec.string)
+  let assert Error(scope.NotFound) = scope.re_register_subject(free, got, 1)
+}
+
+pub fn await_waits_for_the_scope_and_the_name_test() {
+  let users = scope.new(tests.unique("scope"), codec.string, codec.int)
+  let ann = scope.name(users, "ann", codec.string)
+  let assert Error(scope.NoScope(_)) = scope.await(ann, within: 10)
+  let inbox = process.new_subject()
+  process.spawn(fn() {
+    let assert Ok(remote) = scope.await(ann, within: 20_000)
+    messaging.send(remote, "found")
+  })
+  let assert Ok(Nil) = scope.start(users)
+  let assert Error(scope.NotFound) = scope.await(ann, within: 10)
+  let assert Ok(Nil) = scope.register_subject(ann, inbox, 1)
+  let assert Ok("found") = process.receive(inbox, within: 20_000)
+}
+
 pub fn a_subject_has_one_relay_which_ends_with_its_name_test() {
   let users = started()
   let ann = scope.name(users, "ann", codec.string)

@@ -12,11 +12,12 @@
 %%% @private
 -module(remora_relay).
 
--export([door/3, is_door/2, key/1, owners/2, listen/4, listen/5, attempt/1, stop/1, await_orphan/2]).
+-export([door/3, adopt/2, is_door/2, key/1, owners/2, listen/4, listen/5, attempt/1, stop/1, await_orphan/2]).
 -export([open_door/3, start_listening/6]).
 
 -define(DOOR, '$remora_door').
 -define(OWNER, '$remora_owner').
+-define(ADOPT, '$remora_adopt').
 -define(STOP, '$remora_stop').
 -define(LOG_EVERY_MS, 1_000). % for one door; what is dropped in between is counted
 -define(SHOWN_DEPTH, 10).
@@ -35,6 +36,21 @@ door(Owner, Key, Forward) ->
     case proc_lib:start(?MODULE, open_door, [Owner, Key, Forward]) of
         {ok, Pid} -> {ok, Pid};
         {error, _} -> {error, no_owner}
+    end.
+
+%% @doc If Pid is a relay of Owner, it is linked to the caller instead. The caller then gets an exit signal only if the
+%% relay is ended from outside, as in a name conflict.
+-spec adopt(pid(), Owner :: pid()) -> pid() | none.
+adopt(Pid, Owner) ->
+    case key(Pid) =/= error andalso owners([Pid], 0) of
+        [{ok, Owner}] ->
+            Monitor = monitor(process, Pid, [{alias, reply_demonitor}]),
+            Pid ! {?ADOPT, self(), Monitor},
+            receive
+                {Monitor, adopted} -> Pid;
+                {'DOWN', Monitor, process, Pid, _} -> none
+            end;
+        _ -> none
     end.
 
 -spec is_door(pid(), Key :: term()) -> boolean().
@@ -112,8 +128,13 @@ open_door(Owner, Key, Forward) ->
 
 door_loop(#{owner := Owner, pid := Pid, key := Key} = Door) ->
     receive
-        {'DOWN', Owner, process, Pid, _} -> ok;
+        {'DOWN', Owner, process, _, Reason} -> leave(Pid), exit(self(), Reason), ok; % Callers see the owner's reason.
         ?STOP -> leave(Pid), ok;
+        {?ADOPT, Adopter, Reply} when node(Adopter) =:= node(), is_reference(Reply) ->
+            link(Adopter),
+            leave(Pid),
+            Reply ! {Reply, adopted},
+            door_loop(Door#{pid := Adopter});
         {global_name_conflict, _Name} -> conflict(Door);
         {global_name_conflict, _Name, _Other} -> conflict(Door);
         Term -> door_loop(pass_on(Term, Key, Door))

@@ -4,15 +4,18 @@
 
 -export([start/2, stop/1, register/5, register_fenced/4, holds/3, re_register/4, unregister/2, lookup/2]).
 -export([names/2, count/1, join/4, leave/3, members/2, broadcast/3, broadcast_local/3, subscribe/3]).
--export([token/2, update_metadata/3, register_many/2, join_many/2, local_members/2, enter/6, leave_subject/3]).
+-export([token/2, update_metadata/3, register_many/2, join_many/2, local_members/2, await/3]).
+-export([enter_name/4, enter_fenced/4, enter_moved/4, enter_group/4, leave_subject/3]).
 -compile({no_auto_import, [register/2, unregister/1]}).
 
 -define(FEW_LINKS, 32).
+-define(LOOK_MS, 100). % No event says that remora or a scope has started.
 
 -type text() :: binary().
 -type result(Value) :: {ok, Value} | {error, term()}.
 -type encoded() :: result({Key :: term(), pid(), Metadata :: term()}).
 -type owned() :: {Subject :: term(), Owner :: pid()}.
+-type receiver() :: {Subject :: term(), Owner :: pid(), Forward :: fun((term()) -> term())}.
 
 %% The latest option comes first, and counts.
 -spec start(text(), [{policy | grace | claim_wait, term()}]) -> result(nil).
@@ -32,13 +35,31 @@ register(Scope, Key, Pid, Metadata, Mode) ->
 
 -spec register_fenced(text(), term(), pid(), term()) -> result(remora_election:token()).
 register_fenced(Scope, Key, Pid, Metadata) ->
-    in(Scope, fun(S) -> remora_scope:register(S, Key, Pid, Metadata, #{mode => fenced}) end).
+    in(Scope, fun(S) -> remora_scope:register(S, Key, entrant(S, Key, Pid), Metadata, #{mode => fenced}) end).
 
 -spec holds(text(), term(), pid()) -> result(remora_election:token()).
-holds(Scope, Key, Pid) -> in(Scope, fun(S) -> remora_scope:holds(S, Key, Pid) end).
+holds(Scope, Key, Pid) -> in(Scope, fun(S) -> remora_scope:holds(S, Key, entrant(S, Key, Pid)) end).
 
 -spec re_register(text(), term(), pid(), term()) -> result(nil).
-re_register(Scope, Key, Pid, Metadata) -> in(Scope, fun(S) -> remora_scope:re_register(S, Key, Pid, Metadata) end).
+re_register(Scope, Key, Pid, Metadata) ->
+    in(Scope, fun(S) ->
+        Next = entrant(S, Key, Pid),
+        Former = [Relay || {Relay, _} <- name_relay(S, Key), Relay =/= Next],
+        case Former =/= [] andalso is_actor(Next) of
+            true -> {error, {refused, <<"an actor would discard the name's messages; use scope.re_register_subject">>}};
+            false -> stop_relays(remora_scope:re_register(S, Key, Next, Metadata), Former)
+        end
+    end).
+
+%% A process that has the name by a subject is listed as that subject's relay.
+entrant(S, Key, Pid) ->
+    hd([Relay || {Relay, _} <- name_relay(S, Key), remora_relay:owners([Relay], 0) =:= [{ok, Pid}]] ++ [Pid]).
+
+is_actor(Pid) ->
+    case node(Pid) =:= node() andalso proc_lib:initial_call(Pid) of
+        {gleam@otp@actor, _, _} -> true;
+        _ -> false
+    end.
 
 -spec unregister(text(), term()) -> result(nil).
 unregister(Scope, Key) ->
@@ -76,6 +97,28 @@ local_members(Scope, Group) -> in(Scope, fun(S) -> remora_scope:local_members(S,
 
 -spec lookup(text(), term()) -> result({pid(), term()}).
 lookup(Scope, Key) -> in(Scope, fun(S) -> remora_scope:lookup(S, Key) end).
+
+-spec await(text(), term(), integer()) -> result({pid(), term()}).
+await(Scope, Key, Ms) -> await_until(Scope, Key, remora_time:deadline(remora_time:limited(Ms))).
+
+await_until(Scope, Key, Deadline) ->
+    case {lookup(Scope, Key), min(?LOOK_MS, remora_time:left(Deadline))} of
+        {{error, _}, Left} when Left > 0 ->
+            await_change(Scope, Key, Left),
+            await_until(Scope, Key, Deadline);
+        {Result, _} -> Result
+    end.
+
+%% The name may have been registered just before the subscription began.
+await_change(Scope, Key, Ms) ->
+    case in(Scope, fun(S) -> remora_scope:subscribe(S, {name, Key}) end) of
+        {ok, Ref} ->
+            Wait = case lookup(Scope, Key) of {ok, _} -> 0; {error, _} -> Ms end,
+            receive {remora_scope, Ref, _} -> ok after Wait -> ok end,
+            _ = remora_scope:unsubscribe(Ref),
+            ok;
+        {error, _} -> timer:sleep(Ms)
+    end.
 
 -spec join(text(), term(), pid(), term()) -> result(nil).
 join(Scope, Group, Pid, Metadata) -> in(Scope, fun(S) -> remora_scope:join(S, Group, Pid, Metadata) end).
@@ -128,14 +171,26 @@ change({left, Group, Pid, Reason}) -> {exited, member, Group, Pid, Reason}.
 
 %% ---- Subjects -------------------------------------------------------------------------------------------------------
 
+-spec enter_name(text(), term(), term(), receiver()) -> result(nil).
+enter_name(Scope, Key, Metadata, Receiver) ->
+    enter(Scope, name, Key, Receiver, fun(Relay) -> register(Scope, Key, Relay, Metadata, arbitrated) end).
+
+-spec enter_fenced(text(), term(), term(), receiver()) -> result(remora_election:token()).
+enter_fenced(Scope, Key, Metadata, Receiver) ->
+    enter(Scope, name, Key, Receiver, fun(Relay) -> register_fenced(Scope, Key, Relay, Metadata) end).
+
+-spec enter_moved(text(), term(), term(), receiver()) -> result(nil).
+enter_moved(Scope, Key, Metadata, Receiver) ->
+    enter(Scope, name, Key, Receiver, fun(Relay) -> re_register(Scope, Key, Relay, Metadata) end).
+
+-spec enter_group(text(), term(), term(), receiver()) -> result(nil).
+enter_group(Scope, Group, Metadata, Receiver) ->
+    enter(Scope, member, Group, Receiver, fun(Relay) -> join(Scope, Group, Relay, Metadata) end).
+
 %% A subject has one relay for each name or group, so entering again only changes the metadata.
--spec enter(text(), name | member, term(), term(), owned(), fun((term()) -> term())) -> result(nil).
-enter(_, _, _, _, {_, Owner}, _) when node(Owner) =/= node() -> {error, not_local};
-enter(Scope, Kind, Key, Metadata, {Subject, Owner} = Owned, Forward) ->
-    Put = fun(Relay) when Kind =:= name -> register(Scope, Key, Relay, Metadata, arbitrated);
-             (Relay) -> join(Scope, Key, Relay, Metadata)
-          end,
-    case in(Scope, fun(S) -> {ok, relays(S, Kind, Key, Owned)} end) of
+enter(_, _, _, {_, Owner, _}, _) when node(Owner) =/= node() -> {error, not_local};
+enter(Scope, Kind, Key, {Subject, Owner, Forward}, Put) ->
+    case in(Scope, fun(S) -> {ok, relays(S, Kind, Key, {Subject, Owner})} end) of
         {ok, [Relay | _]} -> Put(Relay);
         {ok, []} ->
             case remora_shared_ffi:with_door(Owner, {scope, Scope, Kind, Key, Subject}, Forward, Put) of
@@ -198,6 +253,7 @@ answer({ok, Pid, Metadata}) -> {ok, {Pid, Metadata}};
 answer({ok, Value}) -> {ok, Value};
 answer({error, {no_scope, Scope}}) -> {error, {no_scope, atom_to_binary(Scope)}};
 answer({error, {taken, Pid}}) -> {error, {taken, Pid}};
+answer({error, {refused, _}} = Refused) -> Refused;
 answer({error, {option, Key, Text}}) ->
     {error, {refused, iolist_to_binary(["invalid option ", remora_text:text(Key), ": ", remora_text:text(Text)])}};
 answer({error, Why}) when Why =:= timeout; Why =:= not_running -> {error, {unavailable, Why}};

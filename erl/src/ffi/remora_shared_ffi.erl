@@ -19,15 +19,15 @@ listener({ok, Pid, _}) -> {ok, Pid};
 listener({error, _}) -> {error, not_running}.
 
 %% @doc Starts a relay process for a subject and calls Fun with it. The process is stopped if Fun fails.
--spec with_door(pid(), term(), fun((term()) -> term()), fun((pid()) -> {ok, nil} | {error, Reason})) ->
-    {ok, nil} | {error, no_owner | Reason}.
+-spec with_door(pid(), term(), fun((term()) -> term()), fun((pid()) -> {ok, Value} | {error, Reason})) ->
+    {ok, Value} | {error, no_owner | Reason}.
 with_door(Owner, Key, Forward, Fun) ->
     case remora_relay:door(Owner, Key, Forward) of
         {ok, Door} -> or_stop(Door, Fun(Door));
         {error, no_owner} -> {error, no_owner}
     end.
 
-or_stop(_, {ok, nil}) -> {ok, nil};
+or_stop(_, {ok, _} = Ok) -> Ok;
 or_stop(Door, {error, _} = Error) -> remora_relay:stop(Door), Error.
 
 %% @doc Replaces each relay by its actor. Those that have exited, or whose node is gone, are left out.

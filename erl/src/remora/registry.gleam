@@ -263,9 +263,13 @@ pub fn register_subject(
 /// time that it is started, so the name follows it through restarts. Put remora
 /// before it in the same supervisor.
 ///
-/// The start fails if another process has the name. If every node runs the same
-/// code, put the node into the name, or call `start_actor` from a
+/// The first start fails if another process has the name. If every node runs the
+/// same code, put the node into the name, or call `start_actor` from a
 /// `singleton.supervised` child.
+///
+/// If the actor later loses its name, it exits and the child stays: it waits until
+/// the name is free, and then starts another actor. That uses up none of the
+/// supervisor's restarts. The child's pid is therefore not the actor's.
 ///
 /// A global name needs every node. While one hangs, the start waits, and with it
 /// the supervisor, until that node resumes or is disconnected after
@@ -299,7 +303,12 @@ pub fn supervised(
   name: GlobalName(message),
   builder: actor.Builder(state, message, Subject(message)),
 ) -> ChildSpecification(Subject(message)) {
-  supervision.worker(fn() { start_named(name, builder, child.Blocked) })
+  use <- child.supervised(fn() { start_named(name, builder, child.Blocked) })
+  use error <- result.map_error(whereis(name.name))
+  case error {
+    NotFound -> child.Free
+    _ -> child.Unknown
+  }
 }
 
 /// Starts an actor and gives it a name. When the name cannot be had, the actor

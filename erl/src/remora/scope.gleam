@@ -322,6 +322,9 @@ pub fn register_eventually(
 /// it. Pass the token to your store, and have the store refuse a lower one than it
 /// has seen. The election must be running; see `remora.with_cluster_size`.
 ///
+/// An actor that is to receive messages needs `register_subject_fenced`. If the
+/// process has the name by a subject already, it keeps receiving them.
+///
 /// <!-- alone -->
 /// ```gleam
 /// import gleam/erlang/process
@@ -353,9 +356,9 @@ pub fn register_fenced(
   do_register_fenced(scope.name, key, pid, metadata)
 }
 
-/// Asks the companion whether this process is guaranteed to hold the fenced name
-/// now, and returns its token. The error is `NotFound` if it is not, also on the
-/// minority side of a partition. `register_fenced` has an example.
+/// Asks the companion whether this process, or a subject of it, is guaranteed to
+/// hold the fenced name now, and returns its token. The error is `NotFound` if it
+/// is not, also on the minority side of a partition. See `register_fenced`.
 pub fn holds(
   scope: Scope(key, metadata),
   key: key,
@@ -414,6 +417,8 @@ pub fn update_metadata(
 }
 
 /// Gives a name from a process of this VM to another one. Nobody sees it free.
+/// Moving a subject's name to an actor's pid is `Refused`, because the actor would
+/// discard its messages; use `re_register_subject`.
 ///
 /// ```gleam
 /// import gleam/erlang/process
@@ -850,21 +855,82 @@ pub fn register_subject(
   subject: Subject(message),
   metadata: metadata,
 ) -> Result(Nil, ScopeError) {
-  enter(name.scope, Name, name.key, name.messages, subject, metadata)
+  enter(name.scope, name.key, name.messages, subject, metadata, do_enter_name)
 }
+
+/// As `register_subject`, by an election, and returns the fencing token; see
+/// `register_fenced`. A subject that has the name unfenced keeps it, with a token.
+///
+/// <!-- alone -->
+/// ```gleam
+/// import gleam/otp/actor
+/// import remora
+/// import remora/cluster
+/// import remora/codec
+/// import remora/scope
+///
+/// let accounts = scope.new("accounts", codec.string, codec.int)
+/// let assert Ok(_) =
+///   remora.new()
+///   |> remora.with_cluster_size(1)
+///   |> remora.with_scope(accounts)
+///   |> remora.start
+/// let assert Ok(_role) = cluster.await(1, within: 30_000)
+///
+/// let ann = scope.name(accounts, "ann", codec.int)
+/// let assert Ok(account) = actor.start(actor.new(0))
+/// let assert Ok(token) = scope.register_subject_fenced(ann, account.data, 0)
+/// let assert True = scope.holds(accounts, "ann", account.pid) == Ok(token)
+/// ```
+pub fn register_subject_fenced(
+  name: Name(key, metadata, message),
+  subject: Subject(message),
+  metadata: metadata,
+) -> Result(Int, ScopeError) {
+  enter(name.scope, name.key, name.messages, subject, metadata, do_enter_fenced)
+}
+
+/// Moves an unfenced name from a process or a subject of this VM to a subject.
+/// No reader sees it free, and the former holder keeps running. Messages that are
+/// still on their way to the former holder may be lost.
+///
+/// ```gleam
+/// import gleam/erlang/process
+/// import remora/codec
+/// import remora/scope
+///
+/// let carts = scope.new("moved_carts", codec.int, codec.string)
+/// let assert Ok(Nil) = scope.start(carts)
+/// let cart = scope.name(carts, 7, codec.string)
+/// let assert Ok(Nil) = scope.register_subject(cart, process.new_subject(), "a")
+/// let assert Ok(Nil) =
+///   scope.re_register_subject(cart, process.new_subject(), "b")
+/// let assert Ok(_remote) = scope.await(cart, within: 5000)
+/// ```
+pub fn re_register_subject(
+  name: Name(key, metadata, message),
+  subject: Subject(message),
+  metadata: metadata,
+) -> Result(Nil, ScopeError) {
+  enter(name.scope, name.key, name.messages, subject, metadata, do_enter_moved)
+}
+
+// A subject, its owner, and the function with which its relay passes terms on.
+type Receiver(message) =
+  #(Subject(message), Pid, fn(Dynamic) -> Result(Nil, String))
 
 fn enter(
   scope: Scope(key, metadata),
-  what: What,
   key: key,
   messages: Codec(message),
   subject: Subject(message),
   metadata: metadata,
-) -> Result(Nil, ScopeError) {
+  put: fn(String, Dynamic, Dynamic, Receiver(message)) -> Result(a, ScopeError),
+) -> Result(a, ScopeError) {
   use owner <- result.try(owner(subject))
   use key, metadata <- with_terms(scope, key, metadata)
   let forward = door.receive_term(messages, subject, _)
-  do_enter(scope.name, what, key, metadata, #(subject, owner), forward)
+  put(scope.name, key, metadata, #(subject, owner, forward))
 }
 
 fn owner(subject: Subject(message)) -> Result(Pid, ScopeError) {
@@ -881,9 +947,25 @@ pub fn remote(
   messaging.remote(found.0, name.messages)
 }
 
+/// As `remote`, and waits until the name has a holder. It also waits for remora
+/// and the scope to start. When the time is over, the error is that of `remote`.
+/// `re_register_subject` has an example.
+pub fn await(
+  name: Name(key, metadata, message),
+  within milliseconds: Int,
+) -> Result(Remote(message), ScopeError) {
+  let key = codec.to_term(name.scope.keys, name.key)
+  use found <- result.map(do_await(name.scope.name, key, milliseconds))
+  messaging.remote(found.0, name.messages)
+}
+
 /// An actor with a name, as a child of your supervisor. It registers at each
-/// start, so the name follows it through restarts. The start fails if another
-/// process has the name. Put remora before it in the supervisor.
+/// start, so the name follows it through restarts. The first start fails if
+/// another process has the name. Put remora before it in the supervisor.
+///
+/// If the actor later loses its name, it exits and the child stays: it waits until
+/// the name is free, and then starts another actor. That uses up none of the
+/// supervisor's restarts. The child's pid is therefore not the actor's.
 ///
 /// ```gleam
 /// import gleam/otp/actor
@@ -907,8 +989,13 @@ pub fn supervised(
   metadata: metadata,
   builder: actor.Builder(state, message, Subject(message)),
 ) -> ChildSpecification(Subject(message)) {
-  use <- supervision.worker()
-  start_with(builder, register_subject(name, _, metadata), child.Blocked)
+  let register = register_subject(name, _, metadata)
+  use <- child.supervised(fn() { start_with(builder, register, child.Blocked) })
+  case remote(name) {
+    Ok(holder) -> Ok(messaging.pid(holder))
+    Error(NotFound) -> Error(child.Free)
+    Error(_) -> Error(child.Unknown)
+  }
 }
 
 /// Starts an actor and gives it a name. If that fails, the actor is stopped and
@@ -986,7 +1073,14 @@ pub fn join_subject(
   subject: Subject(message),
   metadata: metadata,
 ) -> Result(Nil, ScopeError) {
-  enter(group.scope, Member, group.key, group.messages, subject, metadata)
+  enter(
+    group.scope,
+    group.key,
+    group.messages,
+    subject,
+    metadata,
+    do_enter_group,
+  )
 }
 
 /// Removes a subject from a group. The error is `NotFound` if it is no member.
@@ -1132,6 +1226,13 @@ fn do_unregister(scope: String, key: Dynamic) -> Result(Nil, ScopeError)
 @external(erlang, "remora_scope_ffi", "lookup")
 fn do_lookup(scope: String, key: Dynamic) -> Result(#(Pid, Dynamic), ScopeError)
 
+@external(erlang, "remora_scope_ffi", "await")
+fn do_await(
+  scope: String,
+  key: Dynamic,
+  milliseconds: Int,
+) -> Result(#(Pid, Dynamic), ScopeError)
+
 @external(erlang, "remora_scope_ffi", "join")
 fn do_join(
   scope: String,
@@ -1199,14 +1300,36 @@ fn do_local_members(
   group: Dynamic,
 ) -> Result(List(#(Pid, Dynamic)), ScopeError)
 
-@external(erlang, "remora_scope_ffi", "enter")
-fn do_enter(
+@external(erlang, "remora_scope_ffi", "enter_name")
+fn do_enter_name(
   scope: String,
-  what: What,
   key: Dynamic,
   metadata: Dynamic,
-  subject_and_owner: #(Subject(message), Pid),
-  forward: fn(Dynamic) -> Result(Nil, String),
+  receiver: Receiver(message),
+) -> Result(Nil, ScopeError)
+
+@external(erlang, "remora_scope_ffi", "enter_fenced")
+fn do_enter_fenced(
+  scope: String,
+  key: Dynamic,
+  metadata: Dynamic,
+  receiver: Receiver(message),
+) -> Result(Int, ScopeError)
+
+@external(erlang, "remora_scope_ffi", "enter_moved")
+fn do_enter_moved(
+  scope: String,
+  key: Dynamic,
+  metadata: Dynamic,
+  receiver: Receiver(message),
+) -> Result(Nil, ScopeError)
+
+@external(erlang, "remora_scope_ffi", "enter_group")
+fn do_enter_group(
+  scope: String,
+  key: Dynamic,
+  metadata: Dynamic,
+  receiver: Receiver(message),
 ) -> Result(Nil, ScopeError)
 
 @external(erlang, "remora_scope_ffi", "leave_subject")

@@ -1,7 +1,8 @@
 //// An actor that others in the cluster are told of as soon as it runs.
 
-import gleam/erlang/process.{type Subject}
+import gleam/erlang/process.{type Pid, type Subject}
 import gleam/otp/actor
+import gleam/otp/supervision.{type ChildSpecification}
 import gleam/result
 
 /// Why it was not possible.
@@ -33,6 +34,36 @@ pub fn start(
     }
   }
 }
+
+/// Why a name has no known holder.
+pub type Vacancy {
+  Free
+  /// The name cannot be looked up just now.
+  Unknown
+}
+
+type Standby(message)
+
+/// A child for a named actor, which outlasts name conflicts; see remora_standby.
+pub fn supervised(
+  start_actor: fn() -> actor.StartResult(Subject(message)),
+  holder: fn() -> Result(Pid, Vacancy),
+) -> ChildSpecification(Subject(message)) {
+  let standby = new_standby(start_actor, holder)
+  supervision.worker(fn() { start_standby(standby, process.new_subject) })
+}
+
+@external(erlang, "remora_standby", "new")
+fn new_standby(
+  start_actor: fn() -> actor.StartResult(Subject(message)),
+  holder: fn() -> Result(Pid, Vacancy),
+) -> Standby(message)
+
+@external(erlang, "remora_standby", "start_link")
+fn start_standby(
+  standby: Standby(message),
+  new_subject: fn() -> Subject(message),
+) -> actor.StartResult(Subject(message))
 
 fn patiently(
   run: fn() -> Result(Nil, Refusal),

@@ -32,7 +32,7 @@ pub type Down {
 @external(erlang, "erlang", "self")
 pub fn self() -> Pid
 
-@external(erlang, "erlang", "spawn_link")
+@external(erlang, "proc_lib", "spawn_link")
 pub fn spawn(running: fn() -> anything) -> Pid
 
 @external(erlang, "erlang", "spawn")
