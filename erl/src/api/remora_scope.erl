@@ -14,13 +14,15 @@
 %%% A name has one holder: of several that ask at the same time on several nodes, one gets `ok', while these are connected
 %%% (`mode => arbitrated'). With `mode => eventual' nobody is asked, and the answer is there at once. Two sides of a cut may both
 %%% give a name away; when they meet, the scope's policy decides, and the process that loses exits with `{name_conflict,
-%%% {Scope, Key}, Holder}'. With `mode => fenced' only the side that has the majority gives it away, and each holder has a token
+%%% {Scope, Key}, Holder}'. A name of a VM that hung always loses against a process that took it meanwhile.
+%%% With `mode => fenced' only the side that has the majority gives it away, and each holder has a token
 %%% that is greater than all before it. cnode/doc/scope_protocol.md says who can say yes when, and why.
 %%%
 %%% Entries are of processes of this VM; they go when the process ends. Metadata is any term of up to 4 KiB, a key one of up to
 %%% 1 KiB. While the companion restarts, only arbitrated and fenced registrations wait for it; everything else goes on.
 %%%
-%%% It is a `via' module: `{via, remora_scope, {Scope, Key}}' names a gen_server.
+%%% It is a `via' module: `{via, remora_scope, {Scope, Key}}' names a gen_server. Make that a `temporary' child: the loser of a
+%%% conflict cannot be restarted, and its attempts would exhaust the supervisor.
 -module(remora_scope).
 
 -export([start/1, start/2, stop/1, scopes/0]).
