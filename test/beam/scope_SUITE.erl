@@ -7,7 +7,8 @@
 
 -define(SCOPE, devices).
 
-cases() -> [names, moves, groups, by_prefix, calls_to_all, vm_stands_still, hung_holder_yields, via, refusals, events, one_yes, many, processes_end, ends_while_full,
+cases() -> [names, moves, groups, by_prefix, calls_to_all, vm_stands_still, via, refusals, events, one_yes, many, processes_end, ends_while_full,
+            hung_holder_yields,
             vm_is_killed, companion_is_killed, connection_breaks, taken_while_cut_off, front_crashes, reachable_again, two_clusters_meet].
 
 peers() -> [shim_ct:peer_opts(?MODULE) || _ <- [1, 2, 3]].

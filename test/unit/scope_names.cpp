@@ -333,6 +333,8 @@ void beat_for(cluster& c, base::duration time, std::initializer_list<char const*
 
 // The VM of "a" holds two names, and so does its replay.
 void replay(cluster& c) {
+  c.on("a", scope::vm_gone{}); // The host begins each replay like this.
+  c.on("a", scope::vm_here{etf::atom("va@h"), 1});
   for (auto const* const key : {"k", "other"})
     c.on("a", scope::restore{.key = cluster::term(key),
                              .who = cluster::pid("a", 1),

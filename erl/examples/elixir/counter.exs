@@ -1,7 +1,7 @@
 # A GenServer with a name of the whole cluster, and a plain OTP node that finds it. run.sh starts it.
 
 defmodule Counter do
-  # A server that loses its name after a partition must not be restarted: the name is taken, so the supervisor would give up.
+  # After a name conflict, a restart would find the name taken and exhaust the supervisor.
   use GenServer, restart: :temporary
 
   @name {:via, :remora_registry, "counter"}

@@ -21,8 +21,8 @@
 %%% Entries are of processes of this VM; they go when the process ends. Metadata is any term of up to 4 KiB, a key one of up to
 %%% 1 KiB. While the companion restarts, only arbitrated and fenced registrations wait for it; everything else goes on.
 %%%
-%%% It is a `via' module: `{via, remora_scope, {Scope, Key}}' names a gen_server. Make that a `temporary' child: the loser of a
-%%% conflict cannot be restarted, and its attempts would exhaust the supervisor.
+%%% It is a `via' module: `{via, remora_scope, {Scope, Key}}' names a gen_server. Make that a `temporary' child: the
+%%% loser of a conflict cannot be restarted, and its attempts would exhaust the supervisor.
 -module(remora_scope).
 
 -export([start/1, start/2, stop/1, scopes/0]).

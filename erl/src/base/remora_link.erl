@@ -55,13 +55,15 @@ address(Host) ->
 
 %% @doc Whether net_kernel can find a node of this host by its name. It cannot when the application has an epmd module
 %% of its own, when all nodes have one port (-erl_epmd_port, as ERL_DIST_PORT of releases), nor on a host without a
-%% dot when names are long, as app@localhost. Nor can it while the network is down, and the host's name does not lead here.
+%% dot when names are long, as app@localhost. Nor can it while the network is down, and the host's name does not
+%% lead here.
 -spec finds(node()) -> boolean().
 finds(Node) ->
     [Name, Host] = string:split(atom_to_list(Node), "@"),
     net_kernel:epmd_module() =:= erl_epmd
         andalso erl_epmd:listen_port_please(Name, Host) =:= {ok, 0}
-        andalso not (net_kernel:longnames() =:= true andalso string:find(Host, ".") =:= nomatch andalso string:find(Host, ":") =:= nomatch)
+        andalso (net_kernel:longnames() =/= true orelse string:find(Host, ".") =/= nomatch
+                 orelse string:find(Host, ":") =/= nomatch)
         andalso leads_here(Host).
 
 %% The kernel binds a socket only to an address of its own.
@@ -79,14 +81,15 @@ leads_here(Host) ->
         {error, _} -> false
     end.
 
-%% @doc Where this VM takes connections of this machine, whatever its epmd module tells others. OTP has no function for it: this is the
-%% record `listen' of net_kernel's state (25 to 29).
+%% @doc Where this VM takes connections of this machine, whatever its epmd module tells others. OTP has no
+%% function for it: this is the record `listen' of net_kernel's state (25 to 29).
 -spec listen_address() -> {ok, inet:ip_address(), inet:port_number()} | error.
 listen_address() ->
     try sys:get_state(net_kernel, ?ASK_MS) of
         State ->
             Listeners = lists:append([Element || Element <- tuple_to_list(State), is_list(Element)]),
-            case [At || {listen, _, _, {net_address, {_, _} = At, _, By, _}, _} <- Listeners, By =:= tcp orelse By =:= tls] of
+            case [At || {listen, _, _, {net_address, {_, _} = At, _, By, _}, _} <- Listeners,
+                        By =:= tcp orelse By =:= tls] of
                 [{{0, 0, 0, 0}, Port} | _] -> {ok, {127, 0, 0, 1}, Port};
                 [{{0, 0, 0, 0, 0, 0, 0, 0}, Port} | _] -> {ok, {0, 0, 0, 0, 0, 0, 0, 1}, Port};
                 [{Address, Port} | _] -> {ok, Address, Port};

@@ -1,6 +1,6 @@
-%%% @doc The child that a supervisor sees for a named Gleam actor. It exits when the actor does, unless the actor has lost
-%%% its name in a conflict. Then it waits until the name is free and starts another actor, which costs the supervisor
-%%% none of its restarts.
+%%% @doc The child that a supervisor sees for a named Gleam actor. It exits when the actor does, unless the actor has
+%%% lost its name in a conflict. Then it waits until the name is free and starts another actor, which costs the
+%%% supervisor none of its restarts.
 %%% @private
 -module(remora_standby).
 
