@@ -94,6 +94,7 @@ struct runtime::parts {
   void warn_of_secret(std::string const& text);
   io::asio::awaitable<void> prepare_membership(hosts::membership_settings s);
   base::result<swim::address, std::string> open_datagrams(hosts::membership_settings const& s);
+  io::asio::awaitable<void> await_own_address();
   io::asio::awaitable<void> read_keys(std::string path);
   void serve_election();
   io::asio::awaitable<void> read_election_state();
@@ -117,6 +118,8 @@ struct runtime::parts {
   void close_posts();
 
   // runtime_vm.cpp
+  // A VM starts without its network, so its companion must too.
+  bool is_companion() const { return options.lifeline_stdin || !options.app_nodes.empty(); }
   bool follow_vm(etf::view settings);
   io::asio::awaitable<std::vector<io::asio::ip::address>> resolve_by_vm(std::string host);
 
@@ -144,6 +147,7 @@ struct runtime::parts {
   std::optional<std::pair<std::string, keys_found>> keys;                         // of this path
   std::optional<base::result<io::asio::ip::address, std::string>> own_address;    // that was looked up
   std::optional<std::pair<std::string, io::state_files::content>> election_state; // of this folder
+  bool awaits_own_address = false;
   std::shared_ptr<io::registration> registration;
   io::asio::signal_set signals;
   io::asio::signal_set hangups{context};

@@ -1,7 +1,8 @@
 # A GenServer with a name of the whole cluster, and a plain OTP node that finds it. run.sh starts it.
 
 defmodule Counter do
-  use GenServer
+  # After a name conflict, a restart would find the name taken and exhaust the supervisor.
+  use GenServer, restart: :temporary
 
   @name {:via, :remora_registry, "counter"}
 

@@ -14,13 +14,15 @@
 %%% A name has one holder: of several that ask at the same time on several nodes, one gets `ok', while these are connected
 %%% (`mode => arbitrated'). With `mode => eventual' nobody is asked, and the answer is there at once. Two sides of a cut may both
 %%% give a name away; when they meet, the scope's policy decides, and the process that loses exits with `{name_conflict,
-%%% {Scope, Key}, Holder}'. With `mode => fenced' only the side that has the majority gives it away, and each holder has a token
+%%% {Scope, Key}, Holder}'. A name of a VM that hung always loses against a process that took it meanwhile.
+%%% With `mode => fenced' only the side that has the majority gives it away, and each holder has a token
 %%% that is greater than all before it. cnode/doc/scope_protocol.md says who can say yes when, and why.
 %%%
 %%% Entries are of processes of this VM; they go when the process ends. Metadata is any term of up to 4 KiB, a key one of up to
 %%% 1 KiB. While the companion restarts, only arbitrated and fenced registrations wait for it; everything else goes on.
 %%%
-%%% It is a `via' module: `{via, remora_scope, {Scope, Key}}' names a gen_server.
+%%% It is a `via' module: `{via, remora_scope, {Scope, Key}}' names a gen_server. Make that a `temporary' child: the
+%%% loser of a conflict cannot be restarted, and its attempts would exhaust the supervisor.
 -module(remora_scope).
 
 -export([start/1, start/2, stop/1, scopes/0]).
@@ -288,19 +290,18 @@ local_members(Scope, Group) ->
         {error, _} = Error -> Error
     end.
 
-%% @doc To every member; to how many.
--spec broadcast(scope(), key(), term()) -> {ok, Count :: non_neg_integer()} | {error, not_running | {no_scope, scope()}}.
-broadcast(Scope, Group, Message) -> send_to(members(Scope, Group), Message).
+%% @doc Sends to every member, and returns their number. A message over `max_message_size' is sent to none.
+-spec broadcast(scope(), key(), term()) ->
+    {ok, Count :: non_neg_integer()} | {error, not_running | {no_scope, scope()} | remora_messaging:too_large()}.
+broadcast(Scope, Group, Message) -> remora_broadcast:send(pids(members(Scope, Group)), Message).
 
 %% @doc To those of this VM.
 -spec broadcast_local(scope(), key(), term()) ->
-    {ok, Count :: non_neg_integer()} | {error, not_running | {no_scope, scope()}}.
-broadcast_local(Scope, Group, Message) -> send_to(local_members(Scope, Group), Message).
+    {ok, Count :: non_neg_integer()} | {error, not_running | {no_scope, scope()} | remora_messaging:too_large()}.
+broadcast_local(Scope, Group, Message) -> remora_broadcast:send(pids(local_members(Scope, Group)), Message).
 
-send_to({ok, Members}, Message) ->
-    lists:foreach(fun({Pid, _}) -> Pid ! Message end, Members),
-    {ok, length(Members)};
-send_to({error, _} = Error, _) -> Error.
+pids({ok, Members}) -> {ok, [Pid || {Pid, _} <- Members]};
+pids({error, _} = Error) -> Error.
 
 %% @equiv multi_call(Scope, Group, Request, CallTimeout)
 -spec multi_call(scope(), key(), term()) ->
