@@ -11,6 +11,10 @@
 //
 // Policy is random_exit, random_notify, notify_all, lowest_pid, highest_pid, keep_local, kill_both or
 // {node_priority, [Node]}.
+//
+// re_register_name and unregister_name take a list of holders as an optional last element. They then leave any other
+// registration alone, and answer {no, {taken, Other}}. A hidden companion cannot check that, and answers {error, badarg}.
+// With an empty list, unregister_name removes a name that is free here from the members that still have it.
 #include "door/topics.hpp"
 
 namespace remora::door {
@@ -29,26 +33,37 @@ etf::term pid_or_undefined(etf::pid const* p) { return p != nullptr ? make(*p) :
 
 etf::term list_of(std::vector<etf::term> const& all) { return make(all); }
 
-void add_registering(router& requests, hosts::names const& n, std::string_view tag, what wanted) {
-  requests.on(tag, 4, [n, wanted](node::self, ticket const& to, etf::view request) mutable -> answer {
-    auto const all = *request.tuple<4>();
-    auto const pid = all[2].as_pid();
-    auto const method = global::policy_of(all[3]);
-    if (!pid || !method) return badarg();
-    n.ask(wanted, etf::term(all[1]), *pid, *method, [to](global::outcome const& o) { to.reply(to_term(o)); });
+// A conditional request has the holders as one more element.
+void add_write(router& requests, hosts::names const& n, std::string_view tag, what wanted, bool conditional) {
+  bool const registers = wanted != what::unregister_name;
+  std::uint32_t const plain_arity = registers ? 4 : 2;
+  auto const handle = [=](node::self me, ticket const& to, etf::view request) -> answer {
+    global::request r{.id = 0, .wanted = wanted, .name = etf::term(*request.element(1))};
+    if (registers) {
+      auto const pid = request.element(2)->as_pid();
+      auto const method = global::policy_of(*request.element(3));
+      if (!pid || !method) return badarg();
+      r.pid = *pid;
+      r.method = *method;
+    }
+    if (conditional) {
+      r.holders = pg::read_pids(*request.element(plain_arity));
+      if (!r.holders || me.node().options().hidden) return badarg();
+    }
+    n.ask(std::move(r), [to, registers](global::outcome const& o) {
+      to.reply(!registers && o.said == global::outcome::what::yes ? make(am("ok")) : to_term(o));
+    });
     return std::nullopt;
-  });
+  };
+  requests.on(tag, plain_arity + (conditional ? 1U : 0U), handle);
 }
 
 void add_to_door(router& requests, hosts::names const& n) {
-  add_registering(requests, n, "register_name", what::register_name);
-  add_registering(requests, n, "re_register_name", what::re_register_name);
-  requests.on("unregister_name", 2, [n](node::self, ticket const& to, etf::view request) mutable -> answer {
-    n.ask(what::unregister_name, etf::term((*request.tuple<2>())[1]), {}, {}, [to](global::outcome const& o) {
-      to.reply(o.said == global::outcome::what::yes ? make(am("ok")) : to_term(o));
-    });
-    return std::nullopt;
-  });
+  add_write(requests, n, "register_name", what::register_name, false);
+  for (bool const conditional : {false, true}) {
+    add_write(requests, n, "re_register_name", what::re_register_name, conditional);
+    add_write(requests, n, "unregister_name", what::unregister_name, conditional);
+  }
   requests.on("whereis_name", 2, [n](node::self, ticket const&, etf::view request) -> answer {
     return pid_or_undefined(n.whereis((*request.tuple<2>())[1]));
   });

@@ -184,6 +184,7 @@ std::optional<etf::term> core::register_call(etf::pid const& caller, etf::view r
     if (!request.element(4)->is_atom()) return std::nullopt;
     e.registrar_node = etf::atom(*request.element(4)->atom_text());
   }
+  e.stamp = registrar_.next_stamp();
   state_.insert(std::move(e), {.caller = &caller});
   return make(am("yes"));
 }

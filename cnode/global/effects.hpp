@@ -141,6 +141,9 @@ struct request { // of native code and of the door; one answer comes
   etf::term name;
   etf::pid pid{};
   policy method{};
+  // The request changes a name that is taken only if one of these has it, and no other node has registered it since the
+  // request arrived. Otherwise the outcome is `no`. Without a list, it changes the name whoever has it.
+  std::optional<std::vector<etf::pid>> holders{};
 };
 struct resolve_request { // somebody calls global:resolve_it/4 here
   std::uint64_t id;

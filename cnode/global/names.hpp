@@ -41,6 +41,7 @@ struct entry {
   etf::term method;
   std::shared_ptr<policy const> own{}; // of a name registered here, where the method does not say all of it
   etf::atom registrar_node{};          // of an external name (register_ext), else empty
+  std::uint64_t stamp = 0;             // From registrar::next_stamp() if another node registered it.
 };
 
 // What became of a name.

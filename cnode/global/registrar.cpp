@@ -37,7 +37,7 @@ registrar::registrar(state& s)
 
 void registrar::submit(request r) {
   if (queue_.size() >= s_.opts.limit.requests_max) return s_.emit(answer{r.id, {outcome::what::busy, {}}});
-  queue_.push_back(std::move(r));
+  queue_.push_back({std::move(r), stamp_});
   if (phase_ == phase::idle) next();
 }
 
@@ -96,15 +96,25 @@ void registrar::refused() {
   ++attempt_;
 }
 
-registrar::done registrar::apply(request const& r, std::vector<etf::term>& out) {
+bool registrar::queued::may_change(entry const& current) const {
+  if (wanted == what::register_name) return false;
+  return !holders || (current.stamp <= stamp && std::ranges::find(*holders, current.pid) != holders->end());
+}
+
+registrar::done registrar::apply(queued const& r, std::vector<etf::term>& out) {
   done d{r.id, {}, {}, {}};
   auto const* const old = s_.names().find(*r.name);
-  if (r.wanted == request::what::register_name && (old != nullptr || s_.names().has_any(r.pid))) {
+  bool const is_second_name = r.wanted == request::what::register_name && s_.names().has_any(r.pid);
+  if (is_second_name || (old != nullptr && !r.may_change(*old))) {
     d.result.said = outcome::what::no;
     if (old != nullptr) d.result.holder = old->pid;
     return d;
   }
-  if (r.wanted == request::what::unregister_name && old == nullptr) return d;
+  if (r.wanted == request::what::unregister_name && old == nullptr) {
+    // A node that ended in the middle of its round may have reached only some members.
+    if (r.holders && r.holders->empty()) out.push_back(unregister_call(*r.name));
+    return d;
+  }
   d.name = r.name;
   if (old != nullptr) d.before = *old;
   if (r.wanted == request::what::unregister_name) {

@@ -37,8 +37,14 @@ public:
   void wake();
   std::optional<base::time_point> next_deadline() const;
   bool idle() const { return phase_ == phase::idle; }
+  // Orders another node's registration after all requests that wait now.
+  std::uint64_t next_stamp() { return ++stamp_; }
 
 private:
+  struct queued : request {
+    std::uint64_t stamp; // The latest one when it arrived.
+    bool may_change(entry const& current) const;
+  };
   enum class phase : std::uint8_t { idle, boss, all, commit, release, back_off };
   struct done { // of the batch, in order
     std::uint64_t id;
@@ -54,7 +60,7 @@ private:
   void on_all(locking::result r);
   void on_commit();
   void commit();
-  done apply(request const& r, std::vector<etf::term>& calls_out);
+  done apply(queued const& r, std::vector<etf::term>& calls_out);
   void refused();
   void finish();
   void free_locks();
@@ -70,7 +76,8 @@ private:
   lock_id id_;
 
   phase phase_ = phase::idle;
-  std::deque<request> queue_;
+  std::deque<queued> queue_;
+  std::uint64_t stamp_ = 0;
   std::size_t joined_ = 0; // of the queue: they were there when the round began
   std::vector<done> batch_;
   int attempt_ = 0;

@@ -42,7 +42,7 @@ public:
   enum class whom : std::uint8_t { all, local };
 
   explicit groups(node::core& node, groups_limits limits = {});
-  // The gateway learns of each scope, and becomes its only peer (erl/src/gateway/remora_pg_bridge.erl).
+  // The gateway learns of each scope, and becomes its only peer (erl/src/gateway/remora_pg_feed.erl).
   void set_gateway(gateway const& way);
 
   outcome start_scope(std::string_view name); // ok too when it runs already

@@ -300,17 +300,21 @@ node::task<Result> result_of(node::self me, std::shared_ptr<awaited<Result>> a) 
 
 void names::ask(global::request::what wanted, etf::term name, etf::pid pid, global::policy method,
                 done told) const {
-  auto const id = ++all_->last_id;
-  all_->requests.add(id,
+  ask({.id = 0,
+       .wanted = wanted,
+       .name = std::move(name),
+       .pid = std::move(pid),
+       .method = std::move(method)},
+      std::move(told));
+}
+
+void names::ask(global::request request, done told) const {
+  request.id = ++all_->last_id;
+  all_->requests.add(request.id,
                      [told = std::move(told), all = all_.get(), began = all_->node.now()](outcome const& o) {
                        all->took.add(all->node.now() - began);
                        if (told) told(o);
                      });
-  global::request const request{.id = id,
-                                .wanted = wanted,
-                                .name = std::move(name),
-                                .pid = std::move(pid),
-                                .method = std::move(method)};
   if (all_->is_through_vm())
     all_->of_vm->ask(request);
   else

@@ -80,6 +80,7 @@ public:
   using done = std::function<void(outcome const&)>;
   void ask(global::request::what wanted, etf::term name, etf::pid pid, global::policy method,
            done told) const;
+  void ask(global::request request, done told) const; // The id is set here.
   node::task<etf::term> resolve(node::self me, etf::term method, etf::term name, etf::pid theirs,
                                 etf::pid ours) const;
   // The connection to that node will be closed on purpose: neither end is to report it as lost.

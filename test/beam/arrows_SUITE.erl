@@ -10,7 +10,7 @@
 -define(BELOW, #{base => [],
                  mirror => [base],
                  discovery => [base],
-                 local => [base, mirror],
+                 local => [base, mirror, gateway],
                  gateway => [base],
                  companion => [base, mirror, local, discovery, gateway],
                  api => [base, mirror, local, discovery, gateway, companion],

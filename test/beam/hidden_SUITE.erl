@@ -10,7 +10,9 @@
 
 cases() ->
     [cluster_does_not_notice, one_name_has_one_holder, names_of_plain_nodes_are_reported, hung_node_is_named_and_nothing_stays,
-     groups_in_both_directions, own_pg_scope_is_shared, killed_bridge_leaves_no_duplicates, killed_gateway_loses_nothing,
+     groups_in_both_directions, own_pg_scope_is_shared, crashes_leave_no_duplicates, killed_gateway_loses_nothing,
+     paused_companion_delays_nothing, copy_converges_by_content, pg_outlives_the_application,
+     control_requests_reach_the_vm, sidecar_changes_its_visibility,
      companion_faults_cost_no_connection, hung_vm_blames_nobody, changes_over_node_by_node, native_service_takes_part,
      connects_through_the_vm, discovery_leaves_one_hidden_connection, status_of_all].
 
@@ -34,6 +36,8 @@ end_per_testcase(_, Config) ->
     [remora_ct:run(Vm, fun() -> [gen_server:stop(pg) || whereis(pg) =/= undefined] end) || Vm <- Vms],
     shim_ct:apart(Config).
 
+%% The first clause is the application callback of pg_outlives_the_application.
+start(normal, {application, Program}) -> remora:start_link(#{visibility => hidden, binary => {at, Program}});
 start(Vm, Visibility) -> start(Vm, Visibility, #{}).
 start(Vm, Visibility, Options) ->
     {ok, _} = shim_ct:start(Vm, Options#{visibility => Visibility, membership => #{}}),
@@ -144,17 +148,101 @@ own_pg_scope_is_shared(Config) ->
     await_groups([B], Plain, group, []),
     ?assertEqual(Scope, rcall(A, erlang, whereis, [pg])).
 
-killed_bridge_leaves_no_duplicates(Config) ->
+crashes_leave_no_duplicates(Config) ->
     [A, B, Plain] = remora_ct:peers(Config),
     [begin
          Pid = idle(A),
          ok = rcall(A, remora_groups, join, [Group, Pid]),
          await_groups([A, B], Plain, Group, [Pid]),
-         [{pg, Bridge}] = rcall(A, ets, tab2list, [remora_gateway]),
-         ok = rcall(A, shimnode, kill, [[Victim(Bridge)]]),
-         wait_until(fun() -> [] =/= [New || {pg, New} <- rcall(A, ets, tab2list, [remora_gateway]), New =/= Bridge] end, ?WAIT),
-         await_groups([A, B], Plain, Group, [Pid])
-     end || {Group, Victim} <- [{bridge, fun(Bridge) -> Bridge end}, {scope, fun(_) -> rcall(A, erlang, whereis, [pg]) end}]].
+         Victim = rcall(A, Module, Function, Args),
+         ok = rcall(A, shimnode, kill, [[Victim]]),
+         wait_until(fun() -> not lists:member(catch rcall(A, Module, Function, Args), [Victim, undefined]) end, ?WAIT),
+         Next = idle(A),
+         wait_until(fun() -> rcall(A, remora_groups, join, [Group, Next]) =:= ok end, ?WAIT),
+         await_groups([A, B], Plain, Group, [Pid, Next]),
+         await_copy(A, Group, [Pid, Next])
+     end || {Group, Module, Function, Args} <- [{feed, ?MODULE, feed, []}, {scope, erlang, whereis, [pg]},
+                                                {writer, erlang, whereis, [remora_pg]},
+                                                {store, erlang, whereis, [remora_store]}]].
+
+feed() -> proplists:get_value(pg, ets:tab2list(remora_gateway)).
+
+await_copy(Vm, Group, Pids) ->
+    wait_until(fun() ->
+                   case rcall(Vm, remora_door, call, [{get_members, pg, Group}]) of
+                       {ok, Members} -> lists:sort(Members) =:= lists:sort(Pids);
+                       {error, _} -> false
+                   end
+               end, ?WAIT).
+
+%% The joins are more than the log and the connection would hold.
+paused_companion_delays_nothing(Config) ->
+    [A, _, Plain] = remora_ct:peers(Config),
+    [Ours, Theirs] = [idle(Vm) || Vm <- [A, Plain]],
+    Large = binary:copy(<<0>>, 2_000),
+    Paused = #{os_pid => shim_ct:os_pid(A)},
+    ok = remora_ct:freeze(Paused),
+    try
+        ok = rcall(A, remora_groups, join, [group, Ours]),
+        ?assertEqual([Ours], rcall(A, pg, get_local_members, [group])),
+        ok = rcall(Plain, pg, join, [group, Theirs]),
+        await_groups([A], Plain, group, [Ours, Theirs]),
+        ?assertEqual({ok, 2}, rcall(A, remora_groups, broadcast, [group, hello])),
+        ?assertEqual(ok, rcall(A, remora_registry, register, [ours, Ours])),
+        ?assertEqual({error, {taken, Ours}}, rcall(A, remora_registry, register, [ours, idle(A)])),
+        ?assertEqual(ok, rcall(A, remora_registry, unregister, [ours])),
+        Awaiting = rcall(A, shimnode, in_background, [fun() -> remora_registry:await(theirs, ?WAIT) end]),
+        wait_until(fun() -> rcall(A, remora_subscriptions, is_any, [{name, theirs}]) end, ?WAIT),
+        yes = rcall(Plain, global, register_name, [theirs, Theirs]),
+        ?assertEqual({ok, Theirs}, rcall(A, shimnode, result, [Awaiting])),
+        Churn = fun(_) -> [ok, ok] = [remora_groups:Change(Large, Ours) || Change <- [join, leave]] end,
+        ok = rcall(A, lists, foreach, [Churn, lists:seq(1, 6_000)]),
+        ok = rcall(A, remora_groups, leave, [group, Ours])
+    after remora_ct:thaw(Paused)
+    end,
+    await_copy(A, group, [Theirs]),
+    await_copy(A, Large, []).
+
+%% The number of names stays the same.
+copy_converges_by_content(Config) ->
+    [A, _, Plain] = remora_ct:peers(Config),
+    [First, Second] = rcall(Plain, shimnode, spawn_idle, [2]),
+    yes = rcall(Plain, global, register_name, [printer, First]),
+    await(A, remora_door, call, [{whereis_name, printer}], {ok, First}),
+    ok = rcall(A, sys, no_debug, [global_name_server]),
+    yes = rcall(Plain, global, re_register_name, [printer, Second]),
+    await(A, remora_door, call, [{whereis_name, printer}], {ok, Second}).
+
+pg_outlives_the_application(Config) ->
+    [A, B, Plain] = remora_ct:peers(Config),
+    ok = shim_ct:stop(A),
+    ok = rcall(A, application, load, [{application, shop, [{mod, {?MODULE, {application, shim_ct:program(A)}}}]}]),
+    ok = rcall(A, application, start, [shop]),
+    [Ours, Direct] = rcall(A, shimnode, spawn_idle, [2]),
+    ok = rcall(A, remora_groups, join, [group, Ours]),
+    ok = rcall(A, pg, join, [group, Direct]),
+    [ok = rcall(A, application, Function, [shop]) || Function <- [stop, unload]],
+    ?assertEqual([Direct], rcall(A, pg, get_members, [group])),
+    await_groups([B], Plain, group, [Direct]).
+
+stop(_ApplicationState) -> ok.
+
+control_requests_reach_the_vm(Config) ->
+    [A, B, Plain] = remora_ct:peers(Config),
+    Pid = idle(A),
+    Call = fun(Request) -> {ok, Answer} = rcall(A, remora_door, call, [Request]), Answer end,
+    ?assertEqual(yes, Call({register_name, printer, Pid, lowest_pid})),
+    ?assertEqual(Pid, rcall(Plain, global, whereis_name, [printer])),
+    ?assertEqual({no, {taken, Pid}}, Call({register_name, printer, idle(A), random_exit})),
+    ?assertEqual({no, named}, Call({register_name, scanner, Pid, random_exit})),
+    ?assertEqual({error, badarg}, Call({unregister_name, printer, [Pid]})),
+    ?assertEqual(ok, Call({unregister_name, printer})),
+    ?assertEqual(undefined, rcall(Plain, global, whereis_name, [printer])),
+    [begin
+         ok = Call({Change, pg, group, Pid}),
+         await_groups([A, B], Plain, group, Members),
+         await_copy(A, group, Members)
+     end || {Change, Members} <- [{join, [Pid]}, {leave, []}]].
 
 killed_gateway_loses_nothing(Config) ->
     [A, B, Plain] = remora_ct:peers(Config),
@@ -231,6 +319,31 @@ changes_over_node_by_node(Config) ->
          await_groups([A, B], Plain, Key, [Holder])
      end || {Key, {Changed, Other, Visibility}} <- lists:enumerate([{A, B, visible}, {B, A, visible}, {A, B, hidden}, {B, A, hidden}])],
     assert_unnoticed(Config).
+
+%% What the VM holds moves between the companion and the VM's own `pg', and a subscriber counts each member once.
+sidecar_changes_its_visibility(Config) ->
+    [A, B, Plain] = remora_ct:peers(Config),
+    ok = shim_ct:stop(A),
+    Options = (remora_ct:opts(Config))#{name => remora_ct:unique("sidecar")},
+    With = fun(IsHidden, Test) ->
+               Sidecar = remora_ct:start_remora(Options#{hidden => IsHidden}),
+               try Test(Sidecar) after remora_ct:stop(Sidecar) end
+           end,
+    Pid = idle(A),
+    Listener = With(true, fun(#{node := Node}) ->
+        {ok, _} = shim_ct:start(A, #{binary => {managed_elsewhere, Node}}),
+        ok = rcall(A, remora_registry, register, [printer, Pid]),
+        ok = rcall(A, remora_groups, join, [group, Pid]),
+        listen(A, fun() -> {ok, _, [Pid]} = remora_groups:subscribe(group) end)
+    end),
+    Sum = fun({_, _, {join, _, Pids}}, All) -> Pids ++ All; ({_, _, {leave, _, Pids}}, All) -> All -- Pids end,
+    [With(Mode =:= hidden, fun(_) ->
+         await(A, remora_state, mode, [], Mode),
+         await_groups([A, B], Plain, group, [Pid]),
+         await_copy(A, group, [Pid]),
+         wait_until(fun() -> lists:foldl(Sum, [Pid], heard(A, Listener)) =:= [Pid] end, ?WAIT),
+         ?assertEqual({ok, Pid}, rcall(A, remora_registry, whereis, [printer]))
+     end) || Mode <- [visible, hidden]].
 
 native_service_takes_part(Config) ->
     [A, _, _] = remora_ct:peers(Config),

@@ -1,5 +1,5 @@
-%% local_log_SUITE: a seeded property test of the log of this VM's writes. The real remora_shipper, remora_mirror and tables
-%% run in virtual time against a model of the companion, with no nodes and no program.
+%% local_log_SUITE: a seeded property test of the log of this VM's writes. The real remora_replication_log,
+%% remora_mirror and tables run in virtual time against a model of the companion, with no nodes and no program.
 %%
 %%   local_log_run         picks the steps: writes, deaths, rivals, deliveries and faults
 %%   local_log_store       stands in for the process remora_store
@@ -34,7 +34,7 @@ planted_faults_are_found(_) ->
     [?assertEqual({Fault, true}, {Fault, lists:any(fun(Seed) -> violates(Property, Seed, Fault) end, lists:seq(1, 1_000))})
      || {Fault, Property} <- [{ignored_drop, agreement}, {no_sweep, agreement}, {forgetful_replay, one_winner},
                               {unstored_drop, read_your_writes}, {answer_twice, one_answer}, {no_answer, one_answer},
-                              {no_monitor, agreement}, {silent_leave, events}]].
+                              {no_monitor, agreement}, {silent_leave, events}, {unconditional, only_what_was_meant}]].
 
 violates(Property, Seed, Fault) ->
     case local_log_run:run(Seed, Fault) of

@@ -15,8 +15,13 @@
     protected = #{}, taken = #{}, dead = [],
     unshipped = 0, batches = #{},
     %% Global names: {Holder, Cause, LastAdded, LastRemoved}, those promised, and those that must stay unregistered.
-    cluster = #{}, promised = #{}, revoked = #{}
+    cluster = #{}, promised = #{}, revoked = #{},
+    %% The time, when each name was last registered, and the requests that have registered one.
+    now = 0, registered_at = #{}, applied = #{},
+    arrivals = #{}
 }).
+%% How things stood when a request arrived. Open are the writes that had no known outcome.
+-record(arrival, {clock, deadline, held, open}).
 
 start(Options) -> put(?MODULE, #checks{options = Options}), ok.
 
@@ -39,13 +44,18 @@ same(Expected, Found, Property) ->
 
 %% ---- Observations -----------------------------------------------------------------------------------------------------
 
-on({step, _, {write, {Id, Write, _}}}, #checks{pending = Pending, clock = Clock, revoked = Revoked} = C) ->
-    C#checks{pending = Pending#{Id => {Write, Clock}}, revoked = maps:without(registers(Write), Revoked), before_deaths = #{}};
+on({step, Now, {write, {Id, Write, Deadline}}}, #checks{pending = Pending, clock = Clock, revoked = Revoked} = C) ->
+    Arrival = #arrival{clock = Clock, deadline = Deadline, held = C#checks.held, open = open_writes(C)},
+    C#checks{pending = Pending#{Id => {Write, Clock}}, revoked = maps:without(registers(Write), Revoked),
+             before_deaths = #{}, now = Now, arrivals = (C#checks.arrivals)#{Id => Arrival}};
 on({died, Pid}, #checks{dead = Dead} = C) -> C#checks{dead = [Pid | Dead]};
 on({effect, {reply, Id, Answer}}, #checks{pending = Pending} = C) ->
     require(is_map_key(Id, Pending), one_answer, Id),
     {{Write, Since}, Others} = maps:take(Id, Pending),
+    changes_what_it_meant(Id, Write, Answer, C),
+    IsOutdated = is_outdated(Id, Write, C),
     case Answer of
+        {ok, {error, not_there}} when IsOutdated -> C#checks{pending = Others};
         {ok, Given} -> answered(Write, Given, Since, C#checks{pending = Others});
         {error, timeout} -> C#checks{pending = Others, unknown = (C#checks.unknown)#{Id => Write}}
     end;
@@ -61,8 +71,8 @@ on({event, {answer, {batch, _} = Batch, _}}, #checks{batches = Batches, unshippe
     C#checks{unshipped = max(0, Unshipped - map_get(Batch, Batches)), batches = maps:remove(Batch, Batches)};
 on({event, {ended, Pids}}, #checks{held = Held} = C) ->
     release([Key || {Key, Value} <- maps:to_list(Held), lists:member(owner(Key, Value), Pids)], C#checks{before_deaths = Held});
-on({step, _, _}, C) -> C#checks{before_deaths = #{}};
-on({event, {connected, _}}, C) -> C#checks{link = replaying};
+on({step, Now, _}, C) -> C#checks{before_deaths = #{}, now = Now};
+on({event, {connected, _, _}}, C) -> C#checks{link = replaying};
 on({event, live}, C) -> C#checks{link = up};
 on({event, disconnected}, C) -> C#checks{link = down, unshipped = 0, batches = #{}};
 on(store_crashed, C) -> crashed(C);
@@ -95,11 +105,14 @@ answered({Register, Name, Pid, Id}, yes, Since, #checks{cluster = Cluster, promi
             C#checks{promised = Promised#{Name => Pid}};
         #{} -> C
     end;
-answered({unwant, {global, Name}}, ok, Since, #checks{cluster = Cluster} = C) ->
+%% A registration that was not answered when the unregister arrived may count as the later of the two.
+answered({unregister_name, Name, any}, ok, Since, #checks{cluster = Cluster, arrivals = Arrivals} = C) ->
     {Holder, _, Added, _} = maps:get(Name, Cluster, {undefined, none, 0, 0}),
-    require(Added > Since orelse remora_mirror:peek(Name) =:= none, read_your_writes, Name),
-    case Holder of
-        undefined -> revoke(Name, C);
+    #arrival{open = Open} = lists:keyfind(Since, #arrival.clock, maps:values(Arrivals)),
+    Concurrent = [{ok, Pid} || {_, _, Pid, _} = Write <- maps:values(Open), registers(Write) =:= [Name]],
+    require(Added > Since orelse lists:member(remora_mirror:peek(Name), [none | Concurrent]), read_your_writes, Name),
+    case {Holder, Concurrent} of
+        {undefined, []} -> revoke(Name, C);
         _ -> C
     end;
 answered(Write, Answer, Since, #checks{held = Before} = C) when Answer =:= ok; Answer =:= running ->
@@ -125,16 +138,30 @@ answered(Write, Answer, _Since, #checks{held = Held, link = Link} = C) ->
         _ -> ok
     end,
     case {Write, Answer} of
-        {{unwant, _}, {error, Absent}} when Absent =/= busy -> release(changed(Held, written(Write, Held)), C);
+        {{stop, _}, {error, Absent}} when Absent =/= busy -> release(changed(Held, written(Write, Held)), C);
         _ -> C
     end.
 
+%% The entry has changed while the drop waited.
+is_outdated(Id, {drop, Scope, name, Name, _}, #checks{held = Held, arrivals = Arrivals}) ->
+    maps:find({Scope, {name, Name}}, Held) =/= maps:find({Scope, {name, Name}}, (map_get(Id, Arrivals))#arrival.held);
+is_outdated(_, _, _) -> false.
+
+%% A write that has waited must not reach the entry of a later holder.
+changes_what_it_meant(Id, {drop, Scope, name, Name, _} = Drop, {ok, ok}, #checks{held = Held, arrivals = Arrivals}) ->
+    Holder = fun(When) -> owner(none, maps:get({Scope, {name, Name}}, When, none)) end,
+    require(Holder(Held) =:= Holder((map_get(Id, Arrivals))#arrival.held), only_what_was_meant, Drop);
+changes_what_it_meant(_, {put, Scope, name, Name, Pid, _, {renew, _}} = Renewal, {ok, ok}, #checks{held = Held}) ->
+    require(owner(none, maps:get({Scope, {name, Name}}, Held, none)) =:= Pid, never_comes_back, Renewal);
+changes_what_it_meant(_, _, _, _) -> ok.
+
+written({put, Scope, name, Name, _, _, {renew, _}}, Held) when is_map_key({Scope, {name, Name}}, Held) -> Held;
 written({put, Scope, Kind, Name, Pid, Metadata, _}, Held) -> Held#{key(Scope, Kind, Name, Pid) => {Pid, Metadata}};
 written({drop, Scope, Kind, Name, Pid}, Held) -> maps:remove(key(Scope, Kind, Name, Pid), Held);
 written({join, Scope, Group, Pids}, Held) -> count(Scope, Group, Pids, 1, Held);
 written({leave, Scope, Group, Pids}, Held) -> count(Scope, Group, Pids, -1, Held);
-written({want, Id, _}, Held) -> Held#{Id => wanted};
-written({unwant, Id}, Held) -> maps:filter(fun(Key, _) -> Key =/= Id andalso parent(Key) =/= Id end, Held);
+written({start, Id, _}, Held) -> Held#{Id => wanted};
+written({stop, Id}, Held) -> maps:filter(fun(Key, _) -> Key =/= Id andalso parent(Key) =/= Id end, Held);
 written(_Other, Held) -> Held.
 
 count(Scope, Group, Pids, By, Counts) ->
@@ -187,7 +214,7 @@ last_event([_ | Earlier]) -> last_event(Earlier).
 %% This is a lower bound of the backlog, because it counts only the writes that were decided in the VM.
 count_unshipped(Write, [_ | _], #checks{link = up, unshipped = Unshipped, trace = Trace} = C) ->
     case last_event(Trace) of
-        [{event, {write, _}}] ->
+        [{event, {Kind, _}}] when Kind =:= write; Kind =:= resume ->
             require(Unshipped < limit(backlog, C), bounded_backlog, Write),
             C#checks{unshipped = Unshipped + 1};
         _ -> C
@@ -208,7 +235,7 @@ refused({global, _}, _Why, C) -> C;
 refused({campaign, _, _} = Id, _Why, #checks{held = Held} = C) ->
     require(not is_map_key({service, election}, Held), never_undone, Id),
     release([Id], C);
-refused({drop, Scope, Kind, Name, Pid, _} = Drop, Why, #checks{held = Held} = C) ->
+refused({removal, Scope, Kind, Name, Pid, _} = Drop, Why, #checks{held = Held} = C) ->
     require(Why =/= no_scope orelse not is_map_key({scope, Scope}, Held), never_undone, Drop),
     release([key(Scope, Kind, Name, Pid)], C);
 refused({leave, Scope, _, _} = Leave, Why, #checks{held = Held} = C) ->
@@ -235,18 +262,39 @@ crashed(#checks{held = Held, pending = Pending, unknown = Unknown, taken = Taken
 %% ---- Global names -----------------------------------------------------------------------------------------------------
 
 global_name(Name, Pid, Cause, #checks{cluster = Cluster, promised = Promised, clock = Clock} = C) ->
-    {Before, _, Added, Removed} = maps:get(Name, Cluster, {undefined, none, 0, 0}),
-    Noted = C#checks{cluster = Cluster#{Name => {Pid, Cause, case Pid of undefined -> Added; _ -> Clock end,
+    {Before, BeforeCause, Added, Removed} = maps:get(Name, Cluster, {undefined, none, 0, 0}),
+    require(Before =:= undefined orelse Before =:= Pid orelse may_displace(Name, Cause, BeforeCause, Added, C),
+            only_what_was_meant, {Name, Before, Cause}),
+    Noted = C#checks{registered_at = (C#checks.registered_at)#{Name => C#checks.now},
+                     cluster = Cluster#{Name => {Pid, Cause, case Pid of undefined -> Added; _ -> Clock end,
                                                  case Before of undefined -> Removed; _ -> Clock end}},
                      promised = maps:filter(fun(N, P) -> N =/= Name orelse P =:= Pid orelse Cause =:= forgotten end, Promised)},
     case Cause of
         {request, Id} ->
             IsReplay = not is_map_key(Id, C#checks.pending) andalso not is_map_key(Id, C#checks.unknown),
             require(not (IsReplay andalso is_map_key(Name, C#checks.revoked)), never_comes_back, Name),
-            Noted;
+            Noted#checks{applied = (C#checks.applied)#{Id => []}};
         rival -> revoke(Name, Noted);
         _ -> Noted
     end.
+
+%% An unregister may remove a registration that is older than itself. A re_register may also replace a later one, but
+%% only once, and not one that was made after its caller gave up. This VM's unacknowledged ones have no protection.
+may_displace(_Name, _By, {request, Id}, _Added, #checks{pending = Pending, unknown = Unknown})
+  when is_map_key(Id, Pending); is_map_key(Id, Unknown) -> true;
+may_displace(Name, caller, Cause, Added, #checks{arrivals = Arrivals} = C) ->
+    IsOlder = fun(Id) -> Added < (map_get(Id, Arrivals))#arrival.clock orelse is_earlier_request(Cause, Id) end,
+    lists:any(IsOlder, [Id || {Id, {unregister_name, N, any}} <- maps:to_list(open_writes(C)), N =:= Name]);
+may_displace(Name, {request, Id}, Cause, _Added, #checks{arrivals = Arrivals, registered_at = At, applied = Applied}) ->
+    is_earlier_request(Cause, Id)
+        orelse not is_map_key(Id, Applied) andalso map_get(Name, At) =< (map_get(Id, Arrivals))#arrival.deadline;
+may_displace(_Name, _RivalOrDeath, _, _, _) -> true.
+
+open_writes(#checks{pending = Pending, unknown = Unknown}) ->
+    maps:merge(Unknown, maps:map(fun(_, {Write, _}) -> Write end, Pending)).
+
+is_earlier_request({request, Earlier}, Id) -> Earlier < Id;
+is_earlier_request(_, _) -> false.
 
 revoke(Name, #checks{pending = Pending, revoked = Revoked} = C) ->
     case lists:any(fun({Write, _}) -> registers(Write) =:= [Name] end, maps:values(Pending)) of
@@ -281,7 +329,8 @@ gone(Key, Pid, Seen) ->
 %% ---- The tables -------------------------------------------------------------------------------------------------------
 
 own_rows() ->
-    lists:foldl(fun({put, Scope, Kind, Name, Pid, Metadata, _}, Rows) -> Rows#{key(Scope, Kind, Name, Pid) => {Pid, Metadata}};
+    lists:foldl(fun({entry, Scope, Kind, Name, Pid, Metadata, _}, Rows) ->
+                        Rows#{key(Scope, Kind, Name, Pid) => {Pid, Metadata}};
                    ({join, Scope, Group, Pids}, Rows) -> count(Scope, Group, Pids, 1, Rows);
                    ({set, {global, _}, _}, Rows) -> Rows;
                    ({set, Id, _}, Rows) -> Rows#{Id => wanted}
@@ -309,7 +358,7 @@ is_consent_free({put, _, _, _, _, _, How}) -> How =/= arbitrated;
 is_consent_free(Write) -> Write =:= flush orelse (is_tuple(Write) andalso lists:member(element(1, Write), [drop, join, leave])).
 
 %% This holds when no message, timer or chore is left.
-check_rest(#{entries := Entries, groups := Groups, names := Names, started := Started}, Shipper, HasBacklog) ->
+check_rest(#{entries := Entries, groups := Groups, names := Names, started := Started}, Log, HasBacklog) ->
     #checks{held = Held, pending = Pending, unknown = Unknown, promised = Promised, dead = Dead} = get(?MODULE),
     same(#{}, Pending, one_answer),
     same([], [Key || {Key, Value} <- maps:to_list(Held), lists:member(owner(Key, Value), Dead)], agreement),
@@ -320,25 +369,26 @@ check_rest(#{entries := Entries, groups := Groups, names := Names, started := St
          [{scope, S} || S <- remora_scopes:started()] ++ [{pg_scope, S} || {S} <- ets:tab2list(remora_scopes)], agreement),
     %% A replay does not take back a start, a campaign or a global name whose request had an unknown outcome.
     Wanted = [Id || {Id, wanted} <- maps:to_list(Held)],
-    same(Wanted, Started -- (lists:usort([Id || {want, Id, _} <- maps:values(Unknown)]) -- Wanted), agreement),
-    WantedNames = [{Name, Pid} || {{global, Name}, {Pid, _, _}} <- remora_rows:wanted()],
+    same(Wanted, Started -- (lists:usort([Id || {start, Id, _} <- maps:values(Unknown)]) -- Wanted), agreement),
+    WantedNames = remora_rows:global_names(),
     same([], WantedNames -- Names, agreement),
     same([], [Promise || {_, Pid} = Promise <- maps:to_list(Promised), not lists:member(Pid, Dead)] -- WantedNames, never_undone),
     same([], ets:match_object(remora_native, {{hidden, '_', '_'}, '_', '_', '_', '_'}), nothing_left),
     require(not HasBacklog, nothing_left, backlog),
-    check_state(Shipper, Held, Dead).
+    check_state(Log, Held, Dead).
 
-%% The state is opaque, so this relies only on its queues being lists or maps, and on the holdings being one of its fields.
-check_state(Shipper, Held, Dead) ->
-    Fields = tuple_to_list(Shipper),
+%% The state is opaque, so this relies only on its queues being lists or maps, and on the entries being one of its
+%% fields.
+check_state(Log, Held, Dead) ->
+    Fields = tuple_to_list(Log),
     same([], [Field || Field <- Fields, is_list(Field) orelse is_map(Field), Field =/= [], Field =/= #{}], nothing_left),
-    Holdings = lists:keyfind(holdings, 1, Fields),
+    Holdings = lists:keyfind(entries, 1, Fields),
     same([], [Pid || Pid <- pids(Holdings), lists:member(Pid, Dead)], nothing_left),
-    same(remora_rows:wanted(), remora_holdings:wanted(Holdings), nothing_left),
+    same(remora_rows:desired(), remora_local_entries:desired(Holdings), nothing_left),
     same([{Scope, Kind, Name, Pid} || {put, Scope, Kind, Name, Pid, _, _} <- remora_scopes:own()],
-         remora_holdings:entries(Holdings), nothing_left),
+         remora_local_entries:entry_ids(Holdings), nothing_left),
     same(maps:filter(fun(_, Value) -> is_integer(Value) end, Held),
-         lists:foldl(fun written/2, #{}, remora_holdings:memberships(Holdings)), nothing_left).
+         lists:foldl(fun written/2, #{}, remora_local_entries:memberships(Holdings)), nothing_left).
 
 pids(Pid) when is_pid(Pid) -> [Pid];
 pids(Tuple) when is_tuple(Tuple) -> pids(tuple_to_list(Tuple));

@@ -3,7 +3,7 @@
 %% that the seed decides when it happens. The model reports what the VM cannot see to local_log_checks.
 -module(local_log_companion).
 
--export([new/1, request/4, event/3, chores/2, take_output/1, is_busy/1, names/1, view/1]).
+-export([new/1, request/4, event/3, chores/2, take_output/1, names/1, otp_names/1, view/1]).
 
 -define(FENCED, 16#8000000000000000).
 
@@ -15,7 +15,7 @@
 -record(companion, {
     options, now = 0,
     %% The cluster, which outlives the companion.
-    remote = #{}, remote_pg = [], names = #{},
+    remote = #{}, remote_pg = [], names = #{}, stamps = #{},
     scopes = #{}, pg = #{}, keeper = none, campaigns = stopped, name_requests = [], stamp = 0,
     logged = none, link = none, ref = none, version = 0, changes = [], answers = [], output = []
 }).
@@ -28,6 +28,11 @@ take_output(#companion{output = Output} = C) -> {lists:reverse(Output), C#compan
 is_busy(#companion{name_requests = Requests}) -> Requests =/= [].
 
 names(#companion{names = Names}) -> Names.
+
+%% The registrations in the VM's own `global'.
+otp_names(#companion{options = #{shared_global := false}}) -> #{};
+otp_names(#companion{names = Names, stamps = Stamps}) ->
+    maps:map(fun(Name, Pid) -> {Pid, map_get(Name, Stamps)} end, Names).
 
 %% What the companion has, in the terms of local_log_checks.
 view(#companion{scopes = Scopes, pg = Pg, remote_pg = Remote, names = Names, campaigns = Campaigns}) ->
@@ -88,6 +93,7 @@ call({election, {resign, Name, Pid}}, To, #companion{campaigns = Campaigns} = C)
         Campaigns -> answer(To, {error, not_campaigning}, C);
         Others -> answer(To, ok, C#companion{campaigns = Others})
     end;
+call({whereis_name, Name}, To, #companion{names = Names} = C) -> answer(To, maps:get(Name, Names, undefined), C);
 call(OfGlobalName, To, #companion{name_requests = Requests} = C) -> C#companion{name_requests = Requests ++ [{OfGlobalName, To}]}.
 
 answer(To, Answer, #companion{answers = Answers} = C) -> C#companion{answers = [{To, Answer} | Answers]}.
@@ -341,13 +347,13 @@ on({confirm, S, Key}, C) ->
     #entry{claim = To} = Entry = entry(S, own, Key, C),
     answer(To, ok, enter(S, own, Key, Entry#entry{claim = false}, C));
 on({name_request, _}, #companion{name_requests = []} = C) -> C;
-on({name_request, Outcome}, #companion{name_requests = [{Request, To} | Later], names = Names} = Before) ->
+on({name_request, Outcome}, #companion{name_requests = [{Request, To} | Later]} = Before) ->
     C = Before#companion{name_requests = Later},
     case Request of
         _ when Outcome =:= failed -> answer(To, {error, busy}, C);
-        {register_name, Name, _, _} when is_map_key(Name, Names) -> answer(To, {no, {taken, map_get(Name, Names)}}, C);
-        {unregister_name, Name} -> answer(To, ok, set_name(Name, undefined, caller, C));
-        {_Register, Name, Pid, RequestId} -> answer(To, yes, set_name(Name, Pid, {request, RequestId}, C))
+        {register_name, Name, Pid, Id} -> change_name(Name, [], Pid, {request, Id}, yes, To, C);
+        {re_register_name, Name, Pid, Id, Holders} -> change_name(Name, Holders, Pid, {request, Id}, yes, To, C);
+        {unregister_name, Name, Holders} -> change_name(Name, Holders, undefined, caller, ok, To, C)
     end;
 on({down, Pid}, C) -> processes_down(fun(P) -> P =:= Pid end, died, C);
 on({rival_puts, S, Kind, Name, Pid, How, Stamp}, #companion{remote = Remote} = C) ->
@@ -364,8 +370,8 @@ on({rival_joins_or_leaves, S, Group, Pid}, #companion{remote_pg = Remote, pg = P
                         Fewer -> {leave, Fewer}
                     end,
     lists:foldl(fun tell/2, C#companion{remote_pg = Now}, [{Change, S, Group, [Pid]} || is_map_key(S, Pg)]);
-on({rival_sets_name, Name, Pid, Cause}, #companion{options = #{shared_global := true}} = C) -> set_name(Name, Pid, Cause, C);
-on({rival_sets_name, _, _, _}, C) -> C;
+on({rival_sets_name, Name, Pid}, #companion{options = #{shared_global := true}} = C) -> set_name(Name, Pid, rival, C);
+on({rival_sets_name, _, _}, C) -> C;
 on(ends_scopes, #companion{scopes = Scopes} = C) -> lists:foldl(fun end_scope/2, C, lists:sort(maps:keys(Scopes)));
 on(pg_scopes_killed, #companion{pg = Pg} = C) ->
     lists:foldl(fun(S, Acc) -> start_pg(S, tell({unscope, S}, Acc)) end, C, lists:sort(maps:keys(Pg)));
@@ -383,7 +389,18 @@ on(connection_lost, #companion{options = #{shared_global := Shared}} = C) ->
     end;
 on(restarted, C) ->
     #companion{options = Options, remote = Remote, remote_pg = RemotePg, names = Names} = on(connection_lost, C),
-    #companion{options = Options, remote = Remote, remote_pg = RemotePg, names = Names}.
+    #companion{options = Options, remote = Remote, remote_pg = RemotePg, names = Names, stamps = C#companion.stamps}.
+
+change_name(Name, Holders, Pid, Cause, Done, To, #companion{names = Names, options = #{fault := Fault}} = C) ->
+    IgnoresHolders = Fault =:= unconditional andalso Holders =/= [],
+    case maps:find(Name, Names) of
+        {ok, Holder} when not IgnoresHolders ->
+            case lists:member(Holder, Holders) of
+                true -> answer(To, Done, set_name(Name, Pid, Cause, C));
+                false -> answer(To, {no, {taken, Holder}}, C)
+            end;
+        _ -> answer(To, Done, set_name(Name, Pid, Cause, C))
+    end.
 
 processes_down(IsDown, Cause, #companion{names = Names} = C) ->
     lists:foldl(fun(Name, Acc) -> set_name(Name, undefined, Cause, Acc) end, C#companion{campaigns = without_campaigns(IsDown, C)},
@@ -397,5 +414,7 @@ set_name(Name, Pid, Cause, #companion{names = Names} = C) ->
     case Pid of
         undefined when is_map_key(Name, Names) -> tell({unname, Name}, C#companion{names = maps:remove(Name, Names)});
         undefined -> C;
-        _ -> tell({name, Name, Pid}, C#companion{names = Names#{Name => Pid}})
+        _ ->
+            Stamps = maps:update_with(Name, fun(Stamp) -> Stamp + 1 end, 1, C#companion.stamps),
+            tell({name, Name, Pid}, C#companion{names = Names#{Name => Pid}, stamps = Stamps})
     end.

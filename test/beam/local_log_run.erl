@@ -26,7 +26,8 @@ in_process(Seed, Fault) ->
     %% Global names pass through the mirror's own hashed tables, so they are binaries.
     [ets:new(Table, [ordered_set, named_table]) || Table <- remora_state:kept_tables()],
     Small = #{backlog => pick([2, 4, 20]), batch => pick([1, 2, 5]), entries => pick([2, 4, 50]), memberships => pick([3, 6, 50])},
-    Options = Small#{limits => maps:merge(remora_shipper:limits(), Small), fault => Fault, shared_global => pick([true, true, false]),
+    Options = Small#{limits => maps:merge(remora_replication_log:limits(), Small), fault => Fault,
+                     shared_global => pick([true, true, false]),
                      scopes => pick([[s], [s, t]]), keys => pick([[a], [a, b], [a, b, c, d]])},
     local_log_checks:start(Options),
     local_log_checks:note({options, maps:remove(limits, Options)}),
@@ -42,13 +43,14 @@ in_process(Seed, Fault) ->
 
 start_all(#run{options = #{scopes := Scopes}} = Run) ->
     Ids = [{service, election} | [{Kind, Scope} || Kind <- [scope, pg_scope], Scope <- Scopes]],
-    lists:foldl(fun(Id, Acc) -> write(fun(_) -> want(Id) end, infinity, Acc) end, Run, Ids).
+    lists:foldl(fun(Id, Acc) -> write(fun(_) -> start(Id) end, infinity, Acc) end, Run, Ids).
 
 %% Each round leaves out some kinds of step and favours others, and may have one slow path, which finds more than one even mix does.
 play_round(Run) ->
     Usual = [{name, 10}, {member, 3}, {pg, 5}, {global, 5}, {campaign, 2}, {start_stop, 2}, {wait, 1}, {death, 1}, {rival, 5},
              {rival_global, 1}, {name_failure, 1}, {connection, 1}, {restart, 1}, {crash, 1}, {companion_fault, 1}, {time, 2}],
-    Theme = pick([[], [name, rival], [name, start_stop], [pg, crash], [global, rival_global, name_failure, restart, time]]),
+    Theme = pick([[], [name, rival], [name, start_stop], [pg, crash], [global, rival_global, connection],
+                  [global, rival_global, name_failure, restart, time]]),
     Weights = [{Kind, Weight * case lists:member(Kind, Theme) of true -> 6; false -> pick([0, 0, 1, 2]) end} || {Kind, Weight} <- Usual]
         ++ [{progress, pick([60, 150, 300])}],
     Playing = Run#run{weights = Weights, slow = pick([none, inbound, outbound, {companion, flush}])},
@@ -65,7 +67,7 @@ rest(Run, Left) ->
             case due(Ticked) of
                 [] ->
                     local_log_checks:note(at_rest),
-                    local_log_checks:check_rest(local_log_companion:view(Companion), local_log_store:shipper(Store),
+                    local_log_checks:check_rest(local_log_companion:view(Companion), local_log_store:log(Store),
                                                 local_log_store:has_backlog(Store)),
                     Ticked;
                 _ -> rest(Ticked, Left - 1)
@@ -111,17 +113,13 @@ step(rival, #run{options = #{scopes := Scopes, keys := Keys}} = Run) ->
            unix_us(Run) + pick([-50_000, 0, 50_000]) + rand:uniform(100)},
     Drop = {rival_drops, Scope, Kind, Key, Pid},
     to_companion(pick([Put, Put, Drop, Drop, {rival_joins_or_leaves, Scope, Key, Pid}]), Run);
-%% In two cases a replay may undo a rival's unregister. A replayed registration may already be on its way. Or the name was
-%% gone again before its `yes' arrived, so that the VM never saw it in `global' and cannot tell that it is missing there.
-step(rival_global, #run{options = #{keys := Keys}, store = Store, companion = Companion, outbound = Outbound} = Run) ->
-    Name = atom_to_binary(pick(Keys)),
-    IsRacing = local_log_store:has_backlog(Store) orelse Outbound =/= [] orelse local_log_companion:is_busy(Companion),
-    Cause = case remora_rows:wanted({global, Name}) of
-                _ when IsRacing -> unnoticed_rival;
-                {ok, {_, _, false}} -> unnoticed_rival;
-                _ -> rival
-            end,
-    to_companion({rival_sets_name, Name, pick([undefined, undefined, rival_pid(1)]), Cause}, Run);
+%% Another node unregisters a name, replaces its holder, or takes it if it is free. Each time that is a new process.
+step(rival_global, #run{options = #{keys := Keys}, companion = Companion, last_id = Last} = Run) ->
+    Names = [atom_to_binary(Key) || Key <- Keys],
+    Free = Names -- maps:keys(local_log_companion:names(Companion)),
+    {Name, Pid} = pick([{pick(Names), undefined}, {pick(Names), rival_pid(Last + 1)}
+                        | [{pick(Free), rival_pid(Last + 1)} || Free =/= []]]),
+    to_companion({rival_sets_name, Name, Pid}, Run#run{last_id = Last + 1});
 step(Kind, #run{now = Now} = Run) ->
     write(fun(Id) -> pick(writes(Kind, Id, Run)) end, pick([infinity, Now + 5_000, Now + 5_000, Now + 10, Now, Now - 1]), Run).
 
@@ -134,20 +132,24 @@ writes(Kind, Id, #run{options = #{scopes := Scopes, keys := Keys}, alive = Alive
     case Kind of
         name ->
             [{put, Scope, name, Key, Pid, Id, How}
-             || How <- [eventual, eventual, arbitrated, arbitrated, update, {from, Other}, fenced(Run)]]
+             || How <- [eventual, eventual, arbitrated, arbitrated, update, {from, Other}, fenced(Run),
+                        {renew, Id + 10}]]
                 ++ lists:duplicate(3, {drop, Scope, name, Key, any});
         member -> [{drop, Scope, member, Key, Pid} | [{put, Scope, member, Key, Pid, Id, How} || How <- [eventual, eventual, update]]];
         pg -> [{Change, Scope, Key, Pids} || Change <- [join, leave], Pids <- [[Pid], [Pid], [Pid, Other], [Pid, Pid]]];
-        global -> [{unwant, {global, Name}} | [{How, Name, Pid, Id} || How <- [register_name, register_name, re_register_name]]];
-        campaign -> [want(Campaign), want(Campaign), {unwant, Campaign}];
+        global ->
+            [{unregister_name, Name, any}
+             | [{How, Name, Pid, Id} || How <- [register_name, register_name, re_register_name]]];
+        campaign -> [start(Campaign), start(Campaign), {stop, Campaign}];
         start_stop ->
-            [Write || Of <- [{scope, Scope}, {pg_scope, Scope}, {service, election}], Write <- [want(Of), want(Of), {unwant, Of}]];
+            [Write || Of <- [{scope, Scope}, {pg_scope, Scope}, {service, election}],
+                      Write <- [start(Of), start(Of), {stop, Of}]];
         wait -> [flush, ready]
     end.
 
-want({scope, s} = Id) -> {want, Id, #{conflict => keep_first}};
-want({scope, t} = Id) -> {want, Id, #{conflict => keep_last}};
-want(Id) -> {want, Id, #{}}.
+start({scope, s} = Id) -> {start, Id, #{conflict => keep_first}};
+start({scope, t} = Id) -> {start, Id, #{conflict => keep_last}};
+start(Id) -> {start, Id, #{}}.
 
 fenced(#run{last_id = Last}) -> {fenced, Last + rand:uniform(10)}.
 
@@ -170,11 +172,11 @@ break(Event, #run{outbound = Outbound, inbound = Inbound, broken = Broken} = Run
                end,
     to_companion(Event, Delivered#run{outbound = [], inbound = Arriving, broken = true}).
 
-to_store(Message, #run{store = Store, companion = Companion, options = Options, weights = Weights, now = Now} = Run) ->
+to_store(Message, #run{store = Store, companion = Companion, weights = Weights, now = Now} = Run) ->
     local_log_checks:note({step, Now, Message}),
     Crashes = rand:uniform(150) =< proplists:get_value(crash, Weights, 0),
     Context = #{now => Now, unix_us => unix_us(Run), fuel => case Crashes of true -> rand:uniform(4) - 1; false -> infinity end,
-                otp_names => case Options of #{shared_global := true} -> local_log_companion:names(Companion); _ -> #{} end},
+                otp_names => local_log_companion:otp_names(Companion)},
     {Output, Handled} = local_log_store:take_output(local_log_store:handle(Message, Context, Store)),
     local_log_checks:check_tables(),
     lists:foldl(fun({exit, Pid}, Acc) -> kill(Pid, Acc);

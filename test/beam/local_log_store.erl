@@ -1,11 +1,11 @@
-%% remora_store without its process, for local_log_SUITE. It connects the real shipper, mirror and tables in the same way,
+%% remora_store without its process, for local_log_SUITE. It connects the real log, mirror and tables in the same way,
 %% but messages and timers wait in its state until the seed picks them, and it can crash between any two effects.
 -module(local_log_store).
 
--export([new/1, handle/3, chores/2, take_output/1, has_backlog/1, shipper/1]).
+-export([new/1, handle/3, chores/2, take_output/1, has_backlog/1, log/1]).
 
 -record(store, {
-    options, shipper, mirror = remora_mirror:new(), ref = none,
+    options, log, mirror = remora_mirror:new(), ref = none,
     %% The phases are those in which remora_server waits for the store.
     link = none, phase = down :: down | following | followed | replaying | swapping | live,
     monitors = [], timers = [], backlog = false, output = [],
@@ -14,12 +14,12 @@
 }).
 
 new(#{limits := Limits} = Options) ->
-    {Effects, Shipper} = remora_shipper:new(lists:sort(remora_rows:stored()), Limits),
-    carry_out(Effects, [], #store{options = Options, shipper = Shipper}).
+    {Effects, Log} = remora_replication_log:new(lists:sort(remora_rows:stored()), Limits),
+    carry_out(Effects, [], #store{options = Options, log = Log}).
 
 take_output(#store{output = Output} = S) -> {lists:reverse(Output), S#store{output = []}}.
 has_backlog(#store{backlog = Backlog}) -> Backlog.
-shipper(#store{shipper = Shipper}) -> Shipper.
+log(#store{log = Log}) -> Log.
 
 %% The messages that are due, apart from those of callers and of the companion.
 chores(Dead, #store{phase = Phase, monitors = Monitors, timers = Timers}) ->
@@ -29,7 +29,8 @@ chores(Dead, #store{phase = Phase, monitors = Monitors, timers = Timers}) ->
 
 handle(Message, #{now := Now, unix_us := UnixUs, otp_names := OtpNames, fuel := Fuel}, S) ->
     Read = fun(unix_us) -> UnixUs;
-              ({otp_holder, Name}) -> maps:get(Name, OtpNames, undefined);
+              ({otp_holder, Name}) -> element(1, maps:get(Name, OtpNames, {undefined, none}));
+              ({otp_registration, Name}) -> maps:get(Name, OtpNames, none);
               (Query) -> remora_rows:read(Query)
            end,
     try on(Message, S#store{now = Now, read = Read, fuel = Fuel})
@@ -43,7 +44,8 @@ on({write, _} = Write, S) -> step(Write, S);
 on(tick, S) -> step(tick, S);
 on({ended, Pids} = Ended, #store{monitors = Monitors} = S) -> step(Ended, S#store{monitors = Monitors -- Pids});
 on({follow, Link}, #store{output = Output} = S) -> S#store{link = Link, phase = following, output = [{Link, mirror} | Output]};
-on(replay, S) -> step({connected, keeper}, S#store{phase = replaying});
+on(replay, #store{options = #{shared_global := Shared}} = S) ->
+    step({connected, keeper, Shared}, S#store{phase = replaying});
 on({timer, Timer}, #store{timers = Timers} = S) -> timer(Timer, S#store{timers = Timers -- [Timer]});
 on({_, closed}, S) -> disconnect(S);
 on({Link, {stream, Ref}}, #store{link = Link, mirror = Mirror} = S) ->
@@ -64,8 +66,8 @@ timer(sweep, #store{ref = Ref, mirror = Mirror} = S) -> publish(remora_mirror:ti
 
 start_timer(Timer, #store{timers = Timers} = S) -> S#store{timers = ordsets:add_element(Timer, Timers)}.
 
-go_live(NamesDue, #store{phase = replaying, shipper = Shipper, mirror = Mirror} = S) ->
-    case remora_shipper:progress(Shipper) of
+go_live(NamesDue, #store{phase = replaying, log = Log, mirror = Mirror} = S) ->
+    case remora_replication_log:progress(Log) of
         none -> S;
         entries when not NamesDue -> start_timer(names, S);
         _ -> publish(remora_mirror:go_live(Mirror), S#store{phase = swapping})
@@ -96,10 +98,10 @@ events(_) -> [].
 
 tell(News) -> lists:foreach(fun(One) -> local_log_checks:note({news, One}) end, News).
 
-step(Event, #store{shipper = Before, now = Now, read = Read} = S) ->
-    {Effects, Shipper} = remora_shipper:handle(Event, Now, Read, Before),
+step(Event, #store{log = Before, now = Now, read = Read} = S) ->
+    {Effects, Log} = remora_replication_log:handle(Event, Now, Read, Before),
     local_log_checks:note({event, Event}),
-    carry_out(Effects, [], S#store{shipper = Shipper}).
+    carry_out(Effects, [], S#store{log = Log}).
 
 carry_out([], Again, S) -> lists:foldr(fun step/2, S, Again);
 carry_out([{again, Event} | Effects], Again, S) -> carry_out(Effects, [Event | Again], S);
@@ -109,7 +111,7 @@ carry_out([Effect | Effects], Again, #store{fuel = Fuel, options = #{fault := Fa
     carry_out(Effects, Again, lists:foldl(fun(One, Acc) -> local_log_checks:note({effect, One}), perform(One, Acc) end,
                                           Burnt, planted(Fault, Effect))).
 
-planted(unstored_drop, {store, {drop, _, name, _, _, dropped}}) -> [];
+planted(unstored_drop, {store, {removal, _, name, _, _, dropped}}) -> [];
 planted(answer_twice, {reply, _, {ok, yes}} = Reply) -> [Reply, Reply];
 planted(no_answer, {reply, _, {ok, {error, withdrawn}}}) -> [];
 planted(no_monitor, {monitor, _}) -> [];

@@ -10,7 +10,8 @@
 -define(NAME_LEASE, 2_000). % a VM on a busy machine stands still for a second now and then
 
 cases() -> [one_yes, tokens_grow, many, beside_other_modes, nobody_without_a_majority, companion_is_killed, vm_hangs, keeper_is_killed,
-            ended_while_it_waits, drained, election_is_restarted, history].
+            ended_while_it_waits, renewal_spares_an_unregister, abandoned_put_is_withdrawn, drained,
+            election_is_restarted, history].
 
 peers() -> [shim_ct:peer_opts(?MODULE) || _ <- [1, 2, 3, 4]].
 
@@ -55,6 +56,54 @@ everywhere(Config, Key, Wanted) ->
     [wait_until(fun() -> found(Vm, Key) =:= Wanted end, 10_000) || Vm <- vms(Config)].
 
 %% ---- cases ------------------------------------------------------------------------------------------------------------
+
+%% The unregister waits in the store's mailbox ahead of the renewal, whose sender has still seen the entry.
+renewal_spares_an_unregister(Config) ->
+    [Vm | _] = vms(Config),
+    {ok, Token} = fence(Vm, key, idle(Vm)),
+    Store = rcall(Vm, erlang, whereis, [remora_store]),
+    ok = rcall(Vm, sys, suspend, [Store]),
+    Unregister = rcall(Vm, shimnode, in_background, [fun() -> remora_scope:unregister(?SCOPE, key) end]),
+    await_writes(Vm, Store, 1),
+    ok = run(Vm, fun() ->
+        Fences = whereis(remora_fences),
+        [Fences ! {remora_election, Ref, {held, Name, Fences, Token + 1}}
+         || {{leader, Name}, Ref, Pid} <- ets:tab2list(remora_subscriptions), Pid =:= Fences],
+        ok
+    end),
+    await_writes(Vm, Store, 2),
+    ok = rcall(Vm, sys, resume, [Store]),
+    ?assertEqual(ok, rcall(Vm, shimnode, result, [Unregister])),
+    _ = rcall(Vm, sys, get_state, [remora_fences]),
+    ?assertEqual(undefined, found(Vm, key)),
+    everywhere(Config, key, undefined).
+
+await_writes(Vm, Store, Count) ->
+    wait_until(fun() ->
+                   {messages, Messages} = rcall(Vm, erlang, process_info, [Store, messages]),
+                   length([Write || {'$gen_call', _, {write, Write, _}} <- Messages]) >= Count
+               end, 5_000).
+
+%% The election is won, and then the companion hangs with the put unread until the caller has given up.
+abandoned_put_is_withdrawn(Config) ->
+    [Vm | _] = vms(Config),
+    Pid = idle(Vm),
+    Companion = #{os_pid => shim_ct:os_pid(Vm)},
+    Stop = "kill -STOP " ++ integer_to_list(map_get(os_pid, Companion)),
+    Pause = fun(_, {in, {remora_election, _, {held, _, _, _}}}, _) -> os:cmd(Stop), done;
+               (State, _, _) -> State
+            end,
+    ok = rcall(Vm, sys, install, [remora_fences, {Pause, none}]),
+    try
+        ?assertEqual({error, timeout}, fence(Vm, key, Pid, 2_000)),
+        wait_until(fun() -> rcall(Vm, ?MODULE, has_claim, []) =:= false end, 10_000)
+    after remora_ct:thaw(Companion)
+    end,
+    ok = rcall(Vm, remora_store, flush, [10_000]),
+    ?assertEqual(undefined, found(Vm, key)),
+    everywhere(Config, key, undefined).
+
+has_claim() -> element(17, element(2, sys:get_state(remora_store))) =/= #{}. % #log.claims
 
 one_yes(Config) ->
     [begin
@@ -116,7 +165,7 @@ many(Config) ->
     wait_until(fun() -> rcall(Other, ets, info, [remora_scope_names, size]) =:= 1_001 end, 10_000),
     rcall(Vm, shimnode, forget, []),
     wait_until(fun() -> fences(Vm) =:= #{} end, 20_000),
-    wait_until(fun() -> [] =:= [N || {{campaign, N, _}, _} <- rcall(Vm, remora_rows, wanted, [])] end, 10_000),
+    wait_until(fun() -> [] =:= [N || {{campaign, N, _}, _} <- rcall(Vm, remora_rows, desired, [])] end, 10_000),
     {ok, _} = fence(Other, {1, 1}, idle(Other)).
 
 beside_other_modes(Config) ->

@@ -101,10 +101,10 @@ names_of_any_term(Config) ->
     [begin
          ?assertEqual({N, {ok, P}}, {N, rcall(Vm, remora_registry, whereis, [N])}),
          ?assertEqual({N, P}, {N, rcall(Plain, global, whereis_name, [N])}),
-         ?assertMatch({ok, {P, random_exit, _}}, rcall(Vm, remora_rows, wanted, [{global, N}]))
+         ?assertEqual({ok, P, random_exit}, rcall(Vm, remora_rows, global_name, [N]))
      end || {N, P} <- lists:zip(Names, Pids)],
     [ok = rcall(Vm, remora_registry, unregister, [N]) || N <- Names],
-    [?assertEqual(error, rcall(Vm, remora_rows, wanted, [{global, N}])) || N <- Names].
+    [?assertEqual(error, rcall(Vm, remora_rows, desired, [{global, N}])) || N <- Names].
 
 dead_and_wrong(Config) ->
     Vm = vm(Config),
@@ -113,7 +113,7 @@ dead_and_wrong(Config) ->
     %% At once for the VM that it lived on, before anybody was told.
     ?assertEqual({error, not_found}, run(Vm, fun() -> shimnode:kill([Pid]), remora_registry:whereis(dies) end)),
     wait_until(fun() -> none =:= rcall(Vm, remora_mirror, peek, [dies]) end, 5_000),
-    wait_until(fun() -> error =:= rcall(Vm, remora_rows, wanted, [{global, dies}]) end, 5_000),
+    wait_until(fun() -> error =:= rcall(Vm, remora_rows, desired, [{global, dies}]) end, 5_000),
     ?assertEqual({error, badarg}, rcall(Vm, remora_registry, register, [no_pid, not_a_pid])),
     ?assertEqual({error, badarg}, rcall(Vm, remora_registry, re_register, [no_pid, "x"])),
     ?assertEqual({error, badarg}, rcall(Vm, remora_registry, register, [no_policy, idle(Vm), no_such_policy])).
@@ -147,7 +147,7 @@ policies(Config) ->
     [begin
          Pid = idle(Vm),
          ?assertEqual({Policy, ok}, {Policy, rcall(Vm, remora_registry, register, [{policy, Policy}, Pid, Policy])}),
-         ?assertMatch({ok, {Pid, Policy, _}}, rcall(Vm, remora_rows, wanted, [{global, {policy, Policy}}]))
+         ?assertEqual({ok, Pid, Policy}, rcall(Vm, remora_rows, global_name, [{policy, Policy}]))
      end || Policy <- [random_exit, random_notify, notify_all, lowest_pid, highest_pid, keep_local, kill_both,
                        {node_priority, [Node]}]],
     ?assertEqual(ok, rcall(Vm, remora_registry, register, [timed, idle(Vm), random_exit, 10_000])).
@@ -473,7 +473,7 @@ sizes(Config) ->
     run(Vm, fun() ->
         Deep = lists:foldl(fun(_, T) -> [T] end, x, lists:seq(1, 1_000_001)), % as many as the companion reads, and one
         ?assertEqual({error, system_limit}, remora_groups:join(Deep, self())),
-        ?assertError(system_limit, remora_groups:members_fresh(Deep))
+        remora_state:mode() =:= hidden orelse ?assertError(system_limit, remora_groups:members_fresh(Deep))
     end).
 
 %% ---- nodes ----------------------------------------------------------------------------------------------------------------

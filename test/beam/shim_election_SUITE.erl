@@ -276,7 +276,7 @@ campaigns_told_again(Config) ->
         [ok = call(Vm, campaign, [N, P]) || {N, P} <- [{n, A}, {n, A}, {n, B}, {<<"m">>, A}, {gone, C}]],
         ok = call(Vm, resign, [n, B]),
         ok = rcall(Vm, shimnode, kill, [[C]]),
-        wait_until(fun() -> [] =:= [x || {{campaign, <<"gone">>, _}, _} <- rcall(Vm, remora_rows, wanted, [])] end, 5_000),
+        wait_until(fun() -> [] =:= [x || {{campaign, <<"gone">>, _}, _} <- rcall(Vm, remora_rows, desired, [])] end, 5_000),
         Before = length(asked(Second)),
         another(Vm, Second, [{election, started}]),
         [Start | Campaigns] = lists:nthtail(Before, asked(Second)),
@@ -284,10 +284,10 @@ campaigns_told_again(Config) ->
         %% One that is refused is given up.
         answer(Second, {election, {campaign, <<"m">>, A}}, {error, too_many}),
         another(Vm, Second, [{election, started}]),
-        wait_until(fun() -> [{campaign, <<"n">>, A}] =:= [K || {{campaign, _, _} = K, _} <- rcall(Vm, remora_rows, wanted, [])] end, 5_000),
+        wait_until(fun() -> [{campaign, <<"n">>, A}] =:= [K || {{campaign, _, _} = K, _} <- rcall(Vm, remora_rows, desired, [])] end, 5_000),
         %% Who stops it, stops all.
         ok = call(Vm, stop_service, []),
-        ?assertEqual([], rcall(Vm, remora_rows, wanted, [])),
+        ?assertEqual([], rcall(Vm, remora_rows, desired, [])),
         Stopped = length(asked(Second)),
         another(Vm, Second, []),
         ?assertEqual([], lists:nthtail(Stopped, asked(Second)))
@@ -300,12 +300,12 @@ campaigner_ends(Config) ->
         ok = call(Vm, campaign, [n, A]),
         ok = call(Vm, campaign, [n, B]),
         ok = rcall(Vm, shimnode, kill, [[A]]),
-        wait_until(fun() -> 1 =:= length(rcall(Vm, remora_rows, wanted, [])) end, 5_000),
+        wait_until(fun() -> 1 =:= length(rcall(Vm, remora_rows, desired, [])) end, 5_000),
         %% Not the process that watches, but the next of it.
         ok = rcall(Vm, ?MODULE, kill_store, []),
         shim_ct:await_up(Vm),
         ok = rcall(Vm, shimnode, kill, [[B]]),
-        wait_until(fun() -> [] =:= rcall(Vm, remora_rows, wanted, []) end, 5_000),
+        wait_until(fun() -> [] =:= rcall(Vm, remora_rows, desired, []) end, 5_000),
         _ = Second
     end).
 
@@ -330,7 +330,7 @@ options_are_checked(Config) ->
                                  {voters, ['a@h' | 'b@h']}, {heartbeat, 50.5}]],
         ?assertMatch({error, {election_option, election, _}}, call(Vm, start_service, [x])),
         ?assertEqual({error, not_started}, call(Vm, status, [])),
-        ?assertEqual([], rcall(Vm, remora_rows, wanted, []))
+        ?assertEqual([], rcall(Vm, remora_rows, desired, []))
     end),
     beside_a_stand(Config, fun(Vm, Second) ->
         ok = call(Vm, start_service, [#{voters => ['a@h', "b@h", <<"c@h">>], state_dir => "/tmp/x", observer => false, lease => 0}]),
@@ -338,7 +338,7 @@ options_are_checked(Config) ->
                                            lease => 0}}}], asked(Second)),
         answer(Second, {election, {start, #{priority => 3}}}, {error, {option, priority, <<"too much">>}}),
         ?assertEqual({error, {election_option, priority, <<"too much">>}}, call(Vm, start_service, [#{priority => 3}])),
-        ?assertMatch([{{service, election}, #{lease := 0}}], rcall(Vm, remora_rows, wanted, []))
+        ?assertMatch([{{service, election}, #{lease := 0}}], rcall(Vm, remora_rows, desired, []))
     end).
 
 wrong_option_at_the_start(Config) ->

@@ -11,6 +11,8 @@ cases() ->
      other_streams_get_the_log, malformed_operations, large_terms,
      eventual_clash_has_one_winner, loser_reads_the_winner, stopped_holder_is_not_reported,
      dead_holder_behind_a_frozen_companion, no_stale_name_after_a_restart,
+     late_writes_spare_successors, repeated_writes_spare_successors, half_done_writes_are_completed,
+     names_stay_while_global_is_locked,
      crashes_undo_nothing, unregistered_elsewhere_stays_so, supervisor_restart_keeps_all, shutdown_ends_all, older_companion].
 
 peers() -> [maps:merge(#{otp_args => ["-kernel", "start_pg", "true"]}, Options) || Options <- shim_ct:peers(?MODULE, 2)].
@@ -21,6 +23,8 @@ init_per_testcase(Case, Config) ->
     connect(Vm, Other),
     case Case of
         supervisor_restart_keeps_all -> ok = rcall(Vm, ?MODULE, start_application, [options(Vm)]);
+        _ when Case =:= repeated_writes_spare_successors; Case =:= half_done_writes_are_completed ->
+            {ok, _} = shim_ct:start(Vm, (options(Vm))#{visibility => visible});
         _ -> {ok, _} = shim_ct:start(Vm, options(Vm))
     end,
     {ok, _} = shim_ct:start(Other),
@@ -100,7 +104,7 @@ writes_go_on_while_away(Config) ->
 backlog_slows_callers(Config) ->
     [Vm, Other] = vms(Config),
     Pid = idle(Vm),
-    #{backlog := Max} = remora_shipper:limits(),
+    #{backlog := Max} = remora_replication_log:limits(),
     Fill = fun Fill(N) ->
                case remora_scope:register(?SCOPE, N, Pid, [], #{mode => eventual, timeout => 2_000}) of
                    ok -> Fill(N + 1);
@@ -117,7 +121,7 @@ backlog_slows_callers(Config) ->
 limits_are_the_companions(Config) ->
     [Vm, Other] = vms(Config),
     Pid = idle(Vm),
-    #{key_bytes := KeyMax, metadata_bytes := MetadataMax, group_bytes := GroupMax} = remora_holdings:limits(),
+    #{key_bytes := KeyMax, metadata_bytes := MetadataMax, group_bytes := GroupMax} = remora_local_entries:limits(),
     Refusals = fun(Operation) -> {ok, Refused} = rcall(Vm, remora_door, call, [{entries, [Operation]}]), [Why || {_, Why} <- Refused] end,
     [begin
          Sized = fun(Bytes) -> {Part, binary:copy(<<0>>, Bytes + 1 - byte_size(term_to_binary({Part, <<>>}, [{minor_version, 2}])))} end,
@@ -150,7 +154,14 @@ large_terms(Config) ->
 
 calls_see_earlier_joins(Config) ->
     [Vm, #{node := Other}] = vms(Config),
+    IsVisible = shim_ct:is_visible(Vm),
     ok = run(Vm, fun() ->
+        Server = spawn(Other, ?MODULE, serve, []),
+        Ways = [{rpc, fun(Module, Args) -> remora_rpc:call(Other, Module, members, Args) end},
+                {multicall, fun(Module, Args) -> hd(remora_rpc:multicall([Other], Module, members, Args)) end},
+                {message, fun(Module, Args) -> remora_messaging:call(Server, {Module, members, Args}) end}],
+        Joins = [{remora_groups, [], fun(Group) -> remora_groups:join(Group, self()) end},
+                 {remora_scope, [?SCOPE], fun(Group) -> remora_scope:join(?SCOPE, Group, self()) end}],
         lists:foreach(fun(N) ->
             [ok = remora_groups:join({N, Use}, self()) || Use <- [first, second]], % The second waits for the first batch.
             {ok, 1} = remora_groups:broadcast({N, second}, N),
@@ -158,15 +169,21 @@ calls_see_earlier_joins(Config) ->
             [ok = remora_groups:leave({N, Use}, self()) || Use <- [first, second]],
             {ok, []} = remora_groups:members_fresh({N, second}),
             [ok = remora_groups:join({N, Use}, self()) || Use <- [first, second]],
-            {ok, [_]} = remora_rpc:call(remora_state:companion(), pg, get_members, [{N, second}]),
-            {ok, [_]} = remora_rpc:call(Other, ?MODULE, pg_members, [{N, second}])
-        end, lists:seq(1, 200))
+            IsVisible andalso ({ok, [_]} = remora_rpc:call(remora_state:companion(), pg, get_members, [{N, second}])),
+            {ok, [_]} = remora_rpc:call(Other, pg, get_members, [{N, second}]),
+            [begin
+                 [ok = Join({N, Way, Use}) || Use <- lists:seq(1, 10)], % A busy companion gathers them.
+                 ?assertMatch({Way, {ok, {ok, [_]}}}, {Way, Ask(Module, Scope ++ [{N, Way, 10}])})
+             end || {Way, Ask} <- Ways, {Module, Scope, Join} <- Joins, N =< 30]
+        end, lists:seq(1, 200)),
+        true = exit(Server, kill),
+        ok
     end).
 
-%% The call makes pg handle the join that has arrived.
-pg_members(Group) ->
-    _ = sys:get_status(pg),
-    pg:get_members(Group).
+%% A server that answers each call with the result of a function.
+serve() ->
+    receive {'$gen_call', From, {Module, Function, Args}} -> gen_server:reply(From, apply(Module, Function, Args)) end,
+    serve().
 
 events_keep_their_order(Config) ->
     [Vm, _] = vms(Config),
@@ -198,8 +215,15 @@ other_streams_get_the_log(Config) ->
     Changes = fun() -> [Change || {remora_mirror, _, _, _, All} <- shim_ct:heard(Other, Reader, 0), Change <- All,
                                   is_tuple(Change), lists:member(element(1, Change), [join, leave, name, entered])] end,
     wait_until(fun() -> length(Changes()) >= 5 end, 10_000),
-    ?assertMatch([{join, pg, before, [Pid]}, {join, pg, group, [Pid]}, {name, name, Pid}, {entered, ?SCOPE, member, group, Pid, [], _},
-                  {leave, pg, group, [Pid]}], Changes()),
+    %% A hidden companion hears of names, groups and scopes from different processes.
+    Order = case shim_ct:is_visible(Vm) of
+                true -> fun(All) -> All end;
+                false -> fun lists:sort/1
+            end,
+    {entered, _, _, _, _, _, Stamp} = lists:keyfind(entered, 1, Changes()),
+    ?assertEqual(Order([{join, pg, before, [Pid]}, {join, pg, group, [Pid]}, {name, name, Pid},
+                        {entered, ?SCOPE, member, group, Pid, [], Stamp}, {leave, pg, group, [Pid]}]),
+                 Order(Changes())),
     lists:foldl(fun({remora_mirror, _, From, To, _}, At) -> ?assertEqual(At, From), To end, 0, shim_ct:heard(Other, Reader, 0)).
 
 malformed_operations(Config) ->
@@ -274,6 +298,108 @@ no_stale_name_after_a_restart(Config) ->
     away(Vm, fun() -> ok = scope(Other, unregister, [dropped]) end),
     sees(Vm, dropped, undefined),
     ?assertEqual([Theirs, Stranger], [scope(Vm, whereis, [Key]) || Key <- [kept, witness]]).
+
+%% ---- Late and repeated writes ---------------------------------------------------------------------------------------
+
+name_writes(Vm) ->
+    Pid = idle(Vm),
+    [{unregistered, fun(Timeout) -> remora_store:write({unregister_name, unregistered, any}, Timeout) end},
+     {replaced, fun(Timeout) -> remora_store:write({re_register_name, replaced, Pid, random_exit}, Timeout) end}].
+
+%% Runs Do while the other VM holds the lock of `global', so that every write of a name waits. Do gets a function that
+%% changes a name on all nodes, as the holder of the lock may.
+locked(Config, Do) ->
+    [_, Other] = vms(Config),
+    {Locker, true} = rcall(Other, shimnode, hear, [fun() -> global:set_lock({global, self()}) end]),
+    Change = fun(Request) ->
+                 OnAll = fun() -> gen_server:multi_call(global_name_server, Request) end,
+                 rcall(Other, gen_server, call, [Locker, {run, OnAll}])
+             end,
+    try Do(Change) after rcall(Other, shimnode, kill, [[Locker]]) end.
+
+%% A write that follows the others has its answer after them.
+await_writes(Vm) -> ok = rcall(Vm, remora_registry, register, [make_ref(), idle(Vm), random_exit, 30_000]).
+
+%% The successor is another process, or the same one again.
+late_writes_spare_successors(Config) ->
+    [Vm, Other] = vms(Config),
+    [begin
+         Holders = [{Name, idle(Other)} || {Name, _} <- name_writes(Vm)],
+         [ok = rcall(Vm, remora_registry, re_register, [Name, Pid]) || {Name, Pid} <- Holders],
+         Successors = [{Name, Successor(Pid)} || {Name, Pid} <- Holders],
+         locked(Config, fun(Change) ->
+             [?assertEqual({error, timeout}, run(Vm, fun() -> Write(100) end)) || {_, Write} <- name_writes(Vm)],
+             shim_ct:is_visible(Vm) andalso rcall(Vm, remora_store, flush, [5_000]),
+             [Change({register, Name, Pid, fun global:random_exit_name/3}) || {Name, Pid} <- Successors]
+         end),
+         await_writes(Vm),
+         ?assertEqual(Successors, [{Name, rcall(Other, global, whereis_name, [Name])} || {Name, _} <- Successors])
+     end || Successor <- [fun(_) -> idle(Other) end, fun(Same) -> Same end]].
+
+%% To the store, the first attempts could have been carried out. Only a visible companion is sent any.
+repeated_writes_spare_successors(Config) ->
+    [Vm, Other] = vms(Config),
+    [begin
+         Holders = [{Name, idle(Other)} || {Name, _} <- name_writes(Vm)],
+         [ok = rcall(Vm, remora_registry, re_register, [Name, Pid]) || {Name, Pid} <- Holders],
+         Successors = [{Name, Successor(Pid)} || {Name, Pid} <- Holders],
+         Callers = send_unread(Vm, [fun() -> Write(30_000) end || {_, Write} <- name_writes(Vm)]),
+         away(Vm, fun() ->
+             [yes = rcall(Other, global, re_register_name, [Name, Pid]) || {Name, Pid} <- Successors]
+         end),
+         ?assertEqual([{ok, ok}, {ok, {no, {taken, proplists:get_value(replaced, Successors)}}}],
+                      [rcall(Vm, shimnode, result, [Pid]) || Pid <- Callers]),
+         ?assertEqual(Successors, [{Name, rcall(Other, global, whereis_name, [Name])} || {Name, _} <- Successors])
+     end || Successor <- [fun(_) -> idle(Other) end, fun(Same) -> Same end]].
+
+%% Freezes the companion, and returns the callers when the store has their writes.
+send_unread(Vm, Writes) ->
+    ok = remora_ct:freeze(companion(Vm)),
+    Callers = [rcall(Vm, shimnode, in_background, [Write]) || Write <- Writes],
+    IsWaiting = fun(Pid) -> rcall(Vm, erlang, process_info, [Pid, status]) =:= {status, waiting} end,
+    wait_until(fun() -> lists:all(IsWaiting, Callers) end, 5_000),
+    _ = rcall(Vm, sys, get_status, [remora_store]),
+    Callers.
+
+%% The companion dies when its round has reached only its own VM. The caller of `expired' gives up meanwhile.
+half_done_writes_are_completed(Config) ->
+    [Vm, Other] = vms(Config),
+    [Added, Next | Holders] = rcall(Vm, shimnode, spawn_idle, [5]),
+    [ok = rcall(Vm, remora_registry, register, [Name, Pid])
+     || {Name, Pid} <- lists:zip([removed, expired, replaced], Holders)],
+    [Expired | Callers] = send_unread(Vm, [fun() -> remora_registry:unregister(expired, 500) end,
+                                           fun() -> remora_registry:unregister(removed, 30_000) end,
+                                           fun() -> remora_registry:register(added, Added, random_exit, 30_000) end,
+                                           fun() -> remora_registry:re_register(replaced, Next) end]),
+    Resolve = fun global:random_exit_name/3,
+    Round = [{unregister, expired}, {unregister, removed}, {register, added, Added, Resolve},
+             {register, replaced, Next, Resolve}],
+    away(Vm, fun() ->
+        HalfDone = fun() -> [gen_server:call(global_name_server, Change) || Change <- Round] end,
+        run(Vm, fun() -> global:trans({global, self()}, HalfDone, [node()]) end),
+        ?assertEqual({error, timeout}, rcall(Vm, shimnode, result, [Expired]))
+    end),
+    ?assertEqual([ok, ok, ok], [rcall(Vm, shimnode, result, [Pid]) || Pid <- Callers]),
+    await_writes(Vm),
+    [?assertEqual([undefined, Added, Next], [rcall(Peer, global, whereis_name, [N]) || N <- [removed, added, replaced]])
+     || Peer <- [Vm, Other]],
+    ?assertEqual(rcall(Vm, global, whereis_name, [expired]), rcall(Other, global, whereis_name, [expired])).
+
+%% The new companion cannot join `global' while the lock is held. It must neither grant this VM's names again, nor bring
+%% back one that is unregistered before it has joined.
+names_stay_while_global_is_locked(Config) ->
+    [Vm, Other] = vms(Config),
+    [Kept, Removed] = rcall(Vm, shimnode, spawn_idle, [2]),
+    [ok = rcall(Vm, remora_registry, register, [Name, Pid]) || {Name, Pid} <- [{kept, Kept}, {removed, Removed}]],
+    locked(Config, fun(Change) ->
+        away(Vm, fun() -> ok end),
+        ?assertEqual({ok, Kept}, rcall(Vm, remora_registry, whereis, [kept])),
+        ?assertEqual({error, {taken, Kept}}, rcall(Vm, remora_registry, register, [kept, idle(Vm)])),
+        Change({unregister, removed})
+    end),
+    wait_until(fun() -> rcall(Vm, remora_door, call, [{whereis_name, kept}]) =:= {ok, Kept} end, 20_000),
+    wait_until(fun() -> rcall(Vm, remora_rows, global_names, []) =:= [{kept, Kept}] end, 10_000),
+    ?assertEqual([undefined, undefined], [rcall(Peer, global, whereis_name, [removed]) || Peer <- [Vm, Other]]).
 
 %% ---- Crashes and restarts -----------------------------------------------------------------------------------------------
 

@@ -264,7 +264,7 @@ stops_and_starts(Config) ->
         ?assertEqual({error, not_started}, rcall(Vm, remora_membership, stop_service, [])),
         ?assertEqual([{membership, {start, #{interval => 200, expel => dead, address => <<"10.0.0.7">>}}}, {membership, {start, #{}}},
                       {membership, stop}, {membership, stop}], asked(Second)),
-        ?assertEqual([], rcall(Vm, remora_rows, wanted, []))
+        ?assertEqual([], rcall(Vm, remora_rows, desired, []))
     end).
 
 asked(Second) -> [Request || Request <- rcall(Second, doorstand, asked, []), element(1, Request) =/= app].
@@ -313,14 +313,14 @@ options_are_checked(Config) ->
                                  {unheard_of, 1}, {<<"interval">>, 1}, {interval, 1 bsl 70}, {expel, "dead"}, {address, ""}]],
         ?assertMatch({error, {membership_option, membership, _}}, rcall(Vm, remora_membership, start_service, [[{interval, 1}]])),
         ?assertEqual({error, not_started}, rcall(Vm, remora_membership, alive, [])),
-        ?assertEqual([], rcall(Vm, remora_rows, wanted, []))
+        ?assertEqual([], rcall(Vm, remora_rows, desired, []))
     end),
     beside_a_stand(Config, fun(Vm, Second) ->
         ok = rcall(Second, doorstand, answer, [{membership, {start, #{port => 1}}}, {error, {no_socket, <<"not allowed">>}}]),
         ?assertEqual({error, {no_socket, <<"not allowed">>}}, rcall(Vm, remora_membership, start_service, [#{port => 1}])),
         ok = rcall(Second, doorstand, answer, [{membership, {start, #{port => 2}}}, {error, {option, port, <<"not that one">>}}]),
         ?assertEqual({error, {membership_option, port, <<"not that one">>}}, rcall(Vm, remora_membership, start_service, [#{port => 2}])),
-        ?assertEqual([], rcall(Vm, remora_rows, wanted, []))
+        ?assertEqual([], rcall(Vm, remora_rows, desired, []))
     end).
 
 %% A start with options that cannot be fails, with the same words.

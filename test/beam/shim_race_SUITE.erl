@@ -41,14 +41,14 @@ replace(Vm) ->
     wait_until(fun() -> rcall(Vm, remora_state, epoch, []) =/= Up andalso rcall(Vm, ?MODULE, has_replayed, []) end, 10_000).
 
 has_replayed() ->
-    try remora_state:is_up() andalso shipper_field(17) =:= #{} % #shipper.unconfirmed
+    try remora_state:is_up() andalso log_field(19) =:= #{} % #log.unconfirmed
     catch exit:_ -> false % it is started anew
     end.
 
-shipper_field(N) -> element(N, element(2, sys:get_state(remora_store))).
+log_field(N) -> element(N, element(2, sys:get_state(remora_store))).
 mirror_field(N) -> element(N, element(3, sys:get_state(remora_store))).
 held(Vm) -> rcall(Vm, remora_rows, stored, []).
-wanted_name(Vm, Name) -> rcall(Vm, remora_rows, wanted, [{global, Name}]).
+wanted_name(Vm, Name) -> rcall(Vm, remora_rows, global_name, [Name]).
 
 %% ---- replay -----------------------------------------------------------------------------------------------------------
 
@@ -222,7 +222,7 @@ ends_while_away(Config) ->
     ok = rcall(Vm, remora_groups, join, [ends, [A, B, A]]),
     away(Vm, fun() ->
         ?assertEqual({ok, A}, rcall(Vm, remora_registry, whereis, [{ends, A}])),
-        ?assertEqual({ok, [A, B, A]}, rcall(Vm, remora_groups, members, [ends])),
+        ?assertEqual(lists:sort([A, B, A]), lists:sort(element(2, rcall(Vm, remora_groups, members, [ends])))),
         rcall(Vm, shimnode, kill, [[A]])
     end),
     ?assertEqual({error, not_found}, rcall(Vm, remora_registry, whereis, [{ends, A}])),
@@ -237,7 +237,7 @@ name_with_two_owners(Config) ->
     [A, B] = rcall(Vm, shimnode, spawn_idle, [2]),
     ok = rcall(Vm, remora_registry, register, [moving, A]),
     ok = rcall(Vm, remora_registry, re_register, [moving, B]),
-    ?assertMatch({ok, {B, random_exit, _}}, wanted_name(Vm, moving)),
+    ?assertEqual({ok, B, random_exit}, wanted_name(Vm, moving)),
     ok = rcall(Vm, shimnode, kill, [[A]]),
     replace(Vm),
     ?assertEqual({ok, B}, rcall(Vm, remora_registry, whereis, [moving])),
@@ -291,7 +291,7 @@ refused_scope(Config) ->
     ok = rcall(Vm, remora_groups, join, [Scope, g, Pid]),
     {Listener, {ok, Ref}} = rcall(Vm, shimnode, hear, [fun remora_events:subscribe/0]),
     %% The store forgets that it has started the scope.
-    true = rcall(Vm, ets, delete, [remora_wanted, {pg_scope, Scope}]),
+    true = rcall(Vm, ets, delete, [remora_desired, {pg_scope, Scope}]),
     away(Vm, fun() -> rcall(Vm, shimnode, kill, [[rcall(Vm, erlang, whereis, [remora_store])]]) end),
     ?assert(lists:member({remora_event, Ref, {membership_lost, Scope, g, Pid}}, shim_ct:heard(Vm, Listener, 3))),
     ?assertEqual([], held(Vm)).
@@ -478,7 +478,8 @@ writes_in_flight_at_the_end(Config) ->
     ok = rcall(Vm, remora_groups, leave, [between, Leaves]),
     Asking = [rcall(Vm, shimnode, in_background, [Ask]) || Ask <- [fun() -> remora_registry:register(new, Registers, random_exit, 30_000) end,
                                                                    fun() -> remora_registry:unregister(old, 30_000) end]],
-    wait_until(fun() -> map_size(rcall(Vm, ?MODULE, shipper_field, [14])) =:= 2 end, 5_000), % #shipper.asks
+    IsSent = fun() -> map_size(rcall(Vm, ?MODULE, log_field, [16])) =:= 2 end, % #log.calls
+    shim_ct:is_visible(Vm) andalso wait_until(IsSent, 5_000),
     replace(Vm),
     ?assertEqual([ok, ok], [rcall(Vm, shimnode, result, [Pid]) || Pid <- Asking]),
     replace(Vm),
@@ -607,7 +608,7 @@ differences(Vm, Cluster) ->
 
 views() ->
     Groups = element(2, remora_groups:groups()),
-    {[{N, P} || {{global, N}, {P, _, _}} <- remora_rows:wanted()], ets:tab2list(remora_names),
+    {remora_rows:global_names(), ets:tab2list(remora_names),
      [{G, lists:sort(element(2, remora_groups:members(G))), lists:sort(element(2, remora_groups:local_members(G))),
        lists:sort(element(2, remora_groups:members_fresh(G)))} || G <- Groups]}.
 

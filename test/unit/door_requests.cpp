@@ -209,6 +209,10 @@ TEST_CASE("door: a write is answered with its version, whatever it wraps") {
         fmt::format("{{{},{{error,{{unknown_request,{{no,such}}}}}}}}", version + 2));
   CHECK(s.ask("{write,{write,hello}}") == fmt::format("{{{},{{error,badarg}}}}", version + 2));
   CHECK(s.ask("{write,{batch,[]}}") == fmt::format("{{{},{{error,badarg}}}}", version + 2));
+  auto const taken = fmt::format("{{no,{{taken,{}}}}}", pid_text(p));
+  CHECK(s.ask("{unregister_name,n,[]}") == taken);
+  CHECK(s.ask(fmt::format("{{re_register_name,n,{},random_exit,[]}}", pid_text(p))) == taken);
+  CHECK(s.ask("{unregister_name,n,[no_pid]}") == "{error,badarg}");
   CHECK(s.ask("{write,{unregister_name,n}}") == fmt::format("{{{},ok}}", version + 3));
   s.check_agrees(*mirror, "a@h");
 }

@@ -109,9 +109,10 @@ public:
   void freeze(std::string const& n, bool on = true) { members_.at(n).frozen = on; }
 
   std::uint64_t ask(std::string const& n, global::request::what what, std::string_view global_name,
-                    etf::pid pid = {}, global::policy p = {}) {
+                    etf::pid pid = {}, global::policy p = {},
+                    std::optional<std::vector<etf::pid>> holders = {}) {
     auto const id = ++last_request_;
-    feed(members_.at(n), global::request{id, what, name(global_name), pid, p});
+    feed(members_.at(n), global::request{id, what, name(global_name), pid, p, holders});
     return id;
   }
   std::uint64_t register_name(std::string const& n, std::string_view global_name, etf::pid pid,
@@ -445,6 +446,54 @@ TEST_CASE("global: a name is registered once; a process has one name; both can b
   CHECK(c.said("c@h", gone) == "yes");
   CHECK(c.names("a@h").empty());
   CHECK(c.same_names());
+}
+
+TEST_CASE("global: a request with holders changes no other registration") {
+  using what = global::request::what;
+  for (auto const wanted : {what::unregister_name, what::re_register_name}) {
+    cluster c;
+    join(c, {"a@h", "b@h", "c@h"});
+    auto const former = c.process("a@h");
+    auto const holder = c.process("b@h");
+    auto const next = c.process("a@h");
+    c.register_name("b@h", "foo", holder);
+    c.pass(1s);
+    auto const before = c.names("c@h");
+    auto const late = c.ask("a@h", wanted, "foo", next, {}, {{former}});
+    c.pass(10s);
+    CHECK(c.outcome_of("a@h", late).holder == holder);
+    CHECK(c.names("c@h") == before);
+
+    // The boss gets its own lock first, and registers the same process again while the request waits.
+    auto const again = c.ask("c@h", what::re_register_name, "foo", holder);
+    auto const overtaken = c.ask("a@h", wanted, "foo", next, {}, {{holder}});
+    c.pass(10s);
+    CHECK(c.said("c@h", again) == "yes");
+    CHECK(c.said("a@h", overtaken) == "no");
+    CHECK(c.names("c@h") == before);
+
+    auto const meant = c.ask("a@h", wanted, "foo", next, {}, {{former, holder}});
+    c.pass(10s);
+    CHECK(c.said("a@h", meant) == "yes");
+    CHECK(c.names("c@h") != before);
+    CHECK(c.same_names());
+  }
+}
+
+TEST_CASE("global: an unregister without holders completes one that reached only some members") {
+  cluster c;
+  join(c, {"a@h", "b@h"});
+  c.register_name("b@h", "foo", c.process("b@h"));
+  c.pass(1s);
+  c.forge("a@h", "{'$gen_call',{#Pid<b@h.3.0.7>,t},{unregister,foo}}");
+  c.pass(10ms);
+  REQUIRE(c.names("a@h").empty());
+  REQUIRE_FALSE(c.names("b@h").empty());
+  auto const id =
+      c.ask("a@h", global::request::what::unregister_name, "foo", {}, {}, std::vector<etf::pid>());
+  c.pass(10ms);
+  CHECK(c.said("a@h", id) == "yes");
+  CHECK(c.names("b@h").empty());
 }
 
 TEST_CASE("global: the end of a process clears its name everywhere, and a dead one has none for long") {

@@ -103,7 +103,7 @@ start_service() -> start_service(#{}).
 start_service(Given) ->
     case remora_service_options:check(election, Given) of
         {ok, Options} ->
-            case remora_store:write({want, {service, election}, Options}) of
+            case remora_store:write({start, {service, election}, Options}) of
                 {ok, ok} -> ok;
                 {ok, {error, {option, Key, Text}}} when is_atom(Key), is_binary(Text) -> {error, {election_option, Key, Text}};
                 {ok, Answer} -> failed(Answer);
@@ -114,7 +114,7 @@ start_service(Given) ->
 
 %% @doc A leader hands over before; campaigns at this node end. It is not started after a restart either.
 -spec stop_service() -> ok | {error, error()}.
-stop_service() -> done(remora_store:write({unwant, {service, election}})).
+stop_service() -> done(remora_store:write({stop, {service, election}})).
 
 %% ---- the leader -----------------------------------------------------------------------------------------------------
 
@@ -128,7 +128,7 @@ elect() -> elect(remora_state:call_timeout()).
 -spec elect(timeout()) -> {ok, Node :: binary(), token()} | {error, failure() | error()}.
 elect(Timeout) ->
     Deadline = remora_time:deadline(Timeout),
-    elect(Deadline, min(Deadline, remora_time:deadline(forming_ms(remora_rows:wanted({service, election}))))).
+    elect(Deadline, min(Deadline, remora_time:deadline(forming_ms(remora_rows:desired({service, election}))))).
 
 forming_ms({ok, #{voters := [_ | _]} = Options}) -> 3 * maps:get(timeout_max, Options, ?ELECTION_MAX_MS);
 forming_ms({ok, #{bootstrap_expect := N} = Options}) when N > 0 -> 3 * maps:get(timeout_max, Options, ?ELECTION_MAX_MS);
@@ -275,7 +275,7 @@ campaign(Name) -> campaign(Name, self()).
 -spec campaign(text(), pid()) -> ok | {error, failure() | error()}.
 campaign(Given, Pid) when is_pid(Pid), node(Pid) =:= node() ->
     case name(Given) of
-        {ok, Name} -> done(remora_store:write({want, {campaign, Name, Pid}, []}));
+        {ok, Name} -> done(remora_store:write({start, {campaign, Name, Pid}, []}));
         error -> {error, badarg}
     end;
 campaign(_, _) -> {error, badarg}.
@@ -288,7 +288,7 @@ resign(Name) -> resign(Name, self()).
 -spec resign(text(), pid()) -> ok | {error, failure() | error()}.
 resign(Given, Pid) when is_pid(Pid) ->
     case name(Given) of
-        {ok, Name} -> done(remora_store:write({unwant, {campaign, Name, Pid}}));
+        {ok, Name} -> done(remora_store:write({stop, {campaign, Name, Pid}}));
         error -> {error, badarg}
     end;
 resign(_, _) -> {error, badarg}.

@@ -20,7 +20,6 @@
 -define(AGAIN_MS, 250).   % what was not possible is tried again
 -define(RESTART_MS, 5).
 -define(ANSWER_MS, 100).  % for an answer behind the deadline to come
--define(SETTLED_MS, 1_000). % by then it is seen whether a request without an answer was carried out
 
 %% A name that a process here wants, or has.
 -record(fence, {
@@ -28,6 +27,7 @@
     pid :: pid(),
     metadata :: term(),
     wanted = none :: {gen_server:from(), Timer :: reference()} | none, % who waits for it
+    deadline = infinity :: remora_time:deadline(), % That of the caller who waits.
     topics = [] :: [reference()]
 }).
 -record(state, {
@@ -159,7 +159,7 @@ wanted(Key, From, Left, Metadata, Fence) ->
                 infinity -> make_ref();
                 _ -> erlang:start_timer(Left, self(), {late, Key})
             end,
-    Fence#fence{metadata = Metadata, wanted = {From, Timer}}.
+    Fence#fence{metadata = Metadata, wanted = {From, Timer}, deadline = remora_time:deadline(Left)}.
 
 begin_to_want(Key, #fence{election = Name} = Fence, State) ->
     Wanted = add(Key, Fence, State),
@@ -231,7 +231,6 @@ handle_info({timeout, Timer, {late, Key}}, #state{fences = Fences} = State) ->
         #{} -> {noreply, State}
     end;
 handle_info({timeout, Timer, again}, #state{again = Timer} = State) -> {noreply, catch_up(State#state{again = none})};
-handle_info({settle, Key}, State) -> {noreply, changed(Key, State)};
 handle_info(_Other, State) -> {noreply, State}.
 
 %% Why nobody said yes or no.
@@ -241,33 +240,39 @@ nobody() ->
         {error, Why} -> Why
     end.
 
-%% It may have been won anew: then who has the name gets the new token, if that is still the same process.
-won({Scope, Of} = Key, Token, #state{fences = Fences} = State) ->
-    #{Key := #fence{pid = Pid, metadata = Metadata, wanted = Wanted}} = Fences,
-    case {Wanted, remora_scopes:find_stamped(Scope, Of)} of
-        {none, {ok, Pid, Now, _}} -> put_name(Key, Now, Token, State);
-        {none, _} -> give_back(Key, State);
-        _ -> put_name(Key, Metadata, Token, State)
+%% If no caller waits, the election was won again, and the holder gets the new token. The store checks that it still has
+%% the name, because it may be unregistered at any moment. For a caller, nothing is written after its time is over.
+won(Key, Token, #state{fences = Fences} = State) ->
+    case Fences of
+        #{Key := #fence{wanted = none}} -> put_name(Key, {renew, Token}, remora_state:call_timeout(), State);
+        #{Key := #fence{deadline = Deadline}} ->
+            case remora_time:left(Deadline) of
+                0 -> give_up(Key, timeout, State);
+                Left -> put_name(Key, {fenced, Token}, min(Left, remora_state:call_timeout()), State)
+            end
     end.
 
-put_name({Scope, Of} = Key, Metadata, Token, #state{fences = Fences} = State) ->
-    #{Key := #fence{pid = Pid}} = Fences,
-    Put = fun(Timeout) ->
-              case remora_store:write({put, Scope, name, Of, Pid, Metadata, {fenced, Token}}, Timeout) of
+put_name({Scope, Of} = Key, {_, Token} = How, Timeout, #state{fences = Fences} = State) ->
+    #{Key := #fence{pid = Pid, metadata = Metadata}} = Fences,
+    IsNew = How =:= {fenced, Token} andalso holder(Key) =/= {ok, Pid},
+    Put = fun(Left) ->
+              case remora_store:write({put, Scope, name, Of, Pid, Metadata, How}, Left) of
                   {ok, {taken, Holder}} -> {error, {taken, Holder}};
                   Answer -> Answer
               end
           end,
-    Timeout = remora_state:call_timeout(),
     IsHeld = fun(Holder) -> node(Holder) =/= node() orelse is_process_alive(Holder) end,
-    case remora_holder:register(Put(Timeout), Put, IsHeld, remora_time:deadline(Timeout)) of
+    Deadline = remora_time:deadline(Timeout),
+    case remora_holder:register(Put(Timeout), Put, IsHeld, Deadline) of
         {ok, ok} -> answer(Key, {ok, Token}, State);
         {error, {taken, _} = Taken} -> give_up(Key, Taken, State);
         {ok, {error, Why}} -> give_up(Key, Why, State);
         {ok, _} -> give_up(Key, badarg, State);
-        {error, Why} -> % it may have been carried out, or be so in a moment
-            _ = erlang:send_after(?SETTLED_MS, self(), {settle, Key}),
-            answer(Key, {error, Why}, State)
+        %% The put may still be carried out. It is withdrawn, or the name would have no election behind it.
+        {error, Why} when IsNew ->
+            _ = remora_store:write({drop, Scope, name, Of, Pid}),
+            give_up(Key, Why, State);
+        {error, Why} -> give_up(Key, Why, State)
     end.
 
 answer(Key, Answer, #state{fences = Fences} = State) ->

@@ -3,7 +3,8 @@
 %%% What joins here is a member for `pg:get_members/2' on every node that runs the scope, and the other way round. A
 %%% process may be in a group several times, and leaves it as often. It leaves when it ends. The default scope is `pg';
 %%% others are started by {@link start_scope/1} or the option `pg_scopes'. Joins, leaves and reads are served in this VM,
-%%% also while the companion restarts. Other nodes see a join a moment later.
+%%% also while the companion restarts. Other nodes see a join a moment later. With a hidden companion, they all use
+%%% this VM's own `pg'.
 %%%
 %%% Scopes are atoms; groups are any terms.
 -module(remora_groups).
@@ -61,15 +62,15 @@ pids(Pids) -> is_list(Pids) andalso lists:all(fun erlang:is_pid/1, Pids) andalso
 %% @doc Takes part in a scope from here on, also after a restart of the companion. It is no error when it runs.
 -spec start_scope(scope()) -> ok | {error, name_taken | error()}.
 start_scope(Scope) when is_atom(Scope) ->
-    case remora_state:mode() =:= hidden andalso remora_pg_bridge:is_name_taken(Scope) of
+    case remora_state:mode() =:= hidden andalso remora_pg:is_name_taken(Scope) of
         true -> {error, name_taken};
-        false -> done(remora_store:write({want, {pg_scope, Scope}, []}))
+        false -> done(remora_store:write({start, {pg_scope, Scope}, []}))
     end;
 start_scope(_) -> {error, badarg}.
 
 %% @doc With all memberships in it that are ours.
 -spec stop_scope(scope()) -> ok | {error, error()}.
-stop_scope(Scope) when is_atom(Scope) -> done(remora_store:write({unwant, {pg_scope, Scope}}));
+stop_scope(Scope) when is_atom(Scope) -> done(remora_store:write({stop, {pg_scope, Scope}}));
 stop_scope(_) -> {error, badarg}.
 
 %% ---- reads ------------------------------------------------------------------------------------------------------------
@@ -79,7 +80,21 @@ members(Group) -> members(?SCOPE, Group).
 
 %% @doc From the mirror, one for each membership. A group without members is an empty list.
 -spec members(scope(), group()) -> {ok, [pid()]} | {error, not_running | {no_scope, scope()}}.
-members(Scope, Group) -> read(Scope, fun() -> remora_pg_rows:members(Scope, Group) end).
+members(Scope, Group) ->
+    case remora_state:mode() of
+        hidden -> read_pg(Scope, fun() -> pg:get_members(Scope, Group) end);
+        _ -> read(Scope, fun() -> remora_pg_rows:members(Scope, Group) end)
+    end.
+
+%% The VM may run a scope that remora does not take part in.
+read_pg(Scope, Read) ->
+    case none_in(Scope) of
+        {ok, []} ->
+            try {ok, Read()}
+            catch error:badarg -> {ok, []} % The scope is restarting.
+            end;
+        {error, _} = Error -> Error
+    end.
 
 read(Scope, Read) ->
     try remora_state:is_running() andalso Read() of
@@ -122,10 +137,12 @@ closest(Scope, Group) ->
 -spec members_fresh(group()) -> {ok, [pid()]} | {error, error()}.
 members_fresh(Group) -> members_fresh(?SCOPE, Group).
 
-%% @doc Asks the companion.
+%% @doc Asks the companion. A hidden one has only a copy, so this VM's `pg' is read instead.
 -spec members_fresh(scope(), group()) -> {ok, [pid()]} | {error, error()}.
 members_fresh(Scope, Group) ->
-    case remora_store:call_after_writes(remora_door:get_members(Scope, Group), remora_state:call_timeout()) of
+    Request = remora_door:get_members(Scope, Group),
+    case remora_state:mode() =/= hidden andalso remora_store:call_after_writes(Request, remora_state:call_timeout()) of
+        false -> members(Scope, Group);
         {ok, Members} when is_list(Members) -> {ok, Members};
         {ok, {error, Reason}} -> {error, Reason};
         {ok, _} -> {error, badarg};
@@ -137,7 +154,11 @@ groups() -> groups(?SCOPE).
 
 %% @doc Those that have members.
 -spec groups(scope()) -> {ok, [group()]} | {error, not_running | {no_scope, scope()}}.
-groups(Scope) -> read(Scope, fun() -> remora_pg_rows:groups(Scope) end).
+groups(Scope) ->
+    case remora_state:mode() of
+        hidden -> read_pg(Scope, fun() -> pg:which_groups(Scope) end);
+        _ -> read(Scope, fun() -> remora_pg_rows:groups(Scope) end)
+    end.
 
 %% @doc Those that the companion runs.
 -spec scopes() -> {ok, [scope()]} | {error, not_running}.
@@ -189,7 +210,7 @@ subscribe(Group) -> subscribe(?SCOPE, Group).
 %% `{remora_groups, Ref, {join | leave, Group, [Pid]}}'. It outlives companions: when one is back, what is different is
 %% told.
 -spec subscribe(scope(), group()) -> {ok, reference(), [pid()]} | {error, not_running | timeout | {no_scope, scope()}}.
-subscribe(Scope, Group) -> remora_store:subscribe({group, Scope, Group}, self()).
+subscribe(Scope, Group) -> subscribe_to(Scope, {group, Scope, Group}).
 
 -spec subscribe_scope() ->
     {ok, reference(), #{group() => [pid()]}} | {error, not_running | timeout | {no_scope, scope()}}.
@@ -198,7 +219,11 @@ subscribe_scope() -> subscribe_scope(?SCOPE).
 %% @doc All groups of a scope.
 -spec subscribe_scope(scope()) ->
     {ok, reference(), #{group() => [pid()]}} | {error, not_running | timeout | {no_scope, scope()}}.
-subscribe_scope(Scope) -> remora_store:subscribe({scope, Scope}, self()).
+subscribe_scope(Scope) -> subscribe_to(Scope, {scope, Scope}).
+
+subscribe_to(Scope, Topic) ->
+    remora_barrier:await_copy({pg_scope, Scope}),
+    remora_store:subscribe(Topic, self()).
 
 %% @doc No more of them. Those that are in the caller's mailbox are taken out.
 -spec unsubscribe(reference()) -> ok | {error, not_running}.

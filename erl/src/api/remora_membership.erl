@@ -86,7 +86,7 @@ start_service() -> start_service(#{}).
 start_service(Given) ->
     case remora_service_options:check(membership, Given) of
         {ok, Options} ->
-            Said = case remora_rows:wanted({service, membership}) of
+            Said = case remora_rows:desired({service, membership}) of
                        {ok, Before} -> maps:with([metadata], Before);
                        error -> #{}
                    end,
@@ -95,7 +95,7 @@ start_service(Given) ->
     end.
 
 start_checked(Options) ->
-    case remora_store:write({want, {service, membership}, Options}) of
+    case remora_store:write({start, {service, membership}, Options}) of
         {ok, ok} -> ok;
         {ok, {error, {no_socket, Text} = Reason}} when is_binary(Text) -> {error, Reason};
         {ok, {error, Reason}} -> {error, known(remora_service_options:problem(membership, Reason))};
@@ -109,7 +109,7 @@ known(_) -> badarg.
 
 %% @doc Others see this node as one that has left. It is not started any more after a restart either.
 -spec stop_service() -> ok | {error, error()}.
-stop_service() -> written(remora_store:write({unwant, {service, membership}})).
+stop_service() -> written(remora_store:write({stop, {service, membership}})).
 
 -spec is_started() -> boolean().
 is_started() -> read(fun() -> ok end) =:= ok.

@@ -3,6 +3,9 @@
 %%% They go straight from this VM to the process's node, with OTP's guarantees: signals between two processes keep their
 %%% order. A message larger than {@link remora_settings:set_max_message_size/1} is `{error, {too_large, Bytes, Max}}';
 %%% Bytes is what it would take in the external term format, at most.
+%%%
+%%% The receiver sees the joins, leaves and scope writes that the sender has made before. For that, the first message to
+%%% a node after such a write waits for that node, for at most a second.
 -module(remora_messaging).
 
 -export([send/2, send_name/2, send_batch/1, call/2, call/3, check_size/1]).
@@ -17,7 +20,10 @@
 -spec send(pid(), term()) -> ok | {error, too_large()}.
 send(Pid, Message) when is_pid(Pid) ->
     case check_size(Message) of
-        ok -> Pid ! Message, ok;
+        ok ->
+            _ = remora_barrier:await([node(Pid)], infinity),
+            Pid ! Message,
+            ok;
         {error, _} = Error -> Error
     end.
 
@@ -34,6 +40,7 @@ send_name(Name, Message) ->
 send_batch(Messages) -> send_batch(Messages, []).
 
 send_batch([], Found) ->
+    _ = remora_barrier:await([node(Pid) || {Pid, _} <- Found], infinity),
     lists:foreach(fun({Pid, Message}) -> Pid ! Message end, lists:reverse(Found)),
     {ok, length(Found)};
 send_batch([{To, Message} | Rest], Found) ->
@@ -52,7 +59,7 @@ call(To, Request) -> call(To, Request, remora_state:call_timeout()).
 call(To, Request, Timeout) ->
     case {find(To), check_size(Request)} of
         {{ok, Pid}, ok} ->
-            Result = call_pid(Pid, Request, Timeout),
+            Result = call_pid(Pid, Request, remora_barrier:await([node(Pid)], Timeout)),
             tell_companion(Pid, Result, remora_log:correlation_meta()),
             Result;
         {{error, _} = Error, _} -> Error;

@@ -1,7 +1,8 @@
 %%% @doc Names of the whole cluster: OTP's `global', through the companion.
 %%%
 %%% A name registered here is found by `global:whereis_name/1' on every node, and the other way round. Requests of many
-%%% processes share lock rounds, so that many register much faster than by `global:register_name/2'.
+%%% processes share lock rounds, so that many register much faster than by `global:register_name/2'. With a hidden
+%%% companion, reads and writes use this VM's own `global' instead, one name at a time.
 %%%
 %%% Reads ({@link whereis/1}, {@link names/0}) are from this VM's mirror: no message, no wait. A process finds what it
 %%% registered itself as soon as it has its `ok'. While the companion restarts, reads go on and writes wait for it;
@@ -34,6 +35,8 @@
 -type register_error() :: {taken, pid()} | already_named | {member_timeout, node()} | busy | badarg | timeout | not_running.
 
 -define(POLICY, random_exit).
+-define(HIDDEN_AT_ONCE, 64).
+-define(POLL_MS, 10).
 
 %% @equiv register(Name, Pid, random_exit)
 -spec register(term(), pid()) -> ok | {error, register_error()}.
@@ -51,21 +54,22 @@ register(Name, Pid, Policy, Timeout) when is_pid(Pid) ->
 register(_, _, _, _) -> {error, badarg}.
 
 registered({_, Name, Pid, _} = Write, Answer, Deadline) ->
-    IsHeld = fun(Holder) -> remora_mirror:peek(Name) =:= {ok, Holder} andalso remora_holder:is_alive(Holder, Deadline) end,
+    IsHeld = fun(Holder) -> whereis(Name) =:= {ok, Holder} andalso remora_holder:is_alive(Holder, Deadline) end,
     remora_holder:register(answer(Answer, Pid), fun(Left) -> answer(remora_store:write(Write, Left), Pid) end, IsHeld, Deadline).
 
 %% @equiv re_register(Name, Pid, random_exit)
 -spec re_register(term(), pid()) -> ok | {error, register_error()}.
 re_register(Name, Pid) -> re_register(Name, Pid, ?POLICY).
 
-%% @doc Whoever has the name: it is Pid's now.
+%% @doc Gives the name to Pid, whichever process has it. It is `taken' only if the companion restarts during the call
+%% and another process gets the name meanwhile. A call that has timed out never replaces a later holder.
 -spec re_register(term(), pid(), policy()) -> ok | {error, register_error()}.
 re_register(Name, Pid, Policy) when is_pid(Pid) ->
     answer(remora_store:write({re_register_name, Name, Pid, Policy}), Pid);
 re_register(_, _, _) -> {error, badarg}.
 
 %% @doc The results in the order of the pairs. Requests of up to 4,096 names each, in which they share lock rounds; each has the
-%% time of one call.
+%% time of one call. With a hidden companion, the names are registered one by one, and every 64 get that time.
 -spec register_many([{term(), pid()}]) -> [ok | {error, register_error()}].
 register_many(Pairs) -> register_all(Pairs, fun remora_state:call_timeout/0).
 
@@ -77,7 +81,10 @@ register_many(Pairs, Timeout) ->
 
 register_all(Pairs, TimeoutOfPart) ->
     Writes = [{register_name, Name, Pid, ?POLICY} || {Name, Pid} <- Pairs, is_pid(Pid)],
-    Answers = remora_store:write_all(Writes, TimeoutOfPart),
+    Answers = case remora_state:mode() of
+                  hidden -> remora_store:write_all(Writes, TimeoutOfPart, ?HIDDEN_AT_ONCE);
+                  _ -> remora_store:write_all(Writes, TimeoutOfPart)
+              end,
     in_order(Pairs, lists:zip(Writes, Answers), remora_time:deadline(TimeoutOfPart())).
 
 in_order([], [], _) -> [];
@@ -98,10 +105,11 @@ answer({error, Reason}, _) -> {error, Reason}.
 -spec unregister(term()) -> ok | {error, {member_timeout, node()} | busy | timeout | not_running}.
 unregister(Name) -> unregister(Name, remora_state:call_timeout()).
 
-%% @doc Whoever has it. As with global it is no error when nobody does.
+%% @doc Removes the registration that the name has when this is called, and never a later one, even if the call times
+%% out or the companion restarts. As with global, a free name is no error.
 -spec unregister(term(), timeout()) -> ok | {error, {member_timeout, node()} | busy | timeout | not_running}.
 unregister(Name, Timeout) ->
-    case remora_store:write({unwant, {global, Name}}, Timeout) of
+    case remora_store:write({unregister_name, Name, any}, Timeout) of
         {ok, ok} -> ok;
         {ok, {error, {timeout, Node}}} -> {error, {member_timeout, Node}};
         {ok, {error, badarg}} -> ok; % No name is that large.
@@ -123,7 +131,9 @@ whereis(Name) ->
         {ok, _} = Found -> Found;
         none ->
             %% Nothing reports the names that were registered with `global' directly when there is no companion.
-            case remora_state:is_standalone() andalso global:whereis_name(Name) of
+            %% And a new companion lacks this VM's own names until it has joined `global'.
+            case (remora_state:is_standalone() orelse remora_rows:global_name(Name) =/= error)
+                andalso global:whereis_name(Name) of
                 Pid when is_pid(Pid) -> {ok, Pid};
                 _ -> {error, not_found}
             end;
@@ -186,8 +196,19 @@ look_and_wait(Name, Ref, Deadline) ->
         {ok, _} = Found -> Found;
         {error, _} ->
             receive {remora_registry, Ref, _} -> look_and_wait(Name, Ref, Deadline)
-            after remora_time:left(Deadline) -> {error, timeout}
+            after min(poll_ms(), remora_time:left(Deadline)) ->
+                case remora_time:left(Deadline) of
+                    0 -> {error, timeout};
+                    _ -> look_and_wait(Name, Ref, Deadline)
+                end
             end
+    end.
+
+%% A hidden companion that hangs sends no events, although this VM's `global' gets the name.
+poll_ms() ->
+    case remora_state:mode() of
+        hidden -> ?POLL_MS;
+        _ -> infinity
     end.
 
 %% ---- changes ----------------------------------------------------------------------------------------------------------
@@ -195,7 +216,9 @@ look_and_wait(Name, Ref, Deadline) ->
 %% @doc The calling process gets `{remora_registry, Ref, {registered, Name, Pid} | {unregistered, Name}}' for each change
 %% from here on. It outlives companions: when one is back, what is different is told.
 -spec subscribe() -> {ok, reference()} | {error, not_running}.
-subscribe() -> remora_subscriptions:subscribe(names, self()).
+subscribe() ->
+    remora_barrier:await_copy(names),
+    remora_subscriptions:subscribe(names, self()).
 
 %% @doc No more of them. Those that are in the caller's mailbox are taken out.
 -spec unsubscribe(reference()) -> ok | {error, not_running}.

@@ -3,6 +3,8 @@
 %%% A call is carried out as `erpc' does it, and with its guarantees. The caller's correlation id
 %%% ({@link remora_log:set_correlation/1}) goes along, and stands in the companion's log line about the call. Beside a
 %%% hidden companion, which has no connection to other VMs, the call goes straight from this VM.
+%%%
+%%% The function sees the joins, leaves and scope writes that the caller has made before.
 -module(remora_rpc).
 
 -export([call/4, call/5, cast/4, multicall/4, multicall/5]).
@@ -24,9 +26,10 @@ call(Node, Module, Function, Args, Timeout) ->
     case check(Node, Module, Function, Args) of
         ok ->
             Began = erlang:monotonic_time(),
+            Left = remora_barrier:await([Node], Timeout),
             Result = case remora_state:mode() of
-                         hidden -> hd(from_this_vm([Node], Module, Function, Args, Timeout));
-                         _ -> answer(remora_store:call_after_writes(request(Node, Module, Function, Args, Timeout), Timeout))
+                         hidden -> hd(from_this_vm([Node], Module, Function, Args, Left));
+                         _ -> answer(remora_store:call_after_writes(request(Node, Module, Function, Args, Left), Left))
                      end,
             ok = remora_telemetry:call(Began, Node, {Module, Function, length(Args)}, Result),
             Result;
@@ -34,17 +37,10 @@ call(Node, Module, Function, Args, Timeout) ->
     end.
 
 from_this_vm(Nodes, Module, Function, Args, Timeout) ->
-    Deadline = remora_time:deadline(Timeout),
-    flush_joins(Timeout),
-    Answers = remora_erpc:multicall(Nodes, Module, Function, Args, remora_time:left(Deadline)),
+    Answers = remora_erpc:multicall(Nodes, Module, Function, Args, Timeout),
     _ = [log_call(Node, {Module, Function, length(Args)}, Answer, Meta)
          || #{correlation := _} = Meta <- [remora_log:correlation_meta()], {Node, Answer} <- lists:zip(Nodes, Answers)],
     Answers.
-
-%% Sends the caller's joins ahead of the call. The called node's pg may still apply them after the function has begun.
-flush_joins(Timeout) ->
-    _ = remora_store:flush(Timeout),
-    remora_gateway:flush(Timeout).
 
 log_call(Node, {Module, Function, Arity}, Answer, Meta) ->
     Outcome = case Answer of {ok, _} -> ok; {error, Reason} -> Reason end,
@@ -69,10 +65,9 @@ answer({error, _} = Error) -> Error.
 -spec cast(node(), module(), atom(), [term()]) ->
     ok | {error, badarg | not_running | timeout | remora_messaging:too_large()}.
 cast(Node, Module, Function, Args) ->
+    _ = remora_barrier:await([Node], infinity),
     case {check(Node, Module, Function, Args), remora_state:mode()} of
-        {ok, hidden} ->
-            flush_joins(remora_state:call_timeout()),
-            erpc:cast(Node, Module, Function, Args);
+        {ok, hidden} -> erpc:cast(Node, Module, Function, Args);
         {ok, _} ->
             Request = remora_door:rpc_cast(Node, Module, Function, Args, remora_log:correlation_meta()),
             case remora_store:call_after_writes(Request, remora_state:call_timeout()) of
@@ -90,11 +85,12 @@ multicall(Nodes, Module, Function, Args) -> multicall(Nodes, Module, Function, A
 %% @doc All at once; the results in the order of the nodes.
 -spec multicall([node()], module(), atom(), [term()], timeout()) -> [{ok, Result :: term()} | {error, error()}].
 multicall(Nodes, Module, Function, Args, Timeout) ->
+    Left = remora_barrier:await(Nodes, Timeout),
     case remora_state:mode() of
         hidden ->
             Checked = [{Node, check(Node, Module, Function, Args)} || Node <- Nodes],
-            in_order(Checked, from_this_vm([Node || {Node, ok} <- Checked], Module, Function, Args, Timeout));
-        _ -> through_companion(Nodes, Module, Function, Args, Timeout)
+            in_order(Checked, from_this_vm([Node || {Node, ok} <- Checked], Module, Function, Args, Left));
+        _ -> through_companion(Nodes, Module, Function, Args, Left)
     end.
 
 in_order([], []) -> [];

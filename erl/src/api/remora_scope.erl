@@ -67,7 +67,7 @@ start(Scope) -> start(Scope, #{}).
 %% as they are.
 -spec start(scope(), options()) -> ok | {error, term()}.
 start(Scope, Options) when is_atom(Scope), is_map(Options) ->
-    case not is_pattern(Scope) andalso remora_store:write({want, {scope, Scope}, Options}) of
+    case not is_pattern(Scope) andalso remora_store:write({start, {scope, Scope}, Options}) of
         false -> {error, badarg};
         {ok, running} -> ok;
         Answer -> done(Answer)
@@ -80,7 +80,7 @@ is_pattern(Scope) -> re:run(atom_to_binary(Scope), "^\\$[0-9]+$", [{capture, non
 
 %% @doc With all that this VM has in it. Others hear of it at once.
 -spec stop(scope()) -> ok | {error, error()}.
-stop(Scope) when is_atom(Scope) -> done(remora_store:write({unwant, {scope, Scope}}));
+stop(Scope) when is_atom(Scope) -> done(remora_store:write({stop, {scope, Scope}}));
 stop(_) -> {error, badarg}.
 
 -spec scopes() -> {ok, [scope()]} | {error, not_running}.

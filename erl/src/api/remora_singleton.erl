@@ -324,7 +324,7 @@ finished(Outcome, #state{name = Name} = State) ->
 %% It is held, and nobody runs it: the event was missed. Or nobody stands for it any more: the service was stopped and started
 %% again, or all of remora was, and knows nothing of this process.
 seek(#state{name = Name, turn = Turn} = State) ->
-    Look = fun() -> {ets:lookup(remora_services, {held, Name, Turn}), remora_rows:wanted({campaign, Name, Turn})} end,
+    Look = fun() -> {ets:lookup(remora_services, {held, Name, Turn}), remora_rows:desired({campaign, Name, Turn})} end,
     case remora_state:read_service(election, Look) of
         {[{_, Token}], _} -> begin_turn(Token, State);
         {[], error} -> stand(from_nothing(State));

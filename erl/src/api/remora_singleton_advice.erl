@@ -12,7 +12,7 @@ explain(not_started) -> ["no election is configured; add this to remora's option
 explain(Why) when Why =:= not_configured; Why =:= no_leader ->
     case remora_election:status() of
         {ok, #{why_no_leader := Text}} -> [Text, see_doctor()];
-        {ok, #{role := unconfigured}} -> unconfigured(remora_rows:wanted({service, election}));
+        {ok, #{role := unconfigured}} -> unconfigured(remora_rows:desired({service, election}));
         {ok, #{leader := none, voters := Voters}} ->
             ["there is no leader; a majority of these voters must run and be connected: ", lists:join(", ", Voters)];
         {ok, _} -> "no node has won it yet; a new leader first waits for name_lease, and a node that drains does not run it";

@@ -61,7 +61,7 @@ stand_or_see(Us, Candidate) ->
     end.
 
 stand(Candidate) ->
-    Before = remora_rows:wanted({campaign, ?NAME, Candidate}),
+    Before = remora_rows:desired({campaign, ?NAME, Candidate}),
     case remora_election:campaign(?NAME, Candidate) of
         ok ->
             _ = [remora_subscriptions:subscribe({leader, ?NAME}, Candidate) || Before =:= error],

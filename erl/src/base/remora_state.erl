@@ -18,12 +18,12 @@
 %%% (remora_presence).
 %%%
 %%% The tables belong to the supervisor: they outlive each of its children. All but remora_info also outlive a restart of the
-%%% supervisor (remora_keeper).
+%%% supervisor (remora_table_heir).
 %%% @private
 -module(remora_state).
 
 -export([create/1, kept_tables/0, create_kept_tables/1]).
--export([is_running/0, stopped/0, has_backlog/0, set_backlog/1, is_standalone/0, set_hidden/1, mode/0]).
+-export([is_running/0, stopped/0, has_backlog/0, set_backlog/1, is_standalone/0, set_hidden/1, is_hidden/0, mode/0]).
 -export([open/3, live/0, lost/0, down/0, was_live/0]).
 -export([is_up/0, companion/0, line/0, call_timeout/0, epoch/0, version/0, set_version/1]).
 -export([shared/0, set_shared/1, take_turn/2, give_back_turn/1]).
@@ -66,7 +66,8 @@ kept() ->
      {remora_nodes, set},                 % {Node, visible | hidden}
      {remora_members, set},               % {Node, Status, Incarnation, Map, LearntMs}
      {remora_services, set},              % membership and election, see remora_services
-     {remora_wanted, set},                % see remora_rows
+     {remora_desired, set},               % see remora_rows
+     {remora_pg, set},                    % see remora_pg
      {remora_scope_names, set},           % native scopes, see remora_scopes
      {remora_scope_members, ordered_set}, %
      {remora_native, set},                %
@@ -77,7 +78,7 @@ kept() ->
 -spec is_running() -> boolean().
 is_running() -> number(?RUNNING) =/= 0.
 
-%% @doc Beside a hidden companion, this VM reads names, calls functions and broadcasts by itself.
+%% @doc Beside a hidden companion, this VM uses its own `global' and `pg', and calls functions by itself.
 -spec mode() -> stopped | visible | hidden.
 mode() -> element(number(?RUNNING) + 1, {stopped, visible, hidden}).
 
@@ -86,6 +87,10 @@ mode() -> element(number(?RUNNING) + 1, {stopped, visible, hidden}).
 set_hidden(IsHidden) ->
     true = ets:insert(remora_info, {hidden, IsHidden}),
     ok.
+
+%% @doc Unlike mode/0, it already describes the companion that is being connected.
+-spec is_hidden() -> boolean().
+is_hidden() -> info(hidden, false).
 
 -spec stopped() -> ok.
 stopped() -> set_flag(?RUNNING, false).
@@ -110,7 +115,7 @@ open(Node, Creation, Line) ->
 -spec live() -> boolean().
 live() ->
     true = ets:insert(remora_info, {was_live, true}),
-    ok = atomics:put(numbers(), ?RUNNING, case info(hidden, false) of true -> 2; false -> 1 end),
+    ok = atomics:put(numbers(), ?RUNNING, case is_hidden() of true -> 2; false -> 1 end),
     atomics:exchange(numbers(), ?UP, ?LIVE) =/= ?LIVE.
 
 %% @doc Has one ever been, since the supervisor was started?

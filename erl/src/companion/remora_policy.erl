@@ -29,8 +29,8 @@ kill_both(_Name, First, Second) ->
 %% not in it, the lower pid stays.
 -spec node_priority(term(), pid(), pid()) -> pid().
 node_priority(Name, First, Second) ->
-    Nodes = case remora_rows:wanted({global, Name}) of
-                {ok, {_Pid, {node_priority, List}, _}} -> List;
+    Nodes = case remora_rows:global_name(Name) of
+                {ok, _Pid, {node_priority, List}} -> List;
                 _ -> []
             end,
     case {rank(node(First), Nodes), rank(node(Second), Nodes)} of

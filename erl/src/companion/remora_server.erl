@@ -93,7 +93,7 @@ terminate(_Reason, _State) -> remora_presence:down(shim_restarted).
 
 %% Other nodes keep a VM's entries through a restart of its companion. A VM that stops tells them not to wait.
 last_writes({stopping, _}) ->
-    remora_store:write_all([{unwant, {scope, Scope}} || Scope <- remora_scopes:started()], fun() -> ?LEAVE_MS end);
+    remora_store:write_all([{stop, {scope, Scope}} || Scope <- remora_scopes:started()], fun() -> ?LEAVE_MS end);
 last_writes(_) -> remora_store:flush(?LEAVE_MS).
 
 %% `global' may end a connection that has just begun, as it draws its partitions: that is no reason for a start to fail.

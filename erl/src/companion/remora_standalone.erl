@@ -82,8 +82,16 @@ answer(Request, _Reply, Before) ->
 request({entries, _}, S) -> {[], S};
 request({put_name, _, _, _, _, _}, S) -> {ok, S};
 request({register_name, Name, Pid, _}, S) -> registered(global:register_name(Name, Pid), Name, S);
-request({re_register_name, Name, Pid, _}, S) -> registered(global:re_register_name(Name, Pid), Name, S);
-request({unregister_name, Name}, S) -> _ = global:unregister_name(Name), {ok, unname(Name, S)};
+request({re_register_name, Name, Pid, _, Holders}, S) ->
+    case write_global({re_register, Name, Pid, fun global:random_exit_name/3}, Holders) of
+        yes -> registered(yes, Name, S);
+        {no, _} -> registered(no, Name, S)
+    end;
+request({unregister_name, Name, Holders}, S) ->
+    case write_global({unregister, Name}, Holders) of
+        ok -> {ok, unname(Name, S)};
+        {no, _} -> registered(no, Name, S)
+    end;
 request({whereis_name, Name}, S) -> {global:whereis_name(Name), S};
 request({start_scope, Scope}, S) -> {ok, start({scope, Scope}, S)};
 request({stop_scope, Scope}, S) -> stop({scope, Scope}, {unscope, Scope}, {no_scope, Scope}, S);
@@ -120,6 +128,8 @@ rpc(Node, _, _, _, _) when Node =/= node() -> {error, {nodedown, Node}};
 rpc(Node, Module, Function, Args, Timeout) -> remora_erpc:call(Node, Module, Function, Args, Timeout).
 
 %% ---- Names ------------------------------------------------------------------------------------------------------------
+
+write_global(Request, Holders) -> remora_global:write(Request, [{Pid, any} || Pid <- Holders], infinity).
 
 %% A holder that registered with `global' directly becomes readable here, too.
 registered(Answer, Name, #state{names = Names} = S) ->

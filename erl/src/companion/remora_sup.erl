@@ -56,11 +56,11 @@ start_link(Given) ->
 
 %% The children are added one by one: a supervisor whose start fails would end its caller.
 start_checked(Given, Options) ->
-    IsRestart = remora_keeper:has_tables(),
+    IsRestart = remora_table_heir:has_tables(),
     case supervisor:start_link({local, ?MODULE}, ?MODULE, {remora_options:seal(Given), Options}) of
         {ok, Sup} ->
             Started = start_children(Sup, children(Given, Options)),
-            _ = Started =:= {ok, Sup} orelse IsRestart orelse remora_keeper:finish(),
+            _ = Started =:= {ok, Sup} orelse IsRestart orelse remora_table_heir:finish(),
             Started;
         {error, {already_started, _}} = Error -> Error
     end.
@@ -110,20 +110,21 @@ child_spec(Options) ->
 -spec stop() -> ok | {error, not_running}.
 stop() ->
     case whereis(?MODULE) of
-        undefined -> ok = remora_keeper:finish(), {error, not_running};
+        undefined -> ok = remora_table_heir:finish(), {error, not_running};
         Sup ->
             _ = remora_state:is_up() andalso release(remora_time:deadline(?RELEASE_MS)),
             remora_presence:down(stopped),
             end_sup(Sup),
-            remora_keeper:finish()
+            remora_table_heir:finish()
     end.
 
 %% Memberships of pg groups end with this supervisor. The services of a companion that is managed elsewhere go on. The holder of an
 %% election still runs, so its name is free only after its lease.
 release(Deadline) ->
-    _ = [remora_door:call(remora_door:abandon(Name, Pid), remora_time:left(Deadline)) || {{campaign, Name, Pid}, _} <- remora_rows:wanted()],
-    Held = [Id || {Id, _} <- remora_rows:wanted(), lists:member(element(1, Id), [global, scope])],
-    remora_store:write_all([{unwant, Id} || Id <- Held], fun() -> remora_time:left(Deadline) end).
+    _ = [remora_door:call(remora_door:abandon(Name, Pid), remora_time:left(Deadline)) || {{campaign, Name, Pid}, _} <- remora_rows:desired()],
+    Scopes = [{stop, Id} || {{scope, _} = Id, _} <- remora_rows:desired()],
+    Names = [{unregister_name, Name, Pid} || {Name, Pid} <- remora_rows:global_names()],
+    remora_store:write_all(Scopes ++ Names, fun() -> remora_time:left(Deadline) end).
 
 %% @private
 -spec init({remora_options:given(), remora_options:options()}) -> {ok, {supervisor:sup_flags(), []}}.
@@ -131,7 +132,7 @@ init({Given, #{restart_intensity := {Restarts, Seconds}, call_timeout := CallTim
     ok = remora_state:create(CallTimeout),
     Wanted = [{{pg_scope, Scope}, []} || Scope <- Scopes]
         ++ [{{service, Service}, Value} || {Service, Value} <- maps:to_list(maps:with([membership, election], Options))],
-    _ = [remora_rows:store({set, Id, Value}) || remora_keeper:take_tables(Given) =:= new, {Id, Value} <- Wanted],
+    _ = [remora_rows:store({set, Id, Value}) || remora_table_heir:take_tables(Given) =:= new, {Id, Value} <- Wanted],
     ok = remora_farewell:install(maps:get(drain_timeout, Options)),
     maps:get(max_new_atoms, Options) > 0 andalso remora_settings:set_atom_budget(maps:get(max_new_atoms, Options)),
     {ok, {#{strategy => rest_for_one, intensity => Restarts, period => Seconds}, []}}.

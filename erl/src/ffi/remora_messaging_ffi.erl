@@ -32,8 +32,9 @@ call(Pid, Ms, MakeTerm) ->
     Alias = erlang:monitor(process, Pid, [{alias, reply_demonitor}]),
     case request(MakeTerm, remora_reply:address(Alias, remora_settings_ffi:correlation_id())) of
         {ok, Term} ->
+            Left = remora_barrier:await([node(Pid)], remora_time:limited(Ms)),
             Pid ! Term,
-            called(Pid, Alias, remora_time:limited(Ms));
+            called(Pid, Alias, Left);
         {error, _} = Error ->
             demonitor(Alias, [flush]),
             call_result(Error)
@@ -76,7 +77,8 @@ call_all(Asked, Ms) ->
     Makers = maps:from_list(Asked),
     Correlation = remora_settings_ffi:correlation_id(),
     Question = fun(Pids) -> question(maps:with(Pids, Makers), Correlation) end,
-    Answers = maps:from_list(remora_ask:all(maps:keys(Makers), Question, remora_time:limited(Ms))),
+    Left = remora_barrier:await([node(Pid) || {Pid, _} <- Asked], remora_time:limited(Ms)),
+    Answers = maps:from_list(remora_ask:all(maps:keys(Makers), Question, Left)),
     [{Pid, call_result(maps:get(Pid, Answers))} || {Pid, _} <- Asked].
 
 question(Makers, Correlation) ->

@@ -33,7 +33,10 @@ correlation({?REPLY_TO, 1, _, Correlation}) -> Correlation.
 -spec send(address(), term()) -> {ok, nil} | {error, remora_messaging:too_large()}.
 send({?REPLY_TO, 1, Alias, _}, Term) ->
     case remora_messaging:check_size(Term) of
-        ok -> Alias ! {remora_reply, Alias, Term}, {ok, nil};
+        ok ->
+            _ = remora_barrier:await([node(Alias)], infinity),
+            Alias ! {remora_reply, Alias, Term},
+            {ok, nil};
         {error, _} = Error -> Error
     end.
 

@@ -1,30 +1,33 @@
 %%% @doc Takes part in the cluster for a hidden companion, which is a member of neither `global' nor `pg'.
 %%%
-%%% The gateway reports this VM's connections (remora_peers) and global names (remora_global_watch) to the companion, and
-%%% passes the companion's requests to remora_global_rounds and to one remora_pg_bridge for each scope. It is started with the
-%%% first hidden companion, and outlives it. cnode/door/gateway.cpp lists the messages.
+%%% The gateway reports this VM's connections (remora_peers), global names (remora_global_watch) and groups (one
+%%% remora_pg_feed for each scope) to the companion, and carries out the name requests that the companion gets from
+%%% other clients. It is started with the first hidden companion, and outlives it. cnode/door/gateway.cpp lists the
+%%% messages.
 %%% @private
 -module(remora_gateway).
 -behaviour(gen_server).
 
--export([start_link/1, attach/0, awaited/1, flush/1]).
+-export([start_link/1, attach/0, awaited/1, flush/2]).
 %% The companion calls these by RPC.
 -export([connect/1, disconnect/1, ping/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2, format_status/1]).
 
 -record(state, {
     companion :: node(),
-    door = none :: reference() | none, % It monitors the companion that this process is attached to.
+    %% It monitors the companion that this process is attached to.
+    attachment = none :: reference() | none,
     peers :: remora_peers:peers(),
     names :: remora_global_watch:watch(),
-    rounds :: pid(),
-    started_scopes = [] :: [{atom(), pid()}]
+    %% The process that carries out the companion's name requests.
+    writer :: pid()
 }).
 
 -define(CHECK_MS, 5_000).
 -define(PROBE_MS, 5_000).
 -define(REPORTED_MS, 2_000).
--define(SCOPE_RESTART_MS, 1_000). % The supervisor of the application's own pg scope gets the first chance to restart it.
+%% The supervisor of the application's own pg scope gets the first chance to restart it.
+-define(SCOPE_RESTART_MS, 1_000).
 -define(NAMES_AT_ONCE, 1_000).
 
 -spec start_link(Companion :: node()) -> gen_server:start_ret().
@@ -46,12 +49,16 @@ awaited(Timeout) ->
     catch exit:{_, {gen_server, call, _}} -> []
     end.
 
-%% @doc Returns when `pg' has the joins and leaves that the companion has acknowledged.
--spec flush(timeout()) -> ok.
-flush(Timeout) ->
-    try ets:tab2list(?MODULE) of
-        Bridges -> lists:foreach(fun({_, Bridge}) -> remora_pg_bridge:flush(Bridge, Timeout) end, Bridges)
-    catch error:badarg -> ok % The gateway restarts.
+%% @doc Returns when the earlier changes of the global names or of a pg scope have been sent to the companion.
+-spec flush(names | {pg_scope, atom()}, timeout()) -> ok.
+flush(names, Timeout) ->
+    try gen_server:call(?MODULE, flush, Timeout)
+    catch exit:{_, {gen_server, call, _}} -> ok
+    end;
+flush({pg_scope, Scope}, Timeout) ->
+    try ets:lookup_element(?MODULE, Scope, 2) of
+        Feed -> remora_pg_feed:flush(Feed, Timeout)
+    catch error:badarg -> ok % The gateway or the feed is restarting.
     end.
 
 -spec connect(node()) -> ok | {error, atom()}.
@@ -69,21 +76,23 @@ reported(Result, Node) ->
     _ = remora_time:await(IsReported, ?REPORTED_MS),
     Result.
 
-%% ---- The process ------------------------------------------------------------------------------------------------------
+%% ---- The process ----------------------------------------------------------------------------------------------------
 
 -spec init(node()) -> {ok, #state{}}.
 init(Companion) ->
     process_flag(trap_exit, true),
-    ?MODULE = ets:new(?MODULE, [named_table, {read_concurrency, true}]), % {Scope, Bridge}
+    ?MODULE = ets:new(?MODULE, [named_table, {read_concurrency, true}]), % {Scope, Feed}
     self() ! check,
-    {ok, #state{companion = Companion, peers = remora_peers:start(?MODULE, Companion), names = remora_global_watch:start(),
-                rounds = remora_global_rounds:start_link()}}.
+    {ok, #state{companion = Companion, peers = remora_peers:start(?MODULE, Companion),
+                names = remora_global_watch:start(), writer = remora_global:start_link()}}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}}.
 handle_call(unidentified, _From, #state{companion = Companion, peers = Peers} = State) ->
     {reply, {Companion, remora_peers:unidentified(Peers)}, State};
 handle_call({is_reported, Node}, _From, #state{peers = Peers} = State) ->
     {reply, lists:keymember(Node, 1, remora_peers:identified(Peers)), State};
+handle_call(flush, _From, #state{names = Names} = State) ->
+    {reply, ok, report_names(remora_global_watch:handle(gathered, Names), [], State)};
 handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
 
 -spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
@@ -94,18 +103,21 @@ handle_cast(_Other, State) -> {noreply, State}.
 handle_info({?MODULE, Request}, State) -> {noreply, serve(Request, State)};
 handle_info({remora_global_watch, Event}, #state{names = Before} = State) ->
     {noreply, report_names(remora_global_watch:handle(Event, Before), [], State)};
-handle_info({remora_global_rounds, Results}, #state{door = Door, names = Before} = State) ->
-    Compared = remora_global_watch:compare([Name || {_, Name, _} <- Results], Before),
-    {noreply, report_names(Compared, [{Id, Outcome} || {{Of, Id}, _, Outcome} <- Results, Of =:= Door], State)};
-handle_info({'DOWN', Door, process, _, _}, #state{door = Door} = State) -> {noreply, State#state{door = none}};
-handle_info({'EXIT', Rounds, Reason}, #state{rounds = Rounds} = State) -> {stop, Reason, State};
-handle_info({'EXIT', Bridge, Reason}, State) ->
-    _ = [bridge_ended(Scope, Reason) || [Scope] <- ets:match(?MODULE, {'$1', Bridge})],
+handle_info({remora_global, {Of, Id, Name}, Answer}, #state{attachment = Attachment, names = Before} = State) ->
+    Answers = case Of of
+                  Attachment -> [{Id, outcome(Answer)}];
+                  _ -> [] % An earlier companion asked for it.
+              end,
+    {noreply, report_names(remora_global_watch:compare([Name], Before), Answers, State)};
+handle_info({'DOWN', Attachment, process, _, _}, #state{attachment = Attachment} = State) ->
+    {noreply, State#state{attachment = none}};
+handle_info({'EXIT', Writer, Reason}, #state{writer = Writer} = State) -> {stop, Reason, State};
+handle_info({'EXIT', Feed, Reason}, State) ->
+    _ = [feed_ended(Scope, Reason) || [Scope] <- ets:match(?MODULE, {'$1', Feed})],
     {noreply, State};
-handle_info({'ETS-TRANSFER', Joined, _Bridge, Scope}, State) -> remora_pg_bridge:leave_all(Scope, Joined), {noreply, State};
-handle_info(check, #state{companion = Companion, door = Door} = State) ->
+handle_info(check, #state{companion = Companion, attachment = Attachment} = State) ->
     _ = erlang:send_after(?CHECK_MS, self(), check),
-    case Door =:= none andalso remora_state:companion() =:= Companion of
+    case Attachment =:= none andalso remora_state:companion() =:= Companion of
         true -> {noreply, attach(State)}; % This process has restarted.
         false -> handle_info({remora_global_watch, check}, State)
     end;
@@ -114,51 +126,56 @@ handle_info(Message, #state{peers = Before} = State) ->
     lists:foreach(fun(Report) -> report(Report, State) end, Reports),
     {noreply, State#state{peers = Peers}}.
 
-%% A scope that this process has started stays if the application uses it too.
 -spec terminate(term(), #state{}) -> ok.
-terminate(_Reason, #state{names = Names, started_scopes = Started}) ->
+terminate(_Reason, #state{names = Names}) ->
     remora_global_watch:stop(Names),
-    lists:foreach(fun({_, Bridge}) -> remora_pg_bridge:stop(Bridge) end, ets:tab2list(?MODULE)),
-    lists:foreach(fun({Scope, Pid}) -> remora_pg_bridge:stop_scope_if_unused(Scope, Pid) end, Started).
+    lists:foreach(fun({_, Feed}) -> remora_pg_feed:stop(Feed) end, ets:tab2list(?MODULE)).
 
 -spec format_status(gen_server:format_status()) -> gen_server:format_status().
-format_status(#{state := #state{companion = Companion, door = Door}} = Status) ->
-    Status#{state := #{companion => Companion, attached => Door =/= none}};
+format_status(#{state := #state{companion = Companion, attachment = Attachment}} = Status) ->
+    Status#{state := #{companion => Companion, attached => Attachment =/= none}};
 format_status(Status) -> Status.
 
 %% A monitor would dial a companion that has just gone, which is remora_server's decision.
-attach(#state{companion = Companion, door = Before, peers = Peers, names = Names} = State) ->
+attach(#state{companion = Companion, attachment = Before, peers = Peers, names = Names} = State) ->
     _ = Before =:= none orelse demonitor(Before, [flush]),
     case lists:member(Companion, nodes(hidden)) of
         true ->
-            Attached = State#state{door = monitor(process, {remora, Companion})},
+            Attached = State#state{attachment = monitor(process, {remora, Companion})},
             report({attach, remora_peers:identified(Peers)}, Attached),
             Reported = report_names(remora_global_watch:all(Names), [], Attached),
             report(complete, Reported),
             Reported;
-        false -> State#state{door = none}
+        false -> State#state{attachment = none}
     end.
 
-serve({request, Id, Request}, #state{door = Door, rounds = Rounds} = State) ->
-    remora_global_rounds:submit(Rounds, {Door, Id}, Request),
+serve({request, Id, Request}, #state{attachment = Attachment, writer = Writer} = State) ->
+    remora_global:submit(Writer, {Attachment, Id, element(2, Request)}, Request, any, infinity),
     State;
 serve({probe, Node, ReplyTo}, State) -> _ = spawn(fun() -> probe(Node, ReplyTo) end), State;
 serve({disconnect, Node}, State) -> _ = spawn(remora_link, disconnect, [Node]), State;
-serve({scope, _}, #state{door = none} = State) -> State;
-serve({scope, Scope}, #state{companion = Companion, started_scopes = Started} = State) ->
-    _ = [remora_pg_bridge:stop(Bridge) || {_, Bridge} <- ets:take(?MODULE, Scope)],
-    case remora_pg_bridge:ensure_scope(Scope) of
+serve({scope, _}, #state{attachment = none} = State) -> State;
+serve({scope, Scope}, #state{companion = Companion} = State) ->
+    _ = [remora_pg_feed:stop(Feed) || {_, Feed} <- ets:take(?MODULE, Scope)],
+    case remora_pg:ensure_scope(Scope) of
         name_taken ->
-            remora_log:own(warning, "the pg scope ~ts is not shared with other nodes: another process of this VM has its name", [Scope]),
+            remora_log:own(warning, "the pg scope ~ts is not shared with other nodes: "
+                                    "another process of this VM has its name", [Scope]),
             State;
-        Running ->
-            {ok, Bridge} = remora_pg_bridge:start_link(Scope, Companion),
-            true = ets:insert(?MODULE, {Scope, Bridge}),
-            State#state{started_scopes = lists:ukeysort(1, [{Scope, Pid} || {started, Pid} <- [Running]] ++ Started)}
+        ok ->
+            {ok, Feed} = remora_pg_feed:start_link(Scope, Companion),
+            true = ets:insert(?MODULE, {Scope, Feed}),
+            State
     end;
 serve(_OfALaterRelease, State) -> State.
 
-%% It is what net_adm:ping/1 asks, but it never dials. The confirmation tells the companion that its own VM is not the slow one.
+outcome(Done) when Done =:= yes; Done =:= ok -> yes;
+outcome({no, {taken, Holder}}) -> {no, Holder};
+outcome({no, named}) -> {no, named};
+outcome({error, {timeout, Node}}) -> {timeout, Node}.
+
+%% It is what net_adm:ping/1 asks, but it never dials. The confirmation tells the companion that its own VM is not the
+%% slow one.
 probe(Node, ReplyTo) ->
     Tag = make_ref(),
     _ = erlang:send({net_kernel, Node}, {'$gen_call', {self(), Tag}, {is_auth, node()}}, [noconnect, nosuspend]),
@@ -167,7 +184,7 @@ probe(Node, ReplyTo) ->
     after ?PROBE_MS -> ok
     end.
 
-bridge_ended(Scope, Reason) ->
+feed_ended(Scope, Reason) ->
     true = ets:delete(?MODULE, Scope),
     Reason =:= normal orelse erlang:send_after(?SCOPE_RESTART_MS, self(), {?MODULE, {scope, Scope}}).
 
@@ -181,5 +198,5 @@ report_names({Changes, Names}, Answers, State) ->
     end,
     State#state{names = Names}.
 
-report(_What, #state{door = none}) -> ok;
+report(_What, #state{attachment = none}) -> ok;
 report(What, #state{companion = Companion}) -> remora_door:tell_node(Companion, remora_door:gateway(What)).

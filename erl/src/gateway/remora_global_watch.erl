@@ -60,12 +60,10 @@ hint({'DOWN', _, process, Pid, _}) when is_pid(Pid) -> {pid, Pid};
 hint(_) -> none.
 
 -spec handle(hint() | gathered | check, watch()) -> {[change()], watch()}.
-handle(check, #watch{names = Names} = Watch) ->
+%% Hints are missed while the debug function is not installed, so every name is compared.
+handle(check, Watch) ->
     install(),
-    case ets:info(global_names, size) =:= ets:info(Names, size) of
-        true -> {[], Watch};
-        false -> handle(all, Watch)
-    end;
+    compare(names_of(all, Watch), Watch);
 handle(gathered, #watch{hints = Hints} = Watch) ->
     compare(lists:flatmap(fun(Hint) -> names_of(Hint, Watch) end, maps:keys(Hints)), Watch#watch{hints = #{}});
 handle(Hint, #watch{hints = Hints} = Watch) ->

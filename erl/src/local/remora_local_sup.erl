@@ -22,4 +22,5 @@ set_gateway(Companion) ->
 -spec init({non_neg_integer(), pos_integer()}) -> {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
 init({Restarts, Seconds}) ->
     {ok, {#{strategy => one_for_one, intensity => Restarts, period => Seconds},
-          [#{id => Module, start => {Module, start_link, []}} || Module <- [remora_runner, remora_subscribers, remora_store]]}}.
+          [#{id => Module, start => {Module, start_link, []}}
+           || Module <- [remora_runner, remora_subscribers, remora_store]]}}.

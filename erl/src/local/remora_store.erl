@@ -1,70 +1,95 @@
-%%% @doc The only process that writes the tables. It carries out this VM's writes as remora_shipper decides them, and applies
-%%% the companion's stream (remora_mirror). The companion's answers arrive here behind the changes that they caused, so a
-%%% caller can read whatever its answer mentions.
+%%% @doc The only process that writes the tables. It carries out this VM's writes as remora_replication_log decides
+%%% them, and applies the companion's stream (remora_mirror). The companion's answers arrive here after the changes that
+%%% they caused, so a caller can read whatever its answer mentions.
 %%%
-%%% It never waits for the companion. After a crash it rebuilds its state from the tables, which outlive it.
+%%% It never waits for the companion, nor for `global' or `pg', which linked processes call for it. After a crash it
+%%% rebuilds its state from the tables, which outlive it.
 %%% @private
 -module(remora_store).
 -behaviour(gen_server).
 
 -export([start_link/0]).
--export([write/1, write/2, write_all/2, flush/1, call_after_writes/2, await/2, subscribe/2]).
+-export([write/1, write/2, write_all/2, write_all/3, flush/1, call_after_writes/2, take_unseen_writes/1]).
+-export([await/2, subscribe/2]).
 %% For remora_server.
 -export([follow/3, replay/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2, format_status/1]).
+
+-include("remora_store.hrl").
 
 -type answer() :: {ok, Answer :: term()} | remora_door:failure().
 -type version() :: {Epoch :: non_neg_integer(), non_neg_integer()}.
 -export_type([answer/0, version/0]).
 
 -record(link, {
-    id :: reference(), % It tags what belongs to this connection.
+    %% It tags the answers and timers of this connection.
+    id :: reference(),
+    %% The companion, and the process that ends with the connection to it.
     node :: node(),
     line :: pid(),
-    %% remora_server, while it waits for the stream or for the replay.
+    %% remora_server, while it waits for the stream, for the replay, or for readers to get the new tables.
     server = none :: {stream | replay | swap, gen_server:from()} | none,
+    %% The start has waited long enough for the global names.
     names_due = false :: boolean(),
     %% What the connection has not taken yet.
     outbox = queue:new() :: queue:queue({Tag :: term(), remora_door:request()}),
     %% Answers wait here while the mirror fills a gap, newest first.
-    deferred = none :: none | [remora_shipper:event()]
+    deferred = none :: none | [remora_replication_log:event()]
 }).
 -record(state, {
-    shipper :: remora_shipper:shipper(),
+    %% This VM's writes.
+    log :: remora_replication_log:log(),
+    %% The companion's stream.
     mirror = remora_mirror:new() :: remora_mirror:mirror(),
+    %% The connection to the companion.
     link = none :: #link{} | none,
+    %% What subscribers of cluster features were last notified of.
     features :: remora_news:features(),
-    awaiting = [] :: [{version(), gen_server:from()}]
+    %% The callers of await/2.
+    awaiting = [] :: [{version(), gen_server:from()}],
+    %% The process that writes to this VM's `global'.
+    global :: pid(),
+    %% The one that writes to its `pg', which exists only with a hidden companion.
+    pg = none :: pid() | none
 }).
 
 -define(TICK_MS, 1_000).
 -define(PAUSE_MS, 5).
--define(NAMES_MS, 2_000).     % A start waits this long for the lock rounds of replayed global names.
+-define(NAMES_MS, 2_000).     % A start waits this long for the companion to confirm this VM's global names.
 -define(RECONNECT_MS, 1_000). % A companion that ended its scopes because it shuts down is gone by then.
 -define(ENDED_MAX, 10_000).
 -define(AT_ONCE, 4_096).
+-define(UNSEEN_MS, 5_000).    % After this long, other nodes are taken to have a write.
+-define(UNSEEN, {?MODULE, unseen}).
+-define(TIME_MAX, 1 bsl 59).  % No clock gives a greater stamp. Skipping those early avoids arithmetic on big integers.
 
 -spec start_link() -> gen_server:start_ret().
 start_link() -> gen_server:start_link({local, ?MODULE}, ?MODULE, [], []).
 
-%% ---- In the caller ----------------------------------------------------------------------------------------------------
+%% ---- In the caller --------------------------------------------------------------------------------------------------
 
--spec write(remora_holdings:write()) -> answer().
+-spec write(remora_replication_log:write()) -> answer().
 write(Write) -> write(Write, remora_state:call_timeout()).
 
 %% @doc `ready' changes nothing, and waits until there is a companion.
--spec write(remora_holdings:write() | ready | flush, timeout()) -> answer().
-write(Write, Timeout) -> call({write, Write, remora_time:deadline(Timeout)}, Timeout).
+-spec write(remora_replication_log:write(), timeout()) -> answer().
+write(Write, Timeout) ->
+    Answer = call({write, Write, remora_time:deadline(Timeout)}, Timeout),
+    note_unseen(Write, Answer).
 
-%% @doc Answers are in the order of the writes. Each part of 4,096 gets the timeout that the function returns then; after a
-%% part with a failure, the rest fail in the same way without being tried.
--spec write_all([remora_holdings:write()], fun(() -> timeout())) -> [answer()].
-write_all(Writes, TimeoutOfPart) ->
+-spec write_all([remora_replication_log:write()], fun(() -> timeout())) -> [answer()].
+write_all(Writes, TimeoutOfPart) -> write_all(Writes, TimeoutOfPart, ?AT_ONCE).
+
+%% @doc Answers are in the order of the writes. Each part gets the timeout that the function returns then; after a part
+%% with a failure, the rest fail in the same way without being tried.
+-spec write_all([remora_replication_log:write()], fun(() -> timeout()), PartSize :: pos_integer()) -> [answer()].
+write_all(Writes, TimeoutOfPart, PartSize) ->
     {Answers, _} = lists:mapfoldl(fun(Part, false) ->
                                           Answered = write_part(Part, remora_time:deadline(TimeoutOfPart())),
-                                          {Answered, lists:keyfind(error, 1, Answered)};
+                                          {lists:zipwith(fun note_unseen/2, Part, Answered),
+                                           lists:keyfind(error, 1, Answered)};
                                      (Part, Failure) -> {[Failure || _ <- Part], Failure}
-                                  end, false, remora_door:parts(Writes, ?AT_ONCE)),
+                                  end, false, remora_door:parts(Writes, PartSize)),
     lists:append(Answers).
 
 write_part(Writes, Deadline) ->
@@ -74,6 +99,37 @@ write_part(Writes, Deadline) ->
          timeout -> {error, timeout};
          {error, _} -> {error, not_running}
      end || Request <- Requests].
+
+%% The caller's dictionary has the scopes that it has written lately, until when that matters, and the nodes that it has
+%% waited for since.
+note_unseen(#put{scope = Scope}, {ok, ok}) -> note_unseen({scope, Scope});
+note_unseen(#drop{scope = Scope}, {ok, ok}) -> note_unseen({scope, Scope});
+note_unseen({Change, Scope, _, _}, {ok, ok}) when Change =:= join; Change =:= leave -> note_unseen({pg_scope, Scope});
+note_unseen(_Write, Answer) -> Answer.
+
+note_unseen(Scope) ->
+    Now = erlang:monotonic_time(millisecond),
+    Earlier = case get(?UNSEEN) of
+                  {Scopes, Until, _} when Until > Now -> Scopes;
+                  _ -> []
+              end,
+    _ = put(?UNSEEN, {ordsets:add_element(Scope, Earlier), Now + ?UNSEEN_MS, []}),
+    {ok, ok}.
+
+%% @doc Returns the scopes that the caller has written lately, and those of the nodes that are connected and may not
+%% have the writes yet. Each node is returned once after a write.
+-spec take_unseen_writes([node()]) -> {[remora_local_entries:scope()], [node(), ...]} | none.
+take_unseen_writes(Nodes) ->
+    case get(?UNSEEN) of
+        undefined -> none;
+        {Scopes, Until, Seen} ->
+            Others = [Node || Node <- lists:usort(Nodes) -- Seen, Node =/= node()],
+            case {remora_time:left(Until), [Node || Node <- Others, lists:member(Node, nodes())]} of
+                {0, _} -> _ = erase(?UNSEEN), none;
+                {_, []} -> none;
+                {_, Behind} -> _ = put(?UNSEEN, {Scopes, Until, Behind ++ Seen}), {Scopes, Behind}
+            end
+    end.
 
 %% @doc Returns when the companion has all earlier writes, or there is none.
 -spec flush(timeout()) -> ok | remora_door:failure().
@@ -112,9 +168,13 @@ subscribe(Topic, Pid) -> call({subscribe, Topic, Pid}, infinity).
 -spec follow(node(), Line :: pid(), timeout()) -> ok | {error, term()}.
 follow(Node, Line, Timeout) -> call({follow, Node, Line}, Timeout).
 
-%% @doc Returns when the companion has what this VM holds, and callers can reach it. A refusal fails only the first start.
+%% @doc Returns when the companion has what this VM holds, and callers can reach it. A refusal fails only the first
+%% start.
 -spec replay(timeout()) -> ok | {refused, membership | election, Why :: term()} | {error, term()}.
-replay(Timeout) -> call(replay, Timeout).
+replay(Timeout) ->
+    {Companion, _} = remora_state:incarnation(),
+    Known = gen_server:call(global_name_server, get_known, infinity),
+    call({replay, lists:member(Companion, Known)}, Timeout).
 
 %% A request that found no process was not carried out, so it is safe to repeat while the supervisor restarts this one.
 call(Request, Timeout) ->
@@ -130,7 +190,7 @@ call(Request, Timeout) ->
         exit:{_, {gen_server, call, _}} -> {error, not_running}
     end.
 
-%% ---- The process ------------------------------------------------------------------------------------------------------
+%% ---- The process ----------------------------------------------------------------------------------------------------
 
 -spec init([]) -> {ok, #state{}}.
 init([]) ->
@@ -139,8 +199,9 @@ init([]) ->
     remora_presence:down(mirror_restarted),
     remora_state:set_backlog(false),
     _ = erlang:send_after(?TICK_MS, self(), tick),
-    {Effects, Shipper} = remora_shipper:new(remora_rows:stored(), remora_shipper:limits()),
-    State = carry_out(Effects, [], #state{shipper = Shipper, features = remora_news:features()}),
+    {Effects, Log} = remora_replication_log:new(remora_rows:stored(), remora_replication_log:limits()),
+    Loaded = #state{log = Log, features = remora_news:features(), global = remora_global:start_link()},
+    State = use_vm(remora_pg:is_in_use(), carry_out(Effects, [], Loaded)),
     case remora_state:incarnation() of
         {Node, _} -> {ok, publish(remora_mirror:clear(Node, State#state.mirror), State)};
         none -> {ok, State}
@@ -160,19 +221,20 @@ handle_call({subscribe, Topic, Pid}, _From, #state{features = Before} = State) -
         false -> {reply, {error, not_running}, State}
     end;
 handle_call({follow, Node, Line}, From, State) ->
-    Disconnected = disconnect(State),
+    Disconnected = follow_visibility(remora_state:is_hidden(), disconnect(State)),
     true = link(Line),
     Link = #link{id = make_ref(), node = Node, line = Line, server = {stream, From}},
     {noreply, send(stream, remora_door:mirror(), Disconnected#state{link = Link})};
-handle_call(replay, From, #state{link = #link{server = none} = Link} = State) ->
-    {noreply, step({connected, whereis(remora_sup)}, State#state{link = Link#link{server = {replay, From}}})};
-handle_call(replay, _From, State) -> {reply, {error, not_running}, State};
+handle_call({replay, SharesGlobal}, From, #state{link = #link{server = none} = Link} = State) ->
+    Replaying = State#state{link = Link#link{server = {replay, From}}},
+    {noreply, step({connected, whereis(remora_sup), SharesGlobal}, Replaying)};
+handle_call({replay, _}, _From, State) -> {reply, {error, not_running}, State};
 handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
 
 -spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
 handle_cast(_Other, State) -> {noreply, State}.
 
--spec handle_info(term(), #state{}) -> {noreply, #state{}}.
+-spec handle_info(term(), #state{}) -> {noreply, #state{}} | {stop, term(), #state{}}.
 handle_info(Timer, State) when Timer =:= ship; Timer =:= gathered -> {noreply, step(Timer, State)};
 handle_info({{Id, Tag}, Answer}, #state{link = #link{id = Id}} = State) -> {noreply, on_link(Tag, Answer, State)};
 handle_info({remora_mirror, _, _, _, Changes} = Message, #state{mirror = Mirror, link = #link{}} = State) ->
@@ -181,8 +243,12 @@ handle_info({remora_mirror, _, _, _, Changes} = Message, #state{mirror = Mirror,
         Received -> {noreply, publish(Received, observe_stamps(Changes, 0, State))}
     end;
 handle_info({{?MODULE, ended}, _, process, Pid, _}, State) -> {noreply, step({ended, more_ended([Pid], 1)}, State)};
-handle_info({mirror, Timer}, #state{mirror = Mirror} = State) -> {noreply, publish(remora_mirror:timer(Timer, Mirror), State)};
+handle_info({mirror, Timer}, #state{mirror = Mirror} = State) ->
+    {noreply, publish(remora_mirror:timer(Timer, Mirror), State)};
 handle_info({'EXIT', Line, _}, #state{link = #link{line = Line}} = State) -> {noreply, disconnect(State)};
+handle_info({remora_global, Id, Answer}, State) -> {noreply, step({global_answer, Id, Answer}, State)};
+handle_info({'EXIT', Writer, Reason}, #state{global = Global, pg = Pg} = State) when Writer =:= Global; Writer =:= Pg ->
+    {stop, Reason, State};
 handle_info(tick, State) ->
     _ = erlang:send_after(?TICK_MS, self(), tick),
     {noreply, step(tick, State)};
@@ -192,7 +258,10 @@ handle_info(_Other, State) -> {noreply, State}.
 terminate(Reason, State) ->
     remora_log_filter:remove(),
     remora_state:lost(),
-    Reason =:= shutdown andalso remora_state:stopped(),
+    case Reason of
+        shutdown -> remora_state:stopped(), remora_pg:stop();
+        _ -> ok % The next store takes the memberships over.
+    end,
     try disconnect(State) of _ -> ok
     catch error:badarg -> ok % The tables are gone.
     end.
@@ -208,17 +277,51 @@ more_ended(Pids, Count) ->
     after 0 -> Pids
     end.
 
-%% ---- The log ----------------------------------------------------------------------------------------------------------
+%% ---- Hidden companions ----------------------------------------------------------------------------------------------
 
-step(Event, #state{shipper = Before} = State) ->
-    {Effects, Shipper} = remora_shipper:handle(Event, erlang:monotonic_time(millisecond), fun remora_rows:read/1, Before),
-    carry_out(Effects, [], State#state{shipper = Shipper}).
+%% A sidecar may come back with the other visibility.
+follow_visibility(IsHidden, #state{pg = Pg} = State) when IsHidden =:= is_pid(Pg) -> State;
+follow_visibility(IsHidden, State) ->
+    true = remora_pg:set_in_use(IsHidden),
+    remora_pg_rows:set_own_reported(IsHidden),
+    use_vm(IsHidden, State).
+
+use_vm(true, State) ->
+    Scopes = [Scope || {{pg_scope, Scope}, _} <- remora_rows:desired()],
+    {ok, Pg} = remora_pg:start_link(Scopes, remora_pg_rows:own()),
+    step({hidden, true}, State#state{pg = Pg});
+use_vm(false, #state{pg = none} = State) -> State;
+use_vm(false, State) ->
+    remora_pg:stop(),
+    step({hidden, false}, State#state{pg = none}).
+
+to_pg({Change, _, _, _} = Membership) when Change =:= join; Change =:= leave -> Membership;
+to_pg({set, {pg_scope, Scope}, _}) -> {start, Scope};
+to_pg({clear, {pg_scope, Scope}}) -> {clear, Scope};
+to_pg(_Other) -> none.
+
+%% ---- The log --------------------------------------------------------------------------------------------------------
+
+step(Event, #state{log = Before} = State) ->
+    {Effects, Log} =
+        remora_replication_log:handle(Event, erlang:monotonic_time(millisecond), fun remora_rows:read/1, Before),
+    carry_out(Effects, [], State#state{log = Log}).
 
 carry_out([], Again, State) -> lists:foldr(fun step/2, State, Again);
 carry_out([{again, Event} | Effects], Again, State) -> carry_out(Effects, [Event | Again], State);
 carry_out([Effect | Effects], Again, State) -> carry_out(Effects, Again, perform(Effect, State)).
 
-perform({store, Change}, State) -> tell(remora_rows:store(Change), State);
+perform({store, Change}, #state{pg = none} = State) -> tell(remora_rows:store(Change), State);
+perform({store, Change}, State) ->
+    News = remora_rows:store(Change),
+    case to_pg(Change) of
+        none -> tell(News, State);
+        ForPg -> remora_pg:change(ForPg), State % Subscribers hear of it from the companion's copy of `pg'.
+    end;
+perform({reply_after_pg, From, Answer}, State) -> remora_pg:reply(From, Answer), State;
+perform({global, Id, Request, Meant, Deadline}, #state{global = Global} = State) ->
+    remora_global:submit(Global, Id, Request, Meant, Deadline),
+    State;
 perform({reply, From, Answer}, State) -> gen_server:reply(From, Answer), State;
 perform({monitor, Pid}, State) -> _ = monitor(process, Pid, [{tag, {?MODULE, ended}}]), State;
 perform(ship, State) -> self() ! ship, State;
@@ -241,20 +344,24 @@ perform({refused, What, Value, Why}, State) ->
 with_handles({start_service, Service, Options}) -> remora_door:start_service(Service, Options);
 with_handles(Call) -> Call.
 
-report({global, Name}, {Pid, _, _}, {taken, Holder}) ->
+report({global, Name}, #global_name{pid = Pid}, {taken, Holder}) ->
     remora_log:own(warning, "the name ~tp of ~p belongs to ~p, which registered it while the companion was away",
                    [Name, Pid, Holder]),
     remora_subscriptions:event({name_lost, Name, Holder});
-report({global, Name}, {Pid, _, _}, _Why) ->
-    remora_log:own(warning, "~p lost the name ~tp: it was unregistered or replaced while the companion was away", [Pid, Name]),
+report({global, Name}, #global_name{pid = Pid}, _Why) ->
+    remora_log:own(warning, "~p lost the name ~tp: it was unregistered or replaced while the companion was away",
+                   [Pid, Name]),
     remora_subscriptions:event({name_lost, Name, none});
 report({leave, Scope, Group, Pids}, _, Why) ->
-    remora_log:own(warning, "the companion refuses ~0tP as members of ~0tP in the scope ~ts: ~0tp", [Pids, 10, Group, 10, Scope, Why]),
+    remora_log:own(warning, "the companion refuses ~0tP as members of ~0tP in the scope ~ts: ~0tp",
+                   [Pids, 10, Group, 10, Scope, Why]),
     lists:foreach(fun(Pid) -> remora_subscriptions:event({membership_lost, Scope, Group, Pid}) end, lists:usort(Pids));
-report({drop, Scope, Kind, Key, Pid, _}, _, Why) ->
-    remora_log:own(warning, "the companion refuses ~p as ~ts ~0tP in the scope ~ts: ~0tp", [Pid, Kind, Key, 10, Scope, Why]);
+report(#removal{scope = Scope, kind = Kind, key = Key, pid = Pid}, _, Why) ->
+    remora_log:own(warning, "the companion refuses ~p as ~ts ~0tP in the scope ~ts: ~0tp",
+                   [Pid, Kind, Key, 10, Scope, Why]);
 report({campaign, Name, Pid}, _, Why) ->
-    remora_log:own(warning, "the companion does not let ~p campaign for ~ts any more: ~ts", [Pid, Name, remora_error:format(Why)]);
+    remora_log:own(warning, "the companion does not let ~p campaign for ~ts any more: ~ts",
+                   [Pid, Name, remora_error:format(Why)]);
 report({service, Service}, _, {option, Key, Text}) ->
     remora_log:own(warning, "the companion does not start ~ts: the option ~0tp is wrong: ~ts", [Service, Key, Text]);
 report({service, Service}, _, Why) ->
@@ -262,7 +369,7 @@ report({service, Service}, _, Why) ->
 report({_, Scope}, _, Why) ->
     remora_log:own(warning, "the companion does not start the scope ~ts: ~0tp", [Scope, Why]).
 
-%% ---- The connection ---------------------------------------------------------------------------------------------------
+%% ---- The connection -------------------------------------------------------------------------------------------------
 
 send(Tag, Request, #state{link = #link{outbox = Outbox} = Link} = State) ->
     Queued = State#state{link = Link#link{outbox = queue:in({Tag, Request}, Outbox)}},
@@ -294,8 +401,9 @@ on_link(calls, Answers, #state{link = #link{deferred = Deferred} = Link} = State
         none -> go_live_if_replayed(lists:foldl(fun step/2, State, Events));
         _ -> State#state{link = Link#link{deferred = lists:reverse(Events, Deferred)}}
     end;
-on_link(stream, {ok, Ref}, #state{mirror = Mirror, link = #link{server = Server} = Link} = State) when is_reference(Ref) ->
-    _ = [gen_server:reply(From, ok) || {stream, From} <- [Server]],
+on_link(stream, {ok, Ref}, #state{mirror = Mirror, link = #link{server = Server} = Link} = State)
+  when is_reference(Ref) ->
+    answer_server(Server, ok),
     State#state{mirror = remora_mirror:begin_stream(Ref, Mirror), link = Link#link{server = none}};
 on_link({synced, Scope}, Answer, #state{mirror = Mirror} = State) ->
     case Answer of
@@ -303,7 +411,8 @@ on_link({synced, Scope}, Answer, #state{mirror = Mirror} = State) ->
         _ -> State
     end;
 on_link(drain, timer, State) -> drain(State);
-on_link(names, timer, #state{link = Link} = State) -> go_live_if_replayed(State#state{link = Link#link{names_due = true}});
+on_link(names, timer, #state{link = Link} = State) ->
+    go_live_if_replayed(State#state{link = Link#link{names_due = true}});
 on_link(_Reconnect, _UnexpectedAnswer, State) -> reconnect(State).
 
 %% remora_server connects again, and the replay repairs whatever differs.
@@ -312,7 +421,7 @@ reconnect(#state{link = #link{line = Line}} = State) ->
     disconnect(State).
 
 go_live_if_replayed(#state{link = #link{server = {replay, From}, names_due = Due} = Link, mirror = Mirror} = State) ->
-    case remora_shipper:progress(State#state.shipper) of
+    case remora_replication_log:progress(State#state.log) of
         none -> State;
         entries when not Due -> start_timer(?NAMES_MS, names, State), State;
         _ -> publish(remora_mirror:go_live(Mirror), State#state{link = Link#link{server = {swap, From}}})
@@ -322,10 +431,13 @@ go_live_if_replayed(State) -> State.
 disconnect(#state{link = none} = State) -> State;
 disconnect(#state{link = #link{node = Node, server = Server}, mirror = Mirror} = State) ->
     remora_state:lost(),
-    _ = [gen_server:reply(From, {error, not_running}) || {_, From} <- [Server]],
+    answer_server(Server, {error, not_running}),
     step(disconnected, publish(remora_mirror:clear(Node, Mirror), State#state{link = none})).
 
-%% ---- The stream -------------------------------------------------------------------------------------------------------
+answer_server(none, _Answer) -> ok;
+answer_server({_Awaited, From}, Answer) -> gen_server:reply(From, Answer).
+
+%% ---- The stream -----------------------------------------------------------------------------------------------------
 
 fill_gap(#state{mirror = Mirror, link = #link{deferred = Deferred} = Link} = State) ->
     case remora_mirror:is_staged(Mirror) of
@@ -336,7 +448,7 @@ fill_gap(#state{mirror = Mirror, link = #link{deferred = Deferred} = Link} = Sta
         false -> State
     end.
 
-observe_stamps([{entered, _, _, _, _, _, Stamp} | Changes], Latest, State) when Stamp > Latest, Stamp < 1 bsl 59 ->
+observe_stamps([{entered, _, _, _, _, _, Stamp} | Changes], Latest, State) when Stamp > Latest, Stamp < ?TIME_MAX ->
     observe_stamps(Changes, Stamp, State);
 observe_stamps([_ | Changes], Latest, State) -> observe_stamps(Changes, Latest, State);
 observe_stamps(_, 0, State) -> State;
@@ -366,17 +478,21 @@ react({ask_synced, Scope}, #state{link = #link{outbox = Outbox}} = State) ->
         true -> send({synced, Scope}, {write, remora_door:native_synced(Scope)}, State);
         false -> State
     end;
-react(Event, State) when element(1, Event) =:= lost; element(1, Event) =:= confirmed; element(1, Event) =:= scope_ended ->
+react(Event, State)
+  when element(1, Event) =:= lost; element(1, Event) =:= confirmed; element(1, Event) =:= scope_ended ->
     step(Event, State);
 react(_News, State) -> State.
 
 swapped(#state{link = #link{server = Server, deferred = Deferred} = Link} = State) ->
-    _ = [gen_server:reply(From, ok) || {swap, From} <- [Server]],
-    Events = [live | [Event || Deferred =/= none, Event <- lists:reverse(Deferred)]],
+    answer_server(Server, ok),
+    Events = case Deferred of
+                 none -> [live];
+                 _ -> [live | lists:reverse(Deferred)]
+             end,
     answer_awaiting(lists:foldl(fun step/2, State#state{link = Link#link{server = none, deferred = none}}, Events)).
 
 answer_awaiting(#state{awaiting = []} = State) -> State;
 answer_awaiting(#state{awaiting = Awaiting, link = Link} = State) ->
     {Reached, Later} = lists:partition(fun({Version, _}) -> Link =:= none orelse is_reached(Version) end, Awaiting),
-    _ = [gen_server:reply(From, ok) || {_, From} <- Reached],
+    lists:foreach(fun({_, From}) -> gen_server:reply(From, ok) end, Reached),
     State#state{awaiting = Later}.

@@ -198,8 +198,9 @@ there(#store{nodes = Nodes, groups = Groups}) ->
     Members = maps:from_keys([{Scope, node(Pid)} || {{Scope, _}, Pids} <- remora_pg_rows:foreign(Groups), Pid <- Pids], []),
     ets:foldl(fun({Node, _}, All) -> All#{Node => []} end, Members, Nodes).
 
+%% A hidden companion reports this VM's own members too.
 still_connected(There) ->
-    Connected = maps:from_keys(nodes(connected), []),
+    Connected = maps:from_keys([node() || remora_state:is_hidden()] ++ nodes(connected), []),
     maps:filter(fun({_, Node}, _) -> is_map_key(Node, Connected);
                    (Node, _) -> is_map_key(Node, Connected)
                 end, There).

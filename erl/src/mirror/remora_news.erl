@@ -33,9 +33,10 @@ subscribed({ok, Now}, Topic, Pid) ->
         {error, _} = Error -> Error
     end.
 
-now_of({group, Scope, Group}) -> in_scope(Scope, remora_pg_rows:members(Scope, Group));
+now_of({group, Scope, Group}) -> in_scope(Scope, remora_pg_rows:subscribed(Scope, Group));
 now_of({scope, Scope}) ->
-    in_scope(Scope, maps:from_list([{Group, remora_pg_rows:members(Scope, Group)} || Group <- remora_pg_rows:groups(Scope)]));
+    Groups = [{Group, remora_pg_rows:subscribed(Scope, Group)} || Group <- remora_pg_rows:groups(Scope)],
+    in_scope(Scope, maps:from_list([Row || {_, [_ | _]} = Row <- Groups]));
 now_of({node, Node}) -> {ok, remora_mirror:state_of(Node)};
 now_of({feature, Feature}) -> {ok, remora_services:all_have(Feature, ?SERVICES)}.
 

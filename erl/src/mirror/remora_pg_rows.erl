@@ -1,9 +1,11 @@
 %%% @doc The members of pg groups, as rows `{{Scope, Group}, Foreign, Own}' with one pid for each membership. Own are those
 %%% that were joined in this VM; the companion reports all others. A group without members has no row.
+%%%
+%%% A hidden companion copies this VM's `pg', so its Foreign includes Own. Only subscribers use that copy.
 %%% @private
 -module(remora_pg_rows).
 
--export([members/2, own/2, groups/1, own/0, change_own/4]).
+-export([members/2, subscribed/2, own/2, groups/1, own/0, change_own/4, set_own_reported/1]).
 -export([foreign/2, foreign/1, change_foreign/3]).
 
 -define(TABLE, remora_groups).
@@ -17,6 +19,23 @@ members(Scope, Group) ->
         [{_, Foreign, Own}] -> Own ++ Foreign;
         [] -> []
     end.
+
+%% @doc The members that subscribers have been notified of.
+-spec subscribed(atom(), term()) -> [pid()].
+subscribed(Scope, Group) ->
+    case remora_state:mode() of
+        hidden -> foreign(?TABLE, {Scope, Group});
+        _ -> members(Scope, Group)
+    end.
+
+%% @doc The companion has changed its visibility. This keeps subscribers from hearing of Own a second time.
+-spec set_own_reported(boolean()) -> ok.
+set_own_reported(IsReported) ->
+    Change = case IsReported of
+                 true -> join;
+                 false -> leave
+             end,
+    lists:foreach(fun({Scope, Group, Pids}) -> change_foreign(?TABLE, {Scope, Group}, [{Change, Pids}]) end, own()).
 
 -spec own(atom(), term()) -> [pid()].
 own(Scope, Group) -> element(2, both(?TABLE, {Scope, Group})).

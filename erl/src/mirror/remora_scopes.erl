@@ -93,7 +93,7 @@ change({native, Scope}, Mark) ->
     [];
 %% A companion that shuts down ends its scopes too. Those that this VM has started go on at the next one.
 change({no_native, Scope}, _) ->
-    [{scope_ended, {scope, Scope}} | case ets:member(remora_wanted, {scope, Scope}) of
+    [{scope_ended, {scope, Scope}} | case ets:member(remora_desired, {scope, Scope}) of
                                          true -> [];
                                          false -> end_scope(Scope, [{'=/=', '$9', own}])
                                      end];

@@ -1,10 +1,10 @@
 %%% @doc Keeps the tables while an application's supervisor restarts remora, so that a restart loses nothing.
 %%%
-%%% This process is the heir of the tables, and is outside the supervision tree because it must outlive it. A start with the
-%%% same options takes the tables back. Anything else ends all that this VM held: a shutdown, a start with other options, or
-%%% no start within ten seconds.
+%%% This process is the heir of the tables, and is outside the supervision tree because it must outlive it. A start with
+%%% the same options takes the tables back. Anything else ends all that this VM held: a shutdown, a start with other
+%%% options, or no start within ten seconds.
 %%% @private
--module(remora_keeper).
+-module(remora_table_heir).
 
 -export([take_tables/1, has_tables/0, finish/0]).
 -export([init/2]).
@@ -19,8 +19,8 @@ take_tables(Options) ->
             [receive {'ETS-TRANSFER', _, _, ?MODULE} -> ok end || _ <- remora_state:kept_tables()],
             kept;
         ended ->
-            {ok, Keeper} = proc_lib:start(?MODULE, init, [self(), Options]),
-            ok = remora_state:create_kept_tables(Keeper),
+            {ok, Heir} = proc_lib:start(?MODULE, init, [self(), Options]),
+            ok = remora_state:create_kept_tables(Heir),
             new
     end.
 
@@ -35,7 +35,10 @@ finish() ->
 
 call(Request) ->
     Monitor = monitor(process, ?MODULE),
-    _ = [Keeper ! {Request, self(), Monitor} || Keeper <- [whereis(?MODULE)], is_pid(Keeper)],
+    _ = case whereis(?MODULE) of
+            undefined -> ok; % The monitor reports it.
+            Heir -> Heir ! {Request, self(), Monitor}
+        end,
     receive
         {Monitor, kept} -> true = demonitor(Monitor, [flush]), kept;
         {'DOWN', Monitor, process, _, _} -> ended
@@ -64,9 +67,23 @@ flush_transfers() ->
     after 0 -> ok
     end.
 
-%% Global names are the only thing that outlasts the companion. `global' may wait for a node that hangs, hence the process.
+%% Only what is in this VM's `global' and `pg' outlasts the companion. They may wait for a node that hangs, so the names
+%% are released in a process of their own, and only if they have not been registered again by then.
 end_all() ->
-    Names = [{Name, Pid} || {{global, Name}, {Pid, _, _}} <- remora_rows:wanted()],
+    Names = lists:filtermap(fun with_registration/1, remora_rows:global_names()),
+    remora_pg:stop(),
     lists:foreach(fun ets:delete/1, [Table || Table <- remora_state:kept_tables(), ets:whereis(Table) =/= undefined]),
-    _ = [spawn(fun() -> [global:unregister_name(Name) || {Name, Pid} <- Names, global:whereis_name(Name) =:= Pid] end) || Names =/= []],
+    _ = spawn(fun() -> lists:foreach(fun release/1, Names) end),
     ok.
+
+with_registration({Name, Pid}) ->
+    case remora_global:registration(Name) of
+        {Pid, _} = Registration -> {true, {Name, Registration}};
+        _ -> false
+    end.
+
+release({Name, Registration} = Held) ->
+    case remora_global:write({unregister, Name}, [Registration], infinity) of
+        {error, {timeout, _}} -> release(Held); % The node that hangs is disconnected after net_ticktime.
+        _ -> ok
+    end.

@@ -1,0 +1,85 @@
+%%% @doc Makes a call, a message or a subscription follow the caller's earlier joins, leaves and scope writes.
+%%%
+%%% Those travel through two companions, so a direct message is faster. The first time that a process addresses a node
+%%% after a write, it therefore waits until that node's tables have the write. This takes about three round trips, and
+%%% is given up after a second, because a companion that hangs must not stop messages between VMs.
+%%% @private
+-module(remora_barrier).
+
+-export([await/2, await_copy/1]).
+%% Other VMs call this.
+-export([catch_up/3]).
+
+-define(WAIT_MS, 1_000).
+-define(GATHER_MS, 1). % A busy companion holds the operations of a scope back for this long (cnode/scope/types.hpp).
+
+%% @doc Returns what is left of the caller's timeout, of which it uses at most half.
+-spec await([node()], timeout()) -> timeout().
+await(Nodes, Timeout) ->
+    case remora_store:take_unseen_writes(Nodes) of
+        none -> Timeout;
+        {Scopes, Behind} ->
+            Deadline = remora_time:deadline(Timeout),
+            await(Behind, Scopes, remora_time:deadline(within(Timeout))),
+            remora_time:left(Deadline)
+    end.
+
+%% @doc Subscribers use a hidden companion's copy of `global' and `pg'. This lets it catch up, so that a new subscriber
+%% does not hear of earlier changes.
+-spec await_copy(names | {pg_scope, atom()}) -> ok.
+await_copy(Of) ->
+    case remora_state:mode() of
+        hidden ->
+            Deadline = remora_time:deadline(?WAIT_MS),
+            remora_gateway:flush(Of, ?WAIT_MS),
+            ask_companion(remora_door:hello(), remora_time:left(Deadline));
+        _ -> ok
+    end.
+
+within(infinity) -> ?WAIT_MS;
+within(Timeout) -> min(?WAIT_MS, Timeout div 2).
+
+%% The calls run in a process of their own, because a full connection would suspend the caller. A node without remora
+%% answers `undef'; its `pg' gets a join as directly as from OTP.
+await(Nodes, Scopes, Deadline) ->
+    Companion = send_writes(Scopes, Deadline),
+    Arguments = [Companion, [Scope || {pg_scope, Scope} <- Scopes], remora_time:left(Deadline)],
+    Call = fun() -> erpc:multicall(Nodes, ?MODULE, catch_up, Arguments, remora_time:left(Deadline)) end,
+    _ = remora_lookup:await_or_end(remora_lookup:async(Call), remora_time:left(Deadline)),
+    ok.
+
+%% Returns the companion that passes the writes on, or `undefined' if this VM's `pg' has sent them itself.
+send_writes(Scopes, Deadline) ->
+    case {lists:keymember(scope, 1, Scopes), remora_state:mode()} of
+        {false, hidden} -> undefined;
+        {false, _} ->
+            _ = remora_store:flush(remora_time:left(Deadline)),
+            remora_state:companion();
+        %% The last call shows that the companion has run since the gathering ended.
+        {true, _} ->
+            _ = remora_store:flush(remora_time:left(Deadline)),
+            timer:sleep(?GATHER_MS),
+            _ = remora_door:call(remora_door:hello(), remora_time:left(Deadline)),
+            remora_state:companion()
+    end.
+
+%% @doc Returns when this VM can read what the caller's node has sent so far.
+-spec catch_up(Companion :: node() | undefined, PgScopes :: [atom()], timeout()) -> ok.
+catch_up(Companion, PgScopes, Timeout) ->
+    case {Companion, remora_state:mode()} of
+        {undefined, hidden} -> ok;
+        {undefined, _} -> ask_companion(remora_door:hello(), Timeout);
+        %% The other companion's answer follows its writes on the connection between the two.
+        {_, _} -> ask_companion(remora_door:rpc(Companion, erlang, node, [], Timeout, #{}), Timeout)
+    end,
+    lists:foreach(fun await_pg/1, PgScopes).
+
+ask_companion(Request, Timeout) ->
+    _ = remora_write:ask(Request, Timeout),
+    ok.
+
+%% An empty leave changes nothing, and is answered after the joins that have arrived.
+await_pg(Scope) ->
+    try not remora_pg:is_name_taken(Scope) andalso pg:leave(Scope, ?MODULE, [])
+    catch exit:{_, {gen_server, call, _}} -> false % The scope does not run in this VM.
+    end.

@@ -1,0 +1,135 @@
+%%% @doc Writes names with this VM's own `global', one at a time. OTP does all the locking.
+%%%
+%%% `global' waits without a timeout, so the writes run in a process of their own. It also unregisters or replaces
+%%% whoever has the name when it finally gets the lock. Those two writes therefore pass its registrar a function, as
+%%% global:unregister_name/1 does, which first checks that the registration is still the one that was meant.
+%%% @private
+-module(remora_global).
+
+-export([start_link/0, submit/5, write/3, registration/1, is_meant/2]).
+-export([init/1]).
+
+-export_type([request/0, registration/0, answer/0]).
+
+-type request() :: {register | re_register, Name :: term(), pid(), Resolve :: fun()} | {unregister, Name :: term()}.
+%% The stamp is the name server's monitor, which is new for each registration. `any' matches every stamp, and `none' no
+%% stamp.
+-type registration() :: {pid(), Stamp :: reference() | any | none}.
+%% A visible companion gives the same answers. `expired' means that the deadline has passed and nothing was changed.
+-type answer() :: yes | ok | {no, {taken, pid()} | named} | {error, {timeout, node()}} | expired.
+
+-define(ANSWER_MS, 4_000). % It is less than the 5 s of callers, who are to learn which node did not answer.
+
+%% @doc The caller gets `{remora_global, Id, answer()}' for each write, and must limit how many wait.
+-spec start_link() -> pid().
+start_link() -> proc_lib:spawn_link(?MODULE, init, [self()]).
+
+-spec submit(pid(), Id :: term(), request(), Meant :: [registration()] | any, remora_time:deadline()) -> ok.
+submit(Writer, Id, Request, Meant, Deadline) ->
+    Writer ! {write, Id, Request, Meant, Deadline},
+    ok.
+
+-spec init(pid()) -> no_return().
+init(Owner) ->
+    receive
+        {write, Id, Request, Meant, Deadline} ->
+            Answer = write(Request, Meant, Deadline),
+            Owner ! {?MODULE, Id, Answer},
+            case Answer of
+                {error, {timeout, _}} -> refuse_waiting(Answer, Owner);
+                _ -> ok
+            end;
+        _Other -> ok
+    end,
+    init(Owner).
+
+%% These writes have waited for the same node.
+refuse_waiting(Timeout, Owner) ->
+    receive
+        {write, Id, Request, Meant, Deadline} ->
+            Owner ! {?MODULE, Id, case check(Request, Meant, Deadline) of
+                                      proceed -> Timeout;
+                                      Answer -> Answer
+                                  end},
+            refuse_waiting(Timeout, Owner)
+    after 0 -> ok
+    end.
+
+%% @doc The write runs in the caller. It cannot be taken back once `global' has it, so it begins only if all nodes
+%% answer.
+-spec write(request(), Meant :: [registration()] | any, remora_time:deadline()) -> answer().
+write(Request, Meant, Deadline) ->
+    case check(Request, Meant, Deadline) of
+        proceed ->
+            case silent_nodes() of
+                [] -> carry_out(Request, Meant, Deadline);
+                [Node | _] -> {error, {timeout, Node}}
+            end;
+        Answer -> Answer
+    end.
+
+carry_out({register, Name, Pid, Resolve} = Request, Meant, Deadline) ->
+    case remora_time:left(Deadline) > 0 andalso global:register_name(Name, Pid, Resolve) of
+        yes -> yes;
+        false -> expired;
+        no -> write(Request, Meant, Deadline) % The check finds the cause, unless the name is free again.
+    end;
+carry_out(Request, Meant, Deadline) ->
+    {Change, Done} = case Request of
+                         {re_register, Name, Pid, Resolve} -> {{register, Name, Pid, Resolve}, yes};
+                         {unregister, _} -> {Request, ok}
+                     end,
+    WhileLocked = fun(Nodes) ->
+                      case check(Request, Meant, Deadline) of
+                          proceed -> _ = gen_server:multi_call(Nodes, global_name_server, Change), Done;
+                          Answer -> Answer
+                      end
+                  end,
+    gen_server:call(global_name_server, {registrar, WhileLocked}, infinity).
+
+%% Returns the answer if the write would change nothing.
+check(Request, Meant, Deadline) ->
+    case {remora_time:left(Deadline), Request, registration(element(2, Request))} of
+        {0, _, _} -> expired;
+        {_, {unregister, _}, none} -> ok;
+        {_, {re_register, _, _, _}, none} -> proceed;
+        {_, {register, _, Pid, _}, none} ->
+            case ets:member(global_pid_names, Pid) of
+                true -> {no, named};
+                false -> proceed
+            end;
+        {_, {register, _, _, _}, {Holder, _}} -> {no, {taken, Holder}};
+        {_, _, {Holder, _} = Current} ->
+            case is_meant(Current, Meant) of
+                true -> proceed;
+                false -> {no, {taken, Holder}}
+            end
+    end.
+
+silent_nodes() ->
+    Known = gen_server:call(global_name_server, get_known, infinity),
+    {_, Failed} = gen_server:multi_call(connected(Known), global_name_server, get_protocol_version, ?ANSWER_MS),
+    lists:sort(connected(Failed)).
+
+connected(Nodes) -> Nodes -- (Nodes -- nodes()).
+
+%% @doc The width of a row differs between OTP releases, but the monitor is always last.
+-spec registration(Name :: term()) -> registration() | none.
+registration(Name) ->
+    case ets:lookup(global_names, Name) of
+        [Row] when node(element(2, Row)) =/= node() -> registration_of(Row);
+        [Row] ->
+            %% As global:whereis_name/1 does, it overlooks a process whose end the name server has yet to handle.
+            case is_process_alive(element(2, Row)) of
+                true -> registration_of(Row);
+                false -> none
+            end;
+        [] -> none
+    end.
+
+registration_of(Row) -> {element(2, Row), element(tuple_size(Row), Row)}.
+
+-spec is_meant(registration() | none, [registration()] | any) -> boolean().
+is_meant(none, _Meant) -> false;
+is_meant(_Current, any) -> true;
+is_meant({Pid, _} = Current, Meant) -> lists:member(Current, Meant) orelse lists:member({Pid, any}, Meant).

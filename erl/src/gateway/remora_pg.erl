@@ -1,0 +1,216 @@
+%%% @doc Joins and leaves this VM's own `pg' for remora_store, which must not wait while `pg' writes to a full
+%%% connection.
+%%%
+%%% Other applications may use the same scopes, so the table remora_pg records what is remora's. It outlives this
+%%% process:
+%%%
+%%%   {{Scope, Group, Pid}, Count}   a membership that remora has joined
+%%%   {{started, Scope}, Pid}        a scope that remora has started
+%%%   {in_use}                       the memberships of this VM belong here, because its companion is hidden
+%%% @private
+-module(remora_pg).
+-behaviour(gen_server).
+
+-export([start_link/2, change/1, reply/2, backlog/0, stop/0]).
+-export([is_in_use/0, set_in_use/1, ensure_scope/1, is_name_taken/1]).
+-export([init/1, handle_continue/2, handle_call/3, handle_cast/2, handle_info/2]).
+
+-type membership() :: {Scope :: atom(), Group :: term(), [pid()]}.
+-type change() :: {join | leave, Scope :: atom(), Group :: term(), [pid()]} | {start | clear, Scope :: atom()}.
+-type monitors() :: #{Scope :: atom() => reference()}.
+
+-define(RESTART_MS, 1_000). % The supervisor of the application's own scope gets the first chance to restart it.
+-define(STOP_MS, 2_000).
+
+%% @doc It begins by making `pg' agree with these memberships, whatever its predecessor left undone.
+-spec start_link(Scopes :: [atom()], [membership()]) -> gen_server:start_ret().
+start_link(Scopes, Memberships) ->
+    kill(), % The process of a store that was killed may still have the name.
+    gen_server:start_link({local, ?MODULE}, ?MODULE, {Scopes, Memberships}, []).
+
+-spec change(change()) -> ok.
+change(Change) -> gen_server:cast(?MODULE, Change).
+
+%% @doc Answers a caller once `pg' has the earlier changes.
+-spec reply(gen_server:from(), term()) -> ok.
+reply(From, Answer) -> gen_server:cast(?MODULE, {reply, From, Answer}).
+
+-spec backlog() -> non_neg_integer().
+backlog() ->
+    try process_info(whereis(?MODULE), message_queue_len) of
+        {_, Length} -> Length;
+        undefined -> 0
+    catch error:badarg -> 0 % It has just ended, and remora_store follows.
+    end.
+
+%% @doc Ends the process, leaves remora's memberships, and stops the scopes that remora started unless others use them.
+%% A `pg' that is stuck gets the leaves later.
+-spec stop() -> ok.
+stop() ->
+    kill(),
+    Rows = take_rows(),
+    {_, Monitor} = spawn_monitor(fun() -> release(Rows) end),
+    receive {'DOWN', Monitor, process, _, _} -> ok
+    after ?STOP_MS -> true = demonitor(Monitor, [flush]), ok
+    end.
+
+%% The table is consistent at every moment, so the process needs no graceful shutdown.
+kill() ->
+    case whereis(?MODULE) of
+        undefined -> ok;
+        Pid ->
+            true = unlink(Pid),
+            Monitor = monitor(process, Pid),
+            true = exit(Pid, kill),
+            receive {'DOWN', Monitor, process, _, _} -> ok end
+    end.
+
+-spec is_in_use() -> boolean().
+is_in_use() -> ets:member(?MODULE, in_use).
+
+-spec set_in_use(boolean()) -> true.
+set_in_use(true) -> ets:insert(?MODULE, {in_use});
+set_in_use(false) -> ets:delete(?MODULE, in_use).
+
+%% ---- OTP's scopes ---------------------------------------------------------------------------------------------------
+
+%% @doc Other applications may come to use the scope. So it is not linked, and gets the kernel's group leader, because
+%% an application that stops kills every process that has its own.
+-spec ensure_scope(atom()) -> ok | name_taken.
+ensure_scope(Scope) ->
+    case not is_name_taken(Scope) andalso pg:start(Scope) of
+        {ok, Pid} ->
+            {group_leader, Leader} = process_info(whereis(kernel_sup), group_leader),
+            true = group_leader(Leader, Pid),
+            true = ets:insert(?MODULE, {{started, Scope}, Pid}),
+            ok;
+        {error, {already_started, _}} -> ok;
+        _ -> name_taken
+    end.
+
+%% @doc A scope is a process and a table of one name. One that is just starting has no table yet.
+-spec is_name_taken(atom()) -> boolean().
+is_name_taken(Scope) ->
+    case {whereis(Scope), ets:info(Scope, owner)} of
+        {Same, Same} -> false;
+        {Pid, undefined} when is_pid(Pid) -> proc_lib:translate_initial_call(Pid) =/= {pg, init, 1};
+        _ -> true
+    end.
+
+take_rows() ->
+    try ets:match_object(?MODULE, {'_', '_'}) of
+        Rows -> true = ets:match_delete(?MODULE, {'_', '_'}), Rows
+    catch error:badarg -> [] % The table is gone.
+    end.
+
+release(Rows) ->
+    leave_all(by_group(Rows)),
+    lists:foreach(fun stop_if_unused/1, [Pid || {{started, _}, Pid} <- Rows]).
+
+%% The scope is suspended, so that no join can succeed between the check and the stop.
+stop_if_unused(Pid) ->
+    try
+        {registered_name, Scope} = process_info(Pid, registered_name),
+        ok = sys:suspend(Pid, infinity),
+        case pg:which_local_groups(Scope) of
+            [] -> gen_server:stop(Pid);
+            _ -> sys:resume(Pid)
+        end
+    catch _:_ -> ok % It has ended meanwhile.
+    end.
+
+%% ---- The process ----------------------------------------------------------------------------------------------------
+
+-spec init(Start) -> {ok, monitors(), {continue, Start}} when Start :: {[atom()], [membership()]}.
+init(Start) -> {ok, #{}, {continue, Start}}.
+
+-spec handle_continue({[atom()], [membership()]}, monitors()) -> {noreply, monitors()}.
+handle_continue({Scopes, Memberships}, Monitors) ->
+    Own = maps:from_list([{{Scope, Group}, Pids} || {Scope, Group, Pids} <- Memberships]),
+    leave_all(maps:map(fun(Key, Pids) -> Pids -- maps:get(Key, Own, []) end, by_group(ets:tab2list(?MODULE)))),
+    true = ets:match_delete(?MODULE, {{'_', '_', '_'}, '_'}),
+    lists:foreach(fun({Scope, Group, Pids}) -> count(Scope, Group, Pids, 1) end, Memberships),
+    {noreply, lists:foldl(fun restore/2, Monitors, lists:usort(Scopes ++ [Scope || {Scope, _, _} <- Memberships]))}.
+
+-spec handle_call(term(), gen_server:from(), monitors()) -> {reply, term(), monitors()}.
+handle_call(_Other, _From, Monitors) -> {reply, {error, unknown_request}, Monitors}.
+
+%% A membership is in the table for all the time that `pg' may have it.
+-spec handle_cast(change() | {reply, gen_server:from(), term()}, monitors()) -> {noreply, monitors()}.
+handle_cast({start, Scope}, Monitors) when is_map_key(Scope, Monitors) -> {noreply, Monitors};
+handle_cast({start, Scope}, Monitors) -> {noreply, restore(Scope, Monitors)};
+handle_cast({join, Scope, Group, Pids}, Monitors) ->
+    count(Scope, Group, Pids, 1),
+    case is_map_key(Scope, Monitors) andalso call_pg(join, Scope, Group, Pids) of
+        ok -> {noreply, Monitors};
+        _NotStartedOrDown -> {noreply, restore(Scope, Monitors)}
+    end;
+handle_cast({leave, Scope, Group, Pids}, Monitors) ->
+    _ = call_pg(leave, Scope, Group, Pids),
+    count(Scope, Group, Pids, -1),
+    {noreply, Monitors};
+handle_cast({clear, Scope}, Monitors) ->
+    Joined = joined(Scope),
+    leave_all(Joined),
+    maps:foreach(fun({_, Group}, Pids) -> count(Scope, Group, Pids, -1) end, Joined),
+    {noreply, forget(Scope, Monitors)};
+handle_cast({reply, From, Answer}, Monitors) ->
+    gen_server:reply(From, Answer),
+    {noreply, Monitors}.
+
+-spec handle_info(term(), monitors()) -> {noreply, monitors()}.
+handle_info({'DOWN', _, process, {Scope, _}, _}, Monitors) -> {noreply, restore(Scope, Monitors)};
+handle_info(_Other, Monitors) -> {noreply, Monitors}.
+
+%% Starts the scope if it is missing, and joins the memberships that it lacks.
+restore(Scope, Before) ->
+    case is_map_key(Scope, Before) of
+        true -> remora_time:await(fun() -> whereis(Scope) =/= undefined end, ?RESTART_MS);
+        false -> ok
+    end,
+    Monitors = forget(Scope, Before),
+    case ensure_scope(Scope) of
+        ok ->
+            Monitor = monitor(process, Scope),
+            JoinMissing = fun({_, Group}, Pids) ->
+                              call_pg(join, Scope, Group, Pids -- pg:get_local_members(Scope, Group))
+                          end,
+            maps:foreach(JoinMissing, joined(Scope)),
+            Monitors#{Scope => Monitor};
+        name_taken -> Monitors % The gateway logs it.
+    end.
+
+forget(Scope, Monitors) ->
+    case maps:take(Scope, Monitors) of
+        {Monitor, Others} -> true = demonitor(Monitor, [flush]), Others;
+        error -> Monitors
+    end.
+
+leave_all(Groups) -> maps:foreach(fun({Scope, Group}, Pids) -> call_pg(leave, Scope, Group, Pids) end, Groups).
+
+call_pg(_Change, _Scope, _Group, []) -> ok;
+call_pg(Change, Scope, Group, Pids) ->
+    try not is_name_taken(Scope) andalso pg:Change(Scope, Group, local(Pids)) of
+        false -> down;
+        _ -> ok
+    catch exit:{_, {gen_server, call, _}} -> down
+    end.
+
+%% A VM whose companion was visible before may hold processes of other nodes, which OTP's `pg' does not accept.
+local(Pids) -> [Pid || Pid <- Pids, node(Pid) =:= node()].
+
+count(Scope, Group, Pids, By) ->
+    lists:foreach(fun(Pid) ->
+                      Key = {Scope, Group, Pid},
+                      case ets:update_counter(?MODULE, Key, By, {Key, 0}) > 0 of
+                          true -> true;
+                          false -> ets:delete(?MODULE, Key)
+                      end
+                  end, Pids).
+
+joined(Scope) -> by_group(ets:select(?MODULE, [{{{'$1', '_', '_'}, '_'}, [{'=:=', '$1', {const, Scope}}], ['$_']}])).
+
+%% Each process is listed once for each of its memberships.
+by_group(Rows) ->
+    maps:groups_from_list(fun({Scope, Group, _}) -> {Scope, Group} end, fun({_, _, Pid}) -> Pid end,
+                          [Key || {{_, _, _} = Key, Count} <- Rows, _ <- lists:seq(1, Count)]).

@@ -1,0 +1,122 @@
+%%% @doc Keeps a hidden companion's copy of one scope of this VM's `pg'. Its status pages and subscribers use that copy.
+%%%
+%%% To the companion this process is a peer in the protocol of `pg', and its only one. Events never pile up for a
+%%% companion that does not read: they are dropped, and the whole scope is sent when the connection takes data again.
+%%%
+%%% The companion announces members only if it was sent the control request `join'. They are joined in `pg' from here.
+%%% @private
+-module(remora_pg_feed).
+-behaviour(gen_server).
+
+-export([start_link/2, stop/1, flush/2]).
+-export([init/1, handle_continue/2, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
+
+-record(state, {
+    scope :: atom(),
+    %% The companion's process for the scope.
+    peer :: {atom(), node()},
+    %% The subscription to `pg', or `none' while the connection is full.
+    events = none :: reference() | none,
+    %% The members that the companion has announced. It must not hear of them again from here.
+    announced = #{} :: #{Group :: term() => [pid()]}
+}).
+
+-define(RETRY_MS, 50).
+-define(STOP_MS, 2_000).
+
+-spec start_link(Scope :: atom(), Companion :: node()) -> gen_server:start_ret().
+start_link(Scope, Companion) -> gen_server:start_link(?MODULE, {Scope, Companion}, []).
+
+-spec stop(pid()) -> ok.
+stop(Feed) ->
+    try gen_server:stop(Feed, normal, ?STOP_MS)
+    catch exit:_ -> true = exit(Feed, kill), ok
+    end.
+
+%% @doc Returns when the earlier changes of the scope have been passed on, or the time is over.
+-spec flush(pid(), timeout()) -> ok.
+flush(Feed, Timeout) ->
+    try gen_server:call(Feed, flush, Timeout)
+    catch exit:{_, {gen_server, call, _}} -> ok
+    end.
+
+-spec init({atom(), node()}) -> {ok, #state{}, {continue, meet}}.
+init({Scope, Companion}) -> {ok, #state{scope = Scope, peer = {Scope, Companion}}, {continue, meet}}.
+
+-spec handle_continue(meet, #state{}) -> {noreply, #state{}}.
+handle_continue(meet, #state{scope = Scope, peer = Peer} = State) ->
+    _ = monitor(process, Scope, [{tag, scope_down}]),
+    _ = monitor(process, Peer, [{tag, peer_down}]),
+    _ = erlang:send(Peer, {discover, self()}, [noconnect]),
+    {noreply, send_scope(State)}.
+
+-spec handle_call(term(), gen_server:from(), #state{}) -> {reply, ok, #state{}}.
+handle_call(_Flush, _From, State) -> {reply, ok, State}.
+
+-spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
+handle_cast({sync, _Peer, Groups}, #state{announced = Announced} = State) ->
+    Join = fun({Group, Pids}, Acc) -> join(Group, Pids -- maps:get(Group, Announced, []), Acc) end,
+    {noreply, lists:foldl(Join, State, Groups)};
+handle_cast(_Other, State) -> {noreply, State}.
+
+-spec handle_info(term(), #state{}) -> {noreply, #state{}} | {stop, term(), #state{}}.
+handle_info({Events, join, Group, Pids}, #state{events = Events} = State) ->
+    {noreply, send({join, self(), Group, Pids}, State)};
+handle_info({Events, leave, Group, Pids}, #state{events = Events} = State) ->
+    {noreply, send({leave, self(), Pids, [Group]}, State)};
+%% An empty join changes nothing, and shows whether the connection takes data.
+handle_info(retry, #state{peer = Peer} = State) ->
+    case erlang:send(Peer, {join, self(), none, []}, [noconnect, nosuspend]) of
+        nosuspend -> {noreply, retry_later(State)};
+        _ -> {noreply, send_scope(State)}
+    end;
+handle_info({join, _Peer, Group, Pids}, State) -> {noreply, join(Group, Pids, State)};
+handle_info({leave, _Peer, Pids, Groups}, State) ->
+    {noreply, lists:foldl(fun(Group, Acc) -> leave(Group, Pids, Acc) end, State, Groups)};
+handle_info({peer_down, _, process, _, _}, State) -> {stop, normal, State};
+handle_info({scope_down, _, process, _, _}, State) -> {stop, {shutdown, scope_down}, State};
+handle_info(_Other, State) -> {noreply, State}.
+
+-spec terminate(term(), #state{}) -> ok.
+terminate(_Reason, #state{scope = Scope, announced = Announced}) ->
+    try maps:foreach(fun(Group, Pids) -> pg:leave(Scope, Group, Pids) end, Announced)
+    catch exit:{_, {gen_server, call, _}} -> ok % The scope has ended, and its members with it.
+    end.
+
+send_scope(#state{scope = Scope, announced = Announced} = State) ->
+    {Events, Groups} = pg:monitor_scope(Scope),
+    Members = [{Group, Pids -- maps:get(Group, Announced, [])} || {Group, Pids} <- maps:to_list(Groups)],
+    send({'$gen_cast', {sync, self(), Members}}, State#state{events = Events}).
+
+send(Message, #state{scope = Scope, peer = Peer, events = Events} = State) ->
+    case erlang:send(Peer, Message, [noconnect, nosuspend]) of
+        nosuspend ->
+            _ = pg:demonitor(Scope, Events),
+            retry_later(State#state{events = none});
+        _ -> State
+    end.
+
+retry_later(State) ->
+    _ = erlang:send_after(?RETRY_MS, self(), retry),
+    State.
+
+join(Group, PidOrPids, #state{announced = Announced} = State) ->
+    Pids = [Pid || Pid <- lists:flatten([PidOrPids]), node(Pid) =:= node()],
+    change(join, Group, Pids, Pids ++ maps:get(Group, Announced, []), State).
+
+leave(Group, PidOrPids, #state{announced = Announced} = State) ->
+    Before = maps:get(Group, Announced, []),
+    Left = Before -- lists:flatten([PidOrPids]),
+    change(leave, Group, Before -- Left, Left, State).
+
+%% `pg' notifies its subscribers before it answers, so the echo of the change is in the mailbox.
+change(_Change, _Group, [], _Members, State) -> State;
+change(Change, Group, Pids, Members, #state{scope = Scope, events = Events, announced = Announced} = State) ->
+    _ = pg:Change(Scope, Group, Pids),
+    receive {Events, Change, Group, Pids} -> ok
+    after 0 -> ok
+    end,
+    case Members of
+        [] -> State#state{announced = maps:remove(Group, Announced)};
+        _ -> State#state{announced = Announced#{Group => Members}}
+    end.
