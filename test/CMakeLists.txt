@@ -45,6 +45,12 @@ target_compile_options(testnode PRIVATE -O1) # a command line, and few services
 target_link_libraries(testnode PRIVATE remora_cli remora_flags)
 set_target_properties(testnode PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/support)
 
+# It stands in for a suspend of the machine. It is built with testnode, because the suites look for it there.
+add_library(suspend MODULE support/suspend.c)
+target_compile_definitions(suspend PRIVATE _GNU_SOURCE)
+set_target_properties(suspend PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/support)
+add_dependencies(testnode suspend)
+
 # The peer that OTP's own suites get, see otp/run.sh.
 file(GLOB OTP_SOURCES CONFIGURE_DEPENDS otp/native/*.cpp)
 add_executable(otp_peer ${OTP_SOURCES})

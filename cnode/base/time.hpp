@@ -9,7 +9,7 @@ namespace remora::base {
 
 using duration = std::chrono::nanoseconds;
 
-// A clock without now(): only io/ (from std::chrono::steady_clock) and tests make its points.
+// A clock without now(): only io/clock.hpp and tests make its points.
 struct driver_clock {
   using duration = base::duration;
   using rep = duration::rep;

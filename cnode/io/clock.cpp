@@ -3,6 +3,8 @@
 #include "base/check.hpp"
 #include "base/keyed_hash.hpp"
 
+#include <algorithm>
+#include <ctime>
 #include <sys/random.h>
 
 namespace remora::io {
@@ -25,6 +27,20 @@ struct hash_numbers {
 [[gnu::init_priority(101)]] hash_numbers const drawn;
 
 } // namespace
+
+base::time_point now() {
+  ::timespec t{};
+  ::clock_gettime(CLOCK_BOOTTIME, &t);
+  return base::time_point(std::chrono::seconds(t.tv_sec) + std::chrono::nanoseconds(t.tv_nsec));
+}
+
+// The steady clock is read last, so that a timer never fires early.
+std::chrono::steady_clock::time_point to_steady(base::time_point t) {
+  auto const from = now();
+  auto const steady = std::chrono::steady_clock::now();
+  if (t <= from) return steady;
+  return steady + std::min(t - from, std::chrono::steady_clock::time_point::max() - steady);
+}
 
 // Waits only until the system has gathered randomness once, early in its boot; a program that is started then
 // waits before it serves.

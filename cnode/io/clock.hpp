@@ -8,13 +8,10 @@
 
 namespace remora::io {
 
-inline base::time_point now() {
-  return base::time_point(
-      std::chrono::duration_cast<base::duration>(std::chrono::steady_clock::now().time_since_epoch()));
-}
-inline std::chrono::steady_clock::time_point to_steady(base::time_point t) {
-  return std::chrono::steady_clock::time_point(t.time_since_epoch());
-}
+// It counts the time that the machine is suspended, because leases run out meanwhile. std::chrono::steady_clock does not.
+base::time_point now();
+// For timers. One that is pending during a suspend fires late by what it had left.
+std::chrono::steady_clock::time_point to_steady(base::time_point t);
 
 std::uint64_t entropy(); // from the operating system's generator
 

@@ -19,7 +19,8 @@ namespace remora::io {
 namespace {
 constexpr auto last_words_time = std::chrono::seconds(1); // a hung-up connection stays so long at most
 constexpr auto unread_time =
-    std::chrono::seconds(60);        // what a lost peer had sent waits so long for who takes it
+    std::chrono::seconds(60); // what a lost peer had sent waits so long for who takes it
+constexpr auto overdue_time = std::chrono::milliseconds(100);
 constexpr int read_soon_rounds = 16; // then the other connections have their turn
 // A peer that streams small messages and asks for nothing back wakes us for each of them, which costs more
 // than the message. So after this many small reads, soon after each other, that made us write nothing,
@@ -450,7 +451,8 @@ void driver::finish(session& s) {
 // event.
 void driver::arm() {
   auto const next = core_.next_deadline();
-  if (!next || (armed_ && *armed_ <= *next)) return;
+  // A timer that is long overdue has missed a suspend of the machine.
+  if (!next || (armed_ && *armed_ <= *next && core_.now() < *armed_ + overdue_time)) return;
   armed_ = next;
   timer_.expires_at(to_steady(*next));
   timer_.async_wait([this](error_code ec) {

@@ -72,7 +72,8 @@
                     voters := [binary()],
                     version := non_neg_integer(),    % of the configuration
                     abstains := binary() | none,
-                    why_no_leader => binary()}.      % It is there when the cause is known.
+                    why_no_leader => binary(),       % It is there when the cause is known.
+                    lease_holder => binary()}.       % On a standby: the unconnected holder of the Kubernetes Lease.
 -type failure() :: not_configured | no_leader | not_leader | unknown_node | is_voter | not_voter | busy | too_many
                  | stale_token | unknown_token | stopped | not_campaigning | not_held
                  | automatic_voters | not_automatic | has_leader.
@@ -209,7 +210,7 @@ fencing_token() ->
 %% What is left was said after the question: so counted from before it, it is never too long.
 is_over(AskedUs, LeftMs) -> now_us() - AskedUs >= LeftMs * 1_000.
 
-now_us() -> erlang:monotonic_time(microsecond).
+now_us() -> remora_lease_clock:now(microsecond).
 
 %% @doc Is it the present leader's token? The leader is asked. `stale_token': of a former one. `unknown_token': of
 %% none yet.
@@ -320,7 +321,7 @@ holds(Given, Pid) when is_pid(Pid) ->
     end;
 holds(_, _) -> {error, badarg}.
 
-%% @doc The same with the time until which that is sure, of the monotonic clock in ms.
+%% @doc The same with the time until which that is sure, in ms of {@link remora_lease_clock}.
 %% @private
 -spec holds_until(text(), pid(), timeout()) -> {ok, token(), UntilMs :: integer()} | {error, not_held | error()}.
 holds_until(Given, Pid, Timeout) ->

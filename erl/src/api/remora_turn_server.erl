@@ -95,12 +95,12 @@ handle_info({'EXIT', Pid, Reason}, #state{helpers = Helpers} = State) when map_g
 handle_info(_Other, State) -> step(tick, State).
 
 step(Event, #state{turn = Before} = Old) ->
-    {Effects, Turn} = remora_turn:handle(Event, erlang:monotonic_time(millisecond), Before),
+    {Effects, Turn} = remora_turn:handle(Event, remora_lease_clock:now(millisecond), Before),
     State = lists:foldl(fun perform/2, Old#state{turn = Turn}, Effects),
     case {lists:keymember(finish, 1, Effects), remora_turn:deadline(Turn)} of
         {true, _} -> {stop, shutdown, State};
         {false, infinity} -> {noreply, State, infinity};
-        {false, At} -> {noreply, State, max(0, At - erlang:monotonic_time(millisecond))}
+        {false, At} -> {noreply, State, max(0, At - remora_lease_clock:now(millisecond))}
     end.
 
 perform({ask_lease, Timeout}, #state{name = Name} = State) ->
