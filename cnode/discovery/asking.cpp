@@ -53,14 +53,39 @@ bool asking::answered(question_id id, answer const& said, question_id& last_id, 
                        : read(what_, asked, said, about_.own_node, o.limit);
   if (p.trouble && p.trouble->retry_after)
     held_until_ = now + std::clamp(*p.trouble->retry_after, retry_after_min, retry_after_max);
+  auto more = std::move(p.more);
+  add(std::move(p));
+  ask_all(std::move(more), last_id, now, o, out);
+  return open_.empty();
+}
+
+void asking::add(piece p) {
   if (p.warning) warning_ = std::move(p.warning);
   keeps_connected_ = keeps_connected_ || p.keeps_connected;
   nodes_.insert(nodes_.end(), std::make_move_iterator(p.nodes.begin()),
                 std::make_move_iterator(p.nodes.end()));
   kept_.insert(kept_.end(), std::make_move_iterator(p.kept.begin()), std::make_move_iterator(p.kept.end()));
   if (p.trouble) troubles_.push_back(std::move(*p.trouble));
-  ask_all(std::move(p.more), last_id, now, o, out);
-  return open_.empty();
+}
+
+void asking::receive_events(std::string_view bytes) {
+  if (kubernetes_) kubernetes_->list().receive(bytes);
+}
+
+bool asking::apply_events(limits const& limit) {
+  auto p = kubernetes_->read_events(about_.own_node, limit);
+  if (!p) return false;
+  nodes_.clear(); // A pause may have left a part of an answer.
+  kept_.clear();
+  troubles_.clear();
+  add(std::move(*p));
+  return true;
+}
+
+// A multicast group forgets the other side of a partition. Endpoints and the DNS of Kubernetes drop a pod when it begins to
+// terminate.
+bool asking::omits_running_nodes() const {
+  return gossip_ || leaves_out_unready(what_) || (kubernetes_ && kubernetes_->lists_endpoints());
 }
 
 bool asking::tick(question_id& last_id, base::time_point now, options const& o, effects& out) {
@@ -107,6 +132,7 @@ void asking::stand(question_id& last_id, effects& out) {
   }
   standing_question_ = kubernetes_ ? kubernetes_->watch() : standing_question_of(what_);
   if (!standing_question_) return;
+  if (kubernetes_) kubernetes_->list() = {}; // A new watch does not report what was deleted before it.
   standing_ = ++last_id;
   out.emplace_back(ask{standing_, *standing_question_});
 }

@@ -62,6 +62,12 @@ public:
   };
   listing take();
 
+  // A Kubernetes watch reports each change, so the list need not be fetched again.
+  void receive_events(std::string_view bytes);
+  bool has_events() const { return kubernetes_ && kubernetes_->list().has_events(); }
+  bool
+  apply_events(limits const& limit); // True: take() has the new listing. False: the source must be asked.
+
   // What stands: set up if it is not, at each round, until it works.
   void stand(question_id& last_id, effects& out);
   void standing_failed(failed why);
@@ -80,7 +86,9 @@ public:
   bool has_answered = false;
   std::optional<failure> trouble{};
   std::optional<failure> warning{};
-  std::uint64_t answers = 0; // complete or not
+  std::uint64_t answers = 0;              // complete or not
+  std::vector<std::string> last_listed{}; // The last answer had these, in any state.
+  bool omits_running_nodes() const;
 
 private:
   struct open_question {
@@ -89,6 +97,8 @@ private:
   };
   void ask_all(std::vector<question> questions, question_id& last_id, base::time_point now, options const& o,
                effects& out);
+
+  void add(piece p);
 
   source what_;
   std::string label_;

@@ -59,6 +59,7 @@ public:
   }
 
   discovery::status status() const;
+  discovery::roster roster() const;
   bool running() const { return state_ == state::running; }
   std::size_t known_count() const { return nodes_.all().size(); }
 
@@ -106,6 +107,7 @@ private:
   void ask_source(asking& s);
   void ask_between_polls(asking& s);
   void take_listing(asking& s);
+  void follow_events(asking& s);
   std::optional<failed> list(asking& s, std::vector<std::string> const& nodes);
   bool allowed(std::string const& name) const;
   void unlisted(known_node& n);
@@ -377,6 +379,8 @@ void core::machine::take_listing(asking& s) {
   auto too_many = list(s, l.nodes);
   for (auto const& name : l.kept) nodes_.keep(s.slot(), name, s.answers);
   if (l.keeps_connected) nodes_.keep_connected(s.slot(), s.answers);
+  s.last_listed = l.nodes;
+  s.last_listed.insert(s.last_listed.end(), l.kept.begin(), l.kept.end());
   if (!l.trouble) l.trouble = std::move(too_many);
   // One bad line in a file must not keep a node from becoming ready.
   if (l.trouble && l.trouble->why == cause::bad_file && !l.nodes.empty()) s.has_answered = true;
@@ -391,6 +395,15 @@ void core::machine::take_listing(asking& s) {
   set_warning(s, l.warning);
   if (s.close_outdated_watch(*out_)) stand(s);
   if (s.wants_again()) ask_source(s);
+}
+
+// Events wait for a list that is in flight, because it may be older than they are.
+void core::machine::follow_events(asking& s) {
+  if (state_ != state::running || s.open() || !s.has_events()) return;
+  if (s.apply_events(o_.limit))
+    take_listing(s);
+  else
+    ask_between_polls(s);
 }
 
 std::optional<failed> core::machine::list(asking& s, std::vector<std::string> const& nodes) {
@@ -435,6 +448,7 @@ void core::machine::set_warning(asking& s, std::optional<failed> const& warning)
 void core::machine::on(answered const& e) {
   if (auto* const s = find_source(e.id, false)) {
     if (s->answered(e.id, e.what, last_id_, now_, o_, *out_)) take_listing(*s);
+    follow_events(*s);
   } else if (auto* const standing = find_source(e.id, true)) {
     standing_failed(*standing, e.what);
   }
@@ -484,7 +498,11 @@ void core::machine::expire(asking& s) {
 void core::machine::on(packet const& e) {
   set_wall(e.wall);
   auto* const s = find_source(e.group, true);
-  if (s == nullptr || s->group() == nullptr) return;
+  if (s == nullptr) return;
+  if (s->group() == nullptr) {
+    s->receive_events(e.bytes);
+    return follow_events(*s);
+  }
   auto const heard = s->group()->receive(e.bytes, now_, e.wall.unix_ms);
   switch (heard.what) {
   case gossip::outcome::joined:
@@ -605,6 +623,24 @@ discovery::status core::machine::status() const {
   return out;
 }
 
+discovery::roster core::machine::roster() const {
+  if (state_ == state::stopped) return {};
+  discovery::roster out{.has_sources = !sources_.empty(), .is_paused = state_ == state::paused};
+  for (auto const& s : sources_) {
+    if (s->omits_running_nodes()) out.partial_sources.push_back(s->label());
+    if (out.gap.empty() && s->trouble)
+      out.gap = fmt::format("the discovery source `{}` has failed ({})", s->label(), s->trouble->text);
+    if (out.gap.empty() && !s->has_answered)
+      out.gap = fmt::format("the discovery source `{}` has not answered yet", s->label());
+    std::copy_if(s->last_listed.begin(), s->last_listed.end(), std::back_inserter(out.nodes),
+                 [&](auto const& name) { return allowed(name); });
+    if (s->group() == nullptr) continue;
+    for (auto const& [name, n] : nodes_.all())
+      if (n.by.size() > s->slot() && n.by[s->slot()].listed) out.nodes.push_back(name);
+  }
+  return out;
+}
+
 core::core(identity self, options o, signer crypto, std::uint64_t seed)
     : machine_(std::make_unique<machine>(std::move(self), std::move(o), std::move(crypto), seed)) {}
 
@@ -615,6 +651,8 @@ void core::handle(event const& e, base::time_point now, effects& out) { machine_
 std::optional<base::time_point> core::next_deadline() const { return machine_->next_deadline(); }
 
 discovery::status core::status() const { return machine_->status(); }
+
+discovery::roster core::roster() const { return machine_->roster(); }
 
 bool core::running() const { return machine_->running(); }
 

@@ -56,6 +56,7 @@ public:
   std::optional<base::time_point> next_deadline() const;
 
   discovery::status status() const;
+  discovery::roster roster() const;
   bool running() const;            // It is started and not paused.
   std::size_t known_count() const; // nodes of which anything is kept
 

@@ -27,8 +27,7 @@ namespace remora::discovery {
 // Path and query of the question, percent-encoded. A service by itself is got by its name, which a role that
 // may only `get` allows; with a selector it is listed.
 std::string endpoints_target(kubernetes const& of);
-// The same of slices or pods, held open: the server says whatever changes, and the list is asked for again. So nothing depends
-// on what it says, nor on whether it has forgotten what was before.
+// The same of slices or pods, held open: the server sends each object that changes (watched_list.hpp).
 std::string changes_target(kubernetes const& of);
 
 // What this node's name says of the others.

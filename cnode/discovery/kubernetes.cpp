@@ -20,7 +20,11 @@ piece kubernetes_requests::read(question const& asked, answer const& said, std::
   bool const fell_back_to_endpoints = !current_.pods && configured_.slices && !current_.slices;
   if (fell_back_to_endpoints && is(cause::forbidden))
     out.trouble->text += ", or better `list` and `watch` of endpointslices in the group discovery.k8s.io";
-  if (!out.trouble && !(of_services_ && out.warning)) watched_ = current_;
+  list_.forget_list();
+  if (!out.trouble && !(of_services_ && out.warning)) {
+    watched_ = current_;
+    if (watch()) list_.set_list(std::get<document>(said).body);
+  }
   // Endpoints drop a pod as soon as it terminates, so they cannot tell it from one that is gone.
   out.keeps_connected = fell_back_to_endpoints;
 
@@ -40,6 +44,17 @@ piece kubernetes_requests::read(question const& asked, answer const& said, std::
     out = *std::exchange(of_services_, std::nullopt);
   }
   return out;
+}
+
+// A list that has become empty may need a fallback, so it is asked for like one that cannot be read.
+std::optional<piece> kubernetes_requests::read_events(std::string_view own_node, limits const& limit) {
+  auto body = list_.apply_events();
+  if (!body) return std::nullopt;
+  auto out = discovery::read(watched_, http_get{}, document{.status = 200, .body = std::move(*body)},
+                             own_node, limit);
+  if (!out.trouble && !out.warning) return out;
+  list_.forget_list();
+  return std::nullopt;
 }
 
 // A pod does not say which Services select it, except for the one that gives it a host name.

@@ -8,6 +8,7 @@
 
 #include "discovery/lookup.hpp"
 #include "discovery/types.hpp"
+#include "discovery/watched_list.hpp"
 
 #include <optional>
 #include <string_view>
@@ -23,6 +24,12 @@ public:
   piece read(question const& asked, answer const& said, std::string_view own_node, limits const& limit);
   // The resource that has answered last.
   std::optional<question> watch() const { return standing_question_of(watched_); }
+  bool lists_endpoints() const { return !watched_.slices && !watched_.pods; }
+
+  watched_list& list() { return list_; }
+  watched_list const& list() const { return list_; }
+  // Reads the list with the events applied. There is no piece if only a new request can tell.
+  std::optional<piece> read_events(std::string_view own_node, limits const& limit);
 
 private:
   bool may_list_pods() const;
@@ -30,6 +37,7 @@ private:
   kubernetes configured_;
   kubernetes current_; // As configured, but with `slices` and `pods` of the latest request.
   kubernetes watched_;
+  watched_list list_;
   std::optional<piece> of_services_{}; // The answer that this round fell back to pods from.
 };
 

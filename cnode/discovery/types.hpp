@@ -136,7 +136,7 @@ struct read_file {
 struct list_by_app {
   friend bool operator==(list_by_app const&, list_by_app const&) = default;
 };
-struct watch_https { // the server holds the answer open, and each piece of it is a change: changed{id}
+struct watch_https { // The server holds the answer open, and each piece of it comes as packet{id, ..}.
   http_get request;
   friend bool operator==(watch_https const&, watch_https const&) = default;
 };
@@ -236,7 +236,7 @@ struct answered {
 struct changed { // the file of a watch
   question_id watch;
 };
-struct packet { // of a group
+struct packet { // of a group, or a piece of a watch_https
   question_id group;
   std::string bytes;
   std::string from; // for people
@@ -409,5 +409,14 @@ struct status {
   std::optional<base::time_point> next_round{};
 };
 std::string_view name_of(status::state s);
+
+// What the sources said last, as evidence of which nodes run.
+struct roster {
+  bool has_sources = false;
+  bool is_paused = false;
+  std::vector<std::string> nodes{}; // They are in any state, ready or not, and may repeat.
+  std::string gap{};                // It says which source has not answered in full, if there is one.
+  std::vector<std::string> partial_sources{}; // These leave out running nodes even when they answer in full.
+};
 
 } // namespace remora::discovery

@@ -501,6 +501,10 @@ discovery::status discoverer::status() const {
   return all_->main ? all_->main->core.status() : discovery::status{};
 }
 
+discovery::roster discoverer::roster() const {
+  return configured() ? all_->main->core.roster() : discovery::roster{};
+}
+
 void discoverer::observe(std::function<void(discovery::news const&)> told) {
   all_->news.add(std::move(told));
 }

@@ -84,7 +84,8 @@ public:
 
   bool configured() const;
   discovery::status status() const;
-  // Every piece of news, of run_once() too. One observer.
+  discovery::roster roster() const;
+  // Every piece of news, of run_once() too. Several observers may.
   void observe(std::function<void(discovery::news const&)> told);
   // That this node does not reach it was news (connect_failed); and for that reason not for the first time.
   bool tells_of(std::string_view node) const;

@@ -190,8 +190,10 @@ asio::awaitable<discovery::answer> lookups::find(discovery::question_id id, disc
   if (auto* const q = std::get_if<discovery::http_get>(&what))
     co_return co_await document_of(std::move(*q), options_.document_bytes_max, std::move(dns), files_);
   if (auto* const q = std::get_if<discovery::watch_https>(&what)) {
-    auto const request = request_of(std::move(q->request), 0, std::move(dns));
-    std::function<void()> const heard = [this, id] { told_.changed(id); };
+    auto const request = request_of(std::move(q->request), options_.document_bytes_max, std::move(dns));
+    std::function<void(std::string)> const heard = [this, id](std::string bytes) {
+      told_.packet(id, std::move(bytes), {});
+    };
     co_return co_await follow_https(request, files_, heard);
   }
   if (auto const* const q = std::get_if<discovery::read_file>(&what)) {

@@ -270,7 +270,7 @@ asio::awaitable<opened> open_watch(https_request const& request, worker& files, 
 } // namespace
 
 asio::awaitable<discovery::failed> follow_https(https_request request, worker& files,
-                                                std::function<void()> heard) {
+                                                std::function<void(std::string)> heard) {
   using namespace asio::experimental::awaitable_operators;
   response_parser parser;
   asio::steady_timer limit(co_await asio::this_coro::executor, watch_begins_within);
@@ -290,18 +290,17 @@ asio::awaitable<discovery::failed> follow_https(https_request request, worker& f
     co_return refusal;
   }
   asio::steady_timer gather(co_await asio::this_coro::executor);
-  auto const waits = std::make_shared<bool>(false); // outlives this, as the timer's last word may
+  auto const gathered = std::make_shared<std::string>(); // outlives this, as the timer's last word may
   while (!parser.is_done()) {
     if (auto const failed = co_await read_http(*(*c)->tls, (*c)->bytes, parser))
       co_return read_problem(request, failed);
-    bool const said = !parser.get().body().empty();
-    parser.get().body().clear(); // nothing of it is kept
-    if (!said || std::exchange(*waits, true)) continue;
+    bool const waits = !gathered->empty();
+    *gathered += std::exchange(parser.get().body(), {});
+    if (gathered->size() > request.body_bytes_max) co_return read_problem(request, http::error::body_limit);
+    if (waits || gathered->empty()) continue;
     gather.expires_after(changes_gather);
-    gather.async_wait([waits, heard](error_code stopped) {
-      if (stopped) return;
-      *waits = false;
-      heard();
+    gather.async_wait([gathered, heard](error_code stopped) {
+      if (!stopped) heard(std::exchange(*gathered, {}));
     });
   }
   co_return request_failed(cause::network, fmt::format("{} has ended the watch", request.server));

@@ -43,11 +43,11 @@ struct https_request {
 using https_answer = base::result<discovery::document, discovery::failed>;
 asio::awaitable<https_answer> get_https(https_request request, worker& files);
 
-// What is said is not kept: `heard` runs once for what comes within changes_gather. Comes back when the answer has ended,
+// `heard` gets the body in pieces: what comes within changes_gather, up to body_bytes_max. Comes back when the answer has ended,
 // or has never begun, with the cause as above.
 inline constexpr auto changes_gather = std::chrono::milliseconds(250);
 asio::awaitable<discovery::failed> follow_https(https_request request, worker& files,
-                                                std::function<void()> heard);
+                                                std::function<void(std::string)> heard);
 
 struct https_server {
   std::string host; // IPv6 without its brackets

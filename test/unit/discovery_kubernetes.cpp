@@ -1,5 +1,6 @@
 // The requests of a Kubernetes source: fallbacks, warnings and Retry-After. test/discovery/kubernetes.py has a real server.
 #include "discovery/endpoints.hpp"
+#include "discovery/watched_list.hpp"
 #include "unit/discovery_paper.hpp"
 
 #include <doctest/doctest.h>
@@ -104,6 +105,72 @@ TEST_CASE("kubernetes: a role that forbids everything is an error") {
   p.answer(3, forbidden());
   CHECK(paper::count(p.answer(4, forbidden()), "tell refreshed discovery_failed") == 1);
   CHECK_FALSE(p.c.status().sources.front().answered);
+}
+
+namespace {
+
+std::string slice(std::string const& name, std::string const& ip, bool is_terminating = false) {
+  return fmt::format(
+      R"({{"metadata": {{"name": "{}"}}, "endpoints": [{{"addresses": ["{}"], "conditions": {{"terminating": {}}}}}]}})",
+      name, ip, is_terminating);
+}
+
+document slice_list(std::string const& items) {
+  return {200, fmt::format(R"({{"kind": "EndpointSliceList", "items": [{}]}})", items)};
+}
+
+std::string watch_event(std::string const& type, std::string const& object) {
+  return fmt::format("{{\"type\": \"{}\", \"object\": {}}}\n", type, object);
+}
+
+} // namespace
+
+TEST_CASE("kubernetes: the events of a watch change the list without a request") {
+  paper p(only(shop()));
+  p.start();
+  auto const hear = [&](std::string bytes) { return p.on(packet{1, std::move(bytes), ""}); };
+  CHECK(hear(watch_event("ADDED", slice("b", "10.0.0.2"))).empty());
+  CHECK(paper::count(p.answer(2, slice_list(slice("a", "10.0.0.1"))), "connect") == 2);
+  auto const modified = watch_event("MODIFIED", slice("b", "10.0.0.3"));
+  CHECK(hear(modified.substr(0, 30)).empty());
+  CHECK(hear(modified.substr(30)) == lines{"connect companion n@10.0.0.3"});
+  CHECK(hear(watch_event("BOOKMARK", "{}") + watch_event("DELETED", slice("a", "10.0.0.1"))).empty());
+  CHECK(p.c.roster().nodes == lines{"n@10.0.0.3"});
+}
+
+TEST_CASE("kubernetes: an event that cannot be used costs one list") {
+  for (auto const& bytes : {watch_event("ERROR", R"({"kind": "Status", "code": 410})"), std::string("{\n"),
+                            std::string(watched_list::pending_bytes_max + 1, ' ')}) {
+    paper p(only(shop()));
+    p.start();
+    p.answer(2, slice_list(slice("a", "10.0.0.1")));
+    CHECK(paper::count(p.on(packet{1, bytes, ""}), "ask") == 1);
+  }
+}
+
+TEST_CASE("kubernetes: the roster has terminating pods, and names a source that has not answered in full") {
+  auto o = only(shop());
+  o.sources.emplace_back(node_list{{"fixed@h"}});
+  paper p(o);
+  p.start();
+  CHECK(p.c.roster().gap.ends_with("has not answered yet"));
+  p.answer(2, slice_list(slice("a", "10.0.0.1", true)));
+  CHECK(p.c.roster().gap.empty());
+  CHECK(p.c.roster().nodes == lines{"n@10.0.0.1", "fixed@h"});
+  CHECK(p.c.roster().partial_sources.empty());
+  p.pass(20s);
+  CHECK(p.c.roster().gap.find("has failed") != std::string::npos);
+}
+
+TEST_CASE("kubernetes: Endpoints cannot list every running pod") {
+  paper p(only(shop()));
+  p.start();
+  p.answer(2, forbidden());
+  p.answer(
+      3, document{
+             200,
+             R"({"kind": "EndpointsList", "items": [{"subsets": [{"addresses": [{"ip": "10.0.0.1"}]}]}]})"});
+  CHECK(p.c.roster().partial_sources.size() == 1);
 }
 
 TEST_CASE("kubernetes: Retry-After holds polls, refreshes and watches, for ten minutes at most") {
