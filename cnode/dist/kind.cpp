@@ -55,6 +55,10 @@ std::optional<std::string> find_difference(kind const& ours, std::optional<kind>
     return fmt::format(
         "it publishes no {}: it has no companion with the default name, or that companion has none",
         ours.contains(std::string(cluster_id_key)) ? cluster_id_key : ours.begin()->first);
+  auto const own_id = ours.find(std::string(cluster_id_key));
+  auto const their_id = theirs->find(std::string(cluster_id_key));
+  if (own_id != ours.end() && their_id != theirs->end() && own_id->second != their_id->second)
+    return fmt::format("its cluster_id is {}; that of this node is {}", their_id->second, own_id->second);
   for (auto const& [key, value] : ours) {
     auto const found = theirs->find(key);
     if (found == theirs->end()) return fmt::format("it has no {}; that of this node is {}", key, value);
@@ -64,6 +68,14 @@ std::optional<std::string> find_difference(kind const& ours, std::optional<kind>
   for (auto const& [key, value] : *theirs)
     if (!ours.contains(key)) return fmt::format("its {} is {}; this node has none", key, value);
   return std::nullopt;
+}
+
+bool says_other_cluster_id(std::string_view difference) {
+  return difference.starts_with("its cluster_id is ") && !difference.ends_with("; this node has none");
+}
+
+bool says_no_cluster_id(std::string_view difference) {
+  return difference.starts_with("it publishes no cluster_id:");
 }
 
 std::string companion_beside(std::string_view node) {

@@ -25,6 +25,9 @@ std::optional<std::string> find_wrong(kind const& k);  // a sentence
 
 // Why the two are not to meet, for people; nullopt: they are of one kind. `theirs`: none is said.
 std::optional<std::string> find_difference(kind const& ours, std::optional<kind> const& theirs);
+// What such a sentence says of the other node's cluster_id, when this node has one.
+bool says_other_cluster_id(std::string_view difference);
+bool says_no_cluster_id(std::string_view difference);
 
 // The name at epmd, without host, of the companion that says it for a VM; empty: the node is a companion itself.
 std::string companion_beside(std::string_view node);

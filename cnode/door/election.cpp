@@ -7,6 +7,7 @@
 //                                         version, unbound => [Node], abstains => Text | none}}; unbound: voters that
 //                                         do not count yet
 //                                         why_no_leader => Text is there when the cause is known
+//                                         lease_holder => Identity is there on a standby: an unconnected node has the Lease
 //   {election, recover}                   {ok, Node, Token} | {error, Failure}: see raft::recover
 //   {election, elect}                     {ok, Node, Token} | {error, Failure}: waits for an election
 //   {election, resign}                    ok | {error, Failure}
@@ -73,7 +74,8 @@ etf::term status_of(hosts::election const& e) {
     if (v.instance == 0) unbound.push_back(v.node);
   etf::builder b;
   auto const why = e.why_no_leader();
-  b.tuple(2).atom("ok").map(why.empty() ? 9 : 10);
+  b.tuple(2).atom("ok").map(9U + (why.empty() ? 0U : 1U) + (s.lease_holder.empty() ? 0U : 1U));
+  if (!s.lease_holder.empty()) b.atom("lease_holder").binary(s.lease_holder);
   if (!why.empty()) b.atom("why_no_leader").binary(why);
   b.atom("role").atom(raft::name_of(s.role)).atom("term").unsigned_integer(s.term);
   b.atom("leader");

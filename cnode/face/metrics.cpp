@@ -294,8 +294,11 @@ constexpr std::array all{
            [](look const& l, samples& to) {
              if_election(l, to, l.election.role == raft::role::leader ? 1.0 : 0.0);
            }},
-    metric{"remora_election_has_leader", type::gauge, "", "", "1 while a leader is known",
-           [](look const& l, samples& to) { if_election(l, to, l.election.leader.empty() ? 0.0 : 1.0); }},
+    metric{"remora_election_has_leader", type::gauge, "", "",
+           "1 while a leader is known, or another node renews the Kubernetes Lease",
+           [](look const& l, samples& to) {
+             if_election(l, to, l.election.leader.empty() && l.election.lease_holder.empty() ? 0.0 : 1.0);
+           }},
     metric{"remora_election_term", type::gauge, "", "", "Current election term",
            [](look const& l, samples& to) { if_election(l, to, number(l.election.term)); }},
     metric{"remora_election_leader_changes", type::counter, "", "", "Leader changes observed",

@@ -145,6 +145,7 @@ etf::term election_record(hosts::election const& e) {
       .add("role", am(raft::name_of(s.role)))
       .add("term", s.term)
       .add("leader", text_or_none(s.leader))
+      .add("lease_holder", s.lease_holder)
       .add("token", s.token)
       .add("lease_ms", ms_of(s.lease_left))
       .add("saving_ms", ms_of(s.saving))

@@ -207,6 +207,8 @@ void put_members(etf::view m, sheet& to) {
 void put_election(etf::view e, sheet& to) {
   auto const leader = text_of(e, "leader");
   to.title("Election");
+  if (auto const holder = text_of(e, "lease_holder"); !holder.empty())
+    return to.line(fmt::format("  this node is a standby; {} holds the Lease", holder), paint::good);
   to.line(leader == "none" ? fmt::format("  no leader in term {}", number_of(e, "term"))
                            : fmt::format("  {} leads in term {} with token {}", leader, number_of(e, "term"),
                                          number_of(e, "token")),

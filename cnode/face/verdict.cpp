@@ -3,6 +3,7 @@
 #include "face/limits.hpp"
 #include "face/reasons.hpp"
 #include "face/record.hpp"
+#include "raft/roll_call.hpp"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -30,12 +31,8 @@ std::string are(node_names const& names) { return name_a_few(names) + (names.siz
 
 std::string leader_advice(raft::options const& o, std::string_view node) {
   if (!o.kubernetes_lease.empty())
-    return "singletons and fenced names wait until a connected node holds the Lease; check the API server "
-           "and discovery";
-  if (o.cluster_size > 0)
-    return fmt::format("singletons and fenced names wait; if the missing nodes have stopped for good, run "
-                       "`remora election recover --node {}` on that node's host",
-                       node);
+    return "singletons and fenced names wait until a node holds the Lease; check the API server and the Role";
+  if (o.cluster_size > 0) return raft::way_out(node);
   return "a majority of the voters must run and be connected; singletons and fenced names wait for it";
 }
 
@@ -109,6 +106,15 @@ private:
     return out;
   }
 
+  // Automatic voters wait for nodes that refuse them. A rolling deploy stops those only when this node is ready, so a refusal
+  // must not count as a partition.
+  bool is_of_previous_deploy(discovery::link_status const& link) const {
+    static constexpr std::array<std::string_view, 4> refusals{"bad_cookie", "handshake_closed",
+                                                              "other_cluster", "tls"};
+    return hosts_.election.started() && hosts_.election.settings().core.cluster_size > 0 && !link.up &&
+           std::ranges::find(refusals, link.reason) != refusals.end();
+  }
+
   void check_majority() {
     std::size_t seen = 1;
     std::size_t known = 1;
@@ -117,8 +123,9 @@ private:
       known = members_.size() - hosts_.membership.count(swim::status::left) - replaced_members().size();
     } else {
       for (auto const& one : discovery_.nodes) {
-        if (one.companion) ++known;
-        if (one.companion && one.companion->up) ++seen;
+        if (!one.companion || is_of_previous_deploy(*one.companion)) continue;
+        ++known;
+        if (one.companion->up) ++seen;
       }
     }
     if (2 * seen < known)
@@ -237,6 +244,7 @@ private:
   void check_election() {
     auto const status = hosts_.election.status();
     auto const& options = hosts_.election.settings().core;
+    if (!status.lease_holder.empty()) return; // It is a standby, and the holder runs the singletons.
     if (status.leader.empty()) {
       auto const why = hosts_.election.why_no_leader();
       add(problem_kind::leader, "there is no leader" + (why.empty() ? "" : ": " + why),

@@ -5,6 +5,7 @@
 #include "etf/reader.hpp"
 #include "hosts/core_host.hpp"
 #include "hosts/peer_host.hpp"
+#include "raft/roll_call.hpp"
 
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <fmt/format.h>
@@ -19,6 +20,7 @@ namespace {
 
 constexpr auto departure_poll = std::chrono::milliseconds(2);
 constexpr auto survey_period = std::chrono::milliseconds(200);
+constexpr auto waiting_logged_after = std::chrono::seconds(5); // An ordinary start is over by then.
 
 bool chooses_voters(election_settings const& s) {
   return s.core.cluster_size > 0 || !s.core.kubernetes_lease.empty();
@@ -60,6 +62,11 @@ struct election::shared : peer_host {
     std::map<std::string, raft::core::holder> led{};
     std::string abstains{};
     std::string lease_problem{};
+    bool is_write_problem = false;
+    std::vector<std::string> seen{}; // These are the candidates for bootstrap_expect.
+    std::map<std::string, base::time_point, std::less<>> inquired{}; // It has when each node was last asked.
+    std::string logged_wait{};
+    std::optional<base::time_point> log_wait_at{};
     std::optional<base::time_point> poll_at{};
     std::optional<base::time_point> survey_at{};
     std::optional<base::time_point> departs_by{};
@@ -80,6 +87,7 @@ struct election::shared : peer_host {
   bool yields = false;    // It drains, and its names are given back, so now leadership and vote may move.
   std::optional<kubernetes_lease> lease{};
   std::function<raft::seen()> survey{};
+  inquirer inquire{};
   raft::limits limits{};
   observers<raft::news const&> news{};
   observers<holding const&> holdings{};
@@ -113,6 +121,7 @@ struct election::shared : peer_host {
   base::result<std::optional<kubernetes_lease>, wrong> lease_of(election_settings const& s) const;
   void run_core();
   void look_around();
+  void log_wait();
   void continue_leaving();
   void stop();
   void handle(raft::event const& e);
@@ -125,6 +134,7 @@ struct election::shared : peer_host {
   void perform(raft::reply const& e) { now->requests.answer(e.id, e.result); }
   void perform(raft::tell const& e);
   void perform(raft::lease_request const& e);
+  void perform(raft::inquiry const& e);
   void hear_news(raft::news const& n);
   void set_token(std::uint64_t owner, std::uint64_t token);
 
@@ -219,14 +229,35 @@ election::shared::lease_of(election_settings const& s) const {
 }
 
 void election::shared::look_around() {
-  now->survey_at.reset();
-  if (!chooses_voters(settings)) return;
-  now->survey_at = node().now() + survey_period;
+  auto const at = node().now();
+  now->survey_at = at + survey_period;
   rearm();
-  if (!now->core.status(node().now()).leader.empty()) return;
+  std::erase_if(now->inquired,
+                [&](auto const& one) { return at > one.second + 2 * node().options().setup_time; });
+  if (!now->core.status(at).leader.empty()) {
+    now->logged_wait.clear();
+    now->log_wait_at.reset();
+    return;
+  }
   auto seen = survey ? survey() : raft::seen{};
+  if (!chooses_voters(settings)) seen.nodes = now->seen;
   seen.unix_ms = outside.unix_ms ? outside.unix_ms() : 0;
   handle(seen);
+  if (now && settings.core.cluster_size > 0) log_wait();
+}
+
+// Each cause is logged once, unless another has come in between.
+void election::shared::log_wait() {
+  auto const at = node().now();
+  if (!now->log_wait_at) now->log_wait_at = at + waiting_logged_after;
+  if (at < *now->log_wait_at) return;
+  auto const why = now->core.why_no_leader();
+  if (why.empty() || std::exchange(now->logged_wait, why) == why) return;
+  now->log_wait_at.reset();
+  node().tell(node::notice{
+      .level = "warning",
+      .text = fmt::format("there is no leader: {}; {}", why, raft::way_out(node().name().text())),
+      .event = "election"});
 }
 
 // A new leader waits a whole lease for a name that was held at the handover and is then released. So names go first.
@@ -305,14 +336,34 @@ void election::shared::perform(raft::lease_request const& e) {
     if (!us || of.lock() != now || !now) return;
     auto const answer = lease->from_api(id, verb, said);
     // A role that allows reading and forbids writing would otherwise be reported at every attempt.
+    bool const writes = verb != raft::lease_verb::get;
     bool const is_news =
-        answer.problem.empty() ? verb != raft::lease_verb::get : answer.problem != now->lease_problem;
-    if (is_news) now->lease_problem = answer.problem;
+        answer.problem.empty() ? writes || !now->is_write_problem : answer.problem != now->lease_problem;
+    if (is_news) {
+      now->lease_problem = answer.problem;
+      now->is_write_problem = writes;
+    }
     if (is_news && !answer.problem.empty())
       node().tell(node::notice{.level = "warning",
                                .text = "the Kubernetes Lease cannot be used: " + answer.problem,
                                .event = "election"});
     handle(answer);
+  });
+}
+
+void election::shared::perform(raft::inquiry const& e) {
+  auto const answer = [this, of = std::weak_ptr(now)](raft::inquiry_answer a) {
+    later([this, of, a = std::move(a)] {
+      if (of.lock() == now) handle(a);
+    });
+  };
+  if (!inquire || !running() || node().process_count() >= node().options().limits.processes_max)
+    return answer({.id = e.id, .text = "this node cannot start a process"});
+  now->inquired.insert_or_assign(e.node, node().now());
+  self().spawn([all = shared_from_this(), this, e, answer](node::self me) -> node::task<> {
+    auto asking = inquire(me, e);
+    auto found = co_await std::move(asking);
+    answer(std::move(found));
   });
 }
 
@@ -716,11 +767,17 @@ void election::suspected_dead(std::string const& node) {
   if (all_->now) all_->later([all = all_.get(), node] { all->handle(raft::suspected_dead{node}); });
 }
 void election::set_survey(std::function<raft::seen()> survey) { all_->survey = std::move(survey); }
+void election::set_inquirer(inquirer ask) { all_->inquire = std::move(ask); }
+bool election::asks_for(std::string_view node) const {
+  return all_->now && all_->now->inquired.contains(node);
+}
 void election::seen(std::function<std::vector<std::string>()> nodes) {
   if (!all_->now || chooses_voters(all_->settings) || std::exchange(all_->looks, true)) return;
   all_->later([all = all_.get(), nodes = std::move(nodes)] {
     all->looks = false;
-    all->handle(raft::seen{.nodes = nodes()});
+    if (!all->now) return;
+    all->now->seen = nodes();
+    all->look_around();
   });
 }
 

@@ -136,8 +136,11 @@ public:
   void app_ended(); // its VM is surely gone, and who held a name there with it
   void suspected_dead(std::string const& node);
   void seen(std::function<std::vector<std::string>()> nodes); // asked once for all that is heard at a time
-  // It is asked regularly while automatic voters or a Lease have no leader. The time is filled in here.
+  // It is asked regularly while there is no leader. The time is filled in here.
   void set_survey(std::function<raft::seen()> survey);
+  using inquirer = std::function<node::task<raft::inquiry_answer>(node::self, raft::inquiry)>;
+  void set_inquirer(inquirer ask);
+  bool asks_for(std::string_view node) const; // A failed dial of it is no news: why_no_leader() reports it.
 
 private:
   struct shared;

@@ -1,10 +1,12 @@
 #include "hosts/hosts.hpp"
 
+#include "hosts/election_survey.hpp"
+
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <memory>
+#include <set>
 #include <utility>
 
 namespace remora::hosts {
@@ -24,25 +26,6 @@ std::vector<std::string> alive_nodes(node::core const& node, membership const& m
   return out;
 }
 
-// A node that discovery lists and that gives no answer may be part of a running cluster. One that refuses us is not.
-std::string find_unaccounted(discoverer const& d, gateway const& way) {
-  static constexpr std::array<std::string_view, 5> answers{"not_registered", "bad_cookie", "other_cluster",
-                                                           "handshake_closed", "wrong_name"};
-  for (auto const& unreached : {way.awaited(), way.missing()})
-    if (!unreached.empty()) return fmt::format("{} is not connected yet", unreached.front());
-  if (!d.configured()) return {};
-  auto const status = d.status();
-  if (status.now != discovery::status::state::running || status.sources.empty()) return {};
-  if (!status.first_round_over || std::ranges::none_of(status.sources, &discovery::source_status::answered))
-    return "discovery has not finished its first round";
-  for (auto const& one : status.nodes) {
-    auto const& link = one.companion ? one.companion : one.app;
-    if (link && !link->up && std::ranges::find(answers, link->reason) == answers.end())
-      return fmt::format("discovery lists {}, which cannot be reached", one.node);
-  }
-  return {};
-}
-
 // What they hear of each other: the VM is a member and may hang, the death of a member starts an election, and the
 // first members are the first voters. The node owns this; what reports to it holds it weakly, or it would own itself.
 struct neighbours {
@@ -53,7 +36,12 @@ struct neighbours {
   hosts::discoverer discoverer;
   hosts::scopes scopes;
   hosts::gateway gateway;
+  std::set<std::string> warned_sources{};
 
+  void warn_of_sources() {
+    if (election.started() && election.settings().core.cluster_size > 0)
+      warn_of_partial_sources(node, discoverer, warned_sources);
+  }
   void look() {
     if (election.started() && election.status().role == raft::role::unconfigured)
       election.seen([&node = node, m = membership] { return alive_nodes(node, m); });
@@ -93,6 +81,7 @@ struct neighbours {
   void election_runs(bool on) {
     if (!on) return;
     application.set_silence_max(std::max(election.name_lease(), application::silence_min));
+    warn_of_sources();
     look();
   }
 };
@@ -119,9 +108,13 @@ void introduce(node::core& node, all& hosts) {
   });
   hosts.election.set_survey([weak] {
     auto const now = weak.lock();
-    if (!now) return raft::seen{};
-    return raft::seen{.nodes = now->node.members(),
-                      .unaccounted = find_unaccounted(now->discoverer, now->gateway)};
+    return now ? survey_nodes(now->node, now->discoverer, now->gateway, now->application) : raft::seen{};
+  });
+  hosts.election.set_inquirer(
+      [way = hosts.gateway](node::self me, raft::inquiry what) { return inquire(me, way, std::move(what)); });
+  hosts.discoverer.observe([weak](discovery::news const& n) {
+    if (auto const now = weak.lock(); now && std::holds_alternative<discovery::refreshed>(n))
+      now->warn_of_sources();
   });
   hosts.election.observe_running([weak](bool on) {
     if (auto const now = weak.lock()) now->election_runs(on);

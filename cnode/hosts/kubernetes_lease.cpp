@@ -20,6 +20,7 @@ namespace {
 namespace json = boost::json;
 
 constexpr std::string_view term_annotation = "remora/term";
+constexpr std::string_view released_annotation = "remora/released"; // It has the term that was released.
 constexpr std::size_t server_message_max = 300;
 constexpr std::int64_t int32_max = std::numeric_limits<std::int32_t>::max();
 
@@ -56,6 +57,19 @@ std::string micro_time(std::int64_t unix_ms) {
   return fmt::format("{:%Y-%m-%dT%H:%M:%S}.{:03}000Z", fmt::gmtime(unix_ms / 1'000), unix_ms % 1'000);
 }
 
+// Earlier releases do not mark their release, but the server records which program wrote each field last.
+bool has_remora_written_holder(json::object& metadata) {
+  auto* const managers = metadata["managedFields"].if_array();
+  if (managers == nullptr) return false;
+  for (auto& one : *managers) {
+    auto* const entry = one.if_object();
+    if (entry != nullptr && string_in(*entry, "manager") == "remora" &&
+        object_in(object_in(*entry, "fieldsV1"), "f:spec").contains("f:holderIdentity"))
+      return true;
+  }
+  return false;
+}
+
 raft::lease_record record_of(std::string const& body) {
   auto lease = parse_object(body);
   raft::lease_record out{.holder = string_in(object_in(lease, "spec"), "holderIdentity"),
@@ -66,6 +80,12 @@ raft::lease_record record_of(std::string const& body) {
   auto const term = string_in(object_in(object_in(lease, "metadata"), "annotations"), term_annotation);
   std::from_chars(term.data(), term.data() + term.size(), out.term);
   if (out.term >= raft::limits{}.term_max) out.term = 0;
+  auto& spec = object_in(lease, "spec");
+  out.renewal = fmt::format("{} {} {}", string_in(spec, "acquireTime"), string_in(spec, "renewTime"),
+                            count_in(spec, "leaseTransitions"));
+  auto& metadata = object_in(lease, "metadata");
+  bool const is_marked = string_in(object_in(metadata, "annotations"), released_annotation) == term;
+  out.is_released = out.holder.empty() && out.term != 0 && (is_marked || has_remora_written_holder(metadata));
   return out;
 }
 
@@ -108,7 +128,12 @@ api_request kubernetes_lease::to_api(raft::lease_request const& r, std::int64_t 
   lease["apiVersion"] = "coordination.k8s.io/v1";
   lease["kind"] = "Lease";
   object_in(lease, "metadata")["name"] = name_;
-  object_in(object_in(lease, "metadata"), "annotations")[term_annotation] = std::to_string(r.record.term);
+  auto& annotations = object_in(object_in(lease, "metadata"), "annotations");
+  annotations[term_annotation] = std::to_string(r.record.term);
+  if (r.record.is_released)
+    annotations[released_annotation] = std::to_string(r.record.term);
+  else
+    annotations.erase(released_annotation);
   auto& spec = object_in(lease, "spec");
   spec["holderIdentity"] = r.record.holder;
   spec["leaseDurationSeconds"] = std::chrono::ceil<std::chrono::seconds>(r.record.duration).count();
@@ -126,7 +151,6 @@ api_request kubernetes_lease::to_api(raft::lease_request const& r, std::int64_t 
 raft::lease_answer kubernetes_lease::from_api(std::uint64_t id, raft::lease_verb verb,
                                               api_answer const& said) const {
   if (!said) return {.id = id, .problem = said.error().text};
-  if (said->status == 409) return {.id = id, .outcome = raft::lease_outcome::conflict};
   if (said->status == 404 &&
       verb != raft::lease_verb::create) // For a create it is the namespace that is missing.
     return {.id = id, .outcome = raft::lease_outcome::missing};
@@ -141,8 +165,10 @@ raft::lease_answer kubernetes_lease::from_api(std::uint64_t id, raft::lease_verb
   auto const* const advice =
       said->status == 403 ? "; the role needs get, create and update of leases in coordination.k8s.io" : "";
   return {.id = id,
+          .outcome = said->status == 409 ? raft::lease_outcome::conflict : raft::lease_outcome::failed,
           .problem = fmt::format("{} answered {} for {}: {}{}", access_.server, said->status, full_name(),
-                                 message.substr(0, server_message_max), advice)};
+                                 message.substr(0, server_message_max), advice),
+          .retry_after = said->retry_after.value_or(base::duration())};
 }
 
 } // namespace remora::hosts

@@ -201,9 +201,11 @@ void runtime::parts::end() {
 bool runtime::parts::is_told_by_discovery(node::effect const& e) const {
   if (!installed) return false;
   if (auto const* const failed = std::get_if<node::dial_failed_notice>(&e))
-    return installed->discoverer.tells_of(failed->node) || installed->gateway.looks_for(failed->node);
+    return installed->discoverer.tells_of(failed->node) || installed->gateway.looks_for(failed->node) ||
+           installed->election.asks_for(failed->node);
   auto const* const refused = std::get_if<node::handshake_failed>(&e);
-  return refused != nullptr && !refused->incoming && installed->discoverer.repeats(refused->node);
+  return refused != nullptr && !refused->incoming &&
+         (installed->discoverer.repeats(refused->node) || installed->election.asks_for(refused->node));
 }
 
 // Who dials us in vain does so again and again; and where there is no descriptor, there is none for the next one.

@@ -166,6 +166,7 @@ void core::machine::on(peer_up const& e) {
 
 void core::machine::on(peer_down const& e) {
   if (e.node == promised_.node) kept_until_ = std::max(kept_until_, promised_until_);
+  roll_.doubt(e.node);
   if (peers_.erase(e.node) == 0 || !started_) return;
   for (auto& [id, r] : requests_)
     if (r.sent_to == e.node) r.sent_in = 0; // again, when it is there again
@@ -181,7 +182,11 @@ void core::machine::on(seen const& e) {
   std::sort(seen_.begin(), seen_.end());
   clock_offset_ = std::chrono::milliseconds(e.unix_ms) - now_.time_since_epoch();
   unaccounted_ = e.unaccounted;
-  if (started_) form();
+  lists_all_ = e.lists_all;
+  if (!started_) return;
+  call_roll(e.listed);
+  forget_if_beyond_repair();
+  form();
 }
 
 wire::hello core::machine::own_hello(bool answer) const {
@@ -190,7 +195,7 @@ wire::hello core::machine::own_hello(bool answer) const {
           options_.priority,
           has_disk_ && !options_.observer && !(is_automatic() && options_.leaving),
           expected(),
-          s_.term,
+          std::max(s_.term, yielded_term_),
           s_.config};
 }
 
@@ -207,6 +212,7 @@ void core::machine::on_message(std::string const& from, wire::hello const& m) {
   p.speaks = true;
   p.is_foreign = false;
   if (p.instance != m.instance) p.heard = {};
+  if (p.configured != (m.config.cluster != 0)) roll_.doubt(from);
   p.configured = m.config.cluster != 0;
   p.instance = m.instance;
   p.priority = m.priority;
@@ -220,6 +226,7 @@ void core::machine::on_message(std::string const& from, wire::hello const& m) {
   bool const news_here = may_join && believes(from) && adopt(m.config);
   if (m.answer || (!news_here && p.configured && s_.config.newer_than(m.config)))
     post_now(from, own_hello(false));
+  if (leads() && is_automatic() && !p.configured) outgrow(m.term);
   if (leads() && fresh) beat_to(from, p);
   if (is_automatic()) advance_changes();
   if (!configured_here()) form();
@@ -227,7 +234,7 @@ void core::machine::on_message(std::string const& from, wire::hello const& m) {
 
 // A node that stops. If it led, its lease is given up; and the names that it had are free.
 void core::machine::on_message(std::string const& from, wire::leave const& m) {
-  if (auto const p = peers_.find(from); p != peers_.end()) p->second.speaks = false;
+  if (auto const p = peers_.find(from); p != peers_.end()) p->second.speaks = p->second.configured = false;
   if (leads()) {
     desk_.leave(from);
     serve_names();
@@ -266,6 +273,7 @@ void core::machine::dispatch(std::string const& from, wire::envelope const& e) {
   if (!started_) return;
   if (configured_here() && e.cluster != 0 && e.cluster != s_.config.cluster && yields_to(e)) {
     is_foreign(from);
+    yielded_term_ = d_.term;
     forget_cluster();
   }
   if (!may_speak(from, e)) return;
@@ -436,6 +444,8 @@ void core::machine::took_effect(configuration const& before) {
   say(configured{s_.config});
   proposal_.reset();
   form_at_.reset();
+  is_survivor_ = false;
+  yielded_term_ = 0;
   auto const* const own = find_voter(s_.config, self_.node);
   if (has_disk_ && own != nullptr && own->instance != 0 && own->instance != s_.instance)
     abstain("its state was lost, so it does not vote until the leader readmits it");
@@ -533,6 +543,7 @@ raft::status core::machine::status(base::time_point now) const {
   out.lease_left = lease_left(now);
   out.config = s_.config;
   out.is_needed = is_needed();
+  if (lease_ && leader_.node.empty()) out.lease_holder = lease_->other_holder(now);
   if (writing_) out.saving = now - writing_->since;
   auto const* const own = find_voter(s_.config, self_.node);
   if (!configured_here())

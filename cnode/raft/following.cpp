@@ -85,7 +85,7 @@ void core::machine::lose_leader() {
 // "The prior leader sends a TimeoutNow request to the target server. This request has the same effect as the
 // target server's election timer firing: the target server starts a new election" (3.10), without pre-vote.
 void core::machine::on_message(std::string const& from, wire::timeout_now const& m) {
-  if (lease_) return lease_->hurry(now_);
+  if (lease_) return lease_->poll_soon(now_);
   bool const own_leader = promised_.node == from && promised_.term == m.term;
   if (leads() || !own_leader || m.term != d_.term || !may_stand()) return;
   release_promise();

@@ -32,8 +32,8 @@ std::vector<voter> core::machine::first_voters() const {
     if (auto const* const p = free(node); p != nullptr && p->expect == wanted)
       out.push_back({node, p->instance});
   std::sort(out.begin(), out.end(), [](voter const& a, voter const& b) { return a.node < b.node; });
-  if (out.size() < wanted) return {};
-  out.resize(std::min<std::size_t>(wanted, limits_.voters_max));
+  if (out.size() < (is_automatic() ? founders_needed() : wanted)) return {};
+  out.resize(std::min<std::size_t>({out.size(), wanted, limits_.voters_max}));
   if (find_voter({.voters = out}, self_.node) == nullptr) out.clear();
   return out;
 }
@@ -79,7 +79,8 @@ void core::machine::form() {
 
 bool core::machine::takes_part_in_forming(std::string const& from) const {
   if (!votes_at_all() || configured_here() || d_.config.cluster != 0) return false;
-  if (is_automatic()) return why_not_forming().empty();
+  // Only the proposer may know that a majority suffices.
+  if (is_automatic()) return why_not_forming(majority(options_.cluster_size)).empty();
   if (options_.bootstrap_expect > 0) return true;
   return std::binary_search(options_.voters.begin(), options_.voters.end(), from) &&
          std::binary_search(options_.voters.begin(), options_.voters.end(), self_.node);

@@ -26,7 +26,7 @@ void core::machine::become_leader() {
   election_.reset();
   role_ = role::leader;
   if (has_many_versions()) d_.config.version = 1; // The new term, below, keeps it the newest.
-  token_ = token_of(d_.term, d_.config.version);
+  token_ = token_of(d_.term, chooses_voters() ? draw_token_offset(limits_.version_max) : d_.config.version);
   followers_.clear();
   rounds_.clear();
   last_round_ = 0;
@@ -36,7 +36,10 @@ void core::machine::become_leader() {
   std::optional<name_desk::name_set> left;
   if (auto const l = std::exchange(left_, std::nullopt); l && l->term + 1 == d_.term)
     left.emplace(l->all.begin(), l->all.end());
-  desk_.begin(d_.term, now_ + at_least(name_lease()), std::move(left));
+  auto const overlap = lease_ ? lease_->predecessor_may_lead_for() : base::duration();
+  desk_.begin(d_.term, now_ + at_least(overlap + name_lease()), std::move(left));
+  desk_.refuse_up_to(outgrown_term_);
+  if (chooses_voters()) desk_.skip_tokens(draw_token_offset(limits_.name_tokens_max));
   for (auto& [node, p] : peers_) {
     p.table = 0;
     p.told = {};

@@ -1,9 +1,12 @@
 // Competes for one Kubernetes Lease, by the rules of client-go's leaderelection package.
 //
 //  - Every write names the version that it replaces, so the API server lets one of two rivals win.
-//  - The holder renews every retry period. It counts from when it sent a renewal, and only until the renew deadline.
-//  - Another node takes over when the Lease is released, or when it has seen no change for the whole duration. It measures that
-//    on its own clock, and never reads the times in the Lease.
+//  - The holder renews every retry period, and outlasts an outage of the renew deadline. It counts from when it sent a renewal.
+//  - Another node takes over when it has seen no change of the Lease's own fields for the whole duration. It measures that on its
+//    own clock, and never interprets the times in the Lease.
+//
+// It is stricter than client-go in one point: only the holder's own release skips the wait. After any other edit, a deletion or
+// a restore, the holder may still be running.
 //
 // Each acquisition stores a greater term in the Lease, from which tokens are made.
 #pragma once
@@ -21,21 +24,26 @@ class lease_client {
 public:
   lease_client(std::string identity, base::duration duration);
 
-  struct wish {
+  struct intent {
     bool to_lead = false;
     raft::term least_term = 0;
-    raft::term first_term = 0; // For a Lease that has no term yet.
   };
   // The request that is due, if there is one. One is in flight at a time.
-  std::optional<lease_request> next(wish const& w, base::time_point now);
+  std::optional<lease_request> next(intent const& wanted, base::time_point now);
   void answered(lease_answer const& a, base::time_point now);
-  void release(base::time_point now); // The caller has stopped leading.
-  void hurry(base::time_point now);   // The holder is probably releasing it.
+  void release(base::time_point now);   // The caller has stopped leading.
+  void poll_soon(base::time_point now); // The holder is probably releasing it.
 
   raft::term term() const { return term_; } // It is 0 unless this node holds the Lease.
   base::time_point until() const { return until_; }
-  bool names_this_node() const { return seen_ && seen_->holder == identity_; }
+  raft::term replaced_term() const { return replaced_term_; } // The Lease had it before this node's.
+  // A missing or blank Lease may have been taken from a holder, which notices only at its next renewal.
+  base::duration predecessor_may_lead_for() const {
+    return replaced_term_ == 0 ? retry_period() : base::duration();
+  }
+  bool names_this_node() const { return seen_ && is_own(*seen_); }
   bool is_writing() const { return sent_ && sent_->verb != lease_verb::get; }
+  std::string other_holder(base::time_point now) const; // It is empty unless that holder's time still runs.
   base::time_point next_deadline() const;
   std::string why_no_leader() const;
 
@@ -44,29 +52,44 @@ private:
     std::uint64_t id = 0;
     lease_verb verb{};
     base::time_point at{};
+    base::time_point until{};
   };
 
   // These are client-go's proportions: 15, 10 and 2 seconds.
   base::duration renew_deadline() const { return duration_ * 2 / 3; }
   base::duration retry_period() const { return duration_ * 2 / 15; }
-  base::duration request_timeout() const { return renew_deadline() / 2; }
-  std::optional<lease_request> decide(wish const& w, base::time_point now) const;
+  // The renew deadline counts from the first failure. The holder then makes a last attempt, which has this long.
+  base::duration last_attempt_time() const { return retry_period() / 2; }
+  base::duration first_pause() const { return retry_period() / 16; }
+  base::time_point before_last_attempt(base::time_point wanted, base::time_point now) const;
+
+  std::optional<lease_request> decide(intent const& wanted, base::time_point now) const;
   lease_request write(std::string holder, raft::term t) const;
+  bool is_own(lease_record const& r) const;
   void observe(lease_record const& r, base::time_point now);
+  bool is_free(lease_record const& r, base::time_point now) const;
   void try_later(base::time_point now);
 
   std::string identity_;
   base::duration duration_;
-  std::optional<lease_record> seen_;
-  base::time_point changed_at_{};
-  bool is_missing_ = false;
-  bool must_read_ = true;
+
+  std::optional<lease_record> seen_; // A missing Lease is seen as a blank one without a version.
+  raft::term highest_term_ = 0;
+  base::duration longest_duration_{}; // The Lease has had it during its highest term.
+  base::time_point free_at_{};
+
   raft::term term_ = 0;
+  raft::term won_term_ = 0;       // It stays after the Lease is lost.
+  raft::term attempted_term_ = 0; // The write may have succeeded without an answer.
+  raft::term replaced_term_ = 0;
   base::time_point until_{};
   base::time_point abstains_until_{};
+
   std::optional<in_flight> sent_;
   std::uint64_t last_id_ = 0;
+  bool must_read_ = true;
   base::time_point due_{};
+  base::time_point throttled_until_{};
   base::duration pause_;
   std::string problem_;
 };

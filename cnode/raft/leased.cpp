@@ -28,6 +28,8 @@ void core::machine::on(lease_answer const& e) {
   lease_->answered(e, now_);
   auto const t = lease_->term();
   if (t <= d_.term || t > limits_.term_max) return;
+  // The terms of a Lease have gaps. The predecessor's list of held names counts if no node has led in between.
+  if (left_ && left_->term == d_.term && left_->term == lease_->replaced_term()) left_->term = t - 1;
   see_term(t);
   d_.voted_for = self_.node;
   d_.config = {lease_cluster(), t, 1, {{self_.node, d_.instance}}};
@@ -46,7 +48,8 @@ void core::machine::follow_lease() {
   }
   if (leads() && !wants) step_down();
   if (lease_->term() != 0 && !leads() && !campaign_) lease_->release(now_);
-  if (auto request = lease_->next({wants, d_.term + 1, clock_term()}, now_))
+  // The stored term may be from a backup, so the clock counts too.
+  if (auto request = lease_->next({wants, std::max(d_.term + 1, clock_term())}, now_))
     out_->emplace_back(std::move(*request));
 }
 

@@ -7,6 +7,7 @@
 //   changes.cpp   the voters, one at a time
 //   forming.cpp   the first configuration
 //   autopilot.cpp which voters an automatic cluster has
+//   founding.cpp  when an automatic cluster is formed, forgotten or recovered
 //   leased.cpp    leadership by a Kubernetes Lease
 //   requests.cpp  what callers ask, here and from other nodes
 //
@@ -24,6 +25,7 @@
 #include "raft/names_client.hpp"
 #include "raft/names_desk.hpp"
 #include "raft/quorum.hpp"
+#include "raft/roll_call.hpp"
 
 #include <deque>
 #include <map>
@@ -72,9 +74,13 @@ private:
     base::time_point steady_since{};
     base::time_point answered_round_of{};
   };
-  struct census { // It leaves out the leader itself.
-    std::vector<std::string> staying, leaving, failing, dead, spare;
-    bool is_early = false; // A connected voter has not had the time to answer a new leader.
+  struct voter_states {               // It leaves out the leader itself.
+    std::vector<std::string> staying; // These voters answer.
+    std::vector<std::string> leaving; // These answer, and want to give up their vote.
+    std::vector<std::string> failing; // These have stopped answering.
+    std::vector<std::string> dead;    // These have been failing for dead_after().
+    std::vector<std::string> spare;   // These nodes could become voters. Those that may lead come first.
+    bool is_early = false;            // A connected voter has not had the time to answer a new leader.
   };
   struct voter_plan {
     bool add = false;
@@ -272,16 +278,31 @@ private:
 
   // ---- autopilot.cpp
   bool answers(std::string const& node, std::uint64_t instance) const;
-  census take_census() const;
-  std::optional<voter_plan> plan_voters(census const& c) const;
+  base::duration dead_after() const;
+  base::duration stable_after() const;
+  voter_states classify_voters() const;
+  std::optional<voter_plan> plan_voters(voter_states const& s) const;
+  std::optional<voter_plan> remove_dead_voter(voter_states const& s) const;
+  std::optional<voter_plan> make_way_for_departure(voter_states const& s) const;
+  std::optional<voter_plan> promote_successor(voter_states const& s) const;
+  std::optional<voter_plan> keep_odd_number(voter_states const& s) const;
   void steer_voters();
   bool has_many_versions() const { return is_automatic() && d_.config.version > limits_.version_max / 2; }
   bool is_needed() const;
+
+  // ---- founding.cpp
+  void call_roll(std::vector<std::string> const& listed);
+  void on(inquiry_answer const& e);
   raft::term clock_term() const;
-  std::string why_not_forming() const;
+  std::size_t founders_needed() const;
+  std::string why_not_forming(std::size_t needed) const;
   bool may_form();
+  std::vector<std::string> lost_voters() const;
   bool is_beyond_repair() const;
+  void forget_if_beyond_repair();
   bool yields_to(wire::envelope const& foreign) const;
+  void outgrow(raft::term foreign);
+  std::uint64_t draw_token_offset(std::uint64_t room);
   void forget_cluster();
   void on(recover const& e);
 
@@ -402,6 +423,11 @@ private:
   // These serve automatic voters and the Kubernetes Lease.
   std::optional<base::duration> clock_offset_; // It leads from the core's time to the time since 1970.
   std::string unaccounted_;
+  roll_call roll_;
+  bool lists_all_ = false;
+  bool is_survivor_ = false;     // It has no cluster, and has seen its last one lose the majority for good.
+  raft::term yielded_term_ = 0;  // It has no cluster, and has left one with this term for another.
+  raft::term outgrown_term_ = 0; // Another cluster has issued tokens up to this term.
   base::time_point form_from_{};
   base::time_point accepted_at_{};
   base::time_point leaderless_since_{};

@@ -15,6 +15,11 @@ void name_desk::begin(raft::term t, base::time_point settles, std::optional<name
 
 void name_desk::end() { begin(0, {}); }
 
+bool name_desk::has_refused_tokens() const {
+  return term_ <= refused_term_ ||
+         std::ranges::any_of(tokens_, [&](auto const& t) { return term_of(t.first) <= refused_term_; });
+}
+
 // ---- sessions
 
 void name_desk::renew(std::string const& node, wire::session const& renewal, base::duration lease,
@@ -125,8 +130,9 @@ wire::verdict name_desk::keep(std::string const& node, node_session& s, wire::cl
     return wire::verdict::taken;
   }
   bool const room = at != names_.end() || names_.size() < limits_.names_max;
-  if (held || settled(now) || term_of(c.token) >= term_ || !room || tokens_.contains(c.token) ||
-      s.owners.size() >= limits_.campaigns_max)
+  bool const is_outgrown = refused_term_ != 0 && term_of(c.token) <= refused_term_;
+  if (held || settled(now) || term_of(c.token) >= term_ || is_outgrown || !room ||
+      tokens_.contains(c.token) || s.owners.size() >= limits_.campaigns_max)
     return wire::verdict::refused;
   forget_owner(node, s, c.owner);
   auto& n = names_[c.name];

@@ -42,6 +42,10 @@ public:
   // A new leadership: nothing is known, or which names its predecessor has left with somebody.
   void begin(raft::term t, base::time_point settles, std::optional<name_set> left = {});
   void end(); // of it
+  void skip_tokens(std::uint64_t count) { given_ += count; }
+  // Tokens of these terms are not taken over from an earlier leader.
+  void refuse_up_to(raft::term t) { refused_term_ = t; }
+  bool has_refused_tokens() const;
 
   void renew(std::string const& node, wire::session const& renewal, base::duration lease,
              base::time_point now);
@@ -133,6 +137,7 @@ private:
 
   limits limits_;
   raft::term term_ = 0;
+  raft::term refused_term_ = 0;
   base::time_point settles_{};
   bool told_settled_ = false;
   std::uint64_t given_ = 0;

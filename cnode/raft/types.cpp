@@ -79,6 +79,13 @@ std::string describe(event const& e) {
             return fmt::format("lease_answer {} {} {} term {}", a.id, outcome, a.record.holder,
                                a.record.term);
           },
+          [](inquiry_answer const& a) {
+            auto const outcome =
+                word(std::array<std::string_view, 5>{"failed", "not_running", "in_no_cluster", "in_cluster",
+                                                     "has_companion"},
+                     a.outcome);
+            return fmt::format("inquiry_answer {} {} {}", a.id, outcome, a.text);
+          },
       },
       e);
 }
@@ -117,6 +124,10 @@ std::string describe(effect const& e) {
           [](lease_request const& r) {
             auto const verb = word(std::array<std::string_view, 3>{"get", "create", "update"}, r.verb);
             return fmt::format("lease_request {} {} {} term {}", r.id, verb, r.record.holder, r.record.term);
+          },
+          [](inquiry const& i) {
+            auto const topic = word(std::array<std::string_view, 2>{"cluster", "companion"}, i.about);
+            return fmt::format("inquiry {} {} about its {}", i.id, i.node, topic);
           },
       },
       e);

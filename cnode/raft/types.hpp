@@ -124,9 +124,9 @@ constexpr std::uint64_t name_token_of(raft::term t, std::uint64_t count) {
 constexpr bool is_name_token(std::uint64_t token) { return (token & name_token_bit) != 0; }
 constexpr raft::term term_of(std::uint64_t token) { return token >> 20U; }
 
-// A cluster that keeps no state begins with a term from the clock, in tenths of a second since 2025. Its tokens are greater than
-// those of an earlier cluster, unless that had more than ten elections a second, or began on a clock that was further ahead than
-// its lifetime.
+// A cluster that keeps no state begins with a term from the clock, in tenths of a second since 2025, and so does each holder of a
+// Lease. Its tokens are greater than earlier ones, unless there were more than ten elections a second, or the earlier clock was
+// further ahead than the time in between.
 constexpr raft::term term_at(base::duration since_1970) {
   auto const tenths = (since_1970 - std::chrono::seconds(1'735'689'600)) / std::chrono::milliseconds(100);
   return tenths > 0 ? static_cast<raft::term>(tenths) : 0;
@@ -137,10 +137,14 @@ struct lease_record {
   raft::term term = 0;
   base::duration duration{};
   std::string version{};
-  std::string document{}; // The core hands it back with an update, and does not read it.
+  std::string document{};   // The core hands it back with an update, and does not read it.
+  std::string renewal{};    // It changes with each renewal, and the core only compares it.
+  bool is_released = false; // The holder itself has emptied `holder`.
 };
 enum class lease_verb : std::uint8_t { get, create, update };
 enum class lease_outcome : std::uint8_t { failed, found, missing, conflict };
+
+enum class inquiry_outcome : std::uint8_t { failed, not_running, in_no_cluster, in_cluster, has_companion };
 
 // ---- events
 
@@ -173,12 +177,20 @@ struct seen { // nodes that membership shows alive: for bootstrap_expect
   std::int64_t unix_ms = 0;
   std::string
       unaccounted{}; // Why nodes may run that this one does not see. It is empty if there is no such sign.
+  std::vector<std::string> listed{}; // Any of these may run a companion, or be one (raft/roll_call.hpp).
+  bool lists_all = false;            // Discovery has sources, and each kind can list every running node.
+};
+struct inquiry_answer {
+  std::uint64_t id = 0;
+  inquiry_outcome outcome = inquiry_outcome::failed;
+  std::string text{}; // It is the cause of a failure, or the name of the companion.
 };
 struct lease_answer {
   std::uint64_t id = 0;
   lease_outcome outcome = lease_outcome::failed;
   lease_record record{};
   std::string problem{};
+  base::duration retry_after{}; // The server wants no request for so long.
 };
 struct configure {
   raft::options options;
@@ -227,7 +239,7 @@ struct stop {}; // a leader hands over; nothing is sent after it
 
 using event = std::variant<start, tick, message, peer_up, peer_down, saved, save_failed, suspected_dead, seen,
                            configure, elect, transfer, add_voter, remove_voter, check_token, raise, campaign,
-                           withdraw, stop, recover, lease_answer>;
+                           withdraw, stop, recover, lease_answer, inquiry_answer>;
 std::string describe(event const& e);
 
 // ---- effects
@@ -328,7 +340,15 @@ struct lease_request {
   base::duration timeout{};
 };
 
-using effect = std::variant<send, persist, reply, tell, lease_request>;
+// It connects to the node if necessary, and is always answered by an inquiry_answer with the same id.
+struct inquiry {
+  enum class topic : std::uint8_t { cluster, companion };
+  std::uint64_t id = 0;
+  std::string node;
+  topic about = topic::cluster;
+};
+
+using effect = std::variant<send, persist, reply, tell, lease_request, inquiry>;
 using effects = std::vector<effect>;
 std::string describe(effect const& e);
 
@@ -346,6 +366,8 @@ struct status {
   configuration config{};
   base::duration saving{}; // so long its state has been on its way to the disk; 0: it is there
   bool is_needed = false;  // It has an automatic vote or a Lease that it should pass on before it stops.
+  std::string
+      lease_holder{}; // It knows no leader, but this identity holds the Kubernetes Lease and renews it.
 };
 
 } // namespace remora::raft

@@ -27,7 +27,7 @@ void core::machine::election_due() {
   if (leads()) return;
   if (campaign_) follow();
   lose_leader();
-  if (is_automatic() && is_beyond_repair()) forget_cluster();
+  forget_if_beyond_repair();
   if (!has_disk_) return; // there is nothing to wait for but a heartbeat
   if (d_.term >= limits_.term_max) abstain("there are no terms left");
   if (!may_stand()) return set_election(std::max(now_ + random_timeout(), vote_from_));
@@ -39,7 +39,7 @@ void core::machine::election_due() {
 // leader may be alive, and rely on it.
 void core::machine::hurry_election() {
   if (leads() || campaign_) return;
-  if (lease_) lease_->hurry(now_);
+  if (lease_) lease_->poll_soon(now_);
   suspects_ = true;
   if (!may_vote() || !is_bound() || options_.priority == 0) lose_leader();
   auto const at = std::max({now_, promised_until_, vote_from_}) + turn();

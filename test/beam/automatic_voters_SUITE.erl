@@ -6,7 +6,9 @@
 
 -define(WAIT, 30_000).
 
-cases() -> [two_nodes, majority_is_lost, clusters_merge, from_named_voters, stays_drained, advice, contradictions].
+cases() -> [two_nodes, majority_is_lost, clusters_merge, from_named_voters, stays_drained, advice, contradictions,
+            waits_for_another_cookie, waits_for_another_release, shares_a_source, warns_of_multicast, only_voter_restarts,
+            meets_without_global].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -107,15 +109,97 @@ stays_drained(Config) ->
     _ = agree(Vms, 3),
     wait_until(fun() -> element(1, election(Drained, holds, [job, Candidate])) =:= ok end, ?WAIT).
 
+listing(Vms) -> #{sources => [{nodes, [Node || #{node := Node} <- Vms]}]}.
+
+await_reason(Vm, Text) ->
+    wait_until(fun() ->
+                   case election(Vm, status, []) of
+                       {ok, #{why_no_leader := Why}} -> string:find(Why, Text) =/= nomatch;
+                       _ -> false
+                   end
+               end, ?WAIT).
+
+await_warning(Vm, Text) ->
+    Lines = fun() -> [logger_formatter:format(Event, #{}) || #{level := warning} = Event <- rcall(Vm, shimnode, logs, [])] end,
+    wait_until(fun() -> string:find(Lines(), Text) =/= nomatch end, ?WAIT).
+
+%% The new node is ready while it waits, because a rolling deploy stops the old ones only then.
+waits_for_another_cookie(Config) ->
+    New = peer(1, Config),
+    #{node := OldNode} = Old = shim_ct:start_vm(Config, "old", (shim_ct:peer_opts(?MODULE))#{cookie => "OLDCOOKIE"}),
+    try
+        start(Old, #{cluster_size => 1}),
+        {_, _, Before} = agree([Old], 1),
+        rcall(New, shimnode, catch_logs, []),
+        {ok, _} = shim_ct:start(New, #{election => #{cluster_size => 1}, discovery => listing([Old, New])}),
+        await_warning(New, ["there is no leader: ", atom_to_list(OldNode), " cannot be asked (it refuses the connection"]),
+        await_warning(New, "remora election recover"),
+        ?assertMatch({ok, #{leader := none}}, election(New, status, [])),
+        remora_ct:stop(Old),
+        ?assertMatch({_, _, After} when After > Before, agree([New], 1))
+    after
+        rcall(New, shimnode, release_logs, []),
+        remora_ct:stop(Old)
+    end.
+
+waits_for_another_release(Config) ->
+    [Old, New | _] = vms(Config),
+    Options = #{election => #{cluster_size => 1}, cluster_id => "shop"},
+    {ok, _} = shim_ct:start(Old, Options#{require => #{release => "1"}}),
+    {ok, _} = shim_ct:start(New, Options#{require => #{release => "2"}, discovery => listing([Old, New])}),
+    await_reason(New, "cannot be asked (its release is 1"),
+    ok = shim_ct:stop(Old),
+    agree([New], 1).
+
+%% Neither a node with another cluster_id nor a VM without a companion can belong to this cluster.
+shares_a_source(Config) ->
+    [Shop, Blog, _Plain] = Vms = vms(Config),
+    [{ok, _} = shim_ct:start(Vm, #{election => #{cluster_size => 1}, cluster_id => Id, discovery => listing(Vms)})
+     || {Vm, Id} <- [{Shop, "shop"}, {Blog, "blog"}]],
+    [agree([Vm], 1) || Vm <- [Shop, Blog]].
+
+warns_of_multicast(Config) ->
+    Vm = peer(1, Config),
+    Group = #{group => "239.9.9.9", port => remora_ct:free_port(), interface => "127.0.0.1", secret => lists:duplicate(32, $s)},
+    rcall(Vm, shimnode, catch_logs, []),
+    try
+        {ok, _} = shim_ct:start(Vm, #{election => #{cluster_size => 1}, discovery => #{sources => [{multicast, Group}]}}),
+        await_warning(Vm, "can omit running nodes")
+    after
+        rcall(Vm, shimnode, release_logs, [])
+    end.
+
+%% The third VM keeps running without remora, so it has to answer for itself.
+only_voter_restarts(Config) ->
+    [Stopped | Others] = Vms = vms(Config),
+    meet(Vms),
+    [start(Vm, #{cluster_size => 3}) || Vm <- Vms],
+    _ = agree(Vms, 3),
+    ok = shim_ct:stop(Stopped),
+    {Voter, _, Before} = agree(Others, 1),
+    shim_ct:gone(shim_ct:kill_companion(Voter)),
+    shim_ct:await_up(Voter),
+    wait_until(fun() -> element(3, agree(Others, 1)) > Before end, ?WAIT).
+
+%% `global' cannot introduce the companions while it is suspended. One of them does not have the default name.
+meets_without_global(Config) ->
+    [First, Second | _] = vms(Config),
+    Election = #{cluster_size => 2},
+    {ok, _} = shim_ct:start(First, #{election => Election, companion => remora_ct:unique("own")}),
+    ok = rcall(First, sys, suspend, [global_name_server]),
+    try
+        {ok, _} = shim_ct:start(Second, #{election => Election, discovery => listing([First])}),
+        [wait_until(fun() -> element(1, election(Vm, current_leader, [])) =:= ok end, ?WAIT) || Vm <- [First, Second]]
+    after
+        rcall(First, sys, resume, [global_name_server])
+    end.
+
 advice(Config) ->
     Vm = peer(1, Config),
     {ok, _} = shim_ct:start(Vm),
     rcall(Vm, shimnode, catch_logs, []),
     Child = remora_ct:run(Vm, fun() -> {ok, Pid} = remora_singleton:start_link(job, {m, f, []}, #{}), unlink(Pid), Pid end),
-    Warns = fun(Text) ->
-                Lines = fun() -> [logger_formatter:format(Event, #{}) || #{level := warning} = Event <- rcall(Vm, shimnode, logs, [])] end,
-                wait_until(fun() -> string:find(Lines(), Text) =/= nomatch end, ?WAIT)
-            end,
+    Warns = fun(Text) -> await_warning(Vm, Text) end,
     try
         Warns("nobody runs job: no election is configured; add this to remora's options: election => #{cluster_size => 3}"),
         [begin

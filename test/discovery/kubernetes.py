@@ -240,6 +240,12 @@ def lease_is_passed_on():
         must('PATCH', lease, {'metadata': {'labels': {'team': 'billing'}}}, 'application/merge-patch+json')
         with lease_candidate(ns, 'b') as second:
             wait_for(lambda: f'held by {first.name}' in second.ask('leader').stdout, 'the holder to be named')
+            second.shows('this node is a standby')
+            assert run(REMORA, 'probe', '--healthy', second.name).returncode == 0, second.ask('doctor').stdout
+            must('PATCH', lease, {'spec': {'holderIdentity': ''}}, 'application/merge-patch+json')
+            wait_for(lambda: must('GET', lease)['spec']['holderIdentity'], 'a holder')
+            assert must('GET', lease)['spec']['holderIdentity'].startswith(first.name), 'a cleared Lease was taken'
+            backup = must('GET', lease)
             first.process.terminate()
             later = token_of_leader(second)
             stored = must('GET', lease)
@@ -247,6 +253,13 @@ def lease_is_passed_on():
             assert stored['spec']['leaseTransitions'] >= 1 and stored['spec']['leaseDurationSeconds'] == 15, stored
             must('DELETE', lease)
             wait_for(lambda: token_of_leader(second) > later, 'a greater token from a new Lease')
+            highest = token_of_leader(second)
+    must('DELETE', lease)
+    backup['spec']['leaseDurationSeconds'] = 1  # It shortens the wait for the holder in the backup.
+    del backup['metadata']['resourceVersion']
+    must('POST', ns.path('Lease'), backup)
+    with lease_candidate(ns, 'c') as third:
+        assert token_of_leader(third) > highest
 
 
 start_control_plane()
@@ -265,5 +278,5 @@ report({
     'the manifests pass PodSecurity restricted': manifests_are_restricted,
     'the role of the manifests suffices': shipped_role_suffices,
     'a Lease without a role is an error that names the rule': lease_without_role,
-    'a Lease is passed on, and tokens grow after it is deleted': lease_is_passed_on,
+    'a Lease is passed on, and tokens grow after it is deleted or restored': lease_is_passed_on,
 })

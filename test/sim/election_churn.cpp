@@ -1,5 +1,6 @@
 #include "sim/election.hpp"
 
+#include "base/node_name.hpp"
 #include "raft/quorum.hpp"
 #include "sim/election_world.hpp"
 
@@ -7,6 +8,8 @@
 
 #include <algorithm>
 #include <array>
+#include <map>
+#include <set>
 
 namespace remora::sim {
 
@@ -21,6 +24,22 @@ public:
 
   bool is_down = false;
 
+  // These are edits from outside, as with kubectl.
+  void add_label() {
+    edit([](raft::lease_record&) {});
+  }
+  void clear_holder() {
+    edit([&](raft::lease_record& r) {
+      r.is_released = r.is_released || world_.mutated("trusted_clear");
+      r.holder.clear();
+    });
+  }
+  void back_up() { backup_ = stored_; }
+  void restore() {
+    stored_ = backup_;
+    add_label();
+  }
+
   void receive(election_world::host& from, raft::lease_request const& request) {
     world_.after(delay(), [this, &from, life = from.life, request] {
       if (is_down && world_.chance(90)) return;
@@ -33,6 +52,12 @@ public:
   }
 
 private:
+  void edit(auto const& change) {
+    if (!stored_) return;
+    change(*stored_);
+    stored_->version = std::to_string(++version_);
+  }
+
   base::duration delay() { return world_.between(1ms, is_down ? 2s : 10ms); }
 
   raft::lease_answer serve(raft::lease_request const& r) {
@@ -42,12 +67,13 @@ private:
     if (stored_ && stored_->version != r.record.version && !world_.mutated("blind_writes"))
       return {r.id, lease_outcome::conflict};
     stored_ = r.record;
-    stored_->version = std::to_string(++version_);
+    stored_->version = stored_->renewal = std::to_string(++version_);
     return {r.id, lease_outcome::found, *stored_};
   }
 
   election_world& world_;
   std::optional<raft::lease_record> stored_;
+  std::optional<raft::lease_record> backup_;
   std::uint64_t version_ = 0;
 };
 
@@ -56,7 +82,8 @@ public:
   explicit churn_run(settings const& s) : world_(s, true), api_(world_) {
     static constexpr std::array<std::size_t, 6> sizes = {1, 2, 3, 4, 5, 7};
     size_ = s.nodes.value_or(sizes.at(world_.below(sizes.size())));
-    by_lease_ = world_.mutated("blind_writes") || (s.mutant.empty() && world_.chance(35));
+    by_lease_ = world_.mutated("blind_writes") || world_.mutated("trusted_clear") ||
+                (s.mutant.empty() && world_.chance(35));
     options_.heartbeat = 40ms;
     options_.timeout_min = 200ms;
     options_.timeout_max = 400ms;
@@ -77,7 +104,10 @@ public:
     world_.calm();
     for (std::size_t i = 0; i < size_; ++i) start_pod();
     expect_whole("start");
+    api_.back_up();
     deploy();
+    by_lease_ ? disturb_lease() : restart_in_bare_majority();
+    deploy_new_cookie();
     replace_all();
     storm();
     heal();
@@ -87,6 +117,9 @@ public:
 private:
   using host = election_world::host;
   static constexpr auto name = "billing";
+
+  // What a pod meets when it dials another that it is cut off from.
+  enum class barrier : std::uint8_t { silence, refusal, companion_port };
 
   // ---- Pods
 
@@ -99,7 +132,20 @@ private:
 
   void start_pod() {
     auto const rate = 1 + raft::drift_max * (static_cast<double>(world_.below(2'001)) / 1'000 - 1);
-    start(world_.add(options_, true, rate));
+    auto& h = world_.add(options_, true, rate);
+    auto const vm = h.name;
+    h.name = world_.chance(70) ? base::default_companion_of(vm) : "own_" + vm;
+    vms_[&h] = vm;
+    start(h);
+  }
+
+  void start_pod_behind(barrier what, std::vector<host*> const& others) {
+    start_pod();
+    auto* const pod = world_.hosts().back().get();
+    for (auto* const other : others) {
+      world_.cut(*other, *pod, true);
+      barriers_[{pod, other}] = barriers_[{other, pod}] = what;
+    }
   }
 
   void start(host& h) {
@@ -136,19 +182,53 @@ private:
     world_.crash(h, election_world::fate::lost, true);
   }
 
-  // Discovery lists every pod that runs, as the API server would.
+  // ---- Discovery and the roll call
+
+  // Discovery lists the VM of every pod that runs, as the API server would.
   void survey() {
     auto const all = running();
     for (auto* const h : all) {
-      raft::seen seen{.nodes = {}, .unix_ms = 1'800'000'000'000};
+      raft::seen seen{.nodes = {}, .unix_ms = 1'800'000'000'000, .lists_all = true};
       if (!world_.mutated("stopped_clock")) seen.unix_ms += world_.now().time_since_epoch() / 1ms;
+      bool const source_fails = with_failing_source_.contains(h);
+      if (source_fails && !world_.mutated("one_source_is_enough")) seen.unaccounted = "a source has failed";
+      bool const is_partial = source_fails || world_.mutated("blind_discovery");
       for (auto* const other : all) {
         seen.nodes.push_back(other->name);
-        if (other != h && !world_.reaches(*h, *other) && !world_.mutated("blind_discovery"))
-          seen.unaccounted = other->name + " cannot be reached";
+        if (other != h && (!is_partial || world_.reaches(*h, *other))) seen.listed.push_back(vms_.at(other));
       }
       if (!h->paused && h->core->status(world_.local(*h)).leader.empty()) world_.feed(*h, seen);
     }
+  }
+
+  void carry_out(host& from, raft::inquiry const& what) {
+    auto const answer = find_answer(from, what);
+    world_.after(world_.between(1ms, answer.text == "timeout" ? 2s : 10ms),
+                 [this, &from, life = from.life, answer] {
+                   if (from.life == life) world_.deliver(from, answer);
+                 });
+  }
+
+  raft::inquiry_answer find_answer(host& from, raft::inquiry const& what) {
+    using enum raft::inquiry_outcome;
+    auto const all = running();
+    auto const pod = std::ranges::find_if(all, [&](host* h) {
+      return what.node == h->name || what.node == vms_.at(h) ||
+             what.node == base::default_companion_of(vms_.at(h));
+    });
+    if (pod == all.end()) return {what.id, failed, "timeout"};
+    auto& to = **pod;
+    bool const reaches = world_.reaches(from, to);
+    auto const found = barriers_.find({&from, &to});
+    auto const meets = found != barriers_.end() ? found->second : barrier::silence;
+    if (!reaches && meets == barrier::silence) return {what.id, failed, "timeout"};
+    if (what.node != to.name && what.node != vms_.at(&to)) return {what.id, not_running};
+    if (!reaches && meets == barrier::refusal)
+      return {what.id, world_.mutated("refusal_is_absence") ? in_no_cluster : failed, "bad_cookie"};
+    if (what.about == raft::inquiry::topic::companion) return {what.id, has_companion, to.name};
+    if (!reaches) return {what.id, world_.mutated("vm_is_enough") ? in_no_cluster : failed, "unreachable"};
+    bool const is_new = to.core->status(world_.local(to)).role == raft::role::unconfigured;
+    return {what.id, is_new ? in_no_cluster : in_cluster};
   }
 
   void pass(base::duration time) {
@@ -181,9 +261,59 @@ private:
     }
   }
 
+  // The nodes that are stopped for maintenance take their votes with them, and then a voter's companion crashes.
+  void restart_in_bare_majority() {
+    if (world_.failed()) return;
+    while (running().size() > raft::majority(size_)) {
+      auto& h = *running().front();
+      size_ == 3 && world_.chance(50) ? kill(h) : stop_gracefully(h);
+      pass(500ms);
+    }
+    expect("maintenance", 10s, [&] { return leading() != nullptr ? "" : std::string("nobody leads"); });
+    if (auto* const leader = leading()) {
+      world_.crash(*leader, election_world::fate::lost, true);
+      start(*leader);
+    }
+    pass(options_.name_lease);
+    expect("restart", 3s, [&] { return unheld(); });
+    while (running().size() < size_) start_pod();
+    expect_whole("maintenance");
+  }
+
+  void disturb_lease() {
+    if (world_.failed()) return;
+    auto const token = token_;
+    pass(world_.between(0ms, 400ms));
+    api_.is_down = true;
+    pass(options_.kubernetes_lease_duration * 2 / 3);
+    api_.is_down = false;
+    pass(2s);
+    if (token_ != token) world_.complain("outage", "the name moved in an outage of the renew deadline");
+    if (auto* const leader = leading()) kill(*leader);
+    start_pod();
+    expect("labels", 6s, [&] {
+      if (world_.chance(10)) api_.add_label();
+      return leading() != nullptr ? "" : std::string("edits keep a dead holder's Lease alive");
+    });
+    expect_whole("labels");
+  }
+
+  // Old and new pods refuse each other, so the name can move only when the last old pod has stopped.
+  void deploy_new_cookie() {
+    auto old = running();
+    while (!old.empty() && !world_.failed()) {
+      start_pod_behind(barrier::refusal, old);
+      pass(world_.between(100ms, 2s));
+      stop_gracefully(*old.back());
+      old.pop_back();
+    }
+    expect_whole("new cookie");
+  }
+
   void replace_all() {
     if (world_.failed()) return;
     for (auto* const h : running()) kill(*h);
+    api_.restore();
     for (std::size_t i = 0; i < size_; ++i) start_pod();
     expect_whole("replacement");
   }
@@ -213,17 +343,15 @@ private:
       return;
     case 3: return h.paused ? world_.resume(h) : world_.pause(h);
     case 4: return isolate(h);
-    case 5: // A pod is replaced behind a partition.
-      for (auto n = size_; n > 0 && running().size() < size_ + 3; --n) {
-        start_pod();
-        for (auto* const old : all) world_.cut(*old, *world_.hosts().back(), true);
-      }
-      return;
+    case 5: return replace_behind(static_cast<barrier>(world_.below(3)), all);
     case 6:
       if (auto* const other = all.at(world_.below(all.size())); other != &h)
         world_.cut(h, *other, world_.chance(50));
       return;
-    case 7: api_.is_down = !api_.is_down; return;
+    case 7:
+      if (world_.chance(30)) return api_.clear_holder();
+      api_.is_down = !api_.is_down;
+      return;
     case 8:
       if (h.paused) return;
       resign(h);
@@ -235,6 +363,14 @@ private:
     }
   }
 
+  void replace_behind(barrier what, std::vector<host*> const& old) {
+    bool const source_fails = world_.chance(30);
+    for (auto n = size_; n > 0 && running().size() < size_ + 3; --n) {
+      start_pod_behind(what, old);
+      if (source_fails) with_failing_source_.insert(world_.hosts().back().get());
+    }
+  }
+
   void isolate(host& h) {
     bool const noticed = world_.chance(50);
     for (auto* const other : running())
@@ -242,6 +378,8 @@ private:
   }
 
   void reconnect_all() {
+    barriers_.clear();
+    with_failing_source_.clear();
     for (auto* const a : running()) {
       world_.resume(*a);
       for (auto* const b : running())
@@ -306,6 +444,7 @@ private:
 
   void see(host& h, raft::effect const& e) {
     if (auto const* const request = std::get_if<raft::lease_request>(&e)) return api_.receive(h, *request);
+    if (auto const* const inquiry = std::get_if<raft::inquiry>(&e)) return carry_out(h, *inquiry);
     auto const* const told = std::get_if<raft::tell>(&e);
     auto const* const won = told != nullptr ? std::get_if<raft::name_won>(&told->news) : nullptr;
     if (won != nullptr && h.candidates.contains(won->owner)) h.candidates.at(won->owner).token = won->token;
@@ -337,6 +476,9 @@ private:
   raft::options options_;
   std::size_t size_ = 0;
   bool by_lease_ = false;
+  std::map<host*, std::string> vms_;
+  std::map<std::pair<host*, host*>, barrier> barriers_; // Any other cut is silent.
+  std::set<host*> with_failing_source_; // Their other source lists only the pods that they reach.
   base::time_point survey_at_{};
   std::uint64_t last_owner_ = 0;
   std::uint64_t holder_ = 0;
@@ -349,11 +491,10 @@ private:
 outcome run_churn(settings const& s) { return churn_run(s).run(); }
 
 std::vector<election_mutant> const& churn_mutants() {
-  static std::vector<election_mutant> const all = {{"blind_discovery", "lease"},
-                                                   {"blind_writes", "lease"},
-                                                   {"stopped_clock", "name_token"},
-                                                   {"abrupt_stop", "deploy"},
-                                                   {"no_recovery", "progress"}};
+  static std::vector<election_mutant> const all = {
+      {"blind_discovery", "lease"},      {"refusal_is_absence", "lease"}, {"vm_is_enough", "lease"},
+      {"one_source_is_enough", "lease"}, {"trusted_clear", "lease"},      {"blind_writes", "lease"},
+      {"stopped_clock", "name_token"},   {"abrupt_stop", "deploy"},       {"no_recovery", "progress"}};
   return all;
 }
 

@@ -26,6 +26,15 @@ TEST_CASE("kind: as it is written, and back") {
   CHECK(read_kind("remora 1\na=b=c\n") == kind{{"a", "b=c"}});
 }
 
+TEST_CASE("kind: another cluster_id is told from another requirement") {
+  kind const ours = {{"build", "2"}, {"cluster_id", "shop"}};
+  CHECK(says_other_cluster_id(why_not(ours, kind{{"build", "1"}, {"cluster_id", "blog"}})));
+  CHECK(!says_other_cluster_id(why_not(ours, kind{{"build", "1"}, {"cluster_id", "shop"}})));
+  CHECK(!says_other_cluster_id(why_not({{"build", "2"}}, ours)));
+  CHECK(says_no_cluster_id(why_not(ours, std::nullopt)));
+  CHECK(!says_no_cluster_id(why_not({{"build", "2"}}, std::nullopt)));
+}
+
 TEST_CASE("kind: what anybody may have written there is none") {
   for (std::string const wrong : {"", "remora", "remora 2\na=b\n", "remora 1\na=b", "remora 1\nab\n",
                                   "remora 1\na=\x1b[2J\n", "remora 1\na=\xff\n"})

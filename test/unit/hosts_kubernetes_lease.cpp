@@ -51,6 +51,57 @@ TEST_CASE("kubernetes lease: an update keeps the version and what others have wr
   CHECK(stored.term == 12);
 }
 
+TEST_CASE("kubernetes lease: a release is told from an edit") {
+  auto record = answer(200, R"({"metadata": {"resourceVersion": "7"}})").record;
+  auto const written = [&](std::string holder, raft::term t) {
+    record.is_released = holder.empty();
+    record.holder = std::move(holder);
+    record.term = t;
+    auto const body = lease().to_api({.verb = lease_verb::update, .record = record}, 0).body;
+    record = answer(200, body).record;
+    return body;
+  };
+  written("", 12);
+  CHECK(record.is_released);
+  auto cleared = written("me", 13);
+  cleared.replace(cleared.find(R"("me")"), 4, R"("")");
+  CHECK(!answer(200, cleared).record.is_released);
+}
+
+TEST_CASE(
+    "kubernetes lease: a release without a mark, as earlier releases write it, is known by its manager") {
+  auto const emptied_by = [](std::string const& manager) {
+    return answer(200, R"({"kind": "Lease", "apiVersion": "coordination.k8s.io/v1",
+      "metadata": {"name": "app", "namespace": "shop", "resourceVersion": "241", "annotations": {"remora/term": "625716044"},
+        "managedFields": [{"manager": ")" +
+                           manager + R"(", "operation": "Update", "fieldsType": "FieldsV1",
+                           "fieldsV1": {"f:spec": {"f:holderIdentity": {}}}}]},
+      "spec": {"holderIdentity": "", "leaseDurationSeconds": 15, "acquireTime": "2026-12-26T05:00:04.412000Z",
+               "renewTime": "2026-12-26T05:00:09.127000Z", "leaseTransitions": 0}})")
+        .record;
+  };
+  CHECK(emptied_by("remora").term == 625'716'044);
+  CHECK(emptied_by("remora").is_released);
+  CHECK(!emptied_by("kubectl-patch").is_released);
+}
+
+TEST_CASE("kubernetes lease: a label is no renewal") {
+  auto const renewal = [](std::string const& version, std::string const& time) {
+    return answer(200, R"({"metadata": {"resourceVersion": ")" + version + R"("}, "spec": {"renewTime": ")" +
+                           time + R"("}})")
+        .record.renewal;
+  };
+  CHECK(renewal("7", "noon") == renewal("8", "noon"));
+  CHECK(renewal("7", "noon") != renewal("8", "night"));
+}
+
+TEST_CASE("kubernetes lease: conflicts and throttling are reported") {
+  CHECK(answer(409, "", lease_verb::update).problem.find("answered 409") != std::string::npos);
+  auto const throttled = lease().from_api(1, lease_verb::get, discovery::document{429, "", 3s});
+  CHECK(throttled.problem.find("answered 429") != std::string::npos);
+  CHECK(throttled.retry_after == 3s);
+}
+
 TEST_CASE("kubernetes lease: only a Lease counts as one") {
   for (auto const* const body : {"", "<html>", "[]", R"({"metadata": 1, "spec": []})"})
     CHECK(answer(200, body).outcome == lease_outcome::failed);

@@ -6,8 +6,8 @@
 #     election.default_options() |> election.with_kubernetes_lease("app"),
 #   )
 #
-# This is the least that a singleton needs: pods that are not connected leave it to the holder of the Lease. To connect them, so
-# that all can call it and it moves within milliseconds, keep the Role and the RoleBinding, and take the rest from app.yaml.
+# This is the least that a singleton needs: pods that are not connected are standbys for the holder of the Lease. To connect them,
+# so that all can call it and it moves within milliseconds, keep the Role and the RoleBinding, and take the rest from app.yaml.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

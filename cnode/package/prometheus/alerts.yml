@@ -16,7 +16,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} knows no leader"
-          description: "A leader needs a majority of the voters, connected with each other. `remora status --all` shows who sees whom."
+          description: "A leader needs a connected majority of the voters, or the Kubernetes Lease. `remora doctor` names the cause."
       - alert: RemoraCutOff
         # An older release has no remora_problems.
         expr: >

@@ -33,7 +33,7 @@ tests:
           - exp_labels: {severity: critical, instance: a}
             exp_annotations:
               summary: "a knows no leader"
-              description: "A leader needs a majority of the voters, connected with each other. `remora status --all` shows who sees whom."
+              description: "A leader needs a connected majority of the voters, or the Kubernetes Lease. `remora doctor` names the cause."
       - eval_time: 14m
         alertname: RemoraCutOff
         exp_alerts:

@@ -258,7 +258,11 @@ handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
 said(#state{name = Name, status = Status}) when Status =:= {waits, elsewhere}; Status =:= aside ->
     case [Why || {error, Why} <- [remora_election:current_leader(), remora_election:leader(Name)]] of
         [] -> {waits, elsewhere};
-        [Why | _] -> {waits, Why}
+        [Why | _] ->
+            case remora_election:status() of
+                {ok, #{lease_holder := _}} -> {waits, elsewhere};
+                _ -> {waits, Why}
+            end
     end;
 said(#state{status = Status}) -> Status.
 

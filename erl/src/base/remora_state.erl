@@ -214,6 +214,7 @@ set_discovery(Wanted) ->
     end.
 
 %% @doc Which companion it is, or was last: another one knows nothing of what that one had learnt.
+%% Other companions call this too, also those of other releases (cnode/hosts/election_survey.cpp).
 -spec incarnation() -> {node(), Creation :: non_neg_integer()} | none.
 incarnation() -> info(incarnation, none).
 

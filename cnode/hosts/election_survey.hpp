@@ -1,0 +1,24 @@
+// What an election without a leader learns from the rest of the node: which nodes may run, and what they answer to its roll
+// call (raft/roll_call.hpp).
+#pragma once
+
+#include "hosts/application.hpp"
+#include "hosts/discovery.hpp"
+#include "hosts/gateway.hpp"
+#include "node/core.hpp"
+#include "raft/types.hpp"
+
+#include <set>
+#include <string>
+
+namespace remora::hosts {
+
+raft::seen survey_nodes(node::core const& node, discoverer const& d, gateway const& way,
+                        application const& app);
+
+node::task<raft::inquiry_answer> inquire(node::self me, gateway way, raft::inquiry what);
+
+// It logs each source once that cannot give automatic voters their evidence.
+void warn_of_partial_sources(node::core& node, discoverer const& d, std::set<std::string>& warned);
+
+} // namespace remora::hosts

@@ -1,0 +1,126 @@
+// The evidence on which automatic voters form a cluster, and the tokens of two clusters.
+#include "raft/roll_call.hpp"
+#include "unit/raft_cluster.hpp"
+
+#include <doctest/doctest.h>
+
+namespace remora::raft_founding_test {
+
+using namespace std::chrono_literals;
+using enum raft::inquiry_outcome;
+using contact = raft::roll_call::contact;
+
+namespace {
+
+struct one_vm {
+  raft::roll_call roll;
+  base::time_point now = base::time_point{} + 1h;
+  std::optional<raft::inquiry> asked;
+
+  explicit one_vm(contact how = contact::none) {
+    roll.set_nodes({{"a@h", how}});
+    asked = roll.begin_rounds(1s, now).at(0);
+  }
+  // Returns the node that is asked next.
+  std::string answer(raft::inquiry_outcome outcome, std::string text = {}) {
+    asked = roll.answered({asked.value_or(raft::inquiry{}).id, outcome, std::move(text)}, now);
+    return asked ? asked->node : "";
+  }
+  std::string unaccounted() const { return roll.find_unaccounted(now); }
+};
+
+// Two nodes of three, which do not see each other.
+struct two_sides : test::raft_cluster {
+  two_sides() {
+    o.cluster_size = 3;
+    for (auto const* const letter : {"a", "b"}) add(letter);
+    cut("a", "b", false);
+    for (auto const* const letter : {"a", "b"}) {
+      start(letter);
+      on(letter, raft::seen{.unix_ms = 1'800'000'000'000});
+      on(letter, raft::campaign{1, "job"});
+    }
+  }
+  std::uint64_t last_token(std::string const& letter) { return told<raft::name_won>(letter).back().token; }
+  bool holds(std::string const& letter) { return at(letter).core->name_lease_left(1, now) > 0ns; }
+};
+
+} // namespace
+
+TEST_CASE("roll call: a node does not run only if neither its companion nor its VM does") {
+  one_vm v;
+  CHECK(v.asked.value_or(raft::inquiry{}).node == "a_remora@h");
+  CHECK(v.answer(not_running) == "a@h");
+  CHECK(v.unaccounted() == "a@h has not answered yet");
+  CHECK(v.answer(not_running).empty());
+  CHECK(v.unaccounted().empty());
+}
+
+TEST_CASE("roll call: a VM's answer does not count for its companion") {
+  one_vm v(contact::connected);
+  CHECK(v.answer(failed, "unreachable") == "a@h");
+  CHECK(v.answer(has_companion, "other@h") == "other@h");
+  CHECK(v.answer(failed, "unreachable").empty());
+  CHECK(v.unaccounted() == "a@h cannot be asked (unreachable)");
+}
+
+TEST_CASE("roll call: an answer expires, and a lost connection voids it") {
+  one_vm v;
+  v.answer(in_no_cluster);
+  CHECK(v.roll.begin_rounds(1s, v.now).empty());
+  v.now += 2s;
+  CHECK(v.unaccounted().empty());
+  CHECK(v.roll.find_unaccounted(v.now + 1s) == "a@h has not answered yet");
+  v.asked = v.roll.begin_rounds(1s, v.now).at(0);
+  v.roll.doubt("a_remora@h");
+  v.answer(in_no_cluster);
+  CHECK(v.unaccounted() == "a@h has not answered yet");
+}
+
+TEST_CASE("roll call: the inquiries in flight are limited") {
+  std::map<std::string, contact> nodes;
+  for (std::size_t i = 0; i <= raft::roll_call::inquiries_max; ++i)
+    nodes[fmt::format("n{}@h", i)] = contact::none;
+  raft::roll_call roll;
+  roll.set_nodes(nodes);
+  auto const first = roll.begin_rounds(1s, {});
+  CHECK(first.size() == raft::roll_call::inquiries_max);
+  CHECK(roll.begin_rounds(1s, {}).empty());
+  roll.answered({first.front().id, in_no_cluster}, {});
+  CHECK(roll.begin_rounds(1s, {}).size() == 1);
+}
+
+TEST_CASE("election: recover on both sides gives different tokens, and the survivor's is above both") {
+  two_sides c;
+  for (auto const* const letter : {"a", "b"}) c.on(letter, raft::recover{1});
+  c.pass(2s);
+  REQUIRE(c.holds("a"));
+  REQUIRE(c.holds("b"));
+  REQUIRE(c.status("a").term == c.status("b").term);
+  CHECK(c.status("a").token != c.status("b").token);
+  CHECK(c.last_token("a") != c.last_token("b"));
+  auto const highest = std::max(c.last_token("a"), c.last_token("b"));
+  c.heal("a", "b");
+  c.pass(3s);
+  REQUIRE(c.holds("a") != c.holds("b"));
+  CHECK(c.last_token(c.holds("a") ? "a" : "b") > highest);
+}
+
+TEST_CASE("election: a holder loses a token that is below those of a cluster that joins") {
+  two_sides c;
+  c.on("a", raft::recover{1});
+  c.pass(1s);
+  c.on("b", raft::recover{1});
+  c.pass(1s);
+  auto const highest = c.last_token("b");
+  c.on("a",
+       raft::raise{2, highest + raft::token_of(5, 0)}); // Its holder keeps the token through this election.
+  c.pass(1s);
+  REQUIRE(c.last_token("a") < highest);
+  c.heal("a", "b");
+  c.pass(3s);
+  REQUIRE(c.holds("a") != c.holds("b"));
+  CHECK(c.last_token(c.holds("a") ? "a" : "b") > highest);
+}
+
+} // namespace remora::raft_founding_test
