@@ -151,17 +151,22 @@ hears_nothing(Config) ->
     settle(Config).
 
 %% A fifth of the packets to each voter is lost, and the leader stays. Heartbeats travel over TCP, whose retransmissions now and then
-%% stall a majority at the same moment. So an election in one period of 30 s is chance, and one in each of five is a fault.
-lossy(Config) -> ?assert(lists:any(fun(_) -> leader_stays_under_loss(Config) end, lists:seq(1, 5))).
+%% stall a majority at the same moment. So a few elections in five periods of 30 s are chance, and one in each is a fault.
+lossy(Config) ->
+    Elections = [elections_under_loss(Config) || _ <- lists:seq(1, 5)],
+    ct:pal("elections in each period: ~w", [Elections]),
+    ?assertMatch(Total when Total =< 3, lists:sum(Elections)).
 
-leader_stays_under_loss(Config) ->
+%% Each election takes a term, even one that has no winner.
+elections_under_loss(Config) ->
     settle(Config),
-    Before = await_leader(Config),
+    {_, Before} = await_leader(Config),
     Voters = lists:seq(1, ?VOTERS),
     [discovery_parts:filter(hosts(Config), I, "numgen random mod 100 < 20 drop") || I <- Voters],
     receive after 30_000 -> ok end,
     [discovery_parts:filter_off(hosts(Config), I) || I <- Voters],
-    await_leader(Config) =:= Before.
+    {_, After} = await_leader(Config),
+    After - Before.
 
 transfer(Config) ->
     Times = [transferred_once(Config) || _ <- lists:seq(1, 2 * ?ROUNDS)],
