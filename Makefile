@@ -111,7 +111,7 @@ deploys: programs otp27 otp29
 	@cat build/deploys.txt
 	@test/beam/run.sh deploy
 	@for arbiter in automatic lease; do for size in 1 2 3 5; do \
-	  test/chaos/run.sh --deploys $(ROUNDS) --set hosts=$$size --set arbiter=$$arbiter || exit 1; done; done
+	  test/chaos/run.sh --deploys $(ROUNDS) --set hosts=$$size --set arbiter=$$arbiter --set listing=kubernetes || exit 1; done; done
 
 otp-suites: programs otp27 otp29
 	@failed=0; for otp in 25 27 29; do test/otp/run.sh $$otp || failed=1; done; exit $$failed

@@ -160,7 +160,7 @@ foreach(visibility hidden mixed)
     RUN test/chaos/run.sh --seed 1 --rounds 3 --set visibility=${visibility})
 endforeach()
 remora_test(chaos.deploys.automatic full 90 ${one_cluster}
-  RUN test/chaos/run.sh --deploys 4 --set hosts=2 --set arbiter=automatic)
+  RUN test/chaos/run.sh --deploys 4 --set hosts=2 --set arbiter=automatic --set listing=kubernetes)
 remora_test(chaos.deploys.lease full 120 ${one_cluster}
   RUN test/chaos/run.sh --deploys 2 --set hosts=2 --set arbiter=lease)
 file(GLOB scenarios CONFIGURE_DEPENDS chaos/scenarios/*.steps)

@@ -19,7 +19,9 @@ class Cluster:
         self._node_file = node_file
         self._is_working = False
         network.create_switch()
-        self._environment = lease_server.start(log_dir) if settings.arbiter == 'lease' else {}
+        needs_api = settings.arbiter == 'lease' or settings.listing == 'kubernetes'
+        self.api = lease_server.start(log_dir) if needs_api else None
+        self._environment = lease_server.POD_ENVIRONMENT if needs_api else {}
 
     def add_host(self):
         host = Host(len(self.hosts) + 1, self.settings, self.log_dir, self._report)
@@ -75,7 +77,8 @@ class Cluster:
                     'automatic': f'#{{cluster_size=>{self.settings.hosts}}}',
                     'lease': '#{kubernetes_lease=>"app"}'}[self.settings.arbiter]
         fixed_list = f'{{nodes,{_erlang_atoms(map(vm_node, numbers))}}}'
-        return ['source', f'{{file,"{self._node_file}"}}' if self._node_file else fixed_list,
+        listing = {'file': f'{{file,"{self._node_file}"}}', 'kubernetes': lease_server.SOURCE}[self.settings.listing]
+        return ['source', listing if self._node_file else fixed_list,
                 'election', election,
                 'log_dir', f'"{self.log_dir}"',
                 'seed', str(self.settings.seed),

@@ -1,19 +1,23 @@
 """Rolling deploys in which every pod gets a new name, a new address and an empty disk. The ledger judges the singleton.
 
 Deploys take turns to start the new pod first and to stop the old one first. Each is followed by one fault on the pod
-that runs the singleton. At the end all pods are killed and replaced at once.
+that runs the singleton. After every fourth deploy and the last one come two rounds in which old and new pods cannot
+meet: a deploy with a new cookie, and terminating pods that are cut off. At the end all pods are killed and replaced at
+once.
 """
 import itertools
 import signal
 import statistics
 from collections import defaultdict
 
+import lease_server
 import network
 from host import send_signal
 from ledger import LedgerChecker
 from records import Log, is_ok
 
 FAULT_SECONDS = 4
+FORMING_SECONDS = 6  # New pods that wrongly form a second cluster run its singleton within this time.
 
 
 class Stalled(Exception):
@@ -22,7 +26,7 @@ class Stalled(Exception):
 
 class Deploys:
     def __init__(self, cluster, node_file, report):
-        """The cluster's discovery must read the node file."""
+        """The cluster's discovery must read the node file, or else the EndpointSlice."""
         self._settings = cluster.settings
         self._report = report
         self._node_file = node_file
@@ -30,6 +34,8 @@ class Deploys:
         self._ledger = LedgerChecker(self._cluster, report)
         self._log = Log(cluster.log_dir / 'ledger')
         self._pods = []
+        self._terminating = []
+        self._cookie = 'chaos'
         self._last_write = {}
         self._causes = {}
         self._gaps = defaultdict(list)
@@ -43,6 +49,11 @@ class Deploys:
                 next(faults)(self._holder())
                 self._settle()
                 self._end_case(f'deploy {number}')
+                if number % 4 == 0 or number == deploys:
+                    self._deploy_new_cookie(f'cookie{number}')
+                    self._end_case(f'a new cookie after deploy {number}')
+                    self._cut_off_terminating_pods()
+                    self._end_case(f'terminating pods are cut off after deploy {number}')
             if self._settings.arbiter == 'lease':
                 self._lose_api_server()
             self._replace_all()
@@ -63,6 +74,29 @@ class Deploys:
             if not surges:
                 self._start(1)
             self._settle()
+
+    def _deploy_new_cookie(self, cookie):
+        """As in Kubernetes, an old pod stops only when its replacement is ready."""
+        self._cookie = cookie
+        old_pods = list(self._pods)
+        for old in old_pods:
+            self._await_ready(self._launch(1))
+            if old is old_pods[-1]:
+                self._cluster.sleep(FORMING_SECONDS)
+            self._blame(old, 'a new cookie' if old is old_pods[-1] else 'a graceful stop')
+            old.stop_vm()
+            self._remove(old)
+        self._settle()
+
+    def _cut_off_terminating_pods(self):
+        """The pods were evicted from a machine that nobody reaches, so they keep running."""
+        self._terminating = list(self._pods)
+        new = self._launch(self._settings.hosts, cut_off_from=self._terminating)
+        self._await('the new pods to boot', lambda: all(pod.is_up for pod in new))
+        self._cluster.sleep(FORMING_SECONDS)
+        self._blame(self._holder(), 'the end of terminating pods')
+        self._kill_both(self._terminating)
+        self._settle()
 
     # ---- Faults ----
 
@@ -117,12 +151,20 @@ class Deploys:
     # ---- Pods ----
 
     def _start(self, count):
+        self._launch(count)
+        self._settle()
+
+    def _launch(self, count, cut_off_from=()):
         new = [self._cluster.add_host() for _ in range(count)]
+        sides = [pod.number for pod in new], [pod.number for pod in cut_off_from]
+        network.drop(*sides)
+        network.drop(*reversed(sides))
         self._pods += new
         self._publish()
         for pod in new:
+            pod.cookie = self._cookie
             pod.start_vm()
-        self._settle()
+        return new
 
     def _kill_both(self, pods):
         send_signal([pid for pod in pods for pid in pod.vm_pids() + pod.companion_pids()], signal.SIGKILL)
@@ -137,6 +179,8 @@ class Deploys:
         self._publish()
 
     def _publish(self):
+        if self._settings.listing == 'kubernetes':
+            return lease_server.publish(self._cluster.api, self._pods, self._terminating)
         draft = self._node_file.with_suffix('.new')
         draft.write_text(''.join(f'{pod.vm_node}\n' for pod in self._pods))
         draft.rename(self._node_file)
@@ -146,6 +190,10 @@ class Deploys:
     def _await(self, what, condition):
         if not self._cluster.wait_until(condition, 0.1):
             raise Stalled(f'still waiting for {what}: {[(pod.name, self._election(pod)) for pod in self._pods]}')
+
+    def _await_ready(self, pods):
+        self._await('the new pod to be ready',
+                    lambda: all(pod.is_up and pod.command('probe', pod.companion_node) == 0 for pod in pods))
 
     def _settle(self):
         self._await('one leader and one singleton', self._is_settled)

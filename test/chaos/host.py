@@ -10,7 +10,7 @@ import network
 from control import Control
 
 # Several VMs share few cores, so each gets one scheduler that does not spin.
-VM_FLAGS = '+S 1 +SDio 2 +sbwt none +sbwtdcpu none +sbwtdio none -noinput -setcookie chaos -start_epmd false'.split()
+VM_FLAGS = '+S 1 +SDio 2 +sbwt none +sbwtdcpu none +sbwtdio none -noinput -start_epmd false'.split()
 LOGGER = '[{handler, default, logger_std_h, #{formatter => {logger_formatter, #{single_line => true}}}}]'
 
 
@@ -20,20 +20,23 @@ def send_signal(pids, number):
             os.kill(pid, number)
 
 
-def vm_node(number):
-    return f'n{number}@{network.address(number)}'
+def vm_node(number, basename=None):
+    return f'{basename or f"n{number}"}@{network.address(number)}'
 
 
-def companion_node(number):
-    return f'n{number}_remora@{network.address(number)}'
+def companion_node(number, basename=None):
+    return vm_node(number, basename).replace('@', '_remora@')
 
 
 class Host:
     def __init__(self, number, settings, log_dir, report):
         self.number = number
         self.name = f'n{number}'
-        self.vm_node = vm_node(number)
-        self.companion_node = companion_node(number)
+        # The Kubernetes source gives all pods one basename.
+        basename = 'app' if settings.listing == 'kubernetes' else None
+        self.vm_node = vm_node(number, basename)
+        self.companion_node = companion_node(number, basename)
+        self.cookie = 'chaos'
         self.program = os.environ['CHAOS_PROGRAM']
         self.application_flags = []
         self.environment = {}
@@ -64,7 +67,7 @@ class Host:
 
     def command(self, *arguments):
         """Runs the program on this host, and returns its exit status."""
-        return self._spawn('env', 'REMORA_COOKIE=chaos', self.program, *arguments).wait()
+        return self._spawn('env', f'REMORA_COOKIE={self.cookie}', self.program, *arguments).wait()
 
     def start_vm(self):
         if self._is_stopping:
@@ -160,7 +163,7 @@ class Host:
         self.launches += 1
         self._control = Control(f'/run/{self.name}.{self.launches}')
         self._vm = self._spawn(
-            'erl', *VM_FLAGS, '-name', self.vm_node, '-pa', os.environ['CHAOS_EBIN'],
+            'erl', *VM_FLAGS, '-setcookie', self.cookie, '-name', self.vm_node, '-pa', os.environ['CHAOS_EBIN'],
             '-kernel', 'net_ticktime', str(self._settings.net_ticktime), 'logger_level', 'info', 'logger', LOGGER,
             '-chaos', 'control_socket', f'"{self._control.path}"', *self.application_flags,
             'visibility', 'hidden' if self.is_hidden else 'visible', '-s', 'chaos_app', 'main')

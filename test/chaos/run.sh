@@ -17,7 +17,7 @@ program=$(realpath -m "${REMORA_BIN:-$root/priv/remora}")
 unshare --net true || give_up "network namespaces need root"
 
 case "$*" in
-*arbiter=lease*) KUBE_BIN=$("$root/test/support/kubernetes.sh") || give_up "there is no Kubernetes API server" ;;
+*arbiter=lease* | *listing=kubernetes*) KUBE_BIN=$("$root/test/support/kubernetes.sh") || give_up "there is no Kubernetes API server" ;;
 esac
 
 dir=$(mktemp -d)

@@ -1,7 +1,8 @@
 """What `--set NAME=VALUE` and a script's `set NAME VALUE` can change."""
 from dataclasses import dataclass
 
-CHOICES = {'arbiter': ('voters', 'automatic', 'lease'), 'visibility': ('visible', 'hidden', 'mixed')}
+CHOICES = {'arbiter': ('voters', 'automatic', 'lease'), 'visibility': ('visible', 'hidden', 'mixed'),
+           'listing': ('file', 'kubernetes')}
 
 
 @dataclass
@@ -11,6 +12,8 @@ class Settings:
     arbiter: str = 'voters'
     # In a `mixed` cluster every other companion is hidden, and a VM changes over each time it restarts.
     visibility: str = 'visible'
+    # In deploys, discovery reads a node file, or the EndpointSlice of a Kubernetes API server.
+    listing: str = 'file'
     net_ticktime: int = 60
     # This many processes per VM make random calls, from the step `work` to the next quiet point.
     workers: int = 0

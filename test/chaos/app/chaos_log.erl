@@ -37,5 +37,5 @@ printable(Byte) -> Byte.
 pid_text(Pid) ->
     External = term_to_binary(Pid),
     <<Id:32, Serial:32, Creation:32>> = binary:part(External, byte_size(External), -12),
-    [Name, _Address] = string:split(atom_to_list(node(Pid)), "@"),
-    iolist_to_binary(io_lib:format("~s/~b/~b.~b", [Name, Creation rem 100_000, Id, Serial])).
+    [_, Host] = string:split(atom_to_list(node(Pid)), ".", trailing),
+    iolist_to_binary(io_lib:format("n~s/~b/~b.~b", [Host, Creation rem 100_000, Id, Serial])).
