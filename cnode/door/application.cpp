@@ -9,6 +9,7 @@
 //   {app, beat}                    ok; from that process, each half second (hosts/application.hpp). The answer need not
 //                                  be waited for
 //   {app, resumed}                 ok; a beat that reports a recent long gap to a new companion
+//   {singleton_problem, Name, Text}  ok: why a singleton of the VM runs nowhere. It is forgotten unless it is repeated
 #include "door/answers.hpp"
 #include "door/option_terms.hpp"
 #include "door/topics.hpp"
@@ -43,6 +44,14 @@ bool has(etf::list_view all, std::string_view word) {
 } // namespace
 
 void install_application(router& requests, hosts::application const& a, hosts::scopes const& s) {
+  requests.on("singleton_problem", 3,
+              [a = hosts::application(a)](node::self, ticket const&, etf::view request) mutable -> answer {
+                auto name = read_text(*request.element(1));
+                auto why = read_text(*request.element(2));
+                if (!name || !why) return error("badarg");
+                a.report_singleton(std::move(*name), std::move(*why));
+                return ok();
+              });
   requests.on(
       "app", 2,
       [a = hosts::application(a), s = hosts::scopes(s)](node::self, ticket const& to,

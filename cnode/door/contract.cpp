@@ -62,6 +62,8 @@ constexpr std::array all{
             "ok | {error, system_limit}"},
     request{"log", 4, allowed::owner, "{log, Level, Text, Meta}", "ok"},
     request{"app", 2, allowed::owner, "{app, What}", "ok; What is in door/application.cpp"},
+    request{"singleton_problem", 3, allowed::owner, "{singleton_problem, Name, Text}",
+            "ok; it is reported for 3 s"},
     request{"drain", 2, allowed::owner, "{drain, Ms}", "ok | {error, {left, [Text]}} when the time is over"},
     request{"undrain", 0, allowed::owner, "undrain", "ok"},
     request{"companion_of", 2, allowed::anyone, "{companion_of, Vm}",

@@ -114,6 +114,12 @@ std::vector<difference> compare(etf::view views) {
       "set the same value on all nodes and VMs; otherwise some stay connected when others disconnect",
       setting("prevent_overlapping_partitions"), out);
   compare_values(
+      all, "cluster_size",
+      "warning: give all nodes the same value, unless a deploy is changing it; a node with a smaller one "
+      "forms a cluster with fewer nodes",
+      setting("cluster_size"), out);
+  if (!out.empty() && out.back().about == "cluster_size") out.back().is_fault = false;
+  compare_values(
       all, "leader", "the cluster is partitioned, or an election is in progress",
       [](etf::view v) { return text_of(v, "leader"); }, out);
   compare_clocks(all, out);

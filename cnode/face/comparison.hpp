@@ -14,7 +14,7 @@ struct difference {
   std::string about; // links, version, net_ticktime, ..
   std::string text;  // who has what
   std::string todo;
-  bool is_fault = true; // False for versions: they differ in every rolling upgrade.
+  bool is_fault = true; // False for what differs in a rolling deploy: versions and cluster_size.
 };
 
 enum class sight : std::uint8_t { itself, sees, misses, silent };

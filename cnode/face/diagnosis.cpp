@@ -34,15 +34,16 @@ std::string_view name_of(health h) {
 struct alike {
   std::string_view about;
   std::string_view check;
-  std::string_view fine;
+  std::string_view fine; // Empty for a setting that not every cluster has.
 };
-constexpr std::array<alike, 6> all_alike{{
+constexpr std::array<alike, 7> all_alike{{
     {"links", "links", "all nodes see each other"},
     {"clock", "clocks", "they agree"},
     {"version", "versions", "the same on all remora nodes"},
     {"net_ticktime", "net_ticktime", "the same on all nodes"},
     {"prevent_overlapping_partitions", "partitions",
      "prevent_overlapping_partitions is the same on all nodes"},
+    {"cluster_size", "cluster_size", ""},
     {"leader", "leader", "all nodes agree"},
 }};
 
@@ -59,7 +60,8 @@ void examine_views(etf::view views, std::vector<finding>& out) {
         out.push_back({std::string(a.check), health::well, fmt::format("{}: {}", d.text, d.todo)});
     }
     bool const has_problem = std::ranges::any_of(out, [&](finding const& f) { return f.check == a.check; });
-    if (!found && !has_problem) out.push_back({std::string(a.check), health::well, std::string(a.fine)});
+    if (!found && !has_problem && !a.fine.empty())
+      out.push_back({std::string(a.check), health::well, std::string(a.fine)});
   }
 }
 

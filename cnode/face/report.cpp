@@ -172,6 +172,9 @@ etf::term settings_record(subject const& s) {
           std::int64_t{s.node.options().limits.connection.tick_time / std::chrono::seconds(1)});
   if (s.hosts.names)
     out.add("prevent_overlapping_partitions", s.hosts.names->options().prevent_overlapping_partitions);
+  if (auto const& election = s.hosts.election;
+      election.started() && election.settings().core.cluster_size > 0)
+    out.add("cluster_size", election.settings().core.cluster_size);
   return out.add("tls", s.node.options().over_tls).take();
 }
 

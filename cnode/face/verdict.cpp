@@ -55,6 +55,7 @@ public:
     check_members();
     check_scopes();
     if (hosts_.election.started()) check_election();
+    check_singletons();
     check_limits();
     std::stable_partition(found_.begin(), found_.end(),
                           [](problem const& p) { return p.blocks_readiness(); });
@@ -268,6 +269,13 @@ private:
     if (auto const names = hosts_.election.unheld_names(); !names.empty())
       add(problem_kind::election_name, "no process holds the election name " + name_a_few(names),
           "it needs a leader, and a candidate on a node that is neither draining nor hung");
+  }
+
+  void check_singletons() {
+    std::map<std::string, node_names> by_cause;
+    for (auto const& [name, why] : hosts_.application.singleton_problems()) by_cause[why].push_back(name);
+    for (auto const& [why, names] : by_cause)
+      add(problem_kind::singleton, fmt::format("the singleton {} runs nowhere: {}", name_a_few(names), why));
   }
 
   void check_limits() {

@@ -30,10 +30,11 @@ enum class problem_kind : std::uint8_t {
   voter,
   election_name,
   limits,
+  singleton,
 };
-inline constexpr std::array<std::string_view, 12> problem_kinds{
-    "draining", "starting", "minority", "vm",    "link",          "discovery",
-    "member",   "scope",    "leader",   "voter", "election_name", "limits"};
+inline constexpr std::array<std::string_view, 13> problem_kinds{
+    "draining", "starting", "minority",      "vm",     "link",     "discovery", "member", "scope",
+    "leader",   "voter",    "election_name", "limits", "singleton"};
 
 struct problem {
   problem_kind kind;

@@ -45,6 +45,11 @@ struct application::shared : host {
   bool lost_in_silence = false; // its connection ended because nothing came: it may still be there
   bool hangs = false;
   observers<bool> hanging{};
+  struct report {
+    std::string why;
+    base::time_point until;
+  };
+  std::map<std::string, report> singletons{};
 
   // Whether there may be a VM whose challenge it is, and nobody to ask.
   bool vm_may_live() const {
@@ -194,6 +199,21 @@ void application::beat(etf::pid const& who) {
   if (!std::exchange(a.who->silent, false)) return;
   a.guard_again();
   a.changes.tell(change::heard_again, a.who->vm);
+}
+
+void application::report_singleton(std::string name, std::string why) {
+  auto& all = all_->singletons;
+  auto const now = all_->node().now();
+  std::erase_if(all, [now](auto const& one) { return one.second.until <= now; });
+  if (all.size() < reports_max || all.contains(name))
+    all[std::move(name)] = {std::move(why), now + report_time};
+}
+
+std::map<std::string, std::string> application::singleton_problems() const {
+  std::map<std::string, std::string> out;
+  for (auto const& [name, report] : all_->singletons)
+    if (all_->node().now() < report.until) out.emplace(name, report.why);
+  return out;
 }
 
 void application::set_silence_max(base::duration silence) { all_->silence = silence; }

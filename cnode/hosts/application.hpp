@@ -20,6 +20,7 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -46,6 +47,12 @@ public:
   // Its beats come each half second: with less than four of them, one that is late looks like a VM that hangs.
   static constexpr base::duration silence_min = std::chrono::seconds(2);
   void set_silence_max(base::duration silence); // silence_min until it is set
+
+  // Why singletons of the VM run nowhere, by name. A report lapses unless it is repeated, so none outlives its cause.
+  static constexpr base::duration report_time = std::chrono::seconds(3);
+  static constexpr std::size_t reports_max = 64; // Further ones are left out.
+  void report_singleton(std::string name, std::string why);
+  std::map<std::string, std::string> singleton_problems() const;
 
   std::optional<std::string> vm() const; // its node's name
   std::uint32_t creation() const;        // 0 without a VM

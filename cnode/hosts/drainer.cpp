@@ -12,6 +12,8 @@ namespace remora::hosts {
 struct drainer::shared : host {
   static constexpr auto look_again = std::chrono::milliseconds(20);
   static constexpr auto spread_time = std::chrono::seconds(1); // until all members have heard of it
+  static constexpr auto handoff_time =
+      std::chrono::milliseconds(700); // For leadership, after the last lease.
 
   shared(node::core& node, hosts::membership m, hosts::election e)
       : host(node, {}, "remora_drainer:init/1"), membership(std::move(m)), election(std::move(e)) {}
@@ -64,7 +66,7 @@ void drainer::shared::begin(base::duration within) {
   bool const alone = !membership.started() || membership.count(swim::status::alive) < 2;
   heard_at = node().now() + (alone ? base::duration::zero() : spread_time);
   membership.set_draining(true);
-  election.give_way();
+  election.give_way(std::max(*takes_back_at, began_at + within - handoff_time));
 }
 
 void drainer::shared::tick() {

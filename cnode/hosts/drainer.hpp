@@ -1,5 +1,6 @@
 // A node that is about to go gives away what it has before it does. It leads no more, and wins nothing new; whoever holds a
-// named election here is asked to give it back, and after half of the time it is taken. Others see `draining` in its metadata,
+// named election here is asked to give it back, and after half of the time it is taken. Its lease then ends in time
+// for the drain, unless that is shorter than one name_lease. Others see `draining` in its metadata,
 // and the node waits for the calls that were under way through it when they had heard. Connections, names and groups stay until
 // it leaves, which is the caller's next step; or it stays after all.
 //

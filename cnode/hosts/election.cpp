@@ -82,9 +82,10 @@ struct election::shared : peer_host {
   raft::request_id last_request = 0;
   std::uint64_t last_owner = 0;
   std::string silent_vm{};
-  bool looks = false;     // for the nodes that are seen, soon
-  bool gives_way = false; // the node drains
-  bool yields = false;    // It drains, and its names are given back, so now leadership and vote may move.
+  bool looks = false;               // for the nodes that are seen, soon
+  bool gives_way = false;           // the node drains
+  base::time_point leases_end_by{}; // While it drains, no holder is promised more.
+  bool yields = false; // It drains, and its names are given back, so now leadership and vote may move.
   std::optional<kubernetes_lease> lease{};
   std::function<raft::seen()> survey{};
   inquirer inquire{};
@@ -142,6 +143,7 @@ struct election::shared : peer_host {
   void find_by(std::uint64_t owner, candidate const& c);
   enum class ending : std::uint8_t { at_once, with_lease };
   void drop(std::map<std::uint64_t, candidate>::iterator c, ending how);
+  base::duration lease_left_of(std::uint64_t owner) const;
   void give_back(std::uint64_t owner, ending how);
   void end_leases(base::time_point until);
   void stand(std::uint64_t owner, candidate& c);
@@ -503,9 +505,13 @@ void election::shared::stand_down(Which which, ending how) {
   }
 }
 
+base::duration election::shared::lease_left_of(std::uint64_t owner) const {
+  auto const left = now->core.name_lease_left(owner, node().now());
+  return gives_way ? std::min(left, leases_end_by - node().now()) : left;
+}
+
 void election::shared::give_back(std::uint64_t owner, ending how) {
-  auto const left =
-      how == ending::with_lease ? now->core.name_lease_left(owner, node().now()) : base::duration();
+  auto const left = how == ending::with_lease ? lease_left_of(owner) : base::duration();
   set_token(owner, 0);
   if (!now) return;
   if (left <= base::duration()) return handle(raft::withdraw{owner});
@@ -673,7 +679,7 @@ std::optional<election::hold> election::holds(std::string const& name, etf::pid 
   if (!a.now) return std::nullopt;
   auto const found = a.find(name, who);
   if (found == a.now->candidates.end() || found->second.token == 0) return std::nullopt;
-  auto const left = a.now->core.name_lease_left(found->first, a.node().now());
+  auto const left = a.lease_left_of(found->first);
   if (left <= base::duration()) return std::nullopt;
   return hold{.token = found->second.token, .lease_left = left};
 }
@@ -709,9 +715,10 @@ void election::observe_asked_back(std::function<void(holding const&)> told) {
   all_->asked_back.add(std::move(told));
 }
 
-void election::give_way() {
+void election::give_way(base::time_point ends_by) {
   auto& a = *all_;
   if (std::exchange(a.gives_way, true)) return;
+  a.leases_end_by = std::max(ends_by, a.node().now() + name_lease()); // What holds() has answered stays true.
   a.yields = !a.now;
   if (!a.now) return;
   a.stand_down([](auto const& c) { return c.token == 0; }, shared::ending::at_once);

@@ -125,7 +125,8 @@ public:
 
   // While this node drains, no candidate of it wins anything. Who holds a name is asked to give it back (observe_asked_back);
   // what is still held when take_back() comes is taken. Then the node gives up its leadership and an automatic vote.
-  void give_way();
+  // From `ends_by` on, or after one name_lease if that is later, no holder here has a lease any more.
+  void give_way(base::time_point ends_by = base::time_point::max());
   void take_back();
   void stay(); // it drains no more: all stand again
   void observe_asked_back(std::function<void(holding const&)> told);

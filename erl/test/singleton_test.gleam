@@ -1,17 +1,16 @@
 //// One actor, where this VM's companion is the only voter.
 
-import gleam/erlang/process
+import gleam/erlang/process.{type Subject}
+import gleam/option.{None, Some}
 import gleam/otp/actor
 import gleam/otp/static_supervisor as supervisor
+import remora
+import remora/codec
 import remora/election
 import remora/singleton
 import tests
 
-pub fn it_runs_with_a_token_test() {
-  let name = tests.unique("only")
-  let assert Error(singleton.Nobody) = singleton.whereis(name)
-  let assert Error(singleton.Nobody) =
-    singleton.whereis_or_wait(name, within: 10)
+fn start_election() {
   let assert Ok(Nil) =
     election.default_options()
     |> election.with_voters(["app_remora@127.0.0.1"])
@@ -19,6 +18,48 @@ pub fn it_runs_with_a_token_test() {
     |> election.with_election_timeout(150, 300)
     |> election.with_heartbeat(30)
     |> election.start_service_with
+  Nil
+}
+
+// A drain stops the actor gracefully, and the same node runs the next one.
+pub fn it_hands_its_state_over_test() {
+  start_election()
+  let starts = process.new_subject()
+  let start = fn(_token, handed_over) {
+    process.send(starts, handed_over)
+    actor.new(41)
+    |> actor.on_message(fn(count, reply: Subject(Int)) {
+      process.send(reply, count + 1)
+      actor.stop()
+    })
+    |> actor.start
+  }
+  let child =
+    singleton.supervised_with_handover(
+      tests.unique("counter"),
+      singleton.default_options() |> singleton.with_handover_timeout(5000),
+      state: codec.int,
+      start: start,
+      hand_over: fn(subject) {
+        process.call(subject, 5000, fn(reply) { reply })
+      },
+    )
+  let assert Ok(_) =
+    supervisor.new(supervisor.OneForOne)
+    |> supervisor.add(child)
+    |> supervisor.start
+  let assert Ok(None) = process.receive(starts, within: 20_000)
+  let assert Ok(Nil) = remora.drain(within: 20_000)
+  let assert Ok(Nil) = remora.undrain()
+  let assert Ok(Some(42)) = process.receive(starts, within: 20_000)
+}
+
+pub fn it_runs_with_a_token_test() {
+  let name = tests.unique("only")
+  let assert Error(singleton.Nobody) = singleton.whereis(name)
+  let assert Error(singleton.Nobody) =
+    singleton.whereis_or_wait(name, within: 10)
+  start_election()
   let tokens = process.new_subject()
   let start = fn(token) {
     process.send(tokens, token)

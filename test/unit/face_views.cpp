@@ -76,6 +76,15 @@ TEST_CASE("face: nodes that agree, and each thing about which they may not") {
   CHECK(screen.find("\033") == std::string::npos);
 }
 
+TEST_CASE("face: differing values of cluster_size are a warning") {
+  auto const views =
+      term_of("[#{node=>'a@h',answered=>true,sees=>[<<\"b@h\">>],settings=>#{cluster_size=>3}},"
+              "#{node=>'b@h',answered=>true,sees=>[<<\"a@h\">>],settings=>#{cluster_size=>5}}]");
+  auto const found = face::compare(views);
+  CHECK(texts(found) == "cluster_size: 3 on a@h; 5 on b@h\n");
+  CHECK_FALSE(found.at(0).is_fault);
+}
+
 TEST_CASE("face: nobody lists a hidden node, and any number of names makes no matrix") {
   CHECK(texts(face::compare(
                   term_of("[#{node=>'a@h',answered=>true,kind=>remora,hidden=>true,sees=>[<<\"b@h\">>]},"

@@ -17,7 +17,6 @@
 
 -type key() :: {Scope :: atom(), Key :: term()}.
 
--define(AGAIN_MS, 250).   % what was not possible is tried again
 -define(RESTART_MS, 5).
 -define(ANSWER_MS, 100).  % for an answer behind the deadline to come
 
@@ -28,16 +27,13 @@
     metadata :: term(),
     wanted = none :: {gen_server:from(), Timer :: reference()} | none, % who waits for it
     deadline = infinity :: remora_time:deadline(), % That of the caller who waits.
-    topics = [] :: [reference()]
+    subscription = none :: reference() | none % It reports changes of the entry.
 }).
 -record(state, {
     fences = #{} :: #{key() => #fence{}},
-    topics = #{} :: #{reference() => key()},
-    service = none :: reference() | none, % a subscription, while there are names: others pay for each
-    %% What the companion has yet to be told: elections that are given back, and names that nobody stands for.
-    given = [] :: [{key(), Election :: binary()}],
-    unled = [] :: [key()],
-    again = none :: reference() | none
+    by_election = #{} :: #{binary() => key()},
+    by_subscription = #{} :: #{reference() => key()},
+    leases = remora_lease:new() :: remora_lease:leases()
 }).
 
 -spec start_link() -> gen_server:start_ret().
@@ -110,8 +106,7 @@ init([]) -> {ok, #state{}, {continue, adopt}}.
 -spec handle_continue(adopt, #state{}) -> {noreply, #state{}}.
 handle_continue(adopt, State) ->
     Had = [{{Scope, Key}, Pid} || Scope <- remora_scopes:started(), {Key, Pid} <- remora_scopes:own_fenced(Scope)],
-    Adopted = lists:foldl(fun({Key, Pid}, S) -> add(Key, #fence{election = election(Key), pid = Pid}, S) end, State, Had),
-    {noreply, catch_up(Adopted#state{unled = [Key || {Key, _} <- Had]})}.
+    {noreply, lists:foldl(fun({Key, Pid}, S) -> campaign(Key, #fence{election = election(Key), pid = Pid}, S) end, State, Had)}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}} | {noreply, #state{}}.
 handle_call({register, Key, Pid, Metadata, Deadline}, From, Before) ->
@@ -124,7 +119,7 @@ handle_call({register, Key, Pid, Metadata, Deadline}, From, Before) ->
         {Left, {ok, Pid}, #{Key := Fence}} -> {noreply, renew(Key, wanted(Key, From, Left, Metadata, Fence), State)};
         {Left, _, _} ->
             Fence = wanted(Key, From, Left, Metadata, #fence{election = election(Key), pid = Pid}),
-            {noreply, begin_to_want(Key, Fence, give_back(Key, State))} % what was held for another process is over
+            {noreply, campaign(Key, Fence, give_back(Key, State))} % what was held for another process is over
     end;
 handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
 
@@ -161,13 +156,16 @@ wanted(Key, From, Left, Metadata, Fence) ->
             end,
     Fence#fence{metadata = Metadata, wanted = {From, Timer}, deadline = remora_time:deadline(Left)}.
 
-begin_to_want(Key, #fence{election = Name} = Fence, State) ->
-    Wanted = add(Key, Fence, State),
-    case remora_election:campaign(Name) of
-        ok -> changed(Key, Wanted); % another one may have got it since that was looked at
-        {error, too_many} -> give_up(Key, full, Wanted);
-        {error, Why} -> give_up(Key, Why, Wanted)
-    end.
+%% It subscribes first, so that it misses nothing. Another process may have got the name since it was last looked at.
+campaign({Scope, Of} = Key, #fence{election = Name} = Fence, #state{fences = Fences, leases = Leases} = State) ->
+    Ref = case remora_subscriptions:subscribe({native, Scope, {name, Of}}, self()) of
+              {ok, Subscription} -> Subscription;
+              {error, not_running} -> make_ref()
+          end,
+    Added = State#state{fences = Fences#{Key => Fence#fence{subscription = Ref}},
+                        by_election = maps:put(Name, Key, State#state.by_election),
+                        by_subscription = maps:put(Ref, Key, State#state.by_subscription)},
+    changed(Key, on_all(remora_lease:want(Name, self(), Leases), Added)).
 
 %% It has the name already: does it still hold the election?
 renew(Key, #fence{election = Name} = Fence, #state{fences = Fences} = State) ->
@@ -177,61 +175,51 @@ renew(Key, #fence{election = Name} = Fence, #state{fences = Fences} = State) ->
         {error, _} -> Wanted % until it has won it anew
     end.
 
-%% Before it stands, so that it misses nothing.
-add(Key, Fence, #state{service = none} = State) ->
-    case remora_election:subscribe() of
-        {ok, Ref} -> add(Key, Fence, State#state{service = Ref});
-        {error, _} -> add(Key, Fence, State#state{service = make_ref()}) % remora ends
-    end;
-add({Scope, Of} = Key, #fence{election = Name} = Fence, #state{fences = Fences, topics = Topics} = State) ->
-    Subscribed = [remora_election:subscribe(Name), remora_subscriptions:subscribe({native, Scope, {name, Of}}, self())],
-    Refs = [Ref || {ok, Ref} <- Subscribed],
-    State#state{fences = Fences#{Key => Fence#fence{topics = Refs}}, topics = maps:merge(Topics, maps:from_keys(Refs, Key))}.
-
-%% The election, and what is heard of it.
-give_back(Key, #state{fences = Fences, topics = Topics, given = Given} = State) ->
-    case Fences of
-        #{Key := #fence{election = Name, topics = Refs}} ->
-            _ = [remora_subscriptions:unsubscribe(Ref) || Ref <- Refs],
-            catch_up(unsubscribe(State#state{fences = maps:remove(Key, Fences), topics = maps:without(Refs, Topics),
-                                             given = [{Key, Name} | Given]}));
-        #{} -> State
+give_back(Key, #state{fences = Fences, leases = Leases} = State) ->
+    case maps:take(Key, Fences) of
+        {#fence{election = Name, subscription = Ref}, Others} ->
+            _ = remora_subscriptions:unsubscribe(Ref),
+            State#state{fences = Others, by_election = maps:remove(Name, State#state.by_election),
+                        by_subscription = maps:remove(Ref, State#state.by_subscription),
+                        leases = remora_lease:release(Name, Leases)};
+        error -> State
     end.
-
-unsubscribe(#state{fences = None, service = Ref} = State) when map_size(None) =:= 0 ->
-    _ = remora_subscriptions:unsubscribe(Ref),
-    State#state{service = none};
-unsubscribe(State) -> State.
 
 -spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
 handle_cast(_Other, State) -> {noreply, State}.
 
 -spec handle_info(term(), #state{}) -> {noreply, #state{}}.
-handle_info({remora_election, Ref, {held, _, Pid, Token}}, #state{topics = Topics} = State) when Pid =:= self() ->
-    case Topics of
-        #{Ref := Key} -> {noreply, won(Key, Token, State)};
-        #{} -> {noreply, State}
-    end;
-%% The node drains. Who has the name keeps it until another one wins the election, and that may be this one when the node stays.
-handle_info({remora_election, Ref, {asked_back, Name, Pid}}, #state{topics = Topics, unled = Unled} = State) when Pid =:= self() ->
-    _ = remora_election:resign(Name),
-    {noreply, catch_up(State#state{unled = [Key || #{Ref := Key} <- [Topics]] ++ Unled})};
-%% With the service all campaigns had ended.
-handle_info({remora_election, _, started}, #state{fences = Fences} = State) ->
-    {noreply, catch_up(State#state{unled = maps:keys(Fences)})};
-%% Somebody has won it, or nobody has it any more; or what a process here has became something else.
-handle_info({Of, Ref, _}, #state{topics = Topics} = State) when Of =:= remora_scope; Of =:= remora_election ->
-    case Topics of
-        #{Ref := Key} -> {noreply, changed(Key, State)};
-        #{} -> {noreply, State}
-    end;
+handle_info({remora_scope, Ref, _}, #state{by_subscription = Keys} = State) when is_map_key(Ref, Keys) ->
+    {noreply, changed(maps:get(Ref, Keys), State)};
 handle_info({timeout, Timer, {late, Key}}, #state{fences = Fences} = State) ->
     case Fences of
         #{Key := #fence{wanted = {_, Timer}}} -> {noreply, give_up(Key, nobody(), State)};
         #{} -> {noreply, State}
     end;
-handle_info({timeout, Timer, again}, #state{again = Timer} = State) -> {noreply, catch_up(State#state{again = none})};
-handle_info(_Other, State) -> {noreply, State}.
+handle_info(Message, #state{leases = Leases} = State) ->
+    case remora_lease:handle(Message, Leases) of
+        other -> {noreply, State};
+        Handled -> {noreply, on_all(Handled, State)}
+    end.
+
+%% An earlier event of the same round may have given the name back.
+on_all({Events, Leases}, State) ->
+    On = fun(Event, #state{by_election = Keys} = S) ->
+                 case maps:find(element(2, Event), Keys) of
+                     {ok, Key} -> on(Event, Key, S);
+                     error -> S
+                 end
+         end,
+    lists:foldl(On, State#state{leases = Leases}, Events).
+
+on({won, _, Token}, Key, State) -> won(Key, Token, State);
+%% The node drains. Who has the name keeps it until another one wins the election, and that may be this one when the node stays.
+on({asked_back, Name}, _Key, #state{leases = Leases} = State) -> on_all(remora_lease:yield(Name, Leases), State);
+%% A caller waits for a companion that restarts. A process that has the name already keeps it through any failure.
+on({failed, _, not_running}, _Key, State) -> State;
+on({failed, _, too_many}, Key, State) -> give_up(Key, full, State);
+on({failed, _, Why}, Key, State) -> give_up(Key, Why, State);
+on(_HolderChanged, Key, State) -> changed(Key, State).
 
 %% Why nobody said yes or no.
 nobody() ->
@@ -301,26 +289,3 @@ changed({Scope, Of} = Key, #state{fences = Fences} = State) ->
             end;
         #{} -> State
     end.
-
-%% ---- what the companion has yet to be told ------------------------------------------------------------------------------
-
-%% Up to the first that is not possible now.
-catch_up(#state{given = [{Key, Name} | Given], fences = Fences} = State) ->
-    case is_map_key(Key, Fences) orelse remora_election:resign(Name) of
-        {error, Why} when Why =:= timeout; Why =:= not_running -> later(State);
-        _ -> catch_up(State#state{given = Given})
-    end;
-catch_up(#state{unled = [Key | Unled], fences = Fences} = State) ->
-    case Fences of
-        #{Key := #fence{election = Name}} ->
-            case remora_election:campaign(Name) of
-                ok -> catch_up(State#state{unled = Unled});
-                {error, not_started} -> State; % until it is
-                {error, _} -> later(State)
-            end;
-        #{} -> catch_up(State#state{unled = Unled})
-    end;
-catch_up(State) -> State.
-
-later(#state{again = none} = State) -> State#state{again = erlang:start_timer(?AGAIN_MS, self(), again)};
-later(State) -> State.

@@ -14,7 +14,9 @@
 %%% <li>The next turn begins after the process and all that it has started and linked have ended, or after its lease.</li>
 %%% <li>Losing the election is not a crash: the process is shut down, and this child waits for its next turn.</li>
 %%% <li>When the process exits by itself, this child exits with the same reason, and its supervisor decides.</li>
-%%% <li>While nobody runs it, {@link status/1} says why, and after 5 s so does the log.</li>
+%%% <li>While nobody runs it, {@link status/1} says why. After 5 s so does the log, and the node is not healthy.</li>
+%%% <li>On SIGTERM it is shut down gracefully, also where no application owns its supervisor.</li>
+%%% <li>The child lists the process in `supervisor:which_children/1', so a release upgrade reaches it.</li>
 %%% <li>A paused VM that resumes may run it for a moment beside its successor. The token tells them apart.</li>
 %%% </ul>
 %%%
@@ -26,7 +28,7 @@
 %%%     lost, it has at most half of `name_lease'.</li>
 %%% <li>`handover': a function of the pid that is called at a graceful stop. The next turn, and no later one, finds its result
 %%%     in Held. Have the process exit with that answer, so that it accepts no more work. The function has `handover_timeout'
-%%%     ms (1,000), and may return 64 KiB.</li>
+%%%     ms (1,000), and may return 64 KiB. With two arguments it also gets the Info of the start's `{ok, Pid, Info}'.</li>
 %%% <li>`prefer': the nodes to run on, the best first, for example `[{metadata, region, eu}, {node, 'app@spare'}]'. A graceful
 %%%     stop passes it to the best other node, and it moves when a better node has been there for 3 s. Nodes publish metadata
 %%%     with {@link remora_membership:set_metadata/1}. Give all nodes the same list.</li>
@@ -43,15 +45,16 @@
 -type start() :: {module(), atom(), [term()]}.
 %% What the function gets behind its own arguments. handed_over: of the one before, if that stopped in order just now.
 -type held() :: #{name := binary(), token := remora_election:token(), holder := pid(), handed_over := {ok, term()} | none}.
--type options() :: #{shutdown => timeout(), handover => fun((pid()) -> term()), handover_timeout => pos_integer(),
-                     prefer => [remora_preference:preference()]}.
+-type options() :: #{shutdown => timeout(), handover => fun((pid()) -> term()) | fun((pid(), Info :: term()) -> term()),
+                     handover_timeout => pos_integer(), prefer => [remora_preference:preference()]}.
 -type status() :: {runs, pid(), remora_election:token()}
                 | {waits, elsewhere | starting | ignored | {start_failed, term()} | remora_election:failure() | remora_election:error()}.
 
 -define(DEFAULTS, #{shutdown => 500, handover_timeout => 1_000, prefer => []}).
 -define(STOP_SLACK_MS, 2_000).
--define(SEEK_MS, 1_000).     % A waiting child looks for a lease that no event has reported.
--define(AGAIN_MS, 250).
+-define(WATCH_MS, 1_000).    % It looks this often whether anybody runs it.
+-define(ASIDE_MS, 1_000).    % It leaves the name to a preferred node for this long at most.
+-define(RESIGN_MS, 250).
 -define(BACKOFF_MS, 250).    % It follows a failed start, and doubles.
 -define(BACKOFF_MAX_MS, 5_000).
 -define(PATIENCE_MS, 5_000). % After this time without anybody who runs it, the log says why.
@@ -66,15 +69,16 @@
     name :: binary(),
     start :: start(),
     options :: options(),
-    ref = none :: reference() | none, % events of the election
-    joined = false :: boolean(), % the group of those that stand for it
+    leases = remora_lease:new() :: remora_lease:leases(),
+    sigterm = none :: reference() | none, % This subscription lets remora_farewell find the child.
     turn = none :: pid() | none, % This is the candidate, a remora_turn_server.
     %% With `aside' it does not campaign until another node has the name.
     status = {waits, no_leader} :: status() | aside,
     token = 0 :: remora_election:token(),
-    timer = none :: reference() | none, % An earlier timer no longer counts.
+    timer = none :: reference() | none | retired, % An earlier timer no longer counts.
     backoff = ?BACKOFF_MS :: pos_integer(),
-    since = remora_time:deadline(0) :: integer(),
+    has_failed = false :: boolean(), % A start has failed here, and the process has not been seen running since.
+    since = remora_time:deadline(0) :: integer(), % It was last running somewhere, or about to.
     told = none :: binary() | none,
     better = #{} :: #{pid() => SinceMs :: integer()}, % who would run it on a better node
     pause = ?BETTER_MS :: pos_integer(),
@@ -96,7 +100,8 @@ child_spec(Name, Start, Options) ->
                    #{shutdown := Ms, handover_timeout := More} when is_integer(Ms), is_integer(More) -> Ms + More + ?STOP_SLACK_MS;
                    #{} -> infinity
                end,
-    #{id => {?MODULE, Name}, start => {?MODULE, start_link, [Name, Start, Options]}, shutdown => Shutdown}.
+    #{id => {?MODULE, Name}, start => {?MODULE, start_link, [Name, Start, Options]}, shutdown => Shutdown,
+      type => supervisor, modules => [?MODULE]}.
 
 -spec start_link(unicode:chardata() | atom(), start(), options()) -> gen_server:start_ret().
 start_link(Given, {_, _, _} = Start, GivenOptions) ->
@@ -202,44 +207,35 @@ token(#{name := Name, holder := Holder}) -> remora_election:holds(Name, Holder).
 -spec init({binary(), start(), options()}) -> {ok, #state{}, {continue, stand}}.
 init({Name, Start, Options}) ->
     process_flag(trap_exit, true), % for terminate/2
+    _ = erlang:send_after(?WATCH_MS, self(), watch),
     {ok, #state{name = Name, start = Start, options = Options}, {continue, stand}}.
 
 -spec handle_continue(stand, #state{}) -> {noreply, #state{}}.
 handle_continue(stand, State) -> {noreply, stand(State)}.
 
-%% A write would wait for a companion that is away, and so would this child's supervisor.
-stand(State) ->
-    case remora_state:is_up() of
-        true -> campaign(State);
-        false -> again(not_running, State)
-    end.
-
-campaign(#state{name = Name, ref = none} = State) ->
-    case remora_election:subscribe(Name) of
-        {ok, Ref} -> campaign(State#state{ref = Ref});
-        {error, Why} -> again(Why, State)
-    end;
-campaign(#state{name = Name, joined = false} = State) ->
-    case remora_groups:join(remora_turn_server:waiting_group(Name), self()) of
-        ok -> campaign(State#state{joined = true});
-        {error, Why} -> again(Why, State)
-    end;
-campaign(#state{name = Name, turn = none, start = Start, options = Options} = State) ->
+%% Each turn has a candidate of its own, so that its exit frees the name.
+stand(#state{name = Name, turn = none, start = Start, options = Options} = State) ->
     {Turn, _Monitor} = remora_turn_server:start(Name, Start, Options),
-    campaign(State#state{turn = Turn});
-campaign(#state{name = Name, turn = Turn} = State) ->
-    case remora_election:campaign(Name, Turn) of
-        ok -> set_timer(?SEEK_MS, seek, State#state{status = {waits, elsewhere}});
-        {error, Why} -> again(Why, State)
+    stand(State#state{turn = Turn, status = {waits, elsewhere}, timer = none});
+stand(#state{turn = Turn} = State) -> campaign_with(Turn, enlist(State)).
+
+campaign_with(Holder, #state{name = Name, leases = Leases} = State) -> on_all(remora_lease:want(Name, Holder, Leases), State).
+
+%% Other nodes find this child by its group. The membership and the subscription end when all of remora is stopped.
+enlist(#state{name = Name, sigterm = Ref} = State) ->
+    _ = remora_state:is_up() andalso not lists:member(self(), remora_turn_server:candidates(Name))
+        andalso remora_groups:join(remora_turn_server:waiting_group(Name), self()),
+    case remora_subscriptions:exists(sigterm, Ref) orelse remora_subscriptions:subscribe(sigterm, self()) of
+        {ok, New} -> State#state{sigterm = New};
+        _ -> State
     end.
 
-again(Why, State) -> set_timer(?AGAIN_MS, stand, watch(from_nothing(State#state{status = {waits, Why}}))).
-
-%% Its subscription and its membership may be gone, with all of remora: both are made anew.
-from_nothing(#state{name = Name, ref = Ref, handover = Handover} = State) ->
-    _ = [remora_election:unsubscribe(Ref) || is_reference(Ref)],
+%% This node takes no more turns until the child is restarted.
+retire(Why, #state{name = Name, leases = Leases} = State) ->
     _ = remora_groups:leave(remora_turn_server:waiting_group(Name), self()),
-    State#state{ref = none, joined = false, handover = remora_handover:forget(Handover)}.
+    State#state{leases = remora_lease:release(Name, Leases), status = {waits, Why}, turn = none, timer = retired}.
+
+forget_handover(#state{handover = Handover} = State) -> State#state{handover = remora_handover:forget(Handover)}.
 
 set_timer(Ms, What, State) -> State#state{timer = erlang:start_timer(Ms, self(), What)}.
 
@@ -248,11 +244,22 @@ handle_call(status, _From, State) -> {reply, said(State), State};
 handle_call({handed_over, Token, Term}, _From, State) -> {reply, ok, keep_handover(Token, Term, State)};
 handle_call({would_run, Instead}, _From, #state{status = Status} = State) ->
     {reply, not ?IS_ACTIVE(Status) andalso rank(node(), State) < rank(Instead, State), State};
-handle_call(step_aside, _From, #state{name = Name, turn = Turn, status = {waits, elsewhere}} = State) ->
-    _ = remora_state:is_up() andalso remora_election:resign(Name, Turn),
+handle_call(step_aside, _From, #state{turn = Turn, status = {waits, elsewhere}} = Before) ->
+    State = campaign_with(none, Before#state{turn = none, status = aside}),
     remora_turn_server:tell(Turn, stop),
-    {reply, ok, set_timer(?SEEK_MS, stand, State#state{turn = none, status = aside})};
+    {reply, ok, set_timer(?ASIDE_MS, stand, State)};
+handle_call(which_children, _From, State) -> {reply, children(State), State};
+handle_call(count_children, _From, State) ->
+    Types = [Type || {_, _, Type, _} <- children(State)],
+    Supervisors = length([supervisor || supervisor <- Types]),
+    {reply, [{specs, 1}, {active, length(Types)}, {supervisors, Supervisors}, {workers, length(Types) - Supervisors}], State};
 handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
+
+%% release_handler walks the supervisors for the processes whose modules it upgrades.
+children(#state{name = Name, status = {runs, Pid, _}, start = {Module, _, _}}) ->
+    {Type, Modules} = remora_tree:describe(Pid, Module),
+    [{Name, Pid, Type, Modules}];
+children(#state{}) -> [].
 
 %% Who holds a name is known from the last leader: without one, nobody does.
 said(#state{name = Name, status = Status}) when Status =:= {waits, elsewhere}; Status =:= aside ->
@@ -271,25 +278,43 @@ handle_cast({turn_began, Token}, State) -> {noreply, turn_began(Token, State)};
 handle_cast(_Other, State) -> {noreply, State}.
 
 -spec handle_info(term(), #state{}) -> {noreply, #state{}} | {stop, term(), #state{}}.
-handle_info({remora_election, Ref, Event}, #state{ref = Ref} = State) -> {noreply, on(Event, State)};
+handle_info(watch, State) ->
+    _ = erlang:send_after(?WATCH_MS, self(), watch),
+    {noreply, watch(State)};
+handle_info({remora_farewell, Ref, {stop, Reply}}, #state{sigterm = Ref} = Before) ->
+    end_turn(Before),
+    State = retire(stopped, Before),
+    Reply ! {Reply, stopped},
+    {noreply, State};
 handle_info({timeout, Timer, stand}, #state{timer = Timer} = State) -> {noreply, stand(State)};
-handle_info({timeout, Timer, seek}, #state{timer = Timer} = State) -> {noreply, seek(set_timer(?SEEK_MS, seek, State))};
 handle_info({timeout, Timer, better}, #state{timer = Timer} = State) -> {noreply, look_for_better(State)};
 handle_info({remora_turn_server, Turn, {running, Pid}}, #state{turn = Turn, name = Name, token = Token} = State) ->
     remora_log:own(notice, "~ts runs here, with token ~b", [Name, Token]),
-    {noreply, better_again(#{}, longer_pause(State#state{status = {runs, Pid, Token}, backoff = ?BACKOFF_MS}))};
+    {noreply, better_again(#{}, longer_pause(State#state{status = {runs, Pid, Token}, backoff = ?BACKOFF_MS,
+                                                       has_failed = false}))};
 handle_info({remora_turn_server, _Turn, {handed_over, Token, Term}}, State) -> {noreply, keep_handover(Token, Term, State)};
 handle_info({remora_turn_server, Turn, {finished, Outcome}}, #state{turn = Turn} = State) ->
-    finished(Outcome, State#state{turn = none, timer = none, since = remora_time:deadline(0), told = none});
+    finished(Outcome, State#state{turn = none, timer = none});
 handle_info({'DOWN', _, process, Turn, Reason}, #state{turn = Turn} = State) -> {stop, Reason, State#state{turn = none}};
-handle_info(_Other, State) -> {noreply, State}.
+handle_info(Message, #state{leases = Leases} = State) ->
+    case remora_lease:handle(Message, Leases) of
+        other -> {noreply, State};
+        Handled -> {noreply, on_all(Handled, State)}
+    end.
 
-on({held, _, Turn, Token}, #state{turn = Turn, status = Status} = State) when not ?IS_ACTIVE(Status) -> begin_turn(Token, State);
-on({unheld, _, Turn}, #state{turn = Turn} = State) ->
+on_all({Events, Leases}, State) -> lists:foldl(fun on/2, State#state{leases = Leases}, Events).
+
+on({won, _, Token}, #state{status = Status} = State) when not ?IS_ACTIVE(Status) -> begin_turn(Token, State);
+on({lost, _}, #state{turn = Turn} = State) ->
     remora_turn_server:tell(Turn, unheld),
     State;
+%% While it could not campaign, it may have missed a turn of another node.
+on({failed, _, Why}, #state{turn = Turn, status = Status} = State) when is_pid(Turn), not ?IS_ACTIVE(Status) ->
+    forget_handover(State#state{status = {waits, Why}});
+on({campaigning, _}, #state{status = Status} = State) when not ?IS_ACTIVE(Status) ->
+    enlist(State#state{status = {waits, elsewhere}});
 %% It campaigns again, and its companion lets it win if the node stays after all.
-on({asked_back, _, Turn}, #state{turn = Turn} = State) -> give_away(remora_preference:best(others(State)), "this node drains", State);
+on({asked_back, _}, State) -> give_away(remora_preference:best(others(State)), "this node drains", State);
 on({led, _, Node, Token}, #state{status = Status} = Before) ->
     State = case Node =:= atom_to_binary(remora_state:companion()) of
                 true -> Before;
@@ -316,34 +341,39 @@ keep_handover(Token, Term, #state{handover = Handover} = State) ->
 finished({exited, Reason}, State) -> {stop, Reason, State};
 finished(ignored, #state{name = Name} = State) ->
     remora_log:own(notice, "the start function of ~ts returned ignore, so this node leaves it to the others", [Name]),
-    {noreply, from_nothing(State#state{status = {waits, ignored}})};
+    {noreply, retire(ignored, State)};
 finished({start_failed, Reason} = Failure, #state{name = Name, backoff = Backoff} = State) ->
     remora_log:own(error, "~ts failed to start: ~0tp; this node tries again in ~b ms at the earliest", [Name, Reason, Backoff]),
-    {noreply, set_timer(Backoff, stand, State#state{status = {waits, Failure}, backoff = min(2 * Backoff, ?BACKOFF_MAX_MS)})};
+    Failed = State#state{status = {waits, Failure}, has_failed = true, backoff = min(2 * Backoff, ?BACKOFF_MAX_MS)},
+    {noreply, set_timer(Backoff, stand, campaign_with(none, Failed))};
 finished(stopped, State) -> {noreply, stand(State)};
 finished(Outcome, #state{name = Name} = State) ->
     Outcome =:= lost andalso remora_log:own(notice, "~ts runs here no more: its election is lost", [Name]),
-    {noreply, stand(from_nothing(State))}.
+    {noreply, stand(forget_handover(State))}.
 
-%% It is held, and nobody runs it: the event was missed. Or nobody stands for it any more: the service was stopped and started
-%% again, or all of remora was, and knows nothing of this process.
-seek(#state{name = Name, turn = Turn} = State) ->
-    Look = fun() -> {ets:lookup(remora_services, {held, Name, Turn}), remora_rows:desired({campaign, Name, Turn})} end,
-    case remora_state:read_service(election, Look) of
-        {[{_, Token}], _} -> begin_turn(Token, State);
-        {[], error} -> stand(from_nothing(State));
-        _ -> watch(State)
-    end.
-
-%% The log says once for each cause why nobody runs it.
-watch(#state{name = Name, since = Since, told = Told} = State) ->
-    case {said(State), remora_time:deadline(0)} of
-        {{waits, elsewhere}, Now} -> State#state{since = Now, told = none};
-        {{waits, Why}, Now} when Now - Since >= ?PATIENCE_MS ->
+%% The log says once for each cause why nobody runs it. The companion forgets a problem that is not repeated.
+watch(#state{timer = retired} = State) -> State;
+watch(#state{name = Name, since = Since, told = Told} = Before) ->
+    HasFailed = Before#state.has_failed andalso element(1, holder(Name)) =/= ok,
+    State = enlist(Before#state{has_failed = HasFailed}),
+    Now = remora_time:deadline(0),
+    case cause(State) of
+        none -> State#state{since = Now, told = none};
+        _ when Now - Since < ?PATIENCE_MS -> State;
+        Why ->
             Text = unicode:characters_to_binary(remora_singleton_advice:explain(Why)),
             Text =/= Told andalso remora_log:own(warning, "nobody runs ~ts: ~ts", [Name, Text]),
-            State#state{since = Now, told = Text};
-        _ -> State
+            %% The companion reports a missing leader by itself.
+            _ = Why =:= no_leader orelse Why =:= not_configured orelse remora_door:try_tell(remora_door:singleton_problem(Name, Text)),
+            State#state{told = Text}
+    end.
+
+cause(#state{has_failed = true}) -> start_failed;
+cause(State) ->
+    case said(State) of
+        {waits, {start_failed, _}} -> none; % Another node runs it.
+        {waits, Why} when Why =/= elsewhere, Why =/= starting -> Why;
+        _ -> none
     end.
 
 %% To these, or to the one that has waited longest.
@@ -359,11 +389,13 @@ stop_turn(To, #state{turn = Turn} = State) ->
 
 %% The name is given back before the supervisor goes on to stop remora.
 -spec terminate(term(), #state{}) -> ok.
-terminate(_Reason, #state{turn = none}) -> ok;
-terminate(_Reason, #state{name = Name, turn = Turn, status = Status} = State) ->
+terminate(_Reason, State) -> end_turn(State).
+
+end_turn(#state{turn = none}) -> ok;
+end_turn(#state{name = Name, turn = Turn, status = Status} = State) ->
     stop_turn([Pid || ?IS_ACTIVE(Status), Pid <- remora_preference:best(others(State))], State),
     receive {'DOWN', _, process, Turn, _} -> ok end,
-    _ = ?IS_ACTIVE(Status) andalso remora_door:call(remora_door:resign_name(Name, Turn), ?AGAIN_MS),
+    _ = ?IS_ACTIVE(Status) andalso remora_door:call(remora_door:resign_name(Name, Turn), ?RESIGN_MS),
     ok.
 
 waiting_others(#state{name = Name}) -> remora_turn_server:candidates(Name) -- [self()].

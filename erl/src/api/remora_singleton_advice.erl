@@ -8,6 +8,7 @@
 
 -spec explain(Why :: term()) -> unicode:chardata().
 explain(not_running) -> "remora is not running; put its child before the singleton's";
+explain(start_failed) -> "its start function keeps failing, and the log of the VM has the reason";
 explain(not_started) -> ["no election is configured; add this to remora's options: ", ?SETTING];
 explain(Why) when Why =:= not_configured; Why =:= no_leader ->
     case remora_election:status() of

@@ -15,8 +15,10 @@
 %%% It is decided by the named election `remora_together': the election service has to run, with voters or
 %%% `bootstrap_expect' ({@link remora_election}).
 -module(remora_together).
+-behaviour(gen_server).
 
 -export([await/2]).
+-export([start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -export_type([role/0]).
 
@@ -44,29 +46,19 @@ enough(Count) ->
         {error, Why} -> {again, Why}
     end.
 
-%% In the group is the supervisor: it lives as long as remora does in this VM. Who stands for it is the process that does so for
-%% fenced names, too: it gives back what it holds when the node drains.
+%% In the group is the supervisor: it lives as long as remora does in this VM.
 role(Deadline) ->
     case whereis(remora_sup) of
         undefined -> {error, not_running};
-        Us -> until(Deadline, fun() -> stand_or_see(Us, whereis(remora_fences)) end)
+        Us -> until(Deadline, fun() -> stand_or_see(Us) end)
     end.
 
-%% Each time anew: with a companion that is replaced, the candidate is, too.
-stand_or_see(_Us, undefined) -> {again, not_running};
-stand_or_see(Us, Candidate) ->
-    case stand(Candidate) of
-        ok -> decided(Us, Candidate);
-        Again -> Again
-    end.
-
-stand(Candidate) ->
-    Before = remora_rows:desired({campaign, ?NAME, Candidate}),
-    case remora_election:campaign(?NAME, Candidate) of
-        ok ->
-            _ = [remora_subscriptions:subscribe({leader, ?NAME}, Candidate) || Before =:= error],
-            ok;
+%% The candidate is restarted with the companion, so each attempt asks for it again.
+stand_or_see(Us) ->
+    try gen_server:call(?MODULE, campaign, infinity) of
+        {ok, Candidate} -> decided(Us, Candidate);
         {error, Why} -> {again, Why}
+    catch exit:_ -> {again, not_running}
     end.
 
 %% Who holds the name is the first, if nobody was told before. Those that were are in the group.
@@ -108,4 +100,36 @@ until(Deadline, Look) ->
         {{again, Why}, 0} -> {error, Why};
         {{again, _}, Left} -> receive after min(?LOOK_MS, Left) -> until(Deadline, Look) end;
         {Done, _} -> Done
+    end.
+
+%% ---- This VM's candidate ----------------------------------------------------------------------------------------------
+
+%% @private
+-spec start_link() -> gen_server:start_ret().
+start_link() -> gen_server:start_link({local, ?MODULE}, ?MODULE, [], []).
+
+%% @private
+-spec init([]) -> {ok, remora_lease:leases()}.
+init([]) -> {ok, remora_lease:new()}.
+
+%% @private A campaign that failed is not retried here: it could win after its caller has given up, and nobody would be first.
+-spec handle_call(campaign, gen_server:from(), remora_lease:leases()) -> {reply, {ok, pid()} | {error, term()}, remora_lease:leases()}.
+handle_call(campaign, _From, Before) ->
+    case remora_lease:want(?NAME, self(), Before) of
+        {[{failed, _, Why}], Leases} -> {reply, {error, Why}, remora_lease:release(?NAME, Leases)};
+        {_, Leases} -> {reply, {ok, self()}, Leases}
+    end.
+
+%% @private
+-spec handle_cast(term(), remora_lease:leases()) -> {noreply, remora_lease:leases()}.
+handle_cast(_Other, Leases) -> {noreply, Leases}.
+
+%% @private
+-spec handle_info(term(), remora_lease:leases()) -> {noreply, remora_lease:leases()}.
+handle_info(Message, Before) ->
+    case remora_lease:handle(Message, Before) of
+        {[{asked_back, _}], Leases} -> {noreply, remora_lease:release(?NAME, Leases)};
+        {[{failed, _, _}], Leases} -> {noreply, remora_lease:release(?NAME, Leases)};
+        {_, Leases} -> {noreply, Leases};
+        other -> {noreply, Before}
     end.

@@ -9,7 +9,9 @@
 -export([start/3, tell/2, group/1, group/2, waiting_group/1, candidates/1, ask_all/2]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
--type options() :: #{shutdown := timeout(), handover_timeout := non_neg_integer(), handover => fun((pid()) -> term()), atom() => term()}.
+%% A handover function of two arguments also gets the `Info' of the start function, which is a Gleam actor's subject.
+-type options() :: #{shutdown := timeout(), handover_timeout := non_neg_integer(),
+                     handover => fun((pid()) -> term()) | fun((pid(), Info :: term()) -> term()), atom() => term()}.
 
 -record(state, {
     name :: binary(),
@@ -20,6 +22,7 @@
     token = 0 :: remora_election:token(),
     parent = none :: pid() | none, % It calls the start function, so it is the parent of the process.
     process = none :: pid() | none,
+    info = none :: term(),
     is_supervisor = false :: boolean(),
     tree = #{} :: #{pid() => []}, % These are monitored.
     is_ending = false :: boolean(),
@@ -75,9 +78,9 @@ handle_call(Request, From, #state{manager = Manager} = State) ->
     Manager ! {'$gen_call', From, Request}, % The process knows this pid as `holder', and may ask it for the status.
     step(tick, State).
 
--spec handle_cast(remora_turn:event() | {started, pid()}, #state{}) -> result().
-handle_cast({started, Pid}, #state{parent = Parent} = State) ->
-    step(started, watch([Parent, Pid], State#state{process = Pid, is_supervisor = remora_tree:is_supervisor(Pid)}));
+-spec handle_cast(remora_turn:event() | {started, pid(), Info :: term()}, #state{}) -> result().
+handle_cast({started, Pid, Info}, #state{parent = Parent} = State) ->
+    step(started, watch([Parent, Pid], State#state{process = Pid, info = Info, is_supervisor = remora_tree:is_supervisor(Pid)}));
 handle_cast(Event, State) -> step(Event, State).
 
 -spec handle_info(term(), #state{}) -> result().
@@ -116,11 +119,12 @@ perform(announce, #state{process = Pid} = State) ->
     report({running, Pid}, State),
     Groups = groups(State),
     help(announce, fun() -> lists:foreach(fun(Group) -> join(Group, Pid) end, Groups) end, State);
-perform(hand_over, #state{name = Name, process = Pid, options = #{handover := Give}} = State) ->
+perform(hand_over, #state{name = Name, process = Pid, info = Info, options = #{handover := Give}} = State) ->
+    Arguments = case is_function(Give, 2) of true -> [Pid, Info]; false -> [Pid] end,
     {Turn, Groups} = {self(), groups(State)},
     help(hand_over, fun() ->
                         _ = [remora_groups:leave(Group, Pid) || Group <- Groups],
-                        tell(Turn, {handed_over, within_limit(Name, Give(Pid))})
+                        tell(Turn, {handed_over, within_limit(Name, apply(Give, Arguments))})
                     end, end_helpers(State));
 perform(handover_is_late, #state{name = Name} = State) ->
     remora_log:own(warning, "~ts did not hand over within its handover_timeout or its lease", [Name]),
@@ -192,8 +196,8 @@ orphans(_Pid, _Reason, State) -> State.
 be_parent(Turn, M, F, A) ->
     process_flag(trap_exit, true),
     try apply(M, F, A) of
-        {ok, Pid} when is_pid(Pid) -> supervise(Turn, Pid);
-        {ok, Pid, _Info} when is_pid(Pid) -> supervise(Turn, Pid);
+        {ok, Pid} when is_pid(Pid) -> supervise(Turn, Pid, none);
+        {ok, Pid, Info} when is_pid(Pid) -> supervise(Turn, Pid, Info);
         ignore -> give_up(Turn, ignored);
         {error, Reason} -> give_up(Turn, {start_failed, Reason});
         Other -> give_up(Turn, {start_failed, {bad_return_value, Other}})
@@ -205,9 +209,9 @@ give_up(Turn, Event) ->
     tell(Turn, Event),
     receive {'EXIT', Turn, _} -> ok end.
 
-supervise(Turn, Pid) ->
+supervise(Turn, Pid, Info) ->
     true = link(Pid),
-    gen_server:cast(Turn, {started, Pid}),
+    gen_server:cast(Turn, {started, Pid, Info}),
     await_exit(Turn, Pid).
 
 await_exit(Turn, Pid) ->

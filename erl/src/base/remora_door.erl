@@ -24,7 +24,7 @@
 -export([configure_discovery/1, report_discovery/2, discovery/1, discover_once/1]).
 -export([app/1, start_service/2, stop_service/1, membership/1, set_metadata/1, user_event/2, merge/1, tell_hearsay/2]).
 -export([election/1, transfer/1, add_voter/1, remove_voter/1, check_token/1, campaign/2, resign_name/2, holds/2]).
--export([abandon/2, gateway/1]).
+-export([abandon/2, singleton_problem/2, gateway/1]).
 
 -type request() :: term().
 -type failure() :: {error, not_running | timeout}.
@@ -273,6 +273,9 @@ discovery(What) -> {discovery, What}.
 
 -spec discover_once(map()) -> request().
 discover_once(Options) -> {discovery, {once, Options}}.
+
+-spec singleton_problem(binary(), Why :: binary()) -> request().
+singleton_problem(Name, Why) -> {singleton_problem, Name, Why}.
 
 %% From the process that stands for this VM.
 -spec app(here | {here, [challenges | certificates]} | {ours | theirs, non_neg_integer()}

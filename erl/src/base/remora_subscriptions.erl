@@ -7,13 +7,13 @@
 -module(remora_subscriptions).
 
 -export([subscribe/2, unsubscribe/1]).
--export([is_none/0, is_any/1, features/0, tell/3, tell_of_key/4, event/1]).
+-export([is_none/0, is_any/1, exists/2, subscribers/1, features/0, tell/3, tell_of_key/4, event/1]).
 %% remora_subscribers
 -export([to_row/1]).
 
 -export_type([topic/0]).
 
--type topic() :: events | names | {name, term()} | {scope, atom()} | {group, atom(), term()} | nodes | {node, node()}
+-type topic() :: sigterm | events | names | {name, term()} | {scope, atom()} | {group, atom(), term()} | nodes | {node, node()}
                | members | {feature, binary()} | leader | {leader, binary()} | {native, atom()} | {native, atom(), {name | group, term()}}
                | {native, atom(), {prefix, binary()}}.
 -type subscription() :: {topic(), reference(), pid()}.
@@ -48,6 +48,15 @@ is_none() -> ets:info(?TABLE, size) =:= 0.
 
 -spec is_any(topic()) -> boolean().
 is_any(Topic) -> ets:member(?TABLE, Topic).
+
+-spec exists(topic(), reference() | none) -> boolean().
+exists(Topic, Ref) -> lists:keymember(Ref, 1, subscribers(Topic)).
+
+-spec subscribers(topic()) -> [{reference(), pid()}].
+subscribers(Topic) ->
+    try [{Ref, Pid} || {_, Ref, Pid} <- ets:lookup(?TABLE, Topic)]
+    catch error:badarg -> [] % remora is not running.
+    end.
 
 %% @doc All that somebody wants to know whether all members have.
 -spec features() -> [binary()].

@@ -2,7 +2,7 @@
 %%% @private
 -module(remora_tree).
 
--export([below/1, is_supervisor/1, orphans_of/1]).
+-export([below/1, is_supervisor/1, describe/2, orphans_of/1]).
 
 %% @doc The roots and all below them, parents first. A supervisor that is killed in this order restarts nothing.
 -spec below([pid()]) -> [pid()].
@@ -19,6 +19,17 @@ is_supervisor(Pid) ->
     case node(Pid) =:= node() andalso proc_lib:initial_call(Pid) of
         {supervisor, _, _} -> true;
         _ -> false
+    end.
+
+%% @doc The `type' and `modules' that a child specification would give the process. As there, the default is the module of
+%% its start function.
+-spec describe(pid(), module()) -> {worker | supervisor, [module()] | dynamic}.
+describe(Pid, StartModule) ->
+    case node(Pid) =:= node() andalso proc_lib:initial_call(Pid) of
+        {supervisor, Module, _} -> {supervisor, [Module]};
+        {gen_event, _, _} -> {worker, dynamic};
+        {Module, init, [_]} -> {worker, [Module]};
+        _ -> {worker, [StartModule]}
     end.
 
 %% @doc The links of a process that was killed are gone, so this looks at every process of the VM.

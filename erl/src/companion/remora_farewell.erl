@@ -1,4 +1,4 @@
-%%% @doc Drains when this VM is told to stop by SIGTERM, if `drain_timeout' says for how long at most: other nodes see that it
+%%% @doc Stops the singletons that no application would stop, and drains when this VM is told to stop by SIGTERM, if `drain_timeout' says for how long at most: other nodes see that it
 %%% is about to go, and do not take it for dead.
 %%%
 %%% A handler of erl_signal_server. It comes before OTP's own, which stops the VM: all processes still run, wherever they were
@@ -10,27 +10,38 @@
 -export([install/1]).
 -export([init/1, handle_event/2, handle_call/2]).
 
-%% @doc 0: it does not.
+%% @doc 0: it does not drain.
 -spec install(DrainMs :: non_neg_integer()) -> ok.
 install(Ms) ->
     _ = gen_event:delete_handler(erl_signal_server, ?MODULE, replaced),
-    case Ms of
-        0 -> ok;
-        _ -> gen_event:add_handler(erl_signal_server, ?MODULE, Ms)
-    end.
+    gen_event:add_handler(erl_signal_server, ?MODULE, Ms).
 
--spec init(pos_integer()) -> {ok, pos_integer()}.
+-spec init(non_neg_integer()) -> {ok, non_neg_integer()}.
 init(Ms) -> {ok, Ms}.
 
--spec handle_event(term(), pos_integer()) -> {ok, pos_integer()}.
+-spec handle_event(term(), non_neg_integer()) -> {ok, non_neg_integer()}.
 handle_event(sigterm, Ms) ->
+    drain(Ms),
+    stop_singletons(),
+    {ok, Ms};
+handle_event(_Other, Ms) -> {ok, Ms}.
+
+drain(0) -> ok;
+drain(Ms) ->
     case remora_door:call(remora_door:drain(Ms), Ms + 1_000) of
         {ok, {error, {left, Left}}} ->
             remora_log:own(notice, "this VM is stopping; still pending after a drain of ~b ms: ~0tp", [Ms, Left]);
         _ -> ok
-    end,
-    {ok, Ms};
-handle_event(_Other, Ms) -> {ok, Ms}.
+    end.
 
--spec handle_call(term(), pos_integer()) -> {ok, {error, unknown_request}, pos_integer()}.
+%% An application stops its own in the order of its supervisors. The others stop together, each within its own time.
+stop_singletons() ->
+    Stopping = [begin
+                    Reply = monitor(process, Pid, [{alias, reply_demonitor}]),
+                    Pid ! {?MODULE, Ref, {stop, Reply}},
+                    Reply
+                end || {Ref, Pid} <- remora_subscriptions:subscribers(sigterm), application:get_application(Pid) =:= undefined],
+    lists:foreach(fun(Reply) -> receive {Reply, stopped} -> ok; {'DOWN', Reply, _, _, _} -> ok end end, Stopping).
+
+-spec handle_call(term(), non_neg_integer()) -> {ok, {error, unknown_request}, non_neg_integer()}.
 handle_call(_Other, Ms) -> {ok, {error, unknown_request}, Ms}.

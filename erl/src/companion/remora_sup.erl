@@ -13,6 +13,7 @@
 %%%   remora_server      the connection
 %%%   remora_discovery   finding and connecting other nodes (remora_discovery_front)
 %%%   remora_fences      stands for names of native scopes that are won by an election
+%%%   remora_together    campaigns for being the first of the VMs that start together
 %%%   remora_global_repair   gives this VM's `global' names that it has lost
 %%%
 %%% rest_for_one: a new program has a new stream and is told everything again; a crash of the store or the connection
@@ -148,4 +149,5 @@ children(Given, #{restart_intensity := Intensity} = Options) ->
      remora_rename:child_spec(remora_server, remora_server, Given, Options),
      remora_rename:child_spec(remora_discovery, remora_discovery_front, Given, Options),
      #{id => remora_fences, start => {remora_fences, start_link, []}},
+     #{id => remora_together, start => {remora_together, start_link, []}},
      #{id => remora_global_repair, start => {remora_global_repair, start_link, []}}].

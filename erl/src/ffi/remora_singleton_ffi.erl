@@ -2,24 +2,50 @@
 %%% @private
 -module(remora_singleton_ffi).
 
--export([start_link/3, start_actor/2, whereis/1, whereis_or_wait/2, holds/1]).
+-export([start_link/3, start_link/5, start_actor/2, whereis/1, whereis_or_wait/2, holds/1]).
 
 -type error() :: nobody | {unavailable, timeout | not_running}.
--type start() :: fun((remora_election:token()) -> {ok, {started, pid(), term()}} | {error, term()}).
+-type started() :: {ok, {started, pid(), term()}} | {error, term()}.
 
 %% The latest setting comes first, and counts.
--spec start_link(binary(), [{atom(), term()}], start()) -> {ok, pid()} | {error, binary()}.
-start_link(Name, Settings, Start) ->
+-spec start_link(binary(), [{atom(), term()}], fun((remora_election:token()) -> started())) ->
+    {ok, pid()} | {error, binary()}.
+start_link(Name, Settings, Start) -> start_child(Name, Settings, fun(#{token := Token}) -> Start(Token) end).
+
+%% Decode returns the reason why a state is not of this release's codec. The actor then starts without it.
+-spec start_link(binary(), [{atom(), term()}], fun((remora_election:token(), {some, State} | none) -> started()),
+                 HandOver :: fun((term()) -> {ok, term()} | {error, binary()}),
+                 Decode :: fun((term()) -> {ok, State} | {error, binary()})) -> {ok, pid()} | {error, binary()}.
+start_link(Name, Settings, Start, HandOver, Decode) ->
+    Give = fun(_Pid, Data) ->
+                   case HandOver(Data) of
+                       {ok, Term} -> Term;
+                       {error, Why} -> exit(Why)
+                   end
+           end,
+    start_child(Name, [{handover, Give} | Settings],
+                fun(#{token := Token, handed_over := Handed}) -> Start(Token, received(Name, Handed, Decode)) end).
+
+received(_Name, none, _Decode) -> none;
+received(Name, {ok, Term}, Decode) ->
+    case Decode(Term) of
+        {ok, State} -> {some, State};
+        {error, Why} ->
+            remora_log:own(warning, "~ts starts without the state that was handed over: ~ts", [Name, Why]),
+            none
+    end.
+
+start_child(Name, Settings, Start) ->
     case remora_singleton:start_link(Name, {?MODULE, start_actor, [Start]}, maps:from_list(lists:reverse(Settings))) of
         {ok, Pid} -> {ok, Pid};
         {error, _} -> {error, <<"a name has at least one character">>}
     end.
 
 %% @private
--spec start_actor(start(), remora_singleton:held()) -> {ok, pid()} | {error, term()}.
-start_actor(Start, #{token := Token}) ->
-    case Start(Token) of
-        {ok, {started, Pid, _}} -> {ok, Pid};
+-spec start_actor(fun((remora_singleton:held()) -> started()), remora_singleton:held()) -> {ok, pid(), term()} | {error, term()}.
+start_actor(Start, Held) ->
+    case Start(Held) of
+        {ok, {started, Pid, Data}} -> {ok, Pid, Data};
         {error, Why} -> {error, Why}
     end.
 

@@ -45,10 +45,14 @@
 //// that refuse one that is lower than it has seen: a virtual machine that hung
 //// may wake up late. `holds` says whether the turn surely goes on.
 
+import gleam/dynamic.{type Dynamic}
 import gleam/erlang/process.{type Pid}
 import gleam/int
+import gleam/option.{type Option}
 import gleam/otp/actor
 import gleam/otp/supervision.{type ChildSpecification}
+import gleam/result
+import remora/codec.{type Codec}
 import remora/election
 import remora/unavailable.{type Unavailable}
 
@@ -60,6 +64,7 @@ pub opaque type Options {
 // These are options of remora_singleton as they are written in Erlang.
 type Setting {
   Shutdown(Int)
+  HandoverTimeout(Int)
   Prefer(List(Preference))
 }
 
@@ -107,8 +112,64 @@ pub fn supervised_with(
   options: Options,
   start: fn(Int) -> actor.StartResult(data),
 ) -> ChildSpecification(Nil) {
+  child(options, fn() { do_start(name, options.settings, start) })
+}
+
+/// The same for an actor that passes its state to the next one when it is
+/// stopped gracefully: by its supervisor, a drain, SIGTERM or a preferred node.
+///
+/// `hand_over` gets what the actor's start returned, usually its subject, and
+/// asks it for its state. Have the actor stop with that reply, so that it accepts
+/// no more work. The state may take 64 KiB. Only the next actor gets it, and only
+/// within 10 seconds. After a crash it gets `None`, so persist the state too.
+///
+/// ```gleam
+/// import gleam/erlang/process.{type Subject}
+/// import gleam/option
+/// import gleam/otp/actor
+/// import remora/codec
+/// import remora/singleton
+///
+/// let counter = fn(_token, handed_over) {
+///   actor.new(option.unwrap(handed_over, 0))
+///   |> actor.on_message(fn(count, reply: Subject(Int)) {
+///     process.send(reply, count)
+///     actor.stop()
+///   })
+///   |> actor.start
+/// }
+/// let _child =
+///   singleton.supervised_with_handover(
+///     "counter",
+///     singleton.default_options(),
+///     state: codec.int,
+///     start: counter,
+///     hand_over: fn(subject) { process.call(subject, 1000, fn(reply) { reply }) },
+///   )
+/// ```
+pub fn supervised_with_handover(
+  name: String,
+  options: Options,
+  state state: Codec(state),
+  start start: fn(Int, Option(state)) -> actor.StartResult(data),
+  hand_over hand_over: fn(data) -> state,
+) -> ChildSpecification(Nil) {
+  let encode = fn(data) { codec.try_to_term(state, hand_over(data)) }
+  let decode = fn(term) {
+    codec.from_term(state, term)
+    |> result.map_error(codec.describe_decode_error)
+  }
+  child(options, fn() {
+    do_start_with_handover(name, options.settings, start, encode, decode)
+  })
+}
+
+fn child(
+  options: Options,
+  start: fn() -> Result(Pid, String),
+) -> ChildSpecification(Nil) {
   supervision.worker(fn() {
-    case do_start(name, options.settings, start) {
+    case start() {
       Ok(pid) -> Ok(actor.Started(pid, Nil))
       Error(why) -> Error(actor.InitFailed(why))
     }
@@ -119,7 +180,8 @@ pub fn supervised_with(
 // The supervisor has to wait longer than the actor may take.
 fn stop_time(settings: List(Setting)) -> Int {
   case settings {
-    [Shutdown(milliseconds), ..] -> milliseconds + 5000
+    [Shutdown(milliseconds), ..rest] -> milliseconds + stop_time(rest)
+    [HandoverTimeout(milliseconds), ..rest] -> milliseconds + stop_time(rest)
     [_, ..rest] -> stop_time(rest)
     [] -> 5000
   }
@@ -130,6 +192,15 @@ fn do_start(
   name: String,
   settings: List(Setting),
   start: fn(Int) -> actor.StartResult(data),
+) -> Result(Pid, String)
+
+@external(erlang, "remora_singleton_ffi", "start_link")
+fn do_start_with_handover(
+  name: String,
+  settings: List(Setting),
+  start: fn(Int, Option(state)) -> actor.StartResult(data),
+  encode: fn(data) -> Result(Dynamic, String),
+  decode: fn(Dynamic) -> Result(state, String),
 ) -> Result(Pid, String)
 
 /// Usual options.
@@ -154,6 +225,19 @@ pub fn default_options() -> Options {
 /// ```
 pub fn with_shutdown(options: Options, milliseconds: Int) -> Options {
   Options([Shutdown(int.max(1, milliseconds)), ..options.settings])
+}
+
+/// How many milliseconds the `hand_over` of `supervised_with_handover` has.
+/// Defaults to 1000.
+///
+/// ```gleam
+/// import remora/singleton
+///
+/// let _options =
+///   singleton.default_options() |> singleton.with_handover_timeout(200)
+/// ```
+pub fn with_handover_timeout(options: Options, milliseconds: Int) -> Options {
+  Options([HandoverTimeout(int.max(1, milliseconds)), ..options.settings])
 }
 
 /// Where the actor would rather run, the best first. When a better node than its
