@@ -8,7 +8,7 @@ failed=0
 for otp in "$@"; do
   dir=$otp/tmp/package.$$
   mkdir -p "$dir/out"
-  cp "$root"/erl/src/*/*.erl "$root"/erl/erlang/*.erl "$dir"
+  cp "$root"/erl/src/*/*.[eh]rl "$root"/erl/erlang/*.erl "$dir"
   if "$root/test/support/in_otp.sh" "$otp" /bin/sh -c "cd /tmp/package.$$ && erlc -Werror -o out *.erl"; then
     passed=$((passed + 1))
   else
