@@ -32,7 +32,7 @@ bool is_made_of_words(std::string_view text) {
   while (!text.empty() && !is_alphanumeric(text.front())) text.remove_prefix(1);
   while (!text.empty() && !is_alphanumeric(text.back())) text.remove_suffix(1);
   if (text.empty()) return true;
-  constexpr std::string_view separators = "-_./:";
+  constexpr std::string_view separators = "-_./:@";
   if (!std::ranges::all_of(
           text, [=](char c) { return is_alphanumeric(c) || separators.find(c) != separators.npos; }))
     return false;
@@ -48,7 +48,23 @@ bool is_made_of_words(std::string_view text) {
   return words > 0 && words >= abbreviations;
 }
 
-bool looks_written(std::string_view value) { return has_blank(value) || is_made_of_words(value); }
+bool starts_with_date(std::string_view text) {
+  constexpr std::string_view form = "0000-00-00";
+  auto const fits = [](char wanted, char c) { return wanted == '0' ? is_digit(c) : c == wanted; };
+  return std::ranges::equal(form, text.substr(0, form.size()), fits);
+}
+
+bool looks_written(std::string_view value) {
+  return has_blank(value) || is_made_of_words(value) || starts_with_date(value);
+}
+
+// Such as `key1 KEY` or `KEY // old`.
+bool has_note_beside_key(std::string_view value) {
+  constexpr std::size_t key_min = 20;
+  auto const is_key = [](std::string_view word) { return word.size() >= key_min && !looks_written(word); };
+  return has_blank(value) && (is_key(value.substr(0, value.find_first_of(" \t"))) ||
+                              is_key(value.substr(value.find_last_of(" \t") + 1)));
+}
 
 bool looks_like_heading(std::string_view value) {
   return looks_written(value) &&
@@ -102,6 +118,9 @@ std::optional<doubt> find_doubt(std::span<text_line const> values, std::span<tex
   for (auto const& line : values) {
     if (line.text.empty() || is_marked_literal(line, all)) continue;
     if (auto const* const mistake = find_mistake(line.text)) return doubt_about(line, mistake, true);
+    if (!warning && has_note_beside_key(line.text))
+      warning = doubt_about(
+          line, "the whole line is the secret, with the words beside the key; put notes after #", false);
     if (values.size() == 1 || !looks_written(line.text)) continue;
     constexpr std::string_view cause = "this may be a title and not a secret; start comments with #";
     if (has_generated && looks_like_heading(line.text)) return doubt_about(line, cause, true);

@@ -229,11 +229,10 @@ std::string visit::no_connection() const {
                        "this one: check --cookie-file, REMORA_COOKIE or ~/.erlang.cookie{}",
                        node_, over_tls_ ? "" : "; or it speaks TLS, which needs --dist-tls-optfile");
   if (handshake_ && why_.starts_with(dist::describe(dist::handshake_error::not_allowed)))
-    text = fmt::format(
-        "{} does not admit this command, and its log says why. For a remora node, run the command on "
-        "its host, as its user or as root. From elsewhere, net_kernel:allow/1 in the VM must list the "
-        "host {}{}",
-        node_, own_host_, over_tls_ ? ", and the VM must accept the certificate" : "");
+    text = fmt::format("{} does not admit this command, and its log says why. Name a remora node, such as "
+                       "the VM's companion, and run the command on its host, as its user or as root. "
+                       "Otherwise net_kernel:allow/1 in the VM must list the host {}{}",
+                       node_, own_host_, over_tls_ ? ", and the VM must accept the certificate" : "");
   return text;
 }
 

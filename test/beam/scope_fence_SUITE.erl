@@ -67,8 +67,10 @@ renewal_spares_an_unregister(Config) ->
     await_writes(Vm, Store, 1),
     ok = run(Vm, fun() ->
         Fences = whereis(remora_fences),
-        [Fences ! {remora_election, Ref, {held, Name, Fences, Token + 1}}
-         || {{leader, Name}, Ref, Pid} <- ets:tab2list(remora_subscriptions), Pid =:= Fences],
+        [begin
+             _ = sys:replace_state(Store, fun(State) -> ets:insert(remora_services, {{held, Name, Fences}, Token + 1}), State end),
+             Fences ! {remora_election, Ref, {held, Name, Fences, Token + 1}}
+         end || {{leader, Name}, Ref, Pid} <- ets:tab2list(remora_subscriptions), Pid =:= Fences],
         ok
     end),
     await_writes(Vm, Store, 2),
@@ -88,6 +90,7 @@ await_writes(Vm, Store, Count) ->
 abandoned_put_is_withdrawn(Config) ->
     [Vm | _] = vms(Config),
     Pid = idle(Vm),
+    {ok, _} = fence(Vm, earlier, idle(Vm)), % A new leader grants nothing for one lease.
     Companion = #{os_pid => shim_ct:os_pid(Vm)},
     Stop = "kill -STOP " ++ integer_to_list(map_get(os_pid, Companion)),
     Pause = fun(_, {in, {remora_election, _, {held, _, _, _}}}, _) -> os:cmd(Stop), done;

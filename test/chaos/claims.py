@@ -9,8 +9,8 @@ from records import Problem, error_of, host_of, is_ok, vm_of
 UNCERTAIN_ERRORS = ('timeout', 'not_running', 'already_named')
 ABSENT_ERRORS = ('not_there', 'not_joined')
 
-# Updating or unregistering a name acts on whoever has it when the call is made, who may not be the caller. However late an
-# unregister takes effect, it must spare a registration that began after it.
+# Updating or unregistering a name acts on whoever has it when the call is made, who may not be the caller. However
+# late an unregister takes effect, it must spare a registration that began after it.
 Write = namedtuple('Write', 'operation pid made_at')
 
 

@@ -104,8 +104,9 @@ TEST_CASE("secret files: a line in doubt is refused with its number, unless it i
 }
 
 TEST_CASE("secret files: several passphrases keep their value, with a warning") {
-  for (auto const& text :
-       {"the first of two lines\nthe second of two lines"s, "membership-key-production\n"s + word}) {
+  for (auto const& text : {"the first of two lines\nthe second of two lines"s,
+                           "membership-key-production\n"s + word, "2026-12-01T10:00:00Z\n"s + word,
+                           "ops@shop.example.com\n"s + word, word + " // new\nthe old passphrase"s}) {
     std::vector<std::size_t> warned;
     auto const warn = [&](base::text_error const& doubt) { warned.push_back(doubt.line); };
     CHECK(base::parse_keys(text, 16, 8, warn)->size() == 2);

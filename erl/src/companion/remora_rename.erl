@@ -7,15 +7,17 @@
 %% @doc Options are what remora_options:check/1 has just made of Given.
 -spec child_spec(Id :: atom(), module(), remora_options:given(), remora_options:options()) -> supervisor:child_spec().
 child_spec(Id, Module, Given, Options) ->
-    Arguments = [Module, node(), remora_options:seal(Given), Options],
+    %% A supervisor's report prints the arguments, and a secret may stand under a wrong key.
+    Arguments = [Module, node(), fun() -> Given end, Options],
     #{id => Id, start => {?MODULE, start_link, Arguments}, modules => [Module]}.
 
--spec start_link(module(), First :: node(), remora_options:given(), remora_options:options()) -> gen_server:start_ret().
+-spec start_link(module(), First :: node(), fun(() -> remora_options:given()), remora_options:options()) ->
+    gen_server:start_ret().
 start_link(Module, First, Given, Options) ->
     case lists:member(nonode@nohost, [First, node()]) orelse node() =:= First of
         true -> Module:start_link(Options);
         false ->
-            case remora_options:check(move_companion(First, Given, Options)) of
+            case remora_options:check(move_companion(First, Given(), Options)) of
                 {ok, Current} -> Module:start_link(Current);
                 {error, _} = Error -> Error
             end

@@ -47,23 +47,24 @@ default_signatures(Options) ->
     end.
 
 offered_signatures(25, Versions) ->
-    {ok, Config} = ssl:handle_options([{versions, Versions}], client),
+    {ok, Config} = ssl:handle_options([{versions, Versions}, {verify, verify_none}, {log_level, none}], client),
     maps:get(signature_algs, element(2, Config));
 offered_signatures(_, Versions) ->
     lists:uniq([Algorithm || Version <- ['tlsv1.3', 'tlsv1.2'], lists:member(Version, Versions),
-                             Algorithm <- apply(ssl, signature_algs, [default, Version])]).
+                             Algorithm <- ask_otp(ssl, signature_algs, [default, Version])]).
 
 %% Of two options with one key, the companion takes the later one. From OTP 28 on, inet_tls_dist tells them itself.
 options(Side) ->
     case {erlang:function_exported(inet_tls_dist, get_ssl_server_options, 1), release(), in_file(Side)} of
-        {true, _, _} when Side =:= server -> ask_otp(get_ssl_server_options, [{127, 0, 0, 1}]);
-        {true, _, _} -> ask_otp(get_ssl_client_options, []);
+        {true, _, _} when Side =:= server -> ask_otp(inet_tls_dist, get_ssl_server_options, [{127, 0, 0, 1}]);
+        {true, _, _} -> ask_otp(inet_tls_dist, get_ssl_client_options, []);
         {false, 25, [{_, Options}]} -> options_of_otp_25(Side, Options);
         {false, 25, []} -> options_of_otp_25(Side, in_flags(Side));
         {false, _, Found} -> with_versions(in_flags(Side) ++ lists:append([Options || {_, Options} <- Found]))
     end.
 
-ask_otp(Function, Arguments) -> apply(inet_tls_dist, Function, Arguments).
+%% For functions that not every release has.
+ask_otp(Module, Function, Arguments) -> apply(Module, Function, Arguments).
 
 with_versions(Options) -> [{versions, ['tlsv1.2']} || not lists:keymember(versions, 1, Options)] ++ Options.
 

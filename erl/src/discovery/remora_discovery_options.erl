@@ -180,7 +180,7 @@ wrong_function(Key) ->
     wrong(custom, [shown(Key), " is not one of its functions: discover/0, connect/1, disconnect/1 and list/0"]).
 
 %% Paths and secrets become {give, Text}: request/1 hands them over outside the request.
-field(Kind, secret, {file, Path}) -> {secret_file, field(Kind, path, Path)};
+field(Kind, secret, {file, Path}) -> {secret_file, {give, text(Kind, Path, "secret => {file, Path}")}};
 field(Kind, secret, Secret) ->
     case open_secret(Secret) of
         {ok, Text} -> {give, Text};
