@@ -27,8 +27,9 @@ extern "C" int LLVMFuzzerTestOneInput(std::uint8_t const* data, std::size_t size
     for (auto const& key : *keys)
       must(key.size() >= 16 && key.find('\n') == std::string::npos, "a key is one line, and long enough");
   }
-  for (auto const parse : {base::parse_secret, base::parse_cookie, base::parse_otp_cookie})
-    if (auto const secret = parse(bytes)) must(!secret->value.ends_with('\n'), "a secret has no line end");
+  for (auto const& secret :
+       {base::parse_secret(bytes), base::parse_cookie(bytes), base::parse_otp_cookie(bytes)})
+    if (secret) must(!secret->value.ends_with('\n'), "a secret has no line end");
   if (auto const blocks = dist::read_pem(bytes)) must(!blocks->empty(), "PEM has a block");
   if (auto const seconds = base::parse_seconds(bytes))
     must(std::isfinite(*seconds) && *seconds >= 0, "a duration is finite and not negative");
