@@ -7,7 +7,8 @@
 
 cases() ->
     [hung_vm_loses_its_entries_until_it_resumes, hung_vm_is_not_ready_and_the_others_are, killed_companion_is_down_once,
-     named_server_starts_after_a_hang, companion_of_a_running_vm_is_no_orphan, status_of_a_vm, global_gets_a_lost_name_back].
+     named_server_starts_after_a_hang, companion_of_a_running_vm_is_no_orphan, status_of_a_vm, global_gets_a_lost_name_back,
+     global_drops_a_name_whose_unregister_it_missed].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -50,11 +51,26 @@ global_gets_a_lost_name_back(Config) ->
     ok = rcall(Holder, remora_registry, register, [lost, Pid]),
     _ = rcall(Vm, gen_server, call, [global_name_server, {unregister, lost}]),
     ?assertEqual(undefined, rcall(Vm, global, whereis_name, [lost])),
-    {_, Repair, _, _} = lists:keyfind(remora_global_repair, 1, rcall(Vm, supervisor, which_children, [remora_sup])),
-    [rcall(Vm, erlang, send, [Repair, {Change, Node}]) || Change <- [nodedown, nodeup]],
+    report_reconnect(Vm, Node),
     wait_until(fun() -> rcall(Vm, global, whereis_name, [lost]) =:= Pid end, ?WAIT),
     ok = rcall(Holder, shimnode, kill, [[Pid]]),
     wait_until(fun() -> rcall(Vm, global, whereis_name, [lost]) =:= undefined end, ?WAIT).
+
+%% An unregister can miss a node that is reconnecting. The name that is still registered must stay.
+global_drops_a_name_whose_unregister_it_missed(Config) ->
+    [Vm, #{node := Node} = Holder, _] = remora_ct:peers(Config),
+    [Stale, Kept] = Pids = rcall(Holder, shimnode, spawn_idle, [2]),
+    ok = rcall(Holder, remora_registry, register, [kept, Kept]),
+    yes = rcall(Vm, gen_server, call, [global_name_server, {register, stale, Stale, fun global:random_exit_name/3}]),
+    ?assertEqual(Stale, rcall(Vm, global, whereis_name, [stale])),
+    report_reconnect(Vm, Node),
+    wait_until(fun() -> rcall(Vm, global, whereis_name, [stale]) =:= undefined end, ?WAIT),
+    ?assertEqual(Kept, rcall(Vm, global, whereis_name, [kept])),
+    ok = rcall(Holder, shimnode, kill, [Pids]).
+
+report_reconnect(Vm, Node) ->
+    {_, Repair, _, _} = lists:keyfind(remora_global_repair, 1, rcall(Vm, supervisor, which_children, [remora_sup])),
+    [rcall(Vm, erlang, send, [Repair, {Change, Node}]) || Change <- [nodedown, nodeup]].
 
 hung_vm_is_not_ready_and_the_others_are(Config) ->
     [Vm, _, Hung] = remora_ct:peers(Config),

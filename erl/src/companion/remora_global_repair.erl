@@ -4,6 +4,9 @@
 %%% compare, so after nodes have come or gone, this process looks for names that only the companion has. It copies one only if the
 %%% holder's own node confirms it. A hidden companion has only a copy of this VM's names, so there the nodes that have
 %%% reconnected are asked for theirs.
+%%%
+%%% The reverse happens too: an unregister misses a node that is just reconnecting, which then keeps the name for ever. Such a name is
+%%% removed here once the holder's own node confirms that it is gone.
 %%% @private
 -module(remora_global_repair).
 -behaviour(gen_server).
@@ -15,7 +18,8 @@
     timer = none :: reference() | none,
     looks_left = 0 :: non_neg_integer(),
     dropped = [] :: [node()], % These have been disconnected since the last quiet time.
-    missing = [] :: [{Name :: term(), pid()}] % These were missing at the previous look too, so they are not on their way.
+    %% These differed at the previous look. What differs twice is not just on its way.
+    differences = [] :: [{missing | stale, Name :: term(), pid()}]
 }).
 
 -define(LOOK_MS, 3_000).
@@ -41,23 +45,30 @@ handle_cast(_Other, State) -> {noreply, State}.
 handle_info({nodeup, _Node}, State) -> {noreply, look_later(?LOOKS, [], State)};
 handle_info({nodedown, Node}, #state{dropped = Dropped} = State) ->
     {noreply, look_later(?LOOKS, [], State#state{dropped = lists:sublist([Node | Dropped -- [Node]], ?DROPPED_MAX)})};
-handle_info({timeout, Timer, look}, #state{timer = Timer, looks_left = Left, dropped = Dropped, missing = Before} = State) ->
-    Missing = missing(Dropped),
-    Lost = ordsets:intersection(Before, Missing),
-    _ = [spawn(fun() -> restore_all(Lost) end) || Lost =/= []], % A node that hangs must not hold up a shutdown.
-    {noreply, look_later(Left - 1, Missing, State)};
+handle_info({timeout, Timer, look}, #state{timer = Timer, looks_left = Left, dropped = Dropped, differences = Before} = State) ->
+    Differences = differences(Dropped),
+    Lasting = ordsets:intersection(Before, Differences),
+    _ = [spawn(fun() -> repair(Lasting) end) || Lasting =/= []], % A node that hangs must not hold up a shutdown.
+    {noreply, look_later(Left - 1, Differences, State)};
 handle_info(_Other, State) -> {noreply, State}.
 
-look_later(0, _Missing, _State) -> #state{};
-look_later(Left, Missing, State) -> State#state{timer = erlang:start_timer(?LOOK_MS, self(), look), looks_left = Left, missing = Missing}.
+look_later(0, _Differences, _State) -> #state{};
+look_later(Left, Differences, State) ->
+    State#state{timer = erlang:start_timer(?LOOK_MS, self(), look), looks_left = Left, differences = Differences}.
 
-missing(Dropped) ->
-    Peers = maps:from_keys(nodes(), []),
-    Expected = case remora_state:mode() of
-                   hidden -> held_by([Node || Node <- Dropped, is_map_key(Node, Peers)]);
-                   _ -> ets:tab2list(remora_names)
-               end,
-    ordsets:from_list([Row || {Name, Pid} = Row <- Expected, is_map_key(node(Pid), Peers), global:whereis_name(Name) =:= undefined]).
+differences(Dropped) ->
+    {Nodes, Rows} = case remora_state:mode() of
+                        hidden ->
+                            Back = [Node || Node <- nodes(), lists:member(Node, Dropped)],
+                            {Back, held_by(Back)};
+                        _ -> {nodes(), ets:tab2list(remora_names)}
+                    end,
+    Compared = maps:from_keys(Nodes, []),
+    Expected = maps:from_list([Row || {_, Pid} = Row <- Rows, is_map_key(node(Pid), Compared)]),
+    Missing = [{missing, Name, Pid} || {Name, Pid} <- maps:to_list(Expected), global:whereis_name(Name) =:= undefined],
+    Stale = [{stale, Name, Pid} || Name <- global:registered_names(), not is_map_key(Name, Expected),
+                                   Pid <- [global:whereis_name(Name)], is_pid(Pid), is_map_key(node(Pid), Compared)],
+    ordsets:from_list(Missing ++ Stale).
 
 %% The width of a row differs between OTP releases.
 held_by(Nodes) ->
@@ -65,9 +76,11 @@ held_by(Nodes) ->
     lists:append([Rows || {ok, Rows} <- erpc:multicall(Nodes, ets, select, [global_names, Own], ?CALL_MS)]).
 
 %% A VM that does not take part in `global' knows no nodes.
-restore_all(Lost) ->
+repair(Differences) ->
     Known = gen_server:call(global_name_server, get_known, infinity),
-    Restored = [Name || {Name, Pid} <- Lost, lists:member(node(Pid), Known), restore(Name, Pid)],
+    Removed = [Name || {stale, Name, Pid} <- Differences, lists:member(node(Pid), Known), remove(Name, Pid)],
+    Removed =/= [] andalso remora_log:own(notice, "global had kept these names although they were unregistered: ~0tP", [Removed, 10]),
+    Restored = [Name || {missing, Name, Pid} <- Differences, lists:member(node(Pid), Known), restore(Name, Pid)],
     Restored =/= [] andalso remora_log:own(notice, "global had lost these names while nodes reconnected, and has them again: ~0tP", [Restored, 10]).
 
 %% These are the calls that other nodes make to `global'. The second question covers an unregister in between.
@@ -80,6 +93,10 @@ restore(Name, Pid) ->
             not IsGone;
         _ -> false
     end.
+
+remove(Name, Pid) ->
+    policy_at_holder(Name, Pid) =:= gone andalso global:whereis_name(Name) =:= Pid
+        andalso gen_server:call(global_name_server, {unregister, Name}, infinity) =:= ok.
 
 policy_at_holder(Name, Pid) ->
     try erpc:call(node(Pid), ets, lookup, [global_names, Name], ?CALL_MS) of
