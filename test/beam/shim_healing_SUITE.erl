@@ -56,9 +56,9 @@ global_gets_a_lost_name_back(Config) ->
     ok = rcall(Holder, shimnode, kill, [[Pid]]),
     wait_until(fun() -> rcall(Vm, global, whereis_name, [lost]) =:= undefined end, ?WAIT).
 
-%% An unregister can miss a node that is reconnecting. The name that is still registered must stay.
+%% An unregister can miss a node that is reconnecting to a third one. The name that is still registered must stay.
 global_drops_a_name_whose_unregister_it_missed(Config) ->
-    [Vm, #{node := Node} = Holder, _] = remora_ct:peers(Config),
+    [Vm, Holder, #{node := Node}] = remora_ct:peers(Config),
     [Stale, Kept] = Pids = rcall(Holder, shimnode, spawn_idle, [2]),
     ok = rcall(Holder, remora_registry, register, [kept, Kept]),
     yes = rcall(Vm, gen_server, call, [global_name_server, {register, stale, Stale, fun global:random_exit_name/3}]),

@@ -2,8 +2,8 @@
 %%%
 %%% OTP drops a name when its monitor hits a connection that is just closing, and never compares names again. The companions do
 %%% compare, so after nodes have come or gone, this process looks for names that only the companion has. It copies one only if the
-%%% holder's own node confirms it. A hidden companion has only a copy of this VM's names, so there the nodes that have
-%%% reconnected are asked for theirs.
+%%% holder's own node confirms it. A hidden companion has only a copy of this VM's names, so there all nodes are asked for
+%%% theirs once one has reconnected.
 %%%
 %%% The reverse happens too: an unregister misses a node that is just reconnecting, which then keeps the name for ever. Such a name is
 %%% removed here once the holder's own node confirms that it is gone.
@@ -59,8 +59,8 @@ look_later(Left, Differences, State) ->
 differences(Dropped) ->
     {Nodes, Rows} = case remora_state:mode() of
                         hidden ->
-                            Back = [Node || Node <- nodes(), lists:member(Node, Dropped)],
-                            {Back, held_by(Back)};
+                            Asked = nodes_to_ask(nodes(), Dropped),
+                            {Asked, held_by(Asked)};
                         _ -> {nodes(), ets:tab2list(remora_names)}
                     end,
     Compared = maps:from_keys(Nodes, []),
@@ -69,6 +69,13 @@ differences(Dropped) ->
     Stale = [{stale, Name, Pid} || Name <- global:registered_names(), not is_map_key(Name, Expected),
                                    Pid <- [global:whereis_name(Name)], is_pid(Pid), is_map_key(node(Pid), Compared)],
     ordsets:from_list(Missing ++ Stale).
+
+%% While two nodes reconnect, either can miss a write of a third node that it never lost.
+nodes_to_ask(Connected, Dropped) ->
+    case lists:any(fun(Node) -> lists:member(Node, Dropped) end, Connected) of
+        true -> Connected;
+        false -> []
+    end.
 
 %% The width of a row differs between OTP releases.
 held_by(Nodes) ->
