@@ -82,9 +82,8 @@ held_by(Nodes) ->
     Own = [{'$1', [{'=:=', {node, {element, 2, '$1'}}, {node}}], [{{{element, 1, '$1'}, {element, 2, '$1'}}}]}],
     lists:append([Rows || {ok, Rows} <- erpc:multicall(Nodes, ets, select, [global_names, Own], ?CALL_MS)]).
 
-%% A VM that does not take part in `global' knows no nodes.
 repair(Differences) ->
-    Known = gen_server:call(global_name_server, get_known, infinity),
+    Known = remora_global:known_nodes(),
     Removed = [Name || {stale, Name, Pid} <- Differences, lists:member(node(Pid), Known), remove(Name, Pid)],
     Removed =/= [] andalso remora_log:own(notice, "global had kept these names although they were unregistered: ~0tP", [Removed, 10]),
     Restored = [Name || {missing, Name, Pid} <- Differences, lists:member(node(Pid), Known), restore(Name, Pid)],
@@ -95,9 +94,7 @@ restore(Name, Pid) ->
     case {policy_at_holder(Name, Pid), global:whereis_name(Name)} of
         {{ok, Policy}, undefined} ->
             _ = gen_server:call(global_name_server, {register, Name, Pid, Policy}, infinity),
-            IsGone = policy_at_holder(Name, Pid) =:= gone andalso global:whereis_name(Name) =:= Pid,
-            _ = IsGone andalso gen_server:call(global_name_server, {unregister, Name}, infinity),
-            not IsGone;
+            not remove(Name, Pid);
         _ -> false
     end.
 

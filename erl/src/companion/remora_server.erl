@@ -272,7 +272,7 @@ await_known(Node, Deadline, #state{options = #{start_timeout := Timeout}}) ->
 
 await_known([], _Deadline) -> ok;
 await_known(Nodes, Deadline) ->
-    case Nodes -- gen_server:call(global_name_server, get_known, infinity) of
+    case Nodes -- remora_global:known_nodes() of
         [] -> ok;
         Unknown ->
             case remora_time:left(Deadline) of

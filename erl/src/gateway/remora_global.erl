@@ -6,7 +6,7 @@
 %%% @private
 -module(remora_global).
 
--export([start_link/0, submit/5, write/3, registration/1, is_meant/2]).
+-export([start_link/0, submit/5, write/3, registration/1, is_meant/2, known_nodes/0]).
 -export([init/1]).
 
 -export_type([request/0, registration/0, answer/0]).
@@ -106,9 +106,12 @@ check(Request, Meant, Deadline) ->
             end
     end.
 
+%% @doc The nodes with which this VM's `global' has exchanged names. A VM that does not take part in `global' knows none.
+-spec known_nodes() -> [node()].
+known_nodes() -> gen_server:call(global_name_server, get_known, infinity).
+
 silent_nodes() ->
-    Known = gen_server:call(global_name_server, get_known, infinity),
-    {_, Failed} = gen_server:multi_call(connected(Known), global_name_server, get_protocol_version, ?ANSWER_MS),
+    {_, Failed} = gen_server:multi_call(connected(known_nodes()), global_name_server, get_protocol_version, ?ANSWER_MS),
     lists:sort(connected(Failed)).
 
 connected(Nodes) -> Nodes -- (Nodes -- nodes()).

@@ -173,8 +173,7 @@ follow(Node, Line, Timeout) -> call({follow, Node, Line}, Timeout).
 -spec replay(timeout()) -> ok | {refused, membership | election, Why :: term()} | {error, term()}.
 replay(Timeout) ->
     {Companion, _} = remora_state:incarnation(),
-    Known = gen_server:call(global_name_server, get_known, infinity),
-    call({replay, lists:member(Companion, Known)}, Timeout).
+    call({replay, lists:member(Companion, remora_global:known_nodes())}, Timeout).
 
 %% A request that found no process was not carried out, so it is safe to repeat while the supervisor restarts this one.
 call(Request, Timeout) ->
