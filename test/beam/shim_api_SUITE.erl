@@ -473,7 +473,10 @@ sizes(Config) ->
     run(Vm, fun() ->
         Deep = lists:foldl(fun(_, T) -> [T] end, x, lists:seq(1, 1_000_001)), % as many as the companion reads, and one
         ?assertEqual({error, system_limit}, remora_groups:join(Deep, self())),
-        remora_state:mode() =:= hidden orelse ?assertError(system_limit, remora_groups:members_fresh(Deep))
+        case remora_state:mode() of
+            hidden -> ?assertEqual({ok, []}, remora_groups:members_fresh(Deep)); % This VM's pg answers.
+            _ -> ?assertError(system_limit, remora_groups:members_fresh(Deep))
+        end
     end).
 
 %% ---- nodes ----------------------------------------------------------------------------------------------------------------

@@ -8,7 +8,7 @@
 cases() ->
     [hung_vm_loses_its_entries_until_it_resumes, hung_vm_is_not_ready_and_the_others_are, killed_companion_is_down_once,
      named_server_starts_after_a_hang, companion_of_a_running_vm_is_no_orphan, status_of_a_vm, global_gets_a_lost_name_back,
-     global_drops_a_name_whose_unregister_it_missed].
+     global_drops_a_name_whose_unregister_it_missed, hung_vm_yields_the_global_names_that_were_taken].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -43,6 +43,31 @@ hung_vm_loses_its_entries_until_it_resumes(Config) ->
     wait_until(fun() -> changes(Vm, Listener, Node) =:= [{down, died}, up] end, ?WAIT),
     ?assertMatch({ok, Pid, _}, rcall(Vm, remora_scope, lookup, [rooms, lobby])),
     await_healthy(Config).
+
+%% The others disconnect it, as they do after net_ticktime. Whichever node decides, some of these policies prefer its processes.
+hung_vm_yields_the_global_names_that_were_taken(Config) ->
+    [#{node := Node} = Hung, Vm, Third] = Vms = remora_ct:peers(Config),
+    Policies = [random_exit, kill_both, random_notify, notify_all, lowest_pid, highest_pid, keep_local, {node_priority, [Node]}],
+    Register = fun(Peer, Name, Policy) ->
+                   {Pid, ok} = rcall(Peer, shimnode, hear, [fun() -> remora_registry:register(Name, self(), Policy, ?WAIT) end]),
+                   Pid
+               end,
+    [Killed1, Killed2 | Notified] = [Register(Hung, Policy, Policy) || Policy <- Policies],
+    Untouched = Register(Hung, not_taken, random_exit),
+    ok = remora_ct:freeze(Hung),
+    timer:sleep(2_500), % A shorter pause is no hang.
+    [rcall(Peer, Module, Function, [Node]) || Peer <- [Vm, Third], {Module, Function} <- [{erlang, disconnect_node}, {remora_cluster, disconnect}]],
+    wait_until(fun() -> rcall(Vm, remora_registry, names, []) =:= {ok, []} end, ?WAIT),
+    Live = [Register(Vm, Policy, Policy) || Policy <- Policies],
+    ok = remora_ct:thaw(Hung),
+    Holders = fun(Peer) -> [rcall(Peer, remora_registry, whereis, [Name]) || Name <- [not_taken | Policies]] end,
+    wait_until(fun() ->
+                   rcall(Hung, net_adm, ping, [maps:get(node, Vm)]),
+                   lists:all(fun(Peer) -> Holders(Peer) =:= [{ok, Pid} || Pid <- [Untouched | Live]] end, Vms)
+               end, ?WAIT),
+    ?assertEqual([[] || _ <- Live], [rcall(Vm, shimnode, heard, [Pid]) || Pid <- Live]),
+    ?assertEqual([false, false], [rcall(Hung, erlang, is_process_alive, [Pid]) || Pid <- [Killed1, Killed2]]),
+    [?assertMatch([Told] when element(1, Told) =:= global_name_conflict, rcall(Hung, shimnode, heard, [Pid])) || Pid <- Notified].
 
 %% OTP loses names in a race between a new connection and an old one. The call and the node events plant the result of that race.
 global_gets_a_lost_name_back(Config) ->

@@ -215,10 +215,10 @@ other_streams_get_the_log(Config) ->
     Changes = fun() -> [Change || {remora_mirror, _, _, _, All} <- shim_ct:heard(Other, Reader, 0), Change <- All,
                                   is_tuple(Change), lists:member(element(1, Change), [join, leave, name, entered])] end,
     wait_until(fun() -> length(Changes()) >= 5 end, 10_000),
-    %% A hidden companion hears of names, groups and scopes from different processes.
+    %% A hidden companion hears of names, groups and scopes from different processes, each of which keeps its order.
     Order = case shim_ct:is_visible(Vm) of
                 true -> fun(All) -> All end;
-                false -> fun lists:sort/1
+                false -> fun(All) -> maps:groups_from_list(fun(Change) -> element(2, Change) end, All) end
             end,
     {entered, _, _, _, _, _, Stamp} = lists:keyfind(entered, 1, Changes()),
     ?assertEqual(Order([{join, pg, before, [Pid]}, {join, pg, group, [Pid]}, {name, name, Pid},

@@ -222,7 +222,11 @@ ends_while_away(Config) ->
     ok = rcall(Vm, remora_groups, join, [ends, [A, B, A]]),
     away(Vm, fun() ->
         ?assertEqual({ok, A}, rcall(Vm, remora_registry, whereis, [{ends, A}])),
-        ?assertEqual(lists:sort([A, B, A]), lists:sort(element(2, rcall(Vm, remora_groups, members, [ends])))),
+        {ok, Members} = rcall(Vm, remora_groups, members, [ends]),
+        case shim_ct:is_visible(Vm) of
+            true -> ?assertEqual([A, B, A], Members);
+            false -> ?assertEqual(rcall(Vm, pg, get_members, [ends]), Members), ?assertEqual([A, A, B], lists:sort(Members))
+        end,
         rcall(Vm, shimnode, kill, [[A]])
     end),
     ?assertEqual({error, not_found}, rcall(Vm, remora_registry, whereis, [{ends, A}])),

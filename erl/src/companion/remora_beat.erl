@@ -13,16 +13,21 @@
 -module(remora_beat).
 -behaviour(gen_server).
 
--export([start_link/0, greet/1]).
+-export([start_link/0, greet/1, has_just_resumed/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(BEAT_MS, 500).
 -define(LONG_GAP_MS, 3_000). % As in cnode/scope/hangs.hpp.
 -define(RECENT_MS, 60_000).
+-define(HANG_MS, 2_000).      % No node declares a VM dead sooner.
+-define(JUST_NOW_MS, 3_000).  % A VM that resumes notices its closed connections within this time.
 
 -record(state, {
     companion = none :: node() | none,
-    told = false :: boolean() % who we are
+    told = false :: boolean(), % who we are
+    %% When the timer last fired, and when it last did so after a hang, on remora_lease_clock.
+    fired_at :: integer(),
+    resumed_at = none :: integer() | none
 }).
 
 -spec start_link() -> gen_server:start_ret().
@@ -33,14 +38,21 @@ start_link() -> gen_server:start_link({local, ?MODULE}, ?MODULE, [], []).
 -spec greet(node()) -> ok.
 greet(Companion) -> gen_server:call(?MODULE, {greet, Companion}, infinity).
 
+%% @doc Whether this VM has hung, or its machine was suspended, until a moment ago.
+-spec has_just_resumed() -> boolean().
+has_just_resumed() -> gen_server:call(?MODULE, has_just_resumed, infinity).
+
 -spec init([]) -> {ok, #state{}}.
 init([]) ->
     _ = process_flag(priority, high),
     _ = erlang:send_after(?BEAT_MS, self(), beat),
-    {ok, #state{}}.
+    {ok, #state{fired_at = remora_lease_clock:now(millisecond)}}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}}.
-handle_call({greet, Companion}, _From, _State) -> {reply, ok, say(#state{companion = Companion})};
+handle_call({greet, Companion}, _From, State) -> {reply, ok, say(State#state{companion = Companion, told = false})};
+handle_call(has_just_resumed, _From, State) ->
+    #state{fired_at = Now, resumed_at = ResumedAt} = note_hang(State),
+    {reply, is_integer(ResumedAt) andalso Now - ResumedAt < ?JUST_NOW_MS, State};
 handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
 
 -spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
@@ -65,12 +77,18 @@ handle_info({verdict, _Question, _Verdict} = Answer, State) ->
     _ = tell(Answer, State),
     {noreply, State};
 handle_info(beat, State) ->
-    Next = say(State),
+    Next = say(note_hang(State)),
     _ = erlang:send_after(?BEAT_MS, self(), beat),
     {noreply, Next};
 %% It has forgotten us, and the next connection may be one that nobody greets it on: global makes some, too.
 handle_info({nodedown, Companion}, #state{companion = Companion} = State) -> {noreply, State#state{told = false}};
 handle_info(_Other, State) -> {noreply, State}.
+
+note_hang(#state{fired_at = Before} = State) ->
+    case remora_lease_clock:now(millisecond) of
+        Now when Now - Before >= ?HANG_MS -> State#state{fired_at = Now, resumed_at = Now};
+        Now -> State#state{fired_at = Now}
+    end.
 
 %% Nobody waits for the answers. A connection that is full just now takes the next one.
 say(#state{companion = none} = State) -> State;

@@ -15,6 +15,7 @@
 %%%   remora_fences      stands for names of native scopes that are won by an election
 %%%   remora_together    campaigns for being the first of the VMs that start together
 %%%   remora_global_repair   gives this VM's `global' names that it has lost
+%%%   remora_global_yield    gives up the global names that others took while this VM hung
 %%%
 %%% rest_for_one: a new program has a new stream and is told everything again; a crash of the store or the connection
 %%% leaves the program running.
@@ -150,4 +151,5 @@ children(Given, #{restart_intensity := Intensity} = Options) ->
      remora_rename:child_spec(remora_discovery, remora_discovery_front, Given, Options),
      #{id => remora_fences, start => {remora_fences, start_link, []}},
      #{id => remora_together, start => {remora_together, start_link, []}},
-     #{id => remora_global_repair, start => {remora_global_repair, start_link, []}}].
+     #{id => remora_global_repair, start => {remora_global_repair, start_link, []}},
+     #{id => remora_global_yield, start => {remora_global_yield, start_link, []}}].

@@ -1,0 +1,92 @@
+%%% @doc Gives up the global names that other nodes have granted again while this VM hung.
+%%%
+%%% To OTP's `global', a VM that hung until it was disconnected is one side of a partition, so the policy might end the
+%%% process that has served meanwhile. When nodes are lost just after a hang, this process therefore takes the lock of
+%%% this VM's `global', which keeps it from joining, and first asks the lost nodes who has its names.
+%%% @private
+-module(remora_global_yield).
+-behaviour(gen_server).
+
+-export([start_link/0]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
+
+-define(CALL_MS, 1_000).
+-define(ASK_MS, 3_000). % Registrations wait this long if a lost node does not run.
+-define(PAUSE_MS, 100).
+
+-spec start_link() -> gen_server:start_ret().
+start_link() -> gen_server:start_link(?MODULE, [], []).
+
+-spec init([]) -> {ok, []}.
+init([]) ->
+    _ = process_flag(priority, high), % It must have the lock before a node reconnects.
+    ok = net_kernel:monitor_nodes(true),
+    {ok, []}.
+
+-spec handle_call(term(), gen_server:from(), []) -> {reply, term(), []}.
+handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
+
+-spec handle_cast(term(), []) -> {noreply, []}.
+handle_cast(_Other, State) -> {noreply, State}.
+
+-spec handle_info(term(), []) -> {noreply, []}.
+handle_info({nodedown, Node}, State) ->
+    case remora_beat:has_just_resumed() andalso own_names() of
+        [_ | _] = Names -> yield_taken(Names, Node);
+        _ -> ok
+    end,
+    {noreply, State};
+handle_info(_Other, State) -> {noreply, State}.
+
+%% The store may have forgotten a name already, because the companion has reported its new holder. So they are read from
+%% `global', where those of remora have one of its policies. The default of global:register_name/2 is a local function.
+own_names() ->
+    [{element(1, Row), element(2, Row), Function}
+     || Row <- ets:tab2list(global_names), node(element(2, Row)) =:= node(), is_function(element(3, Row)),
+        #{type := external, module := Module, name := Function} <- [maps:from_list(erlang:fun_info(element(3, Row)))],
+        Module =:= global orelse Module =:= remora_policy].
+
+yield_taken(Names, Lost) ->
+    Lock = {global, self()},
+    remora_time:await(fun() -> global:set_lock(Lock, [node()], 0) end, ?CALL_MS),
+    yield_to([Lost], Names, remora_time:deadline(?ASK_MS)),
+    true = global:del_lock(Lock, [node()]),
+    ok.
+
+%% Every node is asked until it answers. While the old connections are still reported as lost, nodes drop new ones and
+%% forget each other's names, so only the holder's own node is sure to have one.
+yield_to(Nodes, Names, Deadline) ->
+    receive {nodedown, Node} -> yield_to([Node | Nodes -- [Node]], Names, Deadline)
+    after ?PAUSE_MS ->
+        Arguments = [fun global:whereis_name/1, [Name || {Name, _, _} <- Names]],
+        Answers = erpc:multicall(Nodes, lists, map, Arguments, min(?CALL_MS, remora_time:left(Deadline))),
+        _ = [lists:foreach(fun yield/1, lists:zip(Names, Holders)) || {ok, Holders} <- Answers],
+        Silent = [Node || {Node, {error, {erpc, _}}} <- lists:zip(Nodes, Answers)], % A companion answers with an error.
+        case Silent =/= [] andalso remora_time:left(Deadline) > 0 of
+            true -> yield_to(Silent, Names, Deadline);
+            false -> ok
+        end
+    end.
+
+yield({{Name, Pid, Resolver}, Holder}) when is_pid(Holder), node(Holder) =/= node() ->
+    case global:whereis_name(Name) of
+        Pid ->
+            _ = gen_server:multi_call(nodes_with(Name, Pid), global_name_server, {unregister, Name}, ?CALL_MS),
+            remora_log:own(warning, "~p lost the name ~0tP to ~p, which registered it while this VM hung",
+                           [Pid, Name, 10, Holder]),
+            notify_loser(Resolver, Name, Pid, Holder);
+        _ -> ok
+    end;
+yield(_Free) -> ok.
+
+%% A visible companion may have stayed with this VM, or with the others.
+nodes_with(Name, Pid) ->
+    case {remora_state:mode(), remora_mirror:peek(Name), remora_state:incarnation()} of
+        {visible, {ok, Pid}, {Companion, _}} -> [node(), Companion];
+        _ -> [node()]
+    end.
+
+%% The process learns of it as the loser of a conflict does under its policy.
+notify_loser(Resolver, _Name, Pid, _Holder) when Resolver =:= random_exit_name; Resolver =:= kill_both -> exit(Pid, kill);
+notify_loser(notify_all_name, Name, Pid, Holder) -> Pid ! {global_name_conflict, Name, Holder};
+notify_loser(_Resolver, Name, Pid, _Holder) -> Pid ! {global_name_conflict, Name}.
