@@ -12,7 +12,7 @@ cases() ->
     [cluster_does_not_notice, one_name_has_one_holder, names_of_plain_nodes_are_reported, hung_node_is_named_and_nothing_stays,
      groups_in_both_directions, own_pg_scope_is_shared, crashes_leave_no_duplicates, killed_gateway_loses_nothing,
      paused_companion_delays_nothing, copy_converges_by_content, pg_outlives_the_application,
-     control_requests_reach_the_vm, sidecar_changes_its_visibility,
+     stop_undoes_a_waiting_registration, control_requests_reach_the_vm, sidecar_changes_its_visibility,
      companion_faults_cost_no_connection, hung_vm_blames_nobody, changes_over_node_by_node, native_service_takes_part,
      connects_through_the_vm, discovery_leaves_one_hidden_connection, status_of_all].
 
@@ -212,6 +212,21 @@ copy_converges_by_content(Config) ->
     ok = rcall(A, sys, no_debug, [global_name_server]),
     yes = rcall(Plain, global, re_register_name, [printer, Second]),
     await(A, remora_door, call, [{whereis_name, printer}], {ok, Second}).
+
+stop_undoes_a_waiting_registration(Config) ->
+    [A, _, Plain] = Vms = remora_ct:peers(Config),
+    Writer = fun() -> [Pid || Pid <- processes(), proc_lib:translate_initial_call(Pid) =:= {remora_global, init, 1},
+                              process_info(Pid, current_function) =:= {current_function, {gen, do_call, 4}}] end,
+    {Locker, true} = rcall(Plain, shimnode, hear, [fun() -> global:set_lock({global, self()}) end]),
+    Pid = idle(A),
+    Caller = rcall(A, shimnode, in_background, [fun() -> remora_registry:register(waiting, Pid, random_exit, ?WAIT) end]),
+    [Waiting] = wait_until(fun() -> case remora_ct:run(A, Writer) of [] -> false; Found -> Found end end, ?WAIT),
+    ok = shim_ct:stop(A),
+    ?assertEqual({error, not_running}, rcall(A, shimnode, result, [Caller])),
+    ok = rcall(Plain, shimnode, kill, [[Locker]]),
+    await(A, erlang, is_process_alive, [Waiting], false),
+    yes = rcall(A, global, register_name, [behind_it, idle(A)]), % The registrar works in order.
+    [?assertEqual(undefined, rcall(Vm, global, whereis_name, [waiting])) || Vm <- Vms].
 
 pg_outlives_the_application(Config) ->
     [A, B, Plain] = remora_ct:peers(Config),

@@ -6,7 +6,7 @@
 %%% @private
 -module(remora_global).
 
--export([start_link/0, submit/5, write/3, registration/1, is_meant/2, known_nodes/0]).
+-export([start_link/0, submit/5, write/3, release/2, registration/1, is_meant/2, known_nodes/0]).
 -export([init/1]).
 
 -export_type([request/0, registration/0, answer/0]).
@@ -31,17 +31,39 @@ submit(Writer, Id, Request, Meant, Deadline) ->
 
 -spec init(pid()) -> no_return().
 init(Owner) ->
+    _ = process_flag(trap_exit, true), % `global' finishes a write even if its caller is gone.
+    serve(Owner).
+
+serve(Owner) ->
     receive
         {write, Id, Request, Meant, Deadline} ->
             Answer = write(Request, Meant, Deadline),
             Owner ! {?MODULE, Id, Answer},
-            case Answer of
-                {error, {timeout, _}} -> refuse_waiting(Answer, Owner);
+            case {is_process_alive(Owner), Answer} of
+                {false, _} -> undo(Request, Answer), exit(normal);
+                {_, {error, {timeout, _}}} -> refuse_waiting(Answer, Owner);
                 _ -> ok
             end;
+        {'EXIT', _, Reason} -> exit(Reason);
         _Other -> ok
     end,
-    init(Owner).
+    serve(Owner).
+
+%% The caller has been told that the registration failed, and no table has it.
+undo({_, Name, Pid, _}, yes) ->
+    case registration(Name) of
+        {Pid, _} = Registration -> release(Name, Registration);
+        _ -> ok
+    end;
+undo(_Request, _Answer) -> ok.
+
+%% @doc Removes this registration, however long that takes. A node that hangs is disconnected after net_ticktime.
+-spec release(Name :: term(), registration()) -> ok.
+release(Name, Registration) ->
+    case write({unregister, Name}, [Registration], infinity) of
+        {error, {timeout, _}} -> release(Name, Registration);
+        _ -> ok
+    end.
 
 %% These writes have waited for the same node.
 refuse_waiting(Timeout, Owner) ->

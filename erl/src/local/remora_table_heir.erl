@@ -73,17 +73,11 @@ end_all() ->
     Names = lists:filtermap(fun with_registration/1, remora_rows:global_names()),
     remora_pg:stop(),
     lists:foreach(fun ets:delete/1, [Table || Table <- remora_state:kept_tables(), ets:whereis(Table) =/= undefined]),
-    _ = spawn(fun() -> lists:foreach(fun release/1, Names) end),
+    _ = spawn(fun() -> [remora_global:release(Name, Registration) || {Name, Registration} <- Names] end),
     ok.
 
 with_registration({Name, Pid}) ->
     case remora_global:registration(Name) of
         {Pid, _} = Registration -> {true, {Name, Registration}};
         _ -> false
-    end.
-
-release({Name, Registration} = Held) ->
-    case remora_global:write({unregister, Name}, [Registration], infinity) of
-        {error, {timeout, _}} -> release(Held); % The node that hangs is disconnected after net_ticktime.
-        _ -> ok
     end.
