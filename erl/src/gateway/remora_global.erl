@@ -6,7 +6,7 @@
 %%% @private
 -module(remora_global).
 
--export([start_link/0, submit/5, write/3, release/2, registration/1, is_meant/2, known_nodes/0]).
+-export([start_link/0, submit/5, write/3, release/1, held/1, registration/1, is_meant/2, known_nodes/0]).
 -export([init/1]).
 
 -export_type([request/0, registration/0, answer/0]).
@@ -50,18 +50,22 @@ serve(Owner) ->
     serve(Owner).
 
 %% The caller has been told that the registration failed, and no table has it.
-undo({_, Name, Pid, _}, yes) ->
-    case registration(Name) of
-        {Pid, _} = Registration -> release(Name, Registration);
-        _ -> ok
-    end;
+undo({_, Name, Pid, _}, yes) -> lists:foreach(fun release/1, lists:filtermap(fun held/1, [{Name, Pid}]));
 undo(_Request, _Answer) -> ok.
 
+%% @doc The registration, if this process has the name now.
+-spec held({Name :: term(), pid()}) -> {true, {Name :: term(), registration()}} | false.
+held({Name, Pid}) ->
+    case registration(Name) of
+        {Pid, _} = Registration -> {true, {Name, Registration}};
+        _ -> false
+    end.
+
 %% @doc Removes this registration, however long that takes. A node that hangs is disconnected after net_ticktime.
--spec release(Name :: term(), registration()) -> ok.
-release(Name, Registration) ->
+-spec release({Name :: term(), registration()}) -> ok.
+release({Name, Registration} = Held) ->
     case write({unregister, Name}, [Registration], infinity) of
-        {error, {timeout, _}} -> release(Name, Registration);
+        {error, {timeout, _}} -> release(Held);
         _ -> ok
     end.
 

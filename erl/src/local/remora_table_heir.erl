@@ -70,14 +70,8 @@ flush_transfers() ->
 %% Only what is in this VM's `global' and `pg' outlasts the companion. They may wait for a node that hangs, so the names
 %% are released in a process of their own, and only if they have not been registered again by then.
 end_all() ->
-    Names = lists:filtermap(fun with_registration/1, remora_rows:global_names()),
+    Names = lists:filtermap(fun remora_global:held/1, remora_rows:global_names()),
     remora_pg:stop(),
     lists:foreach(fun ets:delete/1, [Table || Table <- remora_state:kept_tables(), ets:whereis(Table) =/= undefined]),
-    _ = spawn(fun() -> [remora_global:release(Name, Registration) || {Name, Registration} <- Names] end),
+    _ = spawn(fun() -> lists:foreach(fun remora_global:release/1, Names) end),
     ok.
-
-with_registration({Name, Pid}) ->
-    case remora_global:registration(Name) of
-        {Pid, _} = Registration -> {true, {Name, Registration}};
-        _ -> false
-    end.
