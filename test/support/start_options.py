@@ -2,7 +2,7 @@
 """Prints erl/doc/options.md with its tables regenerated. `make reference` saves it, and readme.sh compares.
 
 The rows are the keys of the Erlang option types. The Gleam builders come from the Gleam sources, and the flags,
-TOML keys and defaults from the program.
+TOML keys, meanings and defaults from the program.
 """
 import os
 import re
@@ -27,15 +27,36 @@ TABLES = {
 FLAGS = {"companion": "name", "visibility": "hidden", "pg_scopes": "pg-scope", "sources": "discover",
          "poll_interval": "discover-poll", "keep_missing_nodes": "discover-keep-missing", "dns_servers": "dns-server"}
 BUILDERS = {"sources": "discover"}
-# The options that the program has no setting for.
-PACKAGE_ONLY = {"allow_standalone", "binary", "config", "args", "start_timeout", "call_timeout", "max_new_atoms",
-                "restart_intensity", "metadata"}
+# The meanings of the options that the program has no setting for.
+PACKAGE_ONLY = {
+    "allow_standalone": "Run as a [cluster of one](restarts.md#standalone) if the VM has no node name.",
+    "binary": "Where the program is: `search` tries [the usual places](gleam.md#where-the-program-comes-from), "
+              "`{at, Path}` only that file, and `{managed_elsewhere, Node}` uses a [sidecar](sidecar.md).",
+    "config": "TOML file with more settings of the program.",
+    "args": "List of additional arguments for `remora run`.",
+    "start_timeout": "Timeout for the companion's startup.",
+    "call_timeout": "Timeout for each call that is not given its own.",
+    "max_new_atoms": "Number of [atoms](gleam.md#atoms) that remora may create from text.",
+    "restart_intensity": "`{Restarts, Seconds}` of remora's own supervisor. Beyond that, remora exits and your "
+                         "supervisor decides.",
+    "metadata": "Keys and values that this node [publishes](membership.md#metadata) to the others.",
+}
+# The meanings of the options whose values or defaults differ from their flags', so that the help would mislead.
+OWN_MEANINGS = {
+    "companion": "The companion's node name. Default: `app_remora@host` for the VM `app@host`.",
+    "cookie_file": "File that the companion reads its cookie from. Default: the VM passes its own cookie.",
+    "visibility": "Whether the companion is `visible` in `nodes()`, or [`hidden`](hidden.md).",
+    "require": 'Connect only to nodes that publish the same values, such as `#{release => "1.4"}`.',
+    "log_level": "Minimum level of the companion's log: `debug`, `info`, `notice`, `warning` or `error`.",
+    "voters": "List of the initial voters' node names; give every node the same list.",
+}
 
 
 @dataclass
 class Setting:
     toml: str
     default: str
+    meaning: str
 
 
 def read(path):
@@ -50,9 +71,22 @@ def duration(milliseconds):
     return f"{milliseconds // 1000} s" if milliseconds % 1000 == 0 else f"{milliseconds} ms"
 
 
+def meaning(description):
+    """Returns a help text without its range and default, which are in the flag's units. Choices and 0 stay."""
+    text = description.replace("; may be repeated", "; takes a list")
+    if parts := re.fullmatch(r"(.*) \(([^()]*); default (\S+)\)\.", text):
+        sentence, values, default = parts.groups()
+        text = sentence + "."
+        if zero := re.search(r"or 0: (.*)", values):
+            text += f" {'Default' if default == '0' else 'With 0'}: {zero[1]}."
+        elif default.startswith('"'):
+            text = sentence + re.sub(r"\w+", r"`\g<0>`", f" ({values}).")
+    return re.sub(r"--[a-z-]+|\*|\?|\S*\[\S*[\]A-Z]", r"`\g<0>`", text)
+
+
 def program_settings():
     """Returns the settings by flag. The manual and the sample configuration list them in the same order."""
-    flags = re.findall(r"^\.It Fl -(\S+).*\n(.*)", program("settings", "--manual"), re.M)
+    flags = re.findall(r"^\.It Fl -(\S+).*\n((?:[^.].*\n)+)", program("settings", "--manual"), re.M)
     keys, table = [], ""
     for header, key, value in re.findall(r"^(?:\[(\w+)\]|#?([a-z-]+) = (.*))$", program("settings"), re.M):
         if header:
@@ -65,7 +99,7 @@ def program_settings():
             value = ""
         elif "(in s;" in description:
             value = duration(int(Decimal(value) * 1000))
-        settings[flag] = Setting(key, value.strip('"'))
+        settings[flag] = Setting(key, value.strip('"'), meaning(" ".join(description.split())))
     return settings
 
 
@@ -99,20 +133,23 @@ def find_flag(key, prefix, settings):
     sys.exit(f"start_options.py: the option {key} has no flag; add it to FLAGS or PACKAGE_ONLY")
 
 
+def code(text):
+    return text and f"`{text}`"
+
+
 def table(name, settings):
     erlang, type_name, gleam, prefix = TABLES[name]
     builders = gleam_builders(gleam)
     defaults = package_defaults() if name == "start" else {}
-    lines = ["| Erlang | Gleam | flag | TOML | default |", "|---|---|---|---|---|"]
+    lines = ["| Erlang | Gleam | meaning | default | flag | TOML |", "|---|---|---|---|---|---|"]
     for key in erlang_keys(erlang, type_name):
         if key in TABLES:
             continue
         flag = find_flag(key, prefix, settings)
-        setting = settings.get(flag, Setting("", ""))
-        names = [key, builders.get(key), flag and "--" + flag, setting.toml]
-        cells = [f" `{text}` " if text else " " for text in names]
-        default = defaults.get(key, setting.default)
-        lines.append("|" + "|".join([*cells, f" {default} " if default else " "]) + "|")
+        setting = settings[flag] if flag else Setting("", "", PACKAGE_ONLY[key])
+        cells = [code(key), code(builders.get(key)), OWN_MEANINGS.get(key, setting.meaning),
+                 defaults.get(key, setting.default), code(flag and "--" + flag), code(setting.toml)]
+        lines.append("|" + "|".join(f" {cell} " if cell else " " for cell in cells) + "|")
     return "".join(line + "\n" for line in lines)
 
 
