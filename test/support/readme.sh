@@ -7,7 +7,7 @@
 #                        that ends in & is waited for until its first line. `make test` is never run from here.
 #   <!-- file: PATH -->  the block below is that file.
 #
-# And what they list is there: make targets, exit codes, folders, requests, pages, headings, start options.
+# And what they list is there: make targets, commands, exit codes, folders, requests, pages, headings, start options.
 # Ends with `N passed, N failed`.
 set -u
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -102,6 +102,10 @@ has_exit_codes() {
   sed -n 's/^ *exit_[a-z_]* = \([0-9]*\),.*/\1/p' cnode/cli/exit_code.hpp >"$dir/codes"
   awk '/^\| exit code / { inside = 1 } !/^\|/ { inside = 0 } inside && $2 + 0 == $2 { print $2 }' "$dir/text" | diff "$dir/codes" -
 }
+has_commands() {
+  priv/remora --help | sed -n '/^Subcommands:/I,$s/^  \([a-z][a-z]*\)  .*/\1/p' | sort >"$dir/commands"
+  sed -n 's/^| `remora \([a-z]*\).*/\1/p' cnode/doc/operations.md | sort -u | diff "$dir/commands" -
+}
 has_folders() {
   code=0
   for folder in cnode/*/; do
@@ -169,6 +173,7 @@ for name in "$dir"/file*.name; do
   check "shows $(cat "$name")" diff "$(cat "$name")" "$block"
 done
 check "has every make target" has_targets
+check "has every command" has_commands
 check "has every exit code" has_exit_codes
 check "has every folder of cnode" has_folders
 check "has every request of the door" has_requests
