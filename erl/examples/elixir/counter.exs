@@ -1,4 +1,4 @@
-# A GenServer with a name of the whole cluster, and a plain OTP node that finds it. run.sh starts it.
+# A GenServer with a global name, and a plain OTP node that finds it.
 
 defmodule Counter do
   # After a name conflict, a restart would find the name taken and exhaust the supervisor.

@@ -1,4 +1,4 @@
-# Names and groups of a native scope, which every node with remora finds. run.sh starts it.
+# Names and groups of a native scope, which every node with remora finds.
 
 children = [:remora.child_spec(%{})]
 {:ok, _} = Supervisor.start_link(children, strategy: :rest_for_one)
@@ -6,7 +6,7 @@ children = [:remora.child_spec(%{})]
 # Before: :syn.add_node_to_scopes([:devices])
 :ok = :remora_scope.start(:devices)
 
-# It is told of each change, on whichever node.
+# The subscriber receives the changes of all nodes.
 {:ok, changes} = :remora_scope.subscribe(:devices, {:prefix, "sensor/"})
 
 sensor = fn room ->

@@ -1,4 +1,4 @@
-# Nodes that find each other, and do so again when they have lost each other. run.sh starts it.
+# Discovery connects two nodes, and reconnects them after a lost connection.
 
 # A node to be found, without Elixir and without remora.
 args = ['-setcookie', '#{Node.get_cookie()}', '-kernel', 'logger_level', 'error']
@@ -11,7 +11,7 @@ children = [
 
 {:ok, _} = Supervisor.start_link(children, strategy: :rest_for_one)
 
-# It has asked already. This is a round whose result we wait for.
+# Discovery polls by itself. refresh polls once more and waits for the result.
 {:ok, found} = :remora_discovery.refresh(10_000)
 IO.puts("the other node is found: #{other in found}")
 

@@ -1,9 +1,9 @@
-# One process for the whole cluster, under the supervisor of each node. run.sh starts it.
+# One process for the whole cluster. Every node has the same child in its supervisor.
 
 defmodule Billing do
   use GenServer
 
-  # The last argument is of this turn: its token is greater than that of any turn before.
+  # remora appends `held`, which has the fencing token and the previous instance's state.
   def start_link(sum, held), do: GenServer.start_link(__MODULE__, {sum, held})
 
   @impl true

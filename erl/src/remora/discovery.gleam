@@ -520,8 +520,8 @@ pub fn with_interface(
   set(source, raw.Interface(interface))
 }
 
-/// Over how many routers the messages go, 1 to 255. Defaults to 1: they stay in
-/// the network of this host.
+/// The multicast TTL, 1 to 255. Defaults to 1, with which the messages cross no
+/// router.
 ///
 /// ```gleam
 /// import remora

@@ -56,9 +56,9 @@ pub opaque type GlobalName(message) {
 /// What happens to a name that two processes have, because two parts of a
 /// cluster that were cut off from each other meet again.
 pub type Conflict {
-  /// One of them, by chance, is killed. OTP's default, and this one's.
+  /// An arbitrary one of the two is killed. This is the default, as in OTP.
   RandomExit
-  /// One of them, by chance, loses the name, and is sent
+  /// An arbitrary one of the two loses the name, and is sent
   /// `{global_name_conflict, Name}`.
   RandomNotify
   /// Both lose it, and are sent `{global_name_conflict, Name, OtherPid}`.
