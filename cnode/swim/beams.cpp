@@ -29,7 +29,8 @@ namespace remora::swim {
 namespace {
 using namespace std::chrono_literals;
 constexpr std::size_t reporters_wanted = 3;
-constexpr std::size_t reports_max = 16; // of one VM
+constexpr std::size_t reports_max = 16;      // of one VM
+constexpr std::size_t all_volunteer_max = 8; // In a larger cluster, members take turns to become reporters.
 constexpr unsigned strikes_max = 2;
 constexpr auto doubt_min = 1'500ms; // TCP sends again after 0.2, 0.6 and 1.4 s
 } // namespace
@@ -128,7 +129,7 @@ void core::machine::beam_period() {
   bool late = probe_ && probe_->excused; // our own fault, perhaps
   for (auto const n : beam_peers_) {
     auto& p = peers_.at(n);
-    if (p.probe == 0 || now_ - p.probed < probe_timeout() * (1 + ill_)) continue;
+    if (p.probe == 0 || now_ - p.probed < multiplied(probe_timeout(), 1 + ill_)) continue;
     if (late) {
       p.probed = now_;
       continue;
@@ -164,6 +165,8 @@ void core::machine::beam_period() {
       return r.state != reach::lost && r.reporter != me_ && counts(r);
     });
     if (reporters >= static_cast<std::ptrdiff_t>(reporters_wanted)) continue;
+    // About one member volunteers in each period. If all did, every VM would cost a report from every member.
+    if (reporters > 0 && live_remora() > all_volunteer_max && random_.below(live_remora()) != 0) continue;
     b.said = true;
     spread_report(n);
   }

@@ -111,7 +111,7 @@ void core::machine::on(tick const&) {
 // least time once more, and the health multiplier knows. Ours: Lifeguard itself sees only missing answers.
 void core::machine::note_lateness() {
   auto const late = due_ && now_ > *due_ ? now_ - *due_ : base::duration{};
-  lags_.at(lags_seen_++ % lags_.size()) = late;
+  load_.timer_fired(late);
   if (!o_.lifeguard || late < probe_timeout()) return;
   worsen(1);
   if (probe_ && !probe_->answered && !probe_->excused) {
@@ -236,13 +236,18 @@ std::uint64_t core::machine::period_number() const {
 
 // A short interval suits a local network. Where answers take longer than its probe timeout, all times stretch, until that
 // timeout covers a round trip between continents. Where packets are lost, they double at least.
-base::duration core::machine::interval() const {
-  auto const timeout = o_.interval * 2 / 5;
+std::int64_t core::machine::network_stretch() const {
+  auto const timeout = own_interval() * 2 / 5;
   auto const needed =
       std::max(network_.slow_round_trip() * 5 / 4, network_.is_lossy() ? 2 * timeout : timeout);
   auto const wanted = std::min(needed, stretched_timeout_max);
-  if (o_.probe_timeout > 0ns || !o_.lifeguard || wanted <= timeout) return o_.interval;
-  return o_.interval * ((wanted + timeout - 1ns) / timeout);
+  if (o_.probe_timeout > 0ns || !o_.lifeguard || wanted <= timeout) return 1;
+  return (wanted + timeout - 1ns) / timeout;
+}
+
+// Lifeguard's factors add to the network's stretch. Their product would keep an isolated node waiting for 40 s.
+base::duration core::machine::multiplied(base::duration time, std::int64_t factor) const {
+  return time + time / network_stretch() * (factor - 1);
 }
 
 base::duration core::machine::probe_timeout() const {
@@ -258,7 +263,9 @@ base::duration core::machine::suspicion_min() {
   return base::duration(static_cast<std::int64_t>(static_cast<double>(interval().count()) * factor));
 }
 
-base::duration core::machine::patience() const { return std::max<base::duration>(2 * o_.interval, 1s); }
+base::duration core::machine::patience() const {
+  return std::max<base::duration>(2 * o_.interval, 1s) * slowdown();
+}
 
 void core::machine::forget_old() {
   std::vector<id> old;
@@ -321,8 +328,7 @@ std::optional<member> core::machine::find(std::string_view node) const {
 }
 
 self_health core::machine::health() const {
-  return {.multiplier = static_cast<std::uint32_t>(1 + ill_),
-          .lag = *std::max_element(lags_.begin(), lags_.end())};
+  return {.multiplier = static_cast<std::uint32_t>(1 + ill_), .lag = load_.worst_lag()};
 }
 
 void core::machine::know_the_same_as(machine const& other) {

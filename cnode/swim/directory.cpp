@@ -2,16 +2,13 @@
 
 #include "base/check.hpp"
 #include "base/random.hpp"
+#include "base/stable_hash.hpp"
 
 namespace remora::swim {
 
 std::uint64_t mixed(std::uint64_t a, std::uint64_t b) { return base::mixed(a * 0x9e3779b97f4a7c15U + b); }
 
-std::uint64_t hash_of(std::string_view text) { // FNV-1a, its high bits made as good as its low ones
-  std::uint64_t sum = 1469598103934665603U;
-  for (char const c : text) sum = (sum ^ static_cast<std::uint8_t>(c)) * 1099511628211U;
-  return mixed(sum, text.size());
-}
+std::uint64_t hash_of(std::string_view text) { return base::stable_hash(text); }
 
 directory::id directory::find(std::string_view name) const {
   auto const found = index_.find(name);

@@ -12,6 +12,7 @@
 #include "swim/core.hpp"
 #include "swim/directory.hpp"
 #include "swim/envelope.hpp"
+#include "swim/local_load.hpp"
 #include "swim/messages.hpp"
 #include "swim/network_quality.hpp"
 #include "swim/order.hpp"
@@ -170,7 +171,11 @@ private:
   base::time_point next_on_grid(base::time_point from) const;
   std::uint64_t period_number() const;
   std::size_t live_remora() const { return walked_; } // this node included
-  base::duration interval() const;
+  std::int64_t slowdown() const { return o_.lifeguard ? load_.slowdown() : 1; }
+  base::duration own_interval() const { return o_.interval * slowdown(); }
+  std::int64_t network_stretch() const;
+  base::duration interval() const { return own_interval() * network_stretch(); }
+  base::duration multiplied(base::duration time, std::int64_t factor) const;
   base::duration probe_timeout() const;
   base::duration suspicion_min();
   base::duration patience() const;
@@ -338,8 +343,7 @@ private:
   };
   rival rival_;
   int ill_ = 0; // Lifeguard's local health multiplier less one
-  std::array<base::duration, 10> lags_{};
-  std::size_t lags_seen_ = 0;
+  local_load load_;
   std::optional<base::time_point> due_; // when the next tick was asked for
 
   // ---- probing

@@ -251,7 +251,8 @@ void core::machine::suspect(id n, std::string_view by, std::uint32_t confirmatio
   if (mine) ++metrics_.suspicions;
   put(n, e->facts, status::suspect, false);
   suspicion s{.since = now_, .min = suspicion_min()};
-  s.max = o_.lifeguard ? s.min * o_.suspicion_max_factor : s.min;
+  auto const factor = o_.lifeguard ? o_.suspicion_max_factor : 1;
+  s.max = o_.suspicion_min > 0ns ? s.min * factor : multiplied(s.min, factor);
   auto const others = live_remora(); // the suspector and the suspected do not confirm
   s.enough = others > 2 ? std::min<std::uint32_t>(enough_max, static_cast<std::uint32_t>(others - 2)) : 0;
   s.confirmations = confirmations;
@@ -311,6 +312,7 @@ void core::machine::die(id n, std::string_view by) {
   std::string const first(by); // may be of what is forgotten now
   end_suspicion(n);
   put(n, e.facts, status::dead, e.beam);
+  network_.member_died(n);
   ++metrics_.deaths;
   blame(n, first);
   if (!e.beam) spread(n);

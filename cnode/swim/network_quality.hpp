@@ -31,6 +31,12 @@ public:
     }
   }
 
+  // If it still answers, it has hung, which says nothing about the network.
+  void member_died(directory::id member) {
+    for (auto& probe : probes_)
+      if (probe.to == member) probe = {};
+  }
+
   // The latest probe has ended, and its target lives. Without a direct answer, a packet was lost.
   void probe_succeeded() { losses_ = (losses_ << 1U) | (probes_[0].sequence != 0 ? 1U : 0U); }
 

@@ -29,7 +29,7 @@ void core::machine::period() {
   end_probe();
   beam_period();
   begin_probe();
-  auto const length = interval() * (1 + ill_);
+  auto const length = multiplied(interval(), 1 + ill_);
   next_period_ = next_on_grid(now_ + length - o_.interval / 4);
 }
 
@@ -44,7 +44,7 @@ void core::machine::begin_probe() {
   if (target == none) return;
   ++metrics_.probes;
   probe_ = probe{.target = target, .sequence = ++last_sequence_, .began = now_};
-  probe_->direct_until = now_ + probe_timeout() * (1 + ill_);
+  probe_->direct_until = now_ + multiplied(probe_timeout(), 1 + ill_);
   network_.probe_sent(probe_->sequence, target, now_);
   ping(target, probe_->sequence);
   if (facts_of(entries_[target]).at.port == 0) ask_helpers(); // no datagram reaches it
@@ -118,7 +118,7 @@ void core::machine::revive_timer() {
   if (!revive_at_ || now_ < *revive_at_) return;
   revive_at_.reset();
   if (gone_.empty()) return;
-  revive_at_ = now_ + o_.interval;
+  revive_at_ = now_ + own_interval();
   bool const doubts = differs_since_ && now_ - *differs_since_ > patience();
   if (doubts || random_.below(std::max(live_remora(), gone_.size())) < gone_.size()) revive();
 }
@@ -160,7 +160,7 @@ std::optional<base::time_point> core::machine::next_suspect_ping() const {
   if (!o_.lifeguard || live_remora() > suspect_pingers_max) return std::nullopt;
   for (auto const& [until, n] : suspicion_ends_)
     if (!entries_[n].beam)
-      return std::max(until - suspicions_.at(n).min * 4 / 5, suspects_pinged_ + o_.interval / 5);
+      return std::max(until - suspicions_.at(n).min * 4 / 5, suspects_pinged_ + own_interval() / 5);
   return std::nullopt;
 }
 

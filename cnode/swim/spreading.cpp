@@ -140,6 +140,7 @@ bool core::machine::write_update(std::string& out, spread_queue::key k) {
 // A fifth of an interval; less when more is to be said than packets hold, as after a cut of many or a restart
 // of all: how long that takes is not a matter of how often one probes.
 base::duration core::machine::gossip_pause() const {
+  if (slowdown() > 1) return interval() / 2; // Gossip is most of what a cold start costs membership.
   base::duration const pause = o_.interval / 5;
   bool const crowd =
       queue_.size() > a_packet_full || (now_ < reviving_until_ && gone_.size() > a_packet_full);

@@ -102,13 +102,21 @@ std::pair<std::string, bool> measure_hang(hang const& h, unsigned trials, std::u
           kept};
 }
 
-std::pair<std::string, bool> measure_isolation(unsigned trials, std::uint64_t seed) {
-  constexpr base::duration limit = 15s;
+// Slow answers before the partition stretch all times.
+std::pair<std::string, bool> measure_isolation(bool was_slow, unsigned trials, std::uint64_t seed) {
+  base::duration const limit = was_slow ? 18s : 15s;
   base::duration longest{};
-  for (unsigned trial = 0; trial < trials; ++trial)
-    longest = std::max(longest, default_cluster(5, false, seed + trial).time_to_find_itself_alone());
-  return {fmt::format("one host of 5 knows that it is alone after at most {} ms, within {} ms", longest / 1ms,
-                      limit / 1ms),
+  for (unsigned trial = 0; trial < trials; ++trial) {
+    default_cluster c(5, false, seed + trial);
+    if (was_slow) {
+      c.net().sky.delay_min = 170ms;
+      c.net().sky.delay_max = 180ms;
+      c.net().pass(20s);
+    }
+    longest = std::max(longest, c.time_to_find_itself_alone());
+  }
+  return {fmt::format("one host of 5{} knows that it is alone after at most {} ms, within {} ms",
+                      was_slow ? " on a slow network" : "", longest / 1ms, limit / 1ms),
           longest <= limit};
 }
 
@@ -148,9 +156,10 @@ std::vector<std::pair<std::string, bool>> measure_membership_defaults(bool is_sh
                [](membership_net& net) { net.starve(0, 100ms, 400ms, 401ms); }},
   };
   std::vector<std::pair<std::string, bool>> out;
-  out.reserve(hangs.size() + 1 + 2 * hardships.size());
+  out.reserve(hangs.size() + 2 + 2 * hardships.size());
   for (auto const& h : hangs) out.push_back(measure_hang(h, is_short ? 10 : 100, seed));
-  out.push_back(measure_isolation(is_short ? 10 : 100, seed));
+  for (bool const was_slow : {false, true})
+    out.push_back(measure_isolation(was_slow, is_short ? 10 : 100, seed));
   for (auto const& h : hardships)
     for (bool const mixed : {false, true})
       out.push_back(measure_hardship(h, mixed, is_short ? 5min : 60min, seed));
