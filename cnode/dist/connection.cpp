@@ -188,7 +188,9 @@ std::optional<connection::event> connection::wake(base::time_point now) {
     // As dist_util:send_tick: only when nothing was written since the last look and nothing waits to be.
     if (out_.accepted() == accepted_at_tick_ && out_.empty()) out_.push_raw(tick);
     accepted_at_tick_ = out_.accepted();
-    next_tick_ = now + tick_period(now);
+    // All connections share one grid, so an idle node wakes once in a period, however many peers it has.
+    auto const period = tick_period(now);
+    next_tick_ = now + period - now.time_since_epoch() % period;
   }
   return std::nullopt;
 }
