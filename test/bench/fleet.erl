@@ -1,13 +1,14 @@
 %% fleet: what a cluster of N VMs costs without companions, with hidden ones and with visible ones. All VMs start to connect at
-%% once. A plain VM dials the missing ones each second, as libcluster does; the others have discovery and membership at the
-%% defaults. `BENCH_ONLY=fleet test/bench/run.sh` prints a row for each size and mode, with the ratios to plain OTP:
+%% once. A plain VM dials the missing ones each second, as libcluster does; the others have discovery at the defaults, and
+%% membership in the modes that say so. `BENCH_ONLY=fleet test/bench/run.sh` prints a row of medians for each size and mode,
+%% with the ratios to plain OTP:
 %%
 %%   connections   distribution connections, each counted once
 %%   forming       time and CPU time until each VM's `global' knows all VMs, and each companion has all other companions
 %%   idle          CPU time of the whole cluster at rest, in percent of a core
 %%   register      the median of the application's own global:register_name/2
-%%   kill          CPU time above idle from the kill of one VM until the cluster is quiet
-%%   lost          connections between the other VMs that the kill has cost
+%%   kill          CPU time above idle in the 30 s after one VM is killed
+%%   lost          nodedowns between running VMs, summed over all runs
 -module(fleet).
 -export([main/0]).
 %% These run on the VMs.
@@ -15,9 +16,8 @@
 -import(remora_ct, [rcall/5]).
 
 -define(LONG_MS, 300_000).
--define(IDLE_MS, 5_000).
+-define(TICK_MS, 15_000). % An idle connection costs one tick in this time, so CPU time is taken over multiples of it.
 -define(REGISTRATIONS, 101).
--define(QUIET_PERCENT, 33). % The cluster is quiet when a second costs at most this much more than at rest.
 
 main() ->
     Dir = os:getenv("BENCH_DIR"),
@@ -25,7 +25,7 @@ main() ->
     Opts = #{epmd_port => maps:get(port, Epmd), cookie => "bench", dir => Dir},
     io:format("| VMs | mode | connections | forming, s | forming, CPU s | idle, % | register, ms | kill, CPU s | lost |~n"
               "|---|---|---|---|---|---|---|---|---|~n"),
-    Modes = [list_to_atom(Mode) || Mode <- words("BENCH_MODES", "plain hidden visible")],
+    Modes = [list_to_atom(Mode) || Mode <- words("BENCH_MODES", "plain hidden hidden_membership visible_membership")],
     Rows = [[Size | forming_times(list_to_integer(Size), Modes, Opts)] || Size <- words("BENCH_VMS", "8 16 32 64")],
     ok = file:write_file(filename:join(Dir, "fleet.tsv"),
                          [[lists:join($\t, Row), $\n] || Row <- [["VMs" | lists:map(fun atom_to_list/1, Modes)] | Rows]]),
@@ -34,11 +34,18 @@ main() ->
 
 %% Prints the rows of one size, and returns what is plotted.
 forming_times(Count, Modes, Opts) ->
+    Runs = list_to_integer(os:getenv("BENCH_FLEET_RUNS", "1")),
     Measure = fun(Mode, Plain) ->
-        {[_, Formed | _], _} = Result = measure(Mode, Count, Opts),
+        {[_, Formed | _], _} = Result = medians([measure(Mode, Count, Opts) || _ <- lists:seq(1, Runs)]),
         {io_lib:format("~.2f", [Formed]), print(Count, Mode, Result, Plain)}
     end,
     element(1, lists:mapfoldl(Measure, none, Modes)).
+
+medians(Results) ->
+    {Runs, Lost} = lists:unzip(Results),
+    {[median([lists:nth(Column, Run) || Run <- Runs]) || Column <- lists:seq(1, length(hd(Runs)))], lists:sum(Lost)}.
+
+median(Values) -> lists:nth(length(Values) div 2 + 1, lists:sort(Values)).
 
 words(Variable, Default) -> string:lexemes(os:getenv(Variable, Default), " ").
 
@@ -64,18 +71,15 @@ measure(Mode, Count, Opts) ->
     Formed = (erlang:monotonic_time(millisecond) - element(1, Began)) / 1_000,
     [_ | Survivors] = Hosts = [[Pid | [shim_ct:os_pid(Vm) || Mode =/= plain]] || #{os_pid := Pid} = Vm <- Vms],
     FormingCpu = cpu_seconds(lists:append(Hosts)) - element(2, Began),
-    timer:sleep(?IDLE_MS),
-    Idle = cpu_during(?IDLE_MS, lists:append(Hosts)) / (?IDLE_MS / 1_000),
+    timer:sleep(?TICK_MS), % A connection ticks only after a period without traffic.
     Connections = lists:sum([call(Vm, connections, []) || Vm <- Vms]) div 2,
+    Idle = cpu_of(fun() -> timer:sleep(?TICK_MS) end, lists:append(Survivors)),
+    KillCpu = cpu_of(fun() -> remora_ct:kill(hd(Vms)), timer:sleep(2 * ?TICK_MS) end, lists:append(Survivors)) - 2 * Idle,
     RegisterMs = call(lists:last(Vms), register_us, []) / 1_000,
-    timer:sleep(1_000),
-    Losses = fun() -> lists:sum([call(Vm, losses, []) || Vm <- tl(Vms)]) end,
-    LostBefore = Losses(),
-    KillCpu = cpu_until_quiet(fun() -> remora_ct:kill(hd(Vms)) end, lists:append(Survivors), Idle),
-    Lost = Losses() - LostBefore - (Count - 1),
+    Lost = lists:sum([call(Vm, losses, []) || Vm <- tl(Vms)]) - (Count - 1),
     _ = os:cmd(lists:join(" ", ["kill -9" | [integer_to_list(Pid) || Pid <- lists:append(Survivors)]])),
     lists:foreach(fun(Pid) -> remora_ct:wait_until(fun() -> not remora_ct:alive(#{os_pid => Pid}) end, ?LONG_MS) end, lists:append(Hosts)),
-    {[Connections, Formed, FormingCpu, 100 * Idle, RegisterMs, KillCpu], Lost}.
+    {[Connections, Formed, FormingCpu, 100 * Idle / (?TICK_MS / 1_000), RegisterMs, KillCpu], Lost}.
 
 %% The code is loaded beforehand in every mode, as in a release.
 start_vm(Opts) ->
@@ -84,17 +88,10 @@ start_vm(Opts) ->
 
 call(Vm, Function, Args) -> rcall(Vm, ?MODULE, Function, Args, ?LONG_MS).
 
-cpu_during(Ms, Pids) ->
+cpu_of(Action, Pids) ->
     Before = cpu_seconds(Pids),
-    timer:sleep(Ms),
+    Action(),
     cpu_seconds(Pids) - Before.
-
-cpu_until_quiet(Fault, Pids, Idle) ->
-    {Began, Before} = {erlang:monotonic_time(millisecond), cpu_seconds(Pids)},
-    Fault(),
-    timer:sleep(1_000),
-    remora_ct:wait_until(fun() -> cpu_during(1_000, Pids) < Idle + ?QUIET_PERCENT / 100 end, ?LONG_MS),
-    cpu_seconds(Pids) - Before - Idle * (erlang:monotonic_time(millisecond) - Began) / 1_000.
 
 %% The scheduler's own count is exact, while the ticks in /proc/PID/stat miss short bursts.
 cpu_seconds(Pids) ->
@@ -108,10 +105,14 @@ boot(Mode, Nodes, Program) ->
     register(?MODULE, spawn(fun() -> ok = net_kernel:monitor_nodes(true), count_losses(Nodes, 0) end)),
     case Mode of
         plain -> spawn(fun Dial() -> [net_kernel:connect_node(Node) || Node <- Nodes -- [node() | nodes()]], timer:sleep(1_000), Dial() end);
-        _ -> {ok, _} = shimnode:start(#{binary => {at, Program}, visibility => Mode, discovery => #{sources => [{nodes, Nodes}]},
-                                        membership => #{}, start_timeout => ?LONG_MS, call_timeout => ?LONG_MS})
+        _ -> {ok, _} = shimnode:start((options(Mode))#{binary => {at, Program}, discovery => #{sources => [{nodes, Nodes}]},
+                                                       start_timeout => ?LONG_MS, call_timeout => ?LONG_MS})
     end,
     ok.
+
+options(hidden_membership) -> #{visibility => hidden, membership => #{}};
+options(visible_membership) -> #{visibility => visible, membership => #{}};
+options(Visibility) -> #{visibility => Visibility}.
 
 count_losses(Nodes, Count) ->
     receive
@@ -136,4 +137,4 @@ connections() ->
 
 register_us() ->
     Register = fun(N) -> yes = global:register_name({?MODULE, N}, spawn(timer, sleep, [infinity])) end,
-    lists:nth(?REGISTRATIONS div 2 + 1, lists:sort([element(1, timer:tc(Register, [N])) || N <- lists:seq(1, ?REGISTRATIONS)])).
+    median([element(1, timer:tc(Register, [N])) || N <- lists:seq(1, ?REGISTRATIONS)]).

@@ -8,7 +8,8 @@
 #   BENCH_ONLY=scale      native scopes with up to a million names, a table of its own (scale.erl); BENCH_VMS="2 4 8"
 #                         and BENCH_SIZES="1000 1000000" among how many VMs, and with how many names
 #   BENCH_ONLY=fleet      what a cluster costs without companions, with hidden and with visible ones, a table of its own
-#                         (fleet.erl); BENCH_VMS="32 64" sets the sizes, and BENCH_MODES="plain hidden" the columns
+#                         (fleet.erl); BENCH_VMS="32 64" sets the sizes, BENCH_MODES="plain hidden" the modes, and
+#                         BENCH_FLEET_RUNS=3 the runs to take the median of
 #   BENCH_ONLY=native     one function as a remora service, a port, a plain ei C-node and a NIF, a table of its own (native.erl)
 #   BENCH_STRICT=1        fail when a target is missed
 #   BENCH_SYN=DIR         the ebin of github.com/ostinelli/syn; without it the targets against syn are skipped
