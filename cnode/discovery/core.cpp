@@ -49,8 +49,8 @@ public:
   }
 
   std::optional<base::time_point> next_deadline() const {
-    if (state_ == state::idle || state_ == state::stopped) return std::nullopt;
     auto out = dialler_.next_deadline();
+    if (state_ == state::idle || state_ == state::stopped) return serves_mesh_ ? out : std::nullopt;
     if (state_ == state::running) out = base::earliest(out, next_stand_);
     for (auto const& s : sources_) out = base::earliest(out, s->next_deadline());
     if (round_.at == stage::dialling) out = base::earliest(out, round_.until);
@@ -61,6 +61,7 @@ public:
   discovery::status status() const;
   discovery::roster roster() const;
   bool running() const { return state_ == state::running; }
+  bool is_behind() const { return dialler_.is_behind(); }
   std::size_t known_count() const { return nodes_.all().size(); }
 
 private:
@@ -90,6 +91,8 @@ private:
   void on(app_here const& e);
   void on(app_gone const& e);
   void on(disconnected const& e);
+  void on(mesh_needs const& e);
+  void on(probe_report const& e) { dialler_.hear_prober(node_of(e.node), e.is_found, now_); }
 
   void begin_round(bool hurried);
   void go_on(); // as far as the round can
@@ -136,6 +139,7 @@ private:
   state state_ = state::idle;
   round round_;
   bool first_round_over_ = false;
+  bool serves_mesh_ = false;        // Then the dialler runs in every state.
   std::vector<request_id> waiting_; // for the next round
   bool next_round_ = false;         // as soon as this one has ended
   std::optional<base::time_point> next_poll_;
@@ -183,7 +187,7 @@ void core::machine::on(configure const& e) {
     if (!stays(*sources_[i])) remove_source(*std::exchange(sources_[i], nullptr));
   begin(true); // a group is joined anew when it has been left
   std::erase(sources_, nullptr);
-  dialler_.reconsider_all();
+  dialler_.reconsider_all(now_);
   if (state_ != state::running) return;
   if (round_.at == stage::none) return begin_round(true);
   if (round_.at == stage::dialling) next_round_ = true;
@@ -197,7 +201,7 @@ void core::machine::on(refresh const& e) {
     return reply_to(e.request, {result::what::busy});
   if (round_.at == stage::asking) { // what it is told is as new as it would be in a round of its own
     round_.requests.push_back(e.request);
-    return dialler_.hurry();
+    return dialler_.hurry(now_);
   }
   waiting_.push_back(e.request);
   if (state_ == state::idle) return;
@@ -256,7 +260,7 @@ void core::machine::begin_round(bool hurried) {
   round_ = {.at = stage::asking, .requests = std::exchange(waiting_, {})};
   next_round_ = false;
   plan_poll();
-  if (hurried) dialler_.hurry();
+  if (hurried) dialler_.hurry(now_);
   for (auto const& s : sources_) begin_asking(*s);
 }
 
@@ -408,14 +412,17 @@ void core::machine::follow_events(asking& s) {
 
 std::optional<failed> core::machine::list(asking& s, std::vector<std::string> const& nodes) {
   std::optional<failed> trouble;
+  std::vector<known_node*> added;
   for (auto const& name : nodes) {
     if (!allowed(name)) continue;
     auto const [n, fresh] = nodes_.mention_by(s.slot(), name, s.answers, o_.limit.nodes_max);
     if (n == nullptr)
       trouble = failed{cause::too_large, fmt::format("more than {} nodes are listed", o_.limit.nodes_max)};
     else if (fresh)
-      dialler_.reconsider(*n);
+      added.push_back(n);
   }
+  // Who dials first depends on whether this node is in the list too.
+  for (auto* const n : added) dialler_.reconsider(*n, now_);
   return trouble;
 }
 
@@ -425,7 +432,7 @@ bool core::machine::allowed(std::string const& name) const {
 }
 
 void core::machine::unlisted(known_node& n) {
-  dialler_.reconsider(n);
+  dialler_.reconsider(n, now_);
   dialler_.drop_if_missing(n, now_, *out_);
   perhaps_idle_.push_back(n.name);
 }
@@ -533,8 +540,9 @@ void core::machine::complain(asking& s, std::string const& from, cause kind, std
 
 void core::machine::on(tick const& e) {
   set_wall(e.wall);
-  if (state_ == state::idle || state_ == state::stopped) return;
-  dialler_.tick(now_, *out_);
+  bool const is_off = state_ == state::idle || state_ == state::stopped;
+  if (!is_off || serves_mesh_) dialler_.tick(now_, *out_);
+  if (is_off) return;
   for (auto const& s : sources_) {
     if (s->tick(last_id_, now_, o_, *out_)) take_listing(*s);
     if (s->release_if_due(now_)) ask_between_polls(*s);
@@ -580,12 +588,18 @@ void core::machine::on(link_failed const& e) {
 
 void core::machine::on(disconnected const& e) {
   base::check(e.where != side::both, "discovery: a link has one side");
-  dialler_.dropped(node_of(e.node), e.where, e.failure, *out_);
+  dialler_.dropped(node_of(e.node), e.where, e.failure, now_, *out_);
+}
+
+void core::machine::on(mesh_needs const& e) {
+  base::check(e.where != side::both, "discovery: a link has one side");
+  serves_mesh_ = true;
+  dialler_.set_need(node_of(e.node), e, now_);
 }
 
 void core::machine::on(app_here const& e) {
   on(app_gone{});
-  dialler_.app_here(e.node);
+  dialler_.app_here(e.node, now_);
 }
 
 void core::machine::on(app_gone const&) {
@@ -655,6 +669,8 @@ discovery::status core::status() const { return machine_->status(); }
 discovery::roster core::roster() const { return machine_->roster(); }
 
 bool core::running() const { return machine_->running(); }
+
+bool core::is_behind() const { return machine_->is_behind(); }
 
 std::size_t core::known_count() const { return machine_->known_count(); }
 

@@ -22,6 +22,7 @@
 //  - A round ends when its attempts have ended, after dial_timeout at the latest. A refresh joins a round that is still
 //    asking, and otherwise gets the next round. Every request is answered.
 //  - pause stops questions and attempts until resume; shutdown stops them until the next start. Links stay.
+//    Only the links that a mesh needs are still dialled then.
 //
 // Where to look: lookup (what sources ask, and what answers say), asking (the questions of one source), nodes (which
 // source lists which node), dialler (which link is made when), gossip (the multicast group), core.cpp (rounds,
@@ -58,6 +59,7 @@ public:
   discovery::status status() const;
   discovery::roster roster() const;
   bool running() const;            // It is started and not paused.
+  bool is_behind() const;          // Handshakes are slow, and links still wait for their first attempt.
   std::size_t known_count() const; // nodes of which anything is kept
 
 private:

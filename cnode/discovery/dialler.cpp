@@ -1,6 +1,7 @@
 #include "discovery/dialler.hpp"
 
 #include "base/check.hpp"
+#include "discovery/dial_roles.hpp"
 
 #include <fmt/format.h>
 
@@ -9,10 +10,39 @@
 
 namespace remora::discovery {
 
-void dialler::app_here(std::string node) {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr base::duration mesh_redial_pause = 100ms; // The mesh may be about to withdraw its need.
+constexpr base::duration mesh_backoff_max = 3s;
+constexpr base::duration report_interval = 5s;
+constexpr base::duration report_life = 3 * report_interval;
+constexpr base::duration slow_retry_max = 20s;
+
+bool rests(known_node const& n, side s, base::time_point now) {
+  return n.of(s).mesh == need::none && n.rests_until && now < *n.rests_until;
+}
+
+bool was_lost_recently(link const& l, base::time_point now) { return l.fast_until && now < *l.fast_until; }
+
+bool attempt_ahead(link const& l) {
+  return l.at == phase::ready || l.at == phase::dialling || (l.at == phase::waiting && l.defers);
+}
+
+} // namespace
+
+void dialler::allow(bool dialling) {
+  allowed_ = dialling;
+  for (auto& [name, n] : nodes_.all())
+    for (auto const s : each_side)
+      if (n.of(s).at == phase::ready) move(n, s, phase::ready);
+}
+
+void dialler::app_here(std::string node, base::time_point now) {
   app_gone();
   app_ = std::move(node);
-  reconsider_all();
+  reconsider_all(now);
 }
 
 // Its links end with it, and nothing that was learnt of them counts for the next one.
@@ -36,33 +66,72 @@ bool dialler::waits_for_companion(known_node const& n, side s) const {
   return s == side::app && wanted(n, side::companion) && n.of(side::companion).at != phase::up;
 }
 
-void dialler::reconsider(known_node& n) {
+// Then the other nodes are likely to read the same list, and to dial this one.
+bool dialler::is_listed_itself() const {
+  auto const* const self = nodes_.find(cluster_name());
+  return self != nullptr && self->listed();
+}
+
+void dialler::reconsider(known_node& n, base::time_point now) {
   for (auto const s : each_side) {
     auto& l = n.of(s);
-    if (!wanted(n, s)) {
-      if (l.at != phase::dropping) settle(l);
-      if (l.at == phase::waiting || l.at == phase::ready) move(n, s, phase::down);
-      continue;
+    if (!wanted(n, s) && l.at != phase::dropping) settle(l);
+    if (wanted(n, s) || l.mesh != need::none) {
+      if (l.at == phase::down) plan_first_attempt(n, s, is_listed_itself(), now);
+    } else if (l.at == phase::waiting || l.at == phase::ready) {
+      move(n, s, phase::down);
     }
-    if (l.at == phase::down) move(n, s, phase::ready);
   }
 }
 
-void dialler::reconsider_all() {
-  for (auto& [name, n] : nodes_.all()) reconsider(n);
+void dialler::plan_first_attempt(known_node& n, side s, bool peer_dials_too, base::time_point now) {
+  if (waits_for_companion(n, s)) return;
+  auto& l = n.of(s);
+  l.defers = peer_dials_too && !l.tried && !dials_first(cluster_name(), n.name);
+  if (l.defers)
+    move(n, s, phase::waiting, now + window_.patience());
+  else
+    move(n, s, phase::ready);
 }
 
-void dialler::hurry() {
+void dialler::reconsider_all(base::time_point now) {
+  for (auto& [name, n] : nodes_.all()) reconsider(n, now);
+}
+
+void dialler::end_backoff(known_node& n) {
+  for (auto const s : each_side)
+    if (n.of(s).at == phase::waiting && !n.of(s).defers) move(n, s, phase::ready);
+}
+
+void dialler::hurry(base::time_point now) {
   for (auto& [name, n] : nodes_.all()) {
-    for (auto const s : each_side)
-      if (n.of(s).at == phase::waiting) move(n, s, phase::ready);
-    reconsider(n);
+    end_backoff(n);
+    reconsider(n, now);
   }
+}
+
+void dialler::set_need(known_node& n, mesh_needs const& e, base::time_point now) {
+  auto& l = n.of(e.where);
+  bool const is_idle = l.at == phase::down || l.at == phase::waiting || l.at == phase::ready;
+  if (e.what == need::once && (!is_idle || l.mesh == need::always)) return;
+  l.mesh = e.what;
+  if (!is_idle) return;
+  if (e.what != need::none) return plan_first_attempt(n, e.where, e.peer_dials_too, now);
+  move(n, e.where, phase::down);
+  reconsider(n, now);
+}
+
+void dialler::hear_prober(known_node& n, bool is_found, base::time_point now) {
+  if (!is_found)
+    n.probed_until = now + report_life;
+  else if (std::exchange(n.probed_until, {}))
+    end_backoff(n);
 }
 
 void dialler::up(known_node& n, side s, bool dialled_here, base::time_point now, effects& out) {
   auto& l = n.of(s);
   if (l.at == phase::up || l.at == phase::dropping) return;
+  if (l.at == phase::dialling) window_.succeeded(l.dialled_at, now);
   l.ours = l.asked > 0 && dialled_here;
   l.asked = 0;
   l.tried = true;
@@ -72,23 +141,25 @@ void dialler::up(known_node& n, side s, bool dialled_here, base::time_point now,
   if (l.flaps <= flaps_max) l.failures = 0;
   settle(l);
   move(n, s, phase::up);
-  if (s == side::companion) reconsider(n);
+  hear_prober(n, true, now);
+  if (std::exchange(n.reported_at, {})) out.emplace_back(probe_report{.node = n.name, .is_found = true});
+  if (s == side::companion) reconsider(n, now);
   drop_if_missing(n, now, out);
 }
 
 void dialler::down(known_node& n, side s, std::string const& reason, base::time_point now, effects& out) {
   auto& l = n.of(s);
-  if (l.at == phase::dropping) return end_drop(n, s, out);
+  if (l.at == phase::dropping) return end_drop(n, s, now, out);
   if (l.at != phase::up) return;
   l.ours = false;
   l.reason = reason;
-  if (!wanted(n, s)) return move(n, s, phase::down);
-  if (n.rests_until && now < *n.rests_until) return move(n, s, phase::waiting, n.rests_until);
+  if (!wanted(n, s) && l.mesh == need::none) return move(n, s, phase::down);
+  if (rests(n, s, now)) return move(n, s, phase::waiting, n.rests_until);
   l.flaps = now - l.up_since >= settled_after ? 0 : l.flaps + 1;
   l.fast_until = now + o_->fast_time;
   if (l.flaps <= flaps_max) {
     l.failures = 0;
-    return move(n, s, phase::ready);
+    return wanted(n, s) ? move(n, s, phase::ready) : move(n, s, phase::waiting, now + mesh_redial_pause);
   }
   ++l.failures;
   move(n, s, phase::waiting, now + delay(l, now));
@@ -97,16 +168,15 @@ void dialler::down(known_node& n, side s, std::string const& reason, base::time_
 void dialler::rest(known_node& n, base::time_point now) {
   n.rests_until = now + rest_time;
   for (auto const s : each_side)
-    if (auto const at = n.of(s).at; at == phase::waiting || at == phase::ready) {
+    if (auto const at = n.of(s).at; rests(n, s, now) && (at == phase::waiting || at == phase::ready)) {
+      n.of(s).defers = false;
       settle(n.of(s));
       move(n, s, phase::waiting, n.rests_until);
     }
 }
 
 void dialler::wake(known_node& n) {
-  if (!std::exchange(n.rests_until, {})) return;
-  for (auto const s : each_side)
-    if (n.of(s).at == phase::waiting) move(n, s, phase::ready);
+  if (std::exchange(n.rests_until, {})) end_backoff(n);
 }
 
 void dialler::failed(known_node& n, link_failed const& e, base::time_point now, effects& out) {
@@ -122,10 +192,10 @@ void dialler::fail(known_node& n, link_failed const& e, base::time_point now, ef
   l.tried = true;
   l.reason = e.reason;
   settle(l);
-  if (wanted(n, s)) {
-    auto const next = n.rests_until && now < *n.rests_until ? *n.rests_until - now : delay(l, now);
+  if (wanted(n, s) || l.mesh != need::none) {
+    auto const next = plan_retry(n, s, now, out);
     move(n, s, phase::waiting, now + next);
-    out.emplace_back(tell{connect_failed{s, n.name, e.reason, next, e.text}});
+    if (!l.for_mesh) out.emplace_back(tell{connect_failed{s, n.name, e.reason, next, e.text}});
   } else {
     move(n, s, phase::down);
   }
@@ -137,12 +207,33 @@ void dialler::fail(known_node& n, link_failed const& e, base::time_point now, ef
   }
 }
 
+base::duration dialler::plan_retry(known_node& n, side s, base::time_point now, effects& out) {
+  auto const& l = n.of(s);
+  if (rests(n, s, now)) return *n.rests_until - now;
+  // Attempts that time out are slow retries already, and one that is pending when a partition heals succeeds.
+  bool const timed_out = now - l.dialled_at > o_->dial_timeout / 2;
+  if (!was_lost_recently(l, now) || timed_out) return delay(l, now);
+  if (is_prober(cluster_name(), n.name, nodes_)) {
+    if (!n.reported_at || now - *n.reported_at >= report_interval) {
+      n.reported_at = now;
+      out.emplace_back(probe_report{.node = n.name, .is_found = false});
+    }
+  } else if (n.probed_until && now < *n.probed_until) {
+    auto const half = std::min(slow_retry_max, o_->backoff_max) / 2;
+    return half + up_to(half);
+  }
+  return delay(l, now);
+}
+
 base::duration dialler::delay(link const& l, base::time_point now) {
-  auto cap = o_->backoff_max;
-  if (l.fast_until && now < *l.fast_until)
-    cap = std::min(cap, l.flaps <= flaps_max ? o_->fast_max : settled_after);
+  auto cap = l.mesh == need::none ? o_->backoff_max : std::min(o_->backoff_max, mesh_backoff_max);
+  if (was_lost_recently(l, now)) cap = std::min(cap, l.flaps <= flaps_max ? o_->fast_max : settled_after);
   auto longest = std::min(cap, o_->backoff_min);
   for (unsigned n = 1; n < l.failures && longest < cap; ++n) longest = std::min(cap, 2 * longest);
+  return up_to(longest);
+}
+
+base::duration dialler::up_to(base::duration longest) {
   return base::duration(
       static_cast<std::int64_t>(random_.below(static_cast<std::uint64_t>(longest.count()) + 1)));
 }
@@ -156,18 +247,22 @@ void dialler::drop_if_missing(known_node& n, base::time_point now, effects& out)
   }
 }
 
-void dialler::dropped(known_node& n, side s, std::optional<std::string> const& failure, effects& out) {
+void dialler::dropped(known_node& n, side s, std::optional<std::string> const& failure, base::time_point now,
+                      effects& out) {
   if (n.of(s).at != phase::dropping) return; // it went down before
-  failure ? drop_failed(n, s, *failure) : end_drop(n, s, out);
+  failure ? drop_failed(n, s, *failure) : end_drop(n, s, now, out);
 }
 
-void dialler::end_drop(known_node& n, side s, effects& out) {
+void dialler::end_drop(known_node& n, side s, base::time_point now, effects& out) {
   auto& l = n.of(s);
   settle(l);
-  l = {.at = l.at, .awaited = l.awaited, .timer = l.timer};
-  move(n, s, phase::down);
+  l = {.at = l.at, .awaited = l.awaited, .timer = l.timer, .mesh = l.mesh};
+  if (l.mesh == need::none)
+    move(n, s, phase::down);
+  else
+    move(n, s, phase::waiting, now + mesh_redial_pause);
   out.emplace_back(tell{discovery::dropped{s, n.name}});
-  reconsider(n); // it may be listed again
+  reconsider(n, now); // it may be listed again
 }
 
 void dialler::drop_failed(known_node& n, side s, std::string const& reason) {
@@ -179,10 +274,6 @@ void dialler::drop_failed(known_node& n, side s, std::string const& reason) {
 }
 
 void dialler::tick(base::time_point now, effects& out) {
-  while (!places_.empty() && std::get<0>(places_.begin()->first) <= now) {
-    places_.begin()->second->of(std::get<2>(places_.begin()->first)).place_until.reset();
-    places_.erase(places_.begin());
-  }
   while (!timers_.empty() && std::get<0>(timers_.begin()->first) <= now) {
     auto const s = std::get<2>(timers_.begin()->first);
     auto& n = *timers_.begin()->second;
@@ -199,23 +290,35 @@ void dialler::tick(base::time_point now, effects& out) {
 }
 
 void dialler::fill(base::time_point now, effects& out) {
-  while (allowed_ && places_.size() < o_->dial_limit && dialling_ < dialling_max && !ready_.empty()) {
-    auto const s = std::get<4>(ready_.begin()->first);
+  if (auto const due = std::exchange(window_opens_, {}); due && now >= *due)
+    window_.timer_fired(now - *due, now);
+  while (window_.in_flight() < dialling_max && !ready_.empty()) {
+    if (auto const opens = window_.opens_at(o_->dial_limit); now < opens) {
+      window_opens_ = opens;
+      return;
+    }
+    auto const s = std::get<side>(ready_.begin()->first);
     auto& n = *ready_.begin()->second;
-    n.of(s).place_until = now + place_time;
-    places_.emplace(alarm{now + place_time, n.serial, s}, &n);
-    ++n.of(s).asked;
-    n.of(s).owed_until = now + 2 * (o_->dial_timeout + outcome_slack);
+    auto& l = n.of(s);
+    l.for_mesh = !allowed_ || !wanted(n, s);
+    if (!l.for_mesh) ++l.asked;
+    l.owed_until = now + 2 * (o_->dial_timeout + outcome_slack);
+    l.dialled_at = now;
+    window_.began(now);
     move(n, s, phase::dialling, now + o_->dial_timeout + outcome_slack);
-    out.emplace_back(connect{s, n.name});
+    out.emplace_back(connect{s, n.name, l.for_mesh});
   }
 }
 
+// Retries do not count, because a list may have dead nodes in it for ever.
+bool dialler::is_behind() const {
+  if (ready_.empty() || window_.is_fast()) return false;
+  auto const& [place, n] = *ready_.begin();
+  return n->of(std::get<side>(place)).failures == 0;
+}
+
 std::optional<base::time_point> dialler::next_deadline() const {
-  std::optional<base::time_point> out;
-  if (!timers_.empty()) out = std::get<0>(timers_.begin()->first);
-  if (!ready_.empty() && !places_.empty()) out = base::earliest(out, std::get<0>(places_.begin()->first));
-  return out;
+  return timers_.empty() ? window_opens_ : base::earliest(window_opens_, std::get<0>(timers_.begin()->first));
 }
 
 void dialler::move(known_node& n, side s, phase to, std::optional<base::time_point> timer) {
@@ -223,24 +326,19 @@ void dialler::move(known_node& n, side s, phase to, std::optional<base::time_poi
   if (to == phase::ready && waits_for_companion(n, s)) to = phase::down; // up() reconsiders
   if (l.timer) timers_.erase(alarm{*l.timer, n.serial, s});
   if (l.at == phase::ready) ready_.erase(l.in_line);
-  if (l.at == phase::dialling) --dialling_;
-  if (l.at == phase::dialling && l.place_until)
-    places_.erase(alarm{*std::exchange(l.place_until, {}), n.serial, s});
+  if (l.at == phase::dialling) window_.ended(l.dialled_at);
   l.at = to;
   l.timer = timer;
   if (timer) timers_.emplace(alarm{*timer, n.serial, s}, &n);
-  if (to == phase::dialling) ++dialling_;
-  if (to != phase::ready) return;
+  if (to == phase::dialling || to == phase::up) {
+    l.defers = false;
+    if (l.mesh == need::once) l.mesh = need::none;
+  }
+  if (to != phase::ready || (!allowed_ && l.mesh == need::none)) return;
   auto const& other = n.of(s == side::app ? side::companion : side::app);
-  l.in_line = {other.at != phase::up, l.failures, random_.next(), n.serial, s};
+  l.in_line = {l.defers || l.failures > 0, other.at != phase::up, l.failures, random_.next(), n.serial, s};
   ready_.emplace(l.in_line, &n);
 }
-
-namespace {
-
-bool attempt_ahead(link const& l) { return l.at == phase::ready || l.at == phase::dialling; }
-
-} // namespace
 
 void dialler::begin_waiting() {
   awaited_ = 0;

@@ -1,4 +1,5 @@
-// Which links are made, when, and how many at once; and which are ended.
+// Which links are made, when, and how many at once; and which are ended. It dials for discovery and for the meshes
+// of visible and hidden companions, so that one limit holds for all of them (dial_window.hpp).
 //
 //   down -> waiting -> ready -> dialling -> up      an attempt: its time comes, it gets a place, succeeds, or
 //              ^         ^          |        |      fails and waits; after a loss it is ready at once
@@ -20,12 +21,13 @@
 //
 // A node that has left in order is not dialled for rest_time, unless it is said to be back, or connects by itself.
 //
-// dial_limit attempts have a place at the same time. One that has no outcome for place_time gives its place to the next
-// and goes on: however many hosts drop packets, the others are connected soon.
+// Where both nodes of a pair want a link, one defers its first attempt. A few nodes probe a lost one and tell their peers,
+// which then retry slowly until it is found (dial_roles.hpp). A node that hears from no prober retries fast by itself.
 #pragma once
 
 #include "base/random.hpp"
 #include "base/time.hpp"
+#include "discovery/dial_window.hpp"
 #include "discovery/nodes.hpp"
 #include "discovery/types.hpp"
 
@@ -46,7 +48,6 @@ public:
   static constexpr base::duration outcome_slack = std::chrono::milliseconds(250);
   static constexpr base::duration settled_after = std::chrono::seconds(5); // up so long, it does not flap
   static constexpr unsigned flaps_max = 3;
-  static constexpr base::duration place_time = std::chrono::milliseconds(500);
   static constexpr base::duration rest_time = std::chrono::seconds(30);
   static constexpr std::size_t dialling_max = 1'024; // with and without a place
 
@@ -54,30 +55,35 @@ public:
       : nodes_(nodes), own_(std::move(own_node)), random_(seed) {}
 
   void use(options const& o) { o_ = &o; }
-  void allow(bool dialling) { allowed_ = dialling; }
+  void allow(bool dialling); // The meshes are served either way.
 
   std::optional<std::string> const& app() const { return app_; }
-  void app_here(std::string node);
+  void app_here(std::string node, base::time_point now);
   void app_gone();
 
   bool wanted(known_node const& n, side s) const;
   // After something changed of what is wanted of it.
-  void reconsider(known_node& n);
-  void reconsider_all();
-  void hurry(); // no back-off: all that are wanted and not up are ready
+  void reconsider(known_node& n, base::time_point now);
+  void reconsider_all(base::time_point now);
+  void hurry(base::time_point now); // no back-off: all that are wanted and not up are ready
+
+  void set_need(known_node& n, mesh_needs const& e, base::time_point now);
+  void hear_prober(known_node& n, bool is_found, base::time_point now);
 
   void up(known_node& n, side s, bool dialled_here, base::time_point now, effects& out);
   void down(known_node& n, side s, std::string const& reason, base::time_point now, effects& out);
   void failed(known_node& n, link_failed const& e, base::time_point now, effects& out);
   void rest(known_node& n, base::time_point now);
   void wake(known_node& n);
-  void dropped(known_node& n, side s, std::optional<std::string> const& failure, effects& out);
+  void dropped(known_node& n, side s, std::optional<std::string> const& failure, base::time_point now,
+               effects& out);
   // Ends the links of ours to a node that is missing.
   void drop_if_missing(known_node& n, base::time_point now, effects& out);
 
   void tick(base::time_point now, effects& out); // what is due
   void fill(base::time_point now, effects& out); // places that are free
   std::optional<base::time_point> next_deadline() const;
+  bool is_behind() const;
 
   // The round waits for what is under way and for what is ready.
   void begin_waiting();
@@ -91,9 +97,15 @@ private:
   void move(known_node& n, side s, phase to, std::optional<base::time_point> timer = {});
   void settle(link& l);
   bool waits_for_companion(known_node const& n, side s) const;
+  std::string const& cluster_name() const { return app_ ? *app_ : own_; }
+  bool is_listed_itself() const;
+  void plan_first_attempt(known_node& n, side s, bool peer_dials_too, base::time_point now);
+  void end_backoff(known_node& n);
+  base::duration plan_retry(known_node& n, side s, base::time_point now, effects& out);
   base::duration delay(link const& l, base::time_point now);
+  base::duration up_to(base::duration longest);
   void fail(known_node& n, link_failed const& e, base::time_point now, effects& out);
-  void end_drop(known_node& n, side s, effects& out);
+  void end_drop(known_node& n, side s, base::time_point now, effects& out);
   void drop_failed(known_node& n, side s, std::string const& reason);
 
   known_nodes& nodes_;
@@ -105,8 +117,8 @@ private:
 
   std::map<alarm, known_node*> timers_;
   std::map<link::place, known_node*> ready_;
-  std::map<alarm, known_node*> places_; // of those that dial
-  std::size_t dialling_ = 0;
+  dial_window window_;
+  std::optional<base::time_point> window_opens_; // It is set while a ready link waits for the window.
   std::size_t awaited_ = 0;
   std::vector<unreached> drop_failures_;
 };

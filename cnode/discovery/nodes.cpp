@@ -45,8 +45,7 @@ void known_nodes::keep(std::size_t slot, std::string_view name, std::uint64_t nu
 
 void known_nodes::keep_connected(std::size_t slot, std::uint64_t number) {
   for (auto const& [name, n] : all_)
-    if (std::any_of(n.links.begin(), n.links.end(), [](link const& l) { return l.at == phase::up; }))
-      keep(slot, name, number);
+    if (n.connected()) keep(slot, name, number);
 }
 
 void known_nodes::unlist(mention& m, known_node& n) {

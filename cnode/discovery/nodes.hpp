@@ -32,7 +32,7 @@ enum class phase : std::uint8_t {
 };
 
 struct link {
-  using place = std::tuple<bool, unsigned, std::uint64_t, std::uint64_t, side>;
+  using place = std::tuple<bool, bool, unsigned, std::uint64_t, std::uint64_t, side>;
 
   phase at = phase::down;
   bool ours = false;             // up by an attempt of ours
@@ -46,8 +46,11 @@ struct link {
   base::time_point up_since{};
   std::optional<base::time_point> fast_until{};
   std::optional<base::time_point> timer{};
-  place in_line{};                               // of ready
-  std::optional<base::time_point> place_until{}; // of dialling, while it has one
+  place in_line{}; // of ready
+  base::time_point dialled_at{};
+  need mesh = need::none;
+  bool for_mesh = false; // The attempt in flight is not discovery's.
+  bool defers = false;   // The peer is expected to make the first attempt.
 };
 
 struct mention { // of one source
@@ -64,8 +67,11 @@ struct known_node {
   bool gone = false;
   std::optional<base::time_point> rests_until{}; // it has left in order
   std::array<link, 2> links{};
+  std::optional<base::time_point> probed_until{}; // A peer probes it for this node until then.
+  std::optional<base::time_point> reported_at{};  // This node has told its peers that it probes it.
 
   bool listed() const { return listed_by > 0; }
+  bool connected() const { return of(side::companion).at == phase::up || of(side::app).at == phase::up; }
   bool missing() const { return gone && !listed(); }
   link& of(side s) { return links.at(static_cast<std::size_t>(s)); }
   link const& of(side s) const { return links.at(static_cast<std::size_t>(s)); }

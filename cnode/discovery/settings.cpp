@@ -70,8 +70,8 @@ std::vector<base::setting> settings_of(options& o) {
        .words = sides},
       {.key = "dial_limit",
        .at = &o.dial_limit,
-       .help =
-           "Maximum concurrent connection attempts; one that is pending for half a second no longer counts",
+       .help = "Maximum concurrent connection attempts, lowered while handshakes are slow; one that is "
+               "pending for half a second no longer counts",
        .fits = {1, 10'000}},
       {.key = "dial_timeout",
        .at = &o.dial_timeout,

@@ -80,6 +80,10 @@ std::string describe(answer const& a) {
       a);
 }
 
+namespace {
+std::string describe_report(probe_report const& r) { return (r.is_found ? "found " : "probing ") + r.node; }
+} // namespace
+
 std::string describe(event const& e) {
   return std::visit(
       base::overload{
@@ -107,6 +111,10 @@ std::string describe(event const& e) {
           [](disconnected const& x) {
             return link_text("disconnected", x.where, x.node) + ": " + x.failure.value_or("ok");
           },
+          [](mesh_needs const& x) {
+            return link_text(x.what == need::none ? "mesh_drops" : "mesh_needs", x.where, x.node);
+          },
+          [](probe_report const& x) { return describe_report(x); },
       },
       e);
 }
@@ -152,6 +160,7 @@ std::string describe(effect const& e) {
           [](disconnect const& x) { return link_text("disconnect", x.where, x.node); },
           [](reply const& x) { return fmt::format("reply {} {}", x.request, describe(x.result)); },
           [](tell const& x) { return "tell " + describe_news(x.news); },
+          [](probe_report const& x) { return describe_report(x); },
       },
       e);
 }

@@ -273,9 +273,27 @@ struct disconnected { // the outcome of a disconnect
   std::string node;
   std::optional<std::string> failure{}; // none: it is done
 };
-using event =
-    std::variant<start, tick, configure, refresh, pause, resume, shutdown, answered, changed, packet, link_up,
-                 link_down, link_failed, node_left, node_back, app_here, app_gone, disconnected>;
+// A link that a mesh asks for is dialled without a source, also while discovery does not run, and makes no news.
+enum class need : std::uint8_t {
+  none,
+  once,   // One attempt is made.
+  always, // It is redialled until the need is withdrawn.
+};
+struct mesh_needs {
+  side where;
+  std::string node;
+  need what;
+  bool peer_dials_too = false;
+};
+// What a prober tells its peers about a lost node. It is an effect there, and an event here.
+struct probe_report {
+  std::string node;
+  bool is_found = false; // Otherwise the prober keeps dialling it.
+  friend bool operator==(probe_report const&, probe_report const&) = default;
+};
+using event = std::variant<start, tick, configure, refresh, pause, resume, shutdown, answered, changed,
+                           packet, link_up, link_down, link_failed, node_left, node_back, app_here, app_gone,
+                           disconnected, mesh_needs, probe_report>;
 std::string describe(event const& e);
 
 // ---- effects
@@ -359,6 +377,7 @@ struct send_packet {
 struct connect { // link_up or link_failed comes back, within dial_timeout
   side where;
   std::string node;
+  bool for_mesh = false;
   friend bool operator==(connect const&, connect const&) = default;
 };
 struct disconnect { // disconnected comes back
@@ -375,7 +394,7 @@ struct tell {
   discovery::news news;
   friend bool operator==(tell const&, tell const&) = default;
 };
-using effect = std::variant<ask, forget, send_packet, connect, disconnect, reply, tell>;
+using effect = std::variant<ask, forget, send_packet, connect, disconnect, reply, tell, probe_report>;
 using effects = std::vector<effect>;
 std::string describe(effect const& e); // one line
 

@@ -46,6 +46,7 @@ struct unwatch {
 };
 struct connect { // connect_result comes back
   etf::atom node;
+  bool for_mesh = false; // The dialler decides when, and no result comes back.
   friend bool operator==(connect const&, connect const&) = default;
 };
 struct connect_app { // Has the application's VM connect to that node. No result comes back.
@@ -169,6 +170,7 @@ struct keep_apart { // That node is disconnected for good, so mesh.hpp does not 
 struct discovery_state {
   bool running = false;
   bool connects_app = false;
+  bool is_behind = false; // As discovery::core::is_behind().
   friend bool operator==(discovery_state const&, discovery_state const&) = default;
 };
 struct app_state {

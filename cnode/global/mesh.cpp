@@ -19,13 +19,13 @@ constexpr int apart_version = 1;
 
 // A comparison that is due is never postponed, or a cluster that keeps changing would never be compared.
 void mesh::unsettled() {
-  if (!s_.nodes.app() && !discovery_.running) return;
+  if (!s_.nodes.app() && !s_.discovery.running) return;
   backoff_ = compare_backoff_min;
   next_ = base::earliest(next_, s_.now() + backoff_);
 }
 
 void mesh::set_discovery(discovery_state now) {
-  if (std::exchange(discovery_, now) != now) unsettled();
+  if (std::exchange(s_.discovery, now) != now) unsettled();
 }
 
 void mesh::keep_apart(etf::atom const& node) {
@@ -44,12 +44,12 @@ void mesh::wake() {
   next_.reset();
   asked_.clear();
   auto const app = s_.nodes.app();
-  if (!app && !discovery_.running) return;
+  if (!app && !s_.discovery.running) return;
   next_ = s_.now() + backoff_;
   backoff_ = std::min(2 * backoff_, compare_backoff_max);
   if (s_.app_hangs) return; // This node cannot dial meanwhile.
   if (app) ask(*app);
-  if (!discovery_.running) return;
+  if (!s_.discovery.running) return;
   if (auto const member = any_member()) ask(*member);
 }
 
@@ -95,7 +95,7 @@ void mesh::compare(etf::atom const& with, std::set<etf::atom> const& members) {
     if (s_.nodes.is_up(node) || apart_.contains(node) || !node.names_a_node()) continue;
     auto const before = missing_here_.find(node);
     missing.emplace(node, before == missing_here_.end() ? 1 : before->second + 1);
-    s_.emit(connect{node});
+    s_.emit(connect{.node = node, .for_mesh = true});
   }
   if (!s_.nodes.is_app(with)) return;
   missing_here_ = std::move(missing);
@@ -108,7 +108,7 @@ void mesh::compare_app(etf::atom const& app, std::set<etf::atom> const& members)
     if (node == app || members.contains(node) || !s_.nodes.is_up(node) || apart_.contains(node)) continue;
     auto const before = missing_in_app_.find(node);
     missing.emplace(node, before == missing_in_app_.end() ? 1 : before->second + 1);
-    if (discovery_.running && discovery_.connects_app) s_.emit(connect_app{app, node});
+    if (s_.discovery.running && s_.discovery.connects_app) s_.emit(connect_app{app, node});
   }
   missing_in_app_ = std::move(missing);
 }

@@ -1,4 +1,5 @@
-// Redials missing connections, whoever closed them. `global` needs every member connected to every other, but OTP connects two
+// Finds missing connections for the dialler, whoever closed them.
+// `global` needs every member connected to every other, but OTP connects two
 // nodes only when their partitions join, and discovery dials only the nodes that it lists. Partition prevention can close any
 // other connection for good, and then two companions give the same name to two processes.
 //
@@ -52,7 +53,6 @@ private:
   void remember_apart(etf::atom const& node);
 
   state& s_;
-  discovery_state discovery_{};
   std::optional<base::time_point> next_;
   base::duration backoff_{};
   std::map<std::uint64_t, etf::atom> asked_; // By the tag of the call.

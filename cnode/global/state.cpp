@@ -66,6 +66,9 @@ void state::complain(std::string_view about, etf::view what) {
 bool state::set_lock(etf::view resource, etf::view requester, etf::pid const& holder) {
   if (!locks_.free_for(resource, requester)) return false;
   if (locks_.holds(resource, holder)) return true;
+  // When two partitions join, OTP dials all of their missing links at once, and those handshakes time out on a busy
+  // machine. So joins, whose requester is the list of two lockers, wait until the dialler has made the links.
+  if (discovery.is_behind && resource.is_atom("global") && requester.list()) return false;
   auto const* const lock = locks_.find(resource);
   if (locks_.holders() >= opts.limit.all_holders_max) return false;
   bool const full = lock != nullptr ? lock->holders.size() >= opts.limit.holders_max

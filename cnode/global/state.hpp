@@ -53,6 +53,7 @@ public:
   bool take_unsettled() { return std::exchange(unsettled_, false); }
 
   nodes_table nodes;
+  discovery_state discovery{};
   bool app_hangs = false; // Meanwhile this node cannot dial (hosts/application.hpp).
   names_table const& names() const { return names_; }
   locks_table const& locks() const { return locks_; }

@@ -1,6 +1,8 @@
 #include "hosts/discovery.hpp"
 
 #include "base/check.hpp"
+#include "base/node_name.hpp"
+#include "etf/builder.hpp"
 #include "etf/reader.hpp"
 #include "hosts/core_host.hpp"
 #include "hosts/discovery_lines.hpp"
@@ -16,6 +18,10 @@
 namespace remora::hosts {
 
 using discovery::side;
+
+namespace {
+constexpr std::string_view dialler_name = "remora_dialler"; // Probers send it {probing | found, NodeBinary}.
+} // namespace
 
 // One core and what belongs to it.
 struct discoverer::run : core_host<discovery::core, discovery::effects> {
@@ -43,7 +49,7 @@ struct discoverer::shared : host {
     words say{};
   };
 
-  explicit shared(node::core& a_node) : host(a_node, {}, "remora_discovery:init/1"), node(a_node) {}
+  explicit shared(node::core& a_node) : host(a_node, dialler_name, "remora_discovery:init/1"), node(a_node) {}
 
   node::core& node;
   std::optional<hosts::names> names{};
@@ -79,10 +85,12 @@ struct discoverer::shared : host {
   void tick() override;
   void ended() override;
   void front_ended();
+  void hear_prober(etf::view word, etf::view name);
 
   // The cores.
   std::vector<std::shared_ptr<run>> all() const;
-  std::shared_ptr<run> start(discovery_settings s, bool once);
+  std::shared_ptr<run> make_run(discovery_settings s, bool once);
+  mesh_dialler dialler_for_meshes();
   std::optional<wrong> check(discovery_settings& s) const;
   std::optional<wrong> set(discovery_settings s);
   void warn_of_open_sources(std::vector<discovery::source> const& sources);
@@ -95,6 +103,7 @@ struct discoverer::shared : host {
   discovery::wall_clock wall() const;
   void on_peer(node::effect const& e);
   void on_gateway(gateway::change const& c);
+  void dial_ahead_of_join(std::string const& peer_of_vm);
   bool is_linked_indirectly(std::string const& peer) const { return way && way->has_companion(peer); }
   bool is_hidden_companion(std::string const& peer) const { return way && way->is_hidden_companion(peer); }
 
@@ -108,7 +117,10 @@ struct discoverer::shared : host {
   void perform(std::shared_ptr<run> const& r, discovery::disconnect const& e);
   void perform(std::shared_ptr<run> const& r, discovery::reply const& e);
   void perform(std::shared_ptr<run> const& r, discovery::tell const& e);
-  void dial(std::shared_ptr<run> const& r, std::string const& peer);
+  void perform(std::shared_ptr<run> const& r, discovery::probe_report const& e);
+  void dial(std::shared_ptr<run> const& r, discovery::connect const& e);
+  node::task<> dial_from_here(node::self me, std::shared_ptr<run> r, discovery::connect e);
+  node::task<> dial_from_vm(node::self me, std::shared_ptr<run> r, std::string peer);
   void tell_front(for_front const& what) const;
   void log(discovery::news const& n);
 };
@@ -140,7 +152,15 @@ void discoverer::shared::ended() {
   once.clear();
 }
 
+void discoverer::shared::hear_prober(etf::view word, etf::view name) {
+  auto const text = name.binary();
+  bool const is_found = word.is_atom("found");
+  if (main && text && (is_found || word.is_atom("probing")) && node.is_member(self().speaker().text()))
+    handle(main, discovery::probe_report{std::string(base::as_text(*text)), is_found});
+}
+
 void discoverer::shared::hear(etf::term const& message) {
+  if (auto const pair = message->tuple<2>()) return hear_prober((*pair)[0], (*pair)[1]);
   auto const down = message->tuple<5>();
   if (!down || !(*down)[0].is_atom("DOWN")) return;
   auto const ref = (*down)[1].as_reference();
@@ -184,7 +204,7 @@ std::optional<discoverer::wrong> discoverer::shared::check(discovery_settings& s
   return outside.find_wrong ? outside.find_wrong(s) : std::nullopt;
 }
 
-std::shared_ptr<discoverer::run> discoverer::shared::start(discovery_settings s, bool is_once) {
+std::shared_ptr<discoverer::run> discoverer::shared::make_run(discovery_settings s, bool is_once) {
   discovery::identity const us{.node = std::string(node.name().text()),
                                .boot_id = outside.boot_id ? outside.boot_id() : node.random().next()};
   auto const r = std::make_shared<run>(us, std::move(s), node.random().next(), is_once);
@@ -197,8 +217,17 @@ std::shared_ptr<discoverer::run> discoverer::shared::start(discovery_settings s,
     handle(r, discovery::app_here{std::string(front->pid.node.text())});
     for (auto const& peer : app_links) handle(r, discovery::link_up{side::app, peer});
   }
-  handle(r, discovery::start{wall()});
   return r;
+}
+
+// A node without discovery gets a core that is never started, for its dialler alone.
+mesh_dialler discoverer::shared::dialler_for_meshes() {
+  if (!node.options().app_nodes.empty()) begin_process(); // Every companion has a mesh.
+  return [all = weak_from_this(), this](discovery::mesh_needs e) {
+    if (all.expired()) return;
+    begin_process();
+    later([this, e = std::move(e)] { handle(main ? main : make_run({}, false), e); });
+  };
 }
 
 // The settings of the main core; they are right.
@@ -209,8 +238,10 @@ std::optional<discoverer::wrong> discoverer::shared::set(discovery_settings s) {
     main->settings = s;
     handle(main, discovery::configure{s.core});
   } else {
-    start(std::move(s), false);
+    make_run(std::move(s), false);
+    if (way) way->list_links();
   }
+  handle(main, discovery::start{wall()});
   return std::nullopt;
 }
 
@@ -235,7 +266,8 @@ void discoverer::shared::handle(std::shared_ptr<run> const& r, discovery::event 
   r->handle(e, node.now(), [&](auto const& what) { perform(r, what); });
   if (names && r == main)
     names->set_discovery({.running = r->core.running() && !r->settings.core.sources.empty(),
-                          .connects_app = r->settings.core.who != side::companion});
+                          .connects_app = r->settings.core.who != side::companion,
+                          .is_behind = r->core.is_behind()});
   rearm();
 }
 
@@ -281,9 +313,20 @@ void discoverer::shared::on_peer(node::effect const& e) {
 }
 
 void discoverer::shared::on_gateway(gateway::change const& c) {
+  if (main && c.kind == gateway::change::what::companion_up)
+    handle_later(main, discovery::probe_report{.node = c.node, .is_found = true});
   if (is_linked_indirectly(c.node) || indirect_links.erase(c.node) == 0 || node.connected(c.node)) return;
   handle_all_later(
       discovery::link_down{side::companion, c.node, c.reason.empty() ? "connection_closed" : c.reason});
+}
+
+// No source lists the other visible companions, so `global` would dial them all at once when it joins. While that would
+// be too much, the dialler makes these links too.
+void discoverer::shared::dial_ahead_of_join(std::string const& peer_of_vm) {
+  if (!main || !main->core.is_behind() || base::vm_of_companion(peer_of_vm).empty()) return;
+  bool const uses_global = !node.options().hidden && names && !names->known().empty();
+  if (uses_global)
+    handle(main, discovery::mesh_needs{side::companion, peer_of_vm, discovery::need::once, true});
 }
 
 // ---- effects
@@ -319,7 +362,7 @@ void discoverer::shared::perform(std::shared_ptr<run> const& r, discovery::send_
 }
 
 void discoverer::shared::perform(std::shared_ptr<run> const& r, discovery::connect const& e) {
-  if (e.where == side::companion) return dial(r, e.node);
+  if (e.where == side::companion || e.for_mesh) return dial(r, e);
   if (is_hidden_companion(e.node)) {
     spared_app.insert(e.node);
     return handle_later(r, discovery::link_up{side::app, e.node});
@@ -328,22 +371,47 @@ void discoverer::shared::perform(std::shared_ptr<run> const& r, discovery::conne
   handle_later(r, discovery::link_failed{e.where, e.node, "not_running"});
 }
 
-void discoverer::shared::dial(std::shared_ptr<run> const& r, std::string const& peer) {
-  bool const name = etf::is_node_text(peer);
+void discoverer::shared::dial(std::shared_ptr<run> const& r, discovery::connect const& e) {
+  bool const name = etf::is_node_text(e.node);
   bool const room = node.process_count() < node.options().limits.processes_max;
   if (!running() || !name || !room)
-    return handle_later(r,
-                        discovery::link_failed{side::companion, peer, !name ? "bad_name" : "system_limit"});
-  self().spawn([all = shared_from_this(), this, r, peer](node::self me) -> node::task<> {
-    auto attempt = way ? way->reach(me, peer) : me.reach(etf::atom(peer));
-    auto const reached = co_await std::move(attempt);
-    if (reached && !r->stopped && is_linked_indirectly(peer)) {
-      indirect_links.insert(peer);
-      handle(r, discovery::link_up{side::companion, peer});
-    }
-    if (reached || r->stopped) co_return;
-    handle(r, discovery::link_failed{side::companion, peer, reached.error().word, reached.error().text});
+    return handle_later(r, discovery::link_failed{e.where, e.node, !name ? "bad_name" : "system_limit"});
+  self().spawn([all = shared_from_this(), this, r, e](node::self me) {
+    return e.where == side::companion ? dial_from_here(me, r, e) : dial_from_vm(me, r, e.node);
   });
+}
+
+node::task<> discoverer::shared::dial_from_here(node::self me, std::shared_ptr<run> r, discovery::connect e) {
+  auto attempt = way && !e.for_mesh ? way->reach(me, e.node) : me.reach(etf::atom(e.node));
+  auto const reached = co_await std::move(attempt);
+  if (!reached && way) way->dial_failed(e.node);
+  if (e.for_mesh ? r != main : r->stopped) co_return;
+  if (!reached) {
+    handle(r, discovery::link_failed{side::companion, e.node, reached.error().word, reached.error().text});
+  } else if (is_linked_indirectly(e.node)) {
+    indirect_links.insert(e.node);
+    handle(r, discovery::link_up{side::companion, e.node});
+  }
+}
+
+// The mesh repairs the VM's links also without a front, and without the user's own connect function. A success is the
+// front's to report, so the attempt only ends here.
+node::task<> discoverer::shared::dial_from_vm(node::self me, std::shared_ptr<run> r, std::string peer) {
+  auto const arguments = etf::make(etf::lst(etf::am(peer)));
+  for (auto const& name : node.peers(true, false)) {
+    etf::atom const vm(name);
+    if (!node.is_owner(vm)) continue;
+    (void)co_await me.rpc(vm, "net_kernel", "connect_node", arguments, node.options().setup_time);
+    break;
+  }
+  if (r == main) handle(r, discovery::link_failed{side::app, peer, "not_connected"});
+}
+
+// VMs and older releases have no such process, and drop the message.
+void discoverer::shared::perform(std::shared_ptr<run> const& r, discovery::probe_report const& e) {
+  if (r->once || !running()) return;
+  auto const report = etf::make(etf::tup(etf::am(e.is_found ? "found" : "probing"), e.node));
+  for (auto const& peer : node.members()) self().send({dialler_name, peer}, report, false);
 }
 
 // In the order of door/cluster's disconnect: `global` first, so that nobody reports a lost connection.
@@ -411,10 +479,13 @@ void discoverer::shared::log(discovery::news const& n) {
 
 discoverer::discoverer(node::core& node) : all_(std::make_shared<shared>(node)) {}
 
-void discoverer::set_names(names n) { all_->names.emplace(std::move(n)); }
+void discoverer::set_names(names n) {
+  all_->names.emplace(std::move(n)).set_dialler(all_->dialler_for_meshes());
+}
 
 void discoverer::set_gateway(gateway const& way) {
   all_->way = way;
+  way.set_dialler(all_->dialler_for_meshes());
   way.observe([weak = std::weak_ptr(all_)](gateway::change const& c) {
     if (auto const all = weak.lock()) all->on_gateway(c);
   });
@@ -427,9 +498,8 @@ std::optional<discoverer::wrong> discoverer::begin(discovery_settings s) {
   if (auto found = all_->check(checked)) return found;
   all_->own = std::move(checked);
   if (!all_->lists_by_itself() && !all_->main) return std::nullopt;
-  bool const runs = all_->has_process();
   all_->begin_process();
-  if (!runs && all_->node.creation() == 0) return std::nullopt; // the process starts it once the node runs
+  if (all_->node.creation() == 0) return std::nullopt; // the process starts it once the node runs
   return all_->set(*all_->own);
 }
 
@@ -485,7 +555,8 @@ base::result<std::function<void()>, discoverer::wrong> discoverer::run_once(disc
     return result(boost::system::in_place_value, [] {});
   }
   all_->begin_process();
-  auto const r = all_->start(std::move(s), true);
+  auto const r = all_->make_run(std::move(s), true);
+  all_->handle(r, discovery::start{all_->wall()});
   auto const id = ++all_->last_request;
   r->requests.add(id, std::move(told));
   all_->handle(r, discovery::refresh{id});
@@ -532,6 +603,7 @@ bool discoverer::link_up(etf::reference const& front, std::string node) {
   if (all_->app_links.size() >= app_links_max && !all_->app_links.contains(node)) return true;
   all_->app_links.insert(node);
   all_->told_links.erase({side::app, node});
+  all_->dial_ahead_of_join(node);
   all_->handle_all(discovery::link_up{side::app, std::move(node)});
   return true;
 }

@@ -31,21 +31,21 @@ struct gateway::shared : host {
   std::map<std::string, std::string, std::less<>> vm_of_companion{};
   std::set<std::string> dialled{}; // This node has opened the connections to these peers.
   observers<change const&> changes{};
+  mesh_dialler dialler{};
 
   void on_peer(node::effect const& e);
   void came(std::string const& peer);
   void introduce(std::string const& peer);
-  void sees(std::string const& peer, global::hidden_mesh::vm_peer about, bool at_once);
+  void sees(std::string const& peer, global::hidden_mesh::vm_peer const& about, bool at_once);
   void lost(std::string const& peer, std::string const& reason);
+  void list_link(std::string const& remora, bool peer_dials_too = false) const;
   void lose_all_but(global::hidden_mesh::vm_peers const& kept);
   std::optional<std::string> companion_of(std::string_view peer) const;
   void leave_to_companion(std::string const& peer);
 
   void hear(etf::term const& message) override;
-  std::optional<base::time_point> next_deadline() const override {
-    return mesh ? mesh->next_deadline() : std::nullopt;
-  }
-  void tick() override;
+  std::optional<base::time_point> next_deadline() const override { return std::nullopt; }
+  void tick() override {}
 };
 
 void gateway::shared::on_peer(node::effect const& e) {
@@ -58,9 +58,7 @@ void gateway::shared::on_peer(node::effect const& e) {
   dialled.erase(down->node);
   if (auto const gone = vm_of_companion.extract(down->node))
     changes.tell({.kind = change::what::companion_down, .node = gone.mapped(), .reason = down->reason});
-  if (!mesh) return;
-  mesh->disconnected(down->node, node().now());
-  later([] {}); // The process wakes up, and finds the new deadline.
+  if (mesh) mesh->disconnected(down->node);
 }
 
 void gateway::shared::came(std::string const& peer) {
@@ -77,20 +75,32 @@ void gateway::shared::introduce(std::string const& peer) {
   self().send({"remora", peer}, make(tup(am("$gen_cast"), am("member"))), false);
 }
 
-void gateway::shared::sees(std::string const& peer, global::hidden_mesh::vm_peer about, bool at_once) {
+// Two companions usually learn of each other together, and then both want to dial.
+void gateway::shared::sees(std::string const& peer, global::hidden_mesh::vm_peer const& about, bool at_once) {
+  std::string former;
   if (auto const before = mesh->peers().find(peer); before != mesh->peers().end()) {
     if (before->second == about) return;
+    former = before->second.remora;
     if (before->second.creation != about.creation) lost(peer, "connection_closed");
   }
-  mesh->vm_sees(peer, std::move(about), node().now(), at_once);
+  mesh->vm_sees(peer, about);
+  if (former != about.remora) list_link(former);
+  list_link(about.remora, !at_once && about.remora != peer);
   changes.tell({.kind = change::what::vm_sees, .node = peer});
-  rearm();
 }
 
 void gateway::shared::lost(std::string const& peer, std::string const& reason) {
   if (!mesh->peers().contains(peer)) return;
+  auto const remora = mesh->peers().at(peer).remora;
   mesh->vm_lost(peer);
+  list_link(remora);
   changes.tell({.kind = change::what::vm_lost, .node = peer, .reason = reason});
+}
+
+void gateway::shared::list_link(std::string const& remora, bool peer_dials_too) const {
+  if (remora.empty() || !dialler) return;
+  auto const what = mesh->wants(remora) ? discovery::need::always : discovery::need::none;
+  dialler({discovery::side::companion, remora, what, peer_dials_too});
 }
 
 void gateway::shared::lose_all_but(global::hidden_mesh::vm_peers const& kept) {
@@ -118,19 +128,20 @@ void gateway::shared::hear(etf::term const& message) {
   changes.tell({.kind = change::what::detached});
 }
 
-void gateway::shared::tick() {
-  for (auto const& peer : mesh->take_due_dials(node().now()))
-    self().spawn([all = shared_from_this(), this, peer](node::self me) -> node::task<> {
-      bool const is_up = co_await me.connect(etf::atom(peer));
-      if (!is_up) mesh->dial_failed(peer, node().now());
-      rearm();
-    });
-}
-
 gateway::gateway(node::core& node) : all_(std::make_shared<shared>(node)) {
   node.observe_peers([weak = std::weak_ptr(all_)](node::effect const& e) {
     if (auto const all = weak.lock()) all->on_peer(e);
   });
+}
+
+void gateway::set_dialler(mesh_dialler dialler) const { all_->dialler = std::move(dialler); }
+
+void gateway::list_links() const {
+  for (auto const& [peer, about] : vm_peers()) all_->list_link(about.remora);
+}
+
+void gateway::dial_failed(std::string const& peer) const {
+  if (active()) all_->mesh->dial_failed(peer, all_->node().now());
 }
 
 void gateway::attach(etf::pid const& who, global::hidden_mesh::vm_peers const& peers) {
@@ -151,8 +162,8 @@ void gateway::attach(etf::pid const& who, global::hidden_mesh::vm_peers const& p
 
 bool gateway::is_attached(etf::pid const& who) const { return all_->who && all_->who->pid == who; }
 
-void gateway::report_peer(std::string const& node, global::hidden_mesh::vm_peer peer) {
-  all_->sees(node, std::move(peer), false);
+void gateway::report_peer(std::string const& node, global::hidden_mesh::vm_peer const& peer) {
+  all_->sees(node, peer, false);
 }
 
 void gateway::report_loss(std::string const& node, std::string const& reason) { all_->lost(node, reason); }
@@ -220,7 +231,7 @@ bool gateway::looks_for(std::string_view node) const {
 }
 
 std::vector<std::string> gateway::missing() const {
-  return active() ? all_->mesh->missing() : std::vector<std::string>();
+  return active() ? all_->mesh->missing(all_->node().now()) : std::vector<std::string>();
 }
 
 bool gateway::send(etf::view request) const {

@@ -1,9 +1,10 @@
 // The way of a hidden companion into the cluster: the process remora_gateway of its VM (architecture.md, "Hidden companions").
 //
 // The gateway reports the VM's connections, and acts for this node wherever a member of the cluster is needed. This class
-// keeps that view and connects to the other remora nodes. On a visible node it is never active, and has an empty view.
+// keeps that view and lists the other remora nodes for the dialler. On a visible node it is never active, and has an empty view.
 #pragma once
 
+#include "discovery/types.hpp"
 #include "global/hidden_mesh.hpp"
 #include "node/core.hpp"
 
@@ -16,6 +17,9 @@
 #include <vector>
 
 namespace remora::hosts {
+
+// How a mesh asks the dialler for a link.
+using mesh_dialler = std::function<void(discovery::mesh_needs)>;
 
 class gateway {
 public:
@@ -34,11 +38,14 @@ public:
   };
 
   explicit gateway(node::core& node);
+  void set_dialler(mesh_dialler dialler) const;
+  void list_links() const; // A new dialler is told all that the mesh needs.
+  void dial_failed(std::string const& peer) const;
 
   // What the VM's gateway reports. An attach replaces all that the previous one has reported.
   void attach(etf::pid const& who, global::hidden_mesh::vm_peers const& peers);
   bool is_attached(etf::pid const& who) const;
-  void report_peer(std::string const& node, global::hidden_mesh::vm_peer peer);
+  void report_peer(std::string const& node, global::hidden_mesh::vm_peer const& peer);
   void report_loss(std::string const& node, std::string const& reason);
 
   // What other remora nodes say of themselves.

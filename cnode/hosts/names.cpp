@@ -59,6 +59,7 @@ struct names::shared : std::enable_shared_from_this<shared> {
   std::uint64_t clashes = 0;
   global::discovery_state discovery; // Discovery may start before the core does.
   std::optional<vm_names> of_vm;
+  mesh_dialler dialler;
 
   global::core const* core() const { return run_now ? &run_now->core : nullptr; }
   bool is_through_vm() const { return of_vm && of_vm->way().active(); }
@@ -87,7 +88,10 @@ struct names::shared : std::enable_shared_from_this<shared> {
   void perform(global::watch const& e);
   void perform(global::unwatch const& e);
   void perform(global::connect const& e);
-  void perform(global::connect_app const& e);
+  void perform(global::connect_app const& e) { dial_once(discovery::side::app, e.node); }
+  void dial_once(discovery::side where, etf::atom const& peer) const {
+    if (dialler) dialler({where, std::string(peer.text()), discovery::need::once});
+  }
   void perform(global::disconnect const& e) { node.disconnect(e.node.text(), "global"); }
   void perform(global::kill const& e);
   void perform(global::resolve_there const& e);
@@ -217,16 +221,10 @@ void names::shared::perform(global::unwatch const& e) {
 }
 
 void names::shared::perform(global::connect const& e) {
+  if (e.for_mesh) return dial_once(discovery::side::companion, e.node);
   self(role::name_server).spawn([all = shared_from_this(), peer = e.node](node::self me) -> node::task<> {
     bool const up = co_await me.connect(peer);
     all->handle(global::connect_result{peer, up});
-  });
-}
-
-void names::shared::perform(global::connect_app const& e) {
-  self(role::name_server).spawn([e](node::self me) -> node::task<> {
-    auto const arguments = make(etf::lst(e.node));
-    (void)co_await me.rpc(e.app, "net_kernel", "connect_node", arguments, me.node().options().setup_time);
   });
 }
 
@@ -394,6 +392,7 @@ base::histogram const& names::requests() const { return all_->took; }
 
 void names::part(etf::atom const& node) const { all_->handle(global::part{node}); }
 void names::keep_apart(etf::atom const& node) const { all_->handle(global::keep_apart{node}); }
+void names::set_dialler(mesh_dialler dialler) const { all_->dialler = std::move(dialler); }
 void names::set_app_hangs(bool hangs) const { all_->handle(global::app_state{hangs}); }
 
 void names::set_discovery(global::discovery_state now) const {

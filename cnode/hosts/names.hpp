@@ -88,6 +88,7 @@ public:
   // That node is not redialled as a missing link until it connects again. Call it before the connection closes.
   void keep_apart(etf::atom const& node) const;
   void set_discovery(global::discovery_state now) const;
+  void set_dialler(mesh_dialler dialler) const;
   void set_app_hangs(bool hangs) const;
   std::vector<global::missing_link> missing_links() const; // global/mesh.hpp
   // All that becomes of names, in the step in which it happens, before anybody is told of it. No pid: nobody

@@ -494,7 +494,7 @@ void simulation::connect(host& h, d::connect const& e) {
   std::erase_if(h.attempts, [&](auto const& a) {
     return a.second.ended <= now_ || connections_.contains(pair_of(h.own(a.first.first), a.first.second));
   });
-  h.attempts[{e.where, e.node}] = {now_ + h.o.dial_timeout + 250ms, now_ + d::dialler::place_time};
+  h.attempts[{e.where, e.node}] = {now_ + h.o.dial_timeout + 250ms, now_ + d::dial_window::limit_time};
   auto const with_place = static_cast<std::size_t>(std::count_if(
       h.attempts.begin(), h.attempts.end(), [&](auto const& a) { return a.second.place > now_; }));
   if (with_place > h.o.dial_limit)

@@ -2,6 +2,7 @@
 // the end of the trace; the same seed gives the same run, so `sim --seed N --trace` shows all of it.
 #include "sim/discovery.hpp"
 #include "sim/election.hpp"
+#include "sim/load.hpp"
 #include "sim/membership.hpp"
 #include "sim/membership_table.hpp"
 #include "sim/mutants.hpp"
@@ -55,6 +56,7 @@ constexpr std::array worlds{
     world{"discovery", run_discovery, [] { return faults_of(discovery_mutants()); }},
     world{"election", run_election, [] { return faults_of(election_mutants()); }},
     world{"churn", run_churn, [] { return faults_of(churn_mutants()); }},
+    world{"load", run_load, [] { return faults_of(load_mutants()); }},
     world{"membership", run_membership, [] { return faults_of(membership_mutants()); }},
     world{"scopes", run_scopes, [] { return faults_of(scopes_mutants()); }},
     world{"election-times", run_election_times, [] { return std::vector<fault>(); }},
@@ -172,7 +174,7 @@ bool self_test(options const& o) {
   std::cerr << "sim [--seed N] [--runs M] [--trace] [--lines L] [--nodes K] [--only links,groups,names]\n"
                "    [--repeat] [--keep-going] [--self-test] [--discovery | --election | --churn | "
                "--election-times | "
-               "--membership | --scopes]\n"
+               "--load | --membership | --scopes]\n"
                "sim --membership --table [--short] [--only detection,starved,steady,restart,merge,defaults]\n"
                "sim --membership --node-hours N [--seed N]\n";
   std::exit(2);

@@ -175,12 +175,11 @@ TEST_CASE(
   // The rest waits for an end: a place costs a socket.
   paper q(with(custom_only(), [](options& o) { o.dial_limit = 1000; }));
   q.start();
-  CHECK(paper::count(q.lists(1, nodes), "connect ") == 1000);
-  CHECK(paper::count(q.pass(6s), "connect ") == dialler::dialling_max - 1000);
+  CHECK(paper::count(q.lists(1, nodes), "connect ") == dial_window::size_initial);
+  CHECK(paper::count(q.pass(6s), "connect ") == dialler::dialling_max - dial_window::size_initial);
 }
 
 TEST_CASE("discovery: half of a hundred swallow packets, and the others are connected all the same") {
-  // dial_limit 64, both sides: black holes take 50 places while the other 50 get theirs one after the other.
   for (std::uint64_t seed = 1; seed <= 20; ++seed) {
     paper p(with(custom_only(), [](options& o) { o.who = side::both; }), seed);
     p.on(app_here{"app@h"});
@@ -192,14 +191,18 @@ TEST_CASE("discovery: half of a hundred swallow packets, and the others are conn
     }
     auto out = p.lists(1, nodes);
     std::size_t connected = 0;
-    for (std::size_t i = 0; i < out.size(); ++i) {
-      bool const app = out[i].starts_with("connect app live");
+    for (std::size_t i = 0; connected < 100 && p.now.time_since_epoch() < 500ms; ++i) {
+      if (i == out.size()) { // Black holes fill the window.
+        out = p.pass(50ms);
+        i = 0;
+      }
+      bool const app = out.at(i).starts_with("connect app live");
       if (!app && !out[i].starts_with("connect companion live")) continue;
       ++connected;
       auto const more = p.up(out[i].substr(app ? 12 : 18), app ? side::app : side::companion);
       out.insert(out.end(), more.begin(), more.end());
     }
-    CHECK(connected == 100); // at the same moment: no clock has moved
+    CHECK(connected == 100);
   }
 }
 

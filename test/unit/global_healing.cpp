@@ -221,4 +221,15 @@ TEST_CASE("global: the losses of a node that was paused cost no other node") {
   }
 }
 
+TEST_CASE("global: while the dialler is behind, joins wait and registrations do not") {
+  test::alone node;
+  std::string const join = "{set_lock,{global,[#Pid<p@h.9.0.7>,#Pid<q@h.9.0.7>]}}";
+  node.feed(global::discovery_state{.running = true, .is_behind = true});
+  CHECK(node.call(join) == "false");
+  CHECK(node.call("{set_lock,{global,#Pid<p@h.9.0.7>}}") == "true");
+  node.call("{del_lock,{global,#Pid<p@h.9.0.7>}}");
+  node.feed(global::discovery_state{.running = true});
+  CHECK(node.call(join) == "true");
+}
+
 } // namespace global_healing_test

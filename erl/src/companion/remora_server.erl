@@ -24,7 +24,7 @@
 -define(REPLAY_MS, 120_000).
 -define(LEAVE_MS, 500).              % for the last writes to reach a companion that is about to be stopped
 -define(KNOWN_MS, 2_000).            % and for global, unless it is the first start: half of its time
--define(KNOWN_PAUSE_MS, 5).          % global tells nobody when it is done: it is asked
+-define(KNOWN_PAUSE_MS, 5).          % global announces no join, so it is polled, with this pause for each missing node.
 -define(COMES_PAUSE_MS, 10).
 -define(REFUSAL_MS, 1_000).          % for the companion to log why a handshake failed
 -define(PAUSE_MS, 100).              % before the first reconnection; doubles
@@ -277,6 +277,6 @@ await_known(Nodes, Deadline) ->
         Unknown ->
             case remora_time:left(Deadline) of
                 0 -> remora_log:own(notice, "global has not exchanged names with ~0tp yet", [Unknown]);
-                _ -> receive after ?KNOWN_PAUSE_MS -> await_known(Unknown, Deadline) end
+                Left -> receive after min(Left, length(Unknown) * ?KNOWN_PAUSE_MS) -> await_known(Unknown, Deadline) end
             end
     end.
