@@ -5,7 +5,7 @@
 -export([peer_opts/1, peers/2, start_vm/3, program/1, reachable_from/2, start/1, start/2, stop/1, with/3, os_pid/1, kill_companion/1, gone/1, await_up/1,
          heard/3, error_text/1]).
 -include_lib("stdlib/include/assert.hrl").
--export([doc_example/2, beside_a_stand/4, odd_answers/3, reconnect/2, lose/0, apart/1, is_visible/1]).
+-export([doc_example/2, beside_a_stand/4, odd_answers/3, reconnect/2, lose/0, apart/1, is_visible/1, await_global/1, lock_global/1]).
 -import(remora_ct, [rcall/4, wait_until/2]).
 
 %% Options of a peer that has the package: its modules, and those of a suite.
@@ -82,6 +82,25 @@ runs(Peer) ->
         {ok, OsPid} -> remora_ct:alive(#{os_pid => OsPid});
         undefined -> rcall(Peer, erlang, whereis, [remora_port]) =:= undefined % it is managed elsewhere
     end.
+
+%% Returns when these VMs and their visible companions have all joined each other's `global', and its lock is free. A write
+%% reaches only the nodes that have joined, and a companion answers before it releases the lock.
+await_global([First | Others] = Vms) ->
+    HasJoined = fun() ->
+                    All = lists:sort([node() | nodes()]),
+                    {Known, _} = gen_server:multi_call(All, global_name_server, get_known, 5_000),
+                    All =:= lists:sort([Node || {Node, Nodes} <- Known, lists:sort([Node | Nodes]) =:= All])
+                        andalso not ets:member(global_locks, global)
+                end,
+    wait_until(fun() ->
+                   [remora_ct:connect(First, Vm) || Vm <- Others],
+                   lists:all(fun(Vm) -> remora_ct:run(Vm, HasJoined) end, Vms)
+               end, 60_000).
+
+%% Returns a shimnode that holds the lock of `global' on all nodes until it is killed.
+lock_global(Vm) ->
+    {Locker, true} = rcall(Vm, shimnode, hear, [fun() -> global:set_lock({global, self()}) end]),
+    Locker.
 
 %% The messages of a shimnode:hear/1, when there are as many as wanted.
 heard(Peer, Listener, Count) ->

@@ -18,6 +18,7 @@ init_per_testcase(_, Config) ->
     [{ok, _} = shim_ct:start(Vm, #{membership => #{}}) || Vm <- Vms],
     [wait_until(fun() -> {ok, 3} =:= rcall(Vm, remora_health, alive_count, []) end, ?WAIT) || Vm <- Vms],
     await_healthy(Config),
+    shim_ct:await_global(Vms),
     Config.
 
 end_per_testcase(_, Config) ->
@@ -73,9 +74,8 @@ hung_vm_yields_the_global_names_that_were_taken(Config) ->
 global_gets_a_lost_name_back(Config) ->
     [Vm, #{node := Node} = Holder, _] = remora_ct:peers(Config),
     [Pid] = rcall(Holder, shimnode, spawn_idle, [1]),
-    ok = rcall(Holder, remora_registry, register, [lost, Pid]),
-    _ = rcall(Vm, gen_server, call, [global_name_server, {unregister, lost}]),
-    ?assertEqual(undefined, rcall(Vm, global, whereis_name, [lost])),
+    ok = rcall(Holder, remora_registry, register, [lost, Pid, random_exit, ?WAIT]),
+    ?assertEqual(undefined, plant(Vm, {unregister, lost})),
     report_reconnect(Vm, Node),
     wait_until(fun() -> rcall(Vm, global, whereis_name, [lost]) =:= Pid end, ?WAIT),
     ok = rcall(Holder, shimnode, kill, [[Pid]]),
@@ -85,13 +85,21 @@ global_gets_a_lost_name_back(Config) ->
 global_drops_a_name_whose_unregister_it_missed(Config) ->
     [Vm, Holder, #{node := Node}] = remora_ct:peers(Config),
     [Stale, Kept] = Pids = rcall(Holder, shimnode, spawn_idle, [2]),
-    ok = rcall(Holder, remora_registry, register, [kept, Kept]),
-    yes = rcall(Vm, gen_server, call, [global_name_server, {register, stale, Stale, fun global:random_exit_name/3}]),
-    ?assertEqual(Stale, rcall(Vm, global, whereis_name, [stale])),
+    ok = rcall(Holder, remora_registry, register, [kept, Kept, random_exit, ?WAIT]),
+    ?assertEqual(Stale, plant(Vm, {register, stale, Stale, fun global:random_exit_name/3})),
     report_reconnect(Vm, Node),
     wait_until(fun() -> rcall(Vm, global, whereis_name, [stale]) =:= undefined end, ?WAIT),
     ?assertEqual(Kept, rcall(Vm, global, whereis_name, [kept])),
     ok = rcall(Holder, shimnode, kill, [Pids]).
+
+%% Changes a name on one VM, and returns its holder. `global' accepts a name only from the holder of its lock, or while the
+%% lock is free and was released properly. This process ends without releasing it, as that of a lost node does.
+plant(Vm, Change) ->
+    run(Vm, fun() ->
+        true = global:set_lock({global, self()}, [node()]),
+        _ = gen_server:call(global_name_server, Change, infinity),
+        global:whereis_name(element(2, Change))
+    end).
 
 report_reconnect(Vm, Node) ->
     {_, Repair, _, _} = lists:keyfind(remora_global_repair, 1, rcall(Vm, supervisor, which_children, [remora_sup])),

@@ -62,7 +62,7 @@ kill(Pids) ->
 %% A process that runs Fun first, which may subscribe, and keeps each message it gets. It answers calls too.
 hear(Fun) ->
     {ok, Pid} = gen_server:start(?MODULE, [], []),
-    {Pid, gen_server:call(Pid, {run, Fun})}.
+    {Pid, gen_server:call(Pid, {run, Fun}, infinity)}.
 
 %% In their order.
 heard(Pid) -> gen_server:call(Pid, heard).

@@ -59,8 +59,9 @@ look_later(Left, Differences, State) ->
 differences(Dropped) ->
     {Nodes, Rows} = case remora_state:mode() of
                         hidden ->
-                            Asked = nodes_to_ask(nodes(), Dropped),
-                            {Asked, held_by(Asked)};
+                            Held = remora_global:names_held_on(nodes_to_ask(nodes(), Dropped), ?CALL_MS),
+                            {maps:keys(Held),
+                             [{Name, Pid} || Names <- maps:values(Held), {Name, {Pid, _}} <- maps:to_list(Names)]};
                         _ -> {nodes(), ets:tab2list(remora_names)}
                     end,
     Compared = maps:from_keys(Nodes, []),
@@ -77,34 +78,29 @@ nodes_to_ask(Connected, Dropped) ->
         false -> []
     end.
 
-%% The width of a row differs between OTP releases.
-held_by(Nodes) ->
-    Own = [{'$1', [{'=:=', {node, {element, 2, '$1'}}, {node}}], [{{{element, 1, '$1'}, {element, 2, '$1'}}}]}],
-    lists:append([Rows || {ok, Rows} <- erpc:multicall(Nodes, ets, select, [global_names, Own], ?CALL_MS)]).
+%% If the lock stays busy, the next look tries again.
+repair(Differences) -> remora_global:while_locked(fun(IsLocked) -> IsLocked andalso repair_locked(Differences) end, ?LOOK_MS).
 
-repair(Differences) ->
-    Known = remora_global:known_nodes(),
-    Removed = [Name || {stale, Name, Pid} <- Differences, lists:member(node(Pid), Known), remove(Name, Pid)],
-    Removed =/= [] andalso remora_log:own(notice, "global had kept these names although they were unregistered: ~0tP", [Removed, 10]),
-    Restored = [Name || {missing, Name, Pid} <- Differences, lists:member(node(Pid), Known), restore(Name, Pid)],
-    Restored =/= [] andalso remora_log:own(notice, "global had lost these names while nodes reconnected, and has them again: ~0tP", [Restored, 10]).
+%% The restored names are checked again, because a node that does not know this one unregisters without its lock.
+repair_locked(Differences) ->
+    Restored = lists:filter(fun restore/1, ask_holders([{Name, Pid} || {missing, Name, Pid} <- Differences])),
+    Doubtful = [{Name, Pid} || {stale, Name, Pid} <- Differences] ++ [{Name, Pid} || {Name, Pid, _} <- Restored],
+    Removed = lists:filter(fun remove/1, ask_holders(Doubtful)),
+    report("global had lost these names while nodes reconnected, and has them again: ~0tP", Restored),
+    report("global had kept these names although they were unregistered: ~0tP", Removed).
 
-%% These are the calls that other nodes make to `global'. The second question covers an unregister in between.
-restore(Name, Pid) ->
-    case {policy_at_holder(Name, Pid), global:whereis_name(Name)} of
-        {{ok, Policy}, undefined} ->
-            _ = gen_server:call(global_name_server, {register, Name, Pid, Policy}, infinity),
-            not remove(Name, Pid);
-        _ -> false
-    end.
+%% Adds what the holder's own node has under each name. A name whose node does not answer is left out.
+ask_holders(Names) ->
+    Nodes = ordsets:intersection(lists:usort([node(Pid) || {_, Pid} <- Names]), lists:sort(remora_global:known_nodes())),
+    Held = remora_global:names_held_on(Nodes, ?CALL_MS),
+    [{Name, Pid, maps:get(Name, maps:get(node(Pid), Held), none)} || {Name, Pid} <- Names, is_map_key(node(Pid), Held)].
 
-remove(Name, Pid) ->
-    policy_at_holder(Name, Pid) =:= gone andalso global:whereis_name(Name) =:= Pid
-        andalso gen_server:call(global_name_server, {unregister, Name}, infinity) =:= ok.
+restore({Name, Pid, {Pid, Resolve}}) ->
+    global:whereis_name(Name) =:= undefined andalso remora_global:insert_here(Name, Pid, Resolve) =:= ok;
+restore(_Gone) -> false.
 
-policy_at_holder(Name, Pid) ->
-    try erpc:call(node(Pid), ets, lookup, [global_names, Name], ?CALL_MS) of
-        [Row] when element(2, Row) =:= Pid -> {ok, element(3, Row)};
-        _ -> gone
-    catch error:_ -> unknown
-    end.
+remove({_Name, Pid, {Pid, _}}) -> false;
+remove({Name, Pid, _}) -> global:whereis_name(Name) =:= Pid andalso remora_global:delete_on([node()], Name, infinity) =:= ok.
+
+report(_Format, []) -> ok;
+report(Format, Repaired) -> remora_log:own(notice, Format, [[Name || {Name, _, _} <- Repaired], 10]).

@@ -41,17 +41,14 @@ handle_info(_Other, State) -> {noreply, State}.
 %% The store may have forgotten a name already, because the companion has reported its new holder. So they are read from
 %% `global', where those of remora have one of its policies. The default of global:register_name/2 is a local function.
 own_names() ->
-    [{element(1, Row), element(2, Row), Function}
-     || Row <- ets:tab2list(global_names), node(element(2, Row)) =:= node(), is_function(element(3, Row)),
-        #{type := external, module := Module, name := Function} <- [maps:from_list(erlang:fun_info(element(3, Row)))],
+    [{Name, Pid, Function}
+     || {Name, {Pid, Resolve}} <- remora_global:names_held_here(), is_function(Resolve),
+        #{type := external, module := Module, name := Function} <- [maps:from_list(erlang:fun_info(Resolve))],
         Module =:= global orelse Module =:= remora_policy].
 
+%% Without the lock, it may still be faster than the join.
 yield_taken(Names, Lost) ->
-    Lock = {global, self()},
-    remora_time:await(fun() -> global:set_lock(Lock, [node()], 0) end, ?CALL_MS),
-    yield_to([Lost], Names, remora_time:deadline(?ASK_MS)),
-    true = global:del_lock(Lock, [node()]),
-    ok.
+    remora_global:while_locked(fun(_IsLocked) -> yield_to([Lost], Names, remora_time:deadline(?ASK_MS)) end, ?CALL_MS).
 
 %% Every node is asked until it answers. While the old connections are still reported as lost, nodes drop new ones and
 %% forget each other's names, so only the holder's own node is sure to have one.
@@ -71,7 +68,7 @@ yield_to(Nodes, Names, Deadline) ->
 yield({{Name, Pid, Resolver}, Holder}) when is_pid(Holder), node(Holder) =/= node() ->
     case global:whereis_name(Name) of
         Pid ->
-            _ = gen_server:multi_call(nodes_with(Name, Pid), global_name_server, {unregister, Name}, ?CALL_MS),
+            remora_global:delete_on(nodes_with(Name, Pid), Name, ?CALL_MS),
             remora_log:own(warning, "~p lost the name ~0tP to ~p, which registered it while this VM hung",
                            [Pid, Name, 10, Holder]),
             notify_loser(Resolver, Name, Pid, Holder);

@@ -7,6 +7,7 @@
 -module(remora_global).
 
 -export([start_link/0, submit/5, write/3, release/1, held/1, registration/1, is_meant/2, known_nodes/0]).
+-export([while_locked/2, insert_here/3, delete_on/3, names_held_here/0, names_held_on/2]).
 -export([init/1]).
 
 -export_type([request/0, registration/0, answer/0]).
@@ -141,6 +142,40 @@ silent_nodes() ->
     lists:sort(connected(Failed)).
 
 connected(Nodes) -> Nodes -- (Nodes -- nodes()).
+
+%% @doc Runs Fun with the lock of this VM's `global', which keeps out writes and joins. Fun is told whether the lock was
+%% free within Ms.
+-spec while_locked(fun((IsLocked :: boolean()) -> Result), Ms :: non_neg_integer()) -> Result.
+while_locked(Fun, Ms) ->
+    Lock = {global, self()},
+    Take = fun() -> global:set_lock(Lock, [node()], 0) end,
+    remora_time:await(Take, Ms),
+    try Fun(Take()) after global:del_lock(Lock, [node()]) end.
+
+%% @doc The caller must hold the lock. Otherwise `global' answers `yes' but drops the name if another process holds the
+%% lock, or if its last holder died.
+-spec insert_here(Name :: term(), pid(), Resolve :: term()) -> ok.
+insert_here(Name, Pid, Resolve) ->
+    yes = gen_server:call(global_name_server, {register, Name, Pid, Resolve}, infinity),
+    ok.
+
+-spec delete_on([node()], Name :: term(), timeout()) -> ok.
+delete_on(Nodes, Name, Timeout) ->
+    _ = gen_server:multi_call(Nodes, global_name_server, {unregister, Name}, Timeout),
+    ok.
+
+%% @doc The names that each node has for its own processes. Nodes that do not answer, or are not VMs, are left out.
+-spec names_held_on([node()], timeout()) -> #{node() => #{Name :: term() => {pid(), Resolve :: term()}}}.
+names_held_on(Nodes, Timeout) ->
+    Answers = erpc:multicall(Nodes, ets, select, [global_names, own_rows()], Timeout),
+    maps:from_list([{Node, maps:from_list(Rows)} || {Node, {ok, Rows}} <- lists:zip(Nodes, Answers)]).
+
+-spec names_held_here() -> [{Name :: term(), {pid(), Resolve :: term()}}].
+names_held_here() -> ets:select(global_names, own_rows()).
+
+own_rows() ->
+    [Name, Pid, Resolve] = [{element, N, '$1'} || N <- [1, 2, 3]],
+    [{'$1', [{'=:=', {node, Pid}, {node}}], [{{Name, {{Pid, Resolve}}}}]}].
 
 %% @doc The width of a row differs between OTP releases, but the monitor is always last.
 -spec registration(Name :: term()) -> registration() | none.
