@@ -22,7 +22,7 @@ init_per_testcase(discovery_leaves_one_hidden_connection, Config) -> Config;
 init_per_testcase(_, Config) ->
     [A, B, Plain] = remora_ct:peers(Config),
     [connect(A, Vm) || Vm <- [B, Plain]],
-    [ok = rcall(Vm, global, sync, []) || Vm <- [A, B, Plain]],
+    shim_ct:await_global([A, B, Plain]),
     {ok, _} = rcall(Plain, pg, start, [pg]),
     [start(Vm, hidden) || Vm <- [A, B]],
     [await_members(Vm, 5) || Vm <- [A, B]],
@@ -154,6 +154,7 @@ crashes_leave_no_duplicates(Config) ->
          Pid = idle(A),
          ok = rcall(A, remora_groups, join, [Group, Pid]),
          await_groups([A, B], Plain, Group, [Pid]),
+         await_copy(A, Group, [Pid]),
          Victim = rcall(A, Module, Function, Args),
          ok = rcall(A, shimnode, kill, [[Victim]]),
          wait_until(fun() -> not lists:member(catch rcall(A, Module, Function, Args), [Victim, undefined]) end, ?WAIT),
@@ -170,8 +171,8 @@ feed() -> proplists:get_value(pg, ets:tab2list(remora_gateway)).
 await_copy(Vm, Group, Pids) ->
     wait_until(fun() ->
                    case rcall(Vm, remora_door, call, [{get_members, pg, Group}]) of
-                       {ok, Members} -> lists:sort(Members) =:= lists:sort(Pids);
-                       {error, _} -> false
+                       {ok, Members} when is_list(Members) -> lists:sort(Members) =:= lists:sort(Pids);
+                       _NoCompanionOrScope -> false
                    end
                end, ?WAIT).
 
@@ -217,7 +218,7 @@ stop_undoes_a_waiting_registration(Config) ->
     [A, _, Plain] = Vms = remora_ct:peers(Config),
     Writer = fun() -> [Pid || Pid <- processes(), proc_lib:translate_initial_call(Pid) =:= {remora_global, init, 1},
                               process_info(Pid, current_function) =:= {current_function, {gen, do_call, 4}}] end,
-    {Locker, true} = rcall(Plain, shimnode, hear, [fun() -> global:set_lock({global, self()}) end]),
+    Locker = shim_ct:lock_global(Plain),
     Pid = idle(A),
     Caller = rcall(A, shimnode, in_background, [fun() -> remora_registry:register(waiting, Pid, random_exit, ?WAIT) end]),
     [Waiting] = wait_until(fun() -> case remora_ct:run(A, Writer) of [] -> false; Found -> Found end end, ?WAIT),
@@ -349,6 +350,7 @@ sidecar_changes_its_visibility(Config) ->
         {ok, _} = shim_ct:start(A, #{binary => {managed_elsewhere, Node}}),
         ok = rcall(A, remora_registry, register, [printer, Pid]),
         ok = rcall(A, remora_groups, join, [group, Pid]),
+        await_copy(A, group, [Pid]),
         listen(A, fun() -> {ok, _, [Pid]} = remora_groups:subscribe(group) end)
     end),
     Sum = fun({_, _, {join, _, Pids}}, All) -> Pids ++ All; ({_, _, {leave, _, Pids}}, All) -> All -- Pids end,

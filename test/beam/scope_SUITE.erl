@@ -248,8 +248,8 @@ hung_holder_yields(Config) ->
              Round =:= is_killed andalso begin remora_ct:kill(Companion), timer:sleep(3_000) end % The gap must be long.
          after lists:foreach(fun remora_ct:thaw/1, Frozen)
          end,
-         everywhere(Config, {free, Round}, Spared),
-         everywhere(Config, {taken, Round}, Live),
+         [wait_until(fun() -> found(Each, {Key, Round}) =:= Holder end, 30_000)
+          || {Key, Holder} <- [{free, Spared}, {taken, Live}], Each <- vms(Config)],
          wait_until(fun() -> not rcall(Vm, erlang, is_process_alive, [Hung]) end, 10_000)
      end || Round <- [runs, hangs, is_killed]].
 

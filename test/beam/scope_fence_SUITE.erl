@@ -98,7 +98,7 @@ abandoned_put_is_withdrawn(Config) ->
             end,
     ok = rcall(Vm, sys, install, [remora_fences, {Pause, none}]),
     try
-        ?assertEqual({error, timeout}, fence(Vm, key, Pid, 2_000)),
+        ?assertEqual({error, timeout}, fence(Vm, key, Pid, 4_000)),
         wait_until(fun() -> rcall(Vm, ?MODULE, has_claim, []) =:= false end, 10_000)
     after remora_ct:thaw(Companion)
     end,

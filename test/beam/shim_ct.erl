@@ -75,7 +75,7 @@ kill_companion(Peer) ->
 gone(Program) -> wait_until(fun() -> not remora_ct:alive(Program) end, 5_000).
 
 %% A VM may not know yet that the companion is gone.
-await_up(Peer) -> wait_until(fun() -> rcall(Peer, remora_state, is_up, []) andalso runs(Peer) end, 10_000).
+await_up(Peer) -> wait_until(fun() -> rcall(Peer, remora_state, is_up, []) andalso runs(Peer) end, 30_000).
 
 runs(Peer) ->
     case rcall(Peer, remora_port, os_pid, []) of

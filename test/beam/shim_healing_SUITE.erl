@@ -55,6 +55,7 @@ hung_vm_yields_the_global_names_that_were_taken(Config) ->
                end,
     [Killed1, Killed2 | Notified] = [Register(Hung, Policy, Policy) || Policy <- Policies],
     Untouched = Register(Hung, not_taken, random_exit),
+    shim_ct:await_global(Vms), % It must not hang with the lock.
     ok = remora_ct:freeze(Hung),
     timer:sleep(2_500), % A shorter pause is no hang.
     [rcall(Peer, Module, Function, [Node]) || Peer <- [Vm, Third], {Module, Function} <- [{erlang, disconnect_node}, {remora_cluster, disconnect}]],
@@ -63,7 +64,7 @@ hung_vm_yields_the_global_names_that_were_taken(Config) ->
     ok = remora_ct:thaw(Hung),
     Holders = fun(Peer) -> [rcall(Peer, remora_registry, whereis, [Name]) || Name <- [not_taken | Policies]] end,
     wait_until(fun() ->
-                   rcall(Hung, net_adm, ping, [maps:get(node, Vm)]),
+                   [rcall(Peer, net_adm, ping, [maps:get(node, Vm)]) || Peer <- [Hung, Third]],
                    lists:all(fun(Peer) -> Holders(Peer) =:= [{ok, Pid} || Pid <- [Untouched | Live]] end, Vms)
                end, ?WAIT),
     ?assertEqual([[] || _ <- Live], [rcall(Vm, shimnode, heard, [Pid]) || Pid <- Live]),

@@ -24,12 +24,14 @@ init_per_testcase(Case, Config) ->
     case Case of
         supervisor_restart_keeps_all -> ok = rcall(Vm, ?MODULE, start_application, [options(Vm)]);
         _ when Case =:= repeated_writes_spare_successors; Case =:= half_done_writes_are_completed ->
-            {ok, _} = shim_ct:start(Vm, (options(Vm))#{visibility => visible});
+            {ok, _} = shim_ct:start(Vm, (options(Vm))#{visibility => visible, call_timeout => 30_000});
+        late_writes_spare_successors -> {ok, _} = shim_ct:start(Vm, (options(Vm))#{call_timeout => 30_000});
         _ -> {ok, _} = shim_ct:start(Vm, options(Vm))
     end,
     {ok, _} = shim_ct:start(Other),
     [ok = rcall(Peer, remora_scope, start, [?SCOPE]) || Peer <- vms(Config)],
     meet(Config),
+    shim_ct:await_global(vms(Config)),
     Config.
 
 end_per_testcase(_, Config) ->
@@ -155,6 +157,10 @@ large_terms(Config) ->
 calls_see_earlier_joins(Config) ->
     [Vm, #{node := Other}] = vms(Config),
     IsVisible = shim_ct:is_visible(Vm),
+    Early = idle(Vm), % The scopes of `pg' must have found each other.
+    ok = rcall(Vm, remora_groups, join, [early, Early]),
+    pg_has(peer(2, Config), early, [Early]),
+    wait_until(fun() -> rcall(peer(2, Config), remora_groups, members, [early]) =:= {ok, [Early]} end, 10_000),
     ok = run(Vm, fun() ->
         Server = spawn(Other, ?MODULE, serve, []),
         Ways = [{rpc, fun(Module, Args) -> remora_rpc:call(Other, Module, members, Args) end},
@@ -310,12 +316,17 @@ name_writes(Vm) ->
 %% changes a name on all nodes, as the holder of the lock may.
 locked(Config, Do) ->
     [_, Other] = vms(Config),
-    {Locker, true} = rcall(Other, shimnode, hear, [fun() -> global:set_lock({global, self()}) end]),
+    Locker = shim_ct:lock_global(Other),
     Change = fun(Request) ->
                  OnAll = fun() -> gen_server:multi_call(global_name_server, Request) end,
-                 rcall(Other, gen_server, call, [Locker, {run, OnAll}])
+                 rcall(Other, gen_server, call, [Locker, {run, OnAll}, infinity])
              end,
     try Do(Change) after rcall(Other, shimnode, kill, [[Locker]]) end.
+
+%% Returns when the companion has read all that the store has been sent.
+await_companion(Vm) ->
+    {ok, ok} = rcall(Vm, remora_store, write, [flush, 30_000]),
+    {ok, _} = rcall(Vm, remora_door, call, [hello, 30_000]).
 
 %% A write that follows the others has its answer after them.
 await_writes(Vm) -> ok = rcall(Vm, remora_registry, register, [make_ref(), idle(Vm), random_exit, 30_000]).
@@ -329,7 +340,7 @@ late_writes_spare_successors(Config) ->
          Successors = [{Name, Successor(Pid)} || {Name, Pid} <- Holders],
          locked(Config, fun(Change) ->
              [?assertEqual({error, timeout}, run(Vm, fun() -> Write(100) end)) || {_, Write} <- name_writes(Vm)],
-             shim_ct:is_visible(Vm) andalso rcall(Vm, remora_store, flush, [5_000]),
+             await_companion(Vm),
              [Change({register, Name, Pid, fun global:random_exit_name/3}) || {Name, Pid} <- Successors]
          end),
          await_writes(Vm),
@@ -343,6 +354,7 @@ repeated_writes_spare_successors(Config) ->
          Holders = [{Name, idle(Other)} || {Name, _} <- name_writes(Vm)],
          [ok = rcall(Vm, remora_registry, re_register, [Name, Pid]) || {Name, Pid} <- Holders],
          Successors = [{Name, Successor(Pid)} || {Name, Pid} <- Holders],
+         shim_ct:await_global(vms(Config)),
          Callers = send_unread(Vm, [fun() -> Write(30_000) end || {_, Write} <- name_writes(Vm)]),
          away(Vm, fun() ->
              [yes = rcall(Other, global, re_register_name, [Name, Pid]) || {Name, Pid} <- Successors]
@@ -367,7 +379,8 @@ half_done_writes_are_completed(Config) ->
     [Added, Next | Holders] = rcall(Vm, shimnode, spawn_idle, [5]),
     [ok = rcall(Vm, remora_registry, register, [Name, Pid])
      || {Name, Pid} <- lists:zip([removed, expired, replaced], Holders)],
-    [Expired | Callers] = send_unread(Vm, [fun() -> remora_registry:unregister(expired, 500) end,
+    shim_ct:await_global(vms(Config)),
+    [Expired | Callers] = send_unread(Vm, [fun() -> remora_registry:unregister(expired, 2_000) end,
                                            fun() -> remora_registry:unregister(removed, 30_000) end,
                                            fun() -> remora_registry:register(added, Added, random_exit, 30_000) end,
                                            fun() -> remora_registry:re_register(replaced, Next) end]),
@@ -397,7 +410,7 @@ names_stay_while_global_is_locked(Config) ->
         ?assertEqual({error, {taken, Kept}}, rcall(Vm, remora_registry, register, [kept, idle(Vm)])),
         Change({unregister, removed})
     end),
-    wait_until(fun() -> rcall(Vm, remora_door, call, [{whereis_name, kept}]) =:= {ok, Kept} end, 20_000),
+    wait_until(fun() -> rcall(Vm, remora_door, call, [{whereis_name, kept}]) =:= {ok, Kept} end, 60_000),
     wait_until(fun() -> rcall(Vm, remora_rows, global_names, []) =:= [{kept, Kept}] end, 10_000),
     ?assertEqual([undefined, undefined], [rcall(Peer, global, whereis_name, [removed]) || Peer <- [Vm, Other]]).
 

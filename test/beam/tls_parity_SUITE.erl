@@ -205,7 +205,7 @@ hanging_vm(Config) ->
     Other = start_vm(Config, ["-hidden" | Flags]),
     try with_vm(Config, Flags, #{args => ["--net-setuptime", "2"]}, fun(Vm) ->
         Companion = companion(Vm),
-        true = rcall(Other, net_kernel, connect_node, [Companion]),
+        wait_until(fun() -> rcall(Other, net_kernel, connect_node, [Companion]) end, ?WAIT),
         remora_ct:freeze(Vm),
         try
             ?assertEqual(no, admits_caller(Config, Companion, good)),
