@@ -14,7 +14,7 @@ cases() ->
      paused_companion_delays_nothing, copy_converges_by_content, pg_outlives_the_application,
      stop_undoes_a_waiting_registration, control_requests_reach_the_vm, sidecar_changes_its_visibility,
      companion_faults_cost_no_connection, hung_vm_blames_nobody, changes_over_node_by_node, native_service_takes_part,
-     connects_through_the_vm, discovery_leaves_one_hidden_connection, status_of_all].
+     resumed_vm_keeps_no_foreign_companion, connects_through_the_vm, discovery_leaves_one_hidden_connection, status_of_all].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -361,6 +361,24 @@ sidecar_changes_its_visibility(Config) ->
          wait_until(fun() -> lists:foldl(Sum, [Pid], heard(A, Listener)) =:= [Pid] end, ?WAIT),
          ?assertEqual({ok, Pid}, rcall(A, remora_registry, whereis, [printer]))
      end) || Mode <- [visible, hidden]].
+
+%% The message stands for a companion that was visible when the VM hung. The VM dials it to ask who has its names.
+resumed_vm_keeps_no_foreign_companion(Config) ->
+    [A, B, _] = remora_ct:peers(Config),
+    ok = rcall(A, remora_registry, register, [printer, idle(A), random_exit, ?WAIT]),
+    {_, Yield, _, _} = lists:keyfind(remora_global_yield, 1, rcall(A, supervisor, which_children, [remora_sup])),
+    Listener = listen(A, fun() -> net_kernel:monitor_nodes(true, [{node_type, hidden}]) end),
+    Foreign = companion(B),
+    wait_until(fun() ->
+                   ok = rcall(A, sys, suspend, [remora_beat]),
+                   [rcall(A, erlang, send, [Yield, {nodedown, Node}]) || Node <- [Foreign, companion(A)]],
+                   timer:sleep(2_000), % A shorter pause is no hang.
+                   ok = rcall(A, sys, resume, [remora_beat]),
+                   _ = rcall(A, sys, get_state, [Yield, infinity]),
+                   heard(A, Listener) =/= []
+               end, ?WAIT),
+    await(A, erlang, nodes, [hidden], [companion(A)]),
+    ?assertEqual([Foreign], lists:usort([Node || {_, Node, _} <- heard(A, Listener)])).
 
 native_service_takes_part(Config) ->
     [A, _, _] = remora_ct:peers(Config),

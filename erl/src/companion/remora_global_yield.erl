@@ -59,10 +59,18 @@ yield_to(Nodes, Names, Deadline) ->
         Answers = erpc:multicall(Nodes, lists, map, Arguments, min(?CALL_MS, remora_time:left(Deadline))),
         _ = [lists:foreach(fun yield/1, lists:zip(Names, Holders)) || {ok, Holders} <- Answers],
         Silent = [Node || {Node, {error, {erpc, _}}} <- lists:zip(Nodes, Answers)], % A companion answers with an error.
+        lists:foreach(fun close_if_hidden/1, [Node || {Node, {error, _}} <- lists:zip(Nodes, Answers)] -- Silent),
         case Silent =/= [] andalso remora_time:left(Deadline) > 0 of
             true -> yield_to(Silent, Names, Deadline);
             false -> ok
         end
+    end.
+
+%% Another VM's companion may have restarted as a hidden node, and nothing else would close the connection to it.
+close_if_hidden(Node) ->
+    case remora_state:incarnation() of
+        {Node, _} -> false;
+        _ -> lists:member(Node, nodes(hidden)) andalso erlang:disconnect_node(Node)
     end.
 
 yield({{Name, Pid, Resolver}, Holder}) when is_pid(Holder), node(Holder) =/= node() ->
