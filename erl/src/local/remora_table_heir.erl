@@ -10,6 +10,7 @@
 -export([init/2]).
 
 -define(RESTART_MS, 10_000).
+-define(STUCK_MS, 3_000).
 
 %% @doc The caller owns the tables afterwards. `new': they are empty.
 -spec take_tables(Options :: term()) -> kept | new.
@@ -73,5 +74,14 @@ end_all() ->
     Names = lists:filtermap(fun remora_global:held/1, remora_rows:global_names()),
     remora_pg:stop(),
     lists:foreach(fun ets:delete/1, [Table || Table <- remora_state:kept_tables(), ets:whereis(Table) =/= undefined]),
-    _ = spawn(fun() -> lists:foreach(fun remora_global:release/1, Names) end),
-    ok.
+    Heir = self(),
+    _ = spawn(fun() -> lists:foreach(fun(Name) -> remora_global:release(Name), Heir ! released end, Names) end),
+    await_releases(length(Names)).
+
+%% It waits for any number of names, but not for a `global' that is stuck.
+await_releases(0) -> ok;
+await_releases(Left) ->
+    receive released -> await_releases(Left - 1)
+    after ?STUCK_MS ->
+        remora_log:own(warning, "global is locked or a node hangs, so ~b global names are released later", [Left])
+    end.
