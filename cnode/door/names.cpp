@@ -5,6 +5,7 @@
 //                                           | {error, {timeout, Node}} | {error, busy}
 //   {re_register_name, Name, Pid, Policy}   yes | {error, ..}
 //   {unregister_name, Name}                 ok | {error, ..}
+//   {withdraw_name, Name, Pid}              ok: its registrations that still wait end as {error, busy}
 //   {whereis_name, Name}                    Pid | undefined
 //   registered_names                        [Name]
 //   {send_name, Name, Message}              Pid | {error, {badarg, {Name, Message}}}: as global:send/2 exits
@@ -64,6 +65,12 @@ void add_to_door(router& requests, hosts::names const& n) {
     add_write(requests, n, "re_register_name", what::re_register_name, conditional);
     add_write(requests, n, "unregister_name", what::unregister_name, conditional);
   }
+  requests.on("withdraw_name", 3, [n](node::self me, ticket const&, etf::view request) -> answer {
+    auto const pid = request.element(2)->as_pid();
+    if (!pid || me.node().options().hidden) return badarg();
+    n.withdraw({etf::term(*request.element(1)), *pid});
+    return make(am("ok"));
+  });
   requests.on("whereis_name", 2, [n](node::self, ticket const&, etf::view request) -> answer {
     return pid_or_undefined(n.whereis((*request.tuple<2>())[1]));
   });

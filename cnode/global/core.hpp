@@ -53,6 +53,7 @@ private:
   void on(message const& e);
   void on(watched_ended const& e);
   void on(request const& e);
+  void on(withdrawal const& e) { registrar_.withdraw(e); }
   void on(resolve_request const& e);
   void on(resolved_there const& e);
   void on(callback_answer const& e);

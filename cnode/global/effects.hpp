@@ -145,6 +145,11 @@ struct request { // of native code and of the door; one answer comes
   // request arrived. Otherwise the outcome is `no`. Without a list, it changes the name whoever has it.
   std::optional<std::vector<etf::pid>> holders{};
 };
+// The waiting registrations of this name for this process are not carried out, and end as `busy`.
+struct withdrawal {
+  etf::term name;
+  etf::pid pid;
+};
 struct resolve_request { // somebody calls global:resolve_it/4 here
   std::uint64_t id;
   etf::term method;
@@ -176,8 +181,8 @@ struct app_state {
 };
 struct tick {}; // the deadline has come
 
-using event =
-    std::variant<node_up, node_down, connect_result, message, watched_ended, request, resolve_request,
-                 resolved_there, callback_answer, part, tick, keep_apart, discovery_state, app_state>;
+using event = std::variant<node_up, node_down, connect_result, message, watched_ended, request,
+                           resolve_request, resolved_there, callback_answer, part, tick, keep_apart,
+                           discovery_state, app_state, withdrawal>;
 
 } // namespace remora::global

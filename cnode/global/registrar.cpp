@@ -38,7 +38,18 @@ registrar::registrar(state& s)
 void registrar::submit(request r) {
   if (queue_.size() >= s_.opts.limit.requests_max) return s_.emit(answer{r.id, {outcome::what::busy, {}}});
   queue_.push_back({std::move(r), stamp_});
+  by_pid_.emplace(queue_.back().pid, &queue_.back());
   if (phase_ == phase::idle) next();
+}
+
+void registrar::withdraw(withdrawal const& w) {
+  for (auto [at, end] = by_pid_.equal_range(w.pid); at != end; ++at)
+    if (*at->second->name == *w.name) at->second->is_withdrawn = true;
+}
+
+void registrar::dequeue() {
+  by_pid_.erase(by_pid_.lower_bound(queue_.front().pid));
+  queue_.pop_front();
 }
 
 void registrar::next() {
@@ -102,6 +113,7 @@ bool registrar::queued::may_change(entry const& current) const {
 }
 
 registrar::done registrar::apply(queued const& r, std::vector<etf::term>& out) {
+  if (r.is_withdrawn) return {r.id, {outcome::what::busy, {}}, {}, {}};
   done d{r.id, {}, {}, {}};
   auto const* const old = s_.names().find(*r.name);
   bool const is_second_name = r.wanted == request::what::register_name && s_.names().has_any(r.pid);
@@ -138,7 +150,7 @@ void registrar::commit() {
   batch_.reserve(size);
   for (std::size_t i = 0; i < size; ++i) {
     batch_.push_back(apply(queue_.front(), out));
-    queue_.pop_front();
+    dequeue();
   }
   if (out.empty() || members_.empty()) return finish();
   // A member answers in order: its answer to the last call says that it has done them all.
@@ -269,7 +281,7 @@ void registrar::answer_all(outcome::what said, etf::atom const& node) {
   if (batch_.empty())
     for (std::size_t i = 0; i < joined_ && !queue_.empty(); ++i) {
       s_.emit(answer{queue_.front().id, {said, node}});
-      queue_.pop_front();
+      dequeue();
     }
   batch_.clear();
   joined_ = 0;

@@ -16,6 +16,7 @@
 #include "global/locking.hpp"
 
 #include <deque>
+#include <map>
 #include <optional>
 #include <set>
 #include <vector>
@@ -31,6 +32,7 @@ public:
   explicit registrar(state& s);
 
   void submit(request r);
+  void withdraw(withdrawal const& w);
   void heard(etf::view message); // at the registrar's pid
   void gone(etf::atom const& node, bool watch_fired);
   void forget(etf::atom const& node); // no member any more: what is left of the round does without it
@@ -43,6 +45,7 @@ public:
 private:
   struct queued : request {
     std::uint64_t stamp; // The latest one when it arrived.
+    bool is_withdrawn = false;
     bool may_change(entry const& current) const;
   };
   enum class phase : std::uint8_t { idle, boss, all, commit, release, back_off };
@@ -54,6 +57,7 @@ private:
   };
 
   bool asks() const { return phase_ != phase::idle && phase_ != phase::back_off; }
+  void dequeue();
   void attempt();
   void go_on(); // after an answer, or without one from a node that is gone
   void on_boss(locking::result r);
@@ -77,6 +81,7 @@ private:
 
   phase phase_ = phase::idle;
   std::deque<queued> queue_;
+  std::multimap<etf::pid, queued*> by_pid_; // The same requests. Those of one process keep their order.
   std::uint64_t stamp_ = 0;
   std::size_t joined_ = 0; // of the queue: they were there when the round began
   std::vector<done> batch_;

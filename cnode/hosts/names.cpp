@@ -321,6 +321,8 @@ void names::ask(global::request request, done told) const {
     all_->handle(request);
 }
 
+void names::withdraw(global::withdrawal const& what) const { all_->handle(what); }
+
 void names::set_gateway(gateway const& way) const {
   auto* const all = all_.get();
   all->of_vm.emplace(

@@ -81,6 +81,7 @@ public:
   void ask(global::request::what wanted, etf::term name, etf::pid pid, global::policy method,
            done told) const;
   void ask(global::request request, done told) const; // The id is set here.
+  void withdraw(global::withdrawal const& what) const;
   node::task<etf::term> resolve(node::self me, etf::term method, etf::term name, etf::pid theirs,
                                 etf::pid ours) const;
   // The connection to that node will be closed on purpose: neither end is to report it as lost.

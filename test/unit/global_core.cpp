@@ -119,6 +119,9 @@ public:
                               global::policy p = {}) {
     return ask(n, global::request::what::register_name, global_name, pid, p);
   }
+  void withdraw(std::string const& n, std::string_view global_name, etf::pid const& pid) {
+    feed(members_.at(n), global::withdrawal{name(global_name), pid});
+  }
   // As if it came from somewhere.
   void forge(std::string const& n, std::string const& message, role at = role::name_server,
              std::string_view speaker = {}) {
@@ -478,6 +481,26 @@ TEST_CASE("global: a request with holders changes no other registration") {
     CHECK(c.names("c@h") != before);
     CHECK(c.same_names());
   }
+}
+
+TEST_CASE("global: a withdrawal ends only the waiting registrations of its name and process") {
+  cluster c;
+  join(c, {"a@h", "b@h"});
+  auto const pid = c.process("a@h");
+  auto const other = c.process("a@h");
+  auto const first = c.register_name("a@h", "foo", pid);
+  auto const second = c.ask("a@h", global::request::what::re_register_name, "foo", pid);
+  auto const spared = c.register_name("a@h", "bar", other);
+  c.withdraw("a@h", "foo", pid);
+  c.withdraw("a@h", "foo", other);
+  c.withdraw("a@h", "bar", pid);
+  auto const later = c.register_name("a@h", "foo", pid);
+  c.pass(10s);
+  CHECK(c.said("a@h", first) == "busy");
+  CHECK(c.said("a@h", second) == "busy");
+  CHECK(c.said("a@h", spared) == "yes");
+  CHECK(c.said("a@h", later) == "yes");
+  CHECK(c.same_names());
 }
 
 TEST_CASE("global: an unregister without holders completes one that reached only some members") {
