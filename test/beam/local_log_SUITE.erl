@@ -34,7 +34,8 @@ planted_faults_are_found(_) ->
     [?assertEqual({Fault, true}, {Fault, lists:any(fun(Seed) -> violates(Property, Seed, Fault) end, lists:seq(1, 1_000))})
      || {Fault, Property} <- [{ignored_drop, agreement}, {no_sweep, agreement}, {forgetful_replay, one_winner},
                               {unstored_drop, read_your_writes}, {answer_twice, one_answer}, {no_answer, one_answer},
-                              {no_monitor, agreement}, {silent_leave, events}, {unconditional, only_what_was_meant}]].
+                              {no_monitor, agreement}, {silent_leave, events}, {unconditional, only_what_was_meant},
+                              {ignored_withdrawal, never_after_timeout}]].
 
 violates(Property, Seed, Fault) ->
     case local_log_run:run(Seed, Fault) of

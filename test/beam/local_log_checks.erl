@@ -3,7 +3,7 @@
 %% process, so that the trace survives any exception.
 -module(local_log_checks).
 
--export([start/1, note/1, check_tables/0, check_rest/3, trace/0]).
+-export([start/1, note/1, check_tables/0, check_rest/3, trace/0, overdue/1]).
 
 -record(checks, {
     options, trace = [], clock = 0, link = down,
@@ -18,14 +18,22 @@
     cluster = #{}, promised = #{}, revoked = #{},
     %% The time, when each name was last registered, and the requests that have registered one.
     now = 0, registered_at = #{}, applied = #{},
-    arrivals = #{}
+    arrivals = #{},
+    %% The writes whose callers have timed out, and whether the companion can know that yet.
+    abandoned = #{} :: #{term() => unread | read}
 }).
-%% How things stood when a request arrived. Open are the writes that had no known outcome.
--record(arrival, {clock, deadline, held, open}).
+%% How things stood when a request arrived. Concurrent writes may count as later than it, and entry is what a drop found.
+-record(arrival, {clock, deadline, held, concurrent, entry}).
 
 start(Options) -> put(?MODULE, #checks{options = Options}), ok.
 
 trace() -> lists:reverse((get(?MODULE))#checks.trace).
+
+%% The writes whose callers time out now.
+overdue(Now) ->
+    #checks{pending = Pending, arrivals = Arrivals, abandoned = Abandoned} = get(?MODULE),
+    [Write || {Id, {Write, _}} <- lists:sort(maps:to_list(Pending)), (map_get(Id, Arrivals))#arrival.deadline < Now,
+              not is_map_key(Write, Abandoned)].
 
 note(Observation) ->
     #checks{trace = Trace, clock = Clock} = Before = get(?MODULE),
@@ -45,14 +53,23 @@ same(Expected, Found, Property) ->
 %% ---- Observations -----------------------------------------------------------------------------------------------------
 
 on({step, Now, {write, {Id, Write, Deadline}}}, #checks{pending = Pending, clock = Clock, revoked = Revoked} = C) ->
-    Arrival = #arrival{clock = Clock, deadline = Deadline, held = C#checks.held, open = open_writes(C)},
+    Arrival = #arrival{clock = Clock, deadline = Deadline, held = C#checks.held, concurrent = awaited(Now, C) ++ unseen(C),
+                       entry = entry_of(Write)},
     C#checks{pending = Pending#{Id => {Write, Clock}}, revoked = maps:without(registers(Write), Revoked),
              before_deaths = #{}, now = Now, arrivals = (C#checks.arrivals)#{Id => Arrival}};
+on({event, {timed_out, Write}}, #checks{abandoned = Abandoned} = C) ->
+    case must_be_withdrawn(Write, C) of
+        true -> C#checks{abandoned = Abandoned#{Write => unread}};
+        false -> C
+    end;
+on(companion_has_read_all, #checks{abandoned = Abandoned} = C) ->
+    C#checks{abandoned = maps:map(fun(_, _) -> read end, Abandoned)};
 on({died, Pid}, #checks{dead = Dead} = C) -> C#checks{dead = [Pid | Dead]};
 on({effect, {reply, Id, Answer}}, #checks{pending = Pending} = C) ->
     require(is_map_key(Id, Pending), one_answer, Id),
     {{Write, Since}, Others} = maps:take(Id, Pending),
     changes_what_it_meant(Id, Write, Answer, C),
+    require(Answer =/= {ok, ok} orelse not is_map_key(Write, C#checks.abandoned), never_after_timeout, Write),
     IsOutdated = is_outdated(Id, Write, C),
     case Answer of
         {ok, {error, not_there}} when IsOutdated -> C#checks{pending = Others};
@@ -105,11 +122,10 @@ answered({Register, Name, Pid, Id}, yes, Since, #checks{cluster = Cluster, promi
             C#checks{promised = Promised#{Name => Pid}};
         #{} -> C
     end;
-%% A registration that was not answered when the unregister arrived may count as the later of the two.
 answered({unregister_name, Name, any}, ok, Since, #checks{cluster = Cluster, arrivals = Arrivals} = C) ->
     {Holder, _, Added, _} = maps:get(Name, Cluster, {undefined, none, 0, 0}),
-    #arrival{open = Open} = lists:keyfind(Since, #arrival.clock, maps:values(Arrivals)),
-    Concurrent = [{ok, Pid} || {_, _, Pid, _} = Write <- maps:values(Open), registers(Write) =:= [Name]],
+    #arrival{concurrent = Writes} = lists:keyfind(Since, #arrival.clock, maps:values(Arrivals)),
+    Concurrent = [{ok, Pid} || {_, _, Pid, _} = Write <- Writes, registers(Write) =:= [Name]],
     require(Added > Since orelse lists:member(remora_mirror:peek(Name), [none | Concurrent]), read_your_writes, Name),
     case {Holder, Concurrent} of
         {undefined, []} -> revoke(Name, C);
@@ -142,10 +158,15 @@ answered(Write, Answer, _Since, #checks{held = Held, link = Link} = C) ->
         _ -> C
     end.
 
-%% The entry has changed while the drop waited.
-is_outdated(Id, {drop, Scope, name, Name, _}, #checks{held = Held, arrivals = Arrivals}) ->
-    maps:find({Scope, {name, Name}}, Held) =/= maps:find({Scope, {name, Name}}, (map_get(Id, Arrivals))#arrival.held);
-is_outdated(_, _, _) -> false.
+%% The name was registered again while the drop waited. New metadata or a renewed token is no new registration.
+is_outdated(Id, Write, #checks{arrivals = Arrivals}) -> entry_of(Write) =/= (map_get(Id, Arrivals))#arrival.entry.
+
+entry_of({drop, Scope, name, Name, _}) ->
+    case remora_scopes:entry(Scope, name, Name, any) of
+        {own, Pid, _, Stamp} -> {Pid, min(Stamp, 1 bsl 63)};
+        _ -> none
+    end;
+entry_of(_) -> none.
 
 %% A write that has waited must not reach the entry of a later holder.
 changes_what_it_meant(Id, {drop, Scope, name, Name, _} = Drop, {ok, ok}, #checks{held = Held, arrivals = Arrivals}) ->
@@ -271,6 +292,8 @@ global_name(Name, Pid, Cause, #checks{cluster = Cluster, promised = Promised, cl
                      promised = maps:filter(fun(N, P) -> N =/= Name orelse P =:= Pid orelse Cause =:= forgotten end, Promised)},
     case Cause of
         {request, Id} ->
+            require([] =:= [Id || {{_, _, _, Of}, read} <- maps:to_list(C#checks.abandoned), Of =:= Id,
+                                  is_map_key(Id, C#checks.pending)], never_after_timeout, Name),
             IsReplay = not is_map_key(Id, C#checks.pending) andalso not is_map_key(Id, C#checks.unknown),
             require(not (IsReplay andalso is_map_key(Name, C#checks.revoked)), never_comes_back, Name),
             Noted#checks{applied = (C#checks.applied)#{Id => []}};
@@ -289,6 +312,20 @@ may_displace(Name, {request, Id}, Cause, _Added, #checks{arrivals = Arrivals, re
     is_earlier_request(Cause, Id)
         orelse not is_map_key(Id, Applied) andalso map_get(Name, At) =< (map_get(Id, Arrivals))#arrival.deadline;
 may_displace(_Name, _RivalOrDeath, _, _, _) -> true.
+
+awaited(Now, #checks{pending = Pending, arrivals = Arrivals}) ->
+    [Write || {Id, {Write, _}} <- maps:to_list(Pending), (map_get(Id, Arrivals))#arrival.deadline >= Now].
+
+%% A VM that takes no part in `global' cannot know of a registration whose answer it has lost, until the stream shows it.
+unseen(#checks{options = #{shared_global := true}}) -> [];
+unseen(C) -> [Write || {_, Name, Pid, _} = Write <- maps:values(open_writes(C)), remora_mirror:peek(Name) =/= {ok, Pid}].
+
+%% A global registration may go on if it has taken effect, or if another caller waits for the same.
+must_be_withdrawn({put, _, _, _, _, _, How}, _) -> How =:= arbitrated;
+must_be_withdrawn({_, Name, Pid, _} = Write, #checks{cluster = Cluster, now = Now} = C) ->
+    registers(Write) =:= [Name] andalso element(1, maps:get(Name, Cluster, {undefined})) =/= Pid
+        andalso [] =:= [Same || {_, N, P, _} = Same <- awaited(Now, C), {N, P} =:= {Name, Pid}];
+must_be_withdrawn(_, _) -> false.
 
 open_writes(#checks{pending = Pending, unknown = Unknown}) ->
     maps:merge(Unknown, maps:map(fun(_, {Write, _}) -> Write end, Pending)).

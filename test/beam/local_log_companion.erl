@@ -94,6 +94,12 @@ call({election, {resign, Name, Pid}}, To, #companion{campaigns = Campaigns} = C)
         Others -> answer(To, ok, C#companion{campaigns = Others})
     end;
 call({whereis_name, Name}, To, #companion{names = Names} = C) -> answer(To, maps:get(Name, Names, undefined), C);
+call({withdraw_name, _, _}, To, #companion{options = #{fault := ignored_withdrawal}} = C) -> answer(To, ok, C);
+call({withdraw_name, Name, Pid}, To, #companion{name_requests = Requests} = C) ->
+    Mark = fun({Request, From}) when element(2, Request) =:= Name, element(3, Request) =:= Pid -> {withdrawn, From};
+              (Other) -> Other
+           end,
+    answer(To, ok, C#companion{name_requests = lists:map(Mark, Requests)});
 call(OfGlobalName, To, #companion{name_requests = Requests} = C) -> C#companion{name_requests = Requests ++ [{OfGlobalName, To}]}.
 
 answer(To, Answer, #companion{answers = Answers} = C) -> C#companion{answers = [{To, Answer} | Answers]}.
@@ -350,7 +356,7 @@ on({name_request, _}, #companion{name_requests = []} = C) -> C;
 on({name_request, Outcome}, #companion{name_requests = [{Request, To} | Later]} = Before) ->
     C = Before#companion{name_requests = Later},
     case Request of
-        _ when Outcome =:= failed -> answer(To, {error, busy}, C);
+        _ when Outcome =:= failed; Request =:= withdrawn -> answer(To, {error, busy}, C);
         {register_name, Name, Pid, Id} -> change_name(Name, [], Pid, {request, Id}, yes, To, C);
         {re_register_name, Name, Pid, Id, Holders} -> change_name(Name, Holders, Pid, {request, Id}, yes, To, C);
         {unregister_name, Name, Holders} -> change_name(Name, Holders, undefined, caller, ok, To, C)

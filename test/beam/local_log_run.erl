@@ -84,6 +84,7 @@ due(#run{store = Store, companion = Companion, dead = Dead, outbound = Outbound,
 
 progress(outbound, #run{outbound = [{Link, Request} | Later], companion = Companion} = Run) ->
     local_log_checks:note({step, Run#run.now, {companion_receives, Request}}),
+    Later =:= [] andalso local_log_checks:note(companion_has_read_all),
     from_companion(local_log_companion:request(Link, Request, unix_us(Run), Companion), Run#run{outbound = Later});
 progress(inbound, #run{inbound = [{_, closed} = Closed]} = Run) -> to_store(Closed, Run#run{inbound = [], broken = false});
 progress(inbound, #run{inbound = [Message | Later]} = Run) -> to_store(Message, Run#run{inbound = Later});
@@ -100,7 +101,9 @@ step(progress, Run) ->
         [] -> step(weighted(lists:keyreplace(progress, 1, Run#run.weights, {time, 1})), Run);
         Due -> progress(pick(Due), Run)
     end;
-step(time, #run{now = Now} = Run) -> to_store(tick, Run#run{now = Now + pick([1, 20, 1_000])});
+step(time, #run{now = Now} = Run) ->
+    Later = Now + pick([1, 20, 1_000]),
+    lists:foldl(fun to_store/2, Run#run{now = Later}, [tick | [{timed_out, Write} || Write <- local_log_checks:overdue(Later)]]);
 step(death, #run{alive = Alive} = Run) -> kill(pick(Alive), Run);
 step(crash, Run) -> to_store(crash, Run);
 step(connection, Run) -> break(connection_lost, Run);

@@ -41,6 +41,7 @@ handle(Message, #{now := Now, unix_us := UnixUs, otp_names := OtpNames, fuel := 
 
 on(crash, S) -> throw({crash, S});
 on({write, _} = Write, S) -> step(Write, S);
+on({timed_out, _} = Event, S) -> step(Event, S);
 on(tick, S) -> step(tick, S);
 on({ended, Pids} = Ended, #store{monitors = Monitors} = S) -> step(Ended, S#store{monitors = Monitors -- Pids});
 on({follow, Link}, #store{output = Output} = S) -> S#store{link = Link, phase = following, output = [{Link, mirror} | Output]};

@@ -12,7 +12,8 @@ cases() ->
      eventual_clash_has_one_winner, loser_reads_the_winner, stopped_holder_is_not_reported,
      dead_holder_behind_a_frozen_companion, no_stale_name_after_a_restart,
      late_writes_spare_successors, repeated_writes_spare_successors, half_done_writes_are_completed,
-     names_stay_while_global_is_locked,
+     names_stay_while_global_is_locked, abandoned_registrations_never_happen, abandoned_claim_is_withdrawn,
+     shutdown_waits_for_global_names,
      crashes_undo_nothing, unregistered_elsewhere_stays_so, supervisor_restart_keeps_all, shutdown_ends_all, older_companion].
 
 peers() -> [maps:merge(#{otp_args => ["-kernel", "start_pg", "true"]}, Options) || Options <- shim_ct:peers(?MODULE, 2)].
@@ -347,6 +348,35 @@ late_writes_spare_successors(Config) ->
          ?assertEqual(Successors, [{Name, rcall(Other, global, whereis_name, [Name])} || {Name, _} <- Successors])
      end || Successor <- [fun(_) -> idle(Other) end, fun(Same) -> Same end]].
 
+%% Neither a lock that becomes free nor a companion that resumes carries them out. A caller that tries again gets `ok'.
+abandoned_registrations_never_happen(Config) ->
+    [Vm, Other] = vms(Config),
+    Obstacles = [fun(Do) -> locked(Config, fun(_) -> Do(), await_companion(Vm) end) end
+                 | [fun(Do) -> frozen(Vm, Do) end || shim_ct:is_visible(Vm)]],
+    [begin
+         [Holder, Late, Next] = rcall(Vm, shimnode, spawn_idle, [3]),
+         [Held, Free] = Names = [{held, Holder}, {free, Holder}],
+         ok = rcall(Vm, remora_registry, register, [Held, Holder, random_exit, 30_000]),
+         Behind(fun() ->
+             ?assertEqual({error, timeout}, rcall(Vm, remora_registry, register, [Free, Late, random_exit, 100])),
+             ?assertEqual([{error, timeout}], rcall(Vm, remora_registry, register_many, [[{Free, Next}], 100])),
+             ?assertEqual({error, timeout}, rcall(Vm, remora_store, write, [{re_register_name, Held, Next, random_exit}, 100])),
+             rcall(Vm, sys, get_status, [remora_store])
+         end),
+         await_writes(Vm),
+         [?assertEqual([Holder, undefined], [rcall(Peer, global, whereis_name, [N]) || N <- Names]) || Peer <- [Vm, Other]],
+         ?assertEqual(ok, rcall(Vm, remora_registry, register, [Free, Late, random_exit, 30_000]))
+     end || Behind <- Obstacles].
+
+abandoned_claim_is_withdrawn(Config) ->
+    [Vm, Other] = vms(Config),
+    Pid = idle(Vm),
+    frozen(Vm, fun() -> ?assertEqual({error, timeout}, scope(Vm, register, [late, Pid, [], #{timeout => 100}])) end),
+    ok = scope(Vm, register, [behind_it, Pid, [], #{timeout => 30_000}]),
+    sees(Other, behind_it, Pid),
+    ?assertEqual(undefined, scope(Vm, whereis, [late])),
+    ?assertEqual(ok, scope(Other, register, [late, idle(Other), [], #{timeout => 30_000}])).
+
 %% To the store, the first attempts could have been carried out. Only a visible companion is sent any.
 repeated_writes_spare_successors(Config) ->
     [Vm, Other] = vms(Config),
@@ -520,6 +550,17 @@ shutdown_ends_all(Config) ->
                            ok = rcall(Vm, sys, suspend, [remora_sup]),
                            shim_ct:gone(shim_ct:kill_companion(Vm))
                        end]].
+
+%% Without a companion, this VM's `global' releases them one at a time.
+shutdown_waits_for_global_names(Config) ->
+    [Vm, _] = vms(Config),
+    Names = lists:enumerate(rcall(Vm, shimnode, spawn_idle, [20])),
+    [ok] = lists:usort(rcall(Vm, remora_registry, register_many, [Names, 30_000])),
+    ok = rcall(Vm, sys, suspend, [remora_sup]),
+    shim_ct:gone(shim_ct:kill_companion(Vm)),
+    wait_until(fun() -> not rcall(Vm, remora_state, is_up, []) end, 10_000),
+    shim_ct:await_global(vms(Config)),
+    ?assertEqual([], run(Vm, fun() -> ok = remora:stop(), global:registered_names() end)).
 
 older_companion(Config) ->
     [Vm, #{node := Node} = Other] = vms(Config),

@@ -31,7 +31,7 @@
 %% taken: by another process. already_named: this process has a name already, this one or, as with global (whose
 %% global_multi_name_action is not told `allow'), another one: a process has one name. member_timeout: that node did not
 %% answer while all were asked; nothing is registered. busy: too many requests wait; again.
-%% timeout: no answer in time; it may be registered, or soon be.
+%% timeout: no answer in time; the request is withdrawn, unless the nodes were already being given the name.
 -type register_error() :: {taken, pid()} | already_named | {member_timeout, node()} | busy | badarg | timeout | not_running.
 
 -define(POLICY, random_exit).

@@ -48,7 +48,7 @@
 -type mode() :: arbitrated | eventual | fenced.
 %% taken: another process has it. not_local: the process is not of this VM. full: this VM has as many entries as may be. busy:
 %% too many registrations wait. withdrawn: the process ended, or the name was unregistered, before all had answered.
-%% timeout: no answer in time; it may be registered, or soon be. no_leader, not_configured, not_started: of the election, which
+%% timeout: no answer in time; it is withdrawn, unless it had just succeeded. no_leader, not_configured, not_started: of the election, which
 %% fenced names need. fenced: such a name is not given from one process to another.
 -type error() :: {taken, pid()} | not_local | key_too_large | metadata_too_large | full | busy | withdrawn
                | no_leader | not_configured | not_started | fenced | {no_scope, scope()} | badarg | timeout | not_running.

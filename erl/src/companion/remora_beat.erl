@@ -106,7 +106,8 @@ say(State) ->
     end.
 
 %% Returns whether the beats have recently had a long gap, during which other nodes may have released this VM's scope
-%% names. A new companion has not seen that gap.
+%% names. A new companion has not seen that gap. Unlike a hang in note_hang/1, it includes time without a companion,
+%% which costs scope names but not global ones.
 note_beat() ->
     Now = erlang:monotonic_time(millisecond),
     RecentUntil = case remora_state:beats() of

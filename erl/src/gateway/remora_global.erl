@@ -1,8 +1,8 @@
 %%% @doc Writes names with this VM's own `global', one at a time. OTP does all the locking.
 %%%
-%%% `global' waits without a timeout, so the writes run in a process of their own. It also unregisters or replaces
-%%% whoever has the name when it finally gets the lock. Those two writes therefore pass its registrar a function, as
-%%% global:unregister_name/1 does, which first checks that the registration is still the one that was meant.
+%%% `global' waits without a timeout, so the writes run in a process of their own. Its public functions cannot be
+%%% cancelled, and act on whoever has the name when they finally get the lock. A write therefore passes the registrar a
+%%% function, as they do, which first checks the deadline and that the registration is still the one that was meant.
 %%% @private
 -module(remora_global).
 
@@ -82,8 +82,8 @@ refuse_waiting(Timeout, Owner) ->
     after 0 -> ok
     end.
 
-%% @doc The write runs in the caller. It cannot be taken back once `global' has it, so it begins only if all nodes
-%% answer.
+%% @doc The write runs in the caller. It begins only if all nodes answer, because `global' would wait for a silent one
+%% without naming it.
 -spec write(request(), Meant :: [registration()] | any, remora_time:deadline()) -> answer().
 write(Request, Meant, Deadline) ->
     case check(Request, Meant, Deadline) of
@@ -95,15 +95,9 @@ write(Request, Meant, Deadline) ->
         Answer -> Answer
     end.
 
-carry_out({register, Name, Pid, Resolve} = Request, Meant, Deadline) ->
-    case remora_time:left(Deadline) > 0 andalso global:register_name(Name, Pid, Resolve) of
-        yes -> yes;
-        false -> expired;
-        no -> write(Request, Meant, Deadline) % The check finds the cause, unless the name is free again.
-    end;
 carry_out(Request, Meant, Deadline) ->
     {Change, Done} = case Request of
-                         {re_register, Name, Pid, Resolve} -> {{register, Name, Pid, Resolve}, yes};
+                         {_, Name, Pid, Resolve} -> {{register, Name, Pid, Resolve}, yes};
                          {unregister, _} -> {Request, ok}
                      end,
     WhileLocked = fun(Nodes) ->

@@ -7,7 +7,8 @@
 %%%   down -> starting (scopes and services) -> replaying (entries, in parts) -> replayed -> up
 %%%
 %%% A request may wait, and is repeated if the connection ends before its answer. So a request that removes or replaces
-%%% a name is bound on arrival to the registration that it means, and none is sent after its deadline.
+%%% a name is bound on arrival to the registration that it means, and none is sent after its deadline. A registration
+%%% that was sent in time is withdrawn when its caller gives up.
 %%%
 %%% With a hidden companion, global names and pg memberships go to this VM's `global' and `pg' instead of the log.
 %%%
@@ -34,6 +35,7 @@
 -type write() :: remora_local_entries:write() | remora_name_writes:write() | flush | ready.
 -type event() :: {write, {From :: term(), write(), remora_time:deadline()}}
                | {resume, #request{}}
+               | {timed_out, write()}
                | {ended, [pid()]}
                | ship | gathered | tick
                | {hidden, boolean()}
@@ -92,7 +94,7 @@
     ship_due = false :: boolean(),
     gathering = false :: boolean(),
     %% The calls that the companion has not answered, by their position.
-    calls = #{} :: #{pos_integer() => #request{} | {replay, id()}},
+    calls = #{} :: #{pos_integer() => #request{} | {replay, id()} | withdrawal},
     %% The scope names among those calls. Other puts of the name wait for the answer, and a drop withdraws the claim.
     claims = #{} :: #{name() => pos_integer()},
     %% The scopes whose stop is among those calls. Its answer clears the scope, so later writes wait for it.
@@ -143,6 +145,7 @@ handle({resume, #request{deadline = Deadline} = Request}, Now, _Read, Log) when 
     done(expire(Request, Log));
 handle({resume, #request{write = Write} = Request}, Now, Read, Log) ->
     done(write(Request#request{write = bind(Write, Now, Read, Log)}, Read, Log));
+handle({timed_out, Write}, Now, Read, Log) -> done(abandon(remora_name_writes:new(Write), Now, Read, Log));
 handle(Event, _Now, Read, Log) -> done(on(Event, Read, Log)).
 
 done(#log{effects = Effects} = Log) -> {lists:reverse(Effects), Log#log{effects = []}}.
@@ -229,6 +232,24 @@ expire(#request{from = From, write = #name_write{action = unregister} = Write, i
     resume([Rest], emit({reply, From, {error, timeout}}, Log));
 expire(#request{from = From}, Log) -> emit({reply, From, {error, timeout}}, Log).
 
+%% A withdrawal is not held back for batching, because a companion that hangs must find it right after the request.
+%% This VM's `global' checks the deadline itself, and remora_fences withdraws its own puts.
+abandon(#put{scope = Scope, key = Key, pid = Pid, how = arbitrated}, Now, _Read, Log) ->
+    case claim({Scope, Key}, Log) of
+        {_, Pid, #request{write = #put{how = arbitrated}, deadline = Deadline}} when Deadline =< Now ->
+            send_all(log(#removal{scope = Scope, kind = name, key = Key, pid = Pid, reason = dropped}, Log));
+        _ -> Log
+    end;
+abandon(#name_write{action = Action, name = Name, pid = Pid}, Now, Read, #log{link = up, is_hidden = false} = Log)
+  when Action =/= unregister ->
+    Deadlines = proplists:get_all_values(Pid, maps:get(Name, Log#log.registering, [])),
+    %% It goes on if another caller still waits for the same, or if some nodes have the name already.
+    case Deadlines =/= [] andalso lists:max(Deadlines) =< Now andalso Read({otp_holder, Name}) =/= Pid of
+        true -> send_all(call(withdrawal, remora_door:withdraw_name(Name, Pid), Log));
+        false -> Log
+    end;
+abandon(_Write, _Now, _Read, Log) -> Log.
+
 write(#request{write = flush} = Request, _Read, #log{link = Link, seq = Seq, acked = Acked} = Log) ->
     case Link =:= up andalso Seq > Acked of
         true -> call_unless_full(Request, remora_door:entries([]), Log);
@@ -307,7 +328,7 @@ claim(Name, #log{claims = Claims, calls = Calls}) ->
 %% Whether a caller's request about this scope, service, campaign or global name is in flight.
 is_called(Id, #log{calls = Calls, in_vm = InVm}) ->
     IsAbout = fun(#request{write = Write}) -> subject(Write) =:= Id;
-                 ({replay, _}) -> false
+                 (_ReplayOrWithdrawal) -> false
               end,
     lists:any(IsAbout, maps:values(Calls) ++ maps:values(InVm)).
 
@@ -320,6 +341,7 @@ subject({stop, Id}) -> Id;
 subject(#name_write{name = Name}) -> {global, Name};
 subject(_) -> none.
 
+answered(withdrawal, _Answer, _Read, Log) -> Log; % An older companion does not know the request.
 answered({replay, Id}, Answer, Read, Log) -> replay_if_started(Read, replayed(Id, Answer, Read, Log));
 answered(#request{write = flush} = Request, _Answer, _Read, Log) -> reply(Request, ok, Log);
 answered(#request{write = #name_write{}} = Request, Answer, Read, Log) ->

@@ -75,7 +75,7 @@ write(Write) -> write(Write, remora_state:call_timeout()).
 -spec write(remora_replication_log:write(), timeout()) -> answer().
 write(Write, Timeout) ->
     Answer = call({write, Write, remora_time:deadline(Timeout)}, Timeout),
-    note_unseen(Write, Answer).
+    conclude(Write, Answer).
 
 -spec write_all([remora_replication_log:write()], fun(() -> timeout())) -> [answer()].
 write_all(Writes, TimeoutOfPart) -> write_all(Writes, TimeoutOfPart, ?AT_ONCE).
@@ -86,7 +86,7 @@ write_all(Writes, TimeoutOfPart) -> write_all(Writes, TimeoutOfPart, ?AT_ONCE).
 write_all(Writes, TimeoutOfPart, PartSize) ->
     {Answers, _} = lists:mapfoldl(fun(Part, false) ->
                                           Answered = write_part(Part, remora_time:deadline(TimeoutOfPart())),
-                                          {lists:zipwith(fun note_unseen/2, Part, Answered),
+                                          {lists:zipwith(fun conclude/2, Part, Answered),
                                            lists:keyfind(error, 1, Answered)};
                                      (Part, Failure) -> {[Failure || _ <- Part], Failure}
                                   end, false, remora_door:parts(Writes, PartSize)),
@@ -99,6 +99,12 @@ write_part(Writes, Deadline) ->
          timeout -> {error, timeout};
          {error, _} -> {error, not_running}
      end || Request <- Requests].
+
+%% The caller reports its timeout, so that the store needs no timer for each write.
+conclude(Write, {error, timeout} = Answer) ->
+    gen_server:cast(?MODULE, {timed_out, Write}),
+    Answer;
+conclude(Write, Answer) -> note_unseen(Write, Answer).
 
 %% The caller's dictionary has the scopes that it has written lately, until when that matters, and the nodes that it has
 %% waited for since.
@@ -231,6 +237,7 @@ handle_call({replay, _}, _From, State) -> {reply, {error, not_running}, State};
 handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
 
 -spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
+handle_cast({timed_out, _Write} = Event, State) -> {noreply, step(Event, State)};
 handle_cast(_Other, State) -> {noreply, State}.
 
 -spec handle_info(term(), #state{}) -> {noreply, #state{}} | {stop, term(), #state{}}.

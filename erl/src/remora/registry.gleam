@@ -95,8 +95,8 @@ pub type RegisterError {
   AtomBudgetSpent(limit: Int)
   /// The companion refused it for a reason that is remora's fault.
   Refused(reason: String)
-  /// No companion runs, or it did not answer in time: then the name may be
-  /// registered, or soon be.
+  /// No companion runs, or it did not answer in time. The request is withdrawn,
+  /// unless the nodes were already being given the name.
   Unavailable(why: Unavailable)
 }
 
