@@ -17,6 +17,8 @@ register(First, Again, IsHeld, Deadline) -> settle(First, Again, IsHeld, Deadlin
 
 settle({error, {taken, Holder}} = Taken, Again, IsHeld, Deadline, Pause) ->
     case {IsHeld(Holder), remora_time:left(Deadline)} of
+        %% A holder was found gone before, and now the time ran out before its node could answer.
+        {true, 0} when Pause > 0 -> {error, timeout};
         {true, _} -> Taken;
         {false, Left} when Left =< Pause -> {error, timeout};
         {false, _} ->
