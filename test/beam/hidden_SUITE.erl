@@ -14,7 +14,7 @@ cases() ->
      paused_companion_delays_nothing, copy_converges_by_content, pg_outlives_the_application,
      stop_undoes_a_waiting_registration, control_requests_reach_the_vm, sidecar_changes_its_visibility,
      companion_faults_cost_no_connection, hung_vm_blames_nobody, changes_over_node_by_node, native_service_takes_part,
-     connects_through_the_vm, discovery_leaves_one_hidden_connection, status_of_all].
+     resumed_vm_keeps_no_foreign_companion, connects_through_the_vm, discovery_leaves_one_hidden_connection, status_of_all].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -22,7 +22,7 @@ init_per_testcase(discovery_leaves_one_hidden_connection, Config) -> Config;
 init_per_testcase(_, Config) ->
     [A, B, Plain] = remora_ct:peers(Config),
     [connect(A, Vm) || Vm <- [B, Plain]],
-    [ok = rcall(Vm, global, sync, []) || Vm <- [A, B, Plain]],
+    shim_ct:await_global([A, B, Plain]),
     {ok, _} = rcall(Plain, pg, start, [pg]),
     [start(Vm, hidden) || Vm <- [A, B]],
     [await_members(Vm, 5) || Vm <- [A, B]],
@@ -154,6 +154,7 @@ crashes_leave_no_duplicates(Config) ->
          Pid = idle(A),
          ok = rcall(A, remora_groups, join, [Group, Pid]),
          await_groups([A, B], Plain, Group, [Pid]),
+         await_copy(A, Group, [Pid]),
          Victim = rcall(A, Module, Function, Args),
          ok = rcall(A, shimnode, kill, [[Victim]]),
          wait_until(fun() -> not lists:member(catch rcall(A, Module, Function, Args), [Victim, undefined]) end, ?WAIT),
@@ -170,8 +171,8 @@ feed() -> proplists:get_value(pg, ets:tab2list(remora_gateway)).
 await_copy(Vm, Group, Pids) ->
     wait_until(fun() ->
                    case rcall(Vm, remora_door, call, [{get_members, pg, Group}]) of
-                       {ok, Members} -> lists:sort(Members) =:= lists:sort(Pids);
-                       {error, _} -> false
+                       {ok, Members} when is_list(Members) -> lists:sort(Members) =:= lists:sort(Pids);
+                       _NoCompanionOrScope -> false
                    end
                end, ?WAIT).
 
@@ -217,7 +218,7 @@ stop_undoes_a_waiting_registration(Config) ->
     [A, _, Plain] = Vms = remora_ct:peers(Config),
     Writer = fun() -> [Pid || Pid <- processes(), proc_lib:translate_initial_call(Pid) =:= {remora_global, init, 1},
                               process_info(Pid, current_function) =:= {current_function, {gen, do_call, 4}}] end,
-    {Locker, true} = rcall(Plain, shimnode, hear, [fun() -> global:set_lock({global, self()}) end]),
+    Locker = shim_ct:lock_global(Plain),
     Pid = idle(A),
     Caller = rcall(A, shimnode, in_background, [fun() -> remora_registry:register(waiting, Pid, random_exit, ?WAIT) end]),
     [Waiting] = wait_until(fun() -> case remora_ct:run(A, Writer) of [] -> false; Found -> Found end end, ?WAIT),
@@ -349,6 +350,7 @@ sidecar_changes_its_visibility(Config) ->
         {ok, _} = shim_ct:start(A, #{binary => {managed_elsewhere, Node}}),
         ok = rcall(A, remora_registry, register, [printer, Pid]),
         ok = rcall(A, remora_groups, join, [group, Pid]),
+        await_copy(A, group, [Pid]),
         listen(A, fun() -> {ok, _, [Pid]} = remora_groups:subscribe(group) end)
     end),
     Sum = fun({_, _, {join, _, Pids}}, All) -> Pids ++ All; ({_, _, {leave, _, Pids}}, All) -> All -- Pids end,
@@ -359,6 +361,24 @@ sidecar_changes_its_visibility(Config) ->
          wait_until(fun() -> lists:foldl(Sum, [Pid], heard(A, Listener)) =:= [Pid] end, ?WAIT),
          ?assertEqual({ok, Pid}, rcall(A, remora_registry, whereis, [printer]))
      end) || Mode <- [visible, hidden]].
+
+%% The message stands for a companion that was visible when the VM hung. The VM dials it to ask who has its names.
+resumed_vm_keeps_no_foreign_companion(Config) ->
+    [A, B, _] = remora_ct:peers(Config),
+    ok = rcall(A, remora_registry, register, [printer, idle(A), random_exit, ?WAIT]),
+    {_, Yield, _, _} = lists:keyfind(remora_global_yield, 1, rcall(A, supervisor, which_children, [remora_sup])),
+    Listener = listen(A, fun() -> net_kernel:monitor_nodes(true, [{node_type, hidden}]) end),
+    Foreign = companion(B),
+    wait_until(fun() ->
+                   ok = rcall(A, sys, suspend, [remora_beat]),
+                   [rcall(A, erlang, send, [Yield, {nodedown, Node}]) || Node <- [Foreign, companion(A)]],
+                   timer:sleep(2_000), % A shorter pause is no hang.
+                   ok = rcall(A, sys, resume, [remora_beat]),
+                   _ = rcall(A, sys, get_state, [Yield, infinity]),
+                   heard(A, Listener) =/= []
+               end, ?WAIT),
+    await(A, erlang, nodes, [hidden], [companion(A)]),
+    ?assertEqual([Foreign], lists:usort([Node || {_, Node, _} <- heard(A, Listener)])).
 
 native_service_takes_part(Config) ->
     [A, _, _] = remora_ct:peers(Config),
