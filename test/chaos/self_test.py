@@ -1,6 +1,10 @@
 """Plants an error of every kind, and passes only if the checkers report each one."""
+import time
+from types import SimpleNamespace
+
 import convergence
 from deploys import Deploys
+from ledger import LedgerChecker
 from report import KINDS
 
 # Each of these calls of app/chaos_plant.erl must cause these kinds of finding.
@@ -33,6 +37,7 @@ def run(steps, report):
     report.tolerated = set(KINDS)
     test = SelfTest(steps, report)
     test.falsify_snapshots()
+    test.delay_a_write()
     test.plant_in_tables()
     test.plant_singletons()
     test.disturb_healthy_hosts()
@@ -58,6 +63,25 @@ class SelfTest:
         for descriptors in 10, 10, 100, 200:
             self._checker.resources.add('a planted process', {'descriptors': descriptors})
         self._expect(['growth'], self._checker.resources.check)
+
+    def delay_a_write(self):
+        """A record that was stamped before its successor's start and appended after it needs a pause as its excuse."""
+        pid = self._checker.ledger.newest.pid
+        host = self._cluster.host_of(pid)
+
+        def is_reported(successor_time):
+            before = self._report.findings.copy()
+            ledger = LedgerChecker(self._cluster, self._report)
+            ledger.read(SimpleNamespace(type='wrote', pid='the successor', token=2, time=successor_time))
+            ledger.read(SimpleNamespace(type='wrote', pid=pid, token=1, time=successor_time - 1.6))
+            ledger.report_late_writes()
+            return self._report.findings != before
+
+        self._report.case('a delayed write is reported', passed=is_reported(time.time()))
+        host.pause_vm()
+        during_pause = time.time()
+        host.resume()
+        self._report.case('a write that a pause has delayed is allowed', passed=not is_reported(during_pause))
 
     def plant_in_tables(self):
         for call, kinds in PLANTS.items():
