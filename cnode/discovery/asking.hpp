@@ -3,6 +3,7 @@
 #pragma once
 
 #include "base/time.hpp"
+#include "discovery/evidence.hpp"
 #include "discovery/gossip.hpp"
 #include "discovery/kubernetes.hpp"
 #include "discovery/types.hpp"
@@ -86,8 +87,8 @@ public:
   bool has_answered = false;
   std::optional<failure> trouble{};
   std::optional<failure> warning{};
-  std::uint64_t answers = 0;              // complete or not
-  std::vector<std::string> last_listed{}; // The last answer had these, in any state.
+  std::uint64_t answers = 0; // complete or not
+  source_evidence evidence{};
   bool omits_running_nodes() const;
 
 private:

@@ -379,8 +379,9 @@ void core::machine::take_listing(asking& s) {
   auto too_many = list(s, l.nodes);
   for (auto const& name : l.kept) nodes_.keep(s.slot(), name, s.answers);
   if (l.keeps_connected) nodes_.keep_connected(s.slot(), s.answers);
-  s.last_listed = l.nodes;
-  s.last_listed.insert(s.last_listed.end(), l.kept.begin(), l.kept.end());
+  auto in_any_state = l.nodes;
+  in_any_state.insert(in_any_state.end(), l.kept.begin(), l.kept.end());
+  s.evidence.record(s.what(), std::move(in_any_state), !l.trouble, o_.limit.nodes_max, now_);
   if (!l.trouble) l.trouble = std::move(too_many);
   // One bad line in a file must not keep a node from becoming ready.
   if (l.trouble && l.trouble->why == cause::bad_file && !l.nodes.empty()) s.has_answered = true;
@@ -632,12 +633,12 @@ discovery::roster core::machine::roster() const {
       out.gap = fmt::format("the discovery source `{}` has failed ({})", s->label(), s->trouble->text);
     if (out.gap.empty() && !s->has_answered)
       out.gap = fmt::format("the discovery source `{}` has not answered yet", s->label());
-    std::copy_if(s->last_listed.begin(), s->last_listed.end(), std::back_inserter(out.nodes),
-                 [&](auto const& name) { return allowed(name); });
+    s->evidence.add_to(out, s->label());
     if (s->group() == nullptr) continue;
     for (auto const& [name, n] : nodes_.all())
       if (n.by.size() > s->slot() && n.by[s->slot()].listed) out.nodes.push_back(name);
   }
+  std::erase_if(out.nodes, [&](auto const& name) { return !allowed(name); });
   return out;
 }
 

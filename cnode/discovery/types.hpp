@@ -417,6 +417,8 @@ struct roster {
   std::vector<std::string> nodes{}; // They are in any state, ready or not, and may repeat.
   std::string gap{};                // It says which source has not answered in full, if there is one.
   std::vector<std::string> partial_sources{}; // These leave out running nodes even when they answer in full.
+  std::optional<base::time_point>
+      confirm_at{}; // An epmd may have just restarted, and must be asked again then.
 };
 
 } // namespace remora::discovery
