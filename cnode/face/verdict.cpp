@@ -3,7 +3,7 @@
 #include "face/limits.hpp"
 #include "face/reasons.hpp"
 #include "face/record.hpp"
-#include "raft/roll_call.hpp"
+#include "raft/types.hpp"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -28,13 +28,6 @@ constexpr std::size_t reasons_named_max = 5;
 using node_names = std::vector<std::string>;
 
 std::string are(node_names const& names) { return name_a_few(names) + (names.size() == 1 ? " is" : " are"); }
-
-std::string leader_advice(raft::options const& o, std::string_view node) {
-  if (!o.kubernetes_lease.empty())
-    return "singletons and fenced names wait until a node holds the Lease; check the API server and the Role";
-  if (o.cluster_size > 0) return raft::way_out(node);
-  return "a majority of the voters must run and be connected; singletons and fenced names wait for it";
-}
 
 class examination {
 public:
@@ -249,7 +242,7 @@ private:
     if (status.leader.empty()) {
       auto const why = hosts_.election.why_no_leader();
       add(problem_kind::leader, "there is no leader" + (why.empty() ? "" : ": " + why),
-          leader_advice(options, subject_.node.name().text()));
+          raft::way_out(options, subject_.node.name().text()));
     }
     node_names lost;
     for (auto const& voter : status.config.voters) {

@@ -45,6 +45,7 @@ struct application::shared : host {
   bool lost_in_silence = false; // its connection ended because nothing came: it may still be there
   bool hangs = false;
   observers<bool> hanging{};
+  observers<std::string const&> singleton_reports{};
   struct report {
     std::string why;
     base::time_point until;
@@ -202,6 +203,7 @@ void application::beat(etf::pid const& who) {
 }
 
 void application::report_singleton(std::string name, std::string why) {
+  all_->singleton_reports.tell(name);
   auto& all = all_->singletons;
   auto const now = all_->node().now();
   std::erase_if(all, [now](auto const& one) { return one.second.until <= now; });
@@ -214,6 +216,10 @@ std::map<std::string, std::string> application::singleton_problems() const {
   for (auto const& [name, report] : all_->singletons)
     if (all_->node().now() < report.until) out.emplace(name, report.why);
   return out;
+}
+
+void application::observe_singleton_problems(std::function<void(std::string const&)> told) {
+  all_->singleton_reports.add(std::move(told));
 }
 
 void application::set_silence_max(base::duration silence) { all_->silence = silence; }

@@ -53,6 +53,7 @@ public:
   static constexpr std::size_t reports_max = 64; // Further ones are left out.
   void report_singleton(std::string name, std::string why);
   std::map<std::string, std::string> singleton_problems() const;
+  void observe_singleton_problems(std::function<void(std::string const& name)> told);
 
   std::optional<std::string> vm() const; // its node's name
   std::uint32_t creation() const;        // 0 without a VM

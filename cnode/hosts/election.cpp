@@ -5,7 +5,7 @@
 #include "etf/reader.hpp"
 #include "hosts/core_host.hpp"
 #include "hosts/peer_host.hpp"
-#include "raft/roll_call.hpp"
+#include "raft/lease_client.hpp"
 
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <fmt/format.h>
@@ -22,15 +22,11 @@ constexpr auto departure_poll = std::chrono::milliseconds(2);
 constexpr auto survey_period = std::chrono::milliseconds(200);
 constexpr auto waiting_logged_after = std::chrono::seconds(5); // An ordinary start is over by then.
 
-bool chooses_voters(election_settings const& s) {
-  return s.core.cluster_size > 0 || !s.core.kubernetes_lease.empty();
-}
-
 // Only these can change while the core runs.
 bool has_same_state(election_settings const& a, election_settings const& b) {
   return a.state_dir == b.state_dir && a.core.kubernetes_lease == b.core.kubernetes_lease &&
          a.core.kubernetes_lease_duration == b.core.kubernetes_lease_duration &&
-         (!a.state_dir.empty() || chooses_voters(a) == chooses_voters(b));
+         (!a.state_dir.empty() || raft::chooses_voters(a.core) == raft::chooses_voters(b.core));
 }
 
 } // namespace
@@ -43,8 +39,9 @@ struct election::shared : peer_host {
     std::string name;
     etf::pid pid;
     etf::reference ref;
-    std::uint64_t token = 0; // while it holds
-    bool standing = false;   // not while its VM hangs
+    std::uint64_t token = 0;           // while it holds
+    bool standing = false;             // not while its VM hangs
+    base::time_point promised_until{}; // This is the end of the last lease that holds() has reported.
   };
   struct run : core_host<raft::core, raft::effects> {
     using core_host::core_host;
@@ -71,6 +68,11 @@ struct election::shared : peer_host {
     std::optional<base::time_point> survey_at{};
     std::optional<base::time_point> departs_by{};
     std::vector<std::function<void()>> after_departure{};
+
+    void end_wait() {
+      logged_wait.clear();
+      log_wait_at.reset();
+    }
   };
 
   election_outside outside{};
@@ -141,7 +143,7 @@ struct election::shared : peer_host {
 
   std::map<std::uint64_t, candidate>::iterator find(std::string const& name, etf::pid const& who);
   void find_by(std::uint64_t owner, candidate const& c);
-  enum class ending : std::uint8_t { at_once, with_lease };
+  enum class ending : std::uint8_t { at_once, with_promise, with_lease };
   void drop(std::map<std::uint64_t, candidate>::iterator c, ending how);
   base::duration lease_left_of(std::uint64_t owner) const;
   void give_back(std::uint64_t owner, ending how);
@@ -188,7 +190,8 @@ raft::options election::shared::options_now() const {
 // What is on the disk, or a new state, which is another voter than the one that may be in a configuration.
 std::optional<election::wrong> election::shared::read_state(election_settings const& s) {
   state.reset();
-  if (s.state_dir.empty() && chooses_voters(s)) state = raft::durable{.instance = outside.entropy()};
+  if (s.state_dir.empty() && raft::chooses_voters(s.core))
+    state = raft::durable{.instance = outside.entropy()};
   if (s.state_dir.empty()) return std::nullopt;
   if (!outside.read) return wrong{.key = "state_dir", .text = "files cannot be read here"};
   auto found = outside.read(s.state_dir);
@@ -236,30 +239,28 @@ void election::shared::look_around() {
   rearm();
   std::erase_if(now->inquired,
                 [&](auto const& one) { return at > one.second + 2 * node().options().setup_time; });
-  if (!now->core.status(at).leader.empty()) {
-    now->logged_wait.clear();
-    now->log_wait_at.reset();
-    return;
-  }
+  if (!now->core.status(at).leader.empty()) return now->end_wait();
   auto seen = survey ? survey() : raft::seen{};
-  if (!chooses_voters(settings)) seen.nodes = now->seen;
+  if (!raft::chooses_voters(settings.core)) seen.nodes = now->seen;
   seen.unix_ms = outside.unix_ms ? outside.unix_ms() : 0;
   handle(seen);
-  if (now && settings.core.cluster_size > 0) log_wait();
+  if (now && raft::chooses_voters(settings.core)) log_wait();
 }
 
 // Each cause is logged once, unless another has come in between.
 void election::shared::log_wait() {
   auto const at = node().now();
+  // A standby waits for nothing.
+  if (!now->core.status(at).lease_holder.empty()) return now->end_wait();
   if (!now->log_wait_at) now->log_wait_at = at + waiting_logged_after;
   if (at < *now->log_wait_at) return;
   auto const why = now->core.why_no_leader();
   if (why.empty() || std::exchange(now->logged_wait, why) == why) return;
   now->log_wait_at.reset();
-  node().tell(node::notice{
-      .level = "warning",
-      .text = fmt::format("there is no leader: {}; {}", why, raft::way_out(node().name().text())),
-      .event = "election"});
+  node().tell(node::notice{.level = "warning",
+                           .text = fmt::format("there is no leader: {}; {}", why,
+                                               raft::way_out(settings.core, node().name().text())),
+                           .event = "election"});
 }
 
 // A new leader waits a whole lease for a name that was held at the handover and is then released. So names go first.
@@ -346,9 +347,8 @@ void election::shared::perform(raft::lease_request const& e) {
       now->is_write_problem = writes;
     }
     if (is_news && !answer.problem.empty())
-      node().tell(node::notice{.level = "warning",
-                               .text = "the Kubernetes Lease cannot be used: " + answer.problem,
-                               .event = "election"});
+      node().tell(
+          node::notice{.level = "warning", .text = raft::describe_problem(answer), .event = "election"});
     handle(answer);
   });
 }
@@ -511,7 +511,9 @@ base::duration election::shared::lease_left_of(std::uint64_t owner) const {
 }
 
 void election::shared::give_back(std::uint64_t owner, ending how) {
-  auto const left = how == ending::with_lease ? lease_left_of(owner) : base::duration();
+  auto left = how == ending::at_once ? base::duration() : lease_left_of(owner);
+  if (auto const c = now->candidates.find(owner); how == ending::with_promise && c != now->candidates.end())
+    left = std::min(left, c->second.promised_until - node().now());
   set_token(owner, 0);
   if (!now) return;
   if (left <= base::duration()) return handle(raft::withdraw{owner});
@@ -681,6 +683,7 @@ std::optional<election::hold> election::holds(std::string const& name, etf::pid 
   if (found == a.now->candidates.end() || found->second.token == 0) return std::nullopt;
   auto const left = a.lease_left_of(found->first);
   if (left <= base::duration()) return std::nullopt;
+  found->second.promised_until = a.node().now() + left;
   return hold{.token = found->second.token, .lease_left = left};
 }
 
@@ -747,7 +750,8 @@ void election::app_silent(std::string const& vm) {
   auto& a = *all_;
   a.silent_vm = vm;
   if (!a.now) return;
-  a.stand_down([&](auto const& c) { return c.pid.node.text() == vm; }, shared::ending::at_once);
+  // The silence counts from the last beat, and a holder may have renewed its lease after that.
+  a.stand_down([&](auto const& c) { return c.pid.node.text() == vm; }, shared::ending::with_promise);
   if (a.now) a.lead_no_more();
 }
 
@@ -770,6 +774,17 @@ void election::app_heard(std::string const&) {
   if (!std::exchange(a.silent_vm, std::string()).empty() && a.now) a.stand_up();
 }
 
+void election::singleton_fails(std::string const& name) {
+  if (!all_->lease || lease_left() <= base::duration()) return;
+  all_->handle(raft::singleton_fails{});
+  if (status().leader.empty())
+    all_->node().tell(node::notice{.level = "warning",
+                                   .text = fmt::format("the singleton {} does not start here, so this node "
+                                                       "releases the Kubernetes Lease for a standby to try",
+                                                       name),
+                                   .event = "election"});
+}
+
 void election::suspected_dead(std::string const& node) {
   if (all_->now) all_->later([all = all_.get(), node] { all->handle(raft::suspected_dead{node}); });
 }
@@ -779,7 +794,7 @@ bool election::asks_for(std::string_view node) const {
   return all_->now && all_->now->inquired.contains(node);
 }
 void election::seen(std::function<std::vector<std::string>()> nodes) {
-  if (!all_->now || chooses_voters(all_->settings) || std::exchange(all_->looks, true)) return;
+  if (!all_->now || raft::chooses_voters(all_->settings.core) || std::exchange(all_->looks, true)) return;
   all_->later([all = all_.get(), nodes = std::move(nodes)] {
     all->looks = false;
     if (!all->now) return;

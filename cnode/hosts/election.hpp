@@ -134,7 +134,8 @@ public:
   // From the application and from membership.
   void app_silent(std::string const& vm);
   void app_heard(std::string const& vm);
-  void app_ended(); // its VM is surely gone, and who held a name there with it
+  void app_ended();                              // its VM is surely gone, and who held a name there with it
+  void singleton_fails(std::string const& name); // raft::singleton_fails
   void suspected_dead(std::string const& node);
   void seen(std::function<std::vector<std::string>()> nodes); // asked once for all that is heard at a time
   // It is asked regularly while there is no leader. The time is filled in here.

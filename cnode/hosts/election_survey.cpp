@@ -15,7 +15,7 @@ namespace {
 
 using raft::inquiry_outcome;
 
-// Only epmd's own word proves that a node does not run. A closed port may be a firewall, or an epmd that has exited.
+// Only epmd's own word suggests that a node does not run. A closed port may be a firewall, or an epmd that has exited.
 raft::inquiry_answer read_failed_dial(raft::inquiry const& what, node::no_connection const& why) {
   if (why.word == "not_registered") return {.id = what.id, .outcome = inquiry_outcome::not_running};
   // Clusters with different ids may share a source, and so may VMs that have no companion. Any other difference may be
@@ -63,13 +63,15 @@ raft::inquiry_answer read_companion(raft::inquiry const& what, node::call_result
 
 } // namespace
 
-raft::seen survey_nodes(node::core const& node, discoverer const& d, gateway const& way,
+raft::seen survey_nodes(node::core const& node, discovery::roster const& roster, gateway const& way,
                         application const& app) {
-  auto const roster = d.roster();
   raft::seen out{.nodes = node.members(),
                  .unaccounted = roster.gap,
                  .listed = way.cluster_nodes(),
-                 .lists_all = roster.has_sources && roster.partial_sources.empty()};
+                 .lists_all = roster.has_sources && roster.partial_sources.empty(),
+                 .is_provisional = roster.confirm_at.has_value()};
+  if (roster.is_paused && roster.confirm_at)
+    out.unaccounted = "discovery is paused, and has yet to ask epmd again";
   for (auto const& one : roster.nodes) {
     // Asking a node dials it, which a pause forbids.
     if (!roster.is_paused || node.connected(one) || way.vm_sees(one) || node.name() == std::string_view(one))

@@ -13,7 +13,7 @@
 
 namespace remora::hosts {
 
-raft::seen survey_nodes(node::core const& node, discoverer const& d, gateway const& way,
+raft::seen survey_nodes(node::core const& node, discovery::roster const& roster, gateway const& way,
                         application const& app);
 
 node::task<raft::inquiry_answer> inquire(node::self me, gateway way, raft::inquiry what);

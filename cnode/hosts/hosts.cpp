@@ -37,10 +37,20 @@ struct neighbours {
   hosts::scopes scopes;
   hosts::gateway gateway;
   std::set<std::string> warned_sources{};
+  std::optional<base::time_point> refreshed_for{};
 
   void warn_of_sources() {
     if (election.started() && election.settings().core.cluster_size > 0)
       warn_of_partial_sources(node, discoverer, warned_sources);
+  }
+  raft::seen survey() {
+    // The next poll may be far off, or there may be none.
+    auto const roster = discoverer.roster();
+    auto const due =
+        election.settings().core.cluster_size > 0 && !roster.is_paused ? roster.confirm_at : std::nullopt;
+    auto const reached = due && node.now() >= *due ? due : std::nullopt;
+    if (std::exchange(refreshed_for, reached) != reached && reached) discoverer.refresh([](auto const&) {});
+    return survey_nodes(node, roster, gateway, application);
   }
   void look() {
     if (election.started() && election.status().role == raft::role::unconfigured)
@@ -108,7 +118,10 @@ void introduce(node::core& node, all& hosts) {
   });
   hosts.election.set_survey([weak] {
     auto const now = weak.lock();
-    return now ? survey_nodes(now->node, now->discoverer, now->gateway, now->application) : raft::seen{};
+    return now ? now->survey() : raft::seen{};
+  });
+  hosts.application.observe_singleton_problems([weak](std::string const& name) {
+    if (auto const now = weak.lock()) now->election.singleton_fails(name);
   });
   hosts.election.set_inquirer(
       [way = hosts.gateway](node::self me, raft::inquiry what) { return inquire(me, way, std::move(what)); });

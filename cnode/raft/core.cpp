@@ -183,6 +183,7 @@ void core::machine::on(seen const& e) {
   clock_offset_ = std::chrono::milliseconds(e.unix_ms) - now_.time_since_epoch();
   unaccounted_ = e.unaccounted;
   lists_all_ = e.lists_all;
+  is_list_provisional_ = e.is_provisional;
   if (!started_) return;
   call_roll(e.listed);
   forget_if_beyond_repair();

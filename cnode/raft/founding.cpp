@@ -61,7 +61,7 @@ std::size_t core::machine::founders_needed() const {
   return lists_all_ || is_survivor_ ? majority(options_.cluster_size) : options_.cluster_size;
 }
 
-std::string core::machine::why_not_forming(std::size_t needed) const {
+std::string core::machine::find_obstacle(std::size_t needed) const {
   for (auto const& [node, p] : peers_)
     if (p.configured) return fmt::format("{} still belongs to a cluster that has no leader", node);
   if (auto const why = unaccounted_.empty() ? roll_.find_unaccounted(now_) : unaccounted_; !why.empty())
@@ -76,11 +76,23 @@ std::string core::machine::why_not_forming(std::size_t needed) const {
   return {};
 }
 
+std::string core::machine::find_unconfirmed() const {
+  return is_list_provisional_ ? "discovery has yet to ask epmd again, which may have just restarted"
+                              : roll_.find_unconfirmed();
+}
+
+std::string core::machine::why_not_forming(std::size_t needed) const {
+  auto const obstacle = find_obstacle(needed);
+  return obstacle.empty() ? find_unconfirmed() : obstacle;
+}
+
 // Nodes find each other in several steps, so it also waits until nothing has stood against it for a while.
 bool core::machine::may_form() {
   if (!is_automatic()) return true;
-  if (!clock_offset_ || !why_not_forming(founders_needed()).empty())
+  if (!clock_offset_ || !find_obstacle(founders_needed()).empty())
     form_from_ = std::max(form_from_, now_ + options_.timeout_max);
+  // A confirmation is a wait already, so no second one follows it.
+  if (now_ >= form_from_ && !find_unconfirmed().empty()) form_from_ = now_ + options_.heartbeat;
   return now_ >= form_from_;
 }
 
@@ -99,7 +111,7 @@ std::vector<std::string> core::machine::lost_voters() const {
 
 std::string core::machine::why_no_leader() const {
   if (!started_ || !leader_.node.empty()) return {};
-  if (lease_) return lease_->why_no_leader();
+  if (lease_) return lease_->why_no_leader(now_);
   if (!is_automatic()) return {};
   if (!configured_here()) return why_not_forming(founders_needed());
   auto const lost = lost_voters();

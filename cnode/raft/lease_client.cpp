@@ -2,7 +2,10 @@
 
 #include "raft/quorum.hpp"
 
+#include <fmt/format.h>
+
 #include <algorithm>
+#include <chrono>
 #include <tuple>
 #include <utility>
 
@@ -15,7 +18,20 @@ auto own_fields(lease_record const& r) {
   return std::tie(r.holder, r.term, r.duration, r.renewal, r.is_released);
 }
 
+constexpr std::size_t instance_digits = 16;
+
+// Other programs keep the annotations when they take a Lease over, so only the identity says who holds it.
+bool is_held_by_remora(lease_record const& r) {
+  auto const mark = r.holder.find_last_not_of("0123456789abcdef");
+  return mark != std::string::npos && r.holder[mark] == '_' &&
+         r.holder.size() == mark + 1 + instance_digits && r.holder.find('@') < mark;
+}
+
 } // namespace
+
+std::string lease_identity(std::string const& node, std::uint64_t instance) {
+  return fmt::format("{}_{:0{}x}", node, instance, instance_digits);
+}
 
 lease_client::lease_client(std::string identity, base::duration duration)
     : identity_(std::move(identity)), duration_(duration), pause_(retry_period()) {}
@@ -28,6 +44,7 @@ std::optional<lease_request> lease_client::next(intent const& wanted, base::time
   auto request = must_read_ ? std::optional(lease_request{}) : decide(wanted, now);
   if (!request) {
     try_later(now);
+    if (now < free_at_) due_ = std::min(due_, free_at_);
     return std::nullopt;
   }
   if (request->acquires) {
@@ -71,7 +88,7 @@ lease_request lease_client::write(std::string holder, raft::term t) const {
 void lease_client::answered(lease_answer const& a, base::time_point now) {
   if (!sent_ || sent_->id != a.id) return;
   auto const sent = *std::exchange(sent_, std::nullopt);
-  problem_ = a.problem;
+  problem_ = describe_problem(a);
   if (a.outcome == lease_outcome::conflict) attempted_term_ = 0;
   if (a.outcome == lease_outcome::failed || a.outcome == lease_outcome::conflict) {
     throttled_until_ = now + std::min(a.retry_after, 4 * duration_);
@@ -96,11 +113,12 @@ bool lease_client::is_own(lease_record const& r) const {
 
 void lease_client::observe(lease_record const& r, base::time_point now) {
   if (!seen_ || own_fields(*seen_) != own_fields(r)) {
-    longest_duration_ = r.term > highest_term_ ? r.duration : std::max(longest_duration_, r.duration);
-    // Whoever emptied the holder may have changed the duration too.
-    bool const is_known = !r.holder.empty() && longest_duration_ > base::duration();
-    auto const wait = is_known ? longest_duration_ : std::max(longest_duration_, duration_);
-    free_at_ = is_free(r, now) ? now : now + at_least(wait);
+    // A renewal writes the holder's true duration over any edit. A copy from the past is no renewal.
+    bool const is_renewal = is_held_by_remora(r) && r.term >= highest_term_ &&
+                            (!seen_ || r.term != seen_->term || r.renewal != seen_->renewal);
+    if (is_renewal) renewed_duration_ = r.duration;
+    changed_at_ = now;
+    free_at_ = is_free(r, now) ? now : now + at_least(time_to_expire(r));
   }
   highest_term_ = std::max(highest_term_, r.term);
   if (is_own(r)) won_term_ = r.term;
@@ -108,13 +126,21 @@ void lease_client::observe(lease_record const& r, base::time_point now) {
   seen_ = r;
 }
 
+// A remora node goes by its own setting, whatever an edit has put into the Lease, and all nodes have the same setting.
+base::duration lease_client::time_to_expire(lease_record const& r) const {
+  bool const is_only_foreign =
+      !r.holder.empty() && !is_held_by_remora(r) && r.term == 0 && highest_term_ == 0;
+  return is_only_foreign && r.duration > base::duration()
+             ? r.duration
+             : std::max({r.duration, renewed_duration_, duration_});
+}
+
 bool lease_client::is_free(lease_record const& r, base::time_point now) const {
   // No rival can have taken it while this node's last renewal is valid, so this node repairs what was cleared or deleted.
   if (now < until_ && r.term <= won_term_ && (r.holder.empty() || r.holder == identity_)) return true;
   // A copy from the past says nothing about the present holder.
   if (r.term < highest_term_) return false;
-  bool const was_never_held = r.holder.empty() && r.term == 0;
-  return was_never_held || r.is_released || is_own(r);
+  return r.is_released || is_own(r);
 }
 
 void lease_client::try_later(base::time_point now) {
@@ -142,17 +168,35 @@ base::time_point lease_client::next_deadline() const {
 }
 
 std::string lease_client::other_holder(base::time_point now) const {
-  return seen_ && seen_->holder != identity_ && now < free_at_ ? seen_->holder : std::string();
+  bool const is_renewed = now < changed_at_ + at_least(duration_);
+  return seen_ && is_renewed && seen_->holder != identity_ && is_held_by_remora(*seen_) ? seen_->holder
+                                                                                        : std::string();
 }
 
-std::string lease_client::why_no_leader() const {
-  if (!problem_.empty()) return "the Kubernetes Lease cannot be used: " + problem_;
-  if (!seen_ || names_this_node()) return {};
-  if (!seen_->holder.empty())
+std::string lease_client::why_no_leader(base::time_point now) const {
+  if (!problem_.empty()) return problem_;
+  if (!seen_ || names_this_node() || now >= free_at_) return {};
+  if (!other_holder(now).empty())
     return "the Kubernetes Lease is held by " + seen_->holder + ", which this node is not connected to";
-  if (seen_->is_released || highest_term_ == 0) return {};
-  return "the Kubernetes Lease was cleared or deleted, so this node waits until its last holder's time is "
-         "over";
+  auto const seconds = std::chrono::ceil<std::chrono::seconds>(time_to_expire(*seen_)).count();
+  if (seen_->holder.empty())
+    return fmt::format("the Kubernetes Lease is new, or was cleared or deleted, so this node waits {} s in "
+                       "case a holder still runs",
+                       seconds);
+  if (is_held_by_remora(*seen_))
+    return fmt::format(
+        "the Kubernetes Lease is held by {}, which does not renew it; it expires {} s after its last change",
+        seen_->holder, seconds);
+  return fmt::format("the Kubernetes Lease is held by {}, which is not a remora node; it expires {} s after "
+                     "its last change, so stop that program or choose another kubernetes_lease",
+                     seen_->holder, seconds);
+}
+
+std::string describe_problem(lease_answer const& a) {
+  if (a.problem.empty()) return {};
+  return (a.outcome == lease_outcome::conflict ? "another writer changed the Kubernetes Lease first: "
+                                               : "the Kubernetes Lease cannot be used: ") +
+         a.problem;
 }
 
 } // namespace remora::raft

@@ -6,7 +6,8 @@
 //    own clock, and never interprets the times in the Lease.
 //
 // It is stricter than client-go in one point: only the holder's own release skips the wait. After any other edit, a deletion or
-// a restore, the holder may still be running.
+// a restore, the holder may still be running. A node that starts cannot tell a deleted Lease from one that never existed,
+// so it waits for that too.
 //
 // Each acquisition stores a greater term in the Lease, from which tokens are made.
 #pragma once
@@ -19,6 +20,9 @@
 #include <string>
 
 namespace remora::raft {
+
+// Nodes that are not connected may share a name, so the identity has the instance too.
+std::string lease_identity(std::string const& node, std::uint64_t instance);
 
 class lease_client {
 public:
@@ -37,15 +41,15 @@ public:
   raft::term term() const { return term_; } // It is 0 unless this node holds the Lease.
   base::time_point until() const { return until_; }
   raft::term replaced_term() const { return replaced_term_; } // The Lease had it before this node's.
-  // A missing or blank Lease may have been taken from a holder, which notices only at its next renewal.
+  // A holder may have recreated a missing Lease between two reads. It notices a second deletion only at its next renewal.
   base::duration predecessor_may_lead_for() const {
     return replaced_term_ == 0 ? retry_period() : base::duration();
   }
   bool names_this_node() const { return seen_ && is_own(*seen_); }
   bool is_writing() const { return sent_ && sent_->verb != lease_verb::get; }
-  std::string other_holder(base::time_point now) const; // It is empty unless that holder's time still runs.
+  std::string other_holder(base::time_point now) const; // It is empty unless a remora node is renewing it.
   base::time_point next_deadline() const;
-  std::string why_no_leader() const;
+  std::string why_no_leader(base::time_point now) const;
 
 private:
   struct in_flight {
@@ -67,6 +71,7 @@ private:
   lease_request write(std::string holder, raft::term t) const;
   bool is_own(lease_record const& r) const;
   void observe(lease_record const& r, base::time_point now);
+  base::duration time_to_expire(lease_record const& r) const;
   bool is_free(lease_record const& r, base::time_point now) const;
   void try_later(base::time_point now);
 
@@ -75,7 +80,8 @@ private:
 
   std::optional<lease_record> seen_; // A missing Lease is seen as a blank one without a version.
   raft::term highest_term_ = 0;
-  base::duration longest_duration_{}; // The Lease has had it during its highest term.
+  base::duration renewed_duration_{}; // The Lease had it when a remora node last renewed it.
+  base::time_point changed_at_{};
   base::time_point free_at_{};
 
   raft::term term_ = 0;
@@ -93,5 +99,7 @@ private:
   base::duration pause_;
   std::string problem_;
 };
+
+std::string describe_problem(lease_answer const& a); // It is empty if the request has succeeded.
 
 } // namespace remora::raft

@@ -2,11 +2,16 @@
 // as they do with voters.
 #include "raft/machine.hpp"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 
 namespace remora::raft {
+
+namespace {
+
+constexpr int failing_tenure_growth = 4;
+constexpr int failing_tenure_max = 64;
+
+} // namespace
 
 // FNV-1a, because all nodes of all releases must compute the same number.
 std::uint64_t core::machine::lease_cluster() const {
@@ -16,11 +21,10 @@ std::uint64_t core::machine::lease_cluster() const {
   return hash | 1U;
 }
 
-// Nodes that are not connected may share a name, so the identity has the instance too.
 void core::machine::start_lease() {
   lease_.reset();
   if (has_disk_ && !options_.kubernetes_lease.empty())
-    lease_.emplace(fmt::format("{}_{:016x}", self_.node, d_.instance), options_.kubernetes_lease_duration);
+    lease_.emplace(lease_identity(self_.node, d_.instance), options_.kubernetes_lease_duration);
 }
 
 void core::machine::on(lease_answer const& e) {
@@ -37,6 +41,16 @@ void core::machine::on(lease_answer const& e) {
   campaign_ = campaigning{false, t, 0};
   set_election(now_ + random_timeout());
   post(self_.node, wire::vote{false, t, t, true, d_.instance});
+}
+
+// A pod that is not connected can try a singleton only if it gets the Lease. There may be no such pod, or it may fail too, so
+// nothing that runs is given up for this, and each further attempt comes later.
+void core::machine::on(singleton_fails const&) {
+  if (!started_ || !lease_ || !sure() || !best_successor().empty()) return;
+  if (now_ < led_since_ + failing_tenure_ * options_.kubernetes_lease_duration) return;
+  if (auto const held = desk_.held(now_); !held || !held->empty()) return;
+  failing_tenure_ = std::min(failing_tenure_ * failing_tenure_growth, failing_tenure_max);
+  give_way({});
 }
 
 void core::machine::follow_lease() {

@@ -198,7 +198,7 @@ private:
   bool may_vote() const { return votes_at_all() && now_ >= vote_from_; }
   bool may_stand() const;
   bool is_automatic() const { return options_.cluster_size > 0; }
-  bool chooses_voters() const { return is_automatic() || !options_.kubernetes_lease.empty(); }
+  bool chooses_voters() const { return raft::chooses_voters(options_); }
   std::uint32_t expected() const { return std::max(options_.cluster_size, options_.bootstrap_expect); }
 
   // ---- voting.cpp
@@ -295,6 +295,8 @@ private:
   void on(inquiry_answer const& e);
   raft::term clock_term() const;
   std::size_t founders_needed() const;
+  std::string find_obstacle(std::size_t needed) const;
+  std::string find_unconfirmed() const;
   std::string why_not_forming(std::size_t needed) const;
   bool may_form();
   std::vector<std::string> lost_voters() const;
@@ -310,6 +312,7 @@ private:
   std::uint64_t lease_cluster() const;
   void start_lease();
   void on(lease_answer const& e);
+  void on(singleton_fails const&);
   void follow_lease();
 
   // ---- requests.cpp
@@ -425,6 +428,7 @@ private:
   std::string unaccounted_;
   roll_call roll_;
   bool lists_all_ = false;
+  bool is_list_provisional_ = false;
   bool is_survivor_ = false;     // It has no cluster, and has seen its last one lose the majority for good.
   raft::term yielded_term_ = 0;  // It has no cluster, and has left one with this term for another.
   raft::term outgrown_term_ = 0; // Another cluster has issued tokens up to this term.
@@ -435,6 +439,7 @@ private:
   raft::term forgotten_term_ = 0;
   deadline planned_at_;
   std::optional<lease_client> lease_;
+  int failing_tenure_ = 1; // It keeps the Lease for so many durations before a failing singleton moves it.
 
   std::map<request_id, waiting_request> requests_;
   std::set<std::pair<base::time_point, request_id>> due_; // these, by their ends

@@ -1,5 +1,6 @@
 #include "raft/roll_call.hpp"
 
+#include "base/epmd_times.hpp"
 #include "base/node_name.hpp"
 
 #include <fmt/format.h>
@@ -26,7 +27,12 @@ std::vector<inquiry> roll_call::begin_rounds(base::duration period, base::time_p
   std::vector<inquiry> out;
   for (auto& [node, e] : entries_) {
     if (in_flight_.size() >= inquiries_max) break;
-    if (e.pending != 0 || (e.answered_at && now < *e.answered_at + period)) continue;
+    bool const is_due =
+        !e.answered_at || now >= *e.answered_at + period || (e.is_provisional && now >= e.confirm_at);
+    if (e.pending != 0 || !is_due) continue;
+    // Nothing is known about a time in which no round ran.
+    if (e.answered_at && now >= *e.answered_at + periods_valid * period) e = {.how = e.how};
+    e.round_began = now;
     bool const is_companion = e.how == contact::takes_part || !base::vm_of_companion(node).empty();
     out.push_back(is_companion ? ask(node, e, step::companion, node)
                                : ask(node, e, step::default_companion, base::default_companion_of(node)));
@@ -55,11 +61,25 @@ std::optional<inquiry> roll_call::answered(inquiry_answer const& a, base::time_p
   if (e.at == step::default_companion && may_have_another) return ask(listed, e, step::vm, listed);
   if (e.at == step::vm && a.outcome == inquiry_outcome::has_companion)
     return ask(listed, e, step::companion, a.text);
+  end_round(e, a, now);
+  return std::nullopt;
+}
+
+void roll_call::end_round(entry& e, inquiry_answer const& a, base::time_point now) {
+  // A VM that is not connected has not spoken for itself: epmd has said that no companion is beside it.
+  bool const rests_on_epmd =
+      a.outcome == inquiry_outcome::not_running ||
+      (a.outcome == inquiry_outcome::in_no_cluster && e.at == step::vm && e.how == contact::none);
+  bool const has_vanished = e.answered_at && e.outcome != inquiry_outcome::in_no_cluster;
+  if (!rests_on_epmd)
+    e.confirm_at.reset();
+  else if (!e.confirm_at)
+    e.confirm_at = now + (has_vanished ? base::epmd_vanished_node_wait : base::epmd_unknown_node_wait);
+  e.is_provisional = e.confirm_at && e.round_began < *e.confirm_at;
   e.pending = 0;
   e.answered_at = now;
   e.outcome = a.outcome;
   e.problem = a.text;
-  return std::nullopt;
 }
 
 void roll_call::doubt(std::string const& node) {
@@ -86,11 +106,11 @@ std::string roll_call::find_unaccounted(base::time_point now) const {
   return {};
 }
 
-std::string way_out(std::string_view own_node) {
-  return fmt::format("singletons and fenced names wait until the missing nodes answer or discovery no longer "
-                     "lists them; if they have stopped for good, run `remora election recover --node {}` on "
-                     "that node's host",
-                     own_node);
+std::string roll_call::find_unconfirmed() const {
+  for (auto const& [node, e] : entries_)
+    if (e.is_provisional)
+      return fmt::format("{} or its companion is unknown to an epmd that may have just restarted", node);
+  return {};
 }
 
 } // namespace remora::raft

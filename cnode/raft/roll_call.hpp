@@ -2,7 +2,7 @@
 //
 //  - Asking connects the two companions, so an election never waits for `global` to introduce them.
 //  - Automatic voters form a new cluster only when every node has answered that it is in none, or is known not to run. A refusal,
-//    a timeout or an old answer is no evidence.
+//    a timeout or an old answer is no evidence. Nor is one answer of epmd, which forgets all nodes when it restarts.
 //
 // Discovery usually lists VMs, but their companions hold the state, and may outlive them. So a round for one node has up to
 // three steps, of which the first usually suffices:
@@ -38,6 +38,7 @@ public:
 
   bool have_all_answered(base::time_point now) const;
   std::string find_unaccounted(base::time_point now) const; // It is empty if no node can be in a cluster.
+  std::string find_unconfirmed() const; // It is empty unless a node may yet register with epmd again.
 
 private:
   enum class step : std::uint8_t { default_companion, vm, companion };
@@ -49,9 +50,14 @@ private:
     std::optional<base::time_point> answered_at{};
     inquiry_outcome outcome = inquiry_outcome::failed;
     std::string problem{};
+    base::time_point round_began{};
+    // While the answers rest on epmd not knowing a name, a round that begins after this time confirms them.
+    std::optional<base::time_point> confirm_at{};
+    bool is_provisional = false;
   };
 
   inquiry ask(std::string const& listed, entry& e, step at, std::string node);
+  static void end_round(entry& e, inquiry_answer const& a, base::time_point now);
   bool has_answered(entry const& e, base::time_point now) const;
 
   std::map<std::string, entry> entries_;
@@ -59,8 +65,5 @@ private:
   std::uint64_t last_id_ = 0;
   base::duration period_{};
 };
-
-// What an operator can do when automatic voters have no leader.
-std::string way_out(std::string_view own_node);
 
 } // namespace remora::raft

@@ -73,6 +73,7 @@ std::string describe(event const& e) {
           [](withdraw const& c) { return fmt::format("withdraw {}", c.owner); },
           [](stop const&) { return std::string("stop"); },
           [](recover const& r) { return fmt::format("recover {}", r.id); },
+          [](singleton_fails const&) { return std::string("singleton_fails"); },
           [](lease_answer const& a) {
             auto const outcome =
                 word(std::array<std::string_view, 4>{"failed", "found", "missing", "conflict"}, a.outcome);
@@ -131,6 +132,19 @@ std::string describe(effect const& e) {
           },
       },
       e);
+}
+
+std::string way_out(options const& o, std::string_view own_node) {
+  if (!o.kubernetes_lease.empty())
+    return fmt::format("singletons and fenced names wait until a node of this application holds the Lease {}",
+                       o.kubernetes_lease);
+  if (o.cluster_size == 0)
+    return "a majority of the voters must run and be connected; singletons and fenced names wait for it";
+  return fmt::format(
+      "singletons and fenced names wait until discovery lists the running nodes and all of them "
+      "answer; if the missing ones have stopped for good, run `remora election recover --node {}` on "
+      "that node's host",
+      own_node);
 }
 
 } // namespace remora::raft

@@ -82,6 +82,11 @@ struct options {
   friend bool operator==(options const&, options const&) = default;
 };
 
+inline bool chooses_voters(options const& o) { return o.cluster_size > 0 || !o.kubernetes_lease.empty(); }
+
+// What an operator can do when there is no leader.
+std::string way_out(options const& o, std::string_view own_node);
+
 // How much faster or slower than true time a clock may run: two clocks differ by at most twice that.
 inline constexpr double drift_max = 0.01;
 
@@ -179,6 +184,7 @@ struct seen { // nodes that membership shows alive: for bootstrap_expect
       unaccounted{}; // Why nodes may run that this one does not see. It is empty if there is no such sign.
   std::vector<std::string> listed{}; // Any of these may run a companion, or be one (raft/roll_call.hpp).
   bool lists_all = false;            // Discovery has sources, and each kind can list every running node.
+  bool is_provisional = false;       // The list is from an epmd that may have just restarted.
 };
 struct inquiry_answer {
   std::uint64_t id = 0;
@@ -235,11 +241,13 @@ struct campaign {
 struct withdraw {
   std::uint64_t owner = 0;
 };
+struct singleton_fails {
+};              // It comes repeatedly while a singleton of this node cannot start and runs nowhere.
 struct stop {}; // a leader hands over; nothing is sent after it
 
 using event = std::variant<start, tick, message, peer_up, peer_down, saved, save_failed, suspected_dead, seen,
                            configure, elect, transfer, add_voter, remove_voter, check_token, raise, campaign,
-                           withdraw, stop, recover, lease_answer, inquiry_answer>;
+                           withdraw, stop, recover, lease_answer, inquiry_answer, singleton_fails>;
 std::string describe(event const& e);
 
 // ---- effects
@@ -367,7 +375,7 @@ struct status {
   base::duration saving{}; // so long its state has been on its way to the disk; 0: it is there
   bool is_needed = false;  // It has an automatic vote or a Lease that it should pass on before it stops.
   std::string
-      lease_holder{}; // It knows no leader, but this identity holds the Kubernetes Lease and renews it.
+      lease_holder{}; // It knows no leader, but this remora node holds the Kubernetes Lease and renews it.
 };
 
 } // namespace remora::raft

@@ -8,7 +8,7 @@
 
 cases() -> [two_nodes, majority_is_lost, clusters_merge, from_named_voters, stays_drained, advice, contradictions,
             waits_for_another_cookie, waits_for_another_release, shares_a_source, warns_of_multicast, only_voter_restarts,
-            meets_without_global].
+            meets_without_global, waits_for_an_empty_file, asks_epmd_twice].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -150,6 +150,23 @@ waits_for_another_release(Config) ->
     await_reason(New, "cannot be asked (its release is 1"),
     ok = shim_ct:stop(Old),
     agree([New], 1).
+
+waits_for_an_empty_file(Config) ->
+    #{node := Node} = Vm = peer(1, Config),
+    File = filename:join(folder(), "nodes"),
+    ok = rcall(Vm, filelib, ensure_dir, [File]),
+    ok = rcall(Vm, file, write_file, [File, ""]),
+    {ok, _} = shim_ct:start(Vm, #{election => #{cluster_size => 1}, discovery => #{sources => [{file, File}]}}),
+    await_reason(Vm, "lists no node"),
+    ok = rcall(Vm, file, write_file, [File, [atom_to_list(Node), $\n]]),
+    agree([Vm], 1).
+
+%% The first list of an epmd is no evidence, and no poll brings the second one here.
+asks_epmd_twice(Config) ->
+    Vm = peer(1, Config),
+    Discovery = #{sources => [local_epmd], poll_interval => 3_600_000, allow => [companion(Vm)]},
+    {ok, _} = shim_ct:start(Vm, #{election => #{cluster_size => 1}, discovery => Discovery}),
+    agree([Vm], 1).
 
 %% Neither a node with another cluster_id nor a VM without a companion can belong to this cluster.
 shares_a_source(Config) ->

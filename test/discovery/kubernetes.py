@@ -235,7 +235,12 @@ def lease_is_passed_on():
     ns = Namespace(14)
     allow_leases(ns)
     lease = ns.path('Lease', 'app')
+    must('POST', ns.path('Lease'), {'metadata': {'name': 'app'},
+                                    'spec': {'holderIdentity': 'operator-0', 'leaseDurationSeconds': 3600}})
     with lease_candidate(ns, 'a') as first:
+        first.logs('held by operator-0, which is not a remora node')
+        assert run(REMORA, 'probe', '--healthy', first.name).returncode != 0
+        must('PATCH', lease, {'spec': {'leaseDurationSeconds': 1}}, 'application/merge-patch+json')
         token = token_of_leader(first)
         must('PATCH', lease, {'metadata': {'labels': {'team': 'billing'}}}, 'application/merge-patch+json')
         with lease_candidate(ns, 'b') as second:
@@ -255,7 +260,6 @@ def lease_is_passed_on():
             wait_for(lambda: token_of_leader(second) > later, 'a greater token from a new Lease')
             highest = token_of_leader(second)
     must('DELETE', lease)
-    backup['spec']['leaseDurationSeconds'] = 1  # It shortens the wait for the holder in the backup.
     del backup['metadata']['resourceVersion']
     must('POST', ns.path('Lease'), backup)
     with lease_candidate(ns, 'c') as third:

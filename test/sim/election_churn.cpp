@@ -23,6 +23,7 @@ public:
   explicit lease_server(election_world& world) : world_(world) {}
 
   bool is_down = false;
+  election_world::host const* unreachable_from = nullptr;
 
   // These are edits from outside, as with kubectl.
   void add_label() {
@@ -34,6 +35,10 @@ public:
       r.holder.clear();
     });
   }
+  void shorten() {
+    edit([](raft::lease_record& r) { r.duration = 100ms; });
+  }
+  void remove() { stored_.reset(); }
   void back_up() { backup_ = stored_; }
   void restore() {
     stored_ = backup_;
@@ -41,6 +46,7 @@ public:
   }
 
   void receive(election_world::host& from, raft::lease_request const& request) {
+    if (&from == unreachable_from) return;
     world_.after(delay(), [this, &from, life = from.life, request] {
       if (is_down && world_.chance(90)) return;
       auto const answer = serve(request);
@@ -107,6 +113,7 @@ public:
     api_.back_up();
     deploy();
     by_lease_ ? disturb_lease() : restart_in_bare_majority();
+    if (by_lease_) edit_lease_behind_holder();
     deploy_new_cookie();
     replace_all();
     storm();
@@ -223,6 +230,7 @@ private:
     auto const meets = found != barriers_.end() ? found->second : barrier::silence;
     if (!reaches && meets == barrier::silence) return {what.id, failed, "timeout"};
     if (what.node != to.name && what.node != vms_.at(&to)) return {what.id, not_running};
+    if (!reaches && is_epmd_empty_) return {what.id, not_running};
     if (!reaches && meets == barrier::refusal)
       return {what.id, world_.mutated("refusal_is_absence") ? in_no_cluster : failed, "bad_cookie"};
     if (what.about == raft::inquiry::topic::companion) return {what.id, has_companion, to.name};
@@ -298,16 +306,38 @@ private:
     expect_whole("labels");
   }
 
+  // The holder cannot notice the edit, and the new pod has never seen the holder.
+  void edit_lease_behind_holder() {
+    if (world_.failed()) return;
+    api_.unreachable_from = leading();
+    pass(20ms);
+    world_.chance(50) ? api_.remove() : api_.shorten();
+    start_pod_behind(barrier::silence, running());
+    pass(2 * options_.kubernetes_lease_duration);
+    api_.unreachable_from = nullptr;
+    stop_gracefully(*running().back());
+    expect_whole("edited Lease");
+  }
+
   // Old and new pods refuse each other, so the name can move only when the last old pod has stopped.
   void deploy_new_cookie() {
     auto old = running();
     while (!old.empty() && !world_.failed()) {
       start_pod_behind(barrier::refusal, old);
       pass(world_.between(100ms, 2s));
+      if (world_.chance(30)) restart_epmd();
       stop_gracefully(*old.back());
       old.pop_back();
     }
     expect_whole("new cookie");
+  }
+
+  // Connections stay, and each node registers again within 2 s.
+  void restart_epmd() {
+    is_epmd_empty_ = true;
+    pass(world_.mutated("slow_registration") ? 10s : 2s);
+    is_epmd_empty_ = false;
+    pass(1s);
   }
 
   void replace_all() {
@@ -476,6 +506,7 @@ private:
   raft::options options_;
   std::size_t size_ = 0;
   bool by_lease_ = false;
+  bool is_epmd_empty_ = false;
   std::map<host*, std::string> vms_;
   std::map<std::pair<host*, host*>, barrier> barriers_; // Any other cut is silent.
   std::set<host*> with_failing_source_; // Their other source lists only the pods that they reach.
@@ -494,7 +525,8 @@ std::vector<election_mutant> const& churn_mutants() {
   static std::vector<election_mutant> const all = {
       {"blind_discovery", "lease"},      {"refusal_is_absence", "lease"}, {"vm_is_enough", "lease"},
       {"one_source_is_enough", "lease"}, {"trusted_clear", "lease"},      {"blind_writes", "lease"},
-      {"stopped_clock", "name_token"},   {"abrupt_stop", "deploy"},       {"no_recovery", "progress"}};
+      {"stopped_clock", "name_token"},   {"abrupt_stop", "deploy"},       {"no_recovery", "progress"},
+      {"slow_registration", "lease"}};
   return all;
 }
 

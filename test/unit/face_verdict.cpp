@@ -73,6 +73,41 @@ struct examined {
   face::subject subject;
 };
 
+// The API server keeps whatever is written.
+struct with_lease : examined {
+  explicit with_lease(std::string const& holder)
+      : stored(R"({"metadata": {"resourceVersion": "1", "annotations": {"remora/term": "7"}},
+                   "spec": {"leaseDurationSeconds": 15, "holderIdentity": ")" +
+               holder + R"("}})") {
+    hosts::election_outside outside;
+    outside.entropy = [] { return std::uint64_t{1}; };
+    outside.unix_ms = subject.system.unix_ms;
+    outside.fill_in_service_account = [](discovery::kubernetes&) {};
+    outside.call_api = [this](hosts::api_request const& request, auto done) {
+      if (!request.body.empty()) stored = request.body;
+      pending.push_back(std::move(done));
+    };
+    hosts.election.set_outside(std::move(outside));
+    REQUIRE_FALSE(
+        hosts.election.start({.core = {.kubernetes_lease = "shop/app"}, .kubernetes_server = "https://k"})
+            .has_value());
+  }
+  void pass(base::duration time) {
+    for (; time > 0s; time -= 50ms) {
+      for (auto const& done : std::exchange(pending, {})) done(discovery::document{200, stored});
+      w.pass(50ms);
+    }
+  }
+  bool releases_for_failing_start() {
+    hosts.application.report_singleton("billing", "its start function keeps failing");
+    pass(1s);
+    return stored.find("remora/released") != std::string::npos;
+  }
+
+  std::string stored;
+  std::vector<std::function<void(hosts::api_answer)>> pending;
+};
+
 std::size_t widest_line(std::string const& text) {
   std::istringstream in(text);
   std::size_t widest = 0;
@@ -101,6 +136,48 @@ TEST_CASE("verdict: without a leader a node stays ready, and every tool says wha
   auto const all = face::show_views(s.views()).finish(in_a_pipe);
   CHECK(all.starts_with("Problems\n"));
   CHECK(all.find("They agree") == std::string::npos);
+}
+
+TEST_CASE("verdict: a standby is healthy only behind a Lease that a remora node holds") {
+  with_lease standby("b@h_00000000000000ab");
+  standby.pass(10s);
+  CHECK(standby.problems().empty());
+
+  with_lease blocked("operator-0_5f0c6c1e-8a57-4c1b-9d55-0242ac120002");
+  blocked.pass(10s);
+  REQUIRE(blocked.problems().size() == 1);
+  CHECK(blocked.problems().front().find("which is not a remora node") != std::string::npos);
+  CHECK(blocked.doctor_objects());
+  CHECK(blocked.is_ready());
+}
+
+TEST_CASE("verdict: a failing singleton frees the Lease, less often each time, unless another name is held") {
+  with_lease s("");
+  auto const holder = s.w.probe(s.node);
+  s.hosts.election.campaign("other", holder);
+  s.pass(40s);
+  CHECK_FALSE(s.releases_for_failing_start());
+  s.hosts.election.withdraw("other", holder);
+  s.pass(1s);
+  CHECK(s.releases_for_failing_start());
+  s.pass(30s);
+  CHECK_FALSE(s.releases_for_failing_start());
+  s.pass(40s);
+  CHECK(s.releases_for_failing_start());
+}
+
+TEST_CASE("verdict: the name of a silent VM stays taken until the last reported lease has ended") {
+  with_lease s("");
+  auto const holder = s.w.probe(s.node);
+  s.hosts.election.campaign("billing", holder);
+  s.pass(20s);
+  REQUIRE(s.hosts.election.holds("billing", holder).has_value());
+  s.pass(1500ms);
+  s.hosts.election.app_silent("a@h");
+  CHECK_FALSE(s.hosts.election.holds("billing", holder).has_value());
+  CHECK(s.hosts.election.awaits_leases());
+  s.pass(500ms);
+  CHECK_FALSE(s.hosts.election.awaits_leases());
 }
 
 TEST_CASE("verdict: a scope waits for no node that has no scopes") {

@@ -26,6 +26,16 @@ struct one_vm {
     asked = roll.answered({asked.value_or(raft::inquiry{}).id, outcome, std::move(text)}, now);
     return asked ? asked->node : "";
   }
+  // Returns how long epmd has to know neither the VM nor its companion.
+  base::duration time_to_confirm() {
+    auto const from = now;
+    for (; now < from + 1min; now += 100ms) {
+      for (auto const& one : roll.begin_rounds(1s, now)) asked = one;
+      while (asked) answer(not_running);
+      if (unaccounted().empty() && roll.find_unconfirmed().empty()) break;
+    }
+    return now - from;
+  }
   std::string unaccounted() const { return roll.find_unaccounted(now); }
 };
 
@@ -54,6 +64,35 @@ TEST_CASE("roll call: a node does not run only if neither its companion nor its 
   CHECK(v.unaccounted() == "a@h has not answered yet");
   CHECK(v.answer(not_running).empty());
   CHECK(v.unaccounted().empty());
+}
+
+TEST_CASE("roll call: a node that epmd does not know gets the time to register again") {
+  one_vm unknown;
+  CHECK(unknown.time_to_confirm() == 2500ms);
+  unknown.now += 1h;
+  CHECK(unknown.time_to_confirm() == 2500ms);
+
+  one_vm vanished;
+  vanished.answer(failed, "bad_cookie");
+  vanished.now += 1s;
+  CHECK(vanished.time_to_confirm() == 5s);
+
+  one_vm registered_before_its_companion;
+  registered_before_its_companion.answer(not_running);
+  registered_before_its_companion.answer(in_no_cluster);
+  CHECK(!registered_before_its_companion.roll.find_unconfirmed().empty());
+}
+
+TEST_CASE("election: no cluster is formed on a provisional list") {
+  test::raft_cluster c;
+  c.o.cluster_size = 1;
+  c.add("a");
+  c.start("a");
+  for (bool const is_provisional : {true, false}) {
+    c.on("a", raft::seen{.unix_ms = 1'800'000'000'000, .lists_all = true, .is_provisional = is_provisional});
+    c.pass(5s);
+    CHECK(c.leader().empty() == is_provisional);
+  }
 }
 
 TEST_CASE("roll call: a VM's answer does not count for its companion") {

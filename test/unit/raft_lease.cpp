@@ -18,7 +18,7 @@ namespace {
 struct bench {
   raft::lease_client client{"me", 15s};
   base::time_point now = base::time_point{} + 1h;
-  std::optional<lease_record> stored;
+  std::optional<lease_record> stored = lease_record{.term = 1, .version = "0", .is_released = true};
   std::function<std::optional<raft::lease_answer>(raft::lease_request const&)> fault;
   bool is_silent = false;
   bool wants = true;
@@ -60,7 +60,9 @@ struct bench {
   }
 };
 
-lease_record held_by_other(raft::term t = 7) { return {.holder = "other", .term = t, .duration = 15s}; }
+constexpr auto other = "other@h_00000000000000ab";
+
+lease_record held_by_other(raft::term t = 7) { return {.holder = other, .term = t, .duration = 15s}; }
 
 // The client has seen another node hold the Lease, and then this edit.
 base::duration wait_after(std::optional<lease_record> const& edit) {
@@ -87,13 +89,37 @@ TEST_CASE("lease client: only the holder's own release skips the wait") {
   CHECK(wait_after(std::nullopt) >= 16s);
 }
 
-TEST_CASE("lease client: a node that starts waits for a cleared Lease, and takes a blank one") {
-  bench cleared;
-  cleared.store({.term = 7});
-  CHECK(cleared.time_to_acquire() >= 15s);
-  bench blank;
-  blank.store({});
-  CHECK(blank.time_to_acquire() == 1s);
+TEST_CASE("lease client: a node that starts outwaits a holder, whatever was done to the Lease") {
+  for (auto const& edited :
+       {lease_record{.term = 7}, lease_record{}, lease_record{.holder = other, .term = 7, .duration = 1s},
+        lease_record{.holder = other, .duration = 1s},
+        lease_record{.holder = "kubectl", .term = 7, .duration = 1s}}) {
+    bench b;
+    b.store(edited);
+    CHECK(b.time_to_acquire() == 16s);
+  }
+  bench deleted;
+  deleted.stored.reset();
+  CHECK(deleted.time_to_acquire() == 16s);
+  CHECK(bench().time_to_acquire() == 1s);
+}
+
+TEST_CASE("lease client: a lengthened duration counts until the next renewal, and hides no dead holder") {
+  bench b;
+  b.store({.holder = other, .term = 7, .duration = 24h});
+  b.pass(16s);
+  CHECK(b.client.other_holder(b.now).empty());
+  CHECK(b.client.why_no_leader(b.now).find("does not renew it; it expires 86400 s") != std::string::npos);
+  b.store({.holder = other, .term = 7, .duration = 15s, .renewal = "later"});
+  CHECK(b.time_to_acquire() <= 18s);
+}
+
+TEST_CASE("lease client: the duration of another program ends with its Lease") {
+  bench b;
+  b.store({.holder = "client-go", .duration = 24h});
+  b.pass(1s);
+  b.stored.reset();
+  CHECK(b.time_to_acquire() <= 18s);
 }
 
 TEST_CASE("lease client: the holder takes a cleared Lease back at once") {
@@ -108,8 +134,7 @@ TEST_CASE("lease client: the holder takes a cleared Lease back at once") {
 TEST_CASE("lease client: expiry follows the Lease's own fields") {
   for (auto const duration : {5s, 40s}) {
     bench b;
-    auto record = held_by_other();
-    record.duration = duration;
+    lease_record const record{.holder = "client-go", .duration = duration};
     b.store(record);
     auto const waited = b.time_to_acquire([&] { b.store(record); });
     CHECK(waited >= duration);
@@ -166,7 +191,7 @@ TEST_CASE("lease client: a standby knows the holder only while that renews") {
   b.wants = false;
   b.store(held_by_other());
   b.pass(14s);
-  CHECK(b.client.other_holder(b.now) == "other");
+  CHECK(b.client.other_holder(b.now) == other);
   b.pass(2s);
   CHECK(b.client.other_holder(b.now).empty());
 }

@@ -266,12 +266,20 @@ said(#state{name = Name, status = Status}) when Status =:= {waits, elsewhere}; S
     case [Why || {error, Why} <- [remora_election:current_leader(), remora_election:leader(Name)]] of
         [] -> {waits, elsewhere};
         [Why | _] ->
-            case remora_election:status() of
-                {ok, #{lease_holder := _}} -> {waits, elsewhere};
-                _ -> {waits, Why}
+            case is_standby() of
+                true -> {waits, elsewhere};
+                false -> {waits, Why}
             end
     end;
 said(#state{status = Status}) -> Status.
+
+%% A node that is not connected holds the Kubernetes Lease. It runs the process, or else reports why it does not.
+-spec is_standby() -> boolean().
+is_standby() ->
+    case remora_election:status() of
+        {ok, #{lease_holder := _}} -> true;
+        _ -> false
+    end.
 
 -spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
 handle_cast({turn_began, Token}, State) -> {noreply, turn_began(Token, State)};
@@ -354,7 +362,7 @@ finished(Outcome, #state{name = Name} = State) ->
 %% The log says once for each cause why nobody runs it. The companion forgets a problem that is not repeated.
 watch(#state{timer = retired} = State) -> State;
 watch(#state{name = Name, since = Since, told = Told} = Before) ->
-    HasFailed = Before#state.has_failed andalso element(1, holder(Name)) =/= ok,
+    HasFailed = Before#state.has_failed andalso element(1, holder(Name)) =/= ok andalso not is_standby(),
     State = enlist(Before#state{has_failed = HasFailed}),
     Now = remora_time:deadline(0),
     case cause(State) of
