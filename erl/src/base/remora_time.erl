@@ -2,7 +2,7 @@
 %%% @private
 -module(remora_time).
 
--export([deadline/1, left/1, limited/1, await/2]).
+-export([deadline/1, left/1, limited/1, await/2, send_on_grid/2]).
 
 -export_type([deadline/0]).
 
@@ -30,3 +30,11 @@ await(Condition, Ms) ->
         true -> ok;
         false -> receive after ?PAUSE_MS -> await(Condition, Ms - ?PAUSE_MS) end
     end.
+
+%% @doc Sends the caller Message at the next multiple of Ms. Periodic work shares these times, so an idle VM wakes once for all
+%% of it.
+-spec send_on_grid(Ms :: pos_integer(), Message :: term()) -> reference().
+send_on_grid(Ms, Message) ->
+    Now = erlang:monotonic_time(millisecond),
+    Past = (Now rem Ms + Ms) rem Ms, % The monotonic time may be negative.
+    erlang:send_after(Now - Past + Ms, self(), Message, [{abs, true}]).

@@ -45,7 +45,7 @@ has_just_resumed() -> gen_server:call(?MODULE, has_just_resumed, infinity).
 -spec init([]) -> {ok, #state{}}.
 init([]) ->
     _ = process_flag(priority, high),
-    _ = erlang:send_after(?BEAT_MS, self(), beat),
+    _ = remora_time:send_on_grid(?BEAT_MS, beat),
     {ok, #state{fired_at = remora_lease_clock:now(millisecond)}}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}}.
@@ -58,7 +58,6 @@ handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
 -spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
 handle_cast(_Other, State) -> {noreply, State}.
 
-%% The next one is as long after this one as it is, however long that took: it is a sign of life, no clock.
 -spec handle_info(term(), #state{}) -> {noreply, #state{}}.
 handle_info({remora_app, {challenge, Question, Challenge}}, State) when is_integer(Challenge) ->
     Answer = case remora_handshakes:is_ours(Challenge) of
@@ -78,7 +77,7 @@ handle_info({verdict, _Question, _Verdict} = Answer, State) ->
     {noreply, State};
 handle_info(beat, State) ->
     Next = say(note_hang(State)),
-    _ = erlang:send_after(?BEAT_MS, self(), beat),
+    _ = remora_time:send_on_grid(?BEAT_MS, beat),
     {noreply, Next};
 %% It has forgotten us, and the next connection may be one that nobody greets it on: global makes some, too.
 handle_info({nodedown, Companion}, #state{companion = Companion} = State) -> {noreply, State#state{told = false}};

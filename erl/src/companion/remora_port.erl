@@ -195,7 +195,7 @@ give_cookie(#state{port = Port, node = Node}, Options) ->
 follow(#state{port = Port, followed = Before} = State) ->
     {Line, Now} = remora_vm_settings:follow(Before),
     Line =:= [] orelse remora_process:tell_port(Port, Line),
-    _ = erlang:send_after(?FOLLOW_MS, self(), follow),
+    _ = remora_time:send_on_grid(?FOLLOW_MS, follow),
     State#state{followed = Now}.
 
 await_ready(#state{port = Port} = State, Deadline) ->

@@ -116,7 +116,7 @@ handle_info({'EXIT', Feed, Reason}, State) ->
     _ = [feed_ended(Scope, Reason) || [Scope] <- ets:match(?MODULE, {'$1', Feed})],
     {noreply, State};
 handle_info(check, #state{companion = Companion, attachment = Attachment} = State) ->
-    _ = erlang:send_after(?CHECK_MS, self(), check),
+    _ = remora_time:send_on_grid(?CHECK_MS, check),
     case Attachment =:= none andalso remora_state:companion() =:= Companion of
         true -> {noreply, attach(State)}; % This process has restarted.
         false -> handle_info({remora_global_watch, check}, State)

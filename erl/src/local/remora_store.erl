@@ -203,7 +203,7 @@ init([]) ->
     remora_log_filter:add(),
     remora_presence:down(mirror_restarted),
     remora_state:set_backlog(false),
-    _ = erlang:send_after(?TICK_MS, self(), tick),
+    _ = remora_time:send_on_grid(?TICK_MS, tick),
     {Effects, Log} = remora_replication_log:new(remora_rows:stored(), remora_replication_log:limits()),
     Loaded = #state{log = Log, features = remora_news:features(), global = remora_global:start_link()},
     State = use_vm(remora_pg:is_in_use(), carry_out(Effects, [], Loaded)),
@@ -256,7 +256,7 @@ handle_info({remora_global, Id, Answer}, State) -> {noreply, step({global_answer
 handle_info({'EXIT', Writer, Reason}, #state{global = Global, pg = Pg} = State) when Writer =:= Global; Writer =:= Pg ->
     {stop, Reason, State};
 handle_info(tick, State) ->
-    _ = erlang:send_after(?TICK_MS, self(), tick),
+    _ = remora_time:send_on_grid(?TICK_MS, tick),
     {noreply, step(tick, State)};
 handle_info(_Other, State) -> {noreply, State}.
 
