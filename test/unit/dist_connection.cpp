@@ -18,7 +18,7 @@ using dist::handshake;
 
 namespace {
 
-base::time_point const start{100s};
+base::time_point const start{105s}; // Ticks leave at multiples of 15 s.
 etf::term const reg_send = t("{6,#Pid<a@h.1.2.3>,'',rex}");
 etf::term const a_link = t("{1,#Pid<a@h.1.2.3>,#Pid<b@h.4.5.6>}");
 
@@ -134,8 +134,8 @@ TEST_CASE("connection: while it is not read, silence does not count, nor does a 
   u.c.pause();
   CHECK(u.c.paused());
   CHECK(u.c.next_deadline() == start + 15s);
-  CHECK(u.wake(start + 1000s) == tick); // it still ticks
-  CHECK(u.c.next_deadline() == start + 1015s);
+  CHECK(u.wake(start + 1000s) == tick);        // it still ticks
+  CHECK(u.c.next_deadline() == start + 1005s); // It is back on the grid.
   u.c.resume(start + 2000s);
   CHECK(u.wake(start + 2059s) == tick);
   for (std::size_t i = 1; i < parts.size(); ++i) give(u.c, framed(parts[i]), start + 2059s);
