@@ -41,6 +41,7 @@ void dial_window::succeeded(base::time_point began_at, base::time_point now) {
 
 void dial_window::timer_fired(base::duration lateness, base::time_point now) {
   auto const expected = wakeups_per_handshake * lateness;
+  if (expected < fast_handshake && !is_fast()) return; // Silent hosts must not keep a slow measurement alive.
   measured_at_ = now;
   usual_time_ = std::max(usual_time_, std::min(expected, patience_max));
   if (is_fast()) ++size_;

@@ -132,7 +132,9 @@ void dialler::up(known_node& n, side s, bool dialled_here, base::time_point now,
   auto& l = n.of(s);
   if (l.at == phase::up || l.at == phase::dropping) return;
   if (l.at == phase::dialling) window_.succeeded(l.dialled_at, now);
-  l.ours = l.asked > 0 && dialled_here;
+  // OTP may connect a node that waits for its turn here. Discovery must still disconnect it when it is no longer listed.
+  bool const was_planned = allowed_ && wanted(n, s) && attempt_ahead(l);
+  l.ours = (l.asked > 0 || was_planned) && dialled_here;
   l.asked = 0;
   l.tried = true;
   l.up_since = now;

@@ -56,6 +56,7 @@ TEST_CASE("dialler: pending attempts make room for more, unless this node is sho
     CHECK(p.tick().empty());
     CHECK(p.pass(2s).empty());
     CHECK(p.c.is_behind());
+    CHECK(paper::count(p.pass(13s), "connect ") > 90);
   }
 }
 
@@ -77,10 +78,12 @@ TEST_CASE("dialler: a listed node lets its peer dial first, and its round waits 
   paper p(custom_only());
   p.start();
   CHECK(p.lists(1, {peer, "me@h"}).empty());
-  SUBCASE("the peer dials") {}
-  SUBCASE("it does not") { CHECK(p.pass(50ms) == lines{"connect companion " + peer}); }
+  SUBCASE("OTP connects them meanwhile") {}
+  SUBCASE("nothing happens") { CHECK(p.pass(50ms) == lines{"connect companion " + peer}); }
   CHECK(paper::count(p.up(peer), "tell refreshed ok") == 1);
   CHECK(p.pass(1s).empty());
+  for (auto const& n : p.c.status().nodes)
+    if (n.companion) CHECK(n.companion->ours);
 }
 
 TEST_CASE(
