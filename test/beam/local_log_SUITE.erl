@@ -11,12 +11,13 @@
 %%   REMORA_SEED=17 REMORA_RUNS=1 REMORA_NUT=beam test/beam/run.sh local_log
 -module(local_log_SUITE).
 -include_lib("stdlib/include/assert.hrl").
--export([all/0, suite/0, properties_hold/1, a_seed_repeats/1, planted_faults_are_found/1]).
+-export([all/0, suite/0, properties_hold/1, a_re_register_without_stamps_replaces_once/1,
+         a_seed_repeats/1, planted_faults_are_found/1]).
 
 -define(RUNS, 500).
 -define(TRACE_LINES, 150).
 
-all() -> [properties_hold, a_seed_repeats, planted_faults_are_found].
+all() -> [properties_hold, a_re_register_without_stamps_replaces_once, a_seed_repeats, planted_faults_are_found].
 
 %% Every run has a bounded number of steps, so only a long series needs the time.
 suite() -> [{timetrap, {hours, 2}}].
@@ -24,6 +25,8 @@ suite() -> [{timetrap, {hours, 2}}].
 properties_hold(Config) ->
     First = setting("REMORA_SEED", 1),
     lists:foreach(fun(Seed) -> check(Seed, Config) end, lists:seq(First, First + setting("REMORA_RUNS", ?RUNS) - 1)).
+
+a_re_register_without_stamps_replaces_once(Config) -> check(2533, Config).
 
 a_seed_repeats(_) ->
     Text = fun(Seed) -> iolist_to_binary(local_log_run:format(element(2, local_log_run:run(Seed, none)))) end,

@@ -49,8 +49,14 @@ repeat(#name_write{action = Action, name = Name, pid = New, meant = Meant} = Wri
         %% Registering the holder again reaches the nodes that missed it.
         true -> Write#name_write{action = re_register, meant = [{New, any}]};
         false ->
-            Write#name_write{meant = [{Pid, Stamp} || {Pid, Stamp} <- Meant, Stamp =/= any, lists:member(Pid, Holders)]}
+            Write#name_write{meant = [{Pid, Stamp} || {Pid, Stamp} <- Meant, is_repeatable(Action, Stamp),
+                                                      lists:member(Pid, Holders)]}
     end.
+
+%% Without a stamp, a holder that the first attempt replaced looks the same when it has registered again.
+is_repeatable(_Action, any) -> false;
+is_repeatable(re_register, none) -> false;
+is_repeatable(_Action, _Stamp) -> true.
 
 %% @doc An unregister without holders only removes the name from nodes that an interrupted one has missed.
 -spec to_companion(name_write(), remora_local_entries:read()) -> remora_door:request().
