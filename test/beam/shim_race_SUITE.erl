@@ -95,13 +95,7 @@ callers_under_kills(Config) ->
         [{Kind, shimnode:load(4, Call)}
          || {Kind, Call} <- [{whereis, fun() -> remora_registry:whereis({worker, Me}) end},
                              {members, fun() -> case remora_groups:members(workers) of {ok, M} when is_list(M) -> ok; E -> E end end},
-                             {register, fun() ->
-                                 Name = {mine, make_ref()},
-                                 case remora_registry:register(Name, self()) of
-                                     ok -> remora_registry:unregister(Name);
-                                     Error -> Error
-                                 end
-                             end},
+                             {register, fun register_or_unregister/0},
                              {join, fun() ->
                                  case remora_groups:join({mine, self()}, self()) of
                                      ok -> remora_groups:leave({mine, self()}, self());
@@ -121,6 +115,17 @@ callers_under_kills(Config) ->
     %% And nothing is left of them.
     [rcall(Vm, shimnode, kill, [P]) || {_, P} <- Callers],
     consistent(Vm, cluster(Config)).
+
+%% Each of the two calls may wait for a restart, so they are timed apart.
+register_or_unregister() ->
+    case erase(registered) of
+        undefined ->
+            Name = {mine, make_ref()},
+            Result = remora_registry:register(Name, self()),
+            Result =:= ok andalso put(registered, Name),
+            Result;
+        Name -> remora_registry:unregister(Name)
+    end.
 
 allowed(whereis, Pid, _) -> [{ok, Pid}];
 allowed(members, _, _) -> [ok];
