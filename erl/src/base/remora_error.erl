@@ -102,7 +102,8 @@ text({companion, {protocol, Found, Wanted}}) ->
     ["The companion speaks version ", term(Found), " of the protocol; this package speaks ", term(Wanted), ". Use both "
      "of the same release."];
 text({companion, {too_old, Node}}) ->
-    ["The companion ", text_of(Node), " is managed elsewhere and is older than this package. Upgrade the companion first."];
+    ["The companion ", text_of(Node), " is older than this package. Rebuild the program with `make`, or upgrade the companion "
+     "first if it is managed elsewhere."];
 text({companion, {lost, Node, Reason}}) ->
     ["The companion ", text_of(Node), " disconnected while this VM was restoring its state: ", term(Reason), ". The package "
      "retries; see the log for the cause."];
