@@ -5,6 +5,7 @@
 #include "base/stable_hash.hpp"
 
 #include <cstdint>
+#include <iterator>
 #include <set>
 
 namespace remora::discovery {
@@ -24,22 +25,16 @@ bool dials_first(std::string_view own, std::string_view peer) {
   return ours == theirs || (ours < theirs) == (base::mixed(ours ^ theirs) % 2 == 0);
 }
 
-bool is_prober(std::string_view own, std::string_view lost, known_nodes const& nodes) {
+probe_role find_probe_role(std::string_view own, std::string_view lost, known_nodes const& nodes) {
   auto const rank = [target = hash_of_node(lost)](std::string_view node) {
     return base::mixed(target + hash_of_node(node));
   };
-  auto const own_rank = rank(own);
-  std::set<std::uint64_t> ahead; // It is a set because a peer may be known under both of its names.
-  std::set<std::uint64_t> all{own_rank};
-  for (auto const& [name, n] : nodes.all()) {
-    bool const is_peer = n.listed() || n.of(side::companion).mesh != need::none;
-    if (!is_peer || !n.connected()) continue;
-    auto const its_rank = rank(name);
-    if (all.size() <= probers_wanted) all.insert(its_rank);
-    if (its_rank < own_rank) ahead.insert(its_rank);
-    if (ahead.size() == probers_wanted) return false;
-  }
-  return all.size() > probers_wanted;
+  std::set<std::uint64_t> ranks{
+      rank(own)}; // It is a set because a peer may be known under both of its names.
+  for (auto const& [name, n] : nodes.all())
+    if (n.connected() && (n.listed() || n.of(side::companion).mesh != need::none)) ranks.insert(rank(name));
+  return {.nodes = ranks.size(),
+          .ahead = static_cast<std::size_t>(std::distance(ranks.begin(), ranks.find(rank(own))))};
 }
 
 } // namespace remora::discovery

@@ -18,7 +18,6 @@ constexpr base::duration mesh_redial_pause = 100ms; // The mesh may be about to 
 constexpr base::duration mesh_backoff_max = 3s;
 constexpr base::duration report_interval = 5s;
 constexpr base::duration report_life = 3 * report_interval;
-constexpr base::duration slow_retry_max = 20s;
 
 bool rests(known_node const& n, side s, base::time_point now) {
   return n.of(s).mesh == need::none && n.rests_until && now < *n.rests_until;
@@ -131,7 +130,9 @@ void dialler::hear_prober(known_node& n, bool is_found, base::time_point now) {
 void dialler::up(known_node& n, side s, bool dialled_here, base::time_point now, effects& out) {
   auto& l = n.of(s);
   if (l.at == phase::up || l.at == phase::dropping) return;
-  if (l.at == phase::dialling) window_.succeeded(l.dialled_at, now);
+  // A redial may have waited for a partition to heal, which is no sign of load. The VM dials only hosts that answer.
+  if (l.at == phase::dialling && (s == side::app || !l.tried)) window_.succeeded(l.dialled_at, now);
+  bool const peers_wait = n.reported_at || (n.probed_until && l.at == phase::dialling && dialled_here);
   // OTP may connect a node that waits for its turn here. Discovery must still disconnect it when it is no longer listed.
   bool const was_planned = allowed_ && wanted(n, s) && attempt_ahead(l);
   l.ours = (l.asked > 0 || was_planned) && dialled_here;
@@ -144,7 +145,8 @@ void dialler::up(known_node& n, side s, bool dialled_here, base::time_point now,
   settle(l);
   move(n, s, phase::up);
   hear_prober(n, true, now);
-  if (std::exchange(n.reported_at, {})) out.emplace_back(probe_report{.node = n.name, .is_found = true});
+  n.reported_at.reset();
+  if (peers_wait) out.emplace_back(probe_report{.node = n.name, .is_found = true});
   if (s == side::companion) reconsider(n, now);
   drop_if_missing(n, now, out);
 }
@@ -215,14 +217,17 @@ base::duration dialler::plan_retry(known_node& n, side s, base::time_point now, 
   // Attempts that time out are slow retries already, and one that is pending when a partition heals succeeds.
   bool const timed_out = now - l.dialled_at > o_->dial_timeout / 2;
   if (!was_lost_recently(l, now) || timed_out) return delay(l, now);
-  if (is_prober(cluster_name(), n.name, nodes_)) {
+  auto const role = find_probe_role(cluster_name(), n.name, nodes_);
+  if (role.is_prober()) {
     if (!n.reported_at || now - *n.reported_at >= report_interval) {
       n.reported_at = now;
       out.emplace_back(probe_report{.node = n.name, .is_found = false});
     }
   } else if (n.probed_until && now < *n.probed_until) {
-    auto const half = std::min(slow_retry_max, o_->backoff_max) / 2;
-    return half + up_to(half);
+    // Together the others dial about as often as one prober, so they still find the node if all probers hang.
+    auto const longest = std::min(o_->backoff_max, o_->fast_max * static_cast<std::int64_t>(role.nodes));
+    auto const usual = delay(l, now);
+    return std::max(usual, up_to(longest));
   }
   return delay(l, now);
 }

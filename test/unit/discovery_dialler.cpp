@@ -90,9 +90,10 @@ TEST_CASE(
     "dialler: it probes a few of the nodes that it loses, and leaves the others to probers that report") {
   auto const nodes = cluster_of(30);
   std::size_t probed = 0;
+  duration longest_wait{};
   for (std::size_t i = 1; i < nodes.size(); ++i) {
     auto const& lost = nodes[i];
-    paper p(custom_only());
+    paper p(custom_only(), i);
     for (std::size_t peer = 1; peer < nodes.size(); ++peer) p.up(nodes[peer]);
     p.start();
     p.lists(1, nodes);
@@ -107,13 +108,36 @@ TEST_CASE(
       CHECK(p.up(lost) == lines{"found " + lost});
       continue;
     }
-    CHECK(paper::count(p.pass(9s), "connect ") == 0);
-    // It follows a prober at once, and retries by itself if none reports.
-    auto const next = i % 2 == 0 ? p.on(probe_report{.node = lost, .is_found = true}) : p.pass(11s);
-    CHECK(paper::count(next, "connect ") >= 1);
+    if (i % 2 == 0) {
+      CHECK(p.on(probe_report{.node = lost, .is_found = true}) == lines{"connect companion " + lost});
+      CHECK(p.up(lost).empty());
+      continue;
+    }
+    // No prober finds it, so this node does, and tells the others.
+    auto const since = p.now;
+    while (paper::count(p.pass(100ms), "connect ") == 0) REQUIRE(p.now - since < 12s);
+    longest_wait = std::max(longest_wait, p.now - since);
+    CHECK(paper::count(p.up(lost), "found " + lost) == 1);
   }
+  CHECK(longest_wait > 6s);
   CHECK(probed >= 1);
   CHECK(probed <= 3 * probers_wanted);
+}
+
+TEST_CASE("dialler: redials that were pending through a partition do not hold up the VM") {
+  auto o = custom_only();
+  o.who = side::both;
+  paper p(o);
+  p.on(app_here{"app@h"});
+  std::vector<std::string> const nodes{"a@h", "b@h", "c@h", "d@h", "e@h", "f@h"};
+  for (auto const& node : nodes)
+    for (auto const s : each_side) p.up(node, s);
+  p.start();
+  p.lists(1, nodes);
+  for (auto const& node : nodes)
+    for (auto const s : each_side) p.down(node, s);
+  p.pass(2s);
+  CHECK(p.up("a@h") == lines{"connect app a@h"});
 }
 
 TEST_CASE("dialler: a link of a mesh is redialled in every state of discovery, without news") {
