@@ -61,6 +61,10 @@ bool dialler::wanted(known_node const& n, side s) const {
   return n.listed() && asked_for && possible && n.name != own_;
 }
 
+bool dialler::is_asked_for(known_node const& n, side s) const {
+  return wanted(n, s) || n.of(s).mesh != need::none;
+}
+
 bool dialler::waits_for_companion(known_node const& n, side s) const {
   return s == side::app && wanted(n, side::companion) && n.of(side::companion).at != phase::up;
 }
@@ -75,7 +79,7 @@ void dialler::reconsider(known_node& n, base::time_point now) {
   for (auto const s : each_side) {
     auto& l = n.of(s);
     if (!wanted(n, s) && l.at != phase::dropping) settle(l);
-    if (wanted(n, s) || l.mesh != need::none) {
+    if (is_asked_for(n, s)) {
       if (l.at == phase::down) plan_first_attempt(n, s, is_listed_itself(), now);
     } else if (l.at == phase::waiting || l.at == phase::ready) {
       move(n, s, phase::down);
@@ -157,7 +161,7 @@ void dialler::down(known_node& n, side s, std::string const& reason, base::time_
   if (l.at != phase::up) return;
   l.ours = false;
   l.reason = reason;
-  if (!wanted(n, s) && l.mesh == need::none) return move(n, s, phase::down);
+  if (!is_asked_for(n, s)) return move(n, s, phase::down);
   if (rests(n, s, now)) return move(n, s, phase::waiting, n.rests_until);
   l.flaps = now - l.up_since >= settled_after ? 0 : l.flaps + 1;
   l.fast_until = now + o_->fast_time;
@@ -196,7 +200,7 @@ void dialler::fail(known_node& n, link_failed const& e, base::time_point now, ef
   l.tried = true;
   l.reason = e.reason;
   settle(l);
-  if (wanted(n, s) || l.mesh != need::none) {
+  if (is_asked_for(n, s)) {
     auto const next = plan_retry(n, s, now, out);
     move(n, s, phase::waiting, now + next);
     if (!l.for_mesh) out.emplace_back(tell{connect_failed{s, n.name, e.reason, next, e.text}});
@@ -214,9 +218,10 @@ void dialler::fail(known_node& n, link_failed const& e, base::time_point now, ef
 base::duration dialler::plan_retry(known_node& n, side s, base::time_point now, effects& out) {
   auto const& l = n.of(s);
   if (rests(n, s, now)) return *n.rests_until - now;
+  auto const usual = delay(l, now);
   // Attempts that time out are slow retries already, and one that is pending when a partition heals succeeds.
   bool const timed_out = now - l.dialled_at > o_->dial_timeout / 2;
-  if (!was_lost_recently(l, now) || timed_out) return delay(l, now);
+  if (!was_lost_recently(l, now) || timed_out) return usual;
   auto const role = find_probe_role(cluster_name(), n.name, nodes_);
   if (role.is_prober()) {
     if (!n.reported_at || now - *n.reported_at >= report_interval) {
@@ -226,10 +231,9 @@ base::duration dialler::plan_retry(known_node& n, side s, base::time_point now, 
   } else if (n.probed_until && now < *n.probed_until) {
     // Together the others dial about as often as one prober, so they still find the node if all probers hang.
     auto const longest = std::min(o_->backoff_max, o_->fast_max * static_cast<std::int64_t>(role.nodes));
-    auto const usual = delay(l, now);
     return std::max(usual, up_to(longest));
   }
-  return delay(l, now);
+  return usual;
 }
 
 base::duration dialler::delay(link const& l, base::time_point now) {

@@ -16,8 +16,8 @@
 //
 // The companion dials first, and the VM dials only nodes that the companion is connected to. A VM answers any challenge
 // of a node that it dials, and cannot be told to be careful (node/core.hpp, guard_challenges); such a node has proved
-// to the companion that it knows the cookie. Of the links that are ready, those whose other side is up come first,
-// then those that failed least.
+// to the companion that it knows the cookie. Of the links that are ready, retries and deferred attempts come last.
+// Otherwise those whose other side is up come first, then those that failed least.
 //
 // A node that has left in order is not dialled for rest_time, unless it is said to be back, or connects by itself.
 //
@@ -96,6 +96,7 @@ private:
 
   void move(known_node& n, side s, phase to, std::optional<base::time_point> timer = {});
   void settle(link& l);
+  bool is_asked_for(known_node const& n, side s) const; // Discovery wants the link, or a mesh needs it.
   bool waits_for_companion(known_node const& n, side s) const;
   std::string const& cluster_name() const { return app_ ? *app_ : own_; }
   bool is_listed_itself() const;
