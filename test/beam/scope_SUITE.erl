@@ -53,8 +53,10 @@ followers(Vm) ->
 idle(Vm) -> hd(rcall(Vm, shimnode, spawn_idle, [1])).
 register(Vm, Key, Pid) -> rcall(Vm, remora_scope, register, [?SCOPE, Key, Pid]).
 found(Vm, Key) -> rcall(Vm, remora_scope, whereis, [?SCOPE, Key]).
-everywhere(Config, Key, Wanted) ->
-    [wait_until(fun() -> found(Vm, Key) =:= Wanted end, 10_000) || Vm <- vms(Config)].
+everywhere(Config, Key, Wanted) -> everywhere(Config, Key, Wanted, 10_000).
+
+everywhere(Config, Key, Wanted, Timeout) ->
+    [wait_until(fun() -> found(Vm, Key) =:= Wanted end, Timeout) || Vm <- vms(Config)].
 
 %% ---- cases ------------------------------------------------------------------------------------------------------------
 
@@ -248,8 +250,8 @@ hung_holder_yields(Config) ->
              Round =:= is_killed andalso begin remora_ct:kill(Companion), timer:sleep(3_000) end % The gap must be long.
          after lists:foreach(fun remora_ct:thaw/1, Frozen)
          end,
-         [wait_until(fun() -> found(Each, {Key, Round}) =:= Holder end, 30_000)
-          || {Key, Holder} <- [{free, Spared}, {taken, Live}], Each <- vms(Config)],
+         everywhere(Config, {free, Round}, Spared, 30_000),
+         everywhere(Config, {taken, Round}, Live, 30_000),
          wait_until(fun() -> not rcall(Vm, erlang, is_process_alive, [Hung]) end, 10_000)
      end || Round <- [runs, hangs, is_killed]].
 

@@ -902,8 +902,8 @@ void simulation::first_second() {
 
 outcome run_discovery(settings const& s) { return simulation(s).run(); }
 
-std::vector<discovery_mutant> const& discovery_mutants() {
-  static std::vector<discovery_mutant> const all = {
+std::vector<core_mutant> const& discovery_mutants() {
+  static std::vector<core_mutant> const all = {
       {"eager_disconnect", "disconnects"},
       {"foreign_disconnect", "foreign"},
       {"dials_itself", "own"},

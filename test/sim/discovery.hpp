@@ -20,17 +20,12 @@
 #include "sim/cluster.hpp"
 #include "sim/run.hpp"
 
-#include <string>
 #include <vector>
 
 namespace remora::sim {
 
 outcome run_discovery(settings const& s);
 
-struct discovery_mutant {
-  std::string name;
-  std::string checker; // that must complain
-};
-std::vector<discovery_mutant> const& discovery_mutants();
+std::vector<core_mutant> const& discovery_mutants();
 
 } // namespace remora::sim

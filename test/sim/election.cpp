@@ -636,8 +636,8 @@ private:
 
 outcome run_election(settings const& s) { return election_run(s).run(); }
 
-std::vector<election_mutant> const& election_mutants() {
-  static std::vector<election_mutant> const all = {
+std::vector<core_mutant> const& election_mutants() {
+  static std::vector<core_mutant> const all = {
       {"unsynced", "votes"},        {"shrunk", "leaders"},         {"forgets_terms", "tokens"},
       {"old_names", "name_token"},  {"says_too_early", "unsaved"}, {"no_wait", "lease"},
       {"late_lease", "lease"},      {"wild_clocks", "lease"},      {"shrunk", "lease"},

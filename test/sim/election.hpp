@@ -28,7 +28,6 @@
 #include "sim/run.hpp"
 #include "support/world.hpp"
 
-#include <string>
 #include <vector>
 
 namespace remora::sim {
@@ -37,16 +36,12 @@ outcome run_election(settings const& s);
 // How long it takes to have a leader again, against what is wanted of it.
 outcome run_election_times(settings const& s);
 
-struct election_mutant {
-  std::string name;
-  std::string checker; // that must complain
-};
-std::vector<election_mutant> const& election_mutants();
+std::vector<core_mutant> const& election_mutants();
 
 // Nodes without disks come and go under new names, with automatic voters or a Kubernetes Lease. A rolling deploy and a complete
 // replacement must need no help. After any other faults the name is held again, at worst after one `recover`. No two nodes lead
 // or hold the name at the same time, and its tokens grow.
 outcome run_churn(settings const& s);
-std::vector<election_mutant> const& churn_mutants();
+std::vector<core_mutant> const& churn_mutants();
 
 } // namespace remora::sim

@@ -521,8 +521,8 @@ private:
 
 outcome run_churn(settings const& s) { return churn_run(s).run(); }
 
-std::vector<election_mutant> const& churn_mutants() {
-  static std::vector<election_mutant> const all = {
+std::vector<core_mutant> const& churn_mutants() {
+  static std::vector<core_mutant> const all = {
       {"blind_discovery", "lease"},      {"refusal_is_absence", "lease"}, {"vm_is_enough", "lease"},
       {"one_source_is_enough", "lease"}, {"trusted_clear", "lease"},      {"blind_writes", "lease"},
       {"stopped_clock", "name_token"},   {"abrupt_stop", "deploy"},       {"no_recovery", "progress"},

@@ -21,7 +21,7 @@ namespace {
 using namespace std::chrono_literals;
 using discovery::side;
 
-// The costs are rounded from profiles of 64 real VMs. That of a VM's handshake includes its share of `global`.
+// The costs are estimated from the total CPU time of 64 real VMs. A VM's handshake includes its share of `global`.
 constexpr base::duration vm_handshake_cost = 5ms;
 constexpr base::duration companion_handshake_cost = 1'500us;
 constexpr int handshake_steps = 10;
@@ -263,8 +263,8 @@ private:
 
 outcome run_load(settings const& s) { return cold_start(s).run(); }
 
-std::vector<load_mutant> const& load_mutants() {
-  static std::vector<load_mutant> const all{
+std::vector<core_mutant> const& load_mutants() {
+  static std::vector<core_mutant> const all{
       {"all_at_once", "timeout"}, {"probes_in_silence", "probers"}, {"finds_in_silence", "rejoins"}};
   return all;
 }

@@ -14,17 +14,12 @@
 #include "sim/cluster.hpp"
 #include "sim/run.hpp"
 
-#include <string>
 #include <vector>
 
 namespace remora::sim {
 
 outcome run_load(settings const& s);
 
-struct load_mutant {
-  std::string name;
-  std::string checker;
-};
-std::vector<load_mutant> const& load_mutants();
+std::vector<core_mutant> const& load_mutants();
 
 } // namespace remora::sim

@@ -33,33 +33,26 @@ constexpr int hang_seconds = 120; // of computing, for one run; it takes millise
 constexpr std::uint64_t self_test_runs = 300;
 constexpr std::uint64_t ideal_runs = 100;
 
-struct fault { // of our own making
-  std::string mutant;
-  std::string checker; // that must complain
-};
-
 // Simulators of a core alone. `sim --NAME` runs that one.
 struct world {
   std::string_view name;
   outcome (*run)(settings const&);
-  std::vector<fault> (*faults)();
+  std::vector<core_mutant> const& (*mutants)();
 };
 
-template <class Mutants>
-std::vector<fault> faults_of(Mutants const& all) {
-  std::vector<fault> out;
-  for (auto const& m : all) out.push_back({m.name, m.checker});
-  return out;
+std::vector<core_mutant> const& no_mutants() {
+  static std::vector<core_mutant> const none;
+  return none;
 }
 
 constexpr std::array worlds{
-    world{"discovery", run_discovery, [] { return faults_of(discovery_mutants()); }},
-    world{"election", run_election, [] { return faults_of(election_mutants()); }},
-    world{"churn", run_churn, [] { return faults_of(churn_mutants()); }},
-    world{"load", run_load, [] { return faults_of(load_mutants()); }},
-    world{"membership", run_membership, [] { return faults_of(membership_mutants()); }},
-    world{"scopes", run_scopes, [] { return faults_of(scopes_mutants()); }},
-    world{"election-times", run_election_times, [] { return std::vector<fault>(); }},
+    world{"discovery", run_discovery, discovery_mutants},
+    world{"election", run_election, election_mutants},
+    world{"churn", run_churn, churn_mutants},
+    world{"load", run_load, load_mutants},
+    world{"membership", run_membership, membership_mutants},
+    world{"scopes", run_scopes, scopes_mutants},
+    world{"election-times", run_election_times, no_mutants},
 };
 
 struct options {
@@ -151,8 +144,8 @@ bool self_test(options const& o) {
   bool good = true;
   auto s = o.each;
   if (o.in != nullptr) {
-    for (auto const& m : o.in->faults()) {
-      s.mutant = m.mutant;
+    for (auto const& m : o.in->mutants()) {
+      s.mutant = m.name;
       good = finds(o, s, m.checker) && good;
     }
     return good;

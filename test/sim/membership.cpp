@@ -558,8 +558,8 @@ void simulation::vms() {
 
 outcome run_membership(settings const& s) { return simulation(s).run(); }
 
-std::vector<membership_mutant> const& membership_mutants() {
-  static std::vector<membership_mutant> const all = {
+std::vector<core_mutant> const& membership_mutants() {
+  static std::vector<core_mutant> const all = {
       {"no_window", "window"},          {"wrong_refuter", "objects"}, {"no_health", "healthy"},
       {"slow_to_die", "detects"},       {"deaf_dead", "converges"},   {"forgotten_sync", "joins"},
       {"forgotten_start", "converges"}, {"chatter", "rest"},          {"oversized", "size"},

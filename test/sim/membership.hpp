@@ -24,17 +24,12 @@
 #include "sim/cluster.hpp"
 #include "sim/run.hpp"
 
-#include <string>
 #include <vector>
 
 namespace remora::sim {
 
 outcome run_membership(settings const& s);
 
-struct membership_mutant {
-  std::string name;
-  std::string checker; // that must complain
-};
-std::vector<membership_mutant> const& membership_mutants();
+std::vector<core_mutant> const& membership_mutants();
 
 } // namespace remora::sim

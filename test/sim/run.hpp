@@ -8,6 +8,12 @@
 
 namespace remora::sim {
 
+// A fault that the simulator of a core plants, and the checker that must find it.
+struct core_mutant {
+  std::string name;
+  std::string checker;
+};
+
 struct outcome {
   std::vector<std::string> complaints;
   test::lines trace;

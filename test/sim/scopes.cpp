@@ -525,8 +525,8 @@ std::size_t scopes_run::tamper(index, index, etf::term& m) {
 
 outcome run_scopes(settings const& s) { return scopes_run(s).run(); }
 
-std::vector<scopes_mutant> const& scopes_mutants() {
-  static std::vector<scopes_mutant> const all = {
+std::vector<core_mutant> const& scopes_mutants() {
+  static std::vector<core_mutant> const all = {
       {"lost_objection", "exclusive"}, {"impatient", "exclusive"}, {"lost_operations", "refused"},
       {"changed_operation", "prefix"}, {"old_token", "tokens"},    {"unseen_event", "events"},
       {"forgotten_entry", "holder"},   {"hasty_verdict", "blip"},  {"lost_answer", "answered"},

@@ -22,17 +22,12 @@
 
 #include "sim/run.hpp"
 
-#include <string>
 #include <vector>
 
 namespace remora::sim {
 
 outcome run_scopes(settings const& s);
 
-struct scopes_mutant {
-  std::string name;
-  std::string checker; // that must complain
-};
-std::vector<scopes_mutant> const& scopes_mutants();
+std::vector<core_mutant> const& scopes_mutants();
 
 } // namespace remora::sim
