@@ -24,7 +24,7 @@ help:
 	@echo "make beam     Common Test, SUITES=\"link call\"      make otp27 otp29  newer OTPs beside the machine's own"
 	@echo "make chaos    random faults in a cluster of real VMs, SEED=1 MINUTES=5; needs root"
 	@echo "make deploys  a singleton through rolling restarts of five VMs, ROUNDS=20; for half an hour"
-	@echo "make model    spin on the models of elections and scopes, for a quarter of an hour"
+	@echo "make model    spin on the models of elections, scopes and shards, for a quarter of an hour"
 	@echo "make otp-suites  OTP's own test suites with native nodes as their peers, for most of an hour"
 	@echo "make install  PREFIX=/usr/local                    make clean   removes build/ and priv/remora"
 	@echo "make static   a program for any Linux              make static-arm64  the same for 64-bit ARM"
@@ -81,6 +81,7 @@ unit: programs
 
 sim: programs sim-election
 	@build/release/test/sim --seed $(SEED) --runs $(RUNS)
+	@build/release/test/sim --shards --seed $(SEED) --runs $(RUNS)
 
 sim-election: RUNS = 10000
 sim-election: programs

@@ -39,7 +39,7 @@ endif()
 
 file(GLOB REMORA_SOURCES CONFIGURE_DEPENDS
   base/*.cpp etf/*.cpp dist/*.cpp global/*.cpp pg/*.cpp discovery/*.cpp
-  swim/*.cpp raft/*.cpp scope/*.cpp node/*.cpp otp/*.cpp hosts/*.cpp door/*.cpp face/*.cpp io/*.cpp)
+  swim/*.cpp raft/*.cpp scope/*.cpp shard/*.cpp node/*.cpp otp/*.cpp hosts/*.cpp door/*.cpp face/*.cpp io/*.cpp)
 # The live page is inside the program.
 file(GLOB REMORA_PAGE CONFIGURE_DEPENDS face/page/*)
 add_custom_command(OUTPUT page.cpp DEPENDS ${REMORA_PAGE} face/embed.cmake

@@ -25,7 +25,7 @@ endfunction()
 # There is one test for each directory of cnode, and `other` has every case that these leave.
 function(remora_units prefix tier program)
   set(patterns)
-  foreach(part cli discovery dist door etf face global hosts io node pg raft scope swim)
+  foreach(part cli discovery dist door etf face global hosts io node pg raft scope shard swim)
     remora_test(${prefix}.${part} ${tier} 5 COMPUTES ${ARGN}
       RUN test/support/doctest.sh ${program} --source-file=*unit/${part}_*)
     list(APPEND patterns *unit/${part}_*)
@@ -64,6 +64,7 @@ remora_simulator(load 1 5 1 1 --load)
 remora_test(sim.load.large full 20 COMPUTES RUN sim --load --nodes 256 --lines 0)
 remora_simulator(membership 40 400 20 40 --membership)
 remora_simulator(scopes 200 2000 50 100 --scopes)
+remora_simulator(shards 30 300 10 15 --shards)
 remora_test(sim.membership.table full 20 COMPUTES RUN sim --membership --table --short)
 
 file(GLOB fuzz_targets CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}/fuzz fuzz/fuzz_*.cpp)

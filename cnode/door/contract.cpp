@@ -76,6 +76,8 @@ constexpr std::array all{
     request{"membership", 2, allowed::owner, "{membership, What}", "as door/membership.cpp says",
             "members metrics health"},
     request{"election", 2, allowed::owner, "{election, What}", "as door/election.cpp says", "status leader"},
+    request{"shards", 7, allowed::owner, "{shards, Kind, Count, Hosts, Seen, [Stopping], Entities}",
+            "as door/shards.cpp says"},
 };
 
 } // namespace

@@ -40,6 +40,7 @@
 #include "door/topics.hpp"
 
 #include "base/overload.hpp"
+#include "shard/names.hpp"
 
 namespace remora::door {
 
@@ -175,6 +176,7 @@ void tell_stream(mirror_changes& to, raft::news const& n) {
                      },
                      [&](raft::leader_lost const& l) { to.changed(*make(tup(am("no_leader"), l.term))); },
                      [&](raft::name_led const& l) {
+                       if (shard::parse_name(l.name)) return; // The VM has these from its reports.
                        if (l.node.empty())
                          to.changed(*make(tup(am("unled"), l.name)));
                        else
@@ -189,6 +191,7 @@ void tell_stream(mirror_changes& to, raft::news const& n) {
 }
 
 void tell_held(mirror_changes& to, hosts::election::holding const& h) {
+  if (shard::parse_name(h.name)) return;
   if (h.token == 0)
     to.changed(*make(tup(am("unheld"), h.name, h.pid)));
   else
@@ -200,7 +203,7 @@ void tell_all(mirror_changes& now, hosts::election const& e) {
   now.changed(*make(tup(am("election"), am("started"))));
   auto const s = e.status();
   if (!s.leader.empty()) now.changed(*make(tup(am("leader"), s.leader, s.term, s.token)));
-  for (auto const& [name, h] : e.led()) now.changed(*make(tup(am("led"), name, h.node, h.token)));
+  for (auto const& [name, h] : e.led()) tell_stream(now, raft::name_led{name, h.node, h.token});
   for (auto const& h : e.held()) tell_held(now, h);
   if (auto const why = e.why_abstaining(); !why.empty()) now.changed(*make(tup(am("abstains"), why)));
 }

@@ -1,10 +1,12 @@
 #include "hosts/drainer.hpp"
 
 #include "hosts/host.hpp"
+#include "shard/names.hpp"
 
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 namespace remora::hosts {
@@ -49,8 +51,13 @@ std::vector<std::string> drainer::shared::left() const {
     out.emplace_back("it leads the cluster");
   else if (s.is_needed)
     out.emplace_back("no other node has taken over its vote");
-  for (auto const& one : election.held())
-    out.push_back(fmt::format("one of its processes holds the election {}", one.name));
+  std::set<std::string> kinds;
+  for (auto const& one : election.held()) {
+    if (auto const shard = shard::parse_name(one.name); !shard)
+      out.push_back(fmt::format("one of its processes holds the election {}", one.name));
+    else if (kinds.insert(shard->kind).second)
+      out.push_back(fmt::format("its entities of {} have not all stopped", shard->kind));
+  }
   if (election.awaits_leases()) out.emplace_back("a process whose election was revoked may still be running");
   if (auto const count = calls->from_before(); count > 0)
     out.push_back(fmt::format("{} calls are in flight", count));

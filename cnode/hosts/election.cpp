@@ -6,6 +6,7 @@
 #include "hosts/core_host.hpp"
 #include "hosts/peer_host.hpp"
 #include "raft/lease_client.hpp"
+#include "shard/names.hpp"
 
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <fmt/format.h>
@@ -434,6 +435,13 @@ std::vector<std::pair<std::string, std::string>> fields_of(raft::news const& n) 
   return out;
 }
 
+bool is_about_shards(raft::news const& n) {
+  if (auto const* const won = std::get_if<raft::name_won>(&n))
+    return shard::parse_name(won->name).has_value();
+  auto const* const lost = std::get_if<raft::name_lost>(&n);
+  return lost != nullptr && shard::parse_name(lost->name);
+}
+
 } // namespace
 
 void election::shared::perform(raft::tell const& e) {
@@ -442,7 +450,7 @@ void election::shared::perform(raft::tell const& e) {
   bool const bad = std::holds_alternative<raft::abstains>(e.news) ||
                    std::holds_alternative<raft::foreign_cluster>(e.news) ||
                    std::holds_alternative<raft::distrusted>(e.news);
-  bool const quiet = std::holds_alternative<raft::name_led>(e.news);
+  bool const quiet = std::holds_alternative<raft::name_led>(e.news) || is_about_shards(e.news);
   node().tell(node::notice{.level = bad     ? "warning"
                                     : quiet ? "debug"
                                             : "info",
@@ -733,7 +741,7 @@ std::vector<std::string> election::unheld_names() const {
   if (!all_->now) return {};
   std::set<std::string> names;
   for (auto const& [owner, c] : all_->now->candidates)
-    if (c.token == 0 && !all_->now->led.contains(c.name)) names.insert(c.name);
+    if (c.token == 0 && !all_->now->led.contains(c.name) && !shard::parse_name(c.name)) names.insert(c.name);
   return {names.begin(), names.end()};
 }
 

@@ -147,7 +147,8 @@ all install(node::core& node, begin const& now) {
           .election = election,
           .drainer = hosts::drainer(node, membership, election),
           .scopes = hosts::scopes(node),
-          .gateway = hosts::gateway(node)};
+          .gateway = hosts::gateway(node),
+          .shards = hosts::shards(node, election)};
   out.groups.set_gateway(out.gateway);
   out.discoverer.set_gateway(out.gateway);
   out.membership.set_gateway(out.gateway);

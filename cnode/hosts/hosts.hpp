@@ -11,6 +11,7 @@
 #include "hosts/membership.hpp"
 #include "hosts/names.hpp"
 #include "hosts/scopes.hpp"
+#include "hosts/shards.hpp"
 
 #include "node/core.hpp"
 
@@ -37,6 +38,7 @@ struct all {
   hosts::drainer drainer;            // what has to be done before this node goes
   hosts::scopes scopes;              // native ones; none until they are started
   hosts::gateway gateway;            // It rests unless this is a hidden companion.
+  hosts::shards shards{};            // It starts with the election.
 };
 all install(node::core& node, begin const& now);
 

@@ -71,7 +71,11 @@ io::asio::awaitable<void> runtime::parts::read_lifeline() {
     pause.expires_after(std::chrono::milliseconds(1));
     (void)co_await pause.async_wait(io::as_result);
   }
-  if (!vm_stays && !has_owner()) enter([this] { installed->election.app_ended(); });
+  if (!vm_stays && !has_owner())
+    enter([this] {
+      installed->shards.app_ended();
+      installed->election.app_ended();
+    });
   leave();
 }
 

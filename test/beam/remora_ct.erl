@@ -204,14 +204,15 @@ start_peer(Opts = #{name := Name, dir := Dir}) ->
     PeerOpts = #{connection => standard_io, name => Name, host => host(Opts), longnames => true,
                  exec => logged(maps:get(enter, Opts, []) ++ erl(Release)), args => peer_args(Opts), env => [{"PROGRAM_LOG", Log} | peer_env(Opts)],
                  peer_down => continue, wait_boot => 30_000},
-    case hold(fun() -> held_peer(Log, PeerOpts) end) of
+    IsNamed = maps:get(named, Opts, true),
+    case hold(fun() -> held_peer(Log, maps:without([Key || not IsNamed, Key <- [name, host, longnames]], PeerOpts)) end) of
         {ok, Holder, {Server, Node}} ->
             Peer = #{kind => peer, holder => Holder, server => Server, node => Node, release => Release,
                      log => Log, opts => Opts, args => peer_args(Opts)},
             load_first(Peer),
             load(Peer, [raw_dist, testnode, calc | maps:get(modules, Opts, [])]),
             OsPid = list_to_integer(rcall(Peer, os, getpid, [])),
-            Peer#{os_pid => OsPid, port => listen_port(Peer), creation => rcall(Peer, erlang, system_info, [creation])};
+            Peer#{os_pid => OsPid, port => IsNamed andalso listen_port(Peer), creation => rcall(Peer, erlang, system_info, [creation])};
         {error, Reason} ->
             error({no_peer, Name, Release, Reason, Log})
     end.

@@ -1,5 +1,5 @@
 #!/bin/sh
-# run.sh: spin goes through election.pml and scope.pml in full, then once for each rule taken out, which it has to notice.
+# run.sh: spin goes through each model in full, then once for each rule taken out, which it has to notice.
 # Ends with `N passed, N failed`.
 #
 #   MODEL=election   only this one        VERSIONS=2   a larger model of elections (minutes, gigabytes)
@@ -47,6 +47,10 @@ check scope cut 0 -DASKS=2 -DCUTS=1 -DPASSES=0
 check scope passed 0 -DASKS=2 -DCUTS=0 -DPASSES=1
 for rule in OBJECT WAIT CONFLICT; do
   check scope "$rule" 1 "-DBREAK_$rule" -DASKS=2 -DCUTS=1 -DPASSES=0
+done
+check shard whole 0
+for rule in PROMISE SEEN STOPPING COUNT_FROM_REPORT KILL; do
+  check shard "$rule" 1 "-DBREAK_$rule"
 done
 echo "$passed passed, $failed failed"
 [ "$failed" -eq 0 ]

@@ -8,6 +8,7 @@
 #include "sim/mutants.hpp"
 #include "sim/run.hpp"
 #include "sim/scopes.hpp"
+#include "sim/shards.hpp"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -52,6 +53,7 @@ constexpr std::array worlds{
     world{"load", run_load, load_mutants},
     world{"membership", run_membership, membership_mutants},
     world{"scopes", run_scopes, scopes_mutants},
+    world{"shards", run_shards, shards_mutants},
     world{"election-times", run_election_times, no_mutants},
 };
 
@@ -167,7 +169,7 @@ bool self_test(options const& o) {
   std::cerr << "sim [--seed N] [--runs M] [--trace] [--lines L] [--nodes K] [--only links,groups,names]\n"
                "    [--repeat] [--keep-going] [--self-test] [--discovery | --election | --churn | "
                "--election-times | "
-               "--load | --membership | --scopes]\n"
+               "--load | --membership | --scopes | --shards]\n"
                "sim --membership --table [--short] [--only detection,starved,steady,restart,merge,defaults]\n"
                "sim --membership --node-hours N [--seed N]\n";
   std::exit(2);

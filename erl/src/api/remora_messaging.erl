@@ -86,9 +86,4 @@ find({name, Name}) -> remora_registry:whereis(Name).
 
 %% @doc Is it small enough to be sent?
 -spec check_size(term()) -> ok | {error, too_large()}.
-check_size(Message) ->
-    Max = remora_settings:max_message_size(),
-    case erlang:external_size(Message) of
-        Bytes when Bytes =< Max -> ok;
-        Bytes -> {error, {too_large, Bytes, Max}}
-    end.
+check_size(Message) -> remora_settings:check_message_size(Message).

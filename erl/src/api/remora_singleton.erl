@@ -55,6 +55,7 @@
 -define(WATCH_MS, 1_000).    % It looks this often whether anybody runs it.
 -define(ASIDE_MS, 1_000).    % It leaves the name to a preferred node for this long at most.
 -define(RESIGN_MS, 250).
+-define(FLUSH_MS, 3_000).
 -define(BACKOFF_MS, 250).    % It follows a failed start, and doubles.
 -define(BACKOFF_MAX_MS, 5_000).
 -define(PATIENCE_MS, 5_000). % After this time without anybody who runs it, the log says why.
@@ -124,24 +125,10 @@ whereis(Given) ->
         _ -> {error, badarg}
     end.
 
-%% By the token of now: the process of a turn before may hang on a VM that is stopped.
 holder(Name) ->
-    case remora_election:leader(Name) of
-        {ok, _, Token} ->
-            case remora_groups:members(remora_turn_server:group(Name, Token)) of
-                {ok, Pids} -> living(Pids);
-                {error, _} -> {error, not_running}
-            end;
-        {error, not_running} -> {error, not_running};
-        {error, _} -> {error, nobody}
-    end.
-
-%% While the companion hangs, nobody says that it has ended here.
-living([]) -> {error, nobody};
-living([Pid | Pids]) ->
-    case node(Pid) =/= node() orelse is_process_alive(Pid) of
-        true -> {ok, Pid};
-        false -> living(Pids)
+    case remora_turn_server:find(Name) of
+        {ok, Pid, _Token} -> {ok, Pid};
+        {error, _} = Error -> Error
     end.
 
 %% @doc The same, and waits for it while nobody runs it.
@@ -395,9 +382,12 @@ stop_turn(To, #state{turn = Turn} = State) ->
     _ = To =/= [] andalso remora_turn_server:ask_all(waiting_others(State) -- To, step_aside),
     remora_turn_server:tell(Turn, stop).
 
-%% The name is given back before the supervisor goes on to stop remora.
+%% The name is given back, and the next turn gets this node's buffered messages, before the supervisor goes on to stop remora.
 -spec terminate(term(), #state{}) -> ok.
-terminate(_Reason, State) -> end_turn(State).
+terminate(Reason, #state{name = Name} = State) ->
+    end_turn(State),
+    _ = [remora_entity_sender:flush(Kind, ?FLUSH_MS) || Reason =:= shutdown, {ok, Kind} <- [remora_entity_kind:find({singleton, Name})]],
+    ok.
 
 end_turn(#state{turn = none}) -> ok;
 end_turn(#state{name = Name, turn = Turn, status = Status} = State) ->

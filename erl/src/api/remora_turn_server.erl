@@ -6,7 +6,7 @@
 -module(remora_turn_server).
 -behaviour(gen_server).
 
--export([start/3, tell/2, group/1, group/2, waiting_group/1, candidates/1, ask_all/2]).
+-export([start/3, tell/2, current/0, find/1, group/1, group/2, waiting_group/1, candidates/1, ask_all/2]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 %% A handover function of two arguments also gets the `Info' of the start function, which is a Gleam actor's subject.
@@ -23,6 +23,7 @@
     parent = none :: pid() | none, % It calls the start function, so it is the parent of the process.
     process = none :: pid() | none,
     info = none :: term(),
+    inbox = none :: pid() | none, % It is a remora_singleton_inbox, if the process takes routed messages.
     is_supervisor = false :: boolean(),
     tree = #{} :: #{pid() => []}, % These are monitored.
     is_ending = false :: boolean(),
@@ -39,8 +40,33 @@ start(Name, Start, Options) ->
     {ok, Started} = gen_server:start_monitor(?MODULE, {self(), Name, Start, Options}, []),
     Started.
 
--spec tell(pid(), remora_turn:event()) -> ok.
+-spec tell(pid(), remora_turn:event() | {inbox, pid()}) -> ok.
 tell(Turn, Event) -> gen_server:cast(Turn, Event).
+
+%% @doc The turn whose start function the caller is running.
+-spec current() -> remora_singleton:held() | undefined.
+current() -> get(?MODULE).
+
+%% @doc The process of the present turn, on any node. That of an earlier turn may still exist on a VM that hangs.
+-spec find(binary()) -> {ok, pid(), remora_election:token()} | {error, nobody | not_running}.
+find(Name) ->
+    case remora_election:leader(Name) of
+        {ok, _, Token} ->
+            case remora_groups:members(group(Name, Token)) of
+                {ok, Pids} -> living(Pids, Token);
+                {error, _} -> {error, not_running}
+            end;
+        {error, not_running} -> {error, not_running};
+        {error, _} -> {error, nobody}
+    end.
+
+%% While the companion hangs, a local process that has exited stays in its group.
+living([], _Token) -> {error, nobody};
+living([Pid | Pids], Token) ->
+    case node(Pid) =/= node() orelse is_process_alive(Pid) of
+        true -> {ok, Pid, Token};
+        false -> living(Pids, Token)
+    end.
 
 %% These groups are shared with nodes of earlier releases.
 -spec group(binary()) -> term().
@@ -78,12 +104,18 @@ handle_call(Request, From, #state{manager = Manager} = State) ->
     Manager ! {'$gen_call', From, Request}, % The process knows this pid as `holder', and may ask it for the status.
     step(tick, State).
 
--spec handle_cast(remora_turn:event() | {started, pid(), Info :: term()}, #state{}) -> result().
+-spec handle_cast(remora_turn:event() | {started, pid(), Info :: term()} | {inbox, pid()}, #state{}) -> result().
 handle_cast({started, Pid, Info}, #state{parent = Parent} = State) ->
     step(started, watch([Parent, Pid], State#state{process = Pid, info = Info, is_supervisor = remora_tree:is_supervisor(Pid)}));
+handle_cast({inbox, Inbox}, State) -> step(tick, State#state{inbox = Inbox});
+handle_cast(stop, #state{inbox = Inbox, options = #{shutdown := Shutdown}} = State) when is_pid(Inbox) ->
+    _ = monitor(process, Inbox, [{tag, inbox_closed}]),
+    remora_singleton_inbox:close(Inbox, Shutdown),
+    step(tick, State);
 handle_cast(Event, State) -> step(Event, State).
 
 -spec handle_info(term(), #state{}) -> result().
+handle_info({inbox_closed, _, process, _, _}, State) -> step(stop, State);
 handle_info({'DOWN', _, process, Manager, _}, #state{manager = Manager} = State) -> step(abort, State);
 handle_info({'DOWN', _, process, Pid, Reason}, #state{tree = Tree} = Before) ->
     case orphans(Pid, Reason, Before#state{tree = maps:remove(Pid, Tree)}) of
@@ -113,7 +145,7 @@ perform({ask_lease, Timeout}, #state{name = Name} = State) ->
 perform({start, Token, Gift}, #state{name = Name, start = {M, F, A}} = State) ->
     Turn = self(),
     Held = #{name => Name, token => Token, holder => Turn, handed_over => Gift},
-    Parent = proc_lib:spawn_link(fun() -> be_parent(Turn, M, F, A ++ [Held]) end),
+    Parent = proc_lib:spawn_link(fun() -> put(?MODULE, Held), be_parent(Turn, M, F, A ++ [Held]) end),
     watch([Parent], State#state{parent = Parent, token = Token});
 perform(announce, #state{process = Pid} = State) ->
     report({running, Pid}, State),

@@ -13,7 +13,7 @@
 
 -export_type([topic/0]).
 
--type topic() :: sigterm | events | names | {name, term()} | {scope, atom()} | {group, atom(), term()} | nodes | {node, node()}
+-type topic() :: sigterm | sigterm_last | events | names | {name, term()} | {scope, atom()} | {group, atom(), term()} | nodes | {node, node()}
                | members | {feature, binary()} | leader | {leader, binary()} | {native, atom()} | {native, atom(), {name | group, term()}}
                | {native, atom(), {prefix, binary()}}.
 -type subscription() :: {topic(), reference(), pid()}.

@@ -1,4 +1,4 @@
-%%% @doc Stops the singletons that no application would stop, and drains when this VM is told to stop by SIGTERM, if `drain_timeout' says for how long at most: other nodes see that it
+%%% @doc Stops the singletons and entities that no application would stop, and drains when this VM is told to stop by SIGTERM, if `drain_timeout' says for how long at most: other nodes see that it
 %%% is about to go, and do not take it for dead.
 %%%
 %%% A handler of erl_signal_server. It comes before OTP's own, which stops the VM: all processes still run, wherever they were
@@ -22,7 +22,8 @@ init(Ms) -> {ok, Ms}.
 -spec handle_event(term(), non_neg_integer()) -> {ok, non_neg_integer()}.
 handle_event(sigterm, Ms) ->
     drain(Ms),
-    stop_singletons(),
+    ask_all(sigterm, stop),
+    ask_all(sigterm_last, finish), % What has stopped may have sent messages, which are delivered now.
     {ok, Ms};
 handle_event(_Other, Ms) -> {ok, Ms}.
 
@@ -35,12 +36,12 @@ drain(Ms) ->
     end.
 
 %% An application stops its own in the order of its supervisors. The others stop together, each within its own time.
-stop_singletons() ->
+ask_all(Topic, Step) ->
     Stopping = [begin
                     Reply = monitor(process, Pid, [{alias, reply_demonitor}]),
-                    Pid ! {?MODULE, Ref, {stop, Reply}},
+                    Pid ! {?MODULE, Ref, {Step, Reply}},
                     Reply
-                end || {Ref, Pid} <- remora_subscriptions:subscribers(sigterm), application:get_application(Pid) =:= undefined],
+                end || {Ref, Pid} <- remora_subscriptions:subscribers(Topic), application:get_application(Pid) =:= undefined],
     lists:foreach(fun(Reply) -> receive {Reply, stopped} -> ok; {'DOWN', Reply, _, _, _} -> ok end end, Stopping).
 
 -spec handle_call(term(), non_neg_integer()) -> {ok, {error, unknown_request}, non_neg_integer()}.

@@ -1,7 +1,7 @@
 %%% @doc Takes the companion's place on a VM without a node name. It answers the same requests, for a cluster of one.
 %%%
 %%% Entries are in remora_store as always. With nobody else to ask, this process only has to consent: it registers global
-%%% names in this VM's own `global', and gives each named election to its oldest candidate.
+%%% names in this VM's own `global', gives each named election to its oldest candidate, and gives all shards to this VM.
 %%% @private
 -module(remora_standalone).
 -behaviour(gen_server).
@@ -109,6 +109,8 @@ request({Service, _}, #state{running = Running} = S) when Service =:= membership
     {{error, not_started}, S};
 request({membership, Request}, S) -> membership(Request, S);
 request({election, Request}, S) -> election(Request, S);
+request({shards, _, _, _, _, _, _}, #state{running = Running} = S) when not is_map_key(election, Running) -> {{error, not_started}, S};
+request({shards, _Kind, Count, Hosts, Seen, Stopping, _Entities}, S) -> {shards(Count, Hosts, Seen, Stopping, S), S};
 request(hello, #state{running = Running, first_token = Creation} = S) ->
     {{ok, #{protocol => 2, entries => true, version => unicode:characters_to_binary(remora_binary:wanted()), node => nonode@nohost,
             creation => Creation, os_pid => list_to_integer(os:getpid()), scopes => [Scope || {scope, Scope} <- maps:keys(Running)]}}, S};
@@ -198,6 +200,16 @@ elect(Name, Pids, #state{elections = Elections, token = Last} = S) ->
     changed(held({Name, Election}), S#state{elections = Elections#{Name => Election}, token = Last + 1}).
 
 held({Name, {Token, [Pid | _]}}) -> [{led, Name, ?NODE, Token}, {held, Name, Pid, Token}].
+
+%% The versions are those of three views: all shards run, all are closing, and none is left.
+shards(Count, Hosts, Seen, Stopping, #state{first_token = Token}) ->
+    All = [{Shard, Token} || Shard <- lists:seq(0, Count - 1)],
+    {Version, Run, Close} = if Hosts -> {1, All, []};
+                               Seen =:= 1; Stopping =/= [] -> {2, [], All};
+                               true -> {3, [], []}
+                            end,
+    {ok, Version, ?LEASE_MS, #{run => Run, close => Close, routes => [{Shard, atom_to_binary(node()), Token} || {Shard, _} <- Run ++ Close],
+                               problem => case Hosts of true -> none; false -> <<"no node hosts them">> end, refused => false}}.
 
 %% ---- The stream -------------------------------------------------------------------------------------------------------
 

@@ -1,0 +1,74 @@
+// A VM's report on one kind of entities (shard/types.hpp):
+//
+//   {shards, Kind, Count, Hosts, Seen, [Stopping], Entities}
+//       {ok, Version, LeaseMs, View | same} | {error, not_started | badarg}
+//
+//   View = #{run | close => [{Shard, Token}], routes => [{Shard, Vm, Token}], problem => Text | none, refused => Boolean}
+#include "door/answers.hpp"
+#include "door/option_terms.hpp"
+#include "door/topics.hpp"
+
+namespace remora::door {
+
+namespace {
+
+std::optional<shard::number> read_shard_number(etf::view v) {
+  auto const value = v.unsigned_integer();
+  if (!value || *value > shard::count_max) return std::nullopt;
+  return static_cast<shard::number>(*value);
+}
+
+std::optional<shard::report> read_shard_report(etf::view request, etf::pid const& from) {
+  auto const fields = *request.tuple<7>();
+  auto kind = read_text(fields[1]);
+  auto const count = read_shard_number(fields[2]);
+  auto const seen = fields[4].unsigned_integer();
+  auto stopping = fields[5].list();
+  auto const entities = fields[6].unsigned_integer();
+  bool const hosts = fields[3].is_atom("true");
+  if (!kind || !count || !(hosts || fields[3].is_atom("false")) || !seen || !stopping || !entities)
+    return std::nullopt;
+  shard::report report{
+      std::move(*kind), *count, std::string(from.node.text()), from.creation, hosts, *seen, {}, *entities};
+  while (auto const one = stopping->next()) {
+    auto const shard = read_shard_number(*one);
+    if (!shard || report.stopping.size() >= *count) return std::nullopt;
+    report.stopping.push_back(*shard);
+  }
+  return report;
+}
+
+void put_grants(etf::builder& b, std::vector<shard::grant> const& all) {
+  b.list(all.size());
+  for (auto const& one : all) put(b, etf::tup(one.shard, one.token));
+  b.nil();
+}
+
+etf::term shard_answer_term(shard::answer const& a) {
+  etf::builder b;
+  b.tuple(4).atom("ok").unsigned_integer(a.version).integer(a.lease / std::chrono::milliseconds(1));
+  if (!a.view) return b.atom("same").take();
+  put_grants(b.map(5).atom("run"), a.view->run);
+  put_grants(b.atom("close"), a.view->close);
+  b.atom("routes").list(a.view->routes.size());
+  for (auto const& one : a.view->routes) put(b, etf::tup(one.shard, one.vm, one.token));
+  put_text_or_none(b.nil().atom("problem"), a.view->problem);
+  return b.atom("refused").boolean(a.view->is_refused).take();
+}
+
+} // namespace
+
+void install_shards(router& requests, hosts::shards const& s, hosts::election const& e) {
+  requests.on("shards", 7,
+              [s = hosts::shards(s), e](node::self, ticket const& to, etf::view request) mutable -> answer {
+                auto const from = to.caller();
+                auto report = from ? read_shard_report(request, *from) : std::nullopt;
+                if (!report) return error("badarg");
+                if (!e.started()) return error("not_started");
+                s.report(std::move(*report), *from,
+                         [to](shard::answer const& a) { to.reply(shard_answer_term(a)); });
+                return std::nullopt;
+              });
+}
+
+} // namespace remora::door

@@ -1,0 +1,126 @@
+#include "hosts/shards.hpp"
+
+#include "hosts/core_host.hpp"
+#include "hosts/peer_host.hpp"
+#include "raft/quorum.hpp"
+#include "shard/core.hpp"
+
+#include <algorithm>
+#include <map>
+#include <utility>
+
+namespace remora::hosts {
+
+struct shards::shared : peer_host {
+  shared(node::core& node, hosts::election e)
+      : peer_host(node, "remora_shards", "remora_shard", "remora_shards:init/1"), election(std::move(e)) {}
+
+  hosts::election election;
+  std::optional<core_host<shard::core, shard::effects>> run{};
+  std::map<std::string, etf::pid> reporters{}; // The key is the kind.
+  std::function<void(shard::answer const&)> answer_to{};
+
+  bool wants_peers() const override { return true; }
+  void peer_came(std::string const&) override { handle(shard::peer_up{}); }
+  void peer_went(std::string const&, std::string const&) override {}
+  // An assignment must not overtake the news of the election that came before it.
+  void peer_said(std::string peer, std::string bytes) override {
+    queue(shard::message{std::move(peer), std::move(bytes)});
+  }
+  void peer_has_none(std::string const& peer) override { handle(shard::leader_is_too_old{peer}); }
+  std::optional<base::time_point> next_deadline() const override { return run->core.next_deadline(); }
+  void tick() override {
+    handle(shard::tick{});
+    std::erase_if(reporters, [this](auto const& one) { return !run->core.is_used(one.first); });
+  }
+
+  void handle(shard::event const& e) {
+    run->handle(e, node().now(), [this](auto const& one) { perform(one); });
+    rearm();
+  }
+  // The election reports from the middle of its own steps, where it must not be entered again.
+  void queue(shard::event e) {
+    later([this, e = std::move(e)] { handle(e); });
+  }
+
+  void perform(shard::campaign const& e) {
+    if (election.campaign(e.name, self().pid()) != election::campaigning::ok)
+      queue(shard::campaign_failed{e.name});
+  }
+  void perform(shard::withdraw const& e) { election.withdraw(e.name, self().pid()); }
+  void perform(shard::look_for const& e) { look_for(e.node); }
+  void perform(shard::answer const& e) { std::exchange(answer_to, {})(e); }
+  void perform(shard::send const& e) {
+    for (auto const& peer : e.node.empty() ? peers() : std::vector{e.node}) send_peer(peer, e.bytes);
+  }
+  void perform(shard::wake const& e) {
+    if (auto const found = reporters.find(e.kind);
+        found != reporters.end() && node().connected(found->second.node.text()))
+      self().send(found->second, etf::make(etf::am("remora_shards_changed")), false);
+  }
+
+  void election_runs(bool on) {
+    if (!on) return queue(shard::election_stopped{});
+    if (!run) run.emplace(std::string(node().name().text()), node().random().next());
+    need_peers();
+  }
+
+  void hear_news(raft::news const& n) {
+    if (auto const* const led = std::get_if<raft::name_led>(&n);
+        led != nullptr && shard::parse_name(led->name))
+      queue(shard::name_led{led->name, led->node, led->token});
+    if (std::holds_alternative<raft::leader_lost>(n)) queue(shard::leader_changed{});
+    if (auto const* const leader = std::get_if<raft::leader_elected>(&n)) {
+      auto const nodes = std::max<std::size_t>(election.settings().core.cluster_size,
+                                               election.status().config.voters.size());
+      queue(shard::leader_changed{leader->node, nodes, raft::at_least(election.name_lease())});
+    }
+  }
+
+  bool is_own(election::holding const& h) const { return running() && h.pid == self().pid(); }
+
+  base::duration lease_of(std::string const& kind) const {
+    std::optional<base::duration> least;
+    for (auto const& [name, token] : run->core.leased(kind)) {
+      auto const hold = election.holds(name, self().pid());
+      if (!hold || hold->token != token) return {};
+      least = std::min(least.value_or(hold->lease_left), hold->lease_left);
+    }
+    return least.value_or(base::duration());
+  }
+};
+
+shards::shards(node::core& node, hosts::election election) : all_(std::make_shared<shared>(node, election)) {
+  std::weak_ptr const weak(all_);
+  election.observe_running([weak](bool on) {
+    if (auto const us = weak.lock()) us->election_runs(on);
+  });
+  election.observe([weak](raft::news const& n) {
+    if (auto const us = weak.lock()) us->hear_news(n);
+  });
+  election.observe_held([weak](hosts::election::holding const& h) {
+    if (auto const us = weak.lock(); us && us->is_own(h)) us->queue(shard::name_held{h.name, h.token});
+  });
+  election.observe_asked_back([weak](hosts::election::holding const& h) {
+    if (auto const us = weak.lock(); us && us->is_own(h)) us->queue(shard::asked_back{h.name});
+  });
+}
+
+void shards::report(shard::report r, etf::pid const& from, std::function<void(shard::answer const&)> told) {
+  all_->later([&us = *all_, r = std::move(r), from, told = std::move(told)]() mutable {
+    r.lease = us.lease_of(r.kind);
+    us.answer_to = std::move(told);
+    us.handle(r);
+    if (us.run->core.is_used(r.kind)) us.reporters.insert_or_assign(r.kind, from);
+  });
+}
+
+void shards::app_ended() {
+  if (all_->running()) all_->handle(shard::vm_ended{});
+}
+
+std::vector<shard::kind_status> shards::status() const {
+  return all_ && all_->run ? all_->run->core.status(all_->node().now()) : std::vector<shard::kind_status>();
+}
+
+} // namespace remora::hosts

@@ -1,0 +1,31 @@
+// The adapter of the shard core (shard/core.hpp). Its process, `remora_shards`, is the candidate for this node's shards. It
+// starts with the election, because any node can become the leader.
+#pragma once
+
+#include "hosts/election.hpp"
+#include "node/core.hpp"
+#include "shard/types.hpp"
+
+#include <functional>
+#include <memory>
+#include <vector>
+
+namespace remora::hosts {
+
+class shards {
+public:
+  shards() =
+      default; // It belongs to no node, and is there for code that names the other members of hosts::all.
+  shards(node::core& node, hosts::election election);
+
+  // The election must be running. `from` gets the atom `remora_shards_changed` when it should report again.
+  void report(shard::report r, etf::pid const& from, std::function<void(shard::answer const&)> told);
+  void app_ended();
+  std::vector<shard::kind_status> status() const;
+
+private:
+  struct shared;
+  std::shared_ptr<shared> all_;
+};
+
+} // namespace remora::hosts

@@ -1,0 +1,212 @@
+#include "shard/core.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+namespace remora::shard {
+
+core::core(std::string node, std::uint64_t seed) : node_(std::move(node)), random_(seed) {}
+
+void core::handle(event const& e, base::time_point now, effects& out) {
+  now_ = now;
+  std::visit([&](auto const& what) { on(what, out); }, e);
+}
+
+void core::on(tick const&, effects& out) {
+  for (auto& [kind, state] : kinds_)
+    if (auto const due = deadline_of(state); due && *due <= now_) reconcile(kind, state, out);
+  std::erase_if(kinds_, [](auto const& one) { return one.second.table.empty() && !one.second.holder; });
+}
+
+// ---- the election
+
+void core::on(leader_changed const& e, effects&) {
+  leader_ = e;
+  led_since_ = now_;
+  leader_release_ = leader_release::unknown;
+  for (auto& [kind, state] : kinds_) {
+    state.planner.reset();
+    state.has_changed = true;
+  }
+}
+
+void core::on(leader_is_too_old const& e, effects&) {
+  if (e.node != leader_.node) return;
+  leader_release_ = leader_release::too_old;
+  for (auto& [kind, state] : kinds_) state.has_changed = true;
+}
+
+void core::on(election_stopped const&, effects& out) {
+  on(leader_changed{}, out);
+  for (auto& [kind, state] : kinds_) {
+    state.table = {};
+    if (state.holder) state.holder->election_stopped(out);
+  }
+}
+
+void core::on(name_led const& e, effects&) {
+  auto const name = parse_name(e.name);
+  if (!name) return;
+  auto& state = kinds_[name->kind];
+  state.table.update(*name, {e.node, e.token});
+  state.has_changed = true;
+}
+
+void core::on(name_held const& e, effects&) {
+  auto const name = parse_name(e.name);
+  if (auto* const own = name ? change_holder(name->kind) : nullptr) own->held(*name, e.token);
+}
+
+void core::on(campaign_failed const& e, effects& out) {
+  auto const name = parse_name(e.name);
+  if (auto* const own = name ? change_holder(name->kind) : nullptr) own->campaign_failed(*name, out);
+}
+
+void core::on(asked_back const& e, effects& out) {
+  auto const name = parse_name(e.name);
+  if (auto* const own = name ? change_holder(name->kind) : nullptr) own->withdraw_host(out);
+}
+
+// ---- peers
+
+void core::on(peer_up const&, effects&) {
+  for (auto& [kind, state] : kinds_)
+    if (state.holder) state.holder->peer_came(now_);
+}
+
+void core::on(message const& e, effects& out) {
+  auto const body = wire::read(e.bytes);
+  if (!body) return;
+  if (auto const* const census = std::get_if<wire::census>(&*body)) {
+    if (auto const found = kinds_.find(census->kind); found != kinds_.end())
+      found->second.table.set_entities(e.node, census->entities);
+  } else if (e.node == leader_.node) {
+    auto const& assignment = std::get<wire::assignment>(*body);
+    if (auto* const own = change_holder(assignment.kind)) own->assigned(assignment, now_, out);
+  }
+}
+
+// ---- the VM
+
+void core::on(report const& e, effects& out) {
+  if (auto refusal = find_refusal(e)) {
+    out.emplace_back(answer{.view = view{.problem = std::move(*refusal), .is_refused = true}});
+    return;
+  }
+  auto& state = kinds_[e.kind];
+  if (state.holder && !state.holder->is_for(e)) {
+    if (state.holder->has_shards()) {
+      out.emplace_back(
+          answer{.view = view{.problem = "the leases of an earlier start have not run out yet"}});
+      return;
+    }
+    end_holder(state, out);
+  }
+  if (!state.holder) state.holder.emplace(e, (random_.next() >> 16U) + 1);
+  auto const effects_before = out.size();
+  state.holder->reported(e, now_, out);
+  // An idle report changes nothing, and must not cost a pass over the table.
+  if (state.has_changed || out.size() > effects_before || !state.holder->is_current(e))
+    reconcile(e.kind, state, out);
+  out.emplace_back(state.holder->answer(e));
+}
+
+std::optional<std::string> core::find_refusal(report const& r) const {
+  if (r.kind.empty() || r.kind.size() > kind_bytes_max)
+    return fmt::format("the name must have 1 to {} bytes", kind_bytes_max);
+  if (r.count == 0 || r.count > count_max) return fmt::format("there must be 1 to {} shards", count_max);
+  if (r.hosts && (r.vm.size() > vm_bytes_max || r.vm.find('/') != std::string::npos))
+    return fmt::format("the node name of a host may have {} bytes, and no slash", vm_bytes_max);
+  auto const used =
+      std::ranges::count_if(kinds_, [](auto const& one) { return one.second.holder.has_value(); });
+  if (!is_used(r.kind) && std::cmp_greater_equal(used, kinds_max))
+    return fmt::format("a VM may use {} kinds of entities", kinds_max);
+  return std::nullopt;
+}
+
+void core::on(vm_ended const&, effects& out) {
+  for (auto& [kind, state] : kinds_) end_holder(state, out);
+}
+
+void core::end_holder(kind_state& state, effects& out) {
+  if (state.holder) state.holder->release_all(out);
+  state.holder.reset();
+  state.has_changed = true;
+}
+
+holder* core::change_holder(std::string const& kind) {
+  if (!is_used(kind)) return nullptr;
+  auto& state = kinds_.at(kind);
+  state.has_changed = true;
+  return &*state.holder;
+}
+
+// ---- comparing wanted with actual state
+
+void core::reconcile(std::string const& kind, kind_state& state, effects& out) {
+  if (state.holder && state.holder->has_expired(now_)) end_holder(state, out);
+  state.has_changed = false;
+  state.table.settle();
+  if (leader_.node == node_) plan(kind, state, out);
+  if (!state.holder) return;
+  state.holder->reconcile(state.table, obstacle(), now_, out);
+  if (leader_release_ == leader_release::unknown && !leader_.node.empty() && leader_.node != node_) {
+    leader_release_ = leader_release::asked;
+    out.emplace_back(look_for{leader_.node});
+  }
+}
+
+void core::plan(std::string const& kind, kind_state& state, effects& out) {
+  if (!state.planner) state.planner.emplace(kind, leader_.expected_hosts, led_since_ + leader_.name_lease);
+  for (auto const& [node, assignment] : state.planner->plan(state.table, now_)) {
+    if (node != node_)
+      out.emplace_back(send{node, wire::write(assignment)});
+    else if (state.holder)
+      state.holder->assigned(assignment, now_, out);
+  }
+}
+
+std::string core::obstacle() const {
+  if (leader_.node.empty()) return "there is no leader";
+  if (leader_release_ != leader_release::too_old) return {};
+  return fmt::format(
+      "the leader {} runs a release without entities; upgrade it, or let an upgraded node lead",
+      leader_.node);
+}
+
+// ---- queries
+
+std::optional<base::time_point> core::deadline_of(kind_state const& state) const {
+  if (state.has_changed) return now_;
+  auto const planned = state.planner ? state.planner->next_deadline() : std::nullopt;
+  return state.holder ? base::earliest(planned, state.holder->next_deadline()) : planned;
+}
+
+std::optional<base::time_point> core::next_deadline() const {
+  std::optional<base::time_point> first;
+  for (auto const& [kind, state] : kinds_) first = base::earliest(first, deadline_of(state));
+  return first;
+}
+
+bool core::is_used(std::string const& kind) const {
+  auto const found = kinds_.find(kind);
+  return found != kinds_.end() && found->second.holder;
+}
+
+std::vector<lease> core::leased(std::string const& kind) const {
+  return is_used(kind) ? kinds_.at(kind).holder->leased() : std::vector<lease>();
+}
+
+std::vector<kind_status> core::status(base::time_point now) const {
+  std::vector<kind_status> all;
+  for (auto const& [kind, state] : kinds_) {
+    auto& one = all.emplace_back(state.table.status());
+    one.kind = kind;
+    if (state.holder) state.holder->complete(one, now);
+  }
+  return all;
+}
+
+} // namespace remora::shard

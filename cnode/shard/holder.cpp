@@ -1,0 +1,185 @@
+#include "shard/holder.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+namespace remora::shard {
+
+namespace {
+
+constexpr auto silence_min = std::chrono::seconds(2);
+constexpr auto assignment_lifetime =
+    std::chrono::seconds(1); // Its leader may be gone, and cannot take it back.
+constexpr auto census_delay = std::chrono::seconds(2);
+
+} // namespace
+
+holder::holder(report first, std::uint64_t first_version)
+    : last_(std::move(first)), version_(first_version) {}
+
+bool holder::is_for(report const& r) const {
+  return r.vm == last_.vm && r.creation == last_.creation && r.count == last_.count;
+}
+
+void holder::release_if(auto const& is_done, effects& out) {
+  std::erase_if(shards_, [&](auto const& one) {
+    if (!is_done(one.first, one.second)) return false;
+    out.emplace_back(withdraw{shard_name(one.first)});
+    return true;
+  });
+}
+
+void holder::reported(report const& r, base::time_point now, effects& out) {
+  expires_ = std::max(expires_, now + std::max<base::duration>(r.lease, silence_min));
+  if (r.entities != last_.entities && !census_at_) census_at_ = now + census_delay;
+  last_ = r;
+  is_awake_ = true;
+  if (!r.hosts) withdraw_host(out);
+  if (r.hosts && !std::exchange(is_campaigning_, true)) out.emplace_back(campaign{host_name()});
+  std::set const stopping(r.stopping.begin(), r.stopping.end());
+  release_if(
+      [&](number shard, shard_state const& s) {
+        return s.phase >= phase::closing && s.last_run_in < r.seen && r.seen <= version_ &&
+               !stopping.contains(shard);
+      },
+      out);
+}
+
+void holder::assigned(wire::assignment const& a, base::time_point now, effects& out) {
+  if (a.count != last_.count || !is_host_) return;
+  assignment_expires_ = now + assignment_lifetime;
+  std::set const take(a.take.begin(), a.take.end());
+  release_if(
+      [&](number shard, shard_state const& s) { return s.phase == phase::wanted && !take.contains(shard); },
+      out);
+  for (auto const shard : take)
+    if (shards_.try_emplace(shard).second) out.emplace_back(campaign{shard_name(shard)});
+  for (auto const& [shard, token] : a.give)
+    if (auto const s = shards_.find(shard); s != shards_.end() && s->second.token == token)
+      s->second.phase = std::max(s->second.phase, phase::closing);
+}
+
+// A shard that is won again after a loss stays lost, because its old processes may still run.
+void holder::held(election_name const& name, std::uint64_t token) {
+  if (name.count != last_.count) return;
+  if (name.vm == last_.vm) is_host_ = is_campaigning_ && token != 0;
+  auto const found = shards_.find(name.shard);
+  if (!name.vm.empty() || found == shards_.end()) return;
+  auto& s = found->second;
+  if (s.phase != phase::wanted)
+    s.phase = phase::lost;
+  else if (token != 0)
+    s = {phase::won, token};
+}
+
+void holder::campaign_failed(election_name const& name, effects& out) {
+  if (!name.vm.empty()) return withdraw_host(out);
+  release_if(
+      [&](number shard, shard_state const& s) { return shard == name.shard && s.phase == phase::wanted; },
+      out);
+}
+
+// The next report campaigns again. The election lets no candidate win while the node drains.
+void holder::withdraw_host(effects& out) {
+  is_host_ = false;
+  if (std::exchange(is_campaigning_, false)) out.emplace_back(withdraw{host_name()});
+}
+
+void holder::election_stopped(effects& out) {
+  withdraw_host(out);
+  for (auto& [shard, s] : shards_) s.phase = phase::lost;
+}
+
+void holder::release_all(effects& out) {
+  withdraw_host(out);
+  release_if([](number, shard_state const&) { return true; }, out);
+}
+
+void holder::peer_came(base::time_point now) {
+  if (last_.entities != 0) census_at_ = now + census_delay;
+}
+
+void holder::reconcile(table const& rows, std::string const& obstacle, base::time_point now, effects& out) {
+  advance_shards(rows, now, out);
+  if (census_at_ && now >= *census_at_) {
+    census_at_.reset();
+    out.emplace_back(send{{}, wire::write(wire::census{last_.kind, last_.entities})});
+  }
+  auto next = make_view(rows, obstacle);
+  if (next == view_) return;
+  if (view_.problem.empty()) problem_since_ = now;
+  view_ = std::move(next);
+  ++version_;
+  for (auto const& one : view_.run) shards_.at(one.shard).last_run_in = version_;
+  if (!std::exchange(is_awake_, true)) out.emplace_back(wake{last_.kind});
+}
+
+// A shard runs only once the table shows it. The table is ordered, so it then also shows every older shard of another count.
+void holder::advance_shards(table const& rows, base::time_point now, effects& out) {
+  if (assignment_expires_ && now >= *assignment_expires_) assignment_expires_.reset();
+  bool const may_run = is_host_ && rows.count() == last_.count;
+  for (auto& [shard, s] : shards_) {
+    auto const* const owner = rows.owner(shard);
+    if (!may_run || (s.phase == phase::wanted && !assignment_expires_))
+      s.phase = std::max(s.phase, phase::closing);
+    else if (s.phase == phase::won && owner != nullptr && owner->token == s.token && !rows.has_mixed_counts())
+      s.phase = phase::running;
+  }
+  release_if([](number, shard_state const& s) { return s.phase >= phase::closing && s.last_run_in == 0; },
+             out);
+}
+
+view holder::make_view(table const& rows, std::string const& obstacle) const {
+  view out;
+  for (auto const& [shard, s] : shards_) {
+    if (s.phase == phase::running) out.run.push_back({shard, s.token});
+    if (s.phase == phase::closing) out.close.push_back({shard, s.token});
+  }
+  out.is_refused = !rows.empty() && rows.count() != last_.count;
+  if (out.is_refused) {
+    out.problem =
+        fmt::format("this node is configured for {} shards, but the cluster has {}; use the same number "
+                    "everywhere, or stop all hosts to change it",
+                    last_.count, rows.count());
+    return out;
+  }
+  out.routes = rows.routes();
+  if (out.routes.size() == last_.count) return out;
+  if (!obstacle.empty())
+    out.problem = obstacle;
+  else if (rows.hosts().empty())
+    out.problem =
+        "no node hosts them; a new leader first waits for name_lease, and a node that drains hosts none";
+  else
+    out.problem = "the leader has not granted all shards yet; each takes one of its election_names_max names";
+  return out;
+}
+
+answer holder::answer(report const& r) {
+  is_awake_ = false;
+  return {version_, r.lease, r.seen == version_ ? std::nullopt : std::optional(view_)};
+}
+
+base::time_point holder::next_deadline() const {
+  return std::min(expires_, base::earliest(assignment_expires_, census_at_).value_or(expires_));
+}
+
+std::vector<lease> holder::leased() const {
+  std::vector<lease> all;
+  for (auto const& [shard, s] : shards_)
+    if (s.phase != phase::wanted && s.phase != phase::lost) all.push_back({shard_name(shard), s.token});
+  return all;
+}
+
+void holder::complete(kind_status& status, base::time_point now) const {
+  if (status.count == 0) status.unowned = status.count = last_.count;
+  for (auto& host : status.hosts)
+    if (host.vm == last_.vm) host.entities = last_.entities;
+  status.problem = view_.problem;
+  if (!view_.problem.empty()) status.problem_for = now - problem_since_;
+}
+
+} // namespace remora::shard

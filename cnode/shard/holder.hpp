@@ -1,0 +1,72 @@
+// A node's part for one kind that its VM uses: it campaigns for the assigned shards, and lends their leases to the VM.
+//
+// A shard is released only when the VM has reported that its processes are gone, when the VM has exited, or when the last lease
+// that the VM was given has run out. So a VM that hangs, a lost connection and a crashed process are one case.
+#pragma once
+
+#include "shard/messages.hpp"
+#include "shard/table.hpp"
+
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace remora::shard {
+
+class holder {
+public:
+  // The first version is random, so that a report about another holder's view confirms nothing.
+  holder(report first, std::uint64_t first_version);
+
+  // Another VM, or another count, has to wait until this holder has no shards.
+  bool is_for(report const& r) const;
+  bool has_shards() const { return !shards_.empty(); }
+  bool is_current(report const& r) const { return r.seen == version_; }
+  bool has_expired(base::time_point now) const { return now >= expires_; }
+
+  void reported(report const& r, base::time_point now, effects& out);
+  void assigned(wire::assignment const& a, base::time_point now, effects& out);
+  void held(election_name const& name, std::uint64_t token);
+  void campaign_failed(election_name const& name, effects& out);
+  void withdraw_host(effects& out);
+  void election_stopped(effects& out);
+  void release_all(effects& out);
+  void peer_came(base::time_point now);
+
+  // It follows all of the above, and each change of the table. `obstacle` says why no leader can assign shards.
+  void reconcile(table const& rows, std::string const& obstacle, base::time_point now, effects& out);
+  shard::answer answer(report const& r);
+
+  base::time_point next_deadline() const;
+  std::vector<lease> leased() const;
+  void complete(kind_status& status, base::time_point now) const;
+
+private:
+  enum class phase : std::uint8_t { wanted, won, running, closing, lost };
+  struct shard_state {
+    holder::phase phase = phase::wanted;
+    std::uint64_t token = 0;
+    std::uint64_t last_run_in = 0; // No view after this version has it in `run`.
+  };
+
+  std::string host_name() const { return to_text({last_.kind, last_.count, 0, last_.vm}); }
+  std::string shard_name(number shard) const { return to_text({last_.kind, last_.count, shard}); }
+  void release_if(auto const& is_done, effects& out);
+  void advance_shards(table const& rows, base::time_point now, effects& out);
+  view make_view(table const& rows, std::string const& obstacle) const;
+
+  report last_;
+  bool is_campaigning_ = false; // It is about the host's name, as is the next.
+  bool is_host_ = false;
+  std::map<number, shard_state> shards_;
+  view view_;
+  std::uint64_t version_;
+  bool is_awake_ = false;
+  base::time_point expires_{};
+  std::optional<base::time_point> assignment_expires_;
+  std::optional<base::time_point> census_at_;
+  base::time_point problem_since_{};
+};
+
+} // namespace remora::shard

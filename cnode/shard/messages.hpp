@@ -1,0 +1,34 @@
+// What shard cores send each other: the bytes 'R' 'H' 1, the index of the type, and its fields (base/fields.hpp).
+#pragma once
+
+#include "shard/types.hpp"
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <variant>
+#include <vector>
+
+namespace remora::shard::wire {
+
+// The leader repeats this to a host until the table shows it done. It is advice: only the elections make an owner.
+struct assignment {
+  std::string kind{};
+  number count = 0;
+  std::vector<number> take{}; // The host campaigns for these, and for no other shard that it does not hold.
+  std::vector<grant> give{};  // It closes these, if it still holds them with that token.
+  friend bool operator==(assignment const&, assignment const&) = default;
+};
+
+struct census {
+  std::string kind{};
+  std::uint64_t entities = 0;
+  friend bool operator==(census const&, census const&) = default;
+};
+
+using body = std::variant<assignment, census>;
+
+std::string write(body const& message);
+std::optional<body> read(std::string_view bytes);
+
+} // namespace remora::shard::wire

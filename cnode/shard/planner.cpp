@@ -1,0 +1,131 @@
+#include "shard/planner.hpp"
+
+#include "base/random.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace remora::shard {
+
+namespace {
+
+constexpr auto repeat_period = std::chrono::milliseconds(100);
+constexpr auto joins_end_after =
+    std::chrono::milliseconds(300); // Hosts that start together are planned together.
+constexpr auto cold_start_max = std::chrono::seconds(3);
+
+std::uint64_t mix_text(std::uint64_t seed, std::string_view text) {
+  for (char const c : text) seed = base::mixed(seed + static_cast<unsigned char>(c));
+  return seed;
+}
+
+} // namespace
+
+planner::planner(std::string kind, std::size_t expected_hosts, base::time_point table_is_whole_at)
+    : kind_(std::move(kind)), expected_hosts_(expected_hosts), table_is_whole_at_(table_is_whole_at) {}
+
+planner::assignments planner::plan(table const& rows, base::time_point now) {
+  note_hosts(rows, now);
+  std::erase_if(moves_, [&](auto const& one) {
+    auto const* const owner = staying_owner(rows, one.first);
+    return !hosts_.contains(one.second.to) || (owner != nullptr && owner->token != one.second.from_token);
+  });
+  waits_until_.reset();
+  if (!hosts_.empty() && (rows.has_had_owners() || has_waited(cold_start_time(), now)))
+    choose_moves(rows, now);
+
+  auto due = wanted(rows);
+  auto const before = std::exchange(sent_, due);
+  bool const repeats = !repeat_at_ || now >= *repeat_at_;
+  for (auto const& [node, last] : before) {
+    auto const next = due.try_emplace(node, wire::assignment{kind_, count_}).first;
+    if (next->second == last && !repeats) due.erase(next);
+  }
+  if (repeats) repeat_at_ = now + repeat_period;
+  if (sent_.empty()) repeat_at_.reset();
+  return due;
+}
+
+void planner::note_hosts(table const& rows, base::time_point now) {
+  if (std::exchange(count_, rows.count()) != rows.count()) {
+    moves_.clear();
+    hosts_.clear();
+  }
+  auto const before = std::exchange(hosts_, rows.hosts());
+  if (before.empty()) first_joined_ = now;
+  if (!std::ranges::includes(before, hosts_)) last_joined_ = now;
+}
+
+bool planner::has_waited(base::time_point until, base::time_point now) {
+  if (now < until) waits_until_ = until;
+  return now >= until;
+}
+
+base::time_point planner::cold_start_time() const {
+  base::time_point at = first_joined_ + cold_start_max;
+  if (hosts_.size() >= expected_hosts_) at = std::min<base::time_point>(at, last_joined_ + joins_end_after);
+  return std::max(at, table_is_whole_at_);
+}
+
+// A holder that is no longer a host closes its shards unasked.
+table::row const* planner::staying_owner(table const& rows, number shard) const {
+  auto const* const owner = rows.owner(shard);
+  return owner != nullptr && hosts_.contains(owner->node) ? owner : nullptr;
+}
+
+void planner::choose_moves(table const& rows, base::time_point now) {
+  shares all;
+  for (auto const& host : hosts_) all.try_emplace(host);
+  std::vector<number> unplaced;
+  for (number shard = 0; shard < count_; ++shard) {
+    if (auto const moving = moves_.find(shard); moving != moves_.end())
+      all[moving->second.to].push_back(shard);
+    else if (auto const* const owner = staying_owner(rows, shard))
+      all[owner->node].push_back(shard);
+    else
+      unplaced.push_back(shard);
+  }
+  for (auto const shard : unplaced) {
+    auto& [node, share] = smallest(all);
+    share.push_back(shard);
+    moves_[shard] = {node};
+  }
+  bool const are_all_placed =
+      std::ranges::all_of(moves_, [](auto const& one) { return one.second.from_token != 0; });
+  if (are_all_placed && has_waited(last_joined_ + joins_end_after, now)) rebalance(rows, all);
+}
+
+// The kind breaks ties, so that the odd shards of different kinds go to different hosts.
+planner::shares::value_type& planner::smallest(shares& all) const {
+  auto const seed = mix_text(0, kind_);
+  return *std::ranges::min_element(
+      all, {}, [&](auto const& one) { return std::pair(one.second.size(), mix_text(seed, one.first)); });
+}
+
+void planner::rebalance(table const& rows, shares& all) {
+  while (moves_.size() < moves_max) {
+    auto& [node, least] = smallest(all);
+    auto& most = std::ranges::max_element(all, {}, [](auto const& one) { return one.second.size(); })->second;
+    auto const shard = std::ranges::find_if(most, [&](number one) { return !moves_.contains(one); });
+    if (most.size() <= least.size() + 1 || shard == most.end()) return;
+    moves_[*shard] = {node, rows.owner(*shard)->token};
+    least.push_back(*shard);
+    most.erase(shard);
+  }
+}
+
+// The next owner campaigns while the shard is still held, so that the release grants it at once.
+planner::assignments planner::wanted(table const& rows) const {
+  assignments all;
+  auto const of = [&](std::string const& node) -> wire::assignment& {
+    return all.try_emplace(node, wire::assignment{kind_, count_}).first->second;
+  };
+  for (auto const& [shard, one] : moves_) {
+    of(one.to).take.push_back(shard);
+    if (auto const* const owner = staying_owner(rows, shard))
+      of(owner->node).give.push_back({shard, owner->token});
+  }
+  return all;
+}
+
+} // namespace remora::shard

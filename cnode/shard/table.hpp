@@ -1,0 +1,54 @@
+// The hosts and the owners of one kind, as this node has them from the leader's table of named elections.
+#pragma once
+
+#include "shard/names.hpp"
+
+#include <map>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace remora::shard {
+
+class table {
+public:
+  struct row {
+    std::string node;
+    std::uint64_t token = 0;
+  };
+
+  void update(election_name const& name, row const& holder); // An empty node removes the row.
+  void set_entities(std::string const& node, std::uint64_t entities);
+  // It follows a batch of updates, because it reads all rows.
+  void settle();
+
+  bool empty() const { return hosts_.empty() && owners_.empty(); }
+  // The count in force is that of the oldest held shard. It stays while a host has it, and is otherwise the oldest host's.
+  number count() const { return count_; }
+  bool has_had_owners() const { return !last_owners_.empty(); }
+  bool has_mixed_counts() const;
+
+  // These are about the count in force.
+  std::set<std::string> hosts() const;
+  row const* owner(number shard) const;
+  std::vector<route> routes() const;
+  kind_status status() const;
+
+private:
+  struct known_node {
+    std::string vm;
+    std::uint64_t entities = 0;
+  };
+
+  number choose_count() const;
+
+  std::map<std::pair<number, std::string>, row> hosts_; // The key is the count and the VM.
+  std::map<std::pair<number, number>, row> owners_;     // The key is the count and the shard.
+  std::map<std::string, known_node> nodes_;             // A host that leaves stays here while it has shards.
+  std::map<number, std::string> last_owners_;
+  number count_ = 0;
+  std::uint64_t moves_ = 0;
+};
+
+} // namespace remora::shard

@@ -1,0 +1,148 @@
+// The values that go into the shard core and come out of it. A *kind* is one named set of entities, such as "accounts". A
+// *node* is a companion, and a *host* is a node whose VM runs entities of a kind.
+#pragma once
+
+#include "base/time.hpp"
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <variant>
+#include <vector>
+
+namespace remora::shard {
+
+using number = std::uint16_t;
+
+inline constexpr std::size_t kind_bytes_max = 64;
+inline constexpr std::size_t vm_bytes_max = 170; // With the kind, it has to fit the name of an election.
+inline constexpr std::size_t kinds_max = 64;     // It limits the kinds of one VM.
+inline constexpr number count_max = 1'024;
+inline constexpr std::size_t moves_max = 4; // So many shards of a kind are rebalanced at a time.
+
+struct grant {
+  number shard = 0;
+  std::uint64_t token = 0;
+  friend bool operator==(grant const&, grant const&) = default;
+};
+
+struct route {
+  number shard = 0;
+  std::string vm;
+  std::uint64_t token = 0;
+  friend bool operator==(route const&, route const&) = default;
+};
+
+// What a VM is to do for a kind. A shard that is in neither `run` nor `close` has no lease, and must stop.
+struct view {
+  std::vector<grant> run{};
+  std::vector<grant> close{};
+  std::vector<route> routes{};
+  std::string problem{}; // It says why some shards have no owner, or why this node is refused.
+  bool is_refused = false;
+  friend bool operator==(view const&, view const&) = default;
+};
+
+// ---- events
+
+struct tick {};
+struct leader_changed {
+  std::string node;               // It is empty when there is no leader.
+  std::size_t expected_hosts = 1; // A cold start waits longer while fewer hosts are there.
+  base::duration name_lease{};
+};
+struct leader_is_too_old { // It answers look_for.
+  std::string node;
+};
+struct election_stopped {};
+struct name_led { // The leader's table has changed. An empty node means that the name is free.
+  std::string name;
+  std::string node;
+  std::uint64_t token = 0;
+};
+struct name_held { // This node has won the name, or has lost it if the token is 0.
+  std::string name;
+  std::uint64_t token = 0;
+};
+struct campaign_failed { // The election has no room for it. The next report or assignment tries again.
+  std::string name;
+};
+struct asked_back { // This node drains.
+  std::string name;
+};
+struct peer_up {};
+struct message {
+  std::string node;
+  std::string bytes;
+};
+// The VM repeats this for as long as it uses the kind. It is answered by one `answer`.
+struct report {
+  std::string kind;
+  number count = 0;
+  std::string vm;
+  std::uint32_t creation = 0;
+  bool hosts = false;
+  std::uint64_t seen = 0;         // The VM has acted on the view of this version.
+  std::vector<number> stopping{}; // These shards are not to run in that view, and still have processes.
+  std::uint64_t entities = 0;
+  base::duration lease{}; // The adapter fills in how long all of core::leased() are guaranteed.
+};
+struct vm_ended {}; // Its operating system process has exited.
+
+using event = std::variant<tick, leader_changed, leader_is_too_old, election_stopped, name_led, name_held,
+                           campaign_failed, asked_back, peer_up, message, report, vm_ended>;
+
+// ---- effects
+
+struct campaign {
+  std::string name;
+};
+struct withdraw {
+  std::string name;
+};
+struct send {
+  std::string node; // An empty one means all peers.
+  std::string bytes;
+};
+struct look_for { // It asks whether that node has a shard core.
+  std::string node;
+};
+struct wake { // The view has changed since the VM's last report.
+  std::string kind;
+};
+struct answer {
+  std::uint64_t version = 0;
+  base::duration lease{};
+  std::optional<shard::view> view{}; // It is left out if the VM has seen this version.
+};
+
+using effect = std::variant<campaign, withdraw, send, look_for, wake, answer>;
+using effects = std::vector<effect>;
+
+// ---- status
+
+struct lease {
+  std::string name;
+  std::uint64_t token = 0;
+};
+
+struct host_status {
+  std::string node;
+  std::string vm;
+  std::size_t shards = 0;
+  std::uint64_t entities = 0; // The figure of another node may be two seconds old.
+};
+
+struct kind_status {
+  std::string kind;
+  number count = 0;
+  std::vector<host_status> hosts{};
+  std::size_t unowned = 0;
+  std::uint64_t moves = 0;      // This node has seen so many shards go from one node to another.
+  std::string problem{};        // It is that of the view, so only a node whose VM uses the kind has one.
+  base::duration problem_for{}; // There has been a problem for so long.
+};
+
+} // namespace remora::shard

@@ -1,0 +1,143 @@
+%%% @doc One process for each key, anywhere in the cluster. It starts with its first message, and moves when nodes come and go.
+%%%
+%%% ```
+%%% init([]) -> {ok, {#{}, [remora:child_spec(#{election => #{cluster_size => 3}}),
+%%%                         remora_entity:child_spec(accounts, {account, start_link, []})]}}.
+%%%
+%%% {ok, Balance} = remora_entity:call(accounts, <<"ann">>, {deposit, 10}).
+%%% '''
+%%%
+%%% The owner of the key calls `account:start_link(Key, Token)'. Each new owner has a greater fencing token; pass it to your store,
+%%% because a paused VM can run the old process for a moment when it resumes. `{via, remora_entity, {accounts, Key}}' works as a
+%%% name too. The page "Entities" of the manual has the guarantees and the limits.
+%%%
+%%% Options:
+%%% <ul>
+%%% <li>`shards': keys hash to this many shards (128, at most 1,024). It must be the same on all nodes.</li>
+%%% <li>`idle_timeout': an entity stops after this many ms without a message (`infinity').</li>
+%%% <li>`buffer_size': how many messages of this node may be on their way to one shard (10,000).</li>
+%%% <li>`shutdown': how long a stopping entity has for each message in its mailbox, and then to exit, in ms (5,000).</li>
+%%% <li>`keep': a function that lists the keys to keep running without a message.</li>
+%%% </ul>
+-module(remora_entity).
+
+-export([child_spec/1, child_spec/2, child_spec/3, start_link/3]).
+-export([call/3, call/4, cast/3, send/3, whereis/2, status/1, format_error/1]).
+-export([whereis_name/1, send/2, register_name/2, unregister_name/1]).
+
+-export_type([name/0, key/0, start/0, options/0, error/0, status/0]).
+
+-type name() :: atom() | unicode:chardata().
+%% Any term of at most 1,024 bytes. Two keys are the same if they match.
+-type key() :: term().
+%% The function gets the key and the token after its own arguments. With `none' this node calls entities, and hosts none.
+-type start() :: {module(), atom(), [term()]} | fun((key(), remora_election:token()) -> term()) | none.
+-type options() :: #{shards => pos_integer(), idle_timeout => timeout(), buffer_size => pos_integer(), shutdown => timeout(),
+                     keep => fun(() -> [key()]), atom() => term()}.
+%% After `{not_delivered, Why}' it is safe to send the message again. After `{maybe_handled, Why}' it may not be.
+-type error() :: remora_entity_error:error().
+%% `owners' has the number of shards by node, and `entities' counts those of this node.
+-type status() :: #{shards := pos_integer(), owners := #{node() => pos_integer()}, unowned := non_neg_integer(),
+                    entities := non_neg_integer(), problem := binary() | none}.
+
+-define(NAME_BYTES_MAX, 64). % It is kind_bytes_max in cnode/shard/types.hpp.
+
+%% ---- For supervisors --------------------------------------------------------------------------------------------------
+
+%% @doc For Elixir: `{:remora_entity, name: :accounts, start: {Account, :start_link, []}}', with the options as further keys.
+-spec child_spec([{atom(), term()}] | map()) -> supervisor:child_spec().
+child_spec(Keywords) when is_list(Keywords) -> child_spec(maps:from_list(Keywords));
+child_spec(Given) -> child_spec(maps:get(name, Given, ""), maps:get(start, Given, missing), maps:without([name, start], Given)).
+
+%% @equiv child_spec(Name, Start, #{})
+-spec child_spec(name(), start()) -> supervisor:child_spec().
+child_spec(Name, Start) -> child_spec(Name, Start, #{}).
+
+%% @doc Put it after remora's child and after whatever the entities use, and before whatever calls them.
+-spec child_spec(name(), start(), options()) -> supervisor:child_spec().
+child_spec(Name, Start, Options) ->
+    #{id => {?MODULE, Name}, start => {?MODULE, start_link, [Name, Start, Options]}, type => supervisor, modules => [remora_entity_sup]}.
+
+-spec start_link(name(), start(), options()) -> {ok, pid()} | {error, {bad_option, Key :: term(), Why :: binary()} | {already_started, pid()}}.
+start_link(Name, {Module, Function, Arguments}, Options) when is_atom(Module), is_atom(Function), is_list(Arguments) ->
+    start_link(Name, fun(Key, Token) -> apply(Module, Function, Arguments ++ [Key, Token]) end, Options);
+start_link(Name, Start, Given) ->
+    case {id(Name), remora_entity_kind:check(Given#{start => Start})} of
+        {Id, _} when Id =:= <<>>; byte_size(Id) > ?NAME_BYTES_MAX ->
+            {error, {bad_option, name, <<"must be a text or an atom of 1 to ", (integer_to_binary(?NAME_BYTES_MAX))/binary, " bytes">>}};
+        {Id, {ok, Options}} -> remora_entity_sup:start_link(Id, Options, [remora_entity_keeper, remora_entity_host]);
+        {_, Error} -> Error
+    end.
+
+id(Name) ->
+    case remora_text:word(Name) of
+        {ok, Id} -> Id;
+        error -> <<>>
+    end.
+
+%% ---- Messages ---------------------------------------------------------------------------------------------------------
+
+%% @doc The same as {@link call/4} with remora's `call_timeout', which is 5 s by default.
+-spec call(name(), key(), term()) -> {ok, Reply :: term()} | {error, error()}.
+call(Name, Key, Request) -> call(Name, Key, Request, remora_state:call_timeout()).
+
+%% @doc A `gen_server:call'. It waits while the entity starts or moves.
+-spec call(name(), key(), term(), timeout()) -> {ok, Reply :: term()} | {error, error()}.
+call(Name, Key, Request, Timeout) -> remora_entity_client:call_server(id(Name), Key, self(), Request, Timeout).
+
+%% @doc A `gen_server:cast'; see {@link send/3}.
+-spec cast(name(), key(), term()) -> ok | {error, error()}.
+cast(Name, Key, Request) -> send(Name, Key, {'$gen_cast', Request}).
+
+%% @doc `ok' means that this node has the message, and keeps it until an owner takes it. If the entity then cannot start, or its
+%% owner is lost, the message is dropped and this node logs that.
+-spec send(name(), key(), term()) -> ok | {error, error()}.
+send(Name, Key, Message) -> remora_entity_client:send(id(Name), Key, Message).
+
+%% @doc Starts the entity if necessary. The pid is for monitors and debugging: a message to it can be lost in a move.
+-spec whereis(name(), key()) -> {ok, pid()} | {error, error()}.
+whereis(Name, Key) -> remora_entity_client:whereis(id(Name), Key, remora_state:call_timeout()).
+
+%% @doc The shards as this node sees them. `problem' says why some have no owner, or why this node is refused.
+-spec status(name()) -> {ok, status()} | {error, not_started}.
+status(Name) ->
+    case remora_entity_kind:find(id(Name)) of
+        {ok, Kind} ->
+            try {ok, describe(Kind)}
+            catch exit:{_, {gen_server, call, _}} -> {error, not_started}
+            end;
+        error -> {error, not_started}
+    end.
+
+describe(Kind) ->
+    Shards = remora_entity_kind:shards(Kind),
+    Nodes = [Node || Shard <- Shards, {Node, Token} <- [remora_entity_kind:get({owner, Shard}, Kind, none)], is_integer(Token)],
+    #{shards => length(Shards), unowned => length(Shards) - length(Nodes),
+      owners => lists:foldl(fun(Node, Counts) -> Counts#{Node => maps:get(Node, Counts, 0) + 1} end, #{}, Nodes),
+      entities => remora_entity_host:count_entities(Kind), problem => remora_entity_kind:get(problem, Kind, none)}.
+
+-spec format_error(error()) -> binary().
+format_error(Error) -> remora_entity_error:format(Error).
+
+%% ---- The callbacks of `via' names -------------------------------------------------------------------------------------
+
+-spec whereis_name({name(), key()}) -> pid() | undefined.
+whereis_name({Name, Key}) -> remora_entity_via:whereis(id(Name), Key).
+
+%% @doc OTP's `cast' hides every failure, so it is logged too.
+-spec send({name(), key()}, term()) -> ok.
+send({Name, Key} = Via, Message) ->
+    case send(Name, Key, Message) of
+        ok -> ok;
+        {error, Error} ->
+            remora_log:own(warning, "a message for ~0tP failed: ~ts", [Via, 20, format_error(Error)]),
+            exit({badarg, {Via, Message}})
+    end.
+
+%% @doc An entity may start with its own name. No other process can take it.
+-spec register_name({name(), key()}, pid()) -> yes | no.
+register_name({Name, Key}, Pid) -> remora_entity_via:register(id(Name), Key, Pid).
+
+%% @doc It does nothing, because an entity has its name until it exits.
+-spec unregister_name({name(), key()}) -> ok.
+unregister_name({_Name, _Key}) -> ok.

@@ -1,0 +1,76 @@
+%%% @doc Hands off the shards of this VM and delivers its buffered letters before it stops. It is the last child of the kind's
+%%% supervisor, so the others still run meanwhile. On SIGTERM it acts by itself where no application would stop that supervisor.
+%%% @private
+-module(remora_entity_departure).
+-behaviour(gen_server).
+
+-export([start_link/1]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
+
+-include("remora_entity.hrl").
+
+-define(SUBSCRIBE_MS, 1_000).
+-define(RELEASE_MS, 1_000).
+-define(FIRST_FLUSH_MS, 1_000).
+-define(LAST_FLUSH_MS, 5_000).
+
+-spec start_link(#kind{}) -> gen_server:start_ret().
+start_link(Kind) -> gen_server:start_link(?MODULE, Kind, []).
+
+-spec init(#kind{}) -> {ok, #kind{}}.
+init(Kind) ->
+    _ = process_flag(trap_exit, true),
+    subscribe(),
+    {ok, Kind}.
+
+%% Subscriptions end when all of remora is stopped.
+subscribe() ->
+    _ = [remora_subscriptions:subscribe(Topic, self()) || Topic <- [sigterm, sigterm_last],
+                                                          not lists:keymember(self(), 2, remora_subscriptions:subscribers(Topic))],
+    _ = remora_time:send_on_grid(?SUBSCRIBE_MS, subscribe),
+    ok.
+
+-spec handle_call(term(), gen_server:from(), #kind{}) -> {reply, {error, unknown_request}, #kind{}}.
+handle_call(_Request, _From, Kind) -> {reply, {error, unknown_request}, Kind}.
+
+-spec handle_cast(term(), #kind{}) -> {noreply, #kind{}}.
+handle_cast(_Other, Kind) -> {noreply, Kind}.
+
+-spec handle_info(term(), #kind{}) -> {noreply, #kind{}}.
+handle_info(subscribe, Kind) ->
+    subscribe(),
+    {noreply, Kind};
+handle_info({remora_farewell, _, {Step, Reply}}, Kind) ->
+    case Step of
+        stop -> hand_off(Kind);
+        finish -> finish(Kind)
+    end,
+    Reply ! {Reply, stopped},
+    {noreply, Kind};
+handle_info(_Other, Kind) -> {noreply, Kind}.
+
+-spec terminate(term(), #kind{}) -> ok.
+terminate(shutdown, Kind) ->
+    hand_off(Kind),
+    finish(Kind);
+terminate(_Crash, _Kind) -> ok.
+
+%% The letters go first, because this VM may be the last host.
+hand_off(Kind) ->
+    _ = remora_entity_sender:flush(Kind, ?FIRST_FLUSH_MS),
+    await_shards(Kind),
+    remora_time:await(fun() -> remora_entity_host:leave(Kind) =:= released orelse not remora_state:is_up() end, ?RELEASE_MS).
+
+await_shards(Kind) ->
+    case remora_entity_host:leave(Kind) of
+        running -> receive after 5 -> await_shards(Kind) end;
+        _ -> ok
+    end.
+
+finish(Kind) ->
+    remora_entity_sender:seal(Kind),
+    case remora_entity_sender:flush(Kind, ?LAST_FLUSH_MS) of
+        0 -> ok;
+        Left -> remora_log:own(warning, "~b messages for ~ts are dropped, because no owner took them before this node stopped",
+                               [Left, remora_entity_kind:name(Kind)])
+    end.

@@ -1,0 +1,177 @@
+%%% @doc Stands for one kind of entities at the companion. It reports four times a second and whenever something changes, passes the
+%%% routes of the answer to the senders, and runs a {@link remora_entity_tenure}. It enforces the lease, so it never blocks.
+%%% @private
+-module(remora_entity_host).
+-behaviour(gen_server).
+
+-export([start_link/1, leave/1, count_entities/1]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
+
+-include("remora_entity.hrl").
+
+-define(PATIENCE_MS, 5_000). % A problem that lasts this long is logged.
+
+-record(state, {
+    kind :: #kind{},
+    tenure :: remora_entity_tenure:tenure(),
+    servers = #{} :: #{remora_entity_kind:shard() => {pid(), Monitor :: reference()}},
+    seen = 0 :: non_neg_integer(),
+    %% The report in flight, and when it was sent. The lease counts from then.
+    report = none :: {remora_door:asked(), AtMs :: integer()} | none,
+    is_report_due = true :: boolean(),
+    report_timer = none :: reference() | none,
+    problem_timer = none :: reference() | none
+}).
+-type result() :: {noreply, #state{}, timeout()}.
+
+-spec start_link(#kind{}) -> gen_server:start_ret().
+start_link(Kind) -> gen_server:start_link(?MODULE, Kind, [{spawn_opt, [{priority, high}]}]).
+
+%% @doc Closes the shards of this VM, and takes no more. It returns at once, and is repeated to follow the progress.
+-spec leave(#kind{}) -> running | stopped | released.
+leave(Kind) ->
+    try gen_server:call(remora_entity_kind:get(host, Kind, ?MODULE), leave, infinity)
+    catch exit:{_, {gen_server, call, _}} -> released
+    end.
+
+-spec count_entities(#kind{}) -> non_neg_integer().
+count_entities(Kind) -> gen_server:call(remora_entity_kind:get(host, Kind, ?MODULE), count_entities, infinity).
+
+-spec init(#kind{}) -> {ok, #state{}, 0}.
+init(Kind) ->
+    remora_entity_kind:put(host, self(), Kind),
+    Found = [{Shard, Pid, Token} || Shard <- remora_entity_kind:shards(Kind), {Pid, Token} <- [remora_entity_kind:get({inbox, Shard}, Kind, none)]],
+    Tenure = remora_entity_tenure:new([{Shard, Token, remora_entity_kind:lease(Shard, Kind)} || {Shard, _, Token} <- Found]),
+    {ok, lists:foldl(fun({Shard, Pid, _}, State) -> watch(Shard, Pid, State) end, #state{kind = Kind, tenure = Tenure}, Found), 0}.
+
+-spec handle_call(leave | count_entities, gen_server:from(), #state{}) -> result().
+handle_call(leave, From, #state{kind = Kind, is_report_due = IsDue} = Before) ->
+    State = step(leave, Before#state{is_report_due = IsDue orelse hosts(Kind)}),
+    remora_entity_kind:put(is_leaving, true, Kind),
+    gen_server:reply(From, remora_entity_tenure:progress(State#state.tenure)),
+    proceed(State);
+handle_call(count_entities, From, State) ->
+    gen_server:reply(From, entities(State)),
+    proceed(State).
+
+-spec handle_cast(term(), #state{}) -> result().
+handle_cast(_Other, State) -> proceed(State).
+
+-spec handle_info(term(), #state{}) -> result().
+handle_info(timeout, State) -> proceed(step(tick, State));
+handle_info(Due, State) when Due =:= report; Due =:= remora_shards_changed -> proceed(State#state{is_report_due = true});
+handle_info({{shard, Shard}, _, process, _, normal}, State) -> proceed(ended([Shard], State));
+handle_info({{shard, Shard}, _, process, _, _}, State) -> proceed(step({crashed, Shard}, State));
+handle_info({killed, Shards}, State) -> proceed(ended(Shards, State));
+handle_info({timeout, Timer, {problem, Text}}, #state{problem_timer = Timer, kind = #kind{id = Name}} = State) ->
+    log(warning, "entities of ~ts are unavailable: ~ts", [Name, Text]),
+    proceed(State);
+handle_info(Message, #state{report = {Asked, At}} = State) ->
+    case remora_door:answered(Message, Asked) of
+        no -> proceed(State);
+        Answer -> proceed(schedule_report(answered(Answer, At, State#state{report = none})))
+    end;
+handle_info(_Outdated, State) -> proceed(State).
+
+%% ---- Reports ----------------------------------------------------------------------------------------------------------
+
+proceed(#state{is_report_due = true, report = none} = State) -> proceed(report(State#state{is_report_due = false}));
+proceed(#state{tenure = Tenure} = State) ->
+    case remora_entity_tenure:deadline(Tenure) of
+        infinity -> {noreply, State, infinity};
+        At -> {noreply, State, remora_time:limited(At - now_ms())}
+    end.
+
+report(#state{kind = #kind{id = Name, options = #{shards := Count}} = Kind, seen = Seen, tenure = Tenure} = State) ->
+    At = now_ms(),
+    Request = remora_door:shards(Name, Count, hosts(Kind), Seen, remora_entity_tenure:stopping(Tenure), entities(State)),
+    case remora_door:ask(Request, remora_time:deadline(0)) of
+        {error, _} = Error -> schedule_report(answered(Error, At, State));
+        Asked -> State#state{report = {Asked, At}}
+    end.
+
+schedule_report(#state{report_timer = Timer, tenure = Tenure} = State) ->
+    _ = Timer =:= none orelse erlang:cancel_timer(Timer),
+    State#state{report_timer = remora_time:send_on_grid(remora_entity_tenure:next_report(now_ms(), Tenure), report)}.
+
+hosts(#kind{options = #{start := Start}} = Kind) -> Start =/= none andalso not remora_entity_kind:get(is_leaving, Kind, false).
+
+entities(#state{kind = #kind{processes = Processes}, servers = Servers}) -> max(0, ets:info(Processes, size) - map_size(Servers)).
+
+answered({ok, {ok, _Version, Lease, same}}, At, State) -> step({answer, same, At + Lease, entities(State)}, State);
+%% The companion waits for the confirmation of a new view before it releases a shard.
+answered({ok, {ok, Version, Lease, #{run := Run, close := Close, problem := Problem} = View}}, At, #state{seen = Seen} = Before) ->
+    State = step({answer, {Run, Close}, At + Lease, entities(Before)}, Before),
+    route(View, State#state.kind),
+    set_problem(Problem, State#state{seen = Version, is_report_due = State#state.is_report_due orelse Version =/= Seen});
+answered({ok, {error, Why}}, At, State) ->
+    answered({ok, {ok, 0, 0, #{run => [], close => [], routes => [], problem => explain(Why), refused => false}}}, At, State);
+%% No answer says nothing about the shards or the routes, so they stay as they are.
+answered({error, timeout}, _At, State) -> State;
+answered({error, not_running}, _At, State) -> set_problem(explain(not_running), State#state{seen = 0}).
+
+explain(not_running) -> <<"remora is not running; put its child before this one">>;
+explain(not_started) -> <<"the election is stopped">>;
+explain({unknown_request, _}) -> <<"the remora program is too old for entities; rebuild or upgrade it">>;
+explain(Other) -> remora_text:shown(Other).
+
+route(#{routes := Routes, refused := IsRefused, problem := Problem}, Kind) ->
+    Owners = maps:from_list([{Shard, owner(Vm, Token)} || {Shard, Vm, Token} <- Routes]),
+    Default = case IsRefused of true -> {failed, {refused, Problem}}; false -> none end,
+    lists:foreach(fun(Shard) -> remora_entity_kind:set_owner(Shard, maps:get(Shard, Owners, Default), Kind) end,
+                  remora_entity_kind:shards(Kind)).
+
+owner(Vm, Token) ->
+    case remora_atoms:node(Vm) of
+        {ok, Node} -> {Node, Token};
+        {error, _} -> {failed, {no_owner, <<"the name of its owner ", Vm/binary, " is beyond max_node_atoms">>}}
+    end.
+
+set_problem(Problem, #state{kind = Kind} = State) ->
+    Last = remora_entity_kind:get(problem, Kind, none),
+    remora_entity_kind:put(problem, Problem, Kind),
+    case Problem of
+        Last -> State;
+        none -> State#state{problem_timer = none};
+        _ -> State#state{problem_timer = erlang:start_timer(?PATIENCE_MS, self(), {problem, Problem})}
+    end.
+
+%% ---- Shards -----------------------------------------------------------------------------------------------------------
+
+step(Event, #state{tenure = Before, kind = #kind{id = Name}} = State) ->
+    {Effects, Tenure} = remora_entity_tenure:handle(Event, now_ms(), Before),
+    Stopped = length([Shard || {stop, Shard} <- Effects]),
+    Stopped > 0 andalso log(warning, "~b shards of ~ts stop here, because their lease was not renewed", [Stopped, Name]),
+    lists:foldl(fun perform/2, State#state{tenure = Tenure}, Effects).
+
+perform({lease, Shard, Until}, #state{kind = Kind} = State) ->
+    remora_entity_kind:set_lease(Shard, Until, Kind),
+    State;
+perform({start, Shard, Token}, #state{kind = Kind} = State) ->
+    Pid = remora_entity_shard:start(Shard, Token, Kind),
+    remora_entity_kind:put({inbox, Shard}, {Pid, Token}, Kind),
+    remora_entity_keeper:refresh(Kind),
+    watch(Shard, Pid, State);
+perform({kill, Shards}, #state{kind = #kind{id = Name, processes = Processes}, servers = Servers} = State) ->
+    _ = [demonitor(Monitor, [flush]) andalso exit(Pid, kill) || {Pid, Monitor} <- maps:values(maps:with(Shards, Servers))],
+    Host = self(),
+    _ = spawn_opt(fun() -> remora_entity_reaper:kill_shards(Processes, Shards), Host ! {killed, Shards} end, [link, {priority, high}]),
+    log(warning, "~b shards of ~ts are killed, because their lease has run out or their server has crashed", [length(Shards), Name]),
+    State;
+perform({Order, Shard}, #state{servers = Servers} = State) ->
+    remora_entity_shard:tell(element(1, maps:get(Shard, Servers)), Order),
+    State.
+
+watch(Shard, Pid, #state{servers = Servers} = State) ->
+    State#state{servers = Servers#{Shard => {Pid, monitor(process, Pid, [{tag, {shard, Shard}}])}}}.
+
+ended(Shards, #state{kind = Kind, servers = Servers} = State) ->
+    lists:foreach(fun(Shard) -> remora_entity_kind:put({inbox, Shard}, none, Kind) end, Shards),
+    step({ended, Shards}, State#state{servers = maps:without(Shards, Servers), is_report_due = true}).
+
+now_ms() -> remora_lease_clock:now(millisecond).
+
+%% A busy log handler makes its caller wait.
+log(Level, Format, Arguments) ->
+    _ = spawn(remora_log, own, [Level, Format, Arguments]),
+    ok.

@@ -1,0 +1,104 @@
+%%% @doc The options and the shared tables of one kind of entities. Its supervisor owns the tables, so each of its other processes
+%%% can crash and continue from them.
+%%% @private
+-module(remora_entity_kind).
+
+-export([check/1, create/2, find/1, name/1, shard_of/2, shards/1]).
+-export([put/3, get/3, set_owner/3, lease/2, set_lease/3]).
+-export_type([kind/0, id/0, options/0, shard/0]).
+
+-include("remora_entity.hrl").
+
+-type kind() :: #kind{}.
+-type id() :: binary() | {singleton, binary()}.
+-type shard() :: non_neg_integer().
+-type options() :: #{start := fun((Key :: term(), Token :: integer()) -> term()) | none, shards := pos_integer(),
+                     buffer_size := pos_integer(), idle_timeout := timeout(), shutdown := timeout(),
+                     keep := fun(() -> [term()]) | none, deliver := remora_entity_inbox:deliver()}.
+-type row() :: {sender | owner | inbox, shard()} | host | keeper | problem | is_leaving.
+
+-define(SHARDS_MAX, 1_024). % It is count_max in cnode/shard/types.hpp.
+-define(TIME_MAX_MS, 16#FFFFFFFF).
+
+%% Each option has a default, a test, and the words for what the test accepts.
+declared() ->
+    Time = fun(Ms) -> Ms =:= infinity orelse is_within(Ms, ?TIME_MAX_MS) end,
+    Function = fun(Arity) -> fun(Fun) -> Fun =:= none orelse is_function(Fun, Arity) end end,
+    #{start => {none, Function(2), "{Module, Function, Args}, a function of the key and the token, or none"},
+      shards => {128, fun(N) -> is_within(N, ?SHARDS_MAX) end, ["a number from 1 to ", integer_to_list(?SHARDS_MAX)]},
+      buffer_size => {10_000, fun(N) -> is_within(N, infinity) end, "a positive number"},
+      idle_timeout => {infinity, Time, "a time from 1 ms to 49 days, or infinity"},
+      shutdown => {5_000, Time, "a time from 1 ms to 49 days, or infinity"},
+      keep => {none, Function(0), "a function without arguments"},
+      deliver => {none, Function(2), "a function of two arguments"}}.
+
+is_within(N, Max) -> is_integer(N) andalso N >= 1 andalso N =< Max.
+
+-spec check(map()) -> {ok, options()} | {error, {bad_option, Key :: term(), Why :: binary()}}.
+check(Given) ->
+    Declared = declared(),
+    case [{Key, Why} || {Key, Value} <- maps:to_list(Given), Why <- problems(maps:get(Key, Declared, unknown), Value)] of
+        [] -> {ok, maps:merge(maps:map(fun(_, {Default, _, _}) -> Default end, Declared), Given)};
+        [{Key, Why} | _] -> {error, {bad_option, Key, iolist_to_binary(Why)}}
+    end.
+
+problems(unknown, _Value) -> ["is not an option of entities"];
+problems({_, IsValid, Expected}, Value) -> [["must be ", Expected] || not IsValid(Value)].
+
+%% @doc The supervisor calls this. It first waits until the entities of an earlier supervisor are gone.
+-spec create(id(), options()) -> kind().
+create(Id, #{shards := Count} = Options) ->
+    _ = [remora_entity_reaper:await([Heir]) || {ok, #kind{heir = Heir}} <- [find(Id)]],
+    {Processes, Heir} = remora_entity_reaper:new_table(),
+    Kind = #kind{id = Id, options = Options, supervisor = self(), table = ets:new(?MODULE, [public, {read_concurrency, true}]),
+                 processes = Processes, heir = Heir, leases = atomics:new(Count, [])},
+    ok = persistent_term:put({?MODULE, Id}, Kind),
+    Kind.
+
+%% @doc The kind may have stopped. Its table then reads as empty.
+-spec find(id()) -> {ok, kind()} | error.
+find(Id) ->
+    case persistent_term:get({?MODULE, Id}, none) of
+        none -> error;
+        Kind -> {ok, Kind}
+    end.
+
+-spec name(kind()) -> binary().
+name(#kind{id = {singleton, Name}}) -> Name;
+name(#kind{id = Name}) -> Name.
+
+%% @doc OTP guarantees that phash2 is the same on every machine and in every release.
+-spec shard_of(Key :: term(), kind()) -> shard().
+shard_of(Key, #kind{options = #{shards := Count}}) -> erlang:phash2(Key, Count).
+
+-spec shards(kind()) -> [shard()].
+shards(#kind{options = #{shards := Count}}) -> lists:seq(0, Count - 1).
+
+-spec put(row(), term(), kind()) -> ok.
+put(Row, Value, #kind{table = Table}) ->
+    true = ets:insert(Table, {Row, Value}),
+    ok.
+
+-spec get(row(), kind(), Default :: term()) -> term().
+get(Row, #kind{table = Table}, Default) ->
+    try ets:lookup(Table, Row) of
+        [{_, Value}] -> Value;
+        [] -> Default
+    catch error:badarg -> Default
+    end.
+
+%% @doc A sender that restarts stores its pid before it reads the owner, so it misses no change.
+-spec set_owner(shard(), remora_entity_outbox:owner(), kind()) -> ok.
+set_owner(Shard, Owner, Kind) ->
+    case get({owner, Shard}, Kind, none) of
+        Owner -> ok;
+        _ ->
+            put({owner, Shard}, Owner, Kind),
+            gen_server:cast(get({sender, Shard}, Kind, none), {owner, Owner})
+    end.
+
+-spec lease(shard(), kind()) -> UntilMs :: integer().
+lease(Shard, #kind{leases = Leases}) -> atomics:get(Leases, Shard + 1).
+
+-spec set_lease(shard(), UntilMs :: integer(), kind()) -> ok.
+set_lease(Shard, Until, #kind{leases = Leases}) -> atomics:put(Leases, Shard + 1, Until).

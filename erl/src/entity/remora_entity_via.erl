@@ -1,0 +1,57 @@
+%%% @doc Resolves the `via' names of entities.
+%%%
+%%% OTP resolves a name and then calls the pid, which could stop in between. So a call gets a proxy that routes this one request.
+%%% Every other lookup gets the entity's own pid, and only the stack tells the two apart.
+%%% @private
+-module(remora_entity_via).
+
+-export([whereis/2, register/3]).
+
+-spec whereis(remora_entity_kind:id(), Key :: term()) -> pid() | undefined.
+whereis(Id, Key) ->
+    Caller = self(),
+    case {remora_entity_process:is_starting(Caller, Id, Key), is_call()} of
+        {true, _} -> undefined; % OTP refuses to start a server whose name resolves.
+        {false, true} -> spawn_proxy(Id, Key, Caller);
+        {false, false} ->
+            case remora_entity_client:whereis(Id, Key, remora_state:call_timeout()) of
+                {ok, Pid} -> Pid;
+                {error, _} -> undefined
+            end
+    end.
+
+%% @doc Only the process that the start function of that key starts can take the name.
+-spec register(remora_entity_kind:id(), Key :: term(), pid()) -> yes | no.
+register(Id, Key, Pid) ->
+    {parent, Parent} = process_info(self(), parent),
+    case Pid =:= self() andalso is_pid(Parent) andalso remora_entity_process:is_starting(Parent, Id, Key) of
+        true -> yes;
+        false -> no
+    end.
+
+is_call() ->
+    {current_stacktrace, Frames} = process_info(self(), current_stacktrace),
+    lists:any(fun({Module, Function, _, _}) ->
+                      lists:member({Module, Function}, [{gen_server, call}, {'Elixir.GenServer', call}, {gen_statem, call},
+                                                        {gen_statem, call_dirty}, {gen_statem, call_clean}])
+              end, Frames).
+
+%% The caller monitors the proxy until its call times out, and takes the proxy's exit reason for the server's.
+spawn_proxy(Id, Key, Caller) ->
+    Ancestors = get('$ancestors'),
+    spawn(fun() ->
+                  _ = put('$ancestors', Ancestors),
+                  Monitor = monitor(process, Caller),
+                  receive
+                      {'$gen_call', From, Request} -> forward(Id, Key, From, Request);
+                      {'DOWN', Monitor, _, _, _} -> ok
+                  end
+          end).
+
+forward(Id, Key, {Caller, _} = From, Request) ->
+    IsWanted = fun() -> process_info(self(), monitored_by) =/= {monitored_by, []} end,
+    case remora_entity_client:call_server(Id, Key, Caller, Request, {while, IsWanted}) of
+        {ok, Reply} -> gen_server:reply(From, Reply);
+        {error, {maybe_handled, {exited, Reason}}} when Reason =/= noproc -> exit(Reason);
+        {error, Error} -> exit(Error)
+    end.

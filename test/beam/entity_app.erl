@@ -1,0 +1,95 @@
+%% entity_app: the application that the entity suites run on their VMs. Its entities are plain gen_servers, and each VM keeps a
+%% journal of what its own have done.
+-module(entity_app).
+-compile([export_all, nowarn_export_all]).
+
+%% No application owns the supervisor, as under `gleam run'.
+start(Options) -> start({?MODULE, start_link, []}, Options).
+start(Start, Options) -> supervise(remora_entity:child_spec(things, Start, Options)).
+
+supervise(Child) ->
+    _ = ets:whereis(?MODULE) =/= undefined orelse ets:new(?MODULE, [named_table, public, ordered_set, {heir, spawn(timer, sleep, [infinity]), none}]),
+    {ok, Sup} = supervisor:start_link({local, ?MODULE}, ?MODULE, {supervise, Child}),
+    true = unlink(Sup),
+    ok.
+
+stop() -> whereis(?MODULE) =:= undefined orelse gen_server:stop(?MODULE).
+
+forget() -> ets:whereis(?MODULE) =:= undefined orelse ets:delete_all_objects(?MODULE).
+
+%% The journal of a VM that is about to exit can be kept by another.
+keep_journal_at(Node) -> persistent_term:put(?MODULE, Node).
+
+%% The clock is the machine's monotonic one, so the journals of all VMs can be merged.
+note(Key, Token, What) ->
+    Row = {{os:perf_counter(), self(), erlang:unique_integer([monotonic])}, Key, Token, What},
+    true = erpc:call(persistent_term:get(?MODULE, node()), ets, insert, [?MODULE, Row]).
+
+journal() -> ets:tab2list(?MODULE).
+events(Key) -> [What || {_, K, _, What} <- journal(), K =:= Key].
+
+call(Key, Request) -> remora_entity:call(things, Key, Request, 60_000).
+
+kind() -> element(2, remora_entity_kind:find(<<"things">>)).
+row(Row) -> remora_entity_kind:get(Row, kind(), none).
+
+%% It numbers its messages to each key, and mixes casts, calls and both through the `via' name.
+start_traffic(Keys) -> spawn(fun() -> traffic(Keys, 1, []) end).
+
+traffic(Keys, Number, Errors) ->
+    Results = [post(Number rem 8, Key, {number, self(), Number}) || Key <- Keys],
+    All = [Result || Result <- Results, Result =/= ok, Result =/= {ok, ok}] ++ Errors,
+    receive {stop, From} -> _ = [call(Key, who) || Key <- Keys], From ! {self(), Number, All}
+    after 5 -> traffic(Keys, Number + 1, All)
+    end.
+
+post(0, Key, Message) -> call(Key, Message);
+post(3, Key, Message) -> catch gen_server:call({via, remora_entity, {things, Key}}, Message, 60_000);
+post(5, Key, Message) -> gen_server:cast({via, remora_entity, {things, Key}}, Message);
+post(_, Key, Message) -> remora_entity:cast(things, Key, Message).
+
+stop_traffic(Pid) ->
+    Pid ! {stop, self()},
+    receive {Pid, Count, Errors} -> {Count, Errors} end.
+
+%% ---- the entity ----------------------------------------------------------------------------------------------------
+
+start_link({returns, Result}, _Token) -> Result;
+start_link(raises, _Token) -> error(on_purpose);
+start_link({named, _} = Key, Token) -> gen_server:start_link({via, remora_entity, {things, Key}}, ?MODULE, {Key, Token}, []);
+start_link({with_helper, Observer} = Key, Token) ->
+    Observer ! {helper, element(2, gen_event:start_link())},
+    gen_server:start_link(?MODULE, {Key, Token}, []);
+start_link(Key, Token) -> gen_server:start_link(?MODULE, {Key, Token}, []).
+
+start_singleton(#{token := Token}) ->
+    {ok, Pid} = start_link(single, Token),
+    ok = remora_singleton_route:serve(<<"single">>, Pid, none, none),
+    {ok, Pid}.
+
+init({supervise, Child}) -> {ok, {#{intensity => 1, period => 3_600}, [Child]}};
+init({refuses, _}) -> {stop, no_database};
+init({Key, Token}) ->
+    process_flag(trap_exit, Key =/= plain),
+    gate(slow_start, Key),
+    note(Key, Token, started),
+    {ok, {Key, Token}}.
+
+gate(Gate, {Gate, Observer}) -> Observer ! {waiting, self()}, receive go -> ok end;
+gate(_, _) -> ok.
+
+handle_call(who, _From, {_, Token} = State) -> {reply, {self(), Token}, State};
+handle_call(caller, {Caller, _}, State) -> {reply, Caller, State};
+handle_call({run, Fun}, _From, State) -> {reply, Fun(), State};
+handle_call(silence, _From, State) -> {noreply, State};
+handle_call(Other, _From, State) -> {noreply, State} = handle_cast(Other, State), {reply, ok, State}.
+
+handle_cast({run, Fun}, State) -> handle_cast({ran, Fun()}, State);
+handle_cast(What, {Key, Token} = State) -> note(Key, Token, What), {noreply, State}.
+
+handle_info({'EXIT', _, _}, State) -> {noreply, State};
+handle_info(What, State) -> handle_cast(What, State).
+
+terminate(Reason, {Key, Token}) ->
+    gate(slow_stop, Key),
+    note(Key, Token, {stopped, Reason}).

@@ -1,0 +1,187 @@
+%% entity_cluster_SUITE: entities on three real VMs, through graceful changes and failures. The cases that demand that nothing is
+%% lost use a long lease, so that a stall of the test machine is not taken for a lost host. test/chaos uses the default.
+-module(entity_cluster_SUITE).
+-define(OWN_TESTCASE, true).
+-define(MIXED, true).
+-include("suite.hrl").
+
+-define(KEYS, lists:seq(1, 24)).
+-define(LONG_LEASE_MS, 6_000).
+
+cases() -> [graceful_changes, failures, another_count_is_refused, singleton_on_the_same_routing].
+
+peers() -> [peer_opts(), peer_opts()].
+peer_opts() -> maps:update_with(modules, fun(Modules) -> [entity_app | Modules] end, shim_ct:peer_opts(?MODULE)).
+
+init_per_testcase(_, Config) -> [{third, shim_ct:start_vm(Config, "third", peer_opts())} | Config].
+end_per_testcase(_, Config) ->
+    [remora_ct:thaw(Vm) || Vm <- vms(Config)],
+    [begin app(Vm, stop, []), app(Vm, forget, []), shim_ct:stop(Vm) end || Vm <- remora_ct:peers(Config)],
+    remora_ct:stop(proplists:get_value(third, Config)),
+    shim_ct:apart(Config).
+
+graceful_changes(Config) ->
+    [A, B, C] = Vms = cluster(Config, #{name_lease => ?LONG_LEASE_MS}),
+    app(C, keep_journal_at, [name(A)]),
+    [ok = app(Vm, start, [#{}]) || Vm <- [A, B]],
+    Two = await_balance(A, [A, B]),
+    Traffic = [{Vm, app(Vm, start_traffic, [?KEYS])} || Vm <- [A, B]],
+
+    ok = app(C, start, [#{}]),
+    Three = await_balance(A, Vms),
+    ?assertEqual(lists:duplicate(42, name(C)), [Node || {Node, _} <- Three -- Two]),
+
+    Pids = [who(A, Key) || Key <- ?KEYS],
+    change_leader(Vms),
+    [restart(B, Process) || Process <- [remora_store, remora_server, remora_beat, remora_subscribers]],
+    true = rcall(B, erlang, exit, [app(B, row, [host]), kill]),
+    await_new_lease(B, Three),
+    ?assertEqual(Three, await_balance(A, Vms)),
+    ?assertEqual(Pids, [who(A, Key) || Key <- ?KEYS]),
+
+    ?assertEqual(ok, rcall(B, remora_cluster, drain, [60_000])),
+    ?assertMatch({ok, #{entities := 0}}, rcall(B, remora_entity, status, [things])),
+    await_balance(A, [A, C]),
+    ok = rcall(B, remora_cluster, undrain, []),
+    await_balance(A, Vms),
+
+    [ok = rcall(C, remora_entity, cast, [things, Key, last_words]) || Key <- ?KEYS],
+    remora_ct:terminate(C),
+    await_balance(A, [A, B]),
+
+    Counts = [{Pid, app(Vm, stop_traffic, [Pid])} || {Vm, Pid} <- Traffic],
+    Journal = journal([A, B]),
+    [?assertEqual({Key, lists:seq(1, Count), []}, {Key, [N || {_, K, _, {number, From, N}} <- Journal, K =:= Key, From =:= Pid], Errors})
+     || {Pid, {Count, Errors}} <- Counts, Key <- ?KEYS],
+    ?assertEqual(?KEYS, lists:sort([Key || {_, Key, _, last_words} <- Journal])),
+    [one_after_another([{What, Token} || {_, K, Token, What} <- Journal, K =:= Key, is_life_event(What)]) || Key <- ?KEYS].
+
+is_life_event(What) -> What =:= started orelse (is_tuple(What) andalso element(1, What) =:= stopped).
+
+one_after_another([{started, _}]) -> ok;
+one_after_another([{started, Token}, {{stopped, shutdown}, Token} | [{started, Next} | _] = Rest]) when Next > Token -> one_after_another(Rest).
+
+failures(Config) ->
+    [A, B, C] = Vms = cluster(Config, #{}),
+    [ok = app(Vm, start, [#{}]) || Vm <- Vms],
+
+    %% The sends fill the connection to the paused VM, which must not hold up the way to the next owner.
+    {Key, Paused, Before} = entity_on(A, C, Vms),
+    remora_ct:freeze(C),
+    run(A, fun() -> [ok = remora_entity:cast(things, Key, <<N:(8 bsl 19)>>) || N <- lists:seq(1, 64)] end),
+    ?assertMatch({_, After} when After > Before, await_who(A, Key)),
+    remora_ct:thaw(C),
+    await_exit(C, Paused),
+    Received = [Message || {_, _, _, <<_/binary>> = Message} <- journal(Vms)],
+    ?assertEqual(lists:usort(Received), lists:sort(Received)),
+
+    {_, InMinority, _} = entity_on(A, A, Vms),
+    await_voters(A),
+    Companions = [#{os_pid => shim_ct:os_pid(Vm)} || Vm <- [B, C]],
+    [remora_ct:freeze(Companion) || Companion <- Companions],
+    try await_exit(A, InMinority)
+    after [remora_ct:thaw(Companion) || Companion <- Companions]
+    end,
+
+    {Killed, _, Last} = entity_on(A, C, Vms),
+    Kill = {run, fun() -> os:cmd("kill -9 " ++ os:getpid()), timer:sleep(infinity) end},
+    ?assertEqual({error, {maybe_handled, owner_lost}}, app(A, call, [Killed, Kill])),
+    ?assertMatch({_, Next} when Next > Last, await_who(A, Killed)),
+    await_balance(A, [A, B]).
+
+another_count_is_refused(Config) ->
+    [A, B, C] = cluster(Config, #{name_lease => ?LONG_LEASE_MS}),
+    ok = app(C, start, [none, #{}]),
+    await_problem(C, "no node hosts them"),
+    ok = app(A, start, [#{}]),
+    await_balance(C, [A]),
+    ok = app(B, start, [#{shards => 64}]),
+    Reason = await_problem(B, "configured for 64 shards, but the cluster has 128"),
+    ?assertEqual({error, {not_delivered, {refused, Reason}}}, app(B, call, [ann, who])),
+    {Pid, Token} = who(C, ann),
+    ?assertEqual(name(A), node(Pid)),
+    app(A, stop, []),
+    await_problem(C, "configured for 128 shards, but the cluster has 64"),
+    ?assertMatch({_, Next} when Next > Token, await_who(B, ann)).
+
+%% The first VM has no child of the singleton.
+singleton_on_the_same_routing(Config) ->
+    [A, B, C] = cluster(Config, #{name_lease => ?LONG_LEASE_MS}),
+    Child = remora_singleton:child_spec(single, {entity_app, start_singleton, []}, #{shutdown => 5_000}),
+    Who = fun() -> remora_singleton_route:call(<<"single">>, fun(Alias) -> {ok, {'$gen_call', {self(), [alias | Alias]}, who}} end, 1_000) end,
+    AwaitOn = fun(Vm) -> await(fun() -> case run(A, Who) of {ok, {Pid, _}} -> node(Pid) =:= name(Vm); _ -> false end end) end,
+    ok = app(B, supervise, [Child]),
+    AwaitOn(B),
+    ok = app(C, supervise, [Child]),
+    Sender = rcall(A, erlang, spawn, [?MODULE, send_numbers, [1]]),
+    await(fun() -> length(app(B, events, [single])) > 20 end),
+    app(B, stop, []),
+    AwaitOn(C),
+    {Count, []} = app(A, stop_traffic, [Sender]),
+    AwaitOn(C),
+    ?assertEqual(lists:seq(1, Count), [N || {_, _, _, {number, N}} <- journal([B, C])]),
+    ok = app(B, supervise, [Child]),
+    remora_ct:freeze(C),
+    AwaitOn(B).
+
+send_numbers(Number) ->
+    ok = remora_singleton_route:send(<<"single">>, {number, Number}),
+    receive {stop, From} -> From ! {self(), Number, []}
+    after 1 -> send_numbers(Number + 1)
+    end.
+
+%% ---- the cluster ---------------------------------------------------------------------------------------------------
+
+vms(Config) -> remora_ct:peers(Config) ++ [proplists:get_value(third, Config)].
+
+cluster(Config, Election) ->
+    Vms = vms(Config),
+    Options = #{election => Election#{cluster_size => 3}, discovery => #{sources => [{nodes, [name(Vm) || Vm <- Vms]}]}},
+    [{ok, _} = shim_ct:start(Vm, Options) || Vm <- Vms],
+    await_voters(hd(Vms)),
+    Vms.
+
+await_voters(Vm) -> await(fun() -> case rcall(Vm, remora_election, status, []) of {ok, #{voters := [_, _, _]}} -> true; _ -> false end end).
+
+change_leader(Vms) -> await(fun() -> lists:any(fun(Vm) -> rcall(Vm, remora_election, resign, []) =:= ok end, Vms) end).
+
+restart(Vm, Name) ->
+    Pid = rcall(Vm, erlang, whereis, [Name]),
+    true = rcall(Vm, erlang, exit, [Pid, kill]),
+    await(fun() -> not lists:member(rcall(Vm, erlang, whereis, [Name]), [Pid, undefined]) end),
+    shim_ct:await_up(Vm).
+
+%% By then a lease that was no longer renewed would have ended, and the new leader has settled.
+await_new_lease(Vm, Owners) ->
+    Shard = length(lists:takewhile(fun({Node, _}) -> Node =/= name(Vm) end, Owners)),
+    Lease = fun() -> run(Vm, fun() -> remora_entity_kind:lease(Shard, entity_app:kind()) end) end,
+    Before = Lease(),
+    await(fun() -> Lease() > Before + ?LONG_LEASE_MS end).
+
+%% Returns the owner and the token of each shard.
+await_balance(Vm, Hosts) ->
+    await(fun() ->
+              Owners = run(Vm, fun() -> [entity_app:row({owner, Shard}) || Shard <- lists:seq(0, 127)] end),
+              Shares = [length([Node || {Node, _} <- Owners, Node =:= name(Host)]) || Host <- Hosts],
+              lists:sum(Shares) =:= 128 andalso lists:max(Shares) - lists:min(Shares) =< 1 andalso Owners
+          end).
+
+await_problem(Vm, Words) ->
+    await(fun() ->
+              {ok, #{problem := Problem}} = rcall(Vm, remora_entity, status, [things]),
+              Problem =/= none andalso string:find(Problem, Words) =/= nomatch andalso Problem
+          end).
+
+entity_on(Caller, Host, Vms) ->
+    await(fun() ->
+              await_balance(Caller, Vms),
+              hd([{Key, Pid, Token} || Key <- ?KEYS, {Pid, Token} <- [await_who(Caller, Key)], node(Pid) =:= name(Host)] ++ [false])
+          end).
+
+await_who(Vm, Key) -> await(fun() -> case app(Vm, call, [Key, who]) of {ok, Who} -> Who; {error, _} -> false end end).
+await_exit(Vm, Pid) -> await(fun() -> not rcall(Vm, erlang, is_process_alive, [Pid]) end).
+await(Condition) -> wait_until(Condition, 60_000).
+who(Vm, Key) -> {ok, Who} = app(Vm, call, [Key, who]), Who.
+journal(Vms) -> lists:sort(lists:append([app(Vm, journal, []) || Vm <- Vms])).
+app(Vm, Function, Arguments) -> rcall(Vm, entity_app, Function, Arguments).
+name(#{node := Node}) -> Node.

@@ -1,0 +1,109 @@
+%% entity_cores_SUITE: properties of the pure cores of entities, over seeded random histories.
+-module(entity_cores_SUITE).
+-include_lib("stdlib/include/assert.hrl").
+-include("../../erl/src/entity/remora_entity.hrl").
+-compile([export_all, nowarn_export_all]).
+
+all() -> [graceful_moves_lose_nothing, failures_repeat_nothing, a_forgotten_ack_is_noticed, shards_end_before_their_lease, closing_ends].
+
+-define(SEEDS, lists:seq(1, 300)).
+
+%% ---- the outbox, against an owner that opens, delivers, closes and fails ---------------------------------------------
+
+-record(world, {box = remora_entity_outbox:new(8), next = 1, token = 1, channel = none, wire = [], acks = [], delivered = [], told = #{}}).
+
+graceful_moves_lose_nothing(_) ->
+    [begin
+         #world{delivered = Delivered, told = Told} = history(Seed, [close, move]),
+         ?assertEqual({Seed, lists:sort([Id || {Id, Outcome} <- maps:to_list(Told), not is_refusal(Outcome)])}, {Seed, Delivered})
+     end || Seed <- ?SEEDS].
+
+failures_repeat_nothing(_) ->
+    [begin
+         #world{delivered = Delivered, told = Told, next = Next} = history(Seed, [close, move, break, expire, cancel]),
+         ?assertEqual({Seed, lists:usort(Delivered)}, {Seed, Delivered}),
+         ?assertEqual({Seed, []}, {Seed, [Id || Id <- Delivered, is_refusal(maps:get(Id, Told))]}),
+         ?assertEqual({Seed, Next - 1}, {Seed, map_size(Told)})
+     end || Seed <- ?SEEDS].
+
+a_forgotten_ack_is_noticed(_) ->
+    #world{delivered = Delivered} = history(1, [close_without_acks]),
+    ?assertNotEqual(lists:usort(Delivered), Delivered).
+
+is_refusal(Outcome) -> Outcome =:= congested orelse element(1, Outcome) =:= not_delivered.
+
+history(Seed, Faults) ->
+    rand:seed(exsss, Seed),
+    Steps = [pick([submit, submit, open, deliver, deliver, ack, retry, pick(Faults)]) || _ <- lists:seq(1, 400)],
+    lists:foldl(fun act/2, feed({owner, {n, 1}}, #world{}), Steps ++ [close, retry, open] ++ lists:duplicate(8, deliver) ++ [ack]).
+
+act(submit, #world{next = Id} = W) -> feed({submit, #letter{id = Id}, {call, Id}}, W#world{next = Id + 1});
+act(cancel, #world{next = Next} = W) when Next > 1 -> feed({cancel, Next - 1, Next - 1}, W);
+act(open, #world{channel = connecting} = W) -> feed(opened, W#world{channel = open});
+act(deliver, #world{wire = [Id | Wire]} = W) -> W#world{wire = Wire, acks = [Id | W#world.acks], delivered = W#world.delivered ++ [Id]};
+act(ack, #world{acks = Acks} = W) -> feed({acks, [{Id, {delivered, self()}} || Id <- Acks]}, W#world{acks = []});
+act(close, #world{channel = open} = W) -> feed(closed, act(ack, W));
+act(close_without_acks, #world{channel = open} = W) -> feed(closed, W);
+act(move, #world{token = Token} = W) -> feed({owner, {n, Token + 1}}, feed({owner, none}, W#world{token = Token + 1}));
+act(break, #world{channel = Channel} = W) when Channel =/= none -> feed(broken, W);
+act(retry, #world{channel = none} = W) -> feed(timeout, W);
+act(expire, W) -> feed(timeout, W);
+act(_Impossible, W) -> W.
+
+feed(Event, #world{box = Before} = W) ->
+    {Effects, Box} = remora_entity_outbox:handle(Event, Before),
+    ?assert(remora_entity_outbox:count_before(W#world.next, Box) =< 8),
+    lists:foldl(fun effect/2, W#world{box = Box}, Effects).
+
+effect({connect, {n, Token}}, #world{channel = none, token = Token} = W) -> W#world{channel = connecting};
+effect(disconnect, W) -> W#world{channel = none, wire = [], acks = []};
+effect({transmit, #letter{id = Id}}, #world{channel = open, wire = Wire} = W) -> W#world{wire = Wire ++ [Id]};
+effect({tell, Id, Outcome}, #world{told = Told} = W) -> W#world{told = maps:merge(#{Id => Outcome}, Told)};
+effect({set_timer, _}, W) -> W.
+
+pick(List) -> lists:nth(rand:uniform(length(List)), List).
+
+%% ---- the tenure, against a companion that answers anything, or nothing ------------------------------------------------
+
+%% The model has the token of each shard that has processes, and the end of the last lease that was given for each token.
+shards_end_before_their_lease(_) ->
+    [begin
+         rand:seed(exsss, Seed),
+         lists:foldl(fun(_, Model) -> tenure_step(Model) end, {0, remora_entity_tenure:new([]), #{}, #{}}, lists:seq(1, 200))
+     end || Seed <- ?SEEDS].
+
+tenure_step({Last, Before, Running, Leases}) ->
+    Now = max(Last, min(Last + rand:uniform(600), remora_entity_tenure:deadline(Before))),
+    [?assert(Now < maps:get(Grant, Leases)) || {_, Token} = Grant <- maps:to_list(Running), Token =/= killed],
+    Grants = [{Shard, 1 + Now div 9_000} || Shard <- [0, 1, 2], rand:uniform(8) > 1],
+    {Run, Close} = lists:partition(fun(_) -> rand:uniform(8) > 1 end, Grants),
+    Until = Now + rand:uniform(2_000),
+    Ended = [Shard || Shard <- maps:keys(Running), rand:uniform(2) =:= 1],
+    Renewed = maps:merge_with(fun(_, Old, New) -> max(Old, New) end, Leases, maps:from_keys(Grants, Until)),
+    {Event, Left, Given} = pick([{tick, Running, Leases}, {{ended, Ended}, maps:without(Ended, Running), Leases},
+                                 {{answer, {Run, Close}, Until, rand:uniform(100_000)}, Running, Renewed}]),
+    {Effects, Tenure} = remora_entity_tenure:handle(Event, Now, Before),
+    After = lists:foldl(fun({start, Shard, Token}, Shards) -> ?assertNot(is_map_key(Shard, Shards)), Shards#{Shard => Token};
+                           ({kill, Killed}, Shards) -> maps:merge(Shards, maps:from_keys(Killed, killed));
+                           (_, Shards) -> Shards
+                        end, Left, Effects),
+    [?assertEqual([], maps:keys(After) -- ([Shard || {Shard, _} <- Run] ++ remora_entity_tenure:stopping(Tenure))) || {answer, _, _, _} <- [Event]],
+    {Now, Tenure, After, Given}.
+
+%% ---- closing ---------------------------------------------------------------------------------------------------------
+
+%% Other entities never stop sending, and every drain takes 100 ms.
+closing_ends(_) -> ?assertEqual([5, 10, 20, 40, 80, 160], rounds(remora_entity_closing:new([self()]))).
+
+rounds({[finish], _}) -> [];
+rounds({[{drain, [_], Hold}], Before}) ->
+    Nested = {self(), #letter{is_from_entity = true}},
+    {[], Ignored} = remora_entity_closing:handle({arrived, {self(), #letter{is_from_entity = false}}}, Before),
+    {[], Holding} = remora_entity_closing:handle({arrived, Nested}, Ignored),
+    Closing = case Hold < 100 of
+                  true ->
+                      {[{dispatch, Nested}], Passing} = remora_entity_closing:handle({is_slow, Hold}, Holding),
+                      element(2, remora_entity_closing:handle({delivered_to, self()}, Passing));
+                  false -> Holding
+              end,
+    [Hold | rounds(remora_entity_closing:handle(drained, Closing))].

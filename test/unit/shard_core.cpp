@@ -1,0 +1,134 @@
+// The formats and the limits of the shard core, and the cases that test/sim/shards.cpp does not reach.
+#include "raft/types.hpp"
+#include "shard/core.hpp"
+
+#include <doctest/doctest.h>
+
+namespace shard_core_test {
+
+using namespace remora;
+using namespace std::chrono_literals;
+
+namespace {
+
+struct subject {
+  shard::core core{"a@h", 1};
+  base::time_point now{};
+
+  template <class Effect>
+  std::vector<Effect> feed(shard::event const& e) {
+    shard::effects out;
+    core.handle(e, now, out);
+    core.handle(shard::tick{}, now, out);
+    std::vector<Effect> found;
+    for (auto const& one : out)
+      if (auto const* const wanted = std::get_if<Effect>(&one)) found.push_back(*wanted);
+    return found;
+  }
+  void tell(shard::event const& e) { feed<shard::send>(e); }
+  shard::view view(shard::report const& r = {"k", 2, "vm@h", 1, true}) {
+    return *feed<shard::answer>(r).at(0).view;
+  }
+  void win(std::string const& name, std::uint64_t token) {
+    tell(shard::name_held{name, token});
+    tell(shard::name_led{name, "a@h", token});
+  }
+  void become_host() {
+    tell(shard::leader_changed{"b@h"});
+    view();
+    win("$remora/host/2/vm@h/k", 1);
+  }
+  std::size_t assign_from(std::string const& node) {
+    return feed<shard::campaign>(
+               shard::message{node, shard::wire::write(shard::wire::assignment{"k", 2, {0}})})
+        .size();
+  }
+};
+
+} // namespace
+
+TEST_CASE("shard names: each has one spelling, and the longest fits an election") {
+  CHECK(shard::parse_name("$remora/shard/128/7/a/b")->kind == "a/b");
+  CHECK(shard::parse_name("$remora/host/128/vm@h/k")->vm == "vm@h");
+  for (auto const* const text :
+       {"", "billing", "$remora", "$remora/shard/128/07/k", "$remora/shard/128/128/k",
+        "$remora/shard/1025/0/k", "$remora/shard/65537/0/k", "$remora/shard/1/0/", "$remora/host/1//k",
+        "$remora/other/1/0/k"})
+    CHECK_FALSE(shard::parse_name(text));
+  shard::election_name const longest{std::string(shard::kind_bytes_max, 'k'), shard::count_max, 0,
+                                     std::string(shard::vm_bytes_max, 'v')};
+  CHECK(to_text(longest).size() <= raft::limits{}.name_bytes_max);
+}
+
+TEST_CASE("shard messages: only whole ones within the limits are read") {
+  using namespace shard::wire;
+  for (body const& message : {body(assignment{"k", 4, {1, 3}, {{2, 9}}}), body(census{"k", 7})}) {
+    auto const bytes = shard::wire::write(message);
+    CHECK((shard::wire::read(bytes) == message));
+    CHECK_FALSE(shard::wire::read(bytes + "x"));
+    for (std::size_t size = 0; size < bytes.size(); ++size)
+      CHECK_FALSE(shard::wire::read(bytes.substr(0, size)));
+  }
+  for (auto const& wrong :
+       {assignment{"k", 4, {4}}, assignment{"k", 1, {0, 0}}, assignment{"k", shard::count_max + 1}})
+    CHECK_FALSE(shard::wire::read(shard::wire::write(wrong)));
+}
+
+TEST_CASE("shard core: a report beyond a limit is refused with the reason") {
+  subject s;
+  CHECK(s.view({std::string(65, 'k'), 1, "vm@h"}).problem == "the name must have 1 to 64 bytes");
+  CHECK(s.view({"k", 0, "vm@h"}).problem == "there must be 1 to 1024 shards");
+  CHECK(s.view({"k", 1, std::string(171, 'v'), 1, true}).is_refused);
+  for (std::size_t i = 0; i < shard::kinds_max; ++i)
+    CHECK_FALSE(s.view({std::to_string(i), 1, "vm@h"}).is_refused);
+  CHECK(s.view().problem == "a VM may use 64 kinds of entities");
+  s.now += 2s;
+  s.tell(shard::tick{});
+  CHECK(s.core.status(s.now).empty());
+}
+
+TEST_CASE("shard core: it names a leader that is too old") {
+  subject s;
+  CHECK(s.view().problem == "there is no leader");
+  CHECK(s.feed<shard::look_for>(shard::leader_changed{"old@h"}).size() == 1);
+  CHECK(s.feed<shard::wake>(shard::leader_is_too_old{"old@h"}).empty()); // The VM has been woken already.
+  CHECK(s.view().problem.starts_with("the leader old@h runs a release without entities"));
+}
+
+TEST_CASE("shard core: only the leader assigns, and a failed campaign is tried again") {
+  subject s;
+  s.become_host();
+  CHECK(s.assign_from("c@h") == 0);
+  CHECK(s.assign_from("b@h") == 1);
+  CHECK(s.assign_from("b@h") == 0);
+  s.tell(shard::campaign_failed{"$remora/shard/2/0/k"});
+  CHECK(s.assign_from("b@h") == 1);
+}
+
+TEST_CASE("shard core: a shard does not run beside an older one of another count") {
+  for (bool const has_rival : {false, true}) {
+    subject s;
+    s.become_host();
+    s.assign_from("b@h");
+    s.tell(shard::name_held{"$remora/shard/2/0/k", 9});
+    CHECK(s.view().run.empty());
+    if (has_rival) s.tell(shard::name_led{"$remora/shard/3/1/k", "c@h", 8});
+    s.tell(shard::name_led{"$remora/shard/2/0/k", "a@h", 9});
+    CHECK(s.view().run.empty() == has_rival);
+  }
+}
+
+TEST_CASE("shard core: the status counts shards, entities and moves") {
+  subject s;
+  s.tell(shard::name_led{"$remora/host/2/vm@b/k", "b@h", 1});
+  s.tell(shard::name_led{"$remora/shard/2/0/k", "c@h", 2});
+  s.tell(shard::name_led{"$remora/shard/2/0/k", "b@h", 3});
+  s.tell(shard::message{"b@h", shard::wire::write(shard::wire::census{"k", 7})});
+  auto const status = s.core.status(s.now).at(0);
+  CHECK(status.moves == 1);
+  CHECK(status.unowned == 1);
+  CHECK(status.hosts.at(0).vm == "vm@b");
+  CHECK(status.hosts.at(0).entities == 7);
+}
+
+} // namespace shard_core_test
