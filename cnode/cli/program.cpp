@@ -170,7 +170,7 @@ void add_health(command_line& l) {
 
   auto const within = std::make_shared<double>(10);
   auto& drains = l.visit(
-      "drain", "Hand off leadership and singletons, and finish pending calls, before a shutdown",
+      "drain", "Hand off leadership, singletons and entities, and finish pending calls, before a shutdown",
       [&l, within] { return drain(l.client, l.node, *within); }, own_node);
   add_seconds_option(drains, "--within", *within,
                      "Timeout, 10 by default; held names are revoked after half of it", 0);

@@ -21,7 +21,7 @@ installed install(node::core& node, otp::about const& program, hosts::begin cons
   install_companions(node, requests, out.application, out.gateway);
   install_membership(node, requests, out.membership, out.given);
   install_election(requests, out.election, out.given);
-  install_shards(requests, out.shards, out.election);
+  install_shards(requests, out.shards);
   auto const logged = std::make_shared<logged_entry>();
   install_scopes(requests, out.scopes, out.given, logged);
   install_entries(requests, out.scopes, out.groups, logged);

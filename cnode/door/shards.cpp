@@ -1,7 +1,7 @@
 // A VM's report on one kind of entities (shard/types.hpp):
 //
 //   {shards, Kind, Count, Hosts, Seen, [Stopping], Entities}
-//       {ok, Version, LeaseMs, View | same} | {error, not_started | badarg}
+//       {ok, Version, LeaseMs, View | same} | {error, badarg}
 //
 //   View = #{run | close => [{Shard, Token}], routes => [{Shard, Vm, Token}], problem => Text | none, refused => Boolean}
 #include "door/answers.hpp"
@@ -58,17 +58,15 @@ etf::term shard_answer_term(shard::answer const& a) {
 
 } // namespace
 
-void install_shards(router& requests, hosts::shards const& s, hosts::election const& e) {
-  requests.on("shards", 7,
-              [s = hosts::shards(s), e](node::self, ticket const& to, etf::view request) mutable -> answer {
-                auto const from = to.caller();
-                auto report = from ? read_shard_report(request, *from) : std::nullopt;
-                if (!report) return error("badarg");
-                if (!e.started()) return error("not_started");
-                s.report(std::move(*report), *from,
-                         [to](shard::answer const& a) { to.reply(shard_answer_term(a)); });
-                return std::nullopt;
-              });
+void install_shards(router& requests, hosts::shards const& s) {
+  requests.on(
+      "shards", 7, [s = hosts::shards(s)](node::self, ticket const& to, etf::view request) mutable -> answer {
+        auto const from = to.caller();
+        auto report = from ? read_shard_report(request, *from) : std::nullopt;
+        if (!report) return error("badarg");
+        s.report(std::move(*report), *from, [to](shard::answer const& a) { to.reply(shard_answer_term(a)); });
+        return std::nullopt;
+      });
 }
 
 } // namespace remora::door

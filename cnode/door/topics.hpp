@@ -32,7 +32,7 @@ void install_names(node::core& node, router& requests, hosts::names const& n);
 void install_rpc(node::core& node, router& requests, hosts::drainer const& d);
 void install_scopes(router& requests, hosts::scopes const& s, given const& all,
                     std::shared_ptr<logged_entry const> const& logged = std::make_shared<logged_entry>());
-void install_shards(router& requests, hosts::shards const& s, hosts::election const& e);
+void install_shards(router& requests, hosts::shards const& s);
 void install_status(node::core& node, otp::about const& program);
 
 // A process that works for a caller of the door and replies to it; it is ended when that one waits no longer.

@@ -4,6 +4,8 @@
 #include "face/reading.hpp"
 #include "face/reasons.hpp"
 #include "face/record.hpp"
+#include "face/screen.hpp"
+#include "face/verdict.hpp"
 
 #include <fmt/format.h>
 
@@ -110,6 +112,17 @@ void examine_size(etf::view report, std::vector<finding>& out) {
                    peers)});
 }
 
+// A shard has no owner for a moment in each move. The node reports a problem if that lasts.
+void examine_entities(etf::view kind, std::vector<finding>& out) {
+  std::vector<std::string> hosts;
+  for (auto const host : items_of(kind, "hosts"))
+    hosts.push_back(fmt::format("{} has {} with {} entities", text_of(host, "node"),
+                                number_of(host, "shards"), number_of(host, "entities")));
+  out.push_back({"shards", number_of(kind, "unowned") > 0 ? health::unknown : health::well,
+                 fmt::format("{}: {}; {}", text_of(kind, "name"), describe_shards(kind),
+                             hosts.empty() ? "there is no host" : name_a_few(hosts))});
+}
+
 void examine_discovery(etf::view d, std::vector<finding>& out) {
   for (auto const s : items_of(d, "sources"))
     if (auto const trouble = part_of(s, "trouble").tuple<2>())
@@ -170,6 +183,7 @@ std::vector<finding> examine(etf::view report, etf::view views) {
   if (auto const m = part_of(report, "membership"); !m.empty()) examine_membership(m, out);
   if (is_older) examine_older_release(report, out);
   examine_views(views, out);
+  for (auto const kind : items_of(report, "entities")) examine_entities(kind, out);
   examine_size(report, out);
   if (auto const tls = part_of(report, "tls"); !tls.empty()) {
     auto const left = number_of(tls, "days_left");

@@ -31,6 +31,7 @@ struct look {
   swim::metrics members;
   raft::status election;
   discovery::status discovered;
+  std::vector<shard::kind_status> kinds;
 
   base::time_point now() const { return of.node.now(); }
   hosts::all const& hosts() const { return of.hosts; }
@@ -109,6 +110,15 @@ void each_native(look const& l, samples& to, std::uint64_t (*read)(scope::figure
   auto const& scopes = l.hosts().scopes;
   each_named(scopes.names(), to,
              [&](auto const& name) { return number(read(scopes.find(name)->figures())); });
+}
+
+// Each node reports its own share, so that a sum over the instances is the cluster's.
+template <class Read>
+void each_kind(look const& l, samples& to, Read read) {
+  for (auto const& kind : std::span(l.kinds).first(std::min(l.kinds.size(), shard::kinds_max))) {
+    auto const own = std::ranges::find(kind.hosts, l.of.node.name().text(), &shard::host_status::node);
+    to.add(number(read(kind, own == kind.hosts.end() ? shard::host_status{} : *own)), {kind.kind});
+  }
 }
 
 void add_claims(look const& l, samples& to) {
@@ -331,6 +341,23 @@ constexpr std::array all{
            [](look const& l,
               samples& to) { each_native(l, to, [](scope::figures const& f) { return f.diverged; }); }},
 
+    metric{"remora_entities", type::gauge, "", "name", "Entities on this node",
+           [](look const& l, samples& to) {
+             each_kind(l, to, [](auto const&, auto const& own) { return own.entities; });
+           }},
+    metric{"remora_shards", type::gauge, "", "name", "Shards that this node owns",
+           [](look const& l, samples& to) {
+             each_kind(l, to, [](auto const&, auto const& own) { return own.shards; });
+           }},
+    metric{"remora_shards_unowned", type::gauge, "", "name", "Shards that no node owns",
+           [](look const& l, samples& to) {
+             each_kind(l, to, [](auto const& kind, auto const&) { return kind.unowned; });
+           }},
+    metric{"remora_shard_moves", type::counter, "", "name", "Moves of shards between any two nodes",
+           [](look const& l, samples& to) {
+             each_kind(l, to, [](auto const& kind, auto const&) { return kind.moves; });
+           }},
+
     metric{
         "remora_discovery_source_up", type::gauge, "", "source", "1 if the source's last answer was complete",
         [](look const& l, samples& to) {
@@ -445,7 +472,8 @@ std::string metrics::write(exposition::form f) {
                   .elections = counted_->elections,
                   .members = h.membership.started() ? h.membership.metrics() : swim::metrics{},
                   .election = h.election.started() ? h.election.status() : raft::status{},
-                  .discovered = h.discoverer.configured() ? h.discoverer.status() : discovery::status{}};
+                  .discovered = h.discoverer.configured() ? h.discoverer.status() : discovery::status{},
+                  .kinds = h.shards.status()};
   exposition out(f);
   for (auto const& one : all) {
     out.begin({.name = one.name, .type = one.what, .unit = one.unit, .help = one.help});

@@ -154,6 +154,29 @@ etf::term election_record(hosts::election const& e) {
       .take();
 }
 
+terms entity_records(hosts::shards const& shards) {
+  terms out;
+  for (auto const& kind : shards.status()) {
+    if (out.size() == reported_max) break;
+    terms hosts;
+    for (auto const& host : kind.hosts)
+      hosts.push_back(record()
+                          .add("node", host.vm)
+                          .add("companion", host.node)
+                          .add("shards", host.shards)
+                          .add("entities", host.entities)
+                          .take());
+    out.push_back(record()
+                      .add("name", kind.kind)
+                      .add("shards", kind.count)
+                      .add("unowned", kind.unowned)
+                      .add("moves", kind.moves)
+                      .add("hosts", hosts)
+                      .take());
+  }
+  return out;
+}
+
 terms warning_records(chronicle const& c) {
   terms out;
   for (auto const& w : c.warnings())
@@ -207,6 +230,7 @@ etf::term report(subject const& s) {
   }
   if (h.membership.started()) out.add("membership", membership_record(h.membership));
   if (h.election.started()) out.add("election", election_record(h.election));
+  if (auto kinds = entity_records(h.shards); !kinds.empty()) out.add("entities", std::move(kinds));
   if (s.program.own_certificate) {
     auto const ours = s.program.own_certificate();
     out.add("tls", record().add("certificate_until", ours.until).add("days_left", ours.days_left).take());

@@ -20,6 +20,7 @@ namespace remora::face {
 namespace {
 
 constexpr auto time_to_settle = std::chrono::seconds(3); // A node that has just joined is still connecting.
+constexpr auto shards_placed_within = std::chrono::seconds(5);
 constexpr auto death_reported_for = std::chrono::minutes(10); // Membership remembers it for a day.
 constexpr double limit_ratio_max = 0.8;
 constexpr std::size_t named_max = 3;
@@ -49,6 +50,7 @@ public:
     check_scopes();
     if (hosts_.election.started()) check_election();
     check_singletons();
+    check_entities();
     check_limits();
     std::stable_partition(found_.begin(), found_.end(),
                           [](problem const& p) { return p.blocks_readiness(); });
@@ -269,6 +271,14 @@ private:
     for (auto const& [name, why] : hosts_.application.singleton_problems()) by_cause[why].push_back(name);
     for (auto const& [why, names] : by_cause)
       add(problem_kind::singleton, fmt::format("the singleton {} runs nowhere: {}", name_a_few(names), why));
+  }
+
+  void check_entities() {
+    std::map<std::string, node_names> by_cause;
+    for (auto const& kind : hosts_.shards.status())
+      if (kind.problem_for >= shards_placed_within) by_cause[kind.problem].push_back(kind.kind);
+    for (auto const& [why, kinds] : by_cause)
+      add(problem_kind::entities, fmt::format("entities of {} are unavailable: {}", name_a_few(kinds), why));
   }
 
   void check_limits() {

@@ -31,10 +31,11 @@ enum class problem_kind : std::uint8_t {
   election_name,
   limits,
   singleton,
+  entities,
 };
-inline constexpr std::array<std::string_view, 13> problem_kinds{
-    "draining", "starting", "minority",      "vm",     "link",     "discovery", "member", "scope",
-    "leader",   "voter",    "election_name", "limits", "singleton"};
+inline constexpr std::array<std::string_view, 14> problem_kinds{
+    "draining", "starting", "minority",      "vm",     "link",      "discovery", "member", "scope",
+    "leader",   "voter",    "election_name", "limits", "singleton", "entities"};
 
 struct problem {
   problem_kind kind;

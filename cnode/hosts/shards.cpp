@@ -61,6 +61,11 @@ struct shards::shared : peer_host {
 
   void election_runs(bool on) {
     if (!on) return queue(shard::election_stopped{});
+    start();
+    queue(shard::leader_changed{});
+  }
+
+  void start() {
     if (!run) run.emplace(std::string(node().name().text()), node().random().next());
     need_peers();
   }
@@ -107,6 +112,7 @@ shards::shards(node::core& node, hosts::election election) : all_(std::make_shar
 }
 
 void shards::report(shard::report r, etf::pid const& from, std::function<void(shard::answer const&)> told) {
+  all_->start();
   all_->later([&us = *all_, r = std::move(r), from, told = std::move(told)]() mutable {
     r.lease = us.lease_of(r.kind);
     us.answer_to = std::move(told);

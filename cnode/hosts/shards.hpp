@@ -18,7 +18,7 @@ public:
       default; // It belongs to no node, and is there for code that names the other members of hosts::all.
   shards(node::core& node, hosts::election election);
 
-  // The election must be running. `from` gets the atom `remora_shards_changed` when it should report again.
+  // `from` gets the atom `remora_shards_changed` when it should report again.
   void report(shard::report r, etf::pid const& from, std::function<void(shard::answer const&)> told);
   void app_ended();
   std::vector<shard::kind_status> status() const;

@@ -23,6 +23,7 @@ void core::on(tick const&, effects& out) {
 // ---- the election
 
 void core::on(leader_changed const& e, effects&) {
+  has_election_ = true;
   leader_ = e;
   led_since_ = now_;
   leader_release_ = leader_release::unknown;
@@ -40,6 +41,7 @@ void core::on(leader_is_too_old const& e, effects&) {
 
 void core::on(election_stopped const&, effects& out) {
   on(leader_changed{}, out);
+  has_election_ = false;
   for (auto& [kind, state] : kinds_) {
     state.table = {};
     if (state.holder) state.holder->election_stopped(out);
@@ -169,7 +171,10 @@ void core::plan(std::string const& kind, kind_state& state, effects& out) {
 }
 
 std::string core::obstacle() const {
-  if (leader_.node.empty()) return "there is no leader";
+  if (!has_election_)
+    return "no election is configured; give remora an arbiter, such as election => #{cluster_size => 3} "
+           "(Gleam: remora.with_cluster_size(3))";
+  if (leader_.node.empty()) return fmt::format("there is no leader; see `remora doctor {}`", node_);
   if (leader_release_ != leader_release::too_old) return {};
   return fmt::format(
       "the leader {} runs a release without entities; upgrade it, or let an upgraded node lead",

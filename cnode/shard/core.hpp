@@ -58,6 +58,7 @@ private:
 
   std::string node_;
   base::random random_;
+  bool has_election_ = false;
   leader_changed leader_;
   base::time_point led_since_{};
   leader_release leader_release_ = leader_release::unknown;

@@ -66,7 +66,8 @@ struct name_held { // This node has won the name, or has lost it if the token is
   std::string name;
   std::uint64_t token = 0;
 };
-struct campaign_failed { // The election has no room for it. The next report or assignment tries again.
+struct
+    campaign_failed { // The election does not run, or has no room. The next report or assignment tries again.
   std::string name;
 };
 struct asked_back { // This node drains.

@@ -8,7 +8,7 @@
 -define(KEYS, lists:seq(1, 24)).
 -define(LONG_LEASE_MS, 6_000).
 
-cases() -> [graceful_changes, failures, another_count_is_refused, singleton_on_the_same_routing].
+cases() -> [graceful_changes, failures, another_count_is_refused, singleton_on_the_same_routing, metrics_and_missing_arbiter].
 
 peers() -> [peer_opts(), peer_opts()].
 peer_opts() -> maps:update_with(modules, fun(Modules) -> [entity_app | Modules] end, shim_ct:peer_opts(?MODULE)).
@@ -100,9 +100,24 @@ another_count_is_refused(Config) ->
     ?assertEqual({error, {not_delivered, {refused, Reason}}}, app(B, call, [ann, who])),
     {Pid, Token} = who(C, ann),
     ?assertEqual(name(A), node(Pid)),
+    await_output(Config, ["status", companion(C)], ["128 shards, 0 without an owner, 0 moves\\s+", atom_to_list(name(A)), " +128 shards +1 entities"]),
+    await_output(Config, ["doctor", companion(B)], "wrong +entities +entities of things are unavailable"),
     app(A, stop, []),
     await_problem(C, "configured for 128 shards, but the cluster has 64"),
     ?assertMatch({_, Next} when Next > Token, await_who(B, ann)).
+
+metrics_and_missing_arbiter(Config) ->
+    Vm = peer(1, Config),
+    Port = remora_ct:free_port(),
+    {ok, _} = shim_ct:start(Vm, #{args => ["--metrics", "127.0.0.1:" ++ integer_to_list(Port)]}),
+    AwaitMetric = fun(Line) -> await(fun() -> string:find(element(3, web_client:get(Port, "/metrics")), Line ++ "\n") =/= nomatch end) end,
+    ok = app(Vm, start, [#{shards => 1_024}]),
+    await_problem(Vm, "no election is configured"),
+    AwaitMetric("remora_shards_unowned{name=\"things\"} 1024"),
+    ok = rcall(Vm, remora_election, start_service, [#{cluster_size => 1}]),
+    await_who(Vm, ann),
+    [AwaitMetric(Line) || Line <- ["remora_shards{name=\"things\"} 1024", "remora_entities{name=\"things\"} 1",
+                                   "remora_shard_moves_total{name=\"things\"} 0"]].
 
 %% The first VM has no child of the singleton.
 singleton_on_the_same_routing(Config) ->
@@ -171,6 +186,11 @@ await_problem(Vm, Words) ->
               {ok, #{problem := Problem}} = rcall(Vm, remora_entity, status, [things]),
               Problem =/= none andalso string:find(Problem, Words) =/= nomatch andalso Problem
           end).
+
+await_output(Config, Command, Pattern) ->
+    await(fun() -> re:run(element(2, remora_ct:command(Config, Command)), Pattern) =/= nomatch orelse timer:sleep(200) =/= ok end).
+
+companion(Vm) -> rcall(Vm, remora_state, companion, []).
 
 entity_on(Caller, Host, Vms) ->
     await(fun() ->

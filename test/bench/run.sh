@@ -11,6 +11,8 @@
 #                         (fleet.erl); BENCH_VMS="32 64" sets the sizes, BENCH_MODES="plain hidden" the modes, and
 #                         BENCH_FLEET_RUNS=3 the runs to take the median of
 #   BENCH_ONLY=native     one function as a remora service, a port, a plain ei C-node and a NIF, a table of its own (native.erl)
+#   BENCH_ONLY=entities   calls, starts, memory and failover of entities (entities.erl); BENCH_PARTS="calls many" selects parts
+#   BENCH_HORDE="DIR.."   the ebins of github.com/elixir-horde/horde, of its dependencies, and of Elixir with its logger
 #   BENCH_STRICT=1        fail when a target is missed
 #   BENCH_SYN=DIR         the ebin of github.com/ostinelli/syn; without it the targets against syn are skipped
 #   BENCH_GROUP=DIR       the ebin of github.com/phoenixframework/group, which is measured beside syn in `writes`
@@ -69,9 +71,15 @@ if [ "${BENCH_ONLY:-}" = fleet ]; then
   fleet
   exit
 fi
+entities() { erl -noshell -noinput -pa "$build" -s entities main </dev/null; }
+if [ "${BENCH_ONLY:-}" = entities ]; then
+  entities
+  exit
+fi
 erl -noshell -noinput -pa "$build" -s bench main </dev/null
 [ -n "${BENCH_ONLY:-}" ] || [ "${BENCH_CLUSTER_RUNS:-}" = 0 ] || fleet
 [ -n "${BENCH_ONLY:-}" ] || native
+[ -n "${BENCH_ONLY:-}" ] || entities
 for family in door calls messages groups names; do
   draw "$family" "$family" "$family: time of a request, all callers together" "processes that ask at the same time"
 done

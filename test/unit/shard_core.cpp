@@ -89,7 +89,9 @@ TEST_CASE("shard core: a report beyond a limit is refused with the reason") {
 
 TEST_CASE("shard core: it names a leader that is too old") {
   subject s;
-  CHECK(s.view().problem == "there is no leader");
+  CHECK(s.view().problem.starts_with("no election is configured"));
+  s.tell(shard::leader_changed{});
+  CHECK(s.view().problem.starts_with("there is no leader"));
   CHECK(s.feed<shard::look_for>(shard::leader_changed{"old@h"}).size() == 1);
   CHECK(s.feed<shard::wake>(shard::leader_is_too_old{"old@h"}).empty()); // The VM has been woken already.
   CHECK(s.view().problem.starts_with("the leader old@h runs a release without entities"));

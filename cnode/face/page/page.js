@@ -599,6 +599,13 @@ function show_cards() {
       ['lease', r.election.lease_ms ? `${r.election.lease_ms} ms left` : undefined],
       ['voters', list(r.election.voters).map(short_name).join(', ')],
     ]);
+  for (const kind of list(r.entities))
+    card(`Entities: ${kind.name}`, [
+      ['shards', kind.shards],
+      ['without an owner', kind.unowned],
+      ['moves', kind.moves],
+      ...list(kind.hosts).map(one => [one.node, `${one.shards} shards, ${one.entities} entities`]),
+    ]);
   if (r.membership)
     card('Members', [
       ['alive', r.membership.alive],
