@@ -337,6 +337,11 @@ pub fn reply(
   error
 }
 
+@internal
+pub fn reply_to(address: Dynamic, answer: Codec(reply)) -> ReplyTo(reply) {
+  ReplyTo(address, answer)
+}
+
 /// How the address for an answer travels inside a message, and with which codec
 /// the answer is written.
 ///

@@ -107,6 +107,13 @@ receive_(S, Timeout) ->
 receive_forever(S) ->
     Tag = tag(S),
     receive {Tag, M} -> M end.
+%% Of the system messages that a real actor answers, remora sends only `resume'.
+actor_receive(S) ->
+    Tag = tag(S),
+    receive
+        {Tag, M} -> M;
+        {system, {Pid, _} = From, resume} when is_pid(Pid) -> gen_server:reply(From, ok), actor_receive(S)
+    end.
 send_after({subject, Pid, Ref}, Ms, M) -> erlang:send_after(Ms, Pid, {Ref, M});
 send_after({named_subject, Name}, Ms, M) -> erlang:send_after(Ms, Name, {Name, M}).
 owner({subject, Pid, _}) -> Pid;

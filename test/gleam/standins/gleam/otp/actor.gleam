@@ -82,11 +82,14 @@ pub fn start(
 }
 
 fn loop(state, subject, handler: fn(state, message) -> Next(state, message)) {
-  case handler(state, process.receive_forever(subject)) {
+  case handler(state, next_message(subject)) {
     Continue(next) -> loop(next, subject, handler)
     Stop(_) -> Nil
   }
 }
+
+@external(erlang, "gleam_standin_ffi", "actor_receive")
+fn next_message(subject: Subject(message)) -> message
 
 pub fn send(subject: Subject(msg), msg: msg) -> Nil {
   process.send(subject, msg)

@@ -1,0 +1,73 @@
+%%% @doc The Erlang side of the Gleam module remora/entity.
+%%% @private
+-module(remora_entity_ffi).
+
+-export([start_host/4, start_caller/2, call/4, send/3, whereis/2, status/1]).
+
+-type settings() :: [{atom(), term()}]. % The latest setting comes first, and counts.
+-type encoded() :: {ok, term()} | {error, Why :: binary()}.
+-type result(Value) :: {ok, Value} | {error, {not_delivered | maybe_handled, Code :: binary(), Detail :: binary()}}.
+
+-spec start_host(binary(), settings(),
+                 fun((binary(), remora_election:token()) -> {ok, {started, pid(), Subject}} | {error, term()}),
+                 fun((Subject, term()) -> {ok, nil} | {error, binary()})) -> {ok, pid()} | {error, binary()}.
+start_host(Name, Settings, Start, Receive) ->
+    Deliver = fun(Subject, Term) ->
+                      case Receive(Subject, Term) of
+                          {ok, nil} -> ok;
+                          {error, _} = Error -> Error
+                      end
+              end,
+    start_link(Name, fun(Key, Token) -> start_actor(Start, Key, Token) end, [{deliver, Deliver} | Settings]).
+
+%% An Erlang caller can use any term as a key, but the start function takes a String.
+start_actor(Start, Key, Token) ->
+    case is_binary(Key) andalso unicode:characters_to_binary(Key) =:= Key andalso Start(Key, Token) of
+        {ok, {started, Pid, Subject}} -> {ok, Pid, Subject};
+        {error, {init_failed, Why}} -> {error, Why};
+        {error, _} = Error -> Error;
+        false -> {error, <<"its key is not a string">>}
+    end.
+
+-spec start_caller(binary(), settings()) -> {ok, pid()} | {error, binary()}.
+start_caller(Name, Settings) -> start_link(Name, none, Settings).
+
+start_link(Name, Start, Settings) ->
+    case remora_entity:start_link(Name, Start, maps:from_list(lists:reverse(Settings))) of
+        {ok, Pid} -> {ok, Pid};
+        {error, {bad_option, Key, Why}} -> {error, remora_text:text(["entities \"", Name, "\": ", atom_to_binary(Key), " ", Why])};
+        {error, {already_started, _}} -> {error, <<"entities \"", Name/binary, "\": this node already has a child for them">>}
+    end.
+
+-spec call(binary(), binary(), integer(), fun((Address :: term()) -> encoded())) -> result(term()).
+call(Name, Key, Ms, MakeTerm) ->
+    Correlation = remora_settings_ffi:correlation_id(),
+    Request = fun(Alias) -> MakeTerm(remora_reply:address(Alias, Correlation)) end,
+    result(remora_entity_client:call(Name, Key, Request, remora_time:limited(Ms))).
+
+-spec send(binary(), binary(), encoded()) -> result(nil).
+send(Name, Key, {ok, Term}) -> result(remora_entity:send(Name, Key, Term));
+send(_Name, _Key, {error, Why}) -> result({error, {not_delivered, {bad_message, Why}}}).
+
+-spec whereis(binary(), binary()) -> result(pid()).
+whereis(Name, Key) -> result(remora_entity:whereis(Name, Key)).
+
+-spec status(binary()) ->
+    result({status, pos_integer(), [{binary(), non_neg_integer()}], non_neg_integer(), non_neg_integer(), {some, binary()} | none}).
+status(Name) ->
+    case remora_entity:status(Name) of
+        {ok, #{shards := Shards, owners := Owners, unowned := Unowned, entities := Entities, problem := Problem}} ->
+            Counts = lists:sort([{atom_to_binary(Node), Count} || {Node, Count} <- maps:to_list(Owners)]),
+            {ok, {status, Shards, Counts, Unowned, Entities, option(Problem)}};
+        {error, not_started} -> result({error, {not_delivered, not_started}})
+    end.
+
+option(none) -> none;
+option(Text) -> {some, remora_text:text(Text)}.
+
+result(ok) -> {ok, nil};
+result({ok, _} = Ok) -> Ok;
+result({error, {Delivery, Cause} = Error}) -> {error, {Delivery, code(Cause), remora_entity:format_error(Error)}}.
+
+code(Cause) when is_tuple(Cause) -> code(element(1, Cause));
+code(Cause) -> atom_to_binary(Cause).
