@@ -7,6 +7,7 @@ import gleam/otp/static_supervisor as supervisor
 import remora
 import remora/codec
 import remora/election
+import remora/messaging
 import remora/singleton
 import tests
 
@@ -52,6 +53,31 @@ pub fn it_hands_its_state_over_test() {
   let assert Ok(Nil) = remora.drain(within: 20_000)
   let assert Ok(Nil) = remora.undrain()
   let assert Ok(Some(42)) = process.receive(starts, within: 20_000)
+}
+
+pub fn calls_follow_it_through_a_move_test() {
+  start_election()
+  let name = tests.unique("addressed")
+  let address = singleton.address(name, messaging.reply_codec(codec.int))
+  let start = fn(token) {
+    actor.new(Nil)
+    |> actor.on_message(fn(state, reply) {
+      let _ = messaging.reply(reply, token)
+      actor.continue(state)
+    })
+    |> singleton.start_actor(address, _)
+  }
+  let assert Error(actor.InitFailed("only the start function" <> _)) = start(0)
+  let assert Ok(_) =
+    supervisor.new(supervisor.OneForOne)
+    |> supervisor.add(singleton.supervised(name, start))
+    |> supervisor.start
+  let ask = fn() { singleton.call(address, 20_000, codec.int, fn(to) { to }) }
+  let assert Ok(first) = ask()
+  let assert Ok(Nil) = remora.drain(within: 20_000)
+  let assert Ok(Nil) = remora.undrain()
+  let assert Ok(second) = ask()
+  let assert True = second > first
 }
 
 pub fn it_runs_with_a_token_test() {

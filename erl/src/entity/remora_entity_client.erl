@@ -140,8 +140,10 @@ submit_again(Alias, #request{congested_until = Until, patience = Patience} = Req
         false -> submit(Alias, Request)
     end.
 
-failed({not_delivered, {waited_for, {Node, _Token}}}, _Request) ->
-    {error, {not_delivered, {no_owner, <<(atom_to_binary(Node))/binary, " owns it, but is handing it off or cannot be reached">>}}};
+failed({not_delivered, {waited_for, {Node, _Token}}}, #request{kind = #kind{id = Id}}) ->
+    Text = [atom_to_binary(Node), " owns it, but is handing it off or cannot be reached",
+            [", or did not start it with singleton.start_actor" || {singleton, _} <- [Id]]],
+    {error, {not_delivered, {no_owner, iolist_to_binary(Text)}}};
 failed({not_delivered, {waited_for, none}}, #request{kind = Kind}) ->
     case remora_entity_kind:get(problem, Kind, none) of
         none -> {error, {not_delivered, {no_owner, <<"no node runs it at the moment">>}}};

@@ -1,8 +1,9 @@
-%%% @doc The Erlang side of the Gleam module remora/entity.
+%%% @doc The Erlang side of the Gleam module remora/entity, and of the messages of remora/singleton.
 %%% @private
 -module(remora_entity_ffi).
 
 -export([start_host/4, start_caller/2, call/4, send/3, whereis/2, status/1]).
+-export([serve_singleton/4, call_singleton/3, send_singleton/2]).
 
 -type settings() :: [{atom(), term()}]. % The latest setting comes first, and counts.
 -type encoded() :: {ok, term()} | {error, Why :: binary()}.
@@ -12,13 +13,15 @@
                  fun((binary(), remora_election:token()) -> {ok, {started, pid(), Subject}} | {error, term()}),
                  fun((Subject, term()) -> {ok, nil} | {error, binary()})) -> {ok, pid()} | {error, binary()}.
 start_host(Name, Settings, Start, Receive) ->
-    Deliver = fun(Subject, Term) ->
-                      case Receive(Subject, Term) of
-                          {ok, nil} -> ok;
-                          {error, _} = Error -> Error
-                      end
-              end,
-    start_link(Name, fun(Key, Token) -> start_actor(Start, Key, Token) end, [{deliver, Deliver} | Settings]).
+    start_link(Name, fun(Key, Token) -> start_actor(Start, Key, Token) end, [{deliver, deliver(Receive)} | Settings]).
+
+deliver(Receive) ->
+    fun(Subject, Term) ->
+            case Receive(Subject, Term) of
+                {ok, nil} -> ok;
+                {error, _} = Error -> Error
+            end
+    end.
 
 %% An Erlang caller can use any term as a key, but the start function takes a String.
 start_actor(Start, Key, Token) ->
@@ -40,14 +43,28 @@ start_link(Name, Start, Settings) ->
     end.
 
 -spec call(binary(), binary(), integer(), fun((Address :: term()) -> encoded())) -> result(term()).
-call(Name, Key, Ms, MakeTerm) ->
-    Correlation = remora_settings_ffi:correlation_id(),
-    Request = fun(Alias) -> MakeTerm(remora_reply:address(Alias, Correlation)) end,
-    result(remora_entity_client:call(Name, Key, Request, remora_time:limited(Ms))).
+call(Name, Key, Ms, MakeTerm) -> result(remora_entity_client:call(Name, Key, request(MakeTerm), remora_time:limited(Ms))).
+
+request(MakeTerm) -> fun(Alias) -> MakeTerm(remora_reply:address(Alias, remora_settings_ffi:correlation_id())) end.
 
 -spec send(binary(), binary(), encoded()) -> result(nil).
-send(Name, Key, {ok, Term}) -> result(remora_entity:send(Name, Key, Term));
-send(_Name, _Key, {error, Why}) -> result({error, {not_delivered, {bad_message, Why}}}).
+send(Name, Key, Encoded) -> if_encoded(Encoded, fun(Term) -> remora_entity:send(Name, Key, Term) end).
+
+if_encoded({ok, Term}, Send) -> result(Send(Term));
+if_encoded({error, Why}, _Send) -> result({error, {not_delivered, {bad_message, Why}}}).
+
+-spec serve_singleton(binary(), pid(), Subject, fun((Subject, term()) -> {ok, nil} | {error, binary()})) -> {ok, nil} | {error, binary()}.
+serve_singleton(Name, Pid, Subject, Receive) ->
+    case remora_singleton_route:serve(Name, Pid, Subject, deliver(Receive)) of
+        ok -> {ok, nil};
+        {error, {not_delivered, {refused, Why}}} -> {error, Why}
+    end.
+
+-spec call_singleton(binary(), integer(), fun((Address :: term()) -> encoded())) -> result(term()).
+call_singleton(Name, Ms, MakeTerm) -> result(remora_singleton_route:call(Name, request(MakeTerm), remora_time:limited(Ms))).
+
+-spec send_singleton(binary(), encoded()) -> result(nil).
+send_singleton(Name, Encoded) -> if_encoded(Encoded, fun(Term) -> remora_singleton_route:send(Name, Term) end).
 
 -spec whereis(binary(), binary()) -> result(pid()).
 whereis(Name, Key) -> result(remora_entity:whereis(Name, Key)).

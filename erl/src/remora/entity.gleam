@@ -243,11 +243,23 @@ pub fn call(
   expecting answer: Codec(reply),
   sending make_message: fn(ReplyTo(reply)) -> message,
 ) -> Result(reply, EntityError) {
+  use make_term <- typed_call(entities.codec, answer, make_message)
+  call_term(entities.name, key, milliseconds, make_term)
+}
+
+@internal
+pub fn typed_call(
+  messages: Codec(message),
+  answer: Codec(reply),
+  make_message: fn(ReplyTo(reply)) -> message,
+  route: fn(fn(Dynamic) -> Result(Dynamic, String)) ->
+    Result(Dynamic, EntityError),
+) -> Result(reply, EntityError) {
   let make_term = fn(address) {
     let message = make_message(messaging.reply_to(address, answer))
-    codec.try_to_term(entities.codec, message)
+    codec.try_to_term(messages, message)
   }
-  use term <- result.try(call_term(entities.name, key, milliseconds, make_term))
+  use term <- result.try(route(make_term))
   use error <- result.map_error(codec.from_term(answer, term))
   messaging.describe_call_error(messaging.CallBadReply(error))
   |> MaybeHandled("bad_reply", _)

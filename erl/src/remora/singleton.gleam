@@ -5,8 +5,6 @@
 //// import gleam/otp/static_supervisor as supervisor
 //// import remora/codec
 //// import remora/election
-//// import remora/groups
-//// import remora/messaging
 //// import remora/singleton
 ////
 //// // At the start, this is `remora.with_cluster_size(1)`.
@@ -14,10 +12,9 @@
 ////   election.default_options()
 ////   |> election.with_cluster_size(1)
 ////   |> election.start_service_with
-//// // The group is its address: it has one member, wherever that is.
-//// let bills = groups.group("bills", codec.int)
+//// let bills = singleton.address("billing", codec.int)
 //// let billing = fn(_token) {
-////   groups.start_actor(
+////   singleton.start_actor(
 ////     bills,
 ////     actor.new(0)
 ////       |> actor.on_message(fn(sum, bill) { actor.continue(sum + bill) }),
@@ -32,8 +29,7 @@
 //// let assert Ok(pid) =
 ////   singleton.whereis_or_wait("billing", within: 10_000)
 //// let assert True = singleton.whereis("billing") == Ok(pid)
-//// let assert Ok(to) = groups.closest(bills)
-//// let assert Ok(Nil) = messaging.send(to, 40)
+//// let assert Ok(Nil) = singleton.send(bills, 40)
 //// ```
 ////
 //// Every node has this child. The children campaign for that name
@@ -46,7 +42,7 @@
 //// may wake up late. `holds` says whether the turn surely goes on.
 
 import gleam/dynamic.{type Dynamic}
-import gleam/erlang/process.{type Pid}
+import gleam/erlang/process.{type Pid, type Subject}
 import gleam/int
 import gleam/option.{type Option}
 import gleam/otp/actor
@@ -54,6 +50,10 @@ import gleam/otp/supervision.{type ChildSpecification}
 import gleam/result
 import remora/codec.{type Codec}
 import remora/election
+import remora/entity.{type EntityError}
+import remora/internal/child as announced
+import remora/internal/door
+import remora/messaging.{type ReplyTo}
 import remora/unavailable.{type Unavailable}
 
 /// How it is run.
@@ -258,6 +258,85 @@ pub fn with_handover_timeout(options: Options, milliseconds: Int) -> Options {
 pub fn with_preferred(options: Options, nodes: List(Preference)) -> Options {
   Options([Prefer(nodes), ..options.settings])
 }
+
+/// How any node reaches a singleton: its name, and the codec of its messages.
+pub opaque type Address(message) {
+  Address(name: String, codec: Codec(message))
+}
+
+/// The name is the one that the singleton is supervised under.
+pub fn address(name: String, codec: Codec(message)) -> Address(message) {
+  Address(name, codec)
+}
+
+/// Starts the actor as the receiver of `call` and `send`. Use it in place of
+/// `actor.start` in the singleton's start function. Before a graceful stop, the
+/// actor handles its mailbox.
+pub fn start_actor(
+  address: Address(message),
+  builder: actor.Builder(state, message, Subject(message)),
+) -> actor.StartResult(Subject(message)) {
+  use subject <- announced.start(builder)
+  let deliver = fn(to, term) { door.receive_term(address.codec, to, term) }
+  case process.subject_owner(subject) {
+    Ok(pid) -> serve(address.name, pid, subject, deliver)
+    Error(Nil) -> Error("the actor has exited")
+  }
+  |> result.map_error(announced.Never)
+}
+
+/// Calls the actor of `start_actor` from any node, and waits while it moves. The
+/// guarantees and the errors are those of `entity.call`.
+///
+/// ```gleam
+/// import remora/codec
+/// import remora/entity
+/// import remora/messaging
+/// import remora/singleton
+///
+/// let total = singleton.address("runs nowhere", messaging.reply_codec(codec.int))
+/// let assert Error(entity.NotDelivered("no_owner", _)) =
+///   singleton.call(total, 50, codec.int, fn(reply) { reply })
+/// ```
+pub fn call(
+  address: Address(message),
+  waiting milliseconds: Int,
+  expecting answer: Codec(reply),
+  sending make_message: fn(ReplyTo(reply)) -> message,
+) -> Result(reply, EntityError) {
+  use make_term <- entity.typed_call(address.codec, answer, make_message)
+  call_term(address.name, milliseconds, make_term)
+}
+
+/// Sends to that actor. This node keeps up to 10,000 messages while it runs
+/// nowhere, and they arrive in order.
+pub fn send(
+  address: Address(message),
+  message: message,
+) -> Result(Nil, EntityError) {
+  send_term(address.name, codec.try_to_term(address.codec, message))
+}
+
+@external(erlang, "remora_entity_ffi", "serve_singleton")
+fn serve(
+  name: String,
+  pid: Pid,
+  subject: Subject(message),
+  deliver: fn(Subject(message), Dynamic) -> Result(Nil, String),
+) -> Result(Nil, String)
+
+@external(erlang, "remora_entity_ffi", "call_singleton")
+fn call_term(
+  name: String,
+  milliseconds: Int,
+  make_term: fn(Dynamic) -> Result(Dynamic, String),
+) -> Result(Dynamic, EntityError)
+
+@external(erlang, "remora_entity_ffi", "send_singleton")
+fn send_term(
+  name: String,
+  encoded: Result(Dynamic, String),
+) -> Result(Nil, EntityError)
 
 /// Where it runs now, on any node.
 @external(erlang, "remora_singleton_ffi", "whereis")

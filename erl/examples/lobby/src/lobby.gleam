@@ -14,7 +14,6 @@ import remora/codec
 import remora/groups
 import remora/messaging.{type ReplyTo}
 import remora/monitor
-import remora/registry
 import remora/remote_call
 import remora/scope
 import remora/singleton
@@ -35,11 +34,11 @@ fn chat() -> groups.Group(String) {
   groups.group("chat", codec.string)
 }
 
-fn matchmaker() -> registry.GlobalName(Request) {
+fn matchmaker() -> singleton.Address(Request) {
   codec.variants([
     codec.variant2(Play, codec.string, messaging.reply_codec(codec.bool)),
   ])
-  |> registry.name("matchmaker", _)
+  |> singleton.address("matchmaker", _)
 }
 
 pub fn main() -> Nil {
@@ -77,7 +76,7 @@ fn start_matchmaker(_token: Int) {
     let _ = messaging.reply(request.reply, invited)
     actor.continue(state)
   })
-  |> registry.start_actor(matchmaker(), _)
+  |> singleton.start_actor(matchmaker(), _)
 }
 
 fn loop(me: String, events: Subject(monitor.NodeEvent)) -> Nil {
@@ -103,9 +102,8 @@ fn play(me: String) -> Nil {
   let online = result.unwrap(scope.names(players(), beginning: ""), [])
   let names = list.sort(list.map(online, fn(one) { one.0 }), string.compare)
   io.println("online: " <> string.join(names, " "))
-  let ask = messaging.call(_, 1000, codec.bool, Play(me, _))
-  case result.map(registry.lookup(matchmaker()), ask) {
-    Ok(Ok(True)) -> Nil
+  case singleton.call(matchmaker(), 1000, codec.bool, Play(me, _)) {
+    Ok(True) -> Nil
     _ -> io.println("no game yet")
   }
 }
