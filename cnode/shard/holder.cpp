@@ -11,8 +11,8 @@ namespace remora::shard {
 namespace {
 
 constexpr auto silence_min = std::chrono::seconds(2);
-constexpr auto assignment_lifetime =
-    std::chrono::seconds(1); // Its leader may be gone, and cannot take it back.
+// A campaign ends only by time, because a message that ended it could overtake its grant.
+constexpr auto assignment_lifetime = std::chrono::seconds(1);
 constexpr auto census_delay = std::chrono::seconds(2);
 
 } // namespace
@@ -50,13 +50,10 @@ void holder::reported(report const& r, base::time_point now, effects& out) {
 
 void holder::assigned(wire::assignment const& a, base::time_point now, effects& out) {
   if (a.count != last_.count || !is_host_) return;
-  assignment_expires_ = now + assignment_lifetime;
-  std::set const take(a.take.begin(), a.take.end());
-  release_if(
-      [&](number shard, shard_state const& s) { return s.phase == phase::wanted && !take.contains(shard); },
-      out);
-  for (auto const shard : take)
-    if (shards_.try_emplace(shard).second) out.emplace_back(campaign{shard_name(shard)});
+  for (auto const shard : a.take) {
+    if (!shards_.contains(shard)) out.emplace_back(campaign{shard_name(shard)});
+    shards_[shard].wanted_until = now + assignment_lifetime;
+  }
   for (auto const& [shard, token] : a.give)
     if (auto const s = shards_.find(shard); s != shards_.end() && s->second.token == token)
       s->second.phase = std::max(s->second.phase, phase::closing);
@@ -119,11 +116,10 @@ void holder::reconcile(table const& rows, std::string const& obstacle, base::tim
 
 // A shard runs only once the table shows it. The table is ordered, so it then also shows every older shard of another count.
 void holder::advance_shards(table const& rows, base::time_point now, effects& out) {
-  if (assignment_expires_ && now >= *assignment_expires_) assignment_expires_.reset();
   bool const may_run = is_host_ && rows.count() == last_.count;
   for (auto& [shard, s] : shards_) {
     auto const* const owner = rows.owner(shard);
-    if (!may_run || (s.phase == phase::wanted && !assignment_expires_))
+    if (!may_run || (s.phase == phase::wanted && now >= s.wanted_until))
       s.phase = std::max(s.phase, phase::closing);
     else if (s.phase == phase::won && owner != nullptr && owner->token == s.token && !rows.has_mixed_counts())
       s.phase = phase::running;
@@ -164,7 +160,10 @@ answer holder::answer(report const& r) {
 }
 
 base::time_point holder::next_deadline() const {
-  return std::min(expires_, base::earliest(assignment_expires_, census_at_).value_or(expires_));
+  auto first = std::min(expires_, census_at_.value_or(expires_));
+  for (auto const& [shard, s] : shards_)
+    if (s.phase == phase::wanted) first = std::min(first, s.wanted_until);
+  return first;
 }
 
 std::vector<lease> holder::leased() const {

@@ -48,6 +48,7 @@ private:
     holder::phase phase = phase::wanted;
     std::uint64_t token = 0;
     std::uint64_t last_run_in = 0; // No view after this version has it in `run`.
+    base::time_point wanted_until{};
   };
 
   std::string host_name() const { return to_text({last_.kind, last_.count, 0, last_.vm}); }
@@ -64,7 +65,6 @@ private:
   std::uint64_t version_;
   bool is_awake_ = false;
   base::time_point expires_{};
-  std::optional<base::time_point> assignment_expires_;
   std::optional<base::time_point> census_at_;
   base::time_point problem_since_{};
 };

@@ -15,7 +15,7 @@ namespace remora::shard::wire {
 struct assignment {
   std::string kind{};
   number count = 0;
-  std::vector<number> take{}; // The host campaigns for these, and for no other shard that it does not hold.
+  std::vector<number> take{}; // The host campaigns for these, for a second.
   std::vector<grant> give{};  // It closes these, if it still holds them with that token.
   friend bool operator==(assignment const&, assignment const&) = default;
 };

@@ -37,10 +37,10 @@ planner::assignments planner::plan(table const& rows, base::time_point now) {
   auto due = wanted(rows);
   auto const before = std::exchange(sent_, due);
   bool const repeats = !repeat_at_ || now >= *repeat_at_;
-  for (auto const& [node, last] : before) {
-    auto const next = due.try_emplace(node, wire::assignment{kind_, count_}).first;
-    if (next->second == last && !repeats) due.erase(next);
-  }
+  if (!repeats)
+    std::erase_if(due, [&](auto const& one) {
+      return before.contains(one.first) && before.at(one.first) == one.second;
+    });
   if (repeats) repeat_at_ = now + repeat_period;
   if (sent_.empty()) repeat_at_.reset();
   return due;

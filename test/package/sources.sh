@@ -19,7 +19,7 @@ make_repository() {
 starts_a_companion() { # COMMAND...
   HOME=$dir/home "$@" >"$dir/printed" 2>&1 </dev/null
   cat "$dir/printed"
-  grep -q "every node finds the printer" "$dir/printed"
+  grep -q "${success:-every node finds the printer}" "$dir/printed"
 }
 
 mix_project() ( # NAME OPTIONS
@@ -36,6 +36,7 @@ rebar3_by_git() (
 
 # The code is the first example of README.md.
 gleam_by_path() (
+  success="ann has visited 1 "
   gleam=$("$root/test/gleam/compiler.sh" --required) && "$root/test/gleam/project.sh" "$root/erl/examples/hello" "$dir/gleam" &&
     cd "$dir/gleam" && sed '1,/^```gleam$/d; /^```$/,$d' "$root/README.md" >src/hello.gleam && starts_a_companion "$gleam" run
 )

@@ -52,21 +52,22 @@ mix_release() (
 # Gleam unpacks the package itself, from where it keeps what it has fetched. The code is the first example of README.md.
 # On a VM without a name it runs standalone.
 named="ERL_FLAGS=-name hello@127.0.0.1"
+visits() { ends 0 "ann has visited 1 " "$@"; }
 gleam_run() (
   cp -R /src/libraries/* "$HOME"
   tarball=/packages/remora-$version.tar
   checksum=$(sha256sum <"$tarball" | cut -c -64 | tr a-f A-F)
   for name in "remora-$version" "$checksum"; do install -D "$tarball" "$HOME/.cache/gleam/hex/hexpm/packages/$name.tar"; done
   cd "$HOME/gleam" && mkdir src && sed -i "s/@version@/$version/; s/@checksum@/$checksum/" manifest.toml &&
-    sed '1,/^```gleam$/d; /^```$/,$d' /src/README.md >src/hello.gleam && works gleam run && ! grep -i warning "$dir/said" &&
-    works env "$named" gleam run && ! grep -iE 'warning|standalone' "$dir/said"
+    sed '1,/^```gleam$/d; /^```$/,$d; s/with_cluster_size(3)/with_cluster_size(1)/' /src/README.md >src/hello.gleam && visits gleam run && ! grep -i warning "$dir/said" &&
+    visits env "$named" gleam run && ! grep -iE 'warning|standalone' "$dir/said"
 )
 gleam_without_a_node() (
   cd "$HOME/gleam" && sed 's/|> remora.allow_standalone//' src/hello.gleam >src/alone.gleam && ends 1 "call cluster.start_node" gleam run -m alone
 )
 gleam_install() (
   cd "$HOME/gleam" && rm build/packages/remora/priv/remora && ends 1 remora/install env "$named" gleam run &&
-    ends 0 "is remora $version" gleam run -m remora/install "$server" && works env "$named" gleam run
+    ends 0 "is remora $version" gleam run -m remora/install "$server" && visits env "$named" gleam run
 )
 gleam_shipment() (
   cd "$HOME/gleam" && cp /src/erl/examples/hello/src/hello.gleam src && gleam export erlang-shipment &&

@@ -12,8 +12,8 @@
 %%% for what a cluster needs once, not for what one of it has to do at any time ({@link remora_singleton}). If the first ends
 %%% before it is done, nobody else is told. So give the token to what you create, and have the others look for it.
 %%%
-%%% It is decided by the named election `remora_together': the election service has to run, with voters or
-%%% `bootstrap_expect' ({@link remora_election}).
+%%% It is decided by the named election `remora_together': remora needs the option `election', usually with
+%%% `cluster_size' ({@link remora_election}).
 -module(remora_together).
 -behaviour(gen_server).
 

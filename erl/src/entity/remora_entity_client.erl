@@ -12,6 +12,7 @@
 
 -define(KEY_BYTES_MAX, 1_024).
 -define(CONGESTED_MS, 500). % A full buffer that is being emptied makes its senders wait this long at most.
+-define(HEAP_BINARY_BYTES, 64).
 -define(ASK_MS, 100).
 
 -record(request, {
@@ -72,7 +73,12 @@ make_letter(Key, {ok, Message}) ->
 
 make_letter(_Key, _Body, {error, _} = Error) -> Error;
 make_letter(Key, Body, ok) ->
-    {ok, #letter{id = erlang:unique_integer([monotonic]), key = Key, body = Body, is_from_entity = remora_entity_process:is_in_entity()}}.
+    {ok, #letter{id = erlang:unique_integer([monotonic]), key = own_copy(Key), body = Body,
+                 is_from_entity = remora_entity_process:is_in_entity()}}.
+
+%% A key that is part of a large binary would keep all of it in memory for as long as the entity lives.
+own_copy(Key) when is_binary(Key), byte_size(Key) > ?HEAP_BINARY_BYTES -> binary:copy(Key);
+own_copy(Key) -> Key.
 
 deadline({while, _} = While) -> While;
 deadline(Timeout) -> remora_time:deadline(Timeout).

@@ -15,9 +15,10 @@
 //// let assert True = election.am_i_leader()
 //// ```
 ////
-//// Who votes and leads are companions, by their node names; the same first
-//// voters are given to all of them. Better than `start_service_with` is
-//// `remora.with_election`: then it is on from the first moment.
+//// Most applications need only `remora.with_cluster_size`, which starts the
+//// election with remora and lets the leader choose the voters. The example names
+//// them instead; give all nodes the same list. Voters and leaders are companions,
+//// and go by their node names.
 ////
 //// `am_i_leader`, `fencing_token` and `holds` ask the companion, and say yes only
 //// while that surely is so. A process may still be late: it is stopped between
