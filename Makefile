@@ -6,7 +6,7 @@ SEED ?= 1
 RUNS ?= 2000
 MINUTES ?= 5
 
-.PHONY: reference all deps build programs run test test-full retest test-list api model unit sim sim-discovery sim-election sim-membership sim-scopes beam chaos deploys otp-suites asan otp27 otp29 bench fuzz lint fmt clean install help static static-arm64 package deb release-check portable
+.PHONY: docs reference all deps build programs run test test-full retest test-list api model unit sim sim-discovery sim-election sim-membership sim-scopes beam chaos deploys otp-suites asan otp27 otp29 bench fuzz lint fmt clean install help static static-arm64 package deb release-check portable
 all: build
 
 help:
@@ -31,6 +31,7 @@ help:
 	@echo "make package  the packages for Hex, in build/package  make deb  a Debian package, in build/deb"
 	@echo "make release-check  tries all of these as users do; needs root"
 	@echo "make portable  builds and runs the units with the compilers and libraries of newer Debians; TOOLS=trixie/g++/1.83 is one"
+	@echo "make docs     the Gleam and Erlang API reference, in build/docs"
 	@echo "make reference  regenerates priv/remora.toml, and the settings and metrics in the manual"
 
 # Each target installs what it needs, and no more: .ci/packages says what for.
@@ -65,7 +66,7 @@ select_tests = test/support/test.sh $${REMORA_TESTS:+--tests-regex "$$REMORA_TES
 test: deps-test programs
 	@$(select_tests) --label-regex quick
 
-test-full: deps-test deps-full deps-lint programs
+test-full: deps-test deps-full deps-lint deps-docs programs
 	@$(select_tests) --label-regex full
 
 retest: programs
@@ -137,6 +138,9 @@ model: deps-model
 
 api: build
 	@test/compat/api.sh --add
+
+docs: deps-docs
+	@cnode/package/docs.sh build/docs
 
 reference: deps-reference build
 	@test/support/reference.sh

@@ -39,5 +39,6 @@ cmake_path(RELATIVE_PATH CMAKE_INSTALL_FULL_INCLUDEDIR BASE_DIRECTORY ${CMAKE_IN
   OUTPUT_VARIABLE to_headers)
 configure_file(remora.pc.in remora.pc @ONLY)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/remora.pc DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig)
-write_basic_package_version_file(remora-config-version.cmake COMPATIBILITY SameMinorVersion)
+# Releases only add, so a project that asks for an earlier version gets this one.
+write_basic_package_version_file(remora-config-version.cmake COMPATIBILITY SameMajorVersion)
 install(FILES remora-config.cmake ei.cmake cares.cmake ${CMAKE_CURRENT_BINARY_DIR}/remora-config-version.cmake DESTINATION ${cmake_dir})

@@ -27,11 +27,8 @@ cp -R "$erl/erlang" "$erl/mix.exs" "$root/cnode/package/rebar.config" "$out/remo
 cp -R "$erl/lib/mix" "$out/remora_beam/lib"
 cp "$erl/remora.app.src" "$out/remora_beam/src"
 for name in remora remora_beam; do
-  cp -R "$erl/README.md" "$erl/doc" "$root/CHANGELOG.md" "$root/LICENSE" "$out/$name"
-  # cnode/doc is not in a package.
-  sed -i -E 's|\[([^]]*)\]\(\.\./\.\./(cnode/doc/[^)#]*)[^)]*\)|\1 (`\2` in the source)|g' "$out/$name"/doc/*.md
-  # Gleam makes doc/x.md the page x.html, and leaves links as they are.
-  [ "$name" = remora_beam ] || sed -i -E 's|\]\((doc/)?([a-z0-9_]+)\.md(#[^)]*)?\)|](\2.html\3)|g' "$out/$name/README.md" "$out/$name"/doc/*.md
+  cp "$root/CHANGELOG.md" "$root/LICENSE" "$out/$name"
+  "$root/cnode/package/pages.sh" "$out/$name"
   mkdir "$out/$name/priv"
   install -m 755 "$1" "$out/$name/priv/remora"
   cp "$out/programs.sha256" "$out/$name/priv"

@@ -3,6 +3,7 @@
 # It fails if an entry is gone or changed, or if a new one is not listed yet. --add lists the new ones and never removes any.
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
+. "$root/test/support/baseline.sh"
 listing=$root/test/compat/api.txt
 add=
 [ "${1:-}" != --add ] || { add=yes; shift; }
@@ -25,7 +26,7 @@ erl -noinput -pa "$dir" -run api_listing main "$dir/interface.json" "$dir/docume
   { cat "$dir/found"; exit 1; }
 sort -o "$dir/found" "$dir/found"
 
-sort "$listing" | comm -23 - "$dir/found" >"$dir/gone"
+git -C "$root" show "$last_release:test/compat/api.txt" | sort -u - "$listing" | comm -23 - "$dir/found" >"$dir/gone"
 sort "$listing" | comm -13 - "$dir/found" >"$dir/new"
 sed 's/^/gone or changed: /' "$dir/gone"
 [ -n "$add" ] || sed 's/^/not listed: /' "$dir/new"

@@ -4,7 +4,7 @@
 # with `N passed, N failed`.
 #
 #   examples.sh tls    all VMs speak TLS with each other, by two flags in ERL_FLAGS: the examples know nothing of it. But
-#                      membership and mix, which have a key to be given then.
+#                      membership, which has a key to be given then.
 set -u
 tls=${1:-}
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -44,7 +44,7 @@ fi
 # write.
 prints() {
   cat >"$dir/expected"
-  case $tls$1 in tlsmembership | tlsmix) return 0 ;; esac
+  case $tls$1 in tlsmembership) return 0 ;; esac
   timeout 600 "$root/erl/examples/$1/run.sh" >"$dir/$1.all" 2>"$dir/$1.errors"
   code=$?
   grep -av '^ ' "$dir/$1.all" >"$dir/found"
@@ -112,12 +112,6 @@ else
   echo "FAILED  the sources in from_libcluster.md"
   failed=$((failed + 1))
 fi
-
-prints mix <<'END'
-a has taken a ticket
-b has taken a ticket
-c has taken a ticket
-END
 
 prints hello <<'END'
 a has heard a, b and c

@@ -51,7 +51,7 @@ text({binary, {not_executable, Path}}) ->
      "with make and set REMORA_BIN. It runs on Linux only: on macOS, Windows or BSD, run this VM in a Linux container."];
 text({binary, {wrong_version, Found, Wanted}}) ->
     ["The program reports the version ", quoted(Found), "; this package is remora ", Wanted,
-     " and needs a program of the same release. Upgrade the older of the two."];
+     " and needs a program of the same release. Upgrade the older of the two; in a checkout, rebuild the program with `make`."];
 text({native, not_distributed}) -> "A native service needs a distributed VM. Start the VM with -name or -sname.";
 text({native, {bad_option, Key, Why}}) -> ["The option ", term(Key), " of the native service ", Why, "."];
 text({native, {not_started, Program, Reason}}) ->

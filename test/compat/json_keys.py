@@ -1,0 +1,28 @@
+"""json_keys.py PAGE STATUS ALL: fails unless the two outputs of `remora status --json` have each key that the page lists."""
+import json
+import re
+import sys
+
+# The first three are values. The others need TLS or hidden peers, and tls_SUITE and hidden_SUITE check them.
+ELSEWHERE = {"up", "dialling", "awaited", "certificate_until", "days_left", "sees_hidden"}
+
+
+def keys_in(value):
+    if isinstance(value, dict):
+        return set(value) | keys_in(list(value.values()))
+    return set().union(*map(keys_in, value)) if isinstance(value, list) else set()
+
+
+def read(path):
+    with open(path, encoding="utf-8") as file:
+        return file.read()
+
+
+page, status, views = map(read, sys.argv[1:])
+parts = json.loads(status)
+parts = {**parts, "top": dict.fromkeys(parts), "each": json.loads(views)}
+rows = re.findall(r"^\| `?(\w+)[^|]*\|(.*`.*)\|$", page.split("## JSON status")[1].split("\n## ")[0], re.MULTILINE)
+assert len(rows) > 10
+missing = [f"{part}.{key}" for part, fields in rows
+           for key in set(re.findall(r"`(\w+)`", fields)) - keys_in(parts.get(part)) - ELSEWHERE]
+sys.exit("missing: " + ", ".join(missing) if missing else 0)
