@@ -14,7 +14,7 @@ cases() ->
 
 peers() ->
     #{modules := Modules} = shim_ct:peer_opts(?MODULE),
-    [#{modules => [entity_app | Modules], named => false, args => ["+P", "4096"]}].
+    [#{modules => [entity_app | Modules], named => false, process_limit => 4_096}].
 
 init_per_testcase(_, Config) ->
     {ok, _} = rcall(peer(1, Config), shimnode, start, [#{allow_standalone => true}]),

@@ -234,7 +234,7 @@ otp_root(Release) -> filename:join(os:getenv("REMORA_OTP_ROOTS", "build"), lists
 
 peer_args(Opts) ->
     %% 25's table of processes: what newer ones have is 8 MB more, and its pages a third of those that a start touches.
-    ["+P", "262144", "+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none",
+    ["+P", integer_to_list(maps:get(process_limit, Opts, 262_144)), "+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none",
      "-start_epmd", "false", "-setcookie", maps:get(cookie, Opts),
      "-kernel", "inet_dist_use_interface", lists:flatten(io_lib:format("~0p", [address(Opts)]))]
     ++ case {tuple_size(address(Opts)), maps:is_key(tls, Opts)} of

@@ -21,7 +21,7 @@ main() ->
 
 with_cluster(Part, Opts) ->
     #{modules := Modules} = shim_ct:peer_opts(?MODULE),
-    Vms = [remora_ct:start_peer(Opts#{name => remora_ct:unique("vm"), modules => Modules, args => ["+P", "1048576"]}) || _ <- [1, 2, 3]],
+    Vms = [remora_ct:start_peer(Opts#{name => remora_ct:unique("vm"), modules => Modules, process_limit => 1_048_576}) || _ <- [1, 2, 3]],
     Options = #{election => #{cluster_size => 3}, discovery => #{sources => [{nodes, [Node || #{node := Node} <- Vms]}]}},
     [begin {ok, _} = shim_ct:start(Vm, Options), on(Vm, host, []) end || Vm <- Vms],
     on(hd(Vms), await_hosts, [3]),

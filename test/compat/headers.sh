@@ -7,7 +7,7 @@ dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 . "$root/test/support/checks.sh"
 cmake --install "$root/build/release" --prefix "$dir/prefix" >/dev/null
-git -C "$root" archive "$last_release" cnode test/examples test/support | tar -x -C "$dir"
+git -C "$root" archive "$last_release" cnode test/bench test/examples test/support | tar -x -C "$dir"
 installed=$dir/prefix/include/remora
 export PKG_CONFIG_PATH="$dir/prefix/lib/pkgconfig" LC_ALL=C
 
