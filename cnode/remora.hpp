@@ -13,6 +13,7 @@
 #include "hosts/membership.hpp" // runtime::membership()
 #include "hosts/names.hpp"      // runtime::names(), which is OTP's global
 #include "io/runtime.hpp"       // runtime is a whole node.
+#include "io/sender.hpp"        // sender sends from any thread.
 #include "node/failure.hpp"     // How calls fail.
 #include "node/functions.hpp"   // What others may call by rpc, erpc and spawn.
 #include "node/process.hpp"     // node::self is what a process does: receive, send, call, link, monitor.

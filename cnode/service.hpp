@@ -14,6 +14,7 @@ namespace remora {
 // Takes the options of `remora run`, so that remora_native can supervise the program. `prepare` adds its
 // functions and processes. With `--describe gleam` or `--describe erlang` it prints a module that calls those
 // functions, and starts no node. `prepare` runs in both cases, and the runtime is destroyed on return. Returns the exit code, which is that of `remora run`.
+// Under remora_native, the process exits at most 5 s after its VM, even if a function never returns.
 int run_service(int argc, char const* const* argv, std::function<void(runtime&)> const& prepare);
 
 } // namespace remora

@@ -122,8 +122,11 @@ std::string reload_log_level(settings const& s) {
 } // namespace
 
 int run(settings const& s, std::function<void(runtime&)> const& prepare) {
+  struct sigaction crash_handler {}; // The program's own takes precedence over that of the log.
+  ::sigaction(SIGABRT, nullptr, &crash_handler);
   open_log({.level = s.log_level, .format = s.log_format}); // first: what is wrong is told in the same form
-  io::keep_memory_private();
+  if (crash_handler.sa_handler != SIG_DFL) ::sigaction(SIGABRT, &crash_handler, nullptr);
+  if (!s.debuggable) io::keep_memory_private();
   if (auto const problem = io::raise_descriptor_limit(); !problem.empty())
     log({io::level::warning, "descriptors", problem, {}});
   for (auto const& [option, text] : s.warnings) log({io::level::warning, "setting", text, {}});
@@ -137,13 +140,14 @@ int run(settings const& s, std::function<void(runtime&)> const& prepare) {
   runtime node(*options);
   node.on_event(log);
   node.on_reload([&] { return reload_log_level(s); });
-  node.on_ready([&](runtime::ready_info const& info) {
-    announce({options->name, info.port, info.creation, std::string(version())});
-  });
   if (prepare)
     prepare(node);
   else
     node.warn_of_slow_handlers({}); // There is no code of a user to warn about.
+  // This comes last, so that the start includes the handlers of `prepare`.
+  node.on_ready([&](runtime::ready_info const& info) {
+    announce({options->name, info.port, info.creation, std::string(version())});
+  });
   auto const result = node.run();
   io::block_signals();
   if (result.status != run_status::left) complain(result.detail);

@@ -4,6 +4,8 @@
 #include "cli/exit_code.hpp"
 #include "cli/log.hpp"
 #include "cli/run.hpp"
+#include "io/process.hpp"
+#include "otp/batched_calls.hpp"
 
 #include <CLI/CLI.hpp>
 
@@ -15,10 +17,27 @@ namespace remora {
 
 namespace {
 
+constexpr auto service_exit_time =
+    std::chrono::seconds(5); // A supervisor allows the same (remora_program.erl).
+
+void prepare_checked(runtime& node, std::function<void(runtime&)> const& prepare) {
+  if (prepare) prepare(node);
+  if (auto const text = node.functions().describe_duplicates(); !text.empty()) throw std::logic_error(text);
+}
+
+int serve(cli::settings const& settings, std::function<void(runtime&)> const& prepare) {
+  if (!settings.lifeline.empty()) io::exit_after_stdin_closes(service_exit_time, cli::exit_failed);
+  return cli::run(settings, [&](runtime& node) {
+    node.functions().hide_all_arguments();
+    otp::install_batched_calls(node.node());
+    prepare_checked(node, prepare);
+  });
+}
+
 std::vector<node::function_signature> functions_added_by(std::function<void(runtime&)> const& prepare) {
   runtime unstarted({.name = "describe@localhost", .cookie = "unused"});
   auto const built_in = unstarted.functions().signatures();
-  prepare(unstarted);
+  prepare_checked(unstarted, prepare);
   auto added = unstarted.functions().signatures();
   std::erase_if(added, [&](auto const& f) {
     return std::any_of(built_in.begin(), built_in.end(), [&](auto const& other) {
@@ -41,7 +60,7 @@ int run_service(int argc, char const* const* argv, std::function<void(runtime&)>
   cli::add_run_options(app, settings, config);
   if (auto const code = cli::parse_command_line(app, argc, argv, settings, config)) return *code;
   try {
-    if (language.empty()) return cli::run(settings, prepare);
+    if (language.empty()) return serve(settings, prepare);
     auto const functions = functions_added_by(prepare);
     std::cout << (language == "gleam" ? cli::gleam_module(program, functions)
                                       : cli::erlang_module(program, functions));

@@ -133,6 +133,9 @@ std::vector<setting> node_settings(settings& s) {
        .at = &s.log_format,
        .help = "Plain text, one JSON object per line, or terms for an Erlang port",
        .words = log_formats},
+      {.key = "debuggable",
+       .at = &s.debuggable,
+       .help = "Allow core dumps and debuggers, which expose the cookie and all keys"},
       {.key = "busy_wait",
        .at = &s.busy_wait,
        .help = "Microseconds to spin for an expected request before sleeping, which lowers call latency",
@@ -153,6 +156,10 @@ std::vector<setting> node_settings(settings& s) {
       {.key = "message_bytes_max",
        .at = &wire.in.message_bytes_max,
        .help = "Maximum size of an incoming message",
+       .fits = bytes},
+      {.key = "fragmented_bytes_max",
+       .at = &wire.in.fragmented_bytes_max,
+       .help = "Maximum total size of the large messages that are arriving from one peer at the same time",
        .fits = bytes},
       {.key = "mailbox_bytes_max",
        .at = &n.limits.mailbox_bytes_max,
@@ -466,6 +473,8 @@ result to_runtime_options(settings const& s) {
     return wrong("outbox-low-mark, outbox-high-mark and outbox-bytes-max must not decrease");
   // However small messages have to be, a fragment has 64 KiB, and a header of 255 atoms and a control message before them.
   wire.in.frame_bytes_max = wire.in.message_bytes_max + (std::size_t{1} << 20U);
+  if (s.written.contains("fragmented-bytes-max") && wire.in.fragmented_bytes_max < wire.in.message_bytes_max)
+    return wrong("fragmented-bytes-max must be at least message-bytes-max");
   wire.in.fragmented_bytes_max = std::max(wire.in.fragmented_bytes_max, wire.in.message_bytes_max);
 
   auto tls = read_tls(s.tls);

@@ -43,6 +43,7 @@ struct settings {
   std::string log_format = "text";
   std::string config; // the file that they were read from; empty: none
   bool no_epmd = false;
+  bool debuggable = false;
   std::int64_t busy_wait = 8; // us
   runtime_options node{.name = {},
                        .pg_scopes = {}}; // what goes there as it is given; scopes are those beside `pg`

@@ -75,6 +75,7 @@ public:
   bool paused() const { return paused_; }
 
   bool connected() const { return inbound_.has_value(); }
+  std::size_t fragmented_bytes() const { return inbound_ ? inbound_->fragmented_bytes() : 0; }
   bool initiator() const { return handshake_.initiator(); }
   std::string const& peer() const { return handshake_.peer(); }
   std::uint64_t flags() const { return flags_; }

@@ -12,7 +12,8 @@ namespace {
 constexpr std::size_t repeated_control_bytes_max = 512; // longer control messages are not compared
 constexpr std::size_t reserve_bytes_max = 8U
                                           << 20U; // what a first fragment's count may make us reserve at once
-constexpr std::size_t caller_bytes_max = 1024;    // a pid and a reference, with node names as long as can be
+constexpr std::size_t reserved_total_max = 256U << 20U;
+constexpr std::size_t caller_bytes_max = 1024; // a pid and a reference, with node names as long as can be
 
 frame_failure failure(frame_error why, std::string_view detail = {}) {
   return {.why = why, .detail = detail};
@@ -218,7 +219,8 @@ inbound::outcome inbound::first_fragment(base::bytes_view rest) {
     return failure(frame_error::fragments_limit, "too many at once");
   // The count is the peer's word: believe it up to a point, and not for all messages at once.
   if (!p.too_large && fragment <= limits_.message_bytes_max &&
-      (partials_.size() + 1) * reserve_bytes_max <= limits_.fragmented_bytes_max)
+      (partials_.size() + 1) * reserve_bytes_max <=
+          std::min(reserved_total_max, limits_.fragmented_bytes_max))
     p.payload.reserve(fragment_headroom +
                       std::min(reserve_bytes_max, static_cast<std::size_t>(fragment) * part.size()));
   if (!p.too_large) {

@@ -33,8 +33,10 @@ namespace remora::dist {
 struct inbound_limits {
   etf::term_limits term;
   std::size_t frame_bytes_max = 192U << 20U; // one frame; a message of a peer without fragments is one frame
-  std::size_t message_bytes_max = 192U << 20U;    // one message put together from fragments
-  std::size_t fragmented_bytes_max = 256U << 20U; // the payloads of all half-received messages of one peer
+  std::size_t message_bytes_max = 192U << 20U; // one message put together from fragments
+  // The payloads of all half-received messages of one peer. A VM interleaves the fragments of all its senders, so a pause
+  // in reading would let none of them finish.
+  std::size_t fragmented_bytes_max = std::size_t{4} << 30U;
   // What else is kept of them: enough for 30,000, and for 300,000 whose payloads found no room. A peer has as many as processes
   // that send something large. More, and its connection is closed.
   std::size_t fragmented_kept_max = 128U << 20U;

@@ -2,6 +2,7 @@
 
 #include "io/resolve.hpp"
 #include "io/secret_file.hpp"
+#include "io/sockets.hpp"
 #include "swim/envelope.hpp"
 
 #include <fmt/format.h>
@@ -50,7 +51,7 @@ datagram_socket::open(asio::io_context& context, datagram_options const& options
 std::string datagram_socket::bind(datagram_options const& options) {
   error_code ec;
   ip::udp::endpoint const at(options.listen, options.port);
-  socket_.open(at.protocol(), ec);
+  ec = open_socket(socket_, at.protocol());
   v6_ = options.listen.is_v6();
   if (!ec && v6_) {
     error_code only_v6; // a system without IPv4 in IPv6 sockets still has the latter
@@ -120,9 +121,9 @@ bool is_placeholder(ip::address const& a) { return a == ip::make_address("127.0.
 // which the system's way to anywhere else begins; nothing is sent for that.
 ip::address for_others(ip::address const& found, asio::any_io_executor const& on) {
   if (!is_placeholder(found)) return found;
-  ip::udp::socket way(on, ip::udp::v4());
-  error_code ec;
-  way.connect({ip::make_address_v4("192.0.2.1"), 9}, ec);
+  ip::udp::socket way(on);
+  auto ec = open_socket(way, ip::udp::v4());
+  if (!ec) way.connect({ip::make_address_v4("192.0.2.1"), 9}, ec);
   auto const own = ec ? ip::udp::endpoint() : way.local_endpoint(ec);
   return ec || own.address().is_unspecified() ? found : own.address();
 }

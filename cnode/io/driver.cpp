@@ -5,6 +5,7 @@
 #include "io/clock.hpp"
 #include "io/descriptor.hpp"
 #include "io/resolve.hpp"
+#include "io/sockets.hpp"
 
 #include <boost/asio/socket_base.hpp>
 
@@ -104,7 +105,8 @@ void driver::stop() {
 
 asio::awaitable<void> driver::accept_loop() {
   while (acceptor_->is_open()) {
-    auto [ec, socket] = co_await acceptor_->async_accept(as_result);
+    tcp::socket socket(context_);
+    auto const ec = co_await accept_socket(*acceptor_, socket);
     if (ec == asio::error::operation_aborted) co_return;
     if (ec == asio::error::no_descriptors && evict_greeting()) continue;
     if (ec == asio::error::no_descriptors && core_.make_room(now())) { // an unproven connection goes

@@ -1,6 +1,7 @@
 #include "io/listeners.hpp"
 
 #include "io/descriptor.hpp"
+#include "io/files.hpp"
 
 #include <fmt/format.h>
 
@@ -9,7 +10,6 @@
 #include <cerrno>
 #include <charconv>
 #include <cstring>
-#include <fstream>
 #include <linux/inet_diag.h>
 #include <linux/netlink.h>
 #include <linux/sock_diag.h>
@@ -69,7 +69,7 @@ bool by_netlink(ports& into) {
 
 // sl local_address rem_address st tx_queue:rx_queue tr:tm->when retrnsmt uid ..
 bool by_proc(char const* path, ports& into) {
-  std::ifstream in(path);
+  std::istringstream in(read_proc_file(path));
   std::string line;
   if (!std::getline(in, line)) return false;
   while (std::getline(in, line)) {

@@ -1,4 +1,5 @@
 #include "io/multicast.hpp"
+#include "io/sockets.hpp"
 
 #include <fmt/format.h>
 
@@ -102,7 +103,7 @@ std::string group_socket::open(group_options const& o) {
     address = scoped;
   }
   group_ = ip::udp::endpoint(address, o.port);
-  socket_.open(group_.protocol(), ec);
+  ec = open_socket(socket_, group_.protocol());
   if (!ec) socket_.set_option(asio::socket_base::reuse_address(true), ec);
   if (!ec) socket_.bind(group_, ec);
   if (!ec) socket_.non_blocking(true, ec);

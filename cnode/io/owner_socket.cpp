@@ -3,6 +3,8 @@
 #include "io/descriptor.hpp"
 
 #include "io/clock.hpp"
+#include "io/files.hpp"
+#include "io/sockets.hpp"
 
 #include <fmt/format.h>
 
@@ -10,10 +12,10 @@
 #include <cerrno>
 #include <charconv>
 #include <cstring>
-#include <fstream>
 #include <functional>
 #include <poll.h>
 #include <set>
+#include <sstream>
 #include <string_view>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -62,7 +64,8 @@ bool may_ask(int socket) { return ::geteuid() == 0 || is_of_ours(socket); }
 asio::awaitable<void> serve(protocol::acceptor acceptor, std::string token) {
   auto const executor = co_await asio::this_coro::executor;
   while (acceptor.is_open()) {
-    auto [ec, socket] = co_await acceptor.async_accept(as_result);
+    protocol::socket socket(executor);
+    auto const ec = co_await accept_socket(acceptor, socket);
     if (ec == asio::error::operation_aborted) co_return;
     if (ec) {
       asio::steady_timer pause(executor, accept_pause);
@@ -82,7 +85,7 @@ base::result<void, std::string> owner_socket::open(asio::io_context& context, st
                                                    std::uint16_t port, std::string token) {
   error_code ec;
   protocol::acceptor acceptor(context);
-  acceptor.open(protocol(), ec);
+  ec = open_socket(acceptor, protocol());
   if (!ec) acceptor.bind(protocol::endpoint(name_of(node, port)), ec);
   if (!ec) acceptor.listen(asio::socket_base::max_listen_connections, ec);
   if (ec)
@@ -117,7 +120,7 @@ base::result<std::string, std::string> ask_owner_token(std::string const& node, 
 std::vector<node_here> nodes_here() {
   constexpr std::string_view start = "@remora/"; // proc(5): an @ for the zero
   std::set<std::string, std::less<>> names; // whoever is connected to a socket is listed under its name, too
-  std::ifstream in("/proc/net/unix");
+  std::istringstream in(read_proc_file("/proc/net/unix"));
   for (std::string line; std::getline(in, line);)
     if (auto const at = line.find(start); at != std::string::npos)
       names.insert(line.substr(at + start.size()));

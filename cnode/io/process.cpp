@@ -1,14 +1,19 @@
 #include "io/process.hpp"
 
+#include "io/files.hpp"
+
 #include <fmt/format.h>
 
 #include <cerrno>
 #include <cstring>
 #include <dirent.h>
-#include <fstream>
+#include <fcntl.h>
 #include <memory>
+#include <poll.h>
+#include <sstream>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <thread>
 #include <unistd.h>
 
 namespace remora::io {
@@ -23,8 +28,26 @@ sigset_t block_signals() {
   sigset_t all;
   sigset_t before;
   sigfillset(&all);
+  // If one of these is blocked, the kernel ends the process without running its handler.
+  for (int const number : {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGTRAP, SIGSYS, SIGABRT})
+    sigdelset(&all, number);
   pthread_sigmask(SIG_SETMASK, &all, &before);
   return before;
+}
+
+int duplicate_stdin() { return ::fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1); }
+
+void exit_after_stdin_closes(std::chrono::seconds grace, int status) {
+  auto const before = block_signals();
+  std::thread([input = duplicate_stdin(), grace, status] {
+    pollfd closed{.fd = input, .events = POLLRDHUP, .revents = 0};
+    while (::poll(&closed, 1, -1) < 0 && errno == EINTR) {
+    }
+    if ((closed.revents & (POLLHUP | POLLRDHUP)) == 0) return;
+    std::this_thread::sleep_for(grace);
+    ::_exit(status);
+  }).detach();
+  pthread_sigmask(SIG_SETMASK, &before, nullptr);
 }
 
 std::string raise_descriptor_limit() {
@@ -57,7 +80,7 @@ face::process_usage usage_now() {
   rusage used{};
   if (::getrusage(RUSAGE_SELF, &used) == 0)
     out.cpu_seconds = seconds_of(used.ru_utime) + seconds_of(used.ru_stime);
-  std::ifstream statm("/proc/self/statm"); // in pages
+  std::istringstream statm(read_proc_file("/proc/self/statm")); // in pages
   statm >> out.virtual_bytes >> out.resident_bytes;
   auto const page = static_cast<std::uint64_t>(::sysconf(_SC_PAGESIZE));
   out.virtual_bytes *= page;

@@ -3,6 +3,7 @@
 
 #include "face/subject.hpp"
 
+#include <chrono>
 #include <csignal>
 #include <string>
 
@@ -17,9 +18,15 @@ void keep_memory_private();
 // sake of select(), which is used nowhere here. Answers what went wrong, or nothing.
 std::string raise_descriptor_limit();
 
-// All signals, for this thread and those that it starts; answers what was blocked before. They are for the thread that serves;
+// All signals but those of a crash, for this thread and those that it starts; answers what was blocked before. They are for the thread that serves;
 // and when its node has ended, one would only replace the exit status.
 sigset_t block_signals();
+
+int duplicate_stdin(); // The copy is close-on-exec. It is negative on failure.
+
+// Ends the process with `status` this long after the other end of its standard input has closed, whatever its
+// threads are doing.
+void exit_after_stdin_closes(std::chrono::seconds grace, int status);
 
 face::process_usage usage_now(); // what the system counts for it
 

@@ -1,6 +1,8 @@
 #include "io/resolve.hpp"
+#include "io/sockets.hpp"
 
 #include <boost/asio/ip/udp.hpp>
+#include <boost/asio/post.hpp>
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -64,8 +66,7 @@ std::vector<asio::ip::address> this_machine() {
 bool is_of_this_machine(asio::ip::address const& a) {
   asio::io_context context;
   asio::ip::udp::socket probe(context);
-  error_code ec;
-  probe.open(a.is_v6() ? asio::ip::udp::v6() : asio::ip::udp::v4(), ec);
+  auto ec = open_socket(probe, a.is_v6() ? asio::ip::udp::v6() : asio::ip::udp::v4());
   if (!ec) probe.bind({a, 0}, ec);
   return !ec;
 }
@@ -100,15 +101,17 @@ struct race {
   std::string errors{};
 };
 
-// A companion may start before this machine has the address. Until then the system chooses one.
-void bind_to(tcp::socket& socket, asio::ip::address const& source) {
-  error_code ec;
-  socket.open(source.is_v6() ? tcp::v6() : tcp::v4(), ec);
-  socket.bind({source, 0}, ec);
-}
-
-asio::awaitable<void> attempt(std::shared_ptr<race> r, tcp::socket& socket, tcp::endpoint to) {
-  auto [ec] = co_await socket.async_connect(to, as_result);
+asio::awaitable<void> attempt(std::shared_ptr<race> r, tcp::socket& socket, tcp::endpoint to,
+                              std::optional<asio::ip::address> source) {
+  auto ec = open_socket(socket, to.protocol());
+  error_code
+      ignored; // A companion may start before this machine has the address. Until then the system chooses one.
+  if (source && source->is_v6() == to.address().is_v6()) socket.bind({*source, 0}, ignored);
+  if (ec)
+    co_await asio::post(socket.get_executor(),
+                        asio::use_awaitable); // The race must be waiting when this ends.
+  else
+    ec = std::get<0>(co_await socket.async_connect(to, as_result));
   --r->under_way;
   if (!ec && !r->won) {
     r->won.emplace(std::move(socket));
@@ -138,8 +141,7 @@ asio::awaitable<connected> connect_any(std::vector<asio::ip::address> addresses,
     if (next != all.end()) {
       ++r->under_way;
       auto& socket = r->sockets.emplace_back(executor);
-      if (source && source->is_v6() == next->is_v6()) bind_to(socket, *source);
-      asio::co_spawn(executor, attempt(r, socket, {*next++, port}), rethrow);
+      asio::co_spawn(executor, attempt(r, socket, {*next++, port}, source), rethrow);
     }
     r->ended.expires_after(next != all.end() ? attempt_delay : std::chrono::hours(1));
     co_await r->ended.async_wait(as_result);

@@ -8,11 +8,13 @@
 #include "hosts/renewal.hpp"
 #include "io/clock.hpp"
 #include "io/cookie.hpp"
+#include "io/files.hpp"
 #include "io/memory.hpp"
 #include "io/owner_socket.hpp"
 #include "io/process.hpp"
 #include "io/resolve.hpp"
 #include "io/runtime_parts.hpp"
+#include "io/sockets.hpp"
 
 #include <boost/asio/ip/v6_only.hpp>
 
@@ -22,7 +24,7 @@
 #include <algorithm>
 #include <csignal>
 #include <cstdio>
-#include <fstream>
+#include <sstream>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -67,7 +69,7 @@ io::driver_options driver_options_of(runtime_options const& o) {
 }
 
 std::uint64_t resident_bytes() {
-  std::ifstream statm("/proc/self/statm");
+  std::istringstream statm(io::read_proc_file("/proc/self/statm"));
   std::uint64_t total = 0;
   std::uint64_t resident = 0;
   statm >> total >> resident;
@@ -92,8 +94,7 @@ std::string find_missing_cookie(runtime_options& o) {
 bool has_ipv6() {
   io::asio::io_context context;
   io::tcp::acceptor probe(context);
-  boost::system::error_code ec;
-  probe.open(io::tcp::v6(), ec);
+  auto ec = io::open_socket(probe, io::tcp::v6());
   if (!ec) probe.bind({io::asio::ip::address_v6::any(), 0}, ec);
   return !ec;
 }
@@ -101,7 +102,7 @@ bool has_ipv6() {
 boost::system::error_code listen_at(io::tcp::acceptor& a, io::tcp::endpoint const& at) {
   boost::system::error_code ec;
   a.close(ec);
-  a.open(at.protocol(), ec);
+  ec = io::open_socket(a, at.protocol());
   if (!ec) a.set_option(io::tcp::acceptor::reuse_address(true), ec);
   if (!ec && at.address() == io::asio::ip::address_v6::any()) a.set_option(io::asio::ip::v6_only(false), ec);
   if (!ec) a.bind(at, ec);
@@ -162,7 +163,8 @@ std::function<otp::about::certificate()> runtime::parts::own_certificate() const
 
 void runtime::parts::tell(io::event const& e) {
   events->add({io::name_of(e.level), e.name, e.text, e.fields}, io::now(), io::unix_ms());
-  if (event) return event(e);
+  for (auto const& handler : event_handlers) handler(e);
+  if (!event_handlers.empty()) return;
   if (e.level == io::level::error || (e.level == io::level::warning && e.name == "slow_handler"))
     (void)std::fprintf(stderr, "%s: %s: %s\n", options.name.c_str(), e.name.c_str(), e.text.c_str());
 }
@@ -184,8 +186,7 @@ void runtime::parts::fail(run_status status, std::string detail) {
 // A shared context goes on, so what would still reach the node from outside is closed.
 void runtime::parts::end() {
   if (std::exchange(has_ended, true)) return;
-  close_posts();
-  if (pool) pool->stop();
+  release_threads();
   if (own_context) return context.stop();
   leaving = true;
   boost::system::error_code ignored;
@@ -236,7 +237,10 @@ runtime::runtime(runtime_options options, io::asio::io_context& context)
 }
 
 void runtime::install() {
-  parts_->core.set_pool(std::bind_front(&parts::submit_blocking, parts_.get()));
+  parts_->core.set_pool(std::bind_front(&parts::submit_blocking, parts_.get()),
+                        [&p = *parts_](node::local_id id) { return p.pool && p.pool->cancel(id); });
+  parts_->core.guard_thread(
+      [&p = *parts_] { return !p.is_node_thread() && p.node_thread != std::thread::id(); });
   warn_of_slow_handlers(slow_handler_time);
   parts_->installed.emplace(
       door::install(parts_->core, parts_->program(),
@@ -250,10 +254,11 @@ void runtime::install() {
   parts_->look_up_for_discovery();
   parts_->serve_membership();
   parts_->serve_election();
+  functions().mark_built_in();
 }
 
 runtime::~runtime() {
-  parts_->close_posts();
+  parts_->release_threads();
   parts_->pool.reset();           // Its jobs use what follows.
   if (!parts_->installed) return; // their end must not reach what is gone
   parts_->installed->discoverer.set_outside({});
@@ -270,9 +275,21 @@ hosts::names& runtime::names() {
   base::check(parts_->installed->names.has_value(), "runtime: names() needs options.registry");
   return *parts_->installed->names;
 }
-void runtime::on_ready(std::function<void(ready_info const&)> told) { parts_->ready = std::move(told); }
-void runtime::on_event(std::function<void(io::event const&)> told) { parts_->event = std::move(told); }
-void runtime::on_reload(std::function<std::string()> reload) { parts_->reload_more = std::move(reload); }
+void runtime::on_ready(std::function<void(ready_info const&)> told) {
+  if (told) parts_->ready_handlers.push_back(std::move(told));
+}
+void runtime::on_event(std::function<void(io::event const&)> told) {
+  if (told) parts_->event_handlers.push_back(std::move(told));
+}
+void runtime::on_reload(std::function<std::string()> reload) {
+  if (reload) parts_->reload_handlers.push_back(std::move(reload));
+}
+
+etf::pid runtime::spawn_permanent(node::body run, std::string_view name, std::string_view initial_call) {
+  auto pid = spawn(std::move(run), name, initial_call);
+  node().find_process(pid)->vital = true;
+  return pid;
+}
 
 run_result runtime::run() {
   auto& p = *parts_;
@@ -471,6 +488,9 @@ void runtime::parts::on_registration(io::registration::news news, std::uint32_t 
 void runtime::parts::begin(std::uint32_t creation) {
   if (leaving) return;
   started = true;
+  node_thread = std::this_thread::get_id();
+  if (auto const text = core.functions().describe_duplicates(); !text.empty())
+    tell({io::level::error, "duplicate_function", text, {}});
   core.start(creation, io::now());
   if (acceptor) {
     driver.serve(std::move(*acceptor));
@@ -485,7 +505,8 @@ void runtime::parts::begin(std::uint32_t creation) {
     if (auto const problem = manager->ready(fmt::format("{} listens on port {}", options.name, port)))
       tell({io::level::warning, "service_manager", *problem, {}});
   }
-  if (ready) ready({.port = port, .creation = creation});
+  if (result.status != run_status::left) return; // A permanent process has failed at once.
+  for (auto const& handler : std::exchange(ready_handlers, {})) handler({.port = port, .creation = creation});
   io::asio::post(context, [this] { run_posted(); });
 }
 
@@ -520,7 +541,8 @@ io::asio::awaitable<void> runtime::parts::look_at_own_host() {
 
 void runtime::parts::watch_signals() {
   for (int const number : {SIGTERM, SIGINT}) signals.add(number);
-  std::signal(SIGPIPE, SIG_IGN); // NOLINT(cert-err33-c): a closed socket or log pipe is an error value
+  // A closed socket or log pipe is an error value. Child programs would inherit SIG_IGN, but not a handler.
+  (void)std::signal(SIGPIPE, [](int) {});
   signals.async_wait([this](boost::system::error_code ec, int number) {
     if (ec) return;
     tell({io::level::notice, "leaving", number == SIGINT ? "interrupted" : "asked to stop", {}});
@@ -599,11 +621,13 @@ void runtime::parts::reload() {
   bool asks = false;
   enter([&] { asks = installed->discoverer.refresh([](discovery::result const&) {}); });
   if (asks) done.emplace_back("the sources of discovery");
-  auto const more = reload_more ? reload_more() : std::string();
+  std::string more;
+  for (auto const& handler : reload_handlers)
+    if (auto const text = handler(); !text.empty()) more += "; " + text;
   tell({io::level::notice,
         "reloaded",
         fmt::format("asked to read again: {}{}{}", done.empty() ? "there is no file to be read" : "",
-                    fmt::join(done, ", "), more.empty() ? "" : "; " + more),
+                    fmt::join(done, ", "), more),
         {}});
 }
 
@@ -632,6 +656,7 @@ void runtime::parts::close_down() {
   if (web) web->stop();
   if (started) {
     core.wake(io::now());
+    flush_senders(nullptr);
     installed->election.stop(); // their last words, before their processes end
     installed->membership.stop();
     installed->scopes.stop_all();

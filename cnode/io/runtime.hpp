@@ -7,8 +7,8 @@
 //
 // run() registers with epmd, listens, and serves until SIGTERM, SIGINT, stop(), or the end of its lifeline;
 // then the node leaves the cluster in order: its processes end with `shutdown`, whoever watched them is told,
-// and the connections are closed. The node has one thread. While it runs, other threads may call post() and
-// stop(), and nothing else. test/examples/calc.cpp is a whole program.
+// and the connections are closed. The node has one thread. While it runs, other threads may call make_sender(),
+// post() and stop(), and nothing else. test/examples/calc.cpp is a whole program.
 #pragma once
 
 #include "dist/kind.hpp"
@@ -20,6 +20,7 @@
 #include "hosts/membership.hpp"
 #include "hosts/names.hpp"
 #include "io/event.hpp"
+#include "io/sender.hpp"
 #include "io/version.hpp"
 #include "node/core.hpp"
 #include "node/server.hpp"
@@ -101,6 +102,10 @@ struct blocking_limits {
   std::size_t queued_max = 1024; // Jobs that wait for a thread. One more fails with `overloaded`.
 };
 
+// Within blocking work: a stop is requested when the function's caller has exited or timed out, the process was
+// killed, or the node shuts down. Stop callbacks run on the node's thread. Elsewhere the token never stops.
+std::stop_token job_stop_token();
+
 enum class run_status : std::uint8_t {
   left,           // it was asked to stop, and left in order: the only success
   bad_name,       // options.name is no name@host
@@ -115,7 +120,7 @@ enum class run_status : std::uint8_t {
   bad_membership, // options.membership: a value is out of range, or a key file cannot be used
   bad_election,   // options.election: a value is out of range, or the state cannot be read
   bad_metrics,    // options.metrics is no address, or the token is missing or cannot be used
-  failed,         // one of its own services was killed, and it left, as an OTP node would; or asked twice
+  failed, // a permanent process or own service ended, and it left, as an OTP node would; or asked twice
 };
 
 // Why run() came back. `detail` is a sentence for people: what was tried, what was found, what to do. Empty
@@ -159,11 +164,16 @@ public:
   etf::pid spawn(node::body run, std::string_view name = {}, std::string_view initial_call = "native") {
     return node().spawn(std::move(run), name, initial_call);
   }
+  // The same for a process that the program cannot do without. When it ends for any reason, the node shuts down with
+  // run_status::failed, so that its supervisor restarts the program.
+  etf::pid spawn_permanent(node::body run, std::string_view name = {},
+                           std::string_view initial_call = "native");
 
   struct ready_info {
     std::uint16_t port;     // listens here; 0 without `accept`
     std::uint32_t creation; // of this incarnation, in every pid it makes
   };
+  // Each call of on_ready, on_event and on_reload adds a handler, and they run in that order.
   // Set before run(). `told` runs once, when the node is registered and others can reach it.
   void on_ready(std::function<void(ready_info const&)> told);
   // Set before run(). `told` hears what a log would say: peers coming and going, refused handshakes, crashed
@@ -181,9 +191,15 @@ public:
   // Leaves the cluster gracefully, and then run() returns. From any thread.
   void stop();
 
+  // On the node's thread: a sender whose messages come from `owner`. When the owner exits, the sender closes, and what
+  // it has accepted goes out ahead of the exit signals.
+  sender make_sender(node::self owner);
+  // From any thread: a sender that stays open until the node shuts down.
+  sender make_sender();
+
   // From any thread: runs `f` on the node's thread as a new process, once the node has started, and in the order of
   // posting. `f` takes nothing or a node::self, and may be a coroutine. False: the node has ended, or posted_max
-  // are waiting. What waits when the node ends is destroyed without running.
+  // are waiting. What waits when the node ends is destroyed without running. To send messages, use a sender.
   static constexpr std::size_t posted_max = 65'536;
   template <class F>
   [[nodiscard]] bool post(F f) {

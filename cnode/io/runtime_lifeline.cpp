@@ -1,6 +1,8 @@
 #include "io/runtime_parts.hpp"
 
 #include "etf/reader.hpp"
+#include "io/descriptor.hpp"
+#include "io/process.hpp"
 
 #include <boost/algorithm/hex.hpp>
 
@@ -10,6 +12,7 @@
 #include <array>
 #include <cerrno>
 #include <charconv>
+#include <fcntl.h>
 #include <iterator>
 #include <poll.h>
 #include <unistd.h>
@@ -36,12 +39,15 @@ std::optional<std::string> of_hex(std::string const& text) {
 
 bool runtime::parts::watch_lifeline() {
   boost::system::error_code ec;
-  lifeline.assign(::dup(STDIN_FILENO), ec);
+  lifeline.assign(io::duplicate_stdin(), ec);
   if (ec) {
     fail(run_status::bad_lifeline, "--lifeline stdin: standard input is not a pipe, socket or terminal (" +
                                        ec.message() + "); start it with one that stays open");
     return false;
   }
+  // A child program that reads its standard input must not take the lifeline's lines.
+  if (io::descriptor const nothing(::open("/dev/null", O_RDONLY | O_CLOEXEC)); nothing.number >= 0)
+    ::dup2(nothing.number, STDIN_FILENO);
   lifeline_open = true;
   installed->given.on_missing([this] { read_what_is_there(); });
   installed->given.read_secrets_by([this](std::string const& path) {

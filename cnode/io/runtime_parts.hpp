@@ -4,7 +4,7 @@
 //   runtime_services.cpp   what discovery, membership and election ask of the system
 //   runtime_face.cpp       metrics, probes and the page
 //   runtime_lifeline.cpp   what whoever started the node says to it
-//   runtime_threads.cpp    blocking work, and what other threads post
+//   runtime_threads.cpp    blocking work, and what other threads post and send
 #pragma once
 
 #include "base/node_name.hpp"
@@ -16,7 +16,9 @@
 #include "io/discovery.hpp"
 #include "io/driver.hpp"
 #include "io/epmd.hpp"
+#include "io/job_pool.hpp"
 #include "io/runtime.hpp"
+#include "io/send_queue.hpp"
 #include "io/service_manager.hpp"
 #include "io/state_file.hpp"
 #include "io/tls.hpp"
@@ -26,9 +28,11 @@
 
 #include <boost/asio/posix/stream_descriptor.hpp>
 #include <boost/asio/signal_set.hpp>
-#include <boost/asio/thread_pool.hpp>
 
+#include <atomic>
+#include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -115,7 +119,14 @@ struct runtime::parts {
   // runtime_threads.cpp
   bool submit_blocking(node::local_id process, std::function<void()> job);
   void run_posted();
+  node::self thread_agent();
+  node::task<> start_posts(node::self me);
+  node::body take_post();
   void close_posts();
+  sender make_sender(node::process* owner);
+  void flush_senders(node::process* owner);
+  bool is_node_thread() const;
+  void release_threads();
 
   // runtime_vm.cpp
   // A VM starts without its network, so its companion must too.
@@ -130,6 +141,14 @@ struct runtime::parts {
   io::dns_turns turns;
   io::host_finder vm_resolver = [this](std::string host) { return resolve_by_vm(std::move(host)); };
   io::worker files{context};
+  // These outlive the core, because its processes may own threads.
+  std::atomic<std::thread::id> node_thread{}; // It is set while the node runs.
+  std::mutex posted_lock;                     // It guards the next four.
+  std::deque<node::body> posted;
+  bool has_posts = false; // The thread agent has been woken for them.
+  bool posts_closed = false;
+  std::map<node::process*, std::vector<std::weak_ptr<io::send_queue>>>
+      senders; // By owner, which may be null.
   node::core core;
   std::unique_ptr<io::tls> tls; // none: connections are plain
   io::driver driver;
@@ -163,9 +182,9 @@ struct runtime::parts {
   bool leaving = false;
   base::time_point leave_until;
   std::optional<io::service_manager> manager; // with a lifeline it is that of whoever holds that
-  std::function<void(ready_info const&)> ready;
-  std::function<void(io::event const&)> event;
-  std::function<std::string()> reload_more;
+  std::vector<std::function<void(ready_info const&)>> ready_handlers;
+  std::vector<std::function<void(io::event const&)>> event_handlers;
+  std::vector<std::function<std::string()>> reload_handlers;
   base::repeats told;
   run_result result;
   // A node without sockets and signals has nothing pending, and must run all the same.
@@ -173,12 +192,9 @@ struct runtime::parts {
   bool has_ended = false;
   std::function<void(run_result const&)> on_end;
 
-  std::mutex posted_lock; // of the next two
-  std::vector<node::body> posted;
-  bool posts_closed = false;
+  node::local_id thread_agent_id = 0;
   blocking_limits pool_limits;
-  std::size_t pool_jobs = 0; // running or queued
-  std::optional<io::asio::thread_pool> pool;
+  std::optional<io::job_pool> pool;
 };
 
 } // namespace remora

@@ -1,4 +1,5 @@
 #include "io/service_manager.hpp"
+#include "io/sockets.hpp"
 
 #include <fmt/format.h>
 
@@ -54,7 +55,7 @@ void service_manager::stopping(base::duration within) {
 error_code service_manager::tell(std::string_view message) {
   error_code ec;
   if (!socket_.is_open()) {
-    socket_.open(protocol(), ec);
+    ec = open_socket(socket_, protocol());
     if (!ec) socket_.non_blocking(true, ec);
   }
   if (!ec) socket_.send_to(asio::buffer(message), *manager_, 0, ec);

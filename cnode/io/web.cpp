@@ -4,6 +4,7 @@
 #include "io/descriptor.hpp"
 #include "io/http.hpp"
 #include "io/secret_file.hpp"
+#include "io/sockets.hpp"
 
 #include <boost/asio/post.hpp>
 #include <boost/beast/http/empty_body.hpp>
@@ -118,7 +119,8 @@ void web::shared::within(std::chrono::milliseconds time, visitor_ptr who) {
 
 asio::awaitable<void> web::shared::accept(std::shared_ptr<shared> all) {
   while (all->acceptor.is_open()) {
-    auto [ec, socket] = co_await all->acceptor.async_accept(as_result);
+    tcp::socket socket(all->context);
+    auto const ec = co_await accept_socket(all->acceptor, socket);
     if (ec == asio::error::operation_aborted) co_return;
     if (ec) { // no descriptor is left, or it was gone already
       asio::steady_timer pause(all->context, accept_pause);
@@ -199,7 +201,7 @@ web::web(asio::io_context& context, handler handle, web_limits limits)
 error_code web::open(tcp::endpoint const& at) {
   error_code ec;
   auto& a = all_->acceptor;
-  a.open(at.protocol(), ec);
+  ec = open_socket(a, at.protocol());
   if (!ec) a.set_option(tcp::acceptor::reuse_address(true), ec);
   if (!ec) a.bind(at, ec);
   if (!ec) a.listen(asio::socket_base::max_listen_connections, ec);

@@ -22,8 +22,11 @@ constexpr auto stall_time =
 void core::note_congestion(peer& p, std::size_t added) {
   if (!p.stalls_at && p.wire->wire->out().bytes() > congestion_mark()) p.stalls_at = now_ + stall_time;
   if (!p.stalls_at || running_ == nullptr) return;
-  running_->congested_bytes += added;
-  if (running_->congested_bytes > options_.limits.connection.out.high_mark) running_->congests = p.name;
+  for (auto* const sender : {running_, find_process(running_->sends_with)}) {
+    if (sender == nullptr) continue;
+    sender->congested_bytes += added;
+    if (sender->congested_bytes > options_.limits.connection.out.high_mark) sender->congests = p.name;
+  }
 }
 
 void core::note_progress(peer& p) {

@@ -7,7 +7,8 @@ namespace remora::node {
 
 namespace {
 
-struct blocking_awaiter {
+// The process waits until something schedules it.
+struct suspension {
   process& p;
   bool await_ready() const { return false; }
   void await_suspend(std::coroutine_handle<> caller) {
@@ -19,19 +20,25 @@ struct blocking_awaiter {
 } // namespace
 
 task<> self::run_blocking(std::function<void()> work) {
+  node_->require_own_thread();
   if (!node_->pool_) co_return work();
+  bool has_run = false;
   std::exception_ptr error;
   auto const job = [&] {
+    has_run = true;
     try {
       work();
     } catch (...) {
       error = std::current_exception();
     }
   };
-  if (!node_->pool_(process_->id, job)) throw overloaded();
-  process_->is_blocked = true;
-  blocking_awaiter done{*process_};
-  co_await done;
+  if (!process_->is_abandoned) {
+    if (!node_->pool_(process_->id, job)) throw overloaded();
+    process_->is_blocked = true;
+    suspension done{*process_};
+    co_await done;
+  }
+  if (!has_run) exit("abandoned");
   if (error) std::rethrow_exception(error);
 }
 
@@ -40,6 +47,24 @@ void core::blocking_done(local_id id) {
   auto& p = *processes_.at(id);
   p.is_blocked = false;
   schedule(p);
+}
+
+void core::abandon(process& p) {
+  p.is_abandoned = true;
+  if (p.is_blocked && cancel_job_ && cancel_job_(p.id)) blocking_done(p.id);
+}
+
+task<> core::yield(process& p) {
+  schedule(p);
+  suspension turn{p};
+  co_await turn;
+}
+
+void core::require_own_thread() const {
+  if (is_foreign_thread_ && is_foreign_thread_()) [[unlikely]]
+    throw std::logic_error(
+        "node::self and the node may be used only on the node's thread; from another thread, "
+        "use runtime::make_sender() or runtime::post()");
 }
 
 void core::watch_handlers(std::function<base::time_point()> clock, base::duration limit) {

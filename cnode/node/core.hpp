@@ -97,9 +97,19 @@ public:
 
   // `submit` runs a job of self::blocking on another thread, or returns false if too many wait. When the job has
   // returned, the driver calls blocking_done() and wake(). Without a pool the job runs at once, as in tests.
+  // `cancel` returns true if it has dropped a job that had not begun, and blocking_done() does not follow then.
   using pool = std::function<bool(local_id, std::function<void()> job)>;
-  void set_pool(pool submit) { pool_ = std::move(submit); }
+  void set_pool(pool submit, std::function<bool(local_id)> cancel = {}) {
+    pool_ = std::move(submit);
+    cancel_job_ = std::move(cancel);
+  }
   void blocking_done(local_id id);
+  void
+  abandon(process& p); // Its caller has gone: a queued job is dropped, and a running one is asked to stop.
+  task<> yield(process& p); // The running process continues after those that are ready now.
+  // require_own_thread() throws std::logic_error when `is_foreign` returns true.
+  void guard_thread(std::function<bool()> is_foreign) { is_foreign_thread_ = std::move(is_foreign); }
+  void require_own_thread() const;
   // A process that runs longer without waiting causes a notice. An empty `clock` turns that off.
   void watch_handlers(std::function<base::time_point()> clock, base::duration limit);
 
@@ -173,6 +183,8 @@ public:
   std::vector<std::string> registered() const; // sorted
   process* find_process(local_id id);
   process* find_process(etf::pid const& p); // nullptr also for pids of others and of earlier incarnations
+  process* find_process(etf::reference const& alias);
+  bool mailbox_full(process const& p) const;
   process* find_registered(std::string_view name);
   std::vector<etf::pid> processes() const;
   std::size_t process_count() const { return processes_.size(); }
@@ -304,7 +316,6 @@ private:
                       etf::atom const& node);
   void set_deadline(process& p, std::optional<base::time_point> when);
   void release_mailbox(process& p);
-  bool mailbox_full(process const& p) const;
   std::optional<etf::term> take_message(process& p, self::pattern const& wanted);
   std::optional<etf::term> take_from(std::deque<letter>& letters, process& p, self::pattern const& wanted);
   etf::reference new_reference();
@@ -359,6 +370,8 @@ private:
   boost::unordered_flat_map<local_id, std::unique_ptr<process>> processes_;
   std::map<local_id, std::unique_ptr<process>> ended_while_blocked_; // Kept until their jobs return.
   pool pool_;
+  std::function<bool(local_id)> cancel_job_;
+  std::function<bool()> is_foreign_thread_;
   std::function<base::time_point()> stopwatch_;
   base::duration handler_time_max_{};
   boost::unordered_flat_map<etf::atom, local_id, text_hash, text_equal> names_;

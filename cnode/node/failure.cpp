@@ -14,9 +14,10 @@ raised tagged_error(std::string_view tag, std::string_view text) {
   return {raised::kind::error, etf::make(etf::tup(etf::am(tag), text))};
 }
 
-raised with_valid_reason(raised const& failure) {
+raised with_valid_reason(raised const& failure, std::size_t bytes_max = etf::term_bytes_limit) {
   try {
-    require_sendable(failure.reason, etf::term_bytes_limit);
+    require_sendable(failure.reason, bytes_max);
+    if (!failure.cause.empty()) require_sendable(failure.cause, bytes_max - failure.reason.size());
     return failure;
   } catch (etf::invalid_term const& e) {
     return tagged_error("invalid_term", e.what());
@@ -48,6 +49,10 @@ raised current_failure() {
   } catch (...) {
     return tagged_error("cpp_exception", "unknown");
   }
+}
+
+raised current_failure(std::size_t outbox_bytes_max) {
+  return with_valid_reason(current_failure(), outbox_bytes_max);
 }
 
 // OTP asks remora_native:format_error/2 for the text, where that module is loaded.

@@ -31,8 +31,10 @@ public:
 // Call it in a catch block. Any exception becomes an Erlang one with a valid reason: overloaded,
 // {badarg, Text} for etf::type_mismatch, {invalid_term, Text}, or {cpp_exception, Text}.
 raised current_failure();
+// The same for a reason that is to be sent: one that require_sendable() refuses becomes {invalid_term, Text}.
+raised current_failure(std::size_t outbox_bytes_max);
 
-// [{Module, Function, Arguments, Location}]
+// [{Module, Function, Arguments, Location}]. `arguments` is their list or their number.
 etf::term stack_trace(std::string_view module, std::string_view function, etf::view arguments,
                       etf::view cause = {});
 

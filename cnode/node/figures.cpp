@@ -39,12 +39,16 @@ std::vector<base::limit_use> core::limits_in_use() const {
   auto const& l = options_.limits;
   std::size_t queued = 0;
   std::size_t outbox = 0;
+  std::size_t fragmented = 0;
   std::size_t monitors = 0;
   std::size_t links = 0;
   std::size_t kept = 0;
   for (auto const& [name, p] : peers_) {
     queued = std::max(queued, p->queued_bytes);
-    if (p->where == peer::state::up) outbox = std::max(outbox, p->wire->wire->out().bytes());
+    if (p->where == peer::state::up) {
+      outbox = std::max(outbox, p->wire->wire->out().bytes());
+      fragmented = std::max(fragmented, p->wire->wire->fragmented_bytes());
+    }
     monitors = std::max(monitors, p->monitors.size());
     links = std::max(links, p->links.size());
     kept = std::max(kept, ledger_.bytes_of(name.text()));
@@ -64,6 +68,7 @@ std::vector<base::limit_use> core::limits_in_use() const {
           use("mailbox_bytes_max", mailbox, l.mailbox_bytes_max),
           use("mailbox_messages_max", messages, l.mailbox_messages_max),
           use("outbox_bytes_max", outbox, l.connection.out.bytes_max),
+          use("fragmented_bytes_max", fragmented, l.connection.in.fragmented_bytes_max),
           use("peer_queue_bytes_max", queued, l.peer_queue_bytes_max),
           use("queue_bytes_max", queued_bytes_, l.queue_bytes_max),
           use("monitors_per_peer_max", monitors, l.monitors_per_peer_max),

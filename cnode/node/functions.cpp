@@ -11,8 +11,10 @@ etf::dialect dialect_of(std::string_view module) {
 void functions::add(function_signature described, std::function<native_function(etf::dialect)> const& make) {
   key at{described.module, described.name, described.arguments.size()};
   auto plain = make(dialect_of(at.module));
-  table_.insert_or_assign(std::move(at),
-                          entry{std::move(described), std::move(plain), make(etf::dialect::gleam)});
+  auto const earlier = table_.find(at);
+  bool const is_duplicate = earlier != table_.end() && !earlier->second.is_built_in;
+  table_.insert_or_assign(
+      std::move(at), entry{std::move(described), std::move(plain), make(etf::dialect::gleam), is_duplicate});
 }
 
 void functions::add(std::string_view module, std::string_view name, std::size_t arity, native_function f) {
@@ -42,6 +44,25 @@ std::vector<function_signature> functions::signatures() const {
   std::vector<function_signature> out;
   for (auto const& [k, f] : table_) out.push_back(f.described);
   return out;
+}
+
+void functions::mark_built_in() {
+  for (auto& [k, f] : table_) f.is_built_in = true;
+}
+
+std::string functions::describe_duplicates() const {
+  std::string out;
+  for (auto const& [k, f] : table_)
+    if (f.is_duplicate) out += fmt::format("{}:{}/{} was added twice; ", k.module, k.name, k.arity);
+  return out.empty() ? out : out + "functions must differ in name or arity";
+}
+
+etf::term functions::trace(std::string_view module, std::string_view name, etf::view arguments,
+                           etf::view cause) const {
+  auto const arity = arguments.list()->left();
+  if (!hides_all_arguments_ && find(module, name, arity) == nullptr)
+    return stack_trace(module, name, arguments);
+  return stack_trace(module, name, etf::make(arity), cause);
 }
 
 } // namespace remora::node

@@ -11,7 +11,8 @@
 //
 // Arguments and results are converted by their C++ types (etf/convert.hpp), and an argument of another type
 // raises badarg. Views among the arguments stay valid until the result has been encoded. Whatever a function
-// throws fails that one call (node/failure.hpp).
+// throws fails that one call (node/failure.hpp). A second function of the same name and arity replaces the first:
+// a runtime logs that as an error when it starts, and run_service refuses to start.
 #pragma once
 
 #include "etf/builder.hpp"
@@ -186,6 +187,15 @@ public:
   std::vector<std::string> names() const;             // "calc:add/2", sorted
   std::vector<function_signature> signatures() const; // sorted likewise
 
+  // The rest is for the node itself.
+  void mark_built_in();                    // A program may replace the functions that are there now.
+  std::string describe_duplicates() const; // A sentence if any other was replaced, or else empty.
+  // The stack trace of a failed call has the arity, because arguments may be secrets. Until hide_all_arguments(), a
+  // call of an undefined function shows them, as on OTP.
+  etf::term trace(std::string_view module, std::string_view name, etf::view arguments,
+                  etf::view cause = {}) const;
+  void hide_all_arguments() { hides_all_arguments_ = true; }
+
 private:
   void add(function_signature described, std::function<native_function(etf::dialect)> const& make);
 
@@ -211,8 +221,11 @@ private:
     function_signature described;
     native_function plain;
     native_function for_gleam;
+    bool is_duplicate = false;
+    bool is_built_in = false;
   };
   std::map<key, entry, less> table_;
+  bool hides_all_arguments_ = false;
 };
 
 } // namespace remora::node

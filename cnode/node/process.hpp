@@ -90,7 +90,7 @@ struct spawn_options {
 };
 
 // What a running process may do. Cheap to copy, valid as long as the process lives: keep it inside the
-// process. Whatever takes a timeout counts from the call, on the node's clock. The names and reasons are
+// process. On any thread but the node's, its operations throw std::logic_error. Whatever takes a timeout counts from the call, on the node's clock. The names and reasons are
 // OTP's.
 class self {
 public:
@@ -113,6 +113,7 @@ public:
   // `overloaded` if the pool's queue is full. `work` must not use this object or the node. Let it capture by
   // reference: the coroutine's variables outlive it even if the process is killed, and g++ before 12.3 destroys
   // copies twice in a lambda that is written inside a co_await.
+  // In a function whose caller has exited or timed out, work that has not begun is dropped, and the process exits.
   template <class Work>
   task<std::invoke_result_t<Work&>> blocking(Work work) {
     using result = std::invoke_result_t<Work&>;

@@ -24,6 +24,13 @@ etf::term wire_object(destination const& target) {
   return target.pid ? etf::make(*target.pid) : etf::make(target.name);
 }
 
+constexpr std::size_t large_reason_bytes = 1U << 20U;
+
+etf::term oversized_reason(etf::term const& reason) {
+  return etf::make(etf::tup(etf::am("invalid_term"),
+                            fmt::format("an exit reason of {} bytes is above the limit", reason.size())));
+}
+
 } // namespace
 
 core::core(core_options options)
@@ -68,6 +75,7 @@ process& core::new_process(body run, etf::pid leader, std::string initial_call) 
 }
 
 etf::pid core::spawn(body run, std::string_view name, std::string_view initial_call) {
+  require_own_thread();
   base::check(name.empty() || !is_registered(name), "spawn: the name is free");
   auto& p = new_process(std::move(run), default_leader_, std::string(initial_call));
   if (!name.empty()) {
@@ -97,6 +105,11 @@ process* core::find_process(etf::pid const& p) {
   if (p.creation != creation_ || p.node != name_) return nullptr;
   auto* const found = find_process(local_id_of(p));
   return found != nullptr && !found->dying ? found : nullptr;
+}
+
+process* core::find_process(etf::reference const& alias) {
+  auto const found = aliases_.find(alias);
+  return found != aliases_.end() ? find_process(found->second.owner) : nullptr;
 }
 
 process* core::find_registered(std::string_view name) {
@@ -201,6 +214,8 @@ etf::term core::crash_reason(process const& p) {
 // Where its group leader lives, as OTP does: there to the logger of that node (utils.c,
 // send_error_term_to_logger; protocol.md 5.5), which is lost where there is no connection.
 void core::report_crash(process const& p, etf::term const& reason) {
+  if (reason.size() > large_reason_bytes)
+    return report_crash(p, etf::make(etf::tup(oversized_reason(reason), etf::lst())));
   auto const& node = p.leader.node;
   if (node == name_ || node.empty()) {
     effects_.emplace_back(process_crashed{
@@ -228,6 +243,12 @@ void core::terminate(process& p, etf::term reason) {
 // 3.9: demonitor what it watched, tell its watchers, then its links.
 void core::finish(process& p, etf::term reason) {
   auto const id = p.id;
+  // Each link and watcher gets a copy, and together they must not cost a connection.
+  auto const copies = std::max<std::size_t>(1, p.watchers.all().size() + p.links.all().size());
+  if (reason.size() > large_reason_bytes && reason.size() > options_.limits.connection.out.bytes_max / copies)
+    reason = oversized_reason(reason);
+  for (auto const& hook : std::exchange(p.on_exit, {})) hook(self(*this, p), reason);
+  abandon(p);
   if (p.vital && !leaving_)
     effects_.emplace_back(vital_ended{.process = p.name.empty() ? p.initial_call : std::string(p.name.text()),
                                       .reason = reason});
@@ -573,6 +594,7 @@ void core::node_event(std::string_view what, etf::atom const& node) {
 }
 
 void core::send(destination const& to, etf::term const& message) {
+  require_own_thread();
   if (to.pid ? to.pid->node == name_ : to.node.empty() || to.node == name_) {
     auto* const p = to.pid ? find_process(*to.pid) : find_registered(to.name.text());
     if (p != nullptr) deliver(*p, message);

@@ -20,13 +20,18 @@ etf::pid const& self::leader() const { return process_->leader; }
 
 // Waiting.
 
-self::receive_awaiter self::receive(pattern wanted) { return {*this, std::move(wanted)}; }
+self::receive_awaiter self::receive(pattern wanted) {
+  node_->require_own_thread();
+  return {*this, std::move(wanted)};
+}
 
 self::timed_receive_awaiter self::receive_within(base::duration timeout, pattern wanted) {
+  node_->require_own_thread();
   return {*this, std::move(wanted), node_->now() + timeout};
 }
 
 self::timed_receive_awaiter self::receive_until(std::optional<base::time_point> deadline, pattern wanted) {
+  node_->require_own_thread();
   return {*this, std::move(wanted), deadline};
 }
 
@@ -82,17 +87,20 @@ struct sleep_awaiter {
 } // namespace
 
 void self::wait_until(std::optional<base::time_point> deadline) {
+  node_->require_own_thread();
   if (process_->waiting.for_what == waiting::what::message && !process_->scheduled && !process_->throttled)
     node_->set_deadline(*process_, deadline);
 }
 
 task<> self::sleep(base::duration time) {
+  node_->require_own_thread();
   auto const until = node_->now() + time;
   sleep_awaiter asleep{*this, [this, until] { node_->set_deadline(*process_, until); }};
   co_await asleep;
 }
 
 self::writable_awaiter self::writable(etf::atom const& peer, std::optional<base::time_point> until) {
+  node_->require_own_thread();
   return {*this, peer, until};
 }
 
@@ -148,6 +156,7 @@ reached unreached(std::string word) {
 } // namespace
 
 task<base::result<void, no_connection>> self::reach(etf::atom peer_name) {
+  node_->require_own_thread();
   if (peer_name == node_->name()) co_return reached(boost::system::in_place_value);
   auto* const p = node_->want_peer(peer_name);
   if (p == nullptr && node_->leaving_) co_return unreached("leaving");
@@ -191,6 +200,7 @@ void send_control(etf::builder& b, peer const& p, etf::pid const& from, etf::pid
 } // namespace
 
 send_status self::send(destination const& to, etf::term const& message, bool dial) {
+  node_->require_own_thread();
   require_term(message);
   if (to.pid && is_early(*node_, *to.pid)) return send(completed(*node_, *to.pid), message);
   auto const& node = to.where();
@@ -209,10 +219,12 @@ send_status self::send(destination const& to, etf::term const& message, bool dia
 }
 
 void self::pass_on(std::string_view name, etf::term const& message) {
+  node_->require_own_thread();
   if (auto* const p = node_->find_registered(name)) node_->deliver(*p, message, 0, process_->speaker);
 }
 
 std::optional<etf::pid> self::spawn_for(etf::atom const& speaker, std::size_t bytes, node::body run) {
+  node_->require_own_thread();
   if (node_->process_count() >= node_->options_.limits.processes_max) return std::nullopt;
   auto& child = node_->new_process(std::move(run), process_->leader, process_->initial_call);
   child.parent = process_->pid;
@@ -233,6 +245,7 @@ std::size_t self::copies_for(std::span<etf::pid const> to) const {
 }
 
 send_status self::send_each(std::span<etf::pid const> to, etf::term const& message) {
+  node_->require_own_thread();
   require_term(message);
   auto const* const p = fan_out_of(to);
   if (p == nullptr) {
@@ -251,6 +264,7 @@ send_status self::send_each(std::span<etf::pid const> to, etf::term const& messa
 }
 
 send_status self::send(etf::reference const& alias, etf::term const& message) {
+  node_->require_own_thread();
   require_term(message);
   if (alias.node != node_->name_)
     return node_->signal_to(
@@ -259,9 +273,7 @@ send_status self::send(etf::reference const& alias, etf::term const& message) {
           dist::write::alias_send(b, process_->pid, alias, (p.flags & dist::flag::altact_sig) != 0);
         },
         message);
-  auto const found = node_->aliases_.find(alias);
-  auto* const p = found != node_->aliases_.end() ? node_->find_process(found->second.owner) : nullptr;
-  if (p != nullptr) node_->deliver(*p, message);
+  if (auto* const p = node_->find_process(alias)) node_->deliver(*p, message);
   return send_status::sent;
 }
 
@@ -287,11 +299,15 @@ dist::payload reply_message(etf::view tag, etf::term const& answer) {
 
 } // namespace
 
-void self::send_last(etf::term message) { node_->last_.emplace_back(process_->id, std::move(message)); }
+void self::send_last(etf::term message) {
+  node_->require_own_thread();
+  node_->last_.emplace_back(process_->id, std::move(message));
+}
 
 // gen:reply/2. Tag [alias|Ref] or [[alias|Ref]|_]: to the alias; any other tag: to the caller. Always {Tag,
 // Reply}.
 void self::reply(caller const& to, etf::term const& answer) {
+  node_->require_own_thread();
   auto const from = to.from->tuple<2>();
   if (!from) return;
   auto const [pid, tag] = *from;
@@ -353,6 +369,7 @@ task<call_result> self::call(destination to, etf::term request, base::duration t
 
 etf::reference self::spawn_request(etf::atom const& peer_name, std::string_view module,
                                    std::string_view function, etf::view arguments, spawn_options options) {
+  node_->require_own_thread();
   auto const ref = node_->new_reference();
   std::vector<etf::term> flags;
   if (options.monitor) flags.push_back(etf::make(etf::am("monitor")));
@@ -456,6 +473,7 @@ struct self::open_rpc {
 
 self::open_rpc self::begin_rpc(etf::atom const& peer_name, std::string_view module, std::string_view function,
                                etf::view arguments) {
+  node_->require_own_thread();
   auto result = etf::make(node_->new_reference());
   auto const list = etf::make(etf::lst(*result, etf::am(module), etf::am(function), arguments));
   auto const ref = spawn_request(peer_name, "erpc", "execute_call", list, {.link = false, .monitor = true});
@@ -502,6 +520,7 @@ task<base::result<etf::pid, call_failure>> self::spawn_at(etf::atom peer_name, s
 // Links, monitors, names.
 
 etf::pid self::spawn(node::body run, spawn_options options, etf::reference* monitor_ref) {
+  node_->require_own_thread();
   auto& child = node_->new_process(std::move(run), process_->leader, process_->initial_call);
   child.parent = process_->pid;
   if (options.link) link(child.pid);
@@ -512,12 +531,22 @@ etf::pid self::spawn(node::body run, spawn_options options, etf::reference* moni
   return child.pid;
 }
 
-void self::link(etf::pid const& other) { node_->link(*process_, completed(*node_, other)); }
-void self::unlink(etf::pid const& other) { node_->unlink(*process_, completed(*node_, other)); }
+void self::link(etf::pid const& other) {
+  node_->require_own_thread();
+  node_->link(*process_, completed(*node_, other));
+}
+void self::unlink(etf::pid const& other) {
+  node_->require_own_thread();
+  node_->unlink(*process_, completed(*node_, other));
+}
 
-etf::reference self::make_ref() { return node_->new_reference(); }
+etf::reference self::make_ref() {
+  node_->require_own_thread();
+  return node_->new_reference();
+}
 
 etf::reference self::alias(bool priority) {
+  node_->require_own_thread();
   auto const ref = node_->new_reference();
   process_->aliases.insert(ref);
   node_->aliases_.emplace(ref, node::alias{.owner = process_->id, .priority = priority});
@@ -525,10 +554,12 @@ etf::reference self::alias(bool priority) {
 }
 
 void self::unalias(etf::reference const& ref) {
+  node_->require_own_thread();
   if (process_->aliases.erase(ref) > 0) node_->aliases_.erase(ref);
 }
 
 etf::reference self::monitor(destination const& other, bool alias) {
+  node_->require_own_thread();
   if (other.pid && is_early(*node_, *other.pid)) return monitor(completed(*node_, *other.pid), alias);
   auto const ref = node_->new_reference();
   if (alias) {
@@ -540,6 +571,7 @@ etf::reference self::monitor(destination const& other, bool alias) {
 }
 
 void self::demonitor(etf::reference const& ref, bool flush) {
+  node_->require_own_thread();
   node_->demonitor(*process_, ref);
   if (!flush) return;
   auto const ref_term = etf::make(ref);
@@ -547,6 +579,7 @@ void self::demonitor(etf::reference const& ref, bool flush) {
 }
 
 void self::exit_other(etf::pid const& other, etf::view reason) {
+  node_->require_own_thread();
   require_term(reason);
   if (other.node == node_->name_) {
     if (auto* const p = node_->find_process(completed(*node_, other)))
@@ -564,20 +597,32 @@ void self::exit_other(etf::pid const& other, etf::view reason) {
 void self::exit(etf::term reason) { throw exit_process{std::move(reason)}; }
 void self::exit(std::string_view reason) { exit(etf::make(etf::am(reason))); }
 void self::end_with(etf::term reason) {
+  node_->require_own_thread();
   require_term(reason);
   process_->end_reason = std::move(reason);
 }
 void self::lead(etf::pid const& other, etf::pid const& leader) {
+  node_->require_own_thread();
   if (auto* const p = node_->find_process(other)) p->leader = leader;
   if (other.node == node_->name_) return;
   node_->signal_to(other.node.text(), process_->id, true,
                    [&](etf::builder& b, peer const&) { dist::write::group_leader(b, leader, other); });
 }
-void self::set_leader(etf::pid leader) { process_->leader = std::move(leader); }
-void self::trap_exit(bool on) { process_->trap_exit = on; }
-void self::monitor_nodes(bool on) { process_->node_monitor = on; }
+void self::set_leader(etf::pid leader) {
+  node_->require_own_thread();
+  process_->leader = std::move(leader);
+}
+void self::trap_exit(bool on) {
+  node_->require_own_thread();
+  process_->trap_exit = on;
+}
+void self::monitor_nodes(bool on) {
+  node_->require_own_thread();
+  process_->node_monitor = on;
+}
 
 bool self::register_name(std::string_view name) {
+  node_->require_own_thread();
   if (!process_->name.empty() || !node_->name_is_free(name)) return false;
   process_->name = etf::atom(name);
   node_->names_.insert_or_assign(process_->name, process_->id);
@@ -585,6 +630,7 @@ bool self::register_name(std::string_view name) {
 }
 
 void self::unregister_name() {
+  node_->require_own_thread();
   if (process_->name.empty()) return;
   node_->names_.erase(process_->name);
   process_->name = {};

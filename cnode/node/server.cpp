@@ -161,7 +161,7 @@ task<> serve_until_stopped(self me, Behaviour& behaviour) {
     loop<Behaviour> messages(me, behaviour);
     co_await messages.run();
   } catch (...) {
-    auto const reason = current_failure().reason;
+    auto const reason = current_failure(me.node().options().limits.connection.out.bytes_max).reason;
     behaviour.terminate(me, reason);
     auto const& p = me.raw();
     if (abnormal(reason))

@@ -289,7 +289,8 @@ void core::on(peer& from, dist::spawn_request const& m, etf::term const& payload
   child.works_for = from.name;
   if (options.link) child.links.add(by, from.links);
   child.kept = base::tally(ledger_.of(from.name.text())); // until it ends, which is not the connection's end
-  child.kept.add(sizeof(process) + payload.size());
+  // One large call must not overdraw the account, because the pause below comes too late for it.
+  child.kept.add(sizeof(process) + std::min(payload.size(), ledger_.max() / 4));
   // Calls arrive faster than they end. The peer waits until this one has ended, or needs a message.
   if (ledger_.bytes_of(from.name.text()) > ledger_.max() / 2) hold_connection(child, via);
   if (options.monitor) monitors::add(from.monitors, req, child.id, child.watchers, {.by = by, .name = {}});
@@ -329,8 +330,8 @@ body core::spawned_body(std::string_view module, std::string_view name, etf::ter
       if (f == nullptr) raise_error("undef");
       co_await (*f)(me, arguments);
     } catch (...) {
-      auto const r = current_failure();
-      reason = end_of(r, stack_trace(module.text(), name.text(), arguments, r.cause));
+      auto const r = current_failure(options_.limits.connection.out.bytes_max);
+      reason = end_of(r, functions_.trace(module.text(), name.text(), arguments, r.cause));
       if (r.how != raised::kind::exit) report_crash(me.raw(), *reason);
     }
     if (reason) me.end_with(*reason);

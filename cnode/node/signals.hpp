@@ -12,6 +12,10 @@ send_status core::signal_to(std::string_view node, std::uint64_t sender, bool di
   auto* p = find_peer(node);
   if (p == nullptr && dial) p = want_peer(etf::atom(node));
   if (p == nullptr) return send_status::dropped;
+  if (auto const* const from =
+          running_ != nullptr && running_->id == sender ? running_ : find_process(sender);
+      from != nullptr && from->sends_with != 0)
+    sender = from->sends_with;
   scratch_.clear();
   write_control(scratch_, *p);
   if (p->where != peer::state::up) return queue_signal(*p, sender, etf::view(scratch_.bytes()), payload);

@@ -83,7 +83,11 @@ public:
   bool suspended = false; // a server held by sys:suspend: what it waits for is no reason to read more
   etf::term const* current = nullptr; // the message that its server handles
   bool node_monitor = false;
-  bool is_blocked = false; // Another thread works for it, and may use its coroutine's variables.
+  bool is_blocked = false;   // Another thread works for it, and may use its coroutine's variables.
+  bool is_abandoned = false; // Nobody waits for its result, so it gets no more blocking work done.
+  local_id sends_with = 0; // Its signals share their order and their backpressure with this process, if any.
+  // These run when it ends: before its variables are destroyed, and before its links and watchers are notified.
+  std::vector<std::function<void(self, etf::term const& reason)>> on_exit;
   // It receives each message as {Message, Sender, SentToName}. Sender is [] where the signal names none.
   bool wants_envelopes = false;
   etf::atom runs_module{}; // The function that it runs for a caller, if any.

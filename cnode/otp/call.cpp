@@ -38,20 +38,39 @@ node::task<outcome> call_function(node::self me, etf::atom module, etf::atom fun
   auto const count = etf::proper_length(arguments);
   if (!count) { // what a BEAM raises, too
     auto const whole = make(lst(module, function, arguments));
-    co_return error_of(make(am("badarg")), node::stack_trace("erlang", "apply", whole));
+    co_return error_of(make(am("badarg")), me.node().functions().trace("erlang", "apply", whole));
   }
-  auto const* const f = me.node().functions().find(module.text(), function.text(), *count);
+  auto const& table = me.node().functions();
+  auto const* const f = table.find(module.text(), function.text(), *count);
   if (f == nullptr)
-    co_return error_of(make(am("undef")), node::stack_trace(module.text(), function.text(), arguments));
+    co_return error_of(make(am("undef")), table.trace(module.text(), function.text(), arguments));
   me.raw().runs_module = module;
   me.raw().runs_function = function;
+  auto const outbox_bytes_max = me.node().options().limits.connection.out.bytes_max;
+  outcome out;
   try {
-    auto value = co_await (*f)(me, arguments);
-    node::require_sendable(value, me.node().options().limits.connection.out.bytes_max);
-    co_return returned(std::move(value));
+    out = returned(co_await (*f)(me, arguments));
+    node::require_sendable(out.value, outbox_bytes_max);
   } catch (...) {
-    auto const r = node::current_failure();
-    co_return raised_outcome(r, node::stack_trace(module.text(), function.text(), arguments, r.cause));
+    auto const r = node::current_failure(outbox_bytes_max);
+    out = raised_outcome(r, table.trace(module.text(), function.text(), arguments, r.cause));
+  }
+  // Backpressure keeps only three quarters of the outbox free, so a very large answer waits for all of it.
+  while (out.value.size() > outbox_bytes_max / 2 && !me.writable(me.raw().works_for).await_ready())
+    co_await me.writable(me.raw().works_for);
+  co_return out;
+}
+
+node::task<> exit_with_outcome(node::self me, etf::term tag, etf::view module, etf::view function,
+                               etf::term arguments) {
+  if (!module.is_atom() || !function.is_atom()) node::raise_error("badarg");
+  auto const o = co_await call_function(me, etf::atom::recent(*module.atom_text()),
+                                        etf::atom::recent(*function.atom_text()), std::move(arguments));
+  switch (o.ended) {
+  case outcome::how::returned: me.end_with(make(tup(tag, am("return"), o.value))); break;
+  case outcome::how::threw: me.end_with(make(tup(tag, am("throw"), o.value))); break;
+  case outcome::how::exit: me.end_with(make(tup(tag, am("exit"), o.value))); break;
+  case outcome::how::error: me.end_with(make(tup(tag, am("error"), o.value, o.stack))); break;
   }
 }
 

@@ -13,16 +13,13 @@ namespace {
 
 node::task<etf::term> execute_call(node::self me, etf::term arguments) {
   auto const [result, module, function, args] = node::detail::spread<4>(arguments);
-  if (!module.is_atom() || !function.is_atom()) node::raise_error("badarg");
-  auto const result_ref = etf::term(result);
-  auto const o = co_await call_function(me, etf::atom::recent(*module.atom_text()),
-                                        etf::atom::recent(*function.atom_text()), arguments.part(args));
-  switch (o.ended) {
-  case outcome::how::returned: me.end_with(make(tup(result_ref, am("return"), o.value))); break;
-  case outcome::how::threw: me.end_with(make(tup(result_ref, am("throw"), o.value))); break;
-  case outcome::how::exit: me.end_with(make(tup(result_ref, am("exit"), o.value))); break;
-  case outcome::how::error: me.end_with(make(tup(result_ref, am("error"), o.value, o.stack))); break;
-  }
+  // A caller that exits or times out takes its monitor with it.
+  auto const check_caller = [me](node::watch_key const&) {
+    if (me.raw().watchers.empty()) me.node().abandon(me.raw());
+  };
+  me.raw().watchers.unwatched = check_caller;
+  if (me.raw().links.empty()) check_caller({});
+  co_await exit_with_outcome(me, etf::term(result), module, function, arguments.part(args));
   co_return make(am("ok"));
 }
 

@@ -88,7 +88,7 @@ crashes_are_logged(Config) ->
         Node = remora_native:node(s),
         %% Elixir's logger takes the reason of a crash report apart.
         {_, Ref} = spawn_monitor(Node, fail, here, [int]),
-        receive {'DOWN', Ref, _, _, Reason} -> ?assertMatch({{cpp_exception, _}, [{fail, here, [int], []}]}, Reason) end,
+        receive {'DOWN', Ref, _, _, Reason} -> ?assertMatch({{cpp_exception, _}, [{fail, here, 1, []}]}, Reason) end,
         ?assertExit({{invalid_term, _}, _}, gen_server:call({patient, Node}, empty)),
         await_log("patient")
     end).
@@ -188,6 +188,7 @@ describes_erlang(Config) ->
     Source = filename:join(proplists:get_value(priv_dir, Config), "native_service.erl"),
     ok = file:write_file(Source, os:cmd(support("native_service") ++ " --describe erlang")),
     {ok, Module, Code, []} = compile:file(Source, [binary, return, warn_missing_spec]),
+    {ok, Module, _} = compile:file(Source, [binary, {feature, maybe_expr, enable}]), % It reserves what OTP 27 does.
     with_service(Config, fun() ->
         {module, _} = code:load_binary(Module, Source, Code),
         ?assertEqual([7, undefined, nil], [Module:u8(s, 7), Module:t_optional(s, nil), Module:elixir_t_optional(s, nil)])

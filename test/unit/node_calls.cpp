@@ -187,12 +187,12 @@ TEST_CASE("rpc: what each end of the function looks like") {
   CHECK(s.rpc("b@h", "m", "add", "[1,2]") == "3");
   s.check_clean();
   CHECK(s.rpc("b@h", "m", "add", "[1,foo]") ==
-        "failed: {error,{exception,badarg,[{m,add,[1,foo],[{error_info,#{cause => #{2 => "
+        "failed: {error,{exception,badarg,[{m,add,2,[{error_info,#{cause => #{2 => "
         "<<\"expected -9223372036854775808..9223372036854775807\">>},module => remora_native}}]}]}}");
   CHECK(s.rpc("b@h", "m", "raise", "[throw,ball]") == "failed: {throw,ball}");
   CHECK(s.rpc("b@h", "m", "raise", "[exit,bye]") == "failed: {exit,{exception,bye}}");
   CHECK(s.rpc("b@h", "m", "raise", "[error,{x,1}]") ==
-        "failed: {error,{exception,{x,1},[{m,raise,[error,{x,1}],[]}]}}");
+        "failed: {error,{exception,{x,1},[{m,raise,2,[]}]}}");
   CHECK(s.rpc("b@h", "nomod", "nof", "[1]") == "failed: {error,{exception,undef,[{nomod,nof,[1],[]}]}}");
   s.check_clean();
   CHECK(s.rpc("b@h", "m", "die", "[]") == "failed: {exit,{signal,killed}}");

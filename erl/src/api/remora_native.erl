@@ -3,7 +3,7 @@
 %%%
 %%% The service gets this VM's cookie, TLS options and distribution settings. Its output goes to `logger' with the metadata
 %%% `remora => native'. When it exits, so does the child, and the supervisor restarts both. When the child or the VM stops, the
-%%% service shuts down gracefully; a child kills it after 5 s.
+%%% service shuts down gracefully; it is ended after 5 s, even if the VM was killed.
 -module(remora_native).
 
 -export([child_spec/1, start_link/1, node/1, call/4, call/5]).
@@ -77,11 +77,22 @@ node(Service) ->
 -spec call(service(), module(), atom(), [term()]) -> term().
 call(Service, Module, Function, Arguments) -> call(Service, Module, Function, Arguments, ?CALL_MS).
 
-%% @doc `erpc:call/5' on the service's node.
+%% @doc `erpc:call/5' on the service's node. Small calls of a service that this VM supervises travel in batches.
 -spec call(service(), module(), atom(), [term()], timeout()) -> term().
-call(Service, Module, Function, Arguments, Timeout) -> erpc:call(?MODULE:node(Service), Module, Function, Arguments, Timeout).
+call(Service, Module, Function, Arguments, Timeout) ->
+    case remora_native_batcher:call(Service, Module, Function, Arguments, Timeout) of
+        {ok, Result} -> Result;
+        {unbatched, TimeLeft} -> erpc:call(?MODULE:node(Service), Module, Function, Arguments, TimeLeft)
+    end.
 
-%% @doc OTP calls this to show which argument of a native function was wrong (EEP 54).
+%% @doc OTP calls this to show which argument of a native function was wrong (EEP 54). Erlang's shell shows only `reason'
+%% for a stack frame without arguments.
 %% @private
 -spec format_error(term(), erlang:stacktrace()) -> map().
-format_error(_Reason, [{_, _, _, Location} | _]) -> maps:get(cause, proplists:get_value(error_info, Location, #{}), #{}).
+format_error(_Reason, [{_, _, _, Location} | _]) ->
+    Cause = maps:get(cause, proplists:get_value(error_info, Location, #{}), #{}),
+    case maps:to_list(Cause) of
+        [{Position, Text}] when is_integer(Position) ->
+            Cause#{reason => unicode:characters_to_binary(io_lib:format("bad argument ~b: ~ts", [Position, Text]))};
+        _ -> Cause
+    end.

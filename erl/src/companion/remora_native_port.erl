@@ -6,14 +6,18 @@
 -export([start_link/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
--type options() :: #{node := node(), program := file:filename_all(), args := [unicode:chardata()],
+-type options() :: #{name := atom() | binary(), node := node(), program := file:filename_all(), args := [unicode:chardata()],
                      visibility := hidden | visible, start_timeout := timeout(), _ => _}.
 
 -define(FOLLOW_MS, 1_000).  % OTP announces no change of the VM's settings, so they are polled.
+-define(NAME_FREE_MS, 6_000). % The service of a VM that was killed exits within 5 s (cnode/cli/service.cpp).
+-define(EXIT_STATUS_MS, 500).
 -define(WAITING_MAX, 100).  % With more messages in the mailbox, lines below `warning' are dropped and counted.
 
 -record(state, {
+    name :: atom() | binary(),
     node :: node(),
+    batcher = none :: reference() | none | unbatched,
     port :: port(),
     process :: remora_process:process(),
     output = remora_output:new() :: remora_output:output(),
@@ -29,25 +33,47 @@ start_link(Options) -> gen_server:start_link(?MODULE, {self(), Options}, []).
 -spec init({pid(), options()}) -> {ok, #state{}} | {stop, {shutdown, {native, remora_native:start_error()}}}.
 init({Parent, Options}) ->
     process_flag(trap_exit, true),
-    case start(Options) of
-        {ok, State} -> {ok, State};
+    case start_after_predecessor(Options) of
+        {ok, State} -> {ok, watch(State)};
         {error, Reason} ->
             unlink(Parent),
             {stop, {shutdown, {native, Reason}}}
     end.
 
-start(#{program := Program, start_timeout := Timeout} = Options) ->
+start_after_predecessor(#{node := Node, start_timeout := Timeout} = Options) ->
+    Deadline = remora_time:deadline(Timeout),
+    case start(Options, Deadline) of
+        {error, {name_taken, _}} = Taken ->
+            Until = min(Deadline, remora_time:deadline(?NAME_FREE_MS)),
+            case not is_connected(Node) andalso await_free_name(Node, Until) of
+                true -> start(Options, Deadline);
+                false -> Taken
+            end;
+        Result -> Result
+    end.
+
+await_free_name(Node, Deadline) ->
+    [Name, _] = string:split(atom_to_list(Node), "@"),
+    case {erl_epmd:names({127, 0, 0, 1}), remora_time:left(Deadline)} of
+        {{ok, Names}, Left} when Left > 0 ->
+            not lists:keymember(Name, 1, Names) orelse receive after 100 -> await_free_name(Node, Deadline) end;
+        _ -> false
+    end.
+
+is_connected(Node) -> lists:member(Node, nodes(connected)).
+
+start(#{program := Program, start_timeout := Timeout} = Options, Deadline) ->
     Cookie = remora_program:cookie_line(maps:get(node, Options)),
     try open(Options) of
         #state{port = Port} = State ->
             remora_process:tell_port(Port, [[remora_vm_tls:handover() || remora_vm_tls:is_used()], Cookie]),
-            await_ready(follow(State), Timeout, remora_time:deadline(Timeout))
+            await_ready(follow(State), Timeout, Deadline)
     catch
         error:Reason -> {error, {not_started, Program, Reason}}
     end.
 
 %% The cookie travels on standard input, where other users cannot read it.
-open(#{node := Node, program := Program, args := Given, visibility := Visibility}) ->
+open(#{name := Name, node := Node, program := Program, args := Given, visibility := Visibility}) ->
     Own = [unicode:characters_to_binary(Arg) || Arg <- Given],
     Args = ["--name", atom_to_binary(Node), "--cookie-file", "-", "--lifeline", "stdin", "--log-format", "term"]
         ++ ["--hidden" || Visibility =:= hidden]
@@ -57,7 +83,7 @@ open(#{node := Node, program := Program, args := Given, visibility := Visibility
     Port = open_port({spawn_executable, Program},
                      [{args, Args}, {env, [{"REMORA_COOKIE", false} | remora_vm_settings:environment()]},
                       stream, binary, exit_status, stderr_to_stdout, use_stdio, hide]),
-    #state{node = Node, port = Port, process = remora_process:of_port(Port)}.
+    #state{name = Name, node = Node, port = Port, process = remora_process:of_port(Port)}.
 
 await_ready(#state{port = Port} = State, Timeout, Deadline) ->
     receive
@@ -99,7 +125,13 @@ handle_info({Port, {exit_status, Status}}, #state{port = Port, node = Node} = St
 handle_info({'EXIT', Port, Reason}, #state{port = Port} = State) ->
     {stop, {shutdown, {native, {exited, Reason}}}, State};
 handle_info(follow, State) ->
-    {noreply, follow(State)};
+    {noreply, watch(follow(State))};
+handle_info(exited, #state{node = Node} = State) ->
+    _ = last_line(State),
+    remora_log:own(error, "the native service ~ts exited; its status is unknown, because a child of it still runs", [Node]),
+    {stop, {shutdown, {native, {exited, unknown}}}, State};
+handle_info({'DOWN', Batcher, _, _, Reason}, #state{batcher = Batcher} = State) ->
+    {noreply, State#state{batcher = case Reason of {shutdown, unbatched} -> unbatched; _ -> none end}};
 handle_info(_Other, State) ->
     {noreply, State}.
 
@@ -112,8 +144,18 @@ stop(#state{port = Port, process = Process, node = Node}) ->
 follow(#state{port = Port, followed = Before} = State) ->
     {Line, Now} = remora_vm_settings:follow(Before),
     _ = Line =:= [] orelse remora_process:tell_port(Port, Line),
-    _ = erlang:send_after(?FOLLOW_MS, self(), follow),
     State#state{followed = Now}.
+
+%% A port reports an exit only when its output has ended, which a child of the service can delay for ever.
+watch(#state{name = Name, node = Node, process = Process, batcher = Batcher} = State) ->
+    _ = erlang:send_after(?FOLLOW_MS, self(), follow),
+    case is_connected(Node) of
+        true when Batcher =:= none -> State#state{batcher = remora_native_batcher:start(Name, Node)};
+        true -> State;
+        false ->
+            _ = remora_process:is_gone(Process) andalso erlang:send_after(?EXIT_STATUS_MS, self(), exited),
+            State
+    end.
 
 %% Also returns whether the service has reported that it is ready.
 read(Data, #state{output = Output} = State) ->

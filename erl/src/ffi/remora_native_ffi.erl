@@ -26,9 +26,11 @@ call(Service, Module, Function, Arguments, Timeout) ->
         error:{erpc, noconnection} -> {error, unreachable};
         error:{exception, overloaded, _} -> {error, overloaded};
         error:{exception, undef, _} -> {error, undefined};
-        error:{exception, Reason, Stack} -> {error, raised(Reason, maps:to_list(remora_native:format_error(Reason, Stack)))};
+        error:{exception, Reason, Stack} -> {error, raised(Reason, bad_arguments(Reason, Stack))};
         _:Reason -> {error, raised(Reason, [])}
     end.
+
+bad_arguments(Reason, Stack) -> maps:to_list(maps:remove(reason, remora_native:format_error(Reason, Stack))).
 
 raised(badarg, [{Position, Text}]) -> {bad_argument, Position, Text};
 raised({Tag, Text}, _) when is_binary(Text), Tag =:= cpp_exception orelse Tag =:= invalid_term ->

@@ -54,7 +54,8 @@ pub opaque type Service {
 
 /// Why a call has no result.
 pub type CallError {
-  /// The function may still be running.
+  /// The function may still be running. Blocking work that had not begun is
+  /// dropped.
   Timeout
   /// The service is not running, or exited during the call.
   Unreachable
