@@ -107,6 +107,16 @@ set_target_properties(native_service c_api_check PROPERTIES RUNTIME_OUTPUT_DIREC
 add_library(linted OBJECT EXCLUDE_FROM_ALL examples/store/store.cpp bench/native/c_node.c bench/native/nif.c bench/native/port.c)
 target_link_libraries(linted PRIVATE remora::remora)
 
+# What service_SUITE starts.
+add_executable(unruly_service support/unruly_service.cpp)
+add_executable(lines examples/lines.cpp)
+foreach(service unruly_service lines)
+  target_compile_options(${service} PRIVATE -Og)
+  target_link_libraries(${service} PRIVATE remora::service remora_flags)
+endforeach()
+set_target_properties(unruly_service PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/support)
+set_target_properties(lines PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/examples)
+
 # What `make bench` runs beside the programs above.
 add_executable(lookup bench/lookup.cpp)
 target_link_libraries(lookup PRIVATE remora remora_flags)
