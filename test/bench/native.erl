@@ -1,9 +1,10 @@
 %% native: one C function, called as a remora service, a port, a plain ei C-node and a NIF. Each figure is the median of five runs,
-%% and the ways take turns within a run.
+%% and the ways take turns within a run. `call' is remora_native:call/4, which generated modules use.
 -module(native).
 -export([main/1, nif/2, dirty_nif/2]).
 
 -define(RUNS, 5).
+-define(TARGET, 1.2).
 -define(MILLISECOND, 1_000_000). % Rounds of work() that take about so long.
 
 main([Build, Service]) ->
@@ -14,7 +15,9 @@ main([Build, Service]) ->
     _ = open_port({spawn_executable, filename:join(Build, "c_node")}, []),
     receive {nodeup, 'c@127.0.0.1', _} -> ok end,
     Owner = spawn_link(fun() -> own_port(open_port({spawn_executable, filename:join(Build, "port")}, [{packet, 4}, binary])) end),
-    Ways = [{"erpc", fun(Data, 0) -> erpc:call(Node, bench, work, [Data, 0], 5_000);
+    Ways = [{"call", fun(Data, 0) -> remora_native:call(service, bench, work, [Data, 0]);
+                        (Data, Rounds) -> remora_native:call(service, bench, blocking, [Data, Rounds]) end},
+            {"erpc", fun(Data, 0) -> erpc:call(Node, bench, work, [Data, 0], 5_000);
                         (Data, Rounds) -> erpc:call(Node, bench, blocking, [Data, Rounds], 5_000) end},
             {"process", fun(Data, Rounds) -> ask({bench, Node}, Data, Rounds) end},
             {"port", fun(Data, Rounds) -> ask(Owner, Data, Rounds) end},
@@ -24,14 +27,16 @@ main([Build, Service]) ->
     Large = binary:copy(<<0>>, 10_000_000),
     io:format("~-36s~s~n", ["", [io_lib:format("~12s", [Name]) || {Name, _} <- Ways]]),
     row("one caller, p50 (us)", Ways, fun(Call) -> percentile(50, times(5_000, fun() -> Call(<<>>, 0) end)) end),
-    row("64 callers (calls/ms)", Ways, fun(Call) -> rate(64, 500, fun() -> Call(<<>>, 0) end) end),
+    #{"call" := Batched, "port" := Port} =
+        row("64 callers (calls/ms)", Ways, fun(Call) -> rate(64, 1_000, fun() -> Call(<<>>, 0) end) end),
     row("10 MB argument, p50 (us)", Ways, fun(Call) -> percentile(50, times(15, fun() -> Call(Large, 0) end)) end),
     row("CPU-bound, 64 callers / one caller", Ways, fun(Call) ->
         Compute = fun() -> Call(<<>>, ?MILLISECOND) end,
         rate(64, 5, Compute) / rate(1, 200, Compute)
     end),
     saturation(Node),
-    halt().
+    io:format("64 callers, call / port: ~.2f (target: at least ~.1f)~n", [Batched / Port, ?TARGET]),
+    halt(case Batched / Port < ?TARGET andalso os:getenv("BENCH_STRICT", "") =/= "" of true -> 1; false -> 0 end).
 
 saturation(Node) ->
     P99 = fun() -> percentile(99, times(5_000, fun() -> erpc:call(Node, bench, work, [<<>>, 0], 5_000) end)) end,
@@ -41,7 +46,7 @@ saturation(Node) ->
                 Callers = [spawn(Saturate) || _ <- lists:seq(1, 16)],
                 Busy = P99(),
                 [exit(Caller, kill) || Caller <- Callers],
-                timer:sleep(1_000), % The queued jobs still run.
+                timer:sleep(1_000), % The jobs that have begun still run.
                 {Idle, Busy}
             end || _ <- lists:seq(1, ?RUNS)],
     {Idles, Busies} = lists:unzip(Runs),
@@ -50,7 +55,8 @@ saturation(Node) ->
 row(Title, Ways, Measure) ->
     Runs = [[Measure(Call) || {_, Call} <- Ways] || _ <- lists:seq(1, ?RUNS)],
     Medians = [percentile(50, [lists:nth(Column, Run) || Run <- Runs]) || Column <- lists:seq(1, length(Ways))],
-    io:format("~-36s~s~n", [Title, [io_lib:format("~12.2f", [Median]) || Median <- Medians]]).
+    io:format("~-36s~s~n", [Title, [io_lib:format("~12.2f", [Median]) || Median <- Medians]]),
+    maps:from_list(lists:zip([Name || {Name, _} <- Ways], Medians)).
 
 ask(To, Data, Rounds) ->
     Ref = make_ref(),

@@ -6,6 +6,7 @@
 #include <condition_variable>
 #include <cstdio>
 #include <mutex>
+#include <sstream>
 #include <thread>
 #include <unistd.h>
 #include <unordered_map>
@@ -14,6 +15,9 @@ namespace shop {
 
 enum class colour { red, RGBDarkBlue }; // NOLINT(readability-identifier-naming): Users have such names.
 REMORA_ENUM(colour, red, RGBDarkBlue)
+
+enum class verdict { maybe, ok, error };
+REMORA_ENUM(verdict, maybe, ok, error)
 
 struct item {
   std::uint16_t id;
@@ -133,6 +137,15 @@ void add_types(node::functions& f) {
   });
 }
 
+// The generated modules must compile with the reserved words of Erlang and Gleam as names.
+void add_reserved_words(node::functions& f) {
+  std::istringstream words(
+      "after and andalso band begin bnot bor bsl bsr bxor case catch cond div else end fun if let "
+      "maybe not of or orelse receive rem try when xor as assert auto const delegate derive echo "
+      "fn implement import macro opaque panic pub test todo type use native service length 3d");
+  for (std::string word; words >> word;) f.add("maybe", word, [] { return shop::verdict::maybe; });
+}
+
 etf::term fail_by(etf::atom const& how) {
   etf::builder b;
   if (how == "infinity") return make(std::numeric_limits<double>::infinity());
@@ -176,6 +189,7 @@ node::task<> answer_messages(node::self me) {
 void prepare(runtime& service) {
   auto& f = service.functions();
   add_types(f);
+  add_reserved_words(f);
   f.add("fail", "here", fail_by);
   f.add_blocking("fail", "on_pool", fail_by);
   f.add("fail", "send_empty", [](node::self me, etf::pid const& to) { me.send(to, {}); });
