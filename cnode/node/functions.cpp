@@ -8,13 +8,14 @@ etf::dialect dialect_of(std::string_view module) {
   return module.starts_with("Elixir.") ? etf::dialect::elixir : etf::dialect::erlang;
 }
 
-void functions::add(function_signature described, std::function<native_function(etf::dialect)> const& make) {
+void functions::add(function_signature described, std::function<native_function(etf::dialect)> const& make,
+                    bool is_immediate) {
   key at{described.module, described.name, described.arguments.size()};
   auto plain = make(dialect_of(at.module));
   auto const earlier = table_.find(at);
   bool const is_duplicate = earlier != table_.end() && !earlier->second.is_built_in;
-  table_.insert_or_assign(
-      std::move(at), entry{std::move(described), std::move(plain), make(etf::dialect::gleam), is_duplicate});
+  table_.insert_or_assign(std::move(at), entry{std::move(described), std::move(plain),
+                                               make(etf::dialect::gleam), is_immediate, is_duplicate});
 }
 
 void functions::add(std::string_view module, std::string_view name, std::size_t arity, native_function f) {
@@ -27,11 +28,21 @@ void functions::add(std::string_view module, std::string_view name, std::size_t 
 
 native_function const* functions::find(std::string_view module, std::string_view name,
                                        std::size_t arity) const {
-  bool const for_gleam = module.starts_with(gleam_prefix);
-  if (for_gleam) module.remove_prefix(gleam_prefix.size());
+  auto const* const found = find_entry(module, name, arity);
+  if (found == nullptr) return nullptr;
+  return module.starts_with(gleam_prefix) ? &found->for_gleam : &found->plain;
+}
+
+bool functions::is_immediate(std::string_view module, std::string_view name, std::size_t arity) const {
+  auto const* const found = find_entry(module, name, arity);
+  return found != nullptr && found->is_immediate;
+}
+
+functions::entry const* functions::find_entry(std::string_view module, std::string_view name,
+                                              std::size_t arity) const {
+  if (module.starts_with(gleam_prefix)) module.remove_prefix(gleam_prefix.size());
   auto const found = table_.find(borrowed_key{module, name, arity});
-  if (found == table_.end()) return nullptr;
-  return for_gleam ? &found->second.for_gleam : &found->second.plain;
+  return found != table_.end() ? &found->second : nullptr;
 }
 
 std::vector<std::string> functions::names() const {

@@ -162,10 +162,12 @@ public:
   template <class F>
   void add(std::string_view module, std::string_view name, F f) {
     using call = detail::call_of<F>;
-    add(call::describe(module, name),
+    add(
+        call::describe(module, name),
         [f = std::make_shared<F>(std::move(f))](etf::dialect in) -> native_function {
           return [f, in](self me, etf::term given) { return call::run(f, me, std::move(given), in); };
-        });
+        },
+        !call::may_wait);
   }
   // Runs on the pool of self::blocking, with the conversions. Several calls run at the same time.
   template <class F>
@@ -188,6 +190,8 @@ public:
   std::vector<function_signature> signatures() const; // sorted likewise
 
   // The rest is for the node itself.
+  // It neither waits nor sees its process, so it needs no process of its own.
+  bool is_immediate(std::string_view module, std::string_view name, std::size_t arity) const;
   void mark_built_in();                    // A program may replace the functions that are there now.
   std::string describe_duplicates() const; // A sentence if any other was replaced, or else empty.
   // The stack trace of a failed call has the arity, because arguments may be secrets. Until hide_all_arguments(), a
@@ -197,7 +201,8 @@ public:
   void hide_all_arguments() { hides_all_arguments_ = true; }
 
 private:
-  void add(function_signature described, std::function<native_function(etf::dialect)> const& make);
+  void add(function_signature described, std::function<native_function(etf::dialect)> const& make,
+           bool is_immediate = false);
 
   struct key {
     std::string module;
@@ -221,9 +226,12 @@ private:
     function_signature described;
     native_function plain;
     native_function for_gleam;
+    bool is_immediate = false;
     bool is_duplicate = false;
     bool is_built_in = false;
   };
+  entry const* find_entry(std::string_view module, std::string_view name, std::size_t arity) const;
+
   std::map<key, entry, less> table_;
   bool hides_all_arguments_ = false;
 };

@@ -3,9 +3,9 @@
 #include "otp/call.hpp"
 
 #include <chrono>
+#include <functional>
 #include <map>
 #include <memory>
-#include <vector>
 
 namespace remora::otp {
 
@@ -16,6 +16,22 @@ constexpr std::size_t batched_reply_bytes_max = 1024; // A larger reply is not c
 constexpr std::size_t batch_room_min = 16U << 20U;    // The largest batch fits several times.
 // Monitoring a caller costs two signals, which a short call saves.
 constexpr auto caller_monitor_delay = std::chrono::milliseconds(10);
+
+template <class T>
+T required(std::optional<T> part) {
+  if (!part) node::raise_error("badarg");
+  return std::move(*part);
+}
+
+node::task<> end_call(outcome result, node::self worker) {
+  worker.end_with(erpc_result(etf::make(etf::am("remora_call")), result));
+  co_return;
+}
+
+node::task<> make_call(etf::atom module, etf::atom function, etf::term arguments, node::self worker) {
+  auto const result = co_await call_function(worker, module, function, arguments);
+  co_await end_call(result, worker);
+}
 
 class batch_server : public std::enable_shared_from_this<batch_server> {
 public:
@@ -30,9 +46,7 @@ public:
       if (monitor_at_ && me.node().now() >= *monitor_at_) monitor_callers();
       if (!message) continue;
       if (auto batch = (*message)->list()) {
-        is_gathering_ = true;
-        while (auto const request = batch->next()) start(*request);
-        co_await me.node().yield(me.raw());
+        while (batch->left() > 0) co_await run_calls(*batch->next());
         answer_batch();
       } else if (auto const cancel = (*message)->tuple<2>()) {
         abandon((*cancel)[1].as_reference());
@@ -46,65 +60,68 @@ public:
 
 private:
   struct call {
-    etf::term request; // It holds the bytes of the views.
-    etf::view alias, module, function, arguments, caller;
-    node::process* worker = nullptr;
-    std::uint64_t signals_before = 0;
+    etf::pid caller;
+    node::process* worker;
     std::optional<etf::reference> monitor{};
   };
-  using call_table = std::map<etf::reference, call>;
 
-  void start(etf::view given) {
-    etf::term request(given); // A part of the batch would keep all of it in memory.
-    auto const fields = request->tuple<6>();
-    if (!fields) node::raise_error("badarg");
-    auto const [alias, module, function, arguments, caller, leader] = *fields;
-    auto const key = alias.as_reference();
-    auto leader_pid = leader.as_pid();
-    if (!key || !leader_pid || caller.node_text() != batcher_.node.text() || !caller.borrow_pid())
-      node::raise_error("badarg");
-    auto const added =
-        calls_.emplace(*key, call{std::move(request), alias, module, function, arguments, caller});
-    if (!added.second) node::raise_error("badarg");
-    auto const at = added.first;
-    auto const execute = [&c = at->second](node::self worker) {
-      c.signals_before = worker.node().counts().signals_out;
-      static auto const tag = etf::make(etf::am("remora_call"));
-      return exit_with_outcome(worker, tag, c.module, c.function, c.request.part(c.arguments));
-    };
-    auto const pid = calls_.size() <= batched_calls_max
-                         ? me_->spawn_for(me_->speaker(), given.bytes().size(), execute)
-                         : std::nullopt;
-    if (!pid) {
-      replies_.push_back(etf::make(etf::tup(alias)));
-      calls_.erase(at);
-      return;
+  // These are calls of one function.
+  node::task<> run_calls(etf::view group) {
+    auto const fields = required(group.tuple<4>());
+    auto const module = etf::atom::recent(required(fields[0].atom_text()));
+    auto const function = etf::atom::recent(required(fields[1].atom_text()));
+    me_->set_leader(required(fields[2].as_pid())); // Workers inherit it.
+    auto& node = me_->node();
+    for (auto requests = required(fields[3].list()); requests.left() > 0;) {
+      auto const request = required(requests.next()->tuple<3>());
+      etf::term const arguments(request[2]); // A part of the batch would keep all of it in memory.
+      if (calls_.size() >= batched_calls_max || node.process_count() >= node.options().limits.processes_max) {
+        next_reply().atom("unbatched");
+      } else if (node.functions().is_immediate(module.text(), function.text(),
+                                               required(arguments->list()).left())) {
+        auto const result = co_await call_function(*me_, module, function, arguments);
+        if (result.ended == outcome::how::returned && result.value.size() <= batched_reply_bytes_max)
+          next_reply().tuple(2).atom(ok_).copy(result.value);
+        else
+          start(request, std::bind_front(end_call, result));
+      } else {
+        start(request, std::bind_front(make_call, module, function, arguments));
+      }
+      co_await node.yield(me_->raw()); // Backpressure and the warning of a slow handler apply to each call.
     }
-    auto& worker = *(at->second.worker = me_->node().find_process(*pid));
-    worker.leader = std::move(*leader_pid);
-    worker.on_exit.emplace_back([server = shared_from_this(), at](node::self ended, etf::term const& reason) {
-      server->finish(ended, at, reason);
-    });
   }
 
-  void finish(node::self worker, call_table::iterator at, etf::term const& reason) {
-    auto const& c = at->second;
-    auto reply = etf::make(etf::tup(c.alias, reason));
-    // A reply must not overtake what its function has sent.
-    bool const may_have_sent = worker.node().counts().signals_out != c.signals_before;
-    if (is_gathering_ && !may_have_sent && reply.size() <= batched_reply_bytes_max)
-      replies_.push_back(std::move(reply));
-    else if (!worker.raw().is_abandoned && worker.node().connected(at->first.node.text()))
-      worker.send(at->first, reply);
-    if (c.monitor && aliases_by_monitor_.erase(*c.monitor) > 0 && me_) me_->demonitor(*c.monitor, false);
-    calls_.erase(at);
+  etf::builder& next_reply() {
+    ++reply_count_;
+    return replies_;
+  }
+
+  // The worker replies itself, so that the reply follows what it has sent, and a large one delays no other.
+  void start(std::array<etf::view, 3> const& request, node::body work) {
+    auto const alias = required(request[0].as_reference());
+    auto const caller = required(request[1].as_pid());
+    if (alias.node != batcher_.node || caller.node != batcher_.node || calls_.contains(alias))
+      node::raise_error("badarg");
+    auto& worker = *me_->node().find_process(
+        required(me_->spawn_for(me_->speaker(), request[2].bytes().size(), std::move(work))));
+    worker.on_exit.emplace_back(std::bind_front(&batch_server::finish, shared_from_this(), alias));
+    calls_.emplace(alias, call{caller, &worker});
+    next_reply().atom("later");
+    if (!monitor_at_) monitor_at_ = me_->node().now() + caller_monitor_delay;
+  }
+
+  void finish(etf::reference const& alias, node::self worker, etf::term const& reason) {
+    if (!worker.raw().is_abandoned && worker.node().connected(alias.node.text()))
+      worker.send(alias, etf::make(etf::tup(alias, etf::tup(etf::am("exited"), reason))));
+    auto const monitor = calls_.extract(alias).mapped().monitor;
+    if (monitor && aliases_by_monitor_.erase(*monitor) > 0 && me_) me_->demonitor(*monitor, false);
   }
 
   void answer_batch() {
-    is_gathering_ = false;
-    me_->send(batcher_, etf::make(replies_), false);
+    etf::builder all;
+    all.list(std::exchange(reply_count_, 0)).raw().append(replies_.bytes());
     replies_.clear();
-    if (!calls_.empty() && !monitor_at_) monitor_at_ = me_->node().now() + caller_monitor_delay;
+    me_->send(batcher_, all.nil().take(), false);
   }
 
   void monitor_callers() {
@@ -112,7 +129,7 @@ private:
     if (!me_->node().connected(batcher_.node.text())) return; // A monitor would dial it.
     for (auto& [alias, c] : calls_) {
       if (c.monitor) continue;
-      c.monitor = me_->monitor(*c.caller.as_pid());
+      c.monitor = me_->monitor(c.caller);
       aliases_by_monitor_.emplace(*c.monitor, alias);
     }
   }
@@ -123,18 +140,19 @@ private:
   }
 
   void abandon_all() {
-    if (is_gathering_) answer_batch();
+    if (reply_count_ > 0) answer_batch();
     for (auto const& [alias, c] : calls_) me_->node().abandon(*c.worker);
     me_.reset();
   }
 
   etf::pid batcher_;
   std::optional<node::self> me_; // Calls may outlive the server's process.
-  call_table calls_;
+  std::map<etf::reference, call> calls_;
   std::map<etf::reference, etf::reference> aliases_by_monitor_;
   std::optional<base::time_point> monitor_at_;
-  bool is_gathering_ = false;
-  std::vector<etf::term> replies_;
+  etf::atom ok_{"ok"};
+  etf::builder replies_;
+  std::size_t reply_count_ = 0;
 };
 
 etf::term serve_batches(node::self me, etf::pid const& batcher) {

@@ -61,17 +61,14 @@ node::task<outcome> call_function(node::self me, etf::atom module, etf::atom fun
   co_return out;
 }
 
-node::task<> exit_with_outcome(node::self me, etf::term tag, etf::view module, etf::view function,
-                               etf::term arguments) {
-  if (!module.is_atom() || !function.is_atom()) node::raise_error("badarg");
-  auto const o = co_await call_function(me, etf::atom::recent(*module.atom_text()),
-                                        etf::atom::recent(*function.atom_text()), std::move(arguments));
+etf::term erpc_result(etf::view tag, outcome const& o) {
   switch (o.ended) {
-  case outcome::how::returned: me.end_with(make(tup(tag, am("return"), o.value))); break;
-  case outcome::how::threw: me.end_with(make(tup(tag, am("throw"), o.value))); break;
-  case outcome::how::exit: me.end_with(make(tup(tag, am("exit"), o.value))); break;
-  case outcome::how::error: me.end_with(make(tup(tag, am("error"), o.value, o.stack))); break;
+  case outcome::how::threw: return make(tup(tag, am("throw"), o.value));
+  case outcome::how::exit: return make(tup(tag, am("exit"), o.value));
+  case outcome::how::error: return make(tup(tag, am("error"), o.value, o.stack));
+  case outcome::how::returned: break;
   }
+  return make(tup(tag, am("return"), o.value));
 }
 
 etf::term rpc_result(outcome const& o) {

@@ -15,9 +15,8 @@ struct outcome {
 // `arguments` is any term: what is no proper list raises badarg, an unknown function undef, as on OTP.
 node::task<outcome> call_function(node::self me, etf::atom module, etf::atom function, etf::term arguments);
 
-// erpc:execute_call/4: the outcome becomes the exit reason of `me`, behind `tag`.
-node::task<> exit_with_outcome(node::self me, etf::term tag, etf::view module, etf::view function,
-                               etf::term arguments);
+// The exit reason by which erpc:execute_call/4 answers.
+etf::term erpc_result(etf::view tag, outcome const& o);
 
 // {badrpc, {'EXIT', Reason}} and so on, as rpc:call answers.
 etf::term rpc_result(outcome const& o);

@@ -13,13 +13,17 @@ namespace {
 
 node::task<etf::term> execute_call(node::self me, etf::term arguments) {
   auto const [result, module, function, args] = node::detail::spread<4>(arguments);
+  if (!module.is_atom() || !function.is_atom()) node::raise_error("badarg");
   // A caller that exits or times out takes its monitor with it.
   auto const check_caller = [me](node::watch_key const&) {
     if (me.raw().watchers.empty()) me.node().abandon(me.raw());
   };
   me.raw().watchers.unwatched = check_caller;
   if (me.raw().links.empty()) check_caller({});
-  co_await exit_with_outcome(me, etf::term(result), module, function, arguments.part(args));
+  auto const result_ref = etf::term(result);
+  auto const o = co_await call_function(me, etf::atom::recent(*module.atom_text()),
+                                        etf::atom::recent(*function.atom_text()), arguments.part(args));
+  me.end_with(erpc_result(result_ref, o));
   co_return make(am("ok"));
 }
 

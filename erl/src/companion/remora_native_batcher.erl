@@ -1,7 +1,7 @@
 %%% @doc Sends the small calls of a native service in batches, because a VM spends more on a socket write than on a call.
 %%%
 %%% One batch is in flight, and the calls that arrive meanwhile form the next. The service answers a batch at once, and replies to
-%%% slower calls directly, so this process keeps nothing about a call that it has sent. cnode/otp/batched_calls.hpp has the protocol.
+%%% slower calls directly, so this process keeps nothing about them. cnode/otp/batched_calls.hpp has the protocol.
 %%% It lives as long as its connection. Without it, calls use `erpc'.
 %%% @private
 -module(remora_native_batcher).
@@ -11,8 +11,11 @@
 
 -define(ARGUMENT_BYTES_MAX, 1024).
 -define(WAITING_MAX, 1024).
+-define(UNMONITORED_MS, 10).
 
 -type outcome() :: {ok, term()} | {unbatched, TimeLeft :: timeout()}.
+-type reply() :: {ok, term()} | {exited, term()} | {erpc, noconnection | timeout} | unbatched.
+-type group() :: {module(), atom(), GroupLeader :: pid(), [{Alias :: reference(), Caller :: pid(), [term()]}]}.
 -type request() :: {Alias :: reference(), module(), atom(), [term()], Caller :: pid(), GroupLeader :: pid()}.
 
 %% @doc Returns a monitor. The process exits with `{shutdown, unbatched}' if the service takes no batches.
@@ -36,36 +39,41 @@ call(Service, Module, Function, Arguments, Timeout)
     end;
 call(_, _, _, _, Timeout) -> {unbatched, Timeout}.
 
+%% A monitor costs as much as the rest of a short call, so only a longer one sets it.
 -spec request(pid(), module(), atom(), [term()], timeout()) -> outcome().
 request(Batcher, Module, Function, Arguments, Timeout) ->
-    Deadline = remora_time:deadline(Timeout),
-    Alias = monitor(process, Batcher, [{alias, demonitor}]),
+    Alias = alias([reply]),
     Batcher ! {Alias, Module, Function, Arguments, self(), group_leader()},
+    Unmonitored = min(Timeout, ?UNMONITORED_MS),
     receive
-        {Alias, Reason} ->
-            demonitor(Alias, [flush]),
-            result(Reason);
-        {Alias} ->
-            demonitor(Alias, [flush]),
-            {unbatched, remora_time:left(Deadline)};
-        {'DOWN', Alias, _, _, noproc} -> {unbatched, Timeout};
-        {'DOWN', Alias, _, _, _} -> error({erpc, noconnection})
-    after Timeout ->
-        demonitor(Alias, [flush]),
-        Batcher ! {cancel, Alias},
-        receive
-            {Alias, Reason} -> result(Reason);
-            {Alias} -> error({erpc, timeout})
-        after 0 -> error({erpc, timeout})
-        end
+        {Alias, Reply} -> outcome(Reply, Timeout)
+    after Unmonitored ->
+        Deadline = remora_time:deadline(case Timeout of infinity -> infinity; _ -> Timeout - Unmonitored end),
+        Monitor = monitor(process, Batcher, [{tag, Alias}]), % With one tag, the receive skips older messages.
+        Reply = receive
+                    {Alias, Late} -> Late;
+                    {Alias, Monitor, _, _, _} -> give_up(Batcher, Alias, noconnection)
+                after remora_time:left(Deadline) -> give_up(Batcher, Alias, timeout)
+                end,
+        demonitor(Monitor, [flush]),
+        outcome(Reply, remora_time:left(Deadline))
     end.
 
--spec result(term()) -> {ok, term()}.
-result({remora_call, return, Value}) -> {ok, Value};
-result({remora_call, throw, Value}) -> throw(Value);
-result({remora_call, exit, Reason}) -> exit({exception, Reason});
-result({remora_call, error, Reason, Stack}) -> error({exception, Reason, Stack});
-result(Reason) -> exit({signal, Reason}).
+-spec give_up(pid(), reference(), noconnection | timeout) -> reply().
+give_up(Batcher, Alias, Why) ->
+    _ = unalias(Alias),
+    Batcher ! {cancel, Alias},
+    receive {Alias, Reply} -> Reply after 0 -> {erpc, Why} end.
+
+-spec outcome(reply(), timeout()) -> outcome().
+outcome({ok, _} = Result, _) -> Result;
+outcome(unbatched, TimeLeft) -> {unbatched, TimeLeft};
+outcome({erpc, _} = Failure, _) -> error(Failure);
+outcome({exited, {remora_call, return, Value}}, _) -> {ok, Value};
+outcome({exited, {remora_call, throw, Value}}, _) -> throw(Value);
+outcome({exited, {remora_call, exit, Reason}}, _) -> exit({exception, Reason});
+outcome({exited, {remora_call, error, Reason, Stack}}, _) -> error({exception, Reason, Stack});
+outcome({exited, Reason}, _) -> exit({signal, Reason}).
 
 -spec init(pid(), node()) -> no_return().
 init(Owner, Node) ->
@@ -76,33 +84,54 @@ init(Owner, Node) ->
             _ = monitor(process, Server),
             _ = whereis(Node) =:= undefined orelse exit(shutdown), % Its predecessor is about to exit.
             true = register(Node, self()),
-            loop(Server, idle, [], 0)
+            loop(Server, [], [], 0)
     catch
         error:{exception, undef, _} -> exit({shutdown, unbatched}); % The service was built with an earlier release.
         _:Reason -> exit({shutdown, Reason})
     end.
 
--spec loop(pid(), idle | busy, Newest :: [request()], non_neg_integer()) -> no_return().
-loop(Server, State, Waiting, Count) ->
+%% Sent is the batch in flight. Waiting has the newest call first.
+-spec loop(pid(), Sent :: [request()], Waiting :: [request()], non_neg_integer()) -> no_return().
+loop(Server, Sent, Waiting, Count) ->
     receive
         {_, _, _, _, _, _} = Request when Count < ?WAITING_MAX ->
-            loop(Server, State, [Request | Waiting], Count + 1);
-        {Alias, _, _, _, _, _} ->
-            Alias ! {Alias},
-            loop(Server, State, Waiting, Count);
+            loop(Server, Sent, [Request | Waiting], Count + 1);
+        {_, _, _, _, _, _} = Request ->
+            reply([Request], [unbatched]),
+            loop(Server, Sent, Waiting, Count);
         Replies when is_list(Replies) ->
-            lists:foreach(fun(Reply) -> element(1, Reply) ! Reply end, Replies),
-            loop(Server, idle, Waiting, Count);
+            Next = send_batch(Server, Waiting), % The service works on it while the callers of this one run.
+            reply(Sent, Replies),
+            loop(Server, Next, [], 0);
         {cancel, Alias} = Cancel ->
             case lists:keytake(Alias, 1, Waiting) of
-                {value, _, Others} -> loop(Server, State, Others, Count - 1);
+                {value, _, Others} -> loop(Server, Sent, Others, Count - 1);
                 false ->
                     _ = erlang:send(Server, Cancel, [noconnect]),
-                    loop(Server, State, Waiting, Count)
+                    loop(Server, Sent, Waiting, Count)
             end;
         {'DOWN', _, _, _, _} -> exit(shutdown);
-        _ -> loop(Server, State, Waiting, Count)
-    after if State =:= idle, Count > 0 -> 0; true -> infinity end ->
-        _ = erlang:send(Server, lists:reverse(Waiting), [noconnect]),
-        loop(Server, busy, [], 0)
+        _ -> loop(Server, Sent, Waiting, Count)
+    after if Sent =:= [], Count > 0 -> 0; true -> infinity end ->
+        loop(Server, send_batch(Server, Waiting), [], 0)
     end.
+
+-spec send_batch(pid(), [request()]) -> [request()].
+send_batch(_, []) -> [];
+send_batch(Server, Waiting) ->
+    _ = erlang:send(Server, lists:foldl(fun group/2, [], Waiting), [noconnect]),
+    lists:reverse(Waiting).
+
+-spec group(request(), [group()]) -> [group()].
+group({Alias, Module, Function, Arguments, Caller, Leader}, [{Module, Function, Leader, Calls} | Groups]) ->
+    [{Module, Function, Leader, [{Alias, Caller, Arguments} | Calls]} | Groups];
+group({Alias, Module, Function, Arguments, Caller, Leader}, Groups) ->
+    [{Module, Function, Leader, [{Alias, Caller, Arguments}]} | Groups].
+
+%% A service that shuts down may answer only the beginning of a batch.
+-spec reply([request()], [reply() | later]) -> ok.
+reply(_, []) -> ok;
+reply([_ | Requests], [later | Replies]) -> reply(Requests, Replies);
+reply([{Alias, _, _, _, _, _} | Requests], [Reply | Replies]) ->
+    Alias ! {Alias, Reply},
+    reply(Requests, Replies).
