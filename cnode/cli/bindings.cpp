@@ -39,8 +39,9 @@ std::vector<std::string> binding_names(function_list const& all, etf::dialect la
     if (has_rival(false)) name.insert(0, etf::snake_case(f.module) + "_");
     if (has_rival(true) && !overloads) name += fmt::format("_{}", f.arguments.size());
     if (!overloads) name = gleam_name(name);
-    // The Erlang compiler defines these two. The service is one more argument.
-    if ((name == "module_info" && f.arguments.empty()) || (name == "record_info" && f.arguments.size() == 1))
+    // The Erlang compiler defines these two, and Gleam renames only the first. The service is one more argument.
+    if ((overloads && name == "module_info" && f.arguments.empty()) ||
+        (name == "record_info" && f.arguments.size() == 1))
       throw std::runtime_error(fmt::format("every module has a function {} already; rename yours", name));
     if (!taken.emplace(name, overloads ? f.arguments.size() : 0).second)
       throw std::runtime_error(fmt::format("two functions would be called {}; rename one", name));
