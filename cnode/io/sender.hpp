@@ -1,7 +1,7 @@
 // Sends messages from any thread, in order and with backpressure. runtime::make_sender() makes one.
 //
-//   std::jthread producer([out = service.make_sender(me), to](std::stop_token stop) {
-//     while (out.send(to, next_event(), stop) == remora::sender::status::accepted) {}
+//   std::jthread producer([out = service.make_sender(me), to = *request->as_pid()](std::stop_token stop) {
+//     for (int n = 0; out.send(to, etf::make(n), stop) == sender::status::accepted;) ++n;
 //   });
 #pragma once
 
@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <memory>
 #include <stop_token>
+#include <thread>
 #include <variant>
 
 namespace remora {
