@@ -11,7 +11,8 @@
 //
 // Arguments and results are converted by their C++ types (etf/convert.hpp), and an argument of another type
 // raises badarg. Views among the arguments stay valid until the result has been encoded. Whatever a function
-// throws fails that one call (node/failure.hpp).
+// throws fails that one call (node/failure.hpp). A second function of the same name and arity replaces the first:
+// a runtime logs that as an error when it starts, and run_service refuses to start.
 #pragma once
 
 #include "etf/builder.hpp"
@@ -161,10 +162,12 @@ public:
   template <class F>
   void add(std::string_view module, std::string_view name, F f) {
     using call = detail::call_of<F>;
-    add(call::describe(module, name),
+    add(
+        call::describe(module, name),
         [f = std::make_shared<F>(std::move(f))](etf::dialect in) -> native_function {
           return [f, in](self me, etf::term given) { return call::run(f, me, std::move(given), in); };
-        });
+        },
+        !call::may_wait);
   }
   // Runs on the pool of self::blocking, with the conversions. Several calls run at the same time.
   template <class F>
@@ -186,8 +189,20 @@ public:
   std::vector<std::string> names() const;             // "calc:add/2", sorted
   std::vector<function_signature> signatures() const; // sorted likewise
 
+  // The rest is for the node itself.
+  // It neither waits nor sees its process, so it needs no process of its own.
+  bool is_immediate(std::string_view module, std::string_view name, std::size_t arity) const;
+  void mark_built_in();                    // A program may replace the functions that are there now.
+  std::string describe_duplicates() const; // A sentence if any other was replaced, or else empty.
+  // The stack trace of a failed call has the arity, because arguments may be secrets. Until hide_all_arguments(), a
+  // call of an undefined function shows them, as on OTP.
+  etf::term trace(std::string_view module, std::string_view name, etf::view arguments,
+                  etf::view cause = {}) const;
+  void hide_all_arguments() { hides_all_arguments_ = true; }
+
 private:
-  void add(function_signature described, std::function<native_function(etf::dialect)> const& make);
+  void add(function_signature described, std::function<native_function(etf::dialect)> const& make,
+           bool is_immediate = false);
 
   struct key {
     std::string module;
@@ -211,8 +226,14 @@ private:
     function_signature described;
     native_function plain;
     native_function for_gleam;
+    bool is_immediate = false;
+    bool is_duplicate = false;
+    bool is_built_in = false;
   };
+  entry const* find_entry(std::string_view module, std::string_view name, std::size_t arity) const;
+
   std::map<key, entry, less> table_;
+  bool hides_all_arguments_ = false;
 };
 
 } // namespace remora::node

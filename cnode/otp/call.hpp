@@ -15,6 +15,9 @@ struct outcome {
 // `arguments` is any term: what is no proper list raises badarg, an unknown function undef, as on OTP.
 node::task<outcome> call_function(node::self me, etf::atom module, etf::atom function, etf::term arguments);
 
+// The exit reason by which erpc:execute_call/4 answers.
+etf::term erpc_result(etf::view tag, outcome const& o);
+
 // {badrpc, {'EXIT', Reason}} and so on, as rpc:call answers.
 etf::term rpc_result(outcome const& o);
 

@@ -1,0 +1,176 @@
+#include "otp/batched_calls.hpp"
+
+#include "otp/call.hpp"
+
+#include <chrono>
+#include <functional>
+#include <map>
+#include <memory>
+
+namespace remora::otp {
+
+namespace {
+
+constexpr std::size_t batched_calls_max = 4096; // Further calls use erpc, which can pause the connection.
+constexpr std::size_t batched_reply_bytes_max = 1024; // A larger reply is not copied through the batcher.
+constexpr std::size_t batch_room_min = 16U << 20U;    // The largest batch fits several times.
+// Monitoring a caller costs two signals, which a short call saves.
+constexpr auto caller_monitor_delay = std::chrono::milliseconds(10);
+
+template <class T>
+T required(std::optional<T> part) {
+  if (!part) node::raise_error("badarg");
+  return std::move(*part);
+}
+
+node::task<> end_call(outcome result, node::self worker) {
+  worker.end_with(erpc_result(etf::make(etf::am("remora_call")), result));
+  co_return;
+}
+
+node::task<> make_call(etf::atom module, etf::atom function, etf::term arguments, node::self worker) {
+  auto const result = co_await call_function(worker, module, function, arguments);
+  co_await end_call(result, worker);
+}
+
+class batch_server : public std::enable_shared_from_this<batch_server> {
+public:
+  explicit batch_server(etf::pid batcher) : batcher_(std::move(batcher)) {}
+
+  node::task<> run(node::self me) {
+    me_ = me;
+    me.raw().on_exit.emplace_back([this](node::self, etf::term const&) { abandon_all(); });
+    auto const batcher_monitor = me.monitor(batcher_);
+    while (true) {
+      auto const message = co_await me.receive_until(monitor_at_);
+      if (monitor_at_ && me.node().now() >= *monitor_at_) monitor_callers();
+      if (!message) continue;
+      if (auto batch = (*message)->list()) {
+        while (batch->left() > 0) co_await run_calls(*batch->next());
+        answer_batch();
+      } else if (auto const cancel = (*message)->tuple<2>()) {
+        abandon((*cancel)[1].as_reference());
+      } else if (auto const down = (*message)->tuple<5>()) {
+        auto const monitor = (*down)[1].as_reference().value_or(etf::reference());
+        if (monitor == batcher_monitor) co_return;
+        if (auto const watched = aliases_by_monitor_.extract(monitor)) abandon(watched.mapped());
+      }
+    }
+  }
+
+private:
+  struct call {
+    etf::pid caller;
+    node::process* worker;
+    std::optional<etf::reference> monitor{};
+  };
+
+  // These are calls of one function.
+  node::task<> run_calls(etf::view group) {
+    auto const fields = required(group.tuple<4>());
+    auto const module = etf::atom::recent(required(fields[0].atom_text()));
+    auto const function = etf::atom::recent(required(fields[1].atom_text()));
+    me_->set_leader(required(fields[2].as_pid())); // Workers inherit it.
+    auto& node = me_->node();
+    for (auto requests = required(fields[3].list()); requests.left() > 0;) {
+      auto const request = required(requests.next()->tuple<3>());
+      etf::term const arguments(request[2]); // A part of the batch would keep all of it in memory.
+      if (calls_.size() >= batched_calls_max || node.process_count() >= node.options().limits.processes_max) {
+        next_reply().atom("unbatched");
+      } else if (node.functions().is_immediate(module.text(), function.text(),
+                                               required(arguments->list()).left())) {
+        auto const result = co_await call_function(*me_, module, function, arguments);
+        if (result.ended == outcome::how::returned && result.value.size() <= batched_reply_bytes_max)
+          next_reply().tuple(2).atom(ok_).copy(result.value);
+        else
+          start(request, std::bind_front(end_call, result));
+      } else {
+        start(request, std::bind_front(make_call, module, function, arguments));
+      }
+      co_await node.yield(me_->raw()); // Backpressure and the warning of a slow handler apply to each call.
+    }
+  }
+
+  etf::builder& next_reply() {
+    ++reply_count_;
+    return replies_;
+  }
+
+  // The worker replies itself, so that the reply follows what it has sent, and a large one delays no other.
+  void start(std::array<etf::view, 3> const& request, node::body work) {
+    auto const alias = required(request[0].as_reference());
+    auto const caller = required(request[1].as_pid());
+    if (alias.node != batcher_.node || caller.node != batcher_.node || calls_.contains(alias))
+      node::raise_error("badarg");
+    auto& worker = *me_->node().find_process(
+        required(me_->spawn_for(me_->speaker(), request[2].bytes().size(), std::move(work))));
+    worker.on_exit.emplace_back(std::bind_front(&batch_server::finish, shared_from_this(), alias));
+    calls_.emplace(alias, call{caller, &worker});
+    next_reply().atom("later");
+    if (!monitor_at_) monitor_at_ = me_->node().now() + caller_monitor_delay;
+  }
+
+  void finish(etf::reference const& alias, node::self worker, etf::term const& reason) {
+    if (!worker.raw().is_abandoned && worker.node().connected(alias.node.text()))
+      worker.send(alias, etf::make(etf::tup(alias, etf::tup(etf::am("exited"), reason))));
+    auto const monitor = calls_.extract(alias).mapped().monitor;
+    if (monitor && aliases_by_monitor_.erase(*monitor) > 0 && me_) me_->demonitor(*monitor, false);
+  }
+
+  void answer_batch() {
+    etf::builder all;
+    all.list(std::exchange(reply_count_, 0)).raw().append(replies_.bytes());
+    replies_.clear();
+    me_->send(batcher_, all.nil().take(), false);
+  }
+
+  void monitor_callers() {
+    monitor_at_.reset();
+    if (!me_->node().connected(batcher_.node.text())) return; // A monitor would dial it.
+    for (auto& [alias, c] : calls_) {
+      if (c.monitor) continue;
+      c.monitor = me_->monitor(c.caller);
+      aliases_by_monitor_.emplace(*c.monitor, alias);
+    }
+  }
+
+  void abandon(std::optional<etf::reference> const& alias) {
+    if (auto const found = alias ? calls_.find(*alias) : calls_.end(); found != calls_.end())
+      me_->node().abandon(*found->second.worker);
+  }
+
+  void abandon_all() {
+    if (reply_count_ > 0) answer_batch();
+    for (auto const& [alias, c] : calls_) me_->node().abandon(*c.worker);
+    me_.reset();
+  }
+
+  etf::pid batcher_;
+  std::optional<node::self> me_; // Calls may outlive the server's process.
+  std::map<etf::reference, call> calls_;
+  std::map<etf::reference, etf::reference> aliases_by_monitor_;
+  std::optional<base::time_point> monitor_at_;
+  etf::atom ok_{"ok"};
+  etf::builder replies_;
+  std::size_t reply_count_ = 0;
+};
+
+etf::term serve_batches(node::self me, etf::pid const& batcher) {
+  auto const& limits = me.node().options().limits.connection;
+  auto const serve = [server = std::make_shared<batch_server>(batcher)](node::self own) {
+    own.raw().initial_call = "remora:call"; // Its workers inherit this.
+    return server->run(own);
+  };
+  auto const pid = std::min(limits.in.message_bytes_max, limits.out.bytes_max) >= batch_room_min
+                       ? me.spawn_for(me.raw().works_for, 0, serve)
+                       : std::nullopt;
+  return pid ? etf::make(*pid) : etf::make(etf::am("unbatched"));
+}
+
+} // namespace
+
+void install_batched_calls(node::core& node) {
+  node.functions().add("remora", "serve_batches", serve_batches);
+}
+
+} // namespace remora::otp
