@@ -94,14 +94,8 @@ etf::term method_of(policy::kind how) {
 }
 
 std::optional<policy::kind> kind_of(etf::view method) {
-  static auto const known = [] {
-    std::vector<std::pair<policy::kind, etf::term>> out;
-    out.reserve(spellings.size());
-    for (auto const& s : spellings) out.emplace_back(s.how, method_of(s.how));
-    return out;
-  }();
-  for (auto const& [how, term] : known)
-    if (*term == method) return how;
+  for (auto const& s : spellings)
+    if (*method_of(s.how) == method) return s.how;
   if (is_default_method(method)) return policy::kind::random_exit;
   return std::nullopt;
 }

@@ -2,6 +2,7 @@
 
 #include "base/check.hpp"
 #include "hosts/core_host.hpp"
+#include "hosts/names_sync.hpp"
 #include "node/server.hpp"
 
 #include <fmt/format.h>
@@ -60,6 +61,7 @@ struct names::shared : std::enable_shared_from_this<shared> {
   global::discovery_state discovery; // Discovery may start before the core does.
   std::optional<vm_names> of_vm;
   mesh_dialler dialler;
+  std::optional<names_sync> sync;
 
   global::core const* core() const { return run_now ? &run_now->core : nullptr; }
   bool is_through_vm() const { return of_vm && of_vm->way().active(); }
@@ -321,6 +323,10 @@ void names::ask(global::request request, done told) const {
 
 void names::withdraw(global::withdrawal const& what) const { all_->handle(what); }
 
+void names::sync_before_requests(std::function<bool()> is_starting) const {
+  all_->sync.emplace(std::move(is_starting));
+}
+
 void names::set_gateway(gateway const& way) const {
   auto* const all = all_.get();
   all->of_vm.emplace(
@@ -352,6 +358,10 @@ node::task<names::outcome> names::unregister_name(node::self me, etf::term name)
 
 node::task<names::outcome> names::request(node::self me, global::request::what wanted, etf::term name,
                                           etf::pid pid, global::policy method) const {
+  if (auto const running = all_->run_now; running && all_->sync && !all_->node.options().hidden) {
+    auto const late = co_await all_->sync->wait(me, running->core.tables());
+    if (late) co_return outcome{outcome::what::timeout, *late};
+  }
   auto const said = std::make_shared<awaited<outcome>>(me);
   ask(wanted, std::move(name), std::move(pid), std::move(method),
       [said, all = all_.get()](outcome const& o) { said->set(o, all->self(role::name_server)); });

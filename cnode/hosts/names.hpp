@@ -33,7 +33,7 @@ public:
 
   // global:register_name/3: yes when every member of the cluster has the name; no when it is taken (the
   // outcome has the pid), or when the process has one already. `method` decides which process keeps the name when two
-  // clusters that both have it become one.
+  // clusters that both have it become one. It first waits until the node has the names of its peers.
   node::task<outcome> register_name(node::self me, etf::term name, etf::pid pid,
                                     global::policy method = {}) const;
   node::task<outcome> re_register_name(node::self me, etf::term name, etf::pid pid,
@@ -71,6 +71,9 @@ public:
   using callback = std::function<node::task<std::optional<etf::pid>>(node::self, etf::term name,
                                                                      etf::pid theirs, etf::pid ours)>;
   global::policy policy_by(callback decide) const;
+
+  // Turns on the wait of hosts/names_sync.hpp.
+  void sync_before_requests(std::function<bool()> is_starting) const;
 
   // Once that gateway is active, the names are those of the VM.
   void set_gateway(gateway const& way) const;

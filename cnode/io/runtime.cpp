@@ -224,6 +224,15 @@ bool runtime::parts::repeats_itself(node::effect const& e) {
          !told.is_news(fmt::format("{} {}", failed->node, failed->reason), io::now());
 }
 
+// A VM that supervises this node connects once the node is ready.
+bool runtime::parts::expects_first_peers() const {
+  if (options.lifeline_stdin && core.counts().connections == 0 &&
+      core.now() < core.started_at() + options.net_setup_time)
+    return true;
+  auto const found = installed->discoverer.status();
+  return !found.sources.empty() && !found.first_round_over && found.now <= discovery::status::state::running;
+}
+
 // ---- the facade
 
 runtime::runtime(runtime_options options) : parts_(std::make_unique<parts>(std::move(options), nullptr)) {
@@ -247,6 +256,8 @@ void runtime::install() {
   parts_->installed->scopes.set_clock(io::unix_ms);
   for (auto const& scope : parts_->options.scopes)
     parts_->installed->scopes.start(scope, parts_->options.scope);
+  if (auto const& names = parts_->installed->names)
+    names->sync_before_requests([&p = *parts_] { return p.expects_first_peers(); });
   parts_->look_up_for_discovery();
   parts_->serve_membership();
   parts_->serve_election();

@@ -64,6 +64,7 @@ struct runtime::parts {
     driver.settle();
   }
   bool check();
+  bool expects_first_peers() const;
   io::asio::awaitable<void> start_up();
   bool start_services();
   io::asio::ip::address listen_address(boost::system::error_code& ec) const;
