@@ -18,6 +18,8 @@ constexpr std::size_t keep_capacity_max = 1U << 20U; // a larger input buffer is
 constexpr int ticks_per_tick_time = 4;               // OTP's net_tickintensity
 constexpr std::array<std::uint8_t, 4> tick{};        // a frame of length 0
 constexpr std::string_view bad_frame = "bad_frame";  // whatever was wrong with it
+// Just below the tick period of the shortest net_ticktime, which is 1 s.
+constexpr auto tick_period_min = std::chrono::milliseconds(200);
 
 } // namespace
 
@@ -90,12 +92,23 @@ std::optional<connection::event> connection::next_frame() {
                    bad_frame);
     if (bytes.size() - 4 < size) return std::nullopt;
     consume(4 + size);
+    if (size == 0 || limits_.suits_any_tick_time) answer_with_tick();
     if (size == 0) continue; // a tick
     auto read = inbound_->read(bytes.subspan(4, size));
     if (!read)
       return close(std::string(describe(read.error().why)), std::string(read.error().detail), bad_frame);
     if (*read) return std::move(**read);
   }
+}
+
+// A peer that ticks twice without hearing from us has a shorter tick time, and gives up after four. ei answers every tick,
+// but two nodes that both did so would never stop.
+void connection::answer_with_tick() {
+  if (std::exchange(accepted_at_frame_, out_.accepted()) != out_.accepted())
+    unanswered_since_ = last_received_;
+  if (!out_.empty() || last_received_ < unanswered_since_ + tick_period_min) return;
+  out_.push_raw(tick);
+  accepted_at_tick_ = out_.accepted();
 }
 
 connection::event connection::close(std::string reason, std::string detail, std::string_view word) {
@@ -151,6 +164,7 @@ void connection::take_tick_times(connection_limits const& from, base::time_point
 }
 
 base::duration connection::tick_period(base::time_point now) const {
+  if (paused_ && limits_.suits_any_tick_time) return tick_period_min;
   bool const is_changing = now < limits_.tick_transition_ends;
   return (is_changing ? std::min(limits_.tick_time, limits_.earlier_tick_time) : limits_.tick_time) /
          ticks_per_tick_time;
@@ -159,6 +173,11 @@ base::duration connection::tick_period(base::time_point now) const {
 base::time_point connection::silent_until() const {
   return std::max(last_received_ + limits_.tick_time,
                   std::min(last_received_ + limits_.earlier_tick_time, limits_.tick_transition_ends));
+}
+
+void connection::pause() {
+  paused_ = true;
+  if (limits_.suits_any_tick_time) next_tick_ = std::min(next_tick_, last_received_ + tick_period_min);
 }
 
 void connection::resume(base::time_point now) {

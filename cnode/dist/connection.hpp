@@ -33,6 +33,8 @@ struct connection_limits {
   // Until a change has reached all nodes, ticks follow the shorter of the two times, and the timeout the longer one.
   base::duration earlier_tick_time{};
   base::time_point tick_transition_ends{};
+  // The peer's tick time may be far shorter. So ticks also answer its data, and leave often while it is not read.
+  bool suits_any_tick_time = false;
 };
 
 class connection {
@@ -70,7 +72,7 @@ public:
   void written(std::size_t count) { out_.written(count); }
 
   // Reading stops while a local consumer is full; silence does not count then.
-  void pause() { paused_ = true; }
+  void pause();
   void resume(base::time_point now);
   bool paused() const { return paused_; }
 
@@ -84,6 +86,7 @@ private:
   std::optional<event> next_frame();
   event close(std::string reason, std::string detail = {}, std::string_view word = {});
   void flush_handshake();
+  void answer_with_tick();
   base::duration tick_period(base::time_point now) const;
   base::time_point silent_until() const;
   void opened(std::uint64_t negotiated, base::time_point now);
@@ -103,6 +106,8 @@ private:
   base::time_point last_received_;
   base::time_point next_tick_;
   std::uint64_t accepted_at_tick_ = 0; // what the outbox had accepted at the last look
+  base::time_point unanswered_since_;  // The first frame after our last write came then.
+  std::uint64_t accepted_at_frame_ = 0;
 };
 
 } // namespace remora::dist

@@ -165,7 +165,8 @@ inbound::outcome inbound::deliver(base::bytes_view rest, bool version_bytes) {
     if (!used && etf::is_limit(used.error()))
       return without_payload(out.control, etf::describe(used.error()), caller_of(rest, atoms_));
     if (!used) return failure(frame_error::bad_term, etf::describe(used.error()));
-    rest = rest.subspan(*used);
+    // ei sends whatever its caller has left after the term, and a VM ignores that.
+    rest = version_bytes ? base::bytes_view() : rest.subspan(*used);
     out.payload = etf::term(std::move(payload));
   }
   if (!rest.empty()) return failure(frame_error::trailing_bytes);

@@ -104,6 +104,28 @@ TEST_CASE("connection: a tick leaves each quarter of the tick time, when nothing
   CHECK(u.wake(start + 60s) == tick);
 }
 
+TEST_CASE("connection: every second tick of a peer with a shorter tick time is answered") {
+  up u;
+  for (int i = 1; i <= 8; ++i) {
+    give(u.c, tick, start + i * 250ms);
+    CHECK(u.next(start + i * 250ms).empty());
+    CHECK(taken(u.c) == (i % 2 == 0 ? tick : ""));
+  }
+}
+
+TEST_CASE("connection: to suit any tick time, ticks answer data and go on while it is not read") {
+  dist::connection_limits limits;
+  limits.suits_any_tick_time = true;
+  up u(limits);
+  for (auto const now : {start, start + 250ms}) {
+    give(u.c, framed(header_frame(raw(a_link))), now);
+    CHECK(u.next(now) == "signal");
+  }
+  CHECK(taken(u.c) == tick);
+  u.c.pause();
+  for (int i = 2; i <= 8; ++i) CHECK(u.wake(start + i * 250ms) == tick);
+}
+
 TEST_CASE("connection: no tick waits behind data that is not taken") {
   up u;
   u.c.out().push(1, a_link->bytes());

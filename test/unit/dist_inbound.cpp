@@ -63,6 +63,7 @@ TEST_CASE("inbound: pass-through frames, when neither cache nor fragments were n
   CHECK(read(pass_through(reg_send, t("{hello,1}"))) == "rex ! {hello,1}");
   CHECK(read(pass_through(reg_send)) == error(frame_error::missing_payload));
   CHECK(read(pass_through(a_link, t("x"))) == error(frame_error::trailing_bytes));
+  CHECK(read(pass_through(reg_send, t("x")) + "j") == read(pass_through(reg_send, t("x"))));
   CHECK(read("\x70" + raw(a_link)) == error(frame_error::bad_term)); // without 131
   CHECK(read(std::string("\x70\x83") + raw(reg_send) + raw(t("x"))) == error(frame_error::bad_term));
   CHECK(read("\x70") == error(frame_error::bad_term));
