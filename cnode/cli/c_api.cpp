@@ -1,95 +1,22 @@
-// remora.h. Each call runs as a process on the node's thread while its caller waits, so it may use the caller's
-// memory. It is part of the command line because it takes the options of `remora run`.
+// The calls of remora.h. They are part of the command line because the node takes the options of `remora run`.
 #include "remora.h"
 
-#include "cli/config_file.hpp"
-#include "cli/run.hpp"
-#include "cli/together.hpp"
+#include "cli/c_api_call.hpp"
 #include "etf/ei.hpp"
 #include "etf/lists.hpp"
 #include "etf/print.hpp"
-#include "io/inbox.hpp"
-#include "io/process.hpp"
 
-#include <CLI/CLI.hpp>
 #include <fmt/format.h>
 
-#include <future>
-#include <thread>
-
 using namespace remora;
-
-struct remora_node {
-  explicit remora_node(runtime_options options) : service(std::move(options)) {}
-
-  io::inbox messages;
-  runtime service;
-  etf::pid process;
-  erlang_pid process_for_ei{};
-  std::once_flag stopped;
-  std::thread thread;
-};
+using namespace remora::c_api;
 
 namespace {
 
-thread_local std::string last_error;
-
-struct timed_out : std::runtime_error {
-  timed_out() : std::runtime_error("timeout") {}
-};
-
-[[noreturn]] void fail(std::string const& why) { throw std::runtime_error(why); }
-
-// No exception may reach C.
-template <class Call>
-int guarded(Call call) noexcept {
-  try {
-    return call();
-  } catch (timed_out const& e) {
-    last_error = e.what();
-    return ERL_TIMEOUT;
-  } catch (std::future_error const&) {
-    last_error = "the node has stopped";
-  } catch (std::exception const& e) {
-    last_error = e.what();
-  }
-  return ERL_ERROR;
-}
-
-template <class T>
-T* given(T* pointer) {
-  if (pointer == nullptr) fail("an argument is NULL");
-  return pointer;
-}
-
-// Valid until the calling process waits.
-node::self program_of(node::self me, etf::pid const& pid) {
-  auto* const program = me.node().find_process(pid);
-  if (program == nullptr) fail("the node has stopped");
-  return {me.node(), *program};
-}
-
-// `call` gets its own process, in which it may wait, and the program's, on whose behalf it acts.
-template <class Call>
-int on_node(remora_node* node, Call call) {
-  return guarded([&] {
-    auto promise = std::make_shared<std::promise<int>>();
-    auto result = promise->get_future();
-    auto run = [node, &call, promise = std::move(promise)](node::self me) -> node::task<> {
-      try {
-        promise->set_value(co_await call(me, program_of(me, node->process)));
-      } catch (...) {
-        promise->set_exception(std::current_exception());
-      }
-    };
-    if (!given(node)->service.post(std::move(run))) fail("the node has stopped");
-    return result.get();
-  });
-}
-
 etf::term term_of(char const* bytes, int size) {
   if (size < 0) fail(fmt::format("a term cannot have {} bytes", size));
-  return etf::from_ei(given(bytes), static_cast<std::size_t>(size));
+  auto rest = base::as_bytes({given(bytes), static_cast<std::size_t>(size)});
+  return etf::take_from_ei(rest);
 }
 
 etf::term name_term(char const* name) { return etf::make(etf::am(given(name))); }
@@ -109,9 +36,12 @@ etf::pid pid_of(erlang_pid const* p) {
   return {.node = node_name(given(p)->node), .id = p->num, .serial = p->serial, .creation = p->creation};
 }
 
-void to_ei_pid(etf::view pid, erlang_pid* out) {
-  int index = 0;
-  if (ei_decode_pid(etf::to_ei(pid), &index, given(out)) != 0) *out = {};
+etf::reference reference_of(erlang_ref const* ref) {
+  if (given(ref)->len < 1 || ref->len > std::ssize(ref->n)) fail("a reference has 1 to 5 words");
+  ei_x_buff x;
+  ei_x_new(&x);
+  ei_x_encode_ref(&x, ref);
+  return etf::decode<etf::reference>(etf::from_ei(&x));
 }
 
 void fill(ei_x_buff* x, etf::view term, bool with_version) {
@@ -128,34 +58,62 @@ base::duration call_timeout(int ms) {
   return ms < 0 ? base::duration(forever) : std::chrono::milliseconds(ms);
 }
 
-node::task<> connect_or_fail(node::self me, etf::atom peer) {
-  auto const reached = co_await me.reach(peer);
-  if (reached) co_return;
-  auto const& why = reached.error();
-  fail(fmt::format("cannot connect to {}: {}", peer.text(), why.text.empty() ? why.word : why.text));
+node::task<> connect_or_fail(node::self me, etf::atom peer, deadline until) {
+  auto const why = co_await connect_until(me, peer, until);
+  if (why)
+    fail(fmt::format("cannot connect to {}: {}", peer.text(), why->text.empty() ? why->word : why->text));
 }
 
-node::task<int> send_as(node::self me, etf::pid from, node::destination to, etf::term message) {
+etf::atom node_of(node::destination const& to) { return to.where(); }
+etf::atom node_of(etf::reference const& alias) { return alias.node; }
+
+template <class Address>
+node::task<int> send_as_program(node::self me, remora_node* node, Address to, etf::term message,
+                                int timeout) {
   node::require_sendable(message, me.node().options().limits.connection.out.bytes_max);
-  co_await connect_or_fail(me, to.where());
-  co_await me.writable(to.where());
-  if (program_of(me, from).send(to, message, false) == node::send_status::dropped)
-    fail(fmt::format("the connection to {} is lost", to.where().text()));
+  auto const peer = node_of(to);
+  auto const until = deadline_after(timeout);
+  co_await connect_or_fail(me, peer, until);
+  while (!me.writable(peer).await_ready()) { // Another thread may have taken the room.
+    if (until && (timeout == 0 || me.node().now() >= *until)) throw timed_out();
+    co_await me.writable(peer, until);
+  }
+  if (node->is_stopping) fail_as_stopped();
+  bool const is_up = peer == me.node().name() || me.node().connected(peer.text());
+  if (!is_up || program_of(me, *node).send(to, message) == node::send_status::dropped)
+    fail(fmt::format("the connection to {} is lost", peer.text()));
+  node->peers.note_sent(peer);
   co_return 0;
 }
 
-int take_reply(node::call_result const& result, ei_x_buff* reply) {
+int take_reply(node::call_result const& result, ei_x_buff* reply, bool is_timeout) {
   fill(reply, result ? *result : result.error().reason, false);
   if (result) return 0;
-  auto const reason = etf::print(result.error().reason);
-  if (reason == "timeout" || reason == "{error,{erpc,timeout}}") throw timed_out();
-  fail("the call failed: " + reason);
+  if (is_timeout) throw timed_out();
+  fail("the call failed: " + etf::print(result.error().reason));
 }
 
 node::task<int> call_server(node::self me, node::destination to, etf::term request, ei_x_buff* reply,
                             int timeout) {
   node::require_sendable(request, me.node().options().limits.connection.out.bytes_max);
-  co_return take_reply(co_await me.call(std::move(to), std::move(request), call_timeout(timeout)), reply);
+  auto const until = me.node().now() + call_timeout(timeout); // A server may also exit with `timeout`.
+  auto const result = co_await me.call(std::move(to), std::move(request), call_timeout(timeout));
+  co_return take_reply(result, reply,
+                       !result && result.error().reason->is_atom("timeout") && me.node().now() >= until);
+}
+
+bool is_erpc_timeout(etf::view reason) {
+  return reason == *etf::make(etf::tup(etf::am("error"), etf::tup(etf::am("erpc"), etf::am("timeout"))));
+}
+
+io::inbox::item next_message(remora_node& node, deadline until) {
+  pthread_testcancel();
+  for (;; await_readable(node.messages.descriptor(), until)) {
+    cancel_state const uncancelled(PTHREAD_CANCEL_DISABLE);
+    bool const was_closed = node.messages.is_closed();
+    if (auto next = node.messages.pop()) return std::move(*next);
+    if (was_closed) fail_as_stopped();
+  }
 }
 
 hosts::names& global_names(remora_node* node) { return node->service.names(); }
@@ -179,116 +137,16 @@ int require_ok(hosts::groups::outcome outcome, char const* scope) {
   return 0;
 }
 
-// While the inbox is full, messages stay in the mailbox, and a full mailbox pauses the senders' connections.
-node::task<> forward_messages(node::self me, io::inbox& messages) {
-  while (true) {
-    while (messages.is_full()) co_await me.sleep(std::chrono::milliseconds(1));
-    auto envelope = co_await me.receive();
-    messages.push({std::move(envelope), me.raw().name, me.speaker() == me.node().name()});
-  }
-}
-
-cli::settings read_settings(char const* name, char const* const* options) {
-  std::vector<char const*> arguments{"remora_start", "--name", given(name)};
-  for (; options != nullptr && *options != nullptr; ++options) arguments.push_back(*options);
-  CLI::App app;
-  app.set_help_flag();
-  cli::settings s;
-  std::string config;
-  cli::add_run_options(app, s, config);
-  app.parse(static_cast<int>(arguments.size()), arguments.data());
-  if (config.empty()) return s;
-  s = {};
-  if (auto const read = cli::read_config(config, s); !read) fail(read.error());
-  app.parse(static_cast<int>(arguments.size()), arguments.data()); // The options win over the file.
-  return s;
-}
-
-// The program's own log is not ours to open, so lines go to standard error as text.
-std::function<void(io::event const&)> logger_of(cli::settings const& s) {
-  if (s.log_format != "text") fail("the C API logs as text, so it does not take --log-format");
-  auto const wanted = s.written.contains("log-level") ? s.log_level : "warning";
-  int least = 0;
-  while (least <= static_cast<int>(io::level::error) && io::name_of(static_cast<io::level>(least)) != wanted)
-    ++least;
-  return [least](io::event const& e) {
-    if (static_cast<int>(e.level) >= least) (void)std::fprintf(stderr, "remora: %s\n", e.text.c_str());
-  };
-}
-
-std::unique_ptr<remora_node> make_node(char const* name, char const* cookie, char const* const* options) {
-  auto s = read_settings(name, options);
-  if (cookie != nullptr) s.node.cookie = cookie;
-  auto const log = logger_of(s);
-  auto made = cli::to_runtime_options(s);
-  if (!made) fail(made.error());
-  for (auto const& [option, text] : s.warnings) log({io::level::warning, "setting", text, {}});
-  for (auto const& text : cli::find_futile(s, *made)) log({io::level::warning, "setting", text, {}});
-  made->handle_signals = false;
-  auto node = std::make_unique<remora_node>(std::move(*made));
-  node->service.on_event(log);
-  node->service.warn_of_slow_handlers({});
-  return node;
-}
-
-void run_node(remora_node& node, std::promise<void> started) {
-  bool is_ready = false;
-  node.service.on_ready([&](runtime::ready_info const&) {
-    auto& core = node.service.node();
-    node.process = core.spawn([&](node::self me) { return forward_messages(me, node.messages); });
-    core.find_process(node.process)->wants_envelopes = true;
-    core.find_process(node.process)->trap_exit = true;
-    core.find_process(node.process)->vital = true; // If it is killed, the node stops.
-    to_ei_pid(etf::make(node.process), &node.process_for_ei);
-    is_ready = true;
-    started.set_value();
-  });
-  auto const result = node.service.run();
-  node.messages.close();
-  if (!is_ready) started.set_exception(std::make_exception_ptr(std::runtime_error(result.detail)));
-}
-
 } // namespace
 
-remora_node* remora_start(char const* name, char const* cookie, char const* const* options) {
-  std::unique_ptr<remora_node> node;
-  int const status = guarded([&] {
-    node = make_node(name, cookie, options);
-    std::promise<void> started;
-    auto ready = started.get_future();
-    auto const before = io::block_signals(); // The thread inherits this, so signals stay the program's.
-    int const created = guarded([&] {
-      node->thread = std::thread(run_node, std::ref(*node), std::move(started));
-      return 0;
-    });
-    pthread_sigmask(SIG_SETMASK, &before, nullptr);
-    if (created == 0) ready.get();
-    return created;
-  });
-  if (status == 0) return node.release();
-  if (node && node->thread.joinable()) node->thread.join();
-  return nullptr;
-}
-
-void remora_stop(remora_node* node) {
-  if (node == nullptr) return;
-  std::call_once(node->stopped, [node] {
-    node->service.stop();
-    node->thread.join();
-  });
-}
-
-void remora_free(remora_node* node) {
-  remora_stop(node);
-  delete node;
-}
-
-char const* remora_error() { return last_error.c_str(); }
 erlang_pid const* remora_self(remora_node const* node) {
   return node != nullptr ? &node->process_for_ei : nullptr;
 }
 int remora_fd(remora_node const* node) {
-  return guarded([&] { return given(node)->messages.descriptor(); });
+  return guarded([&] {
+    require_usable(node);
+    return node->messages.descriptor();
+  });
 }
 
 int remora_register(remora_node* node, char const* name) {
@@ -301,7 +159,7 @@ int remora_register(remora_node* node, char const* name) {
 
 int remora_connect(remora_node* node, char const* peer) {
   return on_node(node, [&](node::self me, node::self) -> node::task<int> {
-    co_await connect_or_fail(me, node_name(peer));
+    co_await connect_or_fail(me, node_name(peer), std::nullopt);
     co_return 0;
   });
 }
@@ -310,14 +168,12 @@ int remora_receive(remora_node* node, erlang_msg* message, ei_x_buff* x, int tim
   return guarded([&] {
     *given(message) = {};
     given(x);
-    auto const next = given(node)->messages.pop(
-        timeout < 0 ? std::nullopt : std::optional(std::chrono::milliseconds(timeout)));
-    if (!next && node->messages.is_closed()) fail("the node has stopped");
-    if (!next) throw timed_out();
-    auto [term, sender, sent_to_name] = *next->envelope->tuple<3>();
+    require_usable(node);
+    auto const next = next_message(*node, deadline_after(timeout));
+    auto [term, sender, sent_to_name] = *next.envelope->tuple<3>();
     message->msgtype = sent_to_name.is_atom("true") ? ERL_REG_SEND : ERL_SEND;
-    if (message->msgtype == ERL_REG_SEND) next->own_name.text().copy(message->toname, etf::atom_bytes_max);
-    if (auto const exit = term.tuple<3>(); exit && next->is_local && (*exit)[0].is_atom("EXIT")) {
+    if (message->msgtype == ERL_REG_SEND) next.own_name.text().copy(message->toname, etf::atom_bytes_max);
+    if (auto const exit = term.tuple<3>(); exit && next.is_local && (*exit)[0].is_atom("EXIT")) {
       message->msgtype = ERL_EXIT;
       sender = (*exit)[1];
       term = (*exit)[2];
@@ -330,14 +186,29 @@ int remora_receive(remora_node* node, erlang_msg* message, ei_x_buff* x, int tim
 }
 
 int remora_send(remora_node* node, erlang_pid const* to, char const* term, int size) {
-  return on_node(node, [&](node::self me, node::self program) {
-    return send_as(me, program.pid(), pid_of(to), term_of(term, size));
-  });
+  return remora_send_tmo(node, to, term, size, REMORA_FOREVER);
 }
 
 int remora_reg_send(remora_node* node, char const* peer, char const* name, char const* term, int size) {
-  return on_node(node, [&](node::self me, node::self program) {
-    return send_as(me, program.pid(), registered(peer, name), term_of(term, size));
+  return remora_reg_send_tmo(node, peer, name, term, size, REMORA_FOREVER);
+}
+
+int remora_send_tmo(remora_node* node, erlang_pid const* to, char const* term, int size, int timeout) {
+  return on_node(node, [&](node::self me, node::self) {
+    return send_as_program(me, node, node::destination(pid_of(to)), term_of(term, size), timeout);
+  });
+}
+
+int remora_reg_send_tmo(remora_node* node, char const* peer, char const* name, char const* term, int size,
+                        int timeout) {
+  return on_node(node, [&](node::self me, node::self) {
+    return send_as_program(me, node, registered(peer, name), term_of(term, size), timeout);
+  });
+}
+
+int remora_alias_send(remora_node* node, erlang_ref const* alias, char const* term, int size, int timeout) {
+  return on_node(node, [&](node::self me, node::self) {
+    return send_as_program(me, node, reference_of(alias), term_of(term, size), timeout);
   });
 }
 
@@ -363,7 +234,8 @@ int remora_rpc(remora_node* node, char const* peer, char const* module, char con
     node::require_sendable(flat, me.node().options().limits.connection.out.bytes_max);
     given(reply);
     auto call = me.rpc(node_name(peer), given(module), given(function), flat, call_timeout(timeout));
-    co_return take_reply(co_await std::move(call), reply);
+    auto const result = co_await std::move(call);
+    co_return take_reply(result, reply, !result && is_erpc_timeout(result.error().reason));
   });
 }
 
@@ -391,10 +263,17 @@ int remora_monitor(remora_node* node, erlang_pid const* other, erlang_ref* ref) 
 
 int remora_demonitor(remora_node* node, erlang_ref const* ref) {
   return on_node(node, [&](node::self, node::self program) -> node::task<int> {
-    ei_x_buff x;
-    ei_x_new(&x);
-    if (ref != nullptr) ei_x_encode_ref(&x, ref);
-    program.demonitor(etf::decode<etf::reference>(etf::from_ei(&x)), false);
+    program.demonitor(reference_of(ref), false);
+    co_return 0;
+  });
+}
+
+int remora_monitor_node(remora_node* node, char const* peer, int on) {
+  return on_node(node, [&](node::self me, node::self) -> node::task<int> {
+    if (peer == nullptr)
+      node->peers.monitor_all(on != 0);
+    else
+      node->peers.monitor(me, node_name(peer), on != 0);
     co_return 0;
   });
 }

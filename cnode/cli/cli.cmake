@@ -6,7 +6,8 @@ add_library(remora::service ALIAS remora_cli)
 set_target_properties(remora_cli PROPERTIES EXPORT_NAME service)
 remora_whole_rooms(remora_cli "/([a-z]+)/[a-z0-9_]+\\.cpp$")
 # These stay out of the program.
-set_source_files_properties(cli/c_api.cpp cli/service.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+set_source_files_properties(cli/service.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+remora_whole_rooms(remora_cli "/(c_api)[a-z_]*\\.cpp$")
 target_include_directories(remora_cli BEFORE PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
 target_compile_definitions(remora_cli PUBLIC SPDLOG_FMT_EXTERNAL)
 # Runs once, and its templates are large. -Os takes a third longer than -Og, for 180 KB that only a package has to save.
@@ -19,7 +20,7 @@ endif()
 target_compile_options(remora_cli PRIVATE ${optimise})
 target_link_libraries(remora_cli
   PUBLIC remora $<BUILD_INTERFACE:CLI11::CLI11>
-  PRIVATE $<BUILD_INTERFACE:remora_flags>)
+  PRIVATE $<BUILD_INTERFACE:remora_flags> OpenSSL::SSL)
 if(NOT REMORA_STATIC) # there the headers of these are compiled, see package/static.cmake
   target_link_libraries(remora_cli PRIVATE spdlog::spdlog tomlplusplus::tomlplusplus)
 endif()

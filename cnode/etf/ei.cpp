@@ -14,12 +14,13 @@ namespace remora::etf {
 namespace {
 
 // `owner` holds the bytes if the term may share them.
-term read_encoded(base::bytes_view bytes, base::blob const& owner) {
-  if (!bytes.empty() && bytes[0] == tag::version) bytes = bytes.subspan(1);
+term take_encoded(base::bytes_view& rest, base::blob const& owner) {
+  if (!rest.empty() && rest[0] == tag::version) rest = rest.subspan(1);
   reader validator;
-  auto const size = validator.validate(bytes, {});
+  auto const size = validator.validate(rest, {});
   if (!size) throw invalid_term(std::string(describe(size.error())));
-  if (*size != bytes.size()) throw invalid_term("the buffer holds more than one term");
+  auto const bytes = rest.first(*size);
+  rest = rest.subspan(*size);
   term out;
   if (validator.canonical() && !owner.empty()) {
     out = term(owner.part(bytes));
@@ -33,7 +34,15 @@ term read_encoded(base::bytes_view bytes, base::blob const& owner) {
   return out;
 }
 
+term read_encoded(base::bytes_view bytes, base::blob const& owner) {
+  auto out = take_encoded(bytes, owner);
+  if (!bytes.empty()) throw invalid_term("the buffer holds more than one term");
+  return out;
+}
+
 } // namespace
+
+term take_from_ei(base::bytes_view& bytes) { return take_encoded(bytes, {}); }
 
 term from_ei(ei_x_buff* buffer) {
   auto const taken = std::exchange(*buffer, {});

@@ -23,6 +23,9 @@ term from_ei(ei_x_buff_TAG* buffer);
 // The same for bytes that stay the caller's. They are copied.
 term from_ei(char const* bytes, std::size_t size);
 
+// The first term of these bytes, which is what a VM reads of a message that ei sends. `bytes` then holds the rest.
+term take_from_ei(base::bytes_view& bytes);
+
 // The term's own bytes, for ei_decode_* with an index of 0. There is no version byte.
 inline char const* to_ei(view term) { return reinterpret_cast<char const*>(term.bytes().data()); }
 

@@ -13,9 +13,11 @@ inbox::inbox() : event_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
 
 inbox::~inbox() { ::close(event_); }
 
-bool inbox::is_full() const {
+bool inbox::is_full(std::function<void()> on_room) {
   std::lock_guard const hold(lock_);
-  return items_.size() >= items_max || bytes_ >= bytes_max;
+  if (items_.size() < items_max && bytes_ < bytes_max) return false;
+  on_room_ = std::move(on_room);
+  return true;
 }
 
 bool inbox::is_closed() const {
@@ -24,33 +26,30 @@ bool inbox::is_closed() const {
 }
 
 void inbox::push(item next) {
-  std::unique_lock hold(lock_);
+  std::lock_guard const hold(lock_);
   bytes_ += next.envelope.size();
   items_.push_back(std::move(next));
   update_descriptor();
-  hold.unlock();
-  changed_.notify_one();
 }
 
 void inbox::close() {
   std::lock_guard const hold(lock_);
   closed_ = true;
   update_descriptor();
-  changed_.notify_all();
 }
 
-std::optional<inbox::item> inbox::pop(std::optional<std::chrono::milliseconds> timeout) {
+std::optional<inbox::item> inbox::pop() {
   std::unique_lock hold(lock_);
-  auto const is_ready = [this] { return closed_ || !items_.empty(); };
-  if (timeout)
-    changed_.wait_for(hold, *timeout, is_ready);
-  else
-    changed_.wait(hold, is_ready);
   if (items_.empty()) return std::nullopt;
   auto first = std::move(items_.front());
   items_.pop_front();
   bytes_ -= first.envelope.size();
   update_descriptor();
+  if (on_room_ && items_.size() <= items_max / 2 && bytes_ <= bytes_max / 2) {
+    auto const tell = std::exchange(on_room_, {});
+    hold.unlock();
+    tell();
+  }
   return first;
 }
 

@@ -3,9 +3,8 @@
 
 #include "etf/term.hpp"
 
-#include <chrono>
-#include <condition_variable>
 #include <deque>
+#include <functional>
 #include <mutex>
 #include <optional>
 
@@ -26,20 +25,20 @@ public:
   inbox& operator=(inbox const&) = delete;
   ~inbox();
 
-  int descriptor() const { return event_; } // Readable while pop() would not wait.
-  bool is_full() const;                     // The sender then waits before it pushes more.
+  int descriptor() const { return event_; } // Readable while it has items, and once it is closed.
+  // If it is full, the sender waits until pop() has emptied half of it and calls `on_room`.
+  bool is_full(std::function<void()> on_room);
   bool is_closed() const;
   void push(item next);
   void close();
-  // Empty after the timeout, or when it is closed and nothing is left.
-  std::optional<item> pop(std::optional<std::chrono::milliseconds> timeout);
+  std::optional<item> pop();
 
 private:
   void update_descriptor();
 
   int event_;
   mutable std::mutex lock_; // of all that follows
-  std::condition_variable changed_;
+  std::function<void()> on_room_;
   std::deque<item> items_;
   std::size_t bytes_ = 0;
   bool closed_ = false;

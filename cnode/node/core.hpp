@@ -31,6 +31,9 @@
 
 namespace remora::node {
 
+// No process has this name, so a peer answers a monitor of it at once.
+inline constexpr std::string_view sign_of_life_name = "remora_sign_of_life";
+
 struct core_options {
   std::string name; // name@host
   bool hidden = false;
@@ -143,6 +146,13 @@ public:
   void observe_members(std::function<void(std::string const&)> told) {
     members_observers_.push_back(std::move(told));
   }
+
+  // For processes that live outside the node (diverting.cpp). `take` sees each signal first, and returns true if the
+  // node must ignore it.
+  using diversion = std::function<bool(etf::atom const& peer, dist::signal const&)>;
+  void divert_signals(diversion take) { diversion_ = std::move(take); }
+  send_status send_signal(std::string_view peer, etf::view control, dist::payload const& payload);
+  void hold_peer(std::string_view peer, bool held); // Its connection is not read while it is held.
 
   // What there is.
   etf::atom const& name() const { return name_; }
@@ -304,6 +314,8 @@ private:
                       etf::atom const& node);
   void set_deadline(process& p, std::optional<base::time_point> when);
   void release_mailbox(process& p);
+  void add_hold(carrier& c);
+  void remove_hold(carrier& c);
   bool mailbox_full(process const& p) const;
   std::optional<etf::term> take_message(process& p, self::pattern const& wanted);
   std::optional<etf::term> take_from(std::deque<letter>& letters, process& p, self::pattern const& wanted);
@@ -348,6 +360,7 @@ private:
       rivals_;                   // peers at which another node of this name takes our place: how often
   std::size_t queued_bytes_ = 0; // for all peers that are not up
   challenge_guard guard_;
+  diversion diversion_;
   std::function<void(connection_id)> certificate_guard_;
   std::optional<base::time_point>
       connections_deadline_; // no later than the earliest one of connections and peers

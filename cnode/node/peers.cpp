@@ -413,7 +413,7 @@ void core::contest(connection_id id, peer& p) {
   if (p.is_alive) return;
   auto const ref = new_reference();
   p.asked_alive = ref;
-  auto const nobody = etf::make(etf::am("remora_sign_of_life"));
+  auto const nobody = etf::make(etf::am(sign_of_life_name));
   etf::pid const us{.node = name_, .id = 0, .serial = 0, .creation = creation_};
   signal_to(p.name.text(), 0, false,
             [&](etf::builder& b, peer const&) { dist::write::monitor_p(b, us, nobody, ref); });

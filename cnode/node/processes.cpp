@@ -402,8 +402,20 @@ void core::hold_connection(process& p, connection_id via) {
   auto* const c = find_connection(via);
   if (c == nullptr || !c->wire || std::find(p.held.begin(), p.held.end(), via) != p.held.end()) return;
   p.held.push_back(via);
-  ++c->holds;
-  c->wire->pause();
+  add_hold(*c);
+}
+
+void core::add_hold(carrier& c) {
+  ++c.holds;
+  c.wire->pause();
+  watch_deadline(c.wire->next_deadline());
+}
+
+void core::remove_hold(carrier& c) {
+  if (!c.wire || c.holds == 0 || --c.holds > 0) return;
+  c.wire->resume(now_);
+  if (c.owner != nullptr) c.owner->unread_since.reset();
+  effects_.emplace_back(resume_reading{c.id});
 }
 
 // Half empty again, waiting for what is not in it, or gone: the connections that filled it are read on.
@@ -412,13 +424,8 @@ void core::release_mailbox(process& p) {
                           p.mailbox.size() + p.urgent.size() <= options_.limits.mailbox_messages_max / 2;
   bool const waits = p.waiting.for_what == waiting::what::message && !p.suspended && !mailbox_full(p);
   if (p.held.empty() || (!half_empty && !waits)) return;
-  for (auto const id : std::exchange(p.held, {})) {
-    auto* const c = find_connection(id);
-    if (c == nullptr || !c->wire || c->holds == 0 || --c->holds > 0) continue;
-    c->wire->resume(now_);
-    if (c->owner != nullptr) c->owner->unread_since.reset();
-    effects_.emplace_back(resume_reading{id});
-  }
+  for (auto const id : std::exchange(p.held, {}))
+    if (auto* const c = find_connection(id)) remove_hold(*c);
 }
 
 std::optional<etf::term> core::take_message(process& p, self::pattern const& wanted) {

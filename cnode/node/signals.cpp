@@ -39,6 +39,7 @@ void core::on_signal(peer& from, dist::signal& s, connection_id via) {
     if (is_message && !s.caller.empty()) refuse_call(from, s.caller);
     if (is_message) return;
   }
+  if (diversion_ && diversion_(from.name, s)) return;
   std::visit([&](auto const& message) { on(from, message, s.payload, via); }, s.control);
 }
 

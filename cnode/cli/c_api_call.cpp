@@ -1,0 +1,130 @@
+#include "cli/c_api_call.hpp"
+
+#include "io/clock.hpp"
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <climits>
+#include <poll.h>
+#include <semaphore.h>
+#include <system_error>
+
+namespace remora::c_api {
+
+namespace {
+
+// Exit handlers may make calls after the thread's own objects were destroyed, so this one has no destructor.
+thread_local std::array<char, 2048> last_error{};
+
+void set_error(std::string_view text) { last_error[text.copy(last_error.data(), last_error.size() - 1)] = 0; }
+
+class pending_call {
+public:
+  pending_call(remora_node& node, node_call const& call) : node_(node) {
+    sem_init(&ended_, 0, 0);
+    // The signal comes with the end of the function, so also if it never runs or its process is killed.
+    std::shared_ptr<sem_t> signal(&ended_, sem_post);
+    (void)node.service.post(
+        [this, &call, signal = std::move(signal)](node::self me) { return run(me, call); });
+  }
+  pending_call(pending_call const&) = delete;
+  pending_call& operator=(pending_call const&) = delete;
+
+  ~pending_call() {
+    if (!has_ended_) {
+      (void)node_.service.post(
+          [process = process_](node::self me) { me.exit_other(*process, etf::make(etf::am("kill"))); });
+      wait();
+    }
+    sem_destroy(&ended_);
+  }
+
+  int result() {
+    wait();
+    if (error_) std::rethrow_exception(error_);
+    if (!result_) fail_as_stopped();
+    return *result_;
+  }
+
+private:
+  node::task<> run(node::self me, node_call const& call) {
+    *process_ = me.pid();
+    try {
+      result_ = co_await call(me, program_of(me, node_));
+    } catch (...) {
+      error_ = std::current_exception();
+    }
+  }
+
+  void wait() {
+    while (!has_ended_) has_ended_ = sem_wait(&ended_) == 0;
+  }
+
+  remora_node& node_;
+  std::shared_ptr<etf::pid> process_ = std::make_shared<etf::pid>();
+  sem_t ended_{};
+  bool has_ended_ = false;
+  std::optional<int> result_;
+  std::exception_ptr error_;
+};
+
+} // namespace
+
+void fail(std::string const& why) { throw std::runtime_error(why); }
+void fail_as_stopped() { fail("the node has stopped"); }
+
+void require_usable(remora_node const* node) {
+  if (given(node)->is_inherited())
+    fail("the node was started before fork(), and only the parent process can use it");
+}
+
+int guarded(std::function<int()> const& call) {
+  try {
+    return call();
+  } catch (timed_out const& e) {
+    set_error(e.what());
+    return ERL_TIMEOUT;
+  } catch (std::exception const& e) {
+    set_error(e.what());
+    return ERL_ERROR;
+  }
+}
+
+int run_on_node(remora_node* node, node_call const& call) {
+  require_usable(node);
+  cancel_state const uncancelled(PTHREAD_CANCEL_DISABLE);
+  pending_call pending(*node, call);
+  cancel_state const as_before(uncancelled.before());
+  return pending.result();
+}
+
+int on_node(remora_node* node, node_call const& call) {
+  return guarded([&] { return run_on_node(node, call); });
+}
+
+node::self program_of(node::self me, remora_node const& node) {
+  auto* const program = me.node().find_process(node.process);
+  if (program == nullptr) fail_as_stopped();
+  return {me.node(), *program};
+}
+
+void await_readable(int descriptor, deadline until) {
+  pollfd wanted{.fd = descriptor, .events = POLLIN, .revents = 0};
+  do {
+    auto const left =
+        until ? std::chrono::ceil<std::chrono::milliseconds>(*until - io::now()).count() : INT_MAX;
+    int const ready = ::poll(&wanted, 1, static_cast<int>(std::clamp<std::int64_t>(left, 0, INT_MAX)));
+    if (ready > 0) return;
+    if (ready < 0 && errno != EINTR) throw std::system_error(errno, std::generic_category(), "poll");
+  } while (!until || io::now() < *until);
+  throw timed_out();
+}
+
+deadline deadline_after(std::int64_t ms) {
+  return ms < 0 ? deadline() : io::now() + std::chrono::milliseconds(ms);
+}
+
+} // namespace remora::c_api
+
+char const* remora_error() { return remora::c_api::last_error.data(); }

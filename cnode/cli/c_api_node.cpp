@@ -1,0 +1,187 @@
+#include "cli/c_api_node.hpp"
+
+#include "cli/c_api_call.hpp"
+#include "cli/config_file.hpp"
+#include "cli/run.hpp"
+#include "cli/together.hpp"
+#include "etf/ei.hpp"
+#include "io/process.hpp"
+
+#include <CLI/CLI.hpp>
+#include <openssl/ssl.h>
+
+#include <future>
+
+namespace remora::c_api {
+
+namespace {
+
+std::mutex running_lock;
+// It is never freed, because it is used after the destructors of static objects.
+std::set<remora_node*>* running = nullptr;
+
+void flush_node(remora_node& node, bool is_stopping) {
+  on_node(&node, [&](node::self me, node::self) -> node::task<int> {
+    node.is_stopping |= is_stopping;
+    if (node.before_flush) node.before_flush();
+    co_await node.peers.flush_all(me);
+    co_return 0;
+  });
+}
+
+// The nodes keep running, because other threads and later exit handlers may still use them. As a destructor it runs
+// once more, after all exit handlers.
+[[gnu::destructor]] void flush_at_exit() {
+  cancel_state const uncancelled(PTHREAD_CANCEL_DISABLE);
+  std::lock_guard const hold(running_lock);
+  if (running == nullptr) return;
+  for (auto* const node : *running) flush_node(*node, false);
+}
+
+void install_exit_handlers() {
+  // The flush needs OpenSSL. If the program has initialised it already, its exit handler runs after ours.
+  OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT, nullptr);
+  auto const unlock = [] { running_lock.unlock(); };
+  if (std::atexit(flush_at_exit) != 0 || pthread_atfork([] { running_lock.lock(); }, unlock, unlock) != 0)
+    fail("out of memory");
+  running = new std::set<remora_node*>;
+}
+
+// While the inbox is full, messages stay in the mailbox, and a full mailbox pauses the senders' connections.
+node::task<> forward_messages(node::self me, remora_node& node) {
+  auto const wake = [&node] {
+    (void)node.service.post([&node](node::self waker) {
+      if (auto* const program = waker.node().find_process(node.process))
+        node::self(waker.node(), *program).wait_until(waker.node().now());
+    });
+  };
+  auto const nothing = [](etf::view) { return false; };
+  me.raw().suspended = true; // Otherwise the mailbox of a waiting process may exceed its limit.
+  while (true) {
+    while (node.messages.is_full(wake)) co_await me.receive_until(std::nullopt, nothing);
+    auto envelope = co_await me.receive();
+    node.messages.push({std::move(envelope), me.raw().name, me.speaker() == me.node().name()});
+  }
+}
+
+// The program's own log is not ours to open, so lines go to standard error as text.
+std::function<void(io::event const&)> logger_of(cli::settings const& s) {
+  if (s.log_format != "text") fail("the C API logs as text, so it does not take --log-format");
+  auto const wanted = s.written.contains("log-level") ? s.log_level : "warning";
+  int least = 0;
+  while (least <= static_cast<int>(io::level::error) && io::name_of(static_cast<io::level>(least)) != wanted)
+    ++least;
+  return [least](io::event const& e) {
+    if (static_cast<int>(e.level) >= least) (void)std::fprintf(stderr, "remora: %s\n", e.text.c_str());
+  };
+}
+
+void run_node(remora_node& node, std::promise<void> started) {
+  bool is_ready = false;
+  node.service.on_ready([&](runtime::ready_info const&) {
+    auto& core = node.service.node();
+    node.process = core.spawn([&](node::self me) { return forward_messages(me, node); });
+    core.find_process(node.process)->wants_envelopes = true;
+    core.find_process(node.process)->trap_exit = true;
+    core.find_process(node.process)->vital = true; // If it is killed, the node stops.
+    to_ei_pid(etf::make(node.process), &node.process_for_ei);
+    node.peers.start(core, node.process);
+    is_ready = true;
+    started.set_value();
+  });
+  auto const result = node.service.run();
+  node.messages.close();
+  if (!is_ready) started.set_exception(std::make_exception_ptr(std::runtime_error(result.detail)));
+}
+
+} // namespace
+
+void to_ei_pid(etf::view pid, erlang_pid* out) {
+  int index = 0;
+  if (ei_decode_pid(etf::to_ei(pid), &index, given(out)) != 0) *out = {};
+}
+
+cli::settings read_settings(char const* name, char const* const* options) {
+  std::vector<char const*> arguments{"remora_start", "--name", given(name)};
+  for (; options != nullptr && *options != nullptr; ++options) arguments.push_back(*options);
+  CLI::App app;
+  app.set_help_flag();
+  cli::settings s;
+  std::string config;
+  cli::add_run_options(app, s, config);
+  app.parse(static_cast<int>(arguments.size()), arguments.data());
+  if (config.empty()) return s;
+  s = {};
+  if (auto const read = cli::read_config(config, s); !read) fail(read.error());
+  app.parse(static_cast<int>(arguments.size()), arguments.data()); // The options win over the file.
+  return s;
+}
+
+node_ptr make_node(cli::settings const& s) {
+  static std::once_flag installed;
+  std::call_once(installed, install_exit_handlers);
+  auto const log = logger_of(s);
+  auto made = cli::to_runtime_options(s);
+  if (!made) fail(made.error());
+  for (auto const& [option, text] : s.warnings) log({io::level::warning, "setting", text, {}});
+  for (auto const& text : cli::find_futile(s, *made)) log({io::level::warning, "setting", text, {}});
+  made->handle_signals = false;
+  made->limits.connection.suits_any_tick_time = true;
+  node_ptr node(new remora_node(std::move(*made)), remora_free);
+  node->service.on_event(log);
+  node->service.warn_of_slow_handlers({});
+  return node;
+}
+
+void start_node(remora_node& node) {
+  std::promise<void> started;
+  auto ready = started.get_future();
+  auto const before = io::block_signals(); // The thread inherits this, so signals stay the program's.
+  int const created = guarded([&] {
+    node.thread = std::thread(run_node, std::ref(node), std::move(started));
+    return 0;
+  });
+  pthread_sigmask(SIG_SETMASK, &before, nullptr);
+  if (created != 0) fail(remora_error());
+  ready.get();
+  std::lock_guard const hold(running_lock);
+  running->insert(&node);
+}
+
+} // namespace remora::c_api
+
+using namespace remora::c_api;
+
+remora_node* remora_start(char const* name, char const* cookie, char const* const* options) {
+  cancel_state const uncancelled(PTHREAD_CANCEL_DISABLE);
+  remora_node* started = nullptr;
+  guarded([&] {
+    auto settings = read_settings(name, options);
+    if (cookie != nullptr) settings.node.cookie = cookie;
+    auto node = make_node(settings);
+    start_node(*node);
+    started = node.release();
+    return 0;
+  });
+  return started;
+}
+
+void remora_stop(remora_node* node) {
+  if (node == nullptr || node->is_inherited()) return;
+  cancel_state const uncancelled(PTHREAD_CANCEL_DISABLE);
+  std::call_once(node->stopped, [node] {
+    if (!node->thread.joinable()) return;
+    if (!node->messages.is_closed()) flush_node(*node, true);
+    node->service.stop();
+    node->thread.join();
+    std::lock_guard const hold(running_lock);
+    running->erase(node);
+  });
+}
+
+void remora_free(remora_node* node) {
+  if (node == nullptr || node->is_inherited()) return;
+  cancel_state const uncancelled(PTHREAD_CANCEL_DISABLE);
+  remora_stop(node);
+  delete node;
+}
