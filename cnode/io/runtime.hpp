@@ -39,6 +39,10 @@ class io_context;
 
 namespace remora {
 
+namespace relink {
+class relay;
+}
+
 // What is not given is as on OTP.
 struct runtime_options {
   std::string name;     // name@host; the host as others reach this machine
@@ -210,6 +214,7 @@ private:
   bool post_process(node::body run);
   void install();
   struct parts;
+  friend class relink::relay;
   std::unique_ptr<parts> parts_;
 };
 

@@ -25,7 +25,7 @@ install(DIRECTORY ${PROJECT_SOURCE_DIR}/test/examples/ DESTINATION ${CMAKE_INSTA
 
 # The rooms below the command line; remora.hpp is the door.
 install(TARGETS remora EXPORT remora-targets ARCHIVE)
-install(TARGETS remora_cli EXPORT remora-service-targets ARCHIVE)
+install(TARGETS remora_cli remora_ei EXPORT remora-service-targets ARCHIVE)
 install(CODE "cmake_path(ABSOLUTE_PATH CMAKE_INSTALL_PREFIX OUTPUT_VARIABLE prefix)
   set(TO \"${CMAKE_INSTALL_INCLUDEDIR}/remora\")
   cmake_path(ABSOLUTE_PATH TO BASE_DIRECTORY \"\${prefix}\")
@@ -38,6 +38,8 @@ install(EXPORT remora-service-targets NAMESPACE remora:: DESTINATION ${cmake_dir
 cmake_path(RELATIVE_PATH CMAKE_INSTALL_FULL_INCLUDEDIR BASE_DIRECTORY ${CMAKE_INSTALL_FULL_LIBDIR}/pkgconfig
   OUTPUT_VARIABLE to_headers)
 configure_file(remora.pc.in remora.pc @ONLY)
-install(FILES ${CMAKE_CURRENT_BINARY_DIR}/remora.pc DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig)
+configure_file(remora-ei.pc.in remora-ei.pc @ONLY)
+install(FILES ${CMAKE_CURRENT_BINARY_DIR}/remora.pc ${CMAKE_CURRENT_BINARY_DIR}/remora-ei.pc
+  DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig)
 write_basic_package_version_file(remora-config-version.cmake COMPATIBILITY SameMinorVersion)
 install(FILES remora-config.cmake ei.cmake cares.cmake ${CMAKE_CURRENT_BINARY_DIR}/remora-config-version.cmake DESTINATION ${cmake_dir})

@@ -19,7 +19,8 @@ if(NOT TARGET remora::cares)
   return()
 endif()
 include("${CMAKE_CURRENT_LIST_DIR}/remora-targets.cmake")
-# remora::service has run_service() and the C API. It needs two more libraries, which other users can do without.
+# remora::service has run_service() and the C API, and remora::relink is for ei programs.
+# They need two more libraries, which other users can do without.
 find_package(spdlog QUIET)
 find_package(tomlplusplus QUIET)
 if(spdlog_FOUND AND tomlplusplus_FOUND)

@@ -1,0 +1,149 @@
+#include "relink/channel.hpp"
+
+#include "etf/ei.hpp"
+#include "relink/frames.hpp"
+
+#include <fmt/format.h>
+
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+
+namespace remora::relink {
+
+namespace {
+constexpr std::size_t waiting_bytes_max = 1U << 20U; // For the program. Beyond it, the peer is not read.
+constexpr std::size_t length_bytes = 4;
+
+void empty_out(base::buffer& bytes) {
+  if (bytes.capacity() > waiting_bytes_max) bytes = {};
+  bytes.clear();
+}
+} // namespace
+
+channel::channel(std::shared_ptr<node_access const> access, etf::atom peer, ErlConnect const& about)
+    : access_(std::move(access)), core_(access_->node.service.node()), peer_(std::move(peer)), about_(about),
+      socket_(access_->context) {}
+
+int channel::open() {
+  int const descriptor = socket_.open();
+  if (is_up_) {
+    await_program();
+    write_program();
+  } else {
+    peer_lost();
+  }
+  return descriptor;
+}
+
+void channel::await_program() {
+  if (!is_up_ || is_closing_) return;
+  socket_.when(local_socket::event::wait_read,
+               [this] { access_->enter([self = shared_from_this()] { self->read_program(); }); });
+}
+
+void channel::read_program() {
+  take_written();
+  if (!is_busy_) return await_program();
+  core_.spawn([weak = weak_from_this(), peer = peer_](node::self me) -> node::task<> {
+    co_await me.writable(peer);
+    if (auto const self = weak.lock()) self->await_program();
+  });
+}
+
+void channel::take_written() {
+  if (!is_up_ || is_closing_ || !socket_.is_open()) return;
+  int waiting = 0;
+  ::ioctl(socket_.number(), FIONREAD, &waiting);
+  auto const size = static_cast<std::size_t>(waiting) + 1;
+  auto const count = ::recv(socket_.number(), from_program_.room(size), size, MSG_DONTWAIT);
+  if (count < 0 && errno == EAGAIN) return;
+  if (count <= 0) return disconnect();
+  from_program_.commit(static_cast<std::size_t>(count));
+  try {
+    send_frames();
+  } catch (std::exception const& e) { // A VM also closes the connection on which it gets a bad term.
+    core_.tell(
+        node::notice{.level = "error", .text = fmt::format("cannot send to {}: {}", peer_.text(), e.what())});
+    disconnect();
+  }
+}
+
+void channel::send_frames() {
+  auto const bytes_max = core_.options().limits.connection.out.bytes_max;
+  auto rest = from_program_.view();
+  while (rest.size() >= length_bytes) {
+    std::size_t const size = base::load_be<std::uint32_t>(rest.data());
+    if (size > bytes_max) throw std::length_error("the message is larger than --outbox-bytes-max");
+    if (rest.size() < length_bytes + size) break;
+    auto frame = rest.subspan(length_bytes, size);
+    rest = rest.subspan(length_bytes + size);
+    if (frame.empty()) continue;
+    frame = frame.subspan(1); // ERL_PASS_THROUGH
+    auto const control = etf::take_from_ei(frame);
+    auto const message = frame.empty() ? etf::term() : etf::take_from_ei(frame);
+    is_busy_ = core_.send_signal(peer_.text(), control, message) == node::send_status::busy;
+    access_->node.peers.note_sent(peer_);
+  }
+  if (rest.empty()) return empty_out(from_program_);
+  if (rest.size() == from_program_.size()) return;
+  std::memmove(from_program_.data(), rest.data(), rest.size());
+  from_program_.truncate(rest.size());
+}
+
+void channel::deliver(etf::view control, dist::signal const& signal) {
+  if (is_closing_) return;
+  append_frame(to_program_, control, signal);
+  write_program();
+}
+
+void channel::write_program() {
+  while (socket_.is_open() && !is_writing_ && written_ < to_program_.size()) {
+    auto const rest = to_program_.view().subspan(written_);
+    auto const count = ::send(socket_.number(), rest.data(), rest.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
+    if (count >= 0 || errno != EAGAIN) {
+      written_ +=
+          count >= 0 ? static_cast<std::size_t>(count) : rest.size(); // An error: the program has closed it.
+      continue;
+    }
+    is_writing_ = true;
+    socket_.when(local_socket::event::wait_write, [self = shared_from_this()] {
+      self->is_writing_ = false;
+      self->access_->enter([&] { self->write_program(); });
+    });
+  }
+  if (written_ == to_program_.size()) {
+    written_ = 0;
+    empty_out(to_program_);
+    if (!is_up_) socket_.close();
+  }
+  hold(to_program_.size() > waiting_bytes_max);
+}
+
+void channel::hold(bool held) {
+  if (is_up_ && std::exchange(is_held_, held) != held) core_.hold_peer(peer_.text(), held);
+}
+
+void channel::disconnect() {
+  is_closing_ = true;
+  ::shutdown(socket_.number(), SHUT_RD);
+  hold(false);
+  core_.spawn(
+      [weak = weak_from_this(), peer = peer_, &peers = access_->node.peers](node::self me) -> node::task<> {
+        co_await peers.flush(me, peer);
+        if (auto const self = weak.lock(); self && self->is_up_)
+          me.node().disconnect(peer.text(), "disconnect");
+      });
+}
+
+// The program's sends fail from now on, and it reads the remaining messages before the end.
+void channel::peer_lost() {
+  is_up_ = false;
+  if (!socket_.is_open()) return;
+  ::shutdown(socket_.number(), SHUT_RD);
+  constexpr std::size_t size = 64U << 10U;
+  while (::recv(socket_.number(), from_program_.room(size), size, MSG_DONTWAIT) > 0) {
+  } // This wakes a blocked sender.
+  write_program();
+}
+
+} // namespace remora::relink

@@ -1,0 +1,156 @@
+// The functions that the linker puts in the place of ei's (relink.cmake). Those that make a connection return a local
+// socket to the node. ei's own code then sends and receives on it, so its results are the same as ever.
+#include "cli/c_api_call.hpp"
+#include "relink/nodes.hpp"
+
+#include <csignal>
+#include <fcntl.h>
+#include <filesystem>
+
+namespace remora::relink {
+
+namespace {
+
+int failure(int result, int error) {
+  erl_errno = error;
+  return result;
+}
+
+// Gives failures the form of ei's. The reasons that ei has no code for go to standard error.
+int with_erl_errno(std::function<int()> const& call) {
+  try {
+    erl_errno = 0;
+    return call();
+  } catch (c_api::timed_out const&) {
+    return failure(ERL_ERROR, ETIMEDOUT);
+  } catch (std::system_error const& e) {
+    return failure(ERL_ERROR, e.code().value());
+  } catch (std::exception const& e) {
+    c_api::cancel_state const uncancelled(PTHREAD_CANCEL_DISABLE);
+    (void)std::fprintf(stderr, "remora: %s\n", e.what());
+    return failure(ERL_ERROR, EIO);
+  }
+}
+
+c_api::deadline deadline_of(unsigned ms) {
+  return ms == 0 || ms == EI_SCLBK_INF_TMO ? c_api::deadline() : c_api::deadline_after(ms);
+}
+
+// As ei_connect.c and epmd_port.c report each step.
+int connect_failure(std::string_view why) {
+  if (why == "host_unknown") return failure(ERL_ERROR, EHOSTUNREACH);
+  if (why == "no_epmd") return failure(ERL_NO_PORT, ECONNREFUSED);
+  if (why == "not_registered" || why == "epmd_failed") return failure(ERL_NO_PORT, EIO);
+  if (why == "unreachable") return failure(ERL_CONNECT_FAIL, ECONNREFUSED);
+  return failure(ERL_ERROR, why == "timeout" ? ETIMEDOUT : EIO);
+}
+
+int connect_to(ei_cnode const& identity, std::string_view name, c_api::deadline until) {
+  if (!etf::is_node_text(name)) return failure(ERL_ERROR, EIO);
+  auto const own = relay_of(identity);
+  std::string why;
+  int const descriptor = c_api::run_on_node(
+      own->node(), [&](node::self me, node::self) { return own->connect(me, etf::atom(name), until, why); });
+  return descriptor >= 0 ? descriptor : connect_failure(why);
+}
+
+int accept_from(ei_cnode const& identity, int listener, ErlConnect* about, c_api::deadline until) {
+  auto const own = relay_of(identity);
+  for (;; c_api::await_readable(listener, until)) {
+    c_api::cancel_state const uncancelled(PTHREAD_CANCEL_DISABLE); // The descriptor would be lost.
+    int const descriptor = c_api::run_on_node(own->node(), [&](node::self, node::self) -> node::task<int> {
+      own->listen(listener);
+      co_return own->accept(about);
+    });
+    if (descriptor >= 0) return descriptor;
+    if (!until && (::fcntl(listener, F_GETFL) & O_NONBLOCK) != 0) return failure(ERL_ERROR, EAGAIN);
+  }
+}
+
+// Many programs open the listening socket themselves, and give ei only its port before they poll it.
+void serve_port(ei_cnode const& identity, int port) {
+  c_api::cancel_state const uncancelled(PTHREAD_CANCEL_DISABLE);
+  auto const own = relay_of(identity);
+  std::error_code no_proc; // Then the first ei_accept takes the socket over.
+  for (auto const& entry : std::filesystem::directory_iterator("/proc/self/fd", no_proc)) {
+    int const descriptor = std::stoi(entry.path().filename());
+    if (auto const address = listening_address(descriptor); !address || address->port() != port) continue;
+    c_api::run_on_node(own->node(), [&](node::self, node::self) -> node::task<int> {
+      if (!own->is_listening()) own->listen(descriptor);
+      co_return 0;
+    });
+    return;
+  }
+}
+
+// ei raises SIGPIPE when it writes to a closed socket. Over TCP a program gets an error first, but not over a local socket.
+int without_sigpipe(std::function<int()> const& send) {
+  sigset_t pipe;
+  sigset_t before;
+  sigemptyset(&pipe);
+  sigaddset(&pipe, SIGPIPE);
+  pthread_sigmask(SIG_BLOCK, &pipe, &before);
+  int const result = send();
+  int const error = errno;
+  timespec const at_once{};
+  if (result < 0) sigtimedwait(&pipe, nullptr, &at_once);
+  pthread_sigmask(SIG_SETMASK, &before, nullptr);
+  errno = error;
+  return result;
+}
+
+} // namespace
+
+// NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp,readability-identifier-naming): The linker sets these names.
+extern "C" {
+
+decltype(ei_publish_tmo) __real_ei_publish_tmo;
+decltype(ei_send_encoded_tmo) __real_ei_send_encoded_tmo;
+decltype(ei_send_reg_encoded_tmo) __real_ei_send_reg_encoded_tmo;
+
+int __wrap_ei_connect_tmo(ei_cnode const* identity, char const* peer, unsigned ms) {
+  return with_erl_errno([&] { return connect_to(*identity, peer, deadline_of(ms)); });
+}
+
+int __wrap_ei_accept_tmo(ei_cnode const* identity, int listener, ErlConnect* about, unsigned ms) {
+  return with_erl_errno([&] { return accept_from(*identity, listener, about, deadline_of(ms)); });
+}
+
+int __wrap_ei_publish_tmo(ei_cnode* identity, int port, unsigned ms) {
+  return with_erl_errno([&] {
+    serve_port(*identity, port);
+    return __real_ei_publish_tmo(identity, port, ms);
+  });
+}
+
+int __wrap_ei_send_encoded_tmo(int descriptor, erlang_pid const* to, char* term, int size, unsigned ms) {
+  return without_sigpipe([&] { return __real_ei_send_encoded_tmo(descriptor, to, term, size, ms); });
+}
+
+int __wrap_ei_send_reg_encoded_tmo(int descriptor, erlang_pid const* from, char const* to, char* term,
+                                   int size, unsigned ms) {
+  return without_sigpipe(
+      [&] { return __real_ei_send_reg_encoded_tmo(descriptor, from, to, term, size, ms); });
+}
+
+int __wrap_ei_connect(ei_cnode const* identity, char const* peer) {
+  return __wrap_ei_connect_tmo(identity, peer, 0);
+}
+
+int __wrap_ei_accept(ei_cnode const* identity, int listener, ErlConnect* about) {
+  return __wrap_ei_accept_tmo(identity, listener, about, 0);
+}
+
+int __wrap_ei_publish(ei_cnode* identity, int port) { return __wrap_ei_publish_tmo(identity, port, 0); }
+
+int __wrap_ei_send_encoded(int descriptor, erlang_pid const* to, char* term, int size) {
+  return __wrap_ei_send_encoded_tmo(descriptor, to, term, size, 0);
+}
+
+int __wrap_ei_send_reg_encoded(int descriptor, erlang_pid const* from, char const* to, char* term, int size) {
+  return __wrap_ei_send_reg_encoded_tmo(descriptor, from, to, term, size, 0);
+}
+}
+// NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp,readability-identifier-naming)
+
+} // namespace remora::relink
