@@ -36,7 +36,7 @@ once(Folder, Make) ->
 
 compile(Module, Source, Beams) ->
     [File] = [F || D <- ["lib/kernel/test", "lib/stdlib/test", "lib/stdlib/src", "erts/emulator/test",
-                         "lib/kernel/examples/gen_tcp_dist/src"],
+                         "lib/kernel/examples/gen_tcp_dist/src", "lib/erl_interface/test"],
                    F <- [filename:join([Source, D, Module ++ ".erl"])], filelib:is_file(F)],
     Options = [{outdir, Beams}, {i, filename:join(Source, "lib")}, {i, filename:dirname(File)}, report_errors, debug_info],
     {ok, _} = compile:file(File, Options),

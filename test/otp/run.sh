@@ -69,6 +69,7 @@ compile() { # SUITE...
         "$home/source/lib/kernel/test/erpc_SUITE_data/fwd_node.c" -L/usr/lib/erlang/usr/lib -lei -lpthread
       touch "$home/$compiled/made"
     fi
+    case " $*" in *" ei_"*) "$here/ei_programs.sh" "$home/source" "$home/$compiled/beams" ;; esac
     erl_here -run otp_run prepare "$inside/source" "$inside/$compiled/beams" "$inside/$compiled/code" "$@"
   ) 9>"$home/compiled.lock"
 }

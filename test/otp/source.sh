@@ -3,7 +3,7 @@
 # support/otp.sh, unpacked into DEST.
 #
 # The suites are in Debian's source package of that release; apt checks its signature, and of what it brings (50 MB) a tenth
-# is kept: those of kernel, stdlib and the emulator, and peer.erl, which they compile for older releases. Nothing of it is ever
+# is kept: those of kernel, stdlib, erl_interface and the emulator, and peer.erl, which they compile for older releases. Nothing of it is ever
 # part of this repository. Safe to repeat and to interrupt, as otp.sh.
 set -eu
 otp=$1
@@ -18,7 +18,7 @@ esac
 
 . "$here/debian.sh"
 
-[ ! -e "$dest/.source" ] || exit 0
+[ ! -d "$dest/lib/erl_interface" ] || exit 0
 work=$dest.apt
 rm -rf "$work" "$dest" "$dest.tmp"
 mkdir -p "$dest.tmp" "$work/source"
@@ -35,7 +35,8 @@ quietly apt-get -c "$work/apt.conf" -q download erlang-common-test erlang-eunit 
 tar -C "$dest.tmp" --strip-components=1 --wildcards -xJf ./*.orig.tar.xz \
   '*/lib/kernel/test/*.[eh]rl' '*/lib/stdlib/test/*.[eh]rl' '*/erts/emulator/test/*.[eh]rl' '*/lib/stdlib/src/peer.erl' \
   '*/lib/common_test/include/*.hrl' '*/lib/eunit/include/*.hrl' \
-  '*/lib/kernel/examples/gen_tcp_dist/src/gen_tcp_dist.erl' '*/lib/kernel/test/erpc_SUITE_data/fwd_node.c'
+  '*/lib/kernel/examples/gen_tcp_dist/src/gen_tcp_dist.erl' '*/lib/kernel/test/erpc_SUITE_data/fwd_node.c' \
+  '*/lib/erl_interface/test/*'
 for application in common_test eunit os_mon syntax_tools; do
   dpkg-deb --extract ./erlang-"$(echo $application | tr _ -)"_*.deb "$dest.tmp/package"
   mv "$dest.tmp"/package/usr/lib/erlang/lib/$application-* "$dest.tmp/$application"

@@ -92,6 +92,20 @@ END
     python3 -c 'import ctypes, sys; sys.exit(ctypes.CDLL(sys.argv[1]).answer(None) != 42)' "$dir/plugin.so"
 }
 
+# shellcheck disable=SC2046 # A list of flags.
+relinks() { cc -o "$dir/relinked" "$@" $(pkg-config --cflags --libs remora-ei); }
+
+# Only remora reads the variable. The program's own -lei may stay where it is.
+ei_program_is_relinked() {
+  relinks "$examples/double_ei.c" -lei &&
+    REMORA_COOKIE=c REMORA_EI_OPTIONS=--no-such timeout 60 "$dir/relinked" c@127.0.0.1 2>&1 | grep -e --no-such
+}
+
+missing_function_does_not_link() {
+  printf '#include <ei.h>\nint main(void) { return ei_xconnect(0, 0, 0); }\n' >"$dir/missing.c"
+  relinks "$dir/missing.c" 2>&1 | grep 'undefined.*ei_xconnect'
+}
+
 internal_headers_are_marked() {
   grep -q 'An internal header' "$prefix/include/remora/raft/machine.hpp" &&
     ! grep -q 'An internal header' "$prefix/include/remora/node/process.hpp"
@@ -104,5 +118,7 @@ check "the examples in the public headers compile, with pkg-config's flags" head
 check "an unsupported argument is one error" unsupported_type_is_one_error '[](std::vector<own>) {}'
 check "an unsupported result is one error" unsupported_type_is_one_error '[] { return std::optional<own>(); }'
 check "the library runs in a plugin" plugin_runs
+check "an ei program is relinked with pkg-config's flags" ei_program_is_relinked
+check "an ei function that is not provided does not link" missing_function_does_not_link
 check "internal headers are marked" internal_headers_are_marked
 finish

@@ -27,7 +27,8 @@ is_complete() {
   printf './%s\n' bin/remora lib/cmake/remora/cares.cmake lib/cmake/remora/ei.cmake lib/cmake/remora/remora-config-version.cmake \
     lib/cmake/remora/remora-config.cmake lib/cmake/remora/remora-service-targets-release.cmake \
     lib/cmake/remora/remora-service-targets.cmake lib/cmake/remora/remora-targets-release.cmake \
-    lib/cmake/remora/remora-targets.cmake lib/libremora.a lib/libremora_cli.a lib/pkgconfig/remora.pc lib/systemd/system/remora@.service \
+    lib/cmake/remora/remora-targets.cmake lib/libremora.a lib/libremora_cli.a lib/libremora_ei.a \
+    lib/pkgconfig/remora-ei.pc lib/pkgconfig/remora.pc lib/systemd/system/remora@.service \
     share/bash-completion/completions/remora \
     share/doc/remora/CHANGELOG.md share/doc/remora/LICENSE share/doc/remora/README.md \
     share/doc/remora/examples/calc.cpp share/doc/remora/examples/double_ei.c share/doc/remora/examples/double_remora.c \

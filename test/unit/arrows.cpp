@@ -54,13 +54,14 @@ std::vector<room> const rooms = {
     {"cli",
      {"base", "etf", "dist", "swim", "raft", "discovery", "global", "pg", "scope", "node", "otp", "hosts",
       "door", "face", "io"}},
+    {"relink", {"base", "etf", "node", "io", "cli"}},
 };
 
 struct source {
   std::string path; // below cnode/
   std::string room; // empty: a file of cnode/ itself, which may see all
   std::vector<std::string> lines;
-  bool outer() const { return room.empty() || room == "io" || room == "cli"; }
+  bool outer() const { return room.empty() || room == "io" || room == "cli" || room == "relink"; }
 };
 
 std::vector<source> sources() {

@@ -1,0 +1,182 @@
+%% c_node_SUITE: what ei programs rely on holds for remora.h (test/support/c_api_cases.c), and for programs that are only
+%% relinked (test/support/ei_check.c and test/examples/double_ei.c).
+-module(c_node_SUITE).
+-define(NO_NUT, true).
+-define(PARALLEL, true).
+-include("suite.hrl").
+
+-define(WAIT, 60_000).
+
+cases() ->
+    [trailing_bytes, exit_delivers, exit_handler_sends, peer_loss, cancel_and_fork, aliases_and_timeouts, taken_name,
+     any_tick_time, ei_alone, ei_relinked, relinked_is_hidden, relinked_with_options, relinked_with_bad_options].
+
+peers() -> [shim_ct:peer_opts(?MODULE)].
+
+trailing_bytes(Config) -> c_case(Config, trailing_bytes, fun() -> ?assertEqual([], next()) end).
+
+%% The VM stays suspended for longer than a node takes to shut down.
+exit_delivers(Config) ->
+    with_vm(Config, #{}, fun(Vm) ->
+        Counter = serve(Vm, exit_delivers, fun() -> receive {sent, N} -> [<<_/binary>> = next() || _ <- lists:seq(1, N)] end end),
+        Program = #{node := Node} = start_case(Config, Vm, exit_delivers, ["--hidden"]),
+        {line, <<"connected">>} = remora_ct:await_line(Program, ?WAIT),
+        remora_ct:freeze(Vm),
+        rcall(peer(1, Config), erlang, send, [{c, Node}, go]),
+        {line, Sent} = remora_ct:await_line(Program, ?WAIT),
+        timer:sleep(2_500),
+        remora_ct:thaw(Vm),
+        rcall(Vm, erlang, send, [Counter, {sent, binary_to_integer(Sent)}]),
+        finish(Vm, Counter, Program)
+    end).
+
+exit_handler_sends(Config) -> c_case(Config, exit_handler_sends, fun() -> ?assertEqual(1 bsl 20, byte_size(next())) end).
+
+peer_loss(Config) ->
+    c_case(Config, peer_loss, fun() ->
+        [Pid, Pid, Pid] = [begin From = next(), true = disconnect_node(node(From)), From end || _ <- [one, all, none]],
+        Pid ! again
+    end).
+
+cancel_and_fork(Config) -> c_case(Config, cancel_and_fork, fun Skip() -> is_pid(next()) orelse Skip() end).
+
+aliases_and_timeouts(Config) ->
+    c_case(Config, aliases_and_timeouts, fun() ->
+        Pid = next(),
+        Pid ! alias(),
+        ?assertEqual(7, next()),
+        Pid ! spawn(fun() -> next(), exit(timeout) end)
+    end).
+
+%% The service registers `patient' in the init of a server, before the VM has connected.
+taken_name(Config) ->
+    with_vm(Config, #{}, fun(Vm = #{node := Node}) ->
+        Holder = rcall(Vm, erlang, spawn, [timer, sleep, [infinity]]),
+        yes = rcall(Vm, global, register_name, [patient, Holder]),
+        [succeeds(start_case(Config, Vm, taken_name, Options)) || Options <- [[], ["--discover", "nodes:" ++ atom_to_list(Node)]]],
+        Service = native_SUITE:service_program(Config),
+        run(Vm, fun() ->
+            {ok, _} = remora_native:start_link(#{name => s, program => Service, visibility => visible, start_timeout => ?WAIT}),
+            wait_until(fun() -> remora_native:call(s, t, patient_was_refused, [], ?WAIT) end, ?WAIT),
+            ?assertEqual(Holder, global:whereis_name(patient))
+        end)
+    end).
+
+%% Each pair would part after at most 5 s. This VM also never joins `global', which must not prevent a registration.
+any_tick_time(Config) ->
+    with_vm(Config, #{ticktime => 4, otp_args => ["-connect_all", "false"]}, fun(Quick) ->
+        Stays = fun() -> monitor_node(node(next()), true), receive {nodedown, _} = Lost -> error(Lost) after 6_000 -> ok end end,
+        Pairs = [{Vm, serve(Vm, idle, Stays), Options}
+                 || {Vm, Options} <- [{Quick, []}, {peer(1, Config), ["--hidden", "--net-ticktime", "5"]}]],
+        Programs = [start_case(Config, Vm, idle, Options) || {Vm, _, Options} <- Pairs],
+        succeeds(start_case(Config, Quick, free_name, [])),
+        [await(Vm, Watcher) || {Vm, Watcher, _} <- Pairs],
+        lists:foreach(fun remora_ct:stop/1, Programs)
+    end).
+
+ei_alone(Config) -> check_ei(Config, ei_check).
+ei_relinked(Config) -> check_ei(Config, ei_check_relinked).
+
+check_ei(Config, Name) ->
+    Vm = #{node := VmNode} = peer(1, Config),
+    Partner = serve(Vm, Name, fun() ->
+        Pid = next(),
+        Node = node(Pid),
+        wait_until(fun() -> not lists:member(Node, nodes(connected)) end, ?WAIT),
+        Monitor = monitor(process, {any, Node}),
+        [{To, Node} ! hello || To <- [any, rex]],
+        link(Pid),
+        unlink(Pid),
+        exit(Pid, kill),
+        Flood = [<<N:(256 * 1024)/unit:8>> || N <- lists:seq(1, 64)],
+        [Pid ! One || One <- Flood],
+        [?assert(One =:= next()) || One <- Flood],
+        disconnect_node(Node),
+        ?assertMatch({'DOWN', Monitor, _, _, noconnection}, next()),
+        Pid ! hd(Flood),
+        ?assert(hd(Flood) =:= next())
+    end),
+    finish(Vm, Partner, start(Config, Name, [atom_to_list(VmNode), atom_to_list(Name)], "")).
+
+relinked_is_hidden(Config) ->
+    Program = #{node := Node} = start_double(Config, ""),
+    connect(peer(1, Config), Program),
+    doubles(peer(1, Config), Node, hidden),
+    succeeds(Program).
+
+relinked_with_options(Config) ->
+    Authority = authority:new(filename:join(maps:get(dir, remora_ct:opts(Config)), remora_ct:unique("relink"))),
+    Certificate = authority:issue(Authority, "node", #{}),
+    Tls = "--dist-tls-optfile \"" ++ authority:optfile(?OTP_RELEASE, Certificate, []) ++ "\"",
+    with_vm(Config, #{tls => Certificate}, fun(Vm = #{node := VmNode}) ->
+        Dialled = start_double(Config, Tls),
+        doubles(Vm, maps:get(node, Dialled), hidden),
+        succeeds(Dialled),
+        Program = #{node := Node} = start_double(Config, Tls ++ " --hidden=false --discover nodes:" ++ atom_to_list(VmNode)),
+        wait_until(fun() -> rcall(Vm, gen_server, call, [global_name_server, get_known]) =:= [Node] end, ?WAIT),
+        doubles(Vm, Node, visible),
+        succeeds(Program)
+    end).
+
+relinked_with_bad_options(Config) ->
+    [begin
+         Program = start(Config, double_relinked, [], Option ++ " 1"),
+         ?assertEqual(1, remora_ct:await_exit(Program, ?WAIT)),
+         ?assertNotEqual(nomatch, string:find(remora_ct:log_lines(Program), Option))
+     end || Option <- ["--no-such", "--port"]],
+    ok.
+
+%% ---- helpers -----------------------------------------------------------------------------------------------------------
+
+start_double(Config, Options) ->
+    Program = start(Config, double_relinked, [], Options),
+    ?assertEqual({line, <<"ready">>}, remora_ct:await_line(Program, ?WAIT)),
+    Program.
+
+doubles(Vm, Node, Visibility) ->
+    run(Vm, fun() ->
+        ?assertEqual(4, gen_server:call({double, Node}, 2, ?WAIT)),
+        ?assert(lists:member(Node, nodes(Visibility))),
+        disconnect_node(Node)
+    end).
+
+c_case(Config, Case, Partner) ->
+    Vm = peer(1, Config),
+    Pid = serve(Vm, Case, Partner),
+    finish(Vm, Pid, start_case(Config, Vm, Case, ["--hidden"])).
+
+start_case(Config, #{node := Node}, Case, Options) -> start(Config, c_api_cases, [atom_to_list(Node), atom_to_list(Case) | Options], "").
+
+start(Config, Program, Args, RelinkOptions) ->
+    Name = native_SUITE:unique_name(),
+    Env = [{"REMORA_EI_OPTIONS", RelinkOptions} | example_SUITE:env(Config)],
+    Started = remora_ct:start_guarded(native_SUITE:support(Program), [Name | Args], Env, example_SUITE:log(Config, Name)),
+    Started#{node => list_to_atom(Name)}.
+
+%% Runs the program's partner under a name. The process exits with the outcome when await/2 asks for it.
+serve(Vm, Name, Partner) ->
+    run(Vm, fun() ->
+        Pid = spawn(fun() ->
+            Outcome = try Partner(), ok catch Class:Reason:Stack -> {Class, Reason, Stack} end,
+            receive finish -> exit(Outcome) end
+        end),
+        register(Name, Pid),
+        Pid
+    end).
+
+await(Vm, Pid) ->
+    ?assertEqual(ok, run(Vm, fun() -> Ref = monitor(process, Pid), Pid ! finish, receive {'DOWN', Ref, _, _, Why} -> Why end end)).
+
+finish(Vm, Partner, Program) ->
+    succeeds(Program),
+    await(Vm, Partner).
+
+succeeds(Program) ->
+    ?assertEqual(0, remora_ct:await_exit(Program, ?WAIT), remora_ct:log_lines(Program)),
+    remora_ct:stop(Program).
+
+next() -> receive Message when Message =/= finish -> Message after ?WAIT -> error(no_message) end.
+
+with_vm(Config, Options, Test) ->
+    Vm = shim_ct:start_vm(Config, "vm", maps:merge(shim_ct:peer_opts(?MODULE), Options)),
+    try Test(Vm) after remora_ct:stop(Vm) end.
