@@ -103,8 +103,21 @@ add_executable(c_api_check support/c_api_check.c)
 target_link_libraries(c_api_check PRIVATE remora::service)
 set_target_properties(native_service c_api_check PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/support)
 
+# What c_node_SUITE starts.
+function(remora_c_program name source)
+  add_executable(${name} ${source})
+  target_link_libraries(${name} PRIVATE ${ARGN})
+  set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/support)
+endfunction()
+remora_c_program(c_api_cases support/c_api_cases.c remora::service)
+remora_c_program(double_relinked examples/double_ei.c remora::relink)
+remora_c_program(ei_check_relinked support/ei_check.c remora::relink)
+remora_c_program(ei_check support/ei_check.c remora::ei)
+target_compile_options(ei_check PRIVATE -pthread)
+
 # Scripts build these. The target gives clang-tidy their flags.
 add_library(linted OBJECT EXCLUDE_FROM_ALL examples/store/store.cpp bench/native/c_node.c bench/native/nif.c bench/native/port.c)
+target_sources(linted PRIVATE otp/ei_missing.c)
 target_link_libraries(linted PRIVATE remora::remora)
 
 # What `make bench` runs beside the programs above.
