@@ -57,7 +57,7 @@ taken_name(Config) ->
         Service = native_SUITE:service_program(Config),
         run(Vm, fun() ->
             {ok, _} = remora_native:start_link(#{name => s, program => Service, visibility => visible, start_timeout => ?WAIT}),
-            wait_until(fun() -> remora_native:call(s, t, patient_was_refused, [], ?WAIT) end, ?WAIT),
+            ?assert(gen_server:call({patient, remora_native:node(s)}, was_refused, ?WAIT)),
             ?assertEqual(Holder, global:whereis_name(patient))
         end)
     end).

@@ -84,12 +84,16 @@ public:
   explicit patient_server(runtime& service) : service_(service) {}
 
 private:
+  bool was_refused_ = false;
+
   node::task<> init(node::self me) override {
     auto const name = make(am("patient"));
-    co_await service_.names().register_name(me, name, me.pid());
+    auto const outcome = co_await service_.names().register_name(me, name, me.pid());
+    was_refused_ = outcome.said == hosts::names::outcome::what::no;
   }
 
   node::task<answer> handle_call(node::self me, node::caller const& from, etf::view request) override {
+    if (request.is_atom("was_refused")) co_return make(was_refused_);
     if (request.is_atom("throw")) throw 42;
     if (request.is_atom("empty")) co_return etf::term();
     if (request.is_atom("thread")) {
