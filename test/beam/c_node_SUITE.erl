@@ -8,7 +8,7 @@
 -define(WAIT, 60_000).
 
 cases() ->
-    [trailing_bytes, exit_delivers, exit_handler_sends, peer_loss, cancel_and_fork, aliases_and_timeouts, taken_name,
+    [trailing_bytes, exit_delivers, exit_handler_sends, peer_loss, cancel_and_fork, aliases_and_timeouts, taken_name, full_inbox,
      any_tick_time, ei_alone, ei_relinked, relinked_is_hidden, relinked_with_options, relinked_with_bad_options].
 
 peers() -> [shim_ct:peer_opts(?MODULE)].
@@ -61,6 +61,17 @@ taken_name(Config) ->
             ?assertEqual(Holder, global:whereis_name(patient))
         end)
     end).
+
+%% A node that polled its full inbox would wake hundreds of times in a second.
+full_inbox(Config) ->
+    Vm = peer(1, Config),
+    Filler = serve(Vm, full_inbox, fun() -> Pid = next(), Pid ! <<0:(9 bsl 20)/unit:8>>, pong = net_adm:ping(node(Pid)) end),
+    Program = start_case(Config, Vm, full_inbox, ["--hidden"]),
+    await(Vm, Filler),
+    Before = wakeups(Program),
+    timer:sleep(1_000),
+    ?assertMatch(Count when Count < 100, wakeups(Program) - Before),
+    remora_ct:stop(Program).
 
 %% Each pair would part after at most 5 s. This VM also never joins `global', which must not prevent a registration.
 any_tick_time(Config) ->
@@ -174,6 +185,11 @@ finish(Vm, Partner, Program) ->
 succeeds(Program) ->
     ?assertEqual(0, remora_ct:await_exit(Program, ?WAIT), remora_ct:log_lines(Program)),
     remora_ct:stop(Program).
+
+wakeups(#{os_pid := Pid}) ->
+    Threads = [_, _ | _] = filelib:wildcard(lists:concat(["/proc/", Pid, "/task/*/status"])),
+    lists:sum([binary_to_integer(Count) || File <- Threads, {ok, Status} <- [file:read_file(File)],
+                                           <<"voluntary_ctxt_switches:\t", Count/binary>> <- string:lexemes(Status, "\n")]).
 
 next() -> receive Message when Message =/= finish -> Message after ?WAIT -> error(no_message) end.
 

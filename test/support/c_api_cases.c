@@ -98,7 +98,8 @@ static void peer_loss(void) {
   REQUIRE(remora_monitor_node(node, NULL, 0) == 0);
   introduce();
   receive();
-  REQUIRE(strcmp(message.from.node, peer) == 0);
+  int index = 1;
+  REQUIRE(ei_decode_atom(x.buff, &index, NULL) == 0); /* No nodedown has come before it. */
 }
 
 static void cancel_and_fork(void) {
@@ -158,6 +159,6 @@ int main(int argc, char** argv) {
   if (is_case("taken_name")) taken_name(argc == 4);
   if (is_case("free_name"))
     REQUIRE(remora_connect(node, peer) == 0 && remora_global_register(node, "c") == 0);
-  if (is_case("idle")) introduce(), pause();
+  if (is_case("idle") || is_case("full_inbox")) introduce(), pause();
   return 0;
 }
