@@ -106,7 +106,8 @@ std::optional<connection::event> connection::next_frame() {
 void connection::answer_with_tick() {
   if (std::exchange(accepted_at_frame_, out_.accepted()) != out_.accepted())
     unanswered_since_ = last_received_;
-  if (!out_.empty() || last_received_ < unanswered_since_ + tick_period_min) return;
+  bool const is_tick_due = last_received_ >= next_tick_;
+  if (is_tick_due || !out_.empty() || last_received_ < unanswered_since_ + tick_period_min) return;
   out_.push_raw(tick);
   accepted_at_tick_ = out_.accepted();
 }
