@@ -40,6 +40,10 @@ class io_context;
 
 namespace remora {
 
+namespace relink {
+class relay;
+}
+
 // What is not given is as on OTP.
 struct runtime_options {
   std::string name;     // name@host; the host as others reach this machine
@@ -226,6 +230,7 @@ private:
   bool post_process(node::body run);
   void install();
   struct parts;
+  friend class relink::relay;
   std::unique_ptr<parts> parts_;
 };
 
