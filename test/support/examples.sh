@@ -131,6 +131,12 @@ the matchmaker's VM is killed
 the others have told the chat, list two players, and are invited by a new matchmaker
 END
 
+prints bank <<'END'
+three nodes pay into one account
+the account's VM is killed with SIGKILL
+the account has moved to another node, with every confirmed deposit
+END
+
 prints chat <<'END'
 ann sees  ann: hello, is anybody here?
 ann sees  ben: yes, ben is

@@ -1,7 +1,7 @@
 #!/bin/sh
 # run.sh: shows remora as a member of a BEAM cluster. Starts two ordinary OTP nodes and a native service (the program of
 # test/examples/calc.cpp), walks through what nodes of a cluster do with each other, and says of each step what was
-# seen on which side and how long it took; then a Gleam application runs on two nodes, each with its companion.
+# seen on which side and how long it took; then two Gleam applications run: the bank and the tour.
 # Without a Gleam compiler an Erlang application does.
 # Exits with 1 when one of them was not as expected.
 #
@@ -42,10 +42,8 @@ rm -f "$dir"/pids/* # they have ended, and their numbers may be given to others
 
 gleam=$(HOME=$user_home "$root/test/gleam/compiler.sh") || gleam=
 if [ -n "$gleam" ]; then
-  printf '\nA Gleam application on two nodes, each with its companion (erl/examples/tour)\n'
-  HOME=$user_home "$root/test/support/gleam_demo.sh" "$gleam" "$dir/gleam" >"$dir/tour" || code=$?
-  sed 's/^/    /' "$dir/tour"
-  exit "$code"
+  HOME=$user_home "$root/test/support/gleam_demo.sh" "$gleam" "$dir/gleam"
+  exit
 fi
 
 # The package, compiled without rebar3 and Gleam, which a newcomer may not have.
@@ -56,5 +54,5 @@ erlc -o "$dir/beams" "$root"/erl/src/*/*.erl "$root"/erl/erlang/*.erl "$example"
 printf '\nAn Erlang application on two nodes, each with its companion\n'
 EBIN=$dir/beams "$example/run.sh" >"$dir/tally" || code=$?
 sed 's/^/    /' "$dir/tally"
-echo "To see the Gleam application instead, put gleam (https://gleam.run/getting-started/installing) or micromamba into PATH."
+echo "To see the Gleam applications instead, put gleam (https://gleam.run/getting-started/installing) or micromamba into PATH."
 exit "$code"
