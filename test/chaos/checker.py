@@ -4,6 +4,7 @@ import time
 from collections import Counter
 
 import convergence
+from bank import BankChecker
 from claims import Claims
 from history import HistoryChecker
 from ledger import LedgerChecker
@@ -23,6 +24,7 @@ class Checker:
         self.snapshots = {}
         self.claims = Claims()
         self.ledger = LedgerChecker(cluster, report)
+        self.bank = BankChecker(cluster, report)
         self.resources = ResourceChecker(report)
         self._cluster = cluster
         self._report = report
@@ -41,6 +43,7 @@ class Checker:
         problems = self._wait_for_convergence(deadline=began + seconds)
         self.read_logs()
         self.ledger.report_late_writes()
+        self.bank.check()
         self._watch.healthy_hosts = set()
         self.report_problems(problems)
         if self._has_snapshots():
@@ -53,6 +56,7 @@ class Checker:
     def finish(self):
         self.read_logs()
         self.ledger.report_late_writes()
+        self.bank.check()
         self.resources.check()
 
     def read_logs(self):
@@ -92,7 +96,7 @@ class Checker:
             return [Problem('not-running', host.name, f'{host.name} has not booted, or a call hangs') for host in busy]
         self.snapshots = {host: host.ask('chaos_snapshot:take()', ANSWER_SECONDS) for host in self._cluster.hosts}
         self.read_logs()
-        problems = convergence.problems(self.snapshots, self.claims)
+        problems = convergence.problems(self.snapshots, self.claims) + self.bank.shard_problems(self._cluster.hosts)
         self._reported &= {problem[:2] for problem in problems}
         return [problem for problem in problems if problem[:2] not in self._reported]
 

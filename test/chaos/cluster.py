@@ -3,6 +3,7 @@ import time
 
 import lease_server
 import network
+import postgres
 from host import Host, companion_node, vm_node
 from records import host_of
 
@@ -19,6 +20,8 @@ class Cluster:
         self._node_file = node_file
         self._is_working = False
         network.create_switch()
+        if settings.accounts:
+            postgres.start()
         needs_api = settings.arbiter == 'lease' or settings.listing == 'kubernetes'
         self.api = lease_server.start(log_dir) if needs_api else None
         self._environment = lease_server.POD_ENVIRONMENT if needs_api else {}
@@ -81,6 +84,8 @@ class Cluster:
         return ['source', listing if self._node_file else fixed_list,
                 'election', election,
                 'log_dir', f'"{self.log_dir}"',
+                'accounts', str(self.settings.accounts),
+                'database', f'"{postgres.ADDRESS}"',
                 'seed', str(self.settings.seed),
                 'workers', str(self.settings.workers)]
 

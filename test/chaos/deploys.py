@@ -4,7 +4,10 @@ Deploys take turns to start the new pod first and to stop the old one first. Eac
 that runs the singleton. After every fourth deploy and the last one come two rounds in which old and new pods cannot
 meet: a deploy with a new cookie, and terminating pods that are cut off. At the end all pods are killed and replaced at
 once.
+
+With accounts, the cluster first grows by two pods and shrinks again. Neither that nor a deploy may fail a deposit.
 """
+import contextlib
 import itertools
 import signal
 import statistics
@@ -12,6 +15,7 @@ from collections import defaultdict
 
 import lease_server
 import network
+from bank import BankChecker
 from host import send_signal
 from ledger import LedgerChecker
 from records import Log, is_ok
@@ -32,6 +36,7 @@ class Deploys:
         self._node_file = node_file
         self._cluster = cluster
         self._ledger = LedgerChecker(self._cluster, report)
+        self._bank = BankChecker(cluster, report)
         self._log = Log(cluster.log_dir / 'ledger')
         self._pods = []
         self._terminating = []
@@ -44,12 +49,17 @@ class Deploys:
         faults = itertools.cycle([self._kill_vm, self._pause_vm, self._partition, self._lose_host])
         try:
             self._start(self._settings.hosts)
+            if self._settings.accounts:
+                with self._no_deposit_fails():
+                    self._scale_out_and_in()
+                self._end_case('the cluster grows and shrinks')
             for number in range(1, deploys + 1):
-                self._deploy(surges=number % 2 == 1)
+                with self._no_deposit_fails():
+                    self._deploy(surges=number % 2 == 1)
                 next(faults)(self._holder())
                 self._settle()
                 self._end_case(f'deploy {number}')
-                if number % 4 == 0 or number == deploys:
+                if self._settings.splits and (number % 4 == 0 or number == deploys):
                     self._deploy_new_cookie(f'cookie{number}')
                     self._end_case(f'a new cookie after deploy {number}')
                     self._cut_off_terminating_pods()
@@ -57,6 +67,7 @@ class Deploys:
             if self._settings.arbiter == 'lease':
                 self._lose_api_server()
             self._replace_all()
+            self._await_balance()
         except Stalled as stalled:
             self._report.finding('deploy-stalled', str(stalled))
         self._end_case('the pods are replaced at once')
@@ -64,13 +75,18 @@ class Deploys:
             self._report.say(f'gap after {cause}: p50 {statistics.median(gaps):.0f} ms, '
                              f'longest of {len(gaps)} {max(gaps):.0f} ms')
 
+    def _scale_out_and_in(self):
+        self._start(2)
+        self._await_balance()
+        for old in self._pods[:2]:
+            self._stop(old)
+            self._settle()
+
     def _deploy(self, surges):
         for old in list(self._pods):
             if surges:
                 self._start(1)
-            self._blame(old, 'a graceful stop')
-            old.stop_vm()
-            self._remove(old)
+            self._stop(old)
             if not surges:
                 self._start(1)
             self._settle()
@@ -83,9 +99,7 @@ class Deploys:
             self._await_ready(self._launch(1))
             if old is old_pods[-1]:
                 self._cluster.sleep(FORMING_SECONDS)
-            self._blame(old, 'a new cookie' if old is old_pods[-1] else 'a graceful stop')
-            old.stop_vm()
-            self._remove(old)
+            self._stop(old, 'a new cookie' if old is old_pods[-1] else 'a graceful stop')
         self._settle()
 
     def _cut_off_terminating_pods(self):
@@ -166,6 +180,11 @@ class Deploys:
             pod.start_vm()
         return new
 
+    def _stop(self, pod, cause='a graceful stop'):
+        self._blame(pod, cause)
+        pod.stop_vm()
+        self._remove(pod)
+
     def _kill_both(self, pods):
         send_signal([pid for pod in pods for pid in pod.vm_pids() + pod.companion_pids()], signal.SIGKILL)
         for pod in pods:
@@ -190,6 +209,23 @@ class Deploys:
     def _await(self, what, condition):
         if not self._cluster.wait_until(condition, 0.1):
             raise Stalled(f'still waiting for {what}: {[(pod.name, self._election(pod)) for pod in self._pods]}')
+
+    @contextlib.contextmanager
+    def _no_deposit_fails(self):
+        """The deposits in flight at the end are awaited, so that the next fault cannot fail them."""
+        self._await_balance()
+        self._bank.forbid_failures()
+        self._cluster.resume_workers()
+        yield
+        self._await_balance()
+        self._await('the deposits to end',
+                    lambda: set(self._pods).isdisjoint(self._cluster.suspend_workers(self._settings.patience)))
+        self._bank.check()
+        self._cluster.resume_workers()
+
+    def _await_balance(self):
+        if not self._cluster.wait_until(lambda: not self._bank.shard_problems(self._pods), 0.1):
+            raise Stalled(f'still waiting for balanced shards: {self._bank.shard_problems(self._pods)}')
 
     def _await_ready(self, pods):
         self._await('the new pod to be ready',
@@ -236,4 +272,5 @@ class Deploys:
     def _end_case(self, name):
         self._read_ledger()
         self._ledger.report_late_writes()
+        self._bank.check()
         self._report.end_case(name)

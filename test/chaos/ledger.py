@@ -15,15 +15,14 @@ class LedgerChecker:
         # A VM can be paused between stamping a record and appending it. The append came after all earlier records.
         self._latest_time = max(self._latest_time, record.time)
         if record.type == 'started':
-            self._report.counts['singleton starts'] += 1
-            self._check_owner(record)
+            self._read_start(record)
         if self.newest is None or record.token > self.newest.token:
             self.newest = record
         elif record.token < self.newest.token:
             self._late_writes[record.pid].append((record, self.newest, self._latest_time))
 
     def report_late_writes(self):
-        """Reports one finding per instance of the singleton, however often it wrote."""
+        """Reports one finding per instance, however often it wrote."""
         clock = self._report.clock
         for pid, writes in self._late_writes.items():
             (first, successor, _), (last, _, appended_at) = writes[0], writes[-1]
@@ -40,7 +39,11 @@ class LedgerChecker:
         since = max(successor.time - 1, appended_at - self._cluster.settings.slack)
         return self._cluster.host_of(pid).seconds_paused(since, appended_at) > 0
 
-    def _check_owner(self, start):
-        owner = self._owners.setdefault(start.token, start.pid)
-        if owner != start.pid:
-            self._report.finding('token-twice', f'{owner} and {start.pid} had token {start.token}')
+    def _read_start(self, start):
+        self._report.counts['singleton starts'] += 1
+        self._check_owner(start.token, start.pid)
+
+    def _check_owner(self, token, owner):
+        first = self._owners.setdefault(token, owner)
+        if first != owner:
+            self._report.finding('token-twice', f'{first} and {owner} had token {token}')

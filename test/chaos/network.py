@@ -3,6 +3,7 @@ import subprocess
 
 LOSS_PERCENT = 20
 SWITCH = 254  # The harness itself, and so the API server, has this number.
+DATABASE = 253  # PostgreSQL has its own address, so that an outage of the API server spares it.
 
 
 def address(number):
@@ -19,6 +20,7 @@ def create_switch():
     # Without an address of its own, a bridge changes it when hosts come and go, and their ARP caches go stale.
     _ip('link add name switch address 02:00:00:00:00:01 type bridge')
     _ip(f'address add {address(SWITCH)}/24 dev switch')
+    _ip(f'address add {address(DATABASE)}/24 dev switch')
     _ip('link set switch up')
 
 

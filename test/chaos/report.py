@@ -13,10 +13,15 @@ KINDS = {
     'late-call': 'a call returned long after its timeout',
     'fenced-token': 'the token of a fenced name did not grow with a new holder',
     # ledger.py reports these.
-    'token-twice': 'two turns of the singleton had the same token',
-    'wrote-after-a-greater-token': 'the singleton wrote after its successor had started',
+    'token-twice': 'two turns of the singleton, or two owners of an account, had the same token',
+    'wrote-after-a-greater-token': 'the singleton or an account ran after its successor had started',
+    # bank.py reports these.
+    'deposit-lost': 'an acknowledged deposit is missing from the balance',
+    'deposit-failed': 'a call to an account failed although all changes were graceful',
+    'wrongly-delivered': 'a deposit was handled twice, or although it was reported as not delivered',
+    'shards': 'the shards are not spread evenly over all VMs',
     # deploys.py reports this.
-    'deploy-stalled': 'the pods did not agree on a leader, or nobody ran the singleton',
+    'deploy-stalled': 'the pods did not agree on a leader, the singleton or the shards',
     # watch.py reports these.
     'companion-down': 'a healthy VM lost its companion',
     'singleton-moved': 'the singleton stopped on a healthy VM',

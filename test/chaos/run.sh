@@ -35,7 +35,7 @@ erlc -o "$dir" "$root"/erl/src/*/*.erl "$root"/erl/erlang/*.erl "$here"/app/*.er
 
 # The harness gets its own network, mounts and process ids, so its faults cannot reach anything else on the machine. The
 # inner shell is process 1: it reaps orphans, and when it ends, the kernel kills all nodes. `ip netns` writes to /run.
-KUBE_BIN=${KUBE_BIN:-} PYTHONPATH=$root/test/support CHAOS_EBIN=$dir CHAOS_PROGRAM=$program unshare --net --mount --pid --fork --mount-proc --kill-child \
+KUBE_BIN=${KUBE_BIN:-} PYTHONPATH=$root/test/support CHAOS_EBIN=$dir CHAOS_PROGRAM=$program unshare --net --ipc --mount --pid --fork --mount-proc --kill-child \
   sh -c 'mount -t tmpfs none /run && "$@"; exit $?' sh python3 -B "$here/main.py" "$@" &
 namespace=$!
 wait "$namespace"

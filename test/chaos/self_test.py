@@ -3,6 +3,7 @@ import time
 from types import SimpleNamespace
 
 import convergence
+from bank import BankChecker, unbalanced_shards
 from deploys import Deploys
 from ledger import LedgerChecker
 from report import KINDS
@@ -29,6 +30,21 @@ FALSE_FIELDS = {
     'fenced-not-held': {'tokens': ()},
 }
 
+# Each of these logs of an account whose stored balance is 1 must cause exactly this finding.
+PAID = {'type': 'deposit', 'result': ('ok', 1)}
+HANDLED = {'type': 'handled'}
+STARTED = {'type': 'started'}
+FALSE_BANK_LOGS = [
+    ('deposit-lost', [PAID, PAID]),
+    ('deposit-lost', [PAID | {'result': ('ok', 2)}]),
+    ('deposit-failed', [PAID | {'result': ('error', ('maybe_handled', 'timeout')), 'began': float('inf')}]),
+    ('wrongly-delivered', [HANDLED, HANDLED]),
+    ('wrongly-delivered', [PAID | {'result': ('error', ('not_delivered', 'buffer_full'))}, HANDLED]),
+    ('token-twice', [STARTED, STARTED | {'pid': 'n2/1/1.0'}]),
+    ('wrote-after-a-greater-token', [STARTED, STARTED | {'pid': 'n1/1/2.0'}, HANDLED]),
+    ('wrote-after-a-greater-token', [STARTED | {'pid': 'n2/1/1.0', 'token': 2}, STARTED]),
+]
+
 
 def run(steps, report):
     steps.play('start', 'quiet')
@@ -37,6 +53,7 @@ def run(steps, report):
     report.tolerated = set(KINDS)
     test = SelfTest(steps, report)
     test.falsify_snapshots()
+    test.falsify_bank()
     test.delay_a_write()
     test.plant_in_tables()
     test.plant_singletons()
@@ -63,6 +80,20 @@ class SelfTest:
         for descriptors in 10, 10, 100, 200:
             self._checker.resources.add('a planted process', {'descriptors': descriptors})
         self._expect(['growth'], self._checker.resources.check)
+
+    def falsify_bank(self):
+        usual = {'key': 'ann', 'id': 1, 'pid': 'n1/1/1.0', 'token': 1, 'began': 0, 'time': time.time()}
+        for number, (kind, log) in enumerate(FALSE_BANK_LOGS, start=1):
+            before = self._report.findings.copy()
+            bank = BankChecker(self._cluster, self._report)
+            bank.forbid_failures()
+            bank.judge([SimpleNamespace(**usual | fields) for fields in log], {'ann': 1})
+            found = set(self._report.findings - before)
+            self._report.case(f'false bank log {number} is reported as {kind}', passed=found == {kind})
+            self.detected |= found - {'token-twice', 'wrote-after-a-greater-token'}  # The singleton must cause these.
+        lopsided = ('ok', {'shards': 3, 'owners': {self._cluster.hosts[0].vm_node: 3}})
+        problems = unbalanced_shards(dict.fromkeys(self._cluster.hosts, lopsided))
+        self._expect(['shards'], lambda: self._checker.report_problems(problems))
 
     def delay_a_write(self):
         """A record that was stamped before its successor's start and appended after it needs a pause as its excuse."""

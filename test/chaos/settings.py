@@ -14,10 +14,14 @@ class Settings:
     visibility: str = 'visible'
     # In deploys, discovery reads a node file, or the EndpointSlice of a Kubernetes API server.
     listing: str = 'file'
+    # With 0, deploys leave out the slow rounds in which old and new pods cannot meet.
+    splits: int = 1
     net_ticktime: int = 60
     # This many processes per VM make random calls, from the step `work` to the next quiet point. With any
     # workers, six more per VM hand names over to each other.
     workers: int = 0
+    # With any accounts, the run has a PostgreSQL server, and each VM pays into these entities; see bank.py.
+    accounts: int = 0
     # The workers and the schedule of faults draw from this seed.
     seed: int = 1
     # The harness waits this many seconds for anything that must happen, such as a boot or convergence.

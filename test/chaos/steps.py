@@ -6,6 +6,7 @@ quiet point: `singleton` ran the singleton, `leader` led the election, and `othe
 import inspect
 import signal
 
+import late_write
 import network
 from host import send_signal
 
@@ -143,6 +144,21 @@ class Steps:
             value = host.ask(expression)
             if value is not True:
                 self._report.finding('expectation', f'{host.name}: {"no answer" if value is None else value}')
+
+    def expect_no_loss(self, fault):
+        """A write of an account that the fault has replaced must change nothing; see late_write.py."""
+        late_write.play(self.cluster, fault, 'recipe')
+        self.checker.bank.check()
+
+    def expect_loss(self, fault, condition):
+        """With the condition `token_only` or `none` in place of the recipe's, the checker must find a lost deposit."""
+        late_write.play(self.cluster, fault, condition)
+        before = self._report.findings['deposit-lost']
+        self._report.tolerated.add('deposit-lost')
+        self.checker.bank.check()
+        self._report.tolerated.remove('deposit-lost')
+        if self._report.findings['deposit-lost'] == before:
+            self._report.finding('expectation', 'the checker found no lost deposit')
 
     def eval(self, hosts, expression):
         """Prints the value of an Erlang expression."""

@@ -1,4 +1,4 @@
-%% The application under test on one host: remora and a singleton under one supervisor, as the documentation shows them.
+%% The application under test on one host: remora, a singleton and entities under one supervisor, as the documentation shows them.
 %% The application only records what it sees. The checkers run outside the cluster, where no fault reaches them.
 -module(chaos_app).
 -behaviour(application).
@@ -10,10 +10,10 @@
 %% The control connection comes last, because the harness takes it as the sign that the VM has booted.
 main() ->
     ok = application:load({application, chaos, [{mod, {?MODULE, []}}, {vsn, "1"}, {applications, [kernel, stdlib]}]}),
+    chaos_workload:init(),
     case application:start(chaos, permanent) of
         ok ->
             persistent_term:put(first_supervisor, whereis(remora_sup)),
-            chaos_workload:init(),
             chaos_subscriber:start(),
             chaos_tables:start_scopes(),
             chaos_workload:start(setting(workers)),
@@ -34,7 +34,15 @@ start(_Type, _Arguments) -> supervisor:start_link({local, ?MODULE}, ?MODULE, [])
 
 stop(_State) -> ok.
 
-init([]) -> {ok, {#{strategy => rest_for_one}, [remora:child_spec(options()), chaos_singleton:child_spec()]}}.
+init([]) ->
+    {ok, {#{strategy => rest_for_one}, [remora:child_spec(options()), chaos_singleton:child_spec() | bank(setting(accounts))]}}.
+
+bank(0) ->
+    [];
+bank(Accounts) ->
+    [#{id => database, start => {database, start_link, []}},
+     chaos_account:child_spec(),
+     #{id => teller, start => {chaos_teller, start_link, [Accounts]}, shutdown => infinity}].
 
 %% Failure detection, elections and leases keep their default timing, because that is what users run.
 options() ->

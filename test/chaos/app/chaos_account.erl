@@ -1,0 +1,42 @@
+%% Runs the manual's account.erl as an entity. It records each deposit that arrives, and that it is alive, so that two
+%% instances at once leave a trace even if one gets no messages.
+-module(chaos_account).
+-behaviour(gen_server).
+
+-export([child_spec/0, start_link/2]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
+
+-define(ALIVE_EVERY_MS, 250).
+
+%% The short idle timeout makes deposits race with idle stops.
+child_spec() ->
+    remora_entity:child_spec(accounts, {?MODULE, start_link, []}, #{idle_timeout => 1_000, keep => fun kept/0}).
+
+kept() -> [integer_to_binary(Number) || Number <- lists:seq(1, 12)].
+
+start_link(Key, Token) -> gen_server:start_link(?MODULE, {Key, Token}, []).
+
+init({Key, Token}) ->
+    process_flag(trap_exit, true),
+    put(instance, #{key => Key, token => Token}),
+    record(started, #{}),
+    self() ! alive,
+    account:init({Key, Token}).
+
+handle_call({deposit, Id}, From, Account) ->
+    record(handled, #{id => Id}),
+    account:handle_call({deposit, 1}, From, Account).
+
+handle_cast(Request, Account) -> account:handle_cast(Request, Account).
+
+handle_info(alive, Account) ->
+    record(alive, #{}),
+    erlang:send_after(?ALIVE_EVERY_MS, self(), alive),
+    {noreply, Account}.
+
+%% The delay exposes a successor that does not wait for the exit.
+terminate(_Reason, _Account) ->
+    timer:sleep(20),
+    record(stopped, #{}).
+
+record(Type, Fields) -> chaos_log:bank(Type, maps:merge(get(instance), Fields)).
