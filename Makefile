@@ -23,7 +23,7 @@ help:
 	@echo "make sim-scopes     the same of native scopes: connections that fail, companions that hang, die and return"
 	@echo "make beam     Common Test, SUITES=\"link call\"      make otp27 otp29  newer OTPs beside the machine's own"
 	@echo "make chaos    random faults in a cluster of real VMs, SEED=1 MINUTES=5; needs root"
-	@echo "make deploys  a singleton through rolling restarts of five VMs, ROUNDS=20; for half an hour"
+	@echo "make deploys  a singleton and entities through rolling restarts of five VMs, ROUNDS=20; for half an hour"
 	@echo "make model    spin on the models of elections, scopes and shards, for a quarter of an hour"
 	@echo "make otp-suites  OTP's own test suites with native nodes as their peers, for most of an hour"
 	@echo "make install  PREFIX=/usr/local                    make clean   removes build/ and priv/remora"
@@ -104,15 +104,16 @@ beam: programs otp27 otp29
 chaos: ARBITER = voters
 chaos: VISIBILITY = visible
 chaos: deps-chaos build
-	@test/chaos/run.sh --seed $(SEED) --minutes $(MINUTES) --set arbiter=$(ARBITER) --set visibility=$(VISIBILITY)
+	@test/chaos/run.sh --seed $(SEED) --minutes $(MINUTES) --set arbiter=$(ARBITER) --set visibility=$(VISIBILITY) --set accounts=100
 
 deploys: ROUNDS = 20
-deploys: programs otp27 otp29
+deploys: deps-chaos programs otp27 otp29
 	@REMORA_OTP=25 REMORA_ROUNDS=$(ROUNDS) REMORA_VMS=5 REMORA_FIGURES=$(CURDIR)/build/deploys.txt test/beam/run.sh rolling
 	@cat build/deploys.txt
 	@test/beam/run.sh deploy
 	@for arbiter in automatic lease; do for size in 1 2 3 5; do \
 	  test/chaos/run.sh --deploys $(ROUNDS) --set hosts=$$size --set arbiter=$$arbiter --set listing=kubernetes || exit 1; done; done
+	@for arbiter in automatic lease; do test/chaos/run.sh --deploys $(ROUNDS) --set arbiter=$$arbiter --set accounts=100 || exit 1; done
 
 otp-suites: programs otp27 otp29
 	@failed=0; for otp in 25 27 29; do test/otp/run.sh $$otp || failed=1; done; exit $$failed

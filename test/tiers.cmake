@@ -172,6 +172,8 @@ remora_test(chaos.deploys.automatic full 90 ${one_cluster}
   RUN test/chaos/run.sh --deploys 4 --set hosts=2 --set arbiter=automatic --set listing=kubernetes)
 remora_test(chaos.deploys.lease full 120 ${one_cluster}
   RUN test/chaos/run.sh --deploys 2 --set hosts=2 --set arbiter=lease)
+remora_test(chaos.deploys.accounts full 60 ${one_cluster}
+  RUN test/chaos/run.sh --deploys 1 --set arbiter=automatic --set accounts=100 --set splits=0)
 file(GLOB scenarios CONFIGURE_DEPENDS chaos/scenarios/*.steps)
 foreach(script ${scenarios})
   get_filename_component(scenario ${script} NAME_WE)
