@@ -92,6 +92,7 @@ add 10: {ok,15}
 END
 
 prints elixir <<'END'
+ann has 42, and ben has 7
 Counter.add(2) is 42
 a second one is refused
 a plain node, by global, adds 100: 142
