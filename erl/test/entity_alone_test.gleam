@@ -296,6 +296,7 @@ pub fn a_drain_moves_an_actor_and_loses_no_message_test() {
   let assert Ok(Started("ann", new_token)) = process.receive(events, patience)
   let assert True = new_token > old_token
   let assert False = has_an_actor(owner)
+  list.each(peers, testing.stop_peer)
 }
 
 fn has_an_actor(peer: testing.Peer) -> Bool {
