@@ -92,6 +92,7 @@ add 10: {ok,15}
 END
 
 prints elixir <<'END'
+ann has 42, and ben has 7
 Counter.add(2) is 42
 a second one is refused
 a plain node, by global, adds 100: 142
@@ -123,6 +124,12 @@ prints lobby <<'END'
 three players are online, have been welcomed by RPC, and are invited by the matchmaker
 the matchmaker's VM is killed
 the others have told the chat, list two players, and are invited by a new matchmaker
+END
+
+prints bank <<'END'
+three nodes pay into one account
+the account's VM is killed with SIGKILL
+the account has moved to another node, with every confirmed deposit
 END
 
 prints chat <<'END'
