@@ -110,14 +110,14 @@ set(full_only_tls_parity variants)
 set(full_only_vm_life network_comes_later)
 
 # These take longest on one release, in seconds. The others take less than 20.
-set(costs shim_singleton 190 scope 85 scope_fence 75 shim_election 65 global 65 election 55 shim 55 shim_membership 55 door 55
+set(costs shim_singleton 190 entity_cluster 90 scope 85 scope_fence 75 shim_election 65 global 65 election 55 shim 55 shim_membership 55 door 55
   shim_discovery 45 discovery 45 tls 40 shim_race 35 shim_many 35 model 30 program 30 frame 25 handshake 25 membership 25
   automatic_voters 70 hidden 65 singleton_tree 30 shim_local 45 shim_healing 25 tls_parity 90 vm_settings 35 page 60 rolling 60 scope_cut 30)
 
 # The suites of the package run again with hidden companions, and with both kinds in one cluster. shim_many is about calls that
 # share the way through a visible companion, and shim about starting and stopping a single one.
 set(with_mixed automatic_voters scope scope_fence shim_api shim_election shim_membership)
-set(with_hidden ${with_mixed} shim_discovery shim_guard shim_healing shim_local shim_race shim_singleton tls
+set(with_hidden ${with_mixed} entity_cluster shim_discovery shim_guard shim_healing shim_local shim_race shim_singleton tls
   vm_settings)
 
 file(GLOB suites CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}/beam beam/*_SUITE.erl)
@@ -142,9 +142,9 @@ foreach(suite ${suites})
   endforeach()
   file(STRINGS beam/${suite}_SUITE.erl runs_on_each_release REGEX "suite\\.hrl|remora_ct:all")
   if(full_only OR runs_on_each_release)
-    # The longest suites meet OTP 27 only in mixed clusters here. `make beam` runs every release. TLS differs too much by release.
-    if(cost GREATER_EQUAL 55 AND NOT suite STREQUAL tls_parity)
-      list(APPEND environment "REMORA_OTP=25 29 25+27 27+29")
+    # The longer suites meet OTP 27 only in a cluster with 25 here. `make beam` runs every release. TLS differs too much by release.
+    if(cost GREATER_EQUAL 25 AND NOT suite MATCHES "^tls")
+      list(APPEND environment "REMORA_OTP=25 29 25+27")
     endif()
     math(EXPR cost "3 * ${cost}")
     remora_test(suite.${suite}.full full ${cost} NEEDS suites otp

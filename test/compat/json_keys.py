@@ -1,4 +1,4 @@
-"""json_keys.py PAGE STATUS ALL: fails unless the two outputs of `remora status --json` have each key that the page lists."""
+"""json_keys.py PAGE STATUS ALL: fails unless the two outputs of `remora status --json` have the keys of the page."""
 import json
 import re
 import sys

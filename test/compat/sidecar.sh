@@ -30,9 +30,9 @@ pair_works() { # COMMIT
 keeps_json_keys() {
   REMORA_COOKIE=wrong "$remora" ping "side_$last_release@127.0.0.1" # It causes a warning.
   git -C "$root" show "$last_release:cnode/doc/observability.md" >page
-  "$remora" status --json "side_$last_release@127.0.0.1" >status
-  "$remora" status --json --all "side_$last_release@127.0.0.1" >all
-  python3 "$root/test/compat/json_keys.py" page status all
+  "$remora" status --json "side_$last_release@127.0.0.1" >one.json
+  "$remora" status --json --all "side_$last_release@127.0.0.1" >all.json
+  python3 "$root/test/compat/json_keys.py" page one.json all.json
 }
 
 start_epmd || exit 1

@@ -23,6 +23,7 @@ gleam() {
   done
 }
 END
+# shellcheck disable=SC2016 # The backticks are Markdown.
 sed -n '/^<!-- step -->$/,/^```$/{/^<!--/d; /^```/d; p}' "$root/erl/doc/production.md" >>"$dir/steps"
 
 runs() {
