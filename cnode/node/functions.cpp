@@ -64,15 +64,17 @@ void functions::mark_built_in() {
 std::string functions::describe_duplicates() const {
   std::string out;
   for (auto const& [k, f] : table_)
-    if (f.is_duplicate) out += fmt::format("{}:{}/{} was added twice; ", k.module, k.name, k.arity);
+    if (f.is_duplicate && !f.is_built_in)
+      out += fmt::format("{}:{}/{} was added twice; ", k.module, k.name, k.arity);
   return out.empty() ? out : out + "functions must differ in name or arity";
 }
 
 etf::term functions::trace(std::string_view module, std::string_view name, etf::view arguments,
                            etf::view cause) const {
   auto const arity = arguments.list()->left();
-  if (!hides_all_arguments_ && find(module, name, arity) == nullptr)
-    return stack_trace(module, name, arguments);
+  auto const* const found = find_entry(module, name, arity);
+  if (!hides_all_arguments_ && (found == nullptr || found->is_built_in))
+    return stack_trace(module, name, arguments, cause);
   return stack_trace(module, name, etf::make(arity), cause);
 }
 

@@ -195,7 +195,7 @@ public:
   void mark_built_in();                    // A program may replace the functions that are there now.
   std::string describe_duplicates() const; // A sentence if any other was replaced, or else empty.
   // The stack trace of a failed call has the arity, because arguments may be secrets. Until hide_all_arguments(), a
-  // call of an undefined function shows them, as on OTP.
+  // call of an undefined or built-in function shows them, as on OTP.
   etf::term trace(std::string_view module, std::string_view name, etf::view arguments,
                   etf::view cause = {}) const;
   void hide_all_arguments() { hides_all_arguments_ = true; }

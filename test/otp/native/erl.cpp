@@ -96,6 +96,7 @@ int main(int argc, char** argv) {
   auto const& start = flags["-s"];
   if (start.size() > 3 && start[0] == "slave") otp::serve_master(node, start[2], start[3]);
   if (start.size() > 3 && start[0] == "test_server_node") otp::serve_test_server(node, start[3]);
+  node.functions().mark_built_in(); // They stand in for OTP's, so their stack traces have arguments.
   auto const ended = node.run();
   if (!ended.detail.empty()) std::fprintf(stderr, "%s\n", ended.detail.c_str());
   return ended.status == run_status::left ? 0 : 1;
