@@ -56,7 +56,7 @@ static void* block_in(void* call) {
 }
 
 static void cancel(char* call) {
-  pthread_t thread;
+  pthread_t thread = 0;
   void* result = NULL;
   pthread_create(&thread, NULL, block_in, call);
   usleep(20000);
