@@ -23,7 +23,7 @@ help:
 	@echo "make sim-scopes     the same of native scopes: connections that fail, companions that hang, die and return"
 	@echo "make beam     Common Test, SUITES=\"link call\"      make otp27 otp29  newer OTPs beside the machine's own"
 	@echo "make chaos    random faults in a cluster of real VMs, SEED=1 MINUTES=5; needs root"
-	@echo "make deploys  a singleton and entities through rolling restarts of five VMs, ROUNDS=20; for half an hour"
+	@echo "make deploys  a singleton and entities through rolling restarts of five VMs, ROUNDS=20; for over half an hour"
 	@echo "make model    spin on the models of elections, scopes and shards, for a quarter of an hour"
 	@echo "make otp-suites  OTP's own test suites with native nodes as their peers, for most of an hour"
 	@echo "make install  PREFIX=/usr/local                    make clean   removes build/ and priv/remora"

@@ -86,4 +86,4 @@ find({name, Name}) -> remora_registry:whereis(Name).
 
 %% @doc Is it small enough to be sent?
 -spec check_size(term()) -> ok | {error, too_large()}.
-check_size(Message) -> remora_settings:check_message_size(Message).
+check_size(Message) -> remora_message_size:check(Message).

@@ -4,7 +4,6 @@
 -module(remora_settings).
 -on_load(init/0).
 
--export([check_message_size/1]).
 -export([set_allow_atom_creation/1, is_allow_atom_creation/0, set_max_new_atoms/1, max_new_atoms/0,
          set_atom_budget/1, take_atom/0, new_atoms/0,
          set_max_node_atoms/1, max_node_atoms/0, take_node_atom/0, node_atoms/0, take_scope_atom/0,
@@ -122,12 +121,3 @@ make(Kept, Old) ->
     atomics:put(All, ?MAX_NODE_ATOMS, ?DEFAULT_NODE_ATOMS),
     _ = [atomics:put(All, I, atomics:get(Old, I)) || I <- lists:seq(1, Kept)],
     persistent_term:put(?MODULE, All).
-
-%% @private
--spec check_message_size(term()) -> ok | {error, {too_large, Bytes :: pos_integer(), Max :: pos_integer()}}.
-check_message_size(Message) ->
-    Max = max_message_size(),
-    case erlang:external_size(Message) of
-        Bytes when Bytes =< Max -> ok;
-        Bytes -> {error, {too_large, Bytes, Max}}
-    end.

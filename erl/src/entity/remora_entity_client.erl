@@ -51,7 +51,8 @@ request(Id, Key, Mode, MakeMessage, Patience) ->
         {ok, Kind, Sender} ->
             Alias = monitor(process, Sender, [{alias, demonitor}]),
             Result = case make_letter(Key, MakeMessage(Alias)) of
-                         {ok, Letter} -> submit(Alias, #request{kind = Kind, sender = Sender, mode = Mode, letter = Letter, patience = deadline(Patience)});
+                         {ok, Letter} ->
+                             submit(Alias, #request{kind = Kind, sender = Sender, mode = Mode, letter = Letter, patience = deadline(Patience)});
                          {error, Why} -> {error, {not_delivered, Why}}
                      end,
             true = demonitor(Alias),
@@ -69,7 +70,7 @@ find_sender({ok, Kind}, Key) ->
 make_letter(_Key, {error, Why}) -> {error, {bad_message, Why}};
 make_letter(Key, whereis) -> make_letter(Key, whereis, check_key(Key));
 make_letter(Key, {ok, Message}) ->
-    make_letter(Key, {message, Message}, case check_key(Key) of ok -> remora_settings:check_message_size(Message); Error -> Error end).
+    make_letter(Key, {message, Message}, case check_key(Key) of ok -> remora_message_size:check(Message); Error -> Error end).
 
 make_letter(_Key, _Body, {error, _} = Error) -> Error;
 make_letter(Key, Body, ok) ->

@@ -75,5 +75,6 @@ perform(disconnect, #state{channel = Channel} = State) ->
     State#state{channel = none};
 perform({set_timer, Ms}, State) -> State#state{timer = erlang:start_timer(Ms, self(), ?MODULE)};
 perform({dropped, Count, Error}, #state{kind = Kind} = State) ->
-    remora_log:own(warning, "~b of the messages for ~ts failed; the first: ~ts", [Count, remora_entity_kind:name(Kind), remora_entity_error:format(Error)]),
+    remora_log:own(warning, "~b of the messages for ~ts failed; the first: ~ts",
+                   [Count, remora_entity_kind:name(Kind), remora_entity_error:format(Error)]),
     State.
