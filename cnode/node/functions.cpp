@@ -75,7 +75,9 @@ etf::term functions::trace(std::string_view module, std::string_view name, etf::
   auto const* const found = find_entry(module, name, arity);
   if (!hides_all_arguments_ && (found == nullptr || found->is_built_in))
     return stack_trace(module, name, arguments, cause);
-  return stack_trace(module, name, etf::make(arity), cause);
+  // Callers recognise a missing function by a list of arguments, so it gets placeholders.
+  auto const hidden = found == nullptr ? etf::atoms(std::vector<std::string>(arity, "_")) : etf::make(arity);
+  return stack_trace(module, name, hidden, cause);
 }
 
 } // namespace remora::node

@@ -150,7 +150,8 @@ view holder::make_view(table const& rows, std::string const& obstacle) const {
     out.problem =
         "no node hosts them; a new leader first waits for name_lease, and a node that drains hosts none";
   else
-    out.problem = "the leader has not granted all shards yet; each takes one of its election_names_max names";
+    out.problem =
+        "the leader is still placing the shards; if that lasts, check the limits in `remora status`";
   return out;
 }
 

@@ -259,7 +259,7 @@ permanent_server_ends_the_service(Config) ->
 
 traces_have_no_arguments(Config) ->
     with_service(Config, fun() ->
-        ?assertError({exception, undef, [{m, same, 2, []}]}, call(same, [user, password])),
+        ?assertError({exception, undef, [{m, same, ['_', '_'], []}]}, call(same, [user, password])),
         {_, Ref} = spawn_monitor(service_node(), m, same, [password]),
         {badarg, [{m, same, 1, _}] = Stack} = receive {'DOWN', Ref, _, _, Reason} -> Reason end,
         ?assertError({exception, badarg, Stack}, call(same, [password])),

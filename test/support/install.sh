@@ -32,7 +32,7 @@ is_complete() {
     share/bash-completion/completions/remora \
     share/doc/remora/CHANGELOG.md share/doc/remora/LICENSE share/doc/remora/README.md \
     share/doc/remora/examples/calc.cpp share/doc/remora/examples/double_ei.c share/doc/remora/examples/double_remora.c \
-    share/doc/remora/examples/store/CMakeLists.txt share/doc/remora/examples/store/gleam.toml \
+    share/doc/remora/examples/lines.cpp share/doc/remora/examples/store/CMakeLists.txt share/doc/remora/examples/store/gleam.toml \
     share/doc/remora/examples/store/src/app.gleam share/doc/remora/examples/store/store.cpp \
     share/doc/remora/remora.toml share/fish/vendor_completions.d/remora.fish \
     share/man/man1/remora.1 share/zsh/site-functions/_remora >"$dir/expected"

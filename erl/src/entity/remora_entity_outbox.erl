@@ -49,7 +49,8 @@ count_before(Mark, #outbox{waiting = Waiting, sent = Sent}) ->
     length([Id || {Id, {_, _}} <- maps:to_list(Waiting) ++ maps:to_list(Sent), Id < Mark]).
 
 -spec handle(event(), outbox()) -> {[effect()], outbox()}.
-handle({submit, _, {_, Alias}}, #outbox{is_sealed = true} = Box) -> {[{tell, Alias, {not_delivered, not_started}}], Box};
+handle({submit, _, {_, Alias}}, #outbox{is_sealed = true} = Box) ->
+    {[{tell, Alias, {not_delivered, {refused, <<"this node is stopping">>}}}], Box};
 handle({submit, _, {_, Alias}}, #outbox{owner = {failed, Why}} = Box) -> {[{tell, Alias, {not_delivered, Why}}], Box};
 handle({submit, _, {_, Alias}}, #outbox{waiting = Waiting, sent = Sent, size = Size, channel = Channel} = Box)
   when map_size(Waiting) + map_size(Sent) >= Size ->
