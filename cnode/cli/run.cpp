@@ -121,7 +121,8 @@ std::string reload_log_level(settings const& s) {
 
 } // namespace
 
-int run(settings const& s, std::function<void(runtime&)> const& prepare) {
+int run(settings const& s, std::function<void(runtime&)> const& prepare,
+        std::function<void(int)> const& stopped) {
   struct sigaction crash_handler {}; // The program's own takes precedence over that of the log.
   ::sigaction(SIGABRT, nullptr, &crash_handler);
   open_log({.level = s.log_level, .format = s.log_format}); // first: what is wrong is told in the same form
@@ -150,6 +151,7 @@ int run(settings const& s, std::function<void(runtime&)> const& prepare) {
   });
   auto const result = node.run();
   io::block_signals();
+  if (stopped) stopped(exit_code_of(result.status));
   if (result.status != run_status::left) complain(result.detail);
   close_log();
   return exit_code_of(result.status);

@@ -20,6 +20,8 @@ std::optional<int> parse_command_line(CLI::App& app, int argc, char const* const
                                       std::string& config);
 
 // Starts, prints the ready line, serves; answers the exit code. `prepare` may add functions and processes.
-int run(settings const& s, std::function<void(runtime&)> const& prepare = {});
+// `stopped` gets the exit code before the runtime waits for its remaining jobs.
+int run(settings const& s, std::function<void(runtime&)> const& prepare = {},
+        std::function<void(int)> const& stopped = {});
 
 } // namespace remora::cli

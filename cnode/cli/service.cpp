@@ -12,6 +12,9 @@
 #include <algorithm>
 #include <filesystem>
 #include <iostream>
+#include <sys/prctl.h>
+#include <thread>
+#include <unistd.h>
 
 namespace remora {
 
@@ -25,13 +28,24 @@ void prepare_checked(runtime& node, std::function<void(runtime&)> const& prepare
   if (auto const text = node.functions().describe_duplicates(); !text.empty()) throw std::logic_error(text);
 }
 
+// A job that is stuck would keep the supervisor from restarting the service.
+void limit_exit_time(int status) {
+  std::thread([status] {
+    std::this_thread::sleep_for(service_exit_time);
+    ::_exit(status);
+  }).detach();
+}
+
 int serve(cli::settings const& settings, std::function<void(runtime&)> const& prepare) {
-  if (!settings.lifeline.empty()) io::exit_after_stdin_closes(service_exit_time, cli::exit_failed);
-  return cli::run(settings, [&](runtime& node) {
+  auto const prepare_service = [&](runtime& node) {
     node.functions().hide_all_arguments();
     otp::install_batched_calls(node.node());
     prepare_checked(node, prepare);
-  });
+  };
+  if (settings.lifeline.empty()) return cli::run(settings, prepare_service);
+  ::prctl(PR_SET_PDEATHSIG, SIGCONT); // A stopped process would not notice the end of its VM.
+  io::exit_after_stdin_closes(service_exit_time, cli::exit_failed);
+  return cli::run(settings, prepare_service, limit_exit_time);
 }
 
 std::vector<node::function_signature> functions_added_by(std::function<void(runtime&)> const& prepare) {

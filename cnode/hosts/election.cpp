@@ -515,7 +515,9 @@ void election::shared::stand_down(Which which, ending how) {
 
 base::duration election::shared::lease_left_of(std::uint64_t owner) const {
   auto const left = now->core.name_lease_left(owner, node().now());
-  return gives_way ? std::min(left, leases_end_by - node().now()) : left;
+  auto const c = now->candidates.find(owner);
+  bool const is_revoked = gives_way && (c == now->candidates.end() || !shard::parse_name(c->second.name));
+  return is_revoked ? std::min(left, leases_end_by - node().now()) : left;
 }
 
 void election::shared::give_back(std::uint64_t owner, ending how) {
@@ -745,8 +747,10 @@ std::vector<std::string> election::unheld_names() const {
   return {names.begin(), names.end()};
 }
 
+// Shards are left out: they close by themselves, and revoking one would lose the mailboxes of its entities.
 void election::take_back() {
-  if (all_->now) all_->stand_down([](auto const&) { return true; }, shared::ending::with_lease);
+  if (all_->now)
+    all_->stand_down([](auto const& c) { return !shard::parse_name(c.name); }, shared::ending::with_lease);
 }
 
 void election::stay() {

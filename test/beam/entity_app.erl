@@ -5,11 +5,16 @@
 
 %% No application owns the supervisor, as under `gleam run'.
 start(Options) -> start({?MODULE, start_link, []}, Options).
+start(normal, Children) -> supervisor:start_link(?MODULE, {supervise, Children});
 start(Start, Options) -> supervise(remora_entity:child_spec(things, Start, Options)).
+
+start_application(Children) ->
+    ok = application:load({application, ?MODULE, [{mod, {?MODULE, Children}}]}),
+    application:start(?MODULE).
 
 supervise(Child) ->
     _ = ets:whereis(?MODULE) =/= undefined orelse ets:new(?MODULE, [named_table, public, ordered_set, {heir, spawn(timer, sleep, [infinity]), none}]),
-    {ok, Sup} = supervisor:start_link({local, ?MODULE}, ?MODULE, {supervise, Child}),
+    {ok, Sup} = supervisor:start_link({local, ?MODULE}, ?MODULE, {supervise, [Child]}),
     true = unlink(Sup),
     ok.
 
@@ -67,7 +72,7 @@ start_singleton(#{token := Token}) ->
     ok = remora_singleton_route:serve(<<"single">>, Pid, none, none),
     {ok, Pid}.
 
-init({supervise, Child}) -> {ok, {#{intensity => 1, period => 3_600}, [Child]}};
+init({supervise, Children}) -> {ok, {#{intensity => 1, period => 3_600}, Children}};
 init({refuses, _}) -> {stop, no_database};
 init({Key, Token}) ->
     process_flag(trap_exit, Key =/= plain),
@@ -90,6 +95,7 @@ handle_cast(What, {Key, Token} = State) -> note(Key, Token, What), {noreply, Sta
 handle_info({'EXIT', _, _}, State) -> {noreply, State};
 handle_info(What, State) -> handle_cast(What, State).
 
+terminate(_Reason, {{says_goodbye, To}, _}) -> call(To, goodbye);
 terminate(Reason, {Key, Token}) ->
     gate(slow_stop, Key),
     note(Key, Token, {stopped, Reason}).

@@ -8,7 +8,8 @@
 -define(KEYS, lists:seq(1, 24)).
 -define(LONG_LEASE_MS, 6_000).
 
-cases() -> [graceful_changes, failures, another_count_is_refused, singleton_on_the_same_routing, metrics_and_missing_arbiter].
+cases() ->
+    [graceful_changes, failures, kinds_call_each_other_at_sigterm, another_count_is_refused, singleton_on_the_same_routing, metrics_and_missing_arbiter].
 
 peers() -> [peer_opts(), peer_opts()].
 peer_opts() -> maps:update_with(modules, fun(Modules) -> [entity_app | Modules] end, shim_ct:peer_opts(?MODULE)).
@@ -23,7 +24,7 @@ end_per_testcase(_, Config) ->
 graceful_changes(Config) ->
     [A, B, C] = Vms = cluster(Config, #{name_lease => ?LONG_LEASE_MS}),
     app(C, keep_journal_at, [name(A)]),
-    [ok = app(Vm, start, [#{}]) || Vm <- [A, B]],
+    [ok = app(Vm, start, [#{shutdown => 60_000}]) || Vm <- [A, B]],
     Two = await_balance(A, [A, B]),
     Traffic = [{Vm, app(Vm, start_traffic, [?KEYS])} || Vm <- [A, B]],
 
@@ -35,10 +36,17 @@ graceful_changes(Config) ->
     change_leader(Vms),
     [restart(B, Process) || Process <- [remora_store, remora_server, remora_beat, remora_subscribers]],
     true = rcall(B, erlang, exit, [app(B, row, [host]), kill]),
-    await_new_lease(B, Three),
+    await_new_lease(B, erlang:phash2(element(1, entity_on(A, B, Vms)), 128)),
     ?assertEqual(Three, await_balance(A, Vms)),
     ?assertEqual(Pids, [who(A, Key) || Key <- ?KEYS]),
 
+    %% A drain that times out says so, and takes no shard away from an entity that is still working.
+    {Slow, Working, _} = entity_on(A, B, Vms),
+    ok = rcall(A, remora_entity, cast, [things, Slow, {run, fun() -> register(working, self()), receive go -> ok end end}]),
+    await(fun() -> rcall(B, erlang, whereis, [working]) =:= Working end),
+    ?assertMatch({error, {left, _}}, rcall(B, remora_cluster, drain, [200])),
+    await_new_lease(B, erlang:phash2(Slow, 128)),
+    go = rcall(B, erlang, send, [Working, go]),
     ?assertEqual(ok, rcall(B, remora_cluster, drain, [60_000])),
     ?assertMatch({ok, #{entities := 0}}, rcall(B, remora_entity, status, [things])),
     await_balance(A, [A, C]),
@@ -75,6 +83,11 @@ failures(Config) ->
     Received = [Message || {_, _, _, <<_/binary>> = Message} <- journal(Vms)],
     ?assertEqual(lists:usort(Received), lists:sort(Received)),
 
+    {Hanging, _, _} = entity_on(A, C, Vms),
+    Hang = fun() -> await(fun() -> process_info(self(), monitored_by) =/= {monitored_by, []} end), signal_own_vm("STOP") end,
+    ?assertEqual({error, {maybe_handled, owner_lost}}, app(A, call, [Hanging, {run, Hang}])),
+    remora_ct:thaw(C),
+
     {_, InMinority, _} = entity_on(A, A, Vms),
     await_voters(A),
     Companions = [#{os_pid => shim_ct:os_pid(Vm)} || Vm <- [B, C]],
@@ -84,10 +97,12 @@ failures(Config) ->
     end,
 
     {Killed, _, Last} = entity_on(A, C, Vms),
-    Kill = {run, fun() -> os:cmd("kill -9 " ++ os:getpid()), timer:sleep(infinity) end},
+    Kill = {run, fun() -> signal_own_vm("KILL") end},
     ?assertEqual({error, {maybe_handled, owner_lost}}, app(A, call, [Killed, Kill])),
     ?assertMatch({_, Next} when Next > Last, await_who(A, Killed)),
     await_balance(A, [A, B]).
+
+signal_own_vm(Signal) -> os:cmd("kill -" ++ Signal ++ " " ++ os:getpid()), timer:sleep(infinity).
 
 another_count_is_refused(Config) ->
     [A, B, C] = cluster(Config, #{name_lease => ?LONG_LEASE_MS}),
@@ -118,6 +133,16 @@ metrics_and_missing_arbiter(Config) ->
     await_who(Vm, ann),
     [AwaitMetric(Line) || Line <- ["remora_shards{name=\"things\"} 1024", "remora_entities{name=\"things\"} 1",
                                    "remora_shard_moves_total{name=\"things\"} 0"]].
+
+%% The application stops its second child first, and an entity of the first calls that kind as it stops.
+kinds_call_each_other_at_sigterm(Config) ->
+    [A, _, C] = cluster(Config, #{name_lease => ?LONG_LEASE_MS}),
+    ok = app(A, start, [#{}]),
+    app(C, keep_journal_at, [name(A)]),
+    ok = app(C, start_application, [[remora_entity:child_spec(Name, {entity_app, start_link, []}) || Name <- [callers, things]]]),
+    {ok, _} = rcall(C, remora_entity, call, [callers, {says_goodbye, ann}, who, 60_000]),
+    remora_ct:terminate(C),
+    await(fun() -> lists:member(goodbye, app(A, events, [ann])) end).
 
 %% The first VM has no child of the singleton.
 singleton_on_the_same_routing(Config) ->
@@ -167,8 +192,7 @@ restart(Vm, Name) ->
     shim_ct:await_up(Vm).
 
 %% By then a lease that was no longer renewed would have ended, and the new leader has settled.
-await_new_lease(Vm, Owners) ->
-    Shard = length(lists:takewhile(fun({Node, _}) -> Node =/= name(Vm) end, Owners)),
+await_new_lease(Vm, Shard) ->
     Lease = fun() -> run(Vm, fun() -> remora_entity_kind:lease(Shard, entity_app:kind()) end) end,
     Before = Lease(),
     await(fun() -> Lease() > Before + ?LONG_LEASE_MS end).

@@ -183,13 +183,15 @@ ends_with_its_vm(Config) ->
     Program = program(Config),
     Options = (vm_options())#{name => remora_ct:unique("killed")},
     First = shim_ct:start_vm(Config, "killed", Options),
-    Stuck = remora_process:of_number(run(First, fun() ->
+    OsPid = run(First, fun() ->
         unlink(start(Program, [])),
-        OsPid = call(pid, []),
+        Number = call(pid, []),
         ok = erpc:cast(service_node(), m, hang, []),
         await_log("hanging"),
-        OsPid
-    end)),
+        Number
+    end),
+    Stuck = remora_process:of_number(OsPid),
+    remora_ct:freeze(#{os_pid => OsPid}),
     remora_ct:kill(First),
     remora_ct:stop(First),
     Second = shim_ct:start_vm(Config, "killed", Options),
@@ -250,8 +252,11 @@ duplicates_are_refused(Config) ->
         assert_contains(remora_error:format(Reason), "m:pid/0 was added twice")
     end).
 
+%% The job lasts as long as the service does.
 permanent_server_ends_the_service(Config) ->
     with_service(Config, fun() ->
+        spawn(fun() -> catch call(shell, [<<"echo stuck; exec >&- 2>&-; while kill -0 $PPID; do sleep 0.1; done">>]) end),
+        await_log("stuck"),
         ?assertExit({{badarg, _}, _}, gen_server:call({permanent, service_node()}, crash, ?WAIT)),
         {exit_status, 1, LastLine} = await_exit(),
         assert_contains(LastLine, "permanent ended")

@@ -98,12 +98,18 @@ await_deployed(Pid, Ref, Module, Looks) ->
         {Pid, done} -> done;
         {'DOWN', Ref, process, Pid, Why} -> error(Why)
     after 20 ->
-        case {sleeps_forever(Pid), pauses_in(Pid, Module)} of
+        case {sleeps_forever(Pid) orelse needs_second_node(Pid), pauses_in(Pid, Module)} of
             {true, _} -> done;
             {_, true} -> await_deployed(Pid, Ref, Module, Looks - 1);
             _ -> await_deployed(Pid, Ref, Module, Looks)
         end
     end.
+
+%% The first node of a larger cluster gets no answer from an entity until the second runs.
+needs_second_node(Pid) ->
+    lists:prefix("first", atom_to_list(node()))
+        andalso process_info(Pid, current_function) =:= {current_function, {remora_entity_client, await, 2}}
+        andalso maps:get(cluster_size, element(2, remora_rows:desired({service, election})), 1) > 1.
 
 pauses_in(Pid, Module) ->
     case process_info(Pid, current_stacktrace) of

@@ -22,7 +22,7 @@
 -module(remora_entity).
 
 -export([child_spec/1, child_spec/2, child_spec/3, start_link/3]).
--export([call/3, call/4, cast/3, send/3, whereis/2, status/1, format_error/1]).
+-export([call/3, call/4, cast/3, send/3, whereis/2, status/1]).
 -export([whereis_name/1, send/2, register_name/2, unregister_name/1]).
 
 -export_type([name/0, key/0, start/0, options/0, error/0, status/0]).
@@ -116,9 +116,6 @@ describe(Kind) ->
       owners => lists:foldl(fun(Node, Counts) -> Counts#{Node => maps:get(Node, Counts, 0) + 1} end, #{}, Nodes),
       entities => remora_entity_host:count_entities(Kind), problem => remora_entity_kind:get(problem, Kind, none)}.
 
--spec format_error(error()) -> binary().
-format_error(Error) -> remora_entity_error:format(Error).
-
 %% ---- The callbacks of `via' names -------------------------------------------------------------------------------------
 
 -spec whereis_name({name(), key()}) -> pid() | undefined.
@@ -130,7 +127,7 @@ send({Name, Key} = Via, Message) ->
     case send(Name, Key, Message) of
         ok -> ok;
         {error, Error} ->
-            remora_log:own(warning, "a message for ~0tP failed: ~ts", [Via, 20, format_error(Error)]),
+            remora_log:own(warning, "a message for ~0tP failed: ~ts", [Via, 20, remora_entity_error:format(Error)]),
             exit({badarg, {Via, Message}})
     end.
 

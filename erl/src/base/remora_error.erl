@@ -52,6 +52,9 @@ text({binary, {not_executable, Path}}) ->
 text({binary, {wrong_version, Found, Wanted}}) ->
     ["The program reports the version ", quoted(Found), "; this package is remora ", Wanted,
      " and needs a program of the same release. Upgrade the older of the two; in a checkout, rebuild the program with `make`."];
+text({Delivery, _} = Error) when Delivery =:= not_delivered; Delivery =:= maybe_handled ->
+    [string:titlecase(remora_entity_error:format(Error)), "."];
+text({bad_option, Key, Why}) -> ["The option ", term(Key), " of the entities ", Why, "."];
 text({native, not_distributed}) -> "A native service needs a distributed VM. Start the VM with -name or -sname.";
 text({native, {bad_option, Key, Why}}) -> ["The option ", term(Key), " of the native service ", Why, "."];
 text({native, {not_started, Program, Reason}}) ->

@@ -6,7 +6,7 @@
 %%% @private
 -module(remora_native_batcher).
 
--export([start/2, call/5]).
+-export([start/2, is_running/1, call/5]).
 -export([init/2]).
 
 -define(ARGUMENT_BYTES_MAX, 1024).
@@ -26,6 +26,10 @@ start(Name, Node) ->
     _ = [persistent_term:put({?MODULE, Key}, Node) || Atom <- [Name, Node], Key <- [Atom, atom_to_binary(Atom)]],
     {_, Monitor} = proc_lib:spawn_opt(?MODULE, init, [self(), Node], [monitor, {min_heap_size, 16_000}]),
     Monitor.
+
+%% @doc If it is, another child of this VM supervises the service.
+-spec is_running(node()) -> boolean().
+is_running(Node) -> whereis(Node) =/= undefined.
 
 %% @doc Raises what `erpc:call/5' would. After `unbatched' the function has not run.
 -spec call(term(), module(), atom(), [term()], timeout()) -> outcome().

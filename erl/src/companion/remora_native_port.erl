@@ -45,7 +45,7 @@ start_after_predecessor(#{node := Node, start_timeout := Timeout} = Options) ->
     case start(Options, Deadline) of
         {error, {name_taken, _}} = Taken ->
             Until = min(Deadline, remora_time:deadline(?NAME_FREE_MS)),
-            case not is_connected(Node) andalso await_free_name(Node, Until) of
+            case not remora_native_batcher:is_running(Node) andalso await_free_name(Node, Until) of
                 true -> start(Options, Deadline);
                 false -> Taken
             end;

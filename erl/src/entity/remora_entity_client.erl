@@ -7,13 +7,13 @@
 -include("remora_entity.hrl").
 
 -type result(Value) :: {ok, Value} | {error, remora_entity_error:error()}.
-%% With `while', the call goes on for as long as the function returns true. It is asked ten times a second.
+%% With `while', the call goes on for as long as the function returns true. It is asked every ASK_MS.
 -type patience() :: timeout() | {while, fun(() -> boolean())}.
 
 -define(KEY_BYTES_MAX, 1_024).
 -define(CONGESTED_MS, 500). % A full buffer that is being emptied makes its senders wait this long at most.
 -define(HEAP_BINARY_BYTES, 64).
--define(ASK_MS, 100).
+-define(ASK_MS, 400).
 
 -record(request, {
     kind :: #kind{},
@@ -97,7 +97,7 @@ await(Alias, #request{letter = #letter{id = Id, body = Body}, sender = Sender, p
         {Alias, {delivered, Pid}} when Body =:= whereis -> {ok, Pid};
         {Alias, {delivered, Pid}} ->
             Monitor = monitor(process, Pid, [{tag, Alias}]),
-            Result = await_reply(Alias, Patience),
+            Result = await_reply(Alias, node(Pid), false, Request),
             true = demonitor(Monitor),
             Result;
         {Alias, Failure} -> failed(Failure, Request);
@@ -117,19 +117,27 @@ await(Alias, #request{letter = #letter{id = Id, body = Body}, sender = Sender, p
         end
     end.
 
-%% The entity has the request, so the sender no longer matters.
-await_reply(Alias, Patience) ->
+%% The entity has the request, so the sender no longer matters. If its VM hangs, no monitor fires, so this also looks for a new
+%% owner. It waits for a second look, because after a graceful move the reply may still be on its way.
+await_reply(Alias, Node, HadMoved, #request{patience = Patience} = Request) ->
     receive
         {[alias | Alias], Reply} -> {ok, Reply};
         {remora_reply, Alias, Reply} -> {ok, Reply};
         {'DOWN', Alias, _, _, {remora_call_failed, Why}} -> {error, {maybe_handled, {no_reply, Why}}};
         {Alias, _, process, _, noconnection} -> {error, {maybe_handled, owner_lost}};
         {Alias, _, process, _, Reason} -> {error, {maybe_handled, {exited, Reason}}}
-    after wait_time(Patience) ->
+    after min(?ASK_MS, wait_time(Patience)) ->
         case is_over(Patience) of
-            false -> await_reply(Alias, Patience);
-            true -> {error, {maybe_handled, timeout}}
+            true -> {error, {maybe_handled, timeout}};
+            false when HadMoved -> {error, {maybe_handled, owner_lost}};
+            false -> await_reply(Alias, Node, has_moved(Node, Request), Request)
         end
+    end.
+
+has_moved(From, #request{kind = Kind, letter = #letter{key = Key}}) ->
+    case remora_entity_kind:get({owner, remora_entity_kind:shard_of(Key, Kind)}, Kind, none) of
+        {Node, Token} when is_integer(Token) -> Node =/= From;
+        _ -> false
     end.
 
 wait_time({while, _}) -> ?ASK_MS;

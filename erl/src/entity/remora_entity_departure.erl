@@ -42,24 +42,26 @@ handle_info(subscribe, Kind) ->
     {noreply, Kind};
 handle_info({remora_farewell, _, {Step, Reply}}, Kind) ->
     case Step of
-        stop -> hand_off(Kind);
+        stop -> hand_off([Kind]);
         finish -> finish(Kind)
     end,
     Reply ! {Reply, stopped},
     {noreply, Kind};
 handle_info(_Other, Kind) -> {noreply, Kind}.
 
+%% Entities of different kinds may call each other. So when the VM stops, all kinds hand off before the first refuses letters.
 -spec terminate(term(), #kind{}) -> ok.
 terminate(shutdown, Kind) ->
-    hand_off(Kind),
+    hand_off(case init:get_status() of {stopping, _} -> remora_entity_kind:all(); _ -> [Kind] end),
     finish(Kind);
 terminate(_Crash, _Kind) -> ok.
 
 %% The letters go first, because this VM may be the last host.
-hand_off(Kind) ->
-    _ = remora_entity_sender:flush(Kind, ?FIRST_FLUSH_MS),
-    await_shards(Kind),
-    remora_time:await(fun() -> remora_entity_host:leave(Kind) =:= released orelse not remora_state:is_up() end, ?RELEASE_MS).
+hand_off(Kinds) ->
+    _ = [remora_entity_sender:flush(Kind, ?FIRST_FLUSH_MS) || Kind <- Kinds],
+    IsReleased = fun() -> lists:usort(lists:map(fun remora_entity_host:leave/1, Kinds)) =:= [released] end,
+    _ = IsReleased() orelse lists:foreach(fun await_shards/1, Kinds),
+    remora_time:await(fun() -> IsReleased() orelse not remora_state:is_up() end, ?RELEASE_MS).
 
 await_shards(Kind) ->
     case remora_entity_host:leave(Kind) of

@@ -153,7 +153,7 @@ perform({start, Shard, Token}, #state{kind = Kind} = State) ->
     remora_entity_keeper:refresh(Kind),
     watch(Shard, Pid, State);
 perform({kill, Shards}, #state{kind = #kind{id = Name, processes = Processes}, servers = Servers} = State) ->
-    _ = [demonitor(Monitor, [flush]) andalso exit(Pid, kill) || {Pid, Monitor} <- maps:values(maps:with(Shards, Servers))],
+    _ = [demonitor(Monitor, [flush]) || {_, Monitor} <- maps:values(maps:with(Shards, Servers))],
     Host = self(),
     _ = spawn_opt(fun() -> remora_entity_reaper:kill_shards(Processes, Shards), Host ! {killed, Shards} end, [link, {priority, high}]),
     log(warning, "~b shards of ~ts are killed, because their lease has run out or their server has crashed", [length(Shards), Name]),

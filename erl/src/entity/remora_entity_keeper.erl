@@ -54,6 +54,8 @@ distribute(Kind) ->
     end.
 
 valid_keys(#kind{id = Name, options = #{keep := List}}) ->
-    {Valid, TooLarge} = lists:partition(fun(Key) -> remora_entity_client:check_key(Key) =:= ok end, List()),
+    Keys = List(),
+    is_list(Keys) orelse error({not_a_list, Keys}),
+    {Valid, TooLarge} = lists:partition(fun(Key) -> remora_entity_client:check_key(Key) =:= ok end, Keys),
     TooLarge =/= [] andalso remora_log:own(error, "~b keys of ~ts are too large, and are not kept running", [length(TooLarge), Name]),
     Valid.

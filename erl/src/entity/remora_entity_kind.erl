@@ -3,7 +3,7 @@
 %%% @private
 -module(remora_entity_kind).
 
--export([check/1, create/2, find/1, name/1, shard_of/2, shards/1]).
+-export([check/1, create/2, find/1, all/0, name/1, shard_of/2, shards/1]).
 -export([put/3, get/3, set_owner/3, lease/2, set_lease/3]).
 -export_type([kind/0, id/0, options/0, shard/0]).
 
@@ -62,6 +62,9 @@ find(Id) ->
         none -> error;
         Kind -> {ok, Kind}
     end.
+
+-spec all() -> [kind()].
+all() -> [Kind || {{?MODULE, _}, Kind} <- persistent_term:get()].
 
 -spec name(kind()) -> binary().
 name(#kind{id = {singleton, Name}}) -> Name;

@@ -14,10 +14,14 @@ new_table() ->
 -spec kill_shards(ets:table(), [remora_entity_kind:shard()]) -> ok.
 kill_shards(Table, Shards) -> kill_rows(Table, [{is_map_key, '$2', {const, maps:from_keys(Shards, [])}}]).
 
-%% A shard can add rows until it is dead, so this repeats.
+%% The servers of the shards have the key `none'. They are suspended first, so that they deliver nothing more, and killed last, so
+%% that no entity gets their exit as a message. A row can still appear meanwhile, so this repeats.
 kill_rows(Table, Guards) ->
     _ = process_flag(priority, high),
-    case ets:select(Table, [{{'$1', '$2', '_'}, Guards, ['$1']}]) of
+    Select = fun(Key) -> ets:select(Table, [{{'$1', '$2', Key}, Guards, ['$1']}]) end,
+    Servers = Select(none),
+    lists:foreach(fun(Server) -> catch erlang:suspend_process(Server) end, Servers),
+    case (Select('_') -- Servers) ++ Servers of
         [] -> ok;
         Pids ->
             await(lists:flatmap(fun kill/1, Pids)),

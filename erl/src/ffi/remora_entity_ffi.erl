@@ -84,7 +84,7 @@ option(Text) -> {some, remora_text:text(Text)}.
 
 result(ok) -> {ok, nil};
 result({ok, _} = Ok) -> Ok;
-result({error, {Delivery, Cause} = Error}) -> {error, {Delivery, code(Cause), remora_entity:format_error(Error)}}.
+result({error, {Delivery, Cause} = Error}) -> {error, {Delivery, code(Cause), remora_entity_error:format(Error)}}.
 
 code(Cause) when is_tuple(Cause) -> code(element(1, Cause));
 code(Cause) -> atom_to_binary(Cause).
