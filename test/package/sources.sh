@@ -45,7 +45,7 @@ has_priv() { [ -f "$dir/remora/erl/priv/remora.toml" ]; }
 
 # The suites of the package are those that call it.
 rebar3_lists_every_suite() {
-  grep -lE 'shim_ct|shimnode|remora_(sup|scope|registry|install|singleton)' "$root"/test/beam/*_SUITE.erl | while read -r file; do
+  grep -lE 'shim_ct|shimnode|remora_(sup|scope|registry|install|singleton|native|entity)' "$root"/test/beam/*_SUITE.erl | while read -r file; do
     suite=$(basename "$file" .erl)
     [ "$suite" = deploy_SUITE ] || grep -qw "$suite" "$root/rebar.config" || { echo "rebar.config lacks $suite"; exit 1; }
   done

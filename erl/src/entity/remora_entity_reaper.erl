@@ -20,7 +20,7 @@ kill_rows(Table, Guards) ->
     _ = process_flag(priority, high),
     Select = fun(Key) -> ets:select(Table, [{{'$1', '$2', Key}, Guards, ['$1']}]) end,
     Servers = Select(none),
-    lists:foreach(fun(Server) -> catch erlang:suspend_process(Server) end, Servers),
+    lists:foreach(fun try_suspend/1, Servers),
     case (Select('_') -- Servers) ++ Servers of
         [] -> ok;
         Pids ->
@@ -28,6 +28,9 @@ kill_rows(Table, Guards) ->
             lists:foreach(fun(Pid) -> ets:delete(Table, Pid) end, Pids),
             kill_rows(Table, Guards)
     end.
+
+%% The process may have exited. Whatever the cause of a failure, the kill must follow.
+try_suspend(Pid) -> try erlang:suspend_process(Pid) catch error:_ -> false end.
 
 %% @doc Kills the process and all that it has started and linked, and returns them.
 -spec kill(pid()) -> [pid()].
