@@ -10,7 +10,8 @@
 
 cases() ->
     [one_for_each_key, bad_options, limits, failed_starts, slow_start, crashes, timeouts, via_names, idle_stop, kept_keys, full_buffer,
-     stop_handles_mailboxes, stop_kills_in_the_end, calls_between_closing_entities, links_of_the_start_function, package_crashes].
+     stop_handles_mailboxes, stop_kills_in_the_end, calls_between_closing_entities, links_of_the_start_function, package_crashes,
+     killed_entities_get_no_message].
 
 peers() ->
     #{modules := Modules} = shim_ct:peer_opts(?MODULE),
@@ -203,6 +204,17 @@ end_per_testcase(_, Config) -> [rcall(peer(1, Config), M, F, []) || {M, F} <- [{
     restart({inbox, 0}, Sup),
     ?assertNot(is_process_alive(Second)),
     ?assert(is_process_alive(pid(a))).
+
+%% The entities trap exits, so the end of their shard's server would reach them as a message that they do not expect.
+?ON_VM(killed_entities_get_no_message) ->
+    start(#{shards => 8}),
+    Pids = [pid(Key) || Key <- lists:seq(1, 2_000)],
+    [1 = erlang:trace(Pid, true, ['receive']) || Pid <- Pids],
+    [{_, Sup, _, _}] = supervisor:which_children(entity_app),
+    restart({inbox, 0}, Sup),
+    ?assertEqual([], lists:filter(fun erlang:is_process_alive/1, Pids)),
+    Delivered = erlang:trace_delivered(all),
+    receive First -> ?assertEqual({trace_delivered, all, Delivered}, First) end.
 
 restart(Row, Pid) ->
     Before = entity_app:row(Row),

@@ -7,7 +7,7 @@
 -define(WAIT, 30_000).
 -define(NAMES, 100_000).
 
-cases() -> [shows_the_cluster, shows_a_cut, finds_a_name, viewers_are_bounded].
+cases() -> [shows_the_cluster, shows_a_cut, finds_a_name, viewers_are_bounded, shows_entities].
 
 peers() -> [#{}, #{}, #{}].
 
@@ -132,6 +132,19 @@ cpu_ms(#{os_pid := Pid}) ->
     10 * (binary_to_integer(lists:nth(12, Fields)) + binary_to_integer(lists:nth(13, Fields))). % ticks of 10 ms
 
 %% ---- helpers -----------------------------------------------------------------------------------------------------
+
+shows_entities(Config) ->
+    Options = maps:update_with(modules, fun(Modules) -> [entity_app | Modules] end, shim_ct:peer_opts(?MODULE)),
+    Vm = shim_ct:start_vm(Config, "host", Options),
+    Port = remora_ct:free_port(),
+    {ok, _} = shim_ct:start(Vm, #{election => #{cluster_size => 1}, args => ["--metrics", integer_to_list(Port)]}),
+    ok = rcall(Vm, entity_app, start, [#{keep => fun() -> [ann, bob] end}]),
+    Page = browser:open(url(Port)),
+    [browser:await(Page, ["document.body.textContent.includes('", Text, "')"], ?WAIT)
+     || Text <- ["Entities: things", "without an owner0", "128 shards, 2 entities"]],
+    ?assertEqual([], browser:errors(Page)),
+    browser:close(Page),
+    remora_ct:stop(Vm).
 
 start(Config) -> start(Config, ["--discover", "local-epmd", "--discover-poll", "1"]).
 start(Config, More) ->

@@ -23,7 +23,8 @@ release_cases() ->
 program_cases() ->
     [children_inherit_nothing, exit_is_noticed_despite_a_child, ends_with_its_vm, crash_handlers_run, can_be_debugged,
      slow_reader_gets_everything, streaming_example, wrong_thread_fails, large_calls_are_admitted, large_reasons_fail_one_call,
-     hooks_are_added, duplicates_are_refused, permanent_server_ends_the_service, batching_resumes, colliding_names_are_refused].
+     hooks_are_added, duplicates_are_refused, permanent_server_ends_the_service, batching_resumes, colliding_names_are_refused,
+     restarts_after_a_killed_child].
 
 suite() -> [{timetrap, {minutes, 2}}].
 init_per_suite(Config) -> remora_ct:start_suite(?MODULE, Config).
@@ -177,6 +178,20 @@ exit_is_noticed_despite_a_child(Config) ->
         ?assertError({erpc, noconnection}, call(signal, [9])),
         await_exit(),
         gen_server:stop(start(Program, []))
+    end).
+
+%% The old program is stuck, so it is still connected and has the name when the next one starts.
+restarts_after_a_killed_child(Config) ->
+    Program = program(Config),
+    run(peer(1, Config), fun() ->
+        process_flag(trap_exit, true),
+        Killed = start(Program, []),
+        OsPid = call(pid, []),
+        ok = erpc:cast(service_node(), m, hang, []),
+        await_log("hanging"),
+        exit(Killed, kill),
+        {ok, Next} = remora_native:start_link(#{name => s, program => Program, start_timeout => ?WAIT}),
+        try ?assertNotEqual(OsPid, call(pid, [])) after gen_server:stop(Next) end
     end).
 
 ends_with_its_vm(Config) ->
