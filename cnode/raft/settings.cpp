@@ -68,7 +68,7 @@ std::vector<base::setting> settings_of(options& o) {
        .option = "voters"},
       {.key = "bootstrap_expect",
        .at = &o.bootstrap_expect,
-       .help = "Instead of --voters: the first this many nodes to connect become the voters",
+       .help = "Instead of --voters: the number of initial voters, which are the first to connect",
        .fits = some,
        .option = "bootstrap-expect"},
       {.key = "heartbeat",

@@ -133,7 +133,8 @@ pub fn with_metrics_token_file(builder: Builder, path: String) -> Builder {
 pub type Visibility {
   /// They do, and connect to it as to each other.
   Visible
-  /// They do not. It has the same features, and works through its VM.
+  /// They do not. Names, groups and RPC then use the VM's own `global`, `pg` and
+  /// `erpc`; `doc/hidden.md` lists the differences.
   Hidden
 }
 
@@ -847,9 +848,9 @@ pub fn with_membership(
   put(builder, start_option.Membership(options))
 }
 
-/// The only setting that singletons need: the number of nodes that you run. It
-/// is short for `with_election` with `election.with_cluster_size`, and the later
-/// of the two counts.
+/// The number of nodes that you run. Entities, singletons and fenced names need
+/// only this and a discovery source. It is short for `with_election` with
+/// `election.with_cluster_size`, and the later of the two replaces the other.
 ///
 /// ```gleam
 /// import remora
@@ -912,7 +913,9 @@ pub fn with_drain_timeout(builder: Builder, milliseconds: Int) -> Builder {
 
 /// Lets remora start on a VM without a node name, as under `gleam test`. It
 /// then runs as a cluster of one and starts no program. Names, groups, scopes,
-/// singletons and events work. On a named VM this has no effect.
+/// entities, singletons and events work. On a named VM this has no effect. Omit
+/// it in production, where a VM that lacks its name by mistake would run its own
+/// copy of every entity and singleton.
 ///
 /// <!-- compile only: it needs a VM without a node name -->
 /// ```gleam
@@ -1026,8 +1029,8 @@ pub type DrainError {
   DrainUnavailable(why: Unavailable)
 }
 
-/// Has this node give away what it leads, before it is stopped: singletons run
-/// elsewhere, and calls through the companion end. Others see `draining` in its
+/// Prepares this node to stop: its leadership, entities and singletons move, and
+/// calls through the companion end. Others see `draining` in its
 /// metadata. Names, groups and connections stay until it is stopped.
 ///
 /// ```gleam
@@ -1111,8 +1114,8 @@ fn resumed(
   }
 }
 
-/// Lets discovery wait until `resume` or `refresh`. Connections stay; those that are lost are
-/// not made again meanwhile.
+/// Suspends polling and the dialling of listed nodes until `resume` or `refresh`.
+/// Connections stay, and missing links between members are still repaired.
 ///
 /// ```gleam
 /// import remora

@@ -118,6 +118,9 @@ pub fn each_wrong_start_has_its_error_test() {
     remora.start_link(remora.with_binary(none, binary.at("/bin/true")))
   let assert Ok(version) = binary.version(binary.search())
   let assert True = wanted == version
+  let assert True =
+    binary.describe_binary_error(binary.WrongVersion("old", "0.2.0", wanted))
+    |> string.contains("rebuild the program")
   let assert Error(remora.NameTaken(_)) =
     remora.start_link(remora.with_node_name(none, tests.other))
   let assert Error(remora.InvalidOption("with_node_name", _)) =

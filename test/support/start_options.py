@@ -36,7 +36,7 @@ PACKAGE_ONLY = {
     "args": "List of additional arguments for `remora run`.",
     "start_timeout": "Timeout for the companion's startup.",
     "call_timeout": "Timeout for each call that is not given its own.",
-    "max_new_atoms": "Number of [atoms](gleam.md#atoms) that remora may create from text.",
+    "max_new_atoms": "Number of [atoms](gleam.md#atoms) that remora may create from text; none by default.",
     "restart_intensity": "`{Restarts, Seconds}` of remora's own supervisor. Beyond that, remora exits and your "
                          "supervisor decides.",
     "metadata": "Keys and values that this node [publishes](membership.md#metadata) to the others.",

@@ -140,8 +140,8 @@ ok_or_error({ok, _}) -> {error, badarg};
 ok_or_error({error, _} = Error) -> Error.
 
 %% @doc Before this VM is stopped: its companion gives away what it leads, its processes give back the elections that they
-%% hold ({@link remora_singleton} does it by itself, others hear `asked_back'; after half of the time they are taken), and
-%% calls through the companion end. Then it is `ok'. Within: a day at most. Left: what is still there when the time is over, in
+%% hold ({@link remora_singleton} does it by itself, others hear `asked_back'; after half of the time they are taken),
+%% its entities move, and calls through the companion end. Then it is `ok'. Within: a day at most. Left: what is still there when the time is over, in
 %% sentences; the companion goes on draining. Stop the VM next, or {@link undrain/0}.
 -spec drain(Within :: non_neg_integer()) -> ok | {error, {left, [binary()]} | timeout | not_running}.
 drain(Given) ->

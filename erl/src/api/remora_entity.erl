@@ -1,7 +1,7 @@
 %%% @doc One process for each key, anywhere in the cluster. It starts with its first message, and moves when nodes come and go.
 %%%
 %%% ```
-%%% init([]) -> {ok, {#{}, [remora:child_spec(#{election => #{cluster_size => 3}}),
+%%% init([]) -> {ok, {#{}, [remora:child_spec(#{election => #{cluster_size => 3}, discovery => #{sources => [local_epmd]}}),
 %%%                         remora_entity:child_spec(accounts, {account, start_link, []})]}}.
 %%%
 %%% {ok, Balance} = remora_entity:call(accounts, <<"ann">>, {deposit, 10}).

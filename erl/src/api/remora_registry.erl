@@ -6,10 +6,11 @@
 %%%
 %%% Reads ({@link whereis/1}, {@link names/0}) are from this VM's mirror: no message, no wait. A process finds what it
 %%% registered itself as soon as it has its `ok'. While the companion restarts, reads go on and writes wait for it;
-%%% names of living processes are registered again.
+%%% registered names are kept.
 %%%
 %%% It is a `via' module: `{via, remora_registry, Name}' names a gen_server, from Erlang and from Elixir. As with
-%%% `{global, Name}', the start of such a server waits while another node hangs.
+%%% `{global, Name}', the start of such a server waits while another node hangs. Make it a `temporary' child, because
+%%% restarting the loser of a name conflict exhausts its supervisor.
 -module(remora_registry).
 
 -export([register/2, register/3, register/4, re_register/2, re_register/3, unregister/1, unregister/2,

@@ -1,7 +1,7 @@
-%%% @doc Exactly one process in the cluster, under the supervisors of all of its nodes.
+%%% @doc A process that runs on one node of the cluster at a time.
 %%%
 %%% ```
-%%% init([]) -> {ok, {#{}, [remora_sup:child_spec(#{election => #{cluster_size => 3}}),
+%%% init([]) -> {ok, {#{}, [remora_sup:child_spec(#{election => #{cluster_size => 3}, discovery => #{sources => [local_epmd]}}),
 %%%                         remora_singleton:child_spec(billing, {billing_server, start_link, [Options]})]}}.
 %%% '''
 %%%

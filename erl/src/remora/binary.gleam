@@ -138,7 +138,8 @@ pub fn describe_binary_error(error: BinaryError) -> String {
       <> found
       <> "\", and this package needs remora "
       <> wanted
-      <> "; upgrade the older of the two"
+      <> "; upgrade the older of the two. In a checkout, rebuild the program "
+      <> "with `make`"
     RunsElsewhere(node) ->
       "the companion is the node "
       <> node

@@ -128,8 +128,8 @@ pub type NameEvent {
 
 /// Why there is no answer.
 pub type ElectionError {
-  /// There are no voters yet: nobody was told `with_voters`, or fewer nodes are
-  /// there than `with_bootstrap_expect` says.
+  /// There are no voters yet. Set `with_cluster_size`, or wait until enough
+  /// nodes are connected.
   NotConfigured
   /// The service is not started.
   NotStarted
@@ -211,9 +211,9 @@ pub fn default_options() -> Options {
   Options([])
 }
 
-/// The number of nodes that you run. The first election waits for that many.
-/// After that the leader chooses the voters, which need neither stable names
-/// nor a folder.
+/// The number of nodes that you run. The first election needs more than half of
+/// them, or all of them if discovery cannot list every running node. After that
+/// the leader chooses the voters, which need neither stable names nor a folder.
 ///
 /// ```gleam
 /// import remora/election

@@ -96,7 +96,7 @@ pub type EntityError {
   /// - `"not_started"`: this node has no child for these entities.
   /// - `"no_owner"`: no node took the key's shard in time.
   /// - `"buffer_full"`: too many messages already wait for the shard.
-  /// - `"refused"`: this node and the cluster disagree, as on the shard count.
+  /// - `"refused"`: this node is stopping, or has another number of shards.
   /// - `"start_failed"`: the start function failed.
   /// - `"too_many_entities"`: the shard's node is at its limit.
   /// - `"key_too_large"`, `"too_large"`: the key or the message is too large.

@@ -124,7 +124,8 @@ pub fn group_in(
 
 /// Joins a process, of any node. Messages to the group reach its mailbox as
 /// they are; for a typed process use `join_subject`. A process may join several
-/// times, and has to leave as often.
+/// times, and has to leave as often. With a hidden companion, only a process of
+/// this node can be joined.
 ///
 /// ```gleam
 /// import gleam/erlang/process

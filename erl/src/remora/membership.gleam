@@ -183,7 +183,7 @@ pub opaque type Subscription {
 
 // ---- starting ---------------------------------------------------------------
 
-/// Usual options: a probe each second.
+/// The default options, with a probe every 300 ms.
 ///
 /// ```gleam
 /// import remora/membership

@@ -30,9 +30,9 @@
 //// ```
 ////
 //// Reads are answered from this VM's copy of the names, without a message; a
-//// process finds what it registered as soon as that is `Ok`. When the companion
-//// is gone they say so, and when it is back the names of living processes are
-//// registered again.
+//// process finds what it registered as soon as that is `Ok`. While the companion
+//// restarts, reads return the last known names, writes wait, and registered names
+//// are kept.
 
 import gleam/dynamic.{type Dynamic}
 import gleam/erlang/process.{type Pid, type Subject}
@@ -264,8 +264,8 @@ pub fn register_subject(
 /// before it in the same supervisor.
 ///
 /// The first start fails if another process has the name. If every node runs the
-/// same code, put the node into the name, or call `start_actor` from a
-/// `singleton.supervised` child.
+/// same code, put the node into the name. For one actor in the cluster, use
+/// `singleton.start_actor` and `singleton.call`, which need no global name.
 ///
 /// If the actor later loses its name, it exits and the child stays: it waits until
 /// the name is free, and then starts another actor. That uses up none of the
@@ -512,8 +512,8 @@ pub fn lookup_async(
   )
 }
 
-/// Whether somebody has the name, as far as this VM knows. `False` without a
-/// companion.
+/// Whether somebody has the name, as far as this VM knows. `False` if remora is
+/// not started.
 ///
 /// ```gleam
 /// import remora/registry

@@ -1,4 +1,4 @@
-//// Exactly one actor in the cluster, under the supervisors of all of its nodes.
+//// An actor that runs on one node of the cluster at a time.
 ////
 //// ```gleam
 //// import gleam/otp/actor
