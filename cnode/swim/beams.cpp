@@ -29,7 +29,8 @@ namespace remora::swim {
 namespace {
 using namespace std::chrono_literals;
 constexpr std::size_t reporters_wanted = 3;
-constexpr std::size_t reports_max = 16;      // of one VM
+constexpr std::size_t reports_max = 1'024; // of one VM
+constexpr std::ptrdiff_t connected_reporters_max = 16;
 constexpr std::size_t all_volunteer_max = 8; // In a larger cluster, members take turns to become reporters.
 constexpr unsigned strikes_max = 2;
 constexpr auto doubt_min = 1'500ms; // TCP sends again after 0.2, 0.6 and 1.4 s
@@ -236,6 +237,21 @@ void core::machine::on(app_gone const&) { on(app_here{}); }
 
 // ---- what others report
 
+// Nodes keep different reporters, so a loss must reach all of them, or some would keep the VM alive. A report stays as long as
+// its reporter is known, because it would be news again if it came back, and so would the one that it has replaced.
+bool core::machine::make_room_for_report(id n, update const& u) {
+  auto& reports = beams_.at(n).reports;
+  std::erase_if(reports, [&](report const& r) {
+    if (entry_of(r.reporter) != nullptr) return false;
+    spread_no_report_of(n, r.reporter);
+    names_.drop(r.reporter);
+    return true;
+  });
+  if (reports.size() >= reports_max) return false;
+  auto const is_connected = [&](report const& r) { return r.state != reach::lost && counts(r); };
+  return u.state == reach::lost || std::ranges::count_if(reports, is_connected) < connected_reporters_max;
+}
+
 void core::machine::got_report(update const& u) {
   auto const by = names_.find(u.by);
   auto const* const reporter = by == none ? nullptr : entry_of(by);
@@ -253,17 +269,7 @@ void core::machine::got_report(update const& u) {
   auto& b = beams_[n];
   auto* r = report_of(b, by);
   if (r == nullptr) {
-    if (b.reports.size() >= reports_max) {
-      // It would displace another report of a loss, which is news again when it comes back, and the gossip would never end.
-      if (u.state == reach::lost) return;
-      auto const spent = std::find_if(b.reports.begin(), b.reports.end(), [&](report const& each) {
-        return each.reporter != me_ && (!counts(each) || each.state == reach::lost);
-      });
-      if (spent == b.reports.end()) return;
-      spread_no_report_of(n, spent->reporter);
-      names_.drop(spent->reporter);
-      b.reports.erase(spent);
-    }
+    if (!make_room_for_report(n, u)) return;
     names_.take_again(by);
     r = &b.reports.emplace_back(report{.reporter = by});
   } else if (std::pair(u.epoch, u.number) <= std::pair(r->epoch, r->version)) {

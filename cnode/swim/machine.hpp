@@ -268,6 +268,7 @@ private:
   void probe_vm(id n, peer& p);
   void probe_vms_of(id companion);
   void judge_vms_of(id companion, base::duration silence);
+  bool make_room_for_report(id n, update const& u);
   void got_report(update const& u);
   void own_report(id n, reach state);
   void spread_report(id n); // this node's own

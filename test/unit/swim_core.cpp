@@ -172,6 +172,28 @@ TEST_CASE("swim: the gossip about a lost VM ends, also when more nodes report it
   CHECK(packets_in(5s) <= at_rest * 11 / 10);
 }
 
+TEST_CASE("swim: a lost VM is dead everywhere, also after a pause made all nodes report on it") {
+  std::vector<std::string> nodes;
+  for (char letter = 'a'; letter < 'y'; ++letter) nodes.push_back(letter + std::string("@h"));
+  for (char letter = 'A'; letter <= 'Z'; ++letter) nodes.push_back(letter + std::string("@h"));
+  pond p(nodes);
+  p.pass(3s);
+  for (auto const& n : nodes) p.connect(n, "z@h");
+  p.pass(5s);
+  p.vm_answers = [](auto const&, auto const&) { return false; };
+  p.pass(1200ms);
+  p.vm_answers = nullptr;
+  p.pass(3s);
+  REQUIRE(p.all_see("z@h", status::alive));
+  for (auto const& n : nodes) {
+    p.disconnect(n, "z@h");
+    p.pass(20ms);
+  }
+  p.pass(2s);
+  CHECK(p.all_see("z@h", status::dead));
+  for (auto const& n : nodes) CHECK(p.heard(n, "joined z@h") == 1);
+}
+
 TEST_CASE("swim: a companion says whose it is when it meets somebody") {
   pond p({"a@h", "b@h", "c@h"});
   p.pass(2s);

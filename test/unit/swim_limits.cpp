@@ -60,6 +60,22 @@ TEST_CASE("swim limit: VMs are members too") {
   CHECK(paper::count(out, "limit") == 1);
 }
 
+TEST_CASE("swim limit: the reports about one VM") {
+  for (int const losses : {1'023, 1'024}) {
+    paper p;
+    p.start();
+    p.gossip({paper::alive("b@h"), paper::alive("d@h"), p.report("b@h", swim::reach::reached)});
+    p.gossip({p.report("b@h", swim::reach::lost)});
+    for (int i = 1; i < losses; ++i) {
+      auto const reporter = fmt::format("r{}@h", i);
+      p.gossip({paper::alive(reporter), p.report(reporter, swim::reach::lost)});
+    }
+    p.now += 1ms;
+    p.gossip({p.report("d@h", swim::reach::reached)});
+    CHECK(p.find("v@h").status == (losses < 1'024 ? swim::status::alive : swim::status::dead));
+  }
+}
+
 TEST_CASE("swim limit: what is reported of a VM that nobody reaches is not kept") {
   swim::limits l;
   l.members_max = 4;
