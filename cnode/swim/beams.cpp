@@ -328,7 +328,9 @@ bool core::machine::judge_status(id n) {
     return set_beam(n, status::alive, change::cleared);
   }
   bool const enough = said.silent >= std::min<std::size_t>(2, said.reached + said.silent);
-  return said.silent > 0 && enough && doubt_beam(n, said.by);
+  // Silence that has been refuted raises no second suspicion. Each one makes all nodes report, so they would feed each other.
+  bool const is_unrefuted = said.silent_since || said.reached == 0;
+  return is_unrefuted && enough && doubt_beam(n, said.by);
 }
 
 core::machine::reported core::machine::sum_up(beam const& b, entry const* e) const {
@@ -342,6 +344,7 @@ core::machine::reported core::machine::sum_up(beam const& b, entry const* e) con
       break;
     case reach::silent:
       if (out.silent++ == 0) out.by = names_.name(r.reporter);
+      out.silent_since = out.silent_since || (e != nullptr && r.heard >= e->since);
       break;
     case reach::lost: ++out.lost; break;
     }

@@ -281,7 +281,8 @@ private:
     std::size_t silent = 0;
     std::size_t lost = 0;
     bool reached_since = false; // its status is what it is
-    std::string by{};           // the first that finds it silent
+    bool silent_since = false;
+    std::string by{}; // the first that finds it silent
   };
   reported sum_up(beam const& b, entry const* e) const;
   bool nobody_reaches(id n, beam& b, bool is_lost);

@@ -194,6 +194,23 @@ TEST_CASE("swim: a lost VM is dead everywhere, also after a pause made all nodes
   for (auto const& n : nodes) CHECK(p.heard(n, "joined z@h") == 1);
 }
 
+TEST_CASE("swim: silence that has been refuted raises no second suspicion") {
+  paper p;
+  p.with({"b@h", "d@h", "e@h", "f@h"});
+  auto const after = [&](std::string_view by, swim::reach state) {
+    p.now += 1ms;
+    p.gossip({p.report(by, state)});
+    return p.find("v@h").status;
+  };
+  REQUIRE(after("b@h", swim::reach::reached) == status::alive);
+  REQUIRE(after("d@h", swim::reach::silent) == status::alive);
+  REQUIRE(after("e@h", swim::reach::silent) == status::suspect);
+  REQUIRE(after("b@h", swim::reach::reached) == status::alive);
+  SUBCASE("another node reaches it") { CHECK(after("f@h", swim::reach::reached) == status::alive); }
+  SUBCASE("there is new silence") { CHECK(after("f@h", swim::reach::silent) == status::suspect); }
+  SUBCASE("no node reaches it any more") { CHECK(after("b@h", swim::reach::lost) == status::suspect); }
+}
+
 TEST_CASE("swim: a companion says whose it is when it meets somebody") {
   pond p({"a@h", "b@h", "c@h"});
   p.pass(2s);
