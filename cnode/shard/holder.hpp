@@ -63,7 +63,8 @@ private:
   std::map<number, shard_state> shards_;
   view view_;
   std::uint64_t version_;
-  bool is_awake_ = false; // The VM has reported or been woken since its last answer, so it needs no other `wake`.
+  // The VM has reported or been woken since its last answer, so it needs no other `wake`.
+  bool is_awake_ = false;
   base::time_point expires_{};
   std::optional<base::time_point> census_at_;
   base::time_point problem_since_{};
