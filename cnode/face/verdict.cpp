@@ -1,5 +1,6 @@
 #include "face/verdict.hpp"
 
+#include "base/node_name.hpp"
 #include "face/limits.hpp"
 #include "face/reasons.hpp"
 #include "face/record.hpp"
@@ -102,13 +103,19 @@ private:
     return out;
   }
 
-  // Automatic voters wait for nodes that refuse them. A rolling deploy stops those only when this node is ready, so a refusal
-  // must not count as a partition.
+  // Automatic voters and the standbys of a Lease wait for nodes that refuse them. A rolling deploy stops those only when this
+  // node is ready, so a refusal must not count as a partition.
   bool is_of_previous_deploy(discovery::link_status const& link) const {
     static constexpr std::array<std::string_view, 4> refusals{"bad_cookie", "handshake_closed",
                                                               "other_cluster", "tls"};
-    return hosts_.election.started() && hosts_.election.settings().core.cluster_size > 0 && !link.up &&
+    return hosts_.election.started() && raft::chooses_voters(hosts_.election.settings().core) && !link.up &&
            std::ranges::find(refusals, link.reason) != refusals.end();
+  }
+
+  // A VM and its companion count as one, and the count begins with this node.
+  bool is_counted_already(std::string const& node) const {
+    auto const& app = hosts_.application;
+    return node == app.vm() || node == app.absent_vm() || listed_.contains(base::vm_of_companion(node));
   }
 
   void check_majority() {
@@ -119,7 +126,7 @@ private:
       known = members_.size() - hosts_.membership.count(swim::status::left) - replaced_members().size();
     } else {
       for (auto const& one : discovery_.nodes) {
-        if (!one.companion || is_of_previous_deploy(*one.companion)) continue;
+        if (!one.companion || is_counted_already(one.node) || is_of_previous_deploy(*one.companion)) continue;
         ++known;
         if (one.companion->up) ++seen;
       }
@@ -188,7 +195,8 @@ private:
     for (auto const& one : discovery_.nodes) {
       auto const& link = one.companion ? one.companion : one.app;
       if (!link || link->up) continue;
-      bool const has_room = by_reason.size() < reasons_named_max || by_reason.contains(link->reason);
+      bool const has_room = find_reason(link->reason) != nullptr || by_reason.size() < reasons_named_max ||
+                            by_reason.contains(link->reason);
       auto const reason = link->reason.empty() ? std::string_view("not tried yet") : link->reason;
       by_reason[has_room ? reason : "other reasons"].push_back(one.node);
     }

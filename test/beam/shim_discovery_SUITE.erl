@@ -13,7 +13,8 @@ cases() ->
      raises_hangs_lies, own_connections, own_connections_fail, own_list_is_asked, own_list_that_fails, connects_do_not_block,
      pause_and_resume, shut_down, killed_while_discovering, killed_while_paused, front_crashes, frozen_companion,
      pop_cut_heals, once, once_beside_no_discovery, once_with_functions, not_configured, wrong_options, secrets_are_hidden, secret_files, sentences,
-     former_ref, orders_and_reports, names_become_atoms_within_a_budget, news_before_the_answer, refused_later, silent_at_first, jobs].
+     former_ref, orders_and_reports, names_become_atoms_within_a_budget, news_before_the_answer, refused_later, silent_at_first, jobs,
+     readiness_counts_each_vm_once].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -222,6 +223,18 @@ refresh_finds_the_new(Config) ->
     ?assertEqual({ok, [N2]}, refresh(Vm)),
     says(Vm, {ok, [atom_to_binary(N3), atom_to_list(N2), N2]}), % as atom, text or twice
     ?assertEqual({ok, lists:sort([N2, N3])}, refresh(Vm)).
+
+readiness_counts_each_vm_once(Config) ->
+    #{node := Own} = Vm = vm(Config),
+    Absent = ['absent1@127.0.0.1', 'absent2@127.0.0.1'],
+    [begin
+         start(Vm, #{sources => [{nodes, Listed}]}, Options),
+         Probe = fun() -> remora_ct:command(Config, ["probe", rcall(Vm, remora_state, companion, [])]) end,
+         wait_until(fun() -> {Status, Text} = Probe(), Status =/= 0 andalso string:find(Text, "sees 1 of 3 nodes") =/= nomatch end, 30_000),
+         shim_ct:stop(Vm)
+     end || {Listed, Options} <- [{Absent, #{}},
+                                  {[Own | Absent], #{}},
+                                  {[Own, 'absent1_remora@127.0.0.1' | Absent], #{visibility => hidden}}]].
 
 %% ---- events --------------------------------------------------------------------------------------------------------
 
