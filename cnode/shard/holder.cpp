@@ -143,10 +143,10 @@ view holder::make_view(table const& rows, std::string const& obstacle) const {
     return out;
   }
   out.routes = rows.routes();
-  if (out.routes.size() == last_.count) return out;
-  if (!obstacle.empty())
-    out.problem = obstacle;
-  else if (rows.hosts().empty())
+  // Without a leader the table keeps its owners, although their leases end.
+  out.problem = obstacle;
+  if (!obstacle.empty() || out.routes.size() == last_.count) return out;
+  if (rows.hosts().empty())
     out.problem =
         "no node hosts them; a new leader first waits for name_lease, and a node that drains hosts none";
   else

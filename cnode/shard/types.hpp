@@ -40,7 +40,7 @@ struct view {
   std::vector<grant> run{};
   std::vector<grant> close{};
   std::vector<route> routes{};
-  std::string problem{}; // It says why some shards have no owner, or why this node is refused.
+  std::string problem{}; // It says why shards lack an owner or a leader, or why this node is refused.
   bool is_refused = false;
   friend bool operator==(view const&, view const&) = default;
 };

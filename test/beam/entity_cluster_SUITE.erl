@@ -88,11 +88,14 @@ failures(Config) ->
     ?assertEqual({error, {maybe_handled, owner_lost}}, app(A, call, [Hanging, {run, Hang}])),
     remora_ct:thaw(C),
 
-    {_, InMinority, _} = entity_on(A, A, Vms),
+    {Unavailable, InMinority, _} = entity_on(A, A, Vms),
     await_voters(A),
     Companions = [#{os_pid => shim_ct:os_pid(Vm)} || Vm <- [B, C]],
     [remora_ct:freeze(Companion) || Companion <- Companions],
-    try await_exit(A, InMinority)
+    try
+        await_exit(A, InMinority),
+        Reason = await_problem(A, "there is no leader"),
+        ?assertEqual({error, {not_delivered, {no_owner, Reason}}}, rcall(A, remora_entity, call, [things, Unavailable, who, 1_000]))
     after [remora_ct:thaw(Companion) || Companion <- Companions]
     end,
 

@@ -98,7 +98,7 @@ send(Name, Key, Message) -> remora_entity_client:send(id(Name), Key, Message).
 -spec whereis(name(), key()) -> {ok, pid()} | {error, error()}.
 whereis(Name, Key) -> remora_entity_client:whereis(id(Name), Key, remora_state:call_timeout()).
 
-%% @doc The shards as this node sees them. `problem' says why some have no owner, or why this node is refused.
+%% @doc The shards as this node sees them. `problem' says why they lack an owner or a leader, or why this node is refused.
 -spec status(name()) -> {ok, status()} | {error, not_started}.
 status(Name) ->
     case remora_entity_kind:find(id(Name)) of

@@ -155,16 +155,15 @@ submit_again(Alias, #request{congested_until = Until, patience = Patience} = Req
         false -> submit(Alias, Request)
     end.
 
-failed({not_delivered, {waited_for, {Node, _Token}}}, #request{kind = #kind{id = Id}}) ->
-    Text = [atom_to_binary(Node), " owns it, but is handing it off or cannot be reached",
-            [", or did not start it with singleton.start_actor" || {singleton, _} <- [Id]]],
-    {error, {not_delivered, {no_owner, iolist_to_binary(Text)}}};
-failed({not_delivered, {waited_for, none}}, #request{kind = Kind}) ->
-    case remora_entity_kind:get(problem, Kind, none) of
-        none -> {error, {not_delivered, {no_owner, <<"no node runs it at the moment">>}}};
-        Problem -> {error, {not_delivered, {no_owner, Problem}}}
-    end;
+failed({not_delivered, {waited_for, Owner}}, #request{kind = Kind}) ->
+    {error, {not_delivered, {no_owner, why_not_taken(remora_entity_kind:get(problem, Kind, none), Owner, Kind)}}};
 failed(Failure, _Request) -> {error, Failure}.
+
+why_not_taken(none, none, _Kind) -> <<"no node runs it at the moment">>;
+why_not_taken(none, {Node, _Token}, #kind{id = Id}) ->
+    iolist_to_binary([atom_to_binary(Node), " owns it, but is handing it off or cannot be reached",
+                      [", or did not start it with singleton.start_actor" || {singleton, _} <- [Id]]]);
+why_not_taken(Problem, _Owner, _Kind) -> Problem.
 
 %% A reply that has come at the last moment is better than the error.
 flush(Alias, Result) ->
