@@ -55,7 +55,7 @@ void find_unused(settings const& s, runtime_options const& o, std::vector<std::s
       {"kubernetes-domain", api || has_source<kubernetes_dns>(o), no_api},
       {"discover-secret-file", group, no_group},
       {"discover-interface", group, no_group},
-      {"discover-allow-user", epmds, "without --discover local-epmd"},
+      {"discover-allow-user", epmds || !runs_alone(o), "without --discover local-epmd"},
       {"epmd-port", o.epmd, "with --no-epmd"},
       {"companion-port", !o.epmd, "without --no-epmd"},
       {"metrics-token-file", !o.metrics.empty(), "without --metrics"},

@@ -34,8 +34,9 @@ constexpr std::array reasons_known{
     reason{"handshake_closed", "it closed the connection during the handshake",
            "the cookies most likely differ; give both nodes the same one"},
     reason{"bad_cookie", "the cookies differ", "give both nodes the same cookie"},
-    reason{"wrong_name", "another node answers at its port",
-           "epmd there is out of date, or a port is forwarded"},
+    reason{
+        "wrong_name", "another node answers at its port",
+        "list the node by exactly its own name; otherwise epmd there is out of date, or a port is forwarded"},
     reason{"not_allowed", "it does not allow this node",
            "check net_kernel:allow/1 on that node, and the certificates"},
     reason{"name_in_use", "it is connected to another live node with this node's name",

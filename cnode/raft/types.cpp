@@ -139,7 +139,8 @@ std::string way_out(options const& o, std::string_view own_node) {
     return fmt::format("singletons and fenced names wait until a node of this application holds the Lease {}",
                        o.kubernetes_lease);
   if (o.cluster_size == 0)
-    return "a majority of the voters must run and be connected; singletons and fenced names wait for it";
+    return "a majority of the voters must run and be connected, each with a state directory; singletons and "
+           "fenced names wait for it";
   return fmt::format(
       "singletons and fenced names wait until discovery lists the running nodes and all of them "
       "answer; if the missing ones have stopped for good, run `remora election recover --node {}` on "

@@ -183,6 +183,7 @@ TEST_CASE("settings: what can never have an effect is a warning that names the s
   warns({"--discover", "local-epmd", "--membership", "--membership-interval", "0.5"}, {});
   warns({"--kubernetes-server", "https://k", "--discover-interface", "eth0", "--discover-allow-user", "0"},
         {"--kubernetes-server has no effect", "--discover-interface has", "--discover-allow-user has"});
+  warns({"--discover-allow-user", "0", "--lifeline", "stdin"}, {}); // The VM gives the sources later.
   warns({"--no-epmd", "--port", "4370", "--epmd-port", "4369"}, {"--epmd-port has no effect with --no-epmd"});
   warns({"--no-epmd", "--port", "4370", "--discover", "local-epmd"},
         {"--discover: epmd this host needs epmd"});
