@@ -14,7 +14,8 @@ cases() ->
      paused_companion_delays_nothing, copy_converges_by_content, pg_outlives_the_application,
      stop_undoes_a_waiting_registration, control_requests_reach_the_vm, sidecar_changes_its_visibility,
      companion_faults_cost_no_connection, hung_vm_blames_nobody, changes_over_node_by_node, native_service_takes_part,
-     resumed_vm_keeps_no_foreign_companion, connects_through_the_vm, discovery_leaves_one_hidden_connection, status_of_all].
+     resumed_vm_keeps_no_foreign_companion, connects_through_the_vm, discovery_leaves_one_hidden_connection, status_of_all,
+     write_spares_a_node_lost_while_locking].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -93,6 +94,27 @@ one_name_has_one_holder(Config) ->
     Holder = idle(A),
     ok = rcall(A, remora_scope, register, [?SCOPE, lobby, Holder]),
     ?assertEqual({error, {taken, Holder}}, rcall(B, remora_scope, register, [?SCOPE, lobby, idle(B)])).
+
+%% Only the lost node knows the holder, because a node forgets the names of those that it loses. `global' locks the greatest
+%% node first, so the two cannot join again before the write has ended.
+write_spares_a_node_lost_while_locking(Config) ->
+    [{_, Lost}, {WriterNode, Writer}] = lists:sort([{name(Vm), Vm} || Vm <- [peer(1, Config), peer(2, Config)]]),
+    [shim_ct:stop(Vm) || Vm <- [Lost, Writer]],
+    shim_ct:apart(Config),
+    connect(Writer, Lost),
+    shim_ct:await_global([Lost, Writer]),
+    {ok, _} = shim_ct:start(Writer, #{visibility => hidden}),
+    Disconnect = fun(_, {in, {'$gen_call', _, {set_lock, _}}}, _) -> erlang:disconnect_node(WriterNode), done;
+                    (State, _, _) -> State
+                 end,
+    Holder = remora_ct:run(Lost, fun() ->
+        Pid = spawn(fun() -> receive {global_name_conflict, contested, _} -> ok end end),
+        ok = remora_global:while_locked(fun(true) -> remora_global:insert_here(contested, Pid, fun global:notify_all_name/3) end, ?WAIT),
+        ok = sys:install(global_name_server, {Disconnect, none}),
+        Pid
+    end),
+    ?assertEqual(ok, rcall(Writer, remora_registry, register, [contested, idle(Writer), notify_all, ?WAIT])),
+    wait_until(fun() -> rcall(Writer, net_kernel, connect_node, [name(Lost)]), not rcall(Lost, erlang, is_process_alive, [Holder]) end, ?WAIT).
 
 names_of_plain_nodes_are_reported(Config) ->
     [A, _, Plain] = remora_ct:peers(Config),

@@ -102,11 +102,18 @@ carry_out(Request, Meant, Deadline) ->
                      end,
     WhileLocked = fun(Nodes) ->
                       case check(Request, Meant, Deadline) of
-                          proceed -> _ = gen_server:multi_call(Nodes, global_name_server, Change), Done;
+                          proceed -> _ = gen_server:multi_call(not_lost(Nodes), global_name_server, Change), Done;
                           Answer -> Answer
                       end
                   end,
     gen_server:call(global_name_server, {registrar, WhileLocked}, infinity).
+
+%% `global' also lists the nodes that it lost while it took the lock. The check has not seen their names, so the write
+%% would replace one without telling its holder. The next join compares the names instead. The connections are read first,
+%% because the name server hears of a loss before the node can connect again.
+not_lost(Nodes) ->
+    Connected = ordsets:from_list(connected(Nodes)),
+    [node() | ordsets:intersection(Connected, ordsets:from_list(known_nodes()))].
 
 %% Returns the answer if the write would change nothing.
 check(Request, Meant, Deadline) ->
