@@ -13,9 +13,7 @@ cases() ->
      stop_handles_mailboxes, stop_kills_in_the_end, calls_between_closing_entities, links_of_the_start_function, package_crashes,
      killed_entities_get_no_message].
 
-peers() ->
-    #{modules := Modules} = shim_ct:peer_opts(?MODULE),
-    [#{modules => [entity_app | Modules], named => false, process_limit => 4_096}].
+peers() -> [(shim_ct:peer_opts(?MODULE, [entity_app]))#{named => false, process_limit => 4_096}].
 
 init_per_testcase(_, Config) ->
     {ok, _} = rcall(peer(1, Config), shimnode, start, [#{allow_standalone => true}]),

@@ -12,7 +12,7 @@ cases() ->
     [graceful_changes, failures, kinds_call_each_other_at_sigterm, another_count_is_refused, singleton_on_the_same_routing, metrics_and_missing_arbiter].
 
 peers() -> [peer_opts(), peer_opts()].
-peer_opts() -> maps:update_with(modules, fun(Modules) -> [entity_app | Modules] end, shim_ct:peer_opts(?MODULE)).
+peer_opts() -> shim_ct:peer_opts(?MODULE, [entity_app]).
 
 init_per_testcase(_, Config) -> [{third, shim_ct:start_vm(Config, "third", peer_opts())} | Config].
 end_per_testcase(_, Config) ->

@@ -20,6 +20,7 @@ cases() ->
 peers() -> shim_ct:peers(?MODULE, 3).
 
 init_per_testcase(discovery_leaves_one_hidden_connection, Config) -> Config;
+init_per_testcase(write_spares_a_node_lost_while_locking, Config) -> Config;
 init_per_testcase(_, Config) ->
     [A, B, Plain] = remora_ct:peers(Config),
     [connect(A, Vm) || Vm <- [B, Plain]],
@@ -99,8 +100,6 @@ one_name_has_one_holder(Config) ->
 %% node first, so the two cannot join again before the write has ended.
 write_spares_a_node_lost_while_locking(Config) ->
     [{_, Lost}, {WriterNode, Writer}] = lists:sort([{name(Vm), Vm} || Vm <- [peer(1, Config), peer(2, Config)]]),
-    [shim_ct:stop(Vm) || Vm <- [Lost, Writer]],
-    shim_ct:apart(Config),
     connect(Writer, Lost),
     shim_ct:await_global([Lost, Writer]),
     {ok, _} = shim_ct:start(Writer, #{visibility => hidden}),

@@ -131,10 +131,8 @@ cpu_ms(#{os_pid := Pid}) ->
     Fields = string:lexemes(Behind, " "),
     10 * (binary_to_integer(lists:nth(12, Fields)) + binary_to_integer(lists:nth(13, Fields))). % ticks of 10 ms
 
-%% ---- helpers -----------------------------------------------------------------------------------------------------
-
 shows_entities(Config) ->
-    Options = maps:update_with(modules, fun(Modules) -> [entity_app | Modules] end, shim_ct:peer_opts(?MODULE)),
+    Options = shim_ct:peer_opts(?MODULE, [entity_app]),
     Vm = shim_ct:start_vm(Config, "host", Options),
     Port = remora_ct:free_port(),
     {ok, _} = shim_ct:start(Vm, #{election => #{cluster_size => 1}, args => ["--metrics", integer_to_list(Port)]}),
@@ -145,6 +143,8 @@ shows_entities(Config) ->
     ?assertEqual([], browser:errors(Page)),
     browser:close(Page),
     remora_ct:stop(Vm).
+
+%% ---- helpers -----------------------------------------------------------------------------------------------------
 
 start(Config) -> start(Config, ["--discover", "local-epmd", "--discover-poll", "1"]).
 start(Config, More) ->

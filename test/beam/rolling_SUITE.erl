@@ -97,7 +97,7 @@ seen(How, Ledger, Token) ->
 %% ---- VMs --------------------------------------------------------------------------------------------------------------
 
 begin_vm(Config, Names, Name) ->
-    Options = maps:update_with(modules, fun(Modules) -> [shim_singleton_SUITE, ledger | Modules] end, shim_ct:peer_opts(?MODULE)),
+    Options = shim_ct:peer_opts(?MODULE, [shim_singleton_SUITE, ledger]),
     Release = hd(proplists:get_value(releases, Config)),
     Vm = remora_ct:start_peer(maps:merge((remora_ct:opts(Config))#{name => Name, release => Release}, Options)),
     Election = #{voters => [lists:concat([N, "_remora@127.0.0.1"]) || N <- Names], state_dir => filename:join(folder(), Name)},

@@ -295,7 +295,7 @@ colliding_names_are_refused(Config) ->
 
 %% ---- Helpers ----
 
-vm_options() -> maps:update_with(modules, fun(Modules) -> [native_SUITE | Modules] end, shim_ct:peer_opts(?MODULE)).
+vm_options() -> shim_ct:peer_opts(?MODULE, [native_SUITE]).
 
 program(Config) -> shim_ct:reachable_from(peer(1, Config), support("unruly_service")).
 

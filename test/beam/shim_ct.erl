@@ -2,19 +2,18 @@
 %% finds it.
 -module(shim_ct).
 
--export([peer_opts/1, peers/2, start_vm/3, program/1, reachable_from/2, start/1, start/2, stop/1, with/3, os_pid/1, kill_companion/1, gone/1, await_up/1,
+-export([peer_opts/1, peer_opts/2, peers/2, start_vm/3, program/1, reachable_from/2, start/1, start/2, stop/1, with/3, os_pid/1, kill_companion/1, gone/1, await_up/1,
          heard/3, error_text/1]).
 -include_lib("stdlib/include/assert.hrl").
 -export([doc_example/2, beside_a_stand/4, odd_answers/3, reconnect/2, lose/0, apart/1, is_visible/1, await_global/1, lock_global/1]).
 -import(remora_ct, [rcall/4, wait_until/2]).
 
 %% Options of a peer that has the package: its modules, and those of a suite.
-peer_opts(Suite) -> #{modules => [Suite, ?MODULE, shimnode | modules()]}.
+peer_opts(Suite) -> peer_opts(Suite, []).
+peer_opts(Suite, MoreModules) -> #{modules => MoreModules ++ [Suite, ?MODULE, shimnode | modules()]}.
 
 %% So many of them. Each may have a doorstand for the others.
-peers(Suite, Count) ->
-    #{modules := Modules} = Options = peer_opts(Suite),
-    lists:duplicate(Count, Options#{modules := [doorstand | Modules]}).
+peers(Suite, Count) -> lists:duplicate(Count, peer_opts(Suite, [doorstand])).
 
 modules() ->
     Here = filename:dirname(code:which(remora_sup)),

@@ -229,7 +229,7 @@ readiness_counts_each_vm_once(Config) ->
     Absent = ['absent1@127.0.0.1', 'absent2@127.0.0.1'],
     [begin
          start(Vm, #{sources => [{nodes, Listed}]}, Options),
-         Probe = fun() -> remora_ct:command(Config, ["probe", rcall(Vm, remora_state, companion, [])]) end,
+         Probe = fun() -> remora_ct:command(Config, ["probe", companion(Vm)]) end,
          wait_until(fun() -> {Status, Text} = Probe(), Status =/= 0 andalso string:find(Text, "sees 1 of 3 nodes") =/= nomatch end, 30_000),
          shim_ct:stop(Vm)
      end || {Listed, Options} <- [{Absent, #{}},

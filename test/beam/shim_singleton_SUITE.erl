@@ -12,7 +12,7 @@ cases() -> [one_runs, stops_in_order, drained, start_together, rolling_restart, 
             preferred_node_comes, preferred_node_drains, preferred_node_fails, other_nodes_are_preferred].
 
 peers() -> [peer_opts() || _ <- [1, 2, 3, 4]].
-peer_opts() -> maps:update_with(modules, fun(Modules) -> [ledger | Modules] end, shim_ct:peer_opts(?MODULE)).
+peer_opts() -> shim_ct:peer_opts(?MODULE, [ledger]).
 
 init_per_testcase(Case, Config) ->
     With = [{unique, lists:concat([Case, "_", erlang:unique_integer([positive])])}, {name_lease, lease(Case)} | Config],
