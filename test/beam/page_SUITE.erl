@@ -138,11 +138,14 @@ shows_entities(Config) ->
     {ok, _} = shim_ct:start(Vm, #{election => #{cluster_size => 1}, args => ["--metrics", integer_to_list(Port)]}),
     ok = rcall(Vm, entity_app, start, [#{keep => fun() -> [ann, bob] end}]),
     Page = browser:open(url(Port)),
-    [browser:await(Page, ["document.body.textContent.includes('", Text, "')"], ?WAIT)
-     || Text <- ["Entities: things", "without an owner0", "128 shards, 2 entities"]],
-    ?assertEqual([], browser:errors(Page)),
-    browser:close(Page),
-    remora_ct:stop(Vm).
+    try
+        [browser:await(Page, ["document.body?.textContent.includes('", Text, "')"], ?WAIT)
+         || Text <- ["Entities: things", "without an owner0", "128 shards, 2 entities"]],
+        ?assertEqual([], browser:errors(Page))
+    after
+        remora_ct:stop(Vm),
+        browser:close(Page)
+    end.
 
 %% ---- helpers -----------------------------------------------------------------------------------------------------
 
