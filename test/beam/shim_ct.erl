@@ -73,8 +73,11 @@ kill_companion(Peer) ->
 
 gone(Program) -> wait_until(fun() -> not remora_ct:alive(Program) end, 5_000).
 
-%% A VM may not know yet that the companion is gone.
-await_up(Peer) -> wait_until(fun() -> rcall(Peer, remora_state, is_up, []) andalso runs(Peer) end, 30_000).
+%% A VM may not know yet that the companion is gone. The state is read again, because the first answer can be about the old
+%% program while the new one already runs.
+await_up(Peer) ->
+    IsUp = fun() -> rcall(Peer, remora_state, is_up, []) end,
+    wait_until(fun() -> IsUp() andalso runs(Peer) andalso IsUp() end, 30_000).
 
 runs(Peer) ->
     case rcall(Peer, remora_port, os_pid, []) of
