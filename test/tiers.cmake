@@ -89,6 +89,7 @@ remora_test(setup.gleam quick 1000 PROVIDES gleam RUN test/gleam/build.sh)
 remora_test(setup.otp27 full 1000 PROVIDES otp RUN test/support/otp.sh 27)
 remora_test(setup.otp29 full 1000 PROVIDES otp RUN test/support/otp.sh 29)
 remora_test(setup.asan full 1000 ALONE PROVIDES asan RUN make -s asan)
+remora_test(setup.last_release full 1000 ALONE PROVIDES last_release RUN test/compat/last_release.sh)
 remora_test(setup.static full 1000 ALONE PROVIDES static RUN make -s static)
 
 # ---- Common Test ----------------------------------------------------------------------------------------------------
@@ -122,7 +123,7 @@ set(with_hidden ${with_mixed} entity_cluster shim_discovery shim_guard shim_heal
 
 file(GLOB suites CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}/beam beam/*_SUITE.erl)
 list(TRANSFORM suites REPLACE "_SUITE.erl" "")
-list(REMOVE_ITEM suites deploy) # `make deploys` runs it.
+list(REMOVE_ITEM suites deploy upgrade) # `make deploys` and compat.cluster run them.
 foreach(suite ${suites})
   set(cost 10)
   if(";${costs};" MATCHES ";${suite};([0-9]+);")
@@ -207,6 +208,8 @@ remora_test(compat.state quick 5 RUN test/compat/state.sh)
 remora_test(compat.api full 15 COMPUTES RUN test/compat/api.sh)
 remora_test(compat.api_breaks full 15 COMPUTES RUN test/compat/api_breaks.sh)
 remora_test(compat.sidecar full 40 RUN test/compat/sidecar.sh)
+remora_test(compat.cluster full 150 NEEDS suites last_release
+  ENV REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam REMORA_LANE=-upgrade RUN test/beam/run.sh upgrade)
 remora_test(compat.headers full 30 COMPUTES LOCKS checkout RUN test/compat/headers.sh)
 remora_test(compat.examples full 120 RUN test/compat/examples.sh)
 remora_test(compat.native full 30 COMPUTES NEEDS suites LOCKS checkout ENV REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam

@@ -26,7 +26,8 @@ erl -noinput -pa "$dir" -run api_listing main "$dir/interface.json" "$dir/docume
   { cat "$dir/found"; exit 1; }
 sort -o "$dir/found" "$dir/found"
 
-git -C "$root" show "$last_release:test/compat/api.txt" | sort -u - "$listing" | comm -23 - "$dir/found" >"$dir/gone"
+for commit in $later_releases; do git -C "$root" show "$commit:test/compat/api.txt"; done >"$dir/released"
+sort -u "$dir/released" "$listing" | comm -23 - "$dir/found" >"$dir/gone"
 sort "$listing" | comm -13 - "$dir/found" >"$dir/new"
 sed 's/^/gone or changed: /' "$dir/gone"
 [ -n "$add" ] || sed 's/^/not listed: /' "$dir/new"

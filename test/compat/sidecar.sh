@@ -1,6 +1,6 @@
 #!/bin/sh
 # sidecar.sh: a VM with the package of an earlier release works with today's program as its sidecar, as it does in the middle of an
-# upgrade. That sidecar's status has the JSON keys of the last release. Ends with `N passed, N failed`.
+# upgrade. That sidecar's status has the JSON keys of earlier releases. Ends with `N passed, N failed`.
 set -u
 root=$(cd "$(dirname "$0")/../.." && pwd)
 remora=${REMORA_BIN:-$root/priv/remora}
@@ -27,15 +27,15 @@ pair_works() { # COMMIT
   wait_for grep -q "all works" "$1.vm" || { cat "$1.vm" "$1.sidecar"; return 1; }
 }
 
-keeps_json_keys() {
-  REMORA_COOKIE=wrong "$remora" ping "side_$last_release@127.0.0.1" # It causes a warning.
-  git -C "$root" show "$last_release:cnode/doc/observability.md" >page
-  "$remora" status --json "side_$last_release@127.0.0.1" >one.json
-  "$remora" status --json --all "side_$last_release@127.0.0.1" >all.json
+keeps_json_keys() { # COMMIT
+  REMORA_COOKIE=wrong "$remora" ping "side_$1@127.0.0.1" # It causes a warning.
+  git -C "$root" show "$1:cnode/doc/observability.md" >page
+  "$remora" status --json "side_$1@127.0.0.1" >one.json
+  "$remora" status --json --all "side_$1@127.0.0.1" >all.json
   python3 "$root/test/compat/json_keys.py" page one.json all.json
 }
 
 start_epmd || exit 1
-for commit in "$baseline" "$last_release"; do check "a VM of $commit works with the sidecar" pair_works "$commit"; done
-check "the status keeps its JSON keys" keeps_json_keys
+for commit in $baseline $later_releases; do check "a VM of $commit works with the sidecar" pair_works "$commit"; done
+for commit in $later_releases; do check "the status keeps the JSON keys of $commit" keeps_json_keys "$commit"; done
 finish
