@@ -27,6 +27,7 @@ find_package(spdlog ${if_top_level} QUIET)
 find_package(tomlplusplus ${if_top_level} QUIET)
 if(CLI11_FOUND AND spdlog_FOUND AND tomlplusplus_FOUND)
   include(cli/cli.cmake)
+  include(c_api/c_api.cmake)
   include(relink/relink.cmake)
 endif()
 

@@ -5,9 +5,8 @@ add_library(remora_cli STATIC ${REMORA_CLI_SOURCES})
 add_library(remora::service ALIAS remora_cli)
 set_target_properties(remora_cli PROPERTIES EXPORT_NAME service)
 remora_whole_rooms(remora_cli "/([a-z]+)/[a-z0-9_]+\\.cpp$")
-# These stay out of the program.
+# This stays out of the program.
 set_source_files_properties(cli/service.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
-remora_whole_rooms(remora_cli "/(c_api)[a-z_]*\\.cpp$")
 target_include_directories(remora_cli BEFORE PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
 target_compile_definitions(remora_cli PUBLIC SPDLOG_FMT_EXTERNAL)
 # Runs once, and its templates are large. -Os takes a third longer than -Og, for 180 KB that only a package has to save.

@@ -106,6 +106,20 @@ std::optional<int> parse_command_line(CLI::App& app, int argc, char const* const
   }
 }
 
+settings parse_run_options(std::vector<char const*> const& arguments) {
+  CLI::App app;
+  app.set_help_flag();
+  settings s;
+  std::string config;
+  add_run_options(app, s, config);
+  app.parse(static_cast<int>(arguments.size()), arguments.data());
+  if (config.empty()) return s;
+  s = {};
+  if (auto const read = read_config(config, s); !read) throw std::runtime_error(read.error());
+  app.parse(static_cast<int>(arguments.size()), arguments.data()); // The options win over the file.
+  return s;
+}
+
 namespace {
 
 // The one setting of the file that can change while the node runs; what it did, for the log.

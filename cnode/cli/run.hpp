@@ -19,6 +19,9 @@ void add_run_options(CLI::App& app, settings& s, std::string& config);
 std::optional<int> parse_command_line(CLI::App& app, int argc, char const* const* argv, settings& s,
                                       std::string& config);
 
+// The same for a library: it prints nothing, and throws the reason of a failure.
+settings parse_run_options(std::vector<char const*> const& arguments);
+
 // Starts, prints the ready line, serves; answers the exit code. `prepare` may add functions and processes.
 // `stopped` gets the exit code before the runtime waits for its remaining jobs.
 int run(settings const& s, std::function<void(runtime&)> const& prepare = {},

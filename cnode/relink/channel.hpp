@@ -2,7 +2,7 @@
 // stops reading while its receiver is behind. It runs on the node's thread.
 #pragma once
 
-#include "cli/c_api_node.hpp"
+#include "c_api/node.hpp"
 #include "relink/local_socket.hpp"
 
 namespace remora::relink {

@@ -1,6 +1,6 @@
 // The functions that the linker puts in the place of ei's (relink.cmake). Those that make a connection return a local
 // socket to the node. ei's own code then sends and receives on it, so its results are the same as ever.
-#include "cli/c_api_call.hpp"
+#include "c_api/call.hpp"
 #include "relink/nodes.hpp"
 
 #include <csignal>

@@ -1,6 +1,7 @@
 #include "relink/nodes.hpp"
 
-#include "cli/c_api_call.hpp"
+#include "c_api/call.hpp"
+#include "c_api/lifecycle.hpp"
 
 #include <fmt/format.h>
 

@@ -1,6 +1,6 @@
 #include "relink/relay.hpp"
 
-#include "cli/c_api_call.hpp"
+#include "c_api/call.hpp"
 #include "io/descriptor.hpp"
 #include "io/runtime_parts.hpp"
 #include "relink/frames.hpp"

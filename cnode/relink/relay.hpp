@@ -2,6 +2,7 @@
 // constructor, the destructor and node(), its functions run on the node's thread.
 #pragma once
 
+#include "c_api/lifecycle.hpp"
 #include "relink/channel.hpp"
 
 #include <deque>

@@ -56,14 +56,17 @@ std::vector<room> const rooms = {
     {"cli",
      {"base", "etf", "dist", "swim", "raft", "discovery", "global", "pg", "scope", "shard", "node", "otp",
       "hosts", "door", "face", "io"}},
-    {"relink", {"base", "etf", "node", "io", "cli"}},
+    {"c_api", {"base", "etf", "dist", "node", "io", "cli"}},
+    {"relink", {"base", "etf", "node", "io", "cli", "c_api"}},
 };
 
 struct source {
   std::string path; // below cnode/
   std::string room; // empty: a file of cnode/ itself, which may see all
   std::vector<std::string> lines;
-  bool outer() const { return room.empty() || room == "io" || room == "cli" || room == "relink"; }
+  bool outer() const {
+    return room.empty() || room == "io" || room == "cli" || room == "c_api" || room == "relink";
+  }
 };
 
 std::vector<source> sources() {
@@ -124,6 +127,22 @@ TEST_CASE("every room includes only what its arrows allow") {
   }
   for (auto const* const name : {"base", "etf", "dist", "node", "otp", "hosts", "door", "face", "io", "cli"})
     CHECK_MESSAGE(seen.contains(name), "no files were found in ", name);
+}
+
+TEST_CASE("the modules of c_api and relink form no circle") {
+  auto const module_of = [](std::string const& file) { return file.substr(0, file.find('.')); };
+  std::map<std::string, std::set<std::string>> uses;
+  for (auto const& s : sources())
+    for (auto const& file : includes(s, '"', '"'))
+      if ((s.room == "c_api" || s.room == "relink") && module_of(file) != module_of(s.path))
+        uses[module_of(s.path)].insert(module_of(file));
+  REQUIRE(!uses.empty());
+  auto const is_leaf = [&](auto const& one) {
+    return std::none_of(one.second.begin(), one.second.end(),
+                        [&](auto const& m) { return uses.contains(m); });
+  };
+  while (std::erase_if(uses, is_leaf) > 0) continue;
+  for (auto const& left : uses) FAIL_CHECK(left.first, " is in a circle, or uses one");
 }
 
 TEST_CASE("only io and cli see sockets, files, clocks and threads") {

@@ -1,26 +1,13 @@
 // How a call from C reaches the node. It runs as a process on the node's thread while its caller waits, so it may use
-// the caller's memory. Failures are exceptions until guarded() turns them into return values.
+// the caller's memory.
 #pragma once
 
-#include "cli/c_api_node.hpp"
+#include "c_api/error.hpp"
+#include "c_api/node.hpp"
 
 #include <pthread.h>
-#include <stdexcept>
 
 namespace remora::c_api {
-
-struct timed_out : std::runtime_error {
-  timed_out() : std::runtime_error("timeout") {}
-};
-
-[[noreturn]] void fail(std::string const& why);
-[[noreturn]] void fail_as_stopped();
-
-template <class T>
-T* given(T* pointer) {
-  if (pointer == nullptr) fail("an argument is NULL");
-  return pointer;
-}
 
 void require_usable(remora_node const* node);
 
@@ -36,9 +23,6 @@ public:
 private:
   int before_ = PTHREAD_CANCEL_ENABLE;
 };
-
-// Returns what `call` returns, or ERL_TIMEOUT or ERL_ERROR with the reason in remora_error(). Cancellation passes through.
-int guarded(std::function<int()> const& call);
 
 // `call` gets its own process, in which it may wait, and the program's, on whose behalf it acts. If the thread is
 // cancelled, that process is killed first.

@@ -1,7 +1,8 @@
-// The calls of remora.h. They are part of the command line because the node takes the options of `remora run`.
+// The calls of remora.h.
 #include "remora.h"
 
-#include "cli/c_api_call.hpp"
+#include "c_api/call.hpp"
+#include "c_api/lifecycle.hpp"
 #include "etf/ei.hpp"
 #include "etf/lists.hpp"
 #include "etf/print.hpp"

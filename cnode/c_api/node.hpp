@@ -1,8 +1,7 @@
-// The node behind remora.h, from its start on a thread of its own until it stops or the program exits.
+// The state of the node behind remora.h.
 #pragma once
 
-#include "cli/c_api_peers.hpp"
-#include "cli/settings.hpp"
+#include "c_api/peers.hpp"
 #include "io/inbox.hpp"
 #include "io/runtime.hpp"
 #include "remora.h"
@@ -27,16 +26,3 @@ struct remora_node {
   std::once_flag stopped;
   std::thread thread;
 };
-
-namespace remora::c_api {
-
-using node_ptr = std::unique_ptr<remora_node, decltype(&remora_free)>;
-
-// These three throw the reason of a failure.
-cli::settings read_settings(char const* name, char const* const* options);
-node_ptr make_node(cli::settings const& settings);
-void start_node(remora_node& node);
-
-void to_ei_pid(etf::view pid, erlang_pid* out);
-
-} // namespace remora::c_api

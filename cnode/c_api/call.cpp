@@ -1,9 +1,8 @@
-#include "cli/c_api_call.hpp"
+#include "c_api/call.hpp"
 
 #include "io/clock.hpp"
 
 #include <algorithm>
-#include <array>
 #include <cerrno>
 #include <climits>
 #include <poll.h>
@@ -13,11 +12,6 @@
 namespace remora::c_api {
 
 namespace {
-
-// Exit handlers may make calls after the thread's own objects were destroyed, so this one has no destructor.
-thread_local std::array<char, 2048> last_error{};
-
-void set_error(std::string_view text) { last_error[text.copy(last_error.data(), last_error.size() - 1)] = 0; }
 
 class pending_call {
 public:
@@ -71,24 +65,9 @@ private:
 
 } // namespace
 
-void fail(std::string const& why) { throw std::runtime_error(why); }
-void fail_as_stopped() { fail("the node has stopped"); }
-
 void require_usable(remora_node const* node) {
   if (given(node)->is_inherited())
     fail("the node was started before fork(), and only the parent process can use it");
-}
-
-int guarded(std::function<int()> const& call) {
-  try {
-    return call();
-  } catch (timed_out const& e) {
-    set_error(e.what());
-    return ERL_TIMEOUT;
-  } catch (std::exception const& e) {
-    set_error(e.what());
-    return ERL_ERROR;
-  }
 }
 
 int run_on_node(remora_node* node, node_call const& call) {
@@ -126,5 +105,3 @@ deadline deadline_after(std::int64_t ms) {
 }
 
 } // namespace remora::c_api
-
-char const* remora_error() { return remora::c_api::last_error.data(); }

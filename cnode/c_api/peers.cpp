@@ -1,6 +1,6 @@
-#include "cli/c_api_peers.hpp"
+#include "c_api/peers.hpp"
 
-#include "cli/c_api_call.hpp"
+#include "c_api/error.hpp"
 #include "dist/flags.hpp"
 
 #include <fmt/format.h>

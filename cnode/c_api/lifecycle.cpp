@@ -1,13 +1,11 @@
-#include "cli/c_api_node.hpp"
+#include "c_api/lifecycle.hpp"
 
-#include "cli/c_api_call.hpp"
-#include "cli/config_file.hpp"
+#include "c_api/call.hpp"
 #include "cli/run.hpp"
 #include "cli/together.hpp"
 #include "etf/ei.hpp"
 #include "io/process.hpp"
 
-#include <CLI/CLI.hpp>
 #include <openssl/ssl.h>
 
 #include <future>
@@ -104,17 +102,7 @@ void to_ei_pid(etf::view pid, erlang_pid* out) {
 cli::settings read_settings(char const* name, char const* const* options) {
   std::vector<char const*> arguments{"remora_start", "--name", given(name)};
   for (; options != nullptr && *options != nullptr; ++options) arguments.push_back(*options);
-  CLI::App app;
-  app.set_help_flag();
-  cli::settings s;
-  std::string config;
-  cli::add_run_options(app, s, config);
-  app.parse(static_cast<int>(arguments.size()), arguments.data());
-  if (config.empty()) return s;
-  s = {};
-  if (auto const read = cli::read_config(config, s); !read) fail(read.error());
-  app.parse(static_cast<int>(arguments.size()), arguments.data()); // The options win over the file.
-  return s;
+  return cli::parse_run_options(arguments);
 }
 
 node_ptr make_node(cli::settings const& s) {
