@@ -6,7 +6,9 @@ SEED ?= 1
 RUNS ?= 2000
 MINUTES ?= 5
 
-.PHONY: docs reference all deps build programs run test test-full retest test-list api model unit sim sim-discovery sim-election sim-membership sim-scopes beam chaos deploys otp-suites asan otp27 otp29 bench fuzz lint fmt clean install help static static-arm64 package deb release-check portable
+.PHONY: docs reference all deps build installable programs run test test-full retest test-list api model unit sim sim-discovery sim-election sim-membership sim-scopes beam chaos deploys otp-suites asan otp27 otp29 bench fuzz lint fmt clean install help static static-arm64 package deb release-check portable
+# Ninja and ctest use every core, and two of them must not share a directory.
+.NOTPARALLEL:
 all: build
 
 help:
@@ -34,22 +36,26 @@ help:
 	@echo "make docs     the Gleam and Erlang API reference, in build/docs"
 	@echo "make reference  regenerates priv/remora.toml, and the settings and metrics in the manual"
 
-# Each target installs what it needs, and no more: .ci/packages says what for.
+# Each target installs what it needs, and no more: .ci/packages says what for. Where it cannot, the machine may have the
+# same software from elsewhere, so the build goes on and CMake reports what is really missing.
 deps:
 	@.ci/deps
 deps-%:
-	@.ci/deps $*
+	@! command -v apt-get > /dev/null || .ci/deps $* || echo "remora: going on with what is installed" >&2
 
 # Presets are kept in a dotfile; CMake looks for this name.
 CMakeUserPresets.json:
 	@printf '{"version": 6, "include": [".cmake/presets.json"]}\n' > $@
 
 build/%/build.ninja: CMakeUserPresets.json | deps-build
-	@cmake --preset $* > build-$*.log 2>&1 || { cat build-$*.log; rm -f build-$*.log; exit 1; }; rm -f build-$*.log
+	@cnode/package/configure.sh $*
 
 build: build/release/build.ninja
 	@cmake --build build/release --target remora_program
 	@mkdir -p priv && cp -f build/release/cnode/remora priv/remora.new && mv -f priv/remora.new priv/remora
+
+installable: build
+	@cmake --build build/release --target installable
 
 programs: build
 	@cmake --build build/release
@@ -66,10 +72,10 @@ select_tests = test/support/test.sh $${REMORA_TESTS:+--tests-regex "$$REMORA_TES
 test: deps-test programs
 	@$(select_tests) --label-regex quick
 
-test-full: deps-test deps-full deps-lint deps-docs programs
+test-full: deps-test deps-full deps-lint deps-docs deps-deb programs
 	@$(select_tests) --label-regex full
 
-retest: programs
+retest: deps-test programs
 	@test/support/test.sh --rerun-failed
 
 test-list: build/release/build.ninja
@@ -128,7 +134,7 @@ otp27 otp29: deps-test deps-full
 bench: deps-test deps-full deps-bench programs
 	@test/bench/run.sh
 
-fuzz: deps-test deps-full
+fuzz: deps-build deps-test deps-full
 	@test/fuzz/run.sh $(SECONDS_EACH)
 
 lint: deps-build deps-lint
@@ -150,7 +156,7 @@ fmt: deps-lint
 	@git ls-files '*.cpp' '*.hpp' | xargs clang-format -i
 	@test/support/new_files.sh | grep '\.gleam$$' | xargs -r "$$(test/gleam/compiler.sh --required)" format
 
-install: build
+install: installable
 	@cmake --install build/release --prefix $(PREFIX)
 
 # Called as erl/src/companion/remora_install.erl calls them.
@@ -159,7 +165,8 @@ static: build/static/build.ninja
 	@install -D build/static/cnode/remora build/programs/$$(uname -m)-linux
 	@cnode/package/sbom.sh > build/programs/remora.spdx
 
-static-arm64: deps-arm64
+static-arm64: deps-build deps-arm64
+	@mkdir -p build
 	@cnode/package/arm64.sh > build/arm64.log 2>&1 || { cat build/arm64.log; exit 1; }
 	@$(MAKE) -s build/static-arm64/build.ninja
 	@cmake --build build/static-arm64 --target remora_program
@@ -169,7 +176,7 @@ package: deps-package static $(if $(filter aarch64,$(shell uname -m)),,static-ar
 	@cnode/package/package.sh build/package build/programs/$$(uname -m)-linux \
 	  $$(find build/programs -name '*-linux' ! -name "$$(uname -m)-linux")
 
-deb: deps-deb build
+deb: deps-deb installable
 	@cnode/package/deb.sh build/deb
 
 release-check: deps-release package deb

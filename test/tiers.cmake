@@ -199,6 +199,7 @@ remora_test(demo.without_gleam full 20 ENV GLEAM= RUN test/support/run.sh)
 remora_test(install.prefix full 30 COMPUTES LOCKS checkout RUN test/support/install.sh)
 remora_test(install.native full 120 COMPUTES LOCKS checkout RUN test/package/native.sh)
 remora_test(install.fetch_content full 150 COMPUTES RUN test/package/fetch_content.sh)
+remora_test(install.archive full 150 COMPUTES RUN test/package/archive.sh)
 remora_test(install.sources full 200 COMPUTES RUN test/package/sources.sh)
 remora_test(install.hex full 150 COMPUTES NEEDS static RUN test/package/hex.sh)
 

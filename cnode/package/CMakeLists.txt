@@ -25,7 +25,9 @@ install(DIRECTORY ${PROJECT_SOURCE_DIR}/test/examples/ DESTINATION ${CMAKE_INSTA
 
 # The rooms below the command line; remora.hpp is the door.
 install(TARGETS remora EXPORT remora-targets ARCHIVE)
-install(TARGETS remora_cli remora_ei EXPORT remora-service-targets ARCHIVE)
+set(service_libraries remora_cli remora_ei)
+install(TARGETS ${service_libraries} EXPORT remora-service-targets ARCHIVE)
+add_custom_target(installable DEPENDS remora_program remora ${service_libraries})
 install(CODE "cmake_path(ABSOLUTE_PATH CMAKE_INSTALL_PREFIX OUTPUT_VARIABLE prefix)
   set(TO \"${CMAKE_INSTALL_INCLUDEDIR}/remora\")
   cmake_path(ABSOLUTE_PATH TO BASE_DIRECTORY \"\${prefix}\")

@@ -15,8 +15,7 @@ mkdir "$source/cnode" "$source/erl"
 cp -R "$root/cnode/doc" "$source/cnode"
 cp -R "$root/erl/doc" "$source/erl"
 sed -i "s/@packager@/$packager/" "$source/debian/control"
-# The time of the last change, so that the same sources make the same package.
-when=$(git -C "$root" log -1 --format=%cD 2>/dev/null || date -R)
+when=$("$root/cnode/package/source_date.sh" -R)
 {
   printf 'remora (%s) unstable; urgency=medium\n\n  * See CHANGELOG.md.\n\n' "$version"
   printf ' -- %s  %s\n' "$packager" "$when"

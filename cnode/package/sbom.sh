@@ -4,14 +4,15 @@
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
 version=$("$root/cnode/package/version.sh")
-# The time of the last change, so that the same sources make the same document.
-when=$(TZ=UTC0 git -C "$root" log -1 --date=format-local:%Y-%m-%dT%H:%M:%SZ --format=%cd)
+when=$("$root/cnode/package/source_date.sh" +%Y-%m-%dT%H:%M:%SZ)
+revision=$(git --git-dir="$root/.git" rev-parse HEAD 2>/dev/null) || revision=$when
+boost=$(dpkg-query -S /usr/include/boost/version.hpp 2>/dev/null | cut -d: -f1)
 cat <<SPDX
 SPDXVersion: SPDX-2.3
 DataLicense: CC0-1.0
 SPDXID: SPDXRef-DOCUMENT
 DocumentName: remora-$version
-DocumentNamespace: https://spdx.org/spdxdocs/remora-$version-$(git -C "$root" rev-parse HEAD)
+DocumentNamespace: https://spdx.org/spdxdocs/remora-$version-$revision
 Creator: Tool: remora-sbom.sh
 Created: $when
 
@@ -26,23 +27,29 @@ PackageCopyrightText: NOASSERTION
 Relationship: SPDXRef-DOCUMENT DESCRIBES SPDXRef-remora
 SPDX
 while read -r package licence; do
-  name=$(dpkg-query -W -f '${source:Package}' "$package")
-  found=$(dpkg-query -W -f '${source:Version}' "$package")
+  found=$(dpkg-query -W -f '${source:Version}' "$package" 2>/dev/null) || found=
+  if [ -n "$found" ]; then
+    name=$(dpkg-query -W -f '${source:Package}' "$package")
+    origin="ExternalRef: PACKAGE-MANAGER purl pkg:deb/debian/$name@$(echo "$found" | sed 's/:/%3A/; s/+/%2B/g')"
+  else
+    name=${package%-dev}
+    origin="PackageComment: <text>It did not come from a Debian package.</text>"
+  fi
   cat <<SPDX
 
 PackageName: $name
 SPDXID: SPDXRef-$(echo "$name" | tr -c 'A-Za-z0-9.\n' -)
-PackageVersion: $found
+PackageVersion: ${found:-NOASSERTION}
 PackageDownloadLocation: NOASSERTION
 FilesAnalyzed: false
 PackageLicenseConcluded: NOASSERTION
 PackageLicenseDeclared: $licence
 PackageCopyrightText: NOASSERTION
-ExternalRef: PACKAGE-MANAGER purl pkg:deb/debian/$name@$(echo "$found" | sed 's/:/%3A/; s/+/%2B/g')
+$origin
 Relationship: SPDXRef-remora STATIC_LINK SPDXRef-$(echo "$name" | tr -c 'A-Za-z0-9.\n' -)
 SPDX
 done <<LIBRARIES
-$(dpkg-query -S /usr/include/boost/version.hpp | cut -d: -f1) BSL-1.0
+${boost:-libboost-dev} BSL-1.0
 libfmt-dev MIT
 libspdlog-dev MIT
 libssl-dev Apache-2.0
