@@ -19,12 +19,9 @@ lint() {
   check "$name on $(echo "$files" | wc -l) files" "$@" $files
 }
 
-# The fuzz preset compiles each file alone with clang, as clang-tidy needs it. A new header is checked as a file of its own, so
-# nothing is reported from the older headers that new files include.
+# The fuzz preset compiles each file alone with clang, as clang-tidy needs it.
 tidy() {
-  make -s CMakeUserPresets.json && cmake --preset fuzz -B build/lint/cmake >/dev/null &&
-    printf '%s\n' "$@" | xargs -P "$(nproc)" -n 1 clang-tidy --quiet -p build/lint/cmake --header-filter='^$' \
-      --extra-arg=-Wno-pragma-once-outside-header --extra-arg=-Wno-unused-const-variable
+  make -s CMakeUserPresets.json && cmake --preset fuzz -B "$dir/cmake" >/dev/null && python3 test/support/tidy.py "$dir/cmake" "$@"
 }
 
 gleam_format() { gleam=$(test/gleam/compiler.sh --required) && "$gleam" format --check "$@"; }
@@ -33,8 +30,10 @@ gleam_format() { gleam=$(test/gleam/compiler.sh --required) && "$gleam" format -
 types() {
   plt=build/lint/otp-$(erl -noinput -eval 'io:put_chars(erlang:system_info(version)), halt().').plt
   mkdir -p build/lint "$dir/package"
-  [ -s "$plt" ] || dialyzer --build_plt --output_plt "$plt" --apps erts kernel stdlib crypto ssl public_key inets || [ $? -eq 2 ] ||
-    return 1
+  if [ ! -s "$plt" ]; then # Another run may be reading it, so it appears by a rename.
+    dialyzer --build_plt --output_plt "$plt.$$" --apps erts kernel stdlib crypto ssl public_key inets || [ $? -eq 2 ] || return 1
+    mv "$plt.$$" "$plt"
+  fi
   erlc +debug_info -o "$dir/package" erl/src/*/*.erl erl/erlang/*.erl &&
     erlc -Werror +debug_info +warn_missing_spec -o "$dir/package" "$@" || return 1
   dialyzer --plt "$plt" --fullpath -Wunmatched_returns -Werror_handling -Wunknown "$dir"/package/*.beam >"$dir/findings"
@@ -43,11 +42,11 @@ types() {
 }
 
 lint clang-format '\.(cpp|hpp|c|h)$' clang-format --dry-run -Werror
-lint clang-tidy '\.(cpp|hpp|c|h)$' tidy
 # SC2119 objects to leaving out optional arguments, and SC2317 takes functions that `check` or a trap calls for unreachable.
 lint shellcheck '\.sh$' shellcheck --external-sources --source-path=SCRIPTDIR --exclude=SC2119,SC2317
 lint flake8 '\.py$' flake8
 lint "gleam format" '\.gleam$' gleam_format
 lint erlc '\.erl$' erlc -Werror -I test/beam -o "$dir"
 lint dialyzer '(^|/)erl/(src|erlang)/.*\.erl$' types
+lint clang-tidy '\.(cpp|hpp|c|h)$' tidy
 finish

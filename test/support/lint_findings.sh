@@ -20,9 +20,30 @@ accepts_clean_files() {
   test/support/lint.sh "$dir/erl/src/clean.erl" "$dir/clean.hpp"
 }
 
+# Each directory has one mistake, in a file that clang-tidy reads as an include of a clean neighbour.
+finds_in_units() {
+  divides='int f() {\n  int zero = 0;\n  return 1 / zero;\n}'
+  while read -r file finding text; do
+    mkdir -p "$dir/units/${file%/*}"
+    echo 'int clean();' | tee "$dir/units/${file%/*}/clean.cpp" >"$dir/units/${file%/*}/clean_too.cpp"
+    printf '%b\n' "$text" >"$dir/units/$file"
+    echo "$file:.*$finding"
+  done >"$dir/expected" <<END
+a/name.cpp identifier-naming struct BadName {};
+b/name.hpp identifier-naming struct BadName {};
+c/path.cpp DivideZero $divides
+d/path.hpp DivideZero inline $divides
+e/using.cpp unused-using-decls namespace n { int f(); } using n::f;
+f/leans.cpp undeclared int f() { return clean(); }
+END
+  test/support/lint.sh "$dir"/units/*/* >"$dir/report" 2>&1
+  while read -r pattern; do grep "$pattern" "$dir/report" || { cat "$dir/report"; return 1; }; done <"$dir/expected"
+}
+
 check "clean files pass" accepts_clean_files
 check clang-format finds format.cpp 'int  f();' clang-format-violations
 check clang-tidy finds tidy.hpp 'struct BadName {};' readability-identifier-naming
+check "clang-tidy, in every file of a directory" finds_in_units
 check shellcheck finds script.sh '#!/bin/sh\ncd somewhere\nls' SC2164
 check flake8 finds unused.py 'import os' F401
 check "gleam format" finds format.gleam 'pub fn  main() { Nil }' "FAILED  gleam format"
