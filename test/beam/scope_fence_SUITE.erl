@@ -99,14 +99,12 @@ abandoned_put_is_withdrawn(Config) ->
     ok = rcall(Vm, sys, install, [remora_fences, {Pause, none}]),
     try
         ?assertEqual({error, timeout}, fence(Vm, key, Pid, 4_000)),
-        wait_until(fun() -> rcall(Vm, ?MODULE, has_claim, []) =:= false end, 10_000)
+        wait_until(fun() -> store_state:read(Vm, log, claims) =:= {ok, #{}} end, 10_000)
     after remora_ct:thaw(Companion)
     end,
     ok = rcall(Vm, remora_store, flush, [10_000]),
     ?assertEqual(undefined, found(Vm, key)),
     everywhere(Config, key, undefined).
-
-has_claim() -> element(17, element(2, sys:get_state(remora_store))) =/= #{}. % #log.claims
 
 one_yes(Config) ->
     [begin

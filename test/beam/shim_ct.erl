@@ -5,12 +5,12 @@
 -export([peer_opts/1, peer_opts/2, peers/2, start_vm/3, program/1, reachable_from/2, start/1, start/2, stop/1, with/3, os_pid/1, kill_companion/1, gone/1, await_up/1,
          heard/3, error_text/1]).
 -include_lib("stdlib/include/assert.hrl").
--export([doc_example/2, beside_a_stand/4, odd_answers/3, reconnect/2, lose/0, apart/1, is_visible/1, await_global/1, lock_global/1]).
+-export([doc_example/2, beside_a_stand/4, odd_answers/3, reconnect/2, apart/1, is_visible/1, await_global/1, lock_global/1]).
 -import(remora_ct, [rcall/4, wait_until/2]).
 
 %% Options of a peer that has the package: its modules, and those of a suite.
 peer_opts(Suite) -> peer_opts(Suite, []).
-peer_opts(Suite, MoreModules) -> #{modules => MoreModules ++ [Suite, ?MODULE, shimnode | modules()]}.
+peer_opts(Suite, MoreModules) -> #{modules => MoreModules ++ [Suite, ?MODULE, shimnode, store_state | modules()]}.
 
 %% So many of them. Each may have a doorstand for the others.
 peers(Suite, Count) -> lists:duplicate(Count, peer_opts(Suite, [doorstand])).
@@ -144,12 +144,6 @@ reconnect(Vm, #{node := Node}) ->
     Before = rcall(Vm, remora_state, epoch, []),
     true = rcall(Vm, erlang, disconnect_node, [Node]),
     wait_until(fun() -> rcall(Vm, remora_state, is_up, []) andalso rcall(Vm, remora_state, epoch, []) =/= Before end, 10_000).
-
-%% As if a message of the stream had been lost: ours is behind.
-lose() ->
-    Skip = fun(Mirror) -> setelement(3, Mirror, element(3, Mirror) + 1_000) end, % #mirror.version
-    _ = sys:replace_state(remora_store, fun(State) -> setelement(3, State, Skip(element(3, State))) end),
-    ok.
 
 %% All at once, and again: `global' of one introduces those that are still connected to each other. And until it has heard of
 %% all that came and went: else it connects to who came, or tells the next ones of who went, and they drop a new node of that name.

@@ -164,7 +164,7 @@ gap_of_members(Config) ->
         Listener = listen(Vm),
         ok = rcall(Second, doorstand, snapshot, [[{membership, started}, member(<<"a@h">>, alive, 0), member(<<"b@h">>, dead, 0),
                                                   {member_leader, <<"a@h">>}]]),
-        ok = rcall(Vm, shim_ct, lose, []),
+        ok = store_state:miss_an_update(Vm),
         change(Second, [member(<<"x@h">>, alive, 0)]),
         wait_until(fun() -> {ok, [<<"a@h">>]} =:= rcall(Vm, remora_membership, alive, []) end, 5_000),
         ?assertEqual([{died, <<"b@h">>}, {forgotten, <<"c@h">>}, {leader, <<"a@h">>}], lists:sort(short_events(Vm, Listener))),

@@ -38,15 +38,11 @@ idle(Peer) -> hd(rcall(Peer, shimnode, spawn_idle, [1])).
 replace(Vm) ->
     Up = rcall(Vm, remora_state, epoch, []),
     shim_ct:gone(shim_ct:kill_companion(Vm)),
-    wait_until(fun() -> rcall(Vm, remora_state, epoch, []) =/= Up andalso rcall(Vm, ?MODULE, has_replayed, []) end, 10_000).
+    wait_until(fun() -> rcall(Vm, remora_state, epoch, []) =/= Up andalso has_replayed(Vm) end, 10_000).
 
-has_replayed() ->
-    try remora_state:is_up() andalso log_field(19) =:= #{} % #log.unconfirmed
-    catch exit:_ -> false % it is started anew
-    end.
+has_replayed(Vm) ->
+    rcall(Vm, remora_state, is_up, []) andalso store_state:read(Vm, log, unconfirmed) =:= {ok, #{}}.
 
-log_field(N) -> element(N, element(2, sys:get_state(remora_store))).
-mirror_field(N) -> element(N, element(3, sys:get_state(remora_store))).
 held(Vm) -> rcall(Vm, remora_rows, stored, []).
 wanted_name(Vm, Name) -> rcall(Vm, remora_rows, global_name, [Name]).
 
@@ -217,7 +213,7 @@ away(Vm, Do) ->
     wait_until(fun() -> not rcall(Vm, remora_state, is_up, []) end, 5_000),
     Result = Do(),
     ok = rcall(Vm, sys, resume, [remora_sup]),
-    wait_until(fun() -> rcall(Vm, ?MODULE, has_replayed, []) end, 10_000),
+    wait_until(fun() -> has_replayed(Vm) end, 10_000),
     Result.
 
 ends_while_away(Config) ->
@@ -317,7 +313,7 @@ gap_is_filled(Config) ->
     Stream = stream(Vm),
     %% As if a message had been lost: ours is behind. And something in the tables that was never told.
     true = rcall(Vm, ets, insert, [remora_names, {never_told, A}]),
-    ok = rcall(Vm, shim_ct, lose, []),
+    ok = store_state:miss_an_update(Vm),
     ok = rcall(Cluster, pg, join, [gap, [B, C]]),
     [{remora_groups, Ref, {join, gap, Joined}}] = shim_ct:heard(Vm, Listener, 1),
     ?assertEqual(lists:sort([B, C]), lists:sort(Joined)),
@@ -327,14 +323,14 @@ gap_is_filled(Config) ->
     ?assertEqual({error, not_found}, rcall(Vm, remora_registry, whereis, [never_told])),
     %% The caller's ok waits for the new stream. The former one has ended over there: a new one each time would not last long.
     [begin
-         ok = rcall(Vm, shim_ct, lose, []),
+         ok = store_state:miss_an_update(Vm),
          ok = rcall(Vm, remora_registry, register, [N, Named]),
          ?assertEqual({ok, Named}, rcall(Vm, remora_registry, whereis, [N])),
          ok = rcall(Vm, remora_registry, unregister, [N])
      end || N <- lists:seq(1, 50)],
     ?assertEqual(3, length(element(2, rcall(Vm, remora_groups, members, [gap])))).
 
-stream(Vm) -> rcall(Vm, ?MODULE, mirror_field, [2]). % #mirror.ref
+stream(Vm) -> {ok, Ref} = store_state:read(Vm, mirror, ref), Ref.
 
 %% What a former companion, or a stream before a gap, still says.
 former_stream(Config) ->
@@ -428,15 +424,12 @@ breaks_in_replay(Config) ->
     Companion = rcall(Vm, remora_state, companion, []),
     ok = rcall(Vm, sys, suspend, [global_name_server]), % the start waits for it
     shim_ct:gone(shim_ct:kill_companion(Vm)),
-    wait_until(fun() -> rcall(Vm, ?MODULE, is_staged, []) end, 10_000),
+    wait_until(fun() -> is_staged(Vm) end, 10_000),
     true = rcall(Vm, erlang, disconnect_node, [Companion]),
     ok = rcall(Vm, sys, resume, [global_name_server]),
     shim_ct:await_up(Vm).
 
-is_staged() ->
-    try mirror_field(4) =/= undefined % #mirror.stage
-    catch exit:_ -> false
-    end.
+is_staged(Vm) -> not lists:member(store_state:read(Vm, mirror, stage), [{ok, undefined}, restarting]).
 
 %% The tables are the supervisor's: entries and subscriptions are there again, and watched.
 watchers_crash(Config) ->
@@ -487,7 +480,7 @@ writes_in_flight_at_the_end(Config) ->
     ok = rcall(Vm, remora_groups, leave, [between, Leaves]),
     Asking = [rcall(Vm, shimnode, in_background, [Ask]) || Ask <- [fun() -> remora_registry:register(new, Registers, random_exit, 30_000) end,
                                                                    fun() -> remora_registry:unregister(old, 30_000) end]],
-    IsSent = fun() -> map_size(rcall(Vm, ?MODULE, log_field, [16])) =:= 2 end, % #log.calls
+    IsSent = fun() -> {ok, Calls} = store_state:read(Vm, log, calls), map_size(Calls) =:= 2 end,
     shim_ct:is_visible(Vm) andalso wait_until(IsSent, 5_000),
     replace(Vm),
     ?assertEqual([ok, ok], [rcall(Vm, shimnode, result, [Pid]) || Pid <- Asking]),
