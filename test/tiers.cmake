@@ -143,15 +143,14 @@ foreach(suite ${suites})
   endforeach()
   file(STRINGS beam/${suite}_SUITE.erl runs_on_each_release REGEX "suite\\.hrl|remora_ct:all")
   if(full_only OR runs_on_each_release)
-    # The longer suites meet OTP 27 only in a cluster with 25 here. `make beam` runs every release. TLS differs too much by release.
-    if(cost GREATER_EQUAL 25 AND NOT suite MATCHES "^tls")
-      list(APPEND environment "REMORA_OTP=25 29 25+27")
-    endif()
     math(EXPR cost "3 * ${cost}")
     remora_test(suite.${suite}.full full ${cost} NEEDS suites otp
       ENV ${environment} REMORA_TIER=full REMORA_LANE=-${suite}.full RUN test/beam/run.sh ${suite})
   endif()
 endforeach()
+
+remora_test(harness.selection full 15 NEEDS suites ENV REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam RUN test/beam/selection.sh)
+remora_test(harness.rebar3 full 90 COMPUTES LOCKS checkout RUN rebar3 ct --dir test/beam --suite shim_api_SUITE)
 
 remora_test(otp.25 full 100 RUN test/otp/run.sh --short 25)
 remora_test(otp.27 full 100 NEEDS otp RUN test/otp/run.sh --short 27)

@@ -262,7 +262,7 @@ fill(Ip, Port, Held) ->
 may_have_hosts() ->
     case os:cmd("unshare -n true 2>&1; echo $?") of
         "0\n" -> true;
-        Why -> {skip, "no network namespaces here (root is needed): " ++ string:trim(Why)}
+        Why -> remora_ct:lacks("no network namespaces here (root is needed): " ++ string:trim(Why))
     end.
 
 %% N hosts on one switch: 10.77.0.1.. and fd77::1..

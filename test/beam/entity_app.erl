@@ -85,11 +85,11 @@ gate(_, _) -> ok.
 
 handle_call(who, _From, {_, Token} = State) -> {reply, {self(), Token}, State};
 handle_call(caller, {Caller, _}, State) -> {reply, Caller, State};
-handle_call({run, Fun}, _From, State) -> {reply, Fun(), State};
+handle_call({run, Fun}, _From, State) -> {reply, remora_ct:apply_sent(Fun), State};
 handle_call(silence, _From, State) -> {noreply, State};
 handle_call(Other, _From, State) -> {noreply, State} = handle_cast(Other, State), {reply, ok, State}.
 
-handle_cast({run, Fun}, State) -> handle_cast({ran, Fun()}, State);
+handle_cast({run, Fun}, State) -> handle_cast({ran, remora_ct:apply_sent(Fun)}, State);
 handle_cast(What, {Key, Token} = State) -> note(Key, Token, What), {noreply, State}.
 
 handle_info({'EXIT', _, _}, State) -> {noreply, State};

@@ -598,7 +598,7 @@ cookie_of_somebody_else(Config) ->
         ok ->
             {2, [], Lines} = client(Config, ["ping", peer_text(Config), "--cookie-file", File], env_at(Home)),
             match(Lines, "belongs to the user 65534");
-        {error, eperm} -> {skip, "only root gives files away"}
+        {error, eperm} -> remora_ct:lacks("only root gives files away")
     end.
 
 %% systemd shows its credentials as readable by the group, where an access control list names the service's user.
@@ -823,7 +823,7 @@ silent_name_server(Config) ->
             {ok, _} = gen_udp:recv(Silent, 0, 1_000), % it was asked
             [remora_ct:stop(R) || R <- [A, B]],
             gen_udp:close(Silent);
-        Missing -> {skip, {"root is needed for a resolv.conf of its own", Missing}}
+        Missing -> remora_ct:lacks({"root is needed for a resolv.conf of its own", Missing})
     end.
 
 %% The cookie and all keys are in it. And each connection is a descriptor: all that may be had are.

@@ -15,14 +15,14 @@
 
 %% shape of a suite
 -export([all/0, all/1, groups/1, groups/2, start_suite/2, stop_suite/1, start_group/3, stop_group/1,
-         start_nut/1, start_nut/2, stop_nut/1, start_node_like_nut/2, unique/1]).
+         start_nut/1, start_nut/2, stop_nut/1, start_node_like_nut/2, unique/1, lacks/1]).
 %% what a case asks for
 -export([nut/1, nut_kind/0, peer/2, peers/1, epmd_port/1, cookie/1, opts/1]).
 %% real things
 -export([start_epmd/1, start_epmd/2, start_peer/1, start_remora/1, start_ready/4, start_program/4, start_guarded/4,
          await_line/2, stop/1, kill/1, freeze/1, thaw/1,
          terminate/1, leaves_at_once/1, interrupt/1, close_stdin/1, give/3, await_exit/2, alive/1]).
--export([apply_term/3, take_modules/1, otp_root/1, tmp_path/1, outside/2]).
+-export([apply_term/3, apply_sent/1, take_modules/1, otp_root/1, tmp_path/1, outside/2]).
 -export([rcall/4, rcall/5, run/2, run/3, load/2, log_lines/1, connect/2]).
 %% time and ports
 -export([pmap/2, wait_until/2, free_port/0, elapsed/1, elapsed/2, this_vm/0, queued/1, queued_since/2, remora_program/0]).
@@ -87,13 +87,20 @@ start_group(Group, Config, Peers) ->
     Releases = releases_of(Group),
     case [R || R <- Releases, R =/= ?OTP_RELEASE, not filelib:is_file(filename:join(otp_root(R), ".otp"))] of
         [Missing | _] ->
-            {skip, lists:concat(["no OTP ", Missing, " in ", otp_root(Missing), ": run 'make otp", Missing, "'"])};
+            Why = lists:concat(["no OTP ", Missing, " in ", otp_root(Missing), ": run 'make otp", Missing, "'"]),
+            os:getenv("REMORA_OTP", "") =:= "" orelse ct:fail(Why),
+            lacks(Why);
         [] ->
             Config1 = [{releases, Releases} | Config],
             Started = [start_peer(maps:merge(peer_opts(N, Config1), Opts))
                        || {N, Opts} <- lists:enumerate(Peers)],
             [{peers, Started} | Config1]
     end.
+
+%% Skips a case that this machine cannot run. CI must run every case, so there it fails.
+lacks(Why) ->
+    os:getenv("CI", "") =:= "" orelse ct:fail(Why),
+    {skip, Why}.
 
 stop_group(Config) ->
     lists:foreach(fun stop/1, peers(Config)).
@@ -523,6 +530,15 @@ as_theirs(Term) ->
     lists:foldl(fun({{?MODULE, 29, _, Ours}, {_, Theirs}}, T) -> binary:replace(T, Ours, Theirs, [global]);
                    (_, T) -> T
                 end, Term, persistent_term:get()).
+
+%% Runs a fun that another node has sent here. That node may have its module from another compiler.
+apply_sent(Fun) ->
+    case maps:from_list(erlang:fun_info(Fun)) of
+        #{module := Module, new_uniq := Theirs} ->
+            Term = binary:replace(term_to_binary(Fun), Theirs, Module:module_info(md5), [global]),
+            (binary_to_term(Term))();
+        #{type := external} -> Fun()
+    end.
 
 %% Runs a fun of a loaded module in one fresh process of that node.
 run(Peer, Fun) -> run(Peer, Fun, ?CALL_MS).

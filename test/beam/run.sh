@@ -72,10 +72,18 @@ erl -noshell -noinput -pa "$beams" -eval "
   >"$logs/stdout.log" </dev/null || true
 
 # Under ctest, the case that was asked for may be in another suite.
-if [ -e "$REMORA_CT_RESULT.empty" ] && [ -n "${REMORA_TIER:-}" ] && [ -n "${REMORA_CASE:-}" ]; then
+releases=$REMORA_CT_RESULT.releases
+if [ -e "$releases" ] && [ ! -s "$releases" ] && [ -n "${REMORA_TIER:-}" ] && [ -n "${REMORA_CASE:-}" ]; then
   echo "0 passed, 0 failed"
   exit 0
 fi
+for release in ${REMORA_OTP:-}; do
+  [ ! -e "$releases" ] || grep -qxF "$release" "$releases" || {
+    echo "run.sh: REMORA_OTP names $release, which selects no case of $suites${REMORA_TIER:+ in the $REMORA_TIER tier}" >&2
+    echo "0 passed, 1 failed"
+    exit 1
+  }
+done
 [ -s "$REMORA_CT_RESULT" ] || {
   tail -n 20 "$logs/stdout.log" >&2
   echo "run.sh: common_test ended without a result; its output is in $logs/stdout.log" >&2

@@ -4,7 +4,7 @@
 %%   REMORA_TIER=full    exactly the cases that the quick tier leaves out
 %%   REMORA_CASE=a b     only the cases with these names
 %%
-%% If nothing is selected, the hook leaves a file for run.sh, which otherwise treats a run without cases as a failure.
+%% The hook lists the releases of the selected cases in a file, which run.sh compares with what was asked for.
 -module(select_cth).
 -export([init/2, post_groups/2, post_all/3]).
 
@@ -20,10 +20,10 @@ post_all(_Suite, All, Groups) ->
     Keep = fun({group, Group}) -> lists:keymember(Group, 1, Groups);
               (Case) -> is_selected(none, Case)
            end,
-    case lists:filter(Keep, All) of
-        [] -> ok = file:write_file(os:getenv("REMORA_CT_RESULT") ++ ".empty", ""), [];
-        Selected -> Selected
-    end.
+    Selected = lists:filter(Keep, All),
+    Releases = [[release(Entry), "\n"] || Entry <- Selected],
+    ok = file:write_file(os:getenv("REMORA_CT_RESULT") ++ ".releases", Releases, [append]),
+    Selected.
 
 is_selected(Group, Case) ->
     Named = names("REMORA_CASE"),
@@ -32,21 +32,25 @@ is_selected(Group, Case) ->
 
 tier(Group, Case) ->
     IsNamed = lists:any(fun(Name) -> lists:member(Name, [all, Group, Case]) end, names("REMORA_FULL_ONLY")),
-    case IsNamed orelse needs_another_otp(atom_to_list(Group)) of
+    case IsNamed orelse release({group, Group}) =/= erlang:system_info(otp_release) of
         true -> "full";
         false -> "quick"
     end.
 
-needs_another_otp("otp" ++ Releases) -> Releases =/= erlang:system_info(otp_release);
-needs_another_otp(_) -> false.
+release({group, Group}) -> release(atom_to_list(Group));
+release("otp" ++ Releases) -> Releases;
+release(_) -> erlang:system_info(otp_release).
 
-%% A case that was renamed would otherwise move into the quick tier unnoticed.
+%% A renamed case would otherwise move into the quick tier unnoticed, and an empty group would pass.
 check_names(Suite, Groups) ->
-    Known = [all | [Group || {Group, _, _} <- Groups]] ++ [Function || {Function, 1} <- Suite:module_info(exports)],
-    case names("REMORA_FULL_ONLY") -- Known of
+    Listed = [Group || {group, Group} <- Suite:all()],
+    Runs = [all | Suite:all()] ++ [Name || {Group, _, [_ | _] = Cases} <- Groups,
+                                           lists:member(Group, Listed), Name <- [Group | Cases]],
+    case lists:usort(Listed ++ names("REMORA_FULL_ONLY")) -- Runs of
         [] -> ok;
         Unknown ->
-            io:format(standard_error, "test/tiers.cmake names ~w, which ~s does not have~n", [Unknown, Suite]),
+            io:format(standard_error, "~s does not run ~w, which all/0 or test/tiers.cmake names~n",
+                      [Suite, Unknown]),
             halt(1)
     end.
 

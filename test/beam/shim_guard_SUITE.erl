@@ -184,7 +184,7 @@ owner_by_socket(Config) ->
 other_users_listeners(Config) ->
     case os:cmd("id -u") of
         "0" ++ _ -> other_users(Config);
-        _ -> {skip, "only root can have a listener of another user"}
+        _ -> remora_ct:lacks("only root can have a listener of another user")
     end.
 
 other_users(Config) ->
