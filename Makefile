@@ -6,7 +6,7 @@ SEED ?= 1
 RUNS ?= 2000
 MINUTES ?= 5
 
-.PHONY: docs reference all deps build installable programs run test test-full retest test-list api model unit sim sim-discovery sim-election sim-membership sim-scopes beam chaos deploys otp-suites asan otp27 otp29 bench fuzz lint fmt clean install help static static-arm64 package deb release-check portable
+.PHONY: docs reference all deps build installable programs run test test-full retest test-list api model unit sim sim-discovery sim-election sim-membership sim-scopes beam chaos deploys otp-suites asan otp27 otp29 bench fuzz lint fmt clean install help static static-arm64 package deb real-gleam-libraries release-check portable
 # Ninja and ctest use every core, and two of them must not share a directory.
 .NOTPARALLEL:
 all: build
@@ -179,7 +179,10 @@ package: deps-package static $(if $(filter aarch64,$(shell uname -m)),,static-ar
 deb: deps-deb installable
 	@cnode/package/deb.sh build/deb
 
-release-check: deps-release package deb
+real-gleam-libraries:
+	@test/gleam/libraries.sh --real > /dev/null
+
+release-check: real-gleam-libraries deps-release package deb
 	@test/support/release.sh
 
 portable:

@@ -85,7 +85,7 @@ endif()
 # ---- What other tests need ------------------------------------------------------------------------------------------
 
 remora_test(setup.suites quick 1000 PROVIDES suites RUN test/beam/run.sh --compile)
-remora_test(setup.gleam quick 1000 PROVIDES gleam RUN test/gleam/build.sh)
+remora_test(setup.gleam quick 1000 PROVIDES gleam RUN test/gleam/if_installed.sh test/gleam/build.sh)
 remora_test(setup.otp27 full 1000 PROVIDES otp RUN test/support/otp.sh 27)
 remora_test(setup.otp29 full 1000 PROVIDES otp RUN test/support/otp.sh 29)
 remora_test(setup.asan full 1000 ALONE PROVIDES asan RUN make -s asan)
@@ -188,8 +188,10 @@ remora_test(discovery.kubernetes full 60 COMPUTES RUN test/discovery/run.sh kube
 # ---- The package, its examples and the manual -----------------------------------------------------------------------
 
 set(with_gleam NEEDS gleam ENV BEAMS=${PROJECT_SOURCE_DIR}/build/gleam/beams)
-remora_test(gleam.package quick 75 RUN test/gleam/run.sh)
-remora_test(gleam.docs quick 120 ${with_gleam} RUN test/gleam/docs.sh)
+remora_test(gleam.package quick 75 LOCKS gleam_test RUN test/gleam/if_installed.sh test/gleam/run.sh)
+remora_test(gleam.docs quick 120 ${with_gleam} LOCKS gleam_docs RUN test/gleam/if_installed.sh test/gleam/docs.sh)
+remora_test(gleam.package.otp27 full 75 LOCKS gleam_test RUN test/gleam/on_otp27.sh test/gleam/run.sh)
+remora_test(gleam.docs.otp27 full 120 ${with_gleam} LOCKS gleam_docs RUN test/gleam/on_otp27.sh test/gleam/docs.sh)
 remora_test(examples full 100 ${with_gleam} LOCKS checkout RUN test/support/examples.sh)
 remora_test(production full 70 RUN test/package/production.sh)
 remora_test(api_reference full 15 COMPUTES RUN cnode/package/docs.sh build/docs)

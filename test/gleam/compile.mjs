@@ -1,16 +1,16 @@
 // compile.mjs COMPILER OUT LIBRARIES: Gleam's own compiler over the package in erl/, its examples, its tests and the examples in
-// its documentation. COMPILER is the program, or the folder of the old one (compilers.mjs). Leaves in OUT
+// its documentation. Leaves in OUT
 //   erl/             the Erlang that the compiler made
 //   externals.term   [{Module, Function, Arity, Where}.] of the package's @external lines
 //   blocks.term      [{Module, shared | alone | no_node, Where}.] of the documentation's examples that are run
 // and ends with 1 when it, or rules.mjs, found something.
 //
-// Everything is compiled as one package, against the compiled LIBRARIES or, with the old compiler, together with their stand-ins.
+// Everything is compiled as one package, against the compiled LIBRARIES.
 // The package alone and each example with it are compiled first, so that nothing leans on what its users do not have.
 import fs from 'node:fs'
 import path from 'node:path'
-import { old, program } from './compilers.mjs'
-import { code, modules } from './source.mjs'
+import { program } from './compiler.mjs'
+import { modules } from './source.mjs'
 import { blocks } from './blocks.mjs'
 import { externals } from './externals.mjs'
 import { findings } from './rules.mjs'
@@ -37,7 +37,7 @@ const docs = [
 ]
 
 const all = [...remora, ...tests, ...examples.flat()]
-const known = new Map([...standins, ...all].map((m) => [m.name, code(m.text)]))
+const known = new Set([...standins, ...all].map((m) => m.name))
 const wrong = [
   ...standins.flatMap((m) => findings(m, known, false)),
   ...remora.flatMap((m) => findings(m, known, !m.name.includes('/internal/'))),
@@ -49,7 +49,7 @@ if (wrong.length) {
 }
 
 fs.mkdirSync(path.join(out, 'erl'), { recursive: true })
-const gleam = fs.statSync(compiler).isDirectory() ? await old(compiler, out) : program(compiler, out, libraries)
+const gleam = program(compiler, out, libraries)
 
 compile('the package', remora)
 for (const example of examples) compile(path.dirname(example[0].file), [...remora, ...example])
@@ -72,7 +72,7 @@ fs.writeFileSync(
 console.log(`${remora.length} modules, ${docs.length} examples in documentation (${docs.length - run.length} not run)`)
 
 function compile(what, sources, refused = /^warning: /m) {
-  const { files, warnings, error } = gleam(libraries ? sources : [...standins, ...sources])
+  const { files, warnings, error } = gleam(sources)
   if (files && !refused.test(warnings)) return files
   const shown = docs.reduce((text, block) => text.replaceAll(`/src/${block.name}.gleam`, block.where), error ?? warnings)
   console.error(`${what} ${files ? 'has warnings' : 'does not compile'}:\n${shown}`)

@@ -8,11 +8,7 @@ if [ "${1:-}" = --required ]; then
   echo "compiler.sh: this needs Gleam's compiler: put gleam or micromamba into PATH" >&2
   exit 1
 fi
-folder=$(cd "$(dirname "$0")/../.." && pwd)/build/gleam-compiler
 [ -z "${GLEAM+set}" ] || { echo "$GLEAM"; exit 0; }
 if command -v gleam || ! command -v micromamba >/dev/null; then exit 0; fi
-mkdir -p "${folder%/*}"
-exec 9>"$folder.lock" # Tests that start together must not install it twice.
-flock 9
-[ -x "$folder/bin/gleam" ] || micromamba create -q -y -p "$folder" -c conda-forge gleam >&2
-echo "$folder/bin/gleam"
+prefix=$("$(dirname "$0")/conda.sh" gleam-compiler gleam)
+echo "$prefix/bin/gleam"

@@ -33,7 +33,8 @@ undefined_calls() ->
     [{ok, _} = xref:add_module(gleam_calls, filename:join(dir(), atom_to_list(M))) || M <- beams("*.beam")],
     {ok, Calls} = xref:analyze(gleam_calls, undefined_function_calls),
     xref:stop(gleam_calls),
-    [Call || {{M, _, _}, _} = Call <- Calls, lists:member(M, Ours)].
+    OnlyOn25 = [{ssl, handle_options, 2} || erlang:system_info(otp_release) =/= "25"], % remora_vm_tls checks the release first.
+    [Call || {{M, _, _}, Called} = Call <- Calls, lists:member(M, Ours), not lists:member(Called, OnlyOn25)].
 
 %% ---- examples of the documentation ----------------------------------------------------------------------
 

@@ -5,7 +5,10 @@
 #   GLEAM_DEPS=DIRECTORY   checkouts of the three libraries
 #   Hex                    downloaded once, into build/gleam-libraries
 #   stand-ins              test/gleam/standins, which have only what remora uses; GLEAM_DEPS=stand-ins asks for them
+#
+# With --real, it fails instead of taking the stand-ins.
 set -eu
+option=${1:-}
 root=$(cd "$(dirname "$0")/../.." && pwd)
 work=$root/build/gleam-libraries
 names="gleam_stdlib gleam_erlang gleam_otp"
@@ -39,6 +42,10 @@ stand_in() { # NAME DEPENDENCY...
 
 # The directory is named after its contents, so it never changes under a test that is using it.
 stand_ins() {
+  if [ "$option" = --real ]; then
+    echo "libraries.sh: this check refuses the stand-ins; it needs Hex, or checkouts of $names in GLEAM_DEPS" >&2
+    exit 1
+  fi
   source=$root/test/gleam/standins
   packages=$work/stand-ins-$(find "$source" -type f | sort | xargs cat "$0" | cksum | cut -d ' ' -f 1)
   if [ ! -e "$packages/complete" ]; then

@@ -1,22 +1,15 @@
 #!/bin/sh
 # run.sh [NAME...]: runs `gleam test` on the package in erl/, against the libraries that libraries.sh finds. A NAME is a test module
 # or a test function, and REMORA_CASE may list them too. Ends with `N passed, N failed`.
-#
-# Without a Gleam compiler it runs the same tests from the beams that build.sh makes with an old compiler and stand-ins.
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
 work=$root/build/gleam-test
 REMORA_BIN=$(realpath "${REMORA_BIN:-$root/priv/remora}")
 export REMORA_BIN
-gleam=$("$root/test/gleam/compiler.sh")
+gleam=$("$root/test/gleam/compiler.sh" --required)
 # shellcheck disable=SC2086 # a list of names
 set -- "$@" ${REMORA_CASE:-}
 
-if [ -n "$gleam" ]; then
-  "$root/test/gleam/project.sh" "$root/erl" "$work"
-  cd "$work"
-  exec "$gleam" test -- "$@"
-fi
-"$root/test/gleam/build.sh" "$work"
+"$root/test/gleam/project.sh" "$root/erl" "$work"
 cd "$work"
-exec erl +Bd -noinput -pa "$work/beams" -s remora_test main -extra "$@"
+exec "$gleam" test -- "$@"

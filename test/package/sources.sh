@@ -9,11 +9,9 @@ dir=$(mktemp -d)
 trap 'stop_epmd; rm -rf "$dir"' EXIT
 trap 'exit 130' INT TERM
 
-# A repository of the working tree, so that uncommitted changes are tested too.
-make_repository() {
-  "$root/test/support/copy_tree.sh" "$dir/remora" && cd "$dir/remora" && git init -q -b main && git add -A &&
-    git -c user.name=test -c user.email=test@localhost commit -q -m "The working tree"
-}
+commit() ( # DIRECTORY
+  cd "$1" && git init -q -b main && git add -A && git -c user.name=test -c user.email=test@localhost commit -q -m remora
+)
 
 # Each project must find the program through its dependency, and not through REMORA_BIN or the user's home.
 starts_a_companion() { # COMMAND...
@@ -35,11 +33,21 @@ rebar3_by_git() (
 )
 
 # The code is the first example of README.md.
-gleam_by_path() (
+gleam_project() ( # NAME DEPENDENCY ERL_FLAGS
   success="ann has visited 1 "
-  gleam=$("$root/test/gleam/compiler.sh" --required) && "$root/test/gleam/project.sh" "$root/erl/examples/hello" "$dir/gleam" &&
-    cd "$dir/gleam" && sed '1,/^```gleam$/d; /^```$/,$d' "$root/README.md" >src/hello.gleam && starts_a_companion "$gleam" run
+  gleam=$("$root/test/gleam/compiler.sh" --required) && "$root/test/gleam/project.sh" "$root/erl/examples/hello" "$dir/$1" &&
+    cd "$dir/$1" && sed -i "s|^remora = .*|remora = { $2 }|" gleam.toml &&
+    sed '1,/^```gleam$/d; /^```$/,$d; s/with_cluster_size(3)/with_cluster_size(1)/' "$root/README.md" >src/hello.gleam &&
+    "$root/test/gleam/on_otp27.sh" "$gleam" build &&
+    starts_a_companion env ERL_FLAGS="$3" "$root/test/gleam/on_otp27.sh" "$gleam" run
 )
+
+# Gleam cannot use a subdirectory of a repository, so the package gets one of its own.
+gleam_by_git() {
+  "$root/cnode/package/package.sh" "$dir/package" "$root/priv/remora" && commit "$dir/package/remora" &&
+    gleam_project gleam_git "git = \"file://$dir/package/remora\", ref = \"main\"" "-name gleam@127.0.0.1" &&
+    ! grep -i standalone "$dir/printed"
+}
 
 has_priv() { [ -f "$dir/remora/erl/priv/remora.toml" ]; }
 
@@ -58,11 +66,12 @@ MIX_REBAR3=$(command -v rebar3)
 export MIX_REBAR3
 mkdir "$dir/home"
 start_epmd || exit 1
-(make_repository) || exit 1
+"$root/test/support/copy_tree.sh" "$dir/remora" && commit "$dir/remora" || exit 1
 check "a clone has priv/" has_priv
 check "rebar3 ct has every suite of the package" rebar3_lists_every_suite
 check "mix, by path" mix_project path "path: \"$root/erl\""
 check "mix, by git" mix_project git "git: \"file://$dir/remora\", branch: \"main\""
 check "rebar3, by git" rebar3_by_git
-check "Gleam, by path" gleam_by_path
+check "Gleam, by path" gleam_project gleam_path "path = \"$root/erl\"" ""
+check "Gleam, by git" gleam_by_git
 finish

@@ -45,7 +45,9 @@ fi
 prints() {
   cat >"$dir/expected"
   case $tls$1 in tlsmembership) return 0 ;; esac
-  timeout 600 "$root/erl/examples/$1/run.sh" >"$dir/$1.all" 2>"$dir/$1.errors"
+  launcher="env"
+  [ ! -e "$root/erl/examples/$1/gleam.toml" ] || launcher=$root/test/gleam/on_otp27.sh
+  timeout 600 "$launcher" "$root/erl/examples/$1/run.sh" >"$dir/$1.all" 2>"$dir/$1.errors"
   code=$?
   grep -av '^ ' "$dir/$1.all" >"$dir/found"
   if diff "$dir/expected" "$dir/found" >"$dir/diff" && [ "$code" -eq 0 ]; then

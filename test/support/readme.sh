@@ -93,7 +93,7 @@ runs() {
 has_targets() {
   code=0
   for target in $(sed -n 's/^\.PHONY://p' Makefile); do
-    case $target in all | deps | installable | programs | help) continue ;; esac
+    case $target in all | deps | installable | programs | real-gleam-libraries | help) continue ;; esac
     grep -q "\`make ${target}[\` ]" "$dir/text" || { echo "no make $target"; code=1; }
   done
   return $code

@@ -26,10 +26,10 @@ makes_the_same_bytes() {
 check "the static program runs anywhere" test/support/static.sh "build/programs/$(uname -m)-linux"
 check "that for 64-bit ARM is fetched by a VM on ARM, and is its companion" test/package/arm64.sh build/package
 check "the packages for Hex are all that a project needs" test/package/run.sh build/package
-check "the Gleam package is tested where there is only the old compiler" \
-  env GLEAM= REMORA_BIN="build/programs/$(uname -m)-linux" test/gleam/run.sh
-check "so are the examples in its documentation" \
-  env GLEAM= REMORA_BIN="build/programs/$(uname -m)-linux" test/gleam/docs.sh
+check "the Gleam package passes its tests with the static program" \
+  env REMORA_BIN="build/programs/$(uname -m)-linux" test/gleam/on_otp27.sh test/gleam/run.sh
+check "so do the examples in its documentation" \
+  env REMORA_BIN="build/programs/$(uname -m)-linux" test/gleam/on_otp27.sh test/gleam/docs.sh
 check "the Debian package is clean" test/support/deb.sh
 check "the examples for Kubernetes are valid" has_valid_manifests
 check "the probes of RabbitMQ, ejabberd and Phoenix are right" test/support/probe_others.sh "build/programs/$(uname -m)-linux"
