@@ -15,8 +15,13 @@ main([Sidecar]) ->
     {ok, 3} = remora_rpc:call(node(), erlang, '+', [1, 2]),
     {ok, _} = remora_singleton:start_link(single, {?MODULE, start_link, []}, #{}),
     {ok, pong} = remora_singleton:call(single, ping, 60_000),
+    code:which(remora_entity) =:= non_existing orelse call_entity(),
     io:format("all works~n"),
     timer:sleep(infinity).
+
+call_entity() ->
+    {ok, _} = remora_entity:start_link(things, fun(Key, _Token) -> start_link(Key) end, #{}),
+    {ok, pong} = remora_entity:call(things, key, ping, 60_000).
 
 start_link(_Held) -> gen_server:start_link(?MODULE, [], []).
 init([]) -> {ok, []}.
