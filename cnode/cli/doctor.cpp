@@ -1,6 +1,7 @@
 // remora doctor [NODE]: looks for what goes wrong in practice, in the order in which it has to work, and says of each what to
 // do. Without NODE only this machine is looked at. What can be found in the nodes' own words is in face/diagnosis.
 #include "base/node_name.hpp"
+#include "cli/output.hpp"
 #include "cli/settings.hpp"
 #include "cli/status.hpp"
 #include "cli/visit.hpp"
@@ -157,9 +158,8 @@ int doctor(client_options const& o, std::string const& node) {
   if (o.json)
     print_term(o, face::findings_term(found));
   else
-    std::fputs(
-        face::show_findings(found).finish({.colours = on.colours, .width = on.width, .wraps = true}).c_str(),
-        stdout);
+    write_output(
+        face::show_findings(found).finish({.colours = on.colours, .width = on.width, .wraps = true}));
   bool const ill =
       std::any_of(found.begin(), found.end(), [](finding const& f) { return f.is == health::ill; });
   return ill ? exit_failed : exit_ok;

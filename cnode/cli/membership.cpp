@@ -1,6 +1,7 @@
 // remora members, remora leader, remora election: what a remora node says of the members of its cluster and
 // of its leader. They ask its door, the process `remora` (door/membership.cpp,
 // door/election.cpp).
+#include "cli/output.hpp"
 #include "cli/visit.hpp"
 #include "etf/builder.hpp"
 #include "etf/print.hpp"
@@ -129,7 +130,7 @@ node::task<int> watch(node::self me, client_options const& o, std::string const&
       co_return refused(fmt::format("lost the connection to {}: {}", node, etf::print((*five)[4])));
     if (!(*five)[0].is_atom("remora_mirror")) continue;
     for (auto const change : face::items_in((*five)[4])) print_change(o, change);
-    if (std::ferror(stdout) != 0) co_return exit_failed; // nobody reads any more
+    if (has_output_failed()) co_return exit_failed; // nobody reads any more
   }
 }
 

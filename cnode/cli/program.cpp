@@ -5,6 +5,7 @@
 #include "cli/completion.hpp"
 #include "cli/exit_code.hpp"
 #include "cli/log.hpp"
+#include "cli/output.hpp"
 #include "cli/reference.hpp"
 #include "cli/run.hpp"
 #include "cli/status.hpp"
@@ -16,16 +17,13 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <cerrno>
 #include <charconv>
 #include <cstdint>
 #include <cstdio>
 #include <cstdlib>
-#include <cstring>
 #include <exception>
 #include <fcntl.h>
 #include <functional>
-#include <iostream>
 #include <memory>
 #include <new>
 #include <string>
@@ -89,15 +87,9 @@ void add_ask_option(CLI::App& app, client_options& o, std::string& node) {
       ->required();
 }
 
-// What could not be written is no success.
-int unless_unwritten(int code) {
-  if (std::fflush(stdout) == 0 && std::ferror(stdout) == 0 && std::cout.flush()) return code;
-  complain(fmt::format("cannot write the output: {}", std::strerror(errno)));
-  return code == EXIT_SUCCESS ? EXIT_FAILURE : code;
-}
-
 int print(std::string const& text) {
-  return std::fputs(text.c_str(), stdout) < 0 ? EXIT_FAILURE : EXIT_SUCCESS;
+  write_output(text);
+  return exit_ok;
 }
 
 // A standard stream that is closed would be the number of the next socket, and what is printed would go
@@ -310,7 +302,7 @@ int program(int argc, char const* const* argv) {
       words.erase(dashes);
   if (auto const code =
           parse_command_line(app, static_cast<int>(words.size()), words.data(), l.node_settings, l.config))
-    return unless_unwritten(*code);
+    return *code;
   auto const answer = [&] {
     if (reference->parsed())
       return print(metrics ? face::metrics_table() : manual ? manual_options() : example_file());
@@ -328,7 +320,7 @@ int program(int argc, char const* const* argv) {
     return EXIT_FAILURE;
   };
   try {
-    return unless_unwritten(answer());
+    return finish_output(answer());
   } catch (std::exception const& e) { // out of start-up only: nothing in the loops throws
     complain(e.what());
     close_log();

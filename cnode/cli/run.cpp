@@ -3,12 +3,14 @@
 #include "cli/config_file.hpp"
 #include "cli/exit_code.hpp"
 #include "cli/log.hpp"
+#include "cli/output.hpp"
 #include "cli/together.hpp"
 #include "io/process.hpp"
 
 #include <CLI/CLI.hpp>
 #include <fmt/format.h>
 
+#include <sstream>
 #include <string_view>
 
 namespace remora::cli {
@@ -94,7 +96,10 @@ std::optional<int> parse_command_line(CLI::App& app, int argc, char const* const
     s.config = config;
     return std::nullopt;
   } catch (CLI::Success const& e) {
-    return app.exit(e);
+    std::ostringstream help;
+    int const code = app.exit(e, help);
+    write_output(help.str());
+    return finish_output(code);
   } catch (CLI::ParseError const& e) {
     auto const is_asked = [&](CLI::App const* command) { return command->get_name() == argv[1]; };
     if (argc > 1 && argv[1][0] != '-' && app.get_subcommands(is_asked).empty()) {

@@ -3,6 +3,7 @@
 #include "cli/bindings.hpp"
 #include "cli/exit_code.hpp"
 #include "cli/log.hpp"
+#include "cli/output.hpp"
 #include "cli/run.hpp"
 #include "io/process.hpp"
 #include "otp/batched_calls.hpp"
@@ -11,7 +12,6 @@
 
 #include <algorithm>
 #include <filesystem>
-#include <iostream>
 #include <sys/prctl.h>
 #include <thread>
 #include <unistd.h>
@@ -76,10 +76,9 @@ int run_service(int argc, char const* const* argv, std::function<void(runtime&)>
   try {
     if (language.empty()) return serve(settings, prepare);
     auto const functions = functions_added_by(prepare);
-    std::cout << (language == "gleam" ? cli::gleam_module(program, functions)
-                                      : cli::erlang_module(program, functions));
-    if (std::cout.flush()) return cli::exit_ok;
-    cli::complain("cannot write the module to standard output");
+    cli::write_output(language == "gleam" ? cli::gleam_module(program, functions)
+                                          : cli::erlang_module(program, functions));
+    return cli::finish_output(cli::exit_ok);
   } catch (std::exception const& e) {
     cli::complain(e.what());
   }

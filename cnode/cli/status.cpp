@@ -2,6 +2,7 @@
 // says, and where it disagrees.
 #include "cli/status.hpp"
 
+#include "cli/output.hpp"
 #include "cli/visit.hpp"
 #include "etf/builder.hpp"
 #include "face/screen.hpp"
@@ -71,13 +72,13 @@ void draw(face::sheet const& what, bool again) {
     on.height = 0;
     on.wraps = true;
     if (on.width == 0) on.width = default_width;
-    std::fputs((what.finish(on) + (again ? "\n" : "")).c_str(), stdout);
+    write_output(what.finish(on) + (again ? "\n" : ""));
     return;
   }
   --on.height; // the cursor's line
   std::string out = "\033[H";
   for (char const c : what.finish(on)) out += c == '\n' ? std::string("\033[K\n") : std::string(1, c);
-  std::fputs((out + "\033[J").c_str(), stdout);
+  write_output(out + "\033[J");
 }
 
 } // namespace
@@ -104,8 +105,7 @@ int status(client_options const& o, std::string const& node, status_options cons
           else
             draw(how.all ? face::show_views(*said) : face::show_report(*said, before), how.watch);
           if (!how.watch) co_return exit_ok;
-          if (std::fflush(stdout) != 0 || std::ferror(stdout) != 0)
-            co_return exit_failed; // nobody reads any more
+          if (has_output_failed()) co_return exit_failed; // nobody reads any more
           before = *said;
           co_await me.sleep(look_again);
         }

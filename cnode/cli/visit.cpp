@@ -3,6 +3,7 @@
 #include "base/node_name.hpp"
 #include "base/utf8.hpp"
 #include "cli/log.hpp"
+#include "cli/output.hpp"
 #include "etf/json.hpp"
 #include "etf/print.hpp"
 #include "etf/reader.hpp"
@@ -27,11 +28,7 @@ namespace remora::cli {
 
 namespace {
 
-void put_line(std::string const& text) {
-  std::fwrite(text.data(), 1, text.size(), stdout);
-  std::putchar('\n');
-  std::fflush(stdout); // a line that is waited for, in a pipe too
-}
+void put_line(std::string const& text) { write_output(text + "\n"); }
 
 } // namespace
 

@@ -20,11 +20,11 @@ using base::load_be;
 
 namespace {
 
-// erl_scan:reserved_word/1 of OTP 25, sorted.
-constexpr std::array<std::string_view, 27> reserved = {
-    "after", "and",  "andalso", "band",   "begin",   "bnot", "bor", "bsl",  "bsr",
-    "bxor",  "case", "catch",   "cond",   "div",     "end",  "fun", "if",   "let",
-    "not",   "of",   "or",      "orelse", "receive", "rem",  "try", "when", "xor"};
+// erl_scan:reserved_word/1 of OTP 27, sorted.
+constexpr std::array<std::string_view, 29> reserved = {
+    "after", "and",   "andalso", "band",   "begin",   "bnot", "bor", "bsl",  "bsr", "bxor",
+    "case",  "catch", "cond",    "div",    "else",    "end",  "fun", "if",   "let", "maybe",
+    "not",   "of",    "or",      "orelse", "receive", "rem",  "try", "when", "xor"};
 
 // io_lib:quote_atom/2.
 bool needs_quotes(std::string_view text) {

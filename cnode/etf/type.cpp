@@ -61,11 +61,7 @@ std::string snake_case(std::string_view cpp_name) {
   return out;
 }
 
-std::string erlang_atom(std::string_view text) {
-  // print() follows OTP 25, where these two are not reserved yet.
-  if (text == "maybe" || text == "else") return fmt::format("'{}'", text);
-  return print(make(am(text)));
-}
+std::string erlang_atom(std::string_view text) { return print_atom(text); }
 
 type variant_of(std::string_view name, std::vector<type> alternatives) {
   std::vector<std::string> names;

@@ -7,7 +7,7 @@
 
 cases() ->
     [ping, visitors_have_few_names, names, nodes, status, status_in_a_terminal, call, call_out_of_memory, times_with_units,
-     call_arguments, json_of_every_command,
+     call_arguments, json_of_every_command, reserved_words, lost_output,
      no_such_node, no_such_function, wrong_arguments, says_what_is_wrong, client_with_wrong_cookie, node_with_wrong_cookie,
      no_epmd, mute_epmd, global_names, name_taken, address_in_use, no_such_address, wrong_names,
      a_service_is_killed, leaves_on_sigterm, leaves_on_sigint, leaves_at_once, leaves_when_told_twice, leaves_when_told_until_the_end,
@@ -145,6 +145,24 @@ call_arguments(Config) ->
     ?assertEqual({0, ["{-1,'an Atom',<<\"bin\">>,\"text\",#{a => [b|c]}}"], []},
                  Echo(["[-1, 'an Atom', <<\"bin\">>, \"text\", #{a => [b | c]}]"])),
     ?assertEqual({0, ["[255,1]"], []}, client(Config, ["call", text(Node), "lists", "append", "[16#ff], [1]"])).
+
+reserved_words(Config) ->
+    #{node := Node} = peer(1, Config),
+    ?assertEqual({0, ["['end','maybe','else']"], []},
+                 client(Config, ["call", text(Node), "lists", "reverse", "[else,maybe,'end']"])).
+
+%% The loop ends when the reader has gone.
+lost_output(Config) ->
+    Node = text(maps:get(node, peer(1, Config))),
+    [begin
+         Run = "\"$0\" " ++ Command,
+         Closed = "trap '' PIPE; { while echo 2>&-; do :; done; " ++ Run ++ "; echo $? >&2; } | :",
+         ?assertEqual({Command, {0, [], ["1"]}}, {Command, shell(Config, Closed)}),
+         ?assertEqual({1, [], ["remora: cannot write the output: No space left on device"]},
+                      shell(Config, Run ++ " >/dev/full"))
+     end || Command <- ["--help", "settings", "names", "ping " ++ Node, "status --watch " ++ Node,
+                        "call --json " ++ Node ++ " lists seq 1 50000"]],
+    ok.
 
 json_of_every_command(Config) ->
     #{node := Node} = peer(1, Config),

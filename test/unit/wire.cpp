@@ -37,13 +37,13 @@ void check_term(std::string const& text, std::string const& digits) {
 
 } // namespace
 
-TEST_CASE("terms of OTP 25 are read, printed and encoded as OTP 25 does") {
-  for (auto const& line : test::recorded("wire/terms_25.txt")) check_term(line[0], line[1]);
+TEST_CASE("terms of OTP 25 are read, printed and encoded as OTP 25 does, except that maybe is quoted") {
+  for (auto const& line : test::recorded("wire/terms_25.txt"))
+    check_term(line[0] == "maybe" ? "'maybe'" : line[0], line[1]);
 }
 
 TEST_CASE("terms of OTP 27 too, which quotes the atom maybe") {
-  for (auto const& line : test::recorded("wire/terms_27.txt"))
-    check_term(line[0] == "'maybe'" ? "maybe" : line[0], line[1]);
+  for (auto const& line : test::recorded("wire/terms_27.txt")) check_term(line[0], line[1]);
 }
 
 } // namespace wire_test
