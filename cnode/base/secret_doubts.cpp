@@ -109,11 +109,18 @@ doubt doubt_about(text_line const& line, std::string_view cause, bool is_error) 
           .is_error = is_error};
 }
 
+bool has_generated_line(std::span<text_line const> values) {
+  return std::ranges::any_of(values, [](auto const& line) { return !looks_written(line.text); });
+}
+
 } // namespace
 
+bool is_likely_title(text_line const& line, std::span<text_line const> values) {
+  return looks_written(line.text) && has_generated_line(values);
+}
+
 std::optional<doubt> find_doubt(std::span<text_line const> values, std::span<text_line const> all) {
-  bool const has_generated =
-      std::ranges::any_of(values, [](auto const& line) { return !looks_written(line.text); });
+  bool const has_generated = has_generated_line(values);
   std::optional<doubt> warning;
   for (auto const& line : values) {
     if (line.text.empty() || is_marked_literal(line, all)) continue;

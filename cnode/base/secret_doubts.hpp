@@ -18,6 +18,9 @@ struct doubt {
   bool is_error = true; // Otherwise the file may well be right as it is, and deserves a warning.
 };
 
+// It is made of words, while another of `values` looks generated.
+bool is_likely_title(text_line const& line, std::span<text_line const> values);
+
 // `values` are the lines that would be used, and `all` includes the comments. An error is preferred to a warning.
 std::optional<doubt> find_doubt(std::span<text_line const> values, std::span<text_line const> all);
 

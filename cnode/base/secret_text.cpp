@@ -160,7 +160,12 @@ result<found_secret, text_error> parse_secret(std::string_view bytes, text_warni
   if (lines.empty()) return found_secret{};
   if (auto wrong = file.check_meaning(without_base64_tail(lines), warn)) return *wrong;
   std::string_view const all(lines.front().text.begin(), lines.back().text.end());
-  return found_secret{lines.front().number, std::string(lines.size() == 1 ? value_in(all) : trim(all))};
+  auto const value = lines.size() == 1 ? value_in(all) : trim(all);
+  auto const first = bytes.substr(0, bytes.find_first_of("\r\n"));
+  text_line const bare{lines.front().number, value_in(lines.front().text)};
+  bool const has_former = bare.number == 1 && first != value && is_utf8(first) &&
+                          !is_likely_title(bare, std::span(lines).subspan(1));
+  return found_secret{bare.number, std::string(value), std::string(has_former ? first : "")};
 }
 
 result<found_secret, text_error> parse_cookie(std::string_view bytes) {

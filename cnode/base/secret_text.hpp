@@ -29,6 +29,9 @@ result<std::vector<std::string>, text_error> parse_keys(std::string_view bytes, 
 struct found_secret {
   std::size_t line = 1;
   std::string value; // Empty if the file has only comments.
+  // The first line as it stands, which the package took for the secret until 0.3. It is empty if that line is
+  // `value`, a comment or a title.
+  std::string former{};
 };
 
 // One secret. It may span lines, as the output of `openssl rand -base64 96` does.

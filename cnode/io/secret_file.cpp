@@ -44,6 +44,20 @@ std::string look(struct stat const& info, std::string const& path, std::string c
   return {};
 }
 
+constexpr std::size_t one_secret_bytes_max = 64U << 10U;
+
+base::result<base::found_secret, std::string> one_secret_in(base::result<std::string, file_problem> text,
+                                                            std::string const& path, std::string const& what,
+                                                            file_warning const& warn) {
+  if (!text) return text.error().why;
+  auto secret = base::parse_secret(*text, warning_about(path, warn));
+  wipe(*text);
+  if (!secret) return at_line(path, secret.error());
+  if (secret->value.empty())
+    return fmt::format("the {} file {} is empty or has only comments; write one into it", what, path);
+  return std::move(*secret);
+}
+
 } // namespace
 
 base::result<std::string, file_problem> read_secret_file(std::string const& path, std::string const& what,
@@ -64,15 +78,21 @@ base::text_warning warning_about(std::string const& path, file_warning const& wa
 
 base::result<base::found_secret, std::string>
 read_one_secret(std::string const& path, std::string const& what, file_warning const& warn) {
-  constexpr std::size_t file_bytes_max = 64U << 10U;
-  auto text = read_secret_file(path, what, file_bytes_max);
-  if (!text) return text.error().why;
-  auto secret = base::parse_secret(*text, warning_about(path, warn));
-  wipe(*text);
-  if (!secret) return at_line(path, secret.error());
-  if (secret->value.empty())
-    return fmt::format("the {} file {} is empty or has only comments; write one into it", what, path);
-  return std::move(*secret);
+  return one_secret_in(read_secret_file(path, what, one_secret_bytes_max), path, what, warn);
+}
+
+base::result<base::found_secret, std::string> read_application_secret(std::string const& path,
+                                                                      file_warning const& warn) {
+  auto const only_warn = [&](struct stat const& info) {
+    if (auto const wrong = look(info, path, "secret"); !wrong.empty()) warn(wrong);
+    return std::string();
+  };
+  auto found = one_secret_in(read_text_file(path, one_secret_bytes_max, {.check = only_warn, .wipes = true}),
+                             path, "secret", warn);
+  if (found && !found->former.empty())
+    warn(at_line(path, {1, "before 0.3 the secret was exactly this line, so this node uses both values; when "
+                           "no such node is left, put a comment line above it"}));
+  return found;
 }
 
 base::result<std::string, std::string> read_discovery_secret(std::string const& path,

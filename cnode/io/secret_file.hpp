@@ -25,7 +25,10 @@ base::text_warning warning_about(std::string const& path, file_warning const& wa
 // Reads a file that holds one secret, by base::parse_secret(). A file without one is an error.
 base::result<base::found_secret, std::string>
 read_one_secret(std::string const& path, std::string const& what, file_warning const& warn = {});
-// The secret of a multicast group, whether a flag or the application names the file.
+// A file that the application's options name. Its mode and owner cause only a warning, because 0.2 took any.
+base::result<base::found_secret, std::string> read_application_secret(std::string const& path,
+                                                                      file_warning const& warn);
+// The secret of a multicast group, in a file that a flag or the configuration names.
 base::result<std::string, std::string> read_discovery_secret(std::string const& path,
                                                              file_warning const& warn = {});
 

@@ -77,6 +77,16 @@ TEST_CASE("secret files: a comment is never the secret") {
     }
 }
 
+TEST_CASE("secret files: the first line is kept for older nodes, unless it is a comment or a title") {
+  auto const filled = [](std::string const& layout) { return fmt::format(fmt::runtime(layout), word); };
+  for (std::string const first : {"\"{0}\"", "{0} ", "\ufeff{0}", "{0} # new"})
+    CHECK(base::parse_secret(filled(first + "\r\n"))->former == filled(first));
+  CHECK(base::parse_secret(filled("{0}\n{0}\n"))->former == word);
+  for (auto const* const layout : {"{0}\n", "{0}\n# new\n", "# new\n{0}\n{0}", "\ufeff#new\n{0}",
+                                   "% a note\r{0}", "\n{0}\n{0}", "Production\n{0}", "a\n\x01{0}"})
+    CHECK(base::parse_secret(filled(layout))->former.empty());
+}
+
 TEST_CASE("secret files: a line in doubt is refused with its number, unless it is marked as literal") {
   for (auto const* const line :
        {";the key of the shop", "//the key of the shop", "%%rotated-2026-12-01", "%rotated-2026-12-01",
