@@ -182,7 +182,10 @@ std::optional<handshake::outcome> handshake::on_challenge(base::bytes_view body,
   peer_creation_ = in.u32();
   auto const name = in.take(in.u16()); // what trails is for later versions
   if (!in.ok()) return fail(handshake_error::malformed, "the challenge is cut off");
-  if (base::as_text(name) != peer_) {
+  if (peer_.empty()) {
+    peer_ = base::as_text(name);
+    if (!etf::is_node_text(peer_)) return fail(handshake_error::bad_name);
+  } else if (base::as_text(name) != peer_) {
     auto const shown = etf::is_atom_text(name) ? base::as_text(name) : "(not UTF-8)";
     return fail(handshake_error::wrong_name, fmt::format("{} answered", shown));
   }
@@ -190,7 +193,7 @@ std::optional<handshake::outcome> handshake::on_challenge(base::bytes_view body,
     return fail(handshake_error::missing_flags, flag::names(missing));
   phase_ = phase::challenged;
   rest(now);
-  return challenged{.challenge = peer_challenge_};
+  return challenged{.challenge = peer_challenge_, .peer = peer_};
 }
 
 void handshake::answer(base::time_point now) {

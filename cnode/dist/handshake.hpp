@@ -63,6 +63,7 @@ enum class status : std::uint8_t { ok, ok_simultaneous, nok, alive, not_allowed,
 
 class handshake {
 public:
+  // With an empty `peer`, a node of any name may answer.
   static handshake initiate(handshake_config config, std::string peer, base::time_point now);
   static handshake accept(handshake_config config, base::time_point now);
 
@@ -77,6 +78,7 @@ public:
   struct challenged {        // initiator: the peer wants our proof before it has given its own; answer() must
                              // follow.
     std::uint32_t challenge; // the node sees to it that the answer is of use to that peer alone
+    std::string peer{};
   };
   struct authenticated {}; // acceptor: the proof is right; proceed() must follow
   struct up {

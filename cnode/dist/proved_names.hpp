@@ -8,6 +8,7 @@
 
 #include "dist/tls_options.hpp"
 
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -32,6 +33,9 @@ struct shown_chain {
   std::vector<std::string> certificates{}; // DER, in the order sent, the peer's own first.
   bool is_local = false;                   // It comes from this machine, or has this node's own certificate.
 };
+
+// Returns why a certificate is refused for a node of this name, or an empty text.
+using name_check = std::function<std::string(std::string_view node)>;
 
 struct certificate_names {
   std::vector<std::string> hosts;

@@ -75,7 +75,9 @@ std::uint16_t fixed_port_of(std::string_view node, std::uint16_t port, std::uint
 
 driver::driver(asio::io_context& context, node::core& core, driver_options options,
                std::function<void(node::effect const&)> told)
-    : context_(context), core_(core), options_(options), told_(std::move(told)), timer_(context) {}
+    : context_(context), core_(core), options_(options), told_(std::move(told)), timer_(context) {
+  core_.set_step_hooks(now, [this](node::connection_id id) { flush_id(id); });
+}
 
 void driver::serve(tcp::acceptor acceptor) {
   acceptor_.emplace(std::move(acceptor));
@@ -179,23 +181,26 @@ asio::awaitable<tls::greeted> driver::secure(tcp::socket socket, std::string nod
 }
 
 // The core gives an attempt up after setup_time, or earlier; what it waits for ends with it.
-asio::awaitable<void> driver::dial(node::connection_id id, std::string node) {
+asio::awaitable<void> driver::dial(node::connection_id id, std::string node, std::uint16_t given_port) {
   using namespace asio::experimental::awaitable_operators;
   asio::steady_timer limit(context_, options_.setup_time);
   dials_.emplace(id, &limit);
-  co_await (reach(id, std::move(node)) || limit.async_wait(as_result));
+  co_await (reach(id, std::move(node), given_port) || limit.async_wait(as_result));
   dials_.erase(id);
 }
 
-asio::awaitable<void> driver::reach(node::connection_id id, std::string node) {
+asio::awaitable<void> driver::reach(node::connection_id id, std::string node, std::uint16_t given_port) {
   auto const fail = [&](std::string why, std::string_view word) {
     core_.dial_failed(id, std::move(why), now(), word);
     settle();
   };
-  auto found = co_await find(node);
+  auto found = co_await find(node, given_port);
   if (!found.error.empty()) co_return fail(std::move(found.error), found.word);
   auto c = co_await connect_any(found.addresses, found.port, options_.source);
-  if (!c.socket.is_open()) co_return fail("it is registered but does not accept: " + c.error, "unreachable");
+  if (!c.socket.is_open())
+    co_return fail((given_port != 0 ? "it does not accept: " : "it is registered but does not accept: ") +
+                       c.error,
+                   "unreachable");
   bool const is_local = is_here(c.socket);
   if (!is_local) {
     if (node == known_.first)
@@ -215,16 +220,18 @@ asio::awaitable<void> driver::reach(node::connection_id id, std::string node) {
     made = co_await std::move(securing);
   }
   if (!made.stream) co_return fail(std::move(made.error), "tls");
-  core_.dialled(id, static_cast<std::uint32_t>(entropy()), now(), to, std::move(made.chain), std::move(pass));
+  core_.dialled(id, static_cast<std::uint32_t>(entropy()), now(), to, std::move(made.chain), std::move(pass),
+                std::move(made.check_name));
   if (core_.connection(id) != nullptr) open(id, std::move(*made.stream));
   settle();
 }
 
 // Where it listens, if it is one to be met.
-asio::awaitable<lookup_result> driver::find(std::string node) {
+asio::awaitable<lookup_result> driver::find(std::string node, std::uint16_t given_port) {
   lookup_result found;
   auto port = options_.peer_port;
   if (port) port = fixed_port_of(node, *port, options_.companion_port);
+  if (given_port != 0) port = given_port;
   if (node == known_.first) port = known_.second;
   if (node == known_.first && known_address_) {
     found.port = *port;
@@ -342,7 +349,7 @@ void driver::settle() {
 
 void driver::carry_out(node::effect& e) {
   if (auto* const d = std::get_if<node::dial>(&e)) {
-    asio::co_spawn(context_, dial(d->connection, std::move(d->node)), rethrow);
+    asio::co_spawn(context_, dial(d->connection, std::move(d->node), d->port), rethrow);
   } else if (auto const* const h = std::get_if<node::hang_up>(&e)) {
     hang_up(h->connection);
   } else if (auto const* const r = std::get_if<node::resume_reading>(&e)) {

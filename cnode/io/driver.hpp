@@ -70,9 +70,9 @@ private:
   asio::awaitable<void> greet(tcp::socket socket);
   bool evict_greeting();
   void take(tls::greeted made, std::vector<std::uint8_t> const& from);
-  asio::awaitable<void> dial(node::connection_id id, std::string node);
-  asio::awaitable<void> reach(node::connection_id id, std::string node);
-  asio::awaitable<lookup_result> find(std::string node);
+  asio::awaitable<void> dial(node::connection_id id, std::string node, std::uint16_t given_port);
+  asio::awaitable<void> reach(node::connection_id id, std::string node, std::uint16_t given_port);
+  asio::awaitable<lookup_result> find(std::string node, std::uint16_t given_port);
   asio::awaitable<void> read_loop(session_ptr s);
   asio::awaitable<void> write_when_ready(session_ptr s);
   asio::awaitable<void> await_end(session_ptr s, error_code end);

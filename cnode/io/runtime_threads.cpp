@@ -40,9 +40,7 @@ void runtime::limit_blocking(blocking_limits limits) {
   parts_->pool_limits = limits;
 }
 
-void runtime::warn_of_slow_handlers(base::duration longer_than) {
-  parts_->core.watch_handlers(longer_than > base::duration::zero() ? io::now : nullptr, longer_than);
-}
+void runtime::warn_of_slow_handlers(base::duration longer_than) { parts_->core.watch_handlers(longer_than); }
 
 // The threads start with the first job, so a node without blocking work has none.
 bool runtime::parts::submit_blocking(node::local_id process, std::function<void()> job) {

@@ -152,6 +152,8 @@ asio::awaitable<tls::greeted> tls::greet(tcp::socket socket, ssl_ptr ssl, std::s
                                         .nodes = names_in(certificate, dist::tls_names::node)};
     if (dialled.empty())
       out.proved = dist::names_of_caller(options_, names);
+    else if (dialled.starts_with('@'))
+      out.check_name = std::bind_front(dist::why_callee_is_refused, std::cref(options_), names);
     else
       out.error = dist::why_callee_is_refused(options_, names, dialled);
   }

@@ -46,6 +46,7 @@ public:
     dist::proved_names proved{};      // by the other side
     std::string error{};
     dist::shown_chain chain{};
+    dist::name_check check_name{}; // Of a node that was dialled as @HOST, whose name is not known yet.
   };
   asio::awaitable<greeted> accept(tcp::socket socket);
   asio::awaitable<greeted> dial(tcp::socket socket, std::string node);

@@ -23,6 +23,13 @@ void core::on_named(connection_id id, dist::handshake::named const& n) {
   seek_verdict(c);
 }
 
+// A node that was dialled by its port names itself in its challenge, before this node has proved anything.
+std::string core::why_answerer_is_refused(carrier const& c, std::string const& name) const {
+  if (c.by_port && (name == name_.text() || !admission_.allows(name)))
+    return name + " answered, which is not allowed";
+  return c.check_name ? c.check_name(name) : std::string();
+}
+
 void core::seek_verdict(carrier& c) {
   auto const id = c.id;
   c.awaits_verdict = true;

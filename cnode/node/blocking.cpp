@@ -67,13 +67,17 @@ void core::require_own_thread() const {
         "use runtime::make_sender() or runtime::post()");
 }
 
-void core::watch_handlers(std::function<base::time_point()> clock, base::duration limit) {
+void core::set_step_hooks(std::function<base::time_point()> clock, std::function<void(connection_id)> write) {
   stopwatch_ = std::move(clock);
-  handler_time_max_ = limit;
+  write_now_ = std::move(write);
+}
+
+void core::write_now(etf::atom const& peer) {
+  if (write_now_ && connected(peer.text())) write_now_(find_peer(peer.text())->connection);
 }
 
 void core::warn_if_slow(process const& p, base::time_point began) {
-  auto const took = stopwatch_() - began;
+  auto const took = read_stopwatch() - began;
   if (took <= handler_time_max_) return;
   auto who = p.name.empty() ? p.initial_call : std::string(p.name.text());
   if (!p.runs_function.empty()) who = fmt::format("{}:{}", p.runs_module.text(), p.runs_function.text());

@@ -78,7 +78,7 @@ public:
   void tls_failed(std::string why, std::string from);
   // `pass`: see command_pass().
   void dialled(connection_id id, std::uint32_t challenge, base::time_point now, base::bytes_view to = {},
-               dist::shown_chain chain = {}, std::string pass = {});
+               dist::shown_chain chain = {}, std::string pass = {}, dist::name_check check_name = {});
   // `why` is a sentence, `word` the same in one: what waits for the connection hears it (self::reach).
   void dial_failed(connection_id id, std::string why, base::time_point now,
                    std::string_view word = "unreachable");
@@ -113,8 +113,13 @@ public:
   // require_own_thread() throws std::logic_error when `is_foreign` returns true.
   void guard_thread(std::function<bool()> is_foreign) { is_foreign_thread_ = std::move(is_foreign); }
   void require_own_thread() const;
-  // A process that runs longer without waiting causes a notice. An empty `clock` turns that off.
-  void watch_handlers(std::function<base::time_point()> clock, base::duration limit);
+  // A step takes as long as its handlers do. These let a process see that time pass, and have what it has sent to a
+  // peer written before the step ends. Without them time stands still during a step, as in tests.
+  void set_step_hooks(std::function<base::time_point()> clock, std::function<void(connection_id)> write);
+  base::time_point read_stopwatch() const { return stopwatch_ ? stopwatch_() : now_; }
+  void write_now(etf::atom const& peer);
+  // A process that runs longer without waiting causes a notice. Zero turns that off.
+  void watch_handlers(base::duration limit) { handler_time_max_ = limit; }
 
   // For native services, before and while it runs. A name that is not free (name_is_free) aborts.
   etf::pid spawn(body run, std::string_view name = {}, std::string_view initial_call = "native");
@@ -132,6 +137,9 @@ public:
   void tell(effect e) { effects_.push_back(std::move(e)); }
   // Starts connecting if there is no connection yet.
   void connect(etf::atom const& peer);
+  // Dials whichever node listens there. Returns a placeholder for self::reach() and disconnect(), which is lost when
+  // the attempt fails, or when the node comes up under its own name. `host` must leave room for a port in an atom.
+  etf::atom connect_to_port(std::string_view host, std::uint16_t port);
   void disconnect(std::string_view peer, std::string reason);
   // Before this node answers a challenge of a node that it dialled, which has proved nothing yet: `ask` finds
   // out whether another node of the same owner has made it, and calls answer_challenge() or
@@ -224,6 +232,8 @@ private:
   void contest(connection_id id, peer& p);
   void settle_contests();
   void take_over(connection_id id);
+  void drop_older(etf::atom const& name, connection_id newer);
+  std::string why_answerer_is_refused(carrier const& c, std::string const& name) const;
   void lost_again(carrier const& c);
   std::string describe_rivals(peer const& p, carrier const& c) const;
   void on_up(connection_id id, dist::handshake::up const& up);
@@ -245,7 +255,7 @@ private:
   void watch_deadline(std::optional<base::time_point> when);
   peer* find_peer(std::string_view name);
   peer& new_peer(etf::atom const& name);
-  void dial(peer& p);
+  void dial(peer& p, std::string_view host = {}, std::uint16_t port = 0);
   void await(peer& p, base::duration time);
   void awaited_in_vain(peer& p);
   peer* want_peer(etf::atom const& name); // dials if it is not there; nullptr when it may not
@@ -386,6 +396,7 @@ private:
   std::function<bool(local_id)> cancel_job_;
   std::function<bool()> is_foreign_thread_;
   std::function<base::time_point()> stopwatch_;
+  std::function<void(connection_id)> write_now_;
   base::duration handler_time_max_{};
   boost::unordered_flat_map<etf::atom, local_id, text_hash, text_equal> names_;
   std::set<std::string, std::less<>> reserved_;

@@ -19,6 +19,7 @@ using connection_id = std::uint64_t;
 struct dial { // look the node up, connect, answer with dialled() or dial_failed()
   connection_id connection;
   std::string node;
+  std::uint16_t port = 0; // If it is set, `node` is @HOST, and epmd is not asked.
 };
 struct hang_up { // write what waits, close; no word about this connection is heard any more
   connection_id connection;
@@ -32,7 +33,8 @@ struct peer_up {
   std::string node;
   bool hidden;
   bool incoming;
-  bool command = false; // See peer_figures.
+  bool command = false;     // See peer_figures.
+  std::string dialled_as{}; // What core::connect_to_port() has returned, if it made this connection.
 };
 struct peer_down {
   std::string node;

@@ -177,11 +177,12 @@ peer& core::new_peer(etf::atom const& name) {
   return *peers_.emplace(name, std::move(p)).first->second;
 }
 
-void core::dial(peer& p) {
+void core::dial(peer& p, std::string_view host, std::uint16_t port) {
   auto const id = ++last_connection_;
   auto state = std::make_unique<carrier>();
   state->id = id;
   state->peer = p.name;
+  state->by_port = port != 0;
   ++connections_changed_;
   connections_.emplace(id, std::move(state));
   p.where = peer::state::dialling;
@@ -189,25 +190,35 @@ void core::dial(peer& p) {
   p.connection = id;
   p.deadline = now_ + options_.setup_time;
   watch_deadline(p.deadline);
-  effects_.emplace_back(node::dial{.connection = id, .node = std::string(p.name.text())});
+  auto target = port != 0 ? fmt::format("@{}", host) : std::string(p.name.text());
+  effects_.emplace_back(node::dial{.connection = id, .node = std::move(target), .port = port});
 }
 
 void core::connect(etf::atom const& peer) { want_peer(peer); }
 
+etf::atom core::connect_to_port(std::string_view host, std::uint16_t port) {
+  etf::atom placeholder(fmt::format("{}:{}", host, port));
+  if (!leaving_ && peers_.size() < options_.limits.peers_max && find_peer(placeholder.text()) == nullptr)
+    dial(new_peer(placeholder), host, port);
+  return placeholder;
+}
+
 void core::dialled(connection_id id, std::uint32_t challenge, base::time_point now, base::bytes_view to,
-                   dist::shown_chain chain, std::string pass) {
+                   dist::shown_chain chain, std::string pass, dist::name_check check_name) {
   now_ = now;
   auto* const c = find_connection(id);
   if (c == nullptr) return; // given up meanwhile: the driver was told to hang up
   c->address = address_text(to);
   c->applicant.chain = std::move(chain);
+  c->check_name = std::move(check_name);
   auto config = handshake_config(challenge);
   config.pass = std::move(pass);
   if (auto const* const cookie = admission_.cookie_of(c->peer.text())) config.cookie = *cookie;
   auto const rival = rivals_.find(c->peer);
   config.yields = rival != rivals_.end() && rival->second >= options_.limits.taken_back_max;
-  c->wire.emplace(dist::handshake::initiate(std::move(config), std::string(c->peer.text()), now),
-                  options_.limits.connection, now);
+  c->wire.emplace(
+      dist::handshake::initiate(std::move(config), std::string(c->by_port ? "" : c->peer.text()), now),
+      options_.limits.connection, now);
   if (auto* const p = find_peer(c->peer.text())) p->deadline.reset(); // the handshake has its own
   watch_deadline(c->wire->next_deadline());
   seek_verdict(*c);
@@ -342,6 +353,7 @@ void core::awaited_in_vain(peer& p) {
 
 void core::on_lost_race(connection_id id) {
   auto& c = *find_connection(id);
+  if (c.by_port) return on_closed(id, "it is dialling this node", {}, false);
   if (auto* const p = find_peer(c.peer.text()); p != nullptr && p->connection == id)
     await(*p, options_.setup_time);
   drop_connection(id, false);
@@ -350,6 +362,8 @@ void core::on_lost_race(connection_id id) {
 // We prove first, and to whoever was listed under that name. If the challenge is one that this node has made
 // itself, its answer would let a stranger in here; OTP has no such rule, and dials no lists.
 void core::on_challenged(connection_id id, dist::handshake::challenged const& c) {
+  if (auto why = why_answerer_is_refused(*find_connection(id), c.peer); !why.empty())
+    return on_closed(id, std::move(why), {}, true, "not_allowed");
   bool const ours = std::any_of(connections_.begin(), connections_.end(), [&](auto const& other) {
     return other.second->wire && other.second->wire->outstanding() == c.challenge;
   });
@@ -472,15 +486,7 @@ void core::lost_again(carrier const& c) {
 
 // An older connection of that name is torn down completely before the peer hears of success.
 void core::take_over(connection_id id) {
-  auto const name = find_connection(id)->peer;
-  if (auto* const p = find_peer(name.text())) {
-    auto const old = p->connection;
-    if (p->where == peer::state::up)
-      peer_lost(name, "connection_closed", "the peer opened a new connection");
-    else
-      p->connection = 0;
-    if (old != 0 && old != id) drop_connection(old, false);
-  }
+  drop_older(etf::atom(find_connection(id)->peer), id);
   auto* const c = find_connection(id);
   if (c == nullptr) return;
   auto const up = c->wire->proceed(now_);
@@ -488,9 +494,25 @@ void core::take_over(connection_id id) {
   on_up(id, up);
 }
 
+void core::drop_older(etf::atom const& name, connection_id newer) {
+  if (auto* const p = find_peer(name.text())) {
+    auto const old = p->connection;
+    if (p->where == peer::state::up)
+      peer_lost(name, "connection_closed", "the peer opened a new connection");
+    else
+      p->connection = 0;
+    if (old != 0 && old != newer) drop_connection(old, false);
+  }
+}
+
 void core::on_up(connection_id id, dist::handshake::up const& up) {
   auto& c = *find_connection(id);
   unproven_.erase(id);
+  std::string const dialled_as(c.by_port ? c.peer.text() : "");
+  if (c.by_port) {
+    tell_noconnection(*take_peer(c.peer), {.word = "answered"});
+    drop_older(etf::atom(up.peer), id);
+  }
   c.peer = etf::atom(up.peer);
   auto* p = find_peer(up.peer);
   if (p != nullptr && p->overflown) {
@@ -514,7 +536,11 @@ void core::on_up(connection_id id, dist::handshake::up const& up) {
   else
     rivals_.erase(c.peer); // nobody else is there
   ++counts_.connections;
-  tell_peer(peer_up{.node = up.peer, .hidden = p->hidden, .incoming = c.incoming, .command = c.command});
+  tell_peer(peer_up{.node = up.peer,
+                    .hidden = p->hidden,
+                    .incoming = c.incoming,
+                    .command = c.command,
+                    .dialled_as = dialled_as});
   if (!p->hidden) {
     for (auto const& told : members_observers_) told(up.peer);
     node_event("nodeup", p->name);

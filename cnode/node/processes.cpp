@@ -175,7 +175,8 @@ void core::resume(process& p) {
   set_deadline(p, std::nullopt);
   auto const next = std::exchange(p.waiting, {}).resume;
   running_ = &p;
-  auto const began = stopwatch_ ? stopwatch_() : now_;
+  bool const is_watched = handler_time_max_ > base::duration::zero();
+  auto const began = is_watched ? read_stopwatch() : now_;
   try {
     if (!p.coroutine) {
       p.coroutine = p.run(self(*this, p));
@@ -188,7 +189,7 @@ void core::resume(process& p) {
     return finish(p, crash_reason(p));
   }
   running_ = nullptr;
-  if (stopwatch_) warn_if_slow(p, began);
+  if (is_watched) warn_if_slow(p, began);
   if (p.dying) return finish(p, std::move(*p.dying));
   if (!p.coroutine.done()) return;
   try {

@@ -140,6 +140,8 @@ struct carrier {
   std::string address;        // of the other end, as text; empty: not known
   std::uint32_t creation = 0; // that an incoming one has said
   dist::proved_names proved;  // by an incoming one
+  bool by_port = false;       // `peer` is the placeholder of core::connect_to_port() until it is up.
+  dist::name_check check_name{};
   node::applicant applicant{};
   bool awaits_verdict = false;
   std::optional<dist::handshake::named>
