@@ -7,6 +7,8 @@
 //     later                          it has a process, whose exit sends {Alias, {exited, Reason}} to Alias. Reason is
 //                                    that of erpc, with `remora_call` in the place of the reference
 //     unbatched                      it has not run, and is to be made by erpc
+//
+// In a batch that takes long, a result or `unbatched` goes ahead as {Alias, Reply} to Alias, and the list has `later`.
 #pragma once
 
 #include "node/core.hpp"

@@ -17,7 +17,8 @@ groups() ->
      || {Group, Properties, Cases} <- remora_ct:groups(release_cases())].
 
 release_cases() ->
-    [batches_behave_as_erpc, batches_have_limits, jobs_of_gone_callers_are_dropped, sends_keep_their_order,
+    [finished_replies_leave_a_batch,
+     batches_behave_as_erpc, batches_have_limits, jobs_of_gone_callers_are_dropped, sends_keep_their_order,
      traces_have_no_arguments].
 
 program_cases() ->
@@ -51,6 +52,29 @@ batches_behave_as_erpc(Config) ->
         ?assert(is_process_alive(Slow)),
         exit(Slow, kill),
         receive Late when is_reference(element(1, Late)) -> error({late_reply, Late}) after 0 -> ok end
+    end).
+
+%% Each call blocks the service's thread until the call before it has been answered.
+finished_replies_leave_a_batch(Config) ->
+    Gates = [list_to_binary(remora_ct:tmp_path("gate" ++ [N])) || N <- "123"],
+    with_service(Config, fun() ->
+        await_batching(),
+        Batcher = whereis(service_node()),
+        true = erlang:suspend_process(Batcher),
+        Enqueue = fun(Function, Argument) ->
+            Before = process_info(Batcher, messages),
+            {_, Monitor} = spawn_monitor(fun() -> exit(call(Function, [Argument])) end),
+            wait_until(fun() -> process_info(Batcher, messages) =/= Before end, ?WAIT),
+            fun() -> receive {'DOWN', Monitor, _, _, Result} -> Result end end
+        end,
+        First = Enqueue(same, 1),
+        Blocked = [{Gate, Enqueue(block_until, Gate)} || Gate <- Gates],
+        Last = Enqueue(same, 2),
+        true = erlang:resume_process(Batcher),
+        ?assertEqual(1, First()),
+        [begin ok = file:write_file(Gate, ""), ?assertEqual(ok, Await()), file:delete(Gate) end
+         || {Gate, Await} <- Blocked],
+        ?assertEqual(2, Last())
     end).
 
 %% These are more calls than wait in the batcher, and more than the service takes from it.

@@ -136,6 +136,9 @@ void prepare(runtime& service) {
   f.add("m", "pid", [] { return ::getpid(); });
   f.add("m", "dumpable", [] { return ::prctl(PR_GET_DUMPABLE, 0, 0, 0, 0); });
   f.add("m", "same", [](int number) { return number; });
+  f.add("m", "block_until", [](std::string const& path) {
+    while (::access(path.c_str(), F_OK) != 0) ::usleep(1000);
+  });
   f.add("m", "is_batched", [](node::self me, etf::view) { return me.raw().initial_call == "remora:call"; });
   f.add("m", "leader", [](node::self me) { return me.leader(); });
   f.add("m", "kill", [](node::self me) { me.exit_other(me.pid(), make(am("kill"))); });

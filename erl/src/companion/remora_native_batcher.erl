@@ -1,7 +1,8 @@
 %%% @doc Sends the small calls of a native service in batches, because a VM spends more on a socket write than on a call.
 %%%
-%%% One batch is in flight, and the calls that arrive meanwhile form the next. The service answers a batch at once, and replies to
-%%% slower calls directly, so this process keeps nothing about them. cnode/otp/batched_calls.hpp has the protocol.
+%%% One batch is in flight, and the calls that arrive meanwhile form the next. The service answers a batch once, and replies directly to
+%%% slower calls and to those ahead of them, so this process keeps nothing about them.
+%%% cnode/otp/batched_calls.hpp has the protocol.
 %%% It lives as long as its connection. Without it, calls use `erpc'.
 %%% @private
 -module(remora_native_batcher).
