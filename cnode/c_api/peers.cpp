@@ -39,12 +39,6 @@ node::task<> probe_silent_peers(node::self me) {
   }
 }
 
-node::peer_figures figures_of(node::core const& node, etf::atom const& name) {
-  for (auto& peer : node.figures())
-    if (peer.name == name.text()) return peer;
-  return {};
-}
-
 // It waits for the bytes that are there now, because other threads may go on sending.
 node::task<> drain(node::self me, etf::atom name) {
   auto& node = me.node();
@@ -66,6 +60,12 @@ node::task<> drain(node::self me, etf::atom name) {
 }
 
 } // namespace
+
+node::peer_figures figures_of(node::core const& node, etf::atom const& name) {
+  for (auto& peer : node.figures())
+    if (peer.name == name.text()) return peer;
+  return {};
+}
 
 node::task<std::optional<node::no_connection>> connect_until(node::self me, etf::atom peer, deadline until) {
   if (peer == me.node().name() || me.node().connected(peer.text())) co_return std::nullopt;

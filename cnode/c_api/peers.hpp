@@ -12,6 +12,8 @@ namespace remora::c_api {
 
 using deadline = std::optional<base::time_point>;
 
+node::peer_figures figures_of(node::core const& node, etf::atom const& name); // Empty if it is not connected.
+
 // Returns why there is no connection, or nothing if there is one. Throws timed_out.
 node::task<std::optional<node::no_connection>> connect_until(node::self me, etf::atom peer, deadline until);
 

@@ -5,7 +5,6 @@
 
 #include <fmt/format.h>
 
-#include <sys/ioctl.h>
 #include <sys/socket.h>
 
 namespace remora::relink {
@@ -13,6 +12,7 @@ namespace remora::relink {
 namespace {
 constexpr std::size_t waiting_bytes_max = 1U << 20U; // For the program. Beyond it, the peer is not read.
 constexpr std::size_t length_bytes = 4;
+constexpr auto progress_interval = std::chrono::milliseconds(10); // A send times out only without progress.
 
 void empty_out(base::buffer& bytes) {
   if (bytes.capacity() > waiting_bytes_max) bytes = {};
@@ -26,6 +26,8 @@ channel::channel(std::shared_ptr<node_access const> access, etf::atom peer, ErlC
 
 int channel::open() {
   int const descriptor = socket_.open();
+  sent_ = send_queue::create(
+      descriptor, std::min(waiting_bytes_max, core_.options().limits.connection.out.bytes_max / 4));
   if (is_up_) {
     await_program();
     write_program();
@@ -37,28 +39,35 @@ int channel::open() {
 
 void channel::await_program() {
   if (!is_up_ || is_closing_) return;
-  socket_.when(local_socket::event::wait_read,
-               [this] { access_->enter([self = shared_from_this()] { self->read_program(); }); });
+  socket_.when(local_socket::event::wait_read, [this] {
+    auto const self = shared_from_this();
+    access_->enter([this] { read_program(); });
+    report_peer(); // By now the kernel has taken what it can.
+  });
 }
 
 void channel::read_program() {
   take_written();
   if (!is_busy_) return await_program();
   core_.spawn([weak = weak_from_this(), peer = peer_](node::self me) -> node::task<> {
-    co_await me.writable(peer);
-    if (auto const self = weak.lock()) self->await_program();
+    while (true) {
+      co_await me.writable(peer, me.node().now() + progress_interval);
+      auto const self = weak.lock();
+      if (!self || !self->is_up_) co_return;
+      self->is_busy_ = !me.writable(peer).await_ready();
+      self->report_peer();
+      if (!self->is_busy_) co_return self->await_program();
+    }
   });
+}
+
+void channel::report_peer() {
+  sent_->note_peer(is_busy_, is_busy_ ? c_api::figures_of(core_, peer_).traffic.bytes_out : 0);
 }
 
 void channel::take_written() {
   if (!is_up_ || is_closing_ || !socket_.is_open()) return;
-  int waiting = 0;
-  ::ioctl(socket_.number(), FIONREAD, &waiting);
-  auto const size = static_cast<std::size_t>(waiting) + 1;
-  auto const count = ::recv(socket_.number(), from_program_.room(size), size, MSG_DONTWAIT);
-  if (count < 0 && errno == EAGAIN) return;
-  if (count <= 0) return disconnect();
-  from_program_.commit(static_cast<std::size_t>(count));
+  if (!sent_->take(socket_.number(), from_program_)) return disconnect();
   try {
     send_frames();
   } catch (std::exception const& e) { // A VM also closes the connection on which it gets a bad term.
@@ -140,9 +149,7 @@ void channel::peer_lost() {
   is_up_ = false;
   if (!socket_.is_open()) return;
   ::shutdown(socket_.number(), SHUT_RD);
-  constexpr std::size_t size = 64U << 10U;
-  while (::recv(socket_.number(), from_program_.room(size), size, MSG_DONTWAIT) > 0) {
-  } // This wakes a blocked sender.
+  sent_->take(socket_.number(), from_program_); // This wakes a sender that polls.
   write_program();
 }
 

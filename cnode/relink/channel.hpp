@@ -4,6 +4,7 @@
 
 #include "c_api/node.hpp"
 #include "relink/local_socket.hpp"
+#include "relink/send_queue.hpp"
 
 namespace remora::relink {
 
@@ -31,6 +32,7 @@ public:
 private:
   void await_program();
   void read_program();
+  void report_peer();
   void send_frames();
   void write_program();
   void hold(bool held);
@@ -41,6 +43,7 @@ private:
   etf::atom peer_;
   ErlConnect about_;
   local_socket socket_;
+  std::shared_ptr<send_queue> sent_;
   base::buffer from_program_;
   base::buffer to_program_;
   std::size_t written_ = 0; // Of to_program_.

@@ -1,9 +1,12 @@
 // The functions that the linker puts in the place of ei's (relink.cmake). Those that make a connection return a local
-// socket to the node. ei's own code then sends and receives on it, so its results are the same as ever.
+// socket to the node. ei's own code then encodes and decodes the frames on it, so its results are the same as ever.
 #include "c_api/call.hpp"
+#include "io/clock.hpp"
 #include "relink/nodes.hpp"
 
-#include <csignal>
+#include <fmt/format.h>
+
+#include <arpa/inet.h>
 #include <fcntl.h>
 #include <filesystem>
 
@@ -45,13 +48,40 @@ int connect_failure(std::string_view why) {
   return failure(ERL_ERROR, why == "timeout" ? ETIMEDOUT : EIO);
 }
 
-int connect_to(ei_cnode const& identity, std::string_view name, c_api::deadline until) {
-  if (!etf::is_node_text(name)) return failure(ERL_ERROR, EIO);
+// ei would ask the first peer for a name, as `erl_call -R` does. A node needs its name before it starts.
+void ensure_name(ei_cnode& identity) {
+  if (identity.thisnodename[0] != 0) return;
+  auto before = identity;
+  auto const alive = fmt::format("c{:x}", io::entropy());
+  auto const name = fmt::format("{}@{}", alive, ei_thishostname(&before));
+  if (ei_connect_xinit(&identity, before.thishostname, alive.c_str(), name.c_str(), nullptr,
+                       before.ei_connect_cookie, 1) != 0)
+    c_api::fail("the host name is too long for a node name");
+}
+
+int connect_by(ei_cnode& identity,
+               std::function<node::task<int>(relay&, node::self, std::string& why)> const& dial) {
+  ensure_name(identity);
   auto const own = relay_of(identity);
   std::string why;
-  int const descriptor = c_api::run_on_node(
-      own->node(), [&](node::self me, node::self) { return own->connect(me, etf::atom(name), until, why); });
+  int const descriptor =
+      c_api::run_on_node(own->node(), [&](node::self me, node::self) { return dial(*own, me, why); });
   return descriptor >= 0 ? descriptor : connect_failure(why);
+}
+
+int connect_to(ei_cnode& identity, std::string_view name, c_api::deadline until) {
+  if (!etf::is_node_text(name)) return failure(ERL_ERROR, EIO);
+  return connect_by(identity, [&](relay& own, node::self me, std::string& why) {
+    return own.connect(me, etf::atom(name), until, why);
+  });
+}
+
+int connect_to_port(ei_cnode& identity, std::string const& host, int port, c_api::deadline until) {
+  if (!etf::is_node_text(fmt::format("{}@{}", port, host))) return connect_failure("host_unknown");
+  if (port < 1 || port > UINT16_MAX) return connect_failure("unreachable");
+  return connect_by(identity, [&](relay& own, node::self me, std::string& why) {
+    return own.connect_to_port(me, host, static_cast<std::uint16_t>(port), until, why);
+  });
 }
 
 int accept_from(ei_cnode const& identity, int listener, ErlConnect* about, c_api::deadline until) {
@@ -83,32 +113,14 @@ void serve_port(ei_cnode const& identity, int port) {
   }
 }
 
-// ei raises SIGPIPE when it writes to a closed socket. Over TCP a program gets an error first, but not over a local socket.
-int without_sigpipe(std::function<int()> const& send) {
-  sigset_t pipe;
-  sigset_t before;
-  sigemptyset(&pipe);
-  sigaddset(&pipe, SIGPIPE);
-  pthread_sigmask(SIG_BLOCK, &pipe, &before);
-  int const result = send();
-  int const error = errno;
-  timespec const at_once{};
-  if (result < 0) sigtimedwait(&pipe, nullptr, &at_once);
-  pthread_sigmask(SIG_SETMASK, &before, nullptr);
-  errno = error;
-  return result;
-}
-
 } // namespace
 
 // NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp,readability-identifier-naming): The linker sets these names.
 extern "C" {
 
 decltype(ei_publish_tmo) __real_ei_publish_tmo;
-decltype(ei_send_encoded_tmo) __real_ei_send_encoded_tmo;
-decltype(ei_send_reg_encoded_tmo) __real_ei_send_reg_encoded_tmo;
 
-int __wrap_ei_connect_tmo(ei_cnode const* identity, char const* peer, unsigned ms) {
+int __wrap_ei_connect_tmo(ei_cnode* identity, char const* peer, unsigned ms) {
   return with_erl_errno([&] { return connect_to(*identity, peer, deadline_of(ms)); });
 }
 
@@ -123,17 +135,25 @@ int __wrap_ei_publish_tmo(ei_cnode* identity, int port, unsigned ms) {
   });
 }
 
-int __wrap_ei_send_encoded_tmo(int descriptor, erlang_pid const* to, char* term, int size, unsigned ms) {
-  return without_sigpipe([&] { return __real_ei_send_encoded_tmo(descriptor, to, term, size, ms); });
+int __wrap_ei_connect_host_port_tmo(ei_cnode* identity, char const* host, int port, unsigned ms) {
+  return with_erl_errno([&] { return connect_to_port(*identity, host, port, deadline_of(ms)); });
 }
 
-int __wrap_ei_send_reg_encoded_tmo(int descriptor, erlang_pid const* from, char const* to, char* term,
-                                   int size, unsigned ms) {
-  return without_sigpipe(
-      [&] { return __real_ei_send_reg_encoded_tmo(descriptor, from, to, term, size, ms); });
+int __wrap_ei_xconnect_host_port_tmo(ei_cnode* identity, Erl_IpAddr address, int port, unsigned ms) {
+  std::array<char, INET_ADDRSTRLEN> host{};
+  ::inet_ntop(AF_INET, address, host.data(), host.size());
+  return __wrap_ei_connect_host_port_tmo(identity, host.data(), port, ms);
 }
 
-int __wrap_ei_connect(ei_cnode const* identity, char const* peer) {
+int __wrap_ei_connect_host_port(ei_cnode* identity, char const* host, int port) {
+  return __wrap_ei_connect_host_port_tmo(identity, host, port, 0);
+}
+
+int __wrap_ei_xconnect_host_port(ei_cnode* identity, Erl_IpAddr address, int port) {
+  return __wrap_ei_xconnect_host_port_tmo(identity, address, port, 0);
+}
+
+int __wrap_ei_connect(ei_cnode* identity, char const* peer) {
   return __wrap_ei_connect_tmo(identity, peer, 0);
 }
 
@@ -142,14 +162,6 @@ int __wrap_ei_accept(ei_cnode const* identity, int listener, ErlConnect* about) 
 }
 
 int __wrap_ei_publish(ei_cnode* identity, int port) { return __wrap_ei_publish_tmo(identity, port, 0); }
-
-int __wrap_ei_send_encoded(int descriptor, erlang_pid const* to, char* term, int size) {
-  return __wrap_ei_send_encoded_tmo(descriptor, to, term, size, 0);
-}
-
-int __wrap_ei_send_reg_encoded(int descriptor, erlang_pid const* from, char const* to, char* term, int size) {
-  return __wrap_ei_send_reg_encoded_tmo(descriptor, from, to, term, size, 0);
-}
 }
 // NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp,readability-identifier-naming)
 

@@ -5,6 +5,7 @@
 #include <poll.h>
 #include <set>
 #include <sys/socket.h>
+#include <sys/stat.h>
 
 namespace remora::relink {
 
@@ -30,6 +31,15 @@ std::set<int>& open_ends() {
 int checked(int result) {
   if (result < 0) throw std::system_error(errno, std::generic_category());
   return result;
+}
+
+::ino_t inode_of(int descriptor) {
+  struct stat status {};
+  return ::fstat(descriptor, &status) == 0 && S_ISSOCK(status.st_mode) ? status.st_ino : 0;
+}
+
+bool is_broken(int descriptor) {
+  return ::send(descriptor, "", 0, MSG_DONTWAIT | MSG_NOSIGNAL) < 0 && errno == EPIPE;
 }
 
 int local_socket::open() {

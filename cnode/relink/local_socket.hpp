@@ -9,7 +9,9 @@
 
 namespace remora::relink {
 
-int checked(int result); // Throws errno as std::system_error if the result is negative.
+int checked(int result);          // Throws errno as std::system_error if the result is negative.
+::ino_t inode_of(int descriptor); // It identifies a socket, and is 0 for anything else.
+bool is_broken(int descriptor);   // A write would raise SIGPIPE.
 
 class local_socket {
 public:

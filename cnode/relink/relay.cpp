@@ -5,9 +5,10 @@
 #include "io/runtime_parts.hpp"
 #include "relink/frames.hpp"
 
+#include <fmt/format.h>
+
 #include <arpa/inet.h>
 #include <fcntl.h>
-#include <sys/stat.h>
 
 namespace remora::relink {
 
@@ -15,9 +16,9 @@ namespace {
 
 constexpr std::ptrdiff_t ended_unaccepted_max = 128; // Connections whose messages are kept after their end.
 
-::ino_t inode_of(int descriptor) {
-  struct stat status {};
-  return ::fstat(descriptor, &status) == 0 ? status.st_ino : 0;
+node::task<> pause_within(node::self me, c_api::deadline until) {
+  if (until && me.node().now() >= *until) throw c_api::timed_out();
+  co_await me.sleep(std::chrono::milliseconds(1));
 }
 
 } // namespace
@@ -28,7 +29,7 @@ relay::relay(cli::settings const& settings)
       listener_(parts_.context) {
   parts_.core.divert_signals(std::bind_front(&relay::divert, this));
   parts_.core.observe_peers([this](node::effect const& e) {
-    if (auto const* const up = std::get_if<node::peer_up>(&e)) peer_up(up->node);
+    if (auto const* const up = std::get_if<node::peer_up>(&e)) peer_up(up->node, up->dialled_as);
     if (auto const* const down = std::get_if<node::peer_down>(&e)) peer_down(down->node);
   });
   node_->before_flush = [this] {
@@ -45,19 +46,21 @@ bool relay::divert(etf::atom const& peer, dist::signal const& signal) {
   return control && !std::holds_alternative<dist::unlink_id>(signal.control); // The node acknowledges that.
 }
 
-void relay::peer_up(std::string const& name) {
+void relay::peer_up(std::string const& name, std::string const& dialled_as) {
   ErlConnect about{};
   name.copy(about.nodename, MAXNODELEN);
   for (auto const& peer : parts_.core.figures())
     if (peer.name == name) ::inet_pton(AF_INET, peer.address.c_str(), about.ipadr);
   etf::atom const peer(name);
   connected_[peer] = std::make_shared<channel>(access_, peer, about);
-  if (!dialled_.contains(peer)) unaccepted_.push_back(connected_[peer]);
+  if (!dialled_as.empty()) addresses_[peer] = etf::atom(dialled_as);
+  if (!dialled_.contains(peer) && dialled_as.empty()) unaccepted_.push_back(connected_[peer]);
   update_listener();
 }
 
 void relay::peer_down(std::string const& name) {
   auto const lost = connected_.extract(etf::atom(name)).mapped();
+  addresses_.erase(etf::atom(name));
   lost->peer_lost();
   auto const ended =
       std::count_if(unaccepted_.begin(), unaccepted_.end(), [](auto const& one) { return !one->is_up(); });
@@ -70,7 +73,7 @@ void relay::peer_down(std::string const& name) {
 
 void relay::listen(int listener) {
   int const flags = checked(::fcntl(listener, F_GETFL));
-  if (inode_of(listener) == program_listener_inode_) {
+  if (program_listener_ >= 0 && inode_of(listener) == program_listener_inode_) {
     if (!is_listening()) throw std::system_error(EINVAL, std::generic_category()); // After shutdown().
     program_listener_ = listener;
     return;
@@ -118,10 +121,30 @@ int relay::accept(ErlConnect* about) {
 }
 
 node::task<int> relay::connect(node::self me, etf::atom peer, c_api::deadline until, std::string& why) {
-  while (connected_.contains(peer) && connected_.at(peer)->is_closing()) {
-    if (until && me.node().now() >= *until) throw c_api::timed_out();
-    co_await me.sleep(std::chrono::milliseconds(1));
-  }
+  while (connected_.contains(peer) && connected_.at(peer)->is_closing()) co_await pause_within(me, until);
+  co_await dial(me, peer, until, why);
+  auto const found = connected_.find(peer);
+  co_return found == connected_.end() || found->second->is_open() ? ERL_ERROR : hand_over(found->second);
+}
+
+node::task<int> relay::connect_to_port(node::self me, std::string host, std::uint16_t port,
+                                       c_api::deadline until, std::string& why) {
+  // The new connection would replace one that still delivers its last messages. Any that is not known to lead to
+  // another port may be that one.
+  auto const may_be_replaced = [&](auto const& entry) {
+    auto const address = addresses_.find(entry.first);
+    return entry.second->is_closing() &&
+           (address == addresses_.end() || address->second.text().ends_with(fmt::format(":{}", port)));
+  };
+  while (std::ranges::any_of(connected_, may_be_replaced)) co_await pause_within(me, until);
+  auto const placeholder = parts_.core.connect_to_port(host, port);
+  co_await dial(me, placeholder, until, why);
+  for (auto const& [peer, address] : addresses_)
+    if (address == placeholder && !connected_.at(peer)->is_open()) co_return hand_over(connected_.at(peer));
+  co_return ERL_ERROR;
+}
+
+node::task<> relay::dial(node::self me, etf::atom peer, c_api::deadline until, std::string& why) {
   // After a timeout or a cancellation, the attempt ends as ei's does.
   auto const forget = [this, peer](void*) {
     dialled_.erase(peer);
@@ -131,8 +154,6 @@ node::task<int> relay::connect(node::self me, etf::atom peer, c_api::deadline un
   dialled_.insert(peer);
   auto const failure = co_await c_api::connect_until(me, peer, until);
   if (failure) why = failure->word;
-  auto const found = connected_.find(peer);
-  co_return found == connected_.end() || found->second->is_open() ? ERL_ERROR : hand_over(found->second);
 }
 
 int relay::hand_over(channel_ptr const& next) {

@@ -25,14 +25,17 @@ public:
   // Takes over a listening socket, unless it has already. The descriptor is then readable while a peer waits for accept().
   void listen(int listener);
   bool is_listening() { return listener_.is_open() && !listener_.is_hung_up(); }
-  // Both return the program's descriptor, or ERL_ERROR. `why` gets the word of node::no_connection.
+  // These return the program's descriptor, or ERL_ERROR. `why` gets the word of node::no_connection.
   int accept(ErlConnect* about);
   node::task<int> connect(node::self me, etf::atom peer, c_api::deadline until, std::string& why);
+  node::task<int> connect_to_port(node::self me, std::string host, std::uint16_t port, c_api::deadline until,
+                                  std::string& why);
 
 private:
   using channel_ptr = std::shared_ptr<channel>;
   bool divert(etf::atom const& peer, dist::signal const& signal);
-  void peer_up(std::string const& name);
+  node::task<> dial(node::self me, etf::atom peer, c_api::deadline until, std::string& why);
+  void peer_up(std::string const& name, std::string const& dialled_as);
   void peer_down(std::string const& name);
   int hand_over(channel_ptr const& next);
   void update_listener();
@@ -42,6 +45,7 @@ private:
   runtime::parts& parts_;
   std::shared_ptr<node_access const> access_; // Each channel shares it.
   std::map<etf::atom, channel_ptr> connected_;
+  std::map<etf::atom, etf::atom> addresses_; // HOST:PORT of the connected peers that were dialled so.
   std::deque<channel_ptr> unaccepted_;
   std::set<etf::atom> dialled_; // accept() must not take these from connect().
   local_socket listener_;

@@ -8,13 +8,13 @@ target_include_directories(remora_ei BEFORE PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
 target_compile_options(remora_ei PUBLIC -pthread) # libei.a has an erl_errno for each thread.
 target_link_libraries(remora_ei PUBLIC remora_cli PRIVATE $<BUILD_INTERFACE:remora_flags>)
 
-# The linker redirects these functions to relink/functions.cpp, wherever -lei stands on the command line.
+# The linker redirects these functions to functions.cpp and transfer.cpp, wherever -lei stands on the command line.
 set(replaced connect connect_tmo publish publish_tmo accept accept_tmo
-  send_encoded send_encoded_tmo send_reg_encoded send_reg_encoded_tmo)
+  connect_host_port connect_host_port_tmo xconnect_host_port xconnect_host_port_tmo writev_fill_ctx_t__ read_fill_ctx_t__)
 # These would connect without remora, and so without TLS. They have no replacement, so a program that calls one does not link.
-set(refused xconnect xconnect_tmo connect_host_port connect_host_port_tmo xconnect_host_port xconnect_host_port_tmo
-  connect_init_ussi connect_xinit_ussi)
-string(JOIN ",--wrap=ei_" REMORA_EI_WRAP -Wl,--undefined=__wrap_ei_connect ${replaced} ${refused})
+set(refused xconnect xconnect_tmo connect_init_ussi connect_xinit_ussi)
+string(JOIN ",--wrap=ei_" REMORA_EI_WRAP -Wl,--undefined=__wrap_ei_connect,--undefined=__wrap_ei_read_fill_ctx_t__
+  ${replaced} ${refused})
 target_link_options(remora_ei INTERFACE ${REMORA_EI_WRAP})
 
 if(NOT PROJECT_IS_TOP_LEVEL)

@@ -9,7 +9,9 @@
 
 cases() ->
     [trailing_bytes, exit_delivers, exit_handler_sends, peer_loss, cancel_and_fork, aliases_and_timeouts, taken_name, full_inbox,
-     any_tick_time, ei_alone, ei_relinked, relinked_is_hidden, relinked_with_options, relinked_with_bad_options].
+     any_tick_time, ei_alone, ei_relinked, relinked_is_hidden, relinked_with_options, relinked_with_bad_options,
+     ei_connects_to_ports, relinked_port_needs_a_certificate, relinked_frames_stay_whole,
+     relinked_sends_give_up].
 
 peers() -> [shim_ct:peer_opts(?MODULE)].
 
@@ -89,7 +91,7 @@ ei_alone(Config) -> check_ei(Config, ei_check).
 ei_relinked(Config) -> check_ei(Config, ei_check_relinked).
 
 check_ei(Config, Name) ->
-    Vm = #{node := VmNode} = peer(1, Config),
+    Vm = peer(1, Config),
     Partner = serve(Vm, Name, fun() ->
         Pid = next(),
         Node = node(Pid),
@@ -107,7 +109,42 @@ check_ei(Config, Name) ->
         Pid ! hd(Flood),
         ?assert(hd(Flood) =:= next())
     end),
-    finish(Vm, Partner, start(Config, Name, [atom_to_list(VmNode), atom_to_list(Name)], "")).
+    finish(Vm, Partner, start(Config, Name, ei_arguments(Vm, Name), "")).
+
+ei_connects_to_ports(Config) ->
+    [succeeds(start_ei_case(Config, Program, peer(1, Config), ports, ""))
+     || Program <- [ei_check, ei_check_relinked]],
+    ok.
+
+%% The certificate has to fit the name that answers, whatever address was dialled.
+relinked_port_needs_a_certificate(Config) ->
+    Authority = authority(Config),
+    Own = authority:issue(Authority, "node", #{}),
+    Start = fun(Vm) -> start_ei_case(Config, ei_check_relinked, Vm, ports, tls_option(Own)) end,
+    with_vm(Config, #{tls => Own}, fun(Vm) -> succeeds(Start(Vm)) end),
+    Foreign = authority:issue(Authority, "foreign", #{names => "DNS.1=elsewhere.example\n"}),
+    with_vm(Config, #{tls => Foreign}, fun(Vm) -> fails(Start(Vm), "its certificate is for") end).
+
+relinked_frames_stay_whole(Config) ->
+    Vm = peer(1, Config),
+    Echo = serve(Vm, frames, fun() -> Pid = next(), [Pid ! next() || _ <- lists:seq(1, 120)] end),
+    finish(Vm, Echo, start_ei_case(Config, ei_check_relinked, Vm, frames, "")).
+
+relinked_sends_give_up(Config) ->
+    with_vm(Config, #{}, fun(Vm) ->
+        Reader = serve(Vm, stall, fun Read() ->
+            <<Letter, _/binary>> = Frame = next(),
+            ?assert(Frame =:= binary:copy(<<Letter>>, 600_000)),
+            Letter =:= $z orelse Read()
+        end),
+        Program = start_ei_case(Config, ei_check_relinked, Vm, stall, ""),
+        {line, <<"connected">>} = remora_ct:await_line(Program, ?WAIT),
+        remora_ct:freeze(Vm),
+        Stalled = remora_ct:await_line(Program, ?WAIT),
+        remora_ct:thaw(Vm),
+        ?assertEqual({line, <<"stalled">>}, Stalled),
+        finish(Vm, Reader, Program)
+    end).
 
 relinked_is_hidden(Config) ->
     Program = #{node := Node} = start_double(Config, ""),
@@ -116,9 +153,8 @@ relinked_is_hidden(Config) ->
     succeeds(Program).
 
 relinked_with_options(Config) ->
-    Authority = authority:new(filename:join(maps:get(dir, remora_ct:opts(Config)), remora_ct:unique("relink"))),
-    Certificate = authority:issue(Authority, "node", #{}),
-    Tls = "--dist-tls-optfile \"" ++ authority:optfile(?OTP_RELEASE, Certificate, []) ++ "\"",
+    Certificate = authority:issue(authority(Config), "node", #{}),
+    Tls = tls_option(Certificate),
     with_vm(Config, #{tls => Certificate}, fun(Vm = #{node := VmNode}) ->
         Dialled = start_double(Config, Tls),
         doubles(Vm, maps:get(node, Dialled), hidden),
@@ -130,14 +166,25 @@ relinked_with_options(Config) ->
     end).
 
 relinked_with_bad_options(Config) ->
-    [begin
-         Program = start(Config, double_relinked, [], Option ++ " 1"),
-         ?assertEqual(1, remora_ct:await_exit(Program, ?WAIT)),
-         ?assertNotEqual(nomatch, string:find(remora_ct:log_lines(Program), Option))
-     end || Option <- ["--no-such", "--port"]],
+    [fails(start(Config, double_relinked, [], Option ++ " 1"), Option)
+     || Option <- ["--no-such", "--port"]],
     ok.
 
 %% ---- helpers -----------------------------------------------------------------------------------------------------------
+
+authority(Config) ->
+    authority:new(filename:join(maps:get(dir, remora_ct:opts(Config)), remora_ct:unique("relink"))).
+
+tls_option(Certificate) ->
+    "--dist-tls-optfile \"" ++ authority:optfile(?OTP_RELEASE, Certificate, []) ++ "\"".
+
+ei_arguments(Vm = #{node := Node}, Partner) ->
+    [Name, _] = string:split(atom_to_list(Node), "@"),
+    {port, Port, _} = rcall(Vm, erl_epmd, port_please, [Name, {127, 0, 0, 1}]),
+    [atom_to_list(Node), atom_to_list(Partner), integer_to_list(Port)].
+
+start_ei_case(Config, Program, Vm, Case, Options) ->
+    start(Config, Program, ei_arguments(Vm, Case) ++ [atom_to_list(Case)], Options).
 
 start_double(Config, Options) ->
     Program = start(Config, double_relinked, [], Options),
@@ -185,6 +232,10 @@ finish(Vm, Partner, Program) ->
 succeeds(Program) ->
     ?assertEqual(0, remora_ct:await_exit(Program, ?WAIT), remora_ct:log_lines(Program)),
     remora_ct:stop(Program).
+
+fails(Program, Words) ->
+    ?assertEqual(1, remora_ct:await_exit(Program, ?WAIT)),
+    ?assertNotEqual(nomatch, string:find(remora_ct:log_lines(Program), Words)).
 
 wakeups(#{os_pid := Pid}) ->
     Threads = [_, _ | _] = filelib:wildcard(lists:concat(["/proc/", Pid, "/task/*/status"])),

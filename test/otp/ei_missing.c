@@ -1,15 +1,10 @@
-/* OTP's ei test programs mention two functions that the relink library does not provide, so they would not link. */
+/* OTP's ei test programs mention a function that the relink library does not provide, so they would not link. */
 #include <ei.h>
 
 #include <stdio.h>
 #include <stdlib.h>
 
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp,readability-identifier-naming,misc-unused-parameters) */
-int __wrap_ei_connect_host_port(ei_cnode* node, char const* host, int port) {
-  erl_errno = ENOTSUP;
-  return ERL_ERROR;
-}
-
 /* Some cases run a second time with socket callbacks. Here that run repeats the first. */
 int __wrap_ei_connect_init_ussi(ei_cnode* node, char const* name, char const* cookie, unsigned creation,
                                 ei_socket_callbacks* callbacks, int size, void* context) {
