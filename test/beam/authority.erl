@@ -62,8 +62,8 @@ optfile(Release, Certificate, More) ->
     filename:join(Seen, Name).
 
 place(?OTP_RELEASE, Dir) -> {Dir, Dir};
-place(Release, _) ->
-    Seen = remora_ct:tmp_path("authority"),
+place(Release, Dir) ->
+    Seen = filename:join(remora_ct:tmp_path("authority"), filename:basename(Dir)),
     {remora_ct:outside(Release, Seen), Seen}.
 
 copied(File, Place, Seen) ->

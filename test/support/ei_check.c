@@ -80,7 +80,8 @@ static int accept_peer(int listener, char const* name) {
 }
 
 static void call_and_close(int fd) {
-  REQUIRE(fd >= 0 && ei_rpc(&node, fd, "erlang", "node", "\x6a", 1, &x) == 0 && close(fd) == 0);
+  REQUIRE(fd >= 0);
+  REQUIRE(ei_rpc(&node, fd, "erlang", "node", "\x6a", 1, &x) == 0 && close(fd) == 0);
 }
 
 /* Each connection has a new name, because ei fails if the VM still knows the last one. */
