@@ -38,7 +38,7 @@ mkdir -p "$BENCH_DIR"
 cc -O2 -Wall -Wextra -Werror -pthread -o "$BENCH_RAW_EI" "$root/test/bench/raw_ei.c" -lei
 erlc -Werror +debug_info -o "$build" "$root"/test/bench/*.erl "$root"/erl/src/*/*.erl "$root"/erl/erlang/*.erl \
   "$root/test/beam/remora_ct.erl" "$root/test/beam/authority.erl" "$root/test/beam/raw_dist.erl" "$root/test/beam/shim_ct.erl" \
-  "$root/test/beam/shimnode.erl" "$root/test/beam/testnode.erl" "$root/test/beam/calc.erl"
+  "$root/test/beam/shimnode.erl" "$root/test/beam/store_state.erl" "$root/test/beam/testnode.erl" "$root/test/beam/calc.erl"
 draw() { # TABLE NAME TITLE X [Y]
   [ "$(wc -l <"$BENCH_DIR/$1.tsv")" -le 1 ] ||
     gnuplot -e "data = '$BENCH_DIR/$1.tsv'; out = '$root/build/bench-$2.svg'; what = '$3'; x = '$4'; y = '${5:-us}'" "$root/test/bench/curves.gp"
