@@ -2,8 +2,11 @@
 //
 //   {shards, Kind, Count, Hosts, Seen, [Stopping], Entities}
 //       {ok, Version, LeaseMs, View | same} | {error, badarg}
+//   {entity_losses, Kind, ForcedStops, AbandonedMessages}
+//       ok | {error, badarg}
 //
-//   View = #{run | close => [{Shard, Token}], routes => [{Shard, Vm, Token}], problem => Text | none, refused => Boolean}
+//   View = #{run | close => [{Shard, Token}], routes => [{Shard, Vm, Token}], problem => Text | none,
+//            refused | draining | successor => Boolean}
 #include "door/answers.hpp"
 #include "door/option_terms.hpp"
 #include "door/topics.hpp"
@@ -48,11 +51,12 @@ etf::term shard_answer_term(shard::answer const& a) {
   etf::builder b;
   b.tuple(4).atom("ok").unsigned_integer(a.version).integer(a.lease / std::chrono::milliseconds(1));
   if (!a.view) return b.atom("same").take();
-  put_grants(b.map(5).atom("run"), a.view->run);
+  put_grants(b.map(7).atom("run"), a.view->run);
   put_grants(b.atom("close"), a.view->close);
   b.atom("routes").list(a.view->routes.size());
   for (auto const& one : a.view->routes) put(b, etf::tup(one.shard, one.vm, one.token));
   put_text_or_none(b.nil().atom("problem"), a.view->problem);
+  b.atom("draining").boolean(a.view->is_draining).atom("successor").boolean(a.view->has_successor);
   return b.atom("refused").boolean(a.view->is_refused).take();
 }
 
@@ -67,6 +71,16 @@ void install_shards(router& requests, hosts::shards const& s) {
         s.report(std::move(*report), *from, [to](shard::answer const& a) { to.reply(shard_answer_term(a)); });
         return std::nullopt;
       });
+  requests.on("entity_losses", 4,
+              [s = hosts::shards(s)](node::self, ticket const&, etf::view request) mutable -> answer {
+                auto const fields = *request.tuple<4>();
+                auto kind = read_text(fields[1]);
+                auto const stops = fields[2].unsigned_integer();
+                auto const messages = fields[3].unsigned_integer();
+                if (!kind || !stops || !messages) return error("badarg");
+                s.report({std::move(*kind), {*stops, *messages}});
+                return ok();
+              });
 }
 
 } // namespace remora::door

@@ -345,6 +345,14 @@ constexpr std::array all{
            [](look const& l, samples& to) {
              each_kind(l, to, [](auto const&, auto const& own) { return own.entities; });
            }},
+    metric{"remora_entity_forced_stops", type::counter, "", "name", "Busy entities that this node had to stop",
+           [](look const& l, samples& to) {
+             each_kind(l, to, [](auto const& kind, auto const&) { return kind.losses.forced_stops; });
+           }},
+    metric{"remora_entity_abandoned_messages", type::counter, "", "name", "Accepted messages that this node's entities left unfinished",
+           [](look const& l, samples& to) {
+             each_kind(l, to, [](auto const& kind, auto const&) { return kind.losses.abandoned_messages; });
+           }},
     metric{"remora_shards", type::gauge, "", "name", "Shards that this node owns",
            [](look const& l, samples& to) {
              each_kind(l, to, [](auto const&, auto const& own) { return own.shards; });

@@ -121,6 +121,10 @@ void shards::report(shard::report r, etf::pid const& from, std::function<void(sh
   });
 }
 
+void shards::report(shard::losses_reported losses) {
+  if (all_->running()) all_->queue(std::move(losses));
+}
+
 void shards::app_ended() {
   if (all_->running()) all_->handle(shard::vm_ended{});
 }

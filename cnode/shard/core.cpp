@@ -132,6 +132,10 @@ void core::on(vm_ended const&, effects& out) {
   for (auto& [kind, state] : kinds_) end_holder(state, out);
 }
 
+void core::on(losses_reported const& e, effects&) {
+  if (is_used(e.kind)) kinds_.at(e.kind).losses = e.losses;
+}
+
 void core::end_holder(kind_state& state, effects& out) {
   if (state.holder) state.holder->release_all(out);
   state.holder.reset();
@@ -209,6 +213,7 @@ std::vector<kind_status> core::status(base::time_point now) const {
   for (auto const& [kind, state] : kinds_) {
     auto& one = all.emplace_back(state.table.status());
     one.kind = kind;
+    one.losses = state.losses;
     if (state.holder) state.holder->complete(one, now);
   }
   return all;

@@ -31,6 +31,7 @@ private:
     shard::table table{};
     std::optional<shard::planner> planner{};
     std::optional<shard::holder> holder{};
+    shard::losses losses{};
     bool has_changed = false; // The table changes a row at a time, so the work waits for the next tick.
   };
   enum class leader_release : std::uint8_t { unknown, asked, too_old };
@@ -47,6 +48,7 @@ private:
   void on(message const& e, effects& out);
   void on(report const& e, effects& out);
   void on(vm_ended const&, effects& out);
+  void on(losses_reported const& e, effects& out);
 
   holder* change_holder(std::string const& kind);
   std::optional<std::string> find_refusal(report const& r) const;

@@ -134,6 +134,8 @@ view holder::make_view(table const& rows, std::string const& obstacle) const {
     if (s.phase == phase::running) out.run.push_back({shard, s.token});
     if (s.phase == phase::closing) out.close.push_back({shard, s.token});
   }
+  out.is_draining = !is_host_;
+  out.has_successor = rows.has_host_besides(last_.vm);
   out.is_refused = !rows.empty() && rows.count() != last_.count;
   if (out.is_refused) {
     out.problem =

@@ -43,7 +43,14 @@ public:
   void complete(kind_status& status, base::time_point now) const;
 
 private:
-  enum class phase : std::uint8_t { wanted, won, running, closing, lost };
+  // A shard only goes forward, and the code compares phases by this order.
+  enum class phase : std::uint8_t {
+    wanted, // This node campaigns for it.
+    won,    // It is held, but the table does not show that yet.
+    running,
+    closing, // Its lease is still renewed, while the VM hands it off.
+    lost     // It has no lease.
+  };
   struct shard_state {
     holder::phase phase = phase::wanted;
     std::uint64_t token = 0;

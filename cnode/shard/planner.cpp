@@ -13,6 +13,8 @@ constexpr auto repeat_period = std::chrono::milliseconds(100);
 constexpr auto joins_end_after =
     std::chrono::milliseconds(300); // Hosts that start together are planned together.
 constexpr auto cold_start_max = std::chrono::seconds(3);
+// A shard with a busy entity can take any time to move, and must not hold up the others.
+constexpr auto move_is_delayed_after = std::chrono::seconds(3);
 
 std::uint64_t mix_text(std::uint64_t seed, std::string_view text) {
   for (char const c : text) seed = base::mixed(seed + static_cast<unsigned char>(c));
@@ -92,7 +94,7 @@ void planner::choose_moves(table const& rows, base::time_point now) {
   }
   bool const are_all_placed =
       std::ranges::all_of(moves_, [](auto const& one) { return one.second.from_token != 0; });
-  if (are_all_placed && has_waited(last_joined_ + joins_end_after, now)) rebalance(rows, all);
+  if (are_all_placed && has_waited(last_joined_ + joins_end_after, now)) rebalance(rows, all, now);
 }
 
 // The kind breaks ties, so that the odd shards of different kinds go to different hosts.
@@ -102,13 +104,14 @@ planner::shares::value_type& planner::smallest(shares& all) const {
       all, {}, [&](auto const& one) { return std::pair(one.second.size(), mix_text(seed, one.first)); });
 }
 
-void planner::rebalance(table const& rows, shares& all) {
-  while (moves_.size() < moves_max) {
+void planner::rebalance(table const& rows, shares& all, base::time_point now) {
+  auto const is_active = [&](auto const& one) { return now < one.second.began + move_is_delayed_after; };
+  while (std::cmp_less(std::ranges::count_if(moves_, is_active), moves_max)) {
     auto& [node, least] = smallest(all);
     auto& most = std::ranges::max_element(all, {}, [](auto const& one) { return one.second.size(); })->second;
     auto const shard = std::ranges::find_if(most, [&](number one) { return !moves_.contains(one); });
     if (most.size() <= least.size() + 1 || shard == most.end()) return;
-    moves_[*shard] = {node, rows.owner(*shard)->token};
+    moves_[*shard] = {node, rows.owner(*shard)->token, now};
     least.push_back(*shard);
     most.erase(shard);
   }

@@ -29,6 +29,7 @@ private:
   struct move {
     std::string to;
     std::uint64_t from_token = 0; // It is 0 if no host held the shard.
+    base::time_point began{};
   };
   using shares = std::map<std::string, std::vector<number>>;
 
@@ -38,7 +39,7 @@ private:
   table::row const* staying_owner(table const& rows, number shard) const;
   void choose_moves(table const& rows, base::time_point now);
   shares::value_type& smallest(shares& all) const;
-  void rebalance(table const& rows, shares& all);
+  void rebalance(table const& rows, shares& all, base::time_point now);
   assignments wanted(table const& rows) const;
 
   std::string kind_;

@@ -53,6 +53,11 @@ std::set<std::string> table::hosts() const {
   return nodes;
 }
 
+bool table::has_host_besides(std::string const& vm) const {
+  return std::ranges::any_of(
+      hosts_, [&](auto const& one) { return one.first.first == count_ && one.first.second != vm; });
+}
+
 table::row const* table::owner(number shard) const {
   auto const found = owners_.find({count_, shard});
   return found == owners_.end() ? nullptr : &found->second;

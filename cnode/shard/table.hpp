@@ -31,6 +31,7 @@ public:
 
   // These are about the count in force.
   std::set<std::string> hosts() const;
+  bool has_host_besides(std::string const& vm) const;
   row const* owner(number shard) const;
   std::vector<route> routes() const;
   kind_status status() const;

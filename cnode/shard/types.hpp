@@ -42,6 +42,9 @@ struct view {
   std::vector<route> routes{};
   std::string problem{}; // It says why shards lack an owner or a leader, or why this node is refused.
   bool is_refused = false;
+  // Rebalancing waits for busy entities, and a drain does not. Without a successor, queues cannot move.
+  bool is_draining = false;
+  bool has_successor = false;
   friend bool operator==(view const&, view const&) = default;
 };
 
@@ -90,10 +93,18 @@ struct report {
   std::uint64_t entities = 0;
   base::duration lease{}; // The adapter fills in how long all of core::leased() are guaranteed.
 };
+struct losses { // These are totals since the VM started the kind.
+  std::uint64_t forced_stops = 0;
+  std::uint64_t abandoned_messages = 0;
+};
+struct losses_reported {
+  std::string kind;
+  shard::losses losses;
+};
 struct vm_ended {}; // Its operating system process has exited.
 
 using event = std::variant<tick, leader_changed, leader_is_too_old, election_stopped, name_led, name_held,
-                           campaign_failed, asked_back, peer_up, message, report, vm_ended>;
+                           campaign_failed, asked_back, peer_up, message, report, vm_ended, losses_reported>;
 
 // ---- effects
 
@@ -144,6 +155,7 @@ struct kind_status {
   std::uint64_t moves = 0;      // This node has seen so many shards go from one node to another.
   std::string problem{};        // It is that of the view, so only a node whose VM uses the kind has one.
   base::duration problem_for{}; // There has been a problem for so long.
+  shard::losses losses{};
 };
 
 } // namespace remora::shard

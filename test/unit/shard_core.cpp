@@ -120,6 +120,31 @@ TEST_CASE("shard core: a shard does not run beside an older one of another count
   }
 }
 
+TEST_CASE("shard core: the view says whether the node drains, and whether it has a successor") {
+  subject s;
+  s.become_host();
+  CHECK_FALSE(s.view().is_draining);
+  CHECK_FALSE(s.view().has_successor);
+  s.tell(shard::name_led{"$remora/host/2/vm@b/k", "b@h", 2});
+  s.tell(shard::asked_back{"$remora/host/2/vm@h/k"});
+  CHECK(s.view().is_draining);
+  CHECK(s.view().has_successor);
+}
+
+TEST_CASE("shard planner: shards that do not leave hold up no others") {
+  shard::table rows;
+  rows.update({"k", 32, 0, "vm@a"}, {"a@h", 1});
+  rows.update({"k", 32, 0, "vm@b"}, {"b@h", 2});
+  for (shard::number shard = 0; shard < 32; ++shard) rows.update({"k", 32, shard}, {"a@h", 3});
+  rows.settle();
+  base::time_point const start{};
+  shard::planner planner("k", 2, start);
+  planner.plan(rows, start);
+  CHECK(planner.plan(rows, start + 1s).at("a@h").give.size() == shard::moves_max);
+  CHECK(planner.plan(rows, start + 2s).at("a@h").give.size() == shard::moves_max);
+  CHECK(planner.plan(rows, start + 4s).at("a@h").give.size() == 2 * shard::moves_max);
+}
+
 TEST_CASE("shard core: the status counts shards, entities and moves") {
   subject s;
   s.tell(shard::name_led{"$remora/host/2/vm@b/k", "b@h", 1});
