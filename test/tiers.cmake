@@ -95,10 +95,11 @@ remora_test(setup.static full 1000 ALONE PROVIDES static RUN make -s static)
 # ---- Common Test ----------------------------------------------------------------------------------------------------
 
 # The quick tier runs each suite on the machine's OTP. The full tier runs it on the other releases, and runs the cases and groups
-# that are named here: they need root, Chromium or Prometheus, or take minutes. `all` is the whole suite.
+# that are named here: they need root, Chromium, Prometheus, Elixir or Gleam, or take minutes. `all` is the whole suite.
 set(full_only_discovery epmd_of_other_hosts multicast_with_secret multicast_of_ipv6 partition_heals attempts_leave_nothing)
 set(full_only_door cookie_on_stdin)
 set(full_only_election hosts read_only_disk)
+set(full_only_entity_parity elixir_gen_server elixir_agent gleam_actor)
 set(full_only_face metrics_are_clean prometheus_scrapes alerts_and_dashboard)
 set(full_only_membership hosts)
 set(full_only_page all)
@@ -111,7 +112,7 @@ set(full_only_tls_parity variants)
 set(full_only_vm_life network_comes_later)
 
 # These take longest on one release, in seconds. The others take less than 20.
-set(costs shim_singleton 190 entity_cluster 90 scope 85 scope_fence 75 shim_election 65 global 65 election 55 shim 55 shim_membership 55 door 55
+set(costs shim_singleton 190 entity_cluster 120 entity 50 scope 85 scope_fence 75 shim_election 65 global 65 election 55 shim 55 shim_membership 55 door 55
   shim_discovery 45 discovery 45 tls 40 shim_race 35 shim_many 35 model 30 program 30 frame 25 handshake 25 membership 25
   automatic_voters 70 hidden 65 singleton_tree 30 shim_local 45 shim_healing 25 tls_parity 90 vm_settings 35 page 60 rolling 60 scope_cut 30)
 

@@ -106,6 +106,54 @@ fn total(key: String) -> Result(Int, entity.EntityError) {
   entity.call(counters(), key, patience, codec.int, Total)
 }
 
+pub fn keys_are_listed_looked_up_and_stopped_test() {
+  use _ <- standalone(counters())
+  let assert Ok(None) = entity.lookup(counters(), "ann")
+  let assert Ok(Nil) = entity.send(counters(), "ann", Add(1))
+  let assert #(Ok(1), Ok(0)) = #(total("ann"), total("bob"))
+  let assert Ok(entity.Page([first], next)) = entity.keys(counters(), None, 1)
+  let assert Ok(entity.Page([second], None)) = entity.keys(counters(), next, 9)
+  let assert ["ann", "bob"] = list.sort([first, second], string.compare)
+  let assert Error(no_keys) = entity.keys(counters(), None, 0)
+  let assert False = entity.is_retryable(no_keys)
+  let assert Error(failed_start) = total("broken")
+  let assert True = entity.is_retryable(failed_start)
+
+  let assert Ok(Some(pid)) = entity.lookup(counters(), "ann")
+  let assert Ok(Nil) = entity.stop(counters(), "ann", patience)
+  let assert False = process.is_alive(pid)
+  let assert Ok(0) = total("ann")
+}
+
+pub fn queued_messages_survive_a_crash_test() {
+  use _ <- standalone(counters())
+  list.each([Add(1), Crash, Add(2), Add(3)], entity.send(counters(), "ann", _))
+  let assert Ok(5) = total("ann")
+}
+
+pub fn with_standalone_stops_the_children_of_any_test_test() {
+  use <- tests.in_plain_vm(tests.epmd_port())
+  let children = [host(counters(), process.new_subject())]
+  let totals = process.new_subject()
+  let one_test = fn(end: fn() -> Nil) {
+    use <- testing.with_standalone(remora.new(), children)
+    let assert Ok(Nil) = entity.send(counters(), "ann", Add(1))
+    process.send(totals, total("ann"))
+    end()
+  }
+  let failures = [
+    fn() { panic as "on purpose" },
+    fn() { process.kill(process.self()) },
+  ]
+  list.each(failures, fn(end) {
+    process.spawn_unlinked(fn() { one_test(end) })
+    let assert Ok(1) = process.receive_forever(totals)
+  })
+  one_test(fn() { Nil })
+  let assert Ok(1) = process.receive_forever(totals)
+  let assert Error(NotDelivered("not_started", _)) = total("ann")
+}
+
 fn await(condition: fn() -> Bool) -> Nil {
   let assert Ok(Nil) = tests.eventually(patience, condition)
   Nil
@@ -289,14 +337,28 @@ pub fn a_drain_moves_an_actor_and_loses_no_message_test() {
   }
   list.each(count(1, 200), add)
   let assert Ok(Ok(Nil)) = testing.run(owner, fn() { remora.drain(patience) })
-  list.each(count(1, 200), fn(amount) {
-    let assert True = process.receive(events, patience) == Ok(Added(amount))
-  })
-  let assert Ok(0) = total("ann")
-  let assert Ok(Started("ann", new_token)) = process.receive(events, patience)
+  // The first actor handles some of them, and the rest move with the key.
+  let assert Ok(moved) = total("ann")
+  let history =
+    list.map(count(0, 200), fn(_) { process.receive_forever(events) })
+  let assert Ok(#(new_token, later)) = after_start(history, count(1, 200))
+  let assert True = moved == list.fold(later, 0, fn(sum, n) { sum + n })
   let assert True = new_token > old_token
   let assert False = has_an_actor(owner)
   list.each(peers, testing.stop_peer)
+}
+
+// The events must be these amounts in order, with one start among them.
+fn after_start(events: List(Event), amounts: List(Int)) {
+  case events, amounts {
+    [Added(amount), ..events], [next, ..amounts] if amount == next ->
+      after_start(events, amounts)
+    [Started("ann", token), ..events], _ -> {
+      let assert True = events == list.map(amounts, Added)
+      Ok(#(token, amounts))
+    }
+    _, _ -> Error(events)
+  }
 }
 
 fn has_an_actor(peer: testing.Peer) -> Bool {

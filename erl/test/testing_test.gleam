@@ -28,8 +28,8 @@ pub fn each_test_starts_remora_without_a_node_name_test() {
   let assert Error("this VM is not a node" <> _) = testing.start_peer("peer")
 }
 
-// The recipe of doc/testing_applications.md. A test's process may live on, as
-// under gleeunit, or exit and take remora with it.
+// A test's process may live on, as under gleeunit, or exit and take remora with
+// it.
 pub fn each_test_begins_with_a_shutdown_test() {
   use <- tests.in_plain_vm(tests.epmd_port())
   let one_test = fn() {

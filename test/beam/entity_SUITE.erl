@@ -1,24 +1,31 @@
-%% entity_SUITE: what entities promise within one VM. The VM has no name, so remora runs standalone, as in an application's tests.
+%% entity_SUITE: what entities promise within one VM. Each case runs standalone, as an application's tests do, and then
+%% with a companion.
 -module(entity_SUITE).
 -define(OWN_TESTCASE, true).
--import(entity_app, [call/2, events/1]).
+-import(entity_app, [call/2, events/1, await/1, await_unowned/1, pid/1, waiting/0, async/1, result/1]).
 -include("suite.hrl").
 
 -define(VIA(Key), {via, remora_entity, {things, Key}}).
-%% This is the head of a case whose body runs on the VM.
--define(ON_VM(Case), Case([_ | _] = Config) -> rcall(peer(1, Config), ?MODULE, Case, [on_vm]); Case(on_vm)).
+%% The lease is long, so that a stall of the test machine stops nothing.
+-define(ELECTION, #{cluster_size => 1, name_lease => 6_000}).
+%% This is the head of a case whose body runs on both VMs.
+-define(ON_VM(Case), Case([_ | _] = Config) -> [rcall(Vm, ?MODULE, Case, [on_vm]) || Vm <- remora_ct:peers(Config)]; Case(on_vm)).
 
 cases() ->
     [one_for_each_key, bad_options, limits, failed_starts, slow_start, crashes, timeouts, via_names, idle_stop, kept_keys, full_buffer,
      stop_handles_mailboxes, stop_kills_in_the_end, calls_between_closing_entities, links_of_the_start_function, package_crashes,
      killed_entities_get_no_message].
 
-peers() -> [(shim_ct:peer_opts(?MODULE, [entity_app]))#{named => false, process_limit => 4_096}].
+peers() -> [(shim_ct:peer_opts(?MODULE, [entity_app]))#{named => IsNamed, process_limit => 4_096} || IsNamed <- [false, true]].
 
 init_per_testcase(_, Config) ->
     {ok, _} = rcall(peer(1, Config), shimnode, start, [#{allow_standalone => true}]),
+    Vm = peer(2, Config),
+    rcall(Vm, remora_state, is_up, []) orelse ({ok, _} = shim_ct:start(Vm, #{election => ?ELECTION})),
     Config.
-end_per_testcase(_, Config) -> [rcall(peer(1, Config), M, F, []) || {M, F} <- [{entity_app, stop}, {entity_app, forget}, {remora, stop}]].
+end_per_testcase(_, Config) ->
+    [rcall(Vm, entity_app, Function, []) || Vm <- remora_ct:peers(Config), Function <- [stop, forget]],
+    shim_ct:stop(peer(1, Config)).
 
 ?ON_VM(one_for_each_key) ->
     start(#{}),
@@ -46,12 +53,22 @@ end_per_testcase(_, Config) -> [rcall(peer(1, Config), M, F, []) || {M, F} <- [{
 
 ?ON_VM(limits) ->
     start(#{}),
+    Others = erlang:system_info(process_count),
     First = pid(binary:copy(<<"k">>, 1_024)),
     ?assertEqual({error, {not_delivered, {key_too_large, 1_025, 1_024}}}, call(binary:copy(<<"k">>, 1_025), who)),
     ?assertMatch({error, {not_delivered, {too_large, _, _}}}, remora_entity:send(things, a, <<0:(8 * remora_settings:max_message_size())>>)),
     ?assertEqual([{not_delivered, too_many_entities}],
                  lists:usort([Error || Key <- lists:seq(1, erlang:system_info(process_limit)), {error, Error} <- [call(Key, who)]])),
-    ?assert(is_process_alive(First)).
+    {ok, #{entities := Count}} = remora_entity:status(things),
+    ?assert(Count >= 4_096 div 10 * 9 - Others - 2 * 128 - 20), % Each shard has gained a channel.
+    ?assert(is_process_alive(First)),
+    Crowd = [spawn(timer, sleep, [infinity]) || _ <- lists:seq(1, 20)],
+    Blocked = entity_app:block(1),
+    [entity_app:cast(1, Request) || Request <- [{exit, normal}, queued]],
+    {ok, Blocked} = remora_entity:lookup(things, 1),
+    Blocked ! go,
+    await(fun() -> lists:member(queued, events(1)) end),
+    [exit(Pid, kill) || Pid <- Crowd].
 
 ?ON_VM(failed_starts) ->
     start(#{shards => 1}),
@@ -60,7 +77,8 @@ end_per_testcase(_, Config) -> [rcall(peer(1, Config), M, F, []) || {M, F} <- [{
                  [Why || Key <- [refuses, raises, {returns, ignore}, {returns, ok}, {returns, {error, busy}}],
                          {error, {not_delivered, {start_failed, Why}}} <- [call(Key, who)]]),
     ?assertEqual(Neighbour, pid(neighbour)),
-    ?assertMatch({ok, #{entities := 1}}, remora_entity:status(things)).
+    ?assertMatch({ok, #{entities := 1}}, remora_entity:status(things)),
+    ?assertEqual(process_info(Neighbour, parent), process_info(pid(later), parent)).
 
 ?ON_VM(slow_start) ->
     start(#{shards => 1}),
@@ -72,13 +90,12 @@ end_per_testcase(_, Config) -> [rcall(peer(1, Config), M, F, []) || {M, F} <- [{
     ?assertEqual(Starting, pid(Key)),
     ?assertEqual([started, 1, 2, 3], events(Key)).
 
-%% The caller learns of an early exit from the shard, and of a late one from its own monitor.
+%% The caller gets the reason of an exit, before and after its letter has been acknowledged.
 ?ON_VM(crashes) ->
     start(#{shards => 1}),
     Neighbour = pid(neighbour),
-    IsWatched = fun() -> process_info(self(), monitored_by) =/= {monitored_by, []} end,
-    [?assertMatch({error, {maybe_handled, {exited, _}}}, call(a, {run, fun() -> exit({shutdown, boom}) end})) || _ <- lists:seq(1, 50)],
-    ?assertEqual({error, {maybe_handled, {exited, {shutdown, late}}}}, call(b, {run, fun() -> await(IsWatched), exit({shutdown, late}) end})),
+    [?assertEqual({error, {maybe_handled, {exited, {shutdown, boom}}}}, call(a, {run, fun() -> exit({shutdown, boom}) end})) || _ <- lists:seq(1, 50)],
+    ?assertEqual({error, {maybe_handled, {exited, {shutdown, late}}}}, call(b, {run, fun() -> timer:sleep(300), exit({shutdown, late}) end})),
     [begin true = exit(pid(c), kill), ?assertMatch({ok, _}, call(c, who)) end || _ <- lists:seq(1, 200)],
     ?assertEqual(Neighbour, pid(neighbour)).
 
@@ -88,8 +105,12 @@ end_per_testcase(_, Config) -> [rcall(peer(1, Config), M, F, []) || {M, F} <- [{
     [?assertEqual({error, {maybe_handled, timeout}}, remora_entity:call(things, a, silence, Ms)) || Ms <- [0, 300]],
     ok = remora_election:stop_service(),
     await_unowned(128),
-    ?assertMatch({error, {not_delivered, {no_owner, <<"the election is stopped">>}}}, remora_entity:call(things, b, never, 20)),
-    ok = remora_election:start_service(),
+    {error, {not_delivered, {no_owner, Why}}} = remora_entity:call(things, b, never, 20),
+    case is_alive() of
+        true -> ?assertMatch(<<"no election is configured", _/binary>>, Why);
+        false -> ?assertEqual(<<"the election is stopped">>, Why)
+    end,
+    ok = remora_election:start_service(?ELECTION),
     _ = pid(b),
     ?assertEqual([started], events(b)),
     ?assertEqual({messages, []}, process_info(self(), messages)).
@@ -106,7 +127,7 @@ end_per_testcase(_, Config) -> [rcall(peer(1, Config), M, F, []) || {M, F} <- [{
     ?assertEqual(no, remora_entity:register_name({things, other}, self())),
     ?assertExit({{not_delivered, {start_failed, no_database}}, _}, gen_server:call(?VIA(refuses), who, infinity)),
     ?assertExit({timeout, _}, gen_server:call(?VIA(Key), silence, 300)),
-    await(fun() -> process_info(Pid, monitored_by) =:= {monitored_by, []} end),
+    await(fun() -> [] =:= [P || P <- processes(), {_, {remora_entity_client, _, _}} <- [process_info(P, current_function)]] end),
     ok = gen_server:stop(?VIA(Key)),
     ?assertNotEqual(Pid, pid(Key)).
 
@@ -142,11 +163,11 @@ end_per_testcase(_, Config) -> [rcall(peer(1, Config), M, F, []) || {M, F} <- [{
     [ok = remora_entity:cast(things, a, N) || N <- lists:seq(1, 8)],
     ?assertEqual({error, {not_delivered, buffer_full}}, remora_entity:cast(things, a, 9)),
     ?assertEqual({error, {not_delivered, buffer_full}}, call(a, who)),
-    ok = remora_election:start_service(),
+    ok = remora_election:start_service(?ELECTION),
     await(fun() -> events(a) =:= [started | lists:seq(1, 8)] end),
     Slow = {slow_start, self()},
-    [await(fun() -> remora_entity:cast(things, Slow, N) =:= ok end) || N <- lists:seq(1, 8)],
-    ?assertEqual({error, {not_delivered, buffer_full}}, remora_entity:cast(things, Slow, 9)),
+    [await(fun() -> remora_entity:cast(things, Slow, N) =:= ok end) || N <- lists:seq(1, 20)],
+    _ = pid(neighbour),
     waiting() ! go.
 
 %% The mailbox takes longer than `shutdown', and its process does not trap exits.
@@ -175,7 +196,7 @@ end_per_testcase(_, Config) -> [rcall(peer(1, Config), M, F, []) || {M, F} <- [{
     ok = remora_entity:cast(things, a, {run, Transfer}),
     Caller = waiting(),
     Stop = async(fun entity_app:stop/0),
-    await(fun() -> process_info(Caller, message_queue_len) =:= {message_queue_len, 1} end),
+    await(fun() -> entity_app:row(handoff) =:= last end),
     Caller ! go,
     ok = result(Stop),
     ?assertEqual([started, {ran, {ok, ok}}, {stopped, shutdown}], events(a)),
@@ -219,10 +240,4 @@ restart(Row, Pid) ->
     true = exit(Pid, kill),
     await(fun() -> not lists:member(entity_app:row(Row), [Before, none]) end).
 
-start(Options) -> ok = entity_app:start(Options), await_unowned(0).
-await_unowned(Count) -> await(fun() -> maps:get(unowned, element(2, remora_entity:status(things))) =:= Count end).
-await(Condition) -> wait_until(Condition, 60_000).
-pid(Key) -> {ok, {Pid, _}} = call(Key, who), Pid.
-waiting() -> receive {waiting, Pid} -> Pid end.
-async(Fun) -> element(2, spawn_monitor(fun() -> exit(Fun()) end)).
-result(Monitor) -> receive {'DOWN', Monitor, _, _, Result} -> Result end.
+start(Options) -> entity_app:host(Options).

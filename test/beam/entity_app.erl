@@ -35,6 +35,26 @@ events(Key) -> [What || {_, K, _, What} <- journal(), K =:= Key].
 
 call(Key, Request) -> remora_entity:call(things, Key, Request, 60_000).
 
+%% These serve the cases that run on the VM.
+host(Options) -> ok = start(Options), await_unowned(0).
+await_unowned(Count) -> await(fun() -> maps:get(unowned, element(2, remora_entity:status(things))) =:= Count end).
+await(Condition) -> remora_ct:wait_until(Condition, 60_000).
+pid(Key) -> {ok, {Pid, _}} = call(Key, who), Pid.
+cast(Key, Request) -> ok = remora_entity:cast(things, Key, Request).
+waiting() -> receive {waiting, Pid} -> Pid end.
+async(Fun) -> element(2, spawn_monitor(fun() -> exit(Fun()) end)).
+result(Monitor) -> receive {'DOWN', Monitor, _, _, Result} -> Result end.
+
+%% The entity stays in a message until it gets `go'.
+block(Key) ->
+    cast(Key, {block, self()}),
+    waiting().
+
+%% From now on the journal has the log too.
+record_log() -> _ = logger:add_handler(?MODULE, ?MODULE, #{level => warning}), ok.
+log(Event, _Config) -> catch note(log, 0, unicode:characters_to_binary(logger_formatter:format(Event, #{}))).
+logged(Pattern) -> [Line || Line <- events(log), re:run(Line, Pattern) =/= nomatch].
+
 kind() -> element(2, remora_entity_kind:find(<<"things">>)).
 row(Row) -> remora_entity_kind:get(Row, kind(), none).
 
@@ -60,6 +80,8 @@ stop_traffic(Pid) ->
 %% ---- the entity ----------------------------------------------------------------------------------------------------
 
 start_link({returns, Result}, _Token) -> Result;
+start_link({start, Fun}, _Token) -> Fun();
+start_link({hangs_on, Node, _}, _Token) when Node =:= node() -> timer:sleep(infinity);
 start_link(raises, _Token) -> error(on_purpose);
 start_link({named, _} = Key, Token) -> gen_server:start_link({via, remora_entity, {things, Key}}, ?MODULE, {Key, Token}, []);
 start_link({with_helper, Observer} = Key, Token) ->
@@ -86,9 +108,12 @@ gate(_, _) -> ok.
 handle_call(who, _From, {_, Token} = State) -> {reply, {self(), Token}, State};
 handle_call(caller, {Caller, _}, State) -> {reply, Caller, State};
 handle_call({run, Fun}, _From, State) -> {reply, remora_ct:apply_sent(Fun), State};
+handle_call({defer, To}, From, State) -> To ! {deferred, From}, {noreply, State};
 handle_call(silence, _From, State) -> {noreply, State};
 handle_call(Other, _From, State) -> {noreply, State} = handle_cast(Other, State), {reply, ok, State}.
 
+handle_cast({block, Test}, State) -> handle_cast({ran, gate(block, {block, Test})}, State);
+handle_cast({exit, Reason}, State) -> {stop, Reason, State};
 handle_cast({run, Fun}, State) -> handle_cast({ran, remora_ct:apply_sent(Fun)}, State);
 handle_cast(What, {Key, Token} = State) -> note(Key, Token, What), {noreply, State}.
 

@@ -9,7 +9,8 @@
 -define(LONG_LEASE_MS, 6_000).
 
 cases() ->
-    [graceful_changes, failures, kinds_call_each_other_at_sigterm, another_count_is_refused, singleton_on_the_same_routing, metrics_and_missing_arbiter].
+    [graceful_changes, busy_entities_move, failures,
+     kinds_call_each_other_at_sigterm, another_count_is_refused, singleton_on_the_same_routing, metrics_and_missing_arbiter].
 
 peers() -> [peer_opts(), peer_opts()].
 peer_opts() -> shim_ct:peer_opts(?MODULE, [entity_app]).
@@ -69,6 +70,48 @@ is_life_event(What) -> What =:= started orelse (is_tuple(What) andalso element(1
 one_after_another([{started, _}]) -> ok;
 one_after_another([{started, Token}, {{stopped, shutdown}, Token} | [{started, Next} | _] = Rest]) when Next > Token -> one_after_another(Rest).
 
+%% Keys that are busy in each way share the two shards with others, while a node joins and drains.
+busy_entities_move(Config) ->
+    [A, B, C] = cluster(Config, #{name_lease => ?LONG_LEASE_MS}),
+    Options = #{shards => 2, shutdown => 1_000},
+    [ok = app(Vm, start, Arguments) || {Vm, Arguments} <- [{A, [Options]}, {C, [none, Options]}]],
+    app(A, record_log, []),
+    [Blocked, Orphaned, Deferring, Neighbour | _] = [Key || Key <- ?KEYS, erlang:phash2(Key, 2) =:= 0],
+    Numbers = lists:seq(1, 50),
+    Working = [rcall(Vm, ?MODULE, block_and_queue, [Key, Numbers]) || {Vm, Key} <- [{A, Blocked}, {C, Orphaned}]],
+    app(C, stop, []),
+    From = run(A, fun() ->
+                      Test = self(),
+                      spawn(fun() -> entity_app:note(reply, 0, entity_app:call(Deferring, {defer, Test})) end),
+                      receive {deferred, Caller} -> Caller end
+                  end),
+    Before = who(A, Neighbour),
+    StaysFor = fun(Rounds) -> [begin timer:sleep(250), Before = who(B, Neighbour) end || _ <- lists:seq(1, Rounds)] end,
+    ok = app(B, start, [Options]),
+    StaysFor(10),
+    [go = rcall(A, erlang, send, [Pid, go]) || Pid <- Working],
+    StaysFor(5),
+    ok = rcall(A, gen_server, reply, [From, at_last]),
+    await(fun() -> node(element(1, who(B, Neighbour))) =:= name(B) end),
+    Handled = fun(Key) -> _ = who(A, Key), [N || {_, K, _, N} <- journal([A, B]), K =:= Key, is_integer(N)] end,
+    ?assertEqual([Numbers, Numbers], lists:map(Handled, [Blocked, Orphaned])),
+    ?assertEqual({[{ok, at_last}], []}, {app(A, events, [reply]), app(A, logged, ["entity|messages"])}),
+
+    [Stuck | _] = [Key || Key <- ?KEYS, erlang:phash2(Key, 2) =:= 1],
+    _ = rcall(B, ?MODULE, block_and_queue, [Stuck, Numbers]),
+    [Unborn | _] = [Key || N <- Numbers, Key <- [{hangs_on, name(A), N}], erlang:phash2(Key, 2) =:= 1],
+    app(B, cast, [Unborn, 1]),
+    {ok, undefined} = rcall(B, remora_entity, lookup, [things, Unborn]),
+    ?assertEqual(ok, rcall(A, remora_cluster, drain, [60_000])),
+    ?assertEqual([Numbers, [1]], lists:map(Handled, [Stuck, Unborn])),
+    ?assertMatch([_ | _], app(A, logged, ["entity {hangs_on.* by force"])),
+    ?assertMatch([_], app(A, logged, [["entity ", integer_to_list(Stuck), " of things .* abandoned: 1 message in progress"]])).
+
+block_and_queue(Key, Messages) ->
+    Pid = entity_app:block(Key),
+    [entity_app:cast(Key, Message) || Message <- Messages],
+    Pid.
+
 failures(Config) ->
     [A, B, C] = Vms = cluster(Config, #{}),
     [ok = app(Vm, start, [#{}]) || Vm <- Vms],
@@ -76,15 +119,17 @@ failures(Config) ->
     %% The sends fill the connection to the paused VM, which must not hold up the way to the next owner.
     {Key, Paused, Before} = entity_on(A, C, Vms),
     remora_ct:freeze(C),
-    run(A, fun() -> [ok = remora_entity:cast(things, Key, <<N:(8 bsl 19)>>) || N <- lists:seq(1, 64)] end),
+    run(A, fun() -> [ok = remora_entity:cast(things, Key, <<N:(8 bsl 19)>>) || N <- lists:seq(1, 128)] end),
     ?assertMatch({_, After} when After > Before, await_who(A, Key)),
     remora_ct:thaw(C),
     await_exit(C, Paused),
-    Received = [Message || {_, _, _, <<_/binary>> = Message} <- journal(Vms)],
+    Numbers = fun() -> [binary:last(Message) || {_, _, _, <<_/binary>> = Message} <- entity_app:journal()] end,
+    Received = lists:append([run(Vm, Numbers) || Vm <- Vms]),
     ?assertEqual(lists:usort(Received), lists:sort(Received)),
+    ?assert(lists:member(128, Received)), % It never left its VM, so the next owner got it.
 
     {Hanging, _, _} = entity_on(A, C, Vms),
-    Hang = fun() -> await(fun() -> process_info(self(), monitored_by) =/= {monitored_by, []} end), signal_own_vm("STOP") end,
+    Hang = fun() -> timer:sleep(300), signal_own_vm("STOP") end,
     ?assertEqual({error, {maybe_handled, owner_lost}}, app(A, call, [Hanging, {run, Hang}])),
     remora_ct:thaw(C),
 
@@ -135,7 +180,10 @@ metrics_and_missing_arbiter(Config) ->
     ok = rcall(Vm, remora_election, start_service, [#{cluster_size => 1}]),
     await_who(Vm, ann),
     [AwaitMetric(Line) || Line <- ["remora_shards{name=\"things\"} 1024", "remora_entities{name=\"things\"} 1",
-                                   "remora_shard_moves_total{name=\"things\"} 0"]].
+                                   "remora_shard_moves_total{name=\"things\"} 0"]],
+    _ = app(Vm, block, [ann]),
+    ok = rcall(Vm, remora_election, stop_service, []),
+    [AwaitMetric("remora_entity_" ++ Name ++ "_total{name=\"things\"} 1") || Name <- ["forced_stops", "abandoned_messages"]].
 
 %% The application stops its second child first, and an entity of the first calls that kind as it stops.
 kinds_call_each_other_at_sigterm(Config) ->

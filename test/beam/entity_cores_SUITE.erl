@@ -4,7 +4,8 @@
 -include("../../erl/src/entity/remora_entity.hrl").
 -compile([export_all, nowarn_export_all]).
 
-all() -> [graceful_moves_lose_nothing, failures_repeat_nothing, a_forgotten_ack_is_noticed, shards_end_before_their_lease, closing_ends].
+all() -> [graceful_moves_lose_nothing, failures_repeat_nothing, a_forgotten_ack_is_noticed, full_queues,
+          shards_end_before_their_lease].
 
 -define(SEEDS, lists:seq(1, 300)).
 
@@ -14,7 +15,7 @@ all() -> [graceful_moves_lose_nothing, failures_repeat_nothing, a_forgotten_ack_
 
 graceful_moves_lose_nothing(_) ->
     [begin
-         #world{delivered = Delivered, told = Told} = history(Seed, [close, move]),
+         #world{delivered = Delivered, told = Told} = history(Seed, [close, move, blink]),
          ?assertEqual({Seed, lists:sort([Id || {Id, Outcome} <- maps:to_list(Told), not is_refusal(Outcome)])}, {Seed, Delivered})
      end || Seed <- ?SEEDS].
 
@@ -30,14 +31,28 @@ a_forgotten_ack_is_noticed(_) ->
     #world{delivered = Delivered} = history(1, [close_without_acks]),
     ?assertNotEqual(lists:usort(Delivered), Delivered).
 
-is_refusal(Outcome) -> Outcome =:= congested orelse element(1, Outcome) =:= not_delivered.
+%% A key's letters are limited by their number and by their bytes, and leave the shard's one place free.
+full_queues(_) ->
+    [begin
+         Letter = #letter{key = slow, body = {message, Message}},
+         {shard, Taken} = remora_entity_buffer:reserve(Letter, 0, remora_entity_buffer:new(1)),
+         {Place, One} = remora_entity_buffer:move_to_key(Letter, shard, 0, Taken),
+         Reserve = fun(_, Buffer) -> element(2, remora_entity_buffer:reserve(Letter, 0, Buffer)) end,
+         Full = lists:foldl(Reserve, One, lists:seq(2, Max)),
+         ?assertEqual([key_is_full, key_is_stalled], [remora_entity_buffer:reserve(Letter, Now, Full) || Now <- [4_999, 5_000]]),
+         ?assertMatch({shard, _}, remora_entity_buffer:reserve(Letter#letter{key = other}, 0, Full)),
+         Moved = Reserve(0, remora_entity_buffer:release(Letter, Place, 4_000, Full)),
+         ?assertEqual(key_is_full, remora_entity_buffer:reserve(Letter, 5_000, Moved))
+     end || {Message, Max} <- [{small, 100_000}, {binary:copy(<<0>>, 1 bsl 20), 256}]].
+
+is_refusal(Outcome) -> Outcome =:= shard_is_full orelse element(1, Outcome) =:= not_delivered.
 
 history(Seed, Faults) ->
     rand:seed(exsss, Seed),
     Steps = [pick([submit, submit, open, deliver, deliver, ack, retry, pick(Faults)]) || _ <- lists:seq(1, 400)],
     lists:foldl(fun act/2, feed({owner, {n, 1}}, #world{}), Steps ++ [close, retry, open] ++ lists:duplicate(8, deliver) ++ [ack]).
 
-act(submit, #world{next = Id} = W) -> feed({submit, #letter{id = Id}, {call, Id}}, W#world{next = Id + 1});
+act(submit, #world{next = Id} = W) -> feed({submit, #letter{id = Id}, {call, infinity}, self(), Id}, W#world{next = Id + 1});
 act(cancel, #world{next = Next} = W) when Next > 1 -> feed({cancel, Next - 1, Next - 1}, W);
 act(open, #world{channel = connecting} = W) -> feed(opened, W#world{channel = open});
 act(deliver, #world{wire = [Id | Wire]} = W) -> W#world{wire = Wire, acks = [Id | W#world.acks], delivered = W#world.delivered ++ [Id]};
@@ -45,20 +60,24 @@ act(ack, #world{acks = Acks} = W) -> feed({acks, [{Id, {delivered, self()}} || I
 act(close, #world{channel = open} = W) -> feed(closed, act(ack, W));
 act(close_without_acks, #world{channel = open} = W) -> feed(closed, W);
 act(move, #world{token = Token} = W) -> feed({owner, {n, Token + 1}}, feed({owner, none}, W#world{token = Token + 1}));
-act(break, #world{channel = Channel} = W) when Channel =/= none -> feed(broken, W);
+act(blink, #world{token = Token} = W) -> feed({owner, {n, Token}}, act(submit, feed({owner, none}, W)));
+act(break, #world{channel = Channel} = W) when Channel =/= none -> effect(give_up, W);
 act(retry, #world{channel = none} = W) -> feed(timeout, W);
 act(expire, W) -> feed(timeout, W);
 act(_Impossible, W) -> W.
 
 feed(Event, #world{box = Before} = W) ->
-    {Effects, Box} = remora_entity_outbox:handle(Event, Before),
+    {Effects, Box} = remora_entity_outbox:handle(Event, 0, Before),
     ?assert(remora_entity_outbox:count_before(W#world.next, Box) =< 8),
     lists:foldl(fun effect/2, W#world{box = Box}, Effects).
 
 effect({connect, {n, Token}}, #world{channel = none, token = Token} = W) -> W#world{channel = connecting};
+effect(give_up, #world{wire = Wire} = W) -> feed({broken, lists:nthtail(length(Wire) div 2, Wire)}, W);
 effect(disconnect, W) -> W#world{channel = none, wire = [], acks = []};
-effect({transmit, #letter{id = Id}}, #world{channel = open, wire = Wire} = W) -> W#world{wire = Wire ++ [Id]};
+effect({transmit, {#letter{id = Id}, _}}, #world{channel = open, wire = Wire} = W) -> W#world{wire = Wire ++ [Id]};
 effect({tell, Id, Outcome}, #world{told = Told} = W) -> W#world{told = maps:merge(#{Id => Outcome}, Told)};
+effect({transmit, {calls_ended, _}}, #world{channel = open} = W) -> W;
+effect({watch, _, _}, W) -> W;
 effect({set_timer, _}, W) -> W.
 
 pick(List) -> lists:nth(rand:uniform(length(List)), List).
@@ -89,21 +108,3 @@ tenure_step({Last, Before, Running, Leases}) ->
                         end, Left, Effects),
     [?assertEqual([], maps:keys(After) -- ([Shard || {Shard, _} <- Run] ++ remora_entity_tenure:stopping(Tenure))) || {answer, _, _, _} <- [Event]],
     {Now, Tenure, After, Given}.
-
-%% ---- closing ---------------------------------------------------------------------------------------------------------
-
-%% Other entities never stop sending, and every drain takes 100 ms.
-closing_ends(_) -> ?assertEqual([5, 10, 20, 40, 80, 160], rounds(remora_entity_closing:new([self()]))).
-
-rounds({[finish], _}) -> [];
-rounds({[{drain, [_], Hold}], Before}) ->
-    Nested = {self(), #letter{is_from_entity = true}},
-    {[], Ignored} = remora_entity_closing:handle({arrived, {self(), #letter{is_from_entity = false}}}, Before),
-    {[], Holding} = remora_entity_closing:handle({arrived, Nested}, Ignored),
-    Closing = case Hold < 100 of
-                  true ->
-                      {[{dispatch, Nested}], Passing} = remora_entity_closing:handle({is_slow, Hold}, Holding),
-                      element(2, remora_entity_closing:handle({delivered_to, self()}, Passing));
-                  false -> Holding
-              end,
-    [Hold | rounds(remora_entity_closing:handle(drained, Closing))].

@@ -19,11 +19,7 @@ stop() {
 gleam=$("$here/compiler.sh" --required)
 rm -rf "$out" "$beams"
 mkdir -p "$out" "$beams"
-# A project without modules of its own compiles just the libraries.
-"$here/project.sh" "$root/erl" "$work/libraries"
-rm -r "$work/libraries/src" "$work/libraries/test"
-sed -i 's/^name = .*/name = "libraries"/' "$work/libraries/gleam.toml"
-(cd "$work/libraries" && mkdir src && "$gleam" build --no-print-progress) || stop "Gleam's libraries do not compile"
+"$here/build_libraries.sh" "$work/libraries" || stop "Gleam's libraries do not compile"
 libraries=$work/libraries/build/dev/erlang
 cp "$libraries"/gleam_*/ebin/*.beam "$beams"
 node "$here/compile.mjs" "$gleam" "$out" "$libraries" || stop "the Gleam sources are not right"

@@ -14,18 +14,19 @@
 %%% Options:
 %%% <ul>
 %%% <li>`shards': keys hash to this many shards (128, at most 1,024). It must be the same on all nodes.</li>
-%%% <li>`idle_timeout': an entity stops after this many ms without a message (`infinity').</li>
-%%% <li>`buffer_size': how many messages of this node may be on their way to one shard (10,000).</li>
-%%% <li>`shutdown': how long a stopping entity has for each message in its mailbox, and then to exit, in ms (5,000).</li>
+%%% <li>`idle_timeout': an entity stops when it has had no work for this many ms (`infinity').</li>
+%%% <li>`buffer_size': the most messages in flight from this node to one shard (10,000).</li>
+%%% <li>`shutdown': how long an entity has to finish its work in a drain, and then to exit, in ms (5,000).</li>
 %%% <li>`keep': a function that lists the keys to keep running without a message.</li>
 %%% </ul>
 -module(remora_entity).
 
 -export([child_spec/1, child_spec/2, child_spec/3, start_link/3]).
 -export([call/3, call/4, cast/3, send/3, whereis/2, status/1]).
+-export([stop/2, stop/3, lookup/2, keys/3, is_retryable/1]).
 -export([whereis_name/1, send/2, register_name/2, unregister_name/1]).
 
--export_type([name/0, key/0, start/0, options/0, error/0, status/0]).
+-export_type([name/0, key/0, start/0, options/0, error/0, status/0, cursor/0]).
 
 -type name() :: atom() | unicode:chardata().
 %% Any term of at most 1,024 bytes. Two keys are the same if they match.
@@ -39,6 +40,7 @@
 %% `owners' has the number of shards by node, and `entities' counts those of this node.
 -type status() :: #{shards := pos_integer(), owners := #{node() => pos_integer()}, unowned := non_neg_integer(),
                     entities := non_neg_integer(), problem := binary() | none}.
+-type cursor() :: remora_entity_listing:cursor().
 
 -define(NAME_BYTES_MAX, 64). % It is kind_bytes_max in cnode/shard/types.hpp.
 
@@ -83,20 +85,53 @@ call(Name, Key, Request) -> call(Name, Key, Request, remora_state:call_timeout()
 
 %% @doc A `gen_server:call'. It waits while the entity starts or moves.
 -spec call(name(), key(), term(), timeout()) -> {ok, Reply :: term()} | {error, error()}.
-call(Name, Key, Request, Timeout) -> remora_entity_client:call_server(id(Name), Key, self(), Request, Timeout).
+call(Name, Key, Request, Timeout) -> remora_entity_client:call_server(id(Name), Key, Request, Timeout).
 
 %% @doc A `gen_server:cast'; see {@link send/3}.
 -spec cast(name(), key(), term()) -> ok | {error, error()}.
 cast(Name, Key, Request) -> send(Name, Key, {'$gen_cast', Request}).
 
-%% @doc `ok' means that this node has the message, and keeps it until an owner takes it. If the entity then cannot start, or its
-%% owner is lost, the message is dropped and this node logs that.
+%% @doc `ok' means that this node has the message, and keeps it until the entity has handled it. If its
+%% owner is lost, or the entity cannot start for a minute, this node logs the loss. While the key's
+%% queue is full, the caller waits for as long as the entity makes progress.
 -spec send(name(), key(), term()) -> ok | {error, error()}.
 send(Name, Key, Message) -> remora_entity_client:send(id(Name), Key, Message).
 
 %% @doc Starts the entity if necessary. The pid is for monitors and debugging: a message to it can be lost in a move.
 -spec whereis(name(), key()) -> {ok, pid()} | {error, error()}.
 whereis(Name, Key) -> remora_entity_client:whereis(id(Name), Key, remora_state:call_timeout()).
+
+%% @doc Returns the key's process if it is running, and starts nothing.
+-spec lookup(name(), key()) -> {ok, pid() | undefined} | {error, error()}.
+lookup(Name, Key) -> remora_entity_client:ask(id(Name), Key, lookup, remora_state:call_timeout()).
+
+%% @doc Returns a page of the keys that run anywhere in the cluster, and the cursor of the next page.
+%% A page has at most 10,000 keys. A key that runs throughout is listed exactly once.
+-spec keys(name(), cursor() | first, Limit :: pos_integer()) ->
+    {ok, [key()], cursor() | done} | {error, error()}.
+keys(Name, Cursor, Limit) ->
+    remora_entity_listing:page(id(Name), Cursor, Limit, remora_state:call_timeout()).
+
+%% @doc The same as {@link stop/3} with remora's `call_timeout'.
+-spec stop(name(), key()) -> ok | {error, error()}.
+stop(Name, Key) -> stop(Name, Key, remora_state:call_timeout()).
+
+%% @doc Stops the key's process, if there is one, once it has handled the earlier messages and given
+%% its replies. Returns when it has exited. Later messages go to a new process. Inside the entity
+%% it returns at once, and the stop follows the current message.
+-spec stop(name(), key(), timeout()) -> ok | {error, error()}.
+stop(Name, Key, Timeout) ->
+    case remora_entity_shard:stop_own(id(Name), Key)
+            orelse remora_entity_client:ask(id(Name), Key, stop, Timeout) of
+        {error, _} = Error -> Error;
+        _ -> ok
+    end.
+
+%% @doc Whether the cause may pass, so that the same request is worth another attempt. After
+%% `maybe_handled', retry only a request that does no harm when it is handled twice.
+-spec is_retryable(error() | {error, error()}) -> boolean().
+is_retryable({error, Error}) -> is_retryable(Error);
+is_retryable(Error) -> remora_entity_error:is_retryable(Error).
 
 %% @doc The shards as this node sees them. `problem' says why they lack an owner or a leader, or why this node is refused.
 -spec status(name()) -> {ok, status()} | {error, not_started}.

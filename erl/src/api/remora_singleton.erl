@@ -98,7 +98,8 @@ child_spec(Name, Start) -> child_spec(Name, Start, #{}).
 -spec child_spec(unicode:chardata() | atom(), start(), options()) -> supervisor:child_spec().
 child_spec(Name, Start, Options) ->
     Shutdown = case maps:merge(?DEFAULTS, Options) of
-                   #{shutdown := Ms, handover_timeout := More} when is_integer(Ms), is_integer(More) -> Ms + More + ?STOP_SLACK_MS;
+                   #{shutdown := Ms, handover_timeout := More} when is_integer(Ms), is_integer(More) ->
+                       2 * Ms + More + ?STOP_SLACK_MS;
                    #{} -> infinity
                end,
     #{id => {?MODULE, Name}, start => {?MODULE, start_link, [Name, Start, Options]}, shutdown => Shutdown,
@@ -163,18 +164,43 @@ await(Name, Ref, Deadline) ->
 -spec call(unicode:chardata() | atom(), term()) -> {ok, Answer :: term()} | {error, term()}.
 call(Name, Request) -> call(Name, Request, ?CALL_MS).
 
-%% @doc A `gen_server:call' to it. Where it is gone before it has the request, the next one gets it. One that ended with the
-%% request in its hands may have done it: {error, {lost, Reason}}.
+%% @doc A `gen_server:call' that runs at most once. A request that the process has not taken when it
+%% stops goes to the next one. After `{error, {lost, Reason}}' it may have been handled.
 -spec call(unicode:chardata() | atom(), term(), timeout()) ->
     {ok, Answer :: term()} | {error, timeout | badarg | not_running | {lost, term()}}.
-call(Name, Request, Timeout) -> call_until(Name, Request, remora_time:deadline(Timeout)).
+call(Given, Request, Timeout) ->
+    case ?MODULE:whereis(Given) of
+        {error, Why} when Why =/= nobody -> {error, Why};
+        {ok, Pid} when Pid =:= self() -> {error, {lost, calling_self}};
+        Found ->
+            {ok, Name} = remora_text:word(Given),
+            Deadline = remora_time:deadline(Timeout),
+            case remora_singleton_route:call_server(Name, Request, Timeout) of
+                {ok, Reply} -> {ok, Reply};
+                {error, {not_delivered, {no_owner, _}}} -> {error, timeout};
+                {error, {not_delivered, _}} -> call_by_pid(Name, Request, Deadline);
+                {error, {maybe_handled, Why}} -> {error, call_error(Why, Found)}
+            end
+    end.
 
-call_until(Name, Request, Deadline) ->
+call_error(timeout, _Found) -> timeout;
+call_error({exited, Reason}, _Found) -> {lost, Reason};
+call_error(_OwnerLost, {ok, Pid}) when node(Pid) =/= node() -> {lost, {nodedown, node(Pid)}};
+call_error(_OwnerLost, _Found) -> {lost, noconnection}.
+
+%% This reaches an owner of release 0.3, and serves calls beyond the limits of a route. The
+%% reason `noproc' does not prove that the request was not handled, so a process that has exited
+%% is passed over beforehand.
+call_by_pid(Name, Request, Deadline) ->
     case ?MODULE:whereis(Name, remora_time:left(Deadline)) of
         {ok, Pid} ->
-            try {ok, gen_server:call(Pid, Request, remora_time:left(Deadline))}
+            try erpc:call(node(Pid), erlang, is_process_alive, [Pid], remora_time:left(Deadline))
+                    andalso {ok, gen_server:call(Pid, Request, remora_time:left(Deadline))} of
+                false -> receive after 2 -> call_by_pid(Name, Request, Deadline) end;
+                Reply -> Reply
             catch
-                exit:{noproc, _} -> receive after 2 -> call_until(Name, Request, Deadline) end;
+                error:{erpc, noconnection} -> {error, {lost, {nodedown, node(Pid)}}};
+                error:{erpc, timeout} -> {error, timeout};
                 exit:{timeout, _} -> {error, timeout};
                 exit:{Reason, _} -> {error, {lost, Reason}}
             end;
@@ -202,7 +228,8 @@ handle_continue(stand, State) -> {noreply, stand(State)}.
 
 %% Each turn has a candidate of its own, so that its exit frees the name.
 stand(#state{name = Name, turn = none, start = Start, options = Options} = State) ->
-    {Turn, _Monitor} = remora_turn_server:start(Name, Start, Options),
+    {Turn, _Monitor} =
+        remora_turn_server:start(Name, Start, Options#{publish => fun remora_singleton_route:publish/3}),
     stand(State#state{turn = Turn, status = {waits, elsewhere}, timer = none});
 stand(#state{turn = Turn} = State) -> campaign_with(Turn, enlist(State)).
 
@@ -343,7 +370,7 @@ finished({start_failed, Reason} = Failure, #state{name = Name, backoff = Backoff
     {noreply, set_timer(Backoff, stand, campaign_with(none, Failed))};
 finished(stopped, State) -> {noreply, stand(State)};
 finished(Outcome, #state{name = Name} = State) ->
-    Outcome =:= lost andalso remora_log:own(notice, "~ts runs here no more: its election is lost", [Name]),
+    Outcome =:= lost andalso remora_log:own(notice, "~ts stopped here, because it lost its lease", [Name]),
     {noreply, stand(forget_handover(State))}.
 
 %% The log says once for each cause why nobody runs it. The companion forgets a problem that is not repeated.
@@ -380,7 +407,7 @@ give_away(To, Why, #state{name = Name} = State) ->
 %% The one that has waited longest is next. So who is not meant does not wait, until somebody has the name.
 stop_turn(To, #state{turn = Turn} = State) ->
     _ = To =/= [] andalso remora_turn_server:ask_all(waiting_others(State) -- To, step_aside),
-    remora_turn_server:tell(Turn, stop).
+    remora_turn_server:tell(Turn, {stop, waiting_others(State) =:= []}).
 
 %% The name is given back, and the next turn gets this node's buffered messages, before the supervisor goes on to stop remora.
 -spec terminate(term(), #state{}) -> ok.

@@ -4,7 +4,7 @@
 -module(remora_singleton_route).
 -behaviour(gen_server).
 
--export([send/2, call/3, serve/4]).
+-export([send/2, call/3, call_server/3, serve/4, publish/3]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(ROUTES_MAX, 1_024).
@@ -25,16 +25,25 @@ send(Name, Message) -> with_route(Name, fun(_Kind) -> remora_entity_client:send(
 call(Name, MakeMessage, Timeout) ->
     with_route(Name, fun(_Kind) -> remora_entity_client:call({singleton, Name}, <<>>, MakeMessage, Timeout) end).
 
+-spec call_server(binary(), Request :: term(), timeout()) ->
+    {ok, term()} | {error, remora_entity:error()}.
+call_server(Name, Request, Timeout) ->
+    with_route(Name,
+               fun(_Kind) -> remora_entity_client:call_server({singleton, Name}, <<>>, Request, Timeout) end).
+
+%% @doc Lets the channels of other nodes find the inbox of this node's turn.
+-spec publish(binary(), Inbox :: pid(), remora_election:token()) -> ok | {error, remora_entity:error()}.
+publish(Name, Inbox, Token) ->
+    with_route(Name, fun(Kind) -> remora_entity_kind:put({inbox, 0}, {Inbox, Token}, Kind) end).
+
 %% @doc The singleton's start function calls this to make its process the receiver.
--spec serve(binary(), pid(), Info :: term(), remora_entity_inbox:deliver()) -> ok | {error, remora_entity:error()}.
+-spec serve(binary(), pid(), Info :: term(), remora_entity_mailbox:deliver()) ->
+    ok | {error, remora_entity:error()}.
 serve(Name, Pid, Info, Deliver) ->
     case remora_turn_server:current() of
-        #{name := Name, token := Token, holder := Turn} ->
-            with_route(Name, fun(Kind) ->
-                                     Inbox = remora_singleton_inbox:start_link(Pid, Info, Deliver),
-                                     remora_turn_server:tell(Turn, {inbox, Inbox}),
-                                     remora_entity_kind:put({inbox, 0}, {Inbox, Token}, Kind)
-                             end);
+        #{name := Name, holder := Turn} ->
+            with_route(Name,
+                       fun(_Kind) -> remora_turn_server:tell(Turn, {receiver, {Pid, Info, Deliver}}) end);
         _ -> refuse(["only the start function of the singleton ", Name, " can start its actor"])
     end.
 
@@ -55,7 +64,7 @@ start_route(Id) ->
             andalso supervisor:start_child(remora_local_sup, Child) of
         false -> refuse(["a node can address ", integer_to_list(?ROUTES_MAX), " singletons"]);
         _StartedOrRunning -> {ok, _} = remora_entity_kind:find(Id)
-    catch exit:{_, {gen_server, call, _}} -> refuse(remora_singleton_advice:explain(not_running))
+    catch exit:{_, {gen_server, call, _}} -> {error, remora_entity_error:not_running()}
     end.
 
 refuse(Why) -> {error, {not_delivered, {refused, remora_text:text(Why)}}}.

@@ -42,7 +42,6 @@
 
 -define(LOOK_MS, 250).
 -define(RETRY_MS, 20).
--define(KILL_AHEAD_MS, 50).
 -define(TELL_MS, 200).
 
 -spec new(Shutdown :: timeout(), HandoverMs :: non_neg_integer() | none) -> turn().
@@ -109,17 +108,18 @@ then_check(Now, First, {Effects, Turn}) ->
     {First ++ Effects ++ More, Checked}.
 
 lease_deadline(#turn{phase = Phase} = Turn) when Phase =:= running; Phase =:= handing_over -> stop_time(Turn);
-lease_deadline(#turn{phase = Phase, until = Until}) when Phase =:= starting; Phase =:= stopping -> Until - ?KILL_AHEAD_MS;
+lease_deadline(#turn{phase = Phase, until = Until}) when Phase =:= starting; Phase =:= stopping ->
+    remora_lease_margin:kill_time(Until);
 lease_deadline(_Turn) -> infinity.
 
 %% A `shutdown' that is longer than half a lease is cut short when the lease is lost, and only then.
 stop_time(#turn{until = Until, shutdown = Shutdown, longest_lease = Longest}) ->
-    Until - max(?KILL_AHEAD_MS, min(Shutdown, Longest div 2)).
+    remora_lease_margin:stop_time(Until, min(Shutdown, Longest div 2)).
 
 renew(Until, Now, #turn{until = Before, longest_lease = Longest, phase = Phase} = Turn) ->
     Renewed = Turn#turn{until = case Phase of confirming -> Until; _ -> max(Before, Until) end,
                         longest_lease = max(Longest, Until - Now)},
-    Renewed#turn{next_look = Now + max(?RETRY_MS, min(?LOOK_MS, (stop_time(Renewed) - Now) div 3))}.
+    Renewed#turn{next_look = Now + remora_lease_margin:renewal_delay(Now, stop_time(Renewed))}.
 
 look(Now, #turn{next_look = At, phase = Phase} = Turn) when At =< Now, Phase =/= finished ->
     {[{ask_lease, ?LOOK_MS}], Turn#turn{next_look = infinity}};

@@ -11,6 +11,7 @@
 
 %% A handover function of two arguments also gets the `Info' of the start function, which is a Gleam actor's subject.
 -type options() :: #{shutdown := timeout(), handover_timeout := non_neg_integer(),
+                     publish := fun((Name :: binary(), Inbox :: pid(), remora_election:token()) -> term()),
                      handover => fun((pid()) -> term()) | fun((pid(), Info :: term()) -> term()), atom() => term()}.
 
 -record(state, {
@@ -20,15 +21,19 @@
     manager :: pid(),
     turn :: remora_turn:turn(),
     token = 0 :: remora_election:token(),
-    parent = none :: pid() | none, % It calls the start function, so it is the parent of the process.
+    parent = none :: pid() | none, % It is a remora_parent.
     process = none :: pid() | none,
     info = none :: term(),
-    inbox = none :: pid() | none, % It is a remora_singleton_inbox, if the process takes routed messages.
+    has_exited = false :: boolean(),
+    receiver = none :: remora_singleton_inbox:receiver() | none,
+    inbox = none :: pid() | none,
     is_supervisor = false :: boolean(),
     tree = #{} :: #{pid() => []}, % These are monitored.
     is_ending = false :: boolean(),
     helpers = #{} :: #{pid() => announce | hand_over}
 }).
+-type request() :: remora_turn:event() | {stop, IsLastCandidate :: boolean()}
+                 | {receiver, remora_singleton_inbox:receiver()}.
 -type result() :: {noreply, #state{}, timeout()} | {stop, shutdown, #state{}}.
 
 -define(HANDOVER_BYTES, 65_536).
@@ -40,7 +45,7 @@ start(Name, Start, Options) ->
     {ok, Started} = gen_server:start_monitor(?MODULE, {self(), Name, Start, Options}, []),
     Started.
 
--spec tell(pid(), remora_turn:event() | {inbox, pid()}) -> ok.
+-spec tell(pid(), request()) -> ok.
 tell(Turn, Event) -> gen_server:cast(Turn, Event).
 
 %% @doc The turn whose start function the caller is running.
@@ -104,17 +109,27 @@ handle_call(Request, From, #state{manager = Manager} = State) ->
     Manager ! {'$gen_call', From, Request}, % The process knows this pid as `holder', and may ask it for the status.
     step(tick, State).
 
--spec handle_cast(remora_turn:event() | {started, pid(), Info :: term()} | {inbox, pid()}, #state{}) -> result().
-handle_cast({started, Pid, Info}, #state{parent = Parent} = State) ->
-    step(started, watch([Parent, Pid], State#state{process = Pid, info = Info, is_supervisor = remora_tree:is_supervisor(Pid)}));
-handle_cast({inbox, Inbox}, State) -> step(tick, State#state{inbox = Inbox});
-handle_cast(stop, #state{inbox = Inbox, options = #{shutdown := Shutdown}} = State) when is_pid(Inbox) ->
+-spec handle_cast(request(), #state{}) -> result().
+handle_cast({receiver, Receiver}, State) -> step(tick, State#state{receiver = Receiver});
+handle_cast({stop, _IsLast}, #state{inbox = none} = State) -> step(stop, State);
+handle_cast({stop, IsLast}, #state{inbox = Inbox, options = #{shutdown := Shutdown}} = State) ->
     _ = monitor(process, Inbox, [{tag, inbox_closed}]),
-    remora_singleton_inbox:close(Inbox, Shutdown),
+    remora_singleton_inbox:close(Inbox, Shutdown, IsLast),
     step(tick, State);
 handle_cast(Event, State) -> step(Event, State).
 
 -spec handle_info(term(), #state{}) -> result().
+handle_info({remora_parent, Parent, {started, {ok, Pid, Info}, _}}, #state{name = Name} = State) ->
+    Receiver = case State#state.receiver of none -> {Pid, none, calls_only}; Given -> Given end,
+    Started = State#state{process = Pid, info = Info, is_supervisor = remora_tree:is_supervisor(Pid),
+                          inbox = remora_singleton_inbox:start(Name, Receiver)},
+    step(started, watch([Parent, Pid], Started));
+handle_info({remora_parent, _, {started, ignore, _}}, State) -> step(ignored, State);
+handle_info({remora_parent, _, {started, {error, Reason}, _}}, State) ->
+    step({start_failed, Reason}, State);
+handle_info({remora_parent, _, {exited, Pid, Reason}}, #state{process = Pid} = State) ->
+    step({exited, Reason}, end_the_rest(State#state{has_exited = true}));
+handle_info({remora_singleton_inbox, overdue}, State) -> step(stop, State);
 handle_info({inbox_closed, _, process, _, _}, State) -> step(stop, State);
 handle_info({'DOWN', _, process, Manager, _}, #state{manager = Manager} = State) -> step(abort, State);
 handle_info({'DOWN', _, process, Pid, Reason}, #state{tree = Tree} = Before) ->
@@ -139,18 +154,22 @@ step(Event, #state{turn = Before} = Old) ->
     end.
 
 perform({ask_lease, Timeout}, #state{name = Name} = State) ->
-    Turn = self(),
-    _ = spawn_link(fun() -> tell(Turn, {lease, lease(remora_election:holds_until(Name, Turn, Timeout))}) end),
+    {Turn, Publish} = {self(), publisher(State)},
+    _ = spawn_link(fun() ->
+                       tell(Turn, {lease, lease(remora_election:holds_until(Name, Turn, Timeout))}),
+                       Publish()
+                   end),
     State;
 perform({start, Token, Gift}, #state{name = Name, start = {M, F, A}} = State) ->
-    Turn = self(),
-    Held = #{name => Name, token => Token, holder => Turn, handed_over => Gift},
-    Parent = proc_lib:spawn_link(fun() -> put(?MODULE, Held), be_parent(Turn, M, F, A ++ [Held]) end),
+    Held = #{name => Name, token => Token, holder => self(), handed_over => Gift},
+    Parent = remora_parent:spawn(),
+    true = link(Parent),
+    remora_parent:start(Parent, fun() -> put(?MODULE, Held), apply(M, F, A ++ [Held]) end),
     watch([Parent], State#state{parent = Parent, token = Token});
 perform(announce, #state{process = Pid} = State) ->
     report({running, Pid}, State),
-    Groups = groups(State),
-    help(announce, fun() -> lists:foreach(fun(Group) -> join(Group, Pid) end, Groups) end, State);
+    {Groups, Publish} = {groups(State), publisher(State)},
+    help(announce, fun() -> Publish(), lists:foreach(fun(Group) -> join(Group, Pid) end, Groups) end, State);
 perform(hand_over, #state{name = Name, process = Pid, info = Info, options = #{handover := Give}} = State) ->
     Arguments = case is_function(Give, 2) of true -> [Pid, Info]; false -> [Pid] end,
     {Turn, Groups} = {self(), groups(State)},
@@ -164,13 +183,14 @@ perform(handover_is_late, #state{name = Name} = State) ->
 perform(out_of_time, #state{name = Name} = State) ->
     _ = spawn(remora_log, own, [warning, "~ts is killed, because its shutdown time or its lease has run out", [Name]]),
     State;
-perform(shut_down, #state{parent = Parent} = Before) ->
+perform(shut_down, #state{parent = Parent, process = Pid} = Before) ->
     State = begin_ending(Before),
-    Parent ! {self(), shut_down, maps:keys(State#state.tree)},
-    State;
-perform(kill, #state{parent = Parent, tree = Known} = Before) ->
+    remora_parent:signal(Parent, Pid, shutdown),
+    end_the_rest(State);
+perform(kill, #state{parent = Parent} = Before) ->
     State = begin_ending(Before),
-    _ = [exit(Pid, kill) || Pid <- remora_tree:below([Parent]) ++ maps:keys(maps:merge(Known, State#state.tree))],
+    _ = remora_tree:kill([Parent]),
+    _ = remora_tree:kill(maps:keys(State#state.tree)),
     State;
 perform({tell, Token, Term}, #state{name = Name, manager = Manager} = State) ->
     Turn = self(),
@@ -185,6 +205,10 @@ report(What, #state{manager = Manager}) ->
     Manager ! {?MODULE, self(), What},
     ok.
 
+%% The route can restart during a turn, so the inbox is published again with each renewal.
+publisher(#state{name = Name, inbox = Inbox, token = Token, options = #{publish := Publish}}) ->
+    fun() -> Inbox =/= none andalso Publish(Name, Inbox, Token) end.
+
 lease({ok, _Token, _Until} = Held) -> Held;
 lease({error, Why}) when Why =:= timeout; Why =:= not_running -> unknown;
 lease({error, _}) -> lost.
@@ -198,7 +222,7 @@ within_limit(Name, Term) ->
     case erlang:external_size(Term) =< ?HANDOVER_BYTES of
         true -> {ok, Term};
         false ->
-            remora_log:own(warning, "what ~ts hands over is larger than 64 KiB, and was left out", [Name]),
+            remora_log:own(warning, "the handover state of ~ts is larger than 64 KiB, and was left out", [Name]),
             none
     end.
 
@@ -210,7 +234,8 @@ end_helpers(#state{helpers = Helpers} = State) ->
 
 %% ---- The process tree -------------------------------------------------------------------------------------------------
 
-begin_ending(#state{tree = Tree} = State) ->
+begin_ending(#state{tree = Tree, inbox = Inbox, has_exited = HasExited} = State) ->
+    Inbox =/= none andalso not HasExited andalso remora_singleton_inbox:interrupt(Inbox),
     _ = map_size(Tree) =:= 0 andalso tell(self(), tree_ended),
     watch(maps:keys(Tree), end_helpers(State#state{is_ending = true})).
 
@@ -224,48 +249,8 @@ orphans(Pid, killed, #state{process = Pid, is_supervisor = true, is_ending = fal
     watch(remora_tree:orphans_of(Pid), State);
 orphans(_Pid, _Reason, State) -> State.
 
-%% It follows a supervisor's contract with a child.
-be_parent(Turn, M, F, A) ->
-    process_flag(trap_exit, true),
-    try apply(M, F, A) of
-        {ok, Pid} when is_pid(Pid) -> supervise(Turn, Pid, none);
-        {ok, Pid, Info} when is_pid(Pid) -> supervise(Turn, Pid, Info);
-        ignore -> give_up(Turn, ignored);
-        {error, Reason} -> give_up(Turn, {start_failed, Reason});
-        Other -> give_up(Turn, {start_failed, {bad_return_value, Other}})
-    catch Class:Reason:Stack -> give_up(Turn, {start_failed, {Class, Reason, Stack}})
-    end.
-
-%% It stays, so that whatever the start function has left linked to it is found and killed.
-give_up(Turn, Event) ->
-    tell(Turn, Event),
-    receive {'EXIT', Turn, _} -> ok end.
-
-supervise(Turn, Pid, Info) ->
-    true = link(Pid),
-    gen_server:cast(Turn, {started, Pid, Info}),
-    await_exit(Turn, Pid).
-
-await_exit(Turn, Pid) ->
-    receive
-        {'EXIT', Pid, Reason} ->
-            tell(Turn, {exited, Reason}),
-            receive
-                {Turn, shut_down, Tree} -> end_the_rest(Tree);
-                {'EXIT', Turn, _} -> ok
-            end;
-        {Turn, shut_down, Tree} ->
-            true = exit(Pid, shutdown),
-            receive
-                {'EXIT', Pid, _} -> end_the_rest(Tree);
-                {'EXIT', Turn, _} -> true = exit(Pid, kill), ok
-            end;
-        {'EXIT', Turn, _} -> true = exit(Pid, kill), ok;
-        _Other -> await_exit(Turn, Pid)
-    end.
-
-%% A link does not pass on the reason `normal'. Processes that trap exits have heard of it from their own parents.
--spec end_the_rest([pid()]) -> no_return().
-end_the_rest(Tree) ->
-    _ = [exit(Pid, shutdown) || Pid <- Tree, node(Pid) =:= node(), process_info(Pid, trap_exit) =:= {trap_exit, false}],
-    exit(shutdown).
+end_the_rest(#state{is_ending = true, has_exited = true, tree = Tree, parent = Parent} = State) ->
+    remora_tree:shut_down_rest(maps:keys(Tree)),
+    remora_parent:finish(Parent),
+    State;
+end_the_rest(State) -> State.

@@ -24,7 +24,7 @@
 -export([configure_discovery/1, report_discovery/2, discovery/1, discover_once/1]).
 -export([app/1, start_service/2, stop_service/1, membership/1, set_metadata/1, user_event/2, merge/1, tell_hearsay/2]).
 -export([election/1, transfer/1, add_voter/1, remove_voter/1, check_token/1, campaign/2, resign_name/2, holds/2]).
--export([abandon/2, singleton_problem/2, gateway/1, shards/6]).
+-export([abandon/2, singleton_problem/2, gateway/1, shards/6, entity_losses/3]).
 
 -type request() :: term().
 -type failure() :: {error, not_running | timeout}.
@@ -340,3 +340,7 @@ holds(Name, Pid) -> {election, {holds, Name, Pid}}.
 -spec shards(Kind :: binary(), Count :: pos_integer(), Hosts :: boolean(), Seen :: non_neg_integer(),
              Stopping :: [non_neg_integer()], Entities :: non_neg_integer()) -> request().
 shards(Kind, Count, Hosts, Seen, Stopping, Entities) -> {shards, Kind, Count, Hosts, Seen, Stopping, Entities}.
+
+-spec entity_losses(Kind :: binary(), ForcedStops :: non_neg_integer(), Abandoned :: non_neg_integer()) ->
+    request().
+entity_losses(Kind, Stops, Messages) -> {entity_losses, Kind, Stops, Messages}.

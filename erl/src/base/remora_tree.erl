@@ -1,8 +1,9 @@
-%%% @doc Finds the processes below a process: those that a member of the tree has spawned and is linked to.
+%%% @doc Finds and ends the processes below a process: those that a member of the tree has spawned and is linked to.
 %%% @private
 -module(remora_tree).
 
--export([below/1, is_supervisor/1, describe/2, orphans_of/1]).
+-export([below/1, children/1, is_child/2, is_supervisor/1, describe/2, orphans_of/1]).
+-export([kill/1, shut_down_rest/1]).
 
 %% @doc The roots and all below them, parents first. A supervisor that is killed in this order restarts nothing.
 -spec below([pid()]) -> [pid()].
@@ -13,6 +14,27 @@ below(Level, Members) ->
     Children = lists:usort([Pid || Member <- Level, Pid <- local_links(Member), not is_map_key(Pid, Members),
                                    is_map_key(parent(Pid), Members)]),
     Level ++ below(Children, maps:merge(Members, maps:from_keys(Children, []))).
+
+-spec children(pid()) -> [pid()].
+children(Parent) -> [Pid || Pid <- local_links(Parent), parent(Pid) =:= Parent].
+
+-spec is_child(term(), Parent :: pid()) -> boolean().
+is_child(Pid, Parent) -> is_pid(Pid) andalso node(Pid) =:= node() andalso parent(Pid) =:= Parent.
+
+%% @doc Kills the roots and all below them, and returns them.
+-spec kill([pid()]) -> [pid()].
+kill(Roots) ->
+    Tree = below(Roots),
+    lists:foreach(fun(Pid) -> exit(Pid, kill) end, Tree),
+    Tree.
+
+%% @doc Ends what is left of a tree whose root has exited, because a link does not pass on the reason
+%% `normal'. Processes that trap exits have heard of it from their own parents.
+-spec shut_down_rest([pid()]) -> ok.
+shut_down_rest(Tree) ->
+    lists:foreach(fun(Pid) -> exit(Pid, shutdown) end,
+                  [Pid || Pid <- Tree, node(Pid) =:= node(),
+                          process_info(Pid, trap_exit) =:= {trap_exit, false}]).
 
 -spec is_supervisor(pid()) -> boolean().
 is_supervisor(Pid) ->

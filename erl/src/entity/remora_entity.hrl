@@ -1,3 +1,5 @@
+-define(HIBERNATE_MS, 5_000). % A server that has held a long queue then returns its memory.
+
 %% What all processes of one kind of entities share on a VM. remora_entity_kind creates it.
 -record(kind, {
     id :: remora_entity_kind:id(),
@@ -5,18 +7,35 @@
     supervisor :: pid(),
     %% It has the senders, the owners, the local shards and the host.
     table :: ets:table(),
-    %% It has a row {Pid, Shard, Key} for each process that must not outlive its shard's lease.
+    %% It has a row {Pid, Shard, Role} for each process that must not outlive its shard's lease.
+    %% The role is `server', `parent', {entity, Key, Parent}, or `ending' for the rest of a tree.
     processes :: ets:table(),
     heir :: pid(),
     %% It has the end of each shard's lease, on remora_lease_clock.
-    leases :: atomics:atomics_ref()
+    leases :: atomics:atomics_ref(),
+    %% These have a number for each shard.
+    counts :: #{remora_entity_kind:counted() => atomics:atomics_ref()}
 }).
 
-%% A message on its way to an entity. VMs send this record to each other, so it cannot change within version 1 of the protocol.
+%% A message on its way to an entity. VMs send this record to each other, so its fields cannot
+%% change. Version 1 of the protocol has only the first two bodies.
 -record(letter, {
     %% It grows with each letter of a VM, and so orders those of one sender.
     id :: integer(),
     key :: term(),
-    body :: {message, term()} | whereis,
+    body :: {message, term()} | whereis | lookup | stop | {list, remora_entity_listing:request()},
     is_from_entity :: boolean()
+}).
+
+%% A letter that has reached the owner of its key.
+-record(entry, {
+    ref :: remora_entity_inbox:ref(),
+    %% It grows with each arrival.
+    number :: pos_integer(),
+    body :: term(),
+    is_from_entity :: boolean(),
+    arrived_at :: integer(),
+    %% A call through a `via' name has an unknown deadline. Version 1 of the protocol does not say
+    %% whether anybody waits. A `kept' message cannot go back to its sender, which has left.
+    mode :: {call, remora_time:deadline() | unknown} | send | kept | unspecified
 }).

@@ -1,52 +1,154 @@
 %%% @doc An ordered channel between a sender and the inbox of a shard, on the same node or on two.
 %%%
-%%% A process that sends to a node that hangs is suspended once the connection is full. So each end has a process that does the
-%%% sending, and the two monitor each other. The sender gets `{remora_entity_channel, Channel, opened | {acks, _} | closed}'. The
-%%% inbox gets `{open, Channel, BufferSize}', answers `opened' or `closed', and then gets `{Channel, Letter}'.
+%%% Each end has a process that carries the inbox's events, and the two monitor each other. The
+%%% sender writes its letters itself, until the connection is full. A helper then waits with one
+%%% letter, so that the sender never blocks, and knows which letters have not left.
+%%%
+%%% The inbox gets `{open, Channel, BufferSize}', answers `opened' or `closed', and then gets:
+%%%
+%%% ```
+%%%   {Channel, Letter}                                   version 1, of release 0.3
+%%%   {Channel, Letter, send | {call, Timeout | unknown}} version 2, as are the next two
+%%%   {Channel, {calls_ended, [{Key, LetterId}]}}
+%%%   {Channel, release}                                  the sender takes no message back
+%%% '''
 %%% @private
 -module(remora_entity_channel).
 
--export([open/3]).
-%% Other VMs spawn this. The first argument is the version of the protocol.
--export([accept/4]).
+-export([open/3, send/2, handle/2, unsent/1, close/1]).
+%% Other VMs call these. The first argument of accept/4 is the version of the protocol.
+-export([version/0, accept/4]).
+-export_type([channel/0]).
 
 -include("remora_entity.hrl").
 
-%% @doc Returns the sender's end, which the caller monitors. It takes letters after `opened'.
--spec open({node(), Token :: integer()}, remora_entity_kind:shard(), #kind{}) -> pid().
+-type request() :: {#letter{}, remora_entity_outbox:mode()} | {calls_ended, list()} | release.
+
+-record(channel, {
+    near :: pid(),
+    %% An Erlang singleton of release 0.3 has no inbox, so its callers have to use its pid.
+    target = no_inbox :: {Version :: 1 | 2, Far :: pid(), Inbox :: pid()} | no_inbox,
+    helper = none :: pid() | none,
+    backlog = queue:new() :: queue:queue(request())
+}).
+-opaque channel() :: #channel{}.
+
+-spec version() -> 2.
+version() -> 2.
+
+%% @doc The caller passes its messages to handle/2. The channel takes letters after `opened'.
+-spec open({node(), Token :: integer()}, remora_entity_kind:shard(), #kind{}) -> channel().
 open({Node, Token}, Shard, #kind{id = Id, options = #{buffer_size := Size}}) ->
     Sender = self(),
-    Connect = fun() ->
-                      _ = monitor(process, Sender),
-                      _ = spawn_request(Node, ?MODULE, accept, [1, {Id, Shard, Token}, Size, self()], [monitor, {reply, error_only}]),
-                      receive
-                          {accepted, Far, Inbox} -> carry_letters(Sender, Far, Inbox);
-                          _Failure -> ok
-                      end
-              end,
-    element(1, spawn_monitor(Connect)).
+    {Near, _} = spawn_monitor(fun() -> connect(Sender, Node, {Id, Shard, Token}, Size) end),
+    #channel{near = Near}.
 
-%% Events pass through this process, so that the last of them reaches the sender before the channel's end does.
-carry_letters(Sender, Far, Inbox) ->
-    receive
-        #letter{} = Letter ->
-            _ = erlang:send(Inbox, {Far, Letter}, [noconnect]),
-            carry_letters(Sender, Far, Inbox);
+-spec close(channel()) -> ok.
+close(#channel{near = Near, helper = Helper}) ->
+    lists:foreach(fun(Pid) -> exit(Pid, kill) end, [Near | [Helper || Helper =/= none]]).
+
+%% @doc The ids of the letters that have certainly not left this VM.
+-spec unsent(channel()) -> [integer()].
+unsent(#channel{backlog = Backlog}) -> [Id || {#letter{id = Id}, _} <- queue:to_list(Backlog)].
+
+-spec handle(Message :: term(), channel()) -> {[remora_entity_outbox:event()], channel()}.
+handle({?MODULE, Near, {accepted, Target}}, #channel{near = Near} = Channel) ->
+    {[], Channel#channel{target = Target}};
+handle({?MODULE, Near, Event}, #channel{near = Near} = Channel) ->
+    {[Event], Channel};
+handle({'DOWN', _, process, Near, _}, #channel{near = Near} = Channel) ->
+    {[{broken, unsent(Channel)}], Channel};
+handle({'DOWN', _, process, Helper, _}, #channel{helper = Helper} = Channel) ->
+    {[], send_backlog(Channel#channel{helper = none})};
+handle(_Outdated, Channel) ->
+    {[], Channel}.
+
+send_backlog(#channel{helper = Helper, backlog = Backlog} = Channel) ->
+    case Helper =:= none andalso queue:out(Backlog) of
+        {{value, Request}, Rest} -> send_backlog(send(Request, Channel#channel{backlog = Rest}));
+        _ -> Channel
+    end.
+
+-spec send(request(), channel()) -> channel().
+send(Request, #channel{helper = none, target = Target, near = Near} = Channel) ->
+    case encode(Request, Target) of
+        {message, Message} ->
+            write(element(3, Target), Message, Channel);
         {event, Event} ->
-            Sender ! {?MODULE, self(), Event},
-            carry_letters(Sender, Far, Inbox);
+            self() ! {?MODULE, Near, Event},
+            Channel;
+        none ->
+            Channel
+    end;
+send(Request, #channel{backlog = Backlog} = Channel) ->
+    Channel#channel{backlog = queue:in(Request, Backlog)}.
+
+write(Inbox, Message, Channel) ->
+    case erlang:send(Inbox, Message, [nosuspend, noconnect]) of
+        nosuspend ->
+            {Helper, _} = spawn_monitor(erlang, send, [Inbox, Message, [noconnect]]),
+            Channel#channel{helper = Helper};
+        _SentOrBroken ->
+            Channel
+    end.
+
+encode({#letter{} = Letter, Mode}, {2, Far, _}) -> {message, {Far, Letter, relative(Mode)}};
+encode(Request, {2, Far, _}) -> {message, {Far, Request}};
+encode({#letter{body = {message, _}} = Letter, _}, {1, Far, _}) -> {message, {Far, Letter}};
+encode({#letter{body = whereis} = Letter, _}, {1, Far, _}) -> {message, {Far, Letter}};
+encode({#letter{id = Id}, _}, {1, _, _}) -> refusal(Id);
+encode({#letter{id = Id, body = {message, {'$gen_call', _, _}}}, _}, no_inbox) -> refusal(Id);
+encode({#letter{}, _}, no_inbox) -> {event, closed};
+encode(_UnknownToVersion1, _Target) -> none.
+
+relative({call, Deadline}) when is_integer(Deadline) -> {call, remora_time:left(Deadline)};
+relative(Mode) -> Mode.
+
+refusal(Id) -> {event, {acks, [{Id, remora_entity_error:owner_is_too_old()}]}}.
+
+%% ---- The two ends ------------------------------------------------------------------------------
+
+connect(Sender, Node, {Id, _, _} = Target, Size) ->
+    _ = monitor(process, Sender),
+    Version = try min(version(), erpc:call(Node, ?MODULE, version, []))
+              catch
+                  error:{exception, undef, _} -> 1;
+                  _:_ -> exit(unreachable)
+              end,
+    Request = spawn_request(Node, ?MODULE, accept, [Version, Target, Size, self()],
+                            [monitor, {reply, error_only}]),
+    receive
+        {accepted, Far, Inbox} ->
+            pass_events(Sender, {accepted, {Version, Far, Inbox}});
+        {'DOWN', Request, _, _, normal} when element(1, Id) =:= singleton ->
+            pass_events(Sender, opened);
+        _Failure ->
+            ok
+    end.
+
+%% Events pass through this process, so that the last of them reaches the sender before the
+%% channel's end does.
+pass_events(Sender, Event) ->
+    Sender ! {?MODULE, self(), Event},
+    receive
+        {event, Next} -> pass_events(Sender, Next);
         {'DOWN', _, _, _, _} -> ok
     end.
 
--spec accept(1, {remora_entity_kind:id(), remora_entity_kind:shard(), Token :: integer()}, BufferSize :: pos_integer(), Near :: pid()) -> ok.
-accept(1, {Id, Shard, Token}, Size, Near) ->
-    case [remora_entity_kind:get({inbox, Shard}, Kind, none) || {ok, Kind} <- [remora_entity_kind:find(Id)]] of
+-spec accept(1 | 2, {remora_entity_kind:id(), remora_entity_kind:shard(), Token :: integer()},
+             BufferSize :: pos_integer(), Near :: pid()) -> ok.
+accept(_Version, {Id, Shard, Token}, Size, Near) ->
+    case [remora_entity_kind:get({inbox, Shard}, Kind, none)
+          || {ok, Kind} <- [remora_entity_kind:find(Id)]] of
         [{Inbox, Token}] ->
             _ = [monitor(process, Pid) || Pid <- [Inbox, Near]],
             Near ! {accepted, self(), Inbox},
             Inbox ! {open, self(), Size},
             carry_events(Near);
-        _ -> ok
+        [{_Inbox, _OtherToken}] ->
+            exit(shutdown);
+        _ ->
+            ok
     end.
 
 carry_events(Near) ->

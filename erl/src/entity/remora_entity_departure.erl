@@ -58,10 +58,17 @@ terminate(_Crash, _Kind) -> ok.
 
 %% The letters go first, because this VM may be the last host.
 hand_off(Kinds) ->
+    lists:foreach(fun announce/1, Kinds),
     _ = [remora_entity_sender:flush(Kind, ?FIRST_FLUSH_MS) || Kind <- Kinds],
     IsReleased = fun() -> lists:usort(lists:map(fun remora_entity_host:leave/1, Kinds)) =:= [released] end,
     _ = IsReleased() orelse lists:foreach(fun await_shards/1, Kinds),
     remora_time:await(fun() -> IsReleased() orelse not remora_state:is_up() end, ?RELEASE_MS).
+
+%% Another kind may have stopped already.
+announce(Kind) ->
+    try remora_entity_kind:put(is_departing, true, Kind)
+    catch error:badarg -> ok
+    end.
 
 await_shards(Kind) ->
     case remora_entity_host:leave(Kind) of

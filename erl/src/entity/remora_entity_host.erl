@@ -7,6 +7,8 @@
 -export([start_link/1, leave/1, count_entities/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
+-import(remora_entity_log, [log/3]).
+
 -include("remora_entity.hrl").
 
 -define(PATIENCE_MS, 5_000). % A problem that lasts this long is logged.
@@ -18,6 +20,9 @@
     seen = 0 :: non_neg_integer(),
     %% The report in flight, and when it was sent. The lease counts from then.
     report = none :: {remora_door:asked(), AtMs :: integer()} | none,
+    %% These two come from the view: the node drains, and another host could take its shards.
+    is_draining = false :: boolean(),
+    has_successor = true :: boolean(),
     is_report_due = true :: boolean(),
     report_timer = none :: reference() | none,
     problem_timer = none :: reference() | none
@@ -46,8 +51,9 @@ init(Kind) ->
 
 -spec handle_call(leave | count_entities, gen_server:from(), #state{}) -> result().
 handle_call(leave, From, #state{kind = Kind, is_report_due = IsDue} = Before) ->
-    State = step(leave, Before#state{is_report_due = IsDue orelse hosts(Kind)}),
+    Leaving = Before#state{is_report_due = IsDue orelse hosts(Kind)},
     remora_entity_kind:put(is_leaving, true, Kind),
+    State = step(leave, Leaving),
     gen_server:reply(From, remora_entity_tenure:progress(State#state.tenure)),
     proceed(State);
 handle_call(count_entities, From, State) ->
@@ -84,11 +90,19 @@ proceed(#state{tenure = Tenure} = State) ->
 
 report(#state{kind = #kind{id = Name, options = #{shards := Count}} = Kind, seen = Seen, tenure = Tenure} = State) ->
     At = now_ms(),
+    report_losses(Kind),
     Request = remora_door:shards(Name, Count, hosts(Kind), Seen, remora_entity_tenure:stopping(Tenure), entities(State)),
     case remora_door:ask(Request, remora_time:deadline(0)) of
         {error, _} = Error -> schedule_report(answered(Error, At, State));
         Asked -> State#state{report = {Asked, At}}
     end.
+
+%% The totals are repeated, because a lease is often lost together with the companion.
+report_losses(#kind{id = Name} = Kind) ->
+    [Stops, Messages] = [remora_entity_kind:get(Row, Kind, 0) || Row <- [forced_stops, abandoned]],
+    _ = Stops + Messages > 0
+        andalso remora_door:try_tell(remora_door:entity_losses(Name, Stops, Messages)),
+    ok.
 
 schedule_report(#state{report_timer = Timer, tenure = Tenure} = State) ->
     _ = Timer =:= none orelse erlang:cancel_timer(Timer),
@@ -96,12 +110,12 @@ schedule_report(#state{report_timer = Timer, tenure = Tenure} = State) ->
 
 hosts(#kind{options = #{start := Start}} = Kind) -> Start =/= none andalso not remora_entity_kind:get(is_leaving, Kind, false).
 
-entities(#state{kind = #kind{processes = Processes}, servers = Servers}) -> max(0, ets:info(Processes, size) - map_size(Servers)).
+entities(#state{kind = Kind}) -> remora_entity_kind:total(entities, Kind).
 
 answered({ok, {ok, _Version, Lease, same}}, At, State) -> step({answer, same, At + Lease, entities(State)}, State);
 %% The companion waits for the confirmation of a new view before it releases a shard.
 answered({ok, {ok, Version, Lease, #{run := Run, close := Close, problem := Problem} = View}}, At, #state{seen = Seen} = Before) ->
-    State = step({answer, {Run, Close}, At + Lease, entities(Before)}, Before),
+    State = step({answer, {Run, Close}, At + Lease, entities(Before)}, note_hosts(View, Before)),
     route(View, State#state.kind),
     set_problem(Problem, State#state{seen = Version, is_report_due = State#state.is_report_due orelse Version =/= Seen});
 answered({ok, {error, Why}}, At, State) ->
@@ -109,6 +123,12 @@ answered({ok, {error, Why}}, At, State) ->
 %% No answer says nothing about the shards or the routes, so they stay as they are.
 answered({error, timeout}, _At, State) -> State;
 answered({error, not_running}, _At, State) -> set_problem(explain(not_running), State#state{seen = 0}).
+
+%% A standalone VM and a companion of release 0.3 do not say, so the shards have to show it.
+note_hosts(#{draining := IsDraining, successor := HasSuccessor}, State) ->
+    State#state{is_draining = IsDraining, has_successor = HasSuccessor};
+note_hosts(#{run := Run, close := Close, routes := Routes}, State) ->
+    State#state{is_draining = Run =:= [], has_successor = length(Routes) > length(Run) + length(Close)}.
 
 explain(not_running) -> <<"remora is not running; put its child before this one">>;
 explain(not_started) -> <<"the election is stopped">>;
@@ -138,11 +158,32 @@ set_problem(Problem, #state{kind = Kind} = State) ->
 
 %% ---- Shards -----------------------------------------------------------------------------------------------------------
 
-step(Event, #state{tenure = Before, kind = #kind{id = Name}} = State) ->
+step(Event, #state{tenure = Before, kind = #kind{id = Name} = Kind} = State) ->
+    remora_entity_kind:put(handoff, handoff(State), Kind),
     {Effects, Tenure} = remora_entity_tenure:handle(Event, now_ms(), Before),
     Stopped = length([Shard || {stop, Shard} <- Effects]),
     Stopped > 0 andalso log(warning, "~b shards of ~ts stop here, because their lease was not renewed", [Stopped, Name]),
+    Cause = case Event of {crashed, _} -> "their server has crashed"; _ -> "their lease has run out" end,
+    Killed = length([Shard || {kill, Shards} <- Effects, Shard <- Shards]),
+    Killed > 0 andalso log(warning, "~b shards of ~ts are killed, because ~ts", [Killed, Name, Cause]),
     lists:foldl(fun perform/2, State#state{tenure = Tenure}, Effects).
+
+-spec handoff(#state{}) -> remora_entity_closing:handoff().
+handoff(#state{kind = Kind, is_draining = IsDraining, has_successor = HasSuccessor, servers = Servers}) ->
+    case map_size(Servers) > 0 andalso (IsDraining orelse not hosts(Kind)) of
+        false -> rebalance;
+        true when HasSuccessor -> drain;
+        true ->
+            Leaving = [Kind | lists:filter(fun is_leaving/1, remora_entity_kind:all())],
+            case lists:sum([remora_entity_kind:total(entities, One) || One <- Leaving]) of
+                0 -> empty;
+                _ -> last
+            end
+    end.
+
+is_leaving(Kind) ->
+    remora_entity_kind:get(is_departing, Kind, false)
+        orelse remora_entity_kind:get(handoff, Kind, rebalance) =/= rebalance.
 
 perform({lease, Shard, Until}, #state{kind = Kind} = State) ->
     remora_entity_kind:set_lease(Shard, Until, Kind),
@@ -150,13 +191,16 @@ perform({lease, Shard, Until}, #state{kind = Kind} = State) ->
 perform({start, Shard, Token}, #state{kind = Kind} = State) ->
     Pid = remora_entity_shard:start(Shard, Token, Kind),
     remora_entity_kind:put({inbox, Shard}, {Pid, Token}, Kind),
-    remora_entity_keeper:refresh(Kind),
+    remora_entity_keeper:refresh(Kind, shard_started),
     watch(Shard, Pid, State);
-perform({kill, Shards}, #state{kind = #kind{id = Name, processes = Processes}, servers = Servers} = State) ->
-    _ = [demonitor(Monitor, [flush]) || {_, Monitor} <- maps:values(maps:with(Shards, Servers))],
+perform({kill, Shards}, #state{kind = #kind{processes = Processes} = Kind, servers = Servers} = State) ->
+    maps:foreach(fun(Shard, {Server, Monitor}) ->
+                         true = demonitor(Monitor, [flush]),
+                         remora_entity_kind:set_lease(Shard, now_ms(), Kind),
+                         remora_entity_shard:tell(Server, stop)
+                 end, maps:with(Shards, Servers)),
     Host = self(),
     _ = spawn_opt(fun() -> remora_entity_reaper:kill_shards(Processes, Shards), Host ! {killed, Shards} end, [link, {priority, high}]),
-    log(warning, "~b shards of ~ts are killed, because their lease has run out or their server has crashed", [length(Shards), Name]),
     State;
 perform({Order, Shard}, #state{servers = Servers} = State) ->
     remora_entity_shard:tell(element(1, maps:get(Shard, Servers)), Order),
@@ -166,12 +210,7 @@ watch(Shard, Pid, #state{servers = Servers} = State) ->
     State#state{servers = Servers#{Shard => {Pid, monitor(process, Pid, [{tag, {shard, Shard}}])}}}.
 
 ended(Shards, #state{kind = Kind, servers = Servers} = State) ->
-    lists:foreach(fun(Shard) -> remora_entity_kind:put({inbox, Shard}, none, Kind) end, Shards),
+    lists:foreach(fun(Shard) -> remora_entity_kind:clear(Shard, Kind) end, Shards),
     step({ended, Shards}, State#state{servers = maps:without(Shards, Servers), is_report_due = true}).
 
 now_ms() -> remora_lease_clock:now(millisecond).
-
-%% A busy log handler makes its caller wait.
-log(Level, Format, Arguments) ->
-    _ = spawn(remora_log, own, [Level, Format, Arguments]),
-    ok.

@@ -3,7 +3,7 @@
 -module(remora_entity_keeper).
 -behaviour(gen_server).
 
--export([start_link/1, refresh/1]).
+-export([start_link/1, refresh/2]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -include("remora_entity.hrl").
@@ -13,44 +13,61 @@
 -define(GATHER_MS, 50). % Shards arrive in bursts, which share one listing.
 -define(LIST_MS, 30_000).
 
--type result() :: {noreply, #kind{}, timeout()}.
+-record(state, {
+    kind :: #kind{},
+    due_at :: integer(),
+    listed_at :: integer()
+}).
+-type result() :: {noreply, #state{}, timeout()}.
 
 -spec start_link(#kind{}) -> gen_server:start_ret().
 start_link(#kind{options = #{keep := Keep, start := Start}}) when Keep =:= none; Start =:= none -> ignore;
 start_link(Kind) -> gen_server:start_link(?MODULE, Kind, []).
 
--spec refresh(#kind{}) -> ok.
-refresh(Kind) -> gen_server:cast(remora_entity_kind:get(keeper, Kind, ?MODULE), refresh).
+%% @doc Keys that stop cause one listing a second at most.
+-spec refresh(#kind{}, shard_started | key_stopped) -> ok.
+refresh(Kind, Why) -> gen_server:cast(remora_entity_kind:get(keeper, Kind, ?MODULE), Why).
 
--spec init(#kind{}) -> {ok, #kind{}, timeout()}.
+-spec init(#kind{}) -> {ok, #state{}, timeout()}.
 init(Kind) ->
     remora_entity_kind:put(keeper, self(), Kind),
-    {ok, Kind, ?GATHER_MS}.
+    {ok, #state{kind = Kind, due_at = now_ms() + ?GATHER_MS, listed_at = now_ms()}, ?GATHER_MS}.
 
--spec handle_call(term(), gen_server:from(), #kind{}) -> {reply, {error, unknown_request}, #kind{}, timeout()}.
-handle_call(_Request, _From, Kind) -> {reply, {error, unknown_request}, Kind, ?GATHER_MS}.
+-spec handle_call(term(), gen_server:from(), #state{}) ->
+    {reply, {error, unknown_request}, #state{}, timeout()}.
+handle_call(_Request, _From, State) -> {reply, {error, unknown_request}, State, ?GATHER_MS}.
 
--spec handle_cast(refresh, #kind{}) -> result().
-handle_cast(refresh, Kind) -> {noreply, Kind, ?GATHER_MS}.
+-spec handle_cast(shard_started | key_stopped, #state{}) -> result().
+handle_cast(shard_started, #state{due_at = Due} = State) ->
+    list_at(min(Due, now_ms() + ?GATHER_MS), State);
+handle_cast(key_stopped, #state{due_at = Due, listed_at = Last} = State) ->
+    list_at(min(Due, max(now_ms() + ?GATHER_MS, Last + ?RETRY_MS)), State).
+
+list_at(At, State) -> {noreply, State#state{due_at = At}, remora_time:left(At)}.
+
+now_ms() -> erlang:monotonic_time(millisecond).
 
 %% The application's function runs in a process of its own, so that neither a crash nor a link of it reaches the supervisor.
--spec handle_info(term(), #kind{}) -> result().
-handle_info(_Timeout, #kind{id = Name} = Kind) ->
+-spec handle_info(term(), #state{}) -> result().
+handle_info(_Timeout, #state{kind = #kind{id = Name} = Kind} = Before) ->
+    State = Before#state{listed_at = now_ms()},
     Distribute = fun() -> try distribute(Kind) catch Class:Reason -> {Class, Reason} end end,
     case remora_lookup:await_or_end(remora_lookup:async(Distribute), ?LIST_MS) of
-        {ok, ok} -> {noreply, Kind, ?PERIOD_MS};
+        {ok, ok} -> list_at(now_ms() + ?PERIOD_MS, State);
         Failure ->
             remora_log:own(error, "the keys of ~ts to keep running could not be listed: ~0tP",
                            [Name, case Failure of {ok, Exception} -> Exception; error -> timeout_or_exit end, 30]),
-            {noreply, Kind, ?RETRY_MS}
+            list_at(now_ms() + ?RETRY_MS, State)
     end.
 
 distribute(Kind) ->
     case [{Shard, Pid} || Shard <- remora_entity_kind:shards(Kind), {Pid, _} <- [remora_entity_kind:get({inbox, Shard}, Kind, none)]] of
         [] -> ok;
         Servers ->
+            At = now_ms(),
             Keys = maps:groups_from_list(fun(Key) -> remora_entity_kind:shard_of(Key, Kind) end, valid_keys(Kind)),
-            lists:foreach(fun({Shard, Pid}) -> remora_entity_shard:tell(Pid, {keep, maps:get(Shard, Keys, [])}) end, Servers)
+            lists:foreach(fun({Shard, Pid}) -> gen_server:cast(Pid, {keep, maps:get(Shard, Keys, []), At}) end,
+                          Servers)
     end.
 
 valid_keys(#kind{id = Name, options = #{keep := List}}) ->

@@ -4,8 +4,8 @@
 -module(remora_entity_kind).
 
 -export([check/1, create/2, find/1, all/0, name/1, shard_of/2, shards/1]).
--export([put/3, get/3, set_owner/3, lease/2, set_lease/3]).
--export_type([kind/0, id/0, options/0, shard/0]).
+-export([put/3, get/3, increment/3, set_owner/3, lease/2, set_lease/3, add/4, clear/2, total/2]).
+-export_type([kind/0, id/0, options/0, shard/0, counted/0]).
 
 -include("remora_entity.hrl").
 
@@ -14,8 +14,10 @@
 -type shard() :: non_neg_integer().
 -type options() :: #{start := fun((Key :: term(), Token :: integer()) -> term()) | none, shards := pos_integer(),
                      buffer_size := pos_integer(), idle_timeout := timeout(), shutdown := timeout(),
-                     keep := fun(() -> [term()]) | none, deliver := remora_entity_inbox:deliver()}.
--type row() :: {sender | owner | inbox, shard()} | host | keeper | problem | is_leaving.
+                     keep := fun(() -> [term()]) | none, deliver := remora_entity_mailbox:deliver()}.
+-type row() :: {sender | owner | inbox, shard()} | host | keeper | problem | is_leaving | is_departing
+             | handoff | start_creates_tables | next_table_search | forced_stops | abandoned.
+-type counted() :: entities | parents.
 
 -define(SHARDS_MAX, 1_024). % It is count_max in cnode/shard/types.hpp.
 -define(TIME_MAX_MS, 16#FFFFFFFF).
@@ -48,10 +50,11 @@ problems({_, IsValid, Expected}, Value) -> [["must be ", Expected] || not IsVali
 %% @doc The supervisor calls this. It first waits until the entities of an earlier supervisor are gone.
 -spec create(id(), options()) -> kind().
 create(Id, #{shards := Count} = Options) ->
-    _ = [remora_entity_reaper:await([Heir]) || {ok, #kind{heir = Heir}} <- [find(Id)]],
+    _ = [remora_entity_reaper:await([Heir], infinity) || {ok, #kind{heir = Heir}} <- [find(Id)]],
     {Processes, Heir} = remora_entity_reaper:new_table(),
+    Counts = #{entities => atomics:new(Count, []), parents => atomics:new(Count, [])},
     Kind = #kind{id = Id, options = Options, supervisor = self(), table = ets:new(?MODULE, [public, {read_concurrency, true}]),
-                 processes = Processes, heir = Heir, leases = atomics:new(Count, [])},
+                 processes = Processes, heir = Heir, leases = atomics:new(Count, []), counts = Counts},
     ok = persistent_term:put({?MODULE, Id}, Kind),
     Kind.
 
@@ -90,6 +93,11 @@ get(Row, #kind{table = Table}, Default) ->
     catch error:badarg -> Default
     end.
 
+-spec increment(row(), non_neg_integer(), kind()) -> ok.
+increment(Row, Number, #kind{table = Table}) ->
+    _ = ets:update_counter(Table, Row, Number, {Row, 0}),
+    ok.
+
 %% @doc A sender that restarts stores its pid before it reads the owner, so it misses no change.
 -spec set_owner(shard(), remora_entity_outbox:owner(), kind()) -> ok.
 set_owner(Shard, Owner, Kind) ->
@@ -105,3 +113,18 @@ lease(Shard, #kind{leases = Leases}) -> atomics:get(Leases, Shard + 1).
 
 -spec set_lease(shard(), UntilMs :: integer(), kind()) -> ok.
 set_lease(Shard, Until, #kind{leases = Leases}) -> atomics:put(Leases, Shard + 1, Until).
+
+-spec add(counted(), shard(), integer(), kind()) -> ok.
+add(What, Shard, Number, #kind{counts = Counts}) ->
+    atomics:add(map_get(What, Counts), Shard + 1, Number).
+
+%% @doc The shard has no processes left, whether or not it lived to count them down.
+-spec clear(shard(), kind()) -> ok.
+clear(Shard, #kind{counts = #{entities := Entities, parents := Parents}} = Kind) ->
+    put({inbox, Shard}, none, Kind),
+    atomics:put(Entities, Shard + 1, 0),
+    atomics:put(Parents, Shard + 1, 0).
+
+-spec total(counted(), kind()) -> non_neg_integer().
+total(What, #kind{counts = Counts} = Kind) ->
+    lists:sum([atomics:get(map_get(What, Counts), Shard + 1) || Shard <- shards(Kind)]).

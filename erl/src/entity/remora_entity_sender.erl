@@ -1,4 +1,4 @@
-%%% @doc Runs the {@link remora_entity_outbox} of one shard. It never sends to another node itself, so it never blocks.
+%%% @doc Runs the {@link remora_entity_outbox} of one shard. It never blocks.
 %%% @private
 -module(remora_entity_sender).
 -behaviour(gen_server).
@@ -12,14 +12,21 @@
     kind :: #kind{},
     shard :: remora_entity_kind:shard(),
     outbox :: remora_entity_outbox:outbox(),
-    channel = none :: pid() | none,
-    timer = none :: reference() | none
+    channel = none :: remora_entity_channel:channel() | none,
+    timer = none :: reference() | none,
+    monitors = #{} :: #{LetterId :: integer() => reference()},
+    %% These callers have a call through a `via' name, and the second map is the reverse.
+    forwarded = #{} :: #{pid() => LetterId :: integer()},
+    forwarders = #{} :: #{LetterId :: integer() => pid()}
 }).
 
 -spec start_link(remora_entity_kind:shard(), #kind{}) -> gen_server:start_ret().
-start_link(Shard, Kind) -> gen_server:start_link(?MODULE, {Shard, Kind}, [{spawn_opt, [{message_queue_data, off_heap}]}]).
+start_link(Shard, Kind) ->
+    gen_server:start_link(?MODULE, {Shard, Kind},
+                          [{hibernate_after, ?HIBERNATE_MS}, {spawn_opt, [{message_queue_data, off_heap}]}]).
 
-%% @doc Waits for the delivery of the letters that this VM has accepted so far. Returns how many are left.
+%% @doc Waits until the letters that this VM has accepted so far are with their owners.
+%% Returns how many are left.
 -spec flush(#kind{}, Ms :: pos_integer()) -> non_neg_integer().
 flush(Kind, Ms) ->
     Mark = erlang:unique_integer([monotonic]),
@@ -33,7 +40,7 @@ count_before(Mark, Sender) ->
     catch exit:{_, {gen_server, call, _}} -> 0
     end.
 
-%% @doc From now on, this VM refuses new letters.
+%% @doc From now on, this VM refuses new letters, and leaves the queued ones to their owners.
 -spec seal(#kind{}) -> ok.
 seal(Kind) -> lists:foreach(fun(Sender) -> gen_server:cast(Sender, seal) end, senders(Kind)).
 
@@ -50,31 +57,60 @@ handle_call({count_before, Mark}, _From, #state{outbox = Outbox} = State) ->
     {reply, remora_entity_outbox:count_before(Mark, Outbox), State}.
 
 -spec handle_cast(remora_entity_outbox:event(), #state{}) -> {noreply, #state{}}.
+handle_cast({submit, #letter{id = Id}, Mode, Caller, _} = Event, State) ->
+    {noreply, step(Event, note_forwarded(Mode, Id, Caller, end_forwarded(Caller, Id, State)))};
+handle_cast({How, Id} = Event, State) when How =:= answered; How =:= abandoned ->
+    {noreply, step(Event, forget_call(Id, State))};
 handle_cast(Event, State) -> {noreply, step(Event, State)}.
 
+note_forwarded({call, unknown}, Id, Caller, #state{forwarded = Ids, forwarders = Callers} = State) ->
+    State#state{forwarded = Ids#{Caller => Id}, forwarders = Callers#{Id => Caller}};
+note_forwarded(_Mode, _Id, _Caller, State) -> State.
+
+%% A proxy notices the end of its call a moment late, and the caller's next letter must not overtake it.
+end_forwarded(Caller, Next, #state{forwarded = Forwarded} = State) ->
+    case Forwarded of
+        #{Caller := Id} when Id < Next -> step({abandoned, Id}, forget_call(Id, State));
+        #{} -> State
+    end.
+
+forget_call(Id, #state{monitors = Monitors, forwarded = Ids, forwarders = Callers} = State) ->
+    is_map_key(Id, Monitors) andalso demonitor(map_get(Id, Monitors)),
+    State#state{monitors = maps:remove(Id, Monitors), forwarders = maps:remove(Id, Callers),
+                forwarded = maps:remove(maps:get(Id, Callers, none), Ids)}.
+
 -spec handle_info(term(), #state{}) -> {noreply, #state{}}.
-handle_info({remora_entity_channel, Channel, Event}, #state{channel = Channel} = State) -> {noreply, step(Event, State)};
-handle_info({'DOWN', _, process, Channel, _}, #state{channel = Channel} = State) -> {noreply, step(broken, State)};
 handle_info({timeout, Timer, ?MODULE}, #state{timer = Timer} = State) -> {noreply, step(timeout, State)};
-handle_info(_Outdated, State) -> {noreply, State}.
+handle_info({{caller, Id}, _, process, _, _}, State) -> handle_cast({abandoned, Id}, State);
+handle_info(_Outdated, #state{channel = none} = State) -> {noreply, State};
+handle_info(Message, #state{channel = Before} = State) ->
+    {Events, Channel} = remora_entity_channel:handle(Message, Before),
+    {noreply, lists:foldl(fun step/2, State#state{channel = Channel}, Events)}.
 
 step(Event, #state{outbox = Before} = State) ->
-    {Effects, Outbox} = remora_entity_outbox:handle(Event, Before),
+    {Effects, Outbox} = remora_entity_outbox:handle(Event, erlang:monotonic_time(millisecond), Before),
     lists:foldl(fun perform/2, State#state{outbox = Outbox}, Effects).
 
-perform({transmit, Letter}, #state{channel = Channel} = State) ->
-    Channel ! Letter,
-    State;
+perform({transmit, Request}, #state{channel = Channel} = State) ->
+    State#state{channel = remora_entity_channel:send(Request, Channel)};
+perform(give_up, #state{channel = Channel} = State) ->
+    step({broken, remora_entity_channel:unsent(Channel)}, State);
 perform({tell, Alias, What}, State) ->
     Alias ! {Alias, What},
     State;
 perform({connect, Owner}, #state{kind = Kind, shard = Shard} = State) ->
     State#state{channel = remora_entity_channel:open(Owner, Shard, Kind)};
 perform(disconnect, #state{channel = Channel} = State) ->
-    _ = is_pid(Channel) andalso exit(Channel, kill),
+    Channel =/= none andalso remora_entity_channel:close(Channel),
     State#state{channel = none};
 perform({set_timer, Ms}, State) -> State#state{timer = erlang:start_timer(Ms, self(), ?MODULE)};
-perform({dropped, Count, Error}, #state{kind = Kind} = State) ->
-    remora_log:own(warning, "~b of the messages for ~ts failed; the first: ~ts",
-                   [Count, remora_entity_kind:name(Kind), remora_entity_error:format(Error)]),
+perform({watch, Id, _Caller}, #state{monitors = Monitors} = State) when is_map_key(Id, Monitors) ->
+    State;
+perform({watch, Id, Caller}, #state{monitors = Monitors} = State) ->
+    State#state{monitors = Monitors#{Id => monitor(process, Caller, [{tag, {caller, Id}}])}};
+perform({dropped, Keys, Error}, #state{kind = #kind{id = Id} = Kind} = State) ->
+    remora_entity_log:log(warning, "~b of the messages for ~ts failed; the first: ~ts~ts",
+                          [length(Keys), remora_entity_kind:name(Kind),
+                           remora_entity_error:format(Error),
+                           [io_lib:format("; keys: ~0tP", [lists:usort(Keys), 20]) || is_binary(Id)]]),
     State.

@@ -1,37 +1,35 @@
-%%% @doc Runs the entities of one shard under one token: it starts them on demand, delivers their letters, and stops them. It never
-%%% blocks. It exits normally only when they are all gone; after any other exit, the host kills what is left.
+%%% @doc Runs the {@link remora_entity_key}s of one shard under one token, and performs their
+%%% effects. It never blocks. It exits normally only when its entities are all gone; after any other
+%%% exit, the host kills what is left.
 %%% @private
 -module(remora_entity_shard).
 -behaviour(gen_server).
 
--export([start/3, tell/2]).
+-export([start/3, tell/2, stop_own/2]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -include("remora_entity.hrl").
 
-%% With `close' the entities handle their mailboxes first. With `stop' there is no time for that.
--type order() :: close | stop | {keep, Keys :: [term()]}.
+%% With `close' the entities finish their work first. With `stop' there is no time for that.
+-type order() :: close | stop | {stop, Key :: term()}
+               | {keep, Keys :: [term()], ListedAtMs :: integer()}.
 
--define(START_MS, 30_000).
--define(REVIVE_MS, 1_000).
--define(KEPT_STARTS_MAX, 4).  % So many kept entities of a shard start at a time, to spare their store.
+-define(KEPT_STARTS_MAX, 4). % This many kept entities start at a time, to spare their store.
 -define(IDLE_STOPS_MAX, 128).
 -define(SWEEP_AGAIN_MS, 10).
+-define(POLL_MS, 25).
 
 -record(state, {
     kind :: #kind{},
     shard :: remora_entity_kind:shard(),
-    token :: integer(),
-    inbox :: remora_entity_inbox:inbox(),
     phase = running :: running | {closing, remora_entity_closing:closing()} | stopping,
-    %% It has {Key, Pid, Info, UsedAtMs} for each entity that takes letters.
-    running :: ets:table(),
-    %% These keys are starting or stopping. Their letters wait, the newest first.
-    busy = #{} :: #{term() => [remora_entity_inbox:arrival()]},
-    helpers = #{} :: #{pid() => {start, Key :: term(), Timer :: reference()} | {stop, Key :: term()} | drain | stop_all},
-    kept = #{} :: #{term() => []},
-    to_revive = [] :: [term()],
-    has_revive_timer = false :: boolean()
+    now :: integer(),
+    inbox = remora_entity_inbox:new() :: remora_entity_inbox:inbox(),
+    children :: remora_entity_children:children(),
+    keys = #{} :: #{term() => remora_entity_key:key()},
+    %% A key that has stopped since its listing began is revived only by the next listing.
+    kept = #{} :: #{term() => listed | {stopped, AtMs :: integer()}},
+    to_revive = [] :: [term()]
 }).
 -type result() :: {noreply, #state{}} | {stop, normal, #state{}}.
 
@@ -40,199 +38,267 @@
 start(Shard, Token, #kind{processes = Processes} = Kind) ->
     Run = fun() ->
                   {ok, State} = init({Shard, Token, Kind}),
-                  gen_server:enter_loop(?MODULE, [], State)
+                  gen_server:enter_loop(?MODULE, [{hibernate_after, ?HIBERNATE_MS}], State)
           end,
     Pid = proc_lib:spawn_opt(Run, [{message_queue_data, off_heap}]),
-    true = ets:insert(Processes, {Pid, Shard, none}),
+    true = ets:insert(Processes, {Pid, Shard, server}),
     Pid.
 
 -spec tell(pid(), order()) -> ok.
 tell(Server, Order) -> gen_server:cast(Server, Order).
 
+%% @doc Asks for the stop of the key, and returns true, if the caller is part of its entity. The
+%% request bypasses the queue, so it arrives before the current message counts as handled.
+-spec stop_own(remora_entity_kind:id(), Key :: term()) -> boolean().
+stop_own(Id, Name) ->
+    case [remora_entity_kind:get({inbox, remora_entity_kind:shard_of(Name, Kind)}, Kind, none)
+          || {ok, Kind} <- [remora_entity_kind:find(Id)],
+             remora_entity_process:is_part_of(Name, Kind)] of
+        [{Server, _Token}] -> tell(Server, {stop, Name}) =:= ok;
+        _ -> false
+    end.
+
 -spec init({remora_entity_kind:shard(), integer(), #kind{}}) -> {ok, #state{}}.
-init({Shard, Token, #kind{options = #{deliver := Deliver}} = Kind}) ->
-    _ = process_flag(trap_exit, true),
+init({Shard, Token, Kind}) ->
     remora_entity_process:mark_descendants(),
-    {ok, sweep(#state{kind = Kind, shard = Shard, token = Token, inbox = remora_entity_inbox:new(Deliver), running = ets:new(?MODULE, [])})}.
+    State = #state{kind = Kind, shard = Shard, now = erlang:monotonic_time(millisecond),
+                   children = remora_entity_children:new(Shard, Token, Kind)},
+    {ok, sweep([], State)}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, {error, unknown_request}, #state{}}.
 handle_call(_Request, _From, State) -> {reply, {error, unknown_request}, State}.
 
 -spec handle_cast(order(), #state{}) -> result().
-handle_cast(close, #state{phase = running} = State) -> proceed(go_on_closing(remora_entity_closing:new(entities(State)), State));
-handle_cast(close, State) -> {noreply, State};
-handle_cast(stop, State) -> proceed(stop(State));
-handle_cast({keep, Keys}, State) -> proceed(State#state{kept = maps:from_keys(Keys, []), to_revive = Keys}).
+handle_cast(Order, State) -> proceed(obey(Order, check_time(State))).
 
-%% After a pause of the VM, letters that were on their way must not reach entities whose lease has ended.
 -spec handle_info(term(), #state{}) -> result().
-handle_info(Message, Before) ->
-    #state{inbox = Inbox} = State = check_lease(Before),
-    proceed(case remora_entity_inbox:handle(Message, Inbox) of
-                {arrived, Next} when State#state.phase =:= running -> dispatch(Message, State#state{inbox = Next});
-                {arrived, Next} -> while_closing({arrived, Message}, State#state{inbox = Next});
-                {ok, Next} -> State#state{inbox = Next};
-                other -> on(Message, State)
-            end).
+handle_info(Message, State) -> proceed(on(Message, check_time(State))).
 
-check_lease(#state{kind = Kind, shard = Shard} = State) ->
+%% After a pause of the VM, no letter may reach an entity whose lease has ended.
+check_time(#state{kind = Kind, shard = Shard} = Before) ->
+    State = Before#state{now = erlang:monotonic_time(millisecond)},
     case remora_lease_clock:now(millisecond) < remora_entity_kind:lease(Shard, Kind) of
         true -> State;
         false -> stop(State)
     end.
 
-on({started, Starter, Pid, Info}, #state{phase = Phase} = State) when Phase =/= stopping -> started(Starter, Pid, Info, State);
-on({'EXIT', Pid, Reason}, #state{helpers = Helpers} = State) when is_map_key(Pid, Helpers) -> helper_ended(Pid, Reason, State);
-on({'EXIT', Pid, Reason}, State) -> exited(Pid, Reason, State);
-on({timeout, _, {start, Starter}}, #state{helpers = Helpers} = State) when is_map_key(Starter, Helpers) ->
-    _ = remora_entity_reaper:kill(Starter),
-    helper_ended(Starter, {shutdown, timeout}, State);
-on({is_slow, _} = Event, State) -> while_closing(Event, State);
-on(sweep, #state{phase = running} = State) -> sweep(State);
-on(revive, #state{kept = Kept} = State) -> State#state{to_revive = maps:keys(Kept), has_revive_timer = false};
-on(_Outdated, State) -> State.
-
-proceed(#state{phase = running, to_revive = [Key | Keys], busy = Busy} = State) when map_size(Busy) < ?KEPT_STARTS_MAX ->
-    proceed(revive(Key, check_lease(State#state{to_revive = Keys})));
-proceed(#state{phase = {closing, _}, helpers = Helpers} = State) when map_size(Helpers) =:= 0 -> proceed(while_closing(drained, State));
-proceed(#state{phase = stopping, helpers = Helpers, inbox = Inbox, running = Running} = State) when map_size(Helpers) =:= 0 ->
-    case remora_entity_inbox:is_finished(Inbox) andalso ets:info(Running, size) =:= 0 of
-        true ->
-            true = ets:delete(processes(State), self()),
-            {stop, normal, State};
-        false -> {noreply, State}
-    end;
-proceed(State) -> {noreply, State}.
-
-%% ---- Letters ----------------------------------------------------------------------------------------------------------
-
-%% The news of an exit may still be behind this letter in the mailbox.
-dispatch({_, #letter{key = Key}} = Arrival, #state{running = Running, busy = Busy} = State) ->
-    case {[Row || {_, Pid, _, _} = Row <- ets:lookup(Running, Key), is_process_alive(Pid)], Busy} of
-        {[{_, Pid, Info, _}], _} ->
-            touch(Key, State),
-            deliver(Arrival, Pid, Info, State);
-        {[], #{Key := Waiting}} -> State#state{busy = Busy#{Key := [Arrival | Waiting]}};
-        {[], #{}} ->
-            true = ets:delete(Running, Key),
-            start_entity(Key, State#state{busy = Busy#{Key => [Arrival]}})
-    end.
-
-deliver(Arrival, Pid, Info, #state{inbox = Inbox} = State) ->
-    while_closing({delivered_to, Pid}, State#state{inbox = remora_entity_inbox:deliver(Arrival, Pid, Info, Inbox)}).
-
-%% The key is no longer busy, and `Then' gets its letters in order.
-release(Key, Then, #state{busy = Busy} = State) -> lists:foldr(Then, State#state{busy = maps:remove(Key, Busy)}, maps:get(Key, Busy, [])).
-
-reject_all(Key, Why, State) ->
-    release(Key, fun(Arrival, #state{inbox = Inbox} = S) -> S#state{inbox = remora_entity_inbox:reject(Arrival, Why, Inbox)} end,
-            revive_later(Key, State)).
-
-%% ---- Entities ---------------------------------------------------------------------------------------------------------
-
-%% A tenth of the VM's processes is left for everything else.
-start_entity(Key, #state{kind = Kind, shard = Shard, token = Token, helpers = Helpers} = State) ->
-    case erlang:system_info(process_count) < erlang:system_info(process_limit) div 10 * 9 of
-        true ->
-            Starter = proc_lib:spawn_link(remora_entity_process, start, [Key, Token, Shard, self(), Kind]),
-            State#state{helpers = Helpers#{Starter => {start, Key, erlang:start_timer(?START_MS, self(), {start, Starter})}}};
-        false -> reject_all(Key, too_many_entities, State)
-    end.
-
-started(Starter, Pid, Info, #state{helpers = Helpers, running = Running, shard = Shard} = State) ->
-    case maps:take(Starter, Helpers) of
-        {{start, Key, Timer}, Others} ->
-            true = ets:insert(processes(State), {Pid, Shard, Key}),
-            true = ets:insert(Running, {Key, Pid, Info, remora_time:deadline(0)}),
-            remora_entity_process:adopt(Starter, Pid),
-            forget_starter(Starter, Timer, State),
-            release(Key, fun(Arrival, S) -> deliver(Arrival, Pid, Info, S) end, State#state{helpers = Others});
-        error -> State
-    end.
-
-forget_starter(Starter, Timer, State) ->
-    true = ets:delete(processes(State), Starter),
-    ok = erlang:cancel_timer(Timer, [{async, true}, {info, false}]).
-
-helper_ended(Helper, Reason, #state{helpers = Helpers} = Before) ->
-    State = Before#state{helpers = maps:remove(Helper, Helpers)},
-    case maps:get(Helper, Helpers) of
-        {start, Key, Timer} ->
-            forget_starter(Helper, Timer, State),
-            reject_all(Key, {start_failed, case Reason of {shutdown, Why} -> Why; _ -> Reason end}, State);
-        _ when Reason =/= normal -> exit({helper_crashed, Reason});
-        {stop, Key} -> release(Key, fun dispatch/2, State);
-        _DrainOrStopAll -> State
-    end.
-
-%% The key may already belong to the next process.
-exited(Pid, Reason, #state{running = Running, inbox = Inbox} = State) ->
-    case ets:take(processes(State), Pid) of
-        [{_, _, Key}] ->
-            _ = [ets:delete(Running, Key) || {_, Current, _, _} <- ets:lookup(Running, Key), Current =:= Pid],
-            revive_later(Key, State#state{inbox = remora_entity_inbox:exited(Pid, Reason, Inbox)});
-        [] -> State
-    end.
-
-revive_later(Key, #state{kept = Kept, has_revive_timer = false} = State) when is_map_key(Key, Kept) ->
-    _ = erlang:send_after(?REVIVE_MS, self(), revive),
-    State#state{has_revive_timer = true};
-revive_later(_Key, State) -> State.
-
-revive(Key, #state{phase = Phase, running = Running, busy = Busy} = State) ->
-    case Phase =/= running orelse is_map_key(Key, Busy) orelse ets:member(Running, Key) of
-        true -> State;
-        false -> start_entity(Key, State#state{busy = Busy#{Key => []}})
-    end.
-
-entities(#state{running = Running}) -> ets:select(Running, [{{'_', '$1', '_', '_'}, [], ['$1']}]).
-
-processes(#state{kind = #kind{processes = Processes}}) -> Processes.
-
-%% The helper calls each function with the entities and the shutdown time.
-help(Job, Steps, Pids, #state{helpers = Helpers, kind = #kind{options = #{shutdown := Shutdown}}} = State) ->
-    Helper = spawn_link(fun() -> lists:foreach(fun(Step) -> Step(Pids, Shutdown) end, Steps) end),
-    State#state{helpers = Helpers#{Helper => Job}}.
-
-%% ---- Idle entities ----------------------------------------------------------------------------------------------------
-
-touch(_Key, #state{kind = #kind{options = #{idle_timeout := infinity}}}) -> ok;
-touch(Key, #state{running = Running}) ->
-    true = ets:update_element(Running, Key, {4, remora_time:deadline(0)}),
-    ok.
-
-sweep(#state{kind = #kind{options = #{idle_timeout := infinity}}} = State) -> State;
-sweep(#state{kind = #kind{options = #{idle_timeout := Timeout}}, running = Running, busy = Busy} = State) ->
-    Room = max(1, ?IDLE_STOPS_MAX - map_size(Busy)),
-    Idle = case ets:select(Running, [{{'_', '_', '_', '$1'}, [{'<', '$1', remora_time:deadline(0) - Timeout}], ['$_']}], Room) of
-               {Rows, _More} -> Rows;
-               '$end_of_table' -> []
-           end,
-    _ = remora_time:send_on_grid(if length(Idle) >= Room -> ?SWEEP_AGAIN_MS; true -> max(?SWEEP_AGAIN_MS, Timeout div 4) end, sweep),
-    lists:foldl(fun stop_idle/2, State, Idle).
-
-stop_idle({Key, _, _, _}, #state{kept = Kept} = State) when is_map_key(Key, Kept) ->
-    touch(Key, State),
+obey(close, #state{phase = running, now = Now} = State) ->
+    self() ! poll,
+    Closing = remora_entity_closing:new(handoff(State), remora_entity_inbox:mark(), Now),
+    State#state{phase = {closing, Closing}};
+obey(close, State) ->
     State;
-stop_idle({Key, Pid, _, _}, #state{running = Running, busy = Busy} = State) ->
-    true = ets:delete(Running, Key),
-    help({stop, Key}, [fun remora_entity_process:drain/2, fun remora_entity_process:stop/2], [Pid], State#state{busy = Busy#{Key => []}}).
+obey(stop, State) ->
+    stop(State);
+obey({stop, Name}, State) ->
+    update(Name, stop, State);
+obey({keep, Names, ListedAt}, #state{kept = Before} = State) ->
+    Stopped = maps:filter(fun(_, Status) -> Status =/= listed andalso Status >= {stopped, ListedAt} end,
+                          maps:with(Names, Before)),
+    State#state{kept = maps:merge(maps:from_keys(Names, listed), Stopped), to_revive = Names}.
 
-%% ---- The end of the shard ---------------------------------------------------------------------------------------------
+on({tick, Name}, State) ->
+    update(Name, tick, State);
+on({again, Name, Event}, #state{phase = Phase} = State) when Phase =/= stopping ->
+    update(Name, Event, State);
+on({sweep, Names}, #state{phase = Phase} = State) when Phase =/= stopping ->
+    sweep(Names, State);
+on(poll, #state{phase = {closing, Closing}} = State) ->
+    poll(Closing, State);
+on(Message, #state{inbox = Inbox, now = Now} = State) ->
+    case remora_entity_mailbox:handle(Message) of
+        {Name, Events} ->
+            feed(Name, Events, State);
+        other ->
+            case remora_entity_inbox:handle(Message, Now, Inbox) of
+                {Events, Next} -> feed(Events, State#state{inbox = Next});
+                other ->
+                    from_children(remora_entity_children:handle(Message, State#state.children), State)
+            end
+    end.
 
-while_closing(Event, #state{phase = {closing, Closing}} = State) -> go_on_closing(remora_entity_closing:handle(Event, Closing), State);
-while_closing(_Event, State) -> State.
+from_children({Events, Children}, State) -> feed(Events, State#state{children = Children});
+from_children(other, State) -> State.
 
-go_on_closing({Effects, Closing}, State) -> lists:foldl(fun perform/2, State#state{phase = {closing, Closing}}, Effects).
+proceed(#state{phase = running} = State) ->
+    {noreply, revive(State)};
+proceed(#state{phase = {closing, Before}, now = Now} = State) ->
+    case remora_entity_closing:step(Now, Before) of
+        {wait, Closing} -> {noreply, revive(State#state{phase = {closing, Closing}})};
+        {finish, _} -> proceed(stop(State));
+        {Events, Closing} ->
+            proceed(check_time(feed(Events, State#state{phase = {closing, Closing}})))
+    end;
+proceed(#state{phase = stopping, keys = Keys, inbox = Inbox, kind = Kind} = State) ->
+    case map_size(Keys) =:= 0 andalso remora_entity_inbox:is_finished(Inbox) of
+        true ->
+            true = ets:delete(Kind#kind.processes, self()),
+            {stop, normal, State};
+        false ->
+            {noreply, State}
+    end.
 
-perform({dispatch, Arrival}, State) -> dispatch(Arrival, State);
-perform(finish, State) -> stop(State);
-perform({drain, Pids, Hold}, State) ->
-    _ = erlang:send_after(Hold, self(), {is_slow, Hold}),
-    help(drain, [fun remora_entity_process:drain/2], Pids, State).
+%% ---- Keys --------------------------------------------------------------------------------------
 
-stop(#state{phase = stopping} = State) -> State;
-stop(#state{inbox = Inbox, helpers = Helpers} = State) ->
-    Starting = [Pid || {Starter, {start, _, _}} <- maps:to_list(Helpers), Pid <- remora_entity_reaper:kill(Starter)],
-    help(stop_all, [fun remora_entity_process:stop/2], Starting ++ entities(State),
-         State#state{phase = stopping, busy = #{}, inbox = remora_entity_inbox:close(Inbox)}).
+feed({all_keys, Event}, #state{keys = Keys} = State) ->
+    feed([{Name, Event} || Name <- maps:keys(Keys)], State);
+feed({queued_keys, Event}, #state{keys = Keys} = State) ->
+    feed([{Name, Event} || {Name, Key} <- maps:to_list(Keys), remora_entity_key:has_queue(Key)], State);
+feed([{Name, Event} | Events], State) ->
+    feed(Events, update(Name, Event, State));
+feed([], State) ->
+    State.
+
+feed(Name, Events, State) -> feed([{Name, Event} || Event <- Events], State).
+
+update(_Name, {arrived, #entry{body = {list, Request}}}, #state{keys = Keys} = State) ->
+    Running = [Name || {Name, Key} <- maps:to_list(Keys), remora_entity_key:state(Key) =:= running],
+    remora_entity_listing:answer(Request, Running),
+    State;
+update(_Name, {drained, Process}, #state{children = Children} = State) ->
+    State#state{children = remora_entity_children:stop(Process, Children)};
+%% The news of an exit may still be behind this request in the mailbox.
+update(Name, {arrived, #entry{body = Body}} = Event, #state{keys = Keys} = State)
+  when Body =:= whereis orelse Body =:= lookup, is_map_key(Name, Keys) ->
+    Pid = remora_entity_key:pid(map_get(Name, Keys)),
+    case Pid =:= undefined orelse is_process_alive(Pid) of
+        true ->
+            step(Name, Event, State);
+        false ->
+            self() ! {again, Name, Event},
+            State
+    end;
+update(Name, Event, State) ->
+    step(Name, Event, State).
+
+step(Name, Event, #state{keys = Keys, now = Now} = Before) ->
+    Old = case Keys of #{Name := Known} -> Known; #{} -> remora_entity_key:new() end,
+    {First, Changed} = remora_entity_key:handle(Event, Now, Old),
+    Observed = observe(Name, Changed, Before),
+    {Then, Key} = remora_entity_key:advance(gate(Name, Observed), Now, Changed),
+    State = store(Name, Key, note_change(Name, Old, Key, observe(Name, Key, Observed))),
+    lists:foldl(fun(Effect, Acc) -> perform(Effect, Name, Acc) end, State, First ++ Then).
+
+observe(Name, Key, #state{phase = {closing, Closing}, now = Now} = State) ->
+    State#state{phase = {closing, remora_entity_closing:observe(Name, Key, Now, Closing)}};
+observe(_Name, _Key, State) ->
+    State.
+
+gate(Name, #state{phase = {closing, Closing}}) -> remora_entity_closing:gate(Name, Closing);
+gate(_Name, #state{}) -> open.
+
+store(Name, Key, #state{keys = Keys} = State) ->
+    case remora_entity_key:is_forgettable(Key) of
+        true -> State#state{keys = maps:remove(Name, Keys)};
+        false -> State#state{keys = Keys#{Name => Key}}
+    end.
+
+note_change(Name, Old, New, #state{kind = Kind, shard = Shard, kept = Kept} = State) ->
+    Change = processes(New) - processes(Old),
+    Change =/= 0 andalso remora_entity_kind:add(entities, Shard, Change, Kind),
+    case Change < 0 andalso is_map_key(Name, Kept) of
+        true ->
+            remora_entity_keeper:refresh(Kind, key_stopped),
+            State#state{kept = Kept#{Name := {stopped, State#state.now}}};
+        false ->
+            State
+    end.
+
+processes(Key) ->
+    case remora_entity_key:state(Key) of
+        absent -> 0;
+        backing_off -> 0;
+        _ -> 1
+    end.
+
+perform({offer, Process, Entry}, Name, #state{kind = #kind{options = #{deliver := Deliver}}} = State) ->
+    feed(Name, remora_entity_mailbox:offer(Name, Process, Entry, Deliver), State);
+perform({ack, Ref, Outcome}, _Name, #state{inbox = Inbox} = State) ->
+    State#state{inbox = remora_entity_inbox:acknowledge(Ref, Outcome, Inbox)};
+perform(flush_acks, _Name, #state{inbox = Inbox} = State) ->
+    State#state{inbox = remora_entity_inbox:flush(Inbox)};
+perform({start, How}, Name, #state{children = Children} = State) ->
+    from_children(remora_entity_children:start(Name, How, Children), State);
+perform(cancel_start, Name, #state{children = Children} = State) ->
+    from_children(remora_entity_children:cancel_starts(fun(Key) -> Key =:= Name end, Children), State);
+perform({check, Process}, Name, State) ->
+    feed(Name, remora_entity_mailbox:check(Name, Process), State);
+perform({remind, Process, Entry}, Name, State) ->
+    feed(Name, remora_entity_mailbox:remind(Name, Process, Entry), State);
+perform({stop, Process}, Name, #state{kind = #kind{options = #{shutdown := Shutdown}}} = State) ->
+    feed(Name, remora_entity_mailbox:drain(Name, Process, Shutdown), State);
+perform({interrupt, Process}, Name, State) ->
+    update(Name, {drained, Process}, State);
+perform({set_timer, Ms}, Name, State) ->
+    _ = erlang:send_after(Ms, self(), {tick, Name}),
+    State;
+perform({report, Report}, Name, #state{kind = Kind} = State) ->
+    element(1, Report) =:= forced andalso remora_entity_kind:increment(forced_stops, 1, Kind),
+    remora_entity_kind:increment(abandoned, remora_entity_log:abandoned(Report), Kind),
+    remora_entity_log:report(Kind#kind.id, Name, Report),
+    State.
+
+%% ---- Kept and idle keys ------------------------------------------------------------------------
+
+revive(#state{to_revive = [Name | Names], children = Children} = State) ->
+    case remora_entity_children:count(starting, Children) < ?KEPT_STARTS_MAX
+            andalso State#state.phase =/= stopping andalso gate(Name, State) =:= open of
+        true -> revive(revive(Name, check_time(State#state{to_revive = Names})));
+        false -> State
+    end;
+revive(State) ->
+    State.
+
+%% A key that is still backing off needs a later listing.
+revive(Name, #state{kept = Kept, phase = Phase} = Before) when map_get(Name, Kept) =:= listed,
+                                                               Phase =/= stopping ->
+    #state{keys = Keys, kind = Kind} = State = update(Name, keep, Before),
+    is_map_key(Name, Keys) andalso processes(map_get(Name, Keys)) =:= 0
+        andalso remora_entity_keeper:refresh(Kind, key_stopped),
+    State;
+revive(_Name, State) ->
+    State.
+
+sweep(_Names, #state{kind = #kind{options = #{idle_timeout := infinity}}} = State) ->
+    State;
+sweep([], #state{keys = Keys} = State) ->
+    stop_idle(maps:keys(Keys), State);
+sweep(Names, State) ->
+    stop_idle(Names, State).
+
+stop_idle(Names, #state{children = Children} = State) ->
+    stop_idle(Names, max(1, ?IDLE_STOPS_MAX - remora_entity_children:count(stopping, Children)), State).
+
+stop_idle([], _Room, #state{kind = #kind{options = #{idle_timeout := Timeout}}} = State) ->
+    _ = remora_time:send_on_grid(max(?SWEEP_AGAIN_MS, Timeout div 4), {sweep, []}),
+    State;
+stop_idle(Names, 0, State) ->
+    _ = remora_time:send_on_grid(?SWEEP_AGAIN_MS, {sweep, Names}),
+    State;
+stop_idle([Name | Names], Room, #state{kind = Kind, keys = Keys, kept = Kept, now = Now} = State) ->
+    #{idle_timeout := Timeout} = Kind#kind.options,
+    case is_map_key(Name, Keys) andalso not is_map_key(Name, Kept)
+            andalso remora_entity_key:is_unused_since(Now - Timeout, map_get(Name, Keys)) of
+        true -> stop_idle(Names, Room - 1, update(Name, idle, State));
+        false -> stop_idle(Names, Room, State)
+    end.
+
+%% ---- The end of the shard ----------------------------------------------------------------------
+
+handoff(#state{kind = Kind}) -> remora_entity_kind:get(handoff, Kind, drain).
+
+poll(Before, #state{kind = #kind{options = #{shutdown := Shutdown}}, now = Now} = State) ->
+    Closing = remora_entity_closing:set_handoff(handoff(State), Now, Before),
+    At = min(Now + ?POLL_MS, max(Now + 1, remora_entity_closing:deadline(Closing))),
+    _ = erlang:send_after(At - Now, self(), poll),
+    {Events, Reminded} = remora_entity_closing:reminders(Shutdown, Now, Closing),
+    feed(Events, State#state{phase = {closing, Reminded}}).
+
+stop(#state{phase = stopping} = State) ->
+    State;
+stop(#state{keys = Keys} = Before) ->
+    Returning = lists:usort(lists:flatmap(fun remora_entity_key:senders/1, maps:values(Keys))),
+    #state{inbox = Inbox, children = Children} = State =
+        feed({all_keys, abort}, Before#state{phase = stopping, kept = #{}}),
+    from_children(remora_entity_children:cancel_starts(fun(_) -> true end, Children),
+                  State#state{inbox = remora_entity_inbox:close(Returning, Inbox)}).

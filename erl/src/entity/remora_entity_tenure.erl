@@ -15,10 +15,7 @@
 -type effect() :: {lease, shard(), UntilMs :: integer()} | {start, shard(), Token :: integer()} | {close | stop, shard()}
                 | {kill, [shard()]}. % It is answered by `ended'.
 
--define(REPORT_MS, 250).
--define(REPORT_MIN_MS, 20).
 -define(STOP_AHEAD_MS, 250).
--define(KILL_AHEAD_MS, 50).
 -define(KILLS_PER_MS, 200). % Many entities take a while to kill, so that begins earlier.
 
 -record(shard, {token :: integer(), until :: integer(), phase = running :: running | closing | stopping | killing}).
@@ -43,13 +40,15 @@ handle(Event, Now, Before) ->
                                                        Phase <- [phase(Number, Shard, Now, Tenure)], Phase =/= Shard#shard.phase],
     Started = missing(Now, Tenure),
     Killed = [Number || {Number, #shard{phase = killing}} <- Changed],
-    {[{kill, Killed} || Killed =/= []] ++ First ++ lists:flatmap(fun orders/1, Changed ++ Started), store(Changed ++ Started, Tenure)}.
+    {First ++ [{kill, Killed} || Killed =/= []] ++ lists:flatmap(fun orders/1, Changed ++ Started),
+     store(Changed ++ Started, Tenure)}.
 
 on({answer, {Run, Close}, Until, Entities}, Now, Tenure) ->
     Wanted = maps:from_list([{Shard, {run, Token}} || {Shard, Token} <- Run] ++ [{Shard, {close, Token}} || {Shard, Token} <- Close]),
     on({answer, same, Until, Entities}, Now, Tenure#tenure{wanted = Wanted});
 on({answer, same, Until, Entities}, Now, #tenure{shards = Shards, longest_lease = Longest} = Tenure) ->
     Renewed = [{Number, Shard#shard{until = Until}} || {Number, Shard} <- maps:to_list(Shards), Shard#shard.until < Until,
+                                                       Shard#shard.phase =/= killing,
                                                        wish(Number, Shard, Tenure) =/= stop],
     {[{lease, Number, Until} || {Number, _} <- Renewed],
      store(Renewed, Tenure#tenure{until = Until, longest_lease = max(Longest, Until - Now), entities = Entities})};
@@ -87,9 +86,11 @@ orders({Number, #shard{phase = stopping}}) -> [{stop, Number}];
 orders({_, #shard{phase = killing}}) -> [].
 
 kill_time(Until, #tenure{entities = Entities, longest_lease = Longest}) ->
-    Until - ?KILL_AHEAD_MS - min(Entities div ?KILLS_PER_MS, Longest div 4).
+    remora_lease_margin:kill_time(Until) - min(Entities div ?KILLS_PER_MS, Longest div 4).
 
-stop_time(Until, #tenure{longest_lease = Longest} = Tenure) -> min(kill_time(Until, Tenure), Until - min(?STOP_AHEAD_MS, Longest div 4)).
+stop_time(Until, #tenure{longest_lease = Longest} = Tenure) ->
+    min(kill_time(Until, Tenure),
+        remora_lease_margin:stop_time(Until, min(?STOP_AHEAD_MS, Longest div 4))).
 
 %% @doc When `tick' is due.
 -spec deadline(tenure()) -> integer() | infinity.
@@ -99,11 +100,7 @@ deadline(#tenure{shards = Shards} = Tenure) ->
 
 %% @doc The time between reports. They come faster as the lease runs out.
 -spec next_report(NowMs :: integer(), tenure()) -> pos_integer().
-next_report(Now, Tenure) ->
-    case deadline(Tenure) of
-        infinity -> ?REPORT_MS;
-        At -> max(?REPORT_MIN_MS, min(?REPORT_MS, (At - Now) div 3))
-    end.
+next_report(Now, Tenure) -> remora_lease_margin:renewal_delay(Now, deadline(Tenure)).
 
 %% @doc The shards that are not to run in the last view, and still have processes.
 -spec stopping(tenure()) -> [shard()].

@@ -10,10 +10,11 @@
 -spec whereis(remora_entity_kind:id(), Key :: term()) -> pid() | undefined.
 whereis(Id, Key) ->
     Caller = self(),
-    case {remora_entity_process:is_starting(Caller, Id, Key), is_call()} of
-        {true, _} -> undefined; % OTP refuses to start a server whose name resolves.
-        {false, true} -> spawn_proxy(Id, Key, Caller);
-        {false, false} ->
+    case {get(?MODULE) =:= {Id, Key}, remora_entity_process:is_starting(Caller, Id, Key), is_call()} of
+        {true, _, _} -> Caller; % A gen_statem looks its own name up before it runs.
+        {_, true, _} -> undefined; % OTP refuses to start a server whose name resolves.
+        {_, _, true} -> spawn_proxy(Id, Key, Caller);
+        {_, _, false} ->
             case remora_entity_client:whereis(Id, Key, remora_state:call_timeout()) of
                 {ok, Pid} -> Pid;
                 {error, _} -> undefined
@@ -25,8 +26,11 @@ whereis(Id, Key) ->
 register(Id, Key, Pid) ->
     {parent, Parent} = process_info(self(), parent),
     case Pid =:= self() andalso is_pid(Parent) andalso remora_entity_process:is_starting(Parent, Id, Key) of
-        true -> yes;
-        false -> no
+        true ->
+            _ = put(?MODULE, {Id, Key}),
+            yes;
+        false ->
+            no
     end.
 
 is_call() ->
@@ -48,10 +52,9 @@ spawn_proxy(Id, Key, Caller) ->
                   end
           end).
 
-forward(Id, Key, {Caller, _} = From, Request) ->
-    IsWanted = fun() -> process_info(self(), monitored_by) =/= {monitored_by, []} end,
-    case remora_entity_client:call_server(Id, Key, Caller, Request, {while, IsWanted}) of
-        {ok, Reply} -> gen_server:reply(From, Reply);
-        {error, {maybe_handled, {exited, Reason}}} when Reason =/= noproc -> exit(Reason);
+forward(Id, Key, From, Request) ->
+    case remora_entity_client:forward(Id, Key, From, Request) of
+        ok -> ok;
+        {error, {maybe_handled, {exited, Reason}}} -> exit(Reason);
         {error, Error} -> exit(Error)
     end.

@@ -2,7 +2,7 @@
 %%% @private
 -module(remora_entity_ffi).
 
--export([start_host/4, start_caller/2, call/4, send/3, whereis/2, status/1]).
+-export([start_host/4, start_caller/2, call/4, send/3, whereis/2, lookup/2, keys/3, stop/3, status/1]).
 -export([serve_singleton/4, call_singleton/3, send_singleton/2]).
 
 -type settings() :: [{atom(), term()}]. % The latest setting comes first, and counts.
@@ -25,7 +25,7 @@ deliver(Receive) ->
 
 %% An Erlang caller can use any term as a key, but the start function takes a String.
 start_actor(Start, Key, Token) ->
-    case is_binary(Key) andalso unicode:characters_to_binary(Key) =:= Key andalso Start(Key, Token) of
+    case is_string(Key) andalso Start(Key, Token) of
         {ok, {started, Pid, Subject}} -> {ok, Pid, Subject};
         {error, {init_failed, Why}} -> {error, Why};
         {error, _} = Error -> Error;
@@ -69,6 +69,30 @@ send_singleton(Name, Encoded) -> if_encoded(Encoded, fun(Term) -> remora_singlet
 -spec whereis(binary(), binary()) -> result(pid()).
 whereis(Name, Key) -> result(remora_entity:whereis(Name, Key)).
 
+-spec lookup(binary(), binary()) -> result({some, pid()} | none).
+lookup(Name, Key) ->
+    case remora_entity:lookup(Name, Key) of
+        {ok, undefined} -> {ok, none};
+        {ok, Pid} -> {ok, {some, Pid}};
+        Error -> result(Error)
+    end.
+
+%% Erlang hosts may run keys that are no strings, and which Gleam therefore cannot address.
+-spec keys(binary(), Cursor, integer()) -> result({page, [binary()], Cursor})
+    when Cursor :: {some, remora_entity:cursor()} | none.
+keys(Name, From, Limit) ->
+    case remora_entity:keys(Name, case From of {some, Cursor} -> Cursor; none -> first end, Limit) of
+        {ok, Keys, Next} ->
+            {ok, {page, lists:filter(fun is_string/1, Keys),
+                  case Next of done -> none; _ -> {some, Next} end}};
+        Error -> result(Error)
+    end.
+
+is_string(Key) -> is_binary(Key) andalso unicode:characters_to_binary(Key) =:= Key.
+
+-spec stop(binary(), binary(), integer()) -> result(nil).
+stop(Name, Key, Ms) -> result(remora_entity:stop(Name, Key, remora_time:limited(Ms))).
+
 -spec status(binary()) ->
     result({status, pos_integer(), [{binary(), non_neg_integer()}], non_neg_integer(), non_neg_integer(), {some, binary()} | none}).
 status(Name) ->
@@ -84,7 +108,5 @@ option(Text) -> {some, remora_text:text(Text)}.
 
 result(ok) -> {ok, nil};
 result({ok, _} = Ok) -> Ok;
-result({error, {Delivery, Cause} = Error}) -> {error, {Delivery, code(Cause), remora_entity_error:format(Error)}}.
-
-code(Cause) when is_tuple(Cause) -> code(element(1, Cause));
-code(Cause) -> atom_to_binary(Cause).
+result({error, {Delivery, Cause} = Error}) ->
+    {error, {Delivery, remora_entity_error:code(Cause), remora_entity_error:format(Error)}}.

@@ -2,7 +2,7 @@
 %%% @private
 -module(remora_testing_ffi).
 
--export([start_peer/1, run/2, stop_peer/2]).
+-export([with_supervisor/2, start_peer/1, run/2, stop_peer/2]).
 -export([run_and_stay/3]).
 
 -import(remora_text, [shown/1]).
@@ -10,6 +10,45 @@
 -define(BOOT_MS, 60_000).
 
 -type text() :: binary().
+
+%% Another process is the supervisor's parent, so that the test's death stops it in order. The next
+%% test waits for that process.
+-spec with_supervisor(fun(() -> {ok, {started, pid(), term()}} | {error, term()}),
+                      fun(() -> Result)) -> Result.
+with_supervisor(Start, Run) ->
+    put(?MODULE, running) =:= undefined orelse error(<<"with_standalone cannot be nested">>),
+    Test = self(),
+    {Keeper, Monitor} = spawn_monitor(fun() -> keep_supervisor(Test, Start) end),
+    try
+        receive
+            {Keeper, started} -> Run();
+            {'DOWN', Monitor, _, _, Reason} -> error({children_did_not_start, Reason})
+        end
+    after
+        _ = erase(?MODULE),
+        true = demonitor(Monitor, [flush]),
+        Keeper ! stop,
+        await_exit(Keeper)
+    end.
+
+keep_supervisor(Test, Start) ->
+    try register(?MODULE, self()) of
+        true ->
+            _ = process_flag(trap_exit, true),
+            Monitor = monitor(process, Test),
+            Supervisor = case Start() of {ok, {started, Pid, _}} -> Pid; {error, Why} -> exit(Why) end,
+            Test ! {self(), started},
+            receive stop -> ok; {'DOWN', Monitor, _, _, _} -> ok end,
+            true = exit(Supervisor, shutdown),
+            await_exit(Supervisor)
+    catch error:badarg ->
+        await_exit(?MODULE),
+        keep_supervisor(Test, Start)
+    end.
+
+await_exit(Process) ->
+    Monitor = monitor(process, Process),
+    receive {'DOWN', Monitor, _, _, _} -> ok end.
 
 -spec start_peer(text()) -> {ok, {pid(), text()}} | {error, text()}.
 start_peer(_) when node() =:= nonode@nohost -> {error, <<"this VM is not a node; call cluster.start_node first">>};

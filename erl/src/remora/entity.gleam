@@ -3,6 +3,7 @@
 ////
 //// <!-- alone, no node -->
 //// ```gleam
+//// import gleam/option.{None}
 //// import gleam/otp/actor
 //// import gleam/otp/static_supervisor as supervisor
 //// import remora
@@ -51,6 +52,9 @@
 ////   let assert Ok(_pid) = entity.whereis(counters, "ann")
 ////   let assert Ok(status) = entity.status(counters)
 ////   let assert 1 = status.local_entities
+////   let assert Ok(entity.Page(["ann"], None)) = entity.keys(counters, None, 100)
+////   let assert Ok(Nil) = entity.stop(counters, "ann", waiting: 30_000)
+////   let assert Ok(None) = entity.lookup(counters, "ann")
 //// }
 //// ```
 ////
@@ -95,7 +99,7 @@ pub type EntityError {
   ///
   /// - `"not_started"`: this node has no child for these entities.
   /// - `"no_owner"`: no node took the key's shard in time.
-  /// - `"buffer_full"`: too many messages already wait for the shard.
+  /// - `"buffer_full"`: too many messages already wait for the shard or the key.
   /// - `"refused"`: this node is stopping, or has another number of shards.
   /// - `"start_failed"`: the start function failed.
   /// - `"too_many_entities"`: the shard's node is at its limit.
@@ -112,6 +116,14 @@ pub type EntityError {
   /// - `"bad_reply"`: the reply could not be decoded.
   MaybeHandled(code: String, detail: String)
 }
+
+/// Some of the running keys. `next` is `None` on the last page.
+pub type Page {
+  Page(keys: List(String), next: Option(Cursor))
+}
+
+/// Where the next page of `keys` begins.
+pub type Cursor
 
 /// What this node knows about the shards.
 pub type Status {
@@ -156,6 +168,7 @@ pub fn with_shards(entities: Entities(message), count: Int) -> Entities(message)
 
 /// How many messages of this node may wait for one shard, for example while it
 /// moves. Defaults to 10,000. Further messages fail with `"buffer_full"`.
+/// Messages that wait for a busy actor do not count.
 pub fn with_buffer_size(
   entities: Entities(message),
   messages: Int,
@@ -163,8 +176,8 @@ pub fn with_buffer_size(
   set(entities, BufferSize(messages))
 }
 
-/// Stops an actor that has had no `call` or `send` for this time. Its next
-/// message starts it again. By default, idle actors keep running.
+/// Stops an actor this long after it has finished its last `call` or `send`.
+/// Its next message starts it again. By default, idle actors keep running.
 pub fn with_idle_timeout(
   entities: Entities(message),
   milliseconds: Int,
@@ -172,8 +185,9 @@ pub fn with_idle_timeout(
   set(entities, IdleTimeout(milliseconds))
 }
 
-/// How long an actor has in a graceful stop for each message in its mailbox, and
-/// then to exit, before it is killed. Defaults to 5000.
+/// How long an actor has to finish its work when its node drains or stops, and
+/// then to exit, before it is killed. Defaults to 5000. Idle stops and
+/// rebalancing wait for its work without a limit.
 pub fn with_shutdown(
   entities: Entities(message),
   milliseconds: Int,
@@ -183,7 +197,8 @@ pub fn with_shutdown(
 
 /// Lists the keys whose actors run without waiting for a message, also after a
 /// move. Idle stops spare them. Each hosting node calls the function every 10
-/// seconds, and when it gains shards.
+/// seconds, when it gains shards, and before it restarts an actor that has
+/// stopped. If the function panics, the previous list stays.
 pub fn with_keep(
   entities: Entities(message),
   keys: fn() -> List(String),
@@ -266,9 +281,10 @@ pub fn typed_call(
 }
 
 /// Sends a message to the key's actor, and starts the actor if necessary. `Ok`
-/// means that the message is on its way. A graceful move or an idle stop loses no
-/// message and keeps each sender's order. A crash or a failed start can lose it,
-/// so use `call` when you need to know.
+/// means that the message is on its way. Queued messages keep their order through
+/// a move, a stop or a crash of the actor. The loss of its node can lose them, so
+/// use `call` when you need to know. While the key's queue is full, this waits
+/// for as long as the actor makes progress.
 pub fn send(
   entities: Entities(message),
   key: String,
@@ -287,6 +303,37 @@ pub fn whereis(
   do_whereis(entities.name, key)
 }
 
+/// Returns the key's actor if it is running, and starts nothing.
+pub fn lookup(
+  entities: Entities(message),
+  key: String,
+) -> Result(Option(Pid), EntityError) {
+  do_lookup(entities.name, key)
+}
+
+/// Returns a page of the keys that run anywhere in the cluster. Pass `None` for
+/// the first page, and a limit from 1 to 10,000. A key that runs throughout is
+/// listed exactly once.
+pub fn keys(
+  entities: Entities(message),
+  after cursor: Option(Cursor),
+  limit limit: Int,
+) -> Result(Page, EntityError) {
+  do_keys(entities.name, cursor, limit)
+}
+
+/// Stops the key's actor, if there is one, once it has handled the earlier
+/// messages and given its replies. Returns when it has exited. Later messages go
+/// to a new actor. Inside the actor it returns at once, and the stop follows the
+/// current message.
+pub fn stop(
+  entities: Entities(message),
+  key: String,
+  waiting milliseconds: Int,
+) -> Result(Nil, EntityError) {
+  do_stop(entities.name, key, milliseconds)
+}
+
 /// Returns this node's view of the shards.
 pub fn status(entities: Entities(message)) -> Result(Status, EntityError) {
   do_status(entities.name)
@@ -302,11 +349,39 @@ pub fn status(entities: Entities(message)) -> Result(Status, EntityError) {
 /// let rooms = entity.new("rooms without a child", codec.string)
 /// let assert Error(error) = entity.send(rooms, "lobby", "hello")
 /// let assert entity.NotDelivered("not_started", _) = error
+/// let assert True = entity.is_retryable(error)
 /// io.println(entity.describe_error(error))
 /// ```
 pub fn describe_error(error: EntityError) -> String {
   error.detail
 }
+
+/// Whether the cause may pass, so that the same request is worth another attempt.
+/// After `MaybeHandled`, retry only a request that does no harm when it is
+/// handled twice.
+pub fn is_retryable(error: EntityError) -> Bool {
+  do_is_retryable(error.code, error.detail)
+}
+
+@external(erlang, "remora_entity_error", "is_retryable")
+fn do_is_retryable(code: String, detail: String) -> Bool
+
+@external(erlang, "remora_entity_ffi", "lookup")
+fn do_lookup(name: String, key: String) -> Result(Option(Pid), EntityError)
+
+@external(erlang, "remora_entity_ffi", "keys")
+fn do_keys(
+  name: String,
+  cursor: Option(Cursor),
+  limit: Int,
+) -> Result(Page, EntityError)
+
+@external(erlang, "remora_entity_ffi", "stop")
+fn do_stop(
+  name: String,
+  key: String,
+  milliseconds: Int,
+) -> Result(Nil, EntityError)
 
 @external(erlang, "remora_entity_ffi", "start_host")
 fn start_host(

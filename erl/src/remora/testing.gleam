@@ -1,5 +1,6 @@
-//// A second node for your tests. It runs on this machine, with this VM's code
-//// and cookie, and is connected to this VM.
+//// Helps an application's tests: it runs remora with your children for the
+//// length of a test, and starts a second node. That runs on this machine, with
+//// this VM's code and cookie, and is connected to this VM.
 ////
 //// ```gleam
 //// import remora/cluster
@@ -12,7 +13,47 @@
 //// ```
 
 import gleam/erlang/process.{type Pid}
+import gleam/list
+import gleam/otp/actor
+import gleam/otp/static_supervisor as supervisor
+import gleam/otp/supervision.{type ChildSpecification}
 import gleam/result
+import remora
+
+/// Starts remora with `allow_standalone` and then the children, runs the test,
+/// and stops them all, also when the test fails or is killed. It first stops a
+/// remora that another test has left. If a child does not start, the test fails.
+///
+/// <!-- alone, no node -->
+/// ```gleam
+/// import gleam/otp/actor
+/// import remora
+/// import remora/codec
+/// import remora/entity
+/// import remora/testing
+///
+/// let rooms = entity.new("rooms", codec.string)
+/// let child = entity.supervised(rooms, fn(_, _) { actor.start(actor.new(0)) })
+/// use <- testing.with_standalone(remora.new(), [child])
+/// let assert Ok(_) = entity.whereis(rooms, "lobby")
+/// ```
+pub fn with_standalone(
+  options: remora.Builder,
+  children: List(ChildSpecification(data)),
+  run: fn() -> a,
+) -> a {
+  let start = fn() {
+    let _ = remora.shutdown(within: 10_000)
+    supervisor.new(supervisor.RestForOne)
+    |> supervisor.add(remora.supervised(remora.allow_standalone(options)))
+    |> list.fold(children, _, supervisor.add)
+    |> supervisor.start
+  }
+  with_supervisor(start, run)
+}
+
+@external(erlang, "remora_testing_ffi", "with_supervisor")
+fn with_supervisor(start: fn() -> actor.StartResult(data), run: fn() -> a) -> a
 
 /// A VM that `start_peer` has started.
 pub opaque type Peer {

@@ -1,0 +1,497 @@
+%%% @doc The life of one key on its owner, as a pure state machine.
+%%%
+%%% ```
+%%%            a message, or keep              started
+%%%   absent ---------------------> starting -----------> running
+%%%    ^  ^                          |    ^                  | it is idle, is asked to stop,
+%%%    |  |                   failed v    | retry            v moves or exits
+%%%    |  +-- nobody asks again -- backing_off <--------- stopping
+%%%    |                                  it read nothing    |
+%%%    +------------------ its tree has ended ---------------+
+%%% '''
+%%%
+%%% The queue outlives the processes. A running one is offered one message at a time, and a message
+%%% that it has not taken when it exits returns to the queue. handle/3 records what has happened,
+%%% and advance/3 then decides what to do next.
+%%% @private
+-module(remora_entity_key).
+
+-export([new/0, new/1, handle/3, advance/3]).
+-export([state/1, pid/1, has_queue/1, is_forgettable/1, is_unused_since/2]).
+-export([obstacle/2, has_obstacle/3, senders/1]).
+-export_type([key/0, state/0, event/0, effect/0, start/0, obstacle/0]).
+
+-include("remora_entity.hrl").
+
+-type ref() :: remora_entity_inbox:ref().
+-type process() :: remora_entity_mailbox:process().
+-type state() :: absent | starting | running | stopping | backing_off.
+%% Both `lease' and `turn' mean a lost lease. After the former, the channels have closed already.
+-type cause() :: drain | lease | turn.
+-type event() ::
+    %% These come from senders.
+    {arrived, #entry{}} | {call_ended, ref()} | {released | sender_lost, Channel :: pid()}
+    %% These come from the process.
+  | {started, process()} | {start_failed, Reason :: term()} | too_many_entities
+  | {taken | handled, Number :: pos_integer()} | {rejected, Why :: term()}
+  | {checked, Postponed :: non_neg_integer()} | stop | {exited, Reason :: term()} | killed | ended
+    %% These come from the shard.
+  | keep | idle | recheck | check | move
+  | {interrupt, SinceMs :: integer(), Shutdown :: timeout(), UpTo :: non_neg_integer()}
+  | abort | turn_lost | tick.
+%% A start is awaited if another entity is calling the key.
+-type start() :: #{is_awaited := boolean(), is_restart := boolean()}.
+-type effect() ::
+    {start, start()} | cancel_start
+  | {offer, process(), #entry{}} % It is answered by `taken' and `handled', or by `rejected'.
+  | {check, process()}           % It is answered by `checked' once the mailbox has been handled.
+  | {remind, process(), #entry{} | none} % The process may have discarded the question.
+  | {stop | interrupt, process()}
+  | {ack, ref(), remora_entity_outbox:outcome()}
+  | flush_acks                   % The senders answer with the calls that have ended.
+  | {set_timer, Ms :: non_neg_integer()}
+  | {report, remora_entity_log:report()}.
+%% Why the process cannot be stopped without harm at the moment.
+-type obstacle() :: backlog | starting | stopping | {handling, pos_integer()} | {replies, map()}
+                  | checking | postponed | unchecked.
+
+-define(QUEUE_MAX, 1_000_000). % Senders stop much earlier, but those that have left add up.
+-define(BACKOFF_MS, 100).
+-define(BACKOFF_MAX_MS, 5_000).
+-define(START_RETRIES_MS, 60_000). % A message outlasts failing starts for this long.
+-define(DEFERRED_MS, 500).         % A reply that is unconfirmed for this long has been deferred.
+-define(DEFERRED_MAX_MS, 30_000).  % A drain waits this long for one if `shutdown' is infinite.
+-define(INTERRUPTIONS_MAX, 2).     % After these, a drain no longer waits for the key's queue.
+-define(RECHECK_MS, 250).
+-define(REMIND_MS, 5).
+
+-record(key, {
+    state = absent :: state(),
+    queue = remora_entity_queue:new() :: remora_entity_queue:queue(),
+    process = none :: process() | none,
+    work = none :: {offered | taken, #entry{}, SinceMs :: integer()}
+                 | {checking, none, SinceMs :: integer()} | none,
+    %% The process has handled these calls, and their callers may still be waiting.
+    unanswered = #{} :: #{ref() => {SinceMs :: integer(), remora_time:deadline() | unknown}},
+    %% This is the result of the last check, unless a message has been offered since.
+    postponed = unchecked :: {Count :: non_neg_integer(), AtMs :: integer()} | unchecked,
+    stop = none :: idle | {asked, By :: [ref()]} | none,
+    interruptions = 0 :: non_neg_integer(),
+    forced_by = none :: cause() | none,
+    %% This is when the start began, the last work ended, or the lease was lost.
+    used_at = 0 :: integer(),
+    was_used = false :: boolean(),
+    failures = 0 :: non_neg_integer(),
+    retry = none :: {AtMs :: integer(), Reason :: term()} | none,
+    timer_at = none :: integer() | none
+}).
+-opaque key() :: #key{}.
+
+-spec new() -> key().
+new() -> #key{}.
+
+%% @doc The key of a process that somebody else has started.
+-spec new(process()) -> key().
+new(Process) -> #key{state = running, process = Process, was_used = true}.
+
+-spec state(key()) -> state().
+state(#key{state = State}) -> State.
+
+-spec pid(key()) -> pid() | undefined.
+pid(#key{process = {_Type, Pid, _Info}}) -> Pid;
+pid(#key{process = none}) -> undefined.
+
+-spec has_queue(key()) -> boolean().
+has_queue(#key{queue = Queue}) -> remora_entity_queue:count(Queue) > 0.
+
+-spec is_forgettable(key()) -> boolean().
+is_forgettable(#key{state = State} = Key) -> State =:= absent andalso not has_queue(Key).
+
+-spec is_unused_since(Ms :: integer(), key()) -> boolean().
+is_unused_since(Since, #key{state = State, used_at = At}) -> State =:= running andalso At < Since.
+
+%% ---- Events ------------------------------------------------------------------------------------
+
+-spec handle(event(), NowMs :: integer(), key()) -> {[effect()], key()}.
+handle({arrived, Entry}, Now, Key) ->
+    arrived(Entry, Now, Key);
+handle({taken, Number}, _Now, #key{work = {offered, #entry{number = Number} = Entry, At}} = Key) ->
+    {[], Key#key{work = {taken, Entry, At}, was_used = true, failures = 0}};
+handle({handled, Number}, Now, #key{work = {_, #entry{number = Number} = Entry, At}} = Key) ->
+    Queue = remora_entity_queue:note_service_time(Now - At, Key#key.queue),
+    UsedAt = case Key#key.state of running -> Now; _ -> Key#key.used_at end,
+    handled(Entry, Now, Key#key{work = none, used_at = UsedAt, queue = Queue});
+handle({rejected, Why}, _Now, #key{work = {offered, Entry, _}} = Key) ->
+    {refuse([Entry], Why), Key#key{work = none}};
+handle({call_ended, Ref}, Now, Key) ->
+    {[], call_ended(Ref, Now, Key)};
+handle({released, Channel}, _Now, Key) ->
+    keep_messages(Channel, Key);
+handle({sender_lost, Channel}, Now, Key) ->
+    keep_messages(Channel, end_calls(Channel, Now, Key));
+handle({started, Process}, Now, #key{state = starting} = Key) ->
+    {[], Key#key{state = running, process = Process, used_at = Now, was_used = false,
+                 forced_by = none}};
+handle({start_failed, _}, Now, #key{state = starting, forced_by = Cause} = Key) when Cause =/= none ->
+    prepend([{report, {forced, Cause, #{}}} || Cause =:= drain],
+            handle(ended, Now, Key#key{state = stopping}));
+handle({start_failed, Reason}, Now, #key{state = starting} = Key) ->
+    start_failed(Reason, Now, Key#key{state = backing_off, stop = none});
+handle(too_many_entities, _Now, #key{state = starting} = Key) ->
+    refuse_queued(fun(_) -> true end, too_many_entities, Key#key{state = absent});
+handle({checked, Postponed}, Now, #key{work = {checking, _, _}} = Key) ->
+    {[], Key#key{work = none, postponed = {Postponed, Now}}};
+handle({exited, Reason}, Now, #key{process = {_, _, _}} = Key) ->
+    exited(Reason, Now, Key);
+handle(killed, _Now, #key{state = stopping, forced_by = none} = Key) ->
+    {[{report, {forced, shutdown, #{}}}], Key};
+handle(ended, _Now, #key{state = stopping, retry = Retry, stop = Stop} = Key) ->
+    State = case Retry of none -> absent; _ -> backing_off end,
+    {[{ack, Ref, {reply, ok}} || {asked, Refs} <- [Stop], Ref <- Refs],
+     Key#key{state = State, stop = none, forced_by = none}};
+handle(keep, Now, #key{state = absent} = Key) ->
+    start(false, Now, Key);
+handle(keep, Now, #key{state = backing_off, retry = {At, _}} = Key) when Now >= At ->
+    start(false, Now, Key);
+handle(stop, _Now, #key{state = State} = Key) when State =:= starting; State =:= running ->
+    {[], ask_to_stop([], Key)};
+handle(Timer, Now, #key{state = running, work = {_, Entry, At}, process = Process} = Key)
+  when Timer =:= tick; Timer =:= check; Timer =:= idle ->
+    Delay = case Entry of none -> ?RECHECK_MS; #entry{} -> ?REMIND_MS end,
+    {[{remind, Process, Entry} || Now - At >= Delay], expire(Now, Key)};
+handle(idle, Now, #key{state = running, stop = none} = Key) ->
+    {[], expire(Now, Key#key{stop = idle, postponed = unchecked})};
+handle(recheck, _Now, Key) ->
+    {[], Key#key{postponed = unchecked}};
+handle(check, Now, #key{state = running} = Key) ->
+    settle(Now, expire(Now, Key));
+handle(move, _Now, #key{state = running} = Key) ->
+    stop(Key);
+%% The next owner can take the queue of a key whose start is overdue.
+handle({interrupt, Since, Shutdown, UpTo}, Now, #key{state = starting, used_at = At} = Key) ->
+    case Now - max(Since, At) >= Shutdown andalso obstacle(UpTo, Key) =:= starting of
+        true -> {[cancel_start], Key#key{forced_by = drain}};
+        false -> {[], Key}
+    end;
+handle({interrupt, Since, Shutdown, _UpTo}, Now, Key) ->
+    interrupt_if_overdue(Since, Shutdown, Now, Key);
+handle(abort, Now, Key) ->
+    abort(Now, Key);
+handle(turn_lost, Now, #key{state = running} = Key) ->
+    {[], Key#key{state = stopping, forced_by = turn, used_at = Now}};
+handle(tick, Now, Key) ->
+    {[], expire(Now, Key)};
+handle(_Outdated, _Now, Key) ->
+    {[], Key}.
+
+arrived(#entry{body = lookup, ref = Ref}, _Now, #key{state = running} = Key) ->
+    {[{ack, Ref, {reply, pid(Key)}}], Key};
+arrived(#entry{body = lookup, ref = Ref}, _Now, Key) ->
+    {[{ack, Ref, {reply, undefined}}], Key};
+arrived(#entry{mode = Mode, body = Body} = Entry, Now, #key{retry = {At, Reason}} = Key)
+  when Mode =/= send, Body =/= stop, At - Now > ?BACKOFF_MS ->
+    {refuse([Entry], {start_failed, Reason}), Key};
+arrived(Entry, _Now, #key{queue = Queue, stop = Stop} = Key) ->
+    case remora_entity_queue:count(Queue) < ?QUEUE_MAX of
+        true ->
+            {[], Key#key{queue = remora_entity_queue:add(Entry, Queue),
+                         stop = case Stop of idle -> none; _ -> Stop end}};
+        false ->
+            {refuse([Entry], buffer_full), Key}
+    end.
+
+handled(#entry{ref = Ref, mode = {call, Deadline}}, Now, #key{unanswered = Unanswered} = Key)
+  when Deadline > Now ->
+    {[{ack, Ref, handled}], Key#key{unanswered = Unanswered#{Ref => {Now, Deadline}}}};
+handled(#entry{ref = Ref}, _Now, Key) ->
+    {[{ack, Ref, {delivered, pid(Key)}}], Key}.
+
+%% The idle time begins when a deferred reply has been given.
+call_ended(Ref, Now, #key{work = {Stage, #entry{ref = Ref, mode = {call, _}} = Entry, At}} = Key) ->
+    Key#key{work = {Stage, Entry#entry{mode = {call, Now}}, At}};
+call_ended(Ref, Now, #key{unanswered = Unanswered} = Key) ->
+    case maps:take(Ref, Unanswered) of
+        {{At, _}, Rest} when Now - At >= ?DEFERRED_MS -> Key#key{unanswered = Rest, used_at = Now};
+        {_, Rest} -> Key#key{unanswered = Rest};
+        error -> Key#key{queue = remora_entity_queue:cancel(Ref, Now, Key#key.queue)}
+    end.
+
+end_calls(Channel, Now, Key) ->
+    IsItsCall = fun(#entry{ref = {From, _}} = Entry) -> From =:= Channel andalso is_call(Entry) end,
+    {_, Queue} = remora_entity_queue:extract(IsItsCall, Key#key.queue),
+    lists:foldl(fun(Ref, Acc) -> call_ended(Ref, Now, Acc) end, Key#key{queue = Queue},
+                [Ref || {From, _} = Ref <- in_process(Key), From =:= Channel]).
+
+%% The sender will not take its messages back, so this owner has to deliver them.
+keep_messages(Channel, #key{work = Work} = Key) ->
+    IsIts = fun(#entry{ref = {From, _}} = Entry) -> From =:= Channel andalso not is_call(Entry) end,
+    {Queued, Others} = remora_entity_queue:extract(IsIts, Key#key.queue),
+    Kept = [Entry#entry{mode = kept} || Entry <- Queued],
+    Offered = [Entry#entry{mode = kept} || {_, #entry{} = Entry, _} <- [Work], IsIts(Entry)],
+    {[{ack, Ref, kept} || #entry{ref = Ref} <- Offered ++ Kept],
+     Key#key{queue = lists:foldl(fun remora_entity_queue:add/2, Others, Kept),
+             work = case Offered of [Entry] -> setelement(2, Work, Entry); [] -> Work end}}.
+
+%% A sender that hangs does not report the end of its calls, and postponed events can be handled
+%% without a routed message.
+expire(Now, #key{unanswered = Unanswered, postponed = Postponed} = Key) ->
+    Key#key{unanswered = maps:filter(fun(_, {_, Deadline}) -> Deadline > Now end, Unanswered),
+            postponed = case Postponed of
+                            {Count, At} when Count > 0, Now - At >= ?RECHECK_MS,
+                                             Key#key.state =:= running -> unchecked;
+                            _ -> Postponed
+                        end}.
+
+%% ---- Starts and exits --------------------------------------------------------------------------
+
+start(IsAwaited, Now, #key{was_used = WasUsed} = Key) ->
+    {[{start, #{is_awaited => IsAwaited, is_restart => WasUsed}}],
+     Key#key{state = starting, retry = none, used_at = Now}}.
+
+%% Callers learn of the failure at once. Other messages wait for the next attempt.
+start_failed(Reason, Now, #key{failures = Failures} = Before) ->
+    Backoff = min(?BACKOFF_MS bsl min(Failures, 16), ?BACKOFF_MAX_MS),
+    Fails = fun(#entry{body = stop}) -> false;
+               (#entry{mode = Mode, arrived_at = At}) ->
+                    (Mode =/= send andalso Mode =/= kept) orelse Reason =:= ignore
+                        orelse Now - At >= ?START_RETRIES_MS
+            end,
+    {Refusals, Key} = refuse_queued(Fails, {start_failed, Reason}, Before),
+    {[{report, {start_failed, Reason}} | Refusals],
+     Key#key{failures = Failures + 1, retry = {Now + Backoff, Reason}}}.
+
+exited(Reason, Now, #key{work = {offered, Entry, _}, forced_by = Cause} = Key) when Cause =/= lease ->
+    exited(Reason, Now, Key#key{work = none, queue = remora_entity_queue:add(Entry, Key#key.queue)});
+exited(Reason, Now, #key{state = State, was_used = HasRead} = Before) ->
+    Effects = [{ack, Ref, {maybe_handled, {exited, Reason}}} || Ref <- in_process(Before)]
+        ++ report_exit(Reason, Before),
+    Key = Before#key{state = stopping, process = none, work = none, unanswered = #{},
+                     postponed = unchecked},
+    IsFailedStart = State =:= running andalso not HasRead
+        andalso (has_queue(Key)
+                 orelse (is_crash(Reason) andalso Now - Key#key.used_at < ?BACKOFF_MAX_MS)),
+    %% One such exit may be a coincidence. More would restart the key in a tight loop.
+    case {IsFailedStart, Key#key.failures} of
+        {false, _} -> {Effects, Key#key{failures = 0}};
+        {true, 0} -> {Effects, Key#key{failures = 1, retry = {Now, Reason}}};
+        {true, _} -> prepend(Effects, start_failed(Reason, Now, Key))
+    end.
+
+report_exit(Reason, #key{forced_by = none, work = Work}) ->
+    [{report, {crashed, Reason}} || {taken, Entry, _} <- [Work], not is_call(Entry), is_crash(Reason)];
+%% When a lease ends, nobody asks about the most recent calls, which have probably been answered.
+report_exit(Reason, #key{forced_by = Cause, work = Work, unanswered = Unanswered} = Key) ->
+    Deferred = [At || {At, _} <- maps:values(Unanswered),
+                      Cause =:= drain orelse Key#key.used_at - At >= ?DEFERRED_MS],
+    Loss = #{unfinished => length([Work || Work =/= none]), unanswered => length(Deferred),
+             postponed => lists:sum([Count || {Count, _} <- [Key#key.postponed]])},
+    IsHarmed = lists:sum(maps:values(Loss)) > 0 orelse {Cause, Reason} =:= {drain, killed},
+    [{report, {forced, Cause, Loss}} || IsHarmed].
+
+is_crash({shutdown, _}) -> false;
+is_crash(Reason) -> Reason =/= normal andalso Reason =/= shutdown.
+
+%% ---- Stops -------------------------------------------------------------------------------------
+
+ask_to_stop(Refs, #key{stop = {asked, Earlier}} = Key) -> Key#key{stop = {asked, Refs ++ Earlier}};
+ask_to_stop(Refs, Key) -> Key#key{stop = {asked, Refs}}.
+
+stop(#key{process = Process} = Key) -> {[{stop, Process}], Key#key{state = stopping}}.
+
+interrupt(Cause, #key{process = Process} = Key) ->
+    {[{interrupt, Process}], Key#key{state = stopping, forced_by = Cause}}.
+
+%% In a drain, each message and each deferred reply has the `shutdown' time.
+interrupt_if_overdue(Since, Shutdown, Now, #key{state = State} = Key) ->
+    Patience = case Shutdown of infinity -> ?DEFERRED_MAX_MS; _ -> Shutdown end,
+    IsOverdue = case Key of
+                    #key{work = {_, _, At}} -> Now - max(Since, At) >= Shutdown;
+                    #key{postponed = {Events, _}} when Events > 0 -> Now - Since >= Patience;
+                    #key{state = backing_off} -> Now - Since >= Patience;
+                    #key{} -> Now - Since >= Patience andalso has_deferred(Patience, Now, Key)
+                end,
+    case IsOverdue of
+        true when State =:= running ->
+            Count = Key#key.interruptions + 1,
+            IsGivenUp = fun(Entry) -> Count >= ?INTERRUPTIONS_MAX andalso is_kept(Entry) end,
+            {Report, Rest} = abandon_queue(drain, IsGivenUp, Key#key{interruptions = Count}),
+            prepend(Report, interrupt(drain, Rest));
+        true when State =:= backing_off -> abandon_queue(drain, fun is_kept/1, Key);
+        _ -> {[], Key}
+    end.
+
+%% The channels close next, and their senders take back whatever is not acknowledged. So the callers
+%% of the process have to watch it themselves.
+abort(Now, #key{state = State} = Before) ->
+    {Report, Emptied} = abandon_queue(lease, fun(_) -> true end, Before),
+    Effects = [{ack, Ref, {delivered, pid(Before)}} || Ref <- in_process(Before)] ++ Report,
+    Key = Emptied#key{retry = none, used_at = Now},
+    if Key#key.process =/= none -> prepend(Effects, interrupt(lease, Key));
+       State =:= starting; State =:= stopping -> {Effects, Key#key{forced_by = lease}};
+       true -> {Effects, Key#key{state = absent}}
+    end.
+
+abandon_queue(Cause, Predicate, Key) ->
+    {Entries, Queue} = remora_entity_queue:extract(Predicate, Key#key.queue),
+    {report_kept(Cause, Entries), Key#key{queue = Queue}}.
+
+%% No sender is left to log the loss of these.
+report_kept(Cause, Entries) ->
+    Count = length(lists:filter(fun is_kept/1, Entries)),
+    [{report, {dropped, Cause, Count}} || Count > 0].
+
+%% ---- What to do next ---------------------------------------------------------------------------
+
+-spec advance(remora_entity_queue:gate(), NowMs :: integer(), key()) -> {[effect()], key()}.
+advance({_, _} = Gate, Now, #key{interruptions = Count} = Key) when Count >= ?INTERRUPTIONS_MAX ->
+    advance(none, Gate, Now, Key);
+advance(Gate, Now, #key{queue = Before} = Key) ->
+    case remora_entity_queue:count(Before) of
+        0 ->
+            advance(none, Gate, Now, Key);
+        _ ->
+            {Next, Queue} = remora_entity_queue:next(Gate, Now, Before),
+            advance(Next, Gate, Now, Key#key{queue = Queue})
+    end.
+
+advance(_Next, _Gate, _Now, #key{state = starting} = Key) ->
+    {[], Key};
+advance(#entry{body = stop, ref = Ref} = Entry, Gate, Now, #key{state = State, work = none} = Key) ->
+    case State =:= running orelse State =:= stopping of
+        true -> advance(Gate, Now, ask_to_stop([Ref], dequeue(Entry, Key)));
+        false -> prepend([{ack, Ref, {reply, ok}}], advance(Gate, Now, dequeue(Entry, Key)))
+    end;
+advance(#entry{body = whereis} = Entry, Gate, Now, #key{state = running, stop = none} = Key) ->
+    locate(Entry, Gate, Now, Key);
+advance(Next, Gate, Now, #key{state = running, work = none} = Key) ->
+    use_process(Next, Gate, Now, Key);
+advance(Next, _Gate, Now, #key{state = running, work = {_, _, At}, stop = Stop} = Key)
+  when Next =/= none; Stop =/= none ->
+    wake_at(Now + min(?REMIND_MS + (Now - At) div 4, ?RECHECK_MS), Now, Key);
+advance(_Next, _Gate, Now, #key{state = backing_off, retry = {At, _}} = Key) when Now < At ->
+    wake_at(At, Now, Key);
+advance(#entry{} = Entry, _Gate, Now, #key{state = State} = Key)
+  when State =:= absent; State =:= backing_off ->
+    start(Entry#entry.is_from_entity andalso is_call(Entry), Now, Key);
+advance(none, _Gate, Now, #key{state = backing_off, retry = {At, _}} = Key) ->
+    case At + ?BACKOFF_MAX_MS of
+        ForgetAt when Now < ForgetAt -> wake_at(ForgetAt, Now, Key);
+        _ -> {[], Key#key{state = absent, failures = 0, retry = none}}
+    end;
+advance(_Next, _Gate, _Now, Key) ->
+    {[], Key}.
+
+use_process(none, open, _Now, #key{stop = none} = Key) ->
+    {[], Key};
+use_process(none, _ClosingGate, Now, #key{stop = none} = Key) ->
+    settle(Now, Key);
+use_process(Next, Gate, Now, #key{stop = none} = Key) ->
+    offer(Next, Gate, Now, Key);
+%% A process that asks for its stop as it starts would otherwise restart without end.
+use_process(#entry{} = Next, Gate, Now, #key{stop = {asked, []}, was_used = false} = Key) ->
+    offer(Next, Gate, Now, Key);
+use_process(_Next, _Gate, _Now, #key{postponed = {0, _}, unanswered = Unanswered} = Key)
+  when map_size(Unanswered) =:= 0 ->
+    stop(Key);
+%% A deferred reply or a postponed event may depend on a later message, so those keep flowing.
+use_process(Next, Gate, Now, #key{stop = Stop, postponed = Postponed} = Key) ->
+    IsDeferring = has_deferred(?DEFERRED_MS, Now, Key)
+        orelse (Postponed =/= unchecked andalso element(1, Postponed) > 0),
+    if IsDeferring, Stop =:= idle ->
+           advance(Gate, Now, Key#key{stop = none, used_at = Now});
+       IsDeferring, Next =/= none ->
+           offer(Next, Gate, Now, Key);
+       true ->
+           {Effects, Settling} = settle(Now, Key),
+           prepend(Effects, wake_at(Now + ?RECHECK_MS, Now, Settling))
+    end.
+
+%% A `whereis' need not wait for the message before it to be handled, only to be in the mailbox.
+offer(#entry{body = whereis} = Entry, Gate, Now, Key) ->
+    locate(Entry, Gate, Now, Key);
+offer(Entry, Gate, Now, #key{process = Process} = Key) ->
+    Offered = dequeue(Entry, Key#key{work = {offered, Entry, Now}, postponed = unchecked}),
+    prepend([{offer, Process, Entry}], advance(Gate, Now, Offered)).
+
+locate(#entry{ref = Ref} = Entry, Gate, Now, Key) ->
+    prepend([{ack, Ref, {delivered, pid(Key)}}, flush_acks],
+            advance(Gate, Now, dequeue(Entry, Key#key{used_at = Now, was_used = true}))).
+
+%% Finds out whether the process has work left.
+settle(_Now, #key{unanswered = Unanswered} = Key) when map_size(Unanswered) > 0 ->
+    {[flush_acks], Key};
+settle(Now, #key{postponed = unchecked, process = Process} = Key) ->
+    {[{check, Process}], Key#key{work = {checking, none, Now}}};
+settle(_Now, Key) ->
+    {[], Key}.
+
+wake_at(At, Now, #key{timer_at = Set} = Key) when is_integer(Set), Now < Set, Set =< At -> {[], Key};
+wake_at(At, Now, Key) -> {[{set_timer, At - Now}], Key#key{timer_at = At}}.
+
+%% ---- For a closing shard -----------------------------------------------------------------------
+
+%% @doc The entries up to that number have to be handled here.
+-spec obstacle(UpTo :: non_neg_integer(), key()) -> obstacle() | none.
+obstacle(UpTo, Key) ->
+    case {has_obstacle(backlog, UpTo, Key), Key} of
+        {true, _} -> backlog;
+        {_, #key{state = State}} when State =:= starting; State =:= stopping -> State;
+        {_, #key{state = State}} when State =/= running -> none;
+        {_, #key{work = {checking, _, _}}} -> checking;
+        {_, #key{work = {_, #entry{number = Number}, _}}} -> {handling, Number};
+        {_, #key{unanswered = Calls}} when map_size(Calls) > 0 -> {replies, Calls};
+        {_, #key{postponed = unchecked}} -> unchecked;
+        {_, #key{postponed = {0, _}}} -> none;
+        {_, #key{}} -> postponed
+    end.
+
+%% @doc Whether an earlier obstacle is still there, whatever the process has begun since.
+-spec has_obstacle(obstacle(), UpTo :: non_neg_integer(), key()) -> boolean().
+has_obstacle(backlog, _UpTo, #key{interruptions = Count}) when Count >= ?INTERRUPTIONS_MAX ->
+    false;
+has_obstacle(backlog, _UpTo, #key{state = backing_off, queue = Queue}) ->
+    lists:any(fun is_kept/1, remora_entity_queue:to_list(Queue));
+has_obstacle(backlog, UpTo, #key{queue = Queue}) ->
+    remora_entity_queue:has_backlog(UpTo, Queue);
+has_obstacle({replies, Earlier}, _UpTo, Key) ->
+    any_unanswered(fun(Ref, _At) -> is_map_key(Ref, Earlier) end, Key);
+has_obstacle(postponed, _UpTo, #key{state = State, postponed = Postponed}) ->
+    State =:= running andalso (Postponed =:= unchecked orelse element(1, Postponed) > 0);
+has_obstacle(Obstacle, UpTo, Key) ->
+    obstacle(UpTo, Key) =:= Obstacle.
+
+%% @doc The channels whose letters are in the queue.
+-spec senders(key()) -> [pid()].
+senders(#key{queue = Queue}) ->
+    lists:usort([Channel || #entry{ref = {Channel, _}} <- remora_entity_queue:to_list(Queue)]).
+
+%% ---- Helpers -----------------------------------------------------------------------------------
+
+is_call(#entry{mode = Mode}) -> is_tuple(Mode).
+
+is_kept(#entry{mode = Mode}) -> Mode =:= kept.
+
+in_process(#key{work = Work, unanswered = Unanswered}) ->
+    [Ref || {_, #entry{ref = Ref}, _} <- [Work]] ++ maps:keys(Unanswered).
+
+has_deferred(Ms, Now, Key) -> any_unanswered(fun(_Ref, At) -> Now - At >= Ms end, Key).
+
+%% It stops at the first match, because thousands of callers may wait for one key.
+any_unanswered(Predicate, #key{unanswered = Unanswered}) ->
+    any_call(Predicate, maps:next(maps:iterator(Unanswered))).
+
+any_call(_Predicate, none) -> false;
+any_call(Predicate, {Ref, {At, _}, Rest}) ->
+    Predicate(Ref, At) orelse any_call(Predicate, maps:next(Rest)).
+
+dequeue(Entry, #key{queue = Queue} = Key) -> Key#key{queue = remora_entity_queue:remove(Entry, Queue)}.
+
+refuse_queued(Predicate, Why, Key) ->
+    {Entries, Queue} = remora_entity_queue:extract(Predicate, Key#key.queue),
+    {refuse(Entries, Why), Key#key{queue = Queue}}.
+
+refuse(Entries, Why) ->
+    [{ack, Ref, {not_delivered, Why}} || #entry{ref = Ref} <- Entries]
+        ++ report_kept({not_delivered, Why}, Entries).
+
+prepend(First, {Effects, Key}) -> {First ++ Effects, Key}.
