@@ -1,5 +1,7 @@
 %% Runs the manual's account.erl as an entity. It records each deposit that arrives, and that it is alive, so that two
 %% instances at once leave a trace even if one gets no messages.
+%%
+%% Some accounts misbehave: 2 is slow, 3 exits after each deposit, 4 asks to be stopped, and the tellers overload 5.
 -module(chaos_account).
 -behaviour(gen_server).
 
@@ -7,6 +9,8 @@
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 -define(ALIVE_EVERY_MS, 250).
+-define(AUDIT_MS, 40).
+-define(SLOW_MS, 1_200).
 
 %% The short idle timeout makes deposits race with idle stops.
 child_spec() ->
@@ -25,7 +29,21 @@ init({Key, Token}) ->
 
 handle_call({deposit, Id}, From, Account) ->
     record(handled, #{id => Id}),
-    account:handle_call({deposit, 1}, From, Account).
+    misbehave(maps:get(key, get(instance)), account:handle_call({deposit, 1}, From, Account));
+handle_call(audit, _From, Account) ->
+    timer:sleep(?AUDIT_MS),
+    {reply, ok, Account}.
+
+misbehave(<<"2">>, Result) ->
+    rand:uniform(20) =:= 1 andalso timer:sleep(?SLOW_MS),
+    Result;
+misbehave(<<"3">>, {reply, Balance, Account}) ->
+    {stop, normal, Balance, Account};
+misbehave(<<"4">> = Key, Result) ->
+    ok = remora_entity:stop(accounts, Key),
+    Result;
+misbehave(_Key, Result) ->
+    Result.
 
 handle_cast(Request, Account) -> account:handle_cast(Request, Account).
 

@@ -20,6 +20,9 @@ deposit(Key) ->
     chaos_log:bank(deposit, #{key => Key, id => Id, began => Began, result => Result}),
     Result.
 
+%% These calls come faster than the account answers them, and must not starve its deposits.
+audit() -> remora_entity:call(accounts, <<"5">>, audit, 300).
+
 init(Accounts) ->
     process_flag(trap_exit, true),
     self() ! deposit,
@@ -33,6 +36,7 @@ handle_cast(_Request, State) -> {noreply, State}.
 handle_info(deposit, {Accounts, InFlight}) ->
     Key = integer_to_binary(rand:uniform(rand:uniform(Accounts))),
     spawn_monitor(chaos_workload, unless_suspended, [fun() -> deposit(Key) end, suspended]),
+    spawn(chaos_workload, unless_suspended, [fun audit/0, suspended]),
     erlang:send_after(?DEPOSIT_EVERY_MS, self(), deposit),
     {noreply, {Accounts, InFlight + 1}};
 handle_info({'DOWN', _, process, _, _}, {Accounts, InFlight}) ->
