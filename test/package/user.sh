@@ -59,7 +59,7 @@ gleam_run() (
   checksum=$(sha256sum <"$tarball" | cut -c -64 | tr a-f A-F)
   for name in "remora-$version" "$checksum"; do install -D "$tarball" "$HOME/.cache/gleam/hex/hexpm/packages/$name.tar"; done
   cd "$HOME/gleam" && mkdir src && sed -i "s/@version@/$version/; s/@checksum@/$checksum/" manifest.toml &&
-    sed '1,/^```gleam$/d; /^```$/,$d; s/with_cluster_size(3)/with_cluster_size(1)/' /src/README.md >src/hello.gleam && visits gleam run && ! grep -i warning "$dir/said" &&
+    sed '1,/^```gleam$/d; /^```$/,$d; s/with_cluster_size(3)/with_cluster_size(1)/; s/sleep_forever()/sleep(0)/' /src/README.md >src/hello.gleam && visits gleam run && ! grep -i warning "$dir/said" &&
     visits env "$named" gleam run && ! grep -iE 'warning|standalone' "$dir/said"
 )
 gleam_without_a_node() (
