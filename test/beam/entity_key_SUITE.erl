@@ -36,7 +36,8 @@ failed_starts_back_off(_) ->
     Minute = lists:append(lists:duplicate(660, [call, fail, {wait, 100}])),
     #world{starts = Starts, acks = Acks} = run([send | Minute], #world{}),
     ?assert(Starts >= 12 andalso Starts =< 20),
-    ?assertEqual({not_delivered, {start_failed, no_database}}, maps:get(1, Acks)).
+    ?assertEqual({not_delivered, {start_failed, no_database}}, maps:get(1, Acks)),
+    ?assertEqual(#{}, (run([send, {wait, 120_000}, fail], #world{}))#world.acks).
 
 history(Seed, Fault) ->
     rand:seed(exsss, Seed),

@@ -58,7 +58,8 @@
 -define(QUEUE_MAX, 1_000_000). % Senders stop much earlier, but those that have left add up.
 -define(BACKOFF_MS, 100).
 -define(BACKOFF_MAX_MS, 5_000).
--define(START_RETRIES_MS, 60_000). % A message outlasts failing starts for this long.
+-define(START_RETRIES_MS, 60_000). % A message outlasts failing starts for this long,
+-define(START_RETRIES, 16).        % and for this many, in case it had long been queued.
 -define(DEFERRED_MS, 500).         % A reply that is unconfirmed for this long has been deferred.
 -define(DEFERRED_MAX_MS, 30_000).  % A drain waits this long for one if `shutdown' is infinite.
 -define(INTERRUPTIONS_MAX, 2).     % After these, a drain no longer waits for the key's queue.
@@ -254,7 +255,7 @@ start_failed(Reason, Now, #key{failures = Failures} = Before) ->
     Fails = fun(#entry{body = stop}) -> false;
                (#entry{mode = Mode, arrived_at = At}) ->
                     (Mode =/= send andalso Mode =/= kept) orelse Reason =:= ignore
-                        orelse Now - At >= ?START_RETRIES_MS
+                        orelse (Failures >= ?START_RETRIES andalso Now - At >= ?START_RETRIES_MS)
             end,
     {Refusals, Key} = refuse_queued(Fails, {start_failed, Reason}, Before),
     {[{report, {start_failed, Reason}} | Refusals],
@@ -262,12 +263,12 @@ start_failed(Reason, Now, #key{failures = Failures} = Before) ->
 
 exited(Reason, Now, #key{work = {offered, Entry, _}, forced_by = Cause} = Key) when Cause =/= lease ->
     exited(Reason, Now, Key#key{work = none, queue = remora_entity_queue:add(Entry, Key#key.queue)});
-exited(Reason, Now, #key{state = State, was_used = HasRead} = Before) ->
+exited(Reason, Now, #key{state = State, was_used = WasUsed} = Before) ->
     Effects = [{ack, Ref, {maybe_handled, {exited, Reason}}} || Ref <- in_process(Before)]
         ++ report_exit(Reason, Before),
     Key = Before#key{state = stopping, process = none, work = none, unanswered = #{},
                      postponed = unchecked},
-    IsFailedStart = State =:= running andalso not HasRead
+    IsFailedStart = State =:= running andalso not WasUsed
         andalso (has_queue(Key)
                  orelse (is_crash(Reason) andalso Now - Key#key.used_at < ?BACKOFF_MAX_MS)),
     %% One such exit may be a coincidence. More would restart the key in a tight loop.
@@ -280,13 +281,12 @@ exited(Reason, Now, #key{state = State, was_used = HasRead} = Before) ->
 report_exit(Reason, #key{forced_by = none, work = Work}) ->
     [{report, {crashed, Reason}} || {taken, Entry, _} <- [Work], not is_call(Entry), is_crash(Reason)];
 %% When a lease ends, nobody asks about the most recent calls, which have probably been answered.
-report_exit(Reason, #key{forced_by = Cause, work = Work, unanswered = Unanswered} = Key) ->
+report_exit(_Reason, #key{forced_by = Cause, work = Work, unanswered = Unanswered} = Key) ->
     Deferred = [At || {At, _} <- maps:values(Unanswered),
                       Cause =:= drain orelse Key#key.used_at - At >= ?DEFERRED_MS],
     Loss = #{unfinished => length([Work || Work =/= none]), unanswered => length(Deferred),
              postponed => lists:sum([Count || {Count, _} <- [Key#key.postponed]])},
-    IsHarmed = lists:sum(maps:values(Loss)) > 0 orelse {Cause, Reason} =:= {drain, killed},
-    [{report, {forced, Cause, Loss}} || IsHarmed].
+    [{report, {forced, Cause, Loss}} || Cause =:= drain orelse lists:sum(maps:values(Loss)) > 0].
 
 is_crash({shutdown, _}) -> false;
 is_crash(Reason) -> Reason =/= normal andalso Reason =/= shutdown.
@@ -294,7 +294,7 @@ is_crash(Reason) -> Reason =/= normal andalso Reason =/= shutdown.
 %% ---- Stops -------------------------------------------------------------------------------------
 
 ask_to_stop(Refs, #key{stop = {asked, Earlier}} = Key) -> Key#key{stop = {asked, Refs ++ Earlier}};
-ask_to_stop(Refs, Key) -> Key#key{stop = {asked, Refs}}.
+ask_to_stop(Refs, Key) -> Key#key{stop = {asked, Refs}, postponed = unchecked}.
 
 stop(#key{process = Process} = Key) -> {[{stop, Process}], Key#key{state = stopping}}.
 
@@ -346,10 +346,10 @@ report_kept(Cause, Entries) ->
 advance({_, _} = Gate, Now, #key{interruptions = Count} = Key) when Count >= ?INTERRUPTIONS_MAX ->
     advance(none, Gate, Now, Key);
 advance(Gate, Now, #key{queue = Before} = Key) ->
-    case remora_entity_queue:count(Before) of
-        0 ->
+    case has_queue(Key) of
+        false ->
             advance(none, Gate, Now, Key);
-        _ ->
+        true ->
             {Next, Queue} = remora_entity_queue:next(Gate, Now, Before),
             advance(Next, Gate, Now, Key#key{queue = Queue})
     end.
