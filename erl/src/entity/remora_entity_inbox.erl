@@ -16,6 +16,7 @@
 
 -define(BATCH_MAX, 64).
 -define(BATCH_MS, 100).
+-define(CALLS_BATCH_MS, 350). % No sender waits to hear that its calls were handled.
 %% A closing inbox waits this long for the senders that have used it lately. Others have nothing in
 %% flight, or hang.
 -define(CONFIRM_MS, 1_000).
@@ -63,8 +64,14 @@ handle({?MODULE, _, process, Pid, _}, _Now, #inbox{channels = Channels} = Before
         true -> {[], Inbox};
         false -> {{all_keys, {sender_lost, Pid}}, Inbox}
     end;
-handle({?MODULE, flush}, _Now, Inbox) ->
-    {[], flush(Inbox#inbox{has_timer = false})};
+handle({?MODULE, flush}, Now, #inbox{channels = Channels} = Inbox) ->
+    Flush = fun(Pid, #channel{acks = Acks, used_at = At} = Channel, Acc) ->
+                    case lists:usort(maps:values(Acks)) of
+                        [handled] when Now - At < ?CALLS_BATCH_MS -> set_timer(Acc);
+                        _ -> store(Pid, flush(Pid, Channel), Acc)
+                    end
+            end,
+    {[], maps:fold(Flush, Inbox#inbox{has_timer = false}, Channels)};
 handle({?MODULE, give_up}, _Now, Inbox) ->
     {[], Inbox#inbox{channels = #{}}};
 handle(_Other, _Now, _Inbox) ->
