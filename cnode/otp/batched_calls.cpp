@@ -20,6 +20,8 @@ constexpr std::size_t batch_room_min = 16U << 20U;    // The largest batch fits 
 constexpr auto caller_monitor_delay = std::chrono::milliseconds(10);
 // Finished replies are held for this long, and then for one more call that is expected to be shorter.
 constexpr auto reply_hold_time = std::chrono::microseconds(500);
+// A slow batch returns to the event loop, which has the results of the pool and other peers' requests.
+constexpr auto batch_step_max = std::chrono::milliseconds(1);
 
 // Predicts whether a call will be quick, because nothing can be written while it blocks the thread. A function has to
 // earn that by quick calls: at first, and again after a slow one, in proportion to the time that it took.
@@ -102,6 +104,11 @@ private:
     auto& record = records_[{module, function}];
     auto began = node.read_stopwatch();
     for (auto requests = required(fields[3].list()); requests.left() > 0;) {
+      if (began - node.now() > batch_step_max) {
+        release_replies();
+        co_await me_->sleep(began - node.now()); // That time has passed, so the next step continues.
+        began = node.read_stopwatch();
+      }
       if (!held_.empty() && (!record.is_quick() || began - held_since_ > reply_hold_time)) {
         release_replies();
         began = node.read_stopwatch();

@@ -17,7 +17,7 @@ groups() ->
      || {Group, Properties, Cases} <- remora_ct:groups(release_cases())].
 
 release_cases() ->
-    [finished_replies_leave_a_batch,
+    [finished_replies_leave_a_batch, pool_replies_pass_a_batch,
      batches_behave_as_erpc, batches_have_limits, jobs_of_gone_callers_are_dropped, sends_keep_their_order,
      traces_have_no_arguments].
 
@@ -61,21 +61,39 @@ finished_replies_leave_a_batch(Config) ->
         await_batching(),
         Batcher = whereis(service_node()),
         true = erlang:suspend_process(Batcher),
-        Enqueue = fun(Function, Argument) ->
-            Before = process_info(Batcher, messages),
-            {_, Monitor} = spawn_monitor(fun() -> exit(call(Function, [Argument])) end),
-            wait_until(fun() -> process_info(Batcher, messages) =/= Before end, ?WAIT),
-            fun() -> receive {'DOWN', Monitor, _, _, Result} -> Result end end
-        end,
-        First = Enqueue(same, 1),
-        Blocked = [{Gate, Enqueue(block_until, Gate)} || Gate <- Gates],
-        Last = Enqueue(same, 2),
+        First = enqueue(Batcher, same, 1),
+        Blocked = [{Gate, enqueue(Batcher, block_until, Gate)} || Gate <- Gates],
+        Last = enqueue(Batcher, same, 2),
         true = erlang:resume_process(Batcher),
         ?assertEqual(1, First()),
         [begin ok = file:write_file(Gate, ""), ?assertEqual(ok, Await()), file:delete(Gate) end
          || {Gate, Await} <- Blocked],
         ?assertEqual(2, Last())
     end).
+
+%% The later calls are slow until the pool's reply has come.
+pool_replies_pass_a_batch(Config) ->
+    Gate = list_to_binary(remora_ct:tmp_path("pool_gate")),
+    with_service(Config, fun() ->
+        await_batching(),
+        Batcher = whereis(service_node()),
+        true = erlang:suspend_process(Batcher),
+        OnPool = enqueue(Batcher, size, <<"abc">>),
+        Later = [enqueue(Batcher, exists_or_block, Gate) || _ <- lists:seq(1, 100)],
+        true = erlang:resume_process(Batcher),
+        ?assertEqual(3, OnPool()),
+        ok = file:write_file(Gate, ""),
+        Results = [Await() || Await <- Later],
+        ok = file:delete(Gate),
+        ?assertEqual(true, lists:last(Results))
+    end).
+
+%% Returns a function that waits for the result.
+enqueue(Batcher, Function, Argument) ->
+    Before = process_info(Batcher, messages),
+    {_, Monitor} = spawn_monitor(fun() -> exit(call(Function, [Argument])) end),
+    wait_until(fun() -> process_info(Batcher, messages) =/= Before end, ?WAIT),
+    fun() -> receive {'DOWN', Monitor, _, _, Result} -> Result end end.
 
 %% These are more calls than wait in the batcher, and more than the service takes from it.
 batches_have_limits(Config) ->
