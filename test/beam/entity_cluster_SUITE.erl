@@ -123,7 +123,7 @@ failures(Config) ->
     ?assertMatch({_, After} when After > Before, await_who(A, Key)),
     remora_ct:thaw(C),
     await_exit(C, Paused),
-    Numbers = fun() -> [binary:last(Message) || {_, _, _, <<_/binary>> = Message} <- entity_app:journal()] end,
+    Numbers = fun() -> [binary:last(Message) || <<_/binary>> = Message <- entity_app:events(Key)] end,
     Received = lists:append([run(Vm, Numbers) || Vm <- Vms]),
     ?assertEqual(lists:usort(Received), lists:sort(Received)),
     ?assert(lists:member(128, Received)), % It never left its VM, so the next owner got it.
