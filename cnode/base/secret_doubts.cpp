@@ -119,6 +119,8 @@ bool is_likely_title(text_line const& line, std::span<text_line const> values) {
   return looks_written(line.text) && has_generated_line(values);
 }
 
+bool is_likely_generated(text_line const& line) { return has_generated_line({&line, 1}); }
+
 std::optional<doubt> find_doubt(std::span<text_line const> values, std::span<text_line const> all) {
   bool const has_generated = has_generated_line(values);
   std::optional<doubt> warning;

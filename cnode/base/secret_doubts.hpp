@@ -21,6 +21,9 @@ struct doubt {
 // It is made of words, while another of `values` looks generated.
 bool is_likely_title(text_line const& line, std::span<text_line const> values);
 
+// It looks like the output of a generator, and not like words.
+bool is_likely_generated(text_line const& line);
+
 // `values` are the lines that would be used, and `all` includes the comments. An error is preferred to a warning.
 std::optional<doubt> find_doubt(std::span<text_line const> values, std::span<text_line const> all);
 

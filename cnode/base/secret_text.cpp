@@ -168,6 +168,19 @@ result<found_secret, text_error> parse_secret(std::string_view bytes, text_warni
   return found_secret{bare.number, std::string(value), std::string(has_former ? first : "")};
 }
 
+result<found_secret, text_error> parse_secret_or_first_line(std::string_view bytes,
+                                                            text_warning const& warn) {
+  auto whole = parse_secret(bytes, warn);
+  if (whole || whole.error().line == 1) return whole;
+  secret_lines const file(bytes);
+  if (file.error || file.values.empty() || file.values.front().number != 1) return whole;
+  auto first = parse_secret(bytes.substr(0, bytes.find_first_of("\r\n")));
+  if (!first || !is_likely_generated({1, first->value})) return whole;
+  warn({whole.error().line,
+        "this line does not look like a secret, so only the first line is used; remove the others"});
+  return first;
+}
+
 result<found_secret, text_error> parse_cookie(std::string_view bytes) {
   secret_lines const file(bytes);
   if (file.error) return *file.error;

@@ -37,6 +37,9 @@ struct found_secret {
 // One secret. It may span lines, as the output of `openssl rand -base64 96` does.
 result<found_secret, text_error> parse_secret(std::string_view bytes, text_warning const& warn = {});
 
+// The same, except that a generated first line is the secret if only later lines are in doubt.
+result<found_secret, text_error> parse_secret_or_first_line(std::string_view bytes, text_warning const& warn);
+
 // One line. Quotes and leading spaces are part of the cookie, as they are for OTP.
 result<found_secret, text_error> parse_cookie(std::string_view bytes);
 

@@ -48,9 +48,10 @@ constexpr std::size_t one_secret_bytes_max = 64U << 10U;
 
 base::result<base::found_secret, std::string> one_secret_in(base::result<std::string, file_problem> text,
                                                             std::string const& path, std::string const& what,
-                                                            file_warning const& warn) {
+                                                            file_warning const& warn,
+                                                            decltype(base::parse_secret)* parse) {
   if (!text) return text.error().why;
-  auto secret = base::parse_secret(*text, warning_about(path, warn));
+  auto secret = parse(*text, warning_about(path, warn));
   wipe(*text);
   if (!secret) return at_line(path, secret.error());
   if (secret->value.empty())
@@ -78,7 +79,8 @@ base::text_warning warning_about(std::string const& path, file_warning const& wa
 
 base::result<base::found_secret, std::string>
 read_one_secret(std::string const& path, std::string const& what, file_warning const& warn) {
-  return one_secret_in(read_secret_file(path, what, one_secret_bytes_max), path, what, warn);
+  return one_secret_in(read_secret_file(path, what, one_secret_bytes_max), path, what, warn,
+                       base::parse_secret);
 }
 
 base::result<base::found_secret, std::string> read_application_secret(std::string const& path,
@@ -88,7 +90,7 @@ base::result<base::found_secret, std::string> read_application_secret(std::strin
     return std::string();
   };
   auto found = one_secret_in(read_text_file(path, one_secret_bytes_max, {.check = only_warn, .wipes = true}),
-                             path, "secret", warn);
+                             path, "secret", warn, base::parse_secret_or_first_line);
   if (found && !found->former.empty())
     warn(at_line(path, {1, "before 0.3 the secret was exactly this line, so this node uses both values; when "
                            "no such node is left, put a comment line above it"}));

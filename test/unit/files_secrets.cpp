@@ -87,6 +87,19 @@ TEST_CASE("secret files: the first line is kept for older nodes, unless it is a 
     CHECK(base::parse_secret(filled(layout))->former.empty());
 }
 
+TEST_CASE("secret files: a generated first line outlasts a doubtful second, and nothing else does") {
+  int warnings = 0;
+  auto const parse = [&](std::string const& layout) {
+    return base::parse_secret_or_first_line(fmt::format(fmt::runtime(layout), word),
+                                            [&](auto const&) { ++warnings; });
+  };
+  for (auto const* const layout : {"{0}\nrotated in May.\n", "{0}\r\nSECRET={0}\r\n"})
+    CHECK(parse(layout)->value == word);
+  CHECK(warnings == 2);
+  for (auto const* const layout : {"Production\nSECRET={0}", "#{0}\nSECRET={0}", "SECRET={0}\n{0}"})
+    CHECK(!parse(layout));
+}
+
 TEST_CASE("secret files: a line in doubt is refused with its number, unless it is marked as literal") {
   for (auto const* const line :
        {";the key of the shop", "//the key of the shop", "%%rotated-2026-12-01", "%rotated-2026-12-01",
