@@ -9,7 +9,7 @@
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 -export_type([receiver/0]).
 
--include("../entity/remora_entity.hrl").
+-include("remora_entity.hrl").
 
 %% Without `singleton.start_actor', the process takes only the calls of remora_singleton.
 -type receiver() :: {pid(), Info :: term(), remora_entity_mailbox:deliver() | calls_only}.
