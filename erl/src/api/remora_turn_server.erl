@@ -189,7 +189,7 @@ perform(shut_down, #state{parent = Parent, process = Pid} = Before) ->
     end_the_rest(State);
 perform(kill, #state{parent = Parent} = Before) ->
     State = begin_ending(Before),
-    _ = remora_tree:kill([Parent]),
+    _ = remora_tree:kill([Parent]), % This goes from the top, so that no supervisor restarts a child.
     _ = remora_tree:kill(maps:keys(State#state.tree)),
     State;
 perform({tell, Token, Term}, #state{name = Name, manager = Manager} = State) ->

@@ -31,7 +31,8 @@ refresh(Kind, Why) -> gen_server:cast(remora_entity_kind:get(keeper, Kind, ?MODU
 -spec init(#kind{}) -> {ok, #state{}, timeout()}.
 init(Kind) ->
     remora_entity_kind:put(keeper, self(), Kind),
-    {ok, #state{kind = Kind, due_at = now_ms() + ?GATHER_MS, listed_at = now_ms()}, ?GATHER_MS}.
+    {ok, #state{kind = Kind, due_at = remora_time:deadline(?GATHER_MS), listed_at = now_ms()},
+     ?GATHER_MS}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) ->
     {reply, {error, unknown_request}, #state{}, timeout()}.
@@ -39,9 +40,9 @@ handle_call(_Request, _From, State) -> {reply, {error, unknown_request}, State, 
 
 -spec handle_cast(shard_started | key_stopped, #state{}) -> result().
 handle_cast(shard_started, #state{due_at = Due} = State) ->
-    list_at(min(Due, now_ms() + ?GATHER_MS), State);
+    list_at(min(Due, remora_time:deadline(?GATHER_MS)), State);
 handle_cast(key_stopped, #state{due_at = Due, listed_at = Last} = State) ->
-    list_at(min(Due, max(now_ms() + ?GATHER_MS, Last + ?RETRY_MS)), State).
+    list_at(min(Due, max(remora_time:deadline(?GATHER_MS), Last + ?RETRY_MS)), State).
 
 list_at(At, State) -> {noreply, State#state{due_at = At}, remora_time:left(At)}.
 
@@ -53,11 +54,11 @@ handle_info(_Timeout, #state{kind = #kind{id = Name} = Kind} = Before) ->
     State = Before#state{listed_at = now_ms()},
     Distribute = fun() -> try distribute(Kind) catch Class:Reason -> {Class, Reason} end end,
     case remora_lookup:await_or_end(remora_lookup:async(Distribute), ?LIST_MS) of
-        {ok, ok} -> list_at(now_ms() + ?PERIOD_MS, State);
+        {ok, ok} -> list_at(remora_time:deadline(?PERIOD_MS), State);
         Failure ->
             remora_log:own(error, "the keys of ~ts to keep running could not be listed: ~0tP",
                            [Name, case Failure of {ok, Exception} -> Exception; error -> timeout_or_exit end, 30]),
-            list_at(now_ms() + ?RETRY_MS, State)
+            list_at(remora_time:deadline(?RETRY_MS), State)
     end.
 
 distribute(Kind) ->

@@ -77,10 +77,11 @@ send({_, _, Info}, Message, Deliver) ->
 -spec check(Key :: term(), process()) -> events().
 check(_Key, {plain, _, _}) ->
     [{checked, 0}];
-check(Key, {Type, Pid, _} = Process) ->
-    case Type =/= state_machine andalso is_idle(Pid) of
+check(Key, {state_machine, Pid, _}) ->
+    ask(Key, Pid, get_status, {checking, Pid});
+check(Key, {_, Pid, _} = Process) ->
+    case is_idle(Pid) of
         true -> [{checked, 0}];
-        false when Type =:= state_machine -> ask(Key, Pid, get_status, {checking, Pid});
         false -> probe(Key, Process, {checking, Pid})
     end.
 

@@ -57,7 +57,7 @@ suspend(Pid) ->
     catch error:_ -> ok
     end.
 
--spec await([pid()], remora_time:deadline()) -> ok.
+-spec await([pid() | atom()], remora_time:deadline()) -> ok.
 await(Pids, Deadline) ->
     lists:foreach(fun(Pid) ->
                       Monitor = monitor(process, Pid),

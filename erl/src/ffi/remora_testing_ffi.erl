@@ -46,9 +46,7 @@ keep_supervisor(Test, Start) ->
         keep_supervisor(Test, Start)
     end.
 
-await_exit(Process) ->
-    Monitor = monitor(process, Process),
-    receive {'DOWN', Monitor, _, _, _} -> ok end.
+await_exit(Process) -> remora_entity_reaper:await([Process], infinity).
 
 -spec start_peer(text()) -> {ok, {pid(), text()}} | {error, text()}.
 start_peer(_) when node() =:= nonode@nohost -> {error, <<"this VM is not a node; call cluster.start_node first">>};
