@@ -220,6 +220,20 @@ pub fn a_bad_request_is_not_delivered_test() {
   let assert Ok(1) = total("ann")
 }
 
+pub fn both_sides_learn_the_name_of_an_unknown_constructor_test() {
+  use _ <- standalone(counters())
+  let newer = entity.new("counters", codec.unchecked())
+  let call = fn() {
+    let assert Error(NotDelivered("bad_message", why)) =
+      entity.call(newer, "ann", patience, codec.int, fn(_) { NotInCodec })
+    let assert True = string.contains(why, "found NotInCodec")
+    process.sleep(100)
+  }
+  use <- await
+  use line <- list.any(tests.with_log(call))
+  string.contains(line.1, "counters") && string.contains(line.1, "NotInCodec")
+}
+
 pub fn a_decoder_that_panics_fails_only_its_message_test() {
   use <- tests.in_plain_vm(tests.epmd_port())
   let positive = fn(number) {

@@ -5,14 +5,19 @@
 -export([identity/1, read_nil/1, read_pid/1, read_option/1, is_tuple_of/2, is_proper_list/1, constructor_name/2, is_made_by/3,
          encode_fields/2, read_tag/1, encode_term/2, decode_term/2]).
 -export([watch_unlisted/2, note_unlisted/1, placeholder/1, stop_probe/1, layout/1, construct/1]).
+-export([without_optional/1, find_optional/2, describe_constructor/2, placeholder_for/2, is_probe/1]).
 
 -import(remora_text, [text/1]).
 
 -define(UNLISTED, '$remora_unlisted').
 -define(PROBE, '$remora_probe').
+-define(BLANK, '$remora_blank').
+%% A constructor's optional fields follow the others, as {?OPTIONAL, #{Label => Value}}. This is a stored format.
+-define(OPTIONAL, '$optional').
 
 -type text() :: binary().
 -type option(T) :: {some, T} | none.
+-type slot() :: {required, text(), fun((term()) -> term())} | {optional, text(), fun((term()) -> term()), term()}.
 
 -spec identity(Term) -> Term.
 identity(Term) -> Term.
@@ -51,11 +56,43 @@ constructor_name(Constructor, Arity) ->
 is_made_by(Term, Constructor, 0) -> Term =:= Constructor;
 is_made_by(Term, Constructor, Arity) -> is_tuple_of(Term, Arity + 1) andalso element(1, Term) =:= Constructor.
 
--spec encode_fields(term(), [fun((term()) -> term())]) -> term().
+-spec encode_fields(term(), [slot()]) -> term().
 encode_fields(Term, []) -> Term;
-encode_fields(Term, Encoders) ->
-    [Constructor | Fields] = tuple_to_list(Term),
-    list_to_tuple([Constructor | [Encode(Field) || {Encode, Field} <- lists:zip(Encoders, Fields)]]).
+encode_fields(Term, Slots) ->
+    [Constructor | Values] = tuple_to_list(Term),
+    Fields = lists:zip(Slots, Values),
+    Required = [Encode(Value) || {{required, _, Encode}, Value} <- Fields],
+    Optional = [{Label, Encode(Value)} || {{optional, Label, Encode, _}, Value} <- Fields],
+    list_to_tuple([Constructor | Required] ++ [{?OPTIONAL, maps:from_list(Optional)} || Optional =/= []]).
+
+-spec without_optional(term()) -> term().
+without_optional(Term) ->
+    case last_field(Term) of
+        {?OPTIONAL, #{}} -> construct(lists:droplast(tuple_to_list(Term)));
+        _ -> Term
+    end.
+
+-spec find_optional(term(), text()) -> option(term()).
+find_optional(Term, Label) ->
+    case last_field(Term) of
+        {?OPTIONAL, #{Label := Value}} -> {some, Value};
+        _ -> none
+    end.
+
+last_field(Term) when tuple_size(Term) > 1, is_atom(element(1, Term)) -> element(tuple_size(Term), Term);
+last_field(_) -> none.
+
+%% Says how a term differs from the constructors that a codec knows, which come with their labels.
+-spec describe_constructor(term(), [{term(), [text()]}]) -> {ok, text()} | {error, nil}.
+describe_constructor(Term, Known) when is_atom(Term), Term =/= ?PROBE, Term =/= ?BLANK; is_atom(element(1, Term)) ->
+    Name = if is_atom(Term) -> Term; true -> element(1, Term) end,
+    Listed = case lists:keyfind(Name, 1, Known) of
+                 {_, [_ | _] = Labels} -> [constructor_text(Name), "(", lists:join(", ", Labels), ")"];
+                 {_, []} -> constructor_text(Name);
+                 false -> lists:join(", ", [constructor_text(Other) || {Other, _} <- Known])
+             end,
+    {ok, text([constructor_text(Term), " (the codec has ", Listed, ")"])};
+describe_constructor(_, _) -> {error, nil}.
 
 %% An encoder returns a plain term, and a user's encoder may stand between this call and `variants'. So the missing
 %% constructor is reported through the process dictionary.
@@ -95,6 +132,16 @@ placeholder([Attempt | Others]) ->
         throw:?PROBE -> placeholder(Others)
     end.
 
+%% Unlike the probe, the blank term passes `lazy'. A search for a placeholder that is already under way keeps its probe.
+-spec placeholder_for(term(), fun((term(), fun((term()) -> no_return())) -> term())) -> term().
+placeholder_for(Term, Attempt) ->
+    try Attempt(case Term of ?PROBE -> ?PROBE; _ -> ?BLANK end, fun found/1)
+    catch throw:{?PROBE, Value} -> Value
+    end.
+
+-spec is_probe(term()) -> boolean().
+is_probe(Term) -> Term =:= ?PROBE orelse Term =:= ?BLANK.
+
 -spec found(term()) -> no_return().
 found(Value) -> throw({?PROBE, Value}).
 
@@ -113,6 +160,8 @@ layout(Build) ->
             {Value, Fields} ->
                 [Constructor | Markers] = tuple_to_list(Value),
                 true = is_atom(Constructor) andalso lists:sort(Markers) =:= lists:sort([Marker || {Marker, _} <- Fields]),
+                Labels = [Label || {_, {{optional, Label, _, _}, _}} <- Fields],
+                [] = Labels -- lists:usort(Labels),
                 {Constructor, [proplists:get_value(Marker, Fields) || Marker <- Markers]}
         end
     catch error:_ -> {make_ref(), []}

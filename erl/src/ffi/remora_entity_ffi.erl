@@ -13,14 +13,25 @@
                  fun((binary(), remora_election:token()) -> {ok, {started, pid(), Subject}} | {error, term()}),
                  fun((Subject, term()) -> {ok, nil} | {error, binary()})) -> {ok, pid()} | {error, binary()}.
 start_host(Name, Settings, Start, Receive) ->
-    start_link(Name, fun(Key, Token) -> start_actor(Start, Key, Token) end, [{deliver, deliver(Receive)} | Settings]).
+    start_link(Name, fun(Key, Token) -> start_actor(Start, Key, Token) end, [{deliver, deliver(Name, Receive)} | Settings]).
 
-deliver(Receive) ->
+deliver(Name, Receive) ->
+    LoggedAt = atomics:new(1, []),
     fun(Subject, Term) ->
             case Receive(Subject, Term) of
                 {ok, nil} -> ok;
-                {error, _} = Error -> Error
+                {error, Why} ->
+                    log_refusal(Name, Why, LoggedAt),
+                    {error, Why}
             end
+    end.
+
+%% All shards of a name share one line a second. Each sender learns of its own message.
+log_refusal(Name, Why, LoggedAt) ->
+    Now = erlang:system_time(second),
+    case atomics:exchange(LoggedAt, 1, Now) of
+        Now -> ok;
+        _ -> remora_entity_log:log(warning, "a message for ~ts could not be decoded: ~ts", [Name, Why])
     end.
 
 %% An Erlang caller can use any term as a key, but the start function takes a String.
@@ -55,7 +66,7 @@ if_encoded({error, Why}, _Send) -> result({error, {not_delivered, {bad_message, 
 
 -spec serve_singleton(binary(), pid(), Subject, fun((Subject, term()) -> {ok, nil} | {error, binary()})) -> {ok, nil} | {error, binary()}.
 serve_singleton(Name, Pid, Subject, Receive) ->
-    case remora_singleton_route:serve(Name, Pid, Subject, deliver(Receive)) of
+    case remora_singleton_route:serve(Name, Pid, Subject, deliver(Name, Receive)) of
         ok -> {ok, nil};
         {error, {not_delivered, {refused, Why}}} -> {error, Why}
     end.

@@ -298,12 +298,17 @@ pub fn result(ok: Codec(a), error: Codec(e)) -> Codec(Result(a, e)) {
 
 /// One constructor of a type of your own, for `variants`.
 pub opaque type Variant(value) {
-  Variant(
-    constructor: Dynamic,
-    fields: List(fn(Dynamic) -> Dynamic),
-    decoder: Decoder(value),
-  )
+  Variant(constructor: Dynamic, fields: List(Slot), decoder: Decoder(value))
 }
+
+// A required field travels by its position, and an optional one by its label.
+type Slot {
+  Required(label: String, encode: fn(Dynamic) -> Dynamic)
+  Optional(label: String, encode: fn(Dynamic) -> Dynamic, default: Dynamic)
+}
+
+type Labelled =
+  #(Slot, Decoder(Dynamic))
 
 /// A type of your own with several constructors: one `variant` for each of
 /// them. A value travels as the term that Gleam makes of it: the constructor's
@@ -344,9 +349,10 @@ pub fn variants(all: List(Variant(value))) -> Codec(value) {
       }
     },
     decode.then(decode.dynamic, fn(term) {
-      case list.find(all, is_variant(term, _)) {
-        Ok(variant) -> variant.decoder
-        Error(Nil) -> no_variant(all)
+      let term = without_optional(term)
+      case list.find(all, is_sent_by(term, _)) {
+        Ok(variant) -> decode.map_errors(variant.decoder, first_errors)
+        Error(Nil) -> no_variant(all, term)
       }
     }),
   )
@@ -356,23 +362,58 @@ fn is_variant(term: Dynamic, variant: Variant(value)) -> Bool {
   is_made_by(term, variant.constructor, list.length(variant.fields))
 }
 
+fn is_sent_by(term: Dynamic, variant: Variant(value)) -> Bool {
+  is_made_by(term, variant.constructor, list.length(required_labels(variant)))
+}
+
+fn required_labels(variant: Variant(value)) -> List(String) {
+  use slot <- list.filter_map(variant.fields)
+  case slot {
+    Required(label:, ..) -> Ok(label)
+    Optional(..) -> Error(Nil)
+  }
+}
+
+// Each level of a term extends the path of every error below it, so keeping
+// them all would take quadratic time.
+fn first_errors(errors: List(decode.DecodeError)) -> List(decode.DecodeError) {
+  list.take(errors, text.errors_max)
+}
+
 // A decoder that fails must still return a value of its type. It comes from
 // the first variant that can make one without recursion.
-fn no_variant(all: List(Variant(value))) -> Decoder(value) {
-  list.map(all, fn(variant) {
-    fn(probe, found) { decode.run(probe, decode.map(variant.decoder, found)) }
-  })
+fn no_variant(all: List(Variant(value)), term: Dynamic) -> Decoder(value) {
+  let known = list.map(all, fn(one) { #(one.constructor, required_labels(one)) })
+  let found = case describe_constructor(term, known) {
+    Ok(description) -> description
+    Error(Nil) -> dynamic.classify(term)
+  }
+  list.map(all, fn(variant) { attempt(variant.decoder) })
   |> placeholder
-  |> decode.failure(expected: "Variant")
+  |> fail([decode.DecodeError("Variant", found, [])])
+}
+
+// Fails in the place of a decoder, which does not get to read the term.
+fn refuse(decoder: Decoder(a), errors: List(decode.DecodeError)) -> Decoder(a) {
+  use term <- decode.then(decode.dynamic)
+  fail(placeholder_for(term, attempt(decoder)), errors)
+}
+
+fn fail(placeholder: a, errors: List(decode.DecodeError)) -> Decoder(a) {
+  decode.failure(placeholder, expected: "")
+  |> decode.map_errors(fn(_) { errors })
+}
+
+type Attempt(value) =
+  fn(Dynamic, fn(value) -> Nil) -> Result(Nil, List(decode.DecodeError))
+
+fn attempt(decoder: Decoder(value)) -> Attempt(value) {
+  fn(probe, found) { decode.run(probe, decode.map(decoder, found)) }
 }
 
 /// The fields of one constructor, as `field` and `success` list them.
 pub opaque type Fields(value) {
-  Field(
-    label: String,
-    codec: Codec(Dynamic),
-    next: fn(Dynamic) -> Fields(value),
-  )
+  Field(field: Labelled, next: fn(Dynamic) -> Fields(value))
   Complete(value: value)
 }
 
@@ -424,11 +465,8 @@ pub fn record(fields: Fields(value)) -> Codec(value) {
 /// ```
 pub fn variant(fields: Fields(value)) -> Variant(value) {
   let #(constructor, layout) = layout(fn() { with_markers(fields, []) })
-  Variant(
-    constructor,
-    list.map(layout, fn(field) { encoder(field.1) }),
-    read_fields(layout, 1, [constructor]),
-  )
+  let slots = list.map(layout, fn(field) { field.0 })
+  Variant(constructor, slots, read_fields(layout, 1, [constructor]))
 }
 
 /// One field of a `record` or `variant`. The label appears in decoding errors
@@ -442,8 +480,42 @@ pub fn field(
   codec: Codec(a),
   next: fn(a) -> Fields(value),
 ) -> Fields(value) {
-  let untyped = Codec(encoder(codec), decode.map(codec.decoder, to_dynamic))
-  Field(label, untyped, fn(marker) { next(believe(marker)) })
+  let Codec(encode, decoder) = untyped(codec)
+  #(Required(label, encode), decoder)
+  |> Field(fn(marker) { next(believe(marker)) })
+}
+
+/// A field that a later release adds, at any position of its constructor. A
+/// value from a release without the field gets the default, and such a release
+/// ignores the field. The rules of `field` apply.
+///
+/// The label is sent, so it must be unique in its constructor and never change.
+/// The field stays optional in all later releases.
+///
+/// ```gleam
+/// import remora/codec
+///
+/// pub type Lot {
+///   Lot(title: String, reserve: Int)
+/// }
+///
+/// pub fn lot() -> codec.Codec(Lot) {
+///   codec.record({
+///     use title <- codec.field("title", codec.string)
+///     use reserve <- codec.optional_field("reserve", 0, codec.int)
+///     codec.success(Lot(title:, reserve:))
+///   })
+/// }
+/// ```
+pub fn optional_field(
+  label: String,
+  default: a,
+  codec: Codec(a),
+  next: fn(a) -> Fields(value),
+) -> Fields(value) {
+  let Codec(encode, decoder) = untyped(codec)
+  #(Optional(label, encode, to_dynamic(default)), decoder)
+  |> Field(fn(marker) { next(believe(marker)) })
 }
 
 /// Ends the fields of a `record` or `variant` with the value that they make.
@@ -451,18 +523,15 @@ pub fn success(value: value) -> Fields(value) {
   Complete(value)
 }
 
-type Labelled =
-  #(String, Codec(Dynamic))
-
 fn with_markers(
   fields: Fields(value),
   seen: List(#(Dynamic, Labelled)),
 ) -> #(value, List(#(Dynamic, Labelled))) {
   case fields {
     Complete(value) -> #(value, seen)
-    Field(label, codec, next) -> {
+    Field(field, next) -> {
       let marker = new_marker()
-      with_markers(next(marker), [#(marker, #(label, codec)), ..seen])
+      with_markers(next(marker), [#(marker, field), ..seen])
     }
   }
 }
@@ -474,12 +543,29 @@ fn read_fields(
 ) -> Decoder(value) {
   case layout {
     [] -> decode.success(construct(list.reverse(read)))
-    [#(label, codec), ..rest] ->
-      decode.field(position, codec.decoder, decode.success)
+    [#(Optional(label:, default:, ..), decoder), ..rest] -> {
+      use value <- decode.then(read_optional(label, decoder, default))
+      read_fields(rest, position, [value, ..read])
+    }
+    [#(Required(label:, ..), decoder), ..rest] ->
+      decode.field(position, decoder, decode.success)
       |> decode.map_errors(list.map(_, fn(error) { relabel(error, label) }))
       |> decode.then(fn(value) {
         read_fields(rest, position + 1, [value, ..read])
       })
+  }
+}
+
+fn read_optional(label: String, decoder: Decoder(a), default: a) -> Decoder(a) {
+  use term <- decode.then(decode.dynamic)
+  case option.map(find_optional(term, label), decode.run(_, decoder)) {
+    None -> decode.success(default)
+    Some(Ok(value)) -> decode.success(value)
+    Some(Error(errors)) ->
+      list.map(errors, fn(error) {
+        decode.DecodeError(..error, path: [label, ..error.path])
+      })
+      |> fail(default, _)
   }
 }
 
@@ -515,7 +601,7 @@ pub fn lazy(build: fn() -> Codec(a)) -> Codec(a) {
     fn(value) { to_term(build(), value) },
     decode.then(decode.dynamic, fn(term) {
       stop_probe(term)
-      decoder(build())
+      decode.map_errors(decoder(build()), first_errors)
     }),
   )
 }
@@ -552,7 +638,7 @@ pub fn variant0(constructor: value) -> Variant(value) {
 /// let assert Ok(Some(33)) = codec.decode(age, bits)
 /// ```
 pub fn variant1(constructor: fn(a) -> value, a: Codec(a)) -> Variant(value) {
-  Variant(constructor_name(constructor, 1), [encoder(a)], read1(constructor, a))
+  Variant(constructor_name(constructor, 1), [slot(a)], read1(constructor, a))
 }
 
 fn read1(constructor: fn(a) -> value, a: Codec(a)) -> Decoder(value) {
@@ -583,7 +669,7 @@ pub fn variant2(
 ) -> Variant(value) {
   Variant(
     constructor_name(constructor, 2),
-    [encoder(a), encoder(b)],
+    [slot(a), slot(b)],
     read2(constructor, a, b),
   )
 }
@@ -623,7 +709,7 @@ pub fn variant3(
 ) -> Variant(value) {
   Variant(
     constructor_name(constructor, 3),
-    [encoder(a), encoder(b), encoder(c)],
+    [slot(a), slot(b), slot(c)],
     read3(constructor, a, b, c),
   )
 }
@@ -640,8 +726,8 @@ fn read3(
   decode.success(constructor(a, b, c))
 }
 
-fn encoder(codec: Codec(a)) -> fn(Dynamic) -> Dynamic {
-  fn(term) { codec.encode(believe(term)) }
+fn slot(codec: Codec(a)) -> Slot {
+  Required("_", untyped(codec).encode)
 }
 
 /// A codec out of a decoder alone: a value travels as the term that it is. What
@@ -675,7 +761,7 @@ pub fn from_decoder(decoder: Decoder(a)) -> Codec(a) {
 
 /// The same with a name and a version in front: `{<<"order">>, 2, Value}`. What
 /// has another name or version is refused, with both in the error, before its
-/// shape is looked at. For messages whose type changes while old nodes run.
+/// shape is looked at. To accept another version too, add `also_reading`.
 ///
 /// ```gleam
 /// import remora/codec
@@ -722,9 +808,46 @@ fn wrong_tag(
   found: String,
 ) -> Decoder(a) {
   let #(name, version) = own
-  let error = decode.DecodeError(tag(name, version), found, [])
-  decode.then(codec.decoder, fn(value) { decode.failure(value, expected: "") })
-  |> decode.map_errors(fn(_) { [error] })
+  refuse(codec.decoder, [decode.DecodeError(tag(name, version), found, [])])
+}
+
+/// Writes as `codec` does. A term that `codec` refuses is read with `other`, and
+/// converted. Use it once for each other version of a type, and give each new
+/// version a `tagged` codec, so that none can be mistaken for another.
+///
+/// ```gleam
+/// import remora/codec
+///
+/// let euros = codec.int
+/// let cents =
+///   codec.tagged("price", version: 2, of: codec.int)
+///   |> codec.also_reading(euros, fn(euros) { euros * 100 })
+/// let assert Ok(bits) = codec.encode(euros, 7)
+/// let assert Ok(700) = codec.decode(cents, bits)
+/// ```
+pub fn also_reading(
+  codec: Codec(a),
+  other: Codec(b),
+  convert: fn(b) -> a,
+) -> Codec(a) {
+  // Unlike `decode.map`, this never passes a placeholder to `convert`.
+  let read_other = fn(term, errors) {
+    case decode.run(term, other.decoder) {
+      Ok(value) -> decode.success(convert(value))
+      Error(more) -> refuse(codec.decoder, list.append(errors, more))
+    }
+  }
+  Codec(codec.encode, {
+    use term <- decode.then(decode.dynamic)
+    case is_probe(term) {
+      True -> codec.decoder
+      False ->
+        case decode.run(term, codec.decoder) {
+          Ok(value) -> decode.success(value)
+          Error(errors) -> read_other(term, errors)
+        }
+    }
+  })
 }
 
 /// A dictionary: an Erlang map, each key and value of which is checked.
@@ -929,7 +1052,8 @@ pub fn describe_encode_error(error: EncodeError) -> String {
   text.too_large(bytes, limit)
 }
 
-/// The error as text, for a log or a user.
+/// The error as text of less than 4 kB, for a log or a user. It has the first
+/// five faults, and both ends of a long path.
 ///
 /// ```gleam
 /// import gleam/dynamic
@@ -954,9 +1078,8 @@ fn sized(size: Int, decoder: Decoder(a)) -> Decoder(a) {
     case is_tuple_of(term, size) {
       True -> decoder
       False ->
-        decode.then(decoder, fn(value) {
-          decode.failure(value, expected: "Tuple of " <> int.to_string(size))
-        })
+        decode.decode_error("Tuple of " <> int.to_string(size), term)
+        |> refuse(decoder, _)
     }
   })
 }
@@ -989,7 +1112,22 @@ fn constructor_name(constructor: constructor, arity: Int) -> Dynamic
 fn is_made_by(term: Dynamic, constructor: Dynamic, arity: Int) -> Bool
 
 @external(erlang, "remora_codec_ffi", "encode_fields")
-fn encode_fields(term: Dynamic, fields: List(fn(Dynamic) -> Dynamic)) -> Dynamic
+fn encode_fields(term: Dynamic, fields: List(Slot)) -> Dynamic
+
+@external(erlang, "remora_codec_ffi", "without_optional")
+fn without_optional(term: Dynamic) -> Dynamic
+
+@external(erlang, "remora_codec_ffi", "find_optional")
+fn find_optional(term: Dynamic, label: String) -> Option(Dynamic)
+
+@external(erlang, "remora_codec_ffi", "describe_constructor")
+fn describe_constructor(
+  term: Dynamic,
+  known: List(#(Dynamic, List(String))),
+) -> Result(String, Nil)
+
+@external(erlang, "remora_codec_ffi", "identity")
+fn untyped(codec: Codec(a)) -> Codec(Dynamic)
 
 @external(erlang, "remora_codec_ffi", "watch_unlisted")
 fn watch_unlisted(encode: fn(a) -> Dynamic, value: a) -> Result(Dynamic, String)
@@ -998,7 +1136,13 @@ fn watch_unlisted(encode: fn(a) -> Dynamic, value: a) -> Result(Dynamic, String)
 fn note_unlisted(term: Dynamic) -> Dynamic
 
 @external(erlang, "remora_codec_ffi", "placeholder")
-fn placeholder(attempts: List(fn(Dynamic, fn(value) -> Nil) -> a)) -> value
+fn placeholder(attempts: List(Attempt(value))) -> value
+
+@external(erlang, "remora_codec_ffi", "placeholder_for")
+fn placeholder_for(term: Dynamic, attempt: Attempt(value)) -> value
+
+@external(erlang, "remora_codec_ffi", "is_probe")
+fn is_probe(term: Dynamic) -> Bool
 
 @external(erlang, "remora_codec_ffi", "stop_probe")
 fn stop_probe(term: Dynamic) -> Nil

@@ -48,14 +48,37 @@ pub fn is_missing_variant(reason: String) -> Bool {
   string.starts_with(reason, no_variant)
 }
 
+pub const errors_max: Int = 5
+
 pub fn unexpected_shape(errors: List(decode.DecodeError)) -> String {
-  string.join(list.map(errors, one_shape), ", and ")
+  list.take(errors, errors_max) |> list.map(one_shape) |> string.join(", and ")
 }
 
 fn one_shape(error: decode.DecodeError) -> String {
-  let sentence = "expected " <> error.expected <> ", found " <> error.found
-  case error.path {
+  let found = shorten(error.found, 300)
+  let sentence = "expected " <> shorten(error.expected, 80) <> ", found " <> found
+  case list.map(both_ends(error.path), shorten(_, 40)) {
     [] -> sentence
     path -> sentence <> " at " <> string.join(path, ".")
   }
 }
+
+fn both_ends(path: List(String)) -> List(String) {
+  case list.length(path) - 8 {
+    omitted if omitted > 0 -> {
+      let gap = "(" <> int.to_string(omitted) <> " more)"
+      list.append(list.take(path, 4), [gap, ..list.drop(path, 4 + omitted)])
+    }
+    _ -> path
+  }
+}
+
+fn shorten(text: String, bytes: Int) -> String {
+  case string.byte_size(text) > bytes {
+    True -> cut(text, bytes) <> "..."
+    False -> text
+  }
+}
+
+@external(erlang, "remora_text", "cut")
+fn cut(text: String, bytes: Int) -> String
