@@ -2,13 +2,18 @@
 #
 # support/test.sh gives ctest four slots per core. A test that mostly waits for nodes takes one slot, and a test that computes
 # takes four, so that it cannot starve tests with timeouts. COST is the usual duration in seconds: ctest starts long tests first.
+# One more slot is for the tests marked BUILDS, which run one at a time on the CPU time that the others leave.
 
-# remora_test(NAME TIER COST [COMPUTES] [ALONE] [NEEDS fixture...] [PROVIDES fixture] [LOCKS resource...] [ENV name=value...]
+# remora_test(NAME TIER COST [COMPUTES] [BUILDS] [NEEDS fixture...] [PROVIDES fixture] [LOCKS resource...] [ENV name=value...]
 #             RUN command...)
 #
 # The command runs in the top directory. If its output ends with `N passed, N failed`, those are its cases; otherwise it is one.
 function(remora_test name tier cost)
-  cmake_parse_arguments(PARSE_ARGV 3 test "COMPUTES;ALONE" "PROVIDES" "NEEDS;LOCKS;ENV;RUN")
+  cmake_parse_arguments(PARSE_ARGV 3 test "COMPUTES;BUILDS" "PROVIDES" "NEEDS;LOCKS;ENV;RUN")
+  if(test_BUILDS)
+    list(PREPEND test_RUN test/support/in_idle_time.sh 10) # Lint has 19, because no test waits for it.
+    list(APPEND test_LOCKS idle_time)
+  endif()
   add_test(NAME ${name} COMMAND ${test_RUN} WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
   math(EXPR timeout "600 + 6 * ${cost}") # It ends a test that hangs, and must not be reached on a busy machine.
   set(slots 1)
@@ -16,7 +21,7 @@ function(remora_test name tier cost)
     set(slots 4)
   endif()
   set_tests_properties(${name} PROPERTIES LABELS ${tier} COST ${cost} TIMEOUT ${timeout} PROCESSORS ${slots}
-    RUN_SERIAL ${test_ALONE} FIXTURES_REQUIRED "${test_NEEDS}" FIXTURES_SETUP "${test_PROVIDES}"
+    FIXTURES_REQUIRED "${test_NEEDS}" FIXTURES_SETUP "${test_PROVIDES}"
     RESOURCE_LOCK "${test_LOCKS}" ENVIRONMENT "${test_ENV}")
 endfunction()
 
@@ -88,9 +93,9 @@ remora_test(setup.suites quick 1000 PROVIDES suites RUN test/beam/run.sh --compi
 remora_test(setup.gleam quick 1000 PROVIDES gleam RUN test/gleam/if_installed.sh test/gleam/build.sh)
 remora_test(setup.otp27 full 1000 PROVIDES otp RUN test/support/otp.sh 27)
 remora_test(setup.otp29 full 1000 PROVIDES otp RUN test/support/otp.sh 29)
-remora_test(setup.asan full 1000 ALONE PROVIDES asan RUN make -s asan)
-remora_test(setup.last_release full 1000 ALONE PROVIDES last_release RUN test/compat/last_release.sh)
-remora_test(setup.static full 1000 ALONE PROVIDES static RUN make -s static)
+remora_test(setup.asan full 1000 BUILDS PROVIDES asan RUN make -s asan)
+remora_test(setup.last_release full 1000 BUILDS PROVIDES last_release RUN test/compat/last_release.sh)
+remora_test(setup.static full 1000 BUILDS PROVIDES static RUN make -s static)
 
 # ---- Common Test ----------------------------------------------------------------------------------------------------
 

@@ -49,7 +49,8 @@ vm(Name) ->
     Log = filename:join(os:getenv("REMORA_TEST_LOGS"), lists:concat([Name, ".log"])),
     Logger = io_lib:format("[{handler, default, logger_std_h, #{config => #{file => ~p}}}]", [Log]),
     #{connection => standard_io, wait_boot => 30_000, shutdown => 20_000,
-      args => ["+Bd", "-kernel", "logger", lists:flatten(Logger), "-pa" | code_path()]}.
+      args => ["+Bd", "+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none",
+               "-kernel", "logger", lists:flatten(Logger), "-pa" | code_path()]}.
 
 %% The directories of the package, its tests and its libraries.
 code_path() -> [filename:absname(Dir) || Dir <- code:get_path(), Dir =/= ".", not lists:prefix(code:lib_dir(), Dir)].

@@ -7,6 +7,7 @@ cd "$root" || exit 1
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 . test/support/checks.sh
+. test/support/no_busy_wait.sh
 
 if [ $# -gt 0 ]; then printf '%s\n' "$@"; else test/support/new_files.sh || exit 1; fi >"$dir/files"
 

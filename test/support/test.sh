@@ -4,6 +4,7 @@ set -u
 root=$(cd "$(dirname "$0")/../.." && pwd)
 report=$root/build/release/ctest.xml
 export TMPDIR="$root/build/tmp" UBSAN_OPTIONS=print_stacktrace=1
+. "$root/test/support/no_busy_wait.sh"
 unset MAKEFLAGS MAKELEVEL # Tests that run make must not inherit the variables of `make test`.
 failures=$root/build/release/Testing/Temporary/LastTestsFailed.log
 # Without this file, ctest's --rerun-failed runs every test of both tiers.
@@ -14,7 +15,7 @@ fi
 rm -rf "$TMPDIR" "$report"
 mkdir -p "$TMPDIR"
 
-ctest --test-dir "$root/build/release" --parallel "${CTEST_PARALLEL_LEVEL:-$((4 * $(nproc)))}" --output-on-failure \
+ctest --test-dir "$root/build/release" --parallel "${CTEST_PARALLEL_LEVEL:-$((4 * $(nproc) + 1))}" --output-on-failure \
   --no-tests=error --output-junit "$report" --test-output-truncation head "$@"
 code=$?
 [ "$code" -ne 0 ] || rm -f "$failures"
