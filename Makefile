@@ -6,7 +6,7 @@ SEED ?= 1
 RUNS ?= 2000
 MINUTES ?= 5
 
-.PHONY: docs reference all deps build installable programs run test test-full retest test-list api model unit sim sim-discovery sim-election sim-membership sim-scopes beam chaos deploys otp-suites asan otp27 otp29 bench fuzz lint fmt clean install help static static-arm64 package deb real-gleam-libraries release-check portable
+.PHONY: docs reference all deps build installable programs run test test-full test-repeats retest test-list api model unit sim sim-discovery sim-election sim-membership sim-scopes beam chaos deploys otp-suites asan otp27 otp29 bench fuzz lint fmt clean install help static static-arm64 package deb real-gleam-libraries release-check portable
 # Ninja and ctest use every core, and two of them must not share a directory.
 .NOTPARALLEL:
 all: build
@@ -17,6 +17,7 @@ help:
 	@echo "make test     the quick tier; T=scope CASE=name    make lint    the linters, on new files or FILES=..."
 	@echo "make test-full  all other tests                    make retest  the tests that failed last time"
 	@echo "make test-list  the names of the tests             make api     adds new entries to the API listing"
+	@echo "make test-repeats  more seeds of the simulators under sanitizers"
 	@echo "make unit     doctest units only                   make fmt     formats the sources"
 	@echo "make sim      simulated clusters, SEED=1 RUNS=2000; build/release/test/sim --seed N --trace shows one"
 	@echo "make sim-discovery  the same of discovery: sources that fail and lie, nodes that die and return"
@@ -65,9 +66,11 @@ run: deps-run build
 	@test/support/run.sh
 
 # T and CASE reach the shell unexpanded and as variables, so that a `$` or a quote in them keeps its meaning.
-test test-full: export REMORA_TESTS := $(value T)
-test test-full: export REMORA_CASE := $(value CASE)
-select_tests = test/support/test.sh $${REMORA_TESTS:+--tests-regex "$$REMORA_TESTS"}
+test test-full test-repeats: export REMORA_TESTS := $(value T)
+test test-full test-repeats: export REMORA_CASE := $(value CASE)
+test test-full test-repeats: export REMORA_EXCEPT := $(value EXCEPT)
+select_tests = test/support/test.sh $${REMORA_TESTS:+--tests-regex "$$REMORA_TESTS"} \
+  $${REMORA_EXCEPT:+--exclude-regex "$$REMORA_EXCEPT"}
 
 test: deps-test programs
 	@$(select_tests) --label-regex quick
@@ -75,12 +78,15 @@ test: deps-test programs
 test-full: deps-test deps-full deps-lint deps-docs deps-deb programs
 	@$(select_tests) --label-regex full
 
+test-repeats: deps-test deps-full programs
+	@$(select_tests) --label-regex repeats
+
 retest: deps-test programs
 	@test/support/test.sh --rerun-failed
 
 test-list: build/release/build.ninja
 	@cmake --build build/release --target build.ninja > /dev/null
-	@for tier in quick full; do echo "$$tier:"; \
+	@for tier in quick full repeats; do echo "$$tier:"; \
 	  ctest --test-dir build/release --show-only --label-regex $$tier --fixture-exclude-any '.*' | sed -n 's/.*#[0-9]*: /  /p'; done
 
 unit: programs

@@ -1,4 +1,5 @@
 # Every test that ctest runs, in two tiers: the label `quick` is `make test`, and `full` is `make test-full`.
+# The label `repeats` is `make test-repeats`, which CI does not run.
 #
 # support/test.sh gives ctest four slots per core. A test that mostly waits for nodes takes one slot, and a test that computes
 # takes four, so that it cannot starve tests with timeouts. COST is the usual duration in seconds: ctest starts long tests first.
@@ -45,6 +46,7 @@ remora_units(unit quick $<TARGET_FILE:unit>)
 # ---- Simulators -----------------------------------------------------------------------------------------------------
 
 # The numbers are seeds to run: in the quick tier, in the full tier, twice each to compare the traces, and under sanitizers.
+# The last number is for `make test-repeats`; the full tier runs a quarter as many other seeds.
 function(remora_simulator name quick full repeated sanitized)
   remora_test(sim.${name} quick 3 COMPUTES RUN sim ${ARGN} --runs ${quick} --keep-going)
   math(EXPR next "${quick} + 1")
@@ -53,8 +55,12 @@ function(remora_simulator name quick full repeated sanitized)
   remora_test(sim.${name}.repeats full 3 COMPUTES RUN sim ${ARGN} --seed 5000 --runs ${repeated} --repeat)
   remora_test(sim.${name}.checkers full 5 COMPUTES RUN sim ${ARGN} --self-test)
   if(is_release)
-    remora_test(asan.sim.${name} full 40 COMPUTES NEEDS asan
-      RUN build/asan/test/sim ${ARGN} --seed 10000 --runs ${sanitized} --keep-going)
+    math(EXPR first "(${sanitized} + 3) / 4")
+    math(EXPR next "10000 + ${first}")
+    remora_test(asan.sim.${name} full 15 COMPUTES NEEDS asan
+      RUN build/asan/test/sim ${ARGN} --seed 10000 --runs ${first} --keep-going)
+    remora_test(asan.sim.${name}.long repeats 40 COMPUTES NEEDS asan
+      RUN build/asan/test/sim ${ARGN} --seed ${next} --runs ${sanitized} --keep-going)
   endif()
 endfunction()
 
