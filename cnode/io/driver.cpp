@@ -76,7 +76,7 @@ std::uint16_t fixed_port_of(std::string_view node, std::uint16_t port, std::uint
 driver::driver(asio::io_context& context, node::core& core, driver_options options,
                std::function<void(node::effect const&)> told)
     : context_(context), core_(core), options_(options), told_(std::move(told)), timer_(context) {
-  core_.set_step_hooks(now, [this](node::connection_id id) { flush_id(id); });
+  core_.set_step_hooks(now, [this](node::connection_id id) { flush_within_step(id); });
 }
 
 void driver::serve(tcp::acceptor acceptor) {
@@ -343,6 +343,7 @@ void driver::settle() {
     for (auto i = writable.rbegin(); i != writable.rend(); ++i) flush_id(*i);
     for (auto& e : effects) carry_out(e);
   }
+  cork_.release();
   settling_ = false;
   arm();
 }
@@ -366,6 +367,13 @@ void driver::flush_id(node::connection_id id) {
   if (found == sessions_.end()) return;
   auto const s = found->second;
   flush(*s);
+}
+
+void driver::flush_within_step(node::connection_id id) {
+  auto const found = sessions_.find(id);
+  if (found == sessions_.end()) return;
+  cork_.before_write(found->second->stream.socket().native_handle());
+  flush_id(id);
 }
 
 // Writes at once what the socket takes; only when it takes no more does anybody wait for it.
@@ -452,6 +460,7 @@ void driver::finish(session& s) {
   keep->hung_up = true;
   keep->last_words.cancel();
   keep->wake_reader.cancel();
+  cork_.release();
   keep->stream.close();
   core_.closed(keep->id, {}, now());
 }

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "dist/kind.hpp"
+#include "io/cork.hpp"
 #include "io/dns.hpp"
 #include "io/epmd.hpp"
 #include "io/stream.hpp"
@@ -81,6 +82,7 @@ private:
   bool read_soon(session& s);
   void flush(session& s);
   void flush_id(node::connection_id id);
+  void flush_within_step(node::connection_id id);
   void end_unread(session& s, std::string why);
   void hang_up(node::connection_id id);
   void part(session& s);
@@ -102,6 +104,7 @@ private:
   std::optional<base::time_point> armed_;
   bool settling_ = false;
   std::uint64_t writes_ = 0;
+  cork cork_; // It is last, so that its thread ends before the sockets close.
 };
 
 } // namespace remora::io

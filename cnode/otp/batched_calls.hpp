@@ -2,13 +2,14 @@
 //
 //   remora:serve_batches(Batcher)    returns the pid of a server, or `unbatched` if the node's limits are too low
 //   to the server                    [{Module, Function, GroupLeader, [{Alias, Caller, Arguments}]}], or {cancel, Alias}
-//   to the batcher, for each batch   a list with one of these for each call:
+//   to the batcher, after each batch []
+//   to Alias, for each call          {Alias, Reply}, which is written before the next call runs:
 //     {ok, Value}                    its result
-//     later                          it has a process, whose exit sends {Alias, {exited, Reason}} to Alias. Reason is
-//                                    that of erpc, with `remora_call` in the place of the reference
+//     {exited, Reason}               it had a process, and this is sent when that exits. Reason is that of erpc, with
+//                                    `remora_call` in the place of the reference
 //     unbatched                      it has not run, and is to be made by erpc
 //
-// In a batch that takes long, a result or `unbatched` goes ahead as {Alias, Reply} to Alias, and the list has `later`.
+// Earlier releases answer the batcher with a list that has a Reply for each call, or `later` for one that goes to Alias.
 #pragma once
 
 #include "node/core.hpp"

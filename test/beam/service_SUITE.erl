@@ -54,11 +54,13 @@ batches_behave_as_erpc(Config) ->
         receive Late when is_reference(element(1, Late)) -> error({late_reply, Late}) after 0 -> ok end
     end).
 
-%% Each call blocks the service's thread until the call before it has been answered.
+%% Each call blocks the service's thread until the call before it has been answered. The function
+%% has always returned at once until then.
 finished_replies_leave_a_batch(Config) ->
     Gates = [list_to_binary(remora_ct:tmp_path("gate" ++ [N])) || N <- "123"],
     with_service(Config, fun() ->
         await_batching(),
+        [ok = call(block_until, [<<"/">>]) || _ <- lists:seq(1, 5_000)],
         Batcher = whereis(service_node()),
         true = erlang:suspend_process(Batcher),
         First = enqueue(Batcher, same, 1),

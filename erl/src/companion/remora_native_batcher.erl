@@ -1,7 +1,7 @@
 %%% @doc Sends the small calls of a native service in batches, because a VM spends more on a socket write than on a call.
 %%%
-%%% One batch is in flight, and the calls that arrive meanwhile form the next. The service answers a batch once, and replies directly to
-%%% slower calls and to those ahead of them, so this process keeps nothing about them.
+%%% One batch is in flight, and the calls that arrive meanwhile form the next. The service replies directly to
+%%% each caller and answers a batch once, so this process keeps nothing about slower calls.
 %%% cnode/otp/batched_calls.hpp has the protocol.
 %%% It lives as long as its connection. Without it, calls use `erpc'.
 %%% @private
@@ -133,7 +133,7 @@ group({Alias, Module, Function, Arguments, Caller, Leader}, [{Module, Function, 
 group({Alias, Module, Function, Arguments, Caller, Leader}, Groups) ->
     [{Module, Function, Leader, [{Alias, Caller, Arguments}]} | Groups].
 
-%% A service that shuts down may answer only the beginning of a batch.
+%% Services of earlier releases put replies into their answer to a batch.
 -spec reply([request()], [reply() | later]) -> ok.
 reply(_, []) -> ok;
 reply([_ | Requests], [later | Replies]) -> reply(Requests, Replies);
