@@ -23,6 +23,7 @@ accepts_clean_files() {
 # Each directory has one mistake, in a file that clang-tidy reads as an include of a clean neighbour.
 finds_in_units() {
   divides='int f() {\n  int zero = 0;\n  return 1 / zero;\n}'
+  large_header='#include "etf/term.hpp"\n'
   while read -r file finding text; do
     mkdir -p "$dir/units/${file%/*}"
     echo 'int clean();' | tee "$dir/units/${file%/*}/clean.cpp" >"$dir/units/${file%/*}/clean_too.cpp"
@@ -35,6 +36,12 @@ c/path.cpp DivideZero $divides
 d/path.hpp DivideZero inline $divides
 e/using.cpp unused-using-decls namespace n { int f(); } using n::f;
 f/leans.cpp undeclared int f() { return clean(); }
+g/alias.cpp unused-alias-decls namespace n {} namespace m = n;
+h/twice.hpp redundant-preprocessor #ifndef A\\n#ifndef A\\n#endif\\n#endif
+i/padded.hpp Excessive.padding struct s { char a; long double b; char c; long double d; char e; long double f; char g; };
+j/precompiled.cpp DivideZero $large_header$divides
+k/precompiled.hpp DivideZero ${large_header}inline $divides
+l/precompiled.cpp undeclared ${large_header}int f() { return clean(); }
 END
   test/support/lint.sh "$dir"/units/*/* >"$dir/report" 2>&1
   while read -r pattern; do grep "$pattern" "$dir/report" || { cat "$dir/report"; return 1; }; done <"$dir/expected"

@@ -1,35 +1,52 @@
 """tidy.py BUILD FILE...: runs clang-tidy on these files, with the compile commands in the directory BUILD.
 
-Most checks spend their time in the headers that all files include, so they run once for each directory. Nothing is
-reported from a file that is not listed.
+Most checks spend their time in the headers that all files include, so they read many files as one unit. The others run
+on each file, with its largest headers precompiled. Nothing is reported from a file that is not listed.
 """
+import json
 import os
 import re
+import shlex
 import subprocess
 import sys
 from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-# These checks skip included files, or object to including a source file. They run on each file, which also proves
-# that it compiles alone.
-PER_FILE = ("clang-analyzer-", "misc-unused-alias-decls", "misc-unused-using-decls",
-            "readability-redundant-preprocessor", "bugprone-suspicious-include")
+# These checks skip included files, or object to including a source file. Any of them makes clang-tidy load the whole
+# precompiled header, so each runs only on the files that have the construct that it examines.
+NEEDS_TEXT = {"misc-unused-alias-decls": r"\bnamespace\s+\w+\s*=",
+              "misc-unused-using-decls": r"\busing\s+(?!namespace\b|\w+\s*=)",
+              "readability-redundant-preprocessor": r"#\s*if",
+              "bugprone-suspicious-include": r"#\s*include.*\.c"}
+# The analyser runs on each file, which also proves that it compiles alone. Its checks of classes see a whole unit.
+PER_FILE = re.compile("|".join([r"clang-analyzer-(?!webkit|optin\.performance\.Padding)", *NEEDS_TEXT]))
 SEPARATE_PROGRAMS = re.compile(r"\.[ch]$|^test/(bench|examples|fuzz|support)/")
+LARGE_HEADERS = [Path("cnode", name).resolve() for name in
+                 ("etf/term.hpp", "node/process.hpp", "node/core.hpp", "io/asio.hpp", "io/runtime.hpp")]
+# A precompiled header must agree with its users on these, in which the targets differ.
+COMMON_FLAGS = ["-O2", "-fPIC"]
 
 
-def tidy(build, files, skipped):
+def tidy(build, files, skipped=(), flags=()):
     """Returns the findings in these files, which are compiled as one."""
     main, *included = sorted((Path(file).resolve() for file in files), key=lambda path: path.suffix != ".cpp")
     reported = "|".join(["^$"] + [re.escape(f"{path.parent.name}/{path.name}") + "$" for path in included])
     checks = ",".join("-" + check for check in skipped)
-    flags = ["-Wno-pragma-once-outside-header", "-Wno-unused-const-variable"]
+    flags = [*flags, "-Wno-pragma-once-outside-header", "-Wno-unused-const-variable"]
     if included:
         flags += ["-w"] + [f"-include{path}" for path in included]
     result = subprocess.run(
         ["clang-tidy", "--quiet", "-p", build, "--checks=" + checks, "--header-filter=" + reported, main]
         + ["--extra-arg=" + flag for flag in flags], capture_output=True, text=True, check=False)
     return f"{main}: exit code {result.returncode}\n{result.stdout}{result.stderr}" if result.returncode else ""
+
+
+def group_by(key, files):
+    groups = defaultdict(list)
+    for file in files:
+        groups[key(file)].append(file)
+    return groups
 
 
 def unit_of(file):
@@ -39,21 +56,59 @@ def unit_of(file):
     return file.split("_")[0] if file.startswith("test/unit/") else os.path.dirname(file)
 
 
+def large_unit_of(file):
+    """Each directory of the library has its own namespace, so they usually compile as one."""
+    return "library" if re.match(r"cnode/(?!cli|c_api|relink)\w+/.*pp$", file) else unit_of(file)
+
+
+def clean_in_unit(build, unit, skipped):
+    """Returns the files that pass. A unit can also fail because two of its files use one name."""
+    if len(unit) > 1 and not tidy(build, unit, skipped):
+        return unit
+    parts = [part for part in group_by(unit_of, unit).values() if part != unit]
+    return [file for part in parts for file in clean_in_unit(build, part, skipped)]
+
+
+def large_headers_of(file):
+    """A file gets only headers that it includes anyway, so a missing #include is still found."""
+    included, unread = set(), [Path(file)]
+    while unread:
+        names = re.findall(r'(?m)^#include "(.*?)"', unread.pop().read_text(encoding="utf-8"))
+        paths = {Path(top, name).resolve() for name in names for top in ("cnode", "test") if Path(top, name).exists()}
+        unread += paths - included
+        included |= paths
+    return tuple(header for header in LARGE_HEADERS if header in included)
+
+
+def precompile(build, headers):
+    """Returns the flags that use the result."""
+    entries = json.loads(Path(build, "compile_commands.json").read_text(encoding="utf-8"))
+    command = shlex.split(next(entry["command"] for entry in entries if "/cnode/node/" in entry["file"]))
+    source = Path(build, "-".join(header.stem for header in headers) + ".hpp")
+    source.write_text("".join(f'#include "{header}"\n' for header in headers), encoding="utf-8")
+    subprocess.run(command[:command.index("-o")] + COMMON_FLAGS + ["-Xclang", "-setup-static-analyzer"]
+                   + ["-fpch-instantiate-templates", "-xc++-header", source, "-o", f"{source}.pch"], check=True)
+    return COMMON_FLAGS + ["-include-pch", f"{source}.pch"]
+
+
 def main(build, *files):
-    units = defaultdict(list)
-    for file in files:
-        units[unit_of(file)].append(file)
     listed = subprocess.check_output(["clang-tidy", "--list-checks"], text=True).split()[2:]
-    alone = [check for check in listed if check.startswith(PER_FILE)]
+    alone = [check for check in listed if PER_FILE.match(check)]
     shared = [check for check in listed if check not in alone]
 
-    def check_unit(unit):
-        # A unit can also fail because two of its files use one name, so then each file gets every check.
-        is_clean = len(unit) > 1 and not tidy(build, unit, skipped=alone)
-        return "".join(tidy(build, [file], skipped=shared if is_clean else []) for file in unit)
+    def check_file(file):
+        text = Path(file).read_text(encoding="utf-8")
+        needless = [check for check, pattern in NEEDS_TEXT.items() if not re.search(pattern, text)]
+        if file in clean and not tidy(build, [file], shared + needless, flags.get(large_headers_of(file), ())):
+            return ""
+        return tidy(build, [file])  # Only a plain run may fail a file.
 
     with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
-        sys.exit("".join(pool.map(check_unit, sorted(units.values(), key=len, reverse=True))) or 0)
+        units = sorted(group_by(large_unit_of, files).values(), key=len, reverse=True)
+        clean = sum(pool.map(lambda unit: clean_in_unit(build, unit, alone), units), [])
+        flags = {headers: precompile(build, headers)
+                 for headers, users in group_by(large_headers_of, clean).items() if headers and len(users) > 2}
+        sys.exit("".join(pool.map(check_file, files)) or 0)
 
 
 main(*sys.argv[1:])
