@@ -39,13 +39,11 @@ await_copy(Of) ->
 within(infinity) -> ?WAIT_MS;
 within(Timeout) -> min(?WAIT_MS, Timeout div 2).
 
-%% The calls run in a process of their own, because a full connection would suspend the caller. A node without remora
-%% answers `undef'; its `pg' gets a join as directly as from OTP.
+%% A node without remora answers `undef'; its `pg' gets a join as directly as from OTP.
 await(Nodes, Scopes, Deadline) ->
     Companion = send_writes(Scopes, Deadline),
     Arguments = [Companion, [Scope || {pg_scope, Scope} <- Scopes], remora_time:left(Deadline)],
-    Call = fun() -> erpc:multicall(Nodes, ?MODULE, catch_up, Arguments, remora_time:left(Deadline)) end,
-    _ = remora_lookup:await_or_end(remora_lookup:async(Call), remora_time:left(Deadline)),
+    _ = remora_erpc:multicall(Nodes, ?MODULE, catch_up, Arguments, remora_time:left(Deadline)),
     ok.
 
 %% Returns the companion that passes the writes on, or `undefined' if this VM's `pg' has sent them itself.

@@ -52,12 +52,11 @@ for_via(Pid) when is_pid(Pid), node(Pid) =/= node() ->
     end;
 for_via(Local) -> Local.
 
-%% @doc It never connects. The call runs in a process of its own, because a full connection would suspend the caller.
+%% @doc It never connects.
 -spec ask_node(node(), {module(), atom(), [term()]}, Default :: term(), remora_time:deadline()) -> term().
 ask_node(Node, {Module, Function, Args}, Default, Deadline) ->
     Within = min(?ASK_MS, remora_time:left(Deadline)),
-    Ask = fun() -> try erpc:call(Node, Module, Function, Args, Within) catch _:_ -> Default end end,
-    case Within > 0 andalso lists:member(Node, nodes(connected)) andalso remora_lookup:await(remora_lookup:async(Ask), Within) of
+    case Within > 0 andalso lists:member(Node, nodes(connected)) andalso remora_erpc:call(Node, Module, Function, Args, Within) of
         {ok, Answer} -> Answer;
         _ -> Default
     end.

@@ -16,7 +16,7 @@
 %% exit: what the process ended with before it answered; noproc: it is not there.
 -type call_error() :: timeout | not_found | not_running | noproc | {nodedown, node()} | {exit, Reason :: term()} | too_large().
 
-%% @doc `ok' does not say that it arrived.
+%% @doc `ok' does not say that it arrived. Like `!', it waits for as long as the connection is full.
 -spec send(pid(), term()) -> ok | {error, too_large()}.
 send(Pid, Message) when is_pid(Pid) ->
     case check_size(Message) of
@@ -53,7 +53,8 @@ send_batch([{To, Message} | Rest], Found) ->
 -spec call(to(), term()) -> {ok, Reply :: term()} | {error, call_error()}.
 call(To, Request) -> call(To, Request, remora_state:call_timeout()).
 
-%% @doc gen_server:call/3 whose failures are values. A call that fails is a line of the companion's log, at the level
+%% @doc gen_server:call/3 whose failures are values. It keeps its timeout when the connection is full.
+%% A call that fails is a line of the companion's log, at the level
 %% debug, when the caller has a correlation id.
 -spec call(to(), term(), timeout()) -> {ok, Reply :: term()} | {error, call_error()}.
 call(To, Request, Timeout) ->
@@ -66,14 +67,13 @@ call(To, Request, Timeout) ->
         {_, {error, _} = Error} -> Error
     end.
 
+call_pid(Pid, _, _) when Pid =:= self() -> {error, {exit, calling_self}};
 call_pid(Pid, Request, Timeout) ->
-    try {ok, gen_server:call(Pid, Request, Timeout)}
-    catch
-        exit:{timeout, {gen_server, call, _}} -> {error, timeout};
-        exit:{noproc, {gen_server, call, _}} -> {error, noproc};
-        exit:{{nodedown, Node}, {gen_server, call, _}} -> {error, {nodedown, Node}};
-        exit:{Reason, {gen_server, call, _}} -> {error, {exit, Reason}};
-        exit:calling_self -> {error, {exit, calling_self}}
+    {Make, _} = remora_ask:as_server(Request),
+    case remora_proxy:ask(Pid, fun(Alias) -> Make(Pid, Alias) end, Timeout) of
+        {reply, Reply} -> {ok, Reply};
+        {down, Reason} -> {error, remora_ask:ended(Pid, Reason)};
+        timeout -> {error, timeout}
     end.
 
 tell_companion(Pid, {error, Reason}, #{correlation := _} = Meta) ->

@@ -82,7 +82,7 @@ call(Service, Module, Function, Arguments) -> call(Service, Module, Function, Ar
 call(Service, Module, Function, Arguments, Timeout) ->
     case remora_native_batcher:call(Service, Module, Function, Arguments, Timeout) of
         {ok, Result} -> Result;
-        {unbatched, TimeLeft} -> erpc:call(?MODULE:node(Service), Module, Function, Arguments, TimeLeft)
+        {unbatched, TimeLeft} -> remora_proxy:call(?MODULE:node(Service), Module, Function, Arguments, TimeLeft)
     end.
 
 %% @doc OTP calls this to show which argument of a native function was wrong (EEP 54). Erlang's shell shows only `reason'

@@ -61,13 +61,13 @@ answer({ok, {error, _} = Error}) -> Error;
 answer({ok, Other}) -> {error, {badrpc, Other}};
 answer({error, _} = Error) -> Error.
 
-%% @doc Without an answer. `ok' says that the companion has it.
+%% @doc Without an answer. `ok' means that the request is on its way. After `timeout' the function may still run.
 -spec cast(node(), module(), atom(), [term()]) ->
     ok | {error, badarg | not_running | timeout | remora_messaging:too_large()}.
 cast(Node, Module, Function, Args) ->
     _ = remora_barrier:await([Node], infinity),
     case {check(Node, Module, Function, Args), remora_state:mode()} of
-        {ok, hidden} -> erpc:cast(Node, Module, Function, Args);
+        {ok, hidden} -> remora_proxy:cast(Node, Module, Function, Args, remora_state:call_timeout());
         {ok, _} ->
             Request = remora_door:rpc_cast(Node, Module, Function, Args, remora_log:correlation_meta()),
             case remora_store:call_after_writes(Request, remora_state:call_timeout()) of

@@ -79,7 +79,7 @@ decided(Us, Candidate) ->
     end.
 
 %% Who was told may be in no group just now: its companion is away, and so is all that this VM had there.
-was_told_elsewhere() -> lists:member({ok, true}, erpc:multicall(nodes(), remora_state, was_asked, [?MODULE], ?ASK_MS)).
+was_told_elsewhere() -> lists:member({ok, true}, remora_erpc:multicall(nodes(), remora_state, was_asked, [?MODULE], ?ASK_MS)).
 
 %% Of several processes here that ask, one is told that this VM is the first. Where others were there before, nobody is, also
 %% when they have gone.

@@ -6,7 +6,7 @@
 %%% @private
 -module(remora_ask).
 
--export([all/3, as_server/1, run/4]).
+-export([all/3, as_server/1, ended/2, run/4]).
 
 -export_type([question/0, answer/0]).
 
@@ -64,9 +64,9 @@ gathered([{Asker, Monitor} | Others] = Askers, Deadline, Looks, Answers) ->
             lists:foreach(fun forget/1, Others),
             exit(Reason)
     after late(Deadline, Looks) ->
-        case Looks of
-            0 -> forget({Asker, Monitor}), gathered(Others, Deadline, Looks, Answers);
-            _ -> gathered(Askers, Deadline, Looks - 1, Answers)
+        case Looks =:= 0 orelse process_info(Asker, status) =:= {status, suspended} of % Its connection is full.
+            true -> forget({Asker, Monitor}), gathered(Others, Deadline, Looks, Answers);
+            false -> gathered(Askers, Deadline, Looks - 1, Answers)
         end
     end.
 
@@ -129,6 +129,7 @@ collect(#round{asked = Asked, later = Later, caller = Caller, deadline = Deadlin
 answered(Ref, Pid, Answer, #round{asked = Asked, answers = Answers} = Round) ->
     collect(ask(Round#round{asked = maps:remove(Ref, Asked), answers = Answers#{Pid => Answer}})).
 
+-spec ended(pid(), Reason) -> noproc | {nodedown, node()} | {exit, Reason}.
 ended(_, noproc) -> noproc;
 ended(Pid, noconnection) -> {nodedown, node(Pid)};
 ended(_, Reason) -> {exit, Reason}.

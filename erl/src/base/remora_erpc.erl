@@ -13,8 +13,8 @@ call(Node, Module, Function, Args, Timeout) -> hd(multicall([Node], Module, Func
 -spec multicall([node()], module(), atom(), [term()], timeout()) -> [answer()].
 multicall(Nodes, Module, Function, Args, Timeout) ->
     Deadline = remora_time:deadline(Timeout),
-    Requests = [{Node, erpc:send_request(Node, Module, Function, Args)} || Node <- Nodes],
-    [try {ok, erpc:receive_response(Request, remora_time:left(Deadline))}
+    Requests = [{Node, remora_proxy:send_request(Node, Module, Function, Args)} || Node <- Nodes],
+    [try {ok, remora_proxy:receive_response(Request, remora_time:left(Deadline))}
      catch
          error:{erpc, timeout} -> {error, timeout};
          error:{erpc, noconnection} -> {error, {nodedown, Node}};

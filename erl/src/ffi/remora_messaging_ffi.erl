@@ -29,15 +29,12 @@ send_name(Name, Term) ->
 %% The answer comes to an alias, which ends with it, with the time, or with the process that was asked.
 -spec call(pid(), integer(), make_term()) -> {ok, term()} | {error, term()}.
 call(Pid, Ms, MakeTerm) ->
-    Alias = erlang:monitor(process, Pid, [{alias, reply_demonitor}]),
-    case request(MakeTerm, remora_reply:address(Alias, remora_settings_ffi:correlation_id())) of
-        {ok, Term} ->
-            Left = remora_barrier:await([node(Pid)], remora_time:limited(Ms)),
-            Pid ! Term,
-            called(Pid, Alias, Left);
-        {error, _} = Error ->
-            demonitor(Alias, [flush]),
-            call_result(Error)
+    Make = fun(Alias) -> request(MakeTerm, remora_reply:address(Alias, remora_settings_ffi:correlation_id())) end,
+    case remora_proxy:ask(Pid, Make, remora_barrier:await([node(Pid)], remora_time:limited(Ms))) of
+        {reply, Answer} -> {ok, Answer};
+        {down, Reason} -> call_failed(Pid, {call_down, down_reason(Reason)});
+        timeout -> call_failed(Pid, call_timeout);
+        {error, _} = Error -> call_result(Error)
     end.
 
 request(MakeTerm, Address) ->
@@ -48,17 +45,6 @@ request(MakeTerm, Address) ->
                 {error, _} = Error -> Error
             end;
         {error, Why} -> {error, {remora_call_failed, Why}}
-    end.
-
-called(Pid, Alias, Ms) ->
-    receive
-        {?REPLY, Alias, Answer} -> {ok, Answer};
-        {'DOWN', Alias, process, _, Reason} -> call_failed(Pid, {call_down, down_reason(Reason)})
-    after Ms ->
-        demonitor(Alias, [flush]),
-        receive {?REPLY, Alias, Answer} -> {ok, Answer}
-        after 0 -> call_failed(Pid, call_timeout)
-        end
     end.
 
 %% As remora_messaging:call/3 does it: a reader that follows a correlation id finds the failure in the companion's log.

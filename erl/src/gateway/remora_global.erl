@@ -168,7 +168,7 @@ delete_on(Nodes, Name, Timeout) ->
 %% @doc The names that each node has for its own processes. Nodes that do not answer, or are not VMs, are left out.
 -spec names_held_on([node()], timeout()) -> #{node() => #{Name :: term() => {pid(), Resolve :: term()}}}.
 names_held_on(Nodes, Timeout) ->
-    Answers = erpc:multicall(Nodes, ets, select, [global_names, own_rows()], Timeout),
+    Answers = remora_erpc:multicall(Nodes, ets, select, [global_names, own_rows()], Timeout),
     maps:from_list([{Node, maps:from_list(Rows)} || {Node, {ok, Rows}} <- lists:zip(Nodes, Answers)]).
 
 -spec names_held_here() -> [{Name :: term(), {pid(), Resolve :: term()}}].

@@ -1,0 +1,130 @@
+%%% @doc Requests to other nodes that keep their timeout when the connection is full.
+%%%
+%%% A full connection suspends any process that sends, monitors or demonitors over it, and no timeout
+%%% ends that. A proxy process does these for the caller, and is killed when the time is over.
+%%% @private
+-module(remora_proxy).
+
+-export([ask/3, call/5, cast/5, send_request/4, receive_response/2]).
+%% These are spawned.
+-export([stand_in/2, run/3]).
+
+-export_type([request/0]).
+
+-define(LARGE_BYTES, 4096).
+
+-opaque request() :: {pid(), reference()}.
+-type outcome() :: {reply, term()} | {down, Reason :: term()} | timeout.
+
+-dialyzer({no_improper_lists, await_reply/2}).
+
+%% @doc Sends Pid the message that Make builds around an alias, and awaits the reply of a
+%% `gen_server' or of remora_reply.
+-spec ask(pid(), Make :: fun((reference()) -> {ok, term()} | {error, Why}), timeout()) ->
+    outcome() | {error, Why}.
+ask(Pid, Make, Timeout) ->
+    Target = case node(Pid) =:= node() of
+                 true -> Pid;
+                 false -> spawn(?MODULE, stand_in, [self(), Pid])
+             end,
+    Alias = monitor(process, Target, [{alias, reply_demonitor}]),
+    try Make(Alias) of
+        {ok, Message} ->
+            Target ! Message,
+            case await_reply(Alias, Timeout) of
+                timeout ->
+                    true = demonitor(Alias, [flush]),
+                    await_reply(Alias, 0);
+                Outcome -> Outcome
+            end;
+        {error, _} = Error ->
+            true = demonitor(Alias, [flush]),
+            Error
+    catch
+        Class:Reason:Stack ->
+            true = demonitor(Alias, [flush]),
+            erlang:raise(Class, Reason, Stack)
+    after
+        Target =:= Pid orelse exit(Target, kill)
+    end.
+
+-spec await_reply(reference(), timeout()) -> outcome().
+await_reply(Alias, Timeout) ->
+    receive
+        {[alias | Alias], Reply} -> {reply, Reply};
+        {remora_reply, Alias, Reply} -> {reply, Reply};
+        {'DOWN', Alias, process, _, Reason} -> {down, Reason}
+    after Timeout -> timeout
+    end.
+
+%% It passes one message on, and exits as Pid does.
+-spec stand_in(pid(), pid()) -> no_return().
+stand_in(Caller, Pid) ->
+    CallerMonitor = monitor(process, Caller),
+    receive
+        {'DOWN', CallerMonitor, process, _, _} -> exit(normal);
+        Message ->
+            _ = monitor(process, Pid),
+            _ = erlang:send(Pid, Message, [noconnect]),
+            receive {'DOWN', _, process, _, Reason} -> exit(Reason) end
+    end.
+
+%% @doc As `erpc:call/5'.
+-spec call(node(), module(), atom(), [term()], timeout()) -> term().
+call(Node, Module, Function, Args, Timeout)
+  when is_integer(Timeout), Timeout >= 0, Timeout =< 16#FFFFFFFF ->
+    receive_response(send_request(Node, Module, Function, Args), Timeout);
+call(Node, Module, Function, Args, Timeout) ->
+    erpc:call(Node, Module, Function, Args, Timeout).
+
+%% @doc As `erpc:cast/4'. After a timeout the function may still run.
+-spec cast(node(), module(), atom(), [term()], timeout()) -> ok | {error, timeout}.
+cast(Node, Module, Function, Args, Timeout) ->
+    Cast = fun() -> erpc:cast(Node, Module, Function, Args) end,
+    try receive_response(start(Node, Args, Cast), Timeout)
+    catch error:{erpc, timeout} -> {error, timeout}
+    end.
+
+%% @doc As `erpc:send_request/4'. The proxy exits with the caller, which cancels a native function.
+-spec send_request(node(), module(), atom(), [term()]) -> request().
+send_request(Node, Module, Function, Args) ->
+    Caller = self(),
+    Call = fun() ->
+                   _ = monitor(process, Caller, [{tag, caller_down}]),
+                   await_response(erpc:send_request(Node, Module, Function, Args))
+           end,
+    start(Node, Args, Call).
+
+-spec await_response(erpc:request_id()) -> term().
+await_response(Request) ->
+    receive
+        {caller_down, _, _, _, _} -> exit(normal);
+        Message ->
+            case erpc:check_response(Message, Request) of
+                {response, Result} -> Result;
+                no_response -> await_response(Request)
+            end
+    end.
+
+-spec start(node(), [term()], fun(() -> term())) -> request().
+start(Node, Args, Run) -> spawn_monitor(?MODULE, run, [Node, erlang:external_size(Args), Run]).
+
+%% A signal is buffered before its sender is suspended. A small one therefore goes ahead of a large
+%% request, so that requests which time out do not pile up in a full connection.
+-spec run(node(), non_neg_integer(), fun(() -> term())) -> no_return().
+run(Node, Bytes, Run) ->
+    _ = Bytes > ?LARGE_BYTES andalso is_alive() andalso monitor(process, {rex, Node}),
+    exit(try {returned, Run()} catch Class:Reason:Stack -> {raised, Class, Reason, Stack} end).
+
+%% @doc As `erpc:receive_response/2'.
+-spec receive_response(request(), timeout()) -> term().
+receive_response({Proxy, Monitor}, Timeout) ->
+    receive
+        {'DOWN', Monitor, process, _, {returned, Result}} -> Result;
+        {'DOWN', Monitor, process, _, {raised, Class, Why, Stack}} -> erlang:raise(Class, Why, Stack);
+        {'DOWN', Monitor, process, _, Reason} -> exit({signal, Reason})
+    after Timeout ->
+        true = exit(Proxy, kill),
+        true = demonitor(Monitor, [flush]),
+        error({erpc, timeout})
+    end.
