@@ -211,3 +211,24 @@ pub fn an_actor_is_a_member_again_test() {
   process.unlink(running.pid)
   process.send_abnormal_exit(running.pid, "shutdown")
 }
+
+pub fn each_member_decodes_with_its_own_codec_test() {
+  let name = tests.unique("codecs")
+  let numbers = groups.group(name, codec.int) |> groups.without_waiting
+  let texts = groups.group(name, codec.string) |> groups.without_waiting
+  let for_numbers = list.map(list.repeat(Nil, 20), fn(_) { inbox_in(numbers) })
+  let for_texts = inbox_in(texts)
+  let assert Ok(21) = groups.broadcast(numbers, 1)
+  let assert Ok(21) = groups.broadcast(texts, "two")
+  let assert Ok(21) = groups.broadcast_local(numbers, 3)
+  let assert Ok("two") = process.receive(for_texts, within: 5000)
+  use inbox <- list.each(for_numbers)
+  let assert Ok(1) = process.receive(inbox, within: 5000)
+  let assert Ok(3) = process.receive(inbox, within: 5000)
+}
+
+fn inbox_in(group: groups.Group(message)) -> process.Subject(message) {
+  let inbox = process.new_subject()
+  let assert Ok(Nil) = groups.join_subject(group, inbox)
+  inbox
+}

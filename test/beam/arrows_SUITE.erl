@@ -12,10 +12,11 @@
                  discovery => [base],
                  local => [base, mirror, gateway],
                  gateway => [base],
+                 broadcast => [base],
                  entity => [base],
                  companion => [base, mirror, local, discovery, gateway],
-                 api => [base, mirror, local, discovery, gateway, companion, entity],
-                 ffi => [base, mirror, companion, entity, api],
+                 api => [base, broadcast, mirror, local, discovery, gateway, companion, entity],
+                 ffi => [base, broadcast, mirror, companion, entity, api],
                  erlang => [base, companion, api]}).
 
 all() -> [each_folder_calls_those_below, nobody_calls_in_a_circle, rules_find_what_they_forbid].

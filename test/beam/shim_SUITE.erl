@@ -744,11 +744,12 @@ frozen(Config) ->
                  ?assert(Ms < 4_000)
              end || {M, F, A} <- [{remora_registry, register, [other, Pid]}, {remora_registry, unregister, [frozen]},
                                   {remora_registry, whereis_fresh, [frozen]}, {remora_groups, start_scope, [s]},
-                                  {remora_groups, broadcast, [g, hello]}, {remora_rpc, call, [node(Pid), erlang, node, []]},
+                                  {remora_groups, members_fresh, [g]}, {remora_rpc, call, [node(Pid), erlang, node, []]},
                                   {remora_rpc, call, [node(Pid), erlang, node, [], 200]},
                                   {remora_cluster, ping, [node(Pid)]}, {remora, status, []}]],
             ?assertEqual({ok, Pid}, rcall(Vm, remora_registry, whereis, [frozen])),
             ?assertEqual(ok, rcall(Vm, remora_groups, join, [g, Pid])),
+            ?assertEqual({ok, 1}, rcall(Vm, remora_groups, broadcast, [g, hello])),
             ?assertEqual([{error, timeout}, {error, timeout}],
                          rcall(Vm, remora_rpc, multicall, [[node(Pid), node(Pid)], erlang, node, [], 200]))
         after remora_ct:thaw(Companion)
@@ -762,12 +763,11 @@ frozen_and_full(Config) ->
     shim_ct:with(Vm, #{call_timeout => 500}, fun() ->
         Companion = #{os_pid => shim_ct:os_pid(Vm)},
         {Listener, ok} = rcall(Vm, shimnode, hear, [fun() -> ok end]),
-        ok = rcall(Vm, remora_groups, join, [full, Listener]),
         remora_ct:freeze(Companion),
         try
             Results = run(Vm, fun() ->
                 Large = binary:copy(<<"x">>, 1_000_000),
-                Asked = [shimnode:in_background(fun() -> remora_groups:broadcast(full, Large) end) || _ <- lists:seq(1, 30)],
+                Asked = [shimnode:in_background(fun() -> remora_rpc:call(node(), erlang, size, [Large]) end) || _ <- lists:seq(1, 30)],
                 [shimnode:result(Pid) || Pid <- Asked]
                     ++ remora_rpc:multicall([node(), node()], erlang, node, [], 500)
                     ++ [remora_rpc:cast(node(), erlang, node, []), remora_registry:register(full, Listener)]

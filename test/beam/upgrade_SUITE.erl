@@ -16,7 +16,8 @@ all() -> [{group, old}, {group, new}].
 
 groups() ->
     WithThird = [entities_move_without_loss, entities_survive_a_kill, gleam_singleton_moves],
-    [{old, [], [names_are_shared, entities_answer_callers, singleton_hands_over | WithThird]},
+    [{old, [], [names_are_shared, broadcasts_arrive, entities_answer_callers,
+                singleton_hands_over | WithThird]},
      {new, [], WithThird}].
 
 init_per_suite(Config) ->
@@ -72,6 +73,16 @@ names_are_shared(Config) ->
         await(fun() -> rcall(Reader, remora_registry, whereis, [Key]) =:= {ok, Pid} end),
         await(fun() -> rcall(Reader, remora_groups, members, [Key]) =:= {ok, [Pid]} end),
         await(fun() -> rcall(Reader, remora_scope, lookup, [scope, Key]) =:= {ok, Pid, meta} end)
+    end).
+
+broadcasts_arrive(Config) ->
+    both_ways(Config, fun(#{node := Group} = Host, Sender) ->
+        {Pid, _} = rcall(Host, shimnode, hear, [fun erlang:node/0]),
+        Members = lists:duplicate(20, Pid),
+        ok = rcall(Host, remora_groups, join, [Group, Members]),
+        await(fun() -> rcall(Sender, remora_groups, members, [Group]) =:= {ok, Members} end),
+        [{ok, 20} = rcall(Sender, remora_groups, broadcast, [Group, N]) || N <- [1, 2]],
+        ?assertEqual([N || N <- [1, 2], _ <- Members], shim_ct:heard(Host, Pid, 40))
     end).
 
 %% ---- Entities ---------------------------------------------------------------------------------

@@ -12,6 +12,8 @@
 #                         BENCH_FLEET_RUNS=3 the runs to take the median of
 #   BENCH_ONLY=native     one function as a remora service, a port, a plain ei C-node and a NIF, a table of its own (native.erl)
 #   BENCH_ONLY=entities   calls, starts, memory and failover of entities (entities.erl); BENCH_PARTS="calls many" selects parts
+#   BENCH_ONLY=broadcast  broadcasts beside one relay for each VM (broadcast.erl); BENCH_MODES="hidden" selects modes
+#   BENCH_PHOENIX="DIR.." the ebins of github.com/phoenixframework/phoenix_pubsub and of Elixir with its logger
 #   BENCH_HORDE="DIR.."   the ebins of github.com/elixir-horde/horde, of its dependencies, and of Elixir with its logger
 #   BENCH_STRICT=1        fail when a target is missed
 #   BENCH_SYN=DIR         the ebin of github.com/ostinelli/syn; without it the targets against syn are skipped
@@ -76,10 +78,16 @@ if [ "${BENCH_ONLY:-}" = entities ]; then
   entities
   exit
 fi
+broadcast() { erl -noshell -noinput -pa "$build" -s broadcast main </dev/null; }
+if [ "${BENCH_ONLY:-}" = broadcast ]; then
+  broadcast
+  exit
+fi
 erl -noshell -noinput -pa "$build" -s bench main </dev/null
 [ -n "${BENCH_ONLY:-}" ] || [ "${BENCH_CLUSTER_RUNS:-}" = 0 ] || fleet
 [ -n "${BENCH_ONLY:-}" ] || native
 [ -n "${BENCH_ONLY:-}" ] || entities
+[ -n "${BENCH_ONLY:-}" ] || broadcast
 for family in door calls messages groups names; do
   draw "$family" "$family" "$family: time of a request, all callers together" "processes that ask at the same time"
 done

@@ -46,5 +46,5 @@ IO.puts("a plain node, by global, adds 100: #{sum}")
 {:error, {:undef, {:no_such, :function, 0}}} = :remora_rpc.call(other, :no_such, :function, [])
 IO.puts("it has an OTP release: #{is_list(release)}")
 
-{:ok, 1} = :remora_groups.broadcast(:counters, {:hello, "all"})
+{:ok, 1} = :remora_groups.broadcast(:pg, :counters, {:hello, "all"}, %{wait: false})
 IO.puts("Counter.add(0) is #{Counter.add(0)}")

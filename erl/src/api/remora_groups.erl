@@ -13,7 +13,7 @@
 -export([members/1, members/2, local_members/1, local_members/2, members_fresh/1, members_fresh/2,
          closest/1, closest/2,
          groups/0, groups/1, scopes/0]).
--export([broadcast/2, broadcast/3, broadcast_local/2, broadcast_local/3]).
+-export([broadcast/2, broadcast/3, broadcast/4, broadcast_local/2, broadcast_local/3]).
 -export([subscribe/1, subscribe/2, subscribe_scope/0, subscribe_scope/1, unsubscribe/1]).
 
 -export_type([scope/0, group/0, error/0]).
@@ -174,22 +174,33 @@ scopes() ->
 -spec broadcast(group(), term()) -> {ok, Count :: non_neg_integer()} | {error, error() | remora_messaging:too_large()}.
 broadcast(Group, Message) -> broadcast(?SCOPE, Group, Message).
 
-%% @doc To every member, once for each membership; to how many. The message goes to the companion once. `system_limit': all that
-%% one VM would get is more than 96 MiB, and nobody gets it. While the companion restarts, and beside a hidden
-%% one, the caller sends to each member itself.
+%% @equiv broadcast(Scope, Group, Message, #{})
 -spec broadcast(scope(), group(), term()) ->
     {ok, Count :: non_neg_integer()} | {error, error() | remora_messaging:too_large()}.
-broadcast(Scope, Group, Message) ->
-    IsRelayed = remora_state:is_up() andalso remora_state:mode() =:= visible andalso not remora_state:is_standalone(),
-    case IsRelayed andalso remora_messaging:check_size(Message) of
-        false -> remora_broadcast:send(members(Scope, Group), Message);
-        ok ->
-            try remora_store:call_after_writes(remora_door:broadcast(Scope, Group, Message), remora_state:call_timeout()) of
-                {ok, {ok, Count}} -> {ok, Count};
-                Failed -> done(Failed)
-            catch error:system_limit -> {error, system_limit}
-            end;
-        {error, _} = Error -> Error
+broadcast(Scope, Group, Message) -> broadcast(Scope, Group, Message, #{}).
+
+%% @doc Sends a message to every member, once for each membership, and returns their number. Each VM
+%% gets one copy, and each member gets the caller's broadcasts in order.
+%%
+%% By default, the call returns once the caller's later messages and its exit cannot overtake the
+%% broadcast, which can take a round trip. `#{wait => false}' gives up that order and is faster.
+%%
+%% A node that hangs holds the caller once, for less than a second. Up to 64 MiB of broadcasts then
+%% wait for it, and direct messages can overtake them. Beyond that limit, its members are left out
+%% of the broadcast and of the count, and a warning is logged. An unknown option is `badarg'.
+-spec broadcast(scope(), group(), term(), #{wait => boolean()}) ->
+    {ok, Count :: non_neg_integer()} | {error, error() | remora_messaging:too_large()}.
+broadcast(Scope, Group, Message, Options) ->
+    remora_broadcast:send({pg, Scope, Group}, recipients(Scope, Group), Message, Options).
+
+%% A visible companion reports a join through this VM's own `pg' only a moment later.
+-spec recipients(scope(), group()) -> {ok, [pid()]} | {error, not_running | {no_scope, scope()}}.
+recipients(Scope, Group) ->
+    HasOwnPg = remora_state:mode() =:= visible andalso is_atom(Scope) andalso is_pid(whereis(Scope))
+        andalso none_in(Scope) =:= {ok, []},
+    case HasOwnPg andalso pg:get_local_members(Scope, Group) of
+        [_ | _] = Joined -> read(Scope, fun() -> remora_pg_rows:members(Scope, Group, Joined) end);
+        _ -> members(Scope, Group)
     end.
 
 -spec broadcast_local(group(), term()) ->
@@ -199,7 +210,8 @@ broadcast_local(Group, Message) -> broadcast_local(?SCOPE, Group, Message).
 %% @doc To those that this VM joined.
 -spec broadcast_local(scope(), group(), term()) ->
     {ok, Count :: non_neg_integer()} | {error, not_running | {no_scope, scope()} | remora_messaging:too_large()}.
-broadcast_local(Scope, Group, Message) -> remora_broadcast:send(local_members(Scope, Group), Message).
+broadcast_local(Scope, Group, Message) ->
+    remora_broadcast:send({pg, Scope, Group}, local_members(Scope, Group), Message, #{}).
 
 %% ---- changes ------------------------------------------------------------------------------------------------------------
 

@@ -29,7 +29,7 @@
 -export([register/3, register/4, register/5, register_many/2, re_register/3, re_register/4, unregister/2, update_metadata/3]).
 -export([lookup/2, whereis/2, is_reachable/2, token/2, holds/2, holds/3, names/2, count/1]).
 -export([join/3, join/4, join_many/2, leave/3, members/2, local_members/2, count_members/2, groups/2]).
--export([broadcast/3, broadcast_local/3, multi_call/3, multi_call/4]).
+-export([broadcast/3, broadcast/4, broadcast_local/3, multi_call/3, multi_call/4]).
 -export([subscribe/1, subscribe/2, unsubscribe/1]).
 %% via
 -export([register_name/2, unregister_name/1, whereis_name/1, send/2]).
@@ -290,15 +290,26 @@ local_members(Scope, Group) ->
         {error, _} = Error -> Error
     end.
 
-%% @doc Sends to every member, and returns their number. A message over `max_message_size' is sent to none.
+%% @equiv broadcast(Scope, Group, Message, #{})
 -spec broadcast(scope(), key(), term()) ->
     {ok, Count :: non_neg_integer()} | {error, not_running | {no_scope, scope()} | remora_messaging:too_large()}.
-broadcast(Scope, Group, Message) -> remora_broadcast:send(pids(members(Scope, Group)), Message).
+broadcast(Scope, Group, Message) -> broadcast(Scope, Group, Message, #{}).
+
+%% @doc Sends a message to every member, and returns their number. Each VM gets one copy. A message
+%% over `max_message_size' is sent to none. {@link remora_groups:broadcast/4} describes the option,
+%% the order of messages, and what happens when a node hangs.
+-spec broadcast(scope(), key(), term(), #{wait => boolean()}) ->
+    {ok, Count :: non_neg_integer()}
+    | {error, badarg | not_running | {no_scope, scope()} | remora_messaging:too_large()}.
+broadcast(Scope, Group, Message, Options) ->
+    Members = listed(Scope, fun() -> remora_scopes:member_pids(Scope, Group) end),
+    remora_broadcast:send({scope, Scope, Group}, Members, Message, Options).
 
 %% @doc To those of this VM.
 -spec broadcast_local(scope(), key(), term()) ->
     {ok, Count :: non_neg_integer()} | {error, not_running | {no_scope, scope()} | remora_messaging:too_large()}.
-broadcast_local(Scope, Group, Message) -> remora_broadcast:send(pids(local_members(Scope, Group)), Message).
+broadcast_local(Scope, Group, Message) ->
+    remora_broadcast:send({scope, Scope, Group}, pids(local_members(Scope, Group)), Message, #{}).
 
 pids({ok, Members}) -> {ok, [Pid || {Pid, _} <- Members]};
 pids({error, _} = Error) -> Error.

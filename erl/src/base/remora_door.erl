@@ -18,7 +18,7 @@
 -export([call/1, call/2, call_node/3, ask/2, receive_answer/2, answered/2, tell/1, try_tell/1, try_tell/2, tell_node/2]).
 -export([hello/0, mirror/0, entries/1, parts/2]).
 -export([register_name/3, re_register_name/4, unregister_name/2, withdraw_name/2, whereis_name/1]).
--export([get_members/2, start_scope/1, stop_scope/1, broadcast/3]).
+-export([get_members/2, start_scope/1, stop_scope/1]).
 -export([put_name/5, start_native/2, stop_native/1, native_synced/1]).
 -export([rpc/6, rpc_cast/5, connect/1, disconnect/1, ping/1, drain/1, undrain/0, log/3]).
 -export([configure_discovery/1, report_discovery/2, discovery/1, discover_once/1]).
@@ -222,9 +222,6 @@ start_scope(Scope) -> {start_scope, Scope}.
 
 -spec stop_scope(atom()) -> request().
 stop_scope(Scope) -> {stop_scope, Scope}.
-
--spec broadcast(atom(), term(), term()) -> request().
-broadcast(Scope, Group, Message) -> {broadcast, Scope, Group, Message}.
 
 %% Of native scopes.
 -spec put_name(atom(), term(), pid(), Metadata :: term(), How) -> request()

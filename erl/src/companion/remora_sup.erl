@@ -6,8 +6,8 @@
 %%%
 %%% One companion belongs to one VM, as epmd and net_kernel do; a second start is `{error, {already_started, Pid}}'.
 %%%
-%%%   remora_local_sup   what needs no companion: remora_store, which writes the tables; remora_subscribers; and
-%%%                      remora_runner, which runs what processes of other VMs call here together
+%%%   remora_local_sup   what needs no companion: remora_store, which writes the tables; remora_subscribers;
+%%%                      remora_broadcast_server; and remora_runner, which runs what processes of other VMs call here together
 %%%   remora_port        the program; none when it is managed elsewhere, and remora_standalone on a VM without a name
 %%%   remora_beat        says to the companion who this VM is, and that it does not hang
 %%%   remora_server      the connection

@@ -2,7 +2,7 @@
 %%% @private
 -module(remora_groups_ffi).
 
--export([join/3, leave/3, join_door/5, leave_door/3, members/2, local_members/2, closest/2, groups/1, broadcast/3,
+-export([join/3, leave/3, join_door/5, leave_door/3, members/2, local_members/2, closest/2, groups/1, broadcast/4,
          broadcast_local/3, subscribe_group/4, subscribe_groups/3, start_scope/1, stop_scope/1]).
 
 -import(remora_shared_ffi, [map_ok/2, with_door/4, atom_error/1, name_text/1, name_texts/1]).
@@ -16,7 +16,7 @@ join(Scope, Group, Pid) -> in_scope(Scope, fun(S) -> remora_groups:join(S, Group
 -spec leave(text(), text(), pid()) -> {ok, nil} | {error, term()}.
 leave(Scope, Group, Pid) -> in_scope(Scope, fun(S) -> remora_groups:leave(S, Group, Pid) end).
 
--spec join_door(text(), text(), term(), pid(), forward()) -> {ok, nil} | {error, term()}.
+-spec join_door(text(), text(), term(), pid(), remora_relay:forward()) -> {ok, nil} | {error, term()}.
 join_door(Scope, Group, Subject, Owner, Forward) ->
     with_door(Owner, {group, Scope, Group, Subject}, Forward, fun(Door) -> join(Scope, Group, Door) end).
 
@@ -47,10 +47,10 @@ in_group(Scope, Group, Fun) -> in_scope(Scope, fun(S) -> Fun(S, group_term(S, Gr
 
 %% The group that a text means: the one of that text, unless only the one of the atom has members.
 group_term(Scope, Group) ->
-    case {remora_groups:members(Scope, Group), remora_atoms:existing(Group)} of
-        {{ok, []}, {ok, Atom}} ->
-            case remora_groups:members(Scope, Atom) of
-                {ok, [_ | _]} -> Atom;
+    case remora_atoms:existing(Group) of
+        {ok, Atom} ->
+            case remora_groups:members(Scope, Atom) =/= {ok, []} andalso remora_groups:members(Scope, Group) of
+                {ok, []} -> Atom;
                 _ -> Group
             end;
         _ -> Group
@@ -59,8 +59,9 @@ group_term(Scope, Group) ->
 -spec groups(text()) -> {ok, [text()]} | {error, term()}.
 groups(Scope) -> name_texts(in_scope(Scope, fun remora_groups:groups/1)).
 
--spec broadcast(text(), text(), term()) -> {ok, non_neg_integer()} | {error, term()}.
-broadcast(Scope, Group, Term) -> in_group(Scope, Group, fun(S, G) -> remora_groups:broadcast(S, G, Term) end).
+-spec broadcast(text(), text(), term(), boolean()) -> {ok, non_neg_integer()} | {error, term()}.
+broadcast(Scope, Group, Term, Wait) ->
+    in_group(Scope, Group, fun(S, G) -> remora_groups:broadcast(S, G, Term, #{wait => Wait}) end).
 
 -spec broadcast_local(text(), text(), term()) -> {ok, non_neg_integer()} | {error, term()}.
 broadcast_local(Scope, Group, Term) -> in_group(Scope, Group, fun(S, G) -> remora_groups:broadcast_local(S, G, Term) end).

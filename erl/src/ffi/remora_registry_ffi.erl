@@ -26,7 +26,7 @@ re_register_name(Name, Pid) -> registered(remora_registry:re_register(Name, Pid)
 register_many(Pairs) -> [registered(Result) || Result <- remora_registry:register_many(Pairs)].
 
 %% The name was never seen by others, or nobody has it any more: its door goes.
--spec register_door(text(), term(), pid(), forward()) -> {ok, nil} | {error, term()}.
+-spec register_door(text(), term(), pid(), remora_relay:forward()) -> {ok, nil} | {error, term()}.
 register_door(Name, Conflict, Owner, Forward) ->
     with_policy(Conflict, fun(Policy) ->
         ok = remora_relay:await_orphan(remora_registry:whereis(Name), {name, Name}),

@@ -23,10 +23,11 @@
 -define(SHOWN_DEPTH, 10).
 -define(WHY_BYTES, 1_000).
 
--type forward() :: fun((term()) -> {ok, nil} | {error, Why :: binary()}).
+-type forward() :: {forward, Decode :: fun((term()) -> {ok, term()} | {error, Why :: binary()}),
+                    Send :: fun((term()) -> nil)}.
 -type owner() :: pid() | fun(() -> {ok, pid()} | {error, nil}).
 -type subscribe() :: fun(() -> {ok, reference()} | {ok, reference(), Now :: term()} | {error, term()}).
--export_type([owner/0]).
+-export_type([owner/0, forward/0]).
 
 %% ---- doors --------------------------------------------------------------------------------------------------------------
 
@@ -80,11 +81,11 @@ owners(Pids, Timeout) ->
     [owner(Pid, Request, Deadline) || {Pid, Request} <- Requests].
 
 inspect(Pid) when node(Pid) =:= node() -> {here, process_info(Pid, [dictionary, links])};
-inspect(Pid) -> {there, erpc:send_request(node(Pid), erlang, process_info, [Pid, [dictionary, links]])}.
+inspect(Pid) -> {there, remora_proxy:send_request(node(Pid), erlang, process_info, [Pid, [dictionary, links]])}.
 
 owner(Pid, {here, Info}, _) -> owner(Pid, Info);
 owner(Pid, {there, Request}, Deadline) ->
-    try owner(Pid, erpc:receive_response(Request, remora_time:left(Deadline)))
+    try owner(Pid, remora_proxy:receive_response(Request, remora_time:left(Deadline)))
     catch
         error:{erpc, Why} when Why =:= timeout; Why =:= noconnection -> {error, Why};
         error:_ -> {ok, Pid} % A native node may lack process_info/2, and it has no doors.
@@ -122,9 +123,16 @@ open_door(Owner, Key, Forward) ->
     put(?DOOR, Key),
     put(?OWNER, Owner),
     link(Owner),
+    Busy = atomics:new(1, []),
+    ok = offer_bypass(Key, Forward, Busy),
     proc_lib:init_ack({ok, self()}),
-    door_loop(#{owner => monitor(process, Owner), pid => Owner, key => Key, forward => Forward,
+    door_loop(#{owner => monitor(process, Owner), pid => Owner, key => Key, forward => Forward, busy => Busy,
                 logged => erlang:monotonic_time(millisecond) - ?LOG_EVERY_MS, dropped => 0}).
+
+-spec offer_bypass(Key :: term(), forward(), atomics:atomics_ref()) -> ok.
+offer_bypass(Key, {forward, Decode, Send}, Busy) when element(1, Key) =:= group; element(3, Key) =:= member ->
+    remora_broadcast_server:add_relay(self(), {Decode, Send, Busy});
+offer_bypass(_, _, _) -> ok.
 
 door_loop(#{owner := Owner, pid := Pid, key := Key} = Door) ->
     receive
@@ -148,12 +156,22 @@ conflict(#{pid := Pid, key := Key}) ->
     leave(Pid),
     ok.
 
-pass_on(Term, Key, #{forward := Forward} = Door) ->
-    try Forward(Term) of
-        {ok, nil} -> Door;
+pass_on(Term, Key, #{forward := Forward, busy := Busy} = Door) ->
+    ok = atomics:put(Busy, 1, 1),
+    try forward(Forward, Term) of
+        nil -> Door;
         {error, Why} -> refuse(Term, Why, Key, Door)
     catch
         _:Reason -> refuse(Term, io_lib:format("~0tP", [Reason, ?SHOWN_DEPTH]), Key, Door)
+    after
+        atomics:put(Busy, 1, 0)
+    end.
+
+-spec forward(forward(), term()) -> nil | {error, binary()}.
+forward({forward, Decode, Send}, Term) ->
+    case Decode(Term) of
+        {ok, Message} -> Send(Message);
+        {error, _} = Error -> Error
     end.
 
 refuse(Term, Cause, Key, Door) ->

@@ -3,7 +3,7 @@
 -module(remora_scope_ffi).
 
 -export([start/2, stop/1, register/5, register_fenced/4, holds/3, re_register/4, unregister/2, lookup/2]).
--export([names/2, count/1, join/4, leave/3, members/2, broadcast/3, broadcast_local/3, subscribe/3]).
+-export([names/2, count/1, join/4, leave/3, members/2, broadcast/4, broadcast_local/3, subscribe/3]).
 -export([token/2, update_metadata/3, register_many/2, join_many/2, local_members/2, await/3]).
 -export([enter_name/4, enter_fenced/4, enter_moved/4, enter_group/4, leave_subject/3]).
 -compile({no_auto_import, [register/2, unregister/1]}).
@@ -15,7 +15,7 @@
 -type result(Value) :: {ok, Value} | {error, term()}.
 -type encoded() :: result({Key :: term(), pid(), Metadata :: term()}).
 -type owned() :: {Subject :: term(), Owner :: pid()}.
--type receiver() :: {Subject :: term(), Owner :: pid(), Forward :: fun((term()) -> term())}.
+-type receiver() :: {Subject :: term(), Owner :: pid(), remora_relay:forward()}.
 
 %% The latest option comes first, and counts.
 -spec start(text(), [{policy | grace | claim_wait, term()}]) -> result(nil).
@@ -130,8 +130,9 @@ leave(Scope, Group, Pid) -> in(Scope, fun(S) -> remora_scope:leave(S, Group, Pid
 members(Scope, Group) -> in(Scope, fun(S) -> remora_scope:members(S, Group) end).
 
 %% The inner result tells of the message's size, which Gleam puts into words.
--spec broadcast(text(), term(), term()) -> result(result(non_neg_integer())).
-broadcast(Scope, Group, Message) -> in(Scope, fun(S) -> sent(remora_scope:broadcast(S, Group, Message)) end).
+-spec broadcast(text(), term(), term(), boolean()) -> result(result(non_neg_integer())).
+broadcast(Scope, Group, Message, Wait) ->
+    in(Scope, fun(S) -> sent(remora_scope:broadcast(S, Group, Message, #{wait => Wait})) end).
 
 -spec broadcast_local(text(), term(), term()) -> result(result(non_neg_integer())).
 broadcast_local(Scope, Group, Message) ->

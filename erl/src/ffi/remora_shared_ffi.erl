@@ -19,7 +19,7 @@ listener({ok, Pid, _}) -> {ok, Pid};
 listener({error, _}) -> {error, not_running}.
 
 %% @doc Starts a relay process for a subject and calls Fun with it. The process is stopped if Fun fails.
--spec with_door(pid(), term(), fun((term()) -> term()), fun((pid()) -> {ok, Value} | {error, Reason})) ->
+-spec with_door(pid(), term(), remora_relay:forward(), fun((pid()) -> {ok, Value} | {error, Reason})) ->
     {ok, Value} | {error, no_owner | Reason}.
 with_door(Owner, Key, Forward, Fun) ->
     case remora_relay:door(Owner, Key, Forward) of

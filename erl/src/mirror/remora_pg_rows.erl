@@ -5,7 +5,7 @@
 %%% @private
 -module(remora_pg_rows).
 
--export([members/2, subscribed/2, own/2, groups/1, own/0, change_own/4, set_own_reported/1]).
+-export([members/2, members/3, subscribed/2, own/2, groups/1, own/0, change_own/4, set_own_reported/1]).
 -export([foreign/2, foreign/1, change_foreign/3]).
 
 -define(TABLE, remora_groups).
@@ -19,6 +19,12 @@ members(Scope, Group) ->
         [{_, Foreign, Own}] -> Own ++ Foreign;
         [] -> []
     end.
+
+%% @doc Includes the given foreign members, whether or not the companion has reported them yet.
+-spec members(atom(), term(), [pid()]) -> [pid()].
+members(Scope, Group, Joined) ->
+    {Foreign, Own} = both(?TABLE, {Scope, Group}),
+    Own ++ (Joined -- Foreign) ++ Foreign.
 
 %% @doc The members that subscribers have been notified of.
 -spec subscribed(atom(), term()) -> [pid()].

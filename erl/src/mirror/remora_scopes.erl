@@ -5,6 +5,7 @@
 %%%   remora_scope_members   {{Scope, Hash, Group, Pid}, Metadata, Stamp, Mark}     ordered: the members of a group are one range
 %%%   remora_native          {{scope, Scope}, Mark}     {{unreachable, Scope, Node}, Mark}     {mark, Mark}
 %%%                          {{hidden, Scope, Key}, Pid, Metadata, Stamp, Mark}
+%%%                          {{pids, Scope, Group}, Ref, none | {Ref, Pids}}     see member_pids/2
 %%%
 %%% The stream never changes a row whose Mark is `own'. Another node's holder of the same name is kept as hidden until the
 %%% companion has settled the conflict.
@@ -17,7 +18,7 @@
 -export([entry/4, put_own/6, drop_own/5, clear/1, own/0]).
 -export([begin_stream/0, change/2, is_said_again/2, is_empty/0, sweep/1, sweep/3]).
 %% readers, in the caller
--export([find/2, find_stamped/2, own_fenced/1, names/2, groups/2, count/1, members/2, count_members/2, is_started/1, started/0, is_reachable/2]).
+-export([find/2, find_stamped/2, own_fenced/1, names/2, groups/2, count/1, members/2, member_pids/2, count_members/2, is_started/1, started/0, is_reachable/2]).
 
 -export_type([stamp/0]).
 
@@ -25,6 +26,7 @@
 -type stamp() :: {time, non_neg_integer()} | {token, non_neg_integer()}.
 
 -define(TOKENS, 16#8000000000000000). % stamps from here on are tokens (cnode/scope/types.hpp)
+-define(CACHED_MEMBERS_MIN, 64).
 -define(NAMES, remora_scope_names).
 -define(MEMBERS, remora_scope_members).
 -define(NATIVE, remora_native).
@@ -142,6 +144,7 @@ put_entry(Scope, member, Group, Pid, Metadata, Stamp, Mark) ->
                                                       Before = ets:lookup_element(?MEMBERS, Id, 2),
                                                       ets:insert(?MEMBERS, Row) andalso Before =/= Metadata
                                                   end,
+    true = ets:delete(?NATIVE, {pids, Scope, Group}),
     [{native, Scope, {group, Group}, {joined, Group, Pid, Metadata}} || IsNews].
 
 hide({{Scope, Key}, _, _, _, _} = Row) -> ets:insert(?NATIVE, setelement(1, Row, {hidden, Scope, Key})).
@@ -158,7 +161,9 @@ drop_name(Scope, Key, Pid, Why) ->
     [unregistered(Scope, Key, Pid, Why)].
 
 drop_member(Scope, Group, Pid, Why) ->
-    [{native, Scope, {group, Group}, {left, Group, Pid, Why}} || _ <- ets:take(?MEMBERS, member_id(Scope, Group, Pid))].
+    Dropped = ets:take(?MEMBERS, member_id(Scope, Group, Pid)),
+    true = ets:delete(?NATIVE, {pids, Scope, Group}),
+    [{native, Scope, {group, Group}, {left, Group, Pid, Why}} || _ <- Dropped].
 
 end_scope(Scope, Guards) ->
     true = ets:delete(?NATIVE, {scope, Scope}),
@@ -225,9 +230,34 @@ count_members(Scope, Group) ->
     ets:select_count(?MEMBERS, [{Pattern, [{'=:=', '$1', {const, Group}}], [true]}]).
 
 -spec members(atom(), Group :: term()) -> [{pid(), Metadata :: term()}].
-members(Scope, Group) ->
+members(Scope, Group) -> select_members(Scope, Group, {{'$2', '$3'}}).
+
+%% @doc Readers cache the list of a large group in a row that each change deletes. A list is valid
+%% only in the row that existed before it was read, which the reference identifies.
+-spec member_pids(atom(), Group :: term()) -> [pid()].
+member_pids(Scope, Group) ->
+    Key = {pids, Scope, Group},
+    case ets:lookup(?NATIVE, Key) of
+        [{_, Ref, {Ref, Pids}}] ->
+            Pids;
+        Rows ->
+            Pids = select_members(Scope, Group, '$2'),
+            _ = case Rows of
+                    [{_, Ref, _}] -> ets:update_element(?NATIVE, Key, {3, {Ref, sort_by_node(Pids)}});
+                    [] -> length(Pids) >= ?CACHED_MEMBERS_MIN
+                              andalso ets:insert_new(?NATIVE, {Key, make_ref(), none})
+                end,
+            Pids
+    end.
+
+%% A broadcast divides such a list more quickly.
+-spec sort_by_node([pid()]) -> [pid()].
+sort_by_node(Pids) -> lists:append(maps:values(maps:groups_from_list(fun erlang:node/1, Pids))).
+
+-spec select_members(atom(), Group :: term(), Result :: term()) -> [term()].
+select_members(Scope, Group, Result) ->
     Pattern = {{Scope, erlang:phash2(Group), '$1', '$2'}, '$3', '_', '_'},
-    ets:select(?MEMBERS, [{Pattern, [{'=:=', '$1', {const, Group}}], [{{'$2', '$3'}}]}]).
+    ets:select(?MEMBERS, [{Pattern, [{'=:=', '$1', {const, Group}}], [Result]}]).
 
 -spec is_started(atom()) -> boolean().
 is_started(Scope) -> ets:member(?NATIVE, {scope, Scope}).

@@ -15,7 +15,7 @@
 //// import remora/groups
 ////
 //// pub fn workers() -> groups.Group(String) {
-////   groups.group("workers", codec.string)
+////   groups.group("workers", codec.string) |> groups.without_waiting
 //// }
 ////
 //// pub fn main() {
@@ -46,7 +46,7 @@ import remora/unavailable.{type Unavailable, NotRunning}
 
 /// A group, and the codec of the messages for its members.
 pub opaque type Group(message) {
-  Group(scope: String, name: String, codec: Codec(message))
+  Group(scope: String, name: String, codec: Codec(message), wait: Bool)
 }
 
 /// Why something was not done with a group.
@@ -103,7 +103,7 @@ pub const default_scope: String = "pg"
 /// let _workers = groups.group("workers", codec.string)
 /// ```
 pub fn group(name: String, codec: Codec(message)) -> Group(message) {
-  Group(default_scope, name, codec)
+  Group(default_scope, name, codec, wait: True)
 }
 
 /// A group of another scope.
@@ -119,7 +119,22 @@ pub fn group_in(
   name name: String,
   codec codec: Codec(message),
 ) -> Group(message) {
-  Group(scope, name, codec)
+  Group(scope, name, codec, wait: True)
+}
+
+/// Makes `broadcast` return without waiting for other nodes, which is faster.
+/// Members still get a sender's broadcasts in order, but its later direct
+/// messages and its exit can overtake them.
+///
+/// ```gleam
+/// import remora/codec
+/// import remora/groups
+///
+/// let prices = groups.group("doc prices", codec.int) |> groups.without_waiting
+/// let assert Ok(0) = groups.broadcast(prices, 42)
+/// ```
+pub fn without_waiting(group: Group(message)) -> Group(message) {
+  Group(..group, wait: False)
 }
 
 /// Joins a process, of any node. Messages to the group reach its mailbox as
@@ -199,7 +214,7 @@ pub fn leave_in(
 /// let numbers = groups.group("doc join_subject", codec.int)
 /// let inbox = process.new_subject()
 /// let assert Ok(Nil) = groups.join_subject(numbers, inbox)
-/// let assert Ok(1) = groups.broadcast(numbers, 4)
+/// let assert Ok(1) = groups.broadcast(groups.without_waiting(numbers), 4)
 /// let assert Ok(4) = process.receive(inbox, within: 5000)
 /// ```
 pub fn join_subject(
@@ -210,9 +225,8 @@ pub fn join_subject(
     process.subject_owner(subject)
     |> result.replace_error(NoOwner),
   )
-  join_door(group.scope, group.name, subject, owner, fn(term) {
-    door.receive_term(group.codec, subject, term)
-  })
+  let forward = door.forward(group.codec, subject)
+  join_door(group.scope, group.name, subject, owner, forward)
 }
 
 /// An actor that is a member of a group, as a child of your supervisor. It joins
@@ -234,7 +248,7 @@ pub fn join_subject(
 ///     |> supervisor.add(groups.supervised(sinks, sink))
 ///     |> supervisor.add(groups.supervised(sinks, sink))
 ///     |> supervisor.start
-///   let assert Ok(2) = groups.broadcast(sinks, "to both")
+///   let assert Ok(2) = groups.broadcast(groups.without_waiting(sinks), "to both")
 /// }
 /// ```
 pub fn supervised(
@@ -430,22 +444,28 @@ pub fn groups() -> Result(List(String), GroupError) {
 @external(erlang, "remora_groups_ffi", "groups")
 pub fn groups_in(scope: String) -> Result(List(String), GroupError)
 
-/// Sends a message to every member, once for each time that it joined, and says
-/// how many that were when it left. The message goes to the companion once.
+/// Sends a message to every member, once for each membership, and returns their
+/// number. Each VM gets one copy, and each member gets the caller's broadcasts
+/// in order. The call can take a round trip; see `without_waiting`.
+///
+/// A node that hangs holds the caller once, for less than a second. Up to 64 MiB
+/// of broadcasts then wait for it, and direct messages can overtake them. Beyond
+/// that limit, its members are left out of the broadcast and of the count, and a
+/// warning is logged.
 ///
 /// ```gleam
 /// import remora/codec
 /// import remora/groups
 ///
-/// let assert Ok(0) =
-///   groups.broadcast(groups.group("doc nobody", codec.string), "hello")
+/// let news = groups.group("doc nobody", codec.string) |> groups.without_waiting
+/// let assert Ok(0) = groups.broadcast(news, "hello")
 /// ```
 pub fn broadcast(
   group: Group(message),
   message: message,
 ) -> Result(Int, GroupError) {
   use term <- result.try(encode(group, message))
-  broadcast_term(group.scope, group.name, term)
+  broadcast_term(group.scope, group.name, term, group.wait)
 }
 
 fn encode(
@@ -619,7 +639,7 @@ fn join_door(
   group: String,
   subject: Subject(message),
   owner: Pid,
-  forward: fn(Dynamic) -> Result(Nil, String),
+  forward: door.Forward(message),
 ) -> Result(Nil, GroupError)
 
 @external(erlang, "remora_groups_ffi", "leave_door")
@@ -634,6 +654,7 @@ fn broadcast_term(
   scope: String,
   group: String,
   term: Dynamic,
+  wait: Bool,
 ) -> Result(Int, GroupError)
 
 @external(erlang, "remora_groups_ffi", "broadcast_local")

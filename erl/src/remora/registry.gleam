@@ -34,7 +34,6 @@
 //// restarts, reads return the last known names, writes wait, and registered names
 //// are kept.
 
-import gleam/dynamic.{type Dynamic}
 import gleam/erlang/process.{type Pid, type Subject}
 import gleam/otp/actor
 import gleam/otp/supervision.{type ChildSpecification}
@@ -375,9 +374,7 @@ pub fn register_subject_with(
     process.subject_owner(subject)
     |> result.replace_error(NoOwner),
   )
-  register_door(name.name, conflict, owner, fn(term) {
-    door.receive_term(name.codec, subject, term)
-  })
+  register_door(name.name, conflict, owner, door.forward(name.codec, subject))
 }
 
 /// Takes a name away from whoever has it. It is no error when nobody does.
@@ -640,7 +637,7 @@ fn register_door(
   name: String,
   conflict: Conflict,
   owner: Pid,
-  forward: fn(Dynamic) -> Result(Nil, String),
+  forward: door.Forward(message),
 ) -> Result(Nil, RegisterError)
 
 @external(erlang, "remora_registry_ffi", "await_name")

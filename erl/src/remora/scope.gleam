@@ -82,7 +82,12 @@ pub opaque type Name(key, metadata, message) {
 
 /// A group in a scope, with the codec of the messages for its members.
 pub opaque type Group(key, metadata, message) {
-  TypedGroup(scope: Scope(key, metadata), key: key, messages: Codec(message))
+  TypedGroup(
+    scope: Scope(key, metadata),
+    key: key,
+    messages: Codec(message),
+    wait: Bool,
+  )
 }
 
 /// A holder or a member, and what was said of it.
@@ -670,8 +675,7 @@ pub fn broadcast(
   messages: Codec(message),
   message: message,
 ) -> Result(Int, ScopeError) {
-  use term <- result.try(encode(messages, message))
-  sent(do_broadcast(scope.name, codec.to_term(scope.keys, group), term))
+  publish(TypedGroup(scope, group, messages, wait: True), message)
 }
 
 /// As `broadcast`, to the members of this VM.
@@ -915,9 +919,9 @@ pub fn re_register_subject(
   enter(name.scope, name.key, name.messages, subject, metadata, do_enter_moved)
 }
 
-// A subject, its owner, and the function with which its relay passes terms on.
+// A subject, its owner, and the steps with which its relay passes terms on.
 type Receiver(message) =
-  #(Subject(message), Pid, fn(Dynamic) -> Result(Nil, String))
+  #(Subject(message), Pid, door.Forward(message))
 
 fn enter(
   scope: Scope(key, metadata),
@@ -929,7 +933,7 @@ fn enter(
 ) -> Result(a, ScopeError) {
   use owner <- result.try(owner(subject))
   use key, metadata <- with_terms(scope, key, metadata)
-  let forward = door.receive_term(messages, subject, _)
+  let forward = door.forward(messages, subject)
   put(scope.name, key, metadata, #(subject, owner, forward))
 }
 
@@ -1051,7 +1055,7 @@ fn start_with(
 /// let inbox = process.new_subject()
 /// let assert Ok(Nil) = scope.join_subject(lobby, inbox, "ann")
 ///
-/// let assert Ok(1) = scope.publish(lobby, "hello")
+/// let assert Ok(1) = scope.publish(scope.without_waiting(lobby), "hello")
 /// let assert Ok("hello") = process.receive(inbox, within: 5000)
 /// let assert Ok([_remote]) = scope.remotes(lobby)
 /// let assert Ok([scope.Entry(_me, "ann")]) = scope.actors(lobby)
@@ -1062,7 +1066,16 @@ pub fn group(
   key: key,
   messages: Codec(message),
 ) -> Group(key, metadata, message) {
-  TypedGroup(scope, key, messages)
+  TypedGroup(scope, key, messages, wait: True)
+}
+
+/// Makes `publish` return without waiting for other nodes, which is faster.
+/// Members still get a sender's broadcasts in order, but its later direct
+/// messages and its exit can overtake them. `group` has an example.
+pub fn without_waiting(
+  group: Group(key, metadata, message),
+) -> Group(key, metadata, message) {
+  TypedGroup(..group, wait: False)
 }
 
 /// Adds a subject of this VM to a group, until its owner exits or it leaves.
@@ -1115,12 +1128,16 @@ pub fn start_member(
 }
 
 /// Sends a message to every member, and returns their number. A message over
-/// `settings.max_message_size` is `Refused`, and nothing is sent.
+/// `settings.max_message_size` is `Refused`, and nothing is sent. Each VM gets
+/// one copy. The call can take a round trip; see `without_waiting`. A node that
+/// hangs holds the caller for less than a second, as `groups.broadcast` describes.
 pub fn publish(
   group: Group(key, metadata, message),
   message: message,
 ) -> Result(Int, ScopeError) {
-  broadcast(group.scope, group.key, group.messages, message)
+  use term <- result.try(encode(group.messages, message))
+  let key = codec.to_term(group.scope.keys, group.key)
+  sent(do_broadcast(group.scope.name, key, term, group.wait))
 }
 
 /// The members of a group, for `messaging.send` and `messaging.call_all`.
@@ -1251,7 +1268,12 @@ fn do_members(
 ) -> Result(List(#(Pid, Dynamic)), ScopeError)
 
 @external(erlang, "remora_scope_ffi", "broadcast")
-fn do_broadcast(scope: String, group: Dynamic, message: Dynamic) -> Sent
+fn do_broadcast(
+  scope: String,
+  group: Dynamic,
+  message: Dynamic,
+  wait: Bool,
+) -> Sent
 
 @external(erlang, "remora_scope_ffi", "broadcast_local")
 fn do_broadcast_local(scope: String, group: Dynamic, message: Dynamic) -> Sent

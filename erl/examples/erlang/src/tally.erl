@@ -27,7 +27,7 @@ init([]) ->
     {ok, 0}.
 
 handle_call({add, N}, _From, Sum) ->
-    {ok, _} = remora_groups:broadcast(tallies, {sum, Sum + N}),
+    {ok, _} = remora_groups:broadcast(pg, tallies, {sum, Sum + N}, #{wait => false}),
     {reply, Sum + N, Sum + N}.
 
 handle_cast(_, Sum) -> {noreply, Sum}.

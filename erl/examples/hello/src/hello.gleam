@@ -8,7 +8,7 @@ import remora/groups.{type Group}
 pub fn main() -> Nil {
   let assert Ok(_started) = remora.local_epmd() |> remora.start
 
-  let people = groups.group("people", codec.string)
+  let people = groups.group("people", codec.string) |> groups.without_waiting
   let inbox = process.new_subject()
   let assert Ok(Nil) = groups.join_subject(people, inbox)
   process.spawn(fn() { greet(people) })

@@ -31,7 +31,7 @@ fn player(name: String) -> scope.Name(String, Nil, String) {
 }
 
 fn chat() -> groups.Group(String) {
-  groups.group("chat", codec.string)
+  groups.group("chat", codec.string) |> groups.without_waiting
 }
 
 fn matchmaker() -> singleton.Address(Request) {

@@ -91,7 +91,7 @@ fn printer() -> registry.GlobalName(String) {
 }
 
 fn news() -> groups.Group(String) {
-  groups.group("news", codec.string)
+  groups.group("news", codec.string) |> groups.without_waiting
 }
 
 fn members() -> List(process.Pid) {

@@ -131,5 +131,5 @@ fn shop_name() -> registry.GlobalName(String) {
 }
 
 fn town() -> groups.Group(String) {
-  groups.group("town", codec.string)
+  groups.group("town", codec.string) |> groups.without_waiting
 }

@@ -2,6 +2,7 @@
 
 import gleam/dynamic.{type Dynamic}
 import gleam/erlang/process.{type Pid, type Subject}
+import gleam/result
 import remora/codec.{type Codec}
 import remora/unavailable.{type Unavailable}
 
@@ -12,10 +13,28 @@ pub fn receive_term(
   subject: Subject(message),
   term: Dynamic,
 ) -> Result(Nil, String) {
-  case codec.from_term(codec, term) {
-    Ok(message) -> Ok(process.send(subject, message))
-    Error(error) -> Error(codec.describe_decode_error(error))
-  }
+  decode(codec, term) |> result.map(process.send(subject, _))
+}
+
+/// The two steps of a relay. They are separate so that a broadcast is decoded
+/// once for all members that have the same codec.
+pub type Forward(message) {
+  Forward(
+    decode: fn(Dynamic) -> Result(message, String),
+    send: fn(message) -> Nil,
+  )
+}
+
+/// The steps of the relay for a subject.
+pub fn forward(
+  codec: Codec(message),
+  subject: Subject(message),
+) -> Forward(message) {
+  Forward(decode(codec, _), process.send(subject, _))
+}
+
+fn decode(codec: Codec(message), term: Dynamic) -> Result(message, String) {
+  codec.from_term(codec, term) |> result.map_error(codec.describe_decode_error)
 }
 
 /// Replaces each relay by its actor, and leaves out those that are gone.

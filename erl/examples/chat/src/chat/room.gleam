@@ -22,7 +22,7 @@ pub fn lines() -> codec.Codec(Line) {
 }
 
 fn room() -> groups.Group(Line) {
-  groups.group("chat room", lines())
+  groups.group("chat room", lines()) |> groups.without_waiting
 }
 
 pub fn enter(listener: Subject(Line)) -> Result(Nil, groups.GroupError) {

@@ -1,0 +1,155 @@
+%%% @doc The pure core that holds the broadcasts for one node, and decides which senders wait.
+%%%
+%%% One batch is in flight, and the broadcasts that arrive meanwhile form the next ones.
+%%%
+%%%   current      Nothing is dropped. A sender waits for its delivery if it asked to, and
+%%%                otherwise while the queue is crowded.
+%%%   late         A batch is overdue. No sender waits, and a full queue refuses broadcasts.
+%%%   recovering   Batches are on time, but the backlog is long. A sender waits for one batch
+%%%                if the queue is crowded, so that the backlog shrinks.
+%%% @private
+-module(remora_broadcast_queue).
+
+-export([new/0, add/3, take/1, confirm/1, overdue/1, stop_waiting/2, fail/2, is_empty/1]).
+
+-export_type([queue/0, broadcast/0, run/0, step/0]).
+
+-define(BYTES_MAX, (64 bsl 20)).
+-define(CROWDED_BYTES, (32 bsl 20)).
+-define(BATCH_BYTES, (1 bsl 20)).
+-define(BATCH_DELIVERIES, 50_000).
+-define(OVERHEAD_BYTES, 128). % This stands for the bookkeeping of one broadcast.
+
+%% The members are in the external term format, and `bytes' is the size of the message.
+-type broadcast() :: #{id := term(), sender := term(), group := term(), members := binary(),
+                       count := pos_integer(), message := term(), bytes := pos_integer()}.
+%% Consecutive messages for the same members.
+-type run() :: {Group :: term(), Members :: binary(), Messages :: [term()]}.
+%% `idle' means that the sender has nothing left in this queue.
+-type effect() :: {release, Id :: term()} | {idle, Sender :: term()}.
+-type step() :: {[effect()], queue()}.
+-type condition() :: {batch, non_neg_integer()} | space.
+
+-record(batch, {runs = [] :: [run()], % Runs and their messages have the newest first.
+                bytes = 0 :: non_neg_integer(),
+                deliveries = 0 :: non_neg_integer()}).
+-record(queue, {status = current :: current | late | recovering,
+                flight = none :: none | {on_time | overdue, #batch{}},
+                batches = queue:new() :: queue:queue(#batch{}),
+                newest = 0 :: non_neg_integer(), % Batches are numbered from 1.
+                finished = 0 :: non_neg_integer(),
+                bytes = 0 :: non_neg_integer(),
+                senders = #{} :: #{term() => LastBatch :: pos_integer()},
+                held = [] :: [{condition(), Id :: term()}]}).
+-opaque queue() :: #queue{}.
+
+-spec new() -> queue().
+new() -> #queue{}.
+
+-spec is_empty(queue()) -> boolean().
+is_empty(#queue{newest = Newest, finished = Finished}) -> Newest =:= Finished.
+
+%% @doc After `held', a later effect releases the broadcast's id.
+-spec add(broadcast(), Wait :: boolean(), queue()) -> {held | queued, queue()} | full.
+add(_, _, #queue{status = Status, bytes = Bytes}) when Status =/= current, Bytes >= ?BYTES_MAX ->
+    full;
+add(#{id := Id, sender := Sender} = Broadcast, Wait, #queue{senders = Senders} = Before) ->
+    {Open, Closed, Number} = open_batch(Before),
+    Batch = append(Broadcast, Open),
+    Queue = Before#queue{batches = queue:in(Batch, Closed), newest = Number,
+                         bytes = Before#queue.bytes + Batch#batch.bytes - Open#batch.bytes,
+                         senders = Senders#{Sender => Number}},
+    Hold = fun(Until) -> {held, Queue#queue{held = [{Until, Id} | Queue#queue.held]}} end,
+    case {Queue#queue.status, is_crowded(Queue)} of
+        {current, _} when Wait -> Hold({batch, Number});
+        {current, true} -> Hold(space);
+        {recovering, true} -> Hold({batch, Queue#queue.finished + 1});
+        _ -> {queued, Queue}
+    end.
+
+-spec open_batch(queue()) -> {#batch{}, Others :: queue:queue(#batch{}), Number :: pos_integer()}.
+open_batch(#queue{batches = Batches, newest = Newest}) ->
+    case queue:out_r(Batches) of
+        {{value, #batch{bytes = Bytes, deliveries = Deliveries} = Batch}, Others}
+          when Bytes < ?BATCH_BYTES, Deliveries < ?BATCH_DELIVERIES -> {Batch, Others, Newest};
+        _ -> {#batch{}, Batches, Newest + 1}
+    end.
+
+-spec append(broadcast(), #batch{}) -> #batch{}.
+append(#{group := Group, members := Members, count := Count, message := Message, bytes := Size},
+       #batch{runs = Before, bytes = Bytes, deliveries = Deliveries}) ->
+    {Runs, RunBytes} =
+        case Before of
+            [{Group, Members, Messages} | Older] ->
+                {[{Group, Members, [Message | Messages]} | Older], 0};
+            _ ->
+                {[{Group, Members, [Message]} | Before], erlang:external_size({Group, Members})}
+        end,
+    #batch{runs = Runs, deliveries = Deliveries + Count,
+           bytes = Bytes + RunBytes + Size + ?OVERHEAD_BYTES}.
+
+-spec is_crowded(queue()) -> boolean().
+is_crowded(#queue{bytes = Bytes}) -> Bytes > ?CROWDED_BYTES.
+
+%% @doc Returns the next batch, unless one is in flight.
+-spec take(queue()) -> {[run()], queue()} | none.
+take(#queue{flight = none, newest = Newest, finished = Finished} = Queue) when Newest > Finished ->
+    {{value, #batch{runs = Runs} = Batch}, Batches} = queue:out(Queue#queue.batches),
+    {[{Group, Members, lists:reverse(Newer)} || {Group, Members, Newer} <- lists:reverse(Runs)],
+     Queue#queue{flight = {on_time, Batch}, batches = Batches}};
+take(_) ->
+    none.
+
+%% @doc The batch in flight has been delivered.
+-spec confirm(queue()) -> step().
+confirm(#queue{flight = {Timing, Batch}, finished = Finished, bytes = Bytes} = Queue) ->
+    Status = case {Timing, Queue#queue.newest - Finished - 1} of
+                 {_, 0} -> current;
+                 {overdue, _} -> late;
+                 {on_time, Left} when Left =:= 1; Queue#queue.status =:= current -> current;
+                 {on_time, _} -> recovering
+             end,
+    settle(Queue#queue{status = Status, flight = none, finished = Finished + 1,
+                       bytes = Bytes - Batch#batch.bytes}).
+
+%% @doc The batch in flight has taken too long.
+-spec overdue(queue()) -> step().
+overdue(#queue{flight = {_, Batch}} = Queue) ->
+    settle(Queue#queue{status = late, flight = {overdue, Batch}}).
+
+%% @doc A sender has waited too long. If that was for its delivery, the backlog is the cause.
+-spec stop_waiting(Id :: term(), queue()) -> step().
+stop_waiting(Id, #queue{held = Held} = Queue) ->
+    case lists:keyfind(Id, 2, Held) of
+        {{batch, _}, Id} ->
+            {[{release, Each} || {_, Each} <- Held], Queue#queue{status = recovering, held = []}};
+        _ ->
+            {[], Queue}
+    end.
+
+%% @doc Gives up the batch in flight, or all. A part of it may have arrived, so it is not repeated.
+-spec fail(in_flight | all, queue()) -> {Broadcasts :: non_neg_integer(), step()}.
+fail(_, #queue{flight = none} = Queue) ->
+    {0, {[], Queue}};
+fail(Which, #queue{flight = {_, Batch}, batches = Batches, newest = Newest} = Before) ->
+    {Lost, Step} =
+        case Which of
+            in_flight -> {[Batch], confirm(Before)};
+            all -> {[Batch | queue:to_list(Batches)],
+                    settle(#queue{newest = Newest, finished = Newest, held = Before#queue.held,
+                                  senders = Before#queue.senders})}
+        end,
+    Count = lists:sum([length(Messages) || #batch{runs = Runs} <- Lost, {_, _, Messages} <- Runs]),
+    {Count, Step}.
+
+-spec settle(queue()) -> step().
+settle(#queue{finished = Finished, senders = Senders} = Queue) ->
+    Idle = [Sender || {Sender, Last} <- maps:to_list(Senders), Last =< Finished],
+    {Free, Held} = lists:partition(fun({Until, _}) -> is_met(Until, Queue) end, Queue#queue.held),
+    {[{idle, Sender} || Sender <- Idle] ++ [{release, Id} || {_, Id} <- lists:reverse(Free)],
+     Queue#queue{senders = maps:without(Idle, Senders), held = Held}}.
+
+-spec is_met(condition(), queue()) -> boolean().
+is_met(_, #queue{status = late}) -> true;
+is_met({batch, Number}, #queue{finished = Finished}) -> Number =< Finished;
+is_met(space, Queue) -> not is_crowded(Queue).

@@ -1,0 +1,229 @@
+%%% @doc Runs a remora_broadcast_queue for each node, and reports what is dropped. Only the writers
+%%% of remora_broadcast_channel touch connections, so no node can suspend this process.
+%%% @private
+-module(remora_broadcast_server).
+-behaviour(gen_server).
+
+-export([start_link/0, send/5, queued_nodes/0, add_relay/2]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
+
+-define(OVERDUE_MS, 800). % This leaves a margin to the second that the manual promises.
+-define(BACKLOG_MS, 5_000).
+-define(REPORT_MS, 1_000).
+-define(FLUSH_MS, 1_000).
+-define(UNREACHABLE_MS, 60_000).
+
+-type cause() :: queue_full | noconnection | crashed | stopped.
+
+-record(peer, {queue = remora_broadcast_queue:new() :: remora_broadcast_queue:queue(),
+               writer = none :: pid() | none,
+               timer = none :: reference() | none,
+               was_lost = false :: boolean()}).
+-record(state, {peers = #{} :: #{node() => #peer{}},
+                held = #{} :: #{reference() => {Queues :: integer(), Skipped :: integer()}},
+                unreported = #{} :: #{{node(), cause()} => non_neg_integer()}}).
+
+-spec start_link() -> gen_server:start_ret().
+start_link() -> gen_server:start_link({local, ?MODULE}, ?MODULE, [], [{hibernate_after, 5_000}]).
+
+%% @doc Queues the message for each node, and runs Meanwhile before it waits. Returns the number of
+%% members whose queue was full.
+-spec send(term(), [{node(), [pid()]}], term(), Wait :: boolean(), Meanwhile :: fun(() -> ok)) ->
+    {ok, Skipped :: non_neg_integer()} | {error, not_running}.
+send(_, [], _, _, Meanwhile) ->
+    ok = Meanwhile(),
+    {ok, 0};
+send(Group, Parts, Message, Wait, Meanwhile) ->
+    Id = monitor(process, ?MODULE, [{alias, reply_demonitor}]),
+    Binary = term_to_binary(Message),
+    Common = #{id => Id, sender => self(), group => Group, bytes => byte_size(Binary)},
+    %% The external format is compact, but would not keep a resource alive for local members.
+    Copies = [{Node, Common#{count => length(Pids), members => term_to_binary(Pids),
+                             message => if Node =:= node() -> {term, Message}; true -> Binary end}}
+              || {Node, Pids} <- Parts],
+    gen_server:cast(?MODULE, {send, Id, Copies, Wait}),
+    ok = Meanwhile(),
+    await_release(Id).
+
+-spec await_release(reference()) -> {ok, non_neg_integer()} | {error, not_running}.
+await_release(Id) ->
+    receive
+        {Id, Skipped} -> {ok, Skipped};
+        {'DOWN', Id, process, _, _} -> {error, not_running}
+    after ?BACKLOG_MS ->
+        gen_server:cast(?MODULE, {stop_waiting, Id}),
+        await_release(Id)
+    end.
+
+%% @doc The nodes to which a broadcast of the caller is still on its way.
+-spec queued_nodes() -> [node()].
+queued_nodes() ->
+    try [Node || {_, Node} <- ets:lookup(?MODULE, self())]
+    catch error:badarg -> []
+    end.
+
+%% @doc Lets broadcasts bypass the relay of a Gleam subject for as long as it lives.
+-spec add_relay(pid(), remora_broadcast_members:bypass()) -> ok.
+add_relay(Relay, Bypass) -> gen_server:cast(?MODULE, {add_relay, Relay, Bypass}).
+
+-spec init([]) -> {ok, #state{}}.
+init([]) ->
+    process_flag(trap_exit, true),
+    ?MODULE = ets:new(?MODULE, [named_table, bag, {read_concurrency, true}]),
+    ok = remora_broadcast_members:create_table(),
+    {ok, #state{}}.
+
+-spec handle_call(term(), gen_server:from(), #state{}) -> {reply, {error, atom()}, #state{}}.
+handle_call(_, _, State) -> {reply, {error, unknown_request}, State}.
+
+-spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
+handle_cast({send, Id, Copies, Wait}, #state{held = Held} = State) ->
+    Add = fun({Node, Copy}, Acc) -> add(Node, Copy, Wait, Acc) end,
+    {noreply, lists:foldl(Add, State#state{held = Held#{Id => {length(Copies), 0}}}, Copies)};
+handle_cast({stop_waiting, Id}, #state{peers = Peers} = State) ->
+    Stop = fun(Node, #peer{queue = Queue} = Peer, Acc) ->
+                   step(Node, remora_broadcast_queue:stop_waiting(Id, Queue), Peer, Acc)
+           end,
+    {noreply, maps:fold(Stop, State, Peers)};
+handle_cast({add_relay, Relay, Bypass}, State) ->
+    _ = monitor(process, Relay, [{tag, relay_down}]),
+    ok = remora_broadcast_members:add_relay(Relay, Bypass),
+    {noreply, State};
+handle_cast(_, State) ->
+    {noreply, State}.
+
+-spec handle_info(term(), #state{}) -> {noreply, #state{}}.
+handle_info({delivered, Node}, #state{peers = Peers} = State) ->
+    Peer = cancel_timer(maps:get(Node, Peers)),
+    Step = remora_broadcast_queue:confirm(Peer#peer.queue),
+    {noreply, step(Node, Step, Peer#peer{was_lost = false}, State)};
+handle_info({timeout, Timer, {Event, Node}}, #state{peers = Peers} = State) ->
+    {noreply, case {Event, Peers} of
+                  {overdue, #{Node := #peer{timer = Timer} = Peer}} ->
+                      step(Node, remora_broadcast_queue:overdue(Peer#peer.queue), Peer, State);
+                  {forget, #{Node := #peer{timer = Timer}}} ->
+                      State#state{peers = maps:remove(Node, Peers)};
+                  _ ->
+                      State
+              end};
+handle_info({'EXIT', Writer, Reason}, #state{peers = Peers} = State) ->
+    case [Node || {Node, Peer} <- maps:to_list(Peers), Peer#peer.writer =:= Writer] of
+        [Node] when Reason =:= noconnection -> {noreply, fail(Node, all, noconnection, State)};
+        [Node] -> {noreply, fail(Node, in_flight, crashed, State)};
+        [] -> {noreply, State}
+    end;
+handle_info({report, Key}, State) ->
+    {Count, Unreported} = maps:take(Key, State#state.unreported),
+    {noreply, dropped(Key, Count, State#state{unreported = Unreported})};
+handle_info({relay_down, _, process, Relay, _}, State) ->
+    ok = remora_broadcast_members:remove_relay(Relay),
+    {noreply, State};
+handle_info(_, State) ->
+    {noreply, State}.
+
+-spec terminate(term(), #state{}) -> ok.
+terminate(_, Before) ->
+    Flushed = flush(remora_time:deadline(?FLUSH_MS), Before),
+    _ = [exit(Pid, kill) || #peer{writer = Pid} <- maps:values(Flushed#state.peers), is_pid(Pid)],
+    State = lists:foldl(fun(Node, Acc) -> fail(Node, all, stopped, Acc) end, Flushed, busy(Flushed)),
+    maps:foreach(fun report/2, State#state.unreported).
+
+-spec flush(remora_time:deadline(), #state{}) -> #state{}.
+flush(Deadline, State) ->
+    case busy(State) =/= [] andalso remora_time:left(Deadline) of
+        Left when is_integer(Left), Left > 0 ->
+            receive Message -> flush(Deadline, element(2, handle_info(Message, State)))
+            after Left -> State
+            end;
+        _ -> State
+    end.
+
+-spec busy(#state{}) -> [node()].
+busy(#state{peers = Peers}) ->
+    [Node || {Node, #peer{queue = Queue}} <- maps:to_list(Peers),
+             not remora_broadcast_queue:is_empty(Queue)].
+
+%% A scope keeps the members of a lost node for a while. No sender waits for it to be redialled.
+-spec add(node(), remora_broadcast_queue:broadcast(), boolean(), #state{}) -> #state{}.
+add(Node, #{id := Id, sender := Sender, count := Count} = Broadcast, Wait, State) ->
+    Peer = maps:get(Node, State#state.peers, #peer{}),
+    IsLost = Peer#peer.was_lost andalso not lists:member(Node, nodes(connected)),
+    case remora_broadcast_queue:add(Broadcast, Wait andalso not IsLost, Peer#peer.queue) of
+        full ->
+            release(Id, Count, dropped({Node, queue_full}, 1, State));
+        {Outcome, Queue} ->
+            true = ets:insert(?MODULE, {Sender, Node}),
+            step(Node, {[{release, Id} || Outcome =:= queued], Queue}, Peer, State)
+    end.
+
+-spec fail(node(), in_flight | all, cause(), #state{}) -> #state{}.
+fail(Node, Which, Cause, #state{peers = Peers} = State) ->
+    Peer = set_timer(?UNREACHABLE_MS, {forget, Node}, maps:get(Node, Peers)),
+    {Lost, Step} = remora_broadcast_queue:fail(Which, Peer#peer.queue),
+    step(Node, Step, Peer#peer{writer = none, was_lost = Cause =:= noconnection},
+         dropped({Node, Cause}, Lost, State)).
+
+-spec step(node(), remora_broadcast_queue:step(), #peer{}, #state{}) -> #state{}.
+step(Node, {Effects, Queue}, Peer, #state{peers = Peers} = State) ->
+    Perform = fun({release, Id}, Acc) -> release(Id, 0, Acc);
+                 ({idle, Sender}, Acc) -> true = ets:delete_object(?MODULE, {Sender, Node}), Acc
+              end,
+    Next = write(Node, Peer#peer{queue = Queue}),
+    lists:foldl(Perform, State#state{peers = Peers#{Node => Next}}, Effects).
+
+-spec write(node(), #peer{}) -> #peer{}.
+write(Node, #peer{writer = Writer} = Peer) ->
+    case remora_broadcast_queue:take(Peer#peer.queue) of
+        none ->
+            Peer;
+        _ when Writer =:= none ->
+            write(Node, Peer#peer{writer = remora_broadcast_channel:start_link(Node)});
+        {Runs, Queue} ->
+            ok = remora_broadcast_channel:write(Writer, Runs),
+            set_timer(?OVERDUE_MS, {overdue, Node}, Peer#peer{queue = Queue})
+    end.
+
+-spec set_timer(pos_integer(), {overdue | forget, node()}, #peer{}) -> #peer{}.
+set_timer(Ms, Event, Peer) ->
+    (cancel_timer(Peer))#peer{timer = erlang:start_timer(Ms, self(), Event)}.
+
+-spec cancel_timer(#peer{}) -> #peer{}.
+cancel_timer(#peer{timer = none} = Peer) ->
+    Peer;
+cancel_timer(#peer{timer = Timer} = Peer) ->
+    ok = erlang:cancel_timer(Timer, [{async, true}, {info, false}]),
+    Peer#peer{timer = none}.
+
+%% The caller continues when the queues of all its nodes have released it.
+-spec release(reference(), Skipped :: non_neg_integer(), #state{}) -> #state{}.
+release(Id, Skipped, #state{held = Held} = State) ->
+    case maps:get(Id, Held) of
+        {1, Before} ->
+            Id ! {Id, Before + Skipped},
+            State#state{held = maps:remove(Id, Held)};
+        {Queues, Before} ->
+            State#state{held = Held#{Id := {Queues - 1, Before + Skipped}}}
+    end.
+
+%% The first loss is reported at once, and further ones as a sum each second.
+-spec dropped({node(), cause()}, non_neg_integer(), #state{}) -> #state{}.
+dropped(_, 0, State) ->
+    State;
+dropped(Key, Count, #state{unreported = Unreported} = State) when is_map_key(Key, Unreported) ->
+    State#state{unreported = Unreported#{Key := maps:get(Key, Unreported) + Count}};
+dropped(Key, Count, #state{unreported = Unreported} = State) ->
+    report(Key, Count),
+    _ = erlang:send_after(?REPORT_MS, self(), {report, Key}),
+    State#state{unreported = Unreported#{Key => 0}}.
+
+-spec report({node(), cause()}, non_neg_integer()) -> ok.
+report(_, 0) ->
+    ok;
+report({Node, Cause}, Count) ->
+    remora_log:own(warning, "~b broadcast(s) to ~ts ~ts", [Count, Node, describe(Cause)]).
+
+-spec describe(cause()) -> string().
+describe(queue_full) -> "were dropped: the node hangs or reads too slowly, and its queue is full";
+describe(noconnection) -> "may be lost: there is no connection to the node";
+describe(crashed) -> "may be lost: the process that delivered them crashed";
+describe(stopped) -> "may be lost: remora stopped before the node confirmed them".

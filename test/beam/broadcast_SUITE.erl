@@ -1,0 +1,342 @@
+%% broadcast_SUITE: a VM with a visible companion, one with a hidden companion, and a plain OTP node.
+-module(broadcast_SUITE).
+-define(OWN_GROUP, true).
+-define(NO_NUT, true).
+-define(MIXED, true).
+-include("suite.hrl").
+
+-define(WAIT, 30_000).
+-define(NO_WAIT, #{wait => false}).
+
+cases() ->
+    [one_copy_on_the_wire, once_for_each_membership_in_order, later_signals_do_not_overtake,
+     sees_earlier_joins_and_leaves, large_scope_group_changes, bad_options,
+     relays_are_bypassed_in_order, many_groups, flood_loses_nothing,
+     paused_node_stops_nobody, full_connection_keeps_order_and_timeouts, restarts,
+     native_member, stop_delivers_or_reports, lost_connection_is_reported].
+
+init_per_group(Group, Before) ->
+    Peers = shim_ct:peers(?MODULE, 2) ++ [#{modules => [?MODULE, shim_ct]}],
+    Config = remora_ct:start_group(Group, Before, Peers),
+    [A, B, Plain] = Vms = remora_ct:peers(Config),
+    [connect(A, Vm) || Vm <- [B, Plain]],
+    ?assertEqual(non_existing, rcall(Plain, code, which, [remora_broadcast_channel])),
+    [{ok, _} = rcall(Vm, pg, start, [pg]) || Vm <- [A, Plain]],
+    start(A, visible),
+    start(B, hidden),
+    shim_ct:await_global(Vms),
+    Config.
+
+end_per_group(_, Config) -> remora_ct:stop_group(Config).
+
+start(Vm, Visibility) ->
+    {ok, _} = shim_ct:start(Vm, #{visibility => Visibility}),
+    ok = rcall(Vm, remora_scope, start, [rooms]).
+
+one_copy_on_the_wire(Config) ->
+    [A, B, _] = remora_ct:peers(Config),
+    [begin
+         Group = {Kind, make_ref()},
+         Members = members(From, Group, [{To, 1_000}]),
+         Bytes = fun(N, Size) ->
+                         Before = run(To, fun received_bytes/0),
+                         {ok, _} = run(From, fun() -> send(Group, {N, text(Size)}, #{}) end),
+                         run(To, fun received_bytes/0) - Before
+                 end,
+         ?assertMatch(Sent when Sent > 110_000 andalso Sent < 200_000, Bytes(1, 110_000)),
+         %% The list of members takes more than 20 kB, and only its change travels again.
+         New = members(From, Group, [{To, 1}]),
+         ?assertMatch(Sent when Sent < 10_000, Bytes(2, 1_000)),
+         await(Members, [1, 2]),
+         await(New, [2])
+     end || Kind <- [pg, scope], {From, To} <- [{A, B}, {B, A}]].
+
+received_bytes() ->
+    lists:sum([Bytes || {_, Port} <- erlang:system_info(dist_ctrl),
+                        {ok, [{_, Bytes}]} <- [inet:getstat(Port, [recv_oct])]]).
+
+%% Small messages go directly and large ones through the queue, so the paths alternate.
+once_for_each_membership_in_order(Config) ->
+    [A, B, _] = Vms = remora_ct:peers(Config),
+    [begin
+         Group = {pg, make_ref()},
+         Members = members(From, Group, [{Vm, 3} || Vm <- Vms]),
+         join(From, Group, Members),
+         run(From, fun() ->
+                           [{ok, 18} = send(Group, {N, text(N rem 3 * 1_000)}, #{wait => N rem 7 =:= 0})
+                            || N <- lists:seq(1, 500)]
+                   end),
+         await(Members, [N || N <- lists:seq(1, 500), _ <- [1, 2]])
+     end || From <- [A, B]].
+
+later_signals_do_not_overtake(Config) ->
+    [A, B, _] = Vms = remora_ct:peers(Config),
+    [begin
+         Group = {Kind, make_ref()},
+         Members = members(From, Group, [{Vm, Count} || Vm <- Hosts]),
+         Pids = lists:append([There || {_, There} <- Members]),
+         Sender = fun(Later) ->
+                          [Pid ! {watch, self()} || Pid <- Pids],
+                          [receive watching -> ok end || _ <- Pids],
+                          {ok, _} = send(Group, {broadcast, <<>>}, #{}),
+                          [Pid ! {Tag, <<>>} || Tag <- Later, Pid <- Pids]
+                  end,
+         [begin
+              run(From, fun() -> spawn(fun() -> Sender(Later) end) end),
+              await(Members, [broadcast | Later] ++ [down])
+          end || _ <- lists:seq(1, 3), Later <- [[], [direct]]]
+     end || From <- [A, B], {Kind, Hosts} <- [{pg, Vms}, {scope, [A, B]}], Count <- [1, 100]].
+
+sees_earlier_joins_and_leaves(Config) ->
+    [A, B, _] = remora_ct:peers(Config),
+    [run(Vm, fun() ->
+                     [begin
+                          ok = Module:join({Module, node(), N}, self()),
+                          {ok, 1} = send({pg, {Module, node(), N}}, N, ?NO_WAIT),
+                          receive N -> ok end
+                      end || N <- lists:seq(1, 100), Module <- [pg, remora_groups]]
+             end) || Vm <- [A, B]],
+    Stay = members(A, {pg, churn}, [{B, 20}]),
+    Guest = rcall(B, erlang, spawn, [?MODULE, member, [[]]]),
+    run(A, fun() ->
+                   [begin
+                        ok = remora_groups:join(churn, Guest),
+                        {ok, 21} = send({pg, churn}, {N, <<>>}, ?NO_WAIT),
+                        ok = remora_groups:leave(churn, Guest),
+                        {ok, 20} = send({pg, churn}, {N + 1, <<>>}, ?NO_WAIT)
+                    end || N <- lists:seq(1, 200, 2)]
+           end),
+    await(Stay, lists:seq(1, 200)),
+    await([{B, [Guest]}], lists:seq(1, 200, 2)).
+
+%% The third broadcast to an unchanged group uses the cached list.
+large_scope_group_changes(Config) ->
+    [A, B, _] = remora_ct:peers(Config),
+    Check = fun(Count) -> ?assertEqual([Count, Count, Count], send_many(A, {scope, large}, 3, 1, #{})) end,
+    [{_, [Pid | _]}] = members(A, {scope, large}, [{A, 100}]),
+    Check(100),
+    ok = rcall(A, remora_scope, leave, [rooms, large, Pid]),
+    Check(99),
+    members(A, {scope, large}, [{B, 2}]),
+    Check(101).
+
+relays_are_bypassed_in_order(Config) ->
+    run(peer(1, Config), fun() ->
+        Self = self(),
+        Calls = counters:new(1, []),
+        Decode = fun(slow) -> Self ! decoding, receive continue -> {ok, slow} end;
+                    (bad) -> {error, <<"bad">>};
+                    (Term) -> counters:add(Calls, 1, 1), {ok, Term}
+                 end,
+        Start = fun(N) ->
+                        Forward = {forward, Decode, fun(Value) -> Self ! {N, Value}, nil end},
+                        {ok, Relay} = remora_relay:door(Self, {group, "pg", "typed", N}, Forward),
+                        ok = remora_groups:join(typed, Relay),
+                        remora_time:await(fun() -> process_info(Relay, status) =:= {status, waiting} end, ?WAIT),
+                        Relay
+                end,
+        [First | _] = Relays = lists:map(Start, lists:seq(1, 20)),
+        _ = sys:get_state(remora_broadcast_server),
+        {ok, 20} = send({pg, typed}, one, #{}),
+        ?assertEqual([one, one, one], [receive {N, Value} -> Value end || N <- [1, 2, 3]]),
+        ?assertEqual(1, counters:get(Calls, 1)),
+        First ! slow,
+        receive decoding -> [{ok, 20} = send({pg, typed}, Message, #{}) || Message <- [two, bad, three]] end,
+        First ! continue,
+        ?assertEqual([slow, two, three, two, three], [receive {N, Value} -> Value end || N <- [1, 1, 1, 2, 2]]),
+        lists:foreach(fun remora_relay:stop/1, Relays)
+    end),
+    wait_until(fun() -> rcall(peer(1, Config), ets, info, [remora_broadcast_members, size]) =:= 0 end, ?WAIT).
+
+bad_options(Config) ->
+    [?assertEqual({error, badarg}, rcall(peer(1, Config), ?MODULE, send, [{Kind, g}, m, Options]))
+     || Kind <- [pg, scope], Options <- [[], #{wait => 1}, #{wiat => true}, #{wait => true, a => 1}]].
+
+%% The names of these groups exceed what a channel remembers.
+many_groups(Config) ->
+    [A, B, _] = remora_ct:peers(Config),
+    [{_, Pids}] = Members = members(A, {pg, many}, [{B, 20}]),
+    run(A, fun() ->
+                   [{ok, 20} = remora_broadcast:send({N rem 200, text(60_000)}, {ok, Pids}, {N, <<>>}, #{})
+                    || N <- lists:seq(1, 400)]
+           end),
+    await(Members, lists:seq(1, 400)).
+
+flood_loses_nothing(Config) ->
+    [A, B, _] = remora_ct:peers(Config),
+    Members = members(A, {scope, flood}, [{A, 20}, {B, 20}]),
+    ?assertEqual([40], lists:usort(send_many(A, {scope, flood}, 20_000, 4_000, ?NO_WAIT))),
+    await(Members, lists:seq(1, 20_000)).
+
+paused_node_stops_nobody(Config) ->
+    [A, B, Plain] = Vms = remora_ct:peers(Config),
+    [begin
+         Group = {pg, make_ref()},
+         {value, Behind, Healthy} = lists:keytake(Paused, 1, members(A, Group, [{Vm, 2} || Vm <- Vms])),
+         Log = watch_log(A),
+         Counts = while_paused(Paused, fun() ->
+                                               Sent = send_many(A, Group, 80, 1 bsl 20, #{}),
+                                               await(Healthy, lists:seq(1, 80)),
+                                               Sent
+                                       end),
+         {Queued, Dropped} = lists:splitwith(fun(Count) -> Count =:= 6 end, Counts),
+         ?assertMatch({Kept, [4]} when Kept >= 64, {length(Queued), lists:usort(Dropped)}),
+         await_report(A, Log, "queue is full", length(Dropped)),
+         await([Behind], lists:seq(1, length(Queued))),
+         ?assertEqual([6], send_many(A, Group, 1, 10_000, #{})),
+         await([Behind | Healthy], [1])
+     end || Paused <- [B, Plain]].
+
+%% The node stays paused until every call has returned, so the verdict needs no clock.
+full_connection_keeps_order_and_timeouts(Config) ->
+    [#{node := Node} = A, B, _] = remora_ct:peers(Config),
+    [{_, [Pid]}] = Members = members(B, {scope, full}, [{A, 1}]),
+    Calls = fun() ->
+        Make = fun(_) -> {ok, request} end,
+        ?assertEqual({error, timeout}, remora_messaging:call(Pid, request, 50)),
+        ?assertEqual({error, call_timeout}, remora_messaging_ffi:call(Pid, 50, Make)),
+        ?assertEqual([{Pid, {error, call_timeout}}], remora_messaging_ffi:call_all([{Pid, Make}], 50)),
+        ?assertEqual({ok, [], [{Pid, timeout}]}, remora_scope:multi_call(rooms, full, request, 50)),
+        ?assertEqual([{error, timeout}], remora_relay:owners([Pid], 50)),
+        ?assertEqual({error, timeout}, remora_rpc:call(Node, erlang, size, [text(100_000)], 50)),
+        ?assertEqual([{error, timeout}, {ok, node()}],
+                     remora_rpc:multicall([Node, node()], erlang, node, [], 1_000)),
+        ?assertError({erpc, timeout}, remora_native:call(Node, erlang, node, [], 50)),
+        ?assertEqual({error, timeout}, remora_rpc:cast(Node, erlang, node, [])),
+        ?assertEqual(nosuspend, erlang:send(Pid, ignored, [nosuspend]))
+    end,
+    while_paused(A, fun() ->
+                            run(B, fun() -> spawn(fun() -> {nobody, Node} ! text(32 bsl 20) end) end),
+                            ?assertEqual([1], lists:usort(send_many(B, {scope, full}, 40, 1 bsl 20, #{}))),
+                            remora_ct:run(B, Calls, ?WAIT)
+                    end),
+    await(Members, lists:seq(1, 40)).
+
+restarts(Config) ->
+    [#{node := Node} = A, B, _] = remora_ct:peers(Config),
+    Members = members(A, {scope, restarts}, [{B, 20}]),
+    Check = fun() ->
+                    ?assertEqual([20, 20], send_many(A, {scope, restarts}, 2, 10, #{})),
+                    await(Members, [1, 2])
+            end,
+    while_paused(#{os_pid => shim_ct:os_pid(A)}, Check),
+    Receiver = list_to_atom("remora_broadcast_from_" ++ atom_to_list(Node)),
+    Log = watch_log(A),
+    ok = rcall(B, ?MODULE, suspend, [Receiver]),
+    [20, 20] = send_many(A, {scope, restarts}, 2, 10, ?NO_WAIT),
+    run(B, fun() -> exit(whereis(Receiver), kill) end),
+    await_report(A, Log, "crashed", 1),
+    await(Members, [2]),
+    [begin
+         Server = fun() -> rcall(Vm, erlang, whereis, [remora_broadcast_server]) end,
+         Old = Server(),
+         rcall(Vm, erlang, exit, [Old, kill]),
+         wait_until(fun() -> not lists:member(Server(), [Old, undefined]) end, ?WAIT),
+         Check()
+     end || Vm <- [A, B]].
+
+suspend(Name) ->
+    Caller = self(),
+    spawn(fun() -> Caller ! erlang:suspend_process(whereis(Name)), timer:sleep(?WAIT) end),
+    receive true -> ok end.
+
+%% The member is the native node's net_kernel, which answers each copy.
+native_member(Config) ->
+    A = peer(1, Config),
+    #{node := Node} = Native =
+        remora_ct:start_remora((remora_ct:opts(Config))#{name => remora_ct:unique("native"), args => ["--hidden"]}),
+    try
+        run(A, fun() ->
+                       Pid = erpc:call(Node, erlang, whereis, [net_kernel]),
+                       ok = remora_groups:join(native, lists:duplicate(20, Pid)),
+                       [{ok, 20} = send({pg, native}, {'$gen_call', {self(), N}, {is_auth, node()}}, #{})
+                        || N <- [1, 2]],
+                       ?assertEqual([N || N <- [1, 2], _ <- lists:seq(1, 20)],
+                                    [receive {N, yes} -> N end || _ <- lists:seq(1, 40)])
+               end)
+    after remora_ct:stop(Native)
+    end.
+
+stop_delivers_or_reports(Config) ->
+    [A, B, Plain] = remora_ct:peers(Config),
+    [Healthy, _] = members(B, {pg, stop}, [{A, 20}, {Plain, 20}]),
+    Log = watch_log(B),
+    while_paused(Plain, fun() -> send_many(B, {pg, stop}, 3, 4 bsl 20, ?NO_WAIT), shim_ct:stop(B) end),
+    await([Healthy], [1, 2, 3]),
+    await_report(B, Log, "remora stopped", 3),
+    start(B, hidden).
+
+lost_connection_is_reported(Config) ->
+    [A, B, _] = remora_ct:peers(Config),
+    members(A, {pg, lost}, [{B, 20}]),
+    Log = watch_log(A),
+    remora_ct:freeze(B),
+    send_many(A, {pg, lost}, 5, 10, ?NO_WAIT),
+    remora_ct:kill(B),
+    await_report(A, Log, "no connection", 5).
+
+send({pg, Group}, Message, Options) -> remora_groups:broadcast(pg, Group, Message, Options);
+send({scope, Group}, Message, Options) -> remora_scope:broadcast(rooms, Group, Message, Options).
+
+send_many(Vm, Group, Count, Bytes, Options) ->
+    Send = fun(N) -> {ok, Reached} = send(Group, {N, text(Bytes)}, Options), Reached end,
+    remora_ct:run(Vm, fun() -> lists:map(Send, lists:seq(1, Count)) end, ?WAIT).
+
+text(Bytes) -> <<0:Bytes/unit:8>>.
+
+while_paused(Program, Fun) ->
+    remora_ct:freeze(Program),
+    try Fun() after remora_ct:thaw(Program) end.
+
+%% Returns the new members of each VM, once From sees them.
+members(From, Group, Counts) ->
+    join(From, Group, [{Vm, run(Vm, fun() -> [spawn(?MODULE, member, [[]]) || _ <- lists:seq(1, N)] end)}
+                       || {Vm, N} <- Counts]).
+
+join(From, Group, Members) ->
+    Count = fun() -> rcall(From, ?MODULE, count, [Group]) end,
+    Total = Count() + lists:sum([length(Pids) || {_, Pids} <- Members]),
+    [run(Vm, fun() -> [ok = join(Group, Pid) || Pid <- Pids] end) || {Vm, Pids} <- Members],
+    wait_until(fun() -> Count() =:= Total end, ?WAIT),
+    Members.
+
+join({scope, Group}, Pid) -> remora_scope:join(rooms, Group, Pid);
+join({pg, Group}, Pid) ->
+    case whereis(remora_sup) of
+        undefined -> pg:join(Group, Pid);
+        _ -> remora_groups:join(Group, Pid)
+    end.
+
+count({pg, Group}) -> length(element(2, remora_groups:members(Group)));
+count({scope, Group}) -> length(element(2, remora_scope:members(rooms, Group))).
+
+member(Seen) ->
+    receive
+        {watch, Sender} -> monitor(process, Sender), Sender ! watching, member(Seen);
+        {take, Count, From} when length(Seen) >= Count -> From ! {self(), lists:reverse(Seen)}, member([]);
+        {'DOWN', _, _, _, _} -> member([down | Seen]);
+        {Tag, _Text} -> member([Tag | Seen])
+    end.
+
+%% Each member has received exactly these since the last check.
+await(Members, Expected) ->
+    Count = length(Expected),
+    Take = fun(Pid) -> Pid ! {take, Count, self()}, receive {Pid, Seen} -> Seen end end,
+    [?assertEqual([Expected], remora_ct:run(Vm, fun() -> lists:usort(lists:map(Take, Pids)) end, ?WAIT))
+     || {Vm, Pids} <- Members].
+
+watch_log(Vm) ->
+    {Listener, ok} = rcall(Vm, shimnode, hear, [fun() ->
+        _ = logger:remove_handler(?MODULE),
+        logger:add_handler(?MODULE, ?MODULE, #{config => self()})
+    end]),
+    Listener.
+
+log(#{msg := Message}, #{config := Listener}) -> Listener ! Message.
+
+await_report(Vm, Log, Cause, Count) ->
+    wait_until(fun() ->
+                       Count =:= lists:sum([N || {"~b broadcast" ++ _, [N, _, Text]}
+                                                     <- rcall(Vm, shimnode, heard, [Log]),
+                                                 string:find(Text, Cause) =/= nomatch])
+               end, ?WAIT).

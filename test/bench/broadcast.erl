@@ -1,0 +1,111 @@
+%% broadcast: the time of a broadcast of 1 KB on three VMs, until every member has the last one.
+%% The baseline sends one message to a relay on each VM, as Phoenix.PubSub does. The ways take turns,
+%% and each row is a median. `direct' reads the pg members and sends a copy to each. `typed' members
+%% stand behind the relays of Gleam subjects, with a decoder that checks the text as Gleam's does.
+-module(broadcast).
+-compile([export_all, nowarn_export_all]).
+
+-define(LONG_MS, 300_000).
+-define(ROUNDS, 7).
+
+main() ->
+    Dir = os:getenv("BENCH_DIR"),
+    Epmd = remora_ct:start_epmd(Dir),
+    Opts = #{epmd_port => maps:get(port, Epmd), cookie => "bench", dir => Dir},
+    [measure(list_to_atom(Mode), maps:merge(Opts, shim_ct:peer_opts(?MODULE)))
+     || Mode <- string:lexemes(os:getenv("BENCH_MODES", "visible hidden"), " ") -- ["plain"]],
+    remora_ct:stop(Epmd),
+    halt(0).
+
+measure(Mode, Opts) ->
+    Vms = [remora_ct:start_peer(Opts#{name => remora_ct:unique("vm")}) || _ <- [1, 2, 3]],
+    Nodes = [Node || #{node := Node} <- Vms],
+    Options = #{visibility => Mode, discovery => #{sources => [{nodes, Nodes}]}},
+    Phoenix = string:lexemes(os:getenv("BENCH_PHOENIX", ""), " "),
+    [begin {ok, _} = shim_ct:start(Vm, Options), on(Vm, boot, [Phoenix]) end || Vm <- Vms],
+    Plain = [groups, scope, groups_no_wait, scope_no_wait] ++ [phoenix || Phoenix =/= []],
+    [begin
+         [on(Vm, join, [Group, Each]) || Vm <- Vms],
+         [print(Mode, 3 * Each, Callers,
+                on(hd(Vms), rows, [Ways, {Group, 3 * Each, Nodes}, Callers, Messages div Callers]))
+          || Callers <- [1, 16]]
+     end || {Group, Each, Messages, Ways} <- [{small, 1, 4_800, [direct, relay | Plain]},
+                                              {large, 1_000, 64, [relay | Plain]},
+                                              {typed, 1_000, 64, [relay | Plain -- [phoenix]]}]],
+    [remora_ct:kill(Vm) || Vm <- Vms].
+
+on(Vm, Function, Arguments) -> remora_ct:rcall(Vm, ?MODULE, Function, Arguments, ?LONG_MS).
+
+print(Mode, Members, Callers, {Group, [{_, Baseline} | _] = Rows}) ->
+    io:format("broadcast, ~s, ~s group of ~b, ~b callers~n", [Mode, Group, Members, Callers]),
+    [io:format("  ~-15s ~8.1f us  speed ~.2fx~n", [Way, Us, Baseline / Us]) || {Way, Us} <- Rows].
+
+boot([]) -> ok = remora_scope:start(rooms);
+boot(Phoenix) ->
+    ok = code:add_paths(Phoenix),
+    {ok, _} = application:ensure_all_started(phoenix_pubsub),
+    {ok, Supervisor} = 'Elixir.Phoenix.PubSub.Supervisor':start_link([{name, pubsub}]),
+    unlink(Supervisor),
+    boot([]).
+
+join(Group, Count) ->
+    Counter = spawn(fun() -> count(Count, #{}) end),
+    Pids = [proc_lib:start(?MODULE, init_member, [Group, Counter]) || _ <- lists:seq(1, Count)],
+    register(Group, spawn(fun Relay() -> receive M -> [Pid ! M || Pid <- Pids], Relay() end end)).
+
+init_member(Group, Counter) ->
+    Self = self(),
+    Decode = fun({_, _, Text} = Message) -> Text = unicode:characters_to_binary(Text), {ok, Message} end,
+    Forward = {forward, Decode, fun(Message) -> Self ! Message, nil end},
+    {ok, Member} = case Group of
+                       typed -> remora_relay:door(Self, {group, "pg", "typed", Self}, Forward);
+                       _ -> {ok, Self}
+                   end,
+    ok = remora_groups:join(Group, Member),
+    ok = remora_scope:join(rooms, Group, Member),
+    is_pid(whereis(pubsub)) andalso 'Elixir.Phoenix.PubSub':subscribe(pubsub, atom_to_binary(Group)),
+    proc_lib:init_ack(Self),
+    member(Counter).
+
+member(Counter) ->
+    receive {last, Sender, _} -> Counter ! Sender; _ -> ok end,
+    member(Counter).
+
+count(Members, Seen) ->
+    receive Sender -> ok end,
+    case maps:get(Sender, Seen, 0) + 1 of
+        Members -> Sender ! done, count(Members, maps:remove(Sender, Seen));
+        Count -> count(Members, Seen#{Sender => Count})
+    end.
+
+rows(Ways, {Group, Members, Nodes}, Callers, Messages) ->
+    [ok = remora_time:await(fun() -> length(element(2, Read())) =:= Members end, ?LONG_MS)
+     || Read <- [fun() -> remora_groups:members(Group) end,
+                 fun() -> remora_scope:members(rooms, Group) end]],
+    Times = [{Way, turn(fun(M) -> send(Way, Group, Nodes, M) end, Nodes, Callers, Messages)}
+             || _ <- lists:seq(1, ?ROUNDS), Way <- Ways],
+    {Group, [{Way, lists:nth(?ROUNDS div 2 + 1, lists:sort(proplists:get_all_values(Way, Times)))}
+             || Way <- Ways]}.
+
+turn(Send, Nodes, Callers, Messages) ->
+    Text = binary:copy(<<"x">>, 1_000),
+    Run = fun() ->
+                  [Send({news, N, Text}) || N <- lists:seq(2, Messages)],
+                  Send({last, self(), Text}),
+                  [receive done -> ok end || _ <- Nodes]
+          end,
+    {Us, _} = timer:tc(fun() ->
+                               [receive {'DOWN', Ref, _, _, Reason} -> normal = Reason end
+                                || {_, Ref} <- [spawn_monitor(Run) || _ <- lists:seq(1, Callers)]]
+                       end),
+    Us / (Callers * Messages).
+
+send(direct, Group, _, M) ->
+    ok = remora_messaging:check_size(M),
+    [Pid ! M || Pid <- element(2, remora_groups:members(Group))];
+send(relay, Group, Nodes, M) -> [{Group, Node} ! M || Node <- Nodes];
+send(phoenix, Group, _, M) -> ok = 'Elixir.Phoenix.PubSub':broadcast(pubsub, atom_to_binary(Group), M);
+send(groups, Group, _, M) -> {ok, _} = remora_groups:broadcast(Group, M);
+send(scope, Group, _, M) -> {ok, _} = remora_scope:broadcast(rooms, Group, M);
+send(groups_no_wait, Group, _, M) -> {ok, _} = remora_groups:broadcast(pg, Group, M, #{wait => false});
+send(scope_no_wait, Group, _, M) -> {ok, _} = remora_scope:broadcast(rooms, Group, M, #{wait => false}).
