@@ -86,6 +86,14 @@ bit_array_to_string(B) -> case unicode:characters_to_binary(B) of B -> {ok, B}; 
 dict_get(M, K) -> case M of #{K := V} -> {ok, V}; _ -> {error, nil} end.
 dict_insert(M, K, V) -> M#{K => V}.
 dict_delete(M, K) -> maps:remove(K, M).
+dict_fold(M, First, F) -> maps:fold(fun(K, V, Acc) -> F(Acc, K, V) end, First, M).
+base16_decode(S) -> try {ok, binary:decode_hex(S)} catch error:_ -> {error, nil} end.
+int_random(Max) -> floor(rand:uniform() * Max).
+option_values(L) -> [X || {some, X} <- L].
+list_map_fold(L, First, F) -> swap(lists:mapfoldl(fun(X, Acc) -> swap(F(Acc, X)) end, First, L)).
+swap({A, B}) -> {B, A}.
+list_strict_zip(A, B) when length(A) =:= length(B) -> {ok, lists:zip(A, B)};
+list_strict_zip(_, _) -> {error, nil}.
 list_sort(L, F) -> lists:sort(fun(A, B) -> F(A, B) =/= gt end, L).
 list_unique(L) -> lists:reverse(lists:foldl(fun(X, Acc) -> case lists:member(X, Acc) of true -> Acc; false -> [X | Acc] end end, [], L)).
 
@@ -109,13 +117,14 @@ receive_forever(S) ->
     receive {Tag, M} -> M end.
 %% Of the system messages that a real actor answers, remora sends only `resume'.
 actor_receive(S) ->
-    Tag = tag(S),
     receive
-        {Tag, M} -> M;
+        M when is_map_key({element(1, M), tuple_size(M)}, S) -> (map_get({element(1, M), tuple_size(M)}, S))(M);
         {system, {Pid, _} = From, resume} when is_pid(Pid) -> gen_server:reply(From, ok), actor_receive(S)
     end.
 send_after({subject, Pid, Ref}, Ms, M) -> erlang:send_after(Ms, Pid, {Ref, M});
 send_after({named_subject, Name}, Ms, M) -> erlang:send_after(Ms, Name, {Name, M}).
+cancel_timer(T) -> case erlang:cancel_timer(T) of false -> timer_not_found; Ms -> {cancelled, Ms} end.
+call_forever(S, Make) -> call(S, infinity, Make).
 owner({subject, Pid, _}) -> Pid;
 owner({named_subject, Name}) -> {ok, Pid} = named(Name), Pid.
 call(S, Timeout, Make) ->

@@ -26,3 +26,10 @@ pub fn insert(into dict: Dict(k, v), for key: k, insert value: v) -> Dict(k, v)
 
 @external(erlang, "gleam_standin_ffi", "dict_delete")
 pub fn delete(from dict: Dict(k, v), delete key: k) -> Dict(k, v)
+
+pub fn has_key(dict: Dict(k, v), key: k) -> Bool {
+  get(dict, key) != Error(Nil)
+}
+
+@external(erlang, "gleam_standin_ffi", "dict_fold")
+pub fn fold(over dict: Dict(k, v), from first: a, with f: fn(a, k, v) -> a) -> a

@@ -179,3 +179,25 @@ pub fn try_map(
       }
   }
 }
+
+@external(erlang, "gleam_standin_ffi", "list_map_fold")
+pub fn map_fold(
+  over list: List(a),
+  from first: acc,
+  with f: fn(acc, a) -> #(acc, b),
+) -> #(acc, List(b))
+
+pub fn try_fold(
+  over list: List(a),
+  from first: acc,
+  with f: fn(acc, a) -> Result(acc, e),
+) -> Result(acc, e) {
+  use outcome, item <- fold(list, Ok(first))
+  case outcome {
+    Ok(acc) -> f(acc, item)
+    Error(_) -> outcome
+  }
+}
+
+@external(erlang, "gleam_standin_ffi", "list_strict_zip")
+pub fn strict_zip(a: List(a), with b: List(b)) -> Result(List(#(a, b)), Nil)

@@ -34,3 +34,6 @@ pub fn from_result(result: Result(a, e)) -> Option(a) {
 pub fn is_some(option: Option(a)) -> Bool {
   option != None
 }
+
+@external(erlang, "gleam_standin_ffi", "option_values")
+pub fn values(options: List(Option(a))) -> List(a)

@@ -53,3 +53,17 @@ pub fn is_error(result: Result(a, e)) -> Bool {
     Error(_) -> True
   }
 }
+
+pub fn flatten(result: Result(Result(a, e), e)) -> Result(a, e) {
+  try(result, fn(inner) { inner })
+}
+
+pub fn try_recover(
+  result: Result(a, e),
+  with recover: fn(e) -> Result(a, f),
+) -> Result(a, f) {
+  case result {
+    Error(why) -> recover(why)
+    Ok(value) -> Ok(value)
+  }
+}

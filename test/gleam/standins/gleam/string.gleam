@@ -49,3 +49,6 @@ pub fn replace(
 
 @external(erlang, "gleam_standin_ffi", "compare")
 pub fn compare(a: String, b: String) -> Order
+
+@external(erlang, "string", "slice")
+pub fn slice(from text: String, at_index index: Int, length count: Int) -> String

@@ -175,3 +175,17 @@ pub fn send_exit(to pid: Pid) -> Nil
 
 @external(erlang, "gleam_standin_ffi", "send_abnormal_exit")
 pub fn send_abnormal_exit(pid: Pid, reason: anything) -> Nil
+
+@external(erlang, "gleam_standin_ffi", "call_forever")
+pub fn call_forever(
+  subject: Subject(message),
+  make_request: fn(Subject(reply)) -> message,
+) -> reply
+
+pub type Cancelled {
+  TimerNotFound
+  Cancelled(time_remaining: Int)
+}
+
+@external(erlang, "gleam_standin_ffi", "cancel_timer")
+pub fn cancel_timer(timer: Timer) -> Cancelled

@@ -1,4 +1,4 @@
-import gleam/erlang/process.{type Name, type Subject}
+import gleam/erlang/process.{type Name, type Selector, type Subject}
 import gleam/option.{type Option, None, Some}
 
 pub type Started(data) {
@@ -21,20 +21,47 @@ pub opaque type Next(state, message) {
 
 pub opaque type Builder(state, message, return) {
   Builder(
-    state: state,
+    timeout: Int,
+    initialise: fn(Subject(message)) ->
+      Result(Initialised(state, message, return), String),
     handler: fn(state, message) -> Next(state, message),
     name: Option(Name(message)),
-    return: fn(Subject(message)) -> return,
   )
 }
 
+pub opaque type Initialised(state, message, data) {
+  Initialised(state: state, selector: Option(Selector(message)), data: data)
+}
+
+pub fn initialised(state: state) -> Initialised(state, message, Nil) {
+  Initialised(state, None, Nil)
+}
+
+pub fn selecting(
+  it: Initialised(state, old, data),
+  selector: Selector(message),
+) -> Initialised(state, message, data) {
+  Initialised(it.state, Some(selector), it.data)
+}
+
+pub fn returning(
+  it: Initialised(state, message, old),
+  data: data,
+) -> Initialised(state, message, data) {
+  Initialised(it.state, it.selector, data)
+}
+
 pub fn new(state: state) -> Builder(state, message, Subject(message)) {
-  Builder(
-    state: state,
-    handler: fn(state, _) { Continue(state) },
-    name: None,
-    return: fn(subject) { subject },
-  )
+  use subject <- new_with_initialiser(1000)
+  Ok(Initialised(state, None, subject))
+}
+
+pub fn new_with_initialiser(
+  timeout: Int,
+  initialise: fn(Subject(message)) ->
+    Result(Initialised(state, message, return), String),
+) -> Builder(state, message, return) {
+  Builder(timeout, initialise, fn(state, _) { Continue(state) }, None)
 }
 
 pub fn on_message(
@@ -72,24 +99,31 @@ pub fn start(
           process.named_subject(name)
         }
       }
-      process.send(parent, subject)
-      loop(builder.state, subject, builder.handler)
+      case builder.initialise(subject) {
+        Ok(Initialised(state, selector, data)) -> {
+          process.send(parent, Ok(data))
+          let own = process.select(process.new_selector(), subject)
+          loop(state, option.unwrap(selector, own), builder.handler)
+        }
+        Error(why) -> process.send(parent, Error(why))
+      }
     })
-  case process.receive(parent, 1000) {
-    Ok(subject) -> Ok(Started(pid, builder.return(subject)))
+  case process.receive(parent, builder.timeout) {
+    Ok(Ok(data)) -> Ok(Started(pid, data))
+    Ok(Error(why)) -> Error(InitFailed(why))
     Error(Nil) -> Error(InitTimeout)
   }
 }
 
-fn loop(state, subject, handler: fn(state, message) -> Next(state, message)) {
-  case handler(state, next_message(subject)) {
-    Continue(next) -> loop(next, subject, handler)
+fn loop(state, selector, handler: fn(state, message) -> Next(state, message)) {
+  case handler(state, next_message(selector)) {
+    Continue(next) -> loop(next, selector, handler)
     Stop(_) -> Nil
   }
 }
 
 @external(erlang, "gleam_standin_ffi", "actor_receive")
-fn next_message(subject: Subject(message)) -> message
+fn next_message(selector: Selector(message)) -> message
 
 pub fn send(subject: Subject(msg), msg: msg) -> Nil {
   process.send(subject, msg)
