@@ -118,6 +118,7 @@ chaos: ARBITER = voters
 chaos: VISIBILITY = visible
 chaos: deps-chaos build
 	@test/chaos/run.sh --seed $(SEED) --minutes $(MINUTES) --set arbiter=$(ARBITER) --set visibility=$(VISIBILITY) --set accounts=100
+	@test/gleam/on_otp27.sh test/durable/run.sh chaos 18 $(SEED)
 
 deploys: ROUNDS = 20
 deploys: deps-chaos programs otp27 otp29
@@ -127,6 +128,7 @@ deploys: deps-chaos programs otp27 otp29
 	@for arbiter in automatic lease; do for size in 1 2 3 5; do \
 	  test/chaos/run.sh --deploys $(ROUNDS) --set hosts=$$size --set arbiter=$$arbiter --set listing=kubernetes || exit 1; done; done
 	@for arbiter in automatic lease; do test/chaos/run.sh --deploys $(ROUNDS) --set arbiter=$$arbiter --set accounts=100 || exit 1; done
+	@test/gleam/on_otp27.sh test/durable/run.sh deploys $(ROUNDS)
 
 otp-suites: programs otp27 otp29
 	@failed=0; for otp in 25 27 29; do test/otp/run.sh $$otp || failed=1; done; exit $$failed

@@ -1,12 +1,12 @@
 #!/bin/sh
-# docs.sh DIRECTORY: builds the API reference in its subdirectories `erlang` and `gleam`.
+# docs.sh DIRECTORY: builds the API reference in its subdirectories `erlang`, `gleam` and `durable`.
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
 mkdir -p "$1"
 out=$(cd "$1" && pwd)
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
-rm -rf "$out/erlang" "$out/gleam"
+rm -rf "$out/erlang" "$out/gleam" "$out/durable"
 cd "$root/erl"
 
 # shellcheck disable=SC2046 # The names have no spaces.
@@ -20,3 +20,9 @@ gleam=$("$root/test/gleam/compiler.sh" --required)
 (cd "$dir/remora" && "$gleam" docs build >../log 2>&1) || { cat "$dir/log"; exit 1; }
 mv "$dir/remora/build/dev/docs/remora" "$out/gleam"
 ls "$out/gleam/index.html"
+
+"$root/test/gleam/project.sh" "$root/erl/durable" "$dir/durable"
+cp durable/README.md "$dir/durable"
+(cd "$dir/durable" && "$gleam" docs build >../log 2>&1) || { cat "$dir/log"; exit 1; }
+mv "$dir/durable/build/dev/docs/remora_durable" "$out/durable"
+ls "$out/durable/index.html"

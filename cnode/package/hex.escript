@@ -8,9 +8,9 @@ main([AppSrc, Folder, Tarball]) ->
     {ok, [{application, remora, App}]} = file:consult(AppSrc),
     Files = [{Name, filename:join(Folder, Name)} || Name <- lists:sort(filelib:wildcard("**", Folder)),
                                                    filelib:is_regular(filename:join(Folder, Name))],
-    {Tools, Requirements} = case file:read_file(filename:join(Folder, "gleam.toml")) of
-        {ok, Toml} -> {[<<"gleam">>], requirements(Toml)};
-        {error, enoent} -> {[<<"mix">>, <<"rebar3">>], #{}}
+    {Tools, Requirements, Own} = case file:read_file(filename:join(Folder, "gleam.toml")) of
+        {ok, Toml} -> {[<<"gleam">>], requirements(Toml), #{<<"app">> => field("name", Toml), <<"description">> => field("description", Toml)}};
+        {error, enoent} -> {[<<"mix">>, <<"rebar3">>], #{}, #{}}
     end,
     Metadata = #{<<"name">> => text(filename:basename(Folder)),
                  <<"app">> => <<"remora">>,
@@ -21,7 +21,7 @@ main([AppSrc, Folder, Tarball]) ->
                  <<"build_tools">> => Tools,
                  <<"requirements">> => Requirements,
                  <<"files">> => [text(Name) || {Name, _} <- Files]},
-    case r3_hex_tarball:create(Metadata, Files) of
+    case r3_hex_tarball:create(maps:merge(Metadata, Own), Files) of
         {ok, #{tarball := Bytes, outer_checksum := Checksum}} ->
             ok = file:write_file(Tarball, Bytes),
             io:format("~ts: ~b files, ~b bytes, SHA-256 ~ts~n",
@@ -30,6 +30,10 @@ main([AppSrc, Folder, Tarball]) ->
             io:format(standard_error, "~ts: ~ts~n", [Tarball, r3_hex_tarball:format_error(Reason)]),
             halt(1)
     end.
+
+field(Key, Toml) ->
+    {match, [Value]} = re:run(Toml, ["^", Key, " = \"(.*)\"$"], [multiline, {capture, all_but_first, binary}]),
+    Value.
 
 %% Each line of [dependencies] in gleam.toml.
 requirements(Toml) ->

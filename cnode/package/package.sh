@@ -3,7 +3,7 @@
 # as PLATFORM in remora_install.erl. The first one is inside; the others are listed with their SHA-256, for remora/install.
 #
 # There are two packages of the same modules: `remora' for Gleam, and `remora_beam' for Erlang and Elixir, whose tools
-# cannot build the Gleam packages that the first one needs.
+# cannot build the Gleam packages that the first one needs. `remora_durable' is a third, for Gleam.
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
 erl=$root/erl
@@ -35,3 +35,9 @@ for name in remora remora_beam; do
   "$root/cnode/package/sbom.sh" >"$out/$name/priv/remora.spdx"
   "$root/cnode/package/hex.escript" "$erl/remora.app.src" "$out/$name" "$out/$name-$version.tar"
 done
+
+durable=$out/remora_durable
+mkdir "$durable"
+cp -R "$erl/durable/src" "$erl/durable/priv" "$erl/durable/README.md" "$root/LICENSE" "$durable"
+sed "s/^remora = .*/remora = \">= $version and < $((${version%%.*} + 1)).0.0\"/" "$erl/durable/gleam.toml" >"$durable/gleam.toml"
+"$root/cnode/package/hex.escript" "$erl/remora.app.src" "$durable" "$durable-$version.tar"

@@ -14,6 +14,7 @@
 #   BENCH_ONLY=entities   calls, starts, memory and failover of entities (entities.erl); BENCH_PARTS="calls many" selects parts
 #   BENCH_ONLY=broadcast  broadcasts beside one relay for each VM (broadcast.erl); BENCH_MODES="hidden" selects modes
 #   BENCH_PHOENIX="DIR.." the ebins of github.com/phoenixframework/phoenix_pubsub and of Elixir with its logger
+#   BENCH_ONLY=durable    durable entities beside the recipe of entity_state.md, on PostgreSQL; needs root
 #   BENCH_HORDE="DIR.."   the ebins of github.com/elixir-horde/horde, of its dependencies, and of Elixir with its logger
 #   BENCH_STRICT=1        fail when a target is missed
 #   BENCH_SYN=DIR         the ebin of github.com/ostinelli/syn; without it the targets against syn are skipped
@@ -34,6 +35,8 @@ export BENCH_LOOKUP="$root/build/release/test/bench/lookup"
 export BENCH_RECONCILE="$root/build/release/test/bench/reconcile"
 export BENCH_JSON="$root/build/bench.json"
 export BENCH_DIR="$build/logs"
+
+[ "${BENCH_ONLY:-}" != durable ] || exec "$root/test/gleam/on_otp27.sh" "$root/test/durable/run.sh" bench
 
 rm -rf "$build" "$BENCH_JSON"
 mkdir -p "$BENCH_DIR"

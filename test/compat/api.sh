@@ -14,6 +14,9 @@ export LC_ALL=C.UTF-8
 
 gleam=$("$root/test/gleam/compiler.sh" --required)
 "$root/test/gleam/project.sh" "$package" "$dir/gleam"
+# One build lists both packages. Their modules have different names.
+cp -R "$package/durable/src" "$dir/gleam"
+sed -i 's|^internal_modules = \[|&"remora/durable/internal/*", |' "$dir/gleam/gleam.toml"
 (cd "$dir/gleam" && "$gleam" export package-interface --out ../interface.json >../gleam.log 2>&1) ||
   { cat "$dir/gleam.log"; exit 1; }
 # A module is documented unless its head says otherwise. The listing keeps a module that becomes private, so that fails.

@@ -4,6 +4,7 @@
 //   <!-- alone -->               above a block: runs in a fresh VM, the node fresh@127.0.0.1, without a companion
 //   <!-- alone, no node -->      runs in a fresh VM that is no node yet, as `gleam run` starts it
 //   <!-- compile only: why -->   is not run
+//   <!-- not compiled: why -->   is left out
 //   nothing                      runs in the VM of the tests, beside its companion and the node other@127.0.0.1
 //
 // A block of a Markdown page that is run also runs on two connected nodes, one after the other (gleam_docs.erl).
@@ -15,7 +16,7 @@ export function blocks({ name, file, text }) {
   const found = []
   let mark = 'shared'
   for (let i = 0; i < doc.length; i++) {
-    const comment = doc[i]?.match(/^<!-- (alone|alone, no node|compile only: .+) -->$/)
+    const comment = doc[i]?.match(/^<!-- (alone|alone, no node|compile only: .+|not compiled: .+) -->$/)
     if (comment) mark = comment[1].split(':')[0].replace('alone, no node', 'no_node')
     if (doc[i] !== '```gleam') continue
     const from = i + 1
@@ -24,7 +25,7 @@ export function blocks({ name, file, text }) {
     const id = `doc/${name.replaceAll('/', '_')}_${found.length + 1}`
     const text = module(body)
     const kind = text.includes('pub fn main()') ? mark : 'compile only'
-    found.push({ name: id, file: `${file}:${from + 1}`, where: `${file}:${from + 1}`, kind, text })
+    if (mark !== 'not compiled') found.push({ name: id, file: `${file}:${from + 1}`, where: `${file}:${from + 1}`, kind, text })
     mark = 'shared'
   }
   return found

@@ -25,5 +25,6 @@ cp "$libraries"/gleam_*/ebin/*.beam "$beams"
 node "$here/compile.mjs" "$gleam" "$out" "$libraries" || stop "the Gleam sources are not right"
 # What the compiler made is not warned about; what hands wrote is not allowed a warning.
 erlc -W0 +debug_info -o "$beams" "$out"/erl/*.erl || stop "the Erlang that Gleam made does not compile"
-erlc -Werror +debug_info -pa "$beams" -o "$beams" "$root"/erl/src/*/*.erl "$here"/*.erl "$root"/erl/test/*.erl ||
+erlc -Werror +debug_info -pa "$beams" -o "$beams" "$root"/erl/src/*/*.erl "$here"/*.erl "$root"/erl/test/*.erl \
+  "$root"/erl/durable/src/*.erl "$root"/test/durable/*.erl ||
   stop "hand-written Erlang does not compile"

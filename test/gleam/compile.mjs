@@ -21,8 +21,9 @@ const root = path.join(here, '../..')
 process.chdir(root)
 
 const standins = modules('test/gleam/standins')
-const remora = modules('erl/src')
-const tests = modules('erl/test')
+const core = modules('erl/src')
+const remora = [...core, ...modules('erl/durable/src')]
+const tests = [...modules('erl/test'), ...modules('test/durable')]
 const examples = (fs.existsSync('erl/examples') ? fs.readdirSync('erl/examples').sort() : [])
   .map((name) => modules(`erl/examples/${name}/src`))
   .filter((found) => found.length)
@@ -51,7 +52,8 @@ if (wrong.length) {
 fs.mkdirSync(path.join(out, 'erl'), { recursive: true })
 const gleam = program(compiler, out, libraries)
 
-compile('the package', remora)
+compile('the package', core)
+compile('remora_durable', remora)
 for (const example of examples) compile(path.dirname(example[0].file), [...remora, ...example])
 // What is deprecated has its example, too.
 for (const [name, text] of compile('everything', [...all, ...docs], /^warning: (?!Deprecated)/m))

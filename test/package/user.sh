@@ -53,14 +53,21 @@ mix_release() (
 # On a VM without a name it runs standalone.
 named="ERL_FLAGS=-name hello@127.0.0.1"
 visits() { ends 0 "ann has visited 1 " "$@"; }
+has_fetched() { # PACKAGE
+  tarball=/packages/$1-$version.tar
+  checksum=$(sha256sum <"$tarball" | cut -c -64 | tr a-f A-F)
+  for name in "$1-$version" "$checksum"; do install -D "$tarball" "$HOME/.cache/gleam/hex/hexpm/packages/$name.tar"; done
+  sed -i "/name = \"$1\"/ { s/@version@/$version/; s/@checksum@/$checksum/; }" manifest.toml
+}
 gleam_run() (
   cp -R /src/libraries/* "$HOME"
-  tarball=/packages/remora-$version.tar
-  checksum=$(sha256sum <"$tarball" | cut -c -64 | tr a-f A-F)
-  for name in "remora-$version" "$checksum"; do install -D "$tarball" "$HOME/.cache/gleam/hex/hexpm/packages/$name.tar"; done
-  cd "$HOME/gleam" && mkdir src && sed -i "s/@version@/$version/; s/@checksum@/$checksum/" manifest.toml &&
+  cd "$HOME/gleam" && mkdir src && has_fetched remora && has_fetched remora_durable &&
     sed '1,/^```gleam$/d; /^```$/,$d; s/with_cluster_size(3)/with_cluster_size(1)/; s/sleep_forever()/sleep(0)/' /src/README.md >src/hello.gleam && visits gleam run && ! grep -i warning "$dir/said" &&
     visits env "$named" gleam run && ! grep -iE 'warning|standalone' "$dir/said"
+)
+gleam_durable() (
+  cd "$HOME/gleam" && cp /src/erl/examples/auction/src/auction.gleam src && ends 0 "sold to ben" gleam run -m auction &&
+    [ -s build/packages/remora_durable/priv/schema/1.sql ]
 )
 gleam_without_a_node() (
   cd "$HOME/gleam" && sed 's/|> remora.allow_standalone//' src/hello.gleam >src/alone.gleam && ends 1 "call cluster.start_node" gleam run -m alone
@@ -90,6 +97,7 @@ is_gone() { ! epmd -names | grep -q '^name app'; }
 
 check "this machine has no compiler of C" has_no_compiler
 check "gleam run starts a companion" gleam_run
+check "remora_durable holds an auction" gleam_durable
 check "a VM that is no node is told what to write" gleam_without_a_node
 check "a registry has the package" has_a_registry
 check "gleam run -m remora/install fetches a program that is missing" gleam_install

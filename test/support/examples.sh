@@ -134,6 +134,17 @@ the account's VM is killed with SIGKILL
 the account has moved to another node, with every confirmed deposit
 END
 
+prints auction <<'END'
+opening: Ok(0)
+ann's bid: Ok(10)
+ben's bid: Ok(20)
+ann's bid: Ok(10)
+a late bid: Error("not running")
+a watcher sees: ann bids 10
+a watcher sees: ben bids 20
+a watcher sees: sold to ben
+END
+
 prints chat <<'END'
 ann sees  ann: hello, is anybody here?
 ann sees  ben: yes, ben is

@@ -48,6 +48,6 @@ lint shellcheck '\.sh$' shellcheck --external-sources --source-path=SCRIPTDIR --
 lint flake8 '\.py$' flake8
 lint "gleam format" '\.gleam$' gleam_format
 lint erlc '\.erl$' erlc -Werror -I test/beam -o "$dir"
-lint dialyzer '(^|/)erl/(src|erlang)/.*\.erl$' types
+lint dialyzer '(^|/)erl/(src|erlang|durable/src)/.*\.erl$' types
 lint clang-tidy '\.(cpp|hpp|c|h)$' tidy
 finish

@@ -1,0 +1,459 @@
+//// Entities whose state, timers and replies survive a crash and a deploy.
+////
+//// You write a pure function from a state and a command to a `Step`. Each key
+//// runs on one node of the cluster, and nothing of a step is seen before it is
+//// committed. remora's manual has the guarantees and limits, in `durable.md`.
+////
+//// <!-- alone, no node -->
+//// ```gleam
+//// import remora
+//// import remora/codec
+//// import remora/durable
+//// import remora/testing
+////
+//// // A deposit is taken back after a minute.
+//// fn handle(total: Int, amount: Int, context: durable.Context) {
+////   let step = durable.reply(total + amount) |> durable.save(total + amount)
+////   case amount > 0 {
+////     True -> durable.set_timer(step, "undo", context.now + 60_000, -amount)
+////     False -> step
+////   }
+//// }
+////
+//// pub fn main() {
+////   let totals = durable.new("totals", codec.int, codec.int, codec.int)
+////   let store = durable.memory()
+////   let child = durable.supervised(totals, store, fn(_key) { 0 }, handle)
+////   let options = remora.new() |> remora.with_cluster_size(1)
+////   use <- testing.with_standalone(options, [child])
+////
+////   assert durable.call_with_id(totals, "ann", "order 1", 30_000, 7) == Ok(7)
+////   assert durable.call_with_id(totals, "ann", "order 1", 30_000, 7) == Ok(7)
+////   assert durable.advance(store, by: 60_000) == Ok(Nil)
+////   assert durable.call(totals, "ann", 30_000, 0) == Ok(0)
+////   assert durable.inspect("totals", "ann") == Ok("state: 0")
+//// }
+//// ```
+
+import gleam/dict
+import gleam/int
+import gleam/list
+import gleam/option.{None, Some}
+import gleam/otp/actor
+import gleam/otp/supervision.{type ChildSpecification}
+import gleam/result
+import gleam/string
+import remora/codec.{type Codec}
+import remora/durable/internal/batch
+import remora/durable/internal/failure.{type Failure}
+import remora/durable/internal/host
+import remora/durable/internal/memory
+import remora/durable/internal/postgres
+import remora/durable/internal/protocol
+import remora/durable/internal/system
+import remora/durable/internal/timers
+import remora/durable/internal/value
+import remora/entity
+
+/// One kind of entity, such as all auctions. Build it in one function that all
+/// nodes use.
+pub opaque type Kind(state, command, reply) {
+  Kind(
+    name: String,
+    route: protocol.Route,
+    state: Codec(state),
+    command: Codec(command),
+    reply: Codec(reply),
+    idle_timeout: Int,
+    id_retention: Int,
+  )
+}
+
+/// What a command leads to. Begin with `reply`. The changes apply in the order
+/// in which you add them, and commit together or not at all.
+pub opaque type Step(state, command, reply) {
+  Step(reply: reply, changes: List(batch.Change(state, command)))
+}
+
+/// The entity's key, and the time in milliseconds since 1970.
+pub type Context {
+  Context(key: String, now: Int)
+}
+
+/// Where entities are kept. Several kinds can share a store.
+pub opaque type Store {
+  Postgres(postgres.Query)
+  Memory(memory.Memory)
+}
+
+/// Why a call has no reply. `detail` is a sentence that names the key. `code` is
+/// for programs: one of `entity.EntityError`, or one of these. Later releases
+/// may add codes.
+///
+/// - `"store_failed"`: the query function failed, or took over 10 seconds.
+/// - `"store_refused"`: the schema differs, or the memory store is in a cluster.
+/// - `"conflict"`: the row is locked, or belongs to a later owner.
+/// - `"overloaded"`: the key has more commands than it can answer in time.
+/// - `"panicked"`: the handler or the initial state panicked.
+/// - `"bad_state"`, `"bad_command"`, `"bad_reply"`: its codec failed.
+/// - `"bad_id"`, `"too_large"`: a limit is exceeded.
+pub type CallError {
+  /// This call has changed nothing, and never will. That says nothing about an
+  /// earlier call with the same id.
+  NotApplied(code: String, detail: String)
+  /// The command may have taken effect, or may still. It is safe to repeat a
+  /// `call_with_id`.
+  MaybeApplied(code: String, detail: String)
+}
+
+const minute = 60_000
+
+const day = 86_400_000
+
+const year = 31_536_000_000
+
+const id_bytes_max = 255
+
+// KINDS -----------------------------------------------------------------------
+
+/// Describes a kind, and starts nothing. The name identifies its rows in the
+/// store. It has at most 64 bytes, and no other kind of entity may have it.
+///
+/// ```gleam
+/// import remora/codec
+/// import remora/durable
+///
+/// durable.new("totals", state: codec.int, command: codec.int, reply: codec.int)
+/// |> durable.with_idle_timeout(10_000)
+/// |> durable.with_id_retention(3_600_000)
+/// |> durable.supervised_caller
+/// ```
+pub fn new(
+  name: String,
+  state state: Codec(state),
+  command command: Codec(command),
+  reply reply: Codec(reply),
+) -> Kind(state, command, reply) {
+  Kind(
+    name:,
+    route: protocol.route(name),
+    state:,
+    command:,
+    reply:,
+    idle_timeout: 2 * minute,
+    id_retention: day,
+  )
+}
+
+/// How long an unused entity stays in memory. Defaults to two minutes. Its next
+/// command or timer loads it again.
+pub fn with_idle_timeout(
+  kind: Kind(state, command, reply),
+  milliseconds: Int,
+) -> Kind(state, command, reply) {
+  Kind(..kind, idle_timeout: milliseconds)
+}
+
+/// How long the id and reply of a `call_with_id` are kept, in addition to that
+/// call's timeout. Defaults to 24 hours. It must be from a second to 365 days.
+pub fn with_id_retention(
+  kind: Kind(state, command, reply),
+  milliseconds: Int,
+) -> Kind(state, command, reply) {
+  Kind(..kind, id_retention: milliseconds)
+}
+
+/// The child for each node that hosts the kind. Put it after remora and the
+/// database pool. It fails to start if the database lacks the schema.
+///
+/// `initial` gives the state of a key that has saved none. `handle` must be
+/// pure, because it may run more than once for a command, and only one of its
+/// steps is committed. Use `after_commit` for effects.
+pub fn supervised(
+  kind: Kind(state, command, reply),
+  store store: Store,
+  initial initial: fn(String) -> state,
+  handle handle: fn(state, command, Context) -> Step(state, command, reply),
+) -> ChildSpecification(Nil) {
+  let Kind(name:, state:, command:, reply:, ..) = kind
+  let rules = fn(key) {
+    batch.Rules(
+      state:,
+      command:,
+      reply:,
+      initial: fn() { initial(key) },
+      handle: fn(state, command, now) {
+        let step = handle(state, command, Context(key:, now:))
+        #(step.reply, list.reverse(step.changes))
+      },
+    )
+  }
+  let store = case store {
+    Postgres(query) -> postgres.store(query, name)
+    Memory(memory) -> memory.store(memory, name)
+  }
+  entity.with_idle_timeout(kind.route.entities, kind.idle_timeout)
+  |> host.supervised(name, _, store, rules)
+  |> if_valid(kind)
+}
+
+/// The child for a node that only calls the kind. It needs no store.
+pub fn supervised_caller(
+  kind: Kind(state, command, reply),
+) -> ChildSpecification(Nil) {
+  entity.supervised_caller(kind.route.entities) |> if_valid(kind)
+}
+
+fn if_valid(
+  child: ChildSpecification(Nil),
+  kind: Kind(state, command, reply),
+) -> ChildSpecification(Nil) {
+  case check_retention(kind.id_retention) {
+    Ok(Nil) -> child
+    Error(failure) -> {
+      use <- supervision.supervisor
+      Error(actor.InitFailed(kind.name <> ": " <> failure.detail))
+    }
+  }
+}
+
+fn check_retention(milliseconds: Int) -> Result(Nil, Failure) {
+  case milliseconds >= 1000 && milliseconds <= year {
+    True -> Ok(Nil)
+    False ->
+      Error(failure.lasting(
+        "bad_id",
+        "the id retention must be from 1000 ms to 365 days",
+      ))
+  }
+}
+
+// STEPS -----------------------------------------------------------------------
+
+/// A step that replies and changes nothing. A timer's reply is discarded.
+///
+/// ```gleam
+/// import gleam/io
+/// import remora/durable
+///
+/// let _paid =
+///   durable.reply("thank you")
+///   |> durable.save("paid")
+///   |> durable.cancel_timer("reminder")
+///   |> durable.after_commit(fn() { io.println("an order is paid") })
+///   |> durable.stop
+/// let _cancelled = durable.reply("goodbye") |> durable.delete
+/// ```
+pub fn reply(reply: reply) -> Step(state, command, reply) {
+  Step(reply:, changes: [])
+}
+
+/// Replaces the state.
+pub fn save(
+  step: Step(state, command, reply),
+  state: state,
+) -> Step(state, command, reply) {
+  add(step, batch.Save(state))
+}
+
+/// Has the handler get a command at a time in milliseconds since 1970, such as
+/// `context.now + 5000`. It replaces the key's timer of the same name. A timer
+/// that is due fires before the key's next batch of commands.
+pub fn set_timer(
+  step: Step(state, command, reply),
+  name name: String,
+  at time: Int,
+  sending command: command,
+) -> Step(state, command, reply) {
+  add(step, batch.SetTimer(name, time, command))
+}
+
+/// Cancels the timer of this name, if there is one.
+pub fn cancel_timer(
+  step: Step(state, command, reply),
+  name name: String,
+) -> Step(state, command, reply) {
+  add(step, batch.CancelTimer(name))
+}
+
+/// Runs a function after the commit and before the reply, at most once: a crash
+/// in between skips it. Its result is discarded, and a panic is logged.
+///
+/// It runs in the entity's process. Use `process.spawn_unlinked` for work that
+/// is slow or that calls entities.
+pub fn after_commit(
+  step: Step(state, command, reply),
+  run effect: fn() -> anything,
+) -> Step(state, command, reply) {
+  let run = fn() {
+    effect()
+    Nil
+  }
+  add(step, batch.AfterCommit(batch.Run(run)))
+}
+
+/// Frees the entity's memory after the commit. Its state and timers stay stored.
+pub fn stop(step: Step(state, command, reply)) -> Step(state, command, reply) {
+  add(step, batch.AfterCommit(batch.Stop))
+}
+
+/// Removes the state and all timers, and stops the entity. Its next command gets
+/// the initial state. Ids and their replies stay until they expire.
+pub fn delete(step: Step(state, command, reply)) -> Step(state, command, reply) {
+  add(step, batch.Delete) |> stop
+}
+
+fn add(
+  step: Step(state, command, reply),
+  change: batch.Change(state, command),
+) -> Step(state, command, reply) {
+  Step(..step, changes: [change, ..step.changes])
+}
+
+// CALLS -----------------------------------------------------------------------
+
+/// Sends a command and returns its committed reply. It retries through crashes,
+/// moves and outages until the time is over, and takes effect at most once.
+pub fn call(
+  kind: Kind(state, command, reply),
+  key key: String,
+  waiting milliseconds: Int,
+  sending command: command,
+) -> Result(reply, CallError) {
+  // Nobody can repeat this id, so it must outlive only a delayed attempt.
+  request(kind, key, new_id(), 10 * minute, milliseconds, command)
+  |> result.map_error(to_error(kind.name, key, _))
+}
+
+/// As `call`, with an id of 1 to 255 bytes that makes it safe to repeat. While
+/// the key keeps the id, each call with it gets the first reply and changes
+/// nothing, whatever its command is.
+pub fn call_with_id(
+  kind: Kind(state, command, reply),
+  key key: String,
+  id id: String,
+  waiting milliseconds: Int,
+  sending command: command,
+) -> Result(reply, CallError) {
+  case id != "" && string.byte_size(id) <= id_bytes_max {
+    True ->
+      request(kind, key, <<id:utf8>>, kind.id_retention, milliseconds, command)
+    False -> Error(failure.lasting("bad_id", "an id must have 1 to 255 bytes"))
+  }
+  |> result.map_error(to_error(kind.name, key, _))
+}
+
+fn request(
+  kind: Kind(state, command, reply),
+  key: String,
+  id: BitArray,
+  retention: Int,
+  timeout: Int,
+  command: command,
+) -> Result(reply, Failure) {
+  use Nil <- result.try(check_retention(retention))
+  use bytes <- result.try(value.encode(value.Command, kind.command, command))
+  let timeout = int.clamp(timeout, 0, year)
+  let command = protocol.Command(id:, retention: retention + timeout, bytes:)
+  use reply <- result.try(protocol.call(kind.route, key, Some(command), timeout))
+  value.decode(value.Reply, kind.reply, reply)
+  |> result.map_error(failure.uncertain)
+}
+
+fn to_error(kind: String, key: String, failure: Failure) -> CallError {
+  let detail = failure.about(kind, key, failure.detail)
+  case failure.is_uncertain {
+    True -> MaybeApplied(failure.code, detail)
+    False -> NotApplied(failure.code, detail)
+  }
+}
+
+@external(erlang, "remora_durable_ffi", "new_id")
+fn new_id() -> BitArray
+
+// STORES ----------------------------------------------------------------------
+
+/// PostgreSQL, through your own pool. `query` runs one statement with text
+/// parameters, outside any transaction, and returns the one text column of each
+/// row, in order. Apply `priv/schema/1.sql` first. The manual has `query` for pog.
+///
+/// ```gleam
+/// import remora/durable
+///
+/// let store = durable.postgres(fn(_sql, _parameters) { Error("no driver") })
+/// let _tomorrow = durable.now(store) + 86_400_000
+/// ```
+pub fn postgres(
+  query: fn(String, List(String)) -> Result(List(String), String),
+) -> Store {
+  Postgres(query)
+}
+
+/// A new, empty store that lasts as long as the VM, for tests and a single node.
+/// While another visible node is connected, starts and calls fail.
+pub fn memory() -> Store {
+  Memory(memory.start())
+}
+
+/// The time that a handler on this node would get, in milliseconds since 1970.
+pub fn now(store: Store) -> Int {
+  case store {
+    Postgres(_) -> system.now()
+    Memory(memory) -> memory.now(memory)
+  }
+}
+
+/// Moves a memory store's clock ahead, and returns when the timers on the way
+/// have fired, each at its own time. Those of a kind that is not running fire
+/// when it starts. The clock also keeps running by itself.
+pub fn advance(store: Store, by milliseconds: Int) -> Result(Nil, String) {
+  case store {
+    Postgres(_) -> Error("only the memory store has a clock to advance")
+    Memory(_) if milliseconds < 0 -> Error("the clock cannot go back")
+    Memory(memory) -> advance_to(memory, memory.now(memory) + milliseconds)
+  }
+}
+
+fn advance_to(memory: memory.Memory, time: Int) -> Result(Nil, String) {
+  // Only a kind that is running on this store can fire its timers.
+  let next = {
+    use timer <- list.find(memory.first_timers(memory, until: time))
+    host.find_store(timer.kind) == Ok(memory.store(memory, timer.kind))
+    && result.is_ok(entity.status(protocol.route(timer.kind).entities))
+  }
+  case next {
+    Error(Nil) -> Ok(memory.move_clock(memory, to: time))
+    Ok(memory.Timer(due:, kind:, key:)) -> {
+      memory.move_clock(memory, to: due)
+      case protocol.call(protocol.route(kind), key, None, minute) {
+        Ok(_) -> advance_to(memory, time)
+        Error(failure) -> Error(failure.about(kind, key, failure.detail))
+      }
+    }
+  }
+}
+
+/// Shows a key's committed state and timers, as text for an operator. It works
+/// on any node that hosts the kind. It starts no entity and uses no codec, so it
+/// also shows a state that cannot be decoded.
+pub fn inspect(kind name: String, key key: String) -> Result(String, String) {
+  use store <- result.try(
+    host.find_store(name)
+    |> result.replace_error("this node does not host " <> string.inspect(name)),
+  )
+  {
+    use contents <- result.try(store.read(key))
+    use timers <- result.map(timers.decode(contents.timers))
+    let state = case contents.state {
+      Some(bytes) -> "state: " <> value.show(bytes)
+      None -> "no state is saved"
+    }
+    let timers = {
+      use #(name, timer) <- list.map(dict.to_list(timers))
+      let time = int.to_string(timer.due)
+      "timer " <> name <> " at " <> time <> ": " <> value.show(timer.command)
+    }
+    string.join([state, ..timers], "; ")
+  }
+  |> result.map_error(fn(failure) { failure.about(name, key, failure.detail) })
+}

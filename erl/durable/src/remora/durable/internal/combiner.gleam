@@ -1,0 +1,100 @@
+//// Combines the requests of many entities into one operation of the store. It
+//// never waits for more: those that arrive during one operation share the next.
+
+import gleam/bool
+import gleam/erlang/process.{type Name, type Subject}
+import gleam/list
+import gleam/otp/actor
+import gleam/result
+import remora/durable/internal/failure.{type Failure}
+
+pub type Operation(request, answer) {
+  Operation(
+    task: String,
+    run: fn(List(request)) -> Result(List(answer), Failure),
+    weigh: fn(request) -> Int,
+    weight_max: Int,
+  )
+}
+
+pub opaque type Message(request, answer) {
+  Submit(Job(request, answer))
+  Flush
+}
+
+type Job(request, answer) {
+  Job(request: request, done: fn(Result(answer, Failure)) -> Nil)
+}
+
+type State(request, answer) {
+  State(jobs: List(Job(request, answer)), weight: Int, health: failure.Health)
+}
+
+pub fn start(
+  name: Name(Message(request, answer)),
+  operation: Operation(request, answer),
+) -> actor.StartResult(Subject(Message(request, answer))) {
+  actor.new(State([], 0, failure.Working))
+  |> actor.named(name)
+  |> actor.on_message(fn(state, message) {
+    actor.continue(case message {
+      Submit(job) -> add(state, job, operation, process.named_subject(name))
+      Flush -> flush(state, operation)
+    })
+  })
+  |> actor.start
+}
+
+/// The answer arrives as a message. An entity has one request at a time, which
+/// bounds the combiner's mailbox.
+pub fn submit(
+  combiner: Name(Message(request, answer)),
+  request: request,
+  reply_to: Subject(message),
+  wrap: fn(Result(answer, Failure)) -> message,
+) -> Nil {
+  let done = fn(answer) { process.send(reply_to, wrap(answer)) }
+  process.send(process.named_subject(combiner), Submit(Job(request, done)))
+}
+
+fn add(
+  state: State(request, answer),
+  job: Job(request, answer),
+  operation: Operation(request, answer),
+  self: Subject(Message(request, answer)),
+) -> State(request, answer) {
+  // The flush comes after all jobs that are already in the mailbox.
+  case state.jobs {
+    [] -> process.send(self, Flush)
+    _ -> Nil
+  }
+  let weight = state.weight + operation.weigh(job.request)
+  let state = State(..state, jobs: [job, ..state.jobs], weight:)
+  case weight >= operation.weight_max {
+    True -> flush(state, operation)
+    False -> state
+  }
+}
+
+fn flush(
+  state: State(request, answer),
+  operation: Operation(request, answer),
+) -> State(request, answer) {
+  use <- bool.guard(list.is_empty(state.jobs), state)
+  let jobs = list.reverse(state.jobs)
+  let outcome = {
+    use answers <- result.try(
+      operation.run(list.map(jobs, fn(job) { job.request })),
+    )
+    list.strict_zip(jobs, answers)
+    |> result.replace_error(failure.passing(
+      "store_failed",
+      "the query function returned the wrong number of rows",
+    ))
+  }
+  case outcome {
+    Ok(pairs) -> list.each(pairs, fn(pair) { { pair.0 }.done(Ok(pair.1)) })
+    Error(failure) -> list.each(jobs, fn(job) { job.done(Error(failure)) })
+  }
+  State([], 0, failure.track(state.health, operation.task, outcome))
+}

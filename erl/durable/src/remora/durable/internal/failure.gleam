@@ -1,0 +1,61 @@
+//// Why an attempt failed, and what its caller may conclude from that.
+
+import gleam/int
+import gleam/string
+import remora/log
+
+pub type Failure {
+  Failure(code: String, detail: String, is_retryable: Bool, is_uncertain: Bool)
+}
+
+/// Nothing took effect, and another attempt would fail too.
+pub fn lasting(code: String, detail: String) -> Failure {
+  Failure(code:, detail:, is_retryable: False, is_uncertain: False)
+}
+
+/// Nothing took effect, and another attempt may succeed.
+pub fn passing(code: String, detail: String) -> Failure {
+  Failure(code:, detail:, is_retryable: True, is_uncertain: False)
+}
+
+pub fn uncertain(failure: Failure) -> Failure {
+  Failure(..failure, is_uncertain: True)
+}
+
+pub fn check_limit(what: String, size: Int, limit: Int) -> Result(Nil, Failure) {
+  case size <= limit {
+    True -> Ok(Nil)
+    False -> {
+      let found = what <> " is " <> int.to_string(size)
+      Error(lasting(
+        "too_large",
+        found <> ", and the limit is " <> int.to_string(limit),
+      ))
+    }
+  }
+}
+
+/// Puts the entity's name before a text.
+pub fn about(kind: String, key: String, text: String) -> String {
+  kind <> " " <> string.inspect(string.slice(key, 0, 1024)) <> ": " <> text
+}
+
+/// How a repeated task went last time.
+pub type Health {
+  Working
+  Failing(code: String)
+}
+
+/// Logs only the beginning and the end of a series of failures.
+pub fn track(before: Health, task: String, result: Result(a, Failure)) -> Health {
+  let health = case result {
+    Ok(_) -> Working
+    Error(failure) -> Failing(failure.code)
+  }
+  case result {
+    _ if health == before -> Nil
+    Ok(_) -> log.warn(task <> " works again", [])
+    Error(failure) -> log.error(task <> " fails: " <> failure.detail, [])
+  }
+  health
+}

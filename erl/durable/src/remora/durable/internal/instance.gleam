@@ -1,0 +1,392 @@
+//// The actor of one key.
+////
+//// ```text
+////            a request           claimed          requests
+//// Unloaded ------------> Loading -------> Ready ------------> Committing
+////    ^                      |               ^     committed     |   |
+////    |                      |               +-------------------+   |
+////    +------- failed -------+------------ stale or uncertain -------+
+//// ```
+////
+//// It never waits for the store, so the requests that arrive during one commit
+//// share the next. Every commit has a caller, even that of a timer, and remora
+//// waits for a caller's reply before it stops or moves an entity.
+
+import gleam/dict.{type Dict}
+import gleam/erlang/process.{type Name, type Subject}
+import gleam/int
+import gleam/list
+import gleam/option.{type Option, None, Some}
+import gleam/otp/actor
+import gleam/result
+import remora/durable/internal/batch.{type Batch, type Rules, type Snapshot}
+import remora/durable/internal/combiner
+import remora/durable/internal/failure.{type Failure, Failure}
+import remora/durable/internal/protocol.{type Answer, type Request}
+import remora/durable/internal/store
+import remora/durable/internal/system
+import remora/durable/internal/timers
+import remora/durable/internal/waker
+import remora/entity
+import remora/log
+import remora/messaging
+
+/// What the entities of one kind share on a node.
+pub type Host {
+  Host(
+    kind: String,
+    now: fn() -> Int,
+    loader: Name(combiner.Message(store.Claim, store.Claimed)),
+    writer: Name(combiner.Message(store.Write, store.Written)),
+    waker: Name(waker.Message),
+  )
+}
+
+type Instance(s, c, r) {
+  Instance(
+    self: Subject(Message),
+    host: Host,
+    rules: Rules(s, c, r),
+    claim: store.Claim,
+    phase: Phase(s),
+    // The latest comes first.
+    queue: List(Call),
+    queue_length: Int,
+    // The waker has been told of a timer with this time.
+    announced: Option(Int),
+    resolve_timer: Option(process.Timer),
+    health: failure.Health,
+  )
+}
+
+type Phase(s) {
+  Unloaded(doubt: Option(Doubt))
+  Loading(doubt: Option(Doubt))
+  Ready(Snapshot(s))
+  Committing(from: Snapshot(s), batch: Batch(s), calls: List(Call))
+}
+
+// An uncertain write did commit if the next load finds its revision.
+type Doubt {
+  Doubt(revision: Int, effects: List(batch.Effect))
+}
+
+type Call {
+  Call(request: Request, arrived_at: Int)
+}
+
+type Message {
+  Requested(Request)
+  // The effects of an uncertain write must not wait for the next request.
+  Resolve
+  Loaded(Result(store.Claimed, Failure))
+  Written(Result(store.Written, Failure))
+}
+
+const queue_max = 10_000
+
+// A slow handler must not keep the first caller waiting for all the others.
+const batch_duration_max = 50
+
+const reload_delay = 1000
+
+pub fn start(
+  host: Host,
+  rules: Rules(s, c, r),
+  claim: store.Claim,
+) -> actor.StartResult(Subject(Request)) {
+  actor.new_with_initialiser(5000, fn(self) {
+    let requests = process.new_subject()
+    let selector =
+      process.new_selector()
+      |> process.select(self)
+      |> process.select_map(requests, Requested)
+    Instance(
+      self:,
+      host:,
+      rules:,
+      claim:,
+      phase: Unloaded(None),
+      queue: [],
+      queue_length: 0,
+      announced: None,
+      resolve_timer: None,
+      health: failure.Working,
+    )
+    |> actor.initialised
+    |> actor.selecting(selector)
+    |> actor.returning(requests)
+    |> Ok
+  })
+  |> actor.on_message(fn(instance, message) {
+    handle(instance, message) |> advance |> actor.continue
+  })
+  |> actor.start
+}
+
+fn handle(instance: Instance(s, c, r), message: Message) -> Instance(s, c, r) {
+  case message, instance.phase {
+    Requested(request), _ ->
+      enqueue(instance, Call(request, system.monotonic()))
+    Loaded(Ok(claimed)), Loading(doubt) -> loaded(instance, claimed, doubt)
+    Loaded(Error(failure)), Loading(doubt) ->
+      not_loaded(instance, failure, doubt)
+    Written(outcome), Committing(from:, batch:, calls:) ->
+      written(instance, outcome, from, batch, calls)
+    Resolve, Unloaded(Some(_) as doubt) -> load(resolve_later(instance), doubt)
+    Resolve, Loading(Some(_)) -> resolve_later(instance)
+    Resolve, _ | Loaded(_), _ | Written(_), _ -> instance
+  }
+}
+
+fn advance(instance: Instance(s, c, r)) -> Instance(s, c, r) {
+  case instance.phase, instance.queue {
+    Unloaded(doubt), [_, ..] -> load(instance, doubt)
+    Ready(snapshot), [_, ..] ->
+      commit(with_queue(instance, []), snapshot, list.reverse(instance.queue))
+    _, _ -> instance
+  }
+}
+
+fn enqueue(instance: Instance(s, c, r), call: Call) -> Instance(s, c, r) {
+  case instance.queue_length < queue_max {
+    True ->
+      Instance(
+        ..instance,
+        queue: [call, ..instance.queue],
+        queue_length: instance.queue_length + 1,
+      )
+    False -> {
+      fail([call], overloaded())
+      instance
+    }
+  }
+}
+
+fn with_queue(
+  instance: Instance(s, c, r),
+  queue: List(Call),
+) -> Instance(s, c, r) {
+  Instance(..instance, queue:, queue_length: list.length(queue))
+}
+
+fn load(instance: Instance(s, c, r), doubt: Option(Doubt)) -> Instance(s, c, r) {
+  combiner.submit(instance.host.loader, instance.claim, instance.self, Loaded)
+  Instance(..instance, phase: Loading(doubt))
+}
+
+fn resolve_later(instance: Instance(s, c, r)) -> Instance(s, c, r) {
+  option.map(instance.resolve_timer, process.cancel_timer)
+  let timer = process.send_after(instance.self, reload_delay, Resolve)
+  Instance(..instance, resolve_timer: Some(timer))
+}
+
+fn loaded(
+  instance: Instance(s, c, r),
+  claimed: store.Claimed,
+  doubt: Option(Doubt),
+) -> Instance(s, c, r) {
+  let snapshot = case claimed {
+    store.Claimed(version, contents) ->
+      batch.load(version, contents, instance.rules.state)
+    store.Fenced(by_token:) -> Error(fenced(instance.claim.token, by_token))
+    store.Locked -> Error(conflict())
+  }
+  // A waker locks rows for a moment, which is not worth a line in the log.
+  let health = case claimed {
+    store.Locked -> instance.health
+    _ -> failure.track(instance.health, about(instance, "loading"), snapshot)
+  }
+  let instance = Instance(..instance, health:)
+  case snapshot {
+    Error(failure) -> not_loaded(instance, failure, doubt)
+    Ok(snapshot) -> {
+      case doubt {
+        Some(Doubt(revision:, effects:))
+          if revision == snapshot.version.revision
+        -> perform(instance, effects)
+        _ -> Nil
+      }
+      Instance(..instance, phase: Ready(snapshot))
+    }
+  }
+}
+
+fn not_loaded(
+  instance: Instance(s, c, r),
+  failure: Failure,
+  doubt: Option(Doubt),
+) -> Instance(s, c, r) {
+  fail(instance.queue, failure)
+  Instance(..with_queue(instance, []), phase: Unloaded(doubt))
+}
+
+fn commit(
+  instance: Instance(s, c, r),
+  from: Snapshot(s),
+  calls: List(Call),
+) -> Instance(s, c, r) {
+  let began = system.monotonic()
+  let calls =
+    list.filter(calls, fn(call) {
+      began - call.arrived_at <= call.request.patience
+    })
+  let commands =
+    option.values(list.map(calls, fn(call) { call.request.command }))
+  let has_time = fn() { system.monotonic() - began < batch_duration_max }
+  let batch =
+    batch.run(instance.rules, from, commands, instance.host.now(), has_time)
+  let #(calls, others) =
+    list.partition(calls, fn(call) {
+      result.is_ok(answer_to(call, batch.answers))
+    })
+  let instance = put_back(instance, others)
+  case batch.to_write(batch, from, instance.claim) {
+    Ok(write) -> {
+      combiner.submit(instance.host.writer, write, instance.self, Written)
+      Instance(..instance, phase: Committing(from:, batch:, calls:))
+    }
+    Error(Nil) -> finish(instance, from.version, batch, calls)
+  }
+}
+
+// Under overload, the oldest calls would all be answered just too late. So those
+// that have used up half of their time make way.
+fn put_back(instance: Instance(s, c, r), calls: List(Call)) -> Instance(s, c, r) {
+  let now = system.monotonic()
+  let #(fresh, old) =
+    list.partition(calls, fn(call) {
+      now - call.arrived_at < call.request.patience / 2
+    })
+  fail(old, overloaded())
+  with_queue(instance, list.append(instance.queue, list.reverse(fresh)))
+}
+
+fn written(
+  instance: Instance(s, c, r),
+  outcome: Result(store.Written, Failure),
+  from: Snapshot(s),
+  batch: Batch(s),
+  calls: List(Call),
+) -> Instance(s, c, r) {
+  let version = store.next(from.version)
+  case outcome {
+    Ok(store.Committed) -> finish(instance, version, batch, calls)
+    // Newer calls stay in the queue, or a stream of repeats could starve these.
+    Ok(store.Known(replies)) ->
+      commit(instance, from, answer_repeats(calls, dict.from_list(replies)))
+    Ok(store.Stale) -> {
+      fail(calls, conflict())
+      Instance(..instance, phase: Unloaded(None))
+    }
+    Error(Failure(is_retryable: False, ..) as refusal) -> {
+      fail(calls, refusal)
+      Instance(..instance, phase: Unloaded(None))
+    }
+    Error(failure) -> {
+      fail(calls, failure.uncertain(failure))
+      let doubt = Doubt(version.revision, batch.effects)
+      Instance(..resolve_later(instance), phase: Unloaded(Some(doubt)))
+    }
+  }
+}
+
+// Returns the other calls.
+fn answer_repeats(
+  calls: List(Call),
+  replies: Dict(BitArray, BitArray),
+) -> List(Call) {
+  use others, call <- list.fold(list.reverse(calls), [])
+  case option.map(call.request.command, fn(it) { dict.get(replies, it.id) }) {
+    Some(Ok(stored)) -> {
+      reply(call, Ok(stored))
+      others
+    }
+    _ -> [call, ..others]
+  }
+}
+
+fn finish(
+  instance: Instance(s, c, r),
+  version: store.Version,
+  batch: Batch(s),
+  calls: List(Call),
+) -> Instance(s, c, r) {
+  perform(instance, batch.effects)
+  list.each(calls, fn(call) {
+    result.map(answer_to(call, batch.answers), reply(call, _))
+  })
+  let snapshot = batch.Snapshot(version, batch.state, batch.timers)
+  Instance(..instance, phase: Ready(snapshot))
+  |> announce(timers.next(batch.timers))
+}
+
+// Tells the waker of a timer that the next poll would find too late.
+fn announce(instance: Instance(s, c, r), next: Option(Int)) -> Instance(s, c, r) {
+  let is_new = next != instance.announced
+  case option.map(next, fn(due) { due - instance.host.now() }) {
+    Some(delay) if delay <= 0 || is_new && delay <= 2 * store.lookahead -> {
+      waker.wake_after(instance.host.waker, instance.claim.key, delay)
+      Instance(..instance, announced: next)
+    }
+    _ -> instance
+  }
+}
+
+fn perform(instance: Instance(s, c, r), effects: List(batch.Effect)) -> Nil {
+  use effect <- list.each(list.reverse(effects))
+  case effect {
+    batch.Log(text) -> log.error(about(instance, text), [])
+    batch.Run(run) ->
+      case system.rescue(run) {
+        Ok(_) -> Nil
+        Error(why) ->
+          log.error(about(instance, "an effect panicked: " <> why), [])
+      }
+    batch.Stop -> {
+      // This fails only if the entity is being stopped already.
+      let route = protocol.route(instance.host.kind)
+      let _ = entity.stop(route.entities, instance.claim.key, waiting: 0)
+      Nil
+    }
+  }
+}
+
+fn answer_to(call: Call, answers: Dict(BitArray, Answer)) -> Result(Answer, Nil) {
+  case call.request.command {
+    Some(command) -> dict.get(answers, command.id)
+    None -> Ok(Ok(<<>>))
+  }
+}
+
+fn fail(calls: List(Call), failure: Failure) -> Nil {
+  list.each(calls, reply(_, Error(failure)))
+}
+
+// If the reply cannot be sent, remora fails the call with the reason.
+fn reply(call: Call, answer: Answer) -> Nil {
+  let _ = messaging.reply(call.request.caller, answer)
+  Nil
+}
+
+fn about(instance: Instance(s, c, r), text: String) -> String {
+  failure.about(instance.host.kind, instance.claim.key, text)
+}
+
+fn overloaded() -> Failure {
+  failure.passing("overloaded", "too many commands are waiting for this key")
+}
+
+fn conflict() -> Failure {
+  failure.passing("conflict", "another writer has changed or locked its row")
+}
+
+fn fenced(own: Int, stored: Int) -> Failure {
+  failure.passing(
+    "conflict",
+    "its row has the fencing token "
+      <> int.to_string(stored)
+      <> ", and its owner only "
+      <> int.to_string(own),
+  )
+}

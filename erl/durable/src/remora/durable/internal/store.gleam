@@ -1,0 +1,102 @@
+//// What a store does. It knows only bytes, and has one row for each key.
+
+import gleam/bit_array
+import gleam/list
+import gleam/option.{type Option}
+import remora/durable/internal/failure.{type Failure}
+
+/// The store of one kind of entity. `claim` and `commit` give one answer for
+/// each request, in order. After a retryable failure, they may still take effect.
+pub type Store {
+  Store(
+    now: fn() -> Int,
+    /// Fails for good if the store must not be used.
+    check: fn() -> Result(Nil, Failure),
+    claim: fn(List(Claim)) -> Result(List(Claimed), Failure),
+    commit: fn(List(Write)) -> Result(List(Written), Failure),
+    /// Takes at most so many keys with a timer within `lookahead`, the earliest
+    /// first. A key is given out again after its next commit or `redelivery`.
+    take_due: fn(Int) -> Result(List(Due), Failure),
+    /// Removes some of what has expired, and says whether there may be more.
+    sweep: fn() -> Result(Bool, Failure),
+    read: fn(String) -> Result(Contents, Failure),
+  )
+}
+
+pub const lookahead = 500
+
+pub const redelivery = 3000
+
+pub type Contents {
+  Contents(state: Option(BitArray), timers: Option(BitArray))
+}
+
+/// A write needs the row's current version. Each load takes a claim that never
+/// recurs, and each commit adds one to the revision.
+pub type Version {
+  Version(claim: Int, revision: Int)
+}
+
+pub type Claim {
+  Claim(key: String, token: Int)
+}
+
+pub type Claimed {
+  Claimed(version: Version, contents: Contents)
+  Fenced(by_token: Int)
+  Locked
+}
+
+pub type Write {
+  Write(
+    key: String,
+    token: Int,
+    version: Version,
+    state: Column,
+    timers: Column,
+    wake_at: Option(Int),
+    is_empty: Bool,
+    receipts: List(Receipt),
+  )
+}
+
+pub type Column {
+  Keep
+  Put(BitArray)
+  Clear
+}
+
+/// A command that failed has no reply. Its id is looked up, but not stored.
+pub type Receipt {
+  Receipt(id: BitArray, reply: Option(BitArray), retention: Int)
+}
+
+pub type Written {
+  Committed
+  /// Nothing was written, because these ids already have these replies.
+  Known(replies: List(#(BitArray, BitArray)))
+  /// Nothing was written, because the row has changed or is locked.
+  Stale
+}
+
+pub type Due {
+  Due(key: String, delay: Int)
+}
+
+pub fn next(version: Version) -> Version {
+  Version(..version, revision: version.revision + 1)
+}
+
+/// About how many bytes a write takes.
+pub fn size(write: Write) -> Int {
+  let row = 1024 + column_size(write.state) + column_size(write.timers)
+  use total, receipt <- list.fold(write.receipts, row)
+  total + 256 + bit_array.byte_size(option.unwrap(receipt.reply, <<>>))
+}
+
+fn column_size(column: Column) -> Int {
+  case column {
+    Put(bytes) -> bit_array.byte_size(bytes)
+    Keep | Clear -> 0
+  }
+}

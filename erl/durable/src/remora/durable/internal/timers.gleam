@@ -1,0 +1,95 @@
+//// The named timers of one entity.
+
+import gleam/bit_array
+import gleam/dict.{type Dict}
+import gleam/int
+import gleam/list
+import gleam/option.{type Option, None, Some}
+import gleam/result
+import gleam/string
+import remora/codec.{type Codec}
+import remora/durable/internal/failure.{type Failure}
+import remora/durable/internal/store
+import remora/durable/internal/value
+
+pub type Timers =
+  Dict(String, Timer)
+
+/// This is a stored format. The command stays encoded until it is due, so a
+/// release that cannot read it still keeps it.
+pub type Timer {
+  Timer(due: Int, failures: Int, command: BitArray)
+}
+
+const count_max = 1000
+
+// This is the end of the year 9999. A later time is probably in another unit.
+const due_max = 253_402_300_799_999
+
+const backoff_max = 300_000
+
+pub fn set(
+  timers: Timers,
+  name: String,
+  due: Int,
+  command: BitArray,
+) -> Result(Timers, Failure) {
+  failure.check_limit("a timer's time in milliseconds", due, due_max)
+  |> result.replace(dict.insert(
+    timers,
+    name,
+    Timer(int.max(0, due), 0, command),
+  ))
+}
+
+/// Schedules the next attempt of a timer whose command has failed.
+pub fn postpone(timers: Timers, name: String, timer: Timer, now: Int) -> Timers {
+  let backoff = int.bitwise_shift_left(1000, int.min(timer.failures, 10))
+  let due = now + int.min(backoff, backoff_max)
+  dict.insert(timers, name, Timer(..timer, due:, failures: timer.failures + 1))
+}
+
+/// The timers that are due, the earliest first.
+pub fn due(timers: Timers, now: Int) -> List(#(String, Timer)) {
+  dict.to_list(timers)
+  |> list.filter(fn(entry) { { entry.1 }.due <= now })
+  |> list.sort(fn(a, b) { int.compare({ a.1 }.due, { b.1 }.due) })
+}
+
+pub fn next(timers: Timers) -> Option(Int) {
+  use first, _, timer <- dict.fold(timers, None)
+  Some(int.min(timer.due, option.unwrap(first, timer.due)))
+}
+
+pub fn check_limits(timers: Timers) -> Result(Nil, Failure) {
+  let count = dict.size(timers)
+  use Nil <- result.try(failure.check_limit(
+    "the number of timers",
+    count,
+    count_max,
+  ))
+  let bytes = {
+    use total, name, timer <- dict.fold(timers, 0)
+    total + string.byte_size(name) + bit_array.byte_size(timer.command)
+  }
+  failure.check_limit("the size in bytes of the timers", bytes, value.bytes_max)
+}
+
+pub fn encode(timers: Timers) -> store.Column {
+  case dict.size(timers) {
+    0 -> store.Clear
+    _ -> store.Put(value.term_to_bytes(codec.to_term(stored(), timers)))
+  }
+}
+
+pub fn decode(column: Option(BitArray)) -> Result(Timers, Failure) {
+  case column {
+    None -> Ok(dict.new())
+    Some(bytes) -> value.decode(value.State, stored(), bytes)
+  }
+}
+
+fn stored() -> Codec(Timers) {
+  codec.variants([codec.variant3(Timer, codec.int, codec.int, codec.bit_array)])
+  |> codec.dict(codec.string, _)
+}

@@ -1,0 +1,125 @@
+//// Calls each entity when one of its timers is due, wherever it runs.
+////
+//// Every host polls the store, so no timer depends on a node or a process. The
+//// entity decides what is due, so a call too many does no harm, and the store
+//// gives a key out again if its call fails.
+
+import gleam/erlang/process.{type Name, type Subject}
+import gleam/int
+import gleam/list
+import gleam/option.{None}
+import gleam/otp/actor
+import gleam/result
+import remora/durable/internal/failure
+import remora/durable/internal/protocol
+import remora/durable/internal/store.{type Store}
+import remora/durable/internal/system
+import remora/log
+
+pub opaque type Message {
+  Poll
+  Finished(key: String, answer: protocol.Answer)
+  Wake(key: String)
+}
+
+type State {
+  State(
+    self: Subject(Message),
+    kind: String,
+    store: Store,
+    in_flight: Int,
+    health: failure.Health,
+    quiet_until: Int,
+  )
+}
+
+// These two set the pace after downtime.
+const poll_interval = 250
+
+const in_flight_max = 500
+
+const log_interval = 10_000
+
+pub fn start(
+  name: Name(Message),
+  kind: String,
+  store: Store,
+) -> actor.StartResult(Nil) {
+  actor.new_with_initialiser(5000, fn(named) {
+    // Unlike the name, this subject gets nothing that a predecessor has left.
+    let self = process.new_subject()
+    process.send(self, Poll)
+    actor.initialised(State(
+      self,
+      kind,
+      store,
+      0,
+      failure.Working,
+      system.monotonic(),
+    ))
+    |> actor.selecting(
+      process.new_selector() |> process.select(named) |> process.select(self),
+    )
+    |> Ok
+  })
+  |> actor.named(name)
+  |> actor.on_message(fn(state, message) {
+    actor.continue(handle(state, message))
+  })
+  |> actor.start
+}
+
+/// For a timer that is too near to be left to the next poll.
+pub fn wake_after(waker: Name(Message), key: String, delay: Int) -> Nil {
+  process.send_after(process.named_subject(waker), pause(delay), Wake(key))
+  Nil
+}
+
+fn handle(state: State, message: Message) -> State {
+  let State(self:, kind:, ..) = state
+  case message {
+    Poll -> {
+      let taken = state.store.take_due(in_flight_max - state.in_flight)
+      let due = result.unwrap(taken, [])
+      list.each(due, fn(due) {
+        use <- process.spawn
+        process.sleep(pause(due.delay))
+        process.send(self, Finished(due.key, wake(kind, due.key)))
+      })
+      process.send_after(self, poll_interval, Poll)
+      State(
+        ..state,
+        in_flight: state.in_flight + list.length(due),
+        health: failure.track(state.health, kind <> ": finding timers", taken),
+      )
+    }
+    Finished(key:, answer:) ->
+      State(..state, in_flight: state.in_flight - 1) |> report(key, answer)
+    // If this call fails, a poll finds the timer.
+    Wake(key) -> {
+      process.spawn(fn() { wake(kind, key) })
+      state
+    }
+  }
+}
+
+fn wake(kind: String, key: String) -> protocol.Answer {
+  protocol.call(protocol.route(kind), key, None, store.redelivery)
+}
+
+fn report(state: State, key: String, answer: protocol.Answer) -> State {
+  let now = system.monotonic()
+  case answer {
+    Error(failure) if now >= state.quiet_until -> {
+      let text = "a timer is late, and will be tried again: " <> failure.detail
+      log.warn(failure.about(state.kind, key, text), [])
+      State(..state, quiet_until: now + log_interval)
+    }
+    _ -> state
+  }
+}
+
+// Rounding must not make a call early.
+fn pause(delay: Int) -> Int {
+  int.max(0, delay + 1)
+}

@@ -1,0 +1,70 @@
+%%% @doc What remora_durable needs from the VM, and Gleam's libraries lack.
+%%% @private
+-module(remora_durable_ffi).
+
+-export([now/0, monotonic/0, new_id/0, rescue/1, isolate/2, to_term/1]).
+-export([register_store/2, find_store/1]).
+
+-define(TEXT_MAX, 500).
+
+-spec now() -> integer().
+now() -> os:system_time(millisecond).
+
+-spec monotonic() -> integer().
+monotonic() -> erlang:monotonic_time(millisecond).
+
+%% The time comes first, so that new ids are neighbours in the store's index.
+-spec new_id() -> binary().
+new_id() -> <<(os:system_time(millisecond)):48, (crypto:strong_rand_bytes(12))/binary>>.
+
+-spec rescue(fun(() -> Value)) -> {ok, Value} | {error, binary()}.
+rescue(Run) ->
+    try {ok, Run()}
+    catch _:Reason:Stack -> {error, describe(Reason, Stack)}
+    end.
+
+-spec isolate(non_neg_integer(), fun(() -> Value)) -> {ok, Value} | {error, binary()}.
+isolate(Ms, Run) ->
+    Alias = alias([reply]),
+    {Pid, Monitor} = spawn_monitor(fun() -> Alias ! {Alias, rescue(Run)} end),
+    Result = receive
+                 {Alias, Returned} -> Returned;
+                 {'DOWN', Monitor, process, _, Reason} -> {error, describe(Reason, [])}
+             after Ms ->
+                 exit(Pid, kill),
+                 {error, format("no answer came within ~b ms", [Ms])}
+             end,
+    _ = unalias(Alias),
+    demonitor(Monitor, [flush]),
+    receive {Alias, Late} -> Late after 0 -> Result end.
+
+%% Values and arguments are left out, because they may be large or secret.
+describe(#{gleam_error := _, message := Message, module := Module, line := Line}, _Stack) ->
+    format("~ts (~ts:~b)", [Message, Module, Line]);
+describe(Reason, Stack) when tuple_size(Reason) > 0 ->
+    describe(element(1, Reason), Stack);
+describe(Reason, [{Module, Function, _, _} | _]) ->
+    format("~0tP (~ts:~ts)", [Reason, 5, Module, Function]);
+describe(Reason, _Stack) ->
+    format("~0tP", [Reason, 5]).
+
+format(Format, Arguments) ->
+    unicode:characters_to_binary(io_lib:format(Format, Arguments, [{chars_limit, ?TEXT_MAX}])).
+
+%% The option `safe' would refuse the constructors of another release, or of a module that is not
+%% loaded yet. These bytes come only from the cluster and its own store.
+-spec to_term(binary()) -> {ok, term()} | {error, nil}.
+to_term(Bytes) ->
+    try binary_to_term(Bytes, [used]) of
+        {Term, Used} when Used =:= byte_size(Bytes) -> {ok, Term};
+        _ -> {error, nil}
+    catch error:badarg -> {error, nil}
+    end.
+
+-spec register_store(binary(), term()) -> nil.
+register_store(Kind, Store) ->
+    persistent_term:put({?MODULE, Kind}, {ok, Store}),
+    nil.
+
+-spec find_store(binary()) -> {ok, term()} | {error, nil}.
+find_store(Kind) -> persistent_term:get({?MODULE, Kind}, {error, nil}).

@@ -1,0 +1,90 @@
+%% One host of auctions.py: a release of the auction example, and bidders. It only records what it
+%% sees, in the file `history'.
+-module(auction_node).
+
+-export([main/1, record/1, print_rows/0]).
+
+-define(LANES, 4).
+-define(BIDDERS, 3).
+-define(BIDDING_MS, 1_000).
+-define(CALL_MS, 120_000).
+
+-spec main([atom()]) -> pid().
+main([Release | Nodes]) ->
+    spawn(fun() ->
+        {ok, File} = file:open("history", [append]),
+        register(history, File),
+        start(Release, lists:map(fun atom_to_binary/1, Nodes)),
+        durable_support:in_parallel(?LANES, fun(Lane) -> hold_auctions(Release, Lane) end),
+        record(["finished"]),
+        timer:sleep(infinity)
+    end).
+
+start(Release, Nodes) ->
+    Store = remora@durable:postgres(durable_runner:query_function()),
+    Handle = fun(State, Command, {context, Key, _} = Context) ->
+                     Step = Release:handle(State, Command, Context),
+                     remora@durable:after_commit(Step, fun() -> committed(Key, Command) end)
+             end,
+    Children = [remora:supervised(remora:with_cluster_size(remora:epmd(Nodes), length(Nodes))),
+                remora@durable:supervised(Release:auctions(), Store, fun Release:initial/1, Handle)],
+    Add = fun(Child, Tree) -> gleam@otp@static_supervisor:add(Tree, Child) end,
+    Tree = lists:foldl(Add, gleam@otp@static_supervisor:new(rest_for_one), Children),
+    {ok, _} = gleam@otp@static_supervisor:start(Tree).
+
+committed(Key, close) -> record(["closed", Key]);
+committed(_Key, {open, _}) -> nil;
+committed(Key, Bid) -> record(["committed", Key, element(2, Bid)]).
+
+%% Some auctions close during the bidding, and the others when nobody calls them any more.
+hold_auctions(Release, Lane) ->
+    Key = <<(integer_to_binary(Lane))/binary, "-", (new_id())/binary>>,
+    Open = {open, ?BIDDING_MS div 2 + rand:uniform(3 * ?BIDDING_MS)},
+    case remora@durable:call(Release:auctions(), Key, ?CALL_MS, Open) of
+        {ok, {ok, _}} -> record(["opened", Key]);
+        Other -> record(["failed", Key, io_lib:format("~0p", [Other])])
+    end,
+    Until = os:system_time(millisecond) + ?BIDDING_MS,
+    durable_support:in_parallel(?BIDDERS, fun(_) -> bid_until(Release, Key, Until) end),
+    filelib:is_file("../finish") orelse hold_auctions(Release, Lane).
+
+%% The id is also the bidder's name. Every bid is sent twice, as by a client that missed the reply.
+bid_until(Release, Key, Until) ->
+    Id = new_id(),
+    Amount = os:system_time(millisecond) + rand:uniform(50),
+    Bid = case Release of
+              auction -> {bid, Id, Amount};
+              auction_next -> {bid, Id, <<"EUR">>, Amount}
+          end,
+    place(Release, Key, Id, Bid),
+    timer:sleep(rand:uniform(100)),
+    place(Release, Key, Id, Bid),
+    os:system_time(millisecond) > Until orelse bid_until(Release, Key, Until).
+
+place(Release, Key, Id, Bid) ->
+    record(case remora@durable:call_with_id(Release:auctions(), Key, Id, ?CALL_MS, Bid) of
+               {ok, {ok, _}} -> ["accepted", Key, Id];
+               {ok, {error, _}} -> ["refused", Key, Id];
+               {error, {_, _, Detail}} -> ["failed", Key, Id, Detail]
+           end).
+
+new_id() -> binary:encode_hex(rand:bytes(8)).
+
+-spec record([iodata()]) -> nil.
+record(Words) ->
+    ok = file:write(whereis(history), [lists:join(" ", Words), "\n"]),
+    nil.
+
+%% This reads the stored format without the package.
+-spec print_rows() -> no_return().
+print_rows() ->
+    {ok, Rows} = (durable_runner:query_function())(
+        <<"SELECT encode(key, 'escape') || ' ' || encode(state, 'hex')
+           FROM remora_durable_entities WHERE state IS NOT NULL">>, []),
+    lists:foreach(fun(Row) -> print_row(binary:split(Row, <<" ">>)) end, Rows),
+    halt().
+
+print_row([Key, Hex]) ->
+    [auction, Phase, Bids | Optional] = tuple_to_list(binary_to_term(binary:decode_hex(Hex))),
+    Note = case Optional of [{'$optional', #{<<"note">> := Text}}] -> Text; [] -> "none" end,
+    io:format("~s ~s ~s~s~n", [Key, Phase, Note, [[" ", Id] || {Id, _} <- Bids]]).

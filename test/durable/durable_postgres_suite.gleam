@@ -1,0 +1,259 @@
+//// Faults of the database, and cases that need a network of their own.
+
+import durable_support.{Append, Tell, await, call, once, running} as support
+import gleam/erlang/process.{type Subject}
+import gleam/list
+import gleam/otp/actor
+import gleam/string
+import remora
+import remora/cluster
+import remora/durable.{type Store, MaybeApplied, NotApplied}
+import remora/durable/internal/postgres.{type Query}
+import remora/entity
+import remora/testing
+import tests
+
+type Rows =
+  Result(List(String), String)
+
+// A commit that waits for the test to run it and to answer it.
+type Held {
+  Held(run: fn() -> Rows, answer: Subject(Rows))
+}
+
+fn holding_commits(query: Query, commits: Subject(Held)) -> Store {
+  use sql, parameters <- durable.postgres
+  let run = fn() { query(sql, parameters) }
+  case string.contains(sql, "remora_durable_commit(") {
+    True -> process.call(commits, support.patience, Held(run, _))
+    False -> run()
+  }
+}
+
+fn pass(commits: Subject(Held)) -> Nil {
+  let held = process.receive_forever(commits)
+  process.send(held.answer, held.run())
+}
+
+fn execute(query: Query, sql: String) -> Nil {
+  assert query(sql, []) == Ok([])
+}
+
+fn in_background(run: fn() -> a) -> Subject(a) {
+  let result = process.new_subject()
+  process.spawn(fn() { process.send(result, run()) })
+  result
+}
+
+// On a busy machine, a short call can time out before it meets the fault.
+fn await_error(key: String, code: String, text: String) -> Nil {
+  use <- await
+  let assert Error(error) =
+    durable.call_with_id(support.kind(), key, "probe", 300, [])
+  error.code == code && string.contains(error.detail, text)
+}
+
+pub fn nothing_leaves_before_the_commit_is_known(query: Query) {
+  let #(commits, inbox) = #(process.new_subject(), process.new_subject())
+  use <- running(holding_commits(query, commits))
+  let reply = in_background(fn() { call("a", [Append("x"), Tell(inbox)]) })
+  let held = process.receive_forever(commits)
+  assert process.receive(reply, 100) == Error(Nil)
+  assert process.receive(inbox, 0) == Error(Nil)
+  assert held.run() == Ok(["committed"])
+  process.send(held.answer, Error("the connection was lost"))
+  pass(commits)
+  assert process.receive_forever(reply) == Ok("x")
+  assert process.receive(inbox, support.patience) == Ok("x")
+  assert process.receive(inbox, 0) == Error(Nil)
+}
+
+pub fn a_write_that_arrives_after_the_next_load_is_refused(query: Query) {
+  let commits = process.new_subject()
+  use <- running(holding_commits(query, commits))
+  let reply = in_background(fn() { call("a", [Append("x")]) })
+  let late = process.receive_forever(commits)
+  process.send(late.answer, Error("timeout"))
+  let retry = process.receive_forever(commits)
+  assert late.run() == Ok(["stale"])
+  process.send(retry.answer, retry.run())
+  assert process.receive_forever(reply) == Ok("x")
+}
+
+pub fn a_replaced_owner_cannot_even_read(query: Query) {
+  use <- running(durable.postgres(query))
+  assert call("a", [Append("x")]) == Ok("x")
+  execute(query, "UPDATE remora_durable_entities SET token = token + 1")
+  await_error("a", "conflict", "fencing token")
+}
+
+pub fn a_locked_row_holds_up_no_other_key(query: Query) {
+  use <- running(durable.postgres(query))
+  assert call("a", [Append("x")]) == Ok("x")
+  let lock =
+    "DO $$ BEGIN
+       PERFORM FROM remora_durable_entities FOR UPDATE;
+       WHILE (SELECT count(state) FROM remora_durable_entities) < 2 LOOP
+         PERFORM pg_sleep(0.02);
+       END LOOP;
+     END $$"
+  let unlocked = in_background(fn() { execute(query, lock) })
+  let sleepers =
+    "SELECT state FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
+  await(fn() { query(sleepers, []) == Ok(["active"]) })
+  await_error("a", "conflict", "locked")
+  assert call("b", [Append("y")]) == Ok("y")
+  process.receive_forever(unlocked)
+  assert call("a", []) == Ok("x")
+}
+
+pub fn an_outage_gives_its_cause(_query: Query) {
+  use #(query, cause) <- list.each([
+    #(fn(_, _) { Error("connection refused") }, "connection refused"),
+    #(fn(_, _) { panic as "no pool" }, "no pool"),
+    #(fn(_, _) { Ok(["true"]) }, "unexpected row"),
+  ])
+  use <- running(durable.postgres(query))
+  await_error("a", "store_failed", cause)
+}
+
+pub fn a_commit_without_an_answer_is_uncertain(query: Query) {
+  use <- running(holding_commits(query, process.new_subject()))
+  let assert Ok(_) = entity.whereis(support.entities(), "a")
+  let assert Error(MaybeApplied(..)) =
+    durable.call(support.kind(), "a", 1000, [])
+}
+
+pub fn the_schema_is_checked_at_the_start(query: Query) {
+  use #(damage, repair, text) <- list.each([
+    #(
+      "ALTER TABLE remora_durable_replies RENAME TO gone",
+      "ALTER TABLE gone RENAME TO remora_durable_replies",
+      "apply priv/schema/1.sql",
+    ),
+    #(
+      "UPDATE remora_durable_schema SET version = 2",
+      "UPDATE remora_durable_schema SET version = 1",
+      "needs schema 1",
+    ),
+  ])
+  execute(query, damage)
+  let started = support.child(support.kind(), durable.postgres(query)).start()
+  execute(query, repair)
+  let assert Error(actor.InitFailed(why)) = started
+  assert string.contains(why, text)
+}
+
+pub fn each_load_checks_the_version_of_the_schema(query: Query) {
+  use <- running(durable.postgres(query))
+  execute(query, "UPDATE remora_durable_schema SET version = 2")
+  let outcome = call("a", [])
+  execute(query, "UPDATE remora_durable_schema SET version = 1")
+  let assert Error(NotApplied("store_refused", _)) = outcome
+}
+
+pub fn damaged_bytes_are_not_a_new_entity(query: Query) {
+  use <- running(durable.postgres(query))
+  assert call("a", [Append("x")]) == Ok("x")
+  use damage <- list.each(["state = ''", "state = NULL, timers = 'junk'"])
+  execute(query, "UPDATE remora_durable_entities SET claim = 0, " <> damage)
+  let assert Error(NotApplied("bad_state", _)) = call("a", [Append("y")])
+}
+
+/// These bytes are what the first release stored. Never change them.
+pub fn rows_of_schema_1_stay_readable(query: Query) {
+  execute(
+    query,
+    "INSERT INTO remora_durable_entities
+       (kind, key, token, wake_at, state, timers)
+     VALUES ('notes', 'a', 1, 5, '\\x836d0000000178', decode(
+       '8374000000016d00000001746804770574696d6572610561006d00000017'
+       '836c0000000168027706617070656e646d00000001796a', 'hex'))",
+  )
+  execute(
+    query,
+    "INSERT INTO remora_durable_replies
+     VALUES ('notes', 'a', '1', '\\x836d0000000178', 253402300799999)",
+  )
+  use <- running(durable.postgres(query))
+  await(fn() { durable.inspect("notes", "a") == Ok("state: \"xy\"") })
+  assert once("a", "1", []) == Ok("x")
+}
+
+pub fn expired_ids_and_empty_rows_are_removed(query: Query) {
+  running(durable.postgres(query), fn() {
+    assert once("kept", "1", [Append("x")]) == Ok("x")
+    assert call("empty", []) == Ok("")
+  })
+  let tables = ["remora_durable_entities", "remora_durable_replies"]
+  list.each(tables, fn(table) {
+    execute(
+      query,
+      "UPDATE " <> table <> " SET expires_at = expires_at - 7200000",
+    )
+  })
+  use <- running(durable.postgres(query))
+  use table <- list.each(tables)
+  use <- await
+  query("SELECT encode(key, 'escape') FROM " <> table, []) == Ok(["kept"])
+}
+
+pub fn overdue_keys_are_woken_at_a_limited_pace(query: Query) {
+  execute(
+    query,
+    "INSERT INTO remora_durable_entities (kind, key, token, wake_at)
+     SELECT 'notes', n::text::bytea, 1, n FROM generate_series(1, 1500) AS n",
+  )
+  let #(elapsed, Nil) = {
+    use <- tests.elapsed
+    use <- running(durable.postgres(query))
+    use <- await
+    query(
+      "SELECT kind FROM remora_durable_entities WHERE token = 1 LIMIT 1",
+      [],
+    )
+    == Ok([])
+  }
+  assert elapsed >= 500
+}
+
+pub fn the_memory_store_refuses_a_cluster(_query: Query) {
+  assert cluster.start_node("first@127.0.0.1", "secret") == Ok(Nil)
+  list.each([remora.Visible, remora.Hidden], fn(visibility) {
+    let store = durable.memory()
+    let options =
+      remora.new()
+      |> remora.with_cluster_size(1)
+      |> remora.with_visibility(visibility)
+    use <- testing.with_standalone(options, [
+      support.child(support.kind(), store),
+    ])
+    assert call("a", [Append("x")]) == Ok("x")
+    let assert Ok(peer) = testing.start_peer("second")
+    await(fn() { cluster.nodes() == Ok([testing.node(peer)]) })
+    let assert Error(NotApplied("store_refused", _)) = call("a", [Append("y")])
+    let assert Error(actor.InitFailed("notes: the memory store" <> _)) =
+      support.child(support.kind(), store).start()
+    testing.stop_peer(peer)
+  })
+  cluster.stop_node()
+}
+
+pub fn a_node_that_only_calls_needs_no_store(query: Query) {
+  assert cluster.start_node("host@127.0.0.1", "secret") == Ok(Nil)
+  let assert Ok(peer) = testing.start_peer("caller")
+  let options =
+    remora.epmd([cluster.self_node(), testing.node(peer)])
+    |> remora.with_cluster_size(2)
+  let host = support.child(support.kind(), durable.postgres(query))
+  let reply = {
+    use <- testing.with_standalone(options, [host])
+    use <- testing.run(peer)
+    let caller = durable.supervised_caller(support.kind())
+    use <- testing.with_standalone(options, [caller])
+    call("a", [Append("x")])
+  }
+  testing.stop_peer(peer)
+  assert cluster.stop_node() == Ok(Nil)
+  assert reply == Ok(Ok("x"))
+}

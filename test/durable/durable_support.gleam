@@ -1,0 +1,115 @@
+//// An entity whose commands spell out their steps, and what its tests share.
+
+import gleam/erlang/process.{type Subject}
+import gleam/list
+import gleam/otp/supervision.{type ChildSpecification}
+import remora
+import remora/codec.{type Codec}
+import remora/durable.{type CallError, type Kind, type Step, type Store}
+import remora/entity
+import remora/testing
+import tests
+
+pub const patience = 60_000
+
+/// The state and the reply are one text.
+pub type Action {
+  Append(String)
+  After(name: String, delay: Int, actions: List(Action))
+  Cancel(name: String)
+  Tell(Subject(String))
+  Require(state: String)
+  Sleep(Int)
+  PanicAfterCommit
+  Stop
+  Delete
+}
+
+pub fn kind() -> Kind(String, List(Action), String) {
+  kind_with(codec.string)
+}
+
+pub fn kind_with(state: Codec(String)) -> Kind(String, List(Action), String) {
+  durable.new("notes", state, codec.list(codec.unchecked()), codec.string)
+}
+
+pub fn child(
+  kind: Kind(String, List(Action), String),
+  store: Store,
+) -> ChildSpecification(Nil) {
+  durable.supervised(kind, store, fn(_) { "" }, handle)
+}
+
+fn handle(
+  old: String,
+  actions: List(Action),
+  context: durable.Context,
+) -> Step(String, List(Action), String) {
+  let new = case actions {
+    [Append(text), ..] -> old <> text
+    _ -> old
+  }
+  use step, action <- list.fold(actions, durable.reply(new))
+  case action {
+    Append(_) -> durable.save(step, new)
+    After(name, delay, actions) ->
+      durable.set_timer(step, name, context.now + delay, actions)
+    Cancel(name) -> durable.cancel_timer(step, name)
+    Tell(inbox) -> durable.after_commit(step, fn() { process.send(inbox, new) })
+    Require(state) if state == old -> step
+    Require(_) -> panic as "another state"
+    Sleep(milliseconds) -> {
+      process.sleep(milliseconds)
+      step
+    }
+    PanicAfterCommit -> durable.after_commit(step, fn() { panic })
+    Stop -> durable.stop(step)
+    Delete -> durable.delete(step)
+  }
+}
+
+pub fn with_children(
+  children: List(ChildSpecification(Nil)),
+  run: fn() -> a,
+) -> a {
+  remora.new()
+  |> remora.with_cluster_size(1)
+  |> testing.with_standalone(children, run)
+}
+
+pub fn running(store: Store, run: fn() -> a) -> a {
+  with_children([child(kind(), store)], run)
+}
+
+pub fn call(key: String, actions: List(Action)) -> Result(String, CallError) {
+  durable.call(kind(), key, patience, actions)
+}
+
+pub fn once(
+  key: String,
+  id: String,
+  actions: List(Action),
+) -> Result(String, CallError) {
+  durable.call_with_id(kind(), key, id, patience, actions)
+}
+
+pub fn entities() -> entity.Entities(Nil) {
+  entity.new("notes", codec.nil())
+}
+
+pub fn await(condition: fn() -> Bool) -> Nil {
+  assert tests.eventually(patience, condition) == Ok(Nil)
+}
+
+/// Runs the function on the numbers from 1, each in a process of its own.
+pub fn in_parallel(count: Int, run: fn(Int) -> a) -> List(a) {
+  list.map(numbers(1, count), fn(number) {
+    let result = process.new_subject()
+    process.spawn(fn() { process.send(result, run(number)) })
+    result
+  })
+  |> list.map(process.receive_forever)
+}
+
+@external(erlang, "lists", "seq")
+pub fn numbers(first: Int, last: Int) -> List(Int)
