@@ -85,6 +85,8 @@ pub fn a_replaced_owner_cannot_even_read(query: Query) {
   assert call("a", [Append("x")]) == Ok("x")
   execute(query, "UPDATE remora_durable_entities SET token = token + 1")
   await_error("a", "conflict", "fencing token")
+  execute(query, "UPDATE remora_durable_entities SET token = 0")
+  assert call("a", []) == Ok("x")
 }
 
 pub fn a_locked_row_holds_up_no_other_key(query: Query) {
@@ -144,6 +146,21 @@ pub fn the_schema_is_checked_at_the_start(query: Query) {
   assert string.contains(why, text)
 }
 
+pub fn a_role_that_cannot_write_fails_the_start(query: Query) {
+  execute(query, "CREATE ROLE reader")
+  execute(query, "GRANT SELECT ON ALL TABLES IN SCHEMA public TO reader")
+  execute(
+    query,
+    "CREATE FUNCTION as_reader(statement text) RETURNS SETOF text
+     LANGUAGE plpgsql SET role = reader
+     AS 'BEGIN RETURN QUERY EXECUTE statement; END'",
+  )
+  let store =
+    durable.postgres(fn(sql, _) { query("SELECT as_reader($1)", [sql]) })
+  let assert Error(actor.InitFailed("notes: the database role needs" <> _)) =
+    support.child(support.kind(), store).start()
+}
+
 pub fn each_load_checks_the_version_of_the_schema(query: Query) {
   use <- running(durable.postgres(query))
   execute(query, "UPDATE remora_durable_schema SET version = 2")
@@ -158,6 +175,24 @@ pub fn damaged_bytes_are_not_a_new_entity(query: Query) {
   use damage <- list.each(["state = ''", "state = NULL, timers = 'junk'"])
   execute(query, "UPDATE remora_durable_entities SET claim = 0, " <> damage)
   let assert Error(NotApplied("bad_state", _)) = call("a", [Append("y")])
+}
+
+pub fn damaged_timers_are_named_and_can_be_removed(query: Query) {
+  use <- running(durable.postgres(query))
+  assert call("a", [Append("x")]) == Ok("x")
+  execute(
+    query,
+    "UPDATE remora_durable_entities SET claim = 0, timers = 'junk'",
+  )
+  await_error("a", "bad_state", "the timers cannot be decoded")
+  let assert Ok("state: \"x\"; the timers cannot be decoded" <> _) =
+    durable.inspect("notes", "a")
+  execute(
+    query,
+    "DELETE FROM remora_durable_entities
+     WHERE kind = 'notes' AND key = convert_to('a', 'UTF8')",
+  )
+  assert call("a", []) == Ok("")
 }
 
 /// These bytes are what the first release stored. Never change them.

@@ -35,7 +35,6 @@
 //// }
 //// ```
 
-import gleam/dict
 import gleam/int
 import gleam/list
 import gleam/option.{None, Some}
@@ -164,7 +163,8 @@ pub fn with_id_retention(
 }
 
 /// The child for each node that hosts the kind. Put it after remora and the
-/// database pool. It fails to start if the database lacks the schema.
+/// database pool. It fails to start if the database lacks the schema, or the
+/// role may not use its tables.
 ///
 /// `initial` gives the state of a key that has saved none. `handle` must be
 /// pure, because it may run more than once for a command, and only one of its
@@ -208,12 +208,14 @@ fn if_valid(
   child: ChildSpecification(Nil),
   kind: Kind(state, command, reply),
 ) -> ChildSpecification(Nil) {
-  case check_retention(kind.id_retention) {
-    Ok(Nil) -> child
-    Error(failure) -> {
-      use <- supervision.supervisor
-      Error(actor.InitFailed(kind.name <> ": " <> failure.detail))
-    }
+  let refuse = fn(why) {
+    use <- supervision.supervisor
+    Error(actor.InitFailed(kind.name <> ": " <> why))
+  }
+  case check_retention(kind.id_retention), string.contains(kind.name, "\u{0}") {
+    Ok(Nil), False -> child
+    Ok(Nil), True -> refuse("the name must not contain a zero byte")
+    Error(failure), _ -> refuse(failure.detail)
   }
 }
 
@@ -376,6 +378,7 @@ fn new_id() -> BitArray
 /// PostgreSQL, through your own pool. `query` runs one statement with text
 /// parameters, outside any transaction, and returns the one text column of each
 /// row, in order. Apply `priv/schema/1.sql` first. The manual has `query` for pog.
+/// Each query runs in a new process, which ends with it.
 ///
 /// ```gleam
 /// import remora/durable
@@ -442,16 +445,18 @@ pub fn inspect(kind name: String, key key: String) -> Result(String, String) {
     |> result.replace_error("this node does not host " <> string.inspect(name)),
   )
   {
-    use contents <- result.try(store.read(key))
-    use timers <- result.map(timers.decode(contents.timers))
+    use contents <- result.map(store.read(key))
     let state = case contents.state {
       Some(bytes) -> "state: " <> value.show(bytes)
       None -> "no state is saved"
     }
-    let timers = {
-      use #(name, timer) <- list.map(dict.to_list(timers))
-      let time = int.to_string(timer.due)
-      "timer " <> name <> " at " <> time <> ": " <> value.show(timer.command)
+    let timers = case timers.decode(contents.timers) {
+      Error(failure) -> [failure.detail]
+      Ok(timers) -> {
+        use #(name, timer) <- list.map(timers.earliest_first(timers))
+        let time = int.to_string(timer.due)
+        "timer " <> name <> " at " <> time <> ": " <> value.show(timer.command)
+      }
     }
     string.join([state, ..timers], "; ")
   }

@@ -2,6 +2,7 @@
 
 import gleam/int
 import gleam/string
+import remora/durable/internal/system
 import remora/log
 
 pub type Failure {
@@ -40,22 +41,42 @@ pub fn about(kind: String, key: String, text: String) -> String {
   kind <> " " <> string.inspect(string.slice(key, 0, 1024)) <> ": " <> text
 }
 
-/// How a repeated task went last time.
+/// How a repeated task has gone lately.
 pub type Health {
   Working
-  Failing(code: String)
+  Failing(code: String, last_at: Int)
 }
+
+// A pool with some dead connections fails every few queries. That is one outage.
+const recovery_time = 10_000
 
 /// Logs only the beginning and the end of a series of failures.
 pub fn track(before: Health, task: String, result: Result(a, Failure)) -> Health {
-  let health = case result {
-    Ok(_) -> Working
-    Error(failure) -> Failing(failure.code)
-  }
+  let #(health, has_changed) = observe(before, result, system.monotonic())
   case result {
-    _ if health == before -> Nil
+    _ if !has_changed -> Nil
     Ok(_) -> log.warn(task <> " works again", [])
     Error(failure) -> log.error(task <> " fails: " <> failure.detail, [])
   }
   health
+}
+
+/// Also says whether a series of failures has begun or ended.
+pub fn observe(
+  before: Health,
+  result: Result(a, Failure),
+  now: Int,
+) -> #(Health, Bool) {
+  case before, result {
+    Working, Error(failure) -> #(Failing(failure.code, now), True)
+    Failing(code:, ..), Error(failure) -> #(
+      Failing(failure.code, now),
+      code != failure.code,
+    )
+    Failing(last_at:, ..), Ok(_) if now - last_at >= recovery_time -> #(
+      Working,
+      True,
+    )
+    _, Ok(_) -> #(before, False)
+  }
 }

@@ -49,6 +49,14 @@ fn check(query: Query) -> Result(Nil, Failure) {
          AND to_regproc('remora_durable_commit') IS NOT NULL)::text",
     "the database lacks the schema; apply priv/schema/1.sql of remora_durable",
   ))
+  use Nil <- result.try(require(
+    "SELECT (has_table_privilege('remora_durable_schema', 'SELECT')
+         AND bool_and(has_table_privilege('remora_durable_entities', needed)
+                  AND has_table_privilege('remora_durable_replies', needed))
+       )::text
+     FROM unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) AS needed",
+    "the database role needs SELECT, INSERT, UPDATE and DELETE on the remora_durable_* tables",
+  ))
   require(
     "SELECT 'true'::text FROM remora_durable_schema WHERE version = 1",
     other_schema,
@@ -167,7 +175,8 @@ fn read(
 }
 
 // The query has a process of its own, because a driver may hang, crash, or join
-// a transaction that its caller has open.
+// a transaction that its caller has open. The manual's adapter also relies on the
+// end of that process to discard a dead connection.
 fn run(
   query: Query,
   sql: String,

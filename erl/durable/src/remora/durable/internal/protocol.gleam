@@ -1,6 +1,7 @@
 //// What callers send to an entity, and how they retry. Nodes of different
 //// releases exchange these terms, so they may gain only optional fields.
 
+import gleam/bool
 import gleam/erlang/process
 import gleam/int
 import gleam/option.{type Option, None, Some}
@@ -90,6 +91,8 @@ fn retry(
     False -> Error(failure)
     True -> {
       process.sleep(int.min(backoff - int.random(backoff / 2), time_left() / 2))
+      // After a pause of this node, the id of an earlier attempt may be gone.
+      use <- bool.guard(time_left() == 0, Error(failure))
       retry(deadline, int.min(2 * backoff, backoff_max), Some(failure), attempt)
     }
   }

@@ -51,8 +51,11 @@ pub fn postpone(timers: Timers, name: String, timer: Timer, now: Int) -> Timers 
 
 /// The timers that are due, the earliest first.
 pub fn due(timers: Timers, now: Int) -> List(#(String, Timer)) {
+  dict.filter(timers, fn(_, timer) { timer.due <= now }) |> earliest_first
+}
+
+pub fn earliest_first(timers: Timers) -> List(#(String, Timer)) {
   dict.to_list(timers)
-  |> list.filter(fn(entry) { { entry.1 }.due <= now })
   |> list.sort(fn(a, b) { int.compare({ a.1 }.due, { b.1 }.due) })
 }
 
@@ -85,7 +88,7 @@ pub fn encode(timers: Timers) -> store.Column {
 pub fn decode(column: Option(BitArray)) -> Result(Timers, Failure) {
   case column {
     None -> Ok(dict.new())
-    Some(bytes) -> value.decode(value.State, stored(), bytes)
+    Some(bytes) -> value.decode(value.Timers, stored(), bytes)
   }
 }
 

@@ -13,16 +13,20 @@ pub const bytes_max = 1_048_576
 
 pub type Role {
   State
+  Timers
   Command
   Reply
 }
 
+/// Refuses what the codec cannot read again, before it is stored.
 pub fn encode(
   role: Role,
   codec: Codec(a),
   value: a,
 ) -> Result(BitArray, Failure) {
-  result.try(to_term(role, codec, value), pack(role, _))
+  use term <- result.try(to_term(role, codec, value))
+  use _ <- result.try(from_term(role, codec, term))
+  pack(role, term)
 }
 
 pub fn decode(
@@ -77,12 +81,18 @@ fn guarded(
 ) -> Result(a, Failure) {
   use why <- result.map_error(result.flatten(system.rescue(run)))
   let detail = "the " <> name(role) <> " cannot be " <> verb <> ": " <> why
-  failure.lasting("bad_" <> name(role), detail)
+  let code = case role {
+    State | Timers -> "bad_state"
+    Command -> "bad_command"
+    Reply -> "bad_reply"
+  }
+  failure.lasting(code, detail)
 }
 
 fn name(role: Role) -> String {
   case role {
     State -> "state"
+    Timers -> "timers"
     Command -> "command"
     Reply -> "reply"
   }
