@@ -52,5 +52,13 @@ check shard whole 0
 for rule in PROMISE SEEN STOPPING COUNT_FROM_REPORT KILL; do
   check shard "$rule" 1 "-DBREAK_$rule"
 done
+check extension whole 0
+for rule in MAJORITY VOTE OLD DISK CHANGE; do
+  check extension "$rule" 1 "-DBREAK_$rule"
+done
+check reading whole 0
+for rule in TERM COUNT_FROM_READ REVIVE CONFIRM WAIT RETURN; do
+  check reading "$rule" 1 "-DBREAK_$rule"
+done
 echo "$passed passed, $failed failed"
 [ "$failed" -eq 0 ]
