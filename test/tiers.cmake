@@ -123,7 +123,7 @@ set(full_only_tls_parity variants)
 set(full_only_vm_life network_comes_later)
 
 # These take longest on one release, in seconds. The others take less than 20.
-set(costs shim_singleton 190 entity_cluster 120 entity 50 scope 85 scope_fence 75 shim_election 65 global 65 election 55 shim 55 shim_membership 55 door 55
+set(costs shim_singleton 190 entity_cluster 170 entity 50 scope 85 scope_fence 75 shim_election 65 global 65 election 55 shim 55 shim_membership 55 door 55
   shim_discovery 45 discovery 45 tls 40 shim_race 35 shim_many 35 model 30 program 30 frame 25 handshake 25 membership 25
   automatic_voters 70 hidden 65 singleton_tree 30 shim_local 45 shim_healing 25 tls_parity 90 vm_settings 35 page 60 rolling 60 scope_cut 30)
 
@@ -173,7 +173,7 @@ remora_test(otp.package_compiles full 20 COMPUTES NEEDS otp RUN test/support/pac
 
 # Each cluster runs with the default leases, so it takes four slots, and only one runs at a time. The seed plays a fixed number
 # of rounds, so that a busy machine gets the same faults.
-set(one_cluster COMPUTES LOCKS chaos)
+set(one_cluster COMPUTES LOCKS chaos NEEDS suites ENV REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam)
 remora_test(chaos.checker full 35 ${one_cluster} RUN test/chaos/run.sh --self-test)
 remora_test(chaos.seed full 60 ${one_cluster} RUN test/chaos/run.sh --seed 1 --rounds 3)
 foreach(visibility hidden mixed)

@@ -154,6 +154,7 @@ std::optional<std::string> assign_duration_text(setting const& s, std::string co
 } // namespace
 
 std::optional<std::string> assign(setting const& s, written const& value, time_unit unit) {
+  if (s.is_given != nullptr) *s.is_given = true;
   if (auto const* const text = std::get_if<std::string>(&value);
       text != nullptr && unit == time_unit::seconds)
     if (auto const unit_seconds = seconds_per_unit(s)) return assign_duration_text(s, *text, *unit_seconds);

@@ -592,6 +592,7 @@ void core::machine::on(link_failed const& e) {
 
 void core::machine::on(disconnected const& e) {
   base::check(e.where != side::both, "discovery: a link has one side");
+  if (e.is_spared) return dialler_.spare(node_of(e.node), e.where);
   dialler_.dropped(node_of(e.node), e.where, e.failure, now_, *out_);
 }
 

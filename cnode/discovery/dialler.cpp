@@ -264,6 +264,12 @@ void dialler::dropped(known_node& n, side s, std::optional<std::string> const& f
   failure ? drop_failed(n, s, *failure) : end_drop(n, s, now, out);
 }
 
+void dialler::spare(known_node& n, side s) {
+  if (n.of(s).at != phase::dropping) return;
+  settle(n.of(s));
+  move(n, s, phase::up);
+}
+
 void dialler::end_drop(known_node& n, side s, base::time_point now, effects& out) {
   auto& l = n.of(s);
   settle(l);

@@ -77,6 +77,7 @@ public:
   void wake(known_node& n);
   void dropped(known_node& n, side s, std::optional<std::string> const& failure, base::time_point now,
                effects& out);
+  void spare(known_node& n, side s);
   // Ends the links of ours to a node that is missing.
   void drop_if_missing(known_node& n, base::time_point now, effects& out);
 

@@ -272,6 +272,7 @@ struct disconnected { // the outcome of a disconnect
   side where;
   std::string node;
   std::optional<std::string> failure{}; // none: it is done
+  bool is_spared = false; // The node runs remora, so the link stays, and the next round asks again.
 };
 // A link that a mesh asks for is dialled without a source, also while discovery does not run, and makes no news.
 enum class need : std::uint8_t {

@@ -14,6 +14,8 @@ namespace {
 constexpr std::size_t fragment_head = 18;         // 131, tag, sequence, fragment id
 constexpr std::size_t gather_bytes = 512U << 10U; // how much to have ready for one write
 constexpr std::size_t tail_room_max = 16U << 10U;
+// Nothing overtakes so many bytes at the front, because TLS must repeat an interrupted write with the same bytes.
+constexpr std::size_t committed_bytes = 256U << 10U;
 
 } // namespace
 
@@ -48,6 +50,25 @@ void outbox::push(std::uint64_t sender, base::bytes_view control, dist::payload 
   frame_shared(control, payload);
 }
 
+void outbox::push_first(std::uint64_t sender, base::bytes_view control, dist::payload const& payload) {
+  if (bytes_ <= committed_bytes || payload.size() > limits_.fragment_bytes ||
+      open_message(sender) != nullptr) {
+    push(sender, control, payload);
+    first_bytes_ = bytes_;
+    return;
+  }
+  close_tail();
+  frame(control, payload);
+  close_tail();
+  auto const last = std::prev(ready_.end());
+  auto at = ready_.begin();
+  std::size_t ahead = 0;
+  for (; at != last && (!at->starts_frame || ahead < std::max(committed_bytes, first_bytes_)); ++at)
+    ahead += at->size;
+  first_bytes_ = ahead + last->size;
+  std::rotate(at, last, ready_.end());
+}
+
 outbox::fragmented* outbox::open_message(std::uint64_t sender) {
   auto const found =
       std::find_if(large_.begin(), large_.end(), [&](auto const& m) { return m.sender == sender; });
@@ -78,6 +99,7 @@ void outbox::frame(base::bytes_view control, dist::payload const& payload) {
   tail_.append(payload.head.view());
   tail_.append(payload.tail.view());
   grown(tail_.size() - before);
+  if (tail_.size() >= committed_bytes) close_tail(); // It leaves a place for push_first().
 }
 
 // A large message of a peer without fragments: one frame, the payload not copied.
@@ -114,7 +136,7 @@ void outbox::close_tail() {
   if (tail_.empty()) return;
   std::size_t const size = tail_.size();
   tail_room_ = std::min(size, tail_room_max);
-  ready_.push_back({.bytes = base::blob(std::move(tail_)), .begin = 0, .size = size});
+  ready_.push_back({.bytes = base::blob(std::move(tail_)), .begin = 0, .size = size, .starts_frame = true});
   tail_ = {};
   ready_bytes_ += size;
 }
@@ -185,6 +207,7 @@ std::span<base::bytes_view const> outbox::gather() {
 void outbox::written(std::size_t count) {
   bytes_ -= count;
   ready_bytes_ -= count;
+  first_bytes_ -= std::min(count, first_bytes_);
   while (count > 0) {
     auto& front = ready_.front();
     std::size_t const taken = std::min(count, front.size);

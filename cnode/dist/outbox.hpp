@@ -51,6 +51,8 @@ public:
   void push_raw(base::bytes_view bytes); // handshake messages and ticks
   // `sender` tells messages of one process from those of others; control and payload are canonical terms.
   void push(std::uint64_t sender, base::bytes_view control, dist::payload const& payload = {});
+  // A small message goes ahead of other senders' backlog. A sender uses this for all of its messages or for none.
+  void push_first(std::uint64_t sender, base::bytes_view control, dist::payload const& payload = {});
 
   std::size_t bytes() const { return bytes_; }
   std::uint64_t accepted() const { return accepted_; } // bytes since the start
@@ -69,6 +71,7 @@ private:
     base::blob bytes;
     std::size_t begin = 0;
     std::size_t size = 0;
+    bool starts_frame = false;
   };
   struct message {
     base::blob control;
@@ -105,6 +108,7 @@ private:
   std::size_t tail_room_ = 256; // what the last one came to: the next one begins so large
   std::deque<chunk> ready_;
   std::size_t ready_bytes_ = 0;
+  std::size_t first_bytes_ = 0; // The last message of push_first() ends this far from the front.
   std::vector<fragmented> large_;
   std::size_t turn_ = 0; // whose fragment is next
   std::uint64_t sequence_ = 0;

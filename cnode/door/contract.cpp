@@ -78,6 +78,8 @@ constexpr std::array all{
     request{"election", 2, allowed::owner, "{election, What}", "as door/election.cpp says", "status leader"},
     request{"shards", 7, allowed::owner, "{shards, Kind, Count, Hosts, Seen, [Stopping], Entities}",
             "as door/shards.cpp says"},
+    request{"entity_starts", 4, allowed::owner, "{entity_starts, Kind, Starts, [FailedKeyHash]}",
+            "ok; a host that cannot start entities gives up its shards"},
     request{"entity_losses", 4, allowed::owner, "{entity_losses, Kind, ForcedStops, AbandonedMessages}",
             "ok"},
 };

@@ -48,6 +48,18 @@ bool is_open(request const& r, etf::view whole) {
   return false;
 }
 
+bool renews_lease(etf::view request) {
+  auto const k = key_of(request);
+  if (k.arity != 2) return k.tag == "shards";
+  if (k.tag == "app") return request.element(1)->is_atom("beat");
+  return k.tag == "election" && key_of(*request.element(1)).tag == "holds";
+}
+
+bool is_renewal(etf::view message) {
+  return message.arity() == 3U && message.element(0)->is_atom("$gen_call") &&
+         renews_lease(*message.element(2));
+}
+
 } // namespace
 
 class router::behaviour : public node::server {
@@ -70,9 +82,11 @@ public:
     waiting.open(me);
     me.raw().watchers.unwatched = [this](node::watch_key const& k) { waiting.unwatched(k); };
   }
+  static node::body body_of(std::shared_ptr<behaviour> door);
   void closed() { waiting.close(); }
 
   answer handle_call(node::self me, node::caller const& from, etf::view request) override {
+    if (!me.raw().sends_first && me.raw().deputy == 0 && renews_lease(request)) start_deputy(me);
     return handle_call(me, from, request, me.node().is_owner(from.speaker));
   }
 
@@ -125,6 +139,19 @@ public:
   }
 
 private:
+  void start_deputy(node::self me) const {
+    auto& node = me.node();
+    if (node.process_count() >= node.options().limits.processes_max) return;
+    auto const deputy = std::make_shared<behaviour>(limits);
+    deputy->handlers = handlers;
+    auto const pid = node.spawn(body_of(deputy), {}, "remora:deputy/1");
+    node.set_vital(pid);
+    auto& process = *node.find_process(pid);
+    process.sends_first = true;
+    me.raw().deputy = process.id;
+    me.raw().is_for_deputy = is_renewal;
+  }
+
   // A stream begins with all that there is. Who has yet to read one is told no other, so that asking costs no more than
   // reading does.
   bool has_room_for(node::self me, etf::atom const& asker) const {
@@ -234,13 +261,16 @@ struct opening {
 
 } // namespace
 
-router::router(node::core& node, door_limits limits) : behaviour_(std::make_shared<behaviour>(limits)) {
-  auto const run = [b = behaviour_](node::self me) -> node::task<> {
+node::body router::behaviour::body_of(std::shared_ptr<behaviour> door) {
+  return [b = std::move(door)](node::self me) -> node::task<> {
     opening<behaviour> const now(*b, me);
     auto const serve = node::serve(b);
     co_await serve(me);
   };
-  node.spawn(run, "remora", "remora:init/1");
+}
+
+router::router(node::core& node, door_limits limits) : behaviour_(std::make_shared<behaviour>(limits)) {
+  node.spawn(behaviour::body_of(behaviour_), "remora", "remora:init/1");
   on("mirror", 0,
      [b = behaviour_.get()](node::self me, ticket const& to, etf::view) { return b->begin_stream(me, to); });
   on("demirror", 2, [b = behaviour_.get()](node::self me, ticket const& to, etf::view request) {

@@ -24,6 +24,8 @@
 //
 // A cast is a call whose answer nobody wants.
 //
+// The requests that renew a lease are answered by a second process, the deputy, because the first may wait for a slow peer.
+//
 // Of write, batch and calls none may be within another, but a write in calls: {error, badarg} stands there.
 // What a stream is told precedes, from the same process, the answer of everything whose version it reaches.
 #pragma once

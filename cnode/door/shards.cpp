@@ -3,10 +3,11 @@
 //   {shards, Kind, Count, Hosts, Seen, [Stopping], Entities}
 //       {ok, Version, LeaseMs, View | same} | {error, badarg}
 //   {entity_losses, Kind, ForcedStops, AbandonedMessages}
+//   {entity_starts, Kind, Starts, [FailedKeyHash]}
 //       ok | {error, badarg}
 //
 //   View = #{run | close => [{Shard, Token}], routes => [{Shard, Vm, Token}], problem => Text | none,
-//            refused | draining | successor => Boolean}
+//            refused | draining | successor => Boolean, patience => Ms}
 #include "door/answers.hpp"
 #include "door/option_terms.hpp"
 #include "door/topics.hpp"
@@ -41,6 +42,21 @@ std::optional<shard::report> read_shard_report(etf::view request, etf::pid const
   return report;
 }
 
+std::optional<shard::starts_reported> read_starts(etf::view request) {
+  auto const fields = *request.tuple<4>();
+  auto kind = read_text(fields[1]);
+  auto const starts = fields[2].unsigned_integer();
+  auto keys = fields[3].list();
+  if (!kind || !starts || !keys) return std::nullopt;
+  shard::starts_reported report{std::move(*kind), *starts};
+  while (auto const one = keys->next()) {
+    auto const hash = one->unsigned_integer();
+    if (!hash || report.failed_keys.size() >= shard::failed_keys_max) return std::nullopt;
+    report.failed_keys.push_back(*hash);
+  }
+  return report;
+}
+
 void put_grants(etf::builder& b, std::vector<shard::grant> const& all) {
   b.list(all.size());
   for (auto const& one : all) put(b, etf::tup(one.shard, one.token));
@@ -51,12 +67,13 @@ etf::term shard_answer_term(shard::answer const& a) {
   etf::builder b;
   b.tuple(4).atom("ok").unsigned_integer(a.version).integer(a.lease / std::chrono::milliseconds(1));
   if (!a.view) return b.atom("same").take();
-  put_grants(b.map(7).atom("run"), a.view->run);
+  put_grants(b.map(8).atom("run"), a.view->run);
   put_grants(b.atom("close"), a.view->close);
   b.atom("routes").list(a.view->routes.size());
   for (auto const& one : a.view->routes) put(b, etf::tup(one.shard, one.vm, one.token));
   put_text_or_none(b.nil().atom("problem"), a.view->problem);
   b.atom("draining").boolean(a.view->is_draining).atom("successor").boolean(a.view->has_successor);
+  b.atom("patience").integer(a.patience / std::chrono::milliseconds(1));
   return b.atom("refused").boolean(a.view->is_refused).take();
 }
 
@@ -71,6 +88,13 @@ void install_shards(router& requests, hosts::shards const& s) {
         s.report(std::move(*report), *from, [to](shard::answer const& a) { to.reply(shard_answer_term(a)); });
         return std::nullopt;
       });
+  requests.on("entity_starts", 4,
+              [s = hosts::shards(s)](node::self, ticket const&, etf::view request) mutable -> answer {
+                auto starts = read_starts(request);
+                if (!starts) return error("badarg");
+                s.report_starts(std::move(*starts));
+                return ok();
+              });
   requests.on("entity_losses", 4,
               [s = hosts::shards(s)](node::self, ticket const&, etf::view request) mutable -> answer {
                 auto const fields = *request.tuple<4>();

@@ -283,8 +283,17 @@ private:
 
   void check_entities() {
     std::map<std::string, node_names> by_cause;
-    for (auto const& kind : hosts_.shards.status())
+    node_names given_up;
+    for (auto const& kind : hosts_.shards.status()) {
       if (kind.problem_for >= shards_placed_within) by_cause[kind.problem].push_back(kind.kind);
+      if (kind.cannot_start) given_up.push_back(kind.kind);
+    }
+    if (!given_up.empty())
+      add(problem_kind::entities,
+          fmt::format(
+              "entities of {} fail to start on this node, so it has given their shards to other nodes",
+              name_a_few(given_up)),
+          "the VM's log has the reason; the node tries again within five minutes");
     for (auto const& [why, kinds] : by_cause)
       add(problem_kind::entities, fmt::format("entities of {} are unavailable: {}", name_a_few(kinds), why));
   }

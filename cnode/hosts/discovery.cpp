@@ -106,6 +106,7 @@ struct discoverer::shared : host {
   void dial_ahead_of_join(std::string const& peer_of_vm);
   bool is_linked_indirectly(std::string const& peer) const { return way && way->has_companion(peer); }
   bool is_hidden_companion(std::string const& peer) const { return way && way->is_hidden_companion(peer); }
+  bool runs_remora(std::string const& peer) const;
 
   template <class Request>
   bool request(done told);
@@ -414,8 +415,15 @@ void discoverer::shared::perform(std::shared_ptr<run> const& r, discovery::probe
   for (auto const& peer : node.members()) self().send({dialler_name, peer}, report, false);
 }
 
+// A source drops a pod when it begins to terminate, and it may vote and host entities for long after that.
+bool discoverer::shared::runs_remora(std::string const& peer) const {
+  return !base::vm_of_companion(peer).empty() ||
+         (way && (way->companion_of(peer) || way->has_companion(peer)));
+}
+
 // In the order of door/cluster's disconnect: `global` first, so that nobody reports a lost connection.
 void discoverer::shared::perform(std::shared_ptr<run> const& r, discovery::disconnect const& e) {
+  if (runs_remora(e.node)) return handle_later(r, discovery::disconnected{e.where, e.node, {}, true});
   if (names && etf::is_node_text(e.node)) names->keep_apart(etf::atom(e.node));
   if (e.where == side::app) {
     if (spared_app.erase(e.node) > 0) return handle_later(r, discovery::disconnected{e.where, e.node});
@@ -426,8 +434,6 @@ void discoverer::shared::perform(std::shared_ptr<run> const& r, discovery::disco
   if (node.connected(e.node)) {
     if (names) names->part(etf::atom(e.node));
     node.disconnect(e.node, "discovery");
-  } else if (is_linked_indirectly(e.node)) {
-    if (auto const companion = way->companion_of(e.node)) node.disconnect(*companion, "discovery");
   } else {
     failure = "not_connected";
   }

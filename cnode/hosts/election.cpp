@@ -163,6 +163,7 @@ struct election::shared : peer_host {
 // ---- the process
 
 void election::shared::began() {
+  self().raw().sends_first = true;
   if (wanted && !now) run_core();
 }
 
@@ -514,8 +515,12 @@ void election::shared::stand_down(Which which, ending how) {
 }
 
 base::duration election::shared::lease_left_of(std::uint64_t owner) const {
-  auto const left = now->core.name_lease_left(owner, node().now());
   auto const c = now->candidates.find(owner);
+  auto left = now->core.name_lease_left(owner, node().now());
+  // What was promised under other settings stays true.
+  if (c != now->candidates.end())
+    left = std::min(left, std::max(raft::loan_max(settings.core, c->second.name),
+                                   c->second.promised_until - node().now()));
   bool const is_revoked = gives_way && (c == now->candidates.end() || !shard::parse_name(c->second.name));
   return is_revoked ? std::min(left, leases_end_by - node().now()) : left;
 }

@@ -6,11 +6,13 @@
 
 #include <fmt/chrono.h>
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <charconv>
 #include <chrono>
 #include <limits>
+#include <sstream>
 #include <utility>
 
 namespace remora::hosts {
@@ -20,7 +22,12 @@ namespace {
 namespace json = boost::json;
 
 constexpr std::string_view term_annotation = "remora/term";
-constexpr std::string_view released_annotation = "remora/released"; // It has the term that was released.
+// It has the term that was released, and a plus sign if extended leases were running.
+constexpr std::string_view released_annotation = "remora/released";
+constexpr std::string_view silent_annotation =
+    "remora/silent"; // It has the term, and then the silent sessions.
+// Earlier releases take this for another program, and so wait for the Lease to expire.
+constexpr std::string_view released_with_horizon = "remora-handover";
 constexpr std::size_t server_message_max = 300;
 constexpr std::int64_t int32_max = std::numeric_limits<std::int32_t>::max();
 
@@ -70,6 +77,16 @@ bool has_remora_written_holder(json::object& metadata) {
   return false;
 }
 
+// Earlier releases keep the annotation when they take the Lease over, so it counts only with its own term.
+std::optional<std::vector<std::uint64_t>> read_silent_sessions(std::string const& text, raft::term term) {
+  std::istringstream in(text);
+  std::vector<std::uint64_t> sessions;
+  std::uint64_t number = 0;
+  if (!(in >> number) || number != term) return std::nullopt;
+  while (in >> number) sessions.push_back(number);
+  return in.eof() && std::ranges::is_sorted(sessions) ? std::optional(sessions) : std::nullopt;
+}
+
 raft::lease_record record_of(std::string const& body) {
   auto lease = parse_object(body);
   raft::lease_record out{.holder = string_in(object_in(lease, "spec"), "holderIdentity"),
@@ -84,8 +101,13 @@ raft::lease_record record_of(std::string const& body) {
   out.renewal = fmt::format("{} {} {}", string_in(spec, "acquireTime"), string_in(spec, "renewTime"),
                             count_in(spec, "leaseTransitions"));
   auto& metadata = object_in(lease, "metadata");
-  bool const is_marked = string_in(object_in(metadata, "annotations"), released_annotation) == term;
-  out.is_released = out.holder.empty() && out.term != 0 && (is_marked || has_remora_written_holder(metadata));
+  auto const mark = string_in(object_in(metadata, "annotations"), released_annotation);
+  out.silent_sessions =
+      read_silent_sessions(string_in(object_in(metadata, "annotations"), silent_annotation), out.term);
+  out.has_horizon = out.holder == released_with_horizon && mark == term + "+";
+  if (out.has_horizon) out.holder.clear();
+  out.is_released = out.holder.empty() && out.term != 0 &&
+                    (mark == term || out.has_horizon || has_remora_written_holder(metadata));
   return out;
 }
 
@@ -131,11 +153,15 @@ api_request kubernetes_lease::to_api(raft::lease_request const& r, std::int64_t 
   auto& annotations = object_in(object_in(lease, "metadata"), "annotations");
   annotations[term_annotation] = std::to_string(r.record.term);
   if (r.record.is_released)
-    annotations[released_annotation] = std::to_string(r.record.term);
+    annotations[released_annotation] = std::to_string(r.record.term) + (r.record.has_horizon ? "+" : "");
   else
     annotations.erase(released_annotation);
+  if (auto const& silent = r.record.silent_sessions)
+    annotations[silent_annotation] = fmt::format("{} {}", r.record.term, fmt::join(*silent, " "));
+  else
+    annotations.erase(silent_annotation);
   auto& spec = object_in(lease, "spec");
-  spec["holderIdentity"] = r.record.holder;
+  spec["holderIdentity"] = r.record.has_horizon ? released_with_horizon : r.record.holder;
   spec["leaseDurationSeconds"] = std::chrono::ceil<std::chrono::seconds>(r.record.duration).count();
   spec["renewTime"] = micro_time(unix_ms);
   if (r.acquires) {

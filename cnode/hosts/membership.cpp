@@ -211,6 +211,7 @@ void membership::shared::perform(swim::probe_beam const& e) {
   }
   if (!node().connected(e.node)) return;
   self().spawn([all = shared_from_this(), this, e](node::self me) -> node::task<> {
+    me.raw().sends_first = true;
     auto const request = make(tup(am("is_auth"), me.node().name()));
     auto const answer = co_await me.call(node::destination("net_kernel", e.node), request, vm_answer_time());
     if (answer.has_value() && me.speaker().text() == e.node)

@@ -11,6 +11,8 @@
 
 namespace remora::hosts {
 
+static_assert(shard::names_max == raft::limits{}.names_max);
+
 struct shards::shared : peer_host {
   shared(node::core& node, hosts::election e)
       : peer_host(node, "remora_shards", "remora_shard", "remora_shards:init/1"), election(std::move(e)) {}
@@ -20,6 +22,7 @@ struct shards::shared : peer_host {
   std::map<std::string, etf::pid> reporters{}; // The key is the kind.
   std::function<void(shard::answer const&)> answer_to{};
 
+  void began() override { self().raw().sends_first = true; }
   bool wants_peers() const override { return true; }
   void peer_came(std::string const&) override { handle(shard::peer_up{}); }
   void peer_went(std::string const&, std::string const&) override {}
@@ -34,9 +37,9 @@ struct shards::shared : peer_host {
     std::erase_if(reporters, [this](auto const& one) { return !run->core.is_used(one.first); });
   }
 
+  // The process looks for the next deadline after each batch of events, so a caller from outside has to rearm it.
   void handle(shard::event const& e) {
     run->handle(e, node().now(), [this](auto const& one) { perform(one); });
-    rearm();
   }
   // The election reports from the middle of its own steps, where it must not be entered again.
   void queue(shard::event e) {
@@ -49,7 +52,11 @@ struct shards::shared : peer_host {
   }
   void perform(shard::withdraw const& e) { election.withdraw(e.name, self().pid()); }
   void perform(shard::look_for const& e) { look_for(e.node); }
-  void perform(shard::answer const& e) { std::exchange(answer_to, {})(e); }
+  void perform(shard::answer e) {
+    e.patience =
+        raft::has_default_name_lease(election.settings().core) ? raft::shard_loan : election.name_lease();
+    std::exchange(answer_to, {})(e);
+  }
   void perform(shard::send const& e) {
     for (auto const& peer : e.node.empty() ? peers() : std::vector{e.node}) send_peer(peer, e.bytes);
   }
@@ -125,8 +132,14 @@ void shards::report(shard::losses_reported losses) {
   if (all_->running()) all_->queue(std::move(losses));
 }
 
+void shards::report_starts(shard::starts_reported starts) {
+  if (all_->running()) all_->queue(std::move(starts));
+}
+
 void shards::app_ended() {
-  if (all_->running()) all_->handle(shard::vm_ended{});
+  if (!all_->running()) return;
+  all_->handle(shard::vm_ended{});
+  all_->rearm();
 }
 
 std::vector<shard::kind_status> shards::status() const {

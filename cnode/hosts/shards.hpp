@@ -21,6 +21,7 @@ public:
   // `from` gets the atom `remora_shards_changed` when it should report again.
   void report(shard::report r, etf::pid const& from, std::function<void(shard::answer const&)> told);
   void report(shard::losses_reported losses);
+  void report_starts(shard::starts_reported starts);
   void app_ended();
   std::vector<shard::kind_status> status() const;
 

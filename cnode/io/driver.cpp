@@ -39,6 +39,17 @@ std::vector<std::uint8_t> address_bytes(tcp::socket const& socket) {
   auto const copy = [](auto const& bytes) { return std::vector<std::uint8_t>(bytes.begin(), bytes.end()); };
   return from.is_v4() ? copy(from.to_v4().to_bytes()) : copy(from.to_v6().to_bytes());
 }
+
+// TCP doubles its pauses, so a cut of 3.3 s would silence a connection for 6.6 s. Linux can limit them since 6.15. It then also
+// gives up sooner, unless it is told otherwise.
+void retransmit_each_second(int socket) {
+  constexpr int tcp_rto_max_ms = 44; // Older headers lack it.
+  constexpr int pause_ms = 1'000;
+  constexpr int give_up_ms = 924'600; // It is the kernel's usual time.
+  if (::setsockopt(socket, IPPROTO_TCP, tcp_rto_max_ms, &pause_ms, sizeof pause_ms) == 0)
+    ::setsockopt(socket, IPPROTO_TCP, TCP_USER_TIMEOUT, &give_up_ms, sizeof give_up_ms);
+}
+
 } // namespace
 
 // One socket. Operations in flight outlive whoever started them, hence the shared pointer.
@@ -262,6 +273,7 @@ driver::session_ptr driver::open(node::connection_id id, io::stream stream) {
   socket.non_blocking(true, ignored);
   socket.set_option(tcp::no_delay(true), ignored);
   socket.set_option(asio::socket_base::keep_alive(true), ignored);
+  retransmit_each_second(socket.native_handle());
   auto s = std::make_shared<session>(id, std::move(stream));
   sessions_.emplace(id, s);
   asio::co_spawn(context_, read_loop(s), rethrow);

@@ -21,7 +21,7 @@ constexpr auto stall_time =
 
 void core::note_congestion(peer& p, std::size_t added) {
   if (!p.stalls_at && p.wire->wire->out().bytes() > congestion_mark()) p.stalls_at = now_ + stall_time;
-  if (!p.stalls_at || running_ == nullptr) return;
+  if (!p.stalls_at || running_ == nullptr || running_->sends_first) return;
   for (auto* const sender : {running_, find_process(running_->sends_with)}) {
     if (sender == nullptr) continue;
     sender->congested_bytes += added;

@@ -404,6 +404,8 @@ bool is_ours_to_say(process const& p, etf::view message, etf::atom const& us) {
 void core::deliver(process& p, etf::term message, connection_id via, etf::atom const& speaker, bool urgent,
                    envelope const& sent) {
   if (p.dying || (!speaker.empty() && is_ours_to_say(p, message, name_))) return;
+  if (auto* const deputy = p.deputy != 0 && p.is_for_deputy(message) ? find_process(p.deputy) : nullptr)
+    return deliver(*deputy, std::move(message), via, speaker, urgent, sent);
   if (p.wants_envelopes) [[unlikely]] {
     etf::builder b;
     b.tuple(3).copy(message);
@@ -417,7 +419,12 @@ void core::deliver(process& p, etf::term message, connection_id via, etf::atom c
   }
   p.mailbox_bytes += message.size();
   (urgent ? p.urgent : p.mailbox).push_back({.message = std::move(message), .speaker = speaker});
-  if (via != 0 && mailbox_full(p)) hold_connection(p, via);
+  if (via == 0 || !mailbox_full(p)) return;
+  // The owner's connection also carries the deputy's messages, so a slow third node stops it as late as possible.
+  bool const is_spared = p.deputy != 0 && p.throttled && is_owner(speaker) &&
+                         p.mailbox_bytes <= options_.limits.connection.out.bytes_max &&
+                         p.mailbox.size() <= options_.limits.mailbox_messages_max;
+  if (!is_spared) hold_connection(p, via);
 }
 
 void core::hold_connection(process& p, connection_id via) {

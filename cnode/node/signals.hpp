@@ -12,16 +12,17 @@ send_status core::signal_to(std::string_view node, std::uint64_t sender, bool di
   auto* p = find_peer(node);
   if (p == nullptr && dial) p = want_peer(etf::atom(node));
   if (p == nullptr) return send_status::dropped;
-  if (auto const* const from =
-          running_ != nullptr && running_->id == sender ? running_ : find_process(sender);
-      from != nullptr && from->sends_with != 0)
-    sender = from->sends_with;
+  auto const* const from = running_ != nullptr && running_->id == sender ? running_ : find_process(sender);
+  if (from != nullptr && from->sends_with != 0) sender = from->sends_with;
   scratch_.clear();
   write_control(scratch_, *p);
   if (p->where != peer::state::up) return queue_signal(*p, sender, etf::view(scratch_.bytes()), payload);
   auto& out = p->wire->wire->out();
   if (out.overflown()) return send_status::dropped; // it is given up at the end of this step
-  out.push(sender, scratch_.bytes(), payload);
+  if (from != nullptr && from->sends_first)
+    out.push_first(sender, scratch_.bytes(), payload);
+  else
+    out.push(sender, scratch_.bytes(), payload);
   ++counts_.signals_out;
   ++p->wire->traffic.signals_out;
   mark_writable(*p->wire);

@@ -85,7 +85,11 @@ public:
   bool node_monitor = false;
   bool is_blocked = false;   // Another thread works for it, and may use its coroutine's variables.
   bool is_abandoned = false; // Nobody waits for its result, so it gets no more blocking work done.
-  local_id sends_with = 0; // Its signals share their order and their backpressure with this process, if any.
+  local_id sends_with = 0;  // Its signals share their order and their backpressure with this process, if any.
+  bool sends_first = false; // Its small signals overtake the data of other processes in an outbox.
+  // The messages that `is_for_deputy` selects go to that process, so that they never wait in this mailbox.
+  local_id deputy = 0;
+  bool (*is_for_deputy)(etf::view message) = nullptr;
   // These run when it ends: before its variables are destroyed, and before its links and watchers are notified.
   std::vector<std::function<void(self, etf::term const& reason)>> on_exit;
   // It receives each message as {Message, Sender, SentToName}. Sender is [] where the signal names none.

@@ -132,7 +132,7 @@ void core::machine::steer_voters() {
     return v.node == self_.node ||
            (answers(v.node, v.instance) && peers_.at(v.node).answered_round_of >= *planned_at_);
   });
-  if (!has_answered) return;
+  if (!has_answered || !is_horizon_known_to(next)) return;
   planned_at_.reset();
   install(std::move(next));
 }

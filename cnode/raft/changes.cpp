@@ -94,6 +94,7 @@ void core::machine::advance_changes() {
   configuration next;
   if (auto const wrong = find_wrong_change(change_->add, change_->node, next)) return change_ended(wrong);
   if (!can_install(next)) return change_ended(failure::no_leader);
+  if (!is_horizon_known_to(next)) return;
   change_->installed = true;
   install(std::move(next));
 }
@@ -111,7 +112,7 @@ void core::machine::mend_voters() {
     next.voters[i].instance = v.instance == 0 ? p->second.instance : 0;
     next.term = d_.term;
     ++next.version;
-    if (can_install(next)) return install(std::move(next));
+    if (can_install(next) && is_horizon_known_to(next)) return install(std::move(next));
   }
 }
 

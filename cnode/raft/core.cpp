@@ -68,6 +68,7 @@ void core::machine::on(start const& e) {
   vote_from_ = now_ + at_least(std::max(d_.promise, lease()));
   if (chooses_voters() && d_.promise == base::duration{})
     vote_from_ = now_; // A new instance has promised nothing.
+  restore_horizon();
   leaderless_since_ = now_;
   form_from_ = now_ + 2 * options_.timeout_max;
   start_lease();
@@ -94,7 +95,9 @@ void core::machine::on(stop const&) {
   // What somebody here still holds is free when the lease is over: he hears only now that he has to stop. So the
   // leader is not told to free it, be it another node or this one.
   // The same goes for an earlier start of this node, whose session lasts until the leader has confirmed ours.
-  bool const holds = client_.holds() || (!client_.has_session() && now_ < began_ + at_least(name_lease()));
+  auto const lent = has_default_name_lease(options_) ? std::max(name_lease(), shard_loan) : name_lease();
+  bool const holds =
+      client_.holds() || (!client_.has_session() && (has_horizon() || now_ < began_ + at_least(lent)));
   if (led) {
     if (!holds) desk_.leave(self_.node);
     give_way(next);
@@ -504,6 +507,7 @@ void core::machine::run_deadlines() {
   if (due(election_)) election_due();
   if (due(form_at_)) form();
   if (due(greet_)) greet_again();
+  store_horizon();
   follow_lease();
   requests_due();
   send_claims();

@@ -142,8 +142,11 @@ void core::machine::on_message(std::string const& from, wire::table const& m) {
     r = {e.node, e.token, m.term};
     if (fresh) say(name_led{e.name, e.node, e.token});
   }
-  table_ = m.to;
-  if (m.complete) forget_rows(m.term);
+  bool const is_progress = std::exchange(table_, m.to) < m.to;
+  if (m.complete) return forget_rows(m.term);
+  // The next part of a large table need not wait for a heartbeat.
+  if (is_progress && leads()) tell_table(self_.node, nullptr);
+  if (is_progress && m.all.size() > many_rows) acknowledge();
 }
 
 // What an earlier leader had said, and this one does not say again, is over.

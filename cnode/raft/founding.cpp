@@ -89,8 +89,12 @@ std::string core::machine::why_not_forming(std::size_t needed) const {
 // Nodes find each other in several steps, so it also waits until nothing has stood against it for a while.
 bool core::machine::may_form() {
   if (!is_automatic()) return true;
-  if (!clock_offset_ || !find_obstacle(founders_needed()).empty())
+  if (!clock_offset_ || !find_obstacle(founders_needed()).empty()) {
     form_from_ = std::max(form_from_, now_ + options_.timeout_max);
+    unopposed_since_.reset();
+  } else if (!unopposed_since_) {
+    unopposed_since_ = now_;
+  }
   // A confirmation is a wait already, so no second one follows it.
   if (now_ >= form_from_ && !find_unconfirmed().empty()) form_from_ = now_ + options_.heartbeat;
   return now_ >= form_from_;
@@ -166,6 +170,7 @@ void core::machine::forget_cluster() {
   table_term_ = table_ = 0;
   outgrown_term_ = 0;
   form_from_ = now_ + options_.timeout_max;
+  unopposed_since_.reset();
   say(configured{});
   for (auto const& [node, p] : peers_) post_now(node, own_hello(true));
 }

@@ -37,12 +37,17 @@ void core::machine::become_leader() {
   if (auto const l = std::exchange(left_, std::nullopt); l && l->term + 1 == d_.term)
     left.emplace(l->all.begin(), l->all.end());
   auto const overlap = lease_ ? lease_->predecessor_may_lead_for() : base::duration();
-  desk_.begin(d_.term, now_ + at_least(overlap + name_lease()), std::move(left));
+  horizon_ = std::min(horizon_, now_ + at_least(extended_lease)); // All earlier leases have begun by now.
+  auto const first_shards = left ? base::time_point() : first_shards_at();
+  desk_.begin(d_.term, std::max(horizon_, now_ + at_least(overlap + name_lease())), std::move(left));
+  desk_.delay_shards(first_shards);
   desk_.refuse_up_to(outgrown_term_);
   if (chooses_voters()) desk_.skip_tokens(draw_token_offset(limits_.name_tokens_max));
   for (auto& [node, p] : peers_) {
     p.table = 0;
     p.told = {};
+    p.streamed = 0;
+    p.horizon = {};
   }
   table_told_ = 0;
   planned_at_.reset();
@@ -64,6 +69,8 @@ void core::machine::become_leader() {
 // the next leader.
 void core::machine::stop_leading() {
   if (!leads()) return;
+  // The Lease can then be released in the way that earlier releases and other programs know.
+  if (lease_ && desk_.settled(now_) && desk_.name_count() == 0) horizon_ = {};
   promise(lease_until_);
   role_ = role::follower;
   lease_until_ = {};
@@ -112,8 +119,9 @@ void core::machine::beat() {
   leader_.round = last_round_;
   leader_.heard = now_;
   recount();
+  advance_horizon();
   desk_.expire(now_);
-  if (sure()) desk_.renew(self_.node, client_.renew(now_), options_.name_lease, now_);
+  if (sure()) desk_.renew(self_.node, client_.renew(now_), session_lease(), now_);
   auto const own = desk_.standing_of(self_.node);
   std::vector<news> told;
   client_.confirmed(d_.term, own.confirmed, own.over, own.lease, now_, told);
@@ -128,6 +136,7 @@ void core::machine::beat() {
 }
 
 void core::machine::beat_to(std::string const& node, peer& p) {
+  announce_horizon(node, p);
   wire::heartbeat h;
   h.term = d_.term;
   h.token = token_;
@@ -171,7 +180,7 @@ void core::machine::on_message(std::string const& from, wire::heartbeat_reply co
     f.priority = m.priority;
     recount();
   }
-  if (sure()) desk_.renew(from, m.renewal, options_.name_lease, now_);
+  if (sure()) desk_.renew(from, m.renewal, session_lease(), now_);
   tell_table(from, &p->second);
   after_answer();
 }
@@ -229,13 +238,19 @@ void core::machine::serve_names() {
 void core::machine::tell_table(std::string const& node, peer* p) {
   auto const has = p != nullptr ? p->table : table_;
   if (desk_.has_all(has)) return;
-  if (p != nullptr) {
-    auto const what = std::pair(has, desk_.table_version());
-    if (p->told == what && now_ < p->told_at + 2 * options_.heartbeat) return;
+  if (p == nullptr) return post(node, desk_.table_since(has));
+  auto const what = std::pair(has, desk_.table_version());
+  bool const is_in_flight = now_ < p->told_at + 2 * options_.heartbeat;
+  // In a burst of changes, repeating all unconfirmed rows with each would cost quadratic time.
+  bool const continues = is_in_flight && p->streamed > has + many_rows;
+  if (continues ? desk_.has_all(p->streamed) : is_in_flight && p->told == what) return;
+  if (!continues) {
     p->told = what;
     p->told_at = now_;
   }
-  post(node, desk_.table_since(has));
+  auto part = desk_.table_since(continues ? p->streamed : has);
+  p->streamed = part.to;
+  post(node, std::move(part));
 }
 
 void core::machine::check_tokens() {
@@ -259,11 +274,11 @@ void core::machine::check_tokens() {
 // ---- handing over
 
 bool core::machine::can_take_over(std::string const& node) const {
-  if (auto const p = peers_.find(node); lease_)
-    return p != peers_.end() && p->second.priority > 0 && answers(node, p->second.instance);
+  auto const p = peers_.find(node);
+  if (p == peers_.end() || (has_horizon() && !p->second.knows_horizons)) return false;
+  if (lease_) return p->second.priority > 0 && answers(node, p->second.instance);
   auto const f = followers_.find(node);
-  return f != followers_.end() && node != self_.node && peers_.contains(node) &&
-         is_voter(s_.config, node, f->second.instance) && f->second.priority > 0 &&
+  return f != followers_.end() && is_voter(s_.config, node, f->second.instance) && f->second.priority > 0 &&
          f->second.config == wire::stamp_of(s_.config) && now_ <= f->second.heard + options_.timeout_min;
 }
 

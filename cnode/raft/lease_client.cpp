@@ -40,8 +40,10 @@ std::optional<lease_request> lease_client::next(intent const& wanted, base::time
   if (sent_ && now >= sent_->until)
     answered({.id = sent_->id, .problem = "the API server did not answer in time"}, now);
   if (term_ != 0 && now >= until_) term_ = 0;
-  if (sent_ || now < std::max(due_, throttled_until_)) return std::nullopt;
-  auto request = must_read_ ? std::optional(lease_request{}) : decide(wanted, now);
+  wanted_ = wanted;
+  if (term_ != 0 && !must_read_ && wanted.silent_sessions != written_sessions_) due_ = now;
+  if (sent_ || now < next_request_at()) return std::nullopt;
+  auto request = must_read_ ? std::optional(lease_request{}) : decide(now);
   if (!request) {
     try_later(now);
     if (now < free_at_) due_ = std::min(due_, free_at_);
@@ -51,6 +53,8 @@ std::optional<lease_request> lease_client::next(intent const& wanted, base::time
     attempted_term_ = request->record.term;
     replaced_term_ = seen_.value_or(lease_record{}).term;
   }
+  if (request->verb != lease_verb::get) written_sessions_ = wanted.silent_sessions;
+  last_sent_at_ = now;
   sent_ = in_flight{.id = ++last_id_,
                     .verb = request->verb,
                     .at = now,
@@ -60,18 +64,27 @@ std::optional<lease_request> lease_client::next(intent const& wanted, base::time
   return request;
 }
 
+base::time_point lease_client::next_request_at() const {
+  return std::max(wanted_.reads_every ? std::min(due_, last_sent_at_ + *wanted_.reads_every) : due_,
+                  throttled_until_);
+}
+
+std::optional<base::time_point> lease_client::sent_at(std::uint64_t id) const {
+  return sent_ && sent_->id == id ? std::optional(sent_->at) : std::nullopt;
+}
+
 // Neither a pause nor a request that hangs may keep the holder from its last attempt.
 base::time_point lease_client::before_last_attempt(base::time_point wanted, base::time_point now) const {
   auto const last_attempt = until_ - last_attempt_time();
   return term_ != 0 && now < last_attempt ? std::min(wanted, last_attempt) : wanted;
 }
 
-std::optional<lease_request> lease_client::decide(intent const& wanted, base::time_point now) const {
+std::optional<lease_request> lease_client::decide(base::time_point now) const {
   if (term_ != 0) return write(identity_, term_);
-  if (!wanted.to_lead || now < abstains_until_)
+  if (!wanted_.to_lead || now < abstains_until_)
     return names_this_node() ? std::optional(write({}, won_term_)) : std::nullopt;
   if (now < free_at_) return std::nullopt;
-  return write(identity_, std::max(highest_term_ + 1, wanted.least_term));
+  return write(identity_, std::max(highest_term_ + 1, wanted_.least_term));
 }
 
 lease_request lease_client::write(std::string holder, raft::term t) const {
@@ -79,6 +92,8 @@ lease_request lease_client::write(std::string holder, raft::term t) const {
   auto const verb = record.version.empty() ? lease_verb::create : lease_verb::update;
   bool const acquires = record.term != t;
   record.is_released = holder.empty();
+  record.has_horizon = record.is_released && wanted_.has_horizon;
+  record.silent_sessions = term_ != 0 ? wanted_.silent_sessions : std::nullopt;
   record.holder = std::move(holder);
   record.term = t;
   record.duration = duration_;
@@ -102,6 +117,9 @@ void lease_client::answered(lease_answer const& a, base::time_point now) {
   if (abstains_until_ > sent.at) return; // It was released while this renewal was in flight.
   term_ = a.record.term;
   until_ = sent.at + retry_period() + renew_deadline() + last_attempt_time();
+  // A node that has seen the Lease missing takes it over early if it is deleted again before the next read.
+  if (sent.verb == lease_verb::create && expires_ != base::time_point()) doubted_until_ = now + duration_;
+  if (now >= doubted_until_) expires_ = sent.at + surely(duration_);
   due_ = sent.at + retry_period();
   pause_ = first_pause();
 }
@@ -163,7 +181,7 @@ void lease_client::poll_soon(base::time_point now) {
 }
 
 base::time_point lease_client::next_deadline() const {
-  auto const at = sent_ ? sent_->until : std::max(due_, throttled_until_);
+  auto const at = sent_ ? sent_->until : next_request_at();
   return term_ != 0 ? std::min(at, until_) : at;
 }
 

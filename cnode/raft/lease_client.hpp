@@ -31,15 +31,22 @@ public:
   struct intent {
     bool to_lead = false;
     raft::term least_term = 0;
+    std::optional<std::vector<std::uint64_t>>
+        silent_sessions{}; // The holder writes a change of these at once.
+    bool has_horizon = false;
+    std::optional<base::duration> reads_every{};
   };
   // The request that is due, if there is one. One is in flight at a time.
   std::optional<lease_request> next(intent const& wanted, base::time_point now);
   void answered(lease_answer const& a, base::time_point now);
-  void release(base::time_point now);   // The caller has stopped leading.
-  void poll_soon(base::time_point now); // The holder is probably releasing it.
+  std::optional<base::time_point> sent_at(std::uint64_t id) const; // Only the request in flight has one.
+  void release(base::time_point now);                              // The caller has stopped leading.
+  void poll_soon(base::time_point now);                            // The holder is probably releasing it.
 
   raft::term term() const { return term_; } // It is 0 unless this node holds the Lease.
   base::time_point until() const { return until_; }
+  base::time_point expires() const { return expires_; } // No other node takes it over before.
+  std::optional<lease_record> const& seen() const { return seen_; }
   raft::term replaced_term() const { return replaced_term_; } // The Lease had it before this node's.
   // A holder may have recreated a missing Lease between two reads. It notices a second deletion only at its next renewal.
   base::duration predecessor_may_lead_for() const {
@@ -67,8 +74,9 @@ private:
   base::duration first_pause() const { return retry_period() / 16; }
   base::time_point before_last_attempt(base::time_point wanted, base::time_point now) const;
 
-  std::optional<lease_request> decide(intent const& wanted, base::time_point now) const;
+  std::optional<lease_request> decide(base::time_point now) const;
   lease_request write(std::string holder, raft::term t) const;
+  base::time_point next_request_at() const;
   bool is_own(lease_record const& r) const;
   void observe(lease_record const& r, base::time_point now);
   base::duration time_to_expire(lease_record const& r) const;
@@ -89,10 +97,15 @@ private:
   raft::term attempted_term_ = 0; // The write may have succeeded without an answer.
   raft::term replaced_term_ = 0;
   base::time_point until_{};
+  base::time_point expires_{};
+  base::time_point doubted_until_{};
   base::time_point abstains_until_{};
 
   std::optional<in_flight> sent_;
   std::uint64_t last_id_ = 0;
+  base::time_point last_sent_at_{};
+  intent wanted_;
+  std::optional<std::vector<std::uint64_t>> written_sessions_;
   bool must_read_ = true;
   base::time_point due_{};
   base::time_point throttled_until_{};

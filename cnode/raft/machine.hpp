@@ -9,6 +9,7 @@
 //   autopilot.cpp which voters an automatic cluster has
 //   founding.cpp  when an automatic cluster is formed, forgotten or recovered
 //   leased.cpp    leadership by a Kubernetes Lease
+//   extension.cpp longer leases while the cluster has shards
 //   requests.cpp  what callers ask, here and from other nodes
 //
 // The disk. `d_` is what the node has decided, `s_` what its disk has. A message that says a term, a vote or
@@ -55,6 +56,8 @@ public:
 private:
   using deadline = std::optional<base::time_point>;
 
+  static constexpr std::size_t many_rows = 32; // Beyond this, the table of names is sent as a stream.
+
   struct peer {              // connected
     bool speaks = false;     // has said hello
     bool configured = false; // ..
@@ -68,7 +71,11 @@ private:
     // .. and what was sent last: from there up to which version, when.
     std::pair<std::uint64_t, std::uint64_t> told{};
     base::time_point told_at{};
+    std::uint64_t streamed = 0; // The table has been sent up to this place.
     bool is_foreign = false;
+    bool knows_horizons = false; // Earlier releases do not.
+    base::time_point horizon{};  // It has confirmed this one in this term, with the instance below.
+    std::uint64_t horizon_instance = 0;
     // These are about its answers to this node's heartbeats.
     base::time_point heard{};
     base::time_point steady_since{};
@@ -314,6 +321,26 @@ private:
   void on(lease_answer const& e);
   void on(singleton_fails const&);
   void follow_lease();
+  void learn_from_lease(lease_record const& r, base::time_point sent_at, bool is_written);
+  bool may_renew_by_reading(lease_record const& r) const;
+
+  // ---- extension.cpp
+  bool has_horizon() const { return now_ < horizon_; }
+  base::duration horizon_left() const;
+  void raise_horizon(base::duration left);
+  base::duration promise_with_horizon() const;
+  void store_horizon();
+  void restore_horizon();
+  bool is_horizon_stored() const;
+  void on_message(std::string const& from, wire::horizon const& m);
+  bool wants_extension() const;
+  void advance_horizon();
+  void announce_horizon(std::string const& node, peer const& p);
+  void on_message(std::string const& from, wire::horizon_reply const& m);
+  base::time_point horizon_known_to(voter const& v) const;
+  bool is_horizon_known_to(configuration const& c) const;
+  base::duration session_lease() const;
+  base::time_point first_shards_at() const;
 
   // ---- requests.cpp
   void on(elect const& e);
@@ -415,6 +442,7 @@ private:
   raft::term table_term_ = 0;
   std::uint64_t table_ = 0;
   base::duration name_lease_heard_{};
+  base::time_point horizon_{};
 
   // forming
   std::vector<std::string> seen_;
@@ -433,6 +461,7 @@ private:
   raft::term yielded_term_ = 0;  // It has no cluster, and has left one with this term for another.
   raft::term outgrown_term_ = 0; // Another cluster has issued tokens up to this term.
   base::time_point form_from_{};
+  deadline unopposed_since_;
   base::time_point accepted_at_{};
   base::time_point leaderless_since_{};
   base::time_point leaving_since_{};

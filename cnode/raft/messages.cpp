@@ -36,6 +36,11 @@ void reader::time(base::duration& d) {
   require(ns <= static_cast<std::uint64_t>(time_max.count()));
   d = ok() ? base::duration(static_cast<base::duration::rep>(ns)) : base::duration{};
 }
+void reader::last_time(base::duration& d) {
+  if (at_end()) return;
+  time(d);
+  require(d > base::duration());
+}
 void reader::name(std::string& t) {
   text16(t, limits_.name_bytes_max);
   require(!t.empty() && base::is_utf8(t));
@@ -102,6 +107,7 @@ void fields(auto& io, base::one<vote> auto& m) {
   io.number(m.instance);
   io.time(m.wait);
   fields(io, m.config);
+  io.last_time(m.horizon);
 }
 void fields(auto& io, base::one<heartbeat> auto& m) {
   io.term(m.term);
@@ -198,6 +204,16 @@ void fields(auto& io, base::one<names_held> auto& m) {
   io.term(m.term);
   io.list(m.all, [&](auto& name) { io.name(name); });
 }
+void fields(auto& io, base::one<horizon> auto& m) {
+  io.term(m.term);
+  io.time(m.left);
+  io.number(m.mark);
+}
+void fields(auto& io, base::one<horizon_reply> auto& m) {
+  io.term(m.term);
+  io.number(m.instance);
+  io.number(m.mark);
+}
 
 template <std::size_t I = 0>
 void read_kind(reader& r, std::size_t kind, body& out) {
@@ -229,7 +245,8 @@ bool is_for_voters(body const& b) {
   return std::holds_alternative<ask_vote>(b) || std::holds_alternative<vote>(b) ||
          std::holds_alternative<heartbeat>(b) || std::holds_alternative<timeout_now>(b) ||
          std::holds_alternative<names_held>(b) || std::holds_alternative<claims_reply>(b) ||
-         std::holds_alternative<grants>(b) || std::holds_alternative<table>(b);
+         std::holds_alternative<grants>(b) || std::holds_alternative<table>(b) ||
+         std::holds_alternative<horizon>(b);
 }
 
 std::string write(envelope const& e) {
@@ -296,6 +313,8 @@ std::string describe(body const& b) {
           [](accept const& m) { return fmt::format("accept {} {}", m.ballot.number, m.ballot.node); },
           [](accepted const& m) { return fmt::format("accepted {} {}", m.ballot.number, m.ballot.node); },
           [](names_held const& m) { return fmt::format("names_held term {} {}", m.term, m.all.size()); },
+          [](horizon const& m) { return fmt::format("horizon term {}", m.term); },
+          [](horizon_reply const& m) { return fmt::format("horizon_reply term {}", m.term); },
       },
       b);
 }

@@ -9,6 +9,7 @@
 //   hello                       both ways when a connection opens; answers it; tells a newer configuration
 //   ask_vote, vote              an election; pre: only whether there could be one (thesis, 9.6)
 //   heartbeat, heartbeat_reply  the leader to all nodes that take part, and back (lease, check-quorum, names)
+//   horizon, horizon_reply      how long extended leases may last (extension.cpp); earlier releases drop both
 //   timeout_now                 from the leader to the node that it hands over to (thesis, 3.10)
 //   names_held                  before that: all names that somebody holds, so that the others can be given at once
 //   leave                       the last word of a node that stops
@@ -63,6 +64,7 @@ struct vote {
   std::uint64_t instance = 0;
   base::duration wait{};                 // refused, because it hears its leader: for so long
   std::optional<configuration> config{}; // refused, because this one is newer
+  base::duration horizon{};              // It is left out if it is 0.
   friend bool operator==(vote const&, vote const&) = default;
 };
 
@@ -201,9 +203,22 @@ struct names_held {
   friend bool operator==(names_held const&, names_held const&) = default;
 };
 
+struct horizon {
+  raft::term term = 0;
+  base::duration left{};
+  std::uint64_t mark = 0; // It is the horizon on the leader's clock.
+  friend bool operator==(horizon const&, horizon const&) = default;
+};
+struct horizon_reply {
+  raft::term term = 0;
+  std::uint64_t instance = 0;
+  std::uint64_t mark = 0; // It is 0 until the horizon is on disk.
+  friend bool operator==(horizon_reply const&, horizon_reply const&) = default;
+};
+
 using body = std::variant<hello, ask_vote, vote, heartbeat, heartbeat_reply, timeout_now, leave, request,
                           request_reply, claims, claims_reply, grants, table, prepare, promise, refused,
-                          accept, accepted, names_held>;
+                          accept, accepted, names_held, horizon, horizon_reply>;
 struct envelope {
   std::uint64_t cluster = 0; // of the sender; 0: it has none
   wire::body body;
@@ -229,6 +244,9 @@ public:
   void term(raft::term t) { number(t); }
   void token(std::uint64_t t) { number(t); }
   void time(base::duration d) { number(d.count() < 0 ? 0U : static_cast<std::uint64_t>(d.count())); }
+  void last_time(base::duration d) {
+    if (d > base::duration()) time(d);
+  }
   void name(std::string const& t) { text16(t); }
   void node(std::string const& t) { text16(t); }
   void node_or_none(std::string const& t) { text16(t); }
@@ -239,7 +257,8 @@ public:
   reader(std::string_view bytes, limits const& l) : field_reader(bytes), limits_(l) {}
   void term(raft::term& t); // none beyond the limit
   void token(std::uint64_t& t);
-  void time(base::duration& d); // none below zero, none above an hour
+  void time(base::duration& d);      // none below zero, none above an hour
+  void last_time(base::duration& d); // The message may end before it.
   void name(std::string& t);
   void node(std::string& t);
   void node_or_none(std::string& t);

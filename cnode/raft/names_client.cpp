@@ -46,11 +46,9 @@ void name_client::led(raft::term t) {
   batch_.reset();
   gone_.clear(); // the new one has never known of them
   dirty_.clear();
-  for (auto& [owner, o] : owners_) {
-    dirty_.insert(owner);
-    o.again_from = {};
-  }
-  find_next_lapse();
+  refused_.clear();
+  for (auto const& [owner, o] : owners_) dirty_.insert(owner);
+  find_carried_lapse();
 }
 
 void name_client::forget_leader() { led(0); }
@@ -87,7 +85,14 @@ void name_client::confirmed(raft::term t, wire::session const& s, bool over, bas
   auto const until = sent->second + surely(lease);
   renewals_.erase(renewals_.begin(), std::next(sent));
   if (until > now && (!until_ || until > *until_)) until_ = until;
-  find_next_lapse();
+}
+
+bool name_client::has_session_besides(raft::term t, std::vector<std::uint64_t> const& sorted) const {
+  return until_ && t == term_ && !std::ranges::binary_search(sorted, session_);
+}
+
+void name_client::prolong(base::time_point until) {
+  if (until_) until_ = std::max(*until_, until);
 }
 
 // The leader forgets what it knew of the session before: everybody is claimed anew.
@@ -100,16 +105,16 @@ void name_client::end_session(std::vector<news>& out) {
   for (auto const owner : std::set(holding_))
     if (auto& o = owners_.at(owner); o.term == term_) lose(owner, o, out);
   dirty_.clear();
+  refused_.clear();
   for (auto const& [owner, o] : owners_) dirty_.insert(owner);
-  find_next_lapse();
 }
 
 void name_client::lapse(base::time_point now, std::vector<news>& out) {
-  if (!next_lapse_ || now < *next_lapse_) return;
+  if (auto const due = next_deadline(); !due || now < *due) return;
   if (until_ && *until_ <= now) end_session(out);
   for (auto const owner : std::set(holding_))
     if (auto& o = owners_.at(owner); until_of(o) <= now) lose(owner, o, out);
-  find_next_lapse();
+  find_carried_lapse();
 }
 
 void name_client::lose(std::uint64_t owner, owner_state& o, std::vector<news>& out) {
@@ -120,9 +125,11 @@ void name_client::lose(std::uint64_t owner, owner_state& o, std::vector<news>& o
   out.emplace_back(name_lost{owner, o.name});
 }
 
-void name_client::find_next_lapse() {
-  next_lapse_ = until_;
-  for (auto const owner : holding_) next_lapse_ = base::earliest(next_lapse_, until_of(owners_.at(owner)));
+void name_client::find_carried_lapse() {
+  carried_lapse_.reset();
+  for (auto const owner : holding_)
+    if (auto const& o = owners_.at(owner); o.term != term_ || !until_)
+      carried_lapse_ = base::earliest(carried_lapse_, o.until);
 }
 
 base::duration name_client::left(std::uint64_t owner, base::time_point now) const {
@@ -141,15 +148,13 @@ std::optional<wire::claims> name_client::next_batch(base::time_point now, base::
     batch_->at = now;
     return batch_->what;
   }
+  for (; !refused_.empty() && refused_.begin()->first <= now; refused_.erase(refused_.begin()))
+    dirty_.insert(refused_.begin()->second);
   wire::claims out{term_, session_, last_batch_ + 1, {}};
   std::size_t bytes = 0;
   for (auto at = dirty_.begin(); at != dirty_.end() && bytes < limits_.message_bytes_max / 2;) {
     auto const owner = *at;
     if (auto const o = owners_.find(owner); o != owners_.end()) {
-      if (o->second.again_from > now) {
-        ++at;
-        continue;
-      }
       auto const what = o->second.token != 0 ? wire::claim::kind::hold : wire::claim::kind::want;
       out.all.push_back({what, owner, o->second.token, o->second.name});
     } else if (auto const g = gone_.find(owner); g != gone_.end()) {
@@ -177,15 +182,11 @@ void name_client::answered(wire::claims_reply const& r, base::time_point now, st
     auto const at = owners_.find(c.owner);
     if (at == owners_.end()) continue;
     auto& o = at->second;
-    if (r.all[i] == wire::verdict::full) {
-      o.again_from = now + full_pause;
-      dirty_.insert(c.owner);
-    }
+    if (r.all[i] == wire::verdict::full) refused_.emplace(now + full_pause, c.owner);
     bool const still = c.what == wire::claim::kind::hold && o.token == c.token;
     if (still && r.all[i] == wire::verdict::taken) o.term = term_;
     if (still && r.all[i] == wire::verdict::refused) lose(c.owner, o, out);
   }
-  find_next_lapse();
 }
 
 // Only what belongs to this session, which goes on: a grant of an earlier one may have been given on.
@@ -214,6 +215,8 @@ void name_client::give_up(std::vector<news>& out) {
   ++session_;
 }
 
-std::optional<base::time_point> name_client::next_deadline() const { return next_lapse_; }
+std::optional<base::time_point> name_client::next_deadline() const {
+  return base::earliest(until_, carried_lapse_);
+}
 
 } // namespace remora::raft

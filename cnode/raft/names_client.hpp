@@ -36,6 +36,9 @@ public:
   wire::session renew(base::time_point now); // sent now
   void confirmed(raft::term t, wire::session const& s, bool over, base::duration lease, base::time_point now,
                  std::vector<news>& out);
+  // The session goes on with the leader of this term, and is none of these.
+  bool has_session_besides(raft::term t, std::vector<std::uint64_t> const& sorted) const;
+  void prolong(base::time_point until);
   std::optional<wire::claims> next_batch(base::time_point now, base::duration pause);
   void answered(wire::claims_reply const& r, base::time_point now, std::vector<news>& out);
   void granted(wire::grants const& g, base::time_point now, std::vector<news>& out);
@@ -58,11 +61,10 @@ public:
 private:
   struct owner_state {
     std::string name;
-    std::uint64_t token = 0;       // that it holds; 0: it waits
-    std::uint64_t lost = 0;        // tokens up to here are not taken
-    raft::term term = 0;           // of the leader under which it holds
-    base::time_point until{};      // as long as the leader of now has confirmed nothing
-    base::time_point again_from{}; // the leader had no room
+    std::uint64_t token = 0;  // that it holds; 0: it waits
+    std::uint64_t lost = 0;   // tokens up to here are not taken
+    raft::term term = 0;      // of the leader under which it holds
+    base::time_point until{}; // as long as the leader of now has confirmed nothing
   };
   struct sent_batch {
     wire::claims what;
@@ -71,7 +73,7 @@ private:
 
   void end_session(std::vector<news>& out);
   void lose(std::uint64_t owner, owner_state& o, std::vector<news>& out);
-  void find_next_lapse();
+  void find_carried_lapse();
   base::time_point until_of(owner_state const& o) const;
 
   limits limits_;
@@ -79,6 +81,8 @@ private:
   std::map<std::uint64_t, std::string> gone_; // withdrawn, and the leader does not know
   std::set<std::uint64_t> dirty_;             // the leader does not know how they are
   std::set<std::uint64_t> holding_;
+  std::multimap<base::time_point, std::uint64_t>
+      refused_;         // The leader had no room, so they are claimed again then.
   raft::term term_ = 0; // of the leader; 0: none yet
   std::uint64_t session_;
   std::uint64_t sequence_ = 0;
@@ -86,7 +90,7 @@ private:
   std::deque<std::pair<std::uint64_t, base::time_point>> renewals_;
   std::uint64_t last_batch_ = 0;
   std::optional<sent_batch> batch_;
-  std::optional<base::time_point> next_lapse_;
+  std::optional<base::time_point> carried_lapse_; // No lease of an earlier leader ends before this.
 };
 
 } // namespace remora::raft

@@ -37,7 +37,27 @@ void name_desk::renew(std::string const& node, wire::session const& renewal, bas
   }
   s.sequence = renewal.sequence;
   s.lease = lease;
-  s.until = now + lease;
+  s.until = std::max(s.until, now + lease); // An earlier renewal may have been for longer.
+  s.silent_from = now + lease / 2;
+  s.is_revoked = false;
+}
+
+std::optional<std::vector<std::uint64_t>> name_desk::silent_sessions(base::time_point now) const {
+  if (!needs_revocation_) return std::nullopt;
+  std::vector<std::uint64_t> ids;
+  for (auto const& [node, s] : sessions_)
+    if (!s.over && now >= s.silent_from) ids.push_back(s.id);
+  std::ranges::sort(ids);
+  return ids;
+}
+
+void name_desk::revoked(std::vector<std::uint64_t> const& sessions, base::duration lease,
+                        base::time_point now) {
+  for (auto& [node, s] : sessions_) {
+    if (s.is_revoked || now < s.silent_from || !std::ranges::binary_search(sessions, s.id)) continue;
+    s.is_revoked = true;
+    s.until = std::max(s.until, now + lease);
+  }
 }
 
 bool name_desk::holds_any(std::string const& node, node_session const& s) const {
@@ -65,7 +85,7 @@ void name_desk::expire(base::time_point now) {
 }
 
 void name_desk::expire(std::string const& node, node_session& s, base::time_point now) {
-  if (s.over || s.id == 0 || s.until > now) return;
+  if (s.over || s.id == 0 || s.until > now || (needs_revocation_ && !s.is_revoked)) return;
   close(node, s);
   s.over = true;
 }
@@ -135,6 +155,7 @@ wire::verdict name_desk::keep(std::string const& node, node_session& s, wire::cl
       tokens_.contains(c.token) || s.owners.size() >= limits_.campaigns_max)
     return wire::verdict::refused;
   forget_owner(node, s, c.owner);
+  s.until = std::max(s.until, settles_); // The earlier leader's lease may be longer than this one's.
   auto& n = names_[c.name];
   n.holder = candidate{node, c.owner};
   n.token = c.token;
@@ -172,12 +193,13 @@ void name_desk::release(std::string const& name) {
   n.confirmed = false;
   n.told.reset();
   if (left_) left_->erase(name); // who had it has said that it has it no more
+  if (!told_settled_ && !left_ && released_.size() < limits_.names_max) released_.insert(name);
   if (!n.waiting.empty()) offer(name);
   write_row(name, {}, 0);
 }
 
 void name_desk::offer(std::string const& name) {
-  bool const may_be_held = told_settled_ ? false : !left_ || left_->contains(name);
+  bool const may_be_held = !told_settled_ && (left_ ? left_->contains(name) : !released_.contains(name));
   (may_be_held ? later_ : free_).insert(name);
 }
 
@@ -196,10 +218,15 @@ void name_desk::give(base::time_point now) {
     ++version_; // the table is complete: that is news
     free_.merge(later_);
     left_.reset();
+    released_.clear();
   }
-  while (!free_.empty() && !exhausted()) {
-    auto const name = *free_.begin();
-    free_.erase(free_.begin());
+  for (auto at = free_.begin(); at != free_.end() && !exhausted();) {
+    if (now < shards_from_ && at->starts_with(shard_prefix)) {
+      at = free_.lower_bound(std::string(shard_prefix) + '\xff'); // No name has this byte.
+      continue;
+    }
+    auto const name = *at;
+    at = free_.erase(at);
     auto& n = names_.at(name);
     n.holder = n.waiting.front();
     n.waiting.pop_front();

@@ -46,6 +46,12 @@ public:
   // Tokens of these terms are not taken over from an earlier leader.
   void refuse_up_to(raft::term t) { refused_term_ = t; }
   bool has_refused_tokens() const;
+  void delay_shards(base::time_point until) { shards_from_ = until; }
+
+  // From now on, nodes may renew by reading the Kubernetes Lease, so a session ends only after it has been revoked there.
+  void require_revocation() { needs_revocation_ = true; }
+  std::optional<std::vector<std::uint64_t>> silent_sessions(base::time_point now) const; // They are sorted.
+  void revoked(std::vector<std::uint64_t> const& sessions, base::duration lease, base::time_point now);
 
   void renew(std::string const& node, wire::session const& renewal, base::duration lease,
              base::time_point now);
@@ -114,6 +120,8 @@ private:
     bool over = false;
     base::duration lease{};
     base::time_point until{};
+    base::time_point silent_from{};
+    bool is_revoked = false;
     std::map<std::uint64_t, std::string> owners{}; // their names
     std::optional<wire::claims_reply> answered{};  // to the last batch
   };
@@ -139,7 +147,10 @@ private:
   raft::term term_ = 0;
   raft::term refused_term_ = 0;
   base::time_point settles_{};
+  base::time_point shards_from_{};
+  bool needs_revocation_ = false;
   bool told_settled_ = false;
+  name_set released_; // Until it is settled, only these names and those not in `left_` are known to be free.
   std::uint64_t given_ = 0;
   std::map<std::string, held_name> names_;
   std::map<std::string, node_session> sessions_;

@@ -9,7 +9,8 @@
 namespace remora::raft {
 
 base::duration core::machine::patience() const {
-  return std::max(8 * options_.timeout_max, options_.name_lease + 2 * options_.timeout_max);
+  return std::max(8 * options_.timeout_max,
+                  std::max(options_.name_lease, horizon_left()) + 2 * options_.timeout_max);
 }
 
 bool core::machine::refuse_request(request_id id) {

@@ -42,6 +42,15 @@ std::optional<wrong_option> find_wrong_time(options const& o) {
 
 } // namespace
 
+bool has_default_name_lease(options const& o) {
+  return !o.is_name_lease_given && o.name_lease == options{}.name_lease;
+}
+
+base::duration loan_max(options const& o, std::string_view name) {
+  if (!has_default_name_lease(o)) return base::duration::max();
+  return name.starts_with(shard_prefix) ? shard_loan : o.name_lease;
+}
+
 std::vector<base::setting> settings_of(options& o) {
   constexpr double time_max = 3'600;
   constexpr base::setting::range some{0, limits{}.voters_max};
@@ -90,8 +99,10 @@ std::vector<base::setting> settings_of(options& o) {
        .zero = "three fifths of the minimum election timeout"},
       {.key = "name_lease",
        .at = &o.name_lease,
-       .help = "Duration of the lease on a named election after each heartbeat",
-       .fits = {0.004, time_max}},
+       .help = "Duration of the lease on a named election after each heartbeat; unless it is set, a cluster "
+               "with entities uses 7 s",
+       .fits = {0.004, time_max},
+       .is_given = &o.is_name_lease_given},
       {.key = "priority",
        .at = &o.priority,
        .help = "Leadership priority; higher values are preferred",

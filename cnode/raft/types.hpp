@@ -79,8 +79,19 @@ struct options {
   std::string kubernetes_lease{};     // If it is set, the holder of this Lease leads (leased.cpp).
   base::duration kubernetes_lease_duration = std::chrono::seconds(15);
   bool leaving = false; // This is no setting: the node drains or stops, and wants to give up its vote.
+  bool is_name_lease_given = false;
   friend bool operator==(options const&, options const&) = default;
 };
+
+// With the default name_lease, sessions are longer while the cluster has shards (extension.cpp). After a cut of 3 s, TCP takes
+// another second to retransmit, and an election follows.
+inline constexpr std::string_view shard_prefix = "$remora/shard/";
+inline constexpr base::duration extended_lease = std::chrono::seconds(7);
+// The VM gets only this much of it at a time, so that the shards of a VM that hangs move sooner. It outlasts a stall of 3 s.
+inline constexpr base::duration shard_loan = std::chrono::seconds(4);
+
+bool has_default_name_lease(options const& o);
+base::duration loan_max(options const& o, std::string_view name); // No holder of the name is promised more.
 
 inline bool chooses_voters(options const& o) { return o.cluster_size > 0 || !o.kubernetes_lease.empty(); }
 
@@ -145,6 +156,9 @@ struct lease_record {
   std::string document{};   // The core hands it back with an update, and does not read it.
   std::string renewal{};    // It changes with each renewal, and the core only compares it.
   bool is_released = false; // The holder itself has emptied `holder`.
+  bool has_horizon = false; // It was released while extended leases were running.
+  // If this is set, all other sessions of the term may renew themselves by reading the Lease (leased.cpp).
+  std::optional<std::vector<std::uint64_t>> silent_sessions{};
 };
 enum class lease_verb : std::uint8_t { get, create, update };
 enum class lease_outcome : std::uint8_t { failed, found, missing, conflict };

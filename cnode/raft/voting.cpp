@@ -134,6 +134,7 @@ void core::machine::on_message(std::string const& from, wire::ask_vote const& m)
     out.config = s_.config;
     return post(from, out);
   }
+  out.horizon = horizon_left();
   if (m.pre) {
     out.granted = m.term > d_.term;
     return post(from, out);
@@ -169,6 +170,7 @@ void core::machine::on_message(std::string const& from, wire::vote const& m) {
   }
   if (!campaign_ || campaign_->pre != m.pre || campaign_->term != m.asked) return;
   if (m.granted) {
+    if (!m.pre) raise_horizon(m.horizon);
     campaign_->granted.insert(from);
     return count_votes();
   }

@@ -1,5 +1,7 @@
 #include "shard/core.hpp"
 
+#include "base/overload.hpp"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -81,13 +83,25 @@ void core::on(peer_up const&, effects&) {
 void core::on(message const& e, effects& out) {
   auto const body = wire::read(e.bytes);
   if (!body) return;
-  if (auto const* const census = std::get_if<wire::census>(&*body)) {
-    if (auto const found = kinds_.find(census->kind); found != kinds_.end())
-      found->second.table.set_entities(e.node, census->entities);
-  } else if (e.node == leader_.node) {
-    auto const& assignment = std::get<wire::assignment>(*body);
-    if (auto* const own = change_holder(assignment.kind)) own->assigned(assignment, now_, out);
-  }
+  auto const found = kinds_.find(std::visit([](auto const& m) { return m.kind; }, *body));
+  if (found == kinds_.end()) return;
+  auto& state = found->second;
+  bool const is_from_leader = e.node == leader_.node;
+  std::visit(base::overload{[&](wire::census const& m) { state.table.set_entities(e.node, m.entities); },
+                            [&](wire::starts const& m) {
+                              if (state.table.is_on_trial(e.node) != m.record.is_on_trial)
+                                state.has_changed = true;
+                              state.table.set_starts(e.node, m.record);
+                            },
+                            [&](wire::deploy const& m) {
+                              state.rollout.adopt(m.first_new_token, std::chrono::milliseconds(m.left_ms),
+                                                  now_);
+                            },
+                            [&](wire::assignment const& m) {
+                              if (auto* const own = is_from_leader ? change_holder(m.kind) : nullptr)
+                                own->assigned(m, now_, out);
+                            }},
+             *body);
 }
 
 // ---- the VM
@@ -125,7 +139,22 @@ std::optional<std::string> core::find_refusal(report const& r) const {
       std::ranges::count_if(kinds_, [](auto const& one) { return one.second.holder.has_value(); });
   if (!is_used(r.kind) && std::cmp_greater_equal(used, kinds_max))
     return fmt::format("a VM may use {} kinds of entities", kinds_max);
+  auto const known = kinds_.find(r.kind);
+  bool const is_new = known == kinds_.end() || (known->second.table.empty() && !known->second.holder);
+  if (r.hosts && is_new && names_in_use() + r.count + 1 > names_max)
+    return fmt::format("its {} shards do not fit into the cluster's {} named elections beside the shards and "
+                       "hosts of the other entities; use fewer shards",
+                       r.count, names_max);
   return std::nullopt;
+}
+
+std::size_t core::names_in_use() const {
+  std::size_t names = 0;
+  for (auto const& [kind, state] : kinds_) {
+    auto const own = state.holder ? state.holder->count() + std::size_t{1} : 0;
+    names += std::max(own, state.table.count() + state.table.hosts().size());
+  }
+  return names;
 }
 
 void core::on(vm_ended const&, effects& out) {
@@ -134,6 +163,10 @@ void core::on(vm_ended const&, effects& out) {
 
 void core::on(losses_reported const& e, effects&) {
   if (is_used(e.kind)) kinds_.at(e.kind).losses = e.losses;
+}
+
+void core::on(starts_reported const& e, effects&) {
+  if (auto* const own = change_holder(e.kind)) own->reported(e, now_);
 }
 
 void core::end_holder(kind_state& state, effects& out) {
@@ -155,18 +188,30 @@ void core::reconcile(std::string const& kind, kind_state& state, effects& out) {
   if (state.holder && state.holder->has_expired(now_)) end_holder(state, out);
   state.has_changed = false;
   state.table.settle();
+  if (state.holder) state.table.set_starts(node_, state.holder->starts());
+  follow_rollout(kind, state, out);
   if (leader_.node == node_) plan(kind, state, out);
   if (!state.holder) return;
   state.holder->reconcile(state.table, obstacle(), now_, out);
+  if (state.table.is_on_trial(node_) && !state.holder->starts().is_on_trial) state.has_changed = true;
   if (leader_release_ == leader_release::unknown && !leader_.node.empty() && leader_.node != node_) {
     leader_release_ = leader_release::asked;
     out.emplace_back(look_for{leader_.node});
   }
 }
 
+void core::follow_rollout(std::string const& kind, kind_state& state, effects& out) {
+  bool const leads = leader_.node == node_;
+  if (!state.rollout.observe(state.table, node_, leads, now_) || !leads) return;
+  if (auto const deploy = state.rollout.current(now_)) {
+    auto const left_ms = static_cast<std::uint32_t>((deploy->ends - now_) / std::chrono::milliseconds(1));
+    out.emplace_back(send{{}, wire::write(wire::deploy{kind, deploy->first_new_token, left_ms})});
+  }
+}
+
 void core::plan(std::string const& kind, kind_state& state, effects& out) {
   if (!state.planner) state.planner.emplace(kind, leader_.expected_hosts, led_since_ + leader_.name_lease);
-  for (auto const& [node, assignment] : state.planner->plan(state.table, now_)) {
+  for (auto const& [node, assignment] : state.planner->plan(state.table, now_, state.rollout.current(now_))) {
     if (node != node_)
       out.emplace_back(send{node, wire::write(assignment)});
     else if (state.holder)

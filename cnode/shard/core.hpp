@@ -31,6 +31,7 @@ private:
     shard::table table{};
     std::optional<shard::planner> planner{};
     std::optional<shard::holder> holder{};
+    shard::rollout rollout{};
     shard::losses losses{};
     bool has_changed = false; // The table changes a row at a time, so the work waits for the next tick.
   };
@@ -49,9 +50,12 @@ private:
   void on(report const& e, effects& out);
   void on(vm_ended const&, effects& out);
   void on(losses_reported const& e, effects& out);
+  void on(starts_reported const& e, effects& out);
 
   holder* change_holder(std::string const& kind);
   std::optional<std::string> find_refusal(report const& r) const;
+  std::size_t names_in_use() const;
+  void follow_rollout(std::string const& kind, kind_state& state, effects& out);
   std::optional<base::time_point> deadline_of(kind_state const& state) const;
   void reconcile(std::string const& kind, kind_state& state, effects& out);
   void plan(std::string const& kind, kind_state& state, effects& out);

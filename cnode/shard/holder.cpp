@@ -13,7 +13,6 @@ namespace {
 constexpr auto silence_min = std::chrono::seconds(2);
 // A campaign ends only by time, because a message that ended it could overtake its grant.
 constexpr auto assignment_lifetime = std::chrono::seconds(1);
-constexpr auto census_delay = std::chrono::seconds(2);
 
 } // namespace
 
@@ -38,7 +37,8 @@ void holder::reported(report const& r, base::time_point now, effects& out) {
   last_ = r;
   is_awake_ = true;
   if (!r.hosts) withdraw_host(out);
-  if (r.hosts && !std::exchange(is_campaigning_, true)) out.emplace_back(campaign{host_name()});
+  if (r.hosts && !fitness_.is_resting() && !std::exchange(is_campaigning_, true))
+    out.emplace_back(campaign{host_name()});
   std::set const stopping(r.stopping.begin(), r.stopping.end());
   release_if(
       [&](number shard, shard_state const& s) {
@@ -62,7 +62,10 @@ void holder::assigned(wire::assignment const& a, base::time_point now, effects& 
 // A shard that is won again after a loss stays lost, because its old processes may still run.
 void holder::held(election_name const& name, std::uint64_t token) {
   if (name.count != last_.count) return;
-  if (name.vm == last_.vm) is_host_ = is_campaigning_ && token != 0;
+  if (name.vm == last_.vm) {
+    is_host_ = is_campaigning_ && token != 0;
+    if (starts().is_on_trial) census_at_ = base::time_point(); // The leader has to know before it rebalances.
+  }
   auto const found = shards_.find(name.shard);
   if (!name.vm.empty() || found == shards_.end()) return;
   auto& s = found->second;
@@ -96,15 +99,14 @@ void holder::release_all(effects& out) {
 }
 
 void holder::peer_came(base::time_point now) {
-  if (last_.entities != 0) census_at_ = now + census_delay;
+  if (last_.entities != 0 || starts() != start_record{}) census_at_ = now + census_delay;
 }
 
 void holder::reconcile(table const& rows, std::string const& obstacle, base::time_point now, effects& out) {
+  fitness_.judge(rows.hosts_besides(last_.vm), last_.entities, now);
+  if (fitness_.is_resting()) withdraw_host(out);
   advance_shards(rows, now, out);
-  if (census_at_ && now >= *census_at_) {
-    census_at_.reset();
-    out.emplace_back(send{{}, wire::write(wire::census{last_.kind, last_.entities})});
-  }
+  send_census(now, out);
   auto next = make_view(rows, obstacle);
   if (next == view_) return;
   if (view_.problem.empty()) problem_since_ = now;
@@ -114,15 +116,26 @@ void holder::reconcile(table const& rows, std::string const& obstacle, base::tim
   if (!std::exchange(is_awake_, true)) out.emplace_back(wake{last_.kind});
 }
 
+void holder::send_census(base::time_point now, effects& out) {
+  if (!census_at_ && starts() != told_starts_) census_at_ = now + census_delay;
+  if (!census_at_ || now < *census_at_) return;
+  census_at_.reset();
+  told_starts_ = starts();
+  out.emplace_back(send{{}, wire::write(wire::census{last_.kind, last_.entities})});
+  out.emplace_back(send{{}, wire::write(wire::starts{last_.kind, told_starts_})});
+}
+
 // A shard runs only once the table shows it. The table is ordered, so it then also shows every older shard of another count.
 void holder::advance_shards(table const& rows, base::time_point now, effects& out) {
   bool const may_run = is_host_ && rows.count() == last_.count;
+  first_campaign_ends_.reset();
   for (auto& [shard, s] : shards_) {
     auto const* const owner = rows.owner(shard);
     if (!may_run || (s.phase == phase::wanted && now >= s.wanted_until))
       s.phase = std::max(s.phase, phase::closing);
     else if (s.phase == phase::won && owner != nullptr && owner->token == s.token && !rows.has_mixed_counts())
       s.phase = phase::running;
+    if (s.phase == phase::wanted) first_campaign_ends_ = base::earliest(first_campaign_ends_, s.wanted_until);
   }
   release_if([](number, shard_state const& s) { return s.phase >= phase::closing && s.last_run_in == 0; },
              out);
@@ -163,10 +176,9 @@ answer holder::answer(report const& r) {
 }
 
 base::time_point holder::next_deadline() const {
-  auto first = std::min(expires_, census_at_.value_or(expires_));
-  for (auto const& [shard, s] : shards_)
-    if (s.phase == phase::wanted) first = std::min(first, s.wanted_until);
-  return first;
+  auto const first =
+      base::earliest(census_at_, base::earliest(first_campaign_ends_, fitness_.next_deadline()));
+  return std::min(expires_, first.value_or(expires_));
 }
 
 std::vector<lease> holder::leased() const {
@@ -180,6 +192,7 @@ void holder::complete(kind_status& status, base::time_point now) const {
   if (status.count == 0) status.unowned = status.count = last_.count;
   for (auto& host : status.hosts)
     if (host.vm == last_.vm) host.entities = last_.entities;
+  status.cannot_start = fitness_.is_resting();
   status.problem = view_.problem;
   if (!view_.problem.empty()) status.problem_for = now - problem_since_;
 }

@@ -4,6 +4,7 @@
 // that the VM was given has run out. So a VM that hangs, a lost connection and a crashed process are one case.
 #pragma once
 
+#include "shard/fitness.hpp"
 #include "shard/messages.hpp"
 #include "shard/table.hpp"
 
@@ -26,6 +27,7 @@ public:
   bool has_expired(base::time_point now) const { return now >= expires_; }
 
   void reported(report const& r, base::time_point now, effects& out);
+  void reported(starts_reported const& e, base::time_point now) { fitness_.record(e, now); }
   void assigned(wire::assignment const& a, base::time_point now, effects& out);
   void held(election_name const& name, std::uint64_t token);
   void campaign_failed(election_name const& name, effects& out);
@@ -39,6 +41,8 @@ public:
   shard::answer answer(report const& r);
 
   base::time_point next_deadline() const;
+  number count() const { return last_.count; }
+  start_record starts() const { return fitness_.summary(); }
   std::vector<lease> leased() const;
   void complete(kind_status& status, base::time_point now) const;
 
@@ -62,6 +66,7 @@ private:
   std::string shard_name(number shard) const { return to_text({last_.kind, last_.count, shard}); }
   void release_if(auto const& is_done, effects& out);
   void advance_shards(table const& rows, base::time_point now, effects& out);
+  void send_census(base::time_point now, effects& out);
   view make_view(table const& rows, std::string const& obstacle) const;
 
   report last_;
@@ -73,6 +78,9 @@ private:
   // The VM has reported or been woken since its last answer, so it needs no other `wake`.
   bool is_awake_ = false;
   base::time_point expires_{};
+  std::optional<base::time_point> first_campaign_ends_;
+  fitness fitness_;
+  start_record told_starts_;
   std::optional<base::time_point> census_at_;
   base::time_point problem_since_{};
 };

@@ -2,6 +2,8 @@
 
 #include "base/fields.hpp"
 
+#include <array>
+
 namespace remora::shard::wire {
 
 namespace {
@@ -27,6 +29,19 @@ void fields(auto& io, base::one<census> auto& m) {
   io.number(m.entities);
 }
 
+void fields(auto& io, base::one<starts> auto& m) {
+  io.text8(m.kind, kind_bytes_max);
+  io.number(m.record.starts);
+  io.flag(m.record.is_failing);
+  io.flag(m.record.is_on_trial);
+}
+
+void fields(auto& io, base::one<deploy> auto& m) {
+  io.text8(m.kind, kind_bytes_max);
+  io.number(m.first_new_token);
+  io.number(m.left_ms);
+}
+
 } // namespace
 
 std::string write(body const& message) {
@@ -42,9 +57,11 @@ std::optional<body> read(std::string_view bytes) {
   base::field_reader in(bytes.substr(magic.size()));
   std::uint8_t index = 0;
   in.number(index);
-  auto message = index == 0 ? body(assignment{}) : body(census{});
+  std::array<body, std::variant_size_v<body>> const blanks{assignment{}, census{}, starts{}, deploy{}};
+  if (index >= blanks.size()) return std::nullopt;
+  auto message = blanks.at(index);
   std::visit([&](auto& m) { fields(in, m); }, message);
-  if (index != message.index() || !in.ok() || !in.at_end()) return std::nullopt;
+  if (!in.ok() || !in.at_end()) return std::nullopt;
   return message;
 }
 

@@ -26,7 +26,21 @@ struct census {
   friend bool operator==(census const&, census const&) = default;
 };
 
-using body = std::variant<assignment, census>;
+// Earlier releases drop the next two.
+struct starts {
+  std::string kind{};
+  start_record record{};
+  friend bool operator==(starts const&, starts const&) = default;
+};
+
+struct deploy { // See rollout.hpp.
+  std::string kind{};
+  std::uint64_t first_new_token = 0;
+  std::uint32_t left_ms = 0;
+  friend bool operator==(deploy const&, deploy const&) = default;
+};
+
+using body = std::variant<assignment, census, starts, deploy>;
 
 std::string write(body const& message);
 std::optional<body> read(std::string_view bytes);

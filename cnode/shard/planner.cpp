@@ -3,6 +3,7 @@
 #include "base/random.hpp"
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 namespace remora::shard {
@@ -15,6 +16,7 @@ constexpr auto joins_end_after =
 constexpr auto cold_start_max = std::chrono::seconds(3);
 // A shard with a busy entity can take any time to move, and must not hold up the others.
 constexpr auto move_is_delayed_after = std::chrono::seconds(3);
+constexpr std::size_t trial_shards = 4;
 
 std::uint64_t mix_text(std::uint64_t seed, std::string_view text) {
   for (char const c : text) seed = base::mixed(seed + static_cast<unsigned char>(c));
@@ -26,8 +28,13 @@ std::uint64_t mix_text(std::uint64_t seed, std::string_view text) {
 planner::planner(std::string kind, std::size_t expected_hosts, base::time_point table_is_whole_at)
     : kind_(std::move(kind)), expected_hosts_(expected_hosts), table_is_whole_at_(table_is_whole_at) {}
 
-planner::assignments planner::plan(table const& rows, base::time_point now) {
+planner::assignments planner::plan(table const& rows, base::time_point now,
+                                   std::optional<rollout::progress> deploy) {
   note_hosts(rows, now);
+  new_hosts_.clear();
+  for (auto const& [node, token] : rows.host_tokens())
+    if (deploy && token >= deploy->first_new_token) new_hosts_.insert(node);
+  deploy_ends_ = deploy ? deploy->ends : base::time_point();
   std::erase_if(moves_, [&](auto const& one) {
     auto const* const owner = staying_owner(rows, one.first);
     return !hosts_.contains(one.second.to) || (owner != nullptr && owner->token != one.second.from_token);
@@ -88,29 +95,41 @@ void planner::choose_moves(table const& rows, base::time_point now) {
       unplaced.push_back(shard);
   }
   for (auto const shard : unplaced) {
-    auto& [node, share] = smallest(all);
+    auto& [node, share] = next_owner(rows, all);
     share.push_back(shard);
     moves_[shard] = {node};
   }
   bool const are_all_placed =
       std::ranges::all_of(moves_, [](auto const& one) { return one.second.from_token != 0; });
-  if (are_all_placed && has_waited(last_joined_ + joins_end_after, now)) rebalance(rows, all, now);
+  if (are_all_placed && has_waited(last_joined_ + joins_end_after, now) && has_waited(deploy_ends_, now))
+    rebalance(rows, all, now);
 }
 
-// The kind breaks ties, so that the odd shards of different kinds go to different hosts.
-planner::shares::value_type& planner::smallest(shares& all) const {
+bool planner::is_full_for_trial(table const& rows, shares::value_type const& share) {
+  return share.second.size() >= trial_shards && rows.is_on_trial(share.first);
+}
+
+// New hosts come first, up to twice an even share, and then the smallest share. The kind breaks ties, so that the odd shards of
+// different kinds go to different hosts.
+planner::shares::value_type& planner::next_owner(table const& rows, shares& all) const {
   auto const seed = mix_text(0, kind_);
-  return *std::ranges::min_element(
-      all, {}, [&](auto const& one) { return std::pair(one.second.size(), mix_text(seed, one.first)); });
+  return *std::ranges::min_element(all, {}, [&](auto const& one) {
+    auto const size = one.second.size();
+    bool const is_preferred = new_hosts_.contains(one.first) && size * all.size() < std::size_t{2} * count_;
+    return std::tuple(is_full_for_trial(rows, one), !is_preferred, size, mix_text(seed, one.first));
+  });
 }
 
+// The shard with the greatest token has moved last, and so has the fewest entities and the coldest ones.
 void planner::rebalance(table const& rows, shares& all, base::time_point now) {
   auto const is_active = [&](auto const& one) { return now < one.second.began + move_is_delayed_after; };
   while (std::cmp_less(std::ranges::count_if(moves_, is_active), moves_max)) {
-    auto& [node, least] = smallest(all);
+    auto& [node, least] = next_owner(rows, all);
     auto& most = std::ranges::max_element(all, {}, [](auto const& one) { return one.second.size(); })->second;
-    auto const shard = std::ranges::find_if(most, [&](number one) { return !moves_.contains(one); });
-    if (most.size() <= least.size() + 1 || shard == most.end()) return;
+    if (most.size() <= least.size() + 1) return;
+    auto const shard = std::ranges::max_element(
+        most, {}, [&](number one) { return moves_.contains(one) ? 0 : rows.owner(one)->token; });
+    if (moves_.contains(*shard)) return;
     moves_[*shard] = {node, rows.owner(*shard)->token, now};
     least.push_back(*shard);
     most.erase(shard);

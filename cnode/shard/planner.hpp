@@ -5,6 +5,7 @@
 #pragma once
 
 #include "shard/messages.hpp"
+#include "shard/rollout.hpp"
 #include "shard/table.hpp"
 
 #include <map>
@@ -22,7 +23,7 @@ public:
   planner(std::string kind, std::size_t expected_hosts, base::time_point table_is_whole_at);
 
   // It returns the assignments that have changed, or that are due again.
-  assignments plan(table const& rows, base::time_point now);
+  assignments plan(table const& rows, base::time_point now, std::optional<rollout::progress> deploy = {});
   std::optional<base::time_point> next_deadline() const { return base::earliest(repeat_at_, waits_until_); }
 
 private:
@@ -38,7 +39,8 @@ private:
   base::time_point cold_start_time() const;
   table::row const* staying_owner(table const& rows, number shard) const;
   void choose_moves(table const& rows, base::time_point now);
-  shares::value_type& smallest(shares& all) const;
+  shares::value_type& next_owner(table const& rows, shares& all) const;
+  static bool is_full_for_trial(table const& rows, shares::value_type const& share);
   void rebalance(table const& rows, shares& all, base::time_point now);
   assignments wanted(table const& rows) const;
 
@@ -49,6 +51,8 @@ private:
   std::set<std::string> hosts_;
   base::time_point first_joined_{};
   base::time_point last_joined_{};
+  std::set<std::string> new_hosts_; // It is empty outside a rolling deploy.
+  base::time_point deploy_ends_{};
   std::map<number, move> moves_;
   assignments sent_;
   std::optional<base::time_point> repeat_at_;

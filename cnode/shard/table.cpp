@@ -20,6 +20,13 @@ void table::set_entities(std::string const& node, std::uint64_t entities) {
   if (auto const known = nodes_.find(node); known != nodes_.end()) known->second.entities = entities;
 }
 
+void table::set_starts(std::string const& node, start_record const& record) {
+  auto const known = nodes_.find(node);
+  if (known == nodes_.end()) return;
+  auto const before = std::exchange(known->second.starts, record);
+  if (before && record.starts > before->starts) starts_ += record.starts - before->starts;
+}
+
 void table::settle() {
   if (auto const count = choose_count(); std::exchange(count_, count) != count) last_owners_.clear();
   std::set<std::string_view> named;
@@ -53,9 +60,29 @@ std::set<std::string> table::hosts() const {
   return nodes;
 }
 
-bool table::has_host_besides(std::string const& vm) const {
-  return std::ranges::any_of(
-      hosts_, [&](auto const& one) { return one.first.first == count_ && one.first.second != vm; });
+std::map<std::string, std::uint64_t> table::host_tokens() const {
+  std::map<std::string, std::uint64_t> tokens;
+  for (auto const& [key, host] : hosts_)
+    if (key.first == count_) tokens.emplace(host.node, host.token);
+  return tokens;
+}
+
+table::other_hosts table::hosts_besides(std::string const& vm) const {
+  other_hosts out{.starts = starts_};
+  for (auto const& [key, host] : hosts_) {
+    if (key.first != count_ || key.second == vm) continue;
+    ++out.count;
+    auto const& known = nodes_.at(host.node);
+    if (known.starts && known.starts->is_failing) continue;
+    ++out.working;
+    out.working_entities += known.entities;
+  }
+  return out;
+}
+
+bool table::is_on_trial(std::string const& node) const {
+  auto const known = nodes_.find(node);
+  return known != nodes_.end() && known->second.starts.value_or(start_record{}).is_on_trial;
 }
 
 table::row const* table::owner(number shard) const {

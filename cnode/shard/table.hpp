@@ -18,8 +18,16 @@ public:
     std::uint64_t token = 0;
   };
 
+  struct other_hosts {
+    std::size_t count = 0;
+    std::size_t working = 0; // Their last start has not failed.
+    std::uint64_t working_entities = 0;
+    std::uint64_t starts = 0; // This node has heard of so many, on any host.
+  };
+
   void update(election_name const& name, row const& holder); // An empty node removes the row.
   void set_entities(std::string const& node, std::uint64_t entities);
+  void set_starts(std::string const& node, start_record const& record);
   // It follows a batch of updates, because it reads all rows.
   void settle();
 
@@ -31,7 +39,10 @@ public:
 
   // These are about the count in force.
   std::set<std::string> hosts() const;
-  bool has_host_besides(std::string const& vm) const;
+  std::map<std::string, std::uint64_t> host_tokens() const;
+  other_hosts hosts_besides(std::string const& vm) const;
+  bool has_host_besides(std::string const& vm) const { return hosts_besides(vm).count > 0; }
+  bool is_on_trial(std::string const& node) const;
   row const* owner(number shard) const;
   std::vector<route> routes() const;
   kind_status status() const;
@@ -40,6 +51,7 @@ private:
   struct known_node {
     std::string vm;
     std::uint64_t entities = 0;
+    std::optional<start_record> starts{};
   };
 
   number choose_count() const;
@@ -50,6 +62,7 @@ private:
   std::map<number, std::string> last_owners_;
   number count_ = 0;
   std::uint64_t moves_ = 0;
+  std::uint64_t starts_ = 0;
 };
 
 } // namespace remora::shard

@@ -19,8 +19,19 @@ using number = std::uint16_t;
 inline constexpr std::size_t kind_bytes_max = 64;
 inline constexpr std::size_t vm_bytes_max = 170; // With the kind, it has to fit the name of an election.
 inline constexpr std::size_t kinds_max = 64;     // It limits the kinds of one VM.
+inline constexpr std::size_t names_max = 10'000; // The cluster has so many named elections.
 inline constexpr number count_max = 1'024;
-inline constexpr std::size_t moves_max = 4; // So many shards of a kind are rebalanced at a time.
+inline constexpr std::size_t moves_max = 4;        // So many shards of a kind are rebalanced at a time.
+inline constexpr std::size_t failed_keys_max = 16; // It limits one report of starts.
+inline constexpr auto census_delay = std::chrono::seconds(2);
+
+// How the starts of entities go on a host (fitness.hpp).
+struct start_record {
+  std::uint64_t starts = 0;
+  bool is_failing = false;
+  bool is_on_trial = false;
+  friend bool operator==(start_record const&, start_record const&) = default;
+};
 
 struct grant {
   number shard = 0;
@@ -101,10 +112,16 @@ struct losses_reported {
   std::string kind;
   shard::losses losses;
 };
+struct starts_reported {
+  std::string kind;
+  std::uint64_t starts = 0;                 // So many entities have started and taken a message, in all.
+  std::vector<std::uint64_t> failed_keys{}; // These are hashes, of the failures since the last report.
+};
 struct vm_ended {}; // Its operating system process has exited.
 
 using event = std::variant<tick, leader_changed, leader_is_too_old, election_stopped, name_led, name_held,
-                           campaign_failed, asked_back, peer_up, message, report, vm_ended, losses_reported>;
+                           campaign_failed, asked_back, peer_up, message, report, vm_ended, losses_reported,
+                           starts_reported>;
 
 // ---- effects
 
@@ -128,6 +145,7 @@ struct answer {
   std::uint64_t version = 0;
   base::duration lease{};
   std::optional<shard::view> view{}; // It is left out if the VM has seen this version.
+  base::duration patience{};         // The adapter fills in how long a silent owner may still be alive.
 };
 
 using effect = std::variant<campaign, withdraw, send, look_for, wake, answer>;
@@ -156,6 +174,7 @@ struct kind_status {
   std::string problem{};        // It is that of the view, so only a node whose VM uses the kind has one.
   base::duration problem_for{}; // There has been a problem for so long.
   shard::losses losses{};
+  bool cannot_start = false; // This node has given up its shards for that reason.
 };
 
 } // namespace remora::shard

@@ -23,7 +23,7 @@
 //// few seconds, connects itself and this VM to what it finds, and connects again
 //// what is lost. It disconnects only nodes that it connected, and only when
 //// complete answers list them no longer; an error, or an empty answer,
-//// disconnects no node.
+//// disconnects no node, and a VM that runs remora stays connected.
 ////
 //// One companion belongs to one VM, as epmd does, so the other modules need no
 //// handle. While it restarts, reads, joins and leaves go on, other writes wait

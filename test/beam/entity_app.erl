@@ -82,6 +82,7 @@ stop_traffic(Pid) ->
 start_link({returns, Result}, _Token) -> Result;
 start_link({start, Fun}, _Token) -> Fun();
 start_link({hangs_on, Node, _}, _Token) when Node =:= node() -> timer:sleep(infinity);
+start_link({fails_on, Node, _}, _Token) when Node =:= node() -> {error, econnrefused};
 start_link(raises, _Token) -> error(on_purpose);
 start_link({named, _} = Key, Token) -> gen_server:start_link({via, remora_entity, {things, Key}}, ?MODULE, {Key, Token}, []);
 start_link({with_helper, Observer} = Key, Token) ->

@@ -9,7 +9,7 @@
 -define(LONG_LEASE_MS, 6_000).
 
 cases() ->
-    [graceful_changes, busy_entities_move, failures,
+    [graceful_changes, busy_entities_move, failures, failing_host_gives_up, late_end_of_a_channel, unlisted_vm_stays,
      kinds_call_each_other_at_sigterm, another_count_is_refused, singleton_on_the_same_routing, metrics_and_missing_arbiter].
 
 peers() -> [peer_opts(), peer_opts()].
@@ -76,7 +76,9 @@ busy_entities_move(Config) ->
     Options = #{shards => 2, shutdown => 1_000},
     [ok = app(Vm, start, Arguments) || {Vm, Arguments} <- [{A, [Options]}, {C, [none, Options]}]],
     app(A, record_log, []),
-    [Blocked, Orphaned, Deferring, Neighbour | _] = [Key || Key <- ?KEYS, erlang:phash2(Key, 2) =:= 0],
+    %% The shard with the greater token moves.
+    [{_, Staying}, {_, Moving}] = lists:usort([{element(2, await_who(A, Key)), erlang:phash2(Key, 2)} || Key <- ?KEYS]),
+    [Blocked, Orphaned, Deferring, Neighbour | _] = [Key || Key <- ?KEYS, erlang:phash2(Key, 2) =:= Moving],
     Numbers = lists:seq(1, 50),
     Working = [rcall(Vm, ?MODULE, block_and_queue, [Key, Numbers]) || {Vm, Key} <- [{A, Blocked}, {C, Orphaned}]],
     app(C, stop, []),
@@ -97,9 +99,9 @@ busy_entities_move(Config) ->
     ?assertEqual([Numbers, Numbers], lists:map(Handled, [Blocked, Orphaned])),
     ?assertEqual({[{ok, at_last}], []}, {app(A, events, [reply]), app(A, logged, ["entity|messages"])}),
 
-    [Stuck | _] = [Key || Key <- ?KEYS, erlang:phash2(Key, 2) =:= 1],
+    [Stuck | _] = [Key || Key <- ?KEYS, erlang:phash2(Key, 2) =:= Staying],
     _ = rcall(B, ?MODULE, block_and_queue, [Stuck, Numbers]),
-    [Unborn | _] = [Key || N <- Numbers, Key <- [{hangs_on, name(A), N}], erlang:phash2(Key, 2) =:= 1],
+    [Unborn | _] = [Key || N <- Numbers, Key <- [{hangs_on, name(A), N}], erlang:phash2(Key, 2) =:= Staying],
     app(B, cast, [Unborn, 1]),
     {ok, undefined} = rcall(B, remora_entity, lookup, [things, Unborn]),
     ?assertEqual(ok, rcall(A, remora_cluster, drain, [60_000])),
@@ -149,6 +151,56 @@ failures(Config) ->
     ?assertEqual({error, {maybe_handled, owner_lost}}, app(A, call, [Killed, Kill])),
     ?assertMatch({_, Next} when Next > Last, await_who(A, Killed)),
     await_balance(A, [A, B]).
+
+failing_host_gives_up(Config) ->
+    [A, B, C] = Vms = cluster(Config, #{}),
+    [ok = app(Vm, start, [#{}]) || Vm <- Vms],
+    await_balance(A, Vms),
+    Keys = [{fails_on, name(C), N} || N <- lists:seq(1, 60)],
+    Failing = fun() -> [Key || Key <- Keys, element(1, entity_app:call(Key, who)) =:= error] end,
+    ?assertMatch([_, _, _ | _], run(A, Failing)),
+    await(fun() -> timer:sleep(200), run(A, Failing) =:= [] end),
+    await_balance(A, [A, B]),
+    await_output(Config, ["doctor", companion(C)], "entities of things fail to start on this node").
+
+%% The owner's `closed' is held up, as behind other data, while the connection stays alive.
+late_end_of_a_channel(Config) ->
+    [A, B, _] = cluster(Config, #{name_lease => ?LONG_LEASE_MS}),
+    [ok = app(Vm, start, [#{}]) || Vm <- [A, B]],
+    {Key, _, _} = entity_on(A, B, [A, B]),
+    Numbers = lists:seq(1, 50),
+    Holder = rcall(B, erlang, spawn, [?MODULE, hold_channels, []]),
+    Blocked = rcall(A, ?MODULE, block_and_queue, [Key, Numbers]),
+    {error, _} = rcall(B, remora_cluster, drain, [1_500]),
+    go = rcall(B, erlang, send, [Blocked, go]),
+    await_balance(A, [A]),
+    timer:sleep(1_000),
+    true = rcall(B, erlang, exit, [Holder, kill]),
+    _ = who(A, Key),
+    ?assertEqual(Numbers, [N || {_, K, _, N} <- journal([A, B]), K =:= Key, is_integer(N)]).
+
+unlisted_vm_stays(Config) ->
+    [A, B, _] = vms(Config),
+    File = filename:join(proplists:get_value(priv_dir, Config), "nodes"),
+    List = fun(Vms) -> ok = file:write_file(File, [[atom_to_list(name(Vm)), "\n"] || Vm <- Vms]) end,
+    List([A, B]),
+    {ok, _} = shim_ct:start(B),
+    {ok, _} = shim_ct:start(A, #{discovery => #{sources => [{file, File}]}}),
+    Link = fun(Vm) -> lists:keyfind(name(Vm), 1, rcall(A, erlang, system_info, [dist_ctrl])) end,
+    Before = await(fun() -> Link(B) end),
+    await_output(Config, ["status", companion(A)], atom_to_list(companion(B))),
+    List([A]),
+    [rcall(A, remora_discovery, refresh, [10_000]) || _ <- lists:seq(1, 5)],
+    ?assertEqual(Before, Link(B)).
+
+hold_channels() ->
+    Carrying = {current_function, {remora_entity_channel, carry_events, 1}},
+    [erlang:suspend_process(Pid) || Pid <- processes(), process_info(Pid, current_function) =:= Carrying],
+    keep_talking().
+
+keep_talking() ->
+    [erlang:send({nobody, Node}, hello) || Node <- nodes()],
+    receive after 100 -> keep_talking() end.
 
 signal_own_vm(Signal) -> os:cmd("kill -" ++ Signal ++ " " ++ os:getpid()), timer:sleep(infinity).
 

@@ -61,10 +61,16 @@ act(close, #world{channel = open} = W) -> feed(closed, act(ack, W));
 act(close_without_acks, #world{channel = open} = W) -> feed(closed, W);
 act(move, #world{token = Token} = W) -> feed({owner, {n, Token + 1}}, feed({owner, none}, W#world{token = Token + 1}));
 act(blink, #world{token = Token} = W) -> feed({owner, {n, Token}}, act(submit, feed({owner, none}, W)));
-act(break, #world{channel = Channel} = W) when Channel =/= none -> effect(give_up, W);
+act(break, #world{channel = Channel} = W) when Channel =/= none -> break(W);
 act(retry, #world{channel = none} = W) -> feed(timeout, W);
-act(expire, W) -> feed(timeout, W);
+act(expire, #world{box = Box} = W) ->
+    case lists:member(check_owner, element(1, remora_entity_outbox:handle(timeout, 0, Box))) of
+        true -> break(W);
+        false -> feed(timeout, W)
+    end;
 act(_Impossible, W) -> W.
+
+break(#world{wire = Wire} = W) -> feed({broken, lists:nthtail(length(Wire) div 2, Wire)}, W).
 
 feed(Event, #world{box = Before} = W) ->
     {Effects, Box} = remora_entity_outbox:handle(Event, 0, Before),
@@ -72,7 +78,7 @@ feed(Event, #world{box = Before} = W) ->
     lists:foldl(fun effect/2, W#world{box = Box}, Effects).
 
 effect({connect, {n, Token}}, #world{channel = none, token = Token} = W) -> W#world{channel = connecting};
-effect(give_up, #world{wire = Wire} = W) -> feed({broken, lists:nthtail(length(Wire) div 2, Wire)}, W);
+effect(check_owner, W) -> W;
 effect(disconnect, W) -> W#world{channel = none, wire = [], acks = []};
 effect({transmit, {#letter{id = Id}, _}}, #world{channel = open, wire = Wire} = W) -> W#world{wire = Wire ++ [Id]};
 effect({tell, Id, Outcome}, #world{told = Told} = W) -> W#world{told = maps:merge(#{Id => Outcome}, Told)};

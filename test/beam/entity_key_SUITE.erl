@@ -96,6 +96,7 @@ effect({ack, {channel, N}, Outcome}, #world{acks = Acks} = W) ->
 effect({report, {What, _}}, W) when What =:= start_failed; What =:= crashed -> W;
 effect({remind, _, _}, #world{process = {alive, [_ | _]}} = W) -> W;
 effect({set_timer, _}, W) -> W;
+effect(count_start, W) -> W;
 effect(flush_acks, W) -> W.
 
 pick(List) -> lists:nth(rand:uniform(length(List)), List).

@@ -5,7 +5,7 @@
 
 -define(WAIT, 30_000).
 
-cases() -> [renamed, renamed_with_a_named_companion, network_comes_later].
+cases() -> [renamed, silent_former_name_is_retired, renamed_with_a_named_companion, network_comes_later].
 
 peers() -> [shim_ct:peer_opts(?MODULE)].
 
@@ -45,6 +45,22 @@ rename(Config, Options, Companion) ->
         wait_until(fun() -> IsFoundOn('second@127.0.0.2') end, ?WAIT),
         ok = Call(remora, stop, [])
     after peer:stop(Peer)
+    end.
+
+%% A paused VM stands for the half-open connection to a former address. A node that answers keeps its connection.
+silent_former_name_is_retired(Config) ->
+    #{node := Peer} = Other = remora_ct:peer(1, Config),
+    Vms = [shim_ct:start_vm(Config, Name, shim_ct:peer_opts(?MODULE)) || Name <- ["former", "present"]],
+    [#{node := Silent} = Former, #{node := Alive} = Present] = Vms,
+    try
+        pong = rcall(Former, net_adm, ping, [Peer]),
+        remora_ct:freeze(Former),
+        ok = rcall(Present, remora_rename, retire, [[Silent, Alive]]),
+        pong = rcall(Present, net_adm, ping, [Peer]),
+        wait_until(fun() -> rcall(Other, erlang, nodes, []) =:= [Alive] end, ?WAIT)
+    after
+        remora_ct:thaw(Former),
+        lists:foreach(fun remora_ct:stop/1, Vms)
     end.
 
 hold() ->

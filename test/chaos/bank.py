@@ -10,6 +10,7 @@ from types import SimpleNamespace
 import postgres
 from ledger import LedgerChecker
 from records import Log, Problem, error_of, is_ok, vm_of
+from stops import StopChecker
 
 
 class InstanceChecker(LedgerChecker):
@@ -32,6 +33,7 @@ class BankChecker:
     """Without the setting `accounts` it finds nothing."""
 
     def __init__(self, cluster, report):
+        self.stops = StopChecker(cluster, report)
         self._is_enabled = cluster.settings.accounts > 0
         self._report = report
         self._log = Log(cluster.log_dir / 'bank')
@@ -47,7 +49,9 @@ class BankChecker:
     def check(self):
         """The log is read first, so the database has all that it acknowledges even while deposits go on."""
         if self._is_enabled:
-            self.judge(self._log.new_records(), postgres.balances())
+            records = list(self._log.new_records())
+            self.judge(records, postgres.balances())
+            self.stops.judge(record for record in records if record.type != 'deposit')
 
     def judge(self, records, stored_balances):
         for record in records:

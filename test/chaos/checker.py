@@ -44,6 +44,7 @@ class Checker:
         self.read_logs()
         self.ledger.report_late_writes()
         self.bank.check()
+        self.bank.stops.forget_faults()
         self._watch.healthy_hosts = set()
         self.report_problems(problems)
         if self._has_snapshots():

@@ -20,7 +20,8 @@ from host import send_signal
 from ledger import LedgerChecker
 from records import Log, is_ok
 
-FAULT_SECONDS = 4
+FAULT_SECONDS = 4  # A fault outlasts the leases.
+FAULT_SECONDS_WITH_ACCOUNTS = 10
 FORMING_SECONDS = 6  # New pods that wrongly form a second cluster run its singleton within this time.
 
 
@@ -38,6 +39,7 @@ class Deploys:
         self._ledger = LedgerChecker(self._cluster, report)
         self._bank = BankChecker(cluster, report)
         self._log = Log(cluster.log_dir / 'ledger')
+        self._fault_seconds = FAULT_SECONDS_WITH_ACCOUNTS if self._settings.accounts else FAULT_SECONDS
         self._pods = []
         self._terminating = []
         self._cookie = 'chaos'
@@ -72,8 +74,9 @@ class Deploys:
             self._report.finding('deploy-stalled', str(stalled))
         self._end_case('the pods are replaced at once')
         for cause, gaps in sorted(self._gaps.items()):
+            stops = f'; {self._bank.stops.by_cause[cause]} stops on healthy pods' if self._settings.accounts else ''
             self._report.say(f'gap after {cause}: p50 {statistics.median(gaps):.0f} ms, '
-                             f'longest of {len(gaps)} {max(gaps):.0f} ms')
+                             f'longest of {len(gaps)} {max(gaps):.0f} ms{stops}')
 
     def _scale_out_and_in(self):
         self._start(2)
@@ -108,14 +111,14 @@ class Deploys:
         new = self._launch(self._settings.hosts, cut_off_from=self._terminating)
         self._await('the new pods to boot', lambda: all(pod.is_up for pod in new))
         self._cluster.sleep(FORMING_SECONDS)
-        self._blame(self._holder(), 'the end of terminating pods')
+        self._fault(self._pods, 'the end of terminating pods')
         self._kill_both(self._terminating)
         self._settle()
 
     # ---- Faults ----
 
     def _kill_vm(self, pod):
-        self._blame(pod, 'a killed VM')
+        self._fault([pod], 'a killed VM')
         pod.kill_vm()
         self._remove(pod)
         self._start(1)
@@ -125,7 +128,7 @@ class Deploys:
         survivors = [other for other in self._pods if other is not pod]
         needs_recovery = (survivors and self._settings.arbiter == 'automatic'
                           and self._election(pod)['voters'] == (pod.companion_node,))
-        self._blame(pod, 'the loss of the only voter' if needs_recovery else 'a lost host')
+        self._fault([pod], 'the loss of the only voter' if needs_recovery else 'a lost host')
         self._kill_both([pod])
         if needs_recovery:
             self._await('the recovery', lambda: survivors[0].command(
@@ -133,27 +136,28 @@ class Deploys:
         self._start(1)
 
     def _pause_vm(self, pod):
-        self._blame(pod, 'a paused VM')
+        self._fault([pod], 'a paused VM')
         pod.pause_vm()
-        self._cluster.sleep(FAULT_SECONDS)
+        self._cluster.sleep(self._fault_seconds)
         pod.resume()
 
     def _partition(self, pod):
         self._blame(pod, 'a partition')
+        self._bank.stops.cut([pod], 'a partition')
         others = [other.number for other in self._pods if other is not pod]
         network.drop([pod.number], others)
         network.drop(others, [pod.number])
-        self._heal_after(FAULT_SECONDS)
+        self._heal_after(self._fault_seconds)
 
     def _lose_api_server(self):
-        self._blame(self._holder(), 'an outage of the API server')
+        self._fault(self._pods, 'an outage of the API server')
         network.drop([network.SWITCH], [pod.number for pod in self._pods])
         self._await('the singleton to stop', lambda: not any(map(self._runs_singleton, self._pods)))
         self._heal_after(0)
         self._settle()
 
     def _replace_all(self):
-        self._blame(self._holder(), 'the loss of all pods')
+        self._fault(self._pods, 'the loss of all pods')
         self._kill_both(list(self._pods))
         self._start(self._settings.hosts)
 
@@ -214,6 +218,8 @@ class Deploys:
     def _no_deposit_fails(self):
         """The deposits in flight at the end are awaited, so that the next fault cannot fail them."""
         self._await_balance()
+        self._bank.check()
+        self._bank.stops.forget_faults()
         self._bank.forbid_failures()
         self._cluster.resume_workers()
         yield
@@ -255,6 +261,11 @@ class Deploys:
     def _holder(self):
         self._read_ledger()
         return self._cluster.host_of(self._ledger.newest.pid)
+
+    def _fault(self, pods, cause):
+        self._bank.stops.touch(pods, cause)
+        for pod in pods:
+            self._blame(pod, cause)
 
     def _blame(self, pod, cause):
         """The next gap is counted under this cause, if the pod runs the singleton."""

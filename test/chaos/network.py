@@ -28,6 +28,12 @@ def unplug(number):
     _ip(f'link delete port{number}')
 
 
+def set_forwarding(numbers, is_on):
+    """One command switches all ports, so that a cut has its length on a busy machine too."""
+    commands = ''.join(f'link set dev port{number} state {3 if is_on else 0}\n' for number in numbers)
+    subprocess.run(['bridge', '-batch', '-'], input=commands, text=True, check=True)
+
+
 def create_host(number):
     namespace = f'host{number}'
     _ip(f'netns add {namespace}')

@@ -20,6 +20,8 @@ KINDS = {
     'deposit-failed': 'a call to an account failed although all changes were graceful',
     'wrongly-delivered': 'a deposit was handled twice, or although it was reported as not delivered',
     'shards': 'the shards are not spread evenly over all VMs',
+    # stops.py reports this.
+    'needless-stop': 'accounts lost their lease on a host that no fault had touched',
     # deploys.py reports this.
     'deploy-stalled': 'the pods did not agree on a leader, the singleton or the shards',
     # watch.py reports these.

@@ -31,7 +31,11 @@ trap clean_up EXIT
 trap 'clean_up; exit 130' INT TERM
 
 cp "$root/erl/remora.app.src" "$dir/remora.app"
-erlc -o "$dir" "$root"/erl/src/*/*.erl "$root"/erl/erlang/*.erl "$here"/app/*.erl || give_up "the Erlang code does not compile"
+# ctest names the package that it has compiled for the suites.
+for source in "$root"/erl/src/*/*.erl "$root"/erl/erlang/*.erl; do
+  name=${source##*/}
+  if [ -n "${REMORA_BEAMS:-}" ]; then cp "$REMORA_BEAMS/${name%.erl}.beam" "$dir"; else echo "$source"; fi
+done | xargs -d '\n' erlc -o "$dir" "$here"/app/*.erl || give_up "the Erlang code does not compile"
 
 # The harness gets its own network, mounts and process ids, so its faults cannot reach anything else on the machine. The
 # inner shell is process 1: it reaps orphans, and when it ends, the kernel kills all nodes. `ip netns` writes to /run.

@@ -54,6 +54,7 @@ def run(steps, report):
     test = SelfTest(steps, report)
     test.falsify_snapshots()
     test.falsify_bank()
+    test.falsify_stop()
     test.delay_a_write()
     test.plant_in_tables()
     test.plant_singletons()
@@ -94,6 +95,10 @@ class SelfTest:
         lopsided = ('ok', {'shards': 3, 'owners': {self._cluster.hosts[0].vm_node: 3}})
         problems = unbalanced_shards(dict.fromkeys(self._cluster.hosts, lopsided))
         self._expect(['shards'], lambda: self._checker.report_problems(problems))
+
+    def falsify_stop(self):
+        stop = SimpleNamespace(type='stopped', lease='lost', pid=self._checker.ledger.newest.pid, time=time.time())
+        self._expect(['needless-stop'], lambda: self._checker.bank.stops.judge([stop]))
 
     def delay_a_write(self):
         """A record that was stamped before its successor's start and appended after it needs a pause as its excuse."""

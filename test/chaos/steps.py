@@ -10,6 +10,9 @@ import late_write
 import network
 from host import send_signal
 
+HOST_FAULTS = ('stop_', 'kill_', 'pause_', 'crash')
+NETWORK_FAULTS = ('partition', 'drop_', 'lose_packets')
+
 
 def parse_step(line):
     """Returns the method of a step and its arguments."""
@@ -34,6 +37,7 @@ class Steps:
         for line in lines:
             method, arguments = parse_step(line)
             self._report.say(f'> {line}')
+            self._note_fault(line, *arguments)
             method(self, *arguments)
 
     # ---- Time and load ----
@@ -121,6 +125,23 @@ class Steps:
         for host in self.cluster.hosts:
             network.heal(host.number)
 
+    # ---- Disturbances that must stop no account ----
+
+    def blip(self, seconds):
+        ports = [host.number for host in self.cluster.hosts]
+        network.set_forwarding(ports, False)
+        self.sleep(seconds)
+        network.set_forwarding(ports, True)
+
+    def stall(self, seconds):
+        self.pause_both()
+        self.sleep(seconds)
+        self.resume()
+
+    def break_link_beside(self, hosts):
+        first, second, *_ = self.cluster.others(self._hosts(hosts))
+        self.partition(str(first.number), str(second.number))
+
     # ---- Checks ----
 
     def quiet(self):
@@ -164,6 +185,15 @@ class Steps:
         """Prints the value of an Erlang expression."""
         for host in self._hosts(hosts):
             self._report.say(f'  {host.name}: {host.ask(expression)}')
+
+    def _note_fault(self, line, hosts='all', peers=None):
+        stops = self.checker.bank.stops
+        if line.startswith(HOST_FAULTS):
+            stops.touch(self._hosts(hosts), line)
+        elif line.startswith(NETWORK_FAULTS):
+            stops.cut(self._hosts(hosts) + (self._hosts(peers) if peers else []), line)
+        elif line.startswith(('expect_loss', 'expect_no_loss')):
+            stops.touch(self.cluster.hosts, line)
 
     def _hosts(self, words):
         if words == 'all':

@@ -3,11 +3,13 @@
 #include "raft/quorum.hpp"
 #include "shard/core.hpp"
 #include "sim/election_world.hpp"
+#include "sim/lease_server.hpp"
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <deque>
+#include <set>
 
 namespace remora::sim {
 
@@ -18,6 +20,7 @@ using namespace std::chrono_literals;
 struct running_shard {
   std::uint64_t token = 0;
   base::time_point until{};
+  std::uint64_t run = 0; // It is new for each start.
   std::optional<base::time_point> ends{};
 };
 
@@ -45,16 +48,19 @@ struct shard_node {
 class shard_cluster {
 public:
   explicit shard_cluster(settings const& s)
-      : world_(s, true), nodes_(3 + world_.below(4)),
+      : world_(s, true), api_(world_), by_lease_(world_.chance(33)), nodes_(3 + world_.below(4)),
         count_(static_cast<shard::number>(1 + world_.below(40))) {
+    auto options = by_lease_ ? raft::options{.kubernetes_lease = "shop/app"}
+                             : raft::options{.voters = {"a@h", "b@h", "c@h"}};
+    if (world_.mutated("short_lease")) options.name_lease = 2'500ms;
     for (auto& n : nodes_) {
-      n.host = &world_.add({.voters = {"a@h", "b@h", "c@h"}}, true,
-                           0.992 + static_cast<double>(world_.below(17)) / 1'000);
+      n.host = &world_.add(options, true, 0.992 + static_cast<double>(world_.below(17)) / 1'000);
       n.vm.count = count_;
       world_.slow_down(*n.host, 0ms);
     }
     world_.on_reply = [](auto&, auto, auto const&) {};
     world_.on_effect = [this](auto& host, raft::effect const& e) {
+      if (auto const* const request = std::get_if<raft::lease_request>(&e)) api_.receive(host, *request);
       if (auto const* const told = std::get_if<raft::tell>(&e))
         std::visit([&](auto const& news) { hear(nodes_[host.index], news); }, told->news);
     };
@@ -66,11 +72,15 @@ public:
       start_companion(n);
       world_.after(world_.between(0ms, 250ms), [this, &n] { poll(n); });
     }
+    if (by_lease_) world_.pass(15s);
     expect_starts("the cold start", count_);
     nodes_.back().vm.hosts = true;
     expect_starts("a join", count_ / nodes_.size());
     for (auto& n : nodes_) world_.feed(*n.host, raft::transfer{1, {}});
     expect_starts("a change of leader", 0);
+    cut_off_all();
+    stall_all();
+    crash_leader();
     is_storm_ = true;
     for (int i = 0; i < 30; ++i) {
       disturb(nodes_[world_.below(nodes_.size())]);
@@ -78,7 +88,9 @@ public:
     }
     for (auto& n : nodes_) repair(n);
     world_.calm();
-    world_.pass(15s);
+    world_.pass(by_lease_ ? 45s : 15s);
+    if (running().size() != count_) world_.complain("balance", "shards have no owner after the storm");
+    world_.pass(45s); // The storm may have looked like a rolling deploy.
     check_rest();
     return world_.result();
   }
@@ -86,9 +98,41 @@ public:
 private:
   // ---- faults
 
+  void cut_off_all() {
+    auto const before = running();
+    for (auto& a : nodes_)
+      for (auto& b : nodes_)
+        if (&a < &b) world_.cut(*a.host, *b.host, world_.chance(50));
+    world_.pass(3s);
+    expect_no_stops("a cut of all links", before);
+  }
+
+  void stall_all() {
+    auto const before = running();
+    for (auto& n : nodes_) {
+      world_.pause(*n.host);
+      n.vm.is_paused = true;
+    }
+    world_.pass(3s);
+    expect_no_stops("a stall of all nodes", before);
+  }
+
+  void crash_leader() {
+    auto const leader = std::ranges::find_if(nodes_, [&](auto const& n) {
+      return n.host->core->status(world_.local(*n.host)).role == raft::role::leader;
+    });
+    if (leader == nodes_.end()) return world_.complain("steady", "there is no leader");
+    world_.crash(*leader->host, election_world::fate::kept, world_.chance(50));
+    leader->vm.shards.clear();
+    auto const before = running();
+    world_.pass(by_lease_ ? 25s : 10s);
+    count_needless_stops("the leader's crash", before);
+    if (running().size() != count_) world_.complain("balance", "the lost leader's shards have not moved");
+  }
+
   void disturb(shard_node& n) {
     auto& other = *nodes_[world_.below(nodes_.size())].host;
-    switch (world_.below(12)) {
+    switch (world_.below(13)) {
     case 0: return world_.crash(*n.host, election_world::fate::kept, world_.chance(50));
     case 1: return world_.pause(*n.host);
     case 2: n.vm.is_paused = true; return;
@@ -96,12 +140,14 @@ private:
     case 4: return restart_vm(n, static_cast<shard::number>(count_ + world_.below(2)));
     case 5: return world_.deliver(*n.host, raft::transfer{++last_id_, {}});
     case 6: return &other == n.host ? void() : world_.cut(*n.host, other, world_.chance(50));
+    case 7: api_.unreachable_from = n.host; return;
     default: return repair(n);
     }
   }
 
   void repair(shard_node& n) {
     if (!n.host->up()) start_companion(n);
+    if (api_.unreachable_from == n.host) api_.unreachable_from = nullptr;
     world_.resume(*n.host);
     for (auto& other : nodes_) world_.heal(*n.host, *other.host);
     if (n.vm.count != count_) restart_vm(n, count_);
@@ -114,6 +160,7 @@ private:
     n = {.host = n.host, .core = shard::core(n.host->name, ++last_id_), .vm = n.vm};
     n.vm.reported_at.reset();
     world_.start(*n.host);
+    world_.feed(*n.host, raft::seen{});
   }
 
   // A sidecar does not learn that its VM has exited.
@@ -164,7 +211,7 @@ private:
 
   base::duration lease_of(shard_node& n) {
     auto const all = n.core->leased("k");
-    auto least = all.empty() ? base::duration() : base::duration::max();
+    auto least = all.empty() ? base::duration() : raft::loan_max(n.host->o, raft::shard_prefix);
     for (auto const& [name, token] : all) {
       if (n.tokens[name] != token) return {};
       least = std::min(least, n.host->core->name_lease_left(n.candidates.at(name), world_.local(*n.host)));
@@ -232,7 +279,8 @@ private:
         s.ends = world_.now() + world_.between(0ms, is_storm_ && world_.chance(10) ? 3s : 100ms);
     }
     for (auto const& one : vm.view.run)
-      if (until > world_.now() && vm.shards.try_emplace(one.shard, running_shard{one.token, until}).second)
+      if (until > world_.now() &&
+          vm.shards.try_emplace(one.shard, running_shard{one.token, until, ++last_id_}).second)
         check_start(n, one);
     if (!is_storm_ && vm.view.close.size() > shard::moves_max)
       world_.complain("steady", "too many shards move at once");
@@ -263,6 +311,26 @@ private:
     last_starts_[{n.vm.count, g.shard}] = {g.token, owner};
   }
 
+  std::set<std::uint64_t> running() const {
+    std::set<std::uint64_t> runs;
+    for (auto const& n : nodes_)
+      for (auto const& [number, s] : n.vm.shards)
+        if (is_alive(s)) runs.insert(s.run);
+    return runs;
+  }
+
+  void count_needless_stops(std::string_view after, std::set<std::uint64_t> stopped) {
+    for (auto const run : running()) stopped.erase(run);
+    if (!stopped.empty())
+      world_.complain("stops", fmt::format("{} needless stops after {}", stopped.size(), after));
+  }
+
+  void expect_no_stops(std::string_view after, std::set<std::uint64_t> const& before) {
+    for (auto& n : nodes_) repair(n);
+    world_.pass(9s);
+    count_needless_stops(after, before);
+  }
+
   void expect_starts(std::string_view after, std::size_t expected) {
     starts_ = 0;
     world_.pass(12s);
@@ -287,6 +355,8 @@ private:
   }
 
   election_world world_;
+  lease_server api_;
+  bool by_lease_;
   std::vector<shard_node> nodes_;
   shard::number count_;
   bool is_storm_ = false;
@@ -304,7 +374,8 @@ outcome run_shards(settings const& s) { return shard_cluster(s).run(); }
 std::vector<core_mutant> const& shards_mutants() {
   static std::vector<core_mutant> const all{
       {"confirms_early", "overlap"},    {"outlives_lease", "overlap"},     {"one_token", "tokens"},
-      {"loses_assignments", "balance"}, {"forgets_with_leader", "steady"}, {"counts_anew", "quiet"}};
+      {"loses_assignments", "balance"}, {"forgets_with_leader", "steady"}, {"counts_anew", "quiet"},
+      {"short_lease", "stops"}};
   return all;
 }
 

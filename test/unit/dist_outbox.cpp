@@ -294,4 +294,22 @@ TEST_CASE("outbox: whatever is pushed arrives, in the order of each sender") {
   }
 }
 
+TEST_CASE("outbox: a sender that goes first overtakes a backlog, and all keep their order") {
+  auto box = opened(dist::flag::ours);
+  constexpr std::size_t backlog = 400;
+  for (std::size_t i = 0; i < backlog; ++i) box.push(1, control(1)->bytes(), payload(i, 20'000));
+  std::string bytes;
+  for (std::size_t i = 0; i < 10; ++i) {
+    box.push_first(2, control(2)->bytes(), payload(i, 10));
+    bytes += take(box, 33'333);
+  }
+  dist::inbound in(dist::flag::ours, {});
+  std::map<std::uint64_t, std::size_t> counts;
+  for (auto const& one : received(in, frames(bytes + all(box)))) {
+    CHECK(one.payload->element(0)->unsigned_integer() == counts[one.sender]++);
+    if (one.sender == 2) CHECK(counts[1] < backlog / 8);
+  }
+  CHECK(counts[1] + counts[2] == backlog + 10);
+}
+
 } // namespace dist_outbox_test

@@ -895,6 +895,24 @@ TEST_CASE("door: a receiver that does not read loses its connection, and the nod
   CHECK(s.ask("{nodes,visible}") == "[c@h]");
 }
 
+TEST_CASE("door: leases are renewed while it waits for a slow receiver") {
+  node::core_options small;
+  small.limits.connection.out = {.high_mark = 64U << 10U, .low_mark = 16U << 10U, .bytes_max = 256U << 10U};
+  doors s(1, small);
+  s.meet();
+  s.follow("b@h", "a@h");
+  CHECK(s.ask("{app,beat}") == "ok");
+  s.w.socket_bytes = 4U << 10U;
+  s.w.stall("a@h", "b@h", true);
+  auto const p = pid_text(s.process("a@h"));
+  for (int i = 0; s.ask(fmt::format("{{join,pg,{{group,{}}},{}}}", i, p)) != "still waiting"; ++i)
+    REQUIRE(i < 3'000);
+  CHECK(s.ask("{app,beat}") == "ok");
+  CHECK(s.ask("{shards,<<107>>,1,true,0,[],0}").starts_with("{ok,"));
+  CHECK(s.ask(fmt::format("{{election,{{holds,<<107>>,{}}}}}", p)) == "{error,not_started}");
+  CHECK(s.ask("{nodes,visible}") == "still waiting");
+}
+
 TEST_CASE("door: who is not the owner may ask what there is, and no more") {
   node::core_options options;
   options.app_nodes = {"b@h"};

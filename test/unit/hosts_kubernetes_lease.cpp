@@ -85,6 +85,28 @@ TEST_CASE(
   CHECK(!emptied_by("kubectl-patch").is_released);
 }
 
+TEST_CASE("kubernetes lease: version 2 is read, and version 3 adds silent sessions and a marked release") {
+  auto record = answer(200, R"({"kind": "Lease", "apiVersion": "coordination.k8s.io/v1",
+      "metadata": {"name": "app", "resourceVersion": "241",
+                   "annotations": {"remora/term": "625716044", "remora/released": "625716044"}},
+      "spec": {"holderIdentity": "", "leaseDurationSeconds": 15, "leaseTransitions": 0}})")
+                    .record;
+  CHECK((record.is_released && !record.has_horizon && !record.silent_sessions));
+  auto const stored = [&](std::string_view part = {}, std::string_view edit = {}) {
+    auto body = lease().to_api({.verb = lease_verb::update, .record = record}, 0).body;
+    return answer(200, body.replace(body.find(part), part.size(), edit)).record;
+  };
+  record.has_horizon = true;
+  CHECK((stored().is_released && stored().has_horizon));
+  CHECK_FALSE(stored("remora-handover", "").is_released);
+  for (auto const& sessions : {std::vector<std::uint64_t>{}, {7, 9}}) {
+    record.silent_sessions = sessions;
+    CHECK((stored().silent_sessions == sessions));
+  }
+  CHECK_FALSE(stored("625716044 7", "625716043 7").silent_sessions);
+  CHECK_FALSE(stored(" 7 9", " 7 x9").silent_sessions);
+}
+
 TEST_CASE("kubernetes lease: a label is no renewal") {
   auto const renewal = [](std::string const& version, std::string const& time) {
     return answer(200, R"({"metadata": {"resourceVersion": ")" + version + R"("}, "spec": {"renewTime": ")" +

@@ -54,6 +54,8 @@ std::vector<wire::body> one_of_each() {
       wire::accept{{2, "a@h"}, {9, 0, 1, {{"a@h", 1}}}},
       wire::accepted{{2, "a@h"}},
       wire::names_held{5, {"n", "m"}},
+      wire::horizon{5, 8s, 77},
+      wire::horizon_reply{5, 7, 77},
   };
 }
 

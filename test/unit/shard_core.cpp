@@ -62,7 +62,8 @@ TEST_CASE("shard names: each has one spelling, and the longest fits an election"
 
 TEST_CASE("shard messages: only whole ones within the limits are read") {
   using namespace shard::wire;
-  for (body const& message : {body(assignment{"k", 4, {1, 3}, {{2, 9}}}), body(census{"k", 7})}) {
+  for (body const& message : {body(assignment{"k", 4, {1, 3}, {{2, 9}}}), body(census{"k", 7}),
+                              body(starts{"k", {7, true, false}}), body(deploy{"k", 9, 100})}) {
     auto const bytes = shard::wire::write(message);
     CHECK((shard::wire::read(bytes) == message));
     CHECK_FALSE(shard::wire::read(bytes + "x"));
@@ -85,6 +86,13 @@ TEST_CASE("shard core: a report beyond a limit is refused with the reason") {
   s.now += 2s;
   s.tell(shard::tick{});
   CHECK(s.core.status(s.now).empty());
+}
+
+TEST_CASE("shard core: a kind whose shards do not fit into the named elections is refused") {
+  subject s;
+  for (int i = 0; i < 9; ++i) CHECK_FALSE(s.view({std::to_string(i), 1'024, "vm@h", 1, true}).is_refused);
+  CHECK(s.view({"k", 775, "vm@h", 1, true}).problem.starts_with("its 775 shards do not fit"));
+  CHECK_FALSE(s.view({"k", 774, "vm@h", 1, true}).is_refused);
 }
 
 TEST_CASE("shard core: it names a leader that is too old") {

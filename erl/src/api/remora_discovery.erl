@@ -10,7 +10,7 @@
 %%% what they list: to all nodes in parallel, each with its own time limit and its own pauses between attempts. A node
 %%% that is lost is dialled again at once, without waiting for the next poll. It disconnects only what it connected
 %%% itself, when all sources that listed a node have `grace' times given a complete answer without it; an answer that is
-%%% empty, partial or an error disconnects no node.
+%%% empty, partial or an error disconnects no node, and a VM that runs remora stays connected.
 %%%
 %%% Sources, of which several can be combined (at most 16):
 %%% <ul>

@@ -30,7 +30,7 @@
 %%% `kubernetes_token_file' and `kubernetes_ca_file'; or `voters' (VMs or their companions) or `bootstrap_expect', with
 %%% `state_dir' (term and vote are kept there; without one such a node is an observer). Then `observer' (never votes),
 %%% `priority' (1; 0 never stands, and a leader hands over to a greater one); in ms `heartbeat' (100), `timeout_min'
-%%% and `timeout_max' (500 and 1,000), `lease' (three fifths of timeout_min), `name_lease' (2,000).
+%%% and `timeout_max' (500 and 1,000), `lease' (three fifths of timeout_min), `name_lease' (2,000, or 7,000 with entities).
 %%%
 %%% Names of nodes and of elections are binaries: they come from the network, and no atom is made of them. Arguments
 %%% may be atoms too. A companion that is started again is told what was started, and who campaigns.

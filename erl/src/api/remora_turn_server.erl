@@ -100,6 +100,7 @@ ask_all(Pids, Request) ->
 -spec init({pid(), binary(), {module(), atom(), [term()]}, options()}) -> {ok, #state{}}.
 init({Manager, Name, Start, #{shutdown := Shutdown, handover_timeout := HandoverMs} = Options}) ->
     process_flag(trap_exit, true),
+    _ = process_flag(priority, high), % A VM that is merely busy must keep its lease.
     _ = monitor(process, Manager),
     Turn = remora_turn:new(Shutdown, case Options of #{handover := _} -> HandoverMs; #{} -> none end),
     {ok, #state{name = Name, start = Start, options = Options, manager = Manager, turn = Turn}}.
@@ -156,6 +157,7 @@ step(Event, #state{turn = Before} = Old) ->
 perform({ask_lease, Timeout}, #state{name = Name} = State) ->
     {Turn, Publish} = {self(), publisher(State)},
     _ = spawn_link(fun() ->
+                       _ = process_flag(priority, high),
                        tell(Turn, {lease, lease(remora_election:holds_until(Name, Turn, Timeout))}),
                        Publish()
                    end),

@@ -25,6 +25,7 @@
 -export([app/1, start_service/2, stop_service/1, membership/1, set_metadata/1, user_event/2, merge/1, tell_hearsay/2]).
 -export([election/1, transfer/1, add_voter/1, remove_voter/1, check_token/1, campaign/2, resign_name/2, holds/2]).
 -export([abandon/2, singleton_problem/2, gateway/1, shards/6, entity_losses/3]).
+-export([entity_starts/3, ask_for_lease/1]).
 
 -type request() :: term().
 -type failure() :: {error, not_running | timeout}.
@@ -44,6 +45,8 @@ call(Request) -> call(Request, remora_state:call_timeout()).
 call(Request, Timeout) ->
     case remora_state:line() of
         undefined -> {error, not_running};
+        %% The companion answers this ahead of other requests, unless it shares their message.
+        {Node, Line} when element(1, element(2, Request)) =:= holds -> call_line(Node, Line, Request, Timeout);
         {Node, Line} when Timeout =< ?SHARED_MS ->
             case remora_line:alone() of
                 no -> call_shared(Node, Line, Request, Timeout);
@@ -87,8 +90,10 @@ await(Ref, Timeout) ->
     end.
 
 %% The tag of a caller whose answer goes to an alias is an improper list (gen.erl).
--dialyzer({no_improper_lists, send/3}).
-send(Node, Ref, Request) -> remora_line:send(Node, {self(), [alias | Ref]}, Request).
+-dialyzer({no_improper_lists, from/1}).
+from(Ref) -> {self(), [alias | Ref]}.
+
+send(Node, Ref, Request) -> remora_line:send(Node, from(Ref), Request).
 
 %% The connection is full: others have more under way than it takes.
 again(Deadline, Do) ->
@@ -131,6 +136,31 @@ ask(Request, Deadline) ->
             end
     end.
 
+%% @doc As ask/2, without waiting for a full connection. After a lost connection, a lease cannot
+%% wait until the names have been replayed, so a helper then asks the companion directly.
+-spec ask_for_lease(request()) -> asked() | failure().
+ask_for_lease(Request) ->
+    case {ask(Request, remora_time:deadline(0)), remora_state:incarnation()} of
+        {{error, not_running} = Error, {Node, _}} ->
+            case lists:member(Node, nodes(connected)) of
+                true -> ask_through_helper(Node, Request);
+                false -> Error
+            end;
+        {Result, _} -> Result
+    end.
+
+ask_through_helper(Node, Request) ->
+    Relay = fun() ->
+                    From = receive {from, Given} -> Given end,
+                    case call_node(Node, Request, infinity) of
+                        {ok, Answer} -> gen_server:reply(From, Answer);
+                        {error, _} -> ok
+                    end
+            end,
+    {Helper, Ref} = spawn_opt(Relay, [{monitor, [{alias, reply_demonitor}]}]),
+    Helper ! {from, from(Ref)},
+    {asked, Ref}.
+
 -spec receive_answer(asked() | {error, term()}, remora_time:deadline()) -> {ok, Answer :: term()} | {error, term()}.
 receive_answer({error, _} = Error, _Deadline) -> Error;
 receive_answer({asked, Ref}, Deadline) -> await(Ref, remora_time:left(Deadline)).
@@ -167,12 +197,11 @@ try_tell(Node, Request) ->
     end.
 
 %% @doc It waits while the connection is full, and is dropped if there is none.
--dialyzer({no_improper_lists, tell_node/2}).
 -spec tell_node(node(), request()) -> ok.
 tell_node(Node, Request) ->
     Nobody = erlang:alias(),
     true = erlang:unalias(Nobody),
-    _ = erlang:send(remora_line:address(Node), {'$gen_call', {self(), [alias | Nobody]}, Request}, [noconnect]),
+    _ = erlang:send(remora_line:address(Node), {'$gen_call', from(Nobody), Request}, [noconnect]),
     ok.
 
 %% ---- requests: cnode/door/contract.cpp has what is answered ------------------------------------------------------
@@ -341,3 +370,7 @@ shards(Kind, Count, Hosts, Seen, Stopping, Entities) -> {shards, Kind, Count, Ho
 -spec entity_losses(Kind :: binary(), ForcedStops :: non_neg_integer(), Abandoned :: non_neg_integer()) ->
     request().
 entity_losses(Kind, Stops, Messages) -> {entity_losses, Kind, Stops, Messages}.
+
+-spec entity_starts(Kind :: binary(), Starts :: non_neg_integer(), FailedKeys :: [non_neg_integer()]) ->
+    request().
+entity_starts(Kind, Starts, Hashes) -> {entity_starts, Kind, Starts, Hashes}.

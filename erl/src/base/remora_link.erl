@@ -114,8 +114,9 @@ disconnect(Node) ->
     case lists:keyfind(Node, 1, erlang:system_info(dist_ctrl)) of
         {Node, Controller} ->
             Before = process_flag(priority, max),
-            _ = erlang:send({global_name_server, Node}, {remove_connection, node()}, [noconnect]),
-            written(Controller),
+            %% Over a full connection the message would not arrive, and the node may hang.
+            Sent = erlang:send({global_name_server, Node}, {remove_connection, node()}, [noconnect, nosuspend]),
+            Sent =:= ok andalso written(Controller),
             global_name_server ! {remove_connection, Node},
             _ = process_flag(priority, Before),
             _ = gen_server:call(global_name_server, get_known, infinity), % it has done so

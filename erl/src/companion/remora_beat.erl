@@ -17,6 +17,7 @@
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(BEAT_MS, 500).
+-define(FULL_RETRY_MS, 5).
 -define(LONG_GAP_MS, 3_000). % As in cnode/scope/hangs.hpp.
 -define(RECENT_MS, 60_000).
 -define(HANG_MS, 2_000).      % No node declares a VM dead sooner.
@@ -25,6 +26,7 @@
 -record(state, {
     companion = none :: node() | none,
     told = false :: boolean(), % who we are
+    pause = ?BEAT_MS :: pos_integer(),
     %% When the timer last fired, and when it last did so after a hang, on remora_lease_clock.
     fired_at :: integer(),
     resumed_at = none :: integer() | none
@@ -77,10 +79,10 @@ handle_info({verdict, _Question, _Verdict} = Answer, State) ->
     {noreply, State};
 handle_info(beat, State) ->
     Next = say(note_hang(State)),
-    _ = remora_time:send_on_grid(?BEAT_MS, beat),
+    _ = remora_time:send_on_grid(Next#state.pause, beat),
     {noreply, Next};
 %% It has forgotten us, and the next connection may be one that nobody greets it on: global makes some, too.
-handle_info({nodedown, Companion}, #state{companion = Companion} = State) -> {noreply, State#state{told = false}};
+handle_info({nodedown, Companion}, #state{companion = Companion} = State) -> {noreply, State#state{told = false, pause = ?BEAT_MS}};
 handle_info(_Other, State) -> {noreply, State}.
 
 note_hang(#state{fired_at = Before} = State) ->
@@ -89,12 +91,14 @@ note_hang(#state{fired_at = Before} = State) ->
         Now -> State#state{fired_at = Now}
     end.
 
-%% Nobody waits for the answers. A connection that is full just now takes the next one.
+%% Nobody waits for the answers.
 say(#state{companion = none} = State) -> State;
 say(#state{told = true} = State) ->
     _ = note_beat(),
-    _ = tell(beat, State),
-    State;
+    case tell(beat, State) of
+        full -> State#state{pause = ?FULL_RETRY_MS};
+        _ -> State#state{pause = ?BEAT_MS}
+    end;
 say(State) ->
     case tell({here, [challenges, certificates]}, State) of
         ok ->

@@ -218,6 +218,7 @@ handle_call(follow_name, _From, #state{vm = Vm} = State) ->
         Now when Now =:= Vm; Now =:= nonode@nohost -> {reply, same, State};
         Now ->
             remora_log:own(notice, "this VM was renamed from ~ts to ~ts, so its companion is replaced", [Vm, Now]),
+            remora_rename:retire([Vm | [Companion || {Companion, _} <- [remora_state:incarnation()]]]),
             {stop, {shutdown, {companion, renamed}}, renamed, State}
     end;
 handle_call(refusal, _From, #state{refusal = Refusal} = State) -> {reply, Refusal, State#state{refusal = none}};

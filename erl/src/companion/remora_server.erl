@@ -80,7 +80,7 @@ handle_info(connect, #state{up = false} = State) ->
         {error, Reason} ->
             remora_log:own(info, "~ts", [remora_error:format(Reason)]),
             remora_time:left(State#state.give_up) =:= 0 andalso remora_port:replace(Reason),
-            {noreply, pause(State)}
+            {noreply, pause(after_failure(Reason, State))}
     end;
 handle_info(_Other, State) ->
     {noreply, State}.
@@ -103,6 +103,10 @@ connect_until(State, Deadline) ->
             receive after min(?PAUSE_MS, Left) -> connect_until(State, Deadline) end;
         {Result, _} -> Result
     end.
+
+%% `global' may close several connections in a row, and the leases cannot wait for a backoff.
+after_failure({companion, {lost, _, _}}, State) -> State#state{pause = ?PAUSE_MS};
+after_failure(_Reason, State) -> State.
 
 %% From now on a program of ours has its whole time to be reached.
 patient(#state{options = #{start_timeout := Timeout}} = State) -> State#state{give_up = remora_time:deadline(Timeout)}.
@@ -272,7 +276,7 @@ await_known(Node, Deadline, #state{options = #{start_timeout := Timeout}}) ->
 
 await_known([], _Deadline) -> ok;
 await_known(Nodes, Deadline) ->
-    case Nodes -- remora_global:known_nodes() of
+    case [Node || Node <- Nodes -- remora_global:known_nodes(), lists:member(Node, nodes())] of
         [] -> ok;
         Unknown ->
             case remora_time:left(Deadline) of

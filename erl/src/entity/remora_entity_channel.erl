@@ -15,7 +15,7 @@
 %%% @private
 -module(remora_entity_channel).
 
--export([open/3, send/2, handle/2, unsent/1, close/1]).
+-export([open/3, send/2, handle/2, check/1, close/1]).
 %% Other VMs call these. The first argument of accept/4 is the version of the protocol.
 -export([version/0, accept/4]).
 -export_type([channel/0]).
@@ -26,6 +26,10 @@
 
 -record(channel, {
     near :: pid(),
+    node :: node(),
+    kind :: #kind{},
+    %% The connection had received so many packets at the last check.
+    packets = unchecked :: non_neg_integer() | no_connection | unchecked,
     %% An Erlang singleton of release 0.3 has no inbox, so its callers have to use its pid.
     target = no_inbox :: {Version :: 1 | 2, Far :: pid(), Inbox :: pid()} | no_inbox,
     helper = none :: pid() | none,
@@ -38,24 +42,48 @@ version() -> 2.
 
 %% @doc The caller passes its messages to handle/2. The channel takes letters after `opened'.
 -spec open({node(), Token :: integer()}, remora_entity_kind:shard(), #kind{}) -> channel().
-open({Node, Token}, Shard, #kind{id = Id, options = #{buffer_size := Size}}) ->
+open({Node, Token}, Shard, #kind{id = Id, options = #{buffer_size := Size}} = Kind) ->
     Sender = self(),
     {Near, _} = spawn_monitor(fun() -> connect(Sender, Node, {Id, Shard, Token}, Size) end),
-    #channel{near = Near}.
+    #channel{near = Near, node = Node, kind = Kind}.
 
 -spec close(channel()) -> ok.
 close(#channel{near = Near, helper = Helper}) ->
     lists:foreach(fun(Pid) -> exit(Pid, kill) end, [Near | [Helper || Helper =/= none]]).
 
-%% @doc The ids of the letters that have certainly not left this VM.
--spec unsent(channel()) -> [integer()].
+%% @doc A channel is given up when nothing has come from its node since the last check, and nothing
+%% for as long as a lease. An owner that was lost has been silent for that long already.
+-spec check(channel()) -> {alive, channel()} | {broken, Unsent :: [integer()]}.
+check(#channel{node = Node} = Channel) when Node =:= node() ->
+    {alive, Channel};
+check(#channel{node = Node, packets = unchecked} = Channel) ->
+    {alive, Channel#channel{packets = packets(Node)}};
+check(#channel{node = Node, kind = Kind, packets = Before} = Channel) ->
+    Since = erlang:monotonic_time(millisecond) - remora_entity_kind:get(patience, Kind, 0),
+    case {packets(Node), remora_entity_kind:get({heard_from, Node}, Kind, Since)} of
+        {Before, HeardAt} when HeardAt =< Since -> {broken, unsent(Channel)};
+        {Before, _} -> {alive, Channel};
+        {Packets, _} -> {alive, note_heard(Channel#channel{packets = Packets})}
+    end.
+
+packets(Node) ->
+    case net_kernel:node_info(Node, in) of
+        {ok, Packets} -> Packets;
+        _ -> no_connection
+    end.
+
+note_heard(#channel{node = Node, kind = Kind} = Channel) ->
+    remora_entity_kind:put({heard_from, Node}, erlang:monotonic_time(millisecond), Kind),
+    Channel.
+
+%% These letters have certainly not left this VM.
 unsent(#channel{backlog = Backlog}) -> [Id || {#letter{id = Id}, _} <- queue:to_list(Backlog)].
 
 -spec handle(Message :: term(), channel()) -> {[remora_entity_outbox:event()], channel()}.
 handle({?MODULE, Near, {accepted, Target}}, #channel{near = Near} = Channel) ->
     {[], Channel#channel{target = Target}};
 handle({?MODULE, Near, Event}, #channel{near = Near} = Channel) ->
-    {[Event], Channel};
+    {[Event], note_heard(Channel)};
 handle({'DOWN', _, process, Near, _}, #channel{near = Near} = Channel) ->
     {[{broken, unsent(Channel)}], Channel};
 handle({'DOWN', _, process, Helper, _}, #channel{helper = Helper} = Channel) ->

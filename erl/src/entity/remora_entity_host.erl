@@ -12,6 +12,7 @@
 -include("remora_entity.hrl").
 
 -define(PATIENCE_MS, 5_000). % A problem that lasts this long is logged.
+-define(FULL_RETRY_MS, 5).
 
 -record(state, {
     kind :: #kind{},
@@ -23,6 +24,7 @@
     %% These two come from the view: the node drains, and another host could take its shards.
     is_draining = false :: boolean(),
     has_successor = true :: boolean(),
+    told_starts = 0 :: non_neg_integer(),
     is_report_due = true :: boolean(),
     report_timer = none :: reference() | none,
     problem_timer = none :: reference() | none
@@ -92,9 +94,10 @@ report(#state{kind = #kind{id = Name, options = #{shards := Count}} = Kind, seen
     At = now_ms(),
     report_losses(Kind),
     Request = remora_door:shards(Name, Count, hosts(Kind), Seen, remora_entity_tenure:stopping(Tenure), entities(State)),
-    case remora_door:ask(Request, remora_time:deadline(0)) of
+    case remora_door:ask_for_lease(Request) of
+        {error, timeout} -> schedule_report(?FULL_RETRY_MS, State);
         {error, _} = Error -> schedule_report(answered(Error, At, State));
-        Asked -> State#state{report = {Asked, At}}
+        Asked -> report_starts(State#state{report = {Asked, At}})
     end.
 
 %% The totals are repeated, because a lease is often lost together with the companion.
@@ -104,9 +107,22 @@ report_losses(#kind{id = Name} = Kind) ->
         andalso remora_door:try_tell(remora_door:entity_losses(Name, Stops, Messages)),
     ok.
 
-schedule_report(#state{report_timer = Timer, tenure = Tenure} = State) ->
+report_starts(#state{kind = #kind{id = Name} = Kind, told_starts = Told} = State) ->
+    case {remora_entity_kind:get(starts, Kind, 0), remora_entity_kind:get(failed_keys, Kind, [])} of
+        {Told, []} ->
+            State;
+        {Starts, Hashes} ->
+            remora_entity_kind:put(failed_keys, [], Kind),
+            remora_door:tell(remora_door:entity_starts(Name, Starts, Hashes)),
+            State#state{told_starts = Starts}
+    end.
+
+schedule_report(#state{tenure = Tenure} = State) ->
+    schedule_report(remora_entity_tenure:next_report(now_ms(), Tenure), State).
+
+schedule_report(Ms, #state{report_timer = Timer} = State) ->
     _ = Timer =:= none orelse erlang:cancel_timer(Timer),
-    State#state{report_timer = remora_time:send_on_grid(remora_entity_tenure:next_report(now_ms(), Tenure), report)}.
+    State#state{report_timer = remora_time:send_on_grid(Ms, report)}.
 
 hosts(#kind{options = #{start := Start}} = Kind) -> Start =/= none andalso not remora_entity_kind:get(is_leaving, Kind, false).
 
@@ -121,7 +137,6 @@ answered({ok, {ok, Version, Lease, #{run := Run, close := Close, problem := Prob
 answered({ok, {error, Why}}, At, State) ->
     answered({ok, {ok, 0, 0, #{run => [], close => [], routes => [], problem => explain(Why), refused => false}}}, At, State);
 %% No answer says nothing about the shards or the routes, so they stay as they are.
-answered({error, timeout}, _At, State) -> State;
 answered({error, not_running}, _At, State) -> set_problem(explain(not_running), State#state{seen = 0}).
 
 %% A standalone VM and a companion of release 0.3 do not say, so the shards have to show it.
@@ -135,7 +150,8 @@ explain(not_started) -> <<"the election is stopped">>;
 explain({unknown_request, _}) -> <<"the remora program is too old for entities; rebuild or upgrade it">>;
 explain(Other) -> remora_text:shown(Other).
 
-route(#{routes := Routes, refused := IsRefused, problem := Problem}, Kind) ->
+route(#{routes := Routes, refused := IsRefused, problem := Problem} = View, Kind) ->
+    remora_entity_kind:put(patience, maps:get(patience, View, 0), Kind),
     Owners = maps:from_list([{Shard, owner(Vm, Token)} || {Shard, Vm, Token} <- Routes]),
     Default = case IsRefused of true -> {failed, {refused, Problem}}; false -> none end,
     lists:foreach(fun(Shard) -> remora_entity_kind:set_owner(Shard, maps:get(Shard, Owners, Default), Kind) end,

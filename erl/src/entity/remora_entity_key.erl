@@ -43,6 +43,7 @@
 -type start() :: #{is_awaited := boolean(), is_restart := boolean()}.
 -type effect() ::
     {start, start()} | cancel_start
+  | count_start                  % The process has got as far as its first message.
   | {offer, process(), #entry{}} % It is answered by `taken' and `handled', or by `rejected'.
   | {check, process()}           % It is answered by `checked' once the mailbox has been handled.
   | {remind, process(), #entry{} | none} % The process may have discarded the question.
@@ -117,7 +118,8 @@ is_unused_since(Since, #key{state = State, used_at = At}) -> State =:= running a
 handle({arrived, Entry}, Now, Key) ->
     arrived(Entry, Now, Key);
 handle({taken, Number}, _Now, #key{work = {offered, #entry{number = Number} = Entry, At}} = Key) ->
-    {[], Key#key{work = {taken, Entry, At}, was_used = true, failures = 0}};
+    {[count_start || not Key#key.was_used],
+     Key#key{work = {taken, Entry, At}, was_used = true, failures = 0}};
 handle({handled, Number}, Now, #key{work = {_, #entry{number = Number} = Entry, At}} = Key) ->
     Queue = remora_entity_queue:note_service_time(Now - At, Key#key.queue),
     UsedAt = case Key#key.state of running -> Now; _ -> Key#key.used_at end,

@@ -3,7 +3,7 @@
 %%% @private
 -module(remora_entity_kind).
 
--export([check/1, create/2, find/1, all/0, name/1, shard_of/2, shards/1]).
+-export([check/1, create/2, find/1, all/0, name/1, shard_of/2, shards/1, note_failed_start/2]).
 -export([put/3, get/3, increment/3, set_owner/3, lease/2, set_lease/3, add/4, clear/2, total/2]).
 -export_type([kind/0, id/0, options/0, shard/0, counted/0]).
 
@@ -16,10 +16,12 @@
                      buffer_size := pos_integer(), idle_timeout := timeout(), shutdown := timeout(),
                      keep := fun(() -> [term()]) | none, deliver := remora_entity_mailbox:deliver()}.
 -type row() :: {sender | owner | inbox, shard()} | host | keeper | problem | is_leaving | is_departing
-             | handoff | start_creates_tables | next_table_search | forced_stops | abandoned.
+             | handoff | start_creates_tables | next_table_search | forced_stops | abandoned
+             | starts | failed_keys | patience | {heard_from, node()}.
 -type counted() :: entities | parents.
 
 -define(SHARDS_MAX, 1_024). % It is count_max in cnode/shard/types.hpp.
+-define(FAILED_KEYS_MAX, 16). % It is failed_keys_max in cnode/shard/types.hpp.
 -define(TIME_MAX_MS, 16#FFFFFFFF).
 
 %% Each option has a default, a test, and the words for what the test accepts.
@@ -97,6 +99,13 @@ get(Row, #kind{table = Table}, Default) ->
 increment(Row, Number, #kind{table = Table}) ->
     _ = ets:update_counter(Table, Row, Number, {Row, 0}),
     ok.
+
+%% @doc The host reads these, because a flood of messages would delay it. Two shards may
+%% overwrite each other's key, which only makes the sample smaller.
+-spec note_failed_start(Key :: term(), kind()) -> ok.
+note_failed_start(Key, Kind) ->
+    Hashes = ordsets:add_element(erlang:phash2(Key), get(failed_keys, Kind, [])),
+    put(failed_keys, lists:sublist(Hashes, ?FAILED_KEYS_MAX), Kind).
 
 %% @doc A sender that restarts stores its pid before it reads the owner, so it misses no change.
 -spec set_owner(shard(), remora_entity_outbox:owner(), kind()) -> ok.

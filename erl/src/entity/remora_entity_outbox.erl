@@ -9,9 +9,10 @@
 %%%        <- backoff <-
 %%% '''
 %%%
-%%% The channel is paused while no owner is known, and overdue when there is a new one. Replies
-%%% bypass it, so the owner is told when a call has ended: for a quick call, in the answer to the
-%%% batch that acknowledges it.
+%%% The channel is paused while no owner is known, and overdue when there is a new one. It stays
+%%% so while the last owner shows signs of life, because its `closed' may be behind other data.
+%%% Replies bypass the channel, so the owner is told when a call has ended: for a quick call, in
+%%% the answer to the batch that acknowledges it.
 %%% @private
 -module(remora_entity_outbox).
 
@@ -33,7 +34,7 @@
                | {owner, owner()} | seal
                | opened | {acks, [{id(), outcome()}]} | closed | {broken, Unsent :: [id()]} | timeout.
 -type effect() :: {connect, {node(), Token :: integer()}} | disconnect
-                | give_up % It is answered by `broken'.
+                | check_owner % It is answered by `broken' if the last owner has fallen silent.
                 | {transmit, {#letter{}, mode()} | {calls_ended, [{term(), id()}]} | release}
                 | {set_timer, Ms :: pos_integer()} % It replaces the last one.
                 | {watch, id(), Caller :: pid()}   % The caller's exit gives `abandoned'.
@@ -123,7 +124,7 @@ handle({broken, Unsent}, _Now, #outbox{waiting = Waiting, sent = Sent, backoff =
     proceed([disconnect, {set_timer, Backoff} | Failures],
             Box#outbox{channel = backoff, backoff = min(2 * Backoff, ?BACKOFF_MAX_MS)});
 handle(timeout, _Now, #outbox{channel = overdue} = Box) ->
-    {[give_up], Box};
+    {[{set_timer, ?OVERDUE_MS}, check_owner], Box};
 handle(timeout, _Now, #outbox{channel = backoff} = Box) ->
     proceed([], Box#outbox{channel = idle});
 handle(timeout, _Now, Box) ->
@@ -140,7 +141,7 @@ change_owner(Owner, #outbox{channel = overdue} = Box) ->
 change_owner(none, #outbox{sent = Sent, owner = Last} = Box) when map_size(Sent) > 0 ->
     {[], Box#outbox{owner = none, channel = {paused, Last}}};
 change_owner(Owner, #outbox{sent = Sent} = Box) when map_size(Sent) > 0 ->
-    proceed([{set_timer, ?OVERDUE_MS}], Box#outbox{owner = Owner, channel = overdue});
+    proceed([{set_timer, ?OVERDUE_MS}, check_owner], Box#outbox{owner = Owner, channel = overdue});
 change_owner(Owner, Box) ->
     proceed([disconnect], Box#outbox{owner = Owner, channel = idle, backoff = ?BACKOFF_MS}).
 

@@ -93,8 +93,11 @@ step(Event, #state{outbox = Before} = State) ->
 
 perform({transmit, Request}, #state{channel = Channel} = State) ->
     State#state{channel = remora_entity_channel:send(Request, Channel)};
-perform(give_up, #state{channel = Channel} = State) ->
-    step({broken, remora_entity_channel:unsent(Channel)}, State);
+perform(check_owner, #state{channel = Before} = State) ->
+    case remora_entity_channel:check(Before) of
+        {alive, Channel} -> State#state{channel = Channel};
+        Broken -> step(Broken, State)
+    end;
 perform({tell, Alias, What}, State) ->
     Alias ! {Alias, What},
     State;

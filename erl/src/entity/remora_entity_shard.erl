@@ -232,7 +232,16 @@ perform({interrupt, Process}, Name, State) ->
 perform({set_timer, Ms}, Name, State) ->
     _ = erlang:send_after(Ms, self(), {tick, Name}),
     State;
+perform(count_start, _Name, #state{kind = Kind} = State) ->
+    remora_entity_kind:increment(starts, 1, Kind),
+    State;
 perform({report, Report}, Name, #state{kind = Kind} = State) ->
+    case Report of
+        {start_failed, Reason} when Reason =/= ignore ->
+            remora_entity_kind:note_failed_start(Name, Kind);
+        _ ->
+            ok
+    end,
     element(1, Report) =:= forced andalso remora_entity_kind:increment(forced_stops, 1, Kind),
     remora_entity_kind:increment(abandoned, remora_entity_log:abandoned(Report), Kind),
     remora_entity_log:report(Kind#kind.id, Name, Report),

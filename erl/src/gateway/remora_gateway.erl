@@ -175,13 +175,14 @@ outcome({no, named}) -> {no, named};
 outcome({error, {timeout, Node}}) -> {timeout, Node}.
 
 %% It is what net_adm:ping/1 asks, but it never dials. The confirmation tells the companion that its own VM is not the
-%% slow one.
+%% slow one. A full connection is no sign of death, so the probe waits for its turn there.
 probe(Node, ReplyTo) ->
     Tag = make_ref(),
-    _ = erlang:send({net_kernel, Node}, {'$gen_call', {self(), Tag}, {is_auth, node()}}, [noconnect, nosuspend]),
+    Request = {'$gen_call', {self(), Tag}, {is_auth, node()}},
+    Writer = spawn(erlang, send, [{net_kernel, Node}, Request, [noconnect]]),
     _ = erlang:send(ReplyTo, probing, [noconnect, nosuspend]),
-    receive {Tag, yes} -> erlang:send(ReplyTo, answered, [noconnect, nosuspend])
-    after ?PROBE_MS -> ok
+    receive {Tag, yes} -> erlang:send(ReplyTo, answered, [noconnect])
+    after ?PROBE_MS -> exit(Writer, kill)
     end.
 
 feed_ended(Scope, Reason) ->

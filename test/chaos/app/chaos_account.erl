@@ -11,6 +11,7 @@
 -define(ALIVE_EVERY_MS, 250).
 -define(AUDIT_MS, 40).
 -define(SLOW_MS, 1_200).
+-define(STOP_AHEAD_MS, 250).
 
 %% The short idle timeout makes deposits race with idle stops.
 child_spec() ->
@@ -54,7 +55,17 @@ handle_info(alive, Account) ->
 
 %% The delay exposes a successor that does not wait for the exit.
 terminate(_Reason, _Account) ->
+    Lease = lease(),
     timer:sleep(20),
-    record(stopped, #{}).
+    record(stopped, #{lease => Lease}).
+
+%% An entity gets the same signal in a planned move, so only the time that is left tells them apart.
+lease() ->
+    {ok, Kind} = remora_entity_kind:find(<<"accounts">>),
+    Shard = remora_entity_kind:shard_of(maps:get(key, get(instance)), Kind),
+    case remora_entity_kind:lease(Shard, Kind) - remora_lease_clock:now(millisecond) of
+        Left when Left =< ?STOP_AHEAD_MS -> lost;
+        _ -> valid
+    end.
 
 record(Type, Fields) -> chaos_log:bank(Type, maps:merge(get(instance), Fields)).
