@@ -71,6 +71,8 @@ endif()
 # The library links into plugins. Nobody replaces its functions there, so they may still be inlined.
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 add_compile_options(-fno-semantic-interposition)
+# The static program leaves out what nothing calls, and shares its objects with the release build.
+add_compile_options("$<$<CONFIG:Release>:-ffunction-sections;-fdata-sections>")
 
 # Flags for our own targets only; they never reach those who use the installed library.
 add_library(remora_flags INTERFACE)

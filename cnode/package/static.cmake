@@ -5,7 +5,6 @@
 # The linker warns of functions that load libraries at run time. Names are looked up by c-ares; ../static.cpp sees to the rest.
 set(OPENSSL_USE_STATIC_LIBS ON)
 set(CMAKE_FIND_LIBRARY_SUFFIXES .a)
-add_compile_options(-ffunction-sections -fdata-sections)
 add_link_options(-Wl,--gc-sections,--build-id=none -s)
 # 700 KB of addresses to mend at the start, as a few bits each (DT_RELR). GNU ld can do so for x86.
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
