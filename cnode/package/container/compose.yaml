@@ -20,6 +20,6 @@ services:
     # remora.with_drain_timeout(10_000).
     read_only: true
     tmpfs: [/tmp]
-    init: true # ends what a killed VM leaves
+    init: true # It reaps orphaned processes.
     stop_grace_period: 15s
     restart: unless-stopped

@@ -105,7 +105,7 @@ spec:
               command: [sh, -c, 'exec remora probe --alive "app@$POD_IP"']
             initialDelaySeconds: 20
             timeoutSeconds: 10
-          # What it leads goes to others before the VM is told to stop. Proxies take some seconds to send it no more requests.
+          # Hand off leadership and entities before SIGTERM. Proxies need a few seconds to stop sending requests.
           lifecycle:
             preStop:
               exec:
