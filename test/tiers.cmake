@@ -206,6 +206,7 @@ remora_test(gleam.package.otp27 full 75 LOCKS gleam_test RUN test/gleam/on_otp27
 remora_test(gleam.docs.otp27 full 120 ${with_gleam} LOCKS gleam_docs RUN test/gleam/on_otp27.sh test/gleam/docs.sh)
 set(durable test/gleam/on_otp27.sh test/durable/run.sh)
 remora_test(durable.memory quick 10 ${with_gleam} RUN test/gleam/if_installed.sh test/durable/run.sh memory)
+remora_test(durable.memory.otp27 full 10 ${with_gleam} RUN ${durable} memory)
 remora_test(durable.postgres full 20 ${with_gleam} RUN ${durable} postgres)
 remora_test(durable.pgbouncer full 20 ${with_gleam} RUN ${durable} pgbouncer)
 remora_test(durable.checker full 25 ${with_gleam} COMPUTES RUN ${durable} planted)

@@ -50,7 +50,7 @@ std::vector<std::string> drainer::shared::left() const {
   if (s.role == raft::role::leader && (s.config.voters.size() > 1 || s.is_needed))
     out.emplace_back("it leads the cluster");
   else if (s.is_needed)
-    out.emplace_back("no other node has taken over its vote");
+    out.emplace_back("no other node has taken over its vote, or the names that it has released");
   std::set<std::string> kinds;
   for (auto const& one : election.held()) {
     if (auto const shard = shard::parse_name(one.name); !shard)

@@ -139,6 +139,7 @@ void core::machine::steer_voters() {
 
 bool core::machine::is_needed() const {
   if (!started_) return false;
+  if (has_horizon() && client_.has_unsent_releases(now_)) return true;
   if (lease_) return leads() || lease_->names_this_node() || lease_->is_writing();
   if (!is_automatic() || options_.observer) return false;
   // The leader may have promoted this node just before it heard that it leaves. A later heartbeat would say so.

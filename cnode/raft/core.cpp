@@ -122,6 +122,7 @@ void core::machine::on(stop const&) {
   abstained_.clear();
   rows_.clear();
   left_.reset();
+  left_behind_.reset();
   table_term_ = table_ = 0;
   failing_ = false;
   suspects_ = false;

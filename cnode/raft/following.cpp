@@ -61,6 +61,8 @@ void core::machine::led_by_now(known_leader l) {
     table_ = 0;
   }
   say(leader_elected{leader_.node, leader_.term, leader_.token});
+  if (auto left = std::exchange(left_behind_, std::nullopt); left && left->term + 1 == leader_.term)
+    post(leader_.node, std::move(*left));
   forward_all();
 }
 
@@ -94,6 +96,7 @@ void core::machine::on_message(std::string const& from, wire::timeout_now const&
 }
 
 void core::machine::on_message(std::string const& from, wire::names_held const& m) {
+  if (leads() && !lease_ && has_horizon() && m.term + 1 == d_.term) return learn_left(m);
   auto const& sender = lease_ ? leader_ : promised_;
   if (leads() || sender.node != from || sender.term != m.term || m.term != d_.term) return;
   left_ = m;

@@ -164,6 +164,7 @@ void core::machine::forget_cluster() {
   own_.clear();
   proposal_.reset();
   left_.reset();
+  left_behind_.reset();
   foreign_.clear();
   leader_ = promised_ = {};
   promised_until_ = kept_until_ = {};

@@ -71,6 +71,8 @@ void core::machine::stop_leading() {
   if (!leads()) return;
   // The Lease can then be released in the way that earlier releases and other programs know.
   if (lease_ && desk_.settled(now_) && desk_.name_count() == 0) horizon_ = {};
+  if (auto held = has_horizon() && !lease_ ? desk_.held(now_) : std::nullopt)
+    left_behind_ = wire::names_held{leader_.term, std::move(*held)};
   promise(lease_until_);
   role_ = role::follower;
   lease_until_ = {};
@@ -219,9 +221,22 @@ void core::machine::on_message(std::string const& from, wire::claims const& m) {
   if (!leads() || m.term != d_.term || !sure()) return;
   auto const out = desk_.claimed(from, m, now_);
   if (!out) return;
+  for (auto const& c : m.all)
+    if (auto const r = rows_.find(c.name);
+        c.what == wire::claim::kind::gone && r != rows_.end() && r->second.node == from && has_horizon())
+      desk_.clear_row(c.name);
   post(from, *out);
   serve_names();
   try_handover();
+}
+
+// Otherwise a name that was released just before a cut would wait for a whole extended lease.
+void core::machine::learn_left(wire::names_held const& m) {
+  name_desk::name_set left(m.all.begin(), m.all.end());
+  for (auto const& [name, r] : rows_)
+    if (!left.contains(name)) desk_.clear_row(name);
+  desk_.learn_left(std::move(left));
+  serve_names();
 }
 
 void core::machine::serve_names() {

@@ -251,6 +251,7 @@ private:
   void after_answer();
   bool sure() const { return leads() && now_ < lease_until_; }
   void on_message(std::string const& from, wire::claims const& m);
+  void learn_left(wire::names_held const& m);
   void serve_names();
   void tell_table(std::string const& node, peer* p);
   void step_down();
@@ -424,7 +425,8 @@ private:
   base::time_point lease_until_{};
   base::time_point quorum_sent_{}; // the last round that a majority has answered
   name_desk desk_;
-  std::optional<wire::names_held> left_; // by the leader that hands over to this node
+  std::optional<wire::names_held> left_;        // by the leader that hands over to this node
+  std::optional<wire::names_held> left_behind_; // These were held when this node last stopped leading.
   std::optional<voter_change> change_;
   std::optional<handover> handover_;
   std::map<std::string, std::pair<base::time_point, base::duration>> not_to_; // no preference for it until

@@ -24,8 +24,9 @@ bool name_client::campaign(std::uint64_t owner, std::string const& name) {
 void name_client::withdraw(std::uint64_t owner, std::vector<news>& out) {
   auto const at = owners_.find(owner);
   if (at == owners_.end()) return;
-  if (at->second.token != 0) lose(owner, at->second, out);
-  if (term_ != 0) gone_.emplace(owner, at->second.name);
+  auto& o = at->second;
+  if (term_ != 0) gone_.emplace(owner, withdrawal{o.name, o.token, o.term, until_of(o)});
+  if (o.token != 0) lose(owner, o, out);
   dirty_.insert(owner);
   owners_.erase(at);
   if (gone_.size() > limits_.campaigns_max) end_session(out); // a leader that does not answer: all anew
@@ -44,8 +45,10 @@ void name_client::led(raft::term t) {
   until_.reset();
   renewals_.clear();
   batch_.reset();
-  gone_.clear(); // the new one has never known of them
+  std::erase_if(gone_,
+                [](auto const& one) { return one.second.token == 0; }); // the new one has never known of them
   dirty_.clear();
+  for (auto const& [owner, w] : gone_) dirty_.insert(owner);
   refused_.clear();
   for (auto const& [owner, o] : owners_) dirty_.insert(owner);
   find_carried_lapse();
@@ -141,6 +144,10 @@ base::duration name_client::left(std::uint64_t owner, base::time_point now) cons
 
 // ---- claims
 
+bool name_client::has_unsent_releases(base::time_point now) const {
+  return std::ranges::any_of(gone_, [&](auto const& one) { return one.second.is_still_held(now); });
+}
+
 std::optional<wire::claims> name_client::next_batch(base::time_point now, base::duration pause) {
   if (term_ == 0) return std::nullopt;
   if (batch_) {
@@ -158,7 +165,13 @@ std::optional<wire::claims> name_client::next_batch(base::time_point now, base::
       auto const what = o->second.token != 0 ? wire::claim::kind::hold : wire::claim::kind::want;
       out.all.push_back({what, owner, o->second.token, o->second.name});
     } else if (auto const g = gone_.find(owner); g != gone_.end()) {
-      out.all.push_back({wire::claim::kind::gone, owner, 0, g->second});
+      auto& w = g->second;
+      if (w.term != term_ && w.is_still_held(now)) {
+        out.all.push_back({wire::claim::kind::hold, owner, w.token, w.name});
+        bytes += w.name.size() + wire::item_bytes;
+      }
+      w.was_sent = true;
+      out.all.push_back({wire::claim::kind::gone, owner, 0, w.name});
     }
     if (!out.all.empty()) bytes += out.all.back().name.size() + wire::item_bytes;
     at = dirty_.erase(at);

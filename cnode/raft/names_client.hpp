@@ -54,6 +54,7 @@ public:
   std::size_t size() const { return owners_.size(); }
   bool idle() const { return owners_.empty() && gone_.empty(); }
   bool awaits_answer() const { return batch_.has_value(); }
+  bool has_unsent_releases(base::time_point now) const;
   bool has_session() const { return until_.has_value(); }
   // Does somebody here have a name, as far as he knows?
   bool holds() const { return !holding_.empty(); }
@@ -65,6 +66,16 @@ private:
     std::uint64_t lost = 0;   // tokens up to here are not taken
     raft::term term = 0;      // of the leader under which it holds
     base::time_point until{}; // as long as the leader of now has confirmed nothing
+  };
+  // A release that no leader has been sent cannot have been passed on. So the next leader may take the name over and free it,
+  // and need not wait for its lease.
+  struct withdrawal {
+    std::string name;
+    std::uint64_t token = 0; // It is 0 if the name was not held.
+    raft::term term = 0;
+    base::time_point until{};
+    bool was_sent = false;
+    bool is_still_held(base::time_point now) const { return token != 0 && !was_sent && now < until; }
   };
   struct sent_batch {
     wire::claims what;
@@ -78,8 +89,8 @@ private:
 
   limits limits_;
   std::map<std::uint64_t, owner_state> owners_;
-  std::map<std::uint64_t, std::string> gone_; // withdrawn, and the leader does not know
-  std::set<std::uint64_t> dirty_;             // the leader does not know how they are
+  std::map<std::uint64_t, withdrawal> gone_; // withdrawn, and the leader does not know
+  std::set<std::uint64_t> dirty_;            // the leader does not know how they are
   std::set<std::uint64_t> holding_;
   std::multimap<base::time_point, std::uint64_t>
       refused_;         // The leader had no room, so they are claimed again then.

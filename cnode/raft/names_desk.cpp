@@ -15,6 +15,17 @@ void name_desk::begin(raft::term t, base::time_point settles, std::optional<name
 
 void name_desk::end() { begin(0, {}); }
 
+void name_desk::learn_left(name_set left) {
+  if (told_settled_ || left_) return;
+  for (auto const& name : released_) left.erase(name);
+  left_ = std::move(left);
+  for (auto const& name : std::exchange(later_, {})) offer(name);
+}
+
+void name_desk::clear_row(std::string const& name) {
+  if (!told_settled_ && !rows_.contains(name)) write_row(name, {}, 0);
+}
+
 bool name_desk::has_refused_tokens() const {
   return term_ <= refused_term_ ||
          std::ranges::any_of(tokens_, [&](auto const& t) { return term_of(t.first) <= refused_term_; });

@@ -159,8 +159,11 @@ failing_host_gives_up(Config) ->
     Keys = [{fails_on, name(C), N} || N <- lists:seq(1, 60)],
     Failing = fun() -> [Key || Key <- Keys, element(1, entity_app:call(Key, who)) =:= error] end,
     ?assertMatch([_, _, _ | _], run(A, Failing)),
+    [app(B, cast, [Key, last_words]) || Key <- Keys],
+    app(B, stop, []),
     await(fun() -> timer:sleep(200), run(A, Failing) =:= [] end),
-    await_balance(A, [A, B]),
+    await_balance(A, [A]),
+    await(fun() -> lists:sort([Key || {_, Key, _, last_words} <- journal([A, B])]) =:= Keys end),
     await_output(Config, ["doctor", companion(C)], "entities of things fail to start on this node").
 
 %% The owner's `closed' is held up, as behind other data, while the connection stays alive.

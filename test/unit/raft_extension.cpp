@@ -102,6 +102,36 @@ TEST_CASE("extended leases: a new leader passes a released name on without waiti
   CHECK(c.left(c.third) > 0s);
 }
 
+TEST_CASE("extended leases: a release during a cut waits for no lease") {
+  for (bool const by_leader : {false, true}) {
+    three_voters c;
+    auto const holder = by_leader ? c.first : c.second;
+    c.on(holder, raft::campaign{2, "host"});
+    c.hold(holder);
+    for (auto const& node : c.others(c.first)) c.cut(c.first, node, false);
+    c.on(holder, raft::withdraw{2});
+    c.on(holder, raft::withdraw{1});
+    c.hold(c.third);
+    c.pass(500ms);
+    for (auto const& node : c.others(c.first)) c.heal(c.first, node);
+    c.pass(1s);
+    CHECK(c.left(c.third) > 0s);
+    CHECK_FALSE(c.at(c.third).core->leader_of("host"));
+  }
+}
+
+TEST_CASE("extended leases: a release that the last leader may have passed on frees nothing") {
+  three_voters c;
+  c.hold(c.second);
+  c.hold(c.first);
+  c.hold(c.third);
+  c.on(c.second, raft::withdraw{1});
+  for (auto const& node : c.others(c.first)) c.cut(c.first, node, false);
+  c.pass(10ms);
+  REQUIRE(c.left(c.first) > 6s);
+  for (; c.left(c.first) > 0s; c.pass(50ms)) REQUIRE(c.left(c.third) == 0s);
+}
+
 TEST_CASE("election at its limits: 10,000 names of the greatest length outlast the leader") {
   three_voters c;
   auto const name = [&](std::size_t i) { return fmt::format("{:0{}}", i, c.limits.name_bytes_max); };

@@ -49,6 +49,7 @@
   | {remind, process(), #entry{} | none} % The process may have discarded the question.
   | {stop | interrupt, process()}
   | {ack, ref(), remora_entity_outbox:outcome()}
+  | {pass_on, [#entry{}]}        % This VM sends them as its own, so that they reach the next owner.
   | flush_acks                   % The senders answer with the calls that have ended.
   | {set_timer, Ms :: non_neg_integer()}
   | {report, remora_entity_log:report()}.
@@ -129,9 +130,9 @@ handle({rejected, Why}, _Now, #key{work = {offered, Entry, _}} = Key) ->
 handle({call_ended, Ref}, Now, Key) ->
     {[], call_ended(Ref, Now, Key)};
 handle({released, Channel}, _Now, Key) ->
-    keep_messages(Channel, Key);
+    keep_messages(Channel, true, Key);
 handle({sender_lost, Channel}, Now, Key) ->
-    keep_messages(Channel, end_calls(Channel, Now, Key));
+    keep_messages(Channel, false, end_calls(Channel, Now, Key));
 handle({started, Process}, Now, #key{state = starting} = Key) ->
     {[], Key#key{state = running, process = Process, used_at = Now, was_used = false,
                  forced_by = none}};
@@ -176,6 +177,10 @@ handle({interrupt, Since, Shutdown, UpTo}, Now, #key{state = starting, used_at =
         true -> {[cancel_start], Key#key{forced_by = drain}};
         false -> {[], Key}
     end;
+handle({interrupt, Since, Shutdown, _UpTo}, Now, #key{state = backing_off, queue = Before} = Key) ->
+    {Released, Queue} = remora_entity_queue:extract(fun(E) -> E#entry.is_released end, Before),
+    prepend([{pass_on, Released} || Released =/= []],
+            interrupt_if_overdue(Since, Shutdown, Now, Key#key{queue = Queue}));
 handle({interrupt, Since, Shutdown, _UpTo}, Now, Key) ->
     interrupt_if_overdue(Since, Shutdown, Now, Key);
 handle(abort, Now, Key) ->
@@ -226,11 +231,14 @@ end_calls(Channel, Now, Key) ->
                 [Ref || {From, _} = Ref <- in_process(Key), From =:= Channel]).
 
 %% The sender will not take its messages back, so this owner has to deliver them.
-keep_messages(Channel, #key{work = Work} = Key) ->
+keep_messages(Channel, IsReleased, #key{work = Work} = Key) ->
     IsIts = fun(#entry{ref = {From, _}} = Entry) -> From =:= Channel andalso not is_call(Entry) end,
     {Queued, Others} = remora_entity_queue:extract(IsIts, Key#key.queue),
-    Kept = [Entry#entry{mode = kept} || Entry <- Queued],
-    Offered = [Entry#entry{mode = kept} || {_, #entry{} = Entry, _} <- [Work], IsIts(Entry)],
+    Keep = fun(Entry) ->
+                   Entry#entry{mode = kept, is_released = IsReleased orelse Entry#entry.is_released}
+           end,
+    Kept = lists:map(Keep, Queued),
+    Offered = [Keep(Entry) || {_, #entry{} = Entry, _} <- [Work], IsIts(Entry)],
     {[{ack, Ref, kept} || #entry{ref = Ref} <- Offered ++ Kept],
      Key#key{queue = lists:foldl(fun remora_entity_queue:add/2, Others, Kept),
              work = case Offered of [Entry] -> setelement(2, Work, Entry); [] -> Work end}}.
@@ -318,7 +326,9 @@ interrupt_if_overdue(Since, Shutdown, Now, #key{state = State} = Key) ->
             IsGivenUp = fun(Entry) -> Count >= ?INTERRUPTIONS_MAX andalso is_kept(Entry) end,
             {Report, Rest} = abandon_queue(drain, IsGivenUp, Key#key{interruptions = Count}),
             prepend(Report, interrupt(drain, Rest));
-        true when State =:= backing_off -> abandon_queue(drain, fun is_kept/1, Key);
+        true when State =:= backing_off ->
+            {_, Reason} = Key#key.retry,
+            abandon_queue({not_delivered, {start_failed, Reason}}, fun is_kept/1, Key);
         _ -> {[], Key}
     end.
 

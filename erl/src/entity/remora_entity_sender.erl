@@ -8,6 +8,8 @@
 
 -include("remora_entity.hrl").
 
+-define(SHOWN_KEYS, 10).
+
 -record(state, {
     kind :: #kind{},
     shard :: remora_entity_kind:shard(),
@@ -115,5 +117,10 @@ perform({dropped, Keys, Error}, #state{kind = #kind{id = Id} = Kind} = State) ->
     remora_entity_log:log(warning, "~b of the messages for ~ts failed; the first: ~ts~ts",
                           [length(Keys), remora_entity_kind:name(Kind),
                            remora_entity_error:format(Error),
-                           [io_lib:format("; keys: ~0tP", [lists:usort(Keys), 20]) || is_binary(Id)]]),
+                           [["; keys: ", show_keys(lists:usort(Keys))] || is_binary(Id)]]),
     State.
+
+%% A list of integers would be printed as a string.
+show_keys(Keys) ->
+    Shown = [io_lib:format("~0tP", [Key, 20]) || Key <- lists:sublist(Keys, ?SHOWN_KEYS)],
+    lists:join(", ", Shown ++ ["..." || length(Keys) > ?SHOWN_KEYS]).

@@ -232,20 +232,33 @@ perform({interrupt, Process}, Name, State) ->
 perform({set_timer, Ms}, Name, State) ->
     _ = erlang:send_after(Ms, self(), {tick, Name}),
     State;
+perform({pass_on, Entries}, Name, #state{kind = Kind} = State) ->
+    _ = spawn(fun() -> pass_on(Entries, Name, Kind) end),
+    State;
 perform(count_start, _Name, #state{kind = Kind} = State) ->
     remora_entity_kind:increment(starts, 1, Kind),
     State;
 perform({report, Report}, Name, #state{kind = Kind} = State) ->
-    case Report of
-        {start_failed, Reason} when Reason =/= ignore ->
-            remora_entity_kind:note_failed_start(Name, Kind);
-        _ ->
-            ok
-    end,
-    element(1, Report) =:= forced andalso remora_entity_kind:increment(forced_stops, 1, Kind),
-    remora_entity_kind:increment(abandoned, remora_entity_log:abandoned(Report), Kind),
-    remora_entity_log:report(Kind#kind.id, Name, Report),
+    report(Report, Name, Kind),
     State.
+
+report(Report, Name, Kind) ->
+    case Report of
+        {start_failed, ignore} -> ok;
+        {start_failed, _} -> remora_entity_kind:note_failed_start(Name, Kind);
+        {forced, _, _} -> remora_entity_kind:increment(forced_stops, 1, Kind);
+        _ -> ok
+    end,
+    remora_entity_kind:increment(abandoned, remora_entity_log:abandoned(Report), Kind),
+    remora_entity_log:report(Kind#kind.id, Name, Report).
+
+pass_on([], _Name, _Kind) ->
+    ok;
+pass_on([#entry{body = {message, Message}} | Rest] = Entries, Name, Kind) ->
+    case remora_entity_client:send(Kind#kind.id, Name, Message) of
+        ok -> pass_on(Rest, Name, Kind);
+        {error, Error} -> report({dropped, Error, length(Entries)}, Name, Kind)
+    end.
 
 %% ---- Kept and idle keys ------------------------------------------------------------------------
 
