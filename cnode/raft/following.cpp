@@ -130,6 +130,7 @@ void core::machine::on_message(std::string const& from, wire::table const& m) {
   if (from != leader_.node || m.term != leader_.term || m.from > table_ || m.to < table_) return;
   if (m.from == 0) // all of it: what it does not say is over when it is complete
     for (auto& [name, r] : rows_) r.term = 0;
+  has_unconfirmed_rows_ = has_unconfirmed_rows_ || m.from == 0;
   for (auto const& e : m.all) {
     auto const at = rows_.find(e.name);
     if (e.node.empty()) {
@@ -146,7 +147,8 @@ void core::machine::on_message(std::string const& from, wire::table const& m) {
     if (fresh) say(name_led{e.name, e.node, e.token});
   }
   bool const is_progress = std::exchange(table_, m.to) < m.to;
-  if (m.complete) return forget_rows(m.term);
+  if (m.complete && std::exchange(has_unconfirmed_rows_, false)) forget_rows(m.term);
+  if (m.complete) return;
   // The next part of a large table need not wait for a heartbeat.
   if (is_progress && leads()) tell_table(self_.node, nullptr);
   if (is_progress && m.all.size() > many_rows) acknowledge();

@@ -441,6 +441,7 @@ private:
     raft::term term = 0;
   };
   std::map<std::string, row> rows_;
+  bool has_unconfirmed_rows_ = false; // It spares each change a pass over all rows.
   raft::term table_term_ = 0;
   std::uint64_t table_ = 0;
   base::duration name_lease_heard_{};
