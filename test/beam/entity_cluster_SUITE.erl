@@ -184,17 +184,18 @@ late_end_of_a_channel(Config) ->
 
 unlisted_vm_stays(Config) ->
     [A, B, _] = vms(Config),
-    File = filename:join(proplists:get_value(priv_dir, Config), "nodes"),
-    List = fun(Vms) -> ok = file:write_file(File, [[atom_to_list(name(Vm)), "\n"] || Vm <- Vms]) end,
+    List = fun(Vms) -> rcall(A, persistent_term, put, [listed, [name(Vm) || Vm <- Vms]]) end,
     List([A, B]),
     {ok, _} = shim_ct:start(B),
-    {ok, _} = shim_ct:start(A, #{discovery => #{sources => [{file, File}]}}),
+    {ok, _} = shim_ct:start(A, #{discovery => #{sources => [{custom, fun ?MODULE:listed/0}]}}),
     Link = fun(Vm) -> lists:keyfind(name(Vm), 1, rcall(A, erlang, system_info, [dist_ctrl])) end,
     Before = await(fun() -> Link(B) end),
     await_output(Config, ["status", companion(A)], atom_to_list(companion(B))),
     List([A]),
     [rcall(A, remora_discovery, refresh, [10_000]) || _ <- lists:seq(1, 5)],
     ?assertEqual(Before, Link(B)).
+
+listed() -> {ok, persistent_term:get(listed)}.
 
 hold_channels() ->
     Carrying = {current_function, {remora_entity_channel, carry_events, 1}},

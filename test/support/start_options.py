@@ -31,7 +31,8 @@ BUILDERS = {"sources": "discover"}
 PACKAGE_ONLY = {
     "allow_standalone": "Run as a [cluster of one](restarts.md#standalone) if the VM has no node name.",
     "binary": "Where the program is: `search` tries [the usual places](gleam.md#where-the-program-comes-from), "
-              "`{at, Path}` only that file, and `{managed_elsewhere, Node}` uses a [sidecar](hidden.md#sidecar-containers).",
+              "`{at, Path}` only that file, and `{managed_elsewhere, Node}` "
+              "uses a [sidecar](hidden.md#sidecar-containers).",
     "config": "TOML file with more settings of the program.",
     "args": "List of additional arguments for `remora run`.",
     "start_timeout": "Timeout for the companion's startup.",

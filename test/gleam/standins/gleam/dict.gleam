@@ -33,3 +33,10 @@ pub fn has_key(dict: Dict(k, v), key: k) -> Bool {
 
 @external(erlang, "gleam_standin_ffi", "dict_fold")
 pub fn fold(over dict: Dict(k, v), from first: a, with f: fn(a, k, v) -> a) -> a
+
+pub fn filter(in dict: Dict(k, v), keeping f: fn(k, v) -> Bool) -> Dict(k, v) {
+  do_filter(f, dict)
+}
+
+@external(erlang, "maps", "filter")
+fn do_filter(f: fn(k, v) -> Bool, dict: Dict(k, v)) -> Dict(k, v)
