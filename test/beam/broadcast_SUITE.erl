@@ -168,6 +168,7 @@ flood_loses_nothing(Config) ->
     ?assertEqual([40], lists:usort(send_many(A, {scope, flood}, 20_000, 4_000, ?NO_WAIT))),
     await(Members, lists:seq(1, 20_000)).
 
+%% The broadcasts exceed the queue and the kernel's buffers, which can grow to 36 MiB.
 paused_node_stops_nobody(Config) ->
     [A, B, Plain] = Vms = remora_ct:peers(Config),
     [begin
@@ -175,8 +176,8 @@ paused_node_stops_nobody(Config) ->
          {value, Behind, Healthy} = lists:keytake(Paused, 1, members(A, Group, [{Vm, 2} || Vm <- Vms])),
          Log = watch_log(A),
          Counts = while_paused(Paused, fun() ->
-                                               Sent = send_many(A, Group, 80, 1 bsl 20, #{}),
-                                               await(Healthy, lists:seq(1, 80)),
+                                               Sent = send_many(A, Group, 110, 1 bsl 20, #{}),
+                                               await(Healthy, lists:seq(1, 110)),
                                                Sent
                                        end),
          {Queued, Dropped} = lists:splitwith(fun(Count) -> Count =:= 6 end, Counts),
