@@ -230,12 +230,12 @@ void core::machine::on_message(std::string const& from, wire::claims const& m) {
   try_handover();
 }
 
-// Otherwise a name that was released just before a cut would wait for a whole extended lease.
+// Otherwise a name that was released just before a cut would wait for a whole extended lease. Names that are not in
+// the table still wait, because the predecessor may have granted a shard of another count that this node has not seen.
 void core::machine::learn_left(wire::names_held const& m) {
-  name_desk::name_set left(m.all.begin(), m.all.end());
+  name_desk::name_set const left(m.all.begin(), m.all.end());
   for (auto const& [name, r] : rows_)
-    if (!left.contains(name)) desk_.clear_row(name);
-  desk_.learn_left(std::move(left));
+    if (!left.contains(name)) desk_.was_released(name);
   serve_names();
 }
 

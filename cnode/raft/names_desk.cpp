@@ -15,11 +15,11 @@ void name_desk::begin(raft::term t, base::time_point settles, std::optional<name
 
 void name_desk::end() { begin(0, {}); }
 
-void name_desk::learn_left(name_set left) {
+void name_desk::was_released(std::string const& name) {
   if (told_settled_ || left_) return;
-  for (auto const& name : released_) left.erase(name);
-  left_ = std::move(left);
-  for (auto const& name : std::exchange(later_, {})) offer(name);
+  released_.insert(name);
+  clear_row(name);
+  if (later_.erase(name) > 0) offer(name);
 }
 
 void name_desk::clear_row(std::string const& name) {

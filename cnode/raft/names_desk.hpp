@@ -41,9 +41,9 @@ public:
   using name_set = std::set<std::string, std::less<>>;
   // A new leadership: nothing is known, or which names its predecessor has left with somebody.
   void begin(raft::term t, base::time_point settles, std::optional<name_set> left = {});
-  void end();                              // of it
-  void learn_left(name_set left);          // The predecessor was cut off, and says it only now.
-  void clear_row(std::string const& name); // The nodes forget an earlier leader's row. It frees nothing.
+  void end();                                 // of it
+  void was_released(std::string const& name); // The predecessor was cut off, and says it only now.
+  void clear_row(std::string const& name);    // The nodes forget an earlier leader's row. It frees nothing.
   void skip_tokens(std::uint64_t count) { given_ += count; }
   // Tokens of these terms are not taken over from an earlier leader.
   void refuse_up_to(raft::term t) { refused_term_ = t; }
