@@ -972,7 +972,7 @@ pub fn start_link(builder: Builder) -> Result(Pid, StartError) {
   }
 }
 
-/// Remora as a child of your supervisor.
+/// Remora as a child of your supervisor. Put it first, under `RestForOne`.
 ///
 /// <!-- alone -->
 /// ```gleam

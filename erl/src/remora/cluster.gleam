@@ -58,7 +58,7 @@ pub type ConnectError {
   /// No atom has this text, and none may be made; see
   /// `settings.set_allow_atom_creation`.
   NoSuchAtom(text: String)
-  /// All atoms that may be made are; see `settings.set_max_new_atoms`.
+  /// The budget of new atoms is used up; see `settings.set_max_new_atoms`.
   AtomBudgetSpent(limit: Int)
   /// No companion runs.
   Unavailable(why: Unavailable)

@@ -116,7 +116,7 @@ pub const string: Codec(String) = Codec(dynamic.string, decode.string)
 /// ```
 pub const int: Codec(Int) = Codec(dynamic.int, decode.int)
 
-/// A float. An Erlang integer is none.
+/// A float. Decoding an Erlang integer fails.
 ///
 /// ```gleam
 /// import remora/codec

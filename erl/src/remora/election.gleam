@@ -20,10 +20,10 @@
 //// them instead; give all nodes the same list. Voters and leaders are companions,
 //// and go by their node names.
 ////
-//// `am_i_leader`, `fencing_token` and `holds` ask the companion, and say yes only
-//// while that surely is so. A process may still be late: it is stopped between
-//// the question and what it does. So give the token to what you write to, and
-//// have that refuse one that is lower than it has seen.
+//// `am_i_leader`, `fencing_token` and `holds` ask the companion, and succeed only
+//// while the lease is valid. A process can still be paused between the check and
+//// its write. So pass the token with each write, and let your store refuse a
+//// token that is lower than one it has seen.
 ////
 //// A VM that hangs loses what it leads and holds. When its companion ends, all
 //// of it is over at once, and listeners are told. A companion that is started

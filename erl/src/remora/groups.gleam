@@ -2,10 +2,9 @@
 ////
 //// What joins here is a member for `pg:get_members/2` on every node, and the
 //// other way round. A group's name is text; it is never made into an atom.
-//// Where no group of that text has members, the group that is the atom of that
-//// text is meant, if there is one: Erlang's groups are often atoms. A process
-//// leaves when it ends, and joins again by itself when the companion had to be
-//// started again.
+//// Erlang's groups are often atoms, so if the text has no members, reads and
+//// broadcasts use the group whose name is the same atom. A process leaves when
+//// it exits, and rejoins by itself after a companion restart.
 ////
 //// `Group(message)` is a group with the codec of the messages for its members:
 ////
@@ -51,7 +50,7 @@ pub opaque type Group(message) {
 
 /// Why something was not done with a group.
 pub type GroupError {
-  /// This process is no member through this VM.
+  /// This VM has not joined the process to the group.
   NotJoined
   /// The group is empty.
   NoMember
@@ -61,15 +60,15 @@ pub type GroupError {
   LimitReached
   /// A process of another kind has the scope's name at the companion.
   ScopeNameTaken(scope: String)
-  /// The message is too large; see `settings.set_max_message_size`. No byte
-  /// left.
+  /// The message is too large; see `settings.set_max_message_size`. Nothing
+  /// was sent.
   TooLarge(bytes: Int, limit: Int)
   /// The subject has no owner: its name is not registered with any process.
   NoOwner
   /// The scope is no atom, and none may be made; see
   /// `settings.set_allow_atom_creation`.
   NoSuchAtom(text: String)
-  /// All atoms that may be made are; see `settings.set_max_new_atoms`.
+  /// The budget of new atoms is used up; see `settings.set_max_new_atoms`.
   AtomBudgetSpent(limit: Int)
   /// The request is invalid, for example because the message's constructor is
   /// missing from `codec.variants`.
@@ -244,7 +243,7 @@ pub fn join_subject(
 ///   let sink =
 ///     actor.new(Nil) |> actor.on_message(fn(state, _) { actor.continue(state) })
 ///   let assert Ok(_) =
-///     supervisor.new(supervisor.OneForOne)
+///     supervisor.new(supervisor.RestForOne)
 ///     |> supervisor.add(groups.supervised(sinks, sink))
 ///     |> supervisor.add(groups.supervised(sinks, sink))
 ///     |> supervisor.start
@@ -590,8 +589,8 @@ pub fn unsubscribe(subscription: Subscription) -> Nil {
 @external(erlang, "remora_groups_ffi", "start_scope")
 pub fn start_scope(scope: String) -> Result(Nil, GroupError)
 
-/// Has the companion take part in a scope no longer. What this VM joined in it
-/// leaves.
+/// Stops the scope in the companion. The processes that this VM has joined to
+/// its groups leave them.
 ///
 /// ```gleam
 /// import remora/groups

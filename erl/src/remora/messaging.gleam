@@ -49,7 +49,7 @@ pub opaque type ReplyTo(reply) {
 /// a process or a connection may end before.
 pub type SendError {
   /// It takes `bytes` bytes, and a message may have `limit`; see
-  /// `settings.set_max_message_size`. No byte left.
+  /// `settings.set_max_message_size`. Nothing was sent.
   TooLarge(bytes: Int, limit: Int)
   /// No process has this name now. Or the message's constructor is missing
   /// from its `codec.variants`: then `name` is a sentence that says which one.

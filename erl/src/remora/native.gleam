@@ -14,7 +14,7 @@
 ////   |> native.with_args(["--log-level", "warning"])
 ////   |> native.with_start_timeout(30_000)
 ////   |> native.with_call_timeout(1000)
-//// supervisor.new(supervisor.OneForOne)
+//// supervisor.new(supervisor.RestForOne)
 //// |> supervisor.add(native.supervised(service))
 //// |> supervisor.start
 //// ```

@@ -90,7 +90,7 @@ pub type RegisterError {
   /// A node of `NodePriority` is no atom, and none may be made; see
   /// `settings.set_allow_atom_creation`.
   NoSuchAtom(text: String)
-  /// All atoms that may be made are; see `settings.set_max_new_atoms`.
+  /// The budget of new atoms is used up; see `settings.set_max_new_atoms`.
   AtomBudgetSpent(limit: Int)
   /// The companion refused it for a reason that is remora's fault.
   Refused(reason: String)
@@ -290,7 +290,7 @@ pub fn register_subject(
 ///     actor.new(0)
 ///     |> actor.on_message(fn(sum, number) { actor.continue(sum + number) })
 ///   let assert Ok(_) =
-///     supervisor.new(supervisor.OneForOne)
+///     supervisor.new(supervisor.RestForOne)
 ///     |> supervisor.add(registry.supervised(total(), counter))
 ///     |> supervisor.start
 ///

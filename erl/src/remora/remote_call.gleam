@@ -49,13 +49,13 @@ pub type RpcError {
   RpcBadRpc(reason: String)
   /// The result is not what was expected.
   RpcBadResult(errors: List(decode.DecodeError))
-  /// The arguments are too large; see `settings.set_max_message_size`. No byte
-  /// left.
+  /// The arguments are too large; see `settings.set_max_message_size`. Nothing
+  /// was sent.
   RpcTooLarge(bytes: Int, limit: Int)
   /// The name of a node, a module or a function is no atom, and none may be
   /// made; see `settings.set_allow_atom_creation`.
   RpcNoSuchAtom(text: String)
-  /// All atoms that may be made are; see `settings.set_max_new_atoms`.
+  /// The budget of new atoms is used up; see `settings.set_max_new_atoms`.
   RpcAtomBudgetSpent(limit: Int)
   /// No companion runs.
   Unavailable(why: Unavailable)

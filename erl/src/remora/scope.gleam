@@ -133,15 +133,15 @@ pub opaque type Subscription {
 pub type ScopeError {
   /// Another process has the name.
   Taken(by: Pid)
-  /// Nobody has it; or no process of this VM, where it was to be given up.
+  /// There is no such entry, or the one to remove belongs to another VM.
   NotFound
-  /// Only processes of this VM can have entries by it.
+  /// The process runs on another node. A VM adds only its own processes.
   NotLocal
   /// A key has at most 1 KiB.
   KeyTooLarge
   /// Metadata has at most 4 KiB.
   MetadataTooLarge
-  /// This VM has as many entries as may be.
+  /// This VM has reached its limit of entries in the scope.
   Full
   /// Too many registrations wait. Try again.
   Busy
@@ -153,15 +153,15 @@ pub type ScopeError {
   /// The election service does not run, or has no voters: see
   /// `remora/election`. `register_fenced` needs it.
   NoElection
-  /// The name was won by `register_fenced`, and its token is of one process.
-  /// Unregister it, and register it anew.
+  /// A fenced name cannot move, because its token belongs to one process.
+  /// Unregister it, and register it again.
   Fenced
   /// The companion does not take part in this scope; see `start`.
   NoScope(scope: String)
   /// This VM has used its 1,024 free scope names, or the name is longer than
   /// 255 characters; see `settings.set_max_new_atoms`.
   NoSuchAtom(text: String)
-  /// All atoms that may be made are; see `settings.set_max_new_atoms`.
+  /// The budget of new atoms is used up; see `settings.set_max_new_atoms`.
   AtomBudgetSpent(limit: Int)
   /// The metadata there is of another type than this scope's codec reads.
   WrongMetadata(why: codec.DecodeError)
@@ -982,7 +982,7 @@ pub fn await(
 /// let ann = scope.name(players, "ann", codec.string)
 /// let red_team = scope.group(players, "red", codec.string)
 /// let assert Ok(_) =
-///   supervisor.new(supervisor.OneForOne)
+///   supervisor.new(supervisor.RestForOne)
 ///   |> supervisor.add(scope.supervised(ann, 1, actor.new(Nil)))
 ///   |> supervisor.add(scope.supervised_member(red_team, 1, actor.new(Nil)))
 ///   |> supervisor.start

@@ -21,7 +21,7 @@
 ////   )
 //// }
 //// let assert Ok(_) =
-////   supervisor.new(supervisor.OneForOne)
+////   supervisor.new(supervisor.RestForOne)
 ////   |> supervisor.add(singleton.supervised("billing", billing))
 ////   |> supervisor.start
 ////
@@ -37,9 +37,9 @@
 //// name stops the actor before another one starts it, and no supervisor notices.
 //// If the start fails, the failure is logged and another node tries.
 ////
-//// The actor gets the token of its turn. Give it to what you write to, and have
-//// that refuse one that is lower than it has seen: a virtual machine that hung
-//// may wake up late. `holds` says whether the turn surely goes on.
+//// The actor gets a fencing token. Pass it with each write, and let your store
+//// refuse a token that is lower than one it has seen, because a VM that hung can
+//// write late. `holds` checks that the lease is still valid.
 
 import gleam/dynamic.{type Dynamic}
 import gleam/erlang/process.{type Pid, type Subject}
@@ -240,9 +240,9 @@ pub fn with_handover_timeout(options: Options, milliseconds: Int) -> Options {
   Options([HandoverTimeout(int.max(1, milliseconds)), ..options.settings])
 }
 
-/// Where the actor would rather run, the best first. When a better node than its
-/// own has been there for 3 seconds, it moves there, in order. A node that stops
-/// in order gives it to the best of the others. Give all nodes the same list.
+/// Lists the preferred nodes, the best first. The actor moves gracefully when a
+/// better node has been up for 3 seconds. A node that stops gracefully passes it
+/// to the best remaining one. Give all nodes the same list.
 ///
 /// ```gleam
 /// import remora/singleton
