@@ -27,7 +27,7 @@ cp -R "$erl/erlang" "$erl/mix.exs" "$root/cnode/package/rebar.config" "$out/remo
 cp -R "$erl/lib/mix" "$out/remora_beam/lib"
 cp "$erl/remora.app.src" "$out/remora_beam/src"
 for name in remora remora_beam; do
-  cp "$root/CHANGELOG.md" "$root/LICENSE" "$out/$name"
+  cp "$root/LICENSE" "$out/$name"
   "$root/cnode/package/pages.sh" "$out/$name"
   mkdir "$out/$name/priv"
   install -m 755 "$1" "$out/$name/priv/remora"
