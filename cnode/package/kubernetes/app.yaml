@@ -1,21 +1,10 @@
-# An application whose VMs start their companions themselves: the program is in their image, as the package brings it. The
-# probes below call it, so it is in PATH, too. For `gleam export erlang-shipment`:
-#
-#   RUN ln -s /app/remora/priv/remora /usr/local/bin/remora
+# An application whose VMs start their own companions. The production guide (production.md) has its options and its image, in
+# which `remora` must be in PATH for the probes.
 #
 #   kubectl create secret generic app-cookie --from-literal=cookie="$(openssl rand -hex 20)"
 #   kubectl apply -f app.yaml
 #
-# In the application:
-#   remora.new()
-#   |> remora.discover(
-#     discovery.kubernetes("app", "default")
-#     |> discovery.with_service("app"),
-#   )
-#   |> remora.with_membership(membership.default_options())
-#   |> remora.with_cluster_size(3)
-#
-# The last line is for elections and singletons, and repeats `replicas`. With fewer than three replicas, prefer lease.yaml.
+# Keep `replicas` equal to the application's cluster size. With fewer than three replicas, prefer lease.yaml.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

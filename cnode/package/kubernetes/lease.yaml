@@ -66,11 +66,21 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
-          # The container ends with its VM, so the Lease is released first. app.yaml shows how `remora` gets into PATH.
+          # As for app.yaml, `remora` must be in PATH.
+          readinessProbe:
+            exec:
+              command: [sh, -c, 'HOME=/tmp remora probe']
+            timeoutSeconds: 5
+          livenessProbe:
+            exec:
+              command: [sh, -c, 'HOME=/tmp remora probe --alive "app@$POD_IP"']
+            initialDelaySeconds: 20
+            timeoutSeconds: 10
+          # The container ends with its VM, so the Lease is released first.
           lifecycle:
             preStop:
               exec:
-                command: [sh, -c, 'HOME=/tmp remora drain --within 10']
+                command: [sh, -c, 'HOME=/tmp remora drain --within 10; sleep 5']
           securityContext:
             allowPrivilegeEscalation: false
             runAsNonRoot: true

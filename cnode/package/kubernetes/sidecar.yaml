@@ -1,8 +1,9 @@
 # The companion as a container of its own beside the VM, from cnode/package/container/Containerfile: it is updated apart from
-# the application, and has its own limits. Account, role, service, cookie and network policy are those of app.yaml.
+# the application, and has its own limits. Account, role, service, cookie and network policy are those of app.yaml, and so is the
+# application's image, with `remora` in PATH. All containers run as one user, because only that user may drain the companion.
 #
 # In the application:
-#   remora.new() |> remora.with_binary(binary.managed_elsewhere("companion@" <> pod_ip))
+#   remora.new() |> remora.with_binary(binary.managed_elsewhere("app_remora@" <> pod_ip))
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -18,6 +19,7 @@ spec:
         app: app
     spec:
       serviceAccountName: app
+      terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -42,9 +44,12 @@ spec:
           image: remora
           args:
             - run
-            - --name=companion@$(POD_IP)
+            - --name=app_remora@$(POD_IP)
             - --app-node=app@$(POD_IP)
             - --discover=kubernetes:app@default/app
+            - --membership
+            - --election
+            - --cluster-size=3
             - --log-format=json
           restartPolicy: Always
           env: &environment
@@ -57,6 +62,11 @@ spec:
                 secretKeyRef:
                   name: app-cookie
                   key: cookie
+          livenessProbe:
+            exec:
+              command: [/remora, probe, --alive]
+            initialDelaySeconds: 20
+            timeoutSeconds: 10
           resources:
             limits:
               memory: 128Mi
@@ -75,4 +85,19 @@ spec:
               (umask 077 && printf %s "$REMORA_COOKIE" >~/.erlang.cookie)
               ERL_FLAGS="-name app@$POD_IP" exec /app/entrypoint.sh run
           env: *environment
+          # The sidecar starts first, so readiness also asks for its connection to the VM.
+          readinessProbe:
+            exec:
+              command: [sh, -c, 'exec remora probe --sees "app@$POD_IP"']
+            timeoutSeconds: 5
+          livenessProbe:
+            exec:
+              command: [sh, -c, 'exec remora probe --alive "app@$POD_IP"']
+            initialDelaySeconds: 20
+            timeoutSeconds: 10
+          # The hook belongs to this container, because one of the sidecar would not delay the VM's SIGTERM.
+          lifecycle:
+            preStop:
+              exec:
+                command: [sh, -c, 'remora drain --within 10; sleep 5']
           securityContext: *restricted
