@@ -19,7 +19,9 @@ services(Config) ->
     [{ok, _} = shim_ct:start(Each, #{call_timeout => 60_000}) || Each <- Vms],
     true = rcall(Vm, net_kernel, connect_node, [Node]),
     shim_ct:await_global(Vms),
-    [_, _, _, _] = [eval(Vm, Example, [{'Node', Node}]) || Example <- examples("services.md")].
+    [_, _, _, _] = [eval(Vm, Example, [{'Node', Node}]) || Example <- examples("services.md")],
+    Device = rcall(Vm, erlang, spawn, [timer, sleep, [infinity]]),
+    [_] = [eval(Vm, Example, [{'Pid', Device}]) || Example <- examples("scopes.md")].
 
 %% The account is that of entity_state.md, with this module as its database.
 entities(Config) ->

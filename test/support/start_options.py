@@ -30,7 +30,7 @@ BUILDERS = {"sources": "discover"}
 # The meanings of the options that the program has no setting for.
 PACKAGE_ONLY = {
     "allow_standalone": "Run as a [cluster of one](restarts.md#standalone) if the VM has no node name.",
-    "binary": "Where the program is: `search` tries [the usual places](gleam.md#where-the-program-comes-from), "
+    "binary": "Where the program is: `search` tries [the usual places](production.md#where-the-program-comes-from), "
               "`{at, Path}` only that file, and `{managed_elsewhere, Node}` "
               "uses a [sidecar](hidden.md#sidecar-containers).",
     "config": "TOML file with more settings of the program.",
