@@ -11,4 +11,5 @@ old=$(echo "$version" | sed 's/\./\\./g')
 sed -i "s/^version = \"$old\"/version = \"$1\"/" erl/gleam.toml erl/durable/gleam.toml
 sed -i "s/{vsn, \"$old\"}/{vsn, \"$1\"}/" erl/remora.app.src
 sed -i "s/^-define(WANTED, <<\"$old\">>)/-define(WANTED, <<\"$1\">>)/" erl/src/companion/remora_binary.erl
-sed -i "s/\"version\":\"$old\"/\"version\":\"$1\"/" cnode/doc/operations.md
+sed -i "s/\"version\":\"$old\"/\"version\":\"$1\"/" cnode/doc/operations.md cnode/doc/probes.md
+sed -i -E "/remora_beam/s/~> [0-9.]+/~> ${1%.*}/" erl/mix.exs erl/doc/elixir.md erl/doc/erlang.md
