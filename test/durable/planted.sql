@@ -1,4 +1,5 @@
 -- Makes the store break one promise for each lane of auctions. A key begins with its lane.
+BEGIN;
 CREATE FUNCTION plant() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
   IF NEW.key LIKE '1-%' AND NEW.revision = OLD.revision + 1 AND NEW.revision = 2 THEN
@@ -17,5 +18,7 @@ BEGIN
   RETURN NEW;
 END $$;
 CREATE TRIGGER plant BEFORE UPDATE ON remora_durable_entities FOR EACH ROW EXECUTE FUNCTION plant();
+-- One transaction that locked both tables could deadlock with a running commit.
+COMMIT;
 
 CREATE RULE forget_ids AS ON INSERT TO remora_durable_replies WHERE NEW.key LIKE '2-%' DO INSTEAD NOTHING;
