@@ -93,8 +93,12 @@ abandoned_put_is_withdrawn(Config) ->
     {ok, _} = fence(Vm, earlier, idle(Vm)), % A new leader grants nothing for one lease.
     Companion = #{os_pid => shim_ct:os_pid(Vm)},
     Stop = "kill -STOP " ++ integer_to_list(map_get(os_pid, Companion)),
-    Pause = fun(_, {in, {remora_election, _, {held, _, _, _}}}, _) -> os:cmd(Stop), done;
-               (State, _, _) -> State
+    %% The server may find the win in its table before the event comes, and the signal takes a moment.
+    Pause = fun(State, _Event, _) ->
+                    case ets:match(remora_services, {{held, '_', Pid}, '_'}) of
+                        [] -> State;
+                        _ -> os:cmd(Stop), timer:sleep(50), done
+                    end
             end,
     ok = rcall(Vm, sys, install, [remora_fences, {Pause, none}]),
     try
