@@ -82,14 +82,18 @@ global_gets_a_lost_name_back(Config) ->
     ok = rcall(Holder, shimnode, kill, [[Pid]]),
     wait_until(fun() -> rcall(Vm, global, whereis_name, [lost]) =:= undefined end, ?WAIT).
 
-%% An unregister can miss a node that is reconnecting to a third one. The name that is still registered must stay.
+%% An unregister can miss a node that is reconnecting to a third one. The name that is still registered must stay,
+%% and one that has a new holder must get it.
 global_drops_a_name_whose_unregister_it_missed(Config) ->
     [Vm, Holder, #{node := Node}] = remora_ct:peers(Config),
-    [Stale, Kept] = Pids = rcall(Holder, shimnode, spawn_idle, [2]),
+    [Stale, Kept, Former, Current] = Pids = rcall(Holder, shimnode, spawn_idle, [4]),
+    ok = rcall(Holder, remora_registry, register, [reused, Current, random_exit, ?WAIT]),
     ok = rcall(Holder, remora_registry, register, [kept, Kept, random_exit, ?WAIT]),
+    ?assertEqual(Former, plant(Vm, {register, reused, Former, fun global:random_exit_name/3})),
     ?assertEqual(Stale, plant(Vm, {register, stale, Stale, fun global:random_exit_name/3})),
     report_reconnect(Vm, Node),
     wait_until(fun() -> rcall(Vm, global, whereis_name, [stale]) =:= undefined end, ?WAIT),
+    wait_until(fun() -> rcall(Vm, global, whereis_name, [reused]) =:= Current end, ?WAIT),
     ?assertEqual(Kept, rcall(Vm, global, whereis_name, [kept])),
     ok = rcall(Holder, shimnode, kill, [Pids]).
 

@@ -6,7 +6,7 @@
 %%% theirs once one has reconnected.
 %%%
 %%% The reverse happens too: an unregister misses a node that is just reconnecting, which then keeps the name for ever. Such a name is
-%%% removed here once the holder's own node confirms that it is gone.
+%%% removed here once the holder's own node confirms that it is gone. A name that has changed hands needs both repairs.
 %%% @private
 -module(remora_global_repair).
 -behaviour(gen_server).
@@ -66,9 +66,9 @@ differences(Dropped) ->
                     end,
     Compared = maps:from_keys(Nodes, []),
     Expected = maps:from_list([Row || {_, Pid} = Row <- Rows, is_map_key(node(Pid), Compared)]),
-    Missing = [{missing, Name, Pid} || {Name, Pid} <- maps:to_list(Expected), global:whereis_name(Name) =:= undefined],
-    Stale = [{stale, Name, Pid} || Name <- global:registered_names(), not is_map_key(Name, Expected),
-                                   Pid <- [global:whereis_name(Name)], is_pid(Pid), is_map_key(node(Pid), Compared)],
+    Missing = [{missing, Name, Pid} || {Name, Pid} <- maps:to_list(Expected), global:whereis_name(Name) =/= Pid],
+    Stale = [{stale, Name, Pid} || Name <- global:registered_names(), Pid <- [global:whereis_name(Name)],
+                                   is_pid(Pid), maps:get(Name, Expected, none) =/= Pid, is_map_key(node(Pid), Compared)],
     ordsets:from_list(Missing ++ Stale).
 
 %% While two nodes reconnect, either can miss a write of a third node that it never lost.
@@ -83,9 +83,9 @@ repair(Differences) -> remora_global:while_locked(fun(IsLocked) -> IsLocked anda
 
 %% The restored names are checked again, because a node that does not know this one unregisters without its lock.
 repair_locked(Differences) ->
+    Stale = lists:filter(fun remove/1, ask_holders([{Name, Pid} || {stale, Name, Pid} <- Differences])),
     Restored = lists:filter(fun restore/1, ask_holders([{Name, Pid} || {missing, Name, Pid} <- Differences])),
-    Doubtful = [{Name, Pid} || {stale, Name, Pid} <- Differences] ++ [{Name, Pid} || {Name, Pid, _} <- Restored],
-    Removed = lists:filter(fun remove/1, ask_holders(Doubtful)),
+    Removed = Stale ++ lists:filter(fun remove/1, ask_holders([{Name, Pid} || {Name, Pid, _} <- Restored])),
     report("global had lost these names while nodes reconnected, and has them again: ~0tP", Restored),
     report("global had kept these names although they were unregistered: ~0tP", Removed).
 
