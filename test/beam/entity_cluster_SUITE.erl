@@ -106,8 +106,9 @@ busy_entities_move(Config) ->
     {ok, undefined} = rcall(B, remora_entity, lookup, [things, Unborn]),
     ?assertEqual(ok, rcall(A, remora_cluster, drain, [60_000])),
     ?assertEqual([Numbers, [1]], lists:map(Handled, [Stuck, Unborn])),
-    ?assertMatch([_ | _], app(A, logged, ["entity {hangs_on.* by force"])),
-    ?assertMatch([_], app(A, logged, [["entity ", integer_to_list(Stuck), " of things .* abandoned: 1 message in progress"]])).
+    await(fun() -> app(A, logged, ["entity {hangs_on.* by force"]) =/= [] end),
+    Abandoned = ["entity ", integer_to_list(Stuck), " of things .* abandoned: 1 message in progress"],
+    await(fun() -> length(app(A, logged, [Abandoned])) =:= 1 end).
 
 block_and_queue(Key, Messages) ->
     Pid = entity_app:block(Key),
@@ -305,10 +306,12 @@ await_new_lease(Vm, Shard) ->
     await(fun() -> Lease() > Before + ?LONG_LEASE_MS end).
 
 %% Returns the owner and the token of each shard.
-await_balance(Vm, Hosts) ->
+await_balance(Vm, Hosts) -> rcall(Vm, ?MODULE, await_balance, [lists:map(fun name/1, Hosts)]).
+
+await_balance(Hosts) ->
     await(fun() ->
-              Owners = run(Vm, fun() -> [entity_app:row({owner, Shard}) || Shard <- lists:seq(0, 127)] end),
-              Shares = [length([Node || {Node, _} <- Owners, Node =:= name(Host)]) || Host <- Hosts],
+              Owners = [entity_app:row({owner, Shard}) || Shard <- lists:seq(0, 127)],
+              Shares = [length([Node || {Node, _} <- Owners, Node =:= Host]) || Host <- Hosts],
               lists:sum(Shares) =:= 128 andalso lists:max(Shares) - lists:min(Shares) =< 1 andalso Owners
           end).
 

@@ -290,24 +290,34 @@ listening(Port) ->
         _ -> no
     end.
 
-%% Gives modules of this test run to a node, without what they were compiled from and all at once: a peer reads its standard
-%% input character by character, and the modules of the package would take it as long as its start.
-load(Peer, Modules) -> ok = call(Peer, ?MODULE, take_modules, [packed(Peer, Modules)], ?CALL_MS).
+%% Gives modules of this test run to a node. They go through a file and are loaded together, because a peer reads its standard
+%% input character by character, and each separate load copies the VM's table of exports.
+load(#{release := Release} = Peer, Modules) ->
+    Path = tmp_path(atom_to_list(unique("modules"))),
+    ok = file:write_file(outside(Release, Path), packed(Peer, Modules)),
+    try ok = call(Peer, ?MODULE, take_modules, [Path], ?CALL_MS)
+    after file:delete(outside(Release, Path))
+    end.
 
 %% This one takes the others there.
 load_first(Peer) ->
     [Code] = binary_to_term(packed(Peer, [?MODULE])),
     {module, ?MODULE} = call(Peer, code, load_binary, tuple_to_list(Code), ?CALL_MS).
 
-take_modules(Packed) ->
-    [{module, Module} = code:load_binary(Module, File, Code) || {Module, File, Code} <- binary_to_term(Packed)],
+take_modules(Path) ->
+    {ok, Packed} = file:read_file(Path),
+    Modules = lists:ukeysort(1, binary_to_term(Packed)),
+    [code:purge(Module) || {Module, _, _} <- Modules, erlang:check_old_code(Module)],
+    {WithOnLoad, Others} = lists:partition(fun({Module, _, _}) -> Module =:= remora_settings end, Modules),
+    ok = code:atomic_load(Others),
+    [{module, Module} = code:load_binary(Module, File, Code) || {Module, File, Code} <- WithOnLoad],
     ok.
 
 packed(Peer, Modules) ->
     Key = {?MODULE, packed, compiler(Peer), Modules},
     case persistent_term:get(Key, none) of
         none ->
-            Packed = term_to_binary([object_code(Peer, Module) || Module <- Modules], [compressed]),
+            Packed = term_to_binary([object_code(Peer, Module) || Module <- Modules]),
             persistent_term:put(Key, Packed),
             Packed;
         Packed -> Packed
