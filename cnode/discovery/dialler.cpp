@@ -283,10 +283,8 @@ void dialler::end_drop(known_node& n, side s, base::time_point now, effects& out
 }
 
 void dialler::drop_failed(known_node& n, side s, std::string const& reason) {
-  auto& l = n.of(s);
-  l.reason = reason;
-  settle(l);
-  move(n, s, phase::up);
+  n.of(s).reason = reason;
+  spare(n, s);
   drop_failures_.push_back({s, n.name, reason});
 }
 

@@ -314,8 +314,10 @@ void discoverer::shared::on_peer(node::effect const& e) {
 }
 
 void discoverer::shared::on_gateway(gateway::change const& c) {
-  if (main && c.kind == gateway::change::what::companion_up)
+  if (main && c.kind == gateway::change::what::companion_up) {
     handle_later(main, discovery::probe_report{.node = c.node, .is_found = true});
+    handle_later(main, discovery::node_back{c.node}); // The VM itself never connects to a hidden node.
+  }
   if (is_linked_indirectly(c.node) || indirect_links.erase(c.node) == 0 || node.connected(c.node)) return;
   handle_all_later(
       discovery::link_down{side::companion, c.node, c.reason.empty() ? "connection_closed" : c.reason});
