@@ -4,6 +4,7 @@
 # Linux may share time by session before it looks at nice, and each node has a session, so the command's own session gets
 # the low priority too.
 set -eu
+export GLIBC_TUNABLES=glibc.malloc.hugetlb=1 # These commands are compilers, which are faster with huge pages.
 # shellcheck disable=SC2016 # The inner shell expands these.
 setsid nice -n "$1" sh -c '{ echo "$0" >/proc/self/autogroup; } 2>/dev/null; exec "$@"' "$@" &
 session=$!

@@ -25,7 +25,7 @@ SEPARATE_PROGRAMS = re.compile(r"\.[ch]$|^test/(bench|examples|fuzz|support)/")
 LARGE_HEADERS = [Path("cnode", name).resolve() for name in
                  ("etf/term.hpp", "node/process.hpp", "node/core.hpp", "io/asio.hpp", "io/runtime.hpp")]
 # A precompiled header must agree with its users on these, in which the targets differ.
-COMMON_FLAGS = ["-O2", "-fPIC"]
+COMMON_FLAGS = ["-O2", "-fPIC", "-pthread"]
 
 
 def tidy(build, files, skipped=(), flags=()):
