@@ -2,6 +2,9 @@
 
 Most checks spend their time in the headers that all files include, so they read many files as one unit. The others run
 on each file, with its largest headers precompiled. Nothing is reported from a file that is not listed.
+
+ANALYSED_AT may name a commit that has passed. The checks of single files are then not repeated on a file whose
+text, includes and settings are the same as in that commit.
 """
 import json
 import os
@@ -69,15 +72,36 @@ def clean_in_unit(build, unit, skipped):
     return [file for part in parts for file in clean_in_unit(build, part, skipped)]
 
 
-def large_headers_of(file):
-    """A file gets only headers that it includes anyway, so a missing #include is still found."""
+def includes_of(file):
+    """Returns all of the project's headers that the file reads."""
     included, unread = set(), [Path(file)]
     while unread:
-        names = re.findall(r'(?m)^#include "(.*?)"', unread.pop().read_text(encoding="utf-8"))
-        paths = {Path(top, name).resolve() for name in names for top in ("cnode", "test") if Path(top, name).exists()}
+        source = unread.pop()
+        names = re.findall(r'(?m)^# *include ["<](.*?)[">]', source.read_text(encoding="utf-8"))
+        paths = {Path(top, name).resolve() for name in names for top in ("cnode", "test", source.parent)
+                 if Path(top, name).is_file()}
         unread += paths - included
         included |= paths
+    return included
+
+
+def large_headers_of(file):
+    """A file gets only headers that it includes anyway, so a missing #include is still found."""
+    included = includes_of(file)
     return tuple(header for header in LARGE_HEADERS if header in included)
+
+
+def analysed_before(files):
+    def paths(*command):
+        listed = subprocess.check_output(["git", *command, "--name-only", os.environ["ANALYSED_AT"]], text=True)
+        return {Path(name).resolve() for name in listed.splitlines()}
+
+    try:
+        unchanged = paths("ls-tree", "-r") - paths("diff", "--no-renames")
+    except (KeyError, subprocess.CalledProcessError):
+        return set()
+    return {file for file in files
+            if includes_of(file) | {Path(file).resolve(), Path(".clang-tidy").resolve()} <= unchanged}
 
 
 def precompile(build, headers):
@@ -95,8 +119,11 @@ def main(build, *files):
     listed = subprocess.check_output(["clang-tidy", "--list-checks"], text=True).split()[2:]
     alone = [check for check in listed if PER_FILE.match(check)]
     shared = [check for check in listed if check not in alone]
+    analysed = analysed_before(files)
 
     def check_file(file):
+        if file in analysed:
+            return "" if file in clean else tidy(build, [file], alone)
         text = Path(file).read_text(encoding="utf-8")
         needless = [check for check, pattern in NEEDS_TEXT.items() if not re.search(pattern, text)]
         if file in clean and not tidy(build, [file], shared + needless, flags.get(large_headers_of(file), ())):
@@ -107,7 +134,8 @@ def main(build, *files):
         units = sorted(group_by(large_unit_of, files).values(), key=len, reverse=True)
         clean = sum(pool.map(lambda unit: clean_in_unit(build, unit, alone), units), [])
         flags = {headers: precompile(build, headers)
-                 for headers, users in group_by(large_headers_of, clean).items() if headers and len(users) > 2}
+                 for headers, users in group_by(large_headers_of, set(clean) - analysed).items()
+                 if headers and len(users) > 2}
         sys.exit("".join(pool.map(check_file, files)) or 0)
 
 
