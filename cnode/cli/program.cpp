@@ -173,6 +173,23 @@ void add_health(command_line& l) {
       "check only this machine");
 }
 
+void add_entities(command_line& l) {
+  struct wanted {
+    std::string kind;
+    std::optional<std::string> key;
+  };
+  auto const of = std::make_shared<wanted>();
+  auto& shows = l.add(l.app, "entities", "Show the shards and troubled keys of entities, or one key",
+                      [&l, of] { return entities(l.client, l.ask, of->kind, of->key); });
+  shows.add_option("KIND", of->kind, "Name of the entities. Default: all kinds");
+  shows.add_option_function<std::string>(
+      "KEY", [of](std::string const& key) { of->key = key; },
+      "A string or an Erlang term. The entity is not started");
+  add_visit_options(shows, l.client);
+  shows.add_option("--node", l.ask, std::string("Companion to query. Default: REMORA_NODE, or ") + own_node)
+      ->envname("REMORA_NODE");
+}
+
 void add_names(command_line& l) {
   auto const name = std::make_shared<std::string>();
   auto& finds = l.add(l.app, "whereis", "Find the process that has a global name",
@@ -288,6 +305,7 @@ int program(int argc, char const* const* argv) {
   completion->add_option("SHELL", shell)->required()->check(CLI::IsMember({"bash", "zsh", "fish"}));
   add_nodes(l);
   add_health(l);
+  add_entities(l);
   add_names(l);
   add_members(l);
   l.visit("registered", "List the global names that a node knows",

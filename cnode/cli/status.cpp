@@ -89,15 +89,8 @@ int status(client_options const& o, std::string const& node, status_options cons
         etf::term before;
         while (true) {
           auto const said = co_await ask_report(me, o, node, how.all);
-          if (!said && how.all && is_undefined(said.error().reason)) {
-            auto const older = co_await older_release(me, o, node);
-            co_return refused(
-                older
-                    ? fmt::format("{} runs an older release ({}), which cannot report other nodes' views; "
-                                  "query a newer node",
-                                  node, *older)
-                    : fmt::format("{} is not a remora node; query an application's companion instead", node));
-          }
+          if (!said && how.all && is_undefined(said.error().reason))
+            co_return co_await refuse_node(me, o, node, "report other nodes' views");
           if (!said)
             co_return refused(why_failed(fmt::format("asking {} for its status", node), said.error().reason));
           if (o.json)

@@ -4,6 +4,7 @@
 #include "cli/client.hpp"
 #include "face/sheet.hpp"
 
+#include <optional>
 #include <string>
 
 namespace remora::cli {
@@ -15,6 +16,9 @@ struct status_options {
 
 int status(client_options const& o, std::string const& node, status_options const& how);
 int doctor(client_options const& o, std::string const& node); // empty: only this machine is looked at
+// An empty node is this user's only one here, and an empty kind means all.
+int entities(client_options o, std::string node, std::string const& kind,
+             std::optional<std::string> const& key);
 
 face::terminal this_terminal(); // standard output; nothing where it is none
 

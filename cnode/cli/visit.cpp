@@ -240,4 +240,13 @@ node::task<std::optional<std::string>> older_release(node::self me, client_optio
   co_return version ? (*version)->text(64) : std::nullopt;
 }
 
+node::task<int> refuse_node(node::self me, client_options const& o, std::string const& node,
+                            std::string_view what) {
+  auto const older = co_await older_release(me, o, node);
+  co_return refused(
+      older ? fmt::format("{} runs an older release ({}), which cannot {}; query a newer node", node, *older,
+                          what)
+            : fmt::format("{} is not a remora node; query an application's companion instead", node));
+}
+
 } // namespace remora::cli

@@ -67,5 +67,8 @@ private:
 // For a node that lacks a function of this release: its version if it is a remora node, and nothing if it is a VM.
 node::task<std::optional<std::string>> older_release(node::self me, client_options const& o,
                                                      std::string node);
+// Says which of the two it is, and that it cannot do `what`. Returns the exit code.
+node::task<int> refuse_node(node::self me, client_options const& o, std::string const& node,
+                            std::string_view what);
 
 } // namespace remora::cli

@@ -2,12 +2,16 @@
 //
 //   {shards, Kind, Count, Hosts, Seen, [Stopping], Entities}
 //       {ok, Version, LeaseMs, View | same} | {error, badarg}
-//   {entity_losses, Kind, ForcedStops, AbandonedMessages}
+//   {entity_troubles, Kind, Troubles}
+//   {entity_losses, Kind, ForcedStops, AbandonedMessages}      earlier packages send this instead
 //   {entity_starts, Kind, Starts, [FailedKeyHash]}
 //       ok | {error, badarg}
 //
 //   View = #{run | close => [{Shard, Token}], routes => [{Shard, Vm, Token}], problem => Text | none,
 //            refused | draining | successor => Boolean, patience => Ms}
+//   Troubles = Counts#{keys => [Counts#{key, shard, waiting_ms, last_exit, last_exit_ms}]}
+//   Counts = #{queue | Counter => Total, recent => #{Counter => InTheLastTenSeconds}}, where a missing number is 0
+//   Counter = restarts | failed_starts | expired_calls | dropped_messages | forced_stops | abandoned_messages
 #include "door/answers.hpp"
 #include "door/option_terms.hpp"
 #include "door/topics.hpp"
@@ -15,6 +19,8 @@
 namespace remora::door {
 
 namespace {
+
+constexpr std::size_t troubles_bytes_max = 256U << 10U;
 
 std::optional<shard::number> read_shard_number(etf::view v) {
   auto const value = v.unsigned_integer();
@@ -93,6 +99,21 @@ void install_shards(router& requests, hosts::shards const& s) {
                 auto starts = read_starts(request);
                 if (!starts) return error("badarg");
                 s.report_starts(std::move(*starts));
+                return ok();
+              });
+  requests.on("entity_troubles", 3,
+              [s = hosts::shards(s)](node::self, ticket const&, etf::view request) mutable -> answer {
+                auto const fields = *request.tuple<3>();
+                auto const kind = read_text(fields[1]);
+                auto const troubles = fields[2].map();
+                if (!kind || !troubles || fields[2].bytes().size() > troubles_bytes_max)
+                  return error("badarg");
+                auto const total = [&](std::string_view counter) {
+                  auto const found = troubles->find(counter);
+                  return found ? found->unsigned_integer().value_or(0) : 0;
+                };
+                s.report({*kind, {total("forced_stops"), total("abandoned_messages")}});
+                s.report_troubles(*kind, etf::term(fields[2]));
                 return ok();
               });
   requests.on("entity_losses", 4,

@@ -2,6 +2,7 @@
 
 #include "base/utf8.hpp"
 #include "face/reasons.hpp"
+#include "shard/names.hpp"
 
 #include <boost/json/object.hpp>
 #include <boost/json/serialize.hpp>
@@ -22,6 +23,11 @@ bool belongs(happening const& h) {
       (h.event == "peer_up" || h.event == "peer_down") &&
       std::ranges::any_of(h.fields, [](auto const& field) { return field.first == "command"; });
   if (is_visit) return false; // A probe comes every few seconds, and would bury all other events.
+  auto const names_a_shard = [](auto const& field) {
+    return field.first == "name" && shard::parse_name(field.second);
+  };
+  if (h.event == "election" && std::ranges::any_of(h.fields, names_a_shard))
+    return false; // They are summed up.
   return h.level != "debug" || h.event.starts_with("member") || h.event == "election";
 }
 

@@ -1,6 +1,8 @@
 #include "face/desk.hpp"
 
+#include "base/utf8.hpp"
 #include "etf/json.hpp"
+#include "face/entities.hpp"
 #include "face/listing.hpp"
 #include "face/page.hpp"
 #include "face/query.hpp"
@@ -21,6 +23,7 @@ answer refusal(unsigned status, std::string_view why) {
 }
 
 constexpr std::string_view json = "application/json";
+constexpr std::size_t questions_max = 2 * live::viewers_max;
 
 std::uint64_t read_number(std::string_view text) {
   std::uint64_t out = 0;
@@ -64,6 +67,14 @@ answer desk::show(request const& r, std::string_view path) {
                                 read_number(query_value(r.target, "from")));
     return {.type = json, .body = etf::to_json(rows)};
   }
+  if (path == "/entities")
+    return ask_cluster([s = subject_, kind = query_value(r.target, "kind")](node::self me) {
+      return survey_entities(me, s, kind);
+    });
+  if (path == "/entity")
+    return ask_cluster(
+        [s = subject_, kind = query_value(r.target, "kind"),
+         key = query_value(r.target, "key")](node::self me) { return inspect_entity(me, s, kind, key); });
   if (path == "/events") {
     auto more = live_.open(read_number(r.last_event));
     if (!more)
@@ -73,12 +84,25 @@ answer desk::show(request const& r, std::string_view path) {
   return refusal(404, "not found; use /, /metrics, /healthz or /readyz");
 }
 
+answer desk::ask_cluster(std::function<node::task<etf::term>(node::self)> question) {
+  if (*questions_ >= questions_max) return refusal(503, "too many requests wait for other nodes; try again");
+  ++*questions_;
+  auto const body = std::make_shared<std::optional<std::string>>();
+  subject_.node.spawn(
+      [body, count = questions_, question = std::move(question)](node::self me) -> node::task<> {
+        auto const result = co_await question(me);
+        *body = etf::to_json(result);
+        --*count;
+      });
+  return {.type = json, .pending = [body] { return *body; }};
+}
+
 answer desk::ready(bool may_look) const {
   auto const problems = find_problems(subject_);
   bool const is_ready = std::ranges::none_of(problems, &problem::blocks_readiness);
   auto out = is_ready ? answer{.body = "ready\n"} : refusal(503, "not ready");
   if (may_look)
-    for (auto const& one : problems) out.body += one.text + "\n";
+    for (auto const& one : problems) out.body += base::to_line(one.text) + "\n";
   return out;
 }
 

@@ -3,7 +3,8 @@
 //   /metrics   for Prometheus            /healthz   the program lives
 //   /          the live page             /readyz    the node is in its cluster (readiness.hpp)
 //
-// The page asks for /events (live.hpp), /list?of=TABLE&find=TEXT&from=N (listing.hpp) and /reasons.
+// The page asks for /events (live.hpp), /list?of=TABLE&find=TEXT&from=N (listing.hpp), /reasons,
+// /entities and /entity?kind=KIND&key=KEY (entities.hpp).
 #pragma once
 
 #include "face/access.hpp"
@@ -12,6 +13,8 @@
 #include "face/subject.hpp"
 
 #include <functional>
+#include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -33,6 +36,8 @@ struct answer {
   bool asks_token = false; // a browser is to ask for it
   // Goes on after this: asked again and again for what there is to add, until the reader is gone.
   std::function<std::string()> more{};
+  // The body depends on other nodes. This is polled until it has one, which takes some seconds at most.
+  std::function<std::optional<std::string>()> pending{};
 };
 
 class desk {
@@ -46,11 +51,13 @@ public:
 private:
   answer ready(bool may_look) const;
   answer show(request const& r, std::string_view path); // to whoever may look
+  answer ask_cluster(std::function<node::task<etf::term>(node::self)> question);
 
   subject subject_;
   face::access access_;
   face::metrics metrics_;
   face::live live_;
+  std::shared_ptr<std::size_t> questions_ = std::make_shared<std::size_t>(); // These are in flight.
 };
 
 answer starting(); // before there is a node to ask

@@ -74,8 +74,9 @@ void examine_problems(etf::view report, etf::view views, std::vector<finding>& o
     out.push_back({check, health::ill, text_of(p, "text"), text_of(p, "todo")});
   }
   auto const is_told = [&](auto const& is) { return std::ranges::any_of(out, is); };
+  // The node's own view is a moment newer than its report, so the counts in it may differ.
   for (auto const& p : reported_problems(views))
-    if (!is_told([&](finding const& f) { return f.text == p.text; }))
+    if (p.about != text_of(report, "node") && !is_told([&](finding const& f) { return f.text == p.text; }))
       out.push_back({"other nodes", health::ill, fmt::format("{}: {}", p.about, p.text), p.todo});
   if (!is_told([](finding const& f) { return f.check == "limits"; }))
     out.push_back({"limits", health::well, "none is near its maximum"});

@@ -16,8 +16,6 @@ constexpr std::size_t shown_bytes_max = 200; // of one name
 
 using texts = std::vector<std::string>;
 
-std::string shown(etf::view v) { return etf::print(v, {.bytes_max = shown_bytes_max}); }
-
 bool contains(std::string_view text, std::string_view wanted) {
   return text.find(wanted) != std::string_view::npos;
 }
@@ -28,7 +26,7 @@ bool has_text(etf::view term, std::string_view wanted) {
   auto const is_letter = [](char c) { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_'; };
   auto const bytes = base::as_text(term.bytes());
   if (std::ranges::all_of(wanted, is_letter)) return contains(bytes, wanted);
-  return contains(shown(term), wanted) || (bytes.size() > shown_bytes_max / 2 && contains(bytes, wanted));
+  return contains(show_name(term), wanted) || (bytes.size() > shown_bytes_max / 2 && contains(bytes, wanted));
 }
 
 etf::term rows_term(texts const& columns, std::size_t found, std::vector<texts> const& rows) {
@@ -63,7 +61,7 @@ etf::term list_names(hosts::names const& n, std::string_view wanted, std::size_t
   std::vector<texts> rows;
   for (auto const &row :
        page_of(found, from, [](auto const&a, auto const&b) { return before(a.name, b.name); }))
-    rows.push_back({shown(row.name), std::string(row.pid->node.text()), shown(etf::make(*row.pid))});
+    rows.push_back({show_name(row.name), std::string(row.pid->node.text()), show_name(etf::make(*row.pid))});
   return rows_term({"Name", "On", "Process"}, found.size(), rows);
 }
 
@@ -86,7 +84,7 @@ etf::term list_groups(hosts::groups const& g, std::string_view wanted, std::size
     return a.scope != b.scope ? a.scope < b.scope : before(a.group, b.group);
   };
   for (auto const& row : page_of(found, from, less))
-    rows.push_back({shown(row.group), row.scope, std::to_string(row.in->members(row.group).size()),
+    rows.push_back({show_name(row.group), row.scope, std::to_string(row.in->members(row.group).size()),
                     std::to_string(row.in->local_members(row.group).size())});
   return rows_term({"Group", "Scope", "Members", "Joined here"}, found.size(), rows);
 }
@@ -103,6 +101,10 @@ etf::term list_members(hosts::membership const& m, std::string_view wanted, std:
 }
 
 } // namespace
+
+std::string show_name(etf::view name) {
+  return name.empty() ? "" : etf::print(name, {.bytes_max = shown_bytes_max});
+}
 
 etf::term list_rows(subject const& s, std::string_view table, std::string_view wanted, std::size_t from) {
   if (table == "names" && s.hosts.names) return list_names(*s.hosts.names, wanted, from);

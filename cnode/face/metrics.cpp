@@ -1,6 +1,7 @@
 #include "face/metrics.hpp"
 
 #include "face/limits.hpp"
+#include "face/reading.hpp"
 #include "face/verdict.hpp"
 
 #include <fmt/format.h>
@@ -119,6 +120,13 @@ void each_kind(look const& l, samples& to, Read read) {
     auto const own = std::ranges::find(kind.hosts, l.of.node.name().text(), &shard::host_status::node);
     to.add(number(read(kind, own == kind.hosts.end() ? shard::host_status{} : *own)), {kind.kind});
   }
+}
+
+// A VM that does not report has no sample, because a zero would look like a reset of the counter.
+void add_troubles(look const& l, samples& to, std::string_view count) {
+  for (auto const& kind : l.kinds)
+    if (auto const troubles = l.hosts().shards.troubles(kind.kind); !troubles.empty())
+      to.add(static_cast<double>(number_of(troubles, count)), {kind.kind});
 }
 
 void add_claims(look const& l, samples& to) {
@@ -345,6 +353,16 @@ constexpr std::array all{
            [](look const& l, samples& to) {
              each_kind(l, to, [](auto const&, auto const& own) { return own.entities; });
            }},
+    metric{"remora_entity_queued_messages", type::gauge, "", "name", "Messages that wait for this node's entities",
+           [](look const& l, samples& to) { add_troubles(l, to, "queue"); }},
+    metric{"remora_entity_restarts", type::counter, "", "name", "Abnormal exits of entities",
+           [](look const& l, samples& to) { add_troubles(l, to, "restarts"); }},
+    metric{"remora_entity_failed_starts", type::counter, "", "name", "Starts of entities that failed",
+           [](look const& l, samples& to) { add_troubles(l, to, "failed_starts"); }},
+    metric{"remora_entity_expired_calls", type::counter, "", "name", "Calls whose callers gave up while they were queued",
+           [](look const& l, samples& to) { add_troubles(l, to, "expired_calls"); }},
+    metric{"remora_entity_dropped_messages", type::counter, "", "name", "Sent messages that were, or may have been, lost",
+           [](look const& l, samples& to) { add_troubles(l, to, "dropped_messages"); }},
     metric{"remora_entity_forced_stops", type::counter, "", "name", "Busy entities that this node had to stop",
            [](look const& l, samples& to) {
              each_kind(l, to, [](auto const& kind, auto const&) { return kind.losses.forced_stops; });

@@ -2,6 +2,7 @@
 
 #include "dist/flags.hpp"
 #include "door/discovery_terms.hpp"
+#include "face/entity_summary.hpp"
 #include "face/limits.hpp"
 #include "face/record.hpp"
 #include "face/verdict.hpp"
@@ -158,21 +159,7 @@ terms entity_records(hosts::shards const& shards) {
   terms out;
   for (auto const& kind : shards.status()) {
     if (out.size() == reported_max) break;
-    terms hosts;
-    for (auto const& host : kind.hosts)
-      hosts.push_back(record()
-                          .add("node", host.vm)
-                          .add("companion", host.node)
-                          .add("shards", host.shards)
-                          .add("entities", host.entities)
-                          .take());
-    out.push_back(record()
-                      .add("name", kind.kind)
-                      .add("shards", kind.count)
-                      .add("unowned", kind.unowned)
-                      .add("moves", kind.moves)
-                      .add("hosts", hosts)
-                      .take());
+    out.push_back(kind_record(kind).take());
   }
   return out;
 }

@@ -1,6 +1,7 @@
 #include "face/screen.hpp"
 
 #include "face/comparison.hpp"
+#include "face/entity_screen.hpp"
 #include "face/reading.hpp"
 #include "face/reasons.hpp"
 
@@ -220,15 +221,6 @@ void put_election(etf::view e, sheet& to) {
     to.line("  it does not vote: " + why, paint::bad);
 }
 
-void put_entities(etf::view kind, sheet& to) {
-  to.title("Entities: " + text_of(kind, "name"));
-  to.line("  " + describe_shards(kind), number_of(kind, "unowned") > 0 ? paint::bad : paint::good);
-  for (auto const host : items_of(kind, "hosts"))
-    to.row({{"  " + text_of(host, "node")},
-            right(fmt::format("{} shards", number_of(host, "shards"))),
-            right(fmt::format("{} entities", number_of(host, "entities")))});
-}
-
 void put_limits(etf::view r, sheet& to) {
   std::vector<std::pair<double, etf::view>> all;
   for (auto const l : items_of(r, "limits"))
@@ -288,7 +280,7 @@ sheet show_report(etf::view report, etf::view before) {
   put_names(report, out);
   if (auto const m = part_of(report, "membership"); !m.empty()) put_members(m, out);
   if (auto const e = part_of(report, "election"); !e.empty()) put_election(e, out);
-  for (auto const kind : items_of(report, "entities")) put_entities(kind, out);
+  for (auto const kind : items_of(report, "entities")) put_shards(kind, out);
   put_limits(report, out);
   put_warnings(report, out);
   return out;

@@ -1,6 +1,7 @@
 #include "face/verdict.hpp"
 
 #include "base/node_name.hpp"
+#include "face/entity_verdict.hpp"
 #include "face/limits.hpp"
 #include "face/reasons.hpp"
 #include "face/record.hpp"
@@ -282,20 +283,7 @@ private:
   }
 
   void check_entities() {
-    std::map<std::string, node_names> by_cause;
-    node_names given_up;
-    for (auto const& kind : hosts_.shards.status()) {
-      if (kind.problem_for >= shards_placed_within) by_cause[kind.problem].push_back(kind.kind);
-      if (kind.cannot_start) given_up.push_back(kind.kind);
-    }
-    if (!given_up.empty())
-      add(problem_kind::entities,
-          fmt::format(
-              "entities of {} fail to start on this node, so it has given their shards to other nodes",
-              name_a_few(given_up)),
-          "the VM's log has the reason; the node tries again within five minutes");
-    for (auto const& [why, kinds] : by_cause)
-      add(problem_kind::entities, fmt::format("entities of {} are unavailable: {}", name_a_few(kinds), why));
+    for (auto& one : find_entity_problems(subject_, hosts_.shards.status())) found_.push_back(std::move(one));
   }
 
   void check_limits() {
@@ -321,6 +309,28 @@ private:
 
 std::vector<problem> find_problems(subject const& s, std::size_t quorum_of) {
   return examination(s).run(quorum_of);
+}
+
+std::vector<problem> find_entity_problems(subject const& s, std::vector<shard::kind_status> const& kinds) {
+  std::vector<problem> out;
+  std::map<std::string, node_names> by_cause;
+  node_names given_up;
+  for (auto const& kind : kinds) {
+    if (kind.problem_for >= shards_placed_within) by_cause[kind.problem].push_back(kind.kind);
+    if (kind.cannot_start) given_up.push_back(kind.kind);
+    for (auto& one : judge_entities(kind.kind, s.hosts.shards.troubles(kind.kind)))
+      out.push_back(std::move(one));
+  }
+  if (!given_up.empty())
+    out.push_back(
+        {problem_kind::entities,
+         fmt::format("entities of {} fail to start on this node, so it has given their shards to other nodes",
+                     name_a_few(given_up)),
+         "the VM's log has the reason; the node tries again within five minutes"});
+  for (auto const& [why, names] : by_cause)
+    out.push_back(
+        {problem_kind::entities, fmt::format("entities of {} are unavailable: {}", name_a_few(names), why)});
+  return out;
 }
 
 etf::term problems_term(std::vector<problem> const& all) {

@@ -32,10 +32,16 @@ enum class problem_kind : std::uint8_t {
   limits,
   singleton,
   entities,
+  entity_starts,
+  entity_crashes,
+  entity_overload,
+  entity_messages,
 };
-inline constexpr std::array<std::string_view, 14> problem_kinds{
-    "draining", "starting", "minority",      "vm",     "link",      "discovery", "member", "scope",
-    "leader",   "voter",    "election_name", "limits", "singleton", "entities"};
+inline constexpr std::array<std::string_view, 18> problem_kinds{
+    "draining",       "starting",        "minority",       "vm",       "link",
+    "discovery",      "member",          "scope",          "leader",   "voter",
+    "election_name",  "limits",          "singleton",      "entities", "entity_starts",
+    "entity_crashes", "entity_overload", "entity_messages"};
 
 struct problem {
   problem_kind kind;
@@ -47,6 +53,8 @@ struct problem {
 
 // Those that block readiness come first. `quorum_of` is the size of the cluster, or 0 if no quorum is required.
 std::vector<problem> find_problems(subject const& s, std::size_t quorum_of = 0);
+// These are among the above.
+std::vector<problem> find_entity_problems(subject const& s, std::vector<shard::kind_status> const& kinds);
 
 etf::term problems_term(std::vector<problem> const& all); // [#{kind, text, todo, blocks_readiness}]
 

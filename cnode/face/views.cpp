@@ -1,5 +1,7 @@
 #include "face/views.hpp"
 
+#include "face/entities.hpp"
+#include "face/fan_out.hpp"
 #include "face/readiness.hpp"
 #include "face/reading.hpp"
 #include "face/record.hpp"
@@ -16,7 +18,6 @@ namespace {
 using etf::am;
 using etf::lst;
 using etf::make;
-using etf::tup;
 
 etf::term no_arguments() { return make(std::vector<int>{}); }
 
@@ -75,33 +76,17 @@ node::task<etf::term> view_of(node::self me, hosts::gateway way, std::string pee
   co_return co_await otp_view(me, way, std::move(peer), settings);
 }
 
-// One of those that ask at the same time.
-node::task<> ask_peer(node::self me, hosts::gateway way, etf::pid to, etf::term ref, std::string peer,
-                      bool settings) {
-  auto const seen = co_await view_of(me, way, peer, settings);
-  me.send(to, make(tup(ref, peer, seen.size() <= view_bytes_max ? seen : silent_view(peer))), false);
-}
-
 } // namespace
 
 node::task<etf::term> collect_views(node::self me, subject const& s, bool settings) {
   auto const way = s.hosts.gateway;
   auto peers = way.cluster_nodes();
   if (peers.size() > asked_max) peers.resize(asked_max);
-  auto const ref = make(me.make_ref());
-  auto const us = me.pid();
-  std::map<std::string, etf::term> seen;
-  for (auto const& peer : peers) {
-    seen.emplace(peer, silent_view(peer));
-    me.spawn([=](node::self asker) { return ask_peer(asker, way, us, ref, peer, settings); });
-  }
-  auto const until = me.node().now() + view_time;
-  auto const is_answer = [&ref](etf::view m) { return m.arity() == 3U && *m.element(0) == *ref; };
-  for (std::size_t left = peers.size(); left > 0; --left) {
-    auto const said = co_await me.receive_until(until, is_answer);
-    if (!said) break;
-    seen.insert_or_assign(text_in(*(*said)->element(1)), etf::term(*(*said)->element(2)));
-  }
+  peer_question const ask = [=](node::self asker, std::string const& peer) {
+    return view_of(asker, way, peer, settings);
+  };
+  auto seen = co_await ask_each(me, peers, ask);
+  for (auto const& peer : peers) seen.emplace(peer, silent_view(peer));
   std::vector<etf::term> out{own_view(s)};
   for (auto const& [peer, view] : seen) out.push_back(view);
   co_return make(out);
@@ -117,6 +102,7 @@ void install(subject const& s) {
   f.add("remora", "problems", [shared] { return problems_term(find_problems(*shared)); });
   f.add("remora", "views", 0,
         [shared](node::self me, etf::term) { return collect_views(me, *shared, true); });
+  install_entities(s);
 }
 
 } // namespace remora::face

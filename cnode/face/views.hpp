@@ -18,7 +18,7 @@ inline constexpr std::size_t view_bytes_max = 1U << 20U; // of one peer; what is
 // of OTP nodes, which are four more questions for each.
 node::task<etf::term> collect_views(node::self me, subject const& s, bool settings);
 
-// remora:status/0, view/0 and views/0.
+// remora:status/0, view/0 and views/0, and the functions of entities.hpp.
 void install(subject const& s);
 
 } // namespace remora::face

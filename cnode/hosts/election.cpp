@@ -1,9 +1,9 @@
 #include "hosts/election.hpp"
 
 #include "base/keyed_hash.hpp"
-#include "base/overload.hpp"
 #include "etf/reader.hpp"
 #include "hosts/core_host.hpp"
+#include "hosts/election_lines.hpp"
 #include "hosts/peer_host.hpp"
 #include "raft/lease_client.hpp"
 #include "shard/names.hpp"
@@ -389,75 +389,10 @@ void election::shared::perform(raft::persist const& e) {
                 });
 }
 
-namespace {
-
-// By which the lines of one election are found among others: its term, and who it is about.
-std::vector<std::pair<std::string, std::string>> fields_of(raft::news const& n) {
-  std::vector<std::pair<std::string, std::string>> out;
-  auto const add = [&](char const* key, std::string value) { out.emplace_back(key, std::move(value)); };
-  std::visit(base::overload{[&](raft::leader_elected const& e) {
-                              add("what", "leader_elected");
-                              add("peer", e.node);
-                              add("term", std::to_string(e.term));
-                              add("token", std::to_string(e.token));
-                            },
-                            [&](raft::leader_lost const& e) {
-                              add("what", "leader_lost");
-                              add("term", std::to_string(e.term));
-                            },
-                            [&](raft::configured const& e) {
-                              add("what", "configured");
-                              add("term", std::to_string(e.config.term));
-                            },
-                            [&](raft::name_won const& e) {
-                              add("what", "name_won");
-                              add("name", e.name);
-                              add("token", std::to_string(e.token));
-                            },
-                            [&](raft::name_lost const& e) {
-                              add("what", "name_lost");
-                              add("name", e.name);
-                            },
-                            [&](raft::name_led const& e) {
-                              add("what", "name_led");
-                              add("name", e.name);
-                              add("peer", e.node);
-                            },
-                            [&](raft::abstains const&) { add("what", "abstains"); },
-                            [&](raft::foreign_cluster const& e) {
-                              add("what", "foreign_cluster");
-                              add("peer", e.node);
-                            },
-                            [&](raft::distrusted const& e) {
-                              add("what", "distrusted");
-                              add("peer", e.node);
-                            }},
-             n);
-  return out;
-}
-
-bool is_about_shards(raft::news const& n) {
-  if (auto const* const won = std::get_if<raft::name_won>(&n))
-    return shard::parse_name(won->name).has_value();
-  auto const* const lost = std::get_if<raft::name_lost>(&n);
-  return lost != nullptr && shard::parse_name(lost->name);
-}
-
-} // namespace
-
 void election::shared::perform(raft::tell const& e) {
   hear_news(e.news);
   if (!now) return;
-  bool const bad = std::holds_alternative<raft::abstains>(e.news) ||
-                   std::holds_alternative<raft::foreign_cluster>(e.news) ||
-                   std::holds_alternative<raft::distrusted>(e.news);
-  bool const quiet = std::holds_alternative<raft::name_led>(e.news) || is_about_shards(e.news);
-  node().tell(node::notice{.level = bad     ? "warning"
-                                    : quiet ? "debug"
-                                            : "info",
-                           .text = raft::describe(e.news),
-                           .event = "election",
-                           .fields = fields_of(e.news)});
+  node().tell(election_line(e.news));
   news.tell(e.news);
 }
 

@@ -240,16 +240,37 @@ void membership::shared::perform(swim::expel const& e) {
   node().disconnect(e.node, "expelled");
 }
 
+std::string sentence_of(swim::member_changed const& c) {
+  auto const member = (c.member.kind == swim::kind::beam ? "the VM " : "") + c.member.node;
+  auto const witness = c.by.empty() ? "" : ", as reported by " + c.by;
+  switch (c.what) {
+  case swim::change::joined: return member + " joined the cluster";
+  case swim::change::suspected: return member + " is suspect" + witness;
+  case swim::change::cleared: return member + " is no longer suspect";
+  case swim::change::died: return member + " is dead" + witness;
+  case swim::change::left: return member + " left the cluster";
+  case swim::change::updated: return member + " has a new address or metadata";
+  case swim::change::forgotten: break;
+  }
+  return member + " was removed from the member list";
+}
+
 node::notice line_of(swim::news const& n) {
   node::notice out{.level = "debug", .text = swim::describe(n), .event = "membership"};
   if (auto const* const c = std::get_if<swim::member_changed>(&n)) {
     bool const bad = c->what == swim::change::died;
     bool const quiet = c->what == swim::change::updated || c->what == swim::change::forgotten;
     out.level = bad ? "warning" : quiet ? "debug" : "info";
+    out.text = sentence_of(*c);
     out.event = fmt::format("member_{}", swim::name_of(c->what));
     out.fields = {{"peer", c->member.node}};
     if (!c->by.empty()) out.fields.emplace_back("by", c->by);
   }
+  if (auto const* const leader = std::get_if<swim::leader_changed>(&n))
+    out.text = leader->node + " is the live member with the greatest name";
+  if (auto const* const heard = std::get_if<swim::event_heard>(&n))
+    out.text =
+        fmt::format("{} sent the event {}, with {} bytes", heard->from, heard->name, heard->payload.size());
   if (std::holds_alternative<swim::limit_reached>(n)) out.level = "warning";
   if (auto const* const c = std::get_if<swim::name_clash>(&n)) {
     out.level = "warning";

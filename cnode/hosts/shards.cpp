@@ -13,6 +13,8 @@ namespace remora::hosts {
 
 static_assert(shard::names_max == raft::limits{}.names_max);
 
+constexpr auto troubles_valid_for = std::chrono::seconds(5); // The VM repeats them each second.
+
 struct shards::shared : peer_host {
   shared(node::core& node, hosts::election e)
       : peer_host(node, "remora_shards", "remora_shard", "remora_shards:init/1"), election(std::move(e)) {}
@@ -20,6 +22,7 @@ struct shards::shared : peer_host {
   hosts::election election;
   std::optional<core_host<shard::core, shard::effects>> run{};
   std::map<std::string, etf::pid> reporters{}; // The key is the kind.
+  std::map<std::string, std::pair<base::time_point, etf::term>> troubles{};
   std::function<void(shard::answer const&)> answer_to{};
 
   void began() override { self().raw().sends_first = true; }
@@ -34,7 +37,9 @@ struct shards::shared : peer_host {
   std::optional<base::time_point> next_deadline() const override { return run->core.next_deadline(); }
   void tick() override {
     handle(shard::tick{});
-    std::erase_if(reporters, [this](auto const& one) { return !run->core.is_used(one.first); });
+    auto const is_unused = [this](auto const& one) { return !run->core.is_used(one.first); };
+    std::erase_if(reporters, is_unused);
+    std::erase_if(troubles, is_unused);
   }
 
   // The process looks for the next deadline after each batch of events, so a caller from outside has to rearm it.
@@ -59,6 +64,12 @@ struct shards::shared : peer_host {
   }
   void perform(shard::send const& e) {
     for (auto const& peer : e.node.empty() ? peers() : std::vector{e.node}) send_peer(peer, e.bytes);
+  }
+  void perform(shard::notice const& e) {
+    node().tell(node::notice{.level = e.is_warning ? "warning" : "info",
+                             .text = e.text,
+                             .event = "shards",
+                             .fields = {{"name", e.kind}}});
   }
   void perform(shard::wake const& e) {
     if (auto const found = reporters.find(e.kind);
@@ -136,6 +147,10 @@ void shards::report_starts(shard::starts_reported starts) {
   if (all_->running()) all_->queue(std::move(starts));
 }
 
+void shards::report_troubles(std::string const& kind, etf::term troubles) {
+  if (all_->reporters.contains(kind)) all_->troubles[kind] = {all_->node().now(), std::move(troubles)};
+}
+
 void shards::app_ended() {
   if (!all_->running()) return;
   all_->handle(shard::vm_ended{});
@@ -144,6 +159,16 @@ void shards::app_ended() {
 
 std::vector<shard::kind_status> shards::status() const {
   return all_ && all_->run ? all_->run->core.status(all_->node().now()) : std::vector<shard::kind_status>();
+}
+
+std::vector<shard::route> shards::routes(std::string const& kind) const {
+  return all_ && all_->run ? all_->run->core.routes(kind) : std::vector<shard::route>();
+}
+
+etf::term shards::troubles(std::string const& kind) const {
+  if (!all_ || !all_->troubles.contains(kind)) return {};
+  auto const& [at, report] = all_->troubles.at(kind);
+  return all_->node().now() - at < troubles_valid_for ? report : etf::term();
 }
 
 } // namespace remora::hosts

@@ -22,8 +22,12 @@ public:
   void report(shard::report r, etf::pid const& from, std::function<void(shard::answer const&)> told);
   void report(shard::losses_reported losses);
   void report_starts(shard::starts_reported starts);
+  void report_troubles(std::string const& kind, etf::term troubles);
   void app_ended();
   std::vector<shard::kind_status> status() const;
+  std::vector<shard::route> routes(std::string const& kind) const;
+  // The VM's last report of them, which door/shards.cpp describes. It is empty if there is no recent one.
+  etf::term troubles(std::string const& kind) const;
 
 private:
   struct shared;

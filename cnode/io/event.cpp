@@ -26,12 +26,17 @@ struct converter {
   event operator()(node::hang_up const&) const { return {level::debug, "hang_up", text, {}}; }
   event operator()(node::resume_reading const&) const { return {level::debug, "resume_reading", text, {}}; }
   event operator()(node::peer_up const& e) const {
-    return marked({level::info, "peer_up", text, {{"peer", e.node}, {"hidden", e.hidden ? "true" : "false"}}},
-                  e.command);
+    auto const peer = (e.hidden ? "the hidden node " : "") + e.node;
+    auto const sentence = e.incoming ? peer + " connected to this node" : "this node connected to " + peer;
+    return marked(
+        {level::info, "peer_up", sentence, {{"peer", e.node}, {"hidden", e.hidden ? "true" : "false"}}},
+        e.command);
   }
   event operator()(node::peer_down const& e) const {
+    auto const sentence =
+        "the connection to " + e.node + " is down: " + e.reason + (e.detail.empty() ? "" : ": " + e.detail);
     return marked(
-        {level::info, "peer_down", text, {{"peer", e.node}, {"reason", e.reason}, {"detail", e.detail}}},
+        {level::info, "peer_down", sentence, {{"peer", e.node}, {"reason", e.reason}, {"detail", e.detail}}},
         e.command);
   }
   event operator()(node::handshake_failed const& e) const {

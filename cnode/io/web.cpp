@@ -166,6 +166,13 @@ asio::awaitable<void> web::shared::converse(shared& all, visitor_ptr who) {
       auto going = go_on(all, std::move(who), std::move(answer));
       co_return co_await std::move(going);
     }
+    while (answer.pending) {
+      within(all.limits.request_time, who);
+      who->pause.expires_after(all.limits.look_time);
+      co_await who->pause.async_wait(as_result);
+      if (!all.acceptor.is_open() || !who->connection.is_open()) co_return;
+      if (auto body = answer.pending()) answer = {.type = answer.type, .body = std::move(*body)};
+    }
     auto text = web_head(answer, asked.version() == 10, goes_on);
     text += fmt::format("Content-Length: {}\r\n\r\n", answer.body.size());
     if (!head) text += answer.body;

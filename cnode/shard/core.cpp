@@ -188,6 +188,8 @@ void core::reconcile(std::string const& kind, kind_state& state, effects& out) {
   if (state.holder && state.holder->has_expired(now_)) end_holder(state, out);
   state.has_changed = false;
   state.table.settle();
+  state.moves.observe(state.table.routes(), now_);
+  state.moves.flush_if_due(kind, now_, out);
   if (state.holder) state.table.set_starts(node_, state.holder->starts());
   follow_rollout(kind, state, out);
   if (leader_.node == node_) plan(kind, state, out);
@@ -234,7 +236,8 @@ std::string core::obstacle() const {
 
 std::optional<base::time_point> core::deadline_of(kind_state const& state) const {
   if (state.has_changed) return now_;
-  auto const planned = state.planner ? state.planner->next_deadline() : std::nullopt;
+  auto const planned = base::earliest(state.moves.next_deadline(),
+                                      state.planner ? state.planner->next_deadline() : std::nullopt);
   return state.holder ? base::earliest(planned, state.holder->next_deadline()) : planned;
 }
 
@@ -251,6 +254,10 @@ bool core::is_used(std::string const& kind) const {
 
 std::vector<lease> core::leased(std::string const& kind) const {
   return is_used(kind) ? kinds_.at(kind).holder->leased() : std::vector<lease>();
+}
+
+std::vector<route> core::routes(std::string const& kind) const {
+  return kinds_.contains(kind) ? kinds_.at(kind).table.routes() : std::vector<route>();
 }
 
 std::vector<kind_status> core::status(base::time_point now) const {

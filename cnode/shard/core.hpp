@@ -4,6 +4,7 @@
 
 #include "base/random.hpp"
 #include "shard/holder.hpp"
+#include "shard/move_log.hpp"
 #include "shard/planner.hpp"
 #include "shard/table.hpp"
 #include "shard/types.hpp"
@@ -24,6 +25,7 @@ public:
 
   bool is_used(std::string const& kind) const;
   std::vector<lease> leased(std::string const& kind) const;
+  std::vector<route> routes(std::string const& kind) const;
   std::vector<kind_status> status(base::time_point now) const;
 
 private:
@@ -32,6 +34,7 @@ private:
     std::optional<shard::planner> planner{};
     std::optional<shard::holder> holder{};
     shard::rollout rollout{};
+    move_log moves{};
     shard::losses losses{};
     bool has_changed = false; // The table changes a row at a time, so the work waits for the next tick.
   };

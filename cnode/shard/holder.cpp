@@ -103,8 +103,16 @@ void holder::peer_came(base::time_point now) {
 }
 
 void holder::reconcile(table const& rows, std::string const& obstacle, base::time_point now, effects& out) {
+  bool const was_resting = fitness_.is_resting();
   fitness_.judge(rows.hosts_besides(last_.vm), last_.entities, now);
   if (fitness_.is_resting()) withdraw_host(out);
+  if (fitness_.is_resting() && !was_resting)
+    out.emplace_back(
+        notice{last_.kind,
+               fmt::format(
+                   "entities of {} fail to start on this node but not on others, so it gives up their shards",
+                   last_.kind),
+               true});
   advance_shards(rows, now, out);
   send_census(now, out);
   auto next = make_view(rows, obstacle);
@@ -193,6 +201,7 @@ void holder::complete(kind_status& status, base::time_point now) const {
   for (auto& host : status.hosts)
     if (host.vm == last_.vm) host.entities = last_.entities;
   status.cannot_start = fitness_.is_resting();
+  for (auto const& one : view_.close) status.closing.push_back(one.shard);
   status.problem = view_.problem;
   if (!view_.problem.empty()) status.problem_for = now - problem_since_;
 }

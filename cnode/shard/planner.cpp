@@ -32,8 +32,9 @@ planner::assignments planner::plan(table const& rows, base::time_point now,
                                    std::optional<rollout::progress> deploy) {
   note_hosts(rows, now);
   new_hosts_.clear();
-  for (auto const& [node, token] : rows.host_tokens())
-    if (deploy && token >= deploy->first_new_token) new_hosts_.insert(node);
+  if (deploy)
+    for (auto const& [node, token] : rows.host_tokens())
+      if (token >= deploy->first_new_token) new_hosts_.insert(node);
   deploy_ends_ = deploy ? deploy->ends : base::time_point();
   std::erase_if(moves_, [&](auto const& one) {
     auto const* const owner = staying_owner(rows, one.first);

@@ -55,8 +55,7 @@ bool table::has_mixed_counts() const {
 
 std::set<std::string> table::hosts() const {
   std::set<std::string> nodes;
-  for (auto const& [key, host] : hosts_)
-    if (key.first == count_) nodes.insert(host.node);
+  for (auto const& [node, token] : host_tokens()) nodes.insert(node);
   return nodes;
 }
 

@@ -147,8 +147,13 @@ struct answer {
   std::optional<shard::view> view{}; // It is left out if the VM has seen this version.
   base::duration patience{};         // The adapter fills in how long a silent owner may still be alive.
 };
+struct notice { // It is for the log.
+  std::string kind;
+  std::string text;
+  bool is_warning = false;
+};
 
-using effect = std::variant<campaign, withdraw, send, look_for, wake, answer>;
+using effect = std::variant<campaign, withdraw, send, look_for, wake, answer, notice>;
 using effects = std::vector<effect>;
 
 // ---- status
@@ -174,7 +179,8 @@ struct kind_status {
   std::string problem{};        // It is that of the view, so only a node whose VM uses the kind has one.
   base::duration problem_for{}; // There has been a problem for so long.
   shard::losses losses{};
-  bool cannot_start = false; // This node has given up its shards for that reason.
+  bool cannot_start = false;     // This node has given up its shards for that reason.
+  std::vector<number> closing{}; // This node is handing these off.
 };
 
 } // namespace remora::shard

@@ -93,7 +93,8 @@ effect({stop, _}, #world{process = {alive, []}, calls = Calls, acks = Acks} = W)
 effect({ack, {channel, N}, Outcome}, #world{acks = Acks} = W) ->
     ?assertEqual(handled, maps:get(N, Acks, handled)),
     W#world{acks = Acks#{N => Outcome}};
-effect({report, {What, _}}, W) when What =:= start_failed; What =:= crashed -> W;
+effect({report, {What, _}}, W) when What =:= start_failed; What =:= expired -> W;
+effect({report, {crashed, _, _}}, W) -> W;
 effect({remind, _, _}, #world{process = {alive, [_ | _]}} = W) -> W;
 effect({set_timer, _}, W) -> W;
 effect(count_start, W) -> W;

@@ -20,9 +20,7 @@ shows_the_cluster(Config) ->
     [browser:await(Page, ["document.querySelector('", key([Node]), "')?.classList.contains('up')"], ?WAIT) || Node <- Nodes],
     browser:await(Page, "document.querySelectorAll('#matrix-table td.sees').length === 30", ?WAIT),
     browser:await(Page, "document.querySelectorAll('#event-list li').length >= 5", ?WAIT),
-    Folder = filename:join(filename:dirname(filename:dirname(filename:absname(remora_ct:remora_program()))), "build/page"),
-    ok = filelib:ensure_dir(filename:join(Folder, "x")),
-    [browser:shot(Page, filename:join(Folder, Name), Width, 900) || {Name, Width} <- [{"well-1280.png", 1280}, {"well-390.png", 390}]],
+    [browser:shot(Page, picture(Name), Width, 900) || {Name, Width} <- [{"well-1280.png", 1280}, {"well-390.png", 390}]],
     %% A node's figures, by the keyboard alone.
     browser:run(Page, ["(node => { node.focus(); node.dispatchEvent(new KeyboardEvent('keydown', {key: 'Enter'})); })(document.querySelector('",
                        key([maps:get(node, Second)]), "'))"]),
@@ -35,7 +33,7 @@ shows_the_cluster(Config) ->
     ct:pal("a node is killed: seen after ~b ms; one hangs: after ~b ms", [Killed, Hung]),
     ?assert(Killed =< 1_000),
     browser:await(Page, "!document.getElementById('problems').hidden", ?WAIT),
-    [browser:shot(Page, filename:join(Folder, Name), Width, 900) || {Name, Width} <- [{"ill-1280.png", 1280}, {"ill-390.png", 390}]],
+    [browser:shot(Page, picture(Name), Width, 900) || {Name, Width} <- [{"ill-1280.png", 1280}, {"ill-390.png", 390}]],
     %% The slider shows what was before, with the keyboard too.
     browser:run(Page, "(s => { s.value = 500; s.dispatchEvent(new Event('input')); })(document.getElementById('when'))"),
     browser:await(Page, "!document.getElementById('moment').hidden", ?WAIT),
@@ -131,21 +129,69 @@ cpu_ms(#{os_pid := Pid}) ->
     Fields = string:lexemes(Behind, " "),
     10 * (binary_to_integer(lists:nth(12, Fields)) + binary_to_integer(lists:nth(13, Fields))). % ticks of 10 ms
 
+%% The page belongs to one of three hosts, and finds the keys wherever they run.
 shows_entities(Config) ->
-    Options = shim_ct:peer_opts(?MODULE, [entity_app]),
-    Vm = shim_ct:start_vm(Config, "host", Options),
+    ct:timetrap({minutes, 6}),
+    [A, B, C] = Vms = [shim_ct:start_vm(Config, "host", (shim_ct:peer_opts(?MODULE, [entity_app]))#{name => Name})
+                       || Name <- [a, b, c]],
     Port = remora_ct:free_port(),
-    {ok, _} = shim_ct:start(Vm, #{election => #{cluster_size => 1}, args => ["--metrics", integer_to_list(Port)]}),
-    ok = rcall(Vm, entity_app, start, [#{keep => fun() -> [ann, bob] end}]),
+    Options = #{election => #{cluster_size => 3, name_lease => 10_000},
+                discovery => #{sources => [{nodes, [Node || #{node := Node} <- Vms]}]}},
+    {ok, _} = shim_ct:start(A, Options#{args => ["--metrics", integer_to_list(Port)]}),
+    [{ok, _} = shim_ct:start(Vm, Options) || Vm <- [B, C]],
     Page = browser:open(url(Port)),
+    Shows = fun(Selector, Pattern) ->
+                    browser:await(Page, ["[...document.querySelectorAll('", Selector, "')].some(one => /", Pattern,
+                                         "/.test(one.textContent))"], 55_000)
+            end,
     try
-        [browser:await(Page, ["document.body?.textContent.includes('", Text, "')"], ?WAIT)
-         || Text <- ["Entities: things", "without an owner0", "128 shards, 2 entities"]],
+        [ok = rcall(Vm, entity_app, start, [#{}]) || Vm <- [A, B]],
+        Shows("#kinds", "b@127.0.0.1: 64 shards.*0 without an owner"),
+        ok = rcall(C, entity_app, start, [#{}]),
+        Shows("#event-list li", "[0-9]+ shards of things moved from a@127.0.0.1 to c@127.0.0.1"),
+        Shows("#kinds", "c@127.0.0.1: 42 shards"),
+        ok = rcall(A, ?MODULE, make_trouble, []),
+        Total = "[...document.querySelector('#kinds').textContent.matchAll(/([0-9]+) entities/g)]"
+                ".reduce((sum, found) => sum + Number(found[1]), 0)",
+        browser:await(Page, [Total, " >= ", integer_to_list(?NAMES)], 55_000),
+        Shows("#kinds tr", "lot-4711.*crash loop.*badarith in page_SUITE:divide"),
+        Shows("#kinds tr", "lot-31337.*overloaded5000"),
+        Shows("#problem-list li", "keep crashing.*lot-4711"),
+        ?assertEqual(128, browser:run(Page, "document.querySelectorAll('.shards .running').length")),
+        ?assertNot(browser:run(Page, "document.getElementById('event-list').textContent.includes('$remora')")),
+        browser:shot(Page, picture("entities-1280.png"), 1280, 900),
+        Search = fun(Key) ->
+                         browser:run(Page, ["document.getElementById('key-text').value = '", Key, "'; "
+                                            "document.querySelector('#find-key button').click()"])
+                 end,
+        Search("<img src=x>"),
+        Shows("#key-found", "<img src=x>.*absent"),
+        Search("lot-31337"),
+        Shows("#key-found", "running.*queue5000"),
+        browser:shot(Page, picture("entities-390.png"), 390, 900),
         ?assertEqual([], browser:errors(Page))
     after
-        remora_ct:stop(Vm),
-        browser:close(Page)
+        browser:close(Page),
+        lists:foreach(fun remora_ct:stop/1, Vms)
     end.
+
+make_trouble() ->
+    [entity_app:cast(<<"lot-", (integer_to_binary(N))/binary>>, open) || N <- lists:seq(0, ?NAMES)],
+    _ = entity_app:block(<<"lot-31337">>),
+    [entity_app:cast(<<"lot-31337">>, bid) || _ <- lists:seq(1, 5_000)],
+    _ = spawn(fun Crash() ->
+                      _ = entity_app:call(<<"lot-4711">>, {run, fun ?MODULE:divide/0}),
+                      receive after 100 -> Crash() end
+              end),
+    ok.
+
+divide() -> 100 div get(bidders).
+
+picture(Name) ->
+    Root = filename:dirname(filename:dirname(filename:absname(remora_ct:remora_program()))),
+    File = filename:join([Root, "build", "page", Name]),
+    ok = filelib:ensure_dir(File),
+    File.
 
 %% ---- helpers -----------------------------------------------------------------------------------------------------
 

@@ -951,8 +951,8 @@ jobs_here() ->
     {K2, {ok, K2}, J5} = await_job(J4),
     [c, d] = lists:sort([K1, K2]),
     %% What raises, and what takes too long.
-    {e, {raised, error, badarg}, J6} = await_job(remora_jobs:start(e, fun() -> error(badarg) end, 5_000, J5)),
-    {f, {raised, throw, x}, J7} = await_job(remora_jobs:start(f, fun() -> throw(x) end, 5_000, J6)),
+    {e, {raised, error, {badarg, [_ | _]}}, J6} = await_job(remora_jobs:start(e, fun() -> error(badarg) end, 5_000, J5)),
+    {f, {raised, throw, {x, [_ | _]}}, J7} = await_job(remora_jobs:start(f, fun() -> throw(x) end, 5_000, J6)),
     {g, {timeout, 50}, J8} = await_job(remora_jobs:start(g, Report(g), 50, J7)),
     false = receive {began, g, G} -> is_process_alive(G) end,
     %% And all of them at once.

@@ -47,6 +47,27 @@ struct subject {
 
 } // namespace
 
+TEST_CASE("shards: moves that follow each other give one sentence") {
+  subject s;
+  s.tell(shard::name_led{"$remora/host/3/a@h/lots", "a_remora@h", 1});
+  s.tell(shard::name_led{"$remora/host/3/c@h/lots", "c_remora@h", 2});
+  auto const give_all_to = [&](std::string const& node) {
+    for (shard::number n = 0; n < 3; ++n) {
+      auto const name = shard::to_text({"lots", 3, n});
+      s.now += 1s;
+      CHECK(s.feed<shard::notice>(shard::name_led{name, "", 0}).empty());
+      CHECK(s.feed<shard::notice>(shard::name_led{name, node, 3}).empty());
+    }
+    s.now = s.core.next_deadline().value();
+    auto const lines = s.feed<shard::notice>(shard::tick{});
+    CHECK(lines.size() == 1);
+    return lines.at(0).text;
+  };
+  CHECK(give_all_to("a_remora@h") == "a@h has 3 shards of lots");
+  CHECK(give_all_to("c_remora@h") == "3 shards of lots moved from a@h to c@h");
+  CHECK_FALSE(s.core.next_deadline());
+}
+
 TEST_CASE("shard names: each has one spelling, and the longest fits an election") {
   CHECK(shard::parse_name("$remora/shard/128/7/a/b")->kind == "a/b");
   CHECK(shard::parse_name("$remora/host/128/vm@h/k")->vm == "vm@h");

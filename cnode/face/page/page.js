@@ -175,6 +175,9 @@ function problems() {
     sentence(String(problem.todo)) +
       (problem.blocks_readiness ? '/readyz fails, so load balancers send it no traffic.' : 'The node stays ready.'),
   ]);
+  for (const problem of kinds.flatMap(kind => list(kind.problems)))
+    if (problem.companion !== state.report.node && problem.kind !== 'entities')
+      out.push([`${problem.companion}: ${problem.text}`, sentence(problem.todo)]);
   const half = state.at === null ? cluster().links.filter(link => link.as === 'half') : [];
   const missing = new Set(absent().map(one => one.node));
   const one_sided = half.filter(link => !missing.has(link.a) && !missing.has(link.b));
@@ -512,19 +515,22 @@ function spark(rates, most) {
     draw('polyline', { points }),
   );
 }
-function rows_of(head, rows, numbers = []) {
+function table_of(head, rows, numbers = []) {
   const type = i => (numbers.includes(i) ? { class: 'number' } : {});
-  by('rows').replaceChildren(
-    rows.length
-      ? make(
-          'table',
-          {},
-          make('thead', {}, make('tr', {}, ...head.map((text, i) => make('th', { scope: 'col', ...type(i) }, text)))),
-          make('tbody', {}, ...rows.map(row => make('tr', {}, ...row.map((value, i) => make('td', type(i), value))))),
-        )
-      : make('p', { class: 'quiet' }, 'None.'),
+  return make(
+    'table',
+    {},
+    make('thead', {}, make('tr', {}, ...head.map((text, i) => make('th', { scope: 'col', ...type(i) }, text)))),
+    make('tbody', {}, ...rows.map(row => make('tr', {}, ...row.map((value, i) => make('td', type(i), value))))),
   );
 }
+function rows_of(head, rows, numbers) {
+  by('rows').replaceChildren(rows.length ? table_of(head, rows, numbers) : make('p', { class: 'quiet' }, 'None.'));
+}
+const ask = (path, query = {}) =>
+  fetch(`${path}?${new URLSearchParams(query)}`)
+    .then(answer => answer.json())
+    .catch(() => null);
 function pages(found, count) {
   by('found').textContent = found > count ? `${first + 1} to ${first + count} of ${found}` : `${found}`;
   by('back').disabled = first === 0;
@@ -558,12 +564,108 @@ function show_peers() {
 async function show_rows() {
   if (table === 'peers') return show_peers();
   const asked = ++answered;
-  const said = await fetch(`list?${new URLSearchParams({ of: table, find: by('find-row').value, from: first })}`)
-    .then(answer => answer.json())
-    .catch(() => null);
+  const said = await ask('list', { of: table, find: by('find-row').value, from: first });
   if (!said || asked !== answered) return; // another question was asked meanwhile
   rows_of(said.columns, list(said.rows).map(list));
   pages(said.found, list(said.rows).length);
+}
+
+// ---- entities
+
+const measures = ['queue', 'restarts', 'failed_starts', 'expired_calls', 'dropped_messages'];
+const heading = field => field.replace('_', ' ');
+const last_exit = key => key.last_exit && `${time(key.last_exit_ms)} ago: ${key.last_exit}`;
+
+// A node keeps its colour while the page is open. No hue is red, because red means trouble.
+const hues = new Map();
+function shard_cell(classes, node, title) {
+  const cell = make('span', { class: `shard ${classes}`, title });
+  if (node && !hues.has(node)) hues.set(node, 35 + ((180 + hues.size * 107) % 280));
+  if (node) cell.style.backgroundColor = `hsl(${hues.get(node)} 50% 48%)`;
+  return cell;
+}
+function shard_grid(kind) {
+  const troubled = new Set(kind.keys.filter(key => key.trouble).map(key => key.shard));
+  const cells = kind.placement.map((one, i) =>
+    shard_cell(one.state + (troubled.has(i) ? ' troubled' : ''), one.node, `shard ${i}: ${one.state} ${one.node}`),
+  );
+  return make('div', { class: 'shards', role: 'img', 'aria-label': 'The shards, coloured by node' }, ...cells);
+}
+function shard_legend(kind) {
+  const entry = (cell, text) => make('span', {}, cell, text);
+  return make(
+    'p',
+    { class: 'legend' },
+    ...kind.hosts.map(one =>
+      entry(shard_cell('', one.node), `${one.node}: ${one.shards} shards, ${one.entities} entities`),
+    ),
+    entry(shard_cell('moving'), `${kind.placement.filter(one => one.state === 'moving').length} moving`),
+    entry(shard_cell('unowned'), `${kind.unowned} without an owner`),
+    entry(shard_cell('troubled'), 'has a troubled key'),
+  );
+}
+function key_table(kind) {
+  if (!kind.keys.length) return make('p', { class: 'quiet' }, 'No key has a queue, or has failed in the last hour.');
+  const shown = measures.filter(measure => kind.keys.some(key => key[measure]));
+  const rows = kind.keys.map(key => {
+    const button = make('button', { type: 'button', 'data-entity': `${kind.name} ${key.key}` }, key.key);
+    button.addEventListener('click', () => {
+      by('key-kind').value = kind.name;
+      by('key-text').value = key.key;
+      find_key();
+    });
+    const trouble = make('span', { class: 'bad' }, key.trouble);
+    return [button, key.node, trouble, ...shown.map(measure => key[measure]), last_exit(key)];
+  });
+  const numbers = shown.map((_, i) => i + 3);
+  return table_of(['key', 'node', 'now', ...shown.map(heading), 'last exit'], rows, numbers);
+}
+function show_entities() {
+  by('entities').hidden = by('entities-link').hidden = !kinds.length;
+  const offered = new Set([...by('key-kind').options].map(option => option.value));
+  for (const { name } of kinds) if (!offered.has(name)) by('key-kind').append(make('option', { value: name }, name));
+  const focused = document.activeElement?.dataset?.entity;
+  const scrolled = [...by('kinds').querySelectorAll('.scroll')].map(box => box.scrollLeft);
+  by('kinds').replaceChildren(
+    ...kinds.flatMap(kind => [
+      make('h3', {}, `${kind.name} `, make('span', { class: 'quiet' }, `${kind.shards} shards, ${kind.moves} moves`)),
+      shard_grid(kind),
+      shard_legend(kind),
+      ...kind.silent.map(node =>
+        make('p', { class: 'bad' }, `The keys of ${node} are missing: no answer, or a release before 0.4.`),
+      ),
+      make('div', { class: 'scroll' }, key_table(kind)),
+    ]),
+  );
+  for (const [i, box] of by('kinds').querySelectorAll('.scroll').entries()) box.scrollLeft = scrolled[i] ?? 0;
+  if (focused) document.querySelector(`[data-entity="${CSS.escape(focused)}"]`)?.focus({ preventScroll: true });
+}
+
+// Each survey asks all nodes, so there is one a second at most, and none for a hidden tab.
+let kinds = [],
+  next_survey = 0;
+async function survey_entities() {
+  if (Date.now() < next_survey || document.hidden) return;
+  next_survey = Infinity;
+  kinds = state.report.entities ? ((await ask('entities')) ?? kinds) : [];
+  next_survey = Date.now() + 1000;
+  show_entities();
+}
+
+let lookups = 0;
+async function find_key() {
+  const asked = ++lookups;
+  by('key-found').replaceChildren(make('p', { class: 'quiet' }, 'Asking its owner…'));
+  const key = await ask('entity', { kind: by('key-kind').value, key: by('key-text').value });
+  if (asked !== lookups) return;
+  if (!key || key.error)
+    return by('key-found').replaceChildren(make('p', { class: 'bad' }, key?.error ?? 'The node does not answer.'));
+  const counts = measures.filter(measure => key[measure] || (measure === 'queue' && !key.problem));
+  const fields = ['key', 'shard', 'node', 'token', 'state', 'problem', ...counts];
+  by('key-found').replaceChildren(
+    facts([...fields.map(field => [heading(field), key[field]]), ['last exit', last_exit(key)]]),
+  );
+  by('key-found').scrollIntoView({ block: 'nearest' });
 }
 
 // ---- this node
@@ -589,6 +691,7 @@ function show_cards() {
         `scope ${scope.scope}`,
         `${scope.groups} groups, ${scope.joined_here} joined here`,
       ]),
+      ...list(r.native_scopes).map(scope => [`native scope ${scope.scope}`, `${scope.entries} entries`]),
     ]);
   if (r.election)
     card('Election', [
@@ -598,13 +701,6 @@ function show_cards() {
       ['this node', r.election.role],
       ['lease', r.election.lease_ms ? `${r.election.lease_ms} ms left` : undefined],
       ['voters', list(r.election.voters).map(short_name).join(', ')],
-    ]);
-  for (const kind of list(r.entities))
-    card(`Entities: ${kind.name}`, [
-      ['shards', kind.shards],
-      ['without an owner', kind.unowned],
-      ['moves', kind.moves],
-      ...list(kind.hosts).map(one => [one.node, `${one.shards} shards, ${one.entities} entities`]),
     ]);
   if (r.membership)
     card('Members', [
@@ -651,7 +747,7 @@ function show_problems() {
   by('problems').hidden = !found.length;
   by('problem-list').replaceChildren(
     ...found.map(([text, because]) =>
-      make('li', {}, make('span', { class: 'bad' }, text), ' ', why(text.replace(/ for .*/, ''), because)),
+      make('li', {}, make('span', { class: 'bad' }, text), ' ', why(text.replace(/( for |: the key ).*/, ''), because)),
     ),
   );
 }
@@ -690,6 +786,7 @@ source.addEventListener('state', event => {
   state.views = list(said.views).filter(view => typeof view === 'object');
   sample();
   show();
+  survey_entities();
 });
 source.addEventListener('error', () => {
   // it tries again by itself
@@ -716,6 +813,10 @@ by('when').addEventListener('input', () => {
 by('now').addEventListener('click', () => {
   by('when').value = 1000;
   by('when').dispatchEvent(new Event('input'));
+});
+by('find-key').addEventListener('submit', event => {
+  event.preventDefault();
+  find_key();
 });
 by('copy').addEventListener('click', copy);
 by('find-event').addEventListener('input', show_events);

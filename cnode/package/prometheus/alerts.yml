@@ -35,6 +35,33 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has a problem of the kind {{ $labels.kind }}"
           description: "`remora status` of that node names it, and says what to do."
+      - alert: RemoraEntitiesFailToStart
+        expr: remora_problems{kind="entity_starts"} > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "entities fail to start on {{ $labels.instance }}"
+          description: "`remora entities` names the keys and the reason. Check what the start function needs, such as its database."
+      - alert: RemoraEntitiesCrash
+        expr: remora_problems{kind="entity_crashes"} > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "entities keep crashing on {{ $labels.instance }}"
+          description: "`remora entities` names the keys and where they fail. Fix the code, or the state or message that causes it."
+      - alert: RemoraEntitiesOverloaded
+        expr: remora_problems{kind="entity_overload"} > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "entities are overloaded on {{ $labels.instance }}"
+          description: "`remora entities` names the keys. Make the handler faster, send less, or spread the work over more keys."
+      - alert: RemoraEntitiesLoseMessages
+        expr: increase(remora_entity_dropped_messages_total[5m]) > 0 or increase(remora_entity_abandoned_messages_total[5m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "messages for {{ $labels.name }} were lost on {{ $labels.instance }}"
+          description: "The VM's log has the keys and the cause. Use a call with retries where a message must not be lost."
       - alert: RemoraConnectionsFlap
         expr: sum by (instance) (rate(remora_peer_losses_total[10m])) * 600 > 10
         for: 5m

@@ -55,3 +55,42 @@ tests:
             exp_annotations:
               summary: "b@h does not read what a sends"
               description: "Senders wait for it. At outbox-bytes-max its connection is closed."
+  - interval: 30s
+    input_series:
+      - {series: 'remora_problems{instance="a",kind="entity_starts"}', values: '0x10 1x20'}
+      - {series: 'remora_problems{instance="a",kind="entity_crashes"}', values: '0x10 1x20'}
+      - {series: 'remora_problems{instance="a",kind="entity_overload"}', values: '0x10 1x20'}
+      - {series: 'remora_entity_dropped_messages_total{instance="a",name="lots"}', values: '0x10 1x20'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: RemoraEntitiesFailToStart, exp_alerts: []}
+      - eval_time: 8m
+        alertname: RemoraEntitiesFailToStart
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, kind: entity_starts}
+            exp_annotations:
+              summary: "entities fail to start on a"
+              description: "`remora entities` names the keys and the reason. Check what the start function needs, such as its database."
+      - {eval_time: 4m, alertname: RemoraEntitiesCrash, exp_alerts: []}
+      - eval_time: 8m
+        alertname: RemoraEntitiesCrash
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, kind: entity_crashes}
+            exp_annotations:
+              summary: "entities keep crashing on a"
+              description: "`remora entities` names the keys and where they fail. Fix the code, or the state or message that causes it."
+      - {eval_time: 4m, alertname: RemoraEntitiesOverloaded, exp_alerts: []}
+      - eval_time: 8m
+        alertname: RemoraEntitiesOverloaded
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, kind: entity_overload}
+            exp_annotations:
+              summary: "entities are overloaded on a"
+              description: "`remora entities` names the keys. Make the handler faster, send less, or spread the work over more keys."
+      - {eval_time: 4m, alertname: RemoraEntitiesLoseMessages, exp_alerts: []}
+      - eval_time: 8m
+        alertname: RemoraEntitiesLoseMessages
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, name: lots}
+            exp_annotations:
+              summary: "messages for lots were lost on a"
+              description: "The VM's log has the keys and the cause. Use a call with retries where a message must not be lost."

@@ -39,8 +39,8 @@ isolate(Ms, Run) ->
     receive {Alias, Late} -> Late after 0 -> Result end.
 
 %% Values and arguments are left out, because they may be large or secret.
-describe(#{gleam_error := _, message := Message, module := Module, line := Line}, _Stack) ->
-    format("~ts (~ts:~b)", [Message, Module, Line]);
+describe(#{gleam_error := _, message := Message, module := Module, line := Line} = Panic, _Stack) ->
+    format("~ts (~ts:~b)", [Message, maps:get(file, Panic, Module), Line]);
 describe(Reason, Stack) when tuple_size(Reason) > 0 ->
     describe(element(1, Reason), Stack);
 describe(Reason, [{Module, Function, _, _} | _]) ->

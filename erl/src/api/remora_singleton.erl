@@ -365,7 +365,8 @@ finished(ignored, #state{name = Name} = State) ->
     remora_log:own(notice, "the start function of ~ts returned ignore, so this node leaves it to the others", [Name]),
     {noreply, retire(ignored, State)};
 finished({start_failed, Reason} = Failure, #state{name = Name, backoff = Backoff} = State) ->
-    remora_log:own(error, "~ts failed to start: ~0tp; this node tries again in ~b ms at the earliest", [Name, Reason, Backoff]),
+    remora_log:own(error, "~ts failed to start: ~ts; this node tries again in ~b ms at the earliest",
+                   [Name, remora_failure:describe(Reason), Backoff]),
     Failed = State#state{status = {waits, Failure}, has_failed = true, backoff = min(2 * Backoff, ?BACKOFF_MAX_MS)},
     {noreply, set_timer(Backoff, stand, campaign_with(none, Failed))};
 finished(stopped, State) -> {noreply, stand(State)};

@@ -24,7 +24,7 @@
 -export([configure_discovery/1, report_discovery/2, discovery/1, discover_once/1]).
 -export([app/1, start_service/2, stop_service/1, membership/1, set_metadata/1, user_event/2, merge/1, tell_hearsay/2]).
 -export([election/1, transfer/1, add_voter/1, remove_voter/1, check_token/1, campaign/2, resign_name/2, holds/2]).
--export([abandon/2, singleton_problem/2, gateway/1, shards/6, entity_losses/3]).
+-export([abandon/2, singleton_problem/2, gateway/1, shards/6, entity_troubles/2]).
 -export([entity_starts/3, ask_for_lease/1]).
 
 -type request() :: term().
@@ -367,9 +367,8 @@ holds(Name, Pid) -> {election, {holds, Name, Pid}}.
              Stopping :: [non_neg_integer()], Entities :: non_neg_integer()) -> request().
 shards(Kind, Count, Hosts, Seen, Stopping, Entities) -> {shards, Kind, Count, Hosts, Seen, Stopping, Entities}.
 
--spec entity_losses(Kind :: binary(), ForcedStops :: non_neg_integer(), Abandoned :: non_neg_integer()) ->
-    request().
-entity_losses(Kind, Stops, Messages) -> {entity_losses, Kind, Stops, Messages}.
+-spec entity_troubles(Kind :: binary(), map()) -> request().
+entity_troubles(Kind, Troubles) -> {entity_troubles, Kind, Troubles}.
 
 -spec entity_starts(Kind :: binary(), Starts :: non_neg_integer(), FailedKeys :: [non_neg_integer()]) ->
     request().

@@ -46,11 +46,11 @@ format({maybe_handled, Why}) -> remora_text:text(["the message may have been han
 cause(not_started) -> "this node has no running child of that name; a node that only calls needs one too";
 cause(buffer_full) -> "the buffer of its shard or the queue of its key is full";
 cause(too_many_entities) -> "its host has reached 90 % of its process limit; raise that with the flag +P, or set an idle timeout";
-cause({start_failed, Reason}) -> ["the entity failed to start: ", remora_text:text(Reason)];
+cause({start_failed, Reason}) -> ["the entity failed to start: ", remora_failure:describe(Reason)];
 cause({key_too_large, Bytes, Max}) -> io_lib:format("the key has ~b bytes, and the limit is ~b", [Bytes, Max]);
 cause({too_large, Bytes, Max}) -> io_lib:format("it has ~b bytes, and max_message_size is ~b", [Bytes, Max]);
 cause({no_owner, Why}) -> ["no owner took it in time: ", Why];
 cause(timeout) -> "no reply came in time";
 cause(owner_lost) -> "the connection to its owner was lost, or the owner lost its lease";
-cause({exited, Reason}) -> ["the process exited: ", remora_text:shown(Reason)];
+cause({exited, Reason}) -> ["the process exited: ", remora_failure:describe(Reason)];
 cause({_Class, Why}) -> remora_text:text(Why).

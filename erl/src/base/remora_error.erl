@@ -201,7 +201,7 @@ text(not_automatic) -> "Only automatic voters (cluster_size) are recovered this 
 text(has_leader) -> "There is a leader, so there is nothing to recover.";
 text(starting) -> "The singleton's start function is running on this node.";
 text(ignored) -> "The singleton's start function returned ignore, so this node does not run it.";
-text({start_failed, Reason}) -> ["The singleton failed to start on this node, which will try again: ", term(Reason), "."];
+text({start_failed, Reason}) -> ["The singleton failed to start on this node, which will try again: ", remora_failure:describe(Reason), "."];
 text(stale_token) -> "The fencing token belongs to a former leader.";
 text(unknown_token) -> "No leader was ever given this fencing token.";
 text(stopped) -> "The election was stopped during the call.";

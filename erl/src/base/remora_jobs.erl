@@ -17,6 +17,7 @@
 -record(jobs, {limit :: pos_integer(), running = [] :: [#job{}], waiting = queue:new() :: queue:queue()}).
 
 -opaque jobs() :: #jobs{}.
+%% An exception has its stacktrace, as in an exit reason.
 -type result() :: {ok, term()} | {timeout, Ms :: pos_integer()} | {raised, error | exit | throw, term()}.
 
 -define(RESULT, '$remora_job').
@@ -48,7 +49,7 @@ work(Fun) -> exit({?RESULT, result(Fun)}).
 
 result(Fun) ->
     try {ok, Fun()}
-    catch Class:Reason -> {raised, Class, Reason}
+    catch Class:Reason:Stack -> {raised, Class, {Reason, Stack}}
     end.
 
 %% @doc Of the server's mailbox: what has ended by it. `no': it is not of a job that runs.

@@ -6,10 +6,11 @@
 %%%     `node', `module', `function', `arity', and `result': `ok' or `{error, Reason}'.</li>
 %%% <li>`[remora, companion, up]', `[remora, companion, down]': measurement `system_time'; of `down' with its `reason'.</li>
 %%% </ul>
+%%% remora_entity_telemetry has those of entities.
 %%% @private
 -module(remora_telemetry).
 
--export([call/4, companion/2]).
+-export([call/4, companion/2, span/3, is_loaded/0, tell/3]).
 
 -spec call(Began :: integer(), node(), mfa(), {ok, term()} | {error, term()}) -> ok.
 call(Began, Node, {Module, Function, Arity}, Result) ->
@@ -21,8 +22,34 @@ call(Began, Node, {Module, Function, Arity}, Result) ->
     end.
 
 %% What a function returns is nobody else's.
-outcome({ok, _}) -> ok;
-outcome({error, _} = Error) -> Error.
+outcome({error, _} = Error) -> Error;
+outcome(Result) when Result =:= ok; element(1, Result) =:= ok -> ok;
+outcome(Other) -> {error, Other}.
+
+%% @doc It emits what telemetry:span/3 does, and `stop' has the metadata `result' too.
+-spec span([atom()], Metadata :: map(), fun(() -> Result)) -> Result.
+span(Prefix, Metadata, Run) ->
+    case is_loaded() of
+        true -> measure(Prefix, Metadata#{telemetry_span_context => make_ref()}, Run);
+        false -> Run()
+    end.
+
+measure(Prefix, Metadata, Run) ->
+    Began = erlang:monotonic_time(),
+    tell(Prefix ++ [start], #{monotonic_time => Began, system_time => erlang:system_time()}, Metadata),
+    End = fun(Event, More) ->
+                  Now = erlang:monotonic_time(),
+                  tell(Prefix ++ [Event], #{monotonic_time => Now, duration => Now - Began},
+                       maps:merge(Metadata, More))
+          end,
+    try Run() of
+        Result ->
+            End(stop, #{result => outcome(Result)}),
+            Result
+    catch Class:Reason:Stack ->
+        End(exception, #{kind => Class, reason => Reason, stacktrace => Stack}),
+        erlang:raise(Class, Reason, Stack)
+    end.
 
 -spec companion(up | down, map()) -> ok.
 companion(What, Metadata) ->
@@ -31,12 +58,14 @@ companion(What, Metadata) ->
         false -> ok
     end.
 
+-spec is_loaded() -> boolean().
 is_loaded() -> erlang:function_exported(library(), execute, 3).
 
 %% Called by a variable: to tools that look for each function that is called, it is not missing.
 library() -> telemetry.
 
 %% A handler that fails is detached by telemetry itself.
+-spec tell([atom()], Measurements :: map(), Metadata :: map()) -> ok.
 tell(Event, Measurements, Metadata) ->
     Library = library(),
     _ = Library:execute(Event, Measurements, Metadata),

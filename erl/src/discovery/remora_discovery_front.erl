@@ -302,7 +302,7 @@ ended({list, Id}, {ok, {Connected, Found}}, State) ->
 ended({list, Id}, {timeout, _}, #state{checked = #{ask_timeout := Ms}} = State) ->
     report({listed, Id, {error, text("the function did not answer within the ~b ms of ask_timeout", [Ms])}}, State);
 ended({list, Id}, {raised, Class, Reason}, State) ->
-    report({listed, Id, {error, text("the function raised ~s: ~0tP", [Class, Reason, ?STATUS_DEPTH])}}, State).
+    report({listed, Id, {error, text("the function raised ~s: ~ts", [Class, remora_failure:describe(Reason)])}}, State).
 
 %% Who is not in the user's own list next time, has gone: also if it was never there.
 is_up(Node, #state{checked = #{functions := #{list := _}}, listed = Listed} = State) ->
@@ -317,7 +317,7 @@ reason(Node, {ok, Other}) -> logged(Node, "gave", Other, failed);
 reason(Node, {raised, _, Reason}) -> logged(Node, "raised", Reason, raised).
 
 logged(Node, Verb, Term, Word) ->
-    remora_log:own(notice, "the function for the connection to ~ts ~ts ~0tP", [Node, Verb, Term, ?STATUS_DEPTH]),
+    remora_log:own(notice, "the function for the connection to ~ts ~ts ~ts", [Node, Verb, remora_failure:describe(Term)]),
     Word.
 
 %% The user's own list against what it had last.

@@ -74,7 +74,7 @@ discover(Discover, #{ask_timeout := Ms}, Deadline) ->
     case remora_lookup:await_or_end(remora_lookup:async(fun() -> safely(fun() -> remora_discovery_options:listed(Discover()) end) end),
                              Limit) of
         {ok, {returned, Listed}} -> Listed;
-        {ok, {raised, Reason}} -> {error, text("the function raised: ~0tP", [Reason, 12])};
+        {ok, {raised, Reason}} -> {error, text("the function raised: ~ts", [remora_failure:describe(Reason)])};
         error -> {error, text("the function did not answer within ~b ms", [Limit])}
     end.
 
@@ -93,7 +93,7 @@ here(Names, #{functions := Functions, dial_timeout := Ms}, Deadline) ->
 connected(#{list := List}) ->
     case safely(List) of
         {returned, Listed} -> remora_discovery_options:listed(Listed);
-        {raised, Reason} -> {error, text("the function that lists raised: ~0tP", [Reason, 12])}
+        {raised, Reason} -> {error, text("the function that lists raised: ~ts", [remora_failure:describe(Reason)])}
     end;
 connected(_) -> {ok, [atom_to_binary(Node) || Node <- nodes(connected)]}.
 
@@ -119,7 +119,7 @@ result(Names, There, Ended) ->
 
 safely(Fun) ->
     try {returned, Fun()}
-    catch _:Reason -> {raised, Reason}
+    catch Class:Reason:Stack -> {raised, {Class, Reason, Stack}}
     end.
 
 text(Format, Args) -> unicode:characters_to_binary(io_lib:format(Format, Args)).

@@ -1,4 +1,7 @@
 -define(HIBERNATE_MS, 5_000). % A server that has held a long queue then returns its memory.
+%% In each period, the log has the details of so many failures of one sort.
+-define(LOG_PERIOD_MS, 10_000).
+-define(LOGGED_KEYS_MAX, 20).
 
 %% What all processes of one kind of entities share on a VM. remora_entity_kind creates it.
 -record(kind, {

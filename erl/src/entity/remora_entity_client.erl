@@ -47,7 +47,7 @@ call(Id, Key, MakeMessage, Timeout) ->
                            {error, Why} -> {error, {bad_message, Why}}
                        end
                end,
-    request(Id, {key, Key}, MakeBody, Timeout).
+    remora_entity_telemetry:span(call, Id, Key, fun() -> request(Id, {key, Key}, MakeBody, Timeout) end).
 
 -dialyzer({no_improper_lists, call_server/4}).
 -spec call_server(id(), Key :: term(), Request :: term(), timeout()) -> result(term()).
@@ -60,7 +60,8 @@ call_server(Id, Key, Request, Timeout) ->
     ok | {error, remora_entity_error:error()}.
 forward(Id, Key, {Caller, _} = From, Request) ->
     MakeBody = fun(_) -> message({'$gen_call', From, Request}) end,
-    request(Id, {key, Key}, MakeBody, {call, unknown}, Caller).
+    remora_entity_telemetry:span(call, Id, Key,
+                                 fun() -> request(Id, {key, Key}, MakeBody, {call, unknown}, Caller) end).
 
 -spec ask(id(), Key :: term(), whereis | lookup | stop, timeout()) -> result(term()).
 ask(Id, Key, Body, Timeout) -> request(Id, {key, Key}, fun(_) -> Body end, Timeout).

@@ -80,6 +80,11 @@ finish(Kind) ->
     remora_entity_sender:seal(Kind),
     case remora_entity_sender:flush(Kind, ?LAST_FLUSH_MS) of
         0 -> ok;
-        Left -> remora_log:own(warning, "~b messages for ~ts are dropped, because no owner took them before this node stopped",
-                               [Left, remora_entity_kind:name(Kind)])
-    end.
+        Left ->
+            Why = #{reason => remora_entity_error:node_is_stopping()},
+            remora_entity_telemetry:emit([entity, dropped], Left, Why, Kind),
+            remora_log:own(warning, "~b messages for ~ts are dropped, because no owner took them before this node stopped",
+                           [Left, remora_entity_kind:name(Kind)])
+    end,
+    remora_entity_reporter:flush(Kind),
+    remora_entity_telemetry:flush(Kind).

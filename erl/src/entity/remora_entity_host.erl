@@ -24,6 +24,7 @@
     %% These two come from the view: the node drains, and another host could take its shards.
     is_draining = false :: boolean(),
     has_successor = true :: boolean(),
+    last_owners = #{} :: #{remora_entity_kind:shard() => node()},
     told_starts = 0 :: non_neg_integer(),
     is_report_due = true :: boolean(),
     report_timer = none :: reference() | none,
@@ -47,6 +48,7 @@ count_entities(Kind) -> gen_server:call(remora_entity_kind:get(host, Kind, ?MODU
 -spec init(#kind{}) -> {ok, #state{}, 0}.
 init(Kind) ->
     remora_entity_kind:put(host, self(), Kind),
+    remora_entity_logger:install(),
     Found = [{Shard, Pid, Token} || Shard <- remora_entity_kind:shards(Kind), {Pid, Token} <- [remora_entity_kind:get({inbox, Shard}, Kind, none)]],
     Tenure = remora_entity_tenure:new([{Shard, Token, remora_entity_kind:lease(Shard, Kind)} || {Shard, _, Token} <- Found]),
     {ok, lists:foldl(fun({Shard, Pid, _}, State) -> watch(Shard, Pid, State) end, #state{kind = Kind, tenure = Tenure}, Found), 0}.
@@ -92,20 +94,12 @@ proceed(#state{tenure = Tenure} = State) ->
 
 report(#state{kind = #kind{id = Name, options = #{shards := Count}} = Kind, seen = Seen, tenure = Tenure} = State) ->
     At = now_ms(),
-    report_losses(Kind),
     Request = remora_door:shards(Name, Count, hosts(Kind), Seen, remora_entity_tenure:stopping(Tenure), entities(State)),
     case remora_door:ask_for_lease(Request) of
         {error, timeout} -> schedule_report(?FULL_RETRY_MS, State);
         {error, _} = Error -> schedule_report(answered(Error, At, State));
         Asked -> report_starts(State#state{report = {Asked, At}})
     end.
-
-%% The totals are repeated, because a lease is often lost together with the companion.
-report_losses(#kind{id = Name} = Kind) ->
-    [Stops, Messages] = [remora_entity_kind:get(Row, Kind, 0) || Row <- [forced_stops, abandoned]],
-    _ = Stops + Messages > 0
-        andalso remora_door:try_tell(remora_door:entity_losses(Name, Stops, Messages)),
-    ok.
 
 report_starts(#state{kind = #kind{id = Name} = Kind, told_starts = Told} = State) ->
     case {remora_entity_kind:get(starts, Kind, 0), remora_entity_kind:get(failed_keys, Kind, [])} of
@@ -131,8 +125,7 @@ entities(#state{kind = Kind}) -> remora_entity_kind:total(entities, Kind).
 answered({ok, {ok, _Version, Lease, same}}, At, State) -> step({answer, same, At + Lease, entities(State)}, State);
 %% The companion waits for the confirmation of a new view before it releases a shard.
 answered({ok, {ok, Version, Lease, #{run := Run, close := Close, problem := Problem} = View}}, At, #state{seen = Seen} = Before) ->
-    State = step({answer, {Run, Close}, At + Lease, entities(Before)}, note_hosts(View, Before)),
-    route(View, State#state.kind),
+    State = route(View, step({answer, {Run, Close}, At + Lease, entities(Before)}, note_hosts(View, Before))),
     set_problem(Problem, State#state{seen = Version, is_report_due = State#state.is_report_due orelse Version =/= Seen});
 answered({ok, {error, Why}}, At, State) ->
     answered({ok, {ok, 0, 0, #{run => [], close => [], routes => [], problem => explain(Why), refused => false}}}, At, State);
@@ -150,12 +143,21 @@ explain(not_started) -> <<"the election is stopped">>;
 explain({unknown_request, _}) -> <<"the remora program is too old for entities; rebuild or upgrade it">>;
 explain(Other) -> remora_text:shown(Other).
 
-route(#{routes := Routes, refused := IsRefused, problem := Problem} = View, Kind) ->
+route(#{routes := Routes, refused := IsRefused, problem := Problem} = View, #state{kind = Kind} = State) ->
     remora_entity_kind:put(patience, maps:get(patience, View, 0), Kind),
     Owners = maps:from_list([{Shard, owner(Vm, Token)} || {Shard, Vm, Token} <- Routes]),
     Default = case IsRefused of true -> {failed, {refused, Problem}}; false -> none end,
     lists:foreach(fun(Shard) -> remora_entity_kind:set_owner(Shard, maps:get(Shard, Owners, Default), Kind) end,
-                  remora_entity_kind:shards(Kind)).
+                  remora_entity_kind:shards(Kind)),
+    maps:fold(fun note_owner/3, State, Owners).
+
+note_owner(Shard, {To, Token}, #state{last_owners = Last, kind = Kind} = State) when is_integer(Token) ->
+    From = maps:get(Shard, Last, To),
+    From =/= To andalso
+        remora_entity_telemetry:emit([shard, moved], 1, #{shard => Shard, from => From, to => To}, Kind),
+    State#state{last_owners = Last#{Shard => To}};
+note_owner(_Shard, {failed, _}, State) ->
+    State.
 
 owner(Vm, Token) ->
     case remora_atoms:node(Vm) of
@@ -182,7 +184,13 @@ step(Event, #state{tenure = Before, kind = #kind{id = Name} = Kind} = State) ->
     Cause = case Event of {crashed, _} -> "their server has crashed"; _ -> "their lease has run out" end,
     Killed = length([Shard || {kill, Shards} <- Effects, Shard <- Shards]),
     Killed > 0 andalso log(warning, "~b shards of ~ts are killed, because ~ts", [Killed, Name, Cause]),
+    emit_lost_leases(Event, remora_entity_tenure:lost(Tenure) -- remora_entity_tenure:lost(Before), Kind),
     lists:foldl(fun perform/2, State#state{tenure = Tenure}, Effects).
+
+emit_lost_leases({crashed, _}, _Shards, _Kind) -> ok;
+emit_lost_leases(_Event, [], _Kind) -> ok;
+emit_lost_leases(_Event, Shards, Kind) ->
+    remora_entity_telemetry:emit([shard, lease_lost], length(Shards), #{shards => Shards}, Kind).
 
 -spec handoff(#state{}) -> remora_entity_closing:handoff().
 handoff(#state{kind = Kind, is_draining = IsDraining, has_successor = HasSuccessor, servers = Servers}) ->

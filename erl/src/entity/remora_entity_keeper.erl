@@ -16,7 +16,8 @@
 -record(state, {
     kind :: #kind{},
     due_at :: integer(),
-    listed_at :: integer()
+    listed_at :: integer(),
+    failures = 0 :: non_neg_integer()
 }).
 -type result() :: {noreply, #state{}, timeout()}.
 
@@ -50,16 +51,20 @@ now_ms() -> erlang:monotonic_time(millisecond).
 
 %% The application's function runs in a process of its own, so that neither a crash nor a link of it reaches the supervisor.
 -spec handle_info(term(), #state{}) -> result().
-handle_info(_Timeout, #state{kind = #kind{id = Name} = Kind} = Before) ->
+handle_info(_Timeout, #state{kind = Kind} = Before) ->
     State = Before#state{listed_at = now_ms()},
-    Distribute = fun() -> try distribute(Kind) catch Class:Reason -> {Class, Reason} end end,
+    Distribute = fun() -> try distribute(Kind) catch Class:Reason:Stack -> {Class, Reason, Stack} end end,
     case remora_lookup:await_or_end(remora_lookup:async(Distribute), ?LIST_MS) of
-        {ok, ok} -> list_at(remora_time:deadline(?PERIOD_MS), State);
-        Failure ->
-            remora_log:own(error, "the keys of ~ts to keep running could not be listed: ~0tP",
-                           [Name, case Failure of {ok, Exception} -> Exception; error -> timeout_or_exit end, 30]),
-            list_at(remora_time:deadline(?RETRY_MS), State)
+        {ok, ok} -> list_at(remora_time:deadline(?PERIOD_MS), State#state{failures = 0});
+        {ok, Exception} -> failed(remora_failure:describe(Exception), State);
+        error -> failed("the function has timed out, or a process linked to it has exited", State)
     end.
+
+failed(Why, #state{kind = #kind{id = Name}, failures = Failures} = State) ->
+    Failures rem (?LOG_PERIOD_MS div ?RETRY_MS) =:= 0 andalso
+        remora_log:own(error, "the keys of ~ts to keep running could not be listed (attempt ~b): ~ts",
+                       [Name, Failures + 1, Why]),
+    list_at(remora_time:deadline(?RETRY_MS), State#state{failures = Failures + 1}).
 
 distribute(Kind) ->
     case [{Shard, Pid} || Shard <- remora_entity_kind:shards(Kind), {Pid, _} <- [remora_entity_kind:get({inbox, Shard}, Kind, none)]] of

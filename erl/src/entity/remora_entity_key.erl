@@ -17,7 +17,7 @@
 -module(remora_entity_key).
 
 -export([new/0, new/1, handle/3, advance/3]).
--export([state/1, pid/1, has_queue/1, is_forgettable/1, is_unused_since/2]).
+-export([state/1, pid/1, process/1, queue/1, has_queue/1, is_forgettable/1, is_unused_since/2]).
 -export([obstacle/2, has_obstacle/3, senders/1]).
 -export_type([key/0, state/0, event/0, effect/0, start/0, obstacle/0]).
 
@@ -104,6 +104,12 @@ state(#key{state = State}) -> State.
 pid(#key{process = {_Type, Pid, _Info}}) -> Pid;
 pid(#key{process = none}) -> undefined.
 
+-spec process(key()) -> process() | none.
+process(#key{process = Process}) -> Process.
+
+-spec queue(key()) -> remora_entity_queue:queue().
+queue(#key{queue = Queue}) -> Queue.
+
 -spec has_queue(key()) -> boolean().
 has_queue(#key{queue = Queue}) -> remora_entity_queue:count(Queue) > 0.
 
@@ -127,8 +133,9 @@ handle({handled, Number}, Now, #key{work = {_, #entry{number = Number} = Entry, 
     handled(Entry, Now, Key#key{work = none, used_at = UsedAt, queue = Queue});
 handle({rejected, Why}, _Now, #key{work = {offered, Entry, _}} = Key) ->
     {refuse([Entry], Why), Key#key{work = none}};
-handle({call_ended, Ref}, Now, Key) ->
-    {[], call_ended(Ref, Now, Key)};
+handle({call_ended, Ref}, Now, Before) ->
+    Key = call_ended(Ref, Now, Before),
+    {report_expired(Before#key.queue, Key#key.queue), Key};
 handle({released, Channel}, _Now, Key) ->
     keep_messages(Channel, true, Key);
 handle({sender_lost, Channel}, Now, Key) ->
@@ -142,7 +149,8 @@ handle({start_failed, _}, Now, #key{state = starting, forced_by = Cause} = Key) 
 handle({start_failed, Reason}, Now, #key{state = starting} = Key) ->
     start_failed(Reason, Now, Key#key{state = backing_off, stop = none});
 handle(too_many_entities, _Now, #key{state = starting} = Key) ->
-    refuse_queued(fun(_) -> true end, too_many_entities, Key#key{state = absent});
+    prepend([{report, {start_failed, too_many_entities}}],
+            refuse_queued(fun(_) -> true end, too_many_entities, Key#key{state = absent}));
 handle({checked, Postponed}, Now, #key{work = {checking, _, _}} = Key) ->
     {[], Key#key{work = none, postponed = {Postponed, Now}}};
 handle({exited, Reason}, Now, #key{process = {_, _, _}} = Key) ->
@@ -224,6 +232,10 @@ call_ended(Ref, Now, #key{unanswered = Unanswered} = Key) ->
         error -> Key#key{queue = remora_entity_queue:cancel(Ref, Now, Key#key.queue)}
     end.
 
+report_expired(Before, After) ->
+    Count = remora_entity_queue:count(Before) - remora_entity_queue:count(After),
+    [{report, {expired, Count}} || Count > 0].
+
 end_calls(Channel, Now, Key) ->
     IsItsCall = fun(#entry{ref = {From, _}} = Entry) -> From =:= Channel andalso is_call(Entry) end,
     {_, Queue} = remora_entity_queue:extract(IsItsCall, Key#key.queue),
@@ -268,14 +280,15 @@ start_failed(Reason, Now, #key{failures = Failures} = Before) ->
                         orelse (Failures >= ?START_RETRIES andalso Now - At >= ?START_RETRIES_MS)
             end,
     {Refusals, Key} = refuse_queued(Fails, {start_failed, Reason}, Before),
-    {[{report, {start_failed, Reason}} | Refusals],
+    Report = case Reason of ignore -> ignored; _ -> {start_failed, Reason} end,
+    {[{report, Report} | Refusals],
      Key#key{failures = Failures + 1, retry = {Now + Backoff, Reason}}}.
 
 exited(Reason, Now, #key{work = {offered, Entry, _}, forced_by = Cause} = Key) when Cause =/= lease ->
     exited(Reason, Now, Key#key{work = none, queue = remora_entity_queue:add(Entry, Key#key.queue)});
 exited(Reason, Now, #key{state = State, was_used = WasUsed} = Before) ->
-    Effects = [{ack, Ref, {maybe_handled, {exited, Reason}}} || Ref <- in_process(Before)]
-        ++ report_exit(Reason, Before),
+    Acks = [{ack, Ref, {maybe_handled, {exited, Reason}}} || Ref <- in_process(Before)],
+    Effects = Acks ++ report_exit(Reason, Before),
     Key = Before#key{state = stopping, process = none, work = none, unanswered = #{},
                      postponed = unchecked},
     IsFailedStart = State =:= running andalso not WasUsed
@@ -285,11 +298,14 @@ exited(Reason, Now, #key{state = State, was_used = WasUsed} = Before) ->
     case {IsFailedStart, Key#key.failures} of
         {false, _} -> {Effects, Key#key{failures = 0}};
         {true, 0} -> {Effects, Key#key{failures = 1, retry = {Now, Reason}}};
-        {true, _} -> prepend(Effects, start_failed(Reason, Now, Key))
+        {true, _} -> prepend(Acks, start_failed(Reason, Now, Key))
     end.
 
+report_exit(killed, #key{forced_by = none, state = stopping}) ->
+    []; % The event `killed' has reported it.
 report_exit(Reason, #key{forced_by = none, work = Work}) ->
-    [{report, {crashed, Reason}} || {taken, Entry, _} <- [Work], not is_call(Entry), is_crash(Reason)];
+    During = hd([message || {taken, Entry, _} <- [Work], not is_call(Entry)] ++ [other]),
+    [{report, {crashed, During, Reason}} || is_crash(Reason)];
 %% When a lease ends, nobody asks about the most recent calls, which have probably been answered.
 report_exit(_Reason, #key{forced_by = Cause, work = Work, unanswered = Unanswered} = Key) ->
     Deferred = [At || {At, _} <- maps:values(Unanswered),
@@ -363,7 +379,7 @@ advance(Gate, Now, #key{queue = Before} = Key) ->
             advance(none, Gate, Now, Key);
         true ->
             {Next, Queue} = remora_entity_queue:next(Gate, Now, Before),
-            advance(Next, Gate, Now, Key#key{queue = Queue})
+            prepend(report_expired(Before, Queue), advance(Next, Gate, Now, Key#key{queue = Queue}))
     end.
 
 advance(_Next, _Gate, _Now, #key{state = starting} = Key) ->
@@ -426,7 +442,7 @@ offer(Entry, Gate, Now, #key{process = Process} = Key) ->
     prepend([{offer, Process, Entry}], advance(Gate, Now, Offered)).
 
 locate(#entry{ref = Ref} = Entry, Gate, Now, Key) ->
-    prepend([{ack, Ref, {delivered, pid(Key)}}, flush_acks],
+    prepend([{ack, Ref, {delivered, pid(Key)}}, flush_acks | [count_start || not Key#key.was_used]],
             advance(Gate, Now, dequeue(Entry, Key#key{used_at = Now, was_used = true}))).
 
 %% Finds out whether the process has work left.

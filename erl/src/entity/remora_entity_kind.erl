@@ -3,7 +3,7 @@
 %%% @private
 -module(remora_entity_kind).
 
--export([check/1, create/2, find/1, all/0, name/1, shard_of/2, shards/1, note_failed_start/2]).
+-export([check/1, create/2, find/1, all/0, name/1, shard_of/2, shards/1, note_failed_start/2, post/3]).
 -export([put/3, get/3, increment/3, set_owner/3, lease/2, set_lease/3, add/4, clear/2, total/2]).
 -export_type([kind/0, id/0, options/0, shard/0, counted/0]).
 
@@ -16,12 +16,14 @@
                      buffer_size := pos_integer(), idle_timeout := timeout(), shutdown := timeout(),
                      keep := fun(() -> [term()]) | none, deliver := remora_entity_mailbox:deliver()}.
 -type row() :: {sender | owner | inbox, shard()} | host | keeper | problem | is_leaving | is_departing
-             | handoff | start_creates_tables | next_table_search | forced_stops | abandoned
+             | handoff | start_creates_tables | next_table_search
+             | reporter | telemetry | skipped_posts | {crash_reports, Label :: term()}
              | starts | failed_keys | patience | {heard_from, node()}.
 -type counted() :: entities | parents.
 
 -define(SHARDS_MAX, 1_024). % It is count_max in cnode/shard/types.hpp.
 -define(FAILED_KEYS_MAX, 16). % It is failed_keys_max in cnode/shard/types.hpp.
+-define(POSTS_MAX, 100_000).
 -define(TIME_MAX_MS, 16#FFFFFFFF).
 
 %% Each option has a default, a test, and the words for what the test accepts.
@@ -99,6 +101,16 @@ get(Row, #kind{table = Table}, Default) ->
 increment(Row, Number, #kind{table = Table}) ->
     _ = ets:update_counter(Table, Row, Number, {Row, 0}),
     ok.
+
+%% @doc Casts to an observer. One that has fallen behind must not fill the memory.
+-spec post(reporter | telemetry, term(), kind()) -> ok.
+post(Row, Message, Kind) ->
+    Pid = get(Row, Kind, none),
+    case is_pid(Pid) andalso process_info(Pid, message_queue_len) of
+        {_, Length} when Length < ?POSTS_MAX -> gen_server:cast(Pid, Message);
+        {_, _} -> increment(skipped_posts, 1, Kind);
+        _Stopped -> ok
+    end.
 
 %% @doc The host reads these, because a flood of messages would delay it. Two shards may
 %% overwrite each other's key, which only makes the sample smaller.

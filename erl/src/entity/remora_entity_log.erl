@@ -1,45 +1,119 @@
-%%% @doc Logs what has gone wrong with a key or a singleton.
+%%% @doc The log lines about keys and singletons. In each period, a failure is printed when it first
+%%% happens. Its repeats, and the failures of too many keys, are summed up at the end of the period.
 %%% @private
 -module(remora_entity_log).
 
--export([report/3, abandoned/1, log/3]).
--export_type([report/0]).
+-export([new/1, add/5, tick/2, flush/1, metadata/2]).
+-export([write/1, write_later/1, log/3]).
+-export_type([log/0, report/0]).
+
+-include("remora_entity.hrl").
 
 -type loss() :: #{unfinished | unanswered | postponed => non_neg_integer()}.
--type report() :: {start_failed | crashed, Reason :: term()}
+%% The caller of a call learns of the crash. After a crash in a `handler', the process runs on.
+-type report() :: {start_failed, Reason :: term()} | ignored
+                | {crashed, message | handler | other, Reason :: term()}
                 | {forced, drain | lease | turn | shutdown, loss()}
+                | {expired, Calls :: pos_integer()}
+                %% The sender reports the first, and the owner the second.
+                | {send_failed, remora_entity_error:error(), Count :: pos_integer()}
                 | {dropped, drain | lease | remora_entity_error:error(), Count :: pos_integer()}.
+-type line() :: {remora_log:level(), io:format(), [term()], logger:metadata()}.
 
--spec report(remora_entity_kind:id(), Key :: term(), report()) -> ok.
-report(Id, Key, {start_failed, Reason}) ->
-    log(error, "~ts failed to start: ~0tP", [subject(Id, Key), Reason, 50]);
-report(Id, Key, {crashed, Reason}) ->
-    log(warning, "~ts exited while it handled a message, which is not repeated: ~0tP",
-        [subject(Id, Key), Reason, 50]);
-report(Id, Key, {forced, Cause, Loss}) ->
+-define(NAMED_KEYS_MAX, 100).
+
+-record(topic, {
+    printed = #{} :: #{term() => []},
+    unprinted = 0 :: non_neg_integer(),
+    by_key = #{} :: #{term() => pos_integer()}
+}).
+-record(log, {
+    id :: remora_entity_kind:id(),
+    ends_at = infinity :: integer() | infinity,
+    topics = #{} :: #{Plural :: string() => #topic{}}
+}).
+-opaque log() :: #log{}.
+
+-spec new(remora_entity_kind:id()) -> log().
+new(Id) -> #log{id = Id}.
+
+%% @doc Two failures are the same if their reports are equal without the values in their reasons.
+-spec add(Key :: term(), report(), WithoutValues :: report(), NowMs :: integer(), log()) ->
+    {[line()], log()}.
+add(_Key, {expired, _}, _Outline, _Now, Log) ->
+    {[], Log}; % Their callers know.
+add(Key, Report, Outline, Now, #log{id = Id, topics = Topics, ends_at = EndsAt} = Log) ->
+    {Plural, Cause, Count} = classify(Outline),
+    #topic{printed = Printed} = Before = maps:get(Plural, Topics, #topic{}),
+    {Lines, Topic} =
+        case is_map_key({Key, Cause}, Printed) orelse map_size(Printed) >= ?LOGGED_KEYS_MAX of
+            true -> {[], count(Key, Count, Before)};
+            false -> {[line(Id, Key, Report)], Before#topic{printed = Printed#{{Key, Cause} => []}}}
+        end,
+    {Lines, Log#log{topics = Topics#{Plural => Topic}, ends_at = min(EndsAt, Now + ?LOG_PERIOD_MS)}}.
+
+classify({start_failed, Reason}) -> {"failed starts", Reason, 1};
+classify(ignored) -> {"ignored starts", ignore, 1};
+classify({crashed, _, Reason}) -> {"crashes", Reason, 1};
+classify({forced, Cause, _}) -> {"forced stops", Cause, 1};
+classify({_, Cause, Count}) -> {"dropped messages", remora_failure:without_values(Cause), Count}.
+
+count(Key, Count, #topic{unprinted = Unprinted, by_key = ByKey} = Topic) ->
+    Topic#topic{unprinted = Unprinted + Count,
+                by_key = case is_map_key(Key, ByKey) orelse map_size(ByKey) < ?NAMED_KEYS_MAX of
+                             true -> ByKey#{Key => maps:get(Key, ByKey, 0) + Count};
+                             false -> ByKey
+                         end}.
+
+-spec tick(NowMs :: integer(), log()) -> {[line()], log()}.
+tick(Now, #log{ends_at = EndsAt} = Log) when Now < EndsAt -> {[], Log};
+tick(_Now, Log) -> flush(Log).
+
+-spec flush(log()) -> {[line()], log()}.
+flush(#log{id = Id, topics = Topics}) ->
+    {[summary(Id, Plural, Topic) || {Plural, Topic} <- maps:to_list(Topics), Topic#topic.unprinted > 0],
+     new(Id)}.
+
+%% ---- Sentences ---------------------------------------------------------------------------------
+
+summary({singleton, Name}, Plural, #topic{unprinted = Count}) ->
+    {warning, "the singleton ~ts had ~b more ~s", [Name, Count, Plural], #{}};
+summary(Name, Plural, #topic{unprinted = Count, by_key = ByKey}) ->
+    Named = [io_lib:format("~0tp (~b)", [Key, Number], [{chars_limit, 200}])
+             || {Key, Number} <- lists:reverse(lists:keysort(2, maps:to_list(ByKey)))],
+    Others = ["and others" || lists:sum(maps:values(ByKey)) < Count],
+    {warning, "entities of ~ts had ~b more ~s: ~ts",
+     [Name, Count, Plural, lists:join(", ", Named ++ Others)], #{entity_kind => Name}}.
+
+line({singleton, Name}, _Key, Report) ->
+    erlang:append_element(sentence(["the singleton ", Name], Report), #{});
+line(Name, Key, Report) ->
+    erlang:append_element(sentence(io_lib:format("the entity ~0tp of ~ts", [Key, Name]), Report),
+                          metadata(Name, Key)).
+
+-spec metadata(Kind :: binary(), Key :: term()) -> logger:metadata().
+metadata(Name, Key) -> #{entity_kind => Name, entity_key => Key}.
+
+sentence(Subject, ignored) ->
+    sentence(Subject, {start_failed, ignore});
+sentence(Subject, {start_failed, Reason}) ->
+    {error, "~ts failed to start: ~ts", [Subject, remora_failure:describe(Reason)]};
+sentence(Subject, {crashed, During, Reason}) ->
+    {error, "~ts ~s: ~ts", [Subject, crash(During), remora_failure:describe(Reason)]};
+sentence(Subject, {forced, Cause, Loss}) ->
     Parts = [[integer_to_list(Count), " ", lost(What)] || {What, Count} <- maps:to_list(Loss),
                                                           Count > 0],
-    log(warning, "~ts was stopped by force, because ~ts~ts",
-        [subject(Id, Key), cause(Cause),
-         [["; abandoned: ", lists:join(", ", Parts)] || Parts =/= []]]);
-report(Id, Key, {dropped, Cause, Count}) ->
-    log(warning, "~b queued messages for ~ts are dropped, and their senders are gone: ~ts",
-        [Count, subject(Id, Key), cause(Cause)]).
+    {warning, "~ts was stopped by force, because ~ts~ts",
+     [Subject, cause(Cause), [["; abandoned: ", lists:join(", ", Parts)] || Parts =/= []]]};
+sentence(Subject, {send_failed, Error, Count}) ->
+    {warning, "~b of the messages for ~ts failed: ~ts", [Count, Subject, cause(Error)]};
+sentence(Subject, {dropped, Cause, Count}) ->
+    {warning, "~b queued messages for ~ts are dropped, and their senders are gone: ~ts",
+     [Count, Subject, cause(Cause)]}.
 
-%% @doc A busy log handler makes its caller wait, so another process calls it.
--spec log(remora_log:level(), io:format(), [term()]) -> ok.
-log(Level, Format, Arguments) ->
-    _ = spawn(remora_log, own, [Level, Format, Arguments]),
-    ok.
-
-%% @doc How many accepted messages the report gives up.
--spec abandoned(report()) -> non_neg_integer().
-abandoned({forced, _, Loss}) -> lists:sum(maps:values(Loss));
-abandoned({dropped, _, Count}) -> Count;
-abandoned({_, _}) -> 0.
-
-subject({singleton, Name}, _Key) -> ["the singleton ", Name];
-subject(Name, Key) -> io_lib:format("the entity ~0tp of ~ts", [Key, Name]).
+crash(message) -> "exited while it handled a message, which is not repeated";
+crash(handler) -> "caught a failure";
+crash(other) -> "exited".
 
 cause(drain) -> "it had to leave this node, and its work outlasted its shutdown time";
 cause(Lost) when Lost =:= lease; Lost =:= turn -> "its lease ended";
@@ -49,3 +123,20 @@ cause(Error) -> remora_entity_error:format(Error).
 lost(unfinished) -> "message in progress";
 lost(unanswered) -> "calls without a reply";
 lost(postponed) -> "postponed or self-sent messages".
+
+%% ---- Writing -----------------------------------------------------------------------------------
+
+-spec write([line()]) -> ok.
+write(Lines) ->
+    lists:foreach(fun({Level, Format, Arguments, Metadata}) ->
+                          remora_log:own(Level, Format, Arguments, Metadata)
+                  end, Lines).
+
+%% @doc A busy log handler makes its caller wait, so another process calls it.
+-spec write_later([line()]) -> ok.
+write_later(Lines) ->
+    _ = Lines =/= [] andalso spawn(?MODULE, write, [Lines]),
+    ok.
+
+-spec log(remora_log:level(), io:format(), [term()]) -> ok.
+log(Level, Format, Arguments) -> write_later([{Level, Format, Arguments, #{}}]).

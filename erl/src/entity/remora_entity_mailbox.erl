@@ -6,7 +6,7 @@
 %%% @private
 -module(remora_entity_mailbox).
 
--export([identify/3, offer/4, check/2, remind/3, drain/3, handle/1]).
+-export([identify/3, offer/4, check/2, remind/3, drain/3, handle/1, unread/1]).
 -export_type([process/0, deliver/0]).
 
 -include("remora_entity.hrl").
@@ -69,7 +69,7 @@ send({_, Pid, _}, Message, none) ->
     erlang:send(Pid, Message, []);
 send({_, _, Info}, Message, Deliver) ->
     try Deliver(Info, Message)
-    catch _:Reason -> {error, remora_text:shown(Reason)}
+    catch Class:Reason:Stack -> {error, remora_failure:describe({Class, Reason, Stack})}
     end.
 
 %% @doc Waits for the messages that did not come through remora, and counts those that the process
@@ -170,6 +170,12 @@ probe(Key, {_, Pid, _}, Event) -> ask(Key, Pid, {debug, {statistics, get}}, Even
 ask(Key, Pid, Request, Event) ->
     Pid ! {system, {self(), {?MODULE, Key, Event}}, Request},
     [].
+
+%% @doc The system message that follows each offer does not count.
+-spec unread(process() | none) -> non_neg_integer().
+unread(none) -> 0;
+unread({plain, Pid, _}) -> mailbox_length(Pid);
+unread({_, Pid, _}) -> max(0, mailbox_length(Pid) - 1).
 
 mailbox_length(Pid) ->
     case process_info(Pid, message_queue_len) of

@@ -8,7 +8,7 @@
 -module(remora_entity_queue).
 
 -export([new/0, count/1, to_list/1, add/2, remove/2, next/3, cancel/3, extract/2]).
--export([has_backlog/2, note_service_time/2]).
+-export([has_backlog/2, note_service_time/2, waiting_time/2]).
 -export_type([queue/0, gate/0]).
 
 -include("remora_entity.hrl").
@@ -42,6 +42,10 @@ new() -> #queue{}.
 -spec count(queue()) -> non_neg_integer().
 count(#queue{waiting = Waiting, set_aside = SetAside}) ->
     gb_trees:size(Waiting) + gb_trees:size(SetAside).
+
+-spec waiting_time(NowMs :: integer(), queue()) -> non_neg_integer().
+waiting_time(Now, #queue{waiting = Waiting, set_aside = SetAside}) ->
+    lists:max([0 | [Now - At || #entry{arrived_at = At} <- [oldest(Waiting), oldest(SetAside)]]]).
 
 -spec to_list(queue()) -> [#entry{}].
 to_list(#queue{waiting = Waiting, set_aside = SetAside}) ->

@@ -8,8 +8,6 @@
 
 -include("remora_entity.hrl").
 
--define(SHOWN_KEYS, 10).
-
 -record(state, {
     kind :: #kind{},
     shard :: remora_entity_kind:shard(),
@@ -113,14 +111,8 @@ perform({watch, Id, _Caller}, #state{monitors = Monitors} = State) when is_map_k
     State;
 perform({watch, Id, Caller}, #state{monitors = Monitors} = State) ->
     State#state{monitors = Monitors#{Id => monitor(process, Caller, [{tag, {caller, Id}}])}};
-perform({dropped, Keys, Error}, #state{kind = #kind{id = Id} = Kind} = State) ->
-    remora_entity_log:log(warning, "~b of the messages for ~ts failed; the first: ~ts~ts",
-                          [length(Keys), remora_entity_kind:name(Kind),
-                           remora_entity_error:format(Error),
-                           [["; keys: ", show_keys(lists:usort(Keys))] || is_binary(Id)]]),
+perform({dropped, Keys, Error}, #state{kind = #kind{id = Id}} = State) ->
+    maps:foreach(fun(Key, Its) ->
+                         remora_entity_reporter:report(Id, Key, {send_failed, Error, length(Its)})
+                 end, maps:groups_from_list(fun(Key) -> Key end, Keys)),
     State.
-
-%% A list of integers would be printed as a string.
-show_keys(Keys) ->
-    Shown = [io_lib:format("~0tP", [Key, 20]) || Key <- lists:sublist(Keys, ?SHOWN_KEYS)],
-    lists:join(", ", Shown ++ ["..." || length(Keys) > ?SHOWN_KEYS]).

@@ -5,7 +5,7 @@
 -module(remora_entity_shard).
 -behaviour(gen_server).
 
--export([start/3, tell/2, stop_own/2]).
+-export([start/3, tell/2, stop_own/2, inspect/3]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -include("remora_entity.hrl").
@@ -29,7 +29,8 @@
     keys = #{} :: #{term() => remora_entity_key:key()},
     %% A key that has stopped since its listing began is revived only by the next listing.
     kept = #{} :: #{term() => listed | {stopped, AtMs :: integer()}},
-    to_revive = [] :: [term()]
+    to_revive = [] :: [term()],
+    watched = #{} :: remora_entity_backlog:watched()
 }).
 -type result() :: {noreply, #state{}} | {stop, normal, #state{}}.
 
@@ -58,6 +59,9 @@ stop_own(Id, Name) ->
         _ -> false
     end.
 
+-spec inspect(pid(), Key :: term(), timeout()) -> map().
+inspect(Server, Name, Timeout) -> gen_server:call(Server, {inspect, Name}, Timeout).
+
 -spec init({remora_entity_kind:shard(), integer(), #kind{}}) -> {ok, #state{}}.
 init({Shard, Token, Kind}) ->
     remora_entity_process:mark_descendants(),
@@ -65,8 +69,11 @@ init({Shard, Token, Kind}) ->
                    children = remora_entity_children:new(Shard, Token, Kind)},
     {ok, sweep([], State)}.
 
--spec handle_call(term(), gen_server:from(), #state{}) -> {reply, {error, unknown_request}, #state{}}.
-handle_call(_Request, _From, State) -> {reply, {error, unknown_request}, State}.
+-spec handle_call({inspect, term()}, gen_server:from(), #state{}) -> {reply, map(), #state{}}.
+handle_call({inspect, Name}, _From, #state{keys = Keys} = State) ->
+    Key = maps:get(Name, Keys, remora_entity_key:new()),
+    {Length, Ms} = remora_entity_backlog:measure(Key, erlang:monotonic_time(millisecond)),
+    {reply, #{state => remora_entity_key:state(Key), queue => Length, waiting_ms => Ms}, State}.
 
 -spec handle_cast(order(), #state{}) -> result().
 handle_cast(Order, State) -> proceed(obey(Order, check_time(State))).
@@ -103,6 +110,10 @@ on({again, Name, Event}, #state{phase = Phase} = State) when Phase =/= stopping 
     update(Name, Event, State);
 on({sweep, Names}, #state{phase = Phase} = State) when Phase =/= stopping ->
     sweep(Names, State);
+on(sample, #state{keys = Keys, now = Now, kind = Kind} = State) ->
+    {Sample, Watched} = remora_entity_backlog:sample(Keys, Now, State#state.watched),
+    remora_entity_reporter:set_backlog(Sample, Kind),
+    State#state{watched = Watched};
 on(poll, #state{phase = {closing, Closing}} = State) ->
     poll(Closing, State);
 on(Message, #state{inbox = Inbox, now = Now} = State) ->
@@ -168,6 +179,9 @@ update(Name, {arrived, #entry{body = Body}} = Event, #state{keys = Keys} = State
             self() ! {again, Name, Event},
             State
     end;
+update(Name, {exited, Reason} = Event, #state{kind = Kind} = State) ->
+    remora_entity_telemetry:emit([entity, exit], 1, #{key => Name, reason => Reason}, Kind),
+    step(Name, Event, State);
 update(Name, Event, State) ->
     step(Name, Event, State).
 
@@ -187,10 +201,11 @@ observe(_Name, _Key, State) ->
 gate(Name, #state{phase = {closing, Closing}}) -> remora_entity_closing:gate(Name, Closing);
 gate(_Name, #state{}) -> open.
 
-store(Name, Key, #state{keys = Keys} = State) ->
+store(Name, Key, #state{keys = Keys, watched = Watched} = State) ->
     case remora_entity_key:is_forgettable(Key) of
         true -> State#state{keys = maps:remove(Name, Keys)};
-        false -> State#state{keys = Keys#{Name => Key}}
+        false -> State#state{keys = Keys#{Name => Key},
+                             watched = remora_entity_backlog:watch(Name, Key, Watched)}
     end.
 
 note_change(Name, Old, New, #state{kind = Kind, shard = Shard, kept = Kept} = State) ->
@@ -239,25 +254,21 @@ perform(count_start, _Name, #state{kind = Kind} = State) ->
     remora_entity_kind:increment(starts, 1, Kind),
     State;
 perform({report, Report}, Name, #state{kind = Kind} = State) ->
-    report(Report, Name, Kind),
-    State.
-
-report(Report, Name, Kind) ->
     case Report of
-        {start_failed, ignore} -> ok;
+        {start_failed, too_many_entities} -> ok; % Moving the shards would fill the next host.
         {start_failed, _} -> remora_entity_kind:note_failed_start(Name, Kind);
-        {forced, _, _} -> remora_entity_kind:increment(forced_stops, 1, Kind);
         _ -> ok
     end,
-    remora_entity_kind:increment(abandoned, remora_entity_log:abandoned(Report), Kind),
-    remora_entity_log:report(Kind#kind.id, Name, Report).
+    remora_entity_reporter:report(Kind#kind.id, Name, Report),
+    State.
 
 pass_on([], _Name, _Kind) ->
     ok;
 pass_on([#entry{body = {message, Message}} | Rest] = Entries, Name, Kind) ->
     case remora_entity_client:send(Kind#kind.id, Name, Message) of
         ok -> pass_on(Rest, Name, Kind);
-        {error, Error} -> report({dropped, Error, length(Entries)}, Name, Kind)
+        {error, Error} ->
+            remora_entity_reporter:report(Kind#kind.id, Name, {dropped, Error, length(Entries)})
     end.
 
 %% ---- Kept and idle keys ------------------------------------------------------------------------

@@ -23,6 +23,12 @@ start_link(Id, Options, Placement) ->
 -spec init({remora_entity_kind:id(), remora_entity_kind:options(), [module()]}) -> {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
 init({Id, Options, Placement}) ->
     Kind = remora_entity_kind:create(Id, Options),
-    Children = [#{id => {sender, Shard}, start => {remora_entity_sender, start_link, [Shard, Kind]}} || Shard <- remora_entity_kind:shards(Kind)]
-        ++ [#{id => Module, start => {Module, start_link, [Kind]}, shutdown => infinity} || Module <- Placement ++ [remora_entity_departure]],
+    Child = fun(Module, Shutdown) ->
+                    #{id => Module, start => {Module, start_link, [Kind]}, shutdown => Shutdown}
+            end,
+    Observers = [Child(Module, brutal_kill) || Module <- [remora_entity_reporter, remora_entity_telemetry]],
+    Senders = [#{id => {sender, Shard}, start => {remora_entity_sender, start_link, [Shard, Kind]}}
+               || Shard <- remora_entity_kind:shards(Kind)],
+    Children = Observers ++ Senders
+        ++ [Child(Module, infinity) || Module <- Placement ++ [remora_entity_departure]],
     {ok, {#{intensity => 2 * length(Children), period => 5}, Children}}.

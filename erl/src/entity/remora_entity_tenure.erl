@@ -5,7 +5,7 @@
 %%% @private
 -module(remora_entity_tenure).
 
--export([new/1, handle/3, deadline/1, next_report/2, stopping/1, progress/1]).
+-export([new/1, handle/3, deadline/1, next_report/2, stopping/1, lost/1, progress/1]).
 -export_type([tenure/0, event/0, effect/0]).
 
 -type shard() :: remora_entity_kind:shard().
@@ -105,6 +105,12 @@ next_report(Now, Tenure) -> remora_lease_margin:renewal_delay(Now, deadline(Tenu
 %% @doc The shards that are not to run in the last view, and still have processes.
 -spec stopping(tenure()) -> [shard()].
 stopping(#tenure{shards = Shards} = Tenure) -> [Number || {Number, Shard} <- maps:to_list(Shards), wish(Number, Shard, Tenure) =/= run].
+
+%% @doc The shards that end without a handoff.
+-spec lost(tenure()) -> [shard()].
+lost(#tenure{shards = Shards}) ->
+    [Number || {Number, #shard{phase = Phase}} <- maps:to_list(Shards),
+               Phase =:= stopping orelse Phase =:= killing].
 
 -spec progress(tenure()) -> running | stopped | released.
 progress(#tenure{shards = Shards}) when map_size(Shards) > 0 -> running;

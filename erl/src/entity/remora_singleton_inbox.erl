@@ -137,7 +137,7 @@ perform({set_timer, Ms}, State) ->
     _ = erlang:send_after(Ms, self(), tick),
     State;
 perform({report, Report}, #state{name = Name} = State) ->
-    remora_entity_log:report({singleton, Name}, ?KEY, Report),
+    remora_entity_reporter:report({singleton, Name}, ?KEY, Report),
     State.
 
 now_ms() -> erlang:monotonic_time(millisecond).

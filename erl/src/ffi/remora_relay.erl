@@ -20,7 +20,6 @@
 -define(ADOPT, '$remora_adopt').
 -define(STOP, '$remora_stop').
 -define(LOG_EVERY_MS, 1_000). % for one door; what is dropped in between is counted
--define(SHOWN_DEPTH, 10).
 -define(WHY_BYTES, 1_000).
 
 -type forward() :: {forward, Decode :: fun((term()) -> {ok, term()} | {error, Why :: binary()}),
@@ -162,7 +161,7 @@ pass_on(Term, Key, #{forward := Forward, busy := Busy} = Door) ->
         nil -> Door;
         {error, Why} -> refuse(Term, Why, Key, Door)
     catch
-        _:Reason -> refuse(Term, io_lib:format("~0tP", [Reason, ?SHOWN_DEPTH]), Key, Door)
+        Class:Reason:Stack -> refuse(Term, remora_failure:describe({Class, Reason, Stack}), Key, Door)
     after
         atomics:put(Busy, 1, 0)
     end.

@@ -44,6 +44,8 @@ pub type Effect {
   Run(fn() -> Nil)
   Stop
   Log(String)
+  /// The user's rules have failed.
+  Report(String)
 }
 
 /// What a row holds.
@@ -160,7 +162,7 @@ fn fire(
         ..batch,
         timers: timers.postpone(batch.timers, name, timer, pass.now),
       )
-      |> add(Log(
+      |> add(Report(
         "the timer "
         <> string.inspect(name)
         <> " failed, and will be tried again: "
@@ -201,7 +203,7 @@ fn answer(
     Ok(batch) -> batch
     Error(failure) ->
       record(batch, command, Error(failure))
-      |> add(Log("a command failed: " <> failure.detail))
+      |> add(Report("a command failed: " <> failure.detail))
   }
 }
 

@@ -55,7 +55,6 @@ type Instance(s, c, r) {
     // The waker has been told of a timer with this time.
     announced: Option(Int),
     resolve_timer: Option(process.Timer),
-    health: failure.Health,
   )
 }
 
@@ -111,7 +110,6 @@ pub fn start(
       queue_length: 0,
       announced: None,
       resolve_timer: None,
-      health: failure.Working,
     )
     |> actor.initialised
     |> actor.selecting(selector)
@@ -192,13 +190,10 @@ fn loaded(
     store.Fenced(by_token:) -> Error(fenced(instance.claim.token, by_token))
     store.Locked -> Error(conflict())
   }
-  // A waker locks rows for a moment, which is not worth a line in the log.
-  let health = case claimed {
-    store.Locked -> instance.health
-    _ -> failure.track(instance.health, about(instance, "loading"), snapshot)
-  }
-  let instance = Instance(..instance, health:)
   case snapshot {
+    // A waker locks rows for a moment, which is not worth a report.
+    Error(failure) if claimed == store.Locked ->
+      unloaded(instance, failure, doubt)
     Error(failure) -> not_loaded(instance, failure, doubt)
     Ok(snapshot) -> {
       case doubt {
@@ -213,6 +208,20 @@ fn loaded(
 }
 
 fn not_loaded(
+  instance: Instance(s, c, r),
+  failure: Failure,
+  doubt: Option(Doubt),
+) -> Instance(s, c, r) {
+  report("start", failure.detail)
+  unloaded(instance, failure, doubt)
+}
+
+/// remora counts a line with this field, and logs it with the kind and key.
+fn report(where: String, text: String) -> Nil {
+  log.error(text, [#("entity_failure", where)])
+}
+
+fn unloaded(
   instance: Instance(s, c, r),
   failure: Failure,
   doubt: Option(Doubt),
@@ -337,11 +346,11 @@ fn perform(instance: Instance(s, c, r), effects: List(batch.Effect)) -> Nil {
   use effect <- list.each(list.reverse(effects))
   case effect {
     batch.Log(text) -> log.error(about(instance, text), [])
+    batch.Report(text) -> report("handler", text)
     batch.Run(run) ->
       case system.rescue(run) {
         Ok(_) -> Nil
-        Error(why) ->
-          log.error(about(instance, "an effect panicked: " <> why), [])
+        Error(why) -> report("handler", "an effect panicked: " <> why)
       }
     batch.Stop -> {
       // This fails only if the entity is being stopped already.

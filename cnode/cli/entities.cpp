@@ -1,0 +1,34 @@
+// remora entities: the shards and troubled keys of the cluster, or the state of one key.
+#include "cli/output.hpp"
+#include "cli/status.hpp"
+#include "cli/visit.hpp"
+#include "etf/builder.hpp"
+#include "face/entity_screen.hpp"
+#include "face/reading.hpp"
+
+#include <fmt/format.h>
+
+namespace remora::cli {
+
+int entities(client_options o, std::string node, std::string const& kind,
+             std::optional<std::string> const& key) {
+  if (node.empty())
+    if (auto const found = find_node_here(o, node); !found) return refused(found.error() + " (use --node)");
+  auto const arguments = key ? etf::make(etf::lst(kind, *key)) : etf::make(etf::lst(kind));
+  auto const* const function = key ? "entity" : "entities";
+  return visit(o, node).run([&](node::self me) -> node::task<int> {
+    auto const answer = co_await me.rpc(etf::atom(node), "remora", function, arguments, timeout_of(o));
+    if (!answer && is_undefined(answer.error().reason))
+      co_return co_await refuse_node(me, o, node, "show entities");
+    if (!answer)
+      co_return refused(why_failed(fmt::format("asking {} for entities", node), answer.error().reason));
+    if (auto const why = face::text_of(*answer, "error"); !why.empty()) co_return refused(why);
+    if (o.json) co_return print_term(o, *answer);
+    // Lines are not cut, so that a key can be copied.
+    auto const shown = key ? face::show_entity(*answer) : face::show_kinds(*answer);
+    write_output(shown.finish({.colours = this_terminal().colours}));
+    co_return exit_ok;
+  });
+}
+
+} // namespace remora::cli

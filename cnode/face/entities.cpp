@@ -1,0 +1,120 @@
+#include "face/entities.hpp"
+
+#include "etf/parse.hpp"
+#include "face/entity_summary.hpp"
+#include "face/fan_out.hpp"
+#include "face/listing.hpp"
+#include "face/reading.hpp"
+#include "face/verdict.hpp"
+#include "face/views.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace remora::face {
+
+namespace {
+
+constexpr auto inspection_time = 3 * view_time; // The VM waits 2 s for the owner of each reading of the key.
+
+etf::term entities_error(std::string const& why) { return record().add("error", why).take(); }
+
+std::vector<shard::kind_status> kinds_named(subject const& s, std::string const& kind) {
+  auto kinds = s.hosts.shards.status();
+  std::erase_if(kinds, [&](auto const& one) { return !kind.empty() && one.kind != kind; });
+  return kinds;
+}
+
+etf::term unknown_kind(subject const& s, std::string const& kind) {
+  std::vector<std::string> known;
+  for (auto const& one : s.hosts.shards.status()) known.push_back(one.kind);
+  return entities_error(fmt::format("{} knows no entities of the kind \"{}\"{}", s.node.name().text(), kind,
+                                    known.empty() ? "" : "; it knows " + name_a_few(known)));
+}
+
+etf::term own_entity_troubles(subject const& s, std::string const& kind) {
+  std::vector<etf::term> out;
+  for (auto const& one : kinds_named(s, kind)) {
+    record part;
+    part.add("name", one.kind).add("closing", one.closing);
+    part.add("problems", problems_term(find_entity_problems(s, {one})));
+    if (auto const troubles = s.hosts.shards.troubles(one.kind); !troubles.empty())
+      part.add("troubles", troubles);
+    out.push_back(part.take());
+  }
+  return etf::make(out);
+}
+
+node::task<etf::term> ask_entity_troubles(std::string kind, node::self me, std::string peer) {
+  auto const arguments = etf::make(etf::lst(kind));
+  auto const answer = co_await me.rpc(etf::atom(peer), "remora", "entity_troubles", arguments, view_time);
+  co_return answer ? *answer : etf::make(etf::lst());
+}
+
+// The term travels encoded, so that the VM can refuse one that would create atoms.
+std::vector<std::string> readings_of(std::string const& key) {
+  auto const encode = [](etf::view term) { return "\x83" + std::string(base::as_text(term.bytes())); };
+  std::vector<std::string> readings;
+  if (auto const term = etf::parse(key)) readings.push_back(encode(*term));
+  readings.push_back(encode(etf::make(key)));
+  return readings;
+}
+
+etf::term entity_record(std::string const& kind, etf::view found) {
+  record out;
+  out.add("name", kind).add("key", show_name(part_of(found, "key")));
+  for (auto const* const field : {"node", "state", "problem", "last_exit"})
+    out.add(field, text_of(found, field));
+  for (auto const* const field : {"shard", "token", "waiting_ms", "last_exit_ms"})
+    out.add(field, number_of(found, field));
+  for (auto const measure : key_measures) out.add(measure, number_of(found, measure));
+  return out.take();
+}
+
+} // namespace
+
+node::task<etf::term> survey_entities(node::self me, subject s, std::string kind) {
+  // Nodes that only call are asked too, because they know of dropped messages.
+  std::vector<std::string> peers;
+  for (auto const& peer : s.node.figures())
+    if (peer.remora && s.node.is_member(peer.name)) peers.emplace_back(peer.name);
+  peer_question const ask = std::bind_front(ask_entity_troubles, kind);
+  auto answers = co_await ask_each(me, peers, ask);
+  answers.emplace(s.node.name().text(), own_entity_troubles(s, kind));
+  std::vector<etf::term> out;
+  for (auto const& one : kinds_named(s, kind))
+    out.push_back(summarise_kind(one, s.hosts.shards.routes(one.kind), answers));
+  if (kind.empty()) co_return etf::make(out);
+  co_return out.empty() ? unknown_kind(s, kind) : out.front();
+}
+
+// Only a VM can hash the key. That of this node is the most likely to answer.
+node::task<etf::term> inspect_entity(node::self me, subject s, std::string kind, std::string key) {
+  auto const kinds = kinds_named(s, kind);
+  if (kind.empty() || kinds.empty()) co_return unknown_kind(s, kind);
+  auto const& hosts = kinds.front().hosts;
+  if (hosts.empty()) co_return entities_error(fmt::format("no node hosts the entities of {}", kind));
+  auto const own = std::ranges::find(hosts, s.node.name().text(), &shard::host_status::node);
+  auto const vm = own == hosts.end() ? hosts.front().vm : own->vm;
+  auto const no_answer = entities_error(fmt::format(
+      "the VM {} does not answer, or runs a release before 0.4; ask the companion of another host", vm));
+  if (!etf::is_node_text(vm)) co_return no_answer;
+  auto const arguments = etf::make(etf::lst(kind, readings_of(key)));
+  auto asking =
+      s.hosts.gateway.rpc(me, etf::atom(vm), "remora_entity_inspection", "find", arguments, inspection_time);
+  auto const found = co_await std::move(asking);
+  co_return found ? entity_record(kind, *found) : no_answer;
+}
+
+void install_entities(subject const& s) {
+  auto& f = s.node.functions();
+  f.add("remora", "entity_troubles", [s](std::string const& kind) { return own_entity_troubles(s, kind); });
+  f.add("remora", "entities",
+        [s](node::self me, std::string const& kind) { return survey_entities(me, s, kind); });
+  f.add("remora", "entity", [s](node::self me, std::string const& kind, std::string const& key) {
+    return inspect_entity(me, s, kind, key);
+  });
+}
+
+} // namespace remora::face

@@ -1,0 +1,105 @@
+#include "face/entity_verdict.hpp"
+
+#include "face/listing.hpp"
+#include "face/reading.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+
+namespace remora::face {
+
+namespace {
+
+constexpr std::int64_t overloaded_queue = 1'000;
+constexpr std::int64_t overloaded_wait_ms = 5'000; // It is the default timeout of a call.
+
+std::int64_t recent_count(etf::view row, std::string_view counter) {
+  return number_of(part_of(row, "recent"), counter);
+}
+
+// The backoff leaves up to 5 s between two starts, so there may be only one recent failure.
+bool fails_to_start(etf::view key) {
+  return recent_count(key, "failed_starts") > 0 && number_of(key, "failed_starts") > 1;
+}
+bool keeps_crashing(etf::view key) { return recent_count(key, "restarts") >= 3; }
+bool is_overloaded(etf::view key) {
+  return !fails_to_start(key) &&
+         (number_of(key, "queue") >= overloaded_queue || number_of(key, "waiting_ms") >= overloaded_wait_ms ||
+          recent_count(key, "expired_calls") >= 3);
+}
+bool loses_messages(etf::view key) { return recent_count(key, "dropped_messages") > 0; }
+
+std::string last_exit_of(etf::view key) { return text_of(key, "last_exit"); }
+std::string backlog_of(etf::view key) {
+  auto const expired = number_of(key, "expired_calls");
+  return fmt::format("a queue of {}{}", number_of(key, "queue"),
+                     expired > 0 ? fmt::format(", in which {} calls have timed out", expired) : "");
+}
+std::string losses_of(etf::view key) { return fmt::format("{} so far", number_of(key, "dropped_messages")); }
+
+struct entity_symptom {
+  problem_kind kind;
+  std::string_view label;
+  std::string_view verb;
+  bool (*has)(etf::view key);
+  // So many recent cases are a problem even if they are spread over many keys.
+  std::string_view counter;
+  std::int64_t spread_min;
+  std::string (*detail)(etf::view key);
+  std::string_view todo;
+};
+
+constexpr std::array<entity_symptom, 4> entity_symptoms{{
+    {problem_kind::entity_starts, "fails to start", "fail to start", fails_to_start, "failed_starts", 3,
+     last_exit_of,
+     "check what the start function needs, such as its database; the VM's log has the whole reason"},
+    {problem_kind::entity_crashes, "crash loop", "keep crashing", keeps_crashing, "restarts", 20,
+     last_exit_of, "fix the code, or the state or message that causes it; the VM's log has the whole reason"},
+    {problem_kind::entity_overload, "overloaded", "are overloaded", is_overloaded, "expired_calls", 20,
+     backlog_of, "make the handler faster, send less, or spread the work over more keys"},
+    {problem_kind::entity_messages, "drops messages", "have lost messages", loses_messages,
+     "dropped_messages", 1, losses_of,
+     "the VM's log has the cause; use a call with retries where a message must not be lost"},
+}};
+
+// The worst key comes first.
+std::vector<etf::view> keys_with(entity_symptom const& symptom, etf::view troubles) {
+  bool const is_spread = recent_count(troubles, symptom.counter) >= symptom.spread_min;
+  auto keys = items_of(troubles, "keys");
+  bool const has_culprit = std::ranges::any_of(keys, symptom.has);
+  std::erase_if(keys, [&](etf::view key) {
+    return has_culprit ? !symptom.has(key) : !is_spread || recent_count(key, symptom.counter) == 0;
+  });
+  auto const worst = std::ranges::max_element(keys, {}, [&](etf::view key) {
+    return recent_count(key, symptom.counter) +
+           (symptom.kind == problem_kind::entity_overload ? number_of(key, "queue") : 0);
+  });
+  if (worst != keys.end()) std::iter_swap(keys.begin(), worst);
+  return keys;
+}
+
+} // namespace
+
+std::vector<problem> judge_entities(std::string const& kind, etf::view troubles) {
+  std::vector<problem> out;
+  for (auto const& symptom : entity_symptoms) {
+    auto const keys = keys_with(symptom, troubles);
+    if (keys.empty()) continue;
+    out.push_back({symptom.kind,
+                   fmt::format("entities of {} {}: the key {} ({}){}", kind, symptom.verb,
+                               show_name(part_of(keys.front(), "key")), symptom.detail(keys.front()),
+                               keys.size() > 1 ? ", and others" : ""),
+                   fmt::format("`remora entities` lists the keys; {}", symptom.todo)});
+  }
+  return out;
+}
+
+std::string_view trouble_of_key(etf::view key) {
+  for (auto const& symptom : entity_symptoms)
+    if (symptom.has(key)) return symptom.label;
+  return {};
+}
+
+} // namespace remora::face

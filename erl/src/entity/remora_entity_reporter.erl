@@ -1,0 +1,130 @@
+%%% @doc Logs and counts what goes wrong with one kind on this VM, and reports it to the companion
+%%% each second. No process that handles messages waits for it.
+%%% @private
+-module(remora_entity_reporter).
+-behaviour(gen_server).
+
+-export([start_link/1, report/3, set_backlog/2, history/2, flush/1]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
+
+-include("remora_entity.hrl").
+
+-type sample() :: {Total :: non_neg_integer(), [remora_entity_tally:backlog()]}.
+
+-define(TICK_MS, 1_000).
+-define(CALL_MS, 1_000).
+
+-record(state, {
+    kind :: #kind{},
+    tally = remora_entity_tally:new() :: remora_entity_tally:tally(),
+    log :: remora_entity_log:log(),
+    backlogs = #{} :: #{Shard :: pid() => sample()},
+    skipped = 0 :: non_neg_integer()
+}).
+
+-spec start_link(#kind{}) -> gen_server:start_ret().
+start_link(Kind) ->
+    gen_server:start_link(?MODULE, Kind, [{spawn_opt, [{message_queue_data, off_heap}]}]).
+
+-spec report(remora_entity_kind:id(), Key :: term(), remora_entity_log:report()) -> ok.
+report(Id, Key, Report) ->
+    case remora_entity_kind:find(Id) of
+        {ok, Kind} ->
+            emit_drop(Key, Report, Kind),
+            remora_entity_kind:post(reporter, {report, Key, Report}, Kind);
+        error ->
+            ok
+    end.
+
+emit_drop(Key, {What, Cause, Count}, Kind) when What =:= dropped; What =:= send_failed ->
+    remora_entity_telemetry:emit([entity, dropped], Count, #{key => Key, reason => Cause}, Kind);
+emit_drop(_Key, _Report, _Kind) ->
+    ok.
+
+%% @doc A shard calls it.
+-spec set_backlog(sample(), #kind{}) -> ok.
+set_backlog(Sample, Kind) -> gen_server:cast(server(Kind), {backlog, self(), Sample}).
+
+-spec history(Key :: term(), #kind{}) -> map().
+history(Key, Kind) -> gen_server:call(server(Kind), {history, Key}, ?CALL_MS).
+
+%% @doc Logs the repeats that have only been counted so far.
+-spec flush(#kind{}) -> ok.
+flush(Kind) ->
+    try remora_entity_log:write(gen_server:call(server(Kind), flush, ?CALL_MS))
+    catch exit:{_, {gen_server, call, _}} -> ok
+    end.
+
+server(Kind) -> remora_entity_kind:get(reporter, Kind, ?MODULE).
+
+-spec init(#kind{}) -> {ok, #state{}}.
+init(#kind{id = Id} = Kind) ->
+    remora_entity_kind:put(reporter, self(), Kind),
+    _ = remora_time:send_on_grid(?TICK_MS, tick),
+    {ok, #state{kind = Kind, log = remora_entity_log:new(Id)}}.
+
+-spec handle_call({history, term()} | flush, gen_server:from(), #state{}) ->
+    {reply, term(), #state{}}.
+handle_call({history, Key}, _From, #state{tally = Tally, kind = Kind} = State) ->
+    {reply, complete(remora_entity_tally:row(Key, now_ms(), Tally), Kind), State};
+handle_call(flush, _From, State) ->
+    {Lines, Log} = remora_entity_log:flush(State#state.log),
+    {reply, Lines, State#state{log = Log}}.
+
+-spec handle_cast(tuple(), #state{}) -> {noreply, #state{}}.
+handle_cast({backlog, Shard, Sample}, #state{backlogs = Backlogs} = State) ->
+    {noreply, State#state{backlogs = Backlogs#{Shard => Sample}}};
+handle_cast({report, Key, Report}, #state{log = Log} = State) ->
+    Outline = outline(Report),
+    Logged = write(remora_entity_log:add(Key, Report, Outline, now_ms(), Log), State),
+    {noreply, tally(Key, Outline, Logged)}.
+
+-spec handle_info(term(), #state{}) -> {noreply, #state{}}.
+handle_info(tick, #state{tally = Tally, backlogs = Backlogs, log = Log} = Before) ->
+    _ = remora_time:send_on_grid(?TICK_MS, tick),
+    IsCurrent = fun(Shard, {Total, _}) -> Total > 0 andalso is_process_alive(Shard) end,
+    State = Before#state{tally = remora_entity_tally:expire(now_ms(), Tally),
+                         backlogs = maps:filter(IsCurrent, Backlogs)},
+    tell_companion(State),
+    {noreply, log_skipped(write(remora_entity_log:tick(now_ms(), Log), State))};
+handle_info(_Other, State) ->
+    {noreply, State}.
+
+outline({start_failed, Reason}) -> {start_failed, remora_failure:without_values(Reason)};
+outline({crashed, During, Reason}) -> {crashed, During, remora_failure:without_values(Reason)};
+outline(Report) -> Report.
+
+%% A start function that returns `ignore' says that the key does not exist.
+tally(_Key, ignored, State) -> State;
+tally(Key, Report, #state{tally = Tally} = State) ->
+    State#state{tally = remora_entity_tally:add(Key, Report, now_ms(), Tally)}.
+
+write({Lines, Log}, State) ->
+    remora_entity_log:write_later(Lines),
+    State#state{log = Log}.
+
+log_skipped(#state{kind = Kind, skipped = Before} = State) ->
+    Skipped = remora_entity_kind:get(skipped_posts, Kind, 0),
+    Skipped > Before andalso
+        remora_entity_log:log(warning, "~b events of ~ts came too fast for the log or for telemetry",
+                              [Skipped - Before, remora_entity_kind:name(Kind)]),
+    State#state{skipped = Skipped}.
+
+tell_companion(#state{kind = #kind{id = {singleton, _}}}) ->
+    ok;
+tell_companion(#state{kind = #kind{id = Name} = Kind, tally = Tally, backlogs = Backlogs}) ->
+    {Totals, Lists} = lists:unzip(maps:values(Backlogs)),
+    #{keys := Rows} = Summary =
+        remora_entity_tally:summary(remora_entity_backlog:worst(lists:append(Lists)), now_ms(), Tally),
+    Troubles = Summary#{queue => lists:sum(Totals), keys := [complete(Row, Kind) || Row <- Rows]},
+    _ = remora_door:try_tell(remora_door:entity_troubles(Name, Troubles)),
+    ok.
+
+complete(#{key := Key} = Row, Kind) ->
+    Placed = Row#{shard => remora_entity_kind:shard_of(Key, Kind)},
+    case Placed of
+        #{last_exit := Reason} -> Placed#{last_exit := remora_failure:describe(Reason)};
+        #{} -> Placed
+    end.
+
+now_ms() -> erlang:monotonic_time(millisecond).

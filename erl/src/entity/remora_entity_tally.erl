@@ -1,0 +1,116 @@
+%%% @doc Counts what has gone wrong with the keys of one kind, in bounded memory. It is pure.
+%%% cnode/door/shards.cpp has the form of the summary.
+%%% @private
+-module(remora_entity_tally).
+
+-export([new/0, add/4, expire/2, summary/3, row/3]).
+-export_type([tally/0, backlog/0]).
+
+-type counter() :: restarts | failed_starts | expired_calls | dropped_messages | forced_stops
+                 | abandoned_messages.
+%% The list has the counts of the recent seconds, the newest first.
+-type counts() :: #{counter() => {Total :: pos_integer(), [{Second :: integer(), pos_integer()}]}}.
+-type backlog() :: {Length :: pos_integer(), WaitingMs :: non_neg_integer(), Key :: term()}.
+
+-define(KEYS_MAX, 1_000).
+-define(WORST_KEYS, 10).
+-define(RECENT_SECONDS, 10).
+-define(REMEMBERED_MS, 3_600_000).
+
+-record(history, {
+    counts = #{} :: counts(),
+    last_exit = none :: {AtMs :: integer(), Reason :: term()} | none,
+    changed_at = 0 :: integer()
+}).
+-record(tally, {
+    counts = #{} :: counts(),
+    keys = #{} :: #{term() => #history{}}
+}).
+-opaque tally() :: #tally{}.
+
+-spec new() -> tally().
+new() -> #tally{}.
+
+%% @doc The reason in the report is kept, so it should be small.
+-spec add(Key :: term(), remora_entity_log:report(), NowMs :: integer(), tally()) -> tally().
+add(Key, Report, Now, #tally{counts = OfKind, keys = Keys}) ->
+    #history{counts = Counts, last_exit = Before} = maps:get(Key, Keys, #history{}),
+    LastExit = case Report of
+                   {start_failed, Reason} -> {Now, Reason};
+                   {crashed, _During, Reason} -> {Now, Reason};
+                   {forced, Cause, _Loss} -> {Now, {stopped_by_force, Cause}};
+                   _ -> Before
+               end,
+    History = #history{counts = count(Report, Now, Counts), last_exit = LastExit, changed_at = Now},
+    #tally{counts = count(Report, Now, OfKind), keys = limit(Keys#{Key => History})}.
+
+count(Report, Now, Counts) ->
+    Second = second(Now),
+    Add = fun({Counter, Number}, Acc) ->
+                  {Total, Seconds} = maps:get(Counter, Acc, {0, []}),
+                  Acc#{Counter => {Total + Number, add_to_second(Second, Number, Seconds)}}
+          end,
+    lists:foldl(Add, Counts, [Pair || {_, Number} = Pair <- increments(Report), Number > 0]).
+
+add_to_second(Second, Number, [{Second, Before} | Older]) -> [{Second, Before + Number} | Older];
+add_to_second(Second, Number, Older) -> lists:sublist([{Second, Number} | Older], ?RECENT_SECONDS).
+
+second(Ms) -> floor(Ms / 1_000).
+
+increments({start_failed, _}) -> [{failed_starts, 1}];
+increments({crashed, _, _}) -> [{restarts, 1}];
+increments({expired, Count}) -> [{expired_calls, Count}];
+increments({send_failed, _, Count}) -> [{dropped_messages, Count}];
+increments({dropped, _, Count}) -> [{dropped_messages, Count}, {abandoned_messages, Count}];
+increments({forced, _, Loss}) ->
+    [{forced_stops, 1}, {abandoned_messages, lists:sum(maps:values(Loss))}].
+
+%% A flood of keys that fail once must not push out a key that fails often, nor the reverse.
+limit(Keys) when map_size(Keys) =< ?KEYS_MAX ->
+    Keys;
+limit(Keys) ->
+    Sum = fun(#history{counts = Counts}) -> lists:sum([N || {N, _} <- maps:values(Counts)]) end,
+    Age = fun(#history{changed_at = At}) -> At end,
+    maps:with(top(?KEYS_MAX div 4, Sum, Keys) ++ top(?KEYS_MAX div 4, Age, Keys), Keys).
+
+top(Count, Rank, Keys) ->
+    Ranked = [{Rank(History), Key} || {Key, History} <- maps:to_list(Keys)],
+    [Key || {_, Key} <- lists:sublist(lists:reverse(lists:keysort(1, Ranked)), Count)].
+
+-spec expire(NowMs :: integer(), tally()) -> tally().
+expire(Now, #tally{keys = Keys} = Tally) ->
+    Tally#tally{keys = maps:filter(fun(_, #history{changed_at = At}) -> Now - At < ?REMEMBERED_MS end,
+                                   Keys)}.
+
+%% @doc The counts of the kind, and a row for each backlog and for the worst keys of each counter.
+-spec summary([backlog()], NowMs :: integer(), tally()) -> #{keys := [map()], atom() => term()}.
+summary(Backlogs, Now, #tally{counts = Counts, keys = Keys} = Tally) ->
+    Worst = [{Key, #{}} || Counter <- [restarts, failed_starts, expired_calls, dropped_messages],
+                           Key <- worst(Counter, Now, Keys)],
+    Queued = [{Key, #{queue => Length, waiting_ms => Ms}} || {Length, Ms, Key} <- Backlogs],
+    Rows = [maps:merge(row(Key, Now, Tally), Queue)
+            || {Key, Queue} <- maps:to_list(maps:from_list(Worst ++ Queued))],
+    (figures(Counts, Now))#{keys => Rows}.
+
+worst(Counter, Now, Keys) ->
+    Count = fun(_, #history{counts = #{Counter := Its}}) -> {true, Its};
+               (_, #history{}) -> false
+            end,
+    top(?WORST_KEYS, fun({Total, Seconds}) -> {recent(Seconds, Now), Total} end,
+        maps:filtermap(Count, Keys)).
+
+-spec row(Key :: term(), NowMs :: integer(), tally()) -> map().
+row(Key, Now, #tally{keys = Keys}) ->
+    #history{counts = Counts, last_exit = LastExit} = maps:get(Key, Keys, #history{}),
+    Row = (figures(Counts, Now))#{key => Key},
+    case LastExit of
+        {At, Reason} -> Row#{last_exit => Reason, last_exit_ms => Now - At};
+        none -> Row
+    end.
+
+figures(Counts, Now) ->
+    Totals = maps:map(fun(_, {Total, _}) -> Total end, Counts),
+    Totals#{recent => maps:map(fun(_, {_, Seconds}) -> recent(Seconds, Now) end, Counts)}.
+
+recent(Seconds, Now) ->
+    lists:sum([Number || {Second, Number} <- Seconds, Second > second(Now) - ?RECENT_SECONDS]).

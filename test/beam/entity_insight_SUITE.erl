@@ -1,0 +1,228 @@
+%% entity_insight_SUITE: what the commands, probes, metrics, logs and telemetry say about bad keys. The
+%% first VM hosts the entities, and the second only calls them.
+-module(entity_insight_SUITE).
+-define(OWN_GROUP, true).
+-define(NO_NUT, true).
+-import(entity_app, [call/2, cast/2, await/1]).
+-include("suite.hrl").
+
+cases() ->
+    [lookups, bad_keys, repeats_are_counted, metadata, caught_failures, failures_have_a_place,
+     counts_are_bounded, telemetry_events].
+
+peers() -> lists:duplicate(2, shim_ct:peer_opts(?MODULE, [entity_app])).
+
+init_per_group(Group, Before) ->
+    Config = remora_ct:start_group(Group, Before, peers()),
+    [#{node := Node} = Host, Caller] = remora_ct:peers(Config),
+    Port = remora_ct:free_port(),
+    Election = #{cluster_size => 1, name_lease => 6_000},
+    {ok, _} = shim_ct:start(Host, #{election => Election, metrics => integer_to_list(Port)}),
+    true = rcall(Host, entity_app, host, [#{shards => 4, shutdown => 100}]),
+    ok = rcall(Host, logger, add_handler, [?MODULE, ?MODULE, #{}]),
+    {ok, _} = shim_ct:start(Caller, #{election => Election, discovery => #{sources => [{nodes, [Node]}]}}),
+    ok = rcall(Caller, entity_app, start, [none, #{shards => 4}]),
+    rcall(Caller, entity_app, await_unowned, [0]),
+    [{port, Port} | Config].
+end_per_group(_, Config) -> remora_ct:stop_group(Config).
+
+lookups(Config) ->
+    #{node := Node} = Host = peer(1, Config),
+    [begin
+         {ok, {_, Token}} = rcall(Host, entity_app, call, [Key, who]),
+         ?assertEqual([<<"running">>, atom_to_binary(Node), Token, 0],
+                      fields([state, node, token, queue], entities(Config, [things, Text])))
+     end || {Key, Text} <- [{<<"lot 7">>, "lot 7"}, {<<"7">>, "7"}, {8, "8"}, {{lot, 9}, "{lot,9}"},
+                            {<<"ok">>, "ok"}, {<<>>, ""}]],
+    ?assertMatch(#{<<"state">> := <<"absent">>}, entities(Config, [things, "never_an_atom"])),
+    ?assertError(badarg, rcall(Host, erlang, list_to_existing_atom, ["never_an_atom"])),
+    ?assertMatch({ok, #{entities := 6}}, rcall(Host, remora_entity, status, [things])),
+    ?assertMatch([#{<<"name">> := <<"things">>, <<"silent">> := []}], entities(Config, [])),
+    says(Config, ["entities", "thongs", "--node", companion(2, Config)], 1, "it knows things"),
+    says(Config, ["entities", "--node", Node], 1, "not a remora node").
+
+bad_keys(Config) ->
+    [Host, Caller] = remora_ct:peers(Config),
+    Blocked = rcall(Host, entity_app, block, [hot]),
+    run(Host, fun() -> [cast(hot, N) || N <- lists:seq(1, 2_000)] end),
+    Load = rcall(Caller, erlang, spawn, [?MODULE, make_trouble, []]),
+    [says(Config, ["doctor", companion(2, Config)], 1, [Problem, ".*\n +-> `remora entities`"])
+     || Problem <- ["keep crashing: the key .*FORGED", "fail to start: the key refuses \\(no_database",
+                    "are overloaded: the key hot", "have lost messages: the key {returns,ignore}"]],
+    says(Config, ["probe", "--healthy", companion(1, Config)], 1, "keep crashing"),
+    says(Config, ["probe", companion(1, Config)], 0, "ready"),
+    [says(Config, ["entities", "things", "--node", companion(2, Config)], 0, Row)
+     || Row <- ["hot +p1@127.0.0.1 +overloaded +200[0-9] ", "crash loop .* ago: {bad_bid,'_'}"]],
+    says(Config, ["entities", "things", "refuses", "--node", companion(2, Config)], 0,
+         "state +backing_off(.|\n)*last exit .* ago: no_database"),
+    Get = fun(Path) -> {200, _, Body} = web_client:get(proplists:get_value(port, Config), Path), Body end,
+    [?assertEqual({Path, nomatch}, {Path, re:run(Get(Path), "\nFORGED|\e|secret")})
+     || Path <- ["/readyz", "/entities"]],
+    [await(fun() -> re:run(Get("/metrics"), ["\nremora_", Sample, " [1-9]"]) =/= nomatch end)
+     || Sample <- ["problems{kind=\"entity_crashes\"}"]
+                  ++ [["entity_", Name, "{name=\"things\"}"]
+                      || Name <- ["restarts_total", "failed_starts_total", "expired_calls_total",
+                                  "queued_messages"]]],
+    ?assertEqual(nomatch, re:run(Get("/metrics"), "FORGED")),
+
+    true = rcall(Caller, erlang, exit, [Load, kill]),
+    go = rcall(Host, erlang, send, [Blocked, go]),
+    [says(Config, ["probe", "--healthy", companion(N, Config)], 0, "") || N <- [1, 2]],
+    ?assertMatch(#{<<"keys">> := [#{<<"trouble">> := <<>>} | _], <<"queue">> := 0},
+                 entities(Config, [things])).
+
+make_trouble() ->
+    {error, _} = call(<<"x\nFORGED\e[31m">>, {run, fun ?MODULE:bad_bid/0}),
+    {error, _} = call(refuses, who),
+    {error, _} = remora_entity:call(things, hot, who, 200),
+    cast({returns, ignore}, hello),
+    make_trouble().
+
+bad_bid() -> error({bad_bid, <<"secret">>}).
+
+%% However many periods this takes, the lines account for every failure.
+repeats_are_counted(Config) ->
+    run(peer(1, Config), fun() ->
+        [{error, _} = call(looping, {run, fun ?MODULE:bad_bid/0}) || _ <- lists:seq(1, 300)],
+        [{error, _} = call({returns, {error, N}}, who) || N <- lists:seq(1, 500)],
+        true = exit(entity_app:pid(idle), kill),
+        await(fun() ->
+                  remora_entity_reporter:flush(entity_app:kind()),
+                  length(logged("entity looping of things exited: {bad_bid,.*bad_bid/0 at entity_insight"))
+                      + sum_of("more crashes: .*looping \\(([0-9]+)") =:= 300
+                      andalso length(logged("entity {returns,{error,.* failed to start"))
+                              + sum_of("had ([0-9]+) more failed starts: .*returns") >= 500
+                      andalso logged("entity idle of things exited: killed") =/= []
+              end),
+        ?assert(length([Text || {Text, #{entity_key := looping}} <- entity_app:events(log)]) < 30),
+        ?assert(length(logged("failed to start")) < 200)
+    end).
+
+metadata(Config) ->
+    run(peer(1, Config), fun() ->
+        Start = fun() ->
+                        logger:notice("in the start"),
+                        proc_lib:start_link(erlang, apply, [fun() ->
+                            logger:notice("in init"),
+                            proc_lib:init_ack({ok, self()}),
+                            logger:notice("after init"),
+                            receive go -> proc_lib:spawn(logger, notice, ["in a helper"]) end,
+                            timer:sleep(infinity)
+                        end, []])
+                end,
+        {ok, Pid} = remora_entity:whereis(things, {start, Start}),
+        [entity_app:pid({sibling, N}) || N <- lists:seq(1, 40)],
+        Pid ! go,
+        [?assertMatch(#{entity_kind := <<"things">>, entity_key := {start, Start}}, await_line(Text))
+         || Text <- ["in the start", "in init", "after init", "in a helper"]],
+        logger:notice("outside"),
+        ?assertNot(is_map_key(entity_key, await_line("outside"))),
+        %% It is a plain process, so its backlog is in its mailbox.
+        [ok = remora_entity:send(things, {start, Start}, N) || N <- lists:seq(1, 77)]
+    end),
+    says(Config, ["entities", "--node", companion(2, Config)], 0, "{start,.* 77 ").
+
+caught_failures(Config) ->
+    run(peer(1, Config), fun() ->
+        [call(catches, {run, fun() -> remora_log:log(error, "no table", #{<<"entity_failure">> => Where}) end})
+         || Where <- [<<"start">>, <<"handler">>, <<"handler">>]],
+        await_line("the entity catches of things caught a failure: no table")
+    end),
+    ?assertEqual([1, 2, <<"no table">>],
+                 fields([failed_starts, restarts, last_exit], entities(Config, [things, catches]))).
+
+failures_have_a_place(Config) ->
+    run(peer(1, Config), fun() ->
+        Panic = #{gleam_error => let_assert, message => <<"a bug">>, value => secret, line => 7,
+                  module => <<"app">>, file => <<"src/app.gleam">>},
+        Stack = [{lists, nth, [0, secret], [{file, "lists.erl"}, {line, 1}]},
+                 {app, f, 1, [{file, "/home/app.erl"}, {line, 2}]}],
+        [?assertEqual({Text, Text}, {remora_failure:describe(Failure),
+                                     remora_failure:describe(remora_failure:without_values(Failure))})
+         || {Failure, Text} <- [{{Panic, Stack}, <<"a bug at src/app.gleam:7">>},
+                                {{init_exited, {abnormal, {Panic, Stack}}}, <<"a bug at src/app.gleam:7">>},
+                                {{error, function_clause, Stack}, <<"function_clause in app:f/1 at app.erl:2">>},
+                                {{undef, [{app, g, [secret], []} | Stack]}, <<"undef in app:g/1">>},
+                                {<<"the write failed">>, <<"the write failed">>}]],
+        [?assert(byte_size(remora_failure:describe(Shown)) =< 1_100)
+         || Odd <- [[], [a | b], <<255>>, {a, [{1, 2, 3, 4}]}, {error, a, [b]}, #{gleam_error => 1},
+                    lists:seq(1, 100_000), {binary:copy(<<"x">>, 100_000)}],
+            Shown <- [Odd, remora_failure:without_values(Odd)]],
+        {ok, Sup} = remora_entity:start_link(kept, {entity_app, start_link, []},
+                                             #{shards => 1, keep => fun ?MODULE:bad_bid/0}),
+        await_line("keys of kept .*bad_bid/0 at entity_insight_SUITE.erl:[0-9]+"),
+        gen_server:stop(Sup)
+    end).
+
+counts_are_bounded(_Config) ->
+    Add = fun(N, Tally) ->
+                  Key = case N rem 100 of 0 -> often; _ -> N end,
+                  remora_entity_tally:add(Key, {crashed, other, boom}, N, Tally)
+          end,
+    Tally = lists:foldl(Add, remora_entity_tally:new(), lists:seq(1, 50_000)),
+    ?assert(erlang:external_size(Tally) < 100_000),
+    #{restarts := 50_000, keys := Rows} = remora_entity_tally:summary([], 50_000, Tally),
+    ?assertMatch({10, [#{restarts := 500}]}, {length(Rows), [Row || #{key := often} = Row <- Rows]}),
+    ?assertMatch(#{keys := [], recent := #{restarts := 0}},
+                 remora_entity_tally:summary([], 4_000_000, remora_entity_tally:expire(4_000_000, Tally))).
+
+telemetry_events(Config) ->
+    [#{node := From} = Host, #{node := To} = Caller] = remora_ct:peers(Config),
+    Forms = [element(2, erl_parse:parse_form(element(2, erl_scan:string(Text))))
+             || Text <- ["-module(telemetry).", "-export([execute/3]).",
+                         "execute(Event, Measured, About) -> entity_app:note(Event, 0, {Measured, About})."]],
+    {ok, telemetry, Code} = rcall(Host, compile, forms, [Forms]),
+    {module, telemetry} = rcall(Host, code, load_binary, [telemetry, "telemetry", Code]),
+    First = fun(Event) -> await(fun() -> hd(rcall(Host, entity_app, events, [[remora | Event]]) ++ [false]) end) end,
+    run(Host, fun() ->
+        {ok, _} = call(measured, who),
+        ok = remora_entity:stop(things, measured, 60_000),
+        {error, _} = call(raises, who),
+        cast({returns, ignore}, hello)
+    end),
+    [begin
+         {#{system_time := _}, #{name := <<"things">>, key := measured} = Began} = First([entity, Span, start]),
+         {#{duration := _}, Ended} = First([entity, Span, stop]),
+         ?assertEqual(Began#{result => ok}, Ended)
+     end || Span <- [call, init]],
+    ?assertMatch({_, #{kind := error, reason := on_purpose, key := raises}}, First([entity, init, exception])),
+    ?assertMatch({_, #{key := measured, reason := shutdown}}, First([entity, exit])),
+    ?assertMatch({#{count := 1}, #{key := {returns, ignore}}}, First([entity, dropped])),
+    rcall(Caller, entity_app, stop, []),
+    ok = rcall(Caller, entity_app, start, [#{shards => 4}]),
+    ?assertMatch({_, #{from := From, to := To}}, First([shard, moved])),
+    ok = rcall(Host, remora_election, stop_service, []),
+    ?assertMatch({_, #{shards := [_ | _]}}, First([shard, lease_lost])).
+
+%% ---- helpers -----------------------------------------------------------------------------------
+
+log(#{meta := Metadata} = Event, _Config) ->
+    Text = unicode:characters_to_binary(logger_formatter:format(Event, #{})),
+    catch entity_app:note(log, 0, {Text, Metadata}).
+
+logged(Pattern) ->
+    [{Groups, Metadata} || {Text, Metadata} <- entity_app:events(log),
+                           {match, Groups} <- [re:run(Text, Pattern, [{capture, all_but_first, list}])]].
+
+sum_of(Pattern) -> lists:sum([list_to_integer(Number) || {[Number], _} <- logged(Pattern)]).
+
+await_line(Pattern) -> element(2, await(fun() -> hd(logged(Pattern) ++ [false]) end)).
+
+companion(Number, Config) -> rcall(peer(Number, Config), remora_state, companion, []).
+
+entities(Config, Words) ->
+    {0, Json} = remora_ct:command(Config, ["entities", "--json", "--node", companion(2, Config) | Words]),
+    {ok, Value} = json_text:decode(Json),
+    Value.
+
+fields(Names, Object) -> [map_get(atom_to_binary(Name), Object) || Name <- Names].
+
+says(Config, Command, Status, Pattern) ->
+    Says = fun() ->
+                   {Code, Output} = remora_ct:command(Config, Command),
+                   put(output, Output),
+                   (Code =:= Status andalso re:run(Output, Pattern) =/= nomatch) orelse timer:sleep(300) =/= ok
+           end,
+    try await(Says)
+    catch error:{still_false_after_ms, _} -> ct:fail("no ~s in ~s", [Pattern, get(output)])
+    end.
