@@ -16,7 +16,7 @@
 -export([set_level/1, level/0, set_backend/1, backend/0]).
 -export([generate_correlation_id/0, correlation/0, set_correlation/1, with_correlation/2, correlation_meta/0]).
 %% the shim's own
--export([own/3, own/4]).
+-export([own/3]).
 
 -export_type([level/0, meta/0]).
 
@@ -131,15 +131,11 @@ correlation_meta() ->
 %% @private Names in a line are the user's or a peer's text, and must not forge another line. A line that needs no
 %% escapes keeps its format and arguments, which filters match on.
 -spec own(level(), io:format(), [term()]) -> ok.
-own(Level, Format, Args) -> own(Level, Format, Args, #{}).
-
-%% @private
--spec own(level(), io:format(), [term()], logger:metadata()) -> ok.
-own(Level, Format, Args, Meta) ->
+own(Level, Format, Args) ->
     Text = unwrapped(Format, Args),
     case remora_text:line(Text) of
-        Text -> logger:log(Level, Format, Args, Meta#{remora => shim});
-        Escaped -> logger:log(Level, "~ts", [Escaped], Meta#{remora => shim})
+        Text -> logger:log(Level, Format, Args, #{remora => shim});
+        Escaped -> logger:log(Level, "~ts", [Escaped], #{remora => shim})
     end.
 
 unwrapped(Format, Args) ->

@@ -129,8 +129,10 @@ lost(postponed) -> "postponed or self-sent messages".
 -spec write([line()]) -> ok.
 write(Lines) ->
     lists:foreach(fun({Level, Format, Arguments, Metadata}) ->
-                          remora_log:own(Level, Format, Arguments, Metadata)
-                  end, Lines).
+                          ok = logger:set_process_metadata(Metadata),
+                          remora_log:own(Level, Format, Arguments)
+                  end, Lines),
+    logger:unset_process_metadata().
 
 %% @doc A busy log handler makes its caller wait, so another process calls it.
 -spec write_later([line()]) -> ok.
