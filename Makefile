@@ -17,7 +17,7 @@ help:
 	@echo "make test     the quick tier; T=scope CASE=name    make lint    the linters, on new files or FILES=..."
 	@echo "make test-full  all other tests                    make retest  the tests that failed last time"
 	@echo "make test-list  the names of the tests             make api     adds new entries to the API listing"
-	@echo "make test-repeats  more seeds of the simulators under sanitizers"
+	@echo "make test-repeats  more seeds of the simulators, and more combinations of OTP releases"
 	@echo "make unit     doctest units only                   make fmt     formats the sources"
 	@echo "make sim      simulated clusters, SEED=1 RUNS=2000; build/release/test/sim --seed N --trace shows one"
 	@echo "make sim-discovery  the same of discovery: sources that fail and lie, nodes that die and return"

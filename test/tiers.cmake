@@ -122,10 +122,20 @@ set(full_only_shim_guard other_users_listeners)
 set(full_only_tls_parity variants)
 set(full_only_vm_life network_comes_later)
 
+# These groups repeat the same cases on further combinations of releases, and run in `make test-repeats`. The suites of clusters
+# still meet 25, 27 and 27+29 in CI.
+foreach(suite broadcast entity_cluster scope scope_fence)
+  set(repeats_${suite} otp25+27 otp29)
+endforeach()
+foreach(suite hidden shim tls)
+  set(repeats_${suite} otp25+27)
+endforeach()
+set(repeats_page otp29)
+
 # These take longest on one release, in seconds. The others take less than 20.
-set(costs shim_singleton 190 entity_cluster 170 entity 50 scope 85 scope_fence 75 shim_election 65 global 65 election 55 shim 55 shim_membership 55 door 55
+set(costs shim_singleton 190 entity_cluster 220 entity 50 entity_insight 30 scope 85 scope_fence 75 shim_election 65 global 65 election 55 shim 55 shim_membership 55 door 55
   shim_discovery 45 discovery 45 tls 40 shim_race 35 shim_many 35 model 30 program 30 frame 25 handshake 25 membership 25
-  automatic_voters 70 hidden 65 singleton_tree 30 shim_local 45 shim_healing 25 tls_parity 90 vm_settings 35 page 60 rolling 60 scope_cut 30)
+  automatic_voters 70 hidden 65 singleton_tree 30 shim_local 45 shim_healing 25 tls_parity 90 vm_settings 35 page 100 rolling 60 scope_cut 30)
 
 # The suites of the package run again with hidden companions, and with both kinds in one cluster. shim_many is about calls that
 # share the way through a visible companion, and shim about starting and stopping a single one.
@@ -142,7 +152,12 @@ foreach(suite ${suites})
     set(cost ${CMAKE_MATCH_1})
   endif()
   list(JOIN full_only_${suite} " " full_only)
-  set(environment REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam REMORA_FULL_ONLY=${full_only})
+  list(JOIN repeats_${suite} " " repeats)
+  set(environment REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam REMORA_FULL_ONLY=${full_only} REMORA_REPEATS=${repeats})
+  if(repeats)
+    remora_test(suite.${suite}.repeats repeats ${cost} NEEDS suites otp
+      ENV ${environment} REMORA_TIER=repeats REMORA_LANE=-${suite}.repeats RUN test/beam/run.sh ${suite})
+  endif()
   if(NOT full_only STREQUAL all)
     remora_test(suite.${suite} quick ${cost} NEEDS suites
       ENV ${environment} REMORA_TIER=quick REMORA_LANE=-${suite} RUN test/beam/run.sh ${suite})

@@ -1,7 +1,8 @@
 %% select_cth: a Common Test hook that selects which cases of a suite run.
 %%
 %%   REMORA_TIER=quick   the cases on the machine's OTP, except the cases and groups named in REMORA_FULL_ONLY
-%%   REMORA_TIER=full    exactly the cases that the quick tier leaves out
+%%   REMORA_TIER=full    the cases that the quick tier leaves out, except the groups named in REMORA_REPEATS
+%%   REMORA_TIER=repeats those groups
 %%   REMORA_CASE=a b     only the cases with these names
 %%
 %% The hook lists the releases of the selected cases in a file, which run.sh compares with what was asked for.
@@ -32,9 +33,12 @@ is_selected(Group, Case) ->
 
 tier(Group, Case) ->
     IsNamed = lists:any(fun(Name) -> lists:member(Name, [all, Group, Case]) end, names("REMORA_FULL_ONLY")),
-    case IsNamed orelse release({group, Group}) =/= erlang:system_info(otp_release) of
-        true -> "full";
-        false -> "quick"
+    IsOtherRelease = release({group, Group}) =/= erlang:system_info(otp_release),
+    case {IsOtherRelease, lists:member(Group, names("REMORA_REPEATS"))} of
+        {true, true} -> "repeats";
+        {true, false} -> "full";
+        {false, _} when IsNamed -> "full";
+        {false, _} -> "quick"
     end.
 
 release({group, Group}) -> release(atom_to_list(Group));
