@@ -93,14 +93,14 @@ abandoned_put_is_withdrawn(Config) ->
     {ok, _} = fence(Vm, earlier, idle(Vm)), % A new leader grants nothing for one lease.
     Companion = #{os_pid => shim_ct:os_pid(Vm)},
     Stop = "kill -STOP " ++ integer_to_list(map_get(os_pid, Companion)),
-    %% The server may find the win in its table before the event comes, and the signal takes a moment.
-    Pause = fun(State, _Event, _) ->
-                    case ets:match(remora_services, {{held, '_', Pid}, '_'}) of
-                        [] -> State;
-                        _ -> os:cmd(Stop), timer:sleep(50), done
-                    end
+    %% The store passes the put on only after this, and the signal takes a moment.
+    Pause = fun(_, {in, {'$gen_call', _, {write, {put, _, name, key, _, _, _}, _}}}, _) ->
+                    os:cmd(Stop),
+                    timer:sleep(50),
+                    done;
+               (State, _, _) -> State
             end,
-    ok = rcall(Vm, sys, install, [remora_fences, {Pause, none}]),
+    ok = rcall(Vm, sys, install, [remora_store, {Pause, none}]),
     try
         ?assertEqual({error, timeout}, fence(Vm, key, Pid, 4_000)),
         wait_until(fun() -> store_state:read(Vm, log, claims) =:= {ok, #{}} end, 10_000)
