@@ -4,7 +4,8 @@
 %% By the calls that xref sees. Messages between processes are no arrows, nor are the children of a supervisor.
 -module(arrows_SUITE).
 -include_lib("stdlib/include/assert.hrl").
--export([all/0, each_folder_calls_those_below/1, nobody_calls_in_a_circle/1, rules_find_what_they_forbid/1]).
+-export([all/0, each_folder_calls_those_below/1, nobody_calls_in_a_circle/1, rules_find_what_they_forbid/1,
+         one_module_reads_proc/1]).
 
 %% A folder of erl/src, or erl/erlang, and the folders that it calls.
 -define(BELOW, #{base => [],
@@ -19,7 +20,15 @@
                  ffi => [base, broadcast, mirror, companion, entity, api],
                  erlang => [base, companion, api]}).
 
-all() -> [each_folder_calls_those_below, nobody_calls_in_a_circle, rules_find_what_they_forbid].
+all() -> [each_folder_calls_those_below, nobody_calls_in_a_circle, rules_find_what_they_forbid, one_module_reads_proc].
+
+one_module_reads_proc(_) ->
+    {Folders, _} = package(),
+    ReadsProc = fun(Module) ->
+        {ok, Source} = file:read_file(proplists:get_value(source, Module:module_info(compile))),
+        re:run(Source, "^[^%\n]*/proc\\b", [multiline]) =/= nomatch
+    end,
+    ?assertEqual([remora_os], lists:filter(ReadsProc, maps:keys(Folders))).
 
 each_folder_calls_those_below(_) ->
     {Folders, Calls} = package(),

@@ -1,7 +1,7 @@
 %%% @doc The clock for leases. Unlike `erlang:monotonic_time/1', it counts the time that the machine is suspended, and unlike the
 %%% wall clock, nobody can set it.
 %%%
-%%% The kernel has such a clock in /proc/uptime, but a file is too slow for every check of a lease. The wall clock moves away from
+%%% Linux has such a clock in a file, but that is too slow for every check of a lease. The wall clock moves away from
 %%% the monotonic one in a suspend, so the file is read only when that has happened.
 %%% @private
 -module(remora_lease_clock).
@@ -23,7 +23,7 @@ lead() ->
         Known when abs(WallLead - Known) < ?JUMP_MIN_MS ->
             atomics:get(Slots, ?LEAD);
         Known ->
-            Lead = case uptime() of
+            Lead = case remora_os:uptime() of
                        {ok, Uptime} -> Uptime - Monotonic;
                        error when Known =:= 0 -> 0;
                        % Without the file, every step forward may have been a suspend.
@@ -43,20 +43,3 @@ slots() ->
         Slots ->
             Slots
     end.
-
-%% A raw file does not wait for the file server.
-uptime() ->
-    case file:open("/proc/uptime", [read, raw, binary]) of
-        {ok, File} ->
-            Read = file:read(File, 64),
-            _ = file:close(File),
-            case Read of
-                {ok, Text} -> milliseconds(string:to_float(Text));
-                _ -> error
-            end;
-        {error, _} ->
-            error
-    end.
-
-milliseconds({Seconds, _Rest}) when is_float(Seconds) -> {ok, round(Seconds * 1_000)};
-milliseconds(_) -> error.

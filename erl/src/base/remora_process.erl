@@ -9,7 +9,7 @@
 -export([of_port/1, of_number/1, tell_port/2, close_port/1, number/1, is_gone/1, await_gone/2, kill/1]).
 -export_type([process/0]).
 
--type process() :: {Number :: pos_integer(), Began :: binary() | unknown} | none.
+-type process() :: {Number :: pos_integer(), Began :: remora_os:start_time()} | none.
 
 -define(PAUSE_MAX, 100). % ms between two looks
 
@@ -23,7 +23,7 @@ of_port(Port) ->
 
 -spec of_number(pos_integer()) -> process().
 of_number(Number) ->
-    case began(Number) of
+    case remora_os:start_time(Number) of
         gone -> none;
         Began -> {Number, Began}
     end.
@@ -44,7 +44,7 @@ number({Number, _}) -> Number.
 -spec is_gone(process()) -> boolean().
 is_gone(none) -> true;
 is_gone({Number, unknown}) -> os:cmd("kill -0 " ++ integer_to_list(Number) ++ " 2>/dev/null && echo there") =:= "";
-is_gone({Number, Began}) -> began(Number) =/= Began.
+is_gone({Number, Began}) -> remora_os:start_time(Number) =/= Began.
 
 %% @doc False: it is still there.
 -spec await_gone(process(), remora_time:deadline()) -> boolean().
@@ -57,31 +57,6 @@ await_gone(Process, Deadline, Pause) ->
         {false, Left} -> receive after min(Pause, Left) -> await_gone(Process, Deadline, min(2 * Pause, ?PAUSE_MAX)) end
     end.
 
-%% @doc The shell that kills looks once more, so that nothing lies between the look and the signal but itself.
 -spec kill(process()) -> ok.
 kill(none) -> ok;
-kill({Number, unknown}) ->
-    _ = os:cmd("kill -9 " ++ integer_to_list(Number)),
-    ok;
-kill({Number, Began}) ->
-    N = integer_to_list(Number),
-    _ = os:cmd("set -- $(sed 's/.*) //' /proc/" ++ N ++ "/stat) && [ \"${20}\" = " ++ binary_to_list(Began)
-               ++ " ] && kill -9 " ++ N),
-    ok.
-
-%% proc(5): the 22nd word of stat, the 20th behind the name, which may have anything in it but ends with the last ")". One
-%% that has ended and was not asked for its status yet, Z, is gone.
-began(Number) ->
-    case file:read_file("/proc/" ++ integer_to_list(Number) ++ "/stat") of
-        {ok, Stat} ->
-            [_, Words] = string:split(Stat, ") ", trailing),
-            case string:lexemes(Words, " \n") of
-                [<<"Z">> | _] -> gone;
-                List -> lists:nth(20, List)
-            end;
-        {error, _} ->
-            case filelib:is_file("/proc/self/stat") of
-                true -> gone;
-                false -> unknown
-            end
-    end.
+kill({Number, Began}) -> remora_os:kill(Number, Began).
