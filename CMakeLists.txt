@@ -18,7 +18,16 @@ set(REMORA_SANITIZE "" CACHE STRING "Sanitizers to build with, as -fsanitize tak
 option(REMORA_FUZZ "Build the libFuzzer targets (clang only)" OFF)
 option(REMORA_HARDEN "Build with the hardening flags of Debian's packages, where no sanitizer is" ON)
 option(REMORA_STATIC "Link everything into the program: one file that runs on any Linux of its processor" OFF)
+option(REMORA_POSIX "Test on Linux what other systems run: the POSIX implementation of cnode/os, and Asio without epoll" OFF)
 option(REMORA_TESTS "Build tests, benchmarks and examples" ${PROJECT_IS_TOP_LEVEL})
+
+if(NOT CMAKE_SYSTEM_NAME STREQUAL Linux AND NOT APPLE)
+  message(FATAL_ERROR "remora builds for Linux and macOS. cnode/os/system.hpp lists what ${CMAKE_SYSTEM_NAME} would have to provide.")
+elseif(APPLE AND REMORA_STATIC)
+  message(FATAL_ERROR "REMORA_STATIC is for Linux only, because macOS has no static C library.")
+elseif(APPLE AND NOT CMAKE_HOST_APPLE) # CMake sets this only on a Mac, and overwrites what a toolchain file says.
+  set(CMAKE_SHARED_LIBRARY_RUNTIME_C_FLAG -Wl,-rpath,)
+endif()
 
 find_program(CCACHE ccache)
 if(CCACHE)
@@ -70,7 +79,9 @@ endif()
 
 # The library links into plugins. Nobody replaces its functions there, so they may still be inlined.
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
-add_compile_options(-fno-semantic-interposition)
+if(NOT APPLE)
+  add_compile_options(-fno-semantic-interposition)
+endif()
 # The static program leaves out what nothing calls, and shares its objects with the release build.
 add_compile_options("$<$<CONFIG:Release>:-ffunction-sections;-fdata-sections>")
 
@@ -92,7 +103,9 @@ endif()
 # What turns a mistake with memory into an end instead of somebody's code: canaries, checked copies, a table of functions
 # that is read-only once it is filled, control flow that lands where it may, no fixed addresses. test/support/hardening.sh
 # reads the program for it. Sanitizers find more, and get in the way of some.
-if(REMORA_HARDEN AND NOT REMORA_SANITIZE AND NOT REMORA_FUZZ)
+if(REMORA_HARDEN AND APPLE) # The rest is the default there, or exists only for ELF.
+  target_compile_options(remora_flags INTERFACE -fstack-protector-strong)
+elseif(REMORA_HARDEN AND NOT REMORA_SANITIZE AND NOT REMORA_FUZZ)
   include(CheckCXXCompilerFlag)
   check_cxx_compiler_flag(-fcf-protection REMORA_HAS_CF_PROTECTION) # x86 alone
   check_cxx_compiler_flag(-fstack-clash-protection REMORA_HAS_STACK_CLASH_PROTECTION)
@@ -122,6 +135,14 @@ endif()
 if(REMORA_FUZZ)
   add_compile_options(-fsanitize=fuzzer-no-link) # coverage of the library, for libFuzzer to steer by
 endif()
+
+# Every target that includes Asio or os/completion.hpp calls this. The others compile as in the release build, so ccache has their objects.
+function(remora_follows_posix_option target)
+  if(REMORA_POSIX)
+    target_compile_definitions(${target} PRIVATE REMORA_POSIX BOOST_ASIO_DISABLE_EPOLL BOOST_ASIO_DISABLE_EVENTFD)
+    target_compile_options(${target} PRIVATE -O0) # Only tests run this build.
+  endif()
+endfunction()
 
 add_subdirectory(cnode)
 if(REMORA_TESTS OR REMORA_FUZZ)

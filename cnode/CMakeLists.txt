@@ -21,10 +21,12 @@ elseif(fmt_VERSION_MAJOR EQUAL 9)
 else()
   set(fmt_library fmt::fmt-header-only)
 endif()
-if(CLI11_FOUND AND spdlog_FOUND AND tomlplusplus_FOUND)
+if(TARGET CLI11::CLI11 AND TARGET spdlog::spdlog AND TARGET tomlplusplus::tomlplusplus)
   include(cli/cli.cmake)
   include(c_api/c_api.cmake)
-  include(relink/relink.cmake)
+  if(NOT APPLE) # Apple's linker has no --wrap.
+    include(relink/relink.cmake)
+  endif()
 endif()
 
 # Another project gets the headers as they are installed.
@@ -37,7 +39,7 @@ endif()
 
 file(GLOB REMORA_SOURCES CONFIGURE_DEPENDS
   base/*.cpp etf/*.cpp dist/*.cpp global/*.cpp pg/*.cpp discovery/*.cpp
-  swim/*.cpp raft/*.cpp scope/*.cpp shard/*.cpp node/*.cpp otp/*.cpp hosts/*.cpp door/*.cpp face/*.cpp io/*.cpp)
+  swim/*.cpp raft/*.cpp scope/*.cpp shard/*.cpp node/*.cpp otp/*.cpp hosts/*.cpp door/*.cpp face/*.cpp io/*.cpp os/*.cpp)
 # The live page is inside the program.
 file(GLOB REMORA_PAGE CONFIGURE_DEPENDS face/page/*)
 add_custom_command(OUTPUT page.cpp DEPENDS ${REMORA_PAGE} face/embed.cmake
@@ -47,12 +49,24 @@ add_custom_command(OUTPUT page.cpp DEPENDS ${REMORA_PAGE} face/embed.cmake
 set(fast ${REMORA_SOURCES})
 list(FILTER fast INCLUDE REGEX "/(etf|dist|node|global|pg|scope)/[^/]+$")
 list(REMOVE_ITEM REMORA_SOURCES ${fast})
+set(parts remora remora_steady)
+if(REMORA_POSIX)
+  set(outer ${REMORA_SOURCES})
+  list(FILTER outer INCLUDE REGEX "/(io|os)/[^/]+$")
+  list(REMOVE_ITEM REMORA_SOURCES ${outer})
+  add_library(remora_posix OBJECT ${outer})
+  remora_follows_posix_option(remora_posix)
+  list(APPEND parts remora_posix)
+endif()
 add_library(remora_steady OBJECT ${REMORA_SOURCES} ${CMAKE_CURRENT_BINARY_DIR}/page.cpp)
 add_library(remora STATIC ${fast} $<TARGET_OBJECTS:remora_steady>)
+if(REMORA_POSIX)
+  target_sources(remora PRIVATE $<TARGET_OBJECTS:remora_posix>)
+endif()
 add_library(remora::remora ALIAS remora)
 target_compile_options(remora_steady PRIVATE $<$<CONFIG:Release>:-O1>
   $<$<CXX_COMPILER_ID:GNU>:-Wno-mismatched-new-delete>) # gcc for ARM: half of Asio's pair inlined
-foreach(part remora remora_steady)
+foreach(part ${parts})
   target_include_directories(${part} BEFORE PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
   target_include_directories(${part} INTERFACE
     "$<BUILD_INTERFACE:${headers}>" $<INSTALL_INTERFACE:include> $<INSTALL_INTERFACE:include/remora>)

@@ -1,5 +1,5 @@
 # doctest units (and the scripts of spec/ and bytes of wire/ that they read), fuzz targets, test programs.
-find_package(doctest REQUIRED)
+find_package(doctest QUIET) # cnode/package/dependencies.cmake has checked that it is there.
 
 # Behind remora_flags: to clang a later -Wextra takes them back.
 add_library(test_flags INTERFACE)
@@ -15,6 +15,7 @@ file(GLOB UNIT_SOURCES CONFIGURE_DEPENDS unit/*.cpp)
 add_executable(unit ${UNIT_SOURCES})
 remora_whole_rooms(unit "/([a-z]+)_[a-z0-9_]+\\.cpp$")
 target_compile_options(unit PRIVATE -O0) # what it tests is the library; half the time of the build would be its own
+remora_follows_posix_option(unit)
 target_include_directories(unit PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(unit PRIVATE world remora_cli remora remora_flags test_flags doctest::doctest)
 if(REMORA_PRECOMPILE)
@@ -110,8 +111,10 @@ function(remora_c_program name source)
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/support)
 endfunction()
 remora_c_program(c_api_cases support/c_api_cases.c remora::service)
-remora_c_program(double_relinked examples/double_ei.c remora::relink)
-remora_c_program(ei_check_relinked support/ei_check.c remora::relink)
+if(TARGET remora::relink)
+  remora_c_program(double_relinked examples/double_ei.c remora::relink)
+  remora_c_program(ei_check_relinked support/ei_check.c remora::relink)
+endif()
 remora_c_program(ei_check support/ei_check.c remora::ei)
 target_compile_options(ei_check PRIVATE -pthread)
 

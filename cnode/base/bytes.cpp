@@ -1,10 +1,10 @@
 #include "base/bytes.hpp"
 
+#include "os/facilities.hpp"
+
 #include <algorithm>
 #include <cstdlib>
 #include <new>
-
-#include <sys/mman.h>
 
 namespace remora::base {
 
@@ -28,7 +28,7 @@ block* grow_huge(block* old, std::size_t capacity) {
   std::size_t const size = (sizeof(block) + capacity + huge_page - 1) / huge_page * huge_page;
   void* const memory = std::aligned_alloc(huge_page, size);
   check_allocated(memory);
-  madvise(memory, size, MADV_HUGEPAGE); // a wish: where it is refused the pages are small
+  os::prefer_huge_pages(memory, size);
   auto* const grown = new (memory) block;
   if (old != nullptr) {
     grown->size = old->size;

@@ -1,12 +1,12 @@
 #include "c_api/call.hpp"
 
 #include "io/clock.hpp"
+#include "os/completion.hpp"
 
 #include <algorithm>
 #include <cerrno>
 #include <climits>
 #include <poll.h>
-#include <semaphore.h>
 #include <system_error>
 
 namespace remora::c_api {
@@ -16,9 +16,8 @@ namespace {
 class pending_call {
 public:
   pending_call(remora_node& node, node_call const& call) : node_(node) {
-    sem_init(&ended_, 0, 0);
     // The signal comes with the end of the function, so also if it never runs or its process is killed.
-    std::shared_ptr<sem_t> signal(&ended_, sem_post);
+    std::shared_ptr<os::completion> signal(&ended_, [](os::completion* ended) { ended->signal(); });
     (void)node.service.post(
         [this, &call, signal = std::move(signal)](node::self me) { return run(me, call); });
   }
@@ -31,7 +30,6 @@ public:
           [process = process_](node::self me) { me.exit_other(*process, etf::make(etf::am("kill"))); });
       wait();
     }
-    sem_destroy(&ended_);
   }
 
   int result() {
@@ -52,12 +50,13 @@ private:
   }
 
   void wait() {
-    while (!has_ended_) has_ended_ = sem_wait(&ended_) == 0;
+    ended_.wait();
+    has_ended_ = true;
   }
 
   remora_node& node_;
   std::shared_ptr<etf::pid> process_ = std::make_shared<etf::pid>();
-  sem_t ended_{};
+  os::completion ended_;
   bool has_ended_ = false;
   std::optional<int> result_;
   std::exception_ptr error_;

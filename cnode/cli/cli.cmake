@@ -17,6 +17,7 @@ elseif(REMORA_SANITIZE)
   set(optimise -O0)
 endif()
 target_compile_options(remora_cli PRIVATE ${optimise})
+remora_follows_posix_option(remora_cli)
 target_link_libraries(remora_cli
   PUBLIC remora $<BUILD_INTERFACE:CLI11::CLI11>
   PRIVATE $<BUILD_INTERFACE:remora_flags> OpenSSL::SSL)

@@ -6,13 +6,15 @@
 #include "cli/output.hpp"
 #include "cli/run.hpp"
 #include "io/process.hpp"
+#include "os/facilities.hpp"
 #include "otp/batched_calls.hpp"
 
 #include <CLI/CLI.hpp>
 
 #include <algorithm>
+#include <cerrno>
 #include <filesystem>
-#include <sys/prctl.h>
+#include <system_error>
 #include <thread>
 #include <unistd.h>
 
@@ -43,7 +45,9 @@ int serve(cli::settings const& settings, std::function<void(runtime&)> const& pr
     prepare_checked(node, prepare);
   };
   if (settings.lifeline.empty()) return cli::run(settings, prepare_service);
-  ::prctl(PR_SET_PDEATHSIG, SIGCONT); // A stopped process would not notice the end of its VM.
+  if (!os::continue_when_orphaned())
+    cli::complain("if this service is paused when its VM ends, it will not exit: " +
+                  std::generic_category().message(errno));
   io::exit_after_stdin_closes(service_exit_time, cli::exit_failed);
   return cli::run(settings, prepare_service, limit_exit_time);
 }

@@ -1,5 +1,6 @@
 #include "etf/atom.hpp"
 
+#include "base/hash_seed.hpp"
 #include "base/utf8.hpp"
 #include "etf/invalid_term.hpp"
 #include "etf/reader.hpp"
@@ -13,7 +14,7 @@
 namespace remora::etf {
 
 atom::rep::rep(std::string_view text)
-    : head(text.size() <= 255 ? 2 : 3), hash(hash_of(text)), node(is_node_name(text)),
+    : head(text.size() <= 255 ? 2 : 3), hash(base::lasting_hash(text)), node(is_node_name(text)),
       valid(is_atom_text(base::as_bytes(text))) {
   if (text.size() > atom_bytes_max) throw invalid_term(std::string(describe(term_error::atom_too_long)));
   encoded.reserve(head + text.size());

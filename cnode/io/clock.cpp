@@ -1,38 +1,25 @@
 #include "io/clock.hpp"
 
 #include "base/check.hpp"
-#include "base/keyed_hash.hpp"
+#include "base/hash_seed.hpp"
+#include "os/system.hpp"
 
 #include <algorithm>
-#include <ctime>
-#include <sys/random.h>
 
 namespace remora::io {
 
 namespace {
 
-void draw(void* into, std::size_t bytes) {
-  base::check(getrandom(into, bytes, 0) == static_cast<ssize_t>(bytes), "the system gives random numbers");
-}
-
 // Before main(), and before all other objects of the program: an atom that was made earlier would have
 // another hash.
 struct hash_numbers {
-  hash_numbers() {
-    base::detail::hash_numbers random;
-    draw(random.data(), sizeof random);
-    base::set_hash_numbers(random);
-  }
+  hash_numbers() { base::seed_hashes(); }
 };
 [[gnu::init_priority(101)]] hash_numbers const drawn;
 
 } // namespace
 
-base::time_point now() {
-  ::timespec t{};
-  ::clock_gettime(CLOCK_BOOTTIME, &t);
-  return base::time_point(std::chrono::seconds(t.tv_sec) + std::chrono::nanoseconds(t.tv_nsec));
-}
+base::time_point now() { return base::time_point(os::time_since_boot()); }
 
 // The steady clock is read last, so that a timer never fires early.
 std::chrono::steady_clock::time_point to_steady(base::time_point t) {
@@ -46,7 +33,7 @@ std::chrono::steady_clock::time_point to_steady(base::time_point t) {
 // waits before it serves.
 std::uint64_t entropy() {
   std::uint64_t value = 0;
-  draw(&value, sizeof value);
+  base::check(os::fill_random(&value, sizeof value), "the system gives random numbers");
   return value;
 }
 

@@ -1,11 +1,9 @@
 #include "io/cork.hpp"
 
 #include "io/process.hpp"
+#include "os/facilities.hpp"
 
 #include <chrono>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
-#include <sys/socket.h>
 #include <system_error>
 
 namespace remora::io {
@@ -13,10 +11,6 @@ namespace remora::io {
 namespace {
 
 constexpr auto cork_time_max = std::chrono::microseconds(500);
-
-void set_tcp_flag(int socket, int flag, int value) {
-  ::setsockopt(socket, IPPROTO_TCP, flag, &value, sizeof value);
-}
 
 } // namespace
 
@@ -34,8 +28,8 @@ void cork::before_write(int socket) {
   if (socket != socket_) {
     release();
     socket_ = socket;
-  } else if (!is_corked_ && start_pusher()) {
-    set_tcp_flag(socket_, TCP_CORK, 1);
+  } else if (!is_corked_ && os::can_cork() && start_pusher()) {
+    os::set_cork(socket_, true);
     std::lock_guard const hold(lock_);
     is_corked_ = true;
     changed_.notify_one();
@@ -44,7 +38,7 @@ void cork::before_write(int socket) {
 
 void cork::release() {
   if (is_corked_) {
-    set_tcp_flag(socket_, TCP_CORK, 0);
+    os::set_cork(socket_, false);
     std::lock_guard const hold(lock_);
     is_corked_ = false;
   }
@@ -70,7 +64,7 @@ void cork::push_while_corked() {
     hold.unlock();
     std::this_thread::sleep_for(cork_time_max);
     hold.lock();
-    if (is_corked_) set_tcp_flag(socket_, TCP_NODELAY, 1); // This flushes even a corked socket: tcp(7).
+    if (is_corked_) os::flush_corked(socket_);
   }
 }
 

@@ -1,7 +1,7 @@
 // Joins the writes that one step of the event loop makes to a socket, and delays none by more than half a millisecond.
 //
-// The bytes wait in the kernel (TCP_CORK). A thread can therefore push them out without touching the node, also while a
-// user's function blocks the node's thread.
+// The bytes wait in the kernel. A thread can therefore push them out without touching the node, also while a
+// user's function blocks the node's thread. On a system that cannot cork, each write leaves at once.
 #pragma once
 
 #include <condition_variable>

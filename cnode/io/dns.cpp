@@ -13,7 +13,6 @@
 #define CARES_NO_DEPRECATED // what c-ares 1.28 wants instead is not in the 1.18 of Debian 12
 #include <ares.h>
 #include <arpa/inet.h>
-#include <arpa/nameser.h>
 #include <array>
 #include <cstdlib>
 #include <functional>
@@ -312,8 +311,9 @@ private:
       if (status != ARES_SUCCESS) return report(s.id, status);
       found = queries_.emplace(s.id, query{this, s.id, s.kind, at}).first;
     }
-    int const type = s.kind == record::a ? ns_t_a : s.kind == record::aaaa ? ns_t_aaaa : ns_t_srv;
-    ares_query(found->second.at->get(), s.name.c_str(), ns_c_in, type, on_reply, &found->second);
+    constexpr int class_in = 1, type_a = 1, type_aaaa = 28, type_srv = 33; // RFC 1035, 3596 and 2782
+    int const type = s.kind == record::a ? type_a : s.kind == record::aaaa ? type_aaaa : type_srv;
+    ares_query(found->second.at->get(), s.name.c_str(), class_in, type, on_reply, &found->second);
   }
 
   static void on_reply(void* data, int status, int /*timeouts*/, unsigned char* bytes, int size) {

@@ -6,14 +6,13 @@
 #include "io/descriptor.hpp"
 #include "io/resolve.hpp"
 #include "io/sockets.hpp"
+#include "os/facilities.hpp"
+#include "os/system.hpp"
 
 #include <boost/asio/socket_base.hpp>
 
 #include <algorithm>
 #include <array>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
-#include <sys/socket.h>
 
 namespace remora::io {
 
@@ -38,16 +37,6 @@ std::vector<std::uint8_t> address_bytes(tcp::socket const& socket) {
   if (ec) return {}; // it is gone already
   auto const copy = [](auto const& bytes) { return std::vector<std::uint8_t>(bytes.begin(), bytes.end()); };
   return from.is_v4() ? copy(from.to_v4().to_bytes()) : copy(from.to_v6().to_bytes());
-}
-
-// TCP doubles its pauses, so a cut of 3.3 s would silence a connection for 6.6 s. Linux can limit them since 6.15. It then also
-// gives up sooner, unless it is told otherwise.
-void retransmit_each_second(int socket) {
-  constexpr int tcp_rto_max_ms = 44; // Older headers lack it.
-  constexpr int pause_ms = 1'000;
-  constexpr int give_up_ms = 924'600; // It is the kernel's usual time.
-  if (::setsockopt(socket, IPPROTO_TCP, tcp_rto_max_ms, &pause_ms, sizeof pause_ms) == 0)
-    ::setsockopt(socket, IPPROTO_TCP, TCP_USER_TIMEOUT, &give_up_ms, sizeof give_up_ms);
 }
 
 } // namespace
@@ -103,12 +92,7 @@ void driver::know_port(std::string node, std::uint16_t port, std::optional<asio:
 std::optional<base::duration> driver::round_trip(node::connection_id id) const {
   auto const found = sessions_.find(id);
   if (found == sessions_.end()) return std::nullopt;
-  tcp_info info{};
-  ::socklen_t size = sizeof info;
-  int const socket = found->second->stream.socket().native_handle();
-  if (::getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &size) != 0 || info.tcpi_rtt == 0)
-    return std::nullopt;
-  return std::chrono::microseconds(info.tcpi_rtt);
+  return os::round_trip(found->second->stream.socket().native_handle());
 }
 
 void driver::stop() {
@@ -273,7 +257,7 @@ driver::session_ptr driver::open(node::connection_id id, io::stream stream) {
   socket.non_blocking(true, ignored);
   socket.set_option(tcp::no_delay(true), ignored);
   socket.set_option(asio::socket_base::keep_alive(true), ignored);
-  retransmit_each_second(socket.native_handle());
+  os::retransmit_each_second(socket.native_handle());
   auto s = std::make_shared<session>(id, std::move(stream));
   sessions_.emplace(id, s);
   asio::co_spawn(context_, read_loop(s), rethrow);

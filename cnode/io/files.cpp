@@ -66,10 +66,4 @@ text_found read_text_file(std::string const& path, std::size_t bytes_max, readin
   return give_up(kind::too_large, fmt::format("{} is larger than {} bytes", path, bytes_max));
 }
 
-std::string read_proc_file(std::string const& path) {
-  constexpr std::size_t bytes_max = 256U << 20U; // It is enough for a table of a million sockets.
-  auto text = read_text_file(path, bytes_max);
-  return text ? std::move(*text) : std::string();
-}
-
 } // namespace remora::io

@@ -27,7 +27,4 @@ struct reading {
 base::result<std::string, file_problem> read_text_file(std::string const& path, std::size_t bytes_max,
                                                        reading const& how = {});
 
-// Empty if it cannot be read. A std::ifstream would open it without close-on-exec.
-std::string read_proc_file(std::string const& path);
-
 } // namespace remora::io

@@ -4,6 +4,7 @@
 #include "io/http.hpp"
 #include "io/resolve.hpp"
 #include "io/secret_file.hpp"
+#include "os/system.hpp"
 
 #include <boost/asio/ssl/context.hpp>
 #include <boost/beast/http/error.hpp>
@@ -19,8 +20,6 @@
 #include <chrono>
 #include <ctime>
 #include <memory>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <optional>
 #include <sys/socket.h>
 #include <utility>
@@ -252,9 +251,7 @@ namespace {
 void notice_silence(tcp::socket& socket) {
   error_code ignored;
   socket.set_option(asio::socket_base::keep_alive(true), ignored);
-  for (auto const& [what, value] :
-       {std::pair(TCP_KEEPIDLE, 30), std::pair(TCP_KEEPINTVL, 10), std::pair(TCP_KEEPCNT, 3)})
-    ::setsockopt(socket.native_handle(), IPPROTO_TCP, what, &value, sizeof value);
+  os::set_keepalive_times(socket.native_handle(), 30, 10, 3);
 }
 
 asio::awaitable<opened> open_watch(https_request const& request, worker& files, response_parser& parser) {

@@ -1,17 +1,8 @@
 #include "io/inbox.hpp"
 
-#include <cerrno>
-#include <sys/eventfd.h>
-#include <system_error>
-#include <unistd.h>
+#include <utility>
 
 namespace remora::io {
-
-inbox::inbox() : event_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
-  if (event_ < 0) throw std::system_error(errno, std::generic_category(), "eventfd");
-}
-
-inbox::~inbox() { ::close(event_); }
 
 bool inbox::is_full(std::function<void()> on_room) {
   std::lock_guard const hold(lock_);
@@ -56,11 +47,10 @@ std::optional<inbox::item> inbox::pop() {
 void inbox::update_descriptor() {
   bool const wanted = closed_ || !items_.empty();
   if (std::exchange(signalled_, wanted) == wanted) return;
-  eventfd_t count = 0;
   if (wanted)
-    ::eventfd_write(event_, 1);
+    ready_.raise();
   else
-    ::eventfd_read(event_, &count);
+    ready_.lower();
 }
 
 } // namespace remora::io

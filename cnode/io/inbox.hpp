@@ -2,6 +2,7 @@
 #pragma once
 
 #include "etf/term.hpp"
+#include "os/facilities.hpp"
 
 #include <deque>
 #include <functional>
@@ -20,12 +21,11 @@ public:
   static constexpr std::size_t items_max = 4096;
   static constexpr std::size_t bytes_max = 8U << 20U;
 
-  inbox(); // Throws std::system_error without a free descriptor.
-  inbox(inbox const&) = delete;
-  inbox& operator=(inbox const&) = delete;
-  ~inbox();
+  inbox() = default; // Throws std::system_error without a free descriptor.
 
-  int descriptor() const { return event_; } // Readable while it has items, and once it is closed.
+  int descriptor() const {
+    return ready_.descriptor();
+  } // Readable while it has items, and once it is closed.
   // If it is full, the sender waits until pop() has emptied half of it and calls `on_room`.
   bool is_full(std::function<void()> on_room);
   bool is_closed() const;
@@ -36,7 +36,7 @@ public:
 private:
   void update_descriptor();
 
-  int event_;
+  os::pollable_flag ready_;
   mutable std::mutex lock_; // of all that follows
   std::function<void()> on_room_;
   std::deque<item> items_;

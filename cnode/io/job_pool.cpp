@@ -1,20 +1,12 @@
 #include "io/job_pool.hpp"
 
-#include <sys/resource.h>
-#include <unistd.h>
+#include "os/system.hpp"
 
 namespace remora::io {
 
 namespace {
 
 thread_local std::stop_token running_job_token;
-
-// A saturated pool must not delay ticks and other calls. If this fails, the work is done all the same.
-void lower_own_priority() {
-  constexpr int by = 10;
-  auto const thread = static_cast<id_t>(::gettid());
-  (void)::setpriority(PRIO_PROCESS, thread, ::getpriority(PRIO_PROCESS, thread) + by);
-}
 
 } // namespace
 
@@ -60,7 +52,7 @@ void job_pool::cancel_all() {
 std::stop_token job_pool::current_stop_token() { return running_job_token; }
 
 void job_pool::serve(std::stop_token const& shutdown) {
-  lower_own_priority();
+  os::lower_thread_priority(); // A saturated pool must not delay ticks and other calls.
   std::unique_lock hold(lock_);
   while (has_work_.wait(hold, shutdown, [this] { return !queue_.empty(); })) {
     auto const next = std::move(queue_.front());

@@ -1,9 +1,10 @@
 #include "io/memory.hpp"
 
+#include "os/facilities.hpp"
+
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
-#include <malloc.h>
 #include <utility>
 
 namespace remora::io {
@@ -12,12 +13,6 @@ namespace {
 
 constexpr auto trim_period = std::chrono::seconds(2);
 constexpr std::uint64_t burst_bytes = 1U << 20U;
-
-void trim_heap() {
-#ifdef __GLIBC__
-  ::malloc_trim(0);
-#endif
-}
 
 } // namespace
 
@@ -33,7 +28,7 @@ asio::awaitable<void> trim_memory_after_bursts(node::counters const& counters) {
     auto const recent = total - std::exchange(total_before, total);
     peak = std::max(peak, recent);
     if (peak < burst_bytes || recent > peak / 10) continue;
-    trim_heap();
+    os::trim_heap();
     peak = 0;
   }
 }

@@ -1,5 +1,6 @@
 #include "io/multicast.hpp"
 #include "io/sockets.hpp"
+#include "os/system.hpp"
 
 #include <fmt/format.h>
 
@@ -44,7 +45,6 @@ std::optional<unsigned> interface_index(std::string const& wanted) {
   return found;
 }
 
-// Asio has no option that takes the index for IPv4.
 template <class Value>
 error_code set(int fd, int level, int name, Value const& value) {
   if (::setsockopt(fd, level, name, &value, sizeof value) == 0) return {};
@@ -52,12 +52,9 @@ error_code set(int fd, int level, int name, Value const& value) {
 }
 
 error_code join_v4(int fd, ip::address_v4 group, unsigned index, int ttl) {
-  ip_mreqn where{};
-  std::memcpy(&where.imr_multiaddr, group.to_bytes().data(), 4);
-  where.imr_ifindex = static_cast<int>(index);
-  error_code ec = set(fd, IPPROTO_IP, IP_ADD_MEMBERSHIP, where);
-  if (!ec && index != 0) ec = set(fd, IPPROTO_IP, IP_MULTICAST_IF, where);
-  if (!ec) ec = set(fd, IPPROTO_IP, IP_MULTICAST_TTL, ttl);
+  if (!os::join_ipv4_group(fd, {htonl(group.to_uint())}, index))
+    return {errno, boost::system::system_category()};
+  error_code ec = set(fd, IPPROTO_IP, IP_MULTICAST_TTL, ttl);
   if (!ec) ec = set(fd, IPPROTO_IP, IP_MULTICAST_LOOP, 1);
   return ec;
 }

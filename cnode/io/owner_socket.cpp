@@ -3,8 +3,9 @@
 #include "io/descriptor.hpp"
 
 #include "io/clock.hpp"
-#include "io/files.hpp"
 #include "io/sockets.hpp"
+#include "os/facilities.hpp"
+#include "os/system.hpp"
 
 #include <fmt/format.h>
 
@@ -12,13 +13,7 @@
 #include <cerrno>
 #include <charconv>
 #include <cstring>
-#include <functional>
 #include <poll.h>
-#include <set>
-#include <sstream>
-#include <string_view>
-#include <sys/socket.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 namespace remora::io {
@@ -30,38 +25,21 @@ using protocol = asio::local::stream_protocol;
 constexpr std::size_t token_chars = 32;
 constexpr int answer_ms = 1'000;
 
-// An abstract name begins with a zero and has at most 107 bytes; a node's may have more. The port alone tells apart
-// nodes of one address.
-std::string name_of(std::string const& node, std::uint16_t port) {
-  constexpr std::size_t name_max = sizeof(::sockaddr_un::sun_path) - 1;
-  return fmt::format("{}remora/{}/{}", '\0', port, node).substr(0, name_max);
-}
-
-// Negative: nobody has this name, and errno says why.
-int connect_to(std::string const& name) {
-  protocol::endpoint const to(name);
-  int const socket =
-      ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0); // or who does not accept keeps us
-  if (socket < 0 || ::connect(socket, to.data(), static_cast<::socklen_t>(to.size())) == 0) return socket;
-  int const why = errno;
-  ::close(socket);
-  errno = why;
-  return -1;
-}
+// A long name is cut, so the port comes first: it alone tells apart nodes of one address.
+std::string name_of(std::string const& node, std::uint16_t port) { return fmt::format("{}/{}", port, node); }
 
 // Whoever is at the other end is of our user, or root.
 bool is_of_ours(int socket) {
-  ::ucred who{};
-  ::socklen_t size = sizeof who;
-  return ::getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &who, &size) == 0 &&
-         (who.uid == ::geteuid() || who.uid == 0);
+  auto const user = os::peer_user(socket);
+  return user && (*user == ::geteuid() || *user == 0);
 }
 
 // Somebody else's socket may tell us anything; root may ask everybody.
 bool may_ask(int socket) { return ::geteuid() == 0 || is_of_ours(socket); }
 
 // 32 bytes always fit: nobody is waited for.
-asio::awaitable<void> serve(protocol::acceptor acceptor, std::string token) {
+asio::awaitable<void> serve(protocol::acceptor acceptor, [[maybe_unused]] os::name_claim claim,
+                            std::string token) {
   auto const executor = co_await asio::this_coro::executor;
   while (acceptor.is_open()) {
     protocol::socket socket(executor);
@@ -86,12 +64,13 @@ base::result<void, std::string> owner_socket::open(asio::io_context& context, st
   error_code ec;
   protocol::acceptor acceptor(context);
   ec = open_socket(acceptor, protocol());
-  if (!ec) acceptor.bind(protocol::endpoint(name_of(node, port)), ec);
+  auto claim = ec ? std::nullopt : os::bind_name(acceptor.native_handle(), name_of(node, port));
+  if (!ec && !claim) ec.assign(errno, boost::system::system_category());
   if (!ec) acceptor.listen(asio::socket_base::max_listen_connections, ec);
   if (ec)
     return {boost::system::in_place_error,
             fmt::format("the socket for its owner's programs cannot be opened: {}", ec.message())};
-  asio::co_spawn(context, serve(std::move(acceptor), std::move(token)), rethrow);
+  asio::co_spawn(context, serve(std::move(acceptor), std::move(*claim), std::move(token)), rethrow);
   return {boost::system::in_place_value};
 }
 
@@ -102,7 +81,7 @@ base::result<std::string, std::string> ask_owner_token(std::string const& node, 
         fmt::format("only the owner of {} may do this: {}; run it on its machine, as its user or as root",
                     node, why));
   };
-  descriptor const socket(connect_to(name_of(node, port)));
+  descriptor const socket(os::connect_to_name(name_of(node, port)));
   if (socket.number < 0) return failed(fmt::format("it has no socket here ({})", std::strerror(errno)));
   if (!may_ask(socket.number)) return failed("it runs as another user");
   std::string token;
@@ -118,21 +97,15 @@ base::result<std::string, std::string> ask_owner_token(std::string const& node, 
 }
 
 std::vector<node_here> nodes_here() {
-  constexpr std::string_view start = "@remora/"; // proc(5): an @ for the zero
-  std::set<std::string, std::less<>> names; // whoever is connected to a socket is listed under its name, too
-  std::istringstream in(read_proc_file("/proc/net/unix"));
-  for (std::string line; std::getline(in, line);)
-    if (auto const at = line.find(start); at != std::string::npos)
-      names.insert(line.substr(at + start.size()));
   std::vector<node_here> out;
-  for (auto const& name : names) {
+  for (auto const& name : os::bound_names()) {
     auto const slash = name.find('/');
     node_here one;
     if (slash == std::string::npos ||
         std::from_chars(name.data(), name.data() + slash, one.port).ptr != name.data() + slash)
       continue;
     one.node = name.substr(slash + 1);
-    descriptor const socket(connect_to(name_of(one.node, one.port)));
+    descriptor const socket(os::connect_to_name(name_of(one.node, one.port)));
     if (socket.number >= 0 && may_ask(socket.number)) out.push_back(std::move(one));
   }
   return out;

@@ -1,10 +1,7 @@
 // How a program of the same user on this machine proves to a node that it is its owner's: it asks a UNIX
 // socket of the node for the node's token, and the node gives it to processes of its own user and of root
-// alone, as the kernel names them (SO_PEERCRED, unix(7)). The token goes with a request to the door: {owner,
+// alone, as the kernel names them. The token goes with a request to the door: {owner,
 // Token, Request}. A command also shows a pass derived from it in its handshake (node/admission.hpp).
-//
-// The socket's name is abstract: no file stays behind, and a root that is read-only is no hindrance. It is
-// one of the network namespace, so `kubectl exec` and `docker exec` reach it.
 #pragma once
 
 #include "base/result.hpp"
@@ -31,7 +28,7 @@ base::result<std::string, std::string> ask_owner_token(std::string const& node, 
 
 std::string new_owner_token(); // 128 random bits as text
 
-// The nodes of this user on this machine; of everybody, for root. No epmd is asked. A name of more than 90 bytes is cut.
+// The nodes of this user on this machine; of everybody, for root. No epmd is asked. A name of more than 70 bytes may be cut.
 struct node_here {
   std::string node;
   std::uint16_t port = 0;

@@ -1,17 +1,13 @@
 #include "io/process.hpp"
 
-#include "io/files.hpp"
+#include "os/facilities.hpp"
+#include "os/system.hpp"
 
 #include <fmt/format.h>
 
 #include <cerrno>
 #include <cstring>
-#include <dirent.h>
 #include <fcntl.h>
-#include <memory>
-#include <poll.h>
-#include <sstream>
-#include <sys/prctl.h>
 #include <sys/resource.h>
 #include <thread>
 #include <unistd.h>
@@ -21,7 +17,7 @@ namespace remora::io {
 void keep_memory_private() {
   rlimit const none{.rlim_cur = 0, .rlim_max = 0};
   (void)::setrlimit(RLIMIT_CORE, &none); // lowering is always allowed
-  (void)::prctl(PR_SET_DUMPABLE, 0, 0, 0, 0);
+  os::deny_debuggers();
 }
 
 sigset_t block_signals() {
@@ -40,10 +36,7 @@ int duplicate_stdin() { return ::fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, STDERR_FIL
 void exit_after_stdin_closes(std::chrono::seconds grace, int status) {
   auto const before = block_signals();
   std::thread([input = duplicate_stdin(), grace, status] {
-    pollfd closed{.fd = input, .events = POLLRDHUP, .revents = 0};
-    while (::poll(&closed, 1, -1) < 0 && errno == EINTR) {
-    }
-    if ((closed.revents & (POLLHUP | POLLRDHUP)) == 0) return;
+    if (!os::await_hangup(input)) return;
     std::this_thread::sleep_for(grace);
     ::_exit(status);
   }).detach();
@@ -53,21 +46,14 @@ void exit_after_stdin_closes(std::chrono::seconds grace, int status) {
 std::string raise_descriptor_limit() {
   rlimit limit{};
   if (::getrlimit(RLIMIT_NOFILE, &limit) != 0) return fmt::format("getrlimit: {}", std::strerror(errno));
-  if (limit.rlim_cur == limit.rlim_max) return {};
-  auto const wanted = limit.rlim_max;
+  auto const wanted = os::descriptors_max(limit.rlim_max);
+  if (limit.rlim_cur >= wanted) return {};
   limit.rlim_cur = wanted;
   if (::setrlimit(RLIMIT_NOFILE, &limit) == 0) return {};
   return fmt::format("the limit of open files cannot be raised to {}: {}", wanted, std::strerror(errno));
 }
 
 namespace {
-
-std::uint64_t count_descriptors() {
-  std::unique_ptr<DIR, int (*)(DIR*)> const all(::opendir("/proc/self/fd"), ::closedir);
-  std::uint64_t count = 0;
-  while (all && ::readdir(all.get()) != nullptr) ++count;
-  return count < 3 ? 0 : count - 3; // `.`, `..`, and the folder itself
-}
 
 double seconds_of(timeval const& t) {
   return static_cast<double>(t.tv_sec) + static_cast<double>(t.tv_usec) / 1e6;
@@ -80,12 +66,10 @@ face::process_usage usage_now() {
   rusage used{};
   if (::getrusage(RUSAGE_SELF, &used) == 0)
     out.cpu_seconds = seconds_of(used.ru_utime) + seconds_of(used.ru_stime);
-  std::istringstream statm(read_proc_file("/proc/self/statm")); // in pages
-  statm >> out.virtual_bytes >> out.resident_bytes;
-  auto const page = static_cast<std::uint64_t>(::sysconf(_SC_PAGESIZE));
-  out.virtual_bytes *= page;
-  out.resident_bytes *= page;
-  out.descriptors = count_descriptors();
+  auto const memory = os::own_memory();
+  out.virtual_bytes = memory.virtual_bytes;
+  out.resident_bytes = memory.resident_bytes;
+  out.descriptors = os::count_descriptors();
   rlimit files{};
   if (::getrlimit(RLIMIT_NOFILE, &files) == 0) out.descriptors_max = files.rlim_cur;
   return out;

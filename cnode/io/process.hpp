@@ -10,8 +10,6 @@
 namespace remora::io {
 
 // Before it has a secret. No core file and nobody's debugger: both would have the cookie and all keys.
-// (PR_SET_DUMPABLE counts where cores go to a program, which the limit does not stop.) /proc/self stays readable to
-// the process itself.
 void keep_memory_private();
 
 // As many descriptors as the process may have: each connection is one, and systems begin with 1,024 for the

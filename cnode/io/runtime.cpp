@@ -15,6 +15,7 @@
 #include "io/resolve.hpp"
 #include "io/runtime_parts.hpp"
 #include "io/sockets.hpp"
+#include "os/system.hpp"
 
 #include <boost/asio/ip/v6_only.hpp>
 
@@ -24,7 +25,6 @@
 #include <algorithm>
 #include <csignal>
 #include <cstdio>
-#include <sstream>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -68,13 +68,7 @@ io::driver_options driver_options_of(runtime_options const& o) {
           .any_kind = o.app_nodes};
 }
 
-std::uint64_t resident_bytes() {
-  std::istringstream statm(io::read_proc_file("/proc/self/statm"));
-  std::uint64_t total = 0;
-  std::uint64_t resident = 0;
-  statm >> total >> resident;
-  return resident * static_cast<std::uint64_t>(sysconf(_SC_PAGESIZE));
-}
+std::uint64_t resident_bytes() { return os::own_memory().resident_bytes; }
 
 runtime_options with_epmd_port(runtime_options o) {
   o.epmd_port = io::epmd_port_of(o.epmd_port);

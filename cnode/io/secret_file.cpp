@@ -3,10 +3,12 @@
 #include <fmt/format.h>
 #include <openssl/crypto.h>
 
+#include <algorithm>
 #include <cstdlib>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
+#include <vector>
 
 namespace remora::io {
 
@@ -19,10 +21,16 @@ bool is_credential(std::string const& path) {
   return credentials != nullptr && *credentials == '/' && path.starts_with(std::string(credentials) + "/");
 }
 
+bool is_own_group(::gid_t group) {
+  std::vector<::gid_t> groups(static_cast<std::size_t>(std::max(::getgroups(0, nullptr), 0)));
+  if (::getgroups(static_cast<int>(groups.size()), groups.data()) < 0) groups.clear();
+  return group == ::getegid() || std::find(groups.begin(), groups.end(), group) != groups.end();
+}
+
 // Under fsGroup, Kubernetes mounts a Secret read-only, with mode 0440 and a group that it adds to the pod's processes.
 // Root's own group is what any file of root gets, so it shows no such intent unless the mount is read-only.
 bool is_shared_on_purpose(struct stat const& info, std::string const& path) {
-  if (info.st_gid != ::getegid() && ::group_member(info.st_gid) == 0) return false;
+  if (!is_own_group(info.st_gid)) return false;
   struct statvfs mount {};
   return (info.st_uid == 0 && info.st_gid != 0) ||
          (::statvfs(path.c_str(), &mount) == 0 && (mount.f_flag & ST_RDONLY) != 0);

@@ -1,11 +1,11 @@
 // Sockets that child programs do not inherit. Asio's own open(), connect() and accept() create them without
-// close-on-exec, and setting the flag afterwards would race with a fork on another thread.
+// close-on-exec.
 #pragma once
 
 #include "io/asio.hpp"
+#include "os/facilities.hpp"
 
 #include <cerrno>
-#include <sys/socket.h>
 #include <unistd.h>
 
 namespace remora::io {
@@ -23,7 +23,7 @@ error_code adopt_socket(Socket& socket, typename Socket::protocol_type const& pr
 template <class Socket>
 error_code open_socket(Socket& socket, typename Socket::protocol_type const& protocol) {
   return adopt_socket(socket, protocol,
-                      ::socket(protocol.family(), protocol.type() | SOCK_CLOEXEC, protocol.protocol()));
+                      os::open_socket(protocol.family(), protocol.type(), protocol.protocol()));
 }
 
 template <class Acceptor, class Socket>
@@ -34,7 +34,7 @@ asio::awaitable<error_code> accept_socket(Acceptor& acceptor, Socket& socket) {
   while (!ec || ec == asio::error::would_block || ec == asio::error::connection_aborted) {
     auto const [failed] = co_await acceptor.async_wait(Acceptor::wait_read, as_result);
     if (failed) co_return failed;
-    ec = adopt_socket(socket, protocol, ::accept4(acceptor.native_handle(), nullptr, nullptr, SOCK_CLOEXEC));
+    ec = adopt_socket(socket, protocol, os::accept_socket(acceptor.native_handle()));
     if (!ec) break;
   }
   co_return ec;

@@ -1,6 +1,7 @@
 #include "io/state_file.hpp"
 
 #include "io/files.hpp"
+#include "os/system.hpp"
 
 #include <fmt/format.h>
 
@@ -32,7 +33,7 @@ std::optional<std::string> write_all(int fd, std::string const& bytes, std::stri
     if (count < 0) return problem("write", path);
     written += static_cast<std::size_t>(count);
   }
-  if (::fsync(fd) != 0) return problem("sync", path);
+  if (!os::sync_to_disk(fd)) return problem("sync", path);
   return std::nullopt;
 }
 
@@ -40,7 +41,7 @@ std::optional<std::string> sync_folder(std::string const& dir) {
   int const fd = ::open(dir.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   if (fd < 0) return problem("open", dir);
   std::optional<std::string> out;
-  if (::fsync(fd) != 0) out = problem("sync", dir);
+  if (!os::sync_to_disk(fd)) out = problem("sync", dir);
   ::close(fd);
   return out;
 }

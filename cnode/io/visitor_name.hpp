@@ -4,8 +4,10 @@
 #pragma once
 
 #include "io/descriptor.hpp"
+#include "os/facilities.hpp"
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -18,7 +20,8 @@ public:
 
 private:
   std::string text_;
-  std::unique_ptr<descriptor> held_; // an abstract socket has the number, as long as the name is in use
+  std::unique_ptr<descriptor> held_; // a local socket has the number, as long as the name is in use
+  std::optional<os::name_claim> claim_;
 };
 
 } // namespace remora::io

@@ -1,16 +1,18 @@
 #include "io/watch.hpp"
 
 #include "io/descriptor.hpp"
+#include "os/facilities.hpp"
 
 #include <boost/asio/posix/stream_descriptor.hpp>
 
 #include <array>
-#include <cstring>
+#include <cerrno>
 #include <fcntl.h>
+#include <filesystem>
 #include <set>
 #include <string_view>
-#include <sys/inotify.h>
 #include <sys/stat.h>
+#include <tuple>
 #include <unistd.h>
 #include <utility>
 
@@ -19,34 +21,44 @@ namespace remora::io {
 namespace {
 constexpr auto gather = std::chrono::milliseconds(20); // a change is often several events
 constexpr auto look_again = std::chrono::seconds(1);   // for a folder that is not there
-constexpr std::uint32_t wanted = IN_CLOSE_WRITE | IN_CREATE | IN_MOVED_TO | IN_MOVED_FROM | IN_DELETE |
-                                 IN_DELETE_SELF | IN_MOVE_SELF | IN_ONLYDIR;
 constexpr std::string_view exchanged_link = "..data";
+constexpr auto compare_period = std::chrono::milliseconds(200);
+constexpr int unsettled_periods_max = 5; // A file that keeps changing is reported all the same.
+
+auto stamp_of(std::string const& path) {
+  struct stat info {};
+  (void)::stat(path.c_str(), &info);
+  std::error_code missing;
+  return std::tuple(info.st_ino, info.st_size, info.st_ctime,
+                    std::filesystem::last_write_time(path, missing));
+}
 } // namespace
 
 class file_watch::state : public std::enable_shared_from_this<state> {
 public:
   state(asio::any_io_executor const& executor, worker& files, std::string const& path,
         std::function<void()> changed)
-      : files_(files), inotify_(executor), pause_(executor), changed_(std::move(changed)) {
+      : files_(files), events_(executor), pause_(executor), changed_(std::move(changed)) {
     auto const slash = path.rfind('/');
     folder_ = slash == std::string::npos ? "." : slash == 0 ? "/" : path.substr(0, slash);
     name_ = slash == std::string::npos ? path : path.substr(slash + 1);
   }
 
-  void start() { asio::co_spawn(inotify_.get_executor(), run(shared_from_this()), rethrow); }
+  void start() { asio::co_spawn(events_.get_executor(), run(shared_from_this()), rethrow); }
   void stop() {
     changed_ = {};
     pause_.cancel();
     error_code ignored;
-    inotify_.close(ignored);
+    events_.close(ignored);
   }
 
 private:
   asio::awaitable<void> run(std::shared_ptr<state> /*keeps this alive*/) {
     bool missed = false; // what happened while nobody looked is unknown
     while (changed_) {
-      bool const opened = co_await open();
+      int const fd = os::open_directory_events();
+      if (fd < 0 && errno == ENOSYS) co_return co_await compare_periodically();
+      bool const opened = co_await open(fd);
       if (!changed_) co_return;
       if (!opened) {
         missed = true;
@@ -57,30 +69,42 @@ private:
       co_await follow();
       missed = true;
       error_code ignored;
-      inotify_.close(ignored);
+      events_.close(ignored);
     }
   }
 
-  asio::awaitable<bool> open() {
-    int const fd = ::inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+  // Nothing shows when a writer has finished, so a change counts once the file has stayed the same for a period.
+  asio::awaitable<void> compare_periodically() {
+    auto const look = [path = folder_ + "/" + name_] { return stamp_of(path); };
+    auto before = co_await files_.run(folder_, look);
+    int unsettled = 0;
+    while (changed_) {
+      co_await sleep(compare_period);
+      if (!changed_) co_return;
+      auto const stamp = co_await files_.run(folder_, look);
+      bool const differs = std::exchange(before, stamp) != stamp;
+      if (differs && ++unsettled < unsettled_periods_max) continue;
+      if (std::exchange(unsettled, 0) > 0) tell();
+    }
+  }
+
+  asio::awaitable<bool> open(int fd) {
     if (fd < 0) co_return false;
     error_code ec;
-    inotify_.assign(fd, ec);
+    events_.assign(fd, ec);
     // A descriptor of its own: this one may be closed, and its number be another's, before that is over.
     auto const own = std::make_shared<descriptor>(::fcntl(fd, F_DUPFD_CLOEXEC, 0));
-    auto const add = [own, folder = folder_] {
-      return ::inotify_add_watch(own->number, folder.c_str(), wanted) >= 0;
-    };
+    auto const add = [own, folder = folder_] { return os::watch_directory(own->number, folder); };
     bool const added = co_await files_.run(folder_, add);
     if (added && !ec) co_return true;
-    inotify_.close(ec);
+    events_.close(ec);
     co_return false;
   }
 
   // Until the folder goes.
   asio::awaitable<void> follow() {
     while (changed_) {
-      auto [ec, count] = co_await inotify_.async_read_some(asio::buffer(room_), as_result);
+      auto [ec, count] = co_await events_.async_read_some(asio::buffer(room_), as_result);
       if (ec || !changed_) co_return;
       auto const [changed, created, gone] = read(count);
       bool ours = changed;
@@ -106,17 +130,12 @@ private:
   };
   seen read(std::size_t count) const {
     seen out;
-    for (std::size_t at = 0; at + sizeof(inotify_event) <= count;) {
-      inotify_event e{};
-      std::memcpy(&e, room_.data() + at, sizeof e);
-      char const* const name = room_.data() + at + sizeof e;
-      std::string_view const text(name, e.len > 0 ? ::strnlen(name, e.len) : 0);
-      bool const named = text == name_ || text == exchanged_link;
-      bool const created = named && (e.mask & IN_CREATE) != 0;
-      if (created) out.created.emplace(text);
-      out.ours = out.ours || (named && !created) || (e.mask & IN_Q_OVERFLOW) != 0;
-      out.gone = out.gone || (e.mask & (IN_DELETE_SELF | IN_MOVE_SELF | IN_IGNORED | IN_UNMOUNT)) != 0;
-      at += sizeof e + e.len;
+    using kind = os::directory_event::kind;
+    for (auto const& [what, name] : os::parse_directory_events({room_.data(), count})) {
+      bool const named = name == name_ || name == exchanged_link;
+      if (named && what == kind::created) out.created.insert(name);
+      out.ours = out.ours || (named && what == kind::changed) || what == kind::overflow;
+      out.gone = out.gone || what == kind::directory_gone;
     }
     return out;
   }
@@ -140,9 +159,9 @@ private:
   bool rest() {
     bool gone = false;
     error_code ec;
-    while (inotify_.is_open()) {
-      inotify_.non_blocking(true, ec);
-      auto const count = inotify_.read_some(asio::buffer(room_), ec);
+    while (events_.is_open()) {
+      events_.non_blocking(true, ec);
+      auto const count = events_.read_some(asio::buffer(room_), ec);
       if (ec) break;
       gone = gone || read(count).gone;
     }
@@ -155,12 +174,12 @@ private:
   }
 
   worker& files_;
-  asio::posix::stream_descriptor inotify_;
+  asio::posix::stream_descriptor events_;
   asio::steady_timer pause_;
   std::function<void()> changed_;
   std::string folder_;
   std::string name_;
-  alignas(inotify_event) std::array<char, 16U << 10U> room_{};
+  std::array<char, 16U << 10U> room_{};
 };
 
 file_watch::file_watch(asio::any_io_executor executor, worker& files, std::string const& path,

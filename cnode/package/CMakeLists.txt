@@ -25,7 +25,12 @@ install(DIRECTORY ${PROJECT_SOURCE_DIR}/test/examples/ DESTINATION ${CMAKE_INSTA
 
 # The rooms below the command line; remora.hpp is the door.
 install(TARGETS remora EXPORT remora-targets ARCHIVE)
-set(service_libraries remora_cli remora_ei)
+set(service_libraries remora_cli)
+set(pkg_configs remora.pc)
+if(TARGET remora_ei)
+  list(APPEND service_libraries remora_ei)
+  list(APPEND pkg_configs remora-ei.pc)
+endif()
 install(TARGETS ${service_libraries} EXPORT remora-service-targets ARCHIVE)
 add_custom_target(installable DEPENDS remora_program remora ${service_libraries})
 install(CODE "cmake_path(ABSOLUTE_PATH CMAKE_INSTALL_PREFIX OUTPUT_VARIABLE prefix)
@@ -39,10 +44,10 @@ install(EXPORT remora-service-targets NAMESPACE remora:: DESTINATION ${cmake_dir
 # Paths are relative to the file, because the prefix is given at installation.
 cmake_path(RELATIVE_PATH CMAKE_INSTALL_FULL_INCLUDEDIR BASE_DIRECTORY ${CMAKE_INSTALL_FULL_LIBDIR}/pkgconfig
   OUTPUT_VARIABLE to_headers)
-configure_file(remora.pc.in remora.pc @ONLY)
-configure_file(remora-ei.pc.in remora-ei.pc @ONLY)
-install(FILES ${CMAKE_CURRENT_BINARY_DIR}/remora.pc ${CMAKE_CURRENT_BINARY_DIR}/remora-ei.pc
-  DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig)
+foreach(file ${pkg_configs})
+  configure_file(${file}.in ${file} @ONLY)
+  install(FILES ${CMAKE_CURRENT_BINARY_DIR}/${file} DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig)
+endforeach()
 # Releases only add, so a project that asks for an earlier version gets this one.
 write_basic_package_version_file(remora-config-version.cmake COMPATIBILITY SameMajorVersion)
 install(FILES remora-config.cmake ei.cmake cares.cmake ${CMAKE_CURRENT_BINARY_DIR}/remora-config-version.cmake DESTINATION ${cmake_dir})

@@ -6,6 +6,13 @@ macro(remora_require target description)
   endif()
 endmacro()
 
+if(CMAKE_HOST_APPLE)
+  execute_process(COMMAND brew --prefix OUTPUT_VARIABLE homebrew OUTPUT_STRIP_TRAILING_WHITESPACE ERROR_QUIET)
+  if(homebrew)
+    list(APPEND CMAKE_PREFIX_PATH ${homebrew} ${homebrew}/opt/openssl@3)
+  endif()
+endif()
+
 find_package(Threads REQUIRED)
 find_package(Boost 1.81 QUIET)
 foreach(package fmt OpenSSL CLI11 spdlog tomlplusplus)
@@ -27,6 +34,16 @@ endif()
 if(REMORA_TESTS OR REMORA_FUZZ)
   find_package(doctest QUIET)
   remora_require(doctest::doctest "doctest (doctest-dev), or set REMORA_TESTS=OFF")
+endif()
+
+if(APPLE)
+  include(CheckCXXSourceCompiles)
+  check_cxx_source_compiles("#include <charconv>\n#include <thread>
+    int main(int, char** text) { std::jthread thread; double number; std::from_chars(*text, *text, number); }" REMORA_HAS_LIBCXX_20)
+  if(NOT REMORA_HAS_LIBCXX_20)
+    unset(REMORA_HAS_LIBCXX_20 CACHE) # The next run may have a newer compiler.
+    string(APPEND missing "  libc++ 20 or later, as in macOS 26 with Xcode 26, for std::jthread and std::from_chars\n")
+  endif()
 endif()
 
 if(missing)

@@ -6,6 +6,7 @@ set_target_properties(remora_ei PROPERTIES EXPORT_NAME relink)
 remora_whole_rooms(remora_ei "/(relink)/[a-z_]+\\.cpp$")
 target_include_directories(remora_ei BEFORE PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
 target_compile_options(remora_ei PUBLIC -pthread) # libei.a has an erl_errno for each thread.
+remora_follows_posix_option(remora_ei)
 target_link_libraries(remora_ei PUBLIC remora_cli PRIVATE $<BUILD_INTERFACE:remora_flags>)
 
 # The linker redirects these functions to functions.cpp and transfer.cpp, wherever -lei stands on the command line.

@@ -2,7 +2,7 @@
 // one include path. This reads the #include lines instead, and the few words that only the outer rooms may
 // use.
 //
-//   base <- etf <- dist <- node <- hosts <- door <- face <- io <- cli, main
+//   os <- base <- etf <- dist <- node <- hosts <- door <- face <- io <- cli, main
 //   node <- otp <- door
 #include "unit/checkout.hpp"
 
@@ -31,7 +31,8 @@ struct room {
   std::vector<std::string_view> sees;
 };
 std::vector<room> const rooms = {
-    {"base", {}},
+    {"os", {}},
+    {"base", {"os"}},
     {"etf", {"base"}},
     {"dist", {"base", "etf"}},
     {"swim", {"base"}},
@@ -52,11 +53,11 @@ std::vector<room> const rooms = {
       "hosts", "door"}},
     {"io",
      {"base", "etf", "dist", "swim", "raft", "discovery", "global", "pg", "scope", "shard", "node", "otp",
-      "hosts", "door", "face"}},
+      "hosts", "door", "face", "os"}},
     {"cli",
      {"base", "etf", "dist", "swim", "raft", "discovery", "global", "pg", "scope", "shard", "node", "otp",
-      "hosts", "door", "face", "io"}},
-    {"c_api", {"base", "etf", "dist", "node", "io", "cli"}},
+      "hosts", "door", "face", "io", "os"}},
+    {"c_api", {"base", "etf", "dist", "node", "io", "cli", "os"}},
     {"relink", {"base", "etf", "node", "io", "cli", "c_api"}},
 };
 
@@ -65,7 +66,8 @@ struct source {
   std::string room; // empty: a file of cnode/ itself, which may see all
   std::vector<std::string> lines;
   bool outer() const {
-    return room.empty() || room == "io" || room == "cli" || room == "c_api" || room == "relink";
+    return room.empty() || room == "os" || room == "io" || room == "cli" || room == "c_api" ||
+           room == "relink";
   }
 };
 
@@ -149,10 +151,9 @@ TEST_CASE("only io and cli see sockets, files, clocks and threads") {
   static constexpr std::array<std::string_view, 11> outside = {
       "fstream", "thread", "mutex", "condition_variable", "future", "atomic", "iostream", "filesystem",
       "csignal", "ctime",  "random"};
-  // Of C's headers only libraries that compute; and two that neither wait nor look around.
+  // Of C's headers only libraries that compute; and one that neither waits nor looks around.
   static constexpr std::array<std::string_view, 2> computing = {"fmt/", "openssl/"};
   static std::map<std::string_view, std::string_view> const exceptions = {
-      {"sys/mman.h", "base/bytes.cpp"},     // memory in huge pages
       {"arpa/inet.h", "base/address.cpp"}}; // addresses as text
   auto const allowed = [&](std::string const& path, std::string_view file) {
     if (!file.ends_with(".h")) return std::find(outside.begin(), outside.end(), file) == outside.end();
@@ -175,6 +176,35 @@ TEST_CASE("only io and cli see sockets, files, clocks and threads") {
       if (std::any_of(words.begin(), words.end(),
                       [&](auto word) { return has_word(without_comment(line), word); }))
         FAIL_CHECK(s.path, ": ", line);
+  }
+}
+
+// Relinking and the static program exist only for Linux.
+TEST_CASE("only os uses what POSIX lacks, or asks which system this is") {
+  std::set<std::string_view> const portable_headers = {
+      "ares.h",     "arpa/inet.h",   "ei.h",         "fcntl.h",        "ifaddrs.h",
+      "net/if.h",   "netdb.h",       "netinet/in.h", "poll.h",         "pthread.h",
+      "pwd.h",      "strings.h",     "sys/ioctl.h",  "sys/resource.h", "sys/socket.h",
+      "sys/stat.h", "sys/statvfs.h", "sys/types.h",  "sys/un.h",       "unistd.h"};
+  std::set<std::string_view> const libraries = {"fmt", "openssl", "spdlog", "toml++"};
+  // The portable headers declare these on some systems, or they need no header.
+  std::vector<std::string_view> const forbidden = {
+      "\"/proc",     "\"/sys/",      "__linux",       "__APPLE__",  "__GLIBC__",      "_np(",
+      "accept4",     "pipe2",        "dup3",          "gettid",     "getrandom",      "group_member",
+      "getpeereid",  "fsync(",       "syscall(",      "ip_mreqn",   "CLOCK_BOOTTIME", "POLLRDHUP",
+      "SO_PEERCRED", "SOCK_CLOEXEC", "SOCK_NONBLOCK", "IPPROTO_TCP"};
+  for (auto const& s : sources()) {
+    if (s.room == "os" || s.room == "relink" || s.path == "static.cpp") continue;
+    for (auto const& file : includes(s, '<', '>'))
+      if (file.ends_with(".h") && !portable_headers.contains(file) &&
+          !libraries.contains(file.substr(0, file.find('/'))))
+        FAIL_CHECK(s.path, " includes ", file);
+    for (auto const& line : s.lines) {
+      auto const has = [code = without_comment(line)](auto text) { return code.find(text) != code.npos; };
+      bool const is_condition = (line.starts_with("#if") || line.starts_with("#elif")) && !has("ARES_");
+      if (is_condition || std::any_of(forbidden.begin(), forbidden.end(), has))
+        FAIL_CHECK(s.path, ": ", line);
+    }
   }
 }
 

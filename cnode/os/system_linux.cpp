@@ -1,0 +1,164 @@
+#ifdef __linux__
+#include "os/proc_file.hpp"
+#include "os/socket_calls.hpp"
+#include "os/system.hpp"
+
+#include <array>
+#include <charconv>
+#include <cstring>
+#include <ctime>
+#include <dirent.h>
+#include <linux/inet_diag.h>
+#include <linux/netlink.h>
+#include <linux/sock_diag.h>
+#include <memory>
+#include <netinet/tcp.h>
+#include <sstream>
+#include <sys/prctl.h>
+#include <sys/random.h>
+#include <sys/resource.h>
+
+namespace remora::os {
+
+namespace {
+
+// The kernel answers what it has at once: nothing here waits.
+bool ask_kernel(int socket, unsigned char family, users_by_port& into) {
+  struct {
+    ::nlmsghdr head;
+    ::inet_diag_req_v2 what;
+  } question{};
+  question.head.nlmsg_len = sizeof question;
+  question.head.nlmsg_type = SOCK_DIAG_BY_FAMILY;
+  question.head.nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP;
+  question.what.sdiag_family = family;
+  question.what.sdiag_protocol = IPPROTO_TCP;
+  question.what.idiag_states = 1U << TCP_LISTEN;
+  if (::send(socket, &question, sizeof question, 0) != sizeof question) return false;
+  std::array<char, 32'768> part{};
+  while (true) {
+    auto const count = ::recv(socket, part.data(), part.size(), 0);
+    if (count < 0 && errno == EINTR) continue;
+    if (count <= 0) return false;
+    auto const size = static_cast<std::size_t>(count);
+    for (std::size_t at = 0; at + NLMSG_HDRLEN <= size;) { // as NLMSG_NEXT goes
+      ::nlmsghdr head{};
+      std::memcpy(&head, part.data() + at, sizeof head);
+      if (head.nlmsg_type == NLMSG_DONE) return true;
+      bool const whole =
+          head.nlmsg_len >= NLMSG_HDRLEN + sizeof(::inet_diag_msg) && head.nlmsg_len <= size - at;
+      if (head.nlmsg_type == NLMSG_ERROR || !whole) return false;
+      ::inet_diag_msg one{};
+      std::memcpy(&one, part.data() + at + NLMSG_HDRLEN, sizeof one);
+      into[ntohs(one.id.idiag_sport)].insert(one.idiag_uid);
+      at += NLMSG_ALIGN(head.nlmsg_len);
+    }
+  }
+}
+
+bool by_netlink(users_by_port& into) {
+  descriptor const socket(::socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_SOCK_DIAG));
+  return socket.number >= 0 && ask_kernel(socket.number, AF_INET, into) &&
+         ask_kernel(socket.number, AF_INET6, into);
+}
+
+// sl local_address rem_address st tx_queue:rx_queue tr:tm->when retrnsmt uid ..
+bool by_proc(char const* path, users_by_port& into) {
+  std::istringstream in(read_proc_file(path));
+  std::string line;
+  if (!std::getline(in, line)) return false;
+  while (std::getline(in, line)) {
+    std::istringstream words(line);
+    std::string number, local, remote, state, queues, timer, again;
+    ::uid_t user = 0;
+    if (!(words >> number >> local >> remote >> state >> queues >> timer >> again >> user)) return false;
+    auto const colon = local.find(':');
+    std::uint16_t port = 0;
+    if (colon == std::string::npos ||
+        std::from_chars(local.data() + colon + 1, local.data() + local.size(), port, 16).ec != std::errc())
+      return false;
+    if (state == "0A") into[port].insert(user); // TCP_LISTEN
+  }
+  return true;
+}
+
+} // namespace
+
+std::chrono::nanoseconds time_since_boot() {
+  ::timespec time{};
+  ::clock_gettime(CLOCK_BOOTTIME, &time);
+  return std::chrono::seconds(time.tv_sec) + std::chrono::nanoseconds(time.tv_nsec);
+}
+
+bool fill_random(void* into, std::size_t bytes) { return ::getentropy(into, bytes) == 0; }
+
+bool sync_to_disk(int file) { return ::fsync(file) == 0; }
+
+memory_use own_memory() {
+  std::uint64_t pages = 0;
+  std::uint64_t resident_pages = 0;
+  std::istringstream(read_proc_file("/proc/self/statm")) >> pages >> resident_pages;
+  auto const page = static_cast<std::uint64_t>(::sysconf(_SC_PAGESIZE));
+  return {.virtual_bytes = pages * page, .resident_bytes = resident_pages * page};
+}
+
+std::uint64_t count_descriptors() {
+  std::unique_ptr<DIR, int (*)(DIR*)> const all(::opendir("/proc/self/fd"), ::closedir);
+  std::uint64_t count = 0;
+  while (all && ::readdir(all.get()) != nullptr) ++count;
+  return count < 3 ? 0 : count - 3; // `.`, `..`, and the folder itself
+}
+
+std::uint64_t descriptors_max(std::uint64_t hard_limit) { return hard_limit; }
+
+// This also prevents core dumps that go to a program, which RLIMIT_CORE does not. The process can still read /proc/self.
+void deny_debuggers() { (void)::prctl(PR_SET_DUMPABLE, 0, 0, 0, 0); }
+
+void lower_thread_priority() {
+  constexpr int by = 10;
+  auto const thread = static_cast<::id_t>(::gettid());
+  (void)::setpriority(PRIO_PROCESS, thread, ::getpriority(PRIO_PROCESS, thread) + by);
+}
+
+std::optional<::uid_t> peer_user(int socket) {
+  ::ucred peer{};
+  ::socklen_t size = sizeof peer;
+  if (::getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &peer, &size) != 0) return std::nullopt;
+  return peer.uid;
+}
+
+tcp_listeners find_listeners() {
+  tcp_listeners found;
+  if (by_netlink(found.users)) return found;
+  std::string const why = std::strerror(errno);
+  found.users.clear();
+  bool const four = by_proc("/proc/net/tcp", found.users);
+  bool const six = by_proc("/proc/net/tcp6", found.users);
+  if (!four && !six) found.problem = "neither sock_diag (" + why + ") nor /proc/net/tcp can be read";
+  return found;
+}
+
+bool sees_listeners_of(::uid_t) { return true; }
+
+std::optional<std::chrono::microseconds> round_trip(int socket) {
+  ::tcp_info info{};
+  ::socklen_t size = sizeof info;
+  if (::getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &size) != 0 || info.tcpi_rtt == 0)
+    return std::nullopt;
+  return std::chrono::microseconds(info.tcpi_rtt);
+}
+
+void set_keepalive_times(int socket, int idle_seconds, int interval_seconds, int probes) {
+  set_option(socket, IPPROTO_TCP, TCP_KEEPIDLE, idle_seconds);
+  set_option(socket, IPPROTO_TCP, TCP_KEEPINTVL, interval_seconds);
+  set_option(socket, IPPROTO_TCP, TCP_KEEPCNT, probes);
+}
+
+bool join_ipv4_group(int socket, ::in_addr group, unsigned interface) {
+  ::ip_mreqn const where{group, {}, static_cast<int>(interface)};
+  return set_option(socket, IPPROTO_IP, IP_ADD_MEMBERSHIP, where) &&
+         (interface == 0 || set_option(socket, IPPROTO_IP, IP_MULTICAST_IF, where));
+}
+
+} // namespace remora::os
+#endif
