@@ -6,7 +6,7 @@ SEED ?= 1
 RUNS ?= 2000
 MINUTES ?= 5
 
-.PHONY: docs reference all deps build installable programs run test test-full test-repeats retest test-list api model unit sim sim-discovery sim-election sim-membership sim-scopes beam chaos deploys otp-suites asan otp27 otp29 bench fuzz lint fmt clean install help static static-arm64 package deb real-gleam-libraries release-check portable
+.PHONY: docs reference all deps build installable programs run test test-full test-repeats retest test-list api model unit sim sim-discovery sim-election sim-membership sim-scopes beam chaos deploys otp-suites asan otp27 otp29 bench fuzz lint fmt clean install help static static-arm64 package deb real-gleam-libraries release-check portable posix test-posix macos
 # Ninja and ctest use every core, and two of them must not share a directory.
 .NOTPARALLEL:
 all: build
@@ -34,6 +34,7 @@ help:
 	@echo "make package  the packages for Hex, in build/package  make deb  a Debian package, in build/deb"
 	@echo "make release-check  tries all of these as users do; needs root"
 	@echo "make portable  builds and runs the units with the compilers and libraries of newer Debians; TOOLS=trixie/g++/1.83 is one"
+	@echo "make test-posix  the quick tier on the POSIX implementation  make macos  compiles and links for macOS, on Linux"
 	@echo "make docs     the Gleam and Erlang API reference, in build/docs"
 	@echo "make reference  regenerates priv/remora.toml, and the settings and metrics in the manual"
 
@@ -66,9 +67,9 @@ run: deps-run build
 	@test/support/run.sh
 
 # T and CASE reach the shell unexpanded and as variables, so that a `$` or a quote in them keeps its meaning.
-test test-full test-repeats: export REMORA_TESTS := $(value T)
-test test-full test-repeats: export REMORA_CASE := $(value CASE)
-test test-full test-repeats: export REMORA_EXCEPT := $(value EXCEPT)
+test test-full test-repeats test-posix: export REMORA_TESTS := $(value T)
+test test-full test-repeats test-posix: export REMORA_CASE := $(value CASE)
+test test-full test-repeats test-posix: export REMORA_EXCEPT := $(value EXCEPT)
 select_tests = test/support/test.sh $${REMORA_TESTS:+--tests-regex "$$REMORA_TESTS"} \
   $${REMORA_EXCEPT:+--exclude-regex "$$REMORA_EXCEPT"}
 
@@ -80,6 +81,14 @@ test-full: deps-test deps-full deps-lint deps-docs deps-deb programs
 
 test-repeats: deps-test deps-full programs
 	@$(select_tests) --label-regex repeats
+
+posix: build/posix/build.ninja
+	@cmake --build build/posix --target remora_program
+
+test-posix: deps-test posix
+	@cmake --build build/posix
+	@REMORA_PRESET=posix REMORA_BIN="$(CURDIR)/build/posix/cnode/remora" REMORA_CALC="$(CURDIR)/build/posix/test/examples/calc" \
+	  REMORA_TESTNODE="$(CURDIR)/build/posix/test/support/testnode" $(select_tests) --label-regex quick
 
 retest: deps-test programs
 	@test/support/test.sh --rerun-failed
@@ -179,6 +188,12 @@ static-arm64: deps-build deps-arm64
 	@$(MAKE) -s build/static-arm64/build.ninja
 	@cmake --build build/static-arm64 --target remora_program
 	@install -D build/static-arm64/cnode/remora build/programs/aarch64-linux
+
+# The linker fails for any symbol that neither a library nor the system defines.
+macos: deps-build
+	@cnode/package/macos.sh
+	@$(MAKE) -s build/macos/build.ninja
+	@cmake --build build/macos --target remora_program calc lines double_remora
 
 package: deps-package static $(if $(filter aarch64,$(shell uname -m)),,static-arm64)
 	@cnode/package/package.sh build/package build/programs/$$(uname -m)-linux \

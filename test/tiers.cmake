@@ -89,7 +89,7 @@ foreach(target ${fuzz_targets})
   endif()
 endforeach()
 
-if(NOT is_release)
+if(NOT is_release AND NOT REMORA_POSIX) # `make test-posix` tells the scripts of the quick tier where its programs are.
   return()
 endif()
 
@@ -101,6 +101,7 @@ remora_test(setup.otp27 full 1000 PROVIDES otp RUN test/support/otp.sh 27)
 remora_test(setup.otp29 full 1000 PROVIDES otp RUN test/support/otp.sh 29)
 remora_test(setup.asan full 1000 BUILDS PROVIDES asan RUN make -s asan)
 remora_test(setup.last_release full 1000 BUILDS PROVIDES last_release RUN test/compat/last_release.sh)
+remora_test(setup.posix full 1000 BUILDS PROVIDES posix RUN make -s posix)
 remora_test(setup.static full 1000 BUILDS PROVIDES static RUN make -s static)
 
 # ---- Common Test ----------------------------------------------------------------------------------------------------
@@ -175,6 +176,10 @@ foreach(suite ${suites})
       ENV ${environment} REMORA_TIER=full REMORA_LANE=-${suite}.full RUN test/beam/run.sh ${suite})
   endif()
 endforeach()
+
+remora_test(posix.entities full 60 NEEDS suites posix
+  ENV REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam REMORA_BIN=${PROJECT_SOURCE_DIR}/build/posix/cnode/remora
+    REMORA_TIER=quick REMORA_CASE=graceful_changes REMORA_LANE=-posix RUN test/beam/run.sh entity_cluster)
 
 remora_test(harness.selection full 15 NEEDS suites ENV REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam RUN test/beam/selection.sh)
 remora_test(harness.rebar3 full 90 COMPUTES LOCKS checkout RUN rebar3 ct --dir test/beam --suite shim_api_SUITE)

@@ -26,7 +26,8 @@ report() { # DIRECTORY ORIGIN
 download() {
   mkdir -p "$work/download"
   cp "$root/erl/gleam.toml" "$work/download"
-  (cd "$work/download" && timeout 60 "$("$root/test/gleam/compiler.sh")" deps download) >"$work/download.log" 2>&1 || return 1
+  limit=$(! command -v timeout >/dev/null || echo timeout 60) # macOS lacks it.
+  (cd "$work/download" && $limit "$("$root/test/gleam/compiler.sh")" deps download) >"$work/download.log" 2>&1 || return 1
   # Hex packages include generated Erlang, which a path dependency must not have.
   rm -f "$work"/download/build/packages/*/src/*@*.erl
   mv "$work/download/build/packages" "$work/hex"
@@ -63,7 +64,7 @@ stand_ins() {
 
 mkdir -p "$work"
 exec 9>"$work/lock"
-flock 9
+! command -v flock >/dev/null || flock 9 # macOS lacks it, and `make run` does one thing at a time.
 case ${GLEAM_DEPS:-} in
 stand-ins) stand_ins ;;
 "") if [ -d "$work/hex" ] || download; then report "$work/hex" Hex; else stand_ins; fi ;;

@@ -48,7 +48,7 @@ text({binary, {not_found, Searched}}) ->
 text({binary, {not_executable, Path}}) ->
     ["The file ", Path, " is there, but cannot be executed: its mode does not let this user (chmod +x), or it is for another "
      "machine. Fetch the one for this machine with `gleam run -m remora/install URL' or `mix remora.install URL', or build it "
-     "with make and set REMORA_BIN. It runs on Linux only: on macOS, Windows or BSD, run this VM in a Linux container."];
+     "with make and set REMORA_BIN. It builds for Linux and macOS: on Windows or BSD, run this VM in a Linux container."];
 text({binary, {wrong_version, Found, Wanted}}) ->
     ["The program reports the version ", quoted(Found), "; this package is remora ", Wanted,
      " and needs a program of the same release. Upgrade the older of the two; in a checkout, rebuild the program with `make`."];
@@ -215,7 +215,7 @@ text(no_url) -> "No URL was given. Pass the URL of the directory with the progra
 text(no_list) ->
     "This is not a released package: it has no list of programs. Build one with make, and set REMORA_BIN to it.";
 text({platform, Machine}) ->
-    ["There is no program for ", Machine, ". On Linux, build one with make and set REMORA_BIN to it; elsewhere, run the VM "
+    ["There is no program for ", Machine, ". On Linux or macOS, build one with make and set REMORA_BIN to it; elsewhere, run the VM "
      "in a Linux container."];
 text({not_fetched, Url, Why}) -> ["Could not fetch ", Url, ": ", Why, "."];
 text({wrong_hash, Url}) -> ["The file at ", Url, " is not the program of this release: its SHA-256 differs. Nothing was changed."];

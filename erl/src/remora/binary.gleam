@@ -130,8 +130,8 @@ pub fn describe_binary_error(error: BinaryError) -> String {
       <> " cannot be executed: this user lacks permission, or it was built for "
       <> "another machine. Fetch the one for this machine with `gleam run -m "
       <> "remora/install URL`, or build it with make and set REMORA_BIN. It "
-      <> "runs on Linux only: on macOS, Windows or BSD, run this VM in a Linux "
-      <> "container"
+      <> "builds for Linux and macOS: on Windows or BSD, run this VM in a "
+      <> "Linux container"
     WrongVersion(path, found, wanted) ->
       path
       <> " reports version \""
