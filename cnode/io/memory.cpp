@@ -1,6 +1,6 @@
 #include "io/memory.hpp"
 
-#include "os/facilities.hpp"
+#include "os/system.hpp"
 
 #include <algorithm>
 #include <chrono>

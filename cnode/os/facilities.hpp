@@ -69,7 +69,7 @@ int open_directory_events();
 bool watch_directory(int events, std::string const& path);
 std::vector<directory_event> parse_directory_events(std::string_view bytes);
 
-// ---- Tuning. POSIX has none of it, and only speed and memory use depend on it.
+// ---- Tuning. POSIX has none of it, and only speed depends on it.
 
 bool can_cork();
 // A corked socket keeps partial segments until it is flushed or uncorked.
@@ -78,6 +78,5 @@ void flush_corked(int socket);
 // TCP doubles its pauses otherwise, so a partition of 3.3 s would silence a connection for 6.6 s.
 void retransmit_each_second(int socket);
 void prefer_huge_pages(void* memory, std::size_t bytes);
-void trim_heap();
 
 } // namespace remora::os

@@ -5,7 +5,6 @@
 
 #include <csignal>
 #include <cstring>
-#include <malloc.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
@@ -121,12 +120,6 @@ void retransmit_each_second(int socket) {
 }
 
 void prefer_huge_pages(void* memory, std::size_t bytes) { ::madvise(memory, bytes, MADV_HUGEPAGE); }
-
-void trim_heap() {
-#ifdef __GLIBC__
-  ::malloc_trim(0);
-#endif
-}
 
 } // namespace remora::os
 #endif

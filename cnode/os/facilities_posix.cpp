@@ -206,7 +206,6 @@ void set_cork(int, bool) {}
 void flush_corked(int) {}
 void retransmit_each_second(int) {}
 void prefer_huge_pages(void*, std::size_t) {}
-void trim_heap() {}
 
 } // namespace remora::os
 #endif

@@ -28,6 +28,7 @@ struct memory_use {
   std::uint64_t resident_bytes = 0;
 };
 memory_use own_memory();
+void trim_heap(); // Returns freed memory to the system.
 std::uint64_t count_descriptors();
 // Returns the highest soft limit of open files that the system accepts.
 std::uint64_t descriptors_max(std::uint64_t hard_limit);

@@ -11,6 +11,7 @@
 #include <linux/inet_diag.h>
 #include <linux/netlink.h>
 #include <linux/sock_diag.h>
+#include <malloc.h>
 #include <memory>
 #include <netinet/tcp.h>
 #include <sstream>
@@ -100,6 +101,12 @@ memory_use own_memory() {
   std::istringstream(read_proc_file("/proc/self/statm")) >> pages >> resident_pages;
   auto const page = static_cast<std::uint64_t>(::sysconf(_SC_PAGESIZE));
   return {.virtual_bytes = pages * page, .resident_bytes = resident_pages * page};
+}
+
+void trim_heap() {
+#ifdef __GLIBC__
+  ::malloc_trim(0);
+#endif
 }
 
 std::uint64_t count_descriptors() {

@@ -8,6 +8,7 @@
 #include <cstring>
 #include <ctime>
 #include <libproc.h>
+#include <malloc/malloc.h>
 #include <netinet/tcp.h>
 #include <pthread.h>
 #include <sys/random.h>
@@ -68,6 +69,8 @@ memory_use own_memory() {
   ::proc_pidinfo(::getpid(), PROC_PIDTASKINFO, 0, &task, sizeof task);
   return {.virtual_bytes = task.pti_virtual_size, .resident_bytes = task.pti_resident_size};
 }
+
+void trim_heap() { ::malloc_zone_pressure_relief(nullptr, 0); }
 
 std::uint64_t count_descriptors() { return descriptors_of(::getpid()).size(); }
 

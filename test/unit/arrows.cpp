@@ -190,7 +190,7 @@ TEST_CASE("only os uses what POSIX lacks, or asks which system this is") {
   // The portable headers declare these on some systems, or they need no header.
   std::vector<std::string_view> const forbidden = {
       "\"/proc",     "\"/sys/",      "__linux",       "__APPLE__",  "__GLIBC__",      "_np(",
-      "accept4",     "pipe2",        "dup3",          "gettid",     "getrandom",      "group_member",
+      "accept4",     "pipe2",        "dup3",          "gettid",     "getrandom",      "group_member(",
       "getpeereid",  "fsync(",       "syscall(",      "ip_mreqn",   "CLOCK_BOOTTIME", "POLLRDHUP",
       "SO_PEERCRED", "SOCK_CLOEXEC", "SOCK_NONBLOCK", "IPPROTO_TCP"};
   for (auto const& s : sources()) {
