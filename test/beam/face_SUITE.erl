@@ -57,7 +57,7 @@ metric(Port, Name) ->
 
 %% What we ship is right, and names no metric that there is not.
 alerts_and_dashboard(_Config) ->
-    Package = filename:join([filename:dirname(remora_program_folder()), "cnode", "package", "prometheus"]),
+    Package = filename:join([top(), "cnode", "package", "prometheus"]),
     Check = fun(What, File) ->
         os:cmd(lists:concat(["promtool ", What, " ", filename:join(Package, File), " >/dev/null 2>&1; echo $?"]))
     end,
@@ -273,7 +273,7 @@ probe(Config, Args) ->
 json_is_documented(Config) ->
     Node = remora(Config, services() ++ ["--discover", "nodes:nobody@127.0.0.1"]),
     connect(peer(1, Config), Node),
-    Root = filename:dirname(remora_program_folder()),
+    Root = top(),
     {ok, Document} = file:read_file(filename:join([Root, "cnode", "doc", "observability.md"])),
     [begin
          {0, Text} = client(Config, ["status", "--json", atom_to_list(maps:get(node, Node)) | More], []),
@@ -321,4 +321,4 @@ file(Config, Name, Text) ->
     File.
 
 %% priv/, of the repository.
-remora_program_folder() -> filename:dirname(filename:absname(remora_ct:remora_program())).
+top() -> filename:join(filename:dirname(proplists:get_value(source, module_info(compile))), "../..").

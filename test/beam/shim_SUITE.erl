@@ -451,7 +451,7 @@ versions_agree(_) ->
     ?assert(remora_binary:is_wanted(<<Major/binary, $., Minor/binary, ".99">>)),
     ?assertNot(remora_binary:is_wanted(<<Major/binary, $., Next/binary, ".0">>)).
 
-top() -> filename:join(filename:dirname(os:getenv("REMORA_BIN")), "..").
+top() -> filename:join(filename:dirname(proplists:get_value(source, module_info(compile))), "../..").
 
 %% ---- log ------------------------------------------------------------------------------------------------------------
 
