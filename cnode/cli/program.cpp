@@ -68,12 +68,20 @@ void add_client_options(CLI::App& app, client_options& o) {
   app.add_flag("--json", o.json, "Print JSON");
 }
 
+// Commands share their variables, and CLI11 2.1 reads the environment even for those that are not run.
+CLI::Option* add_option_or_variable(CLI::App& app, char const* name, char const* variable, std::string& into,
+                                    std::string const& help) {
+  auto const set = [&app, &into](std::string const& value) {
+    if (app.parsed()) into = value;
+  };
+  return app.add_option_function<std::string>(name, set, help)->envname(variable);
+}
+
 void add_visit_options(CLI::App& app, client_options& o) {
   app.add_option("--cookie-file", o.cookie_file,
                  "Cookie file, or - for standard input. Default: REMORA_COOKIE, then ~/.erlang.cookie");
-  app.add_option("--dist-tls-optfile", o.tls.optfile,
-                 "Use TLS, with the options in this OTP ssl_dist_optfile")
-      ->envname("REMORA_TLS_OPTFILE");
+  add_option_or_variable(app, "--dist-tls-optfile", "REMORA_TLS_OPTFILE", o.tls.optfile,
+                         "Use TLS, with the options in this OTP ssl_dist_optfile");
   app.add_option("--port", o.port, "The node's port, if it runs without epmd")->check(CLI::Range(1, 65'535));
   app.add_option("--allow-user", o.allow_user,
                  "Also connect to local nodes of this user (name or uid), besides your own and root's");
@@ -82,8 +90,8 @@ void add_visit_options(CLI::App& app, client_options& o) {
 // Where a command is about the cluster: any node of it can be asked.
 void add_ask_option(CLI::App& app, client_options& o, std::string& node) {
   add_visit_options(app, o);
-  app.add_option("--node", node, "Node to query, as NAME@HOST. Default: REMORA_NODE")
-      ->envname("REMORA_NODE")
+  add_option_or_variable(app, "--node", "REMORA_NODE", node,
+                         "Node to query, as NAME@HOST. Default: REMORA_NODE")
       ->required();
 }
 
@@ -186,8 +194,8 @@ void add_entities(command_line& l) {
       "KEY", [of](std::string const& key) { of->key = key; },
       "A string or an Erlang term. The entity is not started");
   add_visit_options(shows, l.client);
-  shows.add_option("--node", l.ask, std::string("Companion to query. Default: REMORA_NODE, or ") + own_node)
-      ->envname("REMORA_NODE");
+  add_option_or_variable(shows, "--node", "REMORA_NODE", l.ask,
+                         std::string("Companion to query. Default: REMORA_NODE, or ") + own_node);
 }
 
 void add_names(command_line& l) {
