@@ -9,7 +9,8 @@
 //
 //   View = #{run | close => [{Shard, Token}], routes => [{Shard, Vm, Token}], problem => Text | none,
 //            refused | draining | successor => Boolean, patience => Ms}
-//   Troubles = Counts#{keys => [Counts#{key, shard, waiting_ms, last_exit, last_exit_ms}]}
+//   Troubles = Counts#{keys => [Counts#{key, shard, state, waiting_ms, busy_ms, last_exit, last_exit_ms}],
+//                      keep_failure => Text}
 //   Counts = #{queue | Counter => Total, recent => #{Counter => InTheLastTenSeconds}}, where a missing number is 0
 //   Counter = restarts | failed_starts | expired_calls | dropped_messages | forced_stops | abandoned_messages
 #include "door/answers.hpp"

@@ -66,7 +66,7 @@ etf::term entity_record(std::string const& kind, etf::view found) {
   out.add("name", kind).add("key", show_name(part_of(found, "key")));
   for (auto const* const field : {"node", "state", "problem", "last_exit"})
     out.add(field, text_of(found, field));
-  for (auto const* const field : {"shard", "token", "waiting_ms", "last_exit_ms"})
+  for (auto const* const field : {"shard", "token", "waiting_ms", "busy_ms", "last_exit_ms"})
     out.add(field, number_of(found, field));
   for (auto const measure : key_measures) out.add(measure, number_of(found, measure));
   return out.take();
@@ -78,7 +78,7 @@ node::task<etf::term> survey_entities(node::self me, subject s, std::string kind
   // Nodes that only call are asked too, because they know of dropped messages.
   std::vector<std::string> peers;
   for (auto const& peer : s.node.figures())
-    if (peer.remora && s.node.is_member(peer.name)) peers.emplace_back(peer.name);
+    if (s.is_remora(peer) && s.node.is_member(peer.name)) peers.emplace_back(peer.name);
   peer_question const ask = std::bind_front(ask_entity_troubles, kind);
   auto answers = co_await ask_each(me, peers, ask);
   answers.emplace(s.node.name().text(), own_entity_troubles(s, kind));

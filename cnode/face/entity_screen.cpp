@@ -26,7 +26,6 @@ std::string describe_last_exit(etf::view key) {
 
 // Columns that have only zeros are left out.
 void put_troubled_keys(std::vector<etf::view> const& keys, sheet& to) {
-  if (keys.empty()) return to.line("  No key has a queue, or has failed in the last hour.");
   std::vector<std::string_view> measures;
   std::vector<cell> head{{"  key", paint::dim}, {"node", paint::dim}, {"now", paint::dim}};
   for (auto const measure : key_measures) {
@@ -48,14 +47,18 @@ void put_troubled_keys(std::vector<etf::view> const& keys, sheet& to) {
 
 void put_kind(etf::view kind, sheet& to) {
   put_shards(kind, to);
-  if (auto const silent = texts_of(kind, "silent"); !silent.empty())
+  auto const silent = texts_of(kind, "silent");
+  if (!silent.empty())
     to.line(
         fmt::format("  The keys of {} are missing: no answer, or a release before 0.4.", name_a_few(silent)),
         paint::bad);
   for (auto const p : items_of(kind, "problems"))
     to.line(fmt::format("  {}: {}", text_of(p, "companion"), text_of(p, "text")), paint::bad);
   to.line("");
-  put_troubled_keys(items_of(kind, "keys"), to);
+  if (auto const keys = items_of(kind, "keys"); !keys.empty())
+    put_troubled_keys(keys, to);
+  else if (silent.empty())
+    to.line("  No key has a queue, or has failed in the last hour.");
 }
 
 } // namespace
@@ -90,6 +93,7 @@ sheet show_entity(etf::view entity) {
   }
   for (auto const measure : key_measures) put(measure, text_of(entity, measure));
   if (auto const ms = number_of(entity, "waiting_ms"); ms > 0) put("longest wait", show_time(ms));
+  if (auto const ms = number_of(entity, "busy_ms"); ms > 0) put("busy for", show_time(ms));
   put("last exit", describe_last_exit(entity));
   return out;
 }

@@ -2,6 +2,7 @@
 
 #include "face/listing.hpp"
 #include "face/reading.hpp"
+#include "face/sheet.hpp"
 
 #include <fmt/format.h>
 
@@ -14,25 +15,39 @@ namespace {
 
 constexpr std::int64_t overloaded_queue = 1'000;
 constexpr std::int64_t overloaded_wait_ms = 5'000; // It is the default timeout of a call.
+constexpr std::int64_t stuck_ms = 10'000;
 
 std::int64_t recent_count(etf::view row, std::string_view counter) {
   return number_of(part_of(row, "recent"), counter);
 }
 
+bool hangs_in_start(etf::view key) {
+  return text_of(key, "state") == "starting" && number_of(key, "busy_ms") >= overloaded_wait_ms;
+}
+// Its callers give up one after the other, so its queue can be short and young.
+bool is_stuck(etf::view key) { return number_of(key, "busy_ms") >= stuck_ms; }
+
 // The backoff leaves up to 5 s between two starts, so there may be only one recent failure.
 bool fails_to_start(etf::view key) {
-  return recent_count(key, "failed_starts") > 0 && number_of(key, "failed_starts") > 1;
+  return hangs_in_start(key) ||
+         (recent_count(key, "failed_starts") > 0 && number_of(key, "failed_starts") > 1);
 }
 bool keeps_crashing(etf::view key) { return recent_count(key, "restarts") >= 3; }
 bool is_overloaded(etf::view key) {
-  return !fails_to_start(key) &&
-         (number_of(key, "queue") >= overloaded_queue || number_of(key, "waiting_ms") >= overloaded_wait_ms ||
-          recent_count(key, "expired_calls") >= 3);
+  return number_of(key, "queue") >= overloaded_queue || number_of(key, "waiting_ms") >= overloaded_wait_ms ||
+         recent_count(key, "expired_calls") >= 3 || is_stuck(key);
 }
 bool loses_messages(etf::view key) { return recent_count(key, "dropped_messages") > 0; }
 
 std::string last_exit_of(etf::view key) { return text_of(key, "last_exit"); }
+std::string busy_time_of(etf::view key) { return show_time(number_of(key, "busy_ms")); }
+std::string start_trouble_of(etf::view key) {
+  return hangs_in_start(key) ? "still starting after " + busy_time_of(key) : last_exit_of(key);
+}
 std::string backlog_of(etf::view key) {
+  if (is_stuck(key))
+    return fmt::format("a queue of {}, and stuck in one message for {}", number_of(key, "queue"),
+                       busy_time_of(key));
   auto const expired = number_of(key, "expired_calls");
   return fmt::format("a queue of {}{}", number_of(key, "queue"),
                      expired > 0 ? fmt::format(", in which {} calls have timed out", expired) : "");
@@ -53,7 +68,7 @@ struct entity_symptom {
 
 constexpr std::array<entity_symptom, 4> entity_symptoms{{
     {problem_kind::entity_starts, "fails to start", "fail to start", fails_to_start, "failed_starts", 3,
-     last_exit_of,
+     start_trouble_of,
      "check what the start function needs, such as its database; the VM's log has the whole reason"},
     {problem_kind::entity_crashes, "crash loop", "keep crashing", keeps_crashing, "restarts", 20,
      last_exit_of, "fix the code, or the state or message that causes it; the VM's log has the whole reason"},
@@ -68,6 +83,7 @@ constexpr std::array<entity_symptom, 4> entity_symptoms{{
 std::vector<etf::view> keys_with(entity_symptom const& symptom, etf::view troubles) {
   bool const is_spread = recent_count(troubles, symptom.counter) >= symptom.spread_min;
   auto keys = items_of(troubles, "keys");
+  if (symptom.kind == problem_kind::entity_overload) std::erase_if(keys, fails_to_start);
   bool const has_culprit = std::ranges::any_of(keys, symptom.has);
   std::erase_if(keys, [&](etf::view key) {
     return has_culprit ? !symptom.has(key) : !is_spread || recent_count(key, symptom.counter) == 0;
@@ -93,6 +109,10 @@ std::vector<problem> judge_entities(std::string const& kind, etf::view troubles)
                                keys.size() > 1 ? ", and others" : ""),
                    fmt::format("`remora entities` lists the keys; {}", symptom.todo)});
   }
+  if (auto const why = text_of(troubles, "keep_failure"); !why.empty())
+    out.push_back({problem_kind::entity_starts,
+                   fmt::format("the keys of {} to keep running cannot be listed: {}", kind, why),
+                   "check what the `keep` function needs; the VM's log has the whole reason"});
   return out;
 }
 

@@ -52,6 +52,7 @@ constexpr std::array reasons_known{
     reason{"net_tick_timeout", "it was silent for longer than net_ticktime",
            "check for a failed host, a network partition or a hung node"},
     reason{"disconnect", "it was disconnected on purpose", ""},
+    reason{"has_companion", "that VM has a companion, through which this node reaches it", ""},
     reason{"global", "prevent_overlapping_partitions disconnected the two nodes",
            "another link was lost; discovery reconnects them"},
     reason{"expelled", "membership declared it dead, and --membership-expel closed its connection", ""},

@@ -38,9 +38,11 @@ etf::term peer_record(subject const& s, node::peer_figures const& p) {
   out.add("state", am(p.where == state::up ? "up" : p.where == state::dialling ? "dialling" : "awaited"));
   out.add("waiting_bytes", p.waiting_bytes);
   if (p.where != state::up) return out.take();
-  out.add("kind", am(p.remora ? "remora" : "otp")).add("hidden", p.hidden).add("dialled_here", !p.incoming);
+  out.add("kind", am(s.is_remora(p) ? "remora" : "otp"))
+      .add("hidden", p.hidden)
+      .add("dialled_here", !p.incoming);
   out.add("address", text_or_none(p.address)).add("creation", p.creation);
-  out.add("otp", p.remora ? std::string_view("remora") : dialect(p.flags));
+  out.add("otp", s.is_remora(p) ? std::string_view("remora") : dialect(p.flags));
   out.add("up_ms", ms_of(s.node.now() - p.since));
   auto const rtt = s.system.round_trip(p.connection);
   out.add("rtt_us", rtt ? std::chrono::duration_cast<std::chrono::microseconds>(*rtt).count() : 0);

@@ -232,7 +232,7 @@ private:
     std::set<std::string, std::less<>>
         vms; // The package has a process of the name that scopes ask, and it never answers.
     for (auto const& peer : subject_.node.figures())
-      if (!peer.remora) vms.emplace(peer.name);
+      if (!subject_.is_remora(peer)) vms.emplace(peer.name);
     for (auto const& name : hosts_.scopes.names()) {
       auto behind = hosts_.scopes.find(name)->out_of_sync(subject_.node.now() - time_to_settle);
       std::erase_if(behind, [&](etf::atom const& node) { return vms.contains(node.text()); });

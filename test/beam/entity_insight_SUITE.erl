@@ -7,7 +7,7 @@
 -include("suite.hrl").
 
 cases() ->
-    [lookups, bad_keys, repeats_are_counted, metadata, caught_failures, failures_have_a_place,
+    [lookups, bad_keys, stuck_keys, repeats_are_counted, metadata, caught_failures, failures_have_a_place,
      counts_are_bounded, telemetry_events].
 
 peers() -> lists:duplicate(2, shim_ct:peer_opts(?MODULE, [entity_app])).
@@ -39,7 +39,14 @@ lookups(Config) ->
     ?assertMatch({ok, #{entities := 6}}, rcall(Host, remora_entity, status, [things])),
     ?assertMatch([#{<<"name">> := <<"things">>, <<"silent">> := []}], entities(Config, [])),
     says(Config, ["entities", "thongs", "--node", companion(2, Config)], 1, "it knows things"),
-    says(Config, ["entities", "--node", Node], 1, "not a remora node").
+    says(Config, ["entities", "--node", Node], 1, "not a remora node"),
+    says(Config, ["status", "--json", companion(2, Config)], 0, "\"otp\": ?\"remora\""),
+    os:putenv("REMORA_NODE", "nobody@127.0.0.1"),
+    try
+        says(Config, ["entities"], 1, "nobody@"),
+        ?assertMatch([_], entities(Config, []))
+    after os:unsetenv("REMORA_NODE")
+    end.
 
 bad_keys(Config) ->
     [Host, Caller] = remora_ct:peers(Config),
@@ -80,19 +87,33 @@ make_trouble() ->
 
 bad_bid() -> error({bad_bid, <<"secret">>}).
 
+%% Each key has one caller, who gives up before the queue looks old.
+stuck_keys(Config) ->
+    Host = peer(1, Config),
+    Blocked = rcall(Host, entity_app, block, [stuck]),
+    Hang = fun() -> register(hangs, self()), receive go -> unregister(hangs), ignore end end,
+    Callers = [rcall(Host, erlang, spawn, [fun Again() -> remora_entity:call(things, Key, who, 4_900), Again() end])
+               || Key <- [stuck, {start, Hang}]],
+    [says(Config, ["probe", "--healthy", companion(1, Config)], 1, Problem)
+     || Problem <- ["fail to start: the key {start,.*still starting after",
+                    "overloaded: the key stuck [^)]*stuck in one message for [^)]*\\)(?!, and others)"]],
+    [true = rcall(Host, erlang, exit, [Caller, kill]) || Caller <- Callers],
+    await(fun() -> fields([queue], entities(Config, [things])) =:= [0] orelse timer:sleep(300) =/= ok end),
+    [go = rcall(Host, erlang, send, [To, go]) || To <- [Blocked, hangs]].
+
 %% However many periods this takes, the lines account for every failure.
 repeats_are_counted(Config) ->
     run(peer(1, Config), fun() ->
         [{error, _} = call(looping, {run, fun ?MODULE:bad_bid/0}) || _ <- lists:seq(1, 300)],
         [{error, _} = call({returns, {error, N}}, who) || N <- lists:seq(1, 500)],
-        true = exit(entity_app:pid(idle), kill),
+        true = exit(entity_app:pid({idle, <<"拍"/utf8>>}), kill),
         await(fun() ->
                   remora_entity_reporter:flush(entity_app:kind()),
                   length(logged("entity looping of things exited: {bad_bid,.*bad_bid/0 at entity_insight"))
                       + sum_of("more crashes: .*looping \\(([0-9]+)") =:= 300
                       andalso length(logged("entity {returns,{error,.* failed to start"))
                               + sum_of("had ([0-9]+) more failed starts: .*returns") >= 500
-                      andalso logged("entity idle of things exited: killed") =/= []
+                      andalso logged(<<"entity {idle,<<\"拍\"/utf8>>} of things exited: killed"/utf8>>) =/= []
               end),
         ?assert(length([Text || {Text, #{entity_key := looping}} <- entity_app:events(log)]) < 30),
         ?assert(length(logged("failed to start")) < 200)
@@ -132,7 +153,7 @@ caught_failures(Config) ->
                  fields([failed_starts, restarts, last_exit], entities(Config, [things, catches]))).
 
 failures_have_a_place(Config) ->
-    run(peer(1, Config), fun() ->
+    Kept = run(peer(1, Config), fun() ->
         Panic = #{gleam_error => let_assert, message => <<"a bug">>, value => secret, line => 7,
                   module => <<"app">>, file => <<"src/app.gleam">>},
         Stack = [{lists, nth, [0, secret], [{file, "lists.erl"}, {line, 1}]},
@@ -151,8 +172,11 @@ failures_have_a_place(Config) ->
         {ok, Sup} = remora_entity:start_link(kept, {entity_app, start_link, []},
                                              #{shards => 1, keep => fun ?MODULE:bad_bid/0}),
         await_line("keys of kept .*bad_bid/0 at entity_insight_SUITE.erl:[0-9]+"),
-        gen_server:stop(Sup)
-    end).
+        unlink(Sup),
+        Sup
+    end),
+    says(Config, ["doctor", companion(2, Config)], 1, "keys of kept .* cannot be listed: {bad_bid,'_'}"),
+    rcall(peer(1, Config), gen_server, stop, [Kept]).
 
 counts_are_bounded(_Config) ->
     Add = fun(N, Tally) ->

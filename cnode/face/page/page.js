@@ -350,6 +350,8 @@ const figures = peer => [
 function show_matrix() {
   const sees = new Map(state.views.map(view => [view.node, view.answered ? new Set(list(view.sees)) : null]));
   for (const view of state.views) for (const other of list(view.sees)) if (!sees.has(other)) sees.set(other, null);
+  // A VM does not list the hidden nodes that it sees.
+  const hidden = new Set(state.views.flatMap(view => [view.hidden && view.node, ...list(view.sees_hidden)]));
   const names = [...sees.keys()].sort().slice(0, nodes_shown);
   const head = make(
     'tr',
@@ -366,10 +368,10 @@ function show_matrix() {
       make('th', { scope: 'row' }, name),
       ...names.map(other => {
         const row = sees.get(name),
-          as = other === name ? 'itself' : !row ? 'silent' : row.has(other) ? 'sees' : 'misses';
+          as = other === name ? 'itself' : row?.has(other) ? 'sees' : !row || hidden.has(other) ? 'silent' : 'misses';
         const words = {
           itself: 'itself',
-          silent: 'no answer',
+          silent: row ? 'hidden' : 'no answer',
           sees: `${name} sees ${other}`,
           misses: `${name} does not see ${other}`,
         }[as];
@@ -605,6 +607,7 @@ function shard_legend(kind) {
   );
 }
 function key_table(kind) {
+  if (!kind.keys.length && kind.silent.length) return '';
   if (!kind.keys.length) return make('p', { class: 'quiet' }, 'No key has a queue, or has failed in the last hour.');
   const shown = measures.filter(measure => kind.keys.some(key => key[measure]));
   const rows = kind.keys.map(key => {

@@ -3,11 +3,12 @@
 %%% @private
 -module(remora_entity_backlog).
 
--export([watch/3, sample/3, measure/2, worst/1]).
--export_type([watched/0]).
+-export([watch/3, sample/3, measure/3, worst/1]).
+-export_type([watched/0, backlog/0]).
 
 -type watched() :: #{Key :: term() => []}.
--type backlog() :: remora_entity_tally:backlog().
+-type backlog() :: #{key := term(), state := remora_entity_key:state(), queue := non_neg_integer(),
+                     waiting_ms := non_neg_integer(), busy_ms := non_neg_integer()}.
 
 -define(SAMPLE_MS, 1_000).
 -define(WORST_KEYS, 10).
@@ -32,22 +33,27 @@ schedule(Watched) ->
 -spec sample(#{term() => remora_entity_key:key()}, NowMs :: integer(), watched()) ->
     {{Total :: non_neg_integer(), [backlog()]}, watched()}.
 sample(Keys, Now, Watched) ->
-    Measured = [{Name, measure(Key, Now)} || Name <- maps:keys(Watched), #{Name := Key} <- [Keys]],
-    Backlogs = [{Length, Ms, Name} || {Name, {Length, Ms}} <- Measured, Length > 0],
-    {Lengths, _, Names} = lists:unzip3(Backlogs),
-    {{lists:sum(Lengths), worst(Backlogs)}, schedule(maps:from_keys(Names, []))}.
+    Measured = [measure(Name, Key, Now) || Name <- maps:keys(Watched), #{Name := Key} <- [Keys]],
+    Backlogs = [Backlog || #{queue := Length} = Backlog <- Measured, Length > 0],
+    {{lists:sum([Length || #{queue := Length} <- Backlogs]), worst(Backlogs)},
+     schedule(maps:from_keys([Name || #{key := Name} <- Backlogs], []))}.
 
--spec measure(remora_entity_key:key(), NowMs :: integer()) ->
-    {Length :: non_neg_integer(), WaitingMs :: non_neg_integer()}.
-measure(Key, Now) ->
+-spec measure(Name :: term(), remora_entity_key:key(), NowMs :: integer()) -> backlog().
+measure(Name, Key, Now) ->
     Queue = remora_entity_key:queue(Key),
-    {remora_entity_queue:count(Queue) + remora_entity_mailbox:unread(remora_entity_key:process(Key)),
-     remora_entity_queue:waiting_time(Now, Queue)}.
+    Unread = remora_entity_mailbox:unread(remora_entity_key:process(Key)),
+    #{key => Name, state => remora_entity_key:state(Key),
+      queue => remora_entity_queue:count(Queue) + Unread,
+      waiting_ms => remora_entity_queue:waiting_time(Now, Queue),
+      busy_ms => remora_entity_key:busy_time(Now, Key)}.
 
-%% @doc The longest queues, and the one that has waited longest, which may be short.
+%% @doc The longest queues, and the one that has been held up longest, which may be short.
 -spec worst([backlog()]) -> [backlog()].
 worst(Backlogs) when length(Backlogs) =< ?WORST_KEYS ->
     Backlogs;
 worst(Backlogs) ->
-    {Longest, Rest} = lists:split(?WORST_KEYS, lists:reverse(lists:keysort(1, Backlogs))),
-    [lists:last(lists:keysort(2, Rest)) | Longest].
+    IsLonger = fun(#{queue := A}, #{queue := B}) -> A >= B end,
+    {Longest, Rest} = lists:split(?WORST_KEYS, lists:sort(IsLonger, Backlogs)),
+    {_, Slowest} = lists:max([{max(Waiting, Busy), Backlog}
+                              || #{waiting_ms := Waiting, busy_ms := Busy} = Backlog <- Rest]),
+    [Slowest | Longest].

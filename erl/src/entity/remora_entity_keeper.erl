@@ -55,15 +55,19 @@ handle_info(_Timeout, #state{kind = Kind} = Before) ->
     State = Before#state{listed_at = now_ms()},
     Distribute = fun() -> try distribute(Kind) catch Class:Reason:Stack -> {Class, Reason, Stack} end end,
     case remora_lookup:await_or_end(remora_lookup:async(Distribute), ?LIST_MS) of
-        {ok, ok} -> list_at(remora_time:deadline(?PERIOD_MS), State#state{failures = 0});
-        {ok, Exception} -> failed(remora_failure:describe(Exception), State);
-        error -> failed("the function has timed out, or a process linked to it has exited", State)
+        {ok, ok} ->
+            remora_entity_kind:put(keep_failure, <<>>, Kind),
+            list_at(remora_time:deadline(?PERIOD_MS), State#state{failures = 0});
+        {ok, Exception} -> failed(Exception, State);
+        error -> failed(<<"the function has timed out, or a process linked to it has exited">>, State)
     end.
 
-failed(Why, #state{kind = #kind{id = Name}, failures = Failures} = State) ->
+failed(Why, #state{kind = #kind{id = Name} = Kind, failures = Failures} = State) ->
+    Outline = remora_failure:describe(remora_failure:without_values(Why)),
+    _ = Failures > 0 andalso remora_entity_kind:put(keep_failure, Outline, Kind),
     Failures rem (?LOG_PERIOD_MS div ?RETRY_MS) =:= 0 andalso
         remora_log:own(error, "the keys of ~ts to keep running could not be listed (attempt ~b): ~ts",
-                       [Name, Failures + 1, Why]),
+                       [Name, Failures + 1, remora_failure:describe(Why)]),
     list_at(remora_time:deadline(?RETRY_MS), State#state{failures = Failures + 1}).
 
 distribute(Kind) ->

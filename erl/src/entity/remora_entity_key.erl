@@ -18,7 +18,7 @@
 
 -export([new/0, new/1, handle/3, advance/3]).
 -export([state/1, pid/1, process/1, queue/1, has_queue/1, is_forgettable/1, is_unused_since/2]).
--export([obstacle/2, has_obstacle/3, senders/1]).
+-export([obstacle/2, has_obstacle/3, senders/1, busy_time/2]).
 -export_type([key/0, state/0, event/0, effect/0, start/0, obstacle/0]).
 
 -include("remora_entity.hrl").
@@ -112,6 +112,12 @@ queue(#key{queue = Queue}) -> Queue.
 
 -spec has_queue(key()) -> boolean().
 has_queue(#key{queue = Queue}) -> remora_entity_queue:count(Queue) > 0.
+
+%% @doc How long its start, or the work in progress, has taken so far.
+-spec busy_time(NowMs :: integer(), key()) -> non_neg_integer().
+busy_time(Now, #key{state = starting, used_at = At}) -> Now - At;
+busy_time(Now, #key{work = {_, _, At}}) -> Now - At;
+busy_time(_Now, #key{}) -> 0.
 
 -spec is_forgettable(key()) -> boolean().
 is_forgettable(#key{state = State} = Key) -> State =:= absent andalso not has_queue(Key).

@@ -79,7 +79,7 @@ flush(#log{id = Id, topics = Topics}) ->
 summary({singleton, Name}, Plural, #topic{unprinted = Count}) ->
     {warning, "the singleton ~ts had ~b more ~s", [Name, Count, Plural], #{}};
 summary(Name, Plural, #topic{unprinted = Count, by_key = ByKey}) ->
-    Named = [io_lib:format("~0tp (~b)", [Key, Number], [{chars_limit, 200}])
+    Named = [io_lib:format("~ts (~b)", [show_key(Key), Number], [{chars_limit, 200}])
              || {Key, Number} <- lists:reverse(lists:keysort(2, maps:to_list(ByKey)))],
     Others = ["and others" || lists:sum(maps:values(ByKey)) < Count],
     {warning, "entities of ~ts had ~b more ~s: ~ts",
@@ -88,8 +88,18 @@ summary(Name, Plural, #topic{unprinted = Count, by_key = ByKey}) ->
 line({singleton, Name}, _Key, Report) ->
     erlang:append_element(sentence(["the singleton ", Name], Report), #{});
 line(Name, Key, Report) ->
-    erlang:append_element(sentence(io_lib:format("the entity ~0tp of ~ts", [Key, Name]), Report),
+    erlang:append_element(sentence(["the entity ", show_key(Key), " of ", Name], Report),
                           metadata(Name, Key)).
+
+%% Without `+pc unicode', Erlang prints a text beyond Latin-1 as bytes, which nobody can search for.
+show_key(Key) when is_tuple(Key) ->
+    ["{", lists:join(",", [show_key(Part) || Part <- tuple_to_list(Key)]), "}"];
+show_key(Key) ->
+    Chars = is_binary(Key) andalso unicode:characters_to_list(Key),
+    case io_lib:printable_unicode_list(Chars) andalso length(Chars) < byte_size(Key) of
+        true -> ["<<", io_lib:write_string(Chars), "/utf8>>"];
+        false -> io_lib:format("~0tp", [Key])
+    end.
 
 -spec metadata(Kind :: binary(), Key :: term()) -> logger:metadata().
 metadata(Name, Key) -> #{entity_kind => Name, entity_key => Key}.

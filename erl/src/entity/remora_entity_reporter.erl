@@ -9,7 +9,7 @@
 
 -include("remora_entity.hrl").
 
--type sample() :: {Total :: non_neg_integer(), [remora_entity_tally:backlog()]}.
+-type sample() :: {Total :: non_neg_integer(), [remora_entity_backlog:backlog()]}.
 
 -define(TICK_MS, 1_000).
 -define(CALL_MS, 1_000).
@@ -116,7 +116,8 @@ tell_companion(#state{kind = #kind{id = Name} = Kind, tally = Tally, backlogs = 
     {Totals, Lists} = lists:unzip(maps:values(Backlogs)),
     #{keys := Rows} = Summary =
         remora_entity_tally:summary(remora_entity_backlog:worst(lists:append(Lists)), now_ms(), Tally),
-    Troubles = Summary#{queue => lists:sum(Totals), keys := [complete(Row, Kind) || Row <- Rows]},
+    Troubles = Summary#{queue => lists:sum(Totals), keys := [complete(Row, Kind) || Row <- Rows],
+                        keep_failure => remora_entity_kind:get(keep_failure, Kind, <<>>)},
     _ = remora_door:try_tell(remora_door:entity_troubles(Name, Troubles)),
     ok.
 

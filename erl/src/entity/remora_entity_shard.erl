@@ -72,8 +72,7 @@ init({Shard, Token, Kind}) ->
 -spec handle_call({inspect, term()}, gen_server:from(), #state{}) -> {reply, map(), #state{}}.
 handle_call({inspect, Name}, _From, #state{keys = Keys} = State) ->
     Key = maps:get(Name, Keys, remora_entity_key:new()),
-    {Length, Ms} = remora_entity_backlog:measure(Key, erlang:monotonic_time(millisecond)),
-    {reply, #{state => remora_entity_key:state(Key), queue => Length, waiting_ms => Ms}, State}.
+    {reply, remora_entity_backlog:measure(Name, Key, erlang:monotonic_time(millisecond)), State}.
 
 -spec handle_cast(order(), #state{}) -> result().
 handle_cast(Order, State) -> proceed(obey(Order, check_time(State))).

@@ -4,13 +4,12 @@
 -module(remora_entity_tally).
 
 -export([new/0, add/4, expire/2, summary/3, row/3]).
--export_type([tally/0, backlog/0]).
+-export_type([tally/0]).
 
 -type counter() :: restarts | failed_starts | expired_calls | dropped_messages | forced_stops
                  | abandoned_messages.
 %% The list has the counts of the recent seconds, the newest first.
 -type counts() :: #{counter() => {Total :: pos_integer(), [{Second :: integer(), pos_integer()}]}}.
--type backlog() :: {Length :: pos_integer(), WaitingMs :: non_neg_integer(), Key :: term()}.
 
 -define(KEYS_MAX, 1_000).
 -define(WORST_KEYS, 10).
@@ -83,11 +82,12 @@ expire(Now, #tally{keys = Keys} = Tally) ->
                                    Keys)}.
 
 %% @doc The counts of the kind, and a row for each backlog and for the worst keys of each counter.
--spec summary([backlog()], NowMs :: integer(), tally()) -> #{keys := [map()], atom() => term()}.
+-spec summary([remora_entity_backlog:backlog()], NowMs :: integer(), tally()) ->
+    #{keys := [map()], atom() => term()}.
 summary(Backlogs, Now, #tally{counts = Counts, keys = Keys} = Tally) ->
     Worst = [{Key, #{}} || Counter <- [restarts, failed_starts, expired_calls, dropped_messages],
                            Key <- worst(Counter, Now, Keys)],
-    Queued = [{Key, #{queue => Length, waiting_ms => Ms}} || {Length, Ms, Key} <- Backlogs],
+    Queued = [{Key, Backlog} || #{key := Key} = Backlog <- Backlogs],
     Rows = [maps:merge(row(Key, Now, Tally), Queue)
             || {Key, Queue} <- maps:to_list(maps:from_list(Worst ++ Queued))],
     (figures(Counts, Now))#{keys => Rows}.
