@@ -2,13 +2,13 @@
 %% be preloaded only into the machine's own OTP.
 -module(suspend_SUITE).
 -include_lib("stdlib/include/assert.hrl").
--export([all/0, init_per_suite/1, end_per_suite/1, a_lease_runs_out/1]).
+-export([all/0, init_per_suite/1, end_per_suite/1, a_lease_runs_out/1, a_pause_counts_once/1]).
 -import(remora_ct, [rcall/4, wait_until/2]).
 
 -define(SECONDS, 3). % It is longer than name_lease.
 
 -spec all() -> [atom()].
-all() -> [a_lease_runs_out].
+all() -> [a_lease_runs_out, a_pause_counts_once].
 
 -spec init_per_suite(list()) -> list().
 init_per_suite(Config) -> remora_ct:start_suite(?MODULE, Config).
@@ -36,6 +36,23 @@ a_lease_runs_out(Config) ->
     after
         remora_ct:stop(Vm)
     end.
+
+%% A clock that took a pause for a suspend would jump ahead, and then back.
+-spec a_pause_counts_once(list()) -> term().
+a_pause_counts_once(Config) ->
+    Vm = remora_ct:start_peer(maps:merge(remora_ct:opts(Config), (shim_ct:peer_opts(?MODULE))#{name => paused})),
+    try
+        Start = rcall(Vm, remora_lease_clock, now, [millisecond]),
+        Reader = rcall(Vm, erlang, spawn, [fun() -> read_until_it_goes_back(Start) end]),
+        [begin remora_ct:freeze(Vm), timer:sleep(80), remora_ct:thaw(Vm) end || _ <- lists:seq(1, 50)],
+        ?assert(rcall(Vm, erlang, is_process_alive, [Reader]))
+    after
+        remora_ct:stop(Vm)
+    end.
+
+read_until_it_goes_back(Before) ->
+    Now = remora_lease_clock:now(millisecond),
+    Now >= Before andalso read_until_it_goes_back(Now).
 
 suspend(Processes, Lag) ->
     lists:foreach(fun remora_ct:freeze/1, Processes),

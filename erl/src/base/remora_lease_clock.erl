@@ -11,6 +11,7 @@
 -define(LEAD, 1). % This slot has the lead of this clock over the monotonic one, in ms.
 -define(WALL_LEAD, 2). % This one has the lead of the wall clock at that time, or 0 before the first call.
 -define(JUMP_MIN_MS, 50).
+-define(READING_MAX_MS, 10).
 
 -spec now(millisecond | microsecond) -> integer().
 now(Unit) -> erlang:convert_time_unit(lead(), millisecond, Unit) + erlang:monotonic_time(Unit).
@@ -23,16 +24,23 @@ lead() ->
         Known when abs(WallLead - Known) < ?JUMP_MIN_MS ->
             atomics:get(Slots, ?LEAD);
         Known ->
-            Lead = case remora_os:uptime() of
-                       {ok, Uptime} -> Uptime - Monotonic;
-                       error when Known =:= 0 -> 0;
-                       % Without the file, every step forward may have been a suspend.
-                       error -> atomics:get(Slots, ?LEAD) + max(0, WallLead - Known)
-                   end,
-            atomics:put(Slots, ?LEAD, Lead),
-            atomics:put(Slots, ?WALL_LEAD, WallLead),
-            Lead
+            %% A pause of the VM between the two readings looks like a jump.
+            case erlang:monotonic_time(millisecond) - Monotonic < ?READING_MAX_MS of
+                true -> note_jump(Known, WallLead, Monotonic, Slots);
+                false -> lead()
+            end
     end.
+
+note_jump(Known, WallLead, Monotonic, Slots) ->
+    Lead = case remora_os:uptime() of
+               {ok, Uptime} -> Uptime - Monotonic;
+               error when Known =:= 0 -> 0;
+               % Without the file, every step forward may have been a suspend.
+               error -> atomics:get(Slots, ?LEAD) + max(0, WallLead - Known)
+           end,
+    atomics:put(Slots, ?LEAD, Lead),
+    atomics:put(Slots, ?WALL_LEAD, WallLead),
+    Lead.
 
 slots() ->
     case persistent_term:get(?MODULE, none) of
