@@ -177,9 +177,10 @@ foreach(suite ${suites})
   endif()
 endforeach()
 
-remora_test(posix.entities full 60 NEEDS suites posix
-  ENV REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam REMORA_BIN=${PROJECT_SOURCE_DIR}/build/posix/cnode/remora
-    REMORA_TIER=quick REMORA_CASE=graceful_changes REMORA_LANE=-posix RUN test/beam/run.sh entity_cluster)
+set(on_posix NEEDS suites posix
+  ENV REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam REMORA_BIN=${PROJECT_SOURCE_DIR}/build/posix/cnode/remora REMORA_TIER=quick)
+remora_test(posix.entities full 60 ${on_posix} REMORA_CASE=graceful_changes REMORA_LANE=-posix RUN test/beam/run.sh entity_cluster)
+remora_test(posix.owner_socket full 10 ${on_posix} REMORA_LANE=-posix.owner_socket RUN test/beam/run.sh owner_socket)
 
 remora_test(harness.selection full 15 NEEDS suites ENV REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam RUN test/beam/selection.sh)
 remora_test(harness.rebar3 full 90 COMPUTES LOCKS checkout RUN rebar3 ct --dir test/beam --suite shim_api_SUITE)

@@ -13,6 +13,7 @@
 #include <cerrno>
 #include <charconv>
 #include <cstring>
+#include <memory>
 #include <poll.h>
 #include <unistd.h>
 
@@ -24,6 +25,7 @@ using protocol = asio::local::stream_protocol;
 
 constexpr std::size_t token_chars = 32;
 constexpr int answer_ms = 1'000;
+constexpr auto file_check_period = std::chrono::seconds(2);
 
 // A long name is cut, so the port comes first: it alone tells apart nodes of one address.
 std::string name_of(std::string const& node, std::uint16_t port) { return fmt::format("{}/{}", port, node); }
@@ -37,9 +39,16 @@ bool is_of_ours(int socket) {
 // Somebody else's socket may tell us anything; root may ask everybody.
 bool may_ask(int socket) { return ::geteuid() == 0 || is_of_ours(socket); }
 
-// 32 bytes always fit: nobody is waited for.
-asio::awaitable<void> serve(protocol::acceptor acceptor, [[maybe_unused]] os::name_claim claim,
-                            std::string token) {
+struct owner_listener {
+  protocol::acceptor acceptor;
+  std::string name;
+  std::string answer; // The token, and then the node's whole name.
+  os::name_claim claim{};
+};
+
+// The answer always fits into the socket's buffer, so nobody is waited for.
+asio::awaitable<void> serve(std::shared_ptr<owner_listener> listener) {
+  auto& acceptor = listener->acceptor;
   auto const executor = co_await asio::this_coro::executor;
   while (acceptor.is_open()) {
     protocol::socket socket(executor);
@@ -53,7 +62,42 @@ asio::awaitable<void> serve(protocol::acceptor acceptor, [[maybe_unused]] os::na
     if (!is_of_ours(socket.native_handle())) continue;
     error_code ignored;
     socket.non_blocking(true, ignored);
-    socket.write_some(asio::buffer(token), ignored);
+    socket.write_some(asio::buffer(listener->answer), ignored);
+  }
+}
+
+error_code start_serving(std::shared_ptr<owner_listener> const& listener) {
+  auto& acceptor = listener->acceptor;
+  auto ec = open_socket(acceptor, protocol());
+  if (ec) return ec;
+  auto claim = os::bind_name(acceptor.native_handle(), listener->name);
+  if (!claim) return {errno, boost::system::system_category()};
+  listener->claim = std::move(*claim);
+  acceptor.listen(asio::socket_base::max_listen_connections, ec);
+  if (!ec) asio::co_spawn(acceptor.get_executor(), serve(listener), rethrow);
+  return ec;
+}
+
+asio::awaitable<void> restore_when_removed(std::shared_ptr<owner_listener> listener) {
+  for (error_code ec;;) {
+    asio::steady_timer pause(listener->acceptor.get_executor(), file_check_period);
+    co_await pause.async_wait(as_result);
+    if (!ec && ::access(listener->claim.file.c_str(), F_OK) == 0) continue;
+    listener->acceptor.close(ec);
+    listener->claim.lock.reset();
+    ec = start_serving(listener);
+  }
+}
+
+// Releases before 0.4 send only the token. Returns nothing if the node hangs.
+std::optional<std::string> read_owner_answer(int socket) {
+  std::array<char, 2'048> room{};
+  for (std::size_t size = 0;;) {
+    ::pollfd wait{.fd = socket, .events = POLLIN, .revents = 0};
+    if (::poll(&wait, 1, answer_ms) != 1) return std::nullopt;
+    auto const count = ::read(socket, room.data() + size, room.size() - size);
+    if (count <= 0) return std::string(room.data(), size);
+    size += static_cast<std::size_t>(count);
   }
 }
 
@@ -61,16 +105,13 @@ asio::awaitable<void> serve(protocol::acceptor acceptor, [[maybe_unused]] os::na
 
 base::result<void, std::string> owner_socket::open(asio::io_context& context, std::string const& node,
                                                    std::uint16_t port, std::string token) {
-  error_code ec;
-  protocol::acceptor acceptor(context);
-  ec = open_socket(acceptor, protocol());
-  auto claim = ec ? std::nullopt : os::bind_name(acceptor.native_handle(), name_of(node, port));
-  if (!ec && !claim) ec.assign(errno, boost::system::system_category());
-  if (!ec) acceptor.listen(asio::socket_base::max_listen_connections, ec);
-  if (ec)
+  auto const listener = std::make_shared<owner_listener>(
+      owner_listener{protocol::acceptor(context), name_of(node, port), std::move(token) + node});
+  if (auto const ec = start_serving(listener))
     return {boost::system::in_place_error,
-            fmt::format("the socket for its owner's programs cannot be opened: {}", ec.message())};
-  asio::co_spawn(context, serve(std::move(acceptor), std::move(*claim), std::move(token)), rethrow);
+            fmt::format("the socket for its owner's programs cannot be opened: {}",
+                        os::describe_bind_error(ec.value()))};
+  if (!listener->claim.file.empty()) asio::co_spawn(context, restore_when_removed(listener), rethrow);
   return {boost::system::in_place_value};
 }
 
@@ -84,16 +125,10 @@ base::result<std::string, std::string> ask_owner_token(std::string const& node, 
   descriptor const socket(os::connect_to_name(name_of(node, port)));
   if (socket.number < 0) return failed(fmt::format("it has no socket here ({})", std::strerror(errno)));
   if (!may_ask(socket.number)) return failed("it runs as another user");
-  std::string token;
-  std::array<char, token_chars> part{};
-  while (token.size() < token_chars) {
-    ::pollfd wait{.fd = socket.number, .events = POLLIN, .revents = 0};
-    if (::poll(&wait, 1, answer_ms) != 1) return failed("its socket does not answer");
-    auto const count = ::read(socket.number, part.data(), token_chars - token.size());
-    if (count <= 0) return failed("it runs as another user");
-    token.append(part.data(), static_cast<std::size_t>(count));
-  }
-  return {boost::system::in_place_value, std::move(token)};
+  auto const answer = read_owner_answer(socket.number);
+  if (!answer) return failed("its socket does not answer");
+  if (answer->size() < token_chars) return failed("it runs as another user");
+  return {boost::system::in_place_value, answer->substr(0, token_chars)};
 }
 
 std::vector<node_here> nodes_here() {
@@ -106,7 +141,10 @@ std::vector<node_here> nodes_here() {
       continue;
     one.node = name.substr(slash + 1);
     descriptor const socket(os::connect_to_name(name_of(one.node, one.port)));
-    if (socket.number >= 0 && may_ask(socket.number)) out.push_back(std::move(one));
+    if (socket.number < 0 || !may_ask(socket.number)) continue;
+    auto const answer = name.size() > os::uncut_name_max ? read_owner_answer(socket.number) : std::nullopt;
+    if (answer && answer->size() > token_chars) one.node = answer->substr(token_chars);
+    out.push_back(std::move(one));
   }
   return out;
 }

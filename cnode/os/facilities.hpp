@@ -38,11 +38,15 @@ private:
 
 // ---- Names of local sockets. A name has one holder, and is free again however that process ends. Long names are cut.
 
+inline constexpr std::size_t uncut_name_max = 79;
+
 // Keep it as long as the socket.
 struct name_claim {
   std::unique_ptr<descriptor> lock;
+  std::string file; // A cleaner of /tmp may remove it. It is empty where names are not files.
 };
 std::optional<name_claim> bind_name(int socket, std::string const& name);
+std::string describe_bind_error(int error);
 // Returns a non-blocking socket, or -1. It does not wait for a holder that accepts nothing.
 int connect_to_name(std::string const& name);
 // The holders of some may have ended.

@@ -57,6 +57,8 @@ std::optional<name_claim> bind_name(int socket, std::string const& name) {
   return name_claim{};
 }
 
+std::string describe_bind_error(int error) { return std::generic_category().message(error); }
+
 int connect_to_name(std::string const& name) { return connect_to_path(abstract_path(name)); }
 
 std::set<std::string> bound_names() {

@@ -95,6 +95,7 @@ int events_after_pause(int input) {
   ::sigset_t all;
   sigfillset(&all);
   ::sigprocmask(SIG_SETMASK, &all, nullptr);
+  ::setsid();       // A signal may stop the parent's whole group.
   deny_debuggers(); // It has a copy of the parent's memory.
   for (int number = STDOUT_FILENO; number < inherited_max; ++number) ::close(number);
   for (int events = 0; ::getppid() == parent; events = events_after_pause(STDIN_FILENO))
@@ -145,11 +146,16 @@ std::optional<name_claim> bind_name(int socket, std::string const& name) {
   if (directory.number < 0 || ::flock(directory.number, LOCK_EX) != 0) return std::nullopt;
   remove_abandoned_names(directory.number, path);
   auto const file = file_of(name, user);
-  name_claim claim{try_lock(directory.number, "." + file)};
+  name_claim claim{try_lock(directory.number, "." + file), path + file};
   if (!claim.lock) return std::nullopt;
   ::unlinkat(directory.number, file.c_str(), 0); // A cleaner of /tmp may have removed only the lock.
-  if (!call_with_path(::bind, socket, path + file)) return std::nullopt;
+  if (!call_with_path(::bind, socket, claim.file)) return std::nullopt;
   return claim;
+}
+
+std::string describe_bind_error(int error) {
+  return directory_of(::geteuid()) + (error == EACCES ? " must be a directory of this user, with mode 0700"
+                                                      : ": " + std::generic_category().message(error));
 }
 
 int connect_to_name(std::string const& name) {

@@ -250,6 +250,7 @@ ends_with_its_vm(Config) ->
         Number
     end),
     Stuck = remora_process:of_number(OsPid),
+    "" = os:cmd("kill -STOP -" ++ integer_to_list(OsPid)), % This stops its whole process group.
     remora_ct:freeze(#{os_pid => OsPid}),
     remora_ct:kill(First),
     remora_ct:stop(First),
