@@ -67,10 +67,11 @@ await_exit() { # NAME
 # These three read the lines `companion PID`, `sees TEXT` and `event MILLISECONDS TEXT` of the nodes that print them.
 companion() { sed -n 's/^companion //p' "$1"; }
 sees() { [ "$(grep '^sees' "$1" | tail -n 1)" = "sees $2" ]; }
+now_ms() { date +%s%3N | sed 's/3N$/000/'; } # BSD's date has only seconds.
 show_new_events() { # NAME...
   grep -h '^event' "$@" | sort -k 2n -s >.events
-  grep -vxFf .shown .events | awk -v began="$began" '{ t = $2; $1 = $2 = ""; printf "%8.3f s%s\n", (t - began) / 1000, $0 }' |
-    sed "s/${suffix:-}_remora@127.0.0.1/'s companion/g; s/${suffix:-}@127.0.0.1//g; s/  */ /3g"
+  grep -vxFf .shown .events | awk -v began="$began" '{ t = $2; $1 = $2 = ""; sub(/^ +/, ""); printf "%8.3f s %s\n", (t - began) / 1000, $0 }' |
+    sed "s/${suffix:-}_remora@127.0.0.1/'s companion/g; s/${suffix:-}@127.0.0.1//g"
   mv .events .shown
 }
 
@@ -96,4 +97,4 @@ trap 'clean_up; exit 143' TERM
 mkdir pids
 touch .shown
 (umask 377 && od -An -N8 -tx8 /dev/urandom | tr -d ' \n' >.erlang.cookie)
-began=$(date +%s%3N)
+began=$(now_ms)

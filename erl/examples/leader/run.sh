@@ -31,7 +31,7 @@ somebody_writes() { [ "$(grep '^taken' store | tail -n 5 | awk '{ print $3, $4 }
 stop_in_the_middle_of_work() {
   while :; do
     leader=$(writer)
-    now=$(date +%s%3N)
+    now=$(now_ms)
     pause "$leader"
     sleep 0.3
     before=$(token)
