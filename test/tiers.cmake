@@ -45,13 +45,15 @@ remora_units(unit quick $<TARGET_FILE:unit>)
 
 # ---- Simulators -----------------------------------------------------------------------------------------------------
 
-# The numbers are seeds to run: in the quick tier, in the full tier, twice each to compare the traces, and under sanitizers.
+# The numbers are seeds to run: in the quick tier, in all tiers together, twice each to compare the traces, and under sanitizers.
 # The last number is for `make test-repeats`; the full tier runs a quarter as many other seeds.
 function(remora_simulator name quick full repeated sanitized)
   remora_test(sim.${name} quick 3 COMPUTES RUN sim ${ARGN} --runs ${quick} --keep-going)
   math(EXPR next "${quick} + 1")
-  math(EXPR rest "${full} - ${quick}")
+  math(EXPR rest "(${full} - ${quick} + 1) / 2")
   remora_test(sim.${name}.long full 20 COMPUTES RUN sim ${ARGN} --seed ${next} --runs ${rest} --keep-going)
+  math(EXPR next "${next} + ${rest}")
+  remora_test(sim.${name}.longer repeats 20 COMPUTES RUN sim ${ARGN} --seed ${next} --runs ${rest} --keep-going)
   remora_test(sim.${name}.repeats full 3 COMPUTES RUN sim ${ARGN} --seed 5000 --runs ${repeated} --repeat)
   remora_test(sim.${name}.checkers full 5 COMPUTES RUN sim ${ARGN} --self-test)
   if(is_release)
@@ -128,7 +130,7 @@ set(full_only_vm_life network_comes_later)
 foreach(suite broadcast entity_cluster scope scope_fence)
   set(repeats_${suite} otp25+27 otp29)
 endforeach()
-foreach(suite hidden shim tls)
+foreach(suite global hidden pg shim tls)
   set(repeats_${suite} otp25+27)
 endforeach()
 set(repeats_page otp29)
