@@ -497,10 +497,10 @@ gone(Thing) ->
     wait_until(fun() -> not alive(Thing) end, 10_000),
     ok.
 
-%% A zombie has ended too: only its parent has not asked yet.
-alive(#{os_pid := Pid}) -> not lists:member(state("/proc/" ++ integer_to_list(Pid)), [$Z, gone]).
+%% A process that has ended is a zombie (Z) until its parent reaps it, and dead (X) while it does.
+alive(#{os_pid := Pid}) -> not lists:member(state("/proc/" ++ integer_to_list(Pid)), [$Z, $X, gone]).
 
-runs(Thread) -> not lists:member(state(Thread), [$T, $Z, gone]).
+runs(Thread) -> not lists:member(state(Thread), [$T, $Z, $X, gone]).
 
 %% Of a process or of one of its threads: the letter that proc(5) has for it.
 state(Directory) ->

@@ -30,11 +30,12 @@ uptime() ->
 milliseconds({Seconds, _Rest}) when is_float(Seconds) -> {ok, round(Seconds * 1_000)};
 milliseconds(_) -> error.
 
-%% @doc Tells a process from a later one with the same number. A zombie counts as gone.
+%% @doc Tells a process from a later one with the same number. A zombie (Z) counts as gone,
+%% also while its parent reaps it (X).
 -spec start_time(pos_integer()) -> start_time() | gone.
 start_time(Number) ->
     case stat(Number) of
-        {_Program, [<<"Z">> | _]} -> gone;
+        {_Program, [State | _]} when State =:= <<"Z">>; State =:= <<"X">> -> gone;
         {_Program, Fields} -> lists:nth(20, Fields);
         error ->
             case filelib:is_file("/proc/self/stat") of
