@@ -10,6 +10,7 @@
 cases() ->
     [doc_example, side_both, side_companion, side_app, from_epmd, clusters_apart, as_the_program_was_told, as_the_program_alone_was_told, refresh_finds_the_new, events_of_rounds,
      attempts_that_fail, lost_links_come_back, nobody_is_dropped_wrongly, dropped_in_order, keep_missing,
+     dropped_under_load, dropped_while_it_hangs,
      raises_hangs_lies, own_connections, own_connections_fail, own_list_is_asked, own_list_that_fails, connects_do_not_block,
      pause_and_resume, shut_down, killed_while_discovering, killed_while_paused, front_crashes, frozen_companion,
      pop_cut_heals, once, once_beside_no_discovery, once_with_functions, not_configured, wrong_options, secrets_are_hidden, secret_files, sentences,
@@ -307,10 +308,65 @@ nobody_is_dropped_wrongly(Config) ->
     {ok, [N2]} = refresh(Vm),
     ?assert(has(Vm, N3)).
 
+%% The notice to the other node waits behind data, and is lost if the connection closes too early.
+dropped_under_load(Config) -> dropped_under_load(Config, 3).
+
+%% A busy machine may need more than a second to deliver the data, but not each time.
+dropped_under_load(Config, Tries) ->
+    [Vm, #{node := Dropped} = Second, Third] = Peers = remora_ct:peers(Config),
+    {Listener, ok} = rcall(Third, shimnode, hear, [fun() -> net_kernel:monitor_nodes(true) end]),
+    [remora_ct:connect(Vm, Peer) || Peer <- [Second, Third]],
+    together(Peers),
+    remora_ct:freeze(Second),
+    try rcall(Vm, ?MODULE, fill_connection, [Dropped])
+    after remora_ct:thaw(Second)
+    end,
+    %% An ordinary sender connects again at once, and that connection must stay.
+    Chatter = fun Again() -> {nobody, Dropped} ! hello, timer:sleep(1), Again() end,
+    Sender = rcall(Vm, erlang, spawn, [Chatter]),
+    ok = rcall(Vm, remora_link, disconnect, [Dropped]),
+    await_has(Vm, Dropped),
+    true = rcall(Vm, erlang, exit, [Sender, kill]),
+    [rcall(P, gen_server, call, [global_name_server, get_known]) || P <- Peers ++ Peers],
+    case [Down || {nodedown, _} = Down <- rcall(Third, shimnode, heard, [Listener])] of
+        [_ | _] when Tries > 1 -> shim_ct:apart(Config), dropped_under_load(Config, Tries - 1);
+        Lost -> ?assertEqual([], Lost)
+    end.
+
+%% On OTP 25 `global' itself blocks on the full connection, so it cannot be the one to close it.
+dropped_while_it_hangs(Config) ->
+    {Vm, #{node := Dropped} = Second} = {vm(Config), second(Config)},
+    remora_ct:connect(Vm, Second),
+    together([Vm, Second]),
+    Remote = rcall(Second, erlang, self, []),
+    remora_ct:freeze(Second),
+    try
+        ok = remora_ct:run(Vm, fun() ->
+            fill_connection(Dropped),
+            global_name_server ! {'$gen_call', {Remote, tag}, get_known},
+            remora_link:disconnect(Dropped)
+        end, 20_000),
+        ?assertNot(has(Vm, Dropped))
+    after
+        remora_ct:thaw(Second)
+    end.
+
+%% The senders end with the connection.
+fill_connection(Node) ->
+    Data = binary:copy(<<0>>, 60_000),
+    Connection = lists:keyfind(Node, 1, erlang:system_info(dist_ctrl)),
+    Flood = fun Again() ->
+                erlang:send({nobody, Node}, Data, [noconnect]),
+                lists:member(Connection, erlang:system_info(dist_ctrl)) andalso Again()
+            end,
+    Senders = [spawn(Flood) || _ <- lists:seq(1, 16)],
+    IsBlocked = fun(Pid) -> process_info(Pid, status) =:= {status, suspended} end,
+    wait_until(fun() -> lists:all(IsBlocked, Senders) end, 10_000).
+
 %% Only after `grace' answers; and no third node loses anybody by it, which an ordinary disconnect would bring about.
 dropped_in_order(Config) -> dropped_in_order(Config, 3).
 
-%% Between the two messages of remora_link:disconnect/1 a busy machine may hold up the VM, but not each time.
+%% A busy machine may keep the other node from reading its notice in time, but not each time.
 dropped_in_order(Config, Tries) ->
     {Vm, #{node := N2} = Second, #{node := N3} = Third} = {vm(Config), second(Config), third(Config)},
     says(Vm, {ok, [N2, N3]}),

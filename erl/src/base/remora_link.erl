@@ -6,6 +6,7 @@
 
 -define(RESOLVE_MS, 1_000).
 -define(ASK_MS, 2_000). % each question to epmd or the port
+-define(NOTICE_MS, 1_000). % The other node has this long to read the notice of a disconnection.
 
 %% @doc Takes as long as net_kernel does: net_setuptime, 7 s, where nobody answers. The words are the companion's
 %% (remora_cluster:connect_error()).
@@ -101,33 +102,34 @@ listen_address() ->
 %% @doc Ends a connection so that no third node takes it for a broken one: with prevent_overlapping_partitions
 %% `global' of each node that hears of a lost connection drops both of its ends. Both ends forget each other by the
 %% message that `global' itself sends where it parts two nodes (global.erl, remove_connection): a node that gets it
-%% closes the connection, and is silent about its loss. So each must have it before it sees the connection end:
-%%
-%%   the other one   it is written to the connection before ours closes that: a port does what it was told in order, so
-%%                   an answer of it comes after the message has left
-%%   ours            the other one's end of the connection comes back after a way through two nodes, and nothing of this
-%%                   VM gets in between, as this process has the highest priority
-%%
-%% A node that `global' does not know, a hidden one, is still connected afterwards.
+%% closes the connection, and is silent about its loss. So each must have it before it sees the connection end.
 -spec disconnect(node()) -> ok | {error, not_connected}.
 disconnect(Node) ->
-    case lists:keyfind(Node, 1, erlang:system_info(dist_ctrl)) of
-        {Node, Controller} ->
-            Before = process_flag(priority, max),
-            %% Over a full connection the message would not arrive, and the node may hang.
-            Sent = erlang:send({global_name_server, Node}, {remove_connection, node()}, [noconnect, nosuspend]),
-            Sent =:= ok andalso written(Controller),
-            global_name_server ! {remove_connection, Node},
-            _ = process_flag(priority, Before),
-            _ = gen_server:call(global_name_server, get_known, infinity), % it has done so
-            _ = erlang:disconnect_node(Node),
-            ok;
-        false -> {error, not_connected}
+    case {lists:keyfind(Node, 1, erlang:system_info(dist_ctrl)), lists:member(Node, nodes())} of
+        {false, _} -> {error, not_connected};
+        {Connection, true} -> disconnect_with_notice(Connection);
+        {_Hidden, false} -> _ = erlang:disconnect_node(Node), ok
     end.
 
-written(Port) when is_port(Port) -> _ = erlang:port_info(Port, output), ok;
-%% Under TLS a process writes what this one has said before (tls_sender). Nobody asks it to rest, so this asks nothing of it.
-written(Process) ->
-    try sys:resume(Process, ?ASK_MS)
-    catch exit:_ -> ok % it has ended
-    end.
+%% The other node closes the connection, because its notice may be queued behind data. Our `global'
+%% would close it at once, so it is suspended meanwhile. net_kernel resumes after `global' has asked
+%% it to close, so that the request cannot hit a new connection.
+disconnect_with_notice({Node, _Controller} = Connection) ->
+    IsClosed = fun() -> not lists:member(Connection, erlang:system_info(dist_ctrl)) end,
+    Kernel = suspend(net_kernel),
+    Global = suspend(global_name_server),
+    Global ! {remove_connection, Node},
+    %% A full connection blocks the sender until it closes.
+    _ = spawn(erlang, send, [{global_name_server, Node}, {remove_connection, node()}, [noconnect]]),
+    ok = remora_time:await(IsClosed, ?NOTICE_MS),
+    true = erlang:resume_process(Global),
+    _ = IsClosed() andalso gen_server:receive_response(gen_server:send_request(Global, get_known), ?NOTICE_MS),
+    true = erlang:resume_process(Kernel),
+    _ = IsClosed() orelse erlang:disconnect_node(Node),
+    ok.
+
+%% The process also resumes if the caller is killed. The synchronous form can hang on OTP 25.
+suspend(Name) ->
+    Pid = whereis(Name),
+    true = erlang:suspend_process(Pid, [asynchronous]),
+    Pid.
