@@ -21,6 +21,8 @@ std::int64_t recent_count(etf::view row, std::string_view counter) {
   return number_of(part_of(row, "recent"), counter);
 }
 
+std::int64_t queue_of(etf::view key) { return number_of(key, "queue"); }
+
 bool hangs_in_start(etf::view key) {
   return text_of(key, "state") == "starting" && number_of(key, "busy_ms") >= overloaded_wait_ms;
 }
@@ -34,7 +36,7 @@ bool fails_to_start(etf::view key) {
 }
 bool keeps_crashing(etf::view key) { return recent_count(key, "restarts") >= 3; }
 bool is_overloaded(etf::view key) {
-  return number_of(key, "queue") >= overloaded_queue || number_of(key, "waiting_ms") >= overloaded_wait_ms ||
+  return queue_of(key) >= overloaded_queue || number_of(key, "waiting_ms") >= overloaded_wait_ms ||
          recent_count(key, "expired_calls") >= 3 || is_stuck(key);
 }
 bool loses_messages(etf::view key) { return recent_count(key, "dropped_messages") > 0; }
@@ -46,10 +48,9 @@ std::string start_trouble_of(etf::view key) {
 }
 std::string backlog_of(etf::view key) {
   if (is_stuck(key))
-    return fmt::format("a queue of {}, and stuck in one message for {}", number_of(key, "queue"),
-                       busy_time_of(key));
+    return fmt::format("a queue of {}, and stuck in one message for {}", queue_of(key), busy_time_of(key));
   auto const expired = number_of(key, "expired_calls");
-  return fmt::format("a queue of {}{}", number_of(key, "queue"),
+  return fmt::format("a queue of {}{}", queue_of(key),
                      expired > 0 ? fmt::format(", in which {} calls have timed out", expired) : "");
 }
 std::string losses_of(etf::view key) { return fmt::format("{} so far", number_of(key, "dropped_messages")); }
@@ -64,6 +65,10 @@ struct entity_symptom {
   std::int64_t spread_min;
   std::string (*detail)(etf::view key);
   std::string_view todo;
+  // Keys with this other symptom are left out, because it is the cause.
+  bool (*is_explained)(etf::view key) = [](etf::view) { return false; };
+  // It is added to the recent cases to find the worst key.
+  std::int64_t (*extra_weight)(etf::view key) = [](etf::view) { return std::int64_t{0}; };
 };
 
 constexpr std::array<entity_symptom, 4> entity_symptoms{{
@@ -73,7 +78,8 @@ constexpr std::array<entity_symptom, 4> entity_symptoms{{
     {problem_kind::entity_crashes, "crash loop", "keep crashing", keeps_crashing, "restarts", 20,
      last_exit_of, "fix the code, or the state or message that causes it; the VM's log has the whole reason"},
     {problem_kind::entity_overload, "overloaded", "are overloaded", is_overloaded, "expired_calls", 20,
-     backlog_of, "make the handler faster, send less, or spread the work over more keys"},
+     backlog_of, "make the handler faster, send less, or spread the work over more keys", fails_to_start,
+     queue_of},
     {problem_kind::entity_messages, "drops messages", "have lost messages", loses_messages,
      "dropped_messages", 1, losses_of,
      "the VM's log has the cause; use a call with retries where a message must not be lost"},
@@ -83,14 +89,13 @@ constexpr std::array<entity_symptom, 4> entity_symptoms{{
 std::vector<etf::view> keys_with(entity_symptom const& symptom, etf::view troubles) {
   bool const is_spread = recent_count(troubles, symptom.counter) >= symptom.spread_min;
   auto keys = items_of(troubles, "keys");
-  if (symptom.kind == problem_kind::entity_overload) std::erase_if(keys, fails_to_start);
+  std::erase_if(keys, symptom.is_explained);
   bool const has_culprit = std::ranges::any_of(keys, symptom.has);
   std::erase_if(keys, [&](etf::view key) {
     return has_culprit ? !symptom.has(key) : !is_spread || recent_count(key, symptom.counter) == 0;
   });
   auto const worst = std::ranges::max_element(keys, {}, [&](etf::view key) {
-    return recent_count(key, symptom.counter) +
-           (symptom.kind == problem_kind::entity_overload ? number_of(key, "queue") : 0);
+    return recent_count(key, symptom.counter) + symptom.extra_weight(key);
   });
   if (worst != keys.end()) std::iter_swap(keys.begin(), worst);
   return keys;

@@ -80,7 +80,7 @@ function cluster() {
     if (!left_out.has(one.node) || nodes.has(one.node))
       node(one.node, { status: 'gone', reason: one.companion.reason });
   const sees = new Map();
-  const hidden = new Set(state.views.filter(view => view.hidden).map(view => view.node)); // nobody lists these
+  const hidden = hidden_nodes();
   for (const view of state.views) {
     if (view.answered) sees.set(view.node, new Set(list(view.sees)));
     for (const other of list(view.sees)) if (nodes.size < 1000) node(other);
@@ -347,11 +347,14 @@ const figures = peer => [
 
 // ---- who sees whom
 
+// A VM does not list the hidden nodes that it sees.
+function hidden_nodes() {
+  return new Set(state.views.flatMap(view => [view.hidden && view.node, ...list(view.sees_hidden)]));
+}
 function show_matrix() {
   const sees = new Map(state.views.map(view => [view.node, view.answered ? new Set(list(view.sees)) : null]));
   for (const view of state.views) for (const other of list(view.sees)) if (!sees.has(other)) sees.set(other, null);
-  // A VM does not list the hidden nodes that it sees.
-  const hidden = new Set(state.views.flatMap(view => [view.hidden && view.node, ...list(view.sees_hidden)]));
+  const hidden = hidden_nodes();
   const names = [...sees.keys()].sort().slice(0, nodes_shown);
   const head = make(
     'tr',
