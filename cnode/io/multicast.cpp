@@ -1,5 +1,6 @@
 #include "io/multicast.hpp"
 #include "io/sockets.hpp"
+#include "os/socket_calls.hpp"
 #include "os/system.hpp"
 
 #include <fmt/format.h>
@@ -47,7 +48,7 @@ std::optional<unsigned> interface_index(std::string const& wanted) {
 
 template <class Value>
 error_code set(int fd, int level, int name, Value const& value) {
-  if (::setsockopt(fd, level, name, &value, sizeof value) == 0) return {};
+  if (os::set_option(fd, level, name, value)) return {};
   return {errno, boost::system::system_category()};
 }
 

@@ -16,6 +16,7 @@
 #include <memory>
 #include <poll.h>
 #include <unistd.h>
+#include <utility>
 
 namespace remora::io {
 
@@ -78,14 +79,21 @@ error_code start_serving(std::shared_ptr<owner_listener> const& listener) {
   return ec;
 }
 
-asio::awaitable<void> restore_when_removed(std::shared_ptr<owner_listener> listener) {
-  for (error_code ec;;) {
+std::string describe_failure(error_code ec) {
+  return "the socket for its owner's programs cannot be opened: " + os::describe_bind_error(ec.value());
+}
+
+asio::awaitable<void> keep_open(std::shared_ptr<owner_listener> listener, error_code failure,
+                                owner_socket::failure_handler on_failure) {
+  while (failure || !listener->claim.file.empty()) {
     asio::steady_timer pause(listener->acceptor.get_executor(), file_check_period);
     co_await pause.async_wait(as_result);
-    if (!ec && ::access(listener->claim.file.c_str(), F_OK) == 0) continue;
-    listener->acceptor.close(ec);
+    if (!failure && ::access(listener->claim.file.c_str(), F_OK) == 0) continue;
+    error_code ignored;
+    listener->acceptor.close(ignored);
     listener->claim.lock.reset();
-    ec = start_serving(listener);
+    auto const previous = std::exchange(failure, start_serving(listener));
+    if (failure && failure != previous && on_failure) on_failure(describe_failure(failure));
   }
 }
 
@@ -104,14 +112,13 @@ std::optional<std::string> read_owner_answer(int socket) {
 } // namespace
 
 base::result<void, std::string> owner_socket::open(asio::io_context& context, std::string const& node,
-                                                   std::uint16_t port, std::string token) {
+                                                   std::uint16_t port, std::string token,
+                                                   failure_handler on_failure) {
   auto const listener = std::make_shared<owner_listener>(
       owner_listener{protocol::acceptor(context), name_of(node, port), std::move(token) + node});
-  if (auto const ec = start_serving(listener))
-    return {boost::system::in_place_error,
-            fmt::format("the socket for its owner's programs cannot be opened: {}",
-                        os::describe_bind_error(ec.value()))};
-  if (!listener->claim.file.empty()) asio::co_spawn(context, restore_when_removed(listener), rethrow);
+  auto const failure = start_serving(listener);
+  asio::co_spawn(context, keep_open(listener, failure, std::move(on_failure)), rethrow);
+  if (failure) return {boost::system::in_place_error, describe_failure(failure)};
   return {boost::system::in_place_value};
 }
 
@@ -140,7 +147,7 @@ std::vector<node_here> nodes_here() {
         std::from_chars(name.data(), name.data() + slash, one.port).ptr != name.data() + slash)
       continue;
     one.node = name.substr(slash + 1);
-    descriptor const socket(os::connect_to_name(name_of(one.node, one.port)));
+    descriptor const socket(os::connect_to_name(name));
     if (socket.number < 0 || !may_ask(socket.number)) continue;
     auto const answer = name.size() > os::uncut_name_max ? read_owner_answer(socket.number) : std::nullopt;
     if (answer && answer->size() > token_chars) one.node = answer->substr(token_chars);

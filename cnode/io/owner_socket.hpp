@@ -10,6 +10,7 @@
 #include <boost/asio/local/stream_protocol.hpp>
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -17,10 +18,14 @@ namespace remora::io {
 
 class owner_socket {
 public:
-  // The error is a sentence: somebody has the name, most likely another user.
+  using failure_handler = std::function<void(std::string const&)>;
+
+  // A socket that cannot be opened, or whose file is removed, is tried again. The error is a sentence about the first attempt,
+  // and `on_failure` gets one for each later cause.
   // `port`: where the node listens, for two nodes of one name may run here, each with an epmd of its own.
   static base::result<void, std::string> open(asio::io_context& context, std::string const& node,
-                                              std::uint16_t port, std::string token);
+                                              std::uint16_t port, std::string token,
+                                              failure_handler on_failure = {});
 };
 
 // Of a node of this user on this machine; the error says why there is none. Blocks, for a second at most.
@@ -28,7 +33,8 @@ base::result<std::string, std::string> ask_owner_token(std::string const& node, 
 
 std::string new_owner_token(); // 128 random bits as text
 
-// The nodes of this user on this machine; of everybody, for root. No epmd is asked. A name of more than 70 bytes may be cut.
+// The nodes of this user on this machine; of everybody, for root. No epmd is asked.
+// A name of more than 70 bytes may be cut if its node hangs or is older than 0.4.
 struct node_here {
   std::string node;
   std::uint16_t port = 0;

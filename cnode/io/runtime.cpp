@@ -68,8 +68,6 @@ io::driver_options driver_options_of(runtime_options const& o) {
           .any_kind = o.app_nodes};
 }
 
-std::uint64_t resident_bytes() { return os::own_memory().resident_bytes; }
-
 runtime_options with_epmd_port(runtime_options o) {
   o.epmd_port = io::epmd_port_of(o.epmd_port);
   return o;
@@ -454,7 +452,7 @@ bool runtime::parts::listen() {
 otp::about runtime::parts::program() const {
   return {.version = std::string(version()),
           .net_tick_time = options.net_tick_time,
-          .resident_bytes = resident_bytes,
+          .resident_bytes = [] { return os::own_memory().resident_bytes; },
           .os_pid = ::getpid(),
           .own_certificate = own_certificate()};
 }
@@ -519,8 +517,10 @@ void runtime::parts::serve_owner() {
   auto token = io::new_owner_token();
   installed->requests.set_owner_token(token);
   core.set_owner_token(token);
-  if (auto const opened = io::owner_socket::open(context, options.name, port, std::move(token)); !opened)
-    tell({io::level::warning, "owner_socket", opened.error(), {}});
+  auto const warn = [this](std::string const& why) { tell({io::level::warning, "owner_socket", why, {}}); };
+  if (auto const opened = io::owner_socket::open(context, options.name, port, std::move(token), warn);
+      !opened)
+    warn(opened.error());
 }
 
 // Others dial the host of this node's name. That it leads elsewhere may be meant, where something forwards the port;

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <array>
+#include <cerrno>
 #include <cstdint>
 #include <functional>
 #include <sys/socket.h>
@@ -36,7 +37,7 @@ visitor_name::visitor_name(std::string_view host)
   unsigned number = first % usual_numbers;
   for (unsigned tries = 1; !hold(number); ++tries) {
     number = tries < usual_numbers ? (first + tries) % usual_numbers : tries;
-    if (tries < most_numbers) continue;
+    if (errno == EADDRINUSE && tries < most_numbers) continue;
     number = first; // there are no such sockets here
     break;
   }

@@ -72,6 +72,19 @@ std::unique_ptr<descriptor> try_lock(int directory, std::string const& file) {
   return nullptr;
 }
 
+// The process that holds the lock may be paused, so this gives up after half a second.
+bool lock_directory(int directory) {
+  constexpr int tries_max = 100;
+  constexpr int pause_ms = 5;
+  for (int tries = 0; tries < tries_max; ++tries) {
+    if (::flock(directory, LOCK_EX | LOCK_NB) == 0) return true;
+    if (errno != EWOULDBLOCK) return false;
+    ::poll(nullptr, 0, pause_ms);
+  }
+  errno = EBUSY;
+  return false;
+}
+
 void remove_abandoned_names(int directory, std::string const& path) {
   for (auto const& file : entries_of(path)) {
     if (!file.starts_with('.') || !try_lock(directory, file)) continue;
@@ -143,7 +156,7 @@ std::optional<name_claim> bind_name(int socket, std::string const& name) {
     return std::nullopt;
   // Without this lock, one process could remove a file that another has opened and is about to lock.
   descriptor const directory(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (directory.number < 0 || ::flock(directory.number, LOCK_EX) != 0) return std::nullopt;
+  if (directory.number < 0 || !lock_directory(directory.number)) return std::nullopt;
   remove_abandoned_names(directory.number, path);
   auto const file = file_of(name, user);
   name_claim claim{try_lock(directory.number, "." + file), path + file};
@@ -154,8 +167,10 @@ std::optional<name_claim> bind_name(int socket, std::string const& name) {
 }
 
 std::string describe_bind_error(int error) {
-  return directory_of(::geteuid()) + (error == EACCES ? " must be a directory of this user, with mode 0700"
-                                                      : ": " + std::generic_category().message(error));
+  auto const path = directory_of(::geteuid());
+  if (error == EACCES) return path + " must be a directory of this user, with mode 0700";
+  if (error == EBUSY) return path + " is locked by another process, which may be paused";
+  return path + ": " + std::generic_category().message(error);
 }
 
 int connect_to_name(std::string const& name) {

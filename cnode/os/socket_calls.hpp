@@ -1,4 +1,4 @@
-// Socket calls that the implementations in this directory share.
+// Socket calls that are the same on every system.
 #pragma once
 
 #include "os/facilities.hpp"

@@ -26,8 +26,21 @@ long_name_and_removed_socket(Config) ->
         IsFound = fun() -> string:find(element(2, remora_ct:command(Config, ["probe"])), Name) =/= nomatch end,
         remora_ct:wait_until(IsFound, 30_000),
         %% Only the POSIX implementation has files.
-        [ok = file:delete(File) || File <- filelib:wildcard("/tmp/remora-*/*|" ++ Prefix ++ "*")],
+        case filelib:wildcard("/tmp/remora-*/*|" ++ Prefix ++ "*") of
+            [] -> ok;
+            [Lock, Socket] -> remove_and_obstruct(Node, Lock, Socket)
+        end,
         remora_ct:wait_until(AsOwner, 30_000)
     after
         remora_ct:kill(Node)
+    end.
+
+%% A directory in the place of its lock keeps the node from restoring the socket.
+remove_and_obstruct(Node, Lock, Socket) ->
+    ok = file:delete(Lock),
+    ok = file:make_dir(Lock),
+    ok = file:delete(Socket),
+    IsLogged = fun() -> string:find(remora_ct:log_lines(Node), "cannot be opened") =/= nomatch end,
+    try remora_ct:wait_until(IsLogged, 30_000)
+    after file:del_dir(Lock)
     end.
