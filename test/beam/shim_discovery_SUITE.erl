@@ -318,7 +318,7 @@ dropped_under_load(Config, Tries) ->
     [remora_ct:connect(Vm, Peer) || Peer <- [Second, Third]],
     together(Peers),
     remora_ct:freeze(Second),
-    try rcall(Vm, ?MODULE, fill_connection, [Dropped])
+    try full_connection:fill(Vm, Dropped)
     after remora_ct:thaw(Second)
     end,
     %% An ordinary sender connects again at once, and that connection must stay.
@@ -333,35 +333,7 @@ dropped_under_load(Config, Tries) ->
         Lost -> ?assertEqual([], Lost)
     end.
 
-%% On OTP 25 `global' itself blocks on the full connection, so it cannot be the one to close it.
-dropped_while_it_hangs(Config) ->
-    {Vm, #{node := Dropped} = Second} = {vm(Config), second(Config)},
-    remora_ct:connect(Vm, Second),
-    together([Vm, Second]),
-    Remote = rcall(Second, erlang, self, []),
-    remora_ct:freeze(Second),
-    try
-        ok = remora_ct:run(Vm, fun() ->
-            fill_connection(Dropped),
-            global_name_server ! {'$gen_call', {Remote, tag}, get_known},
-            remora_link:disconnect(Dropped)
-        end, 20_000),
-        ?assertNot(has(Vm, Dropped))
-    after
-        remora_ct:thaw(Second)
-    end.
-
-%% The senders end with the connection.
-fill_connection(Node) ->
-    Data = binary:copy(<<0>>, 60_000),
-    Connection = lists:keyfind(Node, 1, erlang:system_info(dist_ctrl)),
-    Flood = fun Again() ->
-                erlang:send({nobody, Node}, Data, [noconnect]),
-                lists:member(Connection, erlang:system_info(dist_ctrl)) andalso Again()
-            end,
-    Senders = [spawn(Flood) || _ <- lists:seq(1, 16)],
-    IsBlocked = fun(Pid) -> process_info(Pid, status) =:= {status, suspended} end,
-    wait_until(fun() -> lists:all(IsBlocked, Senders) end, 10_000).
+dropped_while_it_hangs(Config) -> full_connection:disconnects_hung_node(vm(Config), second(Config)).
 
 %% Only after `grace' answers; and no third node loses anybody by it, which an ordinary disconnect would bring about.
 dropped_in_order(Config) -> dropped_in_order(Config, 3).

@@ -8,7 +8,8 @@
 cases() ->
     [both_ways, versions, refuses_who_proves_nothing, refuses_who_is_revoked, dials_only_whom_it_proves,
      names_of_nodes, plain_dials_tls, tls_dials_plain, stalled_handshakes, new_certificate_under_load,
-     large_messages, another_handshake_on_the_way, status_and_end, leaves_at_once, companion_of_a_vm, ciphers, connection_age].
+     large_messages, another_handshake_on_the_way, status_and_end, leaves_at_once, companion_of_a_vm, ciphers, connection_age,
+     disconnects_hung_node].
 
 %% One speaks TLS 1.2 alone, OTP's default, and the other one 1.3 with whoever does.
 peers() ->
@@ -20,6 +21,8 @@ nut_opts(stalled_handshakes) -> #{args => ["--net-setuptime", "4"]};
 nut_opts(connection_age) -> #{args => ["--dist-tls-connection-age", "2"]};
 nut_opts(tls_dials_plain) -> #{args => ["--net-setuptime", "2"]};
 nut_opts(_) -> #{}.
+
+disconnects_hung_node(Config) -> full_connection:disconnects_hung_node(peer(1, Config), peer(2, Config)).
 
 both_ways(Config) ->
     Nut = maps:get(node, nut(Config)),

@@ -6,7 +6,9 @@
 
 -define(RESOLVE_MS, 1_000).
 -define(ASK_MS, 2_000). % each question to epmd or the port
--define(NOTICE_MS, 1_000). % The other node has this long to read the notice of a disconnection.
+-define(CLOSE_MS, 200). % Each attempt to close a connection has this long.
+-define(NOTICES, 5).
+-define(GLOBAL_KNOWN, 3). % The position of `known' in the state of global_name_server.
 
 %% @doc Takes as long as net_kernel does: net_setuptime, 7 s, where nobody answers. The words are the companion's
 %% (remora_cluster:connect_error()).
@@ -100,36 +102,55 @@ listen_address() ->
     end.
 
 %% @doc Ends a connection so that no third node takes it for a broken one: with prevent_overlapping_partitions
-%% `global' of each node that hears of a lost connection drops both of its ends. Both ends forget each other by the
-%% message that `global' itself sends where it parts two nodes (global.erl, remove_connection): a node that gets it
-%% closes the connection, and is silent about its loss. So each must have it before it sees the connection end.
+%% `global' of each node that hears of a lost connection drops both of its ends. So `global' at each end must
+%% expect the loss before it sees it. The other node closes the connection, because its notice may be
+%% queued behind data. If it does not, this VM does.
 -spec disconnect(node()) -> ok | {error, not_connected}.
 disconnect(Node) ->
-    case {lists:keyfind(Node, 1, erlang:system_info(dist_ctrl)), lists:member(Node, nodes())} of
-        {false, _} -> {error, not_connected};
-        {Connection, true} -> disconnect_with_notice(Connection);
-        {_Hidden, false} -> _ = erlang:disconnect_node(Node), ok
+    case lists:keyfind(Node, 1, erlang:system_info(dist_ctrl)) of
+        {Node, _Controller} = Connection ->
+            case lists:member(Node, nodes(visible)) andalso ask_to_close(Connection) of
+                true -> ok;
+                false -> close(Connection, [disconnect, kill])
+            end;
+        false -> {error, not_connected}
     end.
 
-%% The other node closes the connection, because its notice may be queued behind data. Our `global'
-%% would close it at once, so it is suspended meanwhile. net_kernel resumes after `global' has asked
-%% it to close, so that the request cannot hit a new connection.
-disconnect_with_notice({Node, _Controller} = Connection) ->
-    IsClosed = fun() -> not lists:member(Connection, erlang:system_info(dist_ctrl)) end,
-    Kernel = suspend(net_kernel),
-    Global = suspend(global_name_server),
-    Global ! {remove_connection, Node},
+ask_to_close({Node, _Controller} = Connection) ->
+    %% It is enough that this request is ahead of the `nodedown', and `global' may be blocked.
+    try sys:replace_state(global_name_server, fun(State) -> expect_loss(Node, State) end, 0)
+    catch exit:{timeout, _} -> ok
+    end,
+    send_notices(Connection, ?NOTICES).
+
+%% `global' sends this notice where it parts two nodes. It may ignore one while it synchronises.
+send_notices(_Connection, 0) ->
+    false;
+send_notices({Node, _Controller} = Connection, Left) ->
     %% A full connection blocks the sender until it closes.
     _ = spawn(erlang, send, [{global_name_server, Node}, {remove_connection, node()}, [noconnect]]),
-    ok = remora_time:await(IsClosed, ?NOTICE_MS),
-    true = erlang:resume_process(Global),
-    _ = IsClosed() andalso gen_server:receive_response(gen_server:send_request(Global, get_known), ?NOTICE_MS),
-    true = erlang:resume_process(Kernel),
-    _ = IsClosed() orelse erlang:disconnect_node(Node),
+    closes_soon(Connection) orelse send_notices(Connection, Left - 1).
+
+%% The notice would set the same mark here, but would also close the connection at once.
+expect_loss(Node, State) ->
+    Known = element(?GLOBAL_KNOWN, State),
+    case map_size(maps:with([Node, {pending, Node}, {connection_id, Node}], Known)) of
+        0 -> State; % It has already seen the loss.
+        _ -> setelement(?GLOBAL_KNOWN, State, Known#{{removing, Node} => yes})
+    end.
+
+%% erlang:disconnect_node/1 could hit a later connection. It also blocks net_kernel for as long as a
+%% TLS sender waits for a hung node, and only `kill' ends such a sender.
+close({_Node, Controller} = Connection, [Reason | Harsher]) ->
+    true = exit(Controller, Reason),
+    case closes_soon(Connection) of
+        true -> ok;
+        false -> close(Connection, Harsher)
+    end;
+close(_Connection, []) ->
     ok.
 
-%% The process also resumes if the caller is killed. The synchronous form can hang on OTP 25.
-suspend(Name) ->
-    Pid = whereis(Name),
-    true = erlang:suspend_process(Pid, [asynchronous]),
-    Pid.
+closes_soon(Connection) ->
+    IsClosed = fun() -> not lists:member(Connection, erlang:system_info(dist_ctrl)) end,
+    ok = remora_time:await(IsClosed, ?CLOSE_MS),
+    IsClosed().
