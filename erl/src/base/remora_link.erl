@@ -8,6 +8,7 @@
 -define(ASK_MS, 2_000). % each question to epmd or the port
 -define(CLOSE_MS, 200). % Each attempt to close a connection has this long.
 -define(NOTICES, 5).
+-define(SETTLE_MS, 500).
 -define(GLOBAL_KNOWN, 3). % The position of `known' in the state of global_name_server.
 
 %% @doc Takes as long as net_kernel does: net_setuptime, 7 s, where nobody answers. The words are the companion's
@@ -117,11 +118,19 @@ disconnect(Node) ->
     end.
 
 ask_to_close({Node, _Controller} = Connection) ->
+    ok = remora_time:await(fun() -> is_settled(Node) end, ?SETTLE_MS),
     %% It is enough that this request is ahead of the `nodedown', and `global' may be blocked.
     try sys:replace_state(global_name_server, fun(State) -> expect_loss(Node, State) end, 0)
     catch exit:{timeout, _} -> ok
     end,
     send_notices(Connection, ?NOTICES).
+
+%% While `global' synchronises with the node or holds its lock, its messages would connect again.
+is_settled(Node) ->
+    try gen_server:call(global_name_server, get_known, ?CLOSE_MS) of
+        Known -> lists:member(Node, Known) andalso not ets:member(global_locks, global)
+    catch exit:{timeout, _} -> true % It is blocked, so waiting would not help.
+    end.
 
 %% `global' sends this notice where it parts two nodes. It may ignore one while it synchronises.
 send_notices(_Connection, 0) ->
