@@ -7,9 +7,9 @@ namespace remora::global {
 using etf::am;
 using etf::imp;
 
-void calls::ask(etf::atom const& node, etf::view request, etf::term undo) {
-  etf::destination const to(server_name, node.text());
-  if (watched_.insert(node).second) s_.emit(watch{as_, to});
+void calls::ask(etf::atom const& node, etf::view request, etf::term undo, std::string_view server) {
+  etf::destination const to(server, node.text());
+  if (watched_.insert(node).second) s_.emit(watch{as_, etf::destination(server_name, node.text())});
   in_round_ = true;
   auto const tag = s_.next_id();
   open_.push_back({tag, node, std::move(undo)});

@@ -30,7 +30,8 @@ public:
   calls(state& s, role as) : s_(s), as_(as) {}
 
   // We wait for its answer. `undo` is sent if that is `true` and comes after we have stopped waiting.
-  void ask(etf::atom const& node, etf::view request, etf::term undo = {});
+  void ask(etf::atom const& node, etf::view request, etf::term undo = {},
+           std::string_view server = server_name);
   void tell(etf::atom const& node, etf::view request); // we do not; what follows on the connection follows it
 
   bool heard(etf::view message);    // an answer that we waited for

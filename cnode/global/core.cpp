@@ -35,6 +35,7 @@ void core::handle(event const& e, base::time_point now, effects& out) {
   state_.begin(now, said != nullptr ? said->speaker : etf::atom());
   std::visit([this](auto const& what) { on(what); }, e);
   if (state_.take_unsettled()) {
+    registrar_.unsettled();
     comparing_.unsettled();
     mutual_.unsettled();
     mesh_.unsettled();

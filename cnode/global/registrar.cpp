@@ -32,8 +32,8 @@ base::duration back_off(int attempt, base::random& random) {
 }
 
 registrar::registrar(state& s)
-    : s_(s), calls_(s, role::registrar),
-      locking_(s, calls_, role::registrar), id_{make(am("global")), make(s.pid(role::registrar))} {}
+    : s_(s), calls_(s, role::registrar), locking_(s, calls_, role::registrar),
+      missed_(s), id_{make(am("global")), make(s.pid(role::registrar))} {}
 
 void registrar::submit(request r) {
   if (queue_.size() >= s_.opts.limit.requests_max) return s_.emit(answer{r.id, {outcome::what::busy, {}}});
@@ -97,6 +97,34 @@ void registrar::on_all(locking::result r) {
     free_locks();
     return refused();
   }
+  batch_size_ = std::min(queue_.size(), s_.opts.limit.round_requests_max);
+  if (missed_.are_possible()) return look_up_names();
+  commit();
+}
+
+void registrar::look_up_names() {
+  std::vector<etf::term> names;
+  std::size_t count = 0;
+  for (std::size_t bytes = 0; count < batch_size_ && bytes < missed_names::request_bytes; ++count) {
+    auto const& r = queue_[count];
+    if (r.wanted != request::what::register_name || s_.names().find(*r.name) != nullptr) continue;
+    names.push_back(r.name);
+    bytes += r.name.size();
+  }
+  batch_size_ = count;
+  if (names.empty()) return commit();
+  phase_ = phase::lookup;
+  deadline_ = s_.now() + missed_names::answer_time;
+  auto const lookup = missed_.request(names);
+  for (auto const& node : members_)
+    if (is_member(node)) calls_.ask(node, *lookup, {}, missed_names::server);
+  go_on();
+}
+
+void registrar::end_lookup() {
+  for (auto const& [node, reply] : calls_.take_replies())
+    if (is_member(node)) missed_.restore(node, *reply);
+  calls_.abandon();
   commit();
 }
 
@@ -146,9 +174,8 @@ void registrar::commit() {
   phase_ = phase::commit;
   wait_for_answers();
   std::vector<etf::term> out;
-  auto const size = std::min(queue_.size(), s_.opts.limit.round_requests_max);
-  batch_.reserve(size);
-  for (std::size_t i = 0; i < size; ++i) {
+  batch_.reserve(batch_size_);
+  for (std::size_t i = 0; i < batch_size_; ++i) {
     batch_.push_back(apply(queue_.front(), out));
     dequeue();
   }
@@ -158,7 +185,7 @@ void registrar::commit() {
   out.pop_back();
   for (auto const& node : members_) {
     // A node that left meanwhile is not asked: that would dial it, and it would hear this when it is long not true.
-    if (gone_.contains(node) || !s_.nodes.is_known(node)) continue;
+    if (!is_member(node)) continue;
     for (auto const& request : out) calls_.tell(node, *request);
     calls_.ask(node, *last);
   }
@@ -203,6 +230,9 @@ void registrar::go_on() {
   switch (phase_) {
   case phase::boss: return on_boss(locking_.look());
   case phase::all: return on_all(locking_.look());
+  case phase::lookup:
+    if (!calls_.waiting()) end_lookup();
+    return;
   case phase::commit: return on_commit();
   case phase::release:
     if (!calls_.waiting()) next();
@@ -215,6 +245,7 @@ void registrar::go_on() {
 // Its locks on us and ours on it are lost with the connection. To ask it again would dial a node that the
 // cluster has just dropped (global.erl does), and put names into a partition that is not ours.
 void registrar::forget(etf::atom const& node) {
+  missed_.member_lost();
   // When the connection stays, because that node does not know us, so would our lock.
   if (std::erase(members_, node) > 0 && asks()) calls_.tell(node, *make(tup(am("del_lock"), id_.whole())));
   gone(node, false);
@@ -232,6 +263,7 @@ void registrar::wake() {
   if (!deadline_ || *deadline_ > s_.now()) return;
   deadline_.reset();
   if (phase_ == phase::back_off) return attempt();
+  if (phase_ == phase::lookup) return end_lookup();
   if (phase_ == phase::release) return next(); // the calls that follow will tell
   if (phase_ != phase::idle) timed_out();
 }

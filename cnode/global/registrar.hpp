@@ -1,6 +1,6 @@
 // Registers, re-registers and unregisters names on all known nodes, many in one lock round: *group commit*.
 //
-//   idle -> boss -> all -> commit -> release -> idle          back_off -> boss when a lock was refused
+//   idle -> boss -> all -> [lookup ->] commit -> release -> idle       back_off -> boss when a lock was refused
 //
 // global.erl's registrar does one operation at a time (trans_all_known/1): lock the boss, lock all, call
 // {register, ..} on all, unlock. Here everything that waits when the locks are held goes through that round,
@@ -14,6 +14,7 @@
 #pragma once
 
 #include "global/locking.hpp"
+#include "global/missed_names.hpp"
 
 #include <deque>
 #include <map>
@@ -36,6 +37,7 @@ public:
   void heard(etf::view message); // at the registrar's pid
   void gone(etf::atom const& node, bool watch_fired);
   void forget(etf::atom const& node); // no member any more: what is left of the round does without it
+  void unsettled() { missed_.unsettled(); }
   void wake();
   std::optional<base::time_point> next_deadline() const;
   bool idle() const { return phase_ == phase::idle; }
@@ -48,7 +50,7 @@ private:
     bool is_withdrawn = false;
     bool may_change(entry const& current) const;
   };
-  enum class phase : std::uint8_t { idle, boss, all, commit, release, back_off };
+  enum class phase : std::uint8_t { idle, boss, all, lookup, commit, release, back_off };
   struct done { // of the batch, in order
     std::uint64_t id;
     outcome result;
@@ -57,11 +59,14 @@ private:
   };
 
   bool asks() const { return phase_ != phase::idle && phase_ != phase::back_off; }
+  bool is_member(etf::atom const& node) const { return !gone_.contains(node) && s_.nodes.is_known(node); }
   void dequeue();
   void attempt();
   void go_on(); // after an answer, or without one from a node that is gone
   void on_boss(locking::result r);
   void on_all(locking::result r);
+  void look_up_names();
+  void end_lookup();
   void on_commit();
   void commit();
   done apply(queued const& r, std::vector<etf::term>& calls_out);
@@ -77,13 +82,15 @@ private:
   state& s_;
   calls calls_;
   locking locking_;
+  missed_names missed_;
   lock_id id_;
 
   phase phase_ = phase::idle;
   std::deque<queued> queue_;
   std::multimap<etf::pid, queued*> by_pid_; // The same requests. Those of one process keep their order.
   std::uint64_t stamp_ = 0;
-  std::size_t joined_ = 0; // of the queue: they were there when the round began
+  std::size_t joined_ = 0;     // of the queue: they were there when the round began
+  std::size_t batch_size_ = 0; // So many requests of the queue are committed in this round.
   std::vector<done> batch_;
   int attempt_ = 0;
   std::vector<etf::atom> members_; // without us

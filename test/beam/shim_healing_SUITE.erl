@@ -8,7 +8,8 @@
 cases() ->
     [hung_vm_loses_its_entries_until_it_resumes, hung_vm_is_not_ready_and_the_others_are, killed_companion_is_down_once,
      named_server_starts_after_a_hang, companion_of_a_running_vm_is_no_orphan, status_of_a_vm, global_gets_a_lost_name_back,
-     global_drops_a_name_whose_unregister_it_missed, hung_vm_yields_the_global_names_that_were_taken].
+     global_drops_a_name_whose_unregister_it_missed, hung_vm_yields_the_global_names_that_were_taken,
+     missed_name_is_not_granted_again, name_that_a_join_replaces_is_reported].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -96,6 +97,43 @@ global_drops_a_name_whose_unregister_it_missed(Config) ->
     wait_until(fun() -> rcall(Vm, global, whereis_name, [reused]) =:= Current end, ?WAIT),
     ?assertEqual(Kept, rcall(Vm, global, whereis_name, [kept])),
     ok = rcall(Holder, shimnode, kill, [Pids]).
+
+%% A node that a third one introduces again lacks the names that it dropped with the connection.
+missed_name_is_not_granted_again(Config) ->
+    [Vm, #{node := Node} = Holder, Third] = remora_ct:peers(Config),
+    [Pid] = rcall(Holder, shimnode, spawn_idle, [1]),
+    [Rival] = rcall(Vm, shimnode, spawn_idle, [1]),
+    ok = rcall(Holder, remora_registry, register, [missed, Pid, random_exit, ?WAIT]),
+    shim_ct:stop(Third), % Only a companion that has lost a member expects to miss names.
+    report_reconnect(Vm, Node),
+    Answer = run(Vm, fun() ->
+        _ = gen_server:multi_call(name_servers(Vm), global_name_server, {unregister, missed}),
+        remora_registry:register(missed, Rival, random_exit, ?WAIT)
+    end),
+    ?assertEqual({error, {taken, Pid}}, Answer),
+    ?assertEqual(Pid, rcall(Holder, global, whereis_name, [missed])).
+
+%% The join of two other nodes inserts a name whoever has it here. A VM's own write is no loss.
+name_that_a_join_replaces_is_reported(Config) ->
+    [Vm, Other, _] = remora_ct:peers(Config),
+    [First, Second] = rcall(Vm, shimnode, spawn_idle, [2]),
+    [Rival] = rcall(Other, shimnode, spawn_idle, [1]),
+    Listener = listen(Vm),
+    ok = rcall(Vm, remora_registry, register, [replaced, First, random_exit, ?WAIT]),
+    ok = rcall(Vm, remora_registry, re_register, [replaced, Second]),
+    run(Vm, fun() ->
+        Lock = {global, self()},
+        Insert = {insert, {replaced, Rival, fun global:random_exit_name/3}},
+        Join = {new_nodes, node(), [Insert], [], [], [{vsn, 8}, {lock, Lock}]},
+        global:trans(Lock, fun() -> gen_server:abcast(name_servers(Vm), global_name_server, Join) end)
+    end),
+    Losses = fun() -> [Event || {_, _, {name_lost, _, _} = Event} <- rcall(Vm, shimnode, heard, [Listener])] end,
+    wait_until(fun() -> Losses() =/= [] end, ?WAIT),
+    ?assertEqual([{name_lost, replaced, Rival}], Losses()),
+    ok = rcall(Other, shimnode, kill, [[Rival]]).
+
+%% This runs on the VM. A hidden companion takes no part in `global'.
+name_servers(Vm) -> [node() | [companion(Vm) || remora_state:mode() =:= visible]].
 
 %% Changes a name on one VM, and returns its holder. `global' accepts a name only from the holder of its lock, or while the
 %% lock is free and was released properly. This process ends without releasing it, as that of a lost node does.

@@ -27,6 +27,9 @@ class HistoryChecker:
             case 'name_conflict' | 'name_lost':
                 self._report.counts[record.type] += 1
                 self._add_to_trace(record, f'is told {record.type}, to {record.winner}')
+            case 'granted_twice':
+                text = f'{record.key} of {record.pid} to {record.winner} at {self._report.clock(record.time)}'
+                self._report.finding('granted-twice', text, self.trace((record.table, record.key)))
             case 'change':
                 self._add_to_trace(record, f'sees {record.event}')
             case 'died' if record.reason not in EXPECTED_EXITS and record.reason[0] != 'name_conflict':

@@ -17,6 +17,7 @@ PLANTS = {
     'double_member()': ['member-twice'],
     'crashed_call()': ['call-crashed'],
     'late_call()': ['late-call'],
+    'second_grant()': ['granted-twice'],
     'falling_fence()': ['fenced-token'],
 }
 

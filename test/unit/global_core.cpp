@@ -250,6 +250,9 @@ private:
       if (!dial) return;
       connect(self, node);
     }
+    if (to.name == global::missed_names::server) // A native node answers every lookup with an error.
+      return deliver(members_.at(node), self, make(tup(*what->element(1)->element(1), am("undef"))),
+                     role::registrar);
     if (!to.pid)
       return deliver(from, node, what,
                      to.name == global::comparing_name ? role::registrar : role::name_server);

@@ -98,6 +98,58 @@ TEST_CASE("global: a lock that a paused member grants after its connection has c
   }
 }
 
+TEST_CASE("global: a name of a member that has returned without an exchange is not granted again") {
+  member_of s({"a@h"});
+  s.feed(global::node_down{etf::atom("a@h")});
+  s.pass(10min);
+  s.join("a@h");
+  auto const answer = [&](std::string const& request, std::string const& reply) {
+    REQUIRE_FALSE(s.tag_of("a@h", request).empty());
+    s.hears("a@h", fmt::format("{{{},{}}}", s.tag_of("a@h", request), reply), role::registrar);
+  };
+  auto const lock = [&] {
+    s.registers();
+    answer("set_lock", "true");
+  };
+  SUBCASE("if its own process has it") {
+    lock();
+    answer("zipwith", "[[{name,#Pid<a@h.50.0.7>,method,monitor}]]");
+    CHECK_FALSE(s.did("{register,name"));
+    REQUIRE(s.core.find(*etf::make(etf::am("name"))) != nullptr);
+    CHECK(s.core.find(*etf::make(etf::am("name")))->pid == test::pid_of("a@h", 50));
+    CHECK_FALSE(s.is_locked());
+  }
+  SUBCASE("but other answers leave it free") {
+    for (auto const* const reply :
+         {"[[{name,#Pid<z@h.50.0.7>,method,monitor}]]", "[[]]", "[[{name}]]", "{badrpc,undef}"}) {
+      lock();
+      answer("zipwith", reply);
+      answer("{register,name", "yes");
+      s.call("{unregister,name}");
+    }
+  }
+  SUBCASE("and so does a member whose rex is blocked") {
+    lock();
+    s.pass(global::missed_names::answer_time);
+    CHECK(s.did("{register,name"));
+  }
+  SUBCASE("and a request that arrives during the lookup waits for its own") {
+    lock();
+    auto const lookup = s.out;
+    s.feed(global::request{2, global::request::what::register_name, *etf::parse("later"),
+                           test::pid_of("m@h", 10)});
+    s.out = lookup;
+    answer("zipwith", "[[]]");
+    CHECK(s.did("{register,name"));
+    CHECK_FALSE(s.did("{register,later"));
+  }
+  SUBCASE("and a cluster that has recovered needs no lookup") {
+    s.pass(1min);
+    lock();
+    CHECK(s.did("{register,name"));
+  }
+}
+
 TEST_CASE("global: a locker that waits in a session that this node has dropped is refused, and reconnected") {
   member_of s({"p@h"});
   s.hears("p@h", "{'$gen_cast',{lock_set,#Pid<p@h.2.0.7>,true,[],5}}");

@@ -27,7 +27,7 @@
 -export([open/3, live/0, lost/0, down/0, was_live/0]).
 -export([is_up/0, companion/0, line/0, call_timeout/0, epoch/0, version/0, set_version/1]).
 -export([shared/0, set_shared/1, take_turn/2, give_back_turn/1]).
--export([read_service/2, beats/0, set_beats/1]).
+-export([read_service/2, beats/0, set_beats/1, may_miss_names/0, set_may_miss_names/1]).
 -export([discovery/0, set_discovery/1, incarnation/0, is_first_time/1, was_asked/1]).
 
 -define(UP, 1).
@@ -225,6 +225,15 @@ beats() -> info(beats, none).
 -spec set_beats(term()) -> ok.
 set_beats(Beats) ->
     true = ets:insert(remora_info, {beats, Beats}),
+    ok.
+
+%% @doc Whether remora_global_repair has yet to compare names after a loss of nodes.
+-spec may_miss_names() -> boolean().
+may_miss_names() -> info(may_miss_names, false).
+
+-spec set_may_miss_names(boolean()) -> ok.
+set_may_miss_names(MayMiss) ->
+    true = ets:insert(remora_info, {may_miss_names, MayMiss}),
     ok.
 
 %% @doc Which companion it is, or was last: another one knows nothing of what that one had learnt.

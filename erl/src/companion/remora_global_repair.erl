@@ -17,6 +17,7 @@
 -record(state, {
     timer = none :: reference() | none,
     looks_left = 0 :: non_neg_integer(),
+    has_lost_node = false :: boolean(), % Unlike `dropped', this outlasts a long partition.
     dropped = [] :: [node()], % These have been disconnected since the last quiet time.
     %% These differed at the previous look. What differs twice is not just on its way.
     differences = [] :: [{missing | stale, Name :: term(), pid()}]
@@ -44,7 +45,8 @@ handle_cast(_Other, State) -> {noreply, State}.
 -spec handle_info(term(), #state{}) -> {noreply, #state{}}.
 handle_info({nodeup, _Node}, State) -> {noreply, look_later(?LOOKS, [], State)};
 handle_info({nodedown, Node}, #state{dropped = Dropped} = State) ->
-    {noreply, look_later(?LOOKS, [], State#state{dropped = lists:sublist([Node | Dropped -- [Node]], ?DROPPED_MAX)})};
+    Latest = lists:sublist([Node | Dropped -- [Node]], ?DROPPED_MAX),
+    {noreply, look_later(?LOOKS, [], State#state{has_lost_node = true, dropped = Latest})};
 handle_info({timeout, Timer, look}, #state{timer = Timer, looks_left = Left, dropped = Dropped, differences = Before} = State) ->
     Differences = differences(Dropped),
     Lasting = ordsets:intersection(Before, Differences),
@@ -52,8 +54,11 @@ handle_info({timeout, Timer, look}, #state{timer = Timer, looks_left = Left, dro
     {noreply, look_later(Left - 1, Differences, State)};
 handle_info(_Other, State) -> {noreply, State}.
 
-look_later(0, _Differences, _State) -> #state{};
-look_later(Left, Differences, State) ->
+look_later(0, _Differences, #state{has_lost_node = HasLostNode}) ->
+    ok = remora_state:set_may_miss_names(false),
+    #state{has_lost_node = HasLostNode};
+look_later(Left, Differences, #state{has_lost_node = HasLostNode} = State) ->
+    ok = remora_state:set_may_miss_names(HasLostNode),
     State#state{timer = erlang:start_timer(?LOOK_MS, self(), look), looks_left = Left, differences = Differences}.
 
 differences(Dropped) ->

@@ -20,6 +20,7 @@
 -type answer() :: yes | ok | {no, {taken, pid()} | named} | {error, {timeout, node()}} | expired.
 
 -define(ANSWER_MS, 4_000). % It is less than the 5 s of callers, who are to learn which node did not answer.
+-define(LOOKUP_MS, 500).
 
 %% @doc The caller gets `{remora_global, Id, answer()}' for each write, and must limit how many wait.
 -spec start_link() -> pid().
@@ -101,12 +102,30 @@ carry_out(Request, Meant, Deadline) ->
                          {unregister, _} -> {Request, ok}
                      end,
     WhileLocked = fun(Nodes) ->
+                      restore_missed(Request, Nodes),
                       case check(Request, Meant, Deadline) of
                           proceed -> _ = gen_server:multi_call(not_lost(Nodes), global_name_server, Change), Done;
                           Answer -> Answer
                       end
                   end,
     gen_server:call(global_name_server, {registrar, WhileLocked}, infinity).
+
+%% Two nodes that a third one introduces again exchange no names, and `register' would replace the
+%% holder without a conflict. A node counts only for its own processes, because its copy of the
+%% others may be stale. cnode/global/missed_names.hpp does the same for a visible companion.
+restore_missed({register, Name, _Pid, _Resolve}, Locked) ->
+    case remora_state:may_miss_names() andalso registration(Name) of
+        none ->
+            Others = not_lost(Locked) -- [node()],
+            Answers = remora_erpc:multicall(Others, ets, lookup, [global_names, Name], ?LOOKUP_MS),
+            Rows = [Row || {Node, {ok, [Row]}} <- lists:zip(Others, Answers),
+                           node(element(2, Row)) =:= Node],
+            lists:foreach(fun(Row) -> insert_here(Name, element(2, Row), element(3, Row)) end, Rows);
+        _ ->
+            ok
+    end;
+restore_missed(_Request, _Locked) ->
+    ok.
 
 %% `global' also lists the nodes that it lost while it took the lock. The check has not seen their names, so the write
 %% would replace one without telling its holder. The next join compares the names instead. The connections are read first,

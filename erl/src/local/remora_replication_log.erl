@@ -193,7 +193,9 @@ on({stamp, Stamp}, Read, #log{entries = Entries} = Log) ->
 %% A companion that has not confirmed the name cannot tell whether it is gone.
 on({name_changed, Name}, _Read, #log{unconfirmed = Unconfirmed} = Log) when is_map_key({global, Name}, Unconfirmed) ->
     Log;
-on({name_changed, Name}, Read, Log) -> forget_unless_held(Name, holder(Name, usual_route(Log), Read), Log);
+on({name_changed, Name}, Read, Log) ->
+    Holder = holder(Name, usual_route(Log), Read),
+    forget_unless_held(Name, Holder, report_if_replaced(Name, Holder, Log));
 %% The next replay starts the scope again, or removes what this VM had in it.
 on({scope_ended, Id}, _Read, #log{entries = Entries, stopping = Stopping} = Log) ->
     case not is_map_key(Id, Stopping) andalso (remora_local_entries:is_used(Id, Entries) orelse is_called(Id, Log)) of
@@ -326,11 +328,10 @@ claim(Name, #log{claims = Claims, calls = Calls}) ->
     end.
 
 %% Whether a caller's request about this scope, service, campaign or global name is in flight.
-is_called(Id, #log{calls = Calls, in_vm = InVm}) ->
-    IsAbout = fun(#request{write = Write}) -> subject(Write) =:= Id;
-                 (_ReplayOrWithdrawal) -> false
-              end,
-    lists:any(IsAbout, maps:values(Calls) ++ maps:values(InVm)).
+is_called(Id, Log) -> lists:any(fun(Write) -> subject(Write) =:= Id end, writes_in_flight(Log)).
+
+writes_in_flight(#log{calls = Calls, in_vm = InVm}) ->
+    [Write || #request{write = Write} <- maps:values(Calls) ++ maps:values(InVm)].
 
 %% What a write or a change starts, ends or alters.
 subject(#put{scope = Scope}) -> {scope, Scope};
@@ -477,6 +478,27 @@ unregistered(#request{write = #name_write{name = Name}} = Request, Route, Read, 
         true -> call_vm(Repeated, Log);
         false -> reply(Request, ok, forget_unless_held(Name, holder(Name, Route, Read), Log))
     end.
+
+%% While partitions overlap, a join of `global' can replace a holder without applying its policy.
+%% That looks the same as another node's `re_register', so both are reported.
+report_if_replaced(Name, Holder, #log{entries = Entries} = Log) ->
+    case remora_local_entries:desired({global, Name}, Entries) of
+        {ok, #global_name{pid = Pid} = Value} when is_pid(Holder), Holder =/= Pid ->
+            case is_given_away(Name, Holder, Log) of
+                true -> Log;
+                false -> emit({refused, {global, Name}, Value, {replaced, Holder}}, Log)
+            end;
+        _ ->
+            Log
+    end.
+
+%% The stream reports a change before the answer to the write that caused it.
+is_given_away(Name, Holder, #log{registering = Registering} = Log) ->
+    Unregisters = fun(#name_write{action = unregister, name = Of}) -> Of =:= Name;
+                     (_Write) -> false
+                  end,
+    lists:keymember(Holder, 1, maps:get(Name, Registering, []))
+        orelse lists:any(Unregisters, writes_in_flight(Log)).
 
 forget_unless_held(Name, Holder, #log{entries = Entries} = Log) ->
     case remora_local_entries:desired({global, Name}, Entries) of

@@ -350,6 +350,15 @@ perform({refused, What, Value, Why}, State) ->
 with_handles({start_service, Service, Options}) -> remora_door:start_service(Service, Options);
 with_handles(Call) -> Call.
 
+report({global, Name}, #global_name{pid = Pid}, {replaced, Holder}) ->
+    case node(Pid) =:= node() andalso is_process_alive(Pid) of
+        true ->
+            remora_log:own(warning, "~p lost the name ~0tP to ~p on ~ts, and is still running",
+                           [Pid, Name, 10, Holder, node(Holder)]),
+            remora_subscriptions:event({name_lost, Name, Holder});
+        false ->
+            ok
+    end;
 report({global, Name}, #global_name{pid = Pid}, {taken, Holder}) ->
     remora_log:own(warning, "the name ~tp of ~p belongs to ~p, which registered it while the companion was away",
                    [Name, Pid, Holder]),

@@ -15,6 +15,7 @@ main() ->
         ok ->
             persistent_term:put(first_supervisor, whereis(remora_sup)),
             chaos_subscriber:start(),
+            chaos_grants:watch(),
             chaos_tables:start_scopes(),
             chaos_workload:start(setting(workers)),
             chaos_control:start(setting(control_socket));

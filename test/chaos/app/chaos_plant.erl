@@ -2,7 +2,7 @@
 -module(chaos_plant).
 
 -export([dead_entry/0, lost_entry/0, unwanted_entry/0, stale_metadata/0, double_member/0]).
--export([crashed_call/0, late_call/0, falling_fence/0, second_singleton/1]).
+-export([crashed_call/0, late_call/0, second_grant/0, falling_fence/0, second_singleton/1]).
 
 %% The entry goes straight into this VM's mirror, so no event announces it and no other VM has it.
 dead_entry() -> ets:insert(remora_scope_names, {{arbitrated, <<"dead">>}, spawn(fun() -> ok end), 0, 1, 1_000}).
@@ -29,6 +29,10 @@ crashed_call() -> chaos_tables:record(call, singleton, none, 0, fun() -> error(p
 late_call() ->
     chaos_log:history(call, #{began => chaos_log:timestamp() - 3_600, operation => call, table => singleton, key => none,
                               metadata => 0, result => {error, timeout}}).
+
+second_grant() ->
+    yes = global:register_name(<<"twice">>, self()),
+    global:re_register_name(<<"twice">>, spawn(fun() -> ok end)).
 
 falling_fence() ->
     Holds = fun(Token) -> chaos_tables:record(holds, fenced, <<"falling">>, 0, fun() -> {ok, Token} end) end,
