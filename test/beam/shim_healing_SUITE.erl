@@ -9,7 +9,7 @@ cases() ->
     [hung_vm_loses_its_entries_until_it_resumes, hung_vm_is_not_ready_and_the_others_are, killed_companion_is_down_once,
      named_server_starts_after_a_hang, companion_of_a_running_vm_is_no_orphan, status_of_a_vm, global_gets_a_lost_name_back,
      global_drops_a_name_whose_unregister_it_missed, hung_vm_yields_the_global_names_that_were_taken,
-     missed_name_is_not_granted_again, name_that_a_join_replaces_is_reported].
+     missed_name_is_not_granted_again, name_that_a_join_replaces_is_reported, stale_reports_disconnect_nobody].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -71,6 +71,29 @@ hung_vm_yields_the_global_names_that_were_taken(Config) ->
     ?assertEqual([[] || _ <- Live], [rcall(Vm, shimnode, heard, [Pid]) || Pid <- Live]),
     ?assertEqual([false, false], [rcall(Hung, erlang, is_process_alive, [Pid]) || Pid <- [Killed1, Killed2]]),
     [?assertMatch([Told] when element(1, Told) =:= global_name_conflict, rcall(Hung, shimnode, heard, [Pid])) || Pid <- Notified].
+
+%% The name server of a VM that resumes can be behind its connections, and reports old losses over a new one.
+stale_reports_disconnect_nobody(Config) ->
+    [#{node := Node} = Vm, #{node := OtherNode}, _] = Vms = remora_ct:peers(Config),
+    #{node := LateNode} = Late = shim_ct:start_vm(Config, "late", shim_ct:peer_opts(?MODULE)),
+    Connections = fun() -> rcall(Vm, erlang, nodes, [visible, #{connection_id => true}]) end,
+    try
+        Healthy = Connections(),
+        run(Late, fun() ->
+            ok = sys:suspend(global_name_server),
+            true = net_kernel:connect_node(Node),
+            [{global_name_server, Node} ! {lost_connection, LateNode, 1, 1, Lost} || {Lost, _} <- Healthy],
+            ?assert(lists:member(OtherNode, gen_server:call({global_name_server, Node}, get_known))),
+            sys:resume(global_name_server)
+        end),
+        shim_ct:await_global(Vms ++ [Late]),
+        ?assertEqual([], Healthy -- Connections()),
+        %% Once it has joined, its reports count.
+        rcall(Late, erlang, send, [{global_name_server, Node}, {lost_connection, LateNode, 1, 2, OtherNode}]),
+        wait_until(fun() -> Healthy -- Connections() =/= [] end, ?WAIT)
+    after
+        remora_ct:stop(Late)
+    end.
 
 %% OTP loses names in a race between a new connection and an old one. The call and the node events plant the result of that race.
 global_gets_a_lost_name_back(Config) ->

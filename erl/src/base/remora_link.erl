@@ -2,7 +2,7 @@
 %%% @private
 -module(remora_link).
 
--export([connect/1, disconnect/1, why_not/1, finds/1, listen_address/0]).
+-export([connect/1, disconnect/1, why_not/1, finds/1, listen_address/0, known_in/1]).
 
 -define(RESOLVE_MS, 1_000).
 -define(ASK_MS, 2_000). % each question to epmd or the port
@@ -118,7 +118,9 @@ disconnect(Node) ->
     end.
 
 ask_to_close({Node, _Controller} = Connection) ->
-    ok = remora_time:await(fun() -> is_settled(Node) end, ?SETTLE_MS),
+    Deadline = remora_time:deadline(?SETTLE_MS),
+    IsDue = fun() -> is_settled(Node) orelse remora_time:left(Deadline) =:= 0 end,
+    ok = remora_time:await(IsDue, ?SETTLE_MS),
     %% It is enough that this request is ahead of the `nodedown', and `global' may be blocked.
     try sys:replace_state(global_name_server, fun(State) -> expect_loss(Node, State) end, 0)
     catch exit:{timeout, _} -> ok
@@ -142,11 +144,15 @@ send_notices({Node, _Controller} = Connection, Left) ->
 
 %% The notice would set the same mark here, but would also close the connection at once.
 expect_loss(Node, State) ->
-    Known = element(?GLOBAL_KNOWN, State),
+    Known = known_in(State),
     case map_size(maps:with([Node, {pending, Node}, {connection_id, Node}], Known)) of
         0 -> State; % It has already seen the loss.
         _ -> setelement(?GLOBAL_KNOWN, State, Known#{{removing, Node} => yes})
     end.
+
+%% @doc What the state of global_name_server has about other nodes.
+-spec known_in(ServerState :: tuple()) -> map().
+known_in(State) -> element(?GLOBAL_KNOWN, State).
 
 %% erlang:disconnect_node/1 could hit a later connection. It also blocks net_kernel for as long as a
 %% TLS sender waits for a hung node, and only `kill' ends such a sender.

@@ -70,7 +70,7 @@ yield_to(Nodes, Names, Deadline) ->
 close_if_hidden(Node) ->
     case remora_state:incarnation() of
         {Node, _} -> false;
-        _ -> lists:member(Node, nodes(hidden)) andalso erlang:disconnect_node(Node)
+        _ -> lists:member(Node, nodes(hidden)) andalso remora_link:disconnect(Node)
     end.
 
 yield({{Name, Pid, Resolver}, Holder}) when is_pid(Holder), node(Holder) =/= node() ->

@@ -136,6 +136,7 @@ init({Given, #{restart_intensity := {Restarts, Seconds}, call_timeout := CallTim
         ++ [{{service, Service}, Value} || {Service, Value} <- maps:to_list(maps:with([membership, election], Options))],
     _ = [remora_rows:store({set, Id, Value}) || remora_table_heir:take_tables(Given) =:= new, {Id, Value} <- Wanted],
     ok = remora_farewell:install(maps:get(drain_timeout, Options)),
+    ok = remora_global_guard:install(self()),
     maps:get(max_new_atoms, Options) > 0 andalso remora_settings:set_atom_budget(maps:get(max_new_atoms, Options)),
     {ok, {#{strategy => rest_for_one, intensity => Restarts, period => Seconds}, []}}.
 
