@@ -324,7 +324,10 @@ dropped_under_load(Config, Tries) ->
     %% An ordinary sender connects again at once, and that connection must stay.
     Chatter = fun Again() -> {nobody, Dropped} ! hello, timer:sleep(1), Again() end,
     Sender = rcall(Vm, erlang, spawn, [Chatter]),
+    Connection = fun() -> lists:keyfind(Dropped, 1, rcall(Vm, erlang, system_info, [dist_ctrl])) end,
+    Old = Connection(),
     ok = rcall(Vm, remora_link, disconnect, [Dropped]),
+    wait_until(fun() -> Connection() =/= Old end, 20_000),
     await_has(Vm, Dropped),
     true = rcall(Vm, erlang, exit, [Sender, kill]),
     [rcall(P, gen_server, call, [global_name_server, get_known]) || P <- Peers ++ Peers],

@@ -16,6 +16,7 @@ class HistoryChecker:
         self._report = report
         self._traces = defaultdict(lambda: deque(maxlen=14))
         self._fenced_calls = defaultdict(lambda: deque(maxlen=50))
+        self._global_holders = defaultdict(set)  # A VM's own row is no proof, because it can miss an unregister.
 
     def trace(self, table_and_key):
         return self._traces.get(table_and_key, ())
@@ -27,7 +28,9 @@ class HistoryChecker:
             case 'name_conflict' | 'name_lost':
                 self._report.counts[record.type] += 1
                 self._add_to_trace(record, f'is told {record.type}, to {record.winner}')
-            case 'granted_twice':
+            case 'unregistering':
+                self._global_holders.pop(record.key, None)
+            case 'granted_twice' if record.pid in self._global_holders[record.key]:
                 text = f'{record.key} of {record.pid} to {record.winner} at {self._report.clock(record.time)}'
                 self._report.finding('granted-twice', text, self.trace((record.table, record.key)))
             case 'change':
@@ -45,6 +48,8 @@ class HistoryChecker:
         if outcome == 'crashed':
             self._report.finding('call-crashed', self._describe(call))
         self._check_duration(call)
+        if (call.table, call.operation, outcome) == ('global', 'register', 'ok'):
+            self._global_holders[call.key].add(call.pid)
         if call.table == 'fenced' and call.operation in ('register', 'holds') and outcome == 'ok':
             self._check_token(call)
 

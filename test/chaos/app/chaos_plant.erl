@@ -31,7 +31,7 @@ late_call() ->
                               metadata => 0, result => {error, timeout}}).
 
 second_grant() ->
-    yes = global:register_name(<<"twice">>, self()),
+    ok = chaos_tables:call(register, global, <<"twice">>),
     global:re_register_name(<<"twice">>, spawn(fun() -> ok end)).
 
 falling_fence() ->
