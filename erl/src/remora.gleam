@@ -190,8 +190,8 @@ pub type Event {
   /// A node is not any more. The reason is one word. With membership, a node
   /// that hangs is down with `"died"`, and up again if it resumes.
   NodeDown(node: String, reason: String)
-  /// While the companion was away this process got a name of ours; `None`: it
-  /// could not be registered again for another reason, which the log has.
+  /// This process has taken a global name from one of this VM's. With `None`,
+  /// the name was lost while the companion was away, and the log says why.
   NameLost(name: String, by: Option(Pid))
   /// The companion refused this member, because it does not run the scope or
   /// has reached a limit.
