@@ -126,8 +126,15 @@ void joining::init_connect_ack(etf::view message) {
   auto const node = m ? as_node((*m)[1]) : std::nullopt;
   if (!node) return s_.complain("an init_connect_ack of another shape", message);
   auto const found = sessions_.find(*node);
-  if (found == sessions_.end() || found->second.quiet_until) return;
+  if (found == sessions_.end()) return;
   auto const& s = found->second;
+  if (s.quiet_until) {
+    // OTP waits even in an attempt that it has cancelled, and would cancel every later one for that reason.
+    auto const latest = early_.find(*node);
+    if (latest == early_.end() || *latest->second->element(1)->element(1) != (*m)[3]) return;
+    early_.erase(latest);
+    return send_cancel(*node, (*m)[3]);
+  }
   if ((*m)[2].unsigned_integer() == s.my_tag && !s.peer_tag.empty() && *s.peer_tag == (*m)[3]) return;
   // No session in common: its next attempt will find ours.
   send_cancel(*node, (*m)[3]);

@@ -60,7 +60,7 @@ private:
   struct session {
     std::uint64_t my_tag = 0;
     bool anew = false;                           // by open_anew
-    std::optional<base::time_point> quiet_until; // restarting: nothing is said or heard but init_connect
+    std::optional<base::time_point> quiet_until; // restarting: only init_connect and its ack are heard
     etf::term peer_tag;                          // empty until its init_connect
     etf::pid peer_locker;
     int version = 0;

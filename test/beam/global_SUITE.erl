@@ -11,7 +11,7 @@
 cases() ->
     [alone_with_one, as_third, as_entry, five_at_once, registered_from_every_node, concurrent_registrations,
      death_clears_names, node_death_clears_names, user_locks, clash_smaller, clash_greater, cut_between_two, we_alone_know,
-     they_alone_know, halt,
+     they_alone_know, out_of_step, halt,
      frozen_member, peer_dies_in_each_step, unreachable_for_otp, unreachable_for_us, unreachable_both_ways].
 
 peers() -> [].
@@ -29,6 +29,25 @@ alone_with_one(Config) ->
         connect(A, N),
         joined([A, N]),
         same_names([A, N], [foo])
+    end).
+
+%% Only the native node begins again. OTP cancels each further attempt, and yet waits in it.
+out_of_step(Config) ->
+    cluster(Config, [a], [n], fun(#{a := A, n := #{node := Native} = N}) ->
+        Lock = {global, undefined},
+        Holder = run(A, fun() -> spawn(fun() -> global:trans(Lock, fun() -> receive done -> ok end end) end) end),
+        wait_until(fun() -> rcall(A, ets, member, [global_locks, global]) end, ?WAIT),
+        connect(A, N),
+        Tag = fun() ->
+                  {dictionary, Keys} = run(A, fun() -> process_info(whereis(global_name_server), dictionary) end),
+                  proplists:get_value({sync_tag_his, Native}, Keys)
+              end,
+        wait_until(fun() -> Tag() =/= undefined end, ?WAIT),
+        First = Tag(),
+        run(A, fun() -> {global_name_server, Native} ! {cancel_connect, node(), First} end),
+        wait_until(fun() -> Tag() =/= First end, ?WAIT),
+        rcall(A, erlang, send, [Holder, done]),
+        joined([A, N])
     end).
 
 as_third(Config) ->
