@@ -1,7 +1,7 @@
 %%% @doc Finds the changes of this VM's `global' names, which OTP reports to nobody. It runs in remora_gateway.
 %%%
 %%% A debug function in the name server (sys:install/2) says which names may have changed. That is only a hint: what is reported
-%%% is the difference between `global' and a copy. Reads do not use the copy, so hints that no subscriber waits for are gathered.
+%%% is the difference between `global' and a copy. Reads do not use the copy, so hints that nobody waits for are gathered.
 %%% @private
 -module(remora_global_watch).
 
@@ -75,7 +75,15 @@ handle(Hint, #watch{hints = Hints} = Watch) ->
     end.
 
 is_awaited(Hint, Watch) ->
-    lists:any(fun remora_subscriptions:is_any/1, [names | [{name, Name} || Name <- names_of(Hint, Watch)]]).
+    Topics = [names | [{name, Name} || Name <- names_of(Hint, Watch)]],
+    is_own_name(Hint, Watch) orelse lists:any(fun remora_subscriptions:is_any/1, Topics).
+
+%% The store must see each step, to tell a name that was replaced from one that was unregistered.
+is_own_name({name, Name}, #watch{names = Names}) ->
+    Holders = [global:whereis_name(Name) | [Pid || {_, Pid} <- ets:lookup(Names, Name)]],
+    lists:any(fun(Pid) -> is_pid(Pid) andalso node(Pid) =:= node() end, Holders);
+is_own_name({pid, _}, _Watch) ->
+    false.
 
 names_of({name, Name}, _Watch) -> [Name];
 names_of({pid, Pid}, #watch{holders = Holders}) -> [Name || {_, Name} <- ets:lookup(Holders, Pid)];
