@@ -70,6 +70,11 @@ void partitions::on_lost_connection(etf::view message) {
   if (!on()) return;
   gone_.put({s_.speaker(), pair.second}, true, s_.now()); // who tells others of it has dropped it before
   if (s_.nodes.is_up(s_.speaker()) && !s_.potentially_known(s_.speaker())) return;
+  auto const is_newcomer = [&](etf::atom const& node) {
+    return s_.nodes.pending().contains(node) && !s_.nodes.is_known(node);
+  };
+  bool const is_about_member = pair.second == s_.us || s_.nodes.is_known(pair.second);
+  if (is_about_member && (is_newcomer(s_.speaker()) || is_newcomer(pair.first))) return;
   if (auto const* const before = seen_.find(pair);
       before != nullptr && *before->incarnation == (*m)[2] && *operation <= before->operation)
     return;

@@ -8,7 +8,8 @@
 //
 // A node that was paused loses all its connections at once, and its reports would make everybody drop healthy nodes. So a report
 // stays in the partition that it is about: it is neither accepted from a node that has not begun to join, nor passed to a
-// node that connected after it.
+// node that connected after it. Nor can a node that is still joining have a member dropped: the join connects the two again,
+// and reports it if that fails.
 #pragma once
 
 #include "base/lapsing_map.hpp"

@@ -80,11 +80,12 @@ stale_reports_disconnect_nobody(Config) ->
     try
         Healthy = Connections(),
         run(Late, fun() ->
-            ok = sys:suspend(global_name_server),
+            true = global:set_lock({global, self()}, [node()]), % The join begins, but cannot end.
             true = net_kernel:connect_node(Node),
+            [] = gen_server:call(global_name_server, get_known),
             [{global_name_server, Node} ! {lost_connection, LateNode, 1, 1, Lost} || {Lost, _} <- Healthy],
             ?assert(lists:member(OtherNode, gen_server:call({global_name_server, Node}, get_known))),
-            sys:resume(global_name_server)
+            global:del_lock({global, self()}, [node()])
         end),
         shim_ct:await_global(Vms ++ [Late]),
         ?assertEqual([], Healthy -- Connections()),

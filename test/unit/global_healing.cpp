@@ -250,6 +250,14 @@ TEST_CASE("global: the losses of a node that was paused cost no other node") {
     s.pass(200ms);
     CHECK(s.out.empty());
   }
+  SUBCASE("a node that is still joining loses a member") {
+    s.feed(global::node_up{etf::atom("p@h")});
+    s.hears("p@h", init_connect_of("p@h"));
+    s.hears("p@h", "{lost_connection,'p@h',99,7,'b@h'}");
+    s.pass(200ms);
+    CHECK_FALSE(s.did("lost_connection"));
+    CHECK(s.core.tables().nodes.is_known(etf::atom("b@h")));
+  }
   SUBCASE("this node was paused, and its VM reconnects at once") {
     for (auto const* const node : {"app@h", "b@h"}) s.feed(global::node_down{etf::atom(node)});
     s.pass(10ms);

@@ -12,8 +12,8 @@
 %%% <li>`{node_up, Node}', `{node_down, Node, Reason}': a node connected to the companion, or is no longer; the
 %%%     reason is one word. With membership, a node that hangs is down with the reason `died', long before its connection is
 %%%     lost, and up again if it resumes. These are the events of {@link remora_monitor}.</li>
-%%% <li>`{name_lost, Name, Holder}': another process has got a global name that was registered through this VM, and
-%%%     not by this VM's own `re_register'. Holder is `none' if the name was unregistered, or our process was given another
+%%% <li>`{name_lost, Name, Holder}': Holder has got a global name that this VM registered for one of its processes,
+%%%     and not by this VM's own `re_register'. It is `none' if the name was unregistered, or our process was given another
 %%%     one, while the companion was away.</li>
 %%% <li>`{membership_lost, Scope, Group, Pid}': the companion refused a membership that we had before, because its
 %%%     scope is not there.</li>

@@ -2,8 +2,9 @@
 %%%
 %%% A VM that resumes finds all its connections closed, and its `global' reports each as lost. If it
 %%% reconnects meanwhile, the reports reach healthy nodes, which then disconnect each other. So a
-%%% debug function in the name server marks a report as already seen if its author is connected but
-%%% has not begun to join. Native nodes have the same rule (cnode/global/partitions.hpp).
+%%% debug function in the name server marks a report about a member as already seen if its author
+%%% has yet to join. The join connects the two again, and reports it if that fails. Native nodes do
+%%% the same (cnode/global/partitions.hpp).
 %%% @private
 -module(remora_global_guard).
 
@@ -14,7 +15,12 @@
 -define(SEEN_MS, 60_000).
 -define(LAST_CHECKED_RELEASE, 29). % A row of the wrong shape would crash `global', and the VM.
 
--type state() :: {Owner :: pid(), Known :: map()}.
+-record(guard, {
+    owner :: pid(),
+    known = #{} :: map(),
+    %% These nodes have not joined since they last connected.
+    newcomers = [] :: [node()]
+}).
 
 %% @doc The guard removes itself once Owner has exited.
 -spec install(Owner :: pid()) -> ok.
@@ -22,7 +28,7 @@ install(Owner) ->
     install(Owner, list_to_integer(erlang:system_info(otp_release))).
 
 install(Owner, Release) when Release =< ?LAST_CHECKED_RELEASE ->
-    Function = {{?MODULE, Owner}, fun ?MODULE:observe/3, {Owner, #{}}},
+    Function = {{?MODULE, Owner}, fun ?MODULE:observe/3, #guard{owner = Owner}},
     %% The name server may be blocked, and still carries out a request that has timed out.
     try sys:install(global_name_server, Function, 0)
     catch exit:_ -> ok
@@ -30,25 +36,25 @@ install(Owner, Release) when Release =< ?LAST_CHECKED_RELEASE ->
 install(_Owner, _Release) ->
     ok.
 
--spec observe(state(), sys:system_event(), term()) -> state() | done.
-observe({Owner, _Known}, {noreply, ServerState}, _Name) ->
+-spec observe(#guard{}, sys:system_event(), term()) -> #guard{} | done.
+observe(#guard{owner = Owner, newcomers = Newcomers} = Guard, {noreply, ServerState}, _Name) ->
+    Known = remora_link:known_in(ServerState),
+    IsNew = fun(Node) -> is_map_key({connection_id, Node}, Known) andalso not is_map_key(Node, Known) end,
     case is_process_alive(Owner) of
-        true -> {Owner, remora_link:known_in(ServerState)};
+        true -> Guard#guard{known = Known, newcomers = lists:filter(IsNew, Newcomers)};
         false -> done
     end;
-observe({_Owner, Known} = State, {in, {lost_connection, Author, Creation, Id, Lost}}, _Name) ->
-    case has_yet_to_join(Author, Known) of
+observe(#guard{newcomers = Newcomers} = Guard, {in, {nodeup, Node, _Info}}, _Name) ->
+    Guard#guard{newcomers = [Node | Newcomers]};
+observe(#guard{known = Known} = Guard, {in, {lost_connection, Author, Creation, Id, Lost}}, _Name) ->
+    IsAboutMember = Lost =:= node() orelse is_map_key(Lost, Known),
+    case IsAboutMember andalso lists:member(Author, Guard#guard.newcomers) of
         true -> mark_as_seen({Author, Lost}, Creation, Id);
         false -> ok
     end,
-    State;
-observe(State, _Event, _Name) ->
-    State.
-
-%% The report of a node that is being removed counts, so that all drop both ends of a broken link.
-has_yet_to_join(Node, Known) ->
-    is_map_key({connection_id, Node}, Known)
-        andalso maps:with([Node, {pending, Node}, {removing, Node}], Known) =:= #{}.
+    Guard;
+observe(Guard, _Event, _Name) ->
+    Guard.
 
 %% The name server deletes the row when its timer fires.
 mark_as_seen(Pair, Creation, Id) ->
