@@ -34,7 +34,10 @@ start_link() -> gen_server:start_link(?MODULE, [], []).
 -spec init([]) -> {ok, #state{}}.
 init([]) ->
     ok = net_kernel:monitor_nodes(true),
-    {ok, #state{}}.
+    case remora_state:may_miss_names() of
+        true -> {ok, look_later(?LOOKS, [], #state{has_lost_node = true})}; % A restart interrupted the looks.
+        false -> {ok, #state{}}
+    end.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}}.
 handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
