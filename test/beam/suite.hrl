@@ -18,7 +18,7 @@ groups() -> remora_ct:groups(cases(), [parallel]).
 -else.
 groups() -> remora_ct:groups(cases()).
 -endif.
-suite() -> [{timetrap, {minutes, 5}}]. % It ends a case that hangs, and must not be reached on a busy machine.
+suite() -> [{timetrap, {minutes, 2}}].
 init_per_suite(Config) -> remora_ct:start_suite(?MODULE, Config).
 end_per_suite(Config) -> remora_ct:stop_suite(Config).
 -ifdef(OWN_GROUP).

@@ -164,6 +164,7 @@ certificate_is_no_cookie(Config) ->
      end || Name <- ["foreign", "expired", "other_host", "server_only"]].
 
 variants(Config) ->
+    ct:timetrap({minutes, 5}), % Its many handshakes take three minutes on a busy machine.
     Names = tls_zoo:make_variants(dir(Config)),
     Usable = [leaf_usages, leaf_unknown, by_rsa_root, by_p384_root, by_renewed_root, root_sha512, key_p384, with_root, unordered],
     RefusedByOpenssl = [key_secp256k1, key_brainpool, by_constrained_root, root_sha1, rsa_root_sha1],
