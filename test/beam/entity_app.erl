@@ -33,6 +33,9 @@ note(Key, Token, What) ->
 journal() -> ets:tab2list(?MODULE).
 events(Key) -> [What || {_, K, _, What} <- journal(), K =:= Key].
 
+%% A journal of traffic has megabytes, and a peer's standard output is slow.
+packed_journal() -> term_to_binary(journal(), [compressed]).
+
 call(Key, Request) -> remora_entity:call(things, Key, Request, 60_000).
 
 %% These serve the cases that run on the VM.

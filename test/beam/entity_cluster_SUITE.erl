@@ -336,11 +336,6 @@ await_who(Vm, Key) -> await(fun() -> case app(Vm, call, [Key, who]) of {ok, Who}
 await_exit(Vm, Pid) -> await(fun() -> not rcall(Vm, erlang, is_process_alive, [Pid]) end).
 await(Condition) -> wait_until(Condition, 60_000).
 who(Vm, Key) -> {ok, Who} = app(Vm, call, [Key, who]), Who.
-
-%% A journal of traffic has megabytes, and a peer's standard output is slow.
-journal(Vms) ->
-    Packed = fun() -> term_to_binary(entity_app:journal(), [compressed]) end,
-    lists:sort(lists:append([binary_to_term(run(Vm, Packed)) || Vm <- Vms])).
-
+journal(Vms) -> lists:sort(lists:append([binary_to_term(app(Vm, packed_journal, [])) || Vm <- Vms])).
 app(Vm, Function, Arguments) -> rcall(Vm, entity_app, Function, Arguments).
 name(#{node := Node}) -> Node.
