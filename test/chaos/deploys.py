@@ -9,14 +9,13 @@ With accounts, the cluster first grows by two pods and shrinks again. Neither th
 """
 import contextlib
 import itertools
-import signal
 import statistics
 from collections import defaultdict
 
 import lease_server
 import network
 from bank import BankChecker
-from host import send_signal
+from host import kill_vms
 from ledger import LedgerChecker
 from records import Log, is_ok
 
@@ -190,9 +189,8 @@ class Deploys:
         self._remove(pod)
 
     def _kill_both(self, pods):
-        send_signal([pid for pod in pods for pid in pod.vm_pids() + pod.companion_pids()], signal.SIGKILL)
+        kill_vms(pods, with_companions=True)
         for pod in pods:
-            pod.kill_vm()
             self._remove(pod)
 
     def _remove(self, pod):

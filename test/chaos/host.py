@@ -20,6 +20,15 @@ def send_signal(pids, number):
             os.kill(pid, number)
 
 
+def kill_vms(hosts, with_companions):
+    """All processes get the signal before any is waited for, so that none has time to react to the others."""
+    vm_pids = [pid for host in hosts for pid in host.vm_pids()]
+    companion_pids = [pid for host in hosts for pid in host.companion_pids()] if with_companions else []
+    send_signal(vm_pids + companion_pids, signal.SIGKILL)
+    for host in hosts:
+        host.kill_vm()
+
+
 def vm_node(number, basename=None):
     return f'{basename or f"n{number}"}@{network.address(number)}'
 

@@ -8,7 +8,7 @@ import signal
 
 import late_write
 import network
-from host import send_signal
+from host import kill_vms, send_signal
 
 HOST_FAULTS = ('stop_', 'kill_', 'pause_', 'crash')
 NETWORK_FAULTS = ('partition', 'drop_', 'lose_packets')
@@ -64,13 +64,13 @@ class Steps:
         send_signal(self._companion_pids(hosts), signal.SIGTERM)
 
     def kill_vm(self, hosts='all'):
-        self._kill(hosts, companion_pids=[])
+        kill_vms(self._hosts(hosts), with_companions=False)
 
     def kill_companion(self, hosts='all'):
         send_signal(self._companion_pids(hosts), signal.SIGKILL)
 
     def kill_both(self, hosts='all'):
-        self._kill(hosts, self._companion_pids(hosts))
+        kill_vms(self._hosts(hosts), with_companions=True)
 
     def pause_vm(self, hosts='all'):
         for host in self._hosts(hosts):
@@ -208,10 +208,3 @@ class Steps:
 
     def _companion_pids(self, hosts):
         return [pid for host in self._hosts(hosts) for pid in host.companion_pids()]
-
-    def _kill(self, hosts, companion_pids):
-        """All processes get the signal before any is waited for, so that none has time to react to the others."""
-        vm_pids = [pid for host in self._hosts(hosts) for pid in host.vm_pids()]
-        send_signal(vm_pids + companion_pids, signal.SIGKILL)
-        for host in self._hosts(hosts):
-            host.kill_vm()
