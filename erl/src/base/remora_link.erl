@@ -118,9 +118,7 @@ disconnect(Node) ->
     end.
 
 ask_to_close({Node, _Controller} = Connection) ->
-    Deadline = remora_time:deadline(?SETTLE_MS),
-    IsDue = fun() -> is_settled(Node) orelse remora_time:left(Deadline) =:= 0 end,
-    ok = remora_time:await(IsDue, ?SETTLE_MS),
+    ok = remora_time:await_by_clock(fun() -> is_settled(Node) end, ?SETTLE_MS),
     %% It is enough that this request is ahead of the `nodedown', and `global' may be blocked.
     try sys:replace_state(global_name_server, fun(State) -> expect_loss(Node, State) end, 0)
     catch exit:{timeout, _} -> ok

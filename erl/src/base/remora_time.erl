@@ -2,7 +2,7 @@
 %%% @private
 -module(remora_time).
 
--export([deadline/1, left/1, limited/1, await/2, send_on_grid/2]).
+-export([deadline/1, left/1, limited/1, await/2, await_by_clock/2, send_on_grid/2]).
 
 -export_type([deadline/0]).
 
@@ -30,6 +30,12 @@ await(Condition, Ms) ->
         true -> ok;
         false -> receive after ?PAUSE_MS -> await(Condition, Ms - ?PAUSE_MS) end
     end.
+
+%% @doc The same for a Condition that takes time itself, which counts too.
+-spec await_by_clock(Condition :: fun(() -> boolean()), Ms :: non_neg_integer()) -> ok.
+await_by_clock(Condition, Ms) ->
+    Deadline = deadline(Ms),
+    await(fun() -> Condition() orelse left(Deadline) =:= 0 end, Ms).
 
 %% @doc Sends the caller Message at the next multiple of Ms. Periodic work shares these times, so an idle VM wakes once for all
 %% of it.

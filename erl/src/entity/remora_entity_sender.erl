@@ -31,8 +31,7 @@ start_link(Shard, Kind) ->
 flush(Kind, Ms) ->
     Mark = erlang:unique_integer([monotonic]),
     Left = fun() -> lists:sum([count_before(Mark, Sender) || Sender <- senders(Kind)]) end,
-    Deadline = remora_time:deadline(Ms),
-    remora_time:await(fun() -> Left() =:= 0 orelse remora_time:left(Deadline) =:= 0 end, Ms),
+    ok = remora_time:await_by_clock(fun() -> Left() =:= 0 end, Ms),
     Left().
 
 count_before(Mark, Sender) ->
