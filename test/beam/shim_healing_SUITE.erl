@@ -9,7 +9,8 @@ cases() ->
     [hung_vm_loses_its_entries_until_it_resumes, hung_vm_is_not_ready_and_the_others_are, killed_companion_is_down_once,
      named_server_starts_after_a_hang, companion_of_a_running_vm_is_no_orphan, status_of_a_vm, global_gets_a_lost_name_back,
      global_drops_a_name_whose_unregister_it_missed, hung_vm_yields_the_global_names_that_were_taken,
-     missed_name_is_not_granted_again, name_that_a_join_replaces_is_reported, stale_reports_disconnect_nobody].
+     missed_name_is_not_granted_again, name_that_a_join_replaces_is_reported, stale_reports_disconnect_nobody,
+     guard_returns_after_debugging, restarted_repair_finds_a_lost_name, names_are_repaired_after_a_long_absence].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -96,6 +97,43 @@ stale_reports_disconnect_nobody(Config) ->
         remora_ct:stop(Late)
     end.
 
+%% An operator who has traced the name server removes all of its debug functions.
+guard_returns_after_debugging(Config) ->
+    [Vm, #{node := Node}, _] = remora_ct:peers(Config),
+    ok = rcall(Vm, sys, no_debug, [global_name_server]),
+    report_reconnect(Vm, Node),
+    stale_reports_disconnect_nobody(Config).
+
+%% Nodes may have come and gone while the process was down.
+restarted_repair_finds_a_lost_name(Config) ->
+    [Vm, Holder, _] = remora_ct:peers(Config),
+    [Pid] = rcall(Holder, shimnode, spawn_idle, [1]),
+    ok = rcall(Holder, remora_registry, register, [unseen, Pid, random_exit, ?WAIT]),
+    ok = rcall(Vm, supervisor, terminate_child, [remora_sup, remora_global_repair]),
+    ?assertEqual(undefined, plant(Vm, {unregister, unseen})),
+    {ok, _} = rcall(Vm, supervisor, restart_child, [remora_sup, remora_global_repair]),
+    wait_until(fun() -> rcall(Vm, global, whereis_name, [unseen]) =:= Pid end, ?WAIT),
+    ok = rcall(Holder, shimnode, kill, [[Pid]]).
+
+names_are_repaired_after_a_long_absence(Config) ->
+    [Vm, Holder, _] = Vms = remora_ct:peers(Config),
+    #{node := AbsentNode} = Absent = shim_ct:start_vm(Config, "absent", shim_ct:peer_opts(?MODULE)),
+    [Pid] = rcall(Holder, shimnode, spawn_idle, [1]),
+    try
+        ok = rcall(Holder, remora_registry, register, [overlooked, Pid, random_exit, ?WAIT]),
+        report_to_repair(Vm, [{nodedown, AbsentNode}]),
+        wait_until(fun() -> not rcall(Vm, remora_state, may_miss_names, []) end, 3 * ?WAIT),
+        ok = rcall(Vm, sys, suspend, [repair(Vm)]),
+        connect(Vm, Absent),
+        shim_ct:await_global(Vms ++ [Absent]),
+        ?assertEqual(undefined, plant(Vm, {unregister, overlooked})),
+        ok = rcall(Vm, sys, resume, [repair(Vm)]),
+        wait_until(fun() -> rcall(Vm, global, whereis_name, [overlooked]) =:= Pid end, ?WAIT)
+    after
+        ok = rcall(Holder, shimnode, kill, [[Pid]]),
+        remora_ct:stop(Absent)
+    end.
+
 %% OTP loses names in a race between a new connection and an old one. The call and the node events plant the result of that race.
 global_gets_a_lost_name_back(Config) ->
     [Vm, #{node := Node} = Holder, _] = remora_ct:peers(Config),
@@ -168,9 +206,16 @@ plant(Vm, Change) ->
         global:whereis_name(element(2, Change))
     end).
 
-report_reconnect(Vm, Node) ->
+report_reconnect(Vm, Node) -> report_to_repair(Vm, [{nodedown, Node}, {nodeup, Node}]).
+
+%% Returns once the events have been handled.
+report_to_repair(Vm, Events) ->
+    Repair = repair(Vm),
+    run(Vm, fun() -> [Repair ! Event || Event <- Events], sys:get_state(Repair, ?WAIT) end).
+
+repair(Vm) ->
     {_, Repair, _, _} = lists:keyfind(remora_global_repair, 1, rcall(Vm, supervisor, which_children, [remora_sup])),
-    [rcall(Vm, erlang, send, [Repair, {Change, Node}]) || Change <- [nodedown, nodeup]].
+    Repair.
 
 hung_vm_is_not_ready_and_the_others_are(Config) ->
     [Vm, _, Hung] = remora_ct:peers(Config),

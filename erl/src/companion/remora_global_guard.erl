@@ -22,7 +22,7 @@
     newcomers = [] :: [node()]
 }).
 
-%% @doc The guard removes itself once Owner has exited.
+%% @doc The guard removes itself once Owner has exited. Installing it twice changes nothing.
 -spec install(Owner :: pid()) -> ok.
 install(Owner) ->
     install(Owner, list_to_integer(erlang:system_info(otp_release))).

@@ -15,10 +15,11 @@
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -record(state, {
+    supervisor :: pid(),
     timer = none :: reference() | none,
     looks_left = 0 :: non_neg_integer(),
-    has_lost_node = false :: boolean(), % Unlike `dropped', this outlasts a long partition.
-    dropped = [] :: [node()], % These have been disconnected since the last quiet time.
+    has_lost_node = false :: boolean(),
+    dropped = [] :: [node()], % Names have not been compared since these nodes were disconnected.
     %% These differed at the previous look. What differs twice is not just on its way.
     differences = [] :: [{missing | stale, Name :: term(), pid()}]
 }).
@@ -29,14 +30,16 @@
 -define(DROPPED_MAX, 1_000).
 
 -spec start_link() -> gen_server:start_ret().
-start_link() -> gen_server:start_link(?MODULE, [], []).
+start_link() -> gen_server:start_link(?MODULE, self(), []).
 
--spec init([]) -> {ok, #state{}}.
-init([]) ->
+-spec init(Supervisor :: pid()) -> {ok, #state{}}.
+init(Supervisor) ->
     ok = net_kernel:monitor_nodes(true),
-    case remora_state:may_miss_names() of
-        true -> {ok, look_later(?LOOKS, [], #state{has_lost_node = true})}; % A restart interrupted the looks.
-        false -> {ok, #state{}}
+    State = #state{supervisor = Supervisor},
+    case remora_state:is_first_time(?MODULE) of
+        true -> {ok, State};
+        %% Any node may have come and gone before or during the restart.
+        false -> {ok, look_later(?LOOKS, [], State#state{has_lost_node = true, dropped = nodes()})}
     end.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}}.
@@ -47,7 +50,8 @@ handle_cast(_Other, State) -> {noreply, State}.
 
 -spec handle_info(term(), #state{}) -> {noreply, #state{}}.
 handle_info({nodeup, _Node}, State) -> {noreply, look_later(?LOOKS, [], State)};
-handle_info({nodedown, Node}, #state{dropped = Dropped} = State) ->
+handle_info({nodedown, Node}, #state{supervisor = Sup, dropped = Dropped} = State) ->
+    ok = remora_global_guard:install(Sup), % Somebody may have called sys:no_debug/1.
     Latest = lists:sublist([Node | Dropped -- [Node]], ?DROPPED_MAX),
     {noreply, look_later(?LOOKS, [], State#state{has_lost_node = true, dropped = Latest})};
 handle_info({timeout, Timer, look}, #state{timer = Timer, looks_left = Left, dropped = Dropped, differences = Before} = State) ->
@@ -57,9 +61,9 @@ handle_info({timeout, Timer, look}, #state{timer = Timer, looks_left = Left, dro
     {noreply, look_later(Left - 1, Differences, State)};
 handle_info(_Other, State) -> {noreply, State}.
 
-look_later(0, _Differences, #state{has_lost_node = HasLostNode}) ->
+look_later(0, _Differences, #state{dropped = Dropped} = State) ->
     ok = remora_state:set_may_miss_names(false),
-    #state{has_lost_node = HasLostNode};
+    State#state{timer = none, looks_left = 0, differences = [], dropped = Dropped -- nodes()};
 look_later(Left, Differences, #state{has_lost_node = HasLostNode} = State) ->
     ok = remora_state:set_may_miss_names(HasLostNode),
     State#state{timer = erlang:start_timer(?LOOK_MS, self(), look), looks_left = Left, differences = Differences}.
