@@ -128,12 +128,12 @@ batching_resumes(Config) ->
 jobs_of_gone_callers_are_dropped(Config) ->
     [with_service(Config, fun() ->
         await_batching(),
-        Wait = fun(Timeout) -> Module:call(service_node(), m, wait_for_stop, [], Timeout) end,
-        Running = block_pool(fun() -> Wait(infinity) end),
+        Wait = fun() -> Module:call(service_node(), m, wait_for_stop, [], infinity) end,
+        Running = block_pool(Wait),
         Idle = process_count(),
-        Queued = [spawn(fun() -> Wait(infinity) end) || _ <- lists:seq(1, 1000)],
+        Queued = [spawn(Wait) || _ <- lists:seq(1, 1000)],
         wait_until(fun() -> process_count() =:= Idle + 1000 end, ?WAIT),
-        ?assertError({erpc, timeout}, Wait(20)),
+        let_calls_time_out(Module),
         [exit(Pid, kill) || Pid <- Queued],
         wait_until(fun() -> process_count() =:= Idle end, ?WAIT),
         ?assertEqual({1, 0}, call(jobs, [])),
@@ -141,6 +141,23 @@ jobs_of_gone_callers_are_dropped(Config) ->
         ?assertEqual(0, call(size, [<<>>])),
         ?assertEqual({1, 1}, call(jobs, []))
     end) || Module <- [erpc, remora_native]].
+
+%% OTP tells the service of an erpc's timeout only if the reply to its spawn request has come.
+let_calls_time_out(erpc) ->
+    Before = process_count(),
+    Request = erpc:send_request(service_node(), m, wait_for_stop, []),
+    wait_until(fun() -> process_count() > Before end, ?WAIT),
+    ?assertError({erpc, timeout}, erpc:receive_response(Request, 20));
+let_calls_time_out(remora_native) ->
+    TimeOut = fun(Function, Arguments) ->
+        ?assertError({erpc, timeout}, remora_native:call(s, m, Function, Arguments, 20))
+    end,
+    TimeOut(wait_for_stop, []),
+    Service = #{os_pid => call(pid, [])},
+    remora_ct:freeze(Service),
+    TimeOut(wait_for_stop, []),
+    TimeOut(size, [<<0:100_000>>]), % This is too large for a batch.
+    remora_ct:thaw(Service).
 
 sends_keep_their_order(Config) ->
     with_service(Config, fun() ->
