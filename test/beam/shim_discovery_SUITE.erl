@@ -473,8 +473,9 @@ connects_do_not_block(Config) ->
     Vm = vm(Config),
     says(Vm, {ok, [iolist_to_binary(["n", integer_to_binary(N), "@127.0.0.9"]) || N <- lists:seq(1, 60)]}),
     does(Vm, connects, hang),
-    start(Vm, #{sources => [own()], dial_timeout => 60_000, dial_limit => 20}),
-    wait_until(fun() -> length(calls(Vm)) >= 20 end, 5_000),
+    start(Vm, #{sources => [own()], dial_timeout => 120_000, dial_limit => 20}),
+    %% A companion that is short of CPU may begin only one attempt in 3 s.
+    wait_until(fun() -> length(calls(Vm)) >= 20 end, 90_000),
     {Ms, _} = remora_ct:elapsed([Vm], fun() -> rcall(Vm, sys, get_status, [remora_discovery]) end),
     ?assert(Ms < 5_000),
     ?assertEqual(20, length(calls(Vm))),
