@@ -100,11 +100,13 @@ callers_under_kills(Config) ->
                              end},
                              {rpc, fun() -> remora_rpc:call(There, erlang, node, []) end}]]
     end),
-    [replace(Vm) || _ <- lists:seq(1, 5)],
+    {SlowestRestart, _} = lists:max([elapsed(fun() -> replace(Vm) end) || _ <- lists:seq(1, 5)]),
     Results = [{Kind, rcall(Vm, shimnode, load_result, [Pids0])} || {Kind, Pids0} <- Callers],
     ct:pal("~p", [Results]),
     [begin
-         ?assertEqual({Kind, #{}}, {Kind, maps:without(allowed(Kind, hd(Pids), There), All)}),
+         %% A registration waits for the restart, which can outlast its timeout on a busy machine.
+         Late = [{error, timeout} || Kind =:= register, SlowestRestart >= 5_000],
+         ?assertEqual({Kind, #{}}, {Kind, maps:without(Late ++ allowed(Kind, hd(Pids), There), All)}),
          ?assert(Longest < 6_000),
          ?assertEqual({Kind, Kind =:= rpc andalso shim_ct:is_visible(Vm)}, {Kind, is_map_key({error, not_running}, All)})
      end || {Kind, {All, Longest}} <- Results],
