@@ -15,7 +15,8 @@ cases() ->
      stop_undoes_a_waiting_registration, control_requests_reach_the_vm, sidecar_changes_its_visibility,
      companion_faults_cost_no_connection, hung_vm_blames_nobody, changes_over_node_by_node, native_service_takes_part,
      resumed_vm_keeps_no_foreign_companion, connects_through_the_vm, discovery_leaves_one_hidden_connection, status_of_all,
-     write_spares_a_node_lost_while_locking].
+     write_spares_a_node_lost_while_locking, dead_member_leaves_once, restart_repeats_no_queued_leave,
+     leave_survives_a_missing_scope, barrier_waits_for_pg, starting_scope_is_not_a_taken_name].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -155,6 +156,66 @@ groups_in_both_directions(Config) ->
     ok = rcall(A, shimnode, kill, [[Ours]]),
     await_groups([A, B], Plain, group, [Direct]),
     ?assertEqual({error, name_taken}, rcall(A, remora_groups, start_scope, [net_kernel])).
+
+dead_member_leaves_once(Config) ->
+    Vm = peer(2, Config),
+    assert_leaves_once(Config, fun(Pid) ->
+        ok = rcall(Vm, shimnode, kill, [[Pid]]),
+        wait_until(fun() -> not rcall(Vm, ets, member, [remora_pg, {pg, once, Pid}]) orelse calls_to_pg(Vm) > 0 end, ?WAIT)
+    end).
+
+restart_repeats_no_queued_leave(Config) ->
+    Vm = peer(2, Config),
+    assert_leaves_once(Config, fun(Pid) ->
+        _ = rcall(Vm, erlang, spawn, [remora_groups, leave, [once, Pid]]),
+        wait_until(fun() -> calls_to_pg(Vm) >= 1 end, ?WAIT),
+        ok = rcall(Vm, shimnode, kill, [[rcall(Vm, erlang, whereis, [remora_pg])]]),
+        wait_until(fun() -> calls_to_pg(Vm) >= 2 end, ?WAIT)
+    end).
+
+%% Leave runs while `pg' is behind. OTP 29 passes a second leave on, which crashes the `pg' of OTP 27
+%% and makes an empty group in its own.
+assert_leaves_once(Config, Leave) ->
+    [A, B, Plain] = Vms = remora_ct:peers(Config),
+    Scopes = fun() -> [rcall(Vm, erlang, whereis, [pg]) || Vm <- Vms] end,
+    Before = Scopes(),
+    [Pid, Next] = rcall(B, shimnode, spawn_idle, [2]),
+    ok = rcall(B, remora_groups, join, [once, Pid]),
+    await_groups([A], Plain, once, [Pid]),
+    await_copy(B, once, [Pid]),
+    while_pg_is_suspended(B, fun() -> Leave(Pid) end),
+    wait_until(fun() -> rcall(B, remora_groups, join, [next, Next]) =:= ok end, ?WAIT),
+    [wait_until(fun() -> rcall(Vm, pg, get_members, [next]) =/= [] orelse Scopes() =/= Before end, ?WAIT) || Vm <- Vms],
+    ?assertEqual(Before, Scopes()),
+    [wait_until(fun() -> not lists:member(once, rcall(Vm, pg, which_groups, [])) end, ?WAIT) || Vm <- Vms].
+
+leave_survives_a_missing_scope(Config) ->
+    Vm = peer(2, Config),
+    ?assertEqual(down, rcall(Vm, remora_pg, call_pg, [leave, not_started, group, [idle(Vm)]])).
+
+barrier_waits_for_pg(Config) ->
+    Vm = peer(2, Config),
+    while_pg_is_suspended(Vm, fun() ->
+        _ = rcall(Vm, erlang, spawn, [remora_barrier, catch_up, [undefined, [pg], ?WAIT]]),
+        wait_until(fun() -> calls_to_pg(Vm) > 0 end, ?WAIT)
+    end).
+
+%% A scope has its name a moment before it has its table.
+starting_scope_is_not_a_taken_name(Config) ->
+    ?assertNot(run(peer(2, Config), fun() ->
+        {ok, Pid} = pg:start(with_table),
+        true = unregister(with_table),
+        true = register(without_table, Pid),
+        try remora_pg:is_name_taken(without_table) after gen_server:stop(Pid) end
+    end)).
+
+while_pg_is_suspended(Vm, Fun) ->
+    ok = rcall(Vm, sys, suspend, [pg]),
+    try Fun() after rcall(Vm, sys, resume, [pg]) end.
+
+calls_to_pg(Vm) ->
+    {messages, Messages} = run(Vm, fun() -> process_info(whereis(pg), messages) end),
+    length([Call || {'$gen_call', _, _} = Call <- Messages]).
 
 own_pg_scope_is_shared(Config) ->
     [A, B, Plain] = remora_ct:peers(Config),

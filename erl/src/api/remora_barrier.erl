@@ -70,14 +70,8 @@ catch_up(Companion, PgScopes, Timeout) ->
         %% The other companion's answer follows its writes on the connection between the two.
         {_, _} -> ask_companion(remora_door:rpc(Companion, erlang, node, [], Timeout, #{}), Timeout)
     end,
-    lists:foreach(fun await_pg/1, PgScopes).
+    lists:foreach(fun remora_pg:await_scope/1, PgScopes).
 
 ask_companion(Request, Timeout) ->
     _ = remora_write:ask(Request, Timeout),
     ok.
-
-%% An empty leave changes nothing, and is answered after the joins that have arrived.
-await_pg(Scope) ->
-    try not remora_pg:is_name_taken(Scope) andalso pg:leave(Scope, ?MODULE, [])
-    catch exit:{_, {gen_server, call, _}} -> false % The scope does not run in this VM.
-    end.

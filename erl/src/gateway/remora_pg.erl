@@ -12,7 +12,7 @@
 -behaviour(gen_server).
 
 -export([start_link/2, change/1, reply/2, backlog/0, stop/0]).
--export([is_in_use/0, set_in_use/1, ensure_scope/1, is_name_taken/1]).
+-export([is_in_use/0, set_in_use/1, ensure_scope/1, is_name_taken/1, await_scope/1, call_pg/4]).
 -export([init/1, handle_continue/2, handle_call/3, handle_cast/2, handle_info/2]).
 
 -type membership() :: {Scope :: atom(), Group :: term(), [pid()]}.
@@ -93,8 +93,38 @@ ensure_scope(Scope) ->
 is_name_taken(Scope) ->
     case {whereis(Scope), ets:info(Scope, owner)} of
         {Same, Same} -> false;
-        {Pid, undefined} when is_pid(Pid) -> proc_lib:translate_initial_call(Pid) =/= {pg, init, 1};
+        {Pid, undefined} when is_pid(Pid) ->
+            not lists:member(proc_lib:translate_initial_call(Pid), [{pg, init, 1}, {data_publisher, init, 1}]);
         _ -> true
+    end.
+
+%% @doc Returns when the scope has handled the messages that have arrived.
+-spec await_scope(atom()) -> ok | down.
+await_scope(Scope) -> if_running(Scope, fun() -> pg:demonitor(Scope, make_ref()) end).
+
+%% @doc Joins or leaves in the caller, and records nothing.
+-spec call_pg(join | leave, Scope :: atom(), Group :: term(), [pid()]) -> ok | down.
+call_pg(Change, Scope, Group, Pids) ->
+    case [Pid || Pid <- Pids, is_for_pg(Change, Pid)] of
+        [] -> ok;
+        Chosen -> if_running(Scope, fun() -> pg:Change(Scope, Group, Chosen) end)
+    end.
+
+%% A VM whose companion was visible before may hold processes of other nodes, which OTP's `pg' does not accept.
+is_for_pg(_Change, Pid) when node(Pid) =/= node() -> false;
+is_for_pg(join, _Pid) -> true;
+%% `pg' removes a dead process itself. OTP 29 would pass on a second leave, which crashes the `pg' of OTP 27.
+is_for_pg(leave, Pid) -> is_process_alive(Pid).
+
+if_running(Scope, Call) ->
+    case is_name_taken(Scope) of
+        true -> down;
+        false ->
+            try Call() of _ -> ok
+            catch
+                exit:{_, {gen_server, call, _}} -> down;
+                error:badarg -> down % OTP 29 reads the scope's table before it leaves.
+            end
     end.
 
 take_rows() ->
@@ -186,18 +216,10 @@ forget(Scope, Monitors) ->
         error -> Monitors
     end.
 
-leave_all(Groups) -> maps:foreach(fun({Scope, Group}, Pids) -> call_pg(leave, Scope, Group, Pids) end, Groups).
-
-call_pg(_Change, _Scope, _Group, []) -> ok;
-call_pg(Change, Scope, Group, Pids) ->
-    try not is_name_taken(Scope) andalso pg:Change(Scope, Group, local(Pids)) of
-        false -> down;
-        _ -> ok
-    catch exit:{_, {gen_server, call, _}} -> down
-    end.
-
-%% A VM whose companion was visible before may hold processes of other nodes, which OTP's `pg' does not accept.
-local(Pids) -> [Pid || Pid <- Pids, node(Pid) =:= node()].
+%% A predecessor's leave may still wait in the scope's mailbox, and must not be made twice.
+leave_all(Groups) ->
+    lists:foreach(fun await_scope/1, lists:usort([Scope || {Scope, _} <- maps:keys(Groups)])),
+    maps:foreach(fun({Scope, Group}, Pids) -> call_pg(leave, Scope, Group, Pids) end, Groups).
 
 count(Scope, Group, Pids, By) ->
     lists:foreach(fun(Pid) ->

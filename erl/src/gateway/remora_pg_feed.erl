@@ -79,9 +79,7 @@ handle_info(_Other, State) -> {noreply, State}.
 
 -spec terminate(term(), #state{}) -> ok.
 terminate(_Reason, #state{scope = Scope, announced = Announced}) ->
-    try maps:foreach(fun(Group, Pids) -> pg:leave(Scope, Group, Pids) end, Announced)
-    catch exit:{_, {gen_server, call, _}} -> ok % The scope has ended, and its members with it.
-    end.
+    maps:foreach(fun(Group, Pids) -> remora_pg:call_pg(leave, Scope, Group, Pids) end, Announced).
 
 send_scope(#state{scope = Scope, announced = Announced} = State) ->
     {Events, Groups} = pg:monitor_scope(Scope),
@@ -112,7 +110,7 @@ leave(Group, PidOrPids, #state{announced = Announced} = State) ->
 %% `pg' notifies its subscribers before it answers, so the echo of the change is in the mailbox.
 change(_Change, _Group, [], _Members, State) -> State;
 change(Change, Group, Pids, Members, #state{scope = Scope, events = Events, announced = Announced} = State) ->
-    _ = pg:Change(Scope, Group, Pids),
+    _ = remora_pg:call_pg(Change, Scope, Group, Pids),
     receive {Events, Change, Group, Pids} -> ok
     after 0 -> ok
     end,
