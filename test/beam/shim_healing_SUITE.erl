@@ -10,7 +10,8 @@ cases() ->
      named_server_starts_after_a_hang, companion_of_a_running_vm_is_no_orphan, status_of_a_vm, global_gets_a_lost_name_back,
      global_drops_a_name_whose_unregister_it_missed, hung_vm_yields_the_global_names_that_were_taken,
      missed_name_is_not_granted_again, name_that_a_join_replaces_is_reported, stale_reports_disconnect_nobody,
-     guard_returns_after_debugging, restarted_repair_finds_a_lost_name, names_are_repaired_after_a_long_absence].
+     guard_returns_after_debugging, restarted_repair_finds_a_lost_name, names_are_repaired_after_a_long_absence,
+     companions_follow_the_vm_of_the_holder].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -158,6 +159,30 @@ global_drops_a_name_whose_unregister_it_missed(Config) ->
     wait_until(fun() -> rcall(Vm, global, whereis_name, [stale]) =:= undefined end, ?WAIT),
     wait_until(fun() -> rcall(Vm, global, whereis_name, [reused]) =:= Current end, ?WAIT),
     ?assertEqual(Kept, rcall(Vm, global, whereis_name, [kept])),
+    ok = rcall(Holder, shimnode, kill, [Pids]).
+
+%% The companions agree with each other in each of these, so their own comparison finds nothing.
+companions_follow_the_vm_of_the_holder(Config) ->
+    [#{node := Node} | _] = Vms = remora_ct:peers(Config),
+    Holder = lists:last(Vms),
+    [Stale, Missed, Granted] = Pids = rcall(Holder, shimnode, spawn_idle, [3]),
+    Visible = lists:filter(fun shim_ct:is_visible/1, Vms),
+    Companions = lists:map(fun companion/1, Visible),
+    ok = rcall(Holder, remora_registry, register, [granted, Granted, random_exit, ?WAIT]),
+    Resolve = fun global:random_exit_name/3,
+    Changes = [{Companions, {register, only_on_companions, Stale, Resolve}},
+               {[Each || #{node := Each} <- Vms], {register, only_on_vms, Missed, Resolve}},
+               {[node(Granted) || shim_ct:is_visible(Holder)], {unregister, granted}}],
+    run(Holder, fun() ->
+        Plant = fun(_Locked) -> [gen_server:multi_call(On, global_name_server, Change) || {On, Change} <- Changes] end,
+        gen_server:call(global_name_server, {registrar, Plant}, infinity)
+    end),
+    [report_reconnect(Vm, Node) || Vm <- Visible],
+    Holders = fun(Name) -> lists:usort(run(Holder, fun() -> erpc:multicall([node() | nodes()], global, whereis_name, [Name]) end)) end,
+    wait_until(fun() ->
+                   lists:map(Holders, [only_on_companions, only_on_vms, granted])
+                       =:= [[{ok, undefined}], [{ok, Missed}], [{ok, Granted}]]
+               end, 2 * ?WAIT),
     ok = rcall(Holder, shimnode, kill, [Pids]).
 
 %% A node that a third one introduces again lacks the names that it dropped with the connection.

@@ -7,6 +7,7 @@
 %%%
 %%% The reverse happens too: an unregister misses a node that is just reconnecting, which then keeps the name for ever. Such a name is
 %%% removed here once the holder's own node confirms that it is gone. A name that has changed hands needs both repairs.
+%%% If a difference remains, the companion may be the one that is wrong (remora_companion_names).
 %%% @private
 -module(remora_global_repair).
 -behaviour(gen_server).
@@ -74,7 +75,7 @@ differences(Dropped) ->
                             Held = remora_global:names_held_on(nodes_to_ask(nodes(), Dropped), ?CALL_MS),
                             {maps:keys(Held),
                              [{Name, Pid} || Names <- maps:values(Held), {Name, {Pid, _}} <- maps:to_list(Names)]};
-                        _ -> {nodes(), ets:tab2list(remora_names)}
+                        _ -> {[node() | nodes()], ets:tab2list(remora_names)}
                     end,
     Compared = maps:from_keys(Nodes, []),
     Expected = maps:from_list([Row || {_, Pid} = Row <- Rows, is_map_key(node(Pid), Compared)]),
@@ -91,7 +92,11 @@ nodes_to_ask(Connected, Dropped) ->
     end.
 
 %% If the lock stays busy, the next look tries again.
-repair(Differences) -> remora_global:while_locked(fun(IsLocked) -> IsLocked andalso repair_locked(Differences) end, ?LOOK_MS).
+repair(Differences) ->
+    _ = remora_global:while_locked(fun(IsLocked) -> IsLocked andalso repair_locked(Differences) end, ?LOOK_MS),
+    remora_companion_names:repair([{Name, Pid} || {_, Name, Pid} <- Differences, differs_from_companion(Name, Pid)]).
+
+differs_from_companion(Name, Pid) -> (global:whereis_name(Name) =:= Pid) =/= (remora_mirror:peek(Name) =:= {ok, Pid}).
 
 %% The restored names are checked again, because a node that does not know this one unregisters without its lock.
 repair_locked(Differences) ->

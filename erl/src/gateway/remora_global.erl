@@ -7,7 +7,7 @@
 -module(remora_global).
 
 -export([start_link/0, submit/5, write/3, release/1, held/1, registration/1, is_meant/2, known_nodes/0]).
--export([while_locked/2, insert_here/3, delete_on/3, names_held_here/0, names_held_on/2]).
+-export([while_all_locked/1, not_lost/1, while_locked/2, insert_here/3, delete_on/3, names_held_here/0, names_held_on/2]).
 -export([init/1]).
 
 -export_type([request/0, registration/0, answer/0]).
@@ -83,16 +83,11 @@ refuse_waiting(Timeout, Owner) ->
     after 0 -> ok
     end.
 
-%% @doc The write runs in the caller. It begins only if all nodes answer, because `global' would wait for a silent one
-%% without naming it.
+%% @doc The write runs in the caller.
 -spec write(request(), Meant :: [registration()] | any, remora_time:deadline()) -> answer().
 write(Request, Meant, Deadline) ->
     case check(Request, Meant, Deadline) of
-        proceed ->
-            case silent_nodes() of
-                [] -> carry_out(Request, Meant, Deadline);
-                [Node | _] -> {error, {timeout, Node}}
-            end;
+        proceed -> carry_out(Request, Meant, Deadline);
         Answer -> Answer
     end.
 
@@ -108,7 +103,16 @@ carry_out(Request, Meant, Deadline) ->
                           Answer -> Answer
                       end
                   end,
-    gen_server:call(global_name_server, {registrar, WhileLocked}, infinity).
+    while_all_locked(WhileLocked).
+
+%% @doc Runs Fun in the registrar of `global', where an exception would stop the VM. It begins only if all nodes answer,
+%% because `global' would wait for a silent one without naming it.
+-spec while_all_locked(fun((Locked :: [node()]) -> Result)) -> Result | {error, {timeout, node()}}.
+while_all_locked(Fun) ->
+    case silent_nodes() of
+        [] -> gen_server:call(global_name_server, {registrar, Fun}, infinity);
+        [Node | _] -> {error, {timeout, Node}}
+    end.
 
 %% Two nodes that a third one introduces again exchange no names, and `register' would replace the
 %% holder without a conflict. A node counts only for its own processes, because its copy of the
@@ -127,9 +131,10 @@ restore_missed({register, Name, _Pid, _Resolve}, Locked) ->
 restore_missed(_Request, _Locked) ->
     ok.
 
-%% `global' also lists the nodes that it lost while it took the lock. The check has not seen their names, so the write
+%% @doc `global' also lists the nodes that it lost while it took the lock. The check has not seen their names, so the write
 %% would replace one without telling its holder. The next join compares the names instead. The connections are read first,
 %% because the name server hears of a loss before the node can connect again.
+-spec not_lost(Locked :: [node()]) -> [node(), ...].
 not_lost(Nodes) ->
     Connected = ordsets:from_list(connected(Nodes)),
     [node() | ordsets:intersection(Connected, ordsets:from_list(known_nodes()))].
