@@ -11,7 +11,7 @@ cases() ->
      global_drops_a_name_whose_unregister_it_missed, hung_vm_yields_the_global_names_that_were_taken,
      missed_name_is_not_granted_again, name_that_a_join_replaces_is_reported, stale_reports_disconnect_nobody,
      guard_returns_after_debugging, restarted_repair_finds_a_lost_name, names_are_repaired_after_a_long_absence,
-     companions_follow_the_vm_of_the_holder].
+     companions_follow_the_vm_of_the_holder, half_joined_vms_join_again, two_holders_meet_their_policy].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -184,6 +184,35 @@ companions_follow_the_vm_of_the_holder(Config) ->
                        =:= [[{ok, undefined}], [{ok, Missed}], [{ok, Granted}]]
                end, 2 * ?WAIT),
     ok = rcall(Holder, shimnode, kill, [Pids]).
+
+%% An introduction that crosses the report of a lost connection leaves this state in OTP's `global'.
+half_joined_vms_join_again(Config) ->
+    [Vm, #{node := Node} = Holder, _] = Vms = remora_ct:peers(Config),
+    [Pid] = rcall(Holder, shimnode, spawn_idle, [1]),
+    ok = rcall(Holder, remora_registry, register, [beyond, Pid, random_exit, ?WAIT]),
+    ?assertEqual(undefined, plant(Vm, {unregister, beyond})),
+    run(Vm, fun() ->
+        sys:replace_state(global_name_server, fun(State) ->
+            [Locker, _Registrar] = lists:filter(fun erlang:is_pid/1, tuple_to_list(State)),
+            Locker ! {remove_from_known, Node},
+            setelement(3, State, maps:remove(Node, remora_link:known_in(State)))
+        end)
+    end),
+    report_reconnect(Vm, Node),
+    wait_until(fun() -> rcall(Vm, global, whereis_name, [beyond]) =:= Pid end, 2 * ?WAIT),
+    shim_ct:await_global(Vms),
+    ok = rcall(Holder, shimnode, kill, [[Pid]]).
+
+%% Two nodes that a third one has introduced have not compared their names.
+two_holders_meet_their_policy(Config) ->
+    [Vm, #{node := Node} = Other, _] = Vms = remora_ct:peers(Config),
+    [[Winner], [Loser]] = [rcall(Each, shimnode, spawn_idle, [1]) || Each <- [Vm, Other]],
+    ok = rcall(Other, remora_registry, register, [twice, Loser, random_exit, ?WAIT]),
+    ?assertEqual(Winner, plant(Vm, {register, twice, Winner, fun global:random_exit_name/3})),
+    report_reconnect(Vm, Node),
+    wait_until(fun() -> not rcall(Other, erlang, is_process_alive, [Loser]) end, 2 * ?WAIT),
+    [wait_until(fun() -> rcall(Each, remora_registry, whereis, [twice]) =:= {ok, Winner} end, ?WAIT) || Each <- Vms],
+    ok = rcall(Vm, shimnode, kill, [[Winner]]).
 
 %% A node that a third one introduces again lacks the names that it dropped with the connection.
 missed_name_is_not_granted_again(Config) ->

@@ -7,7 +7,8 @@
 %%%
 %%% The reverse happens too: an unregister misses a node that is just reconnecting, which then keeps the name for ever. Such a name is
 %%% removed here once the holder's own node confirms that it is gone. A name that has changed hands needs both repairs.
-%%% If a difference remains, the companion may be the one that is wrong (remora_companion_names).
+%%% If a difference remains, the companion may be the one that is wrong (remora_companion_names), or two VMs may have
+%%% to join again (remora_global_rejoin).
 %%% @private
 -module(remora_global_repair).
 -behaviour(gen_server).
@@ -22,11 +23,14 @@
     has_lost_node = false :: boolean(),
     dropped = [] :: [node()], % Names have not been compared since these nodes were disconnected.
     %% These differed at the previous look. What differs twice is not just on its way.
-    differences = [] :: [{missing | stale, Name :: term(), pid()}]
+    differences = [] :: [{missing | stale, Name :: term(), pid()}],
+    faults = [] :: ordsets:ordset(remora_global_rejoin:fault()),
+    rejoins = 0 :: non_neg_integer()
 }).
 
 -define(LOOK_MS, 3_000).
 -define(LOOKS, 4). % The companions may need some seconds to agree first.
+-define(REJOINS_MAX, 8). % Each one starts the looks again, so they must end even if none helps.
 -define(CALL_MS, 2_000).
 -define(DROPPED_MAX, 1_000).
 
@@ -59,12 +63,23 @@ handle_info({timeout, Timer, look}, #state{timer = Timer, looks_left = Left, dro
     Differences = differences(Dropped),
     Lasting = ordsets:intersection(Before, Differences),
     _ = [spawn(fun() -> repair(Lasting) end) || Lasting =/= []], % A node that hangs must not hold up a shutdown.
-    {noreply, look_later(Left - 1, Differences, State)};
+    {noreply, look_later(Left - 1, Differences, rejoin(Differences, State))};
 handle_info(_Other, State) -> {noreply, State}.
+
+rejoin(Differences, #state{looks_left = Left, faults = Before, rejoins = Rejoins} = State) ->
+    Faults = remora_global_rejoin:faults([{Name, Pid} || {missing, Name, Pid} <- Differences]),
+    case ordsets:intersection(Before, Faults) of
+        %% Nodes have come or gone between a first look and the one before it.
+        [_ | _] = Lasting when Left < ?LOOKS, Rejoins < ?REJOINS_MAX ->
+            _ = spawn(remora_global_rejoin, repair, [Lasting]),
+            State#state{faults = Faults, rejoins = Rejoins + 1};
+        _ ->
+            State#state{faults = Faults}
+    end.
 
 look_later(0, _Differences, #state{dropped = Dropped} = State) ->
     ok = remora_state:set_may_miss_names(false),
-    State#state{timer = none, looks_left = 0, differences = [], dropped = Dropped -- nodes()};
+    State#state{timer = none, looks_left = 0, differences = [], rejoins = 0, dropped = Dropped -- nodes()};
 look_later(Left, Differences, #state{has_lost_node = HasLostNode} = State) ->
     ok = remora_state:set_may_miss_names(HasLostNode),
     State#state{timer = erlang:start_timer(?LOOK_MS, self(), look), looks_left = Left, differences = Differences}.
