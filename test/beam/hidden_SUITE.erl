@@ -16,7 +16,7 @@ cases() ->
      companion_faults_cost_no_connection, hung_vm_blames_nobody, changes_over_node_by_node, native_service_takes_part,
      resumed_vm_keeps_no_foreign_companion, connects_through_the_vm, discovery_leaves_one_hidden_connection, status_of_all,
      write_spares_a_node_lost_while_locking, dead_member_leaves_once, restart_repeats_no_queued_leave,
-     leave_survives_a_missing_scope, barrier_waits_for_pg, starting_scope_is_not_a_taken_name].
+     overtaken_leave_is_not_announced, leave_survives_a_missing_scope, barrier_waits_for_pg, starting_scope_is_not_a_taken_name].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -161,16 +161,26 @@ dead_member_leaves_once(Config) ->
     Vm = peer(2, Config),
     assert_leaves_once(Config, fun(Pid) ->
         ok = rcall(Vm, shimnode, kill, [[Pid]]),
-        wait_until(fun() -> not rcall(Vm, ets, member, [remora_pg, {pg, once, Pid}]) orelse calls_to_pg(Vm) > 0 end, ?WAIT)
+        wait_until(fun() -> callers_of_pg(Vm) >= 1 end, ?WAIT)
     end).
 
 restart_repeats_no_queued_leave(Config) ->
     Vm = peer(2, Config),
     assert_leaves_once(Config, fun(Pid) ->
         _ = rcall(Vm, erlang, spawn, [remora_groups, leave, [once, Pid]]),
-        wait_until(fun() -> calls_to_pg(Vm) >= 1 end, ?WAIT),
+        wait_until(fun() -> callers_of_pg(Vm) >= 1 end, ?WAIT),
         ok = rcall(Vm, shimnode, kill, [[rcall(Vm, erlang, whereis, [remora_pg])]]),
-        wait_until(fun() -> calls_to_pg(Vm) >= 2 end, ?WAIT)
+        wait_until(fun() -> callers_of_pg(Vm) >= 2 end, ?WAIT)
+    end).
+
+%% The member is alive and listed when remora decides to leave, and gone when `pg' gets the request.
+overtaken_leave_is_not_announced(Config) ->
+    Vm = peer(2, Config),
+    assert_leaves_once(Config, fun(Pid) ->
+        [begin
+             _ = rcall(Vm, erlang, spawn, [Module, leave, [once, Pid]]),
+             wait_until(fun() -> callers_of_pg(Vm) >= Count end, ?WAIT)
+         end || {Count, Module} <- [{1, pg}, {2, remora_groups}]]
     end).
 
 %% Leave runs while `pg' is behind. OTP 29 passes a second leave on, which crashes the `pg' of OTP 27
@@ -197,7 +207,7 @@ barrier_waits_for_pg(Config) ->
     Vm = peer(2, Config),
     while_pg_is_suspended(Vm, fun() ->
         _ = rcall(Vm, erlang, spawn, [remora_barrier, catch_up, [undefined, [pg], ?WAIT]]),
-        wait_until(fun() -> calls_to_pg(Vm) > 0 end, ?WAIT)
+        wait_until(fun() -> callers_of_pg(Vm) > 0 end, ?WAIT)
     end).
 
 %% A scope has its name a moment before it has its table.
@@ -210,12 +220,12 @@ starting_scope_is_not_a_taken_name(Config) ->
     end)).
 
 while_pg_is_suspended(Vm, Fun) ->
-    ok = rcall(Vm, sys, suspend, [pg]),
-    try Fun() after rcall(Vm, sys, resume, [pg]) end.
+    Suspender = listen(Vm, fun() -> erlang:suspend_process(whereis(pg)) end),
+    try Fun() after rcall(Vm, shimnode, kill, [[Suspender]]) end.
 
-calls_to_pg(Vm) ->
+callers_of_pg(Vm) ->
     {messages, Messages} = run(Vm, fun() -> process_info(whereis(pg), messages) end),
-    length([Call || {'$gen_call', _, _} = Call <- Messages]).
+    length(lists:usort([Pid || {Kind, {Pid, _}, _} <- Messages, Kind =:= '$gen_call' orelse Kind =:= system])).
 
 own_pg_scope_is_shared(Config) ->
     [A, B, Plain] = remora_ct:peers(Config),

@@ -102,19 +102,15 @@ is_name_taken(Scope) ->
 -spec await_scope(atom()) -> ok | down.
 await_scope(Scope) -> if_running(Scope, fun() -> pg:demonitor(Scope, make_ref()) end).
 
-%% @doc Joins or leaves in the caller, and records nothing.
+%% @doc Joins or leaves in the caller, and records nothing. A VM whose companion was visible before may hold processes
+%% of other nodes, which OTP's `pg' does not accept.
 -spec call_pg(join | leave, Scope :: atom(), Group :: term(), [pid()]) -> ok | down.
 call_pg(Change, Scope, Group, Pids) ->
-    case [Pid || Pid <- Pids, is_for_pg(Change, Pid)] of
-        [] -> ok;
-        Chosen -> if_running(Scope, fun() -> pg:Change(Scope, Group, Chosen) end)
+    case {Change, [Pid || Pid <- Pids, node(Pid) =:= node()]} of
+        {_, []} -> ok;
+        {join, Local} -> if_running(Scope, fun() -> pg:join(Scope, Group, Local) end);
+        {leave, Local} -> if_running(Scope, fun() -> remora_pg_leave:leave(Scope, Group, Local) end)
     end.
-
-%% A VM whose companion was visible before may hold processes of other nodes, which OTP's `pg' does not accept.
-is_for_pg(_Change, Pid) when node(Pid) =/= node() -> false;
-is_for_pg(join, _Pid) -> true;
-%% `pg' removes a dead process itself. OTP 29 would pass on a second leave, which crashes the `pg' of OTP 27.
-is_for_pg(leave, Pid) -> is_process_alive(Pid).
 
 if_running(Scope, Call) ->
     case is_name_taken(Scope) of
@@ -122,8 +118,8 @@ if_running(Scope, Call) ->
         false ->
             try Call() of _ -> ok
             catch
-                exit:{_, {gen_server, call, _}} -> down;
-                error:badarg -> down % OTP 29 reads the scope's table before it leaves.
+                exit:{_Reason, {_Module, _Function, _Args}} -> down;
+                error:badarg -> down % Its name or its table is gone.
             end
     end.
 
@@ -216,10 +212,7 @@ forget(Scope, Monitors) ->
         error -> Monitors
     end.
 
-%% A predecessor's leave may still wait in the scope's mailbox, and must not be made twice.
-leave_all(Groups) ->
-    lists:foreach(fun await_scope/1, lists:usort([Scope || {Scope, _} <- maps:keys(Groups)])),
-    maps:foreach(fun({Scope, Group}, Pids) -> call_pg(leave, Scope, Group, Pids) end, Groups).
+leave_all(Groups) -> maps:foreach(fun({Scope, Group}, Pids) -> call_pg(leave, Scope, Group, Pids) end, Groups).
 
 count(Scope, Group, Pids, By) ->
     lists:foreach(fun(Pid) ->
