@@ -14,6 +14,9 @@ using etf::tup;
 
 namespace {
 
+// A report of a loss waits 100 ms here, and as long on a native receiver (partitions.cpp).
+constexpr auto loss_spreads_within = std::chrono::milliseconds(300);
+
 etf::term register_call(etf::view name, etf::pid const& pid, etf::view method) {
   return make(tup(am("register"), name, pid, method));
 }
@@ -171,6 +174,13 @@ registrar::done registrar::apply(queued const& r, std::vector<etf::term>& out) {
 }
 
 void registrar::commit() {
+  // This node has dropped the names of a lost member. Until the others have too, `register` would replace a holder there.
+  if (!gone_.empty() && std::ranges::any_of(members_, [&](auto const& node) { return is_member(node); })) {
+    free_locks();
+    refused();
+    deadline_ = s_.now() + loss_spreads_within;
+    return;
+  }
   phase_ = phase::commit;
   wait_for_answers();
   std::vector<etf::term> out;

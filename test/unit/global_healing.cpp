@@ -98,6 +98,27 @@ TEST_CASE("global: a lock that a paused member grants after its connection has c
   }
 }
 
+TEST_CASE("global: a round that loses a member grants no name before the others know of the loss") {
+  member_of s({"a@h", "b@h"});
+  auto const answer = [&](std::string const& request, std::string const& reply) {
+    REQUIRE_FALSE(s.tag_of("a@h", request).empty());
+    s.hears("a@h", fmt::format("{{{},{}}}", s.tag_of("a@h", request), reply), role::registrar);
+  };
+  s.registers();
+  answer("set_lock", "true");
+  s.feed(global::node_down{etf::atom("b@h")});
+  if (s.did("zipwith")) answer("zipwith", "[[]]");
+  REQUIRE_FALSE(s.did("{register,name"));
+  CHECK_FALSE(s.is_locked());
+  s.pass(200ms);
+  CHECK(s.did("lost_connection"));
+  CHECK_FALSE(s.did("set_lock"));
+  s.pass(100ms);
+  answer("set_lock", "true");
+  answer("zipwith", "[[]]");
+  CHECK(s.did("{register,name"));
+}
+
 TEST_CASE("global: a name of a member that has returned without an exchange is not granted again") {
   member_of s({"a@h"});
   s.feed(global::node_down{etf::atom("a@h")});
