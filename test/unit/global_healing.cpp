@@ -49,12 +49,15 @@ struct member_of : test::alone {
     }
     return tag;
   }
+  void answers(std::string const& node, std::string const& request, std::string const& reply) {
+    REQUIRE_FALSE(tag_of(node, request).empty());
+    hears(node, fmt::format("{{{},{}}}", tag_of(node, request), reply), role::registrar);
+  }
   // Waits for the next comparison with that node, and answers it.
   void knows(std::string const& node, std::string const& members) {
     out.clear();
     for (int i = 0; i < 200 && tag_of(node, "get_known").empty(); ++i) pass(100ms);
-    REQUIRE_FALSE(tag_of(node, "get_known").empty());
-    hears(node, fmt::format("{{{},{}}}", tag_of(node, "get_known"), members), role::registrar);
+    answers(node, "get_known", members);
   }
   void registers() {
     feed(global::request{1, global::request::what::register_name, *etf::parse("name"),
@@ -100,22 +103,18 @@ TEST_CASE("global: a lock that a paused member grants after its connection has c
 
 TEST_CASE("global: a round that loses a member grants no name before the others know of the loss") {
   member_of s({"a@h", "b@h"});
-  auto const answer = [&](std::string const& request, std::string const& reply) {
-    REQUIRE_FALSE(s.tag_of("a@h", request).empty());
-    s.hears("a@h", fmt::format("{{{},{}}}", s.tag_of("a@h", request), reply), role::registrar);
-  };
   s.registers();
-  answer("set_lock", "true");
+  s.answers("a@h", "set_lock", "true");
   s.feed(global::node_down{etf::atom("b@h")});
-  if (s.did("zipwith")) answer("zipwith", "[[]]");
+  if (s.did("zipwith")) s.answers("a@h", "zipwith", "[[]]");
   REQUIRE_FALSE(s.did("{register,name"));
   CHECK_FALSE(s.is_locked());
   s.pass(200ms);
   CHECK(s.did("lost_connection"));
   CHECK_FALSE(s.did("set_lock"));
   s.pass(100ms);
-  answer("set_lock", "true");
-  answer("zipwith", "[[]]");
+  s.answers("a@h", "set_lock", "true");
+  s.answers("a@h", "zipwith", "[[]]");
   CHECK(s.did("{register,name"));
 }
 
@@ -124,17 +123,13 @@ TEST_CASE("global: a name of a member that has returned without an exchange is n
   s.feed(global::node_down{etf::atom("a@h")});
   s.pass(10min);
   s.join("a@h");
-  auto const answer = [&](std::string const& request, std::string const& reply) {
-    REQUIRE_FALSE(s.tag_of("a@h", request).empty());
-    s.hears("a@h", fmt::format("{{{},{}}}", s.tag_of("a@h", request), reply), role::registrar);
-  };
   auto const lock = [&] {
     s.registers();
-    answer("set_lock", "true");
+    s.answers("a@h", "set_lock", "true");
   };
   SUBCASE("if its own process has it") {
     lock();
-    answer("zipwith", "[[{name,#Pid<a@h.50.0.7>,method,monitor}]]");
+    s.answers("a@h", "zipwith", "[[{name,#Pid<a@h.50.0.7>,method,monitor}]]");
     CHECK_FALSE(s.did("{register,name"));
     REQUIRE(s.core.find(*etf::make(etf::am("name"))) != nullptr);
     CHECK(s.core.find(*etf::make(etf::am("name")))->pid == test::pid_of("a@h", 50));
@@ -144,8 +139,8 @@ TEST_CASE("global: a name of a member that has returned without an exchange is n
     for (auto const* const reply :
          {"[[{name,#Pid<z@h.50.0.7>,method,monitor}]]", "[[]]", "[[{name}]]", "{badrpc,undef}"}) {
       lock();
-      answer("zipwith", reply);
-      answer("{register,name", "yes");
+      s.answers("a@h", "zipwith", reply);
+      s.answers("a@h", "{register,name", "yes");
       s.call("{unregister,name}");
     }
   }
@@ -160,7 +155,7 @@ TEST_CASE("global: a name of a member that has returned without an exchange is n
     s.feed(global::request{2, global::request::what::register_name, *etf::parse("later"),
                            test::pid_of("m@h", 10)});
     s.out = lookup;
-    answer("zipwith", "[[]]");
+    s.answers("a@h", "zipwith", "[[]]");
     CHECK(s.did("{register,name"));
     CHECK_FALSE(s.did("{register,later"));
   }

@@ -21,7 +21,7 @@
 -spec faults(Missing :: [{Name :: term(), pid()}]) -> ordsets:ordset(fault()).
 faults(Missing) ->
     Known = remora_global:known_nodes(),
-    ordsets:from_list(half_joined(nodes() -- Known) ++ second_holders(Missing, Known)).
+    ordsets:from_list(half_joined(nodes() -- Known) ++ second_holders(Missing)).
 
 %% A node that counts as synchronised gets no join. Native nodes do not have the function.
 half_joined(Unknown) ->
@@ -30,20 +30,14 @@ half_joined(Unknown) ->
     [{Node, half_joined} || {Node, {ok, Theirs}} <- lists:zip(Unknown, Answers),
                             lists:member(node(), Theirs) orelse lists:member(Node, Synced)].
 
-second_holders(Missing, Known) ->
-    Rivals = [Rival || {Name, Pid} = Rival <- Missing, is_held_here(Name), lists:member(node(Pid), Known)],
-    Held = remora_global:names_held_on(lists:usort([node(Pid) || {_, Pid} <- Rivals]), ?CALL_MS),
-    [{node(Pid), {also_holds, Name, Pid}} || {Name, Pid} <- Rivals, is_confirmed(Name, Pid, Held)].
+second_holders(Missing) ->
+    Rivals = [Rival || {Name, _Pid} = Rival <- Missing, is_held_here(Name)],
+    Answers = remora_global:ask_holders(Rivals, ?CALL_MS),
+    [{node(Pid), {also_holds, Name, Pid}} || {Name, Pid, {Pid, _Resolve}} <- Answers].
 
 is_held_here(Name) ->
     Holder = global:whereis_name(Name),
     is_pid(Holder) andalso node(Holder) =:= node().
-
-is_confirmed(Name, Pid, Held) ->
-    case maps:get(node(Pid), Held, #{}) of
-        #{Name := {Pid, _Resolve}} -> true;
-        _ -> false
-    end.
 
 %% @doc It acts only on the faults that remain while the lock keeps out joins and writes.
 -spec repair(ordsets:ordset(fault())) -> ok.

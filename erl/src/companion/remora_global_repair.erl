@@ -121,11 +121,7 @@ repair_locked(Differences) ->
     report("global had lost these names while nodes reconnected, and has them again: ~0tP", Restored),
     report("global had kept these names although they were unregistered: ~0tP", Removed).
 
-%% Adds what the holder's own node has under each name. A name whose node does not answer is left out.
-ask_holders(Names) ->
-    Nodes = ordsets:intersection(lists:usort([node(Pid) || {_, Pid} <- Names]), lists:sort(remora_global:known_nodes())),
-    Held = remora_global:names_held_on(Nodes, ?CALL_MS),
-    [{Name, Pid, maps:get(Name, maps:get(node(Pid), Held), none)} || {Name, Pid} <- Names, is_map_key(node(Pid), Held)].
+ask_holders(Names) -> remora_global:ask_holders(Names, ?CALL_MS).
 
 restore({Name, Pid, {Pid, Resolve}}) ->
     global:whereis_name(Name) =:= undefined andalso remora_global:insert_here(Name, Pid, Resolve) =:= ok;

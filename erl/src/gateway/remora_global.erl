@@ -7,7 +7,8 @@
 -module(remora_global).
 
 -export([start_link/0, submit/5, write/3, release/1, held/1, registration/1, is_meant/2, known_nodes/0]).
--export([while_all_locked/1, not_lost/1, while_locked/2, insert_here/3, delete_on/3, names_held_here/0, names_held_on/2]).
+-export([while_all_locked/1, not_lost/1, while_locked/2, insert_here/3, delete_on/3]).
+-export([ask_holders/2, names_held_here/0, names_held_on/2]).
 -export([init/1]).
 
 -export_type([request/0, registration/0, answer/0]).
@@ -188,6 +189,13 @@ insert_here(Name, Pid, Resolve) ->
 delete_on(Nodes, Name, Timeout) ->
     _ = gen_server:multi_call(Nodes, global_name_server, {unregister, Name}, Timeout),
     ok.
+
+%% @doc Adds what the holder's own node has under each name. A name whose node is unknown or does not answer is left out.
+-spec ask_holders([{Name, pid()}], timeout()) -> [{Name, pid(), {pid(), Resolve :: term()} | none}].
+ask_holders(Names, Timeout) ->
+    Nodes = ordsets:intersection(lists:usort([node(Pid) || {_, Pid} <- Names]), lists:sort(known_nodes())),
+    Held = names_held_on(Nodes, Timeout),
+    [{Name, Pid, maps:get(Name, maps:get(node(Pid), Held), none)} || {Name, Pid} <- Names, is_map_key(node(Pid), Held)].
 
 %% @doc The names that each node has for its own processes. Nodes that do not answer, or are not VMs, are left out.
 -spec names_held_on([node()], timeout()) -> #{node() => #{Name :: term() => {pid(), Resolve :: term()}}}.
