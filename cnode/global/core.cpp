@@ -138,7 +138,8 @@ void core::on(message const& e) {
   case role::name_server: return at_name_server(*e.what);
   case role::locker: return locker_.heard(*e.what);
   case role::registrar:
-    if (!comparing_.heard(*e.what) && !mutual_.heard(*e.what) && !mesh_.heard(*e.what))
+    if (!comparing_.heard(*e.what) && !mutual_.heard(*e.what) && !mesh_.heard(*e.what) &&
+        !lock_expiry_.heard(*e.what))
       registrar_.heard(*e.what);
     return;
   }

@@ -11,7 +11,8 @@ cases() ->
      global_drops_a_name_whose_unregister_it_missed, hung_vm_yields_the_global_names_that_were_taken,
      missed_name_is_not_granted_again, name_that_a_join_replaces_is_reported, stale_reports_disconnect_nobody,
      guard_returns_after_debugging, restarted_repair_finds_a_lost_name, names_are_repaired_after_a_long_absence,
-     companions_follow_the_vm_of_the_holder, half_joined_vms_join_again, two_holders_meet_their_policy].
+     companions_follow_the_vm_of_the_holder, half_joined_vms_join_again, two_holders_meet_their_policy,
+     locks_that_a_join_left_behind_are_freed].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -213,6 +214,29 @@ two_holders_meet_their_policy(Config) ->
     wait_until(fun() -> not rcall(Other, erlang, is_process_alive, [Loser]) end, 2 * ?WAIT),
     [wait_until(fun() -> rcall(Each, remora_registry, whereis, [twice]) =:= {ok, Winner} end, ?WAIT) || Each <- Vms],
     ok = rcall(Vm, shimnode, kill, [[Winner]]).
+
+%% OTP's locker does not unlock a node that it has lost in mid-round, even if that is back.
+locks_that_a_join_left_behind_are_freed(Config) ->
+    [#{node := Node} = Vm, #{node := Own} = Other, _] = remora_ct:peers(Config),
+    Locker = rcall(Other, global, get_locker, []),
+    Lock = {global, [Locker, rcall(Vm, global, get_locker, [])]},
+    Others = rcall(Other, erlang, nodes, []),
+    [wait_until(fun() -> call_as(Other, Locker, Each, {set_lock, Lock}) end, ?WAIT) || Each <- [Own | Others]],
+    report_reconnect(Vm, Own),
+    %% The lock on its own node shows that the join is only slow. It outlasts the usual looks.
+    timer:sleep(13_000),
+    IsFree = fun(Each) -> run(Other, fun() -> global:trans({global, self()}, fun() -> true end, [Each], 0) end) =:= true end,
+    ?assertEqual([], lists:filter(IsFree, Others)),
+    Vms = [Name || #{node := Name} <- remora_ct:peers(Config)],
+    [true = call_as(Other, Locker, Each, {del_lock, Lock}) || Each <- Vms -- [Node]],
+    [wait_until(fun() -> IsFree(Each) end, ?WAIT) || Each <- Others].
+
+call_as(Vm, Caller, Node, Request) ->
+    run(Vm, fun() ->
+        Tag = [alias | alias([reply])],
+        {global_name_server, Node} ! {'$gen_call', {Caller, Tag}, Request},
+        receive {Tag, Reply} -> Reply end
+    end).
 
 %% A node that a third one introduces again lacks the names that it dropped with the connection.
 missed_name_is_not_granted_again(Config) ->

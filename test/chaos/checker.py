@@ -75,7 +75,7 @@ class Checker:
             shown[problem.kind] += 1
             if shown[problem.kind] <= FINDINGS_PER_KIND:
                 self._report.finding(problem.kind, problem.text, self._history.trace(problem.key))
-        if shown['global-differs']:
+        if shown['global-differs'] or shown['views-differ']:
             for host in self._cluster.hosts:
                 state = host.ask('chaos_snapshot:global_state()', ANSWER_SECONDS)
                 (self._cluster.log_dir / f'{host.name}.global').write_text(f'{state}\n')

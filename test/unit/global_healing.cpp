@@ -211,6 +211,26 @@ TEST_CASE("global: a lock expires only if the locker of a node that is not a mem
   CHECK(s.is_locked() != expires);
 }
 
+TEST_CASE("global: a member's locker loses its lock once its own node says that it holds none there") {
+  member_of s({"p@h"});
+  std::string const lock = "{global,[#Pid<p@h.9.0.7>,#Pid<x@h.2.0.7>]}";
+  REQUIRE(s.call("{set_lock," + lock + "}") == "true");
+  for (auto const* const answer : {"true", "{badrpc,undef}"}) {
+    s.pass(4s);
+    s.answers("p@h", "global_pid_ids", answer);
+    CHECK(s.is_locked());
+  }
+  s.pass(4s);
+  auto const late_tag = s.tag_of("p@h", "global_pid_ids");
+  s.call("{del_lock," + lock + "}");
+  s.call("{set_lock," + lock + "}");
+  s.hears("p@h", "{" + late_tag + ",false}", role::registrar);
+  CHECK(s.is_locked());
+  s.pass(4s);
+  s.answers("p@h", "global_pid_ids", "false");
+  CHECK_FALSE(s.is_locked());
+}
+
 TEST_CASE("global: a companion dials what its VM knows, until it is connected") {
   member_of s({"app@h"});
   s.knows("app@h", "['m@h','x@h']");

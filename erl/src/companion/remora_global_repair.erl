@@ -8,7 +8,7 @@
 %%% The reverse happens too: an unregister misses a node that is just reconnecting, which then keeps the name for ever. Such a name is
 %%% removed here once the holder's own node confirms that it is gone. A name that has changed hands needs both repairs.
 %%% If a difference remains, the companion may be the one that is wrong (remora_companion_names), or two VMs may have
-%%% to join again (remora_global_rejoin).
+%%% to join again (remora_global_rejoin). All of this needs the lock, which a join may have left behind (remora_global_locks).
 %%% @private
 -module(remora_global_repair).
 -behaviour(gen_server).
@@ -25,6 +25,7 @@
     %% These differed at the previous look. What differs twice is not just on its way.
     differences = [] :: [{missing | stale, Name :: term(), pid()}],
     faults = [] :: ordsets:ordset(remora_global_rejoin:fault()),
+    locks = [] :: ordsets:ordset(remora_global_locks:lock()),
     rejoins = 0 :: non_neg_integer()
 }).
 
@@ -63,7 +64,7 @@ handle_info({timeout, Timer, look}, #state{timer = Timer, looks_left = Left, dro
     Differences = differences(Dropped),
     Lasting = ordsets:intersection(Before, Differences),
     _ = [spawn(fun() -> repair(Lasting) end) || Lasting =/= []], % A node that hangs must not hold up a shutdown.
-    {noreply, look_later(Left - 1, Differences, rejoin(Differences, State))};
+    {noreply, look_later(Left - 1, Differences, free_locks(rejoin(Differences, State)))};
 handle_info(_Other, State) -> {noreply, State}.
 
 rejoin(Differences, #state{looks_left = Left, faults = Before, rejoins = Rejoins} = State) ->
@@ -77,6 +78,13 @@ rejoin(Differences, #state{looks_left = Left, faults = Before, rejoins = Rejoins
             State#state{faults = Faults}
     end.
 
+free_locks(#state{locks = Before} = State) ->
+    Locks = remora_global_locks:held_by_joins(),
+    _ = [spawn(remora_global_locks, free_if_abandoned, [Lock]) || Lock <- ordsets:intersection(Before, Locks)],
+    State#state{locks = Locks}.
+
+look_later(0, Differences, #state{locks = [_ | _]} = State) ->
+    look_later(1, Differences, State);
 look_later(0, _Differences, #state{dropped = Dropped} = State) ->
     ok = remora_state:set_may_miss_names(false),
     State#state{timer = none, looks_left = 0, differences = [], rejoins = 0, dropped = Dropped -- nodes()};
