@@ -107,6 +107,14 @@ node::task<raft::inquiry_answer> inquire(node::self me, gateway way, raft::inqui
   co_return read_election_status(what, said);
 }
 
+node::task<raft::inquiry_answer> dial_voter(node::self me, discoverer d, raft::inquiry what) {
+  if (etf::is_node_text(what.node) && !d.roster().is_paused) {
+    etf::atom const voter(what.node);
+    (void)co_await me.reach(voter);
+  }
+  co_return raft::inquiry_answer{.id = what.id};
+}
+
 void warn_of_partial_sources(node::core& node, discoverer const& d, std::set<std::string>& warned) {
   for (auto const& source : d.roster().partial_sources) {
     if (warned.size() >= discovery::limits{}.sources_max || !warned.insert(source).second) continue;

@@ -18,6 +18,9 @@ raft::seen survey_nodes(node::core const& node, discovery::roster const& roster,
 
 node::task<raft::inquiry_answer> inquire(node::self me, gateway way, raft::inquiry what);
 
+// The answer says only that the attempt is over. None is made while discovery is paused.
+node::task<raft::inquiry_answer> dial_voter(node::self me, discoverer d, raft::inquiry what);
+
 // It logs each source once that cannot give automatic voters their evidence.
 void warn_of_partial_sources(node::core& node, discoverer const& d, std::set<std::string>& warned);
 

@@ -123,8 +123,10 @@ void introduce(node::core& node, all& hosts) {
   hosts.application.observe_singleton_problems([weak](std::string const& name) {
     if (auto const now = weak.lock()) now->election.singleton_fails(name);
   });
-  hosts.election.set_inquirer(
-      [way = hosts.gateway](node::self me, raft::inquiry what) { return inquire(me, way, std::move(what)); });
+  hosts.election.set_inquirer([way = hosts.gateway, d = hosts.discoverer](node::self me, raft::inquiry what) {
+    return what.about == raft::inquiry::topic::connection ? dial_voter(me, d, std::move(what))
+                                                          : inquire(me, way, std::move(what));
+  });
   hosts.discoverer.observe([weak](discovery::news const& n) {
     if (auto const now = weak.lock(); now && std::holds_alternative<discovery::refreshed>(n))
       now->warn_of_sources();

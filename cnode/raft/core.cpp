@@ -508,6 +508,7 @@ void core::machine::run_deadlines() {
   if (due(election_)) election_due();
   if (due(form_at_)) form();
   if (due(greet_)) greet_again();
+  seek_leader();
   store_horizon();
   follow_lease();
   requests_due();
@@ -524,6 +525,7 @@ std::optional<base::time_point> core::machine::next_deadline() const {
     out = base::earliest(out, next_beat_);
     out = base::earliest(out, quorum_sent_ + options_.timeout_max);
   }
+  if (seeks_leader()) out = base::earliest(out, seek_at_);
   if (handover_) out = base::earliest(out, handover_->until);
   if (change_) out = base::earliest(out, change_->until);
   if (lease_ && clock_offset_) out = base::earliest(out, lease_->next_deadline());

@@ -25,6 +25,11 @@ constexpr base::duration horizon_max = horizon_min + std::chrono::seconds(1);
 
 // ---- Every node
 
+bool core::machine::has_shards() const {
+  auto const first = rows_.lower_bound(std::string(shard_prefix));
+  return first != rows_.end() && first->first.starts_with(shard_prefix);
+}
+
 base::duration core::machine::horizon_left() const { return std::max(horizon_ - now_, base::duration()); }
 
 void core::machine::raise_horizon(base::duration left) {
@@ -63,11 +68,6 @@ void core::machine::on_message(std::string const& from, wire::horizon const& m) 
 }
 
 // ---- The leader
-
-bool core::machine::wants_extension() const {
-  auto const first = rows_.lower_bound(std::string(shard_prefix));
-  return has_default_name_lease(options_) && first != rows_.end() && first->first.starts_with(shard_prefix);
-}
 
 // A node of an earlier release must be able to lead, so the horizon runs out while one takes part.
 void core::machine::advance_horizon() {

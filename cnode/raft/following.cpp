@@ -93,6 +93,7 @@ void core::machine::on_message(std::string const& from, wire::timeout_now const&
   release_promise();
   if (now_ < promised_until_) return;
   start_vote(m.term);
+  if (passed_on_in_ == m.term) took_over_in_ = d_.term;
 }
 
 void core::machine::on_message(std::string const& from, wire::names_held const& m) {

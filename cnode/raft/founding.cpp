@@ -45,6 +45,7 @@ void core::machine::call_roll(std::vector<std::string> const& listed) {
 }
 
 void core::machine::on(inquiry_answer const& e) {
+  std::erase_if(dials_, [&](auto const& one) { return one.second == e.id; });
   auto next = roll_.answered(e, now_);
   if (next) out_->emplace_back(std::move(*next));
 }

@@ -10,6 +10,7 @@
 //   founding.cpp  when an automatic cluster is formed, forgotten or recovered
 //   leased.cpp    leadership by a Kubernetes Lease
 //   extension.cpp longer leases while the cluster has shards
+//   broken_links.cpp  how a node gets its leader back in time
 //   requests.cpp  what callers ask, here and from other nodes
 //
 // The disk. `d_` is what the node has decided, `s_` what its disk has. A message that says a term, a vote or
@@ -93,6 +94,11 @@ private:
     bool add = false;
     std::string node;
   };
+  struct report { // A voter keeps saying that this node has no leader.
+    std::string node{};
+    base::time_point first{};
+    base::time_point last{};
+  };
   struct follower { // a voter, as the leader has heard of it in this term
     std::uint64_t instance = 0;
     base::time_point sent{};           // when the last round that it has answered was sent
@@ -100,6 +106,7 @@ private:
     base::time_point heard{};
     wire::stamp config{};
     std::uint32_t priority = 0;
+    report stranded{};
   };
   struct known_leader {
     std::string node{}; // empty: none
@@ -334,7 +341,8 @@ private:
   void restore_horizon();
   bool is_horizon_stored() const;
   void on_message(std::string const& from, wire::horizon const& m);
-  bool wants_extension() const;
+  bool has_shards() const;
+  bool wants_extension() const { return has_default_name_lease(options_) && has_shards(); }
   void advance_horizon();
   void announce_horizon(std::string const& node, peer const& p);
   void on_message(std::string const& from, wire::horizon_reply const& m);
@@ -342,6 +350,15 @@ private:
   bool is_horizon_known_to(configuration const& c) const;
   base::duration session_lease() const;
   base::time_point first_shards_at() const;
+
+  // ---- broken_links.cpp
+  bool seeks_leader() const;
+  void seek_leader();
+  void dial(std::string const& node);
+  void on_message(std::string const& from, wire::stranded const& m);
+  void pass_on(wire::stranded const& m);
+  bool may_hand_over_for_link() const;
+  bool lacks_only_the_leader(std::string const& node) const;
 
   // ---- requests.cpp
   void on(elect const& e);
@@ -446,6 +463,12 @@ private:
   std::uint64_t table_ = 0;
   base::duration name_lease_heard_{};
   base::time_point horizon_{};
+
+  // broken links
+  base::time_point seek_at_{};
+  std::map<std::string, std::uint64_t> dials_; // It has the id of each inquiry in flight.
+  raft::term passed_on_in_ = 0;                // The leader of this term was told of a stranded node.
+  raft::term took_over_in_ = 0;                // It then handed over, and this node stood in this term.
 
   // forming
   std::vector<std::string> seen_;

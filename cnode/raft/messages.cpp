@@ -214,6 +214,7 @@ void fields(auto& io, base::one<horizon_reply> auto& m) {
   io.number(m.instance);
   io.number(m.mark);
 }
+void fields(auto& io, base::one<stranded> auto& m) { io.node(m.node); }
 
 template <std::size_t I = 0>
 void read_kind(reader& r, std::size_t kind, body& out) {
@@ -315,6 +316,7 @@ std::string describe(body const& b) {
           [](names_held const& m) { return fmt::format("names_held term {} {}", m.term, m.all.size()); },
           [](horizon const& m) { return fmt::format("horizon term {}", m.term); },
           [](horizon_reply const& m) { return fmt::format("horizon_reply term {}", m.term); },
+          [](stranded const& m) { return fmt::format("stranded {}", m.node); },
       },
       b);
 }

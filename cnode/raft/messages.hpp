@@ -10,6 +10,7 @@
 //   ask_vote, vote              an election; pre: only whether there could be one (thesis, 9.6)
 //   heartbeat, heartbeat_reply  the leader to all nodes that take part, and back (lease, check-quorum, names)
 //   horizon, horizon_reply      how long extended leases may last (extension.cpp); earlier releases drop both
+//   stranded                    a node has no leader: to the voters, and from them to theirs (broken_links.cpp)
 //   timeout_now                 from the leader to the node that it hands over to (thesis, 3.10)
 //   names_held                  before that: all names that somebody holds, so that the others can be given at once
 //   leave                       the last word of a node that stops
@@ -216,9 +217,14 @@ struct horizon_reply {
   friend bool operator==(horizon_reply const&, horizon_reply const&) = default;
 };
 
+struct stranded {
+  std::string node{};
+  friend bool operator==(stranded const&, stranded const&) = default;
+};
+
 using body = std::variant<hello, ask_vote, vote, heartbeat, heartbeat_reply, timeout_now, leave, request,
                           request_reply, claims, claims_reply, grants, table, prepare, promise, refused,
-                          accept, accepted, names_held, horizon, horizon_reply>;
+                          accept, accepted, names_held, horizon, horizon_reply, stranded>;
 struct envelope {
   std::uint64_t cluster = 0; // of the sender; 0: it has none
   wire::body body;

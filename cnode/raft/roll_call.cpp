@@ -41,7 +41,7 @@ std::vector<inquiry> roll_call::begin_rounds(base::duration period, base::time_p
 }
 
 inquiry roll_call::ask(std::string const& listed, entry& e, step at, std::string node) {
-  e.pending = ++last_id_;
+  e.pending = next_id();
   e.at = at;
   e.asked = std::move(node);
   in_flight_.emplace(e.pending, listed);

@@ -35,6 +35,7 @@ public:
   std::optional<inquiry> answered(inquiry_answer const& a, base::time_point now);
   // What was learnt from or about this node is out of date.
   void doubt(std::string const& node);
+  std::uint64_t next_id() { return ++last_id_; } // Other inquiries must not share an id with these.
 
   bool have_all_answered(base::time_point now) const;
   std::string find_unaccounted(base::time_point now) const; // It is empty if no node can be in a cluster.

@@ -127,7 +127,8 @@ std::string describe(effect const& e) {
             return fmt::format("lease_request {} {} {} term {}", r.id, verb, r.record.holder, r.record.term);
           },
           [](inquiry const& i) {
-            auto const topic = word(std::array<std::string_view, 2>{"cluster", "companion"}, i.about);
+            auto const topic =
+                word(std::array<std::string_view, 3>{"cluster", "companion", "connection"}, i.about);
             return fmt::format("inquiry {} {} about its {}", i.id, i.node, topic);
           },
       },

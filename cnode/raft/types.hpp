@@ -364,7 +364,7 @@ struct lease_request {
 
 // It connects to the node if necessary, and is always answered by an inquiry_answer with the same id.
 struct inquiry {
-  enum class topic : std::uint8_t { cluster, companion };
+  enum class topic : std::uint8_t { cluster, companion, connection }; // The last one only connects.
   std::uint64_t id = 0;
   std::string node;
   topic about = topic::cluster;

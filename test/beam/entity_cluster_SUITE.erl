@@ -10,6 +10,7 @@
 
 cases() ->
     [graceful_changes, busy_entities_move, failures, failing_host_gives_up, late_end_of_a_channel, unlisted_vm_stays,
+     lease_outlives_closed_connections,
      kinds_call_each_other_at_sigterm, another_count_is_refused, singleton_on_the_same_routing, metrics_and_missing_arbiter].
 
 peers() -> [peer_opts(), peer_opts()].
@@ -195,6 +196,27 @@ unlisted_vm_stays(Config) ->
     List([A]),
     [rcall(A, remora_discovery, refresh, [10_000]) || _ <- lists:seq(1, 5)],
     ?assertEqual(Before, Link(B)).
+
+%% Discovery lists nothing, so only the election can bring the nodes together again.
+lease_outlives_closed_connections(Config) ->
+    [A | Others] = Vms = vms(Config),
+    [connect(A, Vm) || Vm <- Others],
+    [rcall(Vm, persistent_term, put, [listed, [name(Vm)]]) || Vm <- Vms],
+    Options = #{election => #{cluster_size => 3, name_lease => ?LONG_LEASE_MS},
+                discovery => #{sources => [{custom, fun ?MODULE:listed/0}]}},
+    [{ok, _} = shim_ct:start(Vm, Options) || Vm <- Vms],
+    await_voters(A),
+    [ok = app(Vm, start, [#{}]) || Vm <- Vms],
+    {Key, Pid, _} = entity_on(A, A, Vms),
+    Far = [name(Vm) || Vm <- Others] ++ [companion(Vm) || Vm <- Others],
+    Isolate = fun() -> [Module:disconnect(Node) || Module <- [remora_link, remora_cluster], Node <- Far] end,
+    run(A, Isolate),
+    await_new_lease(A, erlang:phash2(Key, 128)),
+    ?assert(rcall(A, erlang, is_process_alive, [Pid])),
+
+    [ok = rcall(Vm, remora_discovery, pause, [10_000]) || Vm <- Vms],
+    %% A join that is under way may connect them once more.
+    await(fun() -> run(A, Isolate), timer:sleep(1_000), not rcall(A, erlang, is_process_alive, [Pid]) end).
 
 listed() -> {ok, persistent_term:get(listed)}.
 

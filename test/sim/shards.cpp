@@ -80,6 +80,7 @@ public:
     expect_starts("a change of leader", 0);
     cut_off_all();
     stall_all();
+    if (!by_lease_) break_link();
     crash_leader();
     is_storm_ = true;
     for (int i = 0; i < 30; ++i) {
@@ -98,11 +99,15 @@ public:
 private:
   // ---- faults
 
-  void cut_off_all() {
-    auto const before = running();
+  void cut_all_links() {
     for (auto& a : nodes_)
       for (auto& b : nodes_)
         if (&a < &b) world_.cut(*a.host, *b.host, world_.chance(50));
+  }
+
+  void cut_off_all() {
+    auto const before = running();
+    cut_all_links();
     world_.pass(3s);
     expect_no_stops("a cut of all links", before);
   }
@@ -115,6 +120,22 @@ private:
     }
     world_.pass(3s);
     expect_no_stops("a stall of all nodes", before);
+  }
+
+  // OTP's `global` closes the good connections now and then, and an end of the broken link may win the next election.
+  void break_link() {
+    auto const before = running();
+    auto const first = world_.below(nodes_.size() - 1);
+    auto const broken = std::pair(&nodes_[first], &nodes_[first + 1]);
+    for (int i = 0; i < 3; ++i) {
+      cut_all_links();
+      world_.pass(world_.between(0ms, 1'500ms));
+      for (auto& a : nodes_)
+        for (auto& b : nodes_)
+          if (&a < &b && std::pair(&a, &b) != broken) world_.heal(*a.host, *b.host);
+      world_.pass(6s);
+    }
+    expect_no_stops("a broken link", before);
   }
 
   void crash_leader() {

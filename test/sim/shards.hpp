@@ -8,7 +8,7 @@
 //   tokens    each new owner of a key has a greater token
 //   balance   at rest every shard runs, and the shares differ by one at most
 //   steady    a cold start and a change of leader move nothing, and a joining host takes only its share, a few at a time
-//   stops     no shard stops when all nodes are cut off or stalled for 3 s, or on another node when the leader crashes
+//   stops     no shard stops when all nodes are cut off or stalled for 3 s, when one link breaks, or on another node when the leader crashes
 //   quiet     shard cores at rest send nothing
 #pragma once
 

@@ -36,6 +36,7 @@ public:
     std::vector<std::pair<raft::request_id, raft::result>> replies;
     std::vector<raft::news> news;
     std::vector<raft::persist> persists;
+    std::vector<raft::inquiry> inquiries;
     std::size_t sent = 0;
     unsigned life = 0;
   };
@@ -188,7 +189,8 @@ public:
 private:
   static bool is_new(raft::wire::body const& b) {
     auto const* const vote = std::get_if<raft::wire::vote>(&b);
-    return std::holds_alternative<raft::wire::horizon>(b) || (vote != nullptr && vote->horizon > 0s);
+    return std::holds_alternative<raft::wire::horizon>(b) ||
+           std::holds_alternative<raft::wire::stranded>(b) || (vote != nullptr && vote->horizon > 0s);
   }
   void later(base::duration in, std::string const&, std::function<void()> run) {
     queue_.emplace(std::pair(now + in, ++order_), std::move(run));
@@ -222,6 +224,7 @@ private:
       return;
     }
     if (auto* const r = std::get_if<raft::reply>(&effect)) m.replies.emplace_back(r->id, r->result);
+    if (auto* const i = std::get_if<raft::inquiry>(&effect)) m.inquiries.push_back(*i);
     if (auto* const t = std::get_if<raft::tell>(&effect)) m.news.push_back(t->news);
     lines.push_back(letter + ": " + describe(effect));
   }

@@ -56,6 +56,7 @@ std::vector<wire::body> one_of_each() {
       wire::names_held{5, {"n", "m"}},
       wire::horizon{5, 8s, 77},
       wire::horizon_reply{5, 7, 77},
+      wire::stranded{"a@h"},
   };
 }
 
