@@ -508,9 +508,9 @@ void core::machine::run_deadlines() {
   if (due(election_)) election_due();
   if (due(form_at_)) form();
   if (due(greet_)) greet_again();
-  seek_leader();
   store_horizon();
   follow_lease();
+  seek_leader();
   requests_due();
   send_claims();
 }

@@ -13,6 +13,8 @@
 %% The monitor is new each time that the lock is taken.
 -type lock() :: {Requester :: [pid()], Locker :: pid(), Monitor :: reference()}.
 
+-dialyzer({no_improper_lists, free/1}). % OTP's tag for a reply to an alias is one.
+
 -define(CALL_MS, 2_000).
 
 %% @doc Only lockers use a list as the requester, and they are in it.
