@@ -8,11 +8,22 @@
 
 namespace remora::global {
 
+namespace {
+
+// It is {current_function, {Module, Function, Arity}}.
+bool is_idle_part_of_global(etf::view process_info) {
+  auto const pair = process_info.tuple<2>();
+  auto const at = pair ? (*pair)[1].tuple<3>() : std::nullopt;
+  return at && (*at)[0].is_atom("global") &&
+         ((*at)[1].is_atom("loop_the_locker") || (*at)[1].is_atom("loop_the_registrar"));
+}
+
+} // namespace
+
 void lock_expiry::update() {
   auto const* const held = s_.locks().global();
   auto const is_own = [&](etf::pid const& holder) { return holder.node == s_.us; };
-  // Only lockers use a list as the requester: it holds the lockers of both nodes.
-  if (held == nullptr || !held->requester->list() || std::ranges::any_of(held->holders, is_own)) {
+  if (held == nullptr || std::ranges::any_of(held->holders, is_own)) {
     asked_.clear();
     return deadline_.reset();
   }
@@ -23,20 +34,21 @@ void lock_expiry::update() {
   asked_.clear();
   if (is_new) return;
   auto const holders = held->holders;
-  for (auto const& holder : holders)
-    if (s_.nodes.is_known(holder.node)) ask(holder);
-  if (!asked_.empty()) return;
-  deadline_.reset();
-  for (auto const& holder : holders) release(holder);
+  // Only lockers use a list as the requester: it holds the lockers of both nodes.
+  bool const expires = requester_->list() && std::ranges::none_of(holders, [&](etf::pid const& holder) {
+                         return s_.nodes.is_known(holder.node);
+                       });
+  if (expires) deadline_.reset();
+  for (auto const& holder : holders) expires ? release(holder) : ask(holder);
 }
 
-// A native member has no such table, and unlocks by itself (calls.hpp).
-void lock_expiry::ask(etf::pid const& locker) {
+// A native holder never counts as idle, and unlocks by itself (calls.hpp).
+void lock_expiry::ask(etf::pid const& holder) {
   auto const tag = s_.next_id();
-  asked_.emplace(tag, locker);
-  auto const request = etf::make(etf::tup(etf::am("call"), etf::am("ets"), etf::am("member"),
-                                          etf::lst(etf::am("global_pid_ids"), locker), etf::am("user")));
-  s_.emit(send{role::registrar, etf::destination("rex", locker.node.text()),
+  asked_.emplace(tag, holder);
+  auto const request = etf::make(etf::tup(etf::am("call"), etf::am("erlang"), etf::am("process_info"),
+                                          etf::lst(holder, etf::am("current_function")), etf::am("user")));
+  s_.emit(send{role::registrar, etf::destination("rex", holder.node.text()),
                gen_call(s_.pid(role::registrar), tag, *request), false});
 }
 
@@ -45,15 +57,15 @@ bool lock_expiry::heard(etf::view message) {
   auto const tag = reply ? (*reply)[0].unsigned_integer() : std::nullopt;
   auto const found = tag ? asked_.find(*tag) : asked_.end();
   if (found == asked_.end() || found->second.node != s_.speaker()) return false;
-  if ((*reply)[1].is_atom("false")) release(found->second);
+  if (is_idle_part_of_global((*reply)[1])) release(found->second);
   asked_.erase(found);
   return true;
 }
 
-void lock_expiry::release(etf::pid const& locker) {
+void lock_expiry::release(etf::pid const& holder) {
   s_.log(notice::level::warning,
-         fmt::format("global: freed a lock that {} held without joining", locker.node.text()));
-  s_.del_lock(*etf::make(etf::am("global")), *requester_, locker);
+         fmt::format("global: freed a lock that {} had left behind", holder.node.text()));
+  s_.del_lock(*etf::make(etf::am("global")), *requester_, holder);
 }
 
 } // namespace remora::global

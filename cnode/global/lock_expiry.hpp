@@ -1,11 +1,11 @@
-// Frees the `global` lock of this node when the locker of another node has left it behind.
+// Frees the `global` lock of this node when the locker or the registrar of another node has left it behind.
 //
 // OTP's locker locks the greatest node first, and later unlocks the nodes that it knows by then (global.erl,
 // lock_nodes_safely/3). If that node reconnected in between, it stays locked, and a locked node never joins.
 //
-//  - The lock of a node that is not a member expires. That is safe for a locker that is only slow: when it asks to join, our own
+//  - The lock of a non-member's locker expires. That is safe for a locker that is only slow: when it asks to join, our own
 //    locker takes the same lock again.
-//  - A member is asked whether its locker holds the lock there too, as it does while it is at work.
+//  - Any other lock is freed once the holder's node says that the holder is one of those two processes, and idle.
 #pragma once
 
 #include "global/state.hpp"
@@ -25,8 +25,8 @@ public:
   std::optional<base::time_point> next_deadline() const { return deadline_; }
 
 private:
-  void ask(etf::pid const& locker);
-  void release(etf::pid const& locker);
+  void ask(etf::pid const& holder);
+  void release(etf::pid const& holder);
 
   state& s_;
   etf::term requester_; // Of the lock that the deadline is for.

@@ -12,7 +12,7 @@ cases() ->
      missed_name_is_not_granted_again, name_that_a_join_replaces_is_reported, stale_reports_disconnect_nobody,
      guard_returns_after_debugging, restarted_repair_finds_a_lost_name, names_are_repaired_after_a_long_absence,
      companions_follow_the_vm_of_the_holder, half_joined_vms_join_again, two_holders_meet_their_policy,
-     locks_that_a_join_left_behind_are_freed].
+     stuck_join_begins_again, locks_that_global_left_behind_are_freed].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -187,11 +187,19 @@ companions_follow_the_vm_of_the_holder(Config) ->
     ok = rcall(Holder, shimnode, kill, [Pids]).
 
 %% An introduction that crosses the report of a lost connection leaves this state in OTP's `global'.
-half_joined_vms_join_again(Config) ->
+half_joined_vms_join_again(Config) -> join_again(Config, fun(_Pid) -> ok end).
+
+%% The other VM's locker keeps the lock while it waits for this one, which has no join under way.
+stuck_join_begins_again(Config) ->
+    [#{node := Node}, Holder, _] = remora_ct:peers(Config),
+    join_again(Config, fun(Pid) -> wait_until(fun() -> call_as(Holder, Pid, Node, {set_lock, {global, Pid}}) end, ?WAIT) end).
+
+join_again(Config, Prepare) ->
     [Vm, #{node := Node} = Holder, _] = Vms = remora_ct:peers(Config),
     [Pid] = rcall(Holder, shimnode, spawn_idle, [1]),
     ok = rcall(Holder, remora_registry, register, [beyond, Pid, random_exit, ?WAIT]),
     ?assertEqual(undefined, plant(Vm, {unregister, beyond})),
+    Prepare(Pid),
     run(Vm, fun() ->
         sys:replace_state(global_name_server, fun(State) ->
             [Locker, _Registrar] = lists:filter(fun erlang:is_pid/1, tuple_to_list(State)),
@@ -215,21 +223,27 @@ two_holders_meet_their_policy(Config) ->
     [wait_until(fun() -> rcall(Each, remora_registry, whereis, [twice]) =:= {ok, Winner} end, ?WAIT) || Each <- Vms],
     ok = rcall(Vm, shimnode, kill, [[Winner]]).
 
-%% OTP's locker does not unlock a node that it has lost in mid-round, even if that is back.
-locks_that_a_join_left_behind_are_freed(Config) ->
-    [#{node := Node} = Vm, #{node := Own} = Other, _] = remora_ct:peers(Config),
-    Locker = rcall(Other, global, get_locker, []),
-    Lock = {global, [Locker, rcall(Vm, global, get_locker, [])]},
-    Others = rcall(Other, erlang, nodes, []),
-    [wait_until(fun() -> call_as(Other, Locker, Each, {set_lock, Lock}) end, ?WAIT) || Each <- [Own | Others]],
-    report_reconnect(Vm, Own),
-    %% The lock on its own node shows that the join is only slow. It outlasts the usual looks.
-    timer:sleep(13_000),
+%% OTP does not unlock a node that it has lost in mid-round, even if that is back.
+locks_that_global_left_behind_are_freed(Config) ->
+    [#{node := Node} = Vm, #{node := ThirdNode} = Third, #{node := Own} = Other] = remora_ct:peers(Config),
+    [Locker, Registrar] = lists:filter(fun erlang:is_pid/1, tuple_to_list(rcall(Other, sys, get_state, [global_name_server]))),
+    [User] = rcall(Other, shimnode, spawn_idle, [1]),
+    Lock = fun(Holder, Requester, Nodes) ->
+               [wait_until(fun() -> call_as(Other, Holder, Each, {set_lock, {global, Requester}}) end, ?WAIT) || Each <- Nodes]
+           end,
     IsFree = fun(Each) -> run(Other, fun() -> global:trans({global, self()}, fun() -> true end, [Each], 0) end) =:= true end,
-    ?assertEqual([], lists:filter(IsFree, Others)),
-    Vms = [Name || #{node := Name} <- remora_ct:peers(Config)],
-    [true = call_as(Other, Locker, Each, {del_lock, Lock}) || Each <- Vms -- [Node]],
-    [wait_until(fun() -> IsFree(Each) end, ?WAIT) || Each <- Others].
+    [Abandoned, InUse] = [[Name | rcall(Peer, erlang, apply, [fun visible_companion/0, []])]
+                          || {Name, Peer} <- [{Node, Vm}, {ThirdNode, Third}]],
+    Lock(User, User, InUse),
+    [begin
+         Lock(Holder, Requester, Abandoned),
+         [report_reconnect(Peer, Own) || Peer <- [Third, Vm]],
+         [wait_until(fun() -> IsFree(Each) end, ?WAIT) || Each <- Abandoned]
+     end || {Holder, Requester} <- [{Locker, [Locker, rcall(Vm, global, get_locker, [])]}, {Registrar, Registrar}]],
+    ?assertEqual([], lists:filter(IsFree, InUse)),
+    ok = rcall(Other, shimnode, kill, [[User]]).
+
+visible_companion() -> [Node || Node <- nodes(), Node =:= remora_state:companion()].
 
 call_as(Vm, Caller, Node, Request) ->
     run(Vm, fun() ->

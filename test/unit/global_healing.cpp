@@ -211,23 +211,24 @@ TEST_CASE("global: a lock expires only if the locker of a node that is not a mem
   CHECK(s.is_locked() != expires);
 }
 
-TEST_CASE("global: a member's locker loses its lock once its own node says that it holds none there") {
+TEST_CASE("global: a member's locker loses its lock once its own node says that it is idle") {
   member_of s({"p@h"});
+  std::string const idle = "{current_function,{global,loop_the_locker,1}}";
   std::string const lock = "{global,[#Pid<p@h.9.0.7>,#Pid<x@h.2.0.7>]}";
   REQUIRE(s.call("{set_lock," + lock + "}") == "true");
-  for (auto const* const answer : {"true", "{badrpc,undef}"}) {
+  for (auto const* const answer : {"{current_function,{global,lock_is_set,5}}", "{badrpc,undef}"}) {
     s.pass(4s);
-    s.answers("p@h", "global_pid_ids", answer);
+    s.answers("p@h", "process_info", answer);
     CHECK(s.is_locked());
   }
   s.pass(4s);
-  auto const late_tag = s.tag_of("p@h", "global_pid_ids");
+  auto const late_tag = s.tag_of("p@h", "process_info");
   s.call("{del_lock," + lock + "}");
   s.call("{set_lock," + lock + "}");
-  s.hears("p@h", "{" + late_tag + ",false}", role::registrar);
+  s.hears("p@h", "{" + late_tag + "," + idle + "}", role::registrar);
   CHECK(s.is_locked());
   s.pass(4s);
-  s.answers("p@h", "global_pid_ids", "false");
+  s.answers("p@h", "process_info", idle);
   CHECK_FALSE(s.is_locked());
 }
 

@@ -25,10 +25,12 @@ faults(Missing) ->
 
 %% A node that counts as synchronised gets no join. Native nodes do not have the function.
 half_joined(Unknown) ->
-    Synced = gen_server:call(global_name_server, get_synced, infinity),
+    Synced = synced_nodes(),
     Answers = remora_erpc:multicall(Unknown, gen_server, call, [global_name_server, get_known], ?CALL_MS),
     [{Node, half_joined} || {Node, {ok, Theirs}} <- lists:zip(Unknown, Answers),
                             lists:member(node(), Theirs) orelse lists:member(Node, Synced)].
+
+synced_nodes() -> gen_server:call(global_name_server, get_synced, infinity).
 
 second_holders(Missing) ->
     Rivals = [Rival || {Name, _Pid} = Rival <- Missing, is_held_here(Name)],
@@ -39,12 +41,15 @@ is_held_here(Name) ->
     Holder = global:whereis_name(Name),
     is_pid(Holder) andalso node(Holder) =:= node().
 
-%% @doc It acts only on the faults that remain while the lock keeps out joins and writes.
+%% @doc It acts only on the faults that remain while the lock keeps out joins and writes. The
+%% exception is a node that gets no join here, because it may hold the lock while it waits for one.
 -spec repair(ordsets:ordset(fault())) -> ok.
 repair(Faults) ->
     Rivals = [{Name, Pid} || {_, {also_holds, Name, Pid}} <- Faults],
     Confirm = fun(true) -> ordsets:intersection(Faults, faults(Rivals));
-                 (false) -> []
+                 (false) ->
+                      Stuck = synced_nodes() -- remora_global:known_nodes(),
+                      [Fault || {Node, half_joined} = Fault <- Faults, lists:member(Node, Stuck)]
               end,
     lists:foreach(fun reconnect/1, lists:ukeysort(1, remora_global:while_locked(Confirm, ?CALL_MS))).
 

@@ -8,7 +8,7 @@
 %%% The reverse happens too: an unregister misses a node that is just reconnecting, which then keeps the name for ever. Such a name is
 %%% removed here once the holder's own node confirms that it is gone. A name that has changed hands needs both repairs.
 %%% If a difference remains, the companion may be the one that is wrong (remora_companion_names), or two VMs may have
-%%% to join again (remora_global_rejoin). All of this needs the lock, which a join may have left behind (remora_global_locks).
+%%% to join again (remora_global_rejoin). All of this needs the lock, which OTP may have left behind (remora_global_locks).
 %%% @private
 -module(remora_global_repair).
 -behaviour(gen_server).
@@ -60,11 +60,12 @@ handle_info({nodedown, Node}, #state{supervisor = Sup, dropped = Dropped} = Stat
     ok = remora_global_guard:install(Sup), % Somebody may have called sys:no_debug/1.
     Latest = lists:sublist([Node | Dropped -- [Node]], ?DROPPED_MAX),
     {noreply, look_later(?LOOKS, [], State#state{has_lost_node = true, dropped = Latest})};
-handle_info({timeout, Timer, look}, #state{timer = Timer, looks_left = Left, dropped = Dropped, differences = Before} = State) ->
+handle_info({timeout, Timer, look}, #state{timer = Timer, dropped = Dropped, differences = Before} = State) ->
     Differences = differences(Dropped),
     Lasting = ordsets:intersection(Before, Differences),
     _ = [spawn(fun() -> repair(Lasting) end) || Lasting =/= []], % A node that hangs must not hold up a shutdown.
-    {noreply, look_later(Left - 1, Differences, free_locks(rejoin(Differences, State)))};
+    #state{looks_left = Left} = Next = free_locks(rejoin(Differences, State)),
+    {noreply, look_later(Left - 1, Differences, Next)};
 handle_info(_Other, State) -> {noreply, State}.
 
 rejoin(Differences, #state{looks_left = Left, faults = Before, rejoins = Rejoins} = State) ->
@@ -78,13 +79,17 @@ rejoin(Differences, #state{looks_left = Left, faults = Before, rejoins = Rejoins
             State#state{faults = Faults}
     end.
 
-free_locks(#state{locks = Before} = State) ->
-    Locks = remora_global_locks:held_by_joins(),
-    _ = [spawn(remora_global_locks, free_if_abandoned, [Lock]) || Lock <- ordsets:intersection(Before, Locks)],
-    State#state{locks = Locks}.
+%% The looks and the rejoins go on for as long as a lock stays.
+free_locks(#state{locks = Before, looks_left = Left} = State) ->
+    Locks = remora_global_locks:held_remotely(),
+    case ordsets:intersection(Before, Locks) of
+        [] ->
+            State#state{locks = Locks};
+        Lasting ->
+            _ = [spawn(remora_global_locks, free_if_abandoned, [Lock]) || Lock <- Lasting],
+            State#state{locks = Locks, looks_left = max(Left, ?LOOKS - 1), rejoins = 0}
+    end.
 
-look_later(0, Differences, #state{locks = [_ | _]} = State) ->
-    look_later(1, Differences, State);
 look_later(0, _Differences, #state{dropped = Dropped} = State) ->
     ok = remora_state:set_may_miss_names(false),
     State#state{timer = none, looks_left = 0, differences = [], rejoins = 0, dropped = Dropped -- nodes()};
