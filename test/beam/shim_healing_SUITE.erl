@@ -192,7 +192,7 @@ half_joined_vms_join_again(Config) -> join_again(Config, fun(_Pid) -> ok end).
 %% The other VM's locker keeps the lock while it waits for this one, which has no join under way.
 stuck_join_begins_again(Config) ->
     [#{node := Node}, Holder, _] = remora_ct:peers(Config),
-    join_again(Config, fun(Pid) -> wait_until(fun() -> call_as(Holder, Pid, Node, {set_lock, {global, Pid}}) end, ?WAIT) end).
+    join_again(Config, fun(Pid) -> lock_as(Holder, Pid, Pid, [Node]) end).
 
 join_again(Config, Prepare) ->
     [Vm, #{node := Node} = Holder, _] = Vms = remora_ct:peers(Config),
@@ -228,15 +228,12 @@ locks_that_global_left_behind_are_freed(Config) ->
     [#{node := Node} = Vm, #{node := ThirdNode} = Third, #{node := Own} = Other] = remora_ct:peers(Config),
     [Locker, Registrar] = lists:filter(fun erlang:is_pid/1, tuple_to_list(rcall(Other, sys, get_state, [global_name_server]))),
     [User] = rcall(Other, shimnode, spawn_idle, [1]),
-    Lock = fun(Holder, Requester, Nodes) ->
-               [wait_until(fun() -> call_as(Other, Holder, Each, {set_lock, {global, Requester}}) end, ?WAIT) || Each <- Nodes]
-           end,
     IsFree = fun(Each) -> run(Other, fun() -> global:trans({global, self()}, fun() -> true end, [Each], 0) end) =:= true end,
-    [Abandoned, InUse] = [[Name | rcall(Peer, erlang, apply, [fun visible_companion/0, []])]
+    [Abandoned, InUse] = [[Name | run(Peer, fun visible_companion/0)]
                           || {Name, Peer} <- [{Node, Vm}, {ThirdNode, Third}]],
-    Lock(User, User, InUse),
+    lock_as(Other, User, User, InUse),
     [begin
-         Lock(Holder, Requester, Abandoned),
+         lock_as(Other, Holder, Requester, Abandoned),
          [report_reconnect(Peer, Own) || Peer <- [Third, Vm]],
          [wait_until(fun() -> IsFree(Each) end, ?WAIT) || Each <- Abandoned]
      end || {Holder, Requester} <- [{Locker, [Locker, rcall(Vm, global, get_locker, [])]}, {Registrar, Registrar}]],
@@ -244,6 +241,9 @@ locks_that_global_left_behind_are_freed(Config) ->
     ok = rcall(Other, shimnode, kill, [[User]]).
 
 visible_companion() -> [Node || Node <- nodes(), Node =:= remora_state:companion()].
+
+lock_as(Vm, Holder, Requester, Nodes) ->
+    [wait_until(fun() -> call_as(Vm, Holder, Node, {set_lock, {global, Requester}}) end, ?WAIT) || Node <- Nodes].
 
 call_as(Vm, Caller, Node, Request) ->
     run(Vm, fun() ->
