@@ -40,7 +40,12 @@ void dial_window::succeeded(base::time_point began_at, base::time_point now) {
 }
 
 void dial_window::timer_fired(base::duration lateness, base::time_point now) {
-  auto const expected = wakeups_per_handshake * lateness;
+  auto expected = wakeups_per_handshake * lateness;
+  if (expected >= fast_handshake) {
+    // One late timer can be a pause. A lack of CPU also delays a handshake or another timer.
+    if (is_fast() && now >= suspects_load_until_) expected = {};
+    suspects_load_until_ = now + measurement_life;
+  }
   if (expected < fast_handshake && !is_fast()) return; // Silent hosts must not keep a slow measurement alive.
   measured_at_ = now;
   usual_time_ = std::max(usual_time_, std::min(expected, patience_max));

@@ -22,7 +22,7 @@ public:
   void began(base::time_point now);
   void ended(base::time_point began_at);
   void succeeded(base::time_point began_at, base::time_point now);
-  // No attempt has ended until opens_at(). Only a late timer tells a lack of CPU from silent hosts then.
+  // No attempt has ended until opens_at(). Only late timers tell a lack of CPU from silent hosts then.
   void timer_fired(base::duration lateness, base::time_point now);
 
   // The next attempt may begin then, or when one ends.
@@ -40,6 +40,7 @@ private:
   base::duration usual_time_{}; // Of a handshake. It rises at once and falls slowly.
   base::time_point measured_at_{};
   base::time_point shrunk_at_{};
+  base::time_point suspects_load_until_{};
 };
 
 } // namespace remora::discovery

@@ -51,7 +51,13 @@ TEST_CASE("dialler: pending attempts make room for more, unless this node is sho
   SUBCASE("its timers are on time") {
     CHECK(paper::count(p.pass(1s), "connect ") == 99 - dial_window::size_initial);
   }
+  SUBCASE("one is late, because the process was paused") {
+    p.now += 150ms;
+    CHECK(paper::count(p.pass(1s), "connect ") == 99 - dial_window::size_initial);
+  }
   SUBCASE("they are late") {
+    p.now += 150ms;
+    CHECK(p.tick().size() == dial_window::size_initial + 1);
     p.now += 150ms;
     CHECK(p.tick().empty());
     CHECK(p.pass(2s).empty());
