@@ -41,10 +41,10 @@ there(Config) -> peer(2, Config).
 as_if_alone(Config) ->
     Callers = callers(Config),
     grows(Config, 20 * ?CALLERS),
+    await_sharing(Config),
     {Done, Failed} = ended(Config, Callers),
     ?assertEqual([], Failed),
-    ?assertEqual(length(Done), rcall(there(Config), ?MODULE, entries, [])),
-    ?assert(rcall(vm(Config), remora_state, shared, [])).
+    ?assertEqual(length(Done), rcall(there(Config), ?MODULE, entries, [])).
 
 %% What one process is answered does not depend on who else asks: each kind of request has answers that only its caller can
 %% get.
@@ -147,7 +147,7 @@ alone_again(Config) ->
     Vm = vm(Config),
     Callers = callers(Config),
     grows(Config, 1_000),
-    ?assert(rcall(Vm, remora_state, shared, [])),
+    await_sharing(Config),
     _ = ended(Config, Callers),
     wait_until(fun() -> rcall(Vm, ?MODULE, may_be_alone, []) end, 5_000),
     ?assertNot(rcall(Vm, remora_state, shared, [])).
@@ -253,6 +253,9 @@ grows(Config, By) ->
     Entries = fun() -> rcall(there(Config), ?MODULE, entries, []) end,
     Until = Entries() + By,
     wait_until(fun() -> Entries() >= Until end, 30_000).
+
+%% The callers must still run: they stop one by one, and the last of them is alone.
+await_sharing(Config) -> wait_until(fun() -> rcall(vm(Config), remora_state, shared, []) end, 30_000).
 
 callers(Config) -> rcall(vm(Config), ?MODULE, start_callers, [maps:get(node, there(Config))]).
 
