@@ -25,6 +25,14 @@ etf::term gen_call(etf::pid const& from, Tag const& tag, etf::view request) {
   return etf::make(etf::tup(etf::am("$gen_call"), etf::tup(from, tag), request));
 }
 
+inline constexpr std::string_view rpc_server = "rex";
+
+template <class... Arguments>
+etf::term rpc_request(std::string_view module, std::string_view function, Arguments const&... arguments) {
+  return etf::make(
+      etf::tup(etf::am("call"), etf::am(module), etf::am(function), etf::lst(arguments...), etf::am("user")));
+}
+
 class calls {
 public:
   calls(state& s, role as) : s_(s), as_(as) {}

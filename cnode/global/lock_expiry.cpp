@@ -1,7 +1,5 @@
 #include "global/lock_expiry.hpp"
 
-#include "global/calls.hpp"
-
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -24,14 +22,14 @@ void lock_expiry::update() {
   auto const* const held = s_.locks().global();
   auto const is_own = [&](etf::pid const& holder) { return holder.node == s_.us; };
   if (held == nullptr || std::ranges::any_of(held->holders, is_own)) {
-    asked_.clear();
+    asked_.abandon();
     return deadline_.reset();
   }
   bool const is_new = !deadline_ || *requester_ != *held->requester;
   if (!is_new && s_.now() < *deadline_) return;
   requester_ = held->requester;
   deadline_ = s_.now() + s_.opts.call_timeout;
-  asked_.clear();
+  asked_.abandon();
   if (is_new) return;
   auto const holders = held->holders;
   // Only lockers use a list as the requester: it holds the lockers of both nodes.
@@ -44,21 +42,13 @@ void lock_expiry::update() {
 
 // A native holder never counts as idle, and unlocks by itself (calls.hpp).
 void lock_expiry::ask(etf::pid const& holder) {
-  auto const tag = s_.next_id();
-  asked_.emplace(tag, holder);
-  auto const request = etf::make(etf::tup(etf::am("call"), etf::am("erlang"), etf::am("process_info"),
-                                          etf::lst(holder, etf::am("current_function")), etf::am("user")));
-  s_.emit(send{role::registrar, etf::destination("rex", holder.node.text()),
-               gen_call(s_.pid(role::registrar), tag, *request), false});
+  asked_.ask(holder, *rpc_request("erlang", "process_info", holder, etf::am("current_function")));
 }
 
 bool lock_expiry::heard(etf::view message) {
-  auto const reply = message.tuple<2>();
-  auto const tag = reply ? (*reply)[0].unsigned_integer() : std::nullopt;
-  auto const found = tag ? asked_.find(*tag) : asked_.end();
-  if (found == asked_.end() || found->second.node != s_.speaker()) return false;
-  if (is_idle_part_of_global((*reply)[1])) release(found->second);
-  asked_.erase(found);
+  auto const answer = asked_.take_answer(message);
+  if (!answer) return false;
+  if (is_idle_part_of_global(answer->reply)) release(answer->subject);
   return true;
 }
 

@@ -8,10 +8,8 @@
 //  - Any other lock is freed once the holder's node says that the holder is one of those two processes, and idle.
 #pragma once
 
-#include "global/state.hpp"
+#include "global/queries.hpp"
 
-#include <cstdint>
-#include <map>
 #include <optional>
 
 namespace remora::global {
@@ -31,7 +29,7 @@ private:
   state& s_;
   etf::term requester_; // Of the lock that the deadline is for.
   std::optional<base::time_point> deadline_;
-  std::map<std::uint64_t, etf::pid> asked_; // By the tag of the call.
+  queries<etf::pid> asked_{s_, rpc_server};
 };
 
 } // namespace remora::global

@@ -1,6 +1,5 @@
 #include "global/mesh.hpp"
 
-#include "global/calls.hpp"
 #include "global/comparing.hpp"
 
 #include <algorithm>
@@ -42,7 +41,7 @@ void mesh::remember_apart(etf::atom const& node) {
 void mesh::wake() {
   if (!next_ || s_.now() < *next_) return;
   next_.reset();
-  asked_.clear();
+  asked_.abandon();
   auto const app = s_.nodes.app();
   if (!app && !s_.discovery.running) return;
   next_ = s_.now() + backoff_;
@@ -53,12 +52,7 @@ void mesh::wake() {
   if (auto const member = any_member()) ask(*member);
 }
 
-void mesh::ask(etf::atom const& node) {
-  auto const tag = s_.next_id();
-  asked_.emplace(tag, node);
-  s_.emit(send{role::registrar, etf::destination(server_name, node.text()),
-               gen_call(s_.pid(role::registrar), tag, *etf::make(etf::am("get_known"))), false});
-}
+void mesh::ask(etf::atom const& node) { asked_.ask(node, *etf::make(etf::am("get_known"))); }
 
 std::optional<etf::atom> mesh::any_member() {
   std::vector<etf::atom> members;
@@ -73,19 +67,16 @@ bool mesh::heard(etf::view message) {
     if (!s_.speaker().empty()) remember_apart(s_.speaker());
     return true;
   }
-  auto const reply = message.tuple<2>();
-  auto const tag = reply ? (*reply)[0].unsigned_integer() : std::nullopt;
-  auto const found = tag ? asked_.find(*tag) : asked_.end();
-  if (found == asked_.end() || found->second != s_.speaker()) return false;
-  asked_.erase(found);
+  auto const answer = asked_.take_answer(message);
+  if (!answer) return false;
   std::set<etf::atom> members;
-  for (auto list = (*reply)[1].list(); list && members.size() < s_.opts.limit.nodes_max;) {
+  for (auto list = answer->reply.list(); list && members.size() < s_.opts.limit.nodes_max;) {
     auto const item = list->next();
     if (!item) break;
     if (auto const name = item->atom_text()) members.emplace(*name);
   }
   // Otherwise it is in another partition, which joining will merge, or it does not use `global` at all.
-  if (members.erase(s_.us) > 0) compare(s_.speaker(), members);
+  if (members.erase(s_.us) > 0) compare(answer->subject, members);
   return true;
 }
 

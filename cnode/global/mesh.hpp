@@ -13,7 +13,7 @@
 // discovery disconnected on purpose is left alone until it connects again; `{apart, 1, Node}` asks a native peer to do the same.
 #pragma once
 
-#include "global/state.hpp"
+#include "global/queries.hpp"
 
 #include <map>
 #include <optional>
@@ -55,7 +55,7 @@ private:
   state& s_;
   std::optional<base::time_point> next_;
   base::duration backoff_{};
-  std::map<std::uint64_t, etf::atom> asked_; // By the tag of the call.
+  queries<etf::atom> asked_{s_, server_name};
   std::set<etf::atom> apart_;
   absences missing_here_;
   absences missing_in_app_;

@@ -26,8 +26,7 @@ etf::term missed_names::request(std::vector<etf::term> const& names) const {
   etf::builder lookup;
   lookup.export_fun("ets", "lookup", 2);
   std::vector const tables(names.size(), etf::atom("global_names"));
-  return etf::make(etf::tup(etf::am("call"), etf::am("lists"), etf::am("zipwith"),
-                            etf::lst(lookup.take(), tables, names), etf::am("user")));
+  return rpc_request("lists", "zipwith", lookup.take(), tables, names);
 }
 
 void missed_names::restore(etf::atom const& member, etf::view reply) {

@@ -6,7 +6,7 @@
 // because its copy of the others may be stale. Native nodes have no such table, and answer with an error.
 #pragma once
 
-#include "global/state.hpp"
+#include "global/calls.hpp"
 
 #include <vector>
 
@@ -14,7 +14,7 @@ namespace remora::global {
 
 class missed_names {
 public:
-  static constexpr std::string_view server = "rex";
+  static constexpr std::string_view server = rpc_server;
   // The round goes on after this time, because `rpc:block_call` can occupy the server of a healthy member.
   static constexpr auto answer_time = std::chrono::milliseconds(500);
   // A request takes no further name once it has this size.

@@ -1,7 +1,5 @@
 #include "global/mutual.hpp"
 
-#include "global/calls.hpp"
-
 #include <fmt/format.h>
 
 namespace remora::global {
@@ -29,33 +27,24 @@ void mutual::connected(etf::atom const& node, bool up) {
 
 void mutual::wake() {
   if (!look_.due(s_.now())) return;
-  asked_.clear();
+  asked_.abandon();
   auto const doubted = joining_.doubted();
   if (doubted.empty()) return;
   if (s_.locks().global() != nullptr) return look_.again(s_.now()); // somebody joins
-  for (auto const& node : doubted) {
-    auto const tag = s_.next_id();
-    asked_.emplace(tag, node);
-    s_.emit(send{role::registrar, etf::destination(server_name, node.text()),
-                 gen_call(s_.pid(role::registrar), tag, *make(am("get_known"))), false});
-  }
+  for (auto const& node : doubted) asked_.ask(node, *make(am("get_known")));
 }
 
 bool mutual::heard(etf::view message) {
-  auto const pair = message.tuple<2>();
-  auto const tag = pair ? (*pair)[0].unsigned_integer() : std::nullopt;
-  auto const found = tag ? asked_.find(*tag) : asked_.end();
-  if (found == asked_.end() || found->second != s_.speaker()) return false;
-  auto const node = found->second;
-  asked_.erase(found);
-  auto nodes = (*pair)[1].list();
+  auto const answer = asked_.take_answer(message);
+  if (!answer) return false;
+  auto nodes = answer->reply.list();
   if (!nodes) {
-    s_.complain("an answer to get_known of another shape", (*pair)[1]);
+    s_.complain("an answer to get_known of another shape", answer->reply);
     return true;
   }
   bool knows_us = false;
   while (auto const item = nodes->next()) knows_us = knows_us || item->is_atom(s_.us.text());
-  on_answer(node, knows_us);
+  on_answer(answer->subject, knows_us);
   return true;
 }
 

@@ -14,9 +14,9 @@
 
 #include "global/joining.hpp"
 #include "global/partitions.hpp"
+#include "global/queries.hpp"
 #include "global/second_look.hpp"
 
-#include <map>
 #include <optional>
 #include <set>
 
@@ -43,8 +43,8 @@ private:
   state& s_;
   joining& joining_;
   partitions& partitions_;
-  std::map<std::uint64_t, etf::atom> asked_; // this time
-  second_look<bool> look_{redials_max};      // does it know us?
+  queries<etf::atom> asked_{s_, server_name}; // this time
+  second_look<bool> look_{redials_max};       // does it know us?
   std::set<etf::atom> redialling_;
 };
 

@@ -8,7 +8,7 @@
 %%% The reverse happens too: an unregister misses a node that is just reconnecting, which then keeps the name for ever. Such a name is
 %%% removed here once the holder's own node confirms that it is gone. A name that has changed hands needs both repairs.
 %%% If a difference remains, the companion may be the one that is wrong (remora_companion_names), or two VMs may have
-%%% to join again (remora_global_rejoin). All of this needs the lock, which OTP may have left behind (remora_global_locks).
+%%% to join again (remora_global_rejoin). Most repairs need the lock, which OTP may have left behind (remora_global_locks).
 %%% @private
 -module(remora_global_repair).
 -behaviour(gen_server).
@@ -31,7 +31,9 @@
 
 -define(LOOK_MS, 3_000).
 -define(LOOKS, 4). % The companions may need some seconds to agree first.
--define(REJOINS_MAX, 8). % Each one starts the looks again, so they must end even if none helps.
+%% Each rejoin starts the looks again, so they must end even if none helps. They are not counted
+%% while another node keeps the lock, because `global' cannot work here until it is free.
+-define(REJOINS_MAX, 8).
 -define(CALL_MS, 2_000).
 -define(DROPPED_MAX, 1_000).
 
