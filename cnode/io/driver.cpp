@@ -21,7 +21,9 @@ constexpr auto last_words_time = std::chrono::seconds(1); // a hung-up connectio
 constexpr auto unread_time =
     std::chrono::seconds(60); // what a lost peer had sent waits so long for who takes it
 constexpr auto overdue_time = std::chrono::milliseconds(100);
-constexpr int read_soon_rounds = 16; // then the other connections have their turn
+constexpr auto output_check_period = std::chrono::seconds(1);
+constexpr auto output_check_slack = std::chrono::seconds(2); // The check usually shares another wake-up.
+constexpr int read_soon_rounds = 16;                         // then the other connections have their turn
 // A peer that streams small messages and asks for nothing back wakes us for each of them, which costs more
 // than the message. So after this many small reads, soon after each other, that made us write nothing,
 // bytes may gather for a moment before the next read.
@@ -54,6 +56,7 @@ struct driver::session : std::enable_shared_from_this<session> {
   bool waiting_to_write = false;
   bool hung_up = false;
   bool broken = false; // a write has failed
+  os::tcp_output output = os::tcp_output::empty;
   base::time_point last_read;
   int stream_reads = 0;      // in a row
   std::uint64_t written = 0; // by all sessions, at the last read
@@ -257,7 +260,7 @@ driver::session_ptr driver::open(node::connection_id id, io::stream stream) {
   socket.non_blocking(true, ignored);
   socket.set_option(tcp::no_delay(true), ignored);
   socket.set_option(asio::socket_base::keep_alive(true), ignored);
-  os::retransmit_each_second(socket.native_handle());
+  os::retransmit_each_second(socket.native_handle(), true);
   auto s = std::make_shared<session>(id, std::move(stream));
   sessions_.emplace(id, s);
   asio::co_spawn(context_, read_loop(s), rethrow);
@@ -341,7 +344,24 @@ void driver::settle() {
   }
   cork_.release();
   settling_ = false;
+  if (next_output_check_ && *next_output_check_ <= core_.now()) check_outputs();
   arm();
+}
+
+// A stalled socket gets the kernel's usual backoff, so that it lasts as long as one of OTP. Flushing it makes
+// the kernel try again without counting a probe, so it still recovers as soon as the route is back.
+void driver::check_outputs() {
+  using enum os::tcp_output;
+  next_output_check_.reset();
+  for (auto const& [id, s] : sessions_) {
+    if (s->output == empty) continue;
+    auto const socket = s->stream.socket().native_handle();
+    bool const was_stalled = s->output == stalled;
+    if (was_stalled) os::flush_corked(socket);
+    s->output = os::output_of(socket);
+    if (was_stalled != (s->output == stalled)) os::retransmit_each_second(socket, was_stalled);
+    if (s->output != empty) next_output_check_ = core_.now() + output_check_period;
+  }
 }
 
 void driver::carry_out(node::effect& e) {
@@ -387,6 +407,8 @@ void driver::flush(session& s) {
     std::size_t const count = s.stream.write_some(std::span(buffers.data(), parts.size()), ec);
     if (count > 0) {
       ++writes_;
+      if (s.output == os::tcp_output::empty) s.output = os::tcp_output::in_flight;
+      if (!next_output_check_) next_output_check_ = core_.now() + output_check_period;
       core_.written(s.id, count, now());
     }
     if (ec == asio::error::would_block || ec == asio::error::try_again) {
@@ -464,7 +486,8 @@ void driver::finish(session& s) {
 // The timer is only ever moved to earlier: a wake that finds nothing due is cheaper than a system call per
 // event.
 void driver::arm() {
-  auto const next = core_.next_deadline();
+  auto next = core_.next_deadline();
+  if (next_output_check_) next = base::earliest(next, *next_output_check_ + output_check_slack);
   // A timer that is long overdue has missed a suspend of the machine.
   if (!next || (armed_ && *armed_ <= *next && core_.now() < *armed_ + overdue_time)) return;
   armed_ = next;

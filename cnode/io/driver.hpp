@@ -88,6 +88,7 @@ private:
   void part(session& s);
   void finish(session& s);
   void carry_out(node::effect& e);
+  void check_outputs();
   void arm();
 
   asio::io_context& context_;
@@ -102,6 +103,7 @@ private:
   std::list<greeting> greetings_;                                             // the oldest first
   asio::steady_timer timer_;
   std::optional<base::time_point> armed_;
+  std::optional<base::time_point> next_output_check_; // It is unset while the kernel has nothing to send.
   bool settling_ = false;
   std::uint64_t writes_ = 0;
   cork cork_; // It is last, so that its thread ends before the sockets close.

@@ -80,7 +80,11 @@ bool can_cork();
 void set_cork(int socket, bool is_corked);
 void flush_corked(int socket);
 // TCP doubles its pauses otherwise, so a partition of 3.3 s would silence a connection for 6.6 s.
-void retransmit_each_second(int socket);
+// Turn it off while the socket is stalled: the kernel gives up after 15 probes, however short the pauses.
+void retransmit_each_second(int socket, bool is_on);
+// A stalled socket has data but cannot send any, for lack of a route or of room at the peer.
+enum class tcp_output : std::uint8_t { empty, in_flight, stalled };
+tcp_output output_of(int socket); // It is always empty where retransmit_each_second does nothing.
 void prefer_huge_pages(void* memory, std::size_t bytes);
 
 } // namespace remora::os

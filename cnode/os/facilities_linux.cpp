@@ -5,12 +5,14 @@
 
 #include <csignal>
 #include <cstring>
+#include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <sstream>
 #include <sys/eventfd.h>
 #include <sys/inotify.h>
+#include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
@@ -113,12 +115,21 @@ void set_cork(int socket, bool is_corked) { set_option(socket, IPPROTO_TCP, TCP_
 void flush_corked(int socket) { set_option(socket, IPPROTO_TCP, TCP_NODELAY, 1); } // See tcp(7).
 
 // Linux can limit the pauses since 6.15. It then also gives up sooner, unless it is told otherwise.
-void retransmit_each_second(int socket) {
+void retransmit_each_second(int socket, bool is_on) {
   constexpr int tcp_rto_max_ms = 44; // Older headers lack it.
   constexpr int pause_ms = 1'000;
+  constexpr int usual_pause_ms = 120'000;
   constexpr int give_up_ms = 924'600; // It is the kernel's usual time.
-  if (set_option(socket, IPPROTO_TCP, tcp_rto_max_ms, pause_ms))
-    set_option(socket, IPPROTO_TCP, TCP_USER_TIMEOUT, give_up_ms);
+  if (set_option(socket, IPPROTO_TCP, tcp_rto_max_ms, is_on ? pause_ms : usual_pause_ms))
+    set_option(socket, IPPROTO_TCP, TCP_USER_TIMEOUT, is_on ? give_up_ms : 0);
+}
+
+tcp_output output_of(int socket) {
+  int queued = 0;
+  int unsent = 0;
+  if (::ioctl(socket, SIOCOUTQ, &queued) != 0 || queued == 0) return tcp_output::empty;
+  bool const is_stalled = ::ioctl(socket, SIOCOUTQNSD, &unsent) == 0 && unsent == queued;
+  return is_stalled ? tcp_output::stalled : tcp_output::in_flight;
 }
 
 void prefer_huge_pages(void* memory, std::size_t bytes) { ::madvise(memory, bytes, MADV_HUGEPAGE); }
