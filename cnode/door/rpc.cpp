@@ -5,12 +5,14 @@
 //
 // Node may be this node. Meta is a map; under `correlation` it may have a text of at most 256 bytes, which
 // stands in the log line about this call, of a failed one always, else where there is such a text. Terms of
-// another kind: {error, badarg}.
+// another kind: {error, badarg}. Meta may also have these keys:
+//
+//   group_leader => Pid   It gets what the function prints and logs. The default is this node's log.
+//   dial => false         Without a connection to Node, the answer is {error, not_sent}, and nothing has run.
 //
 // Calls that come together go together (door/runners.hpp). Any other is a process of ours, so the door never
 // waits, and whatever ends it leaves nothing behind. It ends with its caller: one that is gone, or has stopped
-// waiting, needs no answer. What the function prints goes to this node's log, as with every process that this
-// node spawns elsewhere.
+// waiting, needs no answer.
 //
 // A gen_server:call is three signals for an OTP node, each a system call, which together cost as much as all
 // the rest of a short call. A frequent caller sends one, and hears of the companion's end all the same:
@@ -51,6 +53,8 @@ struct asked {
   etf::term arguments;
   std::optional<base::duration> timeout;
   std::string correlation;
+  etf::pid leader;
+  bool may_dial = true;
 };
 
 // One that is to be answered; as long as it lives it is under way.
@@ -72,13 +76,24 @@ std::optional<asked> read(node::self me, std::span<etf::view const> parts, etf::
                        .arity = *arguments},
             .arguments = me.keep(parts[3]),
             .timeout = {},
-            .correlation = {}};
+            .correlation = {},
+            .leader = me.leader()};
   if (auto const correlation = map->find("correlation")) {
     auto text = correlation->text(correlation_bytes_max);
     if (!text) return std::nullopt;
     out.correlation = std::move(*text);
   }
+  if (auto const leader = map->find("group_leader")) {
+    auto const pid = leader->as_pid();
+    if (!pid) return std::nullopt;
+    out.leader = *pid;
+  }
+  if (auto const dial = map->find("dial")) out.may_dial = !dial->is_atom("false");
   return out;
+}
+
+bool can_send(node::core const& node, asked const& a) {
+  return a.may_dial || a.target.node == node.name() || node.connected(a.target.node.text());
 }
 
 void tell(node::core& node, asked const& a, etf::view answer) {
@@ -112,6 +127,8 @@ node::task<> run(node::self me, ticket to, std::shared_ptr<asked const> a) {
     auto const late = node::call_failure::because(make(tup(am("error"), tup(am("erpc"), am("timeout")))));
     co_return to.reply(finish(me.node(), *a, late));
   }
+  if (!can_send(me.node(), *a)) co_return to.reply(error("not_sent"));
+  me.set_leader(a->leader);
   auto const left = until ? std::optional(*until - me.node().now()) : std::nullopt;
   auto const ended = co_await me.rpc(a->target.node, std::string(a->target.module.text()),
                                      std::string(a->target.function.text()), a->arguments, left);
@@ -141,7 +158,7 @@ answer rpc(runners& together, hosts::open_calls const& calls, node::self me, tic
   bool const ends_soon = a->timeout && *a->timeout <= unwatched_max;
   if (to.gathered() && ends_soon &&
       together.run(
-          {a->target.node, a->target.module, a->target.function, a->arguments, *a->timeout},
+          {a->target.node, a->target.module, a->target.function, a->arguments, a->leader, *a->timeout},
           [to, a, &node = me.node()](node::call_result const& ended) { to.reply(finish(node, *a, ended)); }))
     return std::nullopt;
   auto work = [to, a](node::self worker) { return run(worker, to, a); };
@@ -153,9 +170,11 @@ answer rpc_cast(node::self me, ticket const&, etf::view request) {
   auto const all = *request.tuple<6>();
   auto const a = read(me, std::span(all).subspan(1, 4), all[5]);
   if (!a) return error("badarg");
+  if (!can_send(me.node(), *a)) return error("not_sent");
   // The process ends while its request is on the way: nobody waits for the answer.
   bool const room = spawn_for(me, {}, [a = *a](node::self worker) -> node::task<> {
     auto const list = make(etf::lst(a.target.module, a.target.function, *a.arguments));
+    worker.set_leader(a.leader);
     worker.spawn_request(a.target.node, "erpc", "execute_cast", list, {});
     co_return;
   });

@@ -39,45 +39,47 @@ bool runners::run(call const& what, done told) {
   }
   auto& to = found->second;
   if (to.is != known::there || !self().writable(what.node).await_ready()) return false;
-  if (to.count == 0) self().send_last(make(am(send_now)));
+  if (to.unsent.empty()) self().send_last(make(am(send_now)));
   auto const id = ++last_;
-  to.calls.tuple(4).unsigned_integer(id).atom(what.module).atom(what.function).copy(*what.arguments);
-  ++to.count;
+  auto& together = to.unsent[what.leader];
+  together.calls.tuple(4).unsigned_integer(id).atom(what.module).atom(what.function).copy(*what.arguments);
+  ++together.count;
   auto const began = node().now();
   auto const deadline = began + what.timeout;
   open_.emplace(id,
                 open_call{.node = what.node, .began = began, .deadline = deadline, .told = std::move(told)});
   if (deadlines_.emplace(deadline, id).first == deadlines_.begin()) rearm();
-  if (to.calls.size() >= bytes_full) send(what.node, to);
+  if (together.calls.size() >= bytes_full) send_all(what.node, to);
   return true;
 }
 
 void runners::ask(etf::atom const& node) {
   need_process();
-  auto& to = vms_[node];
-  to = {.since = this->node().now()};
+  vms_.erase(node);
+  vms_[node].since = this->node().now();
   later([this, node] {
     auto const asked = vms_.find(node);
     if (asked == vms_.end()) return;
     asked->second.monitor = self().monitor({runner, node.text()});
-    send(node, asked->second);
+    send(node, self().leader(), {});
   });
 }
 
-void runners::send(etf::atom const& node, vm& to) {
+void runners::send(etf::atom const& node, etf::pid const& leader, batch const& together) {
   etf::builder b;
   b.tuple(3).atom("$gen_call").tuple(2).pid(self().pid()).atom("calls");
-  b.tuple(3).atom("calls").pid(self().leader()).list(to.count);
-  b.raw().append(to.calls.bytes());
-  to.calls.clear();
-  to.count = 0;
+  b.tuple(3).atom("calls").pid(leader).list(together.count);
+  b.raw().append(together.calls.bytes());
   self().send({runner, node.text()}, b.nil().take(), false);
+}
+
+void runners::send_all(etf::atom const& node, vm& to) {
+  for (auto const& [leader, together] : std::exchange(to.unsent, {})) send(node, leader, together);
 }
 
 void runners::hear(etf::term const& message) {
   if (message->is_atom(send_now) && self().speaker() == node().name()) {
-    for (auto& [node, to] : vms_)
-      if (to.count > 0) send(node, to);
+    for (auto& [node, to] : vms_) send_all(node, to);
     return;
   }
   if (auto const pair = message->tuple<2>(); pair && (*pair)[0].is_atom("calls")) return answered((*pair)[1]);
@@ -109,10 +111,12 @@ void runners::lost(etf::view reference, etf::view reason) {
       std::find_if(vms_.begin(), vms_.end(), [&](auto const& v) { return ref && v.second.monitor == ref; });
   if (who == vms_.end()) return;
   auto const node = who->first;
-  if (reason.is_atom("noconnection"))
-    vms_.erase(who);
-  else
-    who->second = {.is = known::absent, .since = this->node().now()};
+  vms_.erase(who);
+  if (!reason.is_atom("noconnection")) {
+    auto& without = vms_[node];
+    without.is = known::absent;
+    without.since = this->node().now();
+  }
   if (reason.is_atom("shutdown") || reason.is_atom("normal") || reason.is_atom("noproc")) return;
   end_calls(node, reason);
 }

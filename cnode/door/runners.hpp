@@ -33,6 +33,7 @@ public:
     etf::atom module;
     etf::atom function;
     etf::term arguments; // a proper list
+    etf::pid leader;
     base::duration timeout;
   };
   using done = std::function<void(node::call_result const&)>; // as node::self::rpc ends
@@ -41,12 +42,15 @@ public:
 
 private:
   enum class known : std::uint8_t { asked, there, absent };
+  struct batch {
+    etf::builder calls{};
+    std::size_t count = 0;
+  };
   struct vm {
     known is = known::asked;
     base::time_point since;
     std::optional<etf::reference> monitor{};
-    etf::builder calls{};
-    std::size_t count = 0;
+    std::map<etf::pid, batch> unsent{}; // A message has one group leader for all its calls.
   };
   struct open_call {
     etf::atom node;
@@ -60,7 +64,8 @@ private:
   void tick() override;
 
   void ask(etf::atom const& node);
-  void send(etf::atom const& node, vm& to);
+  void send(etf::atom const& node, etf::pid const& leader, batch const& together);
+  void send_all(etf::atom const& node, vm& to);
   void answered(etf::view calls);
   void lost(etf::view reference, etf::view reason);
   void end_calls(etf::atom const& node, etf::view reason);

@@ -26,8 +26,8 @@
 //// disconnects no node, and a VM that runs remora stays connected.
 ////
 //// One companion belongs to one VM, as epmd does, so the other modules need no
-//// handle. While it restarts, reads, joins and leaves go on, other writes wait
-//// for it, and calls such as RPC return `unavailable.NotRunning`.
+//// handle. While it restarts, reads, joins, leaves and RPC go on, other writes
+//// wait for it, and calls such as `status` return `unavailable.NotRunning`.
 ////
 //// The VM has to be a node: start it with `-name app@host` or
 //// `cluster.start_node`. The companion is called `app_remora@host` then. With
@@ -841,10 +841,7 @@ pub fn with_start_timeout(builder: Builder, milliseconds: Int) -> Builder {
 /// )
 /// |> remora.supervised
 /// ```
-pub fn with_membership(
-  builder: Builder,
-  options: membership.Options,
-) -> Builder {
+pub fn with_membership(builder: Builder, options: membership.Options) -> Builder {
   put(builder, start_option.Membership(options))
 }
 
@@ -1203,9 +1200,7 @@ pub fn discovery_status() -> Result(DiscoveryStatus, Unavailable)
 /// let assert Ok(remora.CompanionUp) = process.receive(events, within: 5000)
 /// remora.unsubscribe(subscription)
 /// ```
-pub fn subscribe(
-  listener: Subject(Event),
-) -> Result(Subscription, Unavailable) {
+pub fn subscribe(listener: Subject(Event)) -> Result(Subscription, Unavailable) {
   subscription.owner(listener)
   |> subscribe_events(subscription.forward(listener))
   |> result.map(Subscription)
@@ -1243,8 +1238,7 @@ pub fn describe_start_error(error: StartError) -> String {
       "remora is already started as " <> string.inspect(pid)
     InvalidOption(name, given) -> name <> " cannot be " <> given
     BinaryFailed(error) -> binary.describe_binary_error(error)
-    UsageRefused(words) ->
-      "the companion rejected its options: " <> words
+    UsageRefused(words) -> "the companion rejected its options: " <> words
     NameTaken(words) -> "the companion's name is taken: " <> words
     NoEpmd(words) -> "the companion needs an epmd: " <> words
     AddressUnavailable(words) -> "the companion cannot listen: " <> words
@@ -1291,10 +1285,7 @@ pub fn describe_refresh_error(error: RefreshError) -> String {
   }
 }
 
-fn each(
-  nodes: List(#(String, error)),
-  describe: fn(error) -> String,
-) -> String {
+fn each(nodes: List(#(String, error)), describe: fn(error) -> String) -> String {
   case nodes {
     [] -> ""
     [#(_, error)] -> describe(error)

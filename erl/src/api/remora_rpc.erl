@@ -1,8 +1,11 @@
 %%% @doc Function calls on other nodes, through the companion, with each cause of failure told apart.
 %%%
-%%% A call is carried out as `erpc' does it, and with its guarantees. The caller's correlation id
-%%% ({@link remora_log:set_correlation/1}) goes along, and stands in the companion's log line about the call. Beside a
-%%% hidden companion, which has no connection to other VMs, the call goes straight from this VM.
+%%% A call is carried out as `erpc' does it, and with its guarantees: the function has the caller's group leader. The
+%%% caller's correlation id ({@link remora_log:set_correlation/1}) goes along, and stands in the companion's log line
+%%% about the call.
+%%%
+%%% The call goes straight from this VM if the companion is hidden, is restarting, has not answered for about a second, or
+%%% lacks a connection that this VM has. No call is sent twice, so one that is in flight through a companion fails with it.
 %%%
 %%% The function sees the joins, leaves and scope writes that the caller has made before.
 -module(remora_rpc).
@@ -16,6 +19,17 @@
                | {raised, error | exit | throw, Reason :: term()} | {badrpc, term()}
                | not_running | badarg | remora_messaging:too_large().
 
+-define(FLUSH_MS, 2_000). % A companion that already hangs counts as silent by then.
+
+-record(call, {
+    module :: module(),
+    function :: atom(),
+    args :: [term()],
+    deadline :: remora_time:deadline()
+}).
+
+-type route() :: companion | this_vm | remora_door:failure().
+
 %% @equiv call(Node, Module, Function, Args, 5_000)
 -spec call(node(), module(), atom(), [term()]) -> {ok, Result :: term()} | {error, error()}.
 call(Node, Module, Function, Args) -> call(Node, Module, Function, Args, remora_state:call_timeout()).
@@ -26,29 +40,63 @@ call(Node, Module, Function, Args, Timeout) ->
     case check(Node, Module, Function, Args) of
         ok ->
             Began = erlang:monotonic_time(),
-            Left = remora_barrier:await([Node], Timeout),
-            Result = case remora_state:mode() of
-                         hidden -> hd(from_this_vm([Node], Module, Function, Args, Left));
-                         _ -> answer(remora_store:call_after_writes(request(Node, Module, Function, Args, Left), Left))
-                     end,
+            Deadline = remora_time:deadline(remora_barrier:await([Node], Timeout)),
+            Call = #call{module = Module, function = Function, args = Args, deadline = Deadline},
+            Send = fun() -> remora_door:try_call(request(Node, Call), remora_time:left(Deadline)) end,
+            Result = finish(Node, Call, fall_back(Node, Call, offer(route(Deadline), Send, Deadline))),
             ok = remora_telemetry:call(Began, Node, {Module, Function, length(Args)}, Result),
             Result;
         {error, _} = Error -> Error
     end.
 
-from_this_vm(Nodes, Module, Function, Args, Timeout) ->
-    Answers = remora_erpc:multicall(Nodes, Module, Function, Args, Timeout),
-    _ = [log_call(Node, {Module, Function, length(Args)}, Answer, Meta)
-         || #{correlation := _} = Meta <- [remora_log:correlation_meta()], {Node, Answer} <- lists:zip(Nodes, Answers)],
-    Answers.
+%% The companion must have the caller's earlier writes before it passes a call on.
+-spec route(remora_time:deadline()) -> route().
+route(Deadline) -> route(Deadline, min(?FLUSH_MS, remora_time:left(Deadline))).
 
-log_call(Node, {Module, Function, Arity}, Answer, Meta) ->
+route(Deadline, FlushTimeout) ->
+    case {remora_state:mode(), remora_state:is_responsive()} of
+        {stopped, _} -> {error, not_running};
+        {visible, true} ->
+            case remora_store:flush(FlushTimeout) of
+                ok -> companion;
+                {error, timeout} when FlushTimeout > 0 -> route(Deadline, remora_time:left(Deadline));
+                {error, _} = Error -> Error
+            end;
+        _ -> this_vm
+    end.
+
+%% Returns `not_sent' if this VM has to make the call itself.
+offer(companion, Send, Deadline) ->
+    case remora_state:is_responsive() andalso Send() of
+        false -> not_sent;
+        full -> remora_door:again(Deadline, fun() -> offer(companion, Send, Deadline) end);
+        Outcome -> Outcome
+    end;
+offer(this_vm, _Send, _Deadline) -> not_sent;
+offer({error, _} = Error, _Send, _Deadline) -> Error.
+
+fall_back(Node, #call{module = Module, function = Function, args = Args}, not_sent) ->
+    {from_this_vm, remora_erpc:request(Node, Module, Function, Args)};
+fall_back(_Node, _Call, Outcome) -> Outcome.
+
+finish(Node, #call{deadline = Deadline} = Call, {from_this_vm, Request}) ->
+    Answer = remora_erpc:await(Request, Deadline),
+    _ = [log_call(Node, Call, Answer, Meta) || #{correlation := _} = Meta <- [remora_log:correlation_meta()]],
+    Answer;
+finish(_Node, _Call, Outcome) -> answer(Outcome).
+
+log_call(Node, #call{module = Module, function = Function, args = Args}, Answer, Meta) ->
     Outcome = case Answer of {ok, _} -> ok; {error, Reason} -> Reason end,
-    Text = io_lib:format("rpc ~ts:~ts/~b on ~ts: ~0tP", [Module, Function, Arity, Node, Outcome, 8]),
+    Text = io_lib:format("rpc ~ts:~ts/~b on ~ts: ~0tP", [Module, Function, length(Args), Node, Outcome, 8]),
     remora_door:tell(remora_door:log(debug, unicode:characters_to_binary(Text), Meta#{node => Node})).
 
-request(Node, Module, Function, Args, Timeout) ->
-    remora_door:rpc(Node, Module, Function, Args, Timeout, remora_log:correlation_meta()).
+request(Node, #call{module = Module, function = Function, args = Args, deadline = Deadline}) ->
+    remora_door:rpc(Node, Module, Function, Args, remora_time:left(Deadline), meta(Node)).
+
+%% A companion that `global' has dropped must not dial a node that this VM reaches without it.
+meta(Node) ->
+    (remora_log:correlation_meta())#{group_leader => group_leader(),
+                                     dial => not lists:member(Node, nodes(connected))}.
 
 check(Node, Module, Function, Args) ->
     case is_atom(Node) andalso is_atom(Module) andalso is_atom(Function) andalso is_list(Args) of
@@ -66,16 +114,18 @@ answer({error, _} = Error) -> Error.
     ok | {error, badarg | not_running | timeout | remora_messaging:too_large()}.
 cast(Node, Module, Function, Args) ->
     _ = remora_barrier:await([Node], infinity),
-    case {check(Node, Module, Function, Args), remora_state:mode()} of
-        {ok, hidden} -> remora_proxy:cast(Node, Module, Function, Args, remora_state:call_timeout());
-        {ok, _} ->
-            Request = remora_door:rpc_cast(Node, Module, Function, Args, remora_log:correlation_meta()),
-            case remora_store:call_after_writes(Request, remora_state:call_timeout()) of
+    case check(Node, Module, Function, Args) of
+        ok ->
+            Deadline = remora_time:deadline(remora_state:call_timeout()),
+            Request = remora_door:rpc_cast(Node, Module, Function, Args, meta(Node)),
+            Send = fun() -> remora_door:try_call(Request, remora_time:left(Deadline)) end,
+            case offer(route(Deadline), Send, Deadline) of
+                not_sent -> remora_proxy:cast(Node, Module, Function, Args, remora_time:left(Deadline));
                 {ok, ok} -> ok;
                 {ok, _} -> {error, badarg};
                 {error, _} = Error -> Error
             end;
-        {Error, _} -> Error
+        {error, _} = Error -> Error
     end.
 
 %% @equiv multicall(Nodes, Module, Function, Args, 5_000)
@@ -85,26 +135,29 @@ multicall(Nodes, Module, Function, Args) -> multicall(Nodes, Module, Function, A
 %% @doc All at once; the results in the order of the nodes.
 -spec multicall([node()], module(), atom(), [term()], timeout()) -> [{ok, Result :: term()} | {error, error()}].
 multicall(Nodes, Module, Function, Args, Timeout) ->
-    Left = remora_barrier:await(Nodes, Timeout),
-    case remora_state:mode() of
-        hidden ->
-            Checked = [{Node, check(Node, Module, Function, Args)} || Node <- Nodes],
-            in_order(Checked, from_this_vm([Node || {Node, ok} <- Checked], Module, Function, Args, Left));
-        _ -> through_companion(Nodes, Module, Function, Args, Left)
-    end.
+    Deadline = remora_time:deadline(remora_barrier:await(Nodes, Timeout)),
+    Call = #call{module = Module, function = Function, args = Args, deadline = Deadline},
+    Route = route(Deadline),
+    Begun = [{Node, ask(Node, Call, Route)} || Node <- Nodes],
+    Outcomes = collect(maps:from_list([{Asked, Node} || {Node, {pending, Asked}} <- Begun]), Call),
+    [finish(Node, Call, maps:get(State, Outcomes, State)) || {Node, State} <- Begun].
 
-in_order([], []) -> [];
-in_order([{_, ok} | Checked], [Answer | Answers]) -> [Answer | in_order(Checked, Answers)];
-in_order([{_, Error} | Checked], Answers) -> [Error | in_order(Checked, Answers)].
-
-through_companion(Nodes, Module, Function, Args, Timeout) ->
-    Deadline = remora_time:deadline(Timeout),
-    _ = remora_store:flush(Timeout),
-    Asked = [ask(Node, Module, Function, Args, Timeout, Deadline) || Node <- Nodes],
-    [answer(remora_door:receive_answer(Request, Deadline)) || Request <- Asked].
-
-ask(Node, Module, Function, Args, Timeout, Deadline) ->
+ask(Node, #call{module = Module, function = Function, args = Args, deadline = Deadline} = Call, Route) ->
+    Send = fun() ->
+                   case remora_door:try_ask(request(Node, Call)) of
+                       Unsent when is_atom(Unsent) -> Unsent;
+                       Asked -> {pending, Asked}
+                   end
+           end,
     case check(Node, Module, Function, Args) of
-        ok -> remora_door:ask(request(Node, Module, Function, Args, Timeout), Deadline);
+        ok -> fall_back(Node, Call, offer(Route, Send, Deadline));
         {error, _} = Error -> Error
     end.
+
+%% Answers are taken as they arrive, so that a call which the companion hands back does not wait for a slow one.
+collect(Pending, _Call) when map_size(Pending) =:= 0 -> #{};
+collect(Pending, #call{deadline = Deadline} = Call) ->
+    {Asked, Outcome} = remora_door:receive_any(Pending, Deadline),
+    {Node, Others} = maps:take(Asked, Pending),
+    Next = fall_back(Node, Call, Outcome),
+    (collect(Others, Call))#{{pending, Asked} => Next}.

@@ -16,6 +16,7 @@
 -module(remora_door).
 
 -export([call/1, call/2, call_node/3, ask/2, receive_answer/2, answered/2, tell/1, try_tell/1, try_tell/2, tell_node/2]).
+-export([try_call/2, try_ask/1, receive_any/2, again/2]).
 -export([hello/0, mirror/0, entries/1, parts/2]).
 -export([register_name/3, re_register_name/4, unregister_name/2, withdraw_name/2, whereis_name/1]).
 -export([get_members/2, start_scope/1, stop_scope/1]).
@@ -30,7 +31,9 @@
 -type request() :: term().
 -type failure() :: {error, not_running | timeout}.
 -opaque asked() :: {asked, reference()}.
--export_type([request/0, failure/0, asked/0]).
+%% The request has had no effect, so it can be repeated. `full': the connection has no room now.
+-type unsent() :: not_sent | full.
+-export_type([request/0, failure/0, asked/0, unsent/0]).
 
 -define(FULL_PAUSE_MS, 5).
 -define(SHARED_MS, 60_000).     % a request that may take longer goes by itself: its end ends with its caller
@@ -43,8 +46,19 @@ call(Request) -> call(Request, remora_state:call_timeout()).
 
 -spec call(request(), timeout()) -> {ok, Answer :: term()} | failure().
 call(Request, Timeout) ->
+    case try_call(Request, Timeout) of
+        not_sent -> {error, not_running};
+        full ->
+            Deadline = remora_time:deadline(Timeout),
+            again(Deadline, fun() -> call(Request, remora_time:left(Deadline)) end);
+        Result -> Result
+    end.
+
+%% @doc As call/2, but `not_running' means that the companion may have got the request.
+-spec try_call(request(), timeout()) -> {ok, Answer :: term()} | failure() | unsent().
+try_call(Request, Timeout) ->
     case remora_state:line() of
-        undefined -> {error, not_running};
+        undefined -> not_sent;
         %% The companion answers this ahead of other requests, unless it shares their message.
         {Node, Line} when element(1, element(2, Request)) =:= holds -> call_line(Node, Line, Request, Timeout);
         {Node, Line} when Timeout =< ?SHARED_MS ->
@@ -67,27 +81,31 @@ call_shared(Node, Line, Request, Timeout) ->
         false -> call_line(Node, Line, Request, Timeout)
     end.
 
-%% The monitor's reference is also the address of the answer, which takes the monitor away.
 call_line(Node, Line, Request, Timeout) ->
+    case ask_line(Node, Line, Request) of
+        {asked, Ref} -> await(Ref, Timeout);
+        Unsent -> Unsent
+    end.
+
+%% The monitor's reference is also the address of the answer, which takes the monitor away.
+ask_line(Node, Line, Request) ->
     Ref = monitor(process, Line, [{alias, reply_demonitor}]),
     case send(Node, Ref, Request) of
-        ok -> await(Ref, Timeout);
-        noconnect ->
-            true = demonitor(Ref, [flush]),
-            {error, not_running};
-        nosuspend ->
-            true = demonitor(Ref, [flush]),
-            Deadline = remora_time:deadline(Timeout),
-            again(Deadline, fun() -> call_line(Node, Line, Request, remora_time:left(Deadline)) end)
+        ok -> {asked, Ref};
+        noconnect -> true = demonitor(Ref, [flush]), not_sent;
+        nosuspend -> true = demonitor(Ref, [flush]), full
     end.
 
 await(Ref, Timeout) ->
     receive
-        {[alias | Ref], {error, system_limit}} -> error(system_limit);
-        {[alias | Ref], Answer} -> {ok, Answer};
+        {[alias | Ref], Answer} -> outcome(Answer);
         {'DOWN', Ref, process, _, _} -> {error, not_running}
     after Timeout -> too_late(Ref)
     end.
+
+outcome({error, system_limit}) -> error(system_limit);
+outcome({error, not_sent}) -> not_sent;
+outcome(Answer) -> {ok, Answer}.
 
 %% The tag of a caller whose answer goes to an alias is an improper list (gen.erl).
 -dialyzer({no_improper_lists, from/1}).
@@ -95,7 +113,8 @@ from(Ref) -> {self(), [alias | Ref]}.
 
 send(Node, Ref, Request) -> remora_line:send(Node, from(Ref), Request).
 
-%% The connection is full: others have more under way than it takes.
+%% @doc Tries again after a pause, when the connection was full.
+-spec again(remora_time:deadline(), fun(() -> Result)) -> Result | {error, timeout}.
 again(Deadline, Do) ->
     case remora_time:left(Deadline) of
         0 -> {error, timeout};
@@ -105,7 +124,9 @@ again(Deadline, Do) ->
 %% Either the answer has come by now, or it never will.
 too_late(Ref) ->
     true = demonitor(Ref, [flush]),
-    receive {[alias | Ref], Answer} -> {ok, Answer}
+    receive
+        {[alias | Ref], {error, not_sent}} -> {error, timeout};
+        {[alias | Ref], Answer} -> {ok, Answer}
     after 0 -> {error, timeout}
     end.
 
@@ -124,16 +145,17 @@ call_node(Node, Request, Timeout) ->
 %% @doc Asks, and does not wait; receive_answer/2 does. An error that is known at once is passed on to it.
 -spec ask(request(), remora_time:deadline()) -> asked() | {error, not_running | timeout}.
 ask(Request, Deadline) ->
+    case try_ask(Request) of
+        not_sent -> {error, not_running};
+        full -> again(Deadline, fun() -> ask(Request, Deadline) end);
+        Asked -> Asked
+    end.
+
+-spec try_ask(request()) -> asked() | unsent().
+try_ask(Request) ->
     case remora_state:line() of
-        undefined -> {error, not_running};
-        {Node, Line} ->
-            Ref = monitor(process, Line, [{alias, reply_demonitor}]),
-            case send(Node, Ref, Request) of
-                nosuspend ->
-                    true = demonitor(Ref, [flush]),
-                    again(Deadline, fun() -> ask(Request, Deadline) end);
-                _ -> {asked, Ref} % without a connection, the line's end says so
-            end
+        undefined -> not_sent;
+        {Node, Line} -> ask_line(Node, Line, Request)
     end.
 
 %% @doc As ask/2, without waiting for a full connection. After a lost connection, a lease cannot
@@ -165,7 +187,21 @@ ask_through_helper(Node, Request) ->
 receive_answer({error, _} = Error, _Deadline) -> Error;
 receive_answer({asked, Ref}, Deadline) -> await(Ref, remora_time:left(Deadline)).
 
-%% @doc The same for a server that has its answers in handle_info. `no': the message is another one.
+%% @doc Returns the outcome of whichever of these requests ends first. There must be one.
+-spec receive_any(#{asked() => term()}, remora_time:deadline()) ->
+    {asked(), {ok, Answer :: term()} | failure() | not_sent}.
+receive_any(Requests, Deadline) ->
+    receive
+        {[alias | Ref], Answer} when is_map_key({asked, Ref}, Requests) ->
+            {{asked, Ref}, outcome(Answer)};
+        {'DOWN', Ref, process, _, _} when is_map_key({asked, Ref}, Requests) ->
+            {{asked, Ref}, {error, not_running}}
+    after remora_time:left(Deadline) ->
+        {{asked, Ref}, _, _} = maps:next(maps:iterator(Requests)),
+        {{asked, Ref}, too_late(Ref)}
+    end.
+
+%% @doc As receive_answer/2, for a server that has its answers in handle_info. `no': the message is another one.
 -spec answered(Message :: term(), asked()) -> {ok, Answer :: term()} | {error, not_running} | no.
 answered({[alias | Ref], Answer}, {asked, Ref}) -> {ok, Answer};
 answered({'DOWN', Ref, process, _, _}, {asked, Ref}) -> {error, not_running};

@@ -12,7 +12,8 @@
 %%% processes:
 %%%
 %%%   alone/0     may this process ask by itself now? At most one does, and nobody while requests are shared
-%%%   ask/4       leaves a request. The answer comes to Ref as from a gen_server
+%%%   ask/4       leaves a request. The answer comes to Ref as from a gen_server, and is
+%%%               {error, not_sent} if the connection ends while the request is still here
 %%%   send/3      sends one, without waiting for a full connection
 %%%
 %%% Calls on other nodes are not answered as soon as they are taken, but mostly soon after. So the next message waits for
@@ -25,7 +26,7 @@
 -module(remora_line).
 
 -export([start_link/1, stop/1, init/2]).
--export([alone/0, not_alone/1, ask/4, send/3, address/1]).
+-export([alone/0, not_alone/1, ask/4, send/3, send_anyway/3, address/1]).
 
 -define(CALLS_MAX, 4_096).          % requests of one message: with SHARED_BYTES of remora_door a third of what is taken
 -define(TAKEN_MS, 1_000).           % without an answer so long, it does not wait for one any more
@@ -89,6 +90,18 @@ ask(Line, Ref, Deadline, Request) ->
 -spec send(node(), From :: {pid(), Tag :: term()}, Request :: term()) -> ok | nosuspend | noconnect.
 send(Node, From, Request) -> erlang:send(address(Node), {'$gen_call', From, Request}, [noconnect, nosuspend]).
 
+%% @doc As send/3, for a small request that must not wait for room. A signal is buffered before its
+%% sender is suspended, so a process of its own sends it if the connection is full.
+-spec send_anyway(node(), From :: {pid(), Tag :: term()}, Request :: term()) -> ok | noconnect.
+send_anyway(Node, From, Request) ->
+    case send(Node, From, Request) of
+        nosuspend ->
+            Arguments = [address(Node), {'$gen_call', From, Request}, [noconnect]],
+            _ = spawn_opt(erlang, send, Arguments, [{priority, high}]),
+            ok;
+        Result -> Result
+    end.
+
 %% @doc remora_standalone is in this VM, which may get a node name later. A send to a local name that is not registered
 %% would raise an error.
 -spec address(node()) -> {remora, node()}.
@@ -127,10 +140,20 @@ handle({calls, Answers}, Line) when is_list(Answers) ->
         _ -> Line#line{waits = no}
     end;
 handle(room, #line{waits = room} = Line) -> Line#line{waits = no};
-handle({nodedown, Node}, #line{node = Node}) ->
+handle({nodedown, Node}, #line{node = Node, gathered = Gathered}) ->
     remora_state:lost(),
+    hand_back(Gathered),
     exit({shutdown, nodedown});
 handle(_Other, Line) -> Line.
+
+-dialyzer({no_improper_lists, hand_back/1}).
+hand_back([{Ref, _Deadline, _Request} | Gathered]) ->
+    Ref ! {[alias | Ref], {error, not_sent}},
+    hand_back(Gathered);
+hand_back([]) ->
+    receive {ask, Ref, Deadline, Request} -> hand_back([{Ref, Deadline, Request}])
+    after 0 -> ok
+    end.
 
 %% A message may be lost (one that is larger than the companion takes), and answers may take long. One timer serves all
 %% messages of its time: it begins anew where the wait is another one by then.

@@ -12,6 +12,7 @@
 %%%   version   how far the mirror is (remora_write compares it with the version of an answer)
 %%%   shared    1 while processes share messages to the companion (remora_line)
 %%%   turn      since when one process asks alone, in ms of the system's time; 0: none does
+%%%   health    whether the companion answers this VM's beats (remora_silence)
 %%%   epoch     counts the connections to a companion; a version means something only within one
 %%%
 %%% Callers reach the companion only between live/0 and down/0. Nobody is told here: the writer says so to others
@@ -26,6 +27,7 @@
 -export([is_running/0, stopped/0, has_backlog/0, set_backlog/1, is_standalone/0, set_hidden/1, is_hidden/0, mode/0]).
 -export([open/3, live/0, lost/0, down/0, was_live/0]).
 -export([is_up/0, companion/0, line/0, call_timeout/0, epoch/0, version/0, set_version/1]).
+-export([health/0, set_health/1, is_responsive/0]).
 -export([shared/0, set_shared/1, take_turn/2, give_back_turn/1]).
 -export([read_service/2, beats/0, set_beats/1, may_miss_names/0, set_may_miss_names/1]).
 -export([discovery/0, set_discovery/1, incarnation/0, is_first_time/1, was_asked/1]).
@@ -37,7 +39,8 @@
 -define(TURN, 5).
 -define(RUNNING, 6).
 -define(BACKLOG, 7).
--define(CALL_TIMEOUT, 8).
+-define(HEALTH, 8).
+-define(CALL_TIMEOUT, 9).
 
 -define(DOWN, 0).
 -define(LIVE, 1).
@@ -50,6 +53,7 @@ create(CallTimeout) ->
     persistent_term:get(?MODULE, none) =:= none andalso persistent_term:put(?MODULE, atomics:new(?CALL_TIMEOUT, [{signed, false}])),
     ok = set_flag(?RUNNING, false),
     ok = atomics:put(numbers(), ?UP, ?DOWN),
+    ok = set_health(answering),
     atomics:put(numbers(), ?CALL_TIMEOUT, CallTimeout).
 
 -spec kept_tables() -> [atom()].
@@ -142,6 +146,17 @@ is_up() ->
         none -> false;
         Numbers -> atomics:get(Numbers, ?UP) =:= ?LIVE
     end.
+
+-spec health() -> answering | silent | hung.
+health() -> element(number(?HEALTH) + 1, {answering, silent, hung}).
+
+-spec set_health(answering | silent | hung) -> ok.
+set_health(Health) ->
+    atomics:put(numbers(), ?HEALTH, map_get(Health, #{answering => 0, silent => 1, hung => 2})).
+
+%% @doc Whether a request that is sent now can expect an answer.
+-spec is_responsive() -> boolean().
+is_responsive() -> is_up() andalso health() =:= answering.
 
 %% @doc What Read finds in the tables of a service, while that runs.
 -spec read_service(membership | election, fun(() -> Answer)) -> Answer | {error, not_started | not_running}.

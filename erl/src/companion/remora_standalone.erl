@@ -68,8 +68,8 @@ handle_info({'DOWN', _, process, Pid, _}, #state{watched = Watched, names = Name
     {noreply, tell(Resigned#state{watched = maps:remove(Pid, Watched)})};
 handle_info(_Other, State) -> {noreply, State}.
 
-answer({rpc, Node, Module, Function, Args, Timeout, _}, Reply, State) ->
-    _ = spawn(fun() -> Reply(rpc(Node, Module, Function, Args, Timeout)) end),
+answer({rpc, Node, Module, Function, Args, Timeout, Meta}, Reply, State) ->
+    _ = spawn_for(Meta, fun() -> Reply(rpc(Node, Module, Function, Args, Timeout)) end),
     {later, State};
 answer({write, Request}, _Reply, Before) ->
     {Answer, State} = request(Request, Before),
@@ -114,7 +114,9 @@ request({shards, _Kind, Count, Hosts, Seen, Stopping, _Entities}, S) -> {shards(
 request(hello, #state{running = Running, first_token = Creation} = S) ->
     {{ok, #{protocol => 2, entries => true, version => unicode:characters_to_binary(remora_binary:wanted()), node => nonode@nohost,
             creation => Creation, os_pid => list_to_integer(os:getpid()), scopes => [Scope || {scope, Scope} <- maps:keys(Running)]}}, S};
-request({rpc_cast, Node, Module, Function, Args, _}, S) -> _ = [spawn(Module, Function, Args) || Node =:= node()], {ok, S};
+request({rpc_cast, Node, Module, Function, Args, Meta}, S) ->
+    _ = [spawn_for(Meta, fun() -> erpc:cast(Node, Module, Function, Args) end) || Node =:= node()],
+    {ok, S};
 request({ping, Node}, S) when Node =:= node() -> {pong, S};
 request({ping, _}, S) -> {pang, S};
 request({connect, _}, S) -> {{error, not_distributed}, S};
@@ -125,6 +127,10 @@ request({discovery, {configure, _}}, S) -> {{ok, make_ref()}, S};
 request(Request, S) when Request =:= undrain; element(1, Request) =:= drain; element(1, Request) =:= discovery;
                          element(1, Request) =:= log -> {ok, S};
 request(Request, S) -> {{error, {unknown_request, Request}}, S}.
+
+spawn_for(Meta, Run) ->
+    Leader = maps:get(group_leader, Meta, group_leader()),
+    spawn(fun() -> true = group_leader(Leader, self()), Run() end).
 
 rpc(Node, _, _, _, _) when Node =/= node() -> {error, {nodedown, Node}};
 rpc(Node, Module, Function, Args, Timeout) -> remora_erpc:call(Node, Module, Function, Args, Timeout).

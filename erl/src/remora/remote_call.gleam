@@ -1,5 +1,6 @@
 //// Function calls on other nodes, through the companion, with each cause of
-//// failure told apart.
+//// failure told apart. While the companion is away, they go straight from this
+//// VM. What the function prints and logs goes where it would with `erpc`.
 ////
 //// The function is named by its Erlang module and name; a Gleam function
 //// `wares/stock.count` is the Erlang function `wares@stock:count`. Arguments
@@ -57,7 +58,7 @@ pub type RpcError {
   RpcNoSuchAtom(text: String)
   /// The budget of new atoms is used up; see `settings.set_max_new_atoms`.
   RpcAtomBudgetSpent(limit: Int)
-  /// No companion runs.
+  /// Remora is not started, or the companion ended while the call was in flight.
   Unavailable(why: Unavailable)
 }
 
@@ -158,8 +159,8 @@ pub fn call_typed(
   |> result.map_error(RpcBadResult)
 }
 
-/// Has a function run without waiting for it. `Ok` says that the companion was
-/// told; what becomes of the call is not.
+/// Has a function run without waiting for it. `Ok` says that the request is on
+/// its way; what becomes of the call is not reported.
 ///
 /// ```gleam
 /// import remora/remote_call
