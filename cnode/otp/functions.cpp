@@ -176,6 +176,16 @@ node::task<etf::term> ping(node::self me, etf::term arguments) {
   co_return make(am(there ? "pong" : "pang"));
 }
 
+// A VM whose sidecar hangs calls this on every node. Any peer may, because a report to `global` parts two
+// nodes as well; but no peer may part this node from its owner.
+bool disconnect_node(node::core& node, etf::view name) {
+  if (!name.is_atom()) node::raise_error("badarg");
+  etf::atom const peer(*name.atom_text());
+  if (node.is_owner(peer) || !node.connected(peer.text())) return false;
+  node.disconnect(peer.text(), "disconnect");
+  return true;
+}
+
 } // namespace
 
 node::task<bool> ping_node(node::self me, etf::atom peer) {
@@ -199,6 +209,7 @@ void install_functions(node::core& node, about const& program) {
   f.add("erlang", "node", [&n] { return n.name(); });
   f.add("erlang", "nodes", [&n] { return atoms(n.peers(true, false)); });
   f.add("erlang", "nodes", [&n](etf::view kinds) { return nodes_of(n, kinds); });
+  f.add("erlang", "disconnect_node", [&n](etf::view name) { return disconnect_node(n, name); });
   f.add("erlang", "registered", [&n] { return atoms(n.registered()); });
   f.add("erlang", "whereis", [&n](etf::view name) {
     if (!name.is_atom()) node::raise_error("badarg");

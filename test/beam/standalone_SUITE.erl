@@ -3,7 +3,8 @@
 -include_lib("stdlib/include/assert.hrl").
 -compile([export_all, nowarn_export_all]).
 
-all() -> [needs_the_option, names, groups, scopes, via_without_a_scope, log_lines_stay_lines, fenced_names, singleton, cluster_of_one, store_crashes].
+all() -> [needs_the_option, names, groups, scopes, via_without_a_scope, log_lines_stay_lines, fenced_names, singleton, cluster_of_one,
+          rpc_has_the_callers_group_leader, store_crashes].
 
 init_per_testcase(needs_the_option, Config) -> Config;
 init_per_testcase(_, Config) ->
@@ -133,6 +134,9 @@ cluster_of_one(_) ->
     {ok, Ref} = remora_membership:subscribe(),
     ok = remora_membership:event(deploy, <<"now">>),
     ?assertEqual({event, <<"nonode@nohost">>, <<"deploy">>, <<"now">>}, next(Ref)).
+
+rpc_has_the_callers_group_leader(_) ->
+    ?assertMatch([{Leader, [Leader]}], companion_fault_SUITE:leaders_seen(node(), 1)).
 
 store_crashes(_) ->
     [Pid, Other] = shimnode:spawn_idle(2),

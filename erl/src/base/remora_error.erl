@@ -90,6 +90,9 @@ text({companion, {timeout, Ms}}) ->
 text({companion, {cookie_mismatch, Node}}) ->
     ["The node ", text_of(Node), " refused the handshake, most likely because its cookie differs. Give both the same one, "
      "with -setcookie, erlang:set_cookie/2 or ~/.erlang.cookie."];
+text({companion, {hung, Node}}) ->
+    ["The companion ", text_of(Node), " hangs: its port accepts connections, but it does not answer. Resume or restart its "
+     "process."];
 text({companion, {tls, Node, Text}}) ->
     ["The TLS connection between this VM and ", text_of(Node), " failed: ", Text, ". The two connect like any other nodes: "
      "the certificate must be valid, name this host, and serve both as client and as server."];
@@ -114,7 +117,7 @@ text({companion, {lost, Node, Reason}}) ->
 %% ---- calls ------------------------------------------------------------------------------------------------------------
 
 text(not_running) ->
-    "Remora is not started, or the call needs the companion (RPC, status, connecting) and the companion is restarting. "
+    "Remora is not started, or the call needs the companion (status, connecting) and the companion is restarting. "
     "remora_events reports when it is up.";
 text(timeout) ->
     "The companion, or the node behind it, did not answer in time. For a write, it can also mean that a restarting "

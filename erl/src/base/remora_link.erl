@@ -2,7 +2,7 @@
 %%% @private
 -module(remora_link).
 
--export([connect/1, disconnect/1, why_not/1, finds/1, listen_address/0, known_in/1]).
+-export([connect/1, disconnect/1, why_not/1, hangs/2, finds/1, listen_address/0, known_in/1]).
 
 -define(RESOLVE_MS, 1_000).
 -define(ASK_MS, 2_000). % each question to epmd or the port
@@ -24,26 +24,45 @@ connect(Node) ->
 %% @doc OTP says only that it did not connect. A node that listens and yet does not become a peer closed the handshake.
 -spec why_not(node()) -> host_unknown | no_epmd | not_registered | unreachable | handshake_closed | bad_name.
 why_not(Node) ->
+    case open_socket(Node) of
+        {ok, Socket} -> gen_tcp:close(Socket), handshake_closed;
+        {error, Why} -> Why
+    end.
+
+%% @doc The kernel accepts connections for a process that hangs, but only one that runs closes them at
+%% their end. Unlike a dial, this does not make the processes that address the node wait.
+-spec hangs(node(), timeout()) -> boolean().
+hangs(Node, Timeout) ->
+    case open_socket(Node) of
+        {ok, Socket} ->
+            _ = gen_tcp:shutdown(Socket, write),
+            Received = gen_tcp:recv(Socket, 0, Timeout),
+            ok = gen_tcp:close(Socket),
+            Received =:= {error, timeout};
+        {error, _} -> false
+    end.
+
+open_socket(Node) ->
     case string:split(atom_to_list(Node), "@") of
         [Name, Host] ->
             case address(Host) of
-                {ok, Address} -> why_not(Name, Host, Address);
-                error -> host_unknown
+                {ok, Address} -> open_socket(Name, Host, Address);
+                error -> {error, host_unknown}
             end;
-        _ -> bad_name
+        _ -> {error, bad_name}
     end.
 
-why_not(Name, Host, Address) ->
+open_socket(Name, Host, Address) ->
     case (net_kernel:epmd_module()):port_please(Name, Address, ?ASK_MS) of
         {port, Port, _} ->
-            case gen_tcp:connect(Address, Port, [], ?ASK_MS) of
-                {ok, Socket} -> gen_tcp:close(Socket), handshake_closed;
-                {error, _} -> unreachable
+            case gen_tcp:connect(Address, Port, [{active, false}], ?ASK_MS) of
+                {ok, _} = Opened -> Opened;
+                {error, _} -> {error, unreachable}
             end;
         _ -> % erl_epmd says noport for both
             case remora_lookup:epmd_names(unicode:characters_to_binary(Host), ?ASK_MS) of
-                {ok, _} -> not_registered;
-                {error, _} -> no_epmd
+                {ok, _} -> {error, not_registered};
+                {error, _} -> {error, no_epmd}
             end
     end.
 

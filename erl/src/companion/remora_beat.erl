@@ -5,6 +5,8 @@
 %%% these beats, and hands over what it leads, and what processes of this VM hold, when they stay away for the name_lease
 %%% of the election, and for 2 s at least. The time to wait is the companion's; here is only the half second.
 %%%
+%%% The companion answers each beat, ahead of other requests. remora_silence judges the time without an answer.
+%%%
 %%% This process has a high priority: a VM that is merely busy is not hanging.
 %%%
 %%% It also tells the companion whose a challenge is (remora_handshakes), and under TLS whether this VM would admit a peer
@@ -13,27 +15,27 @@
 -module(remora_beat).
 -behaviour(gen_server).
 
--export([start_link/0, greet/1, has_just_resumed/0]).
+-export([start_link/1, greet/1, has_just_resumed/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(BEAT_MS, 500).
--define(FULL_RETRY_MS, 5).
 -define(LONG_GAP_MS, 3_000). % As in cnode/scope/hangs.hpp.
 -define(RECENT_MS, 60_000).
 -define(HANG_MS, 2_000).      % No node declares a VM dead sooner.
 -define(JUST_NOW_MS, 3_000).  % A VM that resumes notices its closed connections within this time.
 
 -record(state, {
+    kind :: remora_hang:kind(),
     companion = none :: node() | none,
     told = false :: boolean(), % who we are
-    pause = ?BEAT_MS :: pos_integer(),
+    silence = remora_silence:new() :: remora_silence:silence(),
     %% When the timer last fired, and when it last did so after a hang, on remora_lease_clock.
     fired_at :: integer(),
     resumed_at = none :: integer() | none
 }).
 
--spec start_link() -> gen_server:start_ret().
-start_link() -> gen_server:start_link({local, ?MODULE}, ?MODULE, [], []).
+-spec start_link(remora_hang:kind()) -> gen_server:start_ret().
+start_link(Kind) -> gen_server:start_link({local, ?MODULE}, ?MODULE, Kind, []).
 
 %% @doc A companion answers. It is told before anything is asked of it: it dials nobody until somebody here can say whose a
 %% challenge is, and names that are told again need the nodes that it dials.
@@ -44,11 +46,12 @@ greet(Companion) -> gen_server:call(?MODULE, {greet, Companion}, infinity).
 -spec has_just_resumed() -> boolean().
 has_just_resumed() -> gen_server:call(?MODULE, has_just_resumed, infinity).
 
--spec init([]) -> {ok, #state{}}.
-init([]) ->
+-spec init(remora_hang:kind()) -> {ok, #state{}}.
+init(Kind) ->
     _ = process_flag(priority, high),
     _ = remora_time:send_on_grid(?BEAT_MS, beat),
-    {ok, #state{fired_at = remora_lease_clock:now(millisecond)}}.
+    ok = remora_state:set_health(answering),
+    {ok, #state{kind = Kind, fired_at = remora_lease_clock:now(millisecond)}}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}}.
 handle_call({greet, Companion}, _From, State) -> {reply, ok, say(State#state{companion = Companion, told = false})};
@@ -77,12 +80,13 @@ handle_info({remora_app, {certificates, Question, Role, Node, Address, Chain}}, 
 handle_info({verdict, _Question, _Verdict} = Answer, State) ->
     _ = tell(Answer, State),
     {noreply, State};
-handle_info(beat, State) ->
-    Next = say(note_hang(State)),
-    _ = remora_time:send_on_grid(Next#state.pause, beat),
-    {noreply, Next};
+handle_info(beat, #state{fired_at = Before} = State) ->
+    #state{fired_at = Now} = Next = say(note_hang(State)),
+    _ = remora_time:send_on_grid(?BEAT_MS, beat),
+    {noreply, count_silence(Now - Before, Next)};
+handle_info({answered, _Answer}, State) -> {noreply, heard(State)};
 %% It has forgotten us, and the next connection may be one that nobody greets it on: global makes some, too.
-handle_info({nodedown, Companion}, #state{companion = Companion} = State) -> {noreply, State#state{told = false, pause = ?BEAT_MS}};
+handle_info({nodedown, Companion}, #state{companion = Companion} = State) -> {noreply, State#state{told = false}};
 handle_info(_Other, State) -> {noreply, State}.
 
 note_hang(#state{fired_at = Before} = State) ->
@@ -91,20 +95,31 @@ note_hang(#state{fired_at = Before} = State) ->
         Now -> State#state{fired_at = Now}
     end.
 
-%% Nobody waits for the answers.
+heard(State) ->
+    ok = remora_state:set_health(answering),
+    State#state{silence = remora_silence:new()}.
+
+count_silence(_Elapsed, #state{companion = none} = State) -> State;
+count_silence(Elapsed, #state{kind = Kind, companion = Companion, told = IsConnected} = State) ->
+    {Change, Silence} = remora_silence:beat(Elapsed, ?BEAT_MS, State#state.silence),
+    _ = case Change of
+            none -> ok;
+            silent -> remora_state:set_health(silent);
+            hung -> spawn_link(remora_hang, resolve, [Kind, Companion, IsConnected])
+        end,
+    State#state{silence = Silence}.
+
 say(#state{companion = none} = State) -> State;
 say(#state{told = true} = State) ->
     _ = note_beat(),
-    case tell(beat, State) of
-        full -> State#state{pause = ?FULL_RETRY_MS};
-        _ -> State#state{pause = ?BEAT_MS}
-    end;
+    _ = tell(beat, State),
+    State;
 say(State) ->
     case tell({here, [challenges, certificates]}, State) of
         ok ->
             true = monitor_node(State#state.companion, true),
             _ = note_beat() andalso tell(resumed, State),
-            say(State#state{told = true});
+            say(State#state{told = true, silence = remora_silence:new()}); % It has finished a handshake.
         _ -> State
     end.
 
@@ -121,4 +136,5 @@ note_beat() ->
     ok = remora_state:set_beats({Now, RecentUntil}),
     Now < RecentUntil.
 
-tell(What, #state{companion = Companion}) -> remora_door:try_tell(Companion, remora_door:app(What)).
+tell(What, #state{companion = Companion}) ->
+    remora_line:send_anyway(Companion, {self(), answered}, remora_door:app(What)).

@@ -19,7 +19,7 @@
 -module(remora_port).
 -behaviour(gen_server).
 
--export([start_link/1, os_pid/0, replace/1, follow_name/0, invite/0, refusal/0]).
+-export([start_link/1, os_pid/0, replace/1, replace_hung/0, follow_name/0, invite/0, refusal/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 -define(WAITING_MAX, 100).  % messages in our mailbox, of up to 64 KB
@@ -60,6 +60,10 @@ os_pid() ->
 %% @doc It runs, and cannot be reached any more.
 -spec replace(Why :: term()) -> ok.
 replace(Why) -> gen_server:cast(?MODULE, {replace, Why}).
+
+%% @doc Kills the program without waiting for it to leave, because `global' is blocked meanwhile.
+-spec replace_hung() -> ok.
+replace_hung() -> gen_server:cast(?MODULE, replace_hung).
 
 %% @doc If this VM has been renamed, the program is replaced, and the supervisor restarts the caller with it.
 -spec follow_name() -> same | renamed.
@@ -242,6 +246,10 @@ handle_cast({replace, Why}, #state{node = Node} = State) ->
     remora_log:own(error, "the companion ~ts runs, and cannot be reached any more: it is replaced. ~ts",
                    [Node, remora_error:format(Why)]),
     {stop, {shutdown, {companion, unreachable}}, State};
+handle_cast(replace_hung, #state{node = Node, process = Process} = State) ->
+    remora_presence:down(hung),
+    _ = remora_program:kill(Process) orelse remora_hang:isolate(Node),
+    {stop, {shutdown, {companion, hung}}, State#state{exited = true}};
 handle_cast(_Other, State) -> {noreply, State}.
 
 -spec handle_info(term(), #state{}) -> {noreply, #state{}} | {stop, term(), #state{}}.

@@ -2,7 +2,7 @@
 %%% @private
 -module(remora_program).
 
--export([cookie_line/1, start_error/2, describe_exit/1, stop/3]).
+-export([cookie_line/1, start_error/2, describe_exit/1, stop/3, kill/1]).
 -export_type([start_error/0]).
 
 -type start_error() :: {usage | name_taken | no_epmd | address_in_use | bad_address, LastLine :: binary()}
@@ -44,7 +44,12 @@ stop(Port, Process, Who) ->
         false ->
             remora_log:own(error, "~ts (process ~b) did not stop within ~b ms, so it is killed",
                            [Who, remora_process:number(Process), ?LEAVE_MS]),
-            ok = remora_process:kill(Process),
-            _ = remora_process:await_gone(Process, remora_time:deadline(?KILLED_MS)),
+            _ = kill(Process),
             ok
     end.
+
+%% @doc Returns whether the process is gone. One that waits for a disk, or is in a frozen cgroup, can outlast the signal.
+-spec kill(remora_process:process()) -> boolean().
+kill(Process) ->
+    ok = remora_process:kill(Process),
+    remora_process:await_gone(Process, remora_time:deadline(?KILLED_MS)).

@@ -12,7 +12,7 @@
 %%% A program of our own that ends takes this process along (rest_for_one): it begins anew beside a new one. One that was
 %%% there and cannot be reached is asked again and again, with longer pauses; a program of our own that stays out of reach
 %%% for its start_timeout is replaced. While this VM is no node (remora_cluster:stop_node/0) there is nobody to ask;
-%%% if it comes back under another name, the program is replaced.
+%%% if it comes back under another name, the program is replaced. A sidecar that hangs is not dialled until it resumes.
 %%% @private
 -module(remora_server).
 -behaviour(gen_server).
@@ -27,6 +27,7 @@
 -define(KNOWN_PAUSE_MS, 5).          % global announces no join, so it is polled, with this pause for each missing node.
 -define(COMES_PAUSE_MS, 10).
 -define(REFUSAL_MS, 1_000).          % for the companion to log why a handshake failed
+-define(HANGS_MS, 2_000).            % A node that runs closes an empty connection within this time.
 -define(PAUSE_MS, 100).              % before the first reconnection; doubles
 -define(PAUSE_MAX_MS, 5_000).
 
@@ -142,7 +143,12 @@ node_of(#{companion := Node}) -> Node.
 reach(nonode@nohost, _Deadline, _Timeout) -> remora_line:start_link(nonode@nohost);
 reach(Node, Deadline, Timeout) ->
     case remora_link:finds(Node) orelse remora_port:invite() =:= error of
-        true -> dial(Node, Deadline, Timeout);
+        true ->
+            %% While a dial is pending, calls of `global' that still list the node would wait for it.
+            case remora_state:health() =:= hung andalso remora_link:hangs(Node, remora_time:left(Deadline) div 2) of
+                true -> {error, {companion, {hung, Node}}};
+                false -> dial(Node, Deadline, Timeout)
+            end;
         false ->
             case comes(Node, Deadline) of
                 true -> remora_line:start_link(Node);
@@ -177,9 +183,13 @@ comes(Node, Deadline) ->
     end.
 
 why_unreachable(Node) ->
-    case remora_vm_tls:is_used() of
-        true -> why_refused_under_tls(Node, remora_time:deadline(?REFUSAL_MS));
-        false -> why_unreachable(Node, {cookie_mismatch, Node})
+    Why = case remora_vm_tls:is_used() of
+              true -> why_refused_under_tls(Node, remora_time:deadline(?REFUSAL_MS));
+              false -> why_unreachable(Node, {cookie_mismatch, Node})
+          end,
+    case remora_link:hangs(Node, ?HANGS_MS) of
+        true -> {hung, Node};
+        false -> Why
     end.
 
 why_unreachable(Node, IfItListens) ->

@@ -9,7 +9,7 @@
 %%%   remora_local_sup   what needs no companion: remora_store, which writes the tables; remora_subscribers;
 %%%                      remora_broadcast_server; and remora_runner, which runs what processes of other VMs call here together
 %%%   remora_port        the program; none when it is managed elsewhere, and remora_standalone on a VM without a name
-%%%   remora_beat        says to the companion who this VM is, and that it does not hang
+%%%   remora_beat        says to the companion who this VM is, and that it does not hang; notices when the companion does
 %%%   remora_server      the connection
 %%%   remora_discovery   finding and connecting other nodes (remora_discovery_front)
 %%%   remora_fences      stands for names of native scopes that are won by an election
@@ -39,29 +39,39 @@
                      | {companion, {not_started, term()}}
                      | {companion, {timeout, Ms :: pos_integer()}}
                      | {companion, {tls, node(), binary()}}
-                     | {companion, {cookie_mismatch | unreachable | no_door | not_owner | too_old, node()}}
+                     | {companion, {cookie_mismatch | hung | unreachable | no_door | not_owner | too_old, node()}}
                      | {companion, {protocol, Found :: term(), Wanted :: pos_integer()}}
                      | {companion, {lost, node(), term()}}
                      | {already_started, pid()}.
 
+-define(SUBSCRIBE, {?MODULE, subscribe}).
 -define(STOP_MS, 20_000).
 -define(RELEASE_MS, 2_000).
 
 %% @doc Returns when the companion answers and reads are answered. The error is for {@link remora_error:format/1}; it
 %% is no exit, also for a caller that does not trap exits.
 -spec start_link(remora_options:given()) -> {ok, pid()} | {error, start_error()}.
-start_link(Given) ->
+%% remora_ffi passes a function that subscribes the listeners of a Gleam builder.
+start_link(#{?SUBSCRIBE := Subscribe} = Given) -> start_link(maps:remove(?SUBSCRIBE, Given), Subscribe);
+start_link(Given) -> start_link(Given, fun() -> ok end).
+
+start_link(Given, Subscribe) ->
     case remora_options:check(Given) of
-        {ok, Options} -> start_checked(Given, Options);
+        {ok, Options} -> start_checked(Given, Options, Subscribe);
         {error, _} = Error -> Error
     end.
 
 %% The children are added one by one: a supervisor whose start fails would end its caller.
-start_checked(Given, Options) ->
+start_checked(Given, Options, Subscribe) ->
     IsRestart = remora_table_heir:has_tables(),
     case supervisor:start_link({local, ?MODULE}, ?MODULE, {remora_options:seal(Given), Options}) of
         {ok, Sup} ->
-            Started = start_children(Sup, children(Given, Options)),
+            %% Subscriptions need the first child, and events come from the later ones.
+            [Local | Others] = children(Given, Options),
+            Started = case start_children(Sup, [Local]) of
+                          {ok, Sup} -> ok = Subscribe(), start_children(Sup, Others);
+                          {error, _} = Failed -> Failed
+                      end,
             _ = Started =:= {ok, Sup} orelse IsRestart orelse remora_table_heir:finish(),
             Started;
         {error, {already_started, _}} = Error -> Error
@@ -145,9 +155,13 @@ children(Given, #{restart_intensity := Intensity} = Options) ->
                     #{binary := {standalone, _}} -> remora_standalone;
                     #{} -> remora_port
                 end,
+    Kind = case Options of
+               #{binary := {managed_elsewhere, _}} -> sidecar;
+               #{} -> program
+           end,
     [#{id => remora_local_sup, start => {remora_local_sup, start_link, [Intensity]}, type => supervisor},
      (remora_rename:child_spec(Companion, Companion, Given, Options))#{shutdown => 10_000},
-     #{id => remora_beat, start => {remora_beat, start_link, []}},
+     #{id => remora_beat, start => {remora_beat, start_link, [Kind]}},
      remora_rename:child_spec(remora_server, remora_server, Given, Options),
      remora_rename:child_spec(remora_discovery, remora_discovery_front, Given, Options),
      #{id => remora_fences, start => {remora_fences, start_link, []}},

@@ -1,0 +1,37 @@
+%%% @doc Decides from unanswered beats when a companion counts as silent, and when as hung.
+%%%
+%%% Time counts only while this VM's own timer is punctual. A VM that is paused or starved cannot
+%%% tell whether the companion has had a chance to answer.
+%%% @private
+-module(remora_silence).
+
+-export([new/0, beat/3, limit/0]).
+-export_type([silence/0]).
+
+-define(SILENT_MS, 1_000).
+%% This is well above a stall of 3 s, and leaves `global' time to recover within 15 s.
+-define(HUNG_MS, 8_000).
+
+-opaque silence() :: answered | {unanswered, Ms :: non_neg_integer()}.
+
+%% @doc The state after any answer.
+-spec new() -> silence().
+new() -> answered.
+
+-spec limit() -> Ms :: pos_integer().
+limit() -> ?HUNG_MS.
+
+%% @doc A beat is due, Elapsed ms after the last one. Each change is reported once in a silence.
+-spec beat(Elapsed :: integer(), Period :: pos_integer(), silence()) ->
+    {none | silent | hung, silence()}.
+beat(_Elapsed, _Period, answered) ->
+    {none, {unanswered, 0}};
+beat(Elapsed, Period, Silence) when Elapsed > Period * 3 div 2 ->
+    {none, Silence};
+beat(_Elapsed, Period, {unanswered, Before}) ->
+    Now = Before + Period,
+    {change(Before, Now), {unanswered, Now}}.
+
+change(Before, Now) when Before < ?HUNG_MS, Now >= ?HUNG_MS -> hung;
+change(Before, Now) when Before < ?SILENT_MS, Now >= ?SILENT_MS -> silent;
+change(_Before, _Now) -> none.
