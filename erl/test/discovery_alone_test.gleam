@@ -5,8 +5,10 @@ import gleam/erlang/process.{type Subject}
 import gleam/list
 import gleam/option.{None, Some}
 import gleam/otp/actor
+import gleam/otp/static_supervisor as supervisor
 import gleam/string
 import remora
+import remora/binary
 import remora/cluster
 import remora/discovery
 import remora/dns
@@ -52,6 +54,53 @@ pub fn a_node_is_found_test() {
   let assert [
     remora.NodeStatus("other@127.0.0.1", remora.Connected, remora.Connected),
   ] = status.nodes
+}
+
+// The second round is an hour away, so each `Refreshed` is that of a start.
+pub fn listeners_hear_the_first_round_of_each_start_test() {
+  let events = process.new_subject()
+  let rounds = process.new_subject()
+  let child =
+    remora.custom(strategy.new(fn() { Ok([]) }))
+    |> remora.with_poll_interval(3_600_000)
+    |> remora.with_listener(events)
+    |> remora.with_discovery_listener(rounds)
+    |> remora.supervised
+  let assert Ok(running) =
+    supervisor.new(supervisor.OneForOne)
+    |> supervisor.add(child)
+    |> supervisor.start
+  let hear_a_start = fn(end: fn() -> Nil) {
+    let assert Ok(remora.CompanionUp) = process.receive(events, within: 10_000)
+    until(events, fn(event) { event == remora.Refreshed(Ok([])) })
+    let assert Ok(remora.Refreshed(Ok([]))) =
+      process.receive(rounds, within: 10_000)
+    end()
+    until(events, fn(event) { event == remora.Stopped })
+    let assert Ok(remora.Stopped) = process.receive(rounds, within: 10_000)
+  }
+  let _ =
+    hear_a_start(fn() {
+      let assert Error(remora.AlreadyStarted(pid)) =
+        remora.start_link(remora.new())
+      process.kill(pid)
+    })
+  let _ =
+    hear_a_start(fn() {
+      process.unlink(running.pid)
+      process.send_exit(running.pid)
+    })
+  remora.shutdown(within: 10_000)
+}
+
+pub fn a_start_that_fails_tells_nothing_test() {
+  let events = process.new_subject()
+  let assert Error(_) =
+    remora.new()
+    |> remora.with_binary(binary.at("/no/such/program"))
+    |> remora.with_listener(events)
+    |> remora.start
+  let assert Error(Nil) = process.receive(events, within: 100)
 }
 
 pub fn a_lost_node_comes_back_test() {

@@ -22,7 +22,9 @@
 start_link(Options, Name, Listeners) ->
     Given = maps:from_list([option(Option) || Option <- lists:reverse(Options)]),
     case atom_budget(Given) of
-        {ok, Ready} -> started(remora_sup:start_link(Ready), maps:get(binary, Given, search), Name, Listeners);
+        {ok, Ready} ->
+            Subscribe = fun() -> lists:foreach(fun listen_from_start/1, [Listener || {some, Listener} <- Listeners]) end,
+            started(remora_sup:start_link(Ready#{{remora_sup, subscribe} => Subscribe}), maps:get(binary, Given, search), Name);
         {error, _} = Error -> Error
     end.
 
@@ -47,18 +49,21 @@ scopes(Given) ->
         [Wrong | _] -> {error, {scope_not_allowed, Wrong}}
     end.
 
-started({ok, Pid}, _, Name, Listeners) ->
+%% Each start subscribes the builder's listeners, so they must not outlive this one. A start that fails before the
+%% companion is up has no `Stopped'.
+listen_from_start({Owner, Forward}) ->
+    listen_to_events(Owner, Forward, fun() -> get(companion) =:= undefined orelse Forward(stopped) end, remora_info).
+
+started({ok, Pid}, _, Name) ->
     persistent_term:put(?NAME, Name),
-    %% Each start subscribes the builder's listeners, so they must not outlive this one.
-    _ = [listen_to_events(Owner, Forward, remora_info) || {some, {Owner, Forward}} <- Listeners],
     {ok, Pid};
-started({error, {binary, _} = Reason}, Binary, _, _) ->
+started({error, {binary, _} = Reason}, Binary, _) ->
     Path = case remora_binary:locate(Binary) of
                {ok, Found} -> text(Found);
                {error, _} -> <<>>
            end,
     {error, {binary_failed, binary_error(Path, Reason)}};
-started({error, Reason}, _, _, _) -> {error, start_error(Reason)}.
+started({error, Reason}, _, _) -> {error, start_error(Reason)}.
 
 start_error(not_distributed) -> not_distributed;
 start_error({already_started, Pid}) -> {already_started, Pid};
@@ -125,9 +130,9 @@ status() ->
 
 %% First what is now, then what comes; a node that comes in between is told once.
 -spec subscribe_events(remora_relay:owner(), forward()) -> {ok, pid()} | {error, not_running}.
-subscribe_events(Owner, Forward) -> listen_to_events(Owner, Forward, remora_subscriptions).
+subscribe_events(Owner, Forward) -> listen_to_events(Owner, Forward, fun() -> Forward(stopped) end, remora_subscriptions).
 
-listen_to_events(Owner, Forward, Lifetime) ->
+listen_to_events(Owner, Forward, Ended, Lifetime) ->
     Subscribe = fun() ->
                     case remora_events:subscribe() of
                         {ok, Ref} -> tell_now(Forward), {ok, Ref};
@@ -137,7 +142,7 @@ listen_to_events(Owner, Forward, Lifetime) ->
     Handle = fun(companion_up) -> tell_now(Forward); % who subscribed while it was away hears of the nodes only now
                 (Event) -> tell_all(Forward, event(Event))
              end,
-    listener(remora_relay:listen(Owner, Subscribe, Handle, fun() -> Forward(stopped) end, Lifetime)).
+    listener(remora_relay:listen(Owner, Subscribe, Handle, Ended, Lifetime)).
 
 tell_now(Forward) ->
     case remora_cluster_ffi:nodes() of
