@@ -11,6 +11,7 @@
 cases() ->
     [rpc_has_the_callers_group_leader, rpc_goes_on_without_a_companion,
      rpc_avoids_a_companion_without_the_connection, rpc_runs_at_most_once,
+     waiting_rpc_leaves_a_silent_companion,
      silence_counts_only_punctual_beats, stalls_replace_nothing, hung_companion_is_replaced,
      hung_sidecar_is_isolated_until_it_resumes, peer_cannot_disconnect_the_owner,
      connection_outlasts_a_lost_route].
@@ -107,6 +108,24 @@ rpc_runs_at_most_once(Config) ->
     Runs = rcall(Other, shimnode, heard, [Ledger]),
     ?assertEqual([], Runs -- lists:usort(Runs)).
 
+%% One call waits for the caller's write to reach the companion, and one for room in the connection.
+waiting_rpc_leaves_a_silent_companion(Config) ->
+    [Vm, #{node := There}, _] = cluster(Config, #{}),
+    Call = fun() -> remora_rpc:call(There, erlang, node, [], ?WAIT) end,
+    Write = fun() -> ok = remora_groups:join(waiting, self()) end,
+    Fill = fun Fill() ->
+                   Large = binary:copy(<<0>>, 1_000_000),
+                   remora_door:try_tell(Large) =:= ok andalso Fill()
+           end,
+    [begin
+         Companion = #{os_pid => shim_ct:os_pid(Vm)},
+         await_health(Vm, answering),
+         remora_ct:freeze(Companion),
+         ?assertEqual({ok, There}, run(Vm, fun() -> Block(), Call() end)),
+         remora_ct:thaw(Companion),
+         shim_ct:await_up(Vm)
+     end || Block <- [Write, Fill]].
+
 assert_rpc_works(Vm, Targets) ->
     [?assertMatch([{Leader, [Leader]}], rcall(Vm, ?MODULE, leaders_seen, [Node, 1]))
      || #{node := Node} <- Targets].
@@ -115,11 +134,11 @@ assert_rpc_works(Vm, Targets) ->
 
 silence_counts_only_punctual_beats(_Config) ->
     Punctual = fun(Count) -> lists:duplicate(Count, ?BEAT_MS) end,
-    ?assertEqual([{3, silent}, {17, hung}], changes(Punctual(100))),
+    ?assertEqual([{3, silent}, {13, hung}], changes(Punctual(100))),
     ?assertEqual([{3, silent}], changes(Punctual(7))),
     ?assertEqual([], changes([?BEAT_MS, 3_600_000, ?BEAT_MS])),
     ?assertEqual([], changes(lists:duplicate(100, 2 * ?BEAT_MS))),
-    ?assertEqual([{3, silent}, {18, hung}], changes(Punctual(10) ++ [60_000] ++ Punctual(10))).
+    ?assertEqual([{3, silent}, {14, hung}], changes(Punctual(10) ++ [60_000] ++ Punctual(10))).
 
 %% Returns the changes that unanswered beats with these gaps cause, and the number of each beat.
 changes(Gaps) ->

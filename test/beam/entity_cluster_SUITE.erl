@@ -139,13 +139,12 @@ failures(Config) ->
 
     {Unavailable, InMinority, _} = entity_on(A, A, Vms),
     await_voters(A),
-    Companions = [#{os_pid => shim_ct:os_pid(Vm)} || Vm <- [B, C]],
-    [remora_ct:freeze(Companion) || Companion <- Companions],
+    lists:foreach(fun shim_ct:freeze_unnoticed/1, [B, C]),
     try
         await_exit(A, InMinority),
         Reason = await_problem(A, "there is no leader"),
         ?assertEqual({error, {not_delivered, {no_owner, Reason}}}, rcall(A, remora_entity, call, [things, Unavailable, who, 1_000]))
-    after [remora_ct:thaw(Companion) || Companion <- Companions]
+    after lists:foreach(fun shim_ct:thaw_unnoticed/1, [B, C])
     end,
 
     {Killed, _, Last} = entity_on(A, C, Vms),

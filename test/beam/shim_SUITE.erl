@@ -733,10 +733,9 @@ stop(_) -> ok.
 frozen(Config) ->
     Vm = vm(Config),
     shim_ct:with(Vm, #{call_timeout => 300}, fun() ->
-        Companion = #{os_pid => shim_ct:os_pid(Vm)},
         [Pid] = rcall(Vm, shimnode, spawn_idle, [1]),
         ok = rcall(Vm, remora_registry, register, [frozen, Pid]),
-        remora_ct:freeze(Companion),
+        shim_ct:freeze_unnoticed(Vm),
         try
             [begin
                  {Ms, Result} = remora_ct:elapsed([Vm], fun() -> rcall(Vm, M, F, A) end),
@@ -752,7 +751,7 @@ frozen(Config) ->
             ?assertEqual({ok, 1}, rcall(Vm, remora_groups, broadcast, [g, hello])),
             ?assertEqual([{error, timeout}, {error, timeout}],
                          rcall(Vm, remora_rpc, multicall, [[node(Pid), node(Pid)], erlang, node, [], 200]))
-        after remora_ct:thaw(Companion)
+        after shim_ct:thaw_unnoticed(Vm)
         end,
         wait_until(fun() -> {ok, node(Pid)} =:= rcall(Vm, remora_rpc, call, [node(Pid), erlang, node, []]) end, 5_000)
     end).
@@ -761,9 +760,8 @@ frozen(Config) ->
 frozen_and_full(Config) ->
     Vm = vm(Config),
     shim_ct:with(Vm, #{call_timeout => 500}, fun() ->
-        Companion = #{os_pid => shim_ct:os_pid(Vm)},
         {Listener, ok} = rcall(Vm, shimnode, hear, [fun() -> ok end]),
-        remora_ct:freeze(Companion),
+        shim_ct:freeze_unnoticed(Vm),
         try
             Results = run(Vm, fun() ->
                 Large = binary:copy(<<"x">>, 1_000_000),
@@ -773,7 +771,7 @@ frozen_and_full(Config) ->
                     ++ [remora_rpc:cast(node(), erlang, node, []), remora_registry:register(full, Listener)]
             end),
             ?assertEqual([{error, timeout}], lists:usort(Results))
-        after remora_ct:thaw(Companion)
+        after shim_ct:thaw_unnoticed(Vm)
         end,
         wait_until(fun() -> {ok, node(Listener)} =:= rcall(Vm, remora_rpc, call, [node(Listener), erlang, node, []]) end, 10_000)
     end).

@@ -6,6 +6,7 @@
          heard/3, error_text/1]).
 -include_lib("stdlib/include/assert.hrl").
 -export([doc_example/2, beside_a_stand/4, odd_answers/3, reconnect/2, apart/1, is_visible/1, await_global/1, lock_global/1]).
+-export([freeze_unnoticed/1, thaw_unnoticed/1]).
 -import(remora_ct, [rcall/4, wait_until/2]).
 
 %% Options of a peer that has the package: its modules, and those of a suite.
@@ -70,6 +71,16 @@ kill_companion(Peer) ->
     Program = #{os_pid => os_pid(Peer)},
     [] = os:cmd("kill -9 " ++ integer_to_list(maps:get(os_pid, Program))),
     Program.
+
+%% The VM neither replaces this frozen companion nor sends RPC past it, however long a test takes.
+freeze_unnoticed(Peer) ->
+    ok = rcall(Peer, sys, suspend, [remora_beat]),
+    ok = rcall(Peer, remora_state, set_health, [answering]),
+    remora_ct:freeze(#{os_pid => os_pid(Peer)}).
+
+thaw_unnoticed(Peer) ->
+    ok = remora_ct:thaw(#{os_pid => os_pid(Peer)}),
+    rcall(Peer, sys, resume, [remora_beat]).
 
 gone(Program) -> wait_until(fun() -> not remora_ct:alive(Program) end, 5_000).
 

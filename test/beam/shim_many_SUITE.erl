@@ -163,9 +163,7 @@ runner_over_there(Config) ->
         late_answers(Config),
         %% What is printed goes where the ordinary way takes it, and whoever sends nonsense gets no further.
         Leaders = run(Vm, fun() -> at_once(64, fun(_) -> remora_rpc:call(maps:get(node, There), erlang, group_leader, []) end) end),
-        Companion = rcall(Vm, remora_state, companion, []),
-        ?assertMatch([{ok, _}], lists:usort(Leaders)),
-        ?assertEqual([Companion], lists:usort([node(L) || {ok, L} <- Leaders])),
+        ?assertEqual([{ok, rcall(Vm, erlang, group_leader, [])}], lists:usort(Leaders)),
         Runner = rcall(There, erlang, whereis, [remora_runner]),
         run(Vm, fun() ->
             [Runner ! M || M <- [x, {'$gen_call', {self(), x}, {calls, self(), [x | y]}}, {'$gen_call', {self(), x}, {calls, self(), [x, {1, 2, 3, 4}]}},

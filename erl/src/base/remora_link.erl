@@ -2,7 +2,7 @@
 %%% @private
 -module(remora_link).
 
--export([connect/1, disconnect/1, why_not/1, hangs/2, finds/1, listen_address/0, known_in/1]).
+-export([connect/1, disconnect/1, why_not/1, hangs/1, hangs/2, finds/1, listen_address/0, known_in/1]).
 
 -define(RESOLVE_MS, 1_000).
 -define(ASK_MS, 2_000). % each question to epmd or the port
@@ -28,6 +28,9 @@ why_not(Node) ->
         {ok, Socket} -> gen_tcp:close(Socket), handshake_closed;
         {error, Why} -> Why
     end.
+
+-spec hangs(node()) -> boolean().
+hangs(Node) -> hangs(Node, ?ASK_MS).
 
 %% @doc The kernel accepts connections for a process that hangs, but only one that runs closes them at
 %% their end. Unlike a dial, this does not make the processes that address the node wait.

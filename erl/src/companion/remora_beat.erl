@@ -24,8 +24,10 @@
 -define(HANG_MS, 2_000).      % No node declares a VM dead sooner.
 -define(JUST_NOW_MS, 3_000).  % A VM that resumes notices its closed connections within this time.
 
+-type kind() :: program | sidecar.
+
 -record(state, {
-    kind :: remora_hang:kind(),
+    kind :: kind(),
     companion = none :: node() | none,
     told = false :: boolean(), % who we are
     silence = remora_silence:new() :: remora_silence:silence(),
@@ -34,7 +36,7 @@
     resumed_at = none :: integer() | none
 }).
 
--spec start_link(remora_hang:kind()) -> gen_server:start_ret().
+-spec start_link(kind()) -> gen_server:start_ret().
 start_link(Kind) -> gen_server:start_link({local, ?MODULE}, ?MODULE, Kind, []).
 
 %% @doc A companion answers. It is told before anything is asked of it: it dials nobody until somebody here can say whose a
@@ -46,7 +48,7 @@ greet(Companion) -> gen_server:call(?MODULE, {greet, Companion}, infinity).
 -spec has_just_resumed() -> boolean().
 has_just_resumed() -> gen_server:call(?MODULE, has_just_resumed, infinity).
 
--spec init(remora_hang:kind()) -> {ok, #state{}}.
+-spec init(kind()) -> {ok, #state{}}.
 init(Kind) ->
     _ = process_flag(priority, high),
     _ = remora_time:send_on_grid(?BEAT_MS, beat),
@@ -105,9 +107,31 @@ count_silence(Elapsed, #state{kind = Kind, companion = Companion, told = IsConne
     _ = case Change of
             none -> ok;
             silent -> remora_state:set_health(silent);
-            hung -> spawn_link(remora_hang, resolve, [Kind, Companion, IsConnected])
+            hung -> spawn_link(fun() -> confirm_hang(Kind, Companion, IsConnected) end)
         end,
     State#state{silence = Silence}.
+
+%% Without a connection the silence may have another cause, so the companion's port is probed.
+confirm_hang(Kind, Companion, IsConnected) ->
+    case IsConnected orelse remora_link:hangs(Companion) of
+        true ->
+            ok = remora_state:set_health(hung),
+            remove(Kind, Companion);
+        false -> ok
+    end.
+
+%% `global' waits for a visible companion on every node, and a hidden one holds up scopes and elections.
+remove(program, Companion) ->
+    log_hang(Companion, "it is killed and replaced"),
+    remora_port:replace_hung();
+remove(sidecar, Companion) ->
+    log_hang(Companion, "all nodes disconnect from it until it resumes or is restarted"),
+    remora_presence:down(hung),
+    remora_isolation:isolate(Companion).
+
+log_hang(Companion, Consequence) ->
+    remora_log:own(error, "the companion ~ts hangs: it has not answered for ~b ms, so ~ts",
+                   [Companion, remora_silence:limit(), Consequence]).
 
 say(#state{companion = none} = State) -> State;
 say(#state{told = true} = State) ->

@@ -248,7 +248,7 @@ handle_cast({replace, Why}, #state{node = Node} = State) ->
     {stop, {shutdown, {companion, unreachable}}, State};
 handle_cast(replace_hung, #state{node = Node, process = Process} = State) ->
     remora_presence:down(hung),
-    _ = remora_program:kill(Process) orelse remora_hang:isolate(Node),
+    _ = remora_program:kill(Process) orelse remora_isolation:isolate(Node),
     {stop, {shutdown, {companion, hung}}, State#state{exited = true}};
 handle_cast(_Other, State) -> {noreply, State}.
 

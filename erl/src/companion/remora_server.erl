@@ -27,7 +27,6 @@
 -define(KNOWN_PAUSE_MS, 5).          % global announces no join, so it is polled, with this pause for each missing node.
 -define(COMES_PAUSE_MS, 10).
 -define(REFUSAL_MS, 1_000).          % for the companion to log why a handshake failed
--define(HANGS_MS, 2_000).            % A node that runs closes an empty connection within this time.
 -define(PAUSE_MS, 100).              % before the first reconnection; doubles
 -define(PAUSE_MAX_MS, 5_000).
 
@@ -187,7 +186,7 @@ why_unreachable(Node) ->
               true -> why_refused_under_tls(Node, remora_time:deadline(?REFUSAL_MS));
               false -> why_unreachable(Node, {cookie_mismatch, Node})
           end,
-    case remora_link:hangs(Node, ?HANGS_MS) of
+    case remora_link:hangs(Node) of
         true -> {hung, Node};
         false -> Why
     end.

@@ -9,8 +9,9 @@
 -export_type([silence/0]).
 
 -define(SILENT_MS, 1_000).
-%% This is well above a stall of 3 s, and leaves `global' time to recover within 15 s.
--define(HUNG_MS, 8_000).
+%% This is twice a stall of 3 s. A process that has been waiting for a lock of `global' sleeps for
+%% up to 8 s before its next attempt, which must still come within 15 s of the hang.
+-define(HUNG_MS, 6_000).
 
 -opaque silence() :: answered | {unanswered, Ms :: non_neg_integer()}.
 

@@ -1,16 +1,11 @@
-%%% @doc Removes a hung companion from the cluster, because `global' waits for it on every node.
+%%% @doc Disconnects the cluster from a hung companion that cannot be killed.
 %%%
-%%% A program of this VM is killed, which closes its connections. A sidecar cannot be, and when one
-%%% node loses it, `global' on the others only asks it to close. So each node is told to disconnect.
+%%% When one node loses it, `global' on the others only asks it to close, so their calls and its
+%%% locks would stay until net_ticktime.
 %%% @private
--module(remora_hang).
+-module(remora_isolation).
 
--export([resolve/3, isolate/1]).
--export_type([kind/0]).
-
--type kind() :: program | sidecar.
-
--define(PROBE_MS, 2_000).
+-export([isolate/1]).
 
 %% A call of `global' that has begun still lists the node, and would dial it up to three times, for
 %% net_setuptime each. A node that goes down while dist_auto_connect is `once' is not dialled
@@ -25,31 +20,6 @@
     after
         Auto =:= undefined andalso application:unset_env(kernel, dist_auto_connect)
     end.").
-
-%% @doc Acts on a silence that has reached its limit. Without a connection, the silence may have
-%% another cause, so the companion's port is probed first.
--spec resolve(kind(), node(), IsConnected :: boolean()) -> ok.
-resolve(Kind, Companion, IsConnected) ->
-    case IsConnected orelse remora_link:hangs(Companion, ?PROBE_MS) of
-        true ->
-            ok = remora_state:set_health(hung),
-            remove(Kind, Companion);
-        false -> ok
-    end.
-
--spec remove(kind(), node()) -> ok.
-remove(program, Companion) ->
-    log(Companion, "it is killed and replaced"),
-    remora_port:replace_hung();
-remove(sidecar, Companion) ->
-    log(Companion, "all nodes disconnect from it until it resumes or is restarted"),
-    remora_presence:down(hung),
-    isolate(Companion).
-
--spec log(node(), string()) -> ok.
-log(Companion, Consequence) ->
-    remora_log:own(error, "the companion ~ts hangs: it has not answered for ~b ms, so ~ts",
-                   [Companion, remora_silence:limit(), Consequence]).
 
 %% @doc Has every visible node close its connection to this one. It does not wait for them.
 -spec isolate(node()) -> ok.
