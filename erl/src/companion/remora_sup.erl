@@ -44,6 +44,7 @@
                      | {companion, {lost, node(), term()}}
                      | {already_started, pid()}.
 
+%% Under this key, remora_ffi passes a function that subscribes the listeners of a Gleam builder.
 -define(SUBSCRIBE, {?MODULE, subscribe}).
 -define(STOP_MS, 20_000).
 -define(RELEASE_MS, 2_000).
@@ -51,7 +52,6 @@
 %% @doc Returns when the companion answers and reads are answered. The error is for {@link remora_error:format/1}; it
 %% is no exit, also for a caller that does not trap exits.
 -spec start_link(remora_options:given()) -> {ok, pid()} | {error, start_error()}.
-%% remora_ffi passes a function that subscribes the listeners of a Gleam builder.
 start_link(#{?SUBSCRIBE := Subscribe} = Given) -> start_link(maps:remove(?SUBSCRIBE, Given), Subscribe);
 start_link(Given) -> start_link(Given, fun() -> ok end).
 
