@@ -163,8 +163,10 @@ stalls_replace_nothing(Config) ->
 hung_companion_is_replaced(Config) ->
     [Vm | _] = Vms = cluster(Config, #{}),
     Companion = #{os_pid => shim_ct:os_pid(Vm)},
-    Log = log_of(Vm, fun() -> use_global_during_hang(Vms, Companion) end),
-    shim_ct:gone(Companion),
+    Log = log_of(Vm, fun() ->
+        use_global_during_hang(Vms, Companion),
+        wait_until(fun() -> not remora_ct:alive(Companion) end, ?WAIT)
+    end),
     shim_ct:await_up(Vm),
     ?assertMatch({match, _}, re:run(Log, "hangs: .* killed and replaced")),
     ?assertEqual(nomatch, re:run(Log, "cookie|did not stop")).
