@@ -26,7 +26,6 @@ class Claim:
     since: float
     has: Has = Has.NO
     possible_metadata: set = field(default_factory=set)
-    was_unregistered: bool = False
 
 
 class Claims:
@@ -73,8 +72,8 @@ class Claims:
 
     def _unregister(self, call, claim):
         is_absent = is_ok(call.result) or error_of(call.result) in ABSENT_ERRORS
-        claim.has = Has.NO if is_absent and claim.has != Has.MAYBE else Has.MAYBE
-        claim.was_unregistered = is_ok(call.result)
+        is_released = call.table == 'global' and is_ok(call.result)  # This ends all doubt: it must never return.
+        claim.has = Has.NO if is_released or (is_absent and claim.has != Has.MAYBE) else Has.MAYBE
         if call.table not in ('pg', 'scope_group'):
             self._add_write(call, 'unregister', call.began)
 
@@ -82,9 +81,9 @@ class Claims:
         self._writes[record.table, record.key].append(Write(operation, record.pid, made_at))
 
     def _doubt(self, notice, concerns):
-        """A notice of a lost name can cross a new registration, so afterwards either state is right."""
+        """A notice of a lost name can cross a new registration, so a holder may keep its entry or lose it."""
         for (table, key, pid), claim in self._claims.items():
-            if (table, key) == (notice.table, notice.key) and concerns(pid):
+            if (table, key) == (notice.table, notice.key) and concerns(pid) and claim.has == Has.YES:
                 claim.has = Has.MAYBE
 
     # ---- Comparing with the tables ----
@@ -105,18 +104,15 @@ class Claims:
         if entry.pid not in living:
             return 'dead-has-entry'
         if claim is None or claim.has == Has.NO:
-            return None if claim and self._may_be_back(entry, claim) else 'entry-not-wanted'
+            return None if claim and self._may_be_rewritten(entry) else 'entry-not-wanted'
         if copies > 1:
             return 'member-twice'
         if claim.has == Has.YES and entry.metadata not in claim.possible_metadata:
             return None if self._writes_of_others(*entry[:3]) else 'stale-metadata'
         return None
 
-    def _may_be_back(self, entry, claim):
-        """As in OTP's global, an unregister may reach only one side of a partition. An update by another process of
-        the same VM may also have written the entry again."""
-        if entry.table == 'global' and claim.was_unregistered:
-            return True
+    def _may_be_rewritten(self, entry):
+        """An update by another process of the same VM may have written the entry of a scope again."""
         return any(write.operation == 'update' and vm_of(write.pid) == vm_of(entry.pid)
                    for write in self._writes_of_others(*entry[:3]))
 

@@ -16,7 +16,8 @@ class HistoryChecker:
         self._report = report
         self._traces = defaultdict(lambda: deque(maxlen=14))
         self._fenced_calls = defaultdict(lambda: deque(maxlen=50))
-        self._global_holders = defaultdict(set)  # A VM's own row is no proof, because it can miss an unregister.
+        self._global_holders = defaultdict(set)
+        self._released = set()  # It has a key and a pid from a successful unregister until that pid's next call.
 
     def trace(self, table_and_key):
         return self._traces.get(table_and_key, ())
@@ -29,10 +30,13 @@ class HistoryChecker:
                 self._report.counts[record.type] += 1
                 self._add_to_trace(record, f'is told {record.type}, to {record.winner}')
             case 'unregistering':
+                self._check_not_released(record)  # A worker unregisters only a name that its VM shows as its own.
                 self._global_holders.pop(record.key, None)
             case 'granted_twice' if record.pid in self._global_holders[record.key]:
                 text = f'{record.key} of {record.pid} to {record.winner} at {self._report.clock(record.time)}'
                 self._report.finding('granted-twice', text, self.trace((record.table, record.key)))
+            case 'granted_twice':
+                self._check_not_released(record)
             case 'change':
                 self._add_to_trace(record, f'sees {record.event}')
             case 'died' if record.reason not in EXPECTED_EXITS and record.reason[0] != 'name_conflict':
@@ -48,10 +52,23 @@ class HistoryChecker:
         if outcome == 'crashed':
             self._report.finding('call-crashed', self._describe(call))
         self._check_duration(call)
-        if (call.table, call.operation, outcome) == ('global', 'register', 'ok'):
-            self._global_holders[call.key].add(call.pid)
+        if call.table == 'global':
+            self._follow_global_name(call, outcome)
         if call.table == 'fenced' and call.operation in ('register', 'holds') and outcome == 'ok':
             self._check_token(call)
+
+    def _follow_global_name(self, call, outcome):
+        self._released.discard((call.key, call.pid))
+        if (call.operation, outcome) == ('register', 'ok'):
+            self._global_holders[call.key].add(call.pid)
+        elif (call.operation, outcome) == ('unregister', 'ok'):
+            self._released.add((call.key, call.pid))
+
+    def _check_not_released(self, record):
+        """The record shows that the process has the name. The next write would hide that from the quiet point."""
+        if (record.key, record.pid) in self._released:
+            text = f'{record.key} of {record.pid} at {self._report.clock(record.time)}'
+            self._report.finding('name-returned', text, self.trace((record.table, record.key)))
 
     def _check_duration(self, call):
         timeout = SINGLETON_CALL_TIMEOUT if call.table == 'singleton' else DEFAULT_CALL_TIMEOUT

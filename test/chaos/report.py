@@ -13,6 +13,7 @@ KINDS = {
     'late-call': 'a call returned long after its timeout',
     'fenced-token': 'the token of a fenced name did not grow with a new holder',
     'granted-twice': 'a registration took a global name from a living process',
+    'name-returned': 'a process had a global name again that it had unregistered',
     # ledger.py reports these.
     'token-twice': 'two turns of the singleton, or two owners of an account, had the same token',
     'wrote-after-a-greater-token': 'the singleton or an account ran after its successor had started',

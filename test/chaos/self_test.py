@@ -4,8 +4,11 @@ from types import SimpleNamespace
 
 import convergence
 from bank import BankChecker, unbalanced_shards
+from claims import Claims
 from deploys import Deploys
+from history import HistoryChecker
 from ledger import LedgerChecker
+from records import Entry
 from report import KINDS
 
 # Each of these calls of app/chaos_plant.erl must cause these kinds of finding.
@@ -46,6 +49,15 @@ FALSE_BANK_LOGS = [
     ('wrote-after-a-greater-token', [STARTED | {'pid': 'n2/1/1.0', 'token': 2}, STARTED]),
 ]
 
+# After each of these histories of one global name, the process must not have the name.
+REGISTERED = {'type': 'call', 'operation': 'register', 'result': 'ok'}
+UNREGISTERED = REGISTERED | {'operation': 'unregister'}
+RELEASES = {
+    'a registration': [REGISTERED, UNREGISTERED],
+    'a timeout': [REGISTERED | {'result': ('error', 'timeout')}, UNREGISTERED],
+    "another holder's notice": [REGISTERED, UNREGISTERED, {'type': 'name_lost', 'pid': 'n1/1/2.0'}],
+}
+
 
 def run(steps, report):
     steps.play('start', 'quiet')
@@ -54,6 +66,7 @@ def run(steps, report):
     report.tolerated = set(KINDS)
     test = SelfTest(steps, report)
     test.falsify_snapshots()
+    test.lose_unregisters()
     test.falsify_bank()
     test.falsify_stop()
     test.delay_a_write()
@@ -82,6 +95,26 @@ class SelfTest:
         for descriptors in 10, 10, 100, 200:
             self._checker.resources.add('a planted process', {'descriptors': descriptors})
         self._expect(['growth'], self._checker.resources.check)
+
+    def lose_unregisters(self):
+        entry = Entry('global', 'released', 'n1/1/1.0', 0)
+
+        def feed(checker, history):
+            for fields in history:
+                checker.read(SimpleNamespace(**entry._asdict() | {'began': 0, 'time': 0} | fields))
+
+        for name, history in RELEASES.items():
+            claims = Claims()
+            feed(claims, history)
+            kinds = [problem.kind for problem in claims.problems({entry: 1}, living={entry.pid})]
+            self._report.case(f'a lost unregister is reported despite {name}', passed=kinds == ['entry-not-wanted'])
+        for evidence in 'unregistering', 'granted_twice':
+            before = self._report.findings.copy()
+            feed(HistoryChecker(self._cluster, self._report),
+                 [REGISTERED, {'type': 'unregistering'}, UNREGISTERED, {'type': evidence}])
+            found = set(self._report.findings - before)
+            self._report.case(f'a returned name is reported on {evidence}', passed=found == {'name-returned'})
+            self.detected |= found
 
     def falsify_bank(self):
         usual = {'key': 'ann', 'id': 1, 'pid': 'n1/1/1.0', 'token': 1, 'began': 0, 'time': time.time()}
