@@ -6,7 +6,7 @@ SEED ?= 1
 RUNS ?= 2000
 MINUTES ?= 5
 
-.PHONY: docs reference all deps build installable programs run test test-full test-repeats retest test-list api model unit sim sim-discovery sim-election sim-membership sim-scopes beam chaos deploys otp-suites asan otp27 otp29 bench fuzz lint fmt clean install help static static-arm64 package deb real-gleam-libraries release-check portable posix test-posix macos
+.PHONY: docs reference all deps build installable programs run test test-full test-repeats retest test-list api model unit sim sim-discovery sim-election sim-membership sim-scopes beam chaos compare deploys otp-suites asan otp27 otp29 bench fuzz lint fmt clean install help static static-arm64 package deb real-gleam-libraries release-check portable posix test-posix macos
 # Ninja and ctest use every core, and two of them must not share a directory.
 .NOTPARALLEL:
 all: build
@@ -25,7 +25,8 @@ help:
 	@echo "make sim-membership  detection times, traffic and false deaths of membership, up to 10,000 members"
 	@echo "make sim-scopes     the same of native scopes: connections that fail, companions that hang, die and return"
 	@echo "make beam     Common Test, SUITES=\"link call\"      make otp27 otp29  newer OTPs beside the machine's own"
-	@echo "make chaos    random faults in a cluster of real VMs, SEED=1 MINUTES=5; needs root"
+	@echo "make chaos    random faults in a cluster of real VMs, SEED=1 MINUTES=5, and then compare; needs root"
+	@echo "make compare  the same faults with plain OTP, visible and hidden companions, SEED=1 REPEATS=1 FAULTS=a,b MODES=a,b"
 	@echo "make deploys  a singleton and entities through rolling restarts of five VMs, ROUNDS=20; for over half an hour"
 	@echo "make model    spin on the models of elections, scopes and shards, for a quarter of an hour"
 	@echo "make otp-suites  OTP's own test suites with native nodes as their peers, for most of an hour"
@@ -128,6 +129,11 @@ chaos: VISIBILITY = visible
 chaos: deps-chaos build
 	@test/chaos/run.sh --seed $(SEED) --minutes $(MINUTES) --set arbiter=$(ARBITER) --set visibility=$(VISIBILITY) --set accounts=100
 	@test/gleam/on_otp27.sh test/durable/run.sh chaos 18 $(SEED)
+	@$(MAKE) -s compare
+
+compare: REPEATS = 1
+compare: deps-chaos build
+	@test/chaos/run.sh --compare $(SEED) --repeats $(REPEATS) $(if $(FAULTS),--faults $(FAULTS)) $(if $(MODES),--modes $(MODES))
 
 deploys: ROUNDS = 20
 deploys: deps-chaos programs otp27 otp29

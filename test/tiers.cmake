@@ -203,6 +203,9 @@ foreach(visibility hidden mixed)
   remora_test(chaos.seed.${visibility} full 60 ${one_cluster}
     RUN test/chaos/run.sh --seed 1 --rounds 3 --set visibility=${visibility})
 endforeach()
+# These faults need no tick, so the default net_ticktime keeps a busy machine from breaking connections.
+remora_test(chaos.compare full 75 ${one_cluster}
+  RUN test/chaos/run.sh --compare 1 --faults one_reset,companion_kill,companion_reset --set net_ticktime=60)
 remora_test(chaos.deploys.automatic full 90 ${one_cluster}
   RUN test/chaos/run.sh --deploys 4 --set hosts=2 --set arbiter=automatic --set listing=kubernetes)
 remora_test(chaos.deploys.lease full 120 ${one_cluster}

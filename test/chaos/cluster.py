@@ -75,11 +75,11 @@ class Cluster:
     def _application_flags(self):
         """The number of voters is odd, so a cluster of four also has a companion that does not vote."""
         numbers = range(1, self.settings.hosts + 1)
-        voters = _erlang_atoms(map(companion_node, numbers if len(numbers) % 2 else numbers[:-1]))
+        voters = erlang_atoms(map(companion_node, numbers if len(numbers) % 2 else numbers[:-1]))
         election = {'voters': f'#{{voters=>{voters},state_dir=>"state"}}',
                     'automatic': f'#{{cluster_size=>{self.settings.hosts}}}',
                     'lease': '#{kubernetes_lease=>"app"}'}[self.settings.arbiter]
-        fixed_list = f'{{nodes,{_erlang_atoms(map(vm_node, numbers))}}}'
+        fixed_list = f'{{nodes,{erlang_atoms(map(vm_node, numbers))}}}'
         listing = {'file': f'{{file,"{self._node_file}"}}', 'kubernetes': lease_server.SOURCE}[self.settings.listing]
         return ['source', listing if self._node_file else fixed_list,
                 'election', election,
@@ -90,5 +90,5 @@ class Cluster:
                 'workers', str(self.settings.workers)]
 
 
-def _erlang_atoms(names):
+def erlang_atoms(names):
     return '[' + ','.join(f"'{name}'" for name in names) + ']'

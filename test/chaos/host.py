@@ -47,6 +47,7 @@ class Host:
         self.companion_node = companion_node(number, basename)
         self.cookie = 'chaos'
         self.program = os.environ['CHAOS_PROGRAM']
+        self.application = 'chaos_app'
         self.application_flags = []
         self.environment = {}
         self.launches = 0
@@ -143,6 +144,7 @@ class Host:
         self._pause(self.companion_pids())
 
     def resume(self):
+        """A paused companion may be gone by now, because its VM replaces one that stays silent."""
         send_signal(self._paused_pids, signal.SIGCONT)
         self._paused_pids = []
         self._vm_pauses = [(began, min(ended, time.time())) for began, ended in self._vm_pauses]
@@ -175,7 +177,7 @@ class Host:
             'erl', *VM_FLAGS, '-setcookie', self.cookie, '-name', self.vm_node, '-pa', os.environ['CHAOS_EBIN'],
             '-kernel', 'net_ticktime', str(self._settings.net_ticktime), 'logger_level', 'info', 'logger', LOGGER,
             '-chaos', 'control_socket', f'"{self._control.path}"', *self.application_flags,
-            'visibility', 'hidden' if self.is_hidden else 'visible', '-s', 'chaos_app', 'main')
+            'visibility', 'hidden' if self.is_hidden else 'visible', '-s', self.application, 'main')
 
     def _spawn(self, *command):
         """The caller's environment is left out, because variables such as ERL_FLAGS would change the defaults."""

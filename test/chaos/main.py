@@ -10,17 +10,30 @@ import time
 import traceback
 from pathlib import Path
 
+import comparison
 import schedule
 import script
 import self_test
 from checker import Checker
 from cluster import Cluster
+from comparison_faults import FAULTS
+from comparison_verdict import MODES
 from deploys import Deploys
 from report import Report
 from settings import Settings
 from steps import Steps
 
 LOG_ROOT = Path(__file__).resolve().parents[2] / 'build' / 'chaos'
+
+
+def names_from(choices):
+    """Returns the type of an option that lists some of the choices."""
+    def parse(text):
+        names = text.split(',')
+        if not set(names) <= set(choices):
+            raise argparse.ArgumentTypeError(f'choose from {",".join(choices)}')
+        return [name for name in choices if name in names]
+    return parse
 
 
 def argument_parser():
@@ -30,16 +43,24 @@ def argument_parser():
     mode.add_argument('--script', type=Path, metavar='FILE', help='play these steps, one per line; see steps.py')
     mode.add_argument('--self-test', action='store_true', help='plant errors, all of which the checkers must report')
     mode.add_argument('--deploys', type=int, metavar='N', help='play N rolling deploys; see deploys.py')
+    mode.add_argument('--compare', type=int, metavar='SEED', help='compare remora with plain OTP; see comparison.py')
     length = parser.add_mutually_exclusive_group()
     length.add_argument('--minutes', type=float, default=5, help='with --seed: start no round after this time (5)')
     length.add_argument('--rounds', type=int, help='with --seed: play this many rounds')
+    for option, choices in ('--faults', FAULTS), ('--modes', MODES):
+        parser.add_argument(option, type=names_from(choices), default=list(choices), metavar='A,B',
+                            help=f'with --compare: some of {", ".join(choices)} (all)')
+    parser.add_argument('--repeats', type=int, default=1, help='with --compare: runs of each fault in each mode (1)')
     parser.add_argument('--set', action='append', default=[], metavar='NAME=VALUE', help='see settings.py')
     return parser
 
 
 def read_plan(options):
     """Returns the settings and the lines of the script. A mistake in them raises before any VM has started."""
-    settings = Settings() if options.seed is None else schedule.settings_for(options.seed)
+    if options.compare is not None:
+        settings = comparison.settings_for(options.compare)
+    else:
+        settings = Settings() if options.seed is None else schedule.settings_for(options.seed)
     lines = script.read(options.script, settings) if options.script else []
     for assignment in options.set:
         name, _, value = assignment.partition('=')
@@ -81,6 +102,8 @@ def play(options, settings, lines, log_dir, report):
     cluster = Cluster(settings, log_dir, report)
     for _ in range(settings.hosts):
         cluster.add_host()
+    if options.compare is not None:
+        return comparison.play(cluster, report, options.faults, options.modes, options.repeats)
     checker = Checker(cluster, report)
     steps = Steps(cluster, checker, report)
     if options.self_test:

@@ -60,6 +60,25 @@ def heal(number):
     _nft(number, 'flush chain inet chaos faults')
 
 
+def reset_connection(near, near_pids, far, far_pids):
+    """Resets one TCP connection between these processes of two hosts. Returns whether there was one."""
+    shared = _connections(near, near_pids) & {ends[::-1] for ends in _connections(far, far_pids)}
+    if not shared:
+        return False
+    source, destination = min(shared)
+    return bool(_ss(near, '--kill', 'src', source, 'dst', destination))
+
+
+def _connections(number, pids):
+    """Returns the local and the remote end of each connection."""
+    lines = _ss(number, '--processes', 'state', 'established').splitlines()
+    return {tuple(line.split()[2:4]) for line in lines if any(f'pid={pid},' in line for pid in pids)}
+
+
+def _ss(number, *arguments):
+    return subprocess.check_output(command_on(number, 'ss', '--no-header', '--tcp', '--numeric', *arguments), text=True)
+
+
 def _ip(arguments):
     subprocess.run(['ip', *arguments.split()], check=True)
 

@@ -2,6 +2,7 @@
 import time
 from types import SimpleNamespace
 
+import comparison_self_test
 import convergence
 from bank import BankChecker, unbalanced_shards
 from claims import Claims
@@ -60,6 +61,7 @@ RELEASES = {
 
 
 def run(steps, report):
+    comparison_self_test.run(report)
     steps.play('start', 'quiet')
     if not report.end_case('a healthy cluster has no findings'):
         return

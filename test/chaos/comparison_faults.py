@@ -1,0 +1,135 @@
+"""The faults of the comparison. Each takes a trial, repairs what it broke, and returns the damage to VMs and links.
+
+What happens between two VMs counts unless that damage explains it. Storms hit every link, so they declare none.
+"""
+import signal
+import time
+
+import network
+from comparison_counts import Damage
+from host import send_signal
+
+STORM_SECONDS = 15
+# These outlast a net_ticktime of 8 s.
+PAUSE_SECONDS = 14
+PARTITION_SECONDS = 16
+BROKEN_LINK_SECONDS = 22
+# The damage of a restart begins this much earlier and ends this much later, for the messages on their way.
+IN_FLIGHT_SECONDS = 0.3
+
+
+def none(trial):
+    trial.cluster.sleep(3)
+
+
+# ---- Faults of VMs and their links ----
+
+def storm(trial, gaps=(0.1, 1.4)):
+    remaining = STORM_SECONDS
+    while remaining > 0:
+        near, far = trial.random.sample(trial.hosts, 2)
+        near.send(f"erlang:disconnect_node('{far.vm_node}')")
+        gap = trial.random.uniform(*gaps)
+        trial.cluster.sleep(gap)
+        remaining -= gap
+
+
+def fast_storm(trial):
+    storm(trial, gaps=(0.01, 0.3))
+
+
+def one_reset(trial):
+    near, far = trial.random.sample(trial.hosts, 2)
+    _reset_under_load(trial, near, near.vm_pids, far, far.vm_pids)
+    return [Damage({near.number}, {far.number})]
+
+
+def broken_link(trial):
+    near, far = trial.random.sample(trial.hosts, 2)
+    return _cut(trial, [near], [far], BROKEN_LINK_SECONDS)
+
+
+def partition(trial):
+    near = trial.random.sample(trial.hosts, len(trial.hosts) // 2)
+    return _cut(trial, near, trial.cluster.others(near), PARTITION_SECONDS)
+
+
+def vm_kill(trial):
+    host = trial.random.choice(trial.hosts)
+    return [_restart(trial, host, host.kill_vm) for _ in range(2)]
+
+
+def rolling(trial):
+    return [_restart(trial, host, host.stop_vm) for host in trial.hosts]
+
+
+def vm_pause(trial):
+    host = trial.random.choice(trial.hosts)
+    host.pause_vm()
+    trial.cluster.sleep(PAUSE_SECONDS)
+    host.resume()
+    return [Damage({host.number}, _numbers(trial.hosts))]
+
+
+# ---- Faults of companions ----
+
+def companion_kill(trial):
+    for host in trial.hosts:
+        send_signal(host.companion_pids(), signal.SIGKILL)
+        trial.cluster.sleep(2)
+
+
+def companion_stop(trial):
+    """The VM may replace the companion meanwhile, and then there is nothing to resume."""
+    host = trial.random.choice(trial.hosts)
+    host.pause_companion()
+    trial.cluster.sleep(PAUSE_SECONDS)
+    host.resume()
+
+
+def companion_reset(trial):
+    """Resets each kind of connection that a companion has. A hidden one has none to other VMs."""
+    near, far = trial.random.sample(trial.hosts, 2)
+    _reset_under_load(trial, near, near.companion_pids, far, far.companion_pids)
+    _reset_under_load(trial, far, far.companion_pids, near, near.companion_pids)
+    _reset_under_load(trial, near, near.companion_pids, near, near.vm_pids)
+    if trial.mode == 'visible':
+        _reset_under_load(trial, far, far.companion_pids, near, near.vm_pids)
+
+
+COMPANION_FAULTS = {fault.__name__: fault for fault in (companion_kill, companion_stop, companion_reset)}
+FAULTS = {fault.__name__: fault for fault in (none, storm, fast_storm, one_reset, broken_link, partition, vm_kill,
+                                              rolling, vm_pause)} | COMPANION_FAULTS
+
+
+def _reset_under_load(trial, near, near_pids, far, far_pids):
+    """The pids are functions, because the previous reset may have restarted a companion."""
+    trial.await_whole()
+    near.ask('comparison_names:hold_batch()')
+    if not trial.cluster.wait_until(lambda: network.reset_connection(near.number, near_pids(), far.number, far_pids())):
+        raise RuntimeError(f'{near.name} has no such connection to {far.name}, or the kernel cannot reset it')
+    near.send('comparison_names:release_batch()')
+    trial.cluster.sleep(1.5)
+
+
+def _cut(trial, near, far, seconds):
+    network.drop(senders=_numbers(near), receivers=_numbers(far))
+    network.drop(senders=_numbers(far), receivers=_numbers(near))
+    trial.cluster.sleep(seconds)
+    for host in near + far:
+        network.heal(host.number)
+    return [Damage(_numbers(near), _numbers(far))]
+
+
+def _restart(trial, host, stop):
+    since = time.time() - IN_FLIGHT_SECONDS
+    stop()
+    trial.start([host])
+    trial.cluster.sleep(IN_FLIGHT_SECONDS)
+    damage = Damage({host.number}, _numbers(trial.hosts), since, time.time())
+    trial.cluster.sleep(1)
+    return damage
+
+
+def _numbers(hosts):
+    return {host.number for host in hosts}

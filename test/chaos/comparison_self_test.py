@@ -1,0 +1,93 @@
+"""Gives the comparison's counting and judging histories whose verdict is known. It needs no cluster."""
+from types import SimpleNamespace
+
+import comparison_verdict
+from comparison_counts import Damage, count
+from comparison_verdict import FIRM, FIRM_BETWEEN_CONNECTED_VMS
+
+PIDS = {1: 'n1/1/1.0', 2: 'n2/1/1.0', 3: 'n3/1/1.0'}
+FAILURE = ('error', 'not_running')
+
+
+def record(kind, host, time=10, **fields):
+    return SimpleNamespace(type=kind, pid=PIDS[host], time=time, **fields)
+
+
+def call(identifier, operation, host, result='ok', until=10, **fields):
+    return [record('began', host, id=identifier, operation=operation, **fields),
+            record('ended', host, until, id=identifier, result=result)]
+
+
+def failed_rpc(identifier):
+    return call(identifier, 'rpc', 1, FAILURE, node='n2@h')
+
+
+def lost_companion(host, of, time=10):
+    return [record('nodedown', host, time, node=f'n{of}_remora@h', is_vm=False)]
+
+
+TRAFFIC = [*call('release', 'unregister', 1, key='k'), *call('rpc', 'rpc', 1, node='n2@h'),
+           record('served', 2, id='rpc'), *call('broadcast', 'broadcast', 1),
+           *(record('heard', host, id='broadcast') for host in PIDS)]
+KILLED = [*call('own', 'register', 1, key='k'), record('killed', 1, key='k')]
+NODEDOWN = [record('nodedown', 1, node='n3@h', is_vm=True)]
+NAMELESS = {'nameless': ['k']}
+
+# Each case has the one firm count that it must violate or None, further records, and other arguments of `counts_of`.
+CASES = {
+    'a healthy history': (None, [], {}),
+    'a returned name': ('returned', [record('returned', 1, key='k')], {}),
+    'a killed successor': ('killed', KILLED + call('earlier', 'register', 1, key='k'), {}),
+    'a killed holder with a refused rival':
+        ('killed', KILLED + call('rival', 'register', 2, ('error', ('taken', PIDS[1])), key='k'), {}),
+    'the loser of a conflict': (None, KILLED + call('rival', 'register', 2, key='k'), {}),
+    'a silent loser': ('silent_losers', [record('name_lost', 2, key='k')], {'view': NAMELESS}),
+    'a notified loser': (None, [record('name_lost', 1, key='k')], {'view': NAMELESS}),
+    'tables that differ': ('disputed', [], {'view': {'tables': [[('k', PIDS[1])]]}}),
+    'a split cluster': ('split', [], {'is_whole': False}),
+    'a call that hangs': ('unfinished', call('hangs', 'trans', 1)[:1], {}),
+    'a missed broadcast': ('missed', call('unheard', 'broadcast', 1), {}),
+    'a nodedown': ('nodedowns', NODEDOWN, {}),
+    'a nodedown on a broken link': (None, NODEDOWN, {'damage': [Damage({3}, {1}, 9, 11)]}),
+    'a nodedown beside a broken link': ('nodedowns', NODEDOWN, {'damage': [Damage({2}, {3})]}),
+    'a nodedown after a repair': ('nodedowns', NODEDOWN, {'damage': [Damage({1}, {3}, 1, 9)]}),
+    'a VM that is reported down': ('reported_down', [record('reported_down', 1, node='n2@h', is_vm=True)], {}),
+    'an RPC that ran twice': ('repeated_rpcs', [record('served', 2, id='rpc')], {}),
+    'an RPC through a lost companion': (None, failed_rpc(1) + lost_companion(2, of=1), {}),
+    'two RPCs for one loss': ('unexplained_rpcs', failed_rpc(1) + failed_rpc(2) + lost_companion(1, of=1), {}),
+    "an RPC when the callee's companion is lost": ('unexplained_rpcs', failed_rpc(1) + lost_companion(1, of=2), {}),
+    'an RPC while the companion is away':
+        ('unexplained_rpcs', failed_rpc(1) + lost_companion(1, of=1) + [record('companion', 1, 9, is_up=False)], {}),
+    'an RPC long after a loss': ('unexplained_rpcs', failed_rpc(1) + lost_companion(1, of=1, time=1), {}),
+}
+
+
+def counts_of(records, view=None, is_whole=True, damage=()):
+    """`view` changes the view of the first VM."""
+    views = [{'pid': pid, 'tables': [[]], 'nameless': []} for pid in PIDS.values()]
+    views[0] |= view or {}
+    return count(TRAFFIC + records, views, is_whole, 0, damage)
+
+
+def run(report):
+    def check(name, passed):
+        report.case(f'the comparison judges {name}', passed)
+
+    firm = FIRM | FIRM_BETWEEN_CONNECTED_VMS
+    for name, (violated, records, arguments) in CASES.items():
+        counts = counts_of(records, **arguments)
+        wanted = [f'{counts[violated]} {firm[violated]}'] if violated else []
+        check(name, comparison_verdict.violations('companion_kill', 'visible', counts) == wanted
+              and comparison_verdict.violations('storm', 'hidden', counts) == (wanted if violated in FIRM else [])
+              and not comparison_verdict.violations('none', 'plain', counts))
+    check('each firm count', {violated for violated, _, _ in CASES.values()} >= set(firm))
+
+    healthy = counts_of([])
+    check('idle traffic', bool(comparison_verdict.violations('none', 'plain', healthy | {'rpcs': 0})))
+    blocked = counts_of(call(1, 'register', 1, until=13, key='k') + call(2, 'unregister', 1, until=14, key='k'))
+    check('overlapping blocked calls', blocked['registry_blocked'] == 4)
+
+    missed = {'plain': (10, 20), 'visible': (26, 26), 'hidden': (20, 30)}
+    results = {('storm', mode): [healthy | {'missed': number} for number in missed[mode]] for mode in missed}
+    check('the target', comparison_verdict.missed_targets(results) == [('storm', 'visible', 'missed')]
+          and '| 30/**52**/50 |' in comparison_verdict.table(results, list(missed)))
