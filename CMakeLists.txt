@@ -3,7 +3,8 @@ cmake_minimum_required(VERSION 3.25)
 # The version is the package's, as Gleam, mix and Hex read it.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS erl/gleam.toml)
 file(STRINGS erl/gleam.toml version REGEX "^version = ")
-string(REGEX REPLACE ".*\"(.*)\"" "\\1" version "${version}")
+string(REGEX REPLACE ".*\"(.*)\"" "\\1" REMORA_VERSION "${version}")
+string(REGEX REPLACE "-.*" "" version "${REMORA_VERSION}") # CMake's own version cannot have the suffix -dev.
 project(remora VERSION ${version} LANGUAGES C CXX DESCRIPTION "A native companion for BEAM clusters")
 
 set(CMAKE_CXX_STANDARD 20)

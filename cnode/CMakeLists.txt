@@ -79,7 +79,7 @@ foreach(part ${parts})
     target_precompile_headers(${part} PRIVATE ${REMORA_PRECOMPILED}) # each its own: gcc fails when they share one
   endif()
 endforeach()
-set_source_files_properties(io/version.cpp PROPERTIES COMPILE_DEFINITIONS REMORA_VERSION="${PROJECT_VERSION}"
+set_source_files_properties(io/version.cpp PROPERTIES COMPILE_DEFINITIONS REMORA_VERSION="${REMORA_VERSION}"
   SKIP_PRECOMPILE_HEADERS ON)
 
 if(PROJECT_IS_TOP_LEVEL)

@@ -4,6 +4,7 @@
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
 version=${2:-$("$root/cnode/package/version.sh")}
+version=$(echo "$version" | tr - '~') # Debian sorts 1.2.3~dev before 1.2.3.
 packager="${DEBFULLNAME:-$(id -un)} <${DEBEMAIL:-$(id -un)@$(hostname -f)}>"
 mkdir -p "$1"
 out=$(cd "$1" && pwd)

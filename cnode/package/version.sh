@@ -6,10 +6,12 @@ set -eu
 cd "$(dirname "$0")/../.."
 version=$(sed -n 's/^version = "\(.*\)"$/\1/p' erl/gleam.toml)
 [ $# -gt 0 ] || { echo "$version"; exit; }
-echo "$1" | grep -qxE '[0-9]+\.[0-9]+\.[0-9]+' || { echo "version.sh: $1 is not a valid version, as 1.2.3 is" >&2; exit 2; }
+echo "$1" | grep -qxE '[0-9]+\.[0-9]+\.[0-9]+(-dev)?' || { echo "version.sh: $1 is not a valid version, as 1.2.3 and 1.2.3-dev are" >&2; exit 2; }
 old=$(echo "$version" | sed 's/\./\\./g')
 sed -i "s/^version = \"$old\"/version = \"$1\"/" erl/gleam.toml erl/durable/gleam.toml
 sed -i "s/{vsn, \"$old\"}/{vsn, \"$1\"}/" erl/remora.app.src
 sed -i "s/^-define(WANTED, <<\"$old\">>)/-define(WANTED, <<\"$1\">>)/" erl/src/companion/remora_binary.erl
 sed -i "s/\"version\":\"$old\"/\"version\":\"$1\"/" cnode/doc/operations.md cnode/doc/probes.md
-sed -i -E "/remora_beam/s/~> [0-9.]+/~> ${1%.*}/" erl/mix.exs erl/doc/elixir.md erl/doc/erlang.md
+# Hex selects a prerelease only for a requirement that names one.
+case $1 in *-dev) required=$1 ;; *) required=${1%.*} ;; esac
+sed -i -E "/remora_beam/s/~> [0-9.]+(-dev)?/~> $required/" erl/mix.exs erl/doc/elixir.md erl/doc/erlang.md

@@ -100,7 +100,7 @@ status(Config) ->
         Status = fun() -> {0, Lines, []} = client(Config, ["status", text(Remora)]), Lines end,
         wait_until(fun() -> hd(Status()) =:= text(Remora) ++ "  ready" end, 10_000),
         Text = lists:flatten(lists:join("\n", Status())),
-        match(Text, "remora [0-9.]+, up for .*, port " ++ integer_to_list(Port)),
+        match(Text, "remora [0-9.]+(-dev)?, up for .*, port " ++ integer_to_list(Port)),
         match(Text, "\n  " ++ text(Node) ++ " +up "),
         ?assertEqual(nomatch, string:find(Text, "\e")), % no terminal, no colours
         ?assertEqual(nomatch, string:find(Text, "remora-")) % nor whoever asks
@@ -855,7 +855,7 @@ keeps_its_memory_private(Config) ->
 
 version_and_help(Config) ->
     {0, [Version], []} = client(Config, ["--version"]),
-    match(Version, "^[0-9]+\\.[0-9]+\\.[0-9]+$"),
+    match(Version, "^[0-9]+\\.[0-9]+\\.[0-9]+(-dev)?$"),
     {0, Help, []} = client(Config, ["--help"]),
     [match(Help, Command) || Command <- ["run", "ping", "names", "nodes", "status", "call"]],
     {0, RunHelp, []} = client(Config, ["run", "--help"]),

@@ -7,6 +7,8 @@ version=$(/src/cnode/package/version.sh)
 server=http://localhost:8000
 . /src/test/support/checks.sh
 cp -R /src/test/package/*/ "$HOME"
+# Hex selects a prerelease only for a requirement that names one.
+case $version in *-dev) sed -i "/remora_beam/s/~> [0-9.]*/~> $version/" "$HOME/mix/mix.exs" "$HOME/rebar3/rebar.config" ;; esac
 
 ends() { # CODE TEXT COMMAND...; the limit is for what hangs
   wanted=$1

@@ -7,12 +7,13 @@ debian=$root/build/debian12
 out=$root/build/deb
 dir=$out
 version=$("$root/cnode/package/version.sh")
+deb_version=$(echo "$version" | tr - '~')
 export DEBFULLNAME="A packager" DEBEMAIL=packager@debian.org LC_ALL=C.UTF-8 DEBIAN_FRONTEND=noninteractive
 . "$root/test/support/checks.sh"
 . "$root/test/support/debian.sh"
 
 is_made() { "$root/cnode/package/deb.sh" "$out" && "$root/cnode/package/deb.sh" "$out" "$version+next"; }
-is_clean() { [ -z "$(lintian --allow-root "$out/remora_${version}_"*.deb | tee /dev/stderr)" ]; }
+is_clean() { [ -z "$(lintian --allow-root "$out/remora_${deb_version}_"*.deb | tee /dev/stderr)" ]; }
 
 has_root() {
   [ ! -e "$debian/.complete" ] || return 0
@@ -34,7 +35,7 @@ runs_under_systemd() {
 keeps_settings() {
   echo "# ours" >>"$debian/etc/remora/node.toml"
   cookie=$(cat "$debian/etc/remora/cookie")
-  is_installed "$version+next" && tail -n 1 "$debian/etc/remora/node.toml" | grep -q '^# ours$' &&
+  is_installed "$deb_version+next" && tail -n 1 "$debian/etc/remora/node.toml" | grep -q '^# ours$' &&
     [ "$(cat "$debian/etc/remora/cookie")" = "$cookie" ]
 }
 leaves_nothing() {
@@ -51,7 +52,7 @@ check "the package is made" is_made
 check "lintian has nothing to say" is_clean
 check "the unit exposes little" exposes_little
 check "there is a Debian 12 of its own" has_root
-check "it is installed" is_installed "$version"
+check "it is installed" is_installed "$deb_version"
 check "it has a cookie that root alone can read" has_a_cookie
 check "its pages are where their links lead" has_its_pages
 check "its unit runs under systemd, whose watchdog it feeds" runs_under_systemd

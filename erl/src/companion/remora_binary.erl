@@ -15,7 +15,7 @@
                  | {binary, {not_executable, Path :: string()}}
                  | {binary, {wrong_version, Found :: binary(), Wanted :: binary()}}.
 
--define(WANTED, <<"0.4.0">>).
+-define(WANTED, <<"0.5.0-dev">>).
 -define(VERSION_MS, 10_000).
 -define(OUTPUT_MAX, 1_024).
 -define(ALL_MAY_WRITE, 8#002).
@@ -126,7 +126,7 @@ output(Port, Process, Text, Deadline) ->
     end.
 
 said(_Path, {0, Text}) ->
-    case re:run(Text, "^(?:remora )?([0-9]+\\.[0-9]+\\.[0-9]+)\\s*$", [{capture, all_but_first, binary}]) of
+    case re:run(Text, "^(?:remora )?([0-9]+\\.[0-9]+\\.[0-9]+(?:-dev)?)\\s*$", [{capture, all_but_first, binary}]) of
         {match, [Version]} -> {ok, Version};
         nomatch -> {error, {binary, {wrong_version, readable(Text), ?WANTED}}}
     end;
