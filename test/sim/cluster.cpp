@@ -38,10 +38,11 @@ cluster::cluster(settings const& s)
   if (chance(20)) world_.socket_bytes = 500 + below(5000);
   install_mutant();
   std::size_t const drawn = 2 + below(5) * (chance(70) ? 3 : 5) / 5;
-  std::size_t const count = s.nodes.value_or(drawn);
+  bool const needs_pairs = s.only.contains("claims");
+  std::size_t const count = s.nodes.value_or(needs_pairs ? 4 + drawn % 2 * 2 : drawn);
   for (std::size_t i = 0; i < count; ++i)
     members_.push_back({.name = fmt::format("{}@h{}", static_cast<char>('a' + i), below(2))});
-  if (count >= 4 && count % 2 == 0 && chance(50))
+  if (count >= 4 && count % 2 == 0 && (needs_pairs || chance(50)))
     for (std::size_t i = 1; i < count; i += 2) members_[i].vm = members_[i - 1].name;
 }
 

@@ -166,12 +166,13 @@ bool self_test(options const& o) {
 }
 
 [[noreturn]] void usage() {
-  std::cerr << "sim [--seed N] [--runs M] [--trace] [--lines L] [--nodes K] [--only links,groups,names]\n"
-               "    [--repeat] [--keep-going] [--self-test] [--discovery | --election | --churn | "
-               "--election-times | "
-               "--load | --membership | --scopes | --shards]\n"
-               "sim --membership --table [--short] [--only detection,starved,steady,restart,merge,defaults]\n"
-               "sim --membership --node-hours N [--seed N]\n";
+  std::cerr
+      << "sim [--seed N] [--runs M] [--trace] [--lines L] [--nodes K] [--only links,groups,names,claims]\n"
+         "    [--repeat] [--keep-going] [--self-test] [--discovery | --election | --churn | "
+         "--election-times | "
+         "--load | --membership | --scopes | --shards]\n"
+         "sim --membership --table [--short] [--only detection,starved,steady,restart,merge,defaults]\n"
+         "sim --membership --node-hours N [--seed N]\n";
   std::exit(2);
 }
 

@@ -29,5 +29,6 @@ std::unique_ptr<subject> make_links(cluster& c);
 std::unique_ptr<subject> make_groups(cluster& c);
 std::unique_ptr<subject> make_names(cluster& c);
 std::unique_ptr<subject> make_ideal_names(cluster& c); // only when it is asked for
+std::unique_ptr<subject> make_claims(cluster& c);      // It needs companions, so it is asked for too.
 
 } // namespace remora::sim
