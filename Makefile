@@ -104,6 +104,7 @@ unit: programs
 
 sim: programs sim-election
 	@build/release/test/sim --seed $(SEED) --runs $(RUNS)
+	@build/release/test/sim --only claims --seed $(SEED) --runs $(RUNS)
 	@build/release/test/sim --shards --seed $(SEED) --runs $(RUNS)
 
 sim-election: RUNS = 10000

@@ -3,11 +3,12 @@
 //
 //   {companion_of, Vm}     ok; a cast, by the companion itself
 //   {companion, Node}      in the stream (mirror.hpp), after Node's {up, ..}; until its {down, ..}
+//   {companion_of, Node, Vm}   follows it
 #include "door/answers.hpp"
 #include "door/topics.hpp"
 #include "hosts/host.hpp"
 
-#include <set>
+#include <map>
 
 namespace remora::door {
 
@@ -22,7 +23,7 @@ struct introductions final : hosts::host {
   explicit introductions(node::core& node) : host(node, {}, "remora_companions:init/1") {}
 
   std::optional<std::string> vm{};
-  std::set<std::string, std::less<>> companions{}; // of the peers
+  std::map<std::string, std::string, std::less<>> companions{}; // of the peers, with their VMs
 
   void serve(std::string const& app) {
     vm = app;
@@ -43,7 +44,10 @@ private:
   void tick() override {}
 };
 
-etf::term companion(std::string_view node) { return make(tup(am("companion"), am(node))); }
+void tell_companion(mirror_changes& to, std::string_view node, std::string_view vm) {
+  to.changed(*make(tup(am("companion"), am(node))));
+  to.changed(*make(tup(am("companion_of"), am(node), am(vm))));
+}
 
 } // namespace
 
@@ -63,12 +67,13 @@ void install_companions(node::core& node, router& requests, hosts::application a
               [all, &stream, way](node::self me, ticket const&, etf::view request) mutable -> answer {
                 std::string const who(me.speaker().text());
                 if (!request.element(1)->is_atom() || !me.node().connected(who)) return error("badarg");
-                if (all->companions.insert(who).second) stream.changed(*companion(who));
-                if (way) way->hear_companion(who, std::string(*request.element(1)->atom_text()));
+                std::string const vm(*request.element(1)->atom_text());
+                if (all->companions.emplace(who, vm).second) tell_companion(stream, who, vm);
+                if (way) way->hear_companion(who, vm);
                 return ok();
               });
   requests.on_snapshot([all](mirror_changes& now) {
-    for (auto const& one : all->companions) now.changed(*companion(one));
+    for (auto const& [one, vm] : all->companions) tell_companion(now, one, vm);
   });
 }
 

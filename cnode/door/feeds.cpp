@@ -23,6 +23,10 @@ public:
   void tell_up(mirror_changes& to, std::string const& peer) const {
     bool const is_of_vm = way_ && way_->active() && (way_->vm_sees(peer) || peer == way_->vm());
     to.node_up(peer, !is_of_vm && node_.is_hidden(peer));
+    auto const creation =
+        way_ && way_->vm_sees(peer) ? way_->vm_peers().at(peer).creation : node_.creation_of(peer);
+    if (creation != 0 && !node_.is_owner(etf::atom(peer)))
+      to.changed(*etf::make(etf::tup(etf::am("creation"), etf::am(peer), creation)));
   }
   void tell_down(mirror_changes& to, std::string const& peer, std::string_view reason) const {
     if (way_ && way_->vm_sees(peer)) return;

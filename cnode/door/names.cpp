@@ -6,6 +6,7 @@
 //   {re_register_name, Name, Pid, Policy}   yes | {error, ..}
 //   {unregister_name, Name}                 ok | {error, ..}
 //   {withdraw_name, Name, Pid}              ok: its registrations that still wait end as {error, busy}
+//   {check_claims, Shares, [Holder]}        ok: they are compared with soon, and the VM's table too if it shares its names
 //   {whereis_name, Name}                    Pid | undefined
 //   registered_names                        [Name]
 //   {send_name, Name, Message}              Pid | {error, {badarg, {Name, Message}}}: as global:send/2 exits
@@ -71,6 +72,17 @@ void add_to_door(router& requests, hosts::names const& n) {
     n.withdraw({etf::term(*request.element(1)), *pid});
     return make(am("ok"));
   });
+  requests.on("check_claims", 3, [n](node::self me, ticket const&, etf::view request) -> answer {
+    auto const shares = request.element(1)->boolean();
+    auto holders = request.element(2)->list();
+    if (!shares || !holders) return badarg();
+    global::claims_check check;
+    if (*shares) check.vm = me.speaker();
+    while (auto const holder = holders->next())
+      if (auto const name = holder->atom_text()) check.holders.emplace_back(*name);
+    n.check_claims(check);
+    return make(am("ok"));
+  });
   requests.on("whereis_name", 2, [n](node::self, ticket const&, etf::view request) -> answer {
     return pid_or_undefined(n.whereis((*request.tuple<2>())[1]));
   });
@@ -89,6 +101,12 @@ void add_functions(node::functions& f, hosts::names const& n) {
   });
   f.add("global", "registered_names", 0,
         [n](node::self, etf::term) -> node::task<etf::term> { co_return list_of(n.registered_names()); });
+  f.add(std::string(global::claims_module), "list", 4,
+        [n](node::self, etf::term arguments) -> node::task<etf::term> {
+          auto listed = n.list_claims(*arguments);
+          if (!listed) node::raise_error("badarg");
+          co_return std::move(*listed);
+        });
   // Called by the node that decides about two processes, on the node of one of them (global.erl,
   // resolve_it/4).
   f.add("global", "resolve_it", 4, [n](node::self me, etf::term arguments) mutable -> node::task<etf::term> {

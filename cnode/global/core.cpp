@@ -10,8 +10,8 @@ using etf::tup;
 
 core::core(std::array<etf::pid, roles> pids, std::uint32_t creation, options opts, std::uint64_t seed)
     : state_(std::move(pids), creation, opts, seed), locker_(state_), registrar_(state_), partitions_(state_),
-      joining_(state_, locker_, partitions_), comparing_(state_), mutual_(state_, joining_, partitions_),
-      mesh_(state_), lock_expiry_(state_) {
+      joining_(state_, locker_, partitions_), reconciler_(state_), rejoining_(state_),
+      mutual_(state_, joining_, partitions_), mesh_(state_), lock_expiry_(state_) {
   locker_.on_stalled = [this](etf::atom const& node) { joining_.abort(node); };
   joining_.on_doubt = [this] { mutual_.look_soon(); };
   locker_.on_locked = [this](etf::atom const& node, std::uint64_t tag, lock_id const& id) {
@@ -21,8 +21,15 @@ core::core(std::array<etf::pid, roles> pids, std::uint32_t creation, options opt
     joining_.forget(node);
     registrar_.forget(node);
   };
-  comparing_.busy = [this] { return !registrar_.idle(); };
-  comparing_.anew = [this](etf::atom const& node, bool ours) {
+  registrar_.set_kept_apart([this](etf::atom const& node) { return mesh_.is_kept_apart(node); });
+  reconciler_.on_half_joined = [this](etf::atom const& node) { joining_.doubt(node); };
+  reconciler_.rejoin = [this](etf::atom const& node) { rejoining_.begin(node); };
+  mutual_.rejoin_if_native = [this](etf::atom const& node) {
+    bool const is_native = reconciler_.is_native(node);
+    if (is_native) rejoining_.begin(node);
+    return is_native;
+  };
+  rejoining_.anew = [this](etf::atom const& node, bool ours) {
     if (!ours && joining_.begun_anew(node)) return; // both began
     joining_.forget(node);
     registrar_.forget(node);
@@ -35,11 +42,11 @@ void core::handle(event const& e, base::time_point now, effects& out) {
   state_.begin(now, said != nullptr ? said->speaker : etf::atom());
   std::visit([this](auto const& what) { on(what); }, e);
   if (state_.take_unsettled()) {
-    registrar_.unsettled();
-    comparing_.unsettled();
+    reconciler_.unsettled();
     mutual_.unsettled();
     mesh_.unsettled();
   }
+  for (auto const& holder : state_.take_doubted()) reconciler_.compare_with(holder);
   lock_expiry_.update();
   joined_ = joined_ || (state_.nodes.knows_others() && state_.nodes.whole());
   state_.end(out);
@@ -48,7 +55,7 @@ void core::handle(event const& e, base::time_point now, effects& out) {
 std::optional<base::time_point> core::next_deadline() const {
   std::optional<base::time_point> next;
   for (auto const& when : {locker_.next_deadline(), registrar_.next_deadline(), joining_.next_deadline(),
-                           partitions_.next_deadline(), comparing_.next_deadline(), mutual_.next_deadline(),
+                           partitions_.next_deadline(), reconciler_.next_deadline(), mutual_.next_deadline(),
                            mesh_.next_deadline(), lock_expiry_.next_deadline()})
     next = base::earliest(next, when);
   return next;
@@ -59,7 +66,7 @@ void core::on(tick const&) {
   registrar_.wake();
   joining_.wake();
   partitions_.wake();
-  comparing_.wake();
+  reconciler_.wake();
   mutual_.wake();
   mesh_.wake();
 }
@@ -75,14 +82,16 @@ void core::on(node_up const& e) {
   partitions_.connected(e.node);
   mesh_.connected(e.node);
   joining_.node_up(e.node);
+  if (state_.nodes.is_known(e.node)) state_.member_came(e.node);
 }
 
 void core::on(part const& e) { partitions_.part(e.node); }
 
 void core::on(node_down const& e) {
+  if (state_.nodes.is_app(e.node)) registrar_.withdraw_all_of(e.node);
   state_.nodes.disconnected(e.node);
   state_.unsettle();
-  comparing_.lost(e.node);
+  reconciler_.lost(e.node);
   partitions_.lost(e.node);
   mutual_.lost(e.node);
   // The words of three processes come in any order: calls to that node end with the first of them.
@@ -138,8 +147,8 @@ void core::on(message const& e) {
   case role::name_server: return at_name_server(*e.what);
   case role::locker: return locker_.heard(*e.what);
   case role::registrar:
-    if (!comparing_.heard(*e.what) && !mutual_.heard(*e.what) && !mesh_.heard(*e.what) &&
-        !lock_expiry_.heard(*e.what))
+    if (!reconciler_.heard(*e.what) && !rejoining_.heard(*e.what) && !mutual_.heard(*e.what) &&
+        !mesh_.heard(*e.what) && !lock_expiry_.heard(*e.what))
       registrar_.heard(*e.what);
     return;
   }

@@ -8,20 +8,21 @@
 //   registry.find(name)                                 whereis, at any time
 //
 // The parts: names and locks are tables (state), the locker and joining bring partitions together, the
-// registrar puts names in, partitions drops nodes that others have lost, comparing and mutual find what a cut has torn,
-// mesh redials missing connections, and lock_expiry frees a lock that was left behind.
+// registrar puts names in, partitions drops nodes that others have lost, the reconciler repairs names, mutual and
+// rejoining repair joins, mesh redials missing connections, and lock_expiry frees a lock that was left behind.
 // Calls to the name server are answered at once, whatever the locker and the registrar wait for: two joining
 // nodes would wait for each other otherwise.
 #pragma once
 
-#include "global/comparing.hpp"
 #include "global/joining.hpp"
 #include "global/lock_expiry.hpp"
 #include "global/locker.hpp"
 #include "global/mesh.hpp"
 #include "global/mutual.hpp"
 #include "global/partitions.hpp"
+#include "global/reconciler.hpp"
 #include "global/registrar.hpp"
+#include "global/rejoining.hpp"
 #include "global/state.hpp"
 
 namespace remora::global {
@@ -62,6 +63,7 @@ private:
   void on(keep_apart const& e) { mesh_.keep_apart(e.node); }
   void on(discovery_state const& e) { mesh_.set_discovery(e); }
   void on(app_state const& e);
+  void on(claims_check const& e) { reconciler_.on(e); }
 
   void at_name_server(etf::view message);
   void call(etf::view from, etf::view request);
@@ -73,7 +75,8 @@ private:
   registrar registrar_;
   partitions partitions_;
   joining joining_;
-  comparing comparing_;
+  reconciler reconciler_;
+  rejoining rejoining_;
   mutual mutual_;
   mesh mesh_;
   lock_expiry lock_expiry_;

@@ -181,10 +181,15 @@ struct discovery_state {
 struct app_state {
   bool hangs = false;
 };
+// The application's VM asks for a comparison with these holders (reconciler.hpp).
+struct claims_check {
+  std::optional<etf::atom> vm{}; // There is none if it takes no part in `global`.
+  std::vector<etf::atom> holders{};
+};
 struct tick {}; // the deadline has come
 
 using event = std::variant<node_up, node_down, connect_result, message, watched_ended, request,
                            resolve_request, resolved_there, callback_answer, part, tick, keep_apart,
-                           discovery_state, app_state, withdrawal>;
+                           discovery_state, app_state, withdrawal, claims_check>;
 
 } // namespace remora::global

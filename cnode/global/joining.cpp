@@ -181,6 +181,10 @@ void joining::forget(etf::atom const& node) {
   drop(node, false);
   early_.erase(node);
   begun_.erase(node);
+  if (s_.nodes.is_known(node)) {
+    if (forgotten_.size() >= s_.opts.limit.nodes_max) forgotten_.erase(forgotten_.begin());
+    forgotten_.insert(node);
+  }
   s_.nodes.forget(node);
 }
 
@@ -283,6 +287,8 @@ void joining::on_lock_set(etf::view message, bool tagged) {
   }
   if (found == sessions_.end() || found->second.quiet_until) return;
   if (tagged && message.element(4)->unsigned_integer() != found->second.my_tag) return;
+  found->second.peer_knows.clear();
+  for (auto const& [node, version] : nodes_of(*message.element(3))) found->second.peer_knows.insert(node);
   locker_.lock_set(*pid, *set, found->second.my_tag);
 }
 
@@ -291,15 +297,26 @@ void joining::locked(etf::atom const& node, std::uint64_t my_tag, lock_id const&
   if (found == sessions_.end() || found->second.my_tag != my_tag) return locker_.cancel(node, my_tag);
   auto& s = found->second;
   s.lock = id;
+  s_.drop_rows_of(forgotten_);
+  std::vector<entry const*> rows;
+  // A node of 0.4 rejoins to get the rows that it lacks.
+  for (auto const& e : s_.names())
+    if (s.anew || !is_on_both_sides(s, e.pid.node)) rows.push_back(&e);
   etf::builder b;
   b.tuple(2).atom("$gen_cast").tuple(5).atom("exchange").atom(s_.us);
-  b.list(s_.names().size());
-  for (auto const& e : s_.names()) b.tuple(3).copy(*e.name).pid(e.pid).copy(*e.method);
+  b.list(rows.size());
+  for (auto const* const e : rows) b.tuple(3).copy(*e->name).pid(e->pid).copy(*e->method);
   b.nil();
   b.nil();
   b.copy(*s.peer_tag);
   s_.emit(send{role::name_server, etf::destination(server_name, node.text()), b.take(), true});
   if (s.exchange) start_resolving(node, s);
+}
+
+// Partitions can overlap. The rows of a third node that both know are then left out of the join, because either side may
+// have missed a write, and a name that its holder has released would return or meet its successor in a conflict.
+bool joining::is_on_both_sides(session const& s, etf::atom const& holder) const {
+  return s_.nodes.is_known(holder) && s.peer_knows.contains(holder);
 }
 
 void joining::on_exchange(etf::view message) {
@@ -336,7 +353,13 @@ void joining::start_resolving(etf::atom const& node, session& s) {
 void joining::meet(etf::atom const& node, session& s, etf::term const& theirs) {
   auto const t = *as_triple(*theirs);
   auto const* const ours = s_.names().find(t.name);
-  if (ours == nullptr) {
+  if (s_.claims().is_released(t.name, t.pid)) return;
+  if (is_on_both_sides(s, t.pid.node) || (ours != nullptr && is_on_both_sides(s, ours->pid.node))) {
+    if (ours == nullptr || ours->pid != t.pid) s_.doubt_rows_of(t.pid.node);
+    return;
+  }
+  // Two processes of the other node are no rivals: its own table says which of them has the name.
+  if (ours == nullptr || (ours->pid != t.pid && ours->pid.node == node && t.pid.node == node)) {
     s.ops.push_back({true, theirs});
     return;
   }
@@ -527,6 +550,15 @@ void joining::apply(std::vector<operation> const& ops, etf::view names_ext, etf:
     if (!o.insert) s_.erase(*o.what);
 }
 
+// Two other nodes have given these names to nobody, and the one that decided may not have reached this node.
+void joining::kill_revoked_holders(std::vector<operation> const& ops) {
+  for (auto const& o : ops) {
+    auto const* const row = o.insert ? nullptr : s_.names().find(*o.what);
+    if (row != nullptr && row->pid.node == s_.us && kind_of(*row->method) == policy::kind::kill_both)
+      s_.emit(kill{row->pid});
+  }
+}
+
 // What another node has decided: names of both sides, which ours have lost. A process that was ended for it has none by now.
 void joining::tell_losses(std::vector<operation> const& resolved, etf::atom const& decider) {
   auto const text = [](etf::pid const& p) { return etf::print(make(p)); };
@@ -596,6 +628,8 @@ std::vector<etf::atom> joining::add_known(std::vector<std::pair<etf::atom, int>>
   for (auto const& [node, version] : nodes) {
     if (node == s_.us || s_.nodes.known().size() >= s_.opts.limit.nodes_max) continue;
     if (s_.nodes.learn(node, version)) added.push_back(node);
+    if (forgotten_.erase(node) > 0) s_.missing_rows.expect(node, s_.now());
+    s_.member_came(node);
   }
   return added;
 }
@@ -612,7 +646,9 @@ void joining::on_new_nodes(etf::view message) {
       if (auto const id = (*pair)[1].tuple<2>()) requester = (*id)[1];
   s_.unsettle();
   for (auto const& node : add_known(nodes_of(m[4]))) introduce(node);
-  apply(operations(etf::term(m[2])), m[3], requester);
+  auto const ops = operations(etf::term(m[2]));
+  kill_revoked_holders(ops);
+  apply(ops, m[3], requester);
 }
 
 // sync_other/2: a node of the other partition that we must reach, or the cluster drops it.
@@ -628,6 +664,7 @@ void joining::connected(etf::atom const& node, bool up) {
   if (!s_.nodes.is_known(node)) return;
   if (up) return s_.cast(role::name_server, node, *make(tup(am("in_sync"), s_.us, true)));
   s_.log(notice::level::warning, fmt::format("global: failed to connect to {}", node.text()));
+  s_.missed_a_node();
   partitions_.not_reached(node);
 }
 

@@ -64,6 +64,7 @@ private:
     etf::term peer_tag;                          // empty until its init_connect
     etf::pid peer_locker;
     int version = 0;
+    std::set<etf::atom> peer_knows;
     std::optional<lock_id> lock;
     std::optional<etf::term> exchange; // its names, while we have no lock
     bool exchanged = false;            // resolving, or done with it
@@ -95,6 +96,7 @@ private:
   void on_new_nodes(etf::view message);
   void tell_losses(std::vector<operation> const& resolved, etf::atom const& decider);
   void on_in_sync(etf::view message);
+  bool is_on_both_sides(session const& s, etf::atom const& holder) const;
   void start_resolving(etf::atom const& node, session& s);
   void meet(etf::atom const& node, session& s, etf::term const& theirs);
   void decided(clash const& c, std::optional<etf::term> answer);
@@ -103,6 +105,7 @@ private:
   void send_resolved(etf::atom const& node, session& s);
   void finish(etf::atom const& node);
   void apply(std::vector<operation> const& ops, etf::view names_ext, etf::view requester);
+  void kill_revoked_holders(std::vector<operation> const& ops);
   std::vector<operation> operations(etf::term const& list) const;
   std::vector<std::pair<etf::atom, int>> nodes_of(etf::view list) const;
   std::vector<etf::atom> add_known(std::vector<std::pair<etf::atom, int>> const& nodes);
@@ -115,6 +118,8 @@ private:
   std::map<etf::atom, session> sessions_;
   std::map<etf::atom, etf::term> early_; // init_connects without a session, and the latest one while quiet
   std::set<etf::atom> introducing_;
+  // Former members. Rows of theirs that are still here have missed their writes, and must not spread.
+  std::set<etf::atom> forgotten_;
   std::set<etf::atom> begun_; // known, and began a session with this connection all the same; or see doubt()
   std::map<std::uint64_t, clash> clashes_;
 };

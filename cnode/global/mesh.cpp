@@ -1,7 +1,5 @@
 #include "global/mesh.hpp"
 
-#include "global/comparing.hpp"
-
 #include <algorithm>
 #include <utility>
 
@@ -29,7 +27,7 @@ void mesh::set_discovery(discovery_state now) {
 
 void mesh::keep_apart(etf::atom const& node) {
   remember_apart(node);
-  s_.emit(send{role::registrar, etf::destination(comparing_name, node.text()),
+  s_.emit(send{role::registrar, etf::destination(native_name, node.text()),
                etf::make(etf::tup(etf::am("apart"), apart_version, s_.us)), false});
 }
 

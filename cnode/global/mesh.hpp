@@ -36,6 +36,7 @@ public:
   void set_discovery(discovery_state now);
   void connected(etf::atom const& node) { apart_.erase(node); }
   void keep_apart(etf::atom const& node);
+  bool is_kept_apart(etf::atom const& node) const { return apart_.contains(node); }
   bool heard(etf::view message);
   void wake();
   std::optional<base::time_point> next_deadline() const { return next_; }

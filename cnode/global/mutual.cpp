@@ -9,7 +9,7 @@ using etf::make;
 
 namespace {
 
-constexpr auto calm = std::chrono::milliseconds(3000); // without trouble: native nodes have compared by then
+constexpr auto calm = std::chrono::milliseconds(3000); // without trouble
 
 } // namespace
 
@@ -57,7 +57,7 @@ void mutual::on_answer(etf::atom const& node, bool knows_us) {
     look_.alike(node);
     return joining_.trust(node);
   }
-  if (look_.is_fault(node, knows_us, s_.now())) redial(node);
+  if (look_.is_fault(node, knows_us, s_.now()) && !rejoin_if_native(node)) redial(node);
 }
 
 void mutual::redial(etf::atom const& node) {

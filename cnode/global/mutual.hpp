@@ -8,8 +8,8 @@
 //   A -> B   get_known (7.2)         B -> A   the nodes that B knows
 //
 // If the answer contradicts ours twice, the connection is closed on purpose (remove_connection), and opened again, so
-// that both begin anew. What comparing.hpp does among native nodes
-// needs no such thing; an OTP node begins a session with a connection and not otherwise.
+// that both begin anew. Two native nodes
+// rejoin instead (rejoining.hpp); an OTP node begins a session with a connection and not otherwise.
 #pragma once
 
 #include "global/joining.hpp"
@@ -17,6 +17,7 @@
 #include "global/queries.hpp"
 #include "global/second_look.hpp"
 
+#include <functional>
 #include <optional>
 #include <set>
 
@@ -27,6 +28,7 @@ inline constexpr unsigned redials_max = 8; // of one node that never fits: then 
 class mutual {
 public:
   mutual(state& s, joining& j, partitions& p) : s_(s), joining_(j), partitions_(p) {}
+  std::function<bool(etf::atom const&)> rejoin_if_native;
 
   void unsettled(); // something happened after which nodes may differ
   void look_soon() { look_.again(s_.now()); }

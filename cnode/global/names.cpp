@@ -6,8 +6,6 @@
 
 namespace remora::global {
 
-namespace {
-
 // FNV-1a over all of it, then mixed: sums of these are hardly ever equal by chance.
 std::uint64_t digest_of(etf::view name, etf::pid const& p) {
   std::uint64_t h = 14695981039346656037U;
@@ -19,8 +17,6 @@ std::uint64_t digest_of(etf::view name, etf::pid const& p) {
   for (auto const part : {p.id, p.serial, p.creation}) h = (h ^ part) * 1099511628211U;
   return base::mixed(h);
 }
-
-} // namespace
 
 void names_table::put(entry e) {
   if (!etf::is_normal(*e.name)) e.name = etf::normalised(*e.name);

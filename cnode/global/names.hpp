@@ -51,6 +51,8 @@ struct name_change {
   friend bool operator==(name_change const&, name_change const&) = default;
 };
 
+std::uint64_t digest_of(etf::view name, etf::pid const& p); // The name is in normal form.
+
 class names_table {
 public:
   entry const* find(etf::view name) const {

@@ -29,6 +29,10 @@ public:
     return apps_.empty() ? std::nullopt : std::optional(*apps_.begin());
   }
 
+  // It has begun to join on this connection, which a VM with `connect_all false` never does.
+  bool does_app_join() const { return does_app_join_; }
+  bool has_had_app() const { return has_had_app_; } // The same, on any connection.
+
   // Nobody is about to join, and all that others have told of are there.
   bool whole() const {
     return pending_.empty() && std::ranges::all_of(known_, [&](auto const& n) { return is_up(n.first); });
@@ -41,19 +45,24 @@ public:
   void connected(etf::atom const& n, std::uint32_t creation, bool is_app) {
     up_[n] = creation;
     if (is_app) apps_.insert(n);
+    if (is_known(n)) note_join(n);
   }
   void disconnected(etf::atom const& n) {
     up_.erase(n);
-    apps_.erase(n);
+    if (apps_.erase(n) > 0) does_app_join_ = false;
   }
 
-  void begin_to_join(etf::atom const& n, int version) { pending_[n] = version; }
+  void begin_to_join(etf::atom const& n, int version) {
+    pending_[n] = version;
+    note_join(n);
+  }
   bool stop_joining(etf::atom const& n) { return pending_.erase(n) > 0; } // whether it had begun
   void in_sync(etf::atom const& n) {
     pending_.erase(n);
     synced_.insert(n);
   }
   bool learn(etf::atom const& n, int version) {
+    note_join(n);
     return known_.emplace(n, version).second;
   } // false: known already
   void forget(etf::atom const& n) {
@@ -66,6 +75,12 @@ public:
   bool take_expected_loss(etf::atom const& n) { return removing_.erase(n) > 0; }
 
 private:
+  void note_join(etf::atom const& n) {
+    if (is_app(n)) does_app_join_ = has_had_app_ = true;
+  }
+
+  bool does_app_join_ = false;
+  bool has_had_app_ = false;
   versions known_;
   versions pending_;
   std::set<etf::atom> synced_;

@@ -39,7 +39,7 @@ std::optional<partitions::doubt> partitions::drop(etf::atom const& node) {
   gone_.put({s_.us, node}, true, s_.now());
   bool const expected = s_.nodes.take_expected_loss(node);
   forget(node);
-  if (expected || !on()) return std::nullopt;
+  if (expected || !on() || s_.nodes.has_had_app()) return std::nullopt;
   return doubt{
       {s_.us, node}, s_.now(), make(tup(am("lost_connection"), s_.us, incarnation_, ++operation_, node))};
 }

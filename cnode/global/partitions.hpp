@@ -6,6 +6,10 @@
 // and they tell OTP's nodes only what those have not noticed by then. Every OTP node passes each report on to all others,
 // so a native node makes no report of its own where it can pass on another's, and passes on one for each node that it has lost.
 //
+// A companion reports no loss of its own, because every node would then drop a healthy VM. If the host is cut off, its VM reports
+// that. If only the companion's connection has ended, an OTP node at the other end has the companion dropped, and two companions
+// just reconnect (mesh.hpp).
+//
 // A node that was paused loses all its connections at once, and its reports would make everybody drop healthy nodes. So a report
 // stays in the partition that it is about: it is neither accepted from a node that has not begun to join, nor passed to a
 // node that connected after it. Nor can a node that is still joining have a member dropped: the join connects the two again,

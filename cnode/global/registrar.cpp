@@ -16,6 +16,7 @@ namespace {
 
 // A report of a loss waits 100 ms here, and as long on a native receiver (partitions.cpp).
 constexpr auto loss_spreads_within = std::chrono::milliseconds(300);
+constexpr auto check_pause = std::chrono::milliseconds(50);
 
 etf::term register_call(etf::view name, etf::pid const& pid, etf::view method) {
   return make(tup(am("register"), name, pid, method));
@@ -36,7 +37,7 @@ base::duration back_off(int attempt, base::random& random) {
 
 registrar::registrar(state& s)
     : s_(s), calls_(s, role::registrar), locking_(s, calls_, role::registrar),
-      missed_(s), id_{make(am("global")), make(s.pid(role::registrar))} {}
+      coverage_(s), id_{make(am("global")), make(s.pid(role::registrar))} {}
 
 void registrar::submit(request r) {
   if (queue_.size() >= s_.opts.limit.requests_max) return s_.emit(answer{r.id, {outcome::what::busy, {}}});
@@ -50,8 +51,12 @@ void registrar::withdraw(withdrawal const& w) {
     if (*at->second->name == *w.name) at->second->is_withdrawn = true;
 }
 
+void registrar::withdraw_all_of(etf::atom const& vm) {
+  for (auto& r : queue_) r.is_withdrawn = r.is_withdrawn || r.pid.node == vm;
+}
+
 void registrar::dequeue() {
-  by_pid_.erase(by_pid_.lower_bound(queue_.front().pid));
+  if (!queue_.front().is_repeat) by_pid_.erase(by_pid_.lower_bound(queue_.front().pid));
   queue_.pop_front();
 }
 
@@ -59,15 +64,45 @@ void registrar::next() {
   calls_.end();
   phase_ = phase::idle;
   deadline_.reset();
+  uncovered_since_.reset();
   if (queue_.empty()) return;
   attempt_ = 0;
   attempt();
 }
 
 void registrar::attempt() {
-  joined_ = queue_.size();
+  if (!uncovered_since_) joined_ = queue_.size();
   gone_.clear();
   members_.clear();
+  auto const vm = coverage_.in_doubt();
+  if (!vm) return lock_boss();
+  phase_ = phase::check;
+  wait_for_answers();
+  calls_.ask(*vm, *make(am("get_known")));
+}
+
+void registrar::on_check() {
+  if (calls_.waiting()) return;
+  auto const replies = calls_.take_replies();
+  if (replies.empty()) return refused();
+  auto const awaited = coverage_.awaited(replies.front().first, *replies.front().second);
+  if (!awaited) return lock_boss();
+  if (s_.now() - uncovered_since_.value_or(s_.now()) < s_.opts.call_timeout) {
+    uncovered_since_ = uncovered_since_.value_or(s_.now());
+    return pause(check_pause);
+  }
+  s_.log(notice::level::warning, fmt::format("global: {} has not joined this node in time; {} requests fail",
+                                             awaited->text(), joined_));
+  answer_all(outcome::what::timeout, *awaited);
+  next();
+}
+
+void registrar::lock_boss() {
+  uncovered_since_.reset();
+  auto const grants = [](queued const& r) { return r.wanted == request::what::register_name; };
+  if (s_.missing_rows.are_expected(s_.now()) && std::ranges::any_of(queue_, grants))
+    return pause(check_pause);
+  gone_.clear();
   for (auto const& [node, version] : s_.nodes.known()) members_.push_back(node);
   boss_ = s_.boss();
   phase_ = phase::boss;
@@ -100,42 +135,15 @@ void registrar::on_all(locking::result r) {
     free_locks();
     return refused();
   }
-  batch_size_ = std::min(queue_.size(), s_.opts.limit.round_requests_max);
-  if (missed_.are_possible()) return look_up_names();
   commit();
 }
 
-void registrar::look_up_names() {
-  std::vector<etf::term> names;
-  std::size_t count = 0;
-  for (std::size_t bytes = 0; count < batch_size_ && bytes < missed_names::request_bytes; ++count) {
-    auto const& r = queue_[count];
-    if (r.wanted != request::what::register_name || s_.names().find(*r.name) != nullptr) continue;
-    names.push_back(r.name);
-    bytes += r.name.size();
-  }
-  batch_size_ = count;
-  if (names.empty()) return commit();
-  phase_ = phase::lookup;
-  deadline_ = s_.now() + missed_names::answer_time;
-  auto const lookup = missed_.request(names);
-  for (auto const& node : members_)
-    if (is_member(node)) calls_.ask(node, *lookup, {}, missed_names::server);
-  go_on();
-}
+void registrar::refused() { pause(back_off(attempt_++, s_.random)); }
 
-void registrar::end_lookup() {
-  for (auto const& [node, reply] : calls_.take_replies())
-    if (is_member(node)) missed_.restore(node, *reply);
-  calls_.abandon();
-  commit();
-}
-
-void registrar::refused() {
+void registrar::pause(base::duration time) {
   calls_.end();
   phase_ = phase::back_off;
-  deadline_ = s_.now() + back_off(attempt_, s_.random);
-  ++attempt_;
+  deadline_ = s_.now() + time;
 }
 
 bool registrar::queued::may_change(entry const& current) const {
@@ -145,6 +153,7 @@ bool registrar::queued::may_change(entry const& current) const {
 
 registrar::done registrar::apply(queued const& r, std::vector<etf::term>& out) {
   if (r.is_withdrawn) return {r.id, {outcome::what::busy, {}}, {}, {}};
+  if (r.is_repeat) return repeat(r, out);
   done d{r.id, {}, {}, {}};
   auto const* const old = s_.names().find(*r.name);
   bool const is_second_name = r.wanted == request::what::register_name && s_.names().has_any(r.pid);
@@ -155,8 +164,7 @@ registrar::done registrar::apply(queued const& r, std::vector<etf::term>& out) {
   }
   if (r.wanted == request::what::unregister_name && old == nullptr) {
     // A node that ended in the middle of its round may have reached only some members.
-    if (r.holders && r.holders->empty()) out.push_back(unregister_call(*r.name));
-    return d;
+    return r.holders && r.holders->empty() ? repeat(r, out) : d;
   }
   d.name = r.name;
   if (old != nullptr) d.before = *old;
@@ -165,6 +173,7 @@ registrar::done registrar::apply(queued const& r, std::vector<etf::term>& out) {
     out.push_back(unregister_call(*r.name));
     return d;
   }
+  d.after = r.pid;
   entry e{.name = r.name, .pid = r.pid, .method = method_of(r.method.how)};
   if (r.method.how == policy::kind::node_priority || r.method.how == policy::kind::callback)
     e.own = std::make_shared<policy const>(r.method);
@@ -173,19 +182,30 @@ registrar::done registrar::apply(queued const& r, std::vector<etf::term>& out) {
   return d;
 }
 
+// It sends nothing if the name has changed again.
+registrar::done registrar::repeat(queued const& r, std::vector<etf::term>& out) const {
+  done d{.id = r.id, .result = {}, .name = {}, .before = {}, .is_repeat = true};
+  auto const* const now = s_.names().find(*r.name);
+  if (r.wanted != request::what::unregister_name) d.after = r.pid;
+  if (d.after != (now != nullptr ? std::optional(now->pid) : std::nullopt)) return d;
+  d.name = r.name;
+  out.push_back(now != nullptr ? register_call(*r.name, now->pid, *now->method) : unregister_call(*r.name));
+  return d;
+}
+
 void registrar::commit() {
   // This node has dropped the names of a lost member. Until the others have too, `register` would replace a holder there.
-  if (!gone_.empty() && std::ranges::any_of(members_, [&](auto const& node) { return is_member(node); })) {
+  bool const has_members = std::ranges::any_of(members_, [&](auto const& node) { return is_member(node); });
+  if ((!gone_.empty() && has_members) || coverage_.in_doubt()) {
     free_locks();
-    refused();
-    deadline_ = s_.now() + loss_spreads_within;
-    return;
+    return pause(loss_spreads_within);
   }
   phase_ = phase::commit;
   wait_for_answers();
   std::vector<etf::term> out;
-  batch_.reserve(batch_size_);
-  for (std::size_t i = 0; i < batch_size_; ++i) {
+  auto const count = std::min(queue_.size(), s_.opts.limit.round_requests_max);
+  batch_.reserve(count);
+  for (std::size_t i = 0; i < count; ++i) {
     batch_.push_back(apply(queue_.front(), out));
     dequeue();
   }
@@ -205,7 +225,19 @@ void registrar::commit() {
 void registrar::on_commit() {
   if (calls_.waiting()) return;
   calls_.take_replies();
+  if (coverage_.in_doubt()) queue_repeats();
   finish();
+}
+
+// A member was lost during the commit, and the VM may still have it. The callers wait until it has the changes too.
+void registrar::queue_repeats() {
+  for (auto d = batch_.rbegin(); d != batch_.rend(); ++d) {
+    if (d->name.empty()) continue;
+    auto const wanted = d->after ? request::what::re_register_name : request::what::unregister_name;
+    queue_.push_front({{d->id, wanted, d->name, d->after.value_or(etf::pid())}, stamp_});
+    queue_.front().is_repeat = true;
+  }
+  std::erase_if(batch_, [](done const& d) { return !d.name.empty(); });
 }
 
 // Every member has the names: the callers need not wait for the locks to be freed.
@@ -238,11 +270,9 @@ void registrar::heard(etf::view message) {
 
 void registrar::go_on() {
   switch (phase_) {
+  case phase::check: return on_check();
   case phase::boss: return on_boss(locking_.look());
   case phase::all: return on_all(locking_.look());
-  case phase::lookup:
-    if (!calls_.waiting()) end_lookup();
-    return;
   case phase::commit: return on_commit();
   case phase::release:
     if (!calls_.waiting()) next();
@@ -255,13 +285,13 @@ void registrar::go_on() {
 // Its locks on us and ours on it are lost with the connection. To ask it again would dial a node that the
 // cluster has just dropped (global.erl does), and put names into a partition that is not ours.
 void registrar::forget(etf::atom const& node) {
-  missed_.member_lost();
   // When the connection stays, because that node does not know us, so would our lock.
   if (std::erase(members_, node) > 0 && asks()) calls_.tell(node, *make(tup(am("del_lock"), id_.whole())));
   gone(node, false);
 }
 
 void registrar::gone(etf::atom const& node, bool watch_fired) {
+  coverage_.member_lost();
   if (asks()) gone_.insert(node); // known may still have it: the name server's word comes later
   if (watch_fired) calls_.forget(node);
   if (calls_.gone(node)) go_on();
@@ -273,7 +303,6 @@ void registrar::wake() {
   if (!deadline_ || *deadline_ > s_.now()) return;
   deadline_.reset();
   if (phase_ == phase::back_off) return attempt();
-  if (phase_ == phase::lookup) return end_lookup();
   if (phase_ == phase::release) return next(); // the calls that follow will tell
   if (phase_ != phase::idle) timed_out();
 }
@@ -285,7 +314,7 @@ void registrar::timed_out() {
   if (committed) {
     calls_.abandon();
     roll_back();
-  } else {
+  } else if (phase_ != phase::check) {
     locking_.give_up();
     if (phase_ == phase::all) locking_.release(id_, {boss_});
   }
@@ -305,7 +334,7 @@ void registrar::roll_back() {
   s_.unsettle(); // a member that wakes up later may have done the one and not the other
   std::vector<etf::term> out;
   for (auto d = batch_.rbegin(); d != batch_.rend(); ++d) {
-    if (d->name.empty()) continue;
+    if (d->name.empty() || d->is_repeat) continue;
     out.push_back(undo_call(*d->name, d->before));
     if (d->before)
       s_.insert(*d->before, {.caller = &s_.pid(role::registrar)});

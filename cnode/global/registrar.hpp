@@ -1,6 +1,6 @@
 // Registers, re-registers and unregisters names on all known nodes, many in one lock round: *group commit*.
 //
-//   idle -> boss -> all -> [lookup ->] commit -> release -> idle       back_off -> boss when a lock was refused
+//   idle -> [check ->] boss -> all -> commit -> release -> idle       back_off follows a check or a lock that failed
 //
 // global.erl's registrar does one operation at a time (trans_all_known/1): lock the boss, lock all, call
 // {register, ..} on all, unlock. Here everything that waits when the locks are held goes through that round,
@@ -13,8 +13,8 @@
 // behind - the locks are freed, and the callers hear which member it was.
 #pragma once
 
+#include "global/coverage.hpp"
 #include "global/locking.hpp"
-#include "global/missed_names.hpp"
 
 #include <deque>
 #include <map>
@@ -34,13 +34,15 @@ public:
 
   void submit(request r);
   void withdraw(withdrawal const& w);
-  void heard(etf::view message); // at the registrar's pid
+  void withdraw_all_of(etf::atom const& vm); // It repeats its requests when it is back.
+  void heard(etf::view message);             // at the registrar's pid
   void gone(etf::atom const& node, bool watch_fired);
   void forget(etf::atom const& node); // no member any more: what is left of the round does without it
-  void unsettled() { missed_.unsettled(); }
+  void set_kept_apart(std::function<bool(etf::atom const&)> test) {
+    coverage_.is_kept_apart = std::move(test);
+  }
   void wake();
   std::optional<base::time_point> next_deadline() const;
-  bool idle() const { return phase_ == phase::idle; }
   // Orders another node's registration after all requests that wait now.
   std::uint64_t next_stamp() { return ++stamp_; }
 
@@ -48,29 +50,35 @@ private:
   struct queued : request {
     std::uint64_t stamp; // The latest one when it arrived.
     bool is_withdrawn = false;
+    bool is_repeat = false; // It is done here, and only brings the members up to date.
     bool may_change(entry const& current) const;
   };
-  enum class phase : std::uint8_t { idle, boss, all, lookup, commit, release, back_off };
+  enum class phase : std::uint8_t { idle, check, boss, all, commit, release, back_off };
   struct done { // of the batch, in order
     std::uint64_t id;
     outcome result;
     etf::term name;              // empty: nothing was changed
     std::optional<entry> before; // what the table had
+    std::optional<etf::pid> after{};
+    bool is_repeat = false;
   };
 
   bool asks() const { return phase_ != phase::idle && phase_ != phase::back_off; }
   bool is_member(etf::atom const& node) const { return !gone_.contains(node) && s_.nodes.is_known(node); }
   void dequeue();
   void attempt();
+  void on_check();
+  void lock_boss();
   void go_on(); // after an answer, or without one from a node that is gone
   void on_boss(locking::result r);
   void on_all(locking::result r);
-  void look_up_names();
-  void end_lookup();
   void on_commit();
   void commit();
   done apply(queued const& r, std::vector<etf::term>& calls_out);
+  done repeat(queued const& r, std::vector<etf::term>& calls_out) const;
+  void queue_repeats();
   void refused();
+  void pause(base::duration time);
   void finish();
   void free_locks();
   void next();
@@ -82,21 +90,21 @@ private:
   state& s_;
   calls calls_;
   locking locking_;
-  missed_names missed_;
+  coverage coverage_;
   lock_id id_;
 
   phase phase_ = phase::idle;
   std::deque<queued> queue_;
   std::multimap<etf::pid, queued*> by_pid_; // The same requests. Those of one process keep their order.
   std::uint64_t stamp_ = 0;
-  std::size_t joined_ = 0;     // of the queue: they were there when the round began
-  std::size_t batch_size_ = 0; // So many requests of the queue are committed in this round.
+  std::size_t joined_ = 0; // of the queue: they were there when the round began
   std::vector<done> batch_;
   int attempt_ = 0;
   std::vector<etf::atom> members_; // without us
   std::set<etf::atom> gone_;       // of them, in this round
   etf::atom boss_;
   std::optional<base::time_point> deadline_;
+  std::optional<base::time_point> uncovered_since_;
 };
 
 } // namespace remora::global

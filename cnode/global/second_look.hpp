@@ -2,7 +2,7 @@
 // trouble is over, asks, and asks again a moment later: the same difference twice is a fault. What is done about it is
 // done a few times for one node; when that does not help, the node is left alone until both were alike once.
 //
-// comparing.hpp and mutual.hpp say what a difference is, and what is done.
+// mutual.hpp says what a difference is, and what is done.
 #pragma once
 
 #include "base/time.hpp"
@@ -53,8 +53,6 @@ public:
     times_.erase(node);
   }
   void forget_difference(etf::atom const& node) { seen_.erase(node); }
-  void forget_differences() { seen_.clear(); }
-  std::map<etf::atom, Difference> const& differences() const { return seen_; } // seen once
 
 private:
   unsigned times_max_;

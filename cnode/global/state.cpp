@@ -25,9 +25,25 @@ void state::begin(base::time_point now, etf::atom speaker) {
 }
 
 void state::end(effects& out) {
+  for (auto const& holder : std::exchange(announced_, {}))
+    for (auto const& [node, version] : nodes.known()) ask_to_compare(node, holder);
   if (out.empty()) return std::swap(out, emitted_); // as a rule
   std::move(emitted_.begin(), emitted_.end(), std::back_inserter(out));
   emitted_.clear();
+}
+
+// Nodes that a third one introduces exchange no names, and the member may have missed writes for this node's VM.
+void state::member_came(etf::atom const& node) {
+  doubt_rows_of(node);
+  if (auto const vm = nodes.app()) *vm == node ? announce_claims_of(node) : ask_to_compare(node, *vm);
+}
+
+void state::announce_claims_of(etf::atom const& holder) { announced_.insert(holder); }
+
+void state::ask_to_compare(etf::atom const& node, etf::atom const& holder) {
+  if (nodes.is_up(node))
+    emit(send{role::registrar, etf::destination(native_name, node.text()),
+              make(tup(am("compare_with"), holder)), false});
 }
 
 etf::atom const& state::boss() const {
@@ -99,15 +115,30 @@ bool state::lock_still_set(authority who) const {
 
 // global.erl, insert_global_name/6: what was there is replaced, and gone too when the lock is.
 void state::insert(entry e, authority who) {
-  if (!lock_still_set(who)) {
-    unsettle(); // others may have let it in
-    return erase(*e.name);
+  bool const is_write = who.caller != nullptr;
+  bool const is_locked = lock_still_set(who);
+  if (!is_write && claims_.is_released(*e.name, e.pid)) return;
+  if (auto const* const own = claims_.displaced.find(*e.name); own != nullptr && own->pid == e.pid) {
+    if (!e.own && *own->method == *e.method) e.own = own->own;
+    if (is_locked) undisplace(*e.name);
+  }
+  if (is_write) {
+    end_claim(*e.name);
+    claims_.renew(e, now_);
   }
   auto const* const old = names_.find(*e.name);
+  if (!is_write && old != nullptr && (old->pid != e.pid || !is_locked)) displace(*old);
+  if (!is_locked) {
+    unsettle(); // others may have let it in
+    doubt_rows_of(e.pid.node);
+    return remove(*e.name);
+  }
+  if (!is_write) doubt_rows_of(e.pid.node);
+  if (!is_write && e.pid.node == us && (old == nullptr || old->pid != e.pid)) announce_claims_of(us);
   auto const others = names_.bytes() - (old != nullptr ? names_table::bytes_of(*old) : 0);
   if ((old == nullptr && names_.size() >= opts.limit.names_max) ||
       names_table::bytes_of(e) > opts.limit.names_bytes_max - others) {
-    if (old != nullptr && old->pid != e.pid) erase(*e.name); // that one has it no more
+    if (old != nullptr && old->pid != e.pid) remove(*e.name); // that one has it no more
     return complain("no room for one more name", *make(e.pid));
   }
   if (old != nullptr) {
@@ -123,6 +154,40 @@ void state::insert(entry e, authority who) {
 }
 
 void state::erase(etf::view name) {
+  end_claim(name);
+  remove(name);
+}
+
+void state::drop_rows_of(std::set<etf::atom> const& holders) {
+  std::vector<etf::term> names;
+  for (auto const& row : names_)
+    if (holders.contains(row.pid.node)) names.push_back(row.name);
+  for (auto const& name : names) remove(*name);
+}
+
+void state::end_claim(etf::view name) {
+  for (auto const* const row : {names_.find(name), claims_.displaced.find(name)})
+    if (row != nullptr && row->pid.node == us) claims_.release(*row, now_);
+  undisplace(name);
+}
+
+void state::displace(entry const& row) {
+  doubt_rows_of(row.pid.node);
+  if (row.pid.node != us) return;
+  if (claims_.displaced.size() == 0) claims_.has_missed_a_node = false;
+  watch_pid(row.pid);
+  undisplace(*row.name);
+  claims_.displaced.put(row);
+}
+
+void state::undisplace(etf::view name) {
+  auto const* const row = claims_.displaced.find(name);
+  if (row == nullptr) return;
+  unwatch_pid(row->pid);
+  claims_.displaced.erase(name);
+}
+
+void state::remove(etf::view name) {
   auto const* const old = names_.find(name);
   if (old == nullptr) return;
   auto const pid = old->pid;
@@ -136,7 +201,11 @@ void state::ended(etf::pid const& p) {
     auto const requester = locks_.find(*resource)->requester;
     locks_.remove(*resource, *requester, p, true);
   }
-  for (auto const& name : names_.of(p)) names_.erase(*name);
+  for (auto const& name : claims_.displaced.of(p)) claims_.displaced.erase(*name);
+  for (auto const& name : names_.of(p)) {
+    if (claims_.displaced.find(*name) != nullptr) doubt_rows_of(us); // The rival is gone.
+    names_.erase(*name);
+  }
 }
 
 bool state::ours(etf::pid const& p) const { return std::find(pids.begin(), pids.end(), p) != pids.end(); }

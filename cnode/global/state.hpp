@@ -4,8 +4,10 @@
 
 #include "base/random.hpp"
 #include "base/time.hpp"
+#include "global/claims.hpp"
 #include "global/effects.hpp"
 #include "global/locks.hpp"
+#include "global/missing_rows.hpp"
 #include "global/names.hpp"
 #include "global/nodes.hpp"
 #include "global/options.hpp"
@@ -25,6 +27,7 @@ inline constexpr int protocol_version = 8;       // of OTP 25 to 27
 inline constexpr int verify_connect_version = 8; // init_connect_ack, cancel_connect, tagged lock_set
 inline constexpr int pop_version = 7;            // lost_connection, remove_connection, nodes with versions
 inline constexpr std::string_view server_name = "global_name_server";
+inline constexpr std::string_view native_name = "remora_names"; // The registrar's, which OTP nodes lack.
 
 // What puts a name in: the process that called register, or the requester of the lock that a name server
 // announces (7.3).
@@ -51,11 +54,18 @@ public:
   etf::atom const& speaker() const { return speaker_; }
   void unsettle() { unsettled_ = true; } // something happened after which nodes may differ
   bool take_unsettled() { return std::exchange(unsettled_, false); }
+  void doubt_rows_of(etf::atom const& holder) { doubted_.insert(holder); } // They may differ from its claims.
+  void member_came(etf::atom const& node);
+  // They have changed without a write, so the members compare.
+  void announce_claims_of(etf::atom const& holder);
+  std::set<etf::atom> take_doubted() { return std::exchange(doubted_, {}); }
 
   nodes_table nodes;
+  global::missing_rows missing_rows;
   discovery_state discovery{};
   bool app_hangs = false; // Meanwhile this node cannot dial (hosts/application.hpp).
   names_table const& names() const { return names_; }
+  own_claims const& claims() const { return claims_; }
   locks_table const& locks() const { return locks_; }
   void keep_changes() { names_.keep_changes(); }
   auto take_changes() { return names_.take_changes(); }
@@ -82,10 +92,17 @@ public:
   void del_lock(etf::view resource, etf::view requester, etf::pid const& holder);
   void insert(entry e, authority who);
   void erase(etf::view name);
+  void drop_rows_of(std::set<etf::atom> const& holders);                             // Of other nodes.
+  void missed_a_node() { claims_.has_missed_a_node = claims_.displaced.size() > 0; } // Of a join.
   void ended(etf::pid const& p); // a watched process: its locks and names
 
 private:
   bool lock_still_set(authority who) const;
+  void ask_to_compare(etf::atom const& node, etf::atom const& holder);
+  void remove(etf::view name);
+  void end_claim(etf::view name);
+  void displace(entry const& row);
+  void undisplace(etf::view name);
   bool ours(etf::pid const& p) const;
   void watch_pid(etf::pid const& p);
   void unwatch_pid(etf::pid const& p);
@@ -94,7 +111,10 @@ private:
   etf::atom speaker_{};
   bool unsettled_ = false;
   effects emitted_{};
+  std::set<etf::atom> doubted_;
+  std::set<etf::atom> announced_;
   names_table names_;
+  own_claims claims_{opts.limit.released_max};
   locks_table locks_;
   std::uint64_t last_id_;
   boost::unordered_flat_map<etf::pid, std::uint32_t> watched_; // how often

@@ -51,7 +51,7 @@ public:
         return handle(seen(me, *node));
     }
     if (auto const down = message.tuple<5>(); down && (*down)[0].is_atom("DOWN"))
-      if (auto const ref = (*down)[1].as_reference()) return on_down(*ref);
+      if (auto const ref = (*down)[1].as_reference()) return on_down(*ref, *down);
     hear(me);
   }
   etf::term state() const override {
@@ -138,11 +138,28 @@ private:
     handle(pg::received{*me.raw().current, me.speaker()});
     if (scope().peer_count() > before) releases_->met(me, std::string(me.speaker().text()));
   }
-  void on_down(etf::reference const& ref) {
+  void leave_all_logged() {
+    mark_stale();
+    leave_stale();
+  }
+  // If only the connection is lost, other nodes must not hear that the members have left. The VM reconnects within this
+  // time, or `global` has dropped this node.
+  void await_keeper(etf::pid const& keeper) {
+    static constexpr auto reconnect_time = std::chrono::milliseconds(500);
+    me_->spawn([this, scope = me_->pid(), keeper](node::self me) -> node::task<> {
+      co_await me.sleep(reconnect_time);
+      if (auto const* const p = me.node().find_process(scope); p == nullptr || p->dying || keeper_) co_return;
+      if (me.node().connected(keeper.node.text()))
+        keeper_ = me_->monitor(keeper);
+      else
+        leave_all_logged();
+    });
+  }
+  void on_down(etf::reference const& ref, std::array<etf::view, 5> const& down) {
     if (ref == keeper_) {
       keeper_.reset();
-      mark_stale();
-      return leave_stale();
+      auto const keeper = down[3].as_pid();
+      return keeper && down[4].is_atom("noconnection") ? await_keeper(*keeper) : leave_all_logged();
     }
     if (auto const watched = watched_.find(ref); watched != watched_.end()) {
       auto const who = watched->second;

@@ -62,7 +62,7 @@ public:
   outcome join_logged(std::string_view scope, etf::view group, std::span<etf::pid const> who);
   outcome leave_logged(std::string_view scope, etf::view group, std::span<etf::pid const> who);
   bool is_logged(std::string_view scope, etf::pid const& who) const;
-  // Those that are not joined again between these two calls are left. All are left when `keeper` ends or is unreachable.
+  // Those that are not joined again between these two calls are left. All are left when `keeper` ends or stays unreachable.
   void begin_replay(etf::pid const& keeper);
   void end_replay();
 

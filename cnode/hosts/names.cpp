@@ -175,7 +175,9 @@ void names::shared::hear(role as, etf::term const& message) {
   // call, as every node may.
   auto const& speaker = self(as).speaker();
   bool const is_call = message->arity() == 3U && message->element(0)->is_atom("$gen_call");
-  if (!speaker.empty() && !is_call && node.is_hidden(speaker.text())) return;
+  bool const is_answer_of_vm =
+      as == role::registrar && is_through_vm() && speaker.text() == of_vm->way().vm();
+  if (!speaker.empty() && !is_call && !is_answer_of_vm && node.is_hidden(speaker.text())) return;
   handle(global::message{as, message, speaker});
 }
 
@@ -271,7 +273,7 @@ names::names(node::core& node, global::options options) : all_(std::make_shared<
   };
   start(role::name_server, global::server_name, "global:init/1");
   start(role::locker, {}, "global:start_the_locker/1");
-  start(role::registrar, global::comparing_name, "global:start_the_registrar/0");
+  start(role::registrar, global::native_name, "global:start_the_registrar/0");
 }
 
 namespace {
@@ -322,6 +324,12 @@ void names::ask(global::request request, done told) const {
 }
 
 void names::withdraw(global::withdrawal const& what) const { all_->handle(what); }
+
+void names::check_claims(global::claims_check const& what) const { all_->handle(what); }
+
+std::optional<etf::term> names::list_claims(etf::view arguments) const {
+  return all_->core() != nullptr ? global::list_claims(all_->core()->tables(), arguments) : std::nullopt;
+}
 
 void names::sync_before_requests(std::function<bool()> is_starting) const {
   all_->sync.emplace(std::move(is_starting));

@@ -85,6 +85,8 @@ public:
            done told) const;
   void ask(global::request request, done told) const; // The id is set here.
   void withdraw(global::withdrawal const& what) const;
+  void check_claims(global::claims_check const& what) const;
+  std::optional<etf::term> list_claims(etf::view arguments) const; // global/claims.hpp
   node::task<etf::term> resolve(node::self me, etf::term method, etf::term name, etf::pid theirs,
                                 etf::pid ours) const;
   // The connection to that node will be closed on purpose: neither end is to report it as lost.

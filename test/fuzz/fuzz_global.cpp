@@ -127,8 +127,7 @@ private:
     case 11: return at_server(make(tup(am("remove_connection"), node)));
     case 12: return at_server(make(tup(am("init_connect_ack"), node, 77, my_tag_)));
     case 13: return at_server(make(tup(am("cancel_connect"), node, my_tag_)));
-    case 14:
-      return feed(global::message{role::registrar, make(tup(am("compared"), 1, node, m % 2 == 0, m)), node});
+    case 14: return feed(global::message{role::registrar, make(tup(am("compare_with"), node_of(m))), node});
     default: return feed(global::message{role::registrar, make(tup(am("rejoin"), 1, node)), node});
     }
   }

@@ -17,6 +17,10 @@ constexpr std::uint64_t signals_max = 200'000;          // of a whole run
 constexpr std::uint64_t rest_signals_max = 0;           // in a minute at rest
 constexpr std::uint64_t companion_rest_signals_max = 8; // It asks its VM every 16 s (global/mesh.hpp).
 
+std::uint64_t signals_at_rest(cluster& c) {
+  return rest_signals_max + (c.paired() ? c.members().size() / 2 * companion_rest_signals_max : 0);
+}
+
 void check_requests(cluster& c) {
   for (auto const& r : c.requests())
     if (!r->done && c.counts(*r) && c.overdue(*r)) c.complain("stuck", r->what + " was never answered");
@@ -28,6 +32,7 @@ bool heal(cluster& c, base::duration at_least = {}) {
   auto const until = from + healing_time_max;
   auto signals = c.signals();
   auto since = c.now();
+  auto minute = std::pair(c.now(), signals);
   while (c.now() < until) {
     bool const connected = c.all_connected();
     if (!connected && !c.mutated("nobody_heals")) c.connect_all();
@@ -38,6 +43,11 @@ bool heal(cluster& c, base::duration at_least = {}) {
     }
     if (c.now() - since >= quiet_time && c.now() - from >= at_least) return true;
     if (signals > signals_max) break;
+    if (c.now() - minute.first < 60s) continue;
+    // The companions' periodic questions can be spread so evenly that they leave no quiet time.
+    if (connected && c.now() - from >= at_least + 60s && signals - minute.second <= signals_at_rest(c))
+      return true;
+    minute = {c.now(), signals};
   }
   if (!c.all_connected()) {
     std::string words;
@@ -55,8 +65,11 @@ struct part {
   std::unique_ptr<subject> (*make)(cluster& c);
   bool on_demand = false;
 };
-constexpr part parts[] = {
-    {"links", make_links}, {"groups", make_groups}, {"names", make_names}, {"ideal", make_ideal_names, true}};
+constexpr part parts[] = {{"links", make_links},
+                          {"groups", make_groups},
+                          {"names", make_names},
+                          {"ideal", make_ideal_names, true},
+                          {"claims", make_claims, true}};
 
 } // namespace
 
@@ -143,8 +156,7 @@ outcome run(settings const& s) {
 
   auto const before = c.signals();
   c.pass(60s);
-  auto const comparisons = c.paired() ? c.members().size() / 2 * companion_rest_signals_max : 0;
-  if (auto const more = c.signals() - before; more > rest_signals_max + comparisons)
+  if (auto const more = c.signals() - before; more > signals_at_rest(c))
     c.complain("storm", fmt::format("{} signals in a minute at rest", more));
   all_rest(true);
   return ends();

@@ -250,12 +250,15 @@ private:
       if (!dial) return;
       connect(self, node);
     }
-    if (to.name == global::missed_names::server) // A native node answers every lookup with an error.
-      return deliver(members_.at(node), self, make(tup(*what->element(1)->element(1), am("undef"))),
+    if (to.name == global::rpc_server) { // The only call of a core is for claims.
+      auto const claims =
+          global::list_claims(members_.at(node).core->tables(), *what->element(2)->element(3));
+      return deliver(members_.at(node), self,
+                     make(tup(*what->element(1)->element(1), claims.value_or(make(am("undef"))))),
                      role::registrar);
+    }
     if (!to.pid)
-      return deliver(from, node, what,
-                     to.name == global::comparing_name ? role::registrar : role::name_server);
+      return deliver(from, node, what, to.name == global::native_name ? role::registrar : role::name_server);
     if (to.pid->id <= pids_per_node) return deliver(from, node, what, static_cast<role>(to.pid->id - 1));
     members_.at(node).told.push_back(fmt::format("{} got {}", to.pid->id, etf::print(what)));
   }

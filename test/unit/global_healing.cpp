@@ -1,78 +1,13 @@
 // What `global` does about locks that are left behind, missing connections, and reports from a node that was paused.
-#include "unit/global_alone.hpp"
-
-#include "etf/print.hpp"
-
-#include <algorithm>
+#include "unit/global_member.hpp"
 
 namespace global_healing_test {
 
 using namespace remora;
 using namespace std::chrono_literals;
 using global::role;
-
-namespace {
-
-struct member_of : test::alone {
-  // The first of them is the VM if it is called app@h.
-  explicit member_of(std::vector<std::string> const& nodes) {
-    for (auto const& node : nodes) join(node);
-    pass(500ms);
-  }
-  void join(std::string const& node) {
-    hears(node, fmt::format("{{'$gen_cast',{{new_nodes,'{0}',[],[],[{{'{0}',8}}],[]}}}}", node));
-    feed(global::node_up{etf::atom(node), 7, node == "app@h"});
-  }
-  void hears(std::string const& speaker, std::string const& text, role at = role::name_server) {
-    feed(global::message{at, *etf::parse(text), etf::atom(speaker)});
-  }
-  // Afterwards `out` has the effects of the whole time.
-  void pass(base::duration time) {
-    global::effects all;
-    auto const end = now + time;
-    for (auto due = core.next_deadline(); due && *due <= end; due = core.next_deadline()) {
-      now = std::max(now, *due);
-      feed(global::tick{});
-      all.insert(all.end(), out.begin(), out.end());
-    }
-    now = end;
-    out = all;
-  }
-  // The tag of the last call to that node whose text has `request`.
-  std::string tag_of(std::string const& node, std::string const& request) const {
-    std::string tag;
-    for (auto const& effect : out) {
-      auto const* const s = std::get_if<global::send>(&effect);
-      if (s != nullptr && s->to.where().text() == node &&
-          etf::print(s->message).find(request) != std::string::npos)
-        tag = etf::print(etf::term(*s->message->element(1)->element(1)));
-    }
-    return tag;
-  }
-  void answers(std::string const& node, std::string const& request, std::string const& reply) {
-    REQUIRE_FALSE(tag_of(node, request).empty());
-    hears(node, fmt::format("{{{},{}}}", tag_of(node, request), reply), role::registrar);
-  }
-  // Waits for the next comparison with that node, and answers it.
-  void knows(std::string const& node, std::string const& members) {
-    out.clear();
-    for (int i = 0; i < 200 && tag_of(node, "get_known").empty(); ++i) pass(100ms);
-    answers(node, "get_known", members);
-  }
-  void registers() {
-    feed(global::request{1, global::request::what::register_name, *etf::parse("name"),
-                         test::pid_of("m@h", 9)});
-  }
-  bool did(std::string_view what) const { return !sent(what).empty(); }
-  bool is_locked() const { return core.tables().locks().global() != nullptr; }
-};
-
-std::string init_connect_of(std::string const& node) {
-  return fmt::format(
-      "{{'$gen_cast',{{init_connect,{{8,77}},'{0}',{{locker,no_longer_a_pid,[],#Pid<{0}.2.0.7>}}}}}}", node);
-}
-
-} // namespace
+using test::init_connect_of;
+using test::member_of;
 
 TEST_CASE("global: a lock that a paused member grants after its connection has closed is freed") {
   member_of s({"p@h"});
@@ -106,7 +41,6 @@ TEST_CASE("global: a round that loses a member grants no name before the others 
   s.registers();
   s.answers("a@h", "set_lock", "true");
   s.feed(global::node_down{etf::atom("b@h")});
-  if (s.did("zipwith")) s.answers("a@h", "zipwith", "[[]]");
   REQUIRE_FALSE(s.did("{register,name"));
   CHECK_FALSE(s.is_locked());
   s.pass(200ms);
@@ -114,56 +48,7 @@ TEST_CASE("global: a round that loses a member grants no name before the others 
   CHECK_FALSE(s.did("set_lock"));
   s.pass(100ms);
   s.answers("a@h", "set_lock", "true");
-  s.answers("a@h", "zipwith", "[[]]");
   CHECK(s.did("{register,name"));
-}
-
-TEST_CASE("global: a name of a member that has returned without an exchange is not granted again") {
-  member_of s({"a@h"});
-  s.feed(global::node_down{etf::atom("a@h")});
-  s.pass(10min);
-  s.join("a@h");
-  auto const lock = [&] {
-    s.registers();
-    s.answers("a@h", "set_lock", "true");
-  };
-  SUBCASE("if its own process has it") {
-    lock();
-    s.answers("a@h", "zipwith", "[[{name,#Pid<a@h.50.0.7>,method,monitor}]]");
-    CHECK_FALSE(s.did("{register,name"));
-    REQUIRE(s.core.find(*etf::make(etf::am("name"))) != nullptr);
-    CHECK(s.core.find(*etf::make(etf::am("name")))->pid == test::pid_of("a@h", 50));
-    CHECK_FALSE(s.is_locked());
-  }
-  SUBCASE("but other answers leave it free") {
-    for (auto const* const reply :
-         {"[[{name,#Pid<z@h.50.0.7>,method,monitor}]]", "[[]]", "[[{name}]]", "{badrpc,undef}"}) {
-      lock();
-      s.answers("a@h", "zipwith", reply);
-      s.answers("a@h", "{register,name", "yes");
-      s.call("{unregister,name}");
-    }
-  }
-  SUBCASE("and so does a member whose rex is blocked") {
-    lock();
-    s.pass(global::missed_names::answer_time);
-    CHECK(s.did("{register,name"));
-  }
-  SUBCASE("and a request that arrives during the lookup waits for its own") {
-    lock();
-    auto const lookup = s.out;
-    s.feed(global::request{2, global::request::what::register_name, *etf::parse("later"),
-                           test::pid_of("m@h", 10)});
-    s.out = lookup;
-    s.answers("a@h", "zipwith", "[[]]");
-    CHECK(s.did("{register,name"));
-    CHECK_FALSE(s.did("{register,later"));
-  }
-  SUBCASE("and a cluster that has recovered needs no lookup") {
-    s.pass(1min);
-    lock();
-    CHECK(s.did("{register,name"));
-  }
 }
 
 TEST_CASE("global: a locker that waits in a session that this node has dropped is refused, and reconnected") {

@@ -1,0 +1,37 @@
+// The members that have returned, and whose names this node may still lack.
+//
+// A node drops the rows of a member that it loses, and two nodes that a third one introduces exchange no names. Until the
+// reconciler has compared with that member, `register` would replace its holder on every node without a conflict.
+#pragma once
+
+#include "base/time.hpp"
+#include "etf/term.hpp"
+
+#include <map>
+
+namespace remora::global {
+
+class missing_rows {
+public:
+  void expect(etf::atom const& holder, base::time_point now) {
+    drop_overdue(now);
+    until_.insert_or_assign(holder, now + wait_max);
+  }
+  void arrived(etf::atom const& holder) { until_.erase(holder); }
+  bool are_expected(base::time_point now) {
+    drop_overdue(now);
+    return !until_.empty();
+  }
+
+private:
+  // A member that does not answer must not stop registrations.
+  static constexpr auto wait_max = std::chrono::seconds(1);
+
+  void drop_overdue(base::time_point now) {
+    std::erase_if(until_, [&](auto const& awaited) { return awaited.second <= now; });
+  }
+
+  std::map<etf::atom, base::time_point> until_;
+};
+
+} // namespace remora::global

@@ -1,0 +1,30 @@
+// Two native nodes can forget each other and join again (protocol.md 7.7) without closing their connection. They do so when
+// only one knows the other, or when each has its own holder of a name. Nodes of 0.4 also do when their digests differ.
+//
+//   {rejoin, 1, From}
+//   {compare, 1, From, Digest}     is answered with     {compared, 1, From, the asker is known, Digest}
+//
+// The messages go to a name that only native nodes have.
+#pragma once
+
+#include "global/state.hpp"
+
+#include <functional>
+
+namespace remora::global {
+
+class rejoining {
+public:
+  explicit rejoining(state& s) : s_(s) {}
+  std::function<void(etf::atom const&, bool is_ours)> anew; // Forgets the node, and opens a session.
+
+  void begin(etf::atom const& node);
+  bool heard(etf::view message);
+
+private:
+  void tell(etf::atom const& node, etf::term message);
+
+  state& s_;
+};
+
+} // namespace remora::global
