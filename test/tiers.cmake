@@ -70,6 +70,8 @@ endfunction()
 string(COMPARE EQUAL "${PROJECT_BINARY_DIR}" "${PROJECT_SOURCE_DIR}/build/release" is_release)
 
 remora_simulator(cluster 200 2000 50 150)
+remora_test(sim.claims quick 3 COMPUTES RUN sim --only claims --runs 200 --keep-going)
+remora_test(sim.claims.long full 15 COMPUTES RUN sim --only claims --seed 201 --runs 800 --keep-going)
 remora_simulator(discovery 50 500 50 100 --discovery)
 remora_simulator(election 50 500 50 60 --election)
 remora_simulator(churn 50 1000 50 60 --churn)
@@ -110,6 +112,7 @@ remora_test(setup.static full 1000 BUILDS PROVIDES static RUN make -s static)
 
 # The quick tier runs each suite on the machine's OTP. The full tier runs it on the other releases, and runs the cases and groups
 # that are named here: they need root, Chromium, Prometheus, Elixir or Gleam, or take minutes. `all` is the whole suite.
+set(full_only_companion_fault connection_outlasts_a_lost_route)
 set(full_only_discovery epmd_of_other_hosts multicast_with_secret multicast_of_ipv6 partition_heals attempts_leave_nothing)
 set(full_only_door cookie_on_stdin)
 set(full_only_election hosts read_only_disk)
@@ -138,11 +141,12 @@ set(repeats_page otp29)
 # These take longest on one release, in seconds. The others take less than 20.
 set(costs shim_singleton 190 entity_cluster 220 entity 50 entity_insight 45 scope 85 scope_fence 75 shim_election 65 global 65 election 55 shim 55 shim_membership 55 door 55
   shim_discovery 45 discovery 45 tls 40 shim_race 35 shim_many 35 model 30 program 30 frame 25 handshake 25 membership 25
-  automatic_voters 70 hidden 65 singleton_tree 30 shim_local 45 shim_healing 70 tls_parity 150 vm_settings 35 page 100 rolling 60 scope_cut 30)
+  automatic_voters 70 hidden 65 singleton_tree 30 shim_local 45 shim_healing 70 tls_parity 150 vm_settings 35 page 100 rolling 60 scope_cut 30
+  companion_fault 50)
 
 # The suites of the package run again with hidden companions, and with both kinds in one cluster. shim_many is about calls that
 # share the way through a visible companion, and shim about starting and stopping a single one.
-set(with_mixed automatic_voters scope scope_fence shim_api shim_election shim_membership)
+set(with_mixed automatic_voters companion_absence scope scope_fence shim_api shim_election shim_membership)
 set(with_hidden ${with_mixed} entity_cluster entity_insight shim_discovery shim_guard shim_healing shim_local shim_race
   shim_singleton tls vm_settings)
 

@@ -138,11 +138,16 @@ silence_counts_only_punctual_beats(_Config) ->
     ?assertEqual([{3, silent}], changes(Punctual(7))),
     ?assertEqual([], changes([?BEAT_MS, 3_600_000, ?BEAT_MS])),
     ?assertEqual([], changes(lists:duplicate(100, 2 * ?BEAT_MS))),
-    ?assertEqual([{3, silent}, {14, hung}], changes(Punctual(10) ++ [60_000] ++ Punctual(10))).
+    ?assertEqual([{3, silent}, {14, hung}], changes(Punctual(10) ++ [60_000] ++ Punctual(10))),
+    ?assertEqual([{3, silent}, {13, hung}], changes(Punctual(100), #{name_lease => 2_000})),
+    ?assertEqual([{3, silent}, {55, hung}], changes(Punctual(100), #{name_lease => 30_000})).
 
 %% Returns the changes that unanswered beats with these gaps cause, and the number of each beat.
-changes(Gaps) ->
-    Beat = fun(Gap, Silence) -> remora_silence:beat(Gap, ?BEAT_MS, Silence) end,
+changes(Gaps) -> changes(Gaps, #{}).
+
+changes(Gaps, Election) ->
+    Limit = remora_silence:limit(Election),
+    Beat = fun(Gap, Silence) -> remora_silence:beat(Gap, ?BEAT_MS, Limit, Silence) end,
     {Changes, _} = lists:mapfoldl(Beat, remora_silence:new(), Gaps),
     [{Number, Change} || {Number, Change} <- lists:enumerate(Changes), Change =/= none].
 
@@ -153,7 +158,7 @@ stalls_replace_nothing(Config) ->
     remora_ct:freeze(Companion),
     await_health(Vm, silent),
     remora_ct:freeze(Vm),
-    timer:sleep(remora_silence:limit()),
+    timer:sleep(remora_silence:limit(#{})),
     remora_ct:thaw(Vm),
     timer:sleep(?BEAT_MS),
     remora_ct:thaw(Companion),

@@ -627,6 +627,7 @@ change({name, Name, Pid}, S = #{names := N}) -> S#{names := N#{Name => Pid}};
 change({unname, Name}, S = #{names := N}) -> #{Name := _} = N, S#{names := maps:remove(Name, N)};
 change({up, Node, Kind}, S = #{nodes := N}) -> false = is_map_key(Node, N), S#{nodes := N#{Node => Kind}};
 change({companion, Node}, S = #{nodes := N}) -> #{Node := _} = N, S;
+change({Fact, Node, _}, S = #{nodes := N}) when Fact =:= companion_of; Fact =:= creation -> #{Node := _} = N, S;
 change({down, Node, Why}, S = #{nodes := N, reasons := R}) ->
     #{Node := _} = N,
     S#{nodes := maps:remove(Node, N), reasons := R#{Node => Why}};

@@ -109,7 +109,8 @@ write_spares_a_node_lost_while_locking(Config) ->
                  end,
     Holder = remora_ct:run(Lost, fun() ->
         Pid = spawn(fun() -> receive {global_name_conflict, contested, _} -> ok end end),
-        ok = remora_global:while_locked(fun(true) -> remora_global:insert_here(contested, Pid, fun global:notify_all_name/3) end, ?WAIT),
+        Register = {register, contested, Pid, fun global:notify_all_name/3},
+        yes = remora_global:while_locked(fun(true) -> gen_server:call(global_name_server, Register) end, ?WAIT),
         ok = sys:install(global_name_server, {Disconnect, none}),
         Pid
     end),

@@ -31,6 +31,9 @@ handle(Message, #{now := Now, unix_us := UnixUs, otp_names := OtpNames, fuel := 
     Read = fun(unix_us) -> UnixUs;
               ({otp_holder, Name}) -> element(1, maps:get(Name, OtpNames, {undefined, none}));
               ({otp_registration, Name}) -> maps:get(Name, OtpNames, none);
+              %% The model's companion and the VM's `global' share one table.
+              ({is_claimed, _, _}) -> false;
+              ({companion_lacks, _}) -> false;
               (Query) -> remora_rows:read(Query)
            end,
     try on(Message, S#store{now = Now, read = Read, fuel = Fuel})

@@ -9,8 +9,9 @@ cases() ->
     [hung_vm_loses_its_entries_until_it_resumes, hung_vm_is_not_ready_and_the_others_are, killed_companion_is_down_once,
      named_server_starts_after_a_hang, companion_of_a_running_vm_is_no_orphan, status_of_a_vm, global_gets_a_lost_name_back,
      global_drops_a_name_whose_unregister_it_missed, hung_vm_yields_the_global_names_that_were_taken,
-     missed_name_is_not_granted_again, name_that_a_join_replaces_is_reported, stale_reports_disconnect_nobody,
-     guard_returns_after_debugging, restarted_repair_finds_a_lost_name, names_are_repaired_after_a_long_absence,
+     stale_row_costs_the_holder_nothing, loser_meets_its_policy_on_its_own_vm, name_that_a_join_replaces_is_reported,
+     stale_reports_disconnect_nobody, guard_returns_after_debugging, restarted_repair_finds_a_lost_name,
+     names_are_repaired_without_a_node_change, missed_name_is_not_granted_again,
      companions_follow_the_vm_of_the_holder, half_joined_vms_join_again, two_holders_meet_their_policy,
      stuck_join_begins_again, locks_that_global_left_behind_are_freed].
 
@@ -117,24 +118,16 @@ restarted_repair_finds_a_lost_name(Config) ->
     wait_until(fun() -> rcall(Vm, global, whereis_name, [unseen]) =:= Pid end, ?WAIT),
     ok = rcall(Holder, shimnode, kill, [[Pid]]).
 
-names_are_repaired_after_a_long_absence(Config) ->
-    [Vm, Holder, _] = Vms = remora_ct:peers(Config),
-    #{node := AbsentNode} = Absent = shim_ct:start_vm(Config, "absent", shim_ct:peer_opts(?MODULE)),
+names_are_repaired_without_a_node_change(Config) ->
+    [Vm, Holder, _] = remora_ct:peers(Config),
     [Pid] = rcall(Holder, shimnode, spawn_idle, [1]),
-    try
-        ok = rcall(Holder, remora_registry, register, [overlooked, Pid, random_exit, ?WAIT]),
-        report_to_repair(Vm, [{nodedown, AbsentNode}]),
-        wait_until(fun() -> not rcall(Vm, remora_state, may_miss_names, []) end, 3 * ?WAIT),
-        ok = rcall(Vm, sys, suspend, [repair(Vm)]),
-        connect(Vm, Absent),
-        shim_ct:await_global(Vms ++ [Absent]),
-        ?assertEqual(undefined, plant(Vm, {unregister, overlooked})),
-        ok = rcall(Vm, sys, resume, [repair(Vm)]),
-        wait_until(fun() -> rcall(Vm, global, whereis_name, [overlooked]) =:= Pid end, ?WAIT)
-    after
-        ok = rcall(Holder, shimnode, kill, [[Pid]]),
-        remora_ct:stop(Absent)
-    end.
+    ok = rcall(Holder, remora_registry, register, [overlooked, Pid, random_exit, ?WAIT]),
+    %% The comparisons that the start has caused cannot repair it three times.
+    [begin
+         ?assertEqual(undefined, plant(Vm, {unregister, overlooked})),
+         wait_until(fun() -> rcall(Vm, global, whereis_name, [overlooked]) =:= Pid end, ?WAIT)
+     end || _ <- [1, 2, 3]],
+    ok = rcall(Holder, shimnode, kill, [[Pid]]).
 
 %% OTP loses names in a race between a new connection and an old one. The call and the node events plant the result of that race.
 global_gets_a_lost_name_back(Config) ->
@@ -162,18 +155,18 @@ global_drops_a_name_whose_unregister_it_missed(Config) ->
     ?assertEqual(Kept, rcall(Vm, global, whereis_name, [kept])),
     ok = rcall(Holder, shimnode, kill, [Pids]).
 
-%% The companions agree with each other in each of these, so their own comparison finds nothing.
+%% The companions agree with each other in each of these.
 companions_follow_the_vm_of_the_holder(Config) ->
     [#{node := Node} | _] = Vms = remora_ct:peers(Config),
     Holder = lists:last(Vms),
-    [Stale, Missed, Granted] = Pids = rcall(Holder, shimnode, spawn_idle, [3]),
+    [Stale, Missed, Released] = Pids = rcall(Holder, shimnode, spawn_idle, [3]),
     Visible = lists:filter(fun shim_ct:is_visible/1, Vms),
     Companions = lists:map(fun companion/1, Visible),
-    ok = rcall(Holder, remora_registry, register, [granted, Granted, random_exit, ?WAIT]),
+    ok = rcall(Holder, remora_registry, register, [released, Released, random_exit, ?WAIT]),
     Resolve = fun global:random_exit_name/3,
     Changes = [{Companions, {register, only_on_companions, Stale, Resolve}},
                {[Each || #{node := Each} <- Vms], {register, only_on_vms, Missed, Resolve}},
-               {[node(Granted) || shim_ct:is_visible(Holder)], {unregister, granted}}],
+               {[node(Released)], {unregister, released}}],
     run(Holder, fun() ->
         Plant = fun(_Locked) -> [gen_server:multi_call(On, global_name_server, Change) || {On, Change} <- Changes] end,
         gen_server:call(global_name_server, {registrar, Plant}, infinity)
@@ -181,8 +174,8 @@ companions_follow_the_vm_of_the_holder(Config) ->
     [report_reconnect(Vm, Node) || Vm <- Visible],
     Holders = fun(Name) -> lists:usort(run(Holder, fun() -> erpc:multicall([node() | nodes()], global, whereis_name, [Name]) end)) end,
     wait_until(fun() ->
-                   lists:map(Holders, [only_on_companions, only_on_vms, granted])
-                       =:= [[{ok, undefined}], [{ok, Missed}], [{ok, Granted}]]
+                   lists:map(Holders, [only_on_companions, only_on_vms, released])
+                       =:= [[{ok, undefined}], [{ok, Missed}], [{ok, undefined}]]
                end, 2 * ?WAIT),
     ok = rcall(Holder, shimnode, kill, [Pids]).
 
@@ -253,19 +246,52 @@ call_as(Vm, Caller, Node, Request) ->
     end).
 
 %% A node that a third one introduces again lacks the names that it dropped with the connection.
+%% test/unit/global_claims.cpp has the same for a visible companion's table.
 missed_name_is_not_granted_again(Config) ->
-    [Vm, #{node := Node} = Holder, Third] = remora_ct:peers(Config),
+    [Vm, #{node := Node} = Holder, _] = remora_ct:peers(Config),
     [Pid] = rcall(Holder, shimnode, spawn_idle, [1]),
     [Rival] = rcall(Vm, shimnode, spawn_idle, [1]),
     ok = rcall(Holder, remora_registry, register, [missed, Pid, random_exit, ?WAIT]),
-    shim_ct:stop(Third), % Only a companion that has lost a member expects to miss names.
     report_reconnect(Vm, Node),
     Answer = run(Vm, fun() ->
-        _ = gen_server:multi_call(name_servers(Vm), global_name_server, {unregister, missed}),
+        _ = gen_server:call(global_name_server, {unregister, missed}),
         remora_registry:register(missed, Rival, random_exit, ?WAIT)
     end),
     ?assertEqual({error, {taken, Pid}}, Answer),
     ?assertEqual(Pid, rcall(Holder, global, whereis_name, [missed])).
+
+%% A node that has missed an unregister brings the row back with its next join.
+stale_row_costs_the_holder_nothing(Config) ->
+    [Vm, Other, _] = Vms = remora_ct:peers(Config),
+    [[Holder], [Former]] = [rcall(Each, shimnode, spawn_idle, [1]) || Each <- [Vm, Other]],
+    ok = rcall(Other, remora_registry, register, [passed_on, Former, random_exit, ?WAIT]),
+    ok = rcall(Other, remora_registry, unregister, [passed_on, ?WAIT]),
+    ok = rcall(Vm, remora_registry, register, [passed_on, Holder, random_exit, ?WAIT]),
+    Listener = listen(Vm),
+    plant_join(Vm, [{insert, {passed_on, Former, fun global:random_exit_name/3}}]),
+    await_holder(Vms, passed_on, {ok, Holder}),
+    ?assert(rcall(Vm, erlang, is_process_alive, [Holder])),
+    ?assertEqual([], losses(Vm, Listener)),
+    ok = rcall(Vm, shimnode, kill, [[Holder]]).
+
+%% A partition heals in two steps: the verdicts arrive, but the node that has decided cannot reach the losers.
+loser_meets_its_policy_on_its_own_vm(Config) ->
+    [#{node := Node} = Vm, #{node := OtherNode} = Other, _] = Vms = remora_ct:peers(Config),
+    [Killed, Doomed, Notified] =
+        [begin
+             {Pid, ok} = rcall(Vm, shimnode, hear, [fun() -> remora_registry:register(Policy, self(), Policy, ?WAIT) end]),
+             Pid
+         end || Policy <- [random_exit, kill_both, random_notify]],
+    [Winner1, Winner2] = Winners = rcall(Other, shimnode, spawn_idle, [2]),
+    plant_join(Vm, [{insert, {random_exit, Winner1, fun global:random_exit_name/3}}, {delete, kill_both},
+                    {insert, {random_notify, Winner2, fun global:random_notify_name/3}}],
+               fun() -> {global_name_server, Node} ! {extra_nodedown, list_to_atom("x" ++ atom_to_list(OtherNode))} end),
+    [wait_until(fun() -> not rcall(Vm, erlang, is_process_alive, [Pid]) end, ?WAIT) || Pid <- [Killed, Doomed]],
+    wait_until(fun() -> rcall(Vm, shimnode, heard, [Notified]) =/= [] end, ?WAIT),
+    [await_holder(Vms, Name, Holder)
+     || {Name, Holder} <- [{random_exit, {ok, Winner1}}, {kill_both, {error, not_found}}, {random_notify, {ok, Winner2}}]],
+    ?assertEqual([{global_name_conflict, random_notify}], rcall(Vm, shimnode, heard, [Notified])),
+    ok = rcall(Other, shimnode, kill, [Winners]).
 
 %% The join of two other nodes inserts a name whoever has it here. A VM's own write is no loss.
 name_that_a_join_replaces_is_reported(Config) ->
@@ -273,21 +299,27 @@ name_that_a_join_replaces_is_reported(Config) ->
     [First, Second] = rcall(Vm, shimnode, spawn_idle, [2]),
     [Rival] = rcall(Other, shimnode, spawn_idle, [1]),
     Listener = listen(Vm),
-    ok = rcall(Vm, remora_registry, register, [replaced, First, random_exit, ?WAIT]),
-    ok = rcall(Vm, remora_registry, re_register, [replaced, Second]),
-    run(Vm, fun() ->
-        Lock = {global, self()},
-        Insert = {insert, {replaced, Rival, fun global:random_exit_name/3}},
-        Join = {new_nodes, node(), [Insert], [], [], [{vsn, 8}, {lock, Lock}]},
-        global:trans(Lock, fun() -> gen_server:abcast(name_servers(Vm), global_name_server, Join) end)
-    end),
-    Losses = fun() -> [Event || {_, _, {name_lost, _, _} = Event} <- rcall(Vm, shimnode, heard, [Listener])] end,
-    wait_until(fun() -> Losses() =/= [] end, ?WAIT),
-    ?assertEqual([{name_lost, replaced, Rival}], Losses()),
+    ok = rcall(Vm, remora_registry, register, [replaced, First, random_notify, ?WAIT]),
+    ok = rcall(Vm, remora_registry, re_register, [replaced, Second, random_notify]),
+    plant_join(Vm, [{insert, {replaced, Rival, fun global:random_notify_name/3}}]),
+    wait_until(fun() -> losses(Vm, Listener) =/= [] end, ?WAIT),
+    ?assertEqual([{name_lost, replaced, Rival}], losses(Vm, Listener)),
     ok = rcall(Other, shimnode, kill, [[Rival]]).
 
-%% This runs on the VM. A hidden companion takes no part in `global'.
-name_servers(Vm) -> [node() | [companion(Vm) || remora_state:mode() =:= visible]].
+losses(Vm, Listener) -> [Event || {_, _, {name_lost, _, _} = Event} <- rcall(Vm, shimnode, heard, [Listener])].
+
+await_holder(Vms, Name, Holder) ->
+    [wait_until(fun() -> rcall(Vm, remora_registry, whereis, [Name]) =:= Holder end, ?WAIT) || Vm <- Vms].
+
+%% Returns once all nodes have carried out the result of a join. Meanwhile runs under the join's lock.
+plant_join(Vm, Operations) -> plant_join(Vm, Operations, fun() -> ok end).
+
+plant_join(Vm, Operations, Meanwhile) ->
+    run(Vm, fun() ->
+        Lock = {global, self()},
+        Join = {new_nodes, node(), Operations, [], [], [{vsn, 8}, {lock, Lock}]},
+        global:trans(Lock, fun() -> gen_server:abcast(global_name_server, Join), Meanwhile() end)
+    end).
 
 %% Changes a name on one VM, and returns its holder. `global' accepts a name only from the holder of its lock, or while the
 %% lock is free and was released properly. This process ends without releasing it, as that of a lost node does.
@@ -298,16 +330,12 @@ plant(Vm, Change) ->
         global:whereis_name(element(2, Change))
     end).
 
-report_reconnect(Vm, Node) -> report_to_repair(Vm, [{nodedown, Node}, {nodeup, Node}]).
-
 %% Returns once the events have been handled.
-report_to_repair(Vm, Events) ->
-    Repair = repair(Vm),
-    run(Vm, fun() -> [Repair ! Event || Event <- Events], sys:get_state(Repair, ?WAIT) end).
-
-repair(Vm) ->
-    {_, Repair, _, _} = lists:keyfind(remora_global_repair, 1, rcall(Vm, supervisor, which_children, [remora_sup])),
-    Repair.
+report_reconnect(Vm, Node) ->
+    run(Vm, fun() ->
+        [remora_global_repair ! {Event, Node} || Event <- [nodedown, nodeup]],
+        sys:get_state(remora_global_repair, ?WAIT)
+    end).
 
 hung_vm_is_not_ready_and_the_others_are(Config) ->
     [Vm, _, Hung] = remora_ct:peers(Config),

@@ -1,4 +1,4 @@
-%%% @doc Nodes: this VM's, the companion's, and those that the companion is connected to.
+%%% @doc Nodes: this VM's, the companion's, and the others of the cluster.
 -module(remora_cluster).
 
 -export([start_node/2, stop_node/0, is_distributed/0, self_node/0]).
@@ -130,9 +130,27 @@ connect(Node, Timeout) -> ok_or_error(remora_write:ask(remora_door:connect(Node)
 -spec disconnect(node()) -> ok | {error, not_connected | badarg | timeout | not_running}.
 disconnect(Node) -> disconnect(Node, remora_state:call_timeout()).
 
-%% @doc In the orderly way: no third node takes it for a broken connection.
+%% @doc Disconnects this VM and its companion from the node and from that node's companion. No third node takes it for a
+%% broken connection.
 -spec disconnect(node(), timeout()) -> ok | {error, not_connected | badarg | timeout | not_running}.
-disconnect(Node, Timeout) -> ok_or_error(remora_write:ask(remora_door:disconnect(Node), Timeout)).
+disconnect(Node, Timeout) ->
+    Deadline = remora_time:deadline(Timeout),
+    Companions = case is_atom(Node) andalso remora_state:mode() of
+                     visible -> remora_node_rows:companions_of(Node);
+                     _ -> []
+                 end,
+    Result = disconnect_one(Node, Deadline),
+    _ = [disconnect_one(Companion, Deadline) || Result =:= ok, Companion <- Companions],
+    Result.
+
+%% The companion goes first, or it would have this VM reconnect. A hidden one has disconnected this VM itself.
+disconnect_one(Node, Deadline) ->
+    Result = ok_or_error(remora_write:ask(remora_door:disconnect(Node), remora_time:left(Deadline))),
+    IsApart = Result =:= ok orelse Result =:= {error, not_connected},
+    case IsApart andalso Node =/= remora_state:companion() andalso remora_link:disconnect(Node) of
+        ok -> remora_time:await(fun() -> remora_mirror:node_state(atom_to_binary(Node)) =:= not_connected end, ?STOP_MS);
+        _ -> Result
+    end.
 
 ok_or_error({ok, ok}) -> ok;
 ok_or_error({ok, {error, Reason}}) when is_atom(Reason) -> {error, Reason};
@@ -172,7 +190,8 @@ ping(Node, Timeout) ->
         {error, _} = Error -> Error
     end.
 
-%% @doc Visible nodes that the companion is connected to, from the mirror; this VM is one.
+%% @doc The visible nodes that are up, from the mirror; this VM is one. A node that this VM is connected to stays up
+%% while the companion has lost it.
 -spec nodes() -> {ok, [node()]} | {error, not_running}.
 nodes() -> of_type(visible).
 
@@ -191,7 +210,7 @@ of_type(Type) ->
 companions() ->
     try remora_state:is_running() andalso ets:match(remora_services, {{companion, '$1'}}) of
         false -> {error, not_running};
-        Rows -> {ok, lists:append(Rows)}
+        Rows -> {ok, [Node || [Node] <- Rows, ets:member(remora_nodes, Node)]}
     catch error:badarg -> {error, not_running}
     end.
 

@@ -4,12 +4,12 @@
 %%%
 %%% <ul>
 %%% <li>`companion_up': calls reach the companion from here on.</li>
-%%% <li>`{companion_down, Reason}': reads and local writes go on, other writes wait, and calls such as RPC are answered
+%%% <li>`{companion_down, Reason}': reads, local writes and RPC go on, other writes wait, and calls such as `status' are answered
 %%%     `{error, not_running}'. It is started again (or, when
 %%%     it is managed elsewhere, waited for), told again what this VM had registered and joined, and then there is
-%%%     `companion_up'. Reasons: `{exit_status, Status, LastText}', `connection_lost', `stopped', `shim_restarted',
+%%%     `companion_up'. Reasons: `{exit_status, Status, LastText}', `connection_lost', `hung', `stopped', `shim_restarted',
 %%%     `mirror_restarted'.</li>
-%%% <li>`{node_up, Node}', `{node_down, Node, Reason}': a node connected to the companion, or is no longer; the
+%%% <li>`{node_up, Node}', `{node_down, Node, Reason}': a node has come or gone; the
 %%%     reason is one word. With membership, a node that hangs is down with the reason `died', long before its connection is
 %%%     lost, and up again if it resumes. These are the events of {@link remora_monitor}.</li>
 %%% <li>`{name_lost, Name, Holder}': Holder has got a global name that this VM registered for one of its processes,

@@ -82,7 +82,7 @@ members(Group) -> members(?SCOPE, Group).
 -spec members(scope(), group()) -> {ok, [pid()]} | {error, not_running | {no_scope, scope()}}.
 members(Scope, Group) ->
     case remora_state:mode() of
-        hidden -> read_pg(Scope, fun() -> pg:get_members(Scope, Group) end);
+        hidden -> read_pg(Scope, fun() -> remora_unheard:members(Scope, Group, pg:get_members(Scope, Group)) end);
         _ -> read(Scope, fun() -> remora_pg_rows:members(Scope, Group) end)
     end.
 

@@ -1,4 +1,4 @@
-%%% @doc Nodes coming and going, as the companion sees it: `{remora_node, Ref, {up, Node} | {down, Node, Reason}}'.
+%%% @doc Nodes coming and going: `{remora_node, Ref, {up, Node} | {down, Node, Reason}}'.
 %%%
 %%% Reasons are single words: `connection_closed', `net_tick_timeout', and so on; `died' when membership
 %%% ({@link remora_membership}) runs and finds it dead, which is mostly long before its connection is lost; `not_connected'
@@ -6,8 +6,9 @@
 %%% down is told once, whatever is known of it first, and is up again when it is connected and not dead. Processes are monitored by
 %%% `erlang:monitor/2' as ever.
 %%%
-%%% A subscription outlives companions: when one is back, what is different is told. It ends with its process, or by
-%%% {@link demonitor_node/1}.
+%%% A node that this VM is connected to is down when that connection ends, whatever happens to either companion. Of other
+%%% nodes, a companion that is back reports what is different, including a restart. A subscription ends with its process, or
+%%% by {@link demonitor_node/1}.
 -module(remora_monitor).
 
 -export([monitor_node/1, monitor_nodes/0, demonitor_node/1]).

@@ -37,7 +37,8 @@
 
 -define(POLICY, random_exit).
 -define(HIDDEN_AT_ONCE, 64).
--define(POLL_MS, 10).
+-define(HIDDEN_POLL_MS, 10).
+-define(VISIBLE_POLL_MS, 200).
 
 %% @equiv register(Name, Pid, random_exit)
 -spec register(term(), pid()) -> ok | {error, register_error()}.
@@ -141,12 +142,29 @@ whereis(Name) ->
         _ -> {error, not_running}
     end.
 
-peek(visible, Name) -> remora_mirror:peek(Name);
+peek(visible, Name) ->
+    case is_copy_stale() orelse remora_mirror:peek(Name) of
+        true -> peek(hidden, Name);
+        none ->
+            case may_copy_lack_names() of
+                true -> peek(hidden, Name);
+                false -> none
+            end;
+        Found -> Found
+    end;
 peek(stopped, _Name) -> not_running;
 peek(hidden, Name) ->
     case global:whereis_name(Name) of
         undefined -> none;
         Pid -> {ok, Pid}
+    end.
+
+%% This VM's `global' goes on while the companion is away, or has lost a node that this VM has not.
+is_copy_stale() -> not remora_state:is_up() andalso remora_state:shares_global().
+
+may_copy_lack_names() ->
+    try remora_unheard:may_lack_names() andalso remora_state:shares_global()
+    catch error:badarg -> false
     end.
 
 %% @doc Asks the companion. A hidden one has only a copy, so this VM's `global' is read instead.
@@ -167,7 +185,11 @@ whereis_fresh(Name, Timeout) ->
 names() ->
     try
         case remora_state:mode() of
-            visible -> {ok, ets:select(remora_names, [{{'$1', '_'}, [], ['$1']}])};
+            visible ->
+                case is_copy_stale() orelse may_copy_lack_names() of
+                    true -> {ok, global:registered_names()};
+                    false -> {ok, ets:select(remora_names, [{{'$1', '_'}, [], ['$1']}])}
+                end;
             hidden -> {ok, global:registered_names()};
             stopped -> {error, not_running}
         end
@@ -205,11 +227,11 @@ look_and_wait(Name, Ref, Deadline) ->
             end
     end.
 
-%% A hidden companion that hangs sends no events, although this VM's `global' gets the name.
+%% A companion that hangs or restarts sends no events, although this VM's `global' gets the name.
 poll_ms() ->
     case remora_state:mode() of
-        hidden -> ?POLL_MS;
-        _ -> infinity
+        hidden -> ?HIDDEN_POLL_MS;
+        _ -> ?VISIBLE_POLL_MS
     end.
 
 %% ---- changes ----------------------------------------------------------------------------------------------------------

@@ -18,7 +18,7 @@
 -export([call/1, call/2, call_node/3, ask/2, receive_answer/2, answered/2, tell/1, try_tell/1, try_tell/2, tell_node/2]).
 -export([try_call/2, try_ask/1, receive_any/2, again/2]).
 -export([hello/0, mirror/0, entries/1, parts/2]).
--export([register_name/3, re_register_name/4, unregister_name/2, withdraw_name/2, whereis_name/1]).
+-export([register_name/3, re_register_name/4, unregister_name/2, withdraw_name/2, whereis_name/1, check_claims/2]).
 -export([get_members/2, start_scope/1, stop_scope/1]).
 -export([put_name/5, start_native/2, stop_native/1, native_synced/1]).
 -export([rpc/6, rpc_cast/5, connect/1, disconnect/1, ping/1, drain/1, undrain/0, log/3]).
@@ -278,6 +278,9 @@ withdraw_name(Name, Pid) -> {withdraw_name, Name, Pid}.
 
 -spec whereis_name(term()) -> request().
 whereis_name(Name) -> {whereis_name, Name}.
+
+-spec check_claims(SharesGlobal :: boolean(), Holders :: [node()]) -> request().
+check_claims(SharesGlobal, Holders) -> {check_claims, SharesGlobal, Holders}.
 
 -spec get_members(atom(), term()) -> request().
 get_members(Scope, Group) -> {get_members, Scope, Group}.

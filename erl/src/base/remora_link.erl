@@ -2,7 +2,7 @@
 %%% @private
 -module(remora_link).
 
--export([connect/1, disconnect/1, why_not/1, hangs/1, hangs/2, finds/1, listen_address/0, known_in/1]).
+-export([connect/1, disconnect/1, why_not/1, hangs/1, hangs/2, finds/1, listen_address/0, known_in/1, down_reason/1]).
 
 -define(RESOLVE_MS, 1_000).
 -define(ASK_MS, 2_000). % each question to epmd or the port
@@ -168,6 +168,14 @@ expect_loss(Node, State) ->
     case map_size(maps:with([Node, {pending, Node}, {connection_id, Node}], Known)) of
         0 -> State; % It has already seen the loss.
         _ -> setelement(?GLOBAL_KNOWN, State, Known#{{removing, Node} => yes})
+    end.
+
+%% @doc The reason in a `nodedown' of net_kernel:monitor_nodes/2, as one word.
+-spec down_reason(Info :: [{atom(), term()}]) -> atom().
+down_reason(Info) ->
+    case lists:keyfind(nodedown_reason, 1, Info) of
+        {_, Reason} when is_atom(Reason) -> Reason;
+        _ -> connection_closed
     end.
 
 %% @doc What the state of global_name_server has about other nodes.

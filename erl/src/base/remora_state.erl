@@ -29,7 +29,7 @@
 -export([is_up/0, companion/0, line/0, call_timeout/0, epoch/0, version/0, set_version/1]).
 -export([health/0, set_health/1, is_responsive/0]).
 -export([shared/0, set_shared/1, take_turn/2, give_back_turn/1]).
--export([read_service/2, beats/0, set_beats/1, may_miss_names/0, set_may_miss_names/1]).
+-export([read_service/2, beats/0, set_beats/1, shares_global/0, set_shares_global/1, newcomers/0, set_newcomers/1]).
 -export([discovery/0, set_discovery/1, incarnation/0, is_first_time/1, was_asked/1]).
 
 -define(UP, 1).
@@ -66,6 +66,9 @@ create_kept_tables(Heir) ->
 kept() ->
     [{remora_names, set},                 % {Name, Pid}
      {remora_groups, set},                % see remora_pg_rows
+     {remora_kept_members, set},          % see remora_unheard
+     {remora_displaced, set},             % see remora_own_names
+     {remora_released, set},              %
      {remora_scopes, set},                % {Scope}
      {remora_nodes, set},                 % {Node, visible | hidden}
      {remora_members, set},               % {Node, Status, Incarnation, Map, LearntMs}
@@ -242,13 +245,22 @@ set_beats(Beats) ->
     true = ets:insert(remora_info, {beats, Beats}),
     ok.
 
-%% @doc Whether remora_global_repair has yet to compare names after a loss of nodes.
--spec may_miss_names() -> boolean().
-may_miss_names() -> info(may_miss_names, false).
+%% @doc Whether this VM's own `global' has the cluster's names. Otherwise only its companion does.
+-spec shares_global() -> boolean().
+shares_global() -> info(shares_global, false).
 
--spec set_may_miss_names(boolean()) -> ok.
-set_may_miss_names(MayMiss) ->
-    true = ets:insert(remora_info, {may_miss_names, MayMiss}),
+-spec set_shares_global(boolean()) -> ok.
+set_shares_global(Shares) ->
+    true = ets:insert(remora_info, {shares_global, Shares}),
+    ok.
+
+%% @doc The nodes that have connected so recently that their global names may not have been compared yet.
+-spec newcomers() -> ordsets:ordset(node()).
+newcomers() -> info(newcomers, []).
+
+-spec set_newcomers(ordsets:ordset(node())) -> ok.
+set_newcomers(Nodes) ->
+    true = ets:insert(remora_info, {newcomers, Nodes}),
     ok.
 
 %% @doc Which companion it is, or was last: another one knows nothing of what that one had learnt.

@@ -103,13 +103,19 @@ heard(State) ->
 
 count_silence(_Elapsed, #state{companion = none} = State) -> State;
 count_silence(Elapsed, #state{kind = Kind, companion = Companion, told = IsConnected} = State) ->
-    {Change, Silence} = remora_silence:beat(Elapsed, ?BEAT_MS, State#state.silence),
+    {Change, Silence} = remora_silence:beat(Elapsed, ?BEAT_MS, hang_limit(), State#state.silence),
     _ = case Change of
             none -> ok;
             silent -> remora_state:set_health(silent);
             hung -> spawn_link(fun() -> confirm_hang(Kind, Companion, IsConnected) end)
         end,
     State#state{silence = Silence}.
+
+hang_limit() ->
+    case remora_rows:desired({service, election}) of
+        {ok, Options} -> remora_silence:limit(Options);
+        error -> remora_silence:limit(#{})
+    end.
 
 %% Without a connection the silence may have another cause, so the companion's port is probed.
 confirm_hang(Kind, Companion, IsConnected) ->
@@ -131,7 +137,7 @@ remove(sidecar, Companion) ->
 
 log_hang(Companion, Consequence) ->
     remora_log:own(error, "the companion ~ts hangs: it has not answered for ~b ms, so ~ts",
-                   [Companion, remora_silence:limit(), Consequence]).
+                   [Companion, hang_limit(), Consequence]).
 
 say(#state{companion = none} = State) -> State;
 say(#state{told = true} = State) ->

@@ -1,14 +1,9 @@
-%%% @doc Gives this VM's `global' the names that it has lost while nodes reconnected.
+%%% @doc The timer of the repairs of this VM's `global'.
 %%%
-%%% OTP drops a name when its monitor hits a connection that is just closing, and never compares names again. The companions do
-%%% compare, so after nodes have come or gone, this process looks for names that only the companion has. It copies one only if the
-%%% holder's own node confirms it. A hidden companion has only a copy of this VM's names, so there all nodes are asked for
-%%% theirs once one has reconnected.
-%%%
-%%% The reverse happens too: an unregister misses a node that is just reconnecting, which then keeps the name for ever. Such a name is
-%%% removed here once the holder's own node confirms that it is gone. A name that has changed hands needs both repairs.
-%%% If a difference remains, the companion may be the one that is wrong (remora_companion_names), or two VMs may have
-%%% to join again (remora_global_rejoin). Most repairs need the lock, which OTP may have left behind (remora_global_locks).
+%%% It names the holders whose claims the companion is to compare with its table and this VM's
+%%% (cnode/global/reconciler.hpp): those that have connected or whose rows a join has changed, and a
+%%% few others in each period. After nodes have come or gone, it also looks for joins that did not
+%%% finish (remora_global_rejoin) and for locks that OTP has left behind (remora_global_locks).
 %%% @private
 -module(remora_global_repair).
 -behaviour(gen_server).
@@ -18,37 +13,34 @@
 
 -record(state, {
     supervisor :: pid(),
-    timer = none :: reference() | none,
+    %% These are compared with in the next period, because OTP can drop names just after a join.
+    recent = [] :: ordsets:ordset(node()),
+    %% These have not had their periodic comparison yet.
+    turns = [] :: [node()],
     looks_left = 0 :: non_neg_integer(),
-    has_lost_node = false :: boolean(),
-    dropped = [] :: [node()], % Names have not been compared since these nodes were disconnected.
-    %% These differed at the previous look. What differs twice is not just on its way.
-    differences = [] :: [{missing | stale, Name :: term(), pid()}],
-    faults = [] :: ordsets:ordset(remora_global_rejoin:fault()),
+    %% These were found at the previous look. What is found twice is not just on its way.
+    half_joined = [] :: ordsets:ordset(node()),
     locks = [] :: ordsets:ordset(remora_global_locks:lock()),
     rejoins = 0 :: non_neg_integer()
 }).
 
--define(LOOK_MS, 3_000).
--define(LOOKS, 4). % The companions may need some seconds to agree first.
+-define(PERIOD_MS, 3_000).
+-define(TURNS_PER_PERIOD, 2).
+-define(LOOKS, 5).
 %% Each rejoin starts the looks again, so they must end even if none helps. They are not counted
 %% while another node keeps the lock, because `global' cannot work here until it is free.
 -define(REJOINS_MAX, 8).
--define(CALL_MS, 2_000).
--define(DROPPED_MAX, 1_000).
 
 -spec start_link() -> gen_server:start_ret().
-start_link() -> gen_server:start_link(?MODULE, self(), []).
+start_link() -> gen_server:start_link({local, ?MODULE}, ?MODULE, self(), []).
 
+%% Any node may have come and gone before this start, and the companion may be a new one.
 -spec init(Supervisor :: pid()) -> {ok, #state{}}.
 init(Supervisor) ->
     ok = net_kernel:monitor_nodes(true),
-    State = #state{supervisor = Supervisor},
-    case remora_state:is_first_time(?MODULE) of
-        true -> {ok, State};
-        %% Any node may have come and gone before or during the restart.
-        false -> {ok, look_later(?LOOKS, [], State#state{has_lost_node = true, dropped = nodes()})}
-    end.
+    ok = remora_own_names:watch(),
+    _ = remora_time:send_on_grid(?PERIOD_MS, period),
+    {ok, compare([node() | nodes()], #state{supervisor = Supervisor, looks_left = ?LOOKS})}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}}.
 handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
@@ -57,28 +49,51 @@ handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
 handle_cast(_Other, State) -> {noreply, State}.
 
 -spec handle_info(term(), #state{}) -> {noreply, #state{}}.
-handle_info({nodeup, _Node}, State) -> {noreply, look_later(?LOOKS, [], State)};
-handle_info({nodedown, Node}, #state{supervisor = Sup, dropped = Dropped} = State) ->
+handle_info({nodeup, Node}, State) ->
+    ok = remora_state:set_newcomers(ordsets:add_element(Node, remora_state:newcomers())),
+    {noreply, compare([Node], State#state{looks_left = ?LOOKS})};
+handle_info({nodedown, _Node}, #state{supervisor = Sup} = State) ->
     ok = remora_global_guard:install(Sup), % Somebody may have called sys:no_debug/1.
-    Latest = lists:sublist([Node | Dropped -- [Node]], ?DROPPED_MAX),
-    {noreply, look_later(?LOOKS, [], State#state{has_lost_node = true, dropped = Latest})};
-handle_info({timeout, Timer, look}, #state{timer = Timer, dropped = Dropped, differences = Before} = State) ->
-    Differences = differences(Dropped),
-    Lasting = ordsets:intersection(Before, Differences),
-    _ = [spawn(fun() -> repair(Lasting) end) || Lasting =/= []], % A node that hangs must not hold up a shutdown.
-    #state{looks_left = Left} = Next = free_locks(rejoin(Differences, State)),
-    {noreply, look_later(Left - 1, Differences, Next)};
-handle_info(_Other, State) -> {noreply, State}.
+    {noreply, compare([node()], State#state{looks_left = ?LOOKS})};
+handle_info({joined_rows, Holders}, State) ->
+    {noreply, compare(Holders, State)};
+handle_info(period, #state{recent = Recent, turns = Turns} = State) ->
+    _ = remora_time:send_on_grid(?PERIOD_MS, period),
+    ok = remora_own_names:watch(),
+    ok = remora_own_names:expire(),
+    ok = remora_state:set_newcomers(ordsets:intersection(Recent, remora_state:newcomers())),
+    Waiting = case Turns of [] -> nodes(); _ -> Turns end,
+    Due = lists:sublist(Waiting, ?TURNS_PER_PERIOD),
+    %% A companion that was not connected has written names without this VM.
+    Vms = lists:flatmap(fun remora_node_rows:vm_of/1, Recent),
+    Untold = case ask_companion([node() | Due ++ Recent ++ Vms]) of ok -> []; _ -> Recent end,
+    {noreply, look(State#state{recent = [Node || Node <- Untold, lists:member(Node, nodes())],
+                               turns = Waiting -- Due})};
+handle_info(_Other, State) ->
+    {noreply, State}.
 
-rejoin(Differences, #state{looks_left = Left, faults = Before, rejoins = Rejoins} = State) ->
-    Faults = remora_global_rejoin:faults([{Name, Pid} || {missing, Name, Pid} <- Differences]),
-    case ordsets:intersection(Before, Faults) of
-        %% Nodes have come or gone between a first look and the one before it.
+compare(Holders, #state{recent = Recent} = State) ->
+    _ = ask_companion(Holders),
+    State#state{recent = ordsets:union(Recent, ordsets:from_list(Holders))}.
+
+ask_companion(Holders) ->
+    remora_door:try_tell(remora_door:check_claims(remora_state:shares_global(), Holders)).
+
+look(#state{looks_left = 0} = State) ->
+    State#state{half_joined = [], locks = [], rejoins = 0};
+look(State) ->
+    #state{looks_left = Left} = Next = free_locks(rejoin(State)),
+    Next#state{looks_left = Left - 1}.
+
+%% Nodes have come or gone between a first look and the one before it.
+rejoin(#state{looks_left = Left, half_joined = Before, rejoins = Rejoins} = State) ->
+    Nodes = remora_global_rejoin:half_joined(),
+    case ordsets:intersection(Before, Nodes) of
         [_ | _] = Lasting when Left < ?LOOKS, Rejoins < ?REJOINS_MAX ->
             _ = spawn(remora_global_rejoin, repair, [Lasting]),
-            State#state{faults = Faults, rejoins = Rejoins + 1};
+            State#state{half_joined = Nodes, rejoins = Rejoins + 1};
         _ ->
-            State#state{faults = Faults}
+            State#state{half_joined = Nodes}
     end.
 
 %% The looks and the rejoins go on for as long as a lock stays.
@@ -91,59 +106,3 @@ free_locks(#state{locks = Before, looks_left = Left} = State) ->
             _ = [spawn(remora_global_locks, free_if_abandoned, [Lock]) || Lock <- Lasting],
             State#state{locks = Locks, looks_left = max(Left, ?LOOKS - 1), rejoins = 0}
     end.
-
-look_later(0, _Differences, #state{dropped = Dropped} = State) ->
-    ok = remora_state:set_may_miss_names(false),
-    State#state{timer = none, looks_left = 0, differences = [], rejoins = 0, dropped = Dropped -- nodes()};
-look_later(Left, Differences, #state{has_lost_node = HasLostNode} = State) ->
-    ok = remora_state:set_may_miss_names(HasLostNode),
-    State#state{timer = erlang:start_timer(?LOOK_MS, self(), look), looks_left = Left, differences = Differences}.
-
-differences(Dropped) ->
-    {Nodes, Rows} = case remora_state:mode() of
-                        hidden ->
-                            Held = remora_global:names_held_on(nodes_to_ask(nodes(), Dropped), ?CALL_MS),
-                            {maps:keys(Held),
-                             [{Name, Pid} || Names <- maps:values(Held), {Name, {Pid, _}} <- maps:to_list(Names)]};
-                        _ -> {[node() | nodes()], ets:tab2list(remora_names)}
-                    end,
-    Compared = maps:from_keys(Nodes, []),
-    Expected = maps:from_list([Row || {_, Pid} = Row <- Rows, is_map_key(node(Pid), Compared)]),
-    Missing = [{missing, Name, Pid} || {Name, Pid} <- maps:to_list(Expected), global:whereis_name(Name) =/= Pid],
-    Stale = [{stale, Name, Pid} || Name <- global:registered_names(), Pid <- [global:whereis_name(Name)],
-                                   is_pid(Pid), maps:get(Name, Expected, none) =/= Pid, is_map_key(node(Pid), Compared)],
-    ordsets:from_list(Missing ++ Stale).
-
-%% While two nodes reconnect, either can miss a write of a third node that it never lost.
-nodes_to_ask(Connected, Dropped) ->
-    case lists:any(fun(Node) -> lists:member(Node, Dropped) end, Connected) of
-        true -> Connected;
-        false -> []
-    end.
-
-%% If the lock stays busy, the next look tries again.
-repair(Differences) ->
-    _ = remora_global:while_locked(fun(IsLocked) -> IsLocked andalso repair_locked(Differences) end, ?LOOK_MS),
-    remora_companion_names:repair([{Name, Pid} || {_, Name, Pid} <- Differences, differs_from_companion(Name, Pid)]).
-
-differs_from_companion(Name, Pid) -> (global:whereis_name(Name) =:= Pid) =/= (remora_mirror:peek(Name) =:= {ok, Pid}).
-
-%% The restored names are checked again, because a node that does not know this one unregisters without its lock.
-repair_locked(Differences) ->
-    Stale = lists:filter(fun remove/1, ask_holders([{Name, Pid} || {stale, Name, Pid} <- Differences])),
-    Restored = lists:filter(fun restore/1, ask_holders([{Name, Pid} || {missing, Name, Pid} <- Differences])),
-    Removed = Stale ++ lists:filter(fun remove/1, ask_holders([{Name, Pid} || {Name, Pid, _} <- Restored])),
-    report("global had lost these names while nodes reconnected, and has them again: ~0tP", Restored),
-    report("global had kept these names although they were unregistered: ~0tP", Removed).
-
-ask_holders(Names) -> remora_global:ask_holders(Names, ?CALL_MS).
-
-restore({Name, Pid, {Pid, Resolve}}) ->
-    global:whereis_name(Name) =:= undefined andalso remora_global:insert_here(Name, Pid, Resolve) =:= ok;
-restore(_Gone) -> false.
-
-remove({_Name, Pid, {Pid, _}}) -> false;
-remove({Name, Pid, _}) -> global:whereis_name(Name) =:= Pid andalso remora_global:delete_on([node()], Name, infinity) =:= ok.
-
-report(_Format, []) -> ok;
-report(Format, Repaired) -> remora_log:own(notice, Format, [[Name || {Name, _, _} <- Repaired], 10]).

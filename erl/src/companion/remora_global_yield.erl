@@ -42,7 +42,7 @@ handle_info(_Other, State) -> {noreply, State}.
 %% `global', where those of remora have one of its policies. The default of global:register_name/2 is a local function.
 own_names() ->
     [{Name, Pid, Function}
-     || {Name, {Pid, Resolve}} <- remora_global:names_held_here(), is_function(Resolve),
+     || {Name, Pid, Resolve} <- remora_global:rows([node()], all), is_function(Resolve),
         #{type := external, module := Module, name := Function} <- [maps:from_list(erlang:fun_info(Resolve))],
         Module =:= global orelse Module =:= remora_policy].
 

@@ -14,7 +14,7 @@
 %%%   remora_discovery   finding and connecting other nodes (remora_discovery_front)
 %%%   remora_fences      stands for names of native scopes that are won by an election
 %%%   remora_together    campaigns for being the first of the VMs that start together
-%%%   remora_global_repair   gives this VM's `global' names that it has lost
+%%%   remora_global_repair   has the companion compare this VM's `global' with the holders of its names
 %%%   remora_global_yield    gives up the global names that others took while this VM hung
 %%%
 %%% rest_for_one: a new program has a new stream and is told everything again; a crash of the store or the connection

@@ -122,7 +122,7 @@ handle_info({remora_discovery, Ref, News}, #state{asked = Asked, early = Early} 
 handle_info({nodeup, Node, _}, State) ->
     {noreply, node_event(Node, {up, Node}, State)};
 handle_info({nodedown, Node, Info}, State) ->
-    {noreply, node_event(Node, {down, Node, down_reason(Info)}, State)};
+    {noreply, node_event(Node, {down, Node, remora_link:down_reason(Info)}, State)};
 handle_info(again, #state{ref = undefined, asked = undefined} = State) ->
     {noreply, ask(State)};
 handle_info(flush, State) ->
@@ -214,13 +214,6 @@ node_event(Node, Report, State) ->
     case is_other(Node) of
         true -> report(Report, State);
         false -> State
-    end.
-
-%% One word, as everywhere.
-down_reason(Info) ->
-    case lists:keyfind(nodedown_reason, 1, Info) of
-        {_, Reason} when is_atom(Reason) -> Reason;
-        _ -> connection_closed
     end.
 
 %% ---- what the companion says ----------------------------------------------------------------------------------------

@@ -7,11 +7,10 @@
 -module(remora_global).
 
 -export([start_link/0, submit/5, write/3, release/1, held/1, registration/1, is_meant/2, known_nodes/0]).
--export([while_all_locked/1, not_lost/1, while_locked/2, insert_here/3, delete_on/3]).
--export([ask_holders/2, names_held_here/0, names_held_on/2]).
+-export([while_all_locked/1, change/2, while_locked/2, delete_on/3, joins/1, rows/2, select_arguments/1]).
 -export([init/1]).
 
--export_type([request/0, registration/0, answer/0]).
+-export_type([request/0, registration/0, answer/0, row/0]).
 
 -type request() :: {register | re_register, Name :: term(), pid(), Resolve :: fun()} | {unregister, Name :: term()}.
 %% The stamp is the name server's monitor, which is new for each registration. `any' matches every stamp, and `none' no
@@ -19,9 +18,9 @@
 -type registration() :: {pid(), Stamp :: reference() | any | none}.
 %% A visible companion gives the same answers. `expired' means that the deadline has passed and nothing was changed.
 -type answer() :: yes | ok | {no, {taken, pid()} | named} | {error, {timeout, node()}} | expired.
+-type row() :: {Name :: term(), pid(), Resolver :: term()}.
 
 -define(ANSWER_MS, 4_000). % It is less than the 5 s of callers, who are to learn which node did not answer.
--define(LOOKUP_MS, 500).
 
 %% @doc The caller gets `{remora_global, Id, answer()}' for each write, and must limit how many wait.
 -spec start_link() -> pid().
@@ -93,18 +92,27 @@ write(Request, Meant, Deadline) ->
     end.
 
 carry_out(Request, Meant, Deadline) ->
-    {Change, Done} = case Request of
-                         {_, Name, Pid, Resolve} -> {{register, Name, Pid, Resolve}, yes};
-                         {unregister, _} -> {Request, ok}
-                     end,
     WhileLocked = fun(Nodes) ->
-                      restore_missed(Request, Nodes),
                       case check(Request, Meant, Deadline) of
-                          proceed -> _ = gen_server:multi_call(not_lost(Nodes), global_name_server, Change), Done;
+                          proceed -> commit(Request, Nodes);
                           Answer -> Answer
                       end
                   end,
     while_all_locked(WhileLocked).
+
+%% Two nodes that a third one introduces exchange no names, so this VM may lack those of a newcomer until its companion has
+%% compared them. `register' would replace such a holder without a conflict.
+commit({register, Name, Pid, Resolve}, Locked) ->
+    Newcomers = [Node || Node <- remora_state:newcomers(), lists:member(Node, Locked)],
+    case remora_claims:holders(Name, Newcomers) of
+        [] -> commit({re_register, Name, Pid, Resolve}, Locked);
+        [Holder | _] -> {no, {taken, Holder}}
+    end;
+commit({re_register, Name, Pid, Resolve}, Locked) ->
+    ok = change(Locked, {register, Name, Pid, Resolve}),
+    yes;
+commit({unregister, _} = Request, Locked) ->
+    change(Locked, Request).
 
 %% @doc Runs Fun in the registrar of `global', where an exception would stop the VM. It begins only if all nodes answer,
 %% because `global' would wait for a silent one without naming it.
@@ -115,30 +123,15 @@ while_all_locked(Fun) ->
         [Node | _] -> {error, {timeout, Node}}
     end.
 
-%% Two nodes that a third one introduces again exchange no names, and `register' would replace the
-%% holder without a conflict. A node counts only for its own processes, because its copy of the
-%% others may be stale. cnode/global/missed_names.hpp does the same for a visible companion.
-restore_missed({register, Name, _Pid, _Resolve}, Locked) ->
-    case remora_state:may_miss_names() andalso registration(Name) of
-        none ->
-            Others = not_lost(Locked) -- [node()],
-            Answers = remora_erpc:multicall(Others, ets, lookup, [global_names, Name], ?LOOKUP_MS),
-            Rows = [Row || {Node, {ok, [Row]}} <- lists:zip(Others, Answers),
-                           node(element(2, Row)) =:= Node],
-            lists:foreach(fun(Row) -> insert_here(Name, element(2, Row), element(3, Row)) end, Rows);
-        _ ->
-            ok
-    end;
-restore_missed(_Request, _Locked) ->
+%% @doc It must run in while_all_locked/1. `global' also lists the nodes that it lost while it took the lock. The check has
+%% not seen their names, so the write would replace one without telling its holder. The next join compares the names instead.
+%% The connections are read first, because the name server hears of a loss before the node can connect again.
+-spec change(Locked :: [node()], {register, term(), pid(), term()} | {unregister, term()}) -> ok.
+change(Locked, Change) ->
+    Connected = ordsets:from_list(connected(Locked)),
+    Members = ordsets:intersection(Connected, ordsets:from_list(known_nodes())),
+    _ = gen_server:multi_call([node() | Members], global_name_server, Change),
     ok.
-
-%% @doc `global' also lists the nodes that it lost while it took the lock. The check has not seen their names, so the write
-%% would replace one without telling its holder. The next join compares the names instead. The connections are read first,
-%% because the name server hears of a loss before the node can connect again.
--spec not_lost(Locked :: [node()]) -> [node(), ...].
-not_lost(Nodes) ->
-    Connected = ordsets:from_list(connected(Nodes)),
-    [node() | ordsets:intersection(Connected, ordsets:from_list(known_nodes()))].
 
 %% Returns the answer if the write would change nothing.
 check(Request, Meant, Deadline) ->
@@ -178,37 +171,31 @@ while_locked(Fun, Ms) ->
     remora_time:await(Take, Ms),
     try Fun(Take()) after global:del_lock(Lock, [node()]) end.
 
-%% @doc The caller must hold the lock. Otherwise `global' answers `yes' but drops the name if another process holds the
-%% lock, or if its last holder died.
--spec insert_here(Name :: term(), pid(), Resolve :: term()) -> ok.
-insert_here(Name, Pid, Resolve) ->
-    yes = gen_server:call(global_name_server, {register, Name, Pid, Resolve}, infinity),
-    ok.
-
 -spec delete_on([node()], Name :: term(), timeout()) -> ok.
 delete_on(Nodes, Name, Timeout) ->
     _ = gen_server:multi_call(Nodes, global_name_server, {unregister, Name}, Timeout),
     ok.
 
-%% @doc Adds what the holder's own node has under each name. A name whose node is unknown or does not answer is left out.
--spec ask_holders([{Name, pid()}], timeout()) -> [{Name, pid(), {pid(), Resolve :: term()} | none}].
-ask_holders(Names, Timeout) ->
-    Nodes = ordsets:intersection(lists:usort([node(Pid) || {_, Pid} <- Names]), lists:sort(known_nodes())),
-    Held = names_held_on(Nodes, Timeout),
-    [{Name, Pid, maps:get(Name, maps:get(node(Pid), Held), none)} || {Name, Pid} <- Names, is_map_key(node(Pid), Held)].
+%% @doc Whether this VM's `global' exchanges names with a visible node of that name.
+-spec joins(node()) -> boolean().
+joins(Node) ->
+    lists:member(Node, nodes()) andalso application:get_env(kernel, connect_all) =/= {ok, false}
+        andalso application:get_env(kernel, global_groups, []) =:= [].
 
-%% @doc The names that each node has for its own processes. Nodes that do not answer, or are not VMs, are left out.
--spec names_held_on([node()], timeout()) -> #{node() => #{Name :: term() => {pid(), Resolve :: term()}}}.
-names_held_on(Nodes, Timeout) ->
-    Answers = remora_erpc:multicall(Nodes, ets, select, [global_names, own_rows()], Timeout),
-    maps:from_list([{Node, maps:from_list(Rows)} || {Node, {ok, Rows}} <- lists:zip(Nodes, Answers)]).
+%% @doc This VM's rows for the processes of these nodes.
+-spec rows(Holders :: [node()], all | [Name :: term()]) -> [row()].
+rows(Holders, all) ->
+    apply(ets, select, select_arguments(Holders));
+rows(Holders, Names) ->
+    [{Name, element(2, Row), element(3, Row)}
+     || Name <- Names, Row <- ets:lookup(global_names, Name), lists:member(node(element(2, Row)), Holders)].
 
--spec names_held_here() -> [{Name :: term(), {pid(), Resolve :: term()}}].
-names_held_here() -> ets:select(global_names, own_rows()).
-
-own_rows() ->
-    [Name, Pid, Resolve] = [{element, N, '$1'} || N <- [1, 2, 3]],
-    [{'$1', [{'=:=', {node, Pid}, {node}}], [{{Name, {{Pid, Resolve}}}}]}].
+%% @doc With these, `ets:select' gives the same for all names, on any node.
+-spec select_arguments(Holders :: [node()]) -> [term()].
+select_arguments(Holders) ->
+    [Name, Pid, Resolver] = [{element, N, '$1'} || N <- [1, 2, 3]],
+    IsOfHolder = {is_map_key, {node, Pid}, {const, maps:from_keys(Holders, [])}},
+    [global_names, [{'$1', [IsOfHolder], [{{Name, Pid, Resolver}}]}]].
 
 %% @doc The width of a row differs between OTP releases, but the monitor is always last.
 -spec registration(Name :: term()) -> registration() | none.

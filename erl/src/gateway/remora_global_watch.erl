@@ -76,14 +76,7 @@ handle(Hint, #watch{hints = Hints} = Watch) ->
 
 is_awaited(Hint, Watch) ->
     Topics = [names | [{name, Name} || Name <- names_of(Hint, Watch)]],
-    is_own_name(Hint, Watch) orelse lists:any(fun remora_subscriptions:is_any/1, Topics).
-
-%% The store must see each step, to tell a name that was replaced from one that was unregistered.
-is_own_name({name, Name}, #watch{names = Names}) ->
-    Holders = [global:whereis_name(Name) | [Pid || {_, Pid} <- ets:lookup(Names, Name)]],
-    lists:any(fun(Pid) -> is_pid(Pid) andalso node(Pid) =:= node() end, Holders);
-is_own_name({pid, _}, _Watch) ->
-    false.
+    lists:any(fun remora_subscriptions:is_any/1, Topics).
 
 names_of({name, Name}, _Watch) -> [Name];
 names_of({pid, Pid}, #watch{holders = Holders}) -> [Name || {_, Name} <- ets:lookup(Holders, Pid)];

@@ -37,12 +37,8 @@ peer_of(_) -> error.
 -spec handle(term(), peers()) -> {[report()], peers()}.
 handle({nodeup, Node, _}, #peers{known = Known} = Peers) when not is_map_key(Node, Known) -> {[], ask(Node, Peers)};
 handle({nodedown, Node, Info}, #peers{known = Known} = Peers) when is_map_key(Node, Known) ->
-    Reason = case lists:keyfind(nodedown_reason, 1, Info) of
-                 {_, Word} when is_atom(Word) -> Word;
-                 _ -> connection_closed
-             end,
     forget(maps:get(Node, Known)),
-    {[{lost, Node, Reason}], Peers#peers{known = maps:remove(Node, Known)}};
+    {[{lost, Node, remora_link:down_reason(Info)}], Peers#peers{known = maps:remove(Node, Known)}};
 handle({?MODULE, Gateway, Creation, Companion}, #peers{known = Known} = Peers) when is_map_key(node(Gateway), Known) ->
     Node = node(Gateway),
     case maps:get(Node, Known) of

@@ -36,6 +36,8 @@
                | {holder, Name :: term()}             % Of a global name, as the companion reports it.
                | {otp_holder, Name :: term()}         % The same in this VM's own `global'.
                | {otp_registration, Name :: term()}   % That holder with its stamp, or `none'.
+               | {is_claimed, Name :: term(), pid()}  % Whatever a join has done to its row.
+               | {companion_lacks, Name :: term()}    % This VM's `global' has a holder that it does not report.
                | pg_backlog                           % How many changes wait for this VM's own `pg'.
                | unix_us.
 -type read() :: fun((query()) -> term()).
@@ -236,8 +238,6 @@ call({metadata, Metadata}) -> remora_door:set_metadata(Metadata).
 
 %% @doc The call that gives a new companion one item of the desired state.
 -spec replay_call(id(), term()) -> remora_door:request().
-%% The companion gets a shared name from `global'. Registering it again could undo another node's unregister.
-replay_call({global, Name}, #global_name{is_shared = true}) -> remora_door:whereis_name(Name);
 replay_call({global, Name}, #global_name{pid = Pid, policy = Policy}) -> remora_door:register_name(Name, Pid, Policy);
 replay_call({scope, _} = Id, Options) -> call({start, Id, Options#{restoring => true}});
 replay_call(Id, Value) -> call({start, Id, Value}).

@@ -6,7 +6,7 @@
 %%% @private
 -module(remora_name_writes).
 
--export([new/1, bind/4, repeat/3, to_companion/2, to_vm/1, is_still_registered/2]).
+-export([new/1, bind/4, repeat/3, to_companion/2, to_vm/1]).
 
 -export_type([write/0, name_write/0]).
 
@@ -68,17 +68,12 @@ to_companion(#name_write{action = unregister, name = Name} = Write, Read) ->
     remora_door:unregister_name(Name, holders(Write, Read)).
 
 %% The companion does not know this VM's stamps, so they are compared here. It covers the time from its receipt onwards.
-holders(#name_write{name = Name, meant = Meant} = Write, Read) ->
+holders(#name_write{name = Name, meant = Meant}, Read) ->
     Pids = lists:usort([Pid || {Pid, _} <- Meant]),
-    case is_still_registered(Write, Read) of
+    case remora_global:is_meant(Read({otp_registration, Name}), Meant) of
         true -> Pids;
         false -> lists:delete(Read({otp_holder, Name}), Pids)
     end.
-
-%% @doc Whether this VM's `global' has a registration that the write means.
--spec is_still_registered(name_write(), remora_local_entries:read()) -> boolean().
-is_still_registered(#name_write{name = Name, meant = Meant}, Read) ->
-    remora_global:is_meant(Read({otp_registration, Name}), Meant).
 
 %% @doc The same write for this VM's own `global'.
 -spec to_vm(name_write()) -> {ok, remora_global:request()} | {error, badarg}.

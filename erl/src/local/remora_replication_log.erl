@@ -46,6 +46,7 @@
                | {confirmed, atom(), Key :: term(), pid(), Stamp :: non_neg_integer()}
                | {stamp, non_neg_integer()}
                | {name_changed, Name :: term()}
+               | {claim_ended, Name :: term(), pid(), Successor :: pid() | undefined}
                | {scope_ended, scope()}.
 -type effect() :: {store, remora_local_entries:change()}
                 | {monitor, pid()}
@@ -78,7 +79,7 @@
                  | {replayed, LastOfReplay :: pos_integer()} | up,
     %% Whether the companion is hidden.
     is_hidden = false :: boolean(),
-    %% Whether this VM's `global' exchanges names with the companion.
+    %% Whether this VM's `global' has the cluster's names, and so keeps them while the companion is away.
     shares_global = false :: boolean(),
     %% The positions of the last item that was appended, sent and acknowledged.
     seq = 0 :: non_neg_integer(),
@@ -102,9 +103,6 @@
     %% The part of the desired state that this companion has not confirmed. `retry' is sent again on the next tick, and
     %% `refused' only to the next companion.
     unconfirmed = #{} :: #{id() => sent | retry | refused},
-    %% The unconfirmed names that this VM's `global' has and the companion lacks, because it cannot join `global' while
-    %% another node hangs.
-    missing = #{} :: #{id() => []},
     %% The requests that this VM's own `global' has not answered. They do not depend on the connection.
     in_vm = #{} :: #{pos_integer() => #request{}},
     last_in_vm = 0 :: non_neg_integer(),
@@ -193,9 +191,24 @@ on({stamp, Stamp}, Read, #log{entries = Entries} = Log) ->
 %% A companion that has not confirmed the name cannot tell whether it is gone.
 on({name_changed, Name}, _Read, #log{unconfirmed = Unconfirmed} = Log) when is_map_key({global, Name}, Unconfirmed) ->
     Log;
-on({name_changed, Name}, Read, Log) ->
-    Holder = holder(Name, usual_route(Log), Read),
-    forget_unless_held(Name, Holder, report_if_replaced(Name, Holder, Log));
+%% A join can change the row of a process of this VM without ending its claim.
+on({name_changed, Name}, Read, #log{entries = Entries} = Log) ->
+    case remora_local_entries:desired({global, Name}, Entries) of
+        {ok, #global_name{pid = Pid}} ->
+            case Log#log.shares_global andalso Read({is_claimed, Name, Pid}) of
+                true -> Log;
+                false -> pass_on(Name, holder(Name, usual_route(Log), Read), Log)
+            end;
+        error -> Log
+    end;
+%% The replay finds and reports the claims that have ended without a companion.
+on({claim_ended, Name, Pid, Successor}, _Read, #log{link = up, shares_global = true, unconfirmed = Unconfirmed} = Log)
+  when not is_map_key({global, Name}, Unconfirmed) ->
+    case remora_local_entries:desired({global, Name}, Log#log.entries) of
+        {ok, #global_name{pid = Pid}} -> pass_on(Name, Successor, Log);
+        _ -> Log
+    end;
+on({claim_ended, _, _, _}, _Read, Log) -> Log;
 %% The next replay starts the scope again, or removes what this VM had in it.
 on({scope_ended, Id}, _Read, #log{entries = Entries, stopping = Stopping} = Log) ->
     case not is_map_key(Id, Stopping) andalso (remora_local_entries:is_used(Id, Entries) orelse is_called(Id, Log)) of
@@ -212,7 +225,7 @@ on(disconnected, _Read, #log{calls = Calls, seq = Seq} = Log) ->
     Unanswered = [Request#request{is_repeated = true, stamp = none}
                   || {_, #request{} = Request} <- lists:sort(maps:to_list(Calls))],
     Down = Log#log{link = down, sent = Seq, acked = Seq, unsent = [], batches = 0,
-                   calls = #{}, claims = #{}, stopping = #{}, unconfirmed = #{}, missing = #{}},
+                   calls = #{}, claims = #{}, stopping = #{}, unconfirmed = #{}},
     wake_all(resume(Unanswered, emit({backlog, false}, lists:foldl(fun untrack/2, Down, Unanswered))));
 %% Waking every request lets those expire whose callers have given up.
 on(tick, Read, #log{unconfirmed = Unconfirmed} = Log) ->
@@ -389,7 +402,7 @@ resume(Requests, Log) -> lists:foldl(fun(Request, Acc) -> emit({again, {resume, 
 write_name(#request{write = #name_write{action = unregister, meant = []}, is_repeated = false} = Request, _Read, Log) ->
     reply(Request, ok, Log);
 write_name(#request{write = #name_write{name = Name}} = Request, Read, #log{link = Link} = Log) ->
-    case route(Name, Log) of
+    case route(Name, Read, Log) of
         vm -> call_vm(narrow(Request, Read, Log), Log);
         companion when Link =:= up ->
             #request{write = Write} = Narrowed = narrow(Request, Read, Log),
@@ -404,9 +417,13 @@ narrow(#request{write = #name_write{name = Name} = Write} = Request, Read, Log) 
 usual_route(#log{is_hidden = true}) -> vm;
 usual_route(#log{is_hidden = false}) -> companion.
 
-%% The companion would grant a name that it is missing to another process.
-route(Name, #log{missing = Missing}) when is_map_key({global, Name}, Missing) -> vm;
-route(_Name, Log) -> usual_route(Log).
+%% The companion would grant a name that it lacks to another process, and could not unregister it.
+route(Name, Read, #log{shares_global = true, link = up} = Log) ->
+    case Read({companion_lacks, Name}) of
+        true -> vm;
+        false -> usual_route(Log)
+    end;
+route(_Name, _Read, Log) -> usual_route(Log).
 
 holder(Name, vm, Read) -> Read({otp_holder, Name});
 holder(Name, companion, Read) -> Read({holder, Name}).
@@ -464,23 +481,16 @@ name_answered(#request{from = From, write = Write, is_repeated = IsRepeated} = R
 
 registered(#name_write{name = Name, pid = Pid, policy = Policy}, Route, Read, Log) ->
     case holder(Name, Route, Read) of
-        Pid ->
-            IsShared = Log#log.shares_global orelse Read({otp_holder, Name}) =:= Pid,
-            store([{set, {global, Name}, #global_name{pid = Pid, policy = Policy, is_shared = IsShared}}], Log);
+        Pid -> store([{set, {global, Name}, #global_name{pid = Pid, policy = Policy}}], Log);
         %% It is gone again already.
         _ -> Log
     end.
 
 unregistered(#request{write = #name_write{name = Name}} = Request, Route, Read, Log) ->
-    Repeated = narrow(Request#request{is_repeated = true}, Read, Log),
-    case Route =:= companion andalso remora_name_writes:is_still_registered(Repeated#request.write, Read) of
-        %% The companion has not joined `global' yet, and would get the name back when it does.
-        true -> call_vm(Repeated, Log);
-        false -> reply(Request, ok, forget_unless_held(Name, holder(Name, Route, Read), Log))
-    end.
+    reply(Request, ok, forget_unless_held(Name, holder(Name, Route, Read), Log)).
 
-%% While partitions overlap, a join of `global' can replace a holder without applying its policy.
-%% That looks the same as another node's `re_register', so both are reported.
+pass_on(Name, Holder, Log) -> forget_unless_held(Name, Holder, report_if_replaced(Name, Holder, Log)).
+
 report_if_replaced(Name, Holder, #log{entries = Entries} = Log) ->
     case remora_local_entries:desired({global, Name}, Entries) of
         {ok, #global_name{pid = Pid} = Value} when is_pid(Holder), Holder =/= Pid ->
@@ -619,8 +629,7 @@ leave_ended_scopes(Read, #log{entries = Entries} = Log) ->
 
 is_start(Id) -> lists:member(element(1, Id), [scope, pg_scope, service]).
 
-call_again({Id, Value}, #log{unconfirmed = Unconfirmed} = Log) ->
-    call({replay, Id}, remora_local_entries:replay_call(Id, Value), Log#log{unconfirmed = Unconfirmed#{Id => sent}}).
+call_again({Id, Value}, Log) -> call({replay, Id}, remora_local_entries:replay_call(Id, Value), set_status(Id, sent, Log)).
 
 %% An election reads its state from disk before it takes campaigns, so the starts are answered first. Joins are counted,
 %% so they must all precede any later leave; entries can follow in parts.
@@ -632,20 +641,18 @@ replay_if_started(Read, #log{link = {starting, Supervisor}, calls = Calls, entri
     replay_more(Read, lists:foldl(fun(Item, Acc) -> replay_one(Item, Read, Acc) end, Joined, Rest));
 replay_if_started(_Read, Log) -> Log.
 
+%% The name has ended with the previous companion.
+replay_one({{global, _}, _} = Item, _Read, #log{shares_global = false} = Log) -> call_again(Item, Log);
 replay_one({{global, Name} = Id, #global_name{pid = Pid} = Value}, Read, #log{is_hidden = IsHidden} = Log) ->
-    case Read({otp_holder, Name}) of
-        %% This VM's `global' has kept the name, and a hidden companion only copies it.
-        Pid when IsHidden -> Log;
-        Pid when Value#global_name.is_shared -> call_again({Id, Value}, Log);
-        %% It has got the name since the registration.
-        Pid ->
-            Shared = Value#global_name{is_shared = true},
-            call_again({Id, Shared}, store([{set, Id, Shared}], Log));
-        %% It never had the name, which therefore ended with the previous companion.
-        _ when not Value#global_name.is_shared, not IsHidden -> call_again({Id, Value}, Log);
+    Holder = Read({otp_holder, Name}),
+    case Holder =:= Pid orelse Read({is_claimed, Name, Pid}) of
+        %% A hidden companion only copies the name.
+        true when IsHidden -> confirm(Id, Log);
+        %% The companion gets it from `global'. Registering it again could undo another node's unregister.
+        true -> call({replay, Id}, remora_door:whereis_name(Name), set_status(Id, sent, Log));
         %% Another node has unregistered or replaced it meanwhile.
-        undefined -> give_up(Id, Value, unregistered, Log);
-        Holder -> give_up(Id, Value, {taken, Holder}, Log)
+        false when Holder =:= undefined -> give_up(Id, Value, unregistered, Log);
+        false -> give_up(Id, Value, {taken, Holder}, Log)
     end;
 replay_one(Item, _Read, Log) -> call_again(Item, Log).
 
@@ -687,14 +694,8 @@ replayed_name(Name, #global_name{pid = Pid} = Value, Answer, Read, #log{link = L
                 _ -> confirm(Id, Log) % Readers do not see this companion's names yet.
             end;
         {no, Why} -> give_up(Id, Value, Why, Log);
-        %% The lock round has failed.
-        _ when not Value#global_name.is_shared -> set_status(Id, retry, Log);
-        %% Either the companion has not got the name from `global' yet, or it is gone, which the retry finds.
-        _ ->
-            case Read({otp_holder, Name}) of
-                Pid -> set_status(Id, retry, Log#log{missing = (Log#log.missing)#{Id => []}});
-                _ -> set_status(Id, retry, Log)
-            end
+        %% The lock round has failed, the companion has yet to join `global', or the name is gone, which the retry finds.
+        _ -> set_status(Id, retry, Log)
     end.
 
 %% A retry must not overtake the answer to a caller's request that ends or replaces the same thing.
@@ -707,7 +708,6 @@ retry(Id, Read, #log{entries = Entries} = Log) ->
 
 set_status(Id, Status, #log{unconfirmed = Unconfirmed} = Log) -> Log#log{unconfirmed = Unconfirmed#{Id => Status}}.
 
-confirm(Id, #log{unconfirmed = Unconfirmed, missing = Missing} = Log) ->
-    Log#log{unconfirmed = maps:remove(Id, Unconfirmed), missing = maps:remove(Id, Missing)}.
+confirm(Id, #log{unconfirmed = Unconfirmed} = Log) -> Log#log{unconfirmed = maps:remove(Id, Unconfirmed)}.
 
 give_up(Id, Value, Why, Log) -> emit({refused, Id, Value, Why}, store([{unset, Id}], confirm(Id, Log))).

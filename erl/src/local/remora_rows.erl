@@ -15,6 +15,10 @@ read({runs, {scope, Scope}}) -> remora_scopes:is_started(Scope);
 read({runs, {pg_scope, Scope}}) -> ets:member(remora_scopes, Scope);
 read({otp_holder, Name}) -> global:whereis_name(Name);
 read({otp_registration, Name}) -> remora_global:registration(Name);
+read({is_claimed, Name, Pid}) -> remora_own_names:is_claimed(Name, Pid);
+read({companion_lacks, Name}) ->
+    Holder = global:whereis_name(Name),
+    is_pid(Holder) andalso remora_mirror:peek(Name) =/= {ok, Holder};
 read(pg_backlog) -> remora_pg:backlog();
 read({holder, Name}) ->
     case remora_mirror:peek(Name) of

@@ -13,6 +13,8 @@
 -export([await/2, subscribe/2]).
 %% For remora_server.
 -export([follow/3, replay/1]).
+%% For remora_member_poll.
+-export([settle_members/2]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2, format_status/1]).
 
 -include("remora_store.hrl").
@@ -179,7 +181,15 @@ follow(Node, Line, Timeout) -> call({follow, Node, Line}, Timeout).
 -spec replay(timeout()) -> ok | {refused, membership | election, Why :: term()} | {error, term()}.
 replay(Timeout) ->
     {Companion, _} = remora_state:incarnation(),
-    call({replay, lists:member(Companion, remora_global:known_nodes())}, Timeout).
+    SharesGlobal = remora_state:is_hidden() orelse remora_state:is_standalone() orelse remora_global:joins(Companion),
+    ok = remora_state:set_shares_global(SharesGlobal),
+    call({replay, SharesGlobal}, Timeout).
+
+%% @doc Returns when the tables have the members that unheard nodes have listed.
+-spec settle_members(#{node() => remora_unheard:answer()}, Gone :: [node()]) -> ok.
+settle_members(Answers, Gone) ->
+    _ = call({settle_members, Answers, Gone}, infinity),
+    ok.
 
 %% A request that found no process was not carried out, so it is safe to repeat while the supervisor restarts this one.
 call(Request, Timeout) ->
@@ -201,6 +211,7 @@ call(Request, Timeout) ->
 init([]) ->
     process_flag(trap_exit, true),
     remora_log_filter:add(),
+    ok = net_kernel:monitor_nodes(true, [nodedown_reason]),
     remora_presence:down(mirror_restarted),
     remora_state:set_backlog(false),
     _ = remora_time:send_on_grid(?TICK_MS, tick),
@@ -225,6 +236,8 @@ handle_call({subscribe, Topic, Pid}, _From, #state{features = Before} = State) -
         {Answer, Features} -> {reply, Answer, State#state{features = Features}};
         false -> {reply, {error, not_running}, State}
     end;
+handle_call({settle_members, Answers, Gone}, _From, State) ->
+    {reply, ok, tell(remora_mirror:settle(Answers, Gone), State)};
 handle_call({follow, Node, Line}, From, State) ->
     Disconnected = follow_visibility(remora_state:is_hidden(), disconnect(State)),
     true = link(Line),
@@ -249,6 +262,10 @@ handle_info({remora_mirror, _, _, _, Changes} = Message, #state{mirror = Mirror,
         Received -> {noreply, publish(Received, observe_stamps(Changes, 0, State))}
     end;
 handle_info({{?MODULE, ended}, _, process, Pid, _}, State) -> {noreply, step({ended, more_ended([Pid], 1)}, State)};
+handle_info({claim_ended, _, _, _} = Event, State) -> {noreply, step(Event, State)};
+handle_info({nodeup, Node, _}, State) -> {noreply, tell(remora_mirror:vm_change({nodeup, Node}), State)};
+handle_info({nodedown, Node, Info}, State) ->
+    {noreply, tell(remora_mirror:vm_change({nodedown, Node, remora_link:down_reason(Info)}), State)};
 handle_info({mirror, Timer}, #state{mirror = Mirror} = State) ->
     {noreply, publish(remora_mirror:timer(Timer, Mirror), State)};
 handle_info({'EXIT', Line, _}, #state{link = #link{line = Line}} = State) -> {noreply, disconnect(State)};

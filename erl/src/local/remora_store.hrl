@@ -55,7 +55,5 @@
 %% A global name that was registered through this VM.
 -record(global_name, {
     pid :: pid(),
-    policy :: term(),
-    %% Whether this VM's own `global' got the name too, and so keeps it while the companion is away.
-    is_shared :: boolean()
+    policy :: term()
 }).

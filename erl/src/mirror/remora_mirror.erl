@@ -18,6 +18,7 @@
 -module(remora_mirror).
 
 -export([new/0, begin_stream/2, received/2, go_live/1, clear/2, timer/2, synced/3, is_staged/1]).
+-export([vm_change/1, settle/2]).
 %% readers, in the caller
 -export([peek/1, node_state/1, state_of/1]).
 
@@ -132,8 +133,31 @@ go_live(#mirror{stage = #stage{store = Store} = Stage, ref = Ref} = Mirror) ->
 %% @doc The companion is gone, and with it what it led or held.
 -spec clear(node(), mirror()) -> {[term()], mirror()}.
 clear(Node, Mirror) ->
+    ok = remora_node_rows:companion_lost(),
+    ok = unheard([Peer || Peer <- nodes(), Peer =/= Node, not ets:member(remora_services, {companion, Peer})]),
     {write(remora_services:gone(atom_to_binary(Node), tables(?LIVE)), ?LIVE),
      (drop_stage(Mirror))#mirror{ref = undefined, version = 0}}.
+
+%% @doc A visible connection of this VM has come or gone.
+-spec vm_change({nodeup, node()} | {nodedown, node(), Reason :: atom()}) -> [term()].
+vm_change({nodeup, _} = Change) -> remora_node_rows:vm_change(Change);
+vm_change({nodedown, Node, _} = Change) ->
+    ok = remora_unheard:add([Vm || ets:lookup(remora_nodes, Node) =:= [{Node, visible}], Vm <- remora_node_rows:vm_of(Node)]),
+    Left = write_kept(remora_unheard:forget(Node)),
+    Left ++ remora_node_rows:vm_change(Change).
+
+%% @doc Takes the members that unheard nodes have listed, and the unheard nodes that this VM has lost.
+-spec settle(#{node() => remora_unheard:answer()}, Gone :: [node()]) -> [term()].
+settle(Answers, Gone) ->
+    lists:flatmap(fun(Node) -> write_kept(remora_unheard:forget(Node)) end, Gone -- nodes())
+        ++ write_kept(remora_unheard:settle(Answers)).
+
+write_kept(Changes) ->
+    Gather = fun({What, Scope, Group, Pids}, Members) -> gather(What, {Scope, Group}, Pids, Members) end,
+    write_members(lists:foldl(Gather, #{}, Changes), ?LIVE).
+
+%% A hidden companion only copies what this VM's own `pg' hears.
+unheard(Nodes) -> remora_unheard:add([Node || not remora_state:is_hidden(), Node <- Nodes]).
 
 -spec is_staged(mirror()) -> boolean().
 is_staged(#mirror{stage = Stage}) -> Stage =/= undefined.
@@ -226,6 +250,7 @@ swap(#mirror{stage = #stage{store = Store}, version = Version, incarnation = Bef
               {Node, _} -> atom_to_binary(Node)
           end,
     {Services, Kept} = remora_services:difference(tables(Store), tables(?LIVE), Own, maps:keys(Unseen)),
+    ok = remora_unheard:forget_kept(),
     Told = write(difference(Store, ?LIVE) ++ Services, ?LIVE),
     remora_state:set_version(Version),
     start_timer(?SCOPES_MS, {sweep, Ref, remora_time:deadline(?SCOPES_MAX_MS)}),
@@ -274,6 +299,10 @@ change({name, Name, Pid}, #store{names = T}, {Told, Members}) when is_pid(Pid) -
 change({unname, Name}, #store{names = T}, {Told, Members}) ->
     true = ets:delete(T, Name),
     {[{unregistered, Name} | Told], Members};
+change({join, Scope, Group, Pids}, #store{groups = remora_groups}, {Told, Members}) ->
+    {Told, gather(join, {Scope, Group}, remora_unheard:take_back(Scope, Group, Pids), Members)};
+change({leave, Scope, Group, Pids}, #store{groups = remora_groups}, {Told, Members}) ->
+    {Told, gather(leave, {Scope, Group}, remora_unheard:keep(Scope, Group, Pids), Members)};
 change({join, Scope, Group, Pids}, _, {Told, Members}) -> {Told, gather(join, {Scope, Group}, Pids, Members)};
 change({leave, Scope, Group, Pids}, _, {Told, Members}) -> {Told, gather(leave, {Scope, Group}, Pids, Members)};
 change({scope, Scope}, #store{scopes = T}, Acc) ->
@@ -282,31 +311,30 @@ change({scope, Scope}, #store{scopes = T}, Acc) ->
 change({unscope, Scope}, #store{scopes = T} = Store, {Told, Members}) ->
     Before = write_members(Members, Store),
     true = ets:delete(T, Scope),
-    Gone = [{leave, Scope, Group, Pids} || {{Of, Group}, Pids} <- remora_pg_rows:foreign(Store#store.groups), Of =:= Scope],
-    {lists:reverse(Before ++ write(Gone, Store), Told), #{}};
-%% A process that watches nodes is told when one can be reached or not, by whatever it is known: once.
-change({up, Node, Type}, #store{nodes = T, members = M}, {Told, Members}) ->
-    New = not ets:member(T, Node) andalso not remora_services:is_dead(Node, M),
-    true = ets:insert(T, {Node, Type}),
-    {[{reachable, Node} || New] ++ [{node_up, Node} | Told], Members};
-change({down, Node, Reason}, #store{nodes = T, members = M, services = S}, {Told, Members}) ->
-    Known = ets:member(T, Node) andalso not remora_services:is_dead(Node, M),
-    true = ets:delete(T, Node),
-    true = ets:delete(S, {companion, Node}),
-    {[{unreachable, Node, Reason} || Known] ++ [{node_down, Node, Reason} | Told], Members};
-change({companion, Node}, #store{nodes = T, services = S}, Acc) ->
-    _ = ets:member(T, Node) andalso ets:insert(S, {{companion, Node}}),
-    Acc;
-change(Other, Store, {Told, Members} = Acc) ->
-    case remora_scopes:change(Other, Store#store.mark) of % these have no stage
-        no ->
-            case remora_services:change(Other, tables(Store)) of
-                no -> Acc; % synced, or what a newer companion says
-                News -> {lists:reverse(News, Told), Members}
-            end;
+    _ = T =:= remora_scopes andalso remora_unheard:forget_kept(Scope),
+    Gone = [{Key, [{leave, Pids}]} || {{Of, _} = Key, Pids} <- remora_pg_rows:foreign(Store#store.groups), Of =:= Scope],
+    {lists:reverse(Before ++ write_members(maps:from_list(Gone), Store), Told), #{}};
+change(Other, Store, {Told, Members}) ->
+    case other_change(Other, Store) of
+        no -> {Told, Members}; % synced, or what a newer companion says
         News -> {lists:reverse(News, Told), Members}
     end.
 
+%% The companion reports a lost node before the leaves that the loss causes.
+other_change({down, Node, _} = Down, #store{nodes = remora_nodes}) ->
+    ok = unheard([Node | remora_node_rows:vm_of(Node)]),
+    remora_node_rows:change(Down, tables(?LIVE));
+other_change(Change, #store{mark = Mark} = Store) ->
+    case remora_scopes:change(Change, Mark) of % these have no stage
+        no ->
+            case remora_node_rows:change(Change, tables(Store)) of
+                no -> remora_services:change(Change, tables(Store));
+                News -> News
+            end;
+        News -> News
+    end.
+
+gather(_What, _Key, [], Members) -> Members;
 gather(What, Key, Pids, Members) ->
     case Members of
         #{Key := [{What, There} | Rest]} -> Members#{Key := [{What, Pids ++ There} | Rest]};
@@ -323,7 +351,8 @@ write_members(Members, #store{groups = T}) ->
 
 %% The changes that make Old what New is.
 difference(#store{} = New, #store{} = Old) ->
-    other_scopes(New, Old) ++ other_names(New, Old) ++ other_members(New, Old) ++ other_nodes(New, Old).
+    other_scopes(New, Old) ++ other_names(New, Old) ++ other_members(New, Old)
+        ++ remora_node_rows:difference(tables(New), tables(Old)).
 
 other_scopes(#store{scopes = New}, #store{scopes = Old}) ->
     [{unscope, S} || {S} <- ets:tab2list(Old), not ets:member(New, S)]
@@ -339,8 +368,3 @@ other_members(#store{scopes = Scopes, groups = New}, #store{groups = Old}) ->
     Come = [{join, Scope, Group, Pids -- remora_pg_rows:foreign(Old, Key)}
             || {{Scope, Group} = Key, Pids} <- remora_pg_rows:foreign(New)],
     [Change || {_, _, _, [_ | _]} = Change <- Gone ++ Come].
-
-other_nodes(#store{nodes = New, services = Services}, #store{nodes = Old}) ->
-    [{down, Node, resynchronised} || {Node, _} <- ets:tab2list(Old), not ets:member(New, Node)]
-        ++ [{up, Node, Type} || {Node, Type} = Row <- ets:tab2list(New), ets:lookup(Old, Node) =/= [Row]]
-        ++ [{companion, Node} || [Node] <- ets:match(Services, {{companion, '$1'}})].

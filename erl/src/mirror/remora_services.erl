@@ -9,7 +9,7 @@
 %%%                     {abstains, Text}
 %%%                     {{led, Name}, Node, Token}            a named election, as its leader tells everybody
 %%%                     {{held, Name, Pid}, Token}            by a process of an application at this node
-%%%                     {{companion, Node}}                   a node that is connected, and some VM's companion
+%%%                     and the rows of remora_node_rows and remora_unheard
 %%%
 %%% Names of nodes are text here: they come from the network, and no atom is made of them.
 %%%

@@ -167,8 +167,8 @@ pub fn await(
   within milliseconds: Int,
 ) -> Result(Role, AwaitError)
 
-/// Has the companion disconnect from a node, in order: processes that monitor
-/// others over this connection are told.
+/// Disconnects this VM and its companion gracefully from a node and from that
+/// node's companion. Monitors over those connections fire.
 ///
 /// ```gleam
 /// import remora/cluster

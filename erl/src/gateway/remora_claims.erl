@@ -1,0 +1,143 @@
+%%% @doc This VM is the authority on the global names of its processes. This module answers the
+%%% companions that compare their tables with those claims (cnode/global/reconciler.hpp).
+%%%
+%%% The claims are the rows of this VM's `global' for its own processes, with the exceptions that
+%%% remora_own_names keeps. cnode/global/claims.hpp describes the answers. Other nodes call these
+%%% functions, also those of other releases.
+%%% @private
+-module(remora_claims).
+
+-export([list/4, survey/4, holders/2, resolve/4]).
+
+-type which() :: all | [Name :: term()].
+-type digests() :: #{node() => non_neg_integer()}.
+-type listing() :: {Digest :: non_neg_integer(), Knows :: [node()], vm | native | passive,
+                    same | [remora_own_names:claim()]}.
+
+-define(ASK_MS, 1_000).
+
+%% @doc The claims of this VM, and which of the nodes its writes reach. The names of a VM that takes
+%% no part in `global' are only in its companion's table.
+-spec list(Holder :: node(), which(), digests(), [node()]) -> listing() | none.
+list(Holder, Which, Digests, Nodes) ->
+    case remora_state:mode() =:= visible andalso not remora_state:shares_global() of
+        true ->
+            answer(call(remora_state:companion(), ?MODULE, list, [Holder, Which, Digests, Nodes]));
+        false ->
+            Kind = case remora_state:is_up() of true -> vm; false -> passive end,
+            Known = [node() | remora_global:known_nodes()],
+            listing(remora_own_names:claims(Which), Kind, Known, maps:get(Holder, Digests, none), Nodes)
+    end.
+
+listing(Claims, Kind, Known, Given, Nodes) ->
+    Knows = [Node || Node <- Nodes, lists:member(Node, Known)],
+    case digest(Claims) of
+        Given -> {Given, Knows, Kind, same};
+        Digest -> {Digest, Knows, Kind, Claims}
+    end.
+
+digest(Claims) ->
+    lists:sum([erlang:phash2({Name, Pid, Standing}, 1 bsl 32) || {Name, Pid, _, Standing} <- Claims]).
+
+%% @doc The listings of these holders, and this VM's rows that concern them. A holder that does not
+%% answer in time is left out. The claims cross the network only if they differ from the rows.
+-spec survey([node()], which(), digests(), [node()]) ->
+    {[{node(), listing() | none}], [{Name :: term(), pid()}]}.
+survey(Holders, Which, Digests, Nodes) ->
+    Rows = maps:groups_from_list(fun({_, Pid, _}) -> node(Pid) end, remora_global:rows(Holders, Which)),
+    Deadline = remora_time:deadline(?ASK_MS),
+    Ask = fun(Holder) ->
+              Held = remora_own_names:as_held(maps:get(Holder, Rows, [])),
+              exit({answer, ask(Holder, Which, Held, maps:get(Holder, Digests, none), Nodes)})
+          end,
+    Askers = [{Holder, spawn_monitor(fun() -> Ask(Holder) end)} || Holder <- Holders],
+    Listings = lists:flatmap(fun(Asker) -> await(Asker, Deadline) end, Askers),
+    Names = case Which of
+                all -> lists:flatmap(fun(Listed) -> names_in(Listed, Rows) end, Listings);
+                _ -> Which
+            end,
+    {Listings, [{Name, Pid} || Name <- Names, {Pid, _} <- [remora_global:registration(Name)]]}.
+
+%% @doc The processes of these nodes that hold the name.
+-spec holders(Name :: term(), [node()]) -> [pid()].
+holders(Name, Nodes) ->
+    {Listings, _Rows} = survey(Nodes, [Name], #{}, []),
+    [Pid || {_, {_, _, _, Claims}} <- Listings, is_list(Claims), {_, Pid, _, held} <- Claims].
+
+names_in({Holder, {_, _, _, Claims}}, Rows) when is_list(Claims) ->
+    Own = [Name || {Name, _, _} <- maps:get(Holder, Rows, [])],
+    maps:keys(maps:from_keys(Own ++ [Name || {Name, _, _, _} <- Claims], []));
+names_in(_Listed, _Rows) ->
+    [].
+
+await({Holder, {Asker, Monitor}}, Deadline) ->
+    receive
+        {'DOWN', Monitor, process, _, {answer, Listing}} when Listing =/= silent -> [{Holder, Listing}];
+        {'DOWN', Monitor, process, _, _} -> []
+    after remora_time:left(Deadline) ->
+        true = demonitor(Monitor, [flush]),
+        true = exit(Asker, kill),
+        []
+    end.
+
+%% The companion needs no list if it has compared the same claims with the same rows before.
+ask(Holder, Which, Held, Compared, Nodes) ->
+    Digest = digest(Held),
+    Listing = case call(Holder, ?MODULE, list, [Holder, Which, #{Holder => Digest}, Nodes]) of
+                  {error, {undef, _}} -> ask_plain_node(Holder, Which, Digest, Nodes);
+                  Answer -> answer(Answer)
+              end,
+    case Listing of
+        {Digest, Knows, Kind, same} when Digest =/= Compared -> {Digest, Knows, Kind, Held};
+        _ -> Listing
+    end.
+
+%% Without this module, a node's rows for its own processes are its claims.
+ask_plain_node(Holder, Which, Digest, Nodes) ->
+    case call(Holder, ets, select, remora_global:select_arguments([Holder])) of
+        {ok, Rows} ->
+            Wanted = case Which of
+                         all -> Rows;
+                         Names -> [Row || {Name, _, _} = Row <- Rows, lists:member(Name, Names)]
+                     end,
+            case call(Holder, gen_server, call, [global_name_server, get_known]) of
+                {ok, Known} -> listing(remora_own_names:as_held(Wanted), passive, Known, Digest, Nodes);
+                Failure -> answer(Failure)
+            end;
+        Failure ->
+            answer(Failure)
+    end.
+
+%% It must not dial a node that `global' has just dropped.
+call(Node, Module, Function, Arguments) ->
+    case Node =:= node() orelse lists:member(Node, nodes(connected)) of
+        true -> remora_erpc:call(Node, Module, Function, Arguments, ?ASK_MS);
+        false -> {error, {nodedown, Node}}
+    end.
+
+answer({ok, Listing}) -> Listing;
+answer({error, timeout}) -> silent;
+answer({error, _}) -> none.
+
+%% @doc Two VMs that a third node has introduced exchange no names, so each can have its own holder
+%% of one. This runs the resolver as their join would have, and gives all nodes the result.
+-spec resolve(Name :: term(), Ours :: pid(), Theirs :: pid(), TheirResolver :: term()) -> ok.
+resolve(Name, Ours, Theirs, TheirResolver) ->
+    WhileLocked =
+        fun(Locked) ->
+            case {remora_global:rows([node()], [Name]), call(node(Theirs), global, whereis_name, [Name])} of
+                {[{_, Ours, Resolver}], {ok, Theirs}} ->
+                    remora_log:own(warning, "global: ~p and ~p on ~ts both have the name ~0tP, so its policy decides",
+                                   [Ours, Theirs, node(Theirs), Name, 10]),
+                    Change = case call(node(), erlang, apply, [Resolver, [Name, Theirs, Ours]]) of
+                                 {ok, Ours} -> {register, Name, Ours, Resolver};
+                                 {ok, Theirs} -> {register, Name, Theirs, TheirResolver};
+                                 _ -> {unregister, Name}
+                             end,
+                    remora_global:change(Locked, Change);
+                _ ->
+                    ok
+            end
+        end,
+    _ = remora_global:while_all_locked(WhileLocked),
+    ok.

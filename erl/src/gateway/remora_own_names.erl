@@ -1,0 +1,170 @@
+%%% @doc Tells what this VM's processes claim from what its `global' happens to list for them.
+%%%
+%%% Only a write ends a claim. A join can change the table too, but may carry a stale row, or a
+%%% verdict that has not reached its loser. So a debug function in the name server notes two kinds
+%%% of exceptions, before the name server handles the message that causes them:
+%%%
+%%% <ul>
+%%% <li>A row that a write removes or replaces is released, and is no claim if it returns.</li>
+%%% <li>A row that a join is about to replace is displaced, and is still a claim.</li>
+%%% </ul>
+%%%
+%%% remora_store gets `{claim_ended, Name, Pid, Successor | undefined}', and remora_global_repair
+%%% gets `{joined_rows, Holders}'.
+%%% @private
+-module(remora_own_names).
+
+-export([watch/0, expire/0, claims/1, as_held/1, is_claimed/2]).
+%% The name server calls this one.
+-export([observe/3]).
+
+-export_type([claim/0]).
+
+-type claim() :: {Name :: term(), pid(), Resolver :: term(), held | replaced | dropped}.
+
+%% Under `notify_all', neither holder keeps the name, so the claim is `revoked'.
+-record(displaced, {
+    name :: term(),
+    pid :: pid(),
+    resolver :: term(),
+    how :: replaced | revoked,
+    at :: integer(),
+    %% A node of the join could not be reached, so the policy's message may have been lost.
+    is_unsure = false :: boolean()
+}).
+
+-define(DISPLACED, remora_displaced). % {Name, #displaced{}}
+-define(RELEASED, remora_released).   % {{Pid, HashOfName}, Time}
+-define(RELEASED_MAX, 65_536).
+-define(RELEASED_MS, 3_600_000).
+-define(JOIN_MS, 30_000). % By then, a join has ended and has reached its nodes or failed to.
+
+%% @doc The debug function removes itself when remora's tables are gone. Installing it twice changes
+%% nothing.
+-spec watch() -> ok.
+watch() ->
+    %% The name server may be blocked, and still carries out a request that has timed out.
+    try sys:install(global_name_server, {?MODULE, fun ?MODULE:observe/3, none}, 0)
+    catch exit:_ -> ok
+    end.
+
+-spec expire() -> ok.
+expire() ->
+    Now = erlang:monotonic_time(millisecond),
+    _ = ets:select_delete(?RELEASED, [{{'_', '$1'}, [{'<', '$1', Now - ?RELEASED_MS}], [true]}]),
+    Expired = [Row || {_, #displaced{at = At} = Displaced} = Row <- ets:tab2list(?DISPLACED),
+                      At < Now - ?JOIN_MS, as_claims(Displaced) =:= []],
+    lists:foreach(fun(Row) -> ets:delete_object(?DISPLACED, Row) end, Expired).
+
+%% @doc It also works while remora does not run.
+-spec claims(all | [Name :: term()]) -> [claim()].
+claims(Which) ->
+    Rows = remora_global:rows([node()], Which),
+    try
+        Displaced = case Which of
+                        all -> ets:tab2list(?DISPLACED);
+                        Names -> lists:flatmap(fun(Name) -> ets:lookup(?DISPLACED, Name) end, Names)
+                    end,
+        as_held([Row || {Name, Pid, _} = Row <- Rows, not is_released(Name, Pid)])
+            ++ lists:flatmap(fun({_, One}) -> as_claims(One) end, Displaced)
+    catch error:badarg -> as_held(Rows)
+    end.
+
+-spec as_held([remora_global:row()]) -> [claim()].
+as_held(Rows) -> [{Name, Pid, Resolver, held} || {Name, Pid, Resolver} <- Rows].
+
+-spec is_claimed(Name :: term(), pid()) -> boolean().
+is_claimed(Name, Pid) -> lists:keymember(Pid, 2, claims([Name])).
+
+as_claims(#displaced{how = revoked, is_unsure = false}) ->
+    [];
+as_claims(#displaced{name = Name, pid = Pid, resolver = Resolver, is_unsure = IsUnsure}) ->
+    case is_process_alive(Pid) andalso global:whereis_name(Name) of
+        false -> [];
+        Pid -> [];
+        Rival when is_pid(Rival), not IsUnsure -> [{Name, Pid, Resolver, replaced}];
+        _ -> [{Name, Pid, Resolver, dropped}]
+    end.
+
+is_released(Name, Pid) -> ets:member(?RELEASED, release_key(Name, Pid)).
+
+%% A name can be large.
+release_key(Name, Pid) -> {Pid, erlang:phash2(Name, 1 bsl 32)}.
+
+%% ---- In the name server -------------------------------------------------------------------------
+
+-spec observe(none, sys:system_event(), term()) -> none | done.
+observe(none, {in, Message}, _Name) ->
+    try note(Message) of
+        ok -> none
+    catch error:badarg -> done
+    end;
+observe(none, _Event, _Name) ->
+    none.
+
+note({'$gen_call', _, {register, Name, Pid, _}}) -> written(Name, Pid);
+note({'$gen_call', _, {register_ext, Name, Pid, _, _}}) -> written(Name, Pid);
+note({'$gen_call', _, {unregister, Name}}) -> written(Name, undefined);
+note({'$gen_cast', {resolved, _, Operations, _, _, _, _}}) -> joined(Operations);
+note({'$gen_cast', {new_nodes, _, Operations, _, _, _}}) ->
+    lists:foreach(fun kill_revoked_holder/1, Operations),
+    joined(Operations);
+note({'$gen_cast', {exchange_ops, _, _, Operations, _}}) -> joined(Operations);
+note({extra_nodedown, _Node}) ->
+    Since = erlang:monotonic_time(millisecond) - ?JOIN_MS,
+    true = ets:insert(?DISPLACED, [{Name, Displaced#displaced{is_unsure = true}}
+                                   || {Name, #displaced{at = At} = Displaced} <- ets:tab2list(?DISPLACED),
+                                      At >= Since]),
+    compare_with([node()]);
+note(_Other) ->
+    ok.
+
+written(Name, Successor) ->
+    Displaced = [Pid || {_, #displaced{pid = Pid}} <- ets:take(?DISPLACED, Name)],
+    Holders = [Pid || {_, Pid, _} <- remora_global:rows([node()], [Name])],
+    lists:foreach(fun(Pid) -> release(Name, Pid, Successor) end,
+                  lists:usort(Holders ++ Displaced) -- [Successor]),
+    true = ets:delete(?RELEASED, release_key(Name, Successor)),
+    ok.
+
+release(Name, Pid, Successor) ->
+    true = ets:info(?RELEASED, size) < ?RELEASED_MAX orelse ets:delete_all_objects(?RELEASED),
+    true = ets:insert(?RELEASED, {release_key(Name, Pid), erlang:monotonic_time(millisecond)}),
+    {remora_store, node()} ! {claim_ended, Name, Pid, Successor},
+    ok.
+
+joined([]) -> ok;
+joined(Operations) -> compare_with(lists:usort(lists:flatmap(fun joined_one/1, Operations))).
+
+%% Returns the nodes whose rows it changes.
+joined_one({insert, {Name, Pid, _Resolver}}) ->
+    lists:foreach(fun(Row) -> displace(Row, replaced) end, claimed_rows(Name)),
+    [node(Holder) || Holder <- [Pid, global:whereis_name(Name)], is_pid(Holder)];
+joined_one({delete, Name}) ->
+    lists:foreach(fun revoke/1, claimed_rows(Name)),
+    [].
+
+claimed_rows(Name) ->
+    [Row || {_, Pid, _} = Row <- remora_global:rows([node()], [Name]), not is_released(Name, Pid)].
+
+%% Two other nodes have given the name to nobody, and the one that decided may not have reached this VM.
+kill_revoked_holder({delete, Name}) ->
+    Doomed = [Pid || {_, Pid, Resolver} <- claimed_rows(Name), Resolver =:= fun remora_policy:kill_both/3],
+    lists:foreach(fun(Pid) -> exit(Pid, kill) end, Doomed);
+kill_revoked_holder({insert, _Row}) ->
+    ok.
+
+%% Only `notify_all' leaves a holder running that may still be owed a message.
+revoke({Name, _Pid, Resolver} = Row) ->
+    case Resolver =:= fun global:notify_all_name/3 of
+        true -> displace(Row, revoked);
+        false -> written(Name, undefined)
+    end.
+
+displace({Name, Pid, Resolver}, How) ->
+    Now = erlang:monotonic_time(millisecond),
+    ets:insert(?DISPLACED, {Name, #displaced{name = Name, pid = Pid, resolver = Resolver, how = How, at = Now}}).
+
+compare_with(Holders) ->
+    {remora_global_repair, node()} ! {joined_rows, Holders},
+    ok.

@@ -1,0 +1,166 @@
+%%% @doc What the replica keeps about nodes that this VM is connected to, while the companions
+%%% between the two are restarting or have been dropped by `global'. Such a node is unheard.
+%%%
+%%% Its members stay in their groups, although the companion reports that they have left. Those are
+%%% the kept members. remora_member_poll asks the node itself for its members meanwhile, and the
+%%% node is heard again once the companion reports all of them. The functions that write run in
+%%% remora_store.
+%%% @private
+-module(remora_unheard).
+
+-export([nodes/0, add/1, keep/3, take_back/3, forget_kept/0, forget_kept/1, settle/1, forget/1]).
+-export([members/3, may_lack_names/0]).
+
+-compile({no_auto_import, [nodes/0]}).
+
+-export_type([answer/0]).
+
+-type key() :: {Scope :: atom(), Group :: term()}.
+%% The announcer is the node whose `pg' scopes report the members, if there is one now.
+-type answer() :: {Announcer :: node() | undefined, [{key(), [pid()]}]} | unknown.
+-type change() :: {join | leave, Scope :: atom(), Group :: term(), [pid()]}.
+
+-define(KEPT, remora_kept_members). % {key(), [pid()]}
+-define(STATE, remora_services).    % {unheard, [node()], NamesInDoubtUntil}
+%% A companion that has reconnected has joined `global' and compared its names by then.
+-define(JOIN_MS, 10_000).
+
+-spec nodes() -> ordsets:ordset(node()).
+nodes() ->
+    case ets:lookup(?STATE, unheard) of
+        [{_, Nodes, _}] -> Nodes;
+        [] -> []
+    end.
+
+%% @doc Whether this VM's `global' may have names that the companion has dropped.
+-spec may_lack_names() -> boolean().
+may_lack_names() ->
+    case ets:lookup(?STATE, unheard) of
+        [{_, Nodes, Until}] -> Nodes =/= [] orelse remora_time:left(Until) > 0;
+        [] -> false
+    end.
+
+%% @doc It ignores the nodes that this VM is not connected to.
+-spec add([node()]) -> ok.
+add(Nodes) ->
+    case ordsets:intersection(ordsets:from_list(Nodes), ordsets:from_list(erlang:nodes())) of
+        [] ->
+            ok;
+        Connected ->
+            ok = set_nodes(ordsets:union(nodes(), Connected)),
+            gen_server:cast(remora_member_poll, unheard)
+    end.
+
+%% Beside a hidden companion, this VM's `pg' drops the members of a visible one at once, which can be
+%% before remora_store has heard of the loss. The store adds the node before it removes the companion.
+unheard_now() ->
+    Unnoticed = [Vm || remora_state:mode() =:= hidden, Vm <- remora_node_rows:without_visible_companion()],
+    Unnoticed ++ nodes().
+
+set_nodes(Nodes) ->
+    true = ets:insert(?STATE, {unheard, Nodes, remora_time:deadline(?JOIN_MS)}),
+    ok.
+
+%% @doc Takes a leave that the companion reports, and returns the processes that do leave.
+-spec keep(atom(), term(), [pid()]) -> [pid()].
+keep(Scope, Group, Pids) ->
+    case unheard_now() of
+        [] ->
+            Pids;
+        Nodes ->
+            {Kept, Gone} = lists:partition(fun(Pid) -> lists:member(node(Pid), Nodes) end, Pids),
+            ok = set_kept({Scope, Group}, Kept ++ kept({Scope, Group})),
+            Gone
+    end.
+
+%% @doc Takes a join that the companion reports, and returns the processes that are new.
+-spec take_back(atom(), term(), [pid()]) -> [pid()].
+take_back(Scope, Group, Pids) ->
+    case kept({Scope, Group}) of
+        [] ->
+            Pids;
+        Kept ->
+            ok = set_kept({Scope, Group}, Kept -- Pids),
+            Pids -- Kept
+    end.
+
+%% @doc A new stream is about to be compared with the tables, which finds the kept members again.
+-spec forget_kept() -> ok.
+forget_kept() ->
+    true = ets:delete_all_objects(?KEPT),
+    ok.
+
+%% @doc The scope has ended.
+-spec forget_kept(atom()) -> ok.
+forget_kept(Scope) ->
+    _ = ets:select_delete(?KEPT, [{{{'$1', '_'}, '_'}, [{'=:=', '$1', {const, Scope}}], [true]}]),
+    ok.
+
+%% @doc Returns the changes that give the tables the members which the nodes have listed.
+-spec settle(#{node() => answer()}) -> [change()].
+settle(Answers) ->
+    IsHeard = fun remora_node_rows:is_heard/1,
+    Current = maps:with(nodes(), Answers),
+    %% Of a node without this release, the companion's report is all that there is.
+    Listed = maps:filtermap(fun(Node, unknown) -> IsHeard(Node) andalso {true, {Node, []}};
+                               (_Node, _Answer) -> true
+                            end, Current),
+    Changes = replace(maps:map(fun(_, {_, Members}) -> Members end, Listed)),
+    Lacking = lists:usort([node(Pid) || {_, Pids} <- ets:tab2list(?KEPT), Pid <- Pids]),
+    Heard = [Node || {Node, {Announcer, _}} <- maps:to_list(Listed), IsHeard(Announcer)],
+    ok = set_nodes(nodes() -- (Heard -- Lacking)),
+    Changes.
+
+%% @doc This VM has lost the node.
+-spec forget(node()) -> [change()].
+forget(Node) ->
+    case lists:member(Node, nodes()) of
+        true ->
+            ok = set_nodes(nodes() -- [Node]),
+            replace(#{Node => []});
+        false ->
+            []
+    end.
+
+%% A member that the companion still reports stays until it reports the leave.
+replace(Listed) ->
+    IsListed = fun(Pid) -> is_map_key(node(Pid), Listed) end,
+    Wanted = maps:groups_from_list(fun({Key, _}) -> Key end, fun({_, Pids}) -> Pids end,
+                                   lists:append(maps:values(Listed))),
+    Shown = maps:from_list([Row || {_, Pids} = Row <- remora_pg_rows:foreign(remora_groups),
+                                   lists:any(IsListed, Pids)]),
+    Replace = fun({Scope, Group} = Key) ->
+                  Before = lists:filter(IsListed, maps:get(Key, Shown, [])),
+                  {Kept, KeptOfOthers} = lists:partition(IsListed, kept(Key)),
+                  Reported = [Pid || remora_state:is_up(), Pid <- Before -- Kept],
+                  Unreported = lists:filter(IsListed, lists:append(maps:get(Key, Wanted, []))) -- Reported,
+                  ok = set_kept(Key, Unreported ++ KeptOfOthers),
+                  After = Reported ++ Unreported,
+                  [{leave, Scope, Group, Before -- After}, {join, Scope, Group, After -- Before}]
+              end,
+    Keys = [Key || {Scope, _} = Key <- maps:keys(maps:merge(Wanted, Shown)), ets:member(remora_scopes, Scope)],
+    [Change || {_, _, _, [_ | _]} = Change <- lists:flatmap(Replace, Keys)].
+
+kept(Key) ->
+    case ets:lookup(?KEPT, Key) of
+        [{_, Pids}] -> Pids;
+        [] -> []
+    end.
+
+set_kept(Key, Pids) ->
+    true = case Pids of
+               [] -> ets:delete(?KEPT, Key);
+               _ -> ets:insert(?KEPT, {Key, Pids})
+           end,
+    ok.
+
+%% @doc Completes what this VM's own `pg' has, beside a hidden companion.
+-spec members(atom(), term(), InPg :: [pid()]) -> [pid()].
+members(Scope, Group, InPg) ->
+    case unheard_now() of
+        [] ->
+            InPg;
+        Nodes ->
+            Copy = remora_pg_rows:foreign(remora_groups, {Scope, Group}),
+            InPg ++ ([Pid || Pid <- Copy, lists:member(node(Pid), Nodes)] -- InPg)
+    end.
