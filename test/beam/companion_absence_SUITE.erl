@@ -35,7 +35,9 @@ released_names_stay_released(Config) ->
     [ok = rcall(Vm, remora_registry, unregister, [Name, ?WAIT]) || Name <- Names],
     [ok = register(Third, Name, Pid) || {Name, Pid} <- lists:zip(Reused, Successors)],
     await_whole(Vms),
-    Holders = fun() -> [erpc:multicall([node() | nodes()], global, whereis_name, [Name]) || Name <- Names] end,
+    Holders = fun() ->
+                  [erpc:multicall([node() | nodes()], global, whereis_name, [Name]) || Name <- Names]
+              end,
     ?assertEqual([[{ok, Pid}] || Pid <- Successors ++ [undefined || _ <- Unused]],
                  lists:map(fun lists:usort/1, run(Vm, Holders))),
     [?assert(rcall(Vm, erpc, call, [node(Pid), erlang, is_process_alive, [Pid]]))
@@ -128,7 +130,8 @@ while_away(Vm, Run) ->
     ok = rcall(Vm, sys, suspend, [remora_port]),
     try
         [] = os:cmd("kill -9 " ++ integer_to_list(maps:get(os_pid, Companion))),
-        wait_until(fun() -> not lists:member(companion(Vm), rcall(Vm, erlang, nodes, [connected])) end, ?WAIT),
+        Node = companion(Vm),
+        wait_until(fun() -> not lists:member(Node, rcall(Vm, erlang, nodes, [connected])) end, ?WAIT),
         Run()
     after rcall(Vm, sys, resume, [remora_port])
     end.
@@ -171,5 +174,5 @@ await_whole(Vms) ->
     [shim_ct:await_up(Vm) || Vm <- Vms],
     shim_ct:await_global(Vms),
     Nodes = [Node || #{node := Node} <- Vms],
-    [wait_until(fun() -> Nodes -- nodes_of(Vm) =:= [] andalso rcall(Vm, remora_unheard, nodes, []) =:= [] end, ?WAIT)
-     || Vm <- Vms].
+    Unheard = fun(Vm) -> (Nodes -- nodes_of(Vm)) ++ rcall(Vm, remora_unheard, nodes, []) end,
+    [wait_until(fun() -> Unheard(Vm) =:= [] end, ?WAIT) || Vm <- Vms].

@@ -125,15 +125,10 @@ answer({error, _}) -> none.
 resolve(Name, Ours, Theirs, TheirResolver) ->
     WhileLocked =
         fun(Locked) ->
-            case {remora_global:rows([node()], [Name]), call(node(Theirs), global, whereis_name, [Name])} of
-                {[{_, Ours, Resolver}], {ok, Theirs}} ->
-                    remora_log:own(warning, "global: ~p and ~p on ~ts both have the name ~0tP, so its policy decides",
-                                   [Ours, Theirs, node(Theirs), Name, 10]),
-                    Change = case call(node(), erlang, apply, [Resolver, [Name, Theirs, Ours]]) of
-                                 {ok, Ours} -> {register, Name, Ours, Resolver};
-                                 {ok, Theirs} -> {register, Name, Theirs, TheirResolver};
-                                 _ -> {unregister, Name}
-                             end,
+            There = call(node(Theirs), global, whereis_name, [Name]),
+            case remora_global:rows([node()], [Name]) of
+                [{_, Ours, Resolver}] when There =:= {ok, Theirs} ->
+                    Change = decide(Name, {Ours, Resolver}, {Theirs, TheirResolver}),
                     remora_global:change(Locked, Change);
                 _ ->
                     ok
@@ -141,3 +136,12 @@ resolve(Name, Ours, Theirs, TheirResolver) ->
         end,
     _ = remora_global:while_all_locked(WhileLocked),
     ok.
+
+decide(Name, {Ours, Resolver}, {Theirs, TheirResolver}) ->
+    remora_log:own(warning, "global: ~p and ~p on ~ts both have the name ~0tP, so its policy decides",
+                   [Ours, Theirs, node(Theirs), Name, 10]),
+    case call(node(), erlang, apply, [Resolver, [Name, Theirs, Ours]]) of
+        {ok, Ours} -> {register, Name, Ours, Resolver};
+        {ok, Theirs} -> {register, Name, Theirs, TheirResolver};
+        _ -> {unregister, Name}
+    end.

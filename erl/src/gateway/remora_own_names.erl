@@ -112,9 +112,9 @@ note({'$gen_cast', {new_nodes, _, Operations, _, _, _}}) ->
 note({'$gen_cast', {exchange_ops, _, _, Operations, _}}) -> joined(Operations);
 note({extra_nodedown, _Node}) ->
     Since = erlang:monotonic_time(millisecond) - ?JOIN_MS,
-    true = ets:insert(?DISPLACED, [{Name, Displaced#displaced{is_unsure = true}}
-                                   || {Name, #displaced{at = At} = Displaced} <- ets:tab2list(?DISPLACED),
-                                      At >= Since]),
+    Unsure = [{Name, Displaced#displaced{is_unsure = true}}
+              || {Name, #displaced{at = At} = Displaced} <- ets:tab2list(?DISPLACED), At >= Since],
+    true = ets:insert(?DISPLACED, Unsure),
     compare_with([node()]);
 note(_Other) ->
     ok.
@@ -149,7 +149,8 @@ claimed_rows(Name) ->
 
 %% Two other nodes have given the name to nobody, and the one that decided may not have reached this VM.
 kill_revoked_holder({delete, Name}) ->
-    Doomed = [Pid || {_, Pid, Resolver} <- claimed_rows(Name), Resolver =:= fun remora_policy:kill_both/3],
+    Doomed = [Pid || {_, Pid, Resolver} <- claimed_rows(Name),
+                     Resolver =:= fun remora_policy:kill_both/3],
     lists:foreach(fun(Pid) -> exit(Pid, kill) end, Doomed);
 kill_revoked_holder({insert, _Row}) ->
     ok.
@@ -162,8 +163,9 @@ revoke({Name, _Pid, Resolver} = Row) ->
     end.
 
 displace({Name, Pid, Resolver}, How) ->
-    Now = erlang:monotonic_time(millisecond),
-    ets:insert(?DISPLACED, {Name, #displaced{name = Name, pid = Pid, resolver = Resolver, how = How, at = Now}}).
+    Displaced = #displaced{name = Name, pid = Pid, resolver = Resolver, how = How,
+                           at = erlang:monotonic_time(millisecond)},
+    ets:insert(?DISPLACED, {Name, Displaced}).
 
 compare_with(Holders) ->
     {remora_global_repair, node()} ! {joined_rows, Holders},

@@ -22,15 +22,19 @@ start_link() -> gen_server:start_link({local, ?MODULE}, ?MODULE, [], []).
 %% remora does not run.
 -spec announced([atom()]) -> remora_unheard:answer().
 announced(Scopes) ->
-    InPg = [{{Scope, Group}, pg:get_local_members(Scope, Group)} || Scope <- Scopes, Group <- groups(Scope)],
-    try remora_pg:is_in_use() orelse remora_pg_rows:own() of
-        true ->
-            {node(), InPg};
-        Own ->
-            {remora_state:companion(),
-             [{{Scope, Group}, Pids} || {Scope, Group, Pids} <- Own, lists:member(Scope, Scopes)] ++ InPg}
+    InPg = [{{Scope, Group}, pg:get_local_members(Scope, Group)}
+            || Scope <- Scopes, Group <- groups(Scope)],
+    try
+        case remora_pg:is_in_use() of
+            true -> {node(), InPg};
+            false -> {remora_state:companion(), joined_through_companion(Scopes) ++ InPg}
+        end
     catch error:badarg -> {node(), InPg}
     end.
+
+joined_through_companion(Scopes) ->
+    [{{Scope, Group}, Pids}
+     || {Scope, Group, Pids} <- remora_pg_rows:own(), lists:member(Scope, Scopes)].
 
 groups(Scope) ->
     try is_pid(whereis(Scope)) andalso pg:which_groups(Scope) of

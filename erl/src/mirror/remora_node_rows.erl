@@ -106,8 +106,10 @@ is_peer_of_vm(Node) -> counts(Node) andalso lists:member(Node, nodes()).
 %% Under `connect_all false', a VM's connections come and go, and are not the cluster.
 counts(Node) ->
     case remora_state:incarnation() of
-        {Companion, _} -> Node =/= Companion andalso Node =/= node() andalso remora_state:shares_global();
-        none -> false
+        {Companion, _} ->
+            Node =/= Companion andalso Node =/= node() andalso remora_state:shares_global();
+        none ->
+            false
     end.
 
 %% A process that watches nodes is told once when one can be reached or not, by whatever that is known.
@@ -121,7 +123,10 @@ down(Node, Reason, {Members, Services, Nodes} = Tables) ->
     WasUp = ets:member(Nodes, Node) andalso not remora_services:is_dead(Node, Members),
     true = ets:delete(Nodes, Node),
     %% The companion has yet to report that it has lost a peer, which needs the name of its VM.
-    Keys = [creation | [Key || not ets:member(Services, {peer, Node}), Key <- [companion, companion_of]]],
+    Keys = case ets:member(Services, {peer, Node}) of
+               true -> [creation];
+               false -> [creation, companion, companion_of]
+           end,
     lists:foreach(fun(Key) -> ets:delete(Services, {Key, Node}) end, Keys),
     ok = list_if_visible_companion(Node, Tables),
     [{node_down, Node, Reason} | [{unreachable, Node, Reason} || WasUp]].
@@ -134,7 +139,8 @@ describe(Node, Row, {_, Services, _} = Tables) ->
 list_if_visible_companion(Node, {_, Services, Nodes}) ->
     Pair = [{Node, Vm} || {_, visible} <- ets:lookup(Nodes, Node),
                           {_, Vm} <- ets:lookup(Services, {companion_of, Node})],
-    true = ets:insert(Services, {visible_companions, Pair ++ lists:keydelete(Node, 1, visible_companions(Services))}),
+    Others = lists:keydelete(Node, 1, visible_companions(Services)),
+    true = ets:insert(Services, {visible_companions, Pair ++ Others}),
     ok.
 
 visible_companions(Services) ->

@@ -54,8 +54,10 @@ add(Nodes) ->
 %% Beside a hidden companion, this VM's `pg' drops the members of a visible one at once, which can be
 %% before remora_store has heard of the loss. The store adds the node before it removes the companion.
 unheard_now() ->
-    Unnoticed = [Vm || remora_state:mode() =:= hidden, Vm <- remora_node_rows:without_visible_companion()],
-    Unnoticed ++ nodes().
+    case remora_state:mode() of
+        hidden -> remora_node_rows:without_visible_companion() ++ nodes();
+        _ -> nodes()
+    end.
 
 set_nodes(Nodes) ->
     true = ets:insert(?STATE, {unheard, Nodes, remora_time:deadline(?JOIN_MS)}),
@@ -133,12 +135,14 @@ replace(Listed) ->
                   Before = lists:filter(IsListed, maps:get(Key, Shown, [])),
                   {Kept, KeptOfOthers} = lists:partition(IsListed, kept(Key)),
                   Reported = [Pid || remora_state:is_up(), Pid <- Before -- Kept],
-                  Unreported = lists:filter(IsListed, lists:append(maps:get(Key, Wanted, []))) -- Reported,
+                  Actual = lists:filter(IsListed, lists:append(maps:get(Key, Wanted, []))),
+                  Unreported = Actual -- Reported,
                   ok = set_kept(Key, Unreported ++ KeptOfOthers),
                   After = Reported ++ Unreported,
                   [{leave, Scope, Group, Before -- After}, {join, Scope, Group, After -- Before}]
               end,
-    Keys = [Key || {Scope, _} = Key <- maps:keys(maps:merge(Wanted, Shown)), ets:member(remora_scopes, Scope)],
+    Keys = [Key || {Scope, _} = Key <- maps:keys(maps:merge(Wanted, Shown)),
+                   ets:member(remora_scopes, Scope)],
     [Change || {_, _, _, [_ | _]} = Change <- lists:flatmap(Replace, Keys)].
 
 kept(Key) ->
