@@ -382,6 +382,9 @@ crash(Config, Which, Why) ->
     end]),
     {Events, _} = rcall(Vm, shimnode, hear, [fun remora_events:subscribe/0]),
     OsPid = shim_ct:os_pid(Vm),
+    %% Members would leave and join with a hidden companion's feed, which the listener sees only sometimes.
+    Feeds = fun() -> [rcall(Vm, ets, tab2list, [remora_gateway]) || not shim_ct:is_visible(Vm)] end,
+    FeedsBefore = Feeds(),
     [begin
          Process = rcall(Vm, erlang, whereis, [Which]),
          true = rcall(Vm, erlang, exit, [Process, kill]),
@@ -393,6 +396,7 @@ crash(Config, Which, Why) ->
     New = idle(Vm),
     ok = rcall(Vm, remora_groups, join, [workers, New]),
     ?assertEqual([{join, workers, [New]}], [Event || {_, _, Event} <- shim_ct:heard(Vm, Listener, 1)]),
+    ?assertEqual(FeedsBefore, Feeds()),
     ?assertEqual([{companion_down, Why}, companion_up, {companion_down, Why}, companion_up], of_companion(Vm, Events)).
 
 %% Without the nodes that come and go beside it.

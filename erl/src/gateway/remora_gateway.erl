@@ -155,19 +155,23 @@ serve({request, Id, Request}, #state{attachment = Attachment, writer = Writer} =
 serve({probe, Node, ReplyTo}, State) -> _ = spawn(fun() -> probe(Node, ReplyTo) end), State;
 serve({disconnect, Node}, State) -> _ = spawn(remora_link, disconnect, [Node]), State;
 serve({scope, _}, #state{attachment = none} = State) -> State;
+%% A new feed would make all members leave and join, so one that still has its peer stays.
 serve({scope, Scope}, #state{companion = Companion} = State) ->
+    HasFeed = lists:any(fun({_, Feed}) -> remora_pg_feed:has_peer(Feed) end, ets:lookup(?MODULE, Scope)),
+    _ = HasFeed orelse start_feed(Scope, Companion),
+    State;
+serve(_OfALaterRelease, State) -> State.
+
+start_feed(Scope, Companion) ->
     _ = [remora_pg_feed:stop(Feed) || {_, Feed} <- ets:take(?MODULE, Scope)],
     case remora_pg:ensure_scope(Scope) of
         name_taken ->
             remora_log:own(warning, "the pg scope ~ts is not shared with other nodes: "
-                                    "another process of this VM has its name", [Scope]),
-            State;
+                                    "another process of this VM has its name", [Scope]);
         ok ->
             {ok, Feed} = remora_pg_feed:start_link(Scope, Companion),
-            true = ets:insert(?MODULE, {Scope, Feed}),
-            State
-    end;
-serve(_OfALaterRelease, State) -> State.
+            ets:insert(?MODULE, {Scope, Feed})
+    end.
 
 outcome(Done) when Done =:= yes; Done =:= ok -> yes;
 outcome({no, {taken, Holder}}) -> {no, Holder};

@@ -8,7 +8,7 @@
 -module(remora_pg_feed).
 -behaviour(gen_server).
 
--export([start_link/2, stop/1, flush/2]).
+-export([start_link/2, stop/1, flush/2, has_peer/1]).
 -export([init/1, handle_continue/2, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 -record(state, {
@@ -38,6 +38,14 @@ stop(Feed) ->
 flush(Feed, Timeout) ->
     try gen_server:call(Feed, flush, Timeout)
     catch exit:{_, {gen_server, call, _}} -> ok
+    end.
+
+%% @doc A feed ends with the companion's process, so it answers only if it has not lost that so far.
+-spec has_peer(pid()) -> boolean().
+has_peer(Feed) ->
+    try gen_server:call(Feed, flush, ?STOP_MS) of
+        ok -> true
+    catch exit:{_, {gen_server, call, _}} -> false
     end.
 
 -spec init({atom(), node()}) -> {ok, #state{}, {continue, meet}}.
