@@ -108,7 +108,9 @@ callers_under_kills(Config) ->
          Late = [{error, timeout} || Kind =:= register, SlowestRestart >= 5_000],
          ?assertEqual({Kind, #{}}, {Kind, maps:without(Late ++ allowed(Kind, hd(Pids), There), All)}),
          ?assert(Longest < 6_000),
-         ?assertEqual({Kind, Kind =:= rpc andalso shim_ct:is_visible(Vm)}, {Kind, is_map_key({error, not_running}, All)})
+         %% Each of the four callers has at most one RPC in flight at each of the five kills.
+         InFlight = case Kind =:= rpc andalso shim_ct:is_visible(Vm) of true -> 4 * 5; false -> 0 end,
+         ?assertMatch({Kind, Failed} when Failed =< InFlight, {Kind, maps:get({error, not_running}, All, 0)})
      end || {Kind, {All, Longest}} <- Results],
     %% And nothing is left of them.
     [rcall(Vm, shimnode, kill, [P]) || {_, P} <- Callers],
