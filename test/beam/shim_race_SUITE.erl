@@ -430,14 +430,14 @@ breaks_in_replay(Config) ->
     Vm = vm(Config),
     ok = rcall(Vm, ?MODULE, have, [[idle(Vm)]]),
     Companion = rcall(Vm, remora_state, companion, []),
-    ok = rcall(Vm, sys, suspend, [global_name_server]), % the start waits for it
+    {Witness, ok} = rcall(Vm, shimnode, hear, [fun() -> ok end]),
+    Break = fun(_, {in, {'$gen_call', _, {replay, _}}}, _) -> Witness ! erlang:disconnect_node(Companion), done;
+               (State, _, _) -> State
+            end,
+    ok = rcall(Vm, sys, install, [remora_store, {Break, none}]),
     shim_ct:gone(shim_ct:kill_companion(Vm)),
-    wait_until(fun() -> is_staged(Vm) end, 10_000),
-    true = rcall(Vm, erlang, disconnect_node, [Companion]),
-    ok = rcall(Vm, sys, resume, [global_name_server]),
+    wait_until(fun() -> rcall(Vm, shimnode, heard, [Witness]) =:= [true] end, 10_000),
     shim_ct:await_up(Vm).
-
-is_staged(Vm) -> not lists:member(store_state:read(Vm, mirror, stage), [{ok, undefined}, restarting]).
 
 %% The tables are the supervisor's: entries and subscriptions are there again, and watched.
 watchers_crash(Config) ->
