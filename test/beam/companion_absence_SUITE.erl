@@ -8,7 +8,8 @@
 cases() ->
     [released_names_stay_released, faults_lose_no_broadcast_and_no_node,
      group_changes_arrive_during_an_absence, members_of_a_lost_vm_leave_during_an_absence,
-     node_events_arrive_during_an_absence, disconnect_parts_the_vms_too].
+     names_and_joins_arrive_during_a_hang, node_events_arrive_during_an_absence,
+     disconnect_parts_the_vms_too].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -47,6 +48,9 @@ faults_lose_no_broadcast_and_no_node(Config) ->
     [Vm, Other, Third] = Vms = remora_ct:peers(Config),
     Members = [{Each, member(Each)} || Each <- Vms],
     await_members(Vms, [Pid || {_, Pid} <- Members]),
+    [ok = register(Each, Pid, Pid) || {Each, Pid} <- Members],
+    [wait_until(fun() -> rcall(Each, remora_mirror, peek, [Pid]) =:= {ok, Pid} end, ?WAIT)
+     || Each <- Vms, {_, Pid} <- Members],
     Watchers = [{Each, watcher(Each)} || Each <- Vms],
     Broadcast = fun() -> timer:sleep(2), remora_groups:broadcast(room, news) end,
     Senders = [{Each, rcall(Each, shimnode, load, [1, Broadcast])} || Each <- Vms],
@@ -86,6 +90,29 @@ members_of_a_lost_vm_leave_during_an_absence(Config) ->
         while_away(Vm, fun() -> remora_ct:kill(Brief), await_members(Vms, []) end)
     after remora_ct:stop(Brief)
     end.
+
+%% The companion stays frozen, because the process that would replace it is suspended.
+names_and_joins_arrive_during_a_hang(Config) ->
+    [Vm, Other, _] = Vms = remora_ct:peers(Config),
+    [Holder] = rcall(Other, shimnode, spawn_idle, [1]),
+    ok = register(Other, ends, Holder),
+    wait_until(fun() -> rcall(Vm, remora_mirror, peek, [ends]) =:= {ok, Holder} end, ?WAIT),
+    Companion = #{os_pid => shim_ct:os_pid(Vm)},
+    remora_ct:freeze(Companion),
+    wait_until(fun() -> rcall(Vm, remora_state, health, []) =:= silent end, ?WAIT),
+    ok = rcall(Vm, sys, suspend, [remora_beat]),
+    Members = try
+                  ok = rcall(Other, shimnode, kill, [[Holder]]),
+                  wait_until(fun() -> rcall(Vm, remora_registry, whereis_name, [ends]) =:= undefined end, ?WAIT),
+                  Joined = [member(Each) || Each <- [Vm, Other]],
+                  await_members(Vms, Joined),
+                  Joined
+              after
+                  remora_ct:thaw(Companion),
+                  rcall(Vm, sys, resume, [remora_beat])
+              end,
+    await_whole(Vms),
+    await_members(Vms, Members).
 
 node_events_arrive_during_an_absence(Config) ->
     [Vm | _] = Vms = remora_ct:peers(Config),
@@ -154,14 +181,17 @@ member(Vm) ->
     Pid.
 
 watcher(Vm) ->
-    Watch = fun() -> {remora_monitor:monitor_nodes(), remora_groups:subscribe(room)} end,
-    {Pid, {{ok, _}, {ok, _, _}}} = rcall(Vm, shimnode, hear, [Watch]),
+    Watch = fun() ->
+                {remora_monitor:monitor_nodes(), remora_registry:subscribe(), remora_groups:subscribe(room)}
+            end,
+    {Pid, {{ok, _}, {ok, _}, {ok, _, _}}} = rcall(Vm, shimnode, hear, [Watch]),
     Pid.
 
-%% The changes of the group, and those of these VMs.
+%% The changes of names, of the group, and of these VMs.
 events(Vm, Watcher, Vms) ->
     Nodes = [Node || #{node := Node} <- Vms],
     lists:flatmap(fun({remora_groups, _, {Change, room, Pids}}) -> [{Change, Pid} || Pid <- Pids];
+                     ({remora_registry, _, Change}) -> [Change];
                      ({remora_node, _, {up, Node}}) -> [{up, Node} || lists:member(Node, Nodes)];
                      ({remora_node, _, {down, Node, _}}) -> [{down, Node} || lists:member(Node, Nodes)]
                   end, rcall(Vm, shimnode, heard, [Watcher])).

@@ -11,7 +11,7 @@ cases() ->
      global_drops_a_name_whose_unregister_it_missed, hung_vm_yields_the_global_names_that_were_taken,
      stale_row_costs_the_holder_nothing, loser_meets_its_policy_on_its_own_vm, name_that_a_join_replaces_is_reported,
      stale_reports_disconnect_nobody, guard_returns_after_debugging, restarted_repair_finds_a_lost_name,
-     names_are_repaired_without_a_node_change, missed_name_is_not_granted_again,
+     names_are_repaired_without_a_node_change, missed_name_is_not_granted_again, loser_does_not_take_its_name_back,
      companions_follow_the_vm_of_the_holder, half_joined_vms_join_again, two_holders_meet_their_policy,
      stuck_join_begins_again, locks_that_global_left_behind_are_freed].
 
@@ -292,6 +292,21 @@ loser_meets_its_policy_on_its_own_vm(Config) ->
      || {Name, Holder} <- [{random_exit, {ok, Winner1}}, {kill_both, {error, not_found}}, {random_notify, {ok, Winner2}}]],
     ?assertEqual([{global_name_conflict, random_notify}], rcall(Vm, shimnode, heard, [Notified])),
     ok = rcall(Other, shimnode, kill, [Winners]).
+
+%% The winner's node is still cut off, so its row ends at once. A process that its policy would have killed has had no conflict.
+loser_does_not_take_its_name_back(Config) ->
+    [Vm | _] = Vms = remora_ct:peers(Config),
+    Far = shim_ct:start_vm(Config, "far", shim_ct:peer_opts(?MODULE)),
+    Winners = rcall(Far, shimnode, spawn_idle, [2]),
+    remora_ct:stop(Far),
+    [Told, Spared] = rcall(Vm, shimnode, spawn_idle, [2]),
+    ok = rcall(Vm, remora_registry, register, [told, Told, random_notify, ?WAIT]),
+    ok = rcall(Vm, remora_registry, register, [spared, Spared, random_exit, ?WAIT]),
+    plant_join(Vm, [{insert, {Name, Winner, fun global:random_notify_name/3}}
+                    || {Name, Winner} <- lists:zip([told, spared], Winners)]),
+    wait_until(fun() -> rcall(Vm, global, whereis_name, [spared]) =:= Spared end, ?WAIT),
+    await_holder(Vms, told, {error, not_found}),
+    ?assertNot(rcall(Vm, remora_own_names, is_claimed, [told, Told])).
 
 %% The join of two other nodes inserts a name whoever has it here. A VM's own write is no loss.
 name_that_a_join_replaces_is_reported(Config) ->

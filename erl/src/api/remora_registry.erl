@@ -142,15 +142,12 @@ whereis(Name) ->
         _ -> {error, not_running}
     end.
 
+%% The companion misses new names while `global' has dropped it, which this VM learns only later.
 peek(visible, Name) ->
-    case is_copy_stale() orelse remora_mirror:peek(Name) of
-        true -> peek(hidden, Name);
-        none ->
-            case may_copy_lack_names() of
-                true -> peek(hidden, Name);
-                false -> none
-            end;
-        Found -> Found
+    case {is_copy_stale(), remora_mirror:peek(Name)} of
+        {true, _} -> peek(hidden, Name);
+        {false, none} -> peek_shared(Name);
+        {false, Found} -> Found
     end;
 peek(stopped, _Name) -> not_running;
 peek(hidden, Name) ->
@@ -159,13 +156,16 @@ peek(hidden, Name) ->
         Pid -> {ok, Pid}
     end.
 
-%% This VM's `global' goes on while the companion is away, or has lost a node that this VM has not.
-is_copy_stale() -> not remora_state:is_up() andalso remora_state:shares_global().
-
-may_copy_lack_names() ->
-    try remora_unheard:may_lack_names() andalso remora_state:shares_global()
-    catch error:badarg -> false
+peek_shared(Name) ->
+    case remora_state:shares_global() of
+        true -> peek(hidden, Name);
+        false -> none
     end.
+
+%% This VM's `global' goes on while the companion is away or hangs.
+is_copy_stale() -> not remora_state:is_responsive() andalso remora_state:shares_global().
+
+may_copy_lack_names() -> remora_unheard:nodes() =/= [] andalso remora_state:shares_global().
 
 %% @doc Asks the companion. A hidden one has only a copy, so this VM's `global' is read instead.
 -spec whereis_fresh(term()) -> {ok, pid()} | {error, not_found | not_running | timeout}.

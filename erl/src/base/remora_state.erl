@@ -67,6 +67,7 @@ kept() ->
     [{remora_names, set},                 % {Name, Pid}
      {remora_groups, set},                % see remora_pg_rows
      {remora_kept_members, set},          % see remora_unheard
+     {remora_kept_names, set},            % the same
      {remora_displaced, set},             % see remora_own_names
      {remora_released, set},              %
      {remora_scopes, set},                % {Scope}

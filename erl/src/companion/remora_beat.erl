@@ -106,7 +106,9 @@ count_silence(Elapsed, #state{kind = Kind, companion = Companion, told = IsConne
     {Change, Silence} = remora_silence:beat(Elapsed, ?BEAT_MS, hang_limit(), State#state.silence),
     _ = case Change of
             none -> ok;
-            silent -> remora_state:set_health(silent);
+            silent ->
+                ok = remora_state:set_health(silent),
+                {remora_store, node()} ! companion_silent;
             hung -> spawn_link(fun() -> confirm_hang(Kind, Companion, IsConnected) end)
         end,
     State#state{silence = Silence}.

@@ -27,9 +27,11 @@
     name :: term(),
     pid :: pid(),
     resolver :: term(),
-    how :: replaced | revoked,
+    how :: {replaced, Rival :: pid()} | revoked,
     at :: integer(),
-    %% A node of the join could not be reached, so the policy's message may have been lost.
+    %% The node that ran the policy, if there was a conflict.
+    decider :: node() | unknown,
+    %% The decider could not be reached, so the policy's message may have been lost.
     is_unsure = false :: boolean()
 }).
 
@@ -78,13 +80,21 @@ is_claimed(Name, Pid) -> lists:keymember(Pid, 2, claims([Name])).
 
 as_claims(#displaced{how = revoked, is_unsure = false}) ->
     [];
-as_claims(#displaced{name = Name, pid = Pid, resolver = Resolver, is_unsure = IsUnsure}) ->
+as_claims(#displaced{name = Name, pid = Pid, resolver = Resolver, is_unsure = IsUnsure} = Displaced) ->
     case is_process_alive(Pid) andalso global:whereis_name(Name) of
         false -> [];
         Pid -> [];
         Rival when is_pid(Rival), not IsUnsure -> [{Name, Pid, Resolver, replaced}];
-        _ -> [{Name, Pid, Resolver, dropped}]
+        _ -> [{Name, Pid, Resolver, dropped} || IsUnsure orelse not has_lost_unseen(Displaced)]
     end.
+
+%% The rival cannot be asked, and the process may have been told that it has lost. If it took the
+%% name back, the next join would tell it again. One that a conflict would have killed has had none.
+has_lost_unseen(#displaced{how = {replaced, Rival}, resolver = Resolver}) ->
+    not lists:member(node(Rival), [node() | nodes()]) andalso not kills(Resolver).
+
+kills(Resolver) ->
+    lists:member(Resolver, [fun global:random_exit_name/3, fun remora_policy:kill_both/3]).
 
 is_released(Name, Pid) -> ets:member(?RELEASED, release_key(Name, Pid)).
 
@@ -105,19 +115,26 @@ observe(none, _Event, _Name) ->
 note({'$gen_call', _, {register, Name, Pid, _}}) -> written(Name, Pid);
 note({'$gen_call', _, {register_ext, Name, Pid, _, _}}) -> written(Name, Pid);
 note({'$gen_call', _, {unregister, Name}}) -> written(Name, undefined);
-note({'$gen_cast', {resolved, _, Operations, _, _, _, _}}) -> joined(Operations);
-note({'$gen_cast', {new_nodes, _, Operations, _, _, _}}) ->
+note({'$gen_cast', {resolved, _, Operations, _, _, _, _}}) -> joined(Operations, node());
+note({'$gen_cast', {exchange_ops, _, _, Operations, _}}) -> joined(Operations, node());
+note({'$gen_cast', {new_nodes, _, Operations, _, _, Extra}}) ->
     lists:foreach(fun kill_revoked_holder/1, Operations),
-    joined(Operations);
-note({'$gen_cast', {exchange_ops, _, _, Operations, _}}) -> joined(Operations);
-note({extra_nodedown, _Node}) ->
+    joined(Operations, decider(Extra));
+note({extra_nodedown, Node}) ->
     Since = erlang:monotonic_time(millisecond) - ?JOIN_MS,
     Unsure = [{Name, Displaced#displaced{is_unsure = true}}
-              || {Name, #displaced{at = At} = Displaced} <- ets:tab2list(?DISPLACED), At >= Since],
+              || {Name, #displaced{at = At, decider = Decider} = Displaced} <- ets:tab2list(?DISPLACED),
+                 At >= Since, Decider =:= Node orelse Decider =:= unknown],
     true = ets:insert(?DISPLACED, Unsure),
     compare_with([node()]);
 note(_Other) ->
     ok.
+
+%% The lock names the two nodes that join, and the smaller one resolves the conflicts.
+decider([{lock, {global, [One, Other]}} | _]) when is_pid(One), is_pid(Other) ->
+    min(node(One), node(Other));
+decider([_ | Extra]) -> decider(Extra);
+decider(_) -> unknown.
 
 written(Name, Successor) ->
     Displaced = [Pid || {_, #displaced{pid = Pid}} <- ets:take(?DISPLACED, Name)],
@@ -133,15 +150,17 @@ release(Name, Pid, Successor) ->
     {remora_store, node()} ! {claim_ended, Name, Pid, Successor},
     ok.
 
-joined([]) -> ok;
-joined(Operations) -> compare_with(lists:usort(lists:flatmap(fun joined_one/1, Operations))).
+joined([], _Decider) ->
+    ok;
+joined(Operations, Decider) ->
+    compare_with(lists:usort(lists:flatmap(fun(One) -> joined_one(One, Decider) end, Operations))).
 
 %% Returns the nodes whose rows it changes.
-joined_one({insert, {Name, Pid, _Resolver}}) ->
-    lists:foreach(fun(Row) -> displace(Row, replaced) end, claimed_rows(Name)),
+joined_one({insert, {Name, Pid, _Resolver}}, Decider) ->
+    lists:foreach(fun(Row) -> displace(Row, {replaced, Pid}, Decider) end, claimed_rows(Name)),
     [node(Holder) || Holder <- [Pid, global:whereis_name(Name)], is_pid(Holder)];
-joined_one({delete, Name}) ->
-    lists:foreach(fun revoke/1, claimed_rows(Name)),
+joined_one({delete, Name}, Decider) ->
+    lists:foreach(fun(Row) -> revoke(Row, Decider) end, claimed_rows(Name)),
     [].
 
 claimed_rows(Name) ->
@@ -156,15 +175,15 @@ kill_revoked_holder({insert, _Row}) ->
     ok.
 
 %% Only `notify_all' leaves a holder running that may still be owed a message.
-revoke({Name, _Pid, Resolver} = Row) ->
+revoke({Name, _Pid, Resolver} = Row, Decider) ->
     case Resolver =:= fun global:notify_all_name/3 of
-        true -> displace(Row, revoked);
+        true -> displace(Row, revoked, Decider);
         false -> written(Name, undefined)
     end.
 
-displace({Name, Pid, Resolver}, How) ->
+displace({Name, Pid, Resolver}, How, Decider) ->
     Displaced = #displaced{name = Name, pid = Pid, resolver = Resolver, how = How,
-                           at = erlang:monotonic_time(millisecond)},
+                           decider = Decider, at = erlang:monotonic_time(millisecond)},
     ets:insert(?DISPLACED, {Name, Displaced}).
 
 compare_with(Holders) ->

@@ -27,9 +27,15 @@ announced(Scopes) ->
     try
         case remora_pg:is_in_use() of
             true -> {node(), InPg};
-            false -> {remora_state:companion(), joined_through_companion(Scopes) ++ InPg}
+            false -> {responsive_companion(), joined_through_companion(Scopes) ++ InPg}
         end
     catch error:badarg -> {node(), InPg}
+    end.
+
+responsive_companion() ->
+    case remora_state:is_responsive() of
+        true -> remora_state:companion();
+        false -> undefined
     end.
 
 joined_through_companion(Scopes) ->

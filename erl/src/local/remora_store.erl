@@ -263,6 +263,12 @@ handle_info({remora_mirror, _, _, _, Changes} = Message, #state{mirror = Mirror,
     end;
 handle_info({{?MODULE, ended}, _, process, Pid, _}, State) -> {noreply, step({ended, more_ended([Pid], 1)}, State)};
 handle_info({claim_ended, _, _, _} = Event, State) -> {noreply, step(Event, State)};
+handle_info(companion_silent, #state{link = #link{node = Node}, pg = none} = State) ->
+    ok = remora_mirror:companion_silent(Node),
+    {noreply, State};
+handle_info({unheard, Node}, State) ->
+    ok = remora_unheard:add([Node]),
+    {noreply, State};
 handle_info({nodeup, Node, _}, State) -> {noreply, tell(remora_mirror:vm_change({nodeup, Node}), State)};
 handle_info({nodedown, Node, Info}, State) ->
     {noreply, tell(remora_mirror:vm_change({nodedown, Node, remora_link:down_reason(Info)}), State)};

@@ -18,7 +18,7 @@
 -module(remora_mirror).
 
 -export([new/0, begin_stream/2, received/2, go_live/1, clear/2, timer/2, synced/3, is_staged/1]).
--export([vm_change/1, settle/2]).
+-export([vm_change/1, settle/2, companion_silent/1]).
 %% readers, in the caller
 -export([peek/1, node_state/1, state_of/1]).
 
@@ -134,9 +134,19 @@ go_live(#mirror{stage = #stage{store = Store} = Stage, ref = Ref} = Mirror) ->
 -spec clear(node(), mirror()) -> {[term()], mirror()}.
 clear(Node, Mirror) ->
     ok = remora_node_rows:companion_lost(),
-    ok = unheard([Peer || Peer <- nodes(), Peer =/= Node, not ets:member(remora_services, {companion, Peer})]),
+    ok = unheard(peers_of_vm(Node)),
     {write(remora_services:gone(atom_to_binary(Node), tables(?LIVE)), ?LIVE),
      (drop_stage(Mirror))#mirror{ref = undefined, version = 0}}.
+
+%% @doc A visible companion has stopped answering, so this VM and its peers have to ask each other.
+-spec companion_silent(node()) -> ok.
+companion_silent(Node) ->
+    Peers = peers_of_vm(Node),
+    _ = [erlang:send({remora_store, Peer}, {unheard, node()}, [noconnect, nosuspend]) || Peer <- Peers],
+    unheard(Peers).
+
+peers_of_vm(Companion) ->
+    [Peer || Peer <- nodes(), Peer =/= Companion, not ets:member(remora_services, {companion, Peer})].
 
 %% @doc A visible connection of this VM has come or gone.
 -spec vm_change({nodeup, node()} | {nodedown, node(), Reason :: atom()}) -> [term()].
@@ -144,13 +154,16 @@ vm_change({nodeup, _} = Change) -> remora_node_rows:vm_change(Change);
 vm_change({nodedown, Node, _} = Change) ->
     ok = remora_unheard:add([Vm || ets:lookup(remora_nodes, Node) =:= [{Node, visible}], Vm <- remora_node_rows:vm_of(Node)]),
     Left = write_kept(remora_unheard:forget(Node)),
-    Left ++ remora_node_rows:vm_change(Change).
+    Left ++ ended_names() ++ remora_node_rows:vm_change(Change).
 
 %% @doc Takes the members that unheard nodes have listed, and the unheard nodes that this VM has lost.
 -spec settle(#{node() => remora_unheard:answer()}, Gone :: [node()]) -> [term()].
 settle(Answers, Gone) ->
-    lists:flatmap(fun(Node) -> write_kept(remora_unheard:forget(Node)) end, Gone -- nodes())
-        ++ write_kept(remora_unheard:settle(Answers)).
+    Left = lists:flatmap(fun(Node) -> write_kept(remora_unheard:forget(Node)) end, Gone -- nodes()),
+    Ended = ended_names(),
+    Left ++ Ended ++ write_kept(remora_unheard:settle(Answers)).
+
+ended_names() -> [{unregistered, Name} || Name <- remora_unheard:settle_names()].
 
 write_kept(Changes) ->
     Gather = fun({What, Scope, Group, Pids}, Members) -> gather(What, {Scope, Group}, Pids, Members) end,
@@ -295,10 +308,14 @@ write(Changes, Store) ->
 
 change({name, Name, Pid}, #store{names = T}, {Told, Members}) when is_pid(Pid) ->
     true = ets:insert(T, {Name, Pid}),
-    {[{registered, Name, Pid} | Told], Members};
+    WasKept = T =:= remora_names andalso remora_unheard:take_back_name(Name, Pid),
+    {[{registered, Name, Pid} || not WasKept] ++ Told, Members};
 change({unname, Name}, #store{names = T}, {Told, Members}) ->
-    true = ets:delete(T, Name),
-    {[{unregistered, Name} | Told], Members};
+    IsKept = case ets:take(T, Name) of
+                 [{_, Pid}] when T =:= remora_names -> remora_unheard:withhold_name(Name, Pid);
+                 _ -> false
+             end,
+    {[{unregistered, Name} || not IsKept] ++ Told, Members};
 change({join, Scope, Group, Pids}, #store{groups = remora_groups}, {Told, Members}) ->
     {Told, gather(join, {Scope, Group}, remora_unheard:take_back(Scope, Group, Pids), Members)};
 change({leave, Scope, Group, Pids}, #store{groups = remora_groups}, {Told, Members}) ->

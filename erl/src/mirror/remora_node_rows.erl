@@ -80,7 +80,7 @@ companion_lost() ->
 
 %% @doc Whether the companion reports what that node tells it.
 -spec is_heard(node() | undefined) -> boolean().
-is_heard(Node) -> remora_state:is_up() andalso ets:member(remora_services, {peer, Node}).
+is_heard(Node) -> remora_state:is_responsive() andalso ets:member(remora_services, {peer, Node}).
 
 %% @doc The VM of that node, if it is a companion.
 -spec vm_of(node()) -> [node()].

@@ -1,15 +1,16 @@
 %%% @doc What the replica keeps about nodes that this VM is connected to, while the companions
-%%% between the two are restarting or have been dropped by `global'. Such a node is unheard.
+%%% between the two restart, hang or have been dropped by `global'. Such a node is unheard.
 %%%
 %%% Its members stay in their groups, although the companion reports that they have left. Those are
 %%% the kept members. remora_member_poll asks the node itself for its members meanwhile, and the
-%%% node is heard again once the companion reports all of them. The functions that write run in
-%%% remora_store.
+%%% node is heard again once the companion reports all of them. Likewise, subscribers do not hear
+%%% that the companion has dropped a name which this VM's `global' still has. The functions that
+%%% write run in remora_store.
 %%% @private
 -module(remora_unheard).
 
 -export([nodes/0, add/1, keep/3, take_back/3, forget_kept/0, forget_kept/1, settle/1, forget/1]).
--export([members/3, may_lack_names/0]).
+-export([withhold_name/2, take_back_name/2, settle_names/0, members/3]).
 
 -compile({no_auto_import, [nodes/0]}).
 
@@ -21,23 +22,14 @@
 -type change() :: {join | leave, Scope :: atom(), Group :: term(), [pid()]}.
 
 -define(KEPT, remora_kept_members). % {key(), [pid()]}
--define(STATE, remora_services).    % {unheard, [node()], NamesInDoubtUntil}
-%% A companion that has reconnected has joined `global' and compared its names by then.
--define(JOIN_MS, 10_000).
+-define(NAMES, remora_kept_names).  % {Name, pid()}
+-define(STATE, remora_services).    % {unheard, [node()]}
 
 -spec nodes() -> ordsets:ordset(node()).
 nodes() ->
     case ets:lookup(?STATE, unheard) of
-        [{_, Nodes, _}] -> Nodes;
+        [{_, Nodes}] -> Nodes;
         [] -> []
-    end.
-
-%% @doc Whether this VM's `global' may have names that the companion has dropped.
--spec may_lack_names() -> boolean().
-may_lack_names() ->
-    case ets:lookup(?STATE, unheard) of
-        [{_, Nodes, Until}] -> Nodes =/= [] orelse remora_time:left(Until) > 0;
-        [] -> false
     end.
 
 %% @doc It ignores the nodes that this VM is not connected to.
@@ -60,7 +52,7 @@ unheard_now() ->
     end.
 
 set_nodes(Nodes) ->
-    true = ets:insert(?STATE, {unheard, Nodes, remora_time:deadline(?JOIN_MS)}),
+    true = ets:insert(?STATE, {unheard, Nodes}),
     ok.
 
 %% @doc Takes a leave that the companion reports, and returns the processes that do leave.
@@ -86,6 +78,25 @@ take_back(Scope, Group, Pids) ->
             Pids -- Kept
     end.
 
+%% @doc Takes a name that the companion has dropped, and returns whether it is kept.
+-spec withhold_name(Name :: term(), pid()) -> boolean().
+withhold_name(Name, Pid) ->
+    lists:member(node(Pid), nodes()) andalso global:whereis_name(Name) =:= Pid
+        andalso ets:insert(?NAMES, {Name, Pid}).
+
+%% @doc Takes a name that the companion reports, and returns whether it had been kept for that holder.
+-spec take_back_name(Name :: term(), pid()) -> boolean().
+take_back_name(Name, Pid) -> ets:take(?NAMES, Name) =:= [{Name, Pid}].
+
+%% @doc Returns the kept names that have ended.
+-spec settle_names() -> [Name :: term()].
+settle_names() ->
+    Unheard = nodes(),
+    Ended = [Name || {Name, Pid} <- ets:tab2list(?NAMES),
+                     global:whereis_name(Name) =/= Pid orelse not lists:member(node(Pid), Unheard)],
+    lists:foreach(fun(Name) -> ets:delete(?NAMES, Name) end, Ended),
+    Ended.
+
 %% @doc A new stream is about to be compared with the tables, which finds the kept members again.
 -spec forget_kept() -> ok.
 forget_kept() ->
@@ -108,7 +119,8 @@ settle(Answers) ->
                                (_Node, _Answer) -> true
                             end, Current),
     Changes = replace(maps:map(fun(_, {_, Members}) -> Members end, Listed)),
-    Lacking = lists:usort([node(Pid) || {_, Pids} <- ets:tab2list(?KEPT), Pid <- Pids]),
+    Lacking = lists:usort([node(Pid) || {_, Pids} <- ets:tab2list(?KEPT), Pid <- Pids]
+                          ++ [node(Pid) || {_, Pid} <- ets:tab2list(?NAMES)]),
     Heard = [Node || {Node, {Announcer, _}} <- maps:to_list(Listed), IsHeard(Announcer)],
     ok = set_nodes(nodes() -- (Heard -- Lacking)),
     Changes.
