@@ -6,7 +6,8 @@
 -define(WAIT, 30_000).
 
 cases() ->
-    [released_names_stay_released, faults_lose_no_broadcast_and_no_node,
+    [released_names_stay_released, new_names_are_found_after_a_drop,
+     faults_lose_no_broadcast_and_no_node,
      group_changes_arrive_during_an_absence, members_of_a_lost_vm_leave_during_an_absence,
      names_and_joins_arrive_during_a_hang, node_events_arrive_during_an_absence,
      disconnect_parts_the_vms_too].
@@ -43,6 +44,16 @@ released_names_stay_released(Config) ->
                  lists:map(fun lists:usort/1, run(Vm, Holders))),
     [?assert(rcall(Vm, erpc, call, [node(Pid), erlang, is_process_alive, [Pid]]))
      || Pid <- Formers ++ Successors].
+
+%% The companion is dropped again and again, so that some drops meet its return.
+new_names_are_found_after_a_drop(Config) ->
+    [Vm, Other, Third] = remora_ct:peers(Config),
+    [begin
+         reset(Third, Other),
+         timer:sleep(rand:uniform(120)),
+         ok = register(Vm, Pid, Pid),
+         ?assertEqual({ok, Pid}, rcall(Other, remora_registry, whereis, [Pid]))
+     end || Pid <- rcall(Vm, shimnode, spawn_idle, [20])].
 
 faults_lose_no_broadcast_and_no_node(Config) ->
     [Vm, Other, Third] = Vms = remora_ct:peers(Config),

@@ -131,18 +131,12 @@ whereis(Name) ->
                 false -> {error, not_found}
             end;
         {ok, _} = Found -> Found;
-        none ->
-            %% Nothing reports the names that were registered with `global' directly when there is no companion.
-            %% And a new companion lacks this VM's own names until it has joined `global'.
-            case (remora_state:is_standalone() orelse remora_rows:global_name(Name) =/= error)
-                andalso global:whereis_name(Name) of
-                Pid when is_pid(Pid) -> {ok, Pid};
-                _ -> {error, not_found}
-            end;
+        none -> {error, not_found};
         _ -> {error, not_running}
     end.
 
-%% The companion misses new names while `global' has dropped it, which this VM learns only later.
+%% The companion misses new names while `global' has dropped it, which this VM learns only later. In
+%% standalone mode, nothing reports the names that were registered with `global' directly.
 peek(visible, Name) ->
     case {is_copy_stale(), remora_mirror:peek(Name)} of
         {true, _} -> peek(hidden, Name);

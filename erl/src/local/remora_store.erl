@@ -181,9 +181,10 @@ follow(Node, Line, Timeout) -> call({follow, Node, Line}, Timeout).
 -spec replay(timeout()) -> ok | {refused, membership | election, Why :: term()} | {error, term()}.
 replay(Timeout) ->
     {Companion, _} = remora_state:incarnation(),
-    SharesGlobal = remora_state:is_hidden() orelse remora_state:is_standalone() orelse remora_global:joins(Companion),
-    ok = remora_state:set_shares_global(SharesGlobal),
-    call({replay, SharesGlobal}, Timeout).
+    Shares = remora_state:is_hidden() orelse remora_state:is_standalone() orelse remora_global:joins(Companion),
+    %% A companion that `global' has dropped again says nothing about this VM.
+    _ = (Shares orelse lists:member(Companion, nodes(connected))) andalso remora_state:set_shares_global(Shares),
+    call({replay, remora_state:shares_global()}, Timeout).
 
 %% @doc Returns when the tables have the members that unheard nodes have listed.
 -spec settle_members(#{node() => remora_unheard:answer()}, Gone :: [node()]) -> ok.
