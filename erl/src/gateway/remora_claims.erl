@@ -48,10 +48,12 @@ survey(Holders, Which, Digests, Nodes) ->
     Deadline = remora_time:deadline(?ASK_MS),
     Ask = fun(Holder) ->
               Held = remora_own_names:as_held(maps:get(Holder, Rows, [])),
-              exit({answer, ask(Holder, Which, Held, maps:get(Holder, Digests, none), Nodes)})
+              Compared = maps:get(Holder, Digests, none),
+              Alias = alias([reply]),
+              _ = spawn(fun() -> Alias ! {Alias, ask(Holder, Which, Held, Compared, Nodes)} end),
+              {Holder, Alias}
           end,
-    Askers = [{Holder, spawn_monitor(fun() -> Ask(Holder) end)} || Holder <- Holders],
-    Listings = lists:flatmap(fun(Asker) -> await(Asker, Deadline) end, Askers),
+    Listings = lists:flatmap(fun(Asked) -> await(Asked, Deadline) end, lists:map(Ask, Holders)),
     Names = case Which of
                 all -> lists:flatmap(fun(Listed) -> names_in(Listed, Rows) end, Listings);
                 _ -> Which
@@ -70,14 +72,12 @@ names_in({Holder, {_, _, _, Claims}}, Rows) when is_list(Claims) ->
 names_in(_Listed, _Rows) ->
     [].
 
-await({Holder, {Asker, Monitor}}, Deadline) ->
+await({Holder, Alias}, Deadline) ->
     receive
-        {'DOWN', Monitor, process, _, {answer, Listing}} when Listing =/= silent -> [{Holder, Listing}];
-        {'DOWN', Monitor, process, _, _} -> []
+        {Alias, Listing} -> [{Holder, Listing} || Listing =/= silent]
     after remora_time:left(Deadline) ->
-        true = demonitor(Monitor, [flush]),
-        true = exit(Asker, kill),
-        []
+        _ = unalias(Alias),
+        receive {Alias, _Late} -> [] after 0 -> [] end
     end.
 
 %% The companion needs no list if it has compared the same claims with the same rows before.
