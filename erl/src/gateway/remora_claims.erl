@@ -7,7 +7,7 @@
 %%% @private
 -module(remora_claims).
 
--export([list/4, survey/4, holders/2, resolve/4]).
+-export([list/4, survey/4, resolve/4]).
 
 -type which() :: all | [Name :: term()].
 -type digests() :: #{node() => non_neg_integer()}.
@@ -59,12 +59,6 @@ survey(Holders, Which, Digests, Nodes) ->
                 _ -> Which
             end,
     {Listings, [{Name, Pid} || Name <- Names, {Pid, _} <- [remora_global:registration(Name)]]}.
-
-%% @doc The processes of these nodes that hold the name.
--spec holders(Name :: term(), [node()]) -> [pid()].
-holders(Name, Nodes) ->
-    {Listings, _Rows} = survey(Nodes, [Name], #{}, []),
-    [Pid || {_, {_, _, _, Claims}} <- Listings, is_list(Claims), {_, Pid, _, held} <- Claims].
 
 names_in({Holder, {_, _, _, Claims}}, Rows) when is_list(Claims) ->
     Own = [Name || {Name, _, _} <- maps:get(Holder, Rows, [])],

@@ -21,6 +21,7 @@
 -type row() :: {Name :: term(), pid(), Resolver :: term()}.
 
 -define(ANSWER_MS, 4_000). % It is less than the 5 s of callers, who are to learn which node did not answer.
+-define(LOOKUP_MS, 500).
 
 %% @doc The caller gets `{remora_global, Id, answer()}' for each write, and must limit how many wait.
 -spec start_link() -> pid().
@@ -103,8 +104,9 @@ carry_out(Request, Meant, Deadline) ->
 %% Two nodes that a third one introduces exchange no names, so this VM may lack those of a newcomer until its companion has
 %% compared them. `register' would replace such a holder without a conflict.
 commit({register, Name, Pid, Resolve}, Locked) ->
-    Newcomers = [Node || Node <- remora_state:newcomers(), lists:member(Node, Locked)],
-    case remora_claims:holders(Name, Newcomers) of
+    Newcomers = ordsets:intersection(remora_state:newcomers(), ordsets:from_list(connected(Locked))),
+    Answers = remora_erpc:multicall(Newcomers, global, whereis_name, [Name], ?LOOKUP_MS),
+    case [Holder || {Node, {ok, Holder}} <- lists:zip(Newcomers, Answers), is_pid(Holder), node(Holder) =:= Node] of
         [] -> commit({re_register, Name, Pid, Resolve}, Locked);
         [Holder | _] -> {no, {taken, Holder}}
     end;
