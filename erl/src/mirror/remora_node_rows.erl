@@ -22,9 +22,13 @@
 %% @doc Carries out a change of the companion's stream, and returns its news. `no' means that it is
 %% not about nodes.
 -spec change(term(), remora_services:tables()) -> [term()] | no.
-change({up, Node, Type}, {_, Services, _} = Tables) ->
-    true = ets:insert(Services, {{peer, Node}}),
-    up(Node, Type, Tables);
+%% A hidden companion reports a node again when its type changes, which can be after this VM has lost it.
+change({up, Node, Type}, {_, Services, Nodes} = Tables) ->
+    IsNewPeer = ets:insert_new(Services, {{peer, Node}}),
+    case IsNewPeer orelse ets:member(Nodes, Node) orelse is_peer_of_vm(Node) of
+        true -> up(Node, Type, Tables);
+        false -> []
+    end;
 change({down, Node, Reason}, {_, Services, _} = Tables) ->
     true = ets:delete(Services, {peer, Node}),
     case Tables =:= ?LIVE andalso is_peer_of_vm(Node) of
@@ -103,11 +107,14 @@ without_visible_companion() ->
 
 is_peer_of_vm(Node) -> counts(Node) andalso lists:member(Node, nodes()).
 
-%% Under `connect_all false', a VM's connections come and go, and are not the cluster.
+%% Under `connect_all false', a VM's connections come and go, and are not the cluster. A hidden
+%% companion reports them itself while it answers, and keeps a node up that it is connected to.
 counts(Node) ->
+    IsReported = remora_state:is_hidden() andalso remora_state:is_responsive(),
     case remora_state:incarnation() of
         {Companion, _} ->
-            Node =/= Companion andalso Node =/= node() andalso remora_state:shares_global();
+            Node =/= Companion andalso Node =/= node() andalso not IsReported
+                andalso remora_state:shares_global();
         none ->
             false
     end.
