@@ -190,8 +190,8 @@ ping(Node, Timeout) ->
         {error, _} = Error -> Error
     end.
 
-%% @doc The visible nodes that are up, from the mirror; this VM is one, and its companion is not. A node that this VM is connected to stays up
-%% while the companion has lost it.
+%% @doc The visible nodes that are up, from the mirror; this VM is one, and its companion is not.
+%% A node that this VM is connected to stays up while the companion has lost it.
 -spec nodes() -> {ok, [node()]} | {error, not_running}.
 nodes() -> of_type(visible).
 

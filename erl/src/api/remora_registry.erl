@@ -135,13 +135,10 @@ whereis(Name) ->
         _ -> {error, not_running}
     end.
 
-%% The companion misses new names while `global' has dropped it, which this VM learns only later. In
-%% standalone mode, nothing reports the names that were registered with `global' directly.
 peek(visible, Name) ->
-    case {is_copy_stale(), remora_mirror:peek(Name)} of
-        {true, _} -> peek(hidden, Name);
-        {false, none} -> peek_shared(Name);
-        {false, Found} -> Found
+    case is_copy_stale() of
+        true -> peek(hidden, Name);
+        false -> or_shared(remora_mirror:peek(Name), Name)
     end;
 peek(stopped, _Name) -> not_running;
 peek(hidden, Name) ->
@@ -150,11 +147,15 @@ peek(hidden, Name) ->
         Pid -> {ok, Pid}
     end.
 
-peek_shared(Name) ->
+%% The companion misses new names while `global' has dropped it, which this VM learns only later. In
+%% standalone mode, nothing reports the names that were registered with `global' directly.
+or_shared(none, Name) ->
     case remora_state:shares_global() of
         true -> peek(hidden, Name);
         false -> none
-    end.
+    end;
+or_shared(Found, _Name) ->
+    Found.
 
 %% This VM's `global' goes on while the companion is away or hangs.
 is_copy_stale() -> not remora_state:is_responsive() andalso remora_state:shares_global().

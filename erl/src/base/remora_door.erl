@@ -15,7 +15,7 @@
 %%% @private
 -module(remora_door).
 
--export([call/1, call/2, call_node/3, ask/2, receive_answer/2, answered/2, tell/1, try_tell/1, try_tell/2, tell_node/2]).
+-export([call/1, call/2, call_node/3, ask/2, receive_answer/2, answered/2, tell/1, try_tell/1, tell_node/2]).
 -export([try_call/2, try_ask/1, receive_any/2, again/2]).
 -export([hello/0, mirror/0, entries/1, parts/2]).
 -export([register_name/3, re_register_name/4, unregister_name/2, withdraw_name/2, whereis_name/1, check_claims/2]).
@@ -221,8 +221,6 @@ try_tell(Request) ->
         Node -> try_tell(Node, Request)
     end.
 
-%% @doc To one that is not there for all yet.
--spec try_tell(node(), request()) -> ok | full | not_running.
 try_tell(Node, Request) ->
     Nobody = erlang:alias(),
     true = erlang:unalias(Nobody),

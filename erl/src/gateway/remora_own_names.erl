@@ -67,8 +67,7 @@ claims(Which) ->
                         all -> ets:tab2list(?DISPLACED);
                         Names -> lists:flatmap(fun(Name) -> ets:lookup(?DISPLACED, Name) end, Names)
                     end,
-        as_held([Row || {Name, Pid, _} = Row <- Rows, not is_released(Name, Pid)])
-            ++ lists:flatmap(fun({_, One}) -> as_claims(One) end, Displaced)
+        as_held(unreleased(Rows)) ++ lists:flatmap(fun({_, One}) -> as_claims(One) end, Displaced)
     catch error:badarg -> as_held(Rows)
     end.
 
@@ -96,7 +95,8 @@ has_lost_unseen(#displaced{how = {replaced, Rival}, resolver = Resolver}) ->
 kills(Resolver) ->
     lists:member(Resolver, [fun global:random_exit_name/3, fun remora_policy:kill_both/3]).
 
-is_released(Name, Pid) -> ets:member(?RELEASED, release_key(Name, Pid)).
+unreleased(Rows) ->
+    [Row || {Name, Pid, _} = Row <- Rows, not ets:member(?RELEASED, release_key(Name, Pid))].
 
 %% A name can be large.
 release_key(Name, Pid) -> {Pid, erlang:phash2(Name, 1 bsl 32)}.
@@ -163,8 +163,7 @@ joined_one({delete, Name}, Decider) ->
     lists:foreach(fun(Row) -> revoke(Row, Decider) end, claimed_rows(Name)),
     [].
 
-claimed_rows(Name) ->
-    [Row || {_, Pid, _} = Row <- remora_global:rows([node()], [Name]), not is_released(Name, Pid)].
+claimed_rows(Name) -> unreleased(remora_global:rows([node()], [Name])).
 
 %% Two other nodes have given the name to nobody, and the one that decided may not have reached this VM.
 kill_revoked_holder({delete, Name}) ->
