@@ -611,7 +611,7 @@ connected_anew(Config) ->
         ok = rcall(Vm, sys, suspend, [remora_server]),
         true = rcall(Vm, erlang, disconnect_node, [Companion]),
         wait_until(fun() -> rcall(Vm, net_kernel, connect_node, [Companion]) end, 5_000),
-        {Ms, Connected} = elapsed(fun() -> rcall(Vm, remora_door, call_node, [Companion, remora_door:connect(Other), 20_000]) end),
+        {Ms, Connected} = elapsed(fun() -> rcall(Vm, remora_door, call_node, [Companion, {connect, Other}, 20_000]) end),
         ok = rcall(Vm, sys, resume, [remora_server]),
         ?assertEqual({ok, ok}, Connected),
         ?assert(Ms < 5_000) % net_setuptime is 7 s

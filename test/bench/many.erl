@@ -105,7 +105,7 @@ asker(door, one_by_one, _, _) ->
     Door = {remora, remora_state:companion()},
     fun() ->
         Ref = erlang:alias([reply]),
-        Door ! {'$gen_call', {self(), [alias | Ref]}, remora_door:whereis_name(nobody)},
+        Door ! {'$gen_call', {self(), [alias | Ref]}, {whereis_name, nobody}},
         receive {[alias | Ref], undefined} -> ok end
     end;
 asker(calls, remora, There, _) -> fun() -> {ok, There} = remora_rpc:call(There, erlang, node, []) end;

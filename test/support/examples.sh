@@ -4,7 +4,7 @@
 # with `N passed, N failed`.
 #
 #   examples.sh tls    all VMs speak TLS with each other, by two flags in ERL_FLAGS: the examples know nothing of it. But
-#                      membership, which has a key to be given then.
+#                      membership, which has a key to be given then, and shim, whose C-node would need flags of its own.
 set -u
 tls=${1:-}
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -44,7 +44,7 @@ fi
 # write.
 prints() {
   cat >"$dir/expected"
-  case $tls$1 in tlsmembership) return 0 ;; esac
+  case $tls$1 in tlsmembership | tlsshim) return 0 ;; esac
   launcher="env"
   [ ! -e "$root/erl/examples/$1/gleam.toml" ] || launcher=$root/test/gleam/on_otp27.sh
   timeout 600 "$launcher" "$root/erl/examples/$1/run.sh" >"$dir/$1.all" 2>"$dir/$1.errors"
@@ -82,6 +82,13 @@ the shop has closed: it had done its work
 the shop is open
 the shop sells: a pound of sugar
 the shop has read: a visitor has come
+END
+
+prints shim <<'END'
+rpc: the plain node says HELLO
+names: the plain node's global finds the printer
+monitors: the staff has changed
+groups: the plain node's pg lists the printer
 END
 
 prints erlang <<'END'

@@ -68,7 +68,8 @@ catch_up(Companion, PgScopes, Timeout) ->
         {undefined, hidden} -> ok;
         {undefined, _} -> ask_companion(remora_door:hello(), Timeout);
         %% The other companion's answer follows its writes on the connection between the two.
-        {_, _} -> ask_companion(remora_door:rpc(Companion, erlang, node, [], Timeout, #{}), Timeout)
+        {_, _} -> remora_shim:rpc(fun(Request) -> ask_companion(Request, Timeout) end,
+                                  Companion, erlang, node, [], Timeout, #{})
     end,
     lists:foreach(fun remora_pg:await_scope/1, PgScopes).
 

@@ -125,7 +125,7 @@ connect(Node) -> connect(Node, remora_state:call_timeout()).
 
 %% @doc The companion dials. As always on the BEAM, the nodes that both know meet each other too.
 -spec connect(node(), timeout()) -> ok | {error, connect_error()}.
-connect(Node, Timeout) -> ok_or_error(remora_write:ask(remora_door:connect(Node), Timeout)).
+connect(Node, Timeout) -> ok_or_error(remora_shim:connect(remora_write:within(Timeout), Node)).
 
 -spec disconnect(node()) -> ok | {error, not_connected | badarg | timeout | not_running}.
 disconnect(Node) -> disconnect(Node, remora_state:call_timeout()).
@@ -145,7 +145,7 @@ disconnect(Node, Timeout) ->
 
 %% The companion goes first, or it would have this VM reconnect. A hidden one has disconnected this VM itself.
 disconnect_one(Node, Deadline) ->
-    Result = ok_or_error(remora_write:ask(remora_door:disconnect(Node), remora_time:left(Deadline))),
+    Result = ok_or_error(remora_shim:disconnect(remora_write:within(remora_time:left(Deadline)), Node)),
     IsApart = Result =:= ok orelse Result =:= {error, not_connected},
     case IsApart andalso Node =/= remora_state:companion() andalso remora_link:disconnect(Node) of
         ok -> remora_time:await(fun() -> remora_mirror:node_state(atom_to_binary(Node)) =:= not_connected end, ?STOP_MS);
@@ -184,7 +184,7 @@ ping(Node) -> ping(Node, remora_state:call_timeout()).
 %% @doc By the companion, as net_adm:ping/1.
 -spec ping(node(), timeout()) -> pong | pang | {error, badarg | timeout | not_running}.
 ping(Node, Timeout) ->
-    case remora_door:call(remora_door:ping(Node), Timeout) of
+    case remora_shim:ping(remora_door:within(Timeout), Node) of
         {ok, Answer} when Answer =:= pong; Answer =:= pang -> Answer;
         {ok, _} -> {error, badarg};
         {error, _} = Error -> Error

@@ -140,7 +140,7 @@ members_fresh(Group) -> members_fresh(?SCOPE, Group).
 %% @doc Asks the companion. A hidden one has only a copy, so this VM's `pg' is read instead.
 -spec members_fresh(scope(), group()) -> {ok, [pid()]} | {error, error()}.
 members_fresh(Scope, Group) ->
-    Request = remora_door:get_members(Scope, Group),
+    Request = remora_shim:get_members(remora_door:deferred(), Scope, Group),
     case remora_state:mode() =/= hidden andalso remora_store:call_after_writes(Request, remora_state:call_timeout()) of
         false -> members(Scope, Group);
         {ok, Members} when is_list(Members) -> {ok, Members};

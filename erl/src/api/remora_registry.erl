@@ -168,7 +168,7 @@ whereis_fresh(Name) -> whereis_fresh(Name, remora_state:call_timeout()).
 
 -spec whereis_fresh(term(), timeout()) -> {ok, pid()} | {error, not_found | not_running | timeout}.
 whereis_fresh(Name, Timeout) ->
-    case remora_state:mode() =/= hidden andalso remora_door:call(remora_door:whereis_name(Name), Timeout) of
+    case remora_state:mode() =/= hidden andalso remora_shim:whereis_name(remora_door:within(Timeout), Name) of
         false -> whereis(Name);
         {ok, Pid} when is_pid(Pid) -> {ok, Pid};
         {ok, _} -> {error, not_found};

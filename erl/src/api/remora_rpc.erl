@@ -91,7 +91,7 @@ log_call(Node, #call{module = Module, function = Function, args = Args}, Answer,
     remora_door:tell(remora_door:log(debug, unicode:characters_to_binary(Text), Meta#{node => Node})).
 
 request(Node, #call{module = Module, function = Function, args = Args, deadline = Deadline}) ->
-    remora_door:rpc(Node, Module, Function, Args, remora_time:left(Deadline), meta(Node)).
+    remora_shim:rpc(remora_door:deferred(), Node, Module, Function, Args, remora_time:left(Deadline), meta(Node)).
 
 %% A companion that `global' has dropped must not dial a node that this VM reaches without it.
 meta(Node) ->
@@ -117,7 +117,7 @@ cast(Node, Module, Function, Args) ->
     case check(Node, Module, Function, Args) of
         ok ->
             Deadline = remora_time:deadline(remora_state:call_timeout()),
-            Request = remora_door:rpc_cast(Node, Module, Function, Args, meta(Node)),
+            Request = remora_shim:rpc_cast(remora_door:deferred(), Node, Module, Function, Args, meta(Node)),
             Send = fun() -> remora_door:try_call(Request, remora_time:left(Deadline)) end,
             case offer(route(Deadline), Send, Deadline) of
                 not_sent -> remora_proxy:cast(Node, Module, Function, Args, remora_time:left(Deadline));

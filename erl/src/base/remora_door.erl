@@ -1,5 +1,5 @@
 %%% @doc The companion's door, as this VM's processes call it: the only place that spells the shapes of its requests
-%%% (but {calls, ..}, which is remora_line's).
+%%% (but {calls, ..}, which is remora_line's, and those for names, groups, RPC and monitors, which are remora_shim's).
 %%%
 %%% The door is a gen_server, registered as `remora' on the companion. A caller that is alone calls it directly; many at a
 %%% time share messages (remora_line). What can go wrong is a value:
@@ -16,12 +16,10 @@
 -module(remora_door).
 
 -export([call/1, call/2, call_node/3, ask/2, receive_answer/2, answered/2, tell/1, try_tell/1, tell_node/2]).
--export([try_call/2, try_ask/1, receive_any/2, again/2]).
--export([hello/0, mirror/0, entries/1, parts/2]).
--export([register_name/3, re_register_name/4, unregister_name/2, withdraw_name/2, whereis_name/1, check_claims/2]).
--export([get_members/2, start_scope/1, stop_scope/1]).
+-export([try_call/2, try_ask/1, receive_any/2, again/2, within/1, deferred/0]).
+-export([hello/0, entries/1, parts/2, check_claims/2]).
 -export([put_name/5, start_native/2, stop_native/1, native_synced/1]).
--export([rpc/6, rpc_cast/5, connect/1, disconnect/1, ping/1, drain/1, undrain/0, log/3]).
+-export([drain/1, undrain/0, log/3]).
 -export([configure_discovery/1, report_discovery/2, discovery/1, discover_once/1]).
 -export([app/1, start_service/2, stop_service/1, membership/1, set_metadata/1, user_event/2, merge/1, tell_hearsay/2]).
 -export([election/1, transfer/1, add_voter/1, remove_voter/1, check_token/1, campaign/2, resign_name/2, holds/2]).
@@ -53,6 +51,14 @@ call(Request, Timeout) ->
             again(Deadline, fun() -> call(Request, remora_time:left(Deadline)) end);
         Result -> Result
     end.
+
+%% @doc An operation of remora_shim that is given this makes a call/2.
+-spec within(timeout()) -> fun((request()) -> {ok, Answer :: term()} | failure()).
+within(Timeout) -> fun(Request) -> call(Request, Timeout) end.
+
+%% @doc An operation of remora_shim that is given this returns its request, to be queued or batched.
+-spec deferred() -> fun((request()) -> request()).
+deferred() -> fun(Request) -> Request end.
 
 %% @doc As call/2, but `not_running' means that the companion may have got the request.
 -spec try_call(request(), timeout()) -> {ok, Answer :: term()} | failure() | unsent().
@@ -246,9 +252,6 @@ hello() -> hello.
 -spec gateway(What :: term()) -> request().
 gateway(What) -> {gateway, What}.
 
--spec mirror() -> request().
-mirror() -> mirror.
-
 -spec entries(Operations :: [term()]) -> request().
 entries(Operations) -> {entries, Operations}.
 
@@ -261,33 +264,8 @@ parts(Items, Max) ->
     catch error:badarg -> [Items] % fewer
     end.
 
--spec register_name(term(), pid(), remora_registry:policy()) -> request().
-register_name(Name, Pid, Policy) -> {register_name, Name, Pid, Policy}.
-
-%% These two leave the name alone if a process has it that is not one of the holders.
--spec re_register_name(term(), pid(), remora_registry:policy(), Holders :: [pid()]) -> request().
-re_register_name(Name, Pid, Policy, Holders) -> {re_register_name, Name, Pid, Policy, Holders}.
-
--spec unregister_name(term(), Holders :: [pid()]) -> request().
-unregister_name(Name, Holders) -> {unregister_name, Name, Holders}.
-
--spec withdraw_name(term(), pid()) -> request().
-withdraw_name(Name, Pid) -> {withdraw_name, Name, Pid}.
-
--spec whereis_name(term()) -> request().
-whereis_name(Name) -> {whereis_name, Name}.
-
 -spec check_claims(SharesGlobal :: boolean(), Holders :: [node()]) -> request().
 check_claims(SharesGlobal, Holders) -> {check_claims, SharesGlobal, Holders}.
-
--spec get_members(atom(), term()) -> request().
-get_members(Scope, Group) -> {get_members, Scope, Group}.
-
--spec start_scope(atom()) -> request().
-start_scope(Scope) -> {start_scope, Scope}.
-
--spec stop_scope(atom()) -> request().
-stop_scope(Scope) -> {stop_scope, Scope}.
 
 %% Of native scopes.
 -spec put_name(atom(), term(), pid(), Metadata :: term(), How) -> request()
@@ -303,26 +281,11 @@ stop_native(Scope) -> {scopes, {stop, Scope}}.
 -spec native_synced(atom()) -> request().
 native_synced(Scope) -> {scopes, {synced, Scope}}.
 
--spec rpc(node(), module(), atom(), [term()], timeout(), map()) -> request().
-rpc(Node, Module, Function, Args, Timeout, Meta) -> {rpc, Node, Module, Function, Args, Timeout, Meta}.
-
--spec rpc_cast(node(), module(), atom(), [term()], map()) -> request().
-rpc_cast(Node, Module, Function, Args, Meta) -> {rpc_cast, Node, Module, Function, Args, Meta}.
-
--spec connect(node()) -> request().
-connect(Node) -> {connect, Node}.
-
--spec disconnect(node()) -> request().
-disconnect(Node) -> {disconnect, Node}.
-
 -spec drain(Ms :: non_neg_integer()) -> request().
 drain(Ms) -> {drain, Ms}.
 
 -spec undrain() -> request().
 undrain() -> undrain.
-
--spec ping(node()) -> request().
-ping(Node) -> {ping, Node}.
 
 -spec log(atom(), unicode:chardata(), map()) -> request().
 log(Level, Text, Meta) -> {log, Level, Text, Meta}.

@@ -3,7 +3,11 @@
 %%% @private
 -module(remora_write).
 
--export([ask/1, ask/2]).
+-export([ask/1, ask/2, within/1]).
+
+%% @doc An operation of remora_shim that is given this makes an ask/2.
+-spec within(timeout()) -> fun((remora_door:request()) -> remora_store:answer()).
+within(Timeout) -> fun(Request) -> ask(Request, Timeout) end.
 
 -spec ask(remora_door:request()) -> remora_store:answer().
 ask(Request) -> ask(Request, remora_state:call_timeout()).

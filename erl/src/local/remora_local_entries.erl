@@ -228,17 +228,18 @@ call(#put{scope = Scope, key = Key, pid = Pid, metadata = Metadata, how = How}) 
     remora_door:put_name(Scope, Key, Pid, Metadata, How);
 call({start, {campaign, Name, Pid}, _}) -> remora_door:campaign(Name, Pid);
 call({start, {scope, Scope}, Options}) -> remora_door:start_native(Scope, Options);
-call({start, {pg_scope, Scope}, _}) -> remora_door:start_scope(Scope);
+call({start, {pg_scope, Scope}, _}) -> remora_shim:start_scope(remora_door:deferred(), Scope);
 call({start, {service, Service}, Options}) -> {start_service, Service, Options}; % The sender adds handles for paths.
 call({stop, {campaign, Name, Pid}}) -> remora_door:resign_name(Name, Pid);
 call({stop, {scope, Scope}}) -> remora_door:stop_native(Scope);
-call({stop, {pg_scope, Scope}}) -> remora_door:stop_scope(Scope);
+call({stop, {pg_scope, Scope}}) -> remora_shim:stop_scope(remora_door:deferred(), Scope);
 call({stop, {service, Service}}) -> remora_door:stop_service(Service);
 call({metadata, Metadata}) -> remora_door:set_metadata(Metadata).
 
 %% @doc The call that gives a new companion one item of the desired state.
 -spec replay_call(id(), term()) -> remora_door:request().
-replay_call({global, Name}, #global_name{pid = Pid, policy = Policy}) -> remora_door:register_name(Name, Pid, Policy);
+replay_call({global, Name}, #global_name{pid = Pid, policy = Policy}) ->
+    remora_shim:register_name(remora_door:deferred(), Name, Pid, Policy);
 replay_call({scope, _} = Id, Options) -> call({start, Id, Options#{restoring => true}});
 replay_call(Id, Value) -> call({start, Id, Value}).
 
@@ -293,7 +294,8 @@ to_operation(#entry{scope = Scope, kind = Kind, key = Key, pid = Pid, metadata =
     {put, Scope, Kind, Key, Pid, Metadata, Stamp};
 to_operation(#removal{scope = Scope, kind = Kind, key = Key, pid = Pid, reason = Reason}) ->
     {drop, Scope, Kind, Key, Pid, Reason};
-to_operation({Change, _, _, _} = Membership) when Change =:= join; Change =:= leave -> Membership;
+to_operation({join, Scope, Group, Pids}) -> remora_shim:join(remora_door:deferred(), Scope, Group, Pids);
+to_operation({leave, Scope, Group, Pids}) -> remora_shim:leave(remora_door:deferred(), Scope, Group, Pids);
 to_operation(_Other) -> none.
 
 %% @doc The reverse, for the operations that add something.

@@ -61,11 +61,11 @@ is_repeatable(_Action, _Stamp) -> true.
 %% @doc An unregister without holders only removes the name from nodes that an interrupted one has missed.
 -spec to_companion(name_write(), remora_local_entries:read()) -> remora_door:request().
 to_companion(#name_write{action = register, name = Name, pid = Pid, policy = Policy}, _Read) ->
-    remora_door:register_name(Name, Pid, Policy);
+    remora_shim:register_name(remora_door:deferred(), Name, Pid, Policy);
 to_companion(#name_write{action = re_register, name = Name, pid = Pid, policy = Policy} = Write, Read) ->
-    remora_door:re_register_name(Name, Pid, Policy, holders(Write, Read));
+    remora_shim:re_register_name(remora_door:deferred(), Name, Pid, Policy, holders(Write, Read));
 to_companion(#name_write{action = unregister, name = Name} = Write, Read) ->
-    remora_door:unregister_name(Name, holders(Write, Read)).
+    remora_shim:unregister_name(remora_door:deferred(), Name, holders(Write, Read)).
 
 %% The companion does not know this VM's stamps, so they are compared here. It covers the time from its receipt onwards.
 holders(#name_write{name = Name, meant = Meant}, Read) ->

@@ -260,7 +260,7 @@ abandon(#name_write{action = Action, name = Name, pid = Pid}, Now, Read, #log{li
     Deadlines = proplists:get_all_values(Pid, maps:get(Name, Log#log.registering, [])),
     %% It goes on if another caller still waits for the same, or if some nodes have the name already.
     case Deadlines =/= [] andalso lists:max(Deadlines) =< Now andalso Read({otp_holder, Name}) =/= Pid of
-        true -> send_all(call(withdrawal, remora_door:withdraw_name(Name, Pid), Log));
+        true -> send_all(call(withdrawal, remora_shim:withdraw_name(remora_door:deferred(), Name, Pid), Log));
         false -> Log
     end;
 abandon(_Write, _Now, _Read, Log) -> Log.
@@ -649,7 +649,8 @@ replay_one({{global, Name} = Id, #global_name{pid = Pid} = Value}, Read, #log{is
         %% A hidden companion only copies the name.
         true when IsHidden -> confirm(Id, Log);
         %% The companion gets it from `global'. Registering it again could undo another node's unregister.
-        true -> call({replay, Id}, remora_door:whereis_name(Name), set_status(Id, sent, Log));
+        true -> call({replay, Id}, remora_shim:whereis_name(remora_door:deferred(), Name),
+                     set_status(Id, sent, Log));
         %% Another node has unregistered or replaced it meanwhile.
         false when Holder =:= undefined -> give_up(Id, Value, unregistered, Log);
         false -> give_up(Id, Value, {taken, Holder}, Log)

@@ -243,7 +243,7 @@ handle_call({follow, Node, Line}, From, State) ->
     Disconnected = follow_visibility(remora_state:is_hidden(), disconnect(State)),
     true = link(Line),
     Link = #link{id = make_ref(), node = Node, line = Line, server = {stream, From}},
-    {noreply, send(stream, remora_door:mirror(), Disconnected#state{link = Link})};
+    {noreply, ask_for_stream(Disconnected#state{link = Link})};
 handle_call({replay, SharesGlobal}, From, #state{link = #link{server = none} = Link} = State) ->
     Replaying = State#state{link = Link#link{server = {replay, From}}},
     {noreply, step({connected, whereis(remora_sup), SharesGlobal}, Replaying)};
@@ -410,6 +410,8 @@ report({_, Scope}, _, Why) ->
 
 %% ---- The connection -------------------------------------------------------------------------------------------------
 
+ask_for_stream(State) -> remora_shim:mirror(fun(Request) -> send(stream, Request, State) end).
+
 send(Tag, Request, #state{link = #link{outbox = Outbox} = Link} = State) ->
     Queued = State#state{link = Link#link{outbox = queue:in({Tag, Request}, Outbox)}},
     case queue:is_empty(Outbox) of
@@ -483,7 +485,7 @@ fill_gap(#state{mirror = Mirror, link = #link{deferred = Deferred} = Link} = Sta
         true -> reconnect(State);
         false when Deferred =:= none ->
             remora_log:own(notice, "a change from the companion was lost; its whole state is requested again", []),
-            send(stream, remora_door:mirror(), State#state{link = Link#link{deferred = []}});
+            ask_for_stream(State#state{link = Link#link{deferred = []}});
         false -> State
     end.
 
