@@ -27,14 +27,7 @@ await(Nodes, Timeout) ->
 %% @doc Subscribers use a hidden companion's copy of `global' and `pg'. This lets it catch up, so that a new subscriber
 %% does not hear of earlier changes.
 -spec await_copy(names | {pg_scope, atom()}) -> ok.
-await_copy(Of) ->
-    case remora_state:mode() of
-        hidden ->
-            Deadline = remora_time:deadline(?WAIT_MS),
-            remora_gateway:flush(Of, ?WAIT_MS),
-            ask_companion(remora_door:hello(), remora_time:left(Deadline));
-        _ -> ok
-    end.
+await_copy(Of) -> (remora_mode:current()):await_copy(Of, ?WAIT_MS).
 
 within(infinity) -> ?WAIT_MS;
 within(Timeout) -> min(?WAIT_MS, Timeout div 2).
@@ -48,13 +41,10 @@ await(Nodes, Scopes, Deadline) ->
 
 %% Returns the companion that passes the writes on, or `undefined' if this VM's `pg' has sent them itself.
 send_writes(Scopes, Deadline) ->
-    case {lists:keymember(scope, 1, Scopes), remora_state:mode()} of
-        {false, hidden} -> undefined;
-        {false, _} ->
-            _ = remora_store:flush(remora_time:left(Deadline)),
-            remora_state:companion();
+    case lists:keymember(scope, 1, Scopes) of
+        false -> (remora_mode:current()):send_joins(remora_time:left(Deadline));
         %% The last call shows that the companion has run since the gathering ended.
-        {true, _} ->
+        true ->
             _ = remora_store:flush(remora_time:left(Deadline)),
             timer:sleep(?GATHER_MS),
             _ = remora_door:call(remora_door:hello(), remora_time:left(Deadline)),
@@ -64,15 +54,9 @@ send_writes(Scopes, Deadline) ->
 %% @doc Returns when this VM can read what the caller's node has sent so far.
 -spec catch_up(Companion :: node() | undefined, PgScopes :: [atom()], timeout()) -> ok.
 catch_up(Companion, PgScopes, Timeout) ->
-    case {Companion, remora_state:mode()} of
-        {undefined, hidden} -> ok;
-        {undefined, _} -> ask_companion(remora_door:hello(), Timeout);
-        %% The other companion's answer follows its writes on the connection between the two.
-        {_, _} -> remora_shim:rpc(fun(Request) -> ask_companion(Request, Timeout) end,
-                                  Companion, erlang, node, [], Timeout, #{})
-    end,
+    _ = case Companion of
+            undefined -> (remora_mode:current()):await_joins(Timeout);
+            %% The other companion's answer follows its writes on the connection between the two.
+            _ -> remora_shim:rpc(remora_write:within(Timeout), Companion, erlang, node, [], Timeout, #{})
+        end,
     lists:foreach(fun remora_pg:await_scope/1, PgScopes).
-
-ask_companion(Request, Timeout) ->
-    _ = remora_write:ask(Request, Timeout),
-    ok.

@@ -135,10 +135,7 @@ disconnect(Node) -> disconnect(Node, remora_state:call_timeout()).
 -spec disconnect(node(), timeout()) -> ok | {error, not_connected | badarg | timeout | not_running}.
 disconnect(Node, Timeout) ->
     Deadline = remora_time:deadline(Timeout),
-    Companions = case is_atom(Node) andalso remora_state:mode() of
-                     visible -> remora_node_rows:companions_of(Node);
-                     _ -> []
-                 end,
+    Companions = (remora_mode:current()):companions_of(Node),
     Result = disconnect_one(Node, Deadline),
     _ = [disconnect_one(Companion, Deadline) || Result =:= ok, Companion <- Companions],
     Result.

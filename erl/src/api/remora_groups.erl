@@ -43,11 +43,8 @@ leave(Scope, Group, PidOrPids) -> write(leave, Scope, Group, PidOrPids).
 write(Change, Scope, Group, PidOrPids) ->
     case is_atom(Scope) andalso pids(PidOrPids) of
         false -> {error, badarg};
-        Pids ->
-            case Change =:= join andalso lists:any(fun(Pid) -> node(Pid) =/= node() end, Pids) andalso remora_state:mode() of
-                hidden -> {error, not_local}; % OTP's pg takes only the processes of its own node.
-                _ -> done(remora_store:write({Change, Scope, Group, Pids}))
-            end
+        Pids when Change =:= join -> done((remora_mode:current()):join(Scope, Group, Pids));
+        Pids -> done(remora_store:write({leave, Scope, Group, Pids}))
     end.
 
 done({ok, ok}) -> ok;
@@ -61,11 +58,7 @@ pids(Pids) -> is_list(Pids) andalso lists:all(fun erlang:is_pid/1, Pids) andalso
 
 %% @doc Takes part in a scope from here on, also after a restart of the companion. It is no error when it runs.
 -spec start_scope(scope()) -> ok | {error, name_taken | error()}.
-start_scope(Scope) when is_atom(Scope) ->
-    case remora_state:mode() =:= hidden andalso remora_pg:is_name_taken(Scope) of
-        true -> {error, name_taken};
-        false -> done(remora_store:write({start, {pg_scope, Scope}, []}))
-    end;
+start_scope(Scope) when is_atom(Scope) -> done((remora_mode:current()):start_scope(Scope));
 start_scope(_) -> {error, badarg}.
 
 %% @doc With all memberships in it that are ours.
@@ -80,43 +73,14 @@ members(Group) -> members(?SCOPE, Group).
 
 %% @doc From the mirror, one for each membership. A group without members is an empty list.
 -spec members(scope(), group()) -> {ok, [pid()]} | {error, not_running | {no_scope, scope()}}.
-members(Scope, Group) ->
-    case remora_state:mode() of
-        hidden -> read_pg(Scope, fun() -> remora_unheard:members(Scope, Group, pg:get_members(Scope, Group)) end);
-        _ -> read(Scope, fun() -> remora_pg_rows:members(Scope, Group) end)
-    end.
-
-%% The VM may run a scope that remora does not take part in.
-read_pg(Scope, Read) ->
-    case none_in(Scope) of
-        {ok, []} ->
-            try {ok, Read()}
-            catch error:badarg -> {ok, []} % The scope is restarting.
-            end;
-        {error, _} = Error -> Error
-    end.
-
-read(Scope, Read) ->
-    try remora_state:is_running() andalso Read() of
-        false -> {error, not_running};
-        [] -> none_in(Scope);
-        Found -> {ok, Found}
-    catch error:badarg -> {error, not_running} % the tables are gone
-    end.
-
-none_in(Scope) ->
-    try ets:member(remora_scopes, Scope) of
-        true -> {ok, []};
-        false -> {error, {no_scope, Scope}}
-    catch error:badarg -> {error, not_running}
-    end.
+members(Scope, Group) -> (remora_mode:current()):members(Scope, Group).
 
 -spec local_members(group()) -> {ok, [pid()]} | {error, not_running | {no_scope, scope()}}.
 local_members(Group) -> local_members(?SCOPE, Group).
 
 %% @doc Those that this VM joined.
 -spec local_members(scope(), group()) -> {ok, [pid()]} | {error, not_running | {no_scope, scope()}}.
-local_members(Scope, Group) -> read(Scope, fun() -> remora_pg_rows:own(Scope, Group) end).
+local_members(Scope, Group) -> remora_pg_rows:read(Scope, fun() -> remora_pg_rows:own(Scope, Group) end).
 
 -spec closest(group()) -> {ok, pid()} | {error, no_member | not_running | {no_scope, scope()}}.
 closest(Group) -> closest(?SCOPE, Group).
@@ -139,26 +103,14 @@ members_fresh(Group) -> members_fresh(?SCOPE, Group).
 
 %% @doc Asks the companion. A hidden one has only a copy, so this VM's `pg' is read instead.
 -spec members_fresh(scope(), group()) -> {ok, [pid()]} | {error, error()}.
-members_fresh(Scope, Group) ->
-    Request = remora_shim:get_members(remora_door:deferred(), Scope, Group),
-    case remora_state:mode() =/= hidden andalso remora_store:call_after_writes(Request, remora_state:call_timeout()) of
-        false -> members(Scope, Group);
-        {ok, Members} when is_list(Members) -> {ok, Members};
-        {ok, {error, Reason}} -> {error, Reason};
-        {ok, _} -> {error, badarg};
-        {error, _} = Error -> Error
-    end.
+members_fresh(Scope, Group) -> (remora_mode:current()):members_fresh(Scope, Group).
 
 -spec groups() -> {ok, [group()]} | {error, not_running | {no_scope, scope()}}.
 groups() -> groups(?SCOPE).
 
 %% @doc Those that have members.
 -spec groups(scope()) -> {ok, [group()]} | {error, not_running | {no_scope, scope()}}.
-groups(Scope) ->
-    case remora_state:mode() of
-        hidden -> read_pg(Scope, fun() -> pg:which_groups(Scope) end);
-        _ -> read(Scope, fun() -> remora_pg_rows:groups(Scope) end)
-    end.
+groups(Scope) -> (remora_mode:current()):groups(Scope).
 
 %% @doc Those that the companion runs.
 -spec scopes() -> {ok, [scope()]} | {error, not_running}.
@@ -191,17 +143,7 @@ broadcast(Scope, Group, Message) -> broadcast(Scope, Group, Message, #{}).
 -spec broadcast(scope(), group(), term(), #{wait => boolean()}) ->
     {ok, Count :: non_neg_integer()} | {error, error() | remora_messaging:too_large()}.
 broadcast(Scope, Group, Message, Options) ->
-    remora_broadcast:send({pg, Scope, Group}, recipients(Scope, Group), Message, Options).
-
-%% A visible companion reports a join through this VM's own `pg' only a moment later.
--spec recipients(scope(), group()) -> {ok, [pid()]} | {error, not_running | {no_scope, scope()}}.
-recipients(Scope, Group) ->
-    HasOwnPg = remora_state:mode() =:= visible andalso is_atom(Scope) andalso is_pid(whereis(Scope))
-        andalso none_in(Scope) =:= {ok, []},
-    case HasOwnPg andalso pg:get_local_members(Scope, Group) of
-        [_ | _] = Joined -> read(Scope, fun() -> remora_pg_rows:members(Scope, Group, Joined) end);
-        _ -> members(Scope, Group)
-    end.
+    remora_broadcast:send({pg, Scope, Group}, (remora_mode:current()):recipients(Scope, Group), Message, Options).
 
 -spec broadcast_local(group(), term()) ->
     {ok, Count :: non_neg_integer()} | {error, not_running | {no_scope, scope()} | remora_messaging:too_large()}.

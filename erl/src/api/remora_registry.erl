@@ -36,9 +36,6 @@
 -type register_error() :: {taken, pid()} | already_named | {member_timeout, node()} | busy | badarg | timeout | not_running.
 
 -define(POLICY, random_exit).
--define(HIDDEN_AT_ONCE, 64).
--define(HIDDEN_POLL_MS, 10).
--define(VISIBLE_POLL_MS, 200).
 
 %% @equiv register(Name, Pid, random_exit)
 -spec register(term(), pid()) -> ok | {error, register_error()}.
@@ -83,10 +80,7 @@ register_many(Pairs, Timeout) ->
 
 register_all(Pairs, TimeoutOfPart) ->
     Writes = [{register_name, Name, Pid, ?POLICY} || {Name, Pid} <- Pairs, is_pid(Pid)],
-    Answers = case remora_state:mode() of
-                  hidden -> remora_store:write_all(Writes, TimeoutOfPart, ?HIDDEN_AT_ONCE);
-                  _ -> remora_store:write_all(Writes, TimeoutOfPart)
-              end,
+    Answers = (remora_mode:current()):register_all(Writes, TimeoutOfPart),
     in_order(Pairs, lists:zip(Writes, Answers), remora_time:deadline(TimeoutOfPart())).
 
 in_order([], [], _) -> [];
@@ -123,73 +117,18 @@ unregister(Name, Timeout) ->
 
 %% @doc From the mirror. A process of this VM that has ended is not found any more, at once.
 -spec whereis(term()) -> {ok, pid()} | {error, not_found | not_running}.
-whereis(Name) ->
-    case peek(remora_state:mode(), Name) of
-        {ok, Pid} when node(Pid) =:= node() ->
-            case is_process_alive(Pid) of
-                true -> {ok, Pid};
-                false -> {error, not_found}
-            end;
-        {ok, _} = Found -> Found;
-        none -> {error, not_found};
-        _ -> {error, not_running}
-    end.
-
-peek(visible, Name) ->
-    case is_copy_stale() of
-        true -> peek(hidden, Name);
-        false -> or_shared(remora_mirror:peek(Name), Name)
-    end;
-peek(stopped, _Name) -> not_running;
-peek(hidden, Name) ->
-    case global:whereis_name(Name) of
-        undefined -> none;
-        Pid -> {ok, Pid}
-    end.
-
-%% The companion misses new names while `global' has dropped it, which this VM learns only later. In
-%% standalone mode, nothing reports the names that were registered with `global' directly.
-or_shared(none, Name) ->
-    case remora_state:shares_global() of
-        true -> peek(hidden, Name);
-        false -> none
-    end;
-or_shared(Found, _Name) ->
-    Found.
-
-%% This VM's `global' goes on while the companion is away or hangs.
-is_copy_stale() -> not remora_state:is_responsive() andalso remora_state:shares_global().
-
-may_copy_lack_names() -> remora_unheard:nodes() =/= [] andalso remora_state:shares_global().
+whereis(Name) -> (remora_mode:current()):whereis(Name).
 
 %% @doc Asks the companion. A hidden one has only a copy, so this VM's `global' is read instead.
 -spec whereis_fresh(term()) -> {ok, pid()} | {error, not_found | not_running | timeout}.
 whereis_fresh(Name) -> whereis_fresh(Name, remora_state:call_timeout()).
 
 -spec whereis_fresh(term(), timeout()) -> {ok, pid()} | {error, not_found | not_running | timeout}.
-whereis_fresh(Name, Timeout) ->
-    case remora_state:mode() =/= hidden andalso remora_shim:whereis_name(remora_door:within(Timeout), Name) of
-        false -> whereis(Name);
-        {ok, Pid} when is_pid(Pid) -> {ok, Pid};
-        {ok, _} -> {error, not_found};
-        {error, _} = Error -> Error
-    end.
+whereis_fresh(Name, Timeout) -> (remora_mode:current()):whereis_fresh(Name, Timeout).
 
 %% @doc All of them, from the mirror.
 -spec names() -> {ok, [term()]} | {error, not_running}.
-names() ->
-    try
-        case remora_state:mode() of
-            visible ->
-                case is_copy_stale() orelse may_copy_lack_names() of
-                    true -> {ok, global:registered_names()};
-                    false -> {ok, ets:select(remora_names, [{{'$1', '_'}, [], ['$1']}])}
-                end;
-            hidden -> {ok, global:registered_names()};
-            stopped -> {error, not_running}
-        end
-    catch error:badarg -> {error, not_running}
-    end.
+names() -> (remora_mode:current()):names().
 
 %% @doc Until a process has the name, for at most so many ms. A companion that goes away meanwhile is waited for.
 -spec await(term(), timeout()) -> {ok, pid()} | {error, timeout | not_running}.
@@ -214,19 +153,12 @@ look_and_wait(Name, Ref, Deadline) ->
         {ok, _} = Found -> Found;
         {error, _} ->
             receive {remora_registry, Ref, _} -> look_and_wait(Name, Ref, Deadline)
-            after min(poll_ms(), remora_time:left(Deadline)) ->
+            after min((remora_mode:current()):name_poll_ms(), remora_time:left(Deadline)) ->
                 case remora_time:left(Deadline) of
                     0 -> {error, timeout};
                     _ -> look_and_wait(Name, Ref, Deadline)
                 end
             end
-    end.
-
-%% A companion that hangs or restarts sends no events, although this VM's `global' gets the name.
-poll_ms() ->
-    case remora_state:mode() of
-        hidden -> ?HIDDEN_POLL_MS;
-        _ -> ?VISIBLE_POLL_MS
     end.
 
 %% ---- changes ----------------------------------------------------------------------------------------------------------

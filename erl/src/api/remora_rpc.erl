@@ -19,16 +19,12 @@
                | {raised, error | exit | throw, Reason :: term()} | {badrpc, term()}
                | not_running | badarg | remora_messaging:too_large().
 
--define(FLUSH_MS, 2_000). % A companion that already hangs counts as silent by then.
-
 -record(call, {
     module :: module(),
     function :: atom(),
     args :: [term()],
     deadline :: remora_time:deadline()
 }).
-
--type route() :: companion | this_vm | remora_door:failure().
 
 %% @equiv call(Node, Module, Function, Args, 5_000)
 -spec call(node(), module(), atom(), [term()]) -> {ok, Result :: term()} | {error, error()}.
@@ -49,21 +45,7 @@ call(Node, Module, Function, Args, Timeout) ->
         {error, _} = Error -> Error
     end.
 
-%% The companion must have the caller's earlier writes before it passes a call on.
--spec route(remora_time:deadline()) -> route().
-route(Deadline) -> route(Deadline, min(?FLUSH_MS, remora_time:left(Deadline))).
-
-route(Deadline, FlushTimeout) ->
-    case {remora_state:mode(), remora_state:is_responsive()} of
-        {stopped, _} -> {error, not_running};
-        {visible, true} ->
-            case remora_store:flush(FlushTimeout) of
-                ok -> companion;
-                {error, timeout} when FlushTimeout > 0 -> route(Deadline, remora_time:left(Deadline));
-                {error, _} = Error -> Error
-            end;
-        _ -> this_vm
-    end.
+route(Deadline) -> (remora_mode:current()):route(Deadline).
 
 %% Returns `not_sent' if this VM has to make the call itself.
 offer(companion, Send, Deadline) ->

@@ -8,6 +8,7 @@
 
 -export([start_link/0, submit/5, write/3, release/1, held/1, registration/1, is_meant/2, known_nodes/0]).
 -export([while_all_locked/1, change/2, while_locked/2, delete_on/3, joins/1, rows/2, select_arguments/1]).
+-export([whereis/1]).
 -export([init/1]).
 
 -export_type([request/0, registration/0, answer/0, row/0]).
@@ -183,6 +184,13 @@ delete_on(Nodes, Name, Timeout) ->
 joins(Node) ->
     lists:member(Node, nodes()) andalso application:get_env(kernel, connect_all) =/= {ok, false}
         andalso application:get_env(kernel, global_groups, []) =:= [].
+
+-spec whereis(Name :: term()) -> {ok, pid()} | {error, not_found}.
+whereis(Name) ->
+    case global:whereis_name(Name) of
+        undefined -> {error, not_found};
+        Pid -> {ok, Pid}
+    end.
 
 %% @doc This VM's rows for the processes of these nodes.
 -spec rows(Holders :: [node()], all | [Name :: term()]) -> [row()].

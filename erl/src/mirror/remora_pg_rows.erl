@@ -6,11 +6,30 @@
 -module(remora_pg_rows).
 
 -export([members/2, members/3, subscribed/2, own/2, groups/1, own/0, change_own/4, set_own_reported/1]).
--export([foreign/2, foreign/1, change_foreign/3]).
+-export([read/2, none_in/1, foreign/2, foreign/1, change_foreign/3]).
 
 -define(TABLE, remora_groups).
 
 -type change() :: {join | leave, [pid()]}.
+
+%% @doc Returns what Read finds, while remora and the scope run.
+-spec read(atom(), fun(() -> [Found])) -> {ok, [Found]} | {error, not_running | {no_scope, atom()}}.
+read(Scope, Read) ->
+    try remora_state:is_running() andalso Read() of
+        false -> {error, not_running};
+        [] -> none_in(Scope);
+        Found -> {ok, Found}
+    catch error:badarg -> {error, not_running} % The tables are gone.
+    end.
+
+%% @doc The answer to a read that has found nothing in the scope.
+-spec none_in(atom()) -> {ok, []} | {error, not_running | {no_scope, atom()}}.
+none_in(Scope) ->
+    try ets:member(remora_scopes, Scope) of
+        true -> {ok, []};
+        false -> {error, {no_scope, Scope}}
+    catch error:badarg -> {error, not_running}
+    end.
 
 -spec members(atom(), term()) -> [pid()].
 members(Scope, Group) ->
