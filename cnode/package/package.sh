@@ -22,7 +22,8 @@ done
 cp -R "$erl"/src/* "$erl/gleam.toml" "$out/remora/src/"
 mv "$out/remora/src/gleam.toml" "$out/remora"
 cp -R "$erl"/src/*/ "$out/remora_beam/src"
-rm -r "$out/remora_beam/src/ffi" "$out/remora_beam/src/remora" # These two serve only Gleam.
+rm -r "$out/remora_beam/src/ffi" "$out/remora_beam/src/remora" # These serve only Gleam,
+rm "$out"/remora_beam/src/*/*_ffi.erl                         # as do the bindings of the libraries.
 cp -R "$erl/erlang" "$erl/mix.exs" "$root/cnode/package/rebar.config" "$out/remora_beam"
 cp -R "$erl/lib/mix" "$out/remora_beam/lib"
 cp "$erl/remora.app.src" "$out/remora_beam/src"

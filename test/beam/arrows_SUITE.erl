@@ -1,34 +1,77 @@
-%% arrows_SUITE: who calls whom in the Erlang package. Its folders are layers, and no modules call each other in a circle:
+%% arrows_SUITE: who calls whom in the Erlang package. Its folders make three layers, and no modules call each other in a circle:
 %% each can be read, tested and changed with what is below it alone. test/unit/arrows.cpp is the same for C++.
 %%
 %% By the calls that xref sees. Messages between processes are no arrows, nor are the children of a supervisor.
 -module(arrows_SUITE).
 -include_lib("stdlib/include/assert.hrl").
--export([all/0, each_folder_calls_those_below/1, nobody_calls_in_a_circle/1, rules_find_what_they_forbid/1,
-         one_module_reads_proc/1]).
+-export([all/0, each_folder_calls_those_below/1, no_layer_calls_upwards/1, nobody_calls_in_a_circle/1,
+         rules_find_what_they_forbid/1, one_module_reads_proc/1, one_folder_changes_otp/1,
+         modes_have_one_behaviour/1, libraries_ask_for_no_mode/1]).
+
+%% From the bottom up.
+-define(LAYERS, [{shim, [shim]},
+                 {runtime, [base, mirror, otp, discovery, gateway, local, companion, standalone, mode]},
+                 {libraries, [broadcast, api, entity, singleton, native, ffi, erlang]}]).
 
 %% A folder of erl/src, or erl/erlang, and the folders that it calls.
--define(BELOW, #{base => [],
+-define(BELOW, #{shim => [],
+                 base => [],
                  mirror => [base],
-                 discovery => [base],
-                 local => [base, mirror, gateway],
-                 gateway => [base],
+                 otp => [base, mirror],
+                 discovery => [base, otp],
+                 gateway => [base, otp],
+                 local => [shim, base, mirror, otp, gateway],
+                 companion => [base, mirror, otp, local, discovery, gateway],
+                 standalone => [base, mirror, otp, companion],
+                 mode => [shim, base, mirror, otp, gateway, local, companion],
                  broadcast => [base],
+                 api => [shim, base, mirror, otp, local, discovery, gateway, companion, mode, broadcast],
                  entity => [base],
-                 companion => [base, mirror, local, discovery, gateway],
-                 api => [base, broadcast, mirror, local, discovery, gateway, companion, entity],
-                 ffi => [base, broadcast, mirror, companion, entity, api],
+                 singleton => [base, api, entity],
+                 native => [base, companion],
+                 ffi => [base, broadcast, mirror, companion, api, entity, singleton, native],
                  erlang => [base, companion, api]}).
 
-all() -> [each_folder_calls_those_below, nobody_calls_in_a_circle, rules_find_what_they_forbid, one_module_reads_proc].
+%% Files of the first release stay where they are, so these two count for the folder of their job.
+-define(BELONGS_TO, #{remora_link => otp, remora_singleton => singleton}).
 
-one_module_reads_proc(_) ->
+all() ->
+    [each_folder_calls_those_below, no_layer_calls_upwards, nobody_calls_in_a_circle, rules_find_what_they_forbid,
+     one_module_reads_proc, one_folder_changes_otp, modes_have_one_behaviour, libraries_ask_for_no_mode].
+
+no_layer_calls_upwards(_) ->
+    {Folders, Calls} = package(),
+    Heights = maps:from_list([{Folder, Height} || {Height, {_, Layer}} <- lists:enumerate(?LAYERS), Folder <- Layer]),
+    Height = fun(Module) -> maps:get(maps:get(Module, Folders), Heights) end,
+    ?assertEqual([], [Call || {From, To} = Call <- Calls, Height(From) < Height(To)]).
+
+%% remora_vm_settings gives `auth' its state back unchanged.
+one_folder_changes_otp(_) ->
+    Private = "sys:install|replace_state|{registrar|global_name_server !|global_lost_connections",
     {Folders, _} = package(),
-    ReadsProc = fun(Module) ->
+    ?assertEqual([remora_vm_settings], [Module || Module <- with_code(Private), map_get(Module, Folders) =/= otp]).
+
+modes_have_one_behaviour(_) ->
+    Callbacks = lists:sort(remora_mode:behaviour_info(callbacks)),
+    [?assertEqual(Callbacks, lists:sort(Mode:module_info(exports) -- [{module_info, 0}, {module_info, 1}]))
+     || Mode <- [remora_visible, remora_hidden]].
+
+libraries_ask_for_no_mode(_) ->
+    {Folders, _} = package(),
+    {_, Libraries} = lists:keyfind(libraries, 1, ?LAYERS),
+    Asking = with_code("remora_state:(mode|is_hidden|is_standalone)|remora_visible|remora_hidden"),
+    ?assertEqual([], [Module || Module <- Asking, lists:member(map_get(Module, Folders), Libraries)]).
+
+one_module_reads_proc(_) -> ?assertEqual([remora_os], with_code("/proc\\b")).
+
+%% The modules that match outside their comments.
+with_code(Pattern) ->
+    {Folders, _} = package(),
+    Matches = fun(Module) ->
         {ok, Source} = file:read_file(proplists:get_value(source, Module:module_info(compile))),
-        re:run(Source, "^[^%\n]*/proc\\b", [multiline]) =/= nomatch
+        re:run(Source, "^[^%\n]*(" ++ Pattern ++ ")", [multiline]) =/= nomatch
     end,
-    ?assertEqual([remora_os], lists:filter(ReadsProc, maps:keys(Folders))).
+    lists:filter(Matches, maps:keys(Folders)).
 
 each_folder_calls_those_below(_) ->
     {Folders, Calls} = package(),
@@ -76,7 +119,14 @@ package() ->
 folder_of(Beam) ->
     {ok, {Module, [{compile_info, Info}]}} = beam_lib:chunks(Beam, [compile_info]),
     case lists:reverse(filename:split(proplists:get_value(source, Info, ""))) of
-        [_, Folder, "src", "erl" | _] -> [{Module, list_to_atom(Folder)}];
+        [_, Folder, "src", "erl" | _] -> [{Module, job_of(Module, list_to_atom(Folder))}];
         [_, "erlang", "erl" | _] -> [{Module, erlang}];
         _ -> []
+    end.
+
+%% A library's bindings for Gleam lie beside it, and use the common ones.
+job_of(Module, Folder) ->
+    case lists:suffix("_ffi", atom_to_list(Module)) of
+        true -> ffi;
+        false -> maps:get(Module, ?BELONGS_TO, Folder)
     end.

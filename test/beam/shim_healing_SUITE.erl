@@ -197,7 +197,7 @@ join_again(Config, Prepare) ->
         sys:replace_state(global_name_server, fun(State) ->
             [Locker, _Registrar] = lists:filter(fun erlang:is_pid/1, tuple_to_list(State)),
             Locker ! {remove_from_known, Node},
-            setelement(3, State, maps:remove(Node, remora_link:known_in(State)))
+            setelement(3, State, maps:remove(Node, remora_global_parting:known_in(State)))
         end)
     end),
     report_reconnect(Vm, Node),

@@ -2,14 +2,11 @@
 %%% @private
 -module(remora_link).
 
--export([connect/1, disconnect/1, why_not/1, hangs/1, hangs/2, finds/1, listen_address/0, known_in/1, down_reason/1]).
+-export([connect/1, disconnect/1, why_not/1, hangs/1, hangs/2, finds/1, listen_address/0, down_reason/1]).
 
 -define(RESOLVE_MS, 1_000).
 -define(ASK_MS, 2_000). % each question to epmd or the port
 -define(CLOSE_MS, 200). % Each attempt to close a connection has this long.
--define(NOTICES, 5).
--define(SETTLE_MS, 500).
--define(GLOBAL_KNOWN, 3). % The position of `known' in the state of global_name_server.
 
 %% @doc Takes as long as net_kernel does: net_setuptime, 7 s, where nobody answers. The words are the companion's
 %% (remora_cluster:connect_error()).
@@ -132,42 +129,12 @@ listen_address() ->
 disconnect(Node) ->
     case lists:keyfind(Node, 1, erlang:system_info(dist_ctrl)) of
         {Node, _Controller} = Connection ->
-            case lists:member(Node, nodes(visible)) andalso ask_to_close(Connection) of
+            ClosesSoon = fun() -> closes_soon(Connection) end,
+            case lists:member(Node, nodes(visible)) andalso remora_global_parting:ask_to_close(Node, ClosesSoon) of
                 true -> ok;
                 false -> close(Connection, [disconnect, kill])
             end;
         false -> {error, not_connected}
-    end.
-
-ask_to_close({Node, _Controller} = Connection) ->
-    ok = remora_time:await_by_clock(fun() -> is_settled(Node) end, ?SETTLE_MS),
-    %% It is enough that this request is ahead of the `nodedown', and `global' may be blocked.
-    try sys:replace_state(global_name_server, fun(State) -> expect_loss(Node, State) end, 0)
-    catch exit:{timeout, _} -> ok
-    end,
-    send_notices(Connection, ?NOTICES).
-
-%% While `global' synchronises with the node or holds its lock, its messages would connect again.
-is_settled(Node) ->
-    try gen_server:call(global_name_server, get_known, ?CLOSE_MS) of
-        Known -> lists:member(Node, Known) andalso not ets:member(global_locks, global)
-    catch exit:{timeout, _} -> true % It is blocked, so waiting would not help.
-    end.
-
-%% `global' sends this notice where it parts two nodes. It may ignore one while it synchronises.
-send_notices(_Connection, 0) ->
-    false;
-send_notices({Node, _Controller} = Connection, Left) ->
-    %% A full connection blocks the sender until it closes.
-    _ = spawn(erlang, send, [{global_name_server, Node}, {remove_connection, node()}, [noconnect]]),
-    closes_soon(Connection) orelse send_notices(Connection, Left - 1).
-
-%% The notice would set the same mark here, but would also close the connection at once.
-expect_loss(Node, State) ->
-    Known = known_in(State),
-    case map_size(maps:with([Node, {pending, Node}, {connection_id, Node}], Known)) of
-        0 -> State; % It has already seen the loss.
-        _ -> setelement(?GLOBAL_KNOWN, State, Known#{{removing, Node} => yes})
     end.
 
 %% @doc The reason in a `nodedown' of net_kernel:monitor_nodes/2, as one word.
@@ -177,10 +144,6 @@ down_reason(Info) ->
         {_, Reason} when is_atom(Reason) -> Reason;
         _ -> connection_closed
     end.
-
-%% @doc What the state of global_name_server has about other nodes.
--spec known_in(ServerState :: tuple()) -> map().
-known_in(State) -> element(?GLOBAL_KNOWN, State).
 
 %% erlang:disconnect_node/1 could hit a later connection. It also blocks net_kernel for as long as a
 %% TLS sender waits for a hung node, and only `kill' ends such a sender.

@@ -167,4 +167,4 @@ children(Given, #{restart_intensity := Intensity} = Options) ->
      #{id => remora_fences, start => {remora_fences, start_link, []}},
      #{id => remora_together, start => {remora_together, start_link, []}},
      #{id => remora_global_repair, start => {remora_global_repair, start_link, []}},
-     #{id => remora_global_yield, start => {remora_global_yield, start_link, []}}].
+     #{id => remora_global_yield, start => {remora_global_yield, start_link, [fun remora_beat:has_just_resumed/0]}}].

@@ -100,7 +100,23 @@ carry_out(Request, Meant, Deadline) ->
                           Answer -> Answer
                       end
                   end,
-    while_all_locked(WhileLocked).
+    case while_all_locked(WhileLocked) of
+        {error, unknown_release} -> write_publicly(Request);
+        Result -> Result
+    end.
+
+%% Nothing is checked under the lock, so a write that waits for it can be late.
+write_publicly({register, Name, Pid, Resolve}) ->
+    case {global:register_name(Name, Pid, Resolve), global:whereis_name(Name)} of
+        {yes, _} -> yes;
+        {no, undefined} -> {no, named};
+        {no, Holder} -> {no, {taken, Holder}}
+    end;
+write_publicly({re_register, Name, Pid, Resolve}) ->
+    global:re_register_name(Name, Pid, Resolve);
+write_publicly({unregister, Name}) ->
+    _ = global:unregister_name(Name),
+    ok.
 
 %% Two nodes that a third one introduces exchange no names, so this VM may lack those of a newcomer until its companion has
 %% compared them. `register' would replace such a holder without a conflict.
@@ -119,9 +135,11 @@ commit({unregister, _} = Request, Locked) ->
 
 %% @doc Runs Fun in the registrar of `global', where an exception would stop the VM. It begins only if all nodes answer,
 %% because `global' would wait for a silent one without naming it.
--spec while_all_locked(fun((Locked :: [node()]) -> Result)) -> Result | {error, {timeout, node()}}.
+-spec while_all_locked(fun((Locked :: [node()]) -> Result)) ->
+    Result | {error, {timeout, node()} | unknown_release}.
 while_all_locked(Fun) ->
-    case silent_nodes() of
+    case remora_otp:is_known() andalso silent_nodes() of
+        false -> {error, unknown_release};
         [] -> gen_server:call(global_name_server, {registrar, Fun}, infinity);
         [Node | _] -> {error, {timeout, Node}}
     end.

@@ -13,7 +13,6 @@
 -export([observe/3]).
 
 -define(SEEN_MS, 60_000).
--define(LAST_CHECKED_RELEASE, 29). % A row of the wrong shape would crash `global', and the VM.
 
 -record(guard, {
     owner :: pid(),
@@ -25,20 +24,16 @@
 %% @doc The guard removes itself once Owner has exited. Installing it twice changes nothing.
 -spec install(Owner :: pid()) -> ok.
 install(Owner) ->
-    install(Owner, list_to_integer(erlang:system_info(otp_release))).
-
-install(Owner, Release) when Release =< ?LAST_CHECKED_RELEASE ->
     Function = {{?MODULE, Owner}, fun ?MODULE:observe/3, #guard{owner = Owner}},
     %% The name server may be blocked, and still carries out a request that has timed out.
-    try sys:install(global_name_server, Function, 0)
+    try remora_otp:is_known() andalso sys:install(global_name_server, Function, 0) of
+        _ -> ok
     catch exit:_ -> ok
-    end;
-install(_Owner, _Release) ->
-    ok.
+    end.
 
 -spec observe(#guard{}, sys:system_event(), term()) -> #guard{} | done.
 observe(#guard{owner = Owner, newcomers = Newcomers} = Guard, {noreply, ServerState}, _Name) ->
-    Known = remora_link:known_in(ServerState),
+    Known = remora_global_parting:known_in(ServerState),
     IsNew = fun(Node) -> is_map_key({connection_id, Node}, Known) andalso not is_map_key(Node, Known) end,
     case is_process_alive(Owner) of
         true -> Guard#guard{known = Known, newcomers = lists:filter(IsNew, Newcomers)};

@@ -82,7 +82,10 @@ ask_companion(Holders) ->
 look(#state{looks_left = 0} = State) ->
     State#state{half_joined = [], locks = [], rejoins = 0};
 look(State) ->
-    #state{looks_left = Left} = Next = free_locks(rejoin(State)),
+    #state{looks_left = Left} = Next = case remora_otp:is_known() of
+                                           true -> free_locks(rejoin(State));
+                                           false -> State
+                                       end,
     Next#state{looks_left = Left - 1}.
 
 %% Nodes have come or gone between a first look and the one before it.

@@ -7,35 +7,42 @@
 -module(remora_global_yield).
 -behaviour(gen_server).
 
--export([start_link/0]).
+-export([start_link/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(CALL_MS, 1_000).
 -define(ASK_MS, 3_000). % Registrations wait this long if a lost node does not run.
 -define(PAUSE_MS, 100).
 
--spec start_link() -> gen_server:start_ret().
-start_link() -> gen_server:start_link(?MODULE, [], []).
+-type state() :: HasJustResumed :: fun(() -> boolean()).
 
--spec init([]) -> {ok, []}.
-init([]) ->
+%% @doc The function tells whether this VM has hung until a moment ago.
+-spec start_link(state()) -> gen_server:start_ret().
+start_link(HasJustResumed) ->
+    case remora_otp:is_known() of
+        true -> gen_server:start_link(?MODULE, HasJustResumed, []);
+        false -> ignore
+    end.
+
+-spec init(state()) -> {ok, state()}.
+init(HasJustResumed) ->
     _ = process_flag(priority, high), % It must have the lock before a node reconnects.
     ok = net_kernel:monitor_nodes(true),
-    {ok, []}.
+    {ok, HasJustResumed}.
 
--spec handle_call(term(), gen_server:from(), []) -> {reply, term(), []}.
+-spec handle_call(term(), gen_server:from(), state()) -> {reply, term(), state()}.
 handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
 
--spec handle_cast(term(), []) -> {noreply, []}.
+-spec handle_cast(term(), state()) -> {noreply, state()}.
 handle_cast(_Other, State) -> {noreply, State}.
 
--spec handle_info(term(), []) -> {noreply, []}.
-handle_info({nodedown, Node}, State) ->
-    case remora_beat:has_just_resumed() andalso own_names() of
+-spec handle_info(term(), state()) -> {noreply, state()}.
+handle_info({nodedown, Node}, HasJustResumed) ->
+    case HasJustResumed() andalso own_names() of
         [_ | _] = Names -> yield_taken(Names, Node);
         _ -> ok
     end,
-    {noreply, State};
+    {noreply, HasJustResumed};
 handle_info(_Other, State) -> {noreply, State}.
 
 %% The store may have forgotten a name already, because the companion has reported its new holder. So they are read from

@@ -15,7 +15,7 @@
 %% @doc Like pg:leave/3, it raises an exception if the scope does not run.
 -spec leave(Scope :: atom(), Group :: term(), [pid()]) -> ok | not_joined.
 leave(Scope, Group, Pids) ->
-    case erlang:function_exported(?PUBLISHER, handle_call, 3) of
+    case remora_otp:is_known() andalso erlang:function_exported(?PUBLISHER, handle_call, 3) of
         true -> leave_in_scope(?PUBLISHER, Scope, Group, Pids);
         false -> pg:leave(Scope, Group, Pids)
     end.
@@ -35,7 +35,7 @@ leave_in_scope(Module, Scope, Group, Pids) ->
     receive
         {Tag, Result} -> Result
     after 0 ->
-        pg:leave(Scope, Group, Pids) % A later release has other internals, and `sys' kept the state.
+        pg:leave(Scope, Group, Pids) % A patch has changed the internals, and `sys' kept the state.
     end.
 
 remove(_Module, _Group, [], _From, State) ->
