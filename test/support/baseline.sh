@@ -1,8 +1,9 @@
 # baseline.sh, to be sourced: the commits whose API every later one keeps. Linters check only the files added after the first.
 # shellcheck shell=sh disable=SC2034
 baseline=b779f2a
-last_release=9cdadb4b
-later_releases="866444a9 $last_release"
+# CI has passed on each release, so it need not repeat the slowest checks on what has not changed since the last one.
+last_release=e087d880
+later_releases="866444a9 9cdadb4b $last_release"
 git -C "${root:?}" cat-file -e "$baseline^{commit}" 2>/dev/null || {
   echo "${0##*/}: this check needs a git clone with commit $baseline; in a shallow one, run git fetch --unshallow" >&2
   exit 1

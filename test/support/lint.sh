@@ -1,6 +1,7 @@
 #!/bin/sh
 # lint.sh [FILE...]: runs the linters on these files, by default on all that were added after the baseline. A moved file keeps its
-# age. Ends with `N passed, N failed`, one for each linter that had files.
+# age. The default also has the C++ lines that older files have gained since the last release, for the static analyser.
+# Ends with `N passed, N failed`, one for each linter that had files.
 set -u
 root=$(cd "$(dirname "$0")/../.." && pwd)
 cd "$root" || exit 1
@@ -8,8 +9,11 @@ dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 . test/support/checks.sh
 . test/support/no_busy_wait.sh
+. test/support/baseline.sh
 
 if [ $# -gt 0 ]; then printf '%s\n' "$@"; else test/support/new_files.sh || exit 1; fi >"$dir/files"
+older=
+[ $# -gt 0 ] || older=$(git diff --name-only --diff-filter=d "$last_release" -- '*.[ch]' '*.[ch]pp' | grep -vxFf "$dir/files")
 
 # lint NAME PATTERN COMMAND...: runs the command on the files whose paths match.
 lint() {
@@ -22,12 +26,13 @@ lint() {
 
 # The fuzz preset compiles each file alone with clang, as clang-tidy needs it.
 tidy() {
-  make -s CMakeUserPresets.json && cmake --preset fuzz -B "$dir/cmake" >/dev/null && python3 test/support/tidy.py "$dir/cmake" "$@"
+  make -s CMakeUserPresets.json && cmake --preset fuzz -B "$dir/cmake" >/dev/null &&
+    python3 test/support/tidy.py "$dir/cmake" "$last_release" "$older" "$@"
 }
 
 gleam_format() { gleam=$(test/gleam/compiler.sh --required) && "$gleam" format --check "$@"; }
 
-# Dialyzer analyses the whole package, because new modules call old ones, but only findings in the given files count.
+# Dialyzer checks the whole package, because new modules call old ones, and old ones gain new lines.
 types() {
   plt=build/lint/otp-$(erl -noinput -eval 'io:put_chars(erlang:system_info(version)), halt().').plt
   mkdir -p build/lint "$dir/package"
@@ -37,9 +42,7 @@ types() {
   fi
   erlc +debug_info -o "$dir/package" erl/src/*/*.erl erl/erlang/*.erl &&
     erlc -Werror +debug_info +warn_missing_spec -o "$dir/package" "$@" || return 1
-  dialyzer --plt "$plt" --fullpath -Wunmatched_returns -Werror_handling -Wunknown "$dir"/package/*.beam >"$dir/findings"
-  [ $? -ne 1 ] || { cat "$dir/findings"; return 1; } # 2 means findings, which may all be in older files.
-  ! printf '%s:\n' "$@" | grep -F -f - "$dir/findings"
+  dialyzer --plt "$plt" --fullpath -Wunmatched_returns -Werror_handling -Wunknown "$dir"/package/*.beam
 }
 
 lint clang-format '\.(cpp|hpp|c|h)$' clang-format --dry-run -Werror

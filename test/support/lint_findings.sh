@@ -47,10 +47,22 @@ END
   while read -r pattern; do grep "$pattern" "$dir/report" || { cat "$dir/report"; return 1; }; done <"$dir/expected"
 }
 
+# This file stands for one that is older than the baseline, and has gained its second function since the release.
+finds_only_in_new_lines() {
+  printf 'int %s() { int zero = 0; return 1 / zero; }\n' old new >"$dir/older.cpp"
+  cmake --preset fuzz -B "$dir/cmake" || return 1
+  (
+    export GIT_DIR="$root/$dir/git" GIT_WORK_TREE="$root"
+    git init -q && git update-index --add --cacheinfo "100644,$(head -n 1 "$dir/older.cpp" | git hash-object -w --stdin),$dir/older.cpp" &&
+      ! python3 test/support/tidy.py "$dir/cmake" "$(git write-tree)" "$dir/older.cpp" >"$dir/report" 2>&1
+  ) && grep 'older.cpp:2:.*DivideZero' "$dir/report" && ! grep 'older.cpp:1:' "$dir/report"
+}
+
 check "clean files pass" accepts_clean_files
 check clang-format finds format.cpp 'int  f();' clang-format-violations
 check clang-tidy finds tidy.hpp 'struct BadName {};' readability-identifier-naming
 check "clang-tidy, in every file of a directory" finds_in_units
+check "the analyser, in the new lines of an older file" finds_only_in_new_lines
 check shellcheck finds script.sh '#!/bin/sh\ncd somewhere\nls' SC2164
 check flake8 finds unused.py 'import os' F401
 check "gleam format" finds format.gleam 'pub fn  main() { Nil }' "FAILED  gleam format"

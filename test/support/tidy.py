@@ -1,10 +1,11 @@
-"""tidy.py BUILD FILE...: runs clang-tidy on these files, with the compile commands in the directory BUILD.
+"""tidy.py BUILD RELEASE OLDER FILE...: runs clang-tidy on these files, with the compile commands in the directory BUILD.
 
 Most checks spend their time in the headers that all files include, so they read many files as one unit. The others run
 on each file, with its largest headers precompiled. Nothing is reported from a file that is not listed.
 
-ANALYSED_AT may name a commit that has passed. The checks of single files are then not repeated on a file whose
-text, includes and settings are the same as in that commit.
+RELEASE is a commit that has passed. Where CI is set, the checks of single files are not repeated on a file whose text,
+includes and settings are the same as in that commit. OLDER is a list of further files, separated by blanks, in which
+only the static analyser runs, and only the lines that differ from RELEASE count.
 """
 import json
 import os
@@ -31,7 +32,7 @@ LARGE_HEADERS = [Path("cnode", name).resolve() for name in
 COMMON_FLAGS = ["-O2", "-fPIC", "-pthread"]
 
 
-def tidy(build, files, skipped=(), flags=()):
+def tidy(build, files, skipped=(), flags=(), options=()):
     """Returns the findings in these files, which are compiled as one."""
     main, *included = sorted((Path(file).resolve() for file in files), key=lambda path: path.suffix != ".cpp")
     reported = "|".join(["^$"] + [re.escape(f"{path.parent.name}/{path.name}") + "$" for path in included])
@@ -40,7 +41,7 @@ def tidy(build, files, skipped=(), flags=()):
     if included:
         flags += ["-w"] + [f"-include{path}" for path in included]
     result = subprocess.run(
-        ["clang-tidy", "--quiet", "-p", build, "--checks=" + checks, "--header-filter=" + reported, main]
+        ["clang-tidy", "--quiet", "-p", build, "--checks=" + checks, "--header-filter=" + reported, *options, main]
         + ["--extra-arg=" + flag for flag in flags], capture_output=True, text=True, check=False)
     return f"{main}: exit code {result.returncode}\n{result.stdout}{result.stderr}" if result.returncode else ""
 
@@ -91,17 +92,21 @@ def large_headers_of(file):
     return tuple(header for header in LARGE_HEADERS if header in included)
 
 
-def analysed_before(files):
+def analysed_before(release, files):
     def paths(*command):
-        listed = subprocess.check_output(["git", *command, "--name-only", os.environ["ANALYSED_AT"]], text=True)
+        listed = subprocess.check_output(["git", *command, "--name-only", release], text=True)
         return {Path(name).resolve() for name in listed.splitlines()}
 
-    try:
-        unchanged = paths("ls-tree", "-r") - paths("diff", "--no-renames")
-    except (KeyError, subprocess.CalledProcessError):
-        return set()
+    unchanged = paths("ls-tree", "-r") - paths("diff", "--no-renames")
     return {file for file in files
             if includes_of(file) | {Path(file).resolve(), Path(".clang-tidy").resolve()} <= unchanged}
+
+
+def new_lines(release, file):
+    """Returns ranges of line numbers."""
+    difference = subprocess.check_output(["git", "diff", "--unified=0", release, "--", file], text=True)
+    hunks = re.findall(r"(?m)^@@ \S+ \+(\d+)(?:,(\d+))?", difference)
+    return [[int(first), int(first) + int(count or 1) - 1] for first, count in hunks if count != "0"]
 
 
 def precompile(build, headers):
@@ -115,11 +120,13 @@ def precompile(build, headers):
     return COMMON_FLAGS + ["-include-pch", f"{source}.pch"]
 
 
-def main(build, *files):
+def main(build, release, older, *files):
     listed = subprocess.check_output(["clang-tidy", "--list-checks"], text=True).split()[2:]
     alone = [check for check in listed if PER_FILE.match(check)]
     shared = [check for check in listed if check not in alone]
-    analysed = analysed_before(files)
+    not_analyser = [check for check in listed if not check.startswith("clang-analyzer-")]
+    analysed = analysed_before(release, files) if os.environ.get("CI") else set()
+    extended = [file for file in older.split() if new_lines(release, file)]
 
     def check_file(file):
         if file in analysed:
@@ -130,13 +137,19 @@ def main(build, *files):
             return ""
         return tidy(build, [file])  # Only a plain run may fail a file.
 
+    def check_new_lines(file):
+        options = ["--line-filter=" + json.dumps([{"name": file, "lines": new_lines(release, file)}])]
+        if not tidy(build, [file], not_analyser, flags.get(large_headers_of(file), ()), options):
+            return ""
+        return tidy(build, [file], not_analyser, (), options)
+
     with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
         units = sorted(group_by(large_unit_of, files).values(), key=len, reverse=True)
         clean = sum(pool.map(lambda unit: clean_in_unit(build, unit, alone), units), [])
         flags = {headers: precompile(build, headers)
-                 for headers, users in group_by(large_headers_of, set(clean) - analysed).items()
+                 for headers, users in group_by(large_headers_of, set(clean + extended) - analysed).items()
                  if headers and len(users) > 2}
-        sys.exit("".join(pool.map(check_file, files)) or 0)
+        sys.exit("".join([*pool.map(check_file, files), *pool.map(check_new_lines, extended)]) or 0)
 
 
 main(*sys.argv[1:])
