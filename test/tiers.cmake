@@ -104,7 +104,8 @@ remora_test(setup.gleam quick 1000 PROVIDES gleam RUN test/gleam/if_installed.sh
 remora_test(setup.otp27 full 1000 PROVIDES otp RUN test/support/otp.sh 27)
 remora_test(setup.otp29 full 1000 PROVIDES otp RUN test/support/otp.sh 29)
 remora_test(setup.asan full 1000 BUILDS PROVIDES asan RUN make -s asan)
-remora_test(setup.last_release full 1000 BUILDS PROVIDES last_release RUN test/compat/last_release.sh)
+remora_test(setup.last_release full 1000 BUILDS PROVIDES last_release RUN test/compat/release.sh)
+remora_test(setup.release_0.3 full 1000 BUILDS PROVIDES release_0.3 ENV REMORA_RELEASE=9cdadb4b RUN test/compat/release.sh)
 remora_test(setup.posix full 1000 BUILDS PROVIDES posix RUN make -s posix)
 remora_test(setup.static full 1000 BUILDS PROVIDES static RUN make -s static)
 
@@ -133,7 +134,7 @@ set(full_only_vm_life network_comes_later)
 foreach(suite broadcast entity_cluster scope scope_fence)
   set(repeats_${suite} otp25+27 otp29)
 endforeach()
-foreach(suite global hidden pg shim tls)
+foreach(suite hidden shim tls)
   set(repeats_${suite} otp25+27)
 endforeach()
 set(repeats_page otp29)
@@ -262,6 +263,8 @@ remora_test(compat.api_breaks full 15 COMPUTES RUN test/compat/api_breaks.sh)
 remora_test(compat.sidecar full 40 RUN test/compat/sidecar.sh)
 remora_test(compat.cluster full 150 NEEDS suites last_release
   ENV REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam REMORA_LANE=-upgrade RUN test/beam/run.sh upgrade)
+remora_test(compat.cluster.0.3 full 150 NEEDS suites release_0.3
+  ENV REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam REMORA_RELEASE=9cdadb4b REMORA_LANE=-upgrade.0.3 RUN test/beam/run.sh upgrade)
 remora_test(compat.headers full 30 COMPUTES LOCKS checkout RUN test/compat/headers.sh)
 remora_test(compat.examples full 120 RUN test/compat/examples.sh)
 remora_test(compat.native full 30 COMPUTES NEEDS suites LOCKS checkout ENV REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam

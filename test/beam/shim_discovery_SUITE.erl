@@ -309,10 +309,7 @@ nobody_is_dropped_wrongly(Config) ->
     ?assert(has(Vm, N3)).
 
 %% The notice to the other node waits behind data, and is lost if the connection closes too early.
-dropped_under_load(Config) -> dropped_under_load(Config, 3).
-
-%% A busy machine may need more than a second to deliver the data, but not each time.
-dropped_under_load(Config, Tries) ->
+dropped_under_load(Config) ->
     [Vm, #{node := Dropped} = Second, Third] = Peers = remora_ct:peers(Config),
     {Listener, ok} = rcall(Third, shimnode, hear, [fun() -> net_kernel:monitor_nodes(true) end]),
     [remora_ct:connect(Vm, Peer) || Peer <- [Second, Third]],
@@ -331,18 +328,12 @@ dropped_under_load(Config, Tries) ->
     await_has(Vm, Dropped),
     true = rcall(Vm, erlang, exit, [Sender, kill]),
     [rcall(P, gen_server, call, [global_name_server, get_known]) || P <- Peers ++ Peers],
-    case [Down || {nodedown, _} = Down <- rcall(Third, shimnode, heard, [Listener])] of
-        [_ | _] when Tries > 1 -> shim_ct:apart(Config), dropped_under_load(Config, Tries - 1);
-        Lost -> ?assertEqual([], Lost)
-    end.
+    ?assertEqual([], [Down || {nodedown, _} = Down <- rcall(Third, shimnode, heard, [Listener])]).
 
 dropped_while_it_hangs(Config) -> full_connection:disconnects_hung_node(vm(Config), second(Config)).
 
 %% Only after `grace' answers; and no third node loses anybody by it, which an ordinary disconnect would bring about.
-dropped_in_order(Config) -> dropped_in_order(Config, 3).
-
-%% A busy machine may keep the other node from reading its notice in time, but not each time.
-dropped_in_order(Config, Tries) ->
+dropped_in_order(Config) ->
     {Vm, #{node := N2} = Second, #{node := N3} = Third} = {vm(Config), second(Config), third(Config)},
     says(Vm, {ok, [N2, N3]}),
     start(Vm, #{sources => [custom()], grace => 3}),
@@ -362,18 +353,12 @@ dropped_in_order(Config, Tries) ->
     %% A lost connection would be told to all within the time of one message: asked after a round trip with everybody.
     [rcall(P, gen_server, call, [global_name_server, get_known]) || P <- [Vm, Second, Third, Vm, Second, Third]],
     [DownHere, DownThere, DownThird] = [[Down || {nodedown, _, _} = Down <- rcall(P, shimnode, heard, [L])] || {P, L} <- Watch],
-    case DownThird of
-        [_ | _] when Tries > 1 ->
-            end_per_testcase(dropped_in_order, Config),
-            dropped_in_order(init_per_testcase(dropped_in_order, Config), Tries - 1);
-        _ ->
-            ?assertEqual({true, true, []}, {has(Third, maps:get(node, Vm)), has(Third, N2), DownThird}),
-            ?assertMatch({[{nodedown, N2, _}], [_]}, {DownHere, DownThere}),
-            %% It is not dialled again, and comes back when it is listed.
-            says(Vm, {ok, [N2, N3]}),
-            {ok, [_, _]} = refresh(Vm),
-            ?assert(has(Vm, N2))
-    end.
+    ?assertEqual({true, true, []}, {has(Third, maps:get(node, Vm)), has(Third, N2), DownThird}),
+    ?assertMatch({[{nodedown, N2, _}], [_]}, {DownHere, DownThere}),
+    %% It is not dialled again, and comes back when it is listed.
+    says(Vm, {ok, [N2, N3]}),
+    {ok, [_, _]} = refresh(Vm),
+    ?assert(has(Vm, N2)).
 
 %% `global' of each has exchanged names with all others; it may know a node before it is connected.
 together(Peers) ->
@@ -474,8 +459,7 @@ connects_do_not_block(Config) ->
     says(Vm, {ok, [iolist_to_binary(["n", integer_to_binary(N), "@127.0.0.9"]) || N <- lists:seq(1, 60)]}),
     does(Vm, connects, hang),
     start(Vm, #{sources => [own()], dial_timeout => 120_000, dial_limit => 20}),
-    %% A companion that is short of CPU may begin only one attempt in 3 s.
-    wait_until(fun() -> length(calls(Vm)) >= 20 end, 90_000),
+    wait_until(fun() -> length(calls(Vm)) >= 20 end, 5_000),
     {Ms, _} = remora_ct:elapsed([Vm], fun() -> rcall(Vm, sys, get_status, [remora_discovery]) end),
     ?assert(Ms < 5_000),
     ?assertEqual(20, length(calls(Vm))),

@@ -1,6 +1,6 @@
-%% upgrade_SUITE: a VM with the package and the companion of the last release shares a cluster with
-%% one of this tree, as in the middle of a rolling upgrade. The group names the release of a third
-%% VM. Whatever runs on the VMs, also in entity_app, must use only functions of both releases.
+%% upgrade_SUITE: a VM with the package and the companion of an earlier release (release.sh) shares
+%% a cluster with one of this tree, as in the middle of a rolling upgrade. The group names the release
+%% of a third VM. Whatever runs on the VMs, also in entity_app, must use only functions of both releases.
 -module(upgrade_SUITE).
 -compile([export_all, nowarn_export_all]).
 -include_lib("stdlib/include/assert.hrl").
@@ -23,7 +23,7 @@ groups() ->
 init_per_suite(Config) ->
     ct:timetrap({minutes, 30}),
     Here = filename:dirname(proplists:get_value(source, module_info(compile))),
-    Output = os:cmd("'" ++ Here ++ "/../compat/last_release.sh'"),
+    Output = os:cmd("'" ++ Here ++ "/../compat/release.sh'"),
     Tree = lists:last(string:lexemes(Output, "\n")),
     ?assert(filelib:is_dir(Tree), Output),
     remora_ct:start_suite(?MODULE, [{old_tree, Tree} | Config]).
