@@ -212,7 +212,8 @@ deb: deps-deb installable
 real-gleam-libraries:
 	@test/gleam/libraries.sh --real > /dev/null
 
-release-check: real-gleam-libraries deps-release package deb
+release-check: real-gleam-libraries deps-release deps-test deps-full deps-lint package deb programs
+	@test/support/test.sh --tests-regex '^(install\.|lint\.findings)'
 	@test/support/release.sh
 
 portable:
