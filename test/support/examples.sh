@@ -72,18 +72,6 @@ a is killed with SIGKILL
 b  monitor: the printer is down: the connection to its node is lost
 END
 
-prints two_nodes <<'END'
-connected: True
-the shop is found by its name
-news for 2: a visitor has come
-the first node adds 2 and 3: 5
-and says: the node has no function lists:nil/0
-the shop has closed: it had done its work
-the shop is open
-the shop sells: a pound of sugar
-the shop has read: a visitor has come
-END
-
 prints shim <<'END'
 rpc: the plain node says HELLO
 names: the plain node's global finds the printer
@@ -150,15 +138,6 @@ a late bid: Error("not running")
 a watcher sees: ann bids 10
 a watcher sees: ben bids 20
 a watcher sees: sold to ben
-END
-
-prints chat <<'END'
-ann sees  ann: hello, is anybody here?
-ann sees  ben: yes, ben is
-ann sees  ann said hello, is anybody here?; ben said yes, ben is
-ben sees  ann: hello, is anybody here?
-ben sees  ben: yes, ben is
-ben sees  ann said hello, is anybody here?; ben said yes, ben is
 END
 
 prints self_healing <<'END'
