@@ -128,6 +128,7 @@ text(already_named) ->
 text({member_timeout, Node}) ->
     ["The node ", text_of(Node), " did not answer, so nothing was registered. Retry; a node that stays silent is "
      "disconnected after net_ticktime."];
+text({timeout, Node}) when is_atom(Node) -> text({member_timeout, Node});
 text(busy) ->
     "Too many registrations are pending, or another change of the voters is in progress. Retry later.";
 text(not_found) -> "No process has this name.";
@@ -141,6 +142,9 @@ text(system_limit) ->
     "A limit of the companion is reached, such as 256 native scopes, 1,024 pg scopes, 1,000,000 groups or local members "
     "in a pg scope, or 64 KiB for a group's name. `remora status' shows the limits that are filling up.";
 text(badarg) -> "An argument is of the wrong type.";
+text({badarg, {_Name, _Message}}) -> text(not_found);
+text(not_sent) -> "The C-node is not connected to that node and was told not to dial it, so nothing has run.";
+text(unknown_stream) -> "The C-node has no stream with this reference.";
 text({nodedown, Node}) -> ["The node ", text_of(Node), " is not connected, and could not be reached."];
 text({undef, {Module, Function, Arity}}) ->
     ["There is no function ", text_of(Module), ":", text_of(Function), "/", term(Arity), " on that node."];
@@ -246,7 +250,7 @@ text(name_in_use) -> "Another node with this node's name is connected there. Giv
 text(wrong_name) -> "A different node answers at the node's port: its epmd is out of date, or the port is forwarded.";
 text(not_allowed) ->
     "The other node does not allow this one (see net_kernel:allow/1 there); or, for stop_node/0, this VM got its name on "
-    "the command line and cannot give it up.";
+    "the command line and cannot give it up; or, for remora_shim, this VM is not the C-node's --app-node.";
 text(missing_flags) -> "The node is older than OTP 25. Upgrade it.";
 text(malformed) -> "The service on the node's port does not speak Erlang's distribution handshake.";
 text(leaving) -> "The companion is shutting down and makes no new connections.";

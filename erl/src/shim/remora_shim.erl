@@ -139,11 +139,11 @@ connect(CNode, Node) -> forward(CNode, {connect, Node}).
 -spec disconnect(cnode(R), node()) -> ok | error(not_connected) | R.
 disconnect(CNode, Node) -> forward(CNode, {disconnect, Node}).
 
--spec ping(cnode(R), node()) -> pong | pang | error(none()) | R.
+-spec ping(cnode(R), node()) -> pong | pang | error(badarg) | R.
 ping(CNode, Node) -> forward(CNode, {ping, Node}).
 
 %% @doc The nodes that the C-node is connected to.
--spec nodes(cnode(R), visible | hidden | connected) -> [node()] | error(none()) | R.
+-spec nodes(cnode(R), visible | hidden | connected) -> [node()] | error(badarg) | R.
 nodes(CNode, Which) -> forward(CNode, {nodes, Which}).
 
 %% @doc Monitors nodes, names and groups. The caller gets the present state and then every change, as
@@ -156,7 +156,7 @@ nodes(CNode, Which) -> forward(CNode, {nodes, Which}).
 %% '''
 %%
 %% The change `synced' ends the present state. Use `erlang:monitor/2' for a single process.
--spec mirror(cnode(R)) -> {ok, reference()} | error(none()) | R.
+-spec mirror(cnode(R)) -> {ok, reference()} | error(badarg) | R.
 mirror(CNode) -> forward(CNode, mirror).
 
 -spec demirror(cnode(R), reference()) -> ok | error(unknown_stream) | R.
