@@ -1,11 +1,14 @@
 #!/bin/sh
-# headers.sh: what was written against the C and C++ headers of earlier releases still builds. Ends with `N passed, N failed`.
+# headers.sh: what was written against the C and C++ headers of earlier releases still builds, also with their
+# link flags. Ends with `N passed, N failed`.
 set -u
 root=$(cd "$(dirname "$0")/../.." && pwd)
 . "$root/test/support/baseline.sh"
 dir=$(mktemp -d)
-trap 'rm -rf "$dir"' EXIT
 . "$root/test/support/checks.sh"
+. "$root/test/support/epmd.sh"
+trap 'stop_epmd; rm -rf "$dir"' EXIT
+start_epmd || exit 1
 cmake --install "$root/build/release" --prefix "$dir/prefix" >/dev/null
 installed=$dir/prefix/include/remora
 export PKG_CONFIG_PATH="$dir/prefix/lib/pkgconfig" LC_ALL=C
@@ -20,9 +23,23 @@ keeps_c_declarations() {
 }
 keeps_public_headers() { ! grep -o '^#include "[^"]*"' "$tree/cnode/remora.hpp" | grep -vFf "$dir/included"; }
 
+# Users copy the flags that pkg-config prints for remora-ei into their makefiles.
+former_wraps() {
+  { sed -n '/^set(replaced/,/refused})/p' "$tree/cnode/relink/relink.cmake"; echo "message(\${REMORA_EI_WRAP})"; } >"$dir/wraps.cmake"
+  cmake -P "$dir/wraps.cmake" 2>&1
+}
+relinked_program_answers() {
+  relinks test/examples/double_ei.c || return 1
+  REMORA_COOKIE=c timeout 120 "$dir/program" "ei_$commit@127.0.0.1" >"$dir/ready" &
+  relinked=$!
+  wait_for grep -q ready "$dir/ready" && erl -noinput -name "vm_$commit@127.0.0.1" -setcookie c \
+    -eval "42 = gen_server:call({double, 'ei_$commit@127.0.0.1'}, 21, 60000), halt()." -env ERL_CRASH_DUMP /dev/null && wait "$relinked"
+}
+
 # shellcheck disable=SC2046 # These are lists of flags.
 {
   links() { cc -o "$dir/program" "$tree/$1" $(pkg-config --cflags --libs remora); }
+  relinks() { cc -o "$dir/program" "$tree/$1" -pthread $(former_wraps) -lremora_ei $(pkg-config --cflags --libs remora); }
   compiles() { c++ -std=c++20 -fsyntax-only "$tree/$1" $(pkg-config --cflags remora); }
 }
 
@@ -33,6 +50,7 @@ for commit in $later_releases; do
   check "remora.h keeps the functions and macros of $commit" keeps_c_declarations
   check "remora.hpp keeps the headers of $commit" keeps_public_headers
   for program in test/examples/double_remora.c test/support/c_api_check.c; do check "its $program links" links $program; done
+  [ ! -d "$tree/cnode/relink" ] || check "an ei program runs with its link flags" relinked_program_answers
   for program in test/examples/store/store.cpp test/support/native_service.cpp; do
     check "its $program compiles" compiles $program
   done
