@@ -1,4 +1,4 @@
-"""tidy.py BUILD RELEASE OLDER FILE...: runs clang-tidy on these files, with the compile commands in the directory BUILD.
+"""tidy.py BUILD RELEASE OLDER FILE...: runs clang-tidy on these files, with the compile commands in BUILD.
 
 Most checks spend their time in the headers that all files include, so they read many files as one unit. The others run
 on each file, with its largest headers precompiled. Nothing is reported from a file that is not listed.
