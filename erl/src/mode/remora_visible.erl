@@ -13,7 +13,7 @@
 
 -spec whereis(term()) -> {ok, pid()} | {error, not_found | not_running}.
 whereis(Name) ->
-    case remora_state:is_running() andalso peek(Name) of
+    case peek(Name) of
         {ok, Pid} when node(Pid) =:= node() ->
             case is_process_alive(Pid) of
                 true -> {ok, Pid};
@@ -24,7 +24,14 @@ whereis(Name) ->
         _ -> {error, not_running}
     end.
 
+%% A companion that answers implies that remora runs, which saves the usual lookup a step.
 peek(Name) ->
+    case remora_state:is_responsive() of
+        true -> or_shared(remora_mirror:peek(Name), Name);
+        false -> remora_state:is_running() andalso peek_without_companion(Name)
+    end.
+
+peek_without_companion(Name) ->
     case is_copy_stale() of
         true -> remora_global:whereis(Name);
         false -> or_shared(remora_mirror:peek(Name), Name)
