@@ -911,6 +911,18 @@ pub fn with_drain_timeout(builder: Builder, milliseconds: Int) -> Builder {
   put(builder, start_option.DrainTimeout(milliseconds))
 }
 
+/// Makes SIGTERM stop the children that follow remora in its supervisor, in
+/// reverse order. A web server then stops before the entities that it calls,
+/// and those stop before their database pool. Without this option, entities and
+/// singletons stop while all other children still run.
+///
+/// Use it under `gleam run` and in a shipment, where no OTP application stops
+/// your supervisor. It has no effect inside an application, or with `start`.
+/// `main` keeps running until the VM exits, and must not crash meanwhile.
+pub fn with_ordered_shutdown(builder: Builder) -> Builder {
+  put(builder, start_option.OrderedShutdown(True))
+}
+
 /// Lets remora start on a VM without a node name, as under `gleam test`. It
 /// then runs as a cluster of one and starts no program. Names, groups, scopes,
 /// entities, singletons and events work. On a named VM this has no effect. Omit

@@ -31,6 +31,7 @@
 -export([shared/0, set_shared/1, take_turn/2, give_back_turn/1]).
 -export([read_service/2, beats/0, set_beats/1, shares_global/0, set_shares_global/1, newcomers/0, set_newcomers/1]).
 -export([discovery/0, set_discovery/1, incarnation/0, is_first_time/1, was_asked/1]).
+-export([set_vm_stopping/0, is_vm_stopping/0]).
 
 -define(UP, 1).
 -define(VERSION, 2).
@@ -282,6 +283,14 @@ was_asked(What) ->
     try ets:member(remora_info, {asked, What})
     catch error:badarg -> false
     end.
+
+%% @doc remora's handler of SIGTERM runs before OTP's, so `init' does not know yet that the VM stops.
+-spec set_vm_stopping() -> ok.
+set_vm_stopping() -> persistent_term:put({?MODULE, vm_stopping}, true).
+
+-spec is_vm_stopping() -> boolean().
+is_vm_stopping() ->
+    persistent_term:get({?MODULE, vm_stopping}, false) orelse element(1, init:get_status()) =:= stopping.
 
 %% The tables are gone when the supervisor is.
 info(Key, Default) ->

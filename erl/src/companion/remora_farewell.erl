@@ -3,29 +3,55 @@
 %%%
 %%% A handler of erl_signal_server. It comes before OTP's own, which stops the VM: all processes still run, wherever they were
 %%% started. What `gleam run' starts belongs to no application, and would be killed without a word.
+%%%
+%%% With `ordered_shutdown' it first stops the children that follow remora in its supervisor, as an
+%%% application would. The supervisor itself stays, because its exit would crash Gleam's `main',
+%%% which stops the VM at once and with an error.
 %%% @private
 -module(remora_farewell).
 -behaviour(gen_event).
 
--export([install/1]).
+-export([install/2]).
 -export([init/1, handle_event/2, handle_call/2]).
 
-%% @doc 0: it does not drain.
--spec install(DrainMs :: non_neg_integer()) -> ok.
-install(Ms) ->
+%% A `DrainMs' of 0 means no drain. `Parent' has started remora, and is `none' without the option.
+-type state() :: {DrainMs :: non_neg_integer(), Parent :: pid() | none}.
+
+-spec install(non_neg_integer(), pid() | none) -> ok.
+install(Ms, Parent) ->
     _ = gen_event:delete_handler(erl_signal_server, ?MODULE, replaced),
-    gen_event:add_handler(erl_signal_server, ?MODULE, Ms).
+    gen_event:add_handler(erl_signal_server, ?MODULE, {Ms, Parent}).
 
--spec init(non_neg_integer()) -> {ok, non_neg_integer()}.
-init(Ms) -> {ok, Ms}.
+-spec init(state()) -> {ok, state()}.
+init(State) -> {ok, State}.
 
--spec handle_event(term(), non_neg_integer()) -> {ok, non_neg_integer()}.
-handle_event(sigterm, Ms) ->
+-spec handle_event(term(), state()) -> {ok, state()}.
+handle_event(sigterm, {Ms, Parent} = State) ->
     drain(Ms),
+    _ = is_unowned_supervisor(Parent) andalso stop_later_children(Parent),
     ask_all(sigterm, stop),
     ask_all(sigterm_last, finish), % What has stopped may have sent messages, which are delivered now.
-    {ok, Ms};
-handle_event(_Other, Ms) -> {ok, Ms}.
+    {ok, State};
+handle_event(_Other, State) -> {ok, State}.
+
+-spec is_unowned_supervisor(pid() | none) -> boolean().
+is_unowned_supervisor(none) -> false;
+is_unowned_supervisor(Pid) ->
+    element(1, proc_lib:translate_initial_call(Pid)) =:= supervisor
+        andalso application:get_application(Pid) =:= undefined.
+
+%% A supervisor lists its children in reverse order of their start. It exits meanwhile if `main'
+%% does, and then stops the remaining ones itself.
+-spec stop_later_children(pid()) -> ok.
+stop_later_children(Supervisor) ->
+    remora_state:set_vm_stopping(),
+    Remora = whereis(remora_sup),
+    try
+        Later = lists:takewhile(fun({_, Pid, _, _}) -> Pid =/= Remora end,
+                                supervisor:which_children(Supervisor)),
+        lists:foreach(fun({Id, _, _, _}) -> supervisor:terminate_child(Supervisor, Id) end, Later)
+    catch exit:_ -> ok
+    end.
 
 drain(0) -> ok;
 drain(Ms) ->
@@ -44,5 +70,5 @@ ask_all(Topic, Step) ->
                 end || {Ref, Pid} <- remora_subscriptions:subscribers(Topic), application:get_application(Pid) =:= undefined],
     lists:foreach(fun(Reply) -> receive {Reply, stopped} -> ok; {'DOWN', Reply, _, _, _} -> ok end end, Stopping).
 
--spec handle_call(term(), non_neg_integer()) -> {ok, {error, unknown_request}, non_neg_integer()}.
-handle_call(_Other, Ms) -> {ok, {error, unknown_request}, Ms}.
+-spec handle_call(term(), state()) -> {ok, {error, unknown_request}, state()}.
+handle_call(_Other, State) -> {ok, {error, unknown_request}, State}.

@@ -20,6 +20,8 @@
 %%% <li>`start_timeout': ms until it must be there, 10,000. `call_timeout': ms for a call without its own, 5,000.</li>
 %%% <li>`drain_timeout': on SIGTERM the companion drains before this VM stops, for so many ms at most
 %%%     ({@link remora_cluster:drain/1}). 0, if left out: it does not.</li>
+%%% <li>`ordered_shutdown': with `true', SIGTERM stops the children that follow remora in its
+%%%     supervisor, in reverse order. It is for a supervisor that no application would stop.</li>
 %%% <li>`max_new_atoms': so many atoms may be made of strings, see {@link remora_atoms}. 0 leaves the setting.</li>
 %%% <li>`restart_intensity': `{Restarts, Seconds}' of the supervisor, `{5, 10}'.</li>
 %%% <li>`discovery': how other nodes are found and connected, see {@link remora_discovery}. Left out: they are not.</li>
@@ -54,6 +56,7 @@
                    start_timeout => pos_integer(),
                    call_timeout => pos_integer(),
                    drain_timeout => non_neg_integer(),
+                   ordered_shutdown => boolean(),
                    max_new_atoms => non_neg_integer(),
                    restart_intensity => {non_neg_integer(), pos_integer()},
                    discovery => remora_discovery:options(),
@@ -76,6 +79,7 @@
                      start_timeout := pos_integer(),
                      call_timeout := pos_integer(),
                      drain_timeout := non_neg_integer(),
+                     ordered_shutdown => boolean(),
                      max_new_atoms := non_neg_integer(),
                      restart_intensity := {non_neg_integer(), pos_integer()},
                      discovery => remora_discovery_options:checked(),
@@ -165,6 +169,7 @@ check(Key, Value, Wrong) ->
     end.
 
 is_right(allow_standalone, Allow) -> is_boolean(Allow);
+is_right(ordered_shutdown, IsOrdered) -> is_boolean(IsOrdered);
 is_right(companion, Name) -> is_node_name(Name);
 is_right(binary, search) -> true;
 is_right(binary, {at, Path}) -> is_path(Path);

@@ -64,7 +64,7 @@ start_link(Given, Subscribe) ->
 %% The children are added one by one: a supervisor whose start fails would end its caller.
 start_checked(Given, Options, Subscribe) ->
     IsRestart = remora_table_heir:has_tables(),
-    case supervisor:start_link({local, ?MODULE}, ?MODULE, {remora_options:seal(Given), Options}) of
+    case supervisor:start_link({local, ?MODULE}, ?MODULE, {remora_options:seal(Given), Options, self()}) of
         {ok, Sup} ->
             %% Subscriptions need the first child, and events come from the later ones.
             [Local | Others] = children(Given, Options),
@@ -139,13 +139,15 @@ release(Deadline) ->
     remora_store:write_all(Scopes ++ Names, fun() -> remora_time:left(Deadline) end).
 
 %% @private
--spec init({remora_options:given(), remora_options:options()}) -> {ok, {supervisor:sup_flags(), []}}.
-init({Given, #{restart_intensity := {Restarts, Seconds}, call_timeout := CallTimeout, pg_scopes := Scopes} = Options}) ->
+-spec init({remora_options:given(), remora_options:options(), Parent :: pid()}) ->
+    {ok, {supervisor:sup_flags(), []}}.
+init({Given, #{restart_intensity := {Restarts, Seconds}, call_timeout := CallTimeout, pg_scopes := Scopes} = Options, Parent}) ->
     ok = remora_state:create(CallTimeout),
     Wanted = [{{pg_scope, Scope}, []} || Scope <- Scopes]
         ++ [{{service, Service}, Value} || {Service, Value} <- maps:to_list(maps:with([membership, election], Options))],
     _ = [remora_rows:store({set, Id, Value}) || remora_table_heir:take_tables(Given) =:= new, {Id, Value} <- Wanted],
-    ok = remora_farewell:install(maps:get(drain_timeout, Options)),
+    Ordered = case Options of #{ordered_shutdown := true} -> Parent; #{} -> none end,
+    ok = remora_farewell:install(maps:get(drain_timeout, Options), Ordered),
     ok = remora_global_guard:install(self()),
     maps:get(max_new_atoms, Options) > 0 andalso remora_settings:set_atom_budget(maps:get(max_new_atoms, Options)),
     {ok, {#{strategy => rest_for_one, intensity => Restarts, period => Seconds}, []}}.

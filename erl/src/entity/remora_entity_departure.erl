@@ -52,7 +52,7 @@ handle_info(_Other, Kind) -> {noreply, Kind}.
 %% Entities of different kinds may call each other. So when the VM stops, all kinds hand off before the first refuses letters.
 -spec terminate(term(), #kind{}) -> ok.
 terminate(shutdown, Kind) ->
-    hand_off(case init:get_status() of {stopping, _} -> remora_entity_kind:all(); _ -> [Kind] end),
+    hand_off(case remora_state:is_vm_stopping() of true -> remora_entity_kind:all(); false -> [Kind] end),
     finish(Kind);
 terminate(_Crash, _Kind) -> ok.
 

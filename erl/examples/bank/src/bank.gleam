@@ -16,6 +16,7 @@ import gleam/io
 import gleam/list
 import gleam/otp/actor
 import gleam/otp/static_supervisor as supervisor
+import gleam/otp/supervision
 import gleam/string
 import remora
 import remora/cluster
@@ -35,13 +36,22 @@ fn accounts() -> entity.Entities(Message) {
 }
 
 pub fn main() -> Nil {
-  let options = remora.local_epmd() |> remora.with_cluster_size(3)
+  let options =
+    remora.local_epmd()
+    |> remora.with_cluster_size(3)
+    |> remora.with_ordered_shutdown
   let assert Ok(_) =
     supervisor.new(supervisor.RestForOne)
     |> supervisor.add(remora.supervised(options))
     |> supervisor.add(entity.supervised(accounts(), start_account))
+    |> supervisor.add(supervision.worker(start_payer))
     |> supervisor.start
-  keep_paying()
+  process.sleep_forever()
+}
+
+// The payer stands in for a web server. It is the last child, so it stops first.
+fn start_payer() -> actor.StartResult(Nil) {
+  Ok(actor.Started(process.spawn(keep_paying), Nil))
 }
 
 fn keep_paying() -> Nil {

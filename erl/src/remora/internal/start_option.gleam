@@ -25,6 +25,7 @@ pub type StartOption(visibility, setting) {
   StartTimeout(Int)
   CallTimeout(Int)
   DrainTimeout(Int)
+  OrderedShutdown(Bool)
   AllowStandalone(Bool)
   Discovery(List(source.Source), List(setting))
   Membership(membership.Options)
