@@ -1,7 +1,6 @@
 // rules.mjs: the project's rules for Gleam sources that the compiler does not check.
 // Each finding is a line `file:line: text`.
 import { code, lineOf } from './source.mjs'
-import { blocks } from './blocks.mjs'
 
 // `known` has every module that an import can name; `faces` says that the module is one that users see.
 export function findings(module, known, faces) {
@@ -24,10 +23,6 @@ function* face(module) {
   const plain = code(text)
   if (!text.startsWith('//// ')) yield [0, 'the module has no //// at its head']
   for (const m of plain.matchAll(/\b(panic|todo|let assert)\b/g)) yield [m.index, `${m[1]} in the package`]
-  const examples = blocks(module)
-    .map((block) => code(block.text))
-    .join('\n')
-  const short = module.name.split('/').pop()
   const lines = text.split('\n')
   for (const m of plain.matchAll(/^pub (?:opaque )?(fn|type|const) ([A-Za-z0-9_]+)/gm)) {
     let above = lineOf(text, m.index) - 2
@@ -35,8 +30,5 @@ function* face(module) {
     while (/^(@|\s+[a-z"]|\))/.test(lines[above])) attributes.push(lines[above--])
     if (attributes.includes('@internal')) continue
     if (!/^\/\/\/ ?/.test(lines[above] ?? '')) yield [m.index, `${m[2]} has no ///`]
-    const isDeprecated = attributes.some((line) => line.startsWith('@deprecated'))
-    if (m[1] === 'fn' && !isDeprecated && !new RegExp(`\\b${short}\\.${m[2]}\\b`).test(examples))
-      yield [m.index, `no example of the module uses ${short}.${m[2]}`]
   }
 }

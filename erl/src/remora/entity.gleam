@@ -62,9 +62,13 @@
 //// only after the previous one of its key has exited or lost its lease. A node
 //// that is cut off from the majority stops its actors.
 ////
-//// State does not move with an actor, so store it before you reply. A paused VM
-//// can wake up with an actor that has been replaced, so make each write depend on
-//// the fencing token. The manual's `entity_state.md` has the SQL.
+//// State does not move with an actor. The package `remora_durable` stores an
+//// entity's state, timers and replies in PostgreSQL for you; the manual's
+//// "Durable entities" is its guide.
+////
+//// With a store of your own, write before you reply. A paused VM can wake up
+//// with an actor that has been replaced, so make each write depend on the
+//// fencing token. The manual's "Entity state" has the SQL.
 
 import gleam/dynamic.{type Dynamic}
 import gleam/erlang/process.{type Pid, type Subject}
