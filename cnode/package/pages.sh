@@ -26,7 +26,7 @@ sed -i -E -e 's|\]\(erl/doc/|](doc/|g' -e 's|\[([^]]*)\]\((cnode/[^)#]*)[^)]*\)|
 [ -e gleam.toml ] || exit 0
 for page in $for_operators; do
   title=$(sed -n '1s/^# //p' "doc/$page.md")
-  sed -i "/path = \"upgrading.html\"/i\\  { title = \"$title\", path = \"$page.html\", source = \"./doc/$page.md\" }," gleam.toml
+  sed -i "/path = \"upgrading.html\"/i\\  { title = \"Operations: $title\", path = \"$page.html\", source = \"./doc/$page.md\" }," gleam.toml
 done
 # Gleam makes doc/x.md the page x.html, and leaves links as they are.
 sed -i -E 's|\]\((doc/)?([a-z0-9_]+)\.md(#[^)]*)?\)|](\2.html\3)|g' README.md doc/*.md

@@ -34,7 +34,7 @@ serves_a_user() ( # SUITE
   machine=$dir/$suite
   keep_root "$machine" base-files dash coreutils grep sed gawk tar gzip hostname openssl rebar3 elixir erlang-hex
   for folder in src packages home app tmp; do rm -rf "${machine:?}/$folder" && mkdir -m 777 "$machine/$folder"; done
-  (cd "$root" && cp -R --parents README.md erl/gleam.toml erl/examples/hello erl/examples/auction/src cnode/package test/package test/support "$machine/src")
+  (cd "$root" && cp -R --parents erl/doc/entities.md erl/gleam.toml erl/examples/hello erl/examples/auction/src cnode/package test/package test/support "$machine/src")
   for name in gleam_stdlib gleam_erlang gleam_otp; do
     mkdir -p "$machine/src/libraries/$name" && cp -R "$libraries/$name/src" "$libraries/$name/gleam.toml" "$machine/src/libraries/$name"
   done

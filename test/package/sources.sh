@@ -32,12 +32,12 @@ rebar3_by_git() (
       -eval 'io:format("~p~n", [application:ensure_all_started(shop)]), halt(1).'
 )
 
-# The code is the first example of README.md.
+# The code is the first example of erl/doc/entities.md.
 gleam_project() ( # NAME DEPENDENCY ERL_FLAGS
   success="ann has visited 1 "
   gleam=$("$root/test/gleam/compiler.sh" --required) && "$root/test/gleam/project.sh" "$root/erl/examples/hello" "$dir/$1" &&
     cd "$dir/$1" && sed -i "s|^remora = .*|remora = { $2 }|" gleam.toml &&
-    sed '1,/^```gleam$/d; /^```$/,$d; s/with_cluster_size(3)/with_cluster_size(1)/; s/sleep_forever()/sleep(0)/' "$root/README.md" >src/hello.gleam &&
+    sed '1,/^```gleam$/d; /^```$/,$d; s/with_cluster_size(3)/with_cluster_size(1)/; s/sleep_forever()/sleep(0)/' "$root/erl/doc/entities.md" >src/hello.gleam &&
     "$root/test/gleam/on_otp27.sh" "$gleam" build &&
     starts_a_companion env ERL_FLAGS="$3" "$root/test/gleam/on_otp27.sh" "$gleam" run
 )

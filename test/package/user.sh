@@ -51,7 +51,7 @@ mix_release() (
 
 # ---- Gleam ----------------------------------------------------------------------------------------------------------
 
-# Gleam unpacks the package itself, from where it keeps what it has fetched. The code is the first example of README.md.
+# Gleam unpacks the package itself, from where it keeps what it has fetched. The code is the first example of entities.md.
 # On a VM without a name it runs standalone.
 named="ERL_FLAGS=-name hello@127.0.0.1"
 visits() { ends 0 "ann has visited 1 " "$@"; }
@@ -64,7 +64,7 @@ has_fetched() { # PACKAGE
 gleam_run() (
   cp -R /src/libraries/* "$HOME"
   cd "$HOME/gleam" && mkdir src && has_fetched remora && has_fetched remora_durable &&
-    sed '1,/^```gleam$/d; /^```$/,$d; s/with_cluster_size(3)/with_cluster_size(1)/; s/sleep_forever()/sleep(0)/' /src/README.md >src/hello.gleam && visits gleam run && ! grep -i warning "$dir/said" &&
+    sed '1,/^```gleam$/d; /^```$/,$d; s/with_cluster_size(3)/with_cluster_size(1)/; s/sleep_forever()/sleep(0)/' /src/erl/doc/entities.md >src/hello.gleam && visits gleam run && ! grep -i warning "$dir/said" &&
     visits env "$named" gleam run && ! grep -iE 'warning|standalone' "$dir/said"
 )
 gleam_durable() (

@@ -7,6 +7,8 @@
 #                        that ends in & is waited for until its first line. `make test` is never run from here.
 #   <!-- file: PATH -->  the block below is that file.
 #
+# The Gleam example of README.md runs on two nodes, and the first must print the lines that are shown below it.
+#
 # And what they list is there: make targets, commands, exit codes, folders, requests, pages, headings, start options.
 # Ends with `N passed, N failed`.
 set -u
@@ -18,6 +20,7 @@ dir=$(mktemp -d)
 
 clean_up() {
   trap - EXIT INT TERM
+  stop_example a b
   stop_epmd
   rm -rf "$dir"
 }
@@ -90,6 +93,37 @@ runs() {
   compare "$1" "$1.out" || { cat "$1.err"; return 1; }
 }
 
+first_block() { sed "1,/^\`\`\`$1\$/d; /^\`\`\`\$/,\$d" README.md; }
+without_numbers() { sed -E 's/[0-9]+/N/g'; }
+has_printed() { without_numbers <"$dir/a.log" | grep -qxF -- "$1"; }
+# Each node has a process group of its own, because `gleam run` starts the VM as a child.
+start_example() { # NAME
+  (cd "$dir/example" && exec env HOME="$dir/home" ERL_FLAGS="-name $1@127.0.0.1" \
+    setsid "$gleam" run >"$dir/$1.log" 2>&1 </dev/null) &
+  echo $! >"$dir/$1.pid"
+}
+stop_example() { # NAME...
+  for name in "$@"; do
+    [ ! -e "$dir/$name.pid" ] || kill -KILL "-$(cat "$dir/$name.pid")" 2>/dev/null
+    rm -f "$dir/$name.pid"
+  done
+}
+# The last line that is shown appears when the second node has been killed.
+runs_example() (
+  trap 'stop_example a b; cat "$dir"/*.log' EXIT
+  gleam=$(test/gleam/compiler.sh --required) && PATH=$(test/gleam/on_otp27.sh printenv PATH) &&
+    test/gleam/project.sh erl/examples/hello "$dir/example" || exit 1
+  first_block gleam >"$dir/example/src/hello.gleam"
+  first_block console | sed '/^\$ /d' | without_numbers >"$dir/shown"
+  (cd "$dir/example" && "$gleam" build) && [ -s "$dir/shown" ] || exit 1
+  start_example a
+  wait_for priv/remora probe --cookie-file "$dir/home/.erlang.cookie" a_remora@127.0.0.1 || exit 1
+  start_example b
+  sed '$d' "$dir/shown" | while IFS= read -r line; do wait_for has_printed "$line" || exit 1; done || exit 1
+  stop_example b
+  wait_for has_printed "$(tail -n 1 "$dir/shown")"
+)
+
 has_targets() {
   code=0
   for target in $(sed -n 's/^\.PHONY://p' Makefile); do
@@ -143,6 +177,13 @@ has_pages() {
   return $code
 }
 
+# The README's table and the package's sidebar list every page of erl/doc, in the same order.
+has_contents() {
+  sed -n '/^## Documentation$/,$p' README.md | grep -oE 'erl/doc/[a-z_]+\.md' >"$dir/contents"
+  sed -n 's|.*source = "\./\(doc/[^"]*\)".*|erl/\1|p' erl/gleam.toml | diff "$dir/contents" - &&
+    sort -o "$dir/contents" "$dir/contents" && printf '%s\n' erl/doc/*.md | sort | diff "$dir/contents" -
+}
+
 # Comments cite protocol.md by section number. A section is a heading, or an item in the list of transcripts.
 has_sections() {
   grep -rIohE --exclude='*.md' 'protocol\.md [0-9][0-9.,; ]*' cnode erl/src test | grep -oE '[0-9]+(\.[0-9]+)?' | sort -u >"$dir/cited"
@@ -178,8 +219,10 @@ check "has every exit code" has_exit_codes
 check "has every folder of cnode" has_folders
 check "has every request of the door" has_requests
 check "has the pages and files that it names" has_pages
+check "lists the pages in one order" has_contents
 check "has the sections of protocol.md that comments cite" has_sections
 check "has the start options that make reference writes" has_start_options
 check "counts OTP's own tests" has_otp_cases
+check "runs the Gleam example of README.md on two nodes" runs_example
 for block in "$dir"/run*[0-9]; do check "does $(sed -n 's/^\$ //p' "$block" | head -n 1), ..." runs "$block"; done
 finish

@@ -37,7 +37,9 @@ PACKAGE_ONLY = {
     "args": "List of additional arguments for `remora run`.",
     "start_timeout": "Timeout for the companion's startup.",
     "call_timeout": "Timeout for each call that is not given its own.",
-    "max_new_atoms": "Number of [atoms](gleam.md#atoms) that remora may create from text; none by default.",
+    "ordered_shutdown": "On SIGTERM, stop the children that follow remora [in reverse order]"
+                        "(production.md#the-recommended-set-up), where no OTP application would.",
+    "max_new_atoms": "Number of [atoms](gleam_reference.md#atoms) that remora may create from text; none by default.",
     "restart_intensity": "`{Restarts, Seconds}` of remora's own supervisor. Beyond that, remora exits and your "
                          "supervisor decides.",
     "metadata": "Keys and values that this node [publishes](membership.md#metadata) to the others.",
@@ -49,6 +51,7 @@ OWN_MEANINGS = {
     "visibility": "Whether the companion is `visible` in `nodes()`, or [`hidden`](hidden.md).",
     "require": 'Connect only to nodes that publish the same values, such as `#{release => "1.4"}`.',
     "log_level": "Minimum level of the companion's log: `debug`, `info`, `notice`, `warning` or `error`.",
+    "name_lease": "Duration of the lease on a named election. With entities, the default is [longer](leases.md).",
     "voters": "List of the initial voters' node names; give every node the same list.",
 }
 

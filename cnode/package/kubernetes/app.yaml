@@ -1,4 +1,4 @@
-# An application whose VMs start their own companions. The production guide (production.md) has its options and its image, in
+# An application whose VMs start their own companions. The manual (kubernetes.md) has its options and its image, in
 # which `remora` must be in PATH for the probes.
 #
 #   kubectl create secret generic app-cookie --from-literal=cookie="$(openssl rand -hex 20)"
