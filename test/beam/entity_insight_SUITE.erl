@@ -8,7 +8,7 @@
 
 cases() ->
     [lookups, bad_keys, stuck_keys, repeats_are_counted, metadata, caught_failures, failures_have_a_place,
-     counts_are_bounded, telemetry_events].
+     possible_losses, counts_are_bounded, telemetry_events].
 
 peers() -> lists:duplicate(2, shim_ct:peer_opts(?MODULE, [entity_app])).
 
@@ -177,6 +177,14 @@ failures_have_a_place(Config) ->
     end),
     says(Config, ["doctor", companion(2, Config)], 1, "keys of kept .* cannot be listed: {bad_bid,'_'}"),
     rcall(peer(1, Config), gen_server, stop, [Kept]).
+
+possible_losses(Config) ->
+    run(peer(1, Config), fun() ->
+        entity_app:pid(unsure),
+        remora_entity_reporter:report(<<"things">>, unsure, {possibly_lost, 3}),
+        await_line("warning: 3 of the messages for the entity unsure of things may be lost")
+    end),
+    ?assertEqual([3], fields([dropped_messages], entities(Config, [things, unsure]))).
 
 counts_are_bounded(_Config) ->
     Add = fun(N, Tally) ->

@@ -15,6 +15,8 @@
                 | {crashed, message | handler | other, Reason :: term()}
                 | {forced, drain | lease | turn | shutdown, loss()}
                 | {expired, Calls :: pos_integer()}
+                %% The process exited, and may not have taken these from its mailbox.
+                | {possibly_lost, Count :: pos_integer()}
                 %% The sender reports the first, and the owner the second.
                 | {send_failed, remora_entity_error:error(), Count :: pos_integer()}
                 | {dropped, drain | lease | remora_entity_error:error(), Count :: pos_integer()}.
@@ -56,6 +58,7 @@ classify({start_failed, Reason}) -> {"failed starts", Reason, 1};
 classify(ignored) -> {"ignored starts", ignore, 1};
 classify({crashed, _, Reason}) -> {"crashes", Reason, 1};
 classify({forced, Cause, _}) -> {"forced stops", Cause, 1};
+classify({possibly_lost, Count}) -> {"possibly lost messages", exited, Count};
 classify({_, Cause, Count}) -> {"dropped messages", remora_failure:without_values(Cause), Count}.
 
 count(Key, Count, #topic{unprinted = Unprinted, by_key = ByKey} = Topic) ->
@@ -115,6 +118,9 @@ sentence(Subject, {forced, Cause, Loss}) ->
                                                           Count > 0],
     {warning, "~ts was stopped by force, because ~ts~ts",
      [Subject, cause(Cause), [["; abandoned: ", lists:join(", ", Parts)] || Parts =/= []]]};
+sentence(Subject, {possibly_lost, Count}) ->
+    {warning, "~b of the messages for ~ts may be lost: it exited, and may not have taken them from "
+              "its mailbox; they are not repeated", [Count, Subject]};
 sentence(Subject, {send_failed, Error, Count}) ->
     {warning, "~b of the messages for ~ts failed: ~ts", [Count, Subject, cause(Error)]};
 sentence(Subject, {dropped, Cause, Count}) ->

@@ -38,6 +38,8 @@ report(Id, Key, Report) ->
 
 emit_drop(Key, {What, Cause, Count}, Kind) when What =:= dropped; What =:= send_failed ->
     remora_entity_telemetry:emit([entity, dropped], Count, #{key => Key, reason => Cause}, Kind);
+emit_drop(Key, {possibly_lost, Count}, Kind) ->
+    emit_drop(Key, {dropped, possibly_lost, Count}, Kind);
 emit_drop(_Key, _Report, _Kind) ->
     ok.
 

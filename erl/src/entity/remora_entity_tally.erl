@@ -59,6 +59,7 @@ second(Ms) -> floor(Ms / 1_000).
 increments({start_failed, _}) -> [{failed_starts, 1}];
 increments({crashed, _, _}) -> [{restarts, 1}];
 increments({expired, Count}) -> [{expired_calls, Count}];
+increments({possibly_lost, Count}) -> [{dropped_messages, Count}];
 increments({send_failed, _, Count}) -> [{dropped_messages, Count}];
 increments({dropped, _, Count}) -> [{dropped_messages, Count}, {abandoned_messages, Count}];
 increments({forced, _, Loss}) ->
