@@ -192,7 +192,7 @@ void add_entities(command_line& l) {
   shows.add_option("KIND", of->kind, "Name of the entities. Default: all kinds");
   shows.add_option_function<std::string>(
       "KEY", [of](std::string const& key) { of->key = key; },
-      "A string or an Erlang term. The entity is not started");
+      "A string, or a literal of Erlang, Elixir or Gleam. The entity is not started");
   add_visit_options(shows, l.client);
   add_option_or_variable(shows, "--node", "REMORA_NODE", l.ask,
                          std::string("Companion to query. Default: REMORA_NODE, or ") + own_node);

@@ -1,8 +1,8 @@
 #include "face/entities.hpp"
 
-#include "etf/parse.hpp"
 #include "face/entity_summary.hpp"
 #include "face/fan_out.hpp"
+#include "face/key_spelling.hpp"
 #include "face/listing.hpp"
 #include "face/reading.hpp"
 #include "face/verdict.hpp"
@@ -16,7 +16,7 @@ namespace remora::face {
 
 namespace {
 
-constexpr auto inspection_time = 3 * view_time; // The VM waits 2 s for the owner of each reading of the key.
+constexpr auto inspection_time = 3 * view_time; // The VM waits up to 5 s for other VMs.
 
 etf::term entities_error(std::string const& why) { return record().add("error", why).take(); }
 
@@ -52,13 +52,17 @@ node::task<etf::term> ask_entity_troubles(std::string kind, node::self me, std::
   co_return answer ? *answer : etf::make(etf::lst());
 }
 
-// The term travels encoded, so that the VM can refuse one that would create atoms.
-std::vector<std::string> readings_of(std::string const& key) {
-  auto const encode = [](etf::view term) { return "\x83" + std::string(base::as_text(term.bytes())); };
-  std::vector<std::string> readings;
-  if (auto const term = etf::parse(key)) readings.push_back(encode(*term));
-  readings.push_back(encode(etf::make(key)));
-  return readings;
+// The terms travel encoded, so that the VM can refuse one that would create atoms.
+std::vector<std::string> encode_readings(key_readings const& key) {
+  std::vector<std::string> out;
+  out.reserve(key.terms.size());
+  for (auto const& term : key.terms) out.push_back("\x83" + std::string(base::as_text(term->bytes())));
+  return out;
+}
+
+etf::term unreadable_key() {
+  return entities_error("cannot tell which key this is: it is cut short, or is not a literal of Erlang, "
+                        "Elixir or Gleam; write all of it, such as {room, 1}, {:room, 1} or \"a string\"");
 }
 
 etf::term entity_record(std::string const& kind, etf::view found) {
@@ -100,11 +104,14 @@ node::task<etf::term> inspect_entity(node::self me, subject s, std::string kind,
   auto const no_answer = entities_error(fmt::format(
       "the VM {} does not answer, or runs a release before 0.4; ask the companion of another host", vm));
   if (!etf::is_node_text(vm)) co_return no_answer;
-  auto const arguments = etf::make(etf::lst(kind, readings_of(key)));
+  auto const readings = read_key(key);
+  auto const arguments = etf::make(etf::lst(kind, encode_readings(readings)));
   auto asking =
       s.hosts.gateway.rpc(me, etf::atom(vm), "remora_entity_inspection", "find", arguments, inspection_time);
   auto const found = co_await std::move(asking);
-  co_return found ? entity_record(kind, *found) : no_answer;
+  if (!found) co_return no_answer;
+  bool const is_missed = text_of(*found, "state") == "absent" && text_of(*found, "last_exit").empty();
+  co_return readings.is_doubtful&& is_missed ? unreadable_key() : entity_record(kind, *found);
 }
 
 void install_entities(subject const& s) {

@@ -12,7 +12,7 @@ namespace remora::face {
 
 // An empty kind gives a list of all kinds.
 node::task<etf::term> survey_entities(node::self me, subject s, std::string kind);
-// The key is a string or an Erlang term, as a person would type it.
+// The key is a text that a person has typed (key_spelling.hpp).
 node::task<etf::term> inspect_entity(node::self me, subject s, std::string kind, std::string key);
 
 void install_entities(subject const& s);
