@@ -74,9 +74,9 @@ struct entity_symptom {
 constexpr std::array<entity_symptom, 4> entity_symptoms{{
     {problem_kind::entity_starts, "fails to start", "fail to start", fails_to_start, "failed_starts", 3,
      start_trouble_of,
-     "check what the start function needs, such as its database; the VM's log has the whole reason"},
+     "check what the start function needs, such as its database; a call to the key returns the whole reason"},
     {problem_kind::entity_crashes, "crash loop", "keep crashing", keeps_crashing, "restarts", 20,
-     last_exit_of, "fix the code, or the state or message that causes it; the VM's log has the whole reason"},
+     last_exit_of, "fix the code, or the state or message that causes it; the VM's log has the crash report"},
     {problem_kind::entity_overload, "overloaded", "are overloaded", is_overloaded, "expired_calls", 20,
      backlog_of, "make the handler faster, send less, or spread the work over more keys", fails_to_start,
      queue_of},
@@ -117,7 +117,7 @@ std::vector<problem> judge_entities(std::string const& kind, etf::view troubles)
   if (auto const why = text_of(troubles, "keep_failure"); !why.empty())
     out.push_back({problem_kind::entity_starts,
                    fmt::format("the keys of {} to keep running cannot be listed: {}", kind, why),
-                   "check what the `keep` function needs; the VM's log has the whole reason"});
+                   "check what the `keep` function needs; the VM's log has each failure"});
   return out;
 }
 

@@ -7,8 +7,9 @@
 -include("suite.hrl").
 
 cases() ->
-    [lookups, bad_keys, stuck_keys, repeats_are_counted, metadata, caught_failures, failures_have_a_place,
-     possible_losses, counts_are_bounded, telemetry_events].
+    [lookups, typed_keys, bad_keys, stuck_keys, repeats_are_counted, metadata, odd_keys_are_formatted,
+     caught_failures, failures_have_a_place, values_stay_private, elixir_logs, possible_losses,
+     counts_are_bounded, losses_outlive_their_node, telemetry_events].
 
 peers() -> lists:duplicate(2, shim_ct:peer_opts(?MODULE, [entity_app])).
 
@@ -47,6 +48,31 @@ lookups(Config) ->
         ?assertMatch([_], entities(Config, []))
     after os:unsetenv("REMORA_NODE")
     end.
+
+typed_keys(Config) ->
+    [Host, Caller] = remora_ct:peers(Config),
+    Long = <<"https://", (binary:copy(<<"a">>, 200))/binary>>,
+    State = fun(Text) -> {Text, fields([state], entities(Config, [things, Text]))} end,
+    [begin
+         rcall(Host, entity_app, pid, [Key]),
+         [?assertEqual({Text, [<<"running">>]}, State(Text)) || Text <- Texts]
+     end || {Key, Texts} <- [{<<"ann">>, ["\"ann\"", " ann ", "<<\"ann\">>"]}, {lobby, [":lobby", "Lobby"]},
+                             {{room, 1}, ["{:room, 1}", "Room(1)"]}, {"bob", ["bob", "'bob'"]},
+                             {{user, <<"bob">>}, ["{user,\"bob\"}", "#(User, \"bob\")"]},
+                             {Long, [binary_to_list(Long)]}]],
+    [says(Config, ["entities", "things", Text, "--node", companion(2, Config)], 1,
+          "cannot tell which key")
+     || Text <- ["<<\"https://aaa...", "%User{id: 1}", "<0.96.0>"]],
+    %% The first reading has only a history.
+    {error, _} = rcall(Host, entity_app, call, [twin, {run, fun ?MODULE:bad_bid/0}]),
+    rcall(Host, entity_app, pid, [<<"twin">>]),
+    ?assertEqual({"twin", [<<"running">>]}, State("twin")),
+    %% The VM that is asked does not have this atom.
+    run(Host, fun() -> entity_app:pid(list_to_atom("only_on_the_host")), ok end),
+    Name = <<"only_on_the_host">>,
+    Readings = [<<131, 119, (byte_size(Name)), Name/binary>>, term_to_binary(Name)],
+    ?assertMatch(#{state := running},
+                 rcall(Caller, remora_entity_inspection, find, [<<"things">>, Readings])).
 
 bad_keys(Config) ->
     [Host, Caller] = remora_ct:peers(Config),
@@ -143,6 +169,17 @@ metadata(Config) ->
     end),
     says(Config, ["entities", "--node", companion(2, Config)], 0, "{start,.* 77 ").
 
+odd_keys_are_formatted(_Config) ->
+    Format = fun(Key) ->
+                     Event = #{level => error, msg => {string, ""},
+                               meta => remora_entity_log:metadata(<<"things">>, Key)},
+                     unicode:characters_to_binary(logger_formatter:format(Event, #{template => [entity_key]}))
+             end,
+    [?assertEqual({Key, nomatch}, {Key, binary:match(Format(Key), <<"\n">>)})
+     || Key <- [<<255>>, <<1:3>>, [1 | 2], [[1 | 2]], "a\nb", 'a\nb', <<"a\nb">>, #{'__struct__' => a}]],
+    [?assertMatch(#{entity_key := Key}, remora_entity_log:metadata(<<"things">>, Key))
+     || Key <- [<<"拍"/utf8>>, a, 7, "ab", [a], {a, <<255>>}, #{a => 1}, self(), fun lists:sum/1]].
+
 caught_failures(Config) ->
     run(peer(1, Config), fun() ->
         [call(catches, {run, fun() -> remora_log:log(error, "no table", #{<<"entity_failure">> => Where}) end})
@@ -158,12 +195,21 @@ failures_have_a_place(Config) ->
                   module => <<"app">>, file => <<"src/app.gleam">>},
         Stack = [{lists, nth, [0, secret], [{file, "lists.erl"}, {line, 1}]},
                  {app, f, 1, [{file, "/home/app.erl"}, {line, 2}]}],
-        [?assertEqual({Text, Text}, {remora_failure:describe(Failure),
-                                     remora_failure:describe(remora_failure:without_values(Failure))})
+        Ours = {remora_entity_keeper, valid_keys, 1, [{file, "keeper.erl"}, {line, 3}]},
+        [?assertEqual([Text, Text, Text], [remora_failure:Say(Failure) || Say <- [describe, outline, brief]])
          || {Failure, Text} <- [{{Panic, Stack}, <<"a bug at src/app.gleam:7">>},
                                 {{init_exited, {abnormal, {Panic, Stack}}}, <<"a bug at src/app.gleam:7">>},
                                 {{error, function_clause, Stack}, <<"function_clause in app:f/1 at app.erl:2">>},
                                 {{undef, [{app, g, [secret], []} | Stack]}, <<"undef in app:g/1">>},
+                                {{function_clause, [hd(Stack), Ours]},
+                                 <<"function_clause in lists:nth/2 at lists.erl:1">>},
+                                {{badarg, [{erlang, hd, [[]], [{error_info, #{}}]}, Ours]},
+                                 <<"badarg in erlang:hd/1">>},
+                                {{badarg, [Ours | Stack]}, <<"badarg in app:f/1 at app.erl:2">>},
+                                {{badarg, [Ours, hd(Stack)]}, <<"badarg">>},
+                                {{badarg, [{maps, get, 2, []}, {gleam@otp@actor, loop, 1, []}]},
+                                 <<"badarg in maps:get/2">>},
+                                {{badarg, [{remora_demo, f, 0, []}]}, <<"badarg in remora_demo:f/0">>},
                                 {<<"the write failed">>, <<"the write failed">>}]],
         [?assert(byte_size(remora_failure:describe(Shown)) =< 1_100)
          || Odd <- [[], [a | b], <<255>>, {a, [{1, 2, 3, 4}]}, {error, a, [b]}, #{gleam_error => 1},
@@ -177,6 +223,75 @@ failures_have_a_place(Config) ->
     end),
     says(Config, ["doctor", companion(2, Config)], 1, "keys of kept .* cannot be listed: {bad_bid,'_'}"),
     rcall(peer(1, Config), gen_server, stop, [Kept]).
+
+%% OTP's own reports are left out, because they are those of a plain supervisor.
+values_stay_private(Config) ->
+    Host = peer(1, Config),
+    Reason = {denied, #{password => <<"secret">>}},
+    with_telemetry(Host, fun() ->
+        run(Host, fun() ->
+            ?assertEqual({error, {maybe_handled, {exited, Reason}}},
+                         call(exits, {run, fun() -> exit(Reason) end})),
+            ?assertMatch({error, {not_delivered, {start_failed, {error, function_clause, [_ | _]}}}},
+                         call({start, fun ?MODULE:bad_start/0}, who)),
+            ?assertEqual({error, {not_delivered, {start_failed, Reason}}},
+                         call({start, fun ?MODULE:refuse/0}, who)),
+            remora_entity_reporter:report(<<"things">>, sent,
+                                          {send_failed, {maybe_handled, {exited, Reason}}, 1}),
+            {ok, Singleton} = remora_singleton:start_link(refuses, {?MODULE, refuse, [<<"secret">>]}, #{}),
+            {ok, Kept} = remora_entity:start_link(private, {entity_app, start_link, []},
+                                                  #{shards => 1, keep => fun ?MODULE:refuse/0}),
+            [await_line(Line)
+             || Line <- ["entity exits of things exited: {denied,'_'}",
+                         "bad_start/0} of things failed to start: function_clause in lists:",
+                         "refuse/0} of things failed to start: {denied,'_'}",
+                         "entity sent of things failed: .* exited: {denied,'_'}",
+                         "refuses failed to start: {denied,'_'}",
+                         "keys of private .*: {not_a_list,{error,{denied,'_'}}}\n"]],
+            [gen_server:stop(Pid) || Pid <- [Singleton, Kept]],
+            remora_entity_telemetry:flush(entity_app:kind()),
+            ?assertEqual([], [Row || {_, Source, _, Event} = Row <- entity_app:journal(),
+                                     is_list(Source) orelse (Source =:= log
+                                                             andalso is_map_key(remora, element(2, Event))),
+                                     binary:match(term_to_binary(Event), <<"secret">>) =/= nomatch])
+        end)
+    end).
+
+bad_start() -> lists:nthtail(0, <<"secret">>).
+
+refuse() -> {error, {denied, #{password => <<"secret">>}}}.
+refuse(_Password, _Held) -> refuse().
+
+elixir_logs(_Config) ->
+    case os:getenv("CI") =:= false andalso os:find_executable("elixir") =:= false of
+        true -> {skip, "Elixir is not installed"};
+        false -> read_elixir_logs()
+    end.
+
+read_elixir_logs() ->
+    Sources = filename:dirname(proplists:get_value(source, ?MODULE:module_info(compile))),
+    Port = open_port({spawn_executable, os:find_executable("elixir")},
+                     [{args, ["-pa", filename:dirname(code:which(remora)), Sources ++ "/insight_logs.exs"]},
+                      binary, stderr_to_stdout, {env, [{"LANG", "C.UTF-8"}]}]),
+    Log = read_until(Port, <<>>,
+                     ["a line of the entity",
+                      "entity <<\"ÿ\">> of accounts exited: {badmatch,'Elixir.Account'} in 'Elixir.Server':",
+                      "entity {user,{'...',<<\"#Account<7>\">>}} of accounts exited",
+                      "entity refuses of accounts failed to start: {unpaid,'Elixir.Account'}",
+                      "entity raises of accounts failed to start: Elixir.RuntimeError: no database",
+                      "entity 1 of discreet exited: Elixir.RuntimeError",
+                      "singleton billing exited: {badmatch,", "State: %{name: \"billing\"}"]),
+    port_close(Port),
+    ?assertEqual({nomatch, Log}, {re:run(Log, "SECRET|\nFORGED|:gen_event handler"), Log}).
+
+read_until(Port, Log, Patterns) ->
+    case [One || One <- Patterns, re:run(Log, unicode:characters_to_binary(One)) =:= nomatch] of
+        [] -> Log;
+        Missing ->
+            receive {Port, {data, More}} -> read_until(Port, <<Log/binary, More/binary>>, Missing)
+            after 60_000 -> ct:fail("no ~tp in ~ts", [Missing, Log])
+            end
+    end.
 
 possible_losses(Config) ->
     run(peer(1, Config), fun() ->
@@ -198,13 +313,34 @@ counts_are_bounded(_Config) ->
     ?assertMatch(#{keys := [], recent := #{restarts := 0}},
                  remora_entity_tally:summary([], 4_000_000, remora_entity_tally:expire(4_000_000, Tally))).
 
+%% The second VM hosts this kind alone, so it passes its losses to a node that only calls.
+losses_outlive_their_node(Config) ->
+    [Survivor, Leaver] = remora_ct:peers(Config),
+    Start = fun(Vm, Function) ->
+                    run(Vm, fun() ->
+                        {ok, Sup} = remora_entity:start_link(busy, Function, #{shards => 1, shutdown => 100}),
+                        unlink(Sup),
+                        Sup
+                    end)
+            end,
+    Calls = Start(Survivor, none),
+    Hosts = Start(Leaver, {entity_app, start_link, []}),
+    run(Leaver, fun() ->
+        ok = remora_entity:cast(busy, stuck, {block, self()}),
+        entity_app:waiting(),
+        gen_server:stop(Hosts, shutdown, infinity)
+    end),
+    [await(fun() ->
+               {200, _, Metrics} = web_client:get(proplists:get_value(port, Config), "/metrics"),
+               re:run(Metrics, ["\nremora_entity_", Name, "_total{name=\"busy\"} 1\n"]) =/= nomatch
+           end) || Name <- ["forced_stops", "abandoned_messages"]],
+    rcall(Survivor, gen_server, stop, [Calls]).
+
 telemetry_events(Config) ->
+    with_telemetry(peer(1, Config), fun() -> check_telemetry(Config) end).
+
+check_telemetry(Config) ->
     [#{node := From} = Host, #{node := To} = Caller] = remora_ct:peers(Config),
-    Forms = [element(2, erl_parse:parse_form(element(2, erl_scan:string(Text))))
-             || Text <- ["-module(telemetry).", "-export([execute/3]).",
-                         "execute(Event, Measured, About) -> entity_app:note(Event, 0, {Measured, About})."]],
-    {ok, telemetry, Code} = rcall(Host, compile, forms, [Forms]),
-    {module, telemetry} = rcall(Host, code, load_binary, [telemetry, "telemetry", Code]),
     First = fun(Event) -> await(fun() -> hd(rcall(Host, entity_app, events, [[remora | Event]]) ++ [false]) end) end,
     run(Host, fun() ->
         {ok, _} = call(measured, who),
@@ -215,11 +351,27 @@ telemetry_events(Config) ->
     [begin
          {#{system_time := _}, #{name := <<"things">>, key := measured} = Began} = First([entity, Span, start]),
          {#{duration := _}, Ended} = First([entity, Span, stop]),
-         ?assertEqual(Began#{result => ok}, Ended)
+         ?assertEqual(Began#{result => ok, outcome => ok}, Ended)
      end || Span <- [call, init]],
-    ?assertMatch({_, #{kind := error, reason := on_purpose, key := raises}}, First([entity, init, exception])),
-    ?assertMatch({_, #{key := measured, reason := shutdown}}, First([entity, exit])),
-    ?assertMatch({#{count := 1}, #{key := {returns, ignore}}}, First([entity, dropped])),
+    ?assertMatch({_, #{kind := error, reason := on_purpose, key := raises, outcome := exception}},
+                 First([entity, init, exception])),
+    ?assertMatch({_, #{key := measured, reason := shutdown, outcome := shutdown}}, First([entity, exit])),
+    ?assertMatch({#{count := 1}, #{key := {returns, ignore}, outcome := start_failed}},
+                 First([entity, dropped])),
+    run(Host, fun() ->
+        {error, _} = remora_entity:call(things, mute, silence, 50),
+        {'EXIT', {timeout, _}} = (catch gen_server:call({via, remora_entity, {things, via}}, silence, 50)),
+        Outcome = fun(Key) ->
+                          await(fun() ->
+                              hd([Tag || {_, #{key := K, outcome := Tag}}
+                                             <- entity_app:events([remora, entity, call, stop]),
+                                         K =:= Key] ++ [false])
+                          end)
+                  end,
+        ?assertEqual(start_failed, Outcome(raises)),
+        ?assertEqual(timeout, Outcome(mute)),
+        ?assertNotEqual(ok, Outcome(via))
+    end),
     rcall(Caller, entity_app, stop, []),
     ok = rcall(Caller, entity_app, start, [#{shards => 4}]),
     ?assertMatch({_, #{from := From, to := To}}, First([shard, moved])),
@@ -227,6 +379,18 @@ telemetry_events(Config) ->
     ?assertMatch({_, #{shards := [_ | _]}}, First([shard, lease_lost])).
 
 %% ---- helpers -----------------------------------------------------------------------------------
+
+%% A module in the place of the library writes the events into the journal.
+with_telemetry(Vm, Test) ->
+    Forms = [element(2, erl_parse:parse_form(element(2, erl_scan:string(Text))))
+             || Text <- ["-module(telemetry).", "-export([execute/3]).",
+                         "execute(Event, Measured, About) -> entity_app:note(Event, 0, {Measured, About})."]],
+    {ok, telemetry, Code} = rcall(Vm, compile, forms, [Forms]),
+    true = rcall(Vm, entity_app, forget, []),
+    {module, telemetry} = rcall(Vm, code, load_binary, [telemetry, "telemetry", Code]),
+    try Test()
+    after [rcall(Vm, code, Remove, [telemetry]) || Remove <- [delete, purge]]
+    end.
 
 log(#{meta := Metadata} = Event, _Config) ->
     Text = unicode:characters_to_binary(logger_formatter:format(Event, #{})),

@@ -379,8 +379,8 @@ telemetry_events(Config) ->
     end),
     true = rcall(Vm, code, delete, [telemetry]),
     {Why, [Well, Ill]} = Said,
-    ?assertEqual(#{node => Plain, module => erlang, function => abs, arity => 1, result => ok}, Well),
-    ?assertMatch(#{result := {error, Why}}, Ill).
+    ?assertEqual(#{node => Plain, module => erlang, function => abs, arity => 1, result => ok, outcome => ok}, Well),
+    ?assertMatch(#{result := {error, Why}, outcome := raised}, Ill).
 
 rpc_failures(Config) ->
     {Vm, #{node := Plain}} = {vm(Config), plain(Config)},

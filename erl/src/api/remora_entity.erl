@@ -168,7 +168,8 @@ send({Name, Key} = Via, Message) ->
 
 %% A kind that has stopped has no reporter, and a reporter takes no key above the size limit.
 log_failed_send(Via, {_, Why} = Error) when Why =:= not_started; element(1, Why) =:= key_too_large ->
-    remora_log:own(warning, "a message for ~0tP failed: ~ts", [Via, 20, remora_entity_error:format(Error)]);
+    remora_log:own(warning, "a message for ~0tP failed: ~ts",
+                   [remora_entity_log:visible_key(Via), 20, remora_entity_error:format(Error)]);
 log_failed_send({Name, Key}, Error) ->
     remora_entity_reporter:report(id(Name), Key, {send_failed, Error, 1}).
 

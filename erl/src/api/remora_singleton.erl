@@ -39,6 +39,7 @@
 -export([child_spec/2, child_spec/3, start_link/3]).
 -export([whereis/1, whereis/2, call/2, call/3, status/1, token/1]).
 -export([init/1, handle_continue/2, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
+-export([format_status/1]).
 
 -export_type([start/0, held/0, options/0, status/0]).
 
@@ -366,7 +367,7 @@ finished(ignored, #state{name = Name} = State) ->
     {noreply, retire(ignored, State)};
 finished({start_failed, Reason} = Failure, #state{name = Name, backoff = Backoff} = State) ->
     remora_log:own(error, "~ts failed to start: ~ts; this node tries again in ~b ms at the earliest",
-                   [Name, remora_failure:describe(Reason), Backoff]),
+                   [Name, remora_failure:outline(Reason), Backoff]),
     Failed = State#state{status = {waits, Failure}, has_failed = true, backoff = min(2 * Backoff, ?BACKOFF_MAX_MS)},
     {noreply, set_timer(Backoff, stand, campaign_with(none, Failed))};
 finished(stopped, State) -> {noreply, stand(State)};
@@ -416,6 +417,13 @@ terminate(Reason, #state{name = Name} = State) ->
     end_turn(State),
     _ = [remora_entity_sender:flush(Kind, ?FLUSH_MS) || Reason =:= shutdown, {ok, Kind} <- [remora_entity_kind:find({singleton, Name})]],
     ok.
+
+%% This child exits with its process, and has that one's start arguments and handed-over state.
+-spec format_status(gen_server:format_status()) -> gen_server:format_status().
+format_status(#{reason := Reason, message := Message, state := #state{name = Name}} = Status) ->
+    Status#{reason := remora_failure:without_values(Reason), state := #{name => Name},
+            message := remora_failure:without_values(Message)};
+format_status(Status) -> Status.
 
 end_turn(#state{turn = none}) -> ok;
 end_turn(#state{name = Name, turn = Turn, status = Status} = State) ->

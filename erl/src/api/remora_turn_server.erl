@@ -141,7 +141,7 @@ handle_info({'DOWN', _, process, Pid, Reason}, #state{tree = Tree} = Before) ->
         State -> step(tick, State)
     end;
 handle_info({'EXIT', Pid, Reason}, #state{helpers = Helpers} = State) when map_get(Pid, Helpers) =:= hand_over, Reason =/= normal ->
-    remora_log:own(warning, "~ts could not hand over: ~ts", [State#state.name, remora_failure:describe(Reason)]),
+    remora_log:own(warning, "~ts could not hand over: ~ts", [State#state.name, remora_failure:outline(Reason)]),
     step({handed_over, none}, State);
 handle_info(_Other, State) -> step(tick, State).
 

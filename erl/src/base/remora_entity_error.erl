@@ -2,7 +2,7 @@
 %%% @private
 -module(remora_entity_error).
 
--export([format/1, is_retryable/1, is_retryable/2, code/1]).
+-export([format/1, is_retryable/1, is_retryable/2, code/1, map_reason/2]).
 -export([node_is_stopping/0, owner_is_too_old/0, not_running/0]).
 -export_type([error/0]).
 
@@ -38,6 +38,13 @@ is_retryable(Code, _Text) ->
 -spec code(Cause :: atom() | tuple()) -> binary().
 code(Cause) when is_tuple(Cause) -> code(element(1, Cause));
 code(Cause) -> atom_to_binary(Cause).
+
+%% @doc Applies the function to the exit reason in an error, if it has one.
+-spec map_reason(fun((term()) -> term()), Error) -> Error when Error :: error() | atom().
+map_reason(Fun, {Delivery, {Cause, Reason}}) when Cause =:= start_failed; Cause =:= exited ->
+    {Delivery, {Cause, Fun(Reason)}};
+map_reason(_Fun, Error) ->
+    Error.
 
 -spec format(error()) -> binary().
 format({not_delivered, Why}) -> remora_text:text(["the message was not delivered: ", cause(Why)]);

@@ -3,38 +3,45 @@
 %%%
 %%% <ul>
 %%% <li>`[remora, call, stop]': a function was called on another node. Measurement: `duration', in native units. Metadata:
-%%%     `node', `module', `function', `arity', and `result': `ok' or `{error, Reason}'.</li>
+%%%     `node', `module', `function', `arity', `result': `ok' or `{error, Reason}', and
+%%%     `outcome': `ok' or the tag of Reason.</li>
 %%% <li>`[remora, companion, up]', `[remora, companion, down]': measurement `system_time'; of `down' with its `reason'.</li>
 %%% </ul>
 %%% remora_entity_telemetry has those of entities.
 %%% @private
 -module(remora_telemetry).
 
--export([call/4, companion/2, span/3, is_loaded/0, tell/3]).
+-export([call/4, companion/2, span/4, tag/1, is_loaded/0, tell/3]).
 
 -spec call(Began :: integer(), node(), mfa(), {ok, term()} | {error, term()}) -> ok.
 call(Began, Node, {Module, Function, Arity}, Result) ->
     case is_loaded() of
         true ->
+            Call = #{node => Node, module => Module, function => Function, arity => Arity},
             tell([remora, call, stop], #{duration => erlang:monotonic_time() - Began},
-                 #{node => Node, module => Module, function => Function, arity => Arity, result => outcome(Result)});
+                 maps:merge(Call, ending(Result)));
         false -> ok
     end.
 
 %% What a function returns is nobody else's.
-outcome({error, _} = Error) -> Error;
-outcome(Result) when Result =:= ok; element(1, Result) =:= ok -> ok;
-outcome(Other) -> {error, Other}.
+ending({ok, _}) -> #{result => ok, outcome => ok};
+ending({error, Reason} = Error) -> #{result => Error, outcome => tag(Reason)}.
 
-%% @doc It emits what telemetry:span/3 does, and `stop' has the metadata `result' too.
--spec span([atom()], Metadata :: map(), fun(() -> Result)) -> Result.
-span(Prefix, Metadata, Run) ->
+%% @doc The atom that a reason is or begins with, which a metric can use as a label.
+-spec tag(Reason :: term()) -> atom().
+tag(Reason) when is_atom(Reason) -> Reason;
+tag(Reason) when is_atom(element(1, Reason)) -> element(1, Reason);
+tag(_Reason) -> error.
+
+%% @doc It emits what telemetry:span/3 does. `Ending' makes more metadata for `stop' of the result.
+-spec span([atom()], Metadata :: map(), fun(() -> Result), Ending :: fun((Result) -> map())) -> Result.
+span(Prefix, Metadata, Run, Ending) ->
     case is_loaded() of
-        true -> measure(Prefix, Metadata#{telemetry_span_context => make_ref()}, Run);
+        true -> measure(Prefix, Metadata#{telemetry_span_context => make_ref()}, Run, Ending);
         false -> Run()
     end.
 
-measure(Prefix, Metadata, Run) ->
+measure(Prefix, Metadata, Run, Ending) ->
     Began = erlang:monotonic_time(),
     tell(Prefix ++ [start], #{monotonic_time => Began, system_time => erlang:system_time()}, Metadata),
     End = fun(Event, More) ->
@@ -44,10 +51,11 @@ measure(Prefix, Metadata, Run) ->
           end,
     try Run() of
         Result ->
-            End(stop, #{result => outcome(Result)}),
+            End(stop, Ending(Result)),
             Result
     catch Class:Reason:Stack ->
-        End(exception, #{kind => Class, reason => Reason, stacktrace => Stack}),
+        {_, Bare, Frames} = remora_failure:without_values({Class, Reason, Stack}),
+        End(exception, #{kind => Class, reason => Bare, stacktrace => Frames, outcome => exception}),
         erlang:raise(Class, Reason, Stack)
     end.
 

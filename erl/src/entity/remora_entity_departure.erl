@@ -13,6 +13,8 @@
 -define(RELEASE_MS, 1_000).
 -define(FIRST_FLUSH_MS, 1_000).
 -define(LAST_FLUSH_MS, 5_000).
+-define(HEIR_MS, 1_000).
+-define(ALL_HEIRS_MS, 2_000).
 
 -spec start_link(#kind{}) -> gen_server:start_ret().
 start_link(Kind) -> gen_server:start_link(?MODULE, Kind, []).
@@ -78,13 +80,31 @@ await_shards(Kind) ->
 
 finish(Kind) ->
     remora_entity_sender:seal(Kind),
-    case remora_entity_sender:flush(Kind, ?LAST_FLUSH_MS) of
-        0 -> ok;
-        Left ->
-            Why = #{reason => remora_entity_error:node_is_stopping()},
-            remora_entity_telemetry:emit([entity, dropped], Left, Why, Kind),
-            remora_log:own(warning, "~b messages for ~ts are dropped, because no owner took them before this node stopped",
-                           [Left, remora_entity_kind:name(Kind)])
-    end,
+    Left = remora_entity_sender:flush(Kind, ?LAST_FLUSH_MS),
+    Left > 0 andalso report_unsent(Left, Kind),
     remora_entity_reporter:flush(Kind),
+    pass_on_losses(Left, Kind),
     remora_entity_telemetry:flush(Kind).
+
+report_unsent(Count, Kind) ->
+    Why = #{reason => remora_entity_error:node_is_stopping()},
+    remora_entity_telemetry:emit([entity, dropped], Count, Why, Kind),
+    remora_log:own(warning, "~b messages for ~ts are dropped, because no owner took them before "
+                            "this node stopped", [Count, remora_entity_kind:name(Kind)]).
+
+%% The newest owner is the least likely to stop next, and a node that only calls the kind will do
+%% too. If one counts them but answers too late, they are counted twice, which beats never.
+pass_on_losses(_Unsent, #kind{id = {singleton, _}}) ->
+    ok;
+pass_on_losses(Unsent, #kind{id = Name} = Kind) ->
+    Losses = maps:update_with(dropped_messages, fun(Count) -> Count + Unsent end, Unsent,
+                              remora_entity_reporter:last_losses(Kind)),
+    Deadline = remora_time:deadline(?ALL_HEIRS_MS),
+    IsDone = fun(Node) ->
+                     Ms = min(?HEIR_MS, remora_time:left(Deadline)),
+                     Ms =:= 0 orelse {ok, ok} =:=
+                         remora_erpc:call(Node, remora_entity_reporter, inherit, [Name, Losses], Ms)
+             end,
+    _ = lists:sum(maps:values(Losses)) > 0
+        andalso lists:any(IsDone, lists:uniq(remora_entity_kind:other_owners(Kind) ++ nodes())),
+    ok.

@@ -198,16 +198,13 @@ handoff(#state{kind = Kind, is_draining = IsDraining, has_successor = HasSuccess
         false -> rebalance;
         true when HasSuccessor -> drain;
         true ->
-            Leaving = [Kind | lists:filter(fun is_leaving/1, remora_entity_kind:all())],
+            Leaving = [Kind | lists:filter(fun remora_entity_kind:is_leaving/1,
+                                           remora_entity_kind:all())],
             case lists:sum([remora_entity_kind:total(entities, One) || One <- Leaving]) of
                 0 -> empty;
                 _ -> last
             end
     end.
-
-is_leaving(Kind) ->
-    remora_entity_kind:get(is_departing, Kind, false)
-        orelse remora_entity_kind:get(handoff, Kind, rebalance) =/= rebalance.
 
 perform({lease, Shard, Until}, #state{kind = Kind} = State) ->
     remora_entity_kind:set_lease(Shard, Until, Kind),

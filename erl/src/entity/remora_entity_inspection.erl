@@ -8,25 +8,51 @@
 -include("remora_entity.hrl").
 
 -define(OWNER_MS, 2_000).
+-define(DECODE_MS, 1_000).
+-define(BINARY_EXT, 109).
 
-%% @doc A person's text may be a term or a string, so each reading comes in the external format. The
-%% first that its owner knows is described, or else the first.
+%% @doc A person's text may mean several keys, so each reading comes in the external format. The
+%% first that has a process is described. A key is absent only if all readings surely are.
 -spec find(Kind :: binary(), Readings :: [binary(), ...]) -> map().
 find(Name, Readings) ->
     {ok, #kind{options = #{deliver := Deliver}} = Kind} = remora_entity_kind:find(Name),
     IsGleam = Deliver =/= none,
-    Found = [describe(Key, Kind) || Key <- lists:flatmap(fun decode/1, Readings),
-                                    is_binary(Key) orelse not IsGleam],
-    Unanswered = [One || #{state := unknown} = One <- Found],
-    hd(lists:filter(fun is_known/1, Found) ++ Unanswered ++ Found).
-
-decode(Reading) ->
-    try [binary_to_term(Reading, [safe])]
-    catch error:badarg -> []
+    Decoded = [{Reading, decode(Reading)} || <<_, Tag, _/binary>> = Reading <- Readings,
+                                             Tag =:= ?BINARY_EXT orelse not IsGleam],
+    case best(describe_all([Key || {_, {ok, Key}} <- Decoded], Kind)) of
+        #{state := absent} = Absent ->
+            find_elsewhere([Reading || {Reading, error} <- Decoded], Absent, Kind);
+        Found ->
+            Found
     end.
 
-is_known(#{state := State} = Found) ->
-    (State =/= absent andalso State =/= unknown) orelse is_map_key(last_exit, Found).
+decode(Reading) ->
+    try {ok, binary_to_term(Reading, [safe])}
+    catch error:badarg -> error
+    end.
+
+%% An atom that this VM lacks may exist where the key runs. No other atom is created here.
+find_elsewhere(Readings, Absent, Kind) ->
+    Deadline = remora_time:deadline(?DECODE_MS),
+    Requests = [remora_erpc:request(Node, erlang, binary_to_term, [Reading, [safe]])
+                || Node <- remora_entity_kind:other_owners(Kind), Reading <- Readings],
+    Answers = [remora_erpc:await(Request, Deadline) || Request <- Requests],
+    Unsure = [Absent#{state := unknown, problem => <<"a node that may have it does not answer">>}
+              || {error, Why} <- Answers, Why =/= {raised, error, badarg}],
+    best([Absent | describe_all(lists:uniq([Key || {ok, Key} <- Answers]), Kind)] ++ Unsure).
+
+best(Found) -> element(2, hd(lists:keysort(1, [{rank(One), One} || One <- Found]))).
+
+rank(#{state := absent, last_exit := _}) -> 3;
+rank(#{state := absent}) -> 4;
+rank(#{state := unknown}) -> 2;
+rank(#{state := backing_off}) -> 1;
+rank(#{}) -> 0.
+
+%% They are asked together, so that owners that hang cost their timeout only once.
+describe_all(Keys, Kind) ->
+    Asked = [remora_lookup:async(fun() -> describe(Key, Kind) end) || Key <- Keys],
+    [begin {ok, Found} = remora_lookup:await(One, 2 * ?OWNER_MS), Found end || One <- Asked].
 
 describe(Key, #kind{id = Name} = Kind) ->
     Shard = remora_entity_kind:shard_of(Key, Kind),

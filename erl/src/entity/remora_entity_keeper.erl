@@ -63,11 +63,10 @@ handle_info(_Timeout, #state{kind = Kind} = Before) ->
     end.
 
 failed(Why, #state{kind = #kind{id = Name} = Kind, failures = Failures} = State) ->
-    Outline = remora_failure:describe(remora_failure:without_values(Why)),
-    _ = Failures > 0 andalso remora_entity_kind:put(keep_failure, Outline, Kind),
+    _ = Failures > 0 andalso remora_entity_kind:put(keep_failure, remora_failure:brief(Why), Kind),
     Failures rem (?LOG_PERIOD_MS div ?RETRY_MS) =:= 0 andalso
         remora_log:own(error, "the keys of ~ts to keep running could not be listed (attempt ~b): ~ts",
-                       [Name, Failures + 1, remora_failure:describe(Why)]),
+                       [Name, Failures + 1, remora_failure:outline(Why)]),
     list_at(remora_time:deadline(?RETRY_MS), State#state{failures = Failures + 1}).
 
 distribute(Kind) ->

@@ -5,6 +5,7 @@
 
 -export([check/1, create/2, find/1, all/0, name/1, shard_of/2, shards/1, note_failed_start/2, post/3]).
 -export([put/3, get/3, increment/3, set_owner/3, lease/2, set_lease/3, add/4, clear/2, total/2]).
+-export([is_leaving/1, other_owners/1]).
 -export_type([kind/0, id/0, options/0, shard/0, counted/0]).
 
 -include("remora_entity.hrl").
@@ -128,6 +129,18 @@ set_owner(Shard, Owner, Kind) ->
             put({owner, Shard}, Owner, Kind),
             gen_server:cast(get({sender, Shard}, Kind, none), {owner, Owner})
     end.
+
+%% @doc The other nodes that own shards. The one that has last taken a shard comes first.
+-spec other_owners(kind()) -> [node()].
+other_owners(Kind) ->
+    Owners = [{-Token, Node} || Shard <- shards(Kind),
+                                {Node, Token} <- [get({owner, Shard}, Kind, none)],
+                                is_integer(Token), Node =/= node()],
+    lists:uniq([Node || {_, Node} <- lists:sort(Owners)]).
+
+%% @doc Whether the kind is stopping on this VM, or is handing off its shards in a drain.
+-spec is_leaving(kind()) -> boolean().
+is_leaving(Kind) -> get(is_departing, Kind, false) orelse get(handoff, Kind, rebalance) =/= rebalance.
 
 -spec lease(shard(), kind()) -> UntilMs :: integer().
 lease(Shard, #kind{leases = Leases}) -> atomics:get(Leases, Shard + 1).

@@ -3,7 +3,7 @@
 %%% @private
 -module(remora_entity_log).
 
--export([new/1, add/5, tick/2, flush/1, metadata/2]).
+-export([new/1, add/5, tick/2, flush/1, metadata/2, visible_key/1]).
 -export([write/1, write_later/1, log/3]).
 -export_type([log/0, report/0]).
 
@@ -59,7 +59,9 @@ classify(ignored) -> {"ignored starts", ignore, 1};
 classify({crashed, _, Reason}) -> {"crashes", Reason, 1};
 classify({forced, Cause, _}) -> {"forced stops", Cause, 1};
 classify({possibly_lost, Count}) -> {"possibly lost messages", exited, Count};
-classify({_, Cause, Count}) -> {"dropped messages", remora_failure:without_values(Cause), Count}.
+classify({_, {Delivery, Cause}, Count}) ->
+    {"dropped messages", {Delivery, remora_entity_error:code(Cause)}, Count};
+classify({_, Cause, Count}) -> {"dropped messages", Cause, Count}.
 
 count(Key, Count, #topic{unprinted = Unprinted, by_key = ByKey} = Topic) ->
     Topic#topic{unprinted = Unprinted + Count,
@@ -82,7 +84,7 @@ flush(#log{id = Id, topics = Topics}) ->
 summary({singleton, Name}, Plural, #topic{unprinted = Count}) ->
     {warning, "the singleton ~ts had ~b more ~s", [Name, Count, Plural], #{}};
 summary(Name, Plural, #topic{unprinted = Count, by_key = ByKey}) ->
-    Named = [io_lib:format("~ts (~b)", [show_key(Key), Number], [{chars_limit, 200}])
+    Named = [io_lib:format("~ts (~b)", [show_key(visible_key(Key)), Number], [{chars_limit, 200}])
              || {Key, Number} <- lists:reverse(lists:keysort(2, maps:to_list(ByKey)))],
     Others = ["and others" || lists:sum(maps:values(ByKey)) < Count],
     {warning, "entities of ~ts had ~b more ~s: ~ts",
@@ -91,7 +93,7 @@ summary(Name, Plural, #topic{unprinted = Count, by_key = ByKey}) ->
 line({singleton, Name}, _Key, Report) ->
     erlang:append_element(sentence(["the singleton ", Name], Report), #{});
 line(Name, Key, Report) ->
-    erlang:append_element(sentence(["the entity ", show_key(Key), " of ", Name], Report),
+    erlang:append_element(sentence(["the entity ", show_key(visible_key(Key)), " of ", Name], Report),
                           metadata(Name, Key)).
 
 %% Without `+pc unicode', Erlang prints a text beyond Latin-1 as bytes, which nobody can search for.
@@ -105,14 +107,54 @@ show_key(Key) ->
     end.
 
 -spec metadata(Kind :: binary(), Key :: term()) -> logger:metadata().
-metadata(Name, Key) -> #{entity_kind => Name, entity_key => Key}.
+metadata(Name, Key) ->
+    Visible = visible_key(Key),
+    #{entity_kind => Name,
+      entity_key => case is_formattable(Visible) of
+                        true -> Visible;
+                        false -> remora_text:line(show_key(Visible))
+                    end}.
+
+%% Elixir's formatter takes a binary for UTF-8, and calls `to_string' on a struct. Erlang's flattens
+%% a list. Neither escapes a line break.
+is_formattable(Key) when is_binary(Key) -> remora_text:line(Key) =:= Key;
+is_formattable(Key) when is_atom(Key) -> is_formattable(atom_to_binary(Key));
+is_formattable(Key) when is_list(Key) ->
+    try lists:flatten(Key) of
+        Flat -> not io_lib:printable_unicode_list(Flat) orelse is_formattable(remora_text:text(Flat))
+    catch error:function_clause -> false
+    end;
+is_formattable(#{'__struct__' := _}) -> false;
+is_formattable(Key) -> not is_bitstring(Key).
+
+%% @doc Replaces each struct that has an `Inspect' of the application by what that shows. The three
+%% dots tell `remora entities' that this is not the whole key.
+-spec visible_key(term()) -> term().
+visible_key(Tuple) when is_tuple(Tuple) -> list_to_tuple(visible_key(tuple_to_list(Tuple)));
+visible_key([Head | Tail]) -> [visible_key(Head) | visible_key(Tail)];
+visible_key(Map) when is_map(Map) ->
+    case has_own_inspect(Map) of
+        true -> {'...', elixir('Elixir.Kernel', inspect, Map)};
+        false -> maps:from_list(visible_key(maps:to_list(Map)))
+    end;
+visible_key(Other) -> Other.
+
+has_own_inspect(#{'__struct__' := Name} = Struct) when is_atom(Name) ->
+    try application:get_application(elixir('Elixir.Inspect', impl_for, Struct)) =/= {ok, elixir}
+    catch error:undef -> false % This VM has no Elixir.
+    end;
+has_own_inspect(_Map) ->
+    false.
+
+%% The variables keep xref and Dialyzer from looking for Elixir.
+elixir(Module, Function, Argument) -> Module:Function(Argument).
 
 sentence(Subject, ignored) ->
     sentence(Subject, {start_failed, ignore});
 sentence(Subject, {start_failed, Reason}) ->
-    {error, "~ts failed to start: ~ts", [Subject, remora_failure:describe(Reason)]};
+    {error, "~ts failed to start: ~ts", [Subject, remora_failure:outline(Reason)]};
 sentence(Subject, {crashed, During, Reason}) ->
-    {error, "~ts ~s: ~ts", [Subject, crash(During), remora_failure:describe(Reason)]};
+    {error, "~ts ~s: ~ts", [Subject, crash(During), remora_failure:outline(Reason)]};
 sentence(Subject, {forced, Cause, Loss}) ->
     Parts = [[integer_to_list(Count), " ", lost(What)] || {What, Count} <- maps:to_list(Loss),
                                                           Count > 0],
@@ -134,7 +176,8 @@ crash(other) -> "exited".
 cause(drain) -> "it had to leave this node, and its work outlasted its shutdown time";
 cause(Lost) when Lost =:= lease; Lost =:= turn -> "its lease ended";
 cause(shutdown) -> "it did not exit within its shutdown time";
-cause(Error) -> remora_entity_error:format(Error).
+cause(Error) ->
+    remora_entity_error:format(remora_entity_error:map_reason(fun remora_failure:outline/1, Error)).
 
 lost(unfinished) -> "message in progress";
 lost(unanswered) -> "calls without a reply";

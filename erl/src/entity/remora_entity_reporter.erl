@@ -4,7 +4,7 @@
 -module(remora_entity_reporter).
 -behaviour(gen_server).
 
--export([start_link/1, report/3, set_backlog/2, history/2, flush/1]).
+-export([start_link/1, report/3, set_backlog/2, history/2, flush/1, last_losses/1, inherit/2]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -include("remora_entity.hrl").
@@ -12,6 +12,7 @@
 -type sample() :: {Total :: non_neg_integer(), [remora_entity_backlog:backlog()]}.
 
 -define(TICK_MS, 1_000).
+-define(SCRAPED_MS, 60_000). % Prometheus has seen a count after its default interval.
 -define(CALL_MS, 1_000).
 
 -record(state, {
@@ -19,6 +20,9 @@
     tally = remora_entity_tally:new() :: remora_entity_tally:tally(),
     log :: remora_entity_log:log(),
     backlogs = #{} :: #{Shard :: pid() => sample()},
+    %% These happened while this node was leaving, and its metrics may not be read again.
+    last_losses = #{} :: remora_entity_tally:totals(),
+    last_loss_at = 0 :: integer(),
     skipped = 0 :: non_neg_integer()
 }).
 
@@ -57,6 +61,20 @@ flush(Kind) ->
     catch exit:{_, {gen_server, call, _}} -> ok
     end.
 
+%% @doc Returns and forgets what was lost in the stop of this node and in a drain just before it.
+-spec last_losses(#kind{}) -> remora_entity_tally:totals().
+last_losses(Kind) ->
+    try gen_server:call(server(Kind), last_losses, ?CALL_MS)
+    catch exit:{_, {gen_server, call, _}} -> #{}
+    end.
+
+%% @doc A VM that stops calls this on another, so that its losses reach metrics that outlive it.
+-spec inherit(Kind :: binary(), remora_entity_tally:totals()) -> ok.
+inherit(Name, Losses) ->
+    {ok, Kind} = remora_entity_kind:find(Name),
+    false = remora_entity_kind:is_leaving(Kind),
+    gen_server:call(server(Kind), {inherit, Losses}, ?CALL_MS).
+
 server(Kind) -> remora_entity_kind:get(reporter, Kind, ?MODULE).
 
 -spec init(#kind{}) -> {ok, #state{}}.
@@ -65,13 +83,17 @@ init(#kind{id = Id} = Kind) ->
     _ = remora_time:send_on_grid(?TICK_MS, tick),
     {ok, #state{kind = Kind, log = remora_entity_log:new(Id)}}.
 
--spec handle_call({history, term()} | flush, gen_server:from(), #state{}) ->
+-spec handle_call({history | inherit, term()} | flush | last_losses, gen_server:from(), #state{}) ->
     {reply, term(), #state{}}.
 handle_call({history, Key}, _From, #state{tally = Tally, kind = Kind} = State) ->
     {reply, complete(remora_entity_tally:row(Key, now_ms(), Tally), Kind), State};
 handle_call(flush, _From, State) ->
     {Lines, Log} = remora_entity_log:flush(State#state.log),
-    {reply, Lines, State#state{log = Log}}.
+    {reply, Lines, State#state{log = Log}};
+handle_call(last_losses, _From, State) ->
+    {reply, unscraped_losses(State), State#state{last_losses = #{}}};
+handle_call({inherit, Losses}, _From, #state{tally = Tally} = State) ->
+    {reply, ok, State#state{tally = remora_entity_tally:add_totals(Losses, Tally)}}.
 
 -spec handle_cast(tuple(), #state{}) -> {noreply, #state{}}.
 handle_cast({backlog, Shard, Sample}, #state{backlogs = Backlogs} = State) ->
@@ -79,7 +101,7 @@ handle_cast({backlog, Shard, Sample}, #state{backlogs = Backlogs} = State) ->
 handle_cast({report, Key, Report}, #state{log = Log} = State) ->
     Outline = outline(Report),
     Logged = write(remora_entity_log:add(Key, Report, Outline, now_ms(), Log), State),
-    {noreply, tally(Key, Outline, Logged)}.
+    {noreply, note_losses(Report, tally(Key, Outline, Logged))}.
 
 -spec handle_info(term(), #state{}) -> {noreply, #state{}}.
 handle_info(tick, #state{tally = Tally, backlogs = Backlogs, log = Log} = Before) ->
@@ -92,14 +114,32 @@ handle_info(tick, #state{tally = Tally, backlogs = Backlogs, log = Log} = Before
 handle_info(_Other, State) ->
     {noreply, State}.
 
-outline({start_failed, Reason}) -> {start_failed, remora_failure:without_values(Reason)};
-outline({crashed, During, Reason}) -> {crashed, During, remora_failure:without_values(Reason)};
+outline({start_failed, Reason}) -> {start_failed, remora_failure:brief(Reason)};
+outline({crashed, During, Reason}) -> {crashed, During, remora_failure:brief(Reason)};
 outline(Report) -> Report.
 
 %% A start function that returns `ignore' says that the key does not exist.
 tally(_Key, ignored, State) -> State;
 tally(Key, Report, #state{tally = Tally} = State) ->
     State#state{tally = remora_entity_tally:add(Key, Report, now_ms(), Tally)}.
+
+note_losses(Report, #state{kind = Kind} = State) ->
+    New = [Pair || {Counter, Number} = Pair <- remora_entity_tally:increments(Report), Number > 0,
+                   lists:member(Counter, [dropped_messages, forced_stops, abandoned_messages])],
+    case New =/= [] andalso remora_entity_kind:is_leaving(Kind) of
+        true ->
+            Sums = maps:merge_with(fun(_, A, B) -> A + B end, maps:from_list(New),
+                                   unscraped_losses(State)),
+            State#state{last_losses = Sums, last_loss_at = now_ms()};
+        false ->
+            State
+    end.
+
+unscraped_losses(#state{last_losses = Losses, last_loss_at = At}) ->
+    case now_ms() - At < ?SCRAPED_MS of
+        true -> Losses;
+        false -> #{}
+    end.
 
 write({Lines, Log}, State) ->
     remora_entity_log:write_later(Lines),
@@ -124,10 +164,6 @@ tell_companion(#state{kind = #kind{id = Name} = Kind, tally = Tally, backlogs = 
     ok.
 
 complete(#{key := Key} = Row, Kind) ->
-    Placed = Row#{shard => remora_entity_kind:shard_of(Key, Kind)},
-    case Placed of
-        #{last_exit := Reason} -> Placed#{last_exit := remora_failure:describe(Reason)};
-        #{} -> Placed
-    end.
+    Row#{key := remora_entity_log:visible_key(Key), shard => remora_entity_kind:shard_of(Key, Kind)}.
 
 now_ms() -> erlang:monotonic_time(millisecond).

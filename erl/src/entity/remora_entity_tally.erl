@@ -3,13 +3,14 @@
 %%% @private
 -module(remora_entity_tally).
 
--export([new/0, add/4, expire/2, summary/3, row/3]).
--export_type([tally/0]).
+-export([new/0, add/4, add_totals/2, increments/1, expire/2, summary/3, row/3]).
+-export_type([tally/0, totals/0]).
 
 -type counter() :: restarts | failed_starts | expired_calls | dropped_messages | forced_stops
                  | abandoned_messages.
+-type totals() :: #{counter() => non_neg_integer()}.
 %% The list has the counts of the recent seconds, the newest first.
--type counts() :: #{counter() => {Total :: pos_integer(), [{Second :: integer(), pos_integer()}]}}.
+-type counts() :: #{counter() => {Total :: non_neg_integer(), [{Second :: integer(), pos_integer()}]}}.
 
 -define(KEYS_MAX, 1_000).
 -define(WORST_KEYS, 10).
@@ -37,11 +38,20 @@ add(Key, Report, Now, #tally{counts = OfKind, keys = Keys}) ->
     LastExit = case Report of
                    {start_failed, Reason} -> {Now, Reason};
                    {crashed, _During, Reason} -> {Now, Reason};
-                   {forced, Cause, _Loss} -> {Now, {stopped_by_force, Cause}};
+                   {forced, Cause, _Loss} -> {Now, remora_failure:brief({stopped_by_force, Cause})};
                    _ -> Before
                end,
     History = #history{counts = count(Report, Now, Counts), last_exit = LastExit, changed_at = Now},
     #tally{counts = count(Report, Now, OfKind), keys = limit(Keys#{Key => History})}.
+
+%% @doc These belong to no key and are not recent, so they raise no problem on this node.
+-spec add_totals(totals(), tally()) -> tally().
+add_totals(Totals, #tally{counts = Counts} = Tally) ->
+    Add = fun(Counter, Number, Acc) ->
+                  {Total, Seconds} = maps:get(Counter, Acc, {0, []}),
+                  Acc#{Counter => {Total + Number, Seconds}}
+          end,
+    Tally#tally{counts = maps:fold(Add, Counts, Totals)}.
 
 count(Report, Now, Counts) ->
     Second = second(Now),
@@ -56,6 +66,8 @@ add_to_second(Second, Number, Older) -> lists:sublist([{Second, Number} | Older]
 
 second(Ms) -> floor(Ms / 1_000).
 
+-spec increments(remora_entity_log:report()) -> [{counter(), non_neg_integer()}].
+increments(ignored) -> [];
 increments({start_failed, _}) -> [{failed_starts, 1}];
 increments({crashed, _, _}) -> [{restarts, 1}];
 increments({expired, Count}) -> [{expired_calls, Count}];

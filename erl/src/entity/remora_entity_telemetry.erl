@@ -16,7 +16,22 @@ start_link(Kind) -> gen_server:start_link(?MODULE, Kind, [{hibernate_after, ?HIB
 -spec span(call | init, remora_entity_kind:id(), Key :: term(), fun(() -> Result)) -> Result.
 span(_What, {singleton, _}, _Key, Run) -> Run();
 span(What, Name, Key, Run) ->
-    remora_telemetry:span([remora, entity, What], #{name => Name, key => Key}, Run).
+    remora_telemetry:span([remora, entity, What], #{name => Name, key => Key}, Run,
+                          fun(Result) -> ending(What, Result) end).
+
+%% A forwarded call ends with a bare `ok' if nobody here knows whether its caller got a reply.
+ending(call, ok) -> #{result => ok, outcome => unknown};
+ending(_What, Result) when Result =:= ok; element(1, Result) =:= ok -> #{result => ok, outcome => ok};
+ending(call, {error, Error}) -> #{result => {error, bare_error(Error)}, outcome => error_tag(Error)};
+ending(init, ignore) -> #{result => {error, ignore}, outcome => ignore};
+ending(init, {error, Reason}) ->
+    #{result => {error, remora_failure:without_values(Reason)}, outcome => start_failed};
+ending(init, Other) -> ending(init, {error, Other}).
+
+bare_error(Error) -> remora_entity_error:map_reason(fun remora_failure:without_values/1, Error).
+
+error_tag({_Delivery, Cause}) -> remora_telemetry:tag(Cause);
+error_tag(Cause) -> Cause.
 
 -spec emit([atom()], Count :: pos_integer(), Metadata :: map(), #kind{}) -> ok.
 emit(Event, Count, Metadata, #kind{id = Name} = Kind) ->
@@ -45,5 +60,16 @@ handle_call(flush, _From, none) -> {reply, ok, none}.
 
 -spec handle_cast({[atom()], map(), map()}, none) -> {noreply, none}.
 handle_cast({Event, Measurements, Metadata}, none) ->
-    remora_telemetry:tell([remora | Event], Measurements, Metadata),
+    remora_telemetry:tell([remora | Event], Measurements, complete(Event, Metadata)),
     {noreply, none}.
+
+complete([entity, exit], #{reason := Reason} = Metadata) ->
+    Metadata#{reason := remora_failure:without_values(Reason), outcome => exit_tag(Reason)};
+complete([entity, dropped], #{reason := Cause} = Metadata) ->
+    Metadata#{reason := bare_error(Cause), outcome => error_tag(Cause)};
+complete(_Event, Metadata) ->
+    Metadata.
+
+exit_tag({shutdown, _}) -> shutdown;
+exit_tag(Reason) when Reason =:= normal; Reason =:= shutdown; Reason =:= killed -> Reason;
+exit_tag(_Reason) -> crashed.
