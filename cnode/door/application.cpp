@@ -6,6 +6,8 @@
 //   {app, {here, [certificates]}}  as `here`, and it is asked {remora_app, {certificates, Id, Role, Node, Address, [Der]}},
 //                                  where Role is that of this node: server | client. The list may have both words
 //   {app, {verdict, Id, ok | Why}} ok: whether the VM would admit that peer; Why is a text
+//   {app, {here, [name_lease]}}    as `here`, and it is sent {remora_app, {name_lease, Ms}} at its first beat, and at the
+//                                  next one after each change. Ms is 0 while the election is stopped
 //   {app, beat}                    ok; from that process, each half second (hosts/application.hpp). The answer need not
 //                                  be waited for
 //   {app, resumed}                 ok; a beat that reports a recent long gap to a new companion
@@ -41,9 +43,29 @@ bool has(etf::list_view all, std::string_view word) {
   return false;
 }
 
+// The lease may come from this node's flags or file, which the VM does not read.
+struct lease_listener {
+  hosts::election election;
+  std::optional<etf::pid> pid{};
+  std::optional<base::duration> told{};
+
+  void listen(etf::pid const& who) {
+    pid = who;
+    told.reset();
+  }
+  void tell_change(node::self me, etf::pid const& who) {
+    auto const lease = election.started() ? election.name_lease() : base::duration();
+    if (pid != who || told == lease) return;
+    told = lease;
+    auto const ms = lease / std::chrono::milliseconds(1);
+    me.send(who, etf::make(etf::tup(etf::am("remora_app"), etf::tup(etf::am("name_lease"), ms))), false);
+  }
+};
+
 } // namespace
 
-void install_application(router& requests, hosts::application const& a, hosts::scopes const& s) {
+void install_application(router& requests, hosts::application const& a, hosts::scopes const& s,
+                         hosts::election const& e) {
   requests.on("singleton_problem", 3,
               [a = hosts::application(a)](node::self, ticket const&, etf::view request) mutable -> answer {
                 auto name = read_text(*request.element(1));
@@ -54,8 +76,8 @@ void install_application(router& requests, hosts::application const& a, hosts::s
               });
   requests.on(
       "app", 2,
-      [a = hosts::application(a), s = hosts::scopes(s)](node::self, ticket const& to,
-                                                        etf::view request) mutable -> answer {
+      [a = hosts::application(a), s = hosts::scopes(s),
+       lease = lease_listener{e}](node::self me, ticket const& to, etf::view request) mutable -> answer {
         auto const what = *request.element(1);
         auto const who = to.caller();
         if (!who || who->node != *to.speaker()) return error("badarg");
@@ -70,12 +92,14 @@ void install_application(router& requests, hosts::application const& a, hosts::s
         } else if (asked_for && (*pair)[0].is_atom("here")) {
           a.here(*who, has(*asked_for, "challenges") ? whose_is : hosts::application::question(),
                  has(*asked_for, "certificates") ? is_admitted : hosts::application::certificate_question());
+          if (has(*asked_for, "name_lease")) lease.listen(*who);
         } else if (judged) {
           a.verdict_is(*who, *judged, refusal_in((*verdict)[2]));
         } else if (question && ((*pair)[0].is_atom("ours") || (*pair)[0].is_atom("theirs"))) {
           a.challenge_is(*who, *question, (*pair)[0].is_atom("ours"));
         } else if (what.is_atom("beat") || what.is_atom("resumed")) {
           a.beat(*who);
+          lease.tell_change(me, *who);
           if (a.vm() == who->node.text()) s.vm_beat(what.is_atom("resumed"));
         } else {
           return error("badarg");

@@ -17,7 +17,7 @@ installed install(node::core& node, otp::about const& program, hosts::begin cons
   install_draining(requests, out.drainer, out.election);
   install_log(requests);
   install_discovery(node, requests, out.discoverer, out.given);
-  install_application(requests, out.application, out.scopes);
+  install_application(requests, out.application, out.scopes, out.election);
   install_companions(node, requests, out.application, out.gateway);
   install_membership(node, requests, out.membership, out.given);
   install_election(requests, out.election, out.given);

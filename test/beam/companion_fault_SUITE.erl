@@ -12,7 +12,8 @@ cases() ->
     [rpc_has_the_callers_group_leader, rpc_goes_on_without_a_companion,
      rpc_avoids_a_companion_without_the_connection, rpc_runs_at_most_once,
      waiting_rpc_leaves_a_silent_companion,
-     silence_counts_only_punctual_beats, stalls_replace_nothing, hung_companion_is_replaced,
+     silence_counts_only_punctual_beats, stalls_replace_nothing,
+     lease_of_a_flag_covers_a_stall, hung_companion_is_replaced,
      hung_sidecar_is_isolated_until_it_resumes, peer_cannot_disconnect_the_owner,
      connection_outlasts_a_lost_route].
 
@@ -164,6 +165,17 @@ stalls_replace_nothing(Config) ->
     remora_ct:thaw(Companion),
     await_health(Vm, answering),
     ?assertEqual(Companion, #{os_pid => shim_ct:os_pid(Vm)}).
+
+lease_of_a_flag_covers_a_stall(Config) ->
+    Flags = ["--election", "--cluster-size", "1", "--election-name-lease", "12"],
+    [Vm | _] = cluster(Config, #{args => Flags}),
+    Companion = #{os_pid => shim_ct:os_pid(Vm)},
+    Log = log_of(Vm, fun() ->
+        remora_ct:freeze(Companion),
+        wait_until(fun() -> not remora_ct:alive(Companion) end, ?WAIT)
+    end),
+    shim_ct:await_up(Vm),
+    ?assertMatch({match, _}, re:run(Log, "has not answered for 9000 ms")).
 
 hung_companion_is_replaced(Config) ->
     [Vm | _] = Vms = cluster(Config, #{}),

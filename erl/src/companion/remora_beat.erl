@@ -30,6 +30,7 @@
     kind :: kind(),
     companion = none :: node() | none,
     told = false :: boolean(), % who we are
+    name_lease = 0 :: non_neg_integer(), % The companion has reported it, in ms.
     silence = remora_silence:new() :: remora_silence:silence(),
     %% When the timer last fired, and when it last did so after a hang, on remora_lease_clock.
     fired_at :: integer(),
@@ -79,6 +80,8 @@ handle_info({remora_app, {certificates, Question, Role, Node, Address, Chain}}, 
     Peer = #{role => Role, node => Node, address => Address, chain => Chain},
     _ = spawn(fun() -> Beat ! {verdict, Question, remora_peer_verdict:judge(Peer)} end),
     {noreply, State};
+handle_info({remora_app, {name_lease, Ms}}, State) when is_integer(Ms) ->
+    {noreply, State#state{name_lease = Ms}};
 handle_info({verdict, _Question, _Verdict} = Answer, State) ->
     _ = tell(Answer, State),
     {noreply, State};
@@ -103,43 +106,46 @@ heard(State) ->
 
 count_silence(_Elapsed, #state{companion = none} = State) -> State;
 count_silence(Elapsed, #state{kind = Kind, companion = Companion, told = IsConnected} = State) ->
-    {Change, Silence} = remora_silence:beat(Elapsed, ?BEAT_MS, hang_limit(), State#state.silence),
+    Limit = hang_limit(State),
+    {Change, Silence} = remora_silence:beat(Elapsed, ?BEAT_MS, Limit, State#state.silence),
     _ = case Change of
             none -> ok;
             silent ->
                 ok = remora_state:set_health(silent),
                 {remora_store, node()} ! companion_silent;
-            hung -> spawn_link(fun() -> confirm_hang(Kind, Companion, IsConnected) end)
+            hung -> spawn_link(fun() -> confirm_hang(Kind, Companion, IsConnected, Limit) end)
         end,
     State#state{silence = Silence}.
 
-hang_limit() ->
-    case remora_rows:desired({service, election}) of
-        {ok, Options} -> remora_silence:limit(Options);
-        error -> remora_silence:limit(#{})
-    end.
+%% Only the companion knows its own flags and file, but one of release 0.4 reports no lease.
+hang_limit(#state{name_lease = Reported}) ->
+    Options = case remora_rows:desired({service, election}) of
+                  {ok, Given} -> Given;
+                  error -> #{}
+              end,
+    max(remora_silence:limit(Options), remora_silence:limit(#{name_lease => Reported})).
 
 %% Without a connection the silence may have another cause, so the companion's port is probed.
-confirm_hang(Kind, Companion, IsConnected) ->
+confirm_hang(Kind, Companion, IsConnected, Limit) ->
     case IsConnected orelse remora_link:hangs(Companion) of
         true ->
             ok = remora_state:set_health(hung),
-            remove(Kind, Companion);
+            remove(Kind, Companion, Limit);
         false -> ok
     end.
 
 %% `global' waits for a visible companion on every node, and a hidden one holds up scopes and elections.
-remove(program, Companion) ->
-    log_hang(Companion, "it is killed and replaced"),
+remove(program, Companion, Limit) ->
+    log_hang(Companion, Limit, "it is killed and replaced"),
     remora_port:replace_hung();
-remove(sidecar, Companion) ->
-    log_hang(Companion, "all nodes disconnect from it until it resumes or is restarted"),
+remove(sidecar, Companion, Limit) ->
+    log_hang(Companion, Limit, "all nodes disconnect from it until it resumes or is restarted"),
     remora_presence:down(hung),
     remora_isolation:isolate(Companion).
 
-log_hang(Companion, Consequence) ->
+log_hang(Companion, Limit, Consequence) ->
     remora_log:own(error, "the companion ~ts hangs: it has not answered for ~b ms, so ~ts",
-                   [Companion, hang_limit(), Consequence]).
+                   [Companion, Limit, Consequence]).
 
 say(#state{companion = none} = State) -> State;
 say(#state{told = true} = State) ->
@@ -147,7 +153,7 @@ say(#state{told = true} = State) ->
     _ = tell(beat, State),
     State;
 say(State) ->
-    case tell({here, [challenges, certificates]}, State) of
+    case tell({here, [challenges, certificates, name_lease]}, State) of
         ok ->
             true = monitor_node(State#state.companion, true),
             _ = note_beat() andalso tell(resumed, State),
