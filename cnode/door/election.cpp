@@ -8,6 +8,7 @@
 //                                         do not count yet
 //                                         why_no_leader => Text is there when the cause is known
 //                                         lease_holder => Identity is there on a standby: an unconnected node has the Lease
+//   {election, why_unheld}                {ok, Text}: why no node holds a name, and what to do about it
 //   {election, recover}                   {ok, Node, Token} | {error, Failure}: see raft::recover
 //   {election, elect}                     {ok, Node, Token} | {error, Failure}: waits for an election
 //   {election, resign}                    ok | {error, Failure}
@@ -41,6 +42,9 @@
 
 #include "base/overload.hpp"
 #include "shard/names.hpp"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
 
 namespace remora::door {
 
@@ -107,6 +111,34 @@ answer start(hosts::election const& e, given const& all, ticket const& whom, etf
 
 hosts::election::done answering(ticket const& whom) {
   return [whom](raft::result const& r) { whom.reply(result_term(r)); };
+}
+
+std::string why_unheld(hosts::election const& e, std::string_view own_name) {
+  auto const see_doctor = fmt::format("; see `remora doctor {}`", own_name);
+  std::string const setting =
+      "election => #{cluster_size => 3} (Gleam: remora.with_cluster_size(3)), with your number of nodes";
+  if (auto const why = e.why_no_leader(); !why.empty()) return why + see_doctor;
+  auto const status = e.status();
+  if (status.role == raft::role::unconfigured) {
+    auto const& options = e.settings().core;
+    if (raft::chooses_voters(options)) return "the first election has not ended yet" + see_doctor;
+    if (options.voters.empty() && options.bootstrap_expect == 0)
+      return "the election has no voters; use this in remora's options: " + setting;
+    if (e.settings().state_dir.empty())
+      return "named voters need a state_dir, and this node has none; add one, or use this instead: " +
+             setting;
+    return "the first voters have not met; check their names and the discovery option, or use this "
+           "instead: " +
+           setting;
+  }
+  if (!status.leader.empty())
+    return "no node has won it yet; a new leader first waits for name_lease, and a node that drains does "
+           "not run it";
+  std::vector<std::string_view> voters;
+  voters.reserve(status.config.voters.size());
+  for (auto const& one : status.config.voters) voters.push_back(one.node);
+  return fmt::format("there is no leader; a majority of these voters must run and be connected: {}",
+                     fmt::join(voters, ", "));
 }
 
 answer plain(hosts::election& e, ticket const& whom, std::string_view what) {
@@ -211,18 +243,20 @@ void tell_all(mirror_changes& now, hosts::election const& e) {
 } // namespace
 
 void install_election(router& requests, hosts::election const& e, given const& values) {
-  requests.on(
-      "election", 2,
-      [e = hosts::election(e), values](node::self, ticket const& whom, etf::view request) mutable -> answer {
-        auto const what = *request.element(1);
-        auto const pair = what.tuple<2>();
-        if (pair && (*pair)[0].is_atom("start")) return start(e, values, whom, (*pair)[1]);
-        if (!e.started()) return error("not_started");
-        if (auto const word = what.atom_text()) return plain(e, whom, *word);
-        if (pair) return two(e, whom, (*pair)[0], (*pair)[1]);
-        auto const three = what.tuple<3>();
-        return three ? of_candidate(e, (*three)[0], (*three)[1], (*three)[2]) : error("badarg");
-      });
+  requests.on("election", 2,
+              [e = hosts::election(e), values](node::self me, ticket const& whom,
+                                               etf::view request) mutable -> answer {
+                auto const what = *request.element(1);
+                auto const pair = what.tuple<2>();
+                if (pair && (*pair)[0].is_atom("start")) return start(e, values, whom, (*pair)[1]);
+                if (!e.started()) return error("not_started");
+                if (what.is_atom("why_unheld"))
+                  return make(tup(am("ok"), why_unheld(e, me.pid().node.text())));
+                if (auto const word = what.atom_text()) return plain(e, whom, *word);
+                if (pair) return two(e, whom, (*pair)[0], (*pair)[1]);
+                auto const three = what.tuple<3>();
+                return three ? of_candidate(e, (*three)[0], (*three)[1], (*three)[2]) : error("badarg");
+              });
   auto& to = requests.mirror();
   auto all = e;
   all.observe([&to](raft::news const& n) { tell_stream(to, n); });
