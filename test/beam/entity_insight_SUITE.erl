@@ -334,7 +334,11 @@ losses_outlive_their_node(Config) ->
                {200, _, Metrics} = web_client:get(proplists:get_value(port, Config), "/metrics"),
                re:run(Metrics, ["\nremora_entity_", Name, "_total{name=\"busy\"} 1\n"]) =/= nomatch
            end) || Name <- ["forced_stops", "abandoned_messages"]],
-    rcall(Survivor, gen_server, stop, [Calls]).
+    run(Survivor, fun() ->
+        {ok, Kind} = remora_entity_kind:find(<<"busy">>),
+        ?assertMatch(#{forced_stops := 1}, remora_entity_reporter:last_losses(Kind)),
+        gen_server:stop(Calls)
+    end).
 
 telemetry_events(Config) ->
     with_telemetry(peer(1, Config), fun() -> check_telemetry(Config) end).

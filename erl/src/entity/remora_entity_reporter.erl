@@ -20,7 +20,7 @@
     tally = remora_entity_tally:new() :: remora_entity_tally:tally(),
     log :: remora_entity_log:log(),
     backlogs = #{} :: #{Shard :: pid() => sample()},
-    %% These happened while this node was leaving, and its metrics may not be read again.
+    %% These happened while a node was leaving, and no scrape may have seen them yet.
     last_losses = #{} :: remora_entity_tally:totals(),
     last_loss_at = 0 :: integer(),
     skipped = 0 :: non_neg_integer()
@@ -61,7 +61,7 @@ flush(Kind) ->
     catch exit:{_, {gen_server, call, _}} -> ok
     end.
 
-%% @doc Returns and forgets what was lost in the stop of this node and in a drain just before it.
+%% @doc Returns and forgets what was recently lost in a stop or a drain, here or elsewhere.
 -spec last_losses(#kind{}) -> remora_entity_tally:totals().
 last_losses(Kind) ->
     try gen_server:call(server(Kind), last_losses, ?CALL_MS)
@@ -92,8 +92,10 @@ handle_call(flush, _From, State) ->
     {reply, Lines, State#state{log = Log}};
 handle_call(last_losses, _From, State) ->
     {reply, unscraped_losses(State), State#state{last_losses = #{}}};
+%% In a rolling deploy, this node may be the next to stop.
 handle_call({inherit, Losses}, _From, #state{tally = Tally} = State) ->
-    {reply, ok, State#state{tally = remora_entity_tally:add_totals(Losses, Tally)}}.
+    Counted = State#state{tally = remora_entity_tally:add_totals(Losses, Tally)},
+    {reply, ok, add_last_losses(Losses, Counted)}.
 
 -spec handle_cast(tuple(), #state{}) -> {noreply, #state{}}.
 handle_cast({backlog, Shard, Sample}, #state{backlogs = Backlogs} = State) ->
@@ -127,13 +129,13 @@ note_losses(Report, #state{kind = Kind} = State) ->
     New = [Pair || {Counter, Number} = Pair <- remora_entity_tally:increments(Report), Number > 0,
                    lists:member(Counter, [dropped_messages, forced_stops, abandoned_messages])],
     case New =/= [] andalso remora_entity_kind:is_leaving(Kind) of
-        true ->
-            Sums = maps:merge_with(fun(_, A, B) -> A + B end, maps:from_list(New),
-                                   unscraped_losses(State)),
-            State#state{last_losses = Sums, last_loss_at = now_ms()};
-        false ->
-            State
+        true -> add_last_losses(maps:from_list(New), State);
+        false -> State
     end.
+
+add_last_losses(Losses, State) ->
+    Sums = maps:merge_with(fun(_, A, B) -> A + B end, Losses, unscraped_losses(State)),
+    State#state{last_losses = Sums, last_loss_at = now_ms()}.
 
 unscraped_losses(#state{last_losses = Losses, last_loss_at = At}) ->
     case now_ms() - At < ?SCRAPED_MS of
