@@ -307,7 +307,7 @@ discover_once(Options) -> {discovery, {once, Options}}.
 singleton_problem(Name, Why) -> {singleton_problem, Name, Why}.
 
 %% From the process that stands for this VM.
--spec app(here | {here, [challenges | certificates]} | {ours | theirs, non_neg_integer()}
+-spec app(here | {here, [challenges | certificates | name_lease]} | {ours | theirs, non_neg_integer()}
           | {verdict, non_neg_integer(), ok | binary()} | beat | resumed) -> request().
 app(What) -> {app, What}.
 
@@ -336,7 +336,7 @@ merge(Entries) -> {membership, {merge, Entries}}.
 -spec tell_hearsay(To :: binary(), [remora_membership:hearsay()]) -> request().
 tell_hearsay(To, Entries) -> {membership, {tell, To, Entries}}.
 
--spec election(status | elect | resign | recover) -> request().
+-spec election(status | elect | resign | recover | why_unheld) -> request().
 election(What) -> {election, What}.
 
 -spec transfer(binary()) -> request().
