@@ -49,7 +49,7 @@ END
 
 # This file stands for one that is older than the baseline, and has gained its second function since the release.
 finds_only_in_new_lines() {
-  printf 'int %s() { int zero = 0; return 1 / zero; }\n' old new >"$dir/older.cpp"
+  printf 'int %s() { int zero = 0; return 1 / zero; }\n' former added >"$dir/older.cpp"
   cmake --preset fuzz -B "$dir/cmake" || return 1
   (
     export GIT_DIR="$root/$dir/git" GIT_WORK_TREE="$root"
