@@ -27,7 +27,7 @@
                  broadcast => [base],
                  api => [shim, base, mirror, otp, local, discovery, gateway, companion, mode, broadcast],
                  entity => [base],
-                 singleton => [base, local, api, entity],
+                 singleton => [base, api, entity],
                  native => [base, companion],
                  ffi => [base, broadcast, mirror, companion, api, entity, singleton, native],
                  erlang => [base, companion, api]}).
