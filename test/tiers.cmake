@@ -118,7 +118,7 @@ set(full_only_discovery epmd_of_other_hosts multicast_with_secret multicast_of_i
 set(full_only_door cookie_on_stdin)
 set(full_only_election hosts read_only_disk)
 set(full_only_entity_insight elixir_logs)
-set(full_only_entity_parity elixir_gen_server elixir_agent gleam_actor)
+set(full_only_entity_parity elixir_gen_server elixir_agent gleam_actor gleam_idioms)
 set(full_only_face metrics_are_clean prometheus_scrapes alerts_and_dashboard)
 set(full_only_membership hosts)
 set(full_only_page all)

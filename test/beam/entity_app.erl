@@ -125,6 +125,10 @@ handle_info({'EXIT', _, _}, State) -> {noreply, State};
 handle_info(What, State) -> handle_cast(What, State).
 
 terminate(_Reason, {{says_goodbye, To}, _}) -> call(To, goodbye);
+terminate(Reason, {{drains_at_stop, Test, _} = Key, Token} = State) ->
+    ok = gen_server:call(Test, held, infinity),
+    (fun Drain() -> receive {'$gen_cast', What} -> handle_cast(What, State), Drain() after 0 -> ok end end)(),
+    note(Key, Token, {stopped, Reason});
 terminate(Reason, {Key, Token}) ->
     gate(slow_stop, Key),
     note(Key, Token, {stopped, Reason}).

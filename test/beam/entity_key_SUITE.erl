@@ -13,37 +13,55 @@ all() ->
                        running => [stopping], stopping => [absent, backing_off],
                        backing_off => [starting, absent]}).
 
-%% The process is `none', `starting', `{alive, Mailbox}', `signalled' or `exited'.
--record(world, {key = remora_entity_key:new(), now = 0, next = 1, process = none, starts = 0,
-                calls = [], sends = [], gone = [], taken = [], acks = #{}}).
+%% The process is `none', `starting', a #server{}, `signalled' or `exited'. What it reports waits
+%% in `news', while the answers to orders come at once.
+-record(server, {mailbox = [], offer = 0, last_taken = 0, is_busy = false, is_recalled = false,
+                 pause = none, has_peeked = false}).
+-record(world, {key = remora_entity_key:new(), now = 0, next = 1, process = none, news = [],
+                starts = 0, calls = [], sends = [], taken = [], acks = #{}, possibly_lost = 0}).
 
+%% A server that leaves its mailbox alone loses nothing when it stops in a handler. Another loses
+%% nothing in a crash, and at most what is reported in an exit that nobody sees.
 each_message_once_and_in_order(_) ->
     [begin
-         #world{taken = Taken, sends = Sends, acks = Acks, key = Key} = history(Seed, exit),
+         #world{taken = Taken, sends = Sends, acks = Acks, key = Key} = World = history(Seed, Habits),
          ?assertEqual({Seed, lists:usort(Taken)}, {Seed, lists:sort(Taken)}),
          Refused = [N || {N, {not_delivered, _}} <- maps:to_list(Acks)],
-         ?assertEqual({Seed, Sends -- Refused}, {Seed, [N || N <- Taken, lists:member(N, Sends)]}),
+         Missing = (Sends -- Refused) -- Taken,
+         ?assertEqual({Seed, (Sends -- Refused) -- Missing}, {Seed, [N || N <- Taken, lists:member(N, Sends)]}),
+         ?assertMatch({_, _, true}, {Seed, Habits, length(Missing) =< World#world.possibly_lost}),
+         ?assertMatch({_, _, true}, {Seed, Habits, MayLose orelse World#world.possibly_lost =:= 0}),
          ?assertEqual({Seed, Taken}, {Seed, Taken -- Refused}),
          ?assertEqual({Seed, []}, {Seed, Sends -- maps:keys(Acks)}),
          ?assertEqual({Seed, true}, {Seed, remora_entity_key:is_forgettable(Key)})
-     end || Seed <- ?SEEDS].
+     end || Seed <- ?SEEDS,
+            {Habits, MayLose} <- [{[exit, crash], false}, {[crash, peek, take, tick], false},
+                                  {[exit, crash, peek, take, tick], true}]].
 
 a_false_answer_is_noticed(_) ->
-    #world{taken = Taken} = history(1, take_in_silence),
-    ?assertNotEqual(lists:usort(Taken), lists:sort(Taken)).
+    ?assert(lists:any(fun(Seed) ->
+                              #world{taken = Taken} = history(Seed, [peek, take_and_lie]),
+                              lists:usort(Taken) =/= lists:sort(Taken)
+                      end, ?SEEDS)).
 
+%% Without new messages, the attempts become rare. A call causes one at once.
 failed_starts_back_off(_) ->
-    Minute = lists:append(lists:duplicate(660, [call, fail, {wait, 100}])),
-    #world{starts = Starts, acks = Acks} = run([send | Minute], #world{}),
+    Minute = lists:append(lists:duplicate(660, [fail, {wait, 100}])),
+    #world{starts = Starts, acks = Acks} = World = run([send | Minute], #world{}),
     ?assert(Starts >= 12 andalso Starts =< 20),
     ?assertEqual({not_delivered, {start_failed, no_database}}, maps:get(1, Acks)),
-    ?assertEqual(#{}, (run([send, {wait, 120_000}, fail], #world{}))#world.acks).
+    ?assertEqual(#{}, (run([send, {wait, 120_000}, fail], #world{}))#world.acks),
+    ?assertMatch(#world{process = starting}, run([send, {wait, 400}, fail, call, {wait, 20}], World)),
+    Flood = lists:append(lists:duplicate(1_000, [call, fail, {wait, 1}])),
+    ?assertMatch(#world{starts = Count} when Count =< 51, run(Flood, #world{})).
 
-history(Seed, Fault) ->
+history(Seed, Habits) ->
     rand:seed(exsss, Seed),
-    Steps = [pick([send, call, work, work, work, work, end_call, {wait, rand:uniform(300)},
-                   pick([Fault, fail, idle, stop, ask_to_stop, keep])]) || _ <- lists:seq(1, 300)],
-    run(Steps ++ lists:append(lists:duplicate(300, [work, end_call, {wait, 100}, idle, work])), #world{}).
+    Steps = [pick([send, send, call, work, work, work, hear, hear, hear, end_call,
+                   {wait, pick([1, 5, rand:uniform(300)])}, pick(Habits),
+                   pick([fail, idle, stop, ask_to_stop, keep])]) || _ <- lists:seq(1, 300)],
+    Rest = lists:duplicate(300, [work, hear, end_call, {wait, 100}, idle, work, hear]),
+    run(Steps ++ lists:append(Rest), #world{}).
 
 run(Steps, World) -> lists:foldl(fun act/2, World, Steps).
 
@@ -52,20 +70,51 @@ act(call, #world{next = N} = W) -> arrive({message, N}, {call, infinity}, W#worl
 act(ask_to_stop, W) -> arrive(stop, {call, infinity}, W);
 act(end_call, #world{calls = [_ | _] = Calls} = W) ->
     N = pick(Calls),
-    feed({call_ended, {channel, N}}, W#world{calls = Calls -- [N], gone = [N | W#world.gone]});
+    feed({call_ended, {channel, N}}, W#world{calls = Calls -- [N]});
 act({wait, Ms}, W) -> feed(tick, W#world{now = W#world.now + Ms});
 act(Event, W) when Event =:= idle; Event =:= stop; Event =:= keep -> feed(Event, W);
+act(hear, #world{news = [{paused, Why} | News], process = #server{mailbox = Mailbox}} = W) ->
+    feed({paused, Why, Mailbox, alias}, W#world{news = News});
+act(hear, #world{news = [Event | News]} = W) -> feed(Event, W#world{news = News});
 act(fail, #world{process = starting} = W) -> feed({start_failed, no_database}, W#world{process = none});
-act(work, #world{process = starting} = W) ->
-    feed({started, {server, self(), none}}, W#world{process = {alive, []}});
-act(work, #world{process = {alive, [Event | Mailbox]}, taken = Taken} = W) ->
-    feed(Event, W#world{process = {alive, Mailbox}, taken = Taken ++ [N || {taken, N} <- [Event]]});
-act(work, #world{process = signalled} = W) -> feed({exited, shutdown}, W#world{process = exited});
-act(work, #world{process = exited} = W) -> feed(ended, W#world{process = none});
-act(exit, #world{process = {alive, _}} = W) -> feed({exited, pick([normal, boom])}, W#world{process = exited});
-act(take_in_silence, #world{process = {alive, [{taken, N} | _]}} = W) ->
-    act(exit, W#world{taken = [N | W#world.taken]});
+act(work, #world{process = starting} = W) -> feed({started, {self(), none}}, W#world{process = #server{}});
+act(work, #world{process = signalled} = W) -> tell({exited, shutdown, 0}, W#world{process = exited});
+act(work, #world{process = exited, news = []} = W) -> feed(ended, W#world{process = none});
+act(Step, #world{process = #server{pause = none} = Server} = W) -> serve(Step, Server, W);
 act(_Impossible, W) -> W.
+
+%% This follows remora_entity_hook.
+serve(work, #server{is_busy = true, is_recalled = true} = S, W) ->
+    pause(between, S#server{is_recalled = false}, W);
+serve(work, #server{is_busy = true} = S, W) ->
+    tell({at_rest, S#server.last_taken}, W#world{process = S#server{is_busy = false}});
+serve(work, #server{mailbox = [Message | Rest]} = S, W) ->
+    begin_handler(S#server{mailbox = Rest}, note_taken(Message, W));
+serve(tick, #server{is_busy = false} = S, W) ->
+    begin_handler(S, W);
+serve(peek, S, W) ->
+    W#world{process = S#server{has_peeked = true}};
+serve(take, #server{is_busy = true, mailbox = [Message | Rest]} = S, W) ->
+    note_taken(Message, W#world{process = S#server{mailbox = Rest}});
+serve(take_and_lie, #server{is_busy = true, mailbox = [Message | _]} = S, W) ->
+    serve(crash, S, note_taken(Message, W));
+serve(crash, #server{is_busy = true} = S, W) ->
+    pause(last, S, W);
+serve(exit, #server{is_busy = true, last_taken = Taken}, W) ->
+    tell({exited, normal, Taken}, W#world{process = exited});
+serve(_Impossible, _Server, W) ->
+    W.
+
+begin_handler(#server{offer = 0} = S, W) -> W#world{process = S#server{is_busy = true}};
+begin_handler(#server{offer = N, mailbox = []} = S, W) ->
+    W#world{process = S#server{is_busy = true, offer = 0, last_taken = N}};
+begin_handler(S, W) -> pause(overtaken, S#server{is_busy = true, offer = 0}, W).
+
+pause(Why, Server, W) -> tell({paused, Why}, W#world{process = Server#server{pause = Why}}).
+
+tell(Event, #world{news = News} = W) -> W#world{news = News ++ [Event]}.
+
+note_taken(N, #world{taken = Taken} = W) -> W#world{taken = Taken ++ [N]}.
 
 arrive(Body, Mode, #world{next = N, now = Now} = W) ->
     feed({arrived, (entry(N, Mode, Now))#entry{body = Body}}, W#world{next = N + 1}).
@@ -81,24 +130,52 @@ feed(Event, #world{key = Old, now = Now} = W) ->
     [?assert(lists:member(To, [From | maps:get(From, ?TRANSITIONS)])) || {From, To} <- [{A, B}, {B, C}]],
     lists:foldl(fun effect/2, W#world{key = Key}, First ++ Then).
 
-%% The patterns forbid a second process, a second message in the mailbox, and the stop of a busy process.
+%% The patterns forbid a second process, and the stop of one that has messages or callers.
 effect({start, _}, #world{process = none} = W) -> W#world{process = starting, starts = W#world.starts + 1};
-effect({offer, _, #entry{number = N}}, #world{process = {alive, []}} = W) ->
-    ?assertNot(lists:member(N, W#world.gone)),
-    W#world{process = {alive, [{taken, N}, {handled, N}]}};
-effect({check, _}, #world{process = {alive, []}} = W) -> W#world{process = {alive, [{checked, 0}]}};
-effect({stop, _}, #world{process = {alive, []}, calls = Calls, acks = Acks} = W) ->
+effect({mailbox, _, Order}, #world{process = Process} = W) -> obey(Order, Process, W);
+effect({stop, _}, #world{process = exited} = W) -> W;
+effect({stop, _}, #world{process = #server{mailbox = []}, calls = Calls, acks = Acks} = W) ->
     ?assertEqual([], [N || N <- Calls, maps:get(N, Acks, none) =:= handled]),
-    W#world{process = signalled};
+    W#world{process = signalled, news = [Event || {at_rest, _} = Event <- W#world.news]};
 effect({ack, {channel, N}, Outcome}, #world{acks = Acks} = W) ->
     ?assertEqual(handled, maps:get(N, Acks, handled)),
     W#world{acks = Acks#{N => Outcome}};
 effect({report, {What, _}}, W) when What =:= start_failed; What =:= expired -> W;
 effect({report, {crashed, _, _}}, W) -> W;
-effect({remind, _, _}, #world{process = {alive, [_ | _]}} = W) -> W;
+effect({report, {possibly_lost, Count}}, W) -> W#world{possibly_lost = W#world.possibly_lost + Count};
 effect({set_timer, _}, W) -> W;
 effect(count_start, W) -> W;
 effect(flush_acks, W) -> W.
+
+obey({offer, #entry{number = N}}, #server{mailbox = [], is_busy = false} = S, W) ->
+    W#world{process = S#server{mailbox = [N], offer = N}};
+obey({offer, _}, Process, W) ->
+    feed({declined, sight(Process)}, W);
+obey({lend, Entries}, Process, W) ->
+    Numbers = [N || #entry{number = N} <- Entries],
+    Lent = case Process of
+               #server{mailbox = Mailbox} -> Process#server{mailbox = Mailbox ++ Numbers};
+               exited -> exited
+           end,
+    feed({lent, [{Entry, {ok, Entry#entry.number}} || Entry <- Entries]}, W#world{process = Lent});
+obey({look, #{reads_mailbox := true}}, #server{mailbox = Mailbox} = S, W) ->
+    feed({seen, (sight(S))#{messages => Mailbox}}, W);
+obey(Look, Process, W) when Look =:= check; element(1, Look) =:= look ->
+    feed({seen, sight(Process)}, W);
+obey(recall, #server{} = S, W) ->
+    W#world{process = S#server{is_recalled = true}};
+obey({resume, _, _}, #server{pause = last, last_taken = Taken}, W) ->
+    tell({exited, boom, Taken}, W#world{process = exited});
+obey({resume, _, Removed}, #server{mailbox = Mailbox} = S, W) ->
+    W#world{process = S#server{mailbox = Mailbox -- Removed, pause = none}};
+obey(Order, _Process, W) when Order =:= follow; Order =:= recall ->
+    W.
+
+sight(exited) ->
+    (sight(#server{}))#{activity := ending};
+sight(#server{mailbox = Mailbox, is_busy = IsBusy} = S) ->
+    #{activity => case IsBusy orelse Mailbox =/= [] of true -> busy; false -> idle end,
+      taken => S#server.last_taken, postponed => 0, has_peeked => S#server.has_peeked}.
 
 pick(List) -> lists:nth(rand:uniform(length(List)), List).
 
@@ -133,7 +210,7 @@ overload_step(Now, Service, Gap, {IsKnown, Timeouts}, {Before, BusyUntil, Answer
 %% Other entities never stop calling the keys, and each key is named after the time of its calls.
 closing_ends(_) ->
     [begin
-         Keys = maps:from_keys(Times, remora_entity_key:new({server, self(), none})),
+         Keys = maps:from_keys(Times, remora_entity_key:new({self(), none})),
          Calls = [{0, Ms, {arrived, (entry(N, {call, infinity}, 0))#entry{is_from_entity = true}}}
                   || Ms <- Times, N <- lists:seq(1, 60_000 div Ms)],
          {Busy, none, Due} = happen(0, {Keys, none, Calls}),
@@ -162,9 +239,9 @@ happen(Now, {Keys, Before, [{At, Name, Event} | Due]}) when At =< Now ->
 happen(_Now, Model) ->
     Model.
 
-answers({offer, _, #entry{number = N, ref = Ref}}, Ms) ->
-    [{0, {taken, N}}, {Ms, {handled, N}}, {Ms + 1, {call_ended, Ref}}];
-answers({check, _}, _) -> [{1, {checked, 0}}];
-answers({stop, _}, _) -> [{20, {exited, shutdown}}, {20, ended}];
-answers({start, _}, _) -> [{1, {started, {server, self(), none}}}];
+answers({mailbox, _, {offer, #entry{number = N, ref = Ref}}}, Ms) ->
+    [{Ms, {at_rest, N}}, {Ms + 1, {call_ended, Ref}}];
+answers({mailbox, _, check}, _) -> [{1, {seen, sight(#server{})}}];
+answers({stop, _}, _) -> [{20, {exited, shutdown, 0}}, {20, ended}];
+answers({start, _}, _) -> [{1, {started, {self(), none}}}];
 answers(_Other, _) -> [].

@@ -90,7 +90,7 @@ end_per_testcase(_, Config) ->
     cast(stepwise, {run, Step}),
     Suspended = block(suspended),
     Suspend = async(fun() -> sys:suspend(Suspended, infinity) end),
-    await(fun() -> process_info(Suspended, message_queue_len) =:= {message_queue_len, 2} end),
+    await(fun() -> process_info(Suspended, message_queue_len) =:= {message_queue_len, 1} end),
     cast(suspended, queued),
     Suspended ! go,
     ok = result(Suspend),

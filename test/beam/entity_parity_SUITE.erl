@@ -10,9 +10,10 @@
 -define(AGENT, 'Elixir.Agent').
 -define(ACTOR, gleam@otp@actor).
 
-cases() -> [gen_server, gen_statem, supervisor, elixir_gen_server, elixir_agent, gleam_actor].
+cases() -> [gen_server, gen_statem, supervisor, elixir_gen_server, elixir_agent, gleam_actor,
+            idioms, gleam_idioms].
 
-peers() -> [(shim_ct:peer_opts(?MODULE, [entity_app, parity_machine]))#{named => false}].
+peers() -> [(shim_ct:peer_opts(?MODULE, [entity_app, parity_machine, parity_idioms]))#{named => false}].
 
 init_per_testcase(Case, Config) ->
     case os:getenv("CI") =:= false andalso is_missing(Case) of
@@ -20,7 +21,8 @@ init_per_testcase(Case, Config) ->
         false -> start_remora(Config)
     end.
 
-is_missing(gleam_actor) -> os:cmd(source("../gleam/compiler.sh")) =:= "";
+is_missing(Case) when Case =:= gleam_actor; Case =:= gleam_idioms ->
+    os:cmd(source("../gleam/compiler.sh")) =:= "";
 is_missing(Case) -> lists:prefix("elixir", atom_to_list(Case)) andalso os:find_executable("elixirc") =:= false.
 
 start_remora(Config) ->
@@ -35,6 +37,65 @@ supervisor(Config) -> compare(Config, supervisor).
 elixir_gen_server(Config) -> compare(load_elixir(Config, [?GEN_SERVER, 'Elixir.ParityServer']), ?GEN_SERVER).
 elixir_agent(Config) -> compare(load_elixir(Config, [?GEN_SERVER, ?AGENT, 'Elixir.Agent.Server']), ?AGENT).
 gleam_actor(Config) -> compare(load_gleam(Config), ?ACTOR).
+
+idioms(Config) -> rcall(peer(1, Config), ?MODULE, compare_idioms, [erlang, parity_idioms:all()]).
+
+gleam_idioms(Config) ->
+    Idioms = [commits_when_empty, flushes_itself, works_in_steps, holds_a_lock, drains_without_waiting,
+              polls_for_cancel, sheds_load],
+    rcall(peer(1, load_gleam(Config)), ?MODULE, compare_idioms, [gleam, Idioms]).
+
+%% ---- the idioms --------------------------------------------------------------------------------
+
+compare_idioms(Language, Idioms) ->
+    [begin
+         Supervised = play_idiom(supervisor, Language, Idiom),
+         ?assertEqual({Idiom, Place, Supervised}, {Idiom, Place, play_idiom(Place, Language, Idiom)})
+     end || Idiom <- Idioms, Place <- [entity, singleton]].
+
+play_idiom(Place, Language, Idiom) ->
+    Wrap = case Language of erlang -> fun(Request) -> {'$gen_cast', Request} end; gleam -> fun(M) -> M end end,
+    #{send := Send} = Server = host_idiom(Place, Language, Idiom),
+    Result = parity_idioms:play(Idiom, Server#{cast => fun(Request) -> Send(Wrap(Request)) end}),
+    entity_app:stop(),
+    {Result, leftovers()}.
+
+host_idiom(supervisor, Language, Idiom) ->
+    ok = entity_app:supervise(#{id => child, start => {?MODULE, start_idiom, [Language, Idiom, self()]}}),
+    {Pid, Subject} = receive {started, Started} -> Started end,
+    #{pid => Pid, call => fun(Request) -> gen_server:call(Pid, Request, ?LONG_MS) end,
+      send => fun(Message) when Subject =:= none -> Pid ! Message;
+                 (Message) -> gleam@erlang@process:send(Subject, Message)
+              end};
+host_idiom(entity, Language, Idiom) ->
+    Test = self(),
+    ok = entity_app:start(fun(_, _) -> start_idiom(Language, Idiom, Test) end,
+                          #{shards => 1, decode => decoder(Language)}),
+    {ok, Pid} = remora_entity_client:whereis(<<"things">>, key, ?LONG_MS),
+    receive {started, _} -> ok end,
+    #{pid => Pid, call => fun(Request) -> unwrap(remora_entity:call(things, key, Request, ?LONG_MS)) end,
+      send => fun(Message) -> ok = remora_entity:send(things, key, Message) end};
+host_idiom(singleton, Language, Idiom) ->
+    ok = entity_app:supervise(remora_singleton:child_spec(single, {?MODULE, serve_idiom, [Language, Idiom, self()]})),
+    {Pid, _} = receive {started, Started} -> Started end,
+    #{pid => Pid, call => fun(Request) -> unwrap(remora_singleton:call(single, Request, ?LONG_MS)) end,
+      send => fun(Message) -> ok = remora_singleton_route:send(<<"single">>, Message) end}.
+
+decoder(erlang) -> none;
+decoder(gleam) -> fun(Message) -> {ok, Message} end.
+
+serve_idiom(Language, Idiom, Test, _Held) ->
+    {ok, Pid, Subject} = start_idiom(Language, Idiom, Test),
+    ok = remora_singleton_route:serve(<<"single">>, Pid, Subject, decoder(Language)),
+    {ok, Pid}.
+
+start_idiom(Language, Idiom, Test) ->
+    {Pid, Subject} = case Language of
+                         erlang -> {element(2, parity_idioms:start_link(Idiom)), none};
+                         gleam -> parity_idioms:start_actor(Idiom)
+                     end,
+    Test ! {started, {Pid, Subject}},
+    {ok, Pid, Subject}.
 
 %% ---- the table ---------------------------------------------------------------------------------
 
@@ -82,9 +143,9 @@ compare(Config, Program) -> rcall(peer(1, Config), ?MODULE, compare_on_vm, [Prog
 
 compare_on_vm(Program) ->
     Test = self(),
-    Deliver = fun(Subject, Message) -> gleam@erlang@process:send(Subject, Message), ok end,
+    Decode = fun(Message) -> {ok, Message} end,
     ok = entity_app:start(fun(_, _) -> start(Program, ?ENTITY, Test) end,
-                          maps:from_list([{shards, 1} | [{deliver, Deliver} || Program =:= ?ACTOR]])),
+                          maps:from_list([{shards, 1} | [{decode, Decode} || Program =:= ?ACTOR]])),
     [begin
          {Results, _, _} = Supervised = supervised(Program, Form, Script),
          ?assertEqual({Form, [Expected || {_, _, Expected} <- Script]}, {Form, Results}),
@@ -102,7 +163,7 @@ supervised(Program, Form, Script) ->
 
 as_entity(Program, Form, Script) ->
     {ok, Pid} = remora_entity:whereis(things, key),
-    ?assertNotMatch({_, {plain, _, _}}, {Program, remora_entity_mailbox:identify(Pid, none, none)}),
+    ?assertNotMatch({_, {plain, idle, _}}, {Program, remora_entity_activity:look(Pid, plain)}),
     play(Pid, ?ENTITY, Form, Script, fun() -> ok = remora_entity:stop(things, key, ?LONG_MS) end).
 
 play(Pid, To, Form, Script, Stop) ->

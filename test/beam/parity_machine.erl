@@ -10,6 +10,9 @@ init(Observers) ->
     {ok, closed, Observers}.
 
 handle_event(cast, open, _, Observers) -> {next_state, open, Observers};
+handle_event(cast, grow, _, _) ->
+    put(shared, lists:foldl(fun(_, Tree) -> {Tree, Tree} end, leaf, lists:seq(1, 40))),
+    keep_state_and_data;
 handle_event(cast, open_soon, _, _) -> {keep_state_and_data, {state_timeout, 20, open}};
 handle_event(state_timeout, open, _, Observers) -> {next_state, open, Observers};
 handle_event(_, {when_open, _}, closed, _) -> {keep_state_and_data, postpone};

@@ -29,6 +29,7 @@
 %%% <li>`handover': a function of the pid that is called at a graceful stop. The next turn, and no later one, finds its result
 %%%     in Held. Have the process exit with that answer, so that it accepts no more work. The function has `handover_timeout'
 %%%     ms (1,000), and may return 64 KiB. With two arguments it also gets the Info of the start's `{ok, Pid, Info}'.</li>
+%%% <li>`mailbox': `auto' or `direct', as for {@link remora_entity}.</li>
 %%% <li>`prefer': the nodes to run on, the best first, for example `[{metadata, region, eu}, {node, 'app@spare'}]'. A graceful
 %%%     stop passes it to the best other node, and it moves when a better node has been there for 3 s. Nodes publish metadata
 %%%     with {@link remora_membership:set_metadata/1}. Give all nodes the same list.</li>
@@ -47,11 +48,12 @@
 %% What the function gets behind its own arguments. handed_over: of the one before, if that stopped in order just now.
 -type held() :: #{name := binary(), token := remora_election:token(), holder := pid(), handed_over := {ok, term()} | none}.
 -type options() :: #{shutdown => timeout(), handover => fun((pid()) -> term()) | fun((pid(), Info :: term()) -> term()),
-                     handover_timeout => pos_integer(), prefer => [remora_preference:preference()]}.
+                     handover_timeout => pos_integer(), prefer => [remora_preference:preference()],
+                     mailbox => auto | direct}.
 -type status() :: {runs, pid(), remora_election:token()}
                 | {waits, elsewhere | starting | ignored | {start_failed, term()} | remora_election:failure() | remora_election:error()}.
 
--define(DEFAULTS, #{shutdown => 500, handover_timeout => 1_000, prefer => []}).
+-define(DEFAULTS, #{shutdown => 500, handover_timeout => 1_000, prefer => [], mailbox => auto}).
 -define(STOP_SLACK_MS, 2_000).
 -define(WATCH_MS, 1_000).    % It looks this often whether anybody runs it.
 -define(ASIDE_MS, 1_000).    % It leaves the name to a preferred node for this long at most.
@@ -110,7 +112,8 @@ child_spec(Name, Start, Options) ->
 start_link(Given, {_, _, _} = Start, GivenOptions) ->
     #{shutdown := Shutdown, handover_timeout := Handover, prefer := Nodes} = Options = maps:merge(?DEFAULTS, GivenOptions),
     case {remora_text:word(Given), remora_preference:check(Nodes)} of
-        {{ok, Name}, {ok, Prefer}} when Name =/= <<>>, is_integer(Handover), is_integer(Shutdown) orelse Shutdown =:= infinity ->
+        {{ok, Name}, {ok, Prefer}} when Name =/= <<>>, is_integer(Handover), is_integer(Shutdown) orelse Shutdown =:= infinity,
+                                        map_get(mailbox, Options) =:= auto orelse map_get(mailbox, Options) =:= direct ->
             _ = [remora_log:own(warning, "the singleton ~ts has no option ~0tp", [Name, Key])
                  || Key <- maps:keys(Options) -- [handover | maps:keys(?DEFAULTS)]],
             gen_server:start_link(?MODULE, {Name, Start, Options#{prefer => Prefer}}, []);
@@ -192,18 +195,21 @@ call_error(_OwnerLost, _Found) -> {lost, noconnection}.
 %% This reaches an owner of release 0.3, and serves calls beyond the limits of a route. The
 %% reason `noproc' does not prove that the request was not handled, so a process that has exited
 %% is passed over beforehand.
+-dialyzer({no_improper_lists, call_by_pid/3}).
 call_by_pid(Name, Request, Deadline) ->
     case ?MODULE:whereis(Name, remora_time:left(Deadline)) of
         {ok, Pid} ->
-            try erpc:call(node(Pid), erlang, is_process_alive, [Pid], remora_time:left(Deadline))
-                    andalso {ok, gen_server:call(Pid, Request, remora_time:left(Deadline))} of
+            Call = fun(Alias) -> {ok, {'$gen_call', {self(), [alias | Alias]}, Request}} end,
+            try remora_proxy:call(node(Pid), erlang, is_process_alive, [Pid], remora_time:left(Deadline))
+                    andalso remora_proxy:ask(Pid, Call, remora_time:left(Deadline)) of
                 false -> receive after 2 -> call_by_pid(Name, Request, Deadline) end;
-                Reply -> Reply
+                {reply, Reply} -> {ok, Reply};
+                timeout -> {error, timeout};
+                {down, noconnection} -> {error, {lost, {nodedown, node(Pid)}}};
+                {down, Reason} -> {error, {lost, Reason}}
             catch
                 error:{erpc, noconnection} -> {error, {lost, {nodedown, node(Pid)}}};
-                error:{erpc, timeout} -> {error, timeout};
-                exit:{timeout, _} -> {error, timeout};
-                exit:{Reason, _} -> {error, {lost, Reason}}
+                error:{erpc, timeout} -> {error, timeout}
             end;
         {error, _} = Error -> Error
     end.

@@ -18,6 +18,8 @@
 %%% <li>`buffer_size': the most messages in flight from this node to one shard (10,000).</li>
 %%% <li>`shutdown': how long an entity has to finish its work in a drain, and then to exit, in ms (5,000).</li>
 %%% <li>`keep': a function that lists the keys to keep running without a message.</li>
+%%% <li>`mailbox': with `direct', every message goes into the mailbox at once. With `auto', the default,
+%%%     messages wait outside a busy entity, and so outlive it, until it is seen to need them.</li>
 %%% </ul>
 -module(remora_entity).
 
@@ -34,7 +36,7 @@
 %% The function gets the key and the token after its own arguments. With `none' this node calls entities, and hosts none.
 -type start() :: {module(), atom(), [term()]} | fun((key(), remora_election:token()) -> term()) | none.
 -type options() :: #{shards => pos_integer(), idle_timeout => timeout(), buffer_size => pos_integer(), shutdown => timeout(),
-                     keep => fun(() -> [key()]), atom() => term()}.
+                     keep => fun(() -> [key()]), mailbox => auto | direct, atom() => term()}.
 %% After `{not_delivered, Why}' it is safe to send the message again. After `{maybe_handled, Why}' it may not be.
 -type error() :: remora_entity_error:error().
 %% `owners' has the number of shards by node, and `entities' counts those of this node.

@@ -21,12 +21,13 @@
 }).
 
 %% A message on its way to an entity. VMs send this record to each other, so its fields cannot
-%% change. Version 1 of the protocol has only the first two bodies.
+%% change. Version 1 of the protocol has only the first two bodies, and version 2 lacks `locate'.
 -record(letter, {
     %% It grows with each letter of a VM, and so orders those of one sender.
     id :: integer(),
     key :: term(),
-    body :: {message, term()} | whereis | lookup | stop | {list, remora_entity_listing:request()},
+    body :: {message, term()} | whereis | locate | lookup | stop
+          | {list, remora_entity_listing:request()},
     is_from_entity :: boolean()
 }).
 

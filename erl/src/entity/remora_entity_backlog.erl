@@ -13,18 +13,14 @@
 -define(SAMPLE_MS, 1_000).
 -define(WORST_KEYS, 10).
 
-%% @doc The shard gets the message `sample' for as long as it watches a key. A plain process gets its
-%% messages at once, so they wait in its mailbox.
+%% @doc The shard gets the message `sample' for as long as it watches a key.
 -spec watch(Name :: term(), remora_entity_key:key(), watched()) -> watched().
 watch(Name, Key, Watched) ->
-    case remora_entity_key:has_queue(Key) orelse is_plain(remora_entity_key:process(Key)) of
+    case remora_entity_key:has_queue(Key) orelse remora_entity_key:lent(Key) > 0 of
         true when map_size(Watched) =:= 0 -> schedule(#{Name => []});
         true -> Watched#{Name => []};
         false -> Watched
     end.
-
-is_plain({Type, _Pid, _Info}) -> Type =:= plain;
-is_plain(none) -> false.
 
 schedule(Watched) ->
     _ = map_size(Watched) > 0 andalso remora_time:send_on_grid(?SAMPLE_MS, sample),
@@ -41,9 +37,8 @@ sample(Keys, Now, Watched) ->
 -spec measure(Name :: term(), remora_entity_key:key(), NowMs :: integer()) -> backlog().
 measure(Name, Key, Now) ->
     Queue = remora_entity_key:queue(Key),
-    Unread = remora_entity_mailbox:unread(remora_entity_key:process(Key)),
     #{key => Name, state => remora_entity_key:state(Key),
-      queue => remora_entity_queue:count(Queue) + Unread,
+      queue => remora_entity_queue:count(Queue) + remora_entity_key:lent(Key),
       waiting_ms => remora_entity_queue:waiting_time(Now, Queue),
       busy_ms => remora_entity_key:busy_time(Now, Key)}.
 

@@ -12,6 +12,8 @@
 %%%   {Channel, {calls_ended, [{Key, LetterId}]}}
 %%%   {Channel, release}                                  the sender takes no message back
 %%% '''
+%%%
+%%% Version 3 adds the body `locate'.
 %%% @private
 -module(remora_entity_channel).
 
@@ -31,14 +33,14 @@
     %% The connection had received so many packets at the last check.
     packets = unchecked :: non_neg_integer() | no_connection | unchecked,
     %% An Erlang singleton of release 0.3 has no inbox, so its callers have to use its pid.
-    target = no_inbox :: {Version :: 1 | 2, Far :: pid(), Inbox :: pid()} | no_inbox,
+    target = no_inbox :: {Version :: 1..3, Far :: pid(), Inbox :: pid()} | no_inbox,
     helper = none :: pid() | none,
     backlog = queue:new() :: queue:queue(request())
 }).
 -opaque channel() :: #channel{}.
 
--spec version() -> 2.
-version() -> 2.
+-spec version() -> 3.
+version() -> 3.
 
 %% @doc The caller passes its messages to handle/2. The channel takes letters after `opened'.
 -spec open({node(), Token :: integer()}, remora_entity_kind:shard(), #kind{}) -> channel().
@@ -120,8 +122,10 @@ write(Inbox, Message, Channel) ->
             Channel
     end.
 
-encode({#letter{} = Letter, Mode}, {2, Far, _}) -> {message, {Far, Letter, relative(Mode)}};
-encode(Request, {2, Far, _}) -> {message, {Far, Request}};
+encode({#letter{id = Id, body = locate}, _}, {2, _, _}) -> refusal(Id);
+encode({#letter{} = Letter, Mode}, {Version, Far, _}) when Version >= 2 ->
+    {message, {Far, Letter, relative(Mode)}};
+encode(Request, {Version, Far, _}) when Version >= 2 -> {message, {Far, Request}};
 encode({#letter{body = {message, _}} = Letter, _}, {1, Far, _}) -> {message, {Far, Letter}};
 encode({#letter{body = whereis} = Letter, _}, {1, Far, _}) -> {message, {Far, Letter}};
 encode({#letter{id = Id}, _}, {1, _, _}) -> refusal(Id);
@@ -163,7 +167,7 @@ pass_events(Sender, Event) ->
         {'DOWN', _, _, _, _} -> ok
     end.
 
--spec accept(1 | 2, {remora_entity_kind:id(), remora_entity_kind:shard(), Token :: integer()},
+-spec accept(1..3, {remora_entity_kind:id(), remora_entity_kind:shard(), Token :: integer()},
              BufferSize :: pos_integer(), Near :: pid()) -> ok.
 accept(_Version, {Id, Shard, Token}, Size, Near) ->
     case [remora_entity_kind:get({inbox, Shard}, Kind, none)

@@ -12,7 +12,7 @@
 
 -include("remora_entity.hrl").
 
--type result() :: {[{Key :: term(), remora_entity_key:event()}], children()}.
+-type result() :: {[{Key :: term(), remora_entity_key:event() | {exited, term()}}], children()}.
 
 -define(START_MS, 30_000).
 -define(CHILDREN_MAX, 100). % Each start looks at all links of its parent.
@@ -141,9 +141,9 @@ enrol(Pid, Role, #children{kind = Kind, shard = Shard}) ->
     monitor(process, Pid, [{tag, Role}]).
 
 from_parent({started, {ok, Pid, Info}, Opened}, Parent, {starting, Key, _}, Children) ->
-    #children{kind = #kind{options = #{deliver := Deliver}} = Kind} = Children,
+    #children{kind = #kind{options = #{decode := Decode}} = Kind} = Children,
     Monitor = enrol(Pid, {entity, Key, Parent}, Children),
-    Process = remora_entity_mailbox:identify(Pid, Info, Deliver),
+    Process = remora_entity_mailbox:identify(Pid, Info, Decode),
     case is_process_alive(Pid) of
         true ->
             {Key, Adopted} = end_start(Parent, 1, after_start(Pid, Opened, Kind), Children),
@@ -238,12 +238,13 @@ dismiss_if_childless(Parent, #children{parents = Parents, kind = Kind} = Childre
 %% @doc Shuts the entity down as a supervisor would, unless it is stopping already. Its key gets
 %% `ended' when all that it has started and linked has exited too.
 -spec stop(remora_entity_mailbox:process(), children()) -> children().
-stop({Type, Pid, _}, #children{kind = Kind, parents = Parents, endings = Endings} = Children) ->
+stop({Pid, _} = Process, #children{kind = Kind, parents = Parents, endings = Endings} = Children) ->
     case ets:lookup(Kind#kind.processes, Pid) of
         [{_, _, {entity, Key, Parent}}] when not is_map_key(Key, Endings) ->
             Root = Children#children{endings = Endings#{Key => #ending{tree = #{Pid => []}}}},
             {[], Stopping} = await(Key, remora_tree:below([Pid]), ended, Root),
-            shut_down(Type, Pid, Parent, (maps:get(Parent, Parents))#parent.state),
+            shut_down(remora_entity_mailbox:behaviour(Process), Pid, Parent,
+                      (maps:get(Parent, Parents))#parent.state),
             Stopping;
         _ ->
             Children
@@ -253,7 +254,7 @@ stop({Type, Pid, _}, #children{kind = Kind, parents = Parents, endings = Endings
 %% other process, but the request of sys:terminate/2 has the same effect.
 shut_down(Type, Pid, Parent, State) when State =:= suspended; element(1, State) =:= starting ->
     _ = case process_info(Pid, trap_exit) of
-            {trap_exit, true} when Type =:= server; Type =:= state_machine ->
+            {trap_exit, true} when Type =:= server ->
                 Pid ! {system, {self(), ?MODULE}, {terminate, shutdown}};
             {trap_exit, true} when Type =:= plain, State =/= suspended ->
                 remora_parent:signal(Parent, Pid, shutdown);

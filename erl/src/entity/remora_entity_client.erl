@@ -6,7 +6,8 @@
 %%% @private
 -module(remora_entity_client).
 
--export([send/3, call/4, call_server/4, forward/4, ask/4, ask_shard/4, whereis/3, check_key/1]).
+-export([send/3, call/4, call_server/4, forward/4, ask/4, ask_shard/4, whereis/3, locate/3]).
+-export([check_key/1]).
 
 -include("remora_entity.hrl").
 
@@ -63,7 +64,7 @@ forward(Id, Key, {Caller, _} = From, Request) ->
     remora_entity_telemetry:span(call, Id, Key,
                                  fun() -> request(Id, {key, Key}, MakeBody, {call, unknown}, Caller) end).
 
--spec ask(id(), Key :: term(), whereis | lookup | stop, timeout()) -> result(term()).
+-spec ask(id(), Key :: term(), whereis | locate | lookup | stop, timeout()) -> result(term()).
 ask(Id, Key, Body, Timeout) -> request(Id, {key, Key}, fun(_) -> Body end, Timeout).
 
 -spec ask_shard(id(), remora_entity_kind:shard(), fun((Alias :: reference()) -> term()), timeout()) ->
@@ -85,6 +86,17 @@ whereis(Id, Key, Timeout) ->
             end;
         Result ->
             Result
+    end.
+
+%% @doc As whereis/3, but all earlier messages are in the mailbox when it returns, however busy the
+%% entity is. An owner of an earlier release cannot promise that.
+-spec locate(id(), Key :: term(), timeout()) -> result(pid()).
+locate(Id, Key, Timeout) ->
+    Deadline = remora_time:deadline(Timeout),
+    TooOld = {error, remora_entity_error:owner_is_too_old()},
+    case ask(Id, Key, locate, Timeout) of
+        TooOld -> whereis(Id, Key, remora_time:left(Deadline));
+        Result -> Result
     end.
 
 -spec check_key(term()) -> ok | {error, {key_too_large, pos_integer(), pos_integer()}}.
@@ -150,7 +162,7 @@ await(Alias, #request{letter = #letter{body = Body}} = Request) ->
         {Alias, {reply, Reply}} -> finish(Alias, {ok, Reply}, Request);
         {Alias, accepted} -> finish(Alias, ok, Request);
         {Alias, Full} when is_atom(Full) -> submit_again(Alias, Full, Request);
-        {Alias, {delivered, Pid}} when Body =:= whereis -> finish(Alias, {ok, Pid}, Request);
+        {Alias, {delivered, Pid}} when is_atom(Body) -> finish(Alias, {ok, Pid}, Request);
         {Alias, {delivered, Pid}} ->
             Monitor = monitor(process, Pid, [{tag, Alias}]),
             await_reply(Alias, node(Pid), infinity, Request#request{monitor = Monitor});
@@ -234,6 +246,7 @@ finish(Alias, Result, #request{sender = Sender, letter = #letter{id = Id}, monit
     true = demonitor(Alias),
     true = Monitor =:= none orelse demonitor(Monitor),
     Request#request.mode =/= send andalso gen_server:cast(Sender, {ending(Request), Id}),
+    remora_entity_activity:announce_flush(),
     flush(Alias, Result).
 
 %% A forwarded call may have timed out, which its owner should hear at once.

@@ -10,16 +10,16 @@
 -type result(Value) :: {ok, Value} | {error, {not_delivered | maybe_handled, Code :: binary(), Detail :: binary()}}.
 
 -spec start_host(binary(), settings(),
-                 fun((binary(), remora_election:token()) -> {ok, {started, pid(), Subject}} | {error, term()}),
-                 fun((Subject, term()) -> {ok, nil} | {error, binary()})) -> {ok, pid()} | {error, binary()}.
-start_host(Name, Settings, Start, Receive) ->
-    start_link(Name, fun(Key, Token) -> start_actor(Start, Key, Token) end, [{deliver, deliver(Name, Receive)} | Settings]).
+                 fun((binary(), remora_election:token()) -> {ok, {started, pid(), Subject :: term()}} | {error, term()}),
+                 fun((term()) -> {ok, term()} | {error, binary()})) -> {ok, pid()} | {error, binary()}.
+start_host(Name, Settings, Start, Decode) ->
+    start_link(Name, fun(Key, Token) -> start_actor(Start, Key, Token) end, [{decode, decoder(Name, Decode)} | Settings]).
 
-deliver(Name, Receive) ->
+decoder(Name, Decode) ->
     LoggedAt = atomics:new(1, []),
-    fun(Subject, Term) ->
-            case Receive(Subject, Term) of
-                {ok, nil} -> ok;
+    fun(Term) ->
+            case Decode(Term) of
+                {ok, _} = Decoded -> Decoded;
                 {error, Why} ->
                     log_refusal(Name, Why, LoggedAt),
                     {error, Why}
@@ -64,9 +64,10 @@ send(Name, Key, Encoded) -> if_encoded(Encoded, fun(Term) -> remora_entity:send(
 if_encoded({ok, Term}, Send) -> result(Send(Term));
 if_encoded({error, Why}, _Send) -> result({error, {not_delivered, {bad_message, Why}}}).
 
--spec serve_singleton(binary(), pid(), Subject, fun((Subject, term()) -> {ok, nil} | {error, binary()})) -> {ok, nil} | {error, binary()}.
-serve_singleton(Name, Pid, Subject, Receive) ->
-    case remora_singleton_route:serve(Name, Pid, Subject, deliver(Name, Receive)) of
+-spec serve_singleton(binary(), pid(), Subject :: term(), fun((term()) -> {ok, term()} | {error, binary()})) ->
+    {ok, nil} | {error, binary()}.
+serve_singleton(Name, Pid, Subject, Decode) ->
+    case remora_singleton_route:serve(Name, Pid, Subject, decoder(Name, Decode)) of
         ok -> {ok, nil};
         {error, {not_delivered, {refused, Why}}} -> {error, Why}
     end.

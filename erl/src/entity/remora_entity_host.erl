@@ -49,6 +49,7 @@ count_entities(Kind) -> gen_server:call(remora_entity_kind:get(host, Kind, ?MODU
 init(Kind) ->
     remora_entity_kind:put(host, self(), Kind),
     remora_entity_logger:install(),
+    remora_entity_hook:watch_crashes(),
     Found = [{Shard, Pid, Token} || Shard <- remora_entity_kind:shards(Kind), {Pid, Token} <- [remora_entity_kind:get({inbox, Shard}, Kind, none)]],
     Tenure = remora_entity_tenure:new([{Shard, Token, remora_entity_kind:lease(Shard, Kind)} || {Shard, _, Token} <- Found]),
     {ok, lists:foldl(fun({Shard, Pid, _}, State) -> watch(Shard, Pid, State) end, #state{kind = Kind, tenure = Tenure}, Found), 0}.

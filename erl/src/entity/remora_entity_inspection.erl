@@ -15,8 +15,8 @@
 %% first that has a process is described. A key is absent only if all readings surely are.
 -spec find(Kind :: binary(), Readings :: [binary(), ...]) -> map().
 find(Name, Readings) ->
-    {ok, #kind{options = #{deliver := Deliver}} = Kind} = remora_entity_kind:find(Name),
-    IsGleam = Deliver =/= none,
+    {ok, #kind{options = #{decode := Decode}} = Kind} = remora_entity_kind:find(Name),
+    IsGleam = Decode =/= none,
     Decoded = [{Reading, decode(Reading)} || <<_, Tag, _/binary>> = Reading <- Readings,
                                              Tag =:= ?BINARY_EXT orelse not IsGleam],
     case best(describe_all([Key || {_, {ok, Key}} <- Decoded], Kind)) of

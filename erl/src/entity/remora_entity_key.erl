@@ -10,14 +10,15 @@
 %%%    +------------------ its tree has ended ---------------+
 %%% '''
 %%%
-%%% The queue outlives the processes. A running one is offered one message at a time, and a message
-%%% that it has not taken when it exits returns to the queue. handle/3 records what has happened,
-%%% and advance/3 then decides what to do next.
+%%% The queue outlives the processes, and {@link remora_entity_delivery} feeds a running one. handle/3
+%%% records what has happened, and advance/3 then decides what to do next. An order that is answered
+%%% at once is the last effect of its step.
 %%% @private
 -module(remora_entity_key).
 
 -export([new/0, new/1, handle/3, advance/3]).
--export([state/1, pid/1, process/1, queue/1, has_queue/1, is_forgettable/1, is_unused_since/2]).
+-export([state/1, pid/1, process/1, queue/1, has_queue/1, lent/1]).
+-export([is_forgettable/1, is_unused_since/2]).
 -export([obstacle/2, has_obstacle/3, senders/1, busy_time/2]).
 -export_type([key/0, state/0, event/0, effect/0, start/0, obstacle/0]).
 
@@ -33,20 +34,18 @@
     {arrived, #entry{}} | {call_ended, ref()} | {released | sender_lost, Channel :: pid()}
     %% These come from the process.
   | {started, process()} | {start_failed, Reason :: term()} | too_many_entities
-  | {taken | handled, Number :: pos_integer()} | {rejected, Why :: term()}
-  | {checked, Postponed :: non_neg_integer()} | stop | {exited, Reason :: term()} | killed | ended
+  | remora_entity_delivery:event()
+  | stop | {exited, Reason :: term(), LastTaken :: non_neg_integer()} | killed | ended
     %% These come from the shard.
   | keep | idle | recheck | check | move
   | {interrupt, SinceMs :: integer(), Shutdown :: timeout(), UpTo :: non_neg_integer()}
-  | abort | turn_lost | tick.
+  | lease_lost | abort | turn_lost | tick.
 %% A start is awaited if another entity is calling the key.
 -type start() :: #{is_awaited := boolean(), is_restart := boolean()}.
 -type effect() ::
     {start, start()} | cancel_start
   | count_start                  % The process has got as far as its first message.
-  | {offer, process(), #entry{}} % It is answered by `taken' and `handled', or by `rejected'.
-  | {check, process()}           % It is answered by `checked' once the mailbox has been handled.
-  | {remind, process(), #entry{} | none} % The process may have discarded the question.
+  | {mailbox, process(), remora_entity_mailbox:order()}
   | {stop | interrupt, process()}
   | {ack, ref(), remora_entity_outbox:outcome()}
   | {pass_on, [#entry{}]}        % This VM sends them as its own, so that they reach the next owner.
@@ -60,32 +59,37 @@
 -define(QUEUE_MAX, 1_000_000). % Senders stop much earlier, but those that have left add up.
 -define(BACKOFF_MS, 100).
 -define(BACKOFF_MAX_MS, 5_000).
+-define(CALL_BACKOFF_MS, 20).      % A new call cuts the backoff short to this,
+-define(SEND_BACKOFF_MS, 400).     % and another new message to this.
 -define(START_RETRIES_MS, 60_000). % A message outlasts failing starts for this long,
 -define(START_RETRIES, 16).        % and for this many, in case it had long been queued.
 -define(DEFERRED_MS, 500).         % A reply that is unconfirmed for this long has been deferred.
 -define(DEFERRED_MAX_MS, 30_000).  % A drain waits this long for one if `shutdown' is infinite.
 -define(INTERRUPTIONS_MAX, 2).     % After these, a drain no longer waits for the key's queue.
 -define(RECHECK_MS, 250).
--define(REMIND_MS, 5).
+
+-define(IS_OF_DELIVERY(Tag), (Tag =:= at_rest orelse Tag =:= taken orelse Tag =:= seen
+                              orelse Tag =:= declined orelse Tag =:= rejected orelse Tag =:= lent
+                              orelse Tag =:= paused)).
 
 -record(key, {
     state = absent :: state(),
     queue = remora_entity_queue:new() :: remora_entity_queue:queue(),
     process = none :: process() | none,
-    work = none :: {offered | taken, #entry{}, SinceMs :: integer()}
-                 | {checking, none, SinceMs :: integer()} | none,
+    delivery = remora_entity_delivery:new() :: remora_entity_delivery:delivery(),
     %% The process has handled these calls, and their callers may still be waiting.
     unanswered = #{} :: #{ref() => {SinceMs :: integer(), remora_time:deadline() | unknown}},
-    %% This is the result of the last check, unless a message has been offered since.
+    %% This is the result of the last check, unless a message has been delivered since.
     postponed = unchecked :: {Count :: non_neg_integer(), AtMs :: integer()} | unchecked,
     stop = none :: idle | {asked, By :: [ref()]} | none,
     interruptions = 0 :: non_neg_integer(),
     forced_by = none :: cause() | none,
+    seize_at = infinity :: integer() | infinity,
     %% This is when the start began, the last work ended, or the lease was lost.
     used_at = 0 :: integer(),
     was_used = false :: boolean(),
     failures = 0 :: non_neg_integer(),
-    retry = none :: {AtMs :: integer(), Reason :: term()} | none,
+    retry = none :: {AtMs :: integer(), FailedAtMs :: integer(), Reason :: term()} | none,
     timer_at = none :: integer() | none
 }).
 -opaque key() :: #key{}.
@@ -101,7 +105,7 @@ new(Process) -> #key{state = running, process = Process, was_used = true}.
 state(#key{state = State}) -> State.
 
 -spec pid(key()) -> pid() | undefined.
-pid(#key{process = {_Type, Pid, _Info}}) -> Pid;
+pid(#key{process = {Pid, _}}) -> Pid;
 pid(#key{process = none}) -> undefined.
 
 -spec process(key()) -> process() | none.
@@ -113,11 +117,14 @@ queue(#key{queue = Queue}) -> Queue.
 -spec has_queue(key()) -> boolean().
 has_queue(#key{queue = Queue}) -> remora_entity_queue:count(Queue) > 0.
 
+%% @doc How many routed messages may still be in the mailbox.
+-spec lent(key()) -> non_neg_integer().
+lent(#key{delivery = Delivery}) -> remora_entity_delivery:lent(Delivery).
+
 %% @doc How long its start, or the work in progress, has taken so far.
 -spec busy_time(NowMs :: integer(), key()) -> non_neg_integer().
 busy_time(Now, #key{state = starting, used_at = At}) -> Now - At;
-busy_time(Now, #key{work = {_, _, At}}) -> Now - At;
-busy_time(_Now, #key{}) -> 0.
+busy_time(Now, #key{delivery = Delivery}) -> remora_entity_delivery:busy_time(Now, Delivery).
 
 -spec is_forgettable(key()) -> boolean().
 is_forgettable(#key{state = State} = Key) -> State =:= absent andalso not has_queue(Key).
@@ -130,15 +137,9 @@ is_unused_since(Since, #key{state = State, used_at = At}) -> State =:= running a
 -spec handle(event(), NowMs :: integer(), key()) -> {[effect()], key()}.
 handle({arrived, Entry}, Now, Key) ->
     arrived(Entry, Now, Key);
-handle({taken, Number}, _Now, #key{work = {offered, #entry{number = Number} = Entry, At}} = Key) ->
-    {[count_start || not Key#key.was_used],
-     Key#key{work = {taken, Entry, At}, was_used = true, failures = 0}};
-handle({handled, Number}, Now, #key{work = {_, #entry{number = Number} = Entry, At}} = Key) ->
-    Queue = remora_entity_queue:note_service_time(Now - At, Key#key.queue),
-    UsedAt = case Key#key.state of running -> Now; _ -> Key#key.used_at end,
-    handled(Entry, Now, Key#key{work = none, used_at = UsedAt, queue = Queue});
-handle({rejected, Why}, _Now, #key{work = {offered, Entry, _}} = Key) ->
-    {refuse([Entry], Why), Key#key{work = none}};
+handle(Event, Now, #key{process = {_, _}, delivery = Delivery} = Key)
+  when Event =:= sent; Event =:= peeked; ?IS_OF_DELIVERY(element(1, Event)) ->
+    deliver(remora_entity_delivery:handle(Event, situation(open, Now, Key), Now, Delivery), Now, Key);
 handle({call_ended, Ref}, Now, Before) ->
     Key = call_ended(Ref, Now, Before),
     {report_expired(Before#key.queue, Key#key.queue), Key};
@@ -157,10 +158,8 @@ handle({start_failed, Reason}, Now, #key{state = starting} = Key) ->
 handle(too_many_entities, _Now, #key{state = starting} = Key) ->
     prepend([{report, {start_failed, too_many_entities}}],
             refuse_queued(fun(_) -> true end, too_many_entities, Key#key{state = absent}));
-handle({checked, Postponed}, Now, #key{work = {checking, _, _}} = Key) ->
-    {[], Key#key{work = none, postponed = {Postponed, Now}}};
-handle({exited, Reason}, Now, #key{process = {_, _, _}} = Key) ->
-    exited(Reason, Now, Key);
+handle({exited, Reason, LastTaken}, Now, #key{process = {_, _}} = Key) ->
+    then(handle({taken, LastTaken}, Now, Key), fun(Taken) -> exited(Reason, Now, Taken) end);
 handle(killed, _Now, #key{state = stopping, forced_by = none} = Key) ->
     {[{report, {forced, shutdown, #{}}}], Key};
 handle(ended, _Now, #key{state = stopping, retry = Retry, stop = Stop} = Key) ->
@@ -169,20 +168,22 @@ handle(ended, _Now, #key{state = stopping, retry = Retry, stop = Stop} = Key) ->
      Key#key{state = State, stop = none, forced_by = none}};
 handle(keep, Now, #key{state = absent} = Key) ->
     start(false, Now, Key);
-handle(keep, Now, #key{state = backing_off, retry = {At, _}} = Key) when Now >= At ->
+handle(keep, Now, #key{state = backing_off, retry = {At, _, _}} = Key) when Now >= At ->
     start(false, Now, Key);
 handle(stop, _Now, #key{state = State} = Key) when State =:= starting; State =:= running ->
     {[], ask_to_stop([], Key)};
-handle(Timer, Now, #key{state = running, work = {_, Entry, At}, process = Process} = Key)
-  when Timer =:= tick; Timer =:= check; Timer =:= idle ->
-    Delay = case Entry of none -> ?RECHECK_MS; #entry{} -> ?REMIND_MS end,
-    {[{remind, Process, Entry} || Now - At >= Delay], expire(Now, Key)};
 handle(idle, Now, #key{state = running, stop = none} = Key) ->
-    {[], expire(Now, Key#key{stop = idle, postponed = unchecked})};
+    case is_occupied(Key) of
+        true -> {[], expire(Now, Key)};
+        false -> {[], expire(Now, Key#key{stop = idle, postponed = unchecked})}
+    end;
 handle(recheck, _Now, Key) ->
     {[], Key#key{postponed = unchecked}};
 handle(check, Now, #key{state = running} = Key) ->
-    settle(Now, expire(Now, Key));
+    case is_occupied(Key) orelse has_queue(Key) of
+        true -> {[flush_acks || map_size(Key#key.unanswered) > 0], expire(Now, Key)};
+        false -> settle(Now, expire(Now, Key))
+    end;
 handle(move, _Now, #key{state = running} = Key) ->
     stop(Key);
 %% The next owner can take the queue of a key whose start is overdue.
@@ -197,6 +198,13 @@ handle({interrupt, Since, Shutdown, _UpTo}, Now, #key{state = backing_off, queue
             interrupt_if_overdue(Since, Shutdown, Now, Key#key{queue = Queue}));
 handle({interrupt, Since, Shutdown, _UpTo}, Now, Key) ->
     interrupt_if_overdue(Since, Shutdown, Now, Key);
+%% A handler that waits in a `receive' would not return its loan, or reach `terminate', in time.
+handle(lease_lost, _Now, #key{delivery = Delivery} = Key) ->
+    When = case remora_entity_delivery:is_for_a_receive(Delivery) of
+               true -> at_any_cost;
+               false -> unless_trapping
+           end,
+    {[order({seize, When}, Key)], Key#key{state = stopping}};
 handle(abort, Now, Key) ->
     abort(Now, Key);
 handle(turn_lost, Now, #key{state = running} = Key) ->
@@ -210,17 +218,25 @@ arrived(#entry{body = lookup, ref = Ref}, _Now, #key{state = running} = Key) ->
     {[{ack, Ref, {reply, pid(Key)}}], Key};
 arrived(#entry{body = lookup, ref = Ref}, _Now, Key) ->
     {[{ack, Ref, {reply, undefined}}], Key};
-arrived(#entry{mode = Mode, body = Body} = Entry, Now, #key{retry = {At, Reason}} = Key)
-  when Mode =/= send, Body =/= stop, At - Now > ?BACKOFF_MS ->
-    {refuse([Entry], {start_failed, Reason}), Key};
-arrived(Entry, _Now, #key{queue = Queue, stop = Stop} = Key) ->
+arrived(#entry{body = locate, number = Number} = Entry, Now, #key{delivery = Delivery} = Key) ->
+    arrived(Entry#entry{body = whereis}, Now,
+            Key#key{delivery = remora_entity_delivery:hurry(Number, Now, Delivery)});
+arrived(Entry, _Now, #key{queue = Queue, stop = Stop, retry = Retry} = Key) ->
     case remora_entity_queue:count(Queue) < ?QUEUE_MAX of
         true ->
             {[], Key#key{queue = remora_entity_queue:add(Entry, Queue),
-                         stop = case Stop of idle -> none; _ -> Stop end}};
+                         stop = case Stop of idle -> none; _ -> Stop end,
+                         retry = hasten(Entry, Retry)}};
         false ->
             {refuse([Entry], buffer_full), Key}
     end.
+
+%% Whatever made the start fail may have been mended just before this message was sent.
+hasten(#entry{body = Body, mode = Mode}, {At, FailedAt, Reason}) when Body =/= stop ->
+    Backoff = case Mode of send -> ?SEND_BACKOFF_MS; _ -> ?CALL_BACKOFF_MS end,
+    {min(At, FailedAt + Backoff), FailedAt, Reason};
+hasten(_Entry, Retry) ->
+    Retry.
 
 handled(#entry{ref = Ref, mode = {call, Deadline}}, Now, #key{unanswered = Unanswered} = Key)
   when Deadline > Now ->
@@ -229,13 +245,12 @@ handled(#entry{ref = Ref}, _Now, Key) ->
     {[{ack, Ref, {delivered, pid(Key)}}], Key}.
 
 %% The idle time begins when a deferred reply has been given.
-call_ended(Ref, Now, #key{work = {Stage, #entry{ref = Ref, mode = {call, _}} = Entry, At}} = Key) ->
-    Key#key{work = {Stage, Entry#entry{mode = {call, Now}}, At}};
 call_ended(Ref, Now, #key{unanswered = Unanswered} = Key) ->
     case maps:take(Ref, Unanswered) of
         {{At, _}, Rest} when Now - At >= ?DEFERRED_MS -> Key#key{unanswered = Rest, used_at = Now};
         {_, Rest} -> Key#key{unanswered = Rest};
-        error -> Key#key{queue = remora_entity_queue:cancel(Ref, Now, Key#key.queue)}
+        error -> Key#key{queue = remora_entity_queue:cancel(Ref, Now, Key#key.queue),
+                         delivery = remora_entity_delivery:end_call(Ref, Now, Key#key.delivery)}
     end.
 
 report_expired(Before, After) ->
@@ -249,17 +264,18 @@ end_calls(Channel, Now, Key) ->
                 [Ref || {From, _} = Ref <- in_process(Key), From =:= Channel]).
 
 %% The sender will not take its messages back, so this owner has to deliver them.
-keep_messages(Channel, IsReleased, #key{work = Work} = Key) ->
+keep_messages(Channel, IsReleased, #key{delivery = Delivery} = Key) ->
     IsIts = fun(#entry{ref = {From, _}} = Entry) -> From =:= Channel andalso not is_call(Entry) end,
     {Queued, Others} = remora_entity_queue:extract(IsIts, Key#key.queue),
     Keep = fun(Entry) ->
                    Entry#entry{mode = kept, is_released = IsReleased orelse Entry#entry.is_released}
            end,
     Kept = lists:map(Keep, Queued),
-    Offered = [Keep(Entry) || {_, #entry{} = Entry, _} <- [Work], IsIts(Entry)],
-    {[{ack, Ref, kept} || #entry{ref = Ref} <- Offered ++ Kept],
+    KeepIts = fun(Entry) -> case IsIts(Entry) of true -> Keep(Entry); false -> Entry end end,
+    Delivered = lists:filter(IsIts, remora_entity_delivery:entries(Delivery)),
+    {[{ack, Ref, kept} || #entry{ref = Ref} <- Delivered ++ Kept],
      Key#key{queue = lists:foldl(fun remora_entity_queue:add/2, Others, Kept),
-             work = case Offered of [Entry] -> setelement(2, Work, Entry); [] -> Work end}}.
+             delivery = remora_entity_delivery:update(KeepIts, Delivery)}}.
 
 %% A sender that hangs does not report the end of its calls, and postponed events can be handled
 %% without a routed message.
@@ -270,6 +286,43 @@ expire(Now, #key{unanswered = Unanswered, postponed = Postponed} = Key) ->
                                              Key#key.state =:= running -> unchecked;
                             _ -> Postponed
                         end}.
+
+%% ---- Delivery ----------------------------------------------------------------------------------
+
+situation(Gate, Now, #key{stop = Stop} = Key) ->
+    #{gate => Gate, queue => Key#key.queue, used_at => Key#key.used_at, was_used => Key#key.was_used,
+      stop => case Stop =/= none andalso is_deferring(Now, Key) of
+                  true -> deferred;
+                  false when Stop =:= none -> none;
+                  false when Stop =:= {asked, []} -> own;
+                  false -> pending
+              end}.
+
+deliver({Outcomes, Delivery}, Now, Before) ->
+    {Effects, Key} = lists:mapfoldl(fun(Outcome, Acc) -> apply_outcome(Outcome, Now, Acc) end,
+                                    Before#key{delivery = Delivery}, Outcomes),
+    {lists:append(Effects), Key}.
+
+apply_outcome({order, Order}, _Now, Key) ->
+    {[order(Order, Key)], Key};
+apply_outcome(delivered, _Now, Key) ->
+    {[], Key#key{postponed = unchecked}};
+apply_outcome(used, _Now, #key{was_used = WasUsed} = Key) ->
+    {[count_start || not WasUsed], Key#key{was_used = true, failures = 0, postponed = unchecked}};
+apply_outcome({handled, Entry, Ms}, Now, #key{state = State, queue = Queue} = Key) ->
+    UsedAt = case State of running -> Now; _ -> Key#key.used_at end,
+    handled(Entry, Now, Key#key{used_at = UsedAt, queue = remora_entity_queue:note_service_time(Ms, Queue)});
+apply_outcome({written_off, Entry}, Now, Key) ->
+    handled(Entry, Now, Key);
+apply_outcome({returned, Entry}, _Now, #key{queue = Queue} = Key) ->
+    {[], Key#key{queue = remora_entity_queue:add(Entry, Queue)}};
+%% A call that expires in the mailbox shows an overload, as one in the queue does.
+apply_outcome({expired, #entry{ref = Ref} = Entry}, Now, #key{queue = Queue} = Key) ->
+    {[], Key#key{queue = remora_entity_queue:cancel(Ref, Now, remora_entity_queue:add(Entry, Queue))}};
+apply_outcome({refused, Entry, Why}, _Now, Key) ->
+    {refuse([Entry], Why), Key};
+apply_outcome({checked, Postponed}, Now, Key) ->
+    {[], Key#key{postponed = {Postponed, Now}}}.
 
 %% ---- Starts and exits --------------------------------------------------------------------------
 
@@ -288,35 +341,39 @@ start_failed(Reason, Now, #key{failures = Failures} = Before) ->
     {Refusals, Key} = refuse_queued(Fails, {start_failed, Reason}, Before),
     Report = case Reason of ignore -> ignored; _ -> {start_failed, Reason} end,
     {[{report, Report} | Refusals],
-     Key#key{failures = Failures + 1, retry = {Now + Backoff, Reason}}}.
+     Key#key{failures = Failures + 1, retry = {Now + Backoff, Now, Reason}}}.
 
-exited(Reason, Now, #key{work = {offered, Entry, _}, forced_by = Cause} = Key) when Cause =/= lease ->
-    exited(Reason, Now, Key#key{work = none, queue = remora_entity_queue:add(Entry, Key#key.queue)});
 exited(Reason, Now, #key{state = State, was_used = WasUsed} = Before) ->
-    Acks = [{ack, Ref, {maybe_handled, {exited, Reason}}} || Ref <- in_process(Before)],
+    Acks = [{ack, Ref, {maybe_handled, {exited, Reason}}} || Ref <- in_process(Before)]
+        ++ report_unread(Before),
     Effects = Acks ++ report_exit(Reason, Before),
-    Key = Before#key{state = stopping, process = none, work = none, unanswered = #{},
-                     postponed = unchecked},
+    Key = Before#key{state = stopping, process = none, delivery = remora_entity_delivery:new(),
+                     unanswered = #{}, seize_at = infinity, postponed = unchecked},
     IsFailedStart = State =:= running andalso not WasUsed
         andalso (has_queue(Key)
                  orelse (is_crash(Reason) andalso Now - Key#key.used_at < ?BACKOFF_MAX_MS)),
     %% One such exit may be a coincidence. More would restart the key in a tight loop.
     case {IsFailedStart, Key#key.failures} of
         {false, _} -> {Effects, Key#key{failures = 0}};
-        {true, 0} -> {Effects, Key#key{failures = 1, retry = {Now, Reason}}};
+        {true, 0} -> {Effects, Key#key{failures = 1, retry = {Now, Now, Reason}}};
         {true, _} -> prepend(Acks, start_failed(Reason, Now, Key))
     end.
 
+%% Callers hear of the exit themselves.
+report_unread(#key{delivery = Delivery}) ->
+    Count = length([Entry || Entry <- remora_entity_delivery:unread(Delivery), not is_call(Entry)]),
+    [{report, {possibly_lost, Count}} || Count > 0].
+
 report_exit(killed, #key{forced_by = none, state = stopping}) ->
     []; % The event `killed' has reported it.
-report_exit(Reason, #key{forced_by = none, work = Work}) ->
-    During = hd([message || {taken, Entry, _} <- [Work], not is_call(Entry)] ++ [other]),
+report_exit(Reason, #key{forced_by = none} = Key) ->
+    During = hd([message || #entry{} = Entry <- [current(Key)], not is_call(Entry)] ++ [other]),
     [{report, {crashed, During, Reason}} || is_crash(Reason)];
 %% When a lease ends, nobody asks about the most recent calls, which have probably been answered.
-report_exit(_Reason, #key{forced_by = Cause, work = Work, unanswered = Unanswered} = Key) ->
+report_exit(_Reason, #key{forced_by = Cause, unanswered = Unanswered} = Key) ->
     Deferred = [At || {At, _} <- maps:values(Unanswered),
                       Cause =:= drain orelse Key#key.used_at - At >= ?DEFERRED_MS],
-    Loss = #{unfinished => length([Work || Work =/= none]), unanswered => length(Deferred),
+    Loss = #{unfinished => length([Work || Work <- [current(Key)], Work =/= none]), unanswered => length(Deferred),
              postponed => lists:sum([Count || {Count, _} <- [Key#key.postponed]])},
     [{report, {forced, Cause, Loss}} || Cause =:= drain orelse lists:sum(maps:values(Loss)) > 0].
 
@@ -331,13 +388,15 @@ ask_to_stop(Refs, Key) -> Key#key{stop = {asked, Refs}, postponed = unchecked}.
 stop(#key{process = Process} = Key) -> {[{stop, Process}], Key#key{state = stopping}}.
 
 interrupt(Cause, #key{process = Process} = Key) ->
-    {[{interrupt, Process}], Key#key{state = stopping, forced_by = Cause}}.
+    {[order({seize, unless_trapping}, Key) || lent(Key) > 0] ++ [{interrupt, Process}],
+     Key#key{state = stopping, forced_by = Cause}}.
 
 %% In a drain, each message and each deferred reply has the `shutdown' time.
 interrupt_if_overdue(Since, Shutdown, Now, #key{state = State} = Key) ->
     Patience = case Shutdown of infinity -> ?DEFERRED_MAX_MS; _ -> Shutdown end,
+    IsOccupied = is_occupied(Key),
     IsOverdue = case Key of
-                    #key{work = {_, _, At}} -> Now - max(Since, At) >= Shutdown;
+                    #key{} when IsOccupied -> min(Now - Since, busy_time(Now, Key)) >= Shutdown;
                     #key{postponed = {Events, _}} when Events > 0 -> Now - Since >= Patience;
                     #key{state = backing_off} -> Now - Since >= Patience;
                     #key{} -> Now - Since >= Patience andalso has_deferred(Patience, Now, Key)
@@ -347,9 +406,10 @@ interrupt_if_overdue(Since, Shutdown, Now, #key{state = State} = Key) ->
             Count = Key#key.interruptions + 1,
             IsGivenUp = fun(Entry) -> Count >= ?INTERRUPTIONS_MAX andalso is_kept(Entry) end,
             {Report, Rest} = abandon_queue(drain, IsGivenUp, Key#key{interruptions = Count}),
-            prepend(Report, interrupt(drain, Rest));
+            %% The loan has to be read before the process is killed.
+            prepend(Report, interrupt(drain, Rest#key{seize_at = Now + Patience * 9 div 10}));
         true when State =:= backing_off ->
-            {_, Reason} = Key#key.retry,
+            {_, _, Reason} = Key#key.retry,
             abandon_queue({not_delivered, {start_failed, Reason}}, fun is_kept/1, Key);
         _ -> {[], Key}
     end.
@@ -358,8 +418,10 @@ interrupt_if_overdue(Since, Shutdown, Now, #key{state = State} = Key) ->
 %% of the process have to watch it themselves.
 abort(Now, #key{state = State} = Before) ->
     {Report, Emptied} = abandon_queue(lease, fun(_) -> true end, Before),
-    Effects = [{ack, Ref, {delivered, pid(Before)}} || Ref <- in_process(Before)] ++ Report,
-    Key = Emptied#key{retry = none, used_at = Now},
+    Effects = [{ack, Ref, {delivered, pid(Before)}} || Ref <- in_process(Before)]
+        ++ report_unread(Before) ++ Report,
+    Key = Emptied#key{retry = none, used_at = Now,
+                      delivery = remora_entity_delivery:give_up(Before#key.delivery)},
     if Key#key.process =/= none -> prepend(Effects, interrupt(lease, Key));
        State =:= starting; State =:= stopping -> {Effects, Key#key{forced_by = lease}};
        true -> {Effects, Key#key{state = absent}}
@@ -390,24 +452,31 @@ advance(Gate, Now, #key{queue = Before} = Key) ->
 
 advance(_Next, _Gate, _Now, #key{state = starting} = Key) ->
     {[], Key};
-advance(#entry{body = stop, ref = Ref} = Entry, Gate, Now, #key{state = State, work = none} = Key) ->
-    case State =:= running orelse State =:= stopping of
-        true -> advance(Gate, Now, ask_to_stop([Ref], dequeue(Entry, Key)));
-        false -> prepend([{ack, Ref, {reply, ok}}], advance(Gate, Now, dequeue(Entry, Key)))
-    end;
 advance(#entry{body = whereis} = Entry, Gate, Now, #key{state = running, stop = none} = Key) ->
     locate(Entry, Gate, Now, Key);
-advance(Next, Gate, Now, #key{state = running, work = none} = Key) ->
-    use_process(Next, Gate, Now, Key);
-advance(Next, _Gate, Now, #key{state = running, work = {_, _, At}, stop = Stop} = Key)
-  when Next =/= none; Stop =/= none ->
-    wake_at(Now + min(?REMIND_MS + (Now - At) div 4, ?RECHECK_MS), Now, Key);
-advance(_Next, _Gate, Now, #key{state = backing_off, retry = {At, _}} = Key) when Now < At ->
+advance(Next, Gate, Now, #key{state = running} = Key) ->
+    case is_occupied(Key) of
+        true -> attend(Next, Gate, Now, Key);
+        false -> use_process(Next, Gate, Now, Key)
+    end;
+advance(#entry{body = stop, ref = Ref} = Entry, Gate, Now, #key{state = State} = Key) ->
+    case State of
+        stopping -> advance(Gate, Now, ask_to_stop([Ref], dequeue(Entry, Key)));
+        _ -> prepend([{ack, Ref, {reply, ok}}], advance(Gate, Now, dequeue(Entry, Key)))
+    end;
+advance(_Next, Gate, Now, #key{state = stopping, seize_at = At, delivery = Delivery} = Key) ->
+    case lent(Key) of
+        0 -> {[], Key};
+        _ when Now >= At -> {[order({seize, at_any_cost}, Key)], Key#key{seize_at = infinity}};
+        _ -> then(deliver(remora_entity_delivery:recall(Gate, true, Delivery), Now, Key),
+                  fun(Recalled) -> wake_at(At, Now, Recalled) end)
+    end;
+advance(_Next, _Gate, Now, #key{state = backing_off, retry = {At, _, _}} = Key) when Now < At ->
     wake_at(At, Now, Key);
 advance(#entry{} = Entry, _Gate, Now, #key{state = State} = Key)
   when State =:= absent; State =:= backing_off ->
     start(Entry#entry.is_from_entity andalso is_call(Entry), Now, Key);
-advance(none, _Gate, Now, #key{state = backing_off, retry = {At, _}} = Key) ->
+advance(none, _Gate, Now, #key{state = backing_off, retry = {At, _, _}} = Key) ->
     case At + ?BACKOFF_MAX_MS of
         ForgetAt when Now < ForgetAt -> wake_at(ForgetAt, Now, Key);
         _ -> {[], Key#key{state = absent, failures = 0, retry = none}}
@@ -415,8 +484,10 @@ advance(none, _Gate, Now, #key{state = backing_off, retry = {At, _}} = Key) ->
 advance(_Next, _Gate, _Now, Key) ->
     {[], Key}.
 
-use_process(none, open, _Now, #key{stop = none} = Key) ->
-    {[], Key};
+use_process(#entry{body = stop, ref = Ref} = Entry, Gate, Now, Key) ->
+    advance(Gate, Now, ask_to_stop([Ref], dequeue(Entry, Key)));
+use_process(none, open, Now, #key{stop = none, delivery = Delivery} = Key) ->
+    deliver(remora_entity_delivery:rest(Now, Delivery), Now, Key);
 use_process(none, _ClosingGate, Now, #key{stop = none} = Key) ->
     settle(Now, Key);
 use_process(Next, Gate, Now, #key{stop = none} = Key) ->
@@ -428,37 +499,59 @@ use_process(_Next, _Gate, _Now, #key{postponed = {0, _}, unanswered = Unanswered
   when map_size(Unanswered) =:= 0 ->
     stop(Key);
 %% A deferred reply or a postponed event may depend on a later message, so those keep flowing.
-use_process(Next, Gate, Now, #key{stop = Stop, postponed = Postponed} = Key) ->
-    IsDeferring = has_deferred(?DEFERRED_MS, Now, Key)
-        orelse (Postponed =/= unchecked andalso element(1, Postponed) > 0),
+use_process(Next, Gate, Now, #key{stop = Stop} = Key) ->
+    IsDeferring = is_deferring(Now, Key),
     if IsDeferring, Stop =:= idle ->
            advance(Gate, Now, Key#key{stop = none, used_at = Now});
        IsDeferring, Next =/= none ->
            offer(Next, Gate, Now, Key);
        true ->
-           {Effects, Settling} = settle(Now, Key),
-           prepend(Effects, wake_at(Now + ?RECHECK_MS, Now, Settling))
+           then(wake_at(Now + ?RECHECK_MS, Now, Key), fun(Waking) -> settle(Now, Waking) end)
     end.
+
+is_deferring(_Now, #key{postponed = {Count, _}}) when Count > 0 -> true;
+is_deferring(Now, Key) -> has_deferred(?DEFERRED_MS, Now, Key).
 
 %% A `whereis' need not wait for the message before it to be handled, only to be in the mailbox.
 offer(#entry{body = whereis} = Entry, Gate, Now, Key) ->
     locate(Entry, Gate, Now, Key);
-offer(Entry, Gate, Now, #key{process = Process} = Key) ->
-    Offered = dequeue(Entry, Key#key{work = {offered, Entry, Now}, postponed = unchecked}),
-    prepend([{offer, Process, Entry}], advance(Gate, Now, Offered)).
+offer(Entry, _Gate, Now, #key{delivery = Delivery} = Key) ->
+    deliver(remora_entity_delivery:offer(Entry, Now, Delivery), Now, dequeue(Entry, Key)).
 
-locate(#entry{ref = Ref} = Entry, Gate, Now, Key) ->
+locate(#entry{ref = Ref, number = Number} = Entry, Gate, Now, #key{delivery = Delivery} = Key) ->
+    Located = Key#key{used_at = Now, was_used = true,
+                      delivery = remora_entity_delivery:locate(Number, Delivery)},
     prepend([{ack, Ref, {delivered, pid(Key)}}, flush_acks | [count_start || not Key#key.was_used]],
-            advance(Gate, Now, dequeue(Entry, Key#key{used_at = Now, was_used = true}))).
+            advance(Gate, Now, dequeue(Entry, Located))).
 
 %% Finds out whether the process has work left.
 settle(_Now, #key{unanswered = Unanswered} = Key) when map_size(Unanswered) > 0 ->
     {[flush_acks], Key};
-settle(Now, #key{postponed = unchecked, process = Process} = Key) ->
-    {[{check, Process}], Key#key{work = {checking, none, Now}}};
+settle(Now, #key{postponed = unchecked, delivery = Delivery} = Key) ->
+    deliver(remora_entity_delivery:check(Now, Delivery), Now, Key);
 settle(_Now, Key) ->
     {[], Key}.
 
+attend(Next, Gate, Now, #key{delivery = Delivery} = Key) ->
+    case remora_entity_delivery:attend(Next, situation(Gate, Now, Key), Now, Delivery) of
+        {{wake_at, At}, Result} ->
+            then(deliver(Result, Now, Key), fun(Waiting) -> wake_at(At, Now, Waiting) end);
+        %% A request that the process never sees must not hide the messages behind it.
+        {{lend, _}, _} when Next#entry.body =:= stop ->
+            use_process(Next, Gate, Now, Key);
+        {{lend, _}, _} when Next#entry.body =:= whereis ->
+            locate(Next, Gate, Now, Key);
+        {{lend, Limit}, Result} ->
+            then(deliver(Result, Now, Key), fun(Lending) -> lend(Limit, Gate, Now, Lending) end)
+    end.
+
+lend(Limit, Gate, Now, #key{queue = Before} = Key) ->
+    {Entries, Queue} = remora_entity_queue:take_messages(Limit, Gate, Now, Before),
+    Expired = remora_entity_queue:count(Before) - remora_entity_queue:count(Queue) - length(Entries),
+    {[{report, {expired, Expired}} || Expired > 0] ++ [order({lend, Entries}, Key)],
+     Key#key{queue = Queue}}.
+
+wake_at(infinity, _Now, Key) -> {[], Key};
 wake_at(At, Now, #key{timer_at = Set} = Key) when is_integer(Set), Now < Set, Set =< At -> {[], Key};
 wake_at(At, Now, Key) -> {[{set_timer, At - Now}], Key#key{timer_at = At}}.
 
@@ -467,12 +560,12 @@ wake_at(At, Now, Key) -> {[{set_timer, At - Now}], Key#key{timer_at = At}}.
 %% @doc The entries up to that number have to be handled here.
 -spec obstacle(UpTo :: non_neg_integer(), key()) -> obstacle() | none.
 obstacle(UpTo, Key) ->
+    Work = remora_entity_delivery:obstacle(Key#key.delivery),
     case {has_obstacle(backlog, UpTo, Key), Key} of
         {true, _} -> backlog;
         {_, #key{state = State}} when State =:= starting; State =:= stopping -> State;
         {_, #key{state = State}} when State =/= running -> none;
-        {_, #key{work = {checking, _, _}}} -> checking;
-        {_, #key{work = {_, #entry{number = Number}, _}}} -> {handling, Number};
+        _ when Work =/= none -> Work;
         {_, #key{unanswered = Calls}} when map_size(Calls) > 0 -> {replies, Calls};
         {_, #key{postponed = unchecked}} -> unchecked;
         {_, #key{postponed = {0, _}}} -> none;
@@ -505,8 +598,14 @@ is_call(#entry{mode = Mode}) -> is_tuple(Mode).
 
 is_kept(#entry{mode = Mode}) -> Mode =:= kept.
 
-in_process(#key{work = Work, unanswered = Unanswered}) ->
-    [Ref || {_, #entry{ref = Ref}, _} <- [Work]] ++ maps:keys(Unanswered).
+is_occupied(#key{delivery = Delivery}) -> remora_entity_delivery:is_occupied(Delivery).
+
+current(#key{delivery = Delivery}) -> remora_entity_delivery:current(Delivery).
+
+order(Order, #key{process = Process}) -> {mailbox, Process, Order}.
+
+in_process(#key{delivery = Delivery, unanswered = Unanswered}) ->
+    [Ref || #entry{ref = Ref} <- remora_entity_delivery:entries(Delivery)] ++ maps:keys(Unanswered).
 
 has_deferred(Ms, Now, Key) -> any_unanswered(fun(_Ref, At) -> Now - At >= Ms end, Key).
 
@@ -529,3 +628,5 @@ refuse(Entries, Why) ->
         ++ report_kept({not_delivered, Why}, Entries).
 
 prepend(First, {Effects, Key}) -> {First ++ Effects, Key}.
+
+then({Effects, Key}, Step) -> prepend(Effects, Step(Key)).

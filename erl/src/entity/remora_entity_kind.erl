@@ -15,7 +15,8 @@
 -type shard() :: non_neg_integer().
 -type options() :: #{start := fun((Key :: term(), Token :: integer()) -> term()) | none, shards := pos_integer(),
                      buffer_size := pos_integer(), idle_timeout := timeout(), shutdown := timeout(),
-                     keep := fun(() -> [term()]) | none, deliver := remora_entity_mailbox:deliver()}.
+                     keep := fun(() -> [term()]) | none, decode := remora_entity_mailbox:decode(),
+                     mailbox := auto | direct}.
 -type row() :: {sender | owner | inbox, shard()} | host | keeper | problem | is_leaving | is_departing
              | handoff | start_creates_tables | next_table_search
              | reporter | telemetry | skipped_posts | {crash_reports, Label :: term()}
@@ -37,7 +38,8 @@ declared() ->
       idle_timeout => {infinity, Time, "a time from 1 ms to 49 days, or infinity"},
       shutdown => {5_000, Time, "a time from 1 ms to 49 days, or infinity"},
       keep => {none, Function(0), "a function without arguments"},
-      deliver => {none, Function(2), "a function of two arguments"}}.
+      mailbox => {auto, fun(How) -> How =:= auto orelse How =:= direct end, "auto or direct"},
+      decode => {none, Function(1), "a function of one argument"}}.
 
 is_within(N, Max) -> is_integer(N) andalso N >= 1 andalso N =< Max.
 

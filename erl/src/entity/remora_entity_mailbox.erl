@@ -1,184 +1,215 @@
-%%% @doc Puts a message into the mailbox of an unmodified process, and finds out what became of it.
+%%% @doc Performs what a {@link remora_entity_key} does to its process, and returns the events that
+%%% follow. Those that come later are messages for handle/1.
 %%%
-%%% OTP behaviours and Gleam actors answer a system message in its turn. So the answer to one before
-%%% the message shows that the process is taking it, and the answer to one after it that it is done.
-%%% Any other process is `plain': it gets its messages at once, and time for them before a stop.
+%%% A message is offered only to an idle process, so that remora knows that it was taken. A server
+%%% reports that through {@link remora_entity_hook}. A Gleam actor cannot. While another message
+%%% waits for it, a system message stands in for that one, and its answer ends the wait.
 %%% @private
 -module(remora_entity_mailbox).
 
--export([identify/3, offer/4, check/2, remind/3, drain/3, handle/1, unread/1]).
--export_type([process/0, deliver/0]).
+-export([identify/3, behaviour/1, perform/3, handle/1, dismiss/1, last_taken/1]).
+-export_type([process/0, decode/0, options/0, order/0, sight/0]).
 
 -include("remora_entity.hrl").
 
--type process() :: {server | state_machine | actor | plain, pid(), Info :: term()}.
-%% A function decodes the message and sends it. It gets the `Info' of the start function, which is a
-%% Gleam actor's subject.
--type deliver() :: fun((Info :: term(), Message :: term()) -> ok | {error, binary()}) | none.
--type events() :: [remora_entity_key:event() | {drained, process()}].
+-record(target, {
+    %% A Gleam subject may belong to another process than the one that was started, such as the
+    %% child of a supervisor.
+    receiver :: pid() | Name :: atom(),
+    tag :: {subject, term()} | none,
+    behaviour :: remora_entity_activity:behaviour(),
+    cell :: remora_entity_hook:cell()
+}).
+-type process() :: {pid(), #target{}}.
+-type decode() :: fun((Message :: term()) -> {ok, term()} | {error, binary()}) | none.
+-type options() :: #{decode := decode(), mailbox := auto | direct, shutdown := timeout(),
+                     is_singleton => true, atom() => term()}.
+-type order() :: {offer, #entry{}} % It is answered by `at_rest', `sent', `declined' or `rejected'.
+               | {lend, [#entry{}]}
+               | {look, #{reads_mailbox | was_watched | is_watched := boolean()}}
+               | check             % This look asks whether the process has work left.
+               | follow | recall   % They ask for `at_rest' and for `paused'.
+               | {resume, reference(), Removed :: [term()]}
+               %% The process must not run again, so that its mailbox can be read for the last time.
+               | {seize, unless_trapping | at_any_cost}.
+%% Nothing is known of the work of a `plain' process, so it has this long for each message.
+-type sight() :: #{activity := remora_entity_activity:activity() | {plain, timeout()},
+                   taken := non_neg_integer(), postponed := non_neg_integer(),
+                   has_peeked := boolean(), is_overtaken => boolean(), messages => [term()]}.
+-type events() :: [remora_entity_key:event()].
 
--define(LOOKS_MAX, 20).
+%% @doc With a function that decodes messages, `Info' is the Gleam subject that takes them.
+-spec identify(pid(), Info :: term(), decode()) -> process().
+identify(Pid, Info, Decode) ->
+    {Receiver, Tag} = case Info of
+                          _ when Decode =:= none -> {Pid, none};
+                          {subject, Owner, Ref} -> {Owner, {subject, Ref}};
+                          {named_subject, Name} -> {Name, {subject, Name}}
+                      end,
+    IsOwnSubject = Tag =/= none andalso Receiver =:= Pid andalso node(Pid) =:= node(),
+    Behaviour = case IsOwnSubject andalso proc_lib:initial_call(Pid) of
+                    {gleam@otp@actor, _, _} -> actor;
+                    _ -> plain
+                end,
+    {Pid, #target{receiver = Receiver, tag = Tag, behaviour = Behaviour,
+                  cell = remora_entity_hook:new()}}.
 
-%% @doc A Gleam subject may belong to another process than the one that was started, such as the
-%% child of a supervisor. The answers of the latter would then say nothing.
--spec identify(pid(), Info :: term(), deliver()) -> process().
-identify(Pid, Info, Deliver) ->
-    Type = case node(Pid) =:= node() andalso proc_lib:initial_call(Pid) of
-               {gleam@otp@actor, _, _} -> actor;
-               {Module, Function, _} when Deliver =:= none -> behaviour(Pid, Module, Function);
-               _ -> plain
-           end,
-    {Type, Pid, Info}.
+%% @doc A server counts as `plain' until it has been seen.
+-spec behaviour(process()) -> remora_entity_activity:behaviour().
+behaviour({_, #target{behaviour = Behaviour, cell = Cell}}) ->
+    case remora_entity_hook:is_installed(Cell) of true -> server; false -> Behaviour end.
 
-behaviour(Pid, Module, init) ->
-    Exports = fun(Function, Arity) -> erlang:function_exported(Module, Function, Arity) end,
-    case {Exports(callback_mode, 0), Exports(handle_call, 3) orelse Exports(handle_cast, 2)} of
-        {true, _} -> state_machine;
-        {false, true} -> server;
-        {false, false} -> behaviour_on_stack(Pid)
+-spec perform(order(), process(), options()) -> events().
+perform({offer, #entry{number = Number} = Entry}, {_, #target{cell = Cell}} = Process, Options) ->
+    remora_entity_hook:offering(Number, Cell),
+    case look(Process) of
+        {Behaviour, idle, _} ->
+            offer(Behaviour, Entry, Process, Options) ++ [peeked || map_get(mailbox, Options) =:= direct];
+        Found ->
+            remora_entity_hook:offering(0, Cell),
+            [{declined, compete(Found, Process, Options)}]
     end;
-behaviour(_Pid, Module, _Function) when Module =:= supervisor; Module =:= gen_event -> server;
-behaviour(Pid, _Module, _Function) -> behaviour_on_stack(Pid).
-
-%% Elixir's Agent replaces its initial call.
-behaviour_on_stack(Pid) ->
-    case [lists:reverse(Frames) || {_, Frames} <- [process_info(Pid, current_stacktrace)]] of
-        [[{proc_lib, _, _, _}, {gen_server, _, _, _} | _]] -> server;
-        [[{proc_lib, _, _, _}, {gen_statem, _, _, _} | _]] -> state_machine;
-        _ -> plain
-    end.
-
-%% @doc Like the next three functions, it returns the events that are known at once. The others come
-%% as messages for handle/1.
--spec offer(Key :: term(), process(), #entry{}, deliver()) -> events().
-offer(_Key, {plain, Pid, _} = Process, #entry{number = Number, body = {message, Message}}, Deliver) ->
-    IsAlive = node(Pid) =/= node() orelse is_process_alive(Pid),
-    case IsAlive andalso send(Process, Message, Deliver) of
-        ok -> [{taken, Number}, {handled, Number}];
-        {error, Why} -> [{rejected, {bad_message, Why}}];
-        false -> []
-    end;
-offer(Key, Process, #entry{number = Number, body = {message, Message}}, Deliver) ->
-    probe(Key, Process, {taken, Number}),
-    case send(Process, Message, Deliver) of
-        ok -> probe(Key, Process, {handled, Number});
-        {error, Why} -> [{rejected, {bad_message, Why}}]
-    end.
-
-send({_, Pid, _}, Message, none) ->
-    erlang:send(Pid, Message, []);
-send({_, _, Info}, Message, Deliver) ->
-    try Deliver(Info, Message)
-    catch Class:Reason:Stack -> {error, remora_failure:describe({Class, Reason, Stack})}
-    end.
-
-%% @doc Waits for the messages that did not come through remora, and counts those that the process
-%% has put off.
--spec check(Key :: term(), process()) -> events().
-check(_Key, {plain, _, _}) ->
-    [{checked, 0}];
-check(Key, {state_machine, Pid, _}) ->
-    ask(Key, Pid, get_status, {checking, Pid});
-check(Key, {_, Pid, _} = Process) ->
-    case is_idle(Pid) of
-        true -> [{checked, 0}];
-        false -> probe(Key, Process, {checking, Pid})
-    end.
-
-%% A process that stays busy after its answer sends itself the steps of a job, or is suspended.
-await_idle(Key, Pid, LooksLeft) ->
-    case is_idle(Pid) of
-        true ->
-            [{checked, 0}];
-        false when LooksLeft =:= 0 ->
-            [{checked, max(1, mailbox_length(Pid))}];
-        false ->
-            _ = erlang:send_after(1, self(), {{?MODULE, Key, {looking, Pid}}, LooksLeft - 1}),
-            []
-    end.
-
-%% No function of the application is on the stack of a process that waits for its next message. The
-%% process gives its stack later, and the reductions show that it has not run in between.
-is_idle(Pid) ->
-    case process_info(Pid, [status, reductions]) of
-        [{_, waiting}, Reductions] ->
-            case process_info(Pid, [reductions, message_queue_len, current_stacktrace]) of
-                [Reductions, {_, 0}, {_, Frames}] -> lists:all(fun is_of_a_loop/1, Frames);
-                _ -> false
-            end;
-        _ ->
-            false
-    end.
-
-is_of_a_loop({Module, _, _, _}) ->
-    lists:member(Module, [gen_server, gen_statem, gen_event, gen, sys, proc_lib, erlang])
-        orelse lists:prefix("gleam", atom_to_list(Module)).
-
-%% @doc A handler with a `receive' of its own can discard a system message. Its mailbox is then empty
-%% although no answer has come.
--spec remind(Key :: term(), process(), Offered :: #entry{} | none) -> events().
-remind(Key, {Type, Pid, _} = Process, Entry) ->
-    case {Type =/= plain andalso mailbox_length(Pid), Entry} of
-        {0, #entry{number = Number}} -> probe(Key, Process, {handled, Number});
-        {0, none} -> check(Key, Process);
+perform({lend, Entries}, Process, Options) ->
+    [{lent, [{Entry, send(Entry, Process, Options)} || Entry <- Entries]}];
+perform(check, Process, Options) ->
+    [{seen, compete(look(Process), Process, Options)}];
+perform({look, #{was_watched := WasWatched, is_watched := IsWatched} = How}, Process, Options) ->
+    {_, _, Unread} = Found = look(Process),
+    #{has_peeked := IsDirect} = Sight = describe(Found, Process, Options),
+    Receiver = receiver(Process),
+    IsLocal = is_pid(Receiver) andalso node(Receiver) =:= node(),
+    HasPeeked = IsLocal andalso WasWatched andalso remora_entity_activity:has_peeked(Receiver),
+    IsLocal andalso (WasWatched orelse IsWatched)
+        andalso remora_entity_activity:record_calls(Receiver, IsWatched),
+    Mailbox = [{messages, Messages} || map_get(reads_mailbox, How),
+                                       Messages <- read_mailbox(Found, Unread, Process)],
+    [{seen, maps:merge(Sight#{has_peeked := IsDirect orelse HasPeeked}, maps:from_list(Mailbox))}];
+perform(follow, {_, #target{cell = Cell}} = Process, _Options) ->
+    remora_entity_hook:is_installed(Cell) orelse follow(Process),
+    [];
+perform(recall, {_, #target{cell = Cell}}, _Options) ->
+    remora_entity_hook:recall(Cell),
+    [];
+perform({resume, Alias, Removed}, _Process, _Options) ->
+    remora_entity_hook:resume(Alias, Removed),
+    [];
+perform({seize, When}, {Pid, _} = Process, _Options) ->
+    case receiver(Process) =:= Pid andalso process_info(Pid, trap_exit) of
+        {_, IsTrapping} when not IsTrapping; When =:= at_any_cost -> seize(Pid, IsTrapping);
         _ -> []
     end.
 
-%% @doc A plain process may not answer, so it has `Shutdown' ms for each message.
--spec drain(Key :: term(), process(), Shutdown :: timeout()) -> events().
-drain(Key, {plain, Pid, _} = Process, Shutdown) when node(Pid) =:= node() ->
-    probe(Key, Process, {drained, Process}),
-    await_progress(Key, Process, Shutdown, infinity);
-drain(_Key, Process, _Shutdown) ->
-    [{drained, Process}].
-
-await_progress(_Key, _Process, infinity, _Before) ->
-    [];
-await_progress(Key, {_, Pid, _} = Process, Shutdown, Before) ->
-    case max(1, mailbox_length(Pid)) of % The system message itself does not count as progress.
-        Length when Length < Before ->
-            Tag = {?MODULE, Key, {draining, Process, Shutdown}},
-            _ = erlang:send_after(Shutdown, self(), {Tag, Length}),
-            [];
-        _ ->
-            [{drained, Process}]
+offer(Behaviour, #entry{number = Number} = Entry, {_, #target{cell = Cell}} = Process, Options) ->
+    case {send(Entry, Process, Options), Behaviour} of
+        {{error, Why}, _} -> [{rejected, {bad_message, Why}}];
+        {_, plain} -> [{at_rest, Number}];
+        {_, actor} -> [sent];
+        {_, server} ->
+            remora_entity_hook:offered(Number, Cell),
+            []
     end.
 
--spec handle(Message :: term()) -> {Key :: term(), events()} | other.
-handle({{?MODULE, Key, {checking, Pid}}, Answer}) ->
-    case count_postponed(Answer) of
-        0 -> {Key, await_idle(Key, Pid, ?LOOKS_MAX)};
-        Count -> {Key, [{checked, Count}]}
-    end;
-handle({{?MODULE, Key, {looking, Pid}}, LooksLeft}) ->
-    {Key, await_idle(Key, Pid, LooksLeft)};
-handle({{?MODULE, Key, {draining, Process, Shutdown}}, Length}) ->
-    {Key, await_progress(Key, Process, Shutdown, Length)};
-handle({{?MODULE, Key, Event}, _Answer}) -> {Key, [Event]};
+send(#entry{body = {message, Message}}, {_, #target{tag = Tag}} = Process, Options) ->
+    try {wrap(Message, Tag, Options), receiver(Process)} of
+        {{ok, _}, undefined} -> {error, <<"no process has the name of its subject">>};
+        {{ok, Wrapped}, Receiver} -> {ok, Receiver ! Wrapped};
+        {{error, _} = Error, _} -> Error
+    catch Class:Reason:Stack -> {error, remora_failure:outline({Class, Reason, Stack})}
+    end.
+
+%% A singleton's actor also gets the calls of remora_singleton, which have no codec.
+wrap({'$gen_call', _, _} = Call, _Tag, #{is_singleton := true}) -> {ok, Call};
+wrap(Message, none, _Options) -> {ok, Message};
+wrap(Message, {subject, Tag}, #{decode := Decode}) ->
+    case Decode(Message) of
+        {ok, Decoded} -> {ok, {Tag, Decoded}};
+        {error, _} = Error -> Error
+    end.
+
+receiver({_, #target{receiver = Name}}) when is_atom(Name) -> whereis(Name);
+receiver({_, #target{receiver = Pid}}) -> Pid.
+
+%% ---- Looking -----------------------------------------------------------------------------------
+
+%% The end of a callback is asked for first, so that it cannot pass unnoticed. The hook is installed
+%% while the server is idle, where no `receive' of its own can find the request.
+look({Pid, #target{receiver = Owner, tag = Tag, cell = Cell}} = Process) ->
+    remora_entity_hook:follow(Cell),
+    case receiver(Process) of
+        undefined ->
+            {actor, ending, 0};
+        Receiver ->
+            case remora_entity_activity:look(Receiver, behaviour(Process)) of
+                {_, ending, _} when is_pid(Owner), Owner =/= Pid -> {plain, idle, 0};
+                {server, Activity, Unread} when Tag =/= none -> {plain, Activity, Unread};
+                {server, idle, _} = Found ->
+                    remora_entity_hook:forget(Cell),
+                    remora_entity_hook:is_installed(Cell) orelse install(Process),
+                    Found;
+                Found ->
+                    Found
+            end
+    end.
+
+describe({Behaviour, Activity, _}, {_, #target{cell = Cell}}, #{shutdown := Shutdown} = Options) ->
+    IsUnknown = Behaviour =:= plain andalso Activity =/= idle andalso Activity =/= ending,
+    #{activity => case IsUnknown of true -> {plain, Shutdown}; false -> Activity end,
+      taken => remora_entity_hook:last_taken(Cell), postponed => remora_entity_hook:postponed(Cell),
+      has_peeked => map_get(mailbox, Options) =:= direct}.
+
+%% Its last routed message is finished, so what keeps an actor busy is other work.
+compete({Behaviour, Activity, Unread} = Found, {_, #target{cell = Cell}} = Process, Options) ->
+    HasOtherWork = Behaviour =:= actor orelse remora_entity_hook:was_overtaken(Cell) orelse Unread > 0,
+    (describe(Found, Process, Options))#{is_overtaken => HasOtherWork andalso Activity =:= busy}.
+
+%% The mailbox of a process that has exited says nothing about what it took.
+read_mailbox({_, ending, _}, 0, _Process) -> [];
+read_mailbox(_Found, 0, _Process) -> [[]];
+read_mailbox(_Found, _Unread, Process) -> messages(receiver(Process)).
+
+messages(undefined) -> [];
+messages(Pid) -> [Messages || {_, Messages} <- [process_info(Pid, messages)]].
+
+%% An actor answers no other system message cheaply.
+follow({Pid, _} = Process) ->
+    case {look_behaviour(Process), receiver(Process)} of
+        {actor, Receiver} when is_pid(Receiver) ->
+            Receiver ! {system, {self(), {?MODULE, Pid}}, resume},
+            ok;
+        {server, _} -> install(Process);
+        _ -> ok
+    end.
+
+look_behaviour({_, #target{behaviour = actor}}) -> actor;
+look_behaviour(Process) -> element(1, look(Process)).
+
+install({Pid, #target{cell = Cell}}) -> remora_entity_hook:install(Pid, {?MODULE, Pid}, Cell).
+
+%% A process that does not trap exits stays suspended until its parent's signal ends it.
+seize(Pid, IsTrapping) ->
+    try erlang:suspend_process(Pid) of
+        true ->
+            Events = [{paused, last, Messages, none} || Messages <- messages(Pid)],
+            _ = IsTrapping andalso remora_tree:kill([Pid]),
+            Events
+    catch error:_Exited -> []
+    end.
+
+%% ---- Messages ----------------------------------------------------------------------------------
+
+-spec handle(Message :: term()) -> {pid(), events()} | other.
+handle({remora_entity_hook, Pid, {paused, Why, Alias}}) ->
+    {Pid, [{paused, Why, Messages, Alias} || Messages <- messages(Pid)]};
+handle({remora_entity_hook, Pid, AtRest}) -> {Pid, [AtRest]};
+handle({{?MODULE, Pid}, _Answer}) -> {Pid, [{at_rest, 0}]};
 handle(_Other) -> other.
 
-count_postponed({status, _, _, [_, _, _, _, Items]}) when is_list(Items) ->
-    lists:sum([length(Events) || {data, Data} <- Items, is_list(Data),
-                                 {"Postponed", Events} <- Data, is_list(Events)]);
-count_postponed(_Other) ->
-    0.
+%% @doc Answers the events of a process that belongs to no key.
+-spec dismiss(events()) -> ok.
+dismiss(Events) ->
+    lists:foreach(fun(Alias) -> remora_entity_hook:resume(Alias, []) end,
+                  [Alias || {paused, _, _, Alias} <- Events]).
 
-%% Neither request changes a running process. A Gleam actor knows no other that is cheap.
-probe(Key, {Type, Pid, _}, Event) when Type =:= actor; Type =:= plain -> ask(Key, Pid, resume, Event);
-probe(Key, {_, Pid, _}, Event) -> ask(Key, Pid, {debug, {statistics, get}}, Event).
-
-ask(Key, Pid, Request, Event) ->
-    Pid ! {system, {self(), {?MODULE, Key, Event}}, Request},
-    [].
-
-%% @doc The system message that follows each offer does not count.
--spec unread(process() | none) -> non_neg_integer().
-unread(none) -> 0;
-unread({plain, Pid, _}) -> mailbox_length(Pid);
-unread({_, Pid, _}) -> max(0, mailbox_length(Pid) - 1).
-
-mailbox_length(Pid) ->
-    case process_info(Pid, message_queue_len) of
-        {_, Length} -> Length;
-        undefined -> 0
-    end.
+%% @doc The last message that a server has taken, which it may not have lived to report.
+-spec last_taken(process()) -> non_neg_integer().
+last_taken({_, #target{cell = Cell}}) -> remora_entity_hook:last_taken(Cell).

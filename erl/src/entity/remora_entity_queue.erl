@@ -7,8 +7,9 @@
 %%% @private
 -module(remora_entity_queue).
 
--export([new/0, count/1, to_list/1, add/2, remove/2, next/3, cancel/3, extract/2]).
--export([has_backlog/2, note_service_time/2, waiting_time/2]).
+-export([new/0, count/1, to_list/1, add/2, remove/2, next/3, take_messages/4]).
+-export([cancel/3, extract/2]).
+-export([has_backlog/2, is_overloaded/2, note_service_time/2, waiting_time/2]).
 -export_type([queue/0, gate/0]).
 
 -include("remora_entity.hrl").
@@ -94,8 +95,12 @@ note_timeout(#entry{number = Number, arrived_at = At}, Now, #queue{overload = Kn
     Queue#queue{overload = Known#overload{until = Until, shortest = min(Shortest, Now - At),
                                           longest = max(Longest, Now - At)}}.
 
--spec note_service_time(Ms :: non_neg_integer(), queue()) -> queue().
-note_service_time(_Ms, #queue{overload = none} = Queue) -> Queue;
+-spec is_overloaded(NowMs :: integer(), queue()) -> boolean().
+is_overloaded(Now, #queue{overload = #overload{until = Until}}) -> Now < Until;
+is_overloaded(_Now, #queue{overload = none}) -> false.
+
+-spec note_service_time(Ms :: non_neg_integer() | unknown, queue()) -> queue().
+note_service_time(Ms, #queue{overload = Known} = Queue) when Ms =:= unknown; Known =:= none -> Queue;
 note_service_time(Ms, #queue{overload = Overload} = Queue) ->
     Queue#queue{overload = Overload#overload{service_time = Ms}}.
 
@@ -116,6 +121,19 @@ next(Gate, Now, Before) ->
             next(Gate, Now, cancel(Ref, Now, Queue));
         Chosen ->
             Chosen
+    end.
+
+%% @doc Removes entries in their turn, until the limit or one that is not a message.
+-spec take_messages(pos_integer() | infinity, gate(), NowMs :: integer(), queue()) ->
+    {[#entry{}], queue()}.
+take_messages(Limit, Gate, Now, Queue) -> take_messages(min(Limit, count(Queue)), Gate, Now, Queue, []).
+
+take_messages(Left, Gate, Now, Before, Entries) ->
+    case next(Gate, Now, Before) of
+        {#entry{body = {message, _}} = Entry, Queue} when Left > 0 ->
+            take_messages(Left - 1, Gate, Now, remove(Entry, Queue), [Entry | Entries]);
+        {_, Queue} ->
+            {lists:reverse(Entries), Queue}
     end.
 
 choose(open, _Now, #queue{overload = none, waiting = Waiting} = Queue) ->

@@ -115,10 +115,10 @@ on(sample, #state{keys = Keys, now = Now, kind = Kind} = State) ->
     State#state{watched = Watched};
 on(poll, #state{phase = {closing, Closing}} = State) ->
     poll(Closing, State);
-on(Message, #state{inbox = Inbox, now = Now} = State) ->
+on(Message, #state{inbox = Inbox, now = Now, kind = #kind{processes = Processes}} = State) ->
     case remora_entity_mailbox:handle(Message) of
-        {Name, Events} ->
-            feed(Name, Events, State);
+        {Pid, Events} ->
+            from_process(ets:lookup(Processes, Pid), Events, State);
         other ->
             case remora_entity_inbox:handle(Message, Now, Inbox) of
                 {Events, Next} -> feed(Events, State#state{inbox = Next});
@@ -126,6 +126,12 @@ on(Message, #state{inbox = Inbox, now = Now} = State) ->
                     from_children(remora_entity_children:handle(Message, State#state.children), State)
             end
     end.
+
+from_process([{_, _, {entity, Name, _}}], Events, State) ->
+    feed(Name, Events, State);
+from_process(_NoEntity, Events, State) ->
+    remora_entity_mailbox:dismiss(Events),
+    State.
 
 from_children({Events, Children}, State) -> feed(Events, State#state{children = Children});
 from_children(other, State) -> State.
@@ -165,11 +171,9 @@ update(_Name, {arrived, #entry{body = {list, Request}}}, #state{keys = Keys} = S
     Running = [Name || {Name, Key} <- maps:to_list(Keys), remora_entity_key:state(Key) =:= running],
     remora_entity_listing:answer(Request, Running),
     State;
-update(_Name, {drained, Process}, #state{children = Children} = State) ->
-    State#state{children = remora_entity_children:stop(Process, Children)};
 %% The news of an exit may still be behind this request in the mailbox.
 update(Name, {arrived, #entry{body = Body}} = Event, #state{keys = Keys} = State)
-  when Body =:= whereis orelse Body =:= lookup, is_map_key(Name, Keys) ->
+  when Body =:= whereis orelse Body =:= locate orelse Body =:= lookup, is_map_key(Name, Keys) ->
     Pid = remora_entity_key:pid(map_get(Name, Keys)),
     case Pid =:= undefined orelse is_process_alive(Pid) of
         true ->
@@ -178,9 +182,10 @@ update(Name, {arrived, #entry{body = Body}} = Event, #state{keys = Keys} = State
             self() ! {again, Name, Event},
             State
     end;
-update(Name, {exited, Reason} = Event, #state{kind = Kind} = State) ->
+update(Name, {exited, Reason}, #state{kind = Kind, keys = Keys} = State) ->
     remora_entity_telemetry:emit([entity, exit], 1, #{key => Name, reason => Reason}, Kind),
-    step(Name, Event, State);
+    Taken = remora_entity_mailbox:last_taken(remora_entity_key:process(map_get(Name, Keys))),
+    step(Name, {exited, Reason, Taken}, State);
 update(Name, Event, State) ->
     step(Name, Event, State).
 
@@ -225,8 +230,8 @@ processes(Key) ->
         _ -> 1
     end.
 
-perform({offer, Process, Entry}, Name, #state{kind = #kind{options = #{deliver := Deliver}}} = State) ->
-    feed(Name, remora_entity_mailbox:offer(Name, Process, Entry, Deliver), State);
+perform({mailbox, Process, Order}, Name, #state{kind = #kind{options = Options}} = State) ->
+    feed(Name, remora_entity_mailbox:perform(Order, Process, Options), State);
 perform({ack, Ref, Outcome}, _Name, #state{inbox = Inbox} = State) ->
     State#state{inbox = remora_entity_inbox:acknowledge(Ref, Outcome, Inbox)};
 perform(flush_acks, _Name, #state{inbox = Inbox} = State) ->
@@ -235,14 +240,9 @@ perform({start, How}, Name, #state{children = Children} = State) ->
     from_children(remora_entity_children:start(Name, How, Children), State);
 perform(cancel_start, Name, #state{children = Children} = State) ->
     from_children(remora_entity_children:cancel_starts(fun(Key) -> Key =:= Name end, Children), State);
-perform({check, Process}, Name, State) ->
-    feed(Name, remora_entity_mailbox:check(Name, Process), State);
-perform({remind, Process, Entry}, Name, State) ->
-    feed(Name, remora_entity_mailbox:remind(Name, Process, Entry), State);
-perform({stop, Process}, Name, #state{kind = #kind{options = #{shutdown := Shutdown}}} = State) ->
-    feed(Name, remora_entity_mailbox:drain(Name, Process, Shutdown), State);
-perform({interrupt, Process}, Name, State) ->
-    update(Name, {drained, Process}, State);
+perform({Stop, Process}, _Name, #state{children = Children} = State)
+  when Stop =:= stop; Stop =:= interrupt ->
+    State#state{children = remora_entity_children:stop(Process, Children)};
 perform({set_timer, Ms}, Name, State) ->
     _ = erlang:send_after(Ms, self(), {tick, Name}),
     State;
@@ -328,9 +328,13 @@ poll(Before, #state{kind = #kind{options = #{shutdown := Shutdown}}, now = Now} 
 
 stop(#state{phase = stopping} = State) ->
     State;
-stop(#state{keys = Keys} = Before) ->
+stop(#state{keys = Running} = State) ->
+    Lenders = [Name || {Name, Key} <- maps:to_list(Running), remora_entity_key:lent(Key) > 0],
+    abort(feed([{Name, lease_lost} || Name <- Lenders], State#state{phase = stopping})).
+
+abort(#state{keys = Keys} = Before) ->
     Returning = lists:usort(lists:flatmap(fun remora_entity_key:senders/1, maps:values(Keys))),
     #state{inbox = Inbox, children = Children} = State =
-        feed({all_keys, abort}, Before#state{phase = stopping, kept = #{}}),
+        feed({all_keys, abort}, Before#state{kept = #{}}),
     from_children(remora_entity_children:cancel_starts(fun(_) -> true end, Children),
                   State#state{inbox = remora_entity_inbox:close(Returning, Inbox)}).

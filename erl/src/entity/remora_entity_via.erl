@@ -15,7 +15,7 @@ whereis(Id, Key) ->
         {_, true, _} -> undefined; % OTP refuses to start a server whose name resolves.
         {_, _, true} -> spawn_proxy(Id, Key, Caller);
         {_, _, false} ->
-            case remora_entity_client:whereis(Id, Key, remora_state:call_timeout()) of
+            case remora_entity_client:locate(Id, Key, remora_state:call_timeout()) of
                 {ok, Pid} -> Pid;
                 {error, _} -> undefined
             end
@@ -35,10 +35,17 @@ register(Id, Key, Pid) ->
 
 is_call() ->
     {current_stacktrace, Frames} = process_info(self(), current_stacktrace),
-    lists:any(fun({Module, Function, _, _}) ->
-                      lists:member({Module, Function}, [{gen_server, call}, {'Elixir.GenServer', call}, {gen_statem, call},
-                                                        {gen_statem, call_dirty}, {gen_statem, call_clean}])
-              end, Frames).
+    is_call([{Module, Function} || {Module, Function, _, _} <- Frames]).
+
+%% On OTP 25, a call of gen_statem with a timeout is made by a process of its own.
+is_call([{gen, _}, {gen_statem, _}]) ->
+    true;
+is_call([Frame | Frames]) ->
+    lists:member(Frame, [{gen_server, call}, {'Elixir.GenServer', call}, {gen_statem, call},
+                         {gen_statem, call_dirty}, {gen_statem, call_clean}])
+        orelse is_call(Frames);
+is_call([]) ->
+    false.
 
 %% The caller monitors the proxy until its call times out, and takes the proxy's exit reason for the server's.
 spawn_proxy(Id, Key, Caller) ->

@@ -4,8 +4,8 @@
 %%% @private
 -module(remora_parent).
 
--export([spawn/0, start/2, signal/3, finish/1, is_file/1]).
--export([loop/2]).
+-export([spawn/0, start/2, signal/3, finish/1, is_file/1, owner/0]).
+-export([init/2, loop/2]).
 -export_type([event/0]).
 
 -type result() :: {ok, pid(), Info :: term()} | ignore | {error, Reason :: term()}.
@@ -18,11 +18,26 @@
 %% @doc When the caller exits, the parent kills its processes.
 -spec spawn() -> pid().
 spawn() ->
-    Owner = self(),
-    proc_lib:spawn(fun() ->
-                           _ = monitor(process, Owner),
-                           loop(Owner, [])
-                   end).
+    Ancestors = case get('$ancestors') of undefined -> []; Known -> Known end,
+    erlang:spawn(?MODULE, init, [self(), Ancestors]).
+
+%% It does what proc_lib would, whose initial call is the same for all processes.
+-spec init(Owner :: pid(), Ancestors :: [term()]) -> no_return().
+init(Owner, Ancestors) ->
+    _ = put('$ancestors', [Owner | Ancestors]),
+    _ = put('$initial_call', {?MODULE, init, 2}),
+    _ = monitor(process, Owner),
+    loop(Owner, []).
+
+%% @doc The owner of the parent that has started the calling process.
+-spec owner() -> {ok, pid()} | error.
+owner() ->
+    {parent, Parent} = process_info(self(), parent),
+    case is_pid(Parent) andalso node(Parent) =:= node()
+            andalso process_info(Parent, [initial_call, parent]) of
+        [{_, {?MODULE, init, 2}}, {_, Owner}] -> {ok, Owner};
+        _ -> error
+    end.
 
 -spec start(pid(), fun(() -> term())) -> ok.
 start(Parent, Start) -> order(Parent, {start, Start}).

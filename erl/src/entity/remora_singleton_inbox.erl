@@ -5,14 +5,14 @@
 -module(remora_singleton_inbox).
 -behaviour(gen_server).
 
--export([start/2, close/3, interrupt/1]).
+-export([start/3, close/3, interrupt/1, pass/2]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 -export_type([receiver/0]).
 
 -include("remora_entity.hrl").
 
 %% Without `singleton.start_actor', the process takes only the calls of remora_singleton.
--type receiver() :: {pid(), Info :: term(), remora_entity_mailbox:deliver() | calls_only}.
+-type receiver() :: {pid(), Info :: term(), remora_entity_mailbox:decode() | calls_only}.
 
 -define(KEY, <<>>).
 -define(POLL_MS, 25).
@@ -20,7 +20,8 @@
 -record(state, {
     name :: binary(),
     turn :: pid(),
-    deliver :: remora_entity_mailbox:deliver() | calls_only,
+    takes_only_calls :: boolean(),
+    options :: remora_entity_mailbox:options(),
     key :: remora_entity_key:key(),
     inbox = remora_entity_inbox:new() :: remora_entity_inbox:inbox(),
     phase = running :: running | {closing, UpTo :: non_neg_integer(), Shutdown :: timeout()} | closed
@@ -28,9 +29,9 @@
 -type result() :: {noreply, #state{}} | {stop, normal, #state{}}.
 
 %% @doc It is not linked to the turn, because it has to return its queue however that ends.
--spec start(binary(), receiver()) -> pid().
-start(Name, Receiver) ->
-    {ok, Pid} = gen_server:start(?MODULE, {self(), Name, Receiver}, []),
+-spec start(binary(), receiver(), Options :: map()) -> pid().
+start(Name, Receiver, Options) ->
+    {ok, Pid} = gen_server:start(?MODULE, {self(), Name, Receiver, Options}, []),
     Pid.
 
 %% @doc If no other node could take the queue, the process handles it first.
@@ -41,14 +42,27 @@ close(Inbox, Shutdown, IsLast) -> gen_server:cast(Inbox, {close, Shutdown, IsLas
 -spec interrupt(pid()) -> ok.
 interrupt(Inbox) -> gen_server:cast(Inbox, turn_lost).
 
--spec init({pid(), binary(), receiver()}) -> {ok, #state{}}.
-init({Turn, Name, {Pid, Info, Deliver}}) ->
-    _ = monitor(process, Pid),
-    Process = remora_entity_mailbox:identify(Pid, Info, decoder(Deliver)),
-    {ok, #state{name = Name, turn = Turn, deliver = Deliver, key = remora_entity_key:new(Process)}}.
+%% @doc The process must not wait for an inbox that has not started or has closed.
+-spec pass(pid() | none, HookEvent :: term()) -> ok.
+pass(Inbox, Event) ->
+    case is_pid(Inbox) andalso is_process_alive(Inbox) of
+        true ->
+            Inbox ! Event,
+            ok;
+        false ->
+            remora_entity_mailbox:dismiss(element(2, remora_entity_mailbox:handle(Event)))
+    end.
 
-decoder(calls_only) -> none;
-decoder(Deliver) -> Deliver.
+-spec init({pid(), binary(), receiver(), map()}) -> {ok, #state{}}.
+init({Turn, Name, {Pid, Info, Receives}, #{shutdown := Shutdown} = Given}) ->
+    _ = monitor(process, Pid),
+    remora_entity_hook:watch_crashes(),
+    Decode = case Receives of calls_only -> none; _ -> Receives end,
+    Options = #{decode => Decode, mailbox => maps:get(mailbox, Given, auto), shutdown => Shutdown,
+                is_singleton => true},
+    self() ! tick,
+    {ok, #state{name = Name, turn = Turn, takes_only_calls = Receives =:= calls_only, options = Options,
+                key = remora_entity_key:new(remora_entity_mailbox:identify(Pid, Info, Decode))}}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, {error, unknown_request}, #state{}}.
 handle_call(_Request, _From, State) -> {reply, {error, unknown_request}, State}.
@@ -68,12 +82,17 @@ handle_info({poll, Since} = Poll, #state{phase = {closing, UpTo, Shutdown}} = St
     proceed(feed([{interrupt, Since, Shutdown, UpTo}, check], State));
 handle_info(tick, State) ->
     proceed(update(tick, State));
-handle_info({'DOWN', _, process, _, Reason}, State) ->
-    proceed(finish(update({exited, Reason}, State)));
-handle_info(Message, #state{inbox = Inbox} = State) ->
+handle_info({'DOWN', _, process, _, Reason}, #state{key = Key} = State) ->
+    Taken = remora_entity_mailbox:last_taken(remora_entity_key:process(Key)),
+    proceed(finish(update({exited, Reason, Taken}, State)));
+handle_info(Message, #state{inbox = Inbox, key = Key} = State) ->
+    Own = remora_entity_key:pid(Key),
     case {remora_entity_mailbox:handle(Message),
           remora_entity_inbox:handle(Message, now_ms(), Inbox)} of
-        {{_, Events}, _} -> proceed(feed(Events, State));
+        {{Own, Events}, _} -> proceed(feed(Events, State));
+        {{_Helper, Events}, _} ->
+            remora_entity_mailbox:dismiss(Events),
+            {noreply, State};
         {_, {{all_keys, Event}, Next}} -> proceed(update(Event, State#state{inbox = Next}));
         {_, {Events, Next}} ->
             proceed(feed([Event || {_, Event} <- Events], State#state{inbox = Next}));
@@ -99,8 +118,10 @@ finish(#state{key = Key} = Before) ->
 
 feed(Events, State) -> lists:foldl(fun update/2, State, Events).
 
-update({drained, _}, State) ->
-    finish(State);
+update({arrived, #entry{body = {message, Message}, ref = Ref}}, #state{takes_only_calls = true} = State)
+  when not is_tuple(Message); tuple_size(Message) =/= 3; element(1, Message) =/= '$gen_call' ->
+    Why = [atom_to_binary(node()), " owns it, but did not start it with singleton.start_actor"],
+    perform({ack, Ref, {not_delivered, {no_owner, iolist_to_binary(Why)}}}, State);
 update(Event, #state{key = Old, phase = Phase} = State) ->
     Now = now_ms(),
     Gate = case Phase of {closing, UpTo, _} -> {UpTo, none}; _ -> open end,
@@ -108,31 +129,23 @@ update(Event, #state{key = Old, phase = Phase} = State) ->
     {Then, Key} = remora_entity_key:advance(Gate, Now, Changed),
     lists:foldl(fun perform/2, State#state{key = Key}, First ++ Then).
 
-perform({offer, Process, #entry{body = {message, {'$gen_call', _, _}}} = Entry}, State) ->
-    feed(remora_entity_mailbox:offer(?KEY, Process, Entry, none), State);
-perform({offer, _Process, _Entry}, #state{deliver = calls_only} = State) ->
-    Why = [atom_to_binary(node()), " owns it, but did not start it with singleton.start_actor"],
-    update({rejected, {no_owner, iolist_to_binary(Why)}}, State);
-perform({offer, Process, Entry}, #state{deliver = Deliver} = State) ->
-    feed(remora_entity_mailbox:offer(?KEY, Process, Entry, Deliver), State);
+%% The turn alone ends the process, and may first ask it to hand over.
+perform({mailbox, _Process, {seize, _}}, State) ->
+    State;
+%% A process that takes only calls has no routed work left once they are answered.
+perform({mailbox, _Process, check}, #state{takes_only_calls = true} = State) ->
+    update({seen, #{activity => idle, taken => 0, postponed => 0, has_peeked => false}}, State);
+perform({mailbox, Process, Order}, #state{options = Options} = State) ->
+    feed(remora_entity_mailbox:perform(Order, Process, Options), State);
 perform({ack, Ref, Outcome}, #state{inbox = Inbox} = State) ->
     State#state{inbox = remora_entity_inbox:acknowledge(Ref, Outcome, Inbox)};
 perform(flush_acks, #state{inbox = Inbox} = State) ->
     State#state{inbox = remora_entity_inbox:flush(Inbox)};
-%% A process that takes only calls has no routed work left once they are answered.
-perform({check, _Process}, #state{deliver = calls_only} = State) ->
-    update({checked, 0}, State);
-perform({stop, _Process}, #state{deliver = calls_only} = State) ->
+perform({stop, _Process}, State) ->
     finish(State);
-perform({check, Process}, State) ->
-    feed(remora_entity_mailbox:check(?KEY, Process), State);
-perform({stop, Process}, #state{phase = {closing, _, Shutdown}} = State) ->
-    feed(remora_entity_mailbox:drain(?KEY, Process, Shutdown), State);
 perform({interrupt, _Process}, #state{turn = Turn, phase = Phase} = State) ->
     _ = Phase =/= closed andalso erlang:send(Turn, {?MODULE, overdue}),
     State;
-perform({remind, Process, Entry}, State) ->
-    feed(remora_entity_mailbox:remind(?KEY, Process, Entry), State);
 perform({set_timer, Ms}, State) ->
     _ = erlang:send_after(Ms, self(), tick),
     State;

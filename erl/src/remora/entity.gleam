@@ -93,6 +93,11 @@ type Setting {
   IdleTimeout(Int)
   Shutdown(Int)
   Keep(fn() -> List(String))
+  Mailbox(Mailbox)
+}
+
+type Mailbox {
+  Direct
 }
 
 /// The constructor says whether it is safe to send the message again. `code`
@@ -199,6 +204,13 @@ pub fn with_shutdown(
   set(entities, Shutdown(milliseconds))
 }
 
+/// Puts every message into the actor's mailbox at once. By default, messages wait
+/// outside a busy actor, and so outlive it, until it is seen to need them. Use
+/// this if a handler must find them the first time that it looks without waiting.
+pub fn with_direct_mailbox(entities: Entities(message)) -> Entities(message) {
+  set(entities, Mailbox(Direct))
+}
+
 /// Lists the keys whose actors run without waiting for a message, also after a
 /// move. Idle stops spare them. Each hosting node calls the function every 10
 /// seconds, when it gains shards, and before it restarts an actor that has
@@ -226,8 +238,7 @@ pub fn supervised(
   start: fn(String, Int) -> actor.StartResult(Subject(message)),
 ) -> ChildSpecification(Nil) {
   let Entities(name, messages, settings) = entities
-  let deliver = fn(subject, term) { door.receive_term(messages, subject, term) }
-  child(fn() { start_host(name, settings, start, deliver) })
+  child(fn() { start_host(name, settings, start, door.decode(messages, _)) })
 }
 
 /// The child for a node that calls these entities and hosts none. Of the options,
@@ -392,7 +403,7 @@ fn start_host(
   name: String,
   settings: List(Setting),
   start: fn(String, Int) -> actor.StartResult(Subject(message)),
-  deliver: fn(Subject(message), Dynamic) -> Result(Nil, String),
+  decode: fn(Dynamic) -> Result(message, String),
 ) -> Result(Pid, String)
 
 @external(erlang, "remora_entity_ffi", "start_caller")

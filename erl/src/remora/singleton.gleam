@@ -66,6 +66,11 @@ type Setting {
   Shutdown(Int)
   HandoverTimeout(Int)
   Prefer(List(Preference))
+  Mailbox(Mailbox)
+}
+
+type Mailbox {
+  Direct
 }
 
 /// Which nodes are better than others.
@@ -227,6 +232,18 @@ pub fn with_shutdown(options: Options, milliseconds: Int) -> Options {
   Options([Shutdown(int.max(1, milliseconds)), ..options.settings])
 }
 
+/// Puts every message into the actor's mailbox at once, as
+/// `entity.with_direct_mailbox` does.
+///
+/// ```gleam
+/// import remora/singleton
+///
+/// let _options = singleton.default_options() |> singleton.with_direct_mailbox
+/// ```
+pub fn with_direct_mailbox(options: Options) -> Options {
+  Options([Mailbox(Direct), ..options.settings])
+}
+
 /// How many milliseconds the `hand_over` of `supervised_with_handover` has.
 /// Defaults to 1000.
 ///
@@ -277,9 +294,8 @@ pub fn start_actor(
   builder: actor.Builder(state, message, Subject(message)),
 ) -> actor.StartResult(Subject(message)) {
   use subject <- announced.start(builder)
-  let deliver = fn(to, term) { door.receive_term(address.codec, to, term) }
   case process.subject_owner(subject) {
-    Ok(pid) -> serve(address.name, pid, subject, deliver)
+    Ok(pid) -> serve(address.name, pid, subject, door.decode(address.codec, _))
     Error(Nil) -> Error("the actor has exited")
   }
   |> result.map_error(announced.Never)
@@ -322,7 +338,7 @@ fn serve(
   name: String,
   pid: Pid,
   subject: Subject(message),
-  deliver: fn(Subject(message), Dynamic) -> Result(Nil, String),
+  decode: fn(Dynamic) -> Result(message, String),
 ) -> Result(Nil, String)
 
 @external(erlang, "remora_entity_ffi", "call_singleton")

@@ -37,13 +37,13 @@ publish(Name, Inbox, Token) ->
     with_route(Name, fun(Kind) -> remora_entity_kind:put({inbox, 0}, {Inbox, Token}, Kind) end).
 
 %% @doc The singleton's start function calls this to make its process the receiver.
--spec serve(binary(), pid(), Info :: term(), remora_entity_mailbox:deliver()) ->
+-spec serve(binary(), pid(), Info :: term(), remora_entity_mailbox:decode()) ->
     ok | {error, remora_entity:error()}.
-serve(Name, Pid, Info, Deliver) ->
+serve(Name, Pid, Info, Decode) ->
     case remora_turn_server:current() of
         #{name := Name, holder := Turn} ->
             with_route(Name,
-                       fun(_Kind) -> remora_turn_server:tell(Turn, {receiver, {Pid, Info, Deliver}}) end);
+                       fun(_Kind) -> remora_turn_server:tell(Turn, {receiver, {Pid, Info, Decode}}) end);
         _ -> refuse(["only the start function of the singleton ", Name, " can start its actor"])
     end.
 

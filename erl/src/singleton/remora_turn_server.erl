@@ -123,13 +123,17 @@ handle_cast(Event, State) -> step(Event, State).
 handle_info({remora_parent, Parent, {started, {ok, Pid, Info}, _}}, #state{name = Name} = State) ->
     Receiver = case State#state.receiver of none -> {Pid, none, calls_only}; Given -> Given end,
     Started = State#state{process = Pid, info = Info, is_supervisor = remora_tree:is_supervisor(Pid),
-                          inbox = remora_singleton_inbox:start(Name, Receiver)},
+                          inbox = remora_singleton_inbox:start(Name, Receiver, State#state.options)},
     step(started, watch([Parent, Pid], Started));
 handle_info({remora_parent, _, {started, ignore, _}}, State) -> step(ignored, State);
 handle_info({remora_parent, _, {started, {error, Reason}, _}}, State) ->
     step({start_failed, Reason}, State);
 handle_info({remora_parent, _, {exited, Pid, Reason}}, #state{process = Pid} = State) ->
     step({exited, Reason}, end_the_rest(State#state{has_exited = true}));
+%% A crashing process knows only the owner of its parent.
+handle_info({remora_entity_hook, _, _} = Event, #state{inbox = Inbox} = State) ->
+    remora_singleton_inbox:pass(Inbox, Event),
+    step(tick, State);
 handle_info({remora_singleton_inbox, overdue}, State) -> step(stop, State);
 handle_info({inbox_closed, _, process, _, _}, State) -> step(stop, State);
 handle_info({'DOWN', _, process, Manager, _}, #state{manager = Manager} = State) -> step(abort, State);

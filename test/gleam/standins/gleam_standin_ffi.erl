@@ -107,20 +107,6 @@ send({subject, Pid, Ref}, M) -> Pid ! {Ref, M}, nil;
 send({named_subject, Name}, M) -> {ok, Pid} = named(Name), Pid ! {Name, M}, nil.
 tag({subject, _, Ref}) -> Ref;
 tag({named_subject, Name}) -> Name.
-receive_({subject, Pid, _}, _) when Pid =/= self() -> error(<<"Cannot receive with a subject owned by another process">>);
-receive_(S, Timeout) ->
-    Tag = tag(S),
-    receive {Tag, M} -> {ok, M} after Timeout -> {error, nil} end.
-
-receive_forever(S) ->
-    Tag = tag(S),
-    receive {Tag, M} -> M end.
-%% Of the system messages that a real actor answers, remora sends only `resume'.
-actor_receive(S) ->
-    receive
-        M when is_map_key({element(1, M), tuple_size(M)}, S) -> (map_get({element(1, M), tuple_size(M)}, S))(M);
-        {system, {Pid, _} = From, resume} when is_pid(Pid) -> gen_server:reply(From, ok), actor_receive(S)
-    end.
 send_after({subject, Pid, Ref}, Ms, M) -> erlang:send_after(Ms, Pid, {Ref, M});
 send_after({named_subject, Name}, Ms, M) -> erlang:send_after(Ms, Name, {Name, M}).
 cancel_timer(T) -> case erlang:cancel_timer(T) of false -> timer_not_found; Ms -> {cancelled, Ms} end.
@@ -147,14 +133,6 @@ down({'DOWN', Ref, port, Port, R}) -> {port_down, Ref, Port, reason(R)}.
 reason(normal) -> normal;
 reason(killed) -> killed;
 reason(R) -> {abnormal, R}.
-selector_receive(Sel, Timeout) ->
-    receive
-        {'DOWN', Ref, _, _, _} = M when is_map_key({down, Ref}, Sel) -> {ok, (map_get({down, Ref}, Sel))(M)};
-        M when is_map_key({element(1, M), tuple_size(M)}, Sel) ->
-            {ok, (map_get({element(1, M), tuple_size(M)}, Sel))(M)};
-        M when is_map_key(other, Sel) -> {ok, (map_get(other, Sel))(M)}
-    after Timeout -> {error, nil} end.
-selector_receive_forever(Sel) -> {ok, P} = selector_receive(Sel, infinity), P.
 map_selector(Sel, F) -> maps:map(fun(_, G) -> fun(M) -> F(G(M)) end end, Sel).
 monitor(Pid) -> erlang:monitor(process, Pid).
 demonitor(Ref) -> erlang:demonitor(Ref, [flush]), nil.

@@ -6,16 +6,6 @@ import gleam/result
 import remora/codec.{type Codec}
 import remora/unavailable.{type Unavailable}
 
-/// What came from somewhere in the cluster becomes a message for the subject,
-/// or the sentence why it is none.
-pub fn receive_term(
-  codec: Codec(message),
-  subject: Subject(message),
-  term: Dynamic,
-) -> Result(Nil, String) {
-  decode(codec, term) |> result.map(process.send(subject, _))
-}
-
 /// The two steps of a relay. They are separate so that a broadcast is decoded
 /// once for all members that have the same codec.
 pub type Forward(message) {
@@ -33,7 +23,8 @@ pub fn forward(
   Forward(decode(codec, _), process.send(subject, _))
 }
 
-fn decode(codec: Codec(message), term: Dynamic) -> Result(message, String) {
+/// Decodes what came from the cluster, or says why that is not a message.
+pub fn decode(codec: Codec(message), term: Dynamic) -> Result(message, String) {
   codec.from_term(codec, term) |> result.map_error(codec.describe_decode_error)
 }
 

@@ -71,13 +71,13 @@ pub fn unregister(name: Name(message)) -> Result(Nil, Nil)
 @external(erlang, "gleam_standin_ffi", "send")
 pub fn send(subject: Subject(message), message: message) -> Nil
 
-@external(erlang, "gleam_standin_ffi", "receive_")
+@external(erlang, "gleam_erlang_ffi", "receive_")
 pub fn receive(
   from subject: Subject(message),
   within timeout: Int,
 ) -> Result(message, Nil)
 
-@external(erlang, "gleam_standin_ffi", "receive_forever")
+@external(erlang, "gleam_erlang_ffi", "receive_forever")
 pub fn receive_forever(from subject: Subject(message)) -> message
 
 @external(erlang, "gleam_standin_ffi", "call")
@@ -121,13 +121,13 @@ pub fn select_other(
   mapping handler: fn(dynamic.Dynamic) -> payload,
 ) -> Selector(payload)
 
-@external(erlang, "gleam_standin_ffi", "selector_receive")
+@external(erlang, "gleam_erlang_ffi", "selector_receive")
 pub fn selector_receive(
   from from: Selector(payload),
   within within: Int,
 ) -> Result(payload, Nil)
 
-@external(erlang, "gleam_standin_ffi", "selector_receive_forever")
+@external(erlang, "gleam_erlang_ffi", "selector_receive_forever")
 pub fn selector_receive_forever(from from: Selector(payload)) -> payload
 
 @external(erlang, "gleam_standin_ffi", "map_selector")

@@ -122,7 +122,7 @@ fn loop(state, selector, handler: fn(state, message) -> Next(state, message)) {
   }
 }
 
-@external(erlang, "gleam_standin_ffi", "actor_receive")
+@external(erlang, "gleam_erlang_ffi", "actor_receive")
 fn next_message(selector: Selector(message)) -> message
 
 pub fn send(subject: Subject(msg), msg: msg) -> Nil {

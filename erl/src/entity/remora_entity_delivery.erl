@@ -1,0 +1,371 @@
+%%% @doc What a key's running process has been given, and what it is doing, as a pure state machine.
+%%%
+%%% ```
+%%%          offer            the hook, or `sent'            at_rest, or seen idle
+%%%   none --------> offered ---------------------> taken ------------------------> none
+%%%     |               | declined, or overtaken                                     ^
+%%%     |               +-------------------------> busy ----------------------------+
+%%%     +------ check ----------------------------> checking ------------------------+
+%%% '''
+%%%
+%%% An idle process is offered one message. While it is occupied, it is looked at from time to time,
+%%% and gets a {@link remora_entity_loan} if it needs one.
+%%% @private
+-module(remora_entity_delivery).
+
+-export([new/0, offer/3, check/2, handle/4, rest/2, attend/4, recall/3]).
+-export([end_call/3, update/2, hurry/3, locate/2, give_up/1]).
+-export([is_occupied/1, lent/1, current/1, entries/1, unread/1, busy_time/2, obstacle/1]).
+-export([is_for_a_receive/1]).
+-export_type([delivery/0, event/0, outcome/0, situation/0]).
+
+-include("remora_entity.hrl").
+
+-type order() :: remora_entity_mailbox:order().
+-type event() :: sent | peeked | {rejected, Why :: term()}
+               | {taken | at_rest, LastTaken :: non_neg_integer()}
+               | {declined | seen, remora_entity_mailbox:sight()}
+               | {lent, [{#entry{}, {ok, Message :: term()} | {error, Why :: binary()}}]}
+               | {paused, remora_entity_hook:pause(), Mailbox :: [term()], reference() | none}.
+-type outcome() :: {order, order()}
+                 | delivered | used % The process has got a message, and has taken one.
+                 | {handled, #entry{}, ServiceMs :: non_neg_integer() | unknown}
+                 | {written_off, #entry{}}
+                 | {returned | expired, #entry{}} | {refused, #entry{}, Why :: term()}
+                 | {checked, Postponed :: non_neg_integer()}.
+%% A stop that is `deferred' needs later messages, and an `own' one follows the current message.
+-type situation() :: #{gate := remora_entity_queue:gate(), queue := remora_entity_queue:queue(),
+                       stop := none | pending | deferred | own, used_at := integer(),
+                       was_used := boolean()}.
+-type result() :: {[outcome()], delivery()}.
+
+%% A handler that waits this long in a `receive' gets the queue. The first wait of a process, and
+%% a deep one, are more likely for a database.
+-define(RECEIVING_MS, 10).
+-define(FIRST_RECEIVING_MS, 200).
+-define(BLOCKED_MS, 1_000).
+-define(WATCH_MS, 10).         % A message waits this long before remora watches for peeks.
+-define(LOCATE_MS, 100).       % The lookup of a `via' name waits this long for earlier messages.
+-define(FIRST_FOLLOW_MS, 100). % Until then, a server may be busy with its start.
+-define(ENDLESS_MS, 500).      % A process that is busy for longer may be waiting for a message.
+-define(LOOK_MAX_MS, 100).
+-define(LEISURELY_LOOK_MS, 20).
+-define(COPIES_PER_MS, 25).    % It bounds the share of time that copying a long loan takes.
+
+-record(delivery, {
+    work = none :: {offered | taken, #entry{}, SinceMs :: integer()}
+                 | {busy | checking, none, SinceMs :: integer()} | none,
+    loan = remora_entity_loan:new() :: remora_entity_loan:loan(),
+    %% The process will report the end of its work.
+    is_followed = false :: boolean(),
+    is_watched = false :: boolean(),
+    seen = none :: {Activity :: term(), AtMs :: integer()} | none,
+    looked_at = never :: integer() | never,
+    %% The sender of this entry will use the pid, and must not overtake its earlier messages.
+    locating = none :: {Number :: pos_integer(), SinceMs :: integer()} | none
+}).
+-opaque delivery() :: #delivery{}.
+
+-spec new() -> delivery().
+new() -> #delivery{}.
+
+-spec is_occupied(delivery()) -> boolean().
+is_occupied(#delivery{work = Work} = Delivery) -> Work =/= none orelse lent(Delivery) > 0.
+
+-spec lent(delivery()) -> non_neg_integer().
+lent(#delivery{loan = Loan}) -> remora_entity_loan:count(Loan).
+
+-spec is_for_a_receive(delivery()) -> boolean().
+is_for_a_receive(#delivery{loan = Loan}) -> remora_entity_loan:is_for_a_receive(Loan).
+
+%% @doc The work in progress: a routed message, or something else.
+-spec current(delivery()) -> #entry{} | other | none.
+current(#delivery{work = {taken, Entry, _}}) -> Entry;
+current(#delivery{work = {Stage, _, _}}) when Stage =/= offered -> other;
+current(#delivery{}) -> none.
+
+%% @doc The entries that the process may or may not have taken.
+-spec unread(delivery()) -> [#entry{}].
+unread(#delivery{work = Work, loan = Loan}) ->
+    [Entry || {offered, Entry, _} <- [Work]] ++ remora_entity_loan:entries(Loan).
+
+-spec entries(delivery()) -> [#entry{}].
+entries(Delivery) -> [Entry || #entry{} = Entry <- [current(Delivery)]] ++ unread(Delivery).
+
+%% @doc How long the process has made no progress.
+-spec busy_time(NowMs :: integer(), delivery()) -> non_neg_integer().
+busy_time(Now, #delivery{work = {_, _, At}}) -> Now - At;
+busy_time(Now, #delivery{loan = Loan} = Delivery) ->
+    case lent(Delivery) of 0 -> 0; _ -> Now - remora_entity_loan:since(Loan) end.
+
+-spec obstacle(delivery()) -> {handling, pos_integer()} | checking | none.
+obstacle(#delivery{work = {_, #entry{number = Number}, _}}) ->
+    {handling, Number};
+obstacle(#delivery{work = Work, loan = Loan} = Delivery) ->
+    case lent(Delivery) of
+        0 when Work =:= none -> none;
+        0 -> checking;
+        _ -> {handling, (remora_entity_loan:oldest(Loan))#entry.number}
+    end.
+
+%% ---- What the key does -------------------------------------------------------------------------
+
+-spec offer(#entry{}, NowMs :: integer(), delivery()) -> result().
+offer(Entry, Now, Delivery) ->
+    {[{order, {offer, Entry}}],
+     Delivery#delivery{work = {offered, Entry, Now}, is_followed = true, seen = none,
+                       looked_at = last_look(Now, Delivery)}}.
+
+%% @doc Finds out whether the process has work left. It is answered by `checked'.
+-spec check(NowMs :: integer(), delivery()) -> result().
+check(Now, Delivery) ->
+    {[{order, check}],
+     Delivery#delivery{work = {checking, none, Now}, is_followed = false, looked_at = Now}}.
+
+%% @doc Nothing waits. The first look installs the hook, which has to see all that a state machine
+%% postpones.
+-spec rest(NowMs :: integer(), delivery()) -> result().
+rest(Now, #delivery{looked_at = At, is_watched = IsWatched} = Delivery) when At =:= never; IsWatched ->
+    look(none, Now, Delivery);
+rest(_Now, Delivery) ->
+    {[], Delivery}.
+
+-spec end_call(remora_entity_inbox:ref(), NowMs :: integer(), delivery()) -> delivery().
+end_call(Ref, Now, #delivery{work = {Stage, #entry{ref = Ref, mode = {call, _}} = Entry, At}} = Old) ->
+    Old#delivery{work = {Stage, Entry#entry{mode = {call, Now}}, At}};
+end_call(Ref, _Now, #delivery{loan = Loan} = Delivery) ->
+    Delivery#delivery{loan = remora_entity_loan:end_call(Ref, Loan)}.
+
+-spec update(fun((#entry{}) -> #entry{}), delivery()) -> delivery().
+update(Change, #delivery{work = Work, loan = Loan} = Delivery) ->
+    Delivery#delivery{loan = remora_entity_loan:update(Change, Loan),
+                      work = case Work of
+                                 {Stage, #entry{} = Entry, At} -> {Stage, Change(Entry), At};
+                                 _ -> Work
+                             end}.
+
+%% @doc The entries before this one are lent unless the process takes them soon.
+-spec hurry(Number :: pos_integer(), NowMs :: integer(), delivery()) -> delivery().
+hurry(Number, _Now, #delivery{locating = {_, Since}} = Delivery) ->
+    Delivery#delivery{locating = {Number, Since}};
+hurry(Number, Now, Delivery) ->
+    Delivery#delivery{locating = {Number, Now}}.
+
+%% @doc The sender of this entry gets the pid.
+-spec locate(Number :: pos_integer(), delivery()) -> delivery().
+locate(Number, #delivery{loan = Loan, locating = Locating} = Delivery) ->
+    Delivery#delivery{loan = remora_entity_loan:pin(Loan),
+                      locating = case Locating of {Last, _} when Last > Number -> Locating; _ -> none end}.
+
+%% @doc The unread entries have been reported, and can no longer return.
+-spec give_up(delivery()) -> delivery().
+give_up(#delivery{work = {offered, _, _}}) -> #delivery{};
+give_up(#delivery{work = Work}) -> #delivery{work = Work}.
+
+%% ---- What the process has done -----------------------------------------------------------------
+
+-spec handle(event(), situation(), NowMs :: integer(), delivery()) -> result().
+handle({at_rest, Number}, _Situation, Now, Delivery) ->
+    then(taken(Number, Now, Delivery), fun(Taken) -> finish(Now, Taken) end);
+handle(peeked, _Situation, Now, Delivery) ->
+    {[], note(peeked, Now, Delivery)};
+handle({taken, Number}, _Situation, Now, Delivery) ->
+    taken(Number, Now, Delivery);
+%% An actor that has kept the next message waiting is not suspended, so it needs no look.
+handle(sent, #{queue := Queue}, Now, #delivery{work = {offered, #entry{number = Number}, _}} = Old) ->
+    Seen = case remora_entity_queue:count(Queue) of 0 -> none; _ -> {busy, Now} end,
+    taken(Number, Now, Old#delivery{is_followed = false, seen = Seen});
+handle({rejected, Why}, _Situation, _Now, #delivery{work = {offered, Entry, _}} = Delivery) ->
+    {[{refused, Entry, Why}], Delivery#delivery{work = none}};
+handle({declined, Sight}, Situation, Now, #delivery{work = {offered, Entry, _}} = Delivery) ->
+    Busy = Delivery#delivery{work = {busy, none, Now}, is_followed = false},
+    then({[{returned, Entry}], Busy}, fun(Declined) -> seen(Sight, Situation, Now, Declined) end);
+handle({seen, Sight}, Situation, Now, Delivery) ->
+    seen(Sight, Situation, Now, Delivery);
+handle({lent, Results}, _Situation, Now, #delivery{loan = Loan} = Delivery) ->
+    Items = [{Entry, Message} || {Entry, {ok, Message}} <- Results],
+    {[delivered | [{refused, Entry, {bad_message, Why}} || {Entry, {error, Why}} <- Results]],
+     Delivery#delivery{loan = remora_entity_loan:add(Items, Now, Loan)}};
+handle({paused, Why, Mailbox, Alias}, _Situation, Now, Delivery) ->
+    Audited = then(find_offer(Mailbox, Now, Delivery), fun(Found) -> audit(Mailbox, Now, Found) end),
+    then(Audited, fun(Paused) -> take_back(Why, Alias, Now, Paused) end).
+
+taken(Number, Now, #delivery{work = {offered, #entry{number = Number} = Entry, At}} = Delivery) ->
+    {[used], note(taken, Now, Delivery#delivery{work = {taken, Entry, At}})};
+taken(_Earlier, _Now, Delivery) ->
+    {[], Delivery}.
+
+finish(Now, #delivery{work = {taken, Entry, At}} = Delivery) ->
+    {[{handled, Entry, Now - At}], Delivery#delivery{work = none}};
+finish(_Now, #delivery{work = {offered, _, _}} = Delivery) ->
+    {[], Delivery};
+finish(_Now, Delivery) ->
+    {[], Delivery#delivery{work = none}}.
+
+note(What, Now, #delivery{loan = Loan} = Delivery) ->
+    Delivery#delivery{loan = remora_entity_loan:note(What, Now, Loan)}.
+
+seen(#{activity := Activity, taken := Number} = Sight, Situation, Now, Before) ->
+    Lessons = [peeked || map_get(has_peeked, Sight)]
+        ++ [overtaken || maps:get(is_overtaken, Sight, false)],
+    Taught = lists:foldl(fun(What, Acc) -> note(What, Now, Acc) end, Before, Lessons),
+    Steps = [fun(Delivery) -> audit(Mailbox, Now, Delivery) end || #{messages := Mailbox} <- [Sight]]
+        ++ [fun(Delivery) -> conclude(Sight, Situation, Now, Delivery) end],
+    lists:foldl(fun(Step, Result) -> then(Result, Step) end,
+                taken(Number, Now, Taught#delivery{seen = {Activity, Now}}), Steps).
+
+conclude(#{activity := idle, postponed := Count}, _, Now, #delivery{work = {checking, _, _}} = Old) ->
+    {[{checked, Count}], note(idle, Now, Old#delivery{work = none})};
+conclude(#{activity := idle}, Situation, Now, #delivery{work = {offered, Entry, _}} = Delivery) ->
+    handle({at_rest, Entry#entry.number}, Situation, Now, Delivery);
+conclude(#{activity := idle}, _Situation, Now, Delivery) ->
+    finish(Now, Delivery);
+%% A process that is never idle sends itself the steps of a job.
+conclude(#{is_overtaken := true}, _, Now, #delivery{work = {checking, _, _}} = Delivery) ->
+    case is_direct(Now, Delivery) of
+        true -> {[{checked, 1}], Delivery#delivery{work = none}};
+        false -> {[], Delivery}
+    end;
+%% A plain process may never look idle, and may leave messages in its mailbox for good.
+conclude(#{activity := {plain, Ms}} = Sight, #{used_at := UsedAt} = Situation, Now, Delivery) ->
+    #delivery{work = Work, loan = Loan} = Delivery,
+    case lent(Delivery) of
+        0 when element(1, Work) =:= checking, Now - UsedAt >= Ms ->
+            conclude(Sight#{activity := idle}, Situation, Now, Delivery);
+        0 when element(1, Work) =:= busy, Now - element(3, Work) >= Ms -> finish(Now, Delivery);
+        0 -> {[], Delivery};
+        _ ->
+            case Now - remora_entity_loan:since(Loan) >= Ms of
+                true ->
+                    {Entries, _, Empty} = remora_entity_loan:audit([], Now, Loan),
+                    {[{written_off, Entry} || Entry <- Entries], Delivery#delivery{loan = Empty}};
+                false ->
+                    {[], Delivery}
+            end
+    end;
+conclude(_Sight, _Situation, _Now, Delivery) ->
+    {[], Delivery}.
+
+audit(Mailbox, Now, #delivery{loan = Before} = Old) ->
+    {Taken, Expired, Loan} = remora_entity_loan:audit(Mailbox, Now, Before),
+    Overload = [{expired, Entry} || Entry <- lists:sublist(Expired, 1)],
+    case Taken of
+        [] ->
+            {Overload, Old#delivery{loan = Loan}};
+        _ ->
+            {First, Delivery} = finish(Now, Old#delivery{loan = Loan}),
+            {[used | First] ++ [{handled, Entry, unknown} || Entry <- Taken] ++ Overload, Delivery}
+    end.
+
+find_offer(Mailbox, Now, #delivery{work = {offered, Entry, _}, loan = Loan} = Delivery) ->
+    #entry{number = Number, body = {message, Message}} = Entry,
+    case lists:member(Message, Mailbox) of
+        true -> {[], Delivery#delivery{work = {busy, none, Now},
+                                       loan = remora_entity_loan:add_offered(Entry, Now, Loan)}};
+        false -> taken(Number, Now, Delivery)
+    end;
+find_offer(_Mailbox, _Now, Delivery) ->
+    {[], Delivery}.
+
+take_back(Why, Alias, Now, #delivery{loan = Before} = Old) ->
+    {Entries, Messages, Loan} = remora_entity_loan:take_back(Why, Now, Before),
+    Delivery = Old#delivery{loan = Loan, seen = none},
+    {[{order, {resume, Alias, Messages}} || Alias =/= none] ++ [{returned, Entry} || Entry <- Entries],
+     case Why =:= overtaken andalso Entries =/= [] of
+         true -> note(overtaken, Now, Delivery);
+         false -> Delivery
+     end}.
+
+%% ---- While the process is occupied -------------------------------------------------------------
+
+%% @doc With `lend', the key orders a loan of so many messages at most. Nothing is lent without a
+%% fresh look, because the process may have begun to exit.
+-spec attend(Next :: #entry{} | none, situation(), NowMs :: integer(), delivery()) ->
+    {{lend, pos_integer() | infinity} | {wake_at, integer() | infinity}, result()}.
+attend(Next, #{queue := Queue} = Situation, Now, #delivery{seen = Seen, loan = Loan} = Delivery) ->
+    Need = need(Next, Situation, Now, Delivery),
+    Allowance = remora_entity_loan:allowance(Need, remora_entity_queue:is_overloaded(Now, Queue), Loan),
+    LookAt = next_look(Next, Situation, Now, Delivery),
+    IsUnknown = Seen =:= none andalso Next =/= none andalso not Delivery#delivery.is_followed,
+    case Seen of
+        {Activity, Now} when Allowance > 0, Activity =/= ending ->
+            Terms = case Need of receiving -> receiving; _ -> map_get(gate, Situation) end,
+            {{lend, Allowance}, {[{order, recall} || Need =:= receiving],
+                                 Delivery#delivery{loan = remora_entity_loan:set_terms(Terms, Loan)}}};
+        _ when Seen =:= none orelse element(2, Seen) < Now,
+               Allowance > 0 orelse Now >= LookAt orelse IsUnknown ->
+            {{wake_at, infinity}, look(Next, Now, Delivery)};
+        _ ->
+            #{gate := Gate, stop := Stop} = Situation,
+            {{wake_at, max(Now + 1, LookAt)},
+             then(follow(Next, Situation, Now, Delivery), fun(Old) -> recall(Gate, Stop =:= own, Old) end)}
+    end.
+
+need(none, _Situation, _Now, _Delivery) ->
+    none;
+need(#entry{number = Number}, #{stop := none}, Now, #delivery{locating = {Last, Since}})
+  when Number < Last, Now - Since >= ?LOCATE_MS ->
+    order;
+need(_Next, #{stop := Stop} = Situation, Now, #delivery{seen = Seen} = Delivery) ->
+    Activity = case Seen of {Found, _} -> Found; none -> busy end,
+    BusyTime = busy_time(Now, Delivery),
+    IsAllowed = Stop =:= none orelse Stop =:= deferred orelse BusyTime >= ?ENDLESS_MS,
+    IsUnmanaged = is_tuple(Activity) orelse Activity =:= suspended,
+    case {BusyTime >= patience(Activity, Situation), IsUnmanaged orelse is_direct(Now, Delivery)} of
+        {true, _} -> receiving;
+        {false, true} when IsAllowed -> direct;
+        {false, _} -> none
+    end.
+
+patience(Activity, #{was_used := WasUsed, queue := Queue}) ->
+    Copying = remora_entity_queue:count(Queue) div ?COPIES_PER_MS,
+    case Activity of
+        receiving when WasUsed -> ?RECEIVING_MS + Copying;
+        receiving -> ?FIRST_RECEIVING_MS + Copying;
+        blocked -> ?BLOCKED_MS + Copying;
+        _ -> infinity
+    end.
+
+look(Next, Now, #delivery{is_watched = WasWatched} = Delivery) ->
+    IsWatched = Next =/= none andalso Now - Next#entry.arrived_at >= ?WATCH_MS
+        andalso not is_direct(Now, Delivery),
+    How = #{reads_mailbox => lent(Delivery) > 0, was_watched => WasWatched, is_watched => IsWatched},
+    {[{order, {look, How}}], Delivery#delivery{looked_at = Now, is_watched = IsWatched}}.
+
+%% The longer something has waited, the less often the process is looked at.
+next_look(Next, #{gate := Gate, stop := Stop}, Now, Delivery) ->
+    Since = case Next of #entry{arrived_at = At} -> At; none -> Now - busy_time(Now, Delivery) end,
+    Last = max(Since, last_look(Since, Delivery)),
+    Pause = min((Last - Since) div 3, ?LOOK_MAX_MS) + lent(Delivery) div ?COPIES_PER_MS,
+    case {Next =/= none orelse Stop =/= none orelse Gate =/= open, lent(Delivery), Delivery} of
+        {true, _, _} -> Last + 1 + Pause;
+        {false, 0, #delivery{is_followed = true, is_watched = false}} -> infinity;
+        {false, _, _} -> Last + ?LEISURELY_LOOK_MS + Pause
+    end.
+
+last_look(Default, #delivery{looked_at = never}) -> Default;
+last_look(_Default, #delivery{looked_at = At}) -> At.
+
+%% It may take a system message, which a process that reads its mailbox would find.
+follow(Next, #{was_used := WasUsed}, Now,
+       #delivery{work = {Stage, _, At}, seen = {busy, Now}, is_followed = false} = Delivery)
+  when Next =/= none orelse Stage =:= checking, WasUsed orelse Now - At >= ?FIRST_FOLLOW_MS ->
+    case is_direct(Now, Delivery) of
+        true -> {[], Delivery};
+        false -> {[{order, follow}], Delivery#delivery{is_followed = true}}
+    end;
+follow(_Next, _Situation, _Now, Delivery) ->
+    {[], Delivery}.
+
+-spec recall(remora_entity_queue:gate(), IsStopping :: boolean(), delivery()) -> result().
+recall(Gate, IsStopping, #delivery{loan = Before} = Delivery) ->
+    case remora_entity_loan:recall(Gate, IsStopping, Before) of
+        {ok, Loan} -> {[{order, recall}], Delivery#delivery{loan = Loan}};
+        error -> {[], Delivery}
+    end.
+
+is_direct(Now, #delivery{loan = Loan}) -> remora_entity_loan:is_direct(Now, Loan).
+
+then({First, Before}, Step) ->
+    {Then, Delivery} = Step(Before),
+    {First ++ Then, Delivery}.

@@ -1,0 +1,202 @@
+%%% @doc The messages that remora has put into the mailbox of a busy process, and the rules for
+%%% doing so, as a pure data structure.
+%%%
+%%% Nobody can read the mailbox of a process that has exited, and a handler can take any message
+%%% from it. So a message is safest in the queue, and is lent only to a process that needs it: one
+%%% that looks into its mailbox, or whose other messages would keep it waiting.
+%%% @private
+-module(remora_entity_loan).
+
+-export([new/0, count/1, entries/1, oldest/1, since/1, is_direct/2, is_for_a_receive/1]).
+-export([note/3, allowance/3, set_terms/2, add/3, add_offered/3, pin/1, end_call/2, update/2]).
+-export([audit/3, recall/3, take_back/3]).
+-export_type([loan/0, need/0]).
+
+-include("remora_entity.hrl").
+
+%% With `receiving' a handler waits for a message, and what it leaves is recalled when it returns.
+%% With `order' a sender is about to use the pid. With `direct' any message is needed at once.
+-type need() :: receiving | order | direct | none.
+
+-define(DIRECT_MS, 1_000).
+%% Other work scores two points when it comes first, and a routed message takes one away. So an
+%% occasional timer does not add up, but a server that sends itself a message for each call does.
+-define(CROWDED, 3).
+-define(SLOW_ROUND_MS, 50).
+-define(WINDOW_MAX, 65_536).
+
+-record(loan, {
+    %% The newest comes first, with the message as it is in the mailbox.
+    items = [] :: [{#entry{}, Message :: term()}],
+    count = 0 :: non_neg_integer(),
+    calls = #{} :: #{remora_entity_inbox:ref() => waiting | ended},
+    %% This is when the loan began, or the process last took something.
+    since = 0 :: integer(),
+    %% Direct messages may be behind a `pinned' loan, which would overtake what is recalled.
+    terms = open :: remora_entity_queue:gate() | receiving | overdue | recalled | pinned,
+    direct_until = none :: integer() | infinity | none,
+    crowding = 0 :: non_neg_integer(),
+    %% Under overload, so many are lent at a time.
+    window = 2 :: pos_integer(),
+    %% The process is about to exit.
+    is_closed = false :: boolean()
+}).
+-opaque loan() :: #loan{}.
+
+-spec new() -> loan().
+new() -> #loan{}.
+
+-spec count(loan()) -> non_neg_integer().
+count(#loan{count = Count}) -> Count.
+
+-spec entries(loan()) -> [#entry{}].
+entries(#loan{items = Items}) -> lists:reverse([Entry || {Entry, _} <- Items]).
+
+-spec oldest(loan()) -> #entry{}.
+oldest(#loan{items = Items}) -> element(1, lists:last(Items)).
+
+-spec since(loan()) -> integer().
+since(#loan{since = Since}) -> Since.
+
+-spec is_direct(NowMs :: integer(), loan()) -> boolean().
+is_direct(Now, #loan{direct_until = Until}) -> Until =/= none andalso Now < Until.
+
+-spec is_for_a_receive(loan()) -> boolean().
+is_for_a_receive(#loan{terms = Terms}) -> Terms =:= receiving.
+
+%% @doc Learns how the process uses its mailbox.
+-spec note(peeked | overtaken | taken | idle, NowMs :: integer(), loan()) -> loan().
+note(peeked, _Now, Loan) ->
+    Loan#loan{direct_until = infinity};
+note(overtaken, Now, #loan{crowding = Points} = Loan) when Points + 2 >= ?CROWDED ->
+    go_direct(Now, Loan#loan{crowding = 0});
+note(overtaken, _Now, #loan{crowding = Points} = Loan) ->
+    Loan#loan{crowding = Points + 2};
+note(taken, _Now, #loan{count = 0, crowding = Points} = Loan) ->
+    Loan#loan{crowding = max(0, Points - 1), terms = open};
+note(taken, _Now, Loan) ->
+    Loan;
+note(idle, _Now, Loan) ->
+    Loan#loan{crowding = 0}.
+
+go_direct(_Now, #loan{direct_until = infinity} = Loan) -> Loan;
+go_direct(Now, Loan) -> Loan#loan{direct_until = Now + ?DIRECT_MS}.
+
+%% @doc How many messages may be lent now. Under overload, the queue has to keep the choice.
+-spec allowance(need(), IsOverloaded :: boolean(), loan()) -> non_neg_integer() | infinity.
+allowance(_Need, _IsOverloaded, #loan{is_closed = true}) -> 0;
+allowance(none, _IsOverloaded, _Loan) -> 0;
+allowance(Need, _IsOverloaded, _Loan) when Need =:= receiving; Need =:= order -> infinity;
+allowance(_Need, false, _Loan) -> infinity;
+allowance(_Need, true, #loan{count = 0, window = Window}) -> Window;
+allowance(_Need, true, _Loan) -> 0.
+
+%% @doc The terms are those of the first messages.
+-spec set_terms(remora_entity_queue:gate() | receiving, loan()) -> loan().
+set_terms(Terms, #loan{count = 0} = Loan) -> Loan#loan{terms = Terms};
+set_terms(_Terms, Loan) -> Loan.
+
+-spec add([{#entry{}, Message :: term()}], NowMs :: integer(), loan()) -> loan().
+add(Items, Now, #loan{count = 0} = Loan) ->
+    with_items(lists:reverse(Items), Loan#loan{since = Now});
+add(Items, _Now, #loan{items = Earlier, count = Count, calls = Calls} = Loan) ->
+    Loan#loan{items = lists:reverse(Items, Earlier), count = Count + length(Items),
+              calls = maps:merge(Calls, calls(Items, #{}))}.
+
+%% @doc An offered message that was not taken is older than all lent ones.
+-spec add_offered(#entry{}, NowMs :: integer(), loan()) -> loan().
+add_offered(#entry{body = {message, Message}} = Entry, Now, #loan{items = Items} = Loan) ->
+    with_items(Items ++ [{Entry, Message}], Loan#loan{since = Now}).
+
+with_items(Items, #loan{calls = Calls} = Loan) ->
+    Loan#loan{items = Items, count = length(Items), calls = calls(Items, Calls)}.
+
+calls(Items, Known) ->
+    maps:from_list([{Ref, maps:get(Ref, Known, waiting)}
+                    || {#entry{ref = Ref, mode = {call, _}}, _} <- Items]).
+
+%% @doc What is in the mailbox now stays there, also a message that has only been offered.
+-spec pin(loan()) -> loan().
+pin(Loan) -> Loan#loan{terms = pinned}.
+
+-spec end_call(remora_entity_inbox:ref(), loan()) -> loan().
+end_call(Ref, #loan{calls = Calls} = Loan) when is_map_key(Ref, Calls) ->
+    Loan#loan{calls = Calls#{Ref := ended}};
+end_call(_Ref, Loan) ->
+    Loan.
+
+-spec update(fun((#entry{}) -> #entry{}), loan()) -> loan().
+update(Change, #loan{items = Items} = Loan) ->
+    Loan#loan{items = [{Change(Entry), Message} || {Entry, Message} <- Items]}.
+
+%% @doc Compares the loan with the mailbox. Returns the entries that have been taken, and the calls
+%% that are still there although their callers have gone. Equal messages are taken oldest first.
+-spec audit(Mailbox :: [term()], NowMs :: integer(), loan()) ->
+    {Taken :: [#entry{}], Expired :: [#entry{}], loan()}.
+audit(Mailbox, Now, #loan{items = Items, calls = Calls} = Before) ->
+    Missing = lists:reverse([Message || {_, Message} <- Items] -- Mailbox),
+    {Taken, Left} = split(lists:reverse(Items), Missing, [], []),
+    Expired = [Entry || {#entry{ref = Ref} = Entry, _} <- Left, maps:get(Ref, Calls, none) =:= ended],
+    Loan = note_expired(Expired, note_progress(Taken, Now, with_items(Left, Before))),
+    {[expire(Entry, Now, Before) || Entry <- Taken], Expired, Loan}.
+
+split([{Entry, Message} | Items], [Message | Missing], Taken, Left) ->
+    split(Items, Missing, [Entry | Taken], Left);
+split([Item | Items], Missing, Taken, Left) ->
+    split(Items, Missing, Taken, [Item | Left]);
+split([], [], Taken, Left) ->
+    {lists:reverse(Taken), Left}.
+
+expire(#entry{ref = Ref} = Entry, Now, #loan{calls = Calls}) ->
+    case Calls of
+        #{Ref := ended} -> Entry#entry{mode = {call, Now}};
+        #{} -> Entry
+    end.
+
+%% The window grows for a server that takes its messages in batches, and shrinks for a slow one.
+note_progress([], _Now, Loan) ->
+    Loan;
+note_progress(Taken, Now, #loan{terms = receiving} = Loan) ->
+    note_progress(Taken, Now, go_direct(Now, Loan#loan{terms = open}));
+note_progress(Taken, Now, #loan{count = Left, window = Window, since = Since} = Loan) ->
+    Loan#loan{since = Now,
+              window = if Left =:= 0, length(Taken) >= Window -> min(2 * Window, ?WINDOW_MAX);
+                          Left > 0, Now - Since >= ?SLOW_ROUND_MS; Left > length(Taken) ->
+                              max(1, Window div 2);
+                          true -> Window
+                       end}.
+
+note_expired([_ | _], #loan{terms = Terms} = Loan) when Terms =:= open; is_tuple(Terms) ->
+    Loan#loan{terms = overdue};
+note_expired(_Expired, Loan) ->
+    Loan.
+
+%% @doc Whether to ask the process for its messages now.
+-spec recall(remora_entity_queue:gate(), IsStopping :: boolean(), loan()) -> {ok, loan()} | error.
+recall(_Gate, _IsStopping, #loan{count = Count, terms = Terms})
+  when Count =< 1; Terms =:= receiving; Terms =:= recalled; Terms =:= pinned ->
+    error;
+recall(Gate, IsStopping, #loan{terms = Terms} = Loan)
+  when IsStopping; Terms =:= overdue; Gate =/= open, Gate =/= Terms ->
+    {ok, Loan#loan{terms = recalled}};
+recall(_Gate, _IsStopping, _Loan) ->
+    error.
+
+%% @doc The process has paused, and the loan has been audited. A server that has seen further
+%% messages may have put off some work until its mailbox is empty, so it keeps one.
+-spec take_back(remora_entity_hook:pause(), NowMs :: integer(), loan()) ->
+    {[#entry{}], Messages :: [term()], loan()}.
+take_back(Why, Now, #loan{items = Items, terms = Terms, count = Count} = Loan) ->
+    IsDirect = is_direct(Now, Loan),
+    Kept = case Why of
+               last -> 0;
+               _ when Terms =:= pinned -> Count;
+               overtaken when Count =:= 1, not IsDirect -> 0;
+               between when Terms =:= receiving -> 0;
+               between when Terms =:= recalled -> min(1, Count);
+               _ -> Count
+           end,
+    {Back, Left} = lists:split(Count - Kept, Items),
+    {[expire(Entry, Now, Loan) || {Entry, _} <- Back], lists:reverse([Message || {_, Message} <- Back]),
+     with_items(Left, Loan#loan{is_closed = Why =:= last,
+                                terms = case Back of [] -> Terms; _ -> open end})}.

@@ -1,0 +1,212 @@
+%% entity_mailbox_SUITE: what becomes of the messages in a mailbox when its entity exits or is stopped.
+-module(entity_mailbox_SUITE).
+-define(OWN_TESTCASE, true).
+-import(entity_app, [host/1, call/2, cast/2, block/1, events/1, logged/1, await/1, pid/1, waiting/0,
+                     async/1, result/1]).
+-include("suite.hrl").
+
+-define(VIA(Key), {via, remora_entity, {things, Key}}).
+-define(ON_VM(Case), Case([_ | _] = Config) -> rcall(peer(1, Config), ?MODULE, Case, [on_vm]); Case(on_vm)).
+-define(LOST(Count), [integer_to_list(Count), " of the messages for the entity a of things may be lost"]).
+
+cases() ->
+    [terminate_books_once, waiting_messages_outlive_a_kill, library_calls_are_no_peeks,
+     loan_returns_after_the_handler, loan_outlives_a_crash, loan_outlives_a_machine,
+     unknown_loan_is_not_repeated, singleton_loan_outlives_a_crash, expired_loan_is_recalled,
+     direct_mailbox, name_keeps_the_order, machine_call_keeps_its_timeout, stop_copies_no_state,
+     mended_start_answers, nested_loop_is_served].
+
+peers() -> [(shim_ct:peer_opts(?MODULE, [entity_app, parity_machine]))#{named => false}].
+
+init_per_testcase(Case, Config) -> entity_life_SUITE:init_per_testcase(Case, Config).
+end_per_testcase(Case, Config) -> entity_life_SUITE:end_per_testcase(Case, Config).
+
+%% Both a stop from a timer and one from outside reach `terminate' unannounced.
+?ON_VM(terminate_books_once) ->
+    host(#{}),
+    [begin
+         Key = {drains_at_stop, self(), How},
+         Pid = pid(Key),
+         _ = async(fun() -> Stop(Pid) end),
+         From = held(),
+         [cast(Key, N) || N <- [1, 2]],
+         await_queue(Key, 2),
+         gen_server:reply(From, ok),
+         await(fun() -> events(Key) =:= [started, {stopped, normal}, started, 1, 2] end),
+         exit(pid(Key), kill)
+     end || {How, Stop} <- [{timer, fun(Pid) -> gen_server:cast(Pid, {exit, normal}) end},
+                            {outside, fun gen_server:stop/1}]].
+
+?ON_VM(waiting_messages_outlive_a_kill) ->
+    host(#{}),
+    {Pid, _} = hold(a),
+    [cast(a, N) || N <- [1, 2]],
+    await(fun() -> maps:get(waiting_ms, inspect(a)) > 300 end),
+    exit(Pid, kill),
+    _ = pid(a),
+    ?assertEqual([started, started, 1, 2], events(a)).
+
+%% These all read process_info/2, or flush a reply.
+?ON_VM(library_calls_are_no_peeks) ->
+    host(#{}),
+    Work = fun() ->
+                   timer:sleep(2),
+                   proc_lib:spawn(fun() -> ok end),
+                   logger:error("a line"),
+                   {ok, _} = call(b, who),
+                   gen_server:call(?VIA(b), who)
+           end,
+    Sent = lists:append(lists:duplicate(3, lists:duplicate(30, {run, Work}) ++ [{exit, normal}])),
+    [cast(a, Request) || Request <- Sent],
+    _ = pid(a),
+    ?assertEqual(90, length([Ran || {ran, Ran} <- events(a)])).
+
+?ON_VM(loan_returns_after_the_handler) ->
+    host(#{}),
+    Pid = lend(block(a), [1, {exit, normal}, 2]),
+    Pid ! go,
+    _ = pid(a),
+    ?assertEqual([started, {ran, ok}, 1, {stopped, normal}, started, 2], events(a)).
+
+?ON_VM(loan_outlives_a_crash) ->
+    host(#{}),
+    Pid = lend(take_then(a, fun() -> error(boom) end), [1, 2, 3]),
+    Pid ! go,
+    _ = pid(a),
+    ?assertMatch([started, {took, 2}, {stopped, {boom, _}}, started, 1, 3], events(a)).
+
+?ON_VM(loan_outlives_a_machine) ->
+    host(#{mailbox => direct}),
+    Key = {start, fun() -> gen_statem:start_link(parity_machine, [], []) end},
+    {ok, Pid} = remora_entity:whereis(things, Key),
+    ok = sys:suspend(Pid),
+    Calls = [begin
+                 Call = async(fun() -> call(Key, Request) end),
+                 await_mailbox(Pid, Length),
+                 Call
+             end || {Length, Request} <- [{1, stop}, {2, state}]],
+    ok = sys:resume(Pid),
+    ?assertEqual([{ok, stopped}, {ok, closed}], lists:map(fun entity_app:result/1, Calls)).
+
+?ON_VM(unknown_loan_is_not_repeated) ->
+    host(#{}),
+    Pid = lend(take_then(a, fun() -> exit(self(), kill) end), [1, 2, 3]),
+    Pid ! go,
+    await(fun() -> logged(?LOST(3)) ++ logged(?LOST(2)) =/= [] end),
+    _ = pid(a),
+    ?assertEqual([started, {took, 2}, started], events(a)).
+
+?ON_VM(singleton_loan_outlives_a_crash) ->
+    ok = entity_app:supervise(remora_singleton:child_spec(single, {entity_app, start_link, [single]})),
+    Test = self(),
+    Crash = fun() -> entity_app:gate(gate, {gate, Test}), error(boom) end,
+    _ = async(fun() -> remora_singleton:call(single, {run, Crash}, 60_000) end),
+    Pid = waiting(),
+    Lent = async(fun() -> remora_singleton:call(single, lent, 60_000) end),
+    await_mailbox(Pid, 1),
+    Pid ! go,
+    ?assertEqual({ok, ok}, result(Lent)),
+    ?assertMatch([started, {stopped, {boom, _}}, started, lent], events(single)).
+
+?ON_VM(expired_loan_is_recalled) ->
+    host(#{mailbox => direct}),
+    {Pid, From} = hold(a),
+    Slow = fun() -> entity_app:note(a, 0, gone), timer:sleep(100) end,
+    Callers = [spawn(fun() -> call(a, {run, Slow}) end) || _ <- lists:seq(1, 50)],
+    await_mailbox(Pid, 50),
+    [exit(Caller, kill) || Caller <- Callers],
+    gen_server:reply(From, ok),
+    _ = pid(a),
+    ?assertMatch(Handled when Handled < 50, length([gone || gone <- events(a)])).
+
+?ON_VM(direct_mailbox) ->
+    ?assertMatch({error, {bad_option, mailbox, _}}, remora_entity:start_link(things, none, #{mailbox => yes})),
+    ?assertEqual({error, badarg}, remora_singleton:start_link(single, {m, f, []}, #{mailbox => yes})),
+    host(#{mailbox => direct}),
+    {Pid, _} = hold(a),
+    lend(Pid, [1, 2]),
+    exit(Pid, kill),
+    await(fun() -> logged(?LOST(2)) =/= [] end).
+
+%% Requests and system messages go to the pid, and the lookup must not wait for the entity.
+?ON_VM(name_keeps_the_order) ->
+    host(#{}),
+    {Pid, From} = hold(a),
+    [gen_server:cast(?VIA(a), N) || N <- [1, 2]],
+    Request = gen_server:send_request(?VIA(a), 3),
+    gen_server:cast(?VIA(a), 4),
+    Last = gen_server:send_request(?VIA(a), 5),
+    await_mailbox(Pid, 5),
+    gen_server:reply(From, ok),
+    [{reply, ok} = gen_server:receive_response(One, 60_000) || One <- [Request, Last]],
+    ?assertEqual([started, {ran, ok}, 1, 2, 3, 4, 5], events(a)).
+
+?ON_VM(machine_call_keeps_its_timeout) ->
+    host(#{}),
+    ?assertExit({timeout, _}, gen_statem:call(?VIA({slow_start, self()}), who, 50)),
+    waiting() ! go.
+
+%% A copy of this machine's status would not fit into any memory.
+?ON_VM(stop_copies_no_state) ->
+    host(#{}),
+    Start = fun() ->
+                    {ok, Pid} = gen_statem:start_link(parity_machine, [], []),
+                    gen_statem:cast(Pid, grow),
+                    {ok, Pid}
+            end,
+    ?assertEqual({ok, closed}, call({start, Start}, state)),
+    ?assertEqual(ok, remora_entity:stop(things, {start, Start}, 60_000)).
+
+?ON_VM(mended_start_answers) ->
+    host(#{}),
+    [begin
+         Exists = atomics:new(1, []),
+         Key = {start, fun() -> case atomics:get(Exists, 1) of 0 -> Missing; 1 -> entity_app:start_link(a, 0) end end},
+         [{error, {not_delivered, {start_failed, _}}} = call(Key, who) || _ <- lists:seq(1, 10)],
+         atomics:put(Exists, 1, 1),
+         ?assertMatch({ok, _}, call(Key, who))
+     end || Missing <- [ignore, {error, not_found}]].
+
+%% Its stack never shows that it is idle, and it leaves one message in its mailbox.
+?ON_VM(nested_loop_is_served) ->
+    host(#{shutdown => 20}),
+    Test = self(),
+    Loop = fun Loop() -> receive N when is_integer(N) -> Test ! N, Loop() end end,
+    Key = {start, fun() -> {ok, spawn_link(fun() -> [Loop()] end)} end},
+    [begin
+         ok = remora_entity:send(things, Key, N),
+         receive N -> timer:sleep(50) end
+     end || N <- [1, 2, 3]],
+    ok = remora_entity:send(things, Key, unwanted),
+    ?assertEqual(ok, remora_entity:stop(things, Key, 60_000)),
+    ?assertEqual({ok, undefined}, remora_entity:lookup(things, Key)).
+
+%% The entity waits in a call, where it cannot take a routed message.
+hold(Key) ->
+    Test = self(),
+    cast(Key, {run, fun() -> gen_server:call(Test, held, infinity) end}),
+    {Pid, _} = From = held(),
+    {Pid, From}.
+
+held() -> receive {'$gen_call', From, held} -> From end.
+
+take_then(Key, Exit) ->
+    Test = self(),
+    cast(Key, {run, fun() ->
+                            entity_app:gate(gate, {gate, Test}),
+                            receive {'$gen_cast', 2} -> entity_app:note(Key, 0, {took, 2}) end,
+                            Exit()
+                    end}),
+    waiting().
+
+lend(Pid, Requests) ->
+    [cast(a, Request) || Request <- Requests],
+    await_mailbox(Pid, length(Requests)),
+    Pid.
+
+await_mailbox(Pid, Length) ->
+    await(fun() -> process_info(Pid, message_queue_len) =:= {message_queue_len, Length} end).
+
+await_queue(Key, Length) -> await(fun() -> maps:get(queue, inspect(Key)) =:= Length end).
+
+inspect(Key) -> remora_entity_inspection:on_owner(<<"things">>, Key).
