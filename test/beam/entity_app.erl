@@ -53,6 +53,15 @@ block(Key) ->
     cast(Key, {block, self()}),
     waiting().
 
+%% The entity waits in a call, where it cannot take a routed message.
+hold(Key) ->
+    Test = self(),
+    cast(Key, {run, fun() -> gen_server:call(Test, held, infinity) end}),
+    {Pid, _} = From = held(),
+    {Pid, From}.
+
+held() -> receive {'$gen_call', From, held} -> From end.
+
 %% From now on the journal has the log too.
 record_log() -> _ = logger:add_handler(?MODULE, ?MODULE, #{level => warning}), ok.
 log(Event, _Config) -> catch note(log, 0, unicode:characters_to_binary(logger_formatter:format(Event, #{}))).

@@ -68,11 +68,11 @@ end_per_testcase(_, Config) ->
 
 ?ON_VM(burst_takes_no_buffer) ->
     host(#{shards => 1, buffer_size => 4}),
-    Pid = block(a),
+    {Pid, From} = entity_app:hold(a),
     [await(fun() -> remora_entity:cast(things, a, N) =:= ok end) || N <- lists:seq(1, 20_000)],
     _ = pid(neighbour),
     ?assertMatch({_, Length} when Length =< 1, process_info(Pid, message_queue_len)),
-    Pid ! go,
+    gen_server:reply(From, ok),
     _ = pid(a),
     ?assertEqual([started, {ran, ok} | lists:seq(1, 20_000)], events(a)).
 

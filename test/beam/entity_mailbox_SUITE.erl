@@ -2,7 +2,7 @@
 -module(entity_mailbox_SUITE).
 -define(OWN_TESTCASE, true).
 -import(entity_app, [host/1, call/2, cast/2, block/1, events/1, logged/1, await/1, pid/1, waiting/0,
-                     async/1, result/1]).
+                     async/1, result/1, hold/1, held/0]).
 -include("suite.hrl").
 
 -define(VIA(Key), {via, remora_entity, {things, Key}}).
@@ -13,7 +13,8 @@ cases() ->
     [terminate_books_once, waiting_messages_outlive_a_kill, library_calls_are_no_peeks,
      loan_returns_after_the_handler, loan_outlives_a_crash, loan_outlives_a_machine,
      unknown_loan_is_not_repeated, singleton_loan_outlives_a_crash, expired_loan_is_recalled,
-     direct_mailbox, name_keeps_the_order, machine_call_keeps_its_timeout, stop_copies_no_state,
+     direct_mailbox, name_keeps_the_order, impatient_calls_keep_the_order,
+     machine_call_keeps_its_timeout, stop_copies_no_state,
      mended_start_answers, nested_loop_is_served].
 
 peers() -> [(shim_ct:peer_opts(?MODULE, [entity_app, parity_machine]))#{named => false}].
@@ -141,6 +142,21 @@ end_per_testcase(Case, Config) -> entity_life_SUITE:end_per_testcase(Case, Confi
     [{reply, ok} = gen_server:receive_response(One, 60_000) || One <- [Request, Last]],
     ?assertEqual([started, {ran, ok}, 1, 2, 3, 4, 5], events(a)).
 
+%% A call that has timed out may be dropped, but not handled late.
+?ON_VM(impatient_calls_keep_the_order) ->
+    host(#{shards => 1}),
+    [begin
+         catch Module:call(?VIA(Module), 2 * N, 0),
+         cast(Module, 2 * N + 1)
+     end || N <- lists:seq(1, 2_000), Module <- [gen_server, gen_statem]],
+    [begin
+         _ = pid(Module),
+         [started | Numbers] = events(Module),
+         ?assertEqual(lists:usort(Numbers), Numbers)
+     end || Module <- [gen_server, gen_statem]],
+    %% The sender remembers none of them.
+    await(fun() -> erlang:external_size(sys:get_state(entity_app:row({sender, 0}))) < 5_000 end).
+
 ?ON_VM(machine_call_keeps_its_timeout) ->
     host(#{}),
     ?assertExit({timeout, _}, gen_statem:call(?VIA({slow_start, self()}), who, 50)),
@@ -180,15 +196,6 @@ end_per_testcase(Case, Config) -> entity_life_SUITE:end_per_testcase(Case, Confi
     ok = remora_entity:send(things, Key, unwanted),
     ?assertEqual(ok, remora_entity:stop(things, Key, 60_000)),
     ?assertEqual({ok, undefined}, remora_entity:lookup(things, Key)).
-
-%% The entity waits in a call, where it cannot take a routed message.
-hold(Key) ->
-    Test = self(),
-    cast(Key, {run, fun() -> gen_server:call(Test, held, infinity) end}),
-    {Pid, _} = From = held(),
-    {Pid, From}.
-
-held() -> receive {'$gen_call', From, held} -> From end.
 
 take_then(Key, Exit) ->
     Test = self(),

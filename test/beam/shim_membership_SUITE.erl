@@ -431,7 +431,7 @@ health_by_verdicts(Config) ->
 %% To each new companion by whom, and each half second that it does.
 beats(Config) ->
     beside_a_stand(Config, fun(Vm, Second) ->
-        Greetings = fun() -> length([x || {app, {here, [challenges, certificates]}} <- rcall(Second, doorstand, asked, [])]) end,
+        Greetings = fun() -> length([x || {app, {here, [challenges, certificates | _]}} <- rcall(Second, doorstand, asked, [])]) end,
         %% A slow connection may break once more, and then there is another.
         Greeted = fun(Before) -> wait_until(fun() -> Greetings() > Before end, 5_000) end,
         Greeted(0),

@@ -36,10 +36,8 @@ sample(Keys, Now, Watched) ->
 
 -spec measure(Name :: term(), remora_entity_key:key(), NowMs :: integer()) -> backlog().
 measure(Name, Key, Now) ->
-    Queue = remora_entity_key:queue(Key),
-    #{key => Name, state => remora_entity_key:state(Key),
-      queue => remora_entity_queue:count(Queue) + remora_entity_key:lent(Key),
-      waiting_ms => remora_entity_queue:waiting_time(Now, Queue),
+    {Length, Ms} = remora_entity_key:backlog(Now, Key),
+    #{key => Name, state => remora_entity_key:state(Key), queue => Length, waiting_ms => Ms,
       busy_ms => remora_entity_key:busy_time(Now, Key)}.
 
 %% @doc The longest queues, and the one that has been held up longest, which may be short.

@@ -6,12 +6,14 @@
 %%% @private
 -module(remora_entity_client).
 
--export([send/3, call/4, call_server/4, forward/4, ask/4, ask_shard/4, whereis/3, locate/3]).
--export([check_key/1]).
+-export([send/3, call/4, call_server/4, ask/4, ask_shard/4, whereis/3, locate/3]).
+-export([expect/3, forward/5, withdraw/3, check_key/1]).
+-export_type([ticket/0]).
 
 -include("remora_entity.hrl").
 
 -type id() :: remora_entity_kind:id().
+-opaque ticket() :: {LetterId :: integer(), Caller :: pid()}.
 -type result(Value) :: {ok, Value} | {error, remora_entity_error:error()}.
 
 -define(KEY_BYTES_MAX, 1_024).
@@ -35,7 +37,7 @@
 }).
 
 -spec send(id(), Key :: term(), Message :: term()) -> ok | {error, remora_entity_error:error()}.
-send(Id, Key, Message) -> request(Id, {key, Key}, fun(_) -> message(Message) end, send, self()).
+send(Id, Key, Message) -> request(Id, {key, Key}, fun(_) -> message(Message) end, send, ticket(self())).
 
 %% @doc The message has the alias in it. The answer to it is that of `gen:reply/2' or of
 %% {@link remora_reply}.
@@ -55,14 +57,33 @@ call(Id, Key, MakeMessage, Timeout) ->
 call_server(Id, Key, Request, Timeout) ->
     call(Id, Key, fun(Alias) -> {ok, {'$gen_call', {self(), [alias | Alias]}, Request}} end, Timeout).
 
+%% @doc Reserves the place of a call among the caller's letters. It is followed by forward/5 or
+%% withdraw/3.
+-spec expect(id(), Key :: term(), Caller :: pid()) -> ticket().
+expect(Id, Key, Caller) ->
+    {LetterId, _} = Ticket = ticket(Caller),
+    tell_sender(Id, Key, {expect, LetterId, Caller}),
+    Ticket.
+
+-spec withdraw(id(), Key :: term(), ticket()) -> ok.
+withdraw(Id, Key, {LetterId, _Caller}) -> tell_sender(Id, Key, {abandoned, LetterId}).
+
+tell_sender(Id, Key, Message) ->
+    case find_sender(remora_entity_kind:find(Id), {key, Key}) of
+        {ok, _Kind, Sender} -> gen_server:cast(Sender, Message);
+        error -> ok
+    end.
+
+ticket(Caller) -> {erlang:unique_integer([monotonic]), Caller}.
+
 %% @doc Routes the call of another process, which gets the reply itself and monitors this one for
 %% as long as it waits. Returns `ok' when it has stopped waiting.
--spec forward(id(), Key :: term(), gen_server:from(), Request :: term()) ->
+-spec forward(id(), Key :: term(), ticket(), gen_server:from(), Request :: term()) ->
     ok | {error, remora_entity_error:error()}.
-forward(Id, Key, {Caller, _} = From, Request) ->
+forward(Id, Key, Ticket, From, Request) ->
     MakeBody = fun(_) -> message({'$gen_call', From, Request}) end,
     remora_entity_telemetry:span(call, Id, Key,
-                                 fun() -> request(Id, {key, Key}, MakeBody, {call, unknown}, Caller) end).
+                                 fun() -> request(Id, {key, Key}, MakeBody, {call, unknown}, Ticket) end).
 
 -spec ask(id(), Key :: term(), whereis | locate | lookup | stop, timeout()) -> result(term()).
 ask(Id, Key, Body, Timeout) -> request(Id, {key, Key}, fun(_) -> Body end, Timeout).
@@ -113,13 +134,13 @@ message(Message) ->
     end.
 
 request(Id, Target, MakeBody, Timeout) ->
-    request(Id, Target, MakeBody, {call, remora_time:deadline(Timeout)}, self()).
+    request(Id, Target, MakeBody, {call, remora_time:deadline(Timeout)}, ticket(self())).
 
-request(Id, {_, Key} = Target, MakeBody, Mode, Caller) ->
+request(Id, {_, Key} = Target, MakeBody, Mode, {LetterId, Caller}) ->
     case find_sender(remora_entity_kind:find(Id), Target) of
         {ok, Kind, Sender} ->
             Alias = monitor(process, Sender, [{alias, demonitor}]),
-            case make_letter(Key, check_key(Key), MakeBody(Alias)) of
+            case make_letter(LetterId, Key, check_key(Key), MakeBody(Alias)) of
                 {ok, Letter} ->
                     submit(Alias, #request{kind = Kind, sender = Sender, letter = Letter, mode = Mode,
                                            caller = Caller, began_at = now_ms()});
@@ -141,10 +162,10 @@ find_sender({ok, Kind}, {shard, Shard}) ->
         Sender -> {ok, Kind, Sender}
     end.
 
-make_letter(_Key, {error, _} = Error, _Body) -> Error;
-make_letter(_Key, ok, {error, _} = Error) -> Error;
-make_letter(Key, ok, Body) ->
-    {ok, #letter{id = erlang:unique_integer([monotonic]), key = own_copy(Key), body = Body,
+make_letter(_Id, _Key, {error, _} = Error, _Body) -> Error;
+make_letter(_Id, _Key, ok, {error, _} = Error) -> Error;
+make_letter(Id, Key, ok, Body) ->
+    {ok, #letter{id = Id, key = own_copy(Key), body = Body,
                  is_from_entity = remora_entity_process:is_in_entity()}}.
 
 %% A key that is part of a large binary would keep all of it in memory while the entity lives.

@@ -16,7 +16,7 @@
 -export([new/0, offer/3, check/2, handle/4, rest/2, attend/4, recall/3]).
 -export([end_call/3, update/2, hurry/3, locate/2, give_up/1]).
 -export([is_occupied/1, lent/1, current/1, entries/1, unread/1, busy_time/2, obstacle/1]).
--export([is_for_a_receive/1]).
+-export([is_for_a_receive/1, backlog/2]).
 -export_type([delivery/0, event/0, outcome/0, situation/0]).
 
 -include("remora_entity.hrl").
@@ -31,7 +31,8 @@
                  | delivered | used % The process has got a message, and has taken one.
                  | {handled, #entry{}, ServiceMs :: non_neg_integer() | unknown}
                  | {written_off, #entry{}}
-                 | {returned | expired, #entry{}} | {refused, #entry{}, Why :: term()}
+                 | {returned, #entry{}} | {expired, [#entry{}, ...]}
+                 | {refused, #entry{}, Why :: term()}
                  | {checked, Postponed :: non_neg_integer()}.
 %% A stop that is `deferred' needs later messages, and an `own' one follows the current message.
 -type situation() :: #{gate := remora_entity_queue:gate(), queue := remora_entity_queue:queue(),
@@ -74,6 +75,14 @@ is_occupied(#delivery{work = Work} = Delivery) -> Work =/= none orelse lent(Deli
 
 -spec lent(delivery()) -> non_neg_integer().
 lent(#delivery{loan = Loan}) -> remora_entity_loan:count(Loan).
+
+%% @doc How many messages wait in the mailbox, and how long the oldest has waited.
+-spec backlog(NowMs :: integer(), delivery()) -> {non_neg_integer(), Ms :: non_neg_integer()}.
+backlog(Now, #delivery{loan = Loan}) ->
+    case remora_entity_loan:awaited(Loan) of
+        0 -> {0, 0};
+        Count -> {Count, Now - (remora_entity_loan:oldest(Loan))#entry.arrived_at}
+    end.
 
 -spec is_for_a_receive(delivery()) -> boolean().
 is_for_a_receive(#delivery{loan = Loan}) -> remora_entity_loan:is_for_a_receive(Loan).
@@ -226,29 +235,20 @@ conclude(#{is_overtaken := true}, _, Now, #delivery{work = {checking, _, _}} = D
         true -> {[{checked, 1}], Delivery#delivery{work = none}};
         false -> {[], Delivery}
     end;
-%% A plain process may never look idle, and may leave messages in its mailbox for good.
+%% A plain process may never look idle.
 conclude(#{activity := {plain, Ms}} = Sight, #{used_at := UsedAt} = Situation, Now, Delivery) ->
-    #delivery{work = Work, loan = Loan} = Delivery,
-    case lent(Delivery) of
-        0 when element(1, Work) =:= checking, Now - UsedAt >= Ms ->
+    case {lent(Delivery), Delivery#delivery.work} of
+        {0, {checking, _, _}} when Now - UsedAt >= Ms ->
             conclude(Sight#{activity := idle}, Situation, Now, Delivery);
-        0 when element(1, Work) =:= busy, Now - element(3, Work) >= Ms -> finish(Now, Delivery);
-        0 -> {[], Delivery};
-        _ ->
-            case Now - remora_entity_loan:since(Loan) >= Ms of
-                true ->
-                    {Entries, _, Empty} = remora_entity_loan:audit([], Now, Loan),
-                    {[{written_off, Entry} || Entry <- Entries], Delivery#delivery{loan = Empty}};
-                false ->
-                    {[], Delivery}
-            end
+        {0, {busy, _, At}} when At < Now -> finish(Now, Delivery);
+        _ -> {[], Delivery}
     end;
 conclude(_Sight, _Situation, _Now, Delivery) ->
     {[], Delivery}.
 
 audit(Mailbox, Now, #delivery{loan = Before} = Old) ->
     {Taken, Expired, Loan} = remora_entity_loan:audit(Mailbox, Now, Before),
-    Overload = [{expired, Entry} || Entry <- lists:sublist(Expired, 1)],
+    Overload = [{expired, Expired} || Expired =/= []],
     case Taken of
         [] ->
             {Overload, Old#delivery{loan = Loan}};
@@ -296,10 +296,21 @@ attend(Next, #{queue := Queue} = Situation, Now, #delivery{seen = Seen, loan = L
                Allowance > 0 orelse Now >= LookAt orelse IsUnknown ->
             {{wake_at, infinity}, look(Next, Now, Delivery)};
         _ ->
-            #{gate := Gate, stop := Stop} = Situation,
-            {{wake_at, max(Now + 1, LookAt)},
-             then(follow(Next, Situation, Now, Delivery), fun(Old) -> recall(Gate, Stop =:= own, Old) end)}
+            {{wake_at, max(Now + 1, LookAt)}, wait(Next, Situation, Now, Delivery)}
     end.
+
+%% A plain process may leave messages in its mailbox for good, which must not prevent its stop.
+wait(_Next, #{gate := Gate, stop := Stop}, Now, #delivery{seen = {{plain, Ms}, _}, loan = Loan} = Old) ->
+    IsInTheWay = lent(Old) > 0 andalso (Gate =/= open orelse Stop =/= none),
+    case IsInTheWay andalso Now - remora_entity_loan:since(Loan) >= Ms of
+        true ->
+            {Entries, _, Empty} = remora_entity_loan:audit([], Now, Loan),
+            {[{written_off, Entry} || Entry <- Entries], Old#delivery{loan = Empty}};
+        false ->
+            {[], Old}
+    end;
+wait(Next, #{gate := Gate, stop := Stop} = Situation, Now, Delivery) ->
+    then(follow(Next, Situation, Now, Delivery), fun(Old) -> recall(Gate, Stop =:= own, Old) end).
 
 need(none, _Situation, _Now, _Delivery) ->
     none;

@@ -17,9 +17,9 @@
 -module(remora_entity_key).
 
 -export([new/0, new/1, handle/3, advance/3]).
--export([state/1, pid/1, process/1, queue/1, has_queue/1, lent/1]).
+-export([state/1, pid/1, process/1, has_queue/1, lent/1]).
 -export([is_forgettable/1, is_unused_since/2]).
--export([obstacle/2, has_obstacle/3, senders/1, busy_time/2]).
+-export([obstacle/2, has_obstacle/3, senders/1, busy_time/2, backlog/2]).
 -export_type([key/0, state/0, event/0, effect/0, start/0, obstacle/0]).
 
 -include("remora_entity.hrl").
@@ -39,7 +39,7 @@
     %% These come from the shard.
   | keep | idle | recheck | check | move
   | {interrupt, SinceMs :: integer(), Shutdown :: timeout(), UpTo :: non_neg_integer()}
-  | lease_lost | abort | turn_lost | tick.
+  | lease_lost | {abort, LastTaken :: non_neg_integer()} | turn_lost | tick.
 %% A start is awaited if another entity is calling the key.
 -type start() :: #{is_awaited := boolean(), is_restart := boolean()}.
 -type effect() ::
@@ -111,15 +111,18 @@ pid(#key{process = none}) -> undefined.
 -spec process(key()) -> process() | none.
 process(#key{process = Process}) -> Process.
 
--spec queue(key()) -> remora_entity_queue:queue().
-queue(#key{queue = Queue}) -> Queue.
-
 -spec has_queue(key()) -> boolean().
 has_queue(#key{queue = Queue}) -> remora_entity_queue:count(Queue) > 0.
 
 %% @doc How many routed messages may still be in the mailbox.
 -spec lent(key()) -> non_neg_integer().
 lent(#key{delivery = Delivery}) -> remora_entity_delivery:lent(Delivery).
+
+%% @doc How many messages wait in the queue and the mailbox, and how long the oldest has waited.
+-spec backlog(NowMs :: integer(), key()) -> {non_neg_integer(), Ms :: non_neg_integer()}.
+backlog(Now, #key{queue = Queue, delivery = Delivery}) ->
+    {Lent, Ms} = remora_entity_delivery:backlog(Now, Delivery),
+    {Lent + remora_entity_queue:count(Queue), max(Ms, remora_entity_queue:waiting_time(Now, Queue))}.
 
 %% @doc How long its start, or the work in progress, has taken so far.
 -spec busy_time(NowMs :: integer(), key()) -> non_neg_integer().
@@ -173,7 +176,7 @@ handle(keep, Now, #key{state = backing_off, retry = {At, _, _}} = Key) when Now 
 handle(stop, _Now, #key{state = State} = Key) when State =:= starting; State =:= running ->
     {[], ask_to_stop([], Key)};
 handle(idle, Now, #key{state = running, stop = none} = Key) ->
-    case is_occupied(Key) of
+    case has_queue(Key) of
         true -> {[], expire(Now, Key)};
         false -> {[], expire(Now, Key#key{stop = idle, postponed = unchecked})}
     end;
@@ -205,8 +208,8 @@ handle(lease_lost, _Now, #key{delivery = Delivery} = Key) ->
                false -> unless_trapping
            end,
     {[order({seize, When}, Key)], Key#key{state = stopping}};
-handle(abort, Now, Key) ->
-    abort(Now, Key);
+handle({abort, LastTaken}, Now, Key) ->
+    then(handle({taken, LastTaken}, Now, Key), fun(Taken) -> abort(Now, Taken) end);
 handle(turn_lost, Now, #key{state = running} = Key) ->
     {[], Key#key{state = stopping, forced_by = turn, used_at = Now}};
 handle(tick, Now, Key) ->
@@ -225,11 +228,14 @@ arrived(Entry, _Now, #key{queue = Queue, stop = Stop, retry = Retry} = Key) ->
     case remora_entity_queue:count(Queue) < ?QUEUE_MAX of
         true ->
             {[], Key#key{queue = remora_entity_queue:add(Entry, Queue),
-                         stop = case Stop of idle -> none; _ -> Stop end,
+                         stop = unless_idle(Stop),
                          retry = hasten(Entry, Retry)}};
         false ->
             {refuse([Entry], buffer_full), Key}
     end.
+
+unless_idle(idle) -> none;
+unless_idle(Stop) -> Stop.
 
 %% Whatever made the start fail may have been mended just before this message was sent.
 hasten(#entry{body = Body, mode = Mode}, {At, FailedAt, Reason}) when Body =/= stop ->
@@ -311,14 +317,16 @@ apply_outcome(used, _Now, #key{was_used = WasUsed} = Key) ->
     {[count_start || not WasUsed], Key#key{was_used = true, failures = 0, postponed = unchecked}};
 apply_outcome({handled, Entry, Ms}, Now, #key{state = State, queue = Queue} = Key) ->
     UsedAt = case State of running -> Now; _ -> Key#key.used_at end,
-    handled(Entry, Now, Key#key{used_at = UsedAt, queue = remora_entity_queue:note_service_time(Ms, Queue)});
+    handled(Entry, Now, Key#key{used_at = UsedAt, stop = unless_idle(Key#key.stop),
+                                queue = remora_entity_queue:note_service_time(Ms, Queue)});
 apply_outcome({written_off, Entry}, Now, Key) ->
     handled(Entry, Now, Key);
 apply_outcome({returned, Entry}, _Now, #key{queue = Queue} = Key) ->
     {[], Key#key{queue = remora_entity_queue:add(Entry, Queue)}};
 %% A call that expires in the mailbox shows an overload, as one in the queue does.
-apply_outcome({expired, #entry{ref = Ref} = Entry}, Now, #key{queue = Queue} = Key) ->
-    {[], Key#key{queue = remora_entity_queue:cancel(Ref, Now, remora_entity_queue:add(Entry, Queue))}};
+apply_outcome({expired, [#entry{ref = Ref} = Entry | _] = Calls}, Now, #key{queue = Queue} = Key) ->
+    {[{report, {expired, length(Calls)}}],
+     Key#key{queue = remora_entity_queue:cancel(Ref, Now, remora_entity_queue:add(Entry, Queue))}};
 apply_outcome({refused, Entry, Why}, _Now, Key) ->
     {refuse([Entry], Why), Key};
 apply_outcome({checked, Postponed}, Now, Key) ->

@@ -7,7 +7,7 @@
 %%% @private
 -module(remora_entity_loan).
 
--export([new/0, count/1, entries/1, oldest/1, since/1, is_direct/2, is_for_a_receive/1]).
+-export([new/0, count/1, awaited/1, entries/1, oldest/1, since/1, is_direct/2, is_for_a_receive/1]).
 -export([note/3, allowance/3, set_terms/2, add/3, add_offered/3, pin/1, end_call/2, update/2]).
 -export([audit/3, recall/3, take_back/3]).
 -export_type([loan/0, need/0]).
@@ -24,12 +24,14 @@
 -define(CROWDED, 3).
 -define(SLOW_ROUND_MS, 50).
 -define(WINDOW_MAX, 65_536).
+-define(COUNT_MAX, 1_000_000). % A stuck process returns no call, even when its caller has gone.
 
 -record(loan, {
     %% The newest comes first, with the message as it is in the mailbox.
     items = [] :: [{#entry{}, Message :: term()}],
     count = 0 :: non_neg_integer(),
-    calls = #{} :: #{remora_entity_inbox:ref() => waiting | ended},
+    calls = #{} :: #{remora_entity_inbox:ref() => waiting | ended | expired},
+    expired = 0 :: non_neg_integer(),
     %% This is when the loan began, or the process last took something.
     since = 0 :: integer(),
     %% Direct messages may be behind a `pinned' loan, which would overtake what is recalled.
@@ -48,6 +50,10 @@ new() -> #loan{}.
 
 -spec count(loan()) -> non_neg_integer().
 count(#loan{count = Count}) -> Count.
+
+%% @doc The count without the calls that have expired.
+-spec awaited(loan()) -> non_neg_integer().
+awaited(#loan{count = Count, expired = Expired}) -> Count - Expired.
 
 -spec entries(loan()) -> [#entry{}].
 entries(#loan{items = Items}) -> lists:reverse([Entry || {Entry, _} <- Items]).
@@ -84,7 +90,8 @@ go_direct(Now, Loan) -> Loan#loan{direct_until = Now + ?DIRECT_MS}.
 
 %% @doc How many messages may be lent now. Under overload, the queue has to keep the choice.
 -spec allowance(need(), IsOverloaded :: boolean(), loan()) -> non_neg_integer() | infinity.
-allowance(_Need, _IsOverloaded, #loan{is_closed = true}) -> 0;
+allowance(_Need, _IsOverloaded, #loan{is_closed = IsClosed, count = Count})
+  when IsClosed; Count >= ?COUNT_MAX -> 0;
 allowance(none, _IsOverloaded, _Loan) -> 0;
 allowance(Need, _IsOverloaded, _Loan) when Need =:= receiving; Need =:= order -> infinity;
 allowance(_Need, false, _Loan) -> infinity;
@@ -109,7 +116,9 @@ add_offered(#entry{body = {message, Message}} = Entry, Now, #loan{items = Items}
     with_items(Items ++ [{Entry, Message}], Loan#loan{since = Now}).
 
 with_items(Items, #loan{calls = Calls} = Loan) ->
-    Loan#loan{items = Items, count = length(Items), calls = calls(Items, Calls)}.
+    Left = calls(Items, Calls),
+    Loan#loan{items = Items, count = length(Items), calls = Left,
+              expired = length([Call || expired = Call <- maps:values(Left)])}.
 
 calls(Items, Known) ->
     maps:from_list([{Ref, maps:get(Ref, Known, waiting)}
@@ -120,7 +129,7 @@ calls(Items, Known) ->
 pin(Loan) -> Loan#loan{terms = pinned}.
 
 -spec end_call(remora_entity_inbox:ref(), loan()) -> loan().
-end_call(Ref, #loan{calls = Calls} = Loan) when is_map_key(Ref, Calls) ->
+end_call(Ref, #loan{calls = Calls} = Loan) when map_get(Ref, Calls) =:= waiting ->
     Loan#loan{calls = Calls#{Ref := ended}};
 end_call(_Ref, Loan) ->
     Loan.
@@ -130,14 +139,16 @@ update(Change, #loan{items = Items} = Loan) ->
     Loan#loan{items = [{Change(Entry), Message} || {Entry, Message} <- Items]}.
 
 %% @doc Compares the loan with the mailbox. Returns the entries that have been taken, and the calls
-%% that are still there although their callers have gone. Equal messages are taken oldest first.
+%% that are newly found there although their callers have gone. Equal messages are taken
+%% oldest first.
 -spec audit(Mailbox :: [term()], NowMs :: integer(), loan()) ->
     {Taken :: [#entry{}], Expired :: [#entry{}], loan()}.
 audit(Mailbox, Now, #loan{items = Items, calls = Calls} = Before) ->
     Missing = lists:reverse([Message || {_, Message} <- Items] -- Mailbox),
     {Taken, Left} = split(lists:reverse(Items), Missing, [], []),
     Expired = [Entry || {#entry{ref = Ref} = Entry, _} <- Left, maps:get(Ref, Calls, none) =:= ended],
-    Loan = note_expired(Expired, note_progress(Taken, Now, with_items(Left, Before))),
+    Marked = maps:merge(Calls, maps:from_keys([Ref || #entry{ref = Ref} <- Expired], expired)),
+    Loan = note_expired(Expired, note_progress(Taken, Now, with_items(Left, Before#loan{calls = Marked}))),
     {[expire(Entry, Now, Before) || Entry <- Taken], Expired, Loan}.
 
 split([{Entry, Message} | Items], [Message | Missing], Taken, Left) ->
@@ -149,7 +160,7 @@ split([], [], Taken, Left) ->
 
 expire(#entry{ref = Ref} = Entry, Now, #loan{calls = Calls}) ->
     case Calls of
-        #{Ref := ended} -> Entry#entry{mode = {call, Now}};
+        #{Ref := Call} when Call =/= waiting -> Entry#entry{mode = {call, Now}};
         #{} -> Entry
     end.
 
@@ -183,10 +194,11 @@ recall(_Gate, _IsStopping, _Loan) ->
     error.
 
 %% @doc The process has paused, and the loan has been audited. A server that has seen further
-%% messages may have put off some work until its mailbox is empty, so it keeps one.
+%% messages may have put off some work until its mailbox is empty, so it keeps one. Expired calls
+%% are removed, and not returned.
 -spec take_back(remora_entity_hook:pause(), NowMs :: integer(), loan()) ->
     {[#entry{}], Messages :: [term()], loan()}.
-take_back(Why, Now, #loan{items = Items, terms = Terms, count = Count} = Loan) ->
+take_back(Why, Now, #loan{items = Items, terms = Terms, count = Count, calls = Calls} = Loan) ->
     IsDirect = is_direct(Now, Loan),
     Kept = case Why of
                last -> 0;
@@ -197,6 +209,7 @@ take_back(Why, Now, #loan{items = Items, terms = Terms, count = Count} = Loan) -
                _ -> Count
            end,
     {Back, Left} = lists:split(Count - Kept, Items),
-    {[expire(Entry, Now, Loan) || {Entry, _} <- Back], lists:reverse([Message || {_, Message} <- Back]),
+    {[Entry || {#entry{ref = Ref} = Entry, _} <- Back, maps:get(Ref, Calls, waiting) =:= waiting],
+     lists:reverse([Message || {_, Message} <- Back]),
      with_items(Left, Loan#loan{is_closed = Why =:= last,
                                 terms = case Back of [] -> Terms; _ -> open end})}.

@@ -211,5 +211,6 @@ dismiss(Events) ->
                   [Alias || {paused, _, _, Alias} <- Events]).
 
 %% @doc The last message that a server has taken, which it may not have lived to report.
--spec last_taken(process()) -> non_neg_integer().
-last_taken({_, #target{cell = Cell}}) -> remora_entity_hook:last_taken(Cell).
+-spec last_taken(process() | none) -> non_neg_integer().
+last_taken({_, #target{cell = Cell}}) -> remora_entity_hook:last_taken(Cell);
+last_taken(none) -> 0.

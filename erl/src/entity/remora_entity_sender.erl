@@ -17,7 +17,7 @@
     monitors = #{} :: #{LetterId :: integer() => reference()},
     %% These callers have a call through a `via' name, and the second map is the reverse.
     forwarded = #{} :: #{pid() => LetterId :: integer()},
-    forwarders = #{} :: #{LetterId :: integer() => pid()}
+    forwarders = #{} :: #{LetterId :: integer() => pid() | superseded}
 }).
 
 -spec start_link(remora_entity_kind:shard(), #kind{}) -> gen_server:start_ret().
@@ -55,22 +55,28 @@ init({Shard, #kind{options = #{buffer_size := Size}} = Kind}) ->
 handle_call({count_before, Mark}, _From, #state{outbox = Outbox} = State) ->
     {reply, remora_entity_outbox:count_before(Mark, Outbox), State}.
 
--spec handle_cast(remora_entity_outbox:event(), #state{}) -> {noreply, #state{}}.
-handle_cast({submit, #letter{id = Id}, Mode, Caller, _} = Event, State) ->
-    {noreply, step(Event, note_forwarded(Mode, Id, Caller, end_forwarded(Caller, Id, State)))};
+-spec handle_cast(remora_entity_outbox:event() | {expect, integer(), pid()}, #state{}) -> {noreply, #state{}}.
+handle_cast({expect, Id, Caller}, Before) ->
+    #state{forwarded = Ids, forwarders = Callers} = State = end_forwarded(Caller, Id, Before),
+    {noreply, State#state{forwarded = Ids#{Caller => Id}, forwarders = Callers#{Id => Caller}}};
+handle_cast({submit, #letter{id = Id}, _, _, Alias}, #state{forwarders = Callers} = State)
+  when map_get(Id, Callers) =:= superseded ->
+    {noreply, perform({tell, Alias, {maybe_handled, timeout}}, State)};
+handle_cast({submit, #letter{id = Id}, _, Caller, _} = Event, State) ->
+    {noreply, step(Event, end_forwarded(Caller, Id, State))};
 handle_cast({How, Id} = Event, State) when How =:= answered; How =:= abandoned ->
     {noreply, step(Event, forget_call(Id, State))};
 handle_cast(Event, State) -> {noreply, step(Event, State)}.
 
-note_forwarded({call, unknown}, Id, Caller, #state{forwarded = Ids, forwarders = Callers} = State) ->
-    State#state{forwarded = Ids#{Caller => Id}, forwarders = Callers#{Id => Caller}};
-note_forwarded(_Mode, _Id, _Caller, State) -> State.
-
-%% A proxy notices the end of its call a moment late, and the caller's next letter must not overtake it.
-end_forwarded(Caller, Next, #state{forwarded = Forwarded} = State) ->
+%% A proxy notices the end of its call a moment late, and may not even have sent it yet. The call
+%% must not be handled after the caller's next letter.
+end_forwarded(Caller, Next, #state{forwarded = Forwarded} = Before) ->
     case Forwarded of
-        #{Caller := Id} when Id < Next -> step({abandoned, Id}, forget_call(Id, State));
-        #{} -> State
+        #{Caller := Id} when Id < Next ->
+            #state{forwarders = Callers} = State = step({abandoned, Id}, forget_call(Id, Before)),
+            State#state{forwarders = Callers#{Id => superseded}};
+        #{} ->
+            Before
     end.
 
 forget_call(Id, #state{monitors = Monitors, forwarded = Ids, forwarders = Callers} = State) ->

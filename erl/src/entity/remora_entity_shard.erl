@@ -184,8 +184,7 @@ update(Name, {arrived, #entry{body = Body}} = Event, #state{keys = Keys} = State
     end;
 update(Name, {exited, Reason}, #state{kind = Kind, keys = Keys} = State) ->
     remora_entity_telemetry:emit([entity, exit], 1, #{key => Name, reason => Reason}, Kind),
-    Taken = remora_entity_mailbox:last_taken(remora_entity_key:process(map_get(Name, Keys))),
-    step(Name, {exited, Reason, Taken}, State);
+    step(Name, {exited, Reason, last_taken(map_get(Name, Keys))}, State);
 update(Name, Event, State) ->
     step(Name, Event, State).
 
@@ -196,6 +195,8 @@ step(Name, Event, #state{keys = Keys, now = Now} = Before) ->
     {Then, Key} = remora_entity_key:advance(gate(Name, Observed), Now, Changed),
     State = store(Name, Key, note_change(Name, Old, Key, observe(Name, Key, Observed))),
     lists:foldl(fun(Effect, Acc) -> perform(Effect, Name, Acc) end, State, First ++ Then).
+
+last_taken(Key) -> remora_entity_mailbox:last_taken(remora_entity_key:process(Key)).
 
 observe(Name, Key, #state{phase = {closing, Closing}, now = Now} = State) ->
     State#state{phase = {closing, remora_entity_closing:observe(Name, Key, Now, Closing)}};
@@ -335,6 +336,7 @@ stop(#state{keys = Running} = State) ->
 abort(#state{keys = Keys} = Before) ->
     Returning = lists:usort(lists:flatmap(fun remora_entity_key:senders/1, maps:values(Keys))),
     #state{inbox = Inbox, children = Children} = State =
-        feed({all_keys, abort}, Before#state{kept = #{}}),
+        feed([{Name, {abort, last_taken(Key)}} || {Name, Key} <- maps:to_list(Keys)],
+             Before#state{kept = #{}}),
     from_children(remora_entity_children:cancel_starts(fun(_) -> true end, Children),
                   State#state{inbox = remora_entity_inbox:close(Returning, Inbox)}).

@@ -7,14 +7,17 @@
 
 -export([whereis/2, register/3]).
 
+-define(CALLS, [{gen_server, call}, {'Elixir.GenServer', call}, {gen_statem, call},
+                {gen_statem, call_dirty}, {gen_statem, call_clean}]).
+
 -spec whereis(remora_entity_kind:id(), Key :: term()) -> pid() | undefined.
 whereis(Id, Key) ->
     Caller = self(),
-    case {get(?MODULE) =:= {Id, Key}, remora_entity_process:is_starting(Caller, Id, Key), is_call()} of
+    case {get(?MODULE) =:= {Id, Key}, remora_entity_process:is_starting(Caller, Id, Key), caller()} of
         {true, _, _} -> Caller; % A gen_statem looks its own name up before it runs.
         {_, true, _} -> undefined; % OTP refuses to start a server whose name resolves.
-        {_, _, true} -> spawn_proxy(Id, Key, Caller);
-        {_, _, false} ->
+        {_, _, {ok, Sender}} -> spawn_proxy(Id, Key, remora_entity_client:expect(Id, Key, Sender));
+        {_, _, error} ->
             case remora_entity_client:locate(Id, Key, remora_state:call_timeout()) of
                 {ok, Pid} -> Pid;
                 {error, _} -> undefined
@@ -33,35 +36,39 @@ register(Id, Key, Pid) ->
             no
     end.
 
-is_call() ->
+%% The process whose call has caused this lookup.
+caller() ->
     {current_stacktrace, Frames} = process_info(self(), current_stacktrace),
-    is_call([{Module, Function} || {Module, Function, _, _} <- Frames]).
+    caller([{Module, Function} || {Module, Function, _, _} <- Frames]).
 
 %% On OTP 25, a call of gen_statem with a timeout is made by a process of its own.
-is_call([{gen, _}, {gen_statem, _}]) ->
-    true;
-is_call([Frame | Frames]) ->
-    lists:member(Frame, [{gen_server, call}, {'Elixir.GenServer', call}, {gen_statem, call},
-                         {gen_statem, call_dirty}, {gen_statem, call_clean}])
-        orelse is_call(Frames);
-is_call([]) ->
-    false.
+caller([{gen, _}, {gen_statem, '-call_clean/4-fun-0-'}]) ->
+    {parent, Parent} = process_info(self(), parent),
+    {ok, Parent};
+caller([Frame | Frames]) ->
+    case lists:member(Frame, ?CALLS) of
+        true -> {ok, self()};
+        false -> caller(Frames)
+    end;
+caller([]) ->
+    error.
 
 %% The caller monitors the proxy until its call times out, and takes the proxy's exit reason for the server's.
-spawn_proxy(Id, Key, Caller) ->
-    Ancestors = get('$ancestors'),
+spawn_proxy(Id, Key, Ticket) ->
+    {Caller, Ancestors} = {self(), get('$ancestors')},
     spawn(fun() ->
                   _ = put('$ancestors', Ancestors),
                   Monitor = monitor(process, Caller),
                   receive
-                      {'$gen_call', From, Request} -> forward(Id, Key, From, Request);
-                      {'DOWN', Monitor, _, _, _} -> ok
+                      {'$gen_call', From, Request} -> forward(Id, Key, Ticket, From, Request);
+                      {'DOWN', Monitor, _, _, _} -> remora_entity_client:withdraw(Id, Key, Ticket)
                   end
           end).
 
-forward(Id, Key, From, Request) ->
-    case remora_entity_client:forward(Id, Key, From, Request) of
+forward(Id, Key, Ticket, From, Request) ->
+    case remora_entity_client:forward(Id, Key, Ticket, From, Request) of
         ok -> ok;
-        {error, {maybe_handled, {exited, Reason}}} -> exit(Reason);
-        {error, Error} -> exit(Error)
+        {error, Error} ->
+            remora_entity_client:withdraw(Id, Key, Ticket),
+            exit(case Error of {maybe_handled, {exited, Reason}} -> Reason; _ -> Error end)
     end.

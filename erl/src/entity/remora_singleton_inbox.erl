@@ -83,8 +83,7 @@ handle_info({poll, Since} = Poll, #state{phase = {closing, UpTo, Shutdown}} = St
 handle_info(tick, State) ->
     proceed(update(tick, State));
 handle_info({'DOWN', _, process, _, Reason}, #state{key = Key} = State) ->
-    Taken = remora_entity_mailbox:last_taken(remora_entity_key:process(Key)),
-    proceed(finish(update({exited, Reason, Taken}, State)));
+    proceed(finish(update({exited, Reason, last_taken(Key)}, State)));
 handle_info(Message, #state{inbox = Inbox, key = Key} = State) ->
     Own = remora_entity_key:pid(Key),
     case {remora_entity_mailbox:handle(Message),
@@ -113,8 +112,10 @@ proceed(#state{inbox = Inbox} = State) ->
 finish(#state{phase = closed} = State) ->
     State;
 finish(#state{key = Key} = Before) ->
-    #state{inbox = Inbox} = State = update(abort, Before#state{phase = closed}),
+    #state{inbox = Inbox} = State = update({abort, last_taken(Key)}, Before#state{phase = closed}),
     State#state{inbox = remora_entity_inbox:close(remora_entity_key:senders(Key), Inbox)}.
+
+last_taken(Key) -> remora_entity_mailbox:last_taken(remora_entity_key:process(Key)).
 
 feed(Events, State) -> lists:foldl(fun update/2, State, Events).
 
