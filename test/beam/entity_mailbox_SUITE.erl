@@ -15,7 +15,7 @@ cases() ->
      unknown_loan_is_not_repeated, singleton_loan_outlives_a_crash, expired_loan_is_recalled,
      direct_mailbox, name_keeps_the_order, impatient_calls_keep_the_order,
      machine_call_keeps_its_timeout, stop_copies_no_state,
-     mended_start_answers, nested_loop_is_served].
+     deep_start_gets_no_loan, mended_start_answers, nested_loop_is_served].
 
 peers() -> [(shim_ct:peer_opts(?MODULE, [entity_app, parity_machine]))#{named => false}].
 
@@ -165,13 +165,34 @@ end_per_testcase(Case, Config) -> entity_life_SUITE:end_per_testcase(Case, Confi
 %% A copy of this machine's status would not fit into any memory.
 ?ON_VM(stop_copies_no_state) ->
     host(#{}),
+    Key = {start, fun() -> gen_statem:start_link(parity_machine, [], []) end},
+    cast(Key, grow),
+    ?assertEqual({ok, closed}, call(Key, state)),
+    ?assertEqual(ok, remora_entity:stop(things, Key, 60_000)).
+
+%% Its stack does not show that it is a server, and it exits where no hook sees it.
+?ON_VM(deep_start_gets_no_loan) ->
+    host(#{}),
+    Test = self(),
+    Deep = fun Deep(0) -> gen_server:call(Test, held, infinity);
+               Deep(N) -> lists:foldl(fun(_, _) -> [Deep(N - 1)] end, ok, [1, 2])
+           end,
+    IsFirst = atomics:new(1, []),
     Start = fun() ->
-                    {ok, Pid} = gen_statem:start_link(parity_machine, [], []),
-                    gen_statem:cast(Pid, grow),
+                    {ok, Pid} = entity_app:start_link(a, 0),
+                    atomics:exchange(IsFirst, 1, 1) =:= 0 andalso begin
+                        gen_server:cast(Pid, {run, fun() -> Deep(10) end}),
+                        receive proceed -> ok end
+                    end,
                     {ok, Pid}
             end,
-    ?assertEqual({ok, closed}, call({start, Start}, state)),
-    ?assertEqual(ok, remora_entity:stop(things, {start, Start}, 60_000)).
+    cast({start, Start}, 1),
+    {Pid, _} = held(),
+    element(2, process_info(Pid, parent)) ! proceed,
+    await(fun() -> maps:get(busy_ms, inspect({start, Start})) > 200
+                       andalso maps:get(state, inspect({start, Start})) =:= running end),
+    exit(Pid, kill),
+    await(fun() -> events(a) =:= [started, started, 1] end).
 
 ?ON_VM(mended_start_answers) ->
     host(#{}),

@@ -163,7 +163,7 @@ supervised(Program, Form, Script) ->
 
 as_entity(Program, Form, Script) ->
     {ok, Pid} = remora_entity:whereis(things, key),
-    ?assertNotMatch({_, {plain, idle, _}}, {Program, remora_entity_activity:look(Pid, plain)}),
+    ?assertNotMatch({_, {plain, idle, _}}, {Program, remora_entity_activity:look(Pid, remora_entity_activity:expect(Pid))}),
     play(Pid, ?ENTITY, Form, Script, fun() -> ok = remora_entity:stop(things, key, ?LONG_MS) end).
 
 play(Pid, To, Form, Script, Stop) ->

@@ -5,11 +5,12 @@
 %%% @private
 -module(remora_entity_activity).
 
--export([look/2, record_calls/2, has_peeked/1, announce_flush/0]).
+-export([expect/1, look/2, record_calls/2, has_peeked/1, announce_flush/0]).
 -export_type([behaviour/0, activity/0]).
 
-%% A `server' is a gen_server or a gen_statem, and an `actor' is one of Gleam.
--type behaviour() :: server | actor | plain.
+%% A `server' is a gen_server or a gen_statem, and an `actor' is one of Gleam. An `unknown' process
+%% has begun as a server would, but its stack is too deep to show whether it is one.
+-type behaviour() :: server | actor | plain | unknown.
 -type activity() ::
     idle       % It waits for its next message, and its mailbox is empty.
   | busy       % It runs, or waits for something that cannot be a routed message.
@@ -34,7 +35,21 @@
                          ?MODULE, remora_entity_hook, remora_entity_process, remora_entity_via,
                          remora_line]).
 
-%% @doc The caller gives the behaviour if it knows it, because a deep stack does not show it.
+%% @doc What the initial call says. A process that hibernates, or is deep in other code, has no
+%% better evidence.
+-spec expect(pid()) -> behaviour().
+expect(Pid) ->
+    case node(Pid) =:= node() andalso proc_lib:initial_call(Pid) of
+        {?ACTOR, _, _} -> actor;
+        {supervisor, _, _} -> server;
+        {Module, init, [_]} ->
+            case erlang:function_exported(Module, callback_mode, 0) of
+                true -> server;
+                false -> unknown
+            end;
+        _ -> plain
+    end.
+
 -spec look(pid(), Known :: behaviour()) -> {behaviour(), activity(), Unread :: non_neg_integer()}.
 look(Pid, _Known) when node(Pid) =/= node() -> {plain, idle, 0};
 look(Pid, Known) -> look(Pid, Known, ?LOOKS_MAX).
@@ -64,16 +79,18 @@ is_unchanged(server, _Pid, _Size) ->
 is_unchanged(_Behaviour, Pid, Size) ->
     process_info(Pid, [message_queue_len, stack_size]) =:= [{message_queue_len, 0}, {stack_size, Size}].
 
-behaviour(Frames, plain) ->
+behaviour(Frames, Known) when Known =:= plain; Known =:= unknown ->
     Lowest = lists:dropwhile(fun({Module, _}) -> Module =:= proc_lib end, lists:reverse(Frames)),
     IsServer = is_server_loop(Frames) orelse (Lowest =/= [] andalso is_of_a_server(hd(Lowest))),
     case lists:member({?ACTOR, loop}, Frames) of
         true -> actor;
         false when IsServer -> server;
-        false -> plain
+        false -> case is_shallow(Frames) of true -> plain; false -> Known end
     end;
 behaviour(_Frames, Known) ->
     Known.
+
+is_shallow(Frames) -> length(Frames) < ?STACK_DEPTH orelse element(1, lists:last(Frames)) =:= proc_lib.
 
 is_of_a_server({Module, _}) -> Module =:= gen_server orelse Module =:= gen_statem.
 
@@ -104,7 +121,7 @@ in_handler(Behaviour, Status, [{Top, _} | _] = Frames) ->
                          end, Frames),
     IsSelective = lists:member(Top, ?SELECTIVE)
         orelse lists:member({gleam@erlang@process, perform_call}, Frames),
-    IsShallow = length(Frames) < ?STACK_DEPTH orelse element(1, lists:last(Frames)) =:= proc_lib,
+    IsShallow = is_shallow(Frames),
     if IsEnding -> ending;
        Status =/= waiting; IsSelective -> busy;
        Top =:= ?GLEAM_RECEIVE; Behaviour =/= actor, IsShallow -> receiving;

@@ -46,15 +46,13 @@ identify(Pid, Info, Decode) ->
                           {subject, Owner, Ref} -> {Owner, {subject, Ref}};
                           {named_subject, Name} -> {Name, {subject, Name}}
                       end,
-    IsOwnSubject = Tag =/= none andalso Receiver =:= Pid andalso node(Pid) =:= node(),
-    Behaviour = case IsOwnSubject andalso proc_lib:initial_call(Pid) of
-                    {gleam@otp@actor, _, _} -> actor;
+    Behaviour = case Receiver =:= Pid andalso remora_entity_activity:expect(Pid) of
+                    Expected when Expected =:= actor; Tag =:= none -> Expected;
                     _ -> plain
                 end,
     {Pid, #target{receiver = Receiver, tag = Tag, behaviour = Behaviour,
                   cell = remora_entity_hook:new()}}.
 
-%% @doc A server counts as `plain' until it has been seen.
 -spec behaviour(process()) -> remora_entity_activity:behaviour().
 behaviour({_, #target{behaviour = Behaviour, cell = Cell}}) ->
     case remora_entity_hook:is_installed(Cell) of true -> server; false -> Behaviour end.
@@ -180,7 +178,7 @@ follow({Pid, _} = Process) ->
         _ -> ok
     end.
 
-look_behaviour({_, #target{behaviour = actor}}) -> actor;
+look_behaviour({_, #target{behaviour = Known}}) when Known =:= actor; Known =:= server -> Known;
 look_behaviour(Process) -> element(1, look(Process)).
 
 install({Pid, #target{cell = Cell}}) -> remora_entity_hook:install(Pid, {?MODULE, Pid}, Cell).
