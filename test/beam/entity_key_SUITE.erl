@@ -18,7 +18,7 @@ all() ->
 -record(server, {mailbox = [], offer = 0, last_taken = 0, is_busy = false, is_recalled = false,
                  pause = none, has_peeked = false}).
 -record(world, {key = remora_entity_key:new(), now = 0, next = 1, process = none, news = [],
-                starts = 0, calls = [], sends = [], taken = [], acks = #{}, possibly_lost = 0}).
+                starts = 0, calls = [], sends = [], taken = [], acks = #{}, possibly_lost = 0, timers = []}).
 
 %% A server that leaves its mailbox alone loses nothing when it stops in a handler. Another loses
 %% nothing in a crash, and at most what is reported in an exit that nobody sees.
@@ -71,14 +71,17 @@ act(ask_to_stop, W) -> arrive(stop, {call, infinity}, W);
 act(end_call, #world{calls = [_ | _] = Calls} = W) ->
     N = pick(Calls),
     feed({call_ended, {channel, N}}, W#world{calls = Calls -- [N]});
-act({wait, Ms}, W) -> feed(tick, W#world{now = W#world.now + Ms});
+act({wait, Ms}, #world{timers = Timers} = W) ->
+    Now = W#world.now + Ms,
+    {Due, Later} = lists:partition(fun(At) -> At =< Now end, Timers),
+    lists:foldl(fun(_, Acc) -> feed(tick, Acc) end, W#world{now = Now, timers = Later}, lists:sublist(Due, 1));
 act(Event, W) when Event =:= idle; Event =:= stop; Event =:= keep -> feed(Event, W);
 act(hear, #world{news = [{paused, Why} | News], process = #server{mailbox = Mailbox}} = W) ->
     feed({paused, Why, Mailbox, alias}, W#world{news = News});
 act(hear, #world{news = [Event | News]} = W) -> feed(Event, W#world{news = News});
 act(fail, #world{process = starting} = W) -> feed({start_failed, no_database}, W#world{process = none});
 act(work, #world{process = starting} = W) -> feed({started, {self(), none}}, W#world{process = #server{}});
-act(work, #world{process = signalled} = W) -> tell({exited, shutdown, 0}, W#world{process = exited});
+act(work, #world{process = signalled} = W) -> tell({exited, shutdown, {0, 0}}, W#world{process = exited});
 act(work, #world{process = exited, news = []} = W) -> feed(ended, W#world{process = none});
 act(Step, #world{process = #server{pause = none} = Server} = W) -> serve(Step, Server, W);
 act(_Impossible, W) -> W.
@@ -101,7 +104,7 @@ serve(take_and_lie, #server{is_busy = true, mailbox = [Message | _]} = S, W) ->
 serve(crash, #server{is_busy = true} = S, W) ->
     pause(last, S, W);
 serve(exit, #server{is_busy = true, last_taken = Taken}, W) ->
-    tell({exited, normal, Taken}, W#world{process = exited});
+    tell({exited, normal, {Taken, 0}}, W#world{process = exited});
 serve(_Impossible, _Server, W) ->
     W.
 
@@ -128,7 +131,11 @@ feed(Event, #world{key = Old, now = Now} = W) ->
     {Then, Key} = remora_entity_key:advance(open, Now, Changed),
     [A, B, C] = lists:map(fun remora_entity_key:state/1, [Old, Changed, Key]),
     [?assert(lists:member(To, [From | maps:get(From, ?TRANSITIONS)])) || {From, To} <- [{A, B}, {B, C}]],
-    lists:foldl(fun effect/2, W#world{key = Key}, First ++ Then).
+    #world{key = Last, timers = Timers} = World = lists:foldl(fun effect/2, W#world{key = Key}, First ++ Then),
+    %% A handler that waits for a queued message would otherwise never get it.
+    IsWaiting = remora_entity_key:state(Last) =:= running andalso remora_entity_key:has_queue(Last),
+    ?assert(Timers =/= [] orelse not IsWaiting),
+    World.
 
 %% The patterns forbid a second process, and the stop of one that has messages or callers.
 effect({start, _}, #world{process = none} = W) -> W#world{process = starting, starts = W#world.starts + 1};
@@ -143,7 +150,7 @@ effect({ack, {channel, N}, Outcome}, #world{acks = Acks} = W) ->
 effect({report, {What, _}}, W) when What =:= start_failed; What =:= expired -> W;
 effect({report, {crashed, _, _}}, W) -> W;
 effect({report, {possibly_lost, Count}}, W) -> W#world{possibly_lost = W#world.possibly_lost + Count};
-effect({set_timer, _}, W) -> W;
+effect({set_timer, Ms}, W) -> W#world{timers = [W#world.now + Ms | W#world.timers]};
 effect(count_start, W) -> W;
 effect(flush_acks, W) -> W.
 
@@ -165,17 +172,17 @@ obey(Look, Process, W) when Look =:= check; element(1, Look) =:= look ->
 obey(recall, #server{} = S, W) ->
     W#world{process = S#server{is_recalled = true}};
 obey({resume, _, _}, #server{pause = last, last_taken = Taken}, W) ->
-    tell({exited, boom, Taken}, W#world{process = exited});
+    tell({exited, boom, {Taken, 0}}, W#world{process = exited});
 obey({resume, _, Removed}, #server{mailbox = Mailbox} = S, W) ->
     W#world{process = S#server{mailbox = Mailbox -- Removed, pause = none}};
-obey(Order, _Process, W) when Order =:= follow; Order =:= recall ->
+obey(Order, _Process, W) when element(1, Order) =:= follow; Order =:= recall ->
     W.
 
 sight(exited) ->
     (sight(#server{}))#{activity := ending};
 sight(#server{mailbox = Mailbox, is_busy = IsBusy} = S) ->
     #{activity => case IsBusy orelse Mailbox =/= [] of true -> busy; false -> idle end,
-      taken => S#server.last_taken, postponed => 0, has_peeked => S#server.has_peeked}.
+      taken => S#server.last_taken, postponed => 0, lessons => [peeked || S#server.has_peeked]}.
 
 pick(List) -> lists:nth(rand:uniform(length(List)), List).
 
@@ -242,6 +249,6 @@ happen(_Now, Model) ->
 answers({mailbox, _, {offer, #entry{number = N, ref = Ref}}}, Ms) ->
     [{Ms, {at_rest, N}}, {Ms + 1, {call_ended, Ref}}];
 answers({mailbox, _, check}, _) -> [{1, {seen, sight(#server{})}}];
-answers({stop, _}, _) -> [{20, {exited, shutdown, 0}}, {20, ended}];
+answers({stop, _}, _) -> [{20, {exited, shutdown, {0, 0}}}, {20, ended}];
 answers({start, _}, _) -> [{1, {started, {self(), none}}}];
 answers(_Other, _) -> [].

@@ -15,7 +15,8 @@ cases() ->
      unknown_loan_is_not_repeated, singleton_loan_outlives_a_crash, expired_loan_is_recalled,
      direct_mailbox, name_keeps_the_order, impatient_calls_keep_the_order,
      machine_call_keeps_its_timeout, stop_copies_no_state,
-     deep_start_gets_no_loan, mended_start_answers, nested_loop_is_served].
+     stop_message_ends_the_loan, sensitive_loan_is_reported, postponed_events_are_counted,
+     shard_hides_its_queues, deep_start_gets_no_loan, mended_start_answers, nested_loop_is_served].
 
 peers() -> [(shim_ct:peer_opts(?MODULE, [entity_app, parity_machine]))#{named => false}].
 
@@ -169,6 +170,43 @@ end_per_testcase(Case, Config) -> entity_life_SUITE:end_per_testcase(Case, Confi
     cast(Key, grow),
     ?assertEqual({ok, closed}, call(Key, state)),
     ?assertEqual(ok, remora_entity:stop(things, Key, 60_000)).
+
+?ON_VM(stop_message_ends_the_loan) ->
+    host(#{}),
+    {_, From} = hold(a),
+    Peek = {run, fun() -> timer:sleep(5), element(2, process_info(self(), message_queue_len)) end},
+    [cast(a, Request) || Request <- lists:duplicate(100, Peek) ++ [{exit, normal}, 1, 2]],
+    gen_server:reply(From, ok),
+    _ = pid(a),
+    ?assertMatch([2, 1, started, {stopped, normal}, {ran, Unread} | _] when Unread > 0,
+                 lists:reverse(events(a))).
+
+?ON_VM(sensitive_loan_is_reported) ->
+    host(#{mailbox => direct}),
+    {ok, _} = call(a, {run, fun() -> process_flag(sensitive, true) end}),
+    {Pid, _} = hold(a),
+    lend(Pid, [1, 2, 3]),
+    await(fun() -> maps:get(waiting_ms, inspect(a)) > 200 end),
+    exit(Pid, kill),
+    await(fun() -> logged("of the messages for the entity a of things may be lost") =/= [] end).
+
+?ON_VM(postponed_events_are_counted) ->
+    host(#{}),
+    Key = {start, fun() -> gen_statem:start_link(parity_machine, [], []) end},
+    [cast(Key, {when_open, self()}) || _ <- [1, 2, 3]],
+    {ok, closed} = call(Key, state),
+    ok = remora_election:stop_service(),
+    await(fun() -> logged("lease ended; abandoned: 3 postponed") =/= [] end).
+
+?ON_VM(shard_hides_its_queues) ->
+    host(#{shards => 1}),
+    _ = hold(a),
+    cast(a, <<"a secret">>),
+    await_queue(a, 1),
+    {Shard, _Token} = entity_app:row({inbox, 0}),
+    gen_server:stop(Shard, {boom, <<"a secret">>}, infinity),
+    ?assertMatch([_], logged("Generic server .* terminating")),
+    ?assertEqual([], logged("Generic server(.|\n)*a secret")).
 
 %% Its stack does not show that it is a server, and it exits where no hook sees it.
 ?ON_VM(deep_start_gets_no_loan) ->

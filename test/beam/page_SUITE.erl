@@ -165,6 +165,8 @@ shows_entities(Config) ->
                                             "document.querySelector('#find-key button').click()"])
                  end,
         Search("<img src=x>"),
+        Shows("#key-found", "cannot tell which key"),
+        Search("\"<img src=x>\""),
         Shows("#key-found", "<img src=x>.*absent"),
         Search("lot-31337"),
         Shows("#key-found", "running.*queue5000"),

@@ -18,6 +18,7 @@ all() ->
      waits_for_credit,       % RabbitMQ's credit_flow
      flushes_a_timer,        % RabbitMQ's channels
      hibernates,             % RabbitMQ's queues
+     hibernates_at_once, hibernates_by_hand,
      sheds_load,             % logger_olp
      polls_for_cancel,
      lends_workers,          % poolboy
@@ -28,6 +29,8 @@ all() ->
      loses_its_debug_options].
 
 start_link(has_a_loop_of_its_own) -> {ok, proc_lib:spawn_link(?MODULE, loop, [[]])};
+start_link(hibernates_by_hand) -> {ok, proc_lib:spawn_link(proc_lib, hibernate, [?MODULE, wake, []])};
+start_link(hibernates_at_once = Idiom) -> gen_server:start_link(?MODULE, Idiom, [{hibernate_after, 0}]);
 start_link(postpones) -> gen_statem:start_link(?MODULE, machine, []);
 start_link(Idiom) -> gen_server:start_link(?MODULE, Idiom, []).
 
@@ -246,6 +249,10 @@ loop([]) ->
     end;
 loop(Batch) ->
     loop(commit(Batch)).
+
+wake() ->
+    receive {'$gen_cast', Request} -> handle_cast(Request, {hibernates_by_hand, []}) end,
+    proc_lib:hibernate(?MODULE, wake, []).
 
 callback_mode() -> handle_event_function.
 

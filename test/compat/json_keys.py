@@ -21,7 +21,9 @@ def read(path):
 page, status, views = map(read, sys.argv[1:])
 parts = json.loads(status)
 parts = {**parts, "top": dict.fromkeys(parts), "each": json.loads(views)}
-rows = re.findall(r"^\| `?(\w+)[^|]*\|(.*`.*)\|$", page.split("## JSON status")[1].split("\n## ")[0], re.MULTILINE)
+# The section goes on with the output of `remora entities`.
+section = page.split("## JSON status")[1].split("\n## ")[0].split("\n`remora entities --json`")[0]
+rows = re.findall(r"^\| `?(\w+)[^|]*\|(.*`.*)\|$", section, re.MULTILINE)
 assert len(rows) > 10
 missing = [f"{part}.{key}" for part, fields in rows
            for key in set(re.findall(r"`(\w+)`", fields)) - keys_in(parts.get(part)) - ELSEWHERE]

@@ -30,7 +30,7 @@
                     inet, prim_inet, socket, erlang, erts_internal, os, 'Elixir.Process',
                     'Elixir.Task', remora_entity_client, remora_entity_hook, remora_line]).
 %% These modules call process_info/2, or flush a reply, for purposes of their own.
--define(SELF_CONTAINED, [timer, gen, proc_lib, prim_inet, erts_internal,
+-define(SELF_CONTAINED, [timer, proc_lib, prim_inet, erts_internal, mnesia_lib,
                          'Elixir.Task', 'Elixir.Task.Supervisor',
                          ?MODULE, remora_entity_hook, remora_entity_process, remora_entity_via,
                          remora_line]).
@@ -63,10 +63,10 @@ look(Pid, Known, LooksLeft) ->
             IsInLoop = is_in_loop(Behaviour, Frames) andalso (Behaviour =/= plain orelse Status =:= waiting),
             case IsInLoop andalso Unread =:= 0 andalso is_unchanged(Behaviour, Pid, Size) of
                 true -> {Behaviour, idle, 0};
-                false when not IsInLoop -> {Behaviour, in_handler(Behaviour, Status, Frames), Unread};
-                false when Unread > 0, Status =:= waiting -> {Behaviour, suspended, Unread};
-                false when LooksLeft > 1 -> look(Pid, Known, LooksLeft - 1);
-                false -> {Behaviour, busy, Unread}
+                false when IsInLoop, Unread > 0, Status =:= waiting -> {Behaviour, suspended, Unread};
+                false when IsInLoop, LooksLeft > 1 -> look(Pid, Known, LooksLeft - 1);
+                false when IsInLoop -> {Behaviour, busy, Unread};
+                false -> {Behaviour, in_handler(Behaviour, Status, Frames), Unread}
             end;
         undefined ->
             {Known, ending, 0}
@@ -112,6 +112,8 @@ is_in_loop(Behaviour, Frames) ->
         _ -> false
     end.
 
+in_handler(_Behaviour, _Status, []) ->
+    busy;
 in_handler(_Behaviour, _Status, [{sys, suspend_loop} | _]) ->
     suspended;
 in_handler(Behaviour, Status, [{Top, _} | _] = Frames) ->
@@ -155,9 +157,10 @@ has_peeked([], _By) ->
     false;
 has_peeked([Look | Calls], By) when Look =:= timeout; Look =:= {erlang, process_info, 2} ->
     By =:= application orelse has_peeked(Calls, after_look(Look));
-has_peeked([{'Elixir.Process', sleep, 1} | Calls], _By) ->
+has_peeked([{Module, Wait, _} | Calls], _By) when {Module, Wait} =:= {'Elixir.Process', sleep};
+                                                  {Module, Wait} =:= {gen, call} ->
     has_peeked(Calls, library);
-has_peeked([{Module, _, _} | Calls], By) when Module =:= erlang; Module =:= lists;
+has_peeked([{Module, _, _} | Calls], By) when Module =:= erlang; Module =:= lists; Module =:= ets;
                                               Module =:= atomics; Module =:= 'Elixir.Process' ->
     has_peeked(Calls, By);
 has_peeked([{Module, _, _} | Calls], _By) ->
@@ -167,8 +170,8 @@ has_peeked([{Module, _, _} | Calls], _By) ->
                       end);
 has_peeked([send | Calls], By) ->
     has_peeked(Calls, By);
-has_peeked(['receive' | Calls], By) ->
-    has_peeked(Calls, By).
+has_peeked(['receive' | Calls], _By) ->
+    has_peeked(Calls, application).
 
 %% A sleep times out once, whereas a library may ask for several items.
 after_look(timeout) -> application;

@@ -22,7 +22,7 @@
 -include("remora_entity.hrl").
 
 -type order() :: remora_entity_mailbox:order().
--type event() :: sent | peeked | {rejected, Why :: term()}
+-type event() :: sent | direct | {rejected, Why :: term()} | {answered, Ticket :: non_neg_integer()}
                | {taken | at_rest, LastTaken :: non_neg_integer()}
                | {declined | seen, remora_entity_mailbox:sight()}
                | {lent, [{#entry{}, {ok, Message :: term()} | {error, Why :: binary()}}]}
@@ -59,6 +59,8 @@
     loan = remora_entity_loan:new() :: remora_entity_loan:loan(),
     %% The process will report the end of its work.
     is_followed = false :: boolean(),
+    %% It grows with each piece of work, and marks the answer that ends it.
+    ticket = 1 :: pos_integer(),
     is_watched = false :: boolean(),
     seen = none :: {Activity :: term(), AtMs :: integer()} | none,
     looked_at = never :: integer() | never,
@@ -123,13 +125,14 @@ obstacle(#delivery{work = Work, loan = Loan} = Delivery) ->
 offer(Entry, Now, Delivery) ->
     {[{order, {offer, Entry}}],
      Delivery#delivery{work = {offered, Entry, Now}, is_followed = true, seen = none,
-                       looked_at = last_look(Now, Delivery)}}.
+                       ticket = Delivery#delivery.ticket + 1, looked_at = last_look(Now, Delivery)}}.
 
 %% @doc Finds out whether the process has work left. It is answered by `checked'.
 -spec check(NowMs :: integer(), delivery()) -> result().
 check(Now, Delivery) ->
     {[{order, check}],
-     Delivery#delivery{work = {checking, none, Now}, is_followed = false, looked_at = Now}}.
+     Delivery#delivery{work = {checking, none, Now}, is_followed = false, looked_at = Now,
+                       ticket = Delivery#delivery.ticket + 1}}.
 
 %% @doc Nothing waits. The first look installs the hook, which has to see all that a state machine
 %% postpones.
@@ -175,9 +178,14 @@ give_up(#delivery{work = Work}) -> #delivery{work = Work}.
 
 -spec handle(event(), situation(), NowMs :: integer(), delivery()) -> result().
 handle({at_rest, Number}, _Situation, Now, Delivery) ->
-    then(taken(Number, Now, Delivery), fun(Taken) -> finish(Now, Taken) end);
-handle(peeked, _Situation, Now, Delivery) ->
-    {[], note(peeked, Now, Delivery)};
+    then(taken(Number, Now, Delivery), fun(Taken) -> finish(Now, note(rested, Now, Taken)) end);
+%% A look may have found the process idle before its answer was read.
+handle({answered, Ticket}, _Situation, Now, #delivery{ticket = Ticket, is_followed = true} = Old) ->
+    finish(Now, Old);
+handle({answered, _Outdated}, _Situation, _Now, Delivery) ->
+    {[], Delivery};
+handle(direct, _Situation, Now, Delivery) ->
+    {[], note(direct, Now, Delivery)};
 handle({taken, Number}, _Situation, Now, Delivery) ->
     taken(Number, Now, Delivery);
 %% An actor that has kept the next message waiting is not suspended, so it needs no look.
@@ -214,9 +222,7 @@ finish(_Now, Delivery) ->
 note(What, Now, #delivery{loan = Loan} = Delivery) ->
     Delivery#delivery{loan = remora_entity_loan:note(What, Now, Loan)}.
 
-seen(#{activity := Activity, taken := Number} = Sight, Situation, Now, Before) ->
-    Lessons = [peeked || map_get(has_peeked, Sight)]
-        ++ [overtaken || maps:get(is_overtaken, Sight, false)],
+seen(#{activity := Activity, taken := Number, lessons := Lessons} = Sight, Situation, Now, Before) ->
     Taught = lists:foldl(fun(What, Acc) -> note(What, Now, Acc) end, Before, Lessons),
     Steps = [fun(Delivery) -> audit(Mailbox, Now, Delivery) end || #{messages := Mailbox} <- [Sight]]
         ++ [fun(Delivery) -> conclude(Sight, Situation, Now, Delivery) end],
@@ -228,13 +234,7 @@ conclude(#{activity := idle, postponed := Count}, _, Now, #delivery{work = {chec
 conclude(#{activity := idle}, Situation, Now, #delivery{work = {offered, Entry, _}} = Delivery) ->
     handle({at_rest, Entry#entry.number}, Situation, Now, Delivery);
 conclude(#{activity := idle}, _Situation, Now, Delivery) ->
-    finish(Now, Delivery);
-%% A process that is never idle sends itself the steps of a job.
-conclude(#{is_overtaken := true}, _, Now, #delivery{work = {checking, _, _}} = Delivery) ->
-    case is_direct(Now, Delivery) of
-        true -> {[{checked, 1}], Delivery#delivery{work = none}};
-        false -> {[], Delivery}
-    end;
+    finish(Now, note(rested, Now, Delivery));
 %% A plain process may never look idle.
 conclude(#{activity := {plain, Ms}} = Sight, #{used_at := UsedAt} = Situation, Now, Delivery) ->
     case {lent(Delivery), Delivery#delivery.work} of
@@ -242,6 +242,12 @@ conclude(#{activity := {plain, Ms}} = Sight, #{used_at := UsedAt} = Situation, N
             conclude(Sight#{activity := idle}, Situation, Now, Delivery);
         {0, {busy, _, At}} when At < Now -> finish(Now, Delivery);
         _ -> {[], Delivery}
+    end;
+%% A process that is never idle sends itself the steps of a job.
+conclude(#{lessons := Lessons}, _Situation, Now, #delivery{work = {checking, _, _}} = Delivery) ->
+    case lists:member(overtaken, Lessons) andalso is_direct(Now, Delivery) of
+        true -> {[{checked, 1}], Delivery#delivery{work = none}};
+        false -> {[], Delivery}
     end;
 conclude(_Sight, _Situation, _Now, Delivery) ->
     {[], Delivery}.
@@ -281,17 +287,18 @@ take_back(Why, Alias, Now, #delivery{loan = Before} = Old) ->
 %% @doc With `lend', the key orders a loan of so many messages at most. Nothing is lent without a
 %% fresh look, because the process may have begun to exit.
 -spec attend(Next :: #entry{} | none, situation(), NowMs :: integer(), delivery()) ->
-    {{lend, pos_integer() | infinity} | {wake_at, integer() | infinity}, result()}.
+    {{lend, pos_integer() | infinity, IsLast :: fun((#entry{}) -> boolean())}
+     | {wake_at, integer() | infinity}, result()}.
 attend(Next, #{queue := Queue} = Situation, Now, #delivery{seen = Seen, loan = Loan} = Delivery) ->
     Need = need(Next, Situation, Now, Delivery),
-    Allowance = remora_entity_loan:allowance(Need, remora_entity_queue:is_overloaded(Now, Queue), Loan),
+    Allowance = remora_entity_loan:allowance(Need, remora_entity_queue:is_overloaded(Now, Queue), Now, Loan),
     LookAt = next_look(Next, Situation, Now, Delivery),
     IsUnknown = Seen =:= none andalso Next =/= none andalso not Delivery#delivery.is_followed,
     case Seen of
         {Activity, Now} when Allowance > 0, Activity =/= ending ->
-            Terms = case Need of receiving -> receiving; _ -> map_get(gate, Situation) end,
-            {{lend, Allowance}, {[{order, recall} || Need =:= receiving],
-                                 Delivery#delivery{loan = remora_entity_loan:set_terms(Terms, Loan)}}};
+            {IsLast, Lending} = remora_entity_loan:begin_round(Need, map_get(gate, Situation), Loan),
+            {{lend, Allowance, IsLast},
+             {[{order, recall} || Need =:= receiving], Delivery#delivery{loan = Lending}}};
         _ when Seen =:= none orelse element(2, Seen) < Now,
                Allowance > 0 orelse Now >= LookAt orelse IsUnknown ->
             {{wake_at, infinity}, look(Next, Now, Delivery)};
@@ -322,10 +329,12 @@ need(_Next, #{stop := Stop} = Situation, Now, #delivery{seen = Seen} = Delivery)
     BusyTime = busy_time(Now, Delivery),
     IsAllowed = Stop =:= none orelse Stop =:= deferred orelse BusyTime >= ?ENDLESS_MS,
     IsUnmanaged = is_tuple(Activity) orelse Activity =:= suspended,
-    case {BusyTime >= patience(Activity, Situation), IsUnmanaged orelse is_direct(Now, Delivery)} of
-        {true, _} -> receiving;
-        {false, true} when IsAllowed -> direct;
-        {false, _} -> none
+    IsStuck = BusyTime >= patience(Activity, Situation),
+    case is_direct(Now, Delivery) of
+        _ when IsUnmanaged, IsAllowed -> unmanaged;
+        true when IsAllowed -> direct;
+        _ when IsStuck -> receiving;
+        _ -> none
     end.
 
 patience(Activity, #{was_used := WasUsed, queue := Queue}) ->
@@ -363,7 +372,7 @@ follow(Next, #{was_used := WasUsed}, Now,
   when Next =/= none orelse Stage =:= checking, WasUsed orelse Now - At >= ?FIRST_FOLLOW_MS ->
     case is_direct(Now, Delivery) of
         true -> {[], Delivery};
-        false -> {[{order, follow}], Delivery#delivery{is_followed = true}}
+        false -> {[{order, {follow, Delivery#delivery.ticket}}], Delivery#delivery{is_followed = true}}
     end;
 follow(_Next, _Situation, _Now, Delivery) ->
     {[], Delivery}.

@@ -7,6 +7,7 @@
 -module(remora_entity_inbox).
 
 -export([new/0, mark/0, handle/3, acknowledge/3, flush/1, close/2, is_finished/1]).
+-export([without_letters/1]).
 -export_type([inbox/0, ref/0]).
 
 -include("remora_entity.hrl").
@@ -135,3 +136,11 @@ close(Returning, Before) ->
 -spec is_finished(inbox()) -> boolean().
 is_finished(#inbox{channels = Channels, is_closed = IsClosed}) ->
     IsClosed andalso map_size(Channels) =:= 0.
+
+%% @doc Hides the last message and the values in the reason, for the `format_status' of the owner.
+-spec without_letters(gen_server:format_status()) -> gen_server:format_status().
+without_letters(Status) ->
+    maps:map(fun(message, _) -> hidden;
+                (reason, Reason) -> remora_failure:without_values(Reason);
+                (_, Value) -> Value
+             end, Status).

@@ -35,11 +35,11 @@
     %% These come from the process.
   | {started, process()} | {start_failed, Reason :: term()} | too_many_entities
   | remora_entity_delivery:event()
-  | stop | {exited, Reason :: term(), LastTaken :: non_neg_integer()} | killed | ended
+  | stop | {exited, Reason :: term(), remora_entity_mailbox:last_words()} | killed | ended
     %% These come from the shard.
   | keep | idle | recheck | check | move
   | {interrupt, SinceMs :: integer(), Shutdown :: timeout(), UpTo :: non_neg_integer()}
-  | lease_lost | {abort, LastTaken :: non_neg_integer()} | turn_lost | tick.
+  | lease_lost | {abort, remora_entity_mailbox:last_words()} | turn_lost | tick.
 %% A start is awaited if another entity is calling the key.
 -type start() :: #{is_awaited := boolean(), is_restart := boolean()}.
 -type effect() ::
@@ -70,7 +70,7 @@
 
 -define(IS_OF_DELIVERY(Tag), (Tag =:= at_rest orelse Tag =:= taken orelse Tag =:= seen
                               orelse Tag =:= declined orelse Tag =:= rejected orelse Tag =:= lent
-                              orelse Tag =:= paused)).
+                              orelse Tag =:= paused orelse Tag =:= answered)).
 
 -record(key, {
     state = absent :: state(),
@@ -141,7 +141,7 @@ is_unused_since(Since, #key{state = State, used_at = At}) -> State =:= running a
 handle({arrived, Entry}, Now, Key) ->
     arrived(Entry, Now, Key);
 handle(Event, Now, #key{process = {_, _}, delivery = Delivery} = Key)
-  when Event =:= sent; Event =:= peeked; ?IS_OF_DELIVERY(element(1, Event)) ->
+  when Event =:= sent; Event =:= direct; ?IS_OF_DELIVERY(element(1, Event)) ->
     deliver(remora_entity_delivery:handle(Event, situation(open, Now, Key), Now, Delivery), Now, Key);
 handle({call_ended, Ref}, Now, Before) ->
     Key = call_ended(Ref, Now, Before),
@@ -161,8 +161,11 @@ handle({start_failed, Reason}, Now, #key{state = starting} = Key) ->
 handle(too_many_entities, _Now, #key{state = starting} = Key) ->
     prepend([{report, {start_failed, too_many_entities}}],
             refuse_queued(fun(_) -> true end, too_many_entities, Key#key{state = absent}));
-handle({exited, Reason, LastTaken}, Now, #key{process = {_, _}} = Key) ->
-    then(handle({taken, LastTaken}, Now, Key), fun(Taken) -> exited(Reason, Now, Taken) end);
+handle({exited, Reason, {LastTaken, Postponed}}, Now, #key{process = {_, _}} = Key) ->
+    then(handle({taken, LastTaken}, Now, Key),
+         fun(Taken) when Postponed > 0 -> exited(Reason, Now, Taken#key{postponed = {Postponed, Now}});
+            (Taken) -> exited(Reason, Now, Taken)
+         end);
 handle(killed, _Now, #key{state = stopping, forced_by = none} = Key) ->
     {[{report, {forced, shutdown, #{}}}], Key};
 handle(ended, _Now, #key{state = stopping, retry = Retry, stop = Stop} = Key) ->
@@ -208,7 +211,7 @@ handle(lease_lost, _Now, #key{delivery = Delivery} = Key) ->
                false -> unless_trapping
            end,
     {[order({seize, When}, Key)], Key#key{state = stopping}};
-handle({abort, LastTaken}, Now, Key) ->
+handle({abort, {LastTaken, _}}, Now, Key) ->
     then(handle({taken, LastTaken}, Now, Key), fun(Taken) -> abort(Now, Taken) end);
 handle(turn_lost, Now, #key{state = running} = Key) ->
     {[], Key#key{state = stopping, forced_by = turn, used_at = Now}};
@@ -523,8 +526,13 @@ is_deferring(Now, Key) -> has_deferred(?DEFERRED_MS, Now, Key).
 %% A `whereis' need not wait for the message before it to be handled, only to be in the mailbox.
 offer(#entry{body = whereis} = Entry, Gate, Now, Key) ->
     locate(Entry, Gate, Now, Key);
-offer(Entry, _Gate, Now, #key{delivery = Delivery} = Key) ->
-    deliver(remora_entity_delivery:offer(Entry, Now, Delivery), Now, dequeue(Entry, Key)).
+%% A server reports nothing until it is done, so a timer has to look after the rest of the queue.
+offer(Entry, _Gate, Now, #key{delivery = Delivery, timer_at = Set} = Before) ->
+    Key = dequeue(Entry, Before),
+    HasTimer = is_integer(Set) andalso Now < Set andalso Set =< Now + ?RECHECK_MS,
+    At = case has_queue(Key) andalso not HasTimer of true -> Now + 1; false -> infinity end,
+    then(wake_at(At, Now, Key),
+         fun(Waking) -> deliver(remora_entity_delivery:offer(Entry, Now, Delivery), Now, Waking) end).
 
 locate(#entry{ref = Ref, number = Number} = Entry, Gate, Now, #key{delivery = Delivery} = Key) ->
     Located = Key#key{used_at = Now, was_used = true,
@@ -545,16 +553,16 @@ attend(Next, Gate, Now, #key{delivery = Delivery} = Key) ->
         {{wake_at, At}, Result} ->
             then(deliver(Result, Now, Key), fun(Waiting) -> wake_at(At, Now, Waiting) end);
         %% A request that the process never sees must not hide the messages behind it.
-        {{lend, _}, _} when Next#entry.body =:= stop ->
+        {{lend, _, _}, _} when Next#entry.body =:= stop ->
             use_process(Next, Gate, Now, Key);
-        {{lend, _}, _} when Next#entry.body =:= whereis ->
+        {{lend, _, _}, _} when Next#entry.body =:= whereis ->
             locate(Next, Gate, Now, Key);
-        {{lend, Limit}, Result} ->
-            then(deliver(Result, Now, Key), fun(Lending) -> lend(Limit, Gate, Now, Lending) end)
+        {{lend, Limit, IsLast}, Result} ->
+            then(deliver(Result, Now, Key), fun(Lending) -> lend(Limit, IsLast, Gate, Now, Lending) end)
     end.
 
-lend(Limit, Gate, Now, #key{queue = Before} = Key) ->
-    {Entries, Queue} = remora_entity_queue:take_messages(Limit, Gate, Now, Before),
+lend(Limit, IsLast, Gate, Now, #key{queue = Before} = Key) ->
+    {Entries, Queue} = remora_entity_queue:take_messages(Limit, IsLast, Gate, Now, Before),
     Expired = remora_entity_queue:count(Before) - remora_entity_queue:count(Queue) - length(Entries),
     {[{report, {expired, Expired}} || Expired > 0] ++ [order({lend, Entries}, Key)],
      Key#key{queue = Queue}}.

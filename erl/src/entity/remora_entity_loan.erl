@@ -3,25 +3,32 @@
 %%%
 %%% Nobody can read the mailbox of a process that has exited, and a handler can take any message
 %%% from it. So a message is safest in the queue, and is lent only to a process that needs it: one
-%%% that looks into its mailbox, or whose other messages would keep it waiting.
+%%% that looks into its mailbox, or whose other messages would keep it waiting. A message of a new
+%%% shape may be the one that tells it to stop, so it is on trial, and ends the loan for a while.
 %%% @private
 -module(remora_entity_loan).
 
 -export([new/0, count/1, awaited/1, entries/1, oldest/1, since/1, is_direct/2, is_for_a_receive/1]).
--export([note/3, allowance/3, set_terms/2, add/3, add_offered/3, pin/1, end_call/2, update/2]).
+-export([note/3, allowance/4, begin_round/3, add/3, add_offered/3, pin/1, end_call/2, update/2]).
 -export([audit/3, recall/3, take_back/3]).
--export_type([loan/0, need/0]).
+-export_type([loan/0, need/0, lesson/0]).
 
 -include("remora_entity.hrl").
 
 %% With `receiving' a handler waits for a message, and what it leaves is recalled when it returns.
-%% With `order' a sender is about to use the pid. With `direct' any message is needed at once.
--type need() :: receiving | order | direct | none.
+%% With `order' a sender is about to use the pid. An `unmanaged' process cannot be fed one by one.
+-type need() :: receiving | order | direct | unmanaged | none.
+%% The first is the user's option. The process has `rested' when a callback ends, and is `idle' when
+%% it has no work at all.
+-type lesson() :: direct | peeked | overtaken | taken | rested | idle.
 
 -define(DIRECT_MS, 1_000).
 %% Other work scores two points when it comes first, and a routed message takes one away. So an
 %% occasional timer does not add up, but a server that sends itself a message for each call does.
 -define(CROWDED, 3).
+-define(TRIAL_MS, 250). % A process that takes nothing for this long may want a later message.
+-define(STUCK_MS, 1_000).
+-define(SHAPES_MAX, 32).
 -define(SLOW_ROUND_MS, 50).
 -define(WINDOW_MAX, 65_536).
 -define(COUNT_MAX, 1_000_000). % A stuck process returns no call, even when its caller has gone.
@@ -37,6 +44,9 @@
     %% Direct messages may be behind a `pinned' loan, which would overtake what is recalled.
     terms = open :: remora_entity_queue:gate() | receiving | overdue | recalled | pinned,
     direct_until = none :: integer() | infinity | none,
+    %% The process has outlived messages of these shapes.
+    familiar = #{} :: #{term() => []} | all,
+    trial = none :: {Shape :: term()} | next | none,
     crowding = 0 :: non_neg_integer(),
     %% Under overload, so many are lent at a time.
     window = 2 :: pos_integer(),
@@ -71,7 +81,9 @@ is_direct(Now, #loan{direct_until = Until}) -> Until =/= none andalso Now < Unti
 is_for_a_receive(#loan{terms = Terms}) -> Terms =:= receiving.
 
 %% @doc Learns how the process uses its mailbox.
--spec note(peeked | overtaken | taken | idle, NowMs :: integer(), loan()) -> loan().
+-spec note(lesson(), NowMs :: integer(), loan()) -> loan().
+note(direct, _Now, Loan) ->
+    Loan#loan{direct_until = infinity, familiar = all, trial = none};
 note(peeked, _Now, Loan) ->
     Loan#loan{direct_until = infinity};
 note(overtaken, Now, #loan{crowding = Points} = Loan) when Points + 2 >= ?CROWDED ->
@@ -79,31 +91,66 @@ note(overtaken, Now, #loan{crowding = Points} = Loan) when Points + 2 >= ?CROWDE
 note(overtaken, _Now, #loan{crowding = Points} = Loan) ->
     Loan#loan{crowding = Points + 2};
 note(taken, _Now, #loan{count = 0, crowding = Points} = Loan) ->
-    Loan#loan{crowding = max(0, Points - 1), terms = open};
-note(taken, _Now, Loan) ->
-    Loan;
+    end_trial(Loan#loan{crowding = max(0, Points - 1), terms = open});
+note(rested, _Now, #loan{count = 0} = Loan) ->
+    end_trial(Loan);
 note(idle, _Now, Loan) ->
-    Loan#loan{crowding = 0}.
+    Loan#loan{crowding = 0};
+note(_TakenOrRested, _Now, Loan) ->
+    Loan.
+
+end_trial(#loan{trial = {_}, familiar = Shapes} = Loan) when map_size(Shapes) >= ?SHAPES_MAX ->
+    Loan#loan{trial = none, familiar = all};
+end_trial(#loan{trial = {Shape}, familiar = Shapes} = Loan) ->
+    Loan#loan{trial = none, familiar = Shapes#{Shape => []}};
+end_trial(Loan) ->
+    Loan.
+
+is_familiar(#entry{body = {message, Message}}, #loan{familiar = Shapes}) ->
+    Shapes =:= all orelse is_map_key(shape(Message), Shapes).
+
+shape({'$gen_cast', Request}) -> shape(Request);
+shape({'$gen_call', _From, Request}) -> shape(Request);
+shape(Message) when is_atom(element(1, Message)) -> element(1, Message);
+shape(Message) when is_atom(Message) -> Message;
+shape(_Data) -> [].
 
 go_direct(_Now, #loan{direct_until = infinity} = Loan) -> Loan;
 go_direct(Now, Loan) -> Loan#loan{direct_until = Now + ?DIRECT_MS}.
 
 %% @doc How many messages may be lent now. Under overload, the queue has to keep the choice.
--spec allowance(need(), IsOverloaded :: boolean(), loan()) -> non_neg_integer() | infinity.
-allowance(_Need, _IsOverloaded, #loan{is_closed = IsClosed, count = Count})
-  when IsClosed; Count >= ?COUNT_MAX -> 0;
-allowance(none, _IsOverloaded, _Loan) -> 0;
-allowance(Need, _IsOverloaded, _Loan) when Need =:= receiving; Need =:= order -> infinity;
-allowance(_Need, false, _Loan) -> infinity;
-allowance(_Need, true, #loan{count = 0, window = Window}) -> Window;
-allowance(_Need, true, _Loan) -> 0.
+-spec allowance(need(), IsOverloaded :: boolean(), NowMs :: integer(), loan()) ->
+    non_neg_integer() | infinity.
+allowance(Need, _IsOverloaded, _Now, #loan{is_closed = IsClosed, count = Count})
+  when Need =:= none; IsClosed; Count >= ?COUNT_MAX -> 0;
+allowance(Need, _IsOverloaded, _Now, _Loan) when Need =:= receiving; Need =:= order -> infinity;
+allowance(direct, _IsOverloaded, Now, #loan{trial = {_}, since = Since}) when Now - Since < ?TRIAL_MS -> 0;
+allowance(_Need, false, _Now, _Loan) -> infinity;
+allowance(_Need, true, _Now, #loan{count = 0, window = Window}) -> Window;
+allowance(_Need, true, Now, #loan{since = Since}) when Now - Since >= ?STUCK_MS -> infinity;
+allowance(_Need, true, _Now, _Loan) -> 0.
 
-%% @doc The terms are those of the first messages.
--spec set_terms(remora_entity_queue:gate() | receiving, loan()) -> loan().
-set_terms(Terms, #loan{count = 0} = Loan) -> Loan#loan{terms = Terms};
-set_terms(_Terms, Loan) -> Loan.
+%% @doc Returns the test for the entry that ends this round. The terms of a loan are those of its
+%% first messages.
+-spec begin_round(need(), remora_entity_queue:gate(), loan()) ->
+    {IsLast :: fun((#entry{}) -> boolean()), loan()}.
+begin_round(Need, Gate, #loan{count = Count, terms = Earlier, trial = Trial} = Before) ->
+    Terms = if Count > 0 -> Earlier; Need =:= receiving -> receiving; true -> Gate end,
+    Loan = case Count of 0 -> end_trial(Before#loan{terms = Terms}); _ -> Before end,
+    case Need =:= direct andalso (Trial =:= none orelse Count =:= 0) of
+        true -> {fun(Entry) -> not is_familiar(Entry, Loan) end, Loan#loan{trial = next}};
+        false -> {fun(_) -> false end, Loan#loan{trial = none}}
+    end.
 
 -spec add([{#entry{}, Message :: term()}], NowMs :: integer(), loan()) -> loan().
+add([], _Now, Loan) ->
+    Loan#loan{trial = none};
+add(Items, Now, #loan{trial = next} = Loan) ->
+    {#entry{body = {message, Message}} = Last, _} = lists:last(Items),
+    add(Items, Now, Loan#loan{trial = case is_familiar(Last, Loan) of
+                                          true -> none;
+                                          false -> {shape(Message)}
+                                      end});
 add(Items, Now, #loan{count = 0} = Loan) ->
     with_items(lists:reverse(Items), Loan#loan{since = Now});
 add(Items, _Now, #loan{items = Earlier, count = Count, calls = Calls} = Loan) ->
@@ -212,4 +259,5 @@ take_back(Why, Now, #loan{items = Items, terms = Terms, count = Count, calls = C
     {[Entry || {#entry{ref = Ref} = Entry, _} <- Back, maps:get(Ref, Calls, waiting) =:= waiting],
      lists:reverse([Message || {_, Message} <- Back]),
      with_items(Left, Loan#loan{is_closed = Why =:= last,
+                                trial = case Back of [] -> Loan#loan.trial; _ -> none end,
                                 terms = case Back of [] -> Terms; _ -> open end})}.

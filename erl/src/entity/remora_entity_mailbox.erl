@@ -7,8 +7,8 @@
 %%% @private
 -module(remora_entity_mailbox).
 
--export([identify/3, behaviour/1, perform/3, handle/1, dismiss/1, last_taken/1]).
--export_type([process/0, decode/0, options/0, order/0, sight/0]).
+-export([identify/3, behaviour/1, perform/3, handle/1, dismiss/1, last_words/1]).
+-export_type([process/0, decode/0, options/0, order/0, sight/0, last_words/0]).
 
 -include("remora_entity.hrl").
 
@@ -28,14 +28,15 @@
                | {lend, [#entry{}]}
                | {look, #{reads_mailbox | was_watched | is_watched := boolean()}}
                | check             % This look asks whether the process has work left.
-               | follow | recall   % They ask for `at_rest' and for `paused'.
+               | {follow, Ticket :: pos_integer()} | recall % They ask for `answered' and `paused'.
                | {resume, reference(), Removed :: [term()]}
                %% The process must not run again, so that its mailbox can be read for the last time.
                | {seize, unless_trapping | at_any_cost}.
 %% Nothing is known of the work of a `plain' process, so it has this long for each message.
 -type sight() :: #{activity := remora_entity_activity:activity() | {plain, timeout()},
                    taken := non_neg_integer(), postponed := non_neg_integer(),
-                   has_peeked := boolean(), is_overtaken => boolean(), messages => [term()]}.
+                   lessons := [remora_entity_loan:lesson()], messages => [term()]}.
+-type last_words() :: {LastTaken :: non_neg_integer(), Postponed :: non_neg_integer()}.
 -type events() :: [remora_entity_key:event()].
 
 %% @doc With a function that decodes messages, `Info' is the Gleam subject that takes them.
@@ -62,7 +63,7 @@ perform({offer, #entry{number = Number} = Entry}, {_, #target{cell = Cell}} = Pr
     remora_entity_hook:offering(Number, Cell),
     case look(Process) of
         {Behaviour, idle, _} ->
-            offer(Behaviour, Entry, Process, Options) ++ [peeked || map_get(mailbox, Options) =:= direct];
+            offer(Behaviour, Entry, Process, Options) ++ [direct || map_get(mailbox, Options) =:= direct];
         Found ->
             remora_entity_hook:offering(0, Cell),
             [{declined, compete(Found, Process, Options)}]
@@ -73,7 +74,7 @@ perform(check, Process, Options) ->
     [{seen, compete(look(Process), Process, Options)}];
 perform({look, #{was_watched := WasWatched, is_watched := IsWatched} = How}, Process, Options) ->
     {_, _, Unread} = Found = look(Process),
-    #{has_peeked := IsDirect} = Sight = describe(Found, Process, Options),
+    #{lessons := Lessons} = Sight = describe(Found, Process, Options),
     Receiver = receiver(Process),
     IsLocal = is_pid(Receiver) andalso node(Receiver) =:= node(),
     HasPeeked = IsLocal andalso WasWatched andalso remora_entity_activity:has_peeked(Receiver),
@@ -81,9 +82,9 @@ perform({look, #{was_watched := WasWatched, is_watched := IsWatched} = How}, Pro
         andalso remora_entity_activity:record_calls(Receiver, IsWatched),
     Mailbox = [{messages, Messages} || map_get(reads_mailbox, How),
                                        Messages <- read_mailbox(Found, Unread, Process)],
-    [{seen, maps:merge(Sight#{has_peeked := IsDirect orelse HasPeeked}, maps:from_list(Mailbox))}];
-perform(follow, {_, #target{cell = Cell}} = Process, _Options) ->
-    remora_entity_hook:is_installed(Cell) orelse follow(Process),
+    [{seen, maps:merge(Sight#{lessons := Lessons ++ [peeked || HasPeeked]}, maps:from_list(Mailbox))}];
+perform({follow, Ticket}, {_, #target{cell = Cell}} = Process, _Options) ->
+    remora_entity_hook:is_installed(Cell) orelse follow(Ticket, Process),
     [];
 perform(recall, {_, #target{cell = Cell}}, _Options) ->
     remora_entity_hook:recall(Cell),
@@ -142,7 +143,7 @@ look({Pid, #target{receiver = Owner, tag = Tag, cell = Cell}} = Process) ->
                 {server, Activity, Unread} when Tag =/= none -> {plain, Activity, Unread};
                 {server, idle, _} = Found ->
                     remora_entity_hook:forget(Cell),
-                    remora_entity_hook:is_installed(Cell) orelse install(Process),
+                    remora_entity_hook:is_installed(Cell) orelse install(0, Process),
                     Found;
                 Found ->
                     Found
@@ -153,35 +154,43 @@ describe({Behaviour, Activity, _}, {_, #target{cell = Cell}}, #{shutdown := Shut
     IsUnknown = Behaviour =:= plain andalso Activity =/= idle andalso Activity =/= ending,
     #{activity => case IsUnknown of true -> {plain, Shutdown}; false -> Activity end,
       taken => remora_entity_hook:last_taken(Cell), postponed => remora_entity_hook:postponed(Cell),
-      has_peeked => map_get(mailbox, Options) =:= direct}.
+      lessons => [direct || map_get(mailbox, Options) =:= direct]}.
 
 %% Its last routed message is finished, so what keeps an actor busy is other work.
 compete({Behaviour, Activity, Unread} = Found, {_, #target{cell = Cell}} = Process, Options) ->
     HasOtherWork = Behaviour =:= actor orelse remora_entity_hook:was_overtaken(Cell) orelse Unread > 0,
-    (describe(Found, Process, Options))#{is_overtaken => HasOtherWork andalso Activity =:= busy}.
+    #{lessons := Lessons} = Sight = describe(Found, Process, Options),
+    Sight#{lessons := Lessons ++ [overtaken || HasOtherWork, Activity =:= busy]}.
 
 %% The mailbox of a process that has exited says nothing about what it took.
 read_mailbox({_, ending, _}, 0, _Process) -> [];
 read_mailbox(_Found, 0, _Process) -> [[]];
 read_mailbox(_Found, _Unread, Process) -> messages(receiver(Process)).
 
-messages(undefined) -> [];
-messages(Pid) -> [Messages || {_, Messages} <- [process_info(Pid, messages)]].
+%% A process with the flag `sensitive' shows no messages.
+messages(undefined) ->
+    [];
+messages(Pid) ->
+    case {process_info(Pid, message_queue_len), process_info(Pid, messages)} of
+        {{_, Length}, {_, Messages}} when Messages =/= []; Length =:= 0 -> [Messages];
+        _ -> []
+    end.
 
 %% An actor answers no other system message cheaply.
-follow({Pid, _} = Process) ->
+follow(Ticket, {Pid, _} = Process) ->
     case {look_behaviour(Process), receiver(Process)} of
         {actor, Receiver} when is_pid(Receiver) ->
-            Receiver ! {system, {self(), {?MODULE, Pid}}, resume},
+            Receiver ! {system, {self(), {?MODULE, Pid, Ticket}}, resume},
             ok;
-        {server, _} -> install(Process);
+        {server, _} -> install(Ticket, Process);
         _ -> ok
     end.
 
 look_behaviour({_, #target{behaviour = Known}}) when Known =:= actor; Known =:= server -> Known;
 look_behaviour(Process) -> element(1, look(Process)).
 
-install({Pid, #target{cell = Cell}}) -> remora_entity_hook:install(Pid, {?MODULE, Pid}, Cell).
+install(Ticket, {Pid, #target{cell = Cell}}) ->
+    remora_entity_hook:install(Pid, {?MODULE, Pid, Ticket}, Cell).
 
 %% A process that does not trap exits stays suspended until its parent's signal ends it.
 seize(Pid, IsTrapping) ->
@@ -197,9 +206,15 @@ seize(Pid, IsTrapping) ->
 
 -spec handle(Message :: term()) -> {pid(), events()} | other.
 handle({remora_entity_hook, Pid, {paused, Why, Alias}}) ->
-    {Pid, [{paused, Why, Messages, Alias} || Messages <- messages(Pid)]};
+    case messages(Pid) of
+        [Messages] ->
+            {Pid, [{paused, Why, Messages, Alias}]};
+        [] ->
+            remora_entity_hook:resume(Alias, []),
+            {Pid, []}
+    end;
 handle({remora_entity_hook, Pid, AtRest}) -> {Pid, [AtRest]};
-handle({{?MODULE, Pid}, _Answer}) -> {Pid, [{at_rest, 0}]};
+handle({{?MODULE, Pid, Ticket}, _Answer}) -> {Pid, [{answered, Ticket}]};
 handle(_Other) -> other.
 
 %% @doc Answers the events of a process that belongs to no key.
@@ -208,7 +223,9 @@ dismiss(Events) ->
     lists:foreach(fun(Alias) -> remora_entity_hook:resume(Alias, []) end,
                   [Alias || {paused, _, _, Alias} <- Events]).
 
-%% @doc The last message that a server has taken, which it may not have lived to report.
--spec last_taken(process() | none) -> non_neg_integer().
-last_taken({_, #target{cell = Cell}}) -> remora_entity_hook:last_taken(Cell);
-last_taken(none) -> 0.
+%% @doc What a server may not have lived to report.
+-spec last_words(process() | none) -> last_words().
+last_words({_, #target{cell = Cell}}) ->
+    {remora_entity_hook:last_taken(Cell), remora_entity_hook:postponed(Cell)};
+last_words(none) ->
+    {0, 0}.

@@ -7,7 +7,7 @@
 %%% @private
 -module(remora_entity_queue).
 
--export([new/0, count/1, to_list/1, add/2, remove/2, next/3, take_messages/4]).
+-export([new/0, count/1, to_list/1, add/2, remove/2, next/3, take_messages/5]).
 -export([cancel/3, extract/2]).
 -export([has_backlog/2, is_overloaded/2, note_service_time/2, waiting_time/2]).
 -export_type([queue/0, gate/0]).
@@ -123,17 +123,17 @@ next(Gate, Now, Before) ->
             Chosen
     end.
 
-%% @doc Removes entries in their turn, until the limit or one that is not a message.
--spec take_messages(pos_integer() | infinity, gate(), NowMs :: integer(), queue()) ->
-    {[#entry{}], queue()}.
-take_messages(Limit, Gate, Now, Queue) -> take_messages(min(Limit, count(Queue)), Gate, Now, Queue, []).
-
-take_messages(Left, Gate, Now, Before, Entries) ->
+%% @doc Removes entries in their turn, up to the limit, the last one, or one that is not a message.
+-spec take_messages(non_neg_integer() | infinity, IsLast :: fun((#entry{}) -> boolean()), gate(),
+                    NowMs :: integer(), queue()) -> {[#entry{}], queue()}.
+take_messages(Limit, IsLast, Gate, Now, Before) ->
     case next(Gate, Now, Before) of
-        {#entry{body = {message, _}} = Entry, Queue} when Left > 0 ->
-            take_messages(Left - 1, Gate, Now, remove(Entry, Queue), [Entry | Entries]);
+        {#entry{body = {message, _}} = Entry, Queue} when Limit > 0 ->
+            Left = case IsLast(Entry) of true -> 0; false -> min(Limit, count(Queue)) - 1 end,
+            {Entries, Rest} = take_messages(Left, IsLast, Gate, Now, remove(Entry, Queue)),
+            {[Entry | Entries], Rest};
         {_, Queue} ->
-            {lists:reverse(Entries), Queue}
+            {[], Queue}
     end.
 
 choose(open, _Now, #queue{overload = none, waiting = Waiting} = Queue) ->

@@ -6,7 +6,7 @@
 -behaviour(gen_server).
 
 -export([start/3, tell/2, stop_own/2, inspect/3]).
--export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2, format_status/1]).
 
 -include("remora_entity.hrl").
 
@@ -79,6 +79,11 @@ handle_cast(Order, State) -> proceed(obey(Order, check_time(State))).
 
 -spec handle_info(term(), #state{}) -> result().
 handle_info(Message, State) -> proceed(on(Message, check_time(State))).
+
+%% The queues hold the messages of the application, which a crash report must not show.
+-spec format_status(gen_server:format_status()) -> gen_server:format_status().
+format_status(#{state := #state{kind = Kind, shard = Shard}} = Status) ->
+    remora_entity_inbox:without_letters(Status#{state := {Kind#kind.id, Shard}}).
 
 %% After a pause of the VM, no letter may reach an entity whose lease has ended.
 check_time(#state{kind = Kind, shard = Shard} = Before) ->
@@ -184,7 +189,7 @@ update(Name, {arrived, #entry{body = Body}} = Event, #state{keys = Keys} = State
     end;
 update(Name, {exited, Reason}, #state{kind = Kind, keys = Keys} = State) ->
     remora_entity_telemetry:emit([entity, exit], 1, #{key => Name, reason => Reason}, Kind),
-    step(Name, {exited, Reason, last_taken(map_get(Name, Keys))}, State);
+    step(Name, {exited, Reason, last_words(map_get(Name, Keys))}, State);
 update(Name, Event, State) ->
     step(Name, Event, State).
 
@@ -196,7 +201,7 @@ step(Name, Event, #state{keys = Keys, now = Now} = Before) ->
     State = store(Name, Key, note_change(Name, Old, Key, observe(Name, Key, Observed))),
     lists:foldl(fun(Effect, Acc) -> perform(Effect, Name, Acc) end, State, First ++ Then).
 
-last_taken(Key) -> remora_entity_mailbox:last_taken(remora_entity_key:process(Key)).
+last_words(Key) -> remora_entity_mailbox:last_words(remora_entity_key:process(Key)).
 
 observe(Name, Key, #state{phase = {closing, Closing}, now = Now} = State) ->
     State#state{phase = {closing, remora_entity_closing:observe(Name, Key, Now, Closing)}};
@@ -336,7 +341,7 @@ stop(#state{keys = Running} = State) ->
 abort(#state{keys = Keys} = Before) ->
     Returning = lists:usort(lists:flatmap(fun remora_entity_key:senders/1, maps:values(Keys))),
     #state{inbox = Inbox, children = Children} = State =
-        feed([{Name, {abort, last_taken(Key)}} || {Name, Key} <- maps:to_list(Keys)],
+        feed([{Name, {abort, last_words(Key)}} || {Name, Key} <- maps:to_list(Keys)],
              Before#state{kept = #{}}),
     from_children(remora_entity_children:cancel_starts(fun(_) -> true end, Children),
                   State#state{inbox = remora_entity_inbox:close(Returning, Inbox)}).

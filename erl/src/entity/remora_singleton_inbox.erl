@@ -6,7 +6,7 @@
 -behaviour(gen_server).
 
 -export([start/3, close/3, interrupt/1, pass/2]).
--export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2, format_status/1]).
 -export_type([receiver/0]).
 
 -include("remora_entity.hrl").
@@ -83,7 +83,7 @@ handle_info({poll, Since} = Poll, #state{phase = {closing, UpTo, Shutdown}} = St
 handle_info(tick, State) ->
     proceed(update(tick, State));
 handle_info({'DOWN', _, process, _, Reason}, #state{key = Key} = State) ->
-    proceed(finish(update({exited, Reason, last_taken(Key)}, State)));
+    proceed(finish(update({exited, Reason, last_words(Key)}, State)));
 handle_info(Message, #state{inbox = Inbox, key = Key} = State) ->
     Own = remora_entity_key:pid(Key),
     case {remora_entity_mailbox:handle(Message),
@@ -97,6 +97,10 @@ handle_info(Message, #state{inbox = Inbox, key = Key} = State) ->
             proceed(feed([Event || {_, Event} <- Events], State#state{inbox = Next}));
         {other, other} -> {noreply, State}
     end.
+
+-spec format_status(gen_server:format_status()) -> gen_server:format_status().
+format_status(#{state := #state{name = Name}} = Status) ->
+    remora_entity_inbox:without_letters(Status#{state := Name}).
 
 proceed(#state{phase = {closing, UpTo, _}, key = Key} = State) ->
     case remora_entity_key:obstacle(UpTo, Key) of
@@ -112,10 +116,10 @@ proceed(#state{inbox = Inbox} = State) ->
 finish(#state{phase = closed} = State) ->
     State;
 finish(#state{key = Key} = Before) ->
-    #state{inbox = Inbox} = State = update({abort, last_taken(Key)}, Before#state{phase = closed}),
+    #state{inbox = Inbox} = State = update({abort, last_words(Key)}, Before#state{phase = closed}),
     State#state{inbox = remora_entity_inbox:close(remora_entity_key:senders(Key), Inbox)}.
 
-last_taken(Key) -> remora_entity_mailbox:last_taken(remora_entity_key:process(Key)).
+last_words(Key) -> remora_entity_mailbox:last_words(remora_entity_key:process(Key)).
 
 feed(Events, State) -> lists:foldl(fun update/2, State, Events).
 
@@ -135,7 +139,7 @@ perform({mailbox, _Process, {seize, _}}, State) ->
     State;
 %% A process that takes only calls has no routed work left once they are answered.
 perform({mailbox, _Process, check}, #state{takes_only_calls = true} = State) ->
-    update({seen, #{activity => idle, taken => 0, postponed => 0, has_peeked => false}}, State);
+    update({seen, #{activity => idle, taken => 0, postponed => 0, lessons => []}}, State);
 perform({mailbox, Process, Order}, #state{options = Options} = State) ->
     feed(remora_entity_mailbox:perform(Order, Process, Options), State);
 perform({ack, Ref, Outcome}, #state{inbox = Inbox} = State) ->
