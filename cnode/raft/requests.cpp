@@ -73,7 +73,10 @@ void core::machine::on(raise const& e) {
     first_term_ = above; // others say such terms soon
     began_ = now_;
   }
-  if (leads() && d_.term <= above)
+  // Stores reject the tokens that running holders have, so their names are granted again.
+  outgrown_term_ = std::max(outgrown_term_, above);
+  if (leads()) desk_.refuse_up_to(outgrown_term_);
+  if (leads() && desk_.has_refused_tokens())
     stand_again(above);
   else if (d_.term < above)
     see_term(above);

@@ -41,7 +41,8 @@ struct one_vm {
 
 // Two nodes of three, which do not see each other.
 struct two_sides : test::raft_cluster {
-  two_sides() {
+  explicit two_sides(raft::limits const& l = {}) {
+    limits = l;
     o.cluster_size = 3;
     for (auto const* const letter : {"a", "b"}) add(letter);
     cut("a", "b", false);
@@ -51,7 +52,11 @@ struct two_sides : test::raft_cluster {
       on(letter, raft::campaign{1, "job"});
     }
   }
-  std::uint64_t last_token(std::string const& letter) { return told<raft::name_won>(letter).back().token; }
+  std::uint64_t last_token(std::string const& letter) {
+    auto won = told<raft::name_won>(letter);
+    std::erase_if(won, [](auto const& one) { return one.name != "job"; });
+    return won.back().token;
+  }
   bool holds(std::string const& letter) { return at(letter).core->name_lease_left(1, now) > 0ns; }
 };
 
@@ -146,16 +151,20 @@ TEST_CASE("election: recover on both sides gives different tokens, and the survi
 }
 
 TEST_CASE("election: a holder loses a token that is below those of a cluster that joins") {
-  two_sides c;
+  two_sides c({.name_tokens_max = 4});
   c.on("a", raft::recover{1});
   c.pass(1s);
   c.on("b", raft::recover{1});
   c.pass(1s);
   auto const highest = c.last_token("b");
-  c.on("a",
-       raft::raise{2, highest + raft::token_of(5, 0)}); // Its holder keeps the token through this election.
-  c.pass(1s);
-  REQUIRE(c.last_token("a") < highest);
+  auto const kept = c.last_token("a");
+  // A leader that runs out of tokens begins a new term, and holders keep theirs through that.
+  for (std::uint64_t owner = 2; owner < 200 && c.status("a").term < raft::term_of(highest) + 5; ++owner) {
+    c.on("a", raft::campaign{owner, "other " + std::to_string(owner)});
+    c.pass(100ms);
+  }
+  REQUIRE(c.status("a").term > raft::term_of(highest));
+  REQUIRE((kept < highest && c.holds("a") && c.last_token("a") == kept));
   c.heal("a", "b");
   c.pass(3s);
   REQUIRE(c.holds("a") != c.holds("b"));

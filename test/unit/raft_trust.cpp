@@ -192,6 +192,30 @@ TEST_CASE("election, raise: every later token is greater, and that is on disk be
   }
 }
 
+TEST_CASE(
+    "election, raise: a holder of a lower token gets a greater one, in whatever order voters are told") {
+  std::vector<std::string> order{"a", "b", "c"};
+  do {
+    raft_cluster c;
+    c.form({"a", "b", "c"});
+    c.on("b", raft::campaign{1, "job"});
+    c.pass(5s);
+    REQUIRE(c.told<raft::name_won>("b").size() == 1);
+    std::uint64_t const token = raft::name_token_of(1'000, 77);
+    for (auto const& letter : order) {
+      c.on(letter, raft::raise{1, token});
+      c.pass(1s);
+    }
+    c.pass(5s);
+    auto const won = c.told<raft::name_won>("b");
+    CHECK(won.back().token > token);
+    CHECK(c.at("b").core->name_lease_left(1, c.now) > 0ns);
+    for (auto const& letter : order) c.on(letter, raft::raise{2, token}); // A repeat disturbs nothing.
+    c.pass(5s);
+    CHECK(c.told<raft::name_won>("b").size() == won.size());
+  } while (std::ranges::next_permutation(order).found);
+}
+
 TEST_CASE("election, raise: voters whose terms are too far apart to be believed are brought together") {
   raft_cluster c;
   c.form({"a", "b", "c"});
