@@ -60,6 +60,7 @@ is_made_by(Term, Constructor, Arity) -> is_tuple_of(Term, Arity + 1) andalso ele
 encode_fields(Term, []) -> Term;
 encode_fields(Term, Slots) ->
     [Constructor | Values] = tuple_to_list(Term),
+    remora_codec_labels:note(Constructor, Slots),
     Fields = lists:zip(Slots, Values),
     Required = [Encode(Value) || {{required, _, Encode}, Value} <- Fields],
     Optional = [{Label, Encode(Value)} || {{optional, Label, Encode, _}, Value} <- Fields],

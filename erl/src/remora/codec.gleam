@@ -50,6 +50,7 @@ import gleam/erlang/process.{type Pid}
 import gleam/int
 import gleam/list
 import gleam/option.{type Option, None, Some}
+import gleam/result
 import remora/internal/text
 import remora/settings
 
@@ -363,11 +364,12 @@ fn is_variant(term: Dynamic, variant: Variant(value)) -> Bool {
 }
 
 fn is_sent_by(term: Dynamic, variant: Variant(value)) -> Bool {
-  is_made_by(term, variant.constructor, list.length(required_labels(variant)))
+  let arity = list.length(required_labels(variant.fields))
+  is_made_by(term, variant.constructor, arity)
 }
 
-fn required_labels(variant: Variant(value)) -> List(String) {
-  use slot <- list.filter_map(variant.fields)
+fn required_labels(slots: List(Slot)) -> List(String) {
+  use slot <- list.filter_map(slots)
   case slot {
     Required(label:, ..) -> Ok(label)
     Optional(..) -> Error(Nil)
@@ -383,7 +385,8 @@ fn first_errors(errors: List(decode.DecodeError)) -> List(decode.DecodeError) {
 // A decoder that fails must still return a value of its type. It comes from
 // the first variant that can make one without recursion.
 fn no_variant(all: List(Variant(value)), term: Dynamic) -> Decoder(value) {
-  let known = list.map(all, fn(one) { #(one.constructor, required_labels(one)) })
+  let known =
+    list.map(all, fn(one) { #(one.constructor, required_labels(one.fields)) })
   let found = case describe_constructor(term, known) {
     Ok(description) -> description
     Error(Nil) -> dynamic.classify(term)
@@ -466,7 +469,17 @@ pub fn record(fields: Fields(value)) -> Codec(value) {
 pub fn variant(fields: Fields(value)) -> Variant(value) {
   let #(constructor, layout) = layout(fn() { with_markers(fields, []) })
   let slots = list.map(layout, fn(field) { field.0 })
-  Variant(constructor, slots, read_fields(layout, 1, [constructor]))
+  let labels = required_labels(slots)
+  Variant(constructor, slots, {
+    use _ <- decode.then(decode.dynamic)
+    case stored_moves(constructor, labels) {
+      Ok(moves) -> read_fields(layout, moves, 1, [constructor])
+      Error(stored) ->
+        refuse(read_fields(layout, [], 1, [constructor]), [
+          decode.DecodeError(text.labels(labels), text.labels(stored), []),
+        ])
+    }
+  })
 }
 
 /// One field of a `record` or `variant`. The label appears in decoding errors
@@ -538,6 +551,7 @@ fn with_markers(
 
 fn read_fields(
   layout: List(Labelled),
+  moves: List(#(Int, Int)),
   position: Int,
   read: List(Dynamic),
 ) -> Decoder(value) {
@@ -545,13 +559,15 @@ fn read_fields(
     [] -> decode.success(construct(list.reverse(read)))
     [#(Optional(label:, default:, ..), decoder), ..rest] -> {
       use value <- decode.then(read_optional(label, decoder, default))
-      read_fields(rest, position, [value, ..read])
+      read_fields(rest, moves, position, [value, ..read])
     }
     [#(Required(label:, ..), decoder), ..rest] ->
-      decode.field(position, decoder, decode.success)
+      list.key_find(moves, position)
+      |> result.unwrap(position)
+      |> decode.field(decoder, decode.success)
       |> decode.map_errors(list.map(_, fn(error) { relabel(error, label) }))
       |> decode.then(fn(value) {
-        read_fields(rest, position + 1, [value, ..read])
+        read_fields(rest, moves, position + 1, [value, ..read])
       })
   }
 }
@@ -1154,6 +1170,12 @@ fn new_marker() -> Dynamic
 fn layout(
   build: fn() -> #(value, List(#(Dynamic, Labelled))),
 ) -> #(Dynamic, List(Labelled))
+
+@external(erlang, "remora_codec_labels", "moves")
+fn stored_moves(
+  constructor: Dynamic,
+  labels: List(String),
+) -> Result(List(#(Int, Int)), List(String))
 
 @external(erlang, "remora_codec_ffi", "construct")
 fn construct(constructor_and_fields: List(Dynamic)) -> value

@@ -82,3 +82,7 @@ fn shorten(text: String, bytes: Int) -> String {
 
 @external(erlang, "remora_text", "cut")
 fn cut(text: String, bytes: Int) -> String
+
+pub fn labels(labels: List(String)) -> String {
+  "the labels (" <> string.join(labels, ", ") <> ")"
+}
