@@ -182,8 +182,8 @@ odd_keys_are_formatted(_Config) ->
 
 caught_failures(Config) ->
     run(peer(1, Config), fun() ->
-        [call(catches, {run, fun() -> remora_log:log(error, "no table", #{<<"entity_failure">> => Where}) end})
-         || Where <- [<<"start">>, <<"handler">>, <<"handler">>]],
+        [call(catches, {run, fun() -> remora_entity_report_ffi:Report(<<"things">>, catches, <<"no table">>) end})
+         || Report <- [load_failed, failed, failed]],
         await_line("the entity catches of things caught a failure: no table")
     end),
     ?assertEqual([1, 2, <<"no table">>],

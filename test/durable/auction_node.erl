@@ -2,7 +2,7 @@
 %% sees, in the file `history'.
 -module(auction_node).
 
--export([main/1, record/1, print_rows/0]).
+-export([main/1, record/1, has_shards/0, print_rows/0]).
 
 -define(LANES, 4).
 -define(BIDDERS, 3).
@@ -22,9 +22,9 @@ main([Release | Nodes]) ->
 
 start(Release, Nodes) ->
     Store = remora@durable:postgres(durable_runner:query_function()),
-    Handle = fun(State, Command, {context, Key, _} = Context) ->
+    Handle = fun(State, Command, {context, Key, Now} = Context) ->
                      Step = Release:handle(State, Command, Context),
-                     remora@durable:after_commit(Step, fun() -> committed(Key, Command) end)
+                     remora@durable:after_commit(Step, fun() -> committed(Key, Command, Now) end)
              end,
     Children = [remora:supervised(remora:with_cluster_size(remora:epmd(Nodes), length(Nodes))),
                 remora@durable:supervised(Release:auctions(), Store, fun Release:initial/1, Handle)],
@@ -32,9 +32,14 @@ start(Release, Nodes) ->
     Tree = lists:foldl(Add, gleam@otp@static_supervisor:new(rest_for_one), Children),
     {ok, _} = gleam@otp@static_supervisor:start(Tree).
 
-committed(Key, close) -> record(["closed", Key]);
-committed(_Key, {open, _}) -> nil;
-committed(Key, Bid) -> record(["committed", Key, element(2, Bid)]).
+committed(Key, close, Now) ->
+    record(["closed", Key]),
+    record(["fired", Key, integer_to_list(Now)]);
+committed(Key, {open, Ms}, Now) -> record(["due", Key, integer_to_list(Now + Ms)]);
+committed(Key, Bid, _Now) -> record(["committed", Key, element(2, Bid)]).
+
+-spec has_shards() -> boolean().
+has_shards() -> remora_entity_report_ffi:own_shards(<<"auctions">>) =/= [].
 
 %% Some auctions close during the bidding, and the others when nobody calls them any more.
 hold_auctions(Release, Lane) ->

@@ -39,12 +39,19 @@ run(Known, {Alias, Sql, Parameters}, Server, Pool) ->
                                    $B, sized([0, 0, <<0:16, (length(Values)):16>>, Values, <<0:16>>]),
                                    $E, sized([0, <<0:32>>]),
                                    $S, sized([])]),
-        Alias ! {Alias, read(Socket, <<>>, {ok, []})},
-        Socket
+        Result = read(Socket, <<>>, {ok, []}),
+        Alias ! {Alias, Result},
+        case is_read_only(Result) of
+            true -> gen_tcp:close(Socket), none;
+            false -> Socket
+        end
     catch error:{badmatch, Reason} ->
         Alias ! {Alias, {error, iolist_to_binary(io_lib:format("~0p", [Reason]))}},
         none
     end.
+
+is_read_only({error, Fields}) -> binary:match(Fields, <<" C25006 ">>) =/= nomatch;
+is_read_only({ok, _}) -> false.
 
 connect({Host, Port}, Owner) ->
     {ok, Socket} = gen_tcp:connect(Host, Port, [binary, {active, false}, {nodelay, true}, {buffer, 65_536}]),

@@ -1,12 +1,21 @@
 //// The memory store's clock, and cases that need no particular store.
 
-import durable_support.{After, Append, await, call, once, running} as support
+import durable_support.{
+  After, Append, PanicAfterCommit, Require, SleepAfterCommit, await, call, once,
+  running, trouble,
+} as support
+import gleam/dict
 import gleam/erlang/process
 import gleam/list
 import gleam/otp/actor
+import gleam/result
+import gleam/string
 import remora/codec
 import remora/durable.{type Store, NotApplied}
 import remora/durable/internal/failure
+import remora/durable/internal/system
+import remora/log
+import tests
 
 const hour = 3_600_000
 
@@ -94,6 +103,61 @@ pub fn failures_between_successes_are_one_outage(_store: Store) {
   }
   assert logged == [True, False, False, False, True, False]
 }
+
+pub fn slow_effects_leave_a_key_its_capacity(store: Store) {
+  use <- running(store)
+  assert call("a", [SleepAfterCommit(0)]) == Ok("")
+  let answered =
+    support.in_parallel(300, fn(_) {
+      durable.call(support.kind(), "a", 2000, [
+        Append("x"),
+        SleepAfterCommit(20),
+      ])
+    })
+    |> list.filter(result.is_ok)
+    |> list.length
+  let assert Ok(applied) = call("a", [])
+  assert 3 * answered > string.byte_size(applied)
+  assert trouble("a", support.ExpiredCalls) > 0
+}
+
+pub fn failures_are_counted_without_a_log(store: Store) {
+  use <- running(store)
+  log.disable_logging()
+  let assert Error(_) = call("command", [Require("never")])
+  let assert Ok(_) = call("effect", [PanicAfterCommit])
+  let assert Ok(_) = call("timer", [After("t", 0, [Require("never")])])
+  list.each(["command", "effect", "timer"], fn(key) {
+    await(fn() { trouble(key, support.Restarts) > 0 })
+  })
+  log.enable_logging()
+}
+
+pub fn calls_that_wait_for_the_store_are_a_backlog(_store: Store) {
+  let store = {
+    use sql, _ <- durable.postgres
+    assert string.contains(sql, "remora_durable_claim(")
+    process.sleep(support.patience)
+    Ok([])
+  }
+  use <- running(store)
+  let send = fn() { durable.call(support.kind(), "a", 8000, []) }
+  list.each([1, 2, 3], fn(_) { process.spawn_unlinked(send) })
+  await(fn() { trouble("a", support.Queue) == 3 })
+}
+
+pub fn a_failure_shows_no_values(_store: Store) {
+  use reason <- list.each([
+    tests.term(dict.from_list([#("password", "secret")])),
+    tests.term(#(dict.from_list([#("password", "secret")]), 1)),
+    tests.term([#("password", "secret")]),
+  ])
+  let assert Error(why) = system.rescue(fn() { raise(reason) })
+  assert !string.contains(why, "secret")
+}
+
+@external(erlang, "erlang", "error")
+fn raise(reason: a) -> Nil
 
 // After a long pause, the id of an earlier attempt may have expired.
 pub fn a_caller_that_was_paused_past_its_deadline_sends_nothing(store: Store) {

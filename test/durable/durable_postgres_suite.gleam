@@ -1,6 +1,8 @@
 //// Faults of the database, and cases that need a network of their own.
 
-import durable_support.{Append, Tell, await, call, once, running} as support
+import durable_support.{
+  Append, Tell, await, call, execute, in_background, once, running,
+} as support
 import gleam/erlang/process.{type Subject}
 import gleam/list
 import gleam/otp/actor
@@ -33,16 +35,6 @@ fn holding_commits(query: Query, commits: Subject(Held)) -> Store {
 fn pass(commits: Subject(Held)) -> Nil {
   let held = process.receive_forever(commits)
   process.send(held.answer, held.run())
-}
-
-fn execute(query: Query, sql: String) -> Nil {
-  assert query(sql, []) == Ok([])
-}
-
-fn in_background(run: fn() -> a) -> Subject(a) {
-  let result = process.new_subject()
-  process.spawn(fn() { process.send(result, run()) })
-  result
 }
 
 // On a busy machine, a short call can time out before it meets the fault.
@@ -117,6 +109,7 @@ pub fn an_outage_gives_its_cause(_query: Query) {
   ])
   use <- running(durable.postgres(query))
   await_error("a", "store_failed", cause)
+  assert support.trouble("a", support.FailedStarts) > 0
 }
 
 pub fn a_commit_without_an_answer_is_uncertain(query: Query) {
@@ -134,9 +127,9 @@ pub fn the_schema_is_checked_at_the_start(query: Query) {
       "apply priv/schema/1.sql",
     ),
     #(
-      "UPDATE remora_durable_schema SET version = 2",
-      "UPDATE remora_durable_schema SET version = 1",
-      "needs schema 1",
+      "DELETE FROM remora_durable_schema WHERE version = 2",
+      "INSERT INTO remora_durable_schema VALUES (2)",
+      "needs schema 2",
     ),
   ])
   execute(query, damage)
@@ -163,9 +156,9 @@ pub fn a_role_that_cannot_write_fails_the_start(query: Query) {
 
 pub fn each_load_checks_the_version_of_the_schema(query: Query) {
   use <- running(durable.postgres(query))
-  execute(query, "UPDATE remora_durable_schema SET version = 2")
+  execute(query, "DELETE FROM remora_durable_schema WHERE version = 2")
   let outcome = call("a", [])
-  execute(query, "UPDATE remora_durable_schema SET version = 1")
+  execute(query, "INSERT INTO remora_durable_schema VALUES (2)")
   let assert Error(NotApplied("store_refused", _)) = outcome
 }
 

@@ -15,12 +15,12 @@ start() ->
     halt(min(Failed, 1)).
 
 cases("memory") ->
-    cases([durable_suite, durable_memory_suite, durable_fields_suite],
+    cases([durable_suite, durable_types_suite, durable_memory_suite, durable_fields_suite],
           fun remora@durable:memory/0);
 cases("postgres") ->
     Query = query_function(),
-    cases([durable_suite], fun() -> remora@durable:postgres(emptied(Query)) end)
-        ++ cases([durable_postgres_suite], fun() -> emptied(Query) end).
+    cases([durable_suite, durable_types_suite], fun() -> remora@durable:postgres(emptied(Query)) end)
+        ++ cases([durable_postgres_suite, durable_operations_suite, driver()], fun() -> emptied(Query) end).
 
 cases(Modules, Argument) ->
     [{atom_to_list(Case), fun() -> Module:Case(Argument()) end}
@@ -34,5 +34,6 @@ emptied(Query) ->
 -spec query_function() -> function().
 query_function() ->
     {ok, [[Host, Port]]} = init:get_argument(database),
-    Driver = list_to_atom(os:getenv("DURABLE_DRIVER", "durable_driver")),
-    Driver:start(list_to_binary(Host), list_to_integer(Port)).
+    (driver()):start(list_to_binary(Host), list_to_integer(Port)).
+
+driver() -> list_to_atom(os:getenv("DURABLE_DRIVER", "durable_driver")).

@@ -6,6 +6,7 @@ import gleam/otp/supervision.{type ChildSpecification}
 import remora
 import remora/codec.{type Codec}
 import remora/durable.{type CallError, type Kind, type Step, type Store}
+import remora/durable/internal/postgres.{type Query}
 import remora/entity
 import remora/testing
 import tests
@@ -20,6 +21,7 @@ pub type Action {
   Tell(Subject(String))
   Require(state: String)
   Sleep(Int)
+  SleepAfterCommit(Int)
   PanicAfterCommit
   Stop
   Delete
@@ -62,6 +64,8 @@ fn handle(
       process.sleep(milliseconds)
       step
     }
+    SleepAfterCommit(milliseconds) ->
+      durable.after_commit(step, fn() { process.sleep(milliseconds) })
     PanicAfterCommit -> durable.after_commit(step, fn() { panic })
     Stop -> durable.stop(step)
     Delete -> durable.delete(step)
@@ -101,15 +105,32 @@ pub fn await(condition: fn() -> Bool) -> Nil {
   assert tests.eventually(patience, condition) == Ok(Nil)
 }
 
+pub fn execute(query: Query, sql: String) -> Nil {
+  assert query(sql, []) == Ok([])
+}
+
+pub fn in_background(run: fn() -> a) -> Subject(a) {
+  let result = process.new_subject()
+  process.spawn(fn() { process.send(result, run()) })
+  result
+}
+
 /// Runs the function on the numbers from 1, each in a process of its own.
 pub fn in_parallel(count: Int, run: fn(Int) -> a) -> List(a) {
-  list.map(numbers(1, count), fn(number) {
-    let result = process.new_subject()
-    process.spawn(fn() { process.send(result, run(number)) })
-    result
-  })
+  list.map(numbers(1, count), fn(number) { in_background(fn() { run(number) }) })
   |> list.map(process.receive_forever)
 }
+
+pub type Figure {
+  Restarts
+  FailedStarts
+  ExpiredCalls
+  Queue
+}
+
+/// What `remora entities` shows for a key.
+@external(erlang, "durable_probe", "trouble")
+pub fn trouble(key: String, figure: Figure) -> Int
 
 @external(erlang, "lists", "seq")
 pub fn numbers(first: Int, last: Int) -> List(Int)

@@ -4,6 +4,7 @@ import shutil
 import socket
 import subprocess
 import time
+from collections import namedtuple
 from pathlib import Path
 
 import network
@@ -14,23 +15,41 @@ PORT = 5432
 POOLER_PORT = 6432
 DATA = Path(os.environ['TMPDIR'])  # It is on a disk, so that commits cost what they do for users.
 
+Instance = namedtuple('Instance', ['data', 'port'])
+INSTANCES = [Instance(DATA / 'first', PORT), Instance(DATA / 'second', PORT + 1)]
+primary = INSTANCES[0]
 
-def create():
+
+def create(schemas):
     shutil.chown(DATA, 'postgres')
-    _run('initdb', '--auth=trust', '--no-sync', '--encoding=UTF8')
-    (DATA / 'pg_hba.conf').write_text('host all postgres samenet trust\n')
+    run('initdb', '--auth=trust', '--no-sync', '--encoding=UTF8')
     start()
-    for schema in 'erl/durable/priv/schema/1.sql', 'test/chaos/app/accounts.sql':
-        query((ROOT / schema).read_text())
+    admit(['samenet'])
+    query((ROOT / 'test/chaos/app/accounts.sql').read_text())
+    for number in schemas:
+        migrate(number)
 
 
-def start():
-    options = f'-h {ADDRESS} -k {DATA} -c dynamic_shared_memory_type=mmap'
-    _run('pg_ctl', 'start', '--wait', '--timeout=300', '--log', DATA / 'log', '--options', options)
+def migrate(number):
+    query((ROOT / f'erl/durable/priv/schema/{number}.sql').read_text())
+
+
+def admit(sources):
+    """The harness itself always gets in, through the socket."""
+    hosts = [f'host all postgres {each if each == "samenet" else each + "/32"} trust' for each in sources]
+    rules = ['local all all trust', 'local replication all trust', *hosts, '']
+    (primary.data / 'pg_hba.conf').write_text('\n'.join(rules))
+    run('pg_ctl', 'reload')
+
+
+def start(instance=None):
+    data, port = instance or primary
+    options = f'-h {ADDRESS} -p {port} -k {DATA} -c dynamic_shared_memory_type=mmap'
+    run('pg_ctl', 'start', '--pgdata', data, '--wait', '--timeout=300', '--log', DATA / 'log', '--options', options)
 
 
 def crash():
-    _run('pg_ctl', 'stop', '--wait', '--mode=immediate')
+    run('pg_ctl', 'stop', '--wait', '--mode=immediate')
 
 
 def start_pooler():
@@ -50,16 +69,18 @@ def start_pooler():
 
 
 def query(sql):
-    return _run('psql', '--no-psqlrc', '--host', ADDRESS, '--no-align', '--tuples-only', '--command', sql).split()
+    return run('psql', '--no-psqlrc', '--no-align', '--tuples-only', '--command', sql).split()
 
 
-def erl(*arguments, port=PORT):
+def erl(*arguments, port=PORT, first_beams=()):
     """Returns the command line of a VM that uses this server."""
     return ['erl', '+Bd', '-noinput', '+sbwt', 'none', '+sbwtdcpu', 'none', '+sbwtdio', 'none',
-            '-pa', *os.environ['BEAMS'].split(), '-database', ADDRESS, str(port), *arguments]
+            '-pa', *first_beams, *os.environ['BEAMS'].split(), '-database', ADDRESS, str(port), *arguments]
 
 
-def _run(program, *arguments):
+def run(program, *arguments):
+    """Runs one of PostgreSQL's programs on the primary."""
     path = max(Path('/usr/lib/postgresql').glob('*/bin/initdb')).with_name(program)
-    return subprocess.run([path, *arguments], user='postgres', cwd=DATA, env={'PGDATA': DATA}, check=True,
+    env = {'PGDATA': primary.data, 'PGHOST': DATA, 'PGPORT': str(primary.port)}
+    return subprocess.run([path, *arguments], user='postgres', cwd=DATA, env=env, check=True,
                           stdout=subprocess.PIPE, text=True).stdout

@@ -2,7 +2,7 @@
 %%% @private
 -module(remora_durable_ffi).
 
--export([now/0, monotonic/0, new_id/0, rescue/1, isolate/2, to_term/1]).
+-export([now/0, monotonic/0, new_id/0, vm_id/0, rescue/1, isolate/2, to_term/1]).
 -export([register_store/2, find_store/1]).
 
 -define(TEXT_MAX, 500).
@@ -16,6 +16,12 @@ monotonic() -> erlang:monotonic_time(millisecond).
 %% The time comes first, so that new ids are neighbours in the store's index.
 -spec new_id() -> binary().
 new_id() -> <<(os:system_time(millisecond)):48, (crypto:strong_rand_bytes(12))/binary>>.
+
+%% Standalone VMs share their node name, and containers their process ids.
+-spec vm_id() -> binary().
+vm_id() ->
+    Started = erlang:system_info(start_time) + erlang:time_offset(),
+    format("~ts ~ts ~b", [node(), os:getpid(), Started]).
 
 -spec rescue(fun(() -> Value)) -> {ok, Value} | {error, binary()}.
 rescue(Run) ->
@@ -41,12 +47,8 @@ isolate(Ms, Run) ->
 %% Values and arguments are left out, because they may be large or secret.
 describe(#{gleam_error := _, message := Message, module := Module, line := Line} = Panic, _Stack) ->
     format("~ts (~ts:~b)", [Message, maps:get(file, Panic, Module), Line]);
-describe(Reason, Stack) when tuple_size(Reason) > 0 ->
-    describe(element(1, Reason), Stack);
-describe(Reason, [{Module, Function, _, _} | _]) ->
-    format("~0tP (~ts:~ts)", [Reason, 5, Module, Function]);
-describe(Reason, _Stack) ->
-    format("~0tP", [Reason, 5]).
+describe(Reason, Stack) ->
+    remora_failure:outline({error, Reason, Stack}).
 
 format(Format, Arguments) ->
     unicode:characters_to_binary(io_lib:format(Format, Arguments, [{chars_limit, ?TEXT_MAX}])).

@@ -5,7 +5,7 @@
 %%% @private
 -module(remora_durable_fields).
 
--export([unknown/2, carry/3]).
+-export([unknown/2, rearrange/3, carry/3]).
 
 -define(OPTIONAL, '$optional').
 
@@ -19,6 +19,32 @@ labels(Tuple) when is_tuple(Tuple) -> labels(tuple_to_list(Tuple));
 labels(Map) when is_map(Map) -> labels(maps:to_list(Map));
 labels([Head | Tail]) -> labels(Head) ++ labels(Tail);
 labels(_) -> [].
+
+%% @doc Puts the fields of a stored term into the order of `Present', so that carry/3 can compare
+%% them. Also returns the layouts of a term that has parts of both.
+-spec rearrange(term(), Stored :: [Layout], Present :: [Layout]) -> {term(), [Layout]}
+    when Layout :: remora_codec_labels:layout().
+rearrange(Term, Stored, Present) ->
+    Moved = [{Old, Labels} || {Constructor, Before} = Old <- Stored -- Present,
+                              [C || {C, L} <- Stored, C =:= Constructor, length(L) =:= length(Before)]
+                                  =:= [Constructor],
+                              {Name, Labels} <- Present,
+                              Name =:= Constructor, lists:sort(Labels) =:= lists:sort(Before)],
+    {lists:foldl(fun move/2, Term, Moved), Present ++ ((Stored -- Present) -- [Old || {Old, _} <- Moved])}.
+
+move({{Constructor, Before}, Labels} = Move, Tuple) when is_tuple(Tuple) ->
+    Inner = list_to_tuple(move(Move, tuple_to_list(Tuple))),
+    case split(Inner) of
+        {[Constructor | Fields], Optional} when length(Fields) =:= length(Before) ->
+            ByLabel = lists:zip(Before, Fields),
+            join([Constructor | [proplists:get_value(Label, ByLabel) || Label <- Labels]], Optional);
+        _ ->
+            Inner
+    end;
+move(Move, #{} = Map) ->
+    maps:from_list([{move(Move, Key), move(Move, Value)} || {Key, Value} <- maps:to_list(Map)]);
+move(Move, [Head | Tail]) -> [move(Move, Head) | move(Move, Tail)];
+move(_Move, Other) -> Other.
 
 %% @doc The outermost record is the entity itself, so it keeps its unknown fields. A record inside it
 %% keeps them only while it is unchanged, because another value may describe another thing.
@@ -37,7 +63,7 @@ carry(Stored, Known, New) ->
     end.
 
 inner(Stored, Same, Same) ->
-    Stored;
+    graft(Stored, Same);
 inner(#{} = Stored, #{} = Known, #{} = New) ->
     values(Stored, Known, New);
 inner(Stored, Known, New) when length(Stored) =:= length(Known), length(New) > 0 ->
@@ -65,9 +91,42 @@ values(Stored, Known, New) ->
 
 take_original(Element, Originals) ->
     case Originals of
-        #{Element := [{_, Full} | Rest]} -> {Full, Originals#{Element := Rest}};
+        #{Element := [{_, Full} | Rest]} -> {graft(Full, Element), Originals#{Element := Rest}};
         #{} -> {Element, Originals}
     end.
+
+%% Adds the unknown fields to the present form of a value. The stored one may be an older form.
+graft(Same, Same) ->
+    Same;
+graft({Name, Before, _}, {Name, Version, _} = Known) when is_binary(Name), is_integer(Version),
+                                                          Before =/= Version ->
+    Known;
+graft(#{} = Stored, #{} = Known) ->
+    %% A key can have unknown fields too.
+    Originals = maps:from_list([{required(Key), Entry} || {Key, _} = Entry <- maps:to_list(Stored)]),
+    maps:from_list([case Stored of
+                        #{Key := Full} -> {Key, graft(Full, Value)};
+                        #{} -> graft_entry(maps:get(required(Key), Originals, Entry), Entry)
+                    end || {Key, Value} = Entry <- maps:to_list(Known)]);
+graft(Stored, Known) when length(Stored) =:= length(Known) ->
+    lists:zipwith(fun graft/2, Stored, Known);
+graft(Stored, Known) ->
+    case {split(Stored), split(Known)} of
+        {{[Name | _] = Full, Before}, {[First | _] = Part, Seen}}
+          when length(Full) =:= length(Part),
+               Name =:= First orelse not is_atom(First) orelse not is_atom(Name) ->
+            join(graft(Full, Part), maps:merge(Before, graft(Before, Seen)));
+        _ ->
+            Known
+    end.
+
+graft_entry({FullKey, Full}, {Key, Value}) -> {graft(FullKey, Key), graft(Full, Value)}.
+
+required(Term) when is_tuple(Term), tuple_size(Term) > 1 ->
+    {Fields, _Optional} = split(Term),
+    join(lists:map(fun required/1, Fields), #{});
+required(Other) ->
+    Other.
 
 split(Constructor) when is_atom(Constructor) ->
     {[Constructor], #{}};

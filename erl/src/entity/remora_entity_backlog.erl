@@ -3,7 +3,7 @@
 %%% @private
 -module(remora_entity_backlog).
 
--export([watch/3, sample/3, measure/3, worst/1]).
+-export([watch/3, sample/3, measure/3, sum/1, worst/1]).
 -export_type([watched/0, backlog/0]).
 
 -type watched() :: #{Key :: term() => []}.
@@ -46,6 +46,15 @@ measure(Name, Key, Now) ->
       queue => remora_entity_queue:count(Queue) + Unread,
       waiting_ms => remora_entity_queue:waiting_time(Now, Queue),
       busy_ms => remora_entity_key:busy_time(Now, Key)}.
+
+%% @doc Adds up the backlogs that a shard and an entity have for the same key.
+-spec sum([backlog(), ...]) -> backlog().
+sum([First | Others]) ->
+    Add = fun(queue, A, B) -> A + B;
+             (Time, A, B) when Time =:= waiting_ms; Time =:= busy_ms -> max(A, B);
+             (_, A, _) -> A
+          end,
+    lists:foldl(fun(Other, Sum) -> maps:merge_with(Add, Sum, Other) end, First, Others).
 
 %% @doc The longest queues, and the one that has been held up longest, which may be short.
 -spec worst([backlog()]) -> [backlog()].

@@ -101,8 +101,10 @@ report(#state{kind = #kind{id = Name, options = #{shards := Count}} = Kind, seen
         Asked -> report_starts(State#state{report = {Asked, At}})
     end.
 
+%% A durable entity starts without its store, so only the store's answers show that its host works.
 report_starts(#state{kind = #kind{id = Name} = Kind, told_starts = Told} = State) ->
-    case {remora_entity_kind:get(starts, Kind, 0), remora_entity_kind:get(failed_keys, Kind, [])} of
+    Successes = remora_entity_kind:get(store_answers, Kind, remora_entity_kind:get(starts, Kind, 0)),
+    case {Successes, remora_entity_kind:get(failed_keys, Kind, [])} of
         {Told, []} ->
             State;
         {Starts, Hashes} ->

@@ -77,7 +77,9 @@ on_owner(Name, Key) ->
     case remora_entity_kind:get({inbox, remora_entity_kind:shard_of(Key, Kind)}, Kind, none) of
         {Shard, Token} ->
             History = remora_entity_reporter:history(Key, Kind),
-            maps:merge(History#{token => Token}, remora_entity_shard:inspect(Shard, Key, ?OWNER_MS));
+            InEntity = [Row || {Pid, Row} <- remora_entity_reporter:backlogs(Key, Kind), Pid =/= Shard],
+            InShard = remora_entity_shard:inspect(Shard, Key, ?OWNER_MS),
+            maps:merge(History#{token => Token}, remora_entity_backlog:sum([InShard | InEntity]));
         none ->
             #{problem => <<"its shard is moving">>}
     end.

@@ -31,14 +31,6 @@ sift(#{msg := {report, #{label := {_, What} = Label}}, meta := #{domain := [otp 
         true -> Event;
         false -> stop
     end;
-%% A durable entity outlives its failures, so it marks their lines.
-sift(#{msg := {_, [Text]}, meta := #{fields := #{<<"entity_failure">> := What}}}, _Role, Kind, Key) ->
-    Report = case What of
-                 <<"start">> -> {start_failed, Text};
-                 _ -> {crashed, handler, Text}
-             end,
-    remora_entity_reporter:report(Kind#kind.id, Key, Report),
-    stop;
 sift(Event, _Role, _Kind, _Key) ->
     Event.
 

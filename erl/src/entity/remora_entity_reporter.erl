@@ -4,7 +4,7 @@
 -module(remora_entity_reporter).
 -behaviour(gen_server).
 
--export([start_link/1, report/3, set_backlog/2, history/2, flush/1, last_losses/1, inherit/2]).
+-export([start_link/1, report/3, set_backlog/2, history/2, backlogs/2, flush/1, last_losses/1, inherit/2]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -include("remora_entity.hrl").
@@ -47,12 +47,16 @@ emit_drop(Key, {possibly_lost, Count}, Kind) ->
 emit_drop(_Key, _Report, _Kind) ->
     ok.
 
-%% @doc A shard calls it.
+%% @doc A shard calls it, and so does an entity that has a queue of its own.
 -spec set_backlog(sample(), #kind{}) -> ok.
 set_backlog(Sample, Kind) -> gen_server:cast(server(Kind), {backlog, self(), Sample}).
 
 -spec history(Key :: term(), #kind{}) -> map().
 history(Key, Kind) -> gen_server:call(server(Kind), {history, Key}, ?CALL_MS).
+
+%% @doc The last samples of a key's backlog, each with the process that has sent it.
+-spec backlogs(Key :: term(), #kind{}) -> [{pid(), remora_entity_backlog:backlog()}].
+backlogs(Key, Kind) -> gen_server:call(server(Kind), {backlogs, Key}, ?CALL_MS).
 
 %% @doc Logs the repeats that have only been counted so far.
 -spec flush(#kind{}) -> ok.
@@ -83,10 +87,14 @@ init(#kind{id = Id} = Kind) ->
     _ = remora_time:send_on_grid(?TICK_MS, tick),
     {ok, #state{kind = Kind, log = remora_entity_log:new(Id)}}.
 
--spec handle_call({history | inherit, term()} | flush | last_losses, gen_server:from(), #state{}) ->
+-spec handle_call({history | backlogs | inherit, term()} | flush | last_losses, gen_server:from(),
+                  #state{}) ->
     {reply, term(), #state{}}.
 handle_call({history, Key}, _From, #state{tally = Tally, kind = Kind} = State) ->
     {reply, complete(remora_entity_tally:row(Key, now_ms(), Tally), Kind), State};
+handle_call({backlogs, Key}, _From, #state{backlogs = Backlogs} = State) ->
+    {reply, [{Pid, Row} || {Pid, {_, Rows}} <- maps:to_list(Backlogs), #{key := Its} = Row <- Rows,
+                           Its =:= Key], State};
 handle_call(flush, _From, State) ->
     {Lines, Log} = remora_entity_log:flush(State#state.log),
     {reply, Lines, State#state{log = Log}};
@@ -158,8 +166,9 @@ tell_companion(#state{kind = #kind{id = {singleton, _}}}) ->
     ok;
 tell_companion(#state{kind = #kind{id = Name} = Kind, tally = Tally, backlogs = Backlogs}) ->
     {Totals, Lists} = lists:unzip(maps:values(Backlogs)),
-    #{keys := Rows} = Summary =
-        remora_entity_tally:summary(remora_entity_backlog:worst(lists:append(Lists)), now_ms(), Tally),
+    ByKey = maps:groups_from_list(fun(#{key := Key}) -> Key end, lists:append(Lists)),
+    Worst = remora_entity_backlog:worst([remora_entity_backlog:sum(Its) || Its <- maps:values(ByKey)]),
+    #{keys := Rows} = Summary = remora_entity_tally:summary(Worst, now_ms(), Tally),
     Troubles = Summary#{queue => lists:sum(Totals), keys := [complete(Row, Kind) || Row <- Rows],
                         keep_failure => remora_entity_kind:get(keep_failure, Kind, <<>>)},
     _ = remora_door:try_tell(remora_door:entity_troubles(Name, Troubles)),

@@ -35,9 +35,10 @@
 //// }
 //// ```
 
+import gleam/bool
 import gleam/int
 import gleam/list
-import gleam/option.{None, Some}
+import gleam/option.{type Option, None, Some}
 import gleam/otp/actor
 import gleam/otp/supervision.{type ChildSpecification}
 import gleam/result
@@ -49,6 +50,7 @@ import remora/durable/internal/host
 import remora/durable/internal/memory
 import remora/durable/internal/postgres
 import remora/durable/internal/protocol
+import remora/durable/internal/store
 import remora/durable/internal/system
 import remora/durable/internal/timers
 import remora/durable/internal/value
@@ -105,6 +107,12 @@ pub type CallError {
   MaybeApplied(code: String, detail: String)
 }
 
+/// Some of a kind's stored keys. Pass `next` to `keys` for the following ones. It
+/// is `None` on the last page.
+pub type Page {
+  Page(keys: List(String), next: Option(String))
+}
+
 const minute = 60_000
 
 const day = 86_400_000
@@ -112,6 +120,8 @@ const day = 86_400_000
 const year = 31_536_000_000
 
 const id_bytes_max = 255
+
+const page_keys_max = 10_000
 
 // KINDS -----------------------------------------------------------------------
 
@@ -188,12 +198,8 @@ pub fn supervised(
       },
     )
   }
-  let store = case store {
-    Postgres(query) -> postgres.store(query, name)
-    Memory(memory) -> memory.store(memory, name)
-  }
   entity.with_idle_timeout(kind.route.entities, kind.idle_timeout)
-  |> host.supervised(name, _, store, rules)
+  |> host.supervised(name, _, open(store, name), rules)
   |> if_valid(kind)
 }
 
@@ -250,7 +256,8 @@ pub fn reply(reply: reply) -> Step(state, command, reply) {
   Step(reply:, changes: [])
 }
 
-/// Replaces the state.
+/// Replaces the state. It is stored as the codec now writes it, even if it is equal
+/// to the old one.
 pub fn save(
   step: Step(state, command, reply),
   state: state,
@@ -354,11 +361,15 @@ fn request(
   command: command,
 ) -> Result(reply, Failure) {
   use Nil <- result.try(check_retention(retention))
-  use bytes <- result.try(value.encode(value.Command, kind.command, command))
+  use value.Encoded(bytes:, ..) <- result.try(value.encode(
+    value.Command,
+    kind.command,
+    command,
+  ))
   let timeout = int.clamp(timeout, 0, year)
   let command = protocol.Command(id:, retention: retention + timeout, bytes:)
   use reply <- result.try(protocol.call(kind.route, key, Some(command), timeout))
-  value.decode(value.Reply, kind.reply, reply)
+  value.decode(value.Reply, kind.reply, value.message(reply))
   |> result.map_error(failure.uncertain)
 }
 
@@ -377,13 +388,16 @@ fn new_id() -> BitArray
 
 /// PostgreSQL, through your own pool. `query` runs one statement with text
 /// parameters, outside any transaction, and returns the one text column of each
-/// row, in order. Apply `priv/schema/1.sql` first. The manual has `query` for pog.
-/// Each query runs in a new process, which ends with it.
+/// row, in order. Each query runs in a new process, which ends with it. Apply the
+/// files in `priv/schema` first.
 ///
 /// ```gleam
+/// import gleam/erlang/process
+/// import remora/database
 /// import remora/durable
 ///
-/// let store = durable.postgres(fn(_sql, _parameters) { Error("no driver") })
+/// let pool = process.new_name("pool")
+/// let store = durable.postgres(database.pog(pool))
 /// let _tomorrow = durable.now(store) + 86_400_000
 /// ```
 pub fn postgres(
@@ -396,6 +410,38 @@ pub fn postgres(
 /// While another visible node is connected, starts and calls fail.
 pub fn memory() -> Store {
   Memory(memory.start())
+}
+
+fn open(store: Store, kind: String) -> store.Store {
+  case store {
+    Postgres(query) -> postgres.store(query, kind)
+    Memory(memory) -> memory.store(memory, kind)
+  }
+}
+
+/// Lists the keys that have a state or timers, in the order of their bytes. Begin
+/// with `after: None`, and ask for 1 to 10,000 keys. It starts no entity, and works
+/// on any node. The pages have each key once that is stored all the while.
+pub fn keys(
+  kind: Kind(state, command, reply),
+  store store: Store,
+  after after: Option(String),
+  limit limit: Int,
+) -> Result(Page, String) {
+  use <- bool.guard(
+    limit < 1 || limit > page_keys_max,
+    Error(kind.name <> ": the limit must be from 1 to 10,000 keys"),
+  )
+  // No key lies between a key and itself with a zero byte.
+  let first = option.map(after, fn(key) { key <> "\u{0}" }) |> option.unwrap("")
+  case open(store, kind.name).keys(first, limit + 1) {
+    Error(failure) -> Error(kind.name <> ": " <> failure.detail)
+    Ok(found) ->
+      case list.drop(found, limit - 1) {
+        [last, _] -> Ok(Page(list.take(found, limit), Some(last)))
+        _ -> Ok(Page(found, None))
+      }
+  }
 }
 
 /// The time that a handler on this node would get, in milliseconds since 1970.
@@ -447,7 +493,7 @@ pub fn inspect(kind name: String, key key: String) -> Result(String, String) {
   {
     use contents <- result.map(store.read(key))
     let state = case contents.state {
-      Some(bytes) -> "state: " <> value.show(bytes)
+      Some(state) -> "state: " <> value.show(state.bytes)
       None -> "no state is saved"
     }
     let timers = case timers.decode(contents.timers) {

@@ -8,6 +8,7 @@
 import gleam/bit_array
 import gleam/bool
 import gleam/dict.{type Dict}
+import gleam/int
 import gleam/list
 import gleam/option.{None}
 import gleam/result
@@ -19,7 +20,7 @@ import remora/durable/internal/state.{type State}
 import remora/durable/internal/store
 import remora/durable/internal/system
 import remora/durable/internal/timers.{type Timer, type Timers}
-import remora/durable/internal/value
+import remora/durable/internal/value.{type Encoded}
 
 /// The application's code for one key. `handle` also gets the time.
 pub type Rules(state, command, reply) {
@@ -56,13 +57,15 @@ pub type Snapshot(state) {
 pub type Batch(state) {
   Batch(
     state: State(state),
-    state_column: store.Column,
+    state_column: store.Column(Encoded),
     timers: Timers,
     answers: Dict(BitArray, Answer),
     receipts: List(store.Receipt),
     reply_bytes: Int,
     /// The latest comes first.
     effects: List(Effect),
+    /// So many of the effects are the application's.
+    runs: Int,
   )
 }
 
@@ -70,7 +73,7 @@ type Pass(state, command, reply) {
   Pass(
     rules: Rules(state, command, reply),
     now: Int,
-    has_time: fn() -> Bool,
+    has_time: fn(Int) -> Bool,
     checks_each_step: Bool,
   )
 }
@@ -88,12 +91,13 @@ pub fn load(
 }
 
 /// Answers the first command, and further ones while there is room and time.
+/// `has_time` gets the number of the application's effects so far.
 pub fn run(
   rules: Rules(state, command, reply),
   from: Snapshot(state),
   commands: List(Command),
   now: Int,
-  has_time: fn() -> Bool,
+  has_time: fn(Int) -> Bool,
 ) -> Batch(state) {
   let empty =
     Batch(
@@ -104,6 +108,7 @@ pub fn run(
       receipts: [],
       reply_bytes: 0,
       effects: [],
+      runs: 0,
     )
   let run_all = fn(checks_each_step) {
     let pass = Pass(rules:, now:, has_time:, checks_each_step:)
@@ -119,31 +124,33 @@ pub fn run(
   }
 }
 
-/// Fails if there is nothing to commit.
+/// How many effects the next batch may have, after so many took this long. Their
+/// cost is unknown until they have run, so the number at most doubles.
+pub fn next_runs_max(runs: Int, took: Int, duration_max: Int) -> Int {
+  int.clamp(runs * duration_max / int.max(took, 1), 1, 2 * runs)
+}
+
+/// A batch that changes nothing is written too, which shows that the row is still
+/// the one in memory. After a restore, it may have timers that the entity lacks.
 pub fn to_write(
   batch: Batch(state),
   from: Snapshot(state),
   claim: store.Claim,
-) -> Result(store.Write, Nil) {
-  let timers_column = case batch.timers == from.timers {
-    True -> store.Keep
-    False -> timers.encode(batch.timers)
-  }
+) -> store.Write {
   let wake_at = timers.next(batch.timers)
-  case batch.state_column, timers_column, batch.receipts, batch.effects {
-    store.Keep, store.Keep, [], [] -> Error(Nil)
-    _, _, _, _ ->
-      Ok(store.Write(
-        key: claim.key,
-        token: claim.token,
-        version: from.version,
-        state: batch.state_column,
-        timers: timers_column,
-        wake_at:,
-        is_empty: batch.state == state.Initial && wake_at == None,
-        receipts: batch.receipts,
-      ))
-  }
+  store.Write(
+    key: claim.key,
+    token: claim.token,
+    version: from.version,
+    state: batch.state_column,
+    timers: case batch.timers == from.timers {
+      True -> store.Keep
+      False -> timers.encode(batch.timers)
+    },
+    wake_at:,
+    is_empty: batch.state == state.Initial && wake_at == None,
+    receipts: batch.receipts,
+  )
 }
 
 fn fire(
@@ -155,7 +162,7 @@ fn fire(
   // An earlier timer may have cancelled or replaced this one.
   use <- bool.guard(dict.get(batch.timers, name) != Ok(timer), batch)
   let without = Batch(..batch, timers: dict.delete(batch.timers, name))
-  case step(pass, without, timer.command) {
+  case step(pass, without, value.Encoded(timer.command, timer.labels)) {
     Ok(#(batch, _reply)) -> batch
     Error(failure) ->
       Batch(
@@ -180,7 +187,7 @@ fn answer_all(
     [] -> batch
     [command, ..rest] -> {
       let batch = answer(pass, batch, command)
-      case batch.reply_bytes < value.bytes_max && pass.has_time() {
+      case batch.reply_bytes < value.bytes_max && pass.has_time(batch.runs) {
         True -> answer_all(pass, batch, rest)
         False -> batch
       }
@@ -195,9 +202,10 @@ fn answer(
 ) -> Batch(state) {
   use <- bool.guard(dict.has_key(batch.answers, command.id), batch)
   let outcome = {
-    use #(batch, reply) <- result.try(step(pass, batch, command.bytes))
-    use bytes <- result.map(value.encode(value.Reply, pass.rules.reply, reply))
-    record(batch, command, Ok(bytes))
+    let message = value.message(command.bytes)
+    use #(batch, reply) <- result.try(step(pass, batch, message))
+    use reply <- result.map(value.encode(value.Reply, pass.rules.reply, reply))
+    record(batch, command, Ok(reply))
   }
   case outcome {
     Ok(batch) -> batch
@@ -207,9 +215,14 @@ fn answer(
   }
 }
 
-fn record(batch: Batch(state), command: Command, answer: Answer) -> Batch(state) {
+fn record(
+  batch: Batch(state),
+  command: Command,
+  reply: Result(Encoded, Failure),
+) -> Batch(state) {
   let receipt =
-    store.Receipt(command.id, option.from_result(answer), command.retention)
+    store.Receipt(command.id, option.from_result(reply), command.retention)
+  let answer = result.map(reply, fn(encoded) { encoded.bytes })
   let size = bit_array.byte_size(result.unwrap(answer, <<>>))
   Batch(
     ..batch,
@@ -222,10 +235,10 @@ fn record(batch: Batch(state), command: Command, answer: Answer) -> Batch(state)
 fn step(
   pass: Pass(state, command, reply),
   before: Batch(state),
-  bytes: BitArray,
+  encoded: Encoded,
 ) -> Result(#(Batch(state), reply), Failure) {
   let rules = pass.rules
-  use command <- result.try(value.decode(value.Command, rules.command, bytes))
+  use command <- result.try(value.decode(value.Command, rules.command, encoded))
   use #(reply, changes) <- result.try(handle(pass, before.state, command))
   use after <- result.try({
     use batch, change <- list.try_fold(changes, before)
@@ -263,13 +276,15 @@ fn apply(
   case change {
     Save(new) -> Ok(Batch(..batch, state: state.set(batch.state, new)))
     SetTimer(name:, due:, command:) -> {
-      use bytes <- result.try(value.encode(value.Command, commands, command))
-      use timers <- result.map(timers.set(batch.timers, name, due, bytes))
+      use encoded <- result.try(value.encode(value.Command, commands, command))
+      use timers <- result.map(timers.set(batch.timers, name, due, encoded))
       Batch(..batch, timers:)
     }
     CancelTimer(name) ->
       Ok(Batch(..batch, timers: dict.delete(batch.timers, name)))
     Delete -> Ok(Batch(..batch, state: state.Initial, timers: dict.new()))
+    AfterCommit(Run(_) as effect) ->
+      Ok(add(Batch(..batch, runs: batch.runs + 1), effect))
     AfterCommit(effect) -> Ok(add(batch, effect))
   }
 }

@@ -12,6 +12,8 @@ pub type Operation(request, answer) {
   Operation(
     task: String,
     run: fn(List(request)) -> Result(List(answer), Failure),
+    /// Ends a failed run that may still go on in the store.
+    abort: fn() -> Result(Nil, Failure),
     weigh: fn(request) -> Int,
     weight_max: Int,
   )
@@ -20,6 +22,7 @@ pub type Operation(request, answer) {
 pub opaque type Message(request, answer) {
   Submit(Job(request, answer))
   Flush
+  Abort
 }
 
 type Job(request, answer) {
@@ -27,19 +30,30 @@ type Job(request, answer) {
 }
 
 type State(request, answer) {
-  State(jobs: List(Job(request, answer)), weight: Int, health: failure.Health)
+  State(
+    jobs: List(Job(request, answer)),
+    weight: Int,
+    health: failure.Health,
+    is_aborting: Bool,
+  )
 }
+
+const abort_delay = 1000
 
 pub fn start(
   name: Name(Message(request, answer)),
   operation: Operation(request, answer),
 ) -> actor.StartResult(Subject(Message(request, answer))) {
-  actor.new(State([], 0, failure.Working))
+  actor.new(State([], 0, failure.Working, False))
   |> actor.named(name)
   |> actor.on_message(fn(state, message) {
+    let self = process.named_subject(name)
     actor.continue(case message {
-      Submit(job) -> add(state, job, operation, process.named_subject(name))
-      Flush -> flush(state, operation)
+      Submit(job) -> add(state, job, operation, self)
+      Flush -> flush(state, operation, self)
+      Abort ->
+        State(..state, is_aborting: False)
+        |> abort_if_failed(operation.abort(), self)
     })
   })
   |> actor.start
@@ -71,7 +85,7 @@ fn add(
   let weight = state.weight + operation.weigh(job.request)
   let state = State(..state, jobs: [job, ..state.jobs], weight:)
   case weight >= operation.weight_max {
-    True -> flush(state, operation)
+    True -> flush(state, operation, self)
     False -> state
   }
 }
@@ -79,6 +93,7 @@ fn add(
 fn flush(
   state: State(request, answer),
   operation: Operation(request, answer),
+  self: Subject(Message(request, answer)),
 ) -> State(request, answer) {
   use <- bool.guard(list.is_empty(state.jobs), state)
   let jobs = list.reverse(state.jobs)
@@ -96,5 +111,17 @@ fn flush(
     Ok(pairs) -> list.each(pairs, fn(pair) { { pair.0 }.done(Ok(pair.1)) })
     Error(failure) -> list.each(jobs, fn(job) { job.done(Error(failure)) })
   }
-  State([], 0, failure.track(state.health, operation.task, outcome))
+  let health = failure.track(state.health, operation.task, outcome)
+  State(..state, jobs: [], weight: 0, health:) |> abort_if_failed(outcome, self)
+}
+
+// The run may hold the rows that its entities need before they can submit again.
+fn abort_if_failed(
+  state: State(request, answer),
+  outcome: Result(a, Failure),
+  self: Subject(Message(request, answer)),
+) -> State(request, answer) {
+  use <- bool.guard(result.is_ok(outcome) || state.is_aborting, state)
+  process.send_after(self, abort_delay, Abort)
+  State(..state, is_aborting: True)
 }

@@ -35,9 +35,21 @@ pub fn supervised(
       waker: process.new_name("remora_durable_waker"),
     )
   let load =
-    Operation(kind <> ": loading", store.claim, fn(_) { 1 }, load_keys_max)
+    Operation(
+      kind <> ": loading",
+      store.claim,
+      store.abort_claim,
+      fn(_) { 1 },
+      load_keys_max,
+    )
   let write =
-    Operation(kind <> ": committing", store.commit, store.size, write_bytes_max)
+    Operation(
+      kind <> ": committing",
+      store.commit,
+      store.abort_commit,
+      store.size,
+      write_bytes_max,
+    )
   let start_instance = fn(key, token) {
     instance.start(host, rules(key), store.Claim(key:, token:))
   }

@@ -12,6 +12,7 @@
 //// share the next. Every commit has a caller, even that of a timer, and remora
 //// waits for a caller's reply before it stops or moves an entity.
 
+import gleam/bool
 import gleam/dict.{type Dict}
 import gleam/erlang/process.{type Name, type Subject}
 import gleam/int
@@ -23,9 +24,11 @@ import remora/durable/internal/batch.{type Batch, type Rules, type Snapshot}
 import remora/durable/internal/combiner
 import remora/durable/internal/failure.{type Failure, Failure}
 import remora/durable/internal/protocol.{type Answer, type Request}
+import remora/durable/internal/report
 import remora/durable/internal/store
 import remora/durable/internal/system
 import remora/durable/internal/timers
+import remora/durable/internal/value.{type Encoded}
 import remora/durable/internal/waker
 import remora/entity
 import remora/log
@@ -55,6 +58,11 @@ type Instance(s, c, r) {
     // The waker has been told of a timer with this time.
     announced: Option(Int),
     resolve_timer: Option(process.Timer),
+    // The next batch takes no further command once it has so many effects.
+    runs_max: Int,
+    // The first conflict since the last commit happened then.
+    conflict_since: Option(Int),
+    backlog: Backlog,
   )
 }
 
@@ -63,6 +71,13 @@ type Phase(s) {
   Loading(doubt: Option(Doubt))
   Ready(Snapshot(s))
   Committing(from: Snapshot(s), batch: Batch(s), calls: List(Call))
+}
+
+// While calls wait, a timer has their number reported.
+type Backlog {
+  Unwatched
+  Watched
+  Reported
 }
 
 // An uncertain write did commit if the next load finds its revision.
@@ -78,16 +93,22 @@ type Message {
   Requested(Request)
   // The effects of an uncertain write must not wait for the next request.
   Resolve
+  Sample
   Loaded(Result(store.Claimed, Failure))
   Written(Result(store.Written, Failure))
 }
 
 const queue_max = 10_000
 
-// A slow handler must not keep the first caller waiting for all the others.
+// A slow handler or effect must not keep the first caller waiting for all others.
 const batch_duration_max = 50
 
 const reload_delay = 1000
+
+const sample_interval = 1000
+
+// A waker locks rows for a moment, which is not worth a report.
+const conflict_patience = 1000
 
 pub fn start(
   host: Host,
@@ -110,6 +131,9 @@ pub fn start(
       queue_length: 0,
       announced: None,
       resolve_timer: None,
+      runs_max: 1,
+      conflict_since: None,
+      backlog: Unwatched,
     )
     |> actor.initialised
     |> actor.selecting(selector)
@@ -125,7 +149,8 @@ pub fn start(
 fn handle(instance: Instance(s, c, r), message: Message) -> Instance(s, c, r) {
   case message, instance.phase {
     Requested(request), _ ->
-      enqueue(instance, Call(request, system.monotonic()))
+      enqueue(watch_backlog(instance), Call(request, system.monotonic()))
+    Sample, _ -> sample_backlog(instance)
     Loaded(Ok(claimed)), Loading(doubt) -> loaded(instance, claimed, doubt)
     Loaded(Error(failure)), Loading(doubt) ->
       not_loaded(instance, failure, doubt)
@@ -155,10 +180,42 @@ fn enqueue(instance: Instance(s, c, r), call: Call) -> Instance(s, c, r) {
         queue_length: instance.queue_length + 1,
       )
     False -> {
-      fail([call], overloaded())
+      shed(instance, [call])
       instance
     }
   }
+}
+
+fn watch_backlog(instance: Instance(s, c, r)) -> Instance(s, c, r) {
+  use <- bool.guard(instance.backlog != Unwatched, instance)
+  process.send_after(instance.self, sample_interval, Sample)
+  Instance(..instance, backlog: Watched)
+}
+
+fn sample_backlog(instance: Instance(s, c, r)) -> Instance(s, c, r) {
+  let calls = case instance.phase {
+    Committing(calls:, ..) -> list.append(calls, instance.queue)
+    _ -> instance.queue
+  }
+  let now = system.monotonic()
+  let age =
+    list.fold(calls, 0, fn(age, call) { int.max(age, now - call.arrived_at) })
+  case calls, instance.backlog {
+    [], Watched -> Nil
+    _, _ ->
+      report.backlog(
+        instance.host.kind,
+        instance.claim.key,
+        list.length(calls),
+        age,
+      )
+  }
+  use <- bool.guard(
+    list.is_empty(calls),
+    Instance(..instance, backlog: Unwatched),
+  )
+  process.send_after(instance.self, sample_interval, Sample)
+  Instance(..instance, backlog: Reported)
 }
 
 fn with_queue(
@@ -191,9 +248,8 @@ fn loaded(
     store.Locked -> Error(conflict())
   }
   case snapshot {
-    // A waker locks rows for a moment, which is not worth a report.
     Error(failure) if claimed == store.Locked ->
-      unloaded(instance, failure, doubt)
+      unloaded(note_conflict(instance), failure, doubt)
     Error(failure) -> not_loaded(instance, failure, doubt)
     Ok(snapshot) -> {
       case doubt {
@@ -212,13 +268,27 @@ fn not_loaded(
   failure: Failure,
   doubt: Option(Doubt),
 ) -> Instance(s, c, r) {
-  report("start", failure.detail)
+  report.load_failed(instance.host.kind, instance.claim.key, failure.detail)
   unloaded(instance, failure, doubt)
 }
 
-/// remora counts a line with this field, and logs it with the kind and key.
-fn report(where: String, text: String) -> Nil {
-  log.error(text, [#("entity_failure", where)])
+fn note_conflict(instance: Instance(s, c, r)) -> Instance(s, c, r) {
+  let now = system.monotonic()
+  let since = option.unwrap(instance.conflict_since, now)
+  case now - since >= conflict_patience {
+    True ->
+      report.load_failed(
+        instance.host.kind,
+        instance.claim.key,
+        conflict().detail,
+      )
+    False -> Nil
+  }
+  Instance(..instance, conflict_since: Some(since))
+}
+
+fn report_failure(instance: Instance(s, c, r), text: String) -> Nil {
+  report.failed(instance.host.kind, instance.claim.key, text)
 }
 
 fn unloaded(
@@ -236,13 +306,20 @@ fn commit(
   calls: List(Call),
 ) -> Instance(s, c, r) {
   let began = system.monotonic()
-  let calls =
-    list.filter(calls, fn(call) {
+  let #(calls, expired) =
+    list.partition(calls, fn(call) {
       began - call.arrived_at <= call.request.patience
     })
+  report.expired(instance.host.kind, instance.claim.key, list.length(expired))
+  use <- bool.guard(
+    list.is_empty(calls),
+    Instance(..instance, phase: Ready(from)),
+  )
   let commands =
     option.values(list.map(calls, fn(call) { call.request.command }))
-  let has_time = fn() { system.monotonic() - began < batch_duration_max }
+  let has_time = fn(runs) {
+    runs < instance.runs_max && system.monotonic() - began < batch_duration_max
+  }
   let batch =
     batch.run(instance.rules, from, commands, instance.host.now(), has_time)
   let #(calls, others) =
@@ -250,13 +327,9 @@ fn commit(
       result.is_ok(answer_to(call, batch.answers))
     })
   let instance = put_back(instance, others)
-  case batch.to_write(batch, from, instance.claim) {
-    Ok(write) -> {
-      combiner.submit(instance.host.writer, write, instance.self, Written)
-      Instance(..instance, phase: Committing(from:, batch:, calls:))
-    }
-    Error(Nil) -> finish(instance, from.version, batch, calls)
-  }
+  let write = batch.to_write(batch, from, instance.claim)
+  combiner.submit(instance.host.writer, write, instance.self, Written)
+  Instance(..instance, phase: Committing(from:, batch:, calls:))
 }
 
 // Under overload, the oldest calls would all be answered just too late. So those
@@ -267,7 +340,7 @@ fn put_back(instance: Instance(s, c, r), calls: List(Call)) -> Instance(s, c, r)
     list.partition(calls, fn(call) {
       now - call.arrived_at < call.request.patience / 2
     })
-  fail(old, overloaded())
+  shed(instance, old)
   with_queue(instance, list.append(instance.queue, list.reverse(fresh)))
 }
 
@@ -283,16 +356,19 @@ fn written(
     Ok(store.Committed) -> finish(instance, version, batch, calls)
     // Newer calls stay in the queue, or a stream of repeats could starve these.
     Ok(store.Known(replies)) ->
-      commit(instance, from, answer_repeats(calls, dict.from_list(replies)))
+      answer_repeats(instance, calls, dict.from_list(replies))
+      |> commit(instance, from, _)
     Ok(store.Stale) -> {
       fail(calls, conflict())
-      Instance(..instance, phase: Unloaded(None))
+      Instance(..note_conflict(instance), phase: Unloaded(None))
     }
     Error(Failure(is_retryable: False, ..) as refusal) -> {
+      report_failure(instance, "a commit failed: " <> refusal.detail)
       fail(calls, refusal)
       Instance(..instance, phase: Unloaded(None))
     }
     Error(failure) -> {
+      report_failure(instance, "a commit may have failed: " <> failure.detail)
       fail(calls, failure.uncertain(failure))
       let doubt = Doubt(version.revision, batch.effects)
       Instance(..resolve_later(instance), phase: Unloaded(Some(doubt)))
@@ -302,13 +378,19 @@ fn written(
 
 // Returns the other calls.
 fn answer_repeats(
+  instance: Instance(s, c, r),
   calls: List(Call),
-  replies: Dict(BitArray, BitArray),
+  replies: Dict(BitArray, Encoded),
 ) -> List(Call) {
   use others, call <- list.fold(list.reverse(calls), [])
   case option.map(call.request.command, fn(it) { dict.get(replies, it.id) }) {
     Some(Ok(stored)) -> {
-      reply(call, Ok(stored))
+      value.to_message(value.Reply, instance.rules.reply, stored)
+      |> result.map_error(fn(failure) {
+        report_failure(instance, "a repeated call failed: " <> failure.detail)
+        failure.uncertain(failure)
+      })
+      |> reply(call, _)
       others
     }
     _ -> [call, ..others]
@@ -321,12 +403,18 @@ fn finish(
   batch: Batch(s),
   calls: List(Call),
 ) -> Instance(s, c, r) {
+  let began = system.monotonic()
   perform(instance, batch.effects)
+  let runs_max = case batch.runs {
+    0 -> instance.runs_max
+    runs ->
+      batch.next_runs_max(runs, system.monotonic() - began, batch_duration_max)
+  }
   list.each(calls, fn(call) {
     result.map(answer_to(call, batch.answers), reply(call, _))
   })
   let snapshot = batch.Snapshot(version, batch.state, batch.timers)
-  Instance(..instance, phase: Ready(snapshot))
+  Instance(..instance, phase: Ready(snapshot), runs_max:, conflict_since: None)
   |> announce(timers.next(batch.timers))
 }
 
@@ -346,11 +434,11 @@ fn perform(instance: Instance(s, c, r), effects: List(batch.Effect)) -> Nil {
   use effect <- list.each(list.reverse(effects))
   case effect {
     batch.Log(text) -> log.error(about(instance, text), [])
-    batch.Report(text) -> report("handler", text)
+    batch.Report(text) -> report_failure(instance, text)
     batch.Run(run) ->
       case system.rescue(run) {
         Ok(_) -> Nil
-        Error(why) -> report("handler", "an effect panicked: " <> why)
+        Error(why) -> report_failure(instance, "an effect panicked: " <> why)
       }
     batch.Stop -> {
       // This fails only if the entity is being stopped already.
@@ -382,8 +470,10 @@ fn about(instance: Instance(s, c, r), text: String) -> String {
   failure.about(instance.host.kind, instance.claim.key, text)
 }
 
-fn overloaded() -> Failure {
+fn shed(instance: Instance(s, c, r), calls: List(Call)) -> Nil {
+  report.expired(instance.host.kind, instance.claim.key, list.length(calls))
   failure.passing("overloaded", "too many commands are waiting for this key")
+  |> fail(calls, _)
 }
 
 fn conflict() -> Failure {

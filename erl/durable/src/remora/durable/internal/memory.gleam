@@ -53,6 +53,8 @@ pub fn store(memory: Memory, kind: String) -> Store {
       use rows, write <- list.map_fold(writes, table.sweep(rows, now))
       table.commit(rows, write, now)
     },
+    abort_claim: fn() { Ok(Nil) },
+    abort_commit: fn() { Ok(Nil) },
     take_due: fn(limit) {
       use rows, now <- with_table(memory, kind)
       table.take_due(rows, limit, now)
@@ -64,6 +66,10 @@ pub fn store(memory: Memory, kind: String) -> Store {
     read: fn(key) {
       use rows, _ <- with_table(memory, kind)
       #(rows, table.read(rows, key))
+    },
+    keys: fn(first, limit) {
+      use rows, _ <- with_table(memory, kind)
+      #(rows, table.keys(rows, first, limit))
     },
   )
 }

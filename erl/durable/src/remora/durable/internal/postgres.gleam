@@ -2,6 +2,7 @@
 //// returns only text, so it suits any driver and any pooler.
 
 import gleam/bit_array
+import gleam/bool
 import gleam/int
 import gleam/list
 import gleam/option.{type Option, None, Some}
@@ -11,13 +12,14 @@ import remora/durable/internal/failure.{type Failure}
 import remora/durable/internal/json.{type Json}
 import remora/durable/internal/store.{type Store}
 import remora/durable/internal/system
+import remora/durable/internal/value.{type Encoded, Encoded}
 
 pub type Query =
   fn(String, List(String)) -> Result(List(String), String)
 
 const timeout = 10_000
 
-const other_schema = "this release needs schema 1; see remora_durable_schema"
+const other_schema = "this release needs schema 2; apply priv/schema/2.sql of remora_durable, and see remora_durable_schema"
 
 const sweep_rows = 2000
 
@@ -27,9 +29,12 @@ pub fn store(query: Query, kind: String) -> Store {
     check: fn() { check(query) },
     claim: claim(query, kind, _),
     commit: commit(query, kind, _),
+    abort_claim: fn() { abort(query, lane(kind, "claim")) },
+    abort_commit: fn() { abort(query, lane(kind, "commit")) },
     take_due: take_due(query, kind, _),
-    sweep: fn() { sweep(query) },
+    sweep: fn() { sweep(query, kind) },
     read: read(query, kind, _),
+    keys: fn(first, limit) { keys(query, kind, first, limit) },
   )
 }
 
@@ -47,7 +52,7 @@ fn check(query: Query) -> Result(Nil, Failure) {
          AND to_regclass('remora_durable_replies') IS NOT NULL
          AND to_regproc('remora_durable_claim') IS NOT NULL
          AND to_regproc('remora_durable_commit') IS NOT NULL)::text",
-    "the database lacks the schema; apply priv/schema/1.sql of remora_durable",
+    "the database lacks the schema; apply priv/schema/1.sql and 2.sql of remora_durable",
   ))
   use Nil <- result.try(require(
     "SELECT (has_table_privilege('remora_durable_schema', 'SELECT')
@@ -57,10 +62,11 @@ fn check(query: Query) -> Result(Nil, Failure) {
      FROM unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) AS needed",
     "the database role needs SELECT, INSERT, UPDATE and DELETE on the remora_durable_* tables",
   ))
-  require(
-    "SELECT 'true'::text FROM remora_durable_schema WHERE version = 1",
+  use Nil <- result.try(require(
+    "SELECT (to_regproc('remora_durable_begin') IS NOT NULL)::text",
     other_schema,
-  )
+  ))
+  require("SELECT 'true'::text FROM remora_durable_begin(2, '')", other_schema)
 }
 
 fn claim(
@@ -68,15 +74,10 @@ fn claim(
   kind: String,
   claims: List(store.Claim),
 ) -> Result(List(store.Claimed), Failure) {
-  // The database may have been down during the check at the start.
-  let sql =
-    "SELECT remora_durable_claim($1::text, $2::text::jsonb)
-     FROM remora_durable_schema WHERE version = 1"
-  let claims = json.to_string(json.array(claims, claim_to_json))
-  case run(query, sql, [kind, claims], parse_claimed) {
-    Ok([]) -> Error(failure.lasting("store_refused", other_schema))
-    answers -> answers
-  }
+  let function = "remora_durable_claim($2::text, $3::text::jsonb)"
+  let claims = json.to_string(json.array(claims, claim_to_json(kind, _)))
+  call(query, lane(kind, "claim"), function, [kind, claims], parse_claimed)
+  |> result.try(require_rows)
 }
 
 fn parse_claimed(words: List(String)) -> Result(store.Claimed, Nil) {
@@ -98,9 +99,13 @@ fn commit(
   kind: String,
   writes: List(store.Write),
 ) -> Result(List(store.Written), Failure) {
-  let sql = "SELECT remora_durable_commit($1::text, $2::text::jsonb)"
+  let function = "remora_durable_commit($2::text, $3::text::jsonb)"
   let writes = json.to_string(json.array(writes, write_to_json))
-  use words <- run(query, sql, [kind, writes])
+  call(query, lane(kind, "commit"), function, [kind, writes], parse_written)
+  |> result.try(require_rows)
+}
+
+fn parse_written(words: List(String)) -> Result(store.Written, Nil) {
   case words {
     ["committed"] -> Ok(store.Committed)
     ["known", ..replies] ->
@@ -115,48 +120,60 @@ fn take_due(
   kind: String,
   limit: Int,
 ) -> Result(List(store.Due), Failure) {
-  let sql =
-    "WITH due AS MATERIALIZED (
-       SELECT ctid, wake_at FROM remora_durable_entities
-       WHERE kind = $1::text
-         AND wake_at <= remora_durable_now() + $2::text::bigint
-       ORDER BY wake_at LIMIT $4::text::bigint FOR UPDATE SKIP LOCKED)
-     UPDATE remora_durable_entities AS entity
-     SET wake_at = remora_durable_now() + $3::text::bigint
-     FROM due WHERE entity.ctid = due.ctid
-     RETURNING encode(key, 'hex') || ' ' || due.wake_at - remora_durable_now()"
-  let numbers = [store.lookahead, store.redelivery, limit]
-  use words <- run(query, sql, [kind, ..list.map(numbers, int.to_string)])
-  case words {
-    [key, delay] -> {
-      use key <- result.try(bit_array.base16_decode(key))
-      use key <- result.try(bit_array.to_string(key))
-      result.map(int.parse(delay), store.Due(key, _))
+  let function =
+    "remora_durable_take_due($2::text, $3::text::integer[], $4::text::boolean,
+       $5::text::bigint, $6::text::bigint, $7::text::bigint)"
+  let shards = list.map(system.own_shards(kind), int.to_string)
+  let parameters = [
+    kind,
+    "{" <> string.join(shards, ",") <> "}",
+    json.to_string(json.bool(system.is_standalone())),
+    ..list.map([store.lookahead, store.redelivery, limit], int.to_string)
+  ]
+  use rows <- result.try({
+    use words <- call(query, lane(kind, "timers"), function, parameters)
+    case words {
+      [key] -> result.map(parse_key(key), WithoutShard)
+      [key, delay] -> {
+        use key <- result.try(parse_key(key))
+        use delay <- result.map(int.parse(delay))
+        Taken(store.Due(key, delay))
+      }
+      _ -> Error(Nil)
     }
-    _ -> Error(Nil)
+  })
+  let #(due, without_shard) = {
+    use #(due, keys), row <- list.fold(list.reverse(rows), #([], []))
+    case row {
+      Taken(one) -> #([one, ..due], keys)
+      WithoutShard(key) -> #(due, [key, ..keys])
+    }
   }
+  set_shards(query, kind, without_shard) |> result.replace(due)
 }
 
-// An empty row can go although it has a token, because no claim ever recurs.
-fn sweep(query: Query) -> Result(Bool, Failure) {
-  let sql =
-    "WITH replies AS (
-       DELETE FROM remora_durable_replies WHERE ctid = ANY (ARRAY(
-         SELECT ctid FROM remora_durable_replies
-         WHERE expires_at < remora_durable_now()
-         ORDER BY expires_at LIMIT $1::text::bigint FOR UPDATE SKIP LOCKED))
-       RETURNING 1),
-     entities AS (
-       DELETE FROM remora_durable_entities WHERE ctid = ANY (ARRAY(
-         SELECT ctid FROM remora_durable_entities
-         WHERE expires_at < remora_durable_now()
-           AND state IS NULL AND timers IS NULL
-         ORDER BY expires_at LIMIT $1::text::bigint FOR UPDATE SKIP LOCKED))
-       RETURNING 1)
-     SELECT count(*)::text FROM replies
-     UNION ALL SELECT count(*)::text FROM entities"
+type Found {
+  Taken(store.Due)
+  WithoutShard(key: String)
+}
+
+// SQL cannot compute the shard of an older row. Its owner's next poll takes it.
+fn set_shards(
+  query: Query,
+  kind: String,
+  keys: List(String),
+) -> Result(List(List(String)), Failure) {
+  use <- bool.guard(keys == [], Ok([]))
+  let function = "remora_durable_set_shards($2::text, $3::text::jsonb)"
+  let rows = json.array(keys, fn(key) { json.object(place(kind, key)) })
+  call(query, lane(kind, "timers"), function, [kind, json.to_string(rows)], Ok)
+}
+
+fn sweep(query: Query, kind: String) -> Result(Bool, Failure) {
+  let function = "remora_durable_sweep($2::text::bigint)"
   let limit = int.to_string(sweep_rows)
-  run(query, sql, [limit], Ok) |> result.map(list.contains(_, [limit]))
+  call(query, lane(kind, "sweep"), function, [limit], Ok)
+  |> result.map(list.contains(_, [limit]))
 }
 
 fn read(
@@ -164,18 +181,63 @@ fn read(
   kind: String,
   key: String,
 ) -> Result(store.Contents, Failure) {
-  let sql =
-    "SELECT coalesce(encode(state, 'hex'), '-') || ' '
-         || coalesce(encode(timers, 'hex'), '-')
-     FROM remora_durable_entities
-     WHERE kind = $1::text AND key = decode($2::text, 'hex')"
+  let function = "remora_durable_read($2::text, decode($3::text, 'hex'))"
   let key = bit_array.base16_encode(<<key:utf8>>)
-  use rows <- result.map(run(query, sql, [kind, key], parse_contents))
-  list.first(rows) |> result.unwrap(store.Contents(None, None))
+  use rows <- result.try(call(query, "", function, [kind, key], parse_contents))
+  list.first(rows) |> result.replace_error(schema_refused())
+}
+
+fn keys(
+  query: Query,
+  kind: String,
+  first: String,
+  limit: Int,
+) -> Result(List(String), Failure) {
+  // Without the schema there would be no rows, which must not pass for no keys.
+  use Nil <- result.try(check(query))
+  let function =
+    "remora_durable_keys($2::text, decode($3::text, 'hex'), $4::text::bigint)"
+  let first = bit_array.base16_encode(<<first:utf8>>)
+  use words <- call(query, "", function, [kind, first, int.to_string(limit)])
+  result.try(list.first(words), parse_key)
+}
+
+// Each task of a host has one statement at a time, so the server ends an earlier
+// one of the same lane. Statements that may overlap have the empty lane.
+fn lane(kind: String, task: String) -> String {
+  system.vm_id() <> " " <> task <> " " <> kind
+}
+
+fn abort(query: Query, lane: String) -> Result(Nil, Failure) {
+  call(query, lane, "''::text", [], Ok) |> result.replace(Nil)
+}
+
+// Calls a function of the schema. Its parameters begin with the second.
+fn call(
+  query: Query,
+  lane: String,
+  function: String,
+  parameters: List(String),
+  parse: fn(List(String)) -> Result(a, Nil),
+) -> Result(List(a), Failure) {
+  let sql = "SELECT " <> function <> " FROM remora_durable_begin(2, $1::text)"
+  run(query, sql, [lane, ..parameters], parse)
+}
+
+// The database may have been down during the check at the start.
+fn require_rows(rows: List(a)) -> Result(List(a), Failure) {
+  case rows {
+    [] -> Error(schema_refused())
+    _ -> Ok(rows)
+  }
+}
+
+fn schema_refused() -> Failure {
+  failure.lasting("store_refused", other_schema)
 }
 
 // The query has a process of its own, because a driver may hang, crash, or join
-// a transaction that its caller has open. The manual's adapter also relies on the
+// a transaction that its caller has open. Applications' adapters also rely on the
 // end of that process to discard a dead connection.
 fn run(
   query: Query,
@@ -197,7 +259,10 @@ fn run(
 
 fn parse_contents(words: List(String)) -> Result(store.Contents, Nil) {
   case list.map(words, parse_column) {
-    [Ok(state), Ok(timers)] -> Ok(store.Contents(state:, timers:))
+    [Ok(state), Ok(timers), Ok(labels)] -> {
+      let state = option.map(state, Encoded(_, option.unwrap(labels, <<>>)))
+      Ok(store.Contents(state:, timers:))
+    }
     _ -> Error(Nil)
   }
 }
@@ -209,41 +274,60 @@ fn parse_column(word: String) -> Result(Option(BitArray), Nil) {
   }
 }
 
-fn parse_reply(word: String) -> Result(#(BitArray, BitArray), Nil) {
+fn parse_key(word: String) -> Result(String, Nil) {
+  result.try(bit_array.base16_decode(word), bit_array.to_string)
+}
+
+fn parse_reply(word: String) -> Result(#(BitArray, Encoded), Nil) {
   case list.map(string.split(word, ":"), bit_array.base16_decode) {
-    [Ok(id), Ok(reply)] -> Ok(#(id, reply))
+    [Ok(id), Ok(bytes), Ok(labels)] -> Ok(#(id, Encoded(bytes:, labels:)))
     _ -> Error(Nil)
   }
 }
 
-fn claim_to_json(claim: store.Claim) -> Json {
+fn claim_to_json(kind: String, claim: store.Claim) -> Json {
   json.object([
-    #("key", json.bytea(<<claim.key:utf8>>)),
     #("token", json.int(claim.token)),
+    #("is_standalone", json.bool(system.is_standalone())),
+    ..place(kind, claim.key)
   ])
+}
+
+fn place(kind: String, key: String) -> List(#(String, Json)) {
+  [
+    #("key", json.bytea(<<key:utf8>>)),
+    #("shard", json.int(system.shard_of(kind, key))),
+  ]
 }
 
 fn write_to_json(write: store.Write) -> Json {
   let each = json.array(write.receipts, _)
+  let bytes = fn(encoded: Encoded) { json.bytea(encoded.bytes) }
+  let labels = fn(encoded: Encoded) { json.bytea(encoded.labels) }
   json.object([
     #("key", json.bytea(<<write.key:utf8>>)),
     #("token", json.int(write.token)),
     #("claim", json.int(write.version.claim)),
     #("revision", json.int(write.version.revision)),
-    #("state", column(write.state)),
-    #("timers", column(write.timers)),
+    #("state", column(write.state, bytes)),
+    #("labels", column(write.state, labels)),
+    #("timers", column(write.timers, json.bytea)),
     #("wake_at", json.nullable(write.wake_at, json.int)),
     #("is_empty", json.bool(write.is_empty)),
     #("ids", each(fn(receipt) { json.bytea(receipt.id) })),
-    #("replies", each(fn(receipt) { json.nullable(receipt.reply, json.bytea) })),
+    #("replies", each(fn(receipt) { json.nullable(receipt.reply, bytes) })),
+    #(
+      "reply_labels",
+      each(fn(receipt) { json.nullable(receipt.reply, labels) }),
+    ),
     #("retentions", each(fn(receipt) { json.int(receipt.retention) })),
   ])
 }
 
-fn column(column: store.Column) -> Json {
+fn column(column: store.Column(a), to_json: fn(a) -> Json) -> Json {
   case column {
     store.Keep -> json.null()
-    store.Put(bytes) -> json.bytea(bytes)
+    store.Put(contents) -> to_json(contents)
     store.Clear -> json.bytea(<<>>)
   }
 }

@@ -7,37 +7,39 @@ import gleam/result
 import remora/codec.{type Codec}
 import remora/durable/internal/failure.{type Failure}
 import remora/durable/internal/store
-import remora/durable/internal/value
+import remora/durable/internal/value.{type Encoded, type Layout, type Term, Term}
 
 pub type State(a) {
   Initial
-  Saved(value: a, foreign: Option(Foreign))
+  /// An outdated state is stored in another form than this release writes. So it
+  /// differs from the same value once that is saved, and is then written again.
+  Saved(value: a, foreign: Option(Foreign), is_outdated: Bool)
 }
 
 /// The stored term, the part of it that this release knows, and the labels of
 /// the rest.
 pub opaque type Foreign {
-  Foreign(stored: Dynamic, known: Dynamic, labels: List(String))
+  Foreign(stored: Term, known: Dynamic, labels: List(String))
 }
 
 pub fn set(state: State(a), value: a) -> State(a) {
   case state {
-    Initial -> Saved(value:, foreign: None)
-    Saved(foreign:, ..) -> Saved(value:, foreign:)
+    Initial -> Saved(value:, foreign: None, is_outdated: False)
+    Saved(foreign:, ..) -> Saved(value:, foreign:, is_outdated: False)
   }
 }
 
 pub fn decode(
-  column: Option(BitArray),
+  column: Option(Encoded),
   codec: Codec(a),
 ) -> Result(State(a), Failure) {
   case column {
     None -> Ok(Initial)
-    Some(bytes) -> {
-      use stored <- result.try(value.unpack(value.State, bytes))
+    Some(encoded) -> {
+      use stored <- result.try(value.unpack(value.State, encoded))
       use state <- result.try(value.from_term(value.State, codec, stored))
       use known <- result.map(value.to_term(value.State, codec, state))
-      Saved(state, compare(stored, known))
+      Saved(state, compare(stored, known), is_outdated: stored != known)
     }
   }
 }
@@ -47,18 +49,19 @@ pub fn decode(
 pub fn encode(
   state: State(a),
   codec: Codec(a),
-) -> Result(#(State(a), store.Column), Failure) {
+) -> Result(#(State(a), store.Column(Encoded)), Failure) {
   case state {
     Initial -> Ok(#(Initial, store.Clear))
-    Saved(state, foreign) -> {
+    Saved(state, foreign, ..) -> {
       use known <- result.try(value.to_term(value.State, codec, state))
       use state <- result.try(value.from_term(value.State, codec, known))
       let stored = {
         use term <- with_foreign(known, foreign)
         value.from_term(value.State, codec, term) == Ok(state)
       }
-      use bytes <- result.map(value.pack(value.State, stored))
-      #(Saved(state, compare(stored, known)), store.Put(bytes))
+      use encoded <- result.map(value.pack(value.State, stored))
+      let saved = Saved(state, compare(stored, known), is_outdated: False)
+      #(saved, store.Put(encoded))
     }
   }
 }
@@ -66,23 +69,26 @@ pub fn encode(
 /// The labels of the foreign fields that have lost a value.
 pub fn dropped_fields(before: State(a), after: State(a)) -> List(String) {
   case before, after {
-    Saved(_, Some(old)), Saved(_, Some(new)) ->
+    Saved(foreign: Some(old), ..), Saved(foreign: Some(new), ..) ->
       list.unique(subtract(old.labels, new.labels))
-    Saved(_, Some(old)), Saved(_, None) -> list.unique(old.labels)
+    Saved(foreign: Some(old), ..), Saved(foreign: None, ..) ->
+      list.unique(old.labels)
     _, _ -> []
   }
 }
 
 // Parts of an older version of the type may not fit into the new one.
 fn with_foreign(
-  known: Dynamic,
+  known: Term,
   foreign: Option(Foreign),
-  reads_the_same: fn(Dynamic) -> Bool,
-) -> Dynamic {
+  reads_the_same: fn(Term) -> Bool,
+) -> Term {
   case foreign {
     None -> known
     Some(old) -> {
-      let merged = carry(old.stored, old.known, known)
+      let #(stored, layouts) =
+        rearrange(old.stored.value, old.stored.layouts, known.layouts)
+      let merged = Term(carry(stored, old.known, known.value), layouts)
       case reads_the_same(merged) {
         True -> merged
         False -> known
@@ -91,15 +97,22 @@ fn with_foreign(
   }
 }
 
-fn compare(stored: Dynamic, known: Dynamic) -> Option(Foreign) {
-  case unknown(stored, known) {
+fn compare(stored: Term, known: Term) -> Option(Foreign) {
+  case unknown(stored.value, known.value) {
     [] -> None
-    labels -> Some(Foreign(stored:, known:, labels:))
+    labels -> Some(Foreign(stored:, known: known.value, labels:))
   }
 }
 
 @external(erlang, "remora_durable_fields", "unknown")
 fn unknown(stored: Dynamic, known: Dynamic) -> List(String)
+
+@external(erlang, "remora_durable_fields", "rearrange")
+fn rearrange(
+  term: Dynamic,
+  stored: List(Layout),
+  present: List(Layout),
+) -> #(Dynamic, List(Layout))
 
 @external(erlang, "remora_durable_fields", "carry")
 fn carry(stored: Dynamic, known: Dynamic, new: Dynamic) -> Dynamic

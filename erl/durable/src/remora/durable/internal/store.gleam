@@ -4,6 +4,7 @@ import gleam/bit_array
 import gleam/list
 import gleam/option.{type Option}
 import remora/durable/internal/failure.{type Failure}
+import remora/durable/internal/value.{type Encoded}
 
 /// The store of one kind of entity. `claim` and `commit` give one answer for
 /// each request, in order. After a retryable failure, they may still take effect.
@@ -14,12 +15,19 @@ pub type Store {
     check: fn() -> Result(Nil, Failure),
     claim: fn(List(Claim)) -> Result(List(Claimed), Failure),
     commit: fn(List(Write)) -> Result(List(Written), Failure),
-    /// Takes at most so many keys with a timer within `lookahead`, the earliest
-    /// first. A key is given out again after its next commit or `redelivery`.
+    /// These end the last `claim` or `commit`, if it has failed but still runs.
+    abort_claim: fn() -> Result(Nil, Failure),
+    abort_commit: fn() -> Result(Nil, Failure),
+    /// Takes at most so many keys of this host's shards with a timer within
+    /// `lookahead`, the earliest first. A key is given out again after its next
+    /// commit or `redelivery`.
     take_due: fn(Int) -> Result(List(Due), Failure),
     /// Removes some of what has expired, and says whether there may be more.
     sweep: fn() -> Result(Bool, Failure),
     read: fn(String) -> Result(Contents, Failure),
+    /// At most so many keys with a state or timers, from this one on, in the
+    /// order of their bytes.
+    keys: fn(String, Int) -> Result(List(String), Failure),
   )
 }
 
@@ -28,7 +36,7 @@ pub const lookahead = 500
 pub const redelivery = 3000
 
 pub type Contents {
-  Contents(state: Option(BitArray), timers: Option(BitArray))
+  Contents(state: Option(Encoded), timers: Option(BitArray))
 }
 
 /// A write needs the row's current version. Each load takes a claim that never
@@ -52,29 +60,29 @@ pub type Write {
     key: String,
     token: Int,
     version: Version,
-    state: Column,
-    timers: Column,
+    state: Column(Encoded),
+    timers: Column(BitArray),
     wake_at: Option(Int),
     is_empty: Bool,
     receipts: List(Receipt),
   )
 }
 
-pub type Column {
+pub type Column(a) {
   Keep
-  Put(BitArray)
+  Put(a)
   Clear
 }
 
 /// A command that failed has no reply. Its id is looked up, but not stored.
 pub type Receipt {
-  Receipt(id: BitArray, reply: Option(BitArray), retention: Int)
+  Receipt(id: BitArray, reply: Option(Encoded), retention: Int)
 }
 
 pub type Written {
   Committed
   /// Nothing was written, because these ids already have these replies.
-  Known(replies: List(#(BitArray, BitArray)))
+  Known(replies: List(#(BitArray, Encoded)))
   /// Nothing was written, because the row has changed or is locked.
   Stale
 }
@@ -89,14 +97,21 @@ pub fn next(version: Version) -> Version {
 
 /// About how many bytes a write takes.
 pub fn size(write: Write) -> Int {
-  let row = 1024 + column_size(write.state) + column_size(write.timers)
+  let row =
+    1024
+    + column_size(write.state, encoded_size)
+    + column_size(write.timers, bit_array.byte_size)
   use total, receipt <- list.fold(write.receipts, row)
-  total + 256 + bit_array.byte_size(option.unwrap(receipt.reply, <<>>))
+  total + 256 + option.unwrap(option.map(receipt.reply, encoded_size), 0)
 }
 
-fn column_size(column: Column) -> Int {
+fn column_size(column: Column(a), size: fn(a) -> Int) -> Int {
   case column {
-    Put(bytes) -> bit_array.byte_size(bytes)
+    Put(contents) -> size(contents)
     Keep | Clear -> 0
   }
+}
+
+fn encoded_size(encoded: Encoded) -> Int {
+  bit_array.byte_size(encoded.bytes) + bit_array.byte_size(encoded.labels)
 }

@@ -4,14 +4,17 @@
 import gleam/dict.{type Dict}
 import gleam/list
 import gleam/option.{type Option, None, Some}
+import gleam/order
 import gleam/result
+import gleam/string
 import remora/durable/internal/schedule.{type Schedule}
 import remora/durable/internal/store.{type Contents, Contents, Version}
+import remora/durable/internal/value.{type Encoded}
 
 pub opaque type Table {
   Table(
     rows: Dict(String, Row),
-    replies: Dict(#(String, BitArray), BitArray),
+    replies: Dict(#(String, BitArray), Encoded),
     claims: Int,
     timers: Schedule(String),
     // These are the timers too, but later for keys that have been given out.
@@ -44,6 +47,16 @@ pub fn new() -> Table {
 
 pub fn read(table: Table, key: String) -> Contents {
   row(table, key).contents
+}
+
+pub fn keys(table: Table, first: String, limit: Int) -> List(String) {
+  dict.filter(table.rows, fn(key, row) {
+    row.contents != Contents(None, None)
+    && string.compare(key, first) != order.Lt
+  })
+  |> dict.keys
+  |> list.sort(string.compare)
+  |> list.take(limit)
 }
 
 pub fn claim(
@@ -110,10 +123,10 @@ fn apply(table: Table, row: Row, write: store.Write, now: Int) -> Table {
   }
 }
 
-fn update(old: Option(BitArray), column: store.Column) -> Option(BitArray) {
+fn update(old: Option(a), column: store.Column(a)) -> Option(a) {
   case column {
     store.Keep -> old
-    store.Put(bytes) -> Some(bytes)
+    store.Put(new) -> Some(new)
     store.Clear -> None
   }
 }

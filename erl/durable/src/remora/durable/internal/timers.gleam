@@ -18,7 +18,7 @@ pub type Timers =
 /// This is a stored format. The command stays encoded until it is due, so a
 /// release that cannot read it still keeps it.
 pub type Timer {
-  Timer(due: Int, failures: Int, command: BitArray)
+  Timer(due: Int, failures: Int, command: BitArray, labels: BitArray)
 }
 
 const count_max = 1000
@@ -32,13 +32,13 @@ pub fn set(
   timers: Timers,
   name: String,
   due: Int,
-  command: BitArray,
+  command: value.Encoded,
 ) -> Result(Timers, Failure) {
   failure.check_limit("a timer's time in milliseconds", due, due_max)
   |> result.replace(dict.insert(
     timers,
     name,
-    Timer(int.max(0, due), 0, command),
+    Timer(int.max(0, due), 0, command.bytes, command.labels),
   ))
 }
 
@@ -78,7 +78,7 @@ pub fn check_limits(timers: Timers) -> Result(Nil, Failure) {
   failure.check_limit("the size in bytes of the timers", bytes, value.bytes_max)
 }
 
-pub fn encode(timers: Timers) -> store.Column {
+pub fn encode(timers: Timers) -> store.Column(BitArray) {
   case dict.size(timers) {
     0 -> store.Clear
     _ -> store.Put(value.term_to_bytes(codec.to_term(stored(), timers)))
@@ -88,11 +88,18 @@ pub fn encode(timers: Timers) -> store.Column {
 pub fn decode(column: Option(BitArray)) -> Result(Timers, Failure) {
   case column {
     None -> Ok(dict.new())
-    Some(bytes) -> value.decode(value.Timers, stored(), bytes)
+    Some(bytes) ->
+      value.decode(value.Timers, stored(), value.Encoded(bytes, <<>>))
   }
 }
 
 fn stored() -> Codec(Timers) {
-  codec.variants([codec.variant3(Timer, codec.int, codec.int, codec.bit_array)])
+  codec.record({
+    use due <- codec.field("due", codec.int)
+    use failures <- codec.field("failures", codec.int)
+    use command <- codec.field("command", codec.bit_array)
+    use labels <- codec.optional_field("labels", <<>>, codec.bit_array)
+    codec.success(Timer(due:, failures:, command:, labels:))
+  })
   |> codec.dict(codec.string, _)
 }

@@ -1,8 +1,9 @@
-//// Calls each entity when one of its timers is due, wherever it runs.
+//// Calls each entity when one of its timers is due.
 ////
-//// Every host polls the store, so no timer depends on a node or a process. The
-//// entity decides what is due, so a call too many does no harm, and the store
-//// gives a key out again if its call fails.
+//// Every host polls the store for the timers of its own shards, so no timer
+//// depends on a process, or on a host that cannot reach its entity. The entity
+//// decides what is due, so a call too many does no harm, and the store gives a
+//// key out again if its call fails.
 
 import gleam/erlang/process.{type Name, type Subject}
 import gleam/int
@@ -12,6 +13,7 @@ import gleam/otp/actor
 import gleam/result
 import remora/durable/internal/failure
 import remora/durable/internal/protocol
+import remora/durable/internal/report
 import remora/durable/internal/store.{type Store}
 import remora/durable/internal/system
 import remora/log
@@ -80,6 +82,11 @@ fn handle(state: State, message: Message) -> State {
   case message {
     Poll -> {
       let taken = state.store.take_due(in_flight_max - state.in_flight)
+      case taken {
+        Ok(_) -> report.store_answered(kind)
+        Error(failure) ->
+          report.store_failed(kind, "finding timers fails: " <> failure.detail)
+      }
       let due = result.unwrap(taken, [])
       list.each(due, fn(due) {
         use <- process.spawn
@@ -94,7 +101,8 @@ fn handle(state: State, message: Message) -> State {
       )
     }
     Finished(key:, answer:) ->
-      State(..state, in_flight: state.in_flight - 1) |> report(key, answer)
+      State(..state, in_flight: state.in_flight - 1)
+      |> warn_if_late(key, answer)
     // If this call fails, a poll finds the timer.
     Wake(key) -> {
       process.spawn(fn() { wake(kind, key) })
@@ -107,7 +115,7 @@ fn wake(kind: String, key: String) -> protocol.Answer {
   protocol.call(protocol.route(kind), key, None, store.redelivery)
 }
 
-fn report(state: State, key: String, answer: protocol.Answer) -> State {
+fn warn_if_late(state: State, key: String, answer: protocol.Answer) -> State {
   let now = system.monotonic()
   case answer {
     Error(failure) if now >= state.quiet_until -> {

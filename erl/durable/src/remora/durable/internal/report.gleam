@@ -1,0 +1,25 @@
+//// Tells remora of trouble, whatever the application's log settings are. remora
+//// logs and counts it, and shows it in `doctor` and `remora entities`.
+
+/// This counts as a failed start.
+@external(erlang, "remora_entity_report_ffi", "load_failed")
+pub fn load_failed(kind: String, key: String, text: String) -> Nil
+
+/// This counts as a restart.
+@external(erlang, "remora_entity_report_ffi", "failed")
+pub fn failed(kind: String, key: String, text: String) -> Nil
+
+/// These calls have waited too long, and were not handled.
+@external(erlang, "remora_entity_report_ffi", "expired")
+pub fn expired(kind: String, key: String, calls: Int) -> Nil
+
+/// It counts until the calling process reports again or exits.
+@external(erlang, "remora_entity_report_ffi", "backlog")
+pub fn backlog(kind: String, key: String, calls: Int, oldest_age: Int) -> Nil
+
+@external(erlang, "remora_entity_report_ffi", "store_answered")
+pub fn store_answered(kind: String) -> Nil
+
+/// A host whose store keeps failing while another's answers gives up its shards.
+@external(erlang, "remora_entity_report_ffi", "store_failed")
+pub fn store_failed(kind: String, text: String) -> Nil

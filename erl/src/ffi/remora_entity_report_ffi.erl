@@ -1,0 +1,60 @@
+%%% @doc What remora_durable tells remora and asks of it. Its entities start before they have loaded,
+%%% outlive their failures and queue their own commands, so a shard sees none of that.
+%%% @private
+-module(remora_entity_report_ffi).
+
+-export([load_failed/3, failed/3, expired/3, backlog/4, store_answered/1, store_failed/2]).
+-export([shard_of/2, own_shards/1]).
+
+-spec load_failed(Kind :: binary(), Key :: term(), Text :: binary()) -> nil.
+load_failed(Name, Key, Text) ->
+    remora_entity_kind:note_failed_start(Key, kind(Name)),
+    report(Name, Key, {start_failed, Text}).
+
+-spec failed(Kind :: binary(), Key :: term(), Text :: binary()) -> nil.
+failed(Name, Key, Text) -> report(Name, Key, {crashed, handler, Text}).
+
+-spec expired(Kind :: binary(), Key :: term(), Calls :: non_neg_integer()) -> nil.
+expired(_Name, _Key, 0) -> nil;
+expired(Name, Key, Calls) -> report(Name, Key, {expired, Calls}).
+
+%% @doc The entity calls it. The backlog counts until its next report or its exit.
+-spec backlog(Kind :: binary(), Key :: term(), non_neg_integer(), WaitingMs :: integer()) -> nil.
+backlog(Name, Key, Length, Waiting) ->
+    Row = #{key => Key, state => running, queue => Length, waiting_ms => Waiting, busy_ms => 0},
+    remora_entity_reporter:set_backlog({Length, [Row || Length > 0]}, kind(Name)),
+    nil.
+
+%% @doc Each host polls its store all the time. So the polls take the place of starts as the
+%% evidence of which hosts work, also where no key is being loaded.
+-spec store_answered(Kind :: binary()) -> nil.
+store_answered(Name) ->
+    remora_entity_kind:increment(store_answers, 1, kind(Name)),
+    nil.
+
+%% @doc No key is to blame for a failed poll, so each one counts as the failure of another key.
+-spec store_failed(Kind :: binary(), Text :: binary()) -> nil.
+store_failed(Name, Text) ->
+    remora_entity_kind:increment(store_answers, 0, kind(Name)),
+    remora_entity_kind:note_failed_start(make_ref(), kind(Name)),
+    report(Name, timers, {start_failed, Text}).
+
+-spec shard_of(Kind :: binary(), Key :: term()) -> remora_entity_kind:shard().
+shard_of(Name, Key) -> remora_entity_kind:shard_of(Key, kind(Name)).
+
+%% @doc The shards that run on this VM, and whose lease holds.
+-spec own_shards(Kind :: binary()) -> [remora_entity_kind:shard()].
+own_shards(Name) ->
+    Kind = kind(Name),
+    Now = remora_lease_clock:now(millisecond),
+    [Shard || Shard <- remora_entity_kind:shards(Kind),
+              remora_entity_kind:get({inbox, Shard}, Kind, none) =/= none,
+              Now < remora_entity_kind:lease(Shard, Kind)].
+
+report(Name, Key, Report) ->
+    remora_entity_reporter:report(Name, Key, Report),
+    nil.
+
+kind(Name) ->
+    {ok, Kind} = remora_entity_kind:find(Name),
+    Kind.

@@ -1,0 +1,239 @@
+//// What operators do to a database: restores, locks, settings and upgrades.
+
+import durable_support.{
+  After, Append, Delete, Tell, await, call, execute, in_background, once,
+  patience, running, trouble,
+} as support
+import gleam/erlang/process
+import gleam/int
+import gleam/list
+import gleam/option.{None}
+import gleam/otp/actor
+import gleam/result
+import gleam/string
+import remora
+import remora/cluster
+import remora/durable
+import remora/durable/internal/postgres.{type Query}
+import remora/testing
+import tests
+
+// Keeps a transaction open, which has run the statements, while the test runs.
+fn holding(query: Query, statements: String, run: fn() -> a) -> a {
+  execute(query, "CREATE SEQUENCE release")
+  let transaction = "DO $$ BEGIN " <> statements <> ";
+       WHILE NOT (SELECT is_called FROM release) LOOP PERFORM pg_sleep(0.02); END LOOP;
+     END $$"
+  let ended = in_background(fn() { query(transaction, []) })
+  await(fn() { sessions(query, "wait_event = 'PgSleep'") > 0 })
+  let result = run()
+  assert query("SELECT nextval('release')::text", []) == Ok(["1"])
+  assert process.receive_forever(ended) == Ok([])
+  execute(query, "DROP SEQUENCE release")
+  result
+}
+
+fn sessions(query: Query, condition: String) -> Int {
+  let assert Ok(rows) =
+    query("SELECT state FROM pg_stat_activity WHERE " <> condition, [])
+  list.length(rows)
+}
+
+// Runs the statement in each commit while the test runs.
+fn with_trigger(query: Query, statement: String, run: fn() -> a) -> Nil {
+  execute(query, "CREATE FUNCTION hook() RETURNS trigger LANGUAGE plpgsql
+     AS $$ BEGIN " <> statement <> "; RETURN NEW; END $$")
+  // It runs at the end of the transaction, when the schema's functions have returned.
+  execute(
+    query,
+    "CREATE CONSTRAINT TRIGGER hook AFTER INSERT ON remora_durable_replies
+     INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION hook()",
+  )
+  run()
+  execute(query, "DROP FUNCTION hook CASCADE")
+}
+
+pub fn a_timer_that_a_restore_brings_back_fires(query: Query) {
+  execute(query, "CREATE TABLE backup (LIKE remora_durable_entities)")
+  use <- running(durable.postgres(query))
+  let inbox = process.new_subject()
+  use <- with_trigger(query, "INSERT INTO backup TABLE remora_durable_entities")
+  assert call("a", [After("t", 0, [Append("x"), Tell(inbox)])]) == Ok("")
+  assert process.receive(inbox, patience) == Ok("x")
+  execute(
+    query,
+    "DO $$ BEGIN
+       DELETE FROM remora_durable_entities;
+       INSERT INTO remora_durable_entities TABLE backup;
+     END $$",
+  )
+  assert process.receive(inbox, patience) == Ok("x")
+  assert durable.inspect("notes", "a") == Ok("state: \"x\"")
+}
+
+pub fn commits_are_synchronous_whatever_the_default(query: Query) {
+  let careless = fn(sql: String, parameters) {
+    let setting =
+      "(SELECT 2 FROM set_config('synchronous_commit', 'off', true))"
+    query(string.replace(sql, "begin(2", "begin(" <> setting), parameters)
+  }
+  use <- running(durable.postgres(careless))
+  use <- with_trigger(
+    query,
+    "ASSERT current_setting('synchronous_commit') = 'on'",
+  )
+  assert call("a", [Append("x")]) == Ok("x")
+}
+
+pub fn the_server_ends_what_waits_for_a_table(query: Query) {
+  use <- running(durable.postgres(query))
+  assert call("a", []) == Ok("")
+  let reply = {
+    use <- holding(
+      query,
+      "LOCK remora_durable_replies, remora_durable_entities",
+    )
+    let reply = in_background(fn() { call("a", [Append("x")]) })
+    let assert Error(why) = durable.inspect("notes", "a")
+    assert string.contains(why, "lock timeout")
+    await(fn() { trouble("a", support.Restarts) > 0 })
+    assert sessions(query, "wait_event_type = 'Lock'") <= 4
+    reply
+  }
+  assert process.receive_forever(reply) == Ok("x")
+}
+
+pub fn the_server_ends_a_statement_that_was_given_up(query: Query) {
+  let sleepers = fn() { sessions(query, "wait_event = 'PgSleep'") }
+  execute(query, "CREATE SEQUENCE commits")
+  let impatient = fn(sql, parameters) {
+    let answer = process.new_subject()
+    process.spawn_unlinked(fn() { process.send(answer, query(sql, parameters)) })
+    process.receive(answer, 1000) |> result.unwrap(Error("gave up"))
+  }
+  use <- running(durable.postgres(impatient))
+  use <- with_trigger(
+    query,
+    "PERFORM pg_sleep(3600) WHERE nextval('commits') = 1",
+  )
+  let reply = in_background(fn() { call("a", [Append("x")]) })
+  await(fn() { sleepers() > 0 })
+  // Nothing but the sleeping statement keeps this key from its row.
+  assert process.receive_forever(reply) == Ok("x")
+  assert sleepers() == 0
+}
+
+pub fn an_open_insert_holds_up_only_its_own_key(query: Query) {
+  use <- running(durable.postgres(query))
+  let held = {
+    use <- holding(
+      query,
+      "INSERT INTO remora_durable_entities (kind, key, token) VALUES ('notes', 'row', 0);
+       INSERT INTO remora_durable_replies
+       VALUES ('notes', 'id', '1', '\\x836d0000000178', 253402300799999)",
+    )
+    let held = {
+      use key <- list.map(["row", "id"])
+      in_background(fn() { once(key, "1", [Append("x")]) })
+    }
+    await(fn() {
+      let keys = list.map(support.numbers(1, 10), fn(_) { tests.unique("key") })
+      list.map(keys, fn(key) { in_background(fn() { call(key, []) }) })
+      |> list.each(process.receive_forever)
+      // A key whose batch had failed would have counted that.
+      assert list.all(keys, fn(key) {
+        trouble(key, support.FailedStarts) + trouble(key, support.Restarts) == 0
+      })
+      list.all(["row", "id"], fn(key) { trouble(key, support.FailedStarts) > 0 })
+    })
+    held
+  }
+  assert list.map(held, process.receive_forever) == [Ok("x"), Ok("x")]
+}
+
+// These are the statements of release 0.4, whose requests a cluster sends.
+fn claim_as_schema_1(query: Query, token: Int) -> List(String) {
+  let assert Ok([line]) =
+    query(
+      "SELECT remora_durable_claim($1::text, $2::text::jsonb)
+       FROM remora_durable_schema WHERE version = 1",
+      ["notes", "[{\"key\":\"a\",\"token\":" <> int.to_string(token) <> "}]"],
+    )
+  string.split(line, " ")
+}
+
+pub fn a_standalone_vm_does_not_fence_a_cluster(query: Query) {
+  let assert ["claimed", ..] = claim_as_schema_1(query, 7)
+  use <- running(durable.postgres(query))
+  assert call("a", [Append("x")]) == Ok("x")
+  assert claim_as_schema_1(query, 6) == ["fenced", "7"]
+  let assert ["claimed", _, _, "836d0000000178", "-"] =
+    claim_as_schema_1(query, 7)
+  assert call("a", [Delete]) == Ok("x")
+  execute(query, "DELETE FROM remora_durable_entities")
+  assert call("a", [Append("y")]) == Ok("y")
+  let assert ["claimed", ..] = claim_as_schema_1(query, 1)
+}
+
+pub fn a_node_of_schema_1_finds_ids_and_removes_labels(query: Query) {
+  execute(
+    query,
+    "WITH reply AS (INSERT INTO remora_durable_replies
+                    VALUES ('notes', 'a', '1', 'x', 253402300799999, 'labels'))
+     INSERT INTO remora_durable_entities (kind, key, token, state, labels)
+     VALUES ('notes', 'a', 1, 'x', 'labels')",
+  )
+  let assert ["claimed", claim, "0", "78", "-"] = claim_as_schema_1(query, 1)
+  let commit = fn(id) {
+    let request =
+      "[{\"key\":\"a\",\"token\":1,\"claim\":" <> claim <> ",\"revision\":0,
+        \"state\":\"y\",\"timers\":null,\"wake_at\":null,\"is_empty\":false,
+        \"ids\":[\"" <> id <> "\"],\"replies\":[\"y\"],\"retentions\":[1000]}]"
+    query("SELECT remora_durable_commit('notes', $1::text::jsonb)", [request])
+  }
+  assert commit("1") == Ok(["known 31:78"])
+  assert commit("2") == Ok(["committed"])
+  assert query("SELECT (labels IS NULL)::text FROM remora_durable_entities", [])
+    == Ok(["true"])
+}
+
+pub fn a_database_with_only_schema_1_fails_the_start(query: Query) {
+  let store = durable.postgres(query)
+  execute(query, "ALTER FUNCTION remora_durable_begin RENAME TO gone")
+  let started = support.child(support.kind(), store).start()
+  let listed = durable.keys(support.kind(), store, None, 1)
+  execute(query, "ALTER FUNCTION gone RENAME TO remora_durable_begin")
+  let assert Error(actor.InitFailed("notes: this release needs schema 2" <> _)) =
+    started
+  let assert Error("notes: this release needs schema 2" <> _) = listed
+}
+
+pub fn a_host_without_shards_takes_no_timers(query: Query) {
+  execute(
+    query,
+    "INSERT INTO remora_durable_entities (kind, key, token, wake_at)
+     VALUES ('notes', 'a', 1, 5)",
+  )
+  let polls = process.new_subject()
+  let store = {
+    use sql, parameters <- durable.postgres
+    let rows = query(sql, parameters)
+    case string.contains(sql, "take_due") {
+      True -> process.send(polls, rows)
+      False -> Nil
+    }
+    rows
+  }
+  assert cluster.start_node("cut_off@127.0.0.1", "secret") == Ok(Nil)
+  let minority = remora.new() |> remora.with_cluster_size(3)
+  let answers = {
+    use <- testing.with_standalone(minority, [
+      support.child(support.kind(), store),
+    ])
+    list.map([1, 2, 3], fn(_) { process.receive_forever(polls) })
+  }
+  assert cluster.stop_node() == Ok(Nil)
+  assert answers == [Ok(["61"]), Ok([]), Ok([])]
+  assert query("SELECT wake_at::text FROM remora_durable_entities", [])
+    == Ok(["5"])
+}
