@@ -27,6 +27,7 @@ help:
 	@echo "make beam     Common Test, SUITES=\"link call\"      make otp27 otp29  newer OTPs beside the machine's own"
 	@echo "make chaos    random faults in a cluster of real VMs, SEED=1 MINUTES=5, and then compare; needs root"
 	@echo "make compare  the same faults with plain OTP, visible and hidden companions, SEED=1 REPEATS=1 FAULTS=a,b MODES=a,b"
+	@echo "make pog      durable entities through the adapter for pog, POG_DEPS=DIRECTORY; needs root"
 	@echo "make deploys  a singleton and entities through rolling restarts of five VMs, ROUNDS=20; for over half an hour"
 	@echo "make model    spin on the models of elections, scopes and shards, for a quarter of an hour"
 	@echo "make otp-suites  OTP's own test suites with native nodes as their peers, for most of an hour"
@@ -130,6 +131,7 @@ chaos: VISIBILITY = visible
 chaos: deps-chaos build
 	@test/chaos/run.sh --seed $(SEED) --minutes $(MINUTES) --set arbiter=$(ARBITER) --set visibility=$(VISIBILITY) --set accounts=100
 	@test/gleam/on_otp27.sh test/durable/run.sh chaos 18 $(SEED)
+	@test/gleam/on_otp27.sh test/durable/run.sh operations 10 $(SEED)
 	@$(MAKE) -s compare
 
 compare: REPEATS = 1
@@ -145,6 +147,14 @@ deploys: deps-chaos programs otp27 otp29
 	  test/chaos/run.sh --deploys $(ROUNDS) --set hosts=$$size --set arbiter=$$arbiter --set listing=kubernetes || exit 1; done; done
 	@for arbiter in automatic lease; do test/chaos/run.sh --deploys $(ROUNDS) --set arbiter=$$arbiter --set accounts=100 || exit 1; done
 	@test/gleam/on_otp27.sh test/durable/run.sh deploys $(ROUNDS)
+	@test/gleam/on_otp27.sh test/durable/run.sh upgrade
+
+.PHONY: pog
+pog: deps-full build
+	@test -n "$(POG_DEPS)" || { echo "set POG_DEPS to a directory with pog 4.1, pgo 0.20 and their dependencies, each as NAME/ebin"; exit 1; }
+	@test/gleam/on_otp27.sh test/gleam/build.sh
+	@for mode in postgres pgbouncer "operations 7"; do \
+	  BEAMS=$(CURDIR)/build/gleam/beams POG_DEPS=$(POG_DEPS) test/gleam/on_otp27.sh test/durable/run.sh $$mode || exit 1; done
 
 otp-suites: programs otp27 otp29
 	@failed=0; for otp in 25 27 29; do test/otp/run.sh $$otp || failed=1; done; exit $$failed

@@ -1,86 +1,17 @@
-"""The auction example on three hosts, under faults and deploys. auction_node.erl is what runs on each."""
+"""The auction example on three hosts, under faults and deploys."""
 import os
 import random
 import shutil
 import signal
-import subprocess
 import time
 from pathlib import Path
 
 import audit
 import network
+import operations
+import replica
 import server
-
-HOSTS = [1, 2, 3]
-RELEASES = ['auction', 'auction_next']
-PATIENCE = 180
-
-
-def wait_until(what, condition):
-    deadline = time.monotonic() + PATIENCE
-    while not condition():
-        if time.monotonic() > deadline:
-            raise TimeoutError(what)
-        time.sleep(0.3)
-
-
-class Cluster:
-    def __init__(self, directory):
-        self.directory = directory
-        self._vms = {}
-        for host in HOSTS:
-            network.create_host(host)
-
-    def start(self, hosts, release=RELEASES[0]):
-        nodes = [f'app@{network.address(host)}' for host in HOSTS]
-        for host in hosts:
-            home = self.directory / str(host)
-            home.mkdir(exist_ok=True)
-            command = server.erl('+S', '1', '-name', nodes[host - 1], '-setcookie', 'auction',
-                                 '-s', 'auction_node', 'main', release, *nodes)
-            with (home / 'log').open('a') as log:
-                self._vms[host] = subprocess.Popen(network.command_on(host, *command), cwd=home, stdout=log, stderr=log,
-                                                   env={**os.environ, 'HOME': home, 'TMPDIR': home})
-
-    def signal(self, host, number):
-        self._vms[host].send_signal(number)
-
-    def stop(self, hosts, number):
-        for host in hosts:
-            self.signal(host, number)
-        for host in hosts:
-            self._vms[host].wait(PATIENCE)
-
-    def history(self, hosts=HOSTS):
-        paths = [self.directory / str(host) / 'history' for host in hosts]
-        return [line.split(' ') for path in paths if path.exists() for line in path.read_text().split('\n')[:-1]]
-
-    def await_progress(self, hosts=HOSTS):
-        """Each host opens so many new auctions that some belong to every other host."""
-        def opened(host):
-            return sum(event[0] == 'opened' for event in self.history([host]))
-        goals = {host: opened(host) + 8 for host in hosts}
-        wait_until(f'hosts {hosts} hold auctions', lambda: all(opened(host) >= goals[host] for host in hosts))
-
-    def inspect(self, key):
-        """This is the manual's command for operators."""
-        command = [os.environ['REMORA_BIN'], 'call', f'app@{network.address(HOSTS[0])}',
-                   'remora@durable', 'inspect', '<<"auctions">>', f'<<"{key}">>']
-        return subprocess.check_output(command, env={**os.environ, 'REMORA_COOKIE': 'auction'}, text=True)
-
-    def finish(self):
-        """No call follows the last bid, so only timers can close the remaining auctions."""
-        (self.directory / 'finish').touch()
-        wait_until('the bidders finish', lambda: self.history().count(['finished']) == len(HOSTS))
-        pending = 'SELECT count(*) FROM remora_durable_entities WHERE wake_at IS NOT NULL'
-        wait_until('all timers fire', lambda: server.query(pending) == ['0'])
-        self.stop(HOSTS, signal.SIGTERM)
-        rows = subprocess.check_output(server.erl('-s', 'auction_node', 'print_rows'), text=True)
-        return self.history(), [row.split() for row in rows.splitlines()]
-
-
-def others(host):
-    return [other for other in HOSTS if other != host]
+from hosts import HOSTS, RELEASES, Cluster, others, wait_until
 
 
 def kill_vm(cluster, host):
@@ -135,6 +66,40 @@ def chaos(cluster, rounds, seed=1):
     return {**audit.expect_none(*cluster.finish()), 'an operator sees a state': 'state: Auction(' in shown}
 
 
+def operate(cluster, rounds, seed=1):
+    chance = random.Random(seed)
+    replica.create()
+    cases = {}
+    for fault in (operations.FAULTS + chance.choices(operations.FAULTS, k=rounds))[:rounds]:
+        host = chance.choice(HOSTS)
+        wait_until(f'host {host} has shards', lambda: cluster.has_shards(host))
+        began = time.monotonic()
+        cases.update(fault(cluster, host) or {})
+        ended = time.monotonic()
+        cluster.await_progress()
+        print(time.strftime('%T'), fault.__name__, host, f'took {ended - began:.1f} s, and eight more auctions on '
+              f'each host {time.monotonic() - ended:.1f} s', flush=True)
+    return {**cases, **audit.expect_none(*cluster.finish())}
+
+
+def upgrade(cluster):
+    """The cluster has started with release 0.4.0 on schema 1."""
+    server.migrate(2)
+    cluster.await_progress()
+    for beams in [], old_beams(), []:
+        for host in HOSTS:
+            print(time.strftime('%T'), 'host', host, 'gets', '0.4.0' if beams else 'this release', flush=True)
+            cluster.stop([host], signal.SIGTERM)
+            cluster.start([host], first_beams=beams)
+            cluster.await_progress()
+    labelled = server.query('SELECT count(DISTINCT labels IS NULL) FROM remora_durable_entities WHERE state IS NOT NULL')
+    return {**audit.expect_none(*cluster.finish()), 'both releases have written rows': labelled == ['2']}
+
+
+def old_beams():
+    return os.environ.get('OLD_BEAMS', '').split()
+
+
 def deploys(cluster, rounds):
     for number in range(1, rounds + 1):
         release = RELEASES[number % 2]
@@ -157,7 +122,7 @@ def planted(cluster):
             for lane, kind in enumerate(['bid-lost', 'bid-doubled', 'never-closed', 'closed-twice'], 1)}
 
 
-PLAYS = {'chaos': chaos, 'deploys': deploys, 'planted': planted}
+PLAYS = {'chaos': chaos, 'deploys': deploys, 'planted': planted, 'operations': operate, 'upgrade': upgrade}
 
 
 def run(mode, *arguments):
@@ -166,7 +131,7 @@ def run(mode, *arguments):
     directory.mkdir(parents=True)
     print(f'The logs are in {directory}.', flush=True)
     cluster = Cluster(directory)
-    cluster.start(HOSTS)
+    cluster.start(HOSTS, first_beams=old_beams())
     try:
         cluster.await_progress()
         cases = PLAYS[mode](cluster, *arguments)

@@ -11,7 +11,7 @@ import server
 def main(mode, *arguments):
     os.environ['HOME'] = '/run'  # A VM that becomes a node writes a cookie there.
     network.create_switch()
-    server.create()
+    server.create(schemas=[1] if mode == 'upgrade' else [1, 2])
     if mode in auctions.PLAYS:
         return auctions.run(mode, *map(int, arguments))
     if mode == 'bench':

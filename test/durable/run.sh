@@ -5,16 +5,25 @@
 #   postgres [CASE...]    the suite on PostgreSQL; `pgbouncer` puts that pooler in front
 #   chaos ROUNDS [SEED]   the auction example on three hosts, with one fault in each round
 #   deploys ROUNDS        the same through rolling deploys of a release that adds a field, and back
+#   operations ROUNDS [SEED]  the same with a replica that is promoted, locks, and hosts that lose the database
+#   upgrade               the same from release 0.4.0 and schema 1 to this one, back, and forth again
 #   planted               the same with faults in the store, which the checker must find
 #   bench                 speed beside the recipe of entity_state.md
 #
-# BEAMS is the result of test/gleam/build.sh, if that has run already. DURABLE_DRIVER names a module in it that replaces
-# durable_driver, for example with pog.
+# BEAMS is the result of test/gleam/build.sh, if that has run already. POG_DEPS makes pog the driver. It names a directory
+# with pog 4.1, pgo 0.20 and their dependencies, each compiled as NAME/ebin.
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
 [ -n "${BEAMS:-}" ] || "$root/test/gleam/build.sh"
 REMORA_BIN=$(realpath "${REMORA_BIN:-$root/priv/remora}")
 export REMORA_BIN BEAMS="${BEAMS:-$root/build/gleam/beams}" PYTHONPATH="$root/test/chaos"
+if [ -n "${POG_DEPS:-}" ]; then
+  [ -e "$POG_DEPS/pog/ebin/pog.beam" ] || { echo "run.sh: POG_DEPS has no pog/ebin/pog.beam" >&2; exit 1; }
+  BEAMS="$BEAMS $(realpath "$POG_DEPS"/*/ebin | xargs)"
+  export DURABLE_DRIVER=durable_pog
+fi
+OLD_BEAMS=$([ "$1" != upgrade ] || "$root/test/durable/old_release.sh")
+export OLD_BEAMS
 
 # shellcheck disable=SC2086 # lists of directories and of names
 [ "$1" != memory ] || exec erl +Bd -noinput -pa $BEAMS -s durable_runner -extra "$@" ${REMORA_CASE:-}

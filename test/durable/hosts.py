@@ -1,0 +1,86 @@
+"""Three hosts with the auction example. auction_node.erl is what runs on each."""
+import os
+import signal
+import subprocess
+import time
+
+import network
+import server
+
+HOSTS = [1, 2, 3]
+RELEASES = ['auction', 'auction_next']
+PATIENCE = 180
+
+
+def wait_until(what, condition):
+    deadline = time.monotonic() + PATIENCE
+    while not condition():
+        if time.monotonic() > deadline:
+            raise TimeoutError(what)
+        time.sleep(0.3)
+
+
+class Cluster:
+    def __init__(self, directory):
+        self.directory = directory
+        self._vms = {}
+        for host in HOSTS:
+            network.create_host(host)
+
+    def start(self, hosts, release=RELEASES[0], first_beams=()):
+        nodes = [f'app@{network.address(host)}' for host in HOSTS]
+        for host in hosts:
+            home = self.directory / str(host)
+            home.mkdir(exist_ok=True)
+            command = server.erl('+S', '1', '-name', nodes[host - 1], '-setcookie', 'auction',
+                                 '-s', 'auction_node', 'main', release, *nodes, first_beams=first_beams)
+            with (home / 'log').open('a') as log:
+                self._vms[host] = subprocess.Popen(network.command_on(host, *command), cwd=home, stdout=log, stderr=log,
+                                                   env={**os.environ, 'HOME': home, 'TMPDIR': home})
+
+    def signal(self, host, number):
+        self._vms[host].send_signal(number)
+
+    def stop(self, hosts, number):
+        for host in hosts:
+            self.signal(host, number)
+        for host in hosts:
+            self._vms[host].wait(PATIENCE)
+
+    def history(self, hosts=HOSTS):
+        paths = [self.directory / str(host) / 'history' for host in hosts]
+        return [line.split(' ') for path in paths if path.exists() for line in path.read_text().split('\n')[:-1]]
+
+    def await_progress(self, hosts=HOSTS):
+        """Each host opens so many new auctions that some belong to every other host."""
+        def opened(host):
+            return sum(event[0] == 'opened' for event in self.history([host]))
+        goals = {host: opened(host) + 8 for host in hosts}
+        wait_until(f'hosts {hosts} hold auctions', lambda: all(opened(host) >= goals[host] for host in hosts))
+
+    def inspect(self, key):
+        """This is the manual's command for operators."""
+        return self.remora('call', f'app@{network.address(HOSTS[0])}',
+                           'remora@durable', 'inspect', '<<"auctions">>', f'<<"{key}">>')
+
+    def has_shards(self, host):
+        return self.remora('call', f'app@{network.address(host)}', 'auction_node', 'has_shards').strip() == 'true'
+
+    def remora(self, *arguments, host=HOSTS[0]):
+        command = network.command_on(host, os.environ['REMORA_BIN'], *arguments)
+        return subprocess.check_output(command, env={**os.environ, 'REMORA_COOKIE': 'auction'}, text=True)
+
+    def finish(self):
+        """No call follows the last bid, so only timers can close the remaining auctions."""
+        (self.directory / 'finish').touch()
+        wait_until('the bidders finish', lambda: self.history().count(['finished']) == len(HOSTS))
+        pending = 'SELECT count(*) FROM remora_durable_entities WHERE wake_at IS NOT NULL'
+        wait_until('all timers fire', lambda: server.query(pending) == ['0'])
+        self.stop(HOSTS, signal.SIGTERM)
+        rows = subprocess.check_output(server.erl('-s', 'auction_node', 'print_rows', port=server.primary.port),
+                                       text=True)
+        return self.history(), [row.split() for row in rows.splitlines()]
+
+
+def others(host):
+    return [other for other in HOSTS if other != host]
