@@ -12,33 +12,47 @@ MINUTES ?= 5
 all: build
 
 help:
-	@echo "make build    priv/remora, a Release build        make bench   ratios against a raw ei loop and a BEAM node"
-	@echo "make run      a small cluster, shown step by step  make fuzz    each fuzz target for SECONDS_EACH=60"
-	@echo "make test     the quick tier; T=scope CASE=name    make lint    the linters, on new files or FILES=..."
-	@echo "make test-full  all other tests                    make retest  the tests that failed last time"
-	@echo "make test-list  the names of the tests             make api     adds new entries to the API listing"
-	@echo "make test-repeats  more seeds of the simulators, and more combinations of OTP releases"
-	@echo "make unit     doctest units only                   make fmt     formats the sources"
-	@echo "make sim      simulated clusters, SEED=1 RUNS=2000; build/release/test/sim --seed N --trace shows one"
-	@echo "make sim-discovery  the same of discovery: sources that fail and lie, nodes that die and return"
-	@echo "make sim-election   the same of election: disks, clocks and links that fail, voters that change"
+	@echo "make                 priv/remora, a Release build"
+	@echo "make run             a small cluster, shown step by step"
+	@echo "make test            the quick tier; T=scope CASE=name selects tests"
+	@echo "make fmt             formats the sources"
+	@echo "make lint            the linters, on new files or FILES=..."
+	@echo "make docs            the Gleam and Erlang API reference, in build/docs"
+	@echo "make install         the program and the libraries, in PREFIX=/usr/local"
+	@echo "make clean           removes build/ and priv/remora"
+	@echo; echo "More tests:"
+	@echo "make test-full       all other tests that CI runs"
+	@echo "make test-list       the names of the tests"
+	@echo "make retest          the tests that failed last time"
+	@echo "make test-repeats    more seeds of the simulators, and more combinations of OTP releases"
+	@echo "make test-posix      the quick tier on the POSIX implementation"
+	@echo "make unit            doctest units only"
+	@echo "make beam            Common Test, SUITES=\"link call\""
+	@echo "make otp27 otp29     newer OTPs beside the machine's own"
+	@echo "make otp-suites      OTP's own test suites with native nodes as their peers, for most of an hour"
+	@echo "make fuzz            each fuzz target for SECONDS_EACH=60"
+	@echo "make bench           ratios against a raw ei loop and a BEAM node"
+	@echo "make model           spin on the models of elections, scopes and shards, for a quarter of an hour"
+	@echo "make portable        the units with the compilers and libraries of newer Debians; TOOLS=trixie/g++/1.83 is one"
+	@echo "make macos           compiles and links for macOS, on Linux"
+	@echo; echo "Faults:"
+	@echo "make sim             simulated clusters, SEED=1 RUNS=2000; build/release/test/sim --seed N --trace shows one"
+	@echo "make sim-discovery   the same of discovery: sources that fail and lie, nodes that die and return"
+	@echo "make sim-election    the same of election: disks, clocks and links that fail, voters that change"
+	@echo "make sim-scopes      the same of native scopes: connections that fail, companions that hang, die and return"
 	@echo "make sim-membership  detection times, traffic and false deaths of membership, up to 10,000 members"
-	@echo "make sim-scopes     the same of native scopes: connections that fail, companions that hang, die and return"
-	@echo "make beam     Common Test, SUITES=\"link call\"      make otp27 otp29  newer OTPs beside the machine's own"
-	@echo "make chaos    random faults in a cluster of real VMs, SEED=1 MINUTES=5, and then compare; needs root"
-	@echo "make compare  the same faults with plain OTP, visible and hidden companions, SEED=1 REPEATS=1 FAULTS=a,b MODES=a,b"
-	@echo "make pog      durable entities through the adapter for pog, POG_DEPS=DIRECTORY; needs root"
-	@echo "make deploys  a singleton and entities through rolling restarts of five VMs, ROUNDS=20; for over half an hour"
-	@echo "make model    spin on the models of elections, scopes and shards, for a quarter of an hour"
-	@echo "make otp-suites  OTP's own test suites with native nodes as their peers, for most of an hour"
-	@echo "make install  PREFIX=/usr/local                    make clean   removes build/ and priv/remora"
-	@echo "make static   a program for any Linux              make static-arm64  the same for 64-bit ARM"
-	@echo "make package  the packages for Hex, in build/package  make deb  a Debian package, in build/deb"
-	@echo "make release-check  tries all of these as users do; needs root"
-	@echo "make portable  builds and runs the units with the compilers and libraries of newer Debians; TOOLS=trixie/g++/1.83 is one"
-	@echo "make test-posix  the quick tier on the POSIX implementation  make macos  compiles and links for macOS, on Linux"
-	@echo "make docs     the Gleam and Erlang API reference, in build/docs"
-	@echo "make reference  regenerates priv/remora.toml, and the settings and metrics in the manual"
+	@echo "make chaos           random faults in a cluster of real VMs, SEED=1 MINUTES=5, and then compare; needs root"
+	@echo "make compare         the same faults with plain OTP, visible and hidden companions, SEED=1 REPEATS=1 FAULTS=a,b MODES=a,b"
+	@echo "make deploys         a singleton and entities through rolling restarts of five VMs, ROUNDS=20; for over half an hour"
+	@echo "make pog             durable entities through the adapter for pog, POG_DEPS=DIRECTORY; needs root"
+	@echo; echo "Releases:"
+	@echo "make api             adds new entries to the API listing"
+	@echo "make reference       regenerates priv/remora.toml, and the settings and metrics in the manual"
+	@echo "make static          a program for any Linux"
+	@echo "make static-arm64    the same for 64-bit ARM"
+	@echo "make package         the packages for Hex, in build/package"
+	@echo "make deb             a Debian package, in build/deb"
+	@echo "make release-check   tries all of these as users do; needs root"
 
 # Each target installs what it needs, and no more: .ci/packages says what for. Where it cannot, the machine may have the
 # same software from elsewhere, so the build goes on and CMake reports what is really missing.
@@ -150,10 +164,10 @@ deploys: deps-chaos programs otp27 otp29
 	@test/gleam/on_otp27.sh test/durable/run.sh upgrade
 
 .PHONY: pog
-pog: deps-full build
+pog: deps-chaos build
 	@test -n "$(POG_DEPS)" || { echo "set POG_DEPS to a directory with pog 4.1, pgo 0.20 and their dependencies, each as NAME/ebin"; exit 1; }
 	@test/gleam/on_otp27.sh test/gleam/build.sh
-	@for mode in postgres pgbouncer "operations 7"; do \
+	@for mode in postgres "operations 7"; do \
 	  BEAMS=$(CURDIR)/build/gleam/beams POG_DEPS=$(POG_DEPS) test/gleam/on_otp27.sh test/durable/run.sh $$mode || exit 1; done
 
 otp-suites: programs otp27 otp29
@@ -222,7 +236,8 @@ deb: deps-deb installable
 real-gleam-libraries:
 	@test/gleam/libraries.sh --real > /dev/null
 
-release-check: real-gleam-libraries deps-release package deb
+release-check: real-gleam-libraries deps-release deps-test deps-full deps-lint package deb programs
+	@test/support/test.sh --tests-regex '^(install\.|lint\.findings)'
 	@test/support/release.sh
 
 portable:

@@ -86,18 +86,14 @@ def upgrade(cluster):
     """The cluster has started with release 0.4.0 on schema 1."""
     server.migrate(2)
     cluster.await_progress()
-    for beams in [], old_beams(), []:
+    for tree in None, os.environ['OLD_RELEASE'], None:
         for host in HOSTS:
-            print(time.strftime('%T'), 'host', host, 'gets', '0.4.0' if beams else 'this release', flush=True)
+            print(time.strftime('%T'), 'host', host, 'gets', '0.4.0' if tree else 'this release', flush=True)
             cluster.stop([host], signal.SIGTERM)
-            cluster.start([host], first_beams=beams)
+            cluster.start([host], tree=tree)
             cluster.await_progress()
     labelled = server.query('SELECT count(DISTINCT labels IS NULL) FROM remora_durable_entities WHERE state IS NOT NULL')
     return {**audit.expect_none(*cluster.finish()), 'both releases have written rows': labelled == ['2']}
-
-
-def old_beams():
-    return os.environ.get('OLD_BEAMS', '').split()
 
 
 def deploys(cluster, rounds):
@@ -131,7 +127,7 @@ def run(mode, *arguments):
     directory.mkdir(parents=True)
     print(f'The logs are in {directory}.', flush=True)
     cluster = Cluster(directory)
-    cluster.start(HOSTS, first_beams=old_beams())
+    cluster.start(HOSTS, tree=os.environ['OLD_RELEASE'])
     try:
         cluster.await_progress()
         cases = PLAYS[mode](cluster, *arguments)

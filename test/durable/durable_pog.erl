@@ -4,7 +4,7 @@
 -export([start/2]).
 -export([a_pool_replaces_connections_that_cannot_write/1, a_pool_replaces_closed_connections/1,
          a_query_ends_after_five_seconds/1, errors_quote_no_parameters/1,
-         a_query_joins_no_transaction/1]).
+         a_query_joins_no_transaction/1, a_pool_that_only_reads_leaves_a_standby_too/1]).
 
 -define(POOL, pool).
 
@@ -20,9 +20,18 @@ start(Host, Port) ->
 
 -spec a_pool_replaces_connections_that_cannot_write(function()) -> nil.
 a_pool_replaces_connections_that_cannot_write(Query) ->
-    ReadOnly = <<"SELECT set_config('default_transaction_read_only', 'on', false)">>,
-    [{ok, [<<"on">>]} = Query(ReadOnly, []) || _ <- lists:seq(1, 30)],
+    make_read_only(),
     await_writes(Query).
+
+-spec a_pool_that_only_reads_leaves_a_standby_too(function()) -> nil.
+a_pool_that_only_reads_leaves_a_standby_too(Query) ->
+    make_read_only(),
+    Read = fun(_) -> Query(<<"SHOW transaction_read_only">>, []) =:= {ok, [<<"off">>]} end,
+    durable_support:await(fun() -> lists:all(Read, lists:seq(1, 30)) end).
+
+make_read_only() ->
+    [#{} = pgo:query("SET default_transaction_read_only = on", [], #{pool => ?POOL})
+     || _ <- lists:seq(1, 30)].
 
 -spec a_pool_replaces_closed_connections(function()) -> nil.
 a_pool_replaces_closed_connections(Query) ->

@@ -27,16 +27,20 @@ class Cluster:
         for host in HOSTS:
             network.create_host(host)
 
-    def start(self, hosts, release=RELEASES[0], first_beams=()):
+    def start(self, hosts, release=RELEASES[0], tree=None):
+        """A tree has another release of remora than this one."""
+        first_beams = [f'{tree}/beams'] if tree else []
+        program = f'{tree}/priv/remora' if tree else os.environ['REMORA_BIN']
         nodes = [f'app@{network.address(host)}' for host in HOSTS]
         for host in hosts:
             home = self.directory / str(host)
             home.mkdir(exist_ok=True)
             command = server.erl('+S', '1', '-name', nodes[host - 1], '-setcookie', 'auction',
                                  '-s', 'auction_node', 'main', release, *nodes, first_beams=first_beams)
+            env = {**os.environ, 'HOME': home, 'TMPDIR': home, 'REMORA_BIN': program}
             with (home / 'log').open('a') as log:
                 self._vms[host] = subprocess.Popen(network.command_on(host, *command), cwd=home, stdout=log, stderr=log,
-                                                   env={**os.environ, 'HOME': home, 'TMPDIR': home})
+                                                   env=env)
 
     def signal(self, host, number):
         self._vms[host].send_signal(number)

@@ -22,8 +22,8 @@ if [ -n "${POG_DEPS:-}" ]; then
   BEAMS="$BEAMS $(realpath "$POG_DEPS"/*/ebin | xargs)"
   export DURABLE_DRIVER=durable_pog
 fi
-OLD_BEAMS=$([ "$1" != upgrade ] || "$root/test/durable/old_release.sh")
-export OLD_BEAMS
+OLD_RELEASE=$([ "$1" != upgrade ] || "$root/test/durable/old_release.sh")
+export OLD_RELEASE
 
 # shellcheck disable=SC2086 # lists of directories and of names
 [ "$1" != memory ] || exec erl +Bd -noinput -pa $BEAMS -s durable_runner -extra "$@" ${REMORA_CASE:-}

@@ -4,7 +4,7 @@
 # with `N passed, N failed`.
 #
 #   examples.sh tls    all VMs speak TLS with each other, by two flags in ERL_FLAGS: the examples know nothing of it. But
-#                      membership, which has a key to be given then.
+#                      membership, which has a key to be given then, and shim, whose C-node would need flags of its own.
 set -u
 tls=${1:-}
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -44,7 +44,7 @@ fi
 # write.
 prints() {
   cat >"$dir/expected"
-  case $tls$1 in tlsmembership) return 0 ;; esac
+  case $tls$1 in tlsmembership | tlsshim) return 0 ;; esac
   launcher="env"
   [ ! -e "$root/erl/examples/$1/gleam.toml" ] || launcher=$root/test/gleam/on_otp27.sh
   timeout 600 "$launcher" "$root/erl/examples/$1/run.sh" >"$dir/$1.all" 2>"$dir/$1.errors"
@@ -72,16 +72,11 @@ a is killed with SIGKILL
 b  monitor: the printer is down: the connection to its node is lost
 END
 
-prints two_nodes <<'END'
-connected: True
-the shop is found by its name
-news for 2: a visitor has come
-the first node adds 2 and 3: 5
-and says: the node has no function lists:nil/0
-the shop has closed: it had done its work
-the shop is open
-the shop sells: a pound of sugar
-the shop has read: a visitor has come
+prints shim <<'END'
+rpc: the plain node says HELLO
+names: the plain node's global finds the printer
+monitors: the staff has changed
+groups: the plain node's pg lists the printer
 END
 
 prints erlang <<'END'
@@ -143,15 +138,6 @@ a late bid: Error("not running")
 a watcher sees: ann bids 10
 a watcher sees: ben bids 20
 a watcher sees: sold to ben
-END
-
-prints chat <<'END'
-ann sees  ann: hello, is anybody here?
-ann sees  ben: yes, ben is
-ann sees  ann said hello, is anybody here?; ben said yes, ben is
-ben sees  ann: hello, is anybody here?
-ben sees  ben: yes, ben is
-ben sees  ann said hello, is anybody here?; ben said yes, ben is
 END
 
 prints self_healing <<'END'

@@ -6,6 +6,7 @@
 -export([query_pgo/3]).
 
 -define(READ_ONLY, <<"25006">>). % The server is a standby, or has been told to take no writes.
+-define(PROBE_MS, 1_000).
 
 -spec query_pgo(Pool :: atom(), Sql :: binary(), [binary()]) -> {ok, [binary()]} | {error, binary()}.
 query_pgo(Pool, Sql, Parameters) ->
@@ -31,12 +32,33 @@ run(Sql, Parameters, Connection) ->
     catch Class:Reason:Stack -> {failed, {Class, Reason, Stack}}
     end.
 
-%% A new connection looks up the address again, which a switchover moves to the new primary.
-release({refused, ?READ_ONLY, _}, _Pool, Held) -> discard(Held);
-release({failed, _}, _Pool, Held) -> discard(Held);
-%% The others lead to the same server. If that is silent, each would cost a timeout.
-release({lost, _}, Pool, Held) -> lists:foreach(fun discard/1, [Held | take_idle(Pool)]);
-release(_Answered, _Pool, {Ref, Connection}) -> call(pgo, checkin, [Ref, Connection]).
+release(Outcome, Pool, {Ref, Connection} = Held) ->
+    case verdict(Outcome, Pool, Connection) of
+        usable -> call(pgo, checkin, [Ref, Connection]);
+        bad_connection -> discard(Held);
+        bad_server -> lists:foreach(fun discard/1, [Held | take_idle(Pool)])
+    end.
+
+%% A new connection looks up the address again, which a switchover moves to the new primary. The
+%% idle ones lead to the same server, and would each cost a timeout if that is silent.
+verdict({lost, _}, _Pool, _Connection) -> bad_server;
+verdict({failed, _}, _Pool, _Connection) -> bad_connection;
+verdict({refused, ?READ_ONLY, _}, _Pool, _Connection) -> bad_connection;
+%% A standby answers a statement that only reads, such as the first one of a lease.
+verdict(_Answered, Pool, Connection) ->
+    Probe = <<"SELECT current_setting('transaction_read_only')">>,
+    case is_probe_due(Pool) andalso run(Probe, [], Connection) of
+        false -> usable;
+        {rows, [{<<"off">>}]} -> usable;
+        _ -> bad_server
+    end.
+
+is_probe_due(Pool) ->
+    Period = erlang:monotonic_time(millisecond) div ?PROBE_MS,
+    case persistent_term:get({?MODULE, Pool}, none) of
+        none -> persistent_term:put({?MODULE, Pool}, atomics:new(1, [])) =:= ok;
+        Last -> atomics:exchange(Last, 1, Period) =/= Period
+    end.
 
 take_idle(Pool) ->
     case call(pgo, checkout, [Pool, [{queue, false}]]) of

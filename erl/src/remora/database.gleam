@@ -4,7 +4,7 @@
 import gleam/erlang/process.{type Name}
 
 /// Runs statements in the pool of [pog](https://hexdocs.pm/pog) 4.1 that has this
-/// name. It needs pgo 0.20. A query fails after 5 seconds.
+/// name. It needs pgo 0.20, and a database that takes writes. A query fails after 5 seconds.
 ///
 /// It replaces the connections that are closed, silent or lead to a standby, so
 /// the pool follows a restart or a switchover of the database.
