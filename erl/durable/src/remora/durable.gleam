@@ -2,7 +2,8 @@
 ////
 //// You write a pure function from a state and a command to a `Step`. Each key
 //// runs on one node of the cluster, and nothing of a step is seen before it is
-//// committed. remora's manual has the guarantees and limits, in `durable.md`.
+//// committed. remora's manual has a guide in `durable.md`, and the guarantees
+//// and limits in `durable_reference.md`.
 ////
 //// <!-- alone, no node -->
 //// ```gleam
