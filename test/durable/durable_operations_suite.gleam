@@ -1,5 +1,7 @@
 //// What operators do to a database: restores, locks, settings and upgrades.
 
+import auction
+import auction_next
 import durable_support.{
   After, Append, Delete, Tell, await, call, execute, in_background, once,
   patience, running, trouble,
@@ -22,7 +24,9 @@ import tests
 fn holding(query: Query, statements: String, run: fn() -> a) -> a {
   execute(query, "CREATE SEQUENCE release")
   let transaction = "DO $$ BEGIN " <> statements <> ";
-       WHILE NOT (SELECT is_called FROM release) LOOP PERFORM pg_sleep(0.02); END LOOP;
+       WHILE NOT (SELECT is_called FROM release) LOOP
+         PERFORM pg_sleep(0.02);
+       END LOOP;
      END $$"
   let ended = in_background(fn() { query(transaction, []) })
   await(fn() { sessions(query, "wait_event = 'PgSleep'") > 0 })
@@ -149,6 +153,51 @@ pub fn an_open_insert_holds_up_only_its_own_key(query: Query) {
     held
   }
   assert list.map(held, process.receive_forever) == [Ok("x"), Ok("x")]
+}
+
+pub fn migrated_rows_of_schema_1_open_whole(query: Query) {
+  // The sample's tokens and expiries depend on when it was made.
+  execute(
+    query,
+    "DO $$ BEGIN
+       UPDATE sample_entities SET token = 1;
+       UPDATE sample_replies SET expires_at = 253402300799999;
+       INSERT INTO remora_durable_entities TABLE sample_entities;
+       INSERT INTO remora_durable_replies TABLE sample_replies;
+     END $$",
+  )
+  let #(kind, store) = #(auction_next.auctions(), durable.postgres(query))
+  let states = process.new_subject()
+  let child = {
+    use state, command, context <- durable.supervised(
+      kind,
+      store,
+      auction_next.initial,
+    )
+    use <- durable.after_commit(auction_next.handle(state, command, context))
+    process.send(states, #(context.key, state))
+  }
+  use <- support.with_children([child])
+  let send = fn(key, id) {
+    durable.call_with_id(kind, key, id, patience, auction_next.Close)
+  }
+  assert durable.keys(kind, store, None, 10)
+    == Ok(durable.Page(["Zoë", "vase"], None))
+  let assert Ok(shown) = durable.inspect("auctions", "Zoë")
+  assert string.contains(shown, "; timer close at 4798685404596: Close")
+  assert send("vase", "ann's bid") == Ok(Ok(10))
+  assert send("vase", "low bid") == Ok(Error("too low"))
+  assert send("empty", "1") == Ok(Error("not running"))
+  let assert Ok(_) = send("vase", "new")
+  assert process.receive(states, patience)
+    == Ok(#(
+      "vase",
+      auction_next.Auction(auction.Running, "none", [#("ann", 10)]),
+    ))
+  let assert Ok(Ok(_)) = send("Zoë", "new")
+  use <- await
+  process.receive(states, 0)
+  == Ok(#("Zoë", auction_next.Auction(auction.Running, "noted", [#("zoë", 7)])))
 }
 
 // These are the statements of release 0.4, whose requests a cluster sends.

@@ -20,14 +20,14 @@ INSTANCES = [Instance(DATA / 'first', PORT), Instance(DATA / 'second', PORT + 1)
 primary = INSTANCES[0]
 
 
-def create(schemas):
+def create():
+    """The database has schema 1."""
     shutil.chown(DATA, 'postgres')
     run('initdb', '--auth=trust', '--no-sync', '--encoding=UTF8')
     start()
     admit(['samenet'])
     query((ROOT / 'test/chaos/app/accounts.sql').read_text())
-    for number in schemas:
-        migrate(number)
+    migrate(1)
 
 
 def migrate(number):

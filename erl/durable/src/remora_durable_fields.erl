@@ -25,12 +25,12 @@ labels(_) -> [].
 -spec rearrange(term(), Stored :: [Layout], Present :: [Layout]) -> {term(), [Layout]}
     when Layout :: remora_codec_labels:layout().
 rearrange(Term, Stored, Present) ->
-    Moved = [{Old, Labels} || {Constructor, Before} = Old <- Stored -- Present,
-                              [C || {C, L} <- Stored, C =:= Constructor, length(L) =:= length(Before)]
-                                  =:= [Constructor],
+    Others = Stored -- Present,
+    Moves = [{Old, Labels} || {Constructor, Before} = Old <- Others,
+                              remora_codec_labels:alike(Old, Stored) =:= [Before],
                               {Name, Labels} <- Present,
                               Name =:= Constructor, lists:sort(Labels) =:= lists:sort(Before)],
-    {lists:foldl(fun move/2, Term, Moved), Present ++ ((Stored -- Present) -- [Old || {Old, _} <- Moved])}.
+    {lists:foldl(fun move/2, Term, Moves), Present ++ (Others -- [Old || {Old, _} <- Moves])}.
 
 move({{Constructor, Before}, Labels} = Move, Tuple) when is_tuple(Tuple) ->
     Inner = list_to_tuple(move(Move, tuple_to_list(Tuple))),

@@ -6,7 +6,7 @@
 %%% @private
 -module(remora_codec_labels).
 
--export([collect/1, note/2, read_with/2, moves/2, ambiguous/1]).
+-export([collect/1, note/2, read_with/2, moves/2, ambiguous/1, alike/2]).
 -export_type([layout/0]).
 
 -type layout() :: {Constructor :: atom(), Labels :: [binary()]}.
@@ -65,6 +65,8 @@ match(Labels, Candidates) ->
 ambiguous(Layouts) ->
     [Layout || {_, Labels} = Layout <- Layouts, length(orders(Labels, alike(Layout, Layouts))) > 1].
 
+%% @doc The labels of the layouts whose terms look the same as that of the first.
+-spec alike({atom() | reference(), [binary()]}, [layout()]) -> [[binary()]].
 alike({Constructor, Labels}, Layouts) ->
     [Others || {Name, Others} <- Layouts, Name =:= Constructor, length(Others) =:= length(Labels)].
 

@@ -19,7 +19,7 @@ pub type Query =
 
 const timeout = 10_000
 
-const other_schema = "this release needs schema 2; apply priv/schema/2.sql of remora_durable, and see remora_durable_schema"
+const other_schema = "this release needs schema 2; apply priv/schema/2.sql"
 
 const sweep_rows = 2000
 
