@@ -92,8 +92,8 @@ def upgrade(cluster):
             cluster.stop([host], signal.SIGTERM)
             cluster.start([host], tree=tree)
             cluster.await_progress()
-    labelled = server.query('SELECT count(DISTINCT labels IS NULL) FROM remora_durable_entities WHERE state IS NOT NULL')
-    return {**audit.expect_none(*cluster.finish()), 'both releases have written rows': labelled == ['2']}
+    forms = server.query('SELECT count(DISTINCT labels IS NULL) FROM remora_durable_entities WHERE state IS NOT NULL')
+    return {**audit.expect_none(*cluster.finish()), 'both releases have written rows': forms == ['2']}
 
 
 def deploys(cluster, rounds):
