@@ -75,7 +75,7 @@ def query(sql):
 def erl(*arguments, port=PORT, first_beams=()):
     """Returns the command line of a VM that uses this server."""
     return ['erl', '+Bd', '-noinput', '+sbwt', 'none', '+sbwtdcpu', 'none', '+sbwtdio', 'none',
-            '-pa', *first_beams, *os.environ['BEAMS'].split(), '-database', ADDRESS, str(port), *arguments]
+            '-pa', *first_beams, '-pz', *os.environ['BEAMS'].split(), '-database', ADDRESS, str(port), *arguments]
 
 
 def run(program, *arguments):
