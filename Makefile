@@ -44,6 +44,7 @@ help:
 	@echo "make chaos           random faults in a cluster of real VMs, SEED=1 MINUTES=5, and then compare; needs root"
 	@echo "make compare         the same faults with plain OTP, visible and hidden companions, SEED=1 REPEATS=1 FAULTS=a,b MODES=a,b"
 	@echo "make deploys         a singleton and entities through rolling restarts of five VMs, ROUNDS=20; for over half an hour"
+	@echo "make pog             durable entities through the adapter for pog, POG_DEPS=DIRECTORY; needs root"
 	@echo; echo "Releases:"
 	@echo "make api             adds new entries to the API listing"
 	@echo "make reference       regenerates priv/remora.toml, and the settings and metrics in the manual"
@@ -144,6 +145,7 @@ chaos: VISIBILITY = visible
 chaos: deps-chaos build
 	@test/chaos/run.sh --seed $(SEED) --minutes $(MINUTES) --set arbiter=$(ARBITER) --set visibility=$(VISIBILITY) --set accounts=100
 	@test/gleam/on_otp27.sh test/durable/run.sh chaos 18 $(SEED)
+	@test/gleam/on_otp27.sh test/durable/run.sh operations 10 $(SEED)
 	@$(MAKE) -s compare
 
 compare: REPEATS = 1
@@ -159,6 +161,15 @@ deploys: deps-chaos programs otp27 otp29
 	  test/chaos/run.sh --deploys $(ROUNDS) --set hosts=$$size --set arbiter=$$arbiter --set listing=kubernetes || exit 1; done; done
 	@for arbiter in automatic lease; do test/chaos/run.sh --deploys $(ROUNDS) --set arbiter=$$arbiter --set accounts=100 || exit 1; done
 	@test/gleam/on_otp27.sh test/durable/run.sh deploys $(ROUNDS)
+	@test/gleam/on_otp27.sh test/durable/run.sh upgrade
+
+.PHONY: pog
+pog: deps-chaos build
+	@test -n "$(POG_DEPS)" || { echo "set POG_DEPS to a directory with pog 4.1, pgo 0.20 and their dependencies, each as NAME/ebin"; exit 1; }
+	@test/gleam/on_otp27.sh test/gleam/build.sh
+	@POG_DEPS=$(POG_DEPS) test/durable/pog_guide.sh
+	@for mode in postgres "operations 7"; do \
+	  BEAMS=$(CURDIR)/build/gleam/beams POG_DEPS=$(POG_DEPS) test/gleam/on_otp27.sh test/durable/run.sh $$mode || exit 1; done
 
 otp-suites: programs otp27 otp29
 	@failed=0; for otp in 25 27 29; do test/otp/run.sh $$otp || failed=1; done; exit $$failed
