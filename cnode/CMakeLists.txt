@@ -71,6 +71,7 @@ foreach(part ${parts})
   target_include_directories(${part} INTERFACE
     "$<BUILD_INTERFACE:${headers}>" $<INSTALL_INTERFACE:include> $<INSTALL_INTERFACE:include/remora>)
   target_compile_features(${part} PUBLIC cxx_std_20)
+  target_compile_options(${part} PUBLIC ${REMORA_PLATFORM_FLAGS})
   target_link_libraries(${part}
     PUBLIC Boost::headers ${fmt_library} remora::ei
     PRIVATE $<BUILD_INTERFACE:remora_flags> OpenSSL::SSL OpenSSL::Crypto remora::cares Threads::Threads)

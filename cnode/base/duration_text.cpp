@@ -1,12 +1,13 @@
 #include "base/duration_text.hpp"
 
+#include "base/double_text.hpp"
+
 #include "base/text_file.hpp"
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <cmath>
 
 namespace remora::base {
@@ -48,12 +49,10 @@ std::optional<double> parse_seconds(std::string_view text) {
     text.remove_prefix(amount_text.size());
     auto const unit_text = text.substr(0, text.find_first_of(digits));
     text.remove_prefix(unit_text.size());
-    double amount = 0;
-    auto const* const end = amount_text.data() + amount_text.size();
-    auto const read = std::from_chars(amount_text.data(), end, amount);
+    auto const amount = read_double(amount_text);
     auto const unit = microseconds_in(unit_text);
-    if (read.ec != std::errc() || read.ptr != end || !unit) return std::nullopt;
-    microseconds += amount * *unit;
+    if (!amount || !unit) return std::nullopt;
+    microseconds += *amount * *unit;
   } while (!text.empty());
   return std::isfinite(microseconds) ? std::optional(microseconds / 1e6) : std::nullopt;
 }

@@ -1,5 +1,6 @@
 #include "base/setting.hpp"
 
+#include "base/double_text.hpp"
 #include "base/duration_text.hpp"
 #include "base/overload.hpp"
 
@@ -186,9 +187,7 @@ written as_written(setting const& s, std::string const& text) {
   std::int64_t whole = 0;
   if (auto const r = std::from_chars(text.data(), end, whole); r.ec == std::errc() && r.ptr == end)
     return whole;
-  double some = 0;
-  if (auto const r = std::from_chars(text.data(), end, some); r.ec == std::errc() && r.ptr == end)
-    return some;
+  if (auto const some = read_double(text)) return *some;
   return text;
 }
 

@@ -1,12 +1,12 @@
 #include "etf/canonical.hpp"
 
+#include "base/double_text.hpp"
 #include "base/utf8.hpp"
 #include "etf/encode.hpp"
 #include "etf/tags.hpp"
 
 #include <algorithm>
 #include <bit>
-#include <charconv>
 #include <cmath>
 #include <vector>
 
@@ -175,12 +175,7 @@ std::size_t copy_canonical(base::bytes_view in, std::span<rewrite const> rewrite
 
 std::optional<double> parse_float_text(base::bytes_view text) {
   auto const string = base::as_text(text);
-  auto const number = string.substr(0, string.find('\0'));
-  double value = 0;
-  auto const [end, error] = std::from_chars(number.data(), number.data() + number.size(), value);
-  if (error != std::errc() || end != number.data() + number.size() || !std::isfinite(value))
-    return std::nullopt;
-  return value;
+  return base::read_double(string.substr(0, string.find('\0')));
 }
 
 } // namespace remora::etf

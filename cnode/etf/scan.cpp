@@ -1,5 +1,6 @@
 #include "etf/scan.hpp"
 
+#include "base/double_text.hpp"
 #include "base/utf8.hpp"
 #include "etf/reader.hpp"
 #include "etf/syntax.hpp"
@@ -68,9 +69,9 @@ bool scanner::floating(double& out) {
   copy.push_back('.');
   for (; digit_at(at_); ++at_) copy.push_back(text_[at_]);
   exponent(copy);
-  auto const [end, problem] = std::from_chars(copy.data(), copy.data() + copy.size(), out);
-  if (problem != std::errc() || end != copy.data() + copy.size())
-    return complain(start, "a float out of range");
+  auto const value = base::read_double(copy);
+  if (!value) return complain(start, "a float out of range");
+  out = *value;
   return true;
 }
 

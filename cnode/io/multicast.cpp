@@ -83,7 +83,7 @@ group_socket::join(asio::io_context& context, group_options const& options, hear
 }
 
 group_socket::group_socket(asio::io_context& context, heard on_heard, lost on_lost)
-    : socket_(context), heard_(std::move(on_heard)), lost_(std::move(on_lost)), room_() {}
+    : socket_(context), sender_(context), heard_(std::move(on_heard)), lost_(std::move(on_lost)), room_() {}
 
 std::string group_socket::open(group_options const& o) {
   error_code ec;
@@ -104,10 +104,14 @@ std::string group_socket::open(group_options const& o) {
   ec = open_socket(socket_, group_.protocol());
   if (!ec) socket_.set_option(asio::socket_base::reuse_address(true), ec);
   if (!ec) socket_.bind(group_, ec);
-  if (!ec) socket_.non_blocking(true, ec);
-  if (!ec)
-    ec = address.is_v4() ? join_v4(socket_.native_handle(), address.to_v4(), *index, o.ttl)
-                         : join_v6(socket_.native_handle(), address.to_v6(), *index, o.ttl);
+  if (!ec) ec = open_socket(sender_, group_.protocol());
+  // Joining also chooses the interface and the TTL for sending.
+  for (auto* const one : {&socket_, &sender_}) {
+    if (!ec) one->non_blocking(true, ec);
+    if (!ec)
+      ec = address.is_v4() ? join_v4(one->native_handle(), address.to_v4(), *index, o.ttl)
+                           : join_v6(one->native_handle(), address.to_v6(), *index, o.ttl);
+  }
   if (!ec) return {};
   return fmt::format("cannot join the multicast group {} port {}{}{}: {}", o.group, o.port,
                      o.interface.empty() ? "" : " on ", o.interface, ec.message());
@@ -115,7 +119,7 @@ std::string group_socket::open(group_options const& o) {
 
 std::string group_socket::send(std::string_view bytes) {
   error_code ec;
-  socket_.send_to(asio::buffer(bytes.data(), bytes.size()), group_, 0, ec);
+  sender_.send_to(asio::buffer(bytes.data(), bytes.size()), group_, 0, ec);
   if (!ec || ec == asio::error::would_block) return {};
   return fmt::format("cannot send to {} port {}: {}", group_.address().to_string(), group_.port(),
                      ec.message());
@@ -126,6 +130,7 @@ void group_socket::leave() {
   lost_ = {};
   error_code ignored;
   socket_.close(ignored);
+  sender_.close(ignored);
 }
 
 asio::awaitable<void> group_socket::read(std::shared_ptr<group_socket> /*keeps this alive*/) {
@@ -133,10 +138,6 @@ asio::awaitable<void> group_socket::read(std::shared_ptr<group_socket> /*keeps t
     ip::udp::endpoint from;
     auto [ec, count] = co_await socket_.async_receive_from(asio::buffer(room_), from, as_result);
     if (!heard_) co_return;
-    // An error of a datagram that we sent earlier may be reported here: it says nothing about reading.
-    if (ec == asio::error::connection_refused || ec == asio::error::host_unreachable ||
-        ec == asio::error::network_unreachable)
-      continue;
     if (ec) {
       auto const told = std::exchange(lost_, {});
       auto const why = fmt::format("cannot receive from {} port {} any more: {}",

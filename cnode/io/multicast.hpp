@@ -1,5 +1,6 @@
-// Membership of a multicast group, IPv4 or IPv6: datagrams in and out by one UDP socket, bound to the group's
-// address so that it hears no other group. Several programs of one machine may join with the same port; each
+// Membership of a multicast group, IPv4 or IPv6: datagrams come in by a UDP socket that is bound to the group's
+// address, so that it hears no other group. They leave by a second one, because macOS refuses to send from that address.
+// Several programs of one machine may join with the same port; each
 // hears itself too.
 //
 //   auto joined = io::group_socket::join(context, {.group = "239.1.2.3", .port = 45892}, heard, lost);
@@ -53,6 +54,7 @@ private:
   asio::awaitable<void> read(std::shared_ptr<group_socket> keep);
 
   asio::ip::udp::socket socket_;
+  asio::ip::udp::socket sender_;
   asio::ip::udp::endpoint group_;
   heard heard_;
   lost lost_;

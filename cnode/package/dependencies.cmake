@@ -38,11 +38,14 @@ endif()
 
 if(APPLE)
   include(CheckCXXSourceCompiles)
-  check_cxx_source_compiles("#include <charconv>\n#include <thread>
-    int main(int, char** text) { std::jthread thread; double number; std::from_chars(*text, *text, number); }" REMORA_HAS_LIBCXX_20)
-  if(NOT REMORA_HAS_LIBCXX_20)
-    unset(REMORA_HAS_LIBCXX_20 CACHE) # The next run may have a newer compiler.
-    string(APPEND missing "  libc++ 20 or later, as in macOS 26 with Xcode 26, for std::jthread and std::from_chars\n")
+  # Before version 20, libc++ hides std::jthread and std::stop_token behind this macro. Both are only headers.
+  set(REMORA_PLATFORM_FLAGS -D_LIBCPP_ENABLE_EXPERIMENTAL)
+  set(CMAKE_REQUIRED_DEFINITIONS ${REMORA_PLATFORM_FLAGS})
+  check_cxx_source_compiles("#include <thread>\nint main() { std::jthread thread; }" REMORA_HAS_JTHREAD)
+  unset(CMAKE_REQUIRED_DEFINITIONS)
+  if(NOT REMORA_HAS_JTHREAD)
+    unset(REMORA_HAS_JTHREAD CACHE) # The next run may have a newer compiler.
+    string(APPEND missing "  libc++ 18 or later, as in Xcode 16 on macOS 14, for std::jthread\n")
   endif()
 endif()
 
