@@ -127,8 +127,9 @@ beam: programs otp27 otp29
 
 chaos: ARBITER = voters
 chaos: VISIBILITY = visible
+chaos: HOSTS = 3
 chaos: deps-chaos build
-	@test/chaos/run.sh --seed $(SEED) --minutes $(MINUTES) --set arbiter=$(ARBITER) --set visibility=$(VISIBILITY) --set accounts=100
+	@test/chaos/run.sh --seed $(SEED) --minutes $(MINUTES) --set hosts=$(HOSTS) --set arbiter=$(ARBITER) --set visibility=$(VISIBILITY) --set accounts=100
 	@test/gleam/on_otp27.sh test/durable/run.sh chaos 18 $(SEED)
 	@$(MAKE) -s compare
 
@@ -141,9 +142,9 @@ deploys: deps-chaos programs otp27 otp29
 	@REMORA_OTP=25 REMORA_ROUNDS=$(ROUNDS) REMORA_VMS=5 REMORA_FIGURES=$(CURDIR)/build/deploys.txt test/beam/run.sh rolling
 	@cat build/deploys.txt
 	@test/beam/run.sh deploy
-	@for arbiter in automatic lease; do for size in 1 2 3 5; do \
+	@for arbiter in automatic lease postgres; do for size in 1 2 3 5; do \
 	  test/chaos/run.sh --deploys $(ROUNDS) --set hosts=$$size --set arbiter=$$arbiter --set listing=kubernetes || exit 1; done; done
-	@for arbiter in automatic lease; do test/chaos/run.sh --deploys $(ROUNDS) --set arbiter=$$arbiter --set accounts=100 || exit 1; done
+	@for arbiter in automatic lease postgres; do test/chaos/run.sh --deploys $(ROUNDS) --set arbiter=$$arbiter --set accounts=100 || exit 1; done
 	@test/gleam/on_otp27.sh test/durable/run.sh deploys $(ROUNDS)
 
 otp-suites: programs otp27 otp29

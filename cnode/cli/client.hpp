@@ -56,7 +56,7 @@ int scope(client_options const& o, std::string const& node, std::string const& n
 int members(client_options const& o, std::string const& node, bool watching);
 int leader(client_options const& o, std::string const& node);
 int change_voters(client_options const& o, std::string const& ask, bool add, std::string const& voter);
-int recover_election(client_options const& o, std::string const& ask);
+int recover_election(client_options const& o, std::string const& ask, bool is_forced);
 int raise_tokens(client_options const& o, std::string const& ask, std::uint64_t token);
 
 } // namespace remora::cli

@@ -36,7 +36,9 @@ std::string why_not(std::string_view what, std::string const& node, std::string_
   if (what == "not_voter" && request == "recover")
     return fmt::format("{} refused: it cannot lead, because it is draining, is an observer or has priority 0",
                        node);
-  static constexpr std::array<std::pair<std::string_view, std::string_view>, 15> all{{
+  if (what == "badarg" && request == "recover")
+    return fmt::format("{} refused: its release does not know --force, and needs none", node);
+  static constexpr std::array<std::pair<std::string_view, std::string_view>, 16> all{{
       {"not_configured", "there are no voters yet; give all nodes --cluster-size, or --voters"},
       {"no_leader", "there is no leader; retry when a majority of the voters is connected"},
       {"not_leader", "the node is not the leader"},
@@ -52,6 +54,9 @@ std::string why_not(std::string_view what, std::string const& node, std::string_
       {"not_automatic",
        "only automatic voters (--cluster-size) are recovered this way, not named ones or a Lease"},
       {"has_leader", "it has a leader, so there is nothing to recover"},
+      {"node_runs",
+       "a listed node still runs, so a new cluster could run each singleton twice; `remora doctor` "
+       "names it. Stop it, or add --force if it is no part of this application"},
       {"not_allowed", "permission denied; run this on the node's host, as the node's user"},
       {"badarg", "that is not a valid node name, or not a valid token"},
   }};
@@ -187,9 +192,9 @@ int change_voters(client_options const& o, std::string const& ask_node, bool add
                       });
 }
 
-int recover_election(client_options const& o, std::string const& ask_node) {
-  return ask_as_owner(o, ask_node, make(tup(am("election"), am("recover"))), timeout_of(o),
-                      [&](node::call_result const& answer) -> int {
+int recover_election(client_options const& o, std::string const& ask_node, bool is_forced) {
+  return ask_as_owner(o, ask_node, make(tup(am("election"), am(is_forced ? "force_recover" : "recover"))),
+                      timeout_of(o), [&](node::call_result const& answer) -> int {
                         auto const led = answer ? (*answer)->tuple<3>() : std::nullopt;
                         if (!led) return refused(explain(ask_node, "election", answer, "recover"));
                         print_line(

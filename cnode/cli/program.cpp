@@ -116,6 +116,7 @@ struct command_line {
   client_options client{};
   std::string node{}; // that a command is about
   std::string ask{};  // that is asked about the cluster
+  bool is_forced = false;
   std::vector<std::pair<CLI::App const*, std::function<int()>>> commands{};
 
   CLI::App& add(CLI::App& to, char const* name, char const* what, std::function<int()> does) {
@@ -253,7 +254,8 @@ void add_election(command_line& l) {
   add_ask_option(raises, l.client, l.ask);
   auto& recovers =
       l.add(election, "recover", "Elect a leader again after a majority of automatic voters is lost",
-            [&l] { return recover_election(l.client, l.ask); });
+            [&l] { return recover_election(l.client, l.ask, l.is_forced); });
+  recovers.add_flag("--force", l.is_forced, "Recover even though a listed node is seen to run");
   recovers.footer(
       "Run it on one node, and only when the missing nodes have stopped. If they still run behind a "
       "partition, a singleton runs on both sides until they meet.");

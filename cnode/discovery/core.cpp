@@ -422,15 +422,13 @@ std::optional<failed> core::machine::list(asking& s, std::vector<std::string> co
     else if (fresh)
       added.push_back(n);
   }
+  for (auto* const n : added) n->is_newcomer = first_round_over_ && s.has_answered;
   // Who dials first depends on whether this node is in the list too.
   for (auto* const n : added) dialler_.reconsider(*n, now_);
   return trouble;
 }
 
-bool core::machine::allowed(std::string const& name) const {
-  return o_.allow.empty() || std::any_of(o_.allow.begin(), o_.allow.end(),
-                                         [&](auto const& pattern) { return matches(pattern, name); });
-}
+bool core::machine::allowed(std::string const& name) const { return is_allowed(o_.allow, name); }
 
 void core::machine::unlisted(known_node& n) {
   dialler_.reconsider(n, now_);
@@ -633,10 +631,12 @@ discovery::status core::machine::status() const {
                        .ours = l.ours,
                        .dialling = l.at == phase::dialling,
                        .failures = l.failures,
-                       .reason = l.reason};
+                       .reason = l.reason,
+                       .was_up = l.up_since != base::time_point()};
       if (l.at == phase::waiting) told.next = l.timer;
       (s == side::companion ? one.companion : one.app) = std::move(told);
     }
+    one.is_newcomer = n.is_newcomer;
     out.nodes.push_back(std::move(one));
   }
   return out;
@@ -644,7 +644,8 @@ discovery::status core::machine::status() const {
 
 discovery::roster core::machine::roster() const {
   if (state_ == state::stopped) return {};
-  discovery::roster out{.has_sources = !sources_.empty(), .is_paused = state_ == state::paused};
+  discovery::roster out{
+      .has_sources = !sources_.empty(), .is_paused = state_ == state::paused, .allow = o_.allow};
   for (auto const& s : sources_) {
     if (s->omits_running_nodes()) out.partial_sources.push_back(s->label());
     if (out.gap.empty() && s->trouble)

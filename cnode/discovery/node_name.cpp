@@ -63,6 +63,11 @@ bool matches(std::string_view pattern, std::string_view name) {
   return pattern.find_first_not_of('*', p) == std::string_view::npos;
 }
 
+bool is_allowed(std::vector<std::string> const& patterns, std::string_view name) {
+  return patterns.empty() ||
+         std::ranges::any_of(patterns, [&](auto const& one) { return matches(one, name); });
+}
+
 std::optional<std::string> make_node_name(std::string_view basename, std::string_view host) {
   if (host.size() > 2 && host.front() == '[' && host.back() == ']') host = host.substr(1, host.size() - 2);
   std::string literal;

@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace remora::discovery {
 
@@ -20,6 +21,7 @@ bool is_host(std::string_view text);
 
 // As file names are matched: * is any text, ? one character (byte). In time of the product of both lengths.
 bool matches(std::string_view pattern, std::string_view name);
+bool is_allowed(std::vector<std::string> const& patterns, std::string_view name); // No pattern allows all.
 
 // The trailing dot of a host goes, as do the brackets of an IPv6 literal, which is written as RFC 5952 has it
 // (inet6_tcp takes app@fd00::1). None: that gives no name.

@@ -65,6 +65,7 @@ struct known_node {
   std::vector<mention> by{}; // by the slot of the source
   std::size_t listed_by = 0;
   bool gone = false;
+  bool is_newcomer = false;
   std::optional<base::time_point> rests_until{}; // it has left in order
   std::array<link, 2> links{};
   std::optional<base::time_point> probed_until{}; // A peer probes it for this node until then.

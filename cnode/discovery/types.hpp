@@ -414,11 +414,13 @@ struct link_status {
   unsigned failures = 0;
   std::string reason{};                   // of the last one, or of the loss
   std::optional<base::time_point> next{}; // attempt
+  bool was_up = false;
 };
 struct node_status {
   std::string node;
   std::optional<link_status> companion{}; // none: that side is not asked for
   std::optional<link_status> app{};
+  bool is_newcomer = false; // It was first listed after the first round.
 };
 struct status {
   enum class state : std::uint8_t { idle, running, paused, stopped };
@@ -438,7 +440,8 @@ struct roster {
   std::string gap{};                // It says which source has not answered in full, if there is one.
   std::vector<std::string> partial_sources{}; // These leave out running nodes even when they answer in full.
   std::optional<base::time_point>
-      confirm_at{}; // An epmd may have just restarted, and must be asked again then.
+      confirm_at{};                 // An epmd may have just restarted, and must be asked again then.
+  std::vector<std::string> allow{}; // These are the patterns of the option; `nodes` has only what they allow.
 };
 
 } // namespace remora::discovery

@@ -49,6 +49,11 @@ std::optional<std::string> find_wrong(kind const& k) {
   return std::nullopt;
 }
 
+std::string cluster_id_of(kind const& k) {
+  auto const found = k.find(std::string(cluster_id_key));
+  return found != k.end() ? found->second : std::string();
+}
+
 std::optional<std::string> find_difference(kind const& ours, std::optional<kind> const& theirs) {
   if (ours.empty()) return std::nullopt;
   if (!theirs)

@@ -18,10 +18,14 @@ inline constexpr std::string_view cluster_id_key = "cluster_id";
 inline constexpr std::size_t kind_bytes_max =
     500; // as it is written: epmd has 1 KiB for an entry with its name
 
+// A remora node without a kind writes this, which is no kind to any release. It tells such a node from a VM.
+inline constexpr std::string_view kindless_mark = "remora\n";
+
 // Text without control characters, not longer than kind_bytes_max: find_wrong.
 std::string write_kind(kind const& k);                 // empty for an empty one
 std::optional<kind> read_kind(std::string_view bytes); // nullopt: nobody of ours has written this
 std::optional<std::string> find_wrong(kind const& k);  // a sentence
+std::string cluster_id_of(kind const& k);              // It is empty if there is none.
 
 // Why the two are not to meet, for people; nullopt: they are of one kind. `theirs`: none is said.
 std::optional<std::string> find_difference(kind const& ours, std::optional<kind> const& theirs);

@@ -9,6 +9,7 @@
 //                                         why_no_leader => Text is there when the cause is known
 //                                         lease_holder => Identity is there on a standby: an unconnected node has the Lease
 //   {election, recover}                   {ok, Node, Token} | {error, Failure}: see raft::recover
+//   {election, force_recover}             the same, even while a listed node is seen to run
 //   {election, elect}                     {ok, Node, Token} | {error, Failure}: waits for an election
 //   {election, resign}                    ok | {error, Failure}
 //   {election, {transfer, Node}}          ok | {error, Failure}
@@ -26,7 +27,7 @@
 // of another kind. Names of elections and of nodes are binaries.
 //
 // Options: a map, all keys optional: the settings of raft/settings.cpp, times in ms; voters => [Node], and
-// state_dir => {given, Handle}.
+// state_dir => {given, Handle}; postgres_lease => {Name, Vm}, where that VM runs the statements (hosts/postgres_lease.hpp).
 //
 // In the stream (door/mirror.hpp):
 //
@@ -52,7 +53,17 @@ namespace {
 
 base::result<hosts::election_settings, base::wrong_option>
 read_settings(etf::view options, hosts::election_settings out, given const& all) {
-  if (auto wrong = read_options(options, hosts::settings_of(out), all))
+  // It is no setting of the program, because only a VM has the query function.
+  special const postgres_lease{"postgres_lease", [&](etf::view v) -> problem {
+                                 auto const pair = v.tuple<2>();
+                                 auto const name = pair ? read_text((*pair)[0]) : std::nullopt;
+                                 auto const vm = pair ? read_text((*pair)[1]) : std::nullopt;
+                                 if (!name || !vm || name->empty()) return "must be {Name, Vm}";
+                                 out.core.postgres_lease = *name;
+                                 out.query_node = *vm;
+                                 return std::nullopt;
+                               }};
+  if (auto wrong = read_options(options, hosts::settings_of(out), all, {postgres_lease}))
     return {boost::system::in_place_error, std::move(*wrong)};
   return {boost::system::in_place_value, std::move(out)};
 }
@@ -118,6 +129,8 @@ answer plain(hosts::election& e, ticket const& whom, std::string_view what) {
     });
   else if (what == "recover")
     e.recover(answering(whom));
+  else if (what == "force_recover")
+    e.force_recovery(answering(whom));
   else if (what == "elect")
     e.elect(answering(whom));
   else if (what == "resign")

@@ -113,6 +113,19 @@ void examine_size(etf::view report, std::vector<finding>& out) {
                    peers)});
 }
 
+// It is advice and no fault, because the cluster works.
+void examine_voters(etf::view election, std::vector<finding>& out) {
+  auto const hosts = texts_of(election, "critical_hosts");
+  if (hosts.empty()) return;
+  out.push_back(
+      {"voters", health::well,
+       fmt::format("the loss of {} {} would stop all entities and singletons, because it has {}; run "
+                   "three nodes on three hosts, or use postgres_lease or kubernetes_lease",
+                   hosts.size() == 1 ? "the host" : "any of the hosts", name_a_few(hosts),
+                   texts_of(election, "voters").size() == 1 ? "the only voter"
+                                                            : "votes that the majority needs")});
+}
+
 // A shard has no owner for a moment in each move. The node reports a problem if that lasts.
 void examine_entities(etf::view kind, std::vector<finding>& out) {
   std::vector<std::string> hosts;
@@ -184,6 +197,7 @@ std::vector<finding> examine(etf::view report, etf::view views) {
   if (auto const m = part_of(report, "membership"); !m.empty()) examine_membership(m, out);
   if (is_older) examine_older_release(report, out);
   examine_views(views, out);
+  examine_voters(part_of(report, "election"), out);
   for (auto const kind : items_of(report, "entities")) examine_entities(kind, out);
   examine_size(report, out);
   if (auto const tls = part_of(report, "tls"); !tls.empty()) {

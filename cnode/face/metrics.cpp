@@ -313,7 +313,7 @@ constexpr std::array all{
              if_election(l, to, l.election.role == raft::role::leader ? 1.0 : 0.0);
            }},
     metric{"remora_election_has_leader", type::gauge, "", "",
-           "1 while a leader is known, or another node renews the Kubernetes Lease",
+           "1 while a leader is known, or another node renews the lease in Kubernetes or PostgreSQL",
            [](look const& l, samples& to) {
              if_election(l, to, l.election.leader.empty() && l.election.lease_holder.empty() ? 0.0 : 1.0);
            }},

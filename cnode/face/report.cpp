@@ -1,5 +1,6 @@
 #include "face/report.hpp"
 
+#include "base/node_name.hpp"
 #include "dist/flags.hpp"
 #include "door/discovery_terms.hpp"
 #include "face/entity_summary.hpp"
@@ -140,7 +141,22 @@ etf::term membership_record(hosts::membership const& m) {
   return out.add("members", member_records(m)).take();
 }
 
-etf::term election_record(hosts::election const& e) {
+// The hosts without which the voters that this node reaches would be no majority.
+std::vector<std::string> critical_hosts(node::core const& node, raft::status const& s) {
+  std::map<std::string, std::size_t> votes;
+  std::size_t all = 0;
+  for (auto const& v : s.config.voters) {
+    if (node.name() != std::string_view(v.node) && !node.connected(v.node)) continue;
+    ++votes[std::string(base::host_of(v.node))];
+    ++all;
+  }
+  std::vector<std::string> out;
+  for (auto const& [host, count] : votes)
+    if (2 * (all - count) <= s.config.voters.size()) out.push_back(host);
+  return out;
+}
+
+etf::term election_record(node::core const& node, hosts::election const& e) {
   auto const s = e.status();
   std::vector<std::string> voters;
   for (auto const& v : s.config.voters) voters.push_back(v.node);
@@ -153,6 +169,9 @@ etf::term election_record(hosts::election const& e) {
       .add("lease_ms", ms_of(s.lease_left))
       .add("saving_ms", ms_of(s.saving))
       .add("voters", voters)
+      .add("critical_hosts", s.leader.empty() || raft::has_lease(e.settings().core)
+                                 ? std::vector<std::string>()
+                                 : critical_hosts(node, s))
       .add("abstains", text_or_none(e.why_abstaining()))
       .take();
 }
@@ -218,7 +237,7 @@ etf::term report(subject const& s) {
     out.add("discovery", door::to_term(status, true, node.now()));
   }
   if (h.membership.started()) out.add("membership", membership_record(h.membership));
-  if (h.election.started()) out.add("election", election_record(h.election));
+  if (h.election.started()) out.add("election", election_record(node, h.election));
   if (auto kinds = entity_records(h.shards); !kinds.empty()) out.add("entities", std::move(kinds));
   if (s.program.own_certificate) {
     auto const ours = s.program.own_certificate();

@@ -75,9 +75,10 @@ private:
       add(problem_kind::starting, "no discovery source has answered yet");
     else if (discovery_.now == discovery::status::state::running && !discovery_.first_round_over)
       add(problem_kind::starting, "it is still connecting to the nodes that discovery has found");
-    if (hosts_.names && !hosts_.names->joined())
+    // A hidden companion only copies its VM's names, so no newcomer holds those up.
+    if (hosts_.names && !hosts_.names->joined() && (!*hosts_.has_joined || hosts_.gateway.active()))
       add(problem_kind::starting, "its `global` is not in sync with the cluster yet");
-    if (hosts_.membership.started() && !hosts_.membership.joined())
+    if (hosts_.membership.started() && !hosts_.membership.joined() && !*hosts_.has_joined)
       add(problem_kind::starting, "it has not received the member list yet");
   }
 
@@ -104,6 +105,25 @@ private:
     return out;
   }
 
+  // A VM that stops without a drain is reported as dead, but its companion then leaves gracefully.
+  std::set<std::string_view> departed_members() const {
+    auto out = replaced_members();
+    std::set<std::string_view> left;
+    for (auto const& one : members_)
+      if (one.status == swim::status::left) left.insert(one.node);
+    for (auto const& one : members_)
+      if (one.status != swim::status::alive && left.contains(one.companion)) out.insert(one.node);
+    out.merge(left);
+    return out;
+  }
+
+  // A node that is still booting, or that has stopped, is not on the other side of a partition. Nor is an unrelated one.
+  static bool comes_or_goes(discovery::node_status const& node, discovery::link_status const& link) {
+    if (link.up) return false;
+    if (link.was_up) return link.reason == "connection_closed" || link.reason == "not_registered";
+    return node.is_newcomer || link.reason == "wrong_name";
+  }
+
   // Automatic voters and the standbys of a Lease wait for nodes that refuse them. A rolling deploy stops those only when this
   // node is ready, so a refusal must not count as a partition.
   bool is_of_previous_deploy(discovery::link_status const& link) const {
@@ -124,10 +144,12 @@ private:
     std::size_t known = 1;
     if (hosts_.membership.started()) {
       seen = hosts_.membership.count(swim::status::alive);
-      known = members_.size() - hosts_.membership.count(swim::status::left) - replaced_members().size();
+      known = members_.size() - departed_members().size();
     } else {
       for (auto const& one : discovery_.nodes) {
-        if (!one.companion || is_counted_already(one.node) || is_of_previous_deploy(*one.companion)) continue;
+        if (!one.companion || is_counted_already(one.node) || is_of_previous_deploy(*one.companion) ||
+            comes_or_goes(one, *one.companion))
+          continue;
         ++known;
         if (one.companion->up) ++seen;
       }
@@ -253,11 +275,11 @@ private:
     if (status.leader.empty()) {
       auto const why = hosts_.election.why_no_leader();
       add(problem_kind::leader, "there is no leader" + (why.empty() ? "" : ": " + why),
-          raft::way_out(options, subject_.node.name().text()));
+          hosts_.election.way_out());
     }
     node_names lost;
     for (auto const& voter : status.config.voters) {
-      if (!options.kubernetes_lease.empty() || (options.cluster_size > 0 && status.leader.empty())) break;
+      if (raft::has_lease(options) || (options.cluster_size > 0 && status.leader.empty())) break;
       auto const member = hosts_.membership.find(voter.node);
       if (!reaches(voter.node) || (member && member->status == swim::status::dead))
         lost.push_back(voter.node);

@@ -1,10 +1,12 @@
 #include "hosts/election.hpp"
 
 #include "base/keyed_hash.hpp"
+#include "base/node_name.hpp"
 #include "etf/reader.hpp"
 #include "hosts/core_host.hpp"
 #include "hosts/election_lines.hpp"
 #include "hosts/peer_host.hpp"
+#include "hosts/postgres_lease.hpp"
 #include "raft/lease_client.hpp"
 #include "shard/names.hpp"
 
@@ -26,6 +28,7 @@ constexpr auto waiting_logged_after = std::chrono::seconds(5); // An ordinary st
 // Only these can change while the core runs.
 bool has_same_state(election_settings const& a, election_settings const& b) {
   return a.state_dir == b.state_dir && a.core.kubernetes_lease == b.core.kubernetes_lease &&
+         a.core.postgres_lease == b.core.postgres_lease &&
          a.core.kubernetes_lease_duration == b.core.kubernetes_lease_duration &&
          (!a.state_dir.empty() || raft::chooses_voters(a.core) == raft::chooses_voters(b.core));
 }
@@ -61,6 +64,9 @@ struct election::shared : peer_host {
     std::string abstains{};
     std::string lease_problem{};
     bool is_write_problem = false;
+    std::optional<raft::lease_request> at_own_vm{}; // This node's VM is running its statement.
+    std::set<std::string> electors{};               // These peers take part in the election.
+    std::size_t relayed = 0;         // So many statements have gone to peers, which take turns.
     std::vector<std::string> seen{}; // These are the candidates for bootstrap_expect.
     std::map<std::string, base::time_point, std::less<>> inquired{}; // It has when each node was last asked.
     std::string logged_wait{};
@@ -90,8 +96,10 @@ struct election::shared : peer_host {
   base::time_point leases_end_by{}; // While it drains, no holder is promised more.
   bool yields = false; // It drains, and its names are given back, so now leadership and vote may move.
   std::optional<kubernetes_lease> lease{};
+  bool relays = false; // See relay_statements().
   std::function<raft::seen()> survey{};
   inquirer inquire{};
+  host_reader read_hosts{};
   raft::limits limits{};
   observers<raft::news const&> news{};
   observers<holding const&> holdings{};
@@ -102,8 +110,12 @@ struct election::shared : peer_host {
   void began() override;
   bool wants_peers() const override { return now != nullptr; }
   void peer_came(std::string const& peer) override { handle(raft::peer_up{peer}); }
-  void peer_went(std::string const& peer, std::string const&) override { handle(raft::peer_down{peer}); }
+  void peer_went(std::string const& peer, std::string const&) override {
+    if (now) now->electors.erase(peer);
+    handle(raft::peer_down{peer});
+  }
   void peer_said(std::string peer, std::string bytes) override {
+    if (now && !settings.core.postgres_lease.empty()) now->electors.insert(peer);
     handle(raft::message{.node = std::move(peer), .bytes = std::move(bytes)});
   }
   void hear_other(etf::term const& message) override; // that a candidate has ended
@@ -138,7 +150,15 @@ struct election::shared : peer_host {
   void perform(raft::reply const& e) { now->requests.answer(e.id, e.result); }
   void perform(raft::tell const& e);
   void perform(raft::lease_request const& e);
+  void ask_database(raft::lease_request const& e);
+  bool has_query_node() const {
+    return settings.query_node != silent_vm && node().connected(settings.query_node);
+  }
+  void relay_statements();
+  void hear_lease(raft::lease_answer const& answer, raft::lease_verb verb);
   void perform(raft::inquiry const& e);
+  void look_at_hosts(raft::inquiry const& e, raft::inquiry_answer found,
+                     std::function<void(raft::inquiry_answer)> then);
   void hear_news(raft::news const& n);
   void set_token(std::uint64_t owner, std::uint64_t token);
 
@@ -222,12 +242,15 @@ election::shared::lease_of(election_settings const& s) const {
                                .server = s.kubernetes_server,
                                .token_file = s.kubernetes_token_file,
                                .ca_file = s.kubernetes_ca_file};
+  if (raft::has_lease(s.core) && !s.state_dir.empty())
+    return wrong{.key = "state_dir",
+                 .text = fmt::format("is not used with {}; leave it out", raft::words_of(s.core).option)};
+  if (!s.core.postgres_lease.empty() && !etf::is_node_text(s.query_node))
+    return wrong{.key = "postgres_lease", .text = "needs a VM that runs its queries"};
   if (s.core.kubernetes_lease.empty()) {
     if (access.server.empty() && access.token_file.empty() && access.ca_file.empty()) return std::nullopt;
     return wrong{.key = "kubernetes_lease", .text = "is missing, and the other kubernetes settings need it"};
   }
-  if (!s.state_dir.empty())
-    return wrong{.key = "state_dir", .text = "is not used with kubernetes_lease; leave it out"};
   if (!outside.call_api) return wrong{.key = "kubernetes_lease", .text = "no server can be asked here"};
   outside.fill_in_service_account(access);
   kubernetes_lease found(std::move(access), s.core.kubernetes_lease);
@@ -260,8 +283,7 @@ void election::shared::log_wait() {
   if (why.empty() || std::exchange(now->logged_wait, why) == why) return;
   now->log_wait_at.reset();
   node().tell(node::notice{.level = "warning",
-                           .text = fmt::format("there is no leader: {}; {}", why,
-                                               raft::way_out(settings.core, node().name().text())),
+                           .text = fmt::format("there is no leader: {}; {}", why, now->core.way_out()),
                            .event = "election"});
 }
 
@@ -284,6 +306,7 @@ void election::shared::continue_leaving() {
 void election::shared::run_core() {
   raft::identity us{.node = std::string(node().name().text())};
   now = std::make_shared<run>(std::move(us), options_now(), node().random().next());
+  if (!settings.core.postgres_lease.empty() && !std::exchange(relays, true)) relay_statements();
   running_changed.tell(true);
   for (auto const& peer : peers()) peer_came(peer);
   handle(raft::start{.state = std::exchange(state, std::nullopt)});
@@ -334,25 +357,74 @@ void election::shared::request(Request r, done told) {
 void election::shared::perform(raft::send const& e) { send_peer(e.node, e.bytes); }
 
 void election::shared::perform(raft::lease_request const& e) {
-  outside.call_api(lease->to_api(e, outside.unix_ms()), [all = weak_from_this(), this,
-                                                         of = std::weak_ptr(now), id = e.id,
-                                                         verb = e.verb](api_answer const& said) {
-    auto const us = all.lock();
-    if (!us || of.lock() != now || !now) return;
-    auto const answer = lease->from_api(id, verb, said);
-    // A role that allows reading and forbids writing would otherwise be reported at every attempt.
-    bool const writes = verb != raft::lease_verb::get;
-    bool const is_news =
-        answer.problem.empty() ? writes || !now->is_write_problem : answer.problem != now->lease_problem;
-    if (is_news) {
-      now->lease_problem = answer.problem;
-      now->is_write_problem = writes;
-    }
-    if (is_news && !answer.problem.empty())
-      node().tell(
-          node::notice{.level = "warning", .text = raft::describe_problem(answer), .event = "election"});
-    handle(answer);
+  if (!lease)
+    return later([this, of = std::weak_ptr(now), e] {
+      if (now && of.lock() == now) ask_database(e);
+    });
+  outside.call_api(lease->to_api(e, outside.unix_ms()),
+                   [all = weak_from_this(), this, of = std::weak_ptr(now), id = e.id,
+                    verb = e.verb](api_answer const& said) {
+                     if (auto const us = all.lock(); us && now && of.lock() == now)
+                       hear_lease(lease->from_api(id, verb, said), verb);
+                   });
+}
+
+// If this node's VM hangs or has ended, a peer's VM runs the statement. Otherwise its successor would wait for a whole lease.
+void election::shared::ask_database(raft::lease_request const& e) {
+  auto const& others = now->electors;
+  if (!has_query_node() && others.empty())
+    return hear_lease(
+        {.id = e.id, .problem = settings.query_node + ", which runs its queries, does not answer"}, e.verb);
+  if (node().process_count() >= node().options().limits.processes_max)
+    return hear_lease({.id = e.id, .problem = "this node cannot start a process"}, e.verb);
+  auto const peer =
+      has_query_node()
+          ? std::string()
+          : *std::next(others.begin(), static_cast<std::ptrdiff_t>(now->relayed++ % others.size()));
+  if (peer.empty()) now->at_own_vm = e;
+  auto const query = postgres_lease::to_query(settings.core.postgres_lease, e, outside.entropy());
+  self().spawn([all = shared_from_this(), this, of = std::weak_ptr(now), e, peer,
+                query](node::self me) -> node::task<> {
+    auto asking = peer.empty() ? postgres_lease::run(me, settings.query_node, query)
+                               : postgres_lease::relay(me, peer, query);
+    auto const said = co_await std::move(asking);
+    later([this, of, verb = e.verb, answer = postgres_lease::from_result(e, *said)] {
+      if (!now || of.lock() != now) return;
+      if (now->at_own_vm && now->at_own_vm->id == answer.id) now->at_own_vm.reset();
+      hear_lease(answer, verb);
+    });
   });
+}
+
+// A peer chooses only among this release's statements, and only for this node's own row.
+void election::shared::relay_statements() {
+  node().functions().add("remora", "lease_statement",
+                         [this](node::self me, std::uint32_t verb, std::vector<std::string> parameters,
+                                std::uint32_t timeout_ms) {
+                           bool const serves = now && has_query_node() && !parameters.empty() &&
+                                               parameters.front() == settings.core.postgres_lease &&
+                                               verb <= static_cast<std::uint32_t>(raft::lease_verb::update);
+                           return postgres_lease::run(me, serves ? settings.query_node : std::string(),
+                                                      {static_cast<raft::lease_verb>(verb),
+                                                       std::move(parameters),
+                                                       std::chrono::milliseconds(timeout_ms)});
+                         });
+}
+
+void election::shared::hear_lease(raft::lease_answer const& answer, raft::lease_verb verb) {
+  // A role that allows reading and forbids writing would otherwise be reported at every attempt.
+  bool const writes = verb != raft::lease_verb::get;
+  bool const is_news =
+      answer.problem.empty() ? writes || !now->is_write_problem : answer.problem != now->lease_problem;
+  if (is_news) {
+    now->lease_problem = answer.problem;
+    now->is_write_problem = writes;
+  }
+  if (is_news && !answer.problem.empty())
+    node().tell(node::notice{.level = "warning",
+                             .text = raft::describe_problem(answer, raft::words_of(settings.core)),
+                             .event = "election"});
+  handle(answer);
 }
 
 void election::shared::perform(raft::inquiry const& e) {
@@ -367,8 +439,28 @@ void election::shared::perform(raft::inquiry const& e) {
   self().spawn([all = shared_from_this(), this, e, answer](node::self me) -> node::task<> {
     auto asking = inquire(me, e);
     auto found = co_await std::move(asking);
-    answer(std::move(found));
+    look_at_hosts(e, std::move(found), answer);
   });
+}
+
+// Only automatic voters need evidence. A node that has answered has given it.
+void election::shared::look_at_hosts(raft::inquiry const& e, raft::inquiry_answer found,
+                                     std::function<void(raft::inquiry_answer)> then) {
+  bool const has_answered =
+      found.outcome != raft::inquiry_outcome::failed && found.outcome != raft::inquiry_outcome::not_running;
+  if (has_answered || e.about == raft::inquiry::topic::connection || settings.core.cluster_size == 0 ||
+      !outside.list_host || !read_hosts)
+    return then(std::move(found));
+  auto const with_own_host = [all = weak_from_this(), this, e, found, then](host_listing const& there) {
+    if (all.expired()) return;
+    outside.list_host(std::string(base::host_of(node().name().text())),
+                      [all, this, e, answer = found, then, there](host_listing const& here) mutable {
+                        if (all.expired()) return;
+                        read_hosts(e, there, here, answer);
+                        then(std::move(answer));
+                      });
+  };
+  outside.list_host(std::string(base::host_of(e.node)), with_own_host);
 }
 
 void election::shared::perform(raft::persist const& e) {
@@ -573,6 +665,7 @@ std::string election::why_abstaining() const {
 std::string election::why_no_leader() const {
   return all_->now ? all_->now->core.why_no_leader() : std::string();
 }
+std::string election::way_out() const { return all_->now ? all_->now->core.way_out() : std::string(); }
 base::duration election::lease_left() const {
   return all_->now ? all_->now->core.lease_left(all_->node().now()) : base::duration();
 }
@@ -596,6 +689,7 @@ void election::raise(std::uint64_t token, done told) {
 }
 
 void election::recover(done told) { all_->request(raft::recover{}, std::move(told)); }
+void election::force_recovery(done told) { all_->request(raft::recover{.is_forced = true}, std::move(told)); }
 
 election::campaigning election::campaign(std::string const& name, etf::pid const& who) {
   auto& a = *all_;
@@ -705,6 +799,9 @@ void election::app_silent(std::string const& vm) {
   // The silence counts from the last beat, and a holder may have renewed its lease after that.
   a.stand_down([&](auto const& c) { return c.pid.node.text() == vm; }, shared::ending::with_promise);
   if (a.now) a.lead_no_more();
+  // The release must not wait for a statement that is stuck in that VM.
+  if (auto const stuck = a.now ? std::exchange(a.now->at_own_vm, std::nullopt) : std::nullopt)
+    a.hear_lease({.id = stuck->id, .problem = vm + " does not answer"}, stuck->verb);
 }
 
 void election::app_ended() {
@@ -727,13 +824,13 @@ void election::app_heard(std::string const&) {
 }
 
 void election::singleton_fails(std::string const& name) {
-  if (!all_->lease || lease_left() <= base::duration()) return;
+  if (!raft::has_lease(all_->settings.core) || lease_left() <= base::duration()) return;
   all_->handle(raft::singleton_fails{});
   if (status().leader.empty())
     all_->node().tell(node::notice{.level = "warning",
                                    .text = fmt::format("the singleton {} does not start here, so this node "
-                                                       "releases the Kubernetes Lease for a standby to try",
-                                                       name),
+                                                       "releases the {} for a standby to try",
+                                                       name, raft::words_of(all_->settings.core).lease),
                                    .event = "election"});
 }
 
@@ -742,6 +839,7 @@ void election::suspected_dead(std::string const& node) {
 }
 void election::set_survey(std::function<raft::seen()> survey) { all_->survey = std::move(survey); }
 void election::set_inquirer(inquirer ask) { all_->inquire = std::move(ask); }
+void election::set_host_reader(host_reader read) { all_->read_hosts = std::move(read); }
 bool election::asks_for(std::string_view node) const {
   return all_->now && all_->now->inquired.contains(node);
 }

@@ -38,9 +38,22 @@ struct election_settings {
   std::string kubernetes_server{};
   std::string kubernetes_token_file{};
   std::string kubernetes_ca_file{};
+  std::string query_node{}; // This VM runs the statements of core.postgres_lease.
   friend bool operator==(election_settings const&, election_settings const&) = default;
 };
 std::vector<base::setting> settings_of(election_settings& s);
+
+// What the epmd of a host knows. It is empty if the nodes do without epmd.
+struct host_listing {
+  struct entry {
+    std::string name; // It has no host.
+    bool is_remora = false;
+    std::optional<bool> has_same_id{}; // It is set if that node and this one both have a cluster_id.
+    friend bool operator==(entry const&, entry const&) = default;
+  };
+  std::vector<entry> nodes{};
+  std::string problem{};
+};
 
 struct election_outside {
   // Reads what read() then answers at once; `then` runs later, or now.
@@ -58,6 +71,7 @@ struct election_outside {
   std::function<void(discovery::kubernetes&)> fill_in_service_account{};
   // It answers once, and never from inside the call.
   std::function<void(api_request, std::function<void(api_answer)> done)> call_api{};
+  std::function<void(std::string host, std::function<void(host_listing)> done)> list_host{}; // Likewise.
 };
 
 class election {
@@ -87,6 +101,7 @@ public:
   raft::status status() const;
   std::string why_abstaining() const; // a sentence, or nothing
   std::string why_no_leader() const;  // a sentence, or nothing
+  std::string way_out() const;        // What an operator can do about that.
   base::duration lease_left() const;  // of this node's leadership: 0 if it does not lead, or not surely
   base::duration name_lease() const;  // as it was set
 
@@ -98,6 +113,7 @@ public:
   void check_token(std::uint64_t token, done told);
   void raise(std::uint64_t token, done told); // an owner's word to this node alone: raft::raise
   void recover(done told);                    // raft::recover
+  void force_recovery(done told);
 
   // Named elections. A candidate is a process, of this node or another; it is withdrawn when it ends.
   enum class campaigning : std::uint8_t { ok, not_started, too_many, bad_name };
@@ -142,6 +158,10 @@ public:
   void set_survey(std::function<raft::seen()> survey);
   using inquirer = std::function<node::task<raft::inquiry_answer>(node::self, raft::inquiry)>;
   void set_inquirer(inquirer ask);
+  // This adds to an inconclusive answer what the node's host and this node's own run.
+  using host_reader = std::function<void(raft::inquiry const&, host_listing const& there,
+                                         host_listing const& here, raft::inquiry_answer&)>;
+  void set_host_reader(host_reader read);
   bool asks_for(std::string_view node) const; // A failed dial of it is no news: why_no_leader() reports it.
 
 private:

@@ -1,5 +1,7 @@
 #include "hosts/election_survey.hpp"
 
+#include "base/node_name.hpp"
+#include "discovery/node_name.hpp"
 #include "dist/kind.hpp"
 #include "etf/builder.hpp"
 #include "etf/reader.hpp"
@@ -7,6 +9,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 namespace remora::hosts {
@@ -14,6 +17,11 @@ namespace remora::hosts {
 namespace {
 
 using raft::inquiry_outcome;
+
+// Only a node that runs can end a dial in one of these ways.
+constexpr std::array<std::string_view, 9> refusal_words{"bad_cookie", "handshake_closed", "other_cluster",
+                                                        "tls",        "wrong_name",       "not_allowed",
+                                                        "not_proved", "name_in_use",      "foreign_user"};
 
 // Only epmd's own word suggests that a node does not run. A closed port may be a firewall, or an epmd that has exited.
 raft::inquiry_answer read_failed_dial(raft::inquiry const& what, node::no_connection const& why) {
@@ -24,9 +32,12 @@ raft::inquiry_answer read_failed_dial(raft::inquiry const& what, node::no_connec
       what.about == raft::inquiry::topic::companion && dist::says_no_cluster_id(why.text);
   if (why.word == "other_cluster" && (dist::says_other_cluster_id(why.text) || has_no_companion))
     return {.id = what.id, .outcome = inquiry_outcome::in_no_cluster};
+  raft::inquiry_answer out{.id = what.id,
+                           .text = why.text.empty() ? why.word : why.text,
+                           .is_running = std::ranges::find(refusal_words, why.word) != refusal_words.end()};
   if (why.word == "bad_cookie" || why.word == "handshake_closed")
-    return {.id = what.id, .text = "it refuses the connection, most likely because the cookies differ"};
-  return {.id = what.id, .text = why.text.empty() ? why.word : why.text};
+    out.text = "it refuses the connection, most likely because the cookies differ";
+  return out;
 }
 
 raft::inquiry_answer read_election_status(raft::inquiry const& what, node::call_result const& said) {
@@ -38,7 +49,8 @@ raft::inquiry_answer read_election_status(raft::inquiry const& what, node::call_
   auto const role = status ? status->find("role") : std::nullopt;
   if (!role) return {.id = what.id, .text = what.node + " does not report the state of its election"};
   if (role->is_atom("unconfigured")) return none;
-  return {.id = what.id, .outcome = inquiry_outcome::in_cluster};
+  auto const leader = status->find("leader");
+  return {.id = what.id, .outcome = inquiry_outcome::in_cluster, .has_leader = leader && !leader->is_atom()};
 }
 
 // It is {error, {exception, undef, Stack}}. A call through this node's VM has one more such layer.
@@ -105,6 +117,31 @@ node::task<raft::inquiry_answer> inquire(node::self me, gateway way, raft::inqui
   auto calling = me.call({"remora", what.node}, request, timeout);
   auto const said = co_await std::move(calling);
   co_return read_election_status(what, said);
+}
+
+void read_hosts(std::string_view own_node, discovery::roster const& roster, raft::inquiry const& what,
+                host_listing const& there, host_listing const& here, raft::inquiry_answer& answer) {
+  if (!there.problem.empty()) {
+    if (answer.outcome == inquiry_outcome::not_running) answer = {.id = what.id, .text = there.problem};
+    return;
+  }
+  auto const host = base::host_of(what.node);
+  for (auto const& one : there.nodes) {
+    auto node = fmt::format("{}@{}", one.name, host);
+    if (node == what.node) {
+      answer.is_running = true;
+      answer.is_local_vm = !one.is_remora && host == base::host_of(own_node);
+    }
+    bool const is_allowed = discovery::is_allowed(roster.allow, node) ||
+                            discovery::is_allowed(roster.allow, base::vm_of_companion(node));
+    if (!one.is_remora || node == own_node || !is_allowed || !one.has_same_id.value_or(true)) continue;
+    // This node is no sign of another application. But it is that very neighbour, if its host has two names.
+    bool const is_here =
+        one.name == base::basename_of(own_node)
+            ? there.nodes == here.nodes
+            : !one.has_same_id && std::ranges::count(here.nodes, one.name, &host_listing::entry::name) > 0;
+    answer.neighbours.push_back({.node = std::move(node), .also_runs_here = is_here});
+  }
 }
 
 node::task<raft::inquiry_answer> dial_voter(node::self me, discoverer d, raft::inquiry what) {

@@ -4,6 +4,7 @@
 
 #include "hosts/application.hpp"
 #include "hosts/discovery.hpp"
+#include "hosts/election.hpp"
 #include "hosts/gateway.hpp"
 #include "node/core.hpp"
 #include "raft/types.hpp"
@@ -17,6 +18,9 @@ raft::seen survey_nodes(node::core const& node, discovery::roster const& roster,
                         application const& app);
 
 node::task<raft::inquiry_answer> inquire(node::self me, gateway way, raft::inquiry what);
+
+void read_hosts(std::string_view own_node, discovery::roster const& roster, raft::inquiry const& what,
+                host_listing const& there, host_listing const& here, raft::inquiry_answer& answer);
 
 // The answer says only that the attempt is over. None is made while discovery is paused.
 node::task<raft::inquiry_answer> dial_voter(node::self me, discoverer d, raft::inquiry what);

@@ -13,6 +13,8 @@ namespace remora::hosts {
 
 namespace {
 
+constexpr auto arrival_settles_in = std::chrono::seconds(1);
+
 // Remora nodes that are alive, as far as this one can see.
 std::vector<std::string> alive_nodes(node::core const& node, membership const& m) {
   if (!m.started()) {
@@ -36,9 +38,19 @@ struct neighbours {
   hosts::discoverer discoverer;
   hosts::scopes scopes;
   hosts::gateway gateway;
+  std::optional<hosts::names> names;
+  std::shared_ptr<bool> has_joined;
+  base::time_point last_arrival = node.now();
   std::set<std::string> warned_sources{};
   std::optional<base::time_point> refreshed_for{};
 
+  // The cores have yet to hear of this peer. Just after another one has come, they may not have heard of that one either.
+  void peer_arrives() {
+    bool const is_settled = node.now() >= std::exchange(last_arrival, node.now()) + arrival_settles_in;
+    if (*has_joined || !is_settled || application.absent_vm()) return;
+    *has_joined = (!discoverer.configured() || discoverer.status().first_round_over) &&
+                  (!names || names->joined()) && (!membership.started() || membership.joined());
+  }
   void warn_of_sources() {
     if (election.started() && election.settings().core.cluster_size > 0)
       warn_of_partial_sources(node, discoverer, warned_sources);
@@ -103,10 +115,18 @@ void introduce(node::core& node, all& hosts) {
                                                           .election = hosts.election,
                                                           .discoverer = hosts.discoverer,
                                                           .scopes = hosts.scopes,
-                                                          .gateway = hosts.gateway});
+                                                          .gateway = hosts.gateway,
+                                                          .names = hosts.names,
+                                                          .has_joined = hosts.has_joined});
   node.observe_peers([us](node::effect const&) { us->look(); });
-  node.observe_members([us](std::string const&) { us->look(); });
+  node.observe_members([us](std::string const&) {
+    us->peer_arrives();
+    us->look();
+  });
   std::weak_ptr const weak(us);
+  hosts.gateway.observe([weak](gateway::change const& c) {
+    if (auto const now = weak.lock(); now && c.kind == gateway::change::what::vm_sees) now->peer_arrives();
+  });
   hosts.application.observe([weak](application::change what, std::string const& vm) {
     if (auto const now = weak.lock()) now->hear(what, vm);
   });
@@ -127,6 +147,10 @@ void introduce(node::core& node, all& hosts) {
     return what.about == raft::inquiry::topic::connection ? dial_voter(me, d, std::move(what))
                                                           : inquire(me, way, std::move(what));
   });
+  hosts.election.set_host_reader(
+      [&node, d = hosts.discoverer](auto const& what, auto const& there, auto const& here, auto& answer) {
+        read_hosts(node.name().text(), d.roster(), what, there, here, answer);
+      });
   hosts.discoverer.observe([weak](discovery::news const& n) {
     if (auto const now = weak.lock(); now && std::holds_alternative<discovery::refreshed>(n))
       now->warn_of_sources();
@@ -153,7 +177,6 @@ all install(node::core& node, begin const& now) {
           .shards = hosts::shards(node, election)};
   out.groups.set_gateway(out.gateway);
   out.discoverer.set_gateway(out.gateway);
-  out.membership.set_gateway(out.gateway);
   for (auto const& scope : now.pg_scopes)
     if (out.groups.start_scope(scope) != groups::outcome::ok)
       node.tell(node::notice{
@@ -169,6 +192,7 @@ all install(node::core& node, begin const& now) {
     out.application.observe_hanging([names = *out.names](bool hangs) { names.set_app_hangs(hangs); });
   }
   introduce(node, out);
+  out.membership.set_gateway(out.gateway); // It hears of a VM after peer_arrives().
   return out;
 }
 

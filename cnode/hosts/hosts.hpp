@@ -15,6 +15,7 @@
 
 #include "node/core.hpp"
 
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -39,6 +40,8 @@ struct all {
   hosts::scopes scopes;              // native ones; none until they are started
   hosts::gateway gateway;            // It rests unless this is a hidden companion.
   hosts::shards shards{};            // It starts with the election.
+  // The node had joined its cluster when another one came. What it then has to exchange is the newcomer's start, not its own.
+  std::shared_ptr<bool> has_joined = std::make_shared<bool>(false);
 };
 all install(node::core& node, begin const& now);
 

@@ -62,7 +62,11 @@ struct membership::shared : peer_host {
   std::optional<base::time_point> next_deadline() const override {
     return now ? now->core.next_deadline() : std::nullopt;
   }
-  void tick() override { handle(swim::tick{}); }
+  void tick() override {
+    handle(swim::tick{});
+    if (auto joining = names ? names->joining() : std::vector<std::string>(); !joining.empty())
+      handle(swim::joins_wait{std::move(joining)});
+  }
   void ended() override { stop(); }
 
   std::string metadata_of(membership_settings const& s) const;

@@ -436,6 +436,13 @@ bool names::joined() const {
   return all_->core() == nullptr || all_->core()->joined();
 }
 
+std::vector<std::string> names::joining() const {
+  std::vector<std::string> out;
+  if (!all_->is_through_vm() && all_->core() != nullptr)
+    for (auto const& [node, version] : all_->core()->tables().nodes.pending()) out.emplace_back(node.text());
+  return out;
+}
+
 std::vector<etf::atom> names::known() const {
   std::vector<etf::atom> out;
   if (all_->is_through_vm()) {

@@ -44,8 +44,9 @@ public:
   etf::pid const* whereis(etf::view name) const;
   bool send(node::self me, etf::view name, etf::term const& message) const; // false: nobody has it
   std::vector<etf::term> registered_names() const;
-  std::vector<etf::atom> known() const; // the nodes that share our names, without this one; sorted
-  bool joined() const;                  // global/core.hpp
+  std::vector<etf::atom> known() const;     // the nodes that share our names, without this one; sorted
+  std::vector<std::string> joining() const; // These nodes wait for the lock of a join.
+  bool joined() const;                      // global/core.hpp
   global::options const& options() const;
   std::size_t count() const;               // of registered names
   std::uint64_t clashes() const;           // names that two clusters had when they met, since the start

@@ -100,6 +100,12 @@ struct shards::shared : peer_host {
     }
   }
 
+  // Without a leader the table is out of date, and this node can vouch only for the shards that it still holds.
+  bool has_leader() const { return !election.status().leader.empty(); }
+  bool reaches(std::string const& peer) const {
+    return node().name() == std::string_view(peer) || node().connected(peer);
+  }
+
   bool is_own(election::holding const& h) const { return running() && h.pid == self().pid(); }
 
   base::duration lease_of(std::string const& kind) const {
@@ -158,11 +164,29 @@ void shards::app_ended() {
 }
 
 std::vector<shard::kind_status> shards::status() const {
-  return all_ && all_->run ? all_->run->core.status(all_->node().now()) : std::vector<shard::kind_status>();
+  if (!all_ || !all_->run) return {};
+  auto kinds = all_->run->core.status(all_->node().now());
+  if (all_->has_leader()) return kinds;
+  for (auto& kind : kinds) {
+    auto const own = routes(kind.kind).size();
+    kind.unowned = kind.count - std::min<std::size_t>(own, kind.count);
+    std::erase_if(kind.hosts, [&](auto const& host) { return !all_->reaches(host.node); });
+    for (auto& host : kind.hosts) {
+      host.shards = all_->node().name() == std::string_view(host.node) ? own : 0;
+      if (host.shards == 0) host.entities = 0;
+    }
+  }
+  return kinds;
 }
 
 std::vector<shard::route> shards::routes(std::string const& kind) const {
-  return all_ && all_->run ? all_->run->core.routes(kind) : std::vector<shard::route>();
+  if (!all_ || !all_->run) return {};
+  auto all = all_->run->core.routes(kind);
+  if (all_->has_leader()) return all;
+  std::set<std::uint64_t> held;
+  for (auto const& one : all_->election.held()) held.insert(one.token);
+  std::erase_if(all, [&](auto const& route) { return !held.contains(route.token); });
+  return all;
 }
 
 etf::term shards::troubles(std::string const& kind) const {

@@ -125,6 +125,7 @@ asio::awaitable<lookup_result> lookup(std::string node, std::uint16_t epmd_port,
   } else {
     out.port = (*entry)->port;
     out.kind = dist::read_kind((*entry)->extra);
+    out.is_remora = out.kind || (*entry)->extra == dist::kindless_mark;
   }
   co_return out;
 }
@@ -181,8 +182,9 @@ asio::awaitable<names_answer> names_at(std::string host, std::vector<asio::ip::a
 
 registration::registration(asio::io_context& context, std::string name, std::uint16_t port,
                            dist::kind const& kind, std::uint16_t epmd_port, listener told)
-    : machine_(std::move(name), port, dist::write_kind(kind)), epmd_port_(epmd_port), told_(std::move(told)),
-      socket_(context), timer_(context) {}
+    : machine_(std::move(name), port,
+               kind.empty() ? std::string(dist::kindless_mark) : dist::write_kind(kind)),
+      epmd_port_(epmd_port), told_(std::move(told)), socket_(context), timer_(context) {}
 
 void registration::start() {
   std::vector<dist::epmd::registration::effect> effects;

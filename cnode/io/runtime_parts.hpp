@@ -103,6 +103,9 @@ struct runtime::parts {
   io::asio::awaitable<void> read_keys(std::string path);
   void serve_election();
   io::asio::awaitable<void> read_election_state();
+  io::asio::awaitable<hosts::host_listing> list_host(std::string host);
+  io::asio::awaitable<void> list_host_in_time(std::string host,
+                                              std::function<void(hosts::host_listing)> done);
   io::asio::awaitable<void> call_api(hosts::api_request asked, std::function<void(hosts::api_answer)> done);
 
   // runtime_face.cpp

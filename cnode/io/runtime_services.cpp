@@ -1,5 +1,6 @@
 #include "io/runtime_parts.hpp"
 
+#include "base/node_name.hpp"
 #include "io/https.hpp"
 #include "io/resolve.hpp"
 
@@ -10,6 +11,7 @@
 namespace remora {
 
 namespace {
+constexpr auto host_listing_time = std::chrono::seconds(2);
 constexpr auto own_address_pause_min = std::chrono::seconds(1);
 constexpr auto own_address_pause_max = std::chrono::seconds(4);
 } // namespace
@@ -181,41 +183,75 @@ void runtime::parts::serve_election() {
   auto const path = [this](std::string const& dir) { return io::state_files::path_of(dir, options.name); };
   e.set_defaults(options.election);
   using content = io::state_files::content;
-  e.set_outside({.prepare =
-                     [this, path](std::string const& dir, std::function<void()> then) {
-                       state_files.read(path(dir), [this, dir, then = std::move(then)](content found) {
-                         election_state.emplace(dir, std::move(found));
-                         if (started)
-                           enter(then);
-                         else
-                           then();
-                       });
-                     },
-                 .read =
-                     [this](std::string const& dir) {
-                       auto const found = std::exchange(election_state, std::nullopt);
-                       return found && found->first == dir
-                                  ? found->second
-                                  : content(boost::system::in_place_error,
-                                            fmt::format("the state in {} was not read yet", dir));
-                     },
-                 .set_aside = [this, path](std::string const& dir) { state_files.set_aside(path(dir)); },
-                 .write =
-                     [this, path](std::string const& dir, std::string bytes,
-                                  std::function<void(std::optional<std::string>)> done) {
-                       state_files.write(path(dir), std::move(bytes),
-                                         [this, done = std::move(done)](std::optional<std::string> problem) {
-                                           enter([&] { done(std::move(problem)); });
-                                         });
-                     },
-                 .entropy = io::entropy,
-                 .unix_ms = io::unix_ms,
-                 .fill_in_service_account = io::fill_in_api_access,
-                 .call_api =
-                     [this](hosts::api_request request, std::function<void(hosts::api_answer)> done) {
-                       io::asio::co_spawn(context, call_api(std::move(request), std::move(done)),
-                                          io::rethrow);
-                     }});
+  e.set_outside(
+      {.prepare =
+           [this, path](std::string const& dir, std::function<void()> then) {
+             state_files.read(path(dir), [this, dir, then = std::move(then)](content found) {
+               election_state.emplace(dir, std::move(found));
+               if (started)
+                 enter(then);
+               else
+                 then();
+             });
+           },
+       .read =
+           [this](std::string const& dir) {
+             auto const found = std::exchange(election_state, std::nullopt);
+             return found && found->first == dir
+                        ? found->second
+                        : content(boost::system::in_place_error,
+                                  fmt::format("the state in {} was not read yet", dir));
+           },
+       .set_aside = [this, path](std::string const& dir) { state_files.set_aside(path(dir)); },
+       .write =
+           [this, path](std::string const& dir, std::string bytes,
+                        std::function<void(std::optional<std::string>)> done) {
+             state_files.write(path(dir), std::move(bytes),
+                               [this, done = std::move(done)](std::optional<std::string> problem) {
+                                 enter([&] { done(std::move(problem)); });
+                               });
+           },
+       .entropy = io::entropy,
+       .unix_ms = io::unix_ms,
+       .fill_in_service_account = io::fill_in_api_access,
+       .call_api =
+           [this](hosts::api_request request, std::function<void(hosts::api_answer)> done) {
+             io::asio::co_spawn(context, call_api(std::move(request), std::move(done)), io::rethrow);
+           },
+       .list_host =
+           [this](std::string host, std::function<void(hosts::host_listing)> done) {
+             io::asio::co_spawn(context, list_host_in_time(std::move(host), std::move(done)), io::rethrow);
+           }});
+}
+
+io::asio::awaitable<hosts::host_listing> runtime::parts::list_host(std::string host) {
+  hosts::host_listing out;
+  if (!options.epmd) co_return out;
+  auto const own_id = dist::cluster_id_of(options.kind);
+  auto const all = co_await io::names(host, options.epmd_port, dns());
+  out.problem = all.error;
+  for (auto const& one : all.names) {
+    auto const found = co_await io::lookup(one.name + "@" + host, options.epmd_port, dns());
+    if (found.port == 0 && found.word != "not_registered") out.problem = found.error;
+    auto const id = dist::cluster_id_of(found.kind.value_or(dist::kind()));
+    out.nodes.push_back(
+        {.name = one.name,
+         .is_remora = found.is_remora || one.name.ends_with(base::companion_suffix),
+         .has_same_id = id.empty() || own_id.empty() ? std::nullopt : std::optional(id == own_id)});
+  }
+  co_return out;
+}
+
+io::asio::awaitable<void> runtime::parts::list_host_in_time(std::string host,
+                                                            std::function<void(hosts::host_listing)> done) {
+  using namespace io::asio::experimental::awaitable_operators;
+  co_await io::asio::post(context, io::asio::use_awaitable);
+  io::asio::steady_timer limit(context, host_listing_time);
+  auto listing = list_host(host);
+  auto first = co_await (std::move(listing) || limit.async_wait(io::as_result));
+  auto* const said = std::get_if<hosts::host_listing>(&first);
+  hosts::host_listing const late{.problem = fmt::format("epmd on {} did not list its nodes in time", host)};
+  enter([&] { done(said != nullptr ? std::move(*said) : late); });
 }
 
 io::asio::awaitable<void> runtime::parts::call_api(hosts::api_request asked,

@@ -31,6 +31,7 @@ for name in remora remora_beam; do
   "$root/cnode/package/pages.sh" "$out/$name"
   mkdir "$out/$name/priv"
   install -m 755 "$1" "$out/$name/priv/remora"
+  cp -R "$root/priv/lease" "$out/$name/priv"
   cp "$out/programs.sha256" "$out/$name/priv"
   "$root/cnode/package/sbom.sh" >"$out/$name/priv/remora.spdx"
   "$root/cnode/package/hex.escript" "$erl/remora.app.src" "$out/$name" "$out/$name-$version.tar"

@@ -19,6 +19,7 @@ void core::handle(event const& e, base::time_point now, effects& out) { machine_
 std::optional<base::time_point> core::next_deadline() const { return machine_->next_deadline(); }
 raft::status core::status(base::time_point now) const { return machine_->status(now); }
 std::string core::why_no_leader() const { return machine_->why_no_leader(); }
+std::string core::way_out() const { return machine_->way_out(); }
 base::duration core::lease_left(base::time_point now) const { return machine_->lease_left(now); }
 std::optional<core::holder> core::leader_of(std::string const& name) const {
   return machine_->leader_of(name);
@@ -471,7 +472,7 @@ void core::machine::took_effect(configuration const& before) {
 
 bool core::machine::may_adopt_cluster(configuration const& c) const {
   if (d_.config.cluster != 0) return d_.config.cluster == c.cluster;
-  if (!options_.kubernetes_lease.empty()) return c.cluster == lease_cluster();
+  if (has_lease(options_)) return c.cluster == lease_cluster();
   if (options_.voters.empty()) return true;
   // With a list of its own it forms, or joins, that cluster, and none that happens to be connected.
   if (find_voter(c, self_.node) != nullptr) return true;

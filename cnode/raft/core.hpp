@@ -36,6 +36,7 @@ public:
   raft::status status(base::time_point now) const;
   // With automatic voters or a Lease: what keeps this node from having a leader, if that is known.
   std::string why_no_leader() const;
+  std::string way_out() const; // What an operator can do about that.
   // Does this node lead, and surely so at `now`? The time for which it surely goes on.
   base::duration lease_left(base::time_point now) const;
   struct holder {

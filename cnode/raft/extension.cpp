@@ -119,10 +119,14 @@ base::duration core::machine::session_lease() const {
 
 // An automatic cluster may be the successor of one whose companions have all crashed, and whose VMs still have their leases.
 // That cluster had ended when nothing stood against a new one, and at least one election timeout before it was formed.
+base::time_point core::machine::predecessor_ended() const {
+  base::time_point const ended = began_ - options_.timeout_max;
+  return std::min(ended, unopposed_since_.value_or(ended));
+}
+
 base::time_point core::machine::first_shards_at() const {
   if (!is_automatic() || !has_default_name_lease(options_)) return {};
-  base::time_point const ended = began_ - options_.timeout_max;
-  return std::min(ended, unopposed_since_.value_or(ended)) + at_least(shard_loan);
+  return predecessor_ended() + at_least(shard_loan);
 }
 
 } // namespace remora::raft

@@ -134,7 +134,8 @@ void core::machine::on_message(std::string const& from, wire::accepted const& m)
   auto const chosen = proposal_->accepted(from, m);
   if (!chosen) return;
   proposal_.reset();
-  adopt(*chosen); // and tells it, when it is on disk
+  // It tells the others when that is on disk.
+  if (adopt(*chosen) && is_automatic()) founded_in_ = chosen->term;
 }
 
 } // namespace remora::raft

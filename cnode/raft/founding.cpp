@@ -125,6 +125,28 @@ std::string core::machine::why_no_leader() const {
                      lost.size(), s_.config.voters.size(), fmt::join(lost, ", "));
 }
 
+std::string core::machine::way_out() const {
+  auto const usual = raft::way_out(options_, self_.node);
+  if (!started_ || !is_automatic()) return usual;
+  if (auto const node = roll_.find_running(); !node.empty())
+    return fmt::format(
+        "a node runs at {}, and may have the singletons; repair the connection to it, or stop it. "
+        "If it belongs to another application, give each its own cluster_id, or exclude it with allow",
+        node);
+  if (why_no_leader().empty())
+    return "an election is in progress; if this lasts, check the links between the voters";
+  bool const has_lost_majority =
+      configured_here() || std::ranges::any_of(peers_, [](auto const& p) { return p.second.configured; });
+  if (has_lost_majority) return usual;
+  if (!unaccounted_.empty())
+    return "repair discovery, so that it lists every running node, including this one";
+  if (!roll_.find_unaccounted(now_).empty())
+    return "start that node, or remove it from the discovery source; " + usual;
+  if (!find_obstacle(founders_needed()).empty())
+    return "start more nodes with the same cluster_size, or lower cluster_size";
+  return "this takes a few seconds";
+}
+
 bool core::machine::is_beyond_repair() const {
   if (!configured_here()) return d_.accepted.number != 0 && now_ >= accepted_at_ + patience();
   if (!leader_.node.empty() || now_ < leaderless_since_ + options_.timeout_max) return false;
@@ -173,6 +195,7 @@ void core::machine::forget_cluster() {
   outgrown_term_ = 0;
   form_from_ = now_ + options_.timeout_max;
   unopposed_since_.reset();
+  founded_in_.reset();
   say(configured{});
   for (auto const& [node, p] : peers_) post_now(node, own_hello(true));
 }
@@ -187,6 +210,8 @@ void core::machine::on(recover const& e) {
     refusal = failure::has_leader;
   else if (!votes_at_all() || options_.priority == 0 || options_.leaving)
     refusal = failure::not_voter;
+  else if (!e.is_forced && !roll_.find_running().empty())
+    refusal = failure::node_runs;
   if (refusal) {
     out_->emplace_back(reply{e.id, *refusal});
     return;

@@ -39,7 +39,9 @@ void core::machine::become_leader() {
   auto const overlap = lease_ ? lease_->predecessor_may_lead_for() : base::duration();
   horizon_ = std::min(horizon_, now_ + at_least(extended_lease)); // All earlier leases have begun by now.
   auto const first_shards = left ? base::time_point() : first_shards_at();
-  desk_.begin(d_.term, std::max(horizon_, now_ + at_least(overlap + name_lease())), std::move(left));
+  // The first leader of a new cluster has only that cluster's predecessor to wait for.
+  auto const last_granted = founded_in_ && *founded_in_ + 1 == d_.term ? predecessor_ended() : now_;
+  desk_.begin(d_.term, std::max(horizon_, last_granted + at_least(overlap + name_lease())), std::move(left));
   desk_.delay_shards(first_shards);
   desk_.refuse_up_to(outgrown_term_);
   if (chooses_voters()) desk_.skip_tokens(draw_token_offset(limits_.name_tokens_max));
@@ -332,7 +334,9 @@ void core::machine::try_handover() {
   // it: the saved configuration, and the answers to it, try again.
   if (d_.config != s_.config) return;
   // A release or a grant that the next leader overtakes is dropped, and its name would then wait for a whole lease.
-  bool const names_move = desk_.awaits_confirmation() || client_.awaits_answer();
+  // If all nodes stop together, the Lease is released without a horizon only after the last name.
+  bool const names_move = desk_.awaits_confirmation() || client_.awaits_answer() ||
+                          (lease_ && options_.leaving && has_horizon() && desk_.name_count() > 0);
   if (names_move && now_ + options_.timeout_max / 2 < handover_->until) return;
   auto const to = handover_->to.empty() ? best_successor() : handover_->to;
   if (to.empty() ? !lease_ : !can_take_over(to)) return;

@@ -33,12 +33,12 @@ std::string lease_identity(std::string const& node, std::uint64_t instance) {
   return fmt::format("{}_{:0{}x}", node, instance, instance_digits);
 }
 
-lease_client::lease_client(std::string identity, base::duration duration)
-    : identity_(std::move(identity)), duration_(duration), pause_(retry_period()) {}
+lease_client::lease_client(std::string identity, base::duration duration, lease_words words)
+    : identity_(std::move(identity)), duration_(duration), words_(words), pause_(retry_period()) {}
 
 std::optional<lease_request> lease_client::next(intent const& wanted, base::time_point now) {
   if (sent_ && now >= sent_->until)
-    answered({.id = sent_->id, .problem = "the API server did not answer in time"}, now);
+    answered({.id = sent_->id, .problem = fmt::format("the {} did not answer in time", words_.server)}, now);
   if (term_ != 0 && now >= until_) term_ = 0;
   wanted_ = wanted;
   if (term_ != 0 && !must_read_ && wanted.silent_sessions != written_sessions_) due_ = now;
@@ -103,7 +103,7 @@ lease_request lease_client::write(std::string holder, raft::term t) const {
 void lease_client::answered(lease_answer const& a, base::time_point now) {
   if (!sent_ || sent_->id != a.id) return;
   auto const sent = *std::exchange(sent_, std::nullopt);
-  problem_ = describe_problem(a);
+  problem_ = describe_problem(a, words_);
   if (a.outcome == lease_outcome::conflict) attempted_term_ = 0;
   if (a.outcome == lease_outcome::failed || a.outcome == lease_outcome::conflict) {
     throttled_until_ = now + std::min(a.retry_after, 4 * duration_);
@@ -195,26 +195,26 @@ std::string lease_client::why_no_leader(base::time_point now) const {
   if (!problem_.empty()) return problem_;
   if (!seen_ || names_this_node() || now >= free_at_) return {};
   if (!other_holder(now).empty())
-    return "the Kubernetes Lease is held by " + seen_->holder + ", which this node is not connected to";
+    return fmt::format("the {} is held by {}, which this node is not connected to", words_.lease,
+                       seen_->holder);
   auto const seconds = std::chrono::ceil<std::chrono::seconds>(time_to_expire(*seen_)).count();
   if (seen_->holder.empty())
-    return fmt::format("the Kubernetes Lease is new, or was cleared or deleted, so this node waits {} s in "
+    return fmt::format("the {} is new, or was cleared or deleted, so this node waits {} s in "
                        "case a holder still runs",
-                       seconds);
+                       words_.lease, seconds);
   if (is_held_by_remora(*seen_))
-    return fmt::format(
-        "the Kubernetes Lease is held by {}, which does not renew it; it expires {} s after its last change",
-        seen_->holder, seconds);
-  return fmt::format("the Kubernetes Lease is held by {}, which is not a remora node; it expires {} s after "
-                     "its last change, so stop that program or choose another kubernetes_lease",
-                     seen_->holder, seconds);
+    return fmt::format("the {} is held by {}, which does not renew it; it expires {} s after its last change",
+                       words_.lease, seen_->holder, seconds);
+  return fmt::format("the {} is held by {}, which is not a remora node; it expires {} s after "
+                     "its last change, so stop that program or choose another {}",
+                     words_.lease, seen_->holder, seconds, words_.option);
 }
 
-std::string describe_problem(lease_answer const& a) {
+std::string describe_problem(lease_answer const& a, lease_words const& words) {
   if (a.problem.empty()) return {};
-  return (a.outcome == lease_outcome::conflict ? "another writer changed the Kubernetes Lease first: "
-                                               : "the Kubernetes Lease cannot be used: ") +
-         a.problem;
+  return a.outcome == lease_outcome::conflict
+             ? fmt::format("another writer changed the {} first: {}", words.lease, a.problem)
+             : fmt::format("the {} cannot be used: {}", words.lease, a.problem);
 }
 
 } // namespace remora::raft

@@ -1,4 +1,5 @@
-// Competes for one Kubernetes Lease, by the rules of client-go's leaderelection package.
+// Competes for one Kubernetes Lease, by the rules of client-go's leaderelection package. A row in PostgreSQL
+// follows the same rules (hosts/postgres_lease.hpp).
 //
 //  - Every write names the version that it replaces, so the API server lets one of two rivals win.
 //  - The holder renews every retry period, and outlasts an outage of the renew deadline. It counts from when it sent a renewal.
@@ -26,7 +27,7 @@ std::string lease_identity(std::string const& node, std::uint64_t instance);
 
 class lease_client {
 public:
-  lease_client(std::string identity, base::duration duration);
+  lease_client(std::string identity, base::duration duration, lease_words words = {});
 
   struct intent {
     bool to_lead = false;
@@ -85,6 +86,7 @@ private:
 
   std::string identity_;
   base::duration duration_;
+  lease_words words_;
 
   std::optional<lease_record> seen_; // A missing Lease is seen as a blank one without a version.
   raft::term highest_term_ = 0;
@@ -113,6 +115,7 @@ private:
   std::string problem_;
 };
 
-std::string describe_problem(lease_answer const& a); // It is empty if the request has succeeded.
+// It is empty if the request has succeeded.
+std::string describe_problem(lease_answer const& a, lease_words const& words = {});
 
 } // namespace remora::raft

@@ -1,5 +1,5 @@
-// Leadership by a Kubernetes Lease. Its holder is the only voter of its own term, so heartbeats, named elections and tokens work
-// as they do with voters.
+// Leadership by a Lease, in Kubernetes or in PostgreSQL. Its holder is the only voter of its own term, so heartbeats, named
+// elections and tokens work as they do with voters.
 //
 // Replacing a lost holder takes longer than a session lasts. So in a cluster with shards, a node that has no leader renews its
 // session by reading the Lease. test/model/reading.pml checks the rules:
@@ -24,15 +24,17 @@ constexpr int reads_in_a_lease = 5;
 // FNV-1a, because all nodes of all releases must compute the same number.
 std::uint64_t core::machine::lease_cluster() const {
   std::uint64_t hash = 0xcbf29ce484222325U;
-  for (char const c : options_.kubernetes_lease)
+  for (char const c :
+       options_.postgres_lease.empty() ? options_.kubernetes_lease : "postgres:" + options_.postgres_lease)
     hash = (hash ^ static_cast<unsigned char>(c)) * 0x100000001b3U;
   return hash | 1U;
 }
 
 void core::machine::start_lease() {
   lease_.reset();
-  if (has_disk_ && !options_.kubernetes_lease.empty())
-    lease_.emplace(lease_identity(self_.node, d_.instance), options_.kubernetes_lease_duration);
+  if (has_disk_ && has_lease(options_))
+    lease_.emplace(lease_identity(self_.node, d_.instance), options_.kubernetes_lease_duration,
+                   words_of(options_));
 }
 
 void core::machine::on(lease_answer const& e) {

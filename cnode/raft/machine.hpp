@@ -52,6 +52,7 @@ public:
   std::optional<holder> leader_of(std::string const& name) const;
   base::duration name_lease_left(std::uint64_t owner, base::time_point now) const;
   std::string why_no_leader() const;
+  std::string way_out() const;
   std::uint64_t malformed_count() const { return malformed_; }
 
 private:
@@ -349,6 +350,7 @@ private:
   base::time_point horizon_known_to(voter const& v) const;
   bool is_horizon_known_to(configuration const& c) const;
   base::duration session_lease() const;
+  base::time_point predecessor_ended() const;
   base::time_point first_shards_at() const;
 
   // ---- broken_links.cpp
@@ -488,6 +490,7 @@ private:
   raft::term outgrown_term_ = 0; // Another cluster has issued tokens up to this term.
   base::time_point form_from_{};
   deadline unopposed_since_;
+  std::optional<raft::term> founded_in_; // This node has formed its automatic cluster, in this term.
   base::time_point accepted_at_{};
   base::time_point leaderless_since_{};
   base::time_point leaving_since_{};

@@ -61,8 +61,27 @@ std::optional<inquiry> roll_call::answered(inquiry_answer const& a, base::time_p
   if (e.at == step::default_companion && may_have_another) return ask(listed, e, step::vm, listed);
   if (e.at == step::vm && a.outcome == inquiry_outcome::has_companion)
     return ask(listed, e, step::companion, a.text);
-  end_round(e, a, now);
+  end_round(e, judge(e, a), now);
   return std::nullopt;
+}
+
+// What else runs on the node's host decides what its absence or its refusal means.
+inquiry_answer roll_call::judge(entry const& e, inquiry_answer a) const {
+  std::erase_if(a.neighbours, [&](neighbour const& n) { return is_asked(n.node); });
+  // Only a companion holds a cluster's state, and each one on that host answers for itself.
+  if (a.outcome == inquiry_outcome::failed && e.at == step::vm && a.is_local_vm && a.neighbours.empty())
+    return {.outcome = inquiry_outcome::not_running};
+  // One that also runs beside this node belongs to another application.
+  auto const other = std::ranges::find(a.neighbours, false, &neighbour::also_runs_here);
+  if (a.outcome == inquiry_outcome::not_running && other != a.neighbours.end())
+    return {.text = fmt::format("its host runs {}, which may be this application under another name",
+                                other->node),
+            .is_running = true};
+  return a;
+}
+
+bool roll_call::is_asked(std::string const& companion) const {
+  return entries_.contains(companion) || entries_.contains(base::vm_of_companion(companion));
 }
 
 void roll_call::end_round(entry& e, inquiry_answer const& a, base::time_point now) {
@@ -80,6 +99,7 @@ void roll_call::end_round(entry& e, inquiry_answer const& a, base::time_point no
   e.answered_at = now;
   e.outcome = a.outcome;
   e.problem = a.text;
+  e.runs_apart = a.has_leader || (a.outcome == inquiry_outcome::failed && a.is_running);
 }
 
 void roll_call::doubt(std::string const& node) {
@@ -103,6 +123,12 @@ std::string roll_call::find_unaccounted(base::time_point now) const {
     if (!has_answered(e, now)) return fmt::format("{} has not answered yet", node);
     if (e.outcome == inquiry_outcome::in_cluster) return fmt::format("{} has voters", node);
   }
+  return {};
+}
+
+std::string roll_call::find_running() const {
+  for (auto const& [node, e] : entries_)
+    if (e.runs_apart) return node;
   return {};
 }
 

@@ -8,6 +8,9 @@
 // three steps, of which the first usually suffices:
 //
 //   the companion with the default name ── not there ──► the VM: which is your companion? ──► that companion
+//
+// A deploy can change the nodes' base name, so a node is not known to be absent while its host runs a companion that nobody asks.
+// That companion is never dialled, because a connection would merge two applications that share a cookie.
 #pragma once
 
 #include "base/time.hpp"
@@ -40,6 +43,8 @@ public:
   bool have_all_answered(base::time_point now) const;
   std::string find_unaccounted(base::time_point now) const; // It is empty if no node can be in a cluster.
   std::string find_unconfirmed() const; // It is empty unless a node may yet register with epmd again.
+  // A listed node that is seen to run, and that would not join a cluster which this node begins. It is empty if there is none.
+  std::string find_running() const;
 
 private:
   enum class step : std::uint8_t { default_companion, vm, companion };
@@ -55,9 +60,12 @@ private:
     // While the answers rest on epmd not knowing a name, a round that begins after this time confirms them.
     std::optional<base::time_point> confirm_at{};
     bool is_provisional = false;
+    bool runs_apart = false; // See find_running().
   };
 
   inquiry ask(std::string const& listed, entry& e, step at, std::string node);
+  inquiry_answer judge(entry const& e, inquiry_answer a) const;
+  bool is_asked(std::string const& companion) const;
   static void end_round(entry& e, inquiry_answer const& a, base::time_point now);
   bool has_answered(entry const& e, base::time_point now) const;
 

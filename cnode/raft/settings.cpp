@@ -1,6 +1,8 @@
 // The settings of election, and which of them can be used together.
 #include "raft/types.hpp"
 
+#include "base/utf8.hpp"
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -124,9 +126,15 @@ std::optional<wrong_option> find_wrong(options const& o) {
   bool const names_voters = !o.voters.empty() || o.bootstrap_expect > 0;
   if (o.cluster_size > 0 && names_voters)
     return wrong_option{"cluster_size", "replaces voters and bootstrap_expect; leave them out"};
-  if (!o.kubernetes_lease.empty() && (names_voters || o.cluster_size > 0))
-    return wrong_option{"kubernetes_lease",
+  if (has_lease(o) && (names_voters || o.cluster_size > 0))
+    return wrong_option{std::string(words_of(o).option),
                         "replaces cluster_size, voters and bootstrap_expect; leave them out"};
+  if (!o.postgres_lease.empty() && !o.kubernetes_lease.empty())
+    return wrong_option{"postgres_lease", "cannot be combined with kubernetes_lease; remove one of the two"};
+  if (o.postgres_lease.size() > l.name_bytes_max || base::has_control(o.postgres_lease))
+    return wrong_option{
+        "postgres_lease",
+        fmt::format("needs a name of at most {} bytes, without control characters", l.name_bytes_max)};
   if (o.kubernetes_lease.empty() && o.kubernetes_lease_duration != options{}.kubernetes_lease_duration)
     return wrong_option{"kubernetes_lease_duration", "has no effect without kubernetes_lease"};
   auto sorted = o.voters;

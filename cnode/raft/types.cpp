@@ -33,10 +33,10 @@ std::string describe(result const& r) {
 } // namespace
 
 std::string_view name_of(failure f) {
-  return word(std::array<std::string_view, 15>{"not_configured", "no_leader", "not_leader", "unknown_node",
+  return word(std::array<std::string_view, 16>{"not_configured", "no_leader", "not_leader", "unknown_node",
                                                "is_voter", "not_voter", "busy", "too_many", "timeout",
                                                "stale_token", "unknown_token", "stopped", "automatic_voters",
-                                               "not_automatic", "has_leader"},
+                                               "not_automatic", "has_leader", "node_runs"},
               f);
 }
 std::string_view name_of(role r) {
@@ -136,16 +136,15 @@ std::string describe(effect const& e) {
 }
 
 std::string way_out(options const& o, std::string_view own_node) {
-  if (!o.kubernetes_lease.empty())
-    return fmt::format("singletons and fenced names wait until a node of this application holds the Lease {}",
-                       o.kubernetes_lease);
+  if (has_lease(o))
+    return fmt::format("singletons and fenced names wait until a node of this application holds the {} {}",
+                       words_of(o).lease, o.kubernetes_lease + o.postgres_lease);
   if (o.cluster_size == 0)
     return "a majority of the voters must run and be connected, each with a state directory; singletons and "
            "fenced names wait for it";
   return fmt::format(
-      "singletons and fenced names wait until discovery lists the running nodes and all of them "
-      "answer; if the missing ones have stopped for good, run `remora election recover --node {}` on "
-      "that node's host",
+      "singletons and fenced names wait for the missing nodes; if those have stopped for good, run "
+      "`remora election recover --node {}` on that node's host",
       own_node);
 }
 

@@ -80,6 +80,7 @@ struct options {
   base::duration kubernetes_lease_duration = std::chrono::seconds(15);
   bool leaving = false; // This is no setting: the node drains or stops, and wants to give up its vote.
   bool is_name_lease_given = false;
+  std::string postgres_lease{}; // It is like kubernetes_lease, and names a row of the application's database.
   friend bool operator==(options const&, options const&) = default;
 };
 
@@ -93,9 +94,21 @@ inline constexpr base::duration shard_loan = std::chrono::seconds(4);
 bool has_default_name_lease(options const& o);
 base::duration loan_max(options const& o, std::string_view name); // No holder of the name is promised more.
 
-inline bool chooses_voters(options const& o) { return o.cluster_size > 0 || !o.kubernetes_lease.empty(); }
+inline bool has_lease(options const& o) { return !o.kubernetes_lease.empty() || !o.postgres_lease.empty(); }
+inline bool chooses_voters(options const& o) { return o.cluster_size > 0 || has_lease(o); }
 
-// What an operator can do when there is no leader.
+// What messages call the store of a lease.
+struct lease_words {
+  std::string_view lease = "Kubernetes Lease";
+  std::string_view server = "API server";
+  std::string_view option = "kubernetes_lease";
+};
+inline lease_words words_of(options const& o) {
+  return o.postgres_lease.empty() ? lease_words{}
+                                  : lease_words{"PostgreSQL lease", "database", "postgres_lease"};
+}
+
+// What an operator can do when there is no leader, and the cause is not known (core::way_out).
 std::string way_out(options const& o, std::string_view own_node);
 
 // How much faster or slower than true time a clock may run: two clocks differ by at most twice that.
@@ -200,10 +213,19 @@ struct seen { // nodes that membership shows alive: for bootstrap_expect
   bool lists_all = false;            // Discovery has sources, and each kind can list every running node.
   bool is_provisional = false;       // The list is from an epmd that may have just restarted.
 };
+// A companion on the host of a node that could not be asked. Neither `cluster_id` nor `allow` sets it apart from this node.
+struct neighbour {
+  std::string node;
+  bool also_runs_here = false; // This node's own host has one of that name, and no cluster_id unites the two.
+};
 struct inquiry_answer {
   std::uint64_t id = 0;
   inquiry_outcome outcome = inquiry_outcome::failed;
-  std::string text{}; // It is the cause of a failure, or the name of the companion.
+  std::string text{};       // It is the cause of a failure, or the name of the companion.
+  bool is_running = false;  // The node has refused the connection, or the epmd of its host knows it.
+  bool is_local_vm = false; // It runs on this node's host, and is no remora node.
+  bool has_leader = false;
+  std::vector<neighbour> neighbours{};
 };
 struct lease_answer {
   std::uint64_t id = 0;
@@ -246,6 +268,7 @@ struct raise {
 // The owner vouches that the lost automatic voters have ended. This node begins a new cluster, which the others join.
 struct recover {
   request_id id = 0;
+  bool is_forced = false; // Otherwise it is refused while a listed node is seen to run.
 };
 // Named elections. `owner` is a candidate of this node, its id never used twice.
 struct campaign {
@@ -293,6 +316,7 @@ enum class failure : std::uint8_t {
   automatic_voters,
   not_automatic,
   has_leader,
+  node_runs,
 };
 std::string_view name_of(failure f);
 

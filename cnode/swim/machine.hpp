@@ -151,6 +151,7 @@ private:
   void on(peer_up const& e);
   void on(peer_down const& e);
   void on(peer_is_silent const& e);
+  void on(joins_wait const& e);
   void on(beam_answered const& e);
   void on(app_here const& e);
   void on(app_gone const&);

@@ -37,8 +37,10 @@ std::vector<base::setting> settings_of(options& o) {
        .fits = {1, 86'400}},
       {.key = "expel",
        .at = base::enumerator_at(o.expel),
-       .help = "Whether dead members are also disconnected",
-       .words = expellings},
+       .help = "Whether dead members are also disconnected; unless it is set, they are when a new node waits "
+               "for them",
+       .words = expellings,
+       .is_given = &o.is_expel_given},
   };
 }
 

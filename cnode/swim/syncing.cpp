@@ -74,6 +74,20 @@ void core::machine::on(peer_is_silent const& e) {
   greeting_ends_ = base::earliest(greeting_ends_, p->second.greeted + silent_time);
 }
 
+// A dead member never grants the lock, so the newcomer would wait until that connection times out. One that has connected since
+// its death is about to refute it.
+void core::machine::on(joins_wait const& e) {
+  auto const is_alive = [&](std::string const& node) {
+    auto const* const joiner = entry_of(names_.find(node));
+    return joiner != nullptr && joiner->at == status::alive;
+  };
+  if (!running_ || o_.is_expel_given || std::ranges::none_of(e.nodes, is_alive)) return;
+  for (auto const& [n, p] : peers_)
+    if (auto const* const member = entry_of(n); member != nullptr && member->at == status::dead &&
+                                                p.greeted < member->since && names_.name(n) != app_)
+      out_->emplace_back(expel{names_.name(n)});
+}
+
 void core::machine::greeting_timers() {
   if (!greeting_ends_ || now_ < *greeting_ends_) return;
   greeting_ends_.reset();

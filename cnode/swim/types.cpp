@@ -50,6 +50,7 @@ std::string describe(event const& e) {
             return fmt::format("message from {}: {}", p.node, describe_message(p.bytes));
           },
           [](peer_up const& p) { return fmt::format("peer_up {} {}", p.node, p.creation); },
+          [](joins_wait const& j) { return fmt::format("joins_wait {}", j.nodes.size()); },
           [](peer_is_silent const& p) { return "peer_is_silent " + p.node; },
           [](peer_down const& p) { return fmt::format("peer_down {}: {}", p.node, p.reason); },
           [](beam_answered const& b) { return fmt::format("beam_answered {} {}", b.node, b.id); },

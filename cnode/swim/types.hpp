@@ -69,6 +69,7 @@ struct options {
   base::duration sync_interval = std::chrono::seconds(30); // of push-pull; scaled with the number of members
   expelling expel = expelling::never;
   bool lifeguard = true; // false: plain SWIM, to compare with
+  bool is_expel_given = false;
   friend bool operator==(options const&, options const&) = default;
 };
 
@@ -119,6 +120,9 @@ struct peer_down {
   std::string node;
   std::string reason;
 };
+struct joins_wait { // These nodes have begun to join `global`, which needs a lock on every connected node.
+  std::vector<std::string> nodes;
+};
 struct peer_is_silent { // nothing at it hears of membership
   std::string node;
 };
@@ -152,7 +156,7 @@ struct tell_hearsay { // to be merged by `to`
 struct renew {}; // begins a new epoch: what was sealed for this one is fresh no more
 struct leave {}; // says so to the others; nothing is sent after it
 
-using event = std::variant<start, tick, packet, peer_message, peer_up, peer_down, peer_is_silent,
+using event = std::variant<start, tick, packet, peer_message, peer_up, peer_down, peer_is_silent, joins_wait,
                            beam_answered, app_here, app_gone, configure, set_metadata, user_event, hearsay,
                            tell_hearsay, renew, leave>;
 std::string describe(event const& e);

@@ -841,16 +841,13 @@ pub fn with_start_timeout(builder: Builder, milliseconds: Int) -> Builder {
 /// )
 /// |> remora.supervised
 /// ```
-pub fn with_membership(
-  builder: Builder,
-  options: membership.Options,
-) -> Builder {
+pub fn with_membership(builder: Builder, options: membership.Options) -> Builder {
   put(builder, start_option.Membership(options))
 }
 
 /// The number of nodes that you run. Entities, singletons and fenced names need
-/// only this and a discovery source. It is short for `with_election` with
-/// `election.with_cluster_size`, and the later of the two replaces the other.
+/// only this and a discovery source. It adds `election.with_cluster_size` to the
+/// options of an earlier `with_election`. A later `with_election` replaces both.
 ///
 /// ```gleam
 /// import remora
@@ -858,10 +855,33 @@ pub fn with_membership(
 /// remora.new() |> remora.with_cluster_size(3) |> remora.supervised
 /// ```
 pub fn with_cluster_size(builder: Builder, nodes: Int) -> Builder {
-  with_election(
-    builder,
-    election.default_options() |> election.with_cluster_size(nodes),
-  )
+  election_options(builder)
+  |> result.unwrap(election.default_options())
+  |> election.with_cluster_size(nodes)
+  |> with_election(builder, _)
+}
+
+fn election_options(builder: Builder) -> Result(election.Options, Nil) {
+  use latest, option <- list.fold(builder.options, Error(Nil))
+  case latest, option {
+    Error(Nil), start_option.Election(options) -> Ok(options)
+    _, _ -> latest
+  }
+}
+
+/// Without peers it is a cluster of one, whether or not this VM has a node name.
+@internal
+pub fn for_test(builder: Builder, has_peers has_peers: Bool) -> Builder {
+  let builder = case has_peers {
+    True -> builder
+    False -> Builder(..builder, sources: None)
+  }
+  case election_options(builder), has_peers {
+    Ok(_), True -> builder
+    Ok(options), False -> with_election(builder, election.alone(options))
+    Error(Nil), _ -> with_cluster_size(builder, 1)
+  }
+  |> allow_standalone
 }
 
 /// Takes part in elections from the first moment; see `remora/election`.
@@ -1215,9 +1235,7 @@ pub fn discovery_status() -> Result(DiscoveryStatus, Unavailable)
 /// let assert Ok(remora.CompanionUp) = process.receive(events, within: 5000)
 /// remora.unsubscribe(subscription)
 /// ```
-pub fn subscribe(
-  listener: Subject(Event),
-) -> Result(Subscription, Unavailable) {
+pub fn subscribe(listener: Subject(Event)) -> Result(Subscription, Unavailable) {
   subscription.owner(listener)
   |> subscribe_events(subscription.forward(listener))
   |> result.map(Subscription)
@@ -1255,8 +1273,7 @@ pub fn describe_start_error(error: StartError) -> String {
       "remora is already started as " <> string.inspect(pid)
     InvalidOption(name, given) -> name <> " cannot be " <> given
     BinaryFailed(error) -> binary.describe_binary_error(error)
-    UsageRefused(words) ->
-      "the companion rejected its options: " <> words
+    UsageRefused(words) -> "the companion rejected its options: " <> words
     NameTaken(words) -> "the companion's name is taken: " <> words
     NoEpmd(words) -> "the companion needs an epmd: " <> words
     AddressUnavailable(words) -> "the companion cannot listen: " <> words
@@ -1303,10 +1320,7 @@ pub fn describe_refresh_error(error: RefreshError) -> String {
   }
 }
 
-fn each(
-  nodes: List(#(String, error)),
-  describe: fn(error) -> String,
-) -> String {
+fn each(nodes: List(#(String, error)), describe: fn(error) -> String) -> String {
   case nodes {
     [] -> ""
     [#(_, error)] -> describe(error)

@@ -13,6 +13,7 @@ import gleam/string
 import remora
 import remora/cluster
 import remora/codec
+import remora/election
 import remora/entity.{type Entities, MaybeHandled, NotDelivered}
 import remora/messaging.{type ReplyTo}
 import remora/settings
@@ -152,6 +153,28 @@ pub fn with_standalone_stops_the_children_of_any_test_test() {
   one_test(fn() { Nil })
   let assert Ok(1) = process.receive_forever(totals)
   let assert Error(NotDelivered("not_started", _)) = total("ann")
+}
+
+pub fn with_standalone_is_a_cluster_of_one_on_a_node_too_test() {
+  use <- tests.in_plain_vm(tests.epmd_port())
+  let assert Ok(Nil) = cluster.start_node("named@127.0.0.1", "secret")
+  let children = [host(counters(), process.new_subject())]
+  let of_production = remora.local_epmd() |> remora.with_cluster_size(3)
+  use options <- list.each([remora.new(), of_production])
+  use <- testing.with_standalone(options, children)
+  await(fn() { total("ann") == Ok(0) })
+}
+
+pub fn with_cluster_size_keeps_earlier_election_options_test() {
+  let _ = remora.shutdown(within: 10_000)
+  let options =
+    election.default_options()
+    |> election.with_postgres_lease("app", fn(_, _) { Error("no driver") })
+  let assert Error(remora.InvalidElection("postgres_lease", _)) =
+    remora.new()
+    |> remora.with_election(options)
+    |> remora.with_cluster_size(1)
+    |> remora.start_link
 }
 
 fn await(condition: fn() -> Bool) -> Nil {

@@ -8,7 +8,8 @@
 
 cases() -> [two_nodes, majority_is_lost, clusters_merge, from_named_voters, stays_drained, advice, contradictions,
             waits_for_another_cookie, waits_for_another_release, shares_a_source, warns_of_multicast, only_voter_restarts,
-            meets_without_global, waits_for_an_empty_file, asks_epmd_twice].
+            meets_without_global, waits_for_an_empty_file, asks_epmd_twice,
+            waits_for_another_name, ignores_unrelated_vms].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -133,7 +134,8 @@ waits_for_another_cookie(Config) ->
         rcall(New, shimnode, catch_logs, []),
         {ok, _} = shim_ct:start(New, #{election => #{cluster_size => 1}, discovery => listing([Old, New])}),
         await_warning(New, ["there is no leader: ", atom_to_list(OldNode), " cannot be asked (it refuses the connection"]),
-        await_warning(New, "remora election recover"),
+        await_warning(New, "repair the connection to it, or stop it"),
+        ?assertEqual({error, node_runs}, election(New, recover, [])),
         ?assertMatch({ok, #{leader := none}}, election(New, status, [])),
         remora_ct:stop(Old),
         ?assertMatch({_, _, After} when After > Before, agree([New], 1))
@@ -150,6 +152,32 @@ waits_for_another_release(Config) ->
     await_reason(New, "cannot be asked (its release is 1"),
     ok = shim_ct:stop(Old),
     agree([New], 1).
+
+%% All VMs share one epmd, so only the cluster_id shows that the old one is no second application.
+waits_for_another_name(Config) ->
+    [Old, #{node := Node} = New | _] = vms(Config),
+    [_, Host] = string:split(atom_to_list(Node), "@"),
+    Options = #{election => #{cluster_size => 1}, cluster_id => "shop"},
+    Listed = #{sources => [{nodes, [Node, list_to_atom("renamed@" ++ Host)]}]},
+    {ok, _} = shim_ct:start(Old, Options),
+    {ok, _} = shim_ct:start(New, Options#{discovery => Listed}),
+    await_reason(New, ["its host runs ", companion(Old)]),
+    ?assertEqual({error, node_runs}, election(New, recover, [])),
+    ?assertMatch({ok, {ok, _, _}}, rcall(New, remora_door, call, [{election, force_recover}])),
+    ok = shim_ct:stop(New),
+    {ok, _} = shim_ct:start(New, Options#{discovery => Listed, cluster_id := "blog"}),
+    agree([New], 1).
+
+ignores_unrelated_vms(Config) ->
+    Vm = peer(1, Config),
+    Options = (shim_ct:peer_opts(?MODULE))#{cookie => "EDITOR"},
+    Editor = shim_ct:start_vm(Config, "editor", Options),
+    try
+        {ok, _} = shim_ct:start(Vm, #{election => #{cluster_size => 1}, discovery => listing([Editor, Vm])}),
+        agree([Vm], 1)
+    after
+        remora_ct:stop(Editor)
+    end.
 
 waits_for_an_empty_file(Config) ->
     #{node := Node} = Vm = peer(1, Config),

@@ -20,7 +20,7 @@ class Cluster:
         self._node_file = node_file
         self._is_working = False
         network.create_switch()
-        if settings.accounts:
+        if settings.accounts or settings.arbiter == 'postgres':
             postgres.start()
         needs_api = settings.arbiter == 'lease' or settings.listing == 'kubernetes'
         self.api = lease_server.start(log_dir) if needs_api else None
@@ -78,7 +78,8 @@ class Cluster:
         voters = erlang_atoms(map(companion_node, numbers if len(numbers) % 2 else numbers[:-1]))
         election = {'voters': f'#{{voters=>{voters},state_dir=>"state"}}',
                     'automatic': f'#{{cluster_size=>{self.settings.hosts}}}',
-                    'lease': '#{kubernetes_lease=>"app"}'}[self.settings.arbiter]
+                    'lease': '#{kubernetes_lease=>"app"}',
+                    'postgres': 'postgres'}[self.settings.arbiter]
         fixed_list = f'{{nodes,{erlang_atoms(map(vm_node, numbers))}}}'
         listing = {'file': f'{{file,"{self._node_file}"}}', 'kubernetes': lease_server.SOURCE}[self.settings.listing]
         return ['source', listing if self._node_file else fixed_list,

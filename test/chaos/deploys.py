@@ -66,7 +66,9 @@ class Deploys:
                     self._cut_off_terminating_pods()
                     self._end_case(f'terminating pods are cut off after deploy {number}')
             if self._settings.arbiter == 'lease':
-                self._lose_api_server()
+                self._lose_store(network.SWITCH, 'the API server')
+            if self._settings.arbiter == 'postgres' and not self._settings.accounts:
+                self._lose_store(network.DATABASE, 'the database')
             self._replace_all()
             self._await_balance()
         except Stalled as stalled:
@@ -148,9 +150,9 @@ class Deploys:
         network.drop(others, [pod.number])
         self._heal_after(self._fault_seconds)
 
-    def _lose_api_server(self):
-        self._fault(self._pods, 'an outage of the API server')
-        network.drop([network.SWITCH], [pod.number for pod in self._pods])
+    def _lose_store(self, number, name):
+        self._fault(self._pods, f'an outage of {name}')
+        network.drop([number], [pod.number for pod in self._pods])
         self._await('the singleton to stop', lambda: not any(map(self._runs_singleton, self._pods)))
         self._heal_after(0)
         self._settle()
@@ -245,7 +247,7 @@ class Deploys:
             return False
         companions = {pod.companion_node for pod in self._pods}
         voters = set(views[0]['voters'])
-        wanted = 1 if self._settings.arbiter == 'lease' else (min(len(companions), 5) - 1) | 1
+        wanted = 1 if self._settings.arbiter in ('lease', 'postgres') else (min(len(companions), 5) - 1) | 1
         return (views[0]['leader'] in companions and voters <= companions and len(voters) == wanted
                 and sum(map(self._runs_singleton, self._pods)) == 1)
 

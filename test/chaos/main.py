@@ -66,7 +66,7 @@ def read_plan(options):
         name, _, value = assignment.partition('=')
         settings.set(name, value)
     if options.deploys and settings.arbiter == 'voters':
-        raise ValueError('named voters cannot get new names; set the arbiter automatic or lease')
+        raise ValueError('named voters cannot get new names; set the arbiter automatic, lease or postgres')
     return settings, lines
 
 

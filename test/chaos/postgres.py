@@ -8,7 +8,7 @@ import network
 
 ADDRESS = network.address(network.DATABASE)
 DATA = Path('/run/postgres')  # run.sh has mounted a /run of its own.
-SCHEMA = Path(__file__).parent / 'app' / 'accounts.sql'
+SCHEMAS = Path(__file__).parent / 'app' / 'accounts.sql', Path(__file__).parents[2] / 'priv' / 'lease' / '1.sql'
 
 
 def start():
@@ -19,7 +19,8 @@ def start():
     (DATA / 'pg_hba.conf').write_text('host all postgres samenet trust\n')
     options = f'-h {ADDRESS} -k {DATA} -c dynamic_shared_memory_type=mmap'
     _run('pg_ctl', 'start', '--wait', '--log', DATA / 'log', '--options', options)
-    _query(SCHEMA.read_text())
+    for schema in SCHEMAS:
+        _query(schema.read_text())
 
 
 def balances():

@@ -1,14 +1,15 @@
 """What `--set NAME=VALUE` and a script's `set NAME VALUE` can change."""
 from dataclasses import dataclass
 
-CHOICES = {'arbiter': ('voters', 'automatic', 'lease'), 'visibility': ('visible', 'hidden', 'mixed'),
+CHOICES = {'arbiter': ('voters', 'automatic', 'lease', 'postgres'), 'visibility': ('visible', 'hidden', 'mixed'),
            'listing': ('file', 'kubernetes')}
 
 
 @dataclass
 class Settings:
     hosts: int = 3
-    # `voters` are named and have disks, `automatic` is cluster_size, and `lease` starts a Kubernetes API server.
+    # `voters` are named and have disks, `automatic` is cluster_size, `lease` starts a Kubernetes API server, and
+    # `postgres` keeps the lease in PostgreSQL.
     arbiter: str = 'voters'
     # In a `mixed` cluster every other companion is hidden, and a VM changes over each time it restarts.
     visibility: str = 'visible'

@@ -23,9 +23,9 @@ class StopChecker:
         self._has_lost_arbiter |= len(self._touched) > 1 or self._cluster.settings.hosts < 3
 
     def cut(self, hosts, cause):
-        """The holder of a Lease keeps it while it reaches the API server, and the other hosts then have no leader."""
+        """The holder of a Lease keeps it while it reaches its store, and the other hosts then have no leader."""
         self.touch(hosts, cause)
-        self._has_lost_arbiter |= self._cluster.settings.arbiter == 'lease'
+        self._has_lost_arbiter |= self._cluster.settings.arbiter in ('lease', 'postgres')
 
     def _read(self, record):
         host = self._cluster.host_of(record.pid)

@@ -42,6 +42,8 @@ PACKAGE_ONLY = {
     "max_new_atoms": "Number of [atoms](gleam_reference.md#atoms) that remora may create from text; none by default.",
     "restart_intensity": "`{Restarts, Seconds}` of remora's own supervisor. Beyond that, remora exits and your "
                          "supervisor decides.",
+    "postgres_lease": "`{Name, Query}`. Instead of voters: the holder of this [lease in PostgreSQL](postgres_lease.md) "
+                      "leads.",
     "metadata": "Keys and values that this node [publishes](membership.md#metadata) to the others.",
 }
 # The meanings of the options whose values or defaults differ from their flags', so that the help would mislead.

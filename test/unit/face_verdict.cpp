@@ -138,6 +138,31 @@ TEST_CASE("verdict: without a leader a node stays ready, and every tool says wha
   CHECK(all.find("They agree") == std::string::npos);
 }
 
+TEST_CASE("verdict: doctor names the host of the only voter, which is no fault") {
+  with_lease s("");
+  auto const warns = [&] {
+    return std::ranges::any_of(face::examine(face::report(s.subject), s.views()), [](auto const& f) {
+      return f.text.starts_with("the loss of the host h would stop");
+    });
+  };
+  s.pass(20s);
+  CHECK_FALSE(warns());
+  REQUIRE_FALSE(s.hosts.election.start({.core = {.cluster_size = 1}}).has_value());
+  s.pass(5s);
+  CHECK(warns());
+  CHECK_FALSE(s.doctor_objects());
+}
+
+TEST_CASE("verdict: a node that has served stays ready while another one joins") {
+  examined s;
+  s.w.pass(2s);
+  s.add("b@h");
+  s.node.connect(etf::atom("b@h"));
+  s.w.pass(1s);
+  CHECK(*s.hosts.has_joined);
+  CHECK(s.is_ready());
+}
+
 TEST_CASE("verdict: a standby is healthy only behind a Lease that a remora node holds") {
   with_lease standby("b@h_00000000000000ab");
   standby.pass(10s);

@@ -26,6 +26,10 @@ struct one_vm {
     asked = roll.answered({asked.value_or(raft::inquiry{}).id, outcome, std::move(text)}, now);
     return asked ? asked->node : "";
   }
+  void answer(raft::inquiry_answer a) {
+    a.id = asked.value_or(raft::inquiry{}).id;
+    asked = roll.answered(a, now);
+  }
   // Returns how long epmd has to know neither the VM nor its companion.
   base::duration time_to_confirm() {
     auto const from = now;
@@ -101,6 +105,62 @@ TEST_CASE("roll call: a VM's answer does not count for its companion") {
   CHECK(v.answer(has_companion, "other@h") == "other@h");
   CHECK(v.answer(failed, "unreachable").empty());
   CHECK(v.unaccounted() == "a@h cannot be asked (unreachable)");
+}
+
+TEST_CASE("roll call: an absent node is no evidence while its host runs a companion of another name") {
+  for (bool const also_runs_here : {false, true}) {
+    one_vm v;
+    v.answer(not_running);
+    v.answer({.outcome = not_running, .neighbours = {{"old_remora@h", also_runs_here}}});
+    CHECK(v.unaccounted().empty() == also_runs_here);
+    CHECK(v.roll.find_running().empty() == also_runs_here);
+  }
+}
+
+TEST_CASE("roll call: a local VM that refuses counts only if a companion there is not asked") {
+  for (bool const has_companion_there : {false, true}) {
+    one_vm v;
+    v.answer(not_running);
+    raft::inquiry_answer refusal{.text = "bad_cookie", .is_running = true, .is_local_vm = true};
+    if (has_companion_there) refusal.neighbours = {{"own@h", true}};
+    v.answer(refusal);
+    CHECK(v.unaccounted().empty() != has_companion_there);
+  }
+}
+
+TEST_CASE("election: while a listed node is seen to run, recover is not offered, and must be forced") {
+  for (auto answer : {raft::inquiry_answer{.text = "bad_cookie", .is_running = true},
+                      raft::inquiry_answer{.outcome = in_cluster, .has_leader = true},
+                      raft::inquiry_answer{.text = "timeout"}}) {
+    test::raft_cluster c;
+    c.o.cluster_size = 1;
+    c.add("a");
+    c.start("a");
+    c.on("a", raft::seen{.unix_ms = 1'800'000'000'000, .listed = {"b@other"}, .lists_all = true});
+    answer.id = c.at("a").inquiries.back().id;
+    c.on("a", answer);
+    bool const runs = answer.text != "timeout";
+    CHECK((c.at("a").core->way_out().find("election recover") == std::string::npos) == runs);
+    c.on("a", raft::recover{1});
+    c.pass(1s);
+    CHECK(c.leader().empty() == runs);
+    c.on("a", raft::recover{.id = 2, .is_forced = true});
+    c.pass(1s);
+    CHECK(!c.leader().empty());
+  }
+}
+
+TEST_CASE("election: a new cluster's wait for earlier leases runs while it forms") {
+  test::raft_cluster c;
+  c.o = {.cluster_size = 1};
+  c.add("a");
+  c.start("a");
+  c.on("a", raft::seen{.unix_ms = 1'800'000'000'000, .lists_all = true});
+  c.on("a", raft::campaign{1, "job"});
+  c.pass(2s);
+  CHECK(c.told<raft::name_won>("a").empty());
+  c.pass(500ms);
+  CHECK(c.told<raft::name_won>("a").size() == 1);
 }
 
 TEST_CASE("roll call: an answer expires, and a lost connection voids it") {

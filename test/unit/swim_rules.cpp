@@ -532,6 +532,23 @@ TEST_CASE("swim: hearsay is told to another, and of this node it objects") {
   CHECK(p.find("me@h").incarnation == 6);
 }
 
+TEST_CASE("swim: a dead member is expelled when a living one waits to join, unless expel is set") {
+  for (bool const is_given : {false, true}) {
+    auto o = test::paper_options();
+    o.is_expel_given = is_given;
+    paper p(o);
+    p.start();
+    p.gossip({paper::alive("b@h"), paper::alive("c@h")});
+    p.on(swim::peer_up{.node = "c@h", .creation = 1});
+    p.pass(1ms);
+    p.gossip({paper::dead("c@h")});
+    CHECK(p.on(swim::joins_wait{{"c@h"}}).empty());
+    CHECK(paper::count(p.on(swim::joins_wait{{"b@h"}}), "expel c@h") == (is_given ? 0 : 1));
+    p.on(swim::peer_up{.node = "c@h", .creation = 1});
+    CHECK(p.on(swim::joins_wait{{"b@h"}}).empty());
+  }
+}
+
 TEST_CASE("swim: the dead are expelled only when that is wanted, and only who is connected") {
   for (auto const e : {swim::expelling::never, swim::expelling::dead}) {
     auto o = test::paper_options();

@@ -12,8 +12,9 @@
 %%% '''
 %%%
 %%% <ul>
-%%% <li>Who votes: with `cluster_size' the leader chooses the voters. With `kubernetes_lease' nobody votes, and the holder
-%%%     of that Lease leads. Otherwise the first voters are `voters', or as many nodes as `bootstrap_expect', and
+%%% <li>Who votes: with `cluster_size' the leader chooses the voters. With `postgres_lease' or `kubernetes_lease' nobody
+%%%     votes, and the holder of that lease leads.
+%%%     Otherwise the first voters are `voters', or as many nodes as `bootstrap_expect', and
 %%%     {@link add_voter/1} and {@link remove_voter/1} change them. Until there are any: `not_configured'.</li>
 %%% <li>Who leads is a companion, by its node name. Reads of this VM's copy ({@link current_leader/0}, {@link leader/1},
 %%%     {@link current_term/0}) say who it was when last heard. {@link am_i_leader/0}, {@link fencing_token/0} and
@@ -25,7 +26,8 @@
 %%%     that it led and that was held through it is over at once, and subscribers are told.</li>
 %%% </ul>
 %%%
-%%% Options, of {@link start_service/1} and of `election' in {@link remora_options}: `cluster_size'; or `kubernetes_lease'
+%%% Options, of {@link start_service/1} and of `election' in {@link remora_options}: `cluster_size'; or `postgres_lease'
+%%% (`{Name, Query}', see the page about the PostgreSQL lease); or `kubernetes_lease'
 %%% (`"NAME"' or `"NAMESPACE/NAME"') with `kubernetes_lease_duration' (15,000 ms) and, outside a pod, `kubernetes_server',
 %%% `kubernetes_token_file' and `kubernetes_ca_file'; or `voters' (VMs or their companions) or `bootstrap_expect', with
 %%% `state_dir' (term and vote are kept there; without one such a node is an observer). Then `observer' (never votes),
@@ -45,7 +47,11 @@
 -export_type([options/0, status/0, event/0, name_event/0, failure/0, error/0, token/0]).
 
 -type text() :: unicode:chardata() | atom().
+%% It runs one statement outside any transaction, and returns the one text column of each row.
+-type query() :: fun((Sql :: binary(), Parameters :: [binary()]) ->
+                         {ok, [binary()]} | {error, binary()}).
 -type options() :: #{cluster_size => non_neg_integer(),
+                     postgres_lease => {Name :: text(), query()},
                      kubernetes_lease => text(),
                      kubernetes_lease_duration => pos_integer(),
                      kubernetes_server => unicode:chardata(),
@@ -73,10 +79,10 @@
                     version := non_neg_integer(),    % of the configuration
                     abstains := binary() | none,
                     why_no_leader => binary(),       % It is there when the cause is known.
-                    lease_holder => binary()}.       % On a standby: the unconnected holder of the Kubernetes Lease.
+                    lease_holder => binary()}.       % On a standby: the unconnected holder of the lease.
 -type failure() :: not_configured | no_leader | not_leader | unknown_node | is_voter | not_voter | busy | too_many
                  | stale_token | unknown_token | stopped | not_campaigning | not_held
-                 | automatic_voters | not_automatic | has_leader.
+                 | automatic_voters | not_automatic | has_leader | node_runs.
 -type error() :: not_started | badarg | timeout | not_running.
 -type event() :: {leader, Node :: binary(), Term :: non_neg_integer(), token()}
                | {no_leader, Term :: non_neg_integer()}
@@ -133,7 +139,8 @@ elect(Timeout) ->
 
 forming_ms({ok, #{voters := [_ | _]} = Options}) -> 3 * maps:get(timeout_max, Options, ?ELECTION_MAX_MS);
 forming_ms({ok, #{bootstrap_expect := N} = Options}) when N > 0 -> 3 * maps:get(timeout_max, Options, ?ELECTION_MAX_MS);
-forming_ms({ok, Options}) when is_map_key(cluster_size, Options); is_map_key(kubernetes_lease, Options) ->
+forming_ms({ok, Options}) when is_map_key(cluster_size, Options); is_map_key(kubernetes_lease, Options);
+                               is_map_key(postgres_lease, Options) ->
     5 * maps:get(timeout_max, Options, ?ELECTION_MAX_MS);
 forming_ms(_) -> 0.
 
@@ -251,6 +258,7 @@ remove_voter(Node) -> to_node(Node, fun remora_door:remove_voter/1).
 
 %% @doc After a majority of automatic voters is lost, this node begins a new cluster, and the connected nodes join it. Call it
 %% only when the missing nodes have stopped: if they run behind a partition, both sides have a leader until they meet.
+%% `node_runs': a listed node is seen to run.
 -spec recover() -> ok | {error, failure() | error()}.
 recover() ->
     case remora_write:ask(remora_door:election(recover)) of
@@ -356,7 +364,8 @@ done({error, _} = Error) -> Error.
 
 failed({error, Reason}) ->
     Known = [not_configured, no_leader, not_leader, unknown_node, is_voter, not_voter, busy, too_many, timeout, stale_token,
-             unknown_token, stopped, not_campaigning, not_held, not_started, automatic_voters, not_automatic, has_leader],
+             unknown_token, stopped, not_campaigning, not_held, not_started, automatic_voters, not_automatic, has_leader,
+             node_runs],
     case lists:member(Reason, Known) of
         true -> {error, Reason};
         false -> {error, badarg}

@@ -17,7 +17,8 @@
 %%% probes, 300), `probe_timeout' (ms; two fifths of the interval), `indirect_probes' (how many others are asked to
 %%% probe a node that did not answer, 3), `suspicion_min' (ms that a suspected node has at least; by the number of
 %%% members), `suspicion_max_factor' (so many times as long without confirmations, 6), `sync_interval' (ms between two
-%%% exchanges of all, 30,000), `expel' (`never' or `dead': whether a dead node is disconnected as well), `port' (of
+%%% exchanges of all, 30,000), `expel' (`never' or `dead': whether a dead node is disconnected as well; left
+%%% out, it is when a new node waits for it), `port' (of
 %%% the datagrams; that of the distribution),
 %%% `address' (as others reach it), `key_file' (a key in each line; else one is made of the cookie), `metadata'.
 %%%

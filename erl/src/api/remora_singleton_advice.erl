@@ -23,7 +23,8 @@ explain(Why) -> remora_error:format(Why).
 
 see_doctor() -> ["; see `remora doctor ", atom_to_binary(remora_state:companion()), "`"].
 
-unconfigured({ok, Options}) when map_get(cluster_size, Options) > 0; is_map_key(kubernetes_lease, Options) ->
+unconfigured({ok, Options}) when map_get(cluster_size, Options) > 0; is_map_key(kubernetes_lease, Options);
+                                 is_map_key(postgres_lease, Options) ->
     ["the first election has not ended yet", see_doctor()];
 unconfigured({ok, Options}) when not is_map_key(voters, Options), not is_map_key(bootstrap_expect, Options) ->
     ["the election has no voters; use this in remora's options: ", ?SETTING];

@@ -352,6 +352,7 @@ app(What) -> {app, What}.
 start_service(Service, Options) ->
     {Service, {start, maps:map(fun(Key, Path) when Key =:= key_file; Key =:= state_dir; Key =:= kubernetes_token_file;
                                                   Key =:= kubernetes_ca_file -> remora_given:give(Path);
+                                  (postgres_lease, {Name, _Query}) -> {Name, node()};
                                   (_, Value) -> Value
                                end, Options)}}.
 

@@ -26,7 +26,7 @@ text(no_ssl_dist_optfile) ->
     "inet_tls -ssl_dist_optfile FILE.";
 text({vm_setting, Name, Why}) ->
     ["The companion cannot follow the setting ", term(Name), " of this VM: ", Why, "."];
-text({option, Key, _}) when Key =:= cluster_size; Key =:= kubernetes_lease ->
+text({option, Key, _}) when Key =:= cluster_size; Key =:= kubernetes_lease; Key =:= postgres_lease ->
     ["The option ", term(Key), " belongs inside the start option election: election => #{", term(Key), " => ...}."];
 text({option, options, Given}) -> ["The start options must be a map, and were given as ", term(Given), "."];
 text({option, Key, Value}) ->
@@ -172,7 +172,7 @@ text({lost, Reason}) -> ["The singleton exited during the call and may have hand
 
 text(not_configured) ->
     "The service is not configured. Discovery needs discovery => #{sources => [...]}; an election needs cluster_size, "
-    "kubernetes_lease or voters.";
+    "postgres_lease, kubernetes_lease or voters.";
 text(paused) -> "Discovery is paused. Call remora_discovery:resume/1.";
 text(shut_down) -> "Discovery was shut down. Restart remora to start it again.";
 text({discovery_failed, Failures}) when is_list(Failures) ->
@@ -192,7 +192,7 @@ text({metadata_too_large, Bytes, Max}) ->
 text({event_too_large, Bytes, Max}) ->
     ["The event takes ", term(Bytes), " bytes, more than ", term(Max), ". It goes to every node; send a reference to more."];
 text(unknown_node) -> "The node is unknown, not connected, or does not run this service.";
-text(no_leader) -> "There is no leader. An election needs a majority of the voters, or the Kubernetes Lease.";
+text(no_leader) -> "There is no leader. An election needs a majority of the voters, or its lease in PostgreSQL or Kubernetes.";
 text(not_leader) -> "This node is not the leader, or its lease has expired.";
 text(is_voter) -> "The node is a voter already.";
 text(not_voter) -> "The node is not a voter.";
@@ -202,6 +202,9 @@ text(too_many) ->
 text(automatic_voters) -> "The voters are chosen automatically. Drain or stop a node to take its vote away.";
 text(not_automatic) -> "Only automatic voters (cluster_size) are recovered this way, not named ones or a Lease.";
 text(has_leader) -> "There is a leader, so there is nothing to recover.";
+text(node_runs) ->
+    "A listed node still runs, so a new cluster could run each singleton twice. Stop it, or use "
+    "`remora election recover --force`.";
 text(starting) -> "The singleton's start function is running on this node.";
 text(ignored) -> "The singleton's start function returned ignore, so this node does not run it.";
 text({start_failed, Reason}) -> ["The singleton failed to start on this node, which will try again: ", remora_failure:describe(Reason), "."];

@@ -31,11 +31,12 @@ handle_event(sigterm, {Ms, Parent} = State) ->
     _ = is_unowned_supervisor(Parent) andalso stop_later_children(Parent),
     ask_all(sigterm, stop),
     ask_all(sigterm_last, finish), % What has stopped may have sent messages, which are delivered now.
+    _ = is_unowned_supervisor(whereis(remora_sup)) andalso remora_postgres_lease:release(),
     {ok, State};
 handle_event(_Other, State) -> {ok, State}.
 
--spec is_unowned_supervisor(pid() | none) -> boolean().
-is_unowned_supervisor(none) -> false;
+-spec is_unowned_supervisor(pid() | none | undefined) -> boolean().
+is_unowned_supervisor(None) when is_atom(None) -> false;
 is_unowned_supervisor(Pid) ->
     element(1, proc_lib:translate_initial_call(Pid)) =:= supervisor
         andalso application:get_application(Pid) =:= undefined.

@@ -2,7 +2,7 @@
 %%% @private
 -module(remora_testing_ffi).
 
--export([with_supervisor/2, start_peer/1, run/2, stop_peer/2]).
+-export([with_supervisor/2, has_peers/0, start_peer/1, run/2, stop_peer/2]).
 -export([run_and_stay/3]).
 
 -import(remora_text, [shown/1]).
@@ -47,6 +47,12 @@ keep_supervisor(Test, Start) ->
     end.
 
 await_exit(Process) -> remora_entity_reaper:await([Process], infinity).
+
+%% The companion of the previous test may not have disconnected yet.
+-spec has_peers() -> boolean().
+has_peers() ->
+    Own = remora_options:companion_name(atom_to_binary(node())),
+    lists:any(fun(Node) -> atom_to_binary(Node) =/= Own end, nodes()).
 
 -spec start_peer(text()) -> {ok, {pid(), text()}} | {error, text()}.
 start_peer(_) when node() =:= nonode@nohost -> {error, <<"this VM is not a node; call cluster.start_node first">>};

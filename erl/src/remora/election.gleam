@@ -30,6 +30,7 @@
 //// again is told what was started, and which processes campaign.
 
 import gleam/erlang/process.{type Pid, type Subject}
+import gleam/list
 import gleam/option.{type Option}
 import gleam/result
 import remora/internal/subscription
@@ -52,6 +53,9 @@ pub opaque type Options {
 // These are options of remora_election as they are written in Erlang.
 type Setting {
   ClusterSize(Int)
+  PostgresLease(
+    #(String, fn(String, List(String)) -> Result(List(String), String)),
+  )
   KubernetesLease(String)
   KubernetesLeaseDuration(Int)
   KubernetesServer(String)
@@ -199,7 +203,8 @@ pub opaque type Subscription {
 // ---- starting ---------------------------------------------------------------
 
 /// Usual options. They name no voters, so add `with_cluster_size`,
-/// `with_kubernetes_lease`, or `with_voters` and `with_state_dir`.
+/// `with_postgres_lease`, `with_kubernetes_lease`, or `with_voters` and
+/// `with_state_dir`.
 ///
 /// ```gleam
 /// import remora/election
@@ -222,6 +227,27 @@ pub fn default_options() -> Options {
 /// ```
 pub fn with_cluster_size(options: Options, nodes: Int) -> Options {
   with(options, ClusterSize(nodes))
+}
+
+/// Instead of voters, the holder of a lease in PostgreSQL leads, so one or two
+/// nodes are enough. Each application needs its own name. `query` runs one
+/// statement with text parameters, outside any transaction, and returns the one
+/// text column of each row. Apply `priv/lease/1.sql` first, and give `query` a
+/// small pool of its own, which starts before remora.
+///
+/// ```gleam
+/// import remora/election
+///
+/// let query = fn(_sql, _parameters) { Error("no driver") }
+/// let _options =
+///   election.default_options() |> election.with_postgres_lease("app", query)
+/// ```
+pub fn with_postgres_lease(
+  options: Options,
+  name: String,
+  query: fn(String, List(String)) -> Result(List(String), String),
+) -> Options {
+  with(options, PostgresLease(#(name, query)))
 }
 
 /// Instead of voters, the holder of this Kubernetes Lease leads. The name is
@@ -283,7 +309,8 @@ pub fn with_kubernetes_server(
 
 /// After a majority of automatic voters is lost, this node begins a new cluster,
 /// and the connected nodes join it. Call it only when the missing nodes have
-/// stopped: behind a partition they would keep a leader of their own.
+/// stopped: behind a partition they would keep a leader of their own. It is
+/// refused while a listed node is seen to run.
 ///
 /// ```gleam
 /// import remora/election
@@ -863,6 +890,19 @@ pub fn describe_campaign_error(error: CampaignError) -> String {
 }
 
 // ---- what Erlang does -------------------------------------------------------
+
+/// The same timing, for a node that elects itself.
+@internal
+pub fn alone(options: Options) -> Options {
+  let is_timing = fn(setting) {
+    case setting {
+      Heartbeat(_) | TimeoutMin(_) | TimeoutMax(_) | Lease(_) | NameLease(_) ->
+        True
+      _ -> False
+    }
+  }
+  Options([ClusterSize(1), ..list.filter(options.settings, is_timing)])
+}
 
 // The latest comes first.
 fn with(options: Options, setting: Setting) -> Options {

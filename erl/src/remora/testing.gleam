@@ -24,6 +24,10 @@ import remora
 /// and stops them all, also when the test fails or is killed. It first stops a
 /// remora that another test has left. If a child does not start, the test fails.
 ///
+/// It is a cluster of one even if an earlier test has made this VM a node. The
+/// discovery sources and the arbiter in `options` count only if a peer is
+/// connected when it starts.
+///
 /// <!-- alone, no node -->
 /// ```gleam
 /// import gleam/otp/actor
@@ -44,8 +48,9 @@ pub fn with_standalone(
 ) -> a {
   let start = fn() {
     let _ = remora.shutdown(within: 10_000)
+    let options = remora.for_test(options, has_peers: has_peers())
     supervisor.new(supervisor.RestForOne)
-    |> supervisor.add(remora.supervised(remora.allow_standalone(options)))
+    |> supervisor.add(remora.supervised(options))
     |> list.fold(children, _, supervisor.add)
     |> supervisor.start
   }
@@ -54,6 +59,9 @@ pub fn with_standalone(
 
 @external(erlang, "remora_testing_ffi", "with_supervisor")
 fn with_supervisor(start: fn() -> actor.StartResult(data), run: fn() -> a) -> a
+
+@external(erlang, "remora_testing_ffi", "has_peers")
+fn has_peers() -> Bool
 
 /// A VM that `start_peer` has started.
 pub opaque type Peer {

@@ -1,0 +1,143 @@
+#include "hosts/postgres_lease.hpp"
+
+#include "etf/builder.hpp"
+#include "etf/reader.hpp"
+#include "node/core.hpp"
+
+#include <boost/json/parse.hpp>
+#include <boost/json/value.hpp>
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <chrono>
+#include <string_view>
+
+namespace remora::hosts::postgres_lease {
+
+namespace {
+
+constexpr std::size_t driver_message_max = 300;
+constexpr std::string_view apply_schema = "apply priv/lease/1.sql of the remora package";
+constexpr std::string_view grant_rights =
+    "the database role needs SELECT, INSERT and UPDATE on remora_leases";
+
+// The rights are checked here, because the first write may be a whole lease away.
+constexpr std::string_view read_statement = R"(SELECT CASE
+  WHEN pg_is_in_recovery() OR current_setting('transaction_read_only')::boolean THEN 'read_only'
+  WHEN NOT (has_table_privilege('remora_leases', 'INSERT') AND has_table_privilege('remora_leases', 'UPDATE')) THEN 'denied'
+  ELSE coalesce((SELECT to_jsonb(lease)::text FROM remora_leases AS lease WHERE name = $1::text), 'missing') END)";
+constexpr std::string_view columns =
+    "version, holder, term, duration_ms, is_released, has_horizon, silent_sessions, written_at";
+constexpr std::string_view values =
+    "$2::text, $3::text, $4::text::bigint, $5::text::integer, $6::text::boolean, "
+    "$7::text::boolean, nullif($8::text, '')::numeric[], now()";
+// A crash of the server must not lose a write that it has confirmed. The setting ends with the statement's transaction.
+constexpr std::string_view returning =
+    "RETURNING to_jsonb(lease)::text || left(set_config('synchronous_commit', 'on', true), 0)";
+
+etf::term failure(std::string const& text) { return etf::make(etf::tup(etf::am("error"), text)); }
+
+std::optional<std::vector<std::uint64_t>> sessions_in(boost::json::value const& column) {
+  if (!column.is_array()) return std::nullopt;
+  std::vector<std::uint64_t> sessions;
+  for (auto const& one : column.get_array()) sessions.push_back(one.to_number<std::uint64_t>());
+  return std::ranges::is_sorted(sessions) ? std::optional(sessions) : std::nullopt;
+}
+
+// A later schema may add columns.
+std::optional<raft::lease_record> read_row(std::string_view text) try {
+  auto const row = boost::json::parse(text);
+  raft::lease_record out{.holder = std::string(row.at("holder").as_string()),
+                         .term = row.at("term").to_number<raft::term>(),
+                         .duration =
+                             std::chrono::milliseconds(row.at("duration_ms").to_number<std::int32_t>()),
+                         .version = std::string(row.at("version").as_string()),
+                         .silent_sessions = sessions_in(row.at("silent_sessions"))};
+  if (out.term >= raft::limits{}.term_max) out.term = 0;
+  out.renewal = out.version;
+  out.is_released = out.holder.empty() && out.term != 0 && row.at("is_released").as_bool();
+  out.has_horizon = out.is_released && row.at("has_horizon").as_bool();
+  return out.version.empty() ? std::nullopt : std::optional(out);
+} catch (std::exception const&) {
+  return std::nullopt;
+}
+
+// Drivers report the SQLSTATE, its name or the server's message.
+std::string explain(std::string message) {
+  auto const has = [&](std::string_view part) { return message.find(part) != std::string::npos; };
+  bool const lacks_table =
+      has("42P01") || has("undefined_table") || (has("remora_leases") && has("does not exist"));
+  bool const lacks_right = has("42501") || has("insufficient_privilege") || has("permission denied");
+  if (lacks_table) return fmt::format("the table remora_leases does not exist; {}", apply_schema);
+  if (lacks_right) return std::string(grant_rights);
+  std::ranges::replace_if(
+      message, [](char c) { return c < ' ' || c > '~'; }, ' ');
+  return message.empty() ? "the query failed" : message.substr(0, driver_message_max);
+}
+
+} // namespace
+
+query to_query(std::string const& name, raft::lease_request const& r, std::uint64_t random) {
+  query out{.verb = r.verb, .parameters = {name}, .timeout = r.timeout};
+  if (r.verb == raft::lease_verb::get) return out;
+  auto const& row = r.record;
+  out.parameters.insert(
+      out.parameters.end(),
+      {fmt::format("{:016x}", random), row.holder, std::to_string(row.term),
+       std::to_string(base::ms_of(row.duration)), fmt::to_string(row.is_released),
+       fmt::to_string(row.has_horizon),
+       row.silent_sessions ? fmt::format("{{{}}}", fmt::join(*row.silent_sessions, ",")) : ""});
+  if (r.verb == raft::lease_verb::update) out.parameters.push_back(row.version);
+  return out;
+}
+
+std::string statement_of(raft::lease_verb verb) {
+  if (verb == raft::lease_verb::get) return std::string(read_statement);
+  if (verb == raft::lease_verb::create)
+    return fmt::format(
+        "INSERT INTO remora_leases AS lease (name, {}) VALUES ($1::text, {}) ON CONFLICT DO NOTHING {}",
+        columns, values, returning);
+  return fmt::format(
+      "UPDATE remora_leases AS lease SET ({}) = ({}) WHERE name = $1::text AND version = $9::text {}",
+      columns, values, returning);
+}
+
+node::task<etf::term> run(node::self me, std::string vm, query q) {
+  if (vm.empty()) co_return failure("the peer that was asked cannot query this lease either");
+  me.raw().sends_first = true;
+  auto const arguments = etf::make(etf::lst(statement_of(q.verb), q.parameters, base::ms_of(q.timeout)));
+  auto const said = co_await me.rpc(etf::atom(vm), "remora_postgres_lease", "run", arguments, q.timeout);
+  co_return said ? *said : failure(fmt::format("the query in {} did not end in time", vm));
+}
+
+node::task<etf::term> relay(node::self me, std::string companion, query q) {
+  me.raw().sends_first = true;
+  auto const arguments = etf::make(etf::lst(static_cast<int>(q.verb), q.parameters, base::ms_of(q.timeout)));
+  auto const said = co_await me.rpc(etf::atom(companion), "remora", "lease_statement", arguments, q.timeout);
+  co_return said ? *said : failure(fmt::format("neither this node's VM nor {} runs the query", companion));
+}
+
+raft::lease_answer from_result(raft::lease_request const& r, etf::view result) {
+  using enum raft::lease_outcome;
+  auto const text_of = [](etf::view v) {
+    return std::string(base::as_text(v.binary().value_or(base::bytes_view())));
+  };
+  auto const pair = result.tuple<2>();
+  if (pair && (*pair)[0].is_atom("error")) return {.id = r.id, .problem = explain(text_of((*pair)[1]))};
+  auto rows = pair && (*pair)[0].is_atom("ok") ? (*pair)[1].list() : std::nullopt;
+  bool const reads = r.verb == raft::lease_verb::get;
+  if (rows && rows->left() == 0 && !reads)
+    return {.id = r.id, .outcome = conflict, .problem = "its row has changed since it was read"};
+  auto const row = rows && rows->left() == 1 ? rows->next() : std::nullopt;
+  auto const text = row ? text_of(*row) : std::string();
+  if (reads && text == "missing") return {.id = r.id, .outcome = missing};
+  if (text == "denied") return {.id = r.id, .problem = std::string(grant_rights)};
+  if (text == "read_only")
+    return {.id = r.id, .problem = "the database is a standby or read-only; connect to the primary"};
+  if (auto record = read_row(text)) return {.id = r.id, .outcome = found, .record = std::move(*record)};
+  return {.id = r.id, .problem = "the query function did not return one row of remora_leases as text"};
+}
+
+} // namespace remora::hosts::postgres_lease
