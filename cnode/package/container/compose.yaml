@@ -1,12 +1,13 @@
 # Two nodes of an application that find each other by the name of their service. Its image is built by the application;
 # the companion is inside, as the package brings it.
 #
-#   COOKIE=$(openssl rand -hex 20) docker compose up --scale app=2
+#   DATABASE_URL=postgres://... COOKIE=$(openssl rand -hex 20) docker compose up --scale app=2
 services:
   app:
     image: app
     environment:
       REMORA_COOKIE: ${COOKIE:?choose a cookie}
+      DATABASE_URL: ${DATABASE_URL:?name the PostgreSQL database}
     # The container's address is the host of the node's name: others reach it there. (In place of the image's own entrypoint,
     # which would take this for its arguments.)
     entrypoint:
@@ -17,7 +18,8 @@ services:
         (umask 077 && printf %s "$$REMORA_COOKIE" >~/.erlang.cookie)
         ERL_FLAGS="-name app@$$(hostname -i)" exec /app/entrypoint.sh run
     # In the application: remora.discover(discovery.dns("app", "app")), for nodes app@ADDRESS of the host name app, and
-    # remora.with_drain_timeout(10_000).
+    # remora.with_drain_timeout(10_000). With election.with_postgres_lease("app", query), either node survives the loss of the
+    # other. The manual's page "A lease in PostgreSQL" has the table and `query`.
     read_only: true
     tmpfs: [/tmp]
     init: true # It reaps orphaned processes.
