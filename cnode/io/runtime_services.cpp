@@ -251,7 +251,7 @@ io::asio::awaitable<void> runtime::parts::list_host_in_time(std::string host,
   auto first = co_await (std::move(listing) || limit.async_wait(io::as_result));
   auto* const said = std::get_if<hosts::host_listing>(&first);
   hosts::host_listing const late{.problem = fmt::format("epmd on {} did not list its nodes in time", host)};
-  enter([&] { done(said != nullptr ? std::move(*said) : late); });
+  enter([&] { done(said != nullptr ? *said : late); });
 }
 
 io::asio::awaitable<void> runtime::parts::call_api(hosts::api_request asked,
