@@ -5,7 +5,8 @@
 %%% @private
 -module(remora_entity_activity).
 
--export([expect/1, look/2, record_calls/2, has_peeked/1, announce_flush/0]).
+-export([expect/1, look/2, idle_stack/1, has_stack/2]).
+-export([record_calls/2, has_peeked/1, announce_flush/0]).
 -export_type([behaviour/0, activity/0]).
 
 %% A `server' is a gen_server or a gen_statem, and an `actor' is one of Gleam. An `unknown' process
@@ -129,6 +130,22 @@ in_handler(Behaviour, Status, [{Top, _} | _] = Frames) ->
        Top =:= ?GLEAM_RECEIVE; Behaviour =/= actor, IsShallow -> receiving;
        true -> blocked
     end.
+
+%% @doc The size of a server's stack while it waits in its loop, or 0. Every callback has a larger one.
+-spec idle_stack(pid()) -> non_neg_integer().
+idle_stack(Pid) ->
+    case process_info(Pid, [status, stack_size, current_function]) of
+        [{_, waiting}, {_, Size}, {_, {Module, Function, _}}] ->
+            case is_server_loop([{Module, Function}]) of true -> Size; false -> 0 end;
+        _ ->
+            0
+    end.
+
+%% @doc Whether it waits with such a stack and an empty mailbox. Unlike look/2, this does not wake it.
+-spec has_stack(pid(), Size :: non_neg_integer()) -> boolean().
+has_stack(Pid, Size) ->
+    process_info(Pid, [status, message_queue_len, stack_size])
+        =:= [{status, waiting}, {message_queue_len, 0}, {stack_size, Size}].
 
 %% @doc Has the VM keep the latest calls of the process for has_peeked/1, and forget earlier ones.
 %% Code that does little but call other modules runs about a sixth slower meanwhile.

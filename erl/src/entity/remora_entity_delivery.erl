@@ -109,14 +109,15 @@ busy_time(Now, #delivery{work = {_, _, At}}) -> Now - At;
 busy_time(Now, #delivery{loan = Loan} = Delivery) ->
     case lent(Delivery) of 0 -> 0; _ -> Now - remora_entity_loan:since(Loan) end.
 
--spec obstacle(delivery()) -> {handling, pos_integer()} | checking | none.
+%% @doc It changes whenever the process makes progress.
+-spec obstacle(delivery()) -> {handling, pos_integer()} | {lent, integer()} | checking | none.
 obstacle(#delivery{work = {_, #entry{number = Number}, _}}) ->
     {handling, Number};
 obstacle(#delivery{work = Work, loan = Loan} = Delivery) ->
     case lent(Delivery) of
         0 when Work =:= none -> none;
         0 -> checking;
-        _ -> {handling, (remora_entity_loan:oldest(Loan))#entry.number}
+        _ -> {lent, remora_entity_loan:since(Loan)}
     end.
 
 %% ---- What the key does -------------------------------------------------------------------------

@@ -54,7 +54,7 @@
   | {report, remora_entity_log:report()}.
 %% Why the process cannot be stopped without harm at the moment.
 -type obstacle() :: backlog | starting | stopping | {handling, pos_integer()} | {replies, map()}
-                  | checking | postponed | unchecked.
+                  | {lent, integer()} | checking | postponed | unchecked.
 
 -define(QUEUE_MAX, 1_000_000). % Senders stop much earlier, but those that have left add up.
 -define(BACKOFF_MS, 100).

@@ -61,7 +61,7 @@ behaviour({_, #target{behaviour = Behaviour, cell = Cell}}) ->
 -spec perform(order(), process(), options()) -> events().
 perform({offer, #entry{number = Number} = Entry}, {_, #target{cell = Cell}} = Process, Options) ->
     remora_entity_hook:offering(Number, Cell),
-    case look(Process) of
+    case glance(Process) of
         {Behaviour, idle, _} ->
             offer(Behaviour, Entry, Process, Options) ++ [direct || map_get(mailbox, Options) =:= direct];
         Found ->
@@ -129,6 +129,19 @@ receiver({_, #target{receiver = Name}}) when is_atom(Name) -> whereis(Name);
 receiver({_, #target{receiver = Pid}}) -> Pid.
 
 %% ---- Looking -----------------------------------------------------------------------------------
+
+%% Most offers find a server idle, which the size of its stack shows sooner than a look.
+glance({Pid, #target{cell = Cell}} = Process) ->
+    Size = remora_entity_hook:idle_stack(Cell),
+    case Size > 0 andalso remora_entity_activity:has_stack(Pid, Size) of
+        true ->
+            {server, idle, 0};
+        false ->
+            Found = look(Process),
+            Size =:= 0 andalso Found =:= {server, idle, 0}
+                andalso remora_entity_hook:set_idle_stack(remora_entity_activity:idle_stack(Pid), Cell),
+            Found
+    end.
 
 %% The end of a callback is asked for first, so that it cannot pass unnoticed. The hook is installed
 %% while the server is idle, where no `receive' of its own can find the request.
