@@ -139,7 +139,14 @@ private:
     return node == app.vm() || node == app.absent_vm() || listed_.contains(base::vm_of_companion(node));
   }
 
+  // A lease needs no majority, so a node that has its holder as the leader serves however few it sees.
+  bool is_led_by_lease() const {
+    return hosts_.election.started() && raft::has_lease(hosts_.election.settings().core) &&
+           !hosts_.election.status().leader.empty();
+  }
+
   void check_majority() {
+    if (is_led_by_lease()) return;
     std::size_t seen = 1;
     std::size_t known = 1;
     if (hosts_.membership.started()) {

@@ -133,8 +133,14 @@ std::string core::machine::way_out() const {
         "a node runs at {}, and may have the singletons; repair the connection to it, or stop it. "
         "If it belongs to another application, give each its own cluster_id, or exclude it with allow",
         node);
-  if (why_no_leader().empty())
-    return "an election is in progress; if this lasts, check the links between the voters";
+  if (why_no_leader().empty()) { // The connection to a vanished host stays open for a minute.
+    std::vector<std::string_view> voters;
+    voters.reserve(s_.config.voters.size());
+    for (auto const& v : s_.config.voters) voters.push_back(v.node);
+    return fmt::format("an election is in progress; if this lasts, check that these voters run and are "
+                       "connected: {}",
+                       fmt::join(voters, ", "));
+  }
   bool const has_lost_majority =
       configured_here() || std::ranges::any_of(peers_, [](auto const& p) { return p.second.configured; });
   if (has_lost_majority) return usual;

@@ -176,6 +176,19 @@ TEST_CASE("verdict: a standby is healthy only behind a Lease that a remora node 
   CHECK(blocked.is_ready());
 }
 
+TEST_CASE("verdict: the holder of a lease is ready, however many nodes are lost") {
+  with_lease s("b@h_00000000000000ab");
+  hosts::discovery_settings settings;
+  settings.core.sources = {discovery::node_list{.nodes = {"b@h", "c@h", "d@h"}}};
+  REQUIRE_FALSE(s.hosts.discoverer.begin(settings).has_value());
+  s.pass(10s);
+  REQUIRE_FALSE(s.is_ready());
+  CHECK(s.problems().front().find("smaller side") != std::string::npos);
+  s.pass(30s);
+  REQUIRE(s.hosts.election.status().leader == "a@h");
+  CHECK(s.is_ready());
+}
+
 TEST_CASE("verdict: a failing singleton frees the Lease, less often each time, unless another name is held") {
   with_lease s("");
   auto const holder = s.w.probe(s.node);
