@@ -169,7 +169,7 @@ pog: deps-chaos build
 	@test -n "$(POG_DEPS)" || { echo "set POG_DEPS to a directory with pog 4.1, pgo 0.20 and their dependencies, each as NAME/ebin"; exit 1; }
 	@test/gleam/on_otp27.sh test/gleam/build.sh
 	@POG_DEPS=$(POG_DEPS) test/durable/pog_guide.sh
-	@for mode in postgres "operations 7"; do \
+	@for mode in postgres pgbouncer "operations 7"; do \
 	  BEAMS=$(CURDIR)/build/gleam/beams POG_DEPS=$(POG_DEPS) test/gleam/on_otp27.sh test/durable/run.sh $$mode || exit 1; done
 
 otp-suites: programs otp27 otp29

@@ -4,9 +4,12 @@
 -export([start/2]).
 -export([a_pool_replaces_connections_that_cannot_write/1, a_pool_replaces_closed_connections/1,
          a_query_ends_after_five_seconds/1, errors_quote_no_parameters/1,
-         a_query_joins_no_transaction/1, a_pool_that_only_reads_leaves_a_standby_too/1]).
+         a_query_joins_no_transaction/1, a_pool_that_only_reads_leaves_a_standby_too/1,
+         a_pooler_without_its_server_crashes_nothing/1, a_restart_crashes_nothing/1,
+         logins_to_a_standby_back_off/1, a_pool_is_back_soon_after_an_outage/1]).
 
 -define(POOL, pool).
+-define(LOGINS_MAX, 60). % Without pauses, there are hundreds in the same time.
 
 -spec start(binary(), inet:port_number()) -> function().
 start(Host, Port) ->
@@ -63,3 +66,67 @@ errors_quote_no_parameters(Query) ->
 a_query_joins_no_transaction(Query) ->
     Id = fun() -> {ok, [Text]} = Query(<<"SELECT txid_current()::text">>, []), Text end,
     true = pgo:transaction(?POOL, fun() -> Id() =/= Id() end, #{}).
+
+-spec a_pooler_without_its_server_crashes_nothing(function()) -> term().
+a_pooler_without_its_server_crashes_nothing(_Query) ->
+    with_proxy(10, fun(Proxy, Query) ->
+        durable_proxy:set(Proxy, closing),
+        true = logins_under_load(Proxy, fun() -> Query(<<"SELECT 'a'">>, []) end) < ?LOGINS_MAX,
+        durable_proxy:set(Proxy, open)
+    end).
+
+-spec a_restart_crashes_nothing(function()) -> term().
+a_restart_crashes_nothing(_Query) ->
+    with_proxy(10, fun(Proxy, _) -> durable_proxy:set(Proxy, down), durable_proxy:set(Proxy, open) end).
+
+-spec logins_to_a_standby_back_off(function()) -> term().
+logins_to_a_standby_back_off(_Query) ->
+    with_proxy(10, fun(Proxy, Query) ->
+        Write = <<"DO $$ BEGIN RAISE read_only_sql_transaction; END $$">>,
+        true = logins_under_load(Proxy, fun() -> {error, _} = Query(Write, []) end) < ?LOGINS_MAX
+    end).
+
+%% The pool and the outage are those that a lease must ride out. pgo alone would take 6 s more.
+-spec a_pool_is_back_soon_after_an_outage(function()) -> term().
+a_pool_is_back_soon_after_an_outage(_Query) ->
+    with_proxy(2, fun(Proxy, Query) ->
+        durable_proxy:set(Proxy, down),
+        {ok, _} = timer:apply_after(8_000, durable_proxy, set, [Proxy, open]),
+        Await = fun() -> durable_support:await(fun() -> Query(<<"SELECT 'a'">>, []) =:= {ok, [<<"a">>]} end) end,
+        true = element(1, timer:tc(Await)) < 11_000_000
+    end).
+
+%% Afterwards the pool must work, and have the same processes.
+with_proxy(Size, Run) ->
+    {ok, [[Host, Port]]} = init:get_argument(database),
+    {Proxy, ProxyPort} = durable_proxy:start(Host, list_to_integer(Port)),
+    Name = list_to_atom("pool_" ++ integer_to_list(ProxyPort)),
+    Url = iolist_to_binary(["postgres://postgres@127.0.0.1:", integer_to_list(ProxyPort), "/postgres"]),
+    {ok, Config} = pog:url_config(Name, Url),
+    {ok, {started, Pool, _}} = pog:start(pog:pool_size(Config, Size)),
+    true = unlink(Pool),
+    Query = remora@database:pog(Name),
+    try
+        await_writes(Query),
+        Monitors = [monitor(process, Pid) || Pid <- connections(Pool)],
+        Size = length(Monitors),
+        _ = Run(Proxy, Query),
+        await_writes(Query),
+        true = lists:all(fun(Monitor) -> demonitor(Monitor, [info, flush]) end, Monitors)
+    after
+        exit(Pool, kill),
+        exit(Proxy, kill)
+    end.
+
+connections(Pool) ->
+    {links, [Top]} = process_info(Pool, links),
+    Supervisor = pgo_pool_sup:whereis_child(Top, connection_sup),
+    [Pid || {_, Pid, _, _} <- supervisor:which_children(Supervisor)].
+
+%% Four callers repeat the query for 3 s.
+logins_under_load(Proxy, Query) ->
+    Before = durable_proxy:logins(Proxy),
+    Until = erlang:monotonic_time(millisecond) + 3_000,
+    Repeat = fun Repeat(N) -> _ = Query(), erlang:monotonic_time(millisecond) > Until orelse Repeat(N) end,
+    _ = durable_support:in_parallel(4, Repeat),
+    durable_proxy:logins(Proxy) - Before.
