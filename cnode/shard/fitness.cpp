@@ -15,13 +15,18 @@ constexpr auto news_time = census_delay + std::chrono::seconds(1);
 constexpr auto streak_ends_after = std::chrono::seconds(60);
 constexpr base::duration rest_min = std::chrono::seconds(20);
 constexpr base::duration rest_max = std::chrono::minutes(5);
+constexpr auto quiet_time = std::chrono::seconds(15); // A poll may hang for 10 s before it fails.
 constexpr auto trial_time = std::chrono::seconds(45); // A start may hang for 30 s before it fails.
 
 } // namespace
 
 void fitness::record(starts_reported const& e, base::time_point now) {
   bool const has_started = std::exchange(starts_, e.starts) < e.starts;
-  if (is_resting()) return;
+  if (is_resting()) {
+    // A durable kind polls its store even without shards, so a trial would only fail more calls.
+    if (!has_started && !e.failed_keys.empty()) state_ends_ = std::max(state_ends_, now + quiet_time);
+    return;
+  }
   if (has_started) {
     streak_.reset();
     state_ = state::fit;

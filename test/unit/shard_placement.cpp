@@ -147,4 +147,19 @@ TEST_CASE("shard fitness: the rest doubles, and ends when no other host is left"
   CHECK_FALSE(host.summary().is_on_trial);
 }
 
+TEST_CASE("shard fitness: the rest lasts for as long as the host's store fails") {
+  shard::fitness host;
+  base::time_point now{};
+  shard::table::other_hosts const others{2, 2, 50};
+  REQUIRE(gives_up(host, now, 30, 0, others, 0));
+  for (std::uint64_t poll = 0; poll < 60; ++poll) {
+    host.judge(others, 0, now += 10s);
+    REQUIRE(host.is_resting());
+    host.record({"k", 0, {poll}}, now);
+  }
+  host.record({"k", 1}, now);
+  host.judge(others, 0, now += 15s);
+  CHECK_FALSE(host.is_resting());
+}
+
 } // namespace shard_placement_test
