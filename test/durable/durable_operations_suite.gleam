@@ -3,8 +3,8 @@
 import auction
 import auction_next
 import durable_support.{
-  After, Append, Delete, Tell, await, call, execute, in_background, once,
-  patience, running, trouble,
+  After, Append, Cancel, Delete, Require, Stop, Tell, await, call, execute,
+  in_background, once, patience, running, trouble,
 } as support
 import gleam/erlang/process
 import gleam/int
@@ -222,6 +222,95 @@ pub fn a_standalone_vm_does_not_fence_a_cluster(query: Query) {
   execute(query, "DELETE FROM remora_durable_entities")
   assert call("a", [Append("y")]) == Ok("y")
   let assert ["claimed", ..] = claim_as_schema_1(query, 1)
+}
+
+// Passes on the rows of each search for timers, and the waker gets none of them.
+fn spying(query: Query, polls: process.Subject(List(String))) -> durable.Store {
+  use sql, parameters <- durable.postgres
+  use rows <- result.map(query(sql, parameters))
+  case string.contains(sql, "take_due") {
+    True -> {
+      process.send(polls, rows)
+      []
+    }
+    False -> rows
+  }
+}
+
+pub fn a_standalone_vm_that_reads_takes_no_timer_of_a_cluster(query: Query) {
+  let #(polls, inbox) = #(process.new_subject(), process.new_subject())
+  let blind = fn(sql, parameters) {
+    case string.contains(sql, "take_due") {
+      True -> Ok([])
+      False -> query(sql, parameters)
+    }
+  }
+  running(durable.postgres(blind), fn() {
+    assert call("a", [After("t", 2000, [Tell(inbox)])]) == Ok("")
+  })
+  let assert ["claimed", ..] = claim_as_schema_1(query, 7)
+  let is_within = fn(milliseconds) {
+    let sql =
+      "SELECT (wake_at - remora_durable_now() < $1::text::bigint)::text
+       FROM remora_durable_entities"
+    query(sql, [int.to_string(milliseconds)]) != Ok(["false"])
+  }
+  use <- running(spying(query, polls))
+  // An entity would not leave a timer that is so near to the polls.
+  await(fn() { is_within(900) })
+  assert call("a", []) == Ok("")
+  // The standalone VM takes it only when a cluster has had its time.
+  await(fn() {
+    case process.receive(polls, 0) {
+      Ok([row]) -> {
+        let assert ["61", delay] = string.split(row, " ")
+        let assert Ok(delay) = int.parse(delay)
+        assert delay <= -3000
+        True
+      }
+      _ -> False
+    }
+  })
+  assert process.receive(inbox, 0) == Error(Nil)
+}
+
+pub fn a_timer_behind_a_lock_is_reported(query: Query) {
+  execute(
+    query,
+    "INSERT INTO remora_durable_entities (kind, key, token, wake_at)
+     VALUES ('notes', 'a', 1, 5)",
+  )
+  use <- holding(query, "PERFORM FROM remora_durable_entities FOR UPDATE")
+  use <- running(durable.postgres(query))
+  await(fn() { trouble("a", support.FailedStarts) > 1 })
+}
+
+pub fn a_failing_timer_is_reported_between_its_attempts(query: Query) {
+  let store = durable.postgres(query)
+  running(store, fn() {
+    assert call("a", [After("t", 0, [Require("other")])]) == Ok("")
+    await(fn() { support.keeps_crashing("a") })
+  })
+  // The next start has seen none of the failures, and so has no recent ones.
+  use <- running(store)
+  assert call("a", [Stop]) == Ok("")
+  assert support.keeps_crashing("a")
+  assert call("a", [Cancel("t")]) == Ok("")
+  assert !support.keeps_crashing("a")
+}
+
+pub fn a_failed_search_for_timers_blames_no_other_node(_query: Query) {
+  use <- running(durable.postgres(fn(_, _) { Error("down") }))
+  await(support.blames_only_this_vm)
+}
+
+pub fn calls_name_a_schema_that_the_start_could_not_check(query: Query) {
+  use <- running(durable.postgres(query))
+  execute(query, "ALTER FUNCTION remora_durable_begin RENAME TO gone")
+  let outcome = durable.inspect("notes", "a")
+  execute(query, "ALTER FUNCTION gone RENAME TO remora_durable_begin")
+  let assert Error(why) = outcome
+  assert string.contains(why, "apply priv/schema/2.sql")
 }
 
 pub fn a_node_of_schema_1_finds_ids_and_removes_labels(query: Query) {

@@ -1,10 +1,26 @@
 %% What the suites cannot do or see through the Gleam API.
 -module(durable_probe).
 
--export([suspend_if_sleeping/1, trouble/2]).
+-export([suspend_if_sleeping/1, trouble/2, keeps_crashing/1, blames_only_this_vm/0]).
 
 -spec trouble(binary(), atom()) -> non_neg_integer().
 trouble(Key, Figure) -> maps:get(Figure, remora_entity_inspection:on_owner(<<"notes">>, Key), 0).
+
+%% This is the rule of `doctor'.
+-spec keeps_crashing(binary()) -> boolean().
+keeps_crashing(Key) -> maps:get(restarts, maps:get(recent, history(Key)), 0) >= 3.
+
+%% No node owns the shard of the row, so a listing names no other.
+-spec blames_only_this_vm() -> boolean().
+blames_only_this_vm() ->
+    case history(list_to_atom("(any on " ++ atom_to_list(node()) ++ ")")) of
+        #{failed_starts := _, shard := Shard} -> Shard < 0;
+        #{} -> false
+    end.
+
+history(Key) ->
+    {ok, Kind} = remora_entity_kind:find(<<"notes">>),
+    remora_entity_reporter:history(Key, Kind).
 
 %% Pauses a caller between two of its attempts.
 -spec suspend_if_sleeping(pid()) -> boolean().

@@ -132,5 +132,12 @@ pub type Figure {
 @external(erlang, "durable_probe", "trouble")
 pub fn trouble(key: String, figure: Figure) -> Int
 
+@external(erlang, "durable_probe", "keeps_crashing")
+pub fn keeps_crashing(key: String) -> Bool
+
+/// A failure without a key has been reported, as one of this VM.
+@external(erlang, "durable_probe", "blames_only_this_vm")
+pub fn blames_only_this_vm() -> Bool
+
 @external(erlang, "lists", "seq")
 pub fn numbers(first: Int, last: Int) -> List(Int)

@@ -4,6 +4,7 @@
 -module(remora_entity_report_ffi).
 
 -export([load_failed/3, failed/3, expired/3, backlog/4, store_answered/1, store_failed/2]).
+-export([timer_failing/3, timers_recovered/2, timer_overdue/2]).
 -export([shard_of/2, own_shards/1]).
 
 -spec load_failed(Kind :: binary(), Key :: term(), Text :: binary()) -> nil.
@@ -13,6 +14,22 @@ load_failed(Name, Key, Text) ->
 
 -spec failed(Kind :: binary(), Key :: term(), Text :: binary()) -> nil.
 failed(Name, Key, Text) -> report(Name, Key, {crashed, handler, Text}).
+
+-spec timer_failing(Kind :: binary(), Key :: term(), NextAttemptMs :: integer()) -> nil.
+timer_failing(Name, Key, Delay) ->
+    remora_entity_reporter:set_failing_timer(Key, max(0, Delay), kind(Name)),
+    nil.
+
+-spec timers_recovered(Kind :: binary(), Key :: term()) -> nil.
+timers_recovered(Name, Key) ->
+    remora_entity_reporter:set_failing_timer(Key, none, kind(Name)),
+    nil.
+
+%% @doc Another host would do no better, so this is no evidence against this one.
+-spec timer_overdue(Kind :: binary(), Key :: term()) -> nil.
+timer_overdue(Name, Key) ->
+    Text = <<"a timer is over 5 s late, because its row is locked or too many are due">>,
+    report(Name, Key, {start_failed, Text}).
 
 -spec expired(Kind :: binary(), Key :: term(), Calls :: non_neg_integer()) -> nil.
 expired(_Name, _Key, 0) -> nil;
@@ -37,7 +54,7 @@ store_answered(Name) ->
 store_failed(Name, Text) ->
     remora_entity_kind:increment(store_answers, 0, kind(Name)),
     remora_entity_kind:note_failed_start(make_ref(), kind(Name)),
-    report(Name, timers, {start_failed, Text}).
+    report(Name, remora_entity_reporter:any_key(), {start_failed, Text}).
 
 -spec shard_of(Kind :: binary(), Key :: term()) -> remora_entity_kind:shard().
 shard_of(Name, Key) -> remora_entity_kind:shard_of(Key, kind(Name)).

@@ -5,6 +5,7 @@
 -behaviour(gen_server).
 
 -export([start_link/1, report/3, set_backlog/2, history/2, backlogs/2, flush/1, last_losses/1, inherit/2]).
+-export([set_failing_timer/3, any_key/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -include("remora_entity.hrl").
@@ -14,12 +15,19 @@
 -define(TICK_MS, 1_000).
 -define(SCRAPED_MS, 60_000). % Prometheus has seen a count after its default interval.
 -define(CALL_MS, 1_000).
+-define(FAILING_TIMERS_MAX, 1_000).
+-define(SHOWN_TIMERS, 10).
+-define(ATTEMPT_MS, 10_000). % A timer's attempt may come so late.
+-define(CRASH_LOOP, 3). % The companion takes so many recent restarts for a crash loop.
+-define(ANY_KEY, "(any on ").
+-define(NO_SHARD, -1).
 
 -record(state, {
     kind :: #kind{},
     tally = remora_entity_tally:new() :: remora_entity_tally:tally(),
     log :: remora_entity_log:log(),
     backlogs = #{} :: #{Shard :: pid() => sample()},
+    failing_timers = #{} :: #{Key :: term() => UntilMs :: integer()},
     %% These happened while a node was leaving, and no scrape may have seen them yet.
     last_losses = #{} :: remora_entity_tally:totals(),
     last_loss_at = 0 :: integer(),
@@ -50,6 +58,15 @@ emit_drop(_Key, _Report, _Kind) ->
 %% @doc A shard calls it, and so does an entity that has a queue of its own.
 -spec set_backlog(sample(), #kind{}) -> ok.
 set_backlog(Sample, Kind) -> gen_server:cast(server(Kind), {backlog, self(), Sample}).
+
+%% @doc The key is in a crash loop until its timer's next attempt, even if its entity stops.
+-spec set_failing_timer(Key :: term(), NextAttemptMs :: non_neg_integer() | none, #kind{}) -> ok.
+set_failing_timer(Key, Delay, Kind) ->
+    remora_entity_kind:post(reporter, {failing_timer, Key, Delay}, Kind).
+
+%% @doc Takes the place of the key in a failure of this whole VM.
+-spec any_key() -> atom().
+any_key() -> list_to_atom(?ANY_KEY ++ lists:sublist(atom_to_list(node()), 200) ++ ")").
 
 -spec history(Key :: term(), #kind{}) -> map().
 history(Key, Kind) -> gen_server:call(server(Kind), {history, Key}, ?CALL_MS).
@@ -90,8 +107,8 @@ init(#kind{id = Id} = Kind) ->
 -spec handle_call({history | backlogs | inherit, term()} | flush | last_losses, gen_server:from(),
                   #state{}) ->
     {reply, term(), #state{}}.
-handle_call({history, Key}, _From, #state{tally = Tally, kind = Kind} = State) ->
-    {reply, complete(remora_entity_tally:row(Key, now_ms(), Tally), Kind), State};
+handle_call({history, Key}, _From, #state{tally = Tally} = State) ->
+    {reply, complete(remora_entity_tally:row(Key, now_ms(), Tally), State), State};
 handle_call({backlogs, Key}, _From, #state{backlogs = Backlogs} = State) ->
     {reply, [{Pid, Row} || {Pid, {_, Rows}} <- maps:to_list(Backlogs), #{key := Its} = Row <- Rows,
                            Its =:= Key], State};
@@ -108,6 +125,13 @@ handle_call({inherit, Losses}, _From, #state{tally = Tally} = State) ->
 -spec handle_cast(tuple(), #state{}) -> {noreply, #state{}}.
 handle_cast({backlog, Shard, Sample}, #state{backlogs = Backlogs} = State) ->
     {noreply, State#state{backlogs = Backlogs#{Shard => Sample}}};
+handle_cast({failing_timer, Key, none}, #state{failing_timers = Timers} = State) ->
+    {noreply, State#state{failing_timers = maps:remove(Key, Timers)}};
+handle_cast({failing_timer, Key, Delay}, #state{failing_timers = Timers} = State)
+  when is_map_key(Key, Timers); map_size(Timers) < ?FAILING_TIMERS_MAX ->
+    {noreply, State#state{failing_timers = Timers#{Key => now_ms() + Delay + ?ATTEMPT_MS}}};
+handle_cast({failing_timer, _Key, _Delay}, State) ->
+    {noreply, State};
 handle_cast({report, Key, Report}, #state{log = Log} = State) ->
     Outline = outline(Report),
     Logged = write(remora_entity_log:add(Key, Report, Outline, now_ms(), Log), State),
@@ -118,11 +142,21 @@ handle_info(tick, #state{tally = Tally, backlogs = Backlogs, log = Log} = Before
     _ = remora_time:send_on_grid(?TICK_MS, tick),
     IsCurrent = fun(Shard, {Total, _}) -> Total > 0 andalso is_process_alive(Shard) end,
     State = Before#state{tally = remora_entity_tally:expire(now_ms(), Tally),
-                         backlogs = maps:filter(IsCurrent, Backlogs)},
+                         backlogs = maps:filter(IsCurrent, Backlogs),
+                         failing_timers = current_timers(Before)},
     tell_companion(State),
     {noreply, log_skipped(write(remora_entity_log:tick(now_ms(), Log), State))};
 handle_info(_Other, State) ->
     {noreply, State}.
+
+%% Only the owner of a shard learns that a timer has recovered.
+current_timers(#state{failing_timers = Timers, kind = Kind}) ->
+    IsCurrent = fun(Key, Until) ->
+                        Shard = remora_entity_kind:shard_of(Key, Kind),
+                        now_ms() < Until
+                            andalso remora_entity_kind:get({inbox, Shard}, Kind, none) =/= none
+                end,
+    maps:filter(IsCurrent, Timers).
 
 outline({start_failed, Reason}) -> {start_failed, remora_failure:brief(Reason)};
 outline({crashed, During, Reason}) -> {crashed, During, remora_failure:brief(Reason)};
@@ -164,17 +198,33 @@ log_skipped(#state{kind = Kind, skipped = Before} = State) ->
 
 tell_companion(#state{kind = #kind{id = {singleton, _}}}) ->
     ok;
-tell_companion(#state{kind = #kind{id = Name} = Kind, tally = Tally, backlogs = Backlogs}) ->
+tell_companion(#state{kind = #kind{id = Name} = Kind, tally = Tally, backlogs = Backlogs} = State) ->
     {Totals, Lists} = lists:unzip(maps:values(Backlogs)),
     ByKey = maps:groups_from_list(fun(#{key := Key}) -> Key end, lists:append(Lists)),
     Worst = remora_entity_backlog:worst([remora_entity_backlog:sum(Its) || Its <- maps:values(ByKey)]),
-    #{keys := Rows} = Summary = remora_entity_tally:summary(Worst, now_ms(), Tally),
-    Troubles = Summary#{queue => lists:sum(Totals), keys := [complete(Row, Kind) || Row <- Rows],
+    #{keys := Listed} = Summary = remora_entity_tally:summary(Worst, now_ms(), Tally),
+    Failing = lists:sublist(maps:keys(State#state.failing_timers), ?SHOWN_TIMERS),
+    Rows = Listed ++ [remora_entity_tally:row(Key, now_ms(), Tally)
+                      || Key <- Failing -- [Its || #{key := Its} <- Listed]],
+    Troubles = Summary#{queue => lists:sum(Totals), keys := [complete(Row, State) || Row <- Rows],
                         keep_failure => remora_entity_kind:get(keep_failure, Kind, <<>>)},
     _ = remora_door:try_tell(remora_door:entity_troubles(Name, Troubles)),
     ok.
 
-complete(#{key := Key} = Row, Kind) ->
-    Row#{key := remora_entity_log:visible_key(Key), shard => remora_entity_kind:shard_of(Key, Kind)}.
+complete(#{key := Key} = Counted, #state{kind = Kind, failing_timers = Timers}) ->
+    Row = case is_map_key(Key, Timers) of true -> as_crash_loop(Counted); false -> Counted end,
+    Row#{key := remora_entity_log:visible_key(Key), shard => shard_of(Key, Kind)}.
+
+%% The totals stay as they are, so the metrics count only real attempts.
+as_crash_loop(#{recent := Recent} = Row) ->
+    maps:merge(#{last_exit => <<"a timer keeps failing">>, last_exit_ms => 0},
+               Row#{recent := Recent#{restarts => max(?CRASH_LOOP, maps:get(restarts, Recent, 0))}}).
+
+%% A listing shows the owner of a key's shard, who is not to blame for this VM.
+shard_of(Key, Kind) ->
+    case is_atom(Key) andalso lists:prefix(?ANY_KEY, atom_to_list(Key)) of
+        true -> ?NO_SHARD;
+        false -> remora_entity_kind:shard_of(Key, Kind)
+    end.
 
 now_ms() -> erlang:monotonic_time(millisecond).

@@ -1,6 +1,10 @@
 -- Schema 2 of remora_durable. Apply it once after 1.sql, in one transaction, before you upgrade the
 -- nodes. Nodes of schema 1 keep working. This file never changes: a later release adds 3.sql.
 
+-- Every call would queue behind a change that waits for a long reader, such as a backup. The limit
+-- is above the second after which a running autovacuum makes way.
+SET LOCAL lock_timeout = '2s';
+
 -- Running commits lock the tables in this order too. No row is rewritten.
 --
 -- Labels are the term [{Constructor, [Label]}], with the order of the fields of the records in the
@@ -9,7 +13,10 @@ ALTER TABLE remora_durable_replies ADD labels bytea;
 ALTER TABLE remora_durable_entities
   ADD labels bytea,
   ADD shard integer,        -- Its owner takes the timers. Nodes of schema 1 leave it NULL.
-  ADD cluster_token bigint; -- While the token is a standalone VM's, this one fences clusters.
+  ADD cluster_token bigint, -- While the token is a standalone VM's, this one fences clusters.
+  ADD has_standalone_timers boolean; -- A standalone VM has set them all, or no cluster took them.
+
+SET LOCAL lock_timeout TO DEFAULT;
 
 -- Each statement selects from this function, which returns a row if the version is listed. Its
 -- settings last until the transaction ends, and tables are named only inside functions, so that no
@@ -68,7 +75,8 @@ BEGIN
     ELSIF fence <= request.token THEN
       UPDATE remora_durable_entities
       SET token = request.token, claim = DEFAULT, shard = coalesce(request.shard, shard),
-          cluster_token = CASE WHEN request.is_standalone THEN least(token, cluster_token) END
+          cluster_token = CASE WHEN request.is_standalone THEN least(token, cluster_token) END,
+          has_standalone_timers = request.is_standalone AND has_standalone_timers
       WHERE kind = of_kind AND key = request.key RETURNING * INTO entity;
     END IF;
 
@@ -114,6 +122,8 @@ BEGIN
         state = nullif(coalesce(request.state, state), ''),
         labels = CASE WHEN request.state IS NULL THEN labels ELSE nullif(request.labels, '') END,
         timers = nullif(coalesce(request.timers, timers), ''),
+        has_standalone_timers =
+          cluster_token IS NOT NULL AND (has_standalone_timers OR timers IS NULL),
         wake_at = request.wake_at,
         expires_at = CASE WHEN request.is_empty THEN now_ms + 3600000 END
     WHERE ctid = (SELECT ctid FROM remora_durable_entities
@@ -172,7 +182,8 @@ END $$;
 
 -- Returns the keys of these shards whose timers are near, each with its delay, and postpones their
 -- next delivery. A key without a shard comes without a delay, for remora_durable_set_shards. A
--- standalone VM takes the timer of a cluster's row only if no cluster has taken it in time.
+-- standalone VM takes a cluster's timer only if no cluster has taken it in time. A few keys that
+-- cannot be taken, although they are long due, come with the word 'overdue'.
 CREATE FUNCTION remora_durable_take_due(
   of_kind text, shards integer[], is_standalone boolean,
   lookahead bigint, redelivery bigint, at_most bigint) RETURNS SETOF text
@@ -185,13 +196,19 @@ BEGIN
     SELECT ctid, key, shard, wake_at FROM remora_durable_entities
     WHERE kind = of_kind AND wake_at <= now_ms + lookahead
       AND (shard = ANY (shards) OR shard IS NULL)
-      AND (NOT is_standalone OR cluster_token IS NOT NULL OR wake_at <= now_ms - redelivery)
+      AND (NOT is_standalone OR has_standalone_timers OR wake_at <= now_ms - redelivery)
     ORDER BY wake_at LIMIT at_most FOR UPDATE SKIP LOCKED),
   postponed AS (
-    UPDATE remora_durable_entities SET wake_at = now_ms + redelivery
+    UPDATE remora_durable_entities
+    SET wake_at = now_ms + redelivery, has_standalone_timers = is_standalone
     WHERE ctid = ANY (ARRAY(SELECT ctid FROM due WHERE shard IS NOT NULL)))
   SELECT concat_ws(' ', encode(key, 'hex'), CASE WHEN shard IS NOT NULL THEN wake_at - now_ms END)
-  FROM due;
+  FROM due
+  UNION ALL (
+    SELECT encode(key, 'hex') || ' overdue' FROM remora_durable_entities
+    WHERE kind = of_kind AND wake_at <= now_ms - 5000 AND (shard = ANY (shards) OR shard IS NULL)
+      AND key NOT IN (SELECT key FROM due)
+    ORDER BY wake_at LIMIT 10);
 END $$;
 
 CREATE FUNCTION remora_durable_set_shards(of_kind text, requests jsonb) RETURNS SETOF text

@@ -63,6 +63,7 @@ type Instance(s, c, r) {
     // The first conflict since the last commit happened then.
     conflict_since: Option(Int),
     backlog: Backlog,
+    has_failing_timer: Bool,
   )
 }
 
@@ -134,6 +135,7 @@ pub fn start(
       runs_max: 1,
       conflict_since: None,
       backlog: Unwatched,
+      has_failing_timer: False,
     )
     |> actor.initialised
     |> actor.selecting(selector)
@@ -259,8 +261,24 @@ fn loaded(
         _ -> Nil
       }
       Instance(..instance, phase: Ready(snapshot))
+      |> report_timers(snapshot.timers)
     }
   }
+}
+
+// The attempts of a failing timer are soon too rare to show as recent failures.
+fn report_timers(
+  instance: Instance(s, c, r),
+  pending: timers.Timers,
+) -> Instance(s, c, r) {
+  let Instance(host:, claim:, ..) = instance
+  let next = timers.next_failing(pending)
+  case next, instance.has_failing_timer {
+    Some(due), _ -> report.timer_failing(host.kind, claim.key, due - host.now())
+    None, True -> report.timers_recovered(host.kind, claim.key)
+    None, False -> Nil
+  }
+  Instance(..instance, has_failing_timer: option.is_some(next))
 }
 
 fn not_loaded(
@@ -353,7 +371,9 @@ fn written(
 ) -> Instance(s, c, r) {
   let version = store.next(from.version)
   case outcome {
-    Ok(store.Committed) -> finish(instance, version, batch, calls)
+    Ok(store.Committed) ->
+      leave_to_cluster(instance, from, batch)
+      |> finish(version, batch, calls)
     // Newer calls stay in the queue, or a stream of repeats could starve these.
     Ok(store.Known(replies)) ->
       answer_repeats(instance, calls, dict.from_list(replies))
@@ -415,7 +435,24 @@ fn finish(
   })
   let snapshot = batch.Snapshot(version, batch.state, batch.timers)
   Instance(..instance, phase: Ready(snapshot), runs_max:, conflict_since: None)
+  |> report_timers(batch.timers)
   |> announce(timers.next(batch.timers))
+}
+
+// A timer that a standalone VM has only found may be a cluster's, so it is left
+// to the polls.
+fn leave_to_cluster(
+  instance: Instance(s, c, r),
+  from: Snapshot(s),
+  batch: Batch(s),
+) -> Instance(s, c, r) {
+  let next = timers.next(batch.timers)
+  case
+    next != None && next == timers.next(from.timers) && system.is_standalone()
+  {
+    True -> Instance(..instance, announced: next)
+    False -> instance
+  }
 }
 
 // Tells the waker of a timer that the next poll would find too late.

@@ -134,6 +134,8 @@ fn take_due(
     use words <- call(query, lane(kind, "timers"), function, parameters)
     case words {
       [key] -> result.map(parse_key(key), WithoutShard)
+      [key, "overdue"] ->
+        result.map(parse_key(key), fn(key) { Taken(store.Overdue(key)) })
       [key, delay] -> {
         use key <- result.try(parse_key(key))
         use delay <- result.map(int.parse(delay))
@@ -253,8 +255,18 @@ fn run(
   |> result.flatten
   |> result.map_error(fn(why) {
     let detail = "the database query failed: " <> string.slice(why, 0, 500)
-    failure.passing("store_failed", detail)
+    failure.passing("store_failed", case lacks_function(why) {
+      True -> other_schema <> "; " <> detail
+      False -> detail
+    })
   })
+}
+
+// The database may have been down during the check at the start. Another attempt
+// may succeed, because a restore also removes the functions for a moment.
+fn lacks_function(why: String) -> Bool {
+  string.contains(why, "remora_durable_begin")
+  && list.any(["42883", "does not exist"], string.contains(why, _))
 }
 
 fn parse_contents(words: List(String)) -> Result(store.Contents, Nil) {

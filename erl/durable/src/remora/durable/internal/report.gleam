@@ -9,6 +9,17 @@ pub fn load_failed(kind: String, key: String, text: String) -> Nil
 @external(erlang, "remora_entity_report_ffi", "failed")
 pub fn failed(kind: String, key: String, text: String) -> Nil
 
+/// The key counts as crashing until its timer's next attempt, which is so far away.
+@external(erlang, "remora_entity_report_ffi", "timer_failing")
+pub fn timer_failing(kind: String, key: String, delay: Int) -> Nil
+
+@external(erlang, "remora_entity_report_ffi", "timers_recovered")
+pub fn timers_recovered(kind: String, key: String) -> Nil
+
+/// This counts as a failed start.
+@external(erlang, "remora_entity_report_ffi", "timer_overdue")
+pub fn timer_overdue(kind: String, key: String) -> Nil
+
 /// These calls have waited too long, and were not handled.
 @external(erlang, "remora_entity_report_ffi", "expired")
 pub fn expired(kind: String, key: String, calls: Int) -> Nil

@@ -89,6 +89,8 @@ pub type Written {
 
 pub type Due {
   Due(key: String, delay: Int)
+  /// The key was not taken, although its timer has been due for seconds.
+  Overdue(key: String)
 }
 
 pub fn next(version: Version) -> Version {

@@ -28,6 +28,9 @@ const due_max = 253_402_300_799_999
 
 const backoff_max = 300_000
 
+// So many crashes of any entity are a problem for `doctor`.
+const failing_min = 3
+
 pub fn set(
   timers: Timers,
   name: String,
@@ -62,6 +65,11 @@ pub fn earliest_first(timers: Timers) -> List(#(String, Timer)) {
 pub fn next(timers: Timers) -> Option(Int) {
   use first, _, timer <- dict.fold(timers, None)
   Some(int.min(timer.due, option.unwrap(first, timer.due)))
+}
+
+/// The next attempt of a timer that keeps failing.
+pub fn next_failing(timers: Timers) -> Option(Int) {
+  next(dict.filter(timers, fn(_, timer) { timer.failures >= failing_min }))
 }
 
 pub fn check_limits(timers: Timers) -> Result(Nil, Failure) {

@@ -87,16 +87,26 @@ fn handle(state: State, message: Message) -> State {
         Error(failure) ->
           report.store_failed(kind, "finding timers fails: " <> failure.detail)
       }
-      let due = result.unwrap(taken, [])
-      list.each(due, fn(due) {
-        use <- process.spawn
-        process.sleep(pause(due.delay))
-        process.send(self, Finished(due.key, wake(kind, due.key)))
-      })
+      let in_flight = {
+        use count, due <- list.fold(result.unwrap(taken, []), state.in_flight)
+        case due {
+          store.Due(key:, delay:) -> {
+            process.spawn(fn() {
+              process.sleep(pause(delay))
+              process.send(self, Finished(key, wake(kind, key)))
+            })
+            count + 1
+          }
+          store.Overdue(key:) -> {
+            report.timer_overdue(kind, key)
+            count
+          }
+        }
+      }
       process.send_after(self, poll_interval, Poll)
       State(
         ..state,
-        in_flight: state.in_flight + list.length(due),
+        in_flight:,
         health: failure.track(state.health, kind <> ": finding timers", taken),
       )
     }
