@@ -92,8 +92,8 @@ a_pool_is_back_soon_after_an_outage(_Query) ->
     with_proxy(2, fun(Proxy, Query) ->
         durable_proxy:set(Proxy, down),
         {ok, _} = timer:apply_after(8_000, durable_proxy, set, [Proxy, open]),
-        Await = fun() -> durable_support:await(fun() -> Query(<<"SELECT 'a'">>, []) =:= {ok, [<<"a">>]} end) end,
-        true = element(1, timer:tc(Await)) < 11_000_000
+        IsBack = fun() -> Query(<<"SELECT 'a'">>, []) =:= {ok, [<<"a">>]} end,
+        true = element(1, timer:tc(durable_support, await, [IsBack])) < 11_000_000
     end).
 
 %% Afterwards the pool must work, and have the same processes.
@@ -127,6 +127,9 @@ connections(Pool) ->
 logins_under_load(Proxy, Query) ->
     Before = durable_proxy:logins(Proxy),
     Until = erlang:monotonic_time(millisecond) + 3_000,
-    Repeat = fun Repeat(N) -> _ = Query(), erlang:monotonic_time(millisecond) > Until orelse Repeat(N) end,
+    Repeat = fun Repeat(N) ->
+                     _ = Query(),
+                     erlang:monotonic_time(millisecond) > Until orelse Repeat(N)
+             end,
     _ = durable_support:in_parallel(4, Repeat),
     durable_proxy:logins(Proxy) - Before.

@@ -25,8 +25,10 @@ def migrate_behind_a_reader():
     with ThreadPoolExecutor() as pool:
         # The reader ends when the sequence is used, or else lets the migration pass after 20 s.
         server.query('CREATE SEQUENCE reader')
-        pool.submit(server.query, 'DO $$ BEGIN PERFORM FROM remora_durable_entities; FOR i IN 1..400 LOOP '
-                                  'EXIT WHEN is_called FROM reader; PERFORM pg_sleep(0.05); END LOOP; END $$')
+        pool.submit(server.query, """DO $$ BEGIN
+            PERFORM FROM remora_durable_entities;
+            FOR i IN 1..400 LOOP EXIT WHEN is_called FROM reader; PERFORM pg_sleep(0.05); END LOOP;
+            END $$""")
         wait_until('the reader has its lock', lambda: server.query(locks))
         failure = pool.submit(server.migrate, 2).exception()
         server.query("SELECT nextval('reader')")
