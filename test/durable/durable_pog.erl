@@ -6,7 +6,8 @@
          a_query_ends_after_five_seconds/1, errors_quote_no_parameters/1,
          a_query_joins_no_transaction/1, a_pool_that_only_reads_leaves_a_standby_too/1,
          a_pooler_without_its_server_crashes_nothing/1, a_restart_crashes_nothing/1,
-         logins_to_a_standby_back_off/1, a_pool_is_back_soon_after_an_outage/1]).
+         logins_to_a_standby_back_off/1, a_pool_is_back_soon_after_an_outage/1,
+         a_killed_caller_holds_no_connection/1]).
 
 -define(POOL, pool).
 -define(LOGINS_MAX, 60). % Without pauses, there are hundreds in the same time.
@@ -94,6 +95,19 @@ a_pool_is_back_soon_after_an_outage(_Query) ->
         {ok, _} = timer:apply_after(8_000, durable_proxy, set, [Proxy, open]),
         IsBack = fun() -> Query(<<"SELECT 'a'">>, []) =:= {ok, [<<"a">>]} end,
         true = element(1, timer:tc(durable_support, await, [IsBack])) < 11_000_000
+    end).
+
+%% The lease kills a query after as long as pgo's deadline, and the two together crash the pool.
+-spec a_killed_caller_holds_no_connection(function()) -> term().
+a_killed_caller_holds_no_connection(Other) ->
+    with_proxy(1, fun(_Proxy, Query) ->
+        Backend = fun() -> Query(<<"SELECT pg_backend_pid()::text">>, []) end,
+        {ok, [Pid]} = Backend(),
+        Caller = spawn(fun() -> Query(<<"SELECT pg_sleep(1)::text">>, []) end),
+        Sleeping = <<"SELECT pid::text FROM pg_stat_activity WHERE wait_event = 'PgSleep'">>,
+        durable_support:await(fun() -> Other(Sleeping, []) =:= {ok, [Pid]} end),
+        exit(Caller, kill),
+        {ok, [Pid]} = Backend()
     end).
 
 %% Afterwards the pool must work, and have the same processes.

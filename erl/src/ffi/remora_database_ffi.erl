@@ -5,6 +5,8 @@
 -module(remora_database_ffi).
 
 -export([query_pgo/3]).
+%% This is spawned.
+-export([answer/3]).
 
 -define(READ_ONLY, <<"25006">>). % The server is a standby, or has been told to take no writes.
 -define(TURN_MS, 1_000). % A query waits so long for its turn.
@@ -14,8 +16,24 @@
 
 -type pace() :: probe | login | discard_idle | reconnect.
 
+%% @doc The query has a process of its own, which outlives its caller until pgo's deadline. A pool
+%% crashes if the holder of a connection is killed just as that deadline passes.
 -spec query_pgo(Pool :: atom(), Sql :: binary(), [binary()]) -> {ok, [binary()]} | {error, binary()}.
 query_pgo(Pool, Sql, Parameters) ->
+    {_, Monitor} = spawn_monitor(?MODULE, answer, [Pool, Sql, Parameters]),
+    receive
+        {'DOWN', Monitor, process, _, {shutdown, {?MODULE, Result}}} -> Result;
+        {'DOWN', Monitor, process, _, Reason} -> result({failed, Reason})
+    end.
+
+-spec answer(atom(), binary(), [binary()]) -> no_return().
+answer(Pool, Sql, Parameters) ->
+    Result = try ask(Pool, Sql, Parameters)
+             catch Class:Reason:Stack -> result({failed, {Class, Reason, Stack}})
+             end,
+    exit({shutdown, {?MODULE, Result}}).
+
+ask(Pool, Sql, Parameters) ->
     case is_pid(whereis(Pool)) andalso checkout(Pool, ?TURN_MS) of
         {ok, Ref, Connection} ->
             Outcome = run(Sql, Parameters, Connection),
