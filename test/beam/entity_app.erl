@@ -131,6 +131,7 @@ handle_cast({run, Fun}, State) -> handle_cast({ran, remora_ct:apply_sent(Fun)}, 
 handle_cast(What, {Key, Token} = State) -> note(Key, Token, What), {noreply, State}.
 
 handle_info({'EXIT', _, _}, State) -> {noreply, State};
+handle_info({routed, What}, State) -> handle_cast(What, State);
 handle_info(What, State) -> handle_cast(What, State).
 
 terminate(_Reason, {{says_goodbye, To}, _}) -> call(To, goodbye);

@@ -225,8 +225,12 @@ supervise(Start, Options) ->
 %% This function and the next call what the Gleam module remora/singleton calls.
 start_actor(#{token := Token}) ->
     {ok, Pid} = entity_app:start_link(single, Token),
-    Receive = fun(Subject, {encoded, Message}) -> Subject ! Message, {ok, nil} end,
-    {ok, nil} = remora_entity_ffi:serve_singleton(?SINGLE, Pid, Pid, Receive),
+    %% In earlier releases, that module also sends what it has decoded.
+    Codec = case code:ensure_loaded(remora_entity_hook) of
+                {module, _} -> fun({encoded, Message}) -> {ok, Message} end;
+                {error, _} -> fun(_Subject, {encoded, Message}) -> Pid ! {routed, Message}, {ok, nil} end
+            end,
+    {ok, nil} = remora_entity_ffi:serve_singleton(?SINGLE, Pid, {subject, Pid, routed}, Codec),
     {ok, Pid}.
 
 gleam_traffic(First) ->
