@@ -850,7 +850,8 @@ pub fn with_membership(
 
 /// The number of nodes that you run. Entities, singletons and fenced names need
 /// only this and a discovery source. It adds `election.with_cluster_size` to the
-/// options of an earlier `with_election`. A later `with_election` replaces both.
+/// options of an earlier `with_election`, or replaces them if they name voters or
+/// a Kubernetes Lease. A later `with_election` replaces both.
 ///
 /// ```gleam
 /// import remora
@@ -860,7 +861,7 @@ pub fn with_membership(
 pub fn with_cluster_size(builder: Builder, nodes: Int) -> Builder {
   election_options(builder)
   |> result.unwrap(election.default_options())
-  |> election.with_cluster_size(nodes)
+  |> election.override_with_cluster_size(nodes)
   |> with_election(builder, _)
 }
 

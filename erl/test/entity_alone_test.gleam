@@ -177,6 +177,19 @@ pub fn with_cluster_size_keeps_earlier_election_options_test() {
     |> remora.start_link
 }
 
+pub fn with_cluster_size_overrides_earlier_voters_test() {
+  let none = election.default_options()
+  use earlier <- list.each([
+    election.with_voters(none, ["a@127.0.0.1"]),
+    election.with_bootstrap_expect(none, 3),
+    election.with_kubernetes_lease(none, "app"),
+  ])
+  let options =
+    remora.new() |> remora.with_election(earlier) |> remora.with_cluster_size(1)
+  let _ = remora.shutdown(within: 10_000)
+  let assert Ok(_) = options |> remora.allow_standalone |> remora.start_link
+}
+
 fn await(condition: fn() -> Bool) -> Nil {
   let assert Ok(Nil) = tests.eventually(patience, condition)
   Nil

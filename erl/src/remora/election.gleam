@@ -904,6 +904,22 @@ pub fn alone(options: Options) -> Options {
   Options([ClusterSize(1), ..list.filter(options.settings, is_timing)])
 }
 
+/// Options that name voters or a Kubernetes Lease are replaced as a whole,
+/// because programs rely on `remora.with_cluster_size` to override them.
+@internal
+pub fn override_with_cluster_size(options: Options, nodes: Int) -> Options {
+  let names_arbiter = fn(setting) {
+    case setting {
+      Voters(_) | BootstrapExpect(_) | KubernetesLease(_) -> True
+      _ -> False
+    }
+  }
+  case list.any(options.settings, names_arbiter) {
+    True -> with_cluster_size(default_options(), nodes)
+    False -> with_cluster_size(options, nodes)
+  }
+}
+
 // The latest comes first.
 fn with(options: Options, setting: Setting) -> Options {
   Options([setting, ..options.settings])
