@@ -75,9 +75,19 @@ outbox::fragmented* outbox::open_message(std::uint64_t sender) {
   return found != large_.end() ? &*found : nullptr;
 }
 
-void outbox::begin_frame(std::size_t body) {
-  if (tail_.capacity() == 0) tail_.reserve(std::max(4 + head_size() + body, tail_room_));
-  std::uint8_t* const room = tail_.room(4 + head_size());
+void outbox::push_ahead(base::bytes_view bytes) {
+  if (bytes.empty()) return;
+  base::buffer copy;
+  copy.append(bytes);
+  ready_.push_front({.bytes = base::blob(std::move(copy)), .begin = 0, .size = bytes.size()});
+  ready_bytes_ += bytes.size();
+  first_bytes_ += bytes.size();
+  grown(bytes.size());
+}
+
+void outbox::begin_frame(base::buffer& to, std::size_t body) const {
+  if (to.capacity() == 0) to.reserve(std::max(4 + head_size() + body, tail_room_));
+  std::uint8_t* const room = to.room(4 + head_size());
   base::store_be(room, static_cast<std::uint32_t>(head_size() + body));
   if (header_) {
     room[4] = etf::tag::version;
@@ -87,17 +97,21 @@ void outbox::begin_frame(std::size_t body) {
     room[4] = pass_through_tag;
     room[5] = etf::tag::version;
   }
-  tail_.commit(4 + head_size());
+  to.commit(4 + head_size());
+}
+
+void outbox::append_frame(base::buffer& to, base::bytes_view control, dist::payload const& payload) const {
+  bool const version = !header_ && !payload.empty();
+  begin_frame(to, control.size() + payload.size() + (version ? 1 : 0));
+  to.append(control);
+  if (version) to.put(etf::tag::version);
+  to.append(payload.head.view());
+  to.append(payload.tail.view());
 }
 
 void outbox::frame(base::bytes_view control, dist::payload const& payload) {
   std::size_t const before = tail_.size();
-  bool const version = !header_ && !payload.empty();
-  begin_frame(control.size() + payload.size() + (version ? 1 : 0));
-  tail_.append(control);
-  if (version) tail_.put(etf::tag::version);
-  tail_.append(payload.head.view());
-  tail_.append(payload.tail.view());
+  append_frame(tail_, control, payload);
   grown(tail_.size() - before);
   if (tail_.size() >= committed_bytes) close_tail(); // It leaves a place for push_first().
 }
@@ -105,7 +119,7 @@ void outbox::frame(base::bytes_view control, dist::payload const& payload) {
 // A large message of a peer without fragments: one frame, the payload not copied.
 void outbox::frame_shared(base::bytes_view control, dist::payload const& payload) {
   std::size_t const before = tail_.size();
-  begin_frame(control.size() + payload.size() + (header_ ? 0 : 1));
+  begin_frame(tail_, control.size() + payload.size() + (header_ ? 0 : 1));
   tail_.append(control);
   if (!header_) tail_.put(etf::tag::version);
   grown(tail_.size() - before + payload.size());

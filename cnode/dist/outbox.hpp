@@ -53,6 +53,9 @@ public:
   void push(std::uint64_t sender, base::bytes_view control, dist::payload const& payload = {});
   // A small message goes ahead of other senders' backlog. A sender uses this for all of its messages or for none.
   void push_first(std::uint64_t sender, base::bytes_view control, dist::payload const& payload = {});
+  // For small messages that wait elsewhere for a moment: the frame of one, and a way back to the front.
+  void append_frame(base::buffer& to, base::bytes_view control, dist::payload const& payload) const;
+  void push_ahead(base::bytes_view bytes);
 
   std::size_t bytes() const { return bytes_; }
   std::uint64_t accepted() const { return accepted_; } // bytes since the start
@@ -91,7 +94,7 @@ private:
   void push_large(std::uint64_t sender, base::bytes_view control, dist::payload const& payload);
   void ready(base::blob const& bytes, std::size_t begin, std::size_t size);
   fragmented* open_message(std::uint64_t sender);
-  void begin_frame(std::size_t body);
+  void begin_frame(base::buffer& to, std::size_t body) const;
   void close_tail();
   void next_fragment();
   void finish_fragmented(std::size_t index);

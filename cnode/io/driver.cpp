@@ -78,8 +78,10 @@ std::uint16_t fixed_port_of(std::string_view node, std::uint16_t port, std::uint
 
 driver::driver(asio::io_context& context, node::core& core, driver_options options,
                std::function<void(node::effect const&)> told)
-    : context_(context), core_(core), options_(options), told_(std::move(told)), timer_(context) {
-  core_.set_step_hooks(now, [this](node::connection_id id) { flush_within_step(id); });
+    : context_(context), core_(core), options_(options), told_(std::move(told)), timer_(context),
+      standby_([this](node::connection_id id) { return find_stream(id); }) {
+  core_.set_step_hooks(now, [this](node::connection_id id) { flush_id(id); });
+  core_.set_standby(&standby_);
 }
 
 void driver::serve(tcp::acceptor acceptor) {
@@ -342,7 +344,6 @@ void driver::settle() {
     for (auto i = writable.rbegin(); i != writable.rend(); ++i) flush_id(*i);
     for (auto& e : effects) carry_out(e);
   }
-  cork_.release();
   settling_ = false;
   if (next_output_check_ && *next_output_check_ <= core_.now()) check_outputs();
   arm();
@@ -357,7 +358,7 @@ void driver::check_outputs() {
     if (s->output == empty) continue;
     auto const socket = s->stream.socket().native_handle();
     bool const was_stalled = s->output == stalled;
-    if (was_stalled) os::flush_corked(socket);
+    if (was_stalled) os::push_output(socket);
     s->output = os::output_of(socket);
     if (was_stalled != (s->output == stalled)) os::retransmit_each_second(socket, was_stalled);
     if (s->output != empty) next_output_check_ = core_.now() + output_check_period;
@@ -385,15 +386,14 @@ void driver::flush_id(node::connection_id id) {
   flush(*s);
 }
 
-void driver::flush_within_step(node::connection_id id) {
+stream* driver::find_stream(node::connection_id id) {
   auto const found = sessions_.find(id);
-  if (found == sessions_.end()) return;
-  cork_.before_write(found->second->stream.socket().native_handle());
-  flush_id(id);
+  return found != sessions_.end() ? &found->second->stream : nullptr;
 }
 
 // Writes at once what the socket takes; only when it takes no more does anybody wait for it.
 void driver::flush(session& s) {
+  core_.release_held();
   if (s.waiting_to_write) return;
   while (true) {
     auto* const wire = core_.connection(s.id);
@@ -471,6 +471,7 @@ void driver::part(session& s) {
 }
 
 void driver::finish(session& s) {
+  core_.release_held();
   auto const found = sessions_.find(s.id);
   if (found == sessions_.end()) return;
   auto const keep = found->second;
@@ -478,7 +479,6 @@ void driver::finish(session& s) {
   keep->hung_up = true;
   keep->last_words.cancel();
   keep->wake_reader.cancel();
-  cork_.release();
   keep->stream.close();
   core_.closed(keep->id, {}, now());
 }

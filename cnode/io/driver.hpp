@@ -3,9 +3,9 @@
 #pragma once
 
 #include "dist/kind.hpp"
-#include "io/cork.hpp"
 #include "io/dns.hpp"
 #include "io/epmd.hpp"
+#include "io/standby_writer.hpp"
 #include "io/stream.hpp"
 #include "io/tls.hpp"
 #include "node/core.hpp"
@@ -82,7 +82,7 @@ private:
   bool read_soon(session& s);
   void flush(session& s);
   void flush_id(node::connection_id id);
-  void flush_within_step(node::connection_id id);
+  io::stream* find_stream(node::connection_id id);
   void end_unread(session& s, std::string why);
   void hang_up(node::connection_id id);
   void part(session& s);
@@ -106,7 +106,7 @@ private:
   std::optional<base::time_point> next_output_check_; // It is unset while the kernel has nothing to send.
   bool settling_ = false;
   std::uint64_t writes_ = 0;
-  cork cork_; // It is last, so that its thread ends before the sockets close.
+  standby_writer standby_; // It is last, so that its thread ends before the sockets close.
 };
 
 } // namespace remora::io

@@ -16,6 +16,7 @@
 #include "node/admission.hpp"
 #include "node/figures.hpp"
 #include "node/functions.hpp"
+#include "node/standby.hpp"
 #include "node/state.hpp"
 
 #include "base/histogram.hpp"
@@ -118,6 +119,15 @@ public:
   void set_step_hooks(std::function<base::time_point()> clock, std::function<void(connection_id)> write);
   base::time_point read_stopwatch() const { return stopwatch_ ? stopwatch_() : now_; }
   void write_now(etf::atom const& peer);
+  // These are for a process whose next action may block the thread; see node/standby.hpp.
+  void set_standby(standby* writer) { standby_ = writer; }
+  void write_soon(process const& from, etf::atom const& peer); // What was sent so far leaves within 1 ms.
+  // So does this message, unless it is withdrawn. withdraw_held() returns how many of the latest never leave.
+  void hold(process& from, etf::reference const& alias, etf::term const& message);
+  std::size_t withdraw_held(process const& from);
+  void release_held() { // The driver calls it before it uses a stream.
+    if (holding_) end_holding(false);
+  }
   // A process that runs longer without waiting causes a notice. Zero turns that off.
   void watch_handlers(base::duration limit) { handler_time_max_ = limit; }
 
@@ -266,6 +276,8 @@ private:
   void close_overdrawn();
   void hang_up_all();
   void run_all();
+  bool begin_holding(local_id process, connection_id connection);
+  std::size_t end_holding(bool withdraws);
 
   // Admission (admitting.cpp).
   void on_named(connection_id id, dist::handshake::named const& n);
@@ -397,6 +409,14 @@ private:
   std::function<bool()> is_foreign_thread_;
   std::function<base::time_point()> stopwatch_;
   std::function<void(connection_id)> write_now_;
+  struct holding {
+    local_id process;
+    connection_id connection;
+    std::size_t signals = 0;
+  };
+  standby* standby_ = nullptr;
+  std::optional<holding> holding_;
+  base::buffer held_frame_;
   base::duration handler_time_max_{};
   boost::unordered_flat_map<etf::atom, local_id, text_hash, text_equal> names_;
   std::set<std::string, std::less<>> reserved_;

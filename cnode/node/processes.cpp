@@ -166,6 +166,7 @@ void core::run_all() {
     ready_.pop_front();
     if (auto* const p = find_process(id)) resume(*p);
   }
+  release_held();
 }
 
 void core::resume(process& p) {

@@ -75,10 +75,7 @@ std::vector<directory_event> parse_directory_events(std::string_view bytes);
 
 // ---- Tuning. POSIX has none of it, and only speed depends on it.
 
-bool can_cork();
-// A corked socket keeps partial segments until it is flushed or uncorked.
-void set_cork(int socket, bool is_corked);
-void flush_corked(int socket);
+void push_output(int socket); // The kernel tries at once to send what it has.
 // TCP doubles its pauses otherwise, so a partition of 3.3 s would silence a connection for 6.6 s.
 // Turn it off while the socket is stalled: the kernel gives up after 15 probes, however short the pauses.
 void retransmit_each_second(int socket, bool is_on);

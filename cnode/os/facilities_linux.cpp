@@ -108,11 +108,7 @@ std::vector<directory_event> parse_directory_events(std::string_view bytes) {
   return events;
 }
 
-bool can_cork() { return true; }
-
-void set_cork(int socket, bool is_corked) { set_option(socket, IPPROTO_TCP, TCP_CORK, is_corked ? 1 : 0); }
-
-void flush_corked(int socket) { set_option(socket, IPPROTO_TCP, TCP_NODELAY, 1); } // See tcp(7).
+void push_output(int socket) { set_option(socket, IPPROTO_TCP, TCP_NODELAY, 1); } // See tcp(7).
 
 // Linux can limit the pauses since 6.15. It then also gives up sooner, unless it is told otherwise.
 void retransmit_each_second(int socket, bool is_on) {

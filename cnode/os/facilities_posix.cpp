@@ -222,9 +222,7 @@ bool watch_directory(int, std::string const&) {
 
 std::vector<directory_event> parse_directory_events(std::string_view) { return {}; }
 
-bool can_cork() { return false; }
-void set_cork(int, bool) {}
-void flush_corked(int) {}
+void push_output(int) {}
 void retransmit_each_second(int, bool) {}
 tcp_output output_of(int) { return tcp_output::empty; }
 void prefer_huge_pages(void*, std::size_t) {}

@@ -7,6 +7,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <vector>
 
 namespace remora::otp {
 
@@ -50,12 +51,9 @@ public:
       if (!message) continue;
       if (auto batch = (*message)->list()) {
         step_began_ = me.node().now();
-        while (batch->left() > 0) {
-          co_await run_calls(*batch->next());
-          if (batch->left() > 0) me.node().write_now(batcher_.node);
-        }
-        if (me.node().connected(batcher_.node.text())) me.send(batcher_, etf::make(etf::lst()), false);
-        me.node().write_now(batcher_.node);
+        while (batch->left() > 0) co_await run_calls(*batch->next());
+        answer_batch();
+        co_await me.node().yield(me.raw()); // The next batch may be here already.
       } else if (auto const cancel = (*message)->tuple<2>()) {
         abandon((*cancel)[1].as_reference());
       } else if (auto const down = (*message)->tuple<5>()) {
@@ -73,6 +71,11 @@ private:
     std::optional<etf::reference> monitor{};
   };
 
+  struct reply {
+    etf::view alias; // It points into the batch.
+    etf::term value; // It is empty if a worker replies.
+  };
+
   // These are calls of one function.
   node::task<> run_calls(etf::view group) {
     auto const fields = required(group.tuple<4>());
@@ -81,32 +84,52 @@ private:
     me_->set_leader(required(fields[2].as_pid())); // Workers inherit it.
     auto& node = me_->node();
     for (auto requests = required(fields[3].list()); requests.left() > 0;) {
-      if (node.read_stopwatch() - step_began_ > batch_step_max) {
-        co_await me_->sleep(std::chrono::microseconds(1)); // The next step continues.
-        step_began_ = node.now();
-      }
+      if (!replies_.empty()) co_await pause_between_calls();
+      node.write_soon(me_->raw(), batcher_.node); // Any call may block this thread.
       auto const request = required(requests.next()->tuple<3>());
       etf::term const arguments(request[2]); // A part of the batch would keep all of it in memory.
       if (calls_.size() >= batched_calls_max || node.process_count() >= node.options().limits.processes_max) {
-        reply(request[0], etf::am("unbatched"));
+        replies_.push_back({request[0], etf::make(etf::am("unbatched"))});
       } else if (node.functions().is_immediate(module.text(), function.text(),
                                                required(arguments->list()).left())) {
         auto const result = co_await call_function(*me_, module, function, arguments);
         if (result.ended == outcome::how::returned && result.value.size() <= batched_reply_bytes_max)
-          reply(request[0], etf::tup(ok_, result.value));
+          replies_.push_back({request[0], etf::make(etf::tup(ok_, result.value))});
         else
           start(request, std::bind_front(end_call, result));
       } else {
         start(request, std::bind_front(make_call, module, function, arguments));
       }
-      co_await node.yield(me_->raw()); // Backpressure and the warning of a slow handler apply to each call.
-      if (requests.left() > 0) node.write_now(batcher_.node); // Any call may block this thread.
     }
   }
 
-  void reply(etf::view alias, auto const& answer) {
-    if (me_->node().connected(batcher_.node.text()))
-      me_->send(alias_in(alias), etf::make(etf::tup(alias, answer)));
+  node::task<> pause_between_calls() {
+    auto& node = me_->node();
+    if (auto const& [alias, value] = replies_.back(); !value.empty())
+      node.hold(me_->raw(), alias_in(alias), etf::make(etf::tup(alias, value)));
+    co_await node.yield(me_->raw()); // Backpressure and the warning of a slow handler apply to each call.
+    if (node.read_stopwatch() - step_began_ <= batch_step_max) co_return;
+    co_await me_->sleep(std::chrono::microseconds(1)); // The next step continues.
+    step_began_ = node.now();
+  }
+
+  // The answer has the last reply, which was never held, and those before it that have not left meanwhile.
+  void answer_batch() {
+    auto& node = me_->node();
+    auto first_unsent = replies_.empty() ? 0 : replies_.size() - 1;
+    for (auto withdrawn = node.withdraw_held(me_->raw()); withdrawn > 0;)
+      if (!replies_[--first_unsent].value.empty()) --withdrawn;
+    etf::builder answer;
+    if (!replies_.empty()) answer.list(replies_.size());
+    for (std::size_t i = 0; i < replies_.size(); ++i) {
+      if (i < first_unsent || replies_[i].value.empty())
+        answer.atom(later_);
+      else
+        answer.copy(replies_[i].value);
+    }
+    replies_.clear();
+    if (node.connected(batcher_.node.text())) me_->send(batcher_, answer.nil().take(), false);
+    node.write_now(batcher_.node);
   }
 
   etf::reference alias_in(etf::view term) const {
@@ -124,6 +147,7 @@ private:
         required(me_->spawn_for(me_->speaker(), request[2].bytes().size(), std::move(work))));
     worker.on_exit.emplace_back(std::bind_front(&batch_server::finish, shared_from_this(), alias));
     calls_.emplace(alias, call{caller, &worker});
+    replies_.push_back({request[0], {}});
     if (!monitor_at_) monitor_at_ = me_->node().now() + caller_monitor_delay;
   }
 
@@ -160,7 +184,9 @@ private:
   std::map<etf::reference, etf::reference> aliases_by_monitor_;
   std::optional<base::time_point> monitor_at_;
   base::time_point step_began_; // A write advances the node's time, so that cannot tell.
+  std::vector<reply> replies_;  // There is one for each call of this batch so far.
   etf::atom ok_{"ok"};
+  etf::atom later_{"later"};
 };
 
 etf::term serve_batches(node::self me, etf::pid const& batcher) {

@@ -2,14 +2,13 @@
 //
 //   remora:serve_batches(Batcher)    returns the pid of a server, or `unbatched` if the node's limits are too low
 //   to the server                    [{Module, Function, GroupLeader, [{Alias, Caller, Arguments}]}], or {cancel, Alias}
-//   to the batcher, after each batch []
-//   to Alias, for each call          {Alias, Reply}, which is written before the next call runs:
+//   to the batcher, after each batch a list with a Reply for each call, or `later` for one that goes to Alias.
+//                                    Release 0.4.0 sends every Reply to Alias, and answers []
+//   to Alias                         {Alias, Reply}, if the batch is slow or the call has a process. A Reply is one of:
 //     {ok, Value}                    its result
 //     {exited, Reason}               it had a process, and this is sent when that exits. Reason is that of erpc, with
 //                                    `remora_call` in the place of the reference
 //     unbatched                      it has not run, and is to be made by erpc
-//
-// Earlier releases answer the batcher with a list that has a Reply for each call, or `later` for one that goes to Alias.
 #pragma once
 
 #include "node/core.hpp"

@@ -64,10 +64,12 @@ finished_replies_leave_a_batch(Config) ->
         Batcher = whereis(service_node()),
         true = erlang:suspend_process(Batcher),
         First = enqueue(Batcher, same, 1),
+        Tell = enqueue(Batcher, tell, self()),
         Blocked = [{Gate, enqueue(Batcher, block_until, Gate)} || Gate <- Gates],
         Last = enqueue(Batcher, same, 2),
         true = erlang:resume_process(Batcher),
-        ?assertEqual(1, First()),
+        ?assertEqual({1, ok}, {First(), Tell()}),
+        receive told -> ok after ?WAIT -> error(not_told) end,
         [begin ok = file:write_file(Gate, ""), ?assertEqual(ok, Await()), file:delete(Gate) end
          || {Gate, Await} <- Blocked],
         ?assertEqual(2, Last())

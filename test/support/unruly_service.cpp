@@ -136,6 +136,7 @@ void prepare(runtime& service) {
   f.add("m", "pid", [] { return ::getpid(); });
   f.add("m", "dumpable", [] { return ::prctl(PR_GET_DUMPABLE, 0, 0, 0, 0); });
   f.add("m", "same", [](int number) { return number; });
+  f.add("m", "tell", [](node::self me, etf::pid const& to) { me.send(to, make(am("told"))); });
   f.add("m", "exists_or_block", [](std::string const& path) {
     bool const exists = ::access(path.c_str(), F_OK) == 0;
     if (!exists) ::usleep(100'000);

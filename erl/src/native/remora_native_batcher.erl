@@ -1,7 +1,7 @@
 %%% @doc Sends the small calls of a native service in batches, because a VM spends more on a socket write than on a call.
 %%%
-%%% One batch is in flight, and the calls that arrive meanwhile form the next. The service replies directly to
-%%% each caller and answers a batch once, so this process keeps nothing about slower calls.
+%%% The calls that arrive while a batch is in flight form the next one. The service answers a batch once,
+%%% and sends the replies of slower calls directly to their callers, so this process keeps nothing about those.
 %%% cnode/otp/batched_calls.hpp has the protocol.
 %%% It lives as long as its connection. Without it, calls use `erpc'.
 %%% @private
@@ -12,6 +12,7 @@
 
 -define(ARGUMENT_BYTES_MAX, 1024).
 -define(WAITING_MAX, 1024).
+-define(SECOND_BATCH_MIN, 8). % So many calls leave before the answer, to keep the service busy meanwhile.
 -define(UNMONITORED_MS, 10).
 
 -type outcome() :: {ok, term()} | {unbatched, TimeLeft :: timeout()}.
@@ -95,8 +96,8 @@ init(Owner, Node) ->
         _:Reason -> exit({shutdown, Reason})
     end.
 
-%% Sent is the batch in flight. Waiting has the newest call first.
--spec loop(pid(), Sent :: [request()], Waiting :: [request()], non_neg_integer()) -> no_return().
+%% Sent has the batches in flight, the oldest first. Waiting has the newest call first.
+-spec loop(pid(), Sent :: [[request()]], Waiting :: [request()], non_neg_integer()) -> no_return().
 loop(Server, Sent, Waiting, Count) ->
     receive
         {_, _, _, _, _, _} = Request when Count < ?WAITING_MAX ->
@@ -104,10 +105,13 @@ loop(Server, Sent, Waiting, Count) ->
         {_, _, _, _, _, _} = Request ->
             reply([Request], [unbatched]),
             loop(Server, Sent, Waiting, Count);
-        Replies when is_list(Replies) ->
+        Replies when is_list(Replies), length(Sent) =:= 1 ->
             Next = send_batch(Server, Waiting), % The service works on it while the callers of this one run.
-            reply(Sent, Replies),
+            reply(hd(Sent), Replies),
             loop(Server, Next, [], 0);
+        Replies when is_list(Replies), Sent =/= [] ->
+            reply(hd(Sent), Replies),
+            loop(Server, tl(Sent), Waiting, Count);
         {cancel, Alias} = Cancel ->
             case lists:keytake(Alias, 1, Waiting) of
                 {value, _, Others} -> loop(Server, Sent, Others, Count - 1);
@@ -117,15 +121,20 @@ loop(Server, Sent, Waiting, Count) ->
             end;
         {'DOWN', _, _, _, _} -> exit(shutdown);
         _ -> loop(Server, Sent, Waiting, Count)
-    after if Sent =:= [], Count > 0 -> 0; true -> infinity end ->
-        loop(Server, send_batch(Server, Waiting), [], 0)
+    after time_to_send(Sent, Count) ->
+        loop(Server, Sent ++ send_batch(Server, Waiting), [], 0)
     end.
 
--spec send_batch(pid(), [request()]) -> [request()].
+-spec time_to_send(Sent :: [[request()]], Waiting :: non_neg_integer()) -> 0 | infinity.
+time_to_send([], Waiting) when Waiting > 0 -> 0;
+time_to_send([_], Waiting) when Waiting >= ?SECOND_BATCH_MIN -> 0;
+time_to_send(_, _) -> infinity.
+
+-spec send_batch(pid(), [request()]) -> Sent :: [[request()]].
 send_batch(_, []) -> [];
 send_batch(Server, Waiting) ->
     _ = erlang:send(Server, lists:foldl(fun group/2, [], Waiting), [noconnect]),
-    lists:reverse(Waiting).
+    [lists:reverse(Waiting)].
 
 -spec group(request(), [group()]) -> [group()].
 group({Alias, Module, Function, Arguments, Caller, Leader}, [{Module, Function, Leader, Calls} | Groups]) ->
@@ -133,7 +142,7 @@ group({Alias, Module, Function, Arguments, Caller, Leader}, [{Module, Function, 
 group({Alias, Module, Function, Arguments, Caller, Leader}, Groups) ->
     [{Module, Function, Leader, [{Alias, Caller, Arguments}]} | Groups].
 
-%% Services of earlier releases put replies into their answer to a batch.
+%% A service of release 0.4.0 answers every batch with an empty list.
 -spec reply([request()], [reply() | later]) -> ok.
 reply(_, []) -> ok;
 reply([_ | Requests], [later | Replies]) -> reply(Requests, Replies);
