@@ -11,6 +11,7 @@
 cases() ->
     [one_copy_on_the_wire, once_for_each_membership_in_order, later_signals_do_not_overtake,
      sees_earlier_joins_and_leaves, large_scope_group_changes, bad_options,
+     off_heap_members_keep_the_order, subjects_cost_the_same_in_any_group,
      relays_are_bypassed_in_order, many_groups, flood_loses_nothing,
      paused_node_stops_nobody, full_connection_keeps_order_and_timeouts, restarts,
      native_member, stop_delivers_or_reports, lost_connection_is_reported].
@@ -38,17 +39,17 @@ one_copy_on_the_wire(Config) ->
     [begin
          Group = {Kind, make_ref()},
          Members = members(From, Group, [{To, 1_000}]),
-         Bytes = fun(N, Size) ->
+         %% Only a broadcast that waits has the link measured, whose probes would count here.
+         Bytes = fun(N, Size, Receivers) ->
                          Before = run(To, fun received_bytes/0),
-                         {ok, _} = run(From, fun() -> send(Group, {N, text(Size)}, #{}) end),
+                         {ok, _} = run(From, fun() -> send(Group, {N, text(Size)}, ?NO_WAIT) end),
+                         await(Receivers, [N]),
                          run(To, fun received_bytes/0) - Before
                  end,
-         ?assertMatch(Sent when Sent > 110_000 andalso Sent < 200_000, Bytes(1, 110_000)),
+         ?assertMatch(Sent when Sent > 110_000 andalso Sent < 200_000, Bytes(1, 110_000, Members)),
          %% The list of members takes more than 20 kB, and only its change travels again.
          New = members(From, Group, [{To, 1}]),
-         ?assertMatch(Sent when Sent < 10_000, Bytes(2, 1_000)),
-         await(Members, [1, 2]),
-         await(New, [2])
+         ?assertMatch(Sent when Sent < 10_000, Bytes(2, 1_000, Members ++ New))
      end || Kind <- [pg, scope], {From, To} <- [{A, B}, {B, A}]].
 
 received_bytes() ->
@@ -75,17 +76,83 @@ later_signals_do_not_overtake(Config) ->
          Group = {Kind, make_ref()},
          Members = members(From, Group, [{Vm, Count} || Vm <- Hosts]),
          Pids = lists:append([There || {_, There} <- Members]),
-         Sender = fun(Later) ->
+         Sender = fun(Later, Bytes) ->
                           [Pid ! {watch, self()} || Pid <- Pids],
                           [receive watching -> ok end || _ <- Pids],
-                          {ok, _} = send(Group, {broadcast, <<>>}, #{}),
+                          {ok, _} = send(Group, {broadcast, text(Bytes)}, #{}),
                           [Pid ! {Tag, <<>>} || Tag <- Later, Pid <- Pids]
                   end,
          [begin
-              run(From, fun() -> spawn(fun() -> Sender(Later) end) end),
+              run(From, fun() -> spawn(fun() -> Sender(Later, Bytes) end) end),
               await(Members, [broadcast | Later] ++ [down])
-          end || _ <- lists:seq(1, 3), Later <- [[], [direct]]]
+          end || Bytes <- [0, 0, 100_000], Later <- [[], [direct]]]
      end || From <- [A, B], {Kind, Hosts} <- [{pg, Vms}, {scope, [A, B]}], Count <- [1, 100]].
+
+%% The runtime gives a mailbox a buffer for each sender only under contention, so this forces it to.
+%% The member is busy, and finds the messages of both senders waiting.
+off_heap_members_keep_the_order(Config) ->
+    [A, B, _] = remora_ct:peers(Config),
+    [begin
+         Group = {pg, make_ref()},
+         Owners = run(B, fun() -> [spawn_opt(?MODULE, buffered_member, [], [{message_queue_data, off_heap}])
+                                   || _ <- [1, 2]] end),
+         join(A, Group, [{B, [run(B, fun() -> Through(Pid) end) || Pid <- Owners]}]),
+         run(A, fun() -> [{ok, 2} = send(Group, {N, text(N rem 2 * 200_000)}, #{wait => N rem 4 < 2})
+                          || N <- lists:seq(1, 200)] end),
+         await([{B, Owners}], lists:seq(1, 200)),
+         [rcall(B, erlang, exit, [Pid, kill]) || Pid <- Owners]
+     end || Through <- [fun(Pid) -> Pid end, fun relay/1]].
+
+buffered_member() -> buffered_member([]).
+
+buffered_member(Seen) ->
+    erts_debug:set_internal_state(available_internal_state, true),
+    erts_debug:set_internal_state(proc_sig_buffers, true),
+    lists:sum(lists:seq(1, 300_000)),
+    take_waiting(Seen, infinity).
+
+take_waiting(Seen, Timeout) ->
+    receive
+        {take, Count, From} when length(Seen) >= Count -> From ! {self(), lists:reverse(Seen)};
+        {Tag, _Text} -> take_waiting([Tag | Seen], 0)
+    after Timeout -> buffered_member(Seen)
+    end.
+
+relay(Owner) ->
+    {ok, Relay} = remora_relay:door(Owner, {group, "pg", "typed", Owner}, forward(Owner)),
+    Relay.
+
+forward(Owner) -> {forward, fun(Term) -> {ok, Term} end, fun(Term) -> Owner ! Term, nil end}.
+
+%% One process owns all the subjects. Their relays are still found after a restart of the server.
+subjects_cost_the_same_in_any_group(Config) ->
+    [run(Vm, fun() ->
+        Owner = spawn(timer, sleep, [?WAIT]),
+        Work = fun(N) ->
+                       garbage_collect(),
+                       {_, Before} = process_info(self(), reductions),
+                       {error, _} = Leave(N, Owner),
+                       {ok, nil} = Join(N, Owner),
+                       {ok, nil} = Leave(N, Owner),
+                       {ok, nil} = Join(N, Owner),
+                       element(2, process_info(self(), reductions)) - Before
+               end,
+        {Early, Late} = lists:split(990, lists:map(Work, lists:seq(1, 1_000))),
+        ?assertMatch({Few, Many} when Many < 1.2 * Few, {lists:min(Early), lists:min(Late)}),
+        Server = whereis(remora_broadcast_server),
+        exit(Server, kill),
+        remora_time:await(fun() -> not lists:member(whereis(remora_broadcast_server), [Server, undefined]) end, ?WAIT),
+        ?assertEqual({ok, nil}, Leave(1, Owner)),
+        exit(Owner, kill),
+        remora_time:await(fun() -> ets:info(remora_relays, size) =:= 0 end, ?WAIT),
+        ?assertEqual([], ets:tab2list(remora_relays))
+     end) || {Vm, Join, Leave} <- subject_ways(remora_ct:peers(Config))].
+
+subject_ways([Visible, Hidden, _]) ->
+    [{Hidden, fun(N, Owner) -> remora_groups_ffi:join_door(<<"pg">>, <<"many">>, N, Owner, forward(Owner)) end,
+      fun(N, _) -> remora_groups_ffi:leave_door(<<"pg">>, <<"many">>, N) end},
+     {Visible, fun(N, Owner) -> remora_scope_ffi:enter_group(<<"rooms">>, many, [], {N, Owner, forward(Owner)}) end,
+      fun(N, Owner) -> remora_scope_ffi:leave_subject(<<"rooms">>, many, {N, Owner}) end}].
 
 sees_earlier_joins_and_leaves(Config) ->
     [A, B, _] = remora_ct:peers(Config),
@@ -157,7 +224,7 @@ many_groups(Config) ->
     [A, B, _] = remora_ct:peers(Config),
     [{_, Pids}] = Members = members(A, {pg, many}, [{B, 20}]),
     run(A, fun() ->
-                   [{ok, 20} = remora_broadcast:send({N rem 200, text(60_000)}, {ok, Pids}, {N, <<>>}, #{})
+                   [{ok, 20} = remora_broadcast:send({N rem 200, text(60_000)}, {ok, Pids}, {N, <<>>}, ?NO_WAIT)
                     || N <- lists:seq(1, 400)]
            end),
     await(Members, lists:seq(1, 400)).
@@ -217,7 +284,7 @@ restarts(Config) ->
     [#{node := Node} = A, B, _] = remora_ct:peers(Config),
     Members = members(A, {scope, restarts}, [{B, 20}]),
     Check = fun() ->
-                    ?assertEqual([20, 20], send_many(A, {scope, restarts}, 2, 10, #{})),
+                    ?assertEqual([20, 20], send_many(A, {scope, restarts}, 2, 1 bsl 20, #{})),
                     await(Members, [1, 2])
             end,
     while_paused(#{os_pid => shim_ct:os_pid(A)}, Check),
@@ -250,7 +317,7 @@ native_member(Config) ->
         run(A, fun() ->
                        Pid = erpc:call(Node, erlang, whereis, [net_kernel]),
                        ok = remora_groups:join(native, lists:duplicate(20, Pid)),
-                       [{ok, 20} = send({pg, native}, {'$gen_call', {self(), N}, {is_auth, node()}}, #{})
+                       [{ok, 20} = send({pg, native}, {'$gen_call', {self(), N}, {is_auth, node()}}, #{wait => N =:= 1})
                         || N <- [1, 2]],
                        ?assertEqual([N || N <- [1, 2], _ <- lists:seq(1, 20)],
                                     [receive {N, yes} -> N end || _ <- lists:seq(1, 40)])

@@ -21,7 +21,7 @@ new_id() -> <<(os:system_time(millisecond)):48, (crypto:strong_rand_bytes(12))/b
 -spec vm_id() -> binary().
 vm_id() ->
     Started = erlang:system_info(start_time) + erlang:time_offset(),
-    format("~ts ~ts ~b", [node(), os:getpid(), Started]).
+    iolist_to_binary([atom_to_binary(node()), " ", os:getpid(), " ", integer_to_binary(Started)]).
 
 -spec rescue(fun(() -> Value)) -> {ok, Value} | {error, binary()}.
 rescue(Run) ->

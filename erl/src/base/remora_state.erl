@@ -32,6 +32,7 @@
 -export([read_service/2, beats/0, set_beats/1, shares_global/0, set_shares_global/1, newcomers/0, set_newcomers/1]).
 -export([discovery/0, set_discovery/1, incarnation/0, is_first_time/1, was_asked/1]).
 -export([set_vm_stopping/0, is_vm_stopping/0]).
+-export([scope_subscriptions/0, set_scope_subscriptions/1]).
 
 -define(UP, 1).
 -define(VERSION, 2).
@@ -41,7 +42,8 @@
 -define(RUNNING, 6).
 -define(BACKLOG, 7).
 -define(HEALTH, 8).
--define(CALL_TIMEOUT, 9).
+-define(SCOPE_SUBSCRIPTIONS, 9).
+-define(CALL_TIMEOUT, 10).
 
 -define(DOWN, 0).
 -define(LIVE, 1).
@@ -80,6 +82,7 @@ kept() ->
      {remora_scope_names, set},           % native scopes, see remora_scopes
      {remora_scope_members, ordered_set}, %
      {remora_native, set},                %
+     {remora_relays, duplicate_bag},      % {Key, Relay}, see remora_broadcast_server
      %% {Topic, Ref, Pid}. No row is there twice, and a bag would compare a new one with all others of its topic.
      {remora_subscriptions, duplicate_bag}].
 
@@ -109,6 +112,13 @@ has_backlog() -> number(?BACKLOG) =:= 1.
 
 -spec set_backlog(boolean()) -> ok.
 set_backlog(Any) -> set_flag(?BACKLOG, Any).
+
+%% @doc Without any, a change in a native scope needs no search for its subscribers.
+-spec scope_subscriptions() -> non_neg_integer().
+scope_subscriptions() -> number(?SCOPE_SUBSCRIPTIONS).
+
+-spec set_scope_subscriptions(non_neg_integer()) -> ok.
+set_scope_subscriptions(Count) -> atomics:put(numbers(), ?SCOPE_SUBSCRIPTIONS, Count).
 
 -spec is_standalone() -> boolean().
 is_standalone() -> info(companion, undefined) =:= nonode@nohost.

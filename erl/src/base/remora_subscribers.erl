@@ -15,12 +15,16 @@
 start_link() -> gen_server:start_link({local, ?MODULE}, ?MODULE, [], []).
 
 -spec init([]) -> {ok, state()}.
-init([]) -> {ok, ets:foldl(fun watch/2, #{}, ?TABLE)}.
+init([]) ->
+    Rows = ets:tab2list(?TABLE),
+    ok = remora_state:set_scope_subscriptions(length(lists:filter(fun is_of_scope/1, Rows))),
+    {ok, lists:foldl(fun watch/2, #{}, Rows)}.
 
 -spec handle_call(term(), gen_server:from(), state()) -> {reply, term(), state()}.
 handle_call({subscribe, Topic, Pid}, _From, State) ->
     Ref = make_ref(),
     Row = remora_subscriptions:to_row({Topic, Ref, Pid}),
+    count(Row, 1),
     true = ets:insert(?TABLE, Row),
     {reply, {ok, Ref}, watch(Row, State)};
 handle_call({unsubscribe, Ref}, _From, State) -> {reply, ok, remove(Ref, State)};
@@ -42,6 +46,17 @@ remove(Ref, State) ->
         {{Row, Monitor}, Others} ->
             true = demonitor(Monitor),
             true = ets:delete_object(?TABLE, Row),
+            count(Row, -1),
             Others;
         error -> State
     end.
+
+-spec count(tuple(), 1 | -1) -> ok.
+count(Row, Change) ->
+    case is_of_scope(Row) of
+        true -> remora_state:set_scope_subscriptions(remora_state:scope_subscriptions() + Change);
+        false -> ok
+    end.
+
+-spec is_of_scope(tuple()) -> boolean().
+is_of_scope(Row) -> is_tuple(element(1, Row)) andalso element(1, element(1, Row)) =:= native.

@@ -7,7 +7,7 @@
 -module(remora_subscriptions).
 
 -export([subscribe/2, unsubscribe/1]).
--export([is_none/0, is_any/1, exists/2, subscribers/1, features/0, tell/3, tell_of_key/4, event/1]).
+-export([is_any/1, exists/2, subscribers/1, features/0, tell/3, tell_of_key/4, event/1]).
 %% remora_subscribers
 -export([to_row/1]).
 
@@ -41,10 +41,6 @@ call(Request) ->
     try gen_server:call(remora_subscribers, Request, infinity)
     catch exit:{_, {gen_server, call, _}} -> {error, not_running}
     end.
-
-%% @doc Then there is nobody to look for.
--spec is_none() -> boolean().
-is_none() -> ets:info(?TABLE, size) =:= 0.
 
 -spec is_any(topic()) -> boolean().
 is_any(Topic) -> ets:member(?TABLE, Topic).

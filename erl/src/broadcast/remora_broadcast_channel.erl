@@ -18,6 +18,7 @@
 
 -type encoded() :: binary() | {term, term()}.
 -type change() :: {Group :: term(), Joined :: [pid()], Left :: [pid()], Messages :: [encoded()]}.
+-type lists() :: #{Group :: term() => [pid()]}.
 -type known() :: {Bytes :: non_neg_integer(), #{Group :: term() => Members :: binary()}}.
 
 %% @doc The writer exits with `noconnection' if the node is lost or cannot be reached.
@@ -111,24 +112,28 @@ init_receiver(Writer) ->
             receive {'DOWN', Previous, process, _, _} -> init_receiver(Writer) end
     end.
 
--spec receive_batches(pid(), #{term() => [pid()]}) -> ok.
+-spec receive_batches(pid(), lists()) -> ok.
 receive_batches(Writer, Lists) ->
+    receive_batches(Writer, Lists, remora_broadcast_members:new_routes()).
+
+-spec receive_batches(pid(), lists(), remora_broadcast_members:routes()) -> ok.
+receive_batches(Writer, Lists, Routes) ->
     receive
         {deliver, Changes} ->
-            Next = lists:foldl(fun deliver/2, Lists, Changes),
+            {NextLists, NextRoutes} = lists:foldl(fun deliver/2, {Lists, Routes}, Changes),
             _ = erlang:send(Writer, delivered, [noconnect]),
-            receive_batches(Writer, Next);
-        forget -> receive_batches(Writer, #{});
+            receive_batches(Writer, NextLists, NextRoutes);
+        forget -> receive_batches(Writer, #{}, Routes);
         {'DOWN', _, process, Writer, _} -> ok;
-        _ -> receive_batches(Writer, Lists)
+        _ -> receive_batches(Writer, Lists, Routes)
     after ?IDLE_MS -> erlang:hibernate(?MODULE, receive_batches, [Writer, Lists])
     end.
 
--spec deliver(change(), #{term() => [pid()]}) -> #{term() => [pid()]}.
-deliver({Group, Joined, Left, Messages}, Lists) ->
+-spec deliver(change(), {lists(), Routes}) -> {lists(), Routes}
+              when Routes :: remora_broadcast_members:routes().
+deliver({Group, Joined, Left, Messages}, {Lists, Routes}) ->
     Pids = Joined ++ (maps:get(Group, Lists, []) -- Left),
-    ok = remora_broadcast_members:deliver(Pids, decode(Messages)),
-    Lists#{Group => Pids}.
+    {Lists#{Group => Pids}, remora_broadcast_members:deliver_for_sender(Pids, decode(Messages), Routes)}.
 
 -spec decode([encoded()]) -> [term()].
 decode(Encoded) ->

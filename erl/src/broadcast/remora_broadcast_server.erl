@@ -4,7 +4,7 @@
 -module(remora_broadcast_server).
 -behaviour(gen_server).
 
--export([start_link/0, send/5, queued_nodes/0, add_relay/2]).
+-export([start_link/0, send/5, queued_nodes/0, start_gauge/1, add_relay/3, find_relays/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 -define(OVERDUE_MS, 800). % This leaves a margin to the second that the manual promises.
@@ -62,16 +62,36 @@ queued_nodes() ->
     catch error:badarg -> []
     end.
 
-%% @doc Lets broadcasts bypass the relay of a Gleam subject for as long as it lives.
--spec add_relay(pid(), remora_broadcast_members:bypass()) -> ok.
-add_relay(Relay, Bypass) -> gen_server:cast(?MODULE, {add_relay, Relay, Bypass}).
+-spec start_gauge(node()) -> ok.
+start_gauge(Node) -> gen_server:cast(?MODULE, {start_gauge, Node}).
+
+%% @doc Records the relay of a Gleam subject in a group, for as long as it lives. The record outlasts
+%% a restart of this server, as the membership does.
+-spec add_relay(Key :: term(), pid(), remora_broadcast_members:bypass() | none) -> ok.
+add_relay(Key, Relay, Bypass) ->
+    try ets:insert(remora_relays, {Key, Relay}) of
+        true -> gen_server:cast(?MODULE, {add_relay, Key, Relay, Bypass})
+    catch error:badarg -> ok % remora does not run, so the relay cannot join.
+    end.
+
+%% @doc Some may have exited, or be no members.
+-spec find_relays(Key :: term()) -> [pid()].
+find_relays(Key) ->
+    try [Relay || {_, Relay} <- ets:lookup(remora_relays, Key)]
+    catch error:badarg -> []
+    end.
 
 -spec init([]) -> {ok, #state{}}.
 init([]) ->
     process_flag(trap_exit, true),
     ?MODULE = ets:new(?MODULE, [named_table, bag, {read_concurrency, true}]),
     ok = remora_broadcast_members:create_table(),
+    ok = remora_broadcast_gauge:create_table(),
+    lists:foreach(fun({Key, Relay}) -> watch_relay(Key, Relay) end, ets:tab2list(remora_relays)),
     {ok, #state{}}.
+
+-spec watch_relay(term(), pid()) -> reference().
+watch_relay(Key, Relay) -> monitor(process, Relay, [{tag, {relay_down, Key}}]).
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, {error, atom()}, #state{}}.
 handle_call(_, _, State) -> {reply, {error, unknown_request}, State}.
@@ -85,9 +105,12 @@ handle_cast({stop_waiting, Id}, #state{peers = Peers} = State) ->
                    step(Node, remora_broadcast_queue:stop_waiting(Id, Queue), Peer, Acc)
            end,
     {noreply, maps:fold(Stop, State, Peers)};
-handle_cast({add_relay, Relay, Bypass}, State) ->
-    _ = monitor(process, Relay, [{tag, relay_down}]),
-    ok = remora_broadcast_members:add_relay(Relay, Bypass),
+handle_cast({start_gauge, Node}, State) ->
+    ok = remora_broadcast_gauge:start_link(Node),
+    {noreply, State};
+handle_cast({add_relay, Key, Relay, Bypass}, State) ->
+    _ = watch_relay(Key, Relay),
+    _ = Bypass =:= none orelse remora_broadcast_members:add_relay(Relay, Bypass),
     {noreply, State};
 handle_cast(_, State) ->
     {noreply, State}.
@@ -106,16 +129,19 @@ handle_info({timeout, Timer, {Event, Node}}, #state{peers = Peers} = State) ->
                   _ ->
                       State
               end};
-handle_info({'EXIT', Writer, Reason}, #state{peers = Peers} = State) ->
-    case [Node || {Node, Peer} <- maps:to_list(Peers), Peer#peer.writer =:= Writer] of
+handle_info({'EXIT', Pid, Reason}, #state{peers = Peers} = State) ->
+    case [Node || {Node, Peer} <- maps:to_list(Peers), Peer#peer.writer =:= Pid] of
         [Node] when Reason =:= noconnection -> {noreply, fail(Node, all, noconnection, State)};
         [Node] -> {noreply, fail(Node, in_flight, crashed, State)};
-        [] -> {noreply, State}
+        [] ->
+            ok = remora_broadcast_gauge:remove(Pid),
+            {noreply, State}
     end;
 handle_info({report, Key}, State) ->
     {Count, Unreported} = maps:take(Key, State#state.unreported),
     {noreply, dropped(Key, Count, State#state{unreported = Unreported})};
-handle_info({relay_down, _, process, Relay, _}, State) ->
+handle_info({{relay_down, Key}, _, process, Relay, _}, State) ->
+    true = ets:delete_object(remora_relays, {Key, Relay}),
     ok = remora_broadcast_members:remove_relay(Relay),
     {noreply, State};
 handle_info(_, State) ->

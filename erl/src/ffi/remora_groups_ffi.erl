@@ -22,17 +22,21 @@ join_door(Scope, Group, Subject, Owner, Forward) ->
 
 -spec leave_door(text(), text(), term()) -> {ok, nil} | {error, term()}.
 leave_door(Scope, Group, Subject) ->
-    case local_members(Scope, Group) of
-        {ok, Pids} ->
-            case [Pid || Pid <- Pids, remora_relay:is_door(Pid, {group, Scope, Group, Subject})] of
-                [Door | _] -> left(Door, leave(Scope, Group, Door));
-                [] -> {error, not_joined}
-            end;
-        {error, _} = Error -> Error
-    end.
+    leave_first(Scope, Group, remora_broadcast_server:find_relays({group, Scope, Group, Subject})).
 
-left(Door, {ok, nil}) -> remora_relay:stop(Door), {ok, nil};
-left(_, {error, _} = Error) -> Error.
+%% A relay outlives its membership if the scope has been stopped.
+-spec leave_first(text(), text(), [pid()]) -> {ok, nil} | {error, term()}.
+leave_first(Scope, _, []) ->
+    case in_scope(Scope, fun(S) -> remora_pg_rows:read(S, fun() -> [] end) end) of
+        {ok, []} -> {error, not_joined};
+        {error, _} = Error -> Error
+    end;
+leave_first(Scope, Group, [Door | Others]) ->
+    case is_process_alive(Door) andalso leave(Scope, Group, Door) of
+        {ok, nil} -> {ok, remora_relay:stop(Door)};
+        {error, Reason} when Reason =/= not_joined -> {error, Reason};
+        _ -> leave_first(Scope, Group, Others)
+    end.
 
 -spec members(text(), text()) -> {ok, [pid()]} | {error, term()}.
 members(Scope, Group) -> in_group(Scope, Group, fun remora_groups:members/2).

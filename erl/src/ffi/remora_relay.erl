@@ -123,15 +123,19 @@ open_door(Owner, Key, Forward) ->
     put(?OWNER, Owner),
     link(Owner),
     Busy = atomics:new(1, []),
-    ok = offer_bypass(Key, Forward, Busy),
+    ok = record_member(Key, Owner, Forward, Busy),
     proc_lib:init_ack({ok, self()}),
     door_loop(#{owner => monitor(process, Owner), pid => Owner, key => Key, forward => Forward, busy => Busy,
                 logged => erlang:monotonic_time(millisecond) - ?LOG_EVERY_MS, dropped => 0}).
 
--spec offer_bypass(Key :: term(), forward(), atomics:atomics_ref()) -> ok.
-offer_bypass(Key, {forward, Decode, Send}, Busy) when element(1, Key) =:= group; element(3, Key) =:= member ->
-    remora_broadcast_server:add_relay(self(), {Decode, Send, Busy});
-offer_bypass(_, _, _) -> ok.
+-spec record_member(Key :: term(), Owner :: pid(), forward(), atomics:atomics_ref()) -> ok.
+record_member(Key, Owner, {forward, Decode, Send}, Busy) when element(1, Key) =:= group; element(3, Key) =:= member ->
+    Bypass = case lists:any(fun remora_broadcast_members:is_buffered/1, [Owner, self()]) of
+                 true -> none;
+                 false -> {Decode, Send, Busy}
+             end,
+    remora_broadcast_server:add_relay(Key, self(), Bypass);
+record_member(_, _, _, _) -> ok.
 
 door_loop(#{owner := Owner, pid := Pid, key := Key} = Door) ->
     receive

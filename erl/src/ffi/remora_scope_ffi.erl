@@ -8,7 +8,6 @@
 -export([enter_name/4, enter_fenced/4, enter_moved/4, enter_group/4, leave_subject/3]).
 -compile({no_auto_import, [register/2, unregister/1]}).
 
--define(FEW_LINKS, 32).
 -define(LOOK_MS, 100). % No event says that remora or a scope has started.
 
 -type text() :: binary().
@@ -207,31 +206,20 @@ leave_subject(Scope, Group, Owned) ->
     in(Scope, fun(S) ->
         case relays(S, member, Group, Owned) of
             [Relay | _] -> stop_relays(remora_scope:leave(S, Group, Relay), [Relay]);
-            [] -> absent(remora_scope:count_members(S, Group))
+            [] -> absent(remora_scope:lookup(S, Group)) % It tells whether the scope runs.
         end
     end).
 
-absent({ok, _}) -> {error, not_there};
-absent({error, _} = Error) -> Error.
+absent({error, Reason} = Error) when Reason =:= not_running; element(1, Reason) =:= no_scope -> Error;
+absent(_) -> {error, not_there}.
 
 %% The relay of an actor's previous run may still hold the name for a moment.
 relays(S, name, Key, {Subject, _}) ->
     [Relay || {Relay, Id} <- name_relay(S, Key), remora_relay:await_orphan({ok, Relay}, Id) =:= ok,
               remora_relay:is_door(Relay, {scope, atom_to_binary(S), name, Key, Subject})];
 relays(S, member, Group, {Subject, Owner}) ->
-    [Pid || Pid <- candidates(S, Group, Owner), remora_relay:is_door(Pid, {scope, atom_to_binary(S), member, Group, Subject})].
-
-%% A relay is both a link of its owner and a member. A group may be large, or an owner may be in many groups.
-candidates(S, Group, Owner) ->
-    case process_info(Owner, links) of
-        undefined -> [];
-        {links, Links} when length(Links) =< ?FEW_LINKS -> [Link || Link <- Links, is_pid(Link)];
-        {links, Links} ->
-            case remora_scope:local_members(S, Group) of
-                {ok, Members} -> maps:keys(maps:with(Links, maps:from_list(Members)));
-                {error, _} -> []
-            end
-    end.
+    [Relay || Relay <- remora_broadcast_server:find_relays({scope, atom_to_binary(S), member, Group, Subject}),
+              remora_relay:owners([Relay], 0) =:= [{ok, Owner}]].
 
 name_relay(S, Key) ->
     [{Pid, Id} || {ok, Pid, _} <- [remora_scope:lookup(S, Key)], {ok, {scope, Scope, name, Of, _} = Id} <- [remora_relay:key(Pid)],

@@ -49,7 +49,7 @@ in_scope(Scope, Now) ->
 -spec tell([term()], features()) -> features().
 tell([], Features) -> Features;
 tell(News, Features) ->
-    remora_subscriptions:is_none() orelse lists:foreach(fun tell_one/1, News),
+    lists:foreach(fun tell_one/1, News),
     case map_size(Features) > 0 andalso lists:any(fun is_of_nodes/1, News) of
         true -> tell_features(Features);
         false -> Features
@@ -76,8 +76,12 @@ tell_one({unreachable, Node, Reason}) ->
     remora_subscriptions:event({node_down, Node, Reason}),
     to([nodes, {node, Node}], remora_node, {down, Node, Reason});
 tell_one({native, Scope, {_, Key} = Of, Event}) ->
-    to([{native, Scope}, {native, Scope, Of}], remora_scope, Event),
-    remora_subscriptions:tell_of_key(Scope, Key, remora_scope, Event);
+    case remora_state:scope_subscriptions() of
+        0 -> ok;
+        _ ->
+            to([{native, Scope}, {native, Scope, Of}], remora_scope, Event),
+            remora_subscriptions:tell_of_key(Scope, Key, remora_scope, Event)
+    end;
 tell_one({membership, Event}) -> to([members], remora_membership, Event);
 tell_one({election, Event}) -> to([leader], remora_election, Event);
 tell_one({named, Name, Event}) -> to([{leader, Name}], remora_election, Event);

@@ -144,7 +144,7 @@ put_entry(Scope, member, Group, Pid, Metadata, Stamp, Mark) ->
                                                       Before = ets:lookup_element(?MEMBERS, Id, 2),
                                                       ets:insert(?MEMBERS, Row) andalso Before =/= Metadata
                                                   end,
-    true = ets:delete(?NATIVE, {pids, Scope, Group}),
+    forget_pids(Scope, Group),
     [{native, Scope, {group, Group}, {joined, Group, Pid, Metadata}} || IsNews].
 
 hide({{Scope, Key}, _, _, _, _} = Row) -> ets:insert(?NATIVE, setelement(1, Row, {hidden, Scope, Key})).
@@ -162,8 +162,13 @@ drop_name(Scope, Key, Pid, Why) ->
 
 drop_member(Scope, Group, Pid, Why) ->
     Dropped = ets:take(?MEMBERS, member_id(Scope, Group, Pid)),
-    true = ets:delete(?NATIVE, {pids, Scope, Group}),
+    forget_pids(Scope, Group),
     [{native, Scope, {group, Group}, {left, Group, Pid, Why}} || _ <- Dropped].
+
+%% Few groups have a cached list, and the lock for a write costs far more than that for a read.
+-spec forget_pids(atom(), Group :: term()) -> boolean().
+forget_pids(Scope, Group) ->
+    ets:member(?NATIVE, {pids, Scope, Group}) andalso ets:delete(?NATIVE, {pids, Scope, Group}).
 
 end_scope(Scope, Guards) ->
     true = ets:delete(?NATIVE, {scope, Scope}),
