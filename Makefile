@@ -31,7 +31,7 @@ help:
 	@echo "make otp27 otp29     newer OTPs beside the machine's own"
 	@echo "make otp-suites      OTP's own test suites with native nodes as their peers, for most of an hour"
 	@echo "make fuzz            each fuzz target for SECONDS_EACH=60"
-	@echo "make bench           ratios against a raw ei loop and a BEAM node"
+	@echo "make bench           speed beside OTP and other peers; fails below a floor"
 	@echo "make model           spin on the models of elections, scopes and shards, for a quarter of an hour"
 	@echo "make portable        the units with the compilers and libraries of newer Debians; TOOLS=trixie/g++/1.83 is one"
 	@echo "make macos           compiles and links for macOS, on Linux"

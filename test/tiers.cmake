@@ -280,4 +280,5 @@ remora_test(compat.native full 30 COMPUTES NEEDS suites LOCKS checkout ENV REMOR
 remora_units(asan.unit full build/asan/test/unit NEEDS asan)
 remora_test(cost.reconcile full 5 COMPUTES RUN reconcile --limit 10)
 remora_test(cost.instructions full 20 COMPUTES RUN test/bench/instructions.sh)
+remora_test(cost.floors quick 2 RUN test/bench/judge_test.sh)
 remora_test(lint.findings full 90 COMPUTES RUN test/support/lint_findings.sh)

@@ -24,9 +24,9 @@
 %%
 %% run.sh lists the variables that name the optional peers, `syn' and `group'.
 %% Environment, set by run.sh: REMORA_BIN, REMORA_TESTNODE (skipped when missing), BENCH_RAW_EI, BENCH_RUNS,
-%% BENCH_JSON, BENCH_DIR.
+%% BENCH_JSON, BENCH_RESULTS, BENCH_DIR.
 -module(bench).
--export([main/0, cpu_ns/1, rss_mb/1]).
+-export([main/0, record/3, cpu_ns/1, rss_mb/1]).
 %% run on the client
 -export([gen_call/1, bare_call/1, pipelined_native/2, rpc_call/1, erpc_call/1, pipelined/1, one_to_64/1, flood/1, payload/3]).
 
@@ -92,58 +92,6 @@ measures() ->
      {ready, "ms", ready, [remora_program]},
      {rss, "MB", rss, [remora_program]}].
 
-%% {Measure, Target, compared with (none: a plain limit), at most | at least, Limit}
-demands() ->
-    [{gen_call_p50, remora, raw_ei, at_most, 1.1},
-     {bare_call_p50, remora, raw_ei, at_most, 1.1},
-     {rpc_p50, remora, beam, at_most, 1.0},
-     {erpc_p50, remora, beam, at_most, 1.0},
-     {four_askers, remora, beam, at_least, 1.0},
-     {one_to_64, remora, beam, at_least, 1.0},
-     {pipelined_native, remora, beam, at_least, 1.3},
-     {pipelined_native, remora, raw_ei_for_driver, at_least, 2.0},
-     {cpu, remora, beam, at_most, 0.5},
-     {payload_1_mib, remora, beam, at_least, 1.0},
-     {payload_64_mib, remora, beam, at_least, 1.0},
-     {register_many, remora, beam, at_least, 10},
-     {register_one, remora, beam, at_most, 1.2},
-     {join_cluster, remora, beam, at_most, 1.0},
-     {group_join, join, gen_call, at_most, 2.0},
-     {group_sync, remora, beam, at_most, 1.2},
-     {lookup, native, none, at_least, 5},
-     {reconcile, native, none, at_most, 10},
-     {mirror_whereis, remora, beam, at_most, 2.0},
-     {mirror_members, remora, beam, at_most, 2.0},
-     {shim_rpc, remora, beam, at_most, 2.2},
-     {shim_rpc_many, remora, beam, at_least, 0.7},
-     {many_door, remora, one_by_one, at_most, 0.2},
-     {many_calls, remora, beam, at_most, 0.67},
-     {many_messages, remora, beam, at_most, 1.1},
-     {names_among_1000, remora, beam, at_most, 1.1},
-     {names_among_10000, remora, beam, at_most, 1.1},
-     {replay, remora, none, at_most, 2_000},
-     {write_register_1, eventual, syn, at_least, 2.0},
-     {write_register_64, eventual, syn, at_least, 2.0},
-     {write_register_1, arbitrated, syn, at_least, 0.25},
-     {write_register_64, arbitrated, syn, at_least, 1.5},
-     {write_join_1, remora, syn, at_least, 2.0},
-     {write_join_64, remora, syn, at_least, 2.0},
-     {write_pg_1, remora, beam, at_least, 1.0},
-     {write_pg_64, remora, beam, at_least, 1.5},
-     {write_global_1, remora, beam, at_least, 1.6},
-     {write_global_64, remora, beam, at_least, 15},
-     {write_spread, eventual, syn, at_most, 0.666}, % This is 1.5 times the speed of syn.
-     {lookup_local, remora, beam, at_most, 1.2},
-     {lookup_remote, remora, beam, at_most, 1.2},
-     {vm_gone, remora, none, at_most, 1_000},
-     {seeds, remora, none, at_most, 1_000},
-     {redial, remora, none, at_most, 500},
-     {tls_call_p50, remora, beam, at_most, 1.0},
-     {tls_payload_1_mib, remora, beam, at_least, 1.0},
-     {tls_cpu, remora, beam, at_most, 0.5},
-     {ready, remora_program, none, at_most, 50},
-     {rss, remora_program, none, at_most, 12}].
-
 main() ->
     Runs = list_to_integer(os:getenv("BENCH_RUNS", "15")),
     Dir = os:getenv("BENCH_DIR"),
@@ -157,9 +105,9 @@ main() ->
     Values = lists:append(Single ++ Parts),
     remora_ct:stop(Epmd),
     Medians = medians(Values),
-    Judged = [judge(Demand, Medians) || Demand <- demands()],
-    print(Medians, Judged, Runs),
-    ok = file:write_file(os:getenv("BENCH_JSON"), json(Values, Medians, Judged, Runs)),
+    print(Medians, Runs),
+    maps:foreach(fun({Measure, Target}, Value) -> record(Measure, Target, Value) end, Medians),
+    ok = file:write_file(os:getenv("BENCH_JSON"), json(Values, Medians, Runs)),
     [ok = file:write_file(filename:join(Dir, atom_to_list(Family) ++ ".tsv"), many:table(Family)) || {Family, _} <- many:families()],
     halt(0).
 
@@ -404,29 +352,16 @@ medians(Values) ->
 median(Sorted) when length(Sorted) rem 2 =:= 1 -> lists:nth(length(Sorted) div 2 + 1, Sorted);
 median(Sorted) -> (lists:nth(length(Sorted) div 2, Sorted) + lists:nth(length(Sorted) div 2 + 1, Sorted)) / 2.
 
-%% A demand with what was found: {Demand, Ratio or value, ok | miss | skipped}.
-judge({Measure, Target, Other, Sense, Limit} = Demand, Medians) ->
-    case {Medians, Other} of
-        {#{{Measure, Target} := V}, none} -> {Demand, V, verdict(Sense, V, Limit)};
-        {#{{Measure, Target} := V, {Measure, Other} := W}, _} -> {Demand, V / W, verdict(Sense, V / W, Limit)};
-        _ -> {Demand, none, skipped}
-    end.
+%% judge.py compares these with limits.txt.
+record(Measure, Way, Value) ->
+    ok = file:write_file(os:getenv("BENCH_RESULTS"), io_lib:format("~s ~s ~w~n", [Measure, Way, Value]), [append]).
 
-verdict(at_most, V, Limit) when V =< Limit -> ok;
-verdict(at_least, V, Limit) when V >= Limit -> ok;
-verdict(_, _, _) -> miss.
-
-print(Medians, Judged, Runs) ->
+print(Medians, Runs) ->
     Names = [raw_ei, remora, beam],
     io:format("~nmedians of ~b runs; ~ts~n~n", [Runs, machine()]),
     io:format("~-18s ~-8s ~12s ~12s ~12s  ~s~n", ["measure", "unit" | [atom_to_list(N) || N <- Names]] ++ ["others"]),
     [io:format("~-18s ~-8s ~12s ~12s ~12s  ~s~n", [Measure, Unit | [cell(Measure, N, Medians) || N <- Names]] ++ [others(Measure, Of, Medians)])
-     || {Measure, Unit, _, Of} <- measures()],
-    io:format("~n~-18s ~-14s ~-10s ~12s ~12s  ~s~n", ["measure", "of", "against", "found", "target", ""]),
-    [io:format("~-18s ~-14s ~-10s ~12s ~12s  ~s~n", [Measure, Target, against(Other), number(Found), target(Sense, Limit), shown(Verdict)])
-     || {{Measure, Target, Other, Sense, Limit}, Found, Verdict} <- Judged],
-    io:format("~n~b ok, ~b missed, ~b skipped~n",
-              [length([x || {_, _, V} <- Judged, V =:= Is]) || Is <- [ok, miss, skipped]]).
+     || {Measure, Unit, _, Of} <- measures()].
 
 %% A measure of one target, whatever it is called, stands under remora.
 cell(Measure, remora, Medians) ->
@@ -443,16 +378,6 @@ number(none) -> "-";
 number(V) when V >= 1000 -> integer_to_list(round(V));
 number(V) -> io_lib:format("~.2f", [float(V)]).
 
-against(none) -> "";
-against(Other) -> atom_to_list(Other).
-
-target(at_most, Limit) -> io_lib:format("<= ~w", [Limit]);
-target(at_least, Limit) -> io_lib:format(">= ~w", [Limit]).
-
-shown(ok) -> "ok";
-shown(miss) -> "MISS";
-shown(skipped) -> "skipped".
-
 machine() ->
     {ok, Info} = file:read_file("/proc/cpuinfo"),
     Model = case re:run(Info, "model name\\s*:\\s*(.*)", [{capture, all_but_first, list}]) of
@@ -463,10 +388,9 @@ machine() ->
                   [Model, erlang:system_info(logical_processors), erlang:system_info(otp_release)]).
 
 %% OTP 25 has no JSON writer; all of this is names and numbers.
-json(Values, Medians, Judged, Runs) ->
+json(Values, Medians, Runs) ->
     ["{\"machine\":\"", machine(), "\",\"runs\":", integer_to_list(Runs),
      ",\n\"medians\":[", rows([median_row(M, T, V) || {{M, T}, V} <- lists:sort(maps:to_list(Medians))]),
-     "],\n\"targets\":[", rows([judged_row(J) || J <- Judged]),
      "],\n\"values\":[", rows([median_row(M, T, V) || {M, T, V} <- Values]), "]}\n"].
 
 rows(Rows) -> lists:join(",", [["\n ", Row] || Row <- Rows]).
@@ -475,8 +399,3 @@ median_row(Measure, Target, Value) ->
     {_, Unit, _, _} = lists:keyfind(Measure, 1, measures()),
     io_lib:format("{\"measure\":\"~s\",\"target\":\"~s\",\"unit\":\"~s\",\"value\":~.4f}",
                   [Measure, Target, Unit, float(Value)]).
-
-judged_row({{Measure, Target, Other, Sense, Limit}, Found, Verdict}) ->
-    io_lib:format("{\"measure\":\"~s\",\"target\":\"~s\",\"against\":\"~s\",\"sense\":\"~s\",\"limit\":~w,\"found\":~s,\"verdict\":\"~s\"}",
-                  [Measure, Target, Other, Sense, Limit, case Found of none -> "null"; _ -> io_lib:format("~.4f", [float(Found)]) end,
-                   Verdict]).

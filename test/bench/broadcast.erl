@@ -1,6 +1,7 @@
 %% broadcast: the time of a broadcast of 1 KB on three VMs, until every member has the last one.
 %% The baseline sends one message to a relay on each VM, as Phoenix.PubSub does. The ways take turns,
-%% and each row is a median. `direct' reads the pg members and sends a copy to each. `typed' members
+%% and each row is a median. `direct' reads the pg members and sends a copy to each. `relay_waiting' is the baseline
+%% with an answer from each relay, which is the least that keeps the default's order. `typed' members
 %% stand behind the relays of Gleam subjects, with a decoder that checks the text as Gleam's does.
 -module(broadcast).
 -compile([export_all, nowarn_export_all]).
@@ -30,7 +31,7 @@ measure(Mode, Opts) ->
                 on(hd(Vms), rows, [Ways, {Group, 3 * Each, Nodes}, Callers, Messages div Callers]))
           || Callers <- [1, 16]]
      end || {Group, Each, Messages, Ways} <- [{small, 1, 4_800, [direct, relay | Plain]},
-                                              {large, 1_000, 64, [relay | Plain]},
+                                              {large, 1_000, 64, [relay, relay_waiting | Plain]},
                                               {typed, 1_000, 64, [relay | Plain -- [phoenix]]}]],
     [remora_ct:kill(Vm) || Vm <- Vms].
 
@@ -38,6 +39,7 @@ on(Vm, Function, Arguments) -> remora_ct:rcall(Vm, ?MODULE, Function, Arguments,
 
 print(Mode, Members, Callers, {Group, [{_, Baseline} | _] = Rows}) ->
     io:format("broadcast, ~s, ~s group of ~b, ~b callers~n", [Mode, Group, Members, Callers]),
+    [bench:record(lists:concat([broadcast_, Mode, "_", Group, "_", Callers]), Way, 1 / Us) || {Way, Us} <- Rows],
     [io:format("  ~-15s ~8.1f us  speed ~.2fx~n", [Way, Us, Baseline / Us]) || {Way, Us} <- Rows].
 
 boot([]) -> ok = remora_scope:start(rooms);
@@ -51,7 +53,14 @@ boot(Phoenix) ->
 join(Group, Count) ->
     Counter = spawn(fun() -> count(Count, #{}) end),
     Pids = [proc_lib:start(?MODULE, init_member, [Group, Counter]) || _ <- lists:seq(1, Count)],
-    register(Group, spawn(fun Relay() -> receive M -> [Pid ! M || Pid <- Pids], Relay() end end)).
+    register(Group, spawn(fun() -> relay(Pids) end)).
+
+relay(Pids) ->
+    receive
+        {confirm, Sender} -> Sender ! confirmed;
+        Message -> [Pid ! Message || Pid <- Pids]
+    end,
+    relay(Pids).
 
 init_member(Group, Counter) ->
     Self = self(),
@@ -104,6 +113,9 @@ send(direct, Group, _, M) ->
     ok = remora_messaging:check_size(M),
     [Pid ! M || Pid <- element(2, remora_groups:members(Group))];
 send(relay, Group, Nodes, M) -> [{Group, Node} ! M || Node <- Nodes];
+send(relay_waiting, Group, Nodes, M) ->
+    [{Group, Node} ! Each || Node <- Nodes, Each <- [M, {confirm, self()}]],
+    [receive confirmed -> ok end || _ <- Nodes];
 send(phoenix, Group, _, M) -> ok = 'Elixir.Phoenix.PubSub':broadcast(pubsub, atom_to_binary(Group), M);
 send(groups, Group, _, M) -> {ok, _} = remora_groups:broadcast(Group, M);
 send(scope, Group, _, M) -> {ok, _} = remora_scope:broadcast(rooms, Group, M);

@@ -36,6 +36,8 @@ calls(Vms) -> calls(Vms, 1_000).
 calls([Vm | _], Among) ->
     [begin
          {Direct, Routed} = on(Vm, call_times, [Callers, Among]),
+         Measure = lists:concat([entity_call_, Callers | ["_among_many" || Among =/= 1_000]]),
+         [bench:record(Measure, Way, Us) || {Way, Us} <- [{remora, Routed}, {by_pid, Direct}]],
          io:format("call among ~b, ~b callers: ~.1f us, by pid ~.1f us (~.2fx)~n", [Among, Callers, Routed, Direct, Routed / Direct])
      end || Callers <- [1, 64]].
 
@@ -43,6 +45,7 @@ first_calls([Vm | _] = Vms) ->
     Horde = os:getenv("BENCH_HORDE"),
     Loads = [{1, 2_000}, {64, 12_800}],
     Ours = [on(Vm, first_call_rate, [call, Callers, Count]) || {Callers, Count} <- Loads],
+    [bench:record(lists:concat([entity_first_calls_, Callers]), remora, Rate) || {{Callers, _}, Rate} <- lists:zip(Loads, Ours)],
     [on(Each, start_horde, [Horde]) || Horde =/= false, Each <- Vms],
     [io:format("first calls, ~b callers: ~b/s~s~n",
                [Callers, round(Rate), [io_lib:format(", Horde ~b/s (~.1fx)", [round(Theirs), Rate / Theirs])
@@ -57,6 +60,7 @@ many([Vm | _] = Vms) ->
     on(Vm, start_keys, [Count]),
     Bytes = (Memory() - Before) div Count,
     Running = lists:sum([Own || Each <- Vms, {ok, #{entities := Own}} <- [remora_ct:rcall(Each, remora_entity, status, [bench])]]),
+    bench:record(entity_bytes, remora, Bytes - Bare),
     io:format("~b entities: ~b bytes each beyond the ~b of a server~n", [Running, Bytes - Bare, Bare]),
     calls(Vms, Count).
 
@@ -74,6 +78,7 @@ gaps(Title, Caller, #{node := Node}, Fault) ->
     Probes = on(Caller, start_probes, [Node]),
     Fault(),
     Gaps = on(Caller, stop_probes, [Probes]),
+    bench:record(["entity_gap_", string:lowercase(string:replace(Title, " ", "_", all))], remora, lists:max(Gaps)),
     io:format("~s: median ~b ms, longest of ~b shards ~b ms~n", [Title, median(Gaps), length(Gaps), lists:max(Gaps)]).
 
 median(Values) -> lists:nth(length(Values) div 2 + 1, lists:sort(Values)).

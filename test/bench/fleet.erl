@@ -17,6 +17,7 @@
 
 -define(LONG_MS, 300_000).
 -define(TICK_MS, 15_000). % An idle connection costs one tick in this time, so CPU time is taken over multiples of it.
+-define(JUDGED_VMS, 48). % Only this size has targets and floors.
 -define(REGISTRATIONS, 101).
 
 main() ->
@@ -25,8 +26,8 @@ main() ->
     Opts = #{epmd_port => maps:get(port, Epmd), cookie => "bench", dir => Dir},
     io:format("| VMs | mode | connections | forming, s | forming, CPU s | idle, % | register, ms | kill, CPU s | lost |~n"
               "|---|---|---|---|---|---|---|---|---|~n"),
-    Modes = [list_to_atom(Mode) || Mode <- words("BENCH_MODES", "plain hidden hidden_membership visible_membership")],
-    Rows = [[Size | forming_times(list_to_integer(Size), Modes, Opts)] || Size <- words("BENCH_VMS", "8 16 32 64")],
+    Modes = [list_to_atom(Mode) || Mode <- words("BENCH_MODES", "plain hidden hidden_membership visible visible_membership")],
+    Rows = [[Size | forming_times(list_to_integer(Size), Modes, Opts)] || Size <- words("BENCH_VMS", integer_to_list(?JUDGED_VMS))],
     ok = file:write_file(filename:join(Dir, "fleet.tsv"),
                          [[lists:join($\t, Row), $\n] || Row <- [["VMs" | lists:map(fun atom_to_list/1, Modes)] | Rows]]),
     remora_ct:stop(Epmd),
@@ -56,6 +57,8 @@ print(Count, Mode, {Figures, Lost}, Plain) ->
              end,
     Cells = [[if is_integer(Figure) -> integer_to_list(Figure); true -> io_lib:format("~.1f", [Figure]) end, Ratio]
              || {Figure, Ratio} <- lists:zip(Figures, Ratios)],
+    Measures = [fleet_connections, fleet_forming, fleet_forming_cpu, fleet_idle, fleet_register, fleet_kill, fleet_lost],
+    [bench:record(Measure, Mode, Figure) || Count =:= ?JUDGED_VMS, {Measure, Figure} <- lists:zip(Measures, Figures ++ [Lost])],
     io:format("| ~b | ~s | ~s | ~b |~n", [Count, Mode, lists:join(" | ", Cells), Lost]),
     case Mode of
         plain -> Figures;

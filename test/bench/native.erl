@@ -4,7 +4,6 @@
 -export([main/1, nif/2, dirty_nif/2]).
 
 -define(RUNS, 5).
--define(TARGET, 1.2).
 -define(MILLISECOND, 1_000_000). % Rounds of work() that take about so long.
 
 main([Build, Service]) ->
@@ -26,17 +25,15 @@ main([Build, Service]) ->
     [_] = lists:usort([Call(<<"same">>, 10) || {_, Call} <- Ways]),
     Large = binary:copy(<<0>>, 10_000_000),
     io:format("~-36s~s~n", ["", [io_lib:format("~12s", [Name]) || {Name, _} <- Ways]]),
-    row("one caller, p50 (us)", Ways, fun(Call) -> percentile(50, times(5_000, fun() -> Call(<<>>, 0) end)) end),
-    #{"call" := Batched, "port" := Port} =
-        row("64 callers (calls/ms)", Ways, fun(Call) -> rate(64, 1_000, fun() -> Call(<<>>, 0) end) end),
-    row("10 MB argument, p50 (us)", Ways, fun(Call) -> percentile(50, times(15, fun() -> Call(Large, 0) end)) end),
-    row("CPU-bound, 64 callers / one caller", Ways, fun(Call) ->
+    row(native_1_caller, "one caller, p50 (us)", Ways, fun(Call) -> percentile(50, times(5_000, fun() -> Call(<<>>, 0) end)) end),
+    row(native_64_callers, "64 callers (calls/ms)", Ways, fun(Call) -> rate(64, 1_000, fun() -> Call(<<>>, 0) end) end),
+    row(native_10_mb, "10 MB argument, p50 (us)", Ways, fun(Call) -> percentile(50, times(15, fun() -> Call(Large, 0) end)) end),
+    row(native_speed_up, "CPU-bound, 64 callers / one caller", Ways, fun(Call) ->
         Compute = fun() -> Call(<<>>, ?MILLISECOND) end,
         rate(64, 5, Compute) / rate(1, 200, Compute)
     end),
     saturation(Node),
-    io:format("64 callers, call / port: ~.2f (target: at least ~.1f)~n", [Batched / Port, ?TARGET]),
-    halt(case Batched / Port < ?TARGET andalso os:getenv("BENCH_STRICT", "") =/= "" of true -> 1; false -> 0 end).
+    halt(0).
 
 saturation(Node) ->
     P99 = fun() -> percentile(99, times(5_000, fun() -> erpc:call(Node, bench, work, [<<>>, 0], 5_000) end)) end,
@@ -50,13 +47,15 @@ saturation(Node) ->
                 {Idle, Busy}
             end || _ <- lists:seq(1, ?RUNS)],
     {Idles, Busies} = lists:unzip(Runs),
+    bench:record(native_p99, idle, percentile(50, Idles)),
+    bench:record(native_p99, saturated, percentile(50, Busies)),
     io:format("erpc p99: ~.1f us idle, ~.1f us with the pool saturated~n", [percentile(50, Idles), percentile(50, Busies)]).
 
-row(Title, Ways, Measure) ->
+row(Key, Title, Ways, Measure) ->
     Runs = [[Measure(Call) || {_, Call} <- Ways] || _ <- lists:seq(1, ?RUNS)],
     Medians = [percentile(50, [lists:nth(Column, Run) || Run <- Runs]) || Column <- lists:seq(1, length(Ways))],
     io:format("~-36s~s~n", [Title, [io_lib:format("~12.2f", [Median]) || Median <- Medians]]),
-    maps:from_list(lists:zip([Name || {Name, _} <- Ways], Medians)).
+    [bench:record(Key, string:replace(Name, " ", "_"), Median) || {{Name, _}, Median} <- lists:zip(Ways, Medians)].
 
 ask(To, Data, Rounds) ->
     Ref = make_ref(),

@@ -1,6 +1,6 @@
 #!/bin/sh
-# run.sh: measures remora against a raw ei loop and an OTP node; prints a table, writes build/bench.json, and draws
-# build/bench-*.svg.
+# run.sh: measures remora beside its peers, prints tables, writes build/bench.json, and draws build/bench-*.svg. It ends by
+# comparing each result with its target and floor in limits.txt, and fails if one is beyond its floor.
 #
 #   BENCH_RUNS=15         runs to take the median of
 #   BENCH_CLUSTER_RUNS=5  the same of the measures in a cluster and of the package; 0 leaves them out
@@ -8,7 +8,7 @@
 #   BENCH_ONLY=scale      native scopes with up to a million names, a table of its own (scale.erl); BENCH_VMS="2 4 8"
 #                         and BENCH_SIZES="1000 1000000" among how many VMs, and with how many names
 #   BENCH_ONLY=fleet      what a cluster costs without companions, with hidden and with visible ones, a table of its own
-#                         (fleet.erl); BENCH_VMS="32 64" sets the sizes, BENCH_MODES="plain hidden" the modes, and
+#                         (fleet.erl); BENCH_VMS="32 64" sets other sizes than 48, BENCH_MODES="plain hidden" the modes, and
 #                         BENCH_FLEET_RUNS=3 the runs to take the median of
 #   BENCH_ONLY=native     one function as a remora service, a port, a plain ei C-node and a NIF, a table of its own (native.erl)
 #   BENCH_ONLY=entities   calls, starts, memory and failover of entities (entities.erl); BENCH_PARTS="calls many" selects parts
@@ -16,7 +16,7 @@
 #   BENCH_PHOENIX="DIR.." the ebins of github.com/phoenixframework/phoenix_pubsub and of Elixir with its logger
 #   BENCH_ONLY=durable    durable entities beside the recipe of entity_state.md, on PostgreSQL; needs root
 #   BENCH_HORDE="DIR.."   the ebins of github.com/elixir-horde/horde, of its dependencies, and of Elixir with its logger
-#   BENCH_STRICT=1        fail when a target is missed
+#   BENCH_STRICT=1        also fail when a target is missed
 #   BENCH_SYN=DIR         the ebin of github.com/ostinelli/syn; without it the targets against syn are skipped
 #   BENCH_GROUP=DIR       the ebin of github.com/phoenixframework/group, which is measured beside syn in `writes`
 #   BENCH_ELIXIR=DIR      the directory with elixir/ebin and logger/ebin of the Elixir that compiled group
@@ -35,8 +35,7 @@ export BENCH_LOOKUP="$root/build/release/test/bench/lookup"
 export BENCH_RECONCILE="$root/build/release/test/bench/reconcile"
 export BENCH_JSON="$root/build/bench.json"
 export BENCH_DIR="$build/logs"
-
-[ "${BENCH_ONLY:-}" != durable ] || exec "$root/test/gleam/on_otp27.sh" "$root/test/durable/run.sh" bench
+export BENCH_RESULTS="$build/results.txt"
 
 rm -rf "$build" "$BENCH_JSON"
 mkdir -p "$BENCH_DIR"
@@ -48,11 +47,7 @@ draw() { # TABLE NAME TITLE X [Y]
   [ "$(wc -l <"$BENCH_DIR/$1.tsv")" -le 1 ] ||
     gnuplot -e "data = '$BENCH_DIR/$1.tsv'; out = '$root/build/bench-$2.svg'; what = '$3'; x = '$4'; y = '${5:-us}'" "$root/test/bench/curves.gp"
 }
-if [ "${BENCH_ONLY:-}" = scale ]; then
-  erl -noshell -noinput -pa "$build" -s scale main </dev/null
-  draw scale scopes "native scopes: a registration by one caller" "names that are there"
-  exit
-fi
+run() { erl -noshell -noinput -pa "$build" -s "$1" main </dev/null; }
 native() {
   for peer in port c_node; do cc -O2 -Wall -Wextra -Werror -pthread -o "$build/$peer" "$root/test/bench/native/$peer.c" -lei; done
   cc -O2 -Wall -Wextra -Werror -shared -fPIC -o "$build/nif.so" "$root/test/bench/native/nif.c"
@@ -64,35 +59,37 @@ native() {
       -run native main "$build" "$(dirname "$REMORA_TESTNODE")/native_service" </dev/null
   )
 }
-if [ "${BENCH_ONLY:-}" = native ]; then
-  native
-  exit
-fi
-fleet() {
-  erl -noshell -noinput -pa "$build" -s fleet main </dev/null
-  draw fleet fleet "time until a cluster has formed, on shared cores" VMs seconds
+calls() {
+  run bench
+  for family in door calls messages groups names; do
+    draw "$family" "$family" "$family: time of a request, all callers together" "processes that ask at the same time"
+  done
+  [ -s "$BENCH_JSON" ] || { echo "bench: ended without a result" >&2; exit 1; }
 }
-if [ "${BENCH_ONLY:-}" = fleet ]; then
-  fleet
-  exit
-fi
-entities() { erl -noshell -noinput -pa "$build" -s entities main </dev/null; }
-if [ "${BENCH_ONLY:-}" = entities ]; then
-  entities
-  exit
-fi
-broadcast() { erl -noshell -noinput -pa "$build" -s broadcast main </dev/null; }
-if [ "${BENCH_ONLY:-}" = broadcast ]; then
-  broadcast
-  exit
-fi
-erl -noshell -noinput -pa "$build" -s bench main </dev/null
-[ -n "${BENCH_ONLY:-}" ] || [ "${BENCH_CLUSTER_RUNS:-}" = 0 ] || fleet
-[ -n "${BENCH_ONLY:-}" ] || native
-[ -n "${BENCH_ONLY:-}" ] || entities
-[ -n "${BENCH_ONLY:-}" ] || broadcast
-for family in door calls messages groups names; do
-  draw "$family" "$family" "$family: time of a request, all callers together" "processes that ask at the same time"
-done
-[ -s "$BENCH_JSON" ] || { echo "bench: ended without a result" >&2; exit 1; }
-[ -z "${BENCH_STRICT:-}" ] || ! grep -q '"verdict":"miss"' "$BENCH_JSON"
+durable() { "$root/test/gleam/on_otp27.sh" "$root/test/durable/run.sh" bench; }
+
+case ${BENCH_ONLY:-} in
+  scale)
+    run scale
+    draw scale scopes "native scopes: a registration by one caller" "names that are there"
+    exit
+    ;;
+  fleet)
+    run fleet
+    draw fleet fleet "time until a cluster has formed, on shared cores" VMs seconds
+    [ -e "$BENCH_RESULTS" ] || exit 0 # Other sizes have no limits.
+    ;;
+  native) native ;;
+  durable) durable ;;
+  entities | broadcast) run "$BENCH_ONLY" ;;
+  '')
+    calls
+    [ "${BENCH_CLUSTER_RUNS:-}" = 0 ] || run fleet
+    native
+    run entities
+    run broadcast
+    if [ "$(id -u)" = 0 ]; then durable; else echo "bench: durable entities are skipped, because they need root"; fi
+    ;;
+  *) calls ;;
+esac
+python3 -B "$root/test/bench/judge.py" "$BENCH_RESULTS"

@@ -60,9 +60,12 @@ fn deposits(query: Query) -> Nil {
   io.println(
     int.to_string(callers) <> " callers, " <> int.to_string(keys) <> " keys",
   )
+  let measure =
+    "durable_" <> int.to_string(callers) <> "_on_" <> int.to_string(keys)
   report("recipe, calls/s", list.map(runs, fn(run) { run.0 }))
+  |> record(measure, "recipe", _)
   report("durable, calls/s", list.map(runs, fn(run) { run.1 }))
-  report("ratio, %", list.map(runs, fn(run) { 100 * run.1 / run.0 }))
+  |> record(measure, "remora", _)
 }
 
 fn start_account(
@@ -124,9 +127,11 @@ fn timers(query: Query) -> Nil {
     process.receive_forever(inbox)
     system.now() - due
   })
+  |> record("durable_timer_lateness", "remora", _)
 }
 
-fn report(what: String, values: List(Int)) -> Nil {
+// Returns the median.
+fn report(what: String, values: List(Int)) -> String {
   let sorted = list.sort(values, int.compare) |> list.map(int.to_string)
   let count = list.length(sorted)
   let at = fn(index) {
@@ -134,7 +139,11 @@ fn report(what: String, values: List(Int)) -> Nil {
   }
   let range = " (" <> at(0) <> " to " <> at(count - 1) <> ")"
   io.println("  " <> what <> ": median " <> at(count / 2) <> range)
+  at(count / 2)
 }
+
+@external(erlang, "durable_runner", "record_result")
+fn record(measure: String, way: String, value: String) -> Nil
 
 @external(erlang, "durable_runner", "query_function")
 fn query_function() -> Query

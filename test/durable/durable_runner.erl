@@ -2,7 +2,7 @@
 %% cases. Further arguments select cases.
 -module(durable_runner).
 
--export([start/0, query_function/0]).
+-export([start/0, query_function/0, record_result/3]).
 
 -spec start() -> no_return().
 start() ->
@@ -37,3 +37,9 @@ query_function() ->
     (driver()):start(list_to_binary(Host), list_to_integer(Port)).
 
 driver() -> list_to_atom(os:getenv("DURABLE_DRIVER", "durable_driver")).
+
+%% test/bench/judge.py reads this file.
+-spec record_result(binary(), binary(), binary()) -> nil.
+record_result(Measure, Way, Value) ->
+    ok = file:write_file(os:getenv("BENCH_RESULTS", "/dev/null"), [Measure, " ", Way, " ", Value, "\n"], [append]),
+    nil.
