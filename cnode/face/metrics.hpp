@@ -1,5 +1,5 @@
 // The metrics of a node, each declared once: name, type, unit, labels, what it means, and where it is read. The text for
-// Prometheus, `remora settings --metrics` and the table in cnode/doc/observability.md come from this list.
+// Prometheus, `remora settings --metrics` and the table in cnode/doc/metrics.md come from this list.
 //
 // Labels are few and bounded: peers as peer_labels.hpp says, scopes by scopes_max, reasons by reasons_max; never names,
 // groups or processes.

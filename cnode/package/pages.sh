@@ -3,7 +3,7 @@
 # shellcheck disable=SC2016 # The backticks are Markdown.
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
-for_operators="operations probes observability threat_model"
+for_operators="operations probes observability metrics threat_model"
 cd "$1"
 cp -R "$root/erl/README.md" "$root/CHANGELOG.md" "$root/erl/doc" .
 cp -R "$root/cnode/package/kubernetes" doc

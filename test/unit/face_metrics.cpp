@@ -147,7 +147,7 @@ TEST_CASE("metrics: each has one name, its unit at the end, and a row in the doc
     CHECK_FALSE(m.help.empty());
     CHECK(m.help.find('|') == std::string_view::npos);
   }
-  std::ifstream file(std::string(checkout) + "/cnode/doc/observability.md");
+  std::ifstream file(std::string(checkout) + "/cnode/doc/metrics.md");
   std::stringstream document;
   document << file.rdbuf();
   CHECK_MESSAGE(document.str().find(face::metrics_table()) != std::string::npos,

@@ -1,5 +1,5 @@
 # Alerts for remora nodes (`remora run --metrics`), for `rule_files` of Prometheus. test/beam/face_SUITE.erl tries them.
-# What each metric means: cnode/doc/observability.md.
+# What each metric means: cnode/doc/metrics.md.
 groups:
   - name: remora
     rules:

@@ -131,11 +131,12 @@ broadcast(Group, Message) -> broadcast(?SCOPE, Group, Message).
     {ok, Count :: non_neg_integer()} | {error, error() | remora_messaging:too_large()}.
 broadcast(Scope, Group, Message) -> broadcast(Scope, Group, Message, #{}).
 
-%% @doc Sends a message to every member, once for each membership, and returns their number. Each VM
-%% gets one copy, and each member gets the caller's broadcasts in order.
+%% @doc Sends a message to every member, once for each membership, and returns their number. Each
+%% member gets the caller's broadcasts in order.
 %%
 %% By default, the call returns once the caller's later messages and its exit cannot overtake the
-%% broadcast, which can take a round trip. `#{wait => false}' gives up that order and is faster.
+%% broadcast. That takes a copy for each member, or one for each VM and a round trip, whichever is
+%% faster. `#{wait => false}' gives up that order, and needs neither.
 %%
 %% A node that hangs holds the caller once, for less than a second. Up to 64 MiB of broadcasts then
 %% wait for it, and direct messages can overtake them. Beyond that limit, its members are left out

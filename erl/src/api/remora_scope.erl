@@ -295,7 +295,7 @@ local_members(Scope, Group) ->
     {ok, Count :: non_neg_integer()} | {error, not_running | {no_scope, scope()} | remora_messaging:too_large()}.
 broadcast(Scope, Group, Message) -> broadcast(Scope, Group, Message, #{}).
 
-%% @doc Sends a message to every member, and returns their number. Each VM gets one copy. A message
+%% @doc Sends a message to every member, and returns their number. A message
 %% over `max_message_size' is sent to none. {@link remora_groups:broadcast/4} describes the option,
 %% the order of messages, and what happens when a node hangs.
 -spec broadcast(scope(), key(), term(), #{wait => boolean()}) ->

@@ -1,4 +1,4 @@
-%%% @doc The `telemetry' events of entities, which cnode/doc/observability.md lists. A span runs in the
+%%% @doc The `telemetry' events of entities, which cnode/doc/metrics.md lists. A span runs in the
 %%% process that does the work. The other events pass through this server, because a slow handler
 %%% must not hold up a shard or the renewal of a lease.
 %%% @private

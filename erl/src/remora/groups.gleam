@@ -444,8 +444,9 @@ pub fn groups() -> Result(List(String), GroupError) {
 pub fn groups_in(scope: String) -> Result(List(String), GroupError)
 
 /// Sends a message to every member, once for each membership, and returns their
-/// number. Each VM gets one copy, and each member gets the caller's broadcasts
-/// in order. The call can take a round trip; see `without_waiting`.
+/// number. Each member gets the caller's broadcasts in order. A VM gets one copy
+/// if waiting for its answer is faster than a copy for each member; see
+/// `without_waiting`.
 ///
 /// A node that hangs holds the caller once, for less than a second. Up to 64 MiB
 /// of broadcasts then wait for it, and direct messages can overtake them. Beyond

@@ -1128,9 +1128,9 @@ pub fn start_member(
 }
 
 /// Sends a message to every member, and returns their number. A message over
-/// `settings.max_message_size` is `Refused`, and nothing is sent. Each VM gets
-/// one copy. The call can take a round trip; see `without_waiting`. A node that
-/// hangs holds the caller for less than a second, as `groups.broadcast` describes.
+/// `settings.max_message_size` is `Refused`, and nothing is sent. The call can
+/// take a round trip; see `without_waiting`. A node that hangs holds the caller
+/// for less than a second, as `groups.broadcast` describes.
 pub fn publish(
   group: Group(key, metadata, message),
   message: message,
