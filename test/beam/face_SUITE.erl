@@ -274,7 +274,7 @@ json_is_documented(Config) ->
     Node = remora(Config, services() ++ ["--discover", "nodes:nobody@127.0.0.1"]),
     connect(peer(1, Config), Node),
     Root = top(),
-    {ok, Document} = file:read_file(filename:join([Root, "cnode", "doc", "metrics.md"])),
+    {ok, Document} = file:read_file(filename:join([Root, "cnode", "doc", "observability.md"])),
     [begin
          {0, Text} = client(Config, ["status", "--json", atom_to_list(maps:get(node, Node)) | More], []),
          {ok, Value} = json_text:decode(Text),

@@ -66,7 +66,11 @@ send_by_node(Group, Members, Message, Bytes, Wait, Queued) ->
     Sort = fun(Node, Pids, {Local, Parts}) ->
                    case choose(Node, length(Pids), Bytes, Wait, Queued) of
                        local -> {Pids, Parts};
-                       copies -> {Local, [{Node, send_copies(Node, Pids, Message, Wait)} | Parts]};
+                       few_copies -> {Local, [{Node, send_copies(Node, Pids, Message, Wait)} | Parts]};
+                       copies ->
+                           Unsent = send_copies(Node, Pids, Message, Wait),
+                           ok = remora_broadcast_gauge:note_copies(Node, length(Pids), Bytes),
+                           {Local, [{Node, Unsent} | Parts]};
                        queue -> {Local, [{Node, Pids} | Parts]}
                    end
            end,
@@ -77,16 +81,26 @@ send_by_node(Group, Members, Message, Bytes, Wait, Queued) ->
 
 %% A caller that does not wait also queues for its own VM, because batches are faster.
 -spec choose(node(), pos_integer(), pos_integer(), Wait :: boolean(), Queued :: [node()]) ->
-    local | remora_broadcast_cost:way().
+    local | few_copies | remora_broadcast_cost:way().
 choose(Node, Count, Bytes, Wait, Queued) ->
     case {lists:member(Node, Queued), is_small(Count, Bytes)} of
         {true, _} -> queue;
-        {false, true} -> copies;
+        {false, true} -> few_copies;
         {false, false} when not Wait -> queue;
         {false, false} when Node =:= node() -> local;
-        {false, false} ->
-            {Way, Gauge} = remora_broadcast_gauge:choose(Node, Count, Bytes),
-            _ = Gauge =:= no_gauge andalso remora_broadcast_server:start_gauge(Node),
+        {false, false} -> choose_by_link(Node, Count, Bytes)
+    end.
+
+-spec choose_by_link(node(), pos_integer(), pos_integer()) -> remora_broadcast_cost:way().
+choose_by_link(Node, Count, Bytes) ->
+    case remora_broadcast_gauge:choose(Node, Count, Bytes) of
+        no_gauge ->
+            ok = remora_broadcast_server:start_gauge(Node),
+            case remora_broadcast_gauge:choose(Node, Count, Bytes) of
+                no_gauge -> queue;
+                Way -> Way
+            end;
+        Way ->
             Way
     end.
 

@@ -1,58 +1,63 @@
-%%% @doc Measures the link to one node for {@link remora_broadcast_cost}, when a broadcast asks for
-%%% it. It lives as long as the connection, and sends nothing while there are no broadcasts.
+%%% @doc Sends the probes and pings of {@link remora_broadcast_cost} to one node, and keeps the result
+%%% where callers read it. It lives as long as the connection, and is silent without broadcasts.
 %%% @private
 -module(remora_broadcast_gauge).
 
--export([choose/3, is_stalled/1, set_stalled/1]).
+-export([choose/3, note_copies/3, is_stalled/1, set_stalled/1]).
 -export([create_table/0, start_link/1, remove/1]).
 %% This is spawned.
 -export([init/1]).
 
 -define(PINGS, 3).
--define(PAUSE_FACTOR, 30). % Measurements take up a small part of the link's time.
--define(PAUSE_MIN_MS, 1_000).
--define(PAUSE_MAX_MS, 60_000).
 -define(NOBODY, remora_broadcast_probe). % No process has this name.
 
--record(link, {node :: node(),
-               gauge :: pid(),
-               estimate = unknown :: remora_broadcast_cost:estimate(),
-               due_at :: integer() | measuring,
-               is_stalled = false :: boolean()}).
+-record(row, {node :: node(),
+              gauge :: pid(),
+              link = remora_broadcast_cost:new() :: remora_broadcast_cost:link(),
+              unconfirmed = 0 :: non_neg_integer(), % These are bytes of copies.
+              is_probe_wanted = false :: boolean(),
+              is_stalled = false :: boolean()}).
 
-%% @doc `no_gauge' asks the caller to have one started.
 -spec choose(node(), Members :: pos_integer(), Bytes :: pos_integer()) ->
-    {remora_broadcast_cost:way(), has_gauge | no_gauge}.
+    remora_broadcast_cost:way() | no_gauge.
 choose(Node, Members, Bytes) ->
     case lookup(Node) of
-        [#link{estimate = Estimate, due_at = DueAt} = Link] ->
-            Way = remora_broadcast_cost:choose(Members, Bytes, Estimate),
-            IsDue = DueAt =/= measuring andalso
-                (DueAt =< now_ms() orelse not remora_broadcast_cost:covers(Members, Bytes, Estimate)),
-            ProbeBytes = remora_broadcast_cost:probe_bytes(Members, Bytes, Estimate),
-            _ = IsDue andalso request(Link, {measure, ProbeBytes, Way}, []),
-            {Way, has_gauge};
+        [#row{link = Link, unconfirmed = Unconfirmed} = Row] ->
+            {Total, Now} = {remora_broadcast_cost:total(Members, Bytes), now_ms()},
+            Probe = remora_broadcast_cost:wanted_probe(Members, Total, Now, Link),
+            _ = Probe =:= none orelse Row#row.is_probe_wanted
+                orelse request(Row, #row.is_probe_wanted, {probe, Probe}),
+            remora_broadcast_cost:choose(Members, Total, Unconfirmed, Now, Link);
         [] ->
-            {remora_broadcast_cost:choose(Members, Bytes, unknown), no_gauge}
+            no_gauge
+    end.
+
+%% @doc Call it after sending them, so that the ping follows.
+-spec note_copies(node(), Members :: pos_integer(), Bytes :: pos_integer()) -> ok.
+note_copies(Node, Members, Bytes) ->
+    Total = remora_broadcast_cost:total(Members, Bytes),
+    try
+        _ = ets:update_counter(?MODULE, Node, {#row.unconfirmed, Total}) > Total
+            orelse (ets:lookup_element(?MODULE, Node, #row.gauge) ! confirm),
+        ok
+    catch error:badarg -> ok % The connection is lost, or remora has stopped.
     end.
 
 %% @doc A sender has waited in vain for the connection, and the node has not answered since.
 -spec is_stalled(node()) -> boolean().
-is_stalled(Node) -> lists:any(fun(Link) -> Link#link.is_stalled end, lookup(Node)).
+is_stalled(Node) -> lists:any(fun(Row) -> Row#row.is_stalled end, lookup(Node)).
 
 -spec set_stalled(node()) -> ok.
-set_stalled(Node) ->
-    Request = fun(Link) -> request(Link, await_answer, [{#link.is_stalled, true}]) end,
-    lists:foreach(Request, lookup(Node)).
+set_stalled(Node) -> lists:foreach(fun(Row) -> request(Row, #row.is_stalled, confirm) end, lookup(Node)).
 
--spec request(#link{}, term(), [{pos_integer(), term()}]) -> ok.
-request(#link{node = Node, gauge = Gauge}, Request, Changes) ->
-    try ets:update_element(?MODULE, Node, [{#link.due_at, measuring} | Changes]) of
+-spec request(#row{}, Flag :: pos_integer(), term()) -> ok.
+request(#row{node = Node, gauge = Gauge}, Flag, Request) ->
+    try ets:update_element(?MODULE, Node, {Flag, true}) of
         _ -> Gauge ! Request, ok
-    catch error:badarg -> ok % remora has stopped.
+    catch error:badarg -> ok
     end.
 
--spec lookup(node()) -> [#link{}].
+-spec lookup(node()) -> [#row{}].
 lookup(Node) ->
     try ets:lookup(?MODULE, Node)
     catch error:badarg -> []
@@ -61,7 +66,7 @@ lookup(Node) ->
 %% @doc The caller alone starts and removes gauges.
 -spec create_table() -> ok.
 create_table() ->
-    ?MODULE = ets:new(?MODULE, [named_table, public, {keypos, #link.node}, {read_concurrency, true}]),
+    ?MODULE = ets:new(?MODULE, [named_table, public, {keypos, #row.node}]),
     ok.
 
 %% @doc It does nothing if the node has a gauge or no connection.
@@ -71,7 +76,7 @@ start_link(Node) ->
         true ->
             %% Its own wait for a scheduler would count as latency.
             Gauge = spawn_opt(?MODULE, init, [Node], [link, {priority, high}]),
-            true = ets:insert(?MODULE, #link{node = Node, gauge = Gauge, due_at = now_ms()}),
+            true = ets:insert(?MODULE, #row{node = Node, gauge = Gauge}),
             ok;
         false ->
             ok
@@ -79,43 +84,53 @@ start_link(Node) ->
 
 -spec remove(Gauge :: pid()) -> ok.
 remove(Gauge) ->
-    Nodes = [Node || #link{node = Node, gauge = Pid} <- ets:tab2list(?MODULE), Pid =:= Gauge],
+    Nodes = [Node || #row{node = Node, gauge = Pid} <- ets:tab2list(?MODULE), Pid =:= Gauge],
     lists:foreach(fun(Node) -> ets:delete(?MODULE, Node) end, Nodes).
 
 -spec init(node()) -> no_return().
 init(Node) ->
     true = monitor_node(Node, true),
-    loop(Node, unknown).
+    loop(Node, remora_broadcast_cost:new()).
 
--spec loop(node(), remora_broadcast_cost:estimate()) -> no_return().
-loop(Node, Before) ->
-    {Estimate, PauseMs} =
-        receive
-            {measure, Bytes, InUse} ->
-                {Us, Measured} = timer:tc(fun() -> measure(Node, Bytes) end),
-                {remora_broadcast_cost:update(Measured, InUse, Before),
-                 max(?PAUSE_MIN_MS, min(?PAUSE_FACTOR * Us div 1_000, ?PAUSE_MAX_MS))};
-            await_answer ->
-                _ = ping(Node, <<>>),
-                {Before, 0};
-            {nodedown, Node} ->
-                exit(shutdown)
-        end,
-    flush_requests(),
-    true = ets:update_element(?MODULE, Node, [{#link.estimate, Estimate}, {#link.is_stalled, false},
-                                              {#link.due_at, now_ms() + PauseMs}]),
-    loop(Node, Estimate).
-
--spec flush_requests() -> ok.
-flush_requests() ->
+-spec loop(node(), remora_broadcast_cost:link()) -> no_return().
+loop(Node, Link) ->
     receive
-        {measure, _, _} -> flush_requests();
-        await_answer -> flush_requests()
-    after 0 -> ok
+        {probe, Bytes} -> loop(Node, probe(Node, Bytes, Link));
+        confirm -> loop(Node, confirm(Node, Link));
+        {nodedown, Node} -> exit(shutdown)
     end.
 
+-spec confirm(node(), remora_broadcast_cost:link()) -> remora_broadcast_cost:link().
+confirm(Node, Before) ->
+    flush_confirms(),
+    Bytes = ets:lookup_element(?MODULE, Node, #row.unconfirmed),
+    Ping = ping(Node, <<>>),
+    {Probe, Link} = remora_broadcast_cost:confirmed(Bytes, Ping, now_ms(), Before),
+    true = ets:update_element(?MODULE, Node, [{#row.link, Link}, {#row.is_stalled, false}]),
+    _ = ets:update_counter(?MODULE, Node, {#row.unconfirmed, -Bytes}) =:= 0 orelse (self() ! confirm),
+    case Probe of
+        none -> Link;
+        _ -> probe(Node, Probe, Link)
+    end.
+
+-spec probe(node(), pos_integer(), remora_broadcast_cost:link()) -> remora_broadcast_cost:link().
+probe(Node, Bytes, Before) ->
+    true = ets:update_element(?MODULE, Node, {#row.link, remora_broadcast_cost:probing(Before)}),
+    _ = ping(Node, <<>>), % This one waits for the backlog, which is no cost of the probe.
+    {Us, Probe} = timer:tc(fun() -> measure(Node, Bytes) end),
+    Link = remora_broadcast_cost:probed(Probe, Us div 1_000, now_ms(), Before),
+    flush_probes(),
+    true = ets:update_element(?MODULE, Node, [{#row.link, Link}, {#row.is_probe_wanted, false}]),
+    Link.
+
+-spec flush_confirms() -> ok.
+flush_confirms() -> receive confirm -> flush_confirms() after 0 -> ok end.
+
+-spec flush_probes() -> ok.
+flush_probes() -> receive {probe, _} -> flush_probes() after 0 -> ok end.
+
 %% The first large ping also opens TCP's window.
--spec measure(node(), pos_integer()) -> remora_broadcast_cost:estimate().
+-spec measure(node(), pos_integer()) -> remora_broadcast_cost:probe().
 measure(Node, Bytes) ->
     Fastest = fun(Payload) -> lists:min([ping(Node, Payload) || _ <- lists:seq(1, ?PINGS)]) end,
     RoundTrip = Fastest(<<>>),

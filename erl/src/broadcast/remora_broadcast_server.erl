@@ -62,8 +62,12 @@ queued_nodes() ->
     catch error:badarg -> []
     end.
 
+%% @doc A node without a connection gets none.
 -spec start_gauge(node()) -> ok.
-start_gauge(Node) -> gen_server:cast(?MODULE, {start_gauge, Node}).
+start_gauge(Node) ->
+    try gen_server:call(?MODULE, {start_gauge, Node}, infinity)
+    catch exit:{_, {gen_server, call, _}} -> ok
+    end.
 
 %% @doc Records the relay of a Gleam subject in a group, for as long as it lives. The record outlasts
 %% a restart of this server, as the membership does.
@@ -93,7 +97,8 @@ init([]) ->
 -spec watch_relay(term(), pid()) -> reference().
 watch_relay(Key, Relay) -> monitor(process, Relay, [{tag, {relay_down, Key}}]).
 
--spec handle_call(term(), gen_server:from(), #state{}) -> {reply, {error, atom()}, #state{}}.
+-spec handle_call(term(), gen_server:from(), #state{}) -> {reply, ok | {error, atom()}, #state{}}.
+handle_call({start_gauge, Node}, _, State) -> {reply, remora_broadcast_gauge:start_link(Node), State};
 handle_call(_, _, State) -> {reply, {error, unknown_request}, State}.
 
 -spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
@@ -105,9 +110,6 @@ handle_cast({stop_waiting, Id}, #state{peers = Peers} = State) ->
                    step(Node, remora_broadcast_queue:stop_waiting(Id, Queue), Peer, Acc)
            end,
     {noreply, maps:fold(Stop, State, Peers)};
-handle_cast({start_gauge, Node}, State) ->
-    ok = remora_broadcast_gauge:start_link(Node),
-    {noreply, State};
 handle_cast({add_relay, Key, Relay, Bypass}, State) ->
     _ = watch_relay(Key, Relay),
     _ = Bypass =:= none orelse remora_broadcast_members:add_relay(Relay, Bypass),
