@@ -12,7 +12,7 @@ include(package/dependencies.cmake)
 if(NOT REMORA_STATIC)
   set(fmt_library fmt::fmt)
 elseif(fmt_VERSION_MAJOR EQUAL 9)
-  # The library then compiles with the commands of the release build, so ccache has its objects.
+  # The fast part of the library then compiles with the commands of the release build, so ccache has its objects.
   add_library(static_fmt STATIC static_fmt.cpp)
   target_include_directories(static_fmt SYSTEM PUBLIC $<TARGET_PROPERTY:fmt::fmt,INTERFACE_INCLUDE_DIRECTORIES>)
   target_compile_definitions(static_fmt PUBLIC $<TARGET_PROPERTY:fmt::fmt,INTERFACE_COMPILE_DEFINITIONS>)
@@ -64,7 +64,8 @@ if(REMORA_POSIX)
   target_sources(remora PRIVATE $<TARGET_OBJECTS:remora_posix>)
 endif()
 add_library(remora::remora ALIAS remora)
-target_compile_options(remora_steady PRIVATE $<$<CONFIG:Release>:-O1>
+# The static program has to fit into a package, which is worth the longer build of -Os.
+target_compile_options(remora_steady PRIVATE $<$<CONFIG:Release>:$<IF:$<BOOL:${REMORA_STATIC}>,-Os,-O1>>
   $<$<CXX_COMPILER_ID:GNU>:-Wno-mismatched-new-delete>) # gcc for ARM: half of Asio's pair inlined
 foreach(part ${parts})
   target_include_directories(${part} BEFORE PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})

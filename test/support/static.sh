@@ -32,6 +32,7 @@ serves_in() { # ROOT
   mkdir -p "$1/etc"
   echo "127.0.0.1 here.example" >"$1/etc/hosts"
   cp "$program" "$1/remora"
+  : >"$dir/node" # The previous node's ready line must be gone before the wait begins.
   chroot "$1" /remora run --name "static@here.example" --no-epmd --port "$port" >"$dir/node" 2>&1 </dev/null &
   node=$!
   wait_for grep -q '"ready"' "$dir/node" || { cat "$dir/node"; return 1; }
