@@ -88,20 +88,9 @@ choose(Node, Count, Bytes, Wait, Queued) ->
         {false, true} -> few_copies;
         {false, false} when not Wait -> queue;
         {false, false} when Node =:= node() -> local;
-        {false, false} -> choose_by_link(Node, Count, Bytes)
-    end.
-
--spec choose_by_link(node(), pos_integer(), pos_integer()) -> remora_broadcast_cost:way().
-choose_by_link(Node, Count, Bytes) ->
-    case remora_broadcast_gauge:choose(Node, Count, Bytes) of
-        no_gauge ->
-            ok = remora_broadcast_server:start_gauge(Node),
-            case remora_broadcast_gauge:choose(Node, Count, Bytes) of
-                no_gauge -> queue;
-                Way -> Way
-            end;
-        Way ->
-            Way
+        {false, false} ->
+            ok = remora_broadcast_server:ensure_gauge(Node),
+            remora_broadcast_gauge:choose(Node, Count, Bytes)
     end.
 
 %% The queue would let a full connection run empty before the caller continues, so a caller that
@@ -110,7 +99,7 @@ choose_by_link(Node, Count, Bytes) ->
 send_copies(Node, Pids, Message, Wait) ->
     case send_until_full(Pids, Message) of
         {nosuspend, Unsent} when Wait ->
-            ok = remora_broadcast_server:start_gauge(Node),
+            ok = remora_broadcast_server:ensure_gauge(Node),
             await_space(Node, Unsent, Message, remora_time:deadline(?FULL_CONNECTION_MS));
         {_, Unsent} ->
             Unsent

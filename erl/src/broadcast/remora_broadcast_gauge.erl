@@ -3,7 +3,7 @@
 %%% @private
 -module(remora_broadcast_gauge).
 
--export([choose/3, note_copies/3, is_stalled/1, set_stalled/1]).
+-export([is_missing/1, choose/3, note_copies/3, is_stalled/1, set_stalled/1]).
 -export([create_table/0, start_link/1, remove/1]).
 %% This is spawned.
 -export([init/1]).
@@ -18,8 +18,11 @@
               is_probe_wanted = false :: boolean(),
               is_stalled = false :: boolean()}).
 
--spec choose(node(), Members :: pos_integer(), Bytes :: pos_integer()) ->
-    remora_broadcast_cost:way() | no_gauge.
+%% @doc Whether the node has a connection but no gauge.
+-spec is_missing(node()) -> boolean().
+is_missing(Node) -> lookup(Node) =:= [] andalso lists:member(Node, nodes(connected)).
+
+-spec choose(node(), Members :: pos_integer(), Bytes :: pos_integer()) -> remora_broadcast_cost:way().
 choose(Node, Members, Bytes) ->
     case lookup(Node) of
         [#row{link = Link, unconfirmed = Unconfirmed} = Row] ->
@@ -29,7 +32,7 @@ choose(Node, Members, Bytes) ->
                 orelse request(Row, #row.is_probe_wanted, {probe, Probe}),
             remora_broadcast_cost:choose(Members, Total, Unconfirmed, Now, Link);
         [] ->
-            no_gauge
+            queue
     end.
 
 %% @doc Call it after sending them, so that the ping follows.
@@ -69,10 +72,10 @@ create_table() ->
     ?MODULE = ets:new(?MODULE, [named_table, public, {keypos, #row.node}]),
     ok.
 
-%% @doc It does nothing if the node has a gauge or no connection.
+%% @doc Several callers may have found the gauge missing.
 -spec start_link(node()) -> ok.
 start_link(Node) ->
-    case not ets:member(?MODULE, Node) andalso lists:member(Node, nodes(connected)) of
+    case is_missing(Node) of
         true ->
             %% Its own wait for a scheduler would count as latency.
             Gauge = spawn_opt(?MODULE, init, [Node], [link, {priority, high}]),

@@ -4,7 +4,7 @@
 -module(remora_broadcast_server).
 -behaviour(gen_server).
 
--export([start_link/0, send/5, queued_nodes/0, start_gauge/1, add_relay/3, find_relays/1]).
+-export([start_link/0, send/5, queued_nodes/0, ensure_gauge/1, add_relay/3, find_relays/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 -define(OVERDUE_MS, 800). % This leaves a margin to the second that the manual promises.
@@ -63,9 +63,11 @@ queued_nodes() ->
     end.
 
 %% @doc A node without a connection gets none.
--spec start_gauge(node()) -> ok.
-start_gauge(Node) ->
-    try gen_server:call(?MODULE, {start_gauge, Node}, infinity)
+-spec ensure_gauge(node()) -> ok.
+ensure_gauge(Node) ->
+    try remora_broadcast_gauge:is_missing(Node)
+            andalso gen_server:call(?MODULE, {start_gauge, Node}, infinity) of
+        _ -> ok
     catch exit:{_, {gen_server, call, _}} -> ok
     end.
 
