@@ -143,9 +143,12 @@ beam: programs otp27 otp29
 chaos: ARBITER = voters
 chaos: VISIBILITY = visible
 chaos: HOSTS = 3
+chaos: PGBOUNCER = 0
 chaos: deps-chaos build
-	@test/chaos/run.sh --seed $(SEED) --minutes $(MINUTES) --set hosts=$(HOSTS) --set arbiter=$(ARBITER) --set visibility=$(VISIBILITY) --set accounts=100
+	@test/chaos/run.sh --seed $(SEED) --minutes $(MINUTES) --set hosts=$(HOSTS) --set arbiter=$(ARBITER) --set visibility=$(VISIBILITY) --set accounts=100 \
+	  --set pgbouncer=$(PGBOUNCER)
 	@test/gleam/on_otp27.sh test/durable/run.sh chaos 18 $(SEED)
+	@test/gleam/on_otp27.sh test/durable/run.sh pooled 6 $(SEED)
 	@test/gleam/on_otp27.sh test/durable/run.sh operations 10 $(SEED)
 	@$(MAKE) -s compare
 
@@ -161,6 +164,7 @@ deploys: deps-chaos programs otp27 otp29
 	@for arbiter in automatic lease postgres; do for size in 1 2 3 5; do \
 	  test/chaos/run.sh --deploys $(ROUNDS) --set hosts=$$size --set arbiter=$$arbiter --set listing=kubernetes || exit 1; done; done
 	@for arbiter in automatic lease postgres; do test/chaos/run.sh --deploys $(ROUNDS) --set arbiter=$$arbiter --set accounts=100 || exit 1; done
+	@test/chaos/run.sh --deploys 4 --set hosts=2 --set arbiter=postgres --set pgbouncer=1
 	@test/gleam/on_otp27.sh test/durable/run.sh deploys $(ROUNDS)
 	@test/gleam/on_otp27.sh test/durable/run.sh upgrade
 
@@ -168,7 +172,6 @@ deploys: deps-chaos programs otp27 otp29
 pog: deps-chaos build
 	@test -n "$(POG_DEPS)" || { echo "set POG_DEPS to a directory with pog 4.1, pgo 0.20 and their dependencies, each as NAME/ebin"; exit 1; }
 	@test/gleam/on_otp27.sh test/gleam/build.sh
-	@POG_DEPS=$(POG_DEPS) test/durable/pog_guide.sh
 	@for mode in postgres pgbouncer "operations 7"; do \
 	  BEAMS=$(CURDIR)/build/gleam/beams POG_DEPS=$(POG_DEPS) test/gleam/on_otp27.sh test/durable/run.sh $$mode || exit 1; done
 
@@ -210,7 +213,9 @@ install: installable
 	@cmake --install build/release --prefix $(PREFIX)
 
 # Called as erl/src/companion/remora_install.erl calls them.
-static: build/static/build.ninja
+static: deps-build
+	@cnode/package/libpq.sh
+	@$(MAKE) -s build/static/build.ninja
 	@cmake --build build/static --target remora_program
 	@install -D build/static/cnode/remora build/programs/$$(uname -m)-linux
 	@cnode/package/sbom.sh > build/programs/remora.spdx
@@ -238,7 +243,7 @@ deb: deps-deb installable
 real-gleam-libraries:
 	@test/gleam/libraries.sh --real > /dev/null
 
-release-check: real-gleam-libraries deps-release deps-test deps-full deps-lint package deb programs
+release-check: real-gleam-libraries deps-release deps-test deps-full lint package deb programs
 	@test/support/test.sh --tests-regex '^(install\.|lint\.findings)'
 	@test/support/release.sh
 

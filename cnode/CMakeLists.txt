@@ -17,6 +17,7 @@ elseif(fmt_VERSION_MAJOR EQUAL 9)
   target_include_directories(static_fmt SYSTEM PUBLIC $<TARGET_PROPERTY:fmt::fmt,INTERFACE_INCLUDE_DIRECTORIES>)
   target_compile_definitions(static_fmt PUBLIC $<TARGET_PROPERTY:fmt::fmt,INTERFACE_COMPILE_DEFINITIONS>)
   target_link_libraries(static_fmt PRIVATE remora_flags)
+  target_compile_options(static_fmt PRIVATE -Os)
   set(fmt_library $<BUILD_INTERFACE:static_fmt>)
 else()
   set(fmt_library fmt::fmt-header-only)
@@ -40,6 +41,11 @@ endif()
 file(GLOB REMORA_SOURCES CONFIGURE_DEPENDS
   base/*.cpp etf/*.cpp dist/*.cpp global/*.cpp pg/*.cpp discovery/*.cpp
   swim/*.cpp raft/*.cpp scope/*.cpp shard/*.cpp node/*.cpp otp/*.cpp hosts/*.cpp door/*.cpp face/*.cpp io/*.cpp os/*.cpp)
+if(NOT TARGET remora_libpq)
+  message(STATUS "remora: libpq-fe.h is missing (libpq-dev), so this build refuses URLs of PostgreSQL")
+  list(FILTER REMORA_SOURCES EXCLUDE REGEX "/(io/postgres[^/]*|os/libpq.cpp)$")
+  list(APPEND REMORA_SOURCES ${CMAKE_CURRENT_SOURCE_DIR}/without_libpq.cpp)
+endif()
 # The live page is inside the program.
 file(GLOB REMORA_PAGE CONFIGURE_DEPENDS face/page/*)
 add_custom_command(OUTPUT page.cpp DEPENDS ${REMORA_PAGE} face/embed.cmake
@@ -75,7 +81,10 @@ foreach(part ${parts})
   target_compile_options(${part} PUBLIC ${REMORA_PLATFORM_FLAGS})
   target_link_libraries(${part}
     PUBLIC Boost::headers ${fmt_library} remora::ei
-    PRIVATE $<BUILD_INTERFACE:remora_flags> OpenSSL::SSL OpenSSL::Crypto remora::cares Threads::Threads)
+    PRIVATE $<BUILD_INTERFACE:remora_flags> OpenSSL::SSL OpenSSL::Crypto remora::cares Threads::Threads ${CMAKE_DL_LIBS})
+  if(TARGET remora_libpq AND NOT part STREQUAL remora)
+    target_link_libraries(${part} PRIVATE remora_libpq)
+  endif()
   remora_whole_rooms(${part} "/([a-z]+)/[a-z0-9_]+\\.cpp$")
   if(REMORA_PRECOMPILE)
     target_precompile_headers(${part} PRIVATE ${REMORA_PRECOMPILED}) # each its own: gcc fails when they share one

@@ -11,3 +11,7 @@ namespace {
 }
 
 } // namespace
+
+// These stand for every function of LDAP and GSSAPI that libpq.a refers to (package/libpq.cmake).
+extern "C" void* remora_no_ldap() { return nullptr; }
+extern "C" unsigned remora_no_gssapi() { return 16U << 16U; } // GSS_S_UNAVAILABLE

@@ -137,16 +137,9 @@ set_target_properties(lines PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_
 add_executable(lookup bench/lookup.cpp)
 target_link_libraries(lookup PRIVATE remora remora_flags)
 set_target_properties(lookup PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/bench)
-add_executable(envelope bench/envelope.cpp)
-target_link_libraries(envelope PRIVATE remora remora_flags)
-set_target_properties(envelope PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/bench)
 add_executable(reconcile bench/reconcile.cpp)
 target_link_libraries(reconcile PRIVATE remora remora_flags test_flags)
 set_target_properties(reconcile PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/bench)
-
-add_executable(scopes bench/scopes.cpp)
-target_link_libraries(scopes PRIVATE remora remora_flags test_flags)
-set_target_properties(scopes PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/bench)
 
 add_executable(hot_paths bench/hot_paths.cpp)
 target_link_libraries(hot_paths PRIVATE world remora remora_flags test_flags)
@@ -159,5 +152,9 @@ foreach(source ${FUZZ_SOURCES})
   string(REGEX REPLACE ".*/fuzz_(.*)\\.cpp" "replay_\\1" target ${source})
   add_dependencies(sanitized ${target})
 endforeach()
+
+if(CMAKE_SYSTEM_NAME STREQUAL Linux)
+  add_executable(timed support/timed.c)
+endif()
 
 include(tiers.cmake)

@@ -74,6 +74,8 @@ node::task<int> send_as_program(node::self me, remora_node* node, Address to, et
   node::require_sendable(message, me.node().options().limits.connection.out.bytes_max);
   auto const peer = node_of(to);
   auto const until = deadline_after(timeout);
+  if (!me.node().connected(peer.text()) && peer != me.node().name() && me.node().is_barred(peer))
+    fail(fmt::format("cannot connect to {}: dist_auto_connect forbids it", peer.text()));
   co_await connect_or_fail(me, peer, until);
   while (!me.writable(peer).await_ready()) { // Another thread may have taken the room.
     if (until && (timeout == 0 || me.node().now() >= *until)) throw timed_out();

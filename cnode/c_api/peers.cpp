@@ -96,7 +96,7 @@ void peers::monitor(node::self me, etf::atom const& peer, bool on) {
   if (!on) monitored_.erase(peer);
   if (!on || !monitored_.insert(peer).second) return;
   me.spawn([this, peer](node::self dialler) -> node::task<> {
-    bool const is_up = co_await dialler.connect(peer);
+    bool const is_up = co_await dialler.connect_for_signal(peer);
     if (!is_up && monitored_.erase(peer) > 0) report_down(dialler.node(), peer);
   });
 }

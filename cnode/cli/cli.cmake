@@ -1,7 +1,8 @@
 # The command line, apart from the library, and the program. Users link it as remora::service. It is the longest to compile, so
 # it is declared before the library and begins first.
 file(GLOB REMORA_CLI_SOURCES CONFIGURE_DEPENDS cli/*.cpp)
-add_library(remora_cli STATIC ${REMORA_CLI_SOURCES})
+include(cli/shipped_sql.cmake)
+add_library(remora_cli STATIC ${REMORA_CLI_SOURCES} ${CMAKE_CURRENT_BINARY_DIR}/shipped_sql.cpp)
 add_library(remora::service ALIAS remora_cli)
 set_target_properties(remora_cli PROPERTIES EXPORT_NAME service)
 remora_whole_rooms(remora_cli "/([a-z]+)/[a-z0-9_]+\\.cpp$")
@@ -31,6 +32,7 @@ target_include_directories(remora_program BEFORE PRIVATE ${CMAKE_CURRENT_SOURCE_
 target_link_libraries(remora_program PRIVATE remora_cli remora_flags)
 if(REMORA_STATIC)
   target_sources(remora_program PRIVATE static.cpp)
+  target_link_libraries(remora_program PRIVATE remora remora_libpq)
 endif()
 
 if(NOT PROJECT_IS_TOP_LEVEL)

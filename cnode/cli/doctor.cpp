@@ -109,6 +109,17 @@ finding check_port(client_options const& o, std::string const& node) {
           todo_for(at.error.empty() ? "unreachable" : at.word)};
 }
 
+// To be a standby is no fault, so the node's problems do not say what it waits for.
+node::task<finding> check_standby(node::self me, client_options o, std::string node) {
+  auto const request = etf::make(etf::tup(etf::am("election"), etf::am("status")));
+  auto const answer = co_await ask_door(me, o, node, request);
+  auto const status = value_of(answer);
+  auto const why = status ? face::text_of(*status, "why_no_leader") : std::string();
+  finding found{"lease", health::well, "this node is a standby"};
+  if (!why.empty()) found.text += ": " + why;
+  co_return found;
+}
+
 // What the node and its peers say. None: nobody was reached, and that is a finding.
 void ask_nodes(client_options const& o, std::string const& node, std::vector<finding>& out) {
   visit guest(o, node);
@@ -123,6 +134,8 @@ void ask_nodes(client_options const& o, std::string const& node, std::vector<fin
     auto const views = co_await me.rpc(etf::atom(node), "remora", "views", none, timeout_of(o));
     if (report && views) {
       for (auto& f : face::examine(*report, *views)) out.push_back(std::move(f));
+      if (!face::text_of(face::part_of(*report, "election"), "lease_holder").empty())
+        out.push_back(co_await check_standby(me, o, node));
     } else if (report && face::is_of_first_release(*report)) {
       out.push_back({"release", health::unknown,
                      fmt::format("it runs an older release ({}), which cannot report other nodes' views",

@@ -5,7 +5,9 @@
 #include "cli/completion.hpp"
 #include "cli/exit_code.hpp"
 #include "cli/log.hpp"
+#include "cli/migrate.hpp"
 #include "cli/output.hpp"
+#include "cli/postgres_port.hpp"
 #include "cli/reference.hpp"
 #include "cli/run.hpp"
 #include "cli/status.hpp"
@@ -271,6 +273,31 @@ void add_members(command_line& l) {
   add_election(l);
 }
 
+constexpr char const* lease_variable = "REMORA_POSTGRES_LEASE";
+
+void add_migrate(command_line& l) {
+  auto const how = std::make_shared<migrate_options>();
+  auto& applies = *l.app.add_subcommand("migrate", "Create or upgrade remora's tables in PostgreSQL");
+  applies.allow_extras(); // CLI11's own error would print a URL with its password.
+  l.commands.emplace_back(&applies, [&applies, how]() -> int {
+    if (applies.remaining().empty()) return migrate(*how);
+    complain("migrate takes only --lease NAME, --durable and --print; give the URL in DATABASE_URL");
+    return exit_usage;
+  });
+  add_option_or_variable(applies, "--lease", lease_variable, how->lease, "Prepare the lease of this name")
+      ->type_name("NAME");
+  applies.add_flag("--durable", how->durable, "Prepare the tables of durable entities");
+  applies.add_flag("--print", how->print, "Print the SQL for a migration tool, and connect to nothing");
+  applies.footer("The database is that of REMORA_POSTGRES_URL, or else DATABASE_URL. It is safe to repeat.");
+}
+
+// Only `remora run` reads this variable. A native service inherits it from its VM, and must not compete for the lease.
+void take_lease_from_environment(settings& s) {
+  char const* const name = std::getenv(lease_variable);
+  if (name != nullptr && *name != '\0' && s.written.emplace("postgres-lease", lease_variable).second)
+    s.node.election.core.postgres_lease = name;
+}
+
 void add_call(command_line& l) {
   struct what {
     std::string module, function;
@@ -293,6 +320,7 @@ void add_call(command_line& l) {
 
 int program(int argc, char const* const* argv) {
   open_standard_streams();
+  if (argc == 2 && std::string_view(argv[1]) == "postgres-port") return serve_postgres_port();
   command_line l;
   auto& app = l.app;
   app.set_version_flag("--version", std::string(version()));
@@ -321,6 +349,7 @@ int program(int argc, char const* const* argv) {
   l.visit("registered", "List the global names that a node knows",
           [&l] { return registered(l.client, l.node); });
   add_call(l);
+  add_migrate(l);
 
   // `--` says that only arguments follow. Of call they do in any case, and CLI11 would look for another command in them.
   std::vector<char const*> words(argv, argv + argc);
@@ -341,7 +370,10 @@ int program(int argc, char const* const* argv) {
       complain(*wrong);
       return static_cast<int>(exit_usage);
     }
-    if (run->parsed()) return cli::run(l.node_settings);
+    if (run->parsed()) {
+      take_lease_from_environment(l.node_settings);
+      return cli::run(l.node_settings);
+    }
     std::set_new_handler(exit_out_of_memory);
     for (auto const& [command, does] : l.commands)
       if (command->parsed()) return does();

@@ -7,6 +7,7 @@
 #include "etf/reader.hpp"
 #include "io/cookie.hpp"
 #include "io/listeners.hpp"
+#include "io/postgres.hpp"
 #include "io/secret_file.hpp"
 
 #include <fmt/format.h>
@@ -28,6 +29,7 @@ constexpr std::array<std::string_view, 1> lifelines{"stdin"};
 constexpr std::array<std::string_view, 6> log_levels{"debug", "info", "notice", "warning", "error", "none"};
 constexpr std::array<std::string_view, 3> log_formats{"text", "json", "term"};
 constexpr std::array<std::string_view, 3> addressings{"ip", "pod", "hostname"};
+constexpr std::array<std::string_view, 3> auto_connects{"always", "once", "never"};
 constexpr setting::range bytes{1, 1e12};
 
 std::vector<setting> node_settings(settings& s) {
@@ -118,6 +120,15 @@ std::vector<setting> node_settings(settings& s) {
        .at = &n.pg_scopes,
        .help = "pg scope to join in addition to `pg`; may be repeated",
        .value = "SCOPE"},
+      {.key = "connect_all",
+       .at = &n.registry->connect_all,
+       .help = "OTP's kernel parameter of this name; if false, peers are not introduced to each other and "
+               "global names stay local"},
+      {.key = "dist_auto_connect",
+       .at = base::enumerator_at(n.dist_auto_connect),
+       .help =
+           "Whether a message or monitor connects to its node; `once` does not after a connection was lost",
+       .words = auto_connects},
       {.key = "prevent_overlapping_partitions",
        .at = &n.registry->prevent_overlapping_partitions,
        .help = "OTP's kernel parameter of this name; must match on all nodes"},
@@ -375,6 +386,21 @@ std::vector<base::setting> scope_settings(runtime_options& n) {
   return all;
 }
 
+// Takes the URL of the lease from the environment, unless one is written. Returns the error, if any.
+std::optional<std::string> complete_database(settings const& s, hosts::election_settings& election) {
+  auto& url = election.postgres_url;
+  auto const place = url.empty() ? "REMORA_POSTGRES_URL or DATABASE_URL" : written(s, "postgres-url");
+  if (election.core.postgres_lease.empty())
+    return url.empty() ? std::nullopt : std::optional(place + " needs the name of a lease: --postgres-lease");
+  if (auto const why = find_wrong_lease_name(election.core.postgres_lease))
+    return fmt::format("{} {}", written(s, "postgres-lease"), *why);
+  if (url.empty()) url = postgres_url_of_environment();
+  if (url.empty())
+    return fmt::format("{} needs a database: set {}, or postgres-url", written(s, "postgres-lease"), place);
+  auto const why = io::find_wrong_postgres_url(url, place != "--postgres-url");
+  return why ? std::optional(fmt::format("{}: {}", place, *why)) : std::nullopt;
+}
+
 bool is_scope_name(std::string_view text) {
   return !text.empty() && text != "undefined" && etf::is_atom_text(base::as_bytes(text));
 }
@@ -432,6 +458,17 @@ std::optional<std::string> apply_setting(settings& into, section const& in, base
         if (auto const warning = base::milliseconds_warning(one, value))
           into.warnings[option] = fmt::format("{} {}", place, *warning);
   return std::nullopt;
+}
+
+std::optional<std::string> find_wrong_lease_name(std::string const& name) {
+  if (!name.starts_with("--") && name.find("://") == std::string::npos) return std::nullopt;
+  return "takes the name of the lease, such as my-app, and no flag or URL";
+}
+
+std::string postgres_url_of_environment() {
+  for (char const* const name : {"REMORA_POSTGRES_URL", "DATABASE_URL"})
+    if (char const* const value = std::getenv(name); value != nullptr && *value != '\0') return value;
+  return {};
 }
 
 std::string short_host() {
@@ -496,8 +533,8 @@ result to_runtime_options(settings const& s) {
   bool const bootstraps = !election.core.voters.empty() || election.core.bootstrap_expect > 0;
   if (bootstraps && election.state_dir.empty() && !election.core.observer)
     return wrong("--voters and --bootstrap-expect need --state-dir: a voter keeps its vote in a file there");
-  out.start_election |=
-      bootstraps || election.core.cluster_size > 0 || !election.core.kubernetes_lease.empty();
+  if (auto const refused = complete_database(s, election)) return wrong(*refused);
+  out.start_election |= bootstraps || raft::chooses_voters(election.core);
   if (auto const refused = find_contradiction(s, out)) return wrong(*refused);
 
   if (!out.cookie.empty()) return out; // The C API takes it as an argument.

@@ -77,6 +77,10 @@ std::string written(settings const& s, std::string const& option);
 std::optional<std::string> apply_setting(settings& into, section const& in, base::setting const& s,
                                          base::written const& value, std::string const& place);
 
+// A name that is really a URL would put its password into the table and the log.
+std::optional<std::string> find_wrong_lease_name(std::string const& name);
+std::string postgres_url_of_environment(); // It is empty if none is set.
+
 std::string short_host(); // of this machine
 
 } // namespace remora::cli

@@ -44,6 +44,7 @@ enum op : std::uint8_t {
 
 // dist.h, ERTS_DOP_ALTACT_SIG_FLG_*. Other bits may come, and more elements: they are for later releases.
 constexpr std::uint64_t altact_priority = 1;
+constexpr std::uint64_t altact_token = 2;
 constexpr std::uint64_t altact_alias = 4;
 constexpr std::uint64_t altact_name = 8;
 constexpr std::uint64_t altact_exit = 16;
@@ -107,7 +108,8 @@ answer spawn_request_answer(fields const& f, std::size_t arity) {
                                                  .module = (*mfa)[0],
                                                  .function = (*mfa)[1],
                                                  .arity = static_cast<std::uint8_t>(*number),
-                                                 .options = f[5]},
+                                                 .options = f[5],
+                                                 .token = f[6]},
                         .payload = true};
 }
 
@@ -136,9 +138,10 @@ answer altact_answer(fields const& f) {
   bool const name = (*flags & altact_name) != 0;
   bool const right = alias ? f.ref(3) : name ? f.atom(3) : f.pid(3);
   if ((*flags & altact_exit) != 0) return with_payload(right && !name, exit2{f[2], f[3], {}, priority});
-  if (alias) return with_payload(right, alias_send{f[2], f[3], priority});
-  if (name) return with_payload(right, reg_send{f[2], f[3]});
-  return with_payload(right, send{f[2], f[3]});
+  auto const token = (*flags & altact_token) != 0 ? f[altact_elements] : etf::view();
+  if (alias) return with_payload(right, alias_send{f[2], f[3], priority, token});
+  if (name) return with_payload(right, reg_send{f[2], f[3], token});
+  return with_payload(right, send{f[2], f[3], token});
 }
 
 } // namespace
@@ -165,12 +168,12 @@ base::result<parsed_control, control_error> parse_control(etf::view term) {
   switch (static_cast<op>(*code)) {
   case op_link: return plain(pids(3), link{f[1], f[2]});
   case op_send: return with_payload(n == 3 && f.pid(2), send{{}, f[2]});
-  case op_send_tt: return with_payload(n == 4 && f.pid(2), send{{}, f[2]});
+  case op_send_tt: return with_payload(n == 4 && f.pid(2), send{{}, f[2], f[3]});
   case op_exit: return plain(pids(4), exit{f[1], f[2], f[3]});
   case op_exit_tt: return plain(pids(5), exit{f[1], f[2], f[4]});
   case op_unlink: return plain(pids(3), unlink{f[1], f[2]});
   case op_reg_send: return with_payload(n == 4 && f.pid(1) && f.atom(3), reg_send{f[1], f[3]});
-  case op_reg_send_tt: return with_payload(n == 5 && f.pid(1) && f.atom(3), reg_send{f[1], f[3]});
+  case op_reg_send_tt: return with_payload(n == 5 && f.pid(1) && f.atom(3), reg_send{f[1], f[3], f[4]});
   case op_group_leader: return plain(pids(3), group_leader{f[1], f[2]});
   case op_exit2: return plain(pids(4), exit2{f[1], f[2], f[3]});
   case op_exit2_tt: return plain(pids(5), exit2{f[1], f[2], f[4]});
@@ -178,7 +181,7 @@ base::result<parsed_control, control_error> parse_control(etf::view term) {
   case op_demonitor_p: return plain(monitor(4), demonitor_p{f[1], f[2], f[3]});
   case op_monitor_p_exit: return plain(fired(5), monitor_p_exit{f[1], f[2], f[3], f[4]});
   case op_send_sender: return with_payload(pids(3), send{f[1], f[2]});
-  case op_send_sender_tt: return with_payload(pids(4), send{f[1], f[2]});
+  case op_send_sender_tt: return with_payload(pids(4), send{f[1], f[2], f[3]});
   case op_payload_exit: return with_payload(pids(3), exit{f[1], f[2], {}});
   case op_payload_exit_tt: return with_payload(pids(4), exit{f[1], f[2], {}});
   case op_payload_exit2: return with_payload(pids(3), exit2{f[1], f[2], {}});
@@ -189,7 +192,8 @@ base::result<parsed_control, control_error> parse_control(etf::view term) {
   case op_spawn_reply: return spawn_reply_answer(f, 5);
   case op_spawn_reply_tt: return spawn_reply_answer(f, 6);
   case op_alias_send: return with_payload(n == 3 && f.pid(1) && f.ref(2), alias_send{f[1], f[2]});
-  case op_alias_send_tt: return with_payload(n == 4 && f.pid(1) && f.ref(2), alias_send{f[1], f[2]});
+  case op_alias_send_tt:
+    return with_payload(n == 4 && f.pid(1) && f.ref(2), alias_send{f[1], f[2], false, f[3]});
   case op_unlink_id: return unlink_answer<unlink_id>(f);
   case op_unlink_id_ack: return unlink_answer<unlink_id_ack>(f);
   case op_altact_sig: return altact_answer(f);
@@ -223,9 +227,16 @@ void reg_send(etf::builder& b, etf::pid const& from, std::string_view name) {
   etf::put(b, etf::tup(int{op_reg_send}, from, etf::am(""), etf::am(name)));
 }
 
-void alias_send(etf::builder& b, etf::pid const& from, etf::reference const& alias, bool altact_sig) {
-  if (altact_sig) return etf::put(b, etf::tup(int{op_altact_sig}, altact_alias, from, alias));
+void alias_send(etf::builder& b, etf::pid const& from, etf::reference const& alias, bool altact_sig,
+                bool priority) {
+  auto const flags = altact_alias | (priority ? altact_priority : 0);
+  if (altact_sig) return etf::put(b, etf::tup(int{op_altact_sig}, flags, from, alias));
   etf::put(b, etf::tup(int{op_alias_send}, from, alias));
+}
+
+void alias_exit(etf::builder& b, etf::pid const& from, etf::reference const& alias, bool priority) {
+  auto const flags = altact_alias | altact_exit | (priority ? altact_priority : 0);
+  etf::put(b, etf::tup(int{op_altact_sig}, flags, from, alias));
 }
 
 void exit(etf::builder& b, etf::pid const& from, etf::pid const& to, etf::view reason, bool payload) {
@@ -278,6 +289,28 @@ void spawn_request(etf::builder& b, etf::reference const& req, etf::pid const& f
 void spawn_reply(etf::builder& b, etf::reference const& req, etf::pid const& to, std::uint32_t flags,
                  etf::view result) {
   etf::put(b, etf::tup(int{op_spawn_reply}, req, to, flags, result));
+}
+
+void add_token(etf::builder& b, etf::view token) {
+  fields f;
+  f.read(etf::view(b.bytes()));
+  etf::builder traced;
+  traced.tuple(f.count() + 1);
+  std::size_t next = 1;
+  switch (f[0].integer().value_or(0)) {
+  case op_send: traced.integer(op_send_tt); break;
+  case op_reg_send: traced.integer(op_reg_send_tt); break;
+  case op_send_sender: traced.integer(op_send_sender_tt); break;
+  case op_spawn_request: traced.integer(op_spawn_request_tt); break;
+  case op_alias_send: traced.integer(op_alias_send_tt); break;
+  case op_altact_sig:
+    traced.integer(op_altact_sig).unsigned_integer(altact_flags(f[next++]).value_or(0) | altact_token);
+    break;
+  default: return;
+  }
+  for (; next < f.count(); ++next) traced.copy(f[next]);
+  traced.copy(token);
+  b = std::move(traced);
 }
 
 } // namespace write

@@ -22,6 +22,7 @@ struct link {
 }; // pid, pid
 struct send {
   etf::view from, to;
+  etf::view token{};
 }; // pid or empty (op 2), pid; payload
 struct exit {
   etf::view from, to, reason;
@@ -31,6 +32,7 @@ struct unlink {
 }; // before UNLINK_ID
 struct reg_send {
   etf::view from, name;
+  etf::view token{};
 }; // pid, atom; payload
 struct group_leader {
   etf::view leader, to;
@@ -52,6 +54,7 @@ struct spawn_request {
   etf::view req, from, leader, module, function;
   std::uint8_t arity;
   etf::view options;
+  etf::view token{};
 }; // payload
 struct spawn_reply {
   etf::view req, to;
@@ -61,6 +64,7 @@ struct spawn_reply {
 struct alias_send {
   etf::view from, alias;
   bool priority = false;
+  etf::view token{};
 }; // pid, reference; payload
 struct unlink_id {
   std::uint64_t id;
@@ -98,7 +102,10 @@ void send_sender(etf::builder& b, etf::pid const& from, etf::pid const& to);
 void send(etf::builder& b, etf::pid const& to); // peers without SEND_SENDER
 void reg_send(etf::builder& b, etf::pid const& from, std::string_view name);
 // As `altact_sig` where the peer has that flag: OTP 30 knows no other way.
-void alias_send(etf::builder& b, etf::pid const& from, etf::reference const& alias, bool altact_sig);
+void alias_send(etf::builder& b, etf::pid const& from, etf::reference const& alias, bool altact_sig,
+                bool priority = false);
+// Only for a peer with `altact_sig`. The reason is the payload.
+void alias_exit(etf::builder& b, etf::pid const& from, etf::reference const& alias, bool priority);
 void exit(etf::builder& b, etf::pid const& from, etf::pid const& to, etf::view reason, bool payload);
 void exit2(etf::builder& b, etf::pid const& from, etf::pid const& to, etf::view reason, bool payload);
 void group_leader(etf::builder& b, etf::pid const& leader, etf::pid const& to);
@@ -114,6 +121,9 @@ void spawn_request(etf::builder& b, etf::reference const& req, etf::pid const& f
                    std::string_view module, std::string_view function, std::uint8_t arity, etf::view options);
 void spawn_reply(etf::builder& b, etf::reference const& req, etf::pid const& to, std::uint32_t flags,
                  etf::view result);
+// Gives the control message in `b` a seq_trace token, if it is that of a message or a spawn request.
+void add_token(etf::builder& b, etf::view token);
+
 } // namespace write
 
 } // namespace remora::dist

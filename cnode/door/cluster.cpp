@@ -46,12 +46,14 @@ std::optional<etf::atom> node_of(etf::view request) {
   return name ? std::optional(etf::atom(*name)) : std::nullopt;
 }
 
-answer connect(node::self me, ticket const& to, etf::view request) {
+// A registration before the join would be granted, and the conflict could then kill the name's running holder.
+answer connect(node::self me, ticket const& to, std::optional<hosts::names> const& n, etf::view request) {
   auto const peer = node_of(request);
   if (!peer) return error("badarg");
-  if (*peer == me.node().name() || me.node().connected(peer->text())) return make(am("ok"));
-  bool const room = spawn_for(me, to, [to, peer = *peer](node::self worker) -> node::task<> {
+  if (*peer == me.node().name()) return make(am("ok"));
+  bool const room = spawn_for(me, to, [to, n, peer = *peer](node::self worker) -> node::task<> {
     auto const reached = co_await worker.reach(peer);
+    if (reached && n) co_await n->await_join(worker, peer);
     to.reply(reached ? make(am("ok")) : error(reached.error().word));
   });
   return room ? std::nullopt : answer(error("system_limit"));
@@ -129,7 +131,9 @@ void install_cluster(node::core& node, router& requests, otp::about const& progr
   requests.on("hello", 0, [&us, program, g](node::self, ticket const& to, etf::view) -> answer {
     return hello(us, program, g, to);
   });
-  requests.on("connect", 2, by_mode(way, connect));
+  requests.on("connect", 2, by_mode(way, [n](node::self me, ticket const& to, etf::view request) {
+                return connect(me, to, n, request);
+              }));
   requests.on("ping", 2, by_mode(way, ping));
   requests.on("disconnect", 2, by_mode(way, [n](node::self me, ticket const&, etf::view request) {
                 return disconnect(me, n, request);

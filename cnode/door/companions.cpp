@@ -52,7 +52,7 @@ void tell_companion(mirror_changes& to, std::string_view node, std::string_view 
 } // namespace
 
 void install_companions(node::core& node, router& requests, hosts::application a,
-                        std::optional<hosts::gateway> way) {
+                        std::optional<hosts::gateway> way, std::optional<hosts::names> const& n) {
   auto const all = std::make_shared<introductions>(node);
   a.observe([all](hosts::application::change what, std::string const& vm) {
     if (what == hosts::application::change::here) all->serve(vm);
@@ -64,12 +64,13 @@ void install_companions(node::core& node, router& requests, hosts::application a
   });
   auto& stream = requests.mirror();
   requests.on("companion_of", 2,
-              [all, &stream, way](node::self me, ticket const&, etf::view request) mutable -> answer {
+              [all, &stream, way, n](node::self me, ticket const&, etf::view request) mutable -> answer {
                 std::string const who(me.speaker().text());
                 if (!request.element(1)->is_atom() || !me.node().connected(who)) return error("badarg");
                 std::string const vm(*request.element(1)->atom_text());
                 if (all->companions.emplace(who, vm).second) tell_companion(stream, who, vm);
                 if (way) way->hear_companion(who, vm);
+                if (n) n->note_companion(etf::atom(who), etf::atom(vm));
                 return ok();
               });
   requests.on_snapshot([all](mirror_changes& now) {

@@ -28,7 +28,8 @@
 // of another kind. Names of elections and of nodes are binaries.
 //
 // Options: a map, all keys optional: the settings of raft/settings.cpp, times in ms; voters => [Node], and
-// state_dir => {given, Handle}; postgres_lease => {Name, Vm}, where that VM runs the statements (hosts/postgres_lease.hpp).
+// state_dir => {given, Handle}; postgres_lease => {Name, Vm}, where that VM runs the statements (hosts/postgres_lease.hpp),
+// or {Name, {url, {given, Handle}}}.
 //
 // In the stream (door/mirror.hpp):
 //
@@ -57,17 +58,27 @@ namespace {
 
 base::result<hosts::election_settings, base::wrong_option>
 read_settings(etf::view options, hosts::election_settings out, given const& all) {
-  // It is no setting of the program, because only a VM has the query function.
-  special const postgres_lease{"postgres_lease", [&](etf::view v) -> problem {
-                                 auto const pair = v.tuple<2>();
-                                 auto const name = pair ? read_text((*pair)[0]) : std::nullopt;
-                                 auto const vm = pair ? read_text((*pair)[1]) : std::nullopt;
-                                 if (!name || !vm || name->empty()) return "must be {Name, Vm}";
-                                 out.core.postgres_lease = *name;
-                                 out.query_node = *vm;
-                                 return std::nullopt;
-                               }};
-  if (auto wrong = read_options(options, hosts::settings_of(out), all, {postgres_lease}))
+  // The application names the lease together with its way to the database, which replaces any of the configuration.
+  auto const take_lease = [&](etf::view v) -> problem {
+    auto const pair = v.tuple<2>();
+    auto const name = pair ? read_text((*pair)[0]) : std::nullopt;
+    if (!name || name->empty()) return "must be {Name, Vm} or {Name, {url, {given, Handle}}}";
+    out.core.postgres_lease = *name;
+    out.postgres_url.clear();
+    auto const url = (*pair)[1].tuple<2>();
+    if (url && (*url)[0].is_atom("url")) {
+      auto const found = read_given((*url)[1], all);
+      if (!found) return found.error();
+      out.postgres_url = found->value;
+    } else {
+      out.query_node = read_text((*pair)[1]).value_or("");
+    }
+    return std::nullopt;
+  };
+  special const postgres_lease{"postgres_lease", take_lease};
+  auto settings = hosts::settings_of(out);
+  std::erase_if(settings, [](base::setting const& s) { return s.key.starts_with("postgres_"); });
+  if (auto wrong = read_options(options, settings, all, {postgres_lease}))
     return {boost::system::in_place_error, std::move(*wrong)};
   return {boost::system::in_place_value, std::move(out)};
 }

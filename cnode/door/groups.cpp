@@ -13,7 +13,10 @@
 // All but start_scope answer {error, {no_scope, Scope}} where it does not run, and {error, badarg} to terms
 // of another kind.
 #include "door/answers.hpp"
+#include "door/pacing.hpp"
 #include "door/topics.hpp"
+
+#include <algorithm>
 
 namespace remora::door {
 
@@ -70,6 +73,17 @@ answer subscribed(hosts::groups g, std::string_view scope, etf::view scope_term,
   return std::nullopt;
 }
 
+// Members behind a full connection come last, so that they delay no other.
+node::task<etf::term> send_in_turn(node::self me, std::vector<etf::pid> members, etf::term message) {
+  std::stable_partition(members.begin(), members.end(),
+                        [&](auto const& pid) { return has_room(me, pid.node); });
+  for (auto const& pid : members) {
+    co_await await_room(me, pid.node, std::nullopt);
+    me.send(pid, message);
+  }
+  co_return make(tup(am("ok"), members.size()));
+}
+
 void add_requests(router& requests, hosts::groups g) {
   // Answered before other nodes are told: the caller need not wait while that is written.
   on<4>(requests, "join",
@@ -109,8 +123,16 @@ void add_requests(router& requests, hosts::groups g) {
     return told(g.stop_scope(scope), all[1]);
   });
   on<4>(requests, "broadcast",
-        [g](node::self me, auto&, std::string_view scope, auto const& all) mutable -> answer {
-          auto const count = g.broadcast(me, scope, all[2], me.keep(all[3]));
+        [g](node::self me, ticket const& from, std::string_view scope, auto const& all) mutable -> answer {
+          auto const* const found = g.find(scope);
+          if (found == nullptr) return told(outcome::no_scope, all[1]);
+          auto const members = found->members(all[2]);
+          auto const message = me.keep(all[3]);
+          if (std::ranges::any_of(members, [&](auto const& pid) { return must_wait(me, from, pid.node); }))
+            return send_aside(me, from,
+                              [pids = std::vector(members.begin(), members.end()),
+                               message](node::self sender) { return send_in_turn(sender, pids, message); });
+          auto const count = g.broadcast(me, scope, all[2], message);
           return count ? make(tup(am("ok"), *count)) : told(count.error(), all[1]);
         });
   on<2>(requests, "monitor_scope",

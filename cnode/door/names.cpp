@@ -17,6 +17,7 @@
 // re_register_name and unregister_name take a list of holders as an optional last element. They then leave any other
 // registration alone, and answer {no, {taken, Other}}. A hidden companion cannot check that, and answers {error, badarg}.
 // With an empty list, unregister_name removes a name that is free here from the members that still have it.
+#include "door/pacing.hpp"
 #include "door/topics.hpp"
 
 namespace remora::door {
@@ -88,14 +89,50 @@ void add_to_door(router& requests, hosts::names const& n) {
   });
   requests.on("registered_names", 0,
               [n](node::self, ticket const&, etf::view) -> answer { return list_of(n.registered_names()); });
-  requests.on("send_name", 3, [n](node::self me, ticket const&, etf::view request) -> answer {
+  requests.on("send_name", 3, [n](node::self me, ticket const& to, etf::view request) -> answer {
     auto const all = *request.tuple<3>();
-    if (n.send(me, all[1], etf::term(all[2]))) return make(*n.whereis(all[1]));
-    return make(tup(am("error"), tup(am("badarg"), tup(all[1], all[2]))));
+    auto const* const holder = n.whereis(all[1]);
+    if (holder == nullptr) return make(tup(am("error"), tup(am("badarg"), tup(all[1], all[2]))));
+    return send_when_room(me, to, holder->node,
+                          [pid = *holder, message = me.keep(all[2])](node::self sender) {
+                            sender.send(pid, message);
+                            return make(pid);
+                          });
   });
 }
 
+// OTP's functions have no result for a write that failed.
+bool is_granted(global::outcome const& o) {
+  using said = global::outcome::what;
+  if (o.said == said::yes || o.said == said::no) return o.said == said::yes;
+  throw node::raised{node::raised::kind::error, etf::term(*to_term(o)->element(1))};
+}
+
+// ei_global_register() and ei_global_unregister() call these.
+void add_external_writes(node::functions& f, hosts::names const& n) {
+  auto const register_name = [n](node::self me, etf::term arguments) -> node::task<etf::term> {
+    auto walk = *arguments->list();
+    auto const name = etf::term(*walk.next());
+    auto const pid = walk.next()->as_pid();
+    if (!pid) node::raise_error("function_clause");
+    auto const method =
+        walk.left() > 0 ? etf::term(*walk.next()) : global::method_of(global::policy::kind::random_exit);
+    auto const outcome = co_await n.register_name_external(me, name, *pid, method);
+    co_return make(am(is_granted(outcome) ? "yes" : "no"));
+  };
+  f.add("global", "register_name_external", 2, register_name);
+  f.add("global", "register_name_external", 3, register_name);
+  f.add("global", "unregister_name_external", 1,
+        [n](node::self me, etf::term arguments) -> node::task<etf::term> {
+          auto const name = etf::term(*arguments->list()->next());
+          auto const outcome = co_await n.unregister_name(me, name);
+          (void)is_granted(outcome);
+          co_return make(am("ok"));
+        });
+}
+
 void add_functions(node::functions& f, hosts::names const& n) {
+  add_external_writes(f, n);
   f.add("global", "whereis_name", 1, [n](node::self, etf::term arguments) -> node::task<etf::term> {
     co_return pid_or_undefined(n.whereis(*arguments->list()->next()));
   });

@@ -270,7 +270,8 @@ node::body router::behaviour::body_of(std::shared_ptr<behaviour> door) {
 }
 
 router::router(node::core& node, door_limits limits) : behaviour_(std::make_shared<behaviour>(limits)) {
-  node.spawn(behaviour::body_of(behaviour_), "remora", "remora:init/1");
+  auto const pid = node.spawn(behaviour::body_of(behaviour_), "remora", "remora:init/1");
+  node.find_process(pid)->answers_calls = true;
   on("mirror", 0,
      [b = behaviour_.get()](node::self me, ticket const& to, etf::view) { return b->begin_stream(me, to); });
   on("demirror", 2, [b = behaviour_.get()](node::self me, ticket const& to, etf::view request) {

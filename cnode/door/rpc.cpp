@@ -1,7 +1,7 @@
 // Calls on other nodes for the application beside us:
 //
 //   {rpc, Node, M, F, Args, Timeout, Meta}     as door/rpc_outcome.hpp says; Timeout in ms, or infinity
-//   {rpc_cast, Node, M, F, Args, Meta}         ok, at once; the node is dialled if need be
+//   {rpc_cast, Node, M, F, Args, Meta}         ok, once the connection has room; the node is dialled if need be
 //
 // Node may be this node. Meta is a map; under `correlation` it may have a text of at most 256 bytes, which
 // stands in the log line about this call, of a failed one always, else where there is such a text. Terms of
@@ -9,6 +9,7 @@
 //
 //   group_leader => Pid   It gets what the function prints and logs. The default is this node's log.
 //   dial => false         Without a connection to Node, the answer is {error, not_sent}, and nothing has run.
+//   wait => false         A cast that would wait for room is answered {error, busy}, and does not run.
 //
 // Calls that come together go together (door/runners.hpp). Any other is a process of ours, so the door never
 // waits, and whatever ends it leaves nothing behind. It ends with its caller: one that is gone, or has stopped
@@ -24,6 +25,7 @@
 // A caller that has set no monitor on the door is not watched where the timeout is short: its call ends with
 // that.
 #include "door/answers.hpp"
+#include "door/pacing.hpp"
 #include "door/rpc_outcome.hpp"
 #include "door/runners.hpp"
 #include "door/topics.hpp"
@@ -55,6 +57,7 @@ struct asked {
   std::string correlation;
   etf::pid leader;
   bool may_dial = true;
+  bool may_wait = true;
 };
 
 // One that is to be answered; as long as it lives it is under way.
@@ -89,6 +92,7 @@ std::optional<asked> read(node::self me, std::span<etf::view const> parts, etf::
     out.leader = *pid;
   }
   if (auto const dial = map->find("dial")) out.may_dial = !dial->is_atom("false");
+  if (auto const wait = map->find("wait")) out.may_wait = !wait->is_atom("false");
   return out;
 }
 
@@ -121,9 +125,8 @@ etf::term finish(node::core& node, asked const& a, node::call_result const& ende
 node::task<> run(node::self me, ticket to, std::shared_ptr<asked const> a) {
   // To one that is behind nothing more is sent: a connection for which too much waits is given up, with all calls.
   auto const until = a->timeout ? std::optional(me.node().now() + *a->timeout) : std::nullopt;
-  while (!me.writable(a->target.node).await_ready()) {
-    co_await me.writable(a->target.node, until);
-    if (!until || me.node().now() < *until) continue;
+  bool const is_in_time = co_await await_room(me, a->target.node, until);
+  if (!is_in_time) {
     auto const late = node::call_failure::because(make(tup(am("error"), tup(am("erpc"), am("timeout")))));
     co_return to.reply(finish(me.node(), *a, late));
   }
@@ -132,7 +135,7 @@ node::task<> run(node::self me, ticket to, std::shared_ptr<asked const> a) {
   auto const left = until ? std::optional(*until - me.node().now()) : std::nullopt;
   auto const ended = co_await me.rpc(a->target.node, std::string(a->target.module.text()),
                                      std::string(a->target.function.text()), a->arguments, left);
-  to.reply(finish(me.node(), *a, ended));
+  reply_when_room(me, to, finish(me.node(), *a, ended), until);
 }
 
 answer no_room() { return make(tup(am("error"), tup(am("badrpc"), am("system_limit")))); }
@@ -159,26 +162,33 @@ answer rpc(runners& together, hosts::open_calls const& calls, node::self me, tic
   if (to.gathered() && ends_soon &&
       together.run(
           {a->target.node, a->target.module, a->target.function, a->arguments, a->leader, *a->timeout},
-          [to, a, &node = me.node()](node::call_result const& ended) { to.reply(finish(node, *a, ended)); }))
+          [to, a, &node = me.node(), door = me.raw().id,
+           until = me.node().now() + *a->timeout](node::call_result const& ended) {
+            if (auto* const process = node.find_process(door))
+              reply_when_room(node::self(node, *process), to, finish(node, *a, ended), until);
+          }))
     return std::nullopt;
   auto work = [to, a](node::self worker) { return run(worker, to, a); };
   bool const room = spawn_for(me, to, std::move(work), !ends_soon);
   return room ? std::nullopt : no_room();
 }
 
-answer rpc_cast(node::self me, ticket const&, etf::view request) {
+etf::term send_cast(node::self sender, asked const& a) {
+  if (!can_send(sender.node(), a)) return error("not_sent");
+  auto const list = make(etf::lst(a.target.module, a.target.function, *a.arguments));
+  auto const own_leader = std::exchange(sender.raw().leader, a.leader);
+  auto const request = sender.spawn_request(a.target.node, "erpc", "execute_cast", list, {});
+  sender.raw().spawns.erase(request); // Nobody waits for the reply.
+  sender.set_leader(own_leader);
+  return ok();
+}
+
+answer rpc_cast(node::self me, ticket const& to, etf::view request) {
   auto const all = *request.tuple<6>();
   auto const a = read(me, std::span(all).subspan(1, 4), all[5]);
   if (!a) return error("badarg");
-  if (!can_send(me.node(), *a)) return error("not_sent");
-  // The process ends while its request is on the way: nobody waits for the answer.
-  bool const room = spawn_for(me, {}, [a = *a](node::self worker) -> node::task<> {
-    auto const list = make(etf::lst(a.target.module, a.target.function, *a.arguments));
-    worker.set_leader(a.leader);
-    worker.spawn_request(a.target.node, "erpc", "execute_cast", list, {});
-    co_return;
-  });
-  return room ? make(am("ok")) : no_room();
+  if (!a->may_wait && !has_room(me, a->target.node)) return error("busy");
+  return send_when_room(me, to, a->target.node, [a = *a](node::self sender) { return send_cast(sender, a); });
 }
 
 } // namespace

@@ -17,7 +17,7 @@ void install_application(router& requests, hosts::application const& a, hosts::s
 void install_cluster(node::core& node, router& requests, otp::about const& program, hosts::groups const& g,
                      std::optional<hosts::names> const& n, std::optional<hosts::gateway> const& way = {});
 void install_companions(node::core& node, router& requests, hosts::application a,
-                        std::optional<hosts::gateway> way = {});
+                        std::optional<hosts::gateway> way = {}, std::optional<hosts::names> const& n = {});
 void install_discovery(node::core& node, router& requests, hosts::discoverer const& d, given const& all);
 void install_draining(router& requests, hosts::drainer const& d, hosts::election e);
 void install_election(router& requests, hosts::election const& e, given const& all);

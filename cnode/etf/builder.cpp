@@ -164,7 +164,7 @@ builder& builder::record(std::string_view module, std::string_view name,
                          std::span<std::string const> fields) {
   bytes_.put(tag::native_record);
   bytes_.put(static_cast<std::uint32_t>(fields.size()));
-  bytes_.put(std::uint8_t{0});
+  bytes_.put(std::uint8_t{1}); // It is exported, or only its own module could read its fields.
   atom(module).atom(name);
   for (auto const& f : fields) atom(f);
   return *this;

@@ -97,7 +97,7 @@ std::vector<difference> compare(etf::view views) {
   for (auto const v : all) // who was not asked is no difference
     if (!is_true(v, "answered"))
       out.push_back({"links", fmt::format("{} did not answer in time", text_of(v, "node")),
-                     "it is hung, or connected only to other nodes; run `remora doctor` with its name"});
+                     "it is hung, or connected only to other nodes; run `remora status` with its name"});
   auto const setting = [](std::string key) {
     return [key = std::move(key)](etf::view v) { return text_in(part_of(part_of(v, "settings"), key)); };
   };

@@ -5,6 +5,7 @@
 #include "face/limits.hpp"
 #include "face/reasons.hpp"
 #include "face/record.hpp"
+#include "raft/lease_client.hpp"
 #include "raft/types.hpp"
 
 #include <fmt/format.h>
@@ -31,6 +32,15 @@ constexpr std::size_t reasons_named_max = 5;
 using node_names = std::vector<std::string>;
 
 std::string are(node_names const& names) { return name_a_few(names) + (names.size() == 1 ? " is" : " are"); }
+
+constexpr std::string_view no_leader = "there is no leader";
+
+std::string explain_no_leader(hosts::election const& e) {
+  auto const why = e.why_no_leader();
+  return fmt::format("{}{}{}", no_leader, why.empty() ? "" : ": ", why);
+}
+
+bool is_unavailable(shard::kind_status const& kind) { return kind.problem_for >= shards_placed_within; }
 
 class examination {
 public:
@@ -275,15 +285,39 @@ private:
           "local lookups miss that node's entries; check whether it is hung, and the log for a refusal");
   }
 
+  // A node that has never reached the holder has not lost it. It may have a new cookie, and its deploy stops the holder only
+  // when it is ready.
+  bool has_lost_holder(raft::status const& status) const {
+    for (auto const& followed : status.config.voters)
+      if (raft::lease_identity(followed.node, followed.instance) == status.lease_holder) return true;
+    auto const holder = raft::node_of_identity(status.lease_holder);
+    return std::ranges::any_of(discovery_.nodes, [&](auto const& one) {
+      auto const& link = one.companion;
+      return (one.node == holder || one.node == base::vm_of_companion(holder)) && link &&
+             (link->up || link->was_up) && !is_of_previous_deploy(*link);
+    });
+  }
+
+  // The holder runs the singletons, so only entities need a connection to it. If it has died, no other node serves them either.
+  void check_standby(raft::status const& status) {
+    if (status.is_holder_alive && has_lost_holder(status) &&
+        std::ranges::any_of(hosts_.shards.status(), is_unavailable))
+      add(problem_kind::minority,
+          fmt::format("its entities fail, because it has lost {}, which holds the {}",
+                      raft::node_of_identity(status.lease_holder),
+                      raft::words_of(hosts_.election.settings().core).lease),
+          "repair the network between the two, or stop the holder so that another node takes over");
+  }
+
   void check_election() {
     auto const status = hosts_.election.status();
     auto const& options = hosts_.election.settings().core;
-    if (!status.lease_holder.empty()) return; // It is a standby, and the holder runs the singletons.
-    if (status.leader.empty()) {
-      auto const why = hosts_.election.why_no_leader();
-      add(problem_kind::leader, "there is no leader" + (why.empty() ? "" : ": " + why),
-          hosts_.election.way_out());
-    }
+    if (!status.lease_holder.empty()) return check_standby(status);
+    if (status.leader.empty())
+      add(problem_kind::leader, explain_no_leader(hosts_.election), hosts_.election.way_out());
+    else if (auto const why = hosts_.election.database_problem(); !why.empty())
+      add(problem_kind::voter, "this node cannot use the PostgreSQL lease: " + why,
+          "repair its access to the database; until then it can neither keep nor take over the leadership");
     node_names lost;
     for (auto const& voter : status.config.voters) {
       if (raft::has_lease(options) || (options.cluster_size > 0 && status.leader.empty())) break;
@@ -345,7 +379,10 @@ std::vector<problem> find_entity_problems(subject const& s, std::vector<shard::k
   std::map<std::string, node_names> by_cause;
   node_names given_up;
   for (auto const& kind : kinds) {
-    if (kind.problem_for >= shards_placed_within) by_cause[kind.problem].push_back(kind.kind);
+    // The shards do not know why there is no leader, so their own text refers to this list.
+    if (is_unavailable(kind))
+      by_cause[kind.problem.starts_with(no_leader) ? explain_no_leader(s.hosts.election) : kind.problem]
+          .push_back(kind.kind);
     if (kind.cannot_start) given_up.push_back(kind.kind);
     for (auto& one : judge_entities(kind.kind, s.hosts.shards.troubles(kind.kind)))
       out.push_back(std::move(one));

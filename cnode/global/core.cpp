@@ -47,6 +47,7 @@ void core::handle(event const& e, base::time_point now, effects& out) {
     mesh_.unsettled();
   }
   for (auto const& holder : state_.take_doubted()) reconciler_.compare_with(holder);
+  reconciler_.follow_joins();
   lock_expiry_.update();
   joined_ = joined_ || (state_.nodes.knows_others() && state_.nodes.whole());
   state_.end(out);
@@ -71,6 +72,17 @@ void core::on(tick const&) {
   mesh_.wake();
 }
 
+void core::on(discovery_state const& e) {
+  bool const starts = e.running && !state_.discovery.running;
+  mesh_.set_discovery(e);
+  if (starts) joining_.open_deferred();
+}
+
+void core::on(companion_of const& e) {
+  state_.nodes.note_companion(e.node, e.vm);
+  joining_.open_deferred();
+}
+
 void core::on(app_state const& e) {
   state_.app_hangs = e.hangs;
   mesh_.unsettled();
@@ -82,6 +94,7 @@ void core::on(node_up const& e) {
   partitions_.connected(e.node);
   mesh_.connected(e.node);
   joining_.node_up(e.node);
+  if (e.is_app_node) joining_.open_deferred();
   if (state_.nodes.is_known(e.node)) state_.member_came(e.node);
 }
 

@@ -41,8 +41,11 @@ public:
   // What became of names: kept from now on, to be taken after each event.
   void keep_changes() { state_.keep_changes(); }
   std::vector<name_change> take_changes() { return state_.take_changes(); }
+  // The adapter reports these changes, and those of a hidden companion's VM.
+  void note_change(etf::view name) { reconciler_.changed(name); }
   // It has joined a cluster, or there is none yet. Once true for a cluster, it stays so: newcomers change nothing.
   bool joined() const { return joined_ || state_.nodes.whole(); }
+  void turn_off_connect_all() { state_.opts.connect_all = false; }
   std::size_t sessions() const { return joining_.sessions(); }
   std::size_t remembered_losses() const { return partitions_.remembered(); }
   std::vector<missing_link> missing_links() const { return mesh_.missing(); }
@@ -61,8 +64,9 @@ private:
   void on(part const& e);
   void on(tick const& e);
   void on(keep_apart const& e) { mesh_.keep_apart(e.node); }
-  void on(discovery_state const& e) { mesh_.set_discovery(e); }
+  void on(discovery_state const& e);
   void on(app_state const& e);
+  void on(companion_of const& e);
   void on(claims_check const& e) { reconciler_.on(e); }
 
   void at_name_server(etf::view message);

@@ -145,6 +145,8 @@ struct request { // of native code and of the door; one answer comes
   // The request changes a name that is taken only if one of these has it, and no other node has registered it since the
   // request arrived. Otherwise the outcome is `no`. Without a list, it changes the name whoever has it.
   std::optional<std::vector<etf::pid>> holders{};
+  // With it, this is global:register_name_external/3, which stores any method and allows a process several names.
+  etf::term external_method{};
 };
 // The waiting registrations of this name for this process are not carried out, and end as `busy`.
 struct withdrawal {
@@ -178,6 +180,10 @@ struct discovery_state {
   bool is_behind = false; // As discovery::core::is_behind().
   friend bool operator==(discovery_state const&, discovery_state const&) = default;
 };
+struct companion_of { // A connected node says whose companion it is.
+  etf::atom node;
+  etf::atom vm;
+};
 struct app_state {
   bool hangs = false;
 };
@@ -190,6 +196,6 @@ struct tick {}; // the deadline has come
 
 using event = std::variant<node_up, node_down, connect_result, message, watched_ended, request,
                            resolve_request, resolved_there, callback_answer, part, tick, keep_apart,
-                           discovery_state, app_state, withdrawal, claims_check>;
+                           discovery_state, app_state, withdrawal, claims_check, companion_of>;
 
 } // namespace remora::global

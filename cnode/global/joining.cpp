@@ -65,7 +65,14 @@ void joining::node_up(etf::atom const& node) {
   open(node);
 }
 
+void joining::open_deferred() {
+  if (s_.opts.connect_all) return;
+  for (auto const& [node, creation] : s_.nodes.up())
+    if (!s_.nodes.is_known(node) && !sessions_.contains(node)) open(node);
+}
+
 void joining::open(etf::atom const& node) {
+  if (!s_.may_join(node)) return;
   if (sessions_.size() >= s_.opts.limit.nodes_max)
     return s_.complain("no room for one more session", *make(node));
   auto& s = sessions_[node];
@@ -204,6 +211,7 @@ bool joining::begun_anew(etf::atom const& node) const {
 bool joining::doubts(etf::atom const& node) const {
   if (!s_.nodes.is_up(node)) return false;
   if (s_.nodes.is_known(node)) return begun_.contains(node);
+  if (!s_.may_join(node)) return false;
   auto const found = sessions_.find(node);
   return found == sessions_.end() || (found->second.peer_tag.empty() && !found->second.quiet_until);
 }

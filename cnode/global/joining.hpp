@@ -25,6 +25,7 @@ public:
   std::function<void()> on_doubt; // doubted() has grown.
 
   void node_up(etf::atom const& node);
+  void open_deferred(); // state::may_join() may have changed for connected nodes.
   void connected(etf::atom const& node, bool up);
   void forget(etf::atom const& node);           // its session, and all that is known of it
   void open_anew(etf::atom const& node);        // with a node that is up and forgotten on both sides

@@ -49,7 +49,17 @@ public:
   }
   void disconnected(etf::atom const& n) {
     up_.erase(n);
+    vm_of_.erase(n);
     if (apps_.erase(n) > 0) does_app_join_ = false;
+  }
+
+  // A companion says whose it is soon after it has connected.
+  void note_companion(etf::atom const& n, etf::atom const& vm) {
+    if (is_up(n)) vm_of_.insert_or_assign(n, vm);
+  }
+  std::optional<etf::atom> vm_of(etf::atom const& n) const {
+    auto const found = vm_of_.find(n);
+    return found == vm_of_.end() ? std::nullopt : std::optional(found->second);
   }
 
   void begin_to_join(etf::atom const& n, int version) {
@@ -85,6 +95,7 @@ private:
   versions pending_;
   std::set<etf::atom> synced_;
   std::map<etf::atom, std::uint32_t> up_;
+  std::map<etf::atom, etf::atom> vm_of_;
   std::set<etf::atom> apps_;
   std::set<etf::atom> removing_;
 };

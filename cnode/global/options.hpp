@@ -32,6 +32,7 @@ struct options {
   bool drop_frozen = false; // a member that does not answer in time is disconnected
   base::duration callback_time = std::chrono::milliseconds(1000);
   limits limit{};
+  bool connect_all = true; // As OTP's kernel parameter; see state::may_join().
 };
 
 } // namespace remora::global

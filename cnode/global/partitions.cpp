@@ -35,6 +35,11 @@ void partitions::connected(etf::atom const& node) {
   forget_told(node);
 }
 
+bool partitions::stays_with_its_vm(key const& loss) const {
+  auto const vm = s_.nodes.vm_of(loss.second);
+  return vm && *vm != loss.first && s_.nodes.is_known(*vm) && !has_lost(loss.first, *vm);
+}
+
 std::optional<partitions::doubt> partitions::drop(etf::atom const& node) {
   gone_.put({s_.us, node}, true, s_.now());
   bool const expected = s_.nodes.take_expected_loss(node);
@@ -116,6 +121,7 @@ void partitions::settle(doubt const& d, unaware& of) {
   auto const& by = d.pair.first;
   auto const& lost = d.pair.second;
   if (has_lost(s_.us, lost) && s_.potentially_known(lost)) return; // it is back
+  if (stays_with_its_vm(d.pair)) return;
   if (!is_redundant(d)) {
     auto const [found, first] = of.try_emplace(lost);
     if (first) found->second = who_has(lost);

@@ -7,8 +7,8 @@
 // so a native node makes no report of its own where it can pass on another's, and passes on one for each node that it has lost.
 //
 // A companion reports no loss of its own, because every node would then drop a healthy VM. If the host is cut off, its VM reports
-// that. If only the companion's connection has ended, an OTP node at the other end has the companion dropped, and two companions
-// just reconnect (mesh.hpp).
+// that. Nor is a companion dropped for a third node's report while its VM is a member: that node may be a visitor which only
+// the VM admits, and would report it again after each join. The companion redials what it has lost (mesh.hpp).
 //
 // A node that was paused loses all its connections at once, and its reports would make everybody drop healthy nodes. So a report
 // stays in the partition that it is about: it is neither accepted from a node that has not begun to join, nor passed to a
@@ -59,6 +59,7 @@ private:
   void settle(unaware& of);
   void settle(doubt const& d, unaware& of);
   void forget_told(etf::atom const& node);
+  bool stays_with_its_vm(key const& loss) const;
   bool is_redundant(doubt const& d) const;
   std::vector<etf::atom> who_has(etf::atom const& lost) const;
   bool has_lost(etf::atom const& node, etf::atom const& lost) const {

@@ -20,6 +20,9 @@ constexpr auto first_pause = 100ms;  // It doubles with each try, and is up to t
 constexpr unsigned tries_max = 10;   // They span more than net_ticktime.
 constexpr auto answer_time = 1500ms; // The VM waits a second for the holders.
 constexpr auto turn_pause = 5s;      // The joins of one change are over by then, and share a turn.
+constexpr auto recheck_pause = 50ms;
+constexpr auto deferral_max = 15s; // A join that is stuck must not stop the repairs.
+constexpr auto loss_memory = 60s;
 constexpr std::size_t holders_per_turn = 2;
 constexpr std::size_t holders_per_round_max = 32;
 constexpr std::size_t suspects_per_round_max = 4096;
@@ -64,10 +67,24 @@ void reconciler::lost(etf::atom const& node) {
   natives_.erase(node);
   mute_.erase(node);
   round_.listings.erase(node);
+  lost_at_ = s_.now();
+}
+
+void reconciler::follow_joins() {
+  bool const has_lost =
+      (lost_at_ && s_.now() < *lost_at_ + loss_memory) || s_.missing_rows.are_expected(s_.now());
+  auto const links = s_.nodes.up().size();
+  bool const is_forming =
+      !s_.nodes.pending().empty() || s_.nodes.known().size() > links || (links > 0 && s_.discovery.is_behind);
+  if (has_lost || !is_forming)
+    deferred_until_.reset();
+  else if (!deferred_until_)
+    deferred_until_ = s_.now() + deferral_max;
 }
 
 std::optional<base::time_point> reconciler::next_deadline() const {
   if (phase_ != phase::idle) return deadline_;
+  if (deferred_until_ > s_.now()) return deferred_until_;
   auto next = turn_at_;
   for (auto const& [holder, planned] : looks_) next = base::earliest(next, planned.due);
   return next;
@@ -77,6 +94,7 @@ void reconciler::wake() {
   auto const due = next_deadline();
   if (!due || *due > s_.now()) return;
   if (phase_ == phase::idle) return begin();
+  if (phase_ == phase::pausing) return recheck();
   if (phase_ == phase::locking) return end();
   go_on();
 }
@@ -183,8 +201,12 @@ void reconciler::go_on() {
     repair();
     return end();
   }
+  if (phase_ == phase::rechecking) {
+    keep_lasting_suspects();
+    return round_.suspects.empty() ? end() : lock();
+  }
   find_suspects();
-  round_.suspects.empty() ? end() : lock();
+  round_.suspects.empty() ? end() : pause();
 }
 
 void reconciler::find_suspects() {
@@ -197,23 +219,30 @@ void reconciler::find_suspects() {
     mute_.erase(holder);
     auto const& listed = found->second;
     if (s_.nodes.is_known(holder) && !vouches(holder, s_.us)) on_half_joined(holder);
-    bool is_settled = true;
-    for (auto const& node : tables()) {
-      // A hidden companion has no table of its own, and is no member.
-      if (!vouches(holder, node))
-        is_settled = is_settled && node == s_.us && !s_.nodes.is_up(holder);
-      else if (listed.claims && !agrees(holder, *listed.claims, table_of(node)))
-        is_settled = false;
-    }
     agreed_.erase(holder);
-    if (!is_settled) continue;
+    if (!compare(holder, listed)) continue;
     round_.settled.insert(holder);
     if (agreed_.size() >= s_.opts.limit.nodes_max) agreed_.clear();
     agreed_.emplace(holder, agreement{listed.digest, s_.names().digest()});
   }
 }
 
-bool reconciler::agrees(etf::atom const& holder, std::vector<claim> const& claims, names_table const& table) {
+// Returns whether both tables are known to agree with the holder.
+bool reconciler::compare(etf::atom const& holder, listing const& listed) {
+  bool is_settled = true;
+  for (auto const& node : tables()) {
+    // A hidden companion has no table of its own, and is no member.
+    if (!vouches(holder, node))
+      is_settled = is_settled && node == s_.us && !s_.nodes.is_up(holder);
+    else if (listed.claims && !agrees(holder, *listed.claims, node))
+      is_settled = false;
+  }
+  return is_settled;
+}
+
+bool reconciler::agrees(etf::atom const& holder, std::vector<claim> const& claims, etf::atom const& node) {
+  auto const& table = table_of(node);
+  std::uint64_t const weight = node == s_.us ? 1 : 4;
   bool is_alike = true;
   name_set confirmed;
   for (auto const& c : claims) {
@@ -221,27 +250,60 @@ bool reconciler::agrees(etf::atom const& holder, std::vector<claim> const& claim
     if (row != nullptr && row->pid == c.row.pid) {
       confirmed.insert(c.row.name);
     } else {
-      suspect(c.row.name, holder);
+      suspect(c.row, weight);
       is_alike = false;
     }
   }
   for (auto const& row : table)
-    if (row.pid.node == holder && !confirmed.contains(row.name)) {
-      suspect(row.name, holder);
+    if (row.pid.node == holder && !confirmed.contains(row.name) &&
+        (phase_ == phase::surveying || round_.rechecked.contains(row.name))) {
+      suspect(row, 2 * weight);
       is_alike = false;
     }
   return is_alike;
 }
 
-void reconciler::suspect(etf::term const& name, etf::atom const& holder) {
-  if (round_.suspects.size() >= suspects_per_round_max) return compare_with(holder);
-  round_.suspects.insert(name);
-  round_.involved.insert(holder);
-  for (auto const& node : tables()) {
-    round_.involved.insert(node);
-    if (auto const* const row = table_of(node).find(*name); row != nullptr && !mute_.contains(row->pid.node))
-      round_.involved.insert(row->pid.node);
-  }
+// The weight tells the two tables apart, and a missing row from a surplus one.
+void reconciler::suspect(entry const& row, std::uint64_t weight) {
+  if (round_.suspects.size() >= suspects_per_round_max && !round_.suspects.contains(row.name))
+    return compare_with(row.pid.node);
+  round_.suspects[row.name] += weight * digest_of(*row.name, row.pid);
+  round_.differing.insert(row.pid.node);
+}
+
+void reconciler::pause() {
+  phase_ = phase::pausing;
+  deadline_ = s_.now() + recheck_pause;
+  round_.rechecked = round_.suspects;
+}
+
+void reconciler::recheck() {
+  phase_ = phase::rechecking;
+  ask(std::set(round_.differing), *suspect_names(), false);
+}
+
+void reconciler::keep_lasting_suspects() {
+  round_.suspects.clear();
+  for (auto const& holder : std::exchange(round_.differing, {}))
+    if (auto const found = round_.listings.find(holder);
+        found != round_.listings.end() && compare(holder, found->second))
+      round_.settled.insert(holder);
+  erase_if(round_.suspects, [&](auto const& now) {
+    auto const before = round_.rechecked.find(now.first);
+    return before == round_.rechecked.end() || before->second != now.second;
+  });
+}
+
+void reconciler::changed(etf::view name) {
+  if (auto const found = round_.rechecked.find(name); found != round_.rechecked.end()) found->second = 0;
+}
+
+etf::term reconciler::suspect_names() const {
+  std::vector<etf::term> names;
+  names.reserve(round_.suspects.size());
+  for (auto const& [name, digest] : round_.suspects) names.push_back(name);
+  std::ranges::sort(names, {}, [](auto const& name) { return base::as_text(name->bytes()); });
+  return make(names);
 }
 
 void reconciler::lock() {
@@ -254,14 +316,20 @@ void reconciler::lock() {
 
 void reconciler::confirm() {
   phase_ = phase::confirming;
-  std::vector names(round_.suspects.begin(), round_.suspects.end());
-  std::ranges::sort(names, {}, [](auto const& name) { return base::as_text(name->bytes()); });
-  ask(round_.involved, *make(names), false);
+  auto involved = round_.differing;
+  for (auto const& node : tables()) {
+    involved.insert(node);
+    for (auto const& [name, digest] : round_.suspects)
+      if (auto const* const row = table_of(node).find(*name);
+          row != nullptr && !mute_.contains(row->pid.node))
+        involved.insert(row->pid.node);
+  }
+  ask(involved, *suspect_names(), false);
 }
 
 void reconciler::repair() {
   std::map<std::string_view, std::pair<etf::term, std::vector<witnessed>>> by_name;
-  for (auto const& name : round_.suspects) by_name[base::as_text(name->bytes())].first = name;
+  for (auto const& [name, digest] : round_.suspects) by_name[base::as_text(name->bytes())].first = name;
   for (auto const& [holder, listed] : round_.listings)
     for (auto const& c : listed.claims.value_or(std::vector<claim>()))
       if (auto const found = by_name.find(base::as_text(c.row.name->bytes())); found != by_name.end())
@@ -325,7 +393,7 @@ void reconciler::resolve(witnessed const& ours, witnessed const& theirs) {
 
 // What has been repaired is looked at again too, because a write that does not know this node may have crossed the repair.
 void reconciler::end() {
-  if (phase_ != phase::surveying) {
+  if (phase_ == phase::locking || phase_ == phase::confirming) {
     auto const lock = make(tup(am("global"), requester()));
     if (vm_) tell_vm(*make(tup(am("del_lock"), lock)));
     s_.del_lock(*make(am("global")), *requester(), s_.pid(role::registrar));

@@ -18,14 +18,15 @@ namespace {
 constexpr auto loss_spreads_within = std::chrono::milliseconds(300);
 constexpr auto check_pause = std::chrono::milliseconds(50);
 
-etf::term register_call(etf::view name, etf::pid const& pid, etf::view method) {
-  return make(tup(am("register"), name, pid, method));
+etf::term register_call(entry const& e) {
+  if (e.registrar_node.empty()) return make(tup(am("register"), e.name, e.pid, e.method));
+  return make(tup(am("register_ext"), e.name, e.pid, e.method, e.registrar_node));
 }
 etf::term unregister_call(etf::view name) { return make(tup(am("unregister"), name)); }
 
 // What undoes it.
 etf::term undo_call(etf::view name, std::optional<entry> const& before) {
-  return before ? register_call(name, before->pid, *before->method) : unregister_call(name);
+  return before ? register_call(*before) : unregister_call(name);
 }
 
 } // namespace
@@ -156,7 +157,9 @@ registrar::done registrar::apply(queued const& r, std::vector<etf::term>& out) {
   if (r.is_repeat) return repeat(r, out);
   done d{r.id, {}, {}, {}};
   auto const* const old = s_.names().find(*r.name);
-  bool const is_second_name = r.wanted == request::what::register_name && s_.names().has_any(r.pid);
+  bool const is_external = !r.external_method.empty();
+  bool const is_second_name =
+      r.wanted == request::what::register_name && !is_external && s_.names().has_any(r.pid);
   if (is_second_name || (old != nullptr && !r.may_change(*old))) {
     d.result.said = outcome::what::no;
     if (old != nullptr) d.result.holder = old->pid;
@@ -177,7 +180,11 @@ registrar::done registrar::apply(queued const& r, std::vector<etf::term>& out) {
   entry e{.name = r.name, .pid = r.pid, .method = method_of(r.method.how)};
   if (r.method.how == policy::kind::node_priority || r.method.how == policy::kind::callback)
     e.own = std::make_shared<policy const>(r.method);
-  out.push_back(register_call(*r.name, r.pid, *e.method));
+  if (is_external) {
+    e.method = r.external_method;
+    e.registrar_node = s_.us;
+  }
+  out.push_back(register_call(e));
   s_.insert(std::move(e), {.caller = &s_.pid(role::registrar)});
   return d;
 }
@@ -189,7 +196,7 @@ registrar::done registrar::repeat(queued const& r, std::vector<etf::term>& out) 
   if (r.wanted != request::what::unregister_name) d.after = r.pid;
   if (d.after != (now != nullptr ? std::optional(now->pid) : std::nullopt)) return d;
   d.name = r.name;
-  out.push_back(now != nullptr ? register_call(*r.name, now->pid, *now->method) : unregister_call(*r.name));
+  out.push_back(now != nullptr ? register_call(*now) : unregister_call(*r.name));
   return d;
 }
 

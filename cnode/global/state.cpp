@@ -51,6 +51,12 @@ etf::atom const& state::boss() const {
   return known.empty() || known.rbegin()->first < us ? us : known.rbegin()->first;
 }
 
+// A join introduces both sides' members to each other. Without connect_all there is none, except where a companion
+// was set up to share names: it runs discovery, or was connected to another companion.
+bool state::may_join(etf::atom const& n) const {
+  return opts.connect_all || (nodes.app() && (discovery.running || nodes.vm_of(n)));
+}
+
 int state::version_of(etf::atom const& n) const {
   if (n == us) return protocol_version;
   for (auto const* const table : {&nodes.known(), &nodes.pending()})

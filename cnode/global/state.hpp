@@ -40,7 +40,7 @@ class state {
 public:
   state(std::array<etf::pid, roles> pids, std::uint32_t creation, options opts, std::uint64_t seed);
 
-  options const opts;
+  options opts;
   etf::atom const us;
   std::array<etf::pid, roles> const pids;
   std::uint32_t const creation;
@@ -73,6 +73,7 @@ public:
   etf::pid const& pid(role r) const { return pids[static_cast<std::size_t>(r)]; }
   std::uint64_t next_id() { return ++last_id_; }
   etf::atom const& boss() const; // the greatest of us and the known
+  bool may_join(etf::atom const& n) const;
   bool potentially_known(etf::atom const& n) const {
     return nodes.is_known(n) || nodes.pending().contains(n);
   }

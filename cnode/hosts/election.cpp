@@ -24,6 +24,7 @@ namespace {
 constexpr auto departure_poll = std::chrono::milliseconds(2);
 constexpr auto survey_period = std::chrono::milliseconds(200);
 constexpr auto waiting_logged_after = std::chrono::seconds(5); // An ordinary start is over by then.
+constexpr int outage_lines_max = 3; // A driver may word each failure differently. The status has the latest.
 
 // Only these can change while the core runs.
 bool has_same_state(election_settings const& a, election_settings const& b) {
@@ -64,7 +65,10 @@ struct election::shared : peer_host {
     std::string abstains{};
     std::string lease_problem{};
     bool is_write_problem = false;
+    int problem_lines = 0; // These two count from when the lease last worked.
+    int wait_lines = 0;
     std::optional<raft::lease_request> at_own_vm{}; // This node's VM is running its statement.
+    std::size_t failed_statements = 0;              // So many have failed in a row.
     std::set<std::string> electors{};               // These peers take part in the election.
     std::size_t relayed = 0;         // So many statements have gone to peers, which take turns.
     std::vector<std::string> seen{}; // These are the candidates for bootstrap_expect.
@@ -151,9 +155,9 @@ struct election::shared : peer_host {
   void perform(raft::tell const& e);
   void perform(raft::lease_request const& e);
   void ask_database(raft::lease_request const& e);
-  bool has_query_node() const {
-    return settings.query_node != silent_vm && node().connected(settings.query_node);
-  }
+  postgres_lease::driver own_driver(); // It is empty while the VM with the query function is away.
+  node::task<etf::term> run_sql(node::self me, sql_statement statement);
+  std::optional<wrong> find_wrong_database(election_settings const& s) const;
   void relay_statements();
   void hear_lease(raft::lease_answer const& answer, raft::lease_verb verb);
   void perform(raft::inquiry const& e);
@@ -245,8 +249,7 @@ election::shared::lease_of(election_settings const& s) const {
   if (raft::has_lease(s.core) && !s.state_dir.empty())
     return wrong{.key = "state_dir",
                  .text = fmt::format("is not used with {}; leave it out", raft::words_of(s.core).option)};
-  if (!s.core.postgres_lease.empty() && !etf::is_node_text(s.query_node))
-    return wrong{.key = "postgres_lease", .text = "needs a VM that runs its queries"};
+  if (auto problem = find_wrong_database(s)) return *problem;
   if (s.core.kubernetes_lease.empty()) {
     if (access.server.empty() && access.token_file.empty() && access.ca_file.empty()) return std::nullopt;
     return wrong{.key = "kubernetes_lease", .text = "is missing, and the other kubernetes settings need it"};
@@ -256,6 +259,18 @@ election::shared::lease_of(election_settings const& s) const {
   kubernetes_lease found(std::move(access), s.core.kubernetes_lease);
   if (auto problem = found.find_wrong()) return *problem;
   return std::optional(std::move(found));
+}
+
+std::optional<election::wrong> election::shared::find_wrong_database(election_settings const& s) const {
+  auto const refusal = [](std::string why) { return wrong{.key = "postgres_lease", .text = std::move(why)}; };
+  if (s.core.postgres_lease.empty() && !s.postgres_url.empty())
+    return refusal("is missing, and postgres_url needs it");
+  if (s.core.postgres_lease.empty() || etf::is_node_text(s.query_node)) return std::nullopt;
+  if (s.postgres_url.empty() || !s.query_node.empty())
+    return refusal("needs a URL, or a VM that runs its queries");
+  if (!outside.run_sql) return refusal("no database can be asked here");
+  auto const why = outside.find_wrong_url(s.postgres_url);
+  return why ? std::optional(refusal(*why)) : std::nullopt;
 }
 
 void election::shared::look_around() {
@@ -275,13 +290,14 @@ void election::shared::look_around() {
 // Each cause is logged once, unless another has come in between.
 void election::shared::log_wait() {
   auto const at = node().now();
-  // A standby waits for nothing.
-  if (!now->core.status(at).lease_holder.empty()) return now->end_wait();
+  // The standby of a running holder waits for nothing.
+  if (now->core.status(at).is_holder_alive) return now->end_wait();
   if (!now->log_wait_at) now->log_wait_at = at + waiting_logged_after;
   if (at < *now->log_wait_at) return;
   auto const why = now->core.why_no_leader();
   if (why.empty() || std::exchange(now->logged_wait, why) == why) return;
   now->log_wait_at.reset();
+  if (!now->lease_problem.empty() && ++now->wait_lines > outage_lines_max) return;
   node().tell(node::notice{.level = "warning",
                            .text = fmt::format("there is no leader: {}; {}", why, now->core.way_out()),
                            .event = "election"});
@@ -369,28 +385,54 @@ void election::shared::perform(raft::lease_request const& e) {
                    });
 }
 
-// If this node's VM hangs or has ended, a peer's VM runs the statement. Otherwise its successor would wait for a whole lease.
+postgres_lease::driver election::shared::own_driver() {
+  if (settings.query_node.empty())
+    return [this](node::self me, sql_statement s) { return run_sql(me, std::move(s)); };
+  bool const answers = settings.query_node != silent_vm && node().connected(settings.query_node);
+  return answers ? postgres_lease::query_function_in(settings.query_node) : nullptr;
+}
+
+// The message only wakes the process, because any peer could send it one.
+node::task<etf::term> election::shared::run_sql(node::self me, sql_statement statement) {
+  auto const result = std::make_shared<std::optional<sql_result>>();
+  auto const done = [all = weak_from_this(), this, result, asker = me.pid()](sql_result answer) {
+    *result = std::move(answer);
+    if (!all.expired() && running()) self().send(asker, etf::make(etf::am("done")));
+  };
+  outside.run_sql(settings.postgres_url, std::move(statement), done);
+  while (!*result) co_await me.receive();
+  co_return postgres_lease::to_term(**result);
+}
+
+// If the VM with the query function hangs or has ended, a peer runs the statement.
+// Otherwise its successor would wait for a whole lease.
 void election::shared::ask_database(raft::lease_request const& e) {
   auto const& others = now->electors;
-  if (!has_query_node() && others.empty())
+  auto const driver = own_driver();
+  if (!driver && others.empty())
     return hear_lease(
         {.id = e.id, .problem = settings.query_node + ", which runs its queries, does not answer"}, e.verb);
   if (node().process_count() >= node().options().limits.processes_max)
     return hear_lease({.id = e.id, .problem = "this node cannot start a process"}, e.verb);
   auto const peer =
-      has_query_node()
-          ? std::string()
-          : *std::next(others.begin(), static_cast<std::ptrdiff_t>(now->relayed++ % others.size()));
-  if (peer.empty()) now->at_own_vm = e;
-  auto const query = postgres_lease::to_query(settings.core.postgres_lease, e, outside.entropy());
-  self().spawn([all = shared_from_this(), this, of = std::weak_ptr(now), e, peer,
+      driver ? std::string()
+             : *std::next(others.begin(), static_cast<std::ptrdiff_t>(now->relayed++ % others.size()));
+  if (driver && !settings.query_node.empty()) now->at_own_vm = e;
+  auto query = postgres_lease::to_query(settings.core.postgres_lease, e, outside.entropy());
+  // Only every second attempt cleans up, because a slow database may not have time for two statements.
+  query.cleans_up = now->failed_statements % 2 == 1;
+  // The driver's reason for a timeout, which names the host, must arrive before the core gives up.
+  query.timeout -= query.timeout / 50;
+  self().spawn([all = shared_from_this(), this, of = std::weak_ptr(now), e, peer, driver,
                 query](node::self me) -> node::task<> {
-    auto asking = peer.empty() ? postgres_lease::run(me, settings.query_node, query)
-                               : postgres_lease::relay(me, peer, query);
+    auto asking =
+        peer.empty() ? postgres_lease::run(me, driver, query) : postgres_lease::relay(me, peer, query);
     auto const said = co_await std::move(asking);
     later([this, of, verb = e.verb, answer = postgres_lease::from_result(e, *said)] {
       if (!now || of.lock() != now) return;
       if (now->at_own_vm && now->at_own_vm->id == answer.id) now->at_own_vm.reset();
+      bool const has_failed = answer.outcome == raft::lease_outcome::failed;
+      now->failed_statements = has_failed ? now->failed_statements + 1 : 0;
       hear_lease(answer, verb);
     });
   });
@@ -398,17 +440,17 @@ void election::shared::ask_database(raft::lease_request const& e) {
 
 // A peer chooses only among this release's statements, and only for this node's own row.
 void election::shared::relay_statements() {
-  node().functions().add("remora", "lease_statement",
-                         [this](node::self me, std::uint32_t verb, std::vector<std::string> parameters,
-                                std::uint32_t timeout_ms) {
-                           bool const serves = now && has_query_node() && !parameters.empty() &&
-                                               parameters.front() == settings.core.postgres_lease &&
-                                               verb <= static_cast<std::uint32_t>(raft::lease_verb::update);
-                           return postgres_lease::run(me, serves ? settings.query_node : std::string(),
-                                                      {static_cast<raft::lease_verb>(verb),
-                                                       std::move(parameters),
-                                                       std::chrono::milliseconds(timeout_ms)});
-                         });
+  node().functions().add(
+      "remora", "lease_statement",
+      [this](node::self me, std::uint32_t verb, std::vector<std::string> parameters,
+             std::uint32_t timeout_ms) {
+        bool const serves = now && !settings.core.postgres_lease.empty() && !parameters.empty() &&
+                            parameters.front() == settings.core.postgres_lease &&
+                            verb <= static_cast<std::uint32_t>(raft::lease_verb::update);
+        return postgres_lease::run(me, serves ? own_driver() : nullptr,
+                                   {static_cast<raft::lease_verb>(verb), std::move(parameters),
+                                    std::chrono::milliseconds(timeout_ms)});
+      });
 }
 
 void election::shared::hear_lease(raft::lease_answer const& answer, raft::lease_verb verb) {
@@ -420,7 +462,8 @@ void election::shared::hear_lease(raft::lease_answer const& answer, raft::lease_
     now->lease_problem = answer.problem;
     now->is_write_problem = writes;
   }
-  if (is_news && !answer.problem.empty())
+  if (now->lease_problem.empty()) now->problem_lines = now->wait_lines = 0;
+  if (is_news && !answer.problem.empty() && ++now->problem_lines <= outage_lines_max)
     node().tell(node::notice{.level = "warning",
                              .text = raft::describe_problem(answer, raft::words_of(settings.core)),
                              .event = "election"});
@@ -666,6 +709,9 @@ std::string election::why_no_leader() const {
   return all_->now ? all_->now->core.why_no_leader() : std::string();
 }
 std::string election::way_out() const { return all_->now ? all_->now->core.way_out() : std::string(); }
+std::string election::database_problem() const {
+  return all_->now && all_->now->failed_statements > 1 ? all_->now->lease_problem : std::string();
+}
 base::duration election::lease_left() const {
   return all_->now ? all_->now->core.lease_left(all_->node().now()) : base::duration();
 }

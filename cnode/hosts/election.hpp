@@ -17,6 +17,7 @@
 #include "base/histogram.hpp"
 #include "base/result.hpp"
 #include "hosts/kubernetes_lease.hpp"
+#include "hosts/sql.hpp"
 #include "node/core.hpp"
 #include "raft/core.hpp"
 #include "raft/file.hpp"
@@ -38,7 +39,8 @@ struct election_settings {
   std::string kubernetes_server{};
   std::string kubernetes_token_file{};
   std::string kubernetes_ca_file{};
-  std::string query_node{}; // This VM runs the statements of core.postgres_lease.
+  std::string query_node{};   // This VM runs the statements of core.postgres_lease.
+  std::string postgres_url{}; // Without such a VM, this node connects to the database itself.
   friend bool operator==(election_settings const&, election_settings const&) = default;
 };
 std::vector<base::setting> settings_of(election_settings& s);
@@ -72,6 +74,8 @@ struct election_outside {
   // It answers once, and never from inside the call.
   std::function<void(api_request, std::function<void(api_answer)> done)> call_api{};
   std::function<void(std::string host, std::function<void(host_listing)> done)> list_host{}; // Likewise.
+  std::function<void(std::string const& url, sql_statement, std::function<void(sql_result)> done)> run_sql{};
+  std::function<std::optional<std::string>(std::string const& url)> find_wrong_url{};
 };
 
 class election {
@@ -99,11 +103,12 @@ public:
   election_settings const& settings() const;
 
   raft::status status() const;
-  std::string why_abstaining() const; // a sentence, or nothing
-  std::string why_no_leader() const;  // a sentence, or nothing
-  std::string way_out() const;        // What an operator can do about that.
-  base::duration lease_left() const;  // of this node's leadership: 0 if it does not lead, or not surely
-  base::duration name_lease() const;  // as it was set
+  std::string why_abstaining() const;   // a sentence, or nothing
+  std::string why_no_leader() const;    // a sentence, or nothing
+  std::string way_out() const;          // What an operator can do about that.
+  std::string database_problem() const; // It is empty unless the statements of the lease keep failing.
+  base::duration lease_left() const;    // of this node's leadership: 0 if it does not lead, or not surely
+  base::duration name_lease() const;    // as it was set
 
   // Each is answered once; stopped, when it is not started.
   void elect(done told);

@@ -443,6 +443,12 @@ void membership::shared::renew() {
   if (now && now->core.epoch() > before) now->envelope.forget_senders();
 }
 
+void membership::follow_cookie() {
+  if (!all_->settings.key_file.empty()) return;
+  all_->keys = {swim::key_of_cookie(all_->node().options().cookie)};
+  keys({boost::system::in_place_value, all_->keys});
+}
+
 void membership::keys(base::result<std::vector<std::string>, std::string> found) {
   auto& a = *all_;
   if (!a.now) return;

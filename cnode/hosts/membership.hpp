@@ -98,6 +98,7 @@ public:
   void reopen(); // The address of this node's host has changed: it leaves, and joins with the new one.
   void packet(std::string_view datagram, swim::address const& from);
   void keys(base::result<std::vector<std::string>, std::string> found);
+  void follow_cookie(); // The node's cookie has changed, and with it a key that is derived from it.
 
 private:
   struct shared;

@@ -9,7 +9,6 @@
 
 #include <algorithm>
 #include <array>
-#include <chrono>
 #include <map>
 #include <string>
 #include <utility>
@@ -22,8 +21,6 @@ using etf::tup;
 using global::role;
 
 namespace {
-
-constexpr auto resolve_timeout = std::chrono::seconds(60); // of a policy that another node evaluates
 
 node::notice told(global::notice const& n) {
   return {.level = n.how == global::notice::level::warning ? "warning" : "info",
@@ -62,8 +59,10 @@ struct names::shared : std::enable_shared_from_this<shared> {
   std::optional<vm_names> of_vm;
   mesh_dialler dialler;
   std::optional<names_sync> sync;
+  global::names_table linked; // The external names that were registered through this node.
 
   global::core const* core() const { return run_now ? &run_now->core : nullptr; }
+  bool has_vm() const { return run_now && core()->tables().nodes.app(); }
   bool is_through_vm() const { return of_vm && of_vm->way().active(); }
   global::names_table const& table() const {
     static global::names_table const none;
@@ -81,6 +80,7 @@ struct names::shared : std::enable_shared_from_this<shared> {
     handle(global::node_up{peer, node.creation_of(peer.text()), node.is_owner(peer)});
   }
   void handle(global::event const& e);
+  void update_link(etf::view name);
 
   void perform(global::send const& e) { self(e.as).send(e.to, e.message, e.dial); }
   void perform(global::reply const& e) { // to what was just heard
@@ -154,6 +154,10 @@ etf::term names::shared::state() const {
 void names::shared::hear(role as, etf::term const& message) {
   if (node::answer_system(self(as), message, [this] { return state(); })) return;
   if (!run_now) return; // before any connection
+  // OTP's name server expects both without a warning. Here, monitors and the node itself report the same.
+  if (auto const three = message->tuple<3>();
+      three && ((*three)[0].is_atom("EXIT") || (*three)[0].is_atom("nodeup")))
+    return;
   if (auto const pair = message->tuple<2>(); pair && as == role::name_server && (*pair)[1].is_atom()) {
     if ((*pair)[0].is_atom("nodeup")) return up(etf::atom(*(*pair)[1].atom_text()));
     if ((*pair)[0].is_atom("nodedown")) return handle(global::node_down{etf::atom(*(*pair)[1].atom_text())});
@@ -185,15 +189,34 @@ void names::shared::handle(global::event const& e) {
   auto const r = run_now;
   if (!r) return;
   r->core.handle(e, node.now(), r->out);
-  for (auto const& c : r->core.take_changes()) changes.tell(c.name, c.pid ? &*c.pid : nullptr);
+  for (auto const& c : r->core.take_changes()) {
+    update_link(*c.name);
+    changes.tell(c.name, c.pid ? &*c.pid : nullptr);
+  }
   if (r->carry_out([this](auto const& what) { perform(what); }))
     self(role::name_server).wait_until(r->core.next_deadline());
+}
+
+void names::shared::update_link(etf::view name) {
+  auto& server = self(role::name_server);
+  if (auto const* const before = linked.size() > 0 ? linked.find(name) : nullptr) {
+    auto const pid = before->pid;
+    linked.erase(name);
+    if (!linked.has_any(pid)) server.unlink(pid);
+  }
+  auto const* const row = run_now ? core()->find(name) : nullptr;
+  if (row == nullptr || row->registrar_node != node.name()) return;
+  linked.put(*row);
+  server.trap_exit(true);
+  server.link(row->pid);
 }
 
 // ---- effects
 
 void names::shared::perform(global::watch const& e) {
   auto& w = watches(e.as);
+  // Nobody introduces the VMs of companions that share names by themselves, and a failed monitor would drop a name.
+  if (e.whom.pid && (discovery.running || (has_vm() && !options.connect_all))) node.connect(e.whom.pid->node);
   auto const ref = self(e.as).monitor(e.whom);
   w.by_ref.emplace(ref, e.whom);
   if (e.whom.pid)
@@ -226,8 +249,10 @@ void names::shared::perform(global::unwatch const& e) {
 
 void names::shared::perform(global::connect const& e) {
   if (e.for_mesh) return dial_once(discovery::side::companion, e.node);
+  // A companion has to reach whom its VM reaches. It dials now, because monitors of that node's processes follow.
+  if (discovery.running || has_vm()) node.connect(e.node);
   self(role::name_server).spawn([all = shared_from_this(), peer = e.node](node::self me) -> node::task<> {
-    bool const up = co_await me.connect(peer);
+    bool const up = co_await me.connect_for_signal(peer);
     all->handle(global::connect_result{peer, up});
   });
 }
@@ -240,7 +265,8 @@ void names::shared::perform(global::kill const& e) {
 
 void names::shared::perform(global::resolve_there const& e) {
   self(role::name_server).spawn([all = shared_from_this(), e](node::self me) -> node::task<> {
-    auto const r = co_await me.rpc(e.node, "global", "resolve_it", e.arguments, resolve_timeout);
+    // As in OTP, a resolver has no timeout.
+    auto const r = co_await me.rpc(e.node, "global", "resolve_it", e.arguments, std::nullopt);
     std::optional<etf::term> answer;
     if (r) answer = *r;
     all->handle(global::resolved_there{e.id, answer});
@@ -274,6 +300,9 @@ names::names(node::core& node, global::options options) : all_(std::make_shared<
   start(role::name_server, global::server_name, "global:init/1");
   start(role::locker, {}, "global:start_the_locker/1");
   start(role::registrar, global::native_name, "global:start_the_registrar/0");
+  observe([all = all_.get()](etf::view name, etf::pid const*) {
+    if (all->run_now) all->run_now->core.note_change(name);
+  });
 }
 
 namespace {
@@ -335,6 +364,10 @@ void names::sync_before_requests(std::function<bool()> is_starting) const {
   all_->sync.emplace(std::move(is_starting));
 }
 
+node::task<> names::await_join(node::self me, etf::atom peer) const {
+  if (auto const running = all_->run_now) co_await wait_for_join(me, running->core.tables(), peer);
+}
+
 void names::set_gateway(gateway const& way) const {
   auto* const all = all_.get();
   all->of_vm.emplace(
@@ -364,14 +397,27 @@ node::task<names::outcome> names::unregister_name(node::self me, etf::term name)
   co_return co_await request(me, global::request::what::unregister_name, name, {}, {});
 }
 
+node::task<names::outcome> names::register_name_external(node::self me, etf::term name, etf::pid pid,
+                                                         etf::term method) const {
+  if (all_->is_through_vm()) node::raise_error("notsup");
+  return request(me, global::request::what::register_name, std::move(name), std::move(pid), {},
+                 std::move(method));
+}
+
 node::task<names::outcome> names::request(node::self me, global::request::what wanted, etf::term name,
-                                          etf::pid pid, global::policy method) const {
+                                          etf::pid pid, global::policy method,
+                                          etf::term external_method) const {
   if (auto const running = all_->run_now; running && all_->sync && !all_->node.options().hidden) {
     auto const late = co_await all_->sync->wait(me, running->core.tables());
     if (late) co_return outcome{outcome::what::timeout, *late};
   }
   auto const said = std::make_shared<awaited<outcome>>(me);
-  ask(wanted, std::move(name), std::move(pid), std::move(method),
+  ask({.id = 0,
+       .wanted = wanted,
+       .name = std::move(name),
+       .pid = std::move(pid),
+       .method = std::move(method),
+       .external_method = std::move(external_method)},
       [said, all = all_.get()](outcome const& o) { said->set(o, all->self(role::name_server)); });
   co_return co_await result_of(me, said);
 }
@@ -413,7 +459,15 @@ base::histogram const& names::requests() const { return all_->took; }
 void names::part(etf::atom const& node) const { all_->handle(global::part{node}); }
 void names::keep_apart(etf::atom const& node) const { all_->handle(global::keep_apart{node}); }
 void names::set_dialler(mesh_dialler dialler) const { all_->dialler = std::move(dialler); }
+void names::note_companion(etf::atom const& node, etf::atom const& vm) const {
+  all_->handle(global::companion_of{node, vm});
+}
 void names::set_app_hangs(bool hangs) const { all_->handle(global::app_state{hangs}); }
+
+void names::turn_off_connect_all() const {
+  all_->options.connect_all = false;
+  if (all_->run_now) all_->run_now->core.turn_off_connect_all();
+}
 
 void names::set_discovery(global::discovery_state now) const {
   if (std::exchange(all_->discovery, now) != now) all_->handle(now);

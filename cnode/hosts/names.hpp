@@ -39,6 +39,10 @@ public:
   node::task<outcome> re_register_name(node::self me, etf::term name, etf::pid pid,
                                        global::policy method = {}) const;
   node::task<outcome> unregister_name(node::self me, etf::term name) const;
+  // global:register_name_external/3, for a process on a node without `global`. The name server links to it, so that it
+  // learns when this node stops. A hidden companion raises `notsup`.
+  node::task<outcome> register_name_external(node::self me, etf::term name, etf::pid pid,
+                                             etf::term method) const;
 
   // nullptr: nobody has it. Valid until the process waits.
   etf::pid const* whereis(etf::view name) const;
@@ -75,6 +79,8 @@ public:
 
   // Turns on the wait of hosts/names_sync.hpp.
   void sync_before_requests(std::function<bool()> is_starting) const;
+  // Waits until this node has the names of a connected peer, for call_timeout at most.
+  node::task<> await_join(node::self me, etf::atom peer) const;
 
   // Once that gateway is active, the names are those of the VM.
   void set_gateway(gateway const& way) const;
@@ -96,6 +102,8 @@ public:
   void keep_apart(etf::atom const& node) const;
   void set_discovery(global::discovery_state now) const;
   void set_dialler(mesh_dialler dialler) const;
+  void turn_off_connect_all() const;
+  void note_companion(etf::atom const& node, etf::atom const& vm) const;
   void set_app_hangs(bool hangs) const;
   std::vector<global::missing_link> missing_links() const; // global/mesh.hpp
   // All that becomes of names, in the step in which it happens, before anybody is told of it. No pid: nobody
@@ -106,7 +114,7 @@ public:
 private:
   struct shared;
   node::task<outcome> request(node::self me, global::request::what wanted, etf::term name, etf::pid pid,
-                              global::policy method) const;
+                              global::policy method, etf::term external_method = {}) const;
   std::shared_ptr<shared> all_;
 };
 

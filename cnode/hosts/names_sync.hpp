@@ -12,6 +12,9 @@
 
 namespace remora::hosts {
 
+// Waits for one peer, unless that takes no part in `global`.
+node::task<> wait_for_join(node::self me, global::state const& tables, etf::atom peer);
+
 class names_sync {
 public:
   // `is_starting` says whether the node still expects its first connections.

@@ -18,8 +18,9 @@ namespace remora::hosts::postgres_lease {
 
 namespace {
 
-constexpr std::size_t driver_message_max = 300;
-constexpr std::string_view apply_schema = "apply priv/lease/1.sql of the remora package";
+constexpr std::size_t driver_message_max = 600;
+constexpr std::string_view apply_schema =
+    "run `remora migrate --lease NAME`, or apply priv/lease/1.sql of the remora package";
 constexpr std::string_view grant_rights =
     "the database role needs SELECT, INSERT and UPDATE on remora_leases";
 
@@ -35,7 +36,18 @@ constexpr std::string_view values =
     "$7::text::boolean, nullif($8::text, '')::numeric[], now()";
 // A crash of the server must not lose a write that it has confirmed. The setting ends with the statement's transaction.
 constexpr std::string_view returning =
-    "RETURNING to_jsonb(lease)::text || left(set_config('synchronous_commit', 'on', true), 0)";
+    "RETURNING to_jsonb(lease)::text || CASE current_setting('synchronous_commit') WHEN 'off' "
+    "THEN left(set_config('synchronous_commit', 'on', true), 0) ELSE '' END";
+
+// A statement cannot limit its own wait, because the server locks its table before it runs any of it. So each has a mark, by
+// which a later one finds it. No node waits for longer than 5 s. A mere cancel would confirm a commit that no standby has.
+constexpr std::string_view statement_mark = "/* remora lease */";
+constexpr std::string_view end_abandoned_statements =
+    R"(SELECT left($1::text, 0) || count(pg_terminate_backend(pid))
+  FROM pg_stat_activity WHERE datname = current_database() AND usename = session_user AND state = 'active'
+  AND query LIKE '%{}' AND query_start < statement_timestamp() - interval '5 s')";
+
+constexpr int serialization_attempts = 5;
 
 etf::term failure(std::string const& text) { return etf::make(etf::tup(etf::am("error"), text)); }
 
@@ -69,12 +81,36 @@ std::string explain(std::string message) {
   auto const has = [&](std::string_view part) { return message.find(part) != std::string::npos; };
   bool const lacks_table =
       has("42P01") || has("undefined_table") || (has("remora_leases") && has("does not exist"));
-  bool const lacks_right = has("42501") || has("insufficient_privilege") || has("permission denied");
+  bool const lacks_right = (has("42501") || has("insufficient_privilege") || has("permission denied")) &&
+                           !has("permission denied for database");
   if (lacks_table) return fmt::format("the table remora_leases does not exist; {}", apply_schema);
   if (lacks_right) return std::string(grant_rights);
   std::ranges::replace_if(
       message, [](char c) { return c < ' ' || c > '~'; }, ' ');
   return message.empty() ? "the query failed" : message.substr(0, driver_message_max);
+}
+
+std::string text_of(etf::view v) {
+  return std::string(base::as_text(v.binary().value_or(base::bytes_view())));
+}
+
+std::optional<std::string> error_in(etf::view result) {
+  auto const pair = result.tuple<2>();
+  if (!pair || !(*pair)[0].is_atom("error")) return std::nullopt;
+  return text_of((*pair)[1]);
+}
+
+// Under `serializable`, a write to another application's row can cause this. The statement has been rolled back.
+bool is_serialization_failure(etf::view result) {
+  auto const text = error_in(result).value_or("");
+  auto const has = [&](std::string_view part) { return text.find(part) != std::string::npos; };
+  return has("40001") || has("serialization_failure") || has("could not serialize");
+}
+
+node::task<etf::term> ask_vm(node::self me, std::string vm, sql_statement s) {
+  auto const arguments = etf::make(etf::lst(s.sql, s.parameters, base::ms_of(s.timeout)));
+  auto const said = co_await me.rpc(etf::atom(vm), "remora_postgres_lease", "run", arguments, s.timeout);
+  co_return said ? *said : failure(fmt::format("the query in {} did not end in time", vm));
 }
 
 } // namespace
@@ -104,12 +140,37 @@ std::string statement_of(raft::lease_verb verb) {
       columns, values, returning);
 }
 
-node::task<etf::term> run(node::self me, std::string vm, query q) {
-  if (vm.empty()) co_return failure("the peer that was asked cannot query this lease either");
+driver query_function_in(std::string vm) {
+  return [vm = std::move(vm)](node::self me, sql_statement s) { return ask_vm(me, vm, std::move(s)); };
+}
+
+etf::term to_term(sql_result const& result) {
+  return result.error.empty() ? etf::make(etf::tup(etf::am("ok"), result.rows)) : failure(result.error);
+}
+
+node::task<etf::term> run(node::self me, driver by, query q) {
+  if (!by) co_return failure("the peer that was asked cannot query this lease either");
   me.raw().sends_first = true;
-  auto const arguments = etf::make(etf::lst(statement_of(q.verb), q.parameters, base::ms_of(q.timeout)));
-  auto const said = co_await me.rpc(etf::atom(vm), "remora_postgres_lease", "run", arguments, q.timeout);
-  co_return said ? *said : failure(fmt::format("the query in {} did not end in time", vm));
+  auto const deadline = me.node().now() + q.timeout;
+  auto said = failure("the database did not answer in time");
+  if (q.cleans_up) {
+    sql_statement const clean_up{.sql = fmt::format(end_abandoned_statements, statement_mark),
+                                 .parameters = std::vector(1, q.parameters.front()),
+                                 .timeout = q.timeout,
+                                 .needs_new_connection = true};
+    auto asking = by(me, clean_up);
+    auto const cleaned = co_await std::move(asking);
+    if (error_in(*cleaned)) said = cleaned;
+  }
+  sql_statement statement{.sql = fmt::format("{} {}", statement_of(q.verb), statement_mark),
+                          .parameters = q.parameters};
+  for (int attempt = 0; attempt < serialization_attempts && me.node().now() < deadline; ++attempt) {
+    statement.timeout = deadline - me.node().now();
+    auto asking = by(me, statement);
+    said = co_await std::move(asking);
+    if (!is_serialization_failure(*said)) break;
+  }
+  co_return said;
 }
 
 node::task<etf::term> relay(node::self me, std::string companion, query q) {
@@ -121,11 +182,8 @@ node::task<etf::term> relay(node::self me, std::string companion, query q) {
 
 raft::lease_answer from_result(raft::lease_request const& r, etf::view result) {
   using enum raft::lease_outcome;
-  auto const text_of = [](etf::view v) {
-    return std::string(base::as_text(v.binary().value_or(base::bytes_view())));
-  };
+  if (auto const error = error_in(result)) return {.id = r.id, .problem = explain(*error)};
   auto const pair = result.tuple<2>();
-  if (pair && (*pair)[0].is_atom("error")) return {.id = r.id, .problem = explain(text_of((*pair)[1]))};
   auto rows = pair && (*pair)[0].is_atom("ok") ? (*pair)[1].list() : std::nullopt;
   bool const reads = r.verb == raft::lease_verb::get;
   if (rows && rows->left() == 0 && !reads)

@@ -42,6 +42,19 @@ std::vector<base::setting> settings_of(election_settings& s) {
                            .value = "PATH",
                            .option = "state-dir",
                            .confidential = true});
+  all.push_back({.key = "postgres_lease",
+                 .at = &s.core.postgres_lease,
+                 .help = "Instead of voters: the holder of this lease in PostgreSQL leads. Default: "
+                         "REMORA_POSTGRES_LEASE",
+                 .value = "NAME",
+                 .option = "postgres-lease"});
+  all.push_back({.key = "postgres_url",
+                 .at = &s.postgres_url,
+                 .help = "Database of the lease, as psql takes it; a flag may have no password. Default: "
+                         "REMORA_POSTGRES_URL, then DATABASE_URL",
+                 .value = "URL",
+                 .option = "postgres-url",
+                 .confidential = true});
   all.push_back({.key = "kubernetes_server",
                  .at = &s.kubernetes_server,
                  .help = "API server for the Kubernetes Lease, https://HOST[:PORT]. Default: the pod's",

@@ -75,6 +75,7 @@ struct dns_options {
   int tries = 0;                      // at each server; 0: `attempts` of resolv.conf
   dns_turns* turns = nullptr;         // none: it is asked at once
   host_finder const* first = nullptr;
+  std::string node{}; // If the host is that of a node, `first` is asked for this NAME@HOST.
 };
 
 // IP, IP:PORT, [IPv6]:PORT as c-ares takes it; the error is a sentence.

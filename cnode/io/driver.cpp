@@ -238,15 +238,17 @@ asio::awaitable<lookup_result> driver::find(std::string node, std::uint16_t give
     found.addresses = {*known_address_};
     co_return found;
   }
+  auto dns = options_.dns;
+  if (given_port == 0) dns.node = node;
   if (port) {
-    auto host = co_await resolve(std::string(base::host_of(node)), options_.dns);
+    auto host = co_await resolve(std::string(base::host_of(node)), dns);
     found.port = *port;
     found.addresses = std::move(host.addresses);
     found.error = std::move(host.error);
     found.word = "host_unknown";
     co_return found;
   }
-  found = co_await lookup(node, options_.epmd_port, options_.dns);
+  found = co_await lookup(node, options_.epmd_port, dns);
   auto const& any = options_.any_kind;
   if (!found.error.empty() || options_.kind.empty() || std::find(any.begin(), any.end(), node) != any.end())
     co_return found;

@@ -40,7 +40,7 @@ asio::awaitable<dns_answer> look_up_briefly(std::string host, dns_options dns) {
 
 asio::awaitable<resolved> resolve(std::string host, dns_options dns) {
   if (dns.first != nullptr) {
-    auto asking = (*dns.first)(host);
+    auto asking = (*dns.first)(dns.node.empty() ? host : dns.node);
     auto known = co_await std::move(asking);
     if (!known.empty()) co_return resolved{.addresses = std::move(known), .error = {}};
   }

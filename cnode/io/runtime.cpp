@@ -49,7 +49,8 @@ node::core_options core_options_of(runtime_options const& o) {
                          .app_nodes = o.app_nodes,
                          .seed = io::entropy(),
                          .setup_time = o.net_setup_time,
-                         .limits = o.limits};
+                         .limits = o.limits,
+                         .dist_auto_connect = o.dist_auto_connect};
   out.limits.connection.tick_time = std::chrono::seconds(o.net_tick_time);
   // Of the descriptors most are for peers and for what we dial.
   rlimit files{};

@@ -98,6 +98,8 @@ struct runtime_options {
   // True for a short-lived client: it proves to the same user's nodes on this machine that it is their owner's, so that they
   // admit it whatever their VMs allow. Getting that proof from a node that hangs blocks for up to a second.
   bool is_command = false;
+  // As OTP's kernel parameter. Explicit connects, discovery and elections dial whatever it says.
+  node::auto_connect dist_auto_connect = node::auto_connect::always;
 };
 
 // The pool of functions::add_blocking and self::blocking.

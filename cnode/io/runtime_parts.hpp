@@ -17,6 +17,7 @@
 #include "io/driver.hpp"
 #include "io/epmd.hpp"
 #include "io/job_pool.hpp"
+#include "io/postgres.hpp"
 #include "io/runtime.hpp"
 #include "io/send_queue.hpp"
 #include "io/service_manager.hpp"
@@ -107,6 +108,8 @@ struct runtime::parts {
   io::asio::awaitable<void> list_host_in_time(std::string host,
                                               std::function<void(hosts::host_listing)> done);
   io::asio::awaitable<void> call_api(hosts::api_request asked, std::function<void(hosts::api_answer)> done);
+  void run_sql(std::string const& url, hosts::sql_statement statement,
+               std::function<void(hosts::sql_result)> done);
 
   // runtime_face.cpp
   face::subject subject();
@@ -143,6 +146,7 @@ struct runtime::parts {
   std::unique_ptr<io::asio::io_context> own_context; // none: the caller shares one
   io::asio::io_context& context;
   io::dns_turns turns;
+  std::string vm_epmd_module; // It is empty unless the VM's has its own address_please/3.
   io::host_finder vm_resolver = [this](std::string host) { return resolve_by_vm(std::move(host)); };
   io::worker files{context};
   // These outlive the core, because its processes may own threads.
@@ -166,6 +170,9 @@ struct runtime::parts {
   std::optional<io::file_watch> keys_watch;
   std::string keys_path; // that it watches
   io::state_files state_files{context};
+  std::string database_url;
+  std::shared_ptr<std::optional<io::postgres_pool>> const database =
+      std::make_shared<std::optional<io::postgres_pool>>();
   // What was waited for before membership or election is started.
   std::optional<std::pair<std::string, keys_found>> keys;                         // of this path
   std::optional<base::result<io::asio::ip::address, std::string>> own_address;    // that was looked up

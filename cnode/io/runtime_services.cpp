@@ -221,7 +221,19 @@ void runtime::parts::serve_election() {
        .list_host =
            [this](std::string host, std::function<void(hosts::host_listing)> done) {
              io::asio::co_spawn(context, list_host_in_time(std::move(host), std::move(done)), io::rethrow);
-           }});
+           },
+       .run_sql = std::bind_front(&parts::run_sql, this),
+       .find_wrong_url = [](std::string const& url) { return io::find_wrong_postgres_url(url); }});
+}
+
+// On a context that the caller shares, a statement can outlive the node.
+void runtime::parts::run_sql(std::string const& url, hosts::sql_statement statement,
+                             std::function<void(hosts::sql_result)> done) {
+  if (std::exchange(database_url, url) != url || !*database) database->emplace(context, url);
+  (*database)->run(std::move(statement),
+                   [this, alive = std::weak_ptr(database), done = std::move(done)](hosts::sql_result result) {
+                     if (!alive.expired()) enter([&] { done(std::move(result)); });
+                   });
 }
 
 io::asio::awaitable<hosts::host_listing> runtime::parts::list_host(std::string host) {

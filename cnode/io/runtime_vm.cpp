@@ -1,5 +1,6 @@
 // Follows the settings that the application's VM can change while it runs (remora_vm_settings.erl).
 #include "base/address.hpp"
+#include "base/node_name.hpp"
 #include "etf/builder.hpp"
 #include "io/runtime_parts.hpp"
 
@@ -34,14 +35,30 @@ std::optional<io::asio::ip::address> address_of(etf::view tuple) {
   return ec ? std::nullopt : std::optional(address);
 }
 
-node::task<> ask_vm(node::self me, etf::atom vm, std::string host, std::shared_ptr<vm_lookup> lookup) {
+std::vector<int> charlist(std::string_view text) { return {text.begin(), text.end()}; }
+
+// The answer is {ok, Addresses} from `inet`, and {ok, Address} or {ok, Address, Port, Version} from an epmd module.
+void take_addresses(etf::view answer, std::vector<io::asio::ip::address>& out) {
+  auto const found = answer.arity() > 1U ? answer.element(1) : std::nullopt;
+  if (!found) return;
+  if (auto const address = address_of(*found)) out.push_back(*address);
+  auto list = found->list();
+  while (auto const one = list ? list->next() : std::nullopt)
+    if (auto const address = address_of(*one)) out.push_back(*address);
+}
+
+node::task<> ask_vm(node::self me, etf::atom vm, std::string epmd_module, std::string node,
+                    std::shared_ptr<vm_lookup> lookup) {
+  auto const name = charlist(base::basename_of(node));
+  auto const host = charlist(base::host_of(node));
+  bool const by_inet = epmd_module.empty();
+  std::string const module = by_inet ? "inet" : epmd_module;
+  std::string const function = by_inet ? "getaddrs" : "address_please";
   for (auto const* const family : {"inet", "inet6"}) {
-    auto const arguments = etf::make(etf::lst(std::vector<int>(host.begin(), host.end()), etf::am(family)));
-    auto const answer = co_await me.rpc(vm, "inet", "getaddrs", arguments, vm_resolves_within);
-    auto const found = answer ? (*answer)->tuple<2>() : std::nullopt;
-    auto list = found ? (*found)[1].list() : std::nullopt;
-    while (auto const one = list ? list->next() : std::nullopt)
-      if (auto const address = address_of(*one)) lookup->addresses.push_back(*address);
+    auto const arguments = by_inet ? etf::make(etf::lst(host, etf::am(family)))
+                                   : etf::make(etf::lst(name, host, etf::am(family)));
+    auto const answer = co_await me.rpc(vm, module, function, arguments, vm_resolves_within);
+    if (answer) take_addresses(*answer, lookup->addresses);
     if (!lookup->addresses.empty()) break;
   }
   lookup->done.expires_after({});
@@ -67,6 +84,21 @@ bool runtime::parts::follow_vm(etf::view settings) {
   });
   core.set_admission(std::move(rules));
   vm_resolves = map->find("resolves").has_value();
+  auto const is_set_to = [&](std::string_view key, std::string_view word) {
+    auto const value = map->find(key);
+    return value && value->is_atom(word);
+  };
+  auto mode = options.dist_auto_connect;
+  if (is_set_to("dist_auto_connect", "once")) mode = node::auto_connect::once;
+  if (is_set_to("dist_auto_connect", "never")) mode = node::auto_connect::never;
+  core.set_auto_connect(mode);
+  if (is_set_to("connect_all", "false") && installed->names) installed->names->turn_off_connect_all();
+  auto const module = map->find("epmd_module");
+  vm_epmd_module = module ? module->atom_text().value_or("") : "";
+  if (auto const cookie = map->find("cookie"); cookie && bytes_of(*cookie) != core.options().cookie) {
+    core.set_cookie(std::string(bytes_of(*cookie)));
+    installed->membership.follow_cookie();
+  }
   auto const ticktime = map->find("ticktime");
   auto const seconds = std::min(ticktime ? ticktime->integer().value_or(0) : 0, dist::tick_seconds_max);
   // It is posted, because a request that is being served may have caused this read.
@@ -80,10 +112,14 @@ bool runtime::parts::follow_vm(etf::view settings) {
 io::asio::awaitable<std::vector<io::asio::ip::address>> runtime::parts::resolve_by_vm(std::string host) {
   auto const lookup = std::make_shared<vm_lookup>(context);
   auto const vm = vm_resolves && started ? installed->application.vm() : std::nullopt;
-  if (!vm || base::read_address(host)) co_return lookup->addresses;
+  if (!vm) co_return lookup->addresses;
+  // An epmd module is always asked about a node.
+  auto const node =
+      host.find('@') == std::string::npos ? fmt::format("{}@{}", base::basename_of(*vm), host) : host;
+  if (vm_epmd_module.empty() && base::read_address(base::host_of(node))) co_return lookup->addresses;
   // It is posted, because the node may be in the middle of a step.
-  io::asio::post(context, [this, vm = etf::atom(*vm), host, lookup] {
-    enter([&] { core.spawn([=](node::self me) { return ask_vm(me, vm, host, lookup); }); });
+  io::asio::post(context, [this, vm = etf::atom(*vm), module = vm_epmd_module, node, lookup] {
+    enter([&] { core.spawn([=](node::self me) { return ask_vm(me, vm, module, node, lookup); }); });
   });
   (void)co_await lookup->done.async_wait(io::as_result);
   co_return lookup->addresses;

@@ -42,7 +42,7 @@ node::task<> await_receiver(node::self me, sender::address const& to) {
   if (peer.empty() || peer == me.node().name()) {
     while (has_full_mailbox(me.node(), to)) co_await me.sleep(full_mailbox_pause);
   } else {
-    if (!me.node().connected(peer.text())) co_await me.connect(peer);
+    if (!me.node().connected(peer.text())) co_await me.connect_for_signal(peer);
     co_await me.writable(peer);
   }
 }

@@ -34,12 +34,10 @@ void standby_writer::add(base::bytes_view bytes, frames kind) {
   std::unique_lock hold(lock_);
   if (held_.written == held_.bytes.size()) due_ = std::chrono::steady_clock::now() + standby_delay;
   held_.bytes.append(bytes);
-  if (kind == frames::committed) {
-    held_.committed = held_.bytes.size();
-    held_.withdrawable = 0;
-  } else {
+  if (kind == frames::committed)
+    held_.commit();
+  else
     ++held_.withdrawable;
-  }
   if (!std::exchange(is_idle_, false)) return;
   hold.unlock();
   changed_.notify_one();
@@ -78,8 +76,7 @@ void standby_writer::run() {
 
 // Bytes that a full socket refuses are committed too, because TLS has to repeat the same write.
 void standby_writer::write() {
-  held_.committed = held_.bytes.size();
-  held_.withdrawable = 0;
+  held_.commit();
   auto const rest = held_.bytes.view().subspan(held_.written);
   asio::const_buffer const part(rest.data(), rest.size());
   error_code ignored; // The node's next write or read fails in the same way.

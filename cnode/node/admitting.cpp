@@ -4,9 +4,36 @@
 
 #include "dist/digest.hpp"
 
+#include <algorithm>
+#include <iterator>
 #include <utility>
 
 namespace remora::node {
+
+void core::set_admission(node::admission rules) {
+  admission_ = std::move(rules);
+  admission_.allowed.insert(allowed_by_call_.begin(), allowed_by_call_.end());
+}
+
+bool core::allow(std::vector<std::string> const& nodes) {
+  auto all = allowed_by_call_;
+  std::set<std::string> seen(all.begin(), all.end());
+  for (auto const& node : nodes)
+    if (seen.insert(node).second) all.push_back(node);
+  if (all.size() > options_.limits.peers_max) return false;
+  allowed_by_call_ = std::move(all);
+  admission_.allowed.merge(seen);
+  return true;
+}
+
+// OTP lists them in the order in which they were added.
+std::vector<std::string> core::allowed() const {
+  auto of_vm = admission_.allowed;
+  for (auto const& node : allowed_by_call_) of_vm.erase(node);
+  auto all = allowed_by_call_;
+  std::ranges::copy(of_vm, std::back_inserter(all));
+  return all;
+}
 
 void core::on_named(connection_id id, dist::handshake::named const& n) {
   auto& c = *find_connection(id);
@@ -18,7 +45,7 @@ void core::on_named(connection_id id, dist::handshake::named const& n) {
   if (!dist::proves(c.proved, n.name))
     return turn_away(c, "not_proved", dist::why_not_proved(*c.proved, n.name));
   if (!admission_.allows(n.name) && !is_owner(c.peer))
-    return turn_away(c, "not_allowed", "net_kernel:allow/1 in the application's VM does not list it");
+    return turn_away(c, "not_allowed", "net_kernel:allow/1 does not list it");
   c.named = n;
   seek_verdict(c);
 }

@@ -35,6 +35,9 @@ namespace remora::node {
 // No process has this name, so a peer answers a monitor of it at once.
 inline constexpr std::string_view sign_of_life_name = "remora_sign_of_life";
 
+// Whether a signal to an unconnected node dials it. `once` does not after a connection to it was lost.
+enum class auto_connect : std::uint8_t { always, once, never };
+
 struct core_options {
   std::string name; // name@host
   bool hidden = false;
@@ -44,6 +47,7 @@ struct core_options {
   std::uint64_t seed = 0;               // for identifiers that must differ between runs, not for secrets
   base::duration setup_time = std::chrono::seconds(7);
   node_limits limits;
+  auto_connect dist_auto_connect = auto_connect::always;
 };
 
 // What the metrics show; all since the start.
@@ -182,6 +186,9 @@ public:
   send_status send_signal(std::string_view peer, etf::view control, dist::payload const& payload);
   void hold_peer(std::string_view peer, bool held); // Its connection is not read while it is held.
 
+  // The node is stopping, so other nodes learn of this process's exit only by the end of their connection.
+  bool exits_unseen(process const& p) const { return leaving_ && (p.answers_calls || !p.works_for.empty()); }
+
   // What there is.
   etf::atom const& name() const { return name_; }
   // Whether a node may configure, stop and act through this one: itself, and the application's VM.
@@ -193,7 +200,13 @@ public:
   void suspend_dialling(bool suspended);
   // As net_kernel:set_net_ticktime/2. Calling it again with the same time prolongs the transition.
   void set_tick_time(base::duration time, base::duration transition);
-  void set_admission(node::admission rules) { admission_ = std::move(rules); }
+  void set_admission(node::admission rules); // What allow() has added stays.
+  // As net_kernel:allow/1. It adds none and returns false if there would be more than peers_max.
+  bool allow(std::vector<std::string> const& nodes);
+  std::vector<std::string> allowed() const;
+  void set_auto_connect(node::auto_connect mode);
+  bool is_barred(etf::atom const& name) const; // dist_auto_connect forbids signals to dial it.
+  void set_cookie(std::string cookie) { options_.cookie = std::move(cookie); } // For new connections.
   void set_owner_token(std::string token) { owner_token_ = std::move(token); } // For command_pass().
   std::uint32_t creation() const { return creation_; }
   core_options const& options() const { return options_; }
@@ -256,7 +269,6 @@ private:
   void dial_over(etf::atom const& name, no_connection const& why);                  // the same, told already
   void tell_peer(effect e); // to the driver and the observers
   bool drop_stale(peer& p, etf::view control);
-  static etf::term as_altact(etf::term control);
   std::unique_ptr<peer> take_peer(etf::atom const& name);
   void tell_noconnection(peer const& gone, no_connection const& why);
   void break_links(process& p, etf::atom const& node, etf::term const& reason);
@@ -269,6 +281,7 @@ private:
   void await(peer& p, base::duration time);
   void awaited_in_vain(peer& p);
   peer* want_peer(etf::atom const& name); // dials if it is not there; nullptr when it may not
+  bool may_add_peer(etf::atom const& name) const;
   void refuse(connection_id id, std::string reason, std::string detail);
   void wake_connections();
   void mark_writable(carrier& c);
@@ -278,6 +291,11 @@ private:
   void run_all();
   bool begin_holding(local_id process, connection_id connection);
   std::size_t end_holding(bool withdraws);
+
+  // Automatic connections (auto_connect.cpp).
+  peer* want_peer_for_signal(etf::atom const& name);
+  void bar(peer const& lost);
+  task<> seek_consent(self me, etf::atom vm, etf::atom name);
 
   // Admission (admitting.cpp).
   void on_named(connection_id id, dist::handshake::named const& n);
@@ -373,6 +391,8 @@ private:
   std::vector<etf::atom> owners_;
   etf::atom dials_us_{};
   node::admission admission_{};
+  std::vector<std::string> allowed_by_call_;
+  std::set<etf::atom> barred_; // The nodes that were lost under auto_connect::once.
   std::string owner_token_{};
   bool dialling_suspended_ = false;
   base::random random_;

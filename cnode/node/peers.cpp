@@ -38,6 +38,19 @@ std::string whereabouts(std::string_view address, std::uint32_t creation) {
   return fmt::format("the one at {} with creation {}", address.empty() ? "an unknown address" : address,
                      creation);
 }
+
+// Signals to aliases are queued as ALTACT_SIG. A peer without it has no priorities, and takes no exit to an alias.
+std::optional<etf::term> without_altact(etf::term control) {
+  auto const parsed = dist::parse_control(control);
+  if (!parsed) return control;
+  if (auto const* const m = std::get_if<dist::exit2>(&parsed->message); m != nullptr && !m->to.as_pid())
+    return std::nullopt;
+  auto const* const m = std::get_if<dist::alias_send>(&parsed->message);
+  if (m == nullptr) return control;
+  etf::builder b;
+  dist::write::alias_send(b, *m->from.as_pid(), *m->alias.as_reference(), false);
+  return b.take();
+}
 } // namespace
 
 carrier* core::find_connection(connection_id id) {
@@ -123,15 +136,18 @@ bool core::somebody_says(std::string_view name) const {
                      [&](auto const id) { return connections_.at(id)->peer == name; });
 }
 
+bool core::may_add_peer(etf::atom const& name) const {
+  return !leaving_ && name != name_ && etf::is_node_name(name.text()) &&
+         peers_.size() < options_.limits.peers_max && (admission_.allows(name.text()) || is_owner(name));
+}
+
 // A name that is only said shall neither keep us from the node that has it, nor make both ends of a pair that
 // dial each other lose one of two connections. So it is waited for, but for a moment only.
 peer* core::want_peer(etf::atom const& name) {
-  if (auto* const p = find_peer(name.text())) return p;
-  if (leaving_ || name == name_ || !etf::is_node_name(name.text()) ||
-      peers_.size() >= options_.limits.peers_max)
-    return nullptr;
-  if (!admission_.allows(name.text()) && !is_owner(name)) return nullptr;
-  auto& p = new_peer(name);
+  auto* const known = find_peer(name.text());
+  if (known != nullptr && !std::exchange(known->needs_consent, false)) return known;
+  if (known == nullptr && !may_add_peer(name)) return nullptr;
+  auto& p = known != nullptr ? *known : new_peer(name);
   if (somebody_says(name.text())) {
     await(p, options_.limits.unproven_wait);
     p.parked = true;
@@ -345,6 +361,7 @@ void core::await(peer& p, base::duration time) {
 // The attempt that was awaited came to nothing, and whoever made it may not even have been that peer: what
 // waits for the connection gets one of our own.
 void core::awaited_in_vain(peer& p) {
+  if (p.needs_consent) return;
   if (p.queue.empty() && p.waiting_connected.empty())
     take_peer(p.name);
   else
@@ -522,6 +539,8 @@ void core::on_up(connection_id id, dist::handshake::up const& up) {
   if (p == nullptr) p = &new_peer(c.peer);
   p->where = peer::state::up;
   p->parked = false;
+  p->needs_consent = false;
+  barred_.erase(p->name);
   p->connection = id;
   p->wire = &c;
   c.owner = p;
@@ -548,25 +567,17 @@ void core::on_up(connection_id id, dist::handshake::up const& up) {
   forget_queue(*p);
   for (auto& q : std::exchange(p->queue, {})) {
     if (drop_stale(*p, etf::view(q.control))) continue;
-    if ((p->flags & dist::flag::altact_sig) != 0) q.control = as_altact(std::move(q.control));
-    c.wire->out().push(q.sender, q.control->bytes(), q.payload);
+    auto const control = p->takes_altact() ? std::optional(q.control) : without_altact(q.control);
+    if (!control) continue;
+    c.wire->out().push(q.sender, (*control)->bytes(), q.payload);
     ++counts_.signals_out;
     ++c.traffic.signals_out;
   }
+  if (!c.wire->out().busy()) wake_writers(p->name, std::exchange(p->waiting_writable, {}));
   for (auto const waiter : std::exchange(p->waiting_connected, {}))
     if (auto* const process = find_process(waiter)) schedule(*process);
   watch_deadline(c.wire->next_deadline());
   mark_writable(c);
-}
-
-// Queued before it was known what the peer can read: OTP 30 hangs up on the older form.
-etf::term core::as_altact(etf::term control) {
-  auto const parsed = dist::parse_control(control);
-  auto const* const m = parsed ? std::get_if<dist::alias_send>(&parsed->message) : nullptr;
-  if (m == nullptr) return control;
-  etf::builder b;
-  dist::write::alias_send(b, *m->from.as_pid(), *m->alias.as_reference(), true);
-  return b.take();
 }
 
 // Queued before it was known which incarnation comes: OTP hangs up on these when they are for the one before
@@ -683,6 +694,7 @@ void core::disconnect(std::string_view name, std::string reason) {
 
 void core::peer_lost(etf::atom name, std::string reason, std::string detail, std::string_view word) {
   auto const gone = take_peer(name);
+  bar(*gone);
   tell_noconnection(*gone, {.word = word.empty() ? reason : std::string(word)});
   tell_peer(peer_down{.node = std::string(name.text()),
                       .reason = std::move(reason),

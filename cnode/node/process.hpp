@@ -84,6 +84,9 @@ struct caller {
   etf::atom speaker{}; // the node that it was heard from, see self::speaker
 };
 
+// OTP 28's option `priority`: the message is received before all ordinary ones.
+enum class urgency : std::uint8_t { ordinary, priority };
+
 struct spawn_options {
   bool link = false;
   bool monitor = false;
@@ -139,7 +142,8 @@ public:
   // Without `dial` (OTP's noconnect) it is dropped where there is no connection.
   send_status send(destination const& to, etf::term const& message, bool dial = true);
   // To an alias, which its owner has made known (alias(), monitor()). One that is none any more drops it.
-  send_status send(etf::reference const& alias, etf::term const& message);
+  // Priority needs an alias that was made with it.
+  send_status send(etf::reference const& alias, etf::term const& message, urgency how = urgency::ordinary);
   // To this process itself, behind all that the node is at: what one read brought is done by then. For what is worth
   // gathering.
   void send_last(etf::term message);
@@ -157,6 +161,7 @@ public:
   std::size_t copies_for(std::span<etf::pid const> to) const;
   task<bool> connect(etf::atom peer); // dials if need be; false when there is no connection
   task<base::result<void, no_connection>> reach(etf::atom peer); // the same, and why
+  task<bool> connect_for_signal(etf::atom peer); // As connect(), but subject to dist_auto_connect.
 
   // gen_server:call/3 and cast/2 towards any process of the cluster. Failures: timeout, noproc, {nodedown,
   // Node}, or what the server died of before it answered. An answer that comes later than `timeout` is never
@@ -187,12 +192,12 @@ public:
   // The same for another node that asked for it: it counts as kept for that node, with these bytes. None at
   // processes_max.
   std::optional<etf::pid> spawn_for(etf::atom const& speaker, std::size_t bytes, node::body run);
-  void link(etf::pid const& other);
+  void link(etf::pid const& other, urgency how = urgency::ordinary);
   void unlink(etf::pid const& other);
   // {'DOWN', Ref, process, Object, Reason} arrives once: when it ends, with noproc when it is not there, or
   // with noconnection when its node is lost or cannot be reached. Object is the pid, or {Name, Node}. With
   // `alias` the reference is also an address, valid until the 'DOWN' or demonitor.
-  etf::reference monitor(destination const& other, bool alias = false);
+  etf::reference monitor(destination const& other, bool alias = false, urgency how = urgency::ordinary);
   // erlang:alias/1: an address of this process until unalias(). Messages that are sent to a `priority` alias with that
   // option (OTP 28, EEP 76) are received before all others, in their order.
   etf::reference alias(bool priority = false);
@@ -203,6 +208,8 @@ public:
   void exit_other(etf::pid const& other, etf::view reason); // exit/2
   [[noreturn]] void exit(etf::term reason);                 // exit/1, by an exception: pass it on
   [[noreturn]] void exit(std::string_view reason);          // with an atom
+  // exit/3 to an alias. A node before OTP 28 does not get it.
+  void exit_other(etf::reference const& alias, etf::view reason, urgency how = urgency::ordinary);
   void end_with(etf::term reason);           // of its end when the body returns; `normal` without it
   void trap_exit(bool on);                   // exit signals become {'EXIT', Pid, Reason} messages
   bool register_name(std::string_view name); // false: taken, or this process has one

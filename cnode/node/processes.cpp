@@ -67,6 +67,7 @@ process& core::new_process(body run, etf::pid leader, std::string initial_call) 
   p->leader = leader.node.empty() ? p->pid : std::move(leader); // without services it is nobody's
   p->initial_call = std::move(initial_call);
   p->run = std::move(run);
+  if (running_ != nullptr) p->token = running_->token;
   auto& out = *p;
   processes_.emplace(p->id, std::move(p));
   ++counts_.spawned;
@@ -323,6 +324,7 @@ void core::tell_watcher(process const& p, watch_key const& key, watcher const& w
   auto* const to = find_peer(w.by.node.text());
   if (to == nullptr) return;
   monitors::remove(to->monitors, ref);
+  if (exits_unseen(p)) return;
   etf::builder source;
   if (w.name.empty())
     source.pid(p.pid);
@@ -343,7 +345,7 @@ void core::tell_links(process& p, etf::term const& reason) {
     auto const& [other, entry] = *one;
     if (other.node != name_) {
       if (auto* const to = find_peer(other.node.text()); to != nullptr) p.links.remove(other, to->links);
-      if (entry.active) exit_signal(&p, p.pid, other, reason);
+      if (entry.active && !exits_unseen(p)) exit_signal(&p, p.pid, other, reason);
       continue;
     }
     auto* const q = find_process(local_id_of(other)); // it may be about to end, too
@@ -367,6 +369,7 @@ void core::exit_signal(process* from, etf::pid const& from_pid, etf::pid const& 
 // An exit signal arrives: by a link `kill` is a reason like others, by exit/2 it cannot be trapped.
 void core::kill_or_deliver_exit(process& p, etf::pid const& from, etf::term const& reason, bool by_link,
                                 bool urgent) {
+  if (by_link) urgent = p.priority_links.erase(from) > 0;
   bool const kill = !by_link && reason->is_atom("kill");
   if (kill) return terminate(p, atom_term("killed"));
   if (p.trap_exit) return deliver(p, etf::make(etf::tup(etf::am("EXIT"), from, *reason)), 0, {}, urgent);
@@ -412,14 +415,17 @@ void core::deliver(process& p, etf::term message, connection_id via, etf::atom c
     b.tuple(3).copy(message);
     message = (sent.sender.empty() ? b.nil() : b.copy(sent.sender)).boolean(sent.sent_to_name).take();
   }
+  auto token = running_ != nullptr ? running_->token : read_trace_token(sent.token);
   if (p.waiting.for_what == waiting::what::message && !p.waiting.message->has_value() &&
       (!*p.waiting.pattern || (*p.waiting.pattern)(message))) {
     *p.waiting.message = std::move(message);
     p.speaker = speaker;
+    p.token = std::move(token);
     return schedule(p);
   }
   p.mailbox_bytes += message.size();
-  (urgent ? p.urgent : p.mailbox).push_back({.message = std::move(message), .speaker = speaker});
+  (urgent ? p.urgent : p.mailbox)
+      .push_back({.message = std::move(message), .speaker = speaker, .token = std::move(token)});
   if (via == 0 || !mailbox_full(p)) return;
   // The owner's connection also carries the deputy's messages, so a slow third node stops it as late as possible.
   bool const is_spared = p.deputy != 0 && p.throttled && is_owner(speaker) &&
@@ -471,6 +477,7 @@ std::optional<etf::term> core::take_from(std::deque<letter>& letters, process& p
   if (found == letters.end()) return std::nullopt;
   auto message = std::move(found->message);
   p.speaker = std::move(found->speaker);
+  p.token = std::move(found->token);
   if (found == letters.begin())
     letters.pop_front();
   else
@@ -492,6 +499,7 @@ void core::wake(base::time_point now) {
     auto* const p = find_process(deadlines_.begin()->second);
     base::check(p != nullptr, "a deadline belongs to a process");
     set_deadline(*p, std::nullopt);
+    if (p->waiting.for_what == waiting::what::message && !p->waiting.message->has_value()) p->token.reset();
     schedule(*p);
   }
   wake_connections();
@@ -519,10 +527,11 @@ etf::reference core::new_reference() {
 void core::fire_down(process& to, etf::reference const& ref, destination const& target, etf::view reason) {
   to.aliases.erase(ref);
   aliases_.erase(ref);
-  if (target.pid)
-    return deliver(to, etf::make(etf::tup(etf::am("DOWN"), ref, etf::am("process"), *target.pid, reason)));
-  deliver(to, etf::make(etf::tup(etf::am("DOWN"), ref, etf::am("process"), etf::tup(target.name, target.node),
-                                 reason)));
+  auto const down = [&](auto const& object) {
+    return etf::make(etf::tup(etf::am("DOWN"), ref, etf::am("process"), object, reason));
+  };
+  bool const urgent = to.priority_monitors.erase(ref) > 0;
+  deliver(to, target.pid ? down(*target.pid) : down(etf::tup(target.name, target.node)), 0, {}, urgent);
 }
 
 void core::monitor(process& p, destination const& other, etf::reference const& ref) {
@@ -546,6 +555,7 @@ void core::monitor(process& p, destination const& other, etf::reference const& r
 }
 
 void core::demonitor(process& p, etf::reference const& ref) {
+  p.priority_monitors.erase(ref);
   p.aliases.erase(ref);
   aliases_.erase(ref);
   auto const was = p.monitors.take(ref);
@@ -573,11 +583,13 @@ void core::link(process& p, etf::pid const& other) {
 }
 
 void core::unlink(process& p, etf::pid const& other) {
+  p.priority_links.erase(other);
   auto const* const entry = p.links.find(other);
   if (entry == nullptr || !entry->active) return;
   if (other.node == name_) {
     auto* const q = find_process(local_id_of(other)); // it may be about to end
     base::check(q != nullptr, "unlink: who has ended has no links");
+    q->priority_links.erase(p.pid);
     return links::part(p.links, p.pid, q->links, other);
   }
   auto* const to = find_peer(other.node.text());

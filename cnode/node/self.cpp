@@ -106,7 +106,9 @@ self::writable_awaiter self::writable(etf::atom const& peer, std::optional<base:
 
 bool self::writable_awaiter::await_ready() {
   auto* const p = me_.node().find_peer(peer_.text());
-  if (p == nullptr || p->where != peer::state::up) return true;
+  if (p == nullptr) return true;
+  if (p->where != peer::state::up)
+    return p->queued_bytes <= me_.node().options().limits.connection.out.high_mark;
   auto const* const wire = me_.node().connection(p->connection);
   return wire == nullptr || !wire->out().busy();
 }
@@ -166,6 +168,14 @@ task<base::result<void, no_connection>> self::reach(etf::atom peer_name) {
   if (node_->connected(peer_name.text())) co_return reached(boost::system::in_place_value);
   if (!process_->connect_failure) co_return unreached("connection_closed");
   co_return reached(boost::system::in_place_error, std::move(*process_->connect_failure));
+}
+
+task<bool> self::connect_for_signal(etf::atom peer_name) {
+  node_->require_own_thread();
+  auto* const p = node_->want_peer_for_signal(peer_name);
+  if (p != nullptr && p->where != peer::state::up)
+    co_await connected_awaiter{*process_, p->waiting_connected};
+  co_return peer_name == node_->name() || node_->connected(peer_name.text());
 }
 
 // Sending.
@@ -263,17 +273,19 @@ send_status self::send_each(std::span<etf::pid const> to, etf::term const& messa
       dist::payload{base::blob(std::move(head.raw())), message.bytes()});
 }
 
-send_status self::send(etf::reference const& alias, etf::term const& message) {
+send_status self::send(etf::reference const& alias, etf::term const& message, urgency how) {
   node_->require_own_thread();
+  bool const priority = how == urgency::priority;
   require_term(message);
   if (alias.node != node_->name_)
     return node_->signal_to(
         alias.node.text(), process_->id, true,
         [&](etf::builder& b, peer const& p) {
-          dist::write::alias_send(b, process_->pid, alias, (p.flags & dist::flag::altact_sig) != 0);
+          dist::write::alias_send(b, process_->pid, alias, p.takes_altact(), priority);
         },
         message);
-  if (auto* const p = node_->find_process(alias)) node_->deliver(*p, message);
+  if (auto* const p = node_->find_process(alias))
+    node_->deliver(*p, message, 0, {}, priority && p->priority_aliases.contains(alias));
   return send_status::sent;
 }
 
@@ -326,8 +338,7 @@ void self::reply(caller const& to, etf::term const& answer) {
   node_->signal_to(
       node.text(), process_->id, false,
       [&](etf::builder& b, peer const& p) {
-        if (alias)
-          return dist::write::alias_send(b, process_->pid, *alias, (p.flags & dist::flag::altact_sig) != 0);
+        if (alias) return dist::write::alias_send(b, process_->pid, *alias, p.takes_altact());
         send_control(b, p, process_->pid, *receiver);
       },
       reply_message(tag, answer));
@@ -531,9 +542,14 @@ etf::pid self::spawn(node::body run, spawn_options options, etf::reference* moni
   return child.pid;
 }
 
-void self::link(etf::pid const& other) {
+void self::link(etf::pid const& other, urgency how) {
   node_->require_own_thread();
-  node_->link(*process_, completed(*node_, other));
+  auto const to = completed(*node_, other);
+  if (how == urgency::priority)
+    process_->priority_links.insert(to);
+  else
+    process_->priority_links.erase(to);
+  node_->link(*process_, to);
 }
 void self::unlink(etf::pid const& other) {
   node_->require_own_thread();
@@ -549,23 +565,26 @@ etf::reference self::alias(bool priority) {
   node_->require_own_thread();
   auto const ref = node_->new_reference();
   process_->aliases.insert(ref);
-  node_->aliases_.emplace(ref, node::alias{.owner = process_->id, .priority = priority});
+  node_->aliases_.emplace(ref, node::alias{.owner = process_->id});
+  if (priority) process_->priority_aliases.insert(ref);
   return ref;
 }
 
 void self::unalias(etf::reference const& ref) {
   node_->require_own_thread();
+  process_->priority_aliases.erase(ref);
   if (process_->aliases.erase(ref) > 0) node_->aliases_.erase(ref);
 }
 
-etf::reference self::monitor(destination const& other, bool alias) {
+etf::reference self::monitor(destination const& other, bool alias, urgency how) {
   node_->require_own_thread();
-  if (other.pid && is_early(*node_, *other.pid)) return monitor(completed(*node_, *other.pid), alias);
+  if (other.pid && is_early(*node_, *other.pid)) return monitor(completed(*node_, *other.pid), alias, how);
   auto const ref = node_->new_reference();
   if (alias) {
     process_->aliases.insert(ref);
     node_->aliases_.emplace(ref, node::alias{.owner = process_->id});
   }
+  if (how == urgency::priority) process_->priority_monitors.insert(ref);
   node_->monitor(*process_, other, ref);
   return ref;
 }
@@ -592,6 +611,23 @@ void self::exit_other(etf::pid const& other, etf::view reason) {
       other.node.text(), process_->id, true,
       [&](etf::builder& b, peer const&) { dist::write::exit2(b, process_->pid, other, reason, payload); },
       payload ? etf::term(reason) : etf::term());
+}
+
+void self::exit_other(etf::reference const& alias, etf::view reason, urgency how) {
+  node_->require_own_thread();
+  require_term(reason);
+  bool const priority = how == urgency::priority;
+  if (alias.node == node_->name_) {
+    if (auto* const p = node_->find_process(alias))
+      node_->kill_or_deliver_exit(*p, process_->pid, etf::term(reason), false,
+                                  priority && p->priority_aliases.contains(alias));
+    return;
+  }
+  if (auto const* const p = node_->find_peer(alias.node.text()); p != nullptr && !p->takes_altact()) return;
+  node_->signal_to(
+      alias.node.text(), process_->id, true,
+      [&](etf::builder& b, peer const&) { dist::write::alias_exit(b, process_->pid, alias, priority); },
+      etf::term(reason));
 }
 
 void self::exit(etf::term reason) { throw exit_process{std::move(reason)}; }

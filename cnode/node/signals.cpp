@@ -1,8 +1,6 @@
 // What the node does with each control message (dist.c, erts_net_message; protocol.md 3.5 to 3.9).
 #include "node/signals.hpp"
 
-#include "dist/flags.hpp"
-
 #include <fmt/format.h>
 
 namespace remora::node {
@@ -57,9 +55,7 @@ void core::refuse_call(peer& from, etf::view caller) {
     etf::pid const us{.node = name_, .id = 0, .serial = 0, .creation = creation_};
     signal_to(
         from.name.text(), 0, false,
-        [&](etf::builder& b, peer const& to) {
-          dist::write::alias_send(b, us, *alias, (to.flags & dist::flag::altact_sig) != 0);
-        },
+        [&](etf::builder& b, peer const& to) { dist::write::alias_send(b, us, *alias, to.takes_altact()); },
         etf::make(etf::tup((*pair)[1], etf::tup(etf::am("error"), etf::am("system_limit")))));
     return;
   }
@@ -99,13 +95,14 @@ void core::on(peer& from, dist::link const& m, etf::term const& /*payload*/, con
 }
 
 void core::on(peer& from, dist::send const& m, etf::term const& payload, connection_id via) {
-  if (auto* const p = local(m.to)) deliver(*p, payload, via, from.name, false, {.sender = m.from});
+  if (auto* const p = local(m.to))
+    deliver(*p, payload, via, from.name, false, {.sender = m.from, .token = m.token});
 }
 
 void core::on(peer& from, dist::reg_send const& m, etf::term const& payload, connection_id via) {
   if (m.name.is_atom(fan_out_name)) return fan_out(from, payload, via);
   if (auto* const p = find_registered(*m.name.atom_text()))
-    deliver(*p, payload, via, from.name, false, {.sender = m.from, .sent_to_name = true});
+    deliver(*p, payload, via, from.name, false, {.sender = m.from, .sent_to_name = true, .token = m.token});
 }
 
 // Here and now, not by a process of its own: what the same sender sends behind it must not overtake.
@@ -135,7 +132,9 @@ alias const* core::find_alias(etf::view ref) const {
 void core::on(peer& from, dist::alias_send const& m, etf::term const& payload, connection_id via) {
   auto const* const to = find_alias(m.alias);
   auto* const p = to != nullptr ? find_process(to->owner) : nullptr;
-  if (p != nullptr) deliver(*p, payload, via, from.name, m.priority && to->priority);
+  if (p != nullptr)
+    deliver(*p, payload, via, from.name, m.priority && p->priority_aliases.contains(*m.alias.as_reference()),
+            {.sender = {}, .token = m.token});
 }
 
 void core::on(peer& from, dist::exit const& m, etf::term const& payload, connection_id via) {
@@ -157,12 +156,15 @@ void core::on(peer& from, dist::exit2 const& m, etf::term const& payload, connec
   auto* const p = to != nullptr ? find_process(to->owner) : local(m.to);
   if (p != nullptr && may_end(from, *p))
     kill_or_deliver_exit(*p, *m.from.as_pid(), m.reason.empty() ? payload : etf::term(m.reason), false,
-                         m.priority && to != nullptr && to->priority);
+                         m.priority && to != nullptr && p->priority_aliases.contains(*m.to.as_reference()));
 }
 
 void core::on(peer& from, dist::unlink const& m, etf::term const& /*payload*/, connection_id via) {
   if (!sent_by(from, m.from)) return violation(via, "an unlink of a process that is not the peer's");
-  if (auto* const p = local(m.to)) p->links.remove(*m.from.as_pid(), from.links);
+  auto* const p = local(m.to);
+  if (p == nullptr) return;
+  p->links.remove(*m.from.as_pid(), from.links);
+  p->priority_links.erase(*m.from.as_pid());
 }
 
 void core::on(peer& from, dist::unlink_id const& m, etf::term const& /*payload*/, connection_id via) {
@@ -171,6 +173,7 @@ void core::on(peer& from, dist::unlink_id const& m, etf::term const& /*payload*/
   if (auto* const p = local(m.to)) {
     auto const* const entry = p->links.find(other);
     if (entry != nullptr && entry->active) p->links.remove(other, from.links);
+    p->priority_links.erase(other);
   }
   // Always acknowledged, also for the dead: otherwise the peer keeps an inactive entry and ignores our later
   // links.
@@ -288,6 +291,7 @@ void core::on(peer& from, dist::spawn_request const& m, etf::term const& payload
                             fmt::format("{}:{}/{}", module, function, m.arity));
   child.parent = by;
   child.works_for = from.name;
+  child.token = read_trace_token(m.token);
   if (options.link) child.links.add(by, from.links);
   child.kept = base::tally(ledger_.of(from.name.text())); // until it ends, which is not the connection's end
   // One large call must not overdraw the account, because the pause below comes too late for it.

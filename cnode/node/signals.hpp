@@ -10,12 +10,14 @@ template <class Write>
 send_status core::signal_to(std::string_view node, std::uint64_t sender, bool dial, Write write_control,
                             dist::payload const& payload) {
   auto* p = find_peer(node);
-  if (p == nullptr && dial) p = want_peer(etf::atom(node));
+  if (p == nullptr && dial) p = want_peer_for_signal(etf::atom(node));
   if (p == nullptr) return send_status::dropped;
   auto const* const from = running_ != nullptr && running_->id == sender ? running_ : find_process(sender);
   if (from != nullptr && from->sends_with != 0) sender = from->sends_with;
   scratch_.clear();
   write_control(scratch_, *p);
+  if (from != nullptr && from == running_ && from->token && p->takes_trace_tokens()) [[unlikely]]
+    dist::write::add_token(scratch_, *from->token);
   if (p->where != peer::state::up) return queue_signal(*p, sender, etf::view(scratch_.bytes()), payload);
   auto& out = p->wire->wire->out();
   if (out.overflown()) return send_status::dropped; // it is given up at the end of this step

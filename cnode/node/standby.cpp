@@ -1,7 +1,6 @@
 // The node's side of standby.hpp. Nothing stays held once the ready processes have run.
 #include "node/standby.hpp"
 
-#include "dist/flags.hpp"
 #include "node/core.hpp"
 
 namespace remora::node {
@@ -26,14 +25,14 @@ void core::write_soon(process const& from, etf::atom const& node) {
   auto& out = to->wire->wire->out();
   if (!begin_holding(from.id, to->connection) || out.busy() || out.bytes() > standby_copy_bytes_max)
     return write_now(node);
+  // The writer gets them in one piece, because TLS must repeat a refused write with at least the same bytes.
+  held_frame_.clear();
   while (!out.empty()) {
-    std::size_t count = 0;
-    for (auto const part : out.gather()) {
-      standby_->add(part, standby::frames::committed);
-      count += part.size();
-    }
-    out.written(count);
+    auto const before = held_frame_.size();
+    for (auto const part : out.gather()) held_frame_.append(part);
+    out.written(held_frame_.size() - before);
   }
+  standby_->add(held_frame_.view(), standby::frames::committed);
 }
 
 void core::hold(process& from, etf::reference const& alias, etf::term const& message) {
@@ -47,7 +46,7 @@ void core::hold(process& from, etf::reference const& alias, etf::term const& mes
     return write_now(alias.node);
   }
   scratch_.clear();
-  dist::write::alias_send(scratch_, from.pid, alias, (to->flags & dist::flag::altact_sig) != 0);
+  dist::write::alias_send(scratch_, from.pid, alias, to->takes_altact());
   held_frame_.clear();
   out.append_frame(held_frame_, scratch_.bytes(), message);
   standby_->add(held_frame_.view(), standby::frames::one_withdrawable);

@@ -15,6 +15,11 @@ struct held_bytes {
   std::size_t written = 0;      // The socket has taken so many.
   std::size_t committed = 0;    // So many have to leave as they are.
   std::size_t withdrawable = 0; // The number of frames that follow them.
+
+  void commit() {
+    committed = bytes.size();
+    withdrawable = 0;
+  }
 };
 
 // It serves one connection at a time, to which nothing else may write until take_back().

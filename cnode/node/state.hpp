@@ -13,6 +13,7 @@
 #include "node/links.hpp"
 #include "node/monitors.hpp"
 #include "node/process.hpp"
+#include "node/trace_token.hpp"
 
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <boost/unordered/unordered_flat_set.hpp>
@@ -51,18 +52,19 @@ struct pending_spawn {
 struct letter {
   etf::term message;
   etf::atom speaker; // empty: a process of this node
+  trace_token token{};
 };
 
 // What only the control message tells about a message.
 struct envelope {
   etf::view sender;
   bool sent_to_name = false;
+  etf::view token{};
 };
 
 // A reference that is an address.
 struct alias {
   local_id owner = 0;
-  bool priority = false; // a sender may ask for the front of the mailbox by it
 };
 
 inline std::size_t orphan_bytes(etf::term const& reason) {
@@ -75,10 +77,11 @@ public:
   etf::pid pid;
   etf::pid leader;
   etf::atom name;
-  std::string initial_call; // for process_info
-  etf::pid parent{};        // likewise: who spawned it, on any node; empty where the node did
-  bool vital = false;       // core::set_vital
-  bool guarded = false;     // core::guard_process
+  std::string initial_call;   // for process_info
+  etf::pid parent{};          // likewise: who spawned it, on any node; empty where the node did
+  bool vital = false;         // core::set_vital
+  bool guarded = false;       // core::guard_process
+  bool answers_calls = false; // See core::exits_unseen().
   bool trap_exit = false;
   bool suspended = false; // a server held by sys:suspend: what it waits for is no reason to read more
   etf::term const* current = nullptr; // the message that its server handles
@@ -100,8 +103,9 @@ public:
   std::deque<letter> mailbox;
   std::deque<letter> urgent; // received before all of `mailbox` (EEP 76)
   std::size_t mailbox_bytes = 0;
-  std::uint64_t fan = 0;           // the last message for many that it got: core::fan_out()
-  etf::atom speaker;               // of the message that it received last; empty: a process of this node
+  std::uint64_t fan = 0; // the last message for many that it got: core::fan_out()
+  etf::atom speaker;     // of the message that it received last; empty: a process of this node
+  trace_token token{};
   std::vector<connection_id> held; // connections that are not read while this mailbox is full
 
   node::links links;
@@ -109,6 +113,12 @@ public:
   node::monitors monitors;
   boost::unordered_map<etf::reference, pending_spawn> spawns;
   boost::unordered_flat_set<etf::reference> aliases;
+  std::set<etf::pid> priority_links; // Their messages go to `urgent`.
+  std::set<etf::reference> priority_monitors;
+  std::set<etf::reference> priority_aliases;
+  bool takes_priority_messages() const {
+    return !priority_links.empty() || !priority_monitors.empty() || !priority_aliases.empty();
+  }
 
   node::body run; // kept: the coroutine of a lambda refers to its captures
   task<> coroutine;
@@ -179,6 +189,7 @@ struct peer {
   bool fans_out = false;        // it has said that it takes messages by fan_out_name
   bool is_alive = false;        // it gave a sign of life when it was asked
   bool dial_deferred = false;   // awaited only because dialling is suspended
+  bool needs_consent = false;   // It is awaited, and dialled only if the VM is connected to it.
   bool overflown = false;       // more than peer_queue_bytes_max: given up at the end of this step
   connection_id connection = 0; // 0 while its attempt has not come yet
   carrier* wire = nullptr;      // the same, while up
@@ -199,6 +210,10 @@ struct peer {
   bool knows_as_gone(etf::pid const& p) const { return where == state::up && p.creation != creation; }
   // Reasons go as payloads; while it is not up, as to every supported release.
   bool takes_exit_payload() const { return where != state::up || (flags & dist::flag::exit_payload) != 0; }
+  bool takes_altact() const { return where != state::up || (flags & dist::flag::altact_sig) != 0; }
+  bool takes_trace_tokens() const {
+    return where != state::up || (flags & dist::flag::big_seqtrace_labels) != 0;
+  }
   std::vector<local_id> waiting_connected;
   std::vector<local_id> waiting_writable;
   // Set while its outbox is congested. If it reads nothing until then, it counts as stalled.

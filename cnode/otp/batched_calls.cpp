@@ -152,7 +152,8 @@ private:
   }
 
   void finish(etf::reference const& alias, node::self worker, etf::term const& reason) {
-    if (!worker.raw().is_abandoned && worker.node().connected(alias.node.text()))
+    if (!worker.raw().is_abandoned && !worker.node().exits_unseen(worker.raw()) &&
+        worker.node().connected(alias.node.text()))
       worker.send(alias, etf::make(etf::tup(alias, etf::tup(etf::am("exited"), reason))));
     auto const monitor = calls_.extract(alias).mapped().monitor;
     if (monitor && aliases_by_monitor_.erase(*monitor) > 0 && me_) me_->demonitor(*monitor, false);

@@ -24,11 +24,12 @@ etf::term undefined() { return make(am("undefined")); }
 std::optional<etf::term> process_item(node::process const& p, std::string_view key) {
   auto const pair = [&](auto const& value) { return make(tup(am(key), value)); };
   if (key == "registered_name") return p.name.empty() ? make(std::vector<int>{}) : pair(p.name);
-  if (key == "message_queue_len") return pair(p.mailbox.size());
+  if (key == "message_queue_len") return pair(p.urgent.size() + p.mailbox.size());
   if (key == "status")
     return pair(am(p.waiting.for_what == node::waiting::what::message ? "waiting" : "running"));
   if (key == "group_leader") return pair(p.leader);
   if (key == "parent") return p.parent.node.empty() ? pair(am("undefined")) : pair(p.parent);
+  if (key == "priority_messages") return pair(p.takes_priority_messages());
   if (key == "trap_exit") return pair(p.trap_exit);
   if (key == "memory") return pair(sizeof(node::process) + p.mailbox_bytes);
   if (key == "links") {
@@ -69,6 +70,7 @@ std::optional<etf::term> process_item(node::process const& p, std::string_view k
   if (key == "dictionary" || key == "current_stacktrace") return pair(std::vector<int>{});
   if (key == "messages") {
     std::vector<etf::term> messages;
+    for (auto const& l : p.urgent) messages.push_back(l.message);
     for (auto const& l : p.mailbox) messages.push_back(l.message);
     return pair(messages);
   }
@@ -190,7 +192,7 @@ bool disconnect_node(node::core& node, etf::view name) {
 
 node::task<bool> ping_node(node::self me, etf::atom peer) {
   if (peer == me.node().name()) co_return true;
-  bool const connected = co_await me.connect(peer);
+  bool const connected = co_await me.connect_for_signal(peer);
   if (!connected) co_return false;
   auto const request = make(tup(am("is_auth"), me.node().name()));
   auto const answer =

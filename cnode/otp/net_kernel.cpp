@@ -1,7 +1,10 @@
 // net_kernel (lib/kernel/src/net_kernel.erl): answers net_adm:ping, which asks is_auth with an infinite
 // timeout.
+#include "etf/lists.hpp"
 #include "node/server.hpp"
 #include "otp/parts.hpp"
+
+#include <algorithm>
 
 namespace remora::otp {
 
@@ -46,12 +49,36 @@ etf::term set_net_ticktime(node::core& node, std::int64_t seconds, std::int64_t 
   return etf::make(etf::am("change_initiated"));
 }
 
+bool is_called_by_owner(node::self me) {
+  auto const& caller = me.raw().works_for;
+  auto const is_own_command = [&](auto const& peer) { return peer.command && peer.name == caller.text(); };
+  return caller.empty() || me.node().is_owner(caller) ||
+         std::ranges::any_of(me.node().figures(), is_own_command);
+}
+
+// It can widen the list as well as begin one, so only the owner may call it.
+etf::term allow_nodes(node::self me, etf::view nodes) {
+  if (!is_called_by_owner(me)) node::raise_error("not_allowed");
+  if (!etf::proper_length(nodes)) return etf::make(etf::am("error"));
+  std::vector<std::string> names;
+  for (auto list = *nodes.list(); list.left() > 0;) {
+    auto const name = list.next()->atom_text();
+    if (!name) return etf::make(etf::am("error"));
+    names.emplace_back(*name);
+  }
+  if (!me.node().allow(names)) node::raise_error("system_limit");
+  return etf::make(etf::am("ok"));
+}
+
 } // namespace
 
 void install_net_kernel(node::core& node, about const& /*program*/) {
   constexpr std::int64_t default_transition = 60;
   node.spawn(node::serve(std::make_shared<net_kernel>(node)), "net_kernel", "net_kernel:init/1");
   auto& functions = node.functions();
+  functions.add("net_kernel", "allow", allow_nodes);
+  functions.add("net_kernel", "allowed",
+                [&node] { return etf::make(etf::tup(etf::am("ok"), etf::atoms(node.allowed()))); });
   functions.add("net_kernel", "get_net_ticktime", [&node] { return get_net_ticktime(node); });
   functions.add("net_kernel", "set_net_ticktime", [&node](std::int64_t seconds) {
     return set_net_ticktime(node, seconds, default_transition);

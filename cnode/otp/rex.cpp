@@ -128,6 +128,9 @@ private:
 
 } // namespace
 
-void install_rex(node::core& node) { node.spawn(node::serve(std::make_shared<rex>()), "rex", "rpc:init/1"); }
+void install_rex(node::core& node) {
+  auto const pid = node.spawn(node::serve(std::make_shared<rex>()), "rex", "rpc:init/1");
+  node.find_process(pid)->answers_calls = true;
+}
 
 } // namespace remora::otp

@@ -10,7 +10,7 @@ rm -rf "$dir"
 mkdir -p "$dir/include"
 micromamba create -y -p "$dir/zig" -c conda-forge zig=0.15 >/dev/null
 CONDA_OVERRIDE_OSX=$release micromamba create -y -p "$dir/root" --platform osx-arm64 -c conda-forge \
-  openssl c-ares erlang libboost-headers fmt spdlog >/dev/null
+  openssl c-ares erlang libboost-headers fmt spdlog libpq >/dev/null
 # The headers of these three are the whole library, on any system.
 ln -s /usr/include/CLI /usr/include/doctest /usr/include/toml++ "$dir/include"
 

@@ -54,6 +54,7 @@ libfmt-dev MIT
 libspdlog-dev MIT
 libssl-dev Apache-2.0
 libc-ares-dev MIT
+libpq-dev PostgreSQL
 libcli11-dev BSD-3-Clause
 libtomlplusplus-dev MIT
 erlang-dev Apache-2.0

@@ -1,4 +1,4 @@
-# The program as one file, for machines without its libraries, and without any: OpenSSL, c-ares, ei and libc are linked in,
+# The program as one file, for machines without its libraries, and without any: OpenSSL, c-ares, libpq, ei and libc are linked in,
 # and of fmt, spdlog and toml++, which Debian has as shared libraries only, the headers are compiled. What nothing calls
 # is left out. The same sources make the same bytes, wherever they are built.
 #

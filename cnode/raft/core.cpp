@@ -552,7 +552,10 @@ raft::status core::machine::status(base::time_point now) const {
   out.lease_left = lease_left(now);
   out.config = s_.config;
   out.is_needed = is_needed();
-  if (lease_ && leader_.node.empty()) out.lease_holder = lease_->other_holder(now);
+  if (lease_ && leader_.node.empty()) {
+    out.lease_holder = lease_->other_holder(now);
+    out.is_holder_alive = lease_->other_has_renewed_since(leaderless_since_, now);
+  }
   if (writing_) out.saving = now - writing_->since;
   auto const* const own = find_voter(s_.config, self_.node);
   if (!configured_here())

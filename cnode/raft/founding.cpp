@@ -116,7 +116,7 @@ std::vector<std::string> core::machine::lost_voters() const {
 
 std::string core::machine::why_no_leader() const {
   if (!started_ || !leader_.node.empty()) return {};
-  if (lease_) return lease_->why_no_leader(now_);
+  if (lease_) return lease_->why_no_leader(now_, leaderless_since_);
   if (!is_automatic()) return {};
   if (!configured_here()) return why_not_forming(founders_needed());
   auto const lost = lost_voters();

@@ -33,6 +33,10 @@ std::string lease_identity(std::string const& node, std::uint64_t instance) {
   return fmt::format("{}_{:0{}x}", node, instance, instance_digits);
 }
 
+std::string_view node_of_identity(std::string_view identity) {
+  return identity.substr(0, identity.rfind('_'));
+}
+
 lease_client::lease_client(std::string identity, base::duration duration, lease_words words)
     : identity_(std::move(identity)), duration_(duration), words_(words), pause_(retry_period()) {}
 
@@ -111,7 +115,7 @@ void lease_client::answered(lease_answer const& a, base::time_point now) {
   }
   due_ = now;
   must_read_ = false;
-  observe(a.outcome == lease_outcome::missing ? lease_record{} : a.record, now);
+  observe(a.outcome == lease_outcome::missing ? lease_record{} : a.record, sent.at, now);
   if (sent.verb == lease_verb::get) return;
   if (!names_this_node()) return try_later(now);
   if (abstains_until_ > sent.at) return; // It was released while this renewal was in flight.
@@ -129,7 +133,12 @@ bool lease_client::is_own(lease_record const& r) const {
   return r.holder == identity_ && r.term != 0 && (r.term == won_term_ || r.term == attempted_term_);
 }
 
-void lease_client::observe(lease_record const& r, base::time_point now) {
+void lease_client::observe(lease_record const& r, base::time_point sent_at, base::time_point now) {
+  if (!seen_ || r.holder != seen_->holder || r.term != seen_->term)
+    renewed_after_ = {};
+  else if (r.renewal != seen_->renewal)
+    renewed_after_ = seen_after_;
+  seen_after_ = sent_at;
   if (!seen_ || own_fields(*seen_) != own_fields(r)) {
     // A renewal writes the holder's true duration over any edit. A copy from the past is no renewal.
     bool const is_renewal = is_held_by_remora(r) && r.term >= highest_term_ &&
@@ -191,13 +200,30 @@ std::string lease_client::other_holder(base::time_point now) const {
                                                                                         : std::string();
 }
 
-std::string lease_client::why_no_leader(base::time_point now) const {
-  if (!problem_.empty()) return problem_;
-  if (!seen_ || names_this_node() || now >= free_at_) return {};
-  if (!other_holder(now).empty())
-    return fmt::format("the {} is held by {}, which this node is not connected to", words_.lease,
-                       seen_->holder);
+// The margin is for a renewal that was in flight when the holder died.
+bool lease_client::other_has_renewed_since(base::time_point since, base::time_point now) const {
+  return !other_holder(now).empty() && renewed_after_ > since + last_attempt_time();
+}
+
+std::string lease_client::why_no_leader(base::time_point now, base::time_point leaderless_since) const {
+  if (!seen_) return problem_;
   auto const seconds = std::chrono::ceil<std::chrono::seconds>(time_to_expire(*seen_)).count();
+  if (other_has_renewed_since(leaderless_since, now))
+    return fmt::format(
+        "{}the {} is held by {}, which still renews it; this node cannot reach that one, and waits "
+        "until it can, or has seen no renewal for {} s",
+        problem_.empty() ? "" : problem_ + "; ", words_.lease, seen_->holder, seconds);
+  if (!problem_.empty())
+    return seen_->holder.empty() ? problem_
+                                 : fmt::format("{}; its last known holder is {}", problem_, seen_->holder);
+  if (names_this_node() || now >= free_at_) return {};
+  if (!other_holder(now).empty())
+    return fmt::format("the {} is held by {}, {}; this node waits until it has seen no renewal for {} s",
+                       words_.lease, seen_->holder,
+                       node_of_identity(seen_->holder) == node_of_identity(identity_)
+                           ? "an earlier run of this node or another node of its name"
+                           : "which has stopped or cannot be reached",
+                       seconds);
   if (seen_->holder.empty())
     return fmt::format("the {} is new, or was cleared or deleted, so this node waits {} s in "
                        "case a holder still runs",

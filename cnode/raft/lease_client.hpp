@@ -19,11 +19,13 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 
 namespace remora::raft {
 
 // Nodes that are not connected may share a name, so the identity has the instance too.
 std::string lease_identity(std::string const& node, std::uint64_t instance);
+std::string_view node_of_identity(std::string_view identity);
 
 class lease_client {
 public:
@@ -56,8 +58,9 @@ public:
   bool names_this_node() const { return seen_ && is_own(*seen_); }
   bool is_writing() const { return sent_ && sent_->verb != lease_verb::get; }
   std::string other_holder(base::time_point now) const; // It is empty unless a remora node is renewing it.
+  bool other_has_renewed_since(base::time_point since, base::time_point now) const;
   base::time_point next_deadline() const;
-  std::string why_no_leader(base::time_point now) const;
+  std::string why_no_leader(base::time_point now, base::time_point leaderless_since = {}) const;
 
 private:
   struct in_flight {
@@ -79,7 +82,7 @@ private:
   lease_request write(std::string holder, raft::term t) const;
   base::time_point next_request_at() const;
   bool is_own(lease_record const& r) const;
-  void observe(lease_record const& r, base::time_point now);
+  void observe(lease_record const& r, base::time_point sent_at, base::time_point now);
   base::duration time_to_expire(lease_record const& r) const;
   bool is_free(lease_record const& r, base::time_point now) const;
   void try_later(base::time_point now);
@@ -93,6 +96,8 @@ private:
   base::duration renewed_duration_{}; // The Lease had it when a remora node last renewed it.
   base::time_point changed_at_{};
   base::time_point free_at_{};
+  base::time_point seen_after_{};    // The request that has found seen_ was sent then.
+  base::time_point renewed_after_{}; // The present holder is known to have renewed later than this.
 
   raft::term term_ = 0;
   raft::term won_term_ = 0;       // It stays after the Lease is lost.

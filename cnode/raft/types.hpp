@@ -414,6 +414,7 @@ struct status {
   bool is_needed = false;  // It has an automatic vote or a Lease that it should pass on before it stops.
   std::string
       lease_holder{}; // It knows no leader, but this remora node holds the Kubernetes Lease and renews it.
+  bool is_holder_alive = false; // That node has renewed since this one last had a leader.
 };
 
 } // namespace remora::raft

@@ -416,3 +416,34 @@ fn has_an_actor(peer: testing.Peer) -> Bool {
     testing.run(peer, fn() { entity.status(counters()) })
   status.local_entities > 0
 }
+
+// Each message causes a step of the actor's own, during which the next is offered.
+pub fn an_actor_wakes_from_its_sleep_while_messages_wait_test() {
+  use <- tests.in_plain_vm(tests.epmd_port())
+  let done = process.new_subject()
+  let sleepers = entity.new("sleepers", codec.bool) |> entity.with_queue_mailbox
+  let sleeper = fn(_key, _token) {
+    actor.new_with_initialiser(patience, fn(self) {
+      Ok(actor.initialised(self) |> actor.returning(self))
+    })
+    |> actor.on_message(fn(self, is_own_step) {
+      process.sleep(3)
+      case is_own_step {
+        True -> process.send(done, Nil)
+        False -> process.send(self, True)
+      }
+      actor.continue(self)
+    })
+    |> actor.start
+  }
+  start(alone(), entity.supervised(sleepers, sleeper))
+  let keys =
+    string.split("a b c d e f g h i j k l m n o p q r s t u v w x y z", " ")
+    |> list.repeat(100)
+    |> list.flatten
+  list.each(keys, fn(key) {
+    let assert Ok(_) = entity.send(sleepers, key, False)
+  })
+  use _ <- list.each(keys)
+  let assert Ok(Nil) = process.receive(done, patience)
+}

@@ -45,11 +45,13 @@ no_layer_calls_upwards(_) ->
     Height = fun(Module) -> maps:get(maps:get(Module, Folders), Heights) end,
     ?assertEqual([], [Call || {From, To} = Call <- Calls, Height(From) < Height(To)]).
 
-%% remora_vm_settings gives `auth' its state back unchanged.
+%% remora_vm_settings gives `auth' its state back unchanged. remora_entity_hook sends the request of
+%% sys:install/2 itself, and only to the application's servers.
 one_folder_changes_otp(_) ->
-    Private = "sys:install|replace_state|{registrar|global_name_server !|global_lost_connections",
+    Private = "sys:install|{install,|replace_state|{registrar|global_name_server !|global_lost_connections",
     {Folders, _} = package(),
-    ?assertEqual([remora_vm_settings], [Module || Module <- with_code(Private), map_get(Module, Folders) =/= otp]).
+    ?assertEqual([remora_entity_hook, remora_vm_settings],
+                 [Module || Module <- lists:sort(with_code(Private)), map_get(Module, Folders) =/= otp]).
 
 modes_have_one_behaviour(_) ->
     Callbacks = lists:sort(remora_mode:behaviour_info(callbacks)),

@@ -11,7 +11,8 @@
 cases() ->
     [one_copy_on_the_wire, once_for_each_membership_in_order, later_signals_do_not_overtake,
      sees_earlier_joins_and_leaves, large_scope_group_changes, bad_options,
-     off_heap_members_keep_the_order, subjects_cost_the_same_in_any_group,
+     off_heap_members_keep_the_order, delivery_asks_no_member, forgotten_members_keep_the_order,
+     subjects_cost_the_same_in_any_group,
      relays_are_bypassed_in_order, many_groups, flood_loses_nothing,
      paused_node_stops_nobody, full_connection_keeps_order_and_timeouts, restarts,
      native_member, stop_delivers_or_reports, lost_connection_is_reported].
@@ -34,23 +35,35 @@ start(Vm, Visibility) ->
     {ok, _} = shim_ct:start(Vm, #{visibility => Visibility}),
     ok = rcall(Vm, remora_scope, start, [rooms]).
 
+%% The gauges are held at first, because their probes would count too.
 one_copy_on_the_wire(Config) ->
     [A, B, _] = remora_ct:peers(Config),
+    Holders = [{From, rcall(From, ?MODULE, hold_gauge, [Node])} || {From, #{node := Node}} <- [{A, B}, {B, A}]],
     [begin
          Group = {Kind, make_ref()},
          Members = members(From, Group, [{To, 1_000}]),
-         %% Only a broadcast that waits has the link measured, whose probes would count here.
-         Bytes = fun(N, Size, Receivers) ->
-                         Before = run(To, fun received_bytes/0),
-                         {ok, _} = run(From, fun() -> send(Group, {N, text(Size)}, ?NO_WAIT) end),
-                         await(Receivers, [N]),
-                         run(To, fun received_bytes/0) - Before
-                 end,
-         ?assertMatch(Sent when Sent > 110_000 andalso Sent < 200_000, Bytes(1, 110_000, Members)),
+         ?assertMatch(Sent when Sent > 110_000 andalso Sent < 200_000,
+                      bytes_of(From, Group, 110_000, Options, Members)),
          %% The list of members takes more than 20 kB, and only its change travels again.
          New = members(From, Group, [{To, 1}]),
-         ?assertMatch(Sent when Sent < 10_000, Bytes(2, 1_000, Members ++ New))
-     end || Kind <- [pg, scope], {From, To} <- [{A, B}, {B, A}]].
+         ?assertMatch(Sent when Sent < 10_000, bytes_of(From, Group, 1_000, Options, Members ++ New))
+     end || Kind <- [pg, scope], {From, To} <- [{A, B}, {B, A}], Options <- [#{}, ?NO_WAIT]],
+    [rcall(Vm, shimnode, kill, [[Holder]]) || {Vm, Holder} <- Holders],
+    Measured = members(A, {pg, measured}, [{B, 1_000}]),
+    [?assertMatch(Sent when Sent < 2_000_000, bytes_of(A, {pg, measured}, 1_000_000, #{}, Measured))
+     || _ <- [1, 2, 3]].
+
+hold_gauge(Node) ->
+    ok = remora_broadcast_server:ensure_gauge(Node),
+    [Row] = ets:lookup(remora_broadcast_gauge, Node),
+    [Gauge] = lists:filter(fun erlang:is_pid/1, tuple_to_list(Row)),
+    element(1, shimnode:hear(fun() -> erlang:suspend_process(Gauge) end)).
+
+bytes_of(From, Group, Size, Options, [{To, _} | _] = Members) ->
+    Before = run(To, fun received_bytes/0),
+    {ok, _} = run(From, fun() -> send(Group, {Size, text(Size)}, Options) end),
+    await(Members, [Size]),
+    run(To, fun received_bytes/0) - Before.
 
 received_bytes() ->
     lists:sum([Bytes || {_, Port} <- erlang:system_info(dist_ctrl),
@@ -96,12 +109,53 @@ off_heap_members_keep_the_order(Config) ->
          Group = {pg, make_ref()},
          Owners = run(B, fun() -> [spawn_opt(?MODULE, buffered_member, [], [{message_queue_data, off_heap}])
                                    || _ <- [1, 2]] end),
-         join(A, Group, [{B, [run(B, fun() -> Through(Pid) end) || Pid <- Owners]}]),
-         run(A, fun() -> [{ok, 2} = send(Group, {N, text(N rem 2 * 200_000)}, #{wait => N rem 4 < 2})
-                          || N <- lists:seq(1, 200)] end),
+         [{_, Pids}] = join(From, Group, [{B, [run(B, fun() -> Through(Pid) end) || Pid <- Owners]}]),
+         Send = fun(N) when N rem 5 =:= 0 -> [Pid ! {N, direct} || Pid <- Pids];
+                   (N) -> {ok, 2} = send(Group, {N, text(N rem 2 * 200_000)}, #{wait => N rem 5 > 2})
+                end,
+         run(From, fun() -> lists:foreach(Send, lists:seq(1, 200)) end),
          await([{B, Owners}], lists:seq(1, 200)),
          [rcall(B, erlang, exit, [Pid, kill]) || Pid <- Owners]
-     end || Through <- [fun(Pid) -> Pid end, fun relay/1]].
+     end || Through <- [fun(Pid) -> Pid end, fun relay/1], From <- [A, B]].
+
+%% A question to a member waits until that is scheduled, which is late for these.
+delivery_asks_no_member(Config) ->
+    [#{node := Node} = A, B, _] = remora_ct:peers(Config),
+    Spawn = fun(Kind) -> spawn_opt(?MODULE, member, [[]], [{message_queue_data, Kind}, {priority, low}]) end,
+    Pids = run(B, fun() -> [Spawn(Kind) || Kind <- [on_heap, off_heap], _ <- lists:seq(1, 100)] end),
+    Members = join(A, {pg, busy}, [{B, Pids}]),
+    Receiver = list_to_atom("remora_broadcast_from_" ++ atom_to_list(Node)),
+    members(A, {pg, idle}, [{B, 20}]),
+    send_many(A, {pg, idle}, 1, 1 bsl 20, #{}), % This starts the receiver.
+    {Tracer, _} = rcall(B, shimnode, hear, [fun() ->
+        [spawn_link(fun Pester() -> [demonitor(monitor(process, Pid)) || Pid <- Pids], Pester() end)
+         || _ <- [1, 2]],
+        erlang:trace(whereis(Receiver), true, [call]),
+        erlang:trace_pattern({erlang, process_info, 2}, [{[Pid, '_'], [], []} || Pid <- Pids], [])
+    end]),
+    try
+        send_many(A, {pg, busy}, 20, 10_000, #{}),
+        await(Members, lists:seq(1, 20)),
+        ?assertEqual([], rcall(B, shimnode, heard, [Tracer]))
+    after
+        rcall(B, shimnode, kill, [[Tracer | Pids]])
+    end.
+
+%% The table of members reaches its limit while broadcasts to them are queued.
+forgotten_members_keep_the_order(Config) ->
+    [#{node := Node} = A, B, _] = remora_ct:peers(Config),
+    Members = members(A, {pg, forgotten}, [{B, 20}]),
+    send_many(A, {pg, forgotten}, 1, 1 bsl 20, #{}),
+    Receiver = list_to_atom("remora_broadcast_from_" ++ atom_to_list(Node)),
+    {Holder, true} = rcall(B, shimnode, hear, [fun() -> erlang:suspend_process(whereis(Receiver)) end]),
+    run(A, fun() ->
+                   {ok, 20} = send({pg, forgotten}, {2, <<>>}, ?NO_WAIT),
+                   ets:insert(remora_broadcast_sharing, [{N} || N <- lists:seq(1, 262_144)]),
+                   {ok, 20} = send({pg, forgotten}, {3, <<>>}, ?NO_WAIT),
+                   ?assert(ets:info(remora_broadcast_sharing, size) < 100)
+           end),
+    ok = rcall(B, shimnode, kill, [[Holder]]),
+    await(Members, [1, 2, 3]).
 
 buffered_member() -> buffered_member([]).
 
@@ -337,6 +391,7 @@ stop_delivers_or_reports(Config) ->
 lost_connection_is_reported(Config) ->
     [A, B, _] = remora_ct:peers(Config),
     members(A, {pg, lost}, [{B, 20}]),
+    send_many(A, {pg, lost}, 1, 1 bsl 20, #{}), % New members would get copies past the queue.
     Log = watch_log(A),
     remora_ct:freeze(B),
     send_many(A, {pg, lost}, 5, 10, ?NO_WAIT),

@@ -11,7 +11,7 @@ cases() ->
     [trailing_bytes, exit_delivers, exit_handler_sends, peer_loss, cancel_and_fork, aliases_and_timeouts, taken_name, full_inbox,
      any_tick_time, ei_alone, ei_relinked, relinked_is_hidden, relinked_with_options, relinked_with_bad_options,
      ei_connects_to_ports, relinked_port_needs_a_certificate, relinked_frames_stay_whole,
-     relinked_sends_give_up].
+     relinked_sends_give_up, ei_registers_globally].
 
 peers() -> [shim_ct:peer_opts(?MODULE)].
 
@@ -115,6 +115,14 @@ ei_connects_to_ports(Config) ->
     [succeeds(start_ei_case(Config, Program, peer(1, Config), ports, ""))
      || Program <- [ei_check, ei_check_relinked]],
     ok.
+
+ei_registers_globally(Config) ->
+    Register = fun(#{node := Node}) ->
+        succeeds(start(Config, ei_check, [atom_to_list(Node), "printer", "0", "global"], ""))
+    end,
+    with_vm(Config, #{}, Register),
+    CNode = remora_ct:start_node_like_nut(Config, #{}),
+    try Register(CNode) after remora_ct:stop(CNode) end.
 
 %% The certificate has to fit the name that answers, whatever address was dialled.
 relinked_port_needs_a_certificate(Config) ->

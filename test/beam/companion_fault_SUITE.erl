@@ -14,7 +14,8 @@ cases() ->
      waiting_rpc_leaves_a_silent_companion,
      silence_counts_only_punctual_beats, stalls_replace_nothing,
      lease_of_a_flag_covers_a_stall, hung_companion_is_replaced,
-     hung_sidecar_is_isolated_until_it_resumes, peer_cannot_disconnect_the_owner,
+     hung_sidecar_is_isolated_until_it_resumes, isolation_outlasts_a_busy_application_controller,
+     peer_cannot_disconnect_the_owner,
      connection_outlasts_a_lost_route].
 
 peers() ->
@@ -205,6 +206,21 @@ hung_sidecar_is_isolated_until_it_resumes(Config) ->
         shim_ct:await_up(Vm),
         shim_ct:await_global(Vms),
         [?assert(lists:member(Node, rcall(Each, erlang, nodes, []))) || Each <- Vms]
+    end).
+
+isolation_outlasts_a_busy_application_controller(Config) ->
+    with_sidecar(Config, fun([Vm, _, Plain], #{node := Node} = Sidecar) ->
+        Controller = rcall(Plain, erlang, whereis, [application_controller]),
+        ok = rcall(Plain, sys, suspend, [Controller]),
+        remora_ct:freeze(Sidecar),
+        wait_until(fun() -> not lists:member(Node, rcall(Plain, erlang, nodes, [])) end, ?WAIT),
+        timer:sleep(5_000), % A call with the controller's default timeout has given up by then.
+        ok = rcall(Plain, sys, resume, [Controller]),
+        _ = rcall(Plain, application, which_applications, []),
+        Setting = fun() -> rcall(Plain, application, get_env, [kernel, dist_auto_connect]) end,
+        wait_until(fun() -> Setting() =:= undefined end, ?WAIT),
+        remora_ct:thaw(Sidecar),
+        shim_ct:await_up(Vm)
     end).
 
 peer_cannot_disconnect_the_owner(Config) ->

@@ -151,7 +151,8 @@ failures(Config) ->
     Kill = {run, fun() -> signal_own_vm("KILL") end},
     ?assertEqual({error, {maybe_handled, owner_lost}}, app(A, call, [Killed, Kill])),
     ?assertMatch({_, Next} when Next > Last, await_who(A, Killed)),
-    await_balance(A, [A, B]).
+    await_balance(A, [A, B]),
+    await(fun() -> app(A, row, [{heard_from, name(C)}]) =:= none end).
 
 failing_host_gives_up(Config) ->
     [A, B, C] = Vms = cluster(Config, #{}),

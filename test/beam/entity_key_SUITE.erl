@@ -6,7 +6,7 @@
 
 all() ->
     [each_message_once_and_in_order, a_false_answer_is_noticed, failed_starts_back_off,
-     overload_wastes_little, closing_ends].
+     long_loan_is_rarely_copied, old_backlog_delays_no_new_process, overload_wastes_little, closing_ends].
 
 -define(SEEDS, lists:seq(1, 400)).
 -define(TRANSITIONS, #{absent => [starting], starting => [running, backing_off],
@@ -17,14 +17,15 @@ all() ->
 %% in `news', while the answers to orders come at once.
 -record(server, {mailbox = [], offer = 0, last_taken = 0, is_busy = false, is_recalled = false,
                  pause = none, has_peeked = false}).
--record(world, {key = remora_entity_key:new(), now = 0, next = 1, process = none, news = [],
-                starts = 0, calls = [], sends = [], taken = [], acks = #{}, possibly_lost = 0, timers = []}).
+-record(world, {key = remora_entity_key:new(auto), now = 0, next = 1, process = none, news = [],
+                starts = 0, calls = [], abandoned = [], sends = [], taken = [], acks = #{},
+                possibly_lost = 0, copied = 0, timers = []}).
 
 %% A server that leaves its mailbox alone loses nothing when it stops in a handler. Another loses
 %% nothing in a crash, and at most what is reported in an exit that nobody sees.
 each_message_once_and_in_order(_) ->
     [begin
-         #world{taken = Taken, sends = Sends, acks = Acks, key = Key} = World = history(Seed, Habits),
+         #world{taken = Taken, sends = Sends, acks = Acks, key = Key} = World = history(Seed, Mode, Habits),
          ?assertEqual({Seed, lists:usort(Taken)}, {Seed, lists:sort(Taken)}),
          Refused = [N || {N, {not_delivered, _}} <- maps:to_list(Acks)],
          Missing = (Sends -- Refused) -- Taken,
@@ -35,12 +36,15 @@ each_message_once_and_in_order(_) ->
          ?assertEqual({Seed, []}, {Seed, Sends -- maps:keys(Acks)}),
          ?assertEqual({Seed, true}, {Seed, remora_entity_key:is_forgettable(Key)})
      end || Seed <- ?SEEDS,
-            {Habits, MayLose} <- [{[exit, crash], false}, {[crash, peek, take, tick], false},
-                                  {[exit, crash, peek, take, tick], true}]].
+            {Mode, Habits, MayLose} <- [{auto, [exit, crash], false}, {auto, [crash, peek, take, tick], false},
+                                        {auto, [exit, crash, peek, take, tick], true},
+                                        {queue, [exit, crash, peek, take], false},
+                                        {queue, [exit, crash, peek, take, tick], true},
+                                        {direct, [exit, crash, take, tick], true}]].
 
 a_false_answer_is_noticed(_) ->
     ?assert(lists:any(fun(Seed) ->
-                              #world{taken = Taken} = history(Seed, [peek, take_and_lie]),
+                              #world{taken = Taken} = history(Seed, auto, [peek, take_and_lie]),
                               lists:usort(Taken) =/= lists:sort(Taken)
                       end, ?SEEDS)).
 
@@ -55,13 +59,24 @@ failed_starts_back_off(_) ->
     Flood = lists:append(lists:duplicate(1_000, [call, fail, {wait, 1}])),
     ?assertMatch(#world{starts = Count} when Count =< 51, run(Flood, #world{})).
 
-history(Seed, Habits) ->
+long_loan_is_rarely_copied(_) ->
+    Burst = lists:append(lists:duplicate(2_000, [send, {wait, 1}])),
+    World = run([send, work, work | Burst], #world{key = remora_entity_key:new(direct)}),
+    ?assertMatch(Copied when Copied < 100_000, World#world.copied).
+
+%% The process begins with a message of its own, and has no hook yet to report its end.
+old_backlog_delays_no_new_process(_) ->
+    Starting = run([send, {wait, 5_000}], #world{}),
+    Busy = feed({started, {self(), none}}, Starting#world{process = #server{is_busy = true}}),
+    ?assertMatch(#world{taken = [1]}, run([{wait, 1}, work], Busy#world{process = #server{}})).
+
+history(Seed, Mode, Habits) ->
     rand:seed(exsss, Seed),
     Steps = [pick([send, send, call, work, work, work, hear, hear, hear, end_call,
                    {wait, pick([1, 5, rand:uniform(300)])}, pick(Habits),
                    pick([fail, idle, stop, ask_to_stop, keep])]) || _ <- lists:seq(1, 300)],
     Rest = lists:duplicate(300, [work, hear, end_call, {wait, 100}, idle, work, hear]),
-    run(Steps ++ lists:append(Rest), #world{}).
+    run(Steps ++ lists:append(Rest), #world{key = remora_entity_key:new(Mode)}).
 
 run(Steps, World) -> lists:foldl(fun act/2, World, Steps).
 
@@ -70,7 +85,7 @@ act(call, #world{next = N} = W) -> arrive({message, N}, {call, infinity}, W#worl
 act(ask_to_stop, W) -> arrive(stop, {call, infinity}, W);
 act(end_call, #world{calls = [_ | _] = Calls} = W) ->
     N = pick(Calls),
-    feed({call_ended, {channel, N}}, W#world{calls = Calls -- [N]});
+    feed({call_ended, {channel, N}}, W#world{calls = Calls -- [N], abandoned = [N | W#world.abandoned]});
 act({wait, Ms}, #world{timers = Timers} = W) ->
     Now = W#world.now + Ms,
     {Due, Later} = lists:partition(fun(At) -> At =< Now end, Timers),
@@ -139,7 +154,11 @@ feed(Event, #world{key = Old, now = Now} = W) ->
 
 %% The patterns forbid a second process, and the stop of one that has messages or callers.
 effect({start, _}, #world{process = none} = W) -> W#world{process = starting, starts = W#world.starts + 1};
-effect({mailbox, _, Order}, #world{process = Process} = W) -> obey(Order, Process, W);
+effect({mailbox, _, Order}, #world{process = Process} = W) ->
+    %% An abandoned call is never offered or lent.
+    Given = case Order of {offer, Entry} -> [Entry]; {lend, Entries} -> Entries; _ -> [] end,
+    ?assertEqual([], [N || #entry{number = N} <- Given, lists:member(N, W#world.abandoned)]),
+    obey(Order, Process, W);
 effect({stop, _}, #world{process = exited} = W) -> W;
 effect({stop, _}, #world{process = #server{mailbox = []}, calls = Calls, acks = Acks} = W) ->
     ?assertEqual([], [N || N <- Calls, maps:get(N, Acks, none) =:= handled]),
@@ -149,7 +168,7 @@ effect({ack, {channel, N}, Outcome}, #world{acks = Acks} = W) ->
     W#world{acks = Acks#{N => Outcome}};
 effect({report, {What, _}}, W) when What =:= start_failed; What =:= expired -> W;
 effect({report, {crashed, _, _}}, W) -> W;
-effect({report, {possibly_lost, Count}}, W) -> W#world{possibly_lost = W#world.possibly_lost + Count};
+effect({report, {possibly_lost, _, Count}}, W) -> W#world{possibly_lost = W#world.possibly_lost + Count};
 effect({set_timer, Ms}, W) -> W#world{timers = [W#world.now + Ms | W#world.timers]};
 effect(count_start, W) -> W;
 effect(flush_acks, W) -> W.
@@ -166,7 +185,7 @@ obey({lend, Entries}, Process, W) ->
            end,
     feed({lent, [{Entry, {ok, Entry#entry.number}} || Entry <- Entries]}, W#world{process = Lent});
 obey({look, #{reads_mailbox := true}}, #server{mailbox = Mailbox} = S, W) ->
-    feed({seen, (sight(S))#{messages => Mailbox}}, W);
+    feed({seen, (sight(S))#{messages => Mailbox}}, W#world{copied = W#world.copied + length(Mailbox)});
 obey(Look, Process, W) when Look =:= check; element(1, Look) =:= look ->
     feed({seen, sight(Process)}, W);
 obey(recall, #server{} = S, W) ->
@@ -179,7 +198,7 @@ obey(Order, _Process, W) when element(1, Order) =:= follow; Order =:= recall ->
     W.
 
 sight(exited) ->
-    (sight(#server{}))#{activity := ending};
+    (sight(#server{}))#{activity := gone};
 sight(#server{mailbox = Mailbox, is_busy = IsBusy} = S) ->
     #{activity => case IsBusy orelse Mailbox =/= [] of true -> busy; false -> idle end,
       taken => S#server.last_taken, postponed => 0, lessons => [peeked || S#server.has_peeked]}.
@@ -217,7 +236,7 @@ overload_step(Now, Service, Gap, {IsKnown, Timeouts}, {Before, BusyUntil, Answer
 %% Other entities never stop calling the keys, and each key is named after the time of its calls.
 closing_ends(_) ->
     [begin
-         Keys = maps:from_keys(Times, remora_entity_key:new({self(), none})),
+         Keys = maps:from_keys(Times, remora_entity_key:new(auto, {self(), none})),
          Calls = [{0, Ms, {arrived, (entry(N, {call, infinity}, 0))#entry{is_from_entity = true}}}
                   || Ms <- Times, N <- lists:seq(1, 60_000 div Ms)],
          {Busy, none, Due} = happen(0, {Keys, none, Calls}),

@@ -16,7 +16,11 @@ cases() ->
      direct_mailbox, name_keeps_the_order, impatient_calls_keep_the_order,
      machine_call_keeps_its_timeout, stop_copies_no_state,
      stop_message_ends_the_loan, sensitive_loan_is_reported, postponed_events_are_counted,
-     shard_hides_its_queues, deep_start_gets_no_loan, mended_start_answers, nested_loop_is_served].
+     shard_hides_its_queues, deep_start_gets_no_loan, mended_start_answers, nested_loop_is_served,
+     timeout_is_not_taken_for_the_offer, queue_lends_nothing, singleton_queue_outlives_a_kill,
+     explicit_modes_never_guess, terminate_gets_no_loan, unread_messages_are_reported,
+     dirty_call_holds_up_nothing, terminate_runs_beside_a_start, crashing_server_stays_a_server,
+     retried_events_are_reported, quick_timeouts_keep_the_order].
 
 peers() -> [(shim_ct:peer_opts(?MODULE, [entity_app, parity_machine]))#{named => false}].
 
@@ -125,6 +129,8 @@ end_per_testcase(Case, Config) -> entity_life_SUITE:end_per_testcase(Case, Confi
     ?assertMatch({error, {bad_option, mailbox, _}}, remora_entity:start_link(things, none, #{mailbox => yes})),
     ?assertEqual({error, badarg}, remora_singleton:start_link(single, {m, f, []}, #{mailbox => yes})),
     host(#{mailbox => direct}),
+    {error, _} = remora_singleton:start_link(single, {m, f, []}, #{mailbox => no}),
+    await(fun() -> logged("must be queue, direct or auto, not no") =/= [] end),
     {Pid, _} = hold(a),
     lend(Pid, [1, 2]),
     exit(Pid, kill),
@@ -157,6 +163,24 @@ end_per_testcase(Case, Config) -> entity_life_SUITE:end_per_testcase(Case, Confi
      end || Module <- [gen_server, gen_statem]],
     %% The sender remembers none of them.
     await(fun() -> erlang:external_size(sys:get_state(entity_app:row({sender, 0}))) < 5_000 end).
+
+%% The pauses let a proxy see its call end before the next letter, while the key is overloaded.
+?ON_VM(quick_timeouts_keep_the_order) ->
+    host(#{shards => 1}),
+    Send = fun(Key, N) ->
+                   catch gen_server:call(?VIA(Key), 2 * N, N rem 3),
+                   N rem 3 =:= 0 andalso timer:sleep(rand:uniform(8)),
+                   N rem 7 =:= 0 andalso cast(Key, {run, fun() -> timer:sleep(rand:uniform(12)) end}),
+                   cast(Key, 2 * N + 1)
+           end,
+    Check = fun(Key) ->
+                    [Send(Key, N) || N <- lists:seq(1, 300)],
+                    _ = pid(Key),
+                    Numbers = lists:filter(fun erlang:is_integer/1, events(Key)),
+                    Numbers =:= lists:usort(Numbers)
+            end,
+    Checks = [erpc:send_request(node(), erlang, apply, [Check, [Key]]) || Key <- lists:seq(1, 16)],
+    ?assert(lists:all(fun erpc:receive_response/1, Checks)).
 
 ?ON_VM(machine_call_keeps_its_timeout) ->
     host(#{}),
@@ -255,6 +279,137 @@ end_per_testcase(Case, Config) -> entity_life_SUITE:end_per_testcase(Case, Confi
     ok = remora_entity:send(things, Key, unwanted),
     ?assertEqual(ok, remora_entity:stop(things, Key, 60_000)),
     ?assertEqual({ok, undefined}, remora_entity:lookup(things, Key)).
+
+%% The offer arrives after the timeout has ended the server's `receive', and before the hook runs.
+?ON_VM(timeout_is_not_taken_for_the_offer) ->
+    {Cell, IsSent, Test} = {remora_entity_hook:new(), atomics:new(1, []), self()},
+    Spin = fun Spin() -> atomics:get(IsSent, 1) =:= 1 orelse Spin() end,
+    Pid = spawn(fun() ->
+                        {_, Debug, Hook} = receive {system, _, {debug, {install, Installed}}} -> Installed end,
+                        Test ! {waiting, self()},
+                        Spin(),
+                        Debug(Debug(Hook, {in, timeout}, name), {noreply, state}, name)
+                end),
+    remora_entity_hook:install(Pid, tag, Cell),
+    remora_entity_hook:offering(1, Cell),
+    waiting() ! offer,
+    remora_entity_hook:offered(1, Cell),
+    atomics:put(IsSent, 1, 1),
+    ?assertMatch({paused, overtaken, _}, receive {remora_entity_hook, Pid, Event} -> Event end).
+
+%% Each of these gets a loan from `auto'.
+?ON_VM(queue_lends_nothing) ->
+    host(#{mailbox => queue}),
+    [begin
+         Pid = pid(Key),
+         Occupy(Key),
+         [cast(Key, N) || N <- [1, 2]],
+         _ = async(fun() -> remora_entity:whereis_name({things, Key}) end),
+         await(fun() -> maps:get(waiting_ms, inspect(Key)) > 300 end),
+         exit(Pid, kill),
+         await(fun() -> events(Key) =:= [started, started, 1, 2] end)
+     end || {Key, Occupy} <- [{receives, fun entity_app:block/1}, {suspended, fun(K) -> sys:suspend(pid(K)) end}]].
+
+?ON_VM(singleton_queue_outlives_a_kill) ->
+    Child = remora_singleton:child_spec(single, {entity_app, start_singleton, []}, #{mailbox => queue}),
+    ok = entity_app:supervise(Child),
+    Die = fun() -> receive never -> ok after 300 -> exit(self(), kill) end end,
+    [ok = remora_singleton_route:send(<<"single">>, Message) || Message <- [{run, Die}, 1, 2]],
+    await(fun() -> events(single) =:= [started, started, 1, 2] end).
+
+?ON_VM(explicit_modes_never_guess) ->
+    Modules = [remora_entity_auto, remora_entity_auto_evidence, remora_entity_auto_code],
+    [begin
+         host(#{mailbox => Mode}),
+         [erlang:trace_pattern({Module, '_', '_'}, true, [call_count]) || Module <- Modules],
+         Pid = block(a),
+         cast(a, 1),
+         await(fun() -> maps:get(waiting_ms, inspect(a)) > 50 end),
+         Pid ! go,
+         entity_app:stop(),
+         Called = [Module || Module <- Modules, {Function, Arity} <- Module:module_info(exports),
+                             Function =/= module_info,
+                             erlang:trace_info({Module, Function, Arity}, call_count) > {call_count, 0}],
+         [erlang:trace_pattern({Module, '_', '_'}, false, [call_count]) || Module <- Modules],
+         ?assertEqual({Mode, Mode =:= auto}, {Mode, Called =/= []})
+     end || Mode <- [queue, direct, auto]].
+
+?ON_VM(terminate_gets_no_loan) ->
+    [begin
+         host(#{mailbox => Mode}),
+         Key = {slow_stop, self()},
+         cast(Key, {exit, normal}),
+         Pid = waiting(),
+         cast(Key, {exit, normal}),
+         await(fun() -> maps:get(waiting_ms, inspect(Key)) > 250 end),
+         Pid ! go,
+         waiting() ! go,
+         entity_app:stop()
+     end || Mode <- [queue, direct, auto]].
+
+?ON_VM(unread_messages_are_reported) ->
+    host(#{mailbox => queue, shutdown => 20}),
+    [begin
+         Key = {start, fun() -> {ok, spawn_link(fun() -> receive Count -> ok end end)} end},
+         [ok = remora_entity:send(things, Key, unwanted) || _ <- lists:seq(1, Count)],
+         End(Key, element(2, remora_entity:whereis(things, Key))),
+         await(fun() -> logged([integer_to_list(Count), " of the messages .* only for a gen_server"]) =/= [] end)
+     end || {Count, End} <- [{1, fun(_, Pid) -> Pid ! 1 end}, {2, fun(K, _) -> remora_entity:stop(things, K) end}]],
+    Machine = {start, fun() -> gen_statem:start_link(parity_machine, [], []) end},
+    [cast(Machine, {when_open, self()}) || _ <- [1, 2, 3]],
+    {ok, stopped} = call(Machine, stop),
+    await(fun() -> logged("3 of the messages .* had postponed them") =/= [] end).
+
+?ON_VM(retried_events_are_reported) ->
+    host(#{mailbox => queue}),
+    Machine = {start, fun() -> gen_statem:start_link(parity_machine, [], []) end},
+    [cast(Machine, {when_open, What}) || What <- [self(), stop, self(), self(), self()]],
+    cast(Machine, open),
+    await(fun() -> logged("3 of the messages .* had postponed them") =/= [] end).
+
+%% Opening a FIFO takes until it has a writer.
+?ON_VM(dirty_call_holds_up_nothing) ->
+    host(#{mailbox => direct, shards => 1, shutdown => 100}),
+    Fifo = string:trim(os:cmd("f=$(mktemp -u) && mkfifo $f && echo $f")),
+    Pid = pid(plain),
+    cast(plain, {run, fun() -> file:open(Fifo, [read, raw]) end}),
+    await(fun() -> element(1, element(2, process_info(Pid, current_function))) =:= prim_file end),
+    cast(plain, 1),
+    await_mailbox(Pid, 1),
+    entity_app:stop(),
+    "" = os:cmd(lists:concat([": <>", Fifo, "; rm ", Fifo])),
+    ?assertEqual([started, started, 1], events(plain)).
+
+?ON_VM(terminate_runs_beside_a_start) ->
+    host(#{shards => 1, shutdown => infinity}),
+    Test = self(),
+    Loop = fun(Parent) ->
+                   process_flag(trap_exit, true),
+                   proc_lib:init_ack({ok, self()}),
+                   receive {'EXIT', Parent, shutdown} -> entity_app:note(loop, 0, stopped) end
+           end,
+    Keys = [{start, fun() -> gen_server:start_link(entity_app, {sleeper, 0}, [{hibernate_after, 0}]) end},
+            {start, fun() -> proc_lib:start_link(erlang, apply, [Loop, [self()]]) end}],
+    [{ok, _} = remora_entity:whereis(things, Key) || Key <- Keys],
+    cast({slow_start, Test}, 1),
+    Starting = waiting(),
+    [ok = remora_entity:stop(things, Key, 20_000) || Key <- Keys],
+    Starting ! go,
+    ?assertEqual({[started, {stopped, shutdown}], [stopped]}, {events(sleeper), events(loop)}).
+
+%% While it writes its crash report, its stack has no frame of gen_server.
+?ON_VM(crashing_server_stays_a_server) ->
+    host(#{}),
+    Hold = fun(#{msg := {report, #{label := {proc_lib, crash}}}}, Test) -> entity_app:gate(log, {log, Test}), stop;
+              (_Event, _Test) -> ignore
+           end,
+    Pid = pid(a),
+    ok = logger:add_primary_filter(hold, {Hold, self()}),
+    cast(a, {exit, boom}),
+    Found = remora_entity_activity:look(waiting(), server),
+    ok = logger:remove_primary_filter(hold),
+    Pid ! go,
+    ?assertMatch({server, _, _}, Found).
 
 take_then(Key, Exit) ->
     Test = self(),

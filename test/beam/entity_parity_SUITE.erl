@@ -139,13 +139,15 @@ forms(_) -> [{gen_server, ?LONG_MS}, {gen_server, infinity}, {request, gen_serve
 
 %% ---- running it --------------------------------------------------------------------------------
 
-compare(Config, Program) -> rcall(peer(1, Config), ?MODULE, compare_on_vm, [Program]).
+compare(Config, Program) ->
+    [rcall(peer(1, Config), ?MODULE, compare_on_vm, [Program, Mode]) || Mode <- [auto, queue, direct]].
 
-compare_on_vm(Program) ->
+compare_on_vm(Program, Mode) ->
+    entity_app:stop(),
     Test = self(),
     Decode = fun(Message) -> {ok, Message} end,
     ok = entity_app:start(fun(_, _) -> start(Program, ?ENTITY, Test) end,
-                          maps:from_list([{shards, 1} | [{decode, Decode} || Program =:= ?ACTOR]])),
+                          maps:from_list([{shards, 1}, {mailbox, Mode} | [{decode, Decode} || Program =:= ?ACTOR]])),
     [begin
          {Results, _, _} = Supervised = supervised(Program, Form, Script),
          ?assertEqual({Form, [Expected || {_, _, Expected} <- Script]}, {Form, Results}),
@@ -163,7 +165,8 @@ supervised(Program, Form, Script) ->
 
 as_entity(Program, Form, Script) ->
     {ok, Pid} = remora_entity:whereis(things, key),
-    ?assertNotMatch({_, {plain, idle, _}}, {Program, remora_entity_activity:look(Pid, remora_entity_activity:expect(Pid))}),
+    {Expected, _Callback} = remora_entity_activity:expect(Pid),
+    ?assertNotMatch({_, {plain, idle, _}}, {Program, remora_entity_activity:look(Pid, Expected)}),
     play(Pid, ?ENTITY, Form, Script, fun() -> ok = remora_entity:stop(things, key, ?LONG_MS) end).
 
 play(Pid, To, Form, Script, Stop) ->

@@ -5,12 +5,13 @@
 
 -define(WAIT, 20_000).
 
-%% NAME.pem has the peer's certificate and then its chain.
+%% NAME.pem has the peer's certificate and then its chain. The peer enforces no verification, and to read the machine's CAs
+%% would take most of its CPU time.
 arguments(Path, More) ->
     {ok, Pem} = file:read_file(Path ++ ".pem"),
     [_ | Chain] = public_key:pem_decode(Pem),
     ok = file:write_file(Path ++ ".chain", public_key:pem_encode(Chain)),
-    ["-cert", Path ++ ".pem", "-key", Path ++ ".key", "-cipher", "DEFAULT:@SECLEVEL=0" | More]
+    ["-cert", Path ++ ".pem", "-key", Path ++ ".key", "-cipher", "DEFAULT:@SECLEVEL=0", "-no-CAfile" | More]
         ++ [Word || Chain =/= [], Word <- ["-cert_chain", Path ++ ".chain"]].
 
 %% Whether the node on this port answers the name message with `ok'.

@@ -16,6 +16,7 @@ handle_event(cast, grow, _, _) ->
 handle_event(cast, open_soon, _, _) -> {keep_state_and_data, {state_timeout, 20, open}};
 handle_event(state_timeout, open, _, Observers) -> {next_state, open, Observers};
 handle_event(_, {when_open, _}, closed, _) -> {keep_state_and_data, postpone};
+handle_event(cast, {when_open, stop}, open, _) -> stop;
 handle_event(cast, {when_open, Pid}, open, _) -> Pid ! opened, keep_state_and_data;
 handle_event({call, From}, {when_open, Reply}, open, _) -> {keep_state_and_data, {reply, From, Reply}};
 handle_event({call, From}, state, State, _) -> gen_statem:reply(From, State), keep_state_and_data;

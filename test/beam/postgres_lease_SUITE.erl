@@ -1,7 +1,8 @@
 %% postgres_lease_SUITE: two nodes keep their lease in Debian's PostgreSQL, at the default timing.
-%% They reach it through PgBouncer in transaction mode, as a role with only the documented rights.
-%% It needs root, to run the servers as `postgres'. test/chaos has the deploys and lost hosts.
+%% Their query functions reach it through PgBouncer in transaction mode, as a role with only the
+%% documented rights. It needs root. test/chaos has the deploys and lost hosts.
 -module(postgres_lease_SUITE).
+-import(postgres_server, [sql/2]).
 -define(OWN_TESTCASE, true).
 -include("suite.hrl").
 
@@ -12,25 +13,21 @@
         "INSERT INTO remora_leases VALUES "
         "('shop', '5f0c6c1e8a574c1b', '', 7, 15000, true, false, NULL, '2026-12-31')").
 
-cases() -> [errors_name_the_cause, is_passed_on, outlasts_a_restart, late_writes_change_nothing].
+cases() ->
+    [errors_name_the_cause, waiting_is_explained, is_passed_on, outlasts_a_restart,
+     late_writes_change_nothing].
 
 peers() -> shim_ct:peers(?MODULE, 2).
 
 init_per_testcase(_, Config) ->
-    Dir = string:trim(os:cmd("runuser -u postgres -- mktemp -d -p /tmp")),
-    Db = #{dir => Dir, port => remora_ct:free_port(), pooler => remora_ct:free_port()},
-    _ = as_postgres(Db, "initdb --auth=trust --no-sync -D data"),
-    start_database(Db),
-    start_pooler(Db),
+    Db = postgres_server:create(),
     {ok, Schema} = file:read_file(source("../../priv/lease/1.sql")),
-    _ = sql(Db, [Schema, "CREATE ROLE app LOGIN;", ?GRANT, ";", ?RELEASED_ROW]),
-    [{db, Db} | Config].
+    _ = sql(Db, [Schema, ?GRANT, ";", ?RELEASED_ROW]),
+    [{db, Db#{url := postgres_server:start_pooler(Db)}} | Config].
 
 end_per_testcase(_, Config) ->
-    #{dir := Dir} = Db = db(Config),
     [catch shim_ct:stop(Vm) || Vm <- remora_ct:peers(Config)],
-    _ = as_postgres(Db, "kill $(cat pooler.pid); pg_ctl stop -D data -m immediate"),
-    ok = file:del_dir_r(Dir),
+    postgres_server:remove(db(Config)),
     shim_ct:apart(Config).
 
 %% ---- Cases --------------------------------------------------------------------------------------
@@ -39,7 +36,7 @@ errors_name_the_cause(Config) ->
     #{dir := Dir} = Db = db(Config),
     Vm = peer(1, Config),
     {ok, _} = shim_ct:start(Vm),
-    #{postgres_lease := {_, Query}} = Lease = lease(Vm, Db),
+    #{postgres_lease := {_, Query}} = Lease = lease(Db),
     [?assertMatch({error, {election_option, Key, _}}, election(Vm, start_service, [Options]))
      || {Key, Options} <- [{postgres_lease, #{postgres_lease => "shop"}},
                            {postgres_lease, #{postgres_lease => {"", Query}}},
@@ -59,9 +56,42 @@ errors_name_the_cause(Config) ->
     Fails(Query, "apply priv/lease/1.sql"),
     _ = sql(Db, "ALTER TABLE other RENAME TO remora_leases"),
     ok = file:write_file(Dir ++ "/data/standby.signal", ""),
-    stop_database(Db),
-    start_database(Db),
+    postgres_server:restart(Db),
     Fails(Query, "is a standby").
+
+%% One node waits for the lease of its last run. The other's driver has a new text at each attempt.
+waiting_is_explained(Config) ->
+    Db = db(Config),
+    [Restarted, Failing] = Vms = remora_ct:peers(Config),
+    [ok = rcall(Vm, shimnode, catch_logs, []) || Vm <- Vms],
+    Fail = fun(_, _) -> {error, integer_to_binary(erlang:unique_integer())} end,
+    {ok, _} = shim_ct:start(Failing, #{election => #{postgres_lease => {shop, Fail}}}),
+    Singleton = remora_ct:run(Failing, fun host_singleton/0),
+    {ok, _} = shim_ct:start(Restarted),
+    Companion = atom_to_list(rcall(Restarted, remora_state, companion, [])),
+    _ = sql(Db, ["UPDATE remora_leases SET is_released = false, duration_ms = 3600000, "
+                 "holder = '", Companion, "_00000000000000ab'"]),
+    ok = election(Restarted, start_service, [lease(Db)]),
+    Why = ["held by ", Companion, "_00000000000000ab, [^\"]* 3600 s"],
+    Doctor = fun(Pattern) ->
+                 {_, Findings} = remora_ct:command(Config, [doctor, "--json", Companion]),
+                 ?assertEqual(nomatch, string:find(Findings, "remora doctor")),
+                 re:run(Findings, Pattern) =/= nomatch
+             end,
+    wait_until(fun() -> Doctor(Why) end, ?WAIT),
+    Host = remora_ct:run(Restarted, fun host_entities/0),
+    Unavailable = ["are unavailable: there is no leader: the PostgreSQL lease is ", Why],
+    wait_until(fun() -> logged(Restarted, Unavailable) =/= [] andalso Doctor(Unavailable) end, ?WAIT),
+    Outage = fun() -> logged(Failing, "nobody runs job: the PostgreSQL lease cannot be used") end,
+    wait_until(fun() -> Outage() =/= [] end, ?WAIT),
+    [begin
+         Last = why_no_leader(Failing),
+         wait_until(fun() -> why_no_leader(Failing) =/= Last end, ?WAIT)
+     end || _ <- [1, 2]],
+    ?assertMatch([_], Outage()),
+    ok = rcall(Restarted, gen_server, stop, [Host]),
+    ok = rcall(Failing, gen_server, stop, [Singleton]),
+    [ok = rcall(Vm, shimnode, release_logs, []) || Vm <- Vms].
 
 %% No step may wait for the lease to expire, which takes 15 s.
 is_passed_on(Config) ->
@@ -107,9 +137,9 @@ outlasts_a_restart(Config) ->
                             Nodes = [node(Pid) || {ok, Pid} <- All],
                             length(Nodes) =:= 20 andalso length(lists:usort(Nodes)) =:= 2 andalso All
                         end, ?WAIT),
-    stop_database(Db),
+    postgres_server:stop(Db),
     timer:sleep(8_000), % This is the fault.
-    start_database(Db),
+    postgres_server:start(Db),
     Version = fun() -> sql(Db, "SELECT version FROM remora_leases") end,
     Old = Version(),
     wait_until(fun() -> Version() =/= Old end, ?WAIT),
@@ -120,7 +150,7 @@ outlasts_a_restart(Config) ->
 late_writes_change_nothing(Config) ->
     Db = db(Config),
     [Slow, Other] = remora_ct:peers(Config),
-    #{postgres_lease := {Name, Query}} = lease(Slow, Db),
+    #{postgres_lease := {Name, Query}} = lease(Db),
     Delaying = fun(Sql, Parameters) ->
                    case whereis(delayed) of
                        Pid when is_pid(Pid), length(Parameters) > 1 ->
@@ -146,20 +176,25 @@ late_writes_change_nothing(Config) ->
 
 %% ---- Nodes --------------------------------------------------------------------------------------
 
-start(Vm, Db) -> {ok, _} = shim_ct:start(Vm, #{election => lease(Vm, Db)}).
+start(Vm, Db) -> {ok, _} = shim_ct:start(Vm, #{election => lease(Db)}).
 
 start_follower(Vm, Leader, Db) ->
     connect(Vm, Leader),
     start(Vm, Db),
     wait_until(fun() -> element(1, election(Vm, current_leader, [])) =:= ok end, ?WAIT).
 
-lease(Vm, #{pooler := Port}) ->
-    {ok, Driver, Code} = compile:file(source("../durable/durable_driver.erl"), [binary]),
-    _ = rcall(Vm, erlang, module_loaded, [Driver]) orelse rcall(Vm, code, load_binary, [Driver, "", Code]),
-    #{postgres_lease => {shop, rcall(Vm, Driver, start, [<<"127.0.0.1">>, Port])}}.
+%% A VM in a chroot cannot read the certificate, so the URL loses its parameters.
+lease(#{url := Verifying}) ->
+    [Url, _] = string:split(list_to_binary(Verifying), "?"),
+    Query = fun(Sql, Parameters) -> remora_postgres:query(fun() -> Url end, Sql, Parameters) end,
+    #{postgres_lease => {shop, Query}}.
 
 host_entities() ->
-    #{start := {M, F, A}} = remora_entity:child_spec(rooms, fun(_, _) -> gen_event:start_link() end, #{shards => 2}),
+    host(remora_entity:child_spec(rooms, fun(_, _) -> gen_event:start_link() end, #{shards => 2})).
+
+host_singleton() -> host(remora_singleton:child_spec(job, {gen_event, start_link, []})).
+
+host(#{start := {M, F, A}}) ->
     {ok, Host} = apply(M, F, A),
     true = unlink(Host),
     Host.
@@ -170,6 +205,10 @@ why_no_leader(Vm) ->
     {ok, Status} = election(Vm, status, []),
     maps:get(why_no_leader, Status, <<>>).
 
+logged(Vm, Pattern) ->
+    Lines = [logger_formatter:format(Event, #{}) || Event <- rcall(Vm, shimnode, logs, [])],
+    [Line || Line <- Lines, re:run(Line, Pattern, [unicode]) =/= nomatch].
+
 await_token(Vm) ->
     wait_until(fun() -> case election(Vm, fencing_token, []) of {ok, Token} -> Token; _ -> false end end, ?WAIT).
 
@@ -178,28 +217,3 @@ await_token(Vm) ->
 db(Config) -> proplists:get_value(db, Config).
 
 source(Path) -> filename:join(filename:dirname(proplists:get_value(source, module_info(compile))), Path).
-
-start_database(#{port := Port} = Db) ->
-    _ = as_postgres(Db, ["pg_ctl start -w -D data -l log -o '-h 127.0.0.1 -k . -p ", integer_to_list(Port), "'"]),
-    ?assertEqual("1", sql(Db, "SELECT 1")).
-
-stop_database(Db) -> as_postgres(Db, "pg_ctl stop -w -D data -m fast").
-
-%% By default, PgBouncer waits 15 s after a failed connection, which is longer than a lease lasts.
-start_pooler(#{dir := Dir, port := Port, pooler := Pooler} = Db) ->
-    Settings = io_lib:format("[databases]\n* = host=127.0.0.1 port=~b dbname=postgres user=app\n"
-                             "[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = ~b\nunix_socket_dir =\n"
-                             "auth_type = any\npool_mode = transaction\nserver_reset_query_always = 1\n"
-                             "server_login_retry = 1\npidfile = pooler.pid\nlogfile = pooler.log\n",
-                             [Port, Pooler]),
-    ok = file:write_file(Dir ++ "/pooler.ini", Settings),
-    as_postgres(Db, "/usr/sbin/pgbouncer -d -q pooler.ini").
-
-sql(#{dir := Dir, port := Port} = Db, Sql) ->
-    ok = file:write_file(Dir ++ "/next.sql", Sql),
-    as_postgres(Db, ["psql -XAtq -h 127.0.0.1 -f next.sql -p ", integer_to_list(Port)]).
-
-as_postgres(#{dir := Dir}, Command) ->
-    Programs = lists:max(filelib:wildcard("/usr/lib/postgresql/*/bin")),
-    ok = file:write_file(Dir ++ "/next.sh", ["PATH=", Programs, ":$PATH\n", Command]),
-    string:trim(os:cmd("cd " ++ Dir ++ " && runuser -u postgres -- sh next.sh")).

@@ -348,7 +348,7 @@ leaves_when_told_twice(Config) ->
     Peer = peer(1, Config),
     Remora = #{node := Node} = start_remora(Config, ["--drain-timeout", "5"]),
     connect(Peer, Remora),
-    Watcher = rcall(Peer, ?MODULE, watch, [{rex, Node}]),
+    Watcher = rcall(Peer, ?MODULE, watch, [{net_kernel, Node}]),
     [remora_ct:terminate(Remora) || _ <- [1, 2, 3]],
     ?assertEqual(0, remora_ct:await_exit(Remora, 10_000)),
     ?assertEqual(shutdown, rcall(Peer, ?MODULE, watched, [Watcher])),

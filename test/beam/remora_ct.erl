@@ -26,7 +26,7 @@
 -export([rcall/4, rcall/5, run/2, run/3, load/2, log_lines/1, connect/2]).
 %% time and ports
 -export([pmap/2, wait_until/2, free_port/0, elapsed/1, elapsed/2, this_vm/0, queued/1, queued_since/2, remora_program/0]).
--export([command/2, forwarded/2]).
+-export([command/2, command_output/2, forwarded/2]).
 
 -define(HOST, "127.0.0.1").
 -define(READY_MS, 10_000).
@@ -243,7 +243,7 @@ peer_args(Opts) ->
     %% 25's table of processes: what newer ones have is 8 MB more, and its pages a third of those that a start touches.
     ["+P", integer_to_list(maps:get(process_limit, Opts, 262_144)), "+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none",
      "-start_epmd", "false", "-setcookie", maps:get(cookie, Opts),
-     "-kernel", "inet_dist_use_interface", lists:flatten(io_lib:format("~0p", [address(Opts)]))]
+     "-kernel", "inet_dist_use_interface", lists:flatten(io_lib:format("~0p", [maps:get(interface, Opts, address(Opts))]))]
     ++ case {tuple_size(address(Opts)), maps:is_key(tls, Opts)} of
            {8, false} -> ["-proto_dist", "inet6_tcp"];
            {8, true} -> ["-proto_dist", "inet6_tls"];

@@ -25,7 +25,7 @@ program_cases() ->
     [children_inherit_nothing, exit_is_noticed_despite_a_child, ends_with_its_vm, crash_handlers_run, can_be_debugged,
      slow_reader_gets_everything, streaming_example, wrong_thread_fails, large_calls_are_admitted, large_reasons_fail_one_call,
      hooks_are_added, duplicates_are_refused, permanent_server_ends_the_service, batching_resumes, colliding_names_are_refused,
-     restarts_after_a_killed_child].
+     restarts_after_a_killed_child, stopped_service_is_unreachable].
 
 suite() -> [{timetrap, {minutes, 2}}].
 init_per_suite(Config) -> remora_ct:start_suite(?MODULE, Config).
@@ -123,6 +123,17 @@ batching_resumes(Config) ->
         receive {'DOWN', Monitor, _, _, Reason} -> ?assertMatch({'EXIT', {{erpc, noconnection}, _}}, Reason) end,
         wait_until(fun() -> (catch call(jobs, [])) =:= {1, 1} end, ?WAIT),
         await_batching()
+    end).
+
+stopped_service_is_unreachable(Config) ->
+    Program = program(Config),
+    run(peer(1, Config), fun() ->
+        Service = start(Program, []),
+        await_batching(),
+        Call = fun() -> exit(remora_native_ffi:call(<<"s">>, <<"m">>, <<"wait_for_stop">>, {}, ?WAIT)) end,
+        Monitor = monitor(process, block_pool(Call)),
+        ok = gen_server:stop(Service),
+        receive {'DOWN', Monitor, _, _, Result} -> ?assertEqual({error, unreachable}, Result) end
     end).
 
 %% ---- Threads ----

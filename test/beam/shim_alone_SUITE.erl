@@ -6,7 +6,7 @@
 
 -define(WAIT, 20_000).
 
-cases() -> [names, process_groups, rpc, monitors, only_the_owner_writes].
+cases() -> [names, connect_brings_the_names, process_groups, rpc, monitors, only_the_owner_writes, stop_is_nodedown].
 
 peers() -> [#{modules => [?MODULE, remora_shim]}, #{modules => [?MODULE]}].
 
@@ -52,6 +52,33 @@ names(Config) ->
         await(fun() -> remora_shim:whereis_name(C, theirs) =:= Other end),
         ?assertEqual([theirs], remora_shim:registered_names(C)),
         exit(Other, kill)
+    end).
+
+%% The lock delays the join. A node that never joins is connected all the same.
+connect_brings_the_names(Config) ->
+    Start = fun(Args) -> shim_ct:start_vm(Config, "other", #{modules => [?MODULE], args => Args}) end,
+    [#{node := Node} = Other, #{node := Aloof}] = Vms = lists:map(Start, [[], ["-connect_all", "false"]]),
+    try
+        Holder = run(Other, fun() ->
+            Pid = idle(node()),
+            yes = global:register_name(printer, Pid),
+            spawn(fun() -> global:trans({global, self()}, fun() -> timer:sleep(100) end) end),
+            Pid
+        end),
+        on_vm(Config, fun(C, _Plain) ->
+            ok = remora_shim:connect(C, Node),
+            ?assertEqual({no, {taken, Holder}}, remora_shim:register_name(C, printer, self(), random_exit)),
+            ?assertEqual(ok, remora_shim:connect(C, Aloof))
+        end)
+    after
+        lists:foreach(fun remora_ct:stop/1, Vms)
+    end.
+
+stop_is_nodedown(Config) ->
+    #{os_pid := OsPid} = nut(Config),
+    on_vm(Config, fun(C, Plain) ->
+        Stop = fun() -> os:cmd(lists:concat(["kill -TERM ", OsPid])), timer:sleep(?WAIT) end,
+        ?assertExit({{nodedown, C}, _}, remora_shim:rpc(C, Plain, erlang, apply, [Stop, []], infinity, #{}))
     end).
 
 process_groups(Config) ->

@@ -4,13 +4,13 @@
 %% take, which requests and faults come, and when. REMORA_SEED is the first seed, and REMORA_RUNS their number.
 -module(singleton_turn_SUITE).
 -include_lib("stdlib/include/assert.hrl").
--export([all/0, turns/1, planted_faults_are_found/1, handovers/1]).
+-export([all/0, turns/1, planted_faults_are_found/1, late_renewals_count/1, handovers/1]).
 
 -define(LEASE_MS, 2_000).
 -define(TOKEN, 7).
 -define(END_MS, 120_000).
 
-all() -> [turns, planted_faults_are_found, handovers].
+all() -> [turns, planted_faults_are_found, late_renewals_count, handovers].
 
 seeds() ->
     First = list_to_integer(os:getenv("REMORA_SEED", "1")),
@@ -28,6 +28,23 @@ planted_faults_are_found(_) ->
     [?assert(lists:any(fun(Seed) -> element(1, run(Seed, Fault)) =:= Property end, lists:seq(1, 1_000)))
      || {Fault, Property} <- [{slow_kill, outlives_the_lease}, {early_end, frees_the_name_early}, {short_shutdown, kills_early},
                               {lost_end, never_finishes}]].
+
+%% Each answer takes 350 ms, as behind a burst of other requests.
+late_renewals_count(_) ->
+    Answer = fun(Asked, Timeout) when Timeout >= 350 -> {Asked + 350, {ok, ?TOKEN, Asked + ?LEASE_MS}};
+                (Asked, Timeout) -> {Asked + Timeout, unknown}
+             end,
+    Renew = fun(_, Before) ->
+                    Now = remora_turn:deadline(Before),
+                    {[{ask_lease, Timeout}], Asking} = remora_turn:handle(tick, Now, Before),
+                    {At, Lease} = Answer(Now, Timeout),
+                    {[], After} = remora_turn:handle({lease, Lease}, At, Asking),
+                    After
+            end,
+    Start = [{won, ?TOKEN, none}, {lease, {ok, ?TOKEN, ?LEASE_MS}}, started],
+    Running = lists:foldl(fun(Event, Turn) -> element(2, remora_turn:handle(Event, 0, Turn)) end,
+                          remora_turn:new(5_000, none), Start),
+    ?assert(remora_turn:deadline(lists:foldl(Renew, Running, lists:seq(1, 20))) > 3 * ?LEASE_MS).
 
 %% ---- A turn -----------------------------------------------------------------------------------------------------------
 

@@ -164,7 +164,7 @@ certificate_is_no_cookie(Config) ->
      end || Name <- ["foreign", "expired", "other_host", "server_only"]].
 
 variants(Config) ->
-    ct:timetrap({minutes, 5}), % Its many handshakes take three minutes on a busy machine.
+    ct:timetrap({minutes, 10}), % This covers making the certificates.
     Names = tls_zoo:make_variants(dir(Config)),
     Usable = [leaf_usages, leaf_unknown, by_rsa_root, by_p384_root, by_renewed_root, root_sha512, key_p384, with_root, unordered],
     RefusedByOpenssl = [key_secp256k1, key_brainpool, by_constrained_root, root_sha1, rsa_root_sha1],
@@ -252,8 +252,10 @@ compare_on(Config, #{node := Node} = Vm, Peers) ->
     Companion = companion(Vm),
     Dial = #{Node => fun(To) -> rcall(Vm, net_kernel, connect_node, [To]) end,
              Companion => fun(To) -> rcall(Vm, erpc, call, [Companion, net_adm, ping, [To]]) end},
-    Rows = [{Peer, caller, Wanted, [admits_caller(Config, N, Peer) || N <- [Node, Companion]]} || {Peer, Wanted} <- Peers]
-        ++ [{Peer, callee, Wanted, [admits_callee(Config, maps:get(N, Dial), Peer) || N <- [Node, Companion]]}
+    %% Each comparison restarts the timetrap, so that it detects a hang however many peers a case has.
+    OnBoth = fun(Admits) -> ct:timetrap({minutes, 2}), lists:map(Admits, [Node, Companion]) end,
+    Rows = [{Peer, caller, Wanted, OnBoth(fun(N) -> admits_caller(Config, N, Peer) end)} || {Peer, Wanted} <- Peers]
+        ++ [{Peer, callee, Wanted, OnBoth(fun(N) -> admits_callee(Config, maps:get(N, Dial), Peer) end)}
             || {Peer, Wanted} <- Peers, Peer =/= none],
     ct:log("~p", [Rows]),
     ?assertEqual([], [Row || {_, Role, Wanted, Verdicts} = Row <- Rows, not is_right(Role, Wanted, Verdicts)]),

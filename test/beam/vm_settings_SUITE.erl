@@ -7,7 +7,8 @@
 
 cases() ->
     [port_range, full_port_range_is_a_warning, listen_and_connect_options, epmd_port, without_epmd, short_times, ticktime_changes,
-     ticktime_by_rpc, cookies_of_single_nodes, allowed_nodes, names_like_commands, hosts_of_inetrc, without_connect_all, refused_by_name].
+     ticktime_by_rpc, cookies_of_single_nodes, allowed_nodes, names_like_commands, hosts_of_inetrc, without_connect_all, refused_by_name,
+     companion_of_a_hub, auto_connect_changes, election_without_automatic_connections].
 
 peers() -> [].
 
@@ -141,6 +142,32 @@ without_connect_all(Config) ->
     [Pid] = rcall(A, shimnode, spawn_idle, [1]),
     ok = rcall(A, remora_registry, register, [shop, Pid]),
     wait_until(fun() -> rcall(B, remora_registry, whereis, [shop]) =:= {ok, Pid} end, ?WAIT).
+
+companion_of_a_hub(Config) ->
+    Hub = vm(Config, #{otp_args => ["-connect_all", "false"]}),
+    {ok, _} = shim_ct:start(Hub),
+    Spoke = vm(Config, shim_ct:peer_opts(?MODULE, [as_a_vm_SUITE])),
+    ?assertEqual([], rcall(Spoke, as_a_vm_SUITE, joins_begun_by, [companion(Hub)])).
+
+auto_connect_changes(Config) ->
+    Vm = vm(Config, #{otp_args => ["-kernel", "dist_auto_connect", "never"]}),
+    [Friend, Stranger] = [vm(Config, #{hidden => true}) || _ <- [1, 2]],
+    {ok, _} = shim_ct:start(Vm),
+    true = rcall(Vm, net_kernel, connect_node, [maps:get(node, Friend)]),
+    ?assertEqual([pong, pang], [companion_pings(Vm, To) || To <- [Friend, Stranger]]),
+    ok = rcall(Vm, application, unset_env, [kernel, dist_auto_connect]),
+    wait_until(fun() -> companion_pings(Vm, Stranger) =:= pong end, ?WAIT).
+
+election_without_automatic_connections(Config) ->
+    Flags = ["-connect_all", "false", "-kernel", "dist_auto_connect", "never"],
+    [First | _] = Vms = [vm(Config, #{otp_args => Flags}) || _ <- [1, 2, 3]],
+    Options = #{visibility => visible, election => #{cluster_size => 3},
+                discovery => #{sources => [{nodes, lists:map(fun companion/1, Vms)}], side => companion}},
+    [{ok, _} = shim_ct:start(Vm, Options) || Vm <- Vms],
+    [Pid] = rcall(First, shimnode, spawn_idle, [1]),
+    ok = rcall(First, remora_registry, register, [shop, Pid]),
+    [wait_until(fun() -> element(1, rcall(Vm, remora_election, current_leader, [])) =:= ok end, ?WAIT) || Vm <- Vms],
+    [wait_until(fun() -> rcall(Vm, remora_registry, whereis, [shop]) =:= {ok, Pid} end, ?WAIT) || Vm <- Vms].
 
 refused_by_name(Config) ->
     Vm = vm(Config, #{}),

@@ -4,6 +4,8 @@
 %%   first calls   calls to new keys per second, beside Horde if BENCH_HORDE has its code
 %%   many          the same calls among BENCH_ENTITIES entities (1,000,000), and their memory beyond that of bare servers
 %%   gaps          the longest time between two answers of a key, for one key of each shard of the VM that goes
+%%
+%% BENCH_MAILBOX names another mode than `queue'.
 -module(entities).
 -compile([export_all, nowarn_export_all]).
 
@@ -86,7 +88,8 @@ median(Values) -> lists:nth(length(Values) div 2 + 1, lists:sort(Values)).
 %% ---- on the VMs ----------------------------------------------------------------------------------------------------
 
 host() ->
-    {ok, Sup} = remora_entity:start_link(bench, fun(_Key, _Token) -> gen_server:start_link(?MODULE, 0, []) end, #{}),
+    Options = #{mailbox => list_to_atom(os:getenv("BENCH_MAILBOX", "queue"))},
+    {ok, Sup} = remora_entity:start_link(bench, fun(_Key, _Token) -> gen_server:start_link(?MODULE, 0, []) end, Options),
     unlink(Sup).
 
 await_hosts(Count) ->

@@ -4,7 +4,9 @@ set -u
 here=$(cd "$(dirname "$0")" && pwd)
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
-printf '%s\n' 'rate ours peer >= 2 1' 'time ours - <= 10 20 # A comment.' 'both ours rate:peer >= 1 1' >"$dir/limits"
+printf '%s\n' '[first]' 'rate ours peer >= 2 1' 'time ours - <= 10 20 # A comment.' \
+  '[second]' 'both ours rate:peer >= 1 1' 'joins ours syn >= 2 2' >"$dir/limits"
+export BENCH_COMPLETE=
 passed=0
 failed=0
 
@@ -28,9 +30,15 @@ expect 1 1 'rate ours 15' 'rate peer 10'
 expect 1 '' 'rate ours 9' 'rate peer 10'
 expect 1 '' 'time ours 21'
 expect 1 '' 'both ours 9' 'rate ours 20' 'rate peer 10'
-expect 0 '' 'rate ours 1'
+expect 0 '' 'joins ours 1'
+expect 1 '' 'rate ours 1'
 expect 1 '' 'unlisted ours 1'
 expect 1 '' ''
+BENCH_COMPLETE=first
+expect 0 '' 'rate ours 20' 'rate peer 10' 'time ours 10'
+expect 1 '' 'rate ours 20' 'rate peer 10'
+expect 1 '' 'joins ours 1'
+BENCH_COMPLETE=
 # These are the rates of a native service that sends a message for each reply.
 limits=$here/limits.txt
 expect 1 '' 'native_64_callers call 138' 'native_64_callers port 369'

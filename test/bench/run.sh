@@ -68,6 +68,7 @@ calls() {
 }
 durable() { "$root/test/gleam/on_otp27.sh" "$root/test/durable/run.sh" bench; }
 
+complete=${BENCH_ONLY:-calls fleet native entities broadcast}
 case ${BENCH_ONLY:-} in
   scale)
     run scale
@@ -88,8 +89,15 @@ case ${BENCH_ONLY:-} in
     native
     run entities
     run broadcast
-    if [ "$(id -u)" = 0 ]; then durable; else echo "bench: durable entities are skipped, because they need root"; fi
+    if [ "$(id -u)" = 0 ]; then
+      durable
+      complete="$complete durable"
+    else
+      echo "bench: durable entities are skipped, because they need root"
+    fi
     ;;
   *) calls ;;
 esac
-python3 -B "$root/test/bench/judge.py" "$BENCH_RESULTS"
+# These options select some measures of a part.
+if [ -n "${BENCH_PARTS:-}${BENCH_MODES:-}" ] || [ "${BENCH_CLUSTER_RUNS:-}" = 0 ]; then complete=; fi
+BENCH_COMPLETE=$complete python3 -B "$root/test/bench/judge.py" "$BENCH_RESULTS"

@@ -3,11 +3,12 @@
 Each deposit adds 1 and is acknowledged with the new balance. So a deposit is lost if another is acknowledged with the
 same balance, or if the stored balance is lower than an acknowledged one.
 """
+import json
 import time
 from collections import defaultdict
 from types import SimpleNamespace
 
-import postgres
+import database
 from ledger import LedgerChecker
 from records import Log, Problem, error_of, is_ok, vm_of
 from stops import StopChecker
@@ -50,7 +51,8 @@ class BankChecker:
         """The log is read first, so the database has all that it acknowledges even while deposits go on."""
         if self._is_enabled:
             records = list(self._log.new_records())
-            self.judge(records, postgres.balances())
+            balances = database.query("SELECT coalesce(json_object_agg(name, balance), '{}') FROM accounts")
+            self.judge(records, json.loads(balances))
             self.stops.judge(record for record in records if record.type != 'deposit')
 
     def judge(self, records, stored_balances):

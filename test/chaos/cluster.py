@@ -1,9 +1,11 @@
 """All hosts of a run. The harness has one thread, so it supervises the VMs whenever it waits."""
+import os
 import time
+from pathlib import Path
 
+import database
 import lease_server
 import network
-import postgres
 from host import Host, companion_node, vm_node
 from records import host_of
 
@@ -20,11 +22,13 @@ class Cluster:
         self._node_file = node_file
         self._is_working = False
         network.create_switch()
-        if settings.accounts or settings.arbiter == 'postgres':
-            postgres.start()
         needs_api = settings.arbiter == 'lease' or settings.listing == 'kubernetes'
         self.api = lease_server.start(log_dir) if needs_api else None
-        self._environment = lease_server.POD_ENVIRONMENT if needs_api else {}
+        self._environment = dict(lease_server.POD_ENVIRONMENT) if needs_api else {}
+        if settings.accounts or settings.arbiter == 'postgres':
+            database.create(Path('/run/postgres'), is_pooled=settings.pgbouncer)
+            database.migrate(os.environ['CHAOS_PROGRAM'], '--lease', 'app')
+            self._environment.update(database.environment())
 
     def add_host(self):
         host = Host(len(self.hosts) + 1, self.settings, self.log_dir, self._report)
@@ -86,7 +90,7 @@ class Cluster:
                 'election', election,
                 'log_dir', f'"{self.log_dir}"',
                 'accounts', str(self.settings.accounts),
-                'database', f'"{postgres.ADDRESS}"',
+                'database', f'"{database.ADDRESS}"',
                 'seed', str(self.settings.seed),
                 'workers', str(self.settings.workers)]
 

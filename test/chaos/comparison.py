@@ -52,6 +52,7 @@ class Trial:
         self.hosts = cluster.hosts
         self.mode = mode
         self.random = random.Random(cluster.settings.seed)
+        self.wrong = 0
         self._log = log
         self._records = []
 
@@ -69,6 +70,12 @@ class Trial:
         counts = self._settle(since, damage)
         kill_vms(self.hosts, with_companions=True)
         return counts
+
+    def check(self, host, expression):
+        """The expression returns its number of wrong results."""
+        if not isinstance(answer := host.ask(expression, 3 * self.cluster.settings.patience), int):
+            raise RuntimeError(f'{expression} failed on {host.name}: {answer}')
+        self.wrong += answer
 
     def start(self, hosts):
         """Boots the VMs, and starts their traffic once the cluster is whole."""
@@ -103,7 +110,7 @@ class Trial:
             views = [host.ask('comparison_names:view()') for host in self.hosts]
             is_whole = self._is_whole()
             self._records += self._log.new_records()
-            polls.append(comparison_counts.count(self._records, views, is_whole, since, damage))
+            polls.append(comparison_counts.count(self._records, views, is_whole, since, damage, self.wrong))
             return len(polls) > 1 and not any(counts[name] for counts in polls[-2:] for name in names)
 
         self.cluster.wait_until(is_settled, POLL_SECONDS)

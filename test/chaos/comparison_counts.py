@@ -16,11 +16,11 @@ BLOCKING = {'registry_blocked': ('register', 'unregister'), 'register_name_block
 NOTICE_SECONDS = 5
 
 
-def count(records, views, is_whole, since, damage):
+def count(records, views, is_whole, since, damage, wrong):
     """The fault began at the time `since`. Names are counted on all VMs, and the rest only between healthy ones."""
     history = History(records, views, since, damage)
     return history.names() | history.blocking() | history.nodes() | history.messages() | {
-        'split': int(not is_whole), 'unfinished': sum(call.result is None for call in history.calls)}
+        'wrong': wrong, 'split': int(not is_whole), 'unfinished': sum(call.result is None for call in history.calls)}
 
 
 class History:
@@ -77,6 +77,7 @@ class History:
     def nodes(self):
         return {'nodedowns': sum(record.is_vm for record in self._healthy_records('nodedown')),
                 'reported_down': sum(record.is_vm for record in self._healthy_records('reported_down')),
+                'lost_companions': sum('_remora@' in record.node for record in self._healthy_records('nodedown')),
                 'not_found': len(self._healthy_records('not_found'))}
 
     def messages(self):

@@ -9,6 +9,7 @@ import network
 from comparison_counts import Damage
 from host import send_signal
 
+LOAD_SECONDS = 4
 STORM_SECONDS = 15
 # These outlast a net_ticktime of 8 s.
 PAUSE_SECONDS = 14
@@ -18,8 +19,42 @@ BROKEN_LINK_SECONDS = 22
 IN_FLIGHT_SECONDS = 0.3
 
 
+# ---- No fault ----
+
 def none(trial):
     trial.cluster.sleep(3)
+
+
+def bulk_rpc(trial):
+    near, far = trial.random.sample(trial.hosts, 2)
+    with network.narrow(far.number, megabits=200):
+        trial.check(near, f"comparison_stress:cast_bulk('{far.vm_node}', 400)")
+
+
+def busy_vm(trial):
+    near, far = trial.random.sample(trial.hosts, 2)
+    trial.check(far, f'comparison_stress:compute_and_listen({LOAD_SECONDS})')
+    trial.check(near, f"comparison_stress:broadcast_then_send('{far.vm_node}', {LOAD_SECONDS})")
+
+
+def name_churn(trial):
+    near, far = trial.random.sample(trial.hosts, 2)
+    trial.check(near, f"comparison_stress:churn('{far.vm_node}', {LOAD_SECONDS})")
+
+
+def visitor(trial):
+    """The VMs admit it, and their companions cannot."""
+    host = trial.random.choice(trial.hosts)
+    trial.wrong += host.run_visitor('comparison_stress', 'visit', host.cookie, *(each.vm_node for each in trial.hosts))
+
+
+def newcomer(trial):
+    """It has the smallest name, so its process would win a conflict."""
+    host, *_, rival = trial.hosts
+    host.application_flags += ['rival', f"'{rival.vm_node}'"]
+    damage = _restart(trial, host, host.stop_vm)
+    trial.check(host, 'persistent_term:get(claimed)')
+    return [damage]
 
 
 # ---- Faults of VMs and their links ----
@@ -98,8 +133,9 @@ def companion_reset(trial):
 
 
 COMPANION_FAULTS = {fault.__name__: fault for fault in (companion_kill, companion_stop, companion_reset)}
-FAULTS = {fault.__name__: fault for fault in (none, storm, fast_storm, one_reset, broken_link, partition, vm_kill,
-                                              rolling, vm_pause)} | COMPANION_FAULTS
+NO_FAULTS = {fault.__name__: fault for fault in (none, bulk_rpc, busy_vm, name_churn, visitor, newcomer)}
+FAULTS = NO_FAULTS | {fault.__name__: fault for fault in (storm, fast_storm, one_reset, broken_link, partition, vm_kill,
+                                                          rolling, vm_pause)} | COMPANION_FAULTS
 
 
 def _reset_under_load(trial, near, near_pids, far, far_pids):

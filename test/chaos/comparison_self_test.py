@@ -44,6 +44,7 @@ CASES = {
     'a silent loser': ('silent_losers', [record('name_lost', 2, key='k')], {'view': NAMELESS}),
     'a notified loser': (None, [record('name_lost', 1, key='k')], {'view': NAMELESS}),
     'tables that differ': ('disputed', [], {'view': {'tables': [[('k', PIDS[1])]]}}),
+    'a wrong result': ('wrong', [], {'wrong': 1}),
     'a split cluster': ('split', [], {'is_whole': False}),
     'a call that hangs': ('unfinished', call('hangs', 'trans', 1)[:1], {}),
     'a missed broadcast': ('missed', call('unheard', 'broadcast', 1), {}),
@@ -62,11 +63,11 @@ CASES = {
 }
 
 
-def counts_of(records, view=None, is_whole=True, damage=()):
+def counts_of(records, view=None, is_whole=True, damage=(), wrong=0):
     """`view` changes the view of the first VM."""
     views = [{'pid': pid, 'tables': [[]], 'nameless': []} for pid in PIDS.values()]
     views[0] |= view or {}
-    return count(TRAFFIC + records, views, is_whole, 0, damage)
+    return count(TRAFFIC + records, views, is_whole, 0, damage, wrong)
 
 
 def run(report):
@@ -82,6 +83,8 @@ def run(report):
               and not comparison_verdict.violations('none', 'plain', counts))
     check('each firm count', {violated for violated, _, _ in CASES.values()} >= set(firm))
 
+    check('a companion that is lost without a fault',
+          bool(comparison_verdict.violations('bulk_rpc', 'visible', counts_of(lost_companion(2, of=1)))))
     healthy = counts_of([])
     check('idle traffic', bool(comparison_verdict.violations('none', 'plain', healthy | {'rpcs': 0})))
     blocked = counts_of(call(1, 'register', 1, until=13, key='k') + call(2, 'unregister', 1, until=14, key='k'))

@@ -5,7 +5,7 @@
 from statistics import mean
 
 from comparison_counts import BLOCKING
-from comparison_faults import COMPANION_FAULTS
+from comparison_faults import COMPANION_FAULTS, NO_FAULTS
 
 MODES = ('plain', 'visible', 'hidden')
 COLUMNS = {
@@ -14,6 +14,7 @@ COLUMNS = {
     'register_name_blocked': '`global:register_name`, s', 'trans_blocked': '`global:trans`, s',
     'rpc_blocked': 'RPC, s', 'nodedowns': 'nodedowns', 'reported_down': 'reported down',
     'missed': 'missed broadcasts', 'failed_rpcs': 'failed RPCs', 'not_found': 'names not found',
+    'wrong': 'wrong results',
 }
 
 # With remora these counts must be zero. None of them grows when the machine is merely slow.
@@ -25,6 +26,7 @@ FIRM = {
     'split': 'cluster was still split at the end',
     'unfinished': 'calls never returned',
     'repeated_rpcs': 'RPCs ran twice',
+    'wrong': "results of the row's own work were wrong",
 }
 FIRM_BETWEEN_CONNECTED_VMS = {
     'missed': 'copies of broadcasts were missed',
@@ -32,6 +34,7 @@ FIRM_BETWEEN_CONNECTED_VMS = {
     'reported_down': 'times remora reported a VM down',
     'unexplained_rpcs': 'RPCs failed that were not in flight through a lost companion',
 }
+FIRM_WITHOUT_A_FAULT = {'lost_companions': 'times a VM lost a companion'}
 
 
 def violations(fault, mode, counts):
@@ -39,7 +42,8 @@ def violations(fault, mode, counts):
     found = [f'the traffic had no {name}' for name in ('releases', 'broadcasts', 'rpcs') if not counts[name]]
     if mode == 'plain':
         return found
-    firm = FIRM | (FIRM_BETWEEN_CONNECTED_VMS if fault == 'none' or fault in COMPANION_FAULTS else {})
+    firm = FIRM | (FIRM_BETWEEN_CONNECTED_VMS if fault in NO_FAULTS | COMPANION_FAULTS else {})
+    firm |= FIRM_WITHOUT_A_FAULT if fault in NO_FAULTS else {}
     return found + [f'{counts[name]} {text}' for name, text in firm.items() if counts[name]]
 
 

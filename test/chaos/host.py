@@ -79,6 +79,13 @@ class Host:
         """Runs the program on this host, and returns its exit status."""
         return self._spawn('env', f'REMORA_COOKIE={self.cookie}', self.program, *arguments).wait()
 
+    def run_visitor(self, *call):
+        """Runs a function on a further VM, whose own cookie is another one, and returns its exit status."""
+        name = vm_node(self.number, f'{self.name}_visitor')
+        return self._spawn('erl', *VM_FLAGS, '-setcookie', 'visitor', '-name', name,
+                           '-kernel', 'net_ticktime', str(self._settings.net_ticktime),
+                           '-pa', os.environ['CHAOS_EBIN'], '-s', *call).wait()
+
     def start_vm(self):
         if self._is_stopping:
             self._wait_for_exit()

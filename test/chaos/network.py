@@ -1,9 +1,11 @@
 """One network namespace per host, all on one bridge, and the nftables rules that drop packets between them."""
+import contextlib
 import subprocess
 
 LOSS_PERCENT = 20
 SWITCH = 254  # The harness itself, and so the API server, has this number.
 DATABASE = 253  # PostgreSQL has its own address, so that an outage of the API server spares it.
+NEXT_DATABASE = 252
 
 
 def address(number):
@@ -19,8 +21,8 @@ def create_switch():
     _ip('link set lo up')
     # Without an address of its own, a bridge changes it when hosts come and go, and their ARP caches go stale.
     _ip('link add name switch address 02:00:00:00:00:01 type bridge')
-    _ip(f'address add {address(SWITCH)}/24 dev switch')
-    _ip(f'address add {address(DATABASE)}/24 dev switch')
+    for number in SWITCH, DATABASE, NEXT_DATABASE:
+        _ip(f'address add {address(number)}/24 dev switch')
     _ip('link set switch up')
 
 
@@ -54,6 +56,16 @@ def drop(senders, receivers):
 
 def lose_packets(number):
     _nft(number, f'add rule inet chaos faults iifname eth0 numgen random mod 100 < {LOSS_PERCENT} drop')
+
+
+@contextlib.contextmanager
+def narrow(number, megabits):
+    """Limits what a host receives."""
+    port = ['dev', f'port{number}', 'root']
+    limit = f'tbf rate {megabits}mbit burst 256k latency 50ms'.split()
+    subprocess.run(['tc', 'qdisc', 'add', *port, *limit], check=True)
+    yield
+    subprocess.run(['tc', 'qdisc', 'delete', *port], check=True)
 
 
 def heal(number):

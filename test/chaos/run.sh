@@ -35,7 +35,7 @@ cp "$root/erl/remora.app.src" "$dir/remora.app"
 for source in "$root"/erl/src/*/*.erl "$root"/erl/erlang/*.erl; do
   name=${source##*/}
   if [ -n "${REMORA_BEAMS:-}" ]; then cp "$REMORA_BEAMS/${name%.erl}.beam" "$dir"; else echo "$source"; fi
-done | xargs -d '\n' erlc -o "$dir" "$here"/app/*.erl "$root/test/durable/durable_driver.erl" || give_up "the Erlang code does not compile"
+done | xargs -d '\n' erlc -o "$dir" "$here"/app/*.erl || give_up "the Erlang code does not compile"
 
 # The harness gets its own network, mounts and process ids, so its faults cannot reach anything else on the machine. The
 # inner shell is process 1: it reaps orphans, and when it ends, the kernel kills all nodes. `ip netns` writes to /run.

@@ -11,6 +11,8 @@ class Settings:
     # `voters` are named and have disks, `automatic` is cluster_size, `lease` starts a Kubernetes API server, and
     # `postgres` keeps the lease in PostgreSQL.
     arbiter: str = 'voters'
+    # With 1, the URL of that lease leads through PgBouncer.
+    pgbouncer: int = 0
     # In a `mixed` cluster every other companion is hidden, and a VM changes over each time it restarts.
     visibility: str = 'visible'
     # In deploys, discovery reads a node file, or the EndpointSlice of a Kubernetes API server.

@@ -40,7 +40,11 @@ relinked_program_answers() {
 {
   links() { cc -o "$dir/program" "$tree/$1" $(pkg-config --cflags --libs remora); }
   relinks() { cc -o "$dir/program" "$tree/$1" -pthread $(former_wraps) -lremora_ei $(pkg-config --cflags --libs remora); }
-  compiles() { c++ -std=c++20 -fsyntax-only "$tree/$1" $(pkg-config --cflags remora); }
+  compiles() { # Most releases have the same text, which is compiled once.
+    c++ -std=c++20 -E -P -fmacro-prefix-map="$tree"= -o "$dir/text" "$tree/$1" $(pkg-config --cflags remora) || return 1
+    stamp=$dir/compiled.$(git hash-object "$dir/text")
+    [ -e "$stamp" ] || { c++ -std=c++20 -fsyntax-only "$tree/$1" $(pkg-config --cflags remora) && touch "$stamp"; }
+  }
 }
 
 grep -o '^#include "[^"]*"' "$installed/remora.hpp" >"$dir/included"

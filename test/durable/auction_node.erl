@@ -2,7 +2,7 @@
 %% sees, in the file `history'.
 -module(auction_node).
 
--export([main/1, record/1, has_shards/0, print_rows/0]).
+-export([main/1, record/1, has_shards/0, print_rows/1]).
 
 -define(LANES, 4).
 -define(BIDDERS, 3).
@@ -10,27 +10,51 @@
 -define(CALL_MS, 120_000).
 
 -spec main([atom()]) -> pid().
-main([Release | Nodes]) ->
+main([Release, Arbiter | Nodes]) ->
     spawn(fun() ->
         {ok, File} = file:open("history", [append]),
         register(history, File),
-        start(Release, lists:map(fun atom_to_binary/1, Nodes)),
+        start(Release, Arbiter, lists:map(fun atom_to_binary/1, Nodes)),
         durable_support:in_parallel(?LANES, fun(Lane) -> hold_auctions(Release, Lane) end),
         record(["finished"]),
         timer:sleep(infinity)
     end).
 
-start(Release, Nodes) ->
-    Store = remora@durable:postgres(durable_runner:query_function()),
+start(Release, Arbiter, Nodes) ->
+    Store = store(),
     Handle = fun(State, Command, {context, Key, Now} = Context) ->
                      Step = Release:handle(State, Command, Context),
                      remora@durable:after_commit(Step, fun() -> committed(Key, Command, Now) end)
              end,
-    Children = [remora:supervised(remora:with_cluster_size(remora:epmd(Nodes), length(Nodes))),
+    Children = [remora:supervised(options(Arbiter, Nodes)),
                 remora@durable:supervised(Release:auctions(), Store, fun Release:initial/1, Handle)],
     Add = fun(Child, Tree) -> gleam@otp@static_supervisor:add(Tree, Child) end,
     Tree = lists:foldl(Add, gleam@otp@static_supervisor:new(rest_for_one), Children),
     {ok, _} = gleam@otp@static_supervisor:start(Tree).
+
+options(voters, Nodes) ->
+    remora:with_cluster_size(remora:epmd(Nodes), length(Nodes));
+options(lease, Nodes) ->
+    Defaults = remora@election:default_options(),
+    Election = remora@election:with_postgres_lease_url(Defaults, <<"auction">>, url()),
+    remora:with_election(remora:epmd(Nodes), Election).
+
+store() ->
+    case lists:member({postgres_url, 1}, remora@durable:module_info(exports)) of
+        true -> durable_runner:store(durable_runner:query_function());
+        false -> remora@durable:postgres(query_through_this_release())
+    end.
+
+%% An old release needs a query function, so a second VM with this release serves as its driver.
+query_through_this_release() ->
+    Beams = string:lexemes(os:getenv("BEAMS"), " "),
+    {ok, Vm, _} = peer:start_link(#{connection => standard_io, args => ["+S", "1", "-pa" | Beams],
+                                    env => [{"REMORA_BIN", os:getenv("CURRENT_PROGRAM")}]}),
+    fun(Sql, Parameters) ->
+            peer:call(Vm, remora_postgres, query, [fun url/0, Sql, Parameters], infinity)
+    end.
+
+url() -> list_to_binary(os:getenv("DATABASE_URL")).
 
 committed(Key, close, Now) ->
     record(["closed", Key]),
@@ -81,11 +105,10 @@ record(Words) ->
     nil.
 
 %% This reads the stored format without the package.
--spec print_rows() -> no_return().
-print_rows() ->
-    {ok, Rows} = (durable_runner:query_function())(
-        <<"SELECT encode(key, 'escape') || ' ' || encode(state, 'hex')
-           FROM remora_durable_entities WHERE state IS NOT NULL">>, []),
+-spec print_rows([string()]) -> no_return().
+print_rows([Path]) ->
+    {ok, Text} = file:read_file(Path),
+    Rows = binary:split(Text, <<"\n">>, [global, trim]),
     lists:foreach(fun(Row) -> print_row(binary:split(Row, <<" ">>)) end, Rows),
     halt().
 

@@ -1,17 +1,17 @@
-"""The auction example on three hosts, under faults and deploys."""
+"""The auction example on several hosts, under faults and deploys."""
 import os
 import random
 import shutil
 import signal
 import time
-from pathlib import Path
 
 import audit
+import database
 import network
 import operations
+import recommended
 import replica
-import server
-from hosts import HOSTS, RELEASES, Cluster, others, wait_until
+from hosts import HOSTS, RELEASES, Cluster, apply_schema, others, wait_until
 
 
 def kill_vm(cluster, host):
@@ -21,9 +21,9 @@ def kill_vm(cluster, host):
 
 
 def restart_database(*_):
-    server.crash()
+    database.primary.crash()
     time.sleep(2)
-    server.start()
+    database.primary.start()
 
 
 def pause_vm(cluster, host):
@@ -84,7 +84,7 @@ def operate(cluster, rounds, seed=1):
 
 def upgrade(cluster):
     """The cluster has started with release 0.4.0 on schema 1."""
-    server.migrate(2)
+    apply_schema(2)
     cluster.await_progress()
     for tree in None, os.environ['OLD_RELEASE'], None:
         for host in HOSTS:
@@ -92,8 +92,8 @@ def upgrade(cluster):
             cluster.stop([host], signal.SIGTERM)
             cluster.start([host], tree=tree)
             cluster.await_progress()
-    forms = server.query('SELECT count(DISTINCT labels IS NULL) FROM remora_durable_entities WHERE state IS NOT NULL')
-    return {**audit.expect_none(*cluster.finish()), 'both releases have written rows': forms == ['2']}
+    forms = database.query('SELECT count(DISTINCT labels IS NULL) FROM remora_durable_entities WHERE state IS NOT NULL')
+    return {**audit.expect_none(*cluster.finish()), 'both releases have written rows': forms == '2'}
 
 
 def deploys(cluster, rounds):
@@ -111,23 +111,24 @@ def deploys(cluster, rounds):
 
 
 def planted(cluster):
-    server.query(Path(__file__).with_name('planted.sql').read_text())
+    database.apply('test/durable/planted.sql')
     cluster.await_progress()
     findings = audit.findings(*cluster.finish())
     return {f'the checker finds {kind}': any(key.startswith(f'{lane}-') for key in findings[kind])
             for lane, kind in enumerate(['bid-lost', 'bid-doubled', 'never-closed', 'closed-twice'], 1)}
 
 
-PLAYS = {'chaos': chaos, 'deploys': deploys, 'planted': planted, 'operations': operate, 'upgrade': upgrade}
+PLAYS = {'chaos': chaos, 'deploys': deploys, 'planted': planted, 'operations': operate, 'upgrade': upgrade,
+         'pooled': chaos, 'recommended': recommended.play}
 
 
 def run(mode, *arguments):
-    directory = server.ROOT / 'build' / 'durable' / mode
+    directory = database.ROOT / 'build' / 'durable' / mode
     shutil.rmtree(directory, ignore_errors=True)
     directory.mkdir(parents=True)
     print(f'The logs are in {directory}.', flush=True)
-    cluster = Cluster(directory)
-    cluster.start(HOSTS, tree=os.environ['OLD_RELEASE'])
+    cluster = Cluster(directory, has_lease=mode == 'recommended')
+    cluster.start(cluster.hosts, tree=os.environ['OLD_RELEASE'])
     try:
         cluster.await_progress()
         cases = PLAYS[mode](cluster, *arguments)

@@ -28,6 +28,7 @@ const write = "UPDATE accounts
   RETURNING version::text"
 
 pub fn main() -> Nil {
+  migrate()
   let query = query_function()
   deposits(query)
   timers(query)
@@ -43,7 +44,7 @@ fn deposits(query: Query) -> Nil {
     entity.supervised(recipe, fn(key, token) {
       start_account(query, key, token)
     }),
-    durable.supervised(kind, durable.postgres(query), fn(_) { 0 }, deposit),
+    durable.supervised(kind, store(query), fn(_) { 0 }, deposit),
   ])
   use #(callers, keys) <- list.each([#(1, 1), #(64, 64), #(64, 1)])
   let runs = {
@@ -107,14 +108,15 @@ fn repeat(call: fn() -> Result(Int, e), until: Int, count: Int) -> Int {
 
 // Lateness is measured after the commit, and includes loading a stopped entity.
 fn timers(query: Query) -> Nil {
-  use <- support.running(durable.postgres(query))
+  use <- support.running(store(query))
   let assert Ok(_) = support.call("far", [support.After("t", 3_600_000, [])])
   let copy =
     "INSERT INTO remora_durable_entities (kind, key, token, timers, wake_at)
      SELECT kind, key || n::text::bytea, token, timers, wake_at
      FROM remora_durable_entities, generate_series(1, 100000) AS n
      WHERE key = 'far'"
-  assert query(copy, []) == Ok([])
+  // This can take longer than a query may.
+  support.holding(copy, fn() { Nil })
   io.println("200 timers, with 100,000 pending")
   report("lateness, ms", {
     use number <- in_parallel(200)
@@ -144,6 +146,12 @@ fn report(what: String, values: List(Int)) -> String {
 
 @external(erlang, "durable_runner", "record_result")
 fn record(measure: String, way: String, value: String) -> Nil
+
+@external(erlang, "durable_runner", "migrate")
+fn migrate() -> Nil
+
+@external(erlang, "durable_runner", "store")
+fn store(query: Query) -> durable.Store
 
 @external(erlang, "durable_runner", "query_function")
 fn query_function() -> Query

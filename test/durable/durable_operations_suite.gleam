@@ -4,7 +4,7 @@ import auction
 import auction_next
 import durable_support.{
   After, Append, Cancel, Delete, Require, Stop, Tell, await, call, execute,
-  in_background, once, patience, running, trouble,
+  holding, in_background, once, patience, running, trouble,
 } as support
 import gleam/erlang/process
 import gleam/int
@@ -19,23 +19,6 @@ import remora/durable
 import remora/durable/internal/postgres.{type Query}
 import remora/testing
 import tests
-
-// Keeps a transaction open, which has run the statements, while the test runs.
-fn holding(query: Query, statements: String, run: fn() -> a) -> a {
-  execute(query, "CREATE SEQUENCE release")
-  let transaction = "DO $$ BEGIN " <> statements <> ";
-       WHILE NOT (SELECT is_called FROM release) LOOP
-         PERFORM pg_sleep(0.02);
-       END LOOP;
-     END $$"
-  let ended = in_background(fn() { query(transaction, []) })
-  await(fn() { sessions(query, "wait_event = 'PgSleep'") > 0 })
-  let result = run()
-  assert query("SELECT nextval('release')::text", []) == Ok(["1"])
-  assert process.receive_forever(ended) == Ok([])
-  execute(query, "DROP SEQUENCE release")
-  result
-}
 
 fn sessions(query: Query, condition: String) -> Int {
   let assert Ok(rows) =
@@ -93,10 +76,7 @@ pub fn the_server_ends_what_waits_for_a_table(query: Query) {
   use <- running(durable.postgres(query))
   assert call("a", []) == Ok("")
   let reply = {
-    use <- holding(
-      query,
-      "LOCK remora_durable_replies, remora_durable_entities",
-    )
+    use <- holding("LOCK remora_durable_replies, remora_durable_entities")
     let reply = in_background(fn() { call("a", [Append("x")]) })
     let assert Error(why) = durable.inspect("notes", "a")
     assert string.contains(why, "lock timeout")
@@ -131,7 +111,6 @@ pub fn an_open_insert_holds_up_only_its_own_key(query: Query) {
   use <- running(durable.postgres(query))
   let held = {
     use <- holding(
-      query,
       "INSERT INTO remora_durable_entities (kind, key, token) VALUES ('notes', 'row', 0);
        INSERT INTO remora_durable_replies
        VALUES ('notes', 'id', '1', '\\x836d0000000178', 253402300799999)",
@@ -153,6 +132,88 @@ pub fn an_open_insert_holds_up_only_its_own_key(query: Query) {
     held
   }
   assert list.map(held, process.receive_forever) == [Ok("x"), Ok("x")]
+}
+
+/// No statement can hold the lock with which a table grows, so an advisory lock
+/// takes its place.
+pub fn a_wait_for_a_growing_table_is_no_conflict(query: Query) {
+  execute(
+    query,
+    "ALTER TABLE remora_durable_entities ADD CONSTRAINT grows
+     CHECK (pg_advisory_xact_lock_shared(revision) IS NOT NULL)",
+  )
+  let conflicts = process.new_subject()
+  let store = {
+    use sql, parameters <- durable.postgres
+    use rows <- result.map(query(sql, parameters))
+    list.filter(rows, list.contains(["locked", "stale"], _))
+    |> list.each(process.send(conflicts, _))
+    rows
+  }
+  running(store, fn() {
+    // A key's first load writes revision 0, and its first commit revision 1.
+    use revision <- list.each(["0", "1"])
+    let reply = {
+      use <- holding("PERFORM pg_advisory_xact_lock(" <> revision <> ")")
+      let reply = in_background(fn() { call(revision, [Append("x")]) })
+      let waits = "wait_event = 'advisory' AND now() - query_start > '100 ms'"
+      await(fn() { sessions(query, waits) > 0 })
+      reply
+    }
+    assert process.receive_forever(reply) == Ok("x")
+  })
+  execute(query, "ALTER TABLE remora_durable_entities DROP CONSTRAINT grows")
+  assert process.receive(conflicts, 0) == Error(Nil)
+}
+
+fn with_isolation(query: Query, level: String, run: fn() -> a) -> Nil {
+  let set = fn(level) {
+    let setting = "default_transaction_isolation"
+    execute(query, "ALTER SYSTEM SET " <> setting <> " = '" <> level <> "'")
+    assert query("SELECT pg_reload_conf()::text", []) == Ok(["true"])
+    await(fn() { query("SHOW " <> setting, []) == Ok([level]) })
+  }
+  set(level)
+  run()
+  set("read committed")
+}
+
+pub fn statements_are_read_committed_whatever_the_default(query: Query) {
+  let #(store, inbox) = #(durable.postgres(query), process.new_subject())
+  use <- running(store)
+  use <- with_trigger(
+    query,
+    "ASSERT current_setting('transaction_isolation') = 'read committed'",
+  )
+  use level <- list.each(["repeatable read", "serializable"])
+  use <- with_isolation(query, level)
+  assert durable.keys(support.kind(), store, None, 9)
+    == Ok(durable.Page([], None))
+  assert call("", [Append("x")]) == Ok("x")
+  assert durable.keys(support.kind(), store, None, 9)
+    == Ok(durable.Page([""], None))
+  // Only a poll finds a timer that is so far away.
+  assert call("", [After("t", 1100, [Delete, Tell(inbox)])]) == Ok("x")
+  assert support.in_parallel(9, fn(key) { call(int.to_string(key), []) })
+    == list.repeat(Ok(""), 9)
+  assert process.receive(inbox, patience) == Ok("x")
+}
+
+pub fn on_schema_2_a_serialization_failure_is_repeated(query: Query) {
+  execute(query, "ALTER PROCEDURE remora_durable_read_committed RENAME TO gone")
+  execute(query, "DELETE FROM remora_durable_schema WHERE version = 3")
+  execute(query, "CREATE SEQUENCE attempts")
+  with_isolation(query, "serializable", fn() {
+    use <- running(durable.postgres(query))
+    use <- with_trigger(
+      query,
+      "IF nextval('attempts') < 4 THEN RAISE serialization_failure; END IF",
+    )
+    assert call("a", [Append("x")]) == Ok("x")
+    assert trouble("a", support.Restarts) == 0
+  })
+  execute(query, "INSERT INTO remora_durable_schema VALUES (3)")
+  execute(query, "ALTER PROCEDURE gone RENAME TO remora_durable_read_committed")
 }
 
 pub fn migrated_rows_of_schema_1_open_whole(query: Query) {
@@ -280,7 +341,7 @@ pub fn a_timer_behind_a_lock_is_reported(query: Query) {
     "INSERT INTO remora_durable_entities (kind, key, token, wake_at)
      VALUES ('notes', 'a', 1, 5)",
   )
-  use <- holding(query, "PERFORM FROM remora_durable_entities FOR UPDATE")
+  use <- holding("PERFORM FROM remora_durable_entities FOR UPDATE")
   use <- running(durable.postgres(query))
   await(fn() { trouble("a", support.FailedStarts) > 1 })
 }
@@ -310,7 +371,7 @@ pub fn calls_name_a_schema_that_the_start_could_not_check(query: Query) {
   let outcome = durable.inspect("notes", "a")
   execute(query, "ALTER FUNCTION gone RENAME TO remora_durable_begin")
   let assert Error(why) = outcome
-  assert string.contains(why, "apply priv/schema/2.sql")
+  assert string.contains(why, "run `remora migrate --durable`")
 }
 
 pub fn a_node_of_schema_1_finds_ids_and_removes_labels(query: Query) {

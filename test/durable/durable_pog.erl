@@ -1,4 +1,4 @@
-%% The shipped adapter on the real pog, in the place of durable_driver, and the cases that need it.
+%% The shipped adapter on the real pog, in the place of the URL, and the cases that need it.
 -module(durable_pog).
 
 -export([start/2]).
@@ -7,7 +7,7 @@
          a_query_joins_no_transaction/1, a_pool_that_only_reads_leaves_a_standby_too/1,
          a_pooler_without_its_server_crashes_nothing/1, a_restart_crashes_nothing/1,
          logins_to_a_standby_back_off/1, a_pool_is_back_soon_after_an_outage/1,
-         a_killed_caller_holds_no_connection/1]).
+         a_killed_caller_holds_no_connection/1, a_pool_replaces_connections_that_stay_silent/1]).
 
 -define(POOL, pool).
 -define(LOGINS_MAX, 60). % Without pauses, there are hundreds in the same time.
@@ -110,14 +110,29 @@ a_killed_caller_holds_no_connection(Other) ->
         {ok, [Pid]} = Backend()
     end).
 
+-spec a_pool_replaces_connections_that_stay_silent(function()) -> term().
+a_pool_replaces_connections_that_stay_silent(_Query) ->
+    {ok, _} = application:ensure_all_started(ssl),
+    Silence = fun(Proxy, _) ->
+                      durable_proxy:set(Proxy, forget),
+                      durable_support:await(fun() -> count_pings() =:= 2 end)
+              end,
+    [with_proxy(2, Tls, Silence) || Tls <- [ssl_disabled, ssl_unverified]].
+
+count_pings() ->
+    length([Pid || Pid <- processes(), {_, Stack} <- [process_info(Pid, current_stacktrace)],
+                   {pgo_connection, handle_event, _, _} <- Stack]).
+
+with_proxy(Size, Run) -> with_proxy(Size, ssl_disabled, Run).
+
 %% Afterwards the pool must work, and have the same processes.
-with_proxy(Size, Run) ->
+with_proxy(Size, Tls, Run) ->
     {ok, [[Host, Port]]} = init:get_argument(database),
     {Proxy, ProxyPort} = durable_proxy:start(Host, list_to_integer(Port)),
     Name = list_to_atom("pool_" ++ integer_to_list(ProxyPort)),
     Url = iolist_to_binary(["postgres://postgres@127.0.0.1:", integer_to_list(ProxyPort), "/postgres"]),
     {ok, Config} = pog:url_config(Name, Url),
-    {ok, {started, Pool, _}} = pog:start(pog:pool_size(Config, Size)),
+    {ok, {started, Pool, _}} = pog:start(pog:ssl(pog:pool_size(Config, Size), Tls)),
     true = unlink(Pool),
     Query = remora@database:pog(Name),
     try

@@ -4,6 +4,7 @@ import durable_support.{
   Append, Tell, await, call, execute, in_background, once, running,
 } as support
 import gleam/erlang/process.{type Subject}
+import gleam/int
 import gleam/list
 import gleam/otp/actor
 import gleam/string
@@ -84,20 +85,10 @@ pub fn a_replaced_owner_cannot_even_read(query: Query) {
 pub fn a_locked_row_holds_up_no_other_key(query: Query) {
   use <- running(durable.postgres(query))
   assert call("a", [Append("x")]) == Ok("x")
-  let lock =
-    "DO $$ BEGIN
-       PERFORM FROM remora_durable_entities FOR UPDATE;
-       WHILE (SELECT count(state) FROM remora_durable_entities) < 2 LOOP
-         PERFORM pg_sleep(0.02);
-       END LOOP;
-     END $$"
-  let unlocked = in_background(fn() { execute(query, lock) })
-  let sleepers =
-    "SELECT state FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
-  await(fn() { query(sleepers, []) == Ok(["active"]) })
-  await_error("a", "conflict", "locked")
-  assert call("b", [Append("y")]) == Ok("y")
-  process.receive_forever(unlocked)
+  support.holding("PERFORM FROM remora_durable_entities FOR UPDATE", fn() {
+    await_error("a", "conflict", "locked")
+    assert call("b", [Append("y")]) == Ok("y")
+  })
   assert call("a", []) == Ok("x")
 }
 
@@ -110,6 +101,35 @@ pub fn an_outage_gives_its_cause(_query: Query) {
   use <- running(durable.postgres(query))
   await_error("a", "store_failed", cause)
   assert support.trouble("a", support.FailedStarts) > 0
+}
+
+pub fn an_outage_logs_one_line_for_each_task(query: Query) {
+  use #(failing, figure, lines_max) <- list.each([
+    #("remora_durable_commit(", support.Restarts, 1),
+    // These are the check at the start, loads, timers and the sweep.
+    #("SELECT", support.FailedStarts, 4),
+  ])
+  let store = {
+    use sql, parameters <- durable.postgres
+    case string.contains(sql, failing) {
+      True -> Error(tests.unique("outage"))
+      False -> query(sql, parameters)
+    }
+  }
+  let lines = {
+    use <- tests.with_log
+    use <- running(store)
+    support.in_parallel(10, fn(number) {
+      let key = int.to_string(number)
+      use <- await
+      let assert Error(_) = durable.call(support.kind(), key, 300, [])
+      support.trouble(key, figure) >= 3
+    })
+    Nil
+  }
+  let count =
+    list.length(list.filter(lines, fn(it) { string.contains(it.1, "outage") }))
+  assert count >= 1 && count <= lines_max
 }
 
 pub fn a_commit_without_an_answer_is_uncertain(query: Query) {
@@ -137,6 +157,26 @@ pub fn the_schema_is_checked_at_the_start(query: Query) {
   execute(query, repair)
   let assert Error(actor.InitFailed(why)) = started
   assert string.contains(why, text)
+  assert string.contains(why, "remora migrate --durable")
+}
+
+pub fn a_bad_url_fails_the_start_and_shows_no_password(_query: Query) {
+  use #(url, text) <- list.each([
+    #("postgres://app:secret@127.0.0.1/db?replication=1", "replication"),
+    #("postgres://app:secret@[::1/db", "URL"),
+    #("", "empty"),
+  ])
+  let store = durable.postgres_url(url)
+  let child = support.child(support.kind(), store)
+  let assert Error(actor.InitFailed("notes: " <> why)) = child.start()
+  assert string.contains(why, text)
+  assert !string.contains(string.inspect(#(why, store, child)), "secret")
+}
+
+pub fn a_url_without_a_server_fails_only_the_calls(_query: Query) {
+  // The suite has a network of its own, where nothing listens on this port.
+  use <- running(durable.postgres_url("postgres://app@127.0.0.1:1/db"))
+  await_error("a", "store_failed", "refused")
 }
 
 pub fn a_role_that_cannot_write_fails_the_start(query: Query) {

@@ -1,7 +1,7 @@
 %% What the suites cannot do or see through the Gleam API.
 -module(durable_probe).
 
--export([suspend_if_sleeping/1, trouble/2, keeps_crashing/1, blames_only_this_vm/0]).
+-export([suspend_if_sleeping/1, trouble/2, keeps_crashing/1, blames_only_this_vm/0, holding/2]).
 
 -spec trouble(binary(), atom()) -> non_neg_integer().
 trouble(Key, Figure) -> maps:get(Figure, remora_entity_inspection:on_owner(<<"notes">>, Key), 0).
@@ -21,6 +21,23 @@ blames_only_this_vm() ->
 history(Key) ->
     {ok, Kind} = remora_entity_kind:find(<<"notes">>),
     remora_entity_reporter:history(Key, Kind).
+
+%% psql has the transaction, because it may outlast the deadline of a query.
+-spec holding(Statements :: binary(), fun(() -> Result)) -> Result.
+holding(Statements, Run) ->
+    Arguments = ["-XqAt", "--set=ON_ERROR_STOP=1", os:getenv("DATABASE_URL")],
+    Psql = open_port({spawn_executable, os:find_executable("psql")},
+                     [{args, Arguments}, {line, 80}, exit_status]),
+    Execute = fun(Sql) ->
+                      true = port_command(Psql, [Sql, "; SELECT 'done';\n"]),
+                      receive {Psql, Answer} -> {data, {eol, "done"}} = Answer end
+              end,
+    _ = Execute(["BEGIN; DO $$ BEGIN ", Statements, "; END $$"]),
+    try Run()
+    after
+        _ = Execute("COMMIT"),
+        port_close(Psql)
+    end.
 
 %% Pauses a caller between two of its attempts.
 -spec suspend_if_sleeping(pid()) -> boolean().

@@ -1,5 +1,6 @@
 %% Stands between a pool and the database, and counts the logins. When it is `down', it closes each
 %% connection at once. When it is `closing', it does so at a query, as PgBouncer without its server.
+%% `forget' makes the open connections silent, as a NAT gateway does, and new ones work.
 -module(durable_proxy).
 
 -export([start/2, set/2, logins/1]).
@@ -16,7 +17,7 @@ start(Host, Port) ->
     {ok, Own} = inet:port(Listener),
     {Proxy, Own}.
 
--spec set(pid(), open | closing | down) -> ok.
+-spec set(pid(), open | closing | down | forget) -> ok.
 set(Proxy, Mode) -> gen_server:call(Proxy, Mode).
 
 -spec logins(pid()) -> non_neg_integer().
@@ -33,6 +34,9 @@ loop({Host, Port} = Target, Mode, Peers, Logins) ->
         {'$gen_call', From, logins} ->
             gen_server:reply(From, Logins),
             loop(Target, Mode, Peers, Logins);
+        {'$gen_call', From, forget} ->
+            gen_server:reply(From, ok),
+            loop(Target, Mode, #{}, Logins);
         {'$gen_call', From, New} ->
             [close(Socket, Peers) || New =:= down, Socket <- maps:keys(Peers)],
             gen_server:reply(From, ok),
@@ -44,6 +48,8 @@ loop({Host, Port} = Target, Mode, Peers, Logins) ->
             {ok, Server} = gen_tcp:connect(Host, Port, [binary, {nodelay, true}]),
             _ = inet:setopts(Client, [{active, true}, {nodelay, true}]),
             loop(Target, Mode, Peers#{Client => Server, Server => Client}, Logins + 1);
+        Event when not is_map_key(element(2, Event), Peers) ->
+            loop(Target, Mode, Peers, Logins);
         {tcp, Socket, <<$P, _/binary>>} when Mode =:= closing ->
             close(Socket, Peers),
             loop(Target, Mode, Peers, Logins);

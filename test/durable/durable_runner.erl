@@ -1,8 +1,9 @@
 %% Runs durable_suite on the store that the first plain argument names, and then that store's own
-%% cases. Further arguments select cases.
+%% cases. Further arguments select cases. The driver is that of DATABASE_URL, unless DURABLE_DRIVER
+%% names a module, which has cases too.
 -module(durable_runner).
 
--export([start/0, query_function/0, record_result/3]).
+-export([start/0, migrate/0, query_function/0, store/1, record_result/3]).
 
 -spec start() -> no_return().
 start() ->
@@ -18,9 +19,11 @@ cases("memory") ->
     cases([durable_suite, durable_types_suite, durable_memory_suite, durable_fields_suite],
           fun remora@durable:memory/0);
 cases("postgres") ->
+    migrate(),
     Query = query_function(),
-    cases([durable_suite, durable_types_suite], fun() -> remora@durable:postgres(emptied(Query)) end)
-        ++ cases([durable_postgres_suite, durable_operations_suite, driver()], fun() -> emptied(Query) end).
+    cases([durable_suite, durable_types_suite], fun() -> store(emptied(Query)) end)
+        ++ cases([durable_postgres_suite, durable_operations_suite | drivers()],
+                 fun() -> emptied(Query) end).
 
 cases(Modules, Argument) ->
     [{atom_to_list(Case), fun() -> Module:Case(Argument()) end}
@@ -31,12 +34,34 @@ emptied(Query) ->
                         DELETE FROM remora_durable_entities">>, []),
     Query.
 
+%% The database begins with the schema of 0.5.0.
+-spec migrate() -> nil.
+migrate() ->
+    "" = os:cmd("output=$(\"$REMORA_BIN\" migrate --durable 2>&1) || echo \"failed: $output\""),
+    nil.
+
 -spec query_function() -> function().
 query_function() ->
-    {ok, [[Host, Port]]} = init:get_argument(database),
-    (driver()):start(list_to_binary(Host), list_to_integer(Port)).
+    case drivers() of
+        [] ->
+            Url = url(),
+            fun(Sql, Parameters) -> remora_postgres:query(fun() -> Url end, Sql, Parameters) end;
+        [Driver] ->
+            {ok, [[Host, Port]]} = init:get_argument(database),
+            Driver:start(list_to_binary(Host), list_to_integer(Port))
+    end.
 
-driver() -> list_to_atom(os:getenv("DURABLE_DRIVER", "durable_driver")).
+%% The store shares its connections with the result of query_function/0.
+-spec store(function()) -> term().
+store(Query) ->
+    case drivers() of
+        [] -> remora@durable:postgres_url(url());
+        [_] -> remora@durable:postgres(Query)
+    end.
+
+url() -> list_to_binary(os:getenv("DATABASE_URL")).
+
+drivers() -> [list_to_atom(Name) || Name <- [os:getenv("DURABLE_DRIVER")], Name =/= false].
 
 %% test/bench/judge.py reads this file.
 -spec record_result(binary(), binary(), binary()) -> nil.

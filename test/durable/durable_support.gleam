@@ -109,6 +109,10 @@ pub fn execute(query: Query, sql: String) -> Nil {
   assert query(sql, []) == Ok([])
 }
 
+/// Keeps a transaction open, which has run these statements of PL/pgSQL.
+@external(erlang, "durable_probe", "holding")
+pub fn holding(statements: String, run: fn() -> a) -> a
+
 pub fn in_background(run: fn() -> a) -> Subject(a) {
   let result = process.new_subject()
   process.spawn(fn() { process.send(result, run()) })

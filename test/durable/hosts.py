@@ -1,11 +1,11 @@
-"""Three hosts with the auction example. auction_node.erl is what runs on each."""
+"""The hosts with the auction example. auction_node.erl is what runs on each."""
 import os
 import signal
 import subprocess
 import time
 
+import database
 import network
-import server
 
 HOSTS = [1, 2, 3]
 RELEASES = ['auction', 'auction_next']
@@ -20,24 +20,38 @@ def wait_until(what, condition):
         time.sleep(0.3)
 
 
+def apply_schema(number):
+    database.apply(f'erl/durable/priv/schema/{number}.sql')
+
+
+def erl(*arguments, first_beams=()):
+    """Returns the command line of a VM."""
+    return ['erl', '+Bd', '-noinput', '+sbwt', 'none', '+sbwtdcpu', 'none', '+sbwtdio', 'none',
+            '-pa', *first_beams, '-pz', *os.environ['BEAMS'].split(), *database.flags(), *arguments]
+
+
 class Cluster:
-    def __init__(self, directory):
+    def __init__(self, directory, has_lease):
+        """Voters need three hosts, and a lease in the database two."""
         self.directory = directory
+        self.hosts = HOSTS[:2] if has_lease else HOSTS
+        self._arbiter = 'lease' if has_lease else 'voters'
         self._vms = {}
-        for host in HOSTS:
+        for host in self.hosts:
             network.create_host(host)
 
     def start(self, hosts, release=RELEASES[0], tree=None):
         """A tree has another release of remora than this one."""
         first_beams = [f'{tree}/beams'] if tree else []
         program = f'{tree}/priv/remora' if tree else os.environ['REMORA_BIN']
-        nodes = [f'app@{network.address(host)}' for host in HOSTS]
+        nodes = [f'app@{network.address(host)}' for host in self.hosts]
         for host in hosts:
             home = self.directory / str(host)
             home.mkdir(exist_ok=True)
-            command = server.erl('+S', '1', '-name', nodes[host - 1], '-setcookie', 'auction',
-                                 '-s', 'auction_node', 'main', release, *nodes, first_beams=first_beams)
-            env = {**os.environ, 'HOME': home, 'TMPDIR': home, 'REMORA_BIN': program}
+            command = erl('+S', '1', '-name', nodes[host - 1], '-setcookie', 'auction',
+                          '-s', 'auction_node', 'main', release, self._arbiter, *nodes, first_beams=first_beams)
+            env = {**os.environ, **database.environment(), 'HOME': home, 'TMPDIR': home, 'REMORA_BIN': program,
+                   'CURRENT_PROGRAM': os.environ['REMORA_BIN']}
             with (home / 'log').open('a') as log:
                 self._vms[host] = subprocess.Popen(network.command_on(host, *command), cwd=home, stdout=log, stderr=log,
                                                    env=env)
@@ -55,10 +69,11 @@ class Cluster:
         paths = [self.directory / str(host) / 'history' for host in hosts]
         return [line.split(' ') for path in paths if path.exists() for line in path.read_text().split('\n')[:-1]]
 
-    def await_progress(self, hosts=HOSTS):
+    def await_progress(self, hosts=None):
         """Each host opens so many new auctions that some belong to every other host."""
         def opened(host):
             return sum(event[0] == 'opened' for event in self.history([host]))
+        hosts = hosts or self.hosts
         goals = {host: opened(host) + 8 for host in hosts}
         wait_until(f'hosts {hosts} hold auctions', lambda: all(opened(host) >= goals[host] for host in hosts))
 
@@ -77,12 +92,14 @@ class Cluster:
     def finish(self):
         """No call follows the last bid, so only timers can close the remaining auctions."""
         (self.directory / 'finish').touch()
-        wait_until('the bidders finish', lambda: self.history().count(['finished']) == len(HOSTS))
+        wait_until('the bidders finish', lambda: self.history().count(['finished']) == len(self.hosts))
         pending = 'SELECT count(*) FROM remora_durable_entities WHERE wake_at IS NOT NULL'
-        wait_until('all timers fire', lambda: server.query(pending) == ['0'])
-        self.stop(HOSTS, signal.SIGTERM)
-        rows = subprocess.check_output(server.erl('-s', 'auction_node', 'print_rows', port=server.primary.port),
-                                       text=True)
+        wait_until('all timers fire', lambda: database.query(pending) == '0')
+        self.stop(self.hosts, signal.SIGTERM)
+        states = self.directory / 'states'
+        states.write_text(database.query("SELECT encode(key, 'escape') || ' ' || encode(state, 'hex') "
+                                         'FROM remora_durable_entities WHERE state IS NOT NULL'))
+        rows = subprocess.check_output(erl('-run', 'auction_node', 'print_rows', states), text=True)
         return self.history(), [row.split() for row in rows.splitlines()]
 
 

@@ -6,17 +6,17 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import auctions
+import database
 import network
-import server
-from hosts import wait_until
+from hosts import apply_schema, erl, wait_until
 
 
 def migrate_sample():
     """Takes rows of schema 1 through the migration, and sets them aside for a case of the suite."""
-    server.query(Path(__file__).with_name('schema_1_rows.sql').read_text())
-    server.migrate(2)
+    database.apply('test/durable/schema_1_rows.sql')
+    apply_schema(2)
     for name in 'entities', 'replies':
-        server.query(f'CREATE TABLE sample_{name} AS TABLE remora_durable_{name}; TRUNCATE remora_durable_{name}')
+        database.query(f'CREATE TABLE sample_{name} AS TABLE remora_durable_{name}; TRUNCATE remora_durable_{name}')
 
 
 def migrate_behind_a_reader():
@@ -24,35 +24,46 @@ def migrate_behind_a_reader():
     locks = "SELECT pid FROM pg_locks WHERE relation = 'remora_durable_entities'::regclass"
     with ThreadPoolExecutor() as pool:
         # The reader ends when the sequence is used, or else lets the migration pass after 20 s.
-        server.query('CREATE SEQUENCE reader')
-        pool.submit(server.query, """DO $$ BEGIN
+        database.query('CREATE SEQUENCE reader')
+        pool.submit(database.query, """DO $$ BEGIN
             PERFORM FROM remora_durable_entities;
             FOR i IN 1..400 LOOP EXIT WHEN is_called FROM reader; PERFORM pg_sleep(0.05); END LOOP;
             END $$""")
-        wait_until('the reader has its lock', lambda: server.query(locks))
-        failure = pool.submit(server.migrate, 2).exception()
-        server.query("SELECT nextval('reader')")
+        wait_until('the reader has its lock', lambda: database.query(locks))
+        failure = pool.submit(apply_schema, 2).exception()
+        database.query("SELECT nextval('reader')")
     if not isinstance(failure, subprocess.CalledProcessError):
         raise AssertionError('2.sql has waited for a reader')
+
+
+def create_schema(mode):
+    if mode == 'recommended':
+        return database.migrate(os.environ['REMORA_BIN'], '--lease', 'auction', '--durable')
+    apply_schema(1)
+    if mode == 'postgres':
+        migrate_behind_a_reader()
+    if mode != 'upgrade':
+        migrate_sample()
+    if mode in ('chaos', 'pooled', 'operations'):  # The other modes begin on an older schema.
+        apply_schema(3)
 
 
 def main(mode, *arguments):
     os.environ['HOME'] = '/run'  # A VM that becomes a node writes a cookie there.
     network.create_switch()
-    server.create()
-    if mode == 'postgres':
-        migrate_behind_a_reader()
-    if mode != 'upgrade':
-        migrate_sample()
+    # The data is on a disk, so that commits cost what they do for users. The test of connections saves that time.
+    directory = '/run/postgres' if mode == 'recommended' else os.environ['TMPDIR']
+    database.create(Path(directory), is_pooled=mode in ('pgbouncer', 'pooled'))
+    create_schema(mode)
     if mode in auctions.PLAYS:
         return auctions.run(mode, *map(int, arguments))
+    os.environ.update(database.superuser_environment())  # The cases alter tables and end sessions.
     if mode == 'bench':
-        return subprocess.call(server.erl('-s', 'durable_bench', 'main', '-s', 'init', 'stop'))
-    port = {'postgres': server.PORT, 'pgbouncer': server.POOLER_PORT}[mode]
-    if mode == 'pgbouncer':
-        server.start_pooler()
+        return subprocess.call(erl('-s', 'durable_bench', 'main', '-s', 'init', 'stop'))
+    if mode not in ('postgres', 'pgbouncer'):
+        raise ValueError(f'unknown mode {mode}')
     cases = [*arguments, *os.environ.get('REMORA_CASE', '').split()]
-    return subprocess.call(server.erl('-s', 'durable_runner', '-extra', 'postgres', *cases, port=port))
+    return subprocess.call(erl('-s', 'durable_runner', '-extra', 'postgres', *cases))
 
 
 if __name__ == '__main__':

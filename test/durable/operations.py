@@ -1,18 +1,18 @@
 """What operators and outages do to the database, as faults for auctions.py. Each may return further cases."""
 import time
 
+import database
 import network
 import replica
-import server
 from hosts import HOSTS, others, wait_until
 
 
 def refuse_host(cluster, host):
-    server.admit([network.address(each) for each in others(host)])
-    server.query('SELECT pg_terminate_backend(pid) FROM pg_stat_activity '
-                 f"WHERE client_addr = '{network.address(host)}'")
+    database.primary.admit(*[f'{network.address(each)}/32' for each in others(host)])
+    database.query('SELECT pg_terminate_backend(pid) FROM pg_stat_activity '
+                   f"WHERE client_addr = '{network.address(host)}'")
     await_handover(cluster, host)
-    server.admit(['samenet'])
+    database.primary.admit('samenet')
 
 
 def silence_host(cluster, host):
@@ -27,13 +27,13 @@ def await_handover(cluster, host):
 
 
 def raise_tokens(cluster, _host):
-    token = int(server.query('SELECT max(token) + (1 << 30) FROM remora_durable_entities')[0])
-    server.query(f'UPDATE remora_durable_entities SET token = {token} WHERE ctid = ANY (ARRAY('
-                 'SELECT ctid FROM remora_durable_entities FOR UPDATE SKIP LOCKED))')
+    token = int(database.query('SELECT max(token) + (1 << 30) FROM remora_durable_entities'))
+    database.query(f'UPDATE remora_durable_entities SET token = {token} WHERE ctid = ANY (ARRAY('
+                   'SELECT ctid FROM remora_durable_entities FOR UPDATE SKIP LOCKED))')
     for host in HOSTS:
         cluster.remora('election', 'raise', str(token), '--node', f'app_remora@{network.address(host)}', host=host)
     raised = f'SELECT count(*) > 20 FROM remora_durable_entities WHERE token > {token}'
-    wait_until('the shards get greater tokens', lambda: server.query(raised) == ['t'])
+    wait_until('the shards get greater tokens', lambda: database.query(raised) == 't')
 
 
 def switch_over(*_):
@@ -45,9 +45,9 @@ def fail_over(*_):
 
 
 def lock_table(*_):
-    waiting = server.query(
+    waiting = database.query(
         'LOCK remora_durable_entities; SELECT pg_sleep(25); '
-        'SELECT count(DISTINCT pid) FROM pg_locks WHERE NOT granted')[-1]
+        'SELECT count(DISTINCT pid) FROM pg_locks WHERE NOT granted')
     return {f'at most four statements of each host wait for a table ({waiting})': int(waiting) <= 4 * len(HOSTS)}
 
 

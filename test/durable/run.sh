@@ -4,19 +4,22 @@
 #   memory [CASE...]      the suite on the memory store
 #   postgres [CASE...]    the suite on PostgreSQL; `pgbouncer` puts that pooler in front
 #   chaos ROUNDS [SEED]   the auction example on three hosts, with one fault in each round
+#   pooled ROUNDS [SEED]  the same through PgBouncer
 #   deploys ROUNDS        the same through rolling deploys of a release that adds a field, and back
 #   operations ROUNDS [SEED]  the same with a replica that is promoted, locks, and hosts that lose the database
 #   upgrade               the same from release 0.4.0 and schema 1 to this one, back, and forth again
 #   planted               the same with faults in the store, which the checker must find
+#   recommended           the same on two hosts with a lease, through a restart and a failover to a new address
 #   bench                 speed beside the recipe of entity_state.md
 #
+# The hosts log in by URL, with TLS and SCRAM.
 # BEAMS is the result of test/gleam/build.sh, if that has run already. POG_DEPS makes pog the driver. It names a directory
 # with pog 4.1, pgo 0.20 and their dependencies, each compiled as NAME/ebin.
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
 [ -n "${BEAMS:-}" ] || "$root/test/gleam/build.sh"
 REMORA_BIN=$(realpath "${REMORA_BIN:-$root/priv/remora}")
-export REMORA_BIN BEAMS="${BEAMS:-$root/build/gleam/beams}" PYTHONPATH="$root/test/chaos"
+export REMORA_BIN BEAMS="${BEAMS:-$root/build/gleam/beams}" PYTHONPATH="$root/test/chaos:$root/test/support"
 if [ -n "${POG_DEPS:-}" ]; then
   [ -e "$POG_DEPS/pog/ebin/pog.beam" ] || { echo "run.sh: POG_DEPS has no pog/ebin/pog.beam" >&2; exit 1; }
   BEAMS="$BEAMS $(realpath "$POG_DEPS"/*/ebin | xargs)"

@@ -66,11 +66,15 @@ simple({make_fun2, {_, _, A}, Index, _, N}) ->
     [{make_fun, Index, {x, 0}, {list, [{x, I} || I <- lists:seq(0, N - 1)]}, A}];
 simple({bif, Name, Fail, Arguments, To}) -> [{bif, plain(Name), Fail, {list, Arguments}, To}];
 simple({gc_bif, Name, Fail, _, Arguments, To}) -> [{bif, Name, Fail, {list, Arguments}, To}];
-%% A binary is taken apart only as in <<131, Rest/binary>>: the part that is left stands for the place in it.
+%% A match never backtracks here, so the part of a bitstring that is left stands for the place in it.
 simple({bs_start_match3, _, From, _, To}) -> [{move, From, To}];
 simple({bs_start_match4, _, _, From, To}) -> [{move, From, To}];
 simple({test, bs_match_string, Fail, [From, _, Prefix]}) -> [{skip_bytes, Fail, From, {literal, Prefix}}];
 simple({test, bs_get_binary2, _, [From, _, {atom, all}, 8, _, To]}) -> [{move, From, To}];
+simple({test, bs_get_binary2, Fail, _, [From, Size, 1, _], To}) when Size =/= {atom, all} ->
+    [{take_bits, Fail, From, Size, To}];
+simple({test, bs_skip_bits2, Fail, [From, Size, 1, _]}) -> [{take_bits, Fail, From, Size}];
+simple({bs_get_tail, From, To, _}) -> [{move, From, To}];
 simple({bs_match, Fail, From, {commands, Commands}}) -> lists:append([simple(C, Fail, From) || C <- Commands]);
 simple({test, Name, Fail, Arguments}) when is_list(Arguments) -> [{test, Name, Fail, {list, Arguments}}];
 simple({test, Name, Fail, From, Keys = {list, _}}) -> [{test, Name, Fail, {list, [From | element(2, Keys)]}}];
@@ -83,6 +87,7 @@ simple(Instruction) -> [Instruction].
 
 simple({ensure_at_least, _, _}, _, _) -> [];
 simple({'=:=', _, 8, Byte}, Fail, From) -> [{skip_bytes, Fail, From, {literal, <<Byte>>}}];
+simple({skip, Size}, Fail, From) -> [{take_bits, Fail, From, Size}];
 simple({get_tail, _, _, To}, _, From) -> [{move, From, To}];
 simple(_, _, _) -> [no_binaries].
 

@@ -39,7 +39,9 @@ compile(Module, Source, Beams) ->
                          "lib/kernel/examples/gen_tcp_dist/src", "lib/erl_interface/test"],
                    F <- [filename:join([Source, D, Module ++ ".erl"])], filelib:is_file(F)],
     Options = [{outdir, Beams}, {i, filename:join(Source, "lib")}, {i, filename:dirname(File)}, report_errors, debug_info],
-    {ok, _} = compile:file(File, Options),
+    %% These suites compare the stacks of a VM and of the interpreter, which knows no lines.
+    Lines = [no_line_info || lists:member(Module, ["erpc_SUITE", "rpc_SUITE"])],
+    {ok, _} = compile:file(File, Lines ++ Options),
     filename:join(Beams, Module ++ ".beam").
 
 %% Suite, folder of the beams, folder of the run, options of the hook as a term.

@@ -9,7 +9,8 @@ trap 'rm -rf "$dir"' EXIT
 
 # The repository has the working tree as it is, also what is not committed.
 make_repository() {
-  git init -q -b main "$dir/remora" && (cd "$root" && tar -c CMakeLists.txt cnode erl/gleam.toml) | tar -x -C "$dir/remora" &&
+  git init -q -b main "$dir/remora" &&
+    (cd "$root" && tar -c CMakeLists.txt cnode erl/gleam.toml erl/durable/priv priv/lease) | tar -x -C "$dir/remora" &&
     git -C "$dir/remora" add . && git -C "$dir/remora" -c user.name=test -c user.email=test@localhost commit -qm copy
 }
 

@@ -2,8 +2,8 @@
 # shellcheck shell=sh disable=SC2034
 baseline=b779f2a
 # CI has passed on each release, so it need not repeat the slowest checks on what has not changed since the last one.
-last_release=e087d880
-later_releases="866444a9 9cdadb4b $last_release"
+last_release=d6237fc1
+later_releases="866444a9 9cdadb4b e087d880 $last_release"
 git -C "${root:?}" cat-file -e "$baseline^{commit}" 2>/dev/null || {
   echo "${0##*/}: this check needs a git clone with commit $baseline; in a shallow one, run git fetch --unshallow" >&2
   exit 1

@@ -163,6 +163,14 @@ static void run_case(char const* name, char* peer, int port) {
   }
   shared_fd = ei_connect(&node, peer);
   REQUIRE(shared_fd >= 0);
+  if (strcmp(name, "global") == 0) {
+    erlang_pid holder;
+    REQUIRE(ei_global_register(shared_fd, partner, ei_self(&node)) == 0);
+    REQUIRE(ei_global_whereis(&node, shared_fd, partner, &holder, NULL) == 0);
+    REQUIRE(ei_cmp_pids(&holder, ei_self(&node)) == 0);
+    REQUIRE(ei_global_unregister(&node, shared_fd, partner) == 0);
+    return;
+  }
   if (strcmp(name, "stall") == 0) {
     check_stall();
     return;

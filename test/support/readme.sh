@@ -177,9 +177,9 @@ has_pages() {
   return $code
 }
 
-# The README's table and the package's sidebar list every page of erl/doc, in the same order.
+# The manual's index and the package's sidebar list every page of erl/doc, in the same order.
 has_contents() {
-  sed -n '/^## Documentation$/,$p' README.md | grep -oE 'erl/doc/[a-z_]+\.md' >"$dir/contents"
+  grep -oE 'erl/doc/[a-z_]+\.md' cnode/doc/README.md >"$dir/contents"
   sed -n 's|.*source = "\./\(doc/[^"]*\)".*|erl/\1|p' erl/gleam.toml | diff "$dir/contents" - &&
     sort -o "$dir/contents" "$dir/contents" && printf '%s\n' erl/doc/*.md | sort | diff "$dir/contents" -
 }

@@ -26,7 +26,7 @@ TABLES = {
 # The flags and builders whose names do not follow from the Erlang key.
 FLAGS = {"companion": "name", "visibility": "hidden", "pg_scopes": "pg-scope", "sources": "discover",
          "poll_interval": "discover-poll", "keep_missing_nodes": "discover-keep-missing", "dns_servers": "dns-server"}
-BUILDERS = {"sources": "discover"}
+BUILDERS = {"sources": "discover", "postgres_lease": "with_postgres_lease_url"}
 # The meanings of the options that the program has no setting for.
 PACKAGE_ONLY = {
     "allow_standalone": "Run as a [cluster of one](restarts.md#standalone) if the VM has no node name.",
@@ -42,8 +42,6 @@ PACKAGE_ONLY = {
     "max_new_atoms": "Number of [atoms](gleam_reference.md#atoms) that remora may create from text; none by default.",
     "restart_intensity": "`{Restarts, Seconds}` of remora's own supervisor. Beyond that, remora exits and your "
                          "supervisor decides.",
-    "postgres_lease": "`{Name, Query}`. Instead of voters: the holder of this [lease in PostgreSQL](postgres_lease.md) "
-                      "leads.",
     "metadata": "Keys and values that this node [publishes](membership.md#metadata) to the others.",
 }
 # The meanings of the options whose values or defaults differ from their flags', so that the help would mislead.
@@ -54,6 +52,8 @@ OWN_MEANINGS = {
     "require": 'Connect only to nodes that publish the same values, such as `#{release => "1.4"}`.',
     "log_level": "Minimum level of the companion's log: `debug`, `info`, `notice`, `warning` or `error`.",
     "name_lease": "Duration of the lease on a named election. With entities, the default is [longer](leases.md).",
+    "postgres_lease": "`{Name, Url}` or `{Name, Query}`. Instead of voters: the holder of this "
+                      "[lease in PostgreSQL](postgres_lease.md) leads.",
     "voters": "List of the initial voters' node names; give every node the same list.",
 }
 

@@ -672,7 +672,7 @@ TEST_CASE("door: a cast goes, the node is dialled, and nothing stays") {
 
 TEST_CASE("door: connect, ping, disconnect") {
   doors s;
-  CHECK(s.ask("{connect,b@h}") == "ok");
+  CHECK(s.ask("{connect,b@h}", "a@h", "a@h", 4s) == "ok");
   CHECK(s.ask("{connect,b@h}") == "ok");
   CHECK(s.ask("{connect,a@h}") == "ok");
   CHECK(s.ask("{connect,nobody@h}") == "{error,unreachable}");
@@ -707,7 +707,7 @@ TEST_CASE("door: a disconnect on purpose leaves the rest of the cluster whole") 
   CHECK(s.w.at("a@h").peers(true, true) == std::vector<std::string>{"c@h"});
   CHECK(s.w.at("b@h").peers(true, true) == std::vector<std::string>{"c@h"});
   CHECK(s.w.at("c@h").peers(true, true) == std::vector<std::string>{"a@h", "b@h"});
-  CHECK(s.ask("{connect,b@h}") == "ok");
+  CHECK(s.ask("{connect,b@h}", "a@h", "a@h", 4s) == "ok");
   s.w.pass(30s);
   CHECK(s.all.at("a@h").names->known().size() == 2);
   s.w.cut("a@h", "b@h"); // and one that is lost does

@@ -107,8 +107,8 @@ TEST_CASE("what is wrong is named") {
 
 TEST_CASE("native records: kept as they are, and refused where OTP 29 refuses them") {
   using e = etf::term_error;
-  // #m:r{f = 1, g = []}, its fields from the atom cache
-  auto const cached = bytes({67, 0, 0, 0, 2, 0, 119, 1, 'm', 119, 1, 'r', 82, 0, 82, 1, 97, 1, 106});
+  // The exported #m:r{f = 1, g = []}, its fields from the atom cache
+  auto const cached = bytes({67, 0, 0, 0, 2, 1, 119, 1, 'm', 119, 1, 'r', 82, 0, 82, 1, 97, 1, 106});
   std::vector<etf::atom> const atoms{etf::atom("f"), etf::atom("g")};
   base::buffer out;
   REQUIRE(etf::reader().read(cached, atoms, out).has_value());

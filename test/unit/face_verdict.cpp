@@ -79,18 +79,20 @@ struct with_lease : examined {
       : stored(R"({"metadata": {"resourceVersion": "1", "annotations": {"remora/term": "7"}},
                    "spec": {"leaseDurationSeconds": 15, "holderIdentity": ")" +
                holder + R"("}})") {
+    compete(hosts.election);
+  }
+  void compete(hosts::election& election) {
     hosts::election_outside outside;
     outside.entropy = [] { return std::uint64_t{1}; };
-    outside.unix_ms = subject.system.unix_ms;
+    outside.unix_ms = [this] { return subject.system.unix_ms() + w.now().time_since_epoch() / 1ms; };
     outside.fill_in_service_account = [](discovery::kubernetes&) {};
     outside.call_api = [this](hosts::api_request const& request, auto done) {
       if (!request.body.empty()) stored = request.body;
       pending.push_back(std::move(done));
     };
-    hosts.election.set_outside(std::move(outside));
-    REQUIRE_FALSE(
-        hosts.election.start({.core = {.kubernetes_lease = "shop/app"}, .kubernetes_server = "https://k"})
-            .has_value());
+    election.set_outside(std::move(outside));
+    REQUIRE_FALSE(election.start({.core = {.kubernetes_lease = "shop/app"}, .kubernetes_server = "https://k"})
+                      .has_value());
   }
   void pass(base::duration time) {
     for (; time > 0s; time -= 50ms) {
@@ -106,6 +108,50 @@ struct with_lease : examined {
 
   std::string stored;
   std::vector<std::function<void(hosts::api_answer)>> pending;
+};
+
+// The VM of a@h uses entities, and b@h holds the Lease. They are not connected yet.
+struct behind_holder : with_lease {
+  explicit behind_holder(node::core_options options = {})
+      : with_lease(""), holder(door::install(w.add("b@h", std::move(options)), {.version = "1.2.3"},
+                                             {.pg_scopes = {}, .registry = global::options{}})) {
+    hosts.election.stop();
+    compete(holder.election);
+    pass(20s);
+    compete(hosts.election);
+  }
+  void list_holder() {
+    hosts::discovery_settings settings;
+    settings.core.sources = {discovery::node_list{.nodes = {"b@h"}}};
+    REQUIRE_FALSE(hosts.discoverer.begin(settings).has_value());
+  }
+  void follow() {
+    node.connect(etf::atom("b@h"));
+    use_entities(10s);
+    REQUIRE(hosts.election.status().leader == "b@h");
+  }
+  void partition(bool on) {
+    w.stall("a@h", "b@h", on);
+    w.stall("b@h", "a@h", on);
+  }
+  // Returns whether the node was ready all the time.
+  bool use_entities(base::duration time) {
+    bool was_ready = true;
+    for (; time > 0s; time -= 250ms) {
+      hosts.shards.report({.kind = "rooms", .count = 2, .vm = "vm@h", .hosts = true}, vm, [](auto const&) {});
+      pass(250ms);
+      was_ready = was_ready && is_ready();
+    }
+    return was_ready;
+  }
+  bool doctor_says(std::string_view words) const {
+    return std::ranges::any_of(face::examine(face::report(subject), views()), [&](auto const& f) {
+      return (f.text + f.todo).find(words) != std::string::npos;
+    });
+  }
+
+  door::installed holder;
+  etf::pid vm = w.probe(node);
 };
 
 std::size_t widest_line(std::string const& text) {
@@ -174,6 +220,62 @@ TEST_CASE("verdict: a standby is healthy only behind a Lease that a remora node 
   CHECK(blocked.problems().front().find("which is not a remora node") != std::string::npos);
   CHECK(blocked.doctor_objects());
   CHECK(blocked.is_ready());
+}
+
+TEST_CASE("verdict: a node that has lost a holder that renews is unready if it uses entities") {
+  behind_holder s;
+  s.follow();
+  s.partition(true);
+  s.use_entities(8s);
+  CHECK_FALSE(s.is_ready());
+  CHECK(s.doctor_says("held by b@h_"));
+  CHECK(s.doctor_says("which still renews it"));
+  CHECK_FALSE(s.doctor_says("remora doctor"));
+  SUBCASE("the partition heals") {
+    s.partition(false);
+    s.use_entities(3s);
+  }
+  SUBCASE("its VM stops using them") {
+    s.hosts.shards.app_ended();
+    s.pass(20s);
+  }
+  CHECK(s.is_ready());
+}
+
+TEST_CASE("verdict: a node is also unready if it has lost the holder before it could follow it") {
+  behind_holder s;
+  s.hosts.election.stop();
+  s.list_holder();
+  s.pass(5s);
+  s.partition(true);
+  s.compete(s.hosts.election);
+  s.use_entities(8s);
+  CHECK_FALSE(s.is_ready());
+}
+
+TEST_CASE("verdict: a node stays ready while the lease of a dead holder expires") {
+  for (auto const phase : {0ms, 500ms, 1000ms, 1500ms}) { // It may read the last renewal after the death.
+    behind_holder s;
+    s.follow();
+    s.use_entities(phase);
+    s.w.freeze("b@h", true);
+    s.w.cut("a@h", "b@h");
+    CHECK(s.use_entities(8s));
+    CHECK(s.doctor_says("held by b@h_"));
+    CHECK(s.doctor_says("no renewal for 15 s"));
+    CHECK(s.use_entities(15s));
+    CHECK(s.hosts.election.status().leader == "a@h");
+  }
+}
+
+TEST_CASE("verdict: a node with a new cookie is ready behind the old holder, so that the deploy goes on") {
+  node::core_options old;
+  old.cookie = "old";
+  behind_holder s(old);
+  s.list_holder();
+  s.pass(5s);
+  CHECK(s.use_entities(30s));
+  CHECK(s.doctor_says("which still renews it"));
 }
 
 TEST_CASE("verdict: the holder of a lease is ready, however many nodes are lost") {

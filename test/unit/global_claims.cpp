@@ -37,10 +37,16 @@ struct companion : member_of {
     answers("app@h", "survey",
             fmt::format("{{[{}],[{}]}}", listings, vm_row.empty() ? "" : "{n," + vm_row + "}"));
   }
+  void is_told_twice(std::string const& listings, std::string const& vm_row) {
+    is_told(listings, vm_row);
+    pass(50ms);
+    CHECK_FALSE(is_locked());
+    is_told(listings, vm_row);
+  }
   // The survey and its confirmation under the lock find the same.
   void compares(std::string const& holder, std::string const& listings, std::string const& vm_row) {
     asks_about(holder);
-    is_told(listings, vm_row);
+    is_told_twice(listings, vm_row);
     answers("app@h", "set_lock", "true");
     CHECK(is_locked());
     is_told(listings, vm_row);
@@ -88,6 +94,41 @@ TEST_CASE("claims: tables that agree need no lock, and no list the next time") {
   CHECK(s.did("survey,[[b@h],all,#{b@h => 1}"));
 }
 
+TEST_CASE("claims: writes and exits in flight cost no lock") {
+  companion s;
+  auto const held = listing("b@h", claim("b@h", "held"));
+  s.asks_about("b@h");
+  s.is_told(held, "");
+  s.pass(50ms);
+  SUBCASE("the write arrives") {
+    auto const asked = s.out;
+    s.has_row(pid("b@h"));
+    s.out = asked;
+    s.is_told(held, pid("b@h"));
+    s.pass(1min);
+    CHECK_FALSE(s.did("survey"));
+  }
+  SUBCASE("the holder exits") { s.is_told(listing("b@h", ""), pid("b@h")); }
+  SUBCASE("the same write is in flight again") {
+    s.core.note_change(*etf::make(etf::am("n")));
+    s.is_told(held, "");
+  }
+  CHECK_FALSE(s.did("set_lock"));
+  CHECK_FALSE(s.is_locked());
+}
+
+TEST_CASE("claims: comparisons wait for a cluster that forms, unless a connection is lost") {
+  companion s;
+  s.gets("{'$gen_cast',{new_nodes,'b@h',[],[],[{'c@h',8}],[]}}");
+  s.asks_about("b@h");
+  CHECK_FALSE(s.did("survey"));
+  SUBCASE("it has formed") { s.feed(global::node_up{etf::atom("c@h")}); }
+  SUBCASE("a connection is lost") { s.feed(global::node_down{etf::atom("z@h")}); }
+  SUBCASE("it takes too long") { s.pass(14700ms); }
+  s.pass(200ms);
+  CHECK(s.did("survey"));
+}
+
 TEST_CASE("claims: nothing changes without evidence") {
   companion s;
   s.has_row(pid("b@h"));
@@ -96,7 +137,7 @@ TEST_CASE("claims: nothing changes without evidence") {
   SUBCASE("the holder knows neither node") { s.is_told(listing("b@h", "", "vm", "[]"), pid("b@h")); }
   SUBCASE("the holder claims another node's process") { s.is_told(listing("b@h", claim("z@h", "held")), ""); }
   SUBCASE("a write was in flight, or the lock or the second answer is not to be had") {
-    s.is_told(listing("b@h", ""), pid("b@h"));
+    s.is_told_twice(listing("b@h", ""), pid("b@h"));
     SUBCASE("refused") { s.answers("app@h", "set_lock", "false"); }
     SUBCASE("silent") { s.pass(2s); }
     SUBCASE("in flight") {
@@ -243,6 +284,8 @@ TEST_CASE("claims: a name is not granted before a member that has returned has l
   CHECK_FALSE(s.did("set_lock"));
   SUBCASE("it has the name") {
     auto const listed = fmt::format("{{1,['m@h'],vm,[{{name,{},{},held}}]}}", pid("b@h"), exit_method);
+    s.answers("b@h", "list", listed);
+    s.pass(50ms);
     s.answers("b@h", "list", listed);
     s.answers("b@h", "list", listed);
     CHECK(s.core.find(*etf::make(etf::am("name"))) != nullptr);

@@ -15,22 +15,21 @@ namespace {
 struct scripted_standby final : node::standby {
   bool begin(std::uint64_t) override { return can_serve; }
   void add(base::bytes_view bytes, frames kind) override {
+    pieces.push_back(bytes.size());
     held.bytes.append(bytes);
     ++held.withdrawable;
     if (kind == frames::committed) meet_full_socket();
   }
   node::held_bytes take_back() override { return std::exchange(held, {}); }
 
-  void meet_full_socket() {
-    held.committed = held.bytes.size();
-    held.withdrawable = 0;
-  }
+  void meet_full_socket() { held.commit(); }
   void write_all() { // These bytes reach no pipe.
     meet_full_socket();
     held.written = held.committed;
   }
 
   node::held_bytes held;
+  std::vector<std::size_t> pieces;
   bool can_serve = true;
 };
 
@@ -85,6 +84,19 @@ TEST_CASE_FIXTURE(holding, "standby: a message that is sent in between is held t
           hold(me, "three");
           CHECK(a.connection(1)->out().empty());
           CHECK(a.withdraw_held(me.raw()) == 1);
+        }) == lines{"one", "two"});
+}
+
+TEST_CASE_FIXTURE(holding, "standby: the thread never has only a part of a write that TLS must repeat") {
+  CHECK(received_after([&](node::self me) {
+          auto& out = a.connection(1)->out();
+          for (auto const* const message : {"one", "two"}) {
+            me.send(caller, t(message));
+            out.gather(); // The socket refuses them.
+          }
+          auto const refused = out.bytes();
+          a.write_soon(me.raw(), caller.node);
+          CHECK(standby.pieces == std::vector{refused});
         }) == lines{"one", "two"});
 }
 

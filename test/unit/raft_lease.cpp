@@ -196,4 +196,28 @@ TEST_CASE("lease client: a standby knows the holder only while that renews") {
   CHECK(b.client.other_holder(b.now).empty());
 }
 
+TEST_CASE("lease client: only a later renewal shows that a lost holder still runs") {
+  bench b;
+  auto const lost_at = b.now;
+  auto const renews_after = [&](raft::term t) {
+    auto record = held_by_other(t);
+    record.renewal = std::to_string(b.versions);
+    b.store(record);
+    b.pass(2s);
+    return b.client.other_has_renewed_since(lost_at, b.now);
+  };
+  CHECK_FALSE(renews_after(7));
+  CHECK_FALSE(renews_after(7)); // This one may have been in flight.
+  CHECK(renews_after(7));
+  CHECK_FALSE(renews_after(8));
+  CHECK(renews_after(8));
+
+  b.is_silent = true;
+  b.pass(8s);
+  CHECK(renews_after(8));
+  b.pass(8s);
+  CHECK(b.client.why_no_leader(b.now, lost_at)
+            .ends_with(std::string("in time; its last known holder is ") + other));
+}
+
 } // namespace remora::raft_lease_test

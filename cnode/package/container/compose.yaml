@@ -5,9 +5,12 @@
 services:
   app:
     image: app
-    environment:
+    depends_on:
+      migrate: { condition: service_completed_successfully }
+    environment: &environment
       REMORA_COOKIE: ${COOKIE:?choose a cookie}
       DATABASE_URL: ${DATABASE_URL:?name the PostgreSQL database}
+      REMORA_POSTGRES_LEASE: app # Either node then survives the loss of the other.
     # The container's address is the host of the node's name: others reach it there. (In place of the image's own entrypoint,
     # which would take this for its arguments.)
     entrypoint:
@@ -18,10 +21,13 @@ services:
         (umask 077 && printf %s "$$REMORA_COOKIE" >~/.erlang.cookie)
         ERL_FLAGS="-name app@$$(hostname -i)" exec /app/entrypoint.sh run
     # In the application: remora.discover(discovery.dns("app", "app")), for nodes app@ADDRESS of the host name app, and
-    # remora.with_drain_timeout(10_000). With election.with_postgres_lease("app", query), either node survives the loss of the
-    # other. The manual's page "A lease in PostgreSQL" has the table and `query`.
+    # remora.with_drain_timeout(10_000).
     read_only: true
     tmpfs: [/tmp]
     init: true # It reaps orphaned processes.
     stop_grace_period: 15s
     restart: unless-stopped
+  migrate:
+    image: app
+    environment: *environment
+    entrypoint: [/app/remora/priv/remora, migrate] # Add --durable for durable entities.

@@ -3,7 +3,7 @@
 -module(remora_durable_ffi).
 
 -export([now/0, monotonic/0, new_id/0, vm_id/0, rescue/1, isolate/2, to_term/1]).
--export([register_store/2, find_store/1]).
+-export([register_store/2, find_store/1, check_url/1]).
 
 -define(TEXT_MAX, 500).
 
@@ -61,6 +61,13 @@ to_term(Bytes) ->
         {Term, Used} when Used =:= byte_size(Bytes) -> {ok, Term};
         _ -> {error, nil}
     catch error:badarg -> {error, nil}
+    end.
+
+-spec check_url(remora_postgres:url()) -> {ok, nil} | {error, binary()}.
+check_url(Url) ->
+    case remora_postgres:check(Url) of
+        ok -> {ok, nil};
+        {error, _} = Error -> Error
     end.
 
 -spec register_store(binary(), term()) -> nil.

@@ -21,7 +21,7 @@ end
 children = [
   # The number of your nodes. It is 1 here, so that the example runs alone.
   {:remora, %{election: %{cluster_size: 1}}},
-  {:remora_entity, name: :accounts, start: {Account, :start_link, []}, idle_timeout: 120_000}
+  {:remora_entity, name: :accounts, start: {Account, :start_link, []}, mailbox: :queue, idle_timeout: 120_000}
 ]
 
 {:ok, _} = Supervisor.start_link(children, strategy: :rest_for_one)

@@ -24,7 +24,7 @@ children = [
   # The number of your nodes. It is 1 here, so that the example runs alone.
   :remora.child_spec(%{election: %{cluster_size: 1}}),
   # Before: {Highlander, {Billing, 40}}
-  :remora_singleton.child_spec(:billing, {Billing, :start_link, [40]}, %{handover: &GenServer.call(&1, :sum)})
+  :remora_singleton.child_spec(:billing, {Billing, :start_link, [40]}, %{mailbox: :queue, handover: &GenServer.call(&1, :sum)})
 ]
 
 {:ok, _} = Supervisor.start_link(children, strategy: :rest_for_one)

@@ -20,7 +20,7 @@ await(Nodes, Timeout) ->
         none -> Timeout;
         {Scopes, Behind} ->
             Deadline = remora_time:deadline(Timeout),
-            await(Behind, Scopes, remora_time:deadline(within(Timeout))),
+            remora_trace:keep_token(fun() -> await(Behind, Scopes, remora_time:deadline(within(Timeout))) end),
             remora_time:left(Deadline)
     end.
 

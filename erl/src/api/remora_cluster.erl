@@ -18,6 +18,8 @@
 -type health() :: healthy | isolated.
 
 -define(STOP_MS, 2000).
+%% This VM may have a cookie, a permission or a way to the node that its companion lacks.
+-define(VM_MAY_SUCCEED, [handshake_closed, bad_cookie, not_allowed, host_unknown, no_epmd, not_registered, unreachable]).
 
 %% ---- this VM ----------------------------------------------------------------------------------------------------------
 
@@ -123,9 +125,23 @@ companion() ->
 -spec connect(node()) -> ok | {error, connect_error()}.
 connect(Node) -> connect(Node, remora_state:call_timeout()).
 
-%% @doc The companion dials. As always on the BEAM, the nodes that both know meet each other too.
+%% @doc The companion dials, and then this VM if the companion cannot find the node or is not admitted. As always on the
+%% BEAM, the nodes that both know meet each other too. A visible companion waits up to 4 s for that node's global names.
 -spec connect(node(), timeout()) -> ok | {error, connect_error()}.
-connect(Node, Timeout) -> ok_or_error(remora_shim:connect(remora_write:within(Timeout), Node)).
+connect(Node, Timeout) ->
+    Deadline = remora_time:deadline(Timeout),
+    case ok_or_error(remora_shim:connect(remora_write:within(Timeout), Node)) of
+        ok -> ok;
+        {error, Why} = Error ->
+            AreOnlyNamesLate = Why =:= timeout andalso lists:member(Node, remora_node_rows:visible()),
+            case AreOnlyNamesLate orelse lists:member(Why, ?VM_MAY_SUCCEED) andalso connect_vm(Node, Deadline) of
+                true -> ok;
+                false -> Error
+            end
+    end.
+
+connect_vm(Node, Deadline) ->
+    remora_erpc:call(node(), net_kernel, connect_node, [Node], remora_time:left(Deadline)) =:= {ok, true}.
 
 -spec disconnect(node()) -> ok | {error, not_connected | badarg | timeout | not_running}.
 disconnect(Node) -> disconnect(Node, remora_state:call_timeout()).
@@ -178,13 +194,25 @@ undrain() ->
 -spec ping(node()) -> pong | pang | {error, badarg | timeout | not_running}.
 ping(Node) -> ping(Node, remora_state:call_timeout()).
 
-%% @doc By the companion, as net_adm:ping/1.
+%% @doc As net_adm:ping/1, by the companion, or by this VM if only that can {@link connect/2. connect}.
 -spec ping(node(), timeout()) -> pong | pang | {error, badarg | timeout | not_running}.
 ping(Node, Timeout) ->
+    Deadline = remora_time:deadline(Timeout),
     case remora_shim:ping(remora_door:within(Timeout), Node) of
-        {ok, Answer} when Answer =:= pong; Answer =:= pang -> Answer;
+        {ok, pong} -> pong;
+        {ok, pang} -> ping_by_vm(Node, Deadline);
         {ok, _} -> {error, badarg};
         {error, _} = Error -> Error
+    end.
+
+%% Only connect/2 learns why the companion has failed, which may be a refusal of its own.
+ping_by_vm(Node, Deadline) ->
+    MayConnect = application:get_env(kernel, dist_auto_connect) =:= undefined,
+    IsConnected = lists:member(Node, nodes(connected))
+        orelse MayConnect andalso connect(Node, remora_time:left(Deadline)) =:= ok,
+    case IsConnected andalso remora_erpc:call(node(), net_adm, ping, [Node], remora_time:left(Deadline)) of
+        {ok, pong} -> pong;
+        _ -> pang
     end.
 
 %% @doc The visible nodes that are up, from the mirror; this VM is one, and its companion is not.

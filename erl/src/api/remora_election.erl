@@ -27,7 +27,7 @@
 %%% </ul>
 %%%
 %%% Options, of {@link start_service/1} and of `election' in {@link remora_options}: `cluster_size'; or `postgres_lease'
-%%% (`{Name, Query}', see the page about the PostgreSQL lease); or `kubernetes_lease'
+%%% (`{Name, Url}' or `{Name, Query}', see the page about the PostgreSQL lease); or `kubernetes_lease'
 %%% (`"NAME"' or `"NAMESPACE/NAME"') with `kubernetes_lease_duration' (15,000 ms) and, outside a pod, `kubernetes_server',
 %%% `kubernetes_token_file' and `kubernetes_ca_file'; or `voters' (VMs or their companions) or `bootstrap_expect', with
 %%% `state_dir' (term and vote are kept there; without one such a node is an observer). Then `observer' (never votes),
@@ -51,7 +51,7 @@
 -type query() :: fun((Sql :: binary(), Parameters :: [binary()]) ->
                          {ok, [binary()]} | {error, binary()}).
 -type options() :: #{cluster_size => non_neg_integer(),
-                     postgres_lease => {Name :: text(), query()},
+                     postgres_lease => {Name :: text(), Url :: unicode:chardata() | query()},
                      kubernetes_lease => text(),
                      kubernetes_lease_duration => pos_integer(),
                      kubernetes_server => unicode:chardata(),

@@ -27,7 +27,7 @@ send(Pid, Message) when is_pid(Pid) ->
         {error, _} = Error -> Error
     end.
 
-%% @doc To the process that has a global name, by the mirror.
+%% @doc To the process that has a global name.
 -spec send_name(term(), term()) -> ok | {error, not_found | not_running | too_large()}.
 send_name(Name, Message) ->
     case find({name, Name}) of

@@ -4,9 +4,11 @@
 %%% processes share lock rounds, so that many register much faster than by `global:register_name/2'. With a hidden
 %%% companion, reads and writes use this VM's own `global' instead, one name at a time.
 %%%
-%%% Reads ({@link whereis/1}, {@link names/0}) are from this VM's mirror: no message, no wait. A process finds what it
-%%% registered itself as soon as it has its `ok'. While the companion restarts, reads go on and writes wait for it;
-%%% registered names are kept.
+%%% Reads ({@link whereis/1}, {@link names/0}) send no message. As with `global', they see every write that has returned
+%%% on any node. While the companion restarts, reads go on and writes wait for it; registered names are kept.
+%%%
+%%% A VM's first registrations wait for discovery's first round and for the names of the connected nodes, so that a node
+%%% which starts finds a name in use `taken'.
 %%%
 %%% It is a `via' module: `{via, remora_registry, Name}' names a gen_server, from Erlang and from Elixir. As with
 %%% `{global, Name}', the start of such a server waits while another node hangs. Make it a `temporary' child, because
@@ -49,8 +51,14 @@ register(Name, Pid, Policy) -> register(Name, Pid, Policy, remora_state:call_tim
 register(Name, Pid, Policy, Timeout) when is_pid(Pid) ->
     Deadline = remora_time:deadline(Timeout),
     Write = {register_name, Name, Pid, Policy},
-    registered(Write, remora_store:write(Write, Timeout), Deadline);
+    registered(Write, write_in_sync(Write, Deadline), Deadline);
 register(_, _, _, _) -> {error, badarg}.
+
+write_in_sync({_, Name, _, _} = Write, Deadline) ->
+    case remora_name_sync:await([Name], Deadline) of
+        ok -> remora_store:write(Write, remora_time:left(Deadline));
+        {error, timeout} = Late -> Late
+    end.
 
 registered({_, Name, Pid, _} = Write, Answer, Deadline) ->
     IsHeld = fun(Holder) -> whereis(Name) =:= {ok, Holder} andalso remora_holder:is_alive(Holder, Deadline) end,
@@ -64,7 +72,8 @@ re_register(Name, Pid) -> re_register(Name, Pid, ?POLICY).
 %% and another process gets the name meanwhile. A call that has timed out never replaces a later holder.
 -spec re_register(term(), pid(), policy()) -> ok | {error, register_error()}.
 re_register(Name, Pid, Policy) when is_pid(Pid) ->
-    answer(remora_store:write({re_register_name, Name, Pid, Policy}), Pid);
+    Deadline = remora_time:deadline(remora_state:call_timeout()),
+    answer(write_in_sync({re_register_name, Name, Pid, Policy}, Deadline), Pid);
 re_register(_, _, _) -> {error, badarg}.
 
 %% @doc The results in the order of the pairs. Requests of up to 4,096 names each, in which they share lock rounds; each has the
@@ -80,7 +89,11 @@ register_many(Pairs, Timeout) ->
 
 register_all(Pairs, TimeoutOfPart) ->
     Writes = [{register_name, Name, Pid, ?POLICY} || {Name, Pid} <- Pairs, is_pid(Pid)],
-    Answers = (remora_mode:current()):register_all(Writes, TimeoutOfPart),
+    Names = [Name || {_, Name, _, _} <- Writes],
+    Answers = case remora_name_sync:await(Names, remora_time:deadline(TimeoutOfPart())) of
+                  ok -> (remora_mode:current()):register_all(Writes, TimeoutOfPart);
+                  {error, timeout} = Late -> [Late || _ <- Writes]
+              end,
     in_order(Pairs, lists:zip(Writes, Answers), remora_time:deadline(TimeoutOfPart())).
 
 in_order([], [], _) -> [];
@@ -115,7 +128,7 @@ unregister(Name, Timeout) ->
 
 %% ---- reads ------------------------------------------------------------------------------------------------------------
 
-%% @doc From the mirror. A process of this VM that has ended is not found any more, at once.
+%% @doc A process of this VM that has ended is not found any more, at once.
 -spec whereis(term()) -> {ok, pid()} | {error, not_found | not_running}.
 whereis(Name) -> (remora_mode:current()):whereis(Name).
 
@@ -126,7 +139,6 @@ whereis_fresh(Name) -> whereis_fresh(Name, remora_state:call_timeout()).
 -spec whereis_fresh(term(), timeout()) -> {ok, pid()} | {error, not_found | not_running | timeout}.
 whereis_fresh(Name, Timeout) -> (remora_mode:current()):whereis_fresh(Name, Timeout).
 
-%% @doc All of them, from the mirror.
 -spec names() -> {ok, [term()]} | {error, not_running}.
 names() -> (remora_mode:current()):names().
 

@@ -1,11 +1,11 @@
 %%% @doc Function calls on other nodes, through the companion, with each cause of failure told apart.
 %%%
-%%% A call is carried out as `erpc' does it, and with its guarantees: the function has the caller's group leader. The
-%%% caller's correlation id ({@link remora_log:set_correlation/1}) goes along, and stands in the companion's log line
-%%% about the call.
+%%% A call is carried out as `erpc' does it, and with its guarantees: the function has the caller's group leader and
+%%% `seq_trace' token. The caller's correlation id ({@link remora_log:set_correlation/1}) goes along, and stands in the
+%%% companion's log line about the call.
 %%%
 %%% The call goes straight from this VM if the companion is hidden, is restarting, has not answered for about a second, or
-%%% lacks a connection that this VM has. No call is sent twice, so one that is in flight through a companion fails with it.
+%%% is not connected to the node. No call is sent twice, so one that is in flight through a companion fails with it.
 %%%
 %%% The function sees the joins, leaves and scope writes that the caller has made before.
 -module(remora_rpc).
@@ -73,12 +73,10 @@ log_call(Node, #call{module = Module, function = Function, args = Args}, Answer,
     remora_door:tell(remora_door:log(debug, unicode:characters_to_binary(Text), Meta#{node => Node})).
 
 request(Node, #call{module = Module, function = Function, args = Args, deadline = Deadline}) ->
-    remora_shim:rpc(remora_door:deferred(), Node, Module, Function, Args, remora_time:left(Deadline), meta(Node)).
+    remora_shim:rpc(remora_door:deferred(), Node, Module, Function, Args, remora_time:left(Deadline), meta()).
 
-%% A companion that `global' has dropped must not dial a node that this VM reaches without it.
-meta(Node) ->
-    (remora_log:correlation_meta())#{group_leader => group_leader(),
-                                     dial => not lists:member(Node, nodes(connected))}.
+%% Whether a new connection is made, and with which cookie, is for this VM's settings to decide.
+meta() -> (remora_log:correlation_meta())#{group_leader => group_leader(), dial => false}.
 
 check(Node, Module, Function, Args) ->
     case is_atom(Node) andalso is_atom(Module) andalso is_atom(Function) andalso is_list(Args) of
@@ -91,7 +89,9 @@ answer({ok, {error, _} = Error}) -> Error;
 answer({ok, Other}) -> {error, {badrpc, Other}};
 answer({error, _} = Error) -> Error.
 
-%% @doc Without an answer. `ok' means that the request is on its way. After `timeout' the function may still run.
+%% @doc Without an answer. `ok' means that the request is on its way. Like `erpc:cast/4', it waits for as
+%% long as the connection is full. It gives `timeout' if the companion hangs, or if the cast goes straight from this VM and
+%% has waited for the call timeout. The function may then still run.
 -spec cast(node(), module(), atom(), [term()]) ->
     ok | {error, badarg | not_running | timeout | remora_messaging:too_large()}.
 cast(Node, Module, Function, Args) ->
@@ -99,15 +99,21 @@ cast(Node, Module, Function, Args) ->
     case check(Node, Module, Function, Args) of
         ok ->
             Deadline = remora_time:deadline(remora_state:call_timeout()),
-            Request = remora_shim:rpc_cast(remora_door:deferred(), Node, Module, Function, Args, meta(Node)),
-            Send = fun() -> remora_door:try_call(Request, remora_time:left(Deadline)) end,
-            case offer(route(Deadline), Send, Deadline) of
-                not_sent -> remora_proxy:cast(Node, Module, Function, Args, remora_time:left(Deadline));
+            Request = fun(Meta) -> remora_shim:rpc_cast(remora_door:deferred(), Node, Module, Function, Args, Meta) end,
+            case offer(route(Deadline), fun() -> send_cast(Request) end, Deadline) of
+                not_sent -> remora_proxy:cast(Node, Module, Function, Args, remora_state:call_timeout());
                 {ok, ok} -> ok;
                 {ok, _} -> {error, badarg};
                 {error, _} = Error -> Error
             end;
         {error, _} = Error -> Error
+    end.
+
+%% A request without a timeout cannot share a message with others, so the first attempt does not wait for room.
+send_cast(Request) ->
+    case remora_door:try_call(Request((meta())#{wait => false}), remora_state:call_timeout()) of
+        {ok, {error, busy}} -> remora_door:try_call(Request(meta()), infinity);
+        Outcome -> Outcome
     end.
 
 %% @equiv multicall(Nodes, Module, Function, Args, 5_000)
@@ -139,7 +145,7 @@ ask(Node, #call{module = Module, function = Function, args = Args, deadline = De
 %% Answers are taken as they arrive, so that a call which the companion hands back does not wait for a slow one.
 collect(Pending, _Call) when map_size(Pending) =:= 0 -> #{};
 collect(Pending, #call{deadline = Deadline} = Call) ->
-    {Asked, Outcome} = remora_door:receive_any(Pending, Deadline),
+    {Asked, Outcome} = remora_trace:keep_token(fun() -> remora_door:receive_any(Pending, Deadline) end),
     {Node, Others} = maps:take(Asked, Pending),
     Next = fall_back(Node, Call, Outcome),
     (collect(Others, Call))#{{pending, Asked} => Next}.

@@ -2,7 +2,7 @@
 %%%
 %%% ```
 %%% init([]) -> {ok, {#{}, [remora_sup:child_spec(#{election => #{cluster_size => 3}, discovery => #{sources => [local_epmd]}}),
-%%%                         remora_singleton:child_spec(billing, {billing_server, start_link, [Options]})]}}.
+%%%                         remora_singleton:child_spec(billing, {billing_server, start_link, [Options]}, #{mailbox => queue})]}}.
 %%% '''
 %%%
 %%% Every node has this child. The children campaign for the name `billing' ({@link remora_election}), and the winner calls
@@ -29,7 +29,7 @@
 %%% <li>`handover': a function of the pid that is called at a graceful stop. The next turn, and no later one, finds its result
 %%%     in Held. Have the process exit with that answer, so that it accepts no more work. The function has `handover_timeout'
 %%%     ms (1,000), and may return 64 KiB. With two arguments it also gets the Info of the start's `{ok, Pid, Info}'.</li>
-%%% <li>`mailbox': `auto' or `direct', as for {@link remora_entity}.</li>
+%%% <li>`mailbox': `queue', `direct' or `auto', as for {@link remora_entity}.</li>
 %%% <li>`prefer': the nodes to run on, the best first, for example `[{metadata, region, eu}, {node, 'app@spare'}]'. A graceful
 %%%     stop passes it to the best other node, and it moves when a better node has been there for 3 s. Nodes publish metadata
 %%%     with {@link remora_membership:set_metadata/1}. Give all nodes the same list.</li>
@@ -49,7 +49,7 @@
 -type held() :: #{name := binary(), token := remora_election:token(), holder := pid(), handed_over := {ok, term()} | none}.
 -type options() :: #{shutdown => timeout(), handover => fun((pid()) -> term()) | fun((pid(), Info :: term()) -> term()),
                      handover_timeout => pos_integer(), prefer => [remora_preference:preference()],
-                     mailbox => auto | direct}.
+                     mailbox => queue | direct | auto}.
 -type status() :: {runs, pid(), remora_election:token()}
                 | {waits, elsewhere | starting | ignored | {start_failed, term()} | remora_election:failure() | remora_election:error()}.
 
@@ -83,7 +83,7 @@
     backoff = ?BACKOFF_MS :: pos_integer(),
     has_failed = false :: boolean(), % A start has failed here, and the process has not been seen running since.
     since = remora_time:deadline(0) :: integer(), % It was last running somewhere, or about to.
-    told = none :: binary() | none,
+    told = [] :: ordsets:ordset(binary()),
     better = #{} :: #{pid() => SinceMs :: integer()}, % who would run it on a better node
     pause = ?BETTER_MS :: pos_integer(),
     gave = none :: integer() | none, % when it moved to a better node
@@ -109,11 +109,13 @@ child_spec(Name, Start, Options) ->
       type => supervisor, modules => [?MODULE]}.
 
 -spec start_link(unicode:chardata() | atom(), start(), options()) -> gen_server:start_ret().
+start_link(Given, _Start, #{mailbox := Mode}) when Mode =/= queue, Mode =/= direct, Mode =/= auto ->
+    remora_log:own(error, "the option mailbox of the singleton ~0tp must be queue, direct or auto, not ~0tp", [Given, Mode]),
+    {error, badarg};
 start_link(Given, {_, _, _} = Start, GivenOptions) ->
     #{shutdown := Shutdown, handover_timeout := Handover, prefer := Nodes} = Options = maps:merge(?DEFAULTS, GivenOptions),
     case {remora_text:word(Given), remora_preference:check(Nodes)} of
-        {{ok, Name}, {ok, Prefer}} when Name =/= <<>>, is_integer(Handover), is_integer(Shutdown) orelse Shutdown =:= infinity,
-                                        map_get(mailbox, Options) =:= auto orelse map_get(mailbox, Options) =:= direct ->
+        {{ok, Name}, {ok, Prefer}} when Name =/= <<>>, is_integer(Handover), is_integer(Shutdown) orelse Shutdown =:= infinity ->
             _ = [remora_log:own(warning, "the singleton ~ts has no option ~0tp", [Name, Key])
                  || Key <- maps:keys(Options) -- [handover | maps:keys(?DEFAULTS)]],
             gen_server:start_link(?MODULE, {Name, Start, Options#{prefer => Prefer}}, []);
@@ -388,14 +390,17 @@ watch(#state{name = Name, since = Since, told = Told} = Before) ->
     State = enlist(Before#state{has_failed = HasFailed}),
     Now = remora_time:deadline(0),
     case cause(State) of
-        none -> State#state{since = Now, told = none};
+        none -> State#state{since = Now, told = []};
         _ when Now - Since < ?PATIENCE_MS -> State;
         Why ->
             Text = unicode:characters_to_binary(remora_singleton_advice:explain(Why)),
-            Text =/= Told andalso remora_log:own(warning, "nobody runs ~ts: ~ts", [Name, Text]),
+            %% What follows a colon may be a driver's text, which can differ at each attempt.
+            [Cause | _] = binary:split(Text, <<": ">>),
+            ordsets:is_element(Cause, Told)
+                orelse remora_log:own(warning, "nobody runs ~ts: ~ts", [Name, Text]),
             %% The companion reports a missing leader by itself.
             _ = Why =:= no_leader orelse Why =:= not_configured orelse remora_door:try_tell(remora_door:singleton_problem(Name, Text)),
-            State#state{told = Text}
+            State#state{told = ordsets:add_element(Cause, Told)}
     end.
 
 cause(#state{has_failed = true}) -> start_failed;

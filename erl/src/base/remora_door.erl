@@ -62,11 +62,14 @@ deferred() -> fun(Request) -> Request end.
 
 %% @doc As call/2, but `not_running' means that the companion may have got the request.
 -spec try_call(request(), timeout()) -> {ok, Answer :: term()} | failure() | unsent().
-try_call(Request, Timeout) ->
+try_call(Request, Timeout) -> remora_trace:keep_token(fun() -> call_companion(Request, Timeout) end).
+
+call_companion(Request, Timeout) ->
     case remora_state:line() of
         undefined -> not_sent;
         %% The companion answers this ahead of other requests, unless it shares their message.
-        {Node, Line} when element(1, element(2, Request)) =:= holds -> call_line(Node, Line, Request, Timeout);
+        {Node, Line} when element(1, element(2, Request)) =:= holds ->
+            await_asked(ask_line(Node, Line, Request, fun remora_line:send_anyway/3), Timeout);
         {Node, Line} when Timeout =< ?SHARED_MS ->
             case remora_line:alone() of
                 no -> call_shared(Node, Line, Request, Timeout);
@@ -78,8 +81,9 @@ try_call(Request, Timeout) ->
         {Node, Line} -> call_line(Node, Line, Request, Timeout)
     end.
 
+%% A message has one trace token.
 call_shared(Node, Line, Request, Timeout) ->
-    case erlang:external_size(Request) =< ?SHARED_BYTES of
+    case erlang:external_size(Request) =< ?SHARED_BYTES andalso seq_trace:get_token() =:= [] of
         true ->
             Ref = monitor(process, Line, [{alias, reply_demonitor}]),
             ok = remora_line:ask(Line, Ref, remora_time:deadline(Timeout), Request),
@@ -87,16 +91,15 @@ call_shared(Node, Line, Request, Timeout) ->
         false -> call_line(Node, Line, Request, Timeout)
     end.
 
-call_line(Node, Line, Request, Timeout) ->
-    case ask_line(Node, Line, Request) of
-        {asked, Ref} -> await(Ref, Timeout);
-        Unsent -> Unsent
-    end.
+call_line(Node, Line, Request, Timeout) -> await_asked(ask_line(Node, Line, Request, fun remora_line:send/3), Timeout).
+
+await_asked({asked, Ref}, Timeout) -> await(Ref, Timeout);
+await_asked(Unsent, _Timeout) -> Unsent.
 
 %% The monitor's reference is also the address of the answer, which takes the monitor away.
-ask_line(Node, Line, Request) ->
+ask_line(Node, Line, Request, Send) ->
     Ref = monitor(process, Line, [{alias, reply_demonitor}]),
-    case send(Node, Ref, Request) of
+    case Send(Node, from(Ref), Request) of
         ok -> {asked, Ref};
         noconnect -> true = demonitor(Ref, [flush]), not_sent;
         nosuspend -> true = demonitor(Ref, [flush]), full
@@ -117,14 +120,14 @@ outcome(Answer) -> {ok, Answer}.
 -dialyzer({no_improper_lists, from/1}).
 from(Ref) -> {self(), [alias | Ref]}.
 
-send(Node, Ref, Request) -> remora_line:send(Node, from(Ref), Request).
-
 %% @doc Tries again after a pause, when the connection was full.
 -spec again(remora_time:deadline(), fun(() -> Result)) -> Result | {error, timeout}.
 again(Deadline, Do) ->
     case remora_time:left(Deadline) of
         0 -> {error, timeout};
-        Left -> receive after min(?FULL_PAUSE_MS, Left) -> Do() end
+        Left ->
+            ok = remora_trace:keep_token(fun() -> timer:sleep(min(?FULL_PAUSE_MS, Left)) end),
+            Do()
     end.
 
 %% Either the answer has come by now, or it never will.
@@ -158,23 +161,26 @@ ask(Request, Deadline) ->
     end.
 
 -spec try_ask(request()) -> asked() | unsent().
-try_ask(Request) ->
+try_ask(Request) -> try_ask(Request, fun remora_line:send/3).
+
+try_ask(Request, Send) ->
     case remora_state:line() of
         undefined -> not_sent;
-        {Node, Line} -> ask_line(Node, Line, Request)
+        {Node, Line} -> ask_line(Node, Line, Request, Send)
     end.
 
-%% @doc As ask/2, without waiting for a full connection. After a lost connection, a lease cannot
+%% @doc As ask/2, also over a full connection. After a lost connection, a lease cannot
 %% wait until the names have been replayed, so a helper then asks the companion directly.
--spec ask_for_lease(request()) -> asked() | failure().
+-spec ask_for_lease(request()) -> asked() | {error, not_running}.
 ask_for_lease(Request) ->
-    case {ask(Request, remora_time:deadline(0)), remora_state:incarnation()} of
-        {{error, not_running} = Error, {Node, _}} ->
+    case {try_ask(Request, fun remora_line:send_anyway/3), remora_state:incarnation()} of
+        {{asked, _} = Asked, _} -> Asked;
+        {not_sent, {Node, _}} ->
             case lists:member(Node, nodes(connected)) of
                 true -> ask_through_helper(Node, Request);
-                false -> Error
+                false -> {error, not_running}
             end;
-        {Result, _} -> Result
+        {not_sent, none} -> {error, not_running}
     end.
 
 ask_through_helper(Node, Request) ->
@@ -230,7 +236,7 @@ try_tell(Request) ->
 try_tell(Node, Request) ->
     Nobody = erlang:alias(),
     true = erlang:unalias(Nobody),
-    case send(Node, Nobody, Request) of
+    case remora_line:send(Node, from(Nobody), Request) of
         ok -> ok;
         nosuspend -> full;
         noconnect -> not_running
@@ -315,9 +321,17 @@ app(What) -> {app, What}.
 start_service(Service, Options) ->
     {Service, {start, maps:map(fun(Key, Path) when Key =:= key_file; Key =:= state_dir; Key =:= kubernetes_token_file;
                                                   Key =:= kubernetes_ca_file -> remora_given:give(Path);
+                                  (postgres_lease, {Name, Url}) when is_function(Url, 0) -> {Name, {url, give_url(Url)}};
                                   (postgres_lease, {Name, _Query}) -> {Name, node()};
                                   (_, Value) -> Value
                                end, Options)}}.
+
+%% A sidecar cannot be given the URL, and its password must not cross the network to be refused.
+give_url(Url) ->
+    case remora_given:give(Url()) of
+        {given, _} = Handle -> Handle;
+        _ -> not_given
+    end.
 
 -spec stop_service(remora_service_options:service()) -> request().
 stop_service(Service) -> {Service, stop}.

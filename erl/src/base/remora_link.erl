@@ -5,6 +5,8 @@
 -export([connect/1, disconnect/1, why_not/1, hangs/1, hangs/2, finds/1, listen_address/0, down_reason/1]).
 
 -define(RESOLVE_MS, 1_000).
+-define(ANY_IPV4, {0, 0, 0, 0}).
+-define(ANY_IPV6, {0, 0, 0, 0, 0, 0, 0, 0}).
 -define(ASK_MS, 2_000). % each question to epmd or the port
 -define(CLOSE_MS, 200). % Each attempt to close a connection has this long.
 
@@ -79,7 +81,7 @@ address(Host) ->
 %% @doc Whether net_kernel can find a node of this host by its name. It cannot when the application has an epmd module
 %% of its own, when all nodes have one port (-erl_epmd_port, as ERL_DIST_PORT of releases), nor on a host without a
 %% dot when names are long, as app@localhost. Nor can it while the network is down, and the host's name does not
-%% lead here.
+%% lead to where it listens.
 -spec finds(node()) -> boolean().
 finds(Node) ->
     [Name, Host] = string:split(atom_to_list(Node), "@"),
@@ -91,11 +93,13 @@ finds(Node) ->
 
 %% The kernel binds a socket only to an address of its own.
 leads_here(Host) ->
-    Family = case listen_address() of
-                 {ok, {_, _, _, _, _, _, _, _}, _} -> inet6;
-                 _ -> inet
-             end,
+    Bound = case listener() of
+                {ok, Interface, _Port} -> Interface;
+                error -> ?ANY_IPV4
+            end,
+    Family = case tuple_size(Bound) of 8 -> inet6; 4 -> inet end,
     case inet:getaddr(Host, Family, ?RESOLVE_MS) of
+        {ok, Address} when Bound =/= ?ANY_IPV4, Bound =/= ?ANY_IPV6 -> Address =:= Bound;
         {ok, Address} ->
             case gen_udp:open(0, [Family, {ip, Address}, {active, false}]) of
                 {ok, Socket} -> gen_udp:close(Socket) =:= ok;
@@ -108,13 +112,18 @@ leads_here(Host) ->
 %% function for it: this is the record `listen' of net_kernel's state (25 to 29).
 -spec listen_address() -> {ok, inet:ip_address(), inet:port_number()} | error.
 listen_address() ->
+    case listener() of
+        {ok, ?ANY_IPV4, Port} -> {ok, {127, 0, 0, 1}, Port};
+        {ok, ?ANY_IPV6, Port} -> {ok, {0, 0, 0, 0, 0, 0, 0, 1}, Port};
+        Other -> Other
+    end.
+
+listener() ->
     try sys:get_state(net_kernel, ?ASK_MS) of
         State ->
             Listeners = lists:append([Element || Element <- tuple_to_list(State), is_list(Element)]),
             case [At || {listen, _, _, {net_address, {_, _} = At, _, By, _}, _} <- Listeners,
                         By =:= tcp orelse By =:= tls] of
-                [{{0, 0, 0, 0}, Port} | _] -> {ok, {127, 0, 0, 1}, Port};
-                [{{0, 0, 0, 0, 0, 0, 0, 0}, Port} | _] -> {ok, {0, 0, 0, 0, 0, 0, 0, 1}, Port};
                 [{Address, Port} | _] -> {ok, Address, Port};
                 [] -> error
             end

@@ -31,6 +31,7 @@
 -export([shared/0, set_shared/1, take_turn/2, give_back_turn/1]).
 -export([read_service/2, beats/0, set_beats/1, shares_global/0, set_shares_global/1, newcomers/0, set_newcomers/1]).
 -export([discovery/0, set_discovery/1, incarnation/0, is_first_time/1, was_asked/1]).
+-export([name_sync/0, set_name_sync/1, first_round/0, set_first_round/1]).
 -export([set_vm_stopping/0, is_vm_stopping/0]).
 -export([scope_subscriptions/0, set_scope_subscriptions/1]).
 
@@ -43,7 +44,8 @@
 -define(BACKLOG, 7).
 -define(HEALTH, 8).
 -define(SCOPE_SUBSCRIPTIONS, 9).
--define(CALL_TIMEOUT, 10).
+-define(SHARES_GLOBAL, 10).
+-define(CALL_TIMEOUT, 11).
 
 -define(DOWN, 0).
 -define(LIVE, 1).
@@ -55,6 +57,7 @@ create(CallTimeout) ->
     remora_info = ets:new(remora_info, [set, public, named_table, {read_concurrency, true}]), % rows of what is said below
     persistent_term:get(?MODULE, none) =:= none andalso persistent_term:put(?MODULE, atomics:new(?CALL_TIMEOUT, [{signed, false}])),
     ok = set_flag(?RUNNING, false),
+    ok = set_shares_global(false),
     ok = atomics:put(numbers(), ?UP, ?DOWN),
     ok = set_health(answering),
     atomics:put(numbers(), ?CALL_TIMEOUT, CallTimeout).
@@ -243,10 +246,7 @@ give_back_turn(Now) ->
 discovery() -> info(discovery, new).
 
 -spec set_discovery(running | paused | shut_down) -> ok.
-set_discovery(Wanted) ->
-    try ets:insert(remora_info, {discovery, Wanted}) of true -> ok
-    catch error:badarg -> ok
-    end.
+set_discovery(Wanted) -> set_info(discovery, Wanted).
 
 %% @doc What remora_beat keeps through its restarts.
 -spec beats() -> term().
@@ -259,12 +259,24 @@ set_beats(Beats) ->
 
 %% @doc Whether this VM's own `global' has the cluster's names. Otherwise only its companion does.
 -spec shares_global() -> boolean().
-shares_global() -> info(shares_global, false).
+shares_global() -> number(?SHARES_GLOBAL) =:= 1.
 
 -spec set_shares_global(boolean()) -> ok.
-set_shares_global(Shares) ->
-    true = ets:insert(remora_info, {shares_global, Shares}),
-    ok.
+set_shares_global(Shares) -> set_flag(?SHARES_GLOBAL, Shares).
+
+%% @doc When the first registration began to wait for the cluster's names (remora_name_sync).
+-spec name_sync() -> not_begun | {since, Ms :: integer()} | done.
+name_sync() -> info(name_sync, not_begun).
+
+-spec set_name_sync({since, integer()} | done) -> ok.
+set_name_sync(State) -> set_info(name_sync, State).
+
+%% @doc Whether discovery has yet to look for the other nodes for the first time.
+-spec first_round() -> none | running | over.
+first_round() -> info(first_round, none).
+
+-spec set_first_round(running | over) -> ok.
+set_first_round(State) -> set_info(first_round, State).
 
 %% @doc The nodes that have connected so recently that their global names may not have been compared yet.
 -spec newcomers() -> ordsets:ordset(node()).
@@ -306,6 +318,11 @@ is_vm_stopping() ->
 info(Key, Default) ->
     try ets:lookup_element(remora_info, Key, 2)
     catch error:badarg -> Default
+    end.
+
+set_info(Key, Value) ->
+    try ets:insert(remora_info, {Key, Value}) of true -> ok
+    catch error:badarg -> ok
     end.
 
 numbers() -> persistent_term:get(?MODULE).

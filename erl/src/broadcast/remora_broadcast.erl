@@ -5,6 +5,8 @@
 %%% The caller sends to a node's members itself if that is faster, cannot suspend it, and overtakes
 %%% none of its earlier broadcasts. Otherwise the server queues one copy for the node. The caller's
 %%% next signal could overtake that copy, so by default it waits until the copy is delivered.
+%%% Members that cannot share a copy (remora_broadcast_sharing) get theirs from the caller, unless
+%%% the node hangs.
 %%% @private
 -module(remora_broadcast).
 
@@ -17,10 +19,24 @@
 -define(DIRECT_BYTES_MAX, 8192).
 %% With the queue's own limit, a hung node holds a sender for less than a second.
 -define(FULL_CONNECTION_MS, 100).
+%% After this silence the node is late, so its queue does not hold the sender again.
+-define(LATE_MS, 800).
+-define(SLOW_MS, 4_000). % A node that still answers pings gets this much more time.
+%% Up to this size, a caller that does not wait sends new members copies instead of asking about them.
+-define(UNKNOWN_BYTES_MAX, 65_536).
 
 -type options() :: #{wait => boolean()}.
 -type parts() :: #{node() => [pid()]}.
+-type part() :: {node(), remora_broadcast_server:part()}.
+-type plan() :: {queue, [part()]} | {split, node(), [pid()], Question :: reference() | none}.
+-type attempt() :: fun(([pid()]) -> {ok | nosuspend | noconnect, Unsent :: [pid()]}).
+-type is_over() :: fun(() -> boolean()).
 -type result() :: {ok, Count :: non_neg_integer()} | {error, term()}.
+
+-record(send, {message :: term(),
+               bytes :: pos_integer(),
+               wait :: boolean(),
+               queued :: remora_broadcast_server:queued()}).
 
 %% @doc Takes the result of reading the members. Group identifies their list between broadcasts.
 -spec send(Group :: term(), {ok, [pid()]} | {error, term()}, Message :: term(), options()) ->
@@ -33,7 +49,8 @@ send(Group, Members, Message, Options) ->
                          true -> element(2, send_until_full(Pids, Message));
                          false -> Pids
                      end,
-            case send_by_node(Group, Unsent, Message, Bytes, Wait, Queued) of
+            Send = #send{message = Message, bytes = Bytes, wait = Wait, queued = Queued},
+            case remora_trace:keep_token(fun() -> send_by_node(Group, Unsent, Send) end) of
                 {ok, Skipped} -> {ok, length(Pids) - Skipped};
                 {error, _} = Error -> Error
             end;
@@ -58,32 +75,29 @@ by_node([Pid | Pids], Node, Found, Parts) when node(Pid) =:= Node ->
 by_node(Pids, Node, Found, Parts) ->
     by_node(Pids, Parts#{Node => Found}).
 
--spec send_by_node(term(), [pid()], term(), pos_integer(), boolean(), Queued :: [node()]) ->
-    {ok, Skipped :: non_neg_integer()} | {error, not_running}.
-send_by_node(_, [], _, _, _, _) ->
+-spec send_by_node(term(), [pid()], #send{}) -> {ok, Skipped :: non_neg_integer()} | {error, not_running}.
+send_by_node(_, [], _) ->
     {ok, 0};
-send_by_node(Group, Members, Message, Bytes, Wait, Queued) ->
-    Sort = fun(Node, Pids, {Local, Parts}) ->
-                   case choose(Node, length(Pids), Bytes, Wait, Queued) of
-                       local -> {Pids, Parts};
-                       few_copies -> {Local, [{Node, send_copies(Node, Pids, Message, Wait)} | Parts]};
-                       copies ->
-                           Unsent = send_copies(Node, Pids, Message, Wait),
-                           ok = remora_broadcast_gauge:note_copies(Node, length(Pids), Bytes),
-                           {Local, [{Node, Unsent} | Parts]};
-                       queue -> {Local, [{Node, Pids} | Parts]}
-                   end
-           end,
-    {Local, Parts} = maps:fold(Sort, {[], []}, by_node(Members, #{})),
-    DeliverLocal = fun() -> remora_broadcast_members:deliver(Local, Message) end,
-    remora_broadcast_server:send(Group, [Part || {_, [_ | _]} = Part <- Parts], Message, Wait,
-                                 DeliverLocal).
+send_by_node(Group, Members, #send{message = Message, wait = Wait} = Send) ->
+    Ways = [{choose(Node, length(Pids), Send), Node, Pids}
+            || {Node, Pids} <- maps:to_list(by_node(Members, #{}))],
+    Local = lists:append([Pids || {local, _, Pids} <- Ways]),
+    DeliverLocal = fun() -> remora_broadcast_members:deliver(Local, [Message]) end,
+    try
+        %% All nodes are asked before the first answer is awaited.
+        Plans = [plan(Way, Node, Pids, Send) || {Way, Node, Pids} <- Ways, Way =/= local],
+        Deadline = remora_time:deadline(?LATE_MS),
+        lists:flatmap(fun(Plan) -> carry_out(Plan, Deadline, Send) end, Plans)
+    of
+        Parts -> remora_broadcast_server:send(Group, Parts, Message, Wait, DeliverLocal)
+    catch
+        error:badarg -> {error, not_running} % The server's tables are gone.
+    end.
 
 %% A caller that does not wait also queues for its own VM, because batches are faster.
--spec choose(node(), pos_integer(), pos_integer(), Wait :: boolean(), Queued :: [node()]) ->
-    local | few_copies | remora_broadcast_cost:way().
-choose(Node, Count, Bytes, Wait, Queued) ->
-    case {lists:member(Node, Queued), is_small(Count, Bytes)} of
+-spec choose(node(), pos_integer(), #send{}) -> local | few_copies | remora_broadcast_cost:way().
+choose(Node, Count, #send{bytes = Bytes, wait = Wait, queued = Queued}) ->
+    case {lists:keymember(Node, 1, Queued), is_small(Count, Bytes)} of
         {true, _} -> queue;
         {false, true} -> few_copies;
         {false, false} when not Wait -> queue;
@@ -95,30 +109,127 @@ choose(Node, Count, Bytes, Wait, Queued) ->
 
 %% The queue would let a full connection run empty before the caller continues, so a caller that
 %% waits anyway first waits for space, as `!' does.
--spec send_copies(node(), [pid()], term(), Wait :: boolean()) -> Unsent :: [pid()].
-send_copies(Node, Pids, Message, Wait) ->
-    case send_until_full(Pids, Message) of
-        {nosuspend, Unsent} when Wait ->
-            ok = remora_broadcast_server:ensure_gauge(Node),
-            await_space(Node, Unsent, Message, remora_time:deadline(?FULL_CONNECTION_MS));
-        {_, Unsent} ->
-            Unsent
+-spec plan(few_copies | remora_broadcast_cost:way(), node(), [pid()], #send{}) -> plan().
+plan(_, _, [], _) ->
+    {queue, []};
+plan(queue, Node, Pids, Send) ->
+    true = remora_broadcast_sharing:make_room(),
+    Generation = remora_broadcast_sharing:generation(),
+    [{_, #{members := Encoded}}] = Whole = part(Node, Pids, Generation, false),
+    case remora_broadcast_sharing:sort(Pids, Encoded) of
+        {_, [], []} -> {queue, Whole};
+        {_, _, Unknown} ->
+            case can_send_copies(Node, Generation, Send) of
+                true -> {split, Node, Pids, ask(Node, Unknown, Send)};
+                false -> {queue, part(Node, Pids, none, false)}
+            end
+    end;
+plan(Way, Node, Pids, #send{message = Message, bytes = Bytes, wait = Wait} = Send) ->
+    Try = fun(Some) -> send_until_full(Some, Message) end,
+    Deadline = remora_time:deadline(?FULL_CONNECTION_MS),
+    {Why, Unsent} = case Wait of
+                        true -> send_within(Node, Pids, Try, fun() -> remora_time:left(Deadline) =:= 0 end);
+                        false -> Try(Pids)
+                    end,
+    _ = Way =:= copies andalso remora_broadcast_gauge:note_copies(Node, length(Pids), Bytes),
+    case plan(queue, Node, Unsent, Send) of
+        {queue, _} = Plan when Why =:= timeout -> ok = remora_broadcast_gauge:set_stalled(Node), Plan;
+        Plan -> Plan
     end.
 
--spec await_space(node(), [pid()], term(), remora_time:deadline()) -> Unsent :: [pid()].
-await_space(Node, Pids, Message, Deadline) ->
-    case {remora_broadcast_gauge:is_stalled(Node), remora_time:left(Deadline)} of
-        {true, _} ->
-            Pids;
-        {false, 0} ->
-            ok = remora_broadcast_gauge:set_stalled(Node),
-            Pids;
-        {false, _} ->
-            timer:sleep(1),
-            case send_until_full(Pids, Message) of
-                {nosuspend, Unsent} -> await_space(Node, Unsent, Message, Deadline);
-                {_, Unsent} -> Unsent
-            end
+%% A copy must not overtake a queued broadcast of the caller to the same member.
+-spec can_send_copies(node(), remora_broadcast_sharing:generation(), #send{}) -> boolean().
+can_send_copies(Node, Generation, #send{queued = Queued}) ->
+    lists:all(fun({To, SortedIn}) -> To =/= Node orelse SortedIn =:= Generation end, Queued)
+        andalso lists:member(Node, nodes([this, connected]))
+        andalso not remora_broadcast_gauge:is_stalled(Node).
+
+-spec ask(node(), Unknown :: [pid()], #send{}) -> reference() | none.
+ask(_, [], _) ->
+    none;
+ask(Node, Unknown, #send{bytes = Bytes, wait = Wait}) ->
+    Count = length(Unknown),
+    case is_small(Count, Bytes)
+        orelse not Wait andalso remora_broadcast_cost:total(Count, Bytes) =< ?UNKNOWN_BYTES_MAX of
+        true -> ok = remora_broadcast_sharing:ask_later(Node, Unknown), none;
+        false -> remora_broadcast_sharing:ask(Node, Unknown)
+    end.
+
+-spec carry_out(plan(), remora_time:deadline(), #send{}) -> [part()].
+carry_out({queue, Parts}, _, _) ->
+    Parts;
+carry_out({split, Node, Pids, Question}, Deadline, Send) ->
+    case Question =:= none orelse remora_broadcast_sharing:await(Question, is_late(Node, Deadline)) of
+        timeout -> give_up(Node, Pids);
+        _ -> split(Node, Pids, Send)
+    end.
+
+-spec split(node(), [pid()], #send{}) -> [part()].
+split(Node, Pids, Send) ->
+    ok = remora_broadcast_server:ensure_gauge(Node),
+    Generation = remora_broadcast_sharing:generation(),
+    {Sharing, OffHeap, Unknown} = remora_broadcast_sharing:sort(Pids),
+    %% The table may have been emptied meanwhile.
+    case can_send_copies(Node, remora_broadcast_sharing:generation(), Send)
+        andalso send_own_copies(Node, OffHeap ++ Unknown, Send) of
+        false -> part(Node, Pids, none, false);
+        {ok, []} -> part(Node, Sharing, Generation, false);
+        {timeout, Unsent} -> give_up(Node, Unsent ++ Sharing);
+        {_, Unsent} -> part(Node, Unsent ++ Sharing, none, false)
+    end.
+
+%% A slow node slows the caller. Its backlog would otherwise grow to seconds, and make it look hung.
+-spec send_own_copies(node(), [pid()], #send{}) -> {atom(), Unsent :: [pid()]}.
+send_own_copies(_, [], _) ->
+    {ok, []};
+send_own_copies(Node, [Pid | Others] = Pids, #send{message = Message, bytes = Bytes} = Send) ->
+    Try = fun(One) ->
+                  case remora_broadcast_gauge:has_room(Node, Bytes) of
+                      true -> send_until_full(One, Message);
+                      false -> {nosuspend, One}
+                  end
+          end,
+    case send_within(Node, [Pid], Try, is_late(Node, remora_time:deadline(?LATE_MS))) of
+        {ok, []} ->
+            _ = Node =:= node() orelse remora_broadcast_gauge:note_copies(Node, 1, Bytes),
+            send_own_copies(Node, Others, Send);
+        {Why, _} ->
+            {Why, Pids}
+    end.
+
+-spec is_late(node(), Deadline :: integer()) -> is_over().
+is_late(Node, Deadline) ->
+    fun() ->
+            remora_time:left(Deadline + ?SLOW_MS) =:= 0 orelse remora_time:left(Deadline) =:= 0
+                andalso not remora_broadcast_gauge:has_answered(Node, ?LATE_MS)
+    end.
+
+-spec give_up(node(), [pid()]) -> [part()].
+give_up(Node, Pids) ->
+    ok = remora_broadcast_server:ensure_gauge(Node),
+    ok = remora_broadcast_gauge:set_stalled(Node),
+    part(Node, Pids, none, true).
+
+-spec part(node(), [pid()], remora_broadcast_sharing:generation() | none, IsLate :: boolean()) -> [part()].
+part(_, [], _, _) ->
+    [];
+part(Node, Pids, SortedIn, IsLate) ->
+    [{Node, #{count => length(Pids), members => term_to_binary(Pids), sorted_in => SortedIn,
+              is_late => IsLate}}].
+
+-spec send_within(node(), [pid()], attempt(), is_over()) ->
+    {ok | stalled | timeout | noconnect, Unsent :: [pid()]}.
+send_within(Node, Pids, Try, IsOver) ->
+    case Try(Pids) of
+        {nosuspend, Unsent} ->
+            ok = remora_broadcast_server:ensure_gauge(Node),
+            case {remora_broadcast_gauge:is_stalled(Node), IsOver()} of
+                {true, _} -> {stalled, Unsent};
+                {false, true} -> {timeout, Unsent};
+                {false, false} -> timer:sleep(1), send_within(Node, Unsent, Try, IsOver)
+            end;
+        Result ->
+            Result
     end.
 
 -spec is_small(non_neg_integer(), pos_integer()) -> boolean().

@@ -18,7 +18,7 @@
 
 -type encoded() :: binary() | {term, term()}.
 -type change() :: {Group :: term(), Joined :: [pid()], Left :: [pid()], Messages :: [encoded()]}.
--type lists() :: #{Group :: term() => [pid()]}.
+-type lists() :: #{Group :: term() => {[pid()], remora_broadcast_members:routes()}}.
 -type known() :: {Bytes :: non_neg_integer(), #{Group :: term() => Members :: binary()}}.
 
 %% @doc The writer exits with `noconnection' if the node is lost or cannot be reached.
@@ -114,26 +114,22 @@ init_receiver(Writer) ->
 
 -spec receive_batches(pid(), lists()) -> ok.
 receive_batches(Writer, Lists) ->
-    receive_batches(Writer, Lists, remora_broadcast_members:new_routes()).
-
--spec receive_batches(pid(), lists(), remora_broadcast_members:routes()) -> ok.
-receive_batches(Writer, Lists, Routes) ->
     receive
         {deliver, Changes} ->
-            {NextLists, NextRoutes} = lists:foldl(fun deliver/2, {Lists, Routes}, Changes),
+            Next = lists:foldl(fun deliver/2, Lists, Changes),
             _ = erlang:send(Writer, delivered, [noconnect]),
-            receive_batches(Writer, NextLists, NextRoutes);
-        forget -> receive_batches(Writer, #{}, Routes);
+            receive_batches(Writer, Next);
+        forget -> receive_batches(Writer, #{});
         {'DOWN', _, process, Writer, _} -> ok;
-        _ -> receive_batches(Writer, Lists, Routes)
+        _ -> receive_batches(Writer, Lists)
     after ?IDLE_MS -> erlang:hibernate(?MODULE, receive_batches, [Writer, Lists])
     end.
 
--spec deliver(change(), {lists(), Routes}) -> {lists(), Routes}
-              when Routes :: remora_broadcast_members:routes().
-deliver({Group, Joined, Left, Messages}, {Lists, Routes}) ->
-    Pids = Joined ++ (maps:get(Group, Lists, []) -- Left),
-    {Lists#{Group => Pids}, remora_broadcast_members:deliver_for_sender(Pids, decode(Messages), Routes)}.
+-spec deliver(change(), lists()) -> lists().
+deliver({Group, Joined, Left, Messages}, Lists) ->
+    {Before, Routes} = maps:get(Group, Lists, {[], none}),
+    Pids = Joined ++ (Before -- Left),
+    Lists#{Group => {Pids, remora_broadcast_members:deliver(Pids, decode(Messages), Routes)}}.
 
 -spec decode([encoded()]) -> [term()].
 decode(Encoded) ->

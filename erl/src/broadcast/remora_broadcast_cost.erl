@@ -9,7 +9,7 @@
 %%% @private
 -module(remora_broadcast_cost).
 
--export([new/0, total/2, choose/5, wanted_probe/4, probing/1, probed/4, confirmed/4]).
+-export([new/0, total/2, choose/5, fits/4, wanted_probe/4, probing/1, probed/4, confirmed/4]).
 
 -export_type([link/0, probe/0, way/0]).
 
@@ -47,11 +47,13 @@ total(Members, Bytes) -> Members * (Bytes + ?COPY_OVERHEAD_BYTES).
 -spec choose(Members :: pos_integer(), Total :: pos_integer(), Unconfirmed :: non_neg_integer(),
              NowMs :: integer(), link()) -> way().
 choose(Members, Total, Unconfirmed, Now, Link) ->
-    Fits = Unconfirmed =:= 0 orelse Unconfirmed + Total =< window(Now, Link),
-    case Fits andalso are_copies_faster(Members, Total, Link#link.probe) of
+    case fits(Total, Unconfirmed, Now, Link) andalso are_copies_faster(Members, Total, Link#link.probe) of
         true -> copies;
         false -> queue
     end.
+
+-spec fits(Total :: pos_integer(), Unconfirmed :: non_neg_integer(), NowMs :: integer(), link()) -> boolean().
+fits(Total, Unconfirmed, Now, Link) -> Unconfirmed =:= 0 orelse Unconfirmed + Total =< window(Now, Link).
 
 -spec are_copies_faster(pos_integer(), pos_integer(), probe() | none) -> boolean().
 are_copies_faster(Members, Total, Probe) ->

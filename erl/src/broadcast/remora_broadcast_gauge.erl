@@ -3,7 +3,7 @@
 %%% @private
 -module(remora_broadcast_gauge).
 
--export([is_missing/1, choose/3, note_copies/3, is_stalled/1, set_stalled/1]).
+-export([is_missing/1, choose/3, has_room/2, note_copies/3, has_answered/2, is_stalled/1, set_stalled/1]).
 -export([create_table/0, start_link/1, remove/1]).
 %% This is spawned.
 -export([init/1]).
@@ -15,6 +15,7 @@
               gauge :: pid(),
               link = remora_broadcast_cost:new() :: remora_broadcast_cost:link(),
               unconfirmed = 0 :: non_neg_integer(), % These are bytes of copies.
+              answered_at = none :: integer() | none,
               is_probe_wanted = false :: boolean(),
               is_stalled = false :: boolean()}).
 
@@ -27,13 +28,26 @@ choose(Node, Members, Bytes) ->
     case lookup(Node) of
         [#row{link = Link, unconfirmed = Unconfirmed} = Row] ->
             {Total, Now} = {remora_broadcast_cost:total(Members, Bytes), now_ms()},
-            Probe = remora_broadcast_cost:wanted_probe(Members, Total, Now, Link),
-            _ = Probe =:= none orelse Row#row.is_probe_wanted
-                orelse request(Row, #row.is_probe_wanted, {probe, Probe}),
+            _ = want_probe(Members, Total, Now, Row),
             remora_broadcast_cost:choose(Members, Total, Unconfirmed, Now, Link);
         [] ->
             queue
     end.
+
+%% @doc Whether one more copy fits into the window. That needs only the smallest probe.
+-spec has_room(node(), Bytes :: pos_integer()) -> boolean().
+has_room(Node, Bytes) ->
+    Fits = fun(#row{link = Link, unconfirmed = Unconfirmed} = Row) ->
+                   Now = now_ms(),
+                   _ = want_probe(1, 1, Now, Row),
+                   remora_broadcast_cost:fits(Bytes, Unconfirmed, Now, Link)
+           end,
+    lists:all(Fits, lookup(Node)).
+
+-spec want_probe(pos_integer(), pos_integer(), integer(), #row{}) -> true | ok.
+want_probe(Members, Total, Now, #row{link = Link} = Row) ->
+    Probe = remora_broadcast_cost:wanted_probe(Members, Total, Now, Link),
+    Probe =:= none orelse Row#row.is_probe_wanted orelse request(Row, #row.is_probe_wanted, {probe, Probe}).
 
 %% @doc Call it after sending them, so that the ping follows.
 -spec note_copies(node(), Members :: pos_integer(), Bytes :: pos_integer()) -> ok.
@@ -45,6 +59,10 @@ note_copies(Node, Members, Bytes) ->
         ok
     catch error:badarg -> ok % The connection is lost, or remora has stopped.
     end.
+
+-spec has_answered(node(), WithinMs :: pos_integer()) -> boolean().
+has_answered(Node, Ms) ->
+    lists:any(fun(#row{answered_at = At}) -> At =/= none andalso now_ms() - At < Ms end, lookup(Node)).
 
 %% @doc A sender has waited in vain for the connection, and the node has not answered since.
 -spec is_stalled(node()) -> boolean().
@@ -147,8 +165,11 @@ ping(Node, Payload) ->
     ok =:= erlang:send({?NOBODY, Node}, Payload, [noconnect]) orelse exit(shutdown),
     Monitor = monitor(process, {?NOBODY, Node}),
     receive
-        {'DOWN', Monitor, process, _, noproc} -> erlang:monotonic_time(nanosecond) - Start;
-        {'DOWN', Monitor, process, _, _} -> exit(shutdown)
+        {'DOWN', Monitor, process, _, noproc} ->
+            true = ets:update_element(?MODULE, Node, {#row.answered_at, now_ms()}),
+            erlang:monotonic_time(nanosecond) - Start;
+        {'DOWN', Monitor, process, _, _} ->
+            exit(shutdown)
     end.
 
 -spec now_ms() -> integer().

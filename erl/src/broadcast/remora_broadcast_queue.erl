@@ -22,7 +22,8 @@
 
 %% The members are in the external term format, and `bytes' is the size of the message.
 -type broadcast() :: #{id := term(), sender := term(), group := term(), members := binary(),
-                       count := pos_integer(), message := term(), bytes := pos_integer()}.
+                       count := pos_integer(), message := term(), bytes := pos_integer(),
+                       atom() => term()}.
 %% Consecutive messages for the same members.
 -type run() :: {Group :: term(), Members :: binary(), Messages :: [term()]}.
 %% `idle' means that the sender has nothing left in this queue.

@@ -7,12 +7,19 @@
 -export([start_link/0, send/5, queued_nodes/0, ensure_gauge/1, add_relay/3, find_relays/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
+-export_type([part/0, queued/0]).
+
 -define(OVERDUE_MS, 800). % This leaves a margin to the second that the manual promises.
 -define(BACKLOG_MS, 5_000).
 -define(REPORT_MS, 1_000).
 -define(FLUSH_MS, 1_000).
 -define(UNREACHABLE_MS, 60_000).
 
+%% `sorted_in' is `none' unless all of these members share copies. A node that has just kept the
+%% sender waiting `is_late'.
+-type part() :: #{count := pos_integer(), members := binary(), is_late := boolean(),
+                  sorted_in := remora_broadcast_sharing:generation() | none}.
+-type queued() :: [{node(), remora_broadcast_sharing:generation() | none}].
 -type cause() :: queue_full | noconnection | crashed | stopped.
 
 -record(peer, {queue = remora_broadcast_queue:new() :: remora_broadcast_queue:queue(),
@@ -28,7 +35,7 @@ start_link() -> gen_server:start_link({local, ?MODULE}, ?MODULE, [], [{hibernate
 
 %% @doc Queues the message for each node, and runs Meanwhile before it waits. Returns the number of
 %% members whose queue was full.
--spec send(term(), [{node(), [pid()]}], term(), Wait :: boolean(), Meanwhile :: fun(() -> ok)) ->
+-spec send(term(), [{node(), part()}], term(), Wait :: boolean(), Meanwhile :: fun(() -> ok)) ->
     {ok, Skipped :: non_neg_integer()} | {error, not_running}.
 send(_, [], _, _, Meanwhile) ->
     ok = Meanwhile(),
@@ -38,9 +45,10 @@ send(Group, Parts, Message, Wait, Meanwhile) ->
     Binary = term_to_binary(Message),
     Common = #{id => Id, sender => self(), group => Group, bytes => byte_size(Binary)},
     %% The external format is compact, but would not keep a resource alive for local members.
-    Copies = [{Node, Common#{count => length(Pids), members => term_to_binary(Pids),
-                             message => if Node =:= node() -> {term, Message}; true -> Binary end}}
-              || {Node, Pids} <- Parts],
+    Encoded = fun(Node) when Node =:= node() -> {term, Message};
+                 (_) -> Binary
+              end,
+    Copies = [{Node, maps:merge(Common, Part#{message => Encoded(Node)})} || {Node, Part} <- Parts],
     gen_server:cast(?MODULE, {send, Id, Copies, Wait}),
     ok = Meanwhile(),
     await_release(Id).
@@ -56,9 +64,9 @@ await_release(Id) ->
     end.
 
 %% @doc The nodes to which a broadcast of the caller is still on its way.
--spec queued_nodes() -> [node()].
+-spec queued_nodes() -> queued().
 queued_nodes() ->
-    try [Node || {_, Node} <- ets:lookup(?MODULE, self())]
+    try [{Node, SortedIn} || {_, Node, SortedIn} <- ets:lookup(?MODULE, self())]
     catch error:badarg -> []
     end.
 
@@ -93,6 +101,7 @@ init([]) ->
     ?MODULE = ets:new(?MODULE, [named_table, bag, {read_concurrency, true}]),
     ok = remora_broadcast_members:create_table(),
     ok = remora_broadcast_gauge:create_table(),
+    ok = remora_broadcast_sharing:create_table(),
     lists:foreach(fun({Key, Relay}) -> watch_relay(Key, Relay) end, ets:tab2list(remora_relays)),
     {ok, #state{}}.
 
@@ -105,7 +114,7 @@ handle_call(_, _, State) -> {reply, {error, unknown_request}, State}.
 
 -spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
 handle_cast({send, Id, Copies, Wait}, #state{held = Held} = State) ->
-    Add = fun({Node, Copy}, Acc) -> add(Node, Copy, Wait, Acc) end,
+    Add = fun({Node, Copy}, Acc) -> note_late(Node, Copy, add(Node, Copy, Wait, Acc)) end,
     {noreply, lists:foldl(Add, State#state{held = Held#{Id => {length(Copies), 0}}}, Copies)};
 handle_cast({stop_waiting, Id}, #state{peers = Peers} = State) ->
     Stop = fun(Node, #peer{queue = Queue} = Peer, Acc) ->
@@ -182,9 +191,16 @@ add(Node, #{id := Id, sender := Sender, count := Count} = Broadcast, Wait, State
         full ->
             release(Id, Count, dropped({Node, queue_full}, 1, State));
         {Outcome, Queue} ->
-            true = ets:insert(?MODULE, {Sender, Node}),
+            true = ets:insert(?MODULE, {Sender, Node, map_get(sorted_in, Broadcast)}),
             step(Node, {[{release, Id} || Outcome =:= queued], Queue}, Peer, State)
     end.
+
+-spec note_late(node(), remora_broadcast_queue:broadcast(), #state{}) -> #state{}.
+note_late(Node, #{is_late := true}, #state{peers = Peers} = State) ->
+    Peer = maps:get(Node, Peers),
+    step(Node, remora_broadcast_queue:overdue(Peer#peer.queue), Peer, State);
+note_late(_Node, _Broadcast, State) ->
+    State.
 
 -spec fail(node(), in_flight | all, cause(), #state{}) -> #state{}.
 fail(Node, Which, Cause, #state{peers = Peers} = State) ->
@@ -196,7 +212,7 @@ fail(Node, Which, Cause, #state{peers = Peers} = State) ->
 -spec step(node(), remora_broadcast_queue:step(), #peer{}, #state{}) -> #state{}.
 step(Node, {Effects, Queue}, Peer, #state{peers = Peers} = State) ->
     Perform = fun({release, Id}, Acc) -> release(Id, 0, Acc);
-                 ({idle, Sender}, Acc) -> true = ets:delete_object(?MODULE, {Sender, Node}), Acc
+                 ({idle, Sender}, Acc) -> true = ets:match_delete(?MODULE, {Sender, Node, '_'}), Acc
               end,
     Next = write(Node, Peer#peer{queue = Queue}),
     lists:foldl(Perform, State#state{peers = Peers#{Node => Next}}, Effects).

@@ -89,22 +89,31 @@
                  | remora_service_options:problem().
 
 %% @doc Without a secret that a report could show.
--spec seal(given()) -> given().
-seal(#{discovery := Discovery} = Given) -> Given#{discovery := remora_discovery_options:seal(Discovery)};
+-spec seal(term()) -> term().
+seal(Given) when is_map(Given) -> maps:map(fun seal/2, Given);
+seal(Given) when length(Given) >= 0 -> [case One of {Key, Value} -> {Key, seal(Key, Value)}; _ -> One end || One <- Given];
 seal(Given) -> Given.
+
+%% A URL is sealed also where it does not belong, because the error shows the option.
+seal(discovery, Discovery) -> remora_discovery_options:seal(Discovery);
+seal(election, Election) -> seal(Election);
+seal(postgres_lease, {_Name, Fun} = Lease) when is_function(Fun) -> Lease;
+seal(postgres_lease, {Name, Url}) -> {Name, fun() -> Url end};
+seal(Key, Value) when Key =:= postgres_lease orelse Key =:= postgres_url, not is_function(Value) -> fun() -> Value end;
+seal(_, Value) -> Value.
 
 -spec check(given()) -> {ok, options()} | {error, problem()}.
 check(Given) when is_map(Given) ->
     Distribution = distribution(Given),
     case {has_name(), maps:fold(fun check/3, [], maps:without([discovery, membership, election], Given))} of
-        {_, [{Key, Value} | _]} -> {error, {option, Key, Value}};
+        {_, [{Key, Value} | _]} -> {error, {option, Key, seal(Key, Value)}};
         {false, []} when map_get(allow_standalone, Given) ->
             standalone(with_services([membership, election], maps:merge(defaults(), Given)), Given);
         {false, []} -> {error, not_distributed};
         {true, []} when Distribution =/= ok -> Distribution;
         {true, []} -> with_services([membership, election], maps:merge(defaults(), Given))
     end;
-check(Other) -> {error, {option, options, Other}}.
+check(Other) -> {error, {option, options, seal(Other)}}.
 
 standalone({ok, Options}, Given) ->
     Unused = [Key || Key <- [discovery, metrics, config, args], is_map_key(Key, Given)],

@@ -41,6 +41,8 @@
     exited = false :: boolean(),
     %% Why the last handshake failed, in its words.
     refusal = none :: binary() | none,
+    args = [] :: [unicode:chardata()],
+    has_our_cookie = true :: boolean(),
     followed = new :: remora_vm_settings:followed() | new,
     %% How often something was given.
     given = 0 :: non_neg_integer()
@@ -169,13 +171,13 @@ start(Path, Node, Options, Timeout) ->
 %% program said is lost with its exit status. It is asked once more then, and hears nothing before it had time to end so.
 start_until(Path, Node, Options, Deadline) ->
     First = open(Path, Node, Options),
-    give_cookie(First, Options),
+    give_cookie(First),
     case await_ready(First, Deadline) of
         {error, {companion, {not_started, epipe}}} ->
             Again = open(Path, Node, Options),
             case await_ready(Again, remora_time:deadline(min(?ENDS_MS, remora_time:left(Deadline)))) of
                 {waits, Waiting} ->
-                    give_cookie(Waiting, Options),
+                    give_cookie(Waiting),
                     await_ready(Waiting, Deadline);
                 Ended -> Ended
             end;
@@ -187,17 +189,22 @@ open(Path, Node, Options) ->
                      [{args, remora_options:arguments(Options)},
                       {env, [{"REMORA_COOKIE", false} | remora_vm_settings:environment()]},
                       stream, binary, exit_status, stderr_to_stdout, use_stdio, hide]),
-    #state{port = Port, process = remora_process:of_port(Port), node = Node, vm = node()}.
+    #state{port = Port, process = remora_process:of_port(Port), node = Node, vm = node(),
+           args = maps:get(args, Options), has_our_cookie = remora_options:wants_cookie(Options)}.
 
-give_cookie(#state{port = Port, node = Node}, Options) ->
-    Cookie = [remora_program:cookie_line(Node) || remora_options:wants_cookie(Options)],
+give_cookie(#state{port = Port, node = Node, args = Args, has_our_cookie = HasOurCookie}) ->
+    Cookie = [remora_program:cookie_line(Node) || HasOurCookie],
     Tls = [remora_vm_tls:handover() || remora_vm_tls:is_used()],
-    {Settings, _} = remora_vm_settings:follow(new),
+    {Settings, _} = remora_vm_settings:follow(new, remora_vm_settings:connect_rules(Args)),
     remora_process:tell_port(Port, [Tls, Cookie, "app-node ", atom_to_binary(node()), $\n, Settings]),
     ok.
 
-follow(#state{port = Port, followed = Before} = State) ->
-    {Line, Now} = remora_vm_settings:follow(Before),
+follow(#state{port = Port, node = Node, args = Args, followed = Before} = State) ->
+    Cookie = case State#state.has_our_cookie of
+                 true -> remora_vm_settings:cookie(Node);
+                 false -> #{}
+             end,
+    {Line, Now} = remora_vm_settings:follow(Before, maps:merge(Cookie, remora_vm_settings:connect_rules(Args))),
     Line =:= [] orelse remora_process:tell_port(Port, Line),
     _ = remora_time:send_on_grid(?FOLLOW_MS, follow),
     State#state{followed = Now}.

@@ -38,7 +38,7 @@ call(Name, Sql, Parameters) ->
 
 queries() ->
     case remora_rows:desired({service, election}) of
-        {ok, #{postgres_lease := {Name, Query}}} -> #{Name => Query};
+        {ok, #{postgres_lease := {Name, Query}}} when is_function(Query, 2) -> #{Name => Query};
         _ -> #{}
     end.
 

@@ -21,6 +21,7 @@
 -export([init/1, handle_continue/2, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 -define(PROTOCOL, 2).
+-define(READ_BYTES, 262_144).
 -define(REPLAY_MS, 120_000).
 -define(LEAVE_MS, 500).              % for the last writes to reach a companion that is about to be stopped
 -define(KNOWN_MS, 2_000).            % and for global, unless it is the first start: half of its time
@@ -125,6 +126,7 @@ connect(#state{options = Options} = State) ->
 
 connect_node(#state{options = #{start_timeout := Timeout} = Options} = State) ->
     Node = node_of(Options),
+    ok = remora_global_guard:set_companion(Node),
     Deadline = remora_time:deadline(Timeout),
     case reach(Node, Deadline, Timeout) of
         {ok, Line} ->
@@ -223,7 +225,7 @@ hello(Node, Deadline, Timeout) ->
     end.
 
 open(Node, Creation, IsHidden, Deadline, #state{line = Line} = State) ->
-    Node =:= nonode@nohost orelse remora_beat:greet(Node),
+    Node =:= nonode@nohost orelse greet(Node),
     _ = case remora_services:is_drained() of
             true -> drain_again(Node, Creation, Deadline);
             false -> stays(Node, Deadline, State)
@@ -236,6 +238,12 @@ open(Node, Creation, IsHidden, Deadline, #state{line = Line} = State) ->
             replayed(remora_store:replay(?REPLAY_MS), State);
         {error, _} = Error -> replayed(Error, State)
     end.
+
+%% By default the VM reads 1,460 bytes of a connection each time that it polls, which a busy VM does seldom. The renewal
+%% of a lease would then wait for a second behind a burst of other answers.
+greet(Node) ->
+    _ = net_kernel:setopts(Node, [{buffer, ?READ_BYTES}]),
+    remora_beat:greet(Node).
 
 %% A scope asks only the companions that are connected, so the replay waits for those connections, a while.
 use_gateway(IsHidden, Node, Deadline) ->

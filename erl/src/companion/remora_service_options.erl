@@ -37,7 +37,11 @@ option(voters, Nodes) when length(Nodes) >= 0 -> companions([text(voters, remora
 option(kubernetes_lease = Key, Name) -> text(Key, remora_text:word(Name));
 option(postgres_lease = Key, {Name, Query}) when is_function(Query, 2) ->
     {text(Key, remora_text:word(Name)), Query};
-option(postgres_lease = Key, _) -> wrong(Key, "it must be {Name, fun(Sql, Parameters)}");
+option(postgres_lease = Key, {Name, Sealed}) when is_function(Sealed, 0) -> option(Key, {Name, Sealed()});
+option(postgres_lease = Key, {Name, Given}) when is_binary(Given); is_list(Given) ->
+    Url = text(Key, remora_text:chars(Given)),
+    {text(Key, remora_text:word(Name)), fun() -> Url end};
+option(postgres_lease = Key, _) -> wrong(Key, "it must be {Name, Url} or {Name, fun(Sql, Parameters)}");
 option(Key, Value) when Key =:= address; Key =:= key_file; Key =:= state_dir; Key =:= kubernetes_server;
                         Key =:= kubernetes_token_file; Key =:= kubernetes_ca_file -> text(Key, remora_text:chars(Value));
 option(Key, Value) when is_float(Value) -> wrong(Key, "it must be a whole number"); % The companion would accept 1.5 ms.

@@ -4,7 +4,7 @@
 %%% @private
 -module(remora_vm_settings).
 
--export([check/1, do_without_epmd/0, warn/0, arguments/1, environment/0, follow/1]).
+-export([check/1, do_without_epmd/0, warn/0, arguments/1, environment/0, connect_rules/1, cookie/1, follow/2]).
 -export_type([problem/0, followed/0]).
 
 -type problem() :: {vm_setting, Name :: atom(), Why :: string()}.
@@ -57,7 +57,7 @@ do_without_epmd() ->
 -spec warn() -> ok.
 warn() ->
     dials_one_port() andalso remora_log:own(warning, "with -erl_epmd_port " ?ONE_PORT, []),
-    Apart = [connect_all || kernel(connect_all, true) =:= false orelse init:get_argument(connect_all) =:= {ok, [["false"]]}]
+    Apart = [connect_all || not connects_all()]
         ++ [hidden || init:get_argument(hidden) =/= error]
         ++ [dist_listen || init:get_argument(dist_listen) =:= {ok, [["false"]]}]
         ++ [global_groups || kernel(global_groups, []) =/= []],
@@ -124,12 +124,33 @@ kernel(Name, Default) -> application:get_env(kernel, Name, Default).
 
 %% ---- while it runs ----------------------------------------------------------------------------------------------------
 
+%% @doc The settings that limit a companion's connections, except those that `Args' give themselves.
+%% A native service does not follow them, because its connections are its program's.
+-spec connect_rules([unicode:chardata()]) -> #{atom() => atom()}.
+connect_rules(Args) ->
+    Mode = kernel(dist_auto_connect, always),
+    maps:from_list([{connect_all, false} || not connects_all(), not has_flag("--connect-all", Args)]
+                   ++ [{dist_auto_connect, Mode} || Mode =:= once orelse Mode =:= never,
+                                                    not has_flag("--dist-auto-connect", Args)]).
+
+connects_all() ->
+    kernel(connect_all, true) =/= false andalso init:get_argument(connect_all) =/= {ok, [["false"]]}.
+
+%% @doc The default cookie of a program that this VM has started, for follow/2.
+-spec cookie(node()) -> #{cookie => binary()}.
+cookie(Node) ->
+    try erlang:get_cookie(Node) of
+        nocookie -> #{};
+        Cookie -> maps:from_list([{cookie, Bytes} || Bytes <- latin1(Cookie)])
+    catch exit:_ -> #{} % The distribution is stopping.
+    end.
+
 %% @doc The line for the companion's standard input, if anything has changed. A change of the tick time is repeated for as long
 %% as its transition lasts.
--spec follow(followed() | new) -> {iodata(), followed()}.
-follow(new) -> follow({ticktime(), digest(#{})});
-follow({TickBefore, DigestBefore} = Before) ->
-    try {net_kernel:get_net_ticktime(), admission()} of
+-spec follow(followed() | new, ForThisProgram :: #{atom() => term()}) -> {iodata(), followed()}.
+follow(new, Own) -> follow({ticktime(), digest(#{})}, Own);
+follow({TickBefore, DigestBefore} = Before, Own) ->
+    try {net_kernel:get_net_ticktime(), maps:merge(maps:merge(admission(), resolver()), Own)} of
         {ignored, _} -> {[], Before};
         {Ticktime, Rest} ->
             Seconds = seconds(Ticktime),
@@ -151,8 +172,17 @@ digest(Term) -> erlang:md5(term_to_binary(Term)).
 %% What has its default is left out.
 admission() ->
     Allowed = [unicode:characters_to_binary(lists:concat([One])) || {ok, All} <- [net_kernel:allowed()], One <- All],
-    Resolves = [true || inet_db:res_option(lookup) =/= [native]],
-    maps:filter(fun(_, Value) -> Value =/= [] end, #{allowed => Allowed, cookies => cookies(), resolves => Resolves}).
+    maps:filter(fun(_, Value) -> Value =/= [] end, #{allowed => Allowed, cookies => cookies()}).
+
+resolver() ->
+    Module = net_kernel:epmd_module(),
+    HasOwnAddresses = not lists:member(Module, [erl_epmd, remora_no_epmd])
+        andalso erlang:function_exported(Module, address_please, 3),
+    case {HasOwnAddresses, inet_db:res_option(lookup)} of
+        {true, _} -> #{resolves => [true], epmd_module => Module};
+        {false, [native]} -> #{};
+        {false, _} -> #{resolves => [true]}
+    end.
 
 %% OTP has no function that lists the cookies of single nodes. They are in a private table of the process `auth' (25 to 29).
 cookies() ->

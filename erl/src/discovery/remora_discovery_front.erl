@@ -27,6 +27,7 @@
 
 -define(NAME, remora_discovery).
 -define(AGAIN_MS, 1_000).     % a companion that did not take the configuration is asked again
+-define(MULTICAST_MS, 500).
 -define(FULL_PAUSE_MS, 5).
 -define(LISTS_MAX, 4).        % of the user's function at once; a round has one
 -define(STATUS_DEPTH, 12).
@@ -87,6 +88,8 @@ init(none) ->
 init(#{dial_limit := DialLimit} = Checked) ->
     process_flag(trap_exit, true), % for remora_jobs
     ok = net_kernel:monitor_nodes(true, [nodedown_reason, {node_type, all}]),
+    _ = remora_state:first_round() =:= none andalso whereis(?NAME) =:= self()
+        andalso remora_state:set_first_round(running),
     State = #state{checked = Checked, links = remora_jobs:new(DialLimit), lists = remora_jobs:new(?LISTS_MAX)},
     case ask(State) of
         #state{asked = undefined} = Later -> {ok, Later};
@@ -125,6 +128,9 @@ handle_info({nodedown, Node, Info}, State) ->
     {noreply, node_event(Node, {down, Node, remora_link:down_reason(Info)}, State)};
 handle_info(again, #state{ref = undefined, asked = undefined} = State) ->
     {noreply, ask(State)};
+handle_info(first_round_over, State) ->
+    ok = remora_state:set_first_round(over),
+    {noreply, State};
 handle_info(flush, State) ->
     {noreply, flush(State#state{pausing = false})};
 handle_info({'DOWN', _, process, User, _}, #state{user = User} = State) when is_pid(User) ->
@@ -241,6 +247,7 @@ news({list, Id}, State) -> % a custom source that we do not have
     report({listed, Id, {error, <<"this VM has no function that finds nodes">>}}, State);
 news(_OfNoConcern, #state{user = User} = State) when is_pid(User) -> State;
 news({refreshed, Result}, State) ->
+    _ = remora_state:first_round() =:= running andalso end_first_round(State),
     remora_subscriptions:event({refreshed, remora_discovery_result:tidy(Result)}),
     State;
 news(News, State) ->
@@ -249,6 +256,13 @@ news(News, State) ->
         false -> remora_log:own(notice, "ignoring an unknown discovery event: ~0tP", [News, ?STATUS_DEPTH])
     end,
     State.
+
+%% A round does not wait for the members of a multicast group, because there may be none.
+end_first_round(#state{checked = Checked}) ->
+    case remora_discovery_options:has_multicast(Checked) of
+        true -> erlang:send_after(?MULTICAST_MS, self(), first_round_over);
+        false -> remora_state:set_first_round(over)
+    end.
 
 known({connect_failed, Side, Node, Reason, Ms}) -> {connect_failed, Side, remora_atoms:known_node(Node), Reason, Ms};
 known({dropped, Side, Node}) -> {dropped, Side, remora_atoms:known_node(Node)};

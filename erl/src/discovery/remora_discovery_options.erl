@@ -9,7 +9,7 @@
 %%% @private
 -module(remora_discovery_options).
 
--export([seal/1, check/1, request/1, problem/2, without_functions/1, listed/1]).
+-export([seal/1, check/1, request/1, problem/2, without_functions/1, has_multicast/1, listed/1]).
 
 -export_type([given/0, source/0, functions/0, checked/0, problem/0, secret/0]).
 
@@ -249,6 +249,10 @@ problem(Key, Text) -> {discovery_option, Key, Text}.
 without_functions(#{options := #{sources := Sources} = Options} = Checked) ->
     Checked#{options := Options#{sources := lists:keydelete(custom, 1, Sources)}, functions := #{}};
 without_functions(Checked) -> Checked.
+
+-spec has_multicast(checked()) -> boolean().
+has_multicast(#{options := Options}) ->
+    lists:keymember(multicast, 1, [Open() || {sealed, Open} <- maps:get(sources, Options, [])]).
 
 %% @doc What a function of the user says that there is, as text; the sentence why it is of no use.
 -spec listed(term()) -> {ok, [binary()]} | {error, binary()}.

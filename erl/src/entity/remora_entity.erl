@@ -2,7 +2,7 @@
 %%%
 %%% ```
 %%% init([]) -> {ok, {#{}, [remora:child_spec(#{election => #{cluster_size => 3}, discovery => #{sources => [local_epmd]}}),
-%%%                         remora_entity:child_spec(accounts, {account, start_link, []})]}}.
+%%%                         remora_entity:child_spec(accounts, {account, start_link, []}, #{mailbox => queue})]}}.
 %%%
 %%% {ok, Balance} = remora_entity:call(accounts, <<"ann">>, {deposit, 10}).
 %%% '''
@@ -18,8 +18,8 @@
 %%% <li>`buffer_size': the most messages in flight from this node to one shard (10,000).</li>
 %%% <li>`shutdown': how long an entity has to finish its work in a drain, and then to exit, in ms (5,000).</li>
 %%% <li>`keep': a function that lists the keys to keep running without a message.</li>
-%%% <li>`mailbox': with `direct', every message goes into the mailbox at once. With `auto', the default,
-%%%     messages wait outside a busy entity, and so outlive it, until it is seen to need them.</li>
+%%% <li>`mailbox': with `queue', the entity gets one message at a time, and the others outlive it. With
+%%%     `direct', all go into its mailbox at once. The default, `auto', guesses, so name one of the two.</li>
 %%% </ul>
 -module(remora_entity).
 
@@ -36,7 +36,7 @@
 %% The function gets the key and the token after its own arguments. With `none' this node calls entities, and hosts none.
 -type start() :: {module(), atom(), [term()]} | fun((key(), remora_election:token()) -> term()) | none.
 -type options() :: #{shards => pos_integer(), idle_timeout => timeout(), buffer_size => pos_integer(), shutdown => timeout(),
-                     keep => fun(() -> [key()]), mailbox => auto | direct, atom() => term()}.
+                     keep => fun(() -> [key()]), mailbox => queue | direct | auto, atom() => term()}.
 %% After `{not_delivered, Why}' it is safe to send the message again. After `{maybe_handled, Why}' it may not be.
 -type error() :: remora_entity_error:error().
 %% `owners' has the number of shards by node, and `entities' counts those of this node.
@@ -48,7 +48,7 @@
 
 %% ---- For supervisors --------------------------------------------------------------------------------------------------
 
-%% @doc For Elixir: `{:remora_entity, name: :accounts, start: {Account, :start_link, []}}', with the options as further keys.
+%% @doc For Elixir: `{:remora_entity, name: :accounts, start: {Account, :start_link, []}, mailbox: :queue}'.
 -spec child_spec([{atom(), term()}] | map()) -> supervisor:child_spec().
 child_spec(Keywords) when is_list(Keywords) -> child_spec(maps:from_list(Keywords));
 child_spec(Given) -> child_spec(maps:get(name, Given, ""), maps:get(start, Given, missing), maps:without([name, start], Given)).

@@ -49,8 +49,13 @@ open({Node, Token}, Shard, #kind{id = Id, options = #{buffer_size := Size}} = Ki
     {Near, _} = spawn_monitor(fun() -> connect(Sender, Node, {Id, Shard, Token}, Size) end),
     #channel{near = Near, node = Node, kind = Kind}.
 
+%% @doc The time at which its node was last heard matters to other channels for one more lease. Then
+%% the caller gets `{expired, Row, Value}'.
 -spec close(channel()) -> ok.
-close(#channel{near = Near, helper = Helper}) ->
+close(#channel{near = Near, helper = Helper, node = Node, kind = Kind}) ->
+    Row = {heard_from, Node},
+    _ = erlang:send_after(remora_entity_kind:get(patience, Kind, 0), self(),
+                          {expired, Row, remora_entity_kind:get(Row, Kind, none)}),
     lists:foreach(fun(Pid) -> exit(Pid, kill) end, [Near | [Helper || Helper =/= none]]).
 
 %% @doc A channel is given up when nothing has come from its node since the last check, and nothing

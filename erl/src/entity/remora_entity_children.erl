@@ -238,31 +238,24 @@ dismiss_if_childless(Parent, #children{parents = Parents, kind = Kind} = Childre
 %% @doc Shuts the entity down as a supervisor would, unless it is stopping already. Its key gets
 %% `ended' when all that it has started and linked has exited too.
 -spec stop(remora_entity_mailbox:process(), children()) -> children().
-stop({Pid, _} = Process, #children{kind = Kind, parents = Parents, endings = Endings} = Children) ->
+stop({Pid, _}, #children{kind = Kind, parents = Parents, endings = Endings} = Children) ->
     case ets:lookup(Kind#kind.processes, Pid) of
         [{_, _, {entity, Key, Parent}}] when not is_map_key(Key, Endings) ->
             Root = Children#children{endings = Endings#{Key => #ending{tree = #{Pid => []}}}},
             {[], Stopping} = await(Key, remora_tree:below([Pid]), ended, Root),
-            shut_down(remora_entity_mailbox:behaviour(Process), Pid, Parent,
-                      (maps:get(Parent, Parents))#parent.state),
+            shut_down(Pid, Parent, (maps:get(Parent, Parents))#parent.state),
             Stopping;
         _ ->
             Children
     end.
 
-%% A parent cannot act during the start of another key. An OTP behaviour that traps exits obeys no
-%% other process, but the request of sys:terminate/2 has the same effect.
-shut_down(Type, Pid, Parent, State) when State =:= suspended; element(1, State) =:= starting ->
-    _ = case process_info(Pid, trap_exit) of
-            {trap_exit, true} when Type =:= server ->
-                Pid ! {system, {self(), ?MODULE}, {terminate, shutdown}};
-            {trap_exit, true} when Type =:= plain, State =/= suspended ->
-                remora_parent:signal(Parent, Pid, shutdown);
-            _ ->
-                exit(Pid, shutdown)
-        end,
+%% A parent cannot act during the start of another key. A process that traps exits obeys no other,
+%% so it gets the message that its parent's signal would have become.
+shut_down(Pid, Parent, State) when State =:= suspended; element(1, State) =:= starting ->
+    _ = process_info(Pid, trap_exit) =:= {trap_exit, true} orelse exit(Pid, shutdown),
+    Pid ! {'EXIT', Parent, shutdown},
     ok;
-shut_down(_Type, Pid, Parent, _State) ->
+shut_down(Pid, Parent, _State) ->
     remora_parent:signal(Parent, Pid, shutdown).
 
 exited(Key, Pid, Parent, Reason, Before) ->

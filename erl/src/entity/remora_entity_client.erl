@@ -7,7 +7,7 @@
 -module(remora_entity_client).
 
 -export([send/3, call/4, call_server/4, ask/4, ask_shard/4, whereis/3, locate/3]).
--export([expect/3, forward/5, withdraw/3, check_key/1]).
+-export([expect/3, forward/5, withdraw/3, check_key/1, announce_flush/0]).
 -export_type([ticket/0]).
 
 -include("remora_entity.hrl").
@@ -23,7 +23,6 @@
 -define(ASK_MS, 400).
 -define(POLL_MIN_MS, 2).
 -define(POLL_MAX_MS, 100).
--define(QUICK_CALL_MS, 10).
 
 -record(request, {
     kind :: #kind{},
@@ -267,15 +266,16 @@ finish(Alias, Result, #request{sender = Sender, letter = #letter{id = Id}, monit
     true = demonitor(Alias),
     true = Monitor =:= none orelse demonitor(Monitor),
     Request#request.mode =/= send andalso gen_server:cast(Sender, {ending(Request), Id}),
-    remora_entity_activity:announce_flush(),
+    ?MODULE:announce_flush(),
     flush(Alias, Result).
 
-%% A forwarded call may have timed out, which its owner should hear at once.
-ending(#request{mode = Mode} = Request) ->
-    case Mode =:= {call, unknown} andalso age(Request) > ?QUICK_CALL_MS of
-        true -> abandoned;
-        false -> answered
-    end.
+%% @doc In the VM's list of an entity's calls, this one marks the next `receive' as remora's.
+-spec announce_flush() -> ok.
+announce_flush() -> ok.
+
+%% A forwarded call may have timed out, which its owner must hear before the caller's next letter.
+ending(#request{mode = {call, unknown}}) -> abandoned;
+ending(#request{}) -> answered.
 
 %% A reply that has come at the last moment is better than the error.
 flush(Alias, Result) ->

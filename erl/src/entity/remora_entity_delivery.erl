@@ -9,20 +9,23 @@
 %%% '''
 %%%
 %%% An idle process is offered one message. While it is occupied, it is looked at from time to time,
-%%% and gets a {@link remora_entity_loan} if it needs one.
+%%% and the mode decides on a {@link remora_entity_loan}: `direct' lends every message, `auto' asks
+%%% {@link remora_entity_auto}, and `queue' lends one only to a process that is never idle.
 %%% @private
 -module(remora_entity_delivery).
 
--export([new/0, offer/3, check/2, handle/4, rest/2, attend/4, recall/3]).
+-export([new/1, reset/1, offer/3, check/2, handle/4, rest/2, attend/4, recall/3]).
 -export([end_call/3, update/2, hurry/3, locate/2, give_up/1]).
 -export([is_occupied/1, lent/1, current/1, entries/1, unread/1, busy_time/2, obstacle/1]).
--export([is_for_a_receive/1, backlog/2]).
--export_type([delivery/0, event/0, outcome/0, situation/0]).
+-export([is_for_a_receive/1, backlog/2, cause_of_loss/1]).
+-export_type([delivery/0, mode/0, event/0, outcome/0, situation/0]).
 
 -include("remora_entity.hrl").
 
+-type mode() :: queue | direct | auto.
 -type order() :: remora_entity_mailbox:order().
--type event() :: sent | direct | {rejected, Why :: term()} | {answered, Ticket :: non_neg_integer()}
+-type event() :: sent | {posted | sent_behind, Message :: term()} | {rejected, Why :: term()}
+               | {answered, Ticket :: non_neg_integer()}
                | {taken | at_rest, LastTaken :: non_neg_integer()}
                | {declined | seen, remora_entity_mailbox:sight()}
                | {lent, [{#entry{}, {ok, Message :: term()} | {error, Why :: binary()}}]}
@@ -30,7 +33,7 @@
 -type outcome() :: {order, order()}
                  | delivered | used % The process has got a message, and has taken one.
                  | {handled, #entry{}, ServiceMs :: non_neg_integer() | unknown}
-                 | {written_off, #entry{}}
+                 | {written_off, [#entry{}]}
                  | {returned, #entry{}} | {expired, [#entry{}, ...]}
                  | {refused, #entry{}, Why :: term()}
                  | {checked, Postponed :: non_neg_integer()}.
@@ -40,12 +43,6 @@
                        was_used := boolean()}.
 -type result() :: {[outcome()], delivery()}.
 
-%% A handler that waits this long in a `receive' gets the queue. The first wait of a process, and
-%% a deep one, are more likely for a database.
--define(RECEIVING_MS, 10).
--define(FIRST_RECEIVING_MS, 200).
--define(BLOCKED_MS, 1_000).
--define(WATCH_MS, 10).         % A message waits this long before remora watches for peeks.
 -define(LOCATE_MS, 100).       % The lookup of a `via' name waits this long for earlier messages.
 -define(FIRST_FOLLOW_MS, 100). % Until then, a server may be busy with its start.
 -define(ENDLESS_MS, 500).      % A process that is busy for longer may be waiting for a message.
@@ -54,6 +51,10 @@
 -define(COPIES_PER_MS, 25).    % It bounds the share of time that copying a long loan takes.
 
 -record(delivery, {
+    mode :: queue | direct | {auto, remora_entity_auto:guess()},
+    %% With `queue', other work has kept the process busy since then. The first such work after a
+    %% loan may be the lent message itself, so the next message is `due' only after the second.
+    crowded = none :: {SinceMs :: integer(), served | passed_over | due} | none,
     work = none :: {offered | taken, #entry{}, SinceMs :: integer()}
                  | {busy | checking, none, SinceMs :: integer()} | none,
     loan = remora_entity_loan:new() :: remora_entity_loan:loan(),
@@ -61,16 +62,34 @@
     is_followed = false :: boolean(),
     %% It grows with each piece of work, and marks the answer that ends it.
     ticket = 1 :: pos_integer(),
+    %% The actor has got the marker of this ticket together with its offer.
+    marked = none :: pos_integer() | none,
     is_watched = false :: boolean(),
+    is_plain = false :: boolean(),
     seen = none :: {Activity :: term(), AtMs :: integer()} | none,
     looked_at = never :: integer() | never,
+    audited_at = never :: integer() | never,
     %% The sender of this entry will use the pid, and must not overtake its earlier messages.
     locating = none :: {Number :: pos_integer(), SinceMs :: integer()} | none
 }).
 -opaque delivery() :: #delivery{}.
 
--spec new() -> delivery().
-new() -> #delivery{}.
+-spec new(mode()) -> delivery().
+new(auto) -> #delivery{mode = {auto, remora_entity_auto:new()}};
+new(Mode) -> #delivery{mode = Mode}.
+
+%% @doc The delivery for the key's next process.
+-spec reset(delivery()) -> delivery().
+reset(Delivery) -> new(mode(Delivery)).
+
+mode(#delivery{mode = {auto, _}}) -> auto;
+mode(#delivery{mode = Mode}) -> Mode.
+
+%% @doc Why the unread entries are in the mailbox. Every mode gives the process its `next' message.
+-spec cause_of_loss(delivery()) -> remora_entity_log:exposure().
+cause_of_loss(#delivery{is_plain = true}) -> plain;
+cause_of_loss(#delivery{mode = queue}) -> next;
+cause_of_loss(Delivery) -> case lent(Delivery) of 0 -> next; _ -> mode(Delivery) end.
 
 -spec is_occupied(delivery()) -> boolean().
 is_occupied(#delivery{work = Work} = Delivery) -> Work =/= none orelse lent(Delivery) > 0.
@@ -139,9 +158,9 @@ check(Now, Delivery) ->
 %% postpones.
 -spec rest(NowMs :: integer(), delivery()) -> result().
 rest(Now, #delivery{looked_at = At, is_watched = IsWatched} = Delivery) when At =:= never; IsWatched ->
-    look(none, Now, Delivery);
-rest(_Now, Delivery) ->
-    {[], Delivery}.
+    look(none, Now, note(caught_up, Now, Delivery));
+rest(Now, Delivery) ->
+    {[], note(caught_up, Now, Delivery)}.
 
 -spec end_call(remora_entity_inbox:ref(), NowMs :: integer(), delivery()) -> delivery().
 end_call(Ref, Now, #delivery{work = {Stage, #entry{ref = Ref, mode = {call, _}} = Entry, At}} = Old) ->
@@ -159,6 +178,8 @@ update(Change, #delivery{work = Work, loan = Loan} = Delivery) ->
 
 %% @doc The entries before this one are lent unless the process takes them soon.
 -spec hurry(Number :: pos_integer(), NowMs :: integer(), delivery()) -> delivery().
+hurry(_Number, _Now, #delivery{mode = queue} = Delivery) ->
+    Delivery;
 hurry(Number, _Now, #delivery{locating = {_, Since}} = Delivery) ->
     Delivery#delivery{locating = {Number, Since}};
 hurry(Number, Now, Delivery) ->
@@ -172,8 +193,8 @@ locate(Number, #delivery{loan = Loan, locating = Locating} = Delivery) ->
 
 %% @doc The unread entries have been reported, and can no longer return.
 -spec give_up(delivery()) -> delivery().
-give_up(#delivery{work = {offered, _, _}}) -> #delivery{};
-give_up(#delivery{work = Work}) -> #delivery{work = Work}.
+give_up(#delivery{work = {offered, _, _}} = Delivery) -> reset(Delivery);
+give_up(#delivery{work = Work} = Delivery) -> (reset(Delivery))#delivery{work = Work}.
 
 %% ---- What the process has done -----------------------------------------------------------------
 
@@ -185,14 +206,24 @@ handle({answered, Ticket}, _Situation, Now, #delivery{ticket = Ticket, is_follow
     finish(Now, Old);
 handle({answered, _Outdated}, _Situation, _Now, Delivery) ->
     {[], Delivery};
-handle(direct, _Situation, Now, Delivery) ->
-    {[], note(direct, Now, Delivery)};
 handle({taken, Number}, _Situation, Now, Delivery) ->
     taken(Number, Now, Delivery);
+%% The confirmation waits for the actor. The marker goes first, or what the actor sends itself would
+%% count as part of this message.
+handle({posted, Message}, #{queue := Queue, was_used := WasUsed}, Now, #delivery{ticket = Ticket} = Old) ->
+    Confirm = {order, {confirm, Message}},
+    case WasUsed andalso remora_entity_queue:count(Queue) > 0 andalso not is_direct(Now, Old) of
+        true -> {[{order, {follow, Ticket}}, Confirm], Old#delivery{marked = Ticket}};
+        false -> {[Confirm], Old}
+    end;
 %% An actor that has kept the next message waiting is not suspended, so it needs no look.
 handle(sent, #{queue := Queue}, Now, #delivery{work = {offered, #entry{number = Number}, _}} = Old) ->
     Seen = case remora_entity_queue:count(Queue) of 0 -> none; _ -> {busy, Now} end,
-    taken(Number, Now, Old#delivery{is_followed = false, seen = Seen});
+    taken(Number, Now, Old#delivery{is_followed = Old#delivery.marked =:= Old#delivery.ticket, seen = Seen});
+%% The actor may have handled it and exited already, which is no failed start.
+handle({sent_behind, Message}, Situation, Now, #delivery{work = {offered, Entry, _}} = Delivery) ->
+    Busy = Delivery#delivery{work = {busy, none, Now}, is_followed = false},
+    then({[used], Busy}, fun(Used) -> handle({lent, [{Entry, {ok, Message}}]}, Situation, Now, Used) end);
 handle({rejected, Why}, _Situation, _Now, #delivery{work = {offered, Entry, _}} = Delivery) ->
     {[{refused, Entry, Why}], Delivery#delivery{work = none}};
 handle({declined, Sight}, Situation, Now, #delivery{work = {offered, Entry, _}} = Delivery) ->
@@ -203,32 +234,51 @@ handle({seen, Sight}, Situation, Now, Delivery) ->
 handle({lent, Results}, _Situation, Now, #delivery{loan = Loan} = Delivery) ->
     Items = [{Entry, Message} || {Entry, {ok, Message}} <- Results],
     {[delivered | [{refused, Entry, {bad_message, Why}} || {Entry, {error, Why}} <- Results]],
-     Delivery#delivery{loan = remora_entity_loan:add(Items, Now, Loan)}};
+     note({lent, [Entry || {Entry, _} <- Items]}, Now,
+          Delivery#delivery{loan = remora_entity_loan:add(Items, Now, Loan)})};
 handle({paused, Why, Mailbox, Alias}, _Situation, Now, Delivery) ->
     Audited = then(find_offer(Mailbox, Now, Delivery), fun(Found) -> audit(Mailbox, Now, Found) end),
     then(Audited, fun(Paused) -> take_back(Why, Alias, Now, Paused) end).
 
 taken(Number, Now, #delivery{work = {offered, #entry{number = Number} = Entry, At}} = Delivery) ->
-    {[used], note(taken, Now, Delivery#delivery{work = {taken, Entry, At}})};
+    Loan = remora_entity_loan:unpin(Delivery#delivery.loan),
+    {[used], note(taken, Now, Delivery#delivery{work = {taken, Entry, At}, loan = Loan})};
 taken(_Earlier, _Now, Delivery) ->
     {[], Delivery}.
 
 finish(Now, #delivery{work = {taken, Entry, At}} = Delivery) ->
-    {[{handled, Entry, Now - At}], Delivery#delivery{work = none}};
+    {[{handled, Entry, Now - At}], note({served, Now - At}, Now, Delivery#delivery{work = none})};
 finish(_Now, #delivery{work = {offered, _, _}} = Delivery) ->
     {[], Delivery};
 finish(_Now, Delivery) ->
     {[], Delivery#delivery{work = none}}.
 
-note(What, Now, #delivery{loan = Loan} = Delivery) ->
-    Delivery#delivery{loan = remora_entity_loan:note(What, Now, Loan)}.
+note(Lesson, Now, #delivery{mode = {auto, Guess}} = Delivery) ->
+    case (Lesson =:= taken orelse Lesson =:= rested) andalso lent(Delivery) > 0 of
+        true -> Delivery;
+        false -> Delivery#delivery{mode = {auto, remora_entity_auto:note(Lesson, Now, Guess)}}
+    end;
+note(overtaken, Now, #delivery{mode = queue, crowded = Crowded} = Delivery) ->
+    Delivery#delivery{crowded = case Crowded of
+                                    none -> {Now, passed_over};
+                                    {At, Turn} when Turn =:= served; Now - At < ?ENDLESS_MS ->
+                                        {At, passed_over};
+                                    {At, _} -> {At, due}
+                                end};
+note({lent, _}, _Now, #delivery{crowded = {Since, _}} = Delivery) ->
+    Delivery#delivery{crowded = {Since, served}};
+note(Lesson, _Now, #delivery{crowded = {_, _}} = Delivery) when Lesson =:= taken; Lesson =:= idle ->
+    Delivery#delivery{crowded = none};
+note(_Lesson, _Now, Delivery) ->
+    Delivery.
 
 seen(#{activity := Activity, taken := Number, lessons := Lessons} = Sight, Situation, Now, Before) ->
     Taught = lists:foldl(fun(What, Acc) -> note(What, Now, Acc) end, Before, Lessons),
     Steps = [fun(Delivery) -> audit(Mailbox, Now, Delivery) end || #{messages := Mailbox} <- [Sight]]
         ++ [fun(Delivery) -> conclude(Sight, Situation, Now, Delivery) end],
-    lists:foldl(fun(Step, Result) -> then(Result, Step) end,
-                taken(Number, Now, Taught#delivery{seen = {Activity, Now}}), Steps).
+    IsPlain = is_tuple(Activity) orelse (Activity =:= gone andalso Before#delivery.is_plain),
+    Seen = Taught#delivery{seen = {Activity, Now}, is_plain = IsPlain},
+    lists:foldl(fun(Step, Result) -> then(Result, Step) end, taken(Number, Now, Seen), Steps).
 
 conclude(#{activity := idle, postponed := Count}, _, Now, #delivery{work = {checking, _, _}} = Old) ->
     {[{checked, Count}], note(idle, Now, Old#delivery{work = none})};
@@ -236,6 +286,10 @@ conclude(#{activity := idle}, Situation, Now, #delivery{work = {offered, Entry, 
     handle({at_rest, Entry#entry.number}, Situation, Now, Delivery);
 conclude(#{activity := idle}, _Situation, Now, Delivery) ->
     finish(Now, note(rested, Now, Delivery));
+conclude(#{activity := terminating}, _Situation, _Now, #delivery{loan = Loan} = Delivery) ->
+    {[], Delivery#delivery{loan = remora_entity_loan:close(Loan)}};
+conclude(#{activity := receiving, messages := _}, _Situation, Now, Delivery) ->
+    {[], case lent(Delivery) of 0 -> Delivery; _ -> note(refused, Now, Delivery) end};
 %% A plain process may never look idle.
 conclude(#{activity := {plain, Ms}} = Sight, #{used_at := UsedAt} = Situation, Now, Delivery) ->
     case {lent(Delivery), Delivery#delivery.work} of
@@ -246,7 +300,7 @@ conclude(#{activity := {plain, Ms}} = Sight, #{used_at := UsedAt} = Situation, N
     end;
 %% A process that is never idle sends itself the steps of a job.
 conclude(#{lessons := Lessons}, _Situation, Now, #delivery{work = {checking, _, _}} = Delivery) ->
-    case lists:member(overtaken, Lessons) andalso is_direct(Now, Delivery) of
+    case lists:member(overtaken, Lessons) andalso standing_need(Now, Delivery) =/= none of
         true -> {[{checked, 1}], Delivery#delivery{work = none}};
         false -> {[], Delivery}
     end;
@@ -260,7 +314,8 @@ audit(Mailbox, Now, #delivery{loan = Before} = Old) ->
         [] ->
             {Overload, Old#delivery{loan = Loan}};
         _ ->
-            {First, Delivery} = finish(Now, Old#delivery{loan = Loan}),
+            Taught = case is_for_a_receive(Old) of true -> note(received, Now, Old); false -> Old end,
+            {First, Delivery} = finish(Now, Taught#delivery{loan = Loan}),
             {[used | First] ++ [{handled, Entry, unknown} || Entry <- Taken] ++ Overload, Delivery}
     end.
 
@@ -275,12 +330,13 @@ find_offer(_Mailbox, _Now, Delivery) ->
     {[], Delivery}.
 
 take_back(Why, Alias, Now, #delivery{loan = Before} = Old) ->
-    {Entries, Messages, Loan} = remora_entity_loan:take_back(Why, Now, Before),
+    {Entries, Messages, Loan} = remora_entity_loan:take_back(Why, is_direct(Now, Old), Before),
     Delivery = Old#delivery{loan = Loan, seen = none},
     {[{order, {resume, Alias, Messages}} || Alias =/= none] ++ [{returned, Entry} || Entry <- Entries],
-     case Why =:= overtaken andalso Entries =/= [] of
-         true -> note(overtaken, Now, Delivery);
-         false -> Delivery
+     case Entries of
+         _ when Messages =:= [] -> Delivery;
+         [_ | _] when Why =:= overtaken -> note(overtaken, Now, note(recalled, Now, Delivery));
+         _ -> note(recalled, Now, Delivery)
      end}.
 
 %% ---- While the process is occupied -------------------------------------------------------------
@@ -296,10 +352,11 @@ attend(Next, #{queue := Queue} = Situation, Now, #delivery{seen = Seen, loan = L
     LookAt = next_look(Next, Situation, Now, Delivery),
     IsUnknown = Seen =:= none andalso Next =/= none andalso not Delivery#delivery.is_followed,
     case Seen of
-        {Activity, Now} when Allowance > 0, Activity =/= ending ->
-            {IsLast, Lending} = remora_entity_loan:begin_round(Need, map_get(gate, Situation), Loan),
+        {Activity, Now} when Allowance > 0, Activity =/= gone ->
+            {IsLast, Mode} = begin_round(Need, Delivery),
+            Lending = remora_entity_loan:begin_round(Need, map_get(gate, Situation), Loan),
             {{lend, Allowance, IsLast},
-             {[{order, recall} || Need =:= receiving], Delivery#delivery{loan = Lending}}};
+             {[{order, recall} || Need =:= receiving], Delivery#delivery{loan = Lending, mode = Mode}}};
         _ when Seen =:= none orelse element(2, Seen) < Now,
                Allowance > 0 orelse Now >= LookAt orelse IsUnknown ->
             {{wake_at, infinity}, look(Next, Now, Delivery)};
@@ -307,13 +364,19 @@ attend(Next, #{queue := Queue} = Situation, Now, #delivery{seen = Seen, loan = L
             {{wake_at, max(Now + 1, LookAt)}, wait(Next, Situation, Now, Delivery)}
     end.
 
+begin_round(Need, #delivery{mode = {auto, Before}} = Delivery) ->
+    {IsLast, Guess} = remora_entity_auto:begin_round(Need, lent(Delivery), Before),
+    {IsLast, {auto, Guess}};
+begin_round(_Need, #delivery{mode = Mode}) ->
+    {fun(_) -> false end, Mode}.
+
 %% A plain process may leave messages in its mailbox for good, which must not prevent its stop.
 wait(_Next, #{gate := Gate, stop := Stop}, Now, #delivery{seen = {{plain, Ms}, _}, loan = Loan} = Old) ->
     IsInTheWay = lent(Old) > 0 andalso (Gate =/= open orelse Stop =/= none),
     case IsInTheWay andalso Now - remora_entity_loan:since(Loan) >= Ms of
         true ->
             {Entries, _, Empty} = remora_entity_loan:audit([], Now, Loan),
-            {[{written_off, Entry} || Entry <- Entries], Old#delivery{loan = Empty}};
+            {[{written_off, Entries}], Old#delivery{loan = Empty}};
         false ->
             {[], Old}
     end;
@@ -325,37 +388,53 @@ need(none, _Situation, _Now, _Delivery) ->
 need(#entry{number = Number}, #{stop := none}, Now, #delivery{locating = {Last, Since}})
   when Number < Last, Now - Since >= ?LOCATE_MS ->
     order;
-need(_Next, #{stop := Stop} = Situation, Now, #delivery{seen = Seen} = Delivery) ->
+need(_Next, #{stop := Stop} = Situation, Now, #delivery{seen = Seen, mode = Mode} = Delivery) ->
     Activity = case Seen of {Found, _} -> Found; none -> busy end,
     BusyTime = busy_time(Now, Delivery),
     IsAllowed = Stop =:= none orelse Stop =:= deferred orelse BusyTime >= ?ENDLESS_MS,
-    IsUnmanaged = is_tuple(Activity) orelse Activity =:= suspended,
-    IsStuck = BusyTime >= patience(Activity, Situation),
-    case is_direct(Now, Delivery) of
-        _ when IsUnmanaged, IsAllowed -> unmanaged;
-        true when IsAllowed -> direct;
-        _ when IsStuck -> receiving;
+    case {Activity, standing_need(Now, Delivery), Mode} of
+        {{plain, _}, _, _} when IsAllowed -> unmanaged;
+        {suspended, _, queue} -> none;
+        {suspended, _, _} when IsAllowed -> unmanaged;
+        {_, direct, {auto, Guess}} when IsAllowed ->
+            Age = Now - remora_entity_loan:since(Delivery#delivery.loan),
+            case remora_entity_auto:is_on_trial(Age, Guess) of true -> none; false -> direct end;
+        {_, Need, _} when IsAllowed, Need =/= none -> Need;
+        {receiving, _, {auto, Guess}} ->
+            #{was_used := WasUsed, queue := Queue} = Situation,
+            Copying = remora_entity_queue:count(Queue) div ?COPIES_PER_MS,
+            remora_entity_auto:need(BusyTime, Copying, WasUsed, Guess);
         _ -> none
     end.
 
-patience(Activity, #{was_used := WasUsed, queue := Queue}) ->
-    Copying = remora_entity_queue:count(Queue) div ?COPIES_PER_MS,
-    case Activity of
-        receiving when WasUsed -> ?RECEIVING_MS + Copying;
-        receiving -> ?FIRST_RECEIVING_MS + Copying;
-        blocked -> ?BLOCKED_MS + Copying;
-        _ -> infinity
-    end.
+%% What the process needs whatever it is doing at the moment.
+standing_need(_Now, #delivery{crowded = {_, due}}) -> turn;
+standing_need(Now, Delivery) -> case is_direct(Now, Delivery) of true -> direct; false -> none end.
 
-look(Next, Now, #delivery{is_watched = WasWatched} = Delivery) ->
-    IsWatched = Next =/= none andalso Now - Next#entry.arrived_at >= ?WATCH_MS
-        andalso not is_direct(Now, Delivery),
-    How = #{reads_mailbox => lent(Delivery) > 0, was_watched => WasWatched, is_watched => IsWatched},
-    {[{order, {look, How}}], Delivery#delivery{looked_at = Now, is_watched = IsWatched}}.
+look(Next, Now, #delivery{is_watched = WasWatched, mode = Mode} = Delivery) ->
+    IsWatched = case Mode of
+                    {auto, Guess} -> remora_entity_auto:should_watch(Next, Now, Guess);
+                    _ -> false
+                end,
+    %% Each message of a burst causes a look, which must not copy all earlier ones.
+    {Lent, Last} = {lent(Delivery), Delivery#delivery.audited_at},
+    IsAudit = Lent > 0 andalso (Last =:= never orelse Now - Last >= Lent div ?COPIES_PER_MS),
+    How = #{reads_mailbox => IsAudit, was_watched => WasWatched, is_watched => IsWatched},
+    {[{order, {look, How}}],
+     Delivery#delivery{looked_at = Now, is_watched = IsWatched,
+                       audited_at = case IsAudit of true -> Now; false -> Last end}}.
 
 %% The longer something has waited, the less often the process is looked at.
 next_look(Next, #{gate := Gate, stop := Stop}, Now, Delivery) ->
-    Since = case Next of #entry{arrived_at = At} -> At; none -> Now - busy_time(Now, Delivery) end,
+    IsBorrowing = is_for_a_receive(Delivery) andalso lent(Delivery) > 0,
+    Since = case {Next, Delivery} of
+                _ when IsBorrowing -> remora_entity_loan:since(Delivery#delivery.loan);
+                %% Only a look finds the end of this work, such as the first of a new process.
+                {#entry{arrived_at = At}, #delivery{work = {busy, _, Began}, is_followed = false}} ->
+                    max(At, Began);
+                {#entry{arrived_at = At}, #delivery{crowded = none}} -> At;
+                _ -> Now - busy_time(Now, Delivery)
+            end,
     Last = max(Since, last_look(Since, Delivery)),
     Pause = min((Last - Since) div 3, ?LOOK_MAX_MS) + lent(Delivery) div ?COPIES_PER_MS,
     case {Next =/= none orelse Stop =/= none orelse Gate =/= open, lent(Delivery), Delivery} of
@@ -385,7 +464,8 @@ recall(Gate, IsStopping, #delivery{loan = Before} = Delivery) ->
         error -> {[], Delivery}
     end.
 
-is_direct(Now, #delivery{loan = Loan}) -> remora_entity_loan:is_direct(Now, Loan).
+is_direct(Now, #delivery{mode = {auto, Guess}}) -> remora_entity_auto:is_direct(Now, Guess);
+is_direct(_Now, #delivery{mode = Mode}) -> Mode =:= direct.
 
 then({First, Before}, Step) ->
     {Then, Delivery} = Step(Before),

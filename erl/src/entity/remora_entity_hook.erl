@@ -37,7 +37,15 @@
 
 -define(LAST_PAUSE_MS, 1_000).
 
--record(hook, {owner :: pid(), cell :: cell(), is_followed = false :: boolean()}).
+-record(hook, {
+    owner :: pid(),
+    cell :: cell(),
+    is_followed = false :: boolean(),
+    %% A state machine holds these events. The new ones come before those that it retries.
+    new = 0 :: non_neg_integer(),
+    retried = 0 :: non_neg_integer(),
+    postponed = 0 :: non_neg_integer()
+}).
 
 %% ---- In the owner ------------------------------------------------------------------------------
 
@@ -121,22 +129,35 @@ watch_crashes() ->
 
 -spec debug(#hook{}, sys:system_event(), Name :: term()) -> #hook{}.
 debug(Hook, {in, _Message}, _Name) -> took(Hook);
-debug(Hook, {in, {internal, _}, _State}, _Name) -> Hook;
-debug(Hook, {in, _Event, _State}, _Name) -> took(Hook);
+debug(Hook, {in, {internal, _}, _State}, _Name) -> add_event(Hook);
+debug(Hook, {in, _Event, _State}, _Name) -> took(add_event(Hook));
 debug(Hook, {noreply, _State}, _Name) -> finished(Hook);
 debug(Hook, {out, _Reply, _To, _State}, _Name) -> finished(Hook);
-debug(#hook{cell = Cell} = Hook, {Fate, _Event, State, NextState}, _Name)
+debug(#hook{cell = Cell} = Before, {Fate, _Event, State, NextState}, _Name)
   when Fate =:= consume; Fate =:= postpone ->
-    %% A change of state retries all postponed events.
-    if NextState =/= State -> atomics:put(Cell, ?POSTPONED, 0);
-       Fate =:= postpone -> atomics:add(Cell, ?POSTPONED, 1);
-       true -> ok
-    end,
+    Hook = retry(NextState =/= State, postpone(Fate, take_event(Before))),
+    %% The event that it handles next does not wait.
+    #hook{retried = Retried, postponed = Postponed} = take_event(Hook),
+    atomics:put(Cell, ?POSTPONED, Retried + Postponed),
     finished(Hook);
 debug(#hook{owner = Owner} = Hook, {terminate, _Reason, _State}, _Name) ->
     pause(Owner, last),
     Hook;
 debug(Hook, _Event, _Name) ->
+    Hook.
+
+add_event(#hook{new = New} = Hook) -> Hook#hook{new = New + 1}.
+
+take_event(#hook{new = 0, retried = Retried} = Hook) -> Hook#hook{retried = max(0, Retried - 1)};
+take_event(#hook{new = New} = Hook) -> Hook#hook{new = New - 1}.
+
+postpone(postpone, #hook{postponed = Postponed} = Hook) -> Hook#hook{postponed = Postponed + 1};
+postpone(consume, Hook) -> Hook.
+
+%% A change of state retries all postponed events.
+retry(true, #hook{retried = Retried, postponed = Postponed} = Hook) ->
+    Hook#hook{retried = Retried + Postponed, postponed = 0};
+retry(false, Hook) ->
     Hook.
 
 %% If the offer has been sent and the mailbox is empty, this message is the offered one.
@@ -146,13 +167,18 @@ took(#hook{owner = Owner, cell = Cell} = Hook) ->
             atomics:add(Cell, ?OTHERS, 1),
             Hook;
         Number ->
-            case Number > 0 andalso process_info(self(), message_queue_len) of
-                {_, 0} -> atomics:put(Cell, ?TAKEN, Number);
-                _ -> pause(Owner, overtaken)
+            case Number > 0 andalso is_mailbox_empty() of
+                true -> atomics:put(Cell, ?TAKEN, Number);
+                false -> pause(Owner, overtaken)
             end,
             atomics:put(Cell, ?OTHERS, 0),
             Hook#hook{is_followed = true}
     end.
+
+%% On OTP 25, a process counts a message of its own only once a `receive' has come across it.
+is_mailbox_empty() ->
+    remove({?MODULE, never_sent}),
+    process_info(self(), message_queue_len) =:= {message_queue_len, 0}.
 
 finished(#hook{owner = Owner, cell = Cell, is_followed = IsFollowed} = Hook) ->
     case atomics:exchange(Cell, ?WANTED, ?NOTHING) of

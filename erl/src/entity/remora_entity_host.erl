@@ -12,7 +12,6 @@
 -include("remora_entity.hrl").
 
 -define(PATIENCE_MS, 5_000). % A problem that lasts this long is logged.
--define(FULL_RETRY_MS, 5).
 
 -record(state, {
     kind :: #kind{},
@@ -75,7 +74,9 @@ handle_info({{shard, Shard}, _, process, _, normal}, State) -> proceed(ended([Sh
 handle_info({{shard, Shard}, _, process, _, _}, State) -> proceed(step({crashed, Shard}, State));
 handle_info({killed, Shards}, State) -> proceed(ended(Shards, State));
 handle_info({timeout, Timer, {problem, Text}}, #state{problem_timer = Timer, kind = #kind{id = Name}} = State) ->
-    log(warning, "entities of ~ts are unavailable: ~ts", [Name, Text]),
+    _ = spawn(fun() ->
+                  log(warning, "entities of ~ts are unavailable: ~ts", [Name, with_cause(Text)])
+              end),
     proceed(State);
 handle_info(Message, #state{report = {Asked, At}} = State) ->
     case remora_door:answered(Message, Asked) of
@@ -97,7 +98,6 @@ report(#state{kind = #kind{id = Name, options = #{shards := Count}} = Kind, seen
     At = now_ms(),
     Request = remora_door:shards(Name, Count, hosts(Kind), Seen, remora_entity_tenure:stopping(Tenure), entities(State)),
     case remora_door:ask_for_lease(Request) of
-        {error, timeout} -> schedule_report(?FULL_RETRY_MS, State);
         {error, _} = Error -> schedule_report(answered(Error, At, State));
         Asked -> report_starts(State#state{report = {Asked, At}})
     end.
@@ -114,10 +114,8 @@ report_starts(#state{kind = #kind{id = Name} = Kind, told_starts = Told} = State
             State#state{told_starts = Starts}
     end.
 
-schedule_report(#state{tenure = Tenure} = State) ->
-    schedule_report(remora_entity_tenure:next_report(now_ms(), Tenure), State).
-
-schedule_report(Ms, #state{report_timer = Timer} = State) ->
+schedule_report(#state{tenure = Tenure, report_timer = Timer} = State) ->
+    Ms = remora_entity_tenure:next_report(now_ms(), Tenure),
     _ = Timer =:= none orelse erlang:cancel_timer(Timer),
     State#state{report_timer = remora_time:send_on_grid(Ms, report)}.
 
@@ -176,6 +174,15 @@ set_problem(Problem, #state{kind = Kind} = State) ->
         none -> State#state{problem_timer = none};
         _ -> State#state{problem_timer = erlang:start_timer(?PATIENCE_MS, self(), {problem, Problem})}
     end.
+
+%% Only the election knows why it has no leader. This waits for the companion.
+with_cause(<<"there is no leader", _/binary>> = Problem) ->
+    case remora_door:call(remora_door:election(status)) of
+        {ok, {ok, #{why_no_leader := Why}}} -> <<"there is no leader: ", Why/binary>>;
+        _ -> Problem
+    end;
+with_cause(Problem) ->
+    Problem.
 
 %% ---- Shards -----------------------------------------------------------------------------------------------------------
 

@@ -16,7 +16,7 @@
 %%% @private
 -module(remora_entity_key).
 
--export([new/0, new/1, handle/3, advance/3]).
+-export([new/1, new/2, handle/3, advance/3]).
 -export([state/1, pid/1, process/1, has_queue/1, lent/1]).
 -export([is_forgettable/1, is_unused_since/2]).
 -export([obstacle/2, has_obstacle/3, senders/1, busy_time/2, backlog/2]).
@@ -70,18 +70,21 @@
 
 -define(IS_OF_DELIVERY(Tag), (Tag =:= at_rest orelse Tag =:= taken orelse Tag =:= seen
                               orelse Tag =:= declined orelse Tag =:= rejected orelse Tag =:= lent
-                              orelse Tag =:= paused orelse Tag =:= answered)).
+                              orelse Tag =:= paused orelse Tag =:= answered
+                              orelse Tag =:= posted orelse Tag =:= sent_behind)).
 
 -record(key, {
     state = absent :: state(),
     queue = remora_entity_queue:new() :: remora_entity_queue:queue(),
     process = none :: process() | none,
-    delivery = remora_entity_delivery:new() :: remora_entity_delivery:delivery(),
+    delivery :: remora_entity_delivery:delivery(),
     %% The process has handled these calls, and their callers may still be waiting.
     unanswered = #{} :: #{ref() => {SinceMs :: integer(), remora_time:deadline() | unknown}},
     %% This is the result of the last check, unless a message has been delivered since.
     postponed = unchecked :: {Count :: non_neg_integer(), AtMs :: integer()} | unchecked,
     stop = none :: idle | {asked, By :: [ref()]} | none,
+    %% The entries before this one precede the stop, also if they return from a loan.
+    stop_number = 0 :: non_neg_integer(),
     interruptions = 0 :: non_neg_integer(),
     forced_by = none :: cause() | none,
     seize_at = infinity :: integer() | infinity,
@@ -94,12 +97,12 @@
 }).
 -opaque key() :: #key{}.
 
--spec new() -> key().
-new() -> #key{}.
+-spec new(remora_entity_delivery:mode()) -> key().
+new(Mode) -> #key{delivery = remora_entity_delivery:new(Mode)}.
 
 %% @doc The key of a process that somebody else has started.
--spec new(process()) -> key().
-new(Process) -> #key{state = running, process = Process, was_used = true}.
+-spec new(remora_entity_delivery:mode(), process()) -> key().
+new(Mode, Process) -> (new(Mode))#key{state = running, process = Process, was_used = true}.
 
 -spec state(key()) -> state().
 state(#key{state = State}) -> State.
@@ -141,7 +144,7 @@ is_unused_since(Since, #key{state = State, used_at = At}) -> State =:= running a
 handle({arrived, Entry}, Now, Key) ->
     arrived(Entry, Now, Key);
 handle(Event, Now, #key{process = {_, _}, delivery = Delivery} = Key)
-  when Event =:= sent; Event =:= direct; ?IS_OF_DELIVERY(element(1, Event)) ->
+  when Event =:= sent; ?IS_OF_DELIVERY(element(1, Event)) ->
     deliver(remora_entity_delivery:handle(Event, situation(open, Now, Key), Now, Delivery), Now, Key);
 handle({call_ended, Ref}, Now, Before) ->
     Key = call_ended(Ref, Now, Before),
@@ -163,7 +166,9 @@ handle(too_many_entities, _Now, #key{state = starting} = Key) ->
             refuse_queued(fun(_) -> true end, too_many_entities, Key#key{state = absent}));
 handle({exited, Reason, {LastTaken, Postponed}}, Now, #key{process = {_, _}} = Key) ->
     then(handle({taken, LastTaken}, Now, Key),
-         fun(Taken) when Postponed > 0 -> exited(Reason, Now, Taken#key{postponed = {Postponed, Now}});
+         fun(#key{forced_by = Cause} = Taken) when Postponed > 0 ->
+                 prepend([{report, {possibly_lost, postponed, Postponed}} || Cause =:= none],
+                         exited(Reason, Now, Taken#key{postponed = {Postponed, Now}}));
             (Taken) -> exited(Reason, Now, Taken)
          end);
 handle(killed, _Now, #key{state = stopping, forced_by = none} = Key) ->
@@ -322,8 +327,9 @@ apply_outcome({handled, Entry, Ms}, Now, #key{state = State, queue = Queue} = Ke
     UsedAt = case State of running -> Now; _ -> Key#key.used_at end,
     handled(Entry, Now, Key#key{used_at = UsedAt, stop = unless_idle(Key#key.stop),
                                 queue = remora_entity_queue:note_service_time(Ms, Queue)});
-apply_outcome({written_off, Entry}, Now, Key) ->
-    handled(Entry, Now, Key);
+apply_outcome({written_off, Entries}, Now, Before) ->
+    {Acks, Key} = lists:mapfoldl(fun(Entry, Acc) -> handled(Entry, Now, Acc) end, Before, Entries),
+    {report_lost(plain, Entries) ++ lists:append(Acks), Key};
 apply_outcome({returned, Entry}, _Now, #key{queue = Queue} = Key) ->
     {[], Key#key{queue = remora_entity_queue:add(Entry, Queue)}};
 %% A call that expires in the mailbox shows an overload, as one in the queue does.
@@ -358,7 +364,8 @@ exited(Reason, Now, #key{state = State, was_used = WasUsed} = Before) ->
     Acks = [{ack, Ref, {maybe_handled, {exited, Reason}}} || Ref <- in_process(Before)]
         ++ report_unread(Before),
     Effects = Acks ++ report_exit(Reason, Before),
-    Key = Before#key{state = stopping, process = none, delivery = remora_entity_delivery:new(),
+    Key = Before#key{state = stopping, process = none,
+                     delivery = remora_entity_delivery:reset(Before#key.delivery),
                      unanswered = #{}, seize_at = infinity, postponed = unchecked},
     IsFailedStart = State =:= running andalso not WasUsed
         andalso (has_queue(Key)
@@ -370,10 +377,13 @@ exited(Reason, Now, #key{state = State, was_used = WasUsed} = Before) ->
         {true, _} -> prepend(Acks, start_failed(Reason, Now, Key))
     end.
 
-%% Callers hear of the exit themselves.
 report_unread(#key{delivery = Delivery}) ->
-    Count = length([Entry || Entry <- remora_entity_delivery:unread(Delivery), not is_call(Entry)]),
-    [{report, {possibly_lost, Count}} || Count > 0].
+    report_lost(remora_entity_delivery:cause_of_loss(Delivery), remora_entity_delivery:unread(Delivery)).
+
+%% Callers hear of the exit themselves.
+report_lost(Cause, Entries) ->
+    Count = length([Entry || Entry <- Entries, not is_call(Entry)]),
+    [{report, {possibly_lost, Cause, Count}} || Count > 0].
 
 report_exit(killed, #key{forced_by = none, state = stopping}) ->
     []; % The event `killed' has reported it.
@@ -495,13 +505,14 @@ advance(none, _Gate, Now, #key{state = backing_off, retry = {At, _, _}} = Key) -
 advance(_Next, _Gate, _Now, Key) ->
     {[], Key}.
 
-use_process(#entry{body = stop, ref = Ref} = Entry, Gate, Now, Key) ->
-    advance(Gate, Now, ask_to_stop([Ref], dequeue(Entry, Key)));
+use_process(#entry{body = stop, ref = Ref, number = Number} = Entry, Gate, Now, Key) ->
+    advance(Gate, Now, ask_to_stop([Ref], dequeue(Entry, Key#key{stop_number = Number})));
 use_process(none, open, Now, #key{stop = none, delivery = Delivery} = Key) ->
     deliver(remora_entity_delivery:rest(Now, Delivery), Now, Key);
 use_process(none, _ClosingGate, Now, #key{stop = none} = Key) ->
     settle(Now, Key);
-use_process(Next, Gate, Now, #key{stop = none} = Key) ->
+use_process(Next, Gate, Now, #key{stop = Stop, stop_number = Number} = Key)
+  when Stop =:= none; Next#entry.number < Number, Stop =/= {asked, []} ->
     offer(Next, Gate, Now, Key);
 %% A process that asks for its stop as it starts would otherwise restart without end.
 use_process(#entry{} = Next, Gate, Now, #key{stop = {asked, []}, was_used = false} = Key) ->

@@ -4,7 +4,7 @@
 -module(remora_entity_kind).
 
 -export([check/1, create/2, find/1, all/0, name/1, shard_of/2, shards/1, note_failed_start/2, post/3]).
--export([put/3, get/3, increment/3, set_owner/3, lease/2, set_lease/3, add/4, clear/2, total/2]).
+-export([put/3, get/3, delete/3, increment/3, set_owner/3, lease/2, set_lease/3, add/4, clear/2, total/2]).
 -export([is_leaving/1, other_owners/1]).
 -export_type([kind/0, id/0, options/0, shard/0, counted/0]).
 
@@ -16,7 +16,7 @@
 -type options() :: #{start := fun((Key :: term(), Token :: integer()) -> term()) | none, shards := pos_integer(),
                      buffer_size := pos_integer(), idle_timeout := timeout(), shutdown := timeout(),
                      keep := fun(() -> [term()]) | none, decode := remora_entity_mailbox:decode(),
-                     mailbox := auto | direct}.
+                     mailbox := remora_entity_delivery:mode()}.
 -type row() :: {sender | owner | inbox, shard()} | host | keeper | problem | is_leaving | is_departing
              | handoff | start_creates_tables | next_table_search
              | reporter | telemetry | skipped_posts | {crash_reports, Label :: term()}
@@ -38,7 +38,7 @@ declared() ->
       idle_timeout => {infinity, Time, "a time from 1 ms to 49 days, or infinity"},
       shutdown => {5_000, Time, "a time from 1 ms to 49 days, or infinity"},
       keep => {none, Function(0), "a function without arguments"},
-      mailbox => {auto, fun(How) -> How =:= auto orelse How =:= direct end, "auto or direct"},
+      mailbox => {auto, fun(How) -> lists:member(How, [queue, direct, auto]) end, "queue, direct or auto"},
       decode => {none, Function(1), "a function of one argument"}}.
 
 is_within(N, Max) -> is_integer(N) andalso N >= 1 andalso N =< Max.
@@ -99,6 +99,12 @@ get(Row, #kind{table = Table}, Default) ->
         [] -> Default
     catch error:badarg -> Default
     end.
+
+%% @doc Deletes the row unless it has been given another value.
+-spec delete(row(), Value :: term(), kind()) -> ok.
+delete(Row, Value, #kind{table = Table}) ->
+    true = ets:delete_object(Table, {Row, Value}),
+    ok.
 
 -spec increment(row(), non_neg_integer(), kind()) -> ok.
 increment(Row, Number, #kind{table = Table}) ->

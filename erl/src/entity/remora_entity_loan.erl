@@ -2,33 +2,23 @@
 %%% doing so, as a pure data structure.
 %%%
 %%% Nobody can read the mailbox of a process that has exited, and a handler can take any message
-%%% from it. So a message is safest in the queue, and is lent only to a process that needs it: one
-%%% that looks into its mailbox, or whose other messages would keep it waiting. A message of a new
-%%% shape may be the one that tells it to stop, so it is on trial, and ends the loan for a while.
+%%% from it. So a message is safest in the queue, and returns there only if it is seen unread.
 %%% @private
 -module(remora_entity_loan).
 
--export([new/0, count/1, awaited/1, entries/1, oldest/1, since/1, is_direct/2, is_for_a_receive/1]).
--export([note/3, allowance/4, begin_round/3, add/3, add_offered/3, pin/1, end_call/2, update/2]).
--export([audit/3, recall/3, take_back/3]).
--export_type([loan/0, need/0, lesson/0]).
+-export([new/0, count/1, awaited/1, entries/1, oldest/1, since/1, is_for_a_receive/1]).
+-export([allowance/4, begin_round/3, add/3, add_offered/3, pin/1, unpin/1, close/1]).
+-export([end_call/2, update/2, audit/3, recall/3, take_back/3]).
+-export_type([loan/0, need/0]).
 
 -include("remora_entity.hrl").
 
 %% With `receiving' a handler waits for a message, and what it leaves is recalled when it returns.
 %% With `order' a sender is about to use the pid. An `unmanaged' process cannot be fed one by one.
--type need() :: receiving | order | direct | unmanaged | none.
-%% The first is the user's option. The process has `rested' when a callback ends, and is `idle' when
-%% it has no work at all.
--type lesson() :: direct | peeked | overtaken | taken | rested | idle.
+%% With `first' a handler gets so many, and with `turn' the process gets one, behind its other work.
+-type need() :: receiving | {first, pos_integer()} | turn | order | direct | unmanaged | none.
 
--define(DIRECT_MS, 1_000).
-%% Other work scores two points when it comes first, and a routed message takes one away. So an
-%% occasional timer does not add up, but a server that sends itself a message for each call does.
--define(CROWDED, 3).
--define(TRIAL_MS, 250). % A process that takes nothing for this long may want a later message.
 -define(STUCK_MS, 1_000).
--define(SHAPES_MAX, 32).
 -define(SLOW_ROUND_MS, 50).
 -define(WINDOW_MAX, 65_536).
 -define(COUNT_MAX, 1_000_000). % A stuck process returns no call, even when its caller has gone.
@@ -43,14 +33,8 @@
     since = 0 :: integer(),
     %% Direct messages may be behind a `pinned' loan, which would overtake what is recalled.
     terms = open :: remora_entity_queue:gate() | receiving | overdue | recalled | pinned,
-    direct_until = none :: integer() | infinity | none,
-    %% The process has outlived messages of these shapes.
-    familiar = #{} :: #{term() => []} | all,
-    trial = none :: {Shape :: term()} | next | none,
-    crowding = 0 :: non_neg_integer(),
     %% Under overload, so many are lent at a time.
     window = 2 :: pos_integer(),
-    %% The process is about to exit.
     is_closed = false :: boolean()
 }).
 -opaque loan() :: #loan{}.
@@ -74,49 +58,8 @@ oldest(#loan{items = Items}) -> element(1, lists:last(Items)).
 -spec since(loan()) -> integer().
 since(#loan{since = Since}) -> Since.
 
--spec is_direct(NowMs :: integer(), loan()) -> boolean().
-is_direct(Now, #loan{direct_until = Until}) -> Until =/= none andalso Now < Until.
-
 -spec is_for_a_receive(loan()) -> boolean().
 is_for_a_receive(#loan{terms = Terms}) -> Terms =:= receiving.
-
-%% @doc Learns how the process uses its mailbox.
--spec note(lesson(), NowMs :: integer(), loan()) -> loan().
-note(direct, _Now, Loan) ->
-    Loan#loan{direct_until = infinity, familiar = all, trial = none};
-note(peeked, _Now, Loan) ->
-    Loan#loan{direct_until = infinity};
-note(overtaken, Now, #loan{crowding = Points} = Loan) when Points + 2 >= ?CROWDED ->
-    go_direct(Now, Loan#loan{crowding = 0});
-note(overtaken, _Now, #loan{crowding = Points} = Loan) ->
-    Loan#loan{crowding = Points + 2};
-note(taken, _Now, #loan{count = 0, crowding = Points} = Loan) ->
-    end_trial(Loan#loan{crowding = max(0, Points - 1), terms = open});
-note(rested, _Now, #loan{count = 0} = Loan) ->
-    end_trial(Loan);
-note(idle, _Now, Loan) ->
-    Loan#loan{crowding = 0};
-note(_TakenOrRested, _Now, Loan) ->
-    Loan.
-
-end_trial(#loan{trial = {_}, familiar = Shapes} = Loan) when map_size(Shapes) >= ?SHAPES_MAX ->
-    Loan#loan{trial = none, familiar = all};
-end_trial(#loan{trial = {Shape}, familiar = Shapes} = Loan) ->
-    Loan#loan{trial = none, familiar = Shapes#{Shape => []}};
-end_trial(Loan) ->
-    Loan.
-
-is_familiar(#entry{body = {message, Message}}, #loan{familiar = Shapes}) ->
-    Shapes =:= all orelse is_map_key(shape(Message), Shapes).
-
-shape({'$gen_cast', Request}) -> shape(Request);
-shape({'$gen_call', _From, Request}) -> shape(Request);
-shape(Message) when is_atom(element(1, Message)) -> element(1, Message);
-shape(Message) when is_atom(Message) -> Message;
-shape(_Data) -> [].
-
-go_direct(_Now, #loan{direct_until = infinity} = Loan) -> Loan;
-go_direct(Now, Loan) -> Loan#loan{direct_until = Now + ?DIRECT_MS}.
 
 %% @doc How many messages may be lent now. Under overload, the queue has to keep the choice.
 -spec allowance(need(), IsOverloaded :: boolean(), NowMs :: integer(), loan()) ->
@@ -124,33 +67,24 @@ go_direct(Now, Loan) -> Loan#loan{direct_until = Now + ?DIRECT_MS}.
 allowance(Need, _IsOverloaded, _Now, #loan{is_closed = IsClosed, count = Count})
   when Need =:= none; IsClosed; Count >= ?COUNT_MAX -> 0;
 allowance(Need, _IsOverloaded, _Now, _Loan) when Need =:= receiving; Need =:= order -> infinity;
-allowance(direct, _IsOverloaded, Now, #loan{trial = {_}, since = Since}) when Now - Since < ?TRIAL_MS -> 0;
+allowance(turn, _IsOverloaded, _Now, #loan{count = Count}) -> max(0, 1 - Count);
+allowance({first, Portion}, _IsOverloaded, _Now, #loan{count = 0}) -> Portion;
+allowance({first, _}, _IsOverloaded, _Now, _Loan) -> 0;
 allowance(_Need, false, _Now, _Loan) -> infinity;
 allowance(_Need, true, _Now, #loan{count = 0, window = Window}) -> Window;
 allowance(_Need, true, Now, #loan{since = Since}) when Now - Since >= ?STUCK_MS -> infinity;
 allowance(_Need, true, _Now, _Loan) -> 0.
 
-%% @doc Returns the test for the entry that ends this round. The terms of a loan are those of its
-%% first messages.
--spec begin_round(need(), remora_entity_queue:gate(), loan()) ->
-    {IsLast :: fun((#entry{}) -> boolean()), loan()}.
-begin_round(Need, Gate, #loan{count = Count, terms = Earlier, trial = Trial} = Before) ->
-    Terms = if Count > 0 -> Earlier; Need =:= receiving -> receiving; true -> Gate end,
-    Loan = case Count of 0 -> end_trial(Before#loan{terms = Terms}); _ -> Before end,
-    case Need =:= direct andalso (Trial =:= none orelse Count =:= 0) of
-        true -> {fun(Entry) -> not is_familiar(Entry, Loan) end, Loan#loan{trial = next}};
-        false -> {fun(_) -> false end, Loan#loan{trial = none}}
-    end.
+%% @doc The terms of a loan are those of its first messages.
+-spec begin_round(need(), remora_entity_queue:gate(), loan()) -> loan().
+begin_round(_Need, _Gate, #loan{count = Count} = Loan) when Count > 0 -> Loan;
+begin_round(receiving, _Gate, Loan) -> Loan#loan{terms = receiving};
+begin_round({first, _}, _Gate, Loan) -> Loan#loan{terms = receiving};
+begin_round(_Need, Gate, Loan) -> Loan#loan{terms = Gate}.
 
 -spec add([{#entry{}, Message :: term()}], NowMs :: integer(), loan()) -> loan().
 add([], _Now, Loan) ->
-    Loan#loan{trial = none};
-add(Items, Now, #loan{trial = next} = Loan) ->
-    {#entry{body = {message, Message}} = Last, _} = lists:last(Items),
-    add(Items, Now, Loan#loan{trial = case is_familiar(Last, Loan) of
-                                          true -> none;
-                                          false -> {shape(Message)}
-                                      end});
+    Loan;
 add(Items, Now, #loan{count = 0} = Loan) ->
     with_items(lists:reverse(Items), Loan#loan{since = Now});
 add(Items, _Now, #loan{items = Earlier, count = Count, calls = Calls} = Loan) ->
@@ -174,6 +108,14 @@ calls(Items, Known) ->
 %% @doc What is in the mailbox now stays there, also a message that has only been offered.
 -spec pin(loan()) -> loan().
 pin(Loan) -> Loan#loan{terms = pinned}.
+
+-spec unpin(loan()) -> loan().
+unpin(#loan{count = 0, terms = Terms} = Loan) when Terms =/= open -> Loan#loan{terms = open};
+unpin(Loan) -> Loan.
+
+%% @doc The process is about to exit, and gets nothing more.
+-spec close(loan()) -> loan().
+close(Loan) -> Loan#loan{is_closed = true}.
 
 -spec end_call(remora_entity_inbox:ref(), loan()) -> loan().
 end_call(Ref, #loan{calls = Calls} = Loan) when map_get(Ref, Calls) =:= waiting ->
@@ -215,7 +157,7 @@ expire(#entry{ref = Ref} = Entry, Now, #loan{calls = Calls}) ->
 note_progress([], _Now, Loan) ->
     Loan;
 note_progress(Taken, Now, #loan{terms = receiving} = Loan) ->
-    note_progress(Taken, Now, go_direct(Now, Loan#loan{terms = open}));
+    note_progress(Taken, Now, Loan#loan{terms = open});
 note_progress(Taken, Now, #loan{count = Left, window = Window, since = Since} = Loan) ->
     Loan#loan{since = Now,
               window = if Left =:= 0, length(Taken) >= Window -> min(2 * Window, ?WINDOW_MAX);
@@ -243,10 +185,9 @@ recall(_Gate, _IsStopping, _Loan) ->
 %% @doc The process has paused, and the loan has been audited. A server that has seen further
 %% messages may have put off some work until its mailbox is empty, so it keeps one. Expired calls
 %% are removed, and not returned.
--spec take_back(remora_entity_hook:pause(), NowMs :: integer(), loan()) ->
+-spec take_back(remora_entity_hook:pause(), IsDirect :: boolean(), loan()) ->
     {[#entry{}], Messages :: [term()], loan()}.
-take_back(Why, Now, #loan{items = Items, terms = Terms, count = Count, calls = Calls} = Loan) ->
-    IsDirect = is_direct(Now, Loan),
+take_back(Why, IsDirect, #loan{items = Items, terms = Terms, count = Count, calls = Calls} = Loan) ->
     Kept = case Why of
                last -> 0;
                _ when Terms =:= pinned -> Count;
@@ -258,6 +199,5 @@ take_back(Why, Now, #loan{items = Items, terms = Terms, count = Count, calls = C
     {Back, Left} = lists:split(Count - Kept, Items),
     {[Entry || {#entry{ref = Ref} = Entry, _} <- Back, maps:get(Ref, Calls, waiting) =:= waiting],
      lists:reverse([Message || {_, Message} <- Back]),
-     with_items(Left, Loan#loan{is_closed = Why =:= last,
-                                trial = case Back of [] -> Loan#loan.trial; _ -> none end,
+     with_items(Left, Loan#loan{is_closed = Loan#loan.is_closed orelse Why =:= last,
                                 terms = case Back of [] -> Terms; _ -> open end})}.

@@ -5,18 +5,20 @@
 
 -export([new/1, add/5, tick/2, flush/1, metadata/2, visible_key/1]).
 -export([write/1, write_later/1, log/3]).
--export_type([log/0, report/0]).
+-export_type([log/0, report/0, exposure/0]).
 
 -include("remora_entity.hrl").
 
 -type loss() :: #{unfinished | unanswered | postponed => non_neg_integer()}.
+%% Why messages were in a process, and not in its queue.
+-type exposure() :: auto | direct | next | plain | postponed.
 %% The caller of a call learns of the crash. After a crash in a `handler', the process runs on.
 -type report() :: {start_failed, Reason :: term()} | ignored
                 | {crashed, message | handler | other, Reason :: term()}
                 | {forced, drain | lease | turn | shutdown, loss()}
                 | {expired, Calls :: pos_integer()}
                 %% The process exited, and may not have taken these from its mailbox.
-                | {possibly_lost, Count :: pos_integer()}
+                | {possibly_lost, exposure(), Count :: pos_integer()}
                 %% The sender reports the first, and the owner the second.
                 | {send_failed, remora_entity_error:error(), Count :: pos_integer()}
                 | {dropped, drain | lease | remora_entity_error:error(), Count :: pos_integer()}.
@@ -58,7 +60,7 @@ classify({start_failed, Reason}) -> {"failed starts", Reason, 1};
 classify(ignored) -> {"ignored starts", ignore, 1};
 classify({crashed, _, Reason}) -> {"crashes", Reason, 1};
 classify({forced, Cause, _}) -> {"forced stops", Cause, 1};
-classify({possibly_lost, Count}) -> {"possibly lost messages", exited, Count};
+classify({possibly_lost, Why, Count}) -> {"possibly lost messages", Why, Count};
 classify({_, {Delivery, Cause}, Count}) ->
     {"dropped messages", {Delivery, remora_entity_error:code(Cause)}, Count};
 classify({_, Cause, Count}) -> {"dropped messages", Cause, Count}.
@@ -160,14 +162,25 @@ sentence(Subject, {forced, Cause, Loss}) ->
                                                           Count > 0],
     {warning, "~ts was stopped by force, because ~ts~ts",
      [Subject, cause(Cause), [["; abandoned: ", lists:join(", ", Parts)] || Parts =/= []]]};
-sentence(Subject, {possibly_lost, Count}) ->
+sentence(Subject, {possibly_lost, postponed, Count}) ->
+    {warning, "~b of the messages for ~ts may be lost: it had postponed them when it exited; they "
+              "are not repeated", [Count, Subject]};
+sentence(Subject, {possibly_lost, Why, Count}) ->
     {warning, "~b of the messages for ~ts may be lost: it exited, and may not have taken them from "
-              "its mailbox; they are not repeated", [Count, Subject]};
+              "its mailbox; they are not repeated. ~s", [Count, Subject, advice(Why)]};
 sentence(Subject, {send_failed, Error, Count}) ->
     {warning, "~b of the messages for ~ts failed: ~ts", [Count, Subject, cause(Error)]};
 sentence(Subject, {dropped, Cause, Count}) ->
     {warning, "~b queued messages for ~ts are dropped, and their senders are gone: ~ts",
      [Count, Subject, cause(Cause)]}.
+
+advice(next) ->
+    "It had just been given its next message";
+advice(plain) ->
+    "The option mailbox => queue keeps them only for a gen_server, a gen_statem or a Gleam actor";
+advice(Mode) ->
+    ["It has mailbox => ", atom_to_list(Mode),
+     "; mailbox => queue (Gleam: with_queue_mailbox) would have kept them"].
 
 crash(message) -> "exited while it handled a message, which is not repeated";
 crash(handler) -> "caught a failure";

@@ -7,7 +7,7 @@
 %%% @private
 -module(remora_entity_mailbox).
 
--export([identify/3, behaviour/1, perform/3, handle/1, dismiss/1, last_words/1]).
+-export([identify/3, perform/3, handle/1, dismiss/1, last_words/1]).
 -export_type([process/0, decode/0, options/0, order/0, sight/0, last_words/0]).
 
 -include("remora_entity.hrl").
@@ -18,13 +18,15 @@
     receiver :: pid() | Name :: atom(),
     tag :: {subject, term()} | none,
     behaviour :: remora_entity_activity:behaviour(),
+    callback :: module() | none,
     cell :: remora_entity_hook:cell()
 }).
 -type process() :: {pid(), #target{}}.
 -type decode() :: fun((Message :: term()) -> {ok, term()} | {error, binary()}) | none.
--type options() :: #{decode := decode(), mailbox := auto | direct, shutdown := timeout(),
-                     is_singleton => true, atom() => term()}.
--type order() :: {offer, #entry{}} % It is answered by `at_rest', `sent', `declined' or `rejected'.
+-type options() :: #{decode := decode(), mailbox := remora_entity_delivery:mode(),
+                     shutdown := timeout(), is_singleton => true, atom() => term()}.
+-type order() :: {confirm, Message :: term()}
+               | {offer, #entry{}} % A server answers later, with `at_rest'.
                | {lend, [#entry{}]}
                | {look, #{reads_mailbox | was_watched | is_watched := boolean()}}
                | check             % This look asks whether the process has work left.
@@ -33,9 +35,11 @@
                %% The process must not run again, so that its mailbox can be read for the last time.
                | {seize, unless_trapping | at_any_cost}.
 %% Nothing is known of the work of a `plain' process, so it has this long for each message.
--type sight() :: #{activity := remora_entity_activity:activity() | {plain, timeout()},
+%% Only `auto' finds a handler `receiving'.
+-type sight() :: #{activity := idle | busy | receiving | suspended | terminating | gone
+                             | {plain, timeout()},
                    taken := non_neg_integer(), postponed := non_neg_integer(),
-                   lessons := [remora_entity_loan:lesson()], messages => [term()]}.
+                   lessons := [remora_entity_auto:lesson()], messages => [term()]}.
 -type last_words() :: {LastTaken :: non_neg_integer(), Postponed :: non_neg_integer()}.
 -type events() :: [remora_entity_key:event()].
 
@@ -47,42 +51,42 @@ identify(Pid, Info, Decode) ->
                           {subject, Owner, Ref} -> {Owner, {subject, Ref}};
                           {named_subject, Name} -> {Name, {subject, Name}}
                       end,
-    Behaviour = case Receiver =:= Pid andalso remora_entity_activity:expect(Pid) of
-                    Expected when Expected =:= actor; Tag =:= none -> Expected;
-                    _ -> plain
-                end,
-    {Pid, #target{receiver = Receiver, tag = Tag, behaviour = Behaviour,
+    {Expected, Callback} = remora_entity_activity:expect(resolve(Receiver)),
+    Behaviour = if Expected =:= actor; Tag =:= none -> Expected; true -> plain end,
+    {Pid, #target{receiver = Receiver, tag = Tag, behaviour = Behaviour, callback = Callback,
                   cell = remora_entity_hook:new()}}.
 
--spec behaviour(process()) -> remora_entity_activity:behaviour().
 behaviour({_, #target{behaviour = Behaviour, cell = Cell}}) ->
     case remora_entity_hook:is_installed(Cell) of true -> server; false -> Behaviour end.
 
 -spec perform(order(), process(), options()) -> events().
 perform({offer, #entry{number = Number} = Entry}, {_, #target{cell = Cell}} = Process, Options) ->
     remora_entity_hook:offering(Number, Cell),
-    case glance(Process) of
-        {Behaviour, idle, _} ->
-            offer(Behaviour, Entry, Process, Options) ++ [direct || map_get(mailbox, Options) =:= direct];
+    case glance(Process, Options) of
+        {Behaviour, idle, _} when Behaviour =:= server; Behaviour =:= actor ->
+            offer(Behaviour, Entry, Process, Options);
         Found ->
             remora_entity_hook:offering(0, Cell),
-            [{declined, compete(Found, Process, Options)}]
+            decline(Found, Process, Options)
+    end;
+%% Another message could reach the actor after the look, and stop it. The actor must not be suspended
+%% to prevent that: on OTP 28, a `receive' that is suspended and resumed may never time out.
+perform({confirm, Message}, Process, _Options) ->
+    case remora_entity_activity:has_reached(receiver(Process), Message) of
+        true -> [sent];
+        false -> [{sent_behind, Message}]
     end;
 perform({lend, Entries}, Process, Options) ->
     [{lent, [{Entry, send(Entry, Process, Options)} || Entry <- Entries]}];
 perform(check, Process, Options) ->
     [{seen, compete(look(Process), Process, Options)}];
-perform({look, #{was_watched := WasWatched, is_watched := IsWatched} = How}, Process, Options) ->
+perform({look, How}, Process, Options) ->
     {_, _, Unread} = Found = look(Process),
-    #{lessons := Lessons} = Sight = describe(Found, Process, Options),
-    Receiver = receiver(Process),
-    IsLocal = is_pid(Receiver) andalso node(Receiver) =:= node(),
-    HasPeeked = IsLocal andalso WasWatched andalso remora_entity_activity:has_peeked(Receiver),
-    IsLocal andalso (WasWatched orelse IsWatched)
-        andalso remora_entity_activity:record_calls(Receiver, IsWatched),
-    Mailbox = [{messages, Messages} || map_get(reads_mailbox, How),
-                                       Messages <- read_mailbox(Found, Unread, Process)],
-    [{seen, maps:merge(Sight#{lessons := Lessons ++ [peeked || HasPeeked]}, maps:from_list(Mailbox))}];
+    Sight = watch(How, describe(Found, Process, Options), Process),
+    case map_get(reads_mailbox, How) andalso read_mailbox(Found, Unread, Process) of
+        [Messages] -> [{seen, Sight#{messages => Messages}}];
+        _ -> [{seen, Sight}]
+    end;
 perform({follow, Ticket}, {_, #target{cell = Cell}} = Process, _Options) ->
     remora_entity_hook:is_installed(Cell) orelse follow(Ticket, Process),
     [];
@@ -101,17 +105,24 @@ perform({seize, When}, {Pid, _} = Process, _Options) ->
 offer(Behaviour, #entry{number = Number} = Entry, {_, #target{cell = Cell}} = Process, Options) ->
     case {send(Entry, Process, Options), Behaviour} of
         {{error, Why}, _} -> [{rejected, {bad_message, Why}}];
-        {_, plain} -> [{at_rest, Number}];
-        {_, actor} -> [sent];
-        {_, server} ->
+        {{ok, Message}, actor} -> [{posted, Message}];
+        {{ok, _}, server} ->
             remora_entity_hook:offered(Number, Cell),
             []
     end.
 
-send(#entry{body = {message, Message}}, {_, #target{tag = Tag}} = Process, Options) ->
+%% A plain process may be waiting for something else, so only a loan shows what it has taken.
+decline({plain, idle, Unread}, Process, Options) -> decline({plain, busy, Unread}, Process, Options);
+decline(Found, Process, Options) -> [{declined, compete(Found, Process, Options)}].
+
+send(#entry{body = {message, Message}}, {Pid, #target{tag = Tag}} = Process, Options) ->
     try {wrap(Message, Tag, Options), receiver(Process)} of
         {{ok, _}, undefined} -> {error, <<"no process has the name of its subject">>};
-        {{ok, Wrapped}, Receiver} -> {ok, Receiver ! Wrapped};
+        {{ok, Wrapped}, Receiver} ->
+            case Receiver =:= Pid orelse node(Receiver) =/= node() orelse is_process_alive(Receiver) of
+                true -> {ok, Receiver ! Wrapped};
+                false -> {error, <<"the owner of its subject has exited">>}
+            end;
         {{error, _} = Error, _} -> Error
     catch Class:Reason:Stack -> {error, remora_failure:outline({Class, Reason, Stack})}
     end.
@@ -125,13 +136,18 @@ wrap(Message, {subject, Tag}, #{decode := Decode}) ->
         {error, _} = Error -> Error
     end.
 
-receiver({_, #target{receiver = Name}}) when is_atom(Name) -> whereis(Name);
-receiver({_, #target{receiver = Pid}}) -> Pid.
+receiver({_, #target{receiver = Receiver}}) -> resolve(Receiver).
+
+resolve(Name) when is_atom(Name) -> whereis(Name);
+resolve(Pid) -> Pid.
 
 %% ---- Looking -----------------------------------------------------------------------------------
 
-%% Most offers find a server idle, which the size of its stack shows sooner than a look.
-glance({Pid, #target{cell = Cell}} = Process) ->
+%% Most offers find a server idle, which the size of its stack shows sooner than a look. But on
+%% OTP 29 a suspended one has that size too, and `queue' must keep its message.
+glance(Process, #{mailbox := queue}) ->
+    look(Process);
+glance({Pid, #target{cell = Cell}} = Process, _Options) ->
     Size = remora_entity_hook:idle_stack(Cell),
     case Size > 0 andalso remora_entity_activity:has_stack(Pid, Size) of
         true ->
@@ -149,10 +165,10 @@ look({Pid, #target{receiver = Owner, tag = Tag, cell = Cell}} = Process) ->
     remora_entity_hook:follow(Cell),
     case receiver(Process) of
         undefined ->
-            {actor, ending, 0};
+            {actor, gone, 0};
         Receiver ->
             case remora_entity_activity:look(Receiver, behaviour(Process)) of
-                {_, ending, _} when is_pid(Owner), Owner =/= Pid -> {plain, idle, 0};
+                {_, gone, _} when is_pid(Owner), Owner =/= Pid -> {plain, idle, 0};
                 {server, Activity, Unread} when Tag =/= none -> {plain, Activity, Unread};
                 {server, idle, _} = Found ->
                     remora_entity_hook:forget(Cell),
@@ -163,20 +179,48 @@ look({Pid, #target{receiver = Owner, tag = Tag, cell = Cell}} = Process) ->
             end
     end.
 
-describe({Behaviour, Activity, _}, {_, #target{cell = Cell}}, #{shutdown := Shutdown} = Options) ->
-    IsUnknown = Behaviour =:= plain andalso Activity =/= idle andalso Activity =/= ending,
-    #{activity => case IsUnknown of true -> {plain, Shutdown}; false -> Activity end,
-      taken => remora_entity_hook:last_taken(Cell), postponed => remora_entity_hook:postponed(Cell),
-      lessons => [direct || map_get(mailbox, Options) =:= direct]}.
+describe(Found, {_, #target{cell = Cell, callback = Callback}}, #{mailbox := Mode} = Options) ->
+    Sight = #{activity => busy, lessons => [], taken => remora_entity_hook:last_taken(Cell),
+              postponed => remora_entity_hook:postponed(Cell)},
+    case Found of
+        {plain, Activity, _} when Activity =/= idle, Activity =/= gone ->
+            Sight#{activity := {plain, map_get(shutdown, Options)}};
+        {Behaviour, {waiting, Stack}, _} when Mode =:= auto ->
+            add_evidence(remora_entity_auto_evidence:wait(Behaviour, Stack, Callback), Sight);
+        {_, {waiting, _}, _} -> Sight;
+        {_, Activity, _} -> Sight#{activity := Activity}
+    end.
 
-%% Its last routed message is finished, so what keeps an actor busy is other work.
-compete({Behaviour, Activity, Unread} = Found, {_, #target{cell = Cell}} = Process, Options) ->
-    HasOtherWork = Behaviour =:= actor orelse remora_entity_hook:was_overtaken(Cell) orelse Unread > 0,
-    #{lessons := Lessons} = Sight = describe(Found, Process, Options),
+%% Only `auto' watches a process.
+watch(#{was_watched := WasWatched, is_watched := IsWatched}, Sight, {_, Target} = Process) ->
+    case receiver(Process) of
+        Pid when node(Pid) =:= node(), WasWatched orelse IsWatched ->
+            Evidence = remora_entity_auto_evidence:read_calls(Pid, Target#target.callback),
+            remora_entity_auto_evidence:record_calls(Pid, IsWatched),
+            add_evidence(Evidence, Sight);
+        _ ->
+            Sight
+    end.
+
+add_evidence(terminating, #{activity := Activity} = Sight) when is_atom(Activity), Activity =/= gone ->
+    Sight#{activity := terminating};
+add_evidence(peeked, #{lessons := Lessons} = Sight) ->
+    Sight#{lessons := [peeked | Lessons]};
+add_evidence({_, _, _} = Wait, #{activity := busy} = Sight) ->
+    Sight#{activity := receiving, lessons := [{waits, Wait}]};
+add_evidence(_None, Sight) ->
+    Sight.
+
+%% Its last routed message is finished, so what keeps an actor busy is other work. With `queue',
+%% only the work that a server has begun counts.
+compete({Behaviour, _, Unread} = Found, {_, #target{cell = Cell}} = Process, Options) ->
+    HasOtherWork = Behaviour =:= actor orelse remora_entity_hook:was_overtaken(Cell)
+        orelse (Unread > 0 andalso map_get(mailbox, Options) =/= queue),
+    #{activity := Activity, lessons := Lessons} = Sight = describe(Found, Process, Options),
     Sight#{lessons := Lessons ++ [overtaken || HasOtherWork, Activity =:= busy]}.
 
 %% The mailbox of a process that has exited says nothing about what it took.
-read_mailbox({_, ending, _}, 0, _Process) -> [];
+read_mailbox({_, gone, _}, 0, _Process) -> [];
 read_mailbox(_Found, 0, _Process) -> [[]];
 read_mailbox(_Found, _Unread, Process) -> messages(receiver(Process)).
 
@@ -207,13 +251,10 @@ install(Ticket, {Pid, #target{cell = Cell}}) ->
 
 %% A process that does not trap exits stays suspended until its parent's signal ends it.
 seize(Pid, IsTrapping) ->
-    try erlang:suspend_process(Pid) of
-        true ->
-            Events = [{paused, last, Messages, none} || Messages <- messages(Pid)],
-            _ = IsTrapping andalso remora_tree:kill([Pid]),
-            Events
-    catch error:_Exited -> []
-    end.
+    remora_entity_reaper:suspend(Pid),
+    Events = [{paused, last, Messages, none} || Messages <- messages(Pid)],
+    _ = IsTrapping andalso remora_tree:kill([Pid]),
+    Events.
 
 %% ---- Messages ----------------------------------------------------------------------------------
 

@@ -49,7 +49,8 @@ kill_entities(Table, Guards) ->
 
 select(Table, Role, Guards) -> ets:select(Table, [{{'$1', '$2', Role}, Guards, ['$1']}]).
 
-%% @doc The process may have exited. Whatever the cause of a failure, the caller must go on.
+%% @doc It does not wait for a dirty call, yet the process takes no message after it has answered the
+%% caller's next process_info/2. It may have exited, so no failure stops the caller.
 -spec suspend(pid()) -> ok.
 suspend(Pid) ->
     try erlang:suspend_process(Pid, [asynchronous]) of

@@ -4,6 +4,7 @@
 -module(remora_entity_report_ffi).
 
 -export([load_failed/3, failed/3, expired/3, backlog/4, store_answered/1, store_failed/2]).
+-export([store_failed_load/3, store_failed_commit/3, outage_began/1, outage_ended/1]).
 -export([timer_failing/3, timers_recovered/2, timer_overdue/2]).
 -export([shard_of/2, own_shards/1]).
 
@@ -54,7 +55,23 @@ store_answered(Name) ->
 store_failed(Name, Text) ->
     remora_entity_kind:increment(store_answers, 0, kind(Name)),
     remora_entity_kind:note_failed_start(make_ref(), kind(Name)),
-    report(Name, remora_entity_reporter:any_key(), {start_failed, Text}).
+    count(Name, remora_entity_reporter:any_key(), {start_failed, Text}).
+
+-spec store_failed_load(Kind :: binary(), Key :: term(), Text :: binary()) -> nil.
+store_failed_load(Name, Key, Text) ->
+    remora_entity_kind:note_failed_start(Key, kind(Name)),
+    count(Name, Key, {start_failed, Text}).
+
+-spec store_failed_commit(Kind :: binary(), Key :: term(), Text :: binary()) -> nil.
+store_failed_commit(Name, Key, Text) -> count(Name, Key, {crashed, handler, Text}).
+
+%% @doc An outage fails every key, perhaps with another text each time. So the failures of a store
+%% are only counted, and the log gets their beginning and their end.
+-spec outage_began(Text :: binary()) -> nil.
+outage_began(Text) -> log(error, Text).
+
+-spec outage_ended(Text :: binary()) -> nil.
+outage_ended(Text) -> log(warning, Text).
 
 -spec shard_of(Kind :: binary(), Key :: term()) -> remora_entity_kind:shard().
 shard_of(Name, Key) -> remora_entity_kind:shard_of(Key, kind(Name)).
@@ -70,6 +87,14 @@ own_shards(Name) ->
 
 report(Name, Key, Report) ->
     remora_entity_reporter:report(Name, Key, Report),
+    nil.
+
+count(Name, Key, Report) ->
+    remora_entity_reporter:count(Key, Report, kind(Name)),
+    nil.
+
+log(Level, Text) ->
+    remora_log:own(Level, "~ts", [Text]),
     nil.
 
 kind(Name) ->

@@ -5,7 +5,7 @@
 -behaviour(gen_server).
 
 -export([start_link/1, report/3, set_backlog/2, history/2, backlogs/2, flush/1, last_losses/1, inherit/2]).
--export([set_failing_timer/3, any_key/0]).
+-export([count/3, set_failing_timer/3, any_key/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -include("remora_entity.hrl").
@@ -50,10 +50,14 @@ report(Id, Key, Report) ->
 
 emit_drop(Key, {What, Cause, Count}, Kind) when What =:= dropped; What =:= send_failed ->
     remora_entity_telemetry:emit([entity, dropped], Count, #{key => Key, reason => Cause}, Kind);
-emit_drop(Key, {possibly_lost, Count}, Kind) ->
+emit_drop(Key, {possibly_lost, _, Count}, Kind) ->
     emit_drop(Key, {dropped, possibly_lost, Count}, Kind);
 emit_drop(_Key, _Report, _Kind) ->
     ok.
+
+%% @doc As report/3, for a failure whose cause is logged elsewhere.
+-spec count(Key :: term(), remora_entity_log:report(), #kind{}) -> ok.
+count(Key, Report, Kind) -> remora_entity_kind:post(reporter, {count, Key, Report}, Kind).
 
 %% @doc A shard calls it, and so does an entity that has a queue of its own.
 -spec set_backlog(sample(), #kind{}) -> ok.
@@ -132,6 +136,8 @@ handle_cast({failing_timer, Key, Delay}, #state{failing_timers = Timers} = State
     {noreply, State#state{failing_timers = Timers#{Key => now_ms() + Delay + ?ATTEMPT_MS}}};
 handle_cast({failing_timer, _Key, _Delay}, State) ->
     {noreply, State};
+handle_cast({count, Key, Report}, State) ->
+    {noreply, tally(Key, outline(Report), State)};
 handle_cast({report, Key, Report}, #state{log = Log} = State) ->
     Outline = outline(Report),
     Logged = write(remora_entity_log:add(Key, Report, Outline, now_ms(), Log), State),

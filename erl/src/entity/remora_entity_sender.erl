@@ -87,6 +87,9 @@ forget_call(Id, #state{monitors = Monitors, forwarded = Ids, forwarders = Caller
 -spec handle_info(term(), #state{}) -> {noreply, #state{}}.
 handle_info({timeout, Timer, ?MODULE}, #state{timer = Timer} = State) -> {noreply, step(timeout, State)};
 handle_info({{caller, Id}, _, process, _, _}, State) -> handle_cast({abandoned, Id}, State);
+handle_info({expired, Row, Value}, #state{kind = Kind} = State) ->
+    remora_entity_kind:delete(Row, Value, Kind),
+    {noreply, State};
 handle_info(_Outdated, #state{channel = none} = State) -> {noreply, State};
 handle_info(Message, #state{channel = Before} = State) ->
     {Events, Channel} = remora_entity_channel:handle(Message, Before),

@@ -71,7 +71,7 @@ init({Shard, Token, Kind}) ->
 
 -spec handle_call({inspect, term()}, gen_server:from(), #state{}) -> {reply, map(), #state{}}.
 handle_call({inspect, Name}, _From, #state{keys = Keys} = State) ->
-    Key = maps:get(Name, Keys, remora_entity_key:new()),
+    Key = maps:get(Name, Keys, new_key(State)),
     {reply, remora_entity_backlog:measure(Name, Key, erlang:monotonic_time(millisecond)), State}.
 
 -spec handle_cast(order(), #state{}) -> result().
@@ -194,12 +194,14 @@ update(Name, Event, State) ->
     step(Name, Event, State).
 
 step(Name, Event, #state{keys = Keys, now = Now} = Before) ->
-    Old = case Keys of #{Name := Known} -> Known; #{} -> remora_entity_key:new() end,
+    Old = case Keys of #{Name := Known} -> Known; #{} -> new_key(Before) end,
     {First, Changed} = remora_entity_key:handle(Event, Now, Old),
     Observed = observe(Name, Changed, Before),
     {Then, Key} = remora_entity_key:advance(gate(Name, Observed), Now, Changed),
     State = store(Name, Key, note_change(Name, Old, Key, observe(Name, Key, Observed))),
     lists:foldl(fun(Effect, Acc) -> perform(Effect, Name, Acc) end, State, First ++ Then).
+
+new_key(#state{kind = #kind{options = #{mailbox := Mode}}}) -> remora_entity_key:new(Mode).
 
 last_words(Key) -> remora_entity_mailbox:last_words(remora_entity_key:process(Key)).
 

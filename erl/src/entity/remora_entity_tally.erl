@@ -71,7 +71,7 @@ increments(ignored) -> [];
 increments({start_failed, _}) -> [{failed_starts, 1}];
 increments({crashed, _, _}) -> [{restarts, 1}];
 increments({expired, Count}) -> [{expired_calls, Count}];
-increments({possibly_lost, Count}) -> [{dropped_messages, Count}];
+increments({possibly_lost, _, Count}) -> [{dropped_messages, Count}];
 increments({send_failed, _, Count}) -> [{dropped_messages, Count}];
 increments({dropped, _, Count}) -> [{dropped_messages, Count}, {abandoned_messages, Count}];
 increments({forced, _, Loss}) ->

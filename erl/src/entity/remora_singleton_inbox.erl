@@ -58,11 +58,11 @@ init({Turn, Name, {Pid, Info, Receives}, #{shutdown := Shutdown} = Given}) ->
     _ = monitor(process, Pid),
     remora_entity_hook:watch_crashes(),
     Decode = case Receives of calls_only -> none; _ -> Receives end,
-    Options = #{decode => Decode, mailbox => maps:get(mailbox, Given, auto), shutdown => Shutdown,
-                is_singleton => true},
+    Mode = maps:get(mailbox, Given, auto),
+    Options = #{decode => Decode, mailbox => Mode, shutdown => Shutdown, is_singleton => true},
     self() ! tick,
     {ok, #state{name = Name, turn = Turn, takes_only_calls = Receives =:= calls_only, options = Options,
-                key = remora_entity_key:new(remora_entity_mailbox:identify(Pid, Info, Decode))}}.
+                key = remora_entity_key:new(Mode, remora_entity_mailbox:identify(Pid, Info, Decode))}}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, {error, unknown_request}, #state{}}.
 handle_call(_Request, _From, State) -> {reply, {error, unknown_request}, State}.

@@ -5,16 +5,17 @@
 -module(remora_database_ffi).
 
 -export([query_pgo/3]).
-%% This is spawned.
--export([answer/3]).
+%% These are spawned.
+-export([answer/3, watch/1, close_if_silent/1]).
 
 -define(READ_ONLY, <<"25006">>). % The server is a standby, or has been told to take no writes.
 -define(TURN_MS, 1_000). % A query waits so long for its turn.
 -define(STEP_MS, 50).
+-define(SILENCE_MS, 5_000).
 -define(IS_LOST, 1). % This cell is 1 from a lost connection until the server's next answer.
--define(CELLS, 9).
+-define(CELLS, 11).
 
--type pace() :: probe | login | discard_idle | reconnect.
+-type pace() :: probe | login | discard_idle | reconnect | watch.
 
 %% @doc The query has a process of its own, which outlives its caller until pgo's deadline. A pool
 %% crashes if the holder of a connection is killed just as that deadline passes.
@@ -34,6 +35,7 @@ answer(Pool, Sql, Parameters) ->
     exit({shutdown, {?MODULE, Result}}).
 
 ask(Pool, Sql, Parameters) ->
+    _ = is_due(watch, Pool) andalso spawn(?MODULE, watch, [Pool]),
     case is_pid(whereis(Pool)) andalso checkout(Pool, ?TURN_MS) of
         {ok, Ref, Connection} ->
             Outcome = run(Sql, Parameters, Connection),
@@ -78,21 +80,57 @@ keep_reconnecting(Pool, Monitor) ->
         keep_reconnecting(Pool, Monitor)
     end.
 
-%% Any process of the pool may be restarting.
 reconnect_one(Pool) ->
+    case lists:search(fun is_backing_off/1, connections(Pool)) of
+        {value, Waiting} -> gen_statem:cast(Waiting, break);
+        false -> ok
+    end.
+
+%% Any process of the pool may be restarting.
+connections(Pool) ->
     try
         {links, Links} = process_info(whereis(Pool), links),
         [Top] = [Pid || Pid <- Links, is_pid(Pid),
                         proc_lib:translate_initial_call(Pid) =:= {supervisor, pgo_pool_sup, 1}],
         Children = supervisor:which_children(call(pgo_pool_sup, whereis_child, [Top, connection_sup])),
-        {value, Waiting} = lists:search(fun is_backing_off/1, [Pid || {_, Pid, _, _} <- Children]),
-        gen_statem:cast(Waiting, break)
-    catch _:_ -> ok
+        [Pid || {_, Pid, _, _} <- Children, is_pid(Pid)]
+    catch _:_ -> []
     end.
 
 is_backing_off(Pid) ->
     try element(1, sys:get_state(Pid, ?STEP_MS)) =:= disconnected
     catch exit:_ -> false % It is logging in.
+    end.
+
+%% @doc pgo pings an idle connection without a timeout, so a silent one never returns to the pool.
+-spec watch(Pool :: atom()) -> ok.
+watch(Pool) ->
+    lists:foreach(fun(Pid) -> spawn(?MODULE, close_if_silent, [Pid]) end, connections(Pool)).
+
+%% @doc The shutdown fails the ping, and pgo logs in again. A socket that has never received
+%% anything stays, because pgo crashes if it closes during the request for TLS.
+-spec close_if_silent(Connection :: pid()) -> ok.
+close_if_silent(Connection) ->
+    Before = received(Connection),
+    try sys:statistics(Connection, get, ?SILENCE_MS) of
+        _ -> ok
+    catch exit:_ ->
+        Silent = [Socket || {Socket, Bytes} = Count <- received(Connection),
+                            Bytes > 0, lists:member(Count, Before)],
+        lists:foreach(fun(Socket) -> gen_tcp:shutdown(Socket, read_write) end, Silent)
+    end.
+
+%% Under TLS, the socket belongs to the process that the connection is calling.
+received(Connection) ->
+    Called = [Pid || {process, Pid} <- info(Connection, monitors), is_pid(Pid)],
+    [{Port, Bytes} || Pid <- [Connection | Called], Port <- info(Pid, links), is_port(Port),
+                      erlang:port_info(Port, name) =:= {name, "tcp_inet"},
+                      {ok, [{recv_oct, Bytes}]} <- [inet:getstat(Port, [recv_oct])]].
+
+info(Pid, Item) ->
+    case process_info(Pid, Item) of
+        {Item, List} -> List;
+        undefined -> []
     end.
 
 %% With a connection of its own, the statement joins no transaction of the caller.
@@ -183,7 +221,8 @@ is_due(Pace, Pool) ->
 pace(probe) -> {2, 1_000, 1_000};
 pace(login) -> {4, 50, 500};
 pace(discard_idle) -> {6, 1_000, 4_000};
-pace(reconnect) -> {8, 500, 500}.
+pace(reconnect) -> {8, 500, 500};
+pace(watch) -> {10, 1_000, 1_000}.
 
 cells(Pool) ->
     case persistent_term:get({?MODULE, Pool}, none) of

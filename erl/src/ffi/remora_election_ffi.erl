@@ -19,7 +19,10 @@
 
 %% The latest setting comes first, and counts.
 -spec options([term()]) -> remora_election:options().
-options(Settings) -> maps:from_list(lists:reverse(Settings)).
+options(Settings) -> maps:from_list([option(Setting) || Setting <- lists:reverse(Settings)]).
+
+option({postgres_lease_url, Lease}) -> {postgres_lease, Lease};
+option(Setting) -> Setting.
 
 -spec start([term()]) -> {ok, nil} | {error, term()}.
 start(Settings) ->

@@ -130,7 +130,7 @@ open_door(Owner, Key, Forward) ->
 
 -spec record_member(Key :: term(), Owner :: pid(), forward(), atomics:atomics_ref()) -> ok.
 record_member(Key, Owner, {forward, Decode, Send}, Busy) when element(1, Key) =:= group; element(3, Key) =:= member ->
-    Bypass = case lists:any(fun remora_broadcast_members:is_buffered/1, [Owner, self()]) of
+    Bypass = case lists:member(off_heap, lists:map(fun remora_broadcast_mailboxes:kind/1, [Owner, self()])) of
                  true -> none;
                  false -> {Decode, Send, Busy}
              end,

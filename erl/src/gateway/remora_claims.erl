@@ -44,6 +44,7 @@ digest(Claims) ->
 -spec survey([node()], which(), digests(), [node()]) ->
     {[{node(), listing() | none}], [{Name :: term(), pid()}]}.
 survey(Holders, Which, Digests, Nodes) ->
+    _ = remora_global:known_nodes(), % A backlog of the name server would look like a fault.
     Rows = maps:groups_from_list(fun({_, Pid, _}) -> node(Pid) end, remora_global:rows(Holders, Which)),
     Deadline = remora_time:deadline(?ASK_MS),
     Ask = fun(Holder) ->
@@ -134,7 +135,8 @@ resolve(Name, Ours, Theirs, TheirResolver) ->
 decide(Name, {Ours, Resolver}, {Theirs, TheirResolver}) ->
     remora_log:own(warning, "global: ~p and ~p on ~ts both have the name ~0tP, so its policy decides",
                    [Ours, Theirs, node(Theirs), Name, 10]),
-    case call(node(), erlang, apply, [Resolver, [Name, Theirs, Ours]]) of
+    %% As in OTP, a resolver has no timeout.
+    case remora_erpc:call(node(), erlang, apply, [Resolver, [Name, Theirs, Ours]], infinity) of
         {ok, Ours} -> {register, Name, Ours, Resolver};
         {ok, Theirs} -> {register, Name, Theirs, TheirResolver};
         _ -> {unregister, Name}

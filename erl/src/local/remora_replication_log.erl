@@ -417,7 +417,8 @@ narrow(#request{write = #name_write{name = Name} = Write} = Request, Read, Log) 
 usual_route(#log{is_hidden = true}) -> vm;
 usual_route(#log{is_hidden = false}) -> companion.
 
-%% The companion would grant a name that it lacks to another process, and could not unregister it.
+%% The companion would grant a name that it lacks to another process, and could not unregister it. Nor would its write
+%% reach a member that it lacks.
 route(Name, Read, #log{shares_global = true, link = up} = Log) ->
     case Read({companion_lacks, Name}) of
         true -> vm;

@@ -18,7 +18,9 @@ read({otp_registration, Name}) -> remora_global:registration(Name);
 read({is_claimed, Name, Pid}) -> remora_own_names:is_claimed(Name, Pid);
 read({companion_lacks, Name}) ->
     Holder = global:whereis_name(Name),
-    is_pid(Holder) andalso remora_mirror:peek(Name) =/= {ok, Holder};
+    is_pid(Holder) andalso remora_mirror:peek(Name) =/= {ok, Holder}
+        orelse lists:any(fun remora_node_rows:is_only_peer_of_vm/1,
+                         remora_state:newcomers() ++ remora_unheard:nodes());
 read(pg_backlog) -> remora_pg:backlog();
 read({holder, Name}) ->
     case remora_mirror:peek(Name) of

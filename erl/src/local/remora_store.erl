@@ -47,6 +47,7 @@
     link = none :: #link{} | none,
     %% What subscribers of cluster features were last notified of.
     features :: remora_news:features(),
+    name_news = remora_name_news:new() :: remora_name_news:held(),
     %% The callers of await/2.
     awaiting = [] :: [{version(), gen_server:from()}],
     %% The process that writes to this VM's `global'.
@@ -184,7 +185,16 @@ replay(Timeout) ->
     Shares = remora_state:is_hidden() orelse remora_state:is_standalone() orelse remora_global:joins(Companion),
     %% A companion that `global' has dropped again says nothing about this VM.
     _ = (Shares orelse lists:member(Companion, nodes(connected))) andalso remora_state:set_shares_global(Shares),
+    _ = Shares andalso not remora_state:was_live() andalso await_names_of_sidecar(Companion),
     call({replay, remora_state:shares_global()}, Timeout).
+
+%% A sidecar may have the cluster's names already, but lookups read this VM's `global'.
+await_names_of_sidecar(Companion) ->
+    IsReadable = fun() ->
+                     is_pid(whereis(remora_port)) orelse not lists:member(Companion, nodes())
+                         orelse lists:member(Companion, remora_global:known_nodes())
+                 end,
+    remora_time:await_by_clock(IsReadable, ?NAMES_MS).
 
 %% @doc Returns when the tables have the members that unheard nodes have listed.
 -spec settle_members(#{node() => remora_unheard:answer()}, Gone :: [node()]) -> ok.
@@ -194,7 +204,7 @@ settle_members(Answers, Gone) ->
 
 %% A request that found no process was not carried out, so it is safe to repeat while the supervisor restarts this one.
 call(Request, Timeout) ->
-    try gen_server:call(?MODULE, Request, Timeout)
+    try remora_trace:keep_token(fun() -> gen_server:call(?MODULE, Request, Timeout) end)
     catch
         exit:{timeout, {gen_server, call, _}} -> {error, timeout};
         exit:{noproc, {gen_server, call, _}} ->
@@ -279,6 +289,8 @@ handle_info({'EXIT', Line, _}, #state{link = #link{line = Line}} = State) -> {no
 handle_info({remora_global, Id, Answer}, State) -> {noreply, step({global_answer, Id, Answer}, State)};
 handle_info({'EXIT', Writer, Reason}, #state{global = Global, pg = Pg} = State) when Writer =:= Global; Writer =:= Pg ->
     {stop, Reason, State};
+handle_info(poll_name_news, #state{name_news = Held} = State) ->
+    {noreply, State#state{name_news = remora_name_news:poll(Held)}};
 handle_info(tick, State) ->
     _ = remora_time:send_on_grid(?TICK_MS, tick),
     {noreply, step(tick, State)};
@@ -352,7 +364,10 @@ perform({reply_after_pg, From, Answer}, State) -> remora_pg:reply(From, Answer),
 perform({global, Id, Request, Meant, Deadline}, #state{global = Global} = State) ->
     remora_global:submit(Global, Id, Request, Meant, Deadline),
     State;
-perform({reply, From, Answer}, State) -> gen_server:reply(From, Answer), State;
+perform({reply, From, Answer}, State) ->
+    Told = tell([], State), % The event of a write comes before its answer.
+    gen_server:reply(From, Answer),
+    Told;
 perform({monitor, Pid}, State) -> _ = monitor(process, Pid, [{tag, {?MODULE, ended}}]), State;
 perform(ship, State) -> self() ! ship, State;
 perform(gather, State) -> _ = erlang:send_after(1, self(), gathered), State;
@@ -505,11 +520,8 @@ publish({News, Mirror}, Before) ->
         false -> answer_awaiting(lists:foldl(fun react/2, tell(News, State), News))
     end.
 
-tell(News, #state{features = Before} = State) ->
-    case remora_news:tell(News, Before) of
-        Before -> State;
-        Features -> State#state{features = Features}
-    end.
+tell(News, #state{features = Features, name_news = Held} = State) ->
+    State#state{name_news = remora_name_news:tell(News, Held), features = remora_news:tell(News, Features)}.
 
 react({native, _, _, _}, State) -> State;
 react({registered, Name, _}, State) -> step({name_changed, Name}, State);

@@ -163,7 +163,9 @@ settle(Answers, Gone) ->
     Ended = ended_names(),
     Left ++ Ended ++ write_kept(remora_unheard:settle(Answers)).
 
-ended_names() -> [{unregistered, Name} || Name <- remora_unheard:settle_names()].
+ended_names() -> ended_names(remora_unheard:nodes()).
+
+ended_names(Nodes) -> [{unregistered, Name} || Name <- remora_unheard:settle_names(Nodes)].
 
 write_kept(Changes) ->
     Gather = fun({What, Scope, Group, Pids}, Members) -> gather(What, {Scope, Group}, Pids, Members) end,
@@ -189,6 +191,11 @@ timer({sweep, Ref, Deadline} = Timer, #mirror{ref = Ref, quiet = Quiet, mark = M
 timer({unseen, Until}, #mirror{unseen_until = Until, unseen = Unseen} = Mirror) ->
     {write(remora_services:unseen_is_over(maps:keys(Unseen), tables(?LIVE)), ?LIVE) ++ greatest(),
      Mirror#mirror{unseen = #{}, unseen_until = undefined}};
+%% The end of a name may just have reached the companion before this VM.
+timer({kept_names, Ms}, Mirror) ->
+    Ended = ended_names(nodes()),
+    _ = remora_unheard:count_names() > 0 andalso start_timer(Ms, {kept_names, min(2 * Ms, ?QUIET_MS)}),
+    {Ended, Mirror};
 timer(_Outdated, Mirror) -> {[], Mirror}.
 
 %% @doc The answer to the news `{ask_synced, Scope}': the stream has reported all entries of these nodes.
@@ -315,6 +322,7 @@ change({unname, Name}, #store{names = T}, {Told, Members}) ->
                  [{_, Pid}] when T =:= remora_names -> remora_unheard:withhold_name(Name, Pid);
                  _ -> false
              end,
+    _ = IsKept andalso remora_unheard:count_names() =:= 1 andalso start_timer(1, {kept_names, 1}),
     {[{unregistered, Name} || not IsKept] ++ Told, Members};
 change({join, Scope, Group, Pids}, #store{groups = remora_groups}, {Told, Members}) ->
     {Told, gather(join, {Scope, Group}, remora_unheard:take_back(Scope, Group, Pids), Members)};

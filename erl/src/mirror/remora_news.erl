@@ -1,5 +1,5 @@
 %%% @doc Sends subscribers the news of the tables, and gives a new subscriber the state that its first event follows on.
-%%% Both run in remora_store, so no change falls between them.
+%%% Both run in remora_store, so no change falls between them. Global names have remora_name_news.
 %%% @private
 -module(remora_news).
 
@@ -64,8 +64,6 @@ tell_features(Before) ->
          || {Feature, Has} <- maps:to_list(Now), Has =/= maps:get(Feature, Before)],
     Now.
 
-tell_one({registered, Name, _} = Event) -> to([names, {name, Name}], remora_registry, Event);
-tell_one({unregistered, Name} = Event) -> to([names, {name, Name}], remora_registry, Event);
 tell_one({join, Scope, Group, Pids}) -> to([{scope, Scope}, {group, Scope, Group}], remora_groups, {join, Group, Pids});
 tell_one({leave, Scope, Group, Pids}) -> to([{scope, Scope}, {group, Scope, Group}], remora_groups, {leave, Group, Pids});
 %% Listeners hear whether a node can be reached, which depends on membership as well as on its connection.

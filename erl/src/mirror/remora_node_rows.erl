@@ -15,7 +15,8 @@
 -module(remora_node_rows).
 
 -export([change/2, difference/2, vm_change/1, companion_lost/0]).
--export([is_heard/1, vm_of/1, companions_of/1, without_visible_companion/0]).
+-export([visible/0, is_heard/1, is_only_peer_of_vm/1]).
+-export([vm_of/1, companions_of/1, without_visible_companion/0]).
 
 -define(LIVE, {remora_members, remora_services, remora_nodes}).
 
@@ -82,9 +83,18 @@ companion_lost() ->
     true = ets:match_delete(remora_services, {{peer, '_'}}),
     ok.
 
+-spec visible() -> [node()].
+visible() ->
+    try ets:select(remora_nodes, [{{'$1', visible}, [], ['$1']}])
+    catch error:badarg -> [] % remora has stopped.
+    end.
+
 %% @doc Whether the companion reports what that node tells it.
 -spec is_heard(node() | undefined) -> boolean().
 is_heard(Node) -> remora_state:is_responsive() andalso ets:member(remora_services, {peer, Node}).
+
+-spec is_only_peer_of_vm(node()) -> boolean().
+is_only_peer_of_vm(Node) -> not ets:member(remora_services, {peer, Node}) andalso is_peer_of_vm(Node).
 
 %% @doc The VM of that node, if it is a companion.
 -spec vm_of(node()) -> [node()].

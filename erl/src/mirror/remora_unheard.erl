@@ -10,7 +10,7 @@
 -module(remora_unheard).
 
 -export([nodes/0, add/1, keep/3, take_back/3, forget_kept/0, forget_kept/1, settle/1, forget/1]).
--export([withhold_name/2, take_back_name/2, settle_names/0, members/3]).
+-export([withhold_name/2, take_back_name/2, settle_names/1, count_names/0, members/3]).
 
 -compile({no_auto_import, [nodes/0]}).
 
@@ -88,12 +88,14 @@ withhold_name(Name, Pid) ->
 -spec take_back_name(Name :: term(), pid()) -> boolean().
 take_back_name(Name, Pid) -> ets:take(?NAMES, Name) =:= [{Name, Pid}].
 
-%% @doc Returns the kept names that have ended.
--spec settle_names() -> [Name :: term()].
-settle_names() ->
-    Unheard = nodes(),
+-spec count_names() -> non_neg_integer().
+count_names() -> ets:info(?NAMES, size).
+
+%% @doc Returns the kept names that have ended. Only those of holders on these nodes can stay.
+-spec settle_names([node()]) -> [Name :: term()].
+settle_names(Nodes) ->
     Ended = [Name || {Name, Pid} <- ets:tab2list(?NAMES),
-                     global:whereis_name(Name) =/= Pid orelse not lists:member(node(Pid), Unheard)],
+                     global:whereis_name(Name) =/= Pid orelse not lists:member(node(Pid), Nodes)],
     lists:foreach(fun(Name) -> ets:delete(?NAMES, Name) end, Ended),
     Ended.
 

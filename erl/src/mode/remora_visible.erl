@@ -1,5 +1,6 @@
 %%% @doc The remora_mode of a visible companion, which is a member of `global' and `pg' for this VM.
-%%% Reads use the replica, and calls go through the companion.
+%%% Calls go through the companion. Reads use the replica, but that lags behind a write which has
+%%% returned on another node, so names are read from this VM's `global' if it has them.
 %%% @private
 -module(remora_visible).
 
@@ -13,49 +14,24 @@
 
 -spec whereis(term()) -> {ok, pid()} | {error, not_found | not_running}.
 whereis(Name) ->
-    case peek(Name) of
-        {ok, Pid} when node(Pid) =:= node() ->
-            case is_process_alive(Pid) of
-                true -> {ok, Pid};
-                false -> {error, not_found}
-            end;
-        {ok, _} = Found -> Found;
-        {error, not_found} = Free -> Free;
-        _ -> {error, not_running}
+    case {remora_state:is_running(), remora_state:shares_global()} of
+        {true, true} -> remora_global:whereis(Name);
+        {true, false} -> holder(remora_mirror:peek(Name));
+        {false, _} -> {error, not_running}
     end.
 
-%% A companion that answers implies that remora runs, which saves the usual lookup a step.
-peek(Name) ->
-    case remora_state:is_responsive() of
-        true -> or_shared(remora_mirror:peek(Name), Name);
-        false -> remora_state:is_running() andalso peek_without_companion(Name)
-    end.
-
-peek_without_companion(Name) ->
-    case is_copy_stale() of
-        true -> remora_global:whereis(Name);
-        false -> or_shared(remora_mirror:peek(Name), Name)
-    end.
-
-%% The companion misses new names while `global' has dropped it, which this VM learns only later. In
-%% standalone mode, nothing reports the names that were registered with `global' directly.
-or_shared(none, Name) ->
-    case remora_state:shares_global() of
-        true -> remora_global:whereis(Name);
+holder({ok, Pid}) ->
+    case node(Pid) =/= node() orelse is_process_alive(Pid) of
+        true -> {ok, Pid};
         false -> {error, not_found}
     end;
-or_shared(Found, _Name) ->
-    Found.
-
-%% This VM's `global' goes on while the companion is away or hangs.
-is_copy_stale() -> not remora_state:is_responsive() andalso remora_state:shares_global().
-
-may_copy_lack_names() -> remora_unheard:nodes() =/= [] andalso remora_state:shares_global().
+holder(none) -> {error, not_found};
+holder(not_running) -> {error, not_running}.
 
 -spec whereis_fresh(term(), timeout()) -> {ok, pid()} | {error, not_found} | remora_door:failure().
 whereis_fresh(Name, Timeout) ->
     case remora_shim:whereis_name(remora_door:within(Timeout), Name) of
-        {ok, Pid} when is_pid(Pid) -> {ok, Pid};
+        {ok, Pid} when is_pid(Pid) -> holder({ok, Pid});
         {ok, _} -> {error, not_found};
         {error, _} = Error -> Error
     end.
@@ -69,7 +45,7 @@ names() ->
     end.
 
 read_names() ->
-    case is_copy_stale() orelse may_copy_lack_names() of
+    case remora_state:shares_global() of
         true -> global:registered_names();
         false -> ets:select(remora_names, [{{'$1', '_'}, [], ['$1']}])
     end.

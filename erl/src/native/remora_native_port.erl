@@ -141,8 +141,8 @@ terminate(_Reason, State) -> stop(State).
 stop(#state{port = Port, process = Process, node = Node}) ->
     remora_program:stop(Port, Process, ["the native service ", atom_to_binary(Node)]).
 
-follow(#state{port = Port, followed = Before} = State) ->
-    {Line, Now} = remora_vm_settings:follow(Before),
+follow(#state{port = Port, node = Node, followed = Before} = State) ->
+    {Line, Now} = remora_vm_settings:follow(Before, remora_vm_settings:cookie(Node)),
     _ = Line =:= [] orelse remora_process:tell_port(Port, Line),
     State#state{followed = Now}.
 

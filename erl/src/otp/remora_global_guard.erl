@@ -1,14 +1,17 @@
-%%% @doc Keeps this VM's `global' from acting on the stale reports of a node that has hung.
+%%% @doc Keeps this VM's `global' from disconnecting healthy nodes for two kinds of report. A debug
+%%% function in the name server marks them as already seen. Native nodes follow the same rules
+%%% (cnode/global/partitions.hpp).
 %%%
-%%% A VM that resumes finds all its connections closed, and its `global' reports each as lost. If it
-%%% reconnects meanwhile, the reports reach healthy nodes, which then disconnect each other. So a
-%%% debug function in the name server marks a report about a member as already seen if its author
-%%% has yet to join. The join connects the two again, and reports it if that fails. Native nodes do
-%%% the same (cnode/global/partitions.hpp).
+%%% A VM that resumes finds all its connections closed, and its `global' reports each as lost, also
+%%% after it has reconnected. So a report about a member is stale if its author has yet to join. The
+%%% join connects the two again, and reports it if that fails.
+%%%
+%%% A node that a VM admits may be unable to reach its companion, and reports that after each join.
+%%% So a companion stays for as long as its VM is a member, unless the report is that VM's.
 %%% @private
 -module(remora_global_guard).
 
--export([install/1]).
+-export([install/1, set_companion/1]).
 %% The name server calls this one.
 -export([observe/3]).
 
@@ -31,6 +34,10 @@ install(Owner) ->
     catch exit:_ -> ok
     end.
 
+%% @doc It is called before this VM connects to its companion, because a report can follow at once.
+-spec set_companion(node()) -> ok.
+set_companion(Node) -> persistent_term:put(?MODULE, Node).
+
 -spec observe(#guard{}, sys:system_event(), term()) -> #guard{} | done.
 observe(#guard{owner = Owner, newcomers = Newcomers} = Guard, {noreply, ServerState}, _Name) ->
     Known = remora_global_parting:known_in(ServerState),
@@ -43,13 +50,31 @@ observe(#guard{newcomers = Newcomers} = Guard, {in, {nodeup, Node, _Info}}, _Nam
     Guard#guard{newcomers = [Node | Newcomers]};
 observe(#guard{known = Known} = Guard, {in, {lost_connection, Author, Creation, Id, Lost}}, _Name) ->
     IsAboutMember = Lost =:= node() orelse is_map_key(Lost, Known),
-    case IsAboutMember andalso lists:member(Author, Guard#guard.newcomers) of
+    IsStale = IsAboutMember andalso lists:member(Author, Guard#guard.newcomers),
+    IsOwnCompanion = Lost =:= persistent_term:get(?MODULE, none),
+    _ = IsOwnCompanion andalso erlang:send({remora_store, node()}, {unheard, Author}),
+    case IsStale orelse IsOwnCompanion orelse is_spared(Lost, Author, Known) of
         true -> mark_as_seen({Author, Lost}, Creation, Id);
         false -> ok
     end,
     Guard;
 observe(Guard, _Event, _Name) ->
     Guard.
+
+%% A companion that has just started may not have said yet whose it is. If a visitor has instead lost
+%% a VM, that VM's own report removes the visitor, so no partitions overlap.
+is_spared(Node, Author, Known) ->
+    try
+        case remora_node_rows:vm_of(Node) of
+            [Vm] -> Vm =/= Author andalso is_map_key(Vm, Known);
+            [] -> Node =/= node() andalso is_visitor(Author) andalso not is_visitor(Node)
+        end
+    catch error:badarg -> false % remora is starting or stopping.
+    end.
+
+%% It has reported this VM's companion, which has never been connected to it.
+is_visitor(Node) ->
+    lists:member(Node, remora_unheard:nodes()) andalso not ets:member(remora_nodes, Node).
 
 %% The name server deletes the row when its timer fires.
 mark_as_seen(Pair, Creation, Id) ->

@@ -61,7 +61,8 @@ handle_info(period, #state{recent = Recent, turns = Turns} = State) ->
     _ = remora_time:send_on_grid(?PERIOD_MS, period),
     ok = remora_own_names:watch(),
     ok = remora_own_names:expire(),
-    ok = remora_state:set_newcomers(ordsets:intersection(Recent, remora_state:newcomers())),
+    IsNew = fun(Node) -> lists:member(Node, Recent) orelse is_unreached_member(Node) end,
+    ok = remora_state:set_newcomers(lists:filter(IsNew, remora_state:newcomers())),
     Waiting = case Turns of [] -> nodes(); _ -> Turns end,
     Due = lists:sublist(Waiting, ?TURNS_PER_PERIOD),
     %% A companion that was not connected has written names without this VM.
@@ -71,6 +72,10 @@ handle_info(period, #state{recent = Recent, turns = Turns} = State) ->
                                turns = Waiting -- Due})};
 handle_info(_Other, State) ->
     {noreply, State}.
+
+%% The companion cannot compare its names, and would make each write wait while it dials it.
+is_unreached_member(Node) ->
+    remora_node_rows:is_only_peer_of_vm(Node) andalso lists:member(Node, remora_global:known_nodes()).
 
 compare(Holders, #state{recent = Recent} = State) ->
     _ = ask_companion(Holders),

@@ -1,13 +1,13 @@
-//// The query function that remora needs for PostgreSQL, made from a pool that
-//// your application starts. remora itself depends on no driver.
+//// A query function for PostgreSQL, made from a pool that your application starts.
+//// `election.with_postgres_lease_url` and `durable.postgres_url` need neither.
 
 import gleam/erlang/process.{type Name}
 
 /// Runs statements in the pool of [pog](https://hexdocs.pm/pog) 4.1 that has this
 /// name. It needs pgo 0.20, and a database that takes writes. A query fails after 5 seconds.
 ///
-/// It replaces the connections that are closed, silent or lead to a standby, so
-/// the pool follows a restart or a switchover of the database.
+/// It replaces the connections that are closed, silent or lead to a standby. The
+/// manual's `limitations.md` lists the faults of pgo that remain.
 ///
 /// ```gleam
 /// import gleam/erlang/process

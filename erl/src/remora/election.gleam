@@ -56,6 +56,8 @@ type Setting {
   PostgresLease(
     #(String, fn(String, List(String)) -> Result(List(String), String)),
   )
+  // No report shows what a function holds.
+  PostgresLeaseUrl(#(String, fn() -> String))
   KubernetesLease(String)
   KubernetesLeaseDuration(Int)
   KubernetesServer(String)
@@ -203,7 +205,7 @@ pub opaque type Subscription {
 // ---- starting ---------------------------------------------------------------
 
 /// Usual options. They name no voters, so add `with_cluster_size`,
-/// `with_postgres_lease`, `with_kubernetes_lease`, or `with_voters` and
+/// `with_postgres_lease_url`, `with_kubernetes_lease`, or `with_voters` and
 /// `with_state_dir`.
 ///
 /// ```gleam
@@ -230,10 +232,28 @@ pub fn with_cluster_size(options: Options, nodes: Int) -> Options {
 }
 
 /// Instead of voters, the holder of a lease in PostgreSQL leads, so one or two
-/// nodes are enough. Each application needs its own name. `query` runs one
+/// nodes are enough. Each application needs its own name. The companion connects
+/// to the URL as psql would. Run `remora migrate --lease NAME` first.
+///
+/// ```gleam
+/// import remora/election
+///
+/// let _options =
+///   election.default_options()
+///   |> election.with_postgres_lease_url("app", "postgres://app@localhost/app")
+/// ```
+pub fn with_postgres_lease_url(
+  options: Options,
+  name: String,
+  url: String,
+) -> Options {
+  with(options, PostgresLeaseUrl(#(name, fn() { url })))
+}
+
+/// As `with_postgres_lease_url`, through your own driver. `query` runs one
 /// statement with text parameters, outside any transaction, and returns the one
-/// text column of each row. Apply `priv/lease/1.sql` first, and give `query` a
-/// small pool of its own, which starts before remora.
+/// text column of each row. Give it a small pool of its own, which starts before
+/// remora.
 ///
 /// ```gleam
 /// import remora/election
@@ -465,8 +485,9 @@ pub fn with_lease(options: Options, milliseconds: Int) -> Options {
 }
 
 /// How long a name stays with a node, or leadership with a VM, that is not
-/// heard of, in milliseconds. Defaults to 2000, which is also the least that a
-/// VM has. Use the same value on all voters.
+/// heard of, in milliseconds. The least that a VM has is 2000. That is also the
+/// default, except in a cluster with entities, where it is longer. Use the same
+/// value on all voters.
 ///
 /// ```gleam
 /// import remora

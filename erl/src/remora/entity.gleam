@@ -37,6 +37,7 @@
 ////       codec.variant1(Total, messaging.reply_codec(codec.int)),
 ////     ])
 ////     |> entity.new("counters", _)
+////     |> entity.with_queue_mailbox
 ////   // This is a cluster of one. In production, give the number of your nodes.
 ////   let cluster =
 ////     remora.new() |> remora.allow_standalone |> remora.with_cluster_size(1)
@@ -97,6 +98,7 @@ type Setting {
 }
 
 type Mailbox {
+  Queue
   Direct
 }
 
@@ -159,6 +161,7 @@ pub type Status {
 ///
 /// let _rooms =
 ///   entity.new("rooms", codec.string)
+///   |> entity.with_queue_mailbox
 ///   |> entity.with_shards(256)
 ///   |> entity.with_buffer_size(1000)
 ///   |> entity.with_idle_timeout(120_000)
@@ -204,9 +207,16 @@ pub fn with_shutdown(
   set(entities, Shutdown(milliseconds))
 }
 
-/// Puts every message into the actor's mailbox at once. By default, messages wait
-/// outside a busy actor, and so outlive it, until it is seen to need them. Use
-/// this if a handler must find them the first time that it looks without waiting.
+/// Gives the actor one message at a time. The others wait in remora, and so survive
+/// its stop, crash or kill. A handler cannot receive them from its own subject.
+/// Without this or `with_direct_mailbox`, remora guesses which the actor needs.
+pub fn with_queue_mailbox(entities: Entities(message)) -> Entities(message) {
+  set(entities, Mailbox(Queue))
+}
+
+/// Puts every message into the actor's mailbox at once, where a handler can receive
+/// it. Those that are there when the actor stops itself or is killed are lost, and
+/// the log counts them.
 pub fn with_direct_mailbox(entities: Entities(message)) -> Entities(message) {
   set(entities, Mailbox(Direct))
 }

@@ -29,8 +29,8 @@
 //// }
 //// ```
 ////
-//// Reads are answered from this VM's copy of the names, without a message; a
-//// process finds what it registered as soon as that is `Ok`. While the companion
+//// Reads send no message, and see every registration that is `Ok` on any node.
+//// A VM's first registrations wait for the cluster's names. While the companion
 //// restarts, reads return the last known names, writes wait, and registered names
 //// are kept.
 
@@ -390,7 +390,7 @@ pub fn register_subject_with(
 @external(erlang, "remora_registry_ffi", "unregister_name")
 pub fn unregister(name: String) -> Result(Nil, UnregisterError)
 
-/// The process that has a name, read from this VM's copy. For a subject or an
+/// The process that has a name, read in this VM. For a subject or an
 /// actor this is its relay; `whereis_actor` returns the actor.
 ///
 /// ```gleam

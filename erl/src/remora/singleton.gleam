@@ -20,9 +20,10 @@
 ////       |> actor.on_message(fn(sum, bill) { actor.continue(sum + bill) }),
 ////   )
 //// }
+//// let options = singleton.default_options() |> singleton.with_queue_mailbox
 //// let assert Ok(_) =
 ////   supervisor.new(supervisor.RestForOne)
-////   |> supervisor.add(singleton.supervised("billing", billing))
+////   |> supervisor.add(singleton.supervised_with("billing", options, billing))
 ////   |> supervisor.start
 ////
 //// // On any node of the cluster:
@@ -70,6 +71,7 @@ type Setting {
 }
 
 type Mailbox {
+  Queue
   Direct
 }
 
@@ -109,6 +111,7 @@ pub fn supervised(
 /// }
 /// let options =
 ///   singleton.default_options()
+///   |> singleton.with_queue_mailbox
 ///   |> singleton.with_preferred([singleton.Metadata("region", "eu")])
 /// let _child = singleton.supervised_with("billing", options, billing)
 /// ```
@@ -146,7 +149,7 @@ pub fn supervised_with(
 /// let _child =
 ///   singleton.supervised_with_handover(
 ///     "counter",
-///     singleton.default_options(),
+///     singleton.default_options() |> singleton.with_queue_mailbox,
 ///     state: codec.int,
 ///     start: counter,
 ///     hand_over: fn(subject) { process.call(subject, 1000, fn(reply) { reply }) },
@@ -230,6 +233,17 @@ pub fn default_options() -> Options {
 /// ```
 pub fn with_shutdown(options: Options, milliseconds: Int) -> Options {
   Options([Shutdown(int.max(1, milliseconds)), ..options.settings])
+}
+
+/// Gives the actor one message at a time, as `entity.with_queue_mailbox` does.
+///
+/// ```gleam
+/// import remora/singleton
+///
+/// let _options = singleton.default_options() |> singleton.with_queue_mailbox
+/// ```
+pub fn with_queue_mailbox(options: Options) -> Options {
+  Options([Mailbox(Queue), ..options.settings])
 }
 
 /// Puts every message into the actor's mailbox at once, as

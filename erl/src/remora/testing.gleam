@@ -36,7 +36,7 @@ import remora
 /// import remora/entity
 /// import remora/testing
 ///
-/// let rooms = entity.new("rooms", codec.string)
+/// let rooms = entity.new("rooms", codec.string) |> entity.with_queue_mailbox
 /// let child = entity.supervised(rooms, fn(_, _) { actor.start(actor.new(0)) })
 /// use <- testing.with_standalone(remora.new(), [child])
 /// let assert Ok(_) = entity.whereis(rooms, "lobby")

@@ -12,7 +12,7 @@
 %%% Each function sends the control request of its name, and returns the C-node's reply as it is. An
 %%% argument of the wrong type is answered with `{error, badarg}'. Other VMs than the owner may only
 %%% read, and get `{error, not_allowed}' otherwise. As with `global' and `pg', a call has no timeout,
-%%% and exits if the C-node is lost.
+%%% and exits if the C-node is lost. A message or an RPC for a full connection makes its caller wait.
 %%%
 %%% The rest of the package is built on these functions. It supervises the C-node, reads from a local
 %%% replica, and restores names and memberships after a restart. Do not use this module to write to a
@@ -42,9 +42,11 @@
 %% Resolves the conflict when two nodes meet that have one name for two processes. The first three
 %% are those of `global'. The others need the module `remora_policy' on the holder's VM.
 
--type rpc_options() :: #{group_leader => pid(), correlation => unicode:chardata(), dial => boolean()}.
+-type rpc_options() :: #{group_leader => pid(), correlation => unicode:chardata(), dial => boolean(),
+                         wait => boolean()}.
 %% The function's output goes to the group leader, by default to the C-node's log. That log names the
 %% call by its correlation id. With `dial => false', a call to an unconnected node is `not_sent'.
+%% With `wait => false', a cast over a full connection is `busy'.
 
 -type rpc_error() :: timeout | not_sent | {nodedown, node()} | {undef, mfa()}
                    | {raised, error | exit | throw, Reason :: term()} | {badrpc, term()}.
@@ -127,7 +129,7 @@ rpc(CNode, Node, Module, Function, Args, Timeout, Options) ->
 
 %% @doc Starts the call, and does not wait for its result.
 -spec rpc_cast(cnode(R), node(), module(), atom(), [term()], rpc_options()) ->
-    ok | error(not_sent) | R.
+    ok | error(not_sent | busy) | R.
 rpc_cast(CNode, Node, Module, Function, Args, Options) ->
     forward(CNode, {rpc_cast, Node, Module, Function, Args, Options}).
 
@@ -174,5 +176,10 @@ monitor_scope(CNode, Scope) -> forward(CNode, {monitor_scope, Scope}).
 -spec demonitor(cnode(R), Scope :: atom(), reference()) -> ok | false | scope_error() | R.
 demonitor(CNode, Scope, Ref) -> forward(CNode, {demonitor, Scope, Ref}).
 
-forward(Node, Request) when is_atom(Node) -> gen_server:call({remora, Node}, Request, infinity);
+%% A deferred reply lacks the caller's `seq_trace' token, and would clear it.
+forward(Node, Request) when is_atom(Node) ->
+    Token = seq_trace:get_token(),
+    Reply = gen_server:call({remora, Node}, Request, infinity),
+    _ = seq_trace:set_token(Token),
+    Reply;
 forward(Deliver, Request) -> Deliver(Request).

@@ -40,7 +40,7 @@
 }).
 -opaque turn() :: #turn{}.
 
--define(LOOK_MS, 250).
+-define(LOOK_MS, 1_000). % A late answer still renews the lease, and a second request cannot overtake it.
 -define(RETRY_MS, 20).
 -define(TELL_MS, 200).
 

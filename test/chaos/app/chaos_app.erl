@@ -53,8 +53,5 @@ options() ->
       election => election(setting(election)),
       drain_timeout => 5_000}.
 
-%% The pool belongs to the application, so it outlives remora's supervisor.
-election(postgres) ->
-    #{postgres_lease => {app, durable_driver:start(list_to_binary(setting(database)), 5432)}};
-election(Options) ->
-    Options.
+election(postgres) -> #{postgres_lease => {app, os:getenv("DATABASE_URL")}};
+election(Options) -> Options.

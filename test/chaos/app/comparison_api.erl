@@ -2,7 +2,8 @@
 -module(comparison_api).
 
 -export([register/2, unregister/1, whereis/1, names/0]).
--export([join/0, members/0, broadcast/1, rpc/4, subscribe/0, other_companions/0]).
+-export([join/0, join/2, members/0, members/1, broadcast/1, broadcast/2]).
+-export([rpc/4, cast/4, meet/1, subscribe/0, other_companions/0]).
 
 -define(GROUP, listeners).
 %% A busy machine must not make a call fail, and a hung companion is replaced long before this.
@@ -27,14 +28,20 @@ whereis(Key) ->
 
 names() -> either(fun global:registered_names/0, fun() -> value(remora_registry:names(), []) end).
 
-join() -> either(fun() -> pg:join(?GROUP, self()) end, fun() -> remora_groups:join(?GROUP, self()) end).
+join() -> join(?GROUP, self()).
 
-members() ->
-    either(fun() -> pg:get_members(?GROUP) end, fun() -> value(remora_groups:members(?GROUP), []) end).
+join(Group, Pid) -> either(fun() -> pg:join(Group, Pid) end, fun() -> remora_groups:join(Group, Pid) end).
 
-broadcast(Message) ->
-    either(fun() -> lists:foreach(fun(Pid) -> Pid ! Message end, members()) end,
-           fun() -> remora_groups:broadcast(?GROUP, Message) end).
+members() -> members(?GROUP).
+
+members(Group) ->
+    either(fun() -> pg:get_members(Group) end, fun() -> value(remora_groups:members(Group), []) end).
+
+broadcast(Message) -> broadcast(?GROUP, Message).
+
+broadcast(Group, Message) ->
+    either(fun() -> lists:foreach(fun(Pid) -> Pid ! Message end, members(Group)) end,
+           fun() -> remora_groups:broadcast(Group, Message) end).
 
 rpc(Node, Module, Function, Arguments) ->
     either(fun() ->
@@ -43,6 +50,13 @@ rpc(Node, Module, Function, Arguments) ->
                end
            end,
            fun() -> remora_rpc:call(Node, Module, Function, Arguments, ?RPC_MS) end).
+
+cast(Node, Module, Function, Arguments) ->
+    either(fun() -> erpc:cast(Node, Module, Function, Arguments) end,
+           fun() -> remora_rpc:cast(Node, Module, Function, Arguments) end).
+
+%% An application does this before its first registration.
+meet(Vm) -> either(fun() -> net_kernel:connect_node(Vm), global:sync() end, fun() -> ok end).
 
 subscribe() -> either(fun() -> ok end, fun remora_events:subscribe/0).
 

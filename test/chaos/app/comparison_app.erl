@@ -15,6 +15,7 @@ main() ->
     Keys = [{mod, {?MODULE, []}}, {vsn, "1"}, {applications, [kernel, stdlib]}],
     ok = application:load({application, chaos, Keys}),
     ok = application:start(chaos, permanent),
+    [persistent_term:put(claimed, comparison_stress:claim(Vm)) || {ok, Vm} <- [application:get_env(chaos, rival)]],
     comparison_names:init(),
     spawn(fun start_listener/0),
     [spawn(fun() -> redial(Vm) end) || setting(mode) =:= plain, Vm <- setting(vms) -- [node()]],

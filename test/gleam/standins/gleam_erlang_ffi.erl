@@ -1,7 +1,10 @@
 %% gleam_erlang_ffi: the stand-ins that wait for a message. remora recognises them by this module's name.
 -module(gleam_erlang_ffi).
 -export([receive_/2, receive_forever/1, actor_receive/1, selector_receive/2, selector_receive_forever/1]).
--import(gleam_standin_ffi, [tag/1]).
+
+%% As in the real library, a receive calls no other module.
+tag({subject, _, Ref}) -> Ref;
+tag({named_subject, Name}) -> Name.
 
 receive_({subject, Pid, _}, _) when Pid =/= self() -> error(<<"Cannot receive with a subject owned by another process">>);
 receive_(S, Timeout) ->

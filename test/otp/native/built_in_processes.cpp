@@ -15,8 +15,26 @@ node::destination destination(value const& v) {
   return *found;
 }
 
-value send(machine& m, value const& to, value const& message, bool dial = true) {
-  if (to.what() == etf::kind::reference) return m.me.send(reference(to), message.term()), message; // an alias
+node::urgency urgency_of(value const& options) {
+  return has_option(options, "priority") ? node::urgency::priority : node::urgency::ordinary;
+}
+
+value send_exit(machine& m, arguments a, value const& options = nil{}) {
+  if (a[0].what() == etf::kind::reference)
+    m.me.exit_other(reference(a[0]), a[1].term(), urgency_of(options));
+  else
+    m.me.exit_other(pid(a[0]), a[1].term());
+  return yes;
+}
+
+value error_with_arguments(machine&, arguments a) {
+  throw exception(atom("error"), a[0], a[1].is("none") ? value() : a[1]);
+}
+
+value send(machine& m, value const& to, value const& message, value const& options = nil{}) {
+  if (to.what() == etf::kind::reference)
+    return m.me.send(reference(to), message.term(), urgency_of(options)), message;
+  bool const dial = !has_option(options, "noconnect");
   if (to.as<etf::atom>() != nullptr && m.me.node().find_registered(name(to).text()) == nullptr)
     raise("badarg");
   auto const where = destination(to);
@@ -37,9 +55,9 @@ value erase(machine& m, value const& key) {
   return old;
 }
 
-value monitor(machine& m, arguments a, bool alias) {
+value monitor(machine& m, arguments a, value const& options) {
   if (!a[0].is("process")) raise("badarg");
-  return value(etf::make(m.me.monitor(destination(a[1]), alias)));
+  return value(etf::make(m.me.monitor(destination(a[1]), has_option(options, "alias"), urgency_of(options))));
 }
 
 // A process of this node, as itself.
@@ -88,14 +106,15 @@ table const& functions_of_processes() {
         [](machine& m, arguments a) {
           bool const waits = !has_option(a[2], "nosuspend");
           if (!waits && is_behind(m, a[0])) return atom("nosuspend");
-          send(m, a[0], a[1], !has_option(a[2], "noconnect"));
+          send(m, a[0], a[1], a[2]);
           if (!waits) m.behind.reset();
           return atom("ok");
         }}},
       {"link", {1, [](machine& m, arguments a) { return m.me.link(pid(a[0])), yes; }}},
+      {"link", {2, [](machine& m, arguments a) { return m.me.link(pid(a[0]), urgency_of(a[1])), yes; }}},
       {"unlink", {1, [](machine& m, arguments a) { return m.me.unlink(pid(a[0])), yes; }}},
-      {"monitor", {2, [](machine& m, arguments a) { return monitor(m, a, false); }}},
-      {"monitor", {3, [](machine& m, arguments a) { return monitor(m, a, has_option(a[2], "alias")); }}},
+      {"monitor", {2, [](machine& m, arguments a) { return monitor(m, a, nil{}); }}},
+      {"monitor", {3, [](machine& m, arguments a) { return monitor(m, a, a[2]); }}},
       {"demonitor", {1, [](machine& m, arguments a) { return m.me.demonitor(reference(a[0]), false), yes; }}},
       {"demonitor",
        {2, [](machine& m,
@@ -106,12 +125,12 @@ table const& functions_of_processes() {
         [](machine& m, arguments a) { return value(etf::make(m.me.alias(has_option(a[0], "priority")))); }}},
       {"unalias", {1, [](machine& m, arguments a) { return m.me.unalias(reference(a[0])), yes; }}},
       {"exit", {1, [](machine&, arguments a) -> value { throw exception(atom("exit"), a[0]); }}},
-      {"exit_signal",
-       {2, [](machine& m, arguments a) { return m.me.exit_other(pid(a[0]), a[1].term()), yes; }}},
-      {"exit", {2, [](machine& m, arguments a) { return m.me.exit_other(pid(a[0]), a[1].term()), yes; }}},
+      {"exit_signal", {2, [](machine& m, arguments a) { return send_exit(m, a); }}},
+      {"exit_signal", {3, [](machine& m, arguments a) { return send_exit(m, a, a[2]); }}},
+      {"exit", {2, [](machine& m, arguments a) { return send_exit(m, a); }}},
       {"error", {1, [](machine&, arguments a) -> value { throw exception(atom("error"), a[0]); }}},
-      {"error", {2, [](machine&, arguments a) -> value { throw exception(atom("error"), a[0]); }}},
-      {"error", {3, [](machine&, arguments a) -> value { throw exception(atom("error"), a[0]); }}},
+      {"error", {2, error_with_arguments}},
+      {"error", {3, error_with_arguments}},
       {"throw", {1, [](machine&, arguments a) -> value { throw exception(atom("throw"), a[0]); }}},
       {"raise", {3, [](machine&, arguments a) -> value { throw exception(a[0], a[1]); }}},
       {"raise",

@@ -171,7 +171,8 @@ table const& functions_of_terms() {
           return found->second;
         }}},
       {"byte_size", {1, [](machine&, arguments a) -> value { return bytes_of(a[0]).size(); }}},
-      {"bit_size", {1, [](machine&, arguments a) -> value { return bytes_of(a[0]).size() * 8; }}},
+      {"bit_size", {1, [](machine&, arguments a) -> value { return bit_size(a[0]); }}},
+      {"list_to_bitstring", {1, [](machine&, arguments a) { return list_to_bitstring(a[0]); }}},
       {"iolist_size", {1, [](machine&, arguments a) -> value { return bytes_of(a[0]).size(); }}},
       {"list_to_binary", {1, [](machine&, arguments a) { return binary(bytes_of(a[0])); }}},
       {"iolist_to_binary", {1, [](machine&, arguments a) { return binary(bytes_of(a[0])); }}},

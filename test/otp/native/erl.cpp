@@ -52,6 +52,12 @@ std::string node_name(std::map<std::string, std::vector<std::string>> const& fla
   return given[0] + '@' + name.substr(0, name.find('.'));
 }
 
+// Each scope of pg takes one pid before the name server gets its own.
+void number_name_server(runtime_options& options, std::size_t wanted) {
+  while (runtime(options).node().find_registered(global::server_name)->id < wanted)
+    options.pg_scopes.push_back("filler" + std::to_string(options.pg_scopes.size()));
+}
+
 } // namespace
 
 int main(int argc, char** argv) {
@@ -67,11 +73,15 @@ int main(int argc, char** argv) {
   runtime_options options{.name = node_name(flags), .hidden = flags.contains("-hidden")};
   if (flags.contains("-setcookie")) options.cookie = flags["-setcookie"].back();
   auto const& kernel = flags["-kernel"];
-  if (flags.contains("-connect_all") ||
-      std::ranges::find(kernel, "connect_all") != kernel.end()) // it is always false
-    options.registry->prevent_overlapping_partitions = false;
+  auto const has = [&](char const* word) { return std::ranges::find(kernel, word) != kernel.end(); };
+  options.registry->connect_all =
+      !flags.contains("-connect_all") && !has("connect_all"); // it is always false
+  if (has("dist_auto_connect"))
+    options.dist_auto_connect = has("once") ? node::auto_connect::once : node::auto_connect::never;
   options.app_nodes = {
       setting("REMORA_OTP_OWNER")}; // who started it may end what it consists of, as the suites do
+  if (auto const number = setting("REMORA_OTP_NAME_SERVER"); !number.empty())
+    number_name_server(options, std::stoul(number));
   runtime node(options);
   node.functions().add("init", "get_argument", [flags](etf::view name) {
     auto const found = flags.find('-' + std::string(name.atom_text().value_or("")));
@@ -85,6 +95,7 @@ int main(int argc, char** argv) {
   otp::offer_nodes(node);
   otp::offer_internals(node);
   otp::offer_processes(node.functions());
+  otp::offer_stacks(node.functions());
   otp::offer_built_ins(node.functions());
   std::istringstream folders(setting("REMORA_OTP_CODE"));
   for (std::string folder; folders >> folder;)

@@ -131,6 +131,14 @@ void make_fun(machine& m, operands o) { // Index, To, [Bound], Arity with what i
   move_to(m, o[1], value(std::shared_ptr<fun const>(std::move(made))));
 }
 
+void take_bits(machine& m, operands o) { // Fail, Bits, Count and perhaps To. The rest stays in Bits.
+  auto const bits = m.get(o[1]);
+  auto const count = static_cast<std::size_t>(*m.get(o[2]).as<std::int64_t>());
+  if (count > bit_size(bits)) return m.jump(o[0]);
+  move_to(m, o[1], bit_slice(bits, count, bit_size(bits) - count));
+  if (o.size() > 3) move_to(m, o[3], bit_slice(bits, 0, count));
+}
+
 void done_receiving(machine& m) {
   m.looked_at = 0;
   m.deadline.reset();
@@ -173,7 +181,7 @@ table const& steps() {
       {"swap", [](machine& m, operands o) { std::swap(m.put(o[0]), m.put(o[1])); }},
       {"allocate",
        [](machine& m, operands o) {
-         m.frames.push_back({m.back, values(m.count(o[0]))});
+         m.frames.push_back({std::exchange(m.back, {}), values(m.count(o[0]))});
        }},
       {"deallocate",
        [](machine& m, operands) {
@@ -233,6 +241,7 @@ table const& steps() {
       {"put_map_exact", [](machine& m, operands o) { put_map(m, o, true); }},
       {"get_map_elements", get_map_elements},
       {"update_record", update_record},
+      {"take_bits", take_bits},
       {"skip_bytes",
        [](machine& m, operands o) { // Fail, Binary, Prefix: what is left of it stays there
          auto const bytes = bytes_of(m.get(o[1]));

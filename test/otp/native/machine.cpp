@@ -36,7 +36,7 @@ value& machine::put(operand const& to) {
   return to.what == operand::kind::x ? x[to.number] : frames.back().y[to.number];
 }
 
-void machine::leave() { here = back; }
+void machine::leave() { here = std::exchange(back, {}); }
 
 // Built in, or in a module that is loaded, or a native function of the node.
 void machine::call(std::string_view module, std::string_view function, std::size_t arity, bool last) {
@@ -58,7 +58,8 @@ void machine::call(std::string_view module, std::string_view function, std::size
     raise("undef");
   }
   values const arguments(x.begin(), x.begin() + static_cast<std::ptrdiff_t>(arity));
-  native = {offered, list(arguments).term(), last};
+  if (module == "erpc" && function == "call") arity = 5; // The shorter ones end in a call of this one.
+  native = {offered, list(arguments).term(), last, tup(atom(module), atom(function), arity, nil{})};
 }
 
 // The fun's arguments are in x0 and up already; what it has bound comes behind them.
@@ -132,24 +133,36 @@ node::task<value> machine::run() {
   co_return x[0];
 }
 
-std::string machine::where() const {
-  if (here.in == nullptr) return "a call";
-  auto at = here.at;
-  while (at > 0 && here.in->code[at].name != "func_info") --at;
-  std::string out;
-  for (auto const& part : here.in->code[at].operands)
-    out += (out.empty() ? "" : ":") + etf::print(part.literal.term());
+values machine::stack(exception const& e) const {
+  values out;
+  if (here.in == nullptr) return out;
+  auto const add = [&](place at) {
+    if (at.in == nullptr) return;
+    while (at.in->code[--at.at].name != "func_info") {
+    }
+    auto const& info = at.in->code[at.at].operands;
+    bool const has_arguments = out.empty() && !e.arguments.empty();
+    out.push_back(
+        tup(info[0].literal, info[1].literal, has_arguments ? e.arguments : info[2].literal, nil{}));
+  };
+  if (native.function != nullptr) out.push_back(native.frame);
+  if (native.function == nullptr || !native.last) add(here);
+  add(back);
+  for (auto at = frames.rbegin(); at != frames.rend(); ++at) add(at->back);
   return out;
 }
 
 // The innermost `try` or `catch` goes on with x1 to x3; without one the process ends.
 void machine::catch_it(exception const& e) {
-  native.function = nullptr;
   if (handlers.empty()) {
-    std::fprintf(stderr, "%s ends with %s\n", where().c_str(),
+    auto const trace = stack(e);
+    note_stack(me, trace);
+    std::fprintf(stderr, "%s ends with %s\n", etf::print(list(trace).term()).c_str(),
                  etf::print(tup(e.type, e.reason).term()).c_str());
     throw to_raised(e);
   }
+  native.function = nullptr;
+  back = {};
   auto const to = handlers.back();
   handlers.pop_back();
   frames.resize(to.frames);
@@ -188,7 +201,7 @@ node::task<> machine::carry_out() {
     if (mail_count(*this) > seen || !wait.timed) here = wait.loop;
     co_return;
   }
-  auto const [function, arguments, last] = native;
+  auto const [function, arguments, last, entry] = native;
   auto answer = co_await (*function)(me, arguments);
   native.function = nullptr;
   x[0] = value(answer);

@@ -21,9 +21,11 @@ namespace otp {
 
 // What was raised: error:Reason, exit:Reason or throw:Reason. Not an aggregate, for GCC 12 (processes.cpp).
 struct exception {
-  exception(value t, value r) : type(std::move(t)), reason(std::move(r)) {}
+  exception(value t, value r, value a = {})
+      : type(std::move(t)), reason(std::move(r)), arguments(std::move(a)) {}
   value type;
   value reason;
+  value arguments{}; // Of error/2: they replace the arity in the top frame.
 };
 [[noreturn]] void raise(std::string_view reason); // as an error
 node::raised to_raised(exception const& e);       // for those who called from outside
@@ -68,7 +70,7 @@ public:
   node::self me;
   std::vector<value> x = std::vector<value>(1024);
   place here;
-  place back; // where `return` goes
+  place back; // where `return` goes; empty while the top frame has it
   std::vector<frame> frames;
   std::vector<handler> handlers;
   std::size_t looked_at = 0;                // messages of the mailbox, by this receive
@@ -85,6 +87,7 @@ public:
     node::native_function const* function = nullptr;
     etf::term arguments;
     bool last = false;
+    value frame{}; // Its entry in a stack trace.
   } native;
   std::optional<std::size_t> take; // this message out of the mailbox
   std::optional<etf::atom> behind; // a node that is slow to read: who sends to it waits, as on a BEAM
@@ -93,7 +96,7 @@ private:
   node::task<value> run();
   node::task<> carry_out();
   void catch_it(exception const& e);
-  std::string where() const; // the function, for the log
+  values stack(exception const& e) const;
 };
 
 // The number of messages, and one of them.
@@ -111,7 +114,12 @@ void offer_processes(node::functions& to); // apply and spawn in all their forms
 void offer_services(runtime& node);        // pg, global, net_kernel
 void offer_nodes(runtime& node);           // monitor_node, monitor_nodes/2
 void offer_internals(runtime& node);       // erts_debug
+void offer_stacks(node::functions& to);    // erpc, with the frames of note_stack()
+void note_stack(node::self me, values frames);
 
 std::string bytes_of(value const& iodata); // raises badarg
+std::size_t bit_size(value const& bits);
+value bit_slice(value const& bits, std::size_t from, std::size_t count);
+value list_to_bitstring(value const& parts); // Only the last part may end within a byte.
 
 } // namespace otp

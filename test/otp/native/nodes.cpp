@@ -96,13 +96,15 @@ void offer_nodes(runtime& node) {
       all->remove(w);
     co_return make(etf::am("ok"));
   });
-  f.add("erlang", "monitor_node", 2, [all](node::self me, etf::term given) -> node::task<etf::term> {
+  auto const monitor_node = [all](node::self me, etf::term given) -> node::task<etf::term> {
     auto const [name, on] = node::detail::spread<2>(given);
     auto const peer = etf::atom(*name.atom_text());
     watcher const w{.who = me.pid(), .node = peer};
     if (on.is_atom("true")) {
-      bool const up = co_await me.connect(peer);
-      if (up)
+      bool const up = co_await me.connect_for_signal(peer);
+      // The only option is allow_passive_connect, which gives a barred node time to connect by itself.
+      if (!up && given->list()->left() == 3) co_await me.sleep(me.node().options().setup_time);
+      if (up || me.node().connected(peer.text()))
         all->add(w);
       else
         me.send(me.pid(), tup(atom("nodedown"), value(peer)).term());
@@ -110,7 +112,9 @@ void offer_nodes(runtime& node) {
       all->remove(w);
     }
     co_return make(true);
-  });
+  };
+  f.add("erlang", "monitor_node", 2, monitor_node);
+  f.add("erlang", "monitor_node", 3, monitor_node);
 }
 
 } // namespace otp

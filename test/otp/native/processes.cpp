@@ -189,6 +189,10 @@ void offer_processes(node::functions& to) {
       auto const made = co_await spawn_any(me, a, options);
       co_return made.term();
     });
+  to.add("erlang", "spawn_request", [](node::self me, etf::atom const& at, etf::view fun, etf::view options) {
+    return me.spawn_request(at, "erlang", "apply", on_another(work(value(fun))).arguments.term(),
+                            options_of(value(options)));
+  });
   for (std::size_t arity = 2; arity <= 5; ++arity) to.add("erpc", "call", arity, erpc_call);
   to.add("erpc", "cast", 2, [](node::self me, etf::term given) -> node::task<etf::term> {
     auto const a = unpack(given);

@@ -1,4 +1,5 @@
 // What the suites call on their peer of pg, global, net_kernel and init, done by the library.
+#include "etf/parse.hpp"
 #include "machine.hpp"
 #include "otp/io_format.hpp"
 
@@ -265,6 +266,22 @@ void offer_services(runtime& node) {
     co_return ok();
   });
   f.add("init", "stop", [n] { n->stop(); });
+  f.add("rpc", "stop",
+        [](node::self me) { me.exit_other(me.node().find_registered("rex")->pid, make(am("shutdown"))); });
+  f.add("application", "get_env", [n](etf::view application, etf::view key) {
+    if (!application.is_atom("kernel") || !key.is_atom("connect_all")) return make(am("undefined"));
+    return make(etf::tup(am("ok"), n->names().options().connect_all));
+  });
+  // global_SUITE's handler passes the terms of logged messages to a process.
+  f.add("error_logger", "add_report_handler", [n](etf::view /*module*/, etf::pid const& to) {
+    n->on_event([n, to](io::event const& e) {
+      auto const term = etf::parse(e.text.substr(std::min(e.text.find('{'), e.text.size())));
+      if (term)
+        n->spawn(
+            [to, logged = *term](node::self me) -> node::task<> { co_return void(me.send(to, logged)); });
+    });
+  });
+  f.add("error_logger", "warning_map", [] { return make(am("info")); });
   f.add("test_server", "timetrap_scale_factor", [] { return 1; });
   f.add("ct", "fail",
         [](etf::view why) -> etf::term { throw_exit(make(etf::tup(am("test_case_failed"), why))); });

@@ -84,7 +84,7 @@ pub type Context {
 
 /// Where entities are kept. Several kinds can share a store.
 pub opaque type Store {
-  Postgres(postgres.Query)
+  Postgres(query: postgres.Query, check_driver: fn() -> Result(Nil, String))
   Memory(memory.Memory)
 }
 
@@ -92,7 +92,7 @@ pub opaque type Store {
 /// for programs: one of `entity.EntityError`, or one of these. Later releases
 /// may add codes.
 ///
-/// - `"store_failed"`: the query function failed, or took over 10 seconds.
+/// - `"store_failed"`: a statement failed, or took too long.
 /// - `"store_refused"`: the schema differs, or the memory store is in a cluster.
 /// - `"conflict"`: the row is locked, or belongs to a later owner.
 /// - `"overloaded"`: the key has more commands than it can answer in time.
@@ -173,9 +173,9 @@ pub fn with_id_retention(
   Kind(..kind, id_retention: milliseconds)
 }
 
-/// The child for each node that hosts the kind. Put it after remora and the
-/// database pool. It fails to start if the database lacks the schema, or the
-/// role may not use its tables.
+/// The child for each node that hosts the kind. Put it after remora. It fails to
+/// start if the URL is malformed or unsupported, the database lacks the schema,
+/// or the role may not use its tables.
 ///
 /// `initial` gives the state of a key that has saved none. `handle` must be
 /// pure, because it may run more than once for a command, and only one of its
@@ -387,10 +387,37 @@ fn new_id() -> BitArray
 
 // STORES ----------------------------------------------------------------------
 
-/// PostgreSQL, through your own pool. `query` runs one statement with text
-/// parameters, outside any transaction, and returns the one text column of each
-/// row, in order. Each query runs in a new process, which ends with it. Apply the
-/// files in `priv/schema` first.
+/// PostgreSQL, at a URL as psql takes it. remora makes the connections when they
+/// are needed. Run `remora migrate --durable` first.
+///
+/// ```gleam
+/// import remora/durable
+///
+/// let store = durable.postgres_url("postgres://app:secret@db.example.com/shop")
+/// let _tomorrow = durable.now(store) + 86_400_000
+/// ```
+pub fn postgres_url(url: String) -> Store {
+  // Crash reports and `string.inspect` do not show what a function holds.
+  let url = fn() { url }
+  Postgres(fn(sql, parameters) { query_url(url, sql, parameters) }, fn() {
+    check_url(url)
+  })
+}
+
+@external(erlang, "remora_postgres", "query")
+fn query_url(
+  url: fn() -> String,
+  sql: String,
+  parameters: List(String),
+) -> Result(List(String), String)
+
+@external(erlang, "remora_durable_ffi", "check_url")
+fn check_url(url: fn() -> String) -> Result(Nil, String)
+
+/// As `postgres_url`, through a pool that you start before the kind. `query` runs
+/// one statement with text parameters, outside any transaction, and returns the
+/// one text column of each row, in order. Each query runs in a new process, which
+/// ends with it.
 ///
 /// ```gleam
 /// import gleam/erlang/process
@@ -398,13 +425,12 @@ fn new_id() -> BitArray
 /// import remora/durable
 ///
 /// let pool = process.new_name("pool")
-/// let store = durable.postgres(database.pog(pool))
-/// let _tomorrow = durable.now(store) + 86_400_000
+/// let _store = durable.postgres(database.pog(pool))
 /// ```
 pub fn postgres(
   query: fn(String, List(String)) -> Result(List(String), String),
 ) -> Store {
-  Postgres(query)
+  Postgres(query, fn() { Ok(Nil) })
 }
 
 /// A new, empty store that lasts as long as the VM, for tests and a single node.
@@ -415,7 +441,7 @@ pub fn memory() -> Store {
 
 fn open(store: Store, kind: String) -> store.Store {
   case store {
-    Postgres(query) -> postgres.store(query, kind)
+    Postgres(query:, check_driver:) -> postgres.store(query, check_driver, kind)
     Memory(memory) -> memory.store(memory, kind)
   }
 }
@@ -448,7 +474,7 @@ pub fn keys(
 /// The time that a handler on this node would get, in milliseconds since 1970.
 pub fn now(store: Store) -> Int {
   case store {
-    Postgres(_) -> system.now()
+    Postgres(..) -> system.now()
     Memory(memory) -> memory.now(memory)
   }
 }
@@ -458,7 +484,7 @@ pub fn now(store: Store) -> Int {
 /// when it starts. The clock also keeps running by itself.
 pub fn advance(store: Store, by milliseconds: Int) -> Result(Nil, String) {
   case store {
-    Postgres(_) -> Error("only the memory store has a clock to advance")
+    Postgres(..) -> Error("only the memory store has a clock to advance")
     Memory(_) if milliseconds < 0 -> Error("the clock cannot go back")
     Memory(memory) -> advance_to(memory, memory.now(memory) + milliseconds)
   }

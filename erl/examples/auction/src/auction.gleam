@@ -99,7 +99,7 @@ pub fn watchers(key: String) -> Group(String) {
 }
 
 pub fn main() -> Nil {
-  // In production, use discovery, your number of nodes and `durable.postgres`.
+  // The module `house` has the set-up for a cluster with PostgreSQL.
   let cluster =
     remora.new() |> remora.allow_standalone |> remora.with_cluster_size(1)
   let store = durable.memory()

@@ -33,6 +33,7 @@ fn accounts() -> entity.Entities(Message) {
     codec.variant2(Deposit, codec.int, messaging.reply_codec(codec.int)),
   ])
   |> entity.new("accounts", _)
+  |> entity.with_queue_mailbox
 }
 
 pub fn main() -> Nil {

@@ -47,12 +47,16 @@ pub fn main() -> Nil {
     remora.local_epmd()
     |> remora.with_cluster_size(3)
     |> remora.with_scope(players())
+  let matchmaking =
+    singleton.default_options()
+    |> singleton.with_queue_mailbox
+    |> singleton.supervised_with("matchmaker", _, start_matchmaker)
   let assert Ok(_) =
     supervisor.new(supervisor.RestForOne)
     |> supervisor.add(remora.supervised(options))
     |> supervisor.add(scope.supervised(player(me), Nil, printer("player: ")))
     |> supervisor.add(groups.supervised(chat(), printer("chat: ")))
-    |> supervisor.add(singleton.supervised("matchmaker", start_matchmaker))
+    |> supervisor.add(matchmaking)
     |> supervisor.start
   let events = process.new_subject()
   let assert Ok(_) = monitor.monitor_app_nodes(events)

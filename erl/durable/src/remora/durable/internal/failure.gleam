@@ -2,8 +2,8 @@
 
 import gleam/int
 import gleam/string
+import remora/durable/internal/report
 import remora/durable/internal/system
-import remora/log
 
 pub type Failure {
   Failure(code: String, detail: String, is_retryable: Bool, is_uncertain: Bool)
@@ -55,8 +55,8 @@ pub fn track(before: Health, task: String, result: Result(a, Failure)) -> Health
   let #(health, has_changed) = observe(before, result, system.monotonic())
   case result {
     _ if !has_changed -> Nil
-    Ok(_) -> log.warn(task <> " works again", [])
-    Error(failure) -> log.error(task <> " fails: " <> failure.detail, [])
+    Ok(_) -> report.outage_ended(task <> " works again")
+    Error(failure) -> report.outage_began(task <> " fails: " <> failure.detail)
   }
   health
 }

@@ -154,8 +154,14 @@ fn handle(instance: Instance(s, c, r), message: Message) -> Instance(s, c, r) {
       enqueue(watch_backlog(instance), Call(request, system.monotonic()))
     Sample, _ -> sample_backlog(instance)
     Loaded(Ok(claimed)), Loading(doubt) -> loaded(instance, claimed, doubt)
-    Loaded(Error(failure)), Loading(doubt) ->
-      not_loaded(instance, failure, doubt)
+    Loaded(Error(failure)), Loading(doubt) -> {
+      report.store_failed_load(
+        instance.host.kind,
+        instance.claim.key,
+        failure.detail,
+      )
+      unloaded(instance, failure, doubt)
+    }
     Written(outcome), Committing(from:, batch:, calls:) ->
       written(instance, outcome, from, batch, calls)
     Resolve, Unloaded(Some(_) as doubt) -> load(resolve_later(instance), doubt)
@@ -252,7 +258,10 @@ fn loaded(
   case snapshot {
     Error(failure) if claimed == store.Locked ->
       unloaded(note_conflict(instance), failure, doubt)
-    Error(failure) -> not_loaded(instance, failure, doubt)
+    Error(failure) -> {
+      report.load_failed(instance.host.kind, instance.claim.key, failure.detail)
+      unloaded(instance, failure, doubt)
+    }
     Ok(snapshot) -> {
       case doubt {
         Some(Doubt(revision:, effects:))
@@ -279,15 +288,6 @@ fn report_timers(
     None, False -> Nil
   }
   Instance(..instance, has_failing_timer: option.is_some(next))
-}
-
-fn not_loaded(
-  instance: Instance(s, c, r),
-  failure: Failure,
-  doubt: Option(Doubt),
-) -> Instance(s, c, r) {
-  report.load_failed(instance.host.kind, instance.claim.key, failure.detail)
-  unloaded(instance, failure, doubt)
 }
 
 fn note_conflict(instance: Instance(s, c, r)) -> Instance(s, c, r) {
@@ -370,6 +370,11 @@ fn written(
   calls: List(Call),
 ) -> Instance(s, c, r) {
   let version = store.next(from.version)
+  let count = report.store_failed_commit(
+    instance.host.kind,
+    instance.claim.key,
+    _,
+  )
   case outcome {
     Ok(store.Committed) ->
       leave_to_cluster(instance, from, batch)
@@ -383,12 +388,12 @@ fn written(
       Instance(..note_conflict(instance), phase: Unloaded(None))
     }
     Error(Failure(is_retryable: False, ..) as refusal) -> {
-      report_failure(instance, "a commit failed: " <> refusal.detail)
+      count("a commit failed: " <> refusal.detail)
       fail(calls, refusal)
       Instance(..instance, phase: Unloaded(None))
     }
     Error(failure) -> {
-      report_failure(instance, "a commit may have failed: " <> failure.detail)
+      count("a commit may have failed: " <> failure.detail)
       fail(calls, failure.uncertain(failure))
       let doubt = Doubt(version.revision, batch.effects)
       Instance(..resolve_later(instance), phase: Unloaded(Some(doubt)))

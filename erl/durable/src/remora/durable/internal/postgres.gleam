@@ -3,6 +3,7 @@
 
 import gleam/bit_array
 import gleam/bool
+import gleam/erlang/process
 import gleam/int
 import gleam/list
 import gleam/option.{type Option, None, Some}
@@ -19,14 +20,32 @@ pub type Query =
 
 const timeout = 10_000
 
-const other_schema = "this release needs schema 2; apply priv/schema/2.sql"
+const other_schema = "this release needs schema 2; "
+  <> "run `remora migrate --durable`, or apply priv/schema/2.sql"
 
 const sweep_rows = 2000
 
-pub fn store(query: Query, kind: String) -> Store {
+const attempts_max = 50
+
+// The default can change at any time, so each statement tests it.
+const is_read_committed = "current_setting('transaction_isolation')"
+  <> " = 'read committed'"
+
+const lacks_procedure = "to_regproc('remora_durable_read_committed') IS NULL"
+
+pub fn store(
+  query: Query,
+  check_driver: fn() -> Result(Nil, String),
+  kind: String,
+) -> Store {
   store.Store(
     now: system.now,
-    check: fn() { check(query) },
+    check: fn() {
+      case check_driver() {
+        Ok(Nil) -> check(query)
+        Error(why) -> Error(failure.lasting("store_refused", why))
+      }
+    },
     claim: claim(query, kind, _),
     commit: commit(query, kind, _),
     abort_claim: fn() { abort(query, lane(kind, "claim")) },
@@ -41,7 +60,7 @@ pub fn store(query: Query, kind: String) -> Store {
 fn check(query: Query) -> Result(Nil, Failure) {
   let require = fn(sql, problem) {
     case run(query, sql, [], Ok) {
-      Ok([["true"]]) -> Ok(Nil)
+      Ok(["true"]) -> Ok(Nil)
       Ok(_) -> Error(failure.lasting("store_refused", problem))
       Error(failure) -> Error(failure)
     }
@@ -52,7 +71,7 @@ fn check(query: Query) -> Result(Nil, Failure) {
          AND to_regclass('remora_durable_replies') IS NOT NULL
          AND to_regproc('remora_durable_claim') IS NOT NULL
          AND to_regproc('remora_durable_commit') IS NOT NULL)::text",
-    "the database lacks the schema; apply priv/schema/1.sql and 2.sql of remora_durable",
+    "the database lacks the schema; run `remora migrate --durable`, or apply priv/schema/1.sql and the later files of remora_durable",
   ))
   use Nil <- result.try(require(
     "SELECT (has_table_privilege('remora_durable_schema', 'SELECT')
@@ -76,8 +95,13 @@ fn claim(
 ) -> Result(List(store.Claimed), Failure) {
   let function = "remora_durable_claim($2::text, $3::text::jsonb)"
   let claims = json.to_string(json.array(claims, claim_to_json(kind, _)))
-  call(query, lane(kind, "claim"), function, [kind, claims], parse_claimed)
-  |> result.try(require_rows)
+  call_batch(
+    query,
+    lane(kind, "claim"),
+    function,
+    [kind, claims],
+    parse_claimed,
+  )
 }
 
 fn parse_claimed(words: List(String)) -> Result(store.Claimed, Nil) {
@@ -101,8 +125,13 @@ fn commit(
 ) -> Result(List(store.Written), Failure) {
   let function = "remora_durable_commit($2::text, $3::text::jsonb)"
   let writes = json.to_string(json.array(writes, write_to_json))
-  call(query, lane(kind, "commit"), function, [kind, writes], parse_written)
-  |> result.try(require_rows)
+  call_batch(
+    query,
+    lane(kind, "commit"),
+    function,
+    [kind, writes],
+    parse_written,
+  )
 }
 
 fn parse_written(words: List(String)) -> Result(store.Written, Nil) {
@@ -214,7 +243,26 @@ fn abort(query: Query, lane: String) -> Result(Nil, Failure) {
   call(query, lane, "''::text", [], Ok) |> result.replace(Nil)
 }
 
-// Calls a function of the schema. Its parameters begin with the second.
+// As `call`, for a function that always returns rows. Callers wait for it, so the
+// first statement has only a test that the server plans quickly.
+fn call_batch(
+  query: Query,
+  lane: String,
+  function: String,
+  parameters: List(String),
+  parse: fn(List(String)) -> Result(a, Nil),
+) -> Result(List(a), Failure) {
+  let sql = select(function) <> " WHERE " <> is_read_committed
+  case run(query, sql, [lane, ..parameters], parse_rows(_, parse)) {
+    Ok([]) ->
+      call(query, lane, function, parameters, parse) |> result.try(require_rows)
+    answer -> answer
+  }
+}
+
+// Calls a function of the schema, whose parameters begin with the second. Under a
+// stricter level than read committed, the statement does nothing, and is sent again
+// through the procedure of schema 3. Without that, it runs at the default level.
 fn call(
   query: Query,
   lane: String,
@@ -222,8 +270,35 @@ fn call(
   parameters: List(String),
   parse: fn(List(String)) -> Result(a, Nil),
 ) -> Result(List(a), Failure) {
-  let sql = "SELECT " <> function <> " FROM remora_durable_begin(2, $1::text)"
-  run(query, sql, [lane, ..parameters], parse)
+  let #(sql, parameters) = #(select(function), [lane, ..parameters])
+  let is_direct = "(" <> is_read_committed <> " OR " <> lacks_procedure <> ")"
+  let otherwise = " UNION ALL SELECT 'too strict' WHERE NOT " <> is_direct
+  let guarded = sql <> " WHERE " <> is_direct <> otherwise
+  use answer <- result.try({
+    use rows <- run(query, guarded, parameters)
+    use <- bool.guard(rows == ["too strict"], Ok(None))
+    result.map(parse_rows(rows, parse), Some)
+  })
+  case answer {
+    Some(answer) -> Ok(answer)
+    None -> {
+      use rows <- run(query, procedure_call(parameters), [sql, ..parameters])
+      case list.map(rows, string.split(_, ",")) {
+        [["", ..rows]] -> parse_rows(rows, parse)
+        _ -> Error(Nil)
+      }
+    }
+  }
+}
+
+fn select(function: String) -> String {
+  "SELECT " <> function <> " FROM remora_durable_begin(2, $1::text)"
+}
+
+fn procedure_call(parameters: List(String)) -> String {
+  let place = fn(_, index) { "$" <> int.to_string(index + 2) <> "::text" }
+  let places = string.join(list.index_map(parameters, place), ", ")
+  "CALL remora_durable_read_committed($1::text, ARRAY[" <> places <> "], NULL)"
 }
 
 // The database may have been down during the check at the start.
@@ -238,21 +313,17 @@ fn schema_refused() -> Failure {
   failure.lasting("store_refused", other_schema)
 }
 
-// The query has a process of its own, because a driver may hang, crash, or join
-// a transaction that its caller has open. Applications' adapters also rely on the
-// end of that process to discard a dead connection.
 fn run(
   query: Query,
   sql: String,
   parameters: List(String),
   parse: fn(List(String)) -> Result(a, Nil),
-) -> Result(List(a), Failure) {
-  system.isolate(timeout, fn() {
+) -> Result(a, Failure) {
+  attempt(1, fn() {
     use rows <- result.try(query(sql, parameters))
-    list.try_map(rows, fn(row) { parse(string.split(row, " ")) })
+    parse(rows)
     |> result.replace_error("the query function returned an unexpected row")
   })
-  |> result.flatten
   |> result.map_error(fn(why) {
     let detail = "the database query failed: " <> string.slice(why, 0, 500)
     failure.passing("store_failed", case lacks_function(why) {
@@ -262,11 +333,38 @@ fn run(
   })
 }
 
+// The query has a process of its own, because a driver may hang, crash, or join
+// a transaction that its caller has open. Applications' adapters also rely on the
+// end of that process to discard a dead connection.
+fn attempt(number: Int, query: fn() -> Result(a, String)) -> Result(a, String) {
+  use why <- result.try_recover(result.flatten(system.isolate(timeout, query)))
+  use <- bool.guard(
+    number == attempts_max || !is_serialization_failure(why),
+    Error(why),
+  )
+  process.sleep(int.random(2 * number))
+  attempt(number + 1, query)
+}
+
+// The server has undone such a statement. Drivers give the error's code, its name
+// or its message.
+fn is_serialization_failure(why: String) -> Bool {
+  ["SQLSTATE 40001", "serialization_failure", "could not serialize access"]
+  |> list.any(string.contains(why, _))
+}
+
 // The database may have been down during the check at the start. Another attempt
 // may succeed, because a restore also removes the functions for a moment.
 fn lacks_function(why: String) -> Bool {
   string.contains(why, "remora_durable_begin")
   && list.any(["42883", "does not exist"], string.contains(why, _))
+}
+
+fn parse_rows(
+  rows: List(String),
+  parse: fn(List(String)) -> Result(a, Nil),
+) -> Result(List(a), Nil) {
+  list.try_map(rows, fn(row) { parse(string.split(row, " ")) })
 }
 
 fn parse_contents(words: List(String)) -> Result(store.Contents, Nil) {

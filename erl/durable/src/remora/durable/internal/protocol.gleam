@@ -45,7 +45,9 @@ pub fn route(kind: String) -> Route {
       codec.int,
       messaging.reply_codec(answer),
     )
-  Route(entity.new(kind, codec.variants([request])), answer)
+  entity.new(kind, codec.variants([request]))
+  |> entity.with_queue_mailbox
+  |> Route(answer)
 }
 
 fn failure_codec() -> Codec(Failure) {

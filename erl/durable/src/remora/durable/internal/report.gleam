@@ -34,3 +34,17 @@ pub fn store_answered(kind: String) -> Nil
 /// A host whose store keeps failing while another's answers gives up its shards.
 @external(erlang, "remora_entity_report_ffi", "store_failed")
 pub fn store_failed(kind: String, text: String) -> Nil
+
+/// As `load_failed`, without a line in the log.
+@external(erlang, "remora_entity_report_ffi", "store_failed_load")
+pub fn store_failed_load(kind: String, key: String, text: String) -> Nil
+
+/// As `failed`, without a line in the log.
+@external(erlang, "remora_entity_report_ffi", "store_failed_commit")
+pub fn store_failed_commit(kind: String, key: String, text: String) -> Nil
+
+@external(erlang, "remora_entity_report_ffi", "outage_began")
+pub fn outage_began(text: String) -> Nil
+
+@external(erlang, "remora_entity_report_ffi", "outage_ended")
+pub fn outage_ended(text: String) -> Nil

@@ -1,0 +1,120 @@
+#include "cli/migrate.hpp"
+
+#include "cli/exit_code.hpp"
+#include "cli/log.hpp"
+#include "cli/output.hpp"
+#include "cli/settings.hpp"
+#include "cli/shipped_sql.hpp"
+#include "io/postgres.hpp"
+#include "raft/types.hpp"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <chrono>
+#include <string_view>
+
+namespace remora::cli {
+
+namespace {
+
+constexpr auto migration_time = std::chrono::seconds(30);
+
+// A dollar sign could end the quotes around the whole script.
+std::string sql_literal(std::string_view text) {
+  std::string out = "E'";
+  for (char const c : text)
+    out += c == '\'' || c == '\\' || c == '$' ? fmt::format("\\x{:02x}", int{c}) : std::string(1, c);
+  return out + "'";
+}
+
+// to_regclass() could answer from what its session has cached before it waited for the lock.
+std::string table_exists(std::string_view name) {
+  return fmt::format("EXISTS (SELECT FROM pg_class WHERE relname = '{}' AND pg_table_is_visible(oid))", name);
+}
+
+std::string apply_unless(std::string const& condition, std::string_view file) {
+  return fmt::format("\nIF NOT {} THEN\nEXECUTE $file$\n{}$file$;\nEND IF;\n", condition, file);
+}
+
+std::string lease_steps(std::string const& name) {
+  constexpr std::string_view first_row = R"(
+IF EXISTS (SELECT FROM pg_trigger
+           WHERE tgrelid = to_regclass('remora_leases') AND tgname = 'remora_record_lease_name') THEN
+  INSERT INTO remora_leases (name, version, holder, term, duration_ms, is_released, has_horizon, written_at)
+  SELECT {0}, random()::text, '', 1, {1}, true, false, now()
+  WHERE NOT EXISTS (SELECT FROM remora_lease_names WHERE name = {0})
+  ON CONFLICT DO NOTHING;
+END IF;
+)";
+  return apply_unless(table_exists("remora_leases"), fmt::format("{}", fmt::join(lease_sql(), "\n"))) +
+         fmt::format(first_row, sql_literal(name), base::ms_of(raft::options{}.kubernetes_lease_duration));
+}
+
+std::string durable_steps() {
+  auto const files = durable_sql();
+  auto out = apply_unless(table_exists("remora_durable_schema"), files.front());
+  for (std::size_t version = 2; version <= files.size(); ++version)
+    out += apply_unless(fmt::format("EXISTS (SELECT FROM remora_durable_schema WHERE version = {})", version),
+                        files[version - 1]);
+  return out;
+}
+
+// It is one statement, so it is atomic in any tool, and needs no session behind a pooler.
+std::string migration_script(migrate_options const& wanted) {
+  return fmt::format("-- Made by `remora migrate --print`. It applies only what the database lacks.\n"
+                     "DO $migration$ BEGIN\n"
+                     "PERFORM pg_advisory_xact_lock(hashtextextended('remora migrate', 0));\n"
+                     "{}{}END $migration$;\n",
+                     wanted.lease.empty() ? "" : lease_steps(wanted.lease),
+                     wanted.durable ? durable_steps() : "");
+}
+
+// Only at this isolation level does the second of two runs see what the first has done. It returns a row if the lease has none.
+std::string migration_transaction(migrate_options const& wanted) {
+  auto const check =
+      fmt::format("SELECT 'missing' WHERE NOT EXISTS (SELECT FROM remora_leases WHERE name = {});",
+                  sql_literal(wanted.lease));
+  return fmt::format("BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL statement_timeout = {};\n{}{} COMMIT",
+                     base::ms_of(migration_time - std::chrono::seconds(5)), migration_script(wanted),
+                     wanted.lease.empty() ? "" : check);
+}
+
+} // namespace
+
+int migrate(migrate_options const& wanted) {
+  auto const fail = [](exit_code code, std::string const& why) {
+    complain(why);
+    return code;
+  };
+  if (wanted.lease.empty() && !wanted.durable)
+    return fail(exit_usage, "say what the application uses: --lease NAME, --durable, or both");
+  if (auto const wrong = find_wrong_lease_name(wanted.lease)) return fail(exit_usage, "--lease " + *wrong);
+  raft::options election;
+  election.postgres_lease = wanted.lease;
+  if (auto const wrong = raft::find_wrong(election)) return fail(exit_usage, "--lease " + wrong->text);
+  if (wanted.print) {
+    write_output(migration_script(wanted));
+    return exit_ok;
+  }
+  auto const url = postgres_url_of_environment();
+  if (url.empty()) return fail(exit_usage, "set DATABASE_URL or REMORA_POSTGRES_URL to the database's URL");
+  if (auto const wrong = io::find_wrong_postgres_url(url)) return fail(exit_usage, *wrong);
+
+  io::asio::io_context context;
+  io::postgres_pool database(context, url);
+  hosts::sql_result result;
+  database.run({.sql = migration_transaction(wanted), .timeout = migration_time},
+               [&result](hosts::sql_result answer) { result = std::move(answer); });
+  context.run();
+  if (!result.error.empty()) return fail(exit_failed, "the migration failed: " + result.error);
+  write_output("the schema is up to date\n");
+  if (!result.rows.empty())
+    write_output(
+        fmt::format("the lease {} has no row, which may have been deleted under a running holder, so "
+                    "its next start waits about 20 s\n",
+                    wanted.lease));
+  return exit_ok;
+}
+
+} // namespace remora::cli

@@ -1,0 +1,12 @@
+// The port program behind remora_postgres.erl. It is a process of its own, so it needs no node name, and large states delay
+// nothing in a companion. Each packet has four bytes of length, and a term:
+//
+//   {Tag, Url, {Sql, [Parameter], TimeoutMs}}   ->  {Tag, {ok, [Text]} | {error, Text}}
+//   {Tag, Url, check}                           ->  {Tag, ok | {error, Text}}
+#pragma once
+
+namespace remora::cli {
+
+int serve_postgres_port(); // It ends with its standard input.
+
+} // namespace remora::cli

@@ -1,0 +1,38 @@
+// One connection of libpq, on Asio. It has no timeouts: its user cancels the coroutine, and then destroys it.
+#pragma once
+
+#include "hosts/sql.hpp"
+#include "io/asio.hpp"
+
+#include <string>
+
+struct pg_conn;
+struct pg_result;
+
+namespace remora::io {
+
+class postgres_connection {
+public:
+  postgres_connection() = default;
+  postgres_connection(postgres_connection const&) = delete;
+  postgres_connection& operator=(postgres_connection const&) = delete;
+  ~postgres_connection();
+
+  asio::awaitable<hosts::sql_result> log_in(std::string connection_string);
+  asio::awaitable<hosts::sql_result> run(hosts::sql_statement const& statement);
+
+  // A server sends to an idle session only to end it, so unread input counts against it.
+  bool is_reusable() const;
+
+private:
+  asio::awaitable<void> wait_until_ready(bool reads, bool writes);
+  bool send(hosts::sql_statement const& statement);
+  bool has_decrypted_input() const;
+  void add(pg_result const* part, hosts::sql_result& to);
+  hosts::sql_result failure() const;
+
+  pg_conn* handle_ = nullptr;
+  bool is_read_only_ = false;
+};
+
+} // namespace remora::io

@@ -1,0 +1,89 @@
+%%% @doc Remembers which members can share one copy of a broadcast.
+%%%
+%%% OTP orders only the signals of one sender, and an `off_heap' mailbox does reorder others. So such
+%%% a member needs its own copy from the sender, and so does one whose node has not described it yet.
+%%% A member that shares stays so until the table is full, and a new generation begins. The rows are:
+%%%
+%%%   {Pid, on_heap | off_heap | asked}     {{list, Slot}, Generation, MembersThatShare}     {generation, N}
+%%% @private
+-module(remora_broadcast_sharing).
+
+-export([create_table/0, generation/0, make_room/0, sort/1, sort/2, ask/2, ask_later/2, await/2]).
+
+-export_type([generation/0]).
+
+-type generation() :: integer().
+-type sorted() :: {Sharing :: [pid()], OffHeap :: [pid()], Unknown :: [pid()]}.
+
+-define(LISTS_MAX, 251).
+-define(POLL_MS, 5).
+-define(ROWS_MAX, 262_144).
+
+-spec create_table() -> ok.
+create_table() ->
+    _ = code:ensure_loaded(remora_broadcast_mailboxes), % On a busy VM, that would delay the first answer.
+    ?MODULE = ets:new(?MODULE, [named_table, public, {read_concurrency, true}]),
+    ok.
+
+%% @doc This and the next functions raise `badarg' while the table is gone.
+-spec generation() -> generation().
+generation() -> ets:update_counter(?MODULE, generation, 0, {generation, erlang:unique_integer()}).
+
+-spec make_room() -> true.
+make_room() -> ets:info(?MODULE, size) < ?ROWS_MAX orelse ets:delete_all_objects(?MODULE).
+
+-spec sort([pid()]) -> sorted().
+sort(Pids) -> lists:foldr(fun sort_one/2, {[], [], []}, Pids).
+
+%% @doc This is faster for a list that it has seen.
+-spec sort([pid()], Encoded :: binary()) -> sorted().
+sort(Pids, Encoded) ->
+    Slot = {list, erlang:adler32(Encoded) rem ?LISTS_MAX},
+    Row = {Slot, generation(), Encoded},
+    case ets:lookup(?MODULE, Slot) =:= [Row] orelse sort(Pids) of
+        true -> {Pids, [], []};
+        {_, [], []} = Sorted -> true = ets:insert(?MODULE, Row), Sorted;
+        Sorted -> Sorted
+    end.
+
+-spec sort_one(pid(), sorted()) -> sorted().
+sort_one(Pid, {Sharing, OffHeap, Unknown}) ->
+    case ets:lookup(?MODULE, Pid) of
+        [{_, on_heap}] -> {[Pid | Sharing], OffHeap, Unknown};
+        [{_, off_heap}] -> {Sharing, [Pid | OffHeap], Unknown};
+        _ -> {Sharing, OffHeap, [Pid | Unknown]}
+    end.
+
+%% @doc Asks the node about these members. The caller must await/2 the result.
+-spec ask(node(), [pid()]) -> reference().
+ask(Node, Pids) -> element(2, spawn_monitor(fun() -> learn(Node, Pids) end)).
+
+-spec await(reference(), IsOver :: fun(() -> boolean())) -> ok | timeout.
+await(Monitor, IsOver) ->
+    receive {'DOWN', Monitor, process, _, _} -> ok
+    after ?POLL_MS ->
+        case IsOver() of
+            true -> true = demonitor(Monitor, [flush]), timeout;
+            false -> await(Monitor, IsOver)
+        end
+    end.
+
+%% @doc It skips the members that are being asked about.
+-spec ask_later(node(), [pid()]) -> ok.
+ask_later(Node, Pids) ->
+    New = lists:filter(fun(Pid) -> ets:insert_new(?MODULE, {Pid, asked}) end, Pids),
+    _ = New =:= [] orelse spawn(fun() -> learn(Node, New) end),
+    ok.
+
+-spec learn(node(), [pid()]) -> ok.
+learn(Node, Pids) ->
+    Kinds = try erpc:call(Node, remora_broadcast_mailboxes, kinds, [Pids])
+            catch
+                error:{erpc, noconnection} -> #{};
+                _:_ -> maps:from_keys(Pids, on_heap) % The node lacks this release.
+            end,
+    try
+        lists:foreach(fun(Pid) -> ets:delete_object(?MODULE, {Pid, asked}) end, Pids),
+        maps:foreach(fun(Pid, Kind) -> ets:insert_new(?MODULE, {Pid, Kind}) end, Kinds)
+    catch error:badarg -> ok
+    end.

@@ -1,0 +1,111 @@
+%%% @doc Forwards statements to the program, which runs them through libpq (cnode/io/postgres.hpp).
+%%% The first statement starts it, so it needs no place in a supervisor, and it ends when it is idle.
+%%% @private
+-module(remora_postgres).
+-behaviour(gen_server).
+
+-export([query/3, check/1, set_program/1]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
+
+-export_type([url/0]).
+
+%% No report shows what a fun holds.
+-type url() :: fun(() -> binary()).
+-type request() :: check | {Sql :: binary(), Parameters :: [binary()], timeout()}.
+
+-record(state, {port :: port(), process :: remora_process:process()}).
+
+-define(QUERY_MS, 5_000).
+-define(GRACE_MS, 3_000).
+-define(IDLE_MS, 30_000).
+
+-spec query(url(), Sql :: binary(), [binary()]) -> {ok, [binary()]} | {error, binary()}.
+query(Url, Sql, Parameters) -> call(Url, {Sql, Parameters, ?QUERY_MS}).
+
+%% @doc Says whether the program can use the URL. It connects to nothing.
+-spec check(url()) -> ok | {error, binary()}.
+check(Url) -> call(Url, check).
+
+%% @doc Takes the start option `binary'.
+-spec set_program(term()) -> ok.
+set_program({at, _} = Where) -> persistent_term:put(?MODULE, Where);
+set_program(_) -> persistent_term:put(?MODULE, search).
+
+call(Url, Request) ->
+    case server() of
+        {ok, Server} ->
+            case await(gen_server:send_request(Server, {Url, Request})) of
+                {reply, Answer} ->
+                    Answer;
+                %% It has ended before it took the request.
+                {error, {Reason, _}} when Reason =:= noproc; Reason =:= normal ->
+                    call(Url, Request);
+                {error, _} ->
+                    {error, <<"remora's program for PostgreSQL has ended">>};
+                timeout ->
+                    gen_server:cast(Server, hung),
+                    {error, <<"remora's program for PostgreSQL did not answer, and is replaced">>}
+            end;
+        {error, Problem} ->
+            {error, remora_error:format(Problem)}
+    end.
+
+%% The program answers by the deadline, whatever the database does. The grace is a wait of its own,
+%% because a pause of this VM can use up the first.
+await(Request) ->
+    case gen_server:wait_response(Request, ?QUERY_MS) of
+        timeout -> gen_server:receive_response(Request, ?GRACE_MS);
+        Response -> Response
+    end.
+
+server() ->
+    case gen_server:start({local, ?MODULE}, ?MODULE, [], []) of
+        {ok, Server} -> {ok, Server};
+        {error, {already_started, Server}} -> {ok, Server};
+        {error, {shutdown, Problem}} -> {error, Problem}
+    end.
+
+-spec init([]) -> {ok, #state{}, timeout()} | {stop, {shutdown, term()}}.
+init([]) ->
+    process_flag(trap_exit, true),
+    case remora_binary:locate(persistent_term:get(?MODULE, search)) of
+        {ok, Path} -> open(Path, remora_binary:version(Path));
+        {error, Problem} -> {stop, {shutdown, Problem}}
+    end.
+
+open(_Path, {error, Problem}) ->
+    {stop, {shutdown, Problem}};
+open(Path, {ok, Version}) ->
+    %% A busy port would keep this process from ending a program that hangs.
+    Options = [{args, ["postgres-port"]}, {env, [{"REMORA_COOKIE", false}]}, {packet, 4}, binary,
+               {busy_limits_port, disabled}],
+    try remora_binary:is_wanted(Version) andalso open_port({spawn_executable, Path}, Options) of
+        false -> {stop, {shutdown, {binary, {wrong_version, Version, remora_binary:wanted()}}}};
+        Port -> {ok, #state{port = Port, process = remora_process:of_port(Port)}, ?IDLE_MS}
+    catch
+        error:Reason -> {stop, {shutdown, {companion, {not_started, Reason}}}}
+    end.
+
+%% port_command/2 would raise on a closed port, with the URL in its stack trace.
+-spec handle_call({url(), request()}, gen_server:from(), #state{}) -> {noreply, #state{}, timeout()}.
+handle_call({Url, Request}, From, #state{port = Port} = State) ->
+    Port ! {self(), {command, term_to_iovec({term_to_binary(From), Url(), Request})}},
+    {noreply, State, ?IDLE_MS}.
+
+-spec handle_cast(hung, #state{}) -> {stop, shutdown, #state{}}.
+handle_cast(hung, #state{process = Process} = State) ->
+    ok = remora_process:kill(Process),
+    {stop, shutdown, State}.
+
+-spec handle_info(term(), #state{}) ->
+          {noreply, #state{}, timeout()} | {stop, normal | shutdown, #state{}}.
+handle_info({Port, {data, Packet}}, #state{port = Port} = State) ->
+    {From, Answer} = binary_to_term(Packet),
+    gen_server:reply(binary_to_term(From), Answer),
+    {noreply, State, ?IDLE_MS};
+handle_info({'EXIT', Port, _}, #state{port = Port} = State) ->
+    {stop, shutdown, State};
+handle_info(timeout, State) ->
+    {stop, normal, State};
+handle_info(_Other, State) ->
+    {noreply, State, ?IDLE_MS}.

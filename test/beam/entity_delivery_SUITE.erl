@@ -1,0 +1,169 @@
+%% entity_delivery_SUITE: each mode of `mailbox', with each library, by each way of ending, under a backlog.
+%% Every message is handled once or reported.
+-module(entity_delivery_SUITE).
+-define(OWN_TESTCASE, true).
+-import(entity_app, [await/1, async/1, result/1, held/0, logged/1]).
+-include("suite.hrl").
+
+-define(MODES, [queue, direct, auto]).
+-define(LIBRARIES, [httpc, ssl, socket, task, helper, ticker, broadcast]).
+-define(ENDINGS, [stop, terminate, crash, kill, link, own_message, remora]).
+-define(SENT, 7).
+
+cases() -> [servers, actors, other_application_gets_a_late_loan, upgrade_is_read_again].
+
+peers() -> [(shim_ct:peer_opts(?MODULE, [entity_app, parity_idioms]))#{named => false}].
+
+init_per_testcase(Case, Config) ->
+    case Case =:= actors andalso os:getenv("CI") =:= false andalso entity_parity_SUITE:is_missing(gleam_actor) of
+        true -> {skip, "Gleam is not installed"};
+        false -> entity_life_SUITE:init_per_testcase(Case, Config)
+    end.
+
+end_per_testcase(Case, Config) -> entity_life_SUITE:end_per_testcase(Case, Config).
+
+servers(Config) ->
+    on_vm(Config, table, [server, ?LIBRARIES]),
+    on_vm(Config, table, [sleeper, [task]]),
+    on_vm(Config, never_idle, [server]).
+
+actors(Config) ->
+    on_vm(entity_parity_SUITE:load_gleam(Config), table, [actor, ?LIBRARIES]),
+    on_vm(Config, never_idle, [actor]),
+    on_vm(Config, takes_many, []).
+
+other_application_gets_a_late_loan(Config) -> on_vm(Config, waits_elsewhere, []).
+
+upgrade_is_read_again(Config) -> on_vm(Config, upgrade, []).
+
+on_vm(Config, Function, Arguments) ->
+    {ok, {_, [{_, {_, Forms}}]}} = beam_lib:chunks(code:which(delivery_server), [abstract_code]),
+    remora_ct:rcall(peer(1, Config), ?MODULE, in_application, [Forms, Function, Arguments], 100_000).
+
+in_application(Forms, Function, Arguments) ->
+    put(directory, string:trim(os:cmd("mktemp -d"))),
+    install("shop-1", Forms),
+    ok = entity_app:start(none, #{shards => 1}),
+    try apply(?MODULE, Function, Arguments)
+    after entity_app:stop(), file:del_dir_r(get(directory))
+    end.
+
+install(Application, Forms) ->
+    {ok, Module, Code} = compile:forms(Forms, [export_all]),
+    File = filename:join([get(directory), Application, "ebin", atom_to_list(Module) ++ ".beam"]),
+    ok = filelib:ensure_dir(File),
+    ok = file:write_file(File, Code),
+    {module, _} = code:load_binary(Module, File, Code).
+
+%% ---- the table ---------------------------------------------------------------------------------
+
+table(Behaviour, Libraries) ->
+    Services = start_services(),
+    [begin
+         Kinds = [{Mode, host(Behaviour, Mode, Services#{library => Library})} || Mode <- ?MODES],
+         Cells = [{{Mode, Library, Ending}, async(fun() -> catch cell(Kind, Mode, Ending) end)}
+                  || {Mode, Kind} <- Kinds, Ending <- ?ENDINGS],
+         [?assertMatch({_, MayLose, {lost, Lost, reported, Reported, _Log}}
+                         when Reported >= Lost andalso (MayLose orelse Reported =:= 0),
+                       {Row, may_lose(Row), result(Cell)}) || {Row, Cell} <- Cells]
+     end || Library <- Libraries, Library =/= httpc orelse has_inets()].
+
+%% The tests' own installations of later releases lack it.
+has_inets() -> erlang:system_info(otp_release) =:= "25" orelse code:which(httpc) =/= non_existing.
+
+%% On a busy machine, ticks can take long enough for `auto' to take them for the steps of a job.
+may_lose({queue, _Library, _Ending}) -> false;
+may_lose({auto, Library, _Ending}) -> Library =:= helper orelse Library =:= ticker;
+may_lose({direct, _Library, Ending}) -> Ending =/= crash andalso Ending =/= remora.
+
+cell(Kind, Mode, Ending) ->
+    cast(Kind, hold),
+    {Pid, _} = From = held(),
+    Monitor = monitor(process, Pid),
+    [cast(Kind, {work, N, case N of 4 -> Ending; _ -> none end}) || N <- lists:seq(1, ?SENT)],
+    {ok, Pid} = remora_entity:lookup(Kind, self()),
+    gen_server:reply(From, ok),
+    _ = result(Monitor),
+    await(fun() -> remora_entity:lookup(Kind, self()) =/= {ok, Pid} end),
+    ok = remora_entity:stop(Kind, self(), 60_000),
+    Handled = [N || {handled, N} <- element(2, process_info(self(), messages))],
+    ?assertEqual(lists:usort(Handled), Handled),
+    Lost = ?SENT - length(Handled),
+    catch remora_ct:wait_until(fun() -> reported(Kind, Mode) >= Lost end, 20_000),
+    {lost, Lost, reported, reported(Kind, Mode), logged(["entity ", pid_to_list(self())])}.
+
+%% A report also counts the messages that the process took after remora's last look.
+reported(Kind, Mode) ->
+    Pattern = ["([0-9]+) of the messages for the entity ", pid_to_list(self()), " of ", Kind, " may be lost",
+               [".*mailbox => queue" || Mode =/= queue]],
+    lists:sum([binary_to_integer(Count) || Line <- logged(Pattern),
+                                           {match, [Count]} <- [re:run(Line, Pattern, [{capture, [1], binary}])]]).
+
+%% The key of an entity is the process that tests it.
+host(Behaviour, Mode, State) ->
+    Kind = integer_to_binary(erlang:unique_integer([positive])),
+    Start = fun(Key, _) -> delivery_server:start(Behaviour, State#{kind => Kind, key => Key, test => Key}) end,
+    Decode = case Behaviour of actor -> fun(Message) -> {ok, Message} end; _ -> none end,
+    Child = remora_entity:child_spec(Kind, Start, #{shards => 1, mailbox => Mode, decode => Decode}),
+    {ok, _} = supervisor:start_child(entity_app, Child),
+    Kind.
+
+cast(Kind, Request) -> ok = remora_entity:cast(Kind, self(), Request).
+
+start_services() ->
+    [{ok, _} = application:ensure_all_started(Application) || Application <- [ssl | [inets || has_inets()]]],
+    [ok = remora_groups:join(screens, spawn(timer, sleep, [120_000])) || _ <- lists:seq(1, 20)],
+    Key = [{key, {namedCurve, secp256r1}}, {digest, sha256}],
+    Options = [{ip, {127, 0, 0, 1}}, {active, false}, {backlog, 128}],
+    {ok, Tcp} = gen_tcp:listen(0, Options),
+    {ok, Tls} = ssl:listen(0, Options ++ public_key:pkix_test_data(#{root => Key, peer => Key})),
+    spawn(?MODULE, serve, [gen_tcp, accept, Tcp]),
+    spawn(?MODULE, serve, [ssl, transport_accept, Tls]),
+    {{ok, TcpPort}, {ok, {_, TlsPort}}} = {inet:port(Tcp), ssl:sockname(Tls)},
+    #{tcp => TcpPort, tls => TlsPort}.
+
+serve(Transport, Accept, Listener) ->
+    case Transport:Accept(Listener) of
+        {ok, Accepted} ->
+            spawn(?MODULE, serve, [Transport, Accept, Listener]),
+            {ok, Socket} = case Transport of ssl -> ssl:handshake(Accepted); gen_tcp -> {ok, Accepted} end,
+            {ok, _} = Transport:recv(Socket, 0),
+            timer:sleep(15),
+            Transport:send(Socket, "HTTP/1.1 200 OK\r\ncontent-length: 0\r\nconnection: close\r\n\r\n"),
+            Transport:recv(Socket, 0);
+        {error, _Closed} ->
+            ok
+    end.
+
+%% ---- processes that need their mailboxes -------------------------------------------------------
+
+never_idle(Behaviour) ->
+    Kind = host(Behaviour, queue, #{library => task}),
+    cast(Kind, step),
+    [cast(Kind, {work, N, case N of 4 -> kill; _ -> none end}) || N <- lists:seq(1, ?SENT)],
+    ?assertEqual(lists:seq(1, ?SENT), [receive {handled, N} -> N end || _ <- lists:seq(1, ?SENT)]).
+
+%% With one message for each look, this would outlast the case.
+takes_many() ->
+    Kind = host(actor, auto, #{}),
+    Numbers = lists:seq(1, 90_000),
+    [cast(Kind, Request) || Request <- [{take, length(Numbers)} | Numbers]],
+    ?assert(receive {took, Taken} -> [N || {ok, {_, N}} <- Taken] =:= Numbers end).
+
+waits_elsewhere() ->
+    Kind = host(server, auto, #{}),
+    Wait = fun(Idiom) ->
+                   [cast(Kind, Request) || Request <- [{apply, parity_idioms, wait, [Idiom]}, release]],
+                   receive {applied, Result} -> Result end
+           end,
+    [?assertEqual(released, result(Waiting))
+     || Waiting <- [async(fun() -> Wait(Idiom) end) || Idiom <- [holds_a_lock, polls_for_cancel]]].
+
+upgrade() ->
+    [begin
+         {ok, Tokens, _} = erl_scan:string("f() -> receive x -> ok after " ++ Ms ++ " -> ok end."),
+         {ok, Function} = erl_parse:parse_form(Tokens),
+         install(Version, [{attribute, 1, module, cart}, Function]),
+         await(fun() -> remora_entity_auto_code:origin(cart, delivery_server) =:= own end),
+         ?assertEqual(Ms =:= "0", remora_entity_auto_code:may_have(after_0, cart))
+     end || {Version, Ms} <- [{"shop-1", "5"}, {"shop-2", "0"}]].

@@ -1,0 +1,160 @@
+%% names_SUITE: in a cluster without a fault, global names behave as they do with plain OTP.
+-module(names_SUITE).
+-define(OWN_TESTCASE, true).
+-include("suite.hrl").
+
+-define(WAIT, 30_000).
+
+cases() ->
+    [only_writers_take_the_lock, lookups_see_finished_writes, events_follow_the_lookups,
+     newcomer_finds_the_name_taken, newcomer_waits_for_a_slow_join, lone_node_waits_for_nobody,
+     slow_resolver_decides].
+
+peers() -> shim_ct:peers(?MODULE, 2).
+
+init_per_testcase(_, Config) -> Config.
+
+end_per_testcase(_, Config) ->
+    [rcall(Vm, shimnode, forget, []) || Vm <- remora_ct:peers(Config)],
+    [shim_ct:stop(Vm) || Vm <- remora_ct:peers(Config)],
+    shim_ct:apart(Config).
+
+%% Each registration is followed by a request to compare, and some holder exits all the time.
+only_writers_take_the_lock(Config) ->
+    [#{node := Node} = Vm, #{node := Other}] = Vms = cluster(Config),
+    Tracers = [{Each, run(Each, fun trace_locks/0)} || Each <- Vms],
+    Write = fun(N) ->
+                yes = global:register_name(N, spawn(timer, sleep, [100])),
+                rpc:abcast([Node, Other], remora_global_repair, {joined_rows, [Node]})
+            end,
+    remora_ct:run(Vm, fun() -> lists:foreach(Write, lists:seq(1, 2_000)) end, 3 * ?WAIT),
+    [?assertEqual([], rcall(Each, shimnode, heard, [Tracer])) || {Each, Tracer} <- Tracers].
+
+%% A request that finds the lock taken disturbs nobody, so this traces those that get it.
+trace_locks() ->
+    {Tracer, 1} = shimnode:hear(fun() -> erlang:trace(whereis(global_name_server), true, [call]) end),
+    Arguments = [{global, {remora_claims, '_'}}, '_', '_', '_'],
+    1 = erlang:trace_pattern({global, insert_lock, 4}, [{Arguments, [], []}], [local]),
+    Tracer.
+
+%% The suspended store stands for a replica that lags.
+lookups_see_finished_writes(Config) ->
+    [Writer, Reader] = cluster(Config),
+    [First, Second] = rcall(Writer, shimnode, spawn_idle, [2]),
+    {Listener, _} = rcall(Reader, shimnode, hear, [fun remora_registry:subscribe/0]),
+    ok = rcall(Writer, remora_registry, register, [moved, First]),
+    shim_ct:heard(Reader, Listener, 1),
+    Read = fun() ->
+               {global:whereis_name(moved), remora_registry:whereis_name(moved), remora_registry:names(),
+                lists:usort([remora_registry:whereis(moved), remora_registry:whereis_fresh(moved),
+                             remora_registry_ffi:whereis(<<"moved">>)])}
+           end,
+    while_suspended(Reader, remora_store, fun() ->
+        ok = rcall(Writer, remora_registry, re_register, [moved, Second]),
+        ?assertEqual({Second, Second, {ok, [moved]}, [{ok, Second}]}, run(Reader, Read)),
+        ?assertEqual({ok, Second}, rcall(Reader, remora_registry, await, [moved, 0])),
+        ?assertEqual(Second, rcall(Reader, remora_registry, send, [moved, hello])),
+        ok = rcall(Writer, remora_registry, unregister, [moved]),
+        ?assertEqual({undefined, undefined, {ok, []}, [{error, not_found}]}, run(Reader, Read))
+    end).
+
+%% Each write reaches the reader's companion before the reader.
+events_follow_the_lookups(Config) ->
+    [Writer, Reader] = cluster(Config),
+    [Pid] = rcall(Writer, shimnode, spawn_idle, [1]),
+    run(Reader, fun() ->
+        {ok, Ref} = remora_registry:subscribe(),
+        Next = fun(Change) ->
+                   spawn_link(fun() -> global:trans({global, self()}, fun() -> write_here_last(Change) end) end),
+                   receive {remora_registry, Ref, Event} -> {Event, remora_registry:whereis_name(late)} end
+               end,
+        ?assertEqual({{registered, late, Pid}, Pid}, Next({register, late, Pid, fun global:random_exit_name/3})),
+        ?assertEqual({{unregistered, late}, undefined}, Next({unregister, late}))
+    end).
+
+write_here_last(Change) ->
+    gen_server:multi_call(nodes(), global_name_server, Change),
+    timer:sleep(50),
+    gen_server:call(global_name_server, Change).
+
+%% The default policy prefers the smaller node, so the two VMs take both roles. Multicast lists
+%% companions, and hidden ones do not connect their VMs.
+newcomer_finds_the_name_taken(Config) ->
+    [A, B] = remora_ct:peers(Config),
+    Group = #{group => "233.252.1.32", port => remora_ct:free_port(), secret => "s3cret",
+              interface => "127.0.0.1"},
+    [begin
+         Options = #{discovery => #{sources => [Source]}},
+         {ok, _} = shim_ct:start(Old, Options),
+         Holder = hold(Old, feed),
+         {ok, _} = shim_ct:start(New, Options),
+         ?assertEqual({Source, {error, {Refusal, Holder}}}, {Source, run(New, Register)}),
+         shim_ct:await_global([Old, New]),
+         ?assert(rcall(Old, erlang, is_process_alive, [Holder])),
+         end_per_testcase(round, Config)
+     end || {Old, New, Source, Refusal, Register} <-
+                [{A, B, local_epmd, taken, fun() -> hd(remora_registry:register_many([{feed, self()}], ?WAIT)) end},
+                 {B, A, {nodes, [maps:get(node, B)]}, already_started,
+                  fun() -> gen_server:start({via, remora_registry, feed}, shimnode, [], []) end}]
+                ++ [{B, A, {multicast, Group}, taken, fun() -> try_name(feed, ?WAIT) end} || shim_ct:is_visible(A)]].
+
+%% The lock keeps the two from joining. A name that is free does not have to wait for that.
+newcomer_waits_for_a_slow_join(Config) ->
+    [New, Old] = remora_ct:peers(Config),
+    Holder = run(Old, fun() -> [Pid] = shimnode:spawn_idle(1), yes = global:register_name(feed, Pid), Pid end),
+    Locker = shim_ct:lock_global(Old),
+    {ok, _} = shim_ct:start(New),
+    shim_ct:await_global([New]),
+    connect(New, Old),
+    ?assertEqual({error, timeout}, rcall(New, ?MODULE, try_name, [feed, 3_000])),
+    ?assertEqual(ok, rcall(New, ?MODULE, try_name, [free, ?WAIT])),
+    ok = rcall(Old, shimnode, kill, [[Locker]]),
+    ?assertEqual({error, {taken, Holder}}, rcall(New, ?MODULE, try_name, [feed, ?WAIT])).
+
+%% A wait that ends by its time limit does not count as done.
+lone_node_waits_for_nobody(Config) ->
+    Vm = peer(1, Config),
+    [shim_ct:with(Vm, Options, fun() ->
+         hold(Vm, alone),
+         ?assertEqual(done, rcall(Vm, remora_state, name_sync, []))
+     end) || Options <- [#{}, #{discovery => #{sources => [{nodes, ['absent@127.0.0.1']}]}}]].
+
+%% The first conflict is resolved by OTP's join, and the second is one that no join has seen.
+slow_resolver_decides(Config) ->
+    [Vm, _] = Vms = remora_ct:peers(Config),
+    Holders = fun() -> lists:append([rcall(Each, shimnode, spawn_idle, [1]) || Each <- Vms]) end,
+    [Joined, Unseen] = [Holders(), Holders()],
+    [yes = rcall(Each, global, register_name, [joined, Pid, fun ?MODULE:resolve/3])
+     || {Each, Pid} <- lists:zip(Vms, Joined)],
+    shim_ct:await_global(Vms),
+    cluster(Config),
+    Plant = fun(Pid) ->
+                gen_server:call({global_name_server, node(Pid)}, {register, unseen, Pid, fun ?MODULE:resolve/3})
+            end,
+    run(Vm, fun() -> global:trans({global, self()}, fun() -> lists:foreach(Plant, Unseen) end) end),
+    [wait_until(fun() ->
+                    Alive = [Pid || Pid <- Pids, rcall(Vm, erpc, call, [node(Pid), erlang, is_process_alive, [Pid]])],
+                    [rcall(Each, global, whereis_name, [Name]) || Each <- Vms] =:= Alive ++ Alive
+                end, ?WAIT) || {Name, Pids} <- [{joined, Joined}, {unseen, Unseen}]].
+
+resolve(_Name, Winner, Loser) ->
+    timer:sleep(1_500),
+    exit(Loser, kill),
+    Winner.
+
+cluster(Config) ->
+    Vms = remora_ct:peers(Config),
+    [{ok, _} = shim_ct:start(Vm) || Vm <- Vms],
+    shim_ct:await_global(Vms),
+    Vms.
+
+hold(Vm, Name) ->
+    [Pid] = rcall(Vm, shimnode, spawn_idle, [1]),
+    ok = rcall(Vm, remora_registry, register, [Name, Pid, random_exit, ?WAIT]),
+    Pid.
+
+try_name(Name, Timeout) -> remora_registry:register(Name, self(), random_exit, Timeout).
+
+while_suspended(Vm, Server, Fun) ->
+    ok = rcall(Vm, sys, suspend, [Server]),
+    try Fun() after rcall(Vm, sys, resume, [Server]) end.

@@ -1,0 +1,316 @@
+%% postgres_url_SUITE: the program reaches Debian's PostgreSQL by a URL, with TLS and SCRAM: for
+%% statements, for `remora migrate' and for the lease. It needs root. Each case has a new schema.
+-module(postgres_url_SUITE).
+-include_lib("stdlib/include/assert.hrl").
+-compile([export_all, nowarn_export_all]).
+
+-import(remora_ct, [peer/2, rcall/4, wait_until/2]).
+-import(postgres_server, [sql/2]).
+
+-define(WAIT, 60_000).
+-define(IS_RELEASED, "SELECT is_released FROM remora_leases WHERE name = 'shop'").
+
+%% The roots of the other releases have no libpq. test/durable uses a URL on a newer OTP.
+all() -> [{group, list_to_atom("otp" ++ erlang:system_info(otp_release))}].
+groups() -> remora_ct:groups(cases()).
+suite() -> [{timetrap, {minutes, 5}}].
+init_per_suite(Config) -> remora_ct:start_suite(?MODULE, Config).
+end_per_suite(Config) -> remora_ct:stop_suite(Config).
+
+cases() ->
+    [urls_reach_the_server, failures_have_the_reason, bad_urls_are_refused, statements,
+     connections_are_replaced, migrations_repeat, only_a_new_lease_is_released,
+     the_companion_releases, settings_of_the_program, statements_do_not_pile_up,
+     commits_as_configured, an_outage_logs_little, a_follower_reports_its_failures].
+
+init_per_group(Group, Config) ->
+    case remora_ct:start_group(Group, Config, shim_ct:peers(?MODULE, 1)) of
+        {skip, _} = Skip -> Skip;
+        Started -> [{db, postgres_server:create()} | Started]
+    end.
+
+end_per_group(_, Config) ->
+    postgres_server:remove(db(Config)),
+    remora_ct:stop_group(Config).
+
+init_per_testcase(_, Config) ->
+    sql(db(Config), "SET client_min_messages = error; DROP SCHEMA public CASCADE; "
+                    "CREATE SCHEMA public AUTHORIZATION app; ALTER ROLE app RESET ALL"),
+    Config.
+
+end_per_testcase(_, Config) ->
+    _ = [gen_server:stop(Pid, shutdown, ?WAIT) || Pid <- [whereis(remora_postgres)], is_pid(Pid)],
+    catch shim_ct:stop(peer(1, Config)).
+
+%% ---- Statements, from this VM, which has no name ------------------------------------------------
+
+urls_reach_the_server(Config) ->
+    #{url := Verified, dir := Dir} = Db = db(Config),
+    {ok, Listener} = gen_tcp:listen(0, [{ip, {127, 0, 0, 1}}]),
+    {ok, Silent} = inet:port(Listener),
+    Urls = [Verified, Verified ++ "\r\n", postgres_server:start_pooler(Db),
+            "postgresql://app:PASSWORD@[::1]:PORT/postgres?sslmode=disable",
+            "postgres://%61pp:PASSWORD@/postgres?port=PORT&host=" ++ Dir,
+            "postgres://app:PASSWORD@db.invalid:PORT/postgres?hostaddr=127.0.0.1",
+            "host=localhost port=PORT user=app password=PASSWORD dbname=postgres",
+            lists:concat(["postgres://app:PASSWORD@127.0.0.1:", remora_ct:free_port(), ",127.0.0.1:",
+                          Silent, ",localhost:PORT/postgres?connect_timeout=2"])],
+    [?assertEqual({Url, {ok, [<<"app">>]}}, {Url, query(filled(Url, Db), "SELECT user")})
+     || Url <- Urls].
+
+failures_have_the_reason(Config) ->
+    #{url := Url, password := Password} = Db = db(Config),
+    sql(Db, "CREATE DATABASE frozen"),
+    sql(Db, "ALTER DATABASE frozen SET default_transaction_read_only = on"),
+    [begin
+         {error, Text} = query(string:replace(Url, Old, New), "SELECT 1"),
+         says(Text, Words, Db)
+     end || {Old, New, Words} <- [{Password, Password ++ "2", "password authentication failed"},
+                                  {"localhost", "127.0.0.1", "does not match host name"},
+                                  {"/postgres?", "/absent?", "\"absent\" does not exist"},
+                                  {"/postgres?", "/frozen?", "standby or read-only"}]].
+
+bad_urls_are_refused(Config) ->
+    Db = db(Config),
+    Good = "postgres://app:PASSWORD@localhost:PORT/postgres",
+    Malformed = ["ecto://app:PASSWORD@localhost/db", "postgres://app:PASSWORD%zz@localhost/db",
+                 "postgres://app:a@PASSWORD@localhost/db", "postgres://app:1/PASSWORD@localhost/db",
+                 "postgres://app:a@b?PASSWORD=c@localhost/db", "postgres://app:PASSWORD@[::1/db",
+                 "postgres://app:PASSWORD", "password=a PASSWORD", Good ++ [0],
+                 "postgres://localhost/db&password=PASSWORD", "postgres:///db?password=a&PASSWORD=b"],
+    Named = [{Good ++ "?" ++ Key ++ "=" ++ Value, Key}
+             || {Key, Value} <- [{"pool_size", "2"}, {"sslmode", "sure"}, {"service", "a"},
+                                 {"gssencmode", "require"}, {"target_session_attrs", "standby"},
+                                 {"client_encoding", "LATIN1"}, {"connect_timeout", "soon"}]],
+    {ok, _} = shim_ct:start(peer(1, Config)),
+    [begin
+         Url = filled(Template, Db),
+         {error, Text} = remora_postgres:check(fun() -> Url end),
+         says(Text, Words, Db),
+         ?assertEqual({error, {election_option, postgres_lease, Text}},
+                      election(peer(1, Config), start_service, [#{postgres_lease => {shop, Url}}]))
+     end || {Template, Words} <- [{" ", "empty"} | Named] ++ [{U, "malformed"} || U <- Malformed]],
+    Lease = #{postgres_lease => {shop, filled(Good, Db)}},
+    [says(io_lib:format("~0p", [Term]), "postgres_lease", Db)
+     || Term <- [remora:child_spec(#{election => Lease}), remora_options:check(Lease),
+                 remora_options:check([{election, maps:to_list(Lease)}])]].
+
+statements(Config) ->
+    #{url := Url} = Db = db(Config),
+    Large = binary:copy(<<"é'\\"/utf8>>, 2_000_000),
+    ?assert({ok, [Large]} =:= query(Url, "SELECT $1::text", [Large])),
+    ?assertEqual({ok, []}, query(Url, "SELECT 1 WHERE false")),
+    ?assertEqual({error, <<"division by zero (SQLSTATE 22012)">>}, query(Url, "SELECT 1 / 0")),
+    [?assertMatch({error, _}, query(Url, Sql, Parameters))
+     || {Sql, Parameters} <- [{"SELECT NULL", []}, {"SELECT 1, 2", []}, {"SELECT $1::text", [<<0>>]}]],
+    Numbers = [integer_to_binary(N) || N <- lists:seq(1, 30)],
+    ?assertEqual([{ok, [N]} || N <- Numbers],
+                 at_once(fun(N) -> query(Url, "SELECT $1::text FROM pg_sleep(0.1)", [N]) end, Numbers)),
+    Sessions = sql(Db, "SELECT count(*) FROM pg_stat_activity WHERE query LIKE '%pg_sleep(0.1)'"),
+    ?assert(list_to_integer(Sessions) =< 10).
+
+connections_are_replaced(Config) ->
+    #{url := Url} = Db = db(Config),
+    Backend = fun() ->
+                  {ok, [Pid]} = query(Url, "SELECT pg_backend_pid()"),
+                  binary_to_list(Pid)
+              end,
+    ?assertEqual(Backend(), Backend()),
+    postgres_server:restart(Db),
+    Silent = Backend(),
+    [] = os:cmd("kill -STOP " ++ Silent),
+    Late = query(Url, "SELECT 1"),
+    [] = os:cmd("kill -CONT " ++ Silent),
+    ?assertEqual({error, <<"the database did not answer in time">>}, Late),
+    ?assertNotEqual(Silent, Backend()),
+    {ok, []} = query(Url, "SET default_transaction_read_only = on"),
+    ?assertMatch([{error, _}, {ok, []}], [query(Url, "CREATE TABLE t ()") || _ <- [1, 2]]),
+    [begin
+         {links, [Port]} = process_info(whereis(remora_postgres), links),
+         {os_pid, Program} = erlang:port_info(Port, os_pid),
+         [] = os:cmd(lists:concat(["kill -", Signal, " ", Program])),
+         wait_until(fun() -> query(Url, "SELECT 1") =:= {ok, [<<"1">>]} end, ?WAIT)
+     end || Signal <- ["KILL", "STOP"]].
+
+%% ---- remora migrate -----------------------------------------------------------------------------
+
+migrations_repeat(Config) ->
+    #{url := Url} = Db = db(Config),
+    sql(Db, "ALTER ROLE app SET default_transaction_isolation = serializable"),
+    Name = "it's \\ $migration$",
+    Flags = ["--lease", Name, "--durable"],
+    ?assertMatch([{0, _}, {0, _}, {0, _}], at_once(fun(_) -> migrate(Db, Flags) end, [1, 2, 3])),
+    State = "SELECT name FROM remora_leases; SELECT * FROM remora_durable_schema WHERE version < 3",
+    ?assertEqual(Name ++ "\n1\n2", sql(Db, State)),
+    {0, Script} = migrate(Db#{url := ""}, ["--print" | Flags]),
+    init_per_testcase(again, Config),
+    sql(Db, shipped("erl/durable/priv/schema/1.sql")),
+    [sql(Db, Script) || _ <- [1, 2]],
+    ?assertEqual(Name ++ "\n1\n2", sql(Db, State)),
+    ?assertMatch([{2, _}, {2, _}], [migrate(Db, []), migrate(Db#{url := ""}, Flags)]),
+    [begin
+         {2, Refusal} = migrate(Db, Misplaced),
+         says(Refusal, "URL", Db)
+     end || Misplaced <- [["--durable", Url], ["--lease", Url], ["--lease", "--durable"]]],
+    {1, Denied} = migrate(Db, Flags),
+    says(Denied, "permission denied", Db).
+
+only_a_new_lease_is_released(Config) ->
+    Db = db(Config),
+    Seeds = fun(Name) ->
+                {0, _} = migrate(Db, ["--lease", Name]),
+                sql(Db, ["SELECT is_released FROM remora_leases WHERE name = '", Name, "'"]) =:= "t"
+            end,
+    ?assertEqual([true, true], [Seeds("shop"), Seeds("second")]),
+    sql(Db, "INSERT INTO remora_leases VALUES ('by_node', 'v', 'a', 7, 1, false, false, NULL, now())"),
+    ?assertNot(Seeds("by_node")),
+    sql(Db, "TRUNCATE remora_leases"),
+    ?assertEqual([false, false], [Seeds("shop"), Seeds("by_node")]),
+    sql(Db, "DROP TABLE remora_leases"),
+    ?assertNot(Seeds("shop")),
+    sql(Db, ["SET ROLE app; DROP TABLE remora_leases;", shipped("priv/lease/1.sql")]),
+    ?assertNot(Seeds("unknown")).
+
+%% ---- The lease ----------------------------------------------------------------------------------
+
+%% The VM has no option about elections, and no peer that could write for it.
+the_companion_releases(Config) ->
+    #{url := Url} = Db = db(Config),
+    {0, _} = migrate(Db, ["--lease", "shop"]),
+    Vm = shim_ct:start_vm(Config, "killed", shim_ct:peer_opts(?MODULE)),
+    try
+        true = rcall(Vm, os, putenv, ["REMORA_POSTGRES_LEASE", "shop"]),
+        true = rcall(Vm, os, putenv, ["DATABASE_URL", Url]),
+        {ok, _} = shim_ct:start(Vm),
+        await_token(Vm),
+        ?assertEqual("f", sql(Db, ?IS_RELEASED)),
+        remora_ct:kill(Vm),
+        wait_until(fun() -> sql(Db, ?IS_RELEASED) =:= "t" end, ?WAIT)
+    after
+        remora_ct:stop(Vm)
+    end.
+
+settings_of_the_program(Config) ->
+    #{url := Url, dir := Dir} = Db = db(Config),
+    {2, Refusal} = remora_ct:command(Config, [run, "--name", "a@127.0.0.1", "--postgres-lease", shop,
+                                              "--postgres-url", Url]),
+    says(Refusal, "REMORA_POSTGRES_URL", Db),
+    {0, _} = migrate(Db, ["--lease", "shop"]),
+    File = Dir ++ "/remora.toml",
+    ok = file:write_file(File, ["[election]\npostgres-lease = 'shop'\npostgres-url = '", Url, "'\n"]),
+    Vm = peer(1, Config),
+    {ok, _} = shim_ct:start(Vm, #{config => File}),
+    await_token(Vm),
+    {ok, #{companion := Companion}} = rcall(Vm, remora, status, []),
+    {0, Status} = remora_ct:command(Config, [status, "--json", Companion]),
+    says(Status, "leader", Db).
+
+%% The first lock holds up only writes, and the second reads too.
+statements_do_not_pile_up(Config) ->
+    #{url := Url} = Db = db(Config),
+    Vm = start_holder(Config),
+    Waiting = fun() ->
+                  string:lexemes(sql(Db, "SELECT pid FROM pg_locks WHERE NOT granted"), "\n")
+              end,
+    [begin
+         Psql = open_port({spawn_executable, os:find_executable("psql")}, [{args, ["-Xq", Url]}]),
+         port_command(Psql, ["BEGIN; LOCK remora_leases IN ", Mode, " MODE; \\echo locked\n"]),
+         receive {Psql, {data, _}} -> ok end,
+         [First | _] = wait_until(fun() -> Pids = Waiting(), Pids =/= [] andalso Pids end, ?WAIT),
+         wait_until(fun() -> timer:sleep(1_000), not lists:member(First, Waiting()) end, ?WAIT),
+         port_close(Psql),
+         await_token(Vm)
+     end || Mode <- ["SHARE", "ACCESS EXCLUSIVE"]].
+
+commits_as_configured(Config) ->
+    Db = db(Config),
+    {0, _} = migrate(Db, ["--lease", "shop"]),
+    sql(Db, "SET ROLE app; CREATE TABLE seen (setting text);"
+            "CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO seen "
+            "VALUES (current_setting('synchronous_commit')); RETURN NULL; END $$;"
+            "CREATE TRIGGER note AFTER UPDATE ON remora_leases FOR EACH ROW EXECUTE FUNCTION note()"),
+    [begin
+         sql(Db, ["DELETE FROM seen; ALTER ROLE app SET synchronous_commit = '", Configured, "'"]),
+         Vm = start_holder(Config),
+         Companion = #{os_pid => shim_ct:os_pid(Vm)},
+         ok = shim_ct:stop(Vm),
+         shim_ct:gone(Companion),
+         ?assertEqual(Used, sql(Db, "SELECT DISTINCT setting FROM seen"))
+     end || {Configured, Used} <- [{"off", "on"}, {"local", "local"}]].
+
+%% Each failure has another text. Those that PostgreSQL asks to retry are not reported at all.
+an_outage_logs_little(Config) ->
+    Db = db(Config),
+    rcall(peer(1, Config), shimnode, catch_logs, []),
+    Vm = start_holder(Config),
+    sql(Db, "SET ROLE app; CREATE SEQUENCE tries;"
+            "CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN "
+            "IF nextval('tries') < 3 THEN RAISE serialization_failure; END IF;"
+            "RAISE 'attempt %', currval('tries'); END $$;"
+            "CREATE TRIGGER fail BEFORE UPDATE ON remora_leases EXECUTE FUNCTION fail()"),
+    wait_until(fun() -> timer:sleep(500), sql(Db, "SELECT last_value > 7 FROM tries") =:= "t" end, ?WAIT),
+    Log = io_lib:format("~0tp", [rcall(Vm, shimnode, logs, [])]),
+    says(Log, "attempt 3", Db),
+    ?assertEqual(nomatch, re:run(Log, "SQLSTATE 40001|attempt 6")).
+
+a_follower_reports_its_failures(Config) ->
+    #{url := Url, password := Password} = Db = db(Config),
+    Holder = start_holder(Config),
+    Vm = shim_ct:start_vm(Config, "follower", shim_ct:peer_opts(?MODULE)),
+    try
+        remora_ct:connect(Vm, Holder),
+        Wrong = string:replace(Url, Password, Password ++ "2"),
+        {ok, _} = shim_ct:start(Vm, #{election => #{postgres_lease => {shop, Wrong}}}),
+        {ok, #{companion := Companion}} = rcall(Vm, remora, status, []),
+        Findings = fun() ->
+                       timer:sleep(500),
+                       {_, Text} = remora_ct:command(Config, [doctor, Companion]),
+                       string:find(Text, "this node cannot use") =/= nomatch andalso Text
+                   end,
+        says(wait_until(Findings, ?WAIT), "password authentication failed", Db)
+    after
+        remora_ct:stop(Vm)
+    end.
+
+%% ---- Helpers ------------------------------------------------------------------------------------
+
+db(Config) -> proplists:get_value(db, Config).
+
+filled(Template, #{password := Password, port := Port}) ->
+    WithPassword = string:replace(Template, "PASSWORD", Password),
+    iolist_to_binary(string:replace(WithPassword, "PORT", integer_to_list(Port))).
+
+says(Text, Words, #{password := Password}) ->
+    ?assertNotEqual(nomatch, string:find(Text, Words), Text),
+    ?assertEqual(nomatch, string:find(Text, Password)).
+
+query(Url, Sql) -> query(Url, Sql, []).
+query(Url, Sql, Parameters) ->
+    remora_postgres:query(fun() -> iolist_to_binary(Url) end, list_to_binary(Sql), Parameters).
+
+at_once(Fun, Arguments) ->
+    Requests = [erpc:send_request(node(), fun() -> Fun(Argument) end) || Argument <- Arguments],
+    [erpc:receive_response(Request) || Request <- Requests].
+
+migrate(#{url := Url}, Flags) ->
+    Port = open_port({spawn_executable, os:getenv("REMORA_BIN")},
+                     [{args, ["migrate" | Flags]}, {env, [{"DATABASE_URL", Url}]}, binary,
+                      exit_status, stderr_to_stdout]),
+    remora_ct:command_output(Port, []).
+
+shipped(Path) ->
+    Here = filename:dirname(proplists:get_value(source, module_info(compile))),
+    {ok, Sql} = file:read_file(filename:join([Here, "../..", Path])),
+    Sql.
+
+start_holder(Config) ->
+    #{url := Url} = Db = db(Config),
+    {0, _} = migrate(Db, ["--lease", "shop"]),
+    Vm = peer(1, Config),
+    {ok, _} = shim_ct:start(Vm, #{election => #{postgres_lease => {shop, Url}}}),
+    await_token(Vm),
+    Vm.
+
+election(Vm, Function, Arguments) -> rcall(Vm, remora_election, Function, Arguments).
+
+await_token(Vm) -> wait_until(fun() -> element(1, election(Vm, fencing_token, [])) =:= ok end, ?WAIT).
