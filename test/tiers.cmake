@@ -15,6 +15,13 @@ function(remora_test name tier cost)
     list(PREPEND test_RUN test/support/in_idle_time.sh 10) # Lint has 19, because no test waits for it.
     list(APPEND test_LOCKS idle_time)
   endif()
+  if(TARGET timed)
+    list(POP_FRONT test_RUN program)
+    if(TARGET ${program})
+      set(program $<TARGET_FILE:${program}>)
+    endif()
+    list(PREPEND test_RUN timed ${PROJECT_BINARY_DIR}/times.txt ${name} ${program})
+  endif()
   add_test(NAME ${name} COMMAND ${test_RUN} WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
   math(EXPR timeout "600 + 6 * ${cost}") # It ends a test that hangs, and must not be reached on a busy machine.
   set(slots 1)
@@ -51,7 +58,7 @@ function(remora_simulator name quick full repeated sanitized)
   remora_test(sim.${name} quick 3 COMPUTES RUN sim ${ARGN} --runs ${quick} --keep-going)
   math(EXPR next "${quick} + 1")
   math(EXPR rest "(${full} - ${quick} + 1) / 2")
-  remora_test(sim.${name}.long full 20 COMPUTES RUN sim ${ARGN} --seed ${next} --runs ${rest} --keep-going)
+  remora_test(sim.${name}.long repeats 20 COMPUTES RUN sim ${ARGN} --seed ${next} --runs ${rest} --keep-going)
   math(EXPR next "${next} + ${rest}")
   remora_test(sim.${name}.longer repeats 20 COMPUTES RUN sim ${ARGN} --seed ${next} --runs ${rest} --keep-going)
   remora_test(sim.${name}.repeats full 3 COMPUTES RUN sim ${ARGN} --seed 5000 --runs ${repeated} --repeat)
@@ -71,7 +78,7 @@ string(COMPARE EQUAL "${PROJECT_BINARY_DIR}" "${PROJECT_SOURCE_DIR}/build/releas
 
 remora_simulator(cluster 200 2000 50 150)
 remora_test(sim.claims quick 3 COMPUTES RUN sim --only claims --runs 200 --keep-going)
-remora_test(sim.claims.long full 15 COMPUTES RUN sim --only claims --seed 201 --runs 800 --keep-going)
+remora_test(sim.claims.long repeats 15 COMPUTES RUN sim --only claims --seed 201 --runs 800 --keep-going)
 remora_simulator(discovery 50 500 50 100 --discovery)
 remora_simulator(election 50 500 50 60 --election)
 remora_simulator(churn 50 1000 50 60 --churn)
@@ -103,26 +110,29 @@ remora_test(setup.suites quick 1000 PROVIDES suites RUN test/beam/run.sh --compi
 remora_test(setup.gleam quick 1000 PROVIDES gleam RUN test/gleam/if_installed.sh test/gleam/build.sh)
 remora_test(setup.otp27 full 1000 PROVIDES otp RUN test/support/otp.sh 27)
 remora_test(setup.otp29 full 1000 PROVIDES otp RUN test/support/otp.sh 29)
-remora_test(setup.asan full 1000 BUILDS PROVIDES asan RUN make -s asan)
+# The builds whose tests take longest come first.
+remora_test(setup.asan full 1200 BUILDS PROVIDES asan RUN make -s asan)
+remora_test(setup.static full 1100 BUILDS PROVIDES static RUN make -s static)
 remora_test(setup.last_release full 1000 BUILDS PROVIDES last_release RUN test/compat/release.sh)
-remora_test(setup.release_0.3 full 1000 BUILDS PROVIDES release_0.3 ENV REMORA_RELEASE=9cdadb4b RUN test/compat/release.sh)
+remora_test(setup.release_0.4 repeats 1000 BUILDS PROVIDES release_0.4 ENV REMORA_RELEASE=e087d880 RUN test/compat/release.sh)
 remora_test(setup.posix full 1000 BUILDS PROVIDES posix RUN make -s posix)
-remora_test(setup.static full 1000 BUILDS PROVIDES static RUN make -s static)
 
 # ---- Common Test ----------------------------------------------------------------------------------------------------
 
-# The quick tier runs each suite on the machine's OTP. The full tier runs it on the other releases, and runs the cases and groups
+# The quick tier runs each suite on the machine's OTP. The full tier runs it on other releases, and runs the cases and groups
 # that are named here: they need root, Chromium, Prometheus, Elixir or Gleam, or take minutes. `all` is the whole suite.
 set(full_only_companion_fault connection_outlasts_a_lost_route)
 set(full_only_discovery epmd_of_other_hosts multicast_with_secret multicast_of_ipv6 partition_heals attempts_leave_nothing)
 set(full_only_door cookie_on_stdin)
 set(full_only_election hosts read_only_disk)
+set(full_only_entity_delivery actors)
 set(full_only_entity_insight elixir_logs)
 set(full_only_entity_parity elixir_gen_server elixir_agent gleam_actor gleam_idioms)
 set(full_only_face metrics_are_clean prometheus_scrapes alerts_and_dashboard)
 set(full_only_membership hosts)
 set(full_only_page all)
 set(full_only_postgres_lease all)
+set(full_only_postgres_url all)
 set(full_only_program cookie_of_somebody_else silent_name_server)
 set(full_only_rolling all)
 set(full_only_scope_cut all)
@@ -131,29 +141,37 @@ set(full_only_shim_guard other_users_listeners)
 set(full_only_tls_parity variants)
 set(full_only_vm_life network_comes_later)
 
-# These groups repeat the same cases on further combinations of releases, and run in `make test-repeats`. The suites of clusters
-# still meet 25, 27 and 27+29 in CI.
-foreach(suite broadcast entity_cluster scope scope_fence)
-  set(repeats_${suite} otp25+27 otp29)
+# Besides the machine's OTP, the full tier runs a suite on the newest release, or on the groups that are named here. Its other
+# groups repeat the same cases, and run in `make test-repeats`.
+foreach(suite call global link pg)
+  set(releases_${suite} otp29 otp25+27)
 endforeach()
-foreach(suite hidden shim tls)
-  set(repeats_${suite} otp25+27)
+foreach(suite broadcast hidden)
+  set(releases_${suite} otp27+29)
 endforeach()
-set(repeats_page otp29)
-set(repeats_broadcast_link otp29)
-set(repeats_postgres_lease otp27 otp29)
+set(releases_handshake otp27 otp29)
+set(releases_broadcast_link otp27)
+# These test remora's own protocols and programs, rather than the wire protocol's details or OTP's internals.
+foreach(suite automatic_voters c_node companion_absence companion_fault discovery door entity_cluster entity_insight example face
+    model native page postgres_lease program rolling scope scope_fence service shim_election shim_many shim_membership shim_race
+    shim_singleton)
+  set(releases_${suite} none)
+endforeach()
 
 # These take longest on one release, in seconds. The others take less than 20.
 set(costs shim_singleton 190 entity_cluster 220 entity 50 entity_insight 45 scope 85 scope_fence 75 shim_election 65 global 65 election 55 shim 55 shim_membership 55 door 55
   shim_discovery 45 discovery 45 tls 40 shim_race 35 shim_many 35 model 30 program 30 frame 25 handshake 25 membership 25
   automatic_voters 70 hidden 65 singleton_tree 30 shim_local 45 shim_healing 70 tls_parity 150 vm_settings 35 page 100 rolling 60 scope_cut 30
-  companion_fault 50 postgres_lease 30 broadcast_link 20)
+  companion_fault 50 postgres_lease 30 postgres_url 40 broadcast_link 20)
 
 # The suites of the package run again with hidden companions, and with both kinds in one cluster. shim_many is about calls that
 # share the way through a visible companion, and shim about starting and stopping a single one.
 set(with_mixed automatic_voters companion_absence scope scope_fence shim_api shim_election shim_membership)
-set(with_hidden ${with_mixed} entity_cluster entity_insight shim_discovery shim_guard shim_healing shim_local shim_race
+set(with_hidden ${with_mixed} entity_cluster entity_insight names shim_discovery shim_guard shim_healing shim_local shim_race
   shim_singleton tls vm_settings)
+# These runs are repeats. Each suite has the same expectations in every visibility, or runs in the other one in the full tier.
+set(repeats_hidden automatic_voters entity_insight scope scope_fence shim_election shim_membership shim_singleton tls)
+set(repeats_mixed automatic_voters companion_absence scope_fence shim_api)
 
 file(GLOB suites CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}/beam beam/*_SUITE.erl)
 list(TRANSFORM suites REPLACE "_SUITE.erl" "")
@@ -164,7 +182,18 @@ foreach(suite ${suites})
     set(cost ${CMAKE_MATCH_1})
   endif()
   list(JOIN full_only_${suite} " " full_only)
-  list(JOIN repeats_${suite} " " repeats)
+  file(STRINGS beam/${suite}_SUITE.erl runs_on_each_release REGEX "suite\\.hrl|remora_ct:all")
+  set(releases none)
+  set(repeats "")
+  if(runs_on_each_release)
+    set(releases otp29)
+    if(DEFINED releases_${suite})
+      set(releases ${releases_${suite}})
+    endif()
+    set(repeats otp27 otp29 otp25+27 otp27+29)
+    list(REMOVE_ITEM repeats ${releases})
+    list(JOIN repeats " " repeats)
+  endif()
   set(environment REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam REMORA_FULL_ONLY=${full_only} REMORA_REPEATS=${repeats})
   if(repeats)
     remora_test(suite.${suite}.repeats repeats ${cost} NEEDS suites otp
@@ -176,12 +205,15 @@ foreach(suite ${suites})
   endif()
   foreach(visibility hidden mixed)
     if(suite IN_LIST with_${visibility})
-      remora_test(suite.${suite}.${visibility} full ${cost} NEEDS suites ENV ${environment} REMORA_TIER=quick
+      set(tier full)
+      if(suite IN_LIST repeats_${visibility})
+        set(tier repeats)
+      endif()
+      remora_test(suite.${suite}.${visibility} ${tier} ${cost} NEEDS suites ENV ${environment} REMORA_TIER=quick
         REMORA_VISIBILITY=${visibility} REMORA_LANE=-${suite}.${visibility} RUN test/beam/run.sh ${suite})
     endif()
   endforeach()
-  file(STRINGS beam/${suite}_SUITE.erl runs_on_each_release REGEX "suite\\.hrl|remora_ct:all")
-  if(full_only OR runs_on_each_release)
+  if(full_only OR NOT releases STREQUAL none)
     math(EXPR cost "3 * ${cost}")
     remora_test(suite.${suite}.full full ${cost} NEEDS suites otp
       ENV ${environment} REMORA_TIER=full REMORA_LANE=-${suite}.full RUN test/beam/run.sh ${suite})
@@ -197,7 +229,7 @@ remora_test(harness.selection full 15 NEEDS suites ENV REMORA_BEAMS=${PROJECT_SO
 remora_test(harness.rebar3 full 90 COMPUTES LOCKS checkout RUN rebar3 ct --dir test/beam --suite shim_api_SUITE)
 
 remora_test(otp.25 full 100 RUN test/otp/run.sh --short 25)
-remora_test(otp.27 full 100 NEEDS otp RUN test/otp/run.sh --short 27)
+remora_test(otp.27 repeats 100 NEEDS otp RUN test/otp/run.sh --short 27)
 remora_test(otp.29 full 100 NEEDS otp RUN test/otp/run.sh --short 29)
 remora_test(otp.package_compiles full 20 COMPUTES NEEDS otp RUN test/support/package_compiles.sh build/otp27 build/otp29)
 
@@ -208,13 +240,11 @@ remora_test(otp.package_compiles full 20 COMPUTES NEEDS otp RUN test/support/pac
 set(one_cluster COMPUTES LOCKS chaos NEEDS suites ENV REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam)
 remora_test(chaos.checker full 35 ${one_cluster} RUN test/chaos/run.sh --self-test)
 remora_test(chaos.seed full 60 ${one_cluster} RUN test/chaos/run.sh --seed 1 --rounds 3)
-foreach(visibility hidden mixed)
-  remora_test(chaos.seed.${visibility} full 60 ${one_cluster}
-    RUN test/chaos/run.sh --seed 1 --rounds 3 --set visibility=${visibility})
-endforeach()
+remora_test(chaos.seed.mixed full 60 ${one_cluster} RUN test/chaos/run.sh --seed 1 --rounds 3 --set visibility=mixed)
+remora_test(chaos.seed.hidden repeats 60 ${one_cluster} RUN test/chaos/run.sh --seed 1 --rounds 3 --set visibility=hidden)
 # These faults need no tick, so the default net_ticktime keeps a busy machine from breaking connections.
-remora_test(chaos.compare full 75 ${one_cluster}
-  RUN test/chaos/run.sh --compare 1 --faults one_reset,companion_kill,companion_reset --set net_ticktime=60)
+remora_test(chaos.compare full 100 ${one_cluster}
+  RUN test/chaos/run.sh --compare 1 --faults name_churn,one_reset,companion_kill,companion_reset --set net_ticktime=60)
 remora_test(chaos.deploys.automatic full 90 ${one_cluster}
   RUN test/chaos/run.sh --deploys 4 --set hosts=2 --set arbiter=automatic --set listing=kubernetes)
 remora_test(chaos.deploys.lease full 120 ${one_cluster}
@@ -247,6 +277,7 @@ remora_test(durable.pgbouncer full 45 ${with_gleam} RUN ${durable} pgbouncer)
 remora_test(durable.checker full 25 ${with_gleam} COMPUTES RUN ${durable} planted)
 remora_test(durable.chaos full 45 ${with_gleam} COMPUTES RUN ${durable} chaos 3)
 remora_test(durable.operations full 45 ${with_gleam} COMPUTES RUN ${durable} operations 3)
+remora_test(durable.recommended full 60 ${with_gleam} COMPUTES RUN ${durable} recommended)
 remora_test(durable.deploys full 45 ${with_gleam} COMPUTES RUN ${durable} deploys 1)
 remora_test(examples full 100 ${with_gleam} LOCKS checkout RUN test/support/examples.sh)
 remora_test(production full 70 RUN test/package/production.sh)
@@ -268,12 +299,17 @@ remora_test(compat.api_breaks full 15 COMPUTES RUN test/compat/api_breaks.sh)
 remora_test(compat.sidecar full 40 RUN test/compat/sidecar.sh)
 remora_test(compat.cluster full 150 NEEDS suites last_release
   ENV REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam REMORA_LANE=-upgrade RUN test/beam/run.sh upgrade)
-remora_test(compat.cluster.0.3 full 150 NEEDS suites release_0.3
-  ENV REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam REMORA_RELEASE=9cdadb4b REMORA_LANE=-upgrade.0.3 RUN test/beam/run.sh upgrade)
+remora_test(compat.cluster.0.4 repeats 150 NEEDS suites release_0.4
+  ENV REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam REMORA_RELEASE=e087d880 REMORA_LANE=-upgrade.0.4 RUN test/beam/run.sh upgrade)
 remora_test(compat.headers full 30 COMPUTES LOCKS checkout RUN test/compat/headers.sh)
 remora_test(compat.examples full 120 RUN test/compat/examples.sh)
 remora_test(compat.native full 30 COMPUTES NEEDS suites LOCKS checkout ENV REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam
   RUN test/compat/native.sh)
+
+# These tests compile the package again and again, to check how it is built and used. Without its SSA optimiser, Erlang's compiler
+# takes a third less time. The suites, the Gleam tests and install.hex run optimised code.
+set_property(TEST api_reference compat.api compat.api_breaks compat.examples demo.without_gleam examples harness.rebar3
+  install.native install.sources production readme APPEND PROPERTY ENVIRONMENT ERL_COMPILER_OPTIONS=no_ssa_opt)
 
 # ---- Everything else ------------------------------------------------------------------------------------------------
 
