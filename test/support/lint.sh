@@ -27,7 +27,7 @@ lint() {
 # The fuzz preset compiles each file alone with clang, as clang-tidy needs it.
 tidy() {
   make -s CMakeUserPresets.json && cmake --preset fuzz -B "$dir/cmake" >/dev/null &&
-    python3 test/support/tidy.py "$dir/cmake" "$last_release" "$older" "$@"
+    python3 -B test/support/tidy.py "$dir/cmake" "$last_release" "$older" "$@"
 }
 
 gleam_format() { gleam=$(test/gleam/compiler.sh --required) && "$gleam" format --check "$@"; }
@@ -40,8 +40,9 @@ types() {
     dialyzer --build_plt --output_plt "$plt.$$" --apps erts kernel stdlib crypto ssl public_key inets || [ $? -eq 2 ] || return 1
     mv "$plt.$$" "$plt"
   fi
-  erlc +debug_info -o "$dir/package" erl/src/*/*.erl erl/erlang/*.erl &&
-    erlc -Werror +debug_info +warn_missing_spec -o "$dir/package" "$@" || return 1
+  # Dialyzer reads the debug information, so the code need not be optimised.
+  erlc +no_ssa_opt +debug_info -o "$dir/package" erl/src/*/*.erl erl/erlang/*.erl &&
+    erlc -Werror +no_ssa_opt +debug_info +warn_missing_spec -o "$dir/package" "$@" || return 1
   dialyzer --plt "$plt" --fullpath -Wunmatched_returns -Werror_handling -Wunknown "$dir"/package/*.beam
 }
 

@@ -54,8 +54,16 @@ finds_only_in_new_lines() {
   (
     export GIT_DIR="$root/$dir/git" GIT_WORK_TREE="$root"
     git init -q && git update-index --add --cacheinfo "100644,$(head -n 1 "$dir/older.cpp" | git hash-object -w --stdin),$dir/older.cpp" &&
-      ! python3 test/support/tidy.py "$dir/cmake" "$(git write-tree)" "$dir/older.cpp" >"$dir/report" 2>&1
+      ! python3 -B test/support/tidy.py "$dir/cmake" "$(git write-tree)" "$dir/older.cpp" >"$dir/report" 2>&1
   ) && grep 'older.cpp:2:.*DivideZero' "$dir/report" && ! grep 'older.cpp:1:' "$dir/report"
+}
+
+finds_after_a_cached_pass() {
+  printf '#include "divisor.hpp"\nint f() { return 1 / divisor(); }\n' >"$dir/cached.cpp"
+  echo 'inline int divisor() { return 1; }' >"$dir/divisor.hpp"
+  test/support/lint.sh "$dir/cached.cpp" || return 1
+  sed -i s/1/0/ "$dir/divisor.hpp"
+  test/support/lint.sh "$dir/cached.cpp" 2>&1 | grep DivideZero
 }
 
 check "clean files pass" accepts_clean_files
@@ -63,6 +71,7 @@ check clang-format finds format.cpp 'int  f();' clang-format-violations
 check clang-tidy finds tidy.hpp 'struct BadName {};' readability-identifier-naming
 check "clang-tidy, in every file of a directory" finds_in_units
 check "the analyser, in the new lines of an older file" finds_only_in_new_lines
+check "clang-tidy, when a header has changed since a pass" finds_after_a_cached_pass
 check shellcheck finds script.sh '#!/bin/sh\ncd somewhere\nls' SC2164
 check flake8 finds unused.py 'import os' F401
 check "gleam format" finds format.gleam 'pub fn  main() { Nil }' "FAILED  gleam format"

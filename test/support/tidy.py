@@ -3,10 +3,11 @@
 Most checks spend their time in the headers that all files include, so they read many files as one unit. The others run
 on each file, with its largest headers precompiled. Nothing is reported from a file that is not listed.
 
-RELEASE is a commit that has passed. Where CI is set, the checks of single files are not repeated on a file whose text,
-includes and settings are the same as in that commit. OLDER is a list of further files, separated by blanks, in which
+RELEASE is a commit that has passed. Where CI is set, the checks of single files are not repeated on a file whose text
+and settings are the same as in that commit. OLDER is a list of further files, separated by blanks, in which
 only the static analyser runs, and only the lines that differ from RELEASE count.
 """
+import functools
 import json
 import os
 import re
@@ -16,6 +17,8 @@ import sys
 from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+
+import tidy_cache
 
 # These checks skip included files, or object to including a source file. Any of them makes clang-tidy load the whole
 # precompiled header, so each runs only on the files that have the construct that it examines.
@@ -31,6 +34,8 @@ LARGE_HEADERS = [Path("cnode", name).resolve() for name in
 # A precompiled header must agree with its users on these, in which the targets differ.
 COMMON_FLAGS = ["-O2", "-fPIC", "-pthread"]
 
+cache_of = functools.cache(tidy_cache.Cache)
+
 
 def tidy(build, files, skipped=(), flags=(), options=()):
     """Returns the findings in these files, which are compiled as one."""
@@ -40,9 +45,18 @@ def tidy(build, files, skipped=(), flags=(), options=()):
     flags = [*flags, "-Wno-pragma-once-outside-header", "-Wno-unused-const-variable"]
     if included:
         flags += ["-w"] + [f"-include{path}" for path in included]
-    result = subprocess.run(
-        ["clang-tidy", "--quiet", "-p", build, "--checks=" + checks, "--header-filter=" + reported, *options, main]
-        + ["--extra-arg=" + flag for flag in flags], capture_output=True, text=True, check=False)
+    command = ["clang-tidy", "--quiet", "-p", build, "--checks=" + checks, "--header-filter=" + reported]
+    command += [*options, main] + ["--extra-arg=" + flag for flag in flags]
+
+    def cache_entry():
+        return cache_of(build).entry(command, {main, *included}.union(*map(includes_of, files)))
+
+    passed = cache_entry()
+    if passed.exists():
+        return ""
+    result = subprocess.run(command, capture_output=True, text=True, check=False)
+    if result.returncode == 0 and cache_entry() == passed:  # A file may have been edited meanwhile.
+        passed.touch()
     return f"{main}: exit code {result.returncode}\n{result.stdout}{result.stderr}" if result.returncode else ""
 
 
@@ -73,14 +87,18 @@ def clean_in_unit(build, unit, skipped):
     return [file for part in parts for file in clean_in_unit(build, part, skipped)]
 
 
+@functools.cache
+def direct_includes_of(source):
+    names = re.findall(r'(?m)^# *include ["<](.*?)[">]', source.read_text(encoding="utf-8"))
+    return {Path(top, name).resolve() for name in names for top in ("cnode", "test", source.parent)
+            if Path(top, name).is_file()}
+
+
 def includes_of(file):
     """Returns all of the project's headers that the file reads."""
     included, unread = set(), [Path(file)]
     while unread:
-        source = unread.pop()
-        names = re.findall(r'(?m)^# *include ["<](.*?)[">]', source.read_text(encoding="utf-8"))
-        paths = {Path(top, name).resolve() for name in names for top in ("cnode", "test", source.parent)
-                 if Path(top, name).is_file()}
+        paths = direct_includes_of(unread.pop())
         unread += paths - included
         included |= paths
     return included
@@ -98,8 +116,7 @@ def analysed_before(release, files):
         return {Path(name).resolve() for name in listed.splitlines()}
 
     unchanged = paths("ls-tree", "-r") - paths("diff", "--no-renames")
-    return {file for file in files
-            if includes_of(file) | {Path(file).resolve(), Path(".clang-tidy").resolve()} <= unchanged}
+    return {file for file in files if {Path(file).resolve(), Path(".clang-tidy").resolve()} <= unchanged}
 
 
 def new_lines(release, file):
@@ -121,6 +138,7 @@ def precompile(build, headers):
 
 
 def main(build, release, older, *files):
+    cache_of(build)  # The threads share it.
     listed = subprocess.check_output(["clang-tidy", "--list-checks"], text=True).split()[2:]
     alone = [check for check in listed if PER_FILE.match(check)]
     shared = [check for check in listed if check not in alone]
