@@ -12,10 +12,10 @@ if [ ! -e "$tree/complete" ]; then
   git -C "$root" archive "$release" | tar -x -C "$tree"
   # The tests need its protocol and not its speed, and this is the quickest way to compile it.
   CC=clang CXX=clang++ cmake -S "$tree" -B "$tree/build" -G Ninja -DCMAKE_BUILD_TYPE=Unoptimised -DREMORA_TESTS=OFF \
-    -DREMORA_HARDEN=OFF -DREMORA_PRECOMPILE=ON >&2
+    -DREMORA_HARDEN=OFF >&2
   cmake --build "$tree/build" --target remora_program >&2
   cp "$tree/build/cnode/remora" "$tree/priv"
-  erlc -o "$tree/ebin" "$tree"/erl/src/*/*.erl "$tree"/erl/erlang/*.erl >&2
+  erlc +no_ssa_opt -o "$tree/ebin" "$tree"/erl/src/*/*.erl "$tree"/erl/erlang/*.erl >&2
   touch "$tree/complete"
 fi
 echo "$tree"
