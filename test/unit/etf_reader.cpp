@@ -1,5 +1,7 @@
 // The one bounded walk: what it accepts becomes canonical, what it refuses it names.
 #include "etf/builder.hpp"
+#include "etf/parse.hpp"
+#include "etf/print.hpp"
 #include "etf/reader.hpp"
 
 #include <doctest/doctest.h>
