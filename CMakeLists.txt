@@ -33,8 +33,12 @@ endif()
 find_program(CCACHE ccache)
 if(CCACHE)
   # Its default is to let no precompiled header through, and to share nothing between two checkouts.
+  set(ccache_base ${PROJECT_SOURCE_DIR})
+  if(NOT PROJECT_IS_TOP_LEVEL) # FetchContent puts the sources and their build there.
+    set(ccache_base ${CMAKE_BINARY_DIR})
+  endif()
   set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env CCACHE_SLOPPINESS=pch_defines,time_macros
-    CCACHE_BASEDIR=${PROJECT_SOURCE_DIR} CCACHE_NOHASHDIR=1 ${CCACHE})
+    CCACHE_BASEDIR=${ccache_base} CCACHE_NOHASHDIR=1 ${CCACHE})
 endif()
 
 # Headers of others that most files read, parsed once. A build without (the fuzz preset's) says which file leaves out

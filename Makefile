@@ -12,7 +12,7 @@ MINUTES ?= 5
 all: build
 
 help:
-	@echo "make                 priv/remora, a Release build"
+	@echo "make                 priv/remora, a Release build; with REMORA_STATIC=1 it runs on any Linux"
 	@echo "make run             a small cluster, shown step by step"
 	@echo "make test            the quick tier; T=scope CASE=name selects tests"
 	@echo "make fmt             formats the sources"
@@ -68,17 +68,24 @@ CMakeUserPresets.json:
 build/%/build.ninja: CMakeUserPresets.json | deps-build
 	@cnode/package/configure.sh $*
 
+# A rename leaves a running program its file.
+into_priv = mkdir -p priv && cp -f $(1) priv/remora.new && mv -f priv/remora.new priv/remora
+ifeq ($(REMORA_STATIC),1)
+build: static
+	@$(call into_priv,build/static/cnode/remora)
+else
 build: build/release/build.ninja
-	@cmake --build build/release --target remora_program
-	@mkdir -p priv && cp -f build/release/cnode/remora priv/remora.new && mv -f priv/remora.new priv/remora
+	@cmake --build build/release --target remora_bundled
+	@$(call into_priv,build/release/cnode/bundled/remora)
+endif
 
-installable: build
+installable: build build/release/build.ninja
 	@cmake --build build/release --target installable
 
-programs: build
+programs: build build/release/build.ninja
 	@cmake --build build/release
 
-run: deps-run build
+run: deps-run build build/release/build.ninja
 	@cmake --build build/release --target calc
 	@test/support/run.sh
 
@@ -243,7 +250,7 @@ deb: deps-deb installable
 real-gleam-libraries:
 	@test/gleam/libraries.sh --real > /dev/null
 
-release-check: real-gleam-libraries deps-release deps-test deps-full lint package deb programs
+release-check: real-gleam-libraries deps-release deps-test deps-full pog lint package deb programs otp27 otp29
 	@test/support/test.sh --tests-regex '^(install\.|lint\.findings)'
 	@test/support/release.sh
 

@@ -33,6 +33,8 @@ target_link_libraries(remora_program PRIVATE remora_cli remora_flags)
 if(REMORA_STATIC)
   target_sources(remora_program PRIVATE static.cpp)
   target_link_libraries(remora_program PRIVATE remora remora_libpq)
+elseif(PROJECT_IS_TOP_LEVEL)
+  include(package/bundled.cmake)
 endif()
 
 if(NOT PROJECT_IS_TOP_LEVEL)

@@ -131,9 +131,21 @@ said(_Path, {0, Text}) ->
         nomatch -> {error, {binary, {wrong_version, readable(Text), ?WANTED}}}
     end;
 %% Where exec fails, the emulator's helper ends without a word (erl_child_setup.c); a shell has words for it.
-said(Path, {_, <<>>}) -> {error, {binary, {not_executable, Path}}};
-said(Path, {Status, _}) when Status =:= 126; Status =:= 127 -> {error, {binary, {not_executable, Path}}};
-said(_Path, {_, Other}) -> {error, {binary, {wrong_version, readable(Other), ?WANTED}}}.
+said(Path, {timeout, <<>>}) -> {error, {binary, {not_executable, Path}}};
+said(Path, {_, <<>>}) -> cannot_run(Path, remora_loader:why_not_started(Path));
+said(Path, {Status, Text}) ->
+    %% The dynamic loader begins its errors with the program's path.
+    case Status =:= 126 orelse Status =:= 127 orelse string:prefix(readable(Text), Path ++ ": ") =/= nomatch of
+        true -> cannot_run(Path, readable(Text));
+        false -> {error, {binary, {wrong_version, readable(Text), ?WANTED}}}
+    end.
+
+%% The error has no place for the cause. A failed start often halts the VM, so the line is flushed.
+cannot_run(Path, Why) ->
+    remora_log:own(error, "~ts cannot run here: ~ts. In remora's checkout, `make REMORA_STATIC=1` builds a "
+                   "program for any Linux on the same processor", [Path, Why]),
+    _ = (catch logger_std_h:filesync(default)),
+    {error, {binary, {not_executable, Path}}}.
 
 readable(Text) ->
     Line = hd(binary:split(Text, <<"\n">>)),

@@ -129,9 +129,9 @@ pub fn describe_binary_error(error: BinaryError) -> String {
       path
       <> " cannot be executed: this user lacks permission, or it was built for "
       <> "another machine. Fetch the one for this machine with `gleam run -m "
-      <> "remora/install URL`, or build it with make and set REMORA_BIN. It "
-      <> "builds for Linux and macOS: on Windows or BSD, run this VM in a "
-      <> "Linux container"
+      <> "remora/install URL`, or build it for any Linux with "
+      <> "`make REMORA_STATIC=1`. It builds for Linux and macOS: on Windows "
+      <> "or BSD, run this VM in a Linux container"
     WrongVersion(path, found, wanted) ->
       path
       <> " reports version \""
