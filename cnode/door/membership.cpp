@@ -14,7 +14,7 @@
 // All but start answer {error, not_started} while it is not, and {error, badarg} to terms of another kind.
 //
 // Options: a map, all keys optional: interval, probe_timeout, suspicion_min, sync_interval => ms,
-// indirect_probes, suspicion_max_factor => N, expel => never | dead, port => N, address => IP, key_file =>
+// indirect_probes, suspicion_max_factor => N, expel => never | dead | blocking, port => N, address => IP, key_file =>
 // {given, Handle}, metadata => #{Text => Text}.
 //
 // In the stream (door/mirror.hpp):

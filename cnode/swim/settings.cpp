@@ -7,7 +7,7 @@ namespace remora::swim {
 
 namespace {
 using namespace std::chrono_literals;
-constexpr std::array<std::string_view, 2> expellings{"never", "dead"};
+constexpr std::array<std::string_view, 3> expellings{"never", "dead", "blocking"};
 } // namespace
 
 std::vector<base::setting> settings_of(options& o) {
@@ -37,10 +37,8 @@ std::vector<base::setting> settings_of(options& o) {
        .fits = {1, 86'400}},
       {.key = "expel",
        .at = base::enumerator_at(o.expel),
-       .help = "Whether dead members are also disconnected; unless it is set, they are when a new node waits "
-               "for them",
-       .words = expellings,
-       .is_given = &o.is_expel_given},
+       .help = "Which dead members are disconnected; blocking ones are those that a new node waits for",
+       .words = expellings},
   };
 }
 

@@ -81,7 +81,8 @@ void core::machine::on(joins_wait const& e) {
     auto const* const joiner = entry_of(names_.find(node));
     return joiner != nullptr && joiner->at == status::alive;
   };
-  if (!running_ || o_.is_expel_given || std::ranges::none_of(e.nodes, is_alive)) return;
+  bool const expels_blocking = o_.expel == expelling::blocking && !o_.is_expel_given;
+  if (!running_ || !expels_blocking || std::ranges::none_of(e.nodes, is_alive)) return;
   for (auto const& [n, p] : peers_)
     if (auto const* const member = entry_of(n); member != nullptr && member->at == status::dead &&
                                                 p.greeted < member->since && names_.name(n) != app_)

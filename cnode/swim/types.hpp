@@ -58,7 +58,8 @@ struct member {
 
 // ---- options
 
-enum class expelling : std::uint8_t { never, dead }; // does a dead verdict disconnect the peer?
+// Which dead members are disconnected: none, all, or those that a new node waits for.
+enum class expelling : std::uint8_t { never, dead, blocking };
 
 struct options {
   base::duration interval = std::chrono::milliseconds(300); // between two probes
@@ -67,8 +68,9 @@ struct options {
   base::duration suspicion_min{};         // 0: as the interval and the number of members say
   std::uint32_t suspicion_max_factor = 6; // without confirmations: so many times suspicion_min
   base::duration sync_interval = std::chrono::seconds(30); // of push-pull; scaled with the number of members
-  expelling expel = expelling::never;
+  expelling expel = expelling::blocking;
   bool lifeguard = true; // false: plain SWIM, to compare with
+  // Deprecated: it makes `blocking` mean `never`. Set `expel` instead.
   bool is_expel_given = false;
   friend bool operator==(options const&, options const&) = default;
 };

@@ -532,10 +532,14 @@ TEST_CASE("swim: hearsay is told to another, and of this node it objects") {
   CHECK(p.find("me@h").incarnation == 6);
 }
 
-TEST_CASE("swim: a dead member is expelled when a living one waits to join, unless expel is set") {
-  for (bool const is_given : {false, true}) {
+TEST_CASE("swim: a dead member is expelled when a living one waits to join, unless expel is never") {
+  for (std::string const expel : {"unset", "blocking", "never", "is_expel_given"}) {
     auto o = test::paper_options();
-    o.is_expel_given = is_given;
+    o.is_expel_given = expel == "is_expel_given";
+    for (auto const& one : swim::settings_of(o))
+      if (one.key == "expel" && (expel == "blocking" || expel == "never"))
+        REQUIRE_FALSE(base::assign(one, expel, base::time_unit::seconds));
+    bool const is_kept = expel == "never" || o.is_expel_given;
     paper p(o);
     p.start();
     p.gossip({paper::alive("b@h"), paper::alive("c@h")});
@@ -543,7 +547,7 @@ TEST_CASE("swim: a dead member is expelled when a living one waits to join, unle
     p.pass(1ms);
     p.gossip({paper::dead("c@h")});
     CHECK(p.on(swim::joins_wait{{"c@h"}}).empty());
-    CHECK(paper::count(p.on(swim::joins_wait{{"b@h"}}), "expel c@h") == (is_given ? 0 : 1));
+    CHECK(paper::count(p.on(swim::joins_wait{{"b@h"}}), "expel c@h") == (is_kept ? 0 : 1));
     p.on(swim::peer_up{.node = "c@h", .creation = 1});
     CHECK(p.on(swim::joins_wait{{"b@h"}}).empty());
   }

@@ -17,8 +17,8 @@
 %%% probes, 300), `probe_timeout' (ms; two fifths of the interval), `indirect_probes' (how many others are asked to
 %%% probe a node that did not answer, 3), `suspicion_min' (ms that a suspected node has at least; by the number of
 %%% members), `suspicion_max_factor' (so many times as long without confirmations, 6), `sync_interval' (ms between two
-%%% exchanges of all, 30,000), `expel' (`never' or `dead': whether a dead node is disconnected as well; left
-%%% out, it is when a new node waits for it), `port' (of
+%%% exchanges of all, 30,000), `expel' (which dead nodes are disconnected: `never', all that are `dead', or by
+%%% default those `blocking' a new node's join), `port' (of
 %%% the datagrams; that of the distribution),
 %%% `address' (as others reach it), `key_file' (a key in each line; else one is made of the cookie), `metadata'.
 %%%
@@ -44,7 +44,7 @@
                      suspicion_min => non_neg_integer(),
                      suspicion_max_factor => pos_integer(),
                      sync_interval => pos_integer(),
-                     expel => never | dead,
+                     expel => never | dead | blocking,
                      port => inet:port_number(),
                      address => text(),
                      key_file => file:name_all(),

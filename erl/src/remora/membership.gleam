@@ -298,8 +298,8 @@ pub fn with_sync_interval(options: Options, milliseconds: Int) -> Options {
   with(options, SyncInterval(milliseconds))
 }
 
-/// Whether a node that the members found dead is disconnected as well. Defaults
-/// to `False`.
+/// Whether a node that the members found dead is disconnected as well. Without
+/// this option, it is disconnected only when a new node waits for it.
 ///
 /// ```gleam
 /// import remora
