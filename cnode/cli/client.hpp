@@ -48,13 +48,13 @@ int whereis(client_options const& o, std::string const& ask, std::string const& 
 int registered(client_options const& o, std::string const& node);
 
 // What a companion has in its native scopes: their counts; an entry, or all of one scope.
-int scopes(client_options const& o, std::string const& node);
-int scope(client_options const& o, std::string const& node, std::string const& name, std::string const& key,
+int scopes(client_options const& o, std::string node);
+int scope(client_options const& o, std::string node, std::string const& name, std::string const& key,
           std::string const& prefix); // empty: any
 
 // What a remora node says of its cluster: membership, and then each change; who leads; who votes.
-int members(client_options const& o, std::string const& node, bool watching);
-int leader(client_options const& o, std::string const& node);
+int members(client_options const& o, std::string node, bool watching);
+int leader(client_options const& o, std::string node);
 int change_voters(client_options const& o, std::string const& ask, bool add, std::string const& voter);
 int recover_election(client_options const& o, std::string const& ask, bool is_forced);
 int raise_tokens(client_options const& o, std::string const& ask, std::uint64_t token);

@@ -1,5 +1,5 @@
 // remora doctor [NODE]: looks for what goes wrong in practice, in the order in which it has to work, and says of each what to
-// do. Without NODE only this machine is looked at. What can be found in the nodes' own words is in face/diagnosis.
+// do. Without NODE only this machine decides the exit code. What can be found in the nodes' own words is in face/diagnosis.
 #include "base/node_name.hpp"
 #include "cli/output.hpp"
 #include "cli/settings.hpp"
@@ -120,8 +120,10 @@ node::task<finding> check_standby(node::self me, client_options o, std::string n
   co_return found;
 }
 
-// What the node and its peers say. None: nobody was reached, and that is a finding.
-void ask_nodes(client_options const& o, std::string const& node, std::vector<finding>& out) {
+// Adds what the node and its peers report. For a VM with a companion, it returns that companion instead.
+std::optional<std::string> ask_nodes(client_options const& o, std::string const& node,
+                                     std::vector<finding>& out) {
+  std::optional<std::string> companion;
   visit guest(o, node);
   guest.on_failure([&](std::string const& why) {
     out.push_back(
@@ -129,6 +131,8 @@ void ask_nodes(client_options const& o, std::string const& node, std::vector<fin
   });
   guest.run([&](node::self me) -> node::task<int> {
     out.push_back({"connection", health::well, "it accepts the cookie and answers"});
+    companion = co_await companion_of(me, o, node);
+    if (companion) co_return exit_ok;
     auto const none = etf::make(std::vector<int>{});
     auto const report = co_await me.rpc(etf::atom(node), "remora", "status", none, timeout_of(o));
     auto const views = co_await me.rpc(etf::atom(node), "remora", "views", none, timeout_of(o));
@@ -136,46 +140,69 @@ void ask_nodes(client_options const& o, std::string const& node, std::vector<fin
       for (auto& f : face::examine(*report, *views)) out.push_back(std::move(f));
       if (!face::text_of(face::part_of(*report, "election"), "lease_holder").empty())
         out.push_back(co_await check_standby(me, o, node));
-    } else if (report && face::is_of_first_release(*report)) {
-      out.push_back({"release", health::unknown,
-                     fmt::format("it runs an older release ({}), which cannot report other nodes' views",
-                                 face::text_of(*report, "version"))});
     } else if (auto const& failed = report ? views : report; !is_undefined(failed.error().reason)) {
       out.push_back({"cluster", health::ill, why_failed("asking for its status", failed.error().reason)});
     } else {
-      out.push_back({"cluster", health::unknown,
-                     "it is not a remora node, so it cannot report other nodes' views",
-                     "query an application's companion instead"});
+      out.push_back({"cluster", health::unknown, lacks_companion(node), "query a node that runs remora"});
     }
     co_return exit_ok;
   });
+  return companion;
 }
 
-} // namespace
+std::optional<std::string> check_node(client_options const& o, std::string const& node,
+                                      std::vector<finding>& out) {
+  out.push_back(check_port(o, node));
+  return out.back().is == health::well ? ask_nodes(o, node, out) : std::nullopt;
+}
 
-int doctor(client_options const& o, std::string const& node) {
-  std::vector<finding> found{check_descriptors(), check_cookie(o)};
-  if (node.empty()) {
-    found.push_back(check_epmd(o, "127.0.0.1"));
-    found.push_back(check_host(o, short_host()));
-  } else if (auto const at = node.find('@'); at == std::string::npos) {
-    return refused(fmt::format("{} is not a valid node name; a node name is NAME@HOST", node), exit_usage);
-  } else {
-    auto const host = node.substr(at + 1);
-    found.push_back(check_host(o, host));
-    if (found.back().is == health::well && o.port == 0) found.push_back(check_epmd(o, host));
-    if (found.back().is == health::well) found.push_back(check_port(o, node));
-    if (found.back().is == health::well) ask_nodes(o, node, found);
-  }
+void check_node_and_companion(client_options const& o, std::string const& node, std::vector<finding>& out) {
+  auto const companion = check_node(o, node, out);
+  if (!companion) return;
+  out.push_back({"companion", health::well, fmt::format("that of {} is {}", node, *companion)});
+  check_node(options_for_companion(o, *companion), *companion, out);
+}
+
+int exit_code_of(std::vector<finding> const& found) {
+  return std::ranges::count(found, health::ill, &finding::is) > 0 ? exit_failed : exit_ok;
+}
+
+void print_findings(client_options const& o, std::vector<finding> const& found) {
   auto const on = this_terminal();
   if (o.json)
     print_term(o, face::findings_term(found));
   else
     write_output(
         face::show_findings(found).finish({.colours = on.colours, .width = on.width, .wraps = true}));
-  bool const ill =
-      std::any_of(found.begin(), found.end(), [](finding const& f) { return f.is == health::ill; });
-  return ill ? exit_failed : exit_ok;
+}
+
+} // namespace
+
+int doctor(client_options const& o, std::string const& node) {
+  if (node.find('@') == std::string::npos)
+    return refused(fmt::format("{} is not a valid node name; a node name is NAME@HOST", node), exit_usage);
+  std::string const host(base::host_of(node));
+  std::vector<finding> found{check_descriptors(), check_cookie(o), check_host(o, host)};
+  if (found.back().is == health::well && o.port == 0) found.push_back(check_epmd(o, host));
+  if (found.back().is == health::well) check_node_and_companion(o, node, found);
+  print_findings(o, found);
+  return exit_code_of(found);
+}
+
+int doctor_here(client_options o, std::string usual_node) {
+  std::vector<finding> found{check_descriptors(), check_cookie(o), check_epmd(o, "127.0.0.1"),
+                             check_host(o, short_host())};
+  int const code = exit_code_of(found);
+  if (usual_node.empty())
+    if (auto const here = find_node_here(o, usual_node); !here)
+      found.push_back({"node", health::unknown, here.error()});
+  if (!usual_node.empty()) {
+    found.push_back({"node", health::well,
+                     fmt::format("the next checks are of {}; name it to get their exit code", usual_node)});
+    check_node_and_companion(o, usual_node, found);
+  }
+  print_findings(o, found);
+  return code;
 }
 
 } // namespace remora::cli

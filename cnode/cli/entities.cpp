@@ -1,4 +1,5 @@
 // remora entities: the shards and troubled keys of the cluster, or the state of one key.
+#include "cli/log.hpp"
 #include "cli/output.hpp"
 #include "cli/status.hpp"
 #include "cli/visit.hpp"
@@ -10,19 +11,17 @@
 
 namespace remora::cli {
 
-int entities(client_options o, std::string node, std::string const& kind,
+int entities(client_options const& o, std::string node, std::string const& kind,
              std::optional<std::string> const& key) {
-  if (node.empty())
-    if (auto const found = find_node_here(o, node); !found) return refused(found.error() + " (use --node)");
   auto const arguments = key ? etf::make(etf::lst(kind, *key)) : etf::make(etf::lst(kind));
   auto const* const function = key ? "entity" : "entities";
-  return visit(o, node).run([&](node::self me) -> node::task<int> {
+  return visit_companion(o, node, [&](node::self me) -> node::task<int> {
     auto const answer = co_await me.rpc(etf::atom(node), "remora", function, arguments, timeout_of(o));
-    if (!answer && is_undefined(answer.error().reason))
-      co_return co_await refuse_node(me, o, node, "show entities");
+    if (!answer && is_undefined(answer.error().reason)) co_return refused(lacks_companion(node));
     if (!answer)
       co_return refused(why_failed(fmt::format("asking {} for entities", node), answer.error().reason));
     if (auto const why = face::text_of(*answer, "error"); !why.empty()) co_return refused(why);
+    if (auto const doubt = face::text_of(*answer, "doubt"); !doubt.empty()) complain(doubt);
     if (o.json) co_return print_term(o, *answer);
     // Lines are not cut, so that a key can be copied.
     auto const shown = key ? face::show_entity(*answer) : face::show_kinds(*answer);

@@ -69,8 +69,7 @@ std::string why_not(std::string_view what, std::string const& node, std::string_
 std::string explain(std::string const& node, std::string_view service, node::call_result const& answer,
                     std::string_view request = {}) {
   if (!answer) {
-    if (answer.error().reason->is_atom("noproc"))
-      return fmt::format("{} is not a remora node; query an application's companion instead", node);
+    if (answer.error().reason->is_atom("noproc")) return lacks_companion(node);
     if (answer.error().reason->is_atom("timeout"))
       return fmt::format("{} did not answer in time; the request may still take effect", node);
     return why_failed(fmt::format("asking {}", node), *answer.error().reason);
@@ -141,8 +140,9 @@ node::task<int> watch(node::self me, client_options const& o, std::string const&
 
 } // namespace
 
-int members(client_options const& o, std::string const& node, bool watching) {
-  return visit(o, node).run(
+int members(client_options const& o, std::string node, bool watching) {
+  return visit_companion(
+      o, node,
       [&](node::self me) -> node::task<int> {
         auto const request = make(tup(am("membership"), am("members")));
         auto const answer = co_await ask_door(me, o, node, request);
@@ -154,8 +154,8 @@ int members(client_options const& o, std::string const& node, bool watching) {
       watching ? exit_ok : exit_failed);
 }
 
-int leader(client_options const& o, std::string const& node) {
-  return visit(o, node).run([&](node::self me) -> node::task<int> {
+int leader(client_options const& o, std::string node) {
+  return visit_companion(o, node, [&](node::self me) -> node::task<int> {
     auto const request = make(tup(am("election"), am("status")));
     auto const answer = co_await ask_door(me, o, node, request);
     auto const status = value_of(answer);

@@ -6,6 +6,7 @@
 #include "etf/builder.hpp"
 #include "etf/reader.hpp"
 #include "etf/tags.hpp"
+#include "hosts/postgres_lease.hpp"
 #include "io/postgres.hpp"
 #include "io/process.hpp"
 
@@ -89,8 +90,7 @@ private:
     if (pools_.size() >= port_pools_max && !pools_.contains(url)) pools_.erase(pools_.begin());
     auto& pool = pools_.try_emplace(url, context_, url).first->second;
     pool.run(read_statement(parts[2]), [tag](hosts::sql_result const& result) {
-      if (result.error.empty()) return answer_port(tag, etf::tup(etf::am("ok"), result.rows));
-      answer_port(tag, etf::tup(etf::am("error"), result.error));
+      answer_port(tag, hosts::postgres_lease::to_term(result));
     });
   }
 

@@ -35,8 +35,6 @@ node::task<reasons> plain_reasons(probing p, std::size_t connected) {
   reasons out;
   if (p.how.quorum != 0 && 2 * (connected + 1) <= p.how.quorum)
     out.push_back(fmt::format("{} of {} nodes are alive: no quorum", connected + 1, p.how.quorum));
-  auto const older = co_await older_release(p.me, p.options, p.node);
-  if (older) co_return out; // The first release has no global:sync/0.
   auto const synced = co_await p.ask("global", "sync", make(std::vector<int>{}));
   if (!synced || !(*synced)->is_atom("ok")) out.emplace_back("its global names are not in sync");
   co_return out;

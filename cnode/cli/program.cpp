@@ -11,6 +11,7 @@
 #include "cli/reference.hpp"
 #include "cli/run.hpp"
 #include "cli/status.hpp"
+#include "cli/visit.hpp"
 #include "face/metrics.hpp"
 #include "io/epmd.hpp"
 
@@ -26,6 +27,7 @@
 #include <exception>
 #include <fcntl.h>
 #include <functional>
+#include <initializer_list>
 #include <memory>
 #include <new>
 #include <string>
@@ -89,7 +91,7 @@ void add_visit_options(CLI::App& app, client_options& o) {
                  "Also connect to local nodes of this user (name or uid), besides your own and root's");
 }
 
-// Where a command is about the cluster: any node of it can be asked.
+// A command that changes the election has no default for its node.
 void add_ask_option(CLI::App& app, client_options& o, std::string& node) {
   add_visit_options(app, o);
   add_option_or_variable(app, "--node", "REMORA_NODE", node,
@@ -110,6 +112,14 @@ void open_standard_streams() {
       (void)::open("/dev/null", fd == STDIN_FILENO ? O_RDONLY : O_WRONLY); // the lowest: fd
 }
 
+constexpr char const* own_node = "this user's only remora node on this machine";
+constexpr char const* usual_node = "REMORA_NODE, or this user's only remora node on this machine";
+
+std::string node_of_environment() {
+  char const* const name = std::getenv("REMORA_NODE");
+  return name == nullptr ? "" : name;
+}
+
 // A command line that is put together: what the options of its commands fill in, and what each command then does.
 struct command_line {
   CLI::App app{"remora: a native companion for BEAM clusters"};
@@ -117,7 +127,7 @@ struct command_line {
   std::string config{};
   client_options client{};
   std::string node{}; // that a command is about
-  std::string ask{};  // that is asked about the cluster
+  std::string ask{};  // It is the value of --node.
   bool is_forced = false;
   std::vector<std::pair<CLI::App const*, std::function<int()>>> commands{};
 
@@ -127,17 +137,52 @@ struct command_line {
     commands.emplace_back(&sub, std::move(does));
     return sub;
   }
-  CLI::App& visit(char const* name, char const* what, std::function<int()> does,
-                  std::string const& without = {}) { // a node; empty: there has to be one
+  CLI::App& visit(char const* name, char const* what, std::function<int()> does) {
     auto& sub = add(app, name, what, std::move(does));
     add_visit_options(sub, client);
-    sub.add_option("NODE", node, without.empty() ? "NAME@HOST" : "NAME@HOST. Default: " + without)
-        ->required(without.empty());
+    sub.add_option("NODE", node, "NAME@HOST")->required();
     return sub;
   }
-};
+  // The command takes its node from --node.
+  CLI::App& query(char const* name, char const* what, std::function<int()> does,
+                  char const* otherwise = usual_node) {
+    auto& sub = add(app, name, what, std::move(does));
+    add_visit_options(sub, client);
+    sub.add_option("--node", ask, std::string("NAME@HOST. Default: ") + otherwise);
+    return sub;
+  }
+  // The command also takes its node as its first argument.
+  CLI::App& inspect(char const* name, char const* what, std::function<int()> does,
+                    char const* otherwise = usual_node) {
+    auto& sub = query(name, what, std::move(does), otherwise);
+    sub.add_option("NODE", node, "The same as --node");
+    return sub;
+  }
 
-constexpr char const* own_node = "this user's only remora node on this machine";
+  // Returns the node of the command line, which may be empty.
+  std::string const& named_node() const {
+    if (!node.empty() && !ask.empty())
+      throw CLI::ValidationError(fmt::format("two nodes are given, {} and {}; leave one out", node, ask),
+                                 exit_usage);
+    return node.empty() ? ask : node;
+  }
+  // A local node's port goes into `client`.
+  std::string named_or_usual_node(exit_code without = exit_usage) {
+    auto name = named_node().empty() ? node_of_environment() : named_node();
+    if (name.empty())
+      if (auto const found = find_node_here(client, name); !found)
+        throw CLI::ValidationError(found.error() + " (use --node)", without);
+    return name;
+  }
+  // NODE is left out if --node is given or the first argument has no @. The arguments then move up by one place.
+  void shift_unless_node(std::initializer_list<std::string*> later) {
+    if (ask.empty() && node.find('@') != std::string::npos) return;
+    for (auto* const argument : later) node.swap(*argument);
+    if (!node.empty())
+      throw CLI::ValidationError("there is one argument too many; a node is NAME@HOST, and is given once",
+                                 exit_usage);
+  }
+};
 
 void add_nodes(command_line& l) {
   l.visit("ping", "Check that a node answers", [&l] { return ping(l.client, l.node); });
@@ -145,19 +190,20 @@ void add_nodes(command_line& l) {
   l.add(l.app, "names", "List the nodes and ports registered with a host's epmd", [&l, host] {
      return names(l.client, *host);
    }).add_option("HOST", *host, "Host name or address. Default: this machine");
-  l.visit("nodes", "List the nodes that a node is connected to", [&l] { return nodes(l.client, l.node); });
+  l.inspect("nodes", "List the nodes that a node is connected to",
+            [&l] { return nodes(l.client, l.named_or_usual_node()); });
   auto const how = std::make_shared<status_options>();
-  auto& looks = l.visit("status", "Show the status of a node or its cluster",
-                        [&l, how] { return status(l.client, l.node, *how); });
+  auto& looks = l.inspect("status", "Show the status of a node or its cluster",
+                          [&l, how] { return status(l.client, l.named_or_usual_node(), *how); });
   looks.add_flag("--watch", how->watch, "Refresh every second, with rates, until interrupted");
   looks.add_flag("--all", how->all, "Query every connected node, and show connectivity and disagreements");
 }
 
 void add_health(command_line& l) {
   auto const how = std::make_shared<probe_options>();
-  auto& probes = l.visit(
+  auto& probes = l.inspect(
       "probe", "Check that a node is alive or ready, for Kubernetes and scripts",
-      [&l, how] { return probe(l.client, l.node, *how); }, own_node);
+      [&l, how] { return probe(l.client, l.named_node(), *how); }, own_node);
   auto* const alive = probes.add_flag("--alive", how->alive, "Check only that the node answers");
   probes.add_flag("--ready")
       ->description("Also check that it has joined its cluster (the default)")
@@ -172,16 +218,17 @@ void add_health(command_line& l) {
       ->excludes(alive);
 
   auto const within = std::make_shared<double>(10);
-  auto& drains = l.visit(
+  auto& drains = l.inspect(
       "drain", "Hand off leadership, singletons and entities, and finish pending calls, before a shutdown",
-      [&l, within] { return drain(l.client, l.node, *within); }, own_node);
+      [&l, within] { return drain(l.client, l.named_node(), *within); }, own_node);
   add_seconds_option(drains, "--within", *within,
                      "Timeout, 10 by default; held names are revoked after half of it", 0);
-  l.visit(
-      "undrain", "Cancel a drain", [&l] { return undrain(l.client, l.node); }, own_node);
-  l.visit(
-      "doctor", "Diagnose common problems and suggest fixes", [&l] { return doctor(l.client, l.node); },
-      "check only this machine");
+  l.inspect(
+      "undrain", "Cancel a drain", [&l] { return undrain(l.client, l.named_node()); }, own_node);
+  l.inspect("doctor", "Diagnose common problems and suggest fixes", [&l] {
+    auto const& node = l.named_node();
+    return node.empty() ? doctor_here(l.client, node_of_environment()) : doctor(l.client, node);
+  });
 }
 
 void add_entities(command_line& l) {
@@ -190,40 +237,42 @@ void add_entities(command_line& l) {
     std::optional<std::string> key;
   };
   auto const of = std::make_shared<wanted>();
-  auto& shows = l.add(l.app, "entities", "Show the shards and troubled keys of entities, or one key",
-                      [&l, of] { return entities(l.client, l.ask, of->kind, of->key); });
+  auto& shows = l.query("entities", "Show the shards and troubled keys of entities, or one key", [&l, of] {
+    return entities(l.client, l.named_or_usual_node(exit_failed), of->kind, of->key);
+  });
   shows.add_option("KIND", of->kind, "Name of the entities. Default: all kinds");
   shows.add_option_function<std::string>(
       "KEY", [of](std::string const& key) { of->key = key; },
       "A string, or a literal of Erlang, Elixir or Gleam. The entity is not started");
-  add_visit_options(shows, l.client);
-  add_option_or_variable(shows, "--node", "REMORA_NODE", l.ask,
-                         std::string("Companion to query. Default: REMORA_NODE, or ") + own_node);
 }
 
 void add_names(command_line& l) {
   auto const name = std::make_shared<std::string>();
-  auto& finds = l.add(l.app, "whereis", "Find the process that has a global name",
-                      [&l, name] { return whereis(l.client, l.ask, *name); });
+  auto& finds = l.query("whereis", "Find the process that has a global name",
+                        [&l, name] { return whereis(l.client, l.named_or_usual_node(), *name); });
   finds.add_option("NAME", *name, "The name, an Erlang term")->required();
-  add_ask_option(finds, l.client, l.ask);
 
   auto const group = std::make_shared<std::string>();
   auto const pg_scope = std::make_shared<std::string>("pg");
-  auto& lists = l.visit("groups", "List a node's pg groups, or the members of one",
-                        [&l, group, pg_scope] { return groups(l.client, l.node, *pg_scope, *group); });
+  auto& lists = l.inspect("groups", "List a node's pg groups, or the members of one", [&l, group, pg_scope] {
+    l.shift_unless_node({group.get()});
+    return groups(l.client, l.named_or_usual_node(), *pg_scope, *group);
+  });
   lists.add_option("GROUP", *group, "Group whose members to list, as an Erlang term");
   lists.add_option("--scope", *pg_scope, "The pg scope. Default: pg");
 
-  l.visit("scopes", "List a companion's native scopes, with entry counts",
-          [&l] { return scopes(l.client, l.node); });
+  l.inspect("scopes", "List a companion's native scopes, with entry counts",
+            [&l] { return scopes(l.client, l.named_or_usual_node()); });
   struct entries {
     std::string scope, key, prefix;
   };
   auto const of = std::make_shared<entries>();
-  auto& native = l.visit("scope", "List the entries of a native scope, or look up one key",
-                         [&l, of] { return scope(l.client, l.node, of->scope, of->key, of->prefix); });
-  native.add_option("SCOPE", of->scope, "Scope name")->required();
+  auto& native = l.inspect("scope", "List the entries of a native scope, or look up one key", [&l, of] {
+    l.shift_unless_node({&of->scope, &of->key});
+    if (of->scope.empty()) return refused("SCOPE is required", exit_usage);
+    return scope(l.client, l.named_or_usual_node(), of->scope, of->key, of->prefix);
+  });
+  native.add_option("SCOPE", of->scope, "Scope name");
   native.add_option("KEY", of->key, "Key whose holder and members to list, as an Erlang term");
   native.add_option("--prefix", of->prefix, "List only binary keys with this prefix");
 }
@@ -266,10 +315,11 @@ void add_election(command_line& l) {
 
 void add_members(command_line& l) {
   auto const watching = std::make_shared<bool>(false);
-  l.visit("members", "List the members of the cluster, as a node sees them", [&l, watching] {
-     return members(l.client, l.node, *watching);
+  l.inspect("members", "List the members of the cluster, as a node sees them", [&l, watching] {
+     return members(l.client, l.named_or_usual_node(), *watching);
    }).add_flag("--watch", *watching, "Keep printing changes until interrupted");
-  l.visit("leader", "Show the leader, as a node sees it", [&l] { return leader(l.client, l.node); });
+  l.inspect("leader", "Show the leader, as a node sees it",
+            [&l] { return leader(l.client, l.named_or_usual_node()); });
   add_election(l);
 }
 
@@ -346,8 +396,8 @@ int program(int argc, char const* const* argv) {
   add_entities(l);
   add_names(l);
   add_members(l);
-  l.visit("registered", "List the global names that a node knows",
-          [&l] { return registered(l.client, l.node); });
+  l.inspect("registered", "List the global names that a node knows",
+            [&l] { return registered(l.client, l.named_or_usual_node()); });
   add_call(l);
   add_migrate(l);
 
@@ -381,6 +431,9 @@ int program(int argc, char const* const* argv) {
   };
   try {
     return finish_output(answer());
+  } catch (CLI::ValidationError const& e) {
+    complain(e.what());
+    return e.get_exit_code();
   } catch (std::exception const& e) { // out of start-up only: nothing in the loops throws
     complain(e.what());
     close_log();

@@ -85,8 +85,8 @@ node::task<int> print_all(node::self me, client_options const& o, std::string co
 
 } // namespace
 
-int scopes(client_options const& o, std::string const& node) {
-  return visit(o, node).run([&](node::self me) -> node::task<int> {
+int scopes(client_options const& o, std::string node) {
+  return visit_companion(o, node, [&](node::self me) -> node::task<int> {
     auto const answer = co_await ask_scopes(me, o, node, make(am("list")));
     auto const list = value_of(answer);
     if (!list) co_return refused(why_no_scope(node, answer));
@@ -105,14 +105,14 @@ int scopes(client_options const& o, std::string const& node) {
   });
 }
 
-int scope(client_options const& o, std::string const& node, std::string const& name, std::string const& key,
+int scope(client_options const& o, std::string node, std::string const& name, std::string const& key,
           std::string const& prefix) {
   auto const wanted = key.empty() ? etf::parsed<etf::term>(make(etf::am("all"))) : etf::parse(key);
   if (!wanted)
     return refused(fmt::format("{} is not a valid Erlang term: {}", key, describe(wanted.error())),
                    exit_usage);
   auto const scope_term = make(am(name));
-  return visit(o, node).run([&](node::self me) -> node::task<int> {
+  return visit_companion(o, node, [&](node::self me) -> node::task<int> {
     if (key.empty()) co_return co_await print_all(me, o, node, scope_term, prefix);
     co_return co_await print_key(me, o, node, scope_term, *wanted);
   });

@@ -83,27 +83,28 @@ void draw(face::sheet const& what, bool again) {
 
 } // namespace
 
-int status(client_options const& o, std::string const& node, status_options const& how) {
-  return visit(o, node).run(
-      [&](node::self me) -> node::task<int> {
-        etf::term before;
-        while (true) {
-          auto const said = co_await ask_report(me, o, node, how.all);
-          if (!said && how.all && is_undefined(said.error().reason))
-            co_return co_await refuse_node(me, o, node, "report other nodes' views");
-          if (!said)
-            co_return refused(why_failed(fmt::format("asking {} for its status", node), said.error().reason));
-          if (o.json)
-            print_term(o, *said);
-          else
-            draw(how.all ? face::show_views(*said) : face::show_report(*said, before), how.watch);
-          if (!how.watch) co_return exit_ok;
-          if (has_output_failed()) co_return exit_failed; // nobody reads any more
-          before = *said;
-          co_await me.sleep(look_again);
-        }
-      },
-      how.watch ? exit_ok : exit_failed);
+int status(client_options const& o, std::string node, status_options const& how) {
+  auto const show = [&](node::self me) -> node::task<int> {
+    etf::term before;
+    while (true) {
+      auto const said = co_await ask_report(me, o, node, how.all);
+      if (!said && how.all && is_undefined(said.error().reason)) co_return refused(lacks_companion(node));
+      if (!said)
+        co_return refused(why_failed(fmt::format("asking {} for its status", node), said.error().reason));
+      if (o.json)
+        print_term(o, *said);
+      else
+        draw(how.all ? face::show_views(*said) : face::show_report(*said, before), how.watch);
+      if (!how.watch) co_return exit_ok;
+      if (has_output_failed()) co_return exit_failed; // nobody reads any more
+      before = *said;
+      co_await me.sleep(look_again);
+    }
+  };
+  auto const interrupted = how.watch ? exit_ok : exit_failed;
+  // Scripts rely on the JSON keys of a VM's own status.
+  if (o.json && !how.all) return visit(o, node).run(show, interrupted);
+  return visit_companion(o, node, show, interrupted);
 }
 
 } // namespace remora::cli

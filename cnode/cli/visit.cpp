@@ -23,6 +23,7 @@
 #include <cstdio>
 #include <set>
 #include <unistd.h>
+#include <utility>
 
 namespace remora::cli {
 
@@ -233,20 +234,40 @@ std::string visit::no_connection() const {
   return text;
 }
 
-node::task<std::optional<std::string>> older_release(node::self me, client_options const& o,
-                                                     std::string node) {
+node::task<std::optional<std::string>> companion_of(node::self me, client_options const& o,
+                                                    std::string node) {
   auto const none = etf::make(std::vector<int>{});
-  auto const version = co_await me.rpc(etf::atom(node), "remora", "version", none, timeout_of(o));
-  co_return version ? (*version)->text(64) : std::nullopt;
+  auto const answer = co_await me.rpc(etf::atom(node), "remora_state", "incarnation", none, timeout_of(o));
+  auto const pair = answer ? (*answer)->tuple<2>() : std::nullopt;
+  auto const name = pair ? (*pair)[0].atom_text() : std::nullopt;
+  if (!name || *name == "nonode@nohost") co_return std::nullopt; // That is a standalone VM.
+  co_return std::string(*name);
 }
 
-node::task<int> refuse_node(node::self me, client_options const& o, std::string const& node,
-                            std::string_view what) {
-  auto const older = co_await older_release(me, o, node);
-  co_return refused(
-      older ? fmt::format("{} runs an older release ({}), which cannot {}; query a newer node", node, *older,
-                          what)
-            : fmt::format("{} is not a remora node; query an application's companion instead", node));
+client_options options_for_companion(client_options o, std::string const& companion) {
+  if (std::exchange(o.port, 0) != 0)
+    for (auto const& one : io::nodes_here())
+      if (one.node == companion) o.port = one.port;
+  return o;
+}
+
+int visit_companion(client_options const& o, std::string& node,
+                    std::function<node::task<int>(node::self)> const& work, exit_code interrupted) {
+  std::optional<std::string> companion;
+  int const code = visit(o, node).run(
+      [&](node::self me) -> node::task<int> {
+        companion = co_await companion_of(me, o, node);
+        if (companion) co_return exit_ok;
+        co_return co_await work(me);
+      },
+      interrupted);
+  if (!companion) return code;
+  node = *companion;
+  return visit(options_for_companion(o, node), node).run(work, interrupted);
+}
+
+std::string lacks_companion(std::string const& node) {
+  return fmt::format("{} is not a remora node, and has no companion", node);
 }
 
 } // namespace remora::cli

@@ -64,11 +64,14 @@ private:
   bool over_tls_ = false;
 };
 
-// For a node that lacks a function of this release: its version if it is a remora node, and nothing if it is a VM.
-node::task<std::optional<std::string>> older_release(node::self me, client_options const& o,
-                                                     std::string node);
-// Says which of the two it is, and that it cannot do `what`. Returns the exit code.
-node::task<int> refuse_node(node::self me, client_options const& o, std::string const& node,
-                            std::string_view what);
+// Returns nothing unless the node is a VM that has, or has had, a companion.
+node::task<std::optional<std::string>> companion_of(node::self me, client_options const& o, std::string node);
+// The options that reach a VM's companion. A given --port is the VM's.
+client_options options_for_companion(client_options o, std::string const& companion);
+// Visits the node, or its companion if it is a VM. `node` has the companion's name by the time that `work` runs.
+int visit_companion(client_options const& o, std::string& node,
+                    std::function<node::task<int>(node::self)> const& work,
+                    exit_code interrupted = exit_failed);
+std::string lacks_companion(std::string const& node);
 
 } // namespace remora::cli

@@ -2,7 +2,6 @@
 
 #include "face/comparison.hpp"
 #include "face/reading.hpp"
-#include "face/reasons.hpp"
 #include "face/record.hpp"
 #include "face/screen.hpp"
 #include "face/verdict.hpp"
@@ -19,7 +18,6 @@ namespace {
 
 constexpr std::int64_t days_left_min = 14;
 constexpr std::size_t visible_peers_large = 31; // That is 16 VMs with their companions.
-constexpr double limit_fullest = 0.8;
 constexpr double probes_lost_max = 0.5;   // of all: datagrams do not come through
 constexpr std::int64_t probes_judged = 5; // fewer say nothing
 
@@ -137,65 +135,16 @@ void examine_entities(etf::view kind, std::vector<finding>& out) {
                              hosts.empty() ? "there is no host" : name_a_few(hosts))});
 }
 
-void examine_discovery(etf::view d, std::vector<finding>& out) {
-  for (auto const s : items_of(d, "sources"))
-    if (auto const trouble = part_of(s, "trouble").tuple<2>())
-      out.push_back({"discovery", health::ill,
-                     fmt::format("{}: {}", text_of(s, "source"), text_in((*trouble)[1])),
-                     "nodes that only this source lists are not found until it answers"});
-  for (auto const n : items_of(d, "nodes")) {
-    auto const link = part_of(n, "companion");
-    if (link.empty() || link.is_atom("undefined") || is_true(link, "up")) continue;
-    auto const word = text_of(link, "reason");
-    auto const* const known = find_reason(word);
-    out.push_back({"discovery", health::ill,
-                   fmt::format("{} is listed and not connected: {}", text_of(n, "node"),
-                               known != nullptr ? known->means : std::string_view(word)),
-                   std::string(known != nullptr ? known->todo : std::string_view())});
-  }
-}
-
-void examine_limits(etf::view report, std::vector<finding>& out) {
-  bool full = false;
-  for (auto const l : items_of(report, "limits")) {
-    auto const used = number_of(l, "used");
-    auto const max = number_of(l, "max");
-    if (max == 0 || static_cast<double>(used) < limit_fullest * static_cast<double>(max)) continue;
-    full = true;
-    auto const name = text_of(l, "limit");
-    out.push_back({"limits", health::ill, fmt::format("{}: {} of {}", name, used, max),
-                   name == "descriptors"
-                       ? "raise LimitNOFILE in the systemd unit, or ulimit -n"
-                       : "requests beyond the limit are refused; `remora settings` lists the limits"});
-  }
-  if (!full) out.push_back({"limits", health::well, "none is near its maximum"});
-}
-
-// It has no verdict of its own, so what can be told is read from its report.
-void examine_older_release(etf::view report, std::vector<finding>& out) {
-  out.push_back(
-      {"release", health::unknown,
-       fmt::format("it runs an older release ({}), which does not check links, scopes and voters itself",
-                   text_of(report, "version"))});
-  for (auto const& why : texts_of(report, "not_ready")) out.push_back({"ready", health::ill, why});
-  if (text_of(part_of(report, "election"), "leader") == "none")
-    out.push_back({"leader", health::ill, "there is no leader"});
-  examine_discovery(part_of(report, "discovery"), out);
-  examine_limits(report, out);
-}
-
 } // namespace
 
 std::vector<finding> examine(etf::view report, etf::view views) {
   std::vector<finding> out;
-  bool const is_older = part_of(report, "problems").empty();
-  if (!is_older) examine_problems(report, views, out);
+  examine_problems(report, views, out);
   // What a node has found out about its own name: others are led elsewhere.
   for (auto const w : items_of(report, "warnings"))
     if (auto const event = text_of(w, "event"); event == "own_host" || event == "name_in_use")
       out.push_back({"its name", health::ill, text_of(w, "text")});
   if (auto const m = part_of(report, "membership"); !m.empty()) examine_membership(m, out);
-  if (is_older) examine_older_release(report, out);
   examine_views(views, out);
   examine_voters(part_of(report, "election"), out);
   for (auto const kind : items_of(report, "entities")) examine_entities(kind, out);

@@ -60,13 +60,13 @@ std::vector<std::string> encode_readings(key_readings const& key) {
   return out;
 }
 
-etf::term unreadable_key() {
-  return entities_error("cannot tell which key this is: it is cut short, or is not a literal of Erlang, "
-                        "Elixir or Gleam; write all of it, such as {room, 1}, {:room, 1} or \"a string\"");
-}
+constexpr std::string_view doubtful_key =
+    "the key was read as a string; if it is another term, write all of it as a literal of Erlang, Elixir or "
+    "Gleam, such as {room, 1} or {:room, 1}";
 
-etf::term entity_record(std::string const& kind, etf::view found) {
+etf::term entity_record(std::string const& kind, etf::view found, bool is_doubtful) {
   record out;
+  if (is_doubtful) out.add("doubt", doubtful_key);
   out.add("name", kind).add("key", show_name(part_of(found, "key")));
   for (auto const* const field : {"node", "state", "problem", "last_exit"})
     out.add(field, text_of(found, field));
@@ -111,7 +111,7 @@ node::task<etf::term> inspect_entity(node::self me, subject s, std::string kind,
   auto const found = co_await std::move(asking);
   if (!found) co_return no_answer;
   bool const is_missed = text_of(*found, "state") == "absent" && text_of(*found, "last_exit").empty();
-  co_return readings.is_doubtful&& is_missed ? unreadable_key() : entity_record(kind, *found);
+  co_return entity_record(kind, *found, readings.is_doubtful && is_missed);
 }
 
 void install_entities(subject const& s) {

@@ -56,9 +56,4 @@ inline std::vector<std::string> texts_of(etf::view map, std::string_view key) {
   return texts_in(part_of(map, key));
 }
 
-// The first release reports little more than its version and its peers.
-inline bool is_of_first_release(etf::view report) {
-  return !text_of(report, "version").empty() && part_of(report, "not_ready").empty();
-}
-
 } // namespace remora::face

@@ -8,6 +8,8 @@
 #include "face/record.hpp"
 #include "face/verdict.hpp"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <chrono>
@@ -156,6 +158,13 @@ std::vector<std::string> critical_hosts(node::core const& node, raft::status con
   return out;
 }
 
+std::string arbiter_of(raft::options const& o) {
+  if (raft::has_lease(o))
+    return fmt::format("the {} {}", raft::words_of(o).lease,
+                       o.postgres_lease.empty() ? o.kubernetes_lease : o.postgres_lease);
+  return raft::chooses_voters(o) ? "automatic voters" : "named voters";
+}
+
 etf::term election_record(node::core const& node, hosts::election const& e) {
   auto const s = e.status();
   std::vector<std::string> voters;
@@ -164,6 +173,8 @@ etf::term election_record(node::core const& node, hosts::election const& e) {
       .add("role", am(raft::name_of(s.role)))
       .add("term", s.term)
       .add("leader", text_or_none(s.leader))
+      .add("arbiter", arbiter_of(e.settings().core))
+      .add("has_voters", !raft::has_lease(e.settings().core))
       .add("lease_holder", s.lease_holder)
       .add("token", s.token)
       .add("lease_ms", ms_of(s.lease_left))

@@ -35,10 +35,6 @@ void put_verdict(etf::view r, sheet& to) {
            : why.empty() ? "ready, but not healthy"
                          : "not ready",
            is_healthy ? paint::good : paint::bad}});
-  if (part_of(r, "problems").empty()) {
-    for (auto const& one : why) to.line("  " + one, paint::bad);
-    return to.line("  an older release, which does not check links, scopes and voters itself", paint::dim);
-  }
   if (problems.empty()) return;
   to.title("Problems");
   for (auto const p : problems) {
@@ -50,11 +46,9 @@ void put_verdict(etf::view r, sheet& to) {
 
 void put_head(etf::view r, sheet& to) {
   auto const release = text_of(r, "otp_release");
-  if (!release.empty() || is_of_first_release(r)) {
+  if (!release.empty()) {
     to.line(text_of(r, "node"), paint::title);
-    auto const what = release.empty() ? fmt::format("remora {}, an older release", text_of(r, "version"))
-                                      : "OTP " + release;
-    return to.line(fmt::format("  {}, {} processes", what, number_of(r, "processes")));
+    return to.line(fmt::format("  OTP {}, {} processes", release, number_of(r, "processes")));
   }
   put_verdict(r, to);
   auto const settings = part_of(r, "settings");
@@ -206,6 +200,7 @@ void put_members(etf::view m, sheet& to) {
 void put_election(etf::view e, sheet& to) {
   auto const leader = text_of(e, "leader");
   to.title("Election");
+  if (auto const arbiter = text_of(e, "arbiter"); !arbiter.empty()) to.line("  arbiter: " + arbiter);
   if (auto const holder = text_of(e, "lease_holder"); !holder.empty())
     return to.line(fmt::format("  this node is a standby; {} holds the Lease", holder), paint::good);
   to.line(leader == "none" ? fmt::format("  no leader in term {}", number_of(e, "term"))
@@ -213,8 +208,11 @@ void put_election(etf::view e, sheet& to) {
                                          number_of(e, "token")),
           leader == "none" ? paint::bad : paint::good);
   auto const voters = texts_of(e, "voters");
-  to.line(fmt::format("  this node is {}; {} voters: {}", text_of(e, "role"), voters.size(),
-                      fmt::join(voters, ", ")));
+  auto role = "  this node is " + text_of(e, "role");
+  if (text_of(e, "has_voters") != "false") // Releases before 0.6 lack this key.
+    role += fmt::format("; {} voter{}: {}", voters.size(), voters.size() == 1 ? "" : "s",
+                        fmt::join(voters, ", "));
+  to.line(role);
   if (auto const lease = number_of(e, "lease_ms"); lease > 0)
     to.line(fmt::format("  its lease is valid for {}", show_time(lease)));
   if (auto const why = text_of(e, "abstains"); why != "none")
@@ -269,7 +267,7 @@ std::string describe_shards(etf::view kind) {
 sheet show_report(etf::view report, etf::view before) {
   sheet out;
   put_head(report, out);
-  if (!text_of(report, "otp_release").empty() || is_of_first_release(report)) {
+  if (!text_of(report, "otp_release").empty()) {
     auto const nodes = texts_of(report, "visible");
     out.title(fmt::format("Peers: {}", nodes.size()));
     for (auto const& n : nodes) out.line("  " + n);

@@ -181,8 +181,7 @@ std::optional<std::string> find_wrong_postgres_url(std::string const& url, bool 
   if (!read) return read.error();
   if (read->has_password && !may_have_password)
     return "other users can read a command line, so give a URL with a password in REMORA_POSTGRES_URL or in "
-           "the "
-           "configuration file";
+           "the configuration file";
   return std::nullopt;
 }
 

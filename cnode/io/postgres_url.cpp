@@ -1,5 +1,6 @@
 #include "io/postgres_url.hpp"
 
+#include "base/text_file.hpp"
 #include "base/utf8.hpp"
 #include "os/libpq.hpp"
 
@@ -147,10 +148,9 @@ std::string postgres_url::for_host(postgres_host const& host) const {
 
 base::result<postgres_url, std::string> read_postgres_url(std::string const& text) {
   if (!os::libpq().problem.empty()) return os::libpq().problem;
-  constexpr char const* blanks = " \t\r\n"; // A secret that comes from a file ends with a newline.
-  auto const begin = text.find_first_not_of(blanks);
-  if (begin == std::string::npos) return std::string("the URL is empty");
-  auto given = parse_options(text.substr(begin, text.find_last_not_of(blanks) + 1 - begin));
+  auto const trimmed = base::trim(text); // A secret that comes from a file ends with a newline.
+  if (trimmed.empty()) return std::string("the URL is empty");
+  auto given = parse_options(std::string(trimmed));
   if (!given) return given.error();
 
   // These come from PGHOST and its like, and libpq has applied PGSERVICE to them.

@@ -23,15 +23,6 @@ void log::close() {
   }
 }
 
-void log::begin_anew(std::uint64_t incarnation) {
-  incarnation_ = incarnation;
-  seq_ = settled_ = told_ = before_ = 0;
-  open_.clear();
-  count_ = operations_ = bytes_ = 0;
-  ring_.clear(); // end_ goes on: who was at a number of before is behind now
-  ++end_;
-}
-
 std::optional<std::uint64_t> log::behind(std::uint64_t seq) const {
   if (seq < before_ || seq > seq_) return std::nullopt;
   auto const found = std::upper_bound(ring_.begin(), ring_.end(), seq,

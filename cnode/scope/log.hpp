@@ -48,7 +48,6 @@ public:
   bool is_open() const { return count_ > 0 || settled_ > told_; }
   std::size_t operations_open() const { return count_; }
   void close();
-  void begin_anew(std::uint64_t incarnation); // with nothing
 
   // The numbers of the messages that are kept: from begin() to before end().
   std::uint64_t begin() const { return end_ - ring_.size(); }

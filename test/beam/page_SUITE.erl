@@ -150,12 +150,14 @@ shows_entities(Config) ->
         ok = rcall(C, entity_app, start, [#{}]),
         Shows("#event-list li", "[0-9]+ shards of things moved from a@127.0.0.1 to c@127.0.0.1"),
         Shows("#kinds", "c@127.0.0.1: 42 shards"),
+        ?assertEqual(0, browser:run(Page, "document.querySelectorAll('.troubled').length")),
         ok = rcall(A, ?MODULE, make_trouble, []),
         Total = "[...document.querySelector('#kinds').textContent.matchAll(/([0-9]+) entities/g)]"
                 ".reduce((sum, found) => sum + Number(found[1]), 0)",
         browser:await(Page, [Total, " >= ", integer_to_list(?NAMES)], 55_000),
         Shows("#kinds tr", "lot-4711.*crash loop.*badarith in page_SUITE:divide"),
         Shows("#kinds tr", "lot-31337.*overloaded5000"),
+        Shows(".legend", "has a troubled key"),
         Shows("#problem-list li", "keep crashing.*lot-4711"),
         ?assertEqual(128, browser:run(Page, "document.querySelectorAll('.shards .running').length")),
         ?assertNot(browser:run(Page, "document.getElementById('event-list').textContent.includes('$remora')")),
@@ -165,7 +167,7 @@ shows_entities(Config) ->
                                             "document.querySelector('#find-key button').click()"])
                  end,
         Search("<img src=x>"),
-        Shows("#key-found", "cannot tell which key"),
+        Shows("#key-found", "<img src=x>.*absent.*read as a string"),
         Search("\"<img src=x>\""),
         Shows("#key-found", "<img src=x>.*absent"),
         Search("lot-31337"),

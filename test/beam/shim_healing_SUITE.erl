@@ -388,11 +388,11 @@ companion_of_a_running_vm_is_no_orphan(Config) ->
     ?assertNot(rcall(Vm, remora_orphan, kill, [companion(Other)])),
     ?assert(remora_ct:alive(Companion)).
 
-%% The package has a remora:status/0, like the program, but it is no older release of it.
+%% The package has a remora:status/0, like the program, but the command shows the companion.
 status_of_a_vm(Config) ->
-    [#{node := Node} | _] = remora_ct:peers(Config),
+    [#{node := Node} = Vm | _] = remora_ct:peers(Config),
     {0, Text} = face_SUITE:client(Config, ["status", atom_to_list(Node)], []),
-    ?assertMatch({Text, nomatch, {_, _}}, {Text, binary:match(Text, <<"older">>), binary:match(Text, <<"OTP">>)}).
+    ?assertMatch({Text, {0, _}}, {Text, binary:match(Text, atom_to_binary(companion(Vm)))}).
 
 companion(#{node := Node}) -> binary_to_atom(binary:replace(atom_to_binary(Node), <<"@">>, <<"_remora@">>)).
 

@@ -30,7 +30,9 @@ erl -noinput -pa "$dir" -run api_listing main "$dir/interface.json" "$dir/docume
 sort -o "$dir/found" "$dir/found"
 
 for commit in $later_releases; do git -C "$root" show "$commit:test/compat/api.txt"; done >"$dir/released"
-sort -u "$dir/released" "$listing" | comm -23 - "$dir/found" >"$dir/gone"
+# An optional argument serves every caller that had to give it.
+sed '/^argument /{p; s/$/ REQUIRED/}' "$dir/found" | sort >"$dir/served"
+sort -u "$dir/released" "$listing" | comm -23 - "$dir/served" >"$dir/gone"
 sort "$listing" | comm -13 - "$dir/found" >"$dir/new"
 sed 's/^/gone or changed: /' "$dir/gone"
 [ -n "$add" ] || sed 's/^/not listed: /' "$dir/new"

@@ -14,7 +14,7 @@ printf '\npub fn planted() -> Nil {\n  Nil\n}\n' >>src/remora/registry.gleam
 sed -i 's|^\(-export(\[\)locate/1, |\1|' src/companion/remora_binary.erl
 cat >"$dir/remora" <<END
 #!/bin/sh
-"$root/priv/remora" "\$@" 2>&1 | grep -vE '^  (undrain|--watch) |^#name-lease |remora_peer_up'
+"$root/priv/remora" "\$@" 2>&1 | grep -vE '^  (undrain|--watch) |^#name-lease |remora_peer_up' | sed 's/^  HOST TEXT/& REQUIRED/'
 END
 chmod +x "$dir/remora"
 
@@ -29,6 +29,7 @@ check "a function that is not listed" reports "not listed: gleam remora/registry
 check "a removed Erlang export" reports "gone or changed: erlang remora_binary function locate/1"
 check "a removed command" reports "gone or changed: command remora undrain"
 check "a removed flag" reports "gone or changed: flag remora status --watch"
+check "an argument that becomes required" reports "gone or changed: argument remora names 1 HOST"
 check "a removed TOML key" reports "gone or changed: toml election.name-lease"
 check "a removed metric" reports "gone or changed: metric remora_peer_up gauge"
 finish

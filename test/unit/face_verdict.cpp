@@ -385,18 +385,14 @@ TEST_CASE("verdict: ten thousand absent nodes are one problem, and status fits 8
   CHECK(std::ranges::count(text, '\n') < 70);
 }
 
-TEST_CASE("verdict: an older release is named as such, and is no fault") {
+TEST_CASE("verdict: different releases are listed, and are no fault") {
   auto const views =
       t("[#{node=>'a@h',answered=>true,kind=>remora,version=><<\"0.2.0\">>,sees=>[<<\"b@h\">>]},"
         "#{node=>'b@h',answered=>true,kind=>remora,version=><<\"0.1.0\">>,sees=>[<<\"a@h\">>]}]");
-  auto const report = t("#{node=>'a@h',version=><<\"0.2.0\">>,not_ready=>[]}");
+  auto const report = t("#{node=>'a@h',version=><<\"0.2.0\">>,not_ready=>[],problems=>[]}");
   auto const findings = face::examine(report, views);
   CHECK(std::ranges::none_of(findings, [](auto const& f) { return f.is == face::health::ill; }));
-  CHECK(face::show_findings(findings).finish({}).find("older release (0.2.0)") != std::string::npos);
   CHECK(face::show_views(views).finish({}).starts_with("Releases\n"));
-  auto const first =
-      face::show_report(t("#{node=>'b@h',version=><<\"0.1.0\">>,visible=>['a@h'],processes=>9}"));
-  CHECK(first.finish({}) == "b@h\n  remora 0.1.0, an older release, 9 processes\n\nPeers: 1\n  a@h\n");
 }
 
 TEST_CASE("face: a table that is too wide loses no word") {

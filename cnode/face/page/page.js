@@ -606,7 +606,7 @@ function shard_legend(kind) {
     ),
     entry(shard_cell('moving'), `${kind.placement.filter(one => one.state === 'moving').length} moving`),
     entry(shard_cell('unowned'), `${kind.unowned} without an owner`),
-    entry(shard_cell('troubled'), 'has a troubled key'),
+    kind.keys.some(key => key.trouble) ? entry(shard_cell('troubled'), 'has a troubled key') : '',
   );
 }
 function key_table(kind) {
@@ -667,7 +667,7 @@ async function find_key() {
   if (!key || key.error)
     return by('key-found').replaceChildren(make('p', { class: 'bad' }, key?.error ?? 'The node does not answer.'));
   const counts = measures.filter(measure => key[measure] || (measure === 'queue' && !key.problem));
-  const fields = ['key', 'shard', 'node', 'token', 'state', 'problem', ...counts];
+  const fields = ['key', 'shard', 'node', 'token', 'state', 'problem', 'doubt', ...counts];
   by('key-found').replaceChildren(
     facts([...fields.map(field => [heading(field), key[field]]), ['last exit', last_exit(key)]]),
   );
@@ -701,12 +701,13 @@ function show_cards() {
     ]);
   if (r.election)
     card('Election', [
+      ['arbiter', r.election.arbiter],
       ['leader', r.election.leader],
       ['term', r.election.term],
       ['token', r.election.token],
       ['this node', r.election.role],
       ['lease', r.election.lease_ms ? `${r.election.lease_ms} ms left` : undefined],
-      ['voters', list(r.election.voters).map(short_name).join(', ')],
+      ['voters', r.election.has_voters ? list(r.election.voters).map(short_name).join(', ') : undefined],
     ]);
   if (r.membership)
     card('Members', [
