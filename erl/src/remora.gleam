@@ -191,7 +191,8 @@ pub type Event {
   /// that hangs is down with `"died"`, and up again if it resumes.
   NodeDown(node: String, reason: String)
   /// This process has taken a global name from one of this VM's. With `None`,
-  /// the name was lost while the companion was away, and the log says why.
+  /// a subject has lost the name in a conflict, or the name was lost while the
+  /// companion was away. The log says which.
   NameLost(name: String, by: Option(Pid))
   /// The companion refused this member, because it does not run the scope or
   /// has reached a limit.

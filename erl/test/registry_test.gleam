@@ -3,9 +3,11 @@
 import gleam/erlang/atom
 import gleam/erlang/process
 import gleam/list
+import gleam/option
 import gleam/otp/actor
 import gleam/otp/static_supervisor as supervisor
 import gleam/string
+import remora
 import remora/codec
 import remora/messaging
 import remora/registry
@@ -91,6 +93,27 @@ pub fn every_rule_for_conflicts_is_taken_test() {
       registry.NodePriority([tests.unique("node")]),
     )
 }
+
+pub fn listeners_hear_that_a_subject_has_lost_a_conflict_test() {
+  let name = tests.unique("contested")
+  let events = process.new_subject()
+  let assert Ok(_) = remora.subscribe(events)
+  let assert Ok(Nil) =
+    registry.register_subject_with(
+      registry.name(name, codec.int),
+      process.new_subject(),
+      registry.NotifyAll,
+    )
+  let assert Ok(holder) = registry.whereis(name)
+  notify_all_name(tests.term(name), holder, tests.collector())
+  let assert Ok(Nil) =
+    tests.eventually(20_000, fn() {
+      process.receive(events, 0) == Ok(remora.NameLost(name, option.None))
+    })
+}
+
+@external(erlang, "global", "notify_all_name")
+fn notify_all_name(name: a, one: process.Pid, other: process.Pid) -> atom.Atom
 
 pub fn a_subject_is_reached_from_another_node_test() {
   tests.together()

@@ -1,5 +1,7 @@
 //// What an application's own tests do: start remora in each, and start peers.
 
+import gleam/dynamic
+import gleam/erlang/atom
 import gleam/erlang/process
 import gleam/list
 import gleam/string
@@ -68,6 +70,20 @@ pub fn a_peer_runs_functions_and_reports_failures_test() {
   let assert Error("the function failed on peer@127.0.0.1: noconnection") =
     testing.run(peer, process.self)
 }
+
+pub fn a_peer_runs_the_libraries_of_its_caller_test() {
+  use <- tests.in_plain_vm(tests.epmd_port())
+  let assert Ok(Nil) = cluster.start_node("user@127.0.0.1", "secret")
+  let start_inets = fn() { ensure_all_started(atom.create("inets")) }
+  let assert Ok([_, ..]) = start_inets()
+  let assert Ok(peer) = testing.start_peer("with_inets")
+  let assert Ok(Ok([])) = testing.run(peer, start_inets)
+}
+
+@external(erlang, "application", "ensure_all_started")
+fn ensure_all_started(
+  name: atom.Atom,
+) -> Result(List(atom.Atom), dynamic.Dynamic)
 
 pub fn a_peer_stops_with_its_caller_test() {
   use <- tests.in_plain_vm(tests.epmd_port())

@@ -163,7 +163,7 @@ waits_for_another_name(Config) ->
     {ok, _} = shim_ct:start(New, Options#{discovery => Listed}),
     await_reason(New, ["its host runs ", companion(Old)]),
     ?assertEqual({error, node_runs}, election(New, recover, [])),
-    ?assertMatch({ok, {ok, _, _}}, rcall(New, remora_door, call, [{election, force_recover}])),
+    ?assertEqual(ok, election(New, force_recover, [])),
     ok = shim_ct:stop(New),
     {ok, _} = shim_ct:start(New, Options#{discovery => Listed, cluster_id := "blog"}),
     agree([New], 1).

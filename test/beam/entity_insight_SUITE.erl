@@ -40,7 +40,7 @@ lookups(Config) ->
     ?assertMatch({ok, #{entities := 6}}, rcall(Host, remora_entity, status, [things])),
     ?assertMatch([#{<<"name">> := <<"things">>, <<"silent">> := []}], entities(Config, [])),
     says(Config, ["entities", "thongs", "--node", companion(2, Config)], 1, "it knows things"),
-    says(Config, ["entities", "--node", Node], 1, "not a remora node"),
+    says(Config, ["entities", "--node", Node], 0, "things"),
     says(Config, ["status", "--json", companion(2, Config)], 0, "\"otp\": ?\"remora\""),
     os:putenv("REMORA_NODE", "nobody@127.0.0.1"),
     try
@@ -60,9 +60,9 @@ typed_keys(Config) ->
                              {{room, 1}, ["{:room, 1}", "Room(1)"]}, {"bob", ["bob", "'bob'"]},
                              {{user, <<"bob">>}, ["{user,\"bob\"}", "#(User, \"bob\")"]},
                              {Long, [binary_to_list(Long)]}]],
-    [says(Config, ["entities", "things", Text, "--node", companion(2, Config)], 1,
-          "cannot tell which key")
-     || Text <- ["<<\"https://aaa...", "%User{id: 1}", "<0.96.0>"]],
+    [says(Config, ["entities", "things", Text, "--node", companion(2, Config)], 0,
+          "read as a string(.|\n)*state +absent")
+     || Text <- ["#general", "$AAPL", "<<\"https://aaa...", "%User{id: 1}", "<0.96.0>"]],
     %% The first reading has only a history.
     {error, _} = rcall(Host, entity_app, call, [twin, {run, fun ?MODULE:bad_bid/0}]),
     rcall(Host, entity_app, pid, [<<"twin">>]),
@@ -250,10 +250,16 @@ values_stay_private(Config) ->
                          "keys of private .*: {not_a_list,{error,{denied,'_'}}}\n"]],
             [gen_server:stop(Pid) || Pid <- [Singleton, Kept]],
             remora_entity_telemetry:flush(entity_app:kind()),
-            ?assertEqual([], [Row || {_, Source, _, Event} = Row <- entity_app:journal(),
-                                     is_list(Source) orelse (Source =:= log
-                                                             andalso is_map_key(remora, element(2, Event))),
-                                     binary:match(term_to_binary(Event), <<"secret">>) =/= nomatch])
+            ?assertEqual([], [Event || {_, #{remora := _}} = Event <- entity_app:events(log),
+                                       binary:match(term_to_binary(Event), <<"secret">>) =/= nomatch]),
+            %% Handlers are the application's own code, and get the reason as it is.
+            [await(fun() -> lists:any(fun({_, Metadata}) -> map_get(Field, Metadata) =:= Value end,
+                                      entity_app:events([remora, entity | Event]))
+                   end)
+             || {Event, Field, Value} <- [{[exit], reason, Reason},
+                                          {[init, stop], result, {error, Reason}},
+                                          {[call, stop], result, {error, {maybe_handled, {exited, Reason}}}},
+                                          {[dropped], reason, {maybe_handled, {exited, Reason}}}]]
         end)
     end).
 

@@ -90,6 +90,9 @@ bad_urls_are_refused(Config) ->
          ?assertEqual({error, {election_option, postgres_lease, Text}},
                       election(peer(1, Config), start_service, [#{postgres_lease => {shop, Url}}]))
      end || {Template, Words} <- [{" ", "empty"} | Named] ++ [{U, "malformed"} || U <- Malformed]],
+    {error, {election_option, postgres_lease, Swapped}} =
+        election(peer(1, Config), start_service, [#{postgres_lease => {filled(Good, Db), "shop"}}]),
+    says(Swapped, "must not be a URL", Db),
     Lease = #{postgres_lease => {shop, filled(Good, Db)}},
     [says(io_lib:format("~0p", [Term]), "postgres_lease", Db)
      || Term <- [remora:child_spec(#{election => Lease}), remora_options:check(Lease),
@@ -203,7 +206,7 @@ settings_of_the_program(Config) ->
     await_token(Vm),
     {ok, #{companion := Companion}} = rcall(Vm, remora, status, []),
     {0, Status} = remora_ct:command(Config, [status, "--json", Companion]),
-    says(Status, "leader", Db).
+    says(Status, "the PostgreSQL lease shop", Db).
 
 %% The first lock holds up only writes, and the second reads too.
 statements_do_not_pile_up(Config) ->

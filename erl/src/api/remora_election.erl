@@ -40,7 +40,7 @@
 
 -export([start_service/0, start_service/1, stop_service/0]).
 -export([elect/0, elect/1, current_leader/0, current_term/0, am_i_leader/0, fencing_token/0, check_token/1, status/0]).
--export([transfer/1, resign/0, add_voter/1, remove_voter/1, recover/0]).
+-export([transfer/1, resign/0, add_voter/1, remove_voter/1, recover/0, force_recover/0]).
 -export([campaign/1, campaign/2, resign/1, resign/2, leader/1, holds/1, holds/2, holds_until/3]).
 -export([subscribe/0, subscribe/1, unsubscribe/1]).
 
@@ -260,8 +260,15 @@ remove_voter(Node) -> to_node(Node, fun remora_door:remove_voter/1).
 %% only when the missing nodes have stopped: if they run behind a partition, both sides have a leader until they meet.
 %% `node_runs': a listed node is seen to run.
 -spec recover() -> ok | {error, failure() | error()}.
-recover() ->
-    case remora_write:ask(remora_door:election(recover)) of
+recover() -> recover(recover).
+
+%% @doc As {@link recover/0}, even though a listed node is seen to run. If that node belongs to this application, each
+%% singleton can run twice.
+-spec force_recover() -> ok | {error, failure() | error()}.
+force_recover() -> recover(force_recover).
+
+recover(Request) ->
+    case remora_write:ask(remora_door:election(Request)) of
         {ok, {ok, _Node, _Token}} -> ok;
         Other -> done(Other)
     end.

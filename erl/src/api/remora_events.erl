@@ -14,7 +14,7 @@
 %%%     lost, and up again if it resumes. These are the events of {@link remora_monitor}.</li>
 %%% <li>`{name_lost, Name, Holder}': Holder has got a global name that this VM registered for one of its processes,
 %%%     and not by this VM's own `re_register'. It is `none' if the name was unregistered, or our process was given another
-%%%     one, while the companion was away.</li>
+%%%     one, while the companion was away, and when a Gleam subject has lost a conflict.</li>
 %%% <li>`{membership_lost, Scope, Group, Pid}': the companion refused a membership that we had before, because its
 %%%     scope is not there.</li>
 %%% </ul>

@@ -351,7 +351,7 @@ merge(Entries) -> {membership, {merge, Entries}}.
 -spec tell_hearsay(To :: binary(), [remora_membership:hearsay()]) -> request().
 tell_hearsay(To, Entries) -> {membership, {tell, To, Entries}}.
 
--spec election(status | elect | resign | recover | why_unheld) -> request().
+-spec election(status | elect | resign | recover | force_recover | why_unheld) -> request().
 election(What) -> {election, What}.
 
 -spec transfer(binary()) -> request().

@@ -48,7 +48,7 @@ text({binary, {not_found, Searched}}) ->
 text({binary, {not_executable, Path}}) ->
     ["The file ", Path, " is there, but cannot be executed: its mode does not let this user (chmod +x), or it is for another "
      "machine. Fetch the one for this machine with `gleam run -m remora/install URL' or `mix remora.install URL', or build it "
-     "with make and set REMORA_BIN. It builds for Linux and macOS: on Windows or BSD, run this VM in a Linux container."];
+     "for any Linux with `make REMORA_STATIC=1'. It builds for Linux and macOS: on Windows or BSD, run this VM in a Linux container."];
 text({binary, {wrong_version, Found, Wanted}}) ->
     ["The program reports the version ", quoted(Found), "; this package is remora ", Wanted,
      " and needs a program of the same release. Upgrade the older of the two; in a checkout, rebuild the program with `make`."];
@@ -208,7 +208,7 @@ text(not_automatic) -> "Only automatic voters (cluster_size) are recovered this 
 text(has_leader) -> "There is a leader, so there is nothing to recover.";
 text(node_runs) ->
     "A listed node still runs, so a new cluster could run each singleton twice. Stop it, or use "
-    "`remora election recover --force`.";
+    "force_recover or `remora election recover --force`.";
 text(starting) -> "The singleton's start function is running on this node.";
 text(ignored) -> "The singleton's start function returned ignore, so this node does not run it.";
 text({start_failed, Reason}) -> ["The singleton failed to start on this node, which will try again: ", remora_failure:describe(Reason), "."];

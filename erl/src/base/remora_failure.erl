@@ -1,8 +1,8 @@
 %%% @doc Says what has failed in the user's code, and where.
 %%%
 %%% A reason may contain a state, a message or start arguments, which `format_status' or Elixir's
-%%% `Inspect' would hide. So only the caller gets all of it, from describe/1. The log gets
-%%% outline/1, commands and the dashboard get brief/1, and telemetry gets without_values/1.
+%%% `Inspect' would hide. So only the application's own code gets all of it. The log gets outline/1,
+%%% commands and the dashboard get brief/1, and crash reports get without_values/1.
 %%% @private
 -module(remora_failure).
 

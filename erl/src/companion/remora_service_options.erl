@@ -40,7 +40,10 @@ option(postgres_lease = Key, {Name, Query}) when is_function(Query, 2) ->
 option(postgres_lease = Key, {Name, Sealed}) when is_function(Sealed, 0) -> option(Key, {Name, Sealed()});
 option(postgres_lease = Key, {Name, Given}) when is_binary(Given); is_list(Given) ->
     Url = text(Key, remora_text:chars(Given)),
-    {text(Key, remora_text:word(Name)), fun() -> Url end};
+    Word = text(Key, remora_text:word(Name)),
+    %% The name is stored and logged, so swapped arguments would show the password.
+    binary:match(Word, <<"://">>) =:= nomatch orelse wrong(Key, "its name must not be a URL"),
+    {Word, fun() -> Url end};
 option(postgres_lease = Key, _) -> wrong(Key, "it must be {Name, Url} or {Name, fun(Sql, Parameters)}");
 option(Key, Value) when Key =:= address; Key =:= key_file; Key =:= state_dir; Key =:= kubernetes_server;
                         Key =:= kubernetes_token_file; Key =:= kubernetes_ca_file -> text(Key, remora_text:chars(Value));

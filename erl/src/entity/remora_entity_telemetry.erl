@@ -22,13 +22,10 @@ span(What, Name, Key, Run) ->
 %% A forwarded call ends with a bare `ok' if nobody here knows whether its caller got a reply.
 ending(call, ok) -> #{result => ok, outcome => unknown};
 ending(_What, Result) when Result =:= ok; element(1, Result) =:= ok -> #{result => ok, outcome => ok};
-ending(call, {error, Error}) -> #{result => {error, bare_error(Error)}, outcome => error_tag(Error)};
+ending(call, {error, Error}) -> #{result => {error, Error}, outcome => error_tag(Error)};
 ending(init, ignore) -> #{result => {error, ignore}, outcome => ignore};
-ending(init, {error, Reason}) ->
-    #{result => {error, remora_failure:without_values(Reason)}, outcome => start_failed};
+ending(init, {error, Reason}) -> #{result => {error, Reason}, outcome => start_failed};
 ending(init, Other) -> ending(init, {error, Other}).
-
-bare_error(Error) -> remora_entity_error:map_reason(fun remora_failure:without_values/1, Error).
 
 error_tag({_Delivery, Cause}) -> remora_telemetry:tag(Cause);
 error_tag(Cause) -> Cause.
@@ -64,9 +61,9 @@ handle_cast({Event, Measurements, Metadata}, none) ->
     {noreply, none}.
 
 complete([entity, exit], #{reason := Reason} = Metadata) ->
-    Metadata#{reason := remora_failure:without_values(Reason), outcome => exit_tag(Reason)};
+    Metadata#{outcome => exit_tag(Reason)};
 complete([entity, dropped], #{reason := Cause} = Metadata) ->
-    Metadata#{reason := bare_error(Cause), outcome => error_tag(Cause)};
+    Metadata#{outcome => error_tag(Cause)};
 complete(_Event, Metadata) ->
     Metadata.
 

@@ -2,7 +2,7 @@
 %%% @private
 -module(remora_election_ffi).
 
--export([options/1, start/1, stop/0, recover/0]).
+-export([options/1, start/1, stop/0, recover/0, force_recover/0]).
 -export([elect/0, current_leader/0, current_term/0, fencing_token/0, check_token/1, status/0]).
 -export([transfer/1, resign/0, add_voter/1, remove_voter/1]).
 -export([campaign/1, resign_name/1, leader/1, holds/1, held/1]).
@@ -37,6 +37,9 @@ stop() -> finished(remora_election:stop_service()).
 
 -spec recover() -> {ok, nil} | {error, error()}.
 recover() -> finished(remora_election:recover()).
+
+-spec force_recover() -> {ok, nil} | {error, error()}.
+force_recover() -> finished(remora_election:force_recover()).
 
 finished(ok) -> {ok, nil};
 finished({error, Reason}) -> {error, failure(Reason)}.

@@ -146,15 +146,17 @@ door_loop(#{owner := Owner, pid := Pid, key := Key} = Door) ->
             leave(Pid),
             Reply ! {Reply, adopted},
             door_loop(Door#{pid := Adopter});
-        {global_name_conflict, _Name} -> conflict(Door);
-        {global_name_conflict, _Name, _Other} -> conflict(Door);
+        {global_name_conflict, Name} -> conflict(Name, Door);
+        {global_name_conflict, Name, _Other} -> conflict(Name, Door);
         Term -> door_loop(pass_on(Term, Key, Door))
     end.
 
 %% Our own end is not the owner's.
 leave(Pid) -> unlink(Pid).
 
-conflict(#{pid := Pid, key := Key}) ->
+%% A subject cannot take the policy's message, so the listeners get it.
+conflict(Name, #{pid := Pid, key := Key}) ->
+    _ = element(1, Key) =:= name andalso remora_subscriptions:event({name_lost, Name, none}),
     remora_log:own(warning, "~ts went to another process of the cluster", [label(Key)]),
     leave(Pid),
     ok.

@@ -71,12 +71,31 @@ start_peer(Name) ->
 join(Peer, Node) ->
     case peer:call(Peer, remora_cluster, start_node, [Node, atom_to_binary(erlang:get_cookie())], ?BOOT_MS) of
         ok ->
+            lists:foreach(fun(Library) -> start_library(Peer, Library) end, libraries()),
             true = net_kernel:connect_node(binary_to_atom(Node)),
             ok = global:sync(),
             {ok, {Peer, Node}};
         {error, Reason} ->
             halt_vm(Peer),
             {error, <<"the peer could not become the node ", Node/binary, ": ", (shown(Reason))/binary>>}
+    end.
+
+%% An application that uses remora is the one under test, and the test decides how it starts.
+libraries() -> [Name || {Name, _, _} <- application:which_applications(), not uses_remora(Name)].
+
+uses_remora(Application) ->
+    case application:get_key(Application, applications) of
+        {ok, Needed} -> lists:member(remora, Needed) orelse lists:any(fun uses_remora/1, Needed);
+        undefined -> false % It is an optional one.
+    end.
+
+%% A library may be unable to run twice on one host, and a test that does not need it still works.
+start_library(Peer, Library) ->
+    case peer:call(Peer, application, ensure_all_started, [Library], ?BOOT_MS) of
+        {ok, _} -> ok;
+        {error, Reason} ->
+            remora_log:own(warning, "the application ~ts did not start on the peer: ~ts",
+                           [Library, shown(Reason)])
     end.
 
 %% A link would not stop the peer when the caller exits normally.

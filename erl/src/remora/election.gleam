@@ -343,6 +343,20 @@ pub fn with_kubernetes_server(
 @external(erlang, "remora_election_ffi", "recover")
 pub fn recover() -> Result(Nil, ElectionError)
 
+/// As `recover`, even though a listed node is seen to run. If that node belongs
+/// to this application, each singleton can run twice.
+///
+/// ```gleam
+/// import remora/election
+///
+/// let assert Error(election.NotStarted) = {
+///   let _ = election.stop_service()
+///   election.force_recover()
+/// }
+/// ```
+@external(erlang, "remora_election_ffi", "force_recover")
+pub fn force_recover() -> Result(Nil, ElectionError)
+
 /// The first voters: VMs or their companions, the same on all of them. They count
 /// once, when there are none yet; afterwards `add_voter` and `remove_voter`
 /// change them. Each needs `with_state_dir`.

@@ -71,6 +71,9 @@ pub opaque type Peer {
 /// Starts the node `name@host`, where the host is this VM's. This VM must be a
 /// node; see `cluster.start_node`. The peer stops when the caller exits, so a
 /// failed test leaves no VM behind. The error is a sentence.
+///
+/// The peer starts the OTP applications that run in this VM, with their default
+/// settings, except those that depend on remora.
 pub fn start_peer(name: String) -> Result(Peer, String) {
   use started <- result.map(do_start(name))
   Peer(started.0, started.1)

@@ -174,7 +174,7 @@ election({campaign, Name, Pid}, #state{elections = Elections} = S) ->
              #{Name := {Token, Pids}} -> watch(Pid, S#state{elections = Elections#{Name := {Token, Pids ++ ([Pid] -- Pids)}}});
              #{} -> elect(Name, [Pid], watch(Pid, S))
          end};
-election(recover, S) -> {{error, has_leader}, S};
+election(Request, S) when Request =:= recover; Request =:= force_recover -> {{error, has_leader}, S};
 election({End, Name, Pid}, S) when End =:= resign; End =:= abandon ->
     case resign(Name, Pid, S) of
         S -> {{error, not_campaigning}, S};
