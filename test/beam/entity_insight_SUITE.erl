@@ -88,6 +88,7 @@ bad_keys(Config) ->
      || Row <- ["hot +p1@127.0.0.1 +overloaded +200[0-9] ", "crash loop .* ago: {bad_bid,'_'}"]],
     says(Config, ["entities", "things", "refuses", "--node", companion(2, Config)], 0,
          "state +backing_off(.|\n)*last exit .* ago: no_database"),
+    has_released_keys(entities(Config, [things]), entities(Config, [things, hot])),
     Get = fun(Path) -> {200, _, Body} = web_client:get(proplists:get_value(port, Config), Path), Body end,
     [?assertEqual({Path, nomatch}, {Path, re:run(Get(Path), "\nFORGED|\e|secret")})
      || Path <- ["/readyz", "/entities"]],
@@ -103,6 +104,16 @@ bad_keys(Config) ->
     [says(Config, ["probe", "--healthy", companion(N, Config)], 0, "") || N <- [1, 2]],
     ?assertMatch(#{<<"keys">> := [#{<<"trouble">> := <<>>} | _], <<"queue">> := 0},
                  entities(Config, [things])).
+
+%% Scripts read these, so a release may only add to them.
+has_released_keys(Kind, Key) ->
+    [[Listed | _], [Problem | _], [Shard | _]] = fields([keys, problems, placement], Kind),
+    Counts = [queue, expired_calls, restarts, failed_starts, dropped_messages],
+    OfKey = [key, shard, node, waiting_ms, last_exit, last_exit_ms | Counts],
+    [?assertEqual([], lists:map(fun atom_to_binary/1, Names) -- maps:keys(Object))
+     || {Object, Names} <- [{Kind, [name, shards, unowned, moves, hosts, silent | Counts]},
+                            {Problem, [companion, kind, text, todo]}, {Shard, [node, state]},
+                            {Listed, [trouble | OfKey]}, {Key, [name, token, state, problem | OfKey]}]].
 
 make_trouble() ->
     {error, _} = call(<<"x\nFORGED\e[31m">>, {run, fun ?MODULE:bad_bid/0}),

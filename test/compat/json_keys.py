@@ -21,7 +21,7 @@ def read(path):
 page, status, views = map(read, sys.argv[1:])
 parts = json.loads(status)
 parts = {**parts, "top": dict.fromkeys(parts), "each": json.loads(views)}
-# The section goes on with the output of `remora entities`.
+# The section goes on with the output of `remora entities`, whose keys entity_insight_SUITE checks.
 section = page.split("## JSON status")[1].split("\n## ")[0].split("\n`remora entities --json`")[0]
 rows = re.findall(r"^\| `?(\w+)[^|]*\|(.*`.*)\|$", section, re.MULTILINE)
 assert len(rows) > 10

@@ -24,6 +24,6 @@ set -- "$@" Makefile .ci/deps cnode/package test/package test/support/copy_tree.
 if_unchanged install.archive "$@" rebar.config
 set -- "$@" erl/gleam.toml erl/mix.exs erl/lib erl/src/companion/remora_binary.erl
 if_unchanged install.sources "$@" rebar.config erl/remora.app.src
-if_unchanged 'install.hex|setup.static' "$@" 'cnode/static*' erl/src/companion/remora_install.erl test/support/debian.sh
+if_unchanged 'install.hex|setup.static' "$@" cnode ':!cnode/doc' erl/src erl/erlang erl/durable priv test/support/debian.sh
 if_unchanged lint.findings .clang-format .clang-tidy .flake8 'test/support/lint*.sh' test/support/tidy.py
 echo ')$'
