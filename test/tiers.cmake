@@ -281,6 +281,8 @@ remora_test(durable.recommended full 60 ${with_gleam} COMPUTES RUN ${durable} re
 remora_test(durable.deploys full 45 ${with_gleam} COMPUTES RUN ${durable} deploys 1)
 remora_test(examples full 100 ${with_gleam} LOCKS checkout RUN test/support/examples.sh)
 remora_test(production full 70 RUN test/package/production.sh)
+remora_test(shipment full 70 RUN test/package/shipment.sh)
+remora_test(local_node full 20 NEEDS suites RUN test/package/local_node.sh)
 remora_test(api_reference full 15 COMPUTES RUN cnode/package/docs.sh build/docs)
 remora_test(readme full 60 LOCKS checkout RUN test/support/readme.sh)
 remora_test(demo.without_gleam full 20 ENV GLEAM= RUN test/support/run.sh)
@@ -309,12 +311,12 @@ remora_test(compat.native full 30 COMPUTES NEEDS suites LOCKS checkout ENV REMOR
 # These tests compile the package again and again, to check how it is built and used. Without its SSA optimiser, Erlang's compiler
 # takes a third less time. The suites, the Gleam tests and install.hex run optimised code.
 set_property(TEST api_reference compat.api compat.api_breaks compat.examples demo.without_gleam examples harness.rebar3
-  install.native install.sources production readme APPEND PROPERTY ENVIRONMENT ERL_COMPILER_OPTIONS=no_ssa_opt)
+  install.native install.sources production readme shipment APPEND PROPERTY ENVIRONMENT ERL_COMPILER_OPTIONS=no_ssa_opt)
 
 # ---- Everything else ------------------------------------------------------------------------------------------------
 
 remora_units(asan.unit full build/asan/test/unit NEEDS asan)
-remora_test(cost.reconcile full 5 COMPUTES RUN reconcile --limit 10)
+remora_test(cost.reconcile full 5 COMPUTES RUN test/bench/reconcile.sh)
 remora_test(cost.instructions full 20 COMPUTES RUN test/bench/instructions.sh)
 remora_test(cost.floors quick 2 RUN test/bench/judge_test.sh)
 remora_test(lint.findings full 90 COMPUTES RUN test/support/lint_findings.sh)

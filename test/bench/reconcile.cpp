@@ -5,12 +5,9 @@
 //   steady   the same document again, when all are connected
 //   churned  a document with 100 others in the place of 100: those go, these come
 //
-// In instructions (callgrind, g++ 12, -O3): first 16.8 million, steady 7.6, churned 9.4.
-//
 //   reconcile             prints the largest of the three, for `make bench`
 //   reconcile --all       prints each
 //   reconcile --once KIND does it once, for valgrind --tool=callgrind --toggle-collect='*measured*'
-//   reconcile --limit MS  prints each, fails above the limit
 #include "discovery/core.hpp"
 
 #include <fmt/format.h>
@@ -153,5 +150,5 @@ int main(int argc, char** argv) {
   }
   fmt::print("{} listed nodes, both sides: first {:.2f} ms, steady {:.2f} ms, churned {:.2f} ms of CPU\n",
              nodes_count, f.first, f.steady, f.churned);
-  return what == "--limit" && argc > 2 && worst > std::strtod(argv[2], nullptr) ? 1 : 0;
+  return 0;
 }
