@@ -30,6 +30,8 @@ check "the Gleam package passes its tests with the static program" \
   env REMORA_BIN="build/programs/$(uname -m)-linux" test/gleam/on_otp27.sh test/gleam/run.sh
 check "so do the examples in its documentation" \
   env REMORA_BIN="build/programs/$(uname -m)-linux" test/gleam/on_otp27.sh test/gleam/docs.sh
+check "the last release's own tests pass" test/compat/released_tests.sh
+check "entities behave as under a supervisor, with the real Gleam libraries" test/beam/run.sh entity_parity entity_delivery
 check "the Debian package is clean" test/support/deb.sh
 check "the examples for Kubernetes are valid" has_valid_manifests
 check "the probes of RabbitMQ, ejabberd and Phoenix are right" test/support/probe_others.sh "build/programs/$(uname -m)-linux"

@@ -1,0 +1,37 @@
+#!/bin/sh
+# released_tests.sh [PART...]: runs the last release's own Gleam tests and API suites, unchanged, on today's product. A part is
+# `gleam` or a suite. Exactly the cases of differences.txt must fail. Ends with `N passed, N failed`.
+set -u
+root=$(cd "$(dirname "$0")/../.." && pwd)
+. "$root/test/support/baseline.sh"
+. "$root/test/support/checks.sh"
+. "$root/test/support/no_busy_wait.sh"
+dir=$(mktemp -d)
+trap 'rm -rf "$dir"' EXIT
+tree=$dir/tree
+[ $# -gt 0 ] || set -- gleam shim_api shim_alone shim_discovery shim_membership shim_election shim_singleton singleton_life \
+  standalone scope entity entity_life entity_insight errors native program
+
+# The tree has today's product, and today's build for its tools and test programs.
+"$root/test/support/copy_tree.sh" "$tree"
+rm -r "$tree/erl/test" "$tree/test/beam"
+git -C "$root" archive "$last_release" erl/test test/beam | tar -x -C "$tree"
+cp "$root/priv/remora" "$tree/priv"
+mkdir "$tree/build"
+ln -s "$root/build/release" "$tree/build"
+GLEAM=$("$root/test/gleam/compiler.sh" --required) && GLEAM_DEPS=$("$root/test/gleam/libraries.sh") || exit 1
+export GLEAM GLEAM_DEPS
+
+differs_as_listed() { # PART
+  case $1 in
+    gleam) "$root/test/gleam/on_otp27.sh" "$tree/test/gleam/run.sh" ;;
+    *) REMORA_TIER=quick "$tree/test/beam/run.sh" "$1" ;;
+  esac >"$dir/log" 2>&1
+  cat "$dir/log"
+  awk -v part="$1" '$1 == part { print $2 }' "$root/test/compat/differences.txt" | sort >"$dir/listed"
+  awk '$1 == "FAILED" { print $NF }' "$dir/log" | sort | diff "$dir/listed" - &&
+    grep -qx "[1-9][0-9]* passed, $(wc -l <"$dir/listed") failed" "$dir/log"
+}
+
+for part in "$@"; do check "$part of $last_release" differs_as_listed "$part"; done
+finish
