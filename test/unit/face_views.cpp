@@ -101,13 +101,11 @@ TEST_CASE("face: what the doctor finds in a report") {
   auto const report =
       term_of("#{not_ready=>[],warnings=>[],"
               "membership=>#{datagrams_refused=>3,probes=>100,probes_failed=>90},tls=>#{days_left=>2},"
-              "limits=>[#{limit=>processes_max,used=>90,max=>100}],"
-              "discovery=>#{sources=>[],nodes=>[#{node=><<\"x@h\">>,companion=>#{up=>false,reason=>not_"
-              "registered}}]}}");
+              "problems=>[#{kind=>link},#{kind=>limits}]}");
   std::string wrong;
   for (auto const& f : face::examine(report, term_of("[]")))
     if (f.is == face::health::ill) wrong += f.check + ",";
-  CHECK(wrong == "membership key,datagrams,discovery,limits,certificate,");
+  CHECK(wrong == "links,limits,membership key,datagrams,certificate,");
 }
 
 TEST_CASE("face: a terminal's width and height hold, and a peer's text does not move its cursor") {
