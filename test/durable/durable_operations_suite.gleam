@@ -179,7 +179,7 @@ fn with_isolation(query: Query, level: String, run: fn() -> a) -> Nil {
 }
 
 pub fn statements_are_read_committed_whatever_the_default(query: Query) {
-  let #(store, inbox) = #(durable.postgres(query), process.new_subject())
+  let #(store, inbox) = #(durable.postgres_url(url()), process.new_subject())
   use <- running(store)
   use <- with_trigger(
     query,
@@ -199,12 +199,28 @@ pub fn statements_are_read_committed_whatever_the_default(query: Query) {
   assert process.receive(inbox, patience) == Ok("x")
 }
 
+@external(erlang, "durable_runner", "url")
+fn url() -> String
+
+pub fn a_query_function_gets_only_selects(query: Query) {
+  let store = {
+    use sql, parameters <- durable.postgres
+    query("SELECT * FROM (" <> sql <> ") AS wrapped", parameters)
+  }
+  let inbox = process.new_subject()
+  use <- with_isolation(query, "serializable")
+  use <- running(store)
+  assert durable.inspect("notes", "a") == Ok("no state is saved")
+  assert call("a", [Append("x"), After("t", 1100, [Tell(inbox)])]) == Ok("x")
+  assert process.receive(inbox, patience) == Ok("x")
+}
+
 pub fn on_schema_2_a_serialization_failure_is_repeated(query: Query) {
   execute(query, "ALTER PROCEDURE remora_durable_read_committed RENAME TO gone")
   execute(query, "DELETE FROM remora_durable_schema WHERE version = 3")
   execute(query, "CREATE SEQUENCE attempts")
   with_isolation(query, "serializable", fn() {
-    use <- running(durable.postgres(query))
+    use <- running(durable.postgres_url(url()))
     use <- with_trigger(
       query,
       "IF nextval('attempts') < 4 THEN RAISE serialization_failure; END IF",

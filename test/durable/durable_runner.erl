@@ -3,7 +3,7 @@
 %% names a module, which has cases too.
 -module(durable_runner).
 
--export([start/0, migrate/0, query_function/0, store/1, record_result/3]).
+-export([start/0, migrate/0, query_function/0, store/1, url/0, record_result/3]).
 
 -spec start() -> no_return().
 start() ->
@@ -59,6 +59,7 @@ store(Query) ->
         [_] -> remora@durable:postgres(Query)
     end.
 
+-spec url() -> binary().
 url() -> list_to_binary(os:getenv("DATABASE_URL")).
 
 drivers() -> [list_to_atom(Name) || Name <- [os:getenv("DURABLE_DRIVER")], Name =/= false].

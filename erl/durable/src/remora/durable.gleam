@@ -84,7 +84,7 @@ pub type Context {
 
 /// Where entities are kept. Several kinds can share a store.
 pub opaque type Store {
-  Postgres(query: postgres.Query, check_driver: fn() -> Result(Nil, String))
+  Postgres(postgres.Driver)
   Memory(memory.Memory)
 }
 
@@ -399,9 +399,8 @@ fn new_id() -> BitArray
 pub fn postgres_url(url: String) -> Store {
   // Crash reports and `string.inspect` do not show what a function holds.
   let url = fn() { url }
-  Postgres(fn(sql, parameters) { query_url(url, sql, parameters) }, fn() {
-    check_url(url)
-  })
+  let query = fn(sql, parameters) { query_url(url, sql, parameters) }
+  Postgres(postgres.Own(query, fn() { check_url(url) }))
 }
 
 @external(erlang, "remora_postgres", "query")
@@ -415,7 +414,7 @@ fn query_url(
 fn check_url(url: fn() -> String) -> Result(Nil, String)
 
 /// As `postgres_url`, through a pool that you start before the kind. `query` runs
-/// one statement with text parameters, outside any transaction, and returns the
+/// one `SELECT` with text parameters, outside any transaction, and returns the
 /// one text column of each row, in order. Each query runs in a new process, which
 /// ends with it.
 ///
@@ -430,7 +429,7 @@ fn check_url(url: fn() -> String) -> Result(Nil, String)
 pub fn postgres(
   query: fn(String, List(String)) -> Result(List(String), String),
 ) -> Store {
-  Postgres(query, fn() { Ok(Nil) })
+  Postgres(postgres.Supplied(query))
 }
 
 /// A new, empty store that lasts as long as the VM, for tests and a single node.
@@ -441,7 +440,7 @@ pub fn memory() -> Store {
 
 fn open(store: Store, kind: String) -> store.Store {
   case store {
-    Postgres(query:, check_driver:) -> postgres.store(query, check_driver, kind)
+    Postgres(driver) -> postgres.store(driver, kind)
     Memory(memory) -> memory.store(memory, kind)
   }
 }

@@ -18,6 +18,13 @@ import remora/durable/internal/value.{type Encoded, Encoded}
 pub type Query =
   fn(String, List(String)) -> Result(List(String), String)
 
+pub type Driver {
+  Own(query: Query, check_url: fn() -> Result(Nil, String))
+  /// An application's function gets only `SELECT`, because it may wrap the
+  /// statement in another one, or in a transaction.
+  Supplied(query: Query)
+}
+
 const timeout = 10_000
 
 const other_schema = "this release needs schema 2; "
@@ -33,33 +40,31 @@ const is_read_committed = "current_setting('transaction_isolation')"
 
 const lacks_procedure = "to_regproc('remora_durable_read_committed') IS NULL"
 
-pub fn store(
-  query: Query,
-  check_driver: fn() -> Result(Nil, String),
-  kind: String,
-) -> Store {
+pub fn store(driver: Driver, kind: String) -> Store {
   store.Store(
     now: system.now,
     check: fn() {
-      case check_driver() {
-        Ok(Nil) -> check(query)
-        Error(why) -> Error(failure.lasting("store_refused", why))
+      case driver {
+        Own(check_url:, ..) -> check_url()
+        Supplied(_) -> Ok(Nil)
       }
+      |> result.map_error(failure.lasting("store_refused", _))
+      |> result.try(fn(_) { check(driver) })
     },
-    claim: claim(query, kind, _),
-    commit: commit(query, kind, _),
-    abort_claim: fn() { abort(query, lane(kind, "claim")) },
-    abort_commit: fn() { abort(query, lane(kind, "commit")) },
-    take_due: take_due(query, kind, _),
-    sweep: fn() { sweep(query, kind) },
-    read: read(query, kind, _),
-    keys: fn(first, limit) { keys(query, kind, first, limit) },
+    claim: claim(driver, kind, _),
+    commit: commit(driver, kind, _),
+    abort_claim: fn() { abort(driver, lane(kind, "claim")) },
+    abort_commit: fn() { abort(driver, lane(kind, "commit")) },
+    take_due: take_due(driver, kind, _),
+    sweep: fn() { sweep(driver, kind) },
+    read: read(driver, kind, _),
+    keys: fn(first, limit) { keys(driver, kind, first, limit) },
   )
 }
 
-fn check(query: Query) -> Result(Nil, Failure) {
+fn check(driver: Driver) -> Result(Nil, Failure) {
   let require = fn(sql, problem) {
-    case run(query, sql, [], Ok) {
+    case run(driver, sql, [], Ok) {
       Ok(["true"]) -> Ok(Nil)
       Ok(_) -> Error(failure.lasting("store_refused", problem))
       Error(failure) -> Error(failure)
@@ -89,14 +94,14 @@ fn check(query: Query) -> Result(Nil, Failure) {
 }
 
 fn claim(
-  query: Query,
+  driver: Driver,
   kind: String,
   claims: List(store.Claim),
 ) -> Result(List(store.Claimed), Failure) {
   let function = "remora_durable_claim($2::text, $3::text::jsonb)"
   let claims = json.to_string(json.array(claims, claim_to_json(kind, _)))
   call_batch(
-    query,
+    driver,
     lane(kind, "claim"),
     function,
     [kind, claims],
@@ -119,14 +124,14 @@ fn parse_claimed(words: List(String)) -> Result(store.Claimed, Nil) {
 }
 
 fn commit(
-  query: Query,
+  driver: Driver,
   kind: String,
   writes: List(store.Write),
 ) -> Result(List(store.Written), Failure) {
   let function = "remora_durable_commit($2::text, $3::text::jsonb)"
   let writes = json.to_string(json.array(writes, write_to_json))
   call_batch(
-    query,
+    driver,
     lane(kind, "commit"),
     function,
     [kind, writes],
@@ -145,7 +150,7 @@ fn parse_written(words: List(String)) -> Result(store.Written, Nil) {
 }
 
 fn take_due(
-  query: Query,
+  driver: Driver,
   kind: String,
   limit: Int,
 ) -> Result(List(store.Due), Failure) {
@@ -160,7 +165,7 @@ fn take_due(
     ..list.map([store.lookahead, store.redelivery, limit], int.to_string)
   ]
   use rows <- result.try({
-    use words <- call(query, lane(kind, "timers"), function, parameters)
+    use words <- call(driver, lane(kind, "timers"), function, parameters)
     case words {
       [key] -> result.map(parse_key(key), WithoutShard)
       [key, "overdue"] ->
@@ -180,7 +185,7 @@ fn take_due(
       WithoutShard(key) -> #(due, [key, ..keys])
     }
   }
-  set_shards(query, kind, without_shard) |> result.replace(due)
+  set_shards(driver, kind, without_shard) |> result.replace(due)
 }
 
 type Found {
@@ -190,46 +195,46 @@ type Found {
 
 // SQL cannot compute the shard of an older row. Its owner's next poll takes it.
 fn set_shards(
-  query: Query,
+  driver: Driver,
   kind: String,
   keys: List(String),
 ) -> Result(List(List(String)), Failure) {
   use <- bool.guard(keys == [], Ok([]))
   let function = "remora_durable_set_shards($2::text, $3::text::jsonb)"
   let rows = json.array(keys, fn(key) { json.object(place(kind, key)) })
-  call(query, lane(kind, "timers"), function, [kind, json.to_string(rows)], Ok)
+  call(driver, lane(kind, "timers"), function, [kind, json.to_string(rows)], Ok)
 }
 
-fn sweep(query: Query, kind: String) -> Result(Bool, Failure) {
+fn sweep(driver: Driver, kind: String) -> Result(Bool, Failure) {
   let function = "remora_durable_sweep($2::text::bigint)"
   let limit = int.to_string(sweep_rows)
-  call(query, lane(kind, "sweep"), function, [limit], Ok)
+  call(driver, lane(kind, "sweep"), function, [limit], Ok)
   |> result.map(list.contains(_, [limit]))
 }
 
 fn read(
-  query: Query,
+  driver: Driver,
   kind: String,
   key: String,
 ) -> Result(store.Contents, Failure) {
   let function = "remora_durable_read($2::text, decode($3::text, 'hex'))"
   let key = bit_array.base16_encode(<<key:utf8>>)
-  use rows <- result.try(call(query, "", function, [kind, key], parse_contents))
+  use rows <- result.try(call(driver, "", function, [kind, key], parse_contents))
   list.first(rows) |> result.replace_error(schema_refused())
 }
 
 fn keys(
-  query: Query,
+  driver: Driver,
   kind: String,
   first: String,
   limit: Int,
 ) -> Result(List(String), Failure) {
   // Without the schema there would be no rows, which must not pass for no keys.
-  use Nil <- result.try(check(query))
+  use Nil <- result.try(check(driver))
   let function =
     "remora_durable_keys($2::text, decode($3::text, 'hex'), $4::text::bigint)"
   let first = bit_array.base16_encode(<<first:utf8>>)
-  use words <- call(query, "", function, [kind, first, int.to_string(limit)])
+  use words <- call(driver, "", function, [kind, first, int.to_string(limit)])
   result.try(list.first(words), parse_key)
 }
 
@@ -239,50 +244,58 @@ fn lane(kind: String, task: String) -> String {
   system.vm_id() <> " " <> task <> " " <> kind
 }
 
-fn abort(query: Query, lane: String) -> Result(Nil, Failure) {
-  call(query, lane, "''::text", [], Ok) |> result.replace(Nil)
+fn abort(driver: Driver, lane: String) -> Result(Nil, Failure) {
+  call(driver, lane, "''::text", [], Ok) |> result.replace(Nil)
 }
 
 // As `call`, for a function that always returns rows. Callers wait for it, so the
 // first statement has only a test that the server plans quickly.
 fn call_batch(
-  query: Query,
+  driver: Driver,
   lane: String,
   function: String,
   parameters: List(String),
   parse: fn(List(String)) -> Result(a, Nil),
 ) -> Result(List(a), Failure) {
-  let sql = select(function) <> " WHERE " <> is_read_committed
-  case run(query, sql, [lane, ..parameters], parse_rows(_, parse)) {
+  let sql = case driver {
+    Own(..) -> select(function) <> " WHERE " <> is_read_committed
+    Supplied(_) -> select(function)
+  }
+  case run(driver, sql, [lane, ..parameters], parse_rows(_, parse)) {
     Ok([]) ->
-      call(query, lane, function, parameters, parse) |> result.try(require_rows)
+      call(driver, lane, function, parameters, parse)
+      |> result.try(require_rows)
     answer -> answer
   }
 }
 
 // Calls a function of the schema, whose parameters begin with the second. Under a
 // stricter level than read committed, the statement does nothing, and is sent again
-// through the procedure of schema 3. Without that, it runs at the default level.
+// through the procedure of schema 3. Without that, or with a supplied driver, it
+// runs at the default level.
 fn call(
-  query: Query,
+  driver: Driver,
   lane: String,
   function: String,
   parameters: List(String),
   parse: fn(List(String)) -> Result(a, Nil),
 ) -> Result(List(a), Failure) {
   let #(sql, parameters) = #(select(function), [lane, ..parameters])
-  let is_direct = "(" <> is_read_committed <> " OR " <> lacks_procedure <> ")"
+  let is_direct = case driver {
+    Own(..) -> "(" <> is_read_committed <> " OR " <> lacks_procedure <> ")"
+    Supplied(_) -> "true"
+  }
   let otherwise = " UNION ALL SELECT 'too strict' WHERE NOT " <> is_direct
   let guarded = sql <> " WHERE " <> is_direct <> otherwise
   use answer <- result.try({
-    use rows <- run(query, guarded, parameters)
+    use rows <- run(driver, guarded, parameters)
     use <- bool.guard(rows == ["too strict"], Ok(None))
     result.map(parse_rows(rows, parse), Some)
   })
   case answer {
     Some(answer) -> Ok(answer)
     None -> {
-      use rows <- run(query, procedure_call(parameters), [sql, ..parameters])
+      use rows <- run(driver, procedure_call(parameters), [sql, ..parameters])
       case list.map(rows, string.split(_, ",")) {
         [["", ..rows]] -> parse_rows(rows, parse)
         _ -> Error(Nil)
@@ -314,13 +327,13 @@ fn schema_refused() -> Failure {
 }
 
 fn run(
-  query: Query,
+  driver: Driver,
   sql: String,
   parameters: List(String),
   parse: fn(List(String)) -> Result(a, Nil),
 ) -> Result(a, Failure) {
   attempt(1, fn() {
-    use rows <- result.try(query(sql, parameters))
+    use rows <- result.try(driver.query(sql, parameters))
     parse(rows)
     |> result.replace_error("the query function returned an unexpected row")
   })
