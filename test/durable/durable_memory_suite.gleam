@@ -6,7 +6,9 @@ import durable_support.{
 } as support
 import gleam/dict
 import gleam/erlang/process
+import gleam/int
 import gleam/list
+import gleam/option.{Some}
 import gleam/otp/actor
 import gleam/result
 import gleam/string
@@ -44,6 +46,22 @@ pub fn an_id_is_kept_for_a_day(store: Store) {
   assert durable.advance(store, by: 2 * hour) == Ok(Nil)
   assert once("a", "1", [Append("x")]) == Ok("xx")
 }
+
+pub fn a_page_of_keys_costs_the_same_in_a_larger_store(store: Store) {
+  let cost = fn(size) {
+    running(store, fn() {
+      use key <- support.in_parallel(size)
+      let assert Ok(_) = call(int.to_string(key), [Append("x")])
+    })
+    use <- reductions(store)
+    let assert Ok(_) = durable.keys(support.kind(), store, Some("2"), 10)
+  }
+  let small = cost(50)
+  assert cost(1000) < 3 * small
+}
+
+@external(erlang, "durable_probe", "reductions")
+fn reductions(store: Store, run: fn() -> a) -> Int
 
 pub fn an_invalid_retention_fails_the_start(store: Store) {
   let child = support.child(durable.with_id_retention(support.kind(), 0), store)

@@ -1,7 +1,7 @@
 %% What the suites cannot do or see through the Gleam API.
 -module(durable_probe).
 
--export([suspend_if_sleeping/1, trouble/2, keeps_crashing/1, blames_only_this_vm/0, holding/2]).
+-export([suspend_if_sleeping/1, trouble/2, keeps_crashing/1, blames_only_this_vm/0, holding/2, reductions/2]).
 
 -spec trouble(binary(), atom()) -> non_neg_integer().
 trouble(Key, Figure) -> maps:get(Figure, remora_entity_inspection:on_owner(<<"notes">>, Key), 0).
@@ -50,3 +50,10 @@ suspend_if_sleeping(Pid) ->
             true = erlang:resume_process(Pid),
             false
     end.
+
+%% The work of a memory store's process. The least of several runs has no garbage collection.
+-spec reductions(Store :: tuple(), fun(() -> term())) -> non_neg_integer().
+reductions({memory, {memory, Subject}}, Run) ->
+    {ok, Pid} = gleam@erlang@process:subject_owner(Subject),
+    Count = fun() -> element(2, process_info(Pid, reductions)) end,
+    lists:min([begin Before = Count(), _ = Run(), Count() - Before end || _ <- lists:seq(1, 5)]).

@@ -85,6 +85,30 @@ pub fn other_labels_are_refused_until_a_codec_reads_them(store: Store) {
   assert saving(store, renamed, None) == Ok(Account(5, 100))
 }
 
+pub fn a_corrected_label_is_read_by_position(store: Store) {
+  let stored = Book([Account(100, 5)], [Account(7, 1)])
+  let misspelt = book(account("ballance", "debt"))
+  assert saving(store, misspelt, Some(stored)) == Ok(stored)
+  assert saving(store, book(original()), None) == Ok(stored)
+  assert saving(store, misspelt, None) == Ok(stored)
+}
+
+pub fn a_codec_for_the_stored_labels_comes_before_positions(store: Store) {
+  let euros = account("euros", "debt")
+  let assert Ok(_) = saving(store, book(euros), Some(Book([Account(1, 5)], [])))
+  let cents = {
+    use old <- codec.also_reading(account("cents", "debt"), euros)
+    Account(..old, first: 100 * old.first)
+  }
+  let renamed =
+    codec.record({
+      use accounts <- codec.field("entries", codec.list(cents))
+      use extra <- codec.optional_field("extra", [], codec.list(cents))
+      codec.success(Book(accounts:, extra:))
+    })
+  assert saving(store, renamed, None) == Ok(Book([Account(100, 5)], []))
+}
+
 pub fn fields_without_labels_gain_them_when_saved(store: Store) {
   let plain = codec.variants([codec.variant2(Account, codec.int, codec.int)])
   let other = account("x", "y")
@@ -147,7 +171,8 @@ pub fn timers_and_replies_are_read_by_their_labels(store: Store) {
   }
   assert release(original(), False) == Ok(Account(100, 5))
   let assert Error(MaybeApplied("bad_reply", _)) =
-    release(account("x", "y"), False)
+    release(account("debt", "y"), False)
+  assert release(account("x", "y"), False) == Ok(Account(100, 5))
   assert release(reordered(), True) == Ok(Account(5, 100))
 }
 

@@ -2,7 +2,7 @@
 %%% @private
 -module(remora_durable_ffi).
 
--export([now/0, monotonic/0, new_id/0, vm_id/0, rescue/1, isolate/2, to_term/1]).
+-export([now/0, monotonic/0, new_id/0, vm_id/0, rescue/1, isolate/2, to_term/1, range/3]).
 -export([register_store/2, find_store/1, check_url/1]).
 
 -define(TEXT_MAX, 500).
@@ -62,6 +62,12 @@ to_term(Bytes) ->
         _ -> {error, nil}
     catch error:badarg -> {error, nil}
     end.
+
+-spec range(gb_sets:set(Element), Element, non_neg_integer()) -> [Element].
+range(Set, First, Limit) -> take(gb_sets:next(gb_sets:iterator_from(First, Set)), Limit).
+
+take({Element, Rest}, Limit) when Limit > 0 -> [Element | take(gb_sets:next(Rest), Limit - 1)];
+take(_, _) -> [].
 
 -spec check_url(remora_postgres:url()) -> {ok, nil} | {error, binary()}.
 check_url(Url) ->

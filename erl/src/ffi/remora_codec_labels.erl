@@ -13,6 +13,7 @@
 
 -define(WRITTEN, '$remora_written_labels').
 -define(STORED, '$remora_stored_labels').
+-define(WANTED, '$remora_wanted_labels').
 
 %% @doc Also returns the layouts that the function has encoded, in the order of their first use.
 %% One without labels matters only if it could be mistaken for another.
@@ -33,8 +34,38 @@ note(Constructor, Slots) ->
             ok
     end.
 
--spec read_with([layout()], fun(() -> Result)) -> Result.
-read_with(Stored, Decode) -> with(?STORED, Stored, Decode).
+%% @doc Renamed labels are looked for only after a failure, so a codec for the stored ones comes first.
+-spec read_with([layout()], fun(() -> Result)) -> Result when Result :: {ok, term()} | {error, term()}.
+read_with(Stored, Decode) ->
+    case with(?STORED, Stored, Decode) of
+        {error, _} when Stored =/= [] -> with(?WANTED, [], fun() -> read_renamed(Stored, Decode) end);
+        Result -> Result
+    end.
+
+%% A decoder may stop at its first error, so each pass can show further layouts that it wants.
+read_renamed(Stored, Decode) ->
+    Result = with(?STORED, {noting, Stored}, Decode),
+    {Old, New} = {unmatched(Stored, get(?WANTED)), unmatched(get(?WANTED), Stored)},
+    case {Result, [renamed(Layout, Old, New) || Layout <- Stored]} of
+        {{error, _}, Renamed} when Renamed =/= Stored -> read_renamed(Renamed, Decode);
+        _ -> Result
+    end.
+
+unmatched(Layouts, Others) ->
+    [Layout || {_, Labels} = Layout <- Layouts, orders(Labels, alike(Layout, Others)) =:= []].
+
+%% Where several layouts could be meant, none is chosen.
+renamed({Constructor, Before} = Layout, Old, New) ->
+    case {alike(Layout, Old), alike(Layout, New)} of
+        {[Before], [After]} ->
+            HasMoved = fun({Was, Is}) -> Was =/= Is andalso lists:member(Was, After) end,
+            case lists:any(HasMoved, lists:zip(Before, After)) of
+                true -> Layout;
+                false -> {Constructor, After}
+            end;
+        _ ->
+            Layout
+    end.
 
 %% @doc Pairs the position of each field with the one that it was stored at, unless they are all
 %% the same. The error has the stored labels.
@@ -43,6 +74,9 @@ read_with(Stored, Decode) -> with(?STORED, Stored, Decode).
 moves(Constructor, Labels) ->
     case get(?STORED) of
         undefined -> {ok, []};
+        {noting, Stored} ->
+            _ = put(?WANTED, ordsets:add_element({Constructor, Labels}, get(?WANTED))),
+            match(Labels, alike({Constructor, Labels}, Stored));
         Stored -> match(Labels, alike({Constructor, Labels}, Stored))
     end.
 

@@ -3,13 +3,14 @@
 import gleam/dict.{type Dict}
 import gleam/list
 import gleam/option.{type Option, None, Some}
+import remora/durable/internal/ordered.{type Ordered}
 
 pub opaque type Schedule(item) {
   Schedule(times: Dict(item, Int), order: Ordered(#(Int, item)))
 }
 
 pub fn new() -> Schedule(item) {
-  Schedule(dict.new(), empty())
+  Schedule(dict.new(), ordered.empty())
 }
 
 pub fn set(
@@ -19,11 +20,12 @@ pub fn set(
 ) -> Schedule(item) {
   let Schedule(times:, order:) = schedule
   let order = case dict.get(times, item) {
-    Ok(old) -> delete(#(old, item), order)
+    Ok(old) -> ordered.delete(#(old, item), order)
     Error(Nil) -> order
   }
   case time {
-    Some(at) -> Schedule(dict.insert(times, item, at), add(#(at, item), order))
+    Some(at) ->
+      Schedule(dict.insert(times, item, at), ordered.add(#(at, item), order))
     None -> Schedule(dict.delete(times, item), order)
   }
 }
@@ -43,29 +45,12 @@ fn collect(
   limit: Int,
   found: List(#(Int, item)),
 ) -> List(#(Int, item)) {
-  case limit <= 0 || is_empty(order) {
+  case limit <= 0 || ordered.is_empty(order) {
     True -> found
     False ->
-      case take_smallest(order) {
+      case ordered.take_smallest(order) {
         #(#(time, _), _) if time > until -> found
         #(entry, rest) -> collect(rest, until, limit - 1, [entry, ..found])
       }
   }
 }
-
-type Ordered(a)
-
-@external(erlang, "gb_sets", "empty")
-fn empty() -> Ordered(a)
-
-@external(erlang, "gb_sets", "is_empty")
-fn is_empty(set: Ordered(a)) -> Bool
-
-@external(erlang, "gb_sets", "add")
-fn add(element: a, set: Ordered(a)) -> Ordered(a)
-
-@external(erlang, "gb_sets", "delete")
-fn delete(element: a, set: Ordered(a)) -> Ordered(a)
-
-@external(erlang, "gb_sets", "take_smallest")
-fn take_smallest(set: Ordered(a)) -> #(a, Ordered(a))

@@ -4,9 +4,8 @@
 import gleam/dict.{type Dict}
 import gleam/list
 import gleam/option.{type Option, None, Some}
-import gleam/order
 import gleam/result
-import gleam/string
+import remora/durable/internal/ordered.{type Ordered}
 import remora/durable/internal/schedule.{type Schedule}
 import remora/durable/internal/store.{type Contents, Contents, Version}
 import remora/durable/internal/value.{type Encoded}
@@ -14,6 +13,8 @@ import remora/durable/internal/value.{type Encoded}
 pub opaque type Table {
   Table(
     rows: Dict(String, Row),
+    // These have a state or timers.
+    keys: Ordered(String),
     replies: Dict(#(String, BitArray), Encoded),
     claims: Int,
     timers: Schedule(String),
@@ -37,6 +38,7 @@ const empty_row_retention = 3_600_000
 pub fn new() -> Table {
   Table(
     rows: dict.new(),
+    keys: ordered.empty(),
     replies: dict.new(),
     claims: 0,
     timers: schedule.new(),
@@ -50,13 +52,7 @@ pub fn read(table: Table, key: String) -> Contents {
 }
 
 pub fn keys(table: Table, first: String, limit: Int) -> List(String) {
-  dict.filter(table.rows, fn(key, row) {
-    row.contents != Contents(None, None)
-    && string.compare(key, first) != order.Lt
-  })
-  |> dict.keys
-  |> list.sort(string.compare)
-  |> list.take(limit)
+  ordered.range(table.keys, first, limit)
 }
 
 pub fn claim(
@@ -165,7 +161,11 @@ fn row(table: Table, key: String) -> Row {
 }
 
 fn put_row(table: Table, key: String, row: Row, now: Int) -> Table {
-  Table(..table, rows: dict.insert(table.rows, key, row))
+  let keys = case row.contents {
+    Contents(None, None) -> ordered.delete(key, table.keys)
+    _ -> ordered.add(key, table.keys)
+  }
+  Table(..table, rows: dict.insert(table.rows, key, row), keys:)
   |> expire(EmptyRow(key), case row.contents {
     Contents(None, None) -> Some(now + empty_row_retention)
     _ -> None

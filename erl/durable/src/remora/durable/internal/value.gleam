@@ -163,7 +163,7 @@ fn bytes_to_term(bytes: BitArray) -> Result(Dynamic, Nil)
 fn collect(encode: fn() -> a) -> #(a, List(Layout))
 
 @external(erlang, "remora_codec_labels", "read_with")
-fn read_with(stored: List(Layout), decode: fn() -> a) -> a
+fn read_with(stored: List(Layout), decode: fn() -> Result(a, e)) -> Result(a, e)
 
 @external(erlang, "remora_codec_labels", "ambiguous")
 fn ambiguous(layouts: List(Layout)) -> List(Layout)
