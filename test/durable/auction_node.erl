@@ -2,7 +2,7 @@
 %% sees, in the file `history'.
 -module(auction_node).
 
--export([main/1, record/1, has_shards/0, print_rows/1]).
+-export([main/1, record/1, has_shards/0, print_rows/1, print_row/1]).
 
 -define(LANES, 4).
 -define(BIDDERS, 3).
@@ -15,10 +15,15 @@ main([Release, Arbiter | Nodes]) ->
         {ok, File} = file:open("history", [append]),
         register(history, File),
         start(Release, Arbiter, lists:map(fun atom_to_binary/1, Nodes)),
-        durable_support:in_parallel(?LANES, fun(Lane) -> hold_auctions(Release, Lane) end),
+        durable_support:in_parallel(?LANES + 1, fun(Lane) -> work(Release, Lane) end),
         record(["finished"]),
         timer:sleep(infinity)
     end).
+
+work(Release, Lane) when Lane =< ?LANES -> hold_auctions(Release, Lane);
+work(_Release, _Lane) -> has_transfers() andalso transfer_node:transfer_until_finished().
+
+has_transfers() -> os:getenv("TRANSFERS") =/= false.
 
 start(Release, Arbiter, Nodes) ->
     Store = store(),
@@ -27,7 +32,8 @@ start(Release, Arbiter, Nodes) ->
                      remora@durable:after_commit(Step, fun() -> committed(Key, Command, Now) end)
              end,
     Children = [remora:supervised(options(Arbiter, Nodes)),
-                remora@durable:supervised(Release:auctions(), Store, fun Release:initial/1, Handle)],
+                remora@durable:supervised(Release:auctions(), Store, fun Release:initial/1, Handle)
+                | [transfer_node:child(Store) || has_transfers()]],
     Add = fun(Child, Tree) -> gleam@otp@static_supervisor:add(Tree, Child) end,
     Tree = lists:foldl(Add, gleam@otp@static_supervisor:new(rest_for_one), Children),
     {ok, _} = gleam@otp@static_supervisor:start(Tree).
@@ -106,12 +112,13 @@ record(Words) ->
 
 %% This reads the stored format without the package.
 -spec print_rows([string()]) -> no_return().
-print_rows([Path]) ->
+print_rows([Module, Path]) ->
     {ok, Text} = file:read_file(Path),
     Rows = binary:split(Text, <<"\n">>, [global, trim]),
-    lists:foreach(fun(Row) -> print_row(binary:split(Row, <<" ">>)) end, Rows),
+    lists:foreach(fun(Row) -> (list_to_atom(Module)):print_row(binary:split(Row, <<" ">>)) end, Rows),
     halt().
 
+-spec print_row([binary()]) -> ok.
 print_row([Key, Hex]) ->
     [auction, Phase, Bids | Optional] = tuple_to_list(binary_to_term(binary:decode_hex(Hex))),
     Note = case Optional of [{'$optional', #{<<"note">> := Text}}] -> Text; [] -> "none" end,

@@ -11,6 +11,7 @@ import network
 import operations
 import recommended
 import replica
+import transfers
 from hosts import HOSTS, RELEASES, Cluster, apply_schema, others, wait_until
 
 
@@ -87,13 +88,29 @@ def upgrade(cluster):
     apply_schema(2)
     cluster.await_progress()
     for tree in None, os.environ['OLD_RELEASE'], None:
-        for host in HOSTS:
-            print(time.strftime('%T'), 'host', host, 'gets', '0.4.0' if tree else 'this release', flush=True)
-            cluster.stop([host], signal.SIGTERM)
-            cluster.start([host], tree=tree)
-            cluster.await_progress()
+        replace_remora(cluster, tree)
     forms = database.query('SELECT count(DISTINCT labels IS NULL) FROM remora_durable_entities WHERE state IS NOT NULL')
     return {**audit.expect_none(*cluster.finish()), 'both releases have written rows': forms == '2'}
+
+
+def rollback(cluster: Cluster) -> dict[str, bool]:
+    """The cluster has started with release 0.5.0 on schema 3."""
+    replace_remora(cluster, None)
+    replace_remora(cluster, os.environ['OLD_RELEASE'])
+    waiting = transfers.pending()
+    commits = 'SELECT sum(revision) FROM remora_durable_entities WHERE sends IS NOT NULL'
+    before = database.query(commits)
+    wait_until('0.5.0 writes rows that have sends', lambda: database.query(commits) != before)
+    replace_remora(cluster, None)
+    return {**audit.expect_none(*cluster.finish()), f'sends waited under 0.5.0 ({waiting})': waiting > 0}
+
+
+def replace_remora(cluster: Cluster, tree: str | None) -> None:
+    for host in HOSTS:
+        print(time.strftime('%T'), 'host', host, 'gets', 'the old release' if tree else 'this release', flush=True)
+        cluster.stop([host], signal.SIGTERM)
+        cluster.start([host], tree=tree)
+        cluster.await_progress()
 
 
 def deploys(cluster, rounds):
@@ -119,7 +136,8 @@ def planted(cluster):
 
 
 PLAYS = {'chaos': chaos, 'deploys': deploys, 'planted': planted, 'operations': operate, 'upgrade': upgrade,
-         'pooled': chaos, 'recommended': recommended.play}
+         'pooled': chaos, 'recommended': recommended.play, 'rollback': rollback}
+WITH_TRANSFERS = ['chaos', 'pooled', 'operations', 'rollback']
 
 
 def run(mode, *arguments):
@@ -127,11 +145,15 @@ def run(mode, *arguments):
     shutil.rmtree(directory, ignore_errors=True)
     directory.mkdir(parents=True)
     print(f'The logs are in {directory}.', flush=True)
+    if mode in WITH_TRANSFERS:
+        os.environ['TRANSFERS'] = 'yes'
     cluster = Cluster(directory, has_lease=mode == 'recommended')
     cluster.start(cluster.hosts, tree=os.environ['OLD_RELEASE'])
     try:
         cluster.await_progress()
         cases = PLAYS[mode](cluster, *arguments)
+        if mode in WITH_TRANSFERS:
+            cases.update(transfers.audit(cluster))
     except TimeoutError as error:
         cases = {str(error): False}
     for name, passed in cases.items():

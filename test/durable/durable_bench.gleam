@@ -1,5 +1,6 @@
 //// Deposits through remora_durable and through the recipe of entity_state.md, on
-//// one node and one pool, in alternating runs. Then the lateness of timers.
+//// one node and one pool, in alternating runs. Then queries and sends beside calls,
+//// and the lateness of timers.
 
 import durable_support.{in_parallel, numbers, patience} as support
 import gleam/erlang/process.{type Subject}
@@ -31,6 +32,7 @@ pub fn main() -> Nil {
   migrate()
   let query = query_function()
   deposits(query)
+  queries_and_sends(query)
   timers(query)
 }
 
@@ -69,6 +71,32 @@ fn deposits(query: Query) -> Nil {
   |> record(measure, "remora", _)
 }
 
+// A send is timed from the start of its sender's call until its receiver's commit.
+fn queries_and_sends(query: Query) -> Nil {
+  use <- support.running(store(query))
+  let kind = support.kind()
+  let send = fn(key) {
+    let inbox = process.new_subject()
+    let assert Ok(_) =
+      durable.call(kind, key, patience, [
+        support.Send("to " <> key, [support.Tell(inbox)]),
+      ])
+    process.receive(inbox, patience)
+  }
+  use callers <- list.each([1, 64])
+  let runs = {
+    use _ <- list.map(numbers(1, 3))
+    [
+      #("call", rate(callers, callers, durable.call(kind, _, patience, []))),
+      #("query", rate(callers, callers, durable.query(kind, _, patience, []))),
+      #("call and send", rate(callers, callers, send)),
+    ]
+  }
+  io.println(int.to_string(callers) <> " callers, each with a key")
+  use way <- list.each(["call", "query", "call and send"])
+  report(way <> ", a second", list.filter_map(runs, list.key_find(_, way)))
+}
+
 fn start_account(
   query: Query,
   key: String,
@@ -87,7 +115,7 @@ fn start_account(
   |> actor.start
 }
 
-fn rate(callers: Int, keys: Int, call: fn(String) -> Result(Int, e)) -> Int {
+fn rate(callers: Int, keys: Int, call: fn(String) -> Result(a, e)) -> Int {
   let began = system.monotonic()
   let counts = {
     use caller <- in_parallel(callers)
@@ -98,7 +126,7 @@ fn rate(callers: Int, keys: Int, call: fn(String) -> Result(Int, e)) -> Int {
   / { system.monotonic() - began }
 }
 
-fn repeat(call: fn() -> Result(Int, e), until: Int, count: Int) -> Int {
+fn repeat(call: fn() -> Result(a, e), until: Int, count: Int) -> Int {
   let assert Ok(_) = call()
   case system.monotonic() < until {
     True -> repeat(call, until, count + 1)

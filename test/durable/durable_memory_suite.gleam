@@ -1,8 +1,8 @@
 //// The memory store's clock, and cases that need no particular store.
 
 import durable_support.{
-  After, Append, PanicAfterCommit, Require, SleepAfterCommit, await, call, once,
-  running, trouble,
+  After, Append, PanicAfterCommit, Require, Send, SendAway, SleepAfterCommit,
+  await, call, once, running, trouble,
 } as support
 import gleam/dict
 import gleam/erlang/process
@@ -36,6 +36,32 @@ pub fn the_clock_advances_during_downtime(store: Store) {
   assert running(store, fn() { call("a", [timer]) }) == Ok("")
   assert durable.advance(store, by: hour) == Ok(Nil)
   assert running(store, fn() { call("a", []) }) == Ok("x")
+}
+
+pub fn advancing_waits_for_sends_and_what_they_cause(store: Store) {
+  use <- running(store)
+  let later = After("t", hour, [Send("c", [Send("a", [Append("2")])])])
+  assert call("a", [Send("b", [Send("a", [Append("1")]), later])]) == Ok("")
+  assert durable.advance(store, by: 0) == Ok(Nil)
+  assert durable.inspect("notes", "a") == Ok("state: \"1\"")
+  assert durable.advance(store, by: hour) == Ok(Nil)
+  assert durable.inspect("notes", "a") == Ok("state: \"12\"")
+}
+
+pub fn advancing_names_a_send_that_cannot_arrive(store: Store) {
+  running(store, fn() {
+    assert call("a", [Send("b", [Require("x")])]) == Ok("")
+    let assert Error("notes \"a\": attempt " <> _) =
+      durable.advance(store, by: 0)
+    assert call("b", [Append("x")]) == Ok("x")
+    assert durable.advance(store, by: hour) == Ok(Nil)
+    assert call("a", [SendAway("b", [Append("y")])]) == Ok("")
+    assert durable.advance(store, by: 10_000 * hour)
+      == Error("notes \"a\": a send waits for away to run on this store")
+  })
+  use <- support.running_both(store, store)
+  assert durable.advance(store, by: hour) == Ok(Nil)
+  assert durable.inspect("away", "b") == Ok("state: \"y\"")
 }
 
 pub fn an_id_is_kept_for_a_day(store: Store) {

@@ -192,6 +192,9 @@ pub fn statements_are_read_committed_whatever_the_default(query: Query) {
   assert call("", [Append("x")]) == Ok("x")
   assert durable.keys(support.kind(), store, None, 9)
     == Ok(durable.Page([""], None))
+  assert support.read("", []) == Ok("x")
+  assert call("", [support.Send("", [Tell(inbox)])]) == Ok("x")
+  assert process.receive(inbox, patience) == Ok("x")
   // Only a poll finds a timer that is so far away.
   assert call("", [After("t", 1100, [Delete, Tell(inbox)])]) == Ok("x")
   assert support.in_parallel(9, fn(key) { call(int.to_string(key), []) })
@@ -410,6 +413,47 @@ pub fn a_node_of_schema_1_finds_ids_and_removes_labels(query: Query) {
   assert commit("2") == Ok(["committed"])
   assert query("SELECT (labels IS NULL)::text FROM remora_durable_entities", [])
     == Ok(["true"])
+}
+
+pub fn an_older_node_that_deletes_a_key_keeps_its_sends(query: Query) {
+  let store = durable.postgres(query)
+  let sends = [support.SendAway("b", [Append("x")])]
+  assert running(store, fn() { call("a", sends) }) == Ok("")
+  let assert ["claimed", claim, revision, "-", "-"] =
+    claim_as_schema_1(query, 1)
+  let version = "\"claim\":" <> claim <> ",\"revision\":" <> revision
+  let request =
+    "[{\"key\":\"a\",\"token\":1,\"is_empty\":true,\"ids\":[],"
+    <> version
+    <> "}]"
+  assert query("SELECT remora_durable_commit('notes', $1::text::jsonb)", [
+      request,
+    ])
+    == Ok(["committed"])
+  assert query(
+      "SELECT kind FROM remora_durable_entities WHERE expires_at > 0",
+      [],
+    )
+    == Ok([])
+  use <- support.running_both(store, store)
+  await(fn() { durable.inspect("away", "b") == Ok("state: \"x\"") })
+}
+
+pub fn a_role_needs_rights_on_the_tickets_only_to_send(query: Query) {
+  execute(query, "REVOKE ALL ON remora_durable_tickets FROM app")
+  let store = {
+    use sql, parameters <- durable.postgres
+    let role = "(SELECT 2 FROM set_config('role', 'app', true))"
+    query(string.replace(sql, "begin(2", "begin(" <> role), parameters)
+  }
+  use <- running(store)
+  assert call("a", [Append("x")]) == Ok("x")
+  assert support.read("a", []) == Ok("x")
+  let sends = [support.Send("b", [Append("y")])]
+  let assert Error(durable.NotApplied("store_refused", _)) = call("a", sends)
+  execute(query, "GRANT ALL ON remora_durable_tickets TO app")
+  assert call("a", sends) == Ok("x")
+  support.await_state("b", "y")
 }
 
 pub fn a_database_with_only_schema_1_fails_the_start(query: Query) {

@@ -1,7 +1,7 @@
 //// Faults of the database, and cases that need a network of their own.
 
 import durable_support.{
-  Append, Tell, await, call, execute, in_background, once, running,
+  Append, Send, Tell, await, call, execute, in_background, once, running,
 } as support
 import gleam/erlang/process.{type Subject}
 import gleam/int
@@ -80,6 +80,62 @@ pub fn a_replaced_owner_cannot_even_read(query: Query) {
   await_error("a", "conflict", "fencing token")
   execute(query, "UPDATE remora_durable_entities SET token = 0")
   assert call("a", []) == Ok("x")
+}
+
+pub fn a_query_writes_nothing_and_is_never_stale(query: Query) {
+  use <- running(durable.postgres(query))
+  assert call("a", [Append("x")]) == Ok("x")
+  support.check_queries(query, "a")
+}
+
+pub fn a_query_sees_no_uncommitted_state(query: Query) {
+  let commits = process.new_subject()
+  use <- running(holding_commits(query, commits))
+  let caller = process.spawn_unlinked(fn() { call("a", [Append("x")]) })
+  let held = process.receive_forever(commits)
+  process.kill(caller)
+  let seen = in_background(fn() { support.read("a", []) })
+  await(fn() { support.trouble("a", support.Queue) == 2 })
+  process.send(held.answer, Error("the connection was lost"))
+  assert process.receive_forever(seen) == Ok("")
+}
+
+pub fn a_send_is_not_repeated_after_all_ids_have_expired(query: Query) {
+  // The sender never learns that its send has arrived.
+  let store = {
+    use sql, parameters <- durable.postgres
+    assert !string.contains(sql, "remora_durable_verify")
+    query(sql, parameters)
+  }
+  running(store, fn() {
+    assert call("a", [Append("a"), Send("b", [Append("x")])]) == Ok("a")
+    await(fn() { support.shows("b", "x") })
+    assert support.shows("a", "; send ")
+  })
+  execute(query, "DELETE FROM remora_durable_replies")
+  use <- running(durable.postgres(query))
+  support.await_state("a", "a")
+  assert call("b", []) == Ok("x")
+}
+
+/// A server that has been replaced lacks the newer tickets.
+pub fn a_send_is_kept_although_a_check_misses_its_ticket(query: Query) {
+  let stale = process.new_subject()
+  let store = {
+    use sql, parameters <- durable.postgres
+    case string.contains(sql, "remora_durable_verify"), query(sql, parameters) {
+      True, Ok(rows) -> Ok(list.map(rows, fn(_) { "true" }))
+      _, Ok(["stale"]) as rows -> {
+        process.send(stale, Nil)
+        rows
+      }
+      _, rows -> rows
+    }
+  }
+  use <- running(store)
+  assert call("a", [Send("b", [support.Require("never")])]) == Ok("")
+  assert process.receive(stale, support.patience) == Ok(Nil)
+  assert support.shows("a", "; send ")
 }
 
 pub fn a_locked_row_holds_up_no_other_key(query: Query) {
@@ -222,7 +278,7 @@ pub fn damaged_timers_are_named_and_can_be_removed(query: Query) {
     durable.inspect("notes", "a")
   execute(
     query,
-    "DELETE FROM remora_durable_entities
+    "UPDATE remora_durable_entities SET state = NULL, timers = NULL
      WHERE kind = 'notes' AND key = convert_to('a', 'UTF8')",
   )
   assert call("a", []) == Ok("")
@@ -246,6 +302,22 @@ pub fn rows_of_schema_1_stay_readable(query: Query) {
   use <- running(durable.postgres(query))
   await(fn() { durable.inspect("notes", "a") == Ok("state: \"xy\"") })
   assert once("a", "1", []) == Ok("x")
+}
+
+/// These bytes are the first format of pending sends. Never change them.
+pub fn sends_of_schema_3_stay_readable(query: Query) {
+  execute(
+    query,
+    "WITH ticket AS (INSERT INTO remora_durable_tickets VALUES ('1'))
+     INSERT INTO remora_durable_entities (kind, key, token, wake_at, sends)
+     VALUES ('notes', 'a', 1, 5, decode(
+       '83680377066f7574626f78740000000168026d000000056e6f7465736d00'
+       '000001626807770571756575656c000000016804770473656e646d000000'
+       '01316d00000017836c0000000168027706617070656e646d00000001796a'
+       '6d000000006a6101610577047472756561006d000000006101', 'hex'))",
+  )
+  use <- running(durable.postgres(query))
+  support.await_state("b", "y")
 }
 
 pub fn expired_ids_and_empty_rows_are_removed(query: Query) {

@@ -16,12 +16,14 @@ start() ->
     halt(min(Failed, 1)).
 
 cases("memory") ->
-    cases([durable_suite, durable_types_suite, durable_memory_suite, durable_fields_suite],
+    cases([durable_suite, durable_types_suite, durable_sends_suite, durable_memory_suite,
+           durable_fields_suite, durable_core_suite],
           fun remora@durable:memory/0);
 cases("postgres") ->
-    migrate(),
     Query = query_function(),
-    cases([durable_suite, durable_types_suite], fun() -> store(emptied(Query)) end)
+    %% Every other case needs the migration, so this one cannot be left out.
+    durable_migration:run(Query, fun migrate/0),
+    cases([durable_suite, durable_types_suite, durable_sends_suite], fun() -> store(emptied(Query)) end)
         ++ cases([durable_postgres_suite, durable_operations_suite | drivers()],
                  fun() -> emptied(Query) end).
 
@@ -30,7 +32,8 @@ cases(Modules, Argument) ->
      || Module <- Modules, {Case, 1} <- Module:module_info(exports), Case =/= module_info].
 
 emptied(Query) ->
-    {ok, []} = Query(<<"WITH ids AS (DELETE FROM remora_durable_replies)
+    {ok, []} = Query(<<"WITH ids AS (DELETE FROM remora_durable_replies),
+                             tickets AS (DELETE FROM remora_durable_tickets)
                         DELETE FROM remora_durable_entities">>, []),
     Query.
 

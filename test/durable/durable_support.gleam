@@ -3,6 +3,7 @@
 import gleam/erlang/process.{type Subject}
 import gleam/list
 import gleam/otp/supervision.{type ChildSpecification}
+import gleam/string
 import remora
 import remora/codec.{type Codec}
 import remora/durable.{type CallError, type Kind, type Step, type Store}
@@ -18,6 +19,11 @@ pub type Action {
   Append(String)
   After(name: String, delay: Int, actions: List(Action))
   Cancel(name: String)
+  Send(key: String, actions: List(Action))
+  /// The receiver is of the second kind of `running_both`.
+  SendAway(key: String, actions: List(Action))
+  /// The handler waits until this process has exited.
+  Wait(process.Pid)
   Tell(Subject(String))
   Require(state: String)
   Sleep(Int)
@@ -33,6 +39,10 @@ pub fn kind() -> Kind(String, List(Action), String) {
 
 pub fn kind_with(state: Codec(String)) -> Kind(String, List(Action), String) {
   durable.new("notes", state, codec.list(codec.unchecked()), codec.string)
+}
+
+fn away() -> Kind(String, List(Action), String) {
+  durable.new("away", codec.string, codec.list(codec.unchecked()), codec.string)
 }
 
 pub fn child(
@@ -57,6 +67,12 @@ fn handle(
     After(name, delay, actions) ->
       durable.set_timer(step, name, context.now + delay, actions)
     Cancel(name) -> durable.cancel_timer(step, name)
+    Send(key, actions) -> durable.send(step, kind(), key, actions)
+    SendAway(key, actions) -> durable.send(step, away(), key, actions)
+    Wait(pid) -> {
+      await(fn() { !process.is_alive(pid) })
+      step
+    }
     Tell(inbox) -> durable.after_commit(step, fn() { process.send(inbox, new) })
     Require(state) if state == old -> step
     Require(_) -> panic as "another state"
@@ -85,6 +101,14 @@ pub fn running(store: Store, run: fn() -> a) -> a {
   with_children([child(kind(), store)], run)
 }
 
+pub fn running_both(store: Store, second: Store, run: fn() -> a) -> a {
+  with_children([child(away(), second), child(kind(), store)], run)
+}
+
+pub fn read(key: String, actions: List(Action)) -> Result(String, CallError) {
+  durable.query(kind(), key, patience, actions)
+}
+
 pub fn call(key: String, actions: List(Action)) -> Result(String, CallError) {
   durable.call(kind(), key, patience, actions)
 }
@@ -105,8 +129,48 @@ pub fn await(condition: fn() -> Bool) -> Nil {
   assert tests.eventually(patience, condition) == Ok(Nil)
 }
 
+/// The key then has no timers or pending sends either.
+pub fn await_state(key: String, state: String) -> Nil {
+  await(fn() { read(key, []) == Ok(state) })
+  await(fn() {
+    durable.inspect("notes", key) == Ok("state: " <> string.inspect(state))
+  })
+}
+
+pub fn shows(key: String, text: String) -> Bool {
+  let assert Ok(shown) = durable.inspect("notes", key)
+  string.contains(shown, text)
+}
+
+/// The id, as an operator finds it.
+pub fn first_send(key: String) -> String {
+  let assert Ok(shown) = durable.inspect("notes", key)
+  let assert Ok(#(_, rest)) = string.split_once(shown, "; send ")
+  let assert Ok(#(id, _)) = string.split_once(rest, " ")
+  id
+}
+
 pub fn execute(query: Query, sql: String) -> Nil {
   assert query(sql, []) == Ok([])
+}
+
+/// Queries of a loaded key write and lock no row, and see what another owner has
+/// committed. They leave the state "new".
+pub fn check_queries(query: Query, key: String) -> Nil {
+  let rows =
+    "SELECT concat_ws(' ', ctid, xmin, xmax) FROM remora_durable_entities
+     UNION ALL SELECT count(*)::text FROM remora_durable_replies"
+  let assert Ok(before) = query(rows, [])
+  in_parallel(100, fn(_) {
+    let assert Ok(_) = read(key, [])
+  })
+  assert query(rows, []) == Ok(before)
+  execute(
+    query,
+    "UPDATE remora_durable_entities
+     SET claim = DEFAULT, state = '\\x836d000000036e6577'",
+  )
+  assert read(key, []) == Ok("new")
 }
 
 /// Keeps a transaction open, which has run these statements of PL/pgSQL.

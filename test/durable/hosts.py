@@ -96,11 +96,15 @@ class Cluster:
         pending = 'SELECT count(*) FROM remora_durable_entities WHERE wake_at IS NOT NULL'
         wait_until('all timers fire', lambda: database.query(pending) == '0')
         self.stop(self.hosts, signal.SIGTERM)
+        return self.history(), self.rows('auctions', 'auction_node')
+
+    def rows(self, kind: str, module: str) -> list[list[str]]:
+        """The module turns each stored state into words."""
         states = self.directory / 'states'
         states.write_text(database.query("SELECT encode(key, 'escape') || ' ' || encode(state, 'hex') "
-                                         'FROM remora_durable_entities WHERE state IS NOT NULL'))
-        rows = subprocess.check_output(erl('-run', 'auction_node', 'print_rows', states), text=True)
-        return self.history(), [row.split() for row in rows.splitlines()]
+                                         f"FROM remora_durable_entities WHERE state IS NOT NULL AND kind = '{kind}'"))
+        rows = subprocess.check_output(erl('-run', 'auction_node', 'print_rows', module, states), text=True)
+        return [row.split() for row in rows.splitlines()]
 
 
 def others(host):

@@ -44,7 +44,7 @@ def create_schema(mode):
         migrate_behind_a_reader()
     if mode != 'upgrade':
         migrate_sample()
-    if mode in ('chaos', 'pooled', 'operations'):  # The other modes begin on an older schema.
+    if mode in auctions.WITH_TRANSFERS:  # The other modes begin on an older schema.
         apply_schema(3)
 
 

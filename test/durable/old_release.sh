@@ -1,9 +1,9 @@
 #!/bin/sh
-# old_release.sh: builds release 0.4.0, which has schema 1, once, and prints its directory. That has priv/remora, and in `beams`
+# old_release.sh COMMIT: builds a release once, and prints its directory. That has priv/remora, and in `beams`
 # both packages, compiled by the OTP in PATH.
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
-tree=$(REMORA_RELEASE=e087d880 "$root/test/compat/release.sh")
+tree=$(REMORA_RELEASE=$1 "$root/test/compat/release.sh")
 
 if [ ! -e "$tree/beams/complete" ]; then
   work=$(mktemp -d)

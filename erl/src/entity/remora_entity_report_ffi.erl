@@ -6,7 +6,7 @@
 -export([load_failed/3, failed/3, expired/3, backlog/4, store_answered/1, store_failed/2]).
 -export([store_failed_load/3, store_failed_commit/3, outage_began/1, outage_ended/1]).
 -export([timer_failing/3, timers_recovered/2, timer_overdue/2]).
--export([shard_of/2, own_shards/1]).
+-export([check_key/1, shard_of/2, own_shards/1]).
 
 -spec load_failed(Kind :: binary(), Key :: term(), Text :: binary()) -> nil.
 load_failed(Name, Key, Text) ->
@@ -29,7 +29,7 @@ timers_recovered(Name, Key) ->
 %% @doc Another host would do no better, so this is no evidence against this one.
 -spec timer_overdue(Kind :: binary(), Key :: term()) -> nil.
 timer_overdue(Name, Key) ->
-    Text = <<"a timer is over 5 s late, because its row is locked or too many are due">>,
+    Text = <<"a timer or send is over 5 s late, because its row is locked or too many are due">>,
     report(Name, Key, {start_failed, Text}).
 
 -spec expired(Kind :: binary(), Key :: term(), Calls :: non_neg_integer()) -> nil.
@@ -72,6 +72,13 @@ outage_began(Text) -> log(error, Text).
 
 -spec outage_ended(Text :: binary()) -> nil.
 outage_ended(Text) -> log(warning, Text).
+
+-spec check_key(term()) -> {ok, nil} | {error, binary()}.
+check_key(Key) ->
+    case remora_entity_client:check_key(Key) of
+        ok -> {ok, nil};
+        {error, Why} -> {error, remora_entity_error:format({not_delivered, Why})}
+    end.
 
 -spec shard_of(Kind :: binary(), Key :: term()) -> remora_entity_kind:shard().
 shard_of(Name, Key) -> remora_entity_kind:shard_of(Key, kind(Name)).

@@ -2,8 +2,8 @@
 ////
 //// You write a pure function from a state and a command to a `Step`. Each key
 //// runs on one node of the cluster, and nothing of a step is seen before it is
-//// committed. remora's manual has a guide in `durable.md`, and the guarantees
-//// and limits in `durable_reference.md`.
+//// committed. remora's manual has guides in `durable.md` and `durable_sends.md`,
+//// and the guarantees and limits in `durable_reference.md`.
 ////
 //// <!-- alone, no node -->
 //// ```gleam
@@ -46,9 +46,12 @@ import gleam/result
 import gleam/string
 import remora/codec.{type Codec}
 import remora/durable/internal/batch
+import remora/durable/internal/clock
+import remora/durable/internal/delivery
 import remora/durable/internal/failure.{type Failure}
 import remora/durable/internal/host
 import remora/durable/internal/memory
+import remora/durable/internal/outbox
 import remora/durable/internal/postgres
 import remora/durable/internal/protocol
 import remora/durable/internal/store
@@ -99,6 +102,7 @@ pub opaque type Store {
 /// - `"panicked"`: the handler or the initial state panicked.
 /// - `"bad_state"`, `"bad_command"`, `"bad_reply"`: its codec failed.
 /// - `"bad_id"`, `"too_large"`: a limit is exceeded.
+/// - `"not_read_only"`: the step of a `query` did more than reply.
 pub type CallError {
   /// This call has changed nothing, and never will. That says nothing about an
   /// earlier call with the same id.
@@ -115,6 +119,9 @@ pub type Page {
 }
 
 const minute = 60_000
+
+// Nobody can repeat a generated id, so it must outlive only a delayed attempt.
+const own_id_retention = 600_000
 
 const day = 86_400_000
 
@@ -192,6 +199,7 @@ pub fn supervised(
       state:,
       command:,
       reply:,
+      new_id:,
       initial: fn() { initial(key) },
       handle: fn(state, command, now) {
         let step = handle(state, command, Context(key:, now:))
@@ -239,7 +247,8 @@ fn check_retention(milliseconds: Int) -> Result(Nil, Failure) {
 
 // STEPS -----------------------------------------------------------------------
 
-/// A step that replies and changes nothing. A timer's reply is discarded.
+/// A step that replies and changes nothing. The reply to a timer or a send is
+/// discarded.
 ///
 /// ```gleam
 /// import gleam/io
@@ -286,6 +295,33 @@ pub fn cancel_timer(
   add(step, batch.CancelTimer(name))
 }
 
+/// Sends a command to a key of any kind in the same store. It commits with the
+/// step, and changes the receiver exactly once, after this key's earlier sends to
+/// it. Each node that hosts the sender needs a child for the receiver's kind.
+///
+/// PostgreSQL needs schema 3. A call fails with `"too_large"` while 1,000 sends
+/// wait for the same receiver, or 10,000 for all.
+///
+/// ```gleam
+/// import remora/codec
+/// import remora/durable
+///
+/// let totals = durable.new("totals", codec.int, codec.int, codec.int)
+/// durable.reply("paid") |> durable.send(to: totals, key: "ann", sending: 7)
+/// ```
+pub fn send(
+  step: Step(state, command, reply),
+  to kind: Kind(other_state, other_command, other_reply),
+  key key: String,
+  sending command: other_command,
+) -> Step(state, command, reply) {
+  let encoded = {
+    use Nil <- result.try(protocol.check_key(key))
+    value.encode(value.Command, kind.command, command)
+  }
+  add(step, batch.Send(#(kind.name, key), encoded))
+}
+
 /// Runs a function after the commit and before the reply, at most once: a crash
 /// in between skips it. Its result is discarded, and a panic is logged.
 ///
@@ -302,13 +338,15 @@ pub fn after_commit(
   add(step, batch.AfterCommit(batch.Run(run)))
 }
 
-/// Frees the entity's memory after the commit. Its state and timers stay stored.
+/// Frees the entity's memory after the commit. Its state, timers and pending sends
+/// stay stored.
 pub fn stop(step: Step(state, command, reply)) -> Step(state, command, reply) {
   add(step, batch.AfterCommit(batch.Stop))
 }
 
 /// Removes the state and all timers, and stops the entity. Its next command gets
-/// the initial state. Ids and their replies stay until they expire.
+/// the initial state. Ids and their replies stay until they expire, and pending
+/// sends still arrive.
 pub fn delete(step: Step(state, command, reply)) -> Step(state, command, reply) {
   add(step, batch.Delete) |> stop
 }
@@ -330,8 +368,36 @@ pub fn call(
   waiting milliseconds: Int,
   sending command: command,
 ) -> Result(reply, CallError) {
-  // Nobody can repeat this id, so it must outlive only a delayed attempt.
-  request(kind, key, new_id(), 10 * minute, milliseconds, command)
+  request(
+    kind,
+    key,
+    new_id(),
+    own_id_retention,
+    milliseconds,
+    command,
+    is_query: False,
+  )
+  |> result.map_error(to_error(kind.name, key, _))
+}
+
+/// As `call`, for a command whose step only replies. It stores no reply, and
+/// writes nothing if the key is in memory. It sees every call that was answered
+/// before it began, and never an uncommitted state.
+pub fn query(
+  kind: Kind(state, command, reply),
+  key key: String,
+  waiting milliseconds: Int,
+  sending command: command,
+) -> Result(reply, CallError) {
+  request(
+    kind,
+    key,
+    new_id(),
+    own_id_retention,
+    milliseconds,
+    command,
+    is_query: True,
+  )
   |> result.map_error(to_error(kind.name, key, _))
 }
 
@@ -347,7 +413,15 @@ pub fn call_with_id(
 ) -> Result(reply, CallError) {
   case id != "" && string.byte_size(id) <= id_bytes_max {
     True ->
-      request(kind, key, <<id:utf8>>, kind.id_retention, milliseconds, command)
+      request(
+        kind,
+        key,
+        <<id:utf8>>,
+        kind.id_retention,
+        milliseconds,
+        command,
+        is_query: False,
+      )
     False -> Error(failure.lasting("bad_id", "an id must have 1 to 255 bytes"))
   }
   |> result.map_error(to_error(kind.name, key, _))
@@ -360,6 +434,7 @@ fn request(
   retention: Int,
   timeout: Int,
   command: command,
+  is_query is_query: Bool,
 ) -> Result(reply, Failure) {
   use Nil <- result.try(check_retention(retention))
   use value.Encoded(bytes:, ..) <- result.try(value.encode(
@@ -368,8 +443,9 @@ fn request(
     command,
   ))
   let timeout = int.clamp(timeout, 0, year)
-  let command = protocol.Command(id:, retention: retention + timeout, bytes:)
-  use reply <- result.try(protocol.call(kind.route, key, Some(command), timeout))
+  let task =
+    protocol.Handle(protocol.Command(id, retention + timeout, bytes, is_query))
+  use reply <- result.try(protocol.call(kind.route, key, task, timeout))
   value.decode(value.Reply, kind.reply, value.message(reply))
   |> result.map_error(failure.uncertain)
 }
@@ -481,56 +557,62 @@ pub fn now(store: Store) -> Int {
 /// Moves a memory store's clock ahead, and returns when the timers on the way
 /// have fired, each at its own time. Those of a kind that is not running fire
 /// when it starts. The clock also keeps running by itself.
+///
+/// It also waits for the sends of the running kinds, and for those that they
+/// cause, so `by: 0` is useful. If one fails, or its receiver is not running, the
+/// clock still moves, and the error names that send.
 pub fn advance(store: Store, by milliseconds: Int) -> Result(Nil, String) {
   case store {
     Postgres(..) -> Error("only the memory store has a clock to advance")
     Memory(_) if milliseconds < 0 -> Error("the clock cannot go back")
-    Memory(memory) -> advance_to(memory, memory.now(memory) + milliseconds)
+    Memory(memory) -> clock.advance(memory, memory.now(memory) + milliseconds)
   }
 }
 
-fn advance_to(memory: memory.Memory, time: Int) -> Result(Nil, String) {
-  // Only a kind that is running on this store can fire its timers.
-  let next = {
-    use timer <- list.find(memory.first_timers(memory, until: time))
-    host.find_store(timer.kind) == Ok(memory.store(memory, timer.kind))
-    && result.is_ok(entity.status(protocol.route(timer.kind).entities))
-  }
-  case next {
-    Error(Nil) -> Ok(memory.move_clock(memory, to: time))
-    Ok(memory.Timer(due:, kind:, key:)) -> {
-      memory.move_clock(memory, to: due)
-      case protocol.call(protocol.route(kind), key, None, minute) {
-        Ok(_) -> advance_to(memory, time)
-        Error(failure) -> Error(failure.about(kind, key, failure.detail))
-      }
-    }
-  }
-}
-
-/// Shows a key's committed state and timers, as text for an operator. It works
-/// on any node that hosts the kind. It starts no entity and uses no codec, so it
-/// also shows a state that cannot be decoded.
+/// Shows a key's committed state, timers and pending sends, as text for an
+/// operator. It works on any node that hosts the kind. It starts no entity and uses
+/// no codec, so it also shows a state that cannot be decoded.
 pub fn inspect(kind name: String, key key: String) -> Result(String, String) {
-  use store <- result.try(
-    host.find_store(name)
-    |> result.replace_error("this node does not host " <> string.inspect(name)),
-  )
-  {
-    use contents <- result.map(store.read(key))
-    let state = case contents.state {
-      Some(state) -> "state: " <> value.show(state.bytes)
-      None -> "no state is saved"
-    }
-    let timers = case timers.decode(contents.timers) {
-      Error(failure) -> [failure.detail]
-      Ok(timers) -> {
-        use #(name, timer) <- list.map(timers.earliest_first(timers))
-        let time = int.to_string(timer.due)
-        "timer " <> name <> " at " <> time <> ": " <> value.show(timer.command)
-      }
-    }
-    string.join([state, ..timers], "; ")
+  use store <- with_store(name, key)
+  use contents <- result.map(store.read(key))
+  let state = case contents.state {
+    Some(state) -> "state: " <> value.show(state.bytes)
+    None -> "no state is saved"
   }
-  |> result.map_error(fn(failure) { failure.about(name, key, failure.detail) })
+  let timers = case timers.decode(contents.timers) {
+    Error(failure) -> [failure.detail]
+    Ok(timers) -> {
+      use #(name, timer) <- list.map(timers.earliest_first(timers))
+      let time = int.to_string(timer.due)
+      "timer " <> name <> " at " <> time <> ": " <> value.show(timer.command)
+    }
+  }
+  let sends = case outbox.decode(contents.sends) {
+    Error(failure) -> [failure.detail]
+    Ok(pending) -> outbox.describe(pending)
+  }
+  string.join(list.append([state, ..timers], sends), "; ")
+}
+
+/// Discards the pending send with an id that `inspect` shows for its sender. It
+/// works on any node that hosts the sender's kind. `Ok` means that the send has not
+/// arrived and never will. The later sends to its receiver continue.
+pub fn discard_send(
+  kind name: String,
+  key key: String,
+  id id: String,
+) -> Result(Nil, String) {
+  with_store(name, key, delivery.discard(_, #(name, key), id))
+}
+
+fn with_store(
+  kind: String,
+  key: String,
+  run: fn(store.Store) -> Result(a, Failure),
+) -> Result(a, String) {
+  case result.map(host.find_store(kind), run) {
+    Ok(Ok(value)) -> Ok(value)
+    Ok(Error(failure)) -> Error(failure.about(kind, key, failure.detail))
+    Error(Nil) -> Error("this node does not host " <> string.inspect(kind))
+  }
 }

@@ -3,19 +3,23 @@
 ////
 //// It treats every id as new. The store refuses a write with an id that it
 //// knows, and the batch then runs again without that command. So no id is kept in
-//// memory, and a new command needs one round trip.
+//// memory, and a new command needs one round trip. The same goes for a send whose
+//// ticket is spent.
 
 import gleam/bit_array
 import gleam/bool
 import gleam/dict.{type Dict}
 import gleam/int
 import gleam/list
-import gleam/option.{None}
+import gleam/option.{type Option, None, Some}
 import gleam/result
 import gleam/string
 import remora/codec.{type Codec}
 import remora/durable/internal/failure.{type Failure}
-import remora/durable/internal/protocol.{type Answer, type Command}
+import remora/durable/internal/outbox.{type Outbox}
+import remora/durable/internal/protocol.{
+  type Address, type Answer, type Command, type Send, type Task,
+}
 import remora/durable/internal/state.{type State}
 import remora/durable/internal/store
 import remora/durable/internal/system
@@ -28,6 +32,7 @@ pub type Rules(state, command, reply) {
     state: Codec(state),
     command: Codec(command),
     reply: Codec(reply),
+    new_id: fn() -> BitArray,
     initial: fn() -> state,
     handle: fn(state, command, Int) -> #(reply, List(Change(state, command))),
   )
@@ -38,12 +43,14 @@ pub type Change(state, command) {
   SetTimer(name: String, due: Int, command: command)
   CancelTimer(name: String)
   Delete
+  Send(to: Address, command: Result(Encoded, Failure))
   AfterCommit(Effect)
 }
 
 pub type Effect {
   Run(fn() -> Nil)
   Stop
+  Deliver(to: Address, sends: List(Send))
   Log(String)
   /// The user's rules have failed.
   Report(String)
@@ -51,7 +58,12 @@ pub type Effect {
 
 /// What a row holds.
 pub type Snapshot(state) {
-  Snapshot(version: store.Version, state: State(state), timers: Timers)
+  Snapshot(
+    version: store.Version,
+    state: State(state),
+    timers: Timers,
+    outbox: Outbox,
+  )
 }
 
 pub type Batch(state) {
@@ -59,6 +71,8 @@ pub type Batch(state) {
     state: State(state),
     state_column: store.Column(Encoded),
     timers: Timers,
+    outbox: Outbox,
+    tickets: store.Tickets,
     answers: Dict(BitArray, Answer),
     receipts: List(store.Receipt),
     reply_bytes: Int,
@@ -75,7 +89,14 @@ type Pass(state, command, reply) {
     now: Int,
     has_time: fn(Int) -> Bool,
     checks_each_step: Bool,
+    has_sends: Bool,
   )
+}
+
+type Cause {
+  CallOrTimer
+  Query
+  SentBy(Address)
 }
 
 const commands_max = 1000
@@ -86,16 +107,17 @@ pub fn load(
   codec: Codec(state),
 ) -> Result(Snapshot(state), Failure) {
   use state <- result.try(state.decode(contents.state, codec))
-  use timers <- result.map(timers.decode(contents.timers))
-  Snapshot(version:, state:, timers:)
+  use timers <- result.try(timers.decode(contents.timers))
+  use outbox <- result.map(outbox.decode(contents.sends))
+  Snapshot(version:, state:, timers:, outbox:)
 }
 
-/// Answers the first command, and further ones while there is room and time.
+/// Answers the first task, and further ones while there is room and time.
 /// `has_time` gets the number of the application's effects so far.
 pub fn run(
   rules: Rules(state, command, reply),
   from: Snapshot(state),
-  commands: List(Command),
+  tasks: List(Task),
   now: Int,
   has_time: fn(Int) -> Bool,
 ) -> Batch(state) {
@@ -104,17 +126,24 @@ pub fn run(
       state: from.state,
       state_column: store.Keep,
       timers: from.timers,
+      outbox: from.outbox,
+      tickets: store.Tickets([], [], []),
       answers: dict.new(),
       receipts: [],
       reply_bytes: 0,
       effects: [],
       runs: 0,
     )
+  // This comes first, because it makes room for new sends.
+  let empty =
+    list.fold(tasks, empty, fn(batch, task) { settle(batch, task, now) })
+  let tasks = list.filter(tasks, fn(task) { answer_id(task) != None })
+  let has_sends = from.version.has_sends
   let run_all = fn(checks_each_step) {
-    let pass = Pass(rules:, now:, has_time:, checks_each_step:)
+    let pass = Pass(rules:, now:, has_time:, checks_each_step:, has_sends:)
     timers.due(from.timers, now)
     |> list.fold(empty, fn(batch, due) { fire(pass, batch, due.0, due.1) })
-    |> answer_all(pass, _, list.take(commands, commands_max))
+    |> answer_all(pass, _, list.take(tasks, commands_max))
   }
   // Encoding a large state costs more than a step, so only the last state is
   // encoded. If that fails, a second pass finds the steps to blame.
@@ -122,6 +151,51 @@ pub fn run(
     Ok(batch) -> batch
     Error(_) -> run_all(True)
   }
+  |> dispatch(now)
+}
+
+/// It fails for a task that the batch had no room or time for.
+pub fn answer_to(batch: Batch(state), task: Task) -> Result(Answer, Nil) {
+  case answer_id(task) {
+    Some(id) -> dict.get(batch.answers, id)
+    None -> Ok(Ok(<<>>))
+  }
+}
+
+fn answer_id(task: Task) -> Option(BitArray) {
+  case task {
+    protocol.Handle(command) -> Some(command.id)
+    protocol.Deliver(sends: [first, ..], ..) -> Some(first.id)
+    _ -> None
+  }
+}
+
+/// What is left of a task after the store has found these tickets spent.
+pub fn without_spent(task: Task, ids: List(BitArray)) -> Task {
+  case task {
+    protocol.Deliver(from:, sends:) ->
+      list.filter(sends, fn(send) { !list.contains(ids, send.id) })
+      |> protocol.Deliver(from, _)
+    _ -> task
+  }
+}
+
+/// Such a batch needs no write, but only a check that its version is current.
+pub fn only_reads(
+  batch: Batch(state),
+  from: Snapshot(state),
+  tasks: List(Task),
+  now: Int,
+) -> Bool {
+  let is_query = fn(task) {
+    case task {
+      protocol.Handle(command) -> command.is_query
+      _ -> False
+    }
+  }
+  list.all(tasks, is_query)
+  && timers.due(from.timers, now) == []
+  && batch.outbox == from.outbox
 }
 
 /// How many effects the next batch may have, after so many took this long. Their
@@ -136,8 +210,10 @@ pub fn to_write(
   batch: Batch(state),
   from: Snapshot(state),
   claim: store.Claim,
+  now: Int,
 ) -> store.Write {
-  let wake_at = timers.next(batch.timers)
+  let first_timer = timers.next(batch.timers)
+  let wake_at = timers.earlier(first_timer, outbox.next(batch.outbox, now))
   store.Write(
     key: claim.key,
     token: claim.token,
@@ -147,10 +223,35 @@ pub fn to_write(
       True -> store.Keep
       False -> timers.encode(batch.timers)
     },
+    sends: case batch.outbox == from.outbox {
+      True -> store.Keep
+      False -> outbox.encode(batch.outbox)
+    },
+    tickets: batch.tickets,
+    first_timer:,
     wake_at:,
     is_empty: batch.state == state.Initial && wake_at == None,
     receipts: batch.receipts,
   )
+}
+
+fn settle(batch: Batch(state), task: Task, now: Int) -> Batch(state) {
+  case task {
+    protocol.Settle(outcome) -> {
+      let #(outbox, problem) = outbox.settle(batch.outbox, outcome, now)
+      let settled = list.append(outcome.spent, batch.tickets.settled)
+      let tickets = store.Tickets(..batch.tickets, settled:)
+      option.values([option.map(problem, Report)])
+      |> list.fold(Batch(..batch, outbox:, tickets:), add)
+    }
+    _ -> batch
+  }
+}
+
+fn dispatch(batch: Batch(state), now: Int) -> Batch(state) {
+  let #(outbox, attempts) = outbox.dispatch(batch.outbox, now)
+  use batch, #(to, sends) <- list.fold(attempts, Batch(..batch, outbox:))
+  add(batch, Deliver(to, sends))
 }
 
 fn fire(
@@ -162,7 +263,9 @@ fn fire(
   // An earlier timer may have cancelled or replaced this one.
   use <- bool.guard(dict.get(batch.timers, name) != Ok(timer), batch)
   let without = Batch(..batch, timers: dict.delete(batch.timers, name))
-  case step(pass, without, value.Encoded(timer.command, timer.labels)) {
+  case
+    step(pass, without, value.Encoded(timer.command, timer.labels), CallOrTimer)
+  {
     Ok(#(batch, _reply)) -> batch
     Error(failure) ->
       Batch(
@@ -181,12 +284,17 @@ fn fire(
 fn answer_all(
   pass: Pass(state, command, reply),
   batch: Batch(state),
-  commands: List(Command),
+  tasks: List(Task),
 ) -> Batch(state) {
-  case commands {
+  case tasks {
     [] -> batch
-    [command, ..rest] -> {
-      let batch = answer(pass, batch, command)
+    [task, ..rest] -> {
+      let batch = case task, answer_to(batch, task) {
+        protocol.Handle(command), Error(Nil) -> answer(pass, batch, command)
+        protocol.Deliver(from:, sends:), Error(Nil) ->
+          receive(pass, batch, from, sends)
+        _, _ -> batch
+      }
       case batch.reply_bytes < value.bytes_max && pass.has_time(batch.runs) {
         True -> answer_all(pass, batch, rest)
         False -> batch
@@ -195,15 +303,64 @@ fn answer_all(
   }
 }
 
+// The sender reports a failure, and repeats what is left. Attempts can overlap.
+fn receive(
+  pass: Pass(state, command, reply),
+  batch: Batch(state),
+  from: Address,
+  sends: List(Send),
+) -> Batch(state) {
+  case sends {
+    [] -> batch
+    [send, ..rest] -> {
+      let batch = receive_one(pass, batch, from, send)
+      case dict.get(batch.answers, send.id), pass.has_time(batch.runs) {
+        Ok(Ok(_)), True -> receive(pass, batch, from, rest)
+        _, _ -> batch
+      }
+    }
+  }
+}
+
+fn receive_one(
+  pass: Pass(state, command, reply),
+  batch: Batch(state),
+  from: Address,
+  send: Send,
+) -> Batch(state) {
+  use <- bool.guard(dict.has_key(batch.answers, send.id), batch)
+  let outcome = {
+    use Nil <- result.try(require_sends(pass))
+    let command = value.Encoded(send.command, send.labels)
+    use #(batch, _) <- result.map(step(pass, batch, command, SentBy(from)))
+    let received = [send.id, ..batch.tickets.received]
+    Batch(..batch, tickets: store.Tickets(..batch.tickets, received:))
+  }
+  let answers =
+    dict.insert(batch.answers, send.id, result.replace(outcome, <<>>))
+  Batch(..result.unwrap(outcome, batch), answers:)
+}
+
+fn require_sends(pass: Pass(state, command, reply)) -> Result(Nil, Failure) {
+  use <- bool.guard(pass.has_sends, Ok(Nil))
+  Error(failure.lasting(
+    "store_refused",
+    "sends need schema 3, and a role that may use remora_durable_tickets; run `remora migrate --durable`",
+  ))
+}
+
 fn answer(
   pass: Pass(state, command, reply),
   batch: Batch(state),
   command: Command,
 ) -> Batch(state) {
-  use <- bool.guard(dict.has_key(batch.answers, command.id), batch)
+  let cause = case command.is_query {
+    True -> Query
+    False -> CallOrTimer
+  }
   let outcome = {
     let message = value.message(command.bytes)
-    use #(batch, reply) <- result.try(step(pass, batch, message))
+    use #(batch, reply) <- result.try(step(pass, batch, message, cause))
     use reply <- result.map(value.encode(value.Reply, pass.rules.reply, reply))
     record(batch, command, Ok(reply))
   }
@@ -227,7 +384,10 @@ fn record(
   Batch(
     ..batch,
     answers: dict.insert(batch.answers, command.id, answer),
-    receipts: [receipt, ..batch.receipts],
+    receipts: case command.is_query {
+      True -> batch.receipts
+      False -> [receipt, ..batch.receipts]
+    },
     reply_bytes: batch.reply_bytes + size,
   )
 }
@@ -236,13 +396,14 @@ fn step(
   pass: Pass(state, command, reply),
   before: Batch(state),
   encoded: Encoded,
+  cause: Cause,
 ) -> Result(#(Batch(state), reply), Failure) {
   let rules = pass.rules
   use command <- result.try(value.decode(value.Command, rules.command, encoded))
   use #(reply, changes) <- result.try(handle(pass, before.state, command))
   use after <- result.try({
     use batch, change <- list.try_fold(changes, before)
-    apply(batch, change, rules.command)
+    apply(pass, batch, change, cause)
   })
   use after <- result.map(case pass.checks_each_step {
     True -> seal(rules, before, after)
@@ -269,11 +430,15 @@ fn handle(
 }
 
 fn apply(
+  pass: Pass(state, command, reply),
   batch: Batch(state),
   change: Change(state, command),
-  commands: Codec(command),
+  cause: Cause,
 ) -> Result(Batch(state), Failure) {
+  let commands = pass.rules.command
   case change {
+    _ if cause == Query ->
+      Error(failure.lasting("not_read_only", "a query's step may only reply"))
     Save(new) -> Ok(Batch(..batch, state: state.set(batch.state, new)))
     SetTimer(name:, due:, command:) -> {
       use encoded <- result.try(value.encode(value.Command, commands, command))
@@ -283,6 +448,18 @@ fn apply(
     CancelTimer(name) ->
       Ok(Batch(..batch, timers: dict.delete(batch.timers, name)))
     Delete -> Ok(Batch(..batch, state: state.Initial, timers: dict.new()))
+    Send(to:, command:) -> {
+      use Nil <- result.try(require_sends(pass))
+      use value.Encoded(bytes:, labels:) <- result.try(command)
+      let send = protocol.Send(pass.rules.new_id(), bytes, labels)
+      let sender = case cause {
+        SentBy(sender) -> Some(sender)
+        _ -> None
+      }
+      use outbox <- result.map(outbox.add(batch.outbox, to, send, sender))
+      let issued = [send.id, ..batch.tickets.issued]
+      Batch(..batch, outbox:, tickets: store.Tickets(..batch.tickets, issued:))
+    }
     AfterCommit(Run(_) as effect) ->
       Ok(add(Batch(..batch, runs: batch.runs + 1), effect))
     AfterCommit(effect) -> Ok(add(batch, effect))

@@ -59,8 +59,8 @@ pub fn start(
   |> actor.start
 }
 
-/// The answer arrives as a message. An entity has one request at a time, which
-/// bounds the combiner's mailbox.
+/// The answer arrives as a message. An entity has one request at a time, and a
+/// delivery one for each send, which bounds the combiner's mailbox.
 pub fn submit(
   combiner: Name(Message(request, answer)),
   request: request,

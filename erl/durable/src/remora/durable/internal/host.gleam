@@ -18,6 +18,8 @@ import remora/log
 
 const load_keys_max = 64
 
+const checks_max = 1000
+
 const write_bytes_max = 1_048_576
 
 pub fn supervised(
@@ -32,6 +34,7 @@ pub fn supervised(
       now: store.now,
       loader: process.new_name("remora_durable_loader"),
       writer: process.new_name("remora_durable_writer"),
+      checker: process.new_name("remora_durable_checker"),
       waker: process.new_name("remora_durable_waker"),
     )
   let load =
@@ -50,6 +53,15 @@ pub fn supervised(
       store.size,
       write_bytes_max,
     )
+  // A check locks no row, so there is nothing to abort.
+  let verify =
+    Operation(
+      kind <> ": checking queries and sends",
+      store.verify,
+      fn() { Ok(Nil) },
+      fn(_) { 1 },
+      checks_max,
+    )
   let start_instance = fn(key, token) {
     instance.start(host, rules(key), store.Claim(key:, token:))
   }
@@ -59,6 +71,7 @@ pub fn supervised(
     supervisor.new(supervisor.RestForOne)
     |> add_worker(fn() { combiner.start(host.loader, load) })
     |> add_worker(fn() { combiner.start(host.writer, write) })
+    |> add_worker(fn() { combiner.start(host.checker, verify) })
     |> supervisor.add(entity.supervised(entities, start_instance))
     |> add_worker(fn() { waker.start(host.waker, kind, store) })
     |> add_worker(fn() { sweeper.start(kind, store) })

@@ -10,7 +10,8 @@
 ////
 //// It never waits for the store, so the requests that arrive during one commit
 //// share the next. Every commit has a caller, even that of a timer, and remora
-//// waits for a caller's reply before it stops or moves an entity.
+//// waits for a caller's reply before it stops or moves an entity. A batch of
+//// queries takes the same path, with a check of the version in place of the write.
 
 import gleam/bool
 import gleam/dict.{type Dict}
@@ -22,7 +23,9 @@ import gleam/otp/actor
 import gleam/result
 import remora/durable/internal/batch.{type Batch, type Rules, type Snapshot}
 import remora/durable/internal/combiner
+import remora/durable/internal/delivery
 import remora/durable/internal/failure.{type Failure, Failure}
+import remora/durable/internal/outbox
 import remora/durable/internal/protocol.{type Answer, type Request}
 import remora/durable/internal/report
 import remora/durable/internal/store
@@ -41,6 +44,7 @@ pub type Host {
     now: fn() -> Int,
     loader: Name(combiner.Message(store.Claim, store.Claimed)),
     writer: Name(combiner.Message(store.Write, store.Written)),
+    checker: delivery.Checker,
     waker: Name(waker.Message),
   )
 }
@@ -63,7 +67,7 @@ type Instance(s, c, r) {
     // The first conflict since the last commit happened then.
     conflict_since: Option(Int),
     backlog: Backlog,
-    has_failing_timer: Bool,
+    is_failing: Bool,
   )
 }
 
@@ -87,7 +91,7 @@ type Doubt {
 }
 
 type Call {
-  Call(request: Request, arrived_at: Int)
+  Call(request: Request, task: protocol.Task, arrived_at: Int)
 }
 
 type Message {
@@ -97,6 +101,7 @@ type Message {
   Sample
   Loaded(Result(store.Claimed, Failure))
   Written(Result(store.Written, Failure))
+  Verified(Result(Bool, Failure))
 }
 
 const queue_max = 10_000
@@ -135,7 +140,7 @@ pub fn start(
       runs_max: 1,
       conflict_since: None,
       backlog: Unwatched,
-      has_failing_timer: False,
+      is_failing: False,
     )
     |> actor.initialised
     |> actor.selecting(selector)
@@ -151,7 +156,10 @@ pub fn start(
 fn handle(instance: Instance(s, c, r), message: Message) -> Instance(s, c, r) {
   case message, instance.phase {
     Requested(request), _ ->
-      enqueue(watch_backlog(instance), Call(request, system.monotonic()))
+      enqueue(
+        watch_backlog(instance),
+        Call(request, protocol.task(request), system.monotonic()),
+      )
     Sample, _ -> sample_backlog(instance)
     Loaded(Ok(claimed)), Loading(doubt) -> loaded(instance, claimed, doubt)
     Loaded(Error(failure)), Loading(doubt) -> {
@@ -164,9 +172,18 @@ fn handle(instance: Instance(s, c, r), message: Message) -> Instance(s, c, r) {
     }
     Written(outcome), Committing(from:, batch:, calls:) ->
       written(instance, outcome, from, batch, calls)
+    Verified(outcome), Committing(from:, batch:, calls:) ->
+      case outcome {
+        Ok(True) -> finish(instance, from.version, batch, calls)
+        Ok(False) -> written(instance, Ok(store.Stale), from, batch, calls)
+        Error(failure) -> {
+          fail(calls, failure)
+          Instance(..instance, phase: Unloaded(None))
+        }
+      }
     Resolve, Unloaded(Some(_) as doubt) -> load(resolve_later(instance), doubt)
     Resolve, Loading(Some(_)) -> resolve_later(instance)
-    Resolve, _ | Loaded(_), _ | Written(_), _ -> instance
+    Resolve, _ | Loaded(_), _ | Written(_), _ | Verified(_), _ -> instance
   }
 }
 
@@ -270,24 +287,26 @@ fn loaded(
         _ -> Nil
       }
       Instance(..instance, phase: Ready(snapshot))
-      |> report_timers(snapshot.timers)
+      |> report_failing(snapshot)
     }
   }
 }
 
-// The attempts of a failing timer are soon too rare to show as recent failures.
-fn report_timers(
+// The attempts of a failing timer or send are soon too rare to show as recent.
+fn report_failing(
   instance: Instance(s, c, r),
-  pending: timers.Timers,
+  snapshot: Snapshot(s),
 ) -> Instance(s, c, r) {
   let Instance(host:, claim:, ..) = instance
-  let next = timers.next_failing(pending)
-  case next, instance.has_failing_timer {
+  let next =
+    timers.next_failing(snapshot.timers)
+    |> timers.earlier(outbox.next_failing(snapshot.outbox))
+  case next, instance.is_failing {
     Some(due), _ -> report.timer_failing(host.kind, claim.key, due - host.now())
     None, True -> report.timers_recovered(host.kind, claim.key)
     None, False -> Nil
   }
-  Instance(..instance, has_failing_timer: option.is_some(next))
+  Instance(..instance, is_failing: option.is_some(next))
 }
 
 fn note_conflict(instance: Instance(s, c, r)) -> Instance(s, c, r) {
@@ -333,20 +352,25 @@ fn commit(
     list.is_empty(calls),
     Instance(..instance, phase: Ready(from)),
   )
-  let commands =
-    option.values(list.map(calls, fn(call) { call.request.command }))
+  let Instance(host:, claim:, self:, ..) = instance
+  let #(tasks, now) = #(list.map(calls, fn(call) { call.task }), host.now())
   let has_time = fn(runs) {
     runs < instance.runs_max && system.monotonic() - began < batch_duration_max
   }
-  let batch =
-    batch.run(instance.rules, from, commands, instance.host.now(), has_time)
+  let batch = batch.run(instance.rules, from, tasks, now, has_time)
   let #(calls, others) =
     list.partition(calls, fn(call) {
-      result.is_ok(answer_to(call, batch.answers))
+      result.is_ok(batch.answer_to(batch, call.task))
     })
   let instance = put_back(instance, others)
-  let write = batch.to_write(batch, from, instance.claim)
-  combiner.submit(instance.host.writer, write, instance.self, Written)
+  case batch.only_reads(batch, from, tasks, now) {
+    True ->
+      store.IsCurrent(claim, from.version)
+      |> combiner.submit(host.checker, _, self, Verified)
+    False ->
+      batch.to_write(batch, from, claim, now)
+      |> combiner.submit(host.writer, _, self, Written)
+  }
   Instance(..instance, phase: Committing(from:, batch:, calls:))
 }
 
@@ -382,6 +406,11 @@ fn written(
     // Newer calls stay in the queue, or a stream of repeats could starve these.
     Ok(store.Known(replies)) ->
       answer_repeats(instance, calls, dict.from_list(replies))
+      |> commit(instance, from, _)
+    Ok(store.Spent(ids)) ->
+      list.map(calls, fn(call) {
+        Call(..call, task: batch.without_spent(call.task, ids))
+      })
       |> commit(instance, from, _)
     Ok(store.Stale) -> {
       fail(calls, conflict())
@@ -436,11 +465,12 @@ fn finish(
       batch.next_runs_max(runs, system.monotonic() - began, batch_duration_max)
   }
   list.each(calls, fn(call) {
-    result.map(answer_to(call, batch.answers), reply(call, _))
+    result.map(batch.answer_to(batch, call.task), reply(call, _))
   })
-  let snapshot = batch.Snapshot(version, batch.state, batch.timers)
+  let snapshot =
+    batch.Snapshot(version, batch.state, batch.timers, batch.outbox)
   Instance(..instance, phase: Ready(snapshot), runs_max:, conflict_since: None)
-  |> report_timers(batch.timers)
+  |> report_failing(snapshot)
   |> announce(timers.next(batch.timers))
 }
 
@@ -482,19 +512,16 @@ fn perform(instance: Instance(s, c, r), effects: List(batch.Effect)) -> Nil {
         Ok(_) -> Nil
         Error(why) -> report_failure(instance, "an effect panicked: " <> why)
       }
+    batch.Deliver(to:, sends:) -> {
+      let from = #(instance.host.kind, instance.claim.key)
+      delivery.start(instance.host.checker, from, to, sends)
+    }
     batch.Stop -> {
       // This fails only if the entity is being stopped already.
       let route = protocol.route(instance.host.kind)
       let _ = entity.stop(route.entities, instance.claim.key, waiting: 0)
       Nil
     }
-  }
-}
-
-fn answer_to(call: Call, answers: Dict(BitArray, Answer)) -> Result(Answer, Nil) {
-  case call.request.command {
-    Some(command) -> dict.get(answers, command.id)
-    None -> Ok(Ok(<<>>))
   }
 }
 

@@ -1,5 +1,7 @@
-//// The memory store: a process with a table for each kind, and a clock.
+//// The memory store: a process with a table for each kind, the tickets of all
+//// sends, and a clock.
 
+import gleam/bool
 import gleam/dict.{type Dict}
 import gleam/erlang/process.{type Subject}
 import gleam/int
@@ -7,6 +9,7 @@ import gleam/list
 import gleam/result
 import remora/cluster
 import remora/durable/internal/failure.{type Failure}
+import remora/durable/internal/ordered.{type Ordered}
 import remora/durable/internal/store.{type Store}
 import remora/durable/internal/system
 import remora/durable/internal/table.{type Table}
@@ -16,7 +19,11 @@ pub opaque type Memory {
 }
 
 type State {
-  State(tables: Dict(String, Table), clock_offset: Int)
+  State(
+    tables: Dict(String, Table),
+    tickets: Ordered(BitArray),
+    clock_offset: Int,
+  )
 }
 
 pub type Timer {
@@ -29,7 +36,7 @@ pub fn start() -> Memory {
   process.spawn_unlinked(fn() {
     let updates = process.new_subject()
     process.send(started, Memory(updates))
-    serve(State(dict.new(), 0), updates)
+    serve(State(dict.new(), ordered.empty(), 0), updates)
   })
   process.receive_forever(started)
 }
@@ -49,9 +56,22 @@ pub fn store(memory: Memory, kind: String) -> Store {
       table.claim(rows, claim, now)
     },
     commit: fn(writes) {
-      use rows, now <- with_table(memory, kind)
-      use rows, write <- list.map_fold(writes, table.sweep(rows, now))
-      table.commit(rows, write, now)
+      use state, now <- with_state(memory)
+      use state, write <- list.map_fold(writes, state)
+      commit(state, kind, write, now)
+    },
+    verify: fn(checks) {
+      use state, _ <- with_state(memory)
+      use state, check <- list.map_fold(checks, state)
+      #(state, case check {
+        store.IsCurrent(claim, version) ->
+          table.is_current(rows(state, kind), claim, version)
+        store.IsSpent(id) -> is_spent(state, id)
+      })
+    },
+    spend: fn(id) {
+      use state, _ <- with_state(memory)
+      #(spend(state, id), !is_spent(state, id))
     },
     abort_claim: fn() { Ok(Nil) },
     abort_commit: fn() { Ok(Nil) },
@@ -72,6 +92,41 @@ pub fn store(memory: Memory, kind: String) -> Store {
       #(rows, table.keys(rows, first, limit))
     },
   )
+}
+
+fn commit(
+  state: State,
+  kind: String,
+  write: store.Write,
+  now: Int,
+) -> #(State, store.Written) {
+  let store.Tickets(issued:, received:, ..) = write.tickets
+  let spent = list.filter(received, is_spent(state, _))
+  use <- bool.guard(spent != [], #(state, store.Spent(spent)))
+  let #(rows, written) =
+    table.sweep(rows(state, kind), now) |> table.commit(write, now)
+  let state = State(..state, tables: dict.insert(state.tables, kind, rows))
+  use <- bool.guard(written != store.Committed, #(state, written))
+  let tickets =
+    list.fold(issued, state.tickets, fn(all, id) { ordered.add(id, all) })
+  #(list.fold(received, State(..state, tickets:), spend), written)
+}
+
+fn is_spent(state: State, id: BitArray) -> Bool {
+  !ordered.contains(id, state.tickets)
+}
+
+fn spend(state: State, id: BitArray) -> State {
+  State(..state, tickets: ordered.delete(id, state.tickets))
+}
+
+/// Each kind, with its rows that have pending sends.
+pub fn senders(
+  memory: Memory,
+) -> List(#(String, List(#(String, store.Contents)))) {
+  use state, _ <- transact(memory)
+  use state, #(kind, rows) <- list.map_fold(dict.to_list(state.tables), state)
+  #(state, #(kind, table.senders(rows)))
 }
 
 pub fn now(memory: Memory) -> Int {
@@ -116,11 +171,21 @@ fn with_table(
   kind: String,
   run: fn(Table, Int) -> #(Table, a),
 ) -> Result(a, Failure) {
-  use Nil <- result.map(check_alone())
-  use state, now <- transact(memory)
-  let rows = dict.get(state.tables, kind) |> result.unwrap(table.new())
-  let #(rows, answer) = run(rows, now)
+  use state, now <- with_state(memory)
+  let #(rows, answer) = run(rows(state, kind), now)
   #(State(..state, tables: dict.insert(state.tables, kind, rows)), answer)
+}
+
+fn rows(state: State, kind: String) -> Table {
+  dict.get(state.tables, kind) |> result.unwrap(table.new())
+}
+
+fn with_state(
+  memory: Memory,
+  run: fn(State, Int) -> #(State, a),
+) -> Result(a, Failure) {
+  use Nil <- result.map(check_alone())
+  transact(memory, run)
 }
 
 fn transact(memory: Memory, run: fn(State, Int) -> #(State, a)) -> a {

@@ -8,6 +8,9 @@ pub fn empty() -> Ordered(a)
 @external(erlang, "gb_sets", "is_empty")
 pub fn is_empty(set: Ordered(a)) -> Bool
 
+@external(erlang, "gb_sets", "is_member")
+pub fn contains(element: a, set: Ordered(a)) -> Bool
+
 @external(erlang, "gb_sets", "add")
 pub fn add(element: a, set: Ordered(a)) -> Ordered(a)
 

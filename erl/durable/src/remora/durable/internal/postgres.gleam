@@ -40,6 +40,14 @@ const is_read_committed = "current_setting('transaction_isolation')"
 
 const lacks_procedure = "to_regproc('remora_durable_read_committed') IS NULL"
 
+const verify_on_schema_2 = "unnest(ARRAY(
+  SELECT (NOT pg_is_in_recovery() AND (
+    SELECT (token, claim, revision) = (item.token, item.claim, item.revision)
+    FROM remora_durable_entities
+    WHERE kind = $2::text AND key = item.key) IS TRUE)::text
+  FROM jsonb_to_recordset($3::text::jsonb)
+    AS item (key bytea, token bigint, claim bigint, revision bigint)))"
+
 pub fn store(driver: Driver, kind: String) -> Store {
   store.Store(
     now: system.now,
@@ -53,6 +61,8 @@ pub fn store(driver: Driver, kind: String) -> Store {
     },
     claim: claim(driver, kind, _),
     commit: commit(driver, kind, _),
+    verify: verify(driver, kind, _),
+    spend: spend(driver, _),
     abort_claim: fn() { abort(driver, lane(kind, "claim")) },
     abort_commit: fn() { abort(driver, lane(kind, "commit")) },
     take_due: take_due(driver, kind, _),
@@ -115,7 +125,8 @@ fn parse_claimed(words: List(String)) -> Result(store.Claimed, Nil) {
       use claim <- result.try(int.parse(claim))
       use revision <- result.try(int.parse(revision))
       use contents <- result.map(parse_contents(columns))
-      store.Claimed(store.Version(claim:, revision:), contents)
+      let has_sends = list.length(columns) > 3
+      store.Claimed(store.Version(claim:, revision:, has_sends:), contents)
     }
     ["fenced", token] -> result.map(int.parse(token), store.Fenced)
     ["locked"] -> Ok(store.Locked)
@@ -144,9 +155,37 @@ fn parse_written(words: List(String)) -> Result(store.Written, Nil) {
     ["committed"] -> Ok(store.Committed)
     ["known", ..replies] ->
       list.try_map(replies, parse_reply) |> result.map(store.Known)
+    ["spent", ..ids] ->
+      list.try_map(ids, bit_array.base16_decode) |> result.map(store.Spent)
     ["stale"] -> Ok(store.Stale)
     _ -> Error(Nil)
   }
+}
+
+fn verify(
+  driver: Driver,
+  kind: String,
+  checks: List(store.Check),
+) -> Result(List(Bool), Failure) {
+  let has_schema_3 = {
+    use check <- list.any(checks)
+    case check {
+      store.IsCurrent(_, version) -> version.has_sends
+      store.IsSpent(_) -> True
+    }
+  }
+  let function = case has_schema_3 {
+    True -> "remora_durable_verify($2::text, $3::text::jsonb)"
+    False -> verify_on_schema_2
+  }
+  let checks = json.to_string(json.array(checks, check_to_json))
+  call_batch(driver, lane(kind, "verify"), function, [kind, checks], parse_bool)
+}
+
+fn spend(driver: Driver, id: BitArray) -> Result(Bool, Failure) {
+  let function = "remora_durable_spend(decode($2::text, 'hex'))"
+  call_batch(driver, "", function, [bit_array.base16_encode(id)], parse_bool)
+  |> result.map(list.contains(_, True))
 }
 
 fn take_due(
@@ -217,7 +256,12 @@ fn read(
   kind: String,
   key: String,
 ) -> Result(store.Contents, Failure) {
-  let function = "remora_durable_read($2::text, decode($3::text, 'hex'))"
+  let sql = "SELECT (to_regproc('remora_durable_read_all') IS NOT NULL)::text"
+  use has_schema_3 <- result.try(run(driver, sql, [], parse_bool))
+  let function = case has_schema_3 {
+    True -> "remora_durable_read_all($2::text, decode($3::text, 'hex'))"
+    False -> "remora_durable_read($2::text, decode($3::text, 'hex'))"
+  }
   let key = bit_array.base16_encode(<<key:utf8>>)
   use rows <- result.try(call(driver, "", function, [kind, key], parse_contents))
   list.first(rows) |> result.replace_error(schema_refused())
@@ -380,11 +424,16 @@ fn parse_rows(
   list.try_map(rows, fn(row) { parse(string.split(row, " ")) })
 }
 
+fn parse_bool(words: List(String)) -> Result(Bool, Nil) {
+  list.key_find([#(["true"], True), #(["false"], False)], words)
+}
+
 fn parse_contents(words: List(String)) -> Result(store.Contents, Nil) {
   case list.map(words, parse_column) {
-    [Ok(state), Ok(timers), Ok(labels)] -> {
+    [Ok(state), Ok(timers), Ok(labels), ..rest] -> {
+      use sends <- result.try(result.unwrap(list.first(rest), Ok(None)))
       let state = option.map(state, Encoded(_, option.unwrap(labels, <<>>)))
-      Ok(store.Contents(state:, timers:))
+      Ok(store.Contents(state:, timers:, sends:))
     }
     _ -> Error(Nil)
   }
@@ -412,6 +461,7 @@ fn claim_to_json(kind: String, claim: store.Claim) -> Json {
   json.object([
     #("token", json.int(claim.token)),
     #("is_standalone", json.bool(system.is_standalone())),
+    #("reads_sends", json.bool(True)),
     ..place(kind, claim.key)
   ])
 }
@@ -428,13 +478,13 @@ fn write_to_json(write: store.Write) -> Json {
   let bytes = fn(encoded: Encoded) { json.bytea(encoded.bytes) }
   let labels = fn(encoded: Encoded) { json.bytea(encoded.labels) }
   json.object([
-    #("key", json.bytea(<<write.key:utf8>>)),
-    #("token", json.int(write.token)),
-    #("claim", json.int(write.version.claim)),
-    #("revision", json.int(write.version.revision)),
     #("state", column(write.state, bytes)),
     #("labels", column(write.state, labels)),
     #("timers", column(write.timers, json.bytea)),
+    #("sends", column(write.sends, json.bytea)),
+    #("issued", json.array(write.tickets.issued, json.bytea)),
+    #("received", json.array(write.tickets.received, json.bytea)),
+    #("settled", json.array(write.tickets.settled, json.bytea)),
     #("wake_at", json.nullable(write.wake_at, json.int)),
     #("is_empty", json.bool(write.is_empty)),
     #("ids", each(fn(receipt) { json.bytea(receipt.id) })),
@@ -444,7 +494,28 @@ fn write_to_json(write: store.Write) -> Json {
       each(fn(receipt) { json.nullable(receipt.reply, labels) }),
     ),
     #("retentions", each(fn(receipt) { json.int(receipt.retention) })),
+    ..condition(store.Claim(write.key, write.token), write.version)
   ])
+}
+
+fn check_to_json(check: store.Check) -> Json {
+  json.object(case check {
+    store.IsCurrent(claim, version) -> condition(claim, version)
+    store.IsSpent(id) -> [#("id", json.bytea(id))]
+  })
+}
+
+fn condition(
+  claim: store.Claim,
+  version: store.Version,
+) -> List(#(String, Json)) {
+  [
+    #("key", json.bytea(<<claim.key:utf8>>)),
+    #("token", json.int(claim.token)),
+    #("claim", json.int(version.claim)),
+    #("revision", json.int(version.revision)),
+    #("has_sends", json.bool(version.has_sends)),
+  ]
 }
 
 fn column(column: store.Column(a), to_json: fn(a) -> Json) -> Json {

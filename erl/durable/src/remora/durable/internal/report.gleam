@@ -9,7 +9,7 @@ pub fn load_failed(kind: String, key: String, text: String) -> Nil
 @external(erlang, "remora_entity_report_ffi", "failed")
 pub fn failed(kind: String, key: String, text: String) -> Nil
 
-/// The key counts as crashing until its timer's next attempt, which is so far away.
+/// The key counts as crashing until the next attempt of its timer or send.
 @external(erlang, "remora_entity_report_ffi", "timer_failing")
 pub fn timer_failing(kind: String, key: String, delay: Int) -> Nil
 

@@ -15,6 +15,10 @@ pub type Store {
     check: fn() -> Result(Nil, Failure),
     claim: fn(List(Claim)) -> Result(List(Claimed), Failure),
     commit: fn(List(Write)) -> Result(List(Written), Failure),
+    /// Says of each whether it holds, and writes nothing.
+    verify: fn(List(Check)) -> Result(List(Bool), Failure),
+    /// Removes the ticket of a send, and says whether it was there.
+    spend: fn(BitArray) -> Result(Bool, Failure),
     /// These end the last `claim` or `commit`, if it has failed but still runs.
     abort_claim: fn() -> Result(Nil, Failure),
     abort_commit: fn() -> Result(Nil, Failure),
@@ -36,13 +40,18 @@ pub const lookahead = 500
 pub const redelivery = 3000
 
 pub type Contents {
-  Contents(state: Option(Encoded), timers: Option(BitArray))
+  Contents(
+    state: Option(Encoded),
+    timers: Option(BitArray),
+    sends: Option(BitArray),
+  )
 }
 
 /// A write needs the row's current version. Each load takes a claim that never
-/// recurs, and each commit adds one to the revision.
+/// recurs, and each commit adds one to the revision. `has_sends` says that the store
+/// can keep sends, so an entity loads again after the migration that adds them.
 pub type Version {
-  Version(claim: Int, revision: Int)
+  Version(claim: Int, revision: Int, has_sends: Bool)
 }
 
 pub type Claim {
@@ -62,10 +71,28 @@ pub type Write {
     version: Version,
     state: Column(Encoded),
     timers: Column(BitArray),
+    sends: Column(BitArray),
+    tickets: Tickets,
+    first_timer: Option(Int),
     wake_at: Option(Int),
     is_empty: Bool,
     receipts: List(Receipt),
   )
+}
+
+/// The ids of the sends that a write makes, receives and forgets. It is stale if
+/// one that it forgets still has a ticket, as after a restore.
+pub type Tickets {
+  Tickets(
+    issued: List(BitArray),
+    received: List(BitArray),
+    settled: List(BitArray),
+  )
+}
+
+pub type Check {
+  IsCurrent(Claim, Version)
+  IsSpent(id: BitArray)
 }
 
 pub type Column(a) {
@@ -83,6 +110,8 @@ pub type Written {
   Committed
   /// Nothing was written, because these ids already have these replies.
   Known(replies: List(#(BitArray, Encoded)))
+  /// Nothing was written, because these received sends have no ticket.
+  Spent(ids: List(BitArray))
   /// Nothing was written, because the row has changed or is locked.
   Stale
 }
@@ -103,6 +132,9 @@ pub fn size(write: Write) -> Int {
     1024
     + column_size(write.state, encoded_size)
     + column_size(write.timers, bit_array.byte_size)
+    + column_size(write.sends, bit_array.byte_size)
+    + 64
+    * list.length(write.tickets.received)
   use total, receipt <- list.fold(write.receipts, row)
   total + 256 + option.unwrap(option.map(receipt.reply, encoded_size), 0)
 }

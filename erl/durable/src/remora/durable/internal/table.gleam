@@ -15,10 +15,11 @@ pub opaque type Table {
     rows: Dict(String, Row),
     // These have a state or timers.
     keys: Ordered(String),
+    senders: Dict(String, Contents),
     replies: Dict(#(String, BitArray), Encoded),
     claims: Int,
     timers: Schedule(String),
-    // These are the timers too, but later for keys that have been given out.
+    // These include sends, and are later for keys that have been given out.
     deliveries: Schedule(String),
     expiries: Schedule(Expiring),
   )
@@ -39,6 +40,7 @@ pub fn new() -> Table {
   Table(
     rows: dict.new(),
     keys: ordered.empty(),
+    senders: dict.new(),
     replies: dict.new(),
     claims: 0,
     timers: schedule.new(),
@@ -53,6 +55,20 @@ pub fn read(table: Table, key: String) -> Contents {
 
 pub fn keys(table: Table, first: String, limit: Int) -> List(String) {
   ordered.range(table.keys, first, limit)
+}
+
+/// The rows with pending sends.
+pub fn senders(table: Table) -> List(#(String, Contents)) {
+  dict.to_list(table.senders)
+}
+
+pub fn is_current(
+  table: Table,
+  claim: store.Claim,
+  version: store.Version,
+) -> Bool {
+  let row = row(table, claim.key)
+  row.token == claim.token && row.version == version
 }
 
 pub fn claim(
@@ -82,7 +98,10 @@ pub fn commit(
     #(receipt.id, reply)
   }
   let row = row(table, write.key)
-  case known, row.token == write.token && row.version == write.version {
+  case
+    known,
+    is_current(table, store.Claim(write.key, write.token), write.version)
+  {
     [], True -> #(apply(table, row, write, now), store.Committed)
     [], False -> #(table, store.Stale)
     _, _ -> #(table, store.Known(known))
@@ -95,11 +114,16 @@ fn apply(table: Table, row: Row, write: store.Write, now: Int) -> Table {
     Contents(
       state: update(row.contents.state, write.state),
       timers: update(row.contents.timers, write.timers),
+      sends: update(row.contents.sends, write.sends),
     )
   let table =
     Table(
       ..table,
-      timers: schedule.set(table.timers, key, write.wake_at),
+      timers: schedule.set(table.timers, key, write.first_timer),
+      senders: case contents.sends {
+        Some(_) -> dict.insert(table.senders, key, contents)
+        None -> dict.delete(table.senders, key)
+      },
       deliveries: schedule.set(table.deliveries, key, write.wake_at),
     )
     |> put_row(
@@ -157,17 +181,17 @@ fn remove(table: Table, item: Expiring) -> Table {
 
 fn row(table: Table, key: String) -> Row {
   dict.get(table.rows, key)
-  |> result.unwrap(Row(0, Version(0, 0), Contents(None, None)))
+  |> result.unwrap(Row(0, Version(0, 0, True), Contents(None, None, None)))
 }
 
 fn put_row(table: Table, key: String, row: Row, now: Int) -> Table {
   let keys = case row.contents {
-    Contents(None, None) -> ordered.delete(key, table.keys)
+    Contents(None, None, _) -> ordered.delete(key, table.keys)
     _ -> ordered.add(key, table.keys)
   }
   Table(..table, rows: dict.insert(table.rows, key, row), keys:)
   |> expire(EmptyRow(key), case row.contents {
-    Contents(None, None) -> Some(now + empty_row_retention)
+    Contents(None, None, None) -> Some(now + empty_row_retention)
     _ -> None
   })
 }

@@ -28,8 +28,8 @@ const due_max = 253_402_300_799_999
 
 const backoff_max = 300_000
 
-// So many crashes of any entity are a problem for `doctor`.
-const failing_min = 3
+/// So many crashes of any entity are a problem for `doctor`.
+pub const failing_min = 3
 
 pub fn set(
   timers: Timers,
@@ -47,9 +47,13 @@ pub fn set(
 
 /// Schedules the next attempt of a timer whose command has failed.
 pub fn postpone(timers: Timers, name: String, timer: Timer, now: Int) -> Timers {
-  let backoff = int.bitwise_shift_left(1000, int.min(timer.failures, 10))
-  let due = now + int.min(backoff, backoff_max)
+  let due = now + backoff(timer.failures)
   dict.insert(timers, name, Timer(..timer, due:, failures: timer.failures + 1))
+}
+
+/// The pause after a failure that follows so many others.
+pub fn backoff(failures: Int) -> Int {
+  int.min(int.bitwise_shift_left(1000, int.min(failures, 10)), backoff_max)
 }
 
 /// The timers that are due, the earliest first.
@@ -64,7 +68,14 @@ pub fn earliest_first(timers: Timers) -> List(#(String, Timer)) {
 
 pub fn next(timers: Timers) -> Option(Int) {
   use first, _, timer <- dict.fold(timers, None)
-  Some(int.min(timer.due, option.unwrap(first, timer.due)))
+  earlier(first, Some(timer.due))
+}
+
+pub fn earlier(one: Option(Int), other: Option(Int)) -> Option(Int) {
+  case one, other {
+    Some(one), Some(other) -> Some(int.min(one, other))
+    None, only | only, None -> only
+  }
 }
 
 /// The next attempt of a timer that keeps failing.

@@ -15,6 +15,7 @@ pub const bytes_max = 1_048_576
 pub type Role {
   State
   Timers
+  Sends
   Command
   Reply
 }
@@ -136,7 +137,7 @@ fn guarded(
   use why <- result.map_error(result.flatten(system.rescue(run)))
   let detail = "the " <> name(role) <> " cannot be " <> verb <> ": " <> why
   let code = case role {
-    State | Timers -> "bad_state"
+    State | Timers | Sends -> "bad_state"
     Command -> "bad_command"
     Reply -> "bad_reply"
   }
@@ -147,6 +148,7 @@ fn name(role: Role) -> String {
   case role {
     State -> "state"
     Timers -> "timers"
+    Sends -> "pending sends"
     Command -> "command"
     Reply -> "reply"
   }

@@ -1,4 +1,4 @@
-//// Calls each entity when one of its timers is due.
+//// Calls each entity when one of its timers or sends is due.
 ////
 //// Every host polls the store for the timers of its own shards, so no timer
 //// depends on a process, or on a host that cannot reach its entity. The entity
@@ -8,7 +8,6 @@
 import gleam/erlang/process.{type Name, type Subject}
 import gleam/int
 import gleam/list
-import gleam/option.{None}
 import gleam/otp/actor
 import gleam/result
 import remora/durable/internal/failure
@@ -122,14 +121,15 @@ fn handle(state: State, message: Message) -> State {
 }
 
 fn wake(kind: String, key: String) -> protocol.Answer {
-  protocol.call(protocol.route(kind), key, None, store.redelivery)
+  protocol.call(protocol.route(kind), key, protocol.Wake, store.redelivery)
 }
 
 fn warn_if_late(state: State, key: String, answer: protocol.Answer) -> State {
   let now = system.monotonic()
   case answer {
     Error(failure) if now >= state.quiet_until -> {
-      let text = "a timer is late, and will be tried again: " <> failure.detail
+      let text =
+        "a timer or send is late, and will be tried again: " <> failure.detail
       log.warn(failure.about(state.kind, key, text), [])
       State(..state, quiet_until: now + log_interval)
     }

@@ -1,0 +1,211 @@
+//// The pending sends of one entity, in one queue for each receiver.
+////
+//// A send commits with a ticket in the store, which the receiver's commit spends.
+//// Tickets never expire, so a send can be repeated at any time and takes effect
+//// once. Each attempt begins at the head of its queue, and the receiver stops at
+//// the first failure, which keeps the order.
+
+import gleam/bit_array
+import gleam/bool
+import gleam/dict.{type Dict}
+import gleam/int
+import gleam/list
+import gleam/option.{type Option, None, Some}
+import gleam/result
+import remora/codec.{type Codec}
+import remora/durable/internal/failure.{type Failure}
+import remora/durable/internal/protocol.{type Address, type Outcome, type Send}
+import remora/durable/internal/store
+import remora/durable/internal/timers
+import remora/durable/internal/value
+
+/// This is a stored format. A send weighs one for each KiB that it begins.
+pub type Outbox {
+  Outbox(queues: Dict(Address, Queue), weight: Int)
+}
+
+pub type Queue {
+  Queue(
+    /// The latest comes first.
+    sends: List(Send),
+    weight: Int,
+    /// The next attempt begins then, even if one is still in flight.
+    due: Int,
+    is_in_flight: Bool,
+    failures: Int,
+    problem: String,
+  )
+}
+
+const queue_weight_max = 1000
+
+const weight_max = 10_000
+
+const attempt_weight_max = 250
+
+// A move ends the attempts in flight, so a poll wakes the key this soon. It is
+// beyond the polls' lookahead, so an attempt that is quick causes no such call.
+const watch_interval = 750
+
+const fresh = Queue([], 0, 0, False, 0, "")
+
+pub fn new() -> Outbox {
+  Outbox(dict.new(), 0)
+}
+
+/// `cause` is the key whose send is being handled. Such a step has more room, and
+/// its answer has the most, or full queues could wait for each other for ever.
+pub fn add(
+  outbox: Outbox,
+  to: Address,
+  send: Send,
+  cause: Option(Address),
+) -> Result(Outbox, Failure) {
+  let queue = dict.get(outbox.queues, to) |> result.unwrap(fresh)
+  let limit = case cause {
+    None -> queue_weight_max
+    Some(sender) if sender != to -> 2 * queue_weight_max
+    Some(_) -> weight_max
+  }
+  let what = "the number of pending sends (one for each KiB)"
+  use Nil <- result.try(failure.check_limit(what, outbox.weight + 1, weight_max))
+  use Nil <- result.map(failure.check_limit(
+    what <> " to one key of " <> to.0,
+    queue.weight + 1,
+    limit,
+  ))
+  let queue =
+    Queue(
+      ..queue,
+      sends: [send, ..queue.sends],
+      weight: queue.weight + weigh(send),
+    )
+  Outbox(dict.insert(outbox.queues, to, queue), outbox.weight + weigh(send))
+}
+
+fn weigh(send: Send) -> Int {
+  { bit_array.byte_size(send.command) + 1023 } / 1024
+}
+
+/// Begins the attempts that are due, and returns the sends of each, in order.
+pub fn dispatch(
+  outbox: Outbox,
+  now: Int,
+) -> #(Outbox, List(#(Address, List(Send)))) {
+  use #(outbox, attempts), to, queue <- dict.fold(outbox.queues, #(outbox, []))
+  use <- bool.guard(queue.due > now, #(outbox, attempts))
+  let begun =
+    Queue(..queue, due: now + 2 * store.redelivery, is_in_flight: True)
+  let sends = take(list.reverse(queue.sends), attempt_weight_max)
+  #(put(outbox, to, begun), [#(to, sends), ..attempts])
+}
+
+fn take(sends: List(Send), room: Int) -> List(Send) {
+  case sends {
+    [send, ..rest] if room > 0 -> [send, ..take(rest, room - weigh(send))]
+    _ -> []
+  }
+}
+
+/// Also returns a report, if the attempt has failed. An outcome may come late or
+/// twice, so only one about the head of the queue ends the attempt in flight.
+pub fn settle(
+  outbox: Outbox,
+  outcome: Outcome,
+  now: Int,
+) -> #(Outbox, Option(String)) {
+  let to = outcome.to
+  let queue = dict.get(outbox.queues, to) |> result.unwrap(fresh)
+  let is_spent = fn(send: Send) { list.contains(outcome.spent, send.id) }
+  let sends = list.filter(queue.sends, fn(send) { !is_spent(send) })
+  let weight = list.fold(sends, 0, fn(sum, send) { sum + weigh(send) })
+  let outbox = Outbox(..outbox, weight: outbox.weight - queue.weight + weight)
+  let keep = fn(queue) { put(outbox, to, Queue(..queue, sends:, weight:)) }
+  case list.reverse(queue.sends) {
+    [head, ..] if sends != [] ->
+      case is_spent(head), outcome.failed {
+        True, _ -> #(keep(fresh), None)
+        False, Some(#(id, problem)) if id == head.id && queue.is_in_flight -> {
+          let due = now + timers.backoff(queue.failures)
+          let failures = queue.failures + 1
+          let queue =
+            Queue(..queue, due:, is_in_flight: False, failures:, problem:)
+          #(keep(queue), Some(describe_problem(to, queue)))
+        }
+        False, _ -> #(keep(queue), None)
+      }
+    _ -> #(Outbox(..outbox, queues: dict.delete(outbox.queues, to)), None)
+  }
+}
+
+fn put(outbox: Outbox, to: Address, queue: Queue) -> Outbox {
+  Outbox(..outbox, queues: dict.insert(outbox.queues, to, queue))
+}
+
+/// When the entity must next be called.
+pub fn next(outbox: Outbox, now: Int) -> Option(Int) {
+  use first, _, queue <- dict.fold(outbox.queues, None)
+  timers.earlier(first, case queue.is_in_flight {
+    True -> Some(now + watch_interval)
+    False -> Some(queue.due)
+  })
+}
+
+/// The next attempt of a send that keeps failing.
+pub fn next_failing(outbox: Outbox) -> Option(Int) {
+  use first, _, queue <- dict.fold(outbox.queues, None)
+  use <- bool.guard(queue.failures < timers.failing_min, first)
+  timers.earlier(first, Some(queue.due))
+}
+
+/// One text for each send, in the order of delivery, and one for each failure.
+pub fn describe(outbox: Outbox) -> List(String) {
+  use #(to, queue) <- list.flat_map(dict.to_list(outbox.queues))
+  use texts, send <- list.fold(queue.sends, case queue.failures {
+    0 -> []
+    _ -> [describe_problem(to, queue)]
+  })
+  let what = failure.about(to.0, to.1, value.show(send.command))
+  ["send " <> bit_array.base16_encode(send.id) <> " to " <> what, ..texts]
+}
+
+pub fn describe_problem(to: Address, queue: Queue) -> String {
+  let count = int.to_string(queue.failures)
+  "attempt "
+  <> count
+  <> " failed to send to "
+  <> failure.about(to.0, to.1, queue.problem)
+}
+
+pub fn encode(outbox: Outbox) -> store.Column(BitArray) {
+  case outbox.weight {
+    0 -> store.Clear
+    _ -> store.Put(value.term_to_bytes(codec.to_term(stored(), outbox)))
+  }
+}
+
+/// The attempts in flight may have ended with the last owner, so they are due.
+pub fn decode(column: Option(BitArray)) -> Result(Outbox, Failure) {
+  use outbox <- result.map(case column {
+    None -> Ok(new())
+    Some(bytes) -> value.decode(value.Sends, stored(), value.message(bytes))
+  })
+  use outbox, to, queue <- dict.fold(outbox.queues, outbox)
+  use <- bool.guard(!queue.is_in_flight, outbox)
+  put(outbox, to, Queue(..queue, due: 0))
+}
+
+fn stored() -> Codec(Outbox) {
+  let queue =
+    codec.record({
+      use sends <- codec.field("sends", protocol.sends_codec())
+      use weight <- codec.field("weight", codec.int)
+      use due <- codec.field("due", codec.int)
+      use is_in_flight <- codec.field("is_in_flight", codec.bool)
+      use failures <- codec.field("failures", codec.int)
+      use problem <- codec.field("problem", codec.string)
+      codec.success(Queue(sends, weight, due, is_in_flight, failures, problem))
+    })
+  let queues = codec.dict(protocol.address_codec(), queue)
+  codec.variants([codec.variant2(Outbox, queues, codec.int)])
+}
