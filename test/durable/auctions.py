@@ -105,6 +105,11 @@ def rollback(cluster: Cluster) -> dict[str, bool]:
     return {**audit.expect_none(*cluster.finish()), f'sends waited under 0.5.0 ({waiting})': waiting > 0}
 
 
+def moves(cluster: Cluster) -> dict[str, bool]:
+    replace_remora(cluster, None)
+    return audit.expect_none(*cluster.finish())
+
+
 def replace_remora(cluster: Cluster, tree: str | None) -> None:
     for host in HOSTS:
         print(time.strftime('%T'), 'host', host, 'gets', 'the old release' if tree else 'this release', flush=True)
@@ -136,8 +141,8 @@ def planted(cluster):
 
 
 PLAYS = {'chaos': chaos, 'deploys': deploys, 'planted': planted, 'operations': operate, 'upgrade': upgrade,
-         'pooled': chaos, 'recommended': recommended.play, 'rollback': rollback}
-WITH_TRANSFERS = ['chaos', 'pooled', 'operations', 'rollback']
+         'pooled': chaos, 'recommended': recommended.play, 'rollback': rollback, 'moves': moves}
+WITH_TRANSFERS = ['chaos', 'pooled', 'operations', 'rollback', 'moves']
 
 
 def run(mode, *arguments):

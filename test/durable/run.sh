@@ -9,11 +9,12 @@
 #   operations ROUNDS [SEED]  the same with a replica that is promoted, locks, and hosts that lose the database
 #   upgrade               the same from release 0.4.0 and schema 1 to this one, back, and forth again
 #   rollback              the same from release 0.5.0 on schema 3, with sends that wait while it is back
+#   moves                 the same through a graceful restart of each host, to see how late sends are
 #   planted               the same with faults in the store, which the checker must find
 #   recommended           the same on two hosts with a lease, through a restart and a failover to a new address
 #   bench                 speed beside the recipe of entity_state.md
 #
-# chaos, pooled, operations and rollback also run transfers between accounts. The hosts log in by URL, with TLS and SCRAM.
+# chaos, pooled, operations, rollback and moves also run transfers between accounts. The hosts log in by URL, with TLS and SCRAM.
 # BEAMS is the result of test/gleam/build.sh, if that has run already. POG_DEPS makes pog the driver. It names a directory
 # with pog 4.1, pgo 0.20 and their dependencies, each compiled as NAME/ebin.
 set -eu

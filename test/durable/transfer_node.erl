@@ -14,11 +14,12 @@ accounts() ->
     Any = remora@codec:term(),
     remora@durable:new(<<"accounts">>, Any, Any, Any).
 
-handle({Balance, Log}, {transfer, To, Id, Amount}, {context, Key, _}) ->
+handle({Balance, Log}, {transfer, To, Id, Amount}, {context, Key, Now}) ->
     Step = save({Balance - Amount, [{sent, To, Id} | Log]}),
-    remora@durable:send(Step, accounts(), To, {credit, Key, Id, Amount});
-handle({Balance, Log}, {credit, From, Id, Amount}, _) ->
-    save({Balance + Amount, [{received, From, Id} | Log]});
+    remora@durable:send(Step, accounts(), To, {credit, Key, Id, Amount, Now});
+handle({Balance, Log}, {credit, From, Id, Amount, SentAt}, _) ->
+    Record = fun() -> auction_node:record(["arrived", Id, integer_to_list(os:system_time(millisecond) - SentAt)]) end,
+    remora@durable:after_commit(save({Balance + Amount, [{received, From, Id} | Log]}), Record);
 handle({_, Log}, {has, Id}, _) ->
     remora@durable:reply(lists:keymember(Id, 3, Log)).
 

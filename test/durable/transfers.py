@@ -17,6 +17,8 @@ def audit(cluster: Cluster) -> dict[str, bool]:
             (sent[key, other] if direction == 'sent' else received[other, key]).append(transfer)
     stored = [transfer for each in sent.values() for transfer in each]
     confirmed = {event[2] for event in history if event[0] == 'transferred'}
+    delays = sorted(int(event[2]) for event in history if event[0] == 'arrived')
+    print('the slowest transfers took', delays[-5:], 'ms')
     return {'transfers were confirmed': bool(confirmed),
             'the total is constant': sum(int(row[1]) for row in rows) == 0,
             'each transfer was sent once': confirmed <= set(stored) and len(stored) == len(set(stored)),
