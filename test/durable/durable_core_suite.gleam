@@ -63,6 +63,20 @@ pub fn sends_take_effect_once_and_in_order(_store: durable.Store) {
   assert #(number, received) == #(number, sent)
 }
 
+pub fn receivers_take_turns_beyond_500(_store: durable.Store) {
+  let assert Ok(pending) = {
+    use pending, time <- list.try_fold(numbers(1, 501), outbox.new())
+    let send = protocol.Send(<<time:16>>, <<1>>, <<>>)
+    outbox.add(pending, #("k", int.to_string(time)), send, None, time)
+  }
+  let #(pending, attempts) = outbox.dispatch(pending, 501)
+  assert list.length(attempts) == 500
+  assert outbox.dispatch(pending, 502).1 == []
+  let failed = protocol.Outcome(#("k", "1"), [], Some(#(<<1:16>>, "slow")))
+  let assert [#(#("k", "501"), _)] =
+    outbox.dispatch(outbox.settle(pending, failed, 502).0, 2000).1
+}
+
 fn disturb(world: World) -> World {
   let key = pick(keys)
   case int.random(12), world.attempts {

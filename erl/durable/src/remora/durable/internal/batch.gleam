@@ -456,7 +456,13 @@ fn apply(
         SentBy(sender) -> Some(sender)
         _ -> None
       }
-      use outbox <- result.map(outbox.add(batch.outbox, to, send, sender))
+      use outbox <- result.map(outbox.add(
+        batch.outbox,
+        to,
+        send,
+        sender,
+        pass.now,
+      ))
       let issued = [send.id, ..batch.tickets.issued]
       Batch(..batch, outbox:, tickets: store.Tickets(..batch.tickets, issued:))
     }

@@ -47,10 +47,15 @@ const attempt_weight_max = 250
 // beyond the polls' lookahead, so an attempt that is quick causes no such call.
 const watch_interval = 750
 
-const fresh = Queue([], 0, 0, False, 0, "")
+// More attempts of one key would only make each other time out.
+const in_flight_max = 500
 
 pub fn new() -> Outbox {
   Outbox(dict.new(), 0)
+}
+
+fn fresh(now: Int) -> Queue {
+  Queue([], 0, now, False, 0, "")
 }
 
 /// `cause` is the key whose send is being handled. Such a step has more room, and
@@ -60,8 +65,9 @@ pub fn add(
   to: Address,
   send: Send,
   cause: Option(Address),
+  now: Int,
 ) -> Result(Outbox, Failure) {
-  let queue = dict.get(outbox.queues, to) |> result.unwrap(fresh)
+  let queue = dict.get(outbox.queues, to) |> result.unwrap(fresh(now))
   let limit = case cause {
     None -> queue_weight_max
     Some(sender) if sender != to -> 2 * queue_weight_max
@@ -87,17 +93,23 @@ fn weigh(send: Send) -> Int {
   { bit_array.byte_size(send.command) + 1023 } / 1024
 }
 
-/// Begins the attempts that are due, and returns the sends of each, in order.
+/// Begins the attempts that have been due longest, and returns the sends of each.
 pub fn dispatch(
   outbox: Outbox,
   now: Int,
 ) -> #(Outbox, List(#(Address, List(Send)))) {
-  use #(outbox, attempts), to, queue <- dict.fold(outbox.queues, #(outbox, []))
-  use <- bool.guard(queue.due > now, #(outbox, attempts))
+  let #(due, later) =
+    dict.to_list(outbox.queues)
+    |> list.partition(fn(it) { { it.1 }.due <= now })
+  let in_flight = list.filter(later, fn(it) { { it.1 }.is_in_flight })
+  let chosen =
+    list.sort(due, fn(a, b) { int.compare({ a.1 }.due, { b.1 }.due) })
+    |> list.take(in_flight_max - list.length(in_flight))
+  use outbox, #(to, queue) <- list.map_fold(chosen, outbox)
   let begun =
     Queue(..queue, due: now + 2 * store.redelivery, is_in_flight: True)
   let sends = take(list.reverse(queue.sends), attempt_weight_max)
-  #(put(outbox, to, begun), [#(to, sends), ..attempts])
+  #(put(outbox, to, begun), #(to, sends))
 }
 
 fn take(sends: List(Send), room: Int) -> List(Send) {
@@ -115,7 +127,7 @@ pub fn settle(
   now: Int,
 ) -> #(Outbox, Option(String)) {
   let to = outcome.to
-  let queue = dict.get(outbox.queues, to) |> result.unwrap(fresh)
+  let queue = dict.get(outbox.queues, to) |> result.unwrap(fresh(now))
   let is_spent = fn(send: Send) { list.contains(outcome.spent, send.id) }
   let sends = list.filter(queue.sends, fn(send) { !is_spent(send) })
   let weight = list.fold(sends, 0, fn(sum, send) { sum + weigh(send) })
@@ -124,7 +136,7 @@ pub fn settle(
   case list.reverse(queue.sends) {
     [head, ..] if sends != [] ->
       case is_spent(head), outcome.failed {
-        True, _ -> #(keep(fresh), None)
+        True, _ -> #(keep(fresh(now)), None)
         False, Some(#(id, problem)) if id == head.id && queue.is_in_flight -> {
           let due = now + timers.backoff(queue.failures)
           let failures = queue.failures + 1
@@ -145,7 +157,7 @@ fn put(outbox: Outbox, to: Address, queue: Queue) -> Outbox {
 /// When the entity must next be called.
 pub fn next(outbox: Outbox, now: Int) -> Option(Int) {
   use first, _, queue <- dict.fold(outbox.queues, None)
-  timers.earlier(first, case queue.is_in_flight {
+  timers.earlier(first, case queue.is_in_flight || queue.due <= now {
     True -> Some(now + watch_interval)
     False -> Some(queue.due)
   })

@@ -481,10 +481,6 @@ fn write_to_json(write: store.Write) -> Json {
     #("state", column(write.state, bytes)),
     #("labels", column(write.state, labels)),
     #("timers", column(write.timers, json.bytea)),
-    #("sends", column(write.sends, json.bytea)),
-    #("issued", json.array(write.tickets.issued, json.bytea)),
-    #("received", json.array(write.tickets.received, json.bytea)),
-    #("settled", json.array(write.tickets.settled, json.bytea)),
     #("wake_at", json.nullable(write.wake_at, json.int)),
     #("is_empty", json.bool(write.is_empty)),
     #("ids", each(fn(receipt) { json.bytea(receipt.id) })),
@@ -494,8 +490,24 @@ fn write_to_json(write: store.Write) -> Json {
       each(fn(receipt) { json.nullable(receipt.reply, labels) }),
     ),
     #("retentions", each(fn(receipt) { json.int(receipt.retention) })),
-    ..condition(store.Claim(write.key, write.token), write.version)
+    ..list.append(
+      sends_to_fields(write),
+      condition(store.Claim(write.key, write.token), write.version),
+    )
   ])
+}
+
+// Most writes have none of these.
+fn sends_to_fields(write: store.Write) -> List(#(String, Json)) {
+  case write.sends, write.tickets {
+    store.Keep, store.Tickets([], [], []) -> []
+    sends, store.Tickets(issued:, received:, settled:) -> [
+      #("sends", column(sends, json.bytea)),
+      #("issued", json.array(issued, json.bytea)),
+      #("received", json.array(received, json.bytea)),
+      #("settled", json.array(settled, json.bytea)),
+    ]
+  }
 }
 
 fn check_to_json(check: store.Check) -> Json {
