@@ -84,13 +84,13 @@ fn disturb(world: World) -> World {
     // The owner does not learn that it has been replaced.
     1, _ -> World(..load(world, key), owners: world.owners)
     2, _ -> wake(world, key)
-    3, [_, ..] -> discard(world, pick(pick(world.attempts).2))
+    3, [_, ..] -> discard(world, pick(pick_mostly_recent(world.attempts).2))
     n, [_, ..] if n < 6 -> {
-      let outcome = outcome(world, pick(world.attempts))
+      let outcome = outcome(world, pick_mostly_recent(world.attempts))
       World(..world, tasks: [outcome, ..world.tasks])
     }
     n, [_, ..] if n < 10 ->
-      list.map(numbers(1, 6), fn(_) { pick(world.tasks) })
+      list.map(numbers(1, 6), fn(_) { pick_mostly_recent(world.tasks) })
       |> list.filter(fn(it) { it.0 == key })
       |> list.map(fn(it) { it.1 })
       |> run(world, key, _)
@@ -225,11 +225,13 @@ fn fails(world: World) -> Bool {
   world.has_faults && int.random(6) == 0
 }
 
-// It prefers the front of the list, where the latest items are.
 fn pick(items: List(a)) -> a {
-  let index = int.random(1 + int.random(list.length(items)))
-  let assert [item, ..] = list.drop(items, index)
+  let assert [item, ..] = list.drop(items, int.random(list.length(items)))
   item
+}
+
+fn pick_mostly_recent(items: List(a)) -> a {
+  pick(list.take(items, 1 + int.random(list.length(items))))
 }
 
 fn new_id() -> BitArray {

@@ -292,7 +292,7 @@ fn loaded(
   }
 }
 
-// The attempts of a failing timer or send are soon too rare to show as recent.
+// The attempts of a timer or send are soon too rare to show as recent failures.
 fn report_failing(
   instance: Instance(s, c, r),
   snapshot: Snapshot(s),

@@ -125,6 +125,7 @@ fn parse_claimed(words: List(String)) -> Result(store.Claimed, Nil) {
       use claim <- result.try(int.parse(claim))
       use revision <- result.try(int.parse(revision))
       use contents <- result.map(parse_contents(columns))
+      // Only schema 3 adds a word for the sends.
       let has_sends = list.length(columns) > 3
       store.Claimed(store.Version(claim:, revision:, has_sends:), contents)
     }
