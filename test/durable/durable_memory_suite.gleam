@@ -17,6 +17,7 @@ import remora/durable.{type Store, NotApplied}
 import remora/durable/internal/failure
 import remora/durable/internal/system
 import remora/log
+import shop
 import tests
 
 const hour = 3_600_000
@@ -62,6 +63,10 @@ pub fn advancing_names_a_send_that_cannot_arrive(store: Store) {
   use <- support.running_both(store, store)
   assert durable.advance(store, by: hour) == Ok(Nil)
   assert durable.inspect("away", "b") == Ok("state: \"y\"")
+}
+
+pub fn the_shop_of_the_guide_works(_store: Store) {
+  shop.main()
 }
 
 pub fn an_id_is_kept_for_a_day(store: Store) {
