@@ -174,6 +174,8 @@ deploys: deps-chaos programs otp27 otp29
 	@test/chaos/run.sh --deploys 4 --set hosts=2 --set arbiter=postgres --set pgbouncer=1
 	@test/gleam/on_otp27.sh test/durable/run.sh deploys $(ROUNDS)
 	@test/gleam/on_otp27.sh test/durable/run.sh upgrade
+	@test/gleam/on_otp27.sh test/durable/run.sh rollback
+	@test/gleam/on_otp27.sh test/durable/run.sh moves
 
 .PHONY: pog
 pog: deps-chaos build

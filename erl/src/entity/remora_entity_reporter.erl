@@ -223,7 +223,7 @@ complete(#{key := Key} = Counted, #state{kind = Kind, failing_timers = Timers}) 
 
 %% The totals stay as they are, so the metrics count only real attempts.
 as_crash_loop(#{recent := Recent} = Row) ->
-    maps:merge(#{last_exit => <<"a timer keeps failing">>, last_exit_ms => 0},
+    maps:merge(#{last_exit => <<"a timer or send keeps failing">>, last_exit_ms => 0},
                Row#{recent := Recent#{restarts => max(?CRASH_LOOP, maps:get(restarts, Recent, 0))}}).
 
 %% A listing shows the owner of a key's shard, who is not to blame for this VM.

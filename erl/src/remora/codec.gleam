@@ -483,7 +483,8 @@ pub fn variant(fields: Fields(value)) -> Variant(value) {
 }
 
 /// One field of a `record` or `variant`. The label appears in decoding errors
-/// and is not sent. Durable entities store it, so it must then stay the same.
+/// and is not sent. Durable entities store it, and read a renamed one by position
+/// if no label has moved.
 ///
 /// Pass the field to the constructor unchanged, and do not branch on it: `next`
 /// runs once, with a marker, to find the field's position. Convert a field with
