@@ -71,13 +71,8 @@ tell_one({reachable, Node}) ->
     remora_subscriptions:event({node_up, Node}),
     to([nodes, {node, Node}], remora_node, {up, Node});
 tell_one({unreachable, Node, Reason}) ->
-    %% A VM that stops closes its connections after its applications and its standard output have gone.
-    case Reason =:= net_kernel_terminated andalso remora_state:is_vm_stopping() of
-        true -> ok;
-        false ->
-            remora_subscriptions:event({node_down, Node, Reason}),
-            to([nodes, {node, Node}], remora_node, {down, Node, Reason})
-    end;
+    remora_subscriptions:tell_running([events], remora_event, {node_down, Node, Reason}),
+    remora_subscriptions:tell_running([nodes, {node, Node}], remora_node, {down, Node, Reason});
 tell_one({native, Scope, {_, Key} = Of, Event}) ->
     case remora_state:scope_subscriptions() of
         0 -> ok;
