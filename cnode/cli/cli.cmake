@@ -33,6 +33,8 @@ target_link_libraries(remora_program PRIVATE remora_cli remora_flags)
 if(REMORA_STATIC)
   target_sources(remora_program PRIVATE static.cpp)
   target_link_libraries(remora_program PRIVATE remora remora_libpq)
+  # Only at link time can the compiler inline, and then drop, the templates that have one caller.
+  set_target_properties(remora_cli remora_program PROPERTIES INTERPROCEDURAL_OPTIMIZATION ON)
 elseif(PROJECT_IS_TOP_LEVEL)
   include(package/bundled.cmake)
 endif()
