@@ -218,14 +218,16 @@ int groups(client_options const& o, std::string const& node, std::string const& 
            std::string const& group) {
   auto const wanted = group.empty() ? std::nullopt : one_term("group", group);
   if ((!group.empty() && !wanted) || !is_scope(scope)) return exit_usage;
-  return visit(o, node).run([&](node::self me) -> node::task<int> {
-    if (!wanted) co_return co_await ask_pg(me, o, node, "which_groups", make(etf::lst(am(scope))), scope);
+  auto asked = node;
+  auto const list = [&](node::self me) -> node::task<int> {
+    if (!wanted) co_return co_await ask_pg(me, o, asked, "which_groups", make(etf::lst(am(scope))), scope);
     // A scope that does not run has no members either, and only this question fails.
     auto const runs =
-        co_await me.rpc(etf::atom(node), "pg", "which_groups", make(etf::lst(am(scope))), timeout_of(o));
-    if (!runs) co_return refused(why_pg_failed(node, "which_groups", scope, runs.error().reason));
-    co_return co_await ask_pg(me, o, node, "get_members", make(etf::lst(am(scope), *wanted)), scope);
-  });
+        co_await me.rpc(etf::atom(asked), "pg", "which_groups", make(etf::lst(am(scope))), timeout_of(o));
+    if (!runs) co_return refused(why_pg_failed(asked, "which_groups", scope, runs.error().reason));
+    co_return co_await ask_pg(me, o, asked, "get_members", make(etf::lst(am(scope), *wanted)), scope);
+  };
+  return visit_companion(o, asked, list, exit_failed, scope);
 }
 
 } // namespace remora::cli

@@ -121,13 +121,16 @@ node::task<finding> check_standby(node::self me, client_options o, std::string n
 }
 
 // Adds what the node and its peers report. For a VM with a companion, it returns that companion instead.
-std::optional<std::string> ask_nodes(client_options const& o, std::string const& node,
+std::optional<std::string> ask_nodes(client_options const& o, std::string const& node, bool follows_vm,
                                      std::vector<finding>& out) {
   std::optional<std::string> companion;
   visit guest(o, node);
+  if (follows_vm) guest.trust_cookie();
   guest.on_failure([&](std::string const& why) {
-    out.push_back(
-        {"connection", health::ill, why, "check the cookie, then TLS, then whether the node is hung"});
+    out.push_back({"connection", health::ill, why,
+                   follows_vm ? "read the VM's log"
+                              : "check the cookie, then TLS, then whether the node is hung; a hung VM's "
+                                "companion still answers"});
   });
   guest.run([&](node::self me) -> node::task<int> {
     out.push_back({"connection", health::well, "it accepts the cookie and answers"});
@@ -150,17 +153,17 @@ std::optional<std::string> ask_nodes(client_options const& o, std::string const&
   return companion;
 }
 
-std::optional<std::string> check_node(client_options const& o, std::string const& node,
+std::optional<std::string> check_node(client_options const& o, std::string const& node, bool follows_vm,
                                       std::vector<finding>& out) {
   out.push_back(check_port(o, node));
-  return out.back().is == health::well ? ask_nodes(o, node, out) : std::nullopt;
+  return out.back().is == health::well ? ask_nodes(o, node, follows_vm, out) : std::nullopt;
 }
 
 void check_node_and_companion(client_options const& o, std::string const& node, std::vector<finding>& out) {
-  auto const companion = check_node(o, node, out);
+  auto const companion = check_node(o, node, false, out);
   if (!companion) return;
   out.push_back({"companion", health::well, fmt::format("that of {} is {}", node, *companion)});
-  check_node(options_for_companion(o, *companion), *companion, out);
+  check_node(options_for_companion(o, *companion), *companion, true, out);
 }
 
 int exit_code_of(std::vector<finding> const& found) {

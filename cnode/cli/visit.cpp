@@ -120,7 +120,7 @@ base::result<std::string, std::string> owner_token(client_options const& o, std:
 int ask_as_owner(client_options const& o, std::string const& node, etf::term const& request,
                  base::duration time, std::function<int(node::call_result const&)> const& say) {
   auto const token = owner_token(o, node);
-  if (!token) return refused(token.error());
+  if (!token) return refused(token.error() + ". For a VM, name its companion, such as app_remora@HOST");
   return visit(o, node).run([&](node::self me) -> node::task<int> {
     auto const owned = etf::make(etf::tup(etf::am("owner"), *token, *request));
     co_return say(co_await me.call(node::destination("remora", node), owned, time));
@@ -222,7 +222,13 @@ void visit::hear(io::event const& e) {
 std::string visit::no_connection() const {
   auto text =
       fmt::format("cannot connect to {}: {}", node_, why_.empty() ? "it did not answer in time" : why_);
-  if (handshake_ && why_.starts_with("connection_closed") && why_.find("TLS") == std::string::npos)
+  bool const is_closed = handshake_ && why_.starts_with("connection_closed");
+  if (is_closed && is_cookie_trusted_)
+    text =
+        fmt::format("{} closed the connection during the handshake, although its VM answers; the VM may be "
+                    "replacing it, so try again",
+                    node_);
+  else if (is_closed && why_.find("TLS") == std::string::npos)
     text = fmt::format("{} closed the connection during the handshake; most likely its cookie differs from "
                        "this one: check --cookie-file, REMORA_COOKIE or ~/.erlang.cookie{}",
                        node_, over_tls_ ? "" : "; or it speaks TLS, which needs --dist-tls-optfile");
@@ -252,18 +258,27 @@ client_options options_for_companion(client_options o, std::string const& compan
 }
 
 int visit_companion(client_options const& o, std::string& node,
-                    std::function<node::task<int>(node::self)> const& work, exit_code interrupted) {
+                    std::function<node::task<int>(node::self)> const& work, exit_code interrupted,
+                    std::string const& own_service) {
   std::optional<std::string> companion;
   int const code = visit(o, node).run(
       [&](node::self me) -> node::task<int> {
         companion = co_await companion_of(me, o, node);
+        if (companion && !own_service.empty()) {
+          auto const name = etf::make(etf::lst(etf::am(own_service)));
+          auto const pid = co_await me.rpc(etf::atom(node), "erlang", "whereis", name, timeout_of(o));
+          if (pid && !(*pid)->is_atom("undefined")) companion.reset();
+        }
         if (companion) co_return exit_ok;
         co_return co_await work(me);
       },
       interrupted);
   if (!companion) return code;
   node = *companion;
-  return visit(options_for_companion(o, node), node).run(work, interrupted);
+  auto const onward = options_for_companion(o, node);
+  visit second(onward, node);
+  second.trust_cookie();
+  return second.run(work, interrupted);
 }
 
 std::string lacks_companion(std::string const& node) {

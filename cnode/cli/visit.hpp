@@ -47,6 +47,8 @@ public:
 
   // Hears why there is no connection, a sentence, where it is not to be printed.
   void on_failure(std::function<void(std::string const& why)> told) { failed_ = std::move(told); }
+  // The node's VM has just accepted the cookie, so a failure does not blame it.
+  void trust_cookie() { is_cookie_trusted_ = true; }
   // What `work` answers is the exit code; without a connection it is never asked, and why is said.
   int run(std::function<node::task<int>(node::self)> const& work, exit_code interrupted = exit_failed);
 
@@ -62,6 +64,7 @@ private:
   bool handshake_ = false;
   bool connected_ = false;
   bool over_tls_ = false;
+  bool is_cookie_trusted_ = false;
 };
 
 // Returns nothing unless the node is a VM that has, or has had, a companion.
@@ -69,9 +72,10 @@ node::task<std::optional<std::string>> companion_of(node::self me, client_option
 // The options that reach a VM's companion. A given --port is the VM's.
 client_options options_for_companion(client_options o, std::string const& companion);
 // Visits the node, or its companion if it is a VM. `node` has the companion's name by the time that `work` runs.
+// A VM that has a process named `own_service` answers for itself.
 int visit_companion(client_options const& o, std::string& node,
                     std::function<node::task<int>(node::self)> const& work,
-                    exit_code interrupted = exit_failed);
+                    exit_code interrupted = exit_failed, std::string const& own_service = {});
 std::string lacks_companion(std::string const& node);
 
 } // namespace remora::cli

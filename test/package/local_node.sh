@@ -38,6 +38,7 @@ check "without a node, a command says so" says 2 "no remora node running" status
 # One node of three has no leader.
 erl -noinput -name app@127.0.0.1 -pa "${REMORA_BEAMS:-$root/build/beam}" -eval '
   {ok, _} = remora:start_link(#{election => #{cluster_size => 3}, membership => #{}}),
+  ok = remora_groups:join(news, self()),
   ok = remora_scope:start(users),
   ok = remora_registry:register(printer, self()),
   ok = remora_scope:register(users, ann, self()),
@@ -50,10 +51,14 @@ check leader in_every_way 1 "app_remora@127.0.0.1 " leader
 check members in_every_way 0 alive members
 check scopes in_every_way 0 users scopes
 check scope in_every_way 0 ann scope users
+check groups in_every_way 0 news groups
 check registered in_every_way 0 printer registered
 check whereis by_option_or_default 0 app@127.0.0.1 whereis printer
 check entities by_option_or_default 1 "app_remora@127.0.0.1 knows no entities" entities rooms
 check "the JSON status of a VM stays its own" says 0 otp_release status --json app@127.0.0.1
+check "drain asks for the companion" says 1 "name its companion" drain app@127.0.0.1
+check "a node in the place of a kind gets a hint" says 1 "given with --node" entities app@127.0.0.1
+check "a key that is no UTF-8 is explained" says 1 "must be UTF-8" entities rooms "$(printf '\377')"
 check "two nodes are refused" says 2 "two nodes" status a@h --node b@h
 
 "$REMORA_BIN" run --name other@127.0.0.1 >/dev/null 2>&1 &
