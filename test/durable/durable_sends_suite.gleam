@@ -7,10 +7,14 @@ import durable_support.{
 import gleam/erlang/process
 import gleam/int
 import gleam/list
+import gleam/otp/actor
 import gleam/result
 import gleam/string
 import remora/durable.{type Store, NotApplied}
+import remora/durable/internal/failure
+import remora/durable/internal/protocol
 import remora/entity
+import remora/messaging
 
 pub fn sends_arrive_once_and_in_order_through_kills(store: Store) {
   use <- running(store)
@@ -58,11 +62,34 @@ pub fn a_slow_receiver_holds_up_no_other(store: Store) {
   let slow = Send("slow", [Append("x"), Wait(gate)])
   assert call("a", list.repeat(slow, 1000)) == Ok("")
   let assert Error(NotApplied("too_large", why)) = call("a", [slow])
-  assert string.contains(why, "pending sends")
+  assert string.contains(why, "\"slow\": the number of pending sends")
   assert call("a", [Send("b", [Append("y")])]) == Ok("")
   await_state("b", "y")
   process.kill(gate)
   await_state("slow", string.repeat("x", 1000))
+}
+
+pub fn an_overloaded_receiver_is_no_failure_of_the_sender(store: Store) {
+  let attempts = process.new_subject()
+  let receiver = {
+    use _, _ <- entity.supervised(protocol.route("away").entities)
+    actor.new(Nil)
+    |> actor.on_message(fn(_, request: protocol.Request) {
+      process.send(attempts, Nil)
+      // It is not retryable, so that each request is an attempt.
+      let _ =
+        messaging.reply(
+          request.caller,
+          Error(failure.lasting("overloaded", "")),
+        )
+      actor.continue(Nil)
+    })
+    |> actor.start
+  }
+  use <- support.with_children([receiver, support.child(support.kind(), store)])
+  assert call("a", [SendAway("b", [])]) == Ok("")
+  list.each([1, 2], fn(_) { process.receive_forever(attempts) })
+  assert !shows("a", "failed")
 }
 
 pub fn keys_with_full_queues_can_answer_each_other(store: Store) {

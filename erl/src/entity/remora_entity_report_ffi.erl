@@ -6,7 +6,7 @@
 -export([load_failed/3, failed/3, expired/3, backlog/4, store_answered/1, store_failed/2]).
 -export([store_failed_load/3, store_failed_commit/3, outage_began/1, outage_ended/1]).
 -export([timer_failing/3, timers_recovered/2, timer_overdue/2]).
--export([check_key/1, shard_of/2, own_shards/1]).
+-export([check_key/1, shard_of/2, own_shards/1, is_leaving/1]).
 
 -spec load_failed(Kind :: binary(), Key :: term(), Text :: binary()) -> nil.
 load_failed(Name, Key, Text) ->
@@ -91,6 +91,9 @@ own_shards(Name) ->
     [Shard || Shard <- remora_entity_kind:shards(Kind),
               remora_entity_kind:get({inbox, Shard}, Kind, none) =/= none,
               Now < remora_entity_kind:lease(Shard, Kind)].
+
+-spec is_leaving(Kind :: binary()) -> boolean().
+is_leaving(Name) -> remora_entity_kind:is_leaving(kind(Name)).
 
 report(Name, Key, Report) ->
     remora_entity_reporter:report(Name, Key, Report),

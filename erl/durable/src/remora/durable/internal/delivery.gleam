@@ -6,14 +6,15 @@ import gleam/bool
 import gleam/dict
 import gleam/erlang/process.{type Name}
 import gleam/list
-import gleam/option.{None}
+import gleam/option.{None, Some}
 import gleam/result
 import gleam/string
 import remora/durable/internal/combiner
-import remora/durable/internal/failure.{type Failure}
+import remora/durable/internal/failure.{type Failure, Failure}
 import remora/durable/internal/outbox
 import remora/durable/internal/protocol.{type Address, type Send, Outcome}
 import remora/durable/internal/store.{type Store}
+import remora/durable/internal/system
 
 pub type Checker =
   Name(combiner.Message(store.Check, Bool))
@@ -26,6 +27,8 @@ pub fn start(
   to: Address,
   sends: List(Send),
 ) -> Nil {
+  // A backlog would hold up the stop, and the next owner repeats this attempt.
+  use <- bool.guard(system.is_leaving(from.0), Nil)
   process.spawn_unlinked(fn() {
     use pid <- result.try(process.named(checker))
     use <- bool.guard(!process.link(pid), Error(Nil))
@@ -43,8 +46,12 @@ fn attempt(
   sends: List(Send),
 ) -> protocol.Answer {
   let problem = case call(to, protocol.Deliver(from, sends)) {
-    Ok(_) -> "it uses another store, or its node runs remora 0.5 or earlier"
-    Error(failure) -> string.slice(failure.detail, 0, 500)
+    Ok(_) ->
+      Some("it uses another store, or its node runs remora 0.5 or earlier")
+    // The receiver reports this itself. A backoff would let other senders
+    // starve this one.
+    Error(Failure(code: "overloaded", ..)) -> None
+    Error(failure) -> Some(string.slice(failure.detail, 0, 500))
   }
   let answers = process.new_subject()
   list.each(sends, fn(send) {
@@ -55,8 +62,11 @@ fn attempt(
     list.try_map(sends, fn(_) { process.receive_forever(answers) }),
   )
   let spent = list.filter(tickets, fn(it) { it.1 }) |> list.map(fn(it) { it.0 })
-  let failed = result.map(list.first(sends), fn(head) { #(head.id, problem) })
-  call(from, protocol.Settle(Outcome(to, spent, option.from_result(failed))))
+  let failed = case sends, problem {
+    [head, ..], Some(problem) -> Some(#(head.id, problem))
+    _, _ -> None
+  }
+  call(from, protocol.Settle(Outcome(to, spent, failed)))
 }
 
 /// Either this or the receiver's commit spends the ticket, and never both.

@@ -13,7 +13,7 @@ import gleam/list
 import gleam/option.{type Option, None, Some}
 import gleam/result
 import remora/codec.{type Codec}
-import remora/durable/internal/failure.{type Failure}
+import remora/durable/internal/failure.{type Failure, Failure}
 import remora/durable/internal/protocol.{type Address, type Outcome, type Send}
 import remora/durable/internal/store
 import remora/durable/internal/timers
@@ -75,11 +75,14 @@ pub fn add(
   }
   let what = "the number of pending sends (one for each KiB)"
   use Nil <- result.try(failure.check_limit(what, outbox.weight + 1, weight_max))
-  use Nil <- result.map(failure.check_limit(
-    what <> " to one key of " <> to.0,
-    queue.weight + 1,
-    limit,
-  ))
+  use Nil <- result.map({
+    use full <- result.map_error(failure.check_limit(
+      what,
+      queue.weight + 1,
+      limit,
+    ))
+    Failure(..full, detail: "to " <> failure.about(to.0, to.1, full.detail))
+  })
   let queue =
     Queue(
       ..queue,

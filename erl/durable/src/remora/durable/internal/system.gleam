@@ -30,3 +30,7 @@ pub fn shard_of(kind: String, key: String) -> Int
 /// The shards of the kind that run on this node, and whose lease holds.
 @external(erlang, "remora_entity_report_ffi", "own_shards")
 pub fn own_shards(kind: String) -> List(Int)
+
+/// Whether this host drains or stops.
+@external(erlang, "remora_entity_report_ffi", "is_leaving")
+pub fn is_leaving(kind: String) -> Bool
