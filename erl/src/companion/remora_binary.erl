@@ -144,7 +144,9 @@ said(Path, {Status, Text}) ->
 cannot_run(Path, Why) ->
     remora_log:own(error, "~ts cannot run here: ~ts. In remora's checkout, `make REMORA_STATIC=1` builds a "
                    "program for any Linux on the same processor", [Path, Why]),
-    _ = (catch logger_std_h:filesync(default)),
+    _ = try logger_std_h:filesync(default)
+        catch exit:_ -> ok % The application has replaced that handler.
+        end,
     {error, {binary, {not_executable, Path}}}.
 
 readable(Text) ->
