@@ -112,7 +112,7 @@ pause(#{restart_intensity := {Restarts, Seconds}}) -> min(?PAUSE_MAX_MS, (Second
 
 %% A VM that is no node just now has no cookie to give, and is nobody's owner.
 start(#{binary := Where, companion := Node, start_timeout := Timeout} = Options) ->
-    case is_alive() andalso right_program(Where) of
+    case is_alive() andalso remora_program:find(Where) of
         false -> {error, not_distributed};
         {ok, Path} -> start_beside_vm(Path, Node, Options, Timeout);
         {error, _} = Error -> Error
@@ -141,20 +141,6 @@ start_over_orphan(Path, Node, Options, Timeout) ->
                 false -> Error
             end;
         Result -> Result
-    end.
-
-right_program(Where) ->
-    case remora_binary:locate(Where) of
-        {ok, Path} ->
-            case remora_binary:version(Path) of
-                {ok, Version} ->
-                    case remora_binary:is_wanted(Version) of
-                        true -> {ok, Path};
-                        false -> {error, {binary, {wrong_version, Version, remora_binary:wanted()}}}
-                    end;
-                {error, _} = Error -> Error
-            end;
-        {error, _} = Error -> Error
     end.
 
 start(Path, Node, Options, Timeout) ->

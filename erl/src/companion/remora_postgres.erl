@@ -68,19 +68,16 @@ server() ->
 -spec init([]) -> {ok, #state{}, timeout()} | {stop, {shutdown, term()}}.
 init([]) ->
     process_flag(trap_exit, true),
-    case remora_binary:locate(persistent_term:get(?MODULE, search)) of
-        {ok, Path} -> open(Path, remora_binary:version(Path));
+    case remora_program:find(persistent_term:get(?MODULE, search)) of
+        {ok, Path} -> open(Path);
         {error, Problem} -> {stop, {shutdown, Problem}}
     end.
 
-open(_Path, {error, Problem}) ->
-    {stop, {shutdown, Problem}};
-open(Path, {ok, Version}) ->
+open(Path) ->
     %% A busy port would keep this process from ending a program that hangs.
     Options = [{args, ["postgres-port"]}, {env, [{"REMORA_COOKIE", false}]}, {packet, 4}, binary,
                {busy_limits_port, disabled}],
-    try remora_binary:is_wanted(Version) andalso open_port({spawn_executable, Path}, Options) of
-        false -> {stop, {shutdown, {binary, {wrong_version, Version, remora_binary:wanted()}}}};
+    try open_port({spawn_executable, Path}, Options) of
         Port -> {ok, #state{port = Port, process = remora_process:of_port(Port)}, ?IDLE_MS}
     catch
         error:Reason -> {stop, {shutdown, {companion, {not_started, Reason}}}}

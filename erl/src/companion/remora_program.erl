@@ -1,8 +1,9 @@
-%%% @doc What the companion and a native service have in common as programs behind a port.
+%%% @doc What the programs behind a port have in common: the companion, the client of PostgreSQL
+%%% and native services.
 %%% @private
 -module(remora_program).
 
--export([cookie_line/1, start_error/2, describe_exit/1, stop/3, kill/1]).
+-export([find/1, cookie_line/1, start_error/2, describe_exit/1, stop/3, kill/1]).
 -export_type([start_error/0]).
 
 -type start_error() :: {usage | name_taken | no_epmd | address_in_use | bad_address, LastLine :: binary()}
@@ -10,6 +11,22 @@
 
 -define(LEAVE_MS, 5_000).
 -define(KILLED_MS, 1_000). % until a killed one is gone
+
+%% @doc The path of remora's program, if it is of this package's release.
+-spec find(remora_binary:where()) -> {ok, string()} | {error, remora_binary:problem()}.
+find(Where) ->
+    case remora_binary:locate(Where) of
+        {ok, Path} -> check_version(Path, remora_binary:version(Path));
+        {error, _} = Error -> Error
+    end.
+
+check_version(Path, {ok, Version}) ->
+    case remora_binary:is_wanted(Version) of
+        true -> {ok, Path};
+        false -> {error, {binary, {wrong_version, Version, remora_binary:wanted()}}}
+    end;
+check_version(_Path, {error, _} = Error) ->
+    Error.
 
 %% @doc The program trims a plain line, so a cookie with spaces or control characters travels as a NUL byte and hexadecimal.
 -spec cookie_line(node()) -> iodata().
