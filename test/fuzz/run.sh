@@ -2,6 +2,7 @@
 # run.sh [seconds] [target...]: fuzzes each target for some seconds (default 60), two at a time, from the kept
 # corpus. What it finds to be new stays in build/fuzz/corpus, crashes in build/fuzz/crashes; one line per target.
 # Leaves with 1 when a target crashed.  `run.sh minimise` reduces what was found to the kept corpus.
+# It keeps every input that has a name instead of a hash, so name each one that has found a fault.
 set -eu
 cd "$(dirname "$0")/../.."
 
@@ -15,7 +16,7 @@ MAX_LEN=4096
 build() {
   [ -f CMakeUserPresets.json ] || printf '{"version": 6, "include": [".cmake/presets.json"]}\n' > CMakeUserPresets.json
   mkdir -p $OUT/crashes $OUT/logs
-  cmake --preset fuzz >$OUT/logs/build 2>&1 &&
+  cmake --preset fuzz -B $OUT "$@" >$OUT/logs/build 2>&1 &&
     cmake --build $OUT -j "${JOBS:-2}" --target $(printf 'fuzz_%s ' $TARGETS) >> $OUT/logs/build 2>&1 ||
     { tail -n 30 $OUT/logs/build; exit 1; }
 }
@@ -38,16 +39,21 @@ report() {
 
 minimise() {
   for T in $TARGETS; do
-    mkdir -p "$OUT/corpus/$T" "$KEPT/$T"
+    mkdir -p "$FOUND/$T" "$KEPT/$T"
     rm -rf "$OUT/small" && mkdir "$OUT/small"
-    $OUT/test/fuzz_"$T" -set_cover_merge=1 -use_counters=0 -max_len=512 "$OUT/small" "$KEPT/$T" "$OUT/corpus/$T" > "$OUT/logs/$T-merge" 2>&1
+    $OUT/test/fuzz_"$T" -set_cover_merge=1 -use_counters=0 "$OUT/small" "$KEPT/$T" "$FOUND/$T" > "$OUT/logs/$T-merge" 2>&1
+    find "$KEPT/$T" -type f | grep -vE '/[0-9a-f]{40}$' | while read -r NAMED; do
+      rm -f "$OUT/small/$(sha1sum <"$NAMED" | cut -d ' ' -f 1)" && cp "$NAMED" "$OUT/small"
+    done
     rm -rf "${KEPT:?}/$T" && mv "$OUT/small" "$KEPT/$T"
     printf '%-12s %s inputs kept, %s bytes\n' "$T" "$(ls "$KEPT/$T" | wc -l)" "$(cat "$KEPT/$T"/* | wc -c)"
   done
 }
 
 if [ "$SECONDS_EACH" = minimise ]; then
-  build
+  # Inlining and the checks of sanitizers multiply the edges, so this build has only those of the source.
+  FOUND=$OUT/corpus OUT=build/fuzz-edges
+  build -DCMAKE_BUILD_TYPE=Debug -DCMAKE_CXX_FLAGS_DEBUG= -DREMORA_SANITIZE=leak -DREMORA_WHOLE_ROOMS=ON
   minimise
   exit 0
 fi
