@@ -80,7 +80,7 @@ set_in_use(false) -> ets:delete(?MODULE, in_use).
 ensure_scope(Scope) ->
     case not is_name_taken(Scope) andalso pg:start(Scope) of
         {ok, Pid} ->
-            {group_leader, Leader} = process_info(whereis(kernel_sup), group_leader),
+            {group_leader, Leader} = process_info(whereis(erl_signal_server), group_leader),
             true = group_leader(Leader, Pid),
             true = ets:insert(?MODULE, {{started, Scope}, Pid}),
             ok;
