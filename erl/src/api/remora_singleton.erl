@@ -11,7 +11,7 @@
 %%% <ul>
 %%% <li>The start function may return whatever a supervisor accepts. After `ignore' this node no longer campaigns. A failure
 %%%     is logged, another node tries, and this one tries again with backoff. No supervisor counts it.</li>
-%%% <li>The next turn begins after the process and all that it has started and linked have ended, or after its lease.</li>
+%%% <li>The next turn begins after the process and all that it has started and linked have ended, or after its name lease.</li>
 %%% <li>Losing the election is not a crash: the process is shut down, and this child waits for its next turn.</li>
 %%% <li>When the process exits by itself, this child exits with the same reason, and its supervisor decides.</li>
 %%% <li>While nobody runs it, {@link status/1} says why. After 5 s so does the log, and the node is not healthy.</li>
@@ -24,7 +24,7 @@
 %%%
 %%% Options of {@link child_spec/3}:
 %%% <ul>
-%%% <li>`shutdown': how long the process tree has to end before it is killed, in ms (500), or `infinity'. When the lease is
+%%% <li>`shutdown': how long the process tree has to end before it is killed, in ms (500), or `infinity'. When the name lease is
 %%%     lost, it has at most half of `name_lease'.</li>
 %%% <li>`handover': a function of the pid that is called at a graceful stop. The next turn, and no later one, finds its result
 %%%     in Held. Have the process exit with that answer, so that it accepts no more work. The function has `handover_timeout'
@@ -194,9 +194,8 @@ call_error({exited, Reason}, _Found) -> {lost, Reason};
 call_error(_OwnerLost, {ok, Pid}) when node(Pid) =/= node() -> {lost, {nodedown, node(Pid)}};
 call_error(_OwnerLost, _Found) -> {lost, noconnection}.
 
-%% This reaches an owner of release 0.3, and serves calls beyond the limits of a route. The
-%% reason `noproc' does not prove that the request was not handled, so a process that has exited
-%% is passed over beforehand.
+%% This serves calls beyond the limits of a route. The reason `noproc' does not prove that the
+%% request was not handled, so a process that has exited is passed over beforehand.
 -dialyzer({no_improper_lists, call_by_pid/3}).
 call_by_pid(Name, Request, Deadline) ->
     case ?MODULE:whereis(Name, remora_time:left(Deadline)) of

@@ -16,7 +16,7 @@ node_is_stopping() -> {not_delivered, {refused, <<"this node is stopping">>}}.
 
 -spec owner_is_too_old() -> error().
 owner_is_too_old() ->
-    {not_delivered, {refused, <<"its owner runs remora 0.3, which lacks this request">>}}.
+    {not_delivered, {refused, <<"its owner runs an earlier release, which lacks this request">>}}.
 
 -spec not_running() -> error().
 not_running() -> {not_delivered, {refused, <<"remora is not running on this node">>}}.

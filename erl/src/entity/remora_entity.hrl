@@ -44,7 +44,7 @@
     arrived_at :: integer(),
     %% Its sender has stopped, so no later message can overtake it.
     is_released = false :: boolean(),
-    %% A call through a `via' name has an unknown deadline. Version 1 of the protocol does not say
-    %% whether anybody waits. A `kept' message cannot go back to its sender, which has left.
-    mode :: {call, remora_time:deadline() | unknown} | send | kept | unspecified
+    %% A call through a `via' name has an unknown deadline. A `kept' message cannot go back to
+    %% its sender, which has left.
+    mode :: {call, remora_time:deadline() | unknown} | send | kept
 }).

@@ -7,13 +7,12 @@
 %%% The inbox gets `{open, Channel, BufferSize}', answers `opened' or `closed', and then gets:
 %%%
 %%% ```
-%%%   {Channel, Letter}                                   version 1, of release 0.3
-%%%   {Channel, Letter, send | {call, Timeout | unknown}} version 2, as are the next two
+%%%   {Channel, Letter, send | {call, Timeout | unknown}}
 %%%   {Channel, {calls_ended, [{Key, LetterId}]}}
 %%%   {Channel, release}                                  the sender takes no message back
 %%% '''
 %%%
-%%% Version 3 adds the body `locate'.
+%%% Release 0.4.0 has version 2 of the protocol, and version 3 adds the body `locate'.
 %%% @private
 -module(remora_entity_channel).
 
@@ -32,8 +31,8 @@
     kind :: #kind{},
     %% The connection had received so many packets at the last check.
     packets = unchecked :: non_neg_integer() | no_connection | unchecked,
-    %% An Erlang singleton of release 0.3 has no inbox, so its callers have to use its pid.
-    target = no_inbox :: {Version :: 1..3, Far :: pid(), Inbox :: pid()} | no_inbox,
+    %% A singleton beyond its node's limit of routes has no inbox, so its callers use its pid.
+    target = no_inbox :: {Version :: 2..3, Far :: pid(), Inbox :: pid()} | no_inbox,
     helper = none :: pid() | none,
     backlog = queue:new() :: queue:queue(request())
 }).
@@ -128,15 +127,11 @@ write(Inbox, Message, Channel) ->
     end.
 
 encode({#letter{id = Id, body = locate}, _}, {2, _, _}) -> refusal(Id);
-encode({#letter{} = Letter, Mode}, {Version, Far, _}) when Version >= 2 ->
-    {message, {Far, Letter, relative(Mode)}};
-encode(Request, {Version, Far, _}) when Version >= 2 -> {message, {Far, Request}};
-encode({#letter{body = {message, _}} = Letter, _}, {1, Far, _}) -> {message, {Far, Letter}};
-encode({#letter{body = whereis} = Letter, _}, {1, Far, _}) -> {message, {Far, Letter}};
-encode({#letter{id = Id}, _}, {1, _, _}) -> refusal(Id);
+encode({#letter{} = Letter, Mode}, {_, Far, _}) -> {message, {Far, Letter, relative(Mode)}};
+encode(Request, {_, Far, _}) -> {message, {Far, Request}};
 encode({#letter{id = Id, body = {message, {'$gen_call', _, _}}}, _}, no_inbox) -> refusal(Id);
 encode({#letter{}, _}, no_inbox) -> {event, closed};
-encode(_UnknownToVersion1, _Target) -> none.
+encode(_NoLetter, no_inbox) -> none.
 
 relative({call, Deadline}) when is_integer(Deadline) -> {call, remora_time:left(Deadline)};
 relative(Mode) -> Mode.
@@ -148,9 +143,7 @@ refusal(Id) -> {event, {acks, [{Id, remora_entity_error:owner_is_too_old()}]}}.
 connect(Sender, Node, {Id, _, _} = Target, Size) ->
     _ = monitor(process, Sender),
     Version = try min(version(), erpc:call(Node, ?MODULE, version, []))
-              catch
-                  error:{exception, undef, _} -> 1;
-                  _:_ -> exit(unreachable)
+              catch _:_ -> exit(unreachable)
               end,
     Request = spawn_request(Node, ?MODULE, accept, [Version, Target, Size, self()],
                             [monitor, {reply, error_only}]),
@@ -174,6 +167,8 @@ pass_events(Sender, Event) ->
 
 -spec accept(1..3, {remora_entity_kind:id(), remora_entity_kind:shard(), Token :: integer()},
              BufferSize :: pos_integer(), Near :: pid()) -> ok.
+accept(1, _Target, _Size, _Near) ->
+    exit({unsupported_version, 1}); % The sender keeps its letters, which the inbox would drop.
 accept(_Version, {Id, Shard, Token}, Size, Near) ->
     case [remora_entity_kind:get({inbox, Shard}, Kind, none)
           || {ok, Kind} <- [remora_entity_kind:find(Id)]] of

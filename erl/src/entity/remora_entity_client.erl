@@ -218,8 +218,8 @@ why_not_taken(none, {Node, _Token}, #kind{id = Id}) ->
                       [", or did not start it with singleton.start_actor" || {singleton, _} <- [Id]]]);
 why_not_taken(Problem, _Owner, _Kind) -> Problem.
 
-%% The owner has lost its lease, or runs release 0.3, and reports nothing more. If its VM hangs, no
-%% monitor fires, so this also looks for a new owner. The reply may then still be on its way.
+%% The owner has lost its lease, and reports nothing more. If its VM hangs, no monitor fires,
+%% so this also looks for a new owner. The reply may then still be on its way.
 await_reply(Alias, Node, GiveUpAt, Request) ->
     Result = receive
                  {[alias | Alias], Reply} -> {ok, Reply};

@@ -133,7 +133,7 @@ answered({ok, {error, Why}}, At, State) ->
 %% No answer says nothing about the shards or the routes, so they stay as they are.
 answered({error, not_running}, _At, State) -> set_problem(explain(not_running), State#state{seen = 0}).
 
-%% A standalone VM and a companion of release 0.3 do not say, so the shards have to show it.
+%% A standalone VM does not say, so the shards have to show it.
 note_hosts(#{draining := IsDraining, successor := HasSuccessor}, State) ->
     State#state{is_draining = IsDraining, has_successor = HasSuccessor};
 note_hosts(#{run := Run, close := Close, routes := Routes}, State) ->

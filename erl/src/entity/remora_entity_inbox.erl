@@ -45,8 +45,6 @@ mark() -> erlang:unique_integer([monotonic, positive]).
 -spec handle(Message :: term(), NowMs :: integer(), inbox()) -> {events(), inbox()} | other.
 handle({Pid, #letter{id = Id} = Letter, Mode}, Now, Inbox) ->
     arrived(Pid, Letter, absolute(Mode, Now), Now, acknowledge({Pid, Id}, queued, Inbox));
-handle({Pid, #letter{} = Letter}, Now, Inbox) ->
-    arrived(Pid, Letter, unspecified, Now, Inbox);
 handle({Pid, {calls_ended, Calls}}, _Now, Inbox) ->
     {[{Key, {call_ended, {Pid, Id}}} || {Key, Id} <- Calls], Inbox};
 handle({Pid, release}, _Now, Inbox) ->

@@ -351,8 +351,8 @@ start(IsAwaited, Now, #key{was_used = WasUsed} = Key) ->
 start_failed(Reason, Now, #key{failures = Failures} = Before) ->
     Backoff = min(?BACKOFF_MS bsl min(Failures, 16), ?BACKOFF_MAX_MS),
     Fails = fun(#entry{body = stop}) -> false;
-               (#entry{mode = Mode, arrived_at = At}) ->
-                    (Mode =/= send andalso Mode =/= kept) orelse Reason =:= ignore
+               (#entry{arrived_at = At} = Entry) ->
+                    is_call(Entry) orelse Reason =:= ignore
                         orelse (Failures >= ?START_RETRIES andalso Now - At >= ?START_RETRIES_MS)
             end,
     {Refusals, Key} = refuse_queued(Fails, {start_failed, Reason}, Before),
