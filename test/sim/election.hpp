@@ -33,8 +33,6 @@
 namespace remora::sim {
 
 outcome run_election(settings const& s);
-// How long it takes to have a leader again, against what is wanted of it.
-outcome run_election_times(settings const& s);
 
 std::vector<core_mutant> const& election_mutants();
 

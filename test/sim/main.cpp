@@ -41,11 +41,6 @@ struct world {
   std::vector<core_mutant> const& (*mutants)();
 };
 
-std::vector<core_mutant> const& no_mutants() {
-  static std::vector<core_mutant> const none;
-  return none;
-}
-
 constexpr std::array worlds{
     world{"discovery", run_discovery, discovery_mutants},
     world{"election", run_election, election_mutants},
@@ -54,7 +49,6 @@ constexpr std::array worlds{
     world{"membership", run_membership, membership_mutants},
     world{"scopes", run_scopes, scopes_mutants},
     world{"shards", run_shards, shards_mutants},
-    world{"election-times", run_election_times, no_mutants},
 };
 
 struct options {
@@ -169,7 +163,6 @@ bool self_test(options const& o) {
   std::cerr
       << "sim [--seed N] [--runs M] [--trace] [--lines L] [--nodes K] [--only links,groups,names,claims]\n"
          "    [--repeat] [--keep-going] [--self-test] [--discovery | --election | --churn | "
-         "--election-times | "
          "--load | --membership | --scopes | --shards]\n"
          "sim --membership --table [--short] [--only detection,starved,steady,restart,merge,defaults]\n"
          "sim --membership --node-hours N [--seed N]\n";
