@@ -18,8 +18,7 @@ has_valid_manifests() {
 }
 # In another folder, and without a cache.
 makes_the_same_bytes() {
-  git clone -q . "$dir/other" && make -s -C "$dir/other" CMakeUserPresets.json && (cd "$dir/other" && cmake --preset static) &&
-    CCACHE_DISABLE=1 cmake --build "$dir/other/build/static" --target remora_program &&
+  git clone -q . "$dir/other" && CCACHE_DISABLE=1 make -s -C "$dir/other" static &&
     cmp "$dir/other/build/static/cnode/remora" build/static/cnode/remora
 }
 
