@@ -99,7 +99,7 @@ select_tests = test/support/test.sh $${REMORA_TESTS:+--tests-regex "$$REMORA_TES
 test: deps-test programs
 	@$(select_tests) --label-regex quick
 
-test-full: deps-test deps-full deps-lint deps-docs deps-deb programs
+test-full: deps-test deps-full deps-lint deps-docs deps-deb deps-model programs
 	@$(select_tests) --label-regex full
 
 test-repeats: deps-test deps-full programs
@@ -164,10 +164,8 @@ compare: deps-chaos build
 	@test/chaos/run.sh --compare $(SEED) --repeats $(REPEATS) $(if $(FAULTS),--faults $(FAULTS)) $(if $(MODES),--modes $(MODES))
 
 deploys: ROUNDS = 20
-deploys: deps-chaos programs otp27 otp29
-	@REMORA_OTP=25 REMORA_ROUNDS=$(ROUNDS) REMORA_VMS=5 REMORA_FIGURES=$(CURDIR)/build/deploys.txt test/beam/run.sh rolling
-	@cat build/deploys.txt
-	@test/beam/run.sh deploy
+deploys: deps-chaos build
+	@test/chaos/run.sh --deploys $(ROUNDS) --set hosts=5 --set splits=0
 	@for arbiter in automatic lease postgres; do for size in 1 2 3 5; do \
 	  test/chaos/run.sh --deploys $(ROUNDS) --set hosts=$$size --set arbiter=$$arbiter --set listing=kubernetes || exit 1; done; done
 	@for arbiter in automatic lease postgres; do test/chaos/run.sh --deploys $(ROUNDS) --set arbiter=$$arbiter --set accounts=100 || exit 1; done

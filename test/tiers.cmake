@@ -134,7 +134,6 @@ set(full_only_page all)
 set(full_only_postgres_lease all)
 set(full_only_postgres_url all)
 set(full_only_program cookie_of_somebody_else silent_name_server)
-set(full_only_rolling all)
 set(full_only_scope_cut all)
 set(full_only_shim cookie_is_hidden)
 set(full_only_shim_guard other_users_listeners)
@@ -153,7 +152,7 @@ set(releases_handshake otp27 otp29)
 set(releases_broadcast_link otp27)
 # These test remora's own protocols and programs, rather than the wire protocol's details or OTP's internals.
 foreach(suite automatic_voters c_node companion_absence companion_fault discovery door entity_cluster entity_insight example face
-    model native page postgres_lease program rolling scope scope_fence service shim_election shim_many shim_membership shim_race
+    model native page program scope scope_fence service shim_election shim_many shim_membership shim_race
     shim_singleton)
   set(releases_${suite} none)
 endforeach()
@@ -161,7 +160,7 @@ endforeach()
 # These take longest on one release, in seconds. The others take less than 20.
 set(costs shim_singleton 190 entity_cluster 220 entity 50 entity_insight 45 scope 85 scope_fence 75 shim_election 65 global 65 election 55 shim 55 shim_membership 55 door 55
   shim_discovery 45 discovery 45 tls 40 shim_race 35 shim_many 35 model 30 program 30 frame 25 handshake 25 membership 25
-  automatic_voters 70 hidden 65 singleton_tree 30 shim_local 45 shim_healing 70 tls_parity 150 vm_settings 35 page 100 rolling 60 scope_cut 30
+  automatic_voters 70 hidden 65 singleton_tree 30 shim_local 45 shim_healing 70 tls_parity 150 vm_settings 35 page 100 scope_cut 30
   companion_fault 50 postgres_lease 30 postgres_url 40 broadcast_link 20)
 
 # The suites of the package run again with hidden companions, and with both kinds in one cluster. shim_many is about calls that
@@ -175,7 +174,7 @@ set(repeats_mixed automatic_voters companion_absence scope_fence shim_api)
 
 file(GLOB suites CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}/beam beam/*_SUITE.erl)
 list(TRANSFORM suites REPLACE "_SUITE.erl" "")
-list(REMOVE_ITEM suites deploy upgrade) # `make deploys` and compat.cluster run them.
+list(REMOVE_ITEM suites upgrade) # compat.cluster runs it.
 foreach(suite ${suites})
   set(cost 10)
   if(";${costs};" MATCHES ";${suite};([0-9]+);")
@@ -231,6 +230,9 @@ remora_test(harness.rebar3 full 90 COMPUTES LOCKS checkout RUN rebar3 ct --dir t
 remora_test(otp.25 full 100 RUN test/otp/run.sh --short 25)
 remora_test(otp.27 repeats 100 NEEDS otp RUN test/otp/run.sh --short 27)
 remora_test(otp.29 full 100 NEEDS otp RUN test/otp/run.sh --short 29)
+remora_test(otp.in_turn full 300 NEEDS otp ENV REMORA_LANE=-in_turn RUN test/support/in_turn.sh 25,27,29
+  pg,distribution,erl_link,signal,monitor,process,node_container,erpc,rpc,global,erl_distribution -- test/otp/run.sh)
+remora_test(otp.in_turn.ei full 20 ENV REMORA_LANE=-ei RUN test/support/in_turn.sh ei_connect,ei_accept -- test/otp/run.sh 25)
 remora_test(otp.package_compiles full 20 COMPUTES NEEDS otp RUN test/support/package_compiles.sh build/otp27 build/otp29)
 
 # ---- Fault injection ------------------------------------------------------------------------------------------------
@@ -241,14 +243,21 @@ set(one_cluster COMPUTES LOCKS chaos NEEDS suites ENV REMORA_BEAMS=${PROJECT_SOU
 remora_test(chaos.checker full 35 ${one_cluster} RUN test/chaos/run.sh --self-test)
 remora_test(chaos.seed full 60 ${one_cluster} RUN test/chaos/run.sh --seed 1 --rounds 3)
 remora_test(chaos.seed.mixed full 60 ${one_cluster} RUN test/chaos/run.sh --seed 1 --rounds 3 --set visibility=mixed)
+remora_test(chaos.seed.postgres full 60 ${one_cluster} RUN test/chaos/run.sh --seed 1 --rounds 3 --set arbiter=postgres)
 remora_test(chaos.seed.hidden repeats 60 ${one_cluster} RUN test/chaos/run.sh --seed 1 --rounds 3 --set visibility=hidden)
 # These faults need no tick, so the default net_ticktime keeps a busy machine from breaking connections.
 remora_test(chaos.compare full 100 ${one_cluster}
   RUN test/chaos/run.sh --compare 1 --faults name_churn,one_reset,companion_kill,companion_reset --set net_ticktime=60)
+remora_test(chaos.compare.in_turn full 70 ${one_cluster}
+  RUN test/support/in_turn.sh storm,fast_storm,broken_link,partition,vm_kill,rolling,vm_pause,companion_stop --
+    test/chaos/run.sh --compare 1 --modes visible,hidden --faults)
 remora_test(chaos.deploys.automatic full 90 ${one_cluster}
   RUN test/chaos/run.sh --deploys 4 --set hosts=2 --set arbiter=automatic --set listing=kubernetes)
 remora_test(chaos.deploys.lease full 120 ${one_cluster}
   RUN test/chaos/run.sh --deploys 2 --set hosts=2 --set arbiter=lease)
+remora_test(chaos.deploys.postgres full 120 ${one_cluster}
+  RUN test/chaos/run.sh --deploys 2 --set hosts=2 --set arbiter=postgres --set splits=0)
+remora_test(chaos.deploys.voters full 90 ${one_cluster} RUN test/chaos/run.sh --deploys 4 --set splits=0)
 remora_test(chaos.deploys.accounts full 60 ${one_cluster}
   RUN test/chaos/run.sh --deploys 1 --set arbiter=automatic --set accounts=100 --set splits=0)
 file(GLOB scenarios CONFIGURE_DEPENDS chaos/scenarios/*.steps)
@@ -275,8 +284,10 @@ remora_test(durable.memory.otp27 full 10 ${with_gleam} RUN ${durable} memory)
 remora_test(durable.postgres full 45 ${with_gleam} RUN ${durable} postgres)
 remora_test(durable.pgbouncer full 45 ${with_gleam} RUN ${durable} pgbouncer)
 remora_test(durable.checker full 25 ${with_gleam} COMPUTES RUN ${durable} planted)
-remora_test(durable.chaos full 45 ${with_gleam} COMPUTES RUN ${durable} chaos 3)
-remora_test(durable.operations full 45 ${with_gleam} COMPUTES RUN ${durable} operations 3)
+remora_test(durable.chaos full 90 ${with_gleam} COMPUTES RUN ${durable} chaos 6)
+# The seventh fault judges by the clock, so it is left to `make chaos` and `make pog`.
+remora_test(durable.operations full 120 ${with_gleam} COMPUTES RUN ${durable} operations 6)
+remora_test(durable.rollback full 90 ${with_gleam} COMPUTES NEEDS last_release RUN ${durable} rollback)
 remora_test(durable.recommended full 60 ${with_gleam} COMPUTES RUN ${durable} recommended)
 remora_test(durable.deploys full 45 ${with_gleam} COMPUTES RUN ${durable} deploys 1)
 remora_test(examples full 100 ${with_gleam} LOCKS checkout RUN test/support/examples.sh)
@@ -319,4 +330,7 @@ remora_units(asan.unit full build/asan/test/unit NEEDS asan)
 remora_test(cost.reconcile full 5 COMPUTES RUN test/bench/reconcile.sh)
 remora_test(cost.instructions full 20 COMPUTES RUN test/bench/instructions.sh)
 remora_test(cost.floors quick 2 RUN test/bench/judge_test.sh)
+foreach(model election extension reading scope shard)
+  remora_test(model.${model} full 300 COMPUTES ENV MODEL=${model} RUN test/model/run.sh)
+endforeach()
 remora_test(lint.findings full 90 COMPUTES RUN test/support/lint_findings.sh)

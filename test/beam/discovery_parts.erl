@@ -7,7 +7,7 @@
 -module(discovery_parts).
 
 -export([start_dnsmasq/2, start_dnsmasq/3, set_hosts/2, failing_dns/1, silent_dns/0]).
--export([certificates/1, certificates/2, start_kubernetes/2, start_kubernetes_on/4, serve/2, asked/1, stop_kubernetes/1,
+-export([certificates/1, start_kubernetes/2, serve/2, asked/1, stop_kubernetes/1,
          endpoints/2, slices/2]).
 -export([black_holes/2, fill/1]).
 -export([start_hosts/2, stop_hosts/1, cut/2, heal/2, filter/3, filter_off/2, command_on/3, start_on/4, enter/2, address/1, address6/1,
@@ -91,8 +91,7 @@ name_size(<<N, _:N/binary, Rest/binary>>, Size) -> name_size(Rest, Size + 1 + N)
 %% ---- Kubernetes --------------------------------------------------------------------------------------------------
 
 %% An authority, a certificate of an address that it signed, and another authority that signed nothing.
-certificates(Dir) -> certificates(Dir, "127.0.0.1").
-certificates(Dir, Address) ->
+certificates(Dir) ->
     File = fun(Name) -> filename:join(Dir, Name) end,
     Run = fun(Arguments) ->
         Program = remora_ct:start_program(os:find_executable("openssl"), Arguments, [], File("openssl.log")),
@@ -102,33 +101,25 @@ certificates(Dir, Address) ->
     [Run(["req", "-x509"] ++ Key ++ ["-keyout", File(Name ++ ".key"), "-out", File(Name ++ ".pem"), "-days", "2",
                                      "-subj", "/CN=" ++ Name]) || Name <- ["authority", "stranger"]],
     Run(["req"] ++ Key ++ ["-keyout", File("server.key"), "-out", File("server.csr"), "-subj", "/CN=kubernetes",
-                           "-addext", "subjectAltName=IP:" ++ Address]),
+                           "-addext", "subjectAltName=IP:127.0.0.1"]),
     Run(["x509", "-req", "-in", File("server.csr"), "-CA", File("authority.pem"), "-CAkey", File("authority.key"),
          "-CAcreateserial", "-out", File("server.pem"), "-days", "2", "-copy_extensions", "copy"]),
     #{ca => File("authority.pem"), stranger => File("stranger.pem"), cert => File("server.pem"), key => File("server.key")}.
 
 %% Serves what serve/2 says to whoever brings the token that is in the file now.
-start_kubernetes(Files, TokenFile) -> start_kubernetes(Files, TokenFile, "127.0.0.1", []).
-
-%% The same on a host, for the others there. The process is one of this node, and so are its functions.
-start_kubernetes_on(#{hosts := Hosts}, I, Files, TokenFile) ->
-    #{os_pid := Pid} = maps:get(I, Hosts),
-    start_kubernetes(Files, TokenFile, address(I), [{netns, lists:concat(["/proc/", Pid, "/ns/net"])}]).
-
-start_kubernetes(#{cert := Cert, key := Key}, TokenFile, Address, Where) ->
+start_kubernetes(#{cert := Cert, key := Key}, TokenFile) ->
     {ok, _} = application:ensure_all_started(ssl),
-    {ok, Ip} = inet:parse_address(Address),
     Self = self(),
     Pid = spawn(fun() ->
-        {ok, Listen} = ssl:listen(0, Where ++ [{ip, Ip}, {certfile, Cert}, {keyfile, Key}, {reuseaddr, true},
-                                               {active, false}, {packet, http_bin}, binary, {log_level, none}]),
+        {ok, Listen} = ssl:listen(0, [{ip, {127, 0, 0, 1}}, {certfile, Cert}, {keyfile, Key}, {reuseaddr, true},
+                                      {active, false}, {packet, http_bin}, binary, {log_level, none}]),
         {ok, {_, Port}} = ssl:sockname(Listen),
         Server = self(),
         spawn_link(fun() -> accept(Listen, Server) end),
         Self ! {Server, Port},
         kubernetes(TokenFile, {status, 500}, [])
     end),
-    receive {Pid, Port} -> #{pid => Pid, server => lists:concat(["https://", Address, ":", Port])} end.
+    receive {Pid, Port} -> #{pid => Pid, server => lists:concat(["https://127.0.0.1:", Port])} end.
 
 stop_kubernetes(#{pid := Pid}) -> exit(Pid, kill).
 

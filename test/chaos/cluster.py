@@ -88,6 +88,7 @@ class Cluster:
         listing = {'file': f'{{file,"{self._node_file}"}}', 'kubernetes': lease_server.SOURCE}[self.settings.listing]
         return ['source', listing if self._node_file else fixed_list,
                 'election', election,
+                'is_deployed', 'true' if self._node_file else 'false',
                 'log_dir', f'"{self.log_dir}"',
                 'accounts', str(self.settings.accounts),
                 'database', f'"{database.ADDRESS}"',

@@ -1,9 +1,10 @@
-"""Rolling deploys in which every pod gets a new name, a new address and an empty disk. The ledger judges the singleton.
+"""Rolling deploys in which every pod gets a new name, a new address and an empty disk. Named voters keep all three.
+The ledger judges the singleton, and traffic.py the calls between the pods.
 
-Deploys take turns to start the new pod first and to stop the old one first. Each is followed by one fault on the pod
-that runs the singleton. After every fourth deploy and the last one come two rounds in which old and new pods cannot
-meet: a deploy with a new cookie, and terminating pods that are cut off. At the end all pods are killed and replaced at
-once.
+Deploys take turns to start the new pod first and then drain the old one, and to stop the old one first by SIGTERM
+alone. Each is followed by one fault on the pod that runs the singleton. After every fourth deploy and the last one come
+two rounds in which old and new pods cannot meet: a deploy with a new cookie, and terminating pods that are cut off. At
+the end all pods are killed and replaced at once.
 
 With accounts, the cluster first grows by two pods and shrinks again. Neither that nor a deploy may fail a deposit.
 """
@@ -15,9 +16,11 @@ from collections import defaultdict
 import lease_server
 import network
 from bank import BankChecker
+from cluster import erlang_atoms
 from host import kill_vms
 from ledger import LedgerChecker
 from records import Log, is_ok
+from traffic import TrafficChecker
 
 FAULT_SECONDS = 4  # A fault outlasts the leases.
 FAULT_SECONDS_WITH_ACCOUNTS = 10
@@ -37,8 +40,11 @@ class Deploys:
         self._cluster = cluster
         self._ledger = LedgerChecker(self._cluster, report)
         self._bank = BankChecker(cluster, report)
+        self._traffic = TrafficChecker(cluster, report)
         self._log = Log(cluster.log_dir / 'ledger')
         self._fault_seconds = FAULT_SECONDS_WITH_ACCOUNTS if self._settings.accounts else FAULT_SECONDS
+        self._keeps_hosts = self._settings.arbiter == 'voters'
+        self._free_hosts = []
         self._pods = []
         self._terminating = []
         self._cookie = 'chaos'
@@ -51,12 +57,12 @@ class Deploys:
         try:
             self._start(self._settings.hosts)
             if self._settings.accounts:
-                with self._no_deposit_fails():
+                with self._no_call_fails():
                     self._scale_out_and_in()
                 self._end_case('the cluster grows and shrinks')
             for number in range(1, deploys + 1):
-                with self._no_deposit_fails():
-                    self._deploy(surges=number % 2 == 1)
+                with self._no_call_fails():
+                    self._deploy(surges=number % 2 == 1 and not self._keeps_hosts)
                 next(faults)(self._holder())
                 self._settle()
                 self._end_case(f'deploy {number}')
@@ -90,6 +96,7 @@ class Deploys:
         for old in list(self._pods):
             if surges:
                 self._start(1)
+                self._drain(old)
             self._stop(old)
             if not surges:
                 self._start(1)
@@ -170,23 +177,33 @@ class Deploys:
     # ---- Pods ----
 
     def _start(self, count):
-        self._launch(count)
+        new = self._launch(count, is_ready=False)
+        self._await_ready(new)
+        self._publish()
         self._settle()
+        for pod in new:
+            self._traffic.note_return(pod.vm_node)
 
-    def _launch(self, count, cut_off_from=()):
-        new = [self._cluster.add_host() for _ in range(count)]
+    def _launch(self, count, cut_off_from=(), is_ready=True):
+        new = [self._free_hosts.pop() if self._free_hosts else self._cluster.add_host() for _ in range(count)]
         sides = [pod.number for pod in new], [pod.number for pod in cut_off_from]
         network.drop(*sides)
         network.drop(*reversed(sides))
         self._pods += new
-        self._publish()
+        self._publish(unready=[] if is_ready else new)
         for pod in new:
             pod.cookie = self._cookie
             pod.start_vm()
         return new
 
+    def _drain(self, pod):
+        self._blame(pod, 'a graceful stop')
+        self._publish(unready=[pod])
+        self._await(f'{pod.name} to drain', lambda: pod.command('drain', pod.companion_node) == 0)
+
     def _stop(self, pod, cause='a graceful stop'):
         self._blame(pod, cause)
+        self._traffic.note_stop(pod.vm_node)
         pod.stop_vm()
         self._remove(pod)
 
@@ -197,13 +214,17 @@ class Deploys:
 
     def _remove(self, pod):
         self._await(f'{pod.name} to end', lambda: not pod.companion_pids())
-        pod.remove()
+        pod.finish_stop()
+        if self._keeps_hosts:
+            self._free_hosts.append(pod)
+        else:
+            pod.unplug()
         self._pods.remove(pod)
         self._publish()
 
-    def _publish(self):
+    def _publish(self, unready=()):
         if self._settings.listing == 'kubernetes':
-            return lease_server.publish(self._cluster.api, self._pods, self._terminating)
+            return lease_server.publish(self._cluster.api, self._pods, list(unready), self._terminating)
         draft = self._node_file.with_suffix('.new')
         draft.write_text(''.join(f'{pod.vm_node}\n' for pod in self._pods))
         draft.rename(self._node_file)
@@ -215,19 +236,31 @@ class Deploys:
             raise Stalled(f'still waiting for {what}: {[(pod.name, self._election(pod)) for pod in self._pods]}')
 
     @contextlib.contextmanager
-    def _no_deposit_fails(self):
-        """The deposits in flight at the end are awaited, so that the next fault cannot fail them."""
+    def _no_call_fails(self):
+        """The calls in flight at the end are awaited, so that the next fault cannot fail them."""
+        self._await_whole()
         self._await_balance()
         self._bank.check()
         self._bank.stops.forget_faults()
         self._bank.forbid_failures()
+        self._traffic.check()
+        self._traffic.forbid_failures()
         self._cluster.resume_workers()
         yield
+        self._await_whole()
         self._await_balance()
-        self._await('the deposits to end',
+        self._await('an answer to each kind of call', self._traffic.is_each_kind_answered)
+        self._await('the calls to end',
                     lambda: set(self._pods).isdisjoint(self._cluster.suspend_workers(self._settings.patience)))
         self._bank.check()
+        self._traffic.check()
         self._cluster.resume_workers()
+
+    def _await_whole(self):
+        nodes = {pod.vm_node for pod in self._pods} | {pod.companion_node for pod in self._pods if not pod.is_hidden}
+        question = f'chaos_caller:is_whole({erlang_atoms(nodes)})'
+        self._await('each VM to see exactly the running pods',
+                    lambda: all(pod.ask(question) is True for pod in self._pods))
 
     def _await_balance(self):
         if not self._cluster.wait_until(lambda: not self._bank.shard_problems(self._pods), 0.1):
@@ -284,4 +317,5 @@ class Deploys:
         self._read_ledger()
         self._ledger.report_late_writes()
         self._bank.check()
+        self._traffic.check()
         self._report.end_case(name)

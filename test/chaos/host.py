@@ -67,10 +67,12 @@ class Host:
     def start_epmd(self):
         self._epmd = self._spawn('epmd')
 
-    def remove(self):
-        """Waits for a graceful stop that has begun, and then takes the host off the network."""
+    def finish_stop(self):
+        """Waits for a graceful stop that has begun."""
         if self._is_stopping:
             self._wait_for_exit()
+
+    def unplug(self):
         network.unplug(self.number)
         self._epmd.kill()
         self._epmd.wait()
@@ -87,8 +89,7 @@ class Host:
                            '-pa', os.environ['CHAOS_EBIN'], '-s', *call).wait()
 
     def start_vm(self):
-        if self._is_stopping:
-            self._wait_for_exit()
+        self.finish_stop()
         if self._vm is None:
             self.failed_boots = 0
             self._launch_vm()

@@ -34,10 +34,11 @@ def start(log_dir):
     return server
 
 
-def publish(server, pods, terminating):
+def publish(server, pods, unready, terminating):
     """Does the work of the EndpointSlice controller."""
     endpoints = [{'addresses': [network.address(pod.number)],
-                  'conditions': {'ready': pod not in terminating, 'terminating': pod in terminating}} for pod in pods]
+                  'conditions': {'ready': pod not in unready + terminating, 'terminating': pod in terminating}}
+                 for pod in pods]
     server.must('PATCH', f'{SLICES}/app', {'endpoints': endpoints}, 'application/merge-patch+json')
 
 

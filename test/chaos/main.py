@@ -65,8 +65,8 @@ def read_plan(options):
     for assignment in options.set:
         name, _, value = assignment.partition('=')
         settings.set(name, value)
-    if options.deploys and settings.arbiter == 'voters':
-        raise ValueError('named voters cannot get new names; set the arbiter automatic, lease or postgres')
+    if options.deploys and settings.arbiter == 'voters' and (settings.accounts or settings.splits):
+        raise ValueError('named voters cannot get new names; set another arbiter, or accounts=0 and splits=0')
     return settings, lines
 
 

@@ -25,7 +25,10 @@ KINDS = {
     # stops.py reports this.
     'needless-stop': 'accounts lost their lease on a host that no fault had touched',
     # deploys.py reports this.
-    'deploy-stalled': 'the pods did not agree on a leader, the singleton or the shards',
+    'deploy-stalled': 'the pods did not connect, drain, answer, or agree on a leader, the singleton or the shards',
+    # traffic.py reports these.
+    'call-failed': 'a call failed in a way that no stop explains',
+    'partition-logged': 'a VM logged a partition although all changes were graceful',
     # watch.py reports these.
     'companion-down': 'a healthy VM lost its companion',
     'singleton-moved': 'the singleton stopped on a healthy VM',

@@ -11,6 +11,7 @@ from history import HistoryChecker
 from ledger import LedgerChecker
 from records import Entry
 from report import KINDS
+from traffic import TrafficChecker
 
 # Each of these calls of app/chaos_plant.erl must cause these kinds of finding.
 PLANTS = {
@@ -50,6 +51,15 @@ FALSE_BANK_LOGS = [
     ('wrote-after-a-greater-token', [STARTED | {'pid': 'n2/1/1.0', 'token': 2}, STARTED]),
 ]
 
+# Each of these failures in a graceful change must cause exactly these findings.
+FALSE_TRAFFIC = [
+    ({'call-failed'}, {'type': 'rpc'}),
+    ({'call-failed'}, {'type': 'name', 'target': 'returned'}),
+    ({'call-failed'}, {'type': 'singleton', 'result': ('error', 'not_running'), 'began': 0}),
+    ({'partition-logged'}, {'type': 'partition', 'node': 'stopped'}),
+    (set(), {'type': 'rpc', 'target': 'stopped'}),
+]
+
 # After each of these histories of one global name, the process must not have the name.
 REGISTERED = {'type': 'call', 'operation': 'register', 'result': 'ok'}
 UNREGISTERED = REGISTERED | {'operation': 'unregister'}
@@ -70,6 +80,7 @@ def run(steps, report):
     test.falsify_snapshots()
     test.lose_unregisters()
     test.falsify_bank()
+    test.falsify_traffic()
     test.falsify_stop()
     test.delay_a_write()
     test.plant_in_tables()
@@ -131,6 +142,21 @@ class SelfTest:
         lopsided = ('ok', {'shards': 3, 'owners': {self._cluster.hosts[0].vm_node: 3}})
         problems = unbalanced_shards(dict.fromkeys(self._cluster.hosts, lopsided))
         self._expect(['shards'], lambda: self._checker.report_problems(problems))
+
+    def falsify_traffic(self):
+        traffic = TrafficChecker(self._cluster, self._report)
+        traffic.forbid_failures()
+        traffic.note_stop('stopped')
+        traffic.note_stop('returned')
+        traffic.note_return('returned')
+        later = time.time() + 1
+        usual = {'node': 'running', 'target': 'running', 'result': ('error', 'timeout'), 'began': later, 'time': later}
+        for number, (kinds, fields) in enumerate(FALSE_TRAFFIC, start=1):
+            before = self._report.findings.copy()
+            traffic.judge([SimpleNamespace(**usual | fields)])
+            found = set(self._report.findings - before)
+            self._report.case(f'false call {number} is reported as {sorted(kinds)}', passed=found == kinds)
+            self.detected |= found
 
     def falsify_stop(self):
         stop = SimpleNamespace(type='stopped', lease='lost', pid=self._checker.ledger.newest.pid, time=time.time())

@@ -13,7 +13,7 @@ trap 'rm -rf "$dir"' EXIT
 
 if [ $# -gt 0 ]; then printf '%s\n' "$@"; else test/support/new_files.sh || exit 1; fi >"$dir/files"
 older=
-[ $# -gt 0 ] || older=$(git diff --name-only --diff-filter=d "$last_release" -- '*.[ch]' '*.[ch]pp' | grep -vxFf "$dir/files")
+[ $# -gt 0 ] || older=$(git diff --name-only --diff-filter=d "$last_passed" -- '*.[ch]' '*.[ch]pp' | grep -vxFf "$dir/files")
 
 # lint NAME PATTERN COMMAND...: runs the command on the files whose paths match.
 lint() {
@@ -27,7 +27,7 @@ lint() {
 # The fuzz preset compiles each file alone with clang, as clang-tidy needs it.
 tidy() {
   make -s CMakeUserPresets.json && cmake --preset fuzz -B "$dir/cmake" >/dev/null &&
-    python3 -B test/support/tidy.py "$dir/cmake" "$last_release" "$older" "$@"
+    python3 -B test/support/tidy.py "$dir/cmake" "$last_passed" "$older" "$@"
 }
 
 gleam_format() { gleam=$(test/gleam/compiler.sh --required) && "$gleam" format --check "$@"; }

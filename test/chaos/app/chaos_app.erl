@@ -36,7 +36,12 @@ start(_Type, _Arguments) -> supervisor:start_link({local, ?MODULE}, ?MODULE, [])
 stop(_State) -> ok.
 
 init([]) ->
-    {ok, {#{strategy => rest_for_one}, [remora:child_spec(options()), chaos_singleton:child_spec() | bank(setting(accounts))]}}.
+    Children = [remora:child_spec(options()), chaos_singleton:child_spec()]
+        ++ bank(setting(accounts)) ++ callers(setting(is_deployed)),
+    {ok, {#{strategy => rest_for_one}, Children}}.
+
+callers(true) -> chaos_caller:child_specs();
+callers(false) -> [].
 
 bank(0) ->
     [];

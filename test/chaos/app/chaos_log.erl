@@ -1,14 +1,16 @@
-%% Appends JSON records to the files that all VMs share: the history of calls and events, the singleton's ledger, and the bank's.
+%% Appends JSON records to the files that all VMs share: the history of calls and events, the singleton's ledger, the bank's, and the traffic of deploys.
 %% Each record is one write in append mode, so the order in a file is the order in which things happened.
 -module(chaos_log).
 
--export([history/2, ledger/2, bank/2, timestamp/0, json/1, text/1]).
+-export([history/2, ledger/2, bank/2, traffic/2, timestamp/0, json/1, text/1]).
 
 history(Type, Fields) -> append("history", Type, Fields).
 
 ledger(Type, Fields) -> append("ledger", Type, Fields).
 
 bank(Type, Fields) -> append("bank", Type, Fields).
+
+traffic(Type, Fields) -> append("traffic", Type, Fields).
 
 append(File, Type, Fields) ->
     Record = maps:merge(#{type => Type, time => timestamp(), pid => self()}, Fields),
