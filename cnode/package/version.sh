@@ -11,7 +11,7 @@ old=$(echo "$version" | sed 's/\./\\./g')
 sed -i "s/^version = \"$old\"/version = \"$1\"/" erl/gleam.toml erl/durable/gleam.toml
 sed -i "s/{vsn, \"$old\"}/{vsn, \"$1\"}/" erl/remora.app.src
 sed -i "s/^-define(WANTED, <<\"$old\">>)/-define(WANTED, <<\"$1\">>)/" erl/src/companion/remora_binary.erl
-sed -i "s/\"version\":\"$old\"/\"version\":\"$1\"/" cnode/doc/operations.md cnode/doc/probes.md
+sed -i "s/\"version\":\"$old\"/\"version\":\"$1\"/" cnode/doc/operations.md
 # Hex selects a prerelease only for a requirement that names one.
 case $1 in *-dev) required=$1 ;; *) required=${1%.*} ;; esac
 sed -i -E "/remora_beam/s/~> [0-9.]+(-dev)?/~> $required/" erl/mix.exs erl/doc/elixir.md erl/doc/erlang.md

@@ -478,7 +478,7 @@ pub fn with_slices(source: Source(Kubernetes(Api))) -> Source(Kubernetes(Api)) {
 }
 
 /// Polls Endpoints and never asks for EndpointSlices. A terminating pod is then
-/// disconnected before its grace period ends.
+/// disconnected before its grace period ends, unless it runs remora.
 ///
 /// ```gleam
 /// import remora
