@@ -13,13 +13,13 @@
 %%%
 %%% <ul>
 %%% <li>Who votes: with `cluster_size' the leader chooses the voters. With `postgres_lease' or `kubernetes_lease' nobody
-%%%     votes, and the holder of that lease leads.
+%%%     votes, and the holder of that external lease leads.
 %%%     Otherwise the first voters are `voters', or as many nodes as `bootstrap_expect', and
 %%%     {@link add_voter/1} and {@link remove_voter/1} change them. Until there are any: `not_configured'.</li>
 %%% <li>Who leads is a companion, by its node name. Reads of this VM's copy ({@link current_leader/0}, {@link leader/1},
 %%%     {@link current_term/0}) say who it was when last heard. {@link am_i_leader/0}, {@link fencing_token/0} and
-%%%     {@link holds/1} ask the companion, and are true only while the lease surely holds: the time that is left counts
-%%%     from before the question.</li>
+%%%     {@link holds/1} ask the companion, and are true only while the leader lease or external lease is valid, or for
+%%%     `holds' the name lease. The time that is left counts from before the call.</li>
 %%% <li>A process may still be late: it may be stopped between the question and what it does. So send the token with
 %%%     what it writes, and let the store refuse a token below one that it has seen.</li>
 %%% <li>A VM that hangs loses what it leads and holds, after `name_lease' and at least 2 s. When the companion ends, all
@@ -32,7 +32,8 @@
 %%% `kubernetes_token_file' and `kubernetes_ca_file'; or `voters' (VMs or their companions) or `bootstrap_expect', with
 %%% `state_dir' (term and vote are kept there; without one such a node is an observer). Then `observer' (never votes),
 %%% `priority' (1; 0 never stands, and a leader hands over to a greater one); in ms `heartbeat' (100), `timeout_min'
-%%% and `timeout_max' (500 and 1,000), `lease' (three fifths of timeout_min), `name_lease' (2,000, or 7,000 with entities).
+%%% and `timeout_max' (500 and 1,000), `lease' (the leader lease; three fifths of timeout_min),
+%%% `name_lease' (2,000, or 7,000 with entities).
 %%%
 %%% Names of nodes and of elections are binaries: they come from the network, and no atom is made of them. Arguments
 %%% may be atoms too. A companion that is started again is told what was started, and who campaigns.
@@ -200,7 +201,7 @@ am_i_leader() ->
         {error, _} -> false
     end.
 
-%% @doc Of the own leadership, while its lease surely holds.
+%% @doc The token of this node's leadership, while its leader lease or external lease is valid.
 -spec fencing_token() -> {ok, token()} | {error, not_leader | error()}.
 fencing_token() ->
     Asked = now_us(),

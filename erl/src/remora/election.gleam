@@ -21,7 +21,8 @@
 //// and go by their node names.
 ////
 //// `am_i_leader`, `fencing_token` and `holds` ask the companion, and succeed only
-//// while the lease is valid. A process can still be paused between the check and
+//// while the leader lease or external lease is valid, or for `holds` the name
+//// lease. A process can still be paused between the check and
 //// its write. So pass the token with each write, and let your store refuse a
 //// token that is lower than one it has seen.
 ////
@@ -283,8 +284,8 @@ pub fn with_kubernetes_lease(options: Options, name: String) -> Options {
   with(options, KubernetesLease(name))
 }
 
-/// How long a Lease that is not renewed stays with its holder. Defaults to
-/// 15,000 milliseconds.
+/// How long a Kubernetes Lease that is not renewed stays with its holder.
+/// Defaults to 15,000 milliseconds.
 ///
 /// ```gleam
 /// import remora/election
@@ -301,7 +302,7 @@ pub fn with_kubernetes_lease_duration(
   with(options, KubernetesLeaseDuration(milliseconds))
 }
 
-/// How to reach the Lease from outside a pod.
+/// How to reach the Kubernetes Lease from outside a pod.
 ///
 /// ```gleam
 /// import remora/election
@@ -481,8 +482,8 @@ pub fn with_election_timeout(
   options |> with(TimeoutMin(min)) |> with(TimeoutMax(max))
 }
 
-/// How long voters promise not to elect another one, in milliseconds. Defaults
-/// to three fifths of the shortest election timeout.
+/// The leader lease: how long voters promise not to elect another leader, in
+/// milliseconds. Defaults to three fifths of the shortest election timeout.
 ///
 /// ```gleam
 /// import remora
@@ -498,8 +499,8 @@ pub fn with_lease(options: Options, milliseconds: Int) -> Options {
   with(options, Lease(milliseconds))
 }
 
-/// How long a name stays with a node, or leadership with a VM, that is not
-/// heard of, in milliseconds. The least that a VM has is 2000. That is also the
+/// The name lease: how long a silent node keeps its names, or a silent VM its
+/// leadership, in milliseconds. A VM always has at least 2000. That is also the
 /// default, except in a cluster with entities, where it is longer. Use the same
 /// value on all voters.
 ///

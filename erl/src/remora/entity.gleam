@@ -60,8 +60,8 @@
 //// ```
 ////
 //// Keys hash to shards, and each shard is leased to one node. An actor starts
-//// only after the previous one of its key has exited or lost its lease. A node
-//// that is cut off from the majority stops its actors.
+//// only after the previous one of its key has exited or lost its name lease. A
+//// node that is cut off from the majority stops its actors.
 ////
 //// State does not move with an actor. The package `remora_durable` stores an
 //// entity's state, timers and replies in PostgreSQL for you; the manual's

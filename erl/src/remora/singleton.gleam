@@ -40,7 +40,7 @@
 ////
 //// The actor gets a fencing token. Pass it with each write, and let your store
 //// refuse a token that is lower than one it has seen, because a VM that hung can
-//// write late. `holds` checks that the lease is still valid.
+//// write late. `holds` checks that the name lease is still valid.
 
 import gleam/dynamic.{type Dynamic}
 import gleam/erlang/process.{type Pid, type Subject}
@@ -223,8 +223,8 @@ pub fn default_options() -> Options {
 }
 
 /// How many milliseconds the actor, and all that it has started, have to end
-/// before they are killed. Defaults to 500. When the lease is lost, they have at
-/// most half of the election's `with_name_lease`.
+/// before they are killed. Defaults to 500. When the name lease is lost, they
+/// have at most half of the election's `with_name_lease`.
 ///
 /// ```gleam
 /// import remora/singleton
