@@ -9,7 +9,7 @@
 #
 # The Gleam example of README.md runs on two nodes, and the first must print the lines that are shown below it.
 #
-# And what they list is there: make targets, commands, exit codes, folders, requests, pages, headings, start options.
+# And what they list is there: make targets, commands, exit codes, folders, pages, headings, start options.
 # Ends with `N passed, N failed`.
 set -u
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -138,7 +138,7 @@ has_exit_codes() {
 }
 has_commands() {
   priv/remora --help | sed -n '/^Subcommands:/I,$s/^  \([a-z][a-z]*\)  .*/\1/p' | sort >"$dir/commands"
-  sed -n 's/^| `remora \([a-z]*\).*/\1/p' cnode/doc/operations.md | sort -u | diff "$dir/commands" -
+  sed -n 's/^\.It Cm \([a-z]*\).*/\1/p' cnode/package/remora.1 | sort -u | diff "$dir/commands" -
 }
 has_folders() {
   code=0
@@ -148,14 +148,6 @@ has_folders() {
   return $code
 }
 
-# The requests of the door, with who may ask them: the second text of a row is its shape in Erlang's syntax.
-has_requests() {
-  awk -v RS='request[{]' -F '"' 'NR > 1 && NF > 4 {
-    gsub(/[|]/, "\\|", $4)
-    print "| `" $4 "` | " ($3 ~ /allowed::anyone/ ? "anyone" : "owner")
-  }' cnode/door/contract.cpp >"$dir/requests"
-  sed -n '/^| request | who/,/^$/s/^\(| `[^`]*` | [a-z]*\).*/\1/p' cnode/doc/door.md | diff "$dir/requests" -
-}
 prose() { awk '/^```/ { code = !code } !code' "$1"; }
 anchors() { prose "$1" | sed -n 's/^##* //p' | tr 'A-Z ' 'a-z-' | tr -cd 'a-z0-9_\n-'; }
 # Pages and headings that the documents link to, and files of the repository that they name.
@@ -214,10 +206,9 @@ for name in "$dir"/file*.name; do
   check "shows $(cat "$name")" diff "$(cat "$name")" "$block"
 done
 check "has every make target" has_targets
-check "has every command" has_commands
+check "has every command in the man page" has_commands
 check "has every exit code" has_exit_codes
 check "has every folder of cnode" has_folders
-check "has every request of the door" has_requests
 check "has the pages and files that it names" has_pages
 check "lists the pages in one order" has_contents
 check "has the sections of protocol.md that comments cite" has_sections

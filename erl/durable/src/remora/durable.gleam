@@ -509,7 +509,8 @@ pub fn postgres(
 }
 
 /// A new, empty store that lasts as long as the VM, for tests and a single node.
-/// While another visible node is connected, starts and calls fail.
+/// While another visible node is connected, starts and calls fail, so attach a
+/// remote shell with `-hidden`.
 pub fn memory() -> Store {
   Memory(memory.start())
 }
@@ -560,7 +561,8 @@ pub fn now(store: Store) -> Int {
 ///
 /// It also waits for the sends of the running kinds, and for those that they
 /// cause, so `by: 0` is useful. If one fails, or its receiver is not running, the
-/// clock still moves, and the error names that send.
+/// clock still moves, and the error names that send. A failed send that is due is
+/// tried again at each timer on the way, and at the end.
 pub fn advance(store: Store, by milliseconds: Int) -> Result(Nil, String) {
   case store {
     Postgres(..) -> Error("only the memory store has a clock to advance")
