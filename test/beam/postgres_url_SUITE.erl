@@ -10,7 +10,7 @@
 -define(WAIT, 60_000).
 -define(IS_RELEASED, "SELECT is_released FROM remora_leases WHERE name = 'shop'").
 
-%% The roots of the other releases have no libpq. test/durable uses a URL on a newer OTP.
+%% The roots of the other releases do not see the server's files. test/durable uses a URL on a newer OTP.
 all() -> [{group, list_to_atom("otp" ++ erlang:system_info(otp_release))}].
 groups() -> remora_ct:groups(cases()).
 suite() -> [{timetrap, {minutes, 5}}].

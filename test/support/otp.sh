@@ -19,7 +19,7 @@ case $otp in
   exit 2
   ;;
 esac
-packages="base-files dash coreutils erlang-base erlang-crypto erlang-runtime-tools erlang-ssl erlang-tools"
+packages="base-files dash coreutils erlang-base erlang-crypto erlang-runtime-tools erlang-ssl erlang-tools libpq5"
 here=$(cd "$(dirname "$0")" && pwd)
 dest=${2:-$here/../../build/otp$otp}
 case $dest in /*) ;; *) dest=$PWD/$dest ;; esac
@@ -34,7 +34,7 @@ check() {
 }
 
 # A root that was made before a package came to the list is made anew.
-ready() { [ -e "$dest/.otp" ] && ls -d "$dest"/usr/lib/erlang/lib/ssl-* >/dev/null 2>&1; }
+ready() { [ -e "$dest/.otp" ] && ls -d "$dest"/usr/lib/*/libpq.so.5 >/dev/null 2>&1; }
 
 ready && {
   echo "otp$otp: $dest is ready ($(cat "$dest/.otp"))"

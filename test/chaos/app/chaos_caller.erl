@@ -19,7 +19,8 @@ start_link(Kind) -> gen_server:start_link(?MODULE, Kind, []).
 is_whole(Nodes) ->
     Answers = fun(Node) -> {net_adm:ping(Node), remora_cluster:ping(Node)} =:= {pong, pong} end,
     {ok, Alive} = remora_membership:alive(),
-    lists:sort([node() | nodes()]) =:= lists:sort(Nodes) andalso Nodes -- Alive =:= []
+    lists:sort([node() | nodes()]) =:= lists:sort(Nodes)
+        andalso [atom_to_binary(Node) || Node <- Nodes] -- Alive =:= []
         andalso lists:all(Answers, nodes()).
 
 init(worker) ->
