@@ -8,6 +8,7 @@ set(CMAKE_CXX_COMPILER ${tools}/c++)
 set(CMAKE_AR ${tools}/ar CACHE FILEPATH "")
 set(CMAKE_RANLIB ${tools}/ranlib CACHE FILEPATH "")
 set(CMAKE_INSTALL_NAME_TOOL false CACHE FILEPATH "") # The result is never installed.
+set(LIBPQ_LIBRARY /opt/homebrew/opt/libpq/lib/libpq.dylib CACHE FILEPATH "") # Only its directory is used.
 set(CMAKE_FIND_ROOT_PATH ${tools}/root)
 set(CMAKE_PREFIX_PATH ${tools}/root ${tools}/root/lib/erlang/usr)
 set(CMAKE_FIND_ROOT_PATH_MODE_PROGRAM NEVER)

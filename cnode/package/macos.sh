@@ -10,9 +10,11 @@ rm -rf "$dir"
 mkdir -p "$dir/include"
 micromamba create -y -p "$dir/zig" -c conda-forge zig=0.15 >/dev/null
 CONDA_OVERRIDE_OSX=$release micromamba create -y -p "$dir/root" --platform osx-arm64 -c conda-forge \
-  openssl c-ares erlang libboost-headers fmt spdlog libpq >/dev/null
+  openssl c-ares erlang libboost-headers fmt spdlog >/dev/null
 # The headers of these three are the whole library, on any system.
 ln -s /usr/include/CLI /usr/include/doctest /usr/include/toml++ "$dir/include"
+# libpq is loaded at run time, so its headers are enough too.
+ln -s /usr/include/postgresql "$dir/root/include"
 
 tool() { # NAME [OPTIONS]
   printf '#!/bin/sh\nZIG_GLOBAL_CACHE_DIR="%s/cache" exec "%s/zig/bin/zig" %s "$@"\n' "$dir" "$dir" "$*" >"$dir/$1"
