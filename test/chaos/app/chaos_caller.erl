@@ -6,7 +6,7 @@
 -export([child_specs/0, start_link/1, is_whole/1, log/2]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
--define(PAUSE_MS, 50).
+-define(PAUSE_MS, 100).
 -define(TIMEOUT_MS, 30_000).
 
 child_specs() ->
