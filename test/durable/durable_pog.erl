@@ -100,14 +100,15 @@ a_pool_is_back_soon_after_an_outage(_Query) ->
 %% The lease kills a query after as long as pgo's deadline, and the two together crash the pool.
 -spec a_killed_caller_holds_no_connection(function()) -> term().
 a_killed_caller_holds_no_connection(Other) ->
-    with_proxy(1, fun(_Proxy, Query) ->
-        Backend = fun() -> Query(<<"SELECT pg_backend_pid()::text">>, []) end,
-        {ok, [Pid]} = Backend(),
+    with_proxy(1, fun(Proxy, Query) ->
+        Logins = durable_proxy:logins(Proxy), % Behind PgBouncer, the backend's pid proves nothing.
         Caller = spawn(fun() -> Query(<<"SELECT pg_sleep(1)::text">>, []) end),
-        Sleeping = <<"SELECT pid::text FROM pg_stat_activity WHERE wait_event = 'PgSleep'">>,
-        durable_support:await(fun() -> Other(Sleeping, []) =:= {ok, [Pid]} end),
+        Sleeping = <<"SELECT count(*)::text FROM pg_stat_activity WHERE wait_event = 'PgSleep' "
+                     "AND query = 'SELECT pg_sleep(1)::text'">>,
+        durable_support:await(fun() -> Other(Sleeping, []) =:= {ok, [<<"1">>]} end),
         exit(Caller, kill),
-        {ok, [Pid]} = Backend()
+        {ok, [_]} = Query(<<"SELECT 'next'">>, []),
+        Logins = durable_proxy:logins(Proxy)
     end).
 
 -spec a_pool_replaces_connections_that_stay_silent(function()) -> term().
