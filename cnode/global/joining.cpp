@@ -190,7 +190,7 @@ void joining::forget(etf::atom const& node) {
   begun_.erase(node);
   if (s_.nodes.is_known(node)) {
     if (forgotten_.size() >= s_.opts.limit.nodes_max) forgotten_.erase(forgotten_.begin());
-    forgotten_.insert(node);
+    forgotten_.insert_or_assign(node, s_.now());
   }
   s_.nodes.forget(node);
 }

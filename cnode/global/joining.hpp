@@ -120,7 +120,8 @@ private:
   std::map<etf::atom, etf::term> early_; // init_connects without a session, and the latest one while quiet
   std::set<etf::atom> introducing_;
   // Former members. Rows of theirs that are still here have missed their writes, and must not spread.
-  std::set<etf::atom> forgotten_;
+  // A row that came after the time is on the other members too, so the join must pass it on.
+  std::map<etf::atom, base::time_point> forgotten_;
   std::set<etf::atom> begun_; // known, and began a session with this connection all the same; or see doubt()
   std::map<std::uint64_t, clash> clashes_;
 };

@@ -1,7 +1,8 @@
 // The members that have returned, and whose names this node may still lack.
 //
 // A node drops the rows of a member that it loses, and two nodes that a third one introduces exchange no names. Until the
-// reconciler has compared with that member, `register` would replace its holder on every node without a conflict.
+// reconciler has compared with that member, `register` would replace its holder on every node without a conflict,
+// and `unregister` would find nothing to remove.
 #pragma once
 
 #include "base/time.hpp"

@@ -7,6 +7,7 @@
 #pragma once
 
 #include "base/keyed_hash.hpp"
+#include "base/time.hpp"
 #include "etf/normal.hpp"
 #include "etf/term.hpp"
 #include "global/policy.hpp"
@@ -42,6 +43,7 @@ struct entry {
   std::shared_ptr<policy const> own{}; // of a name registered here, where the method does not say all of it
   etf::atom registrar_node{};          // of an external name (register_ext), else empty
   std::uint64_t stamp = 0;             // From registrar::next_stamp() if another node registered it.
+  base::time_point inserted_at{};
 };
 
 // What became of a name.

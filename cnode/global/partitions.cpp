@@ -84,10 +84,15 @@ void partitions::on_lost_connection(etf::view message) {
       before != nullptr && *before->incarnation == (*m)[2] && *operation <= before->operation)
     return;
   seen_.put(pair, report{etf::term((*m)[2]), *operation}, s_.now());
-  doubts_.push_back({pair, s_.now(), etf::term(message)});
+  doubts_.push_back({pair, s_.now(), etf::term(message), is_joined(node_to_drop(pair))});
   if (doubts_.size() <= s_.opts.limit.lost_max) return;
   unaware none;
   settle(none);
+}
+
+bool partitions::is_reported(etf::atom const& node) const {
+  return std::ranges::any_of(doubts_,
+                             [&](doubt const& d) { return d.was_joined && node_to_drop(d.pair) == node; });
 }
 
 std::vector<etf::atom> partitions::who_has(etf::atom const& lost) const {
@@ -120,7 +125,10 @@ void partitions::settle(unaware& of) {
 void partitions::settle(doubt const& d, unaware& of) {
   auto const& by = d.pair.first;
   auto const& lost = d.pair.second;
-  if (has_lost(s_.us, lost) && s_.potentially_known(lost)) return; // it is back
+  auto const& removed = node_to_drop(d.pair);
+  // A node that has joined again can lose its next connection at once, and the partitions would then overlap.
+  bool const is_current = d.was_joined && is_joined(removed) && !connected_after(removed, d.since);
+  if (!is_current && has_lost(s_.us, lost) && s_.potentially_known(lost)) return; // it is back
   if (stays_with_its_vm(d.pair)) return;
   if (!is_redundant(d)) {
     auto const [found, first] = of.try_emplace(lost);
@@ -134,8 +142,7 @@ void partitions::settle(doubt const& d, unaware& of) {
   // A companion that left its VM because another node had lost that VM would leave the VM alone, and itself with
   // the others: it leaves the other node, as the VM does.
   if (by == s_.us || (is_ours(by) && is_ours(lost))) return;
-  auto const& removed = is_ours(lost) ? by : lost;
-  if (!has_lost(s_.us, removed)) request_part(removed);
+  if (is_current || !has_lost(s_.us, removed)) request_part(removed);
 }
 
 void partitions::request_part(etf::atom const& removed) {

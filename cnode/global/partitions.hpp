@@ -39,6 +39,8 @@ public:
   void leave(etf::atom const& node);       // the same, whether it is known or not
   void on_lost_connection(etf::view message);
   void on_remove_connection(etf::atom const& node);
+  // OTP would have dropped this node already. Until the wait is over, it must not write names here.
+  bool is_reported(etf::atom const& node) const;
   void wake();
   std::optional<base::time_point> next_deadline() const;
   std::size_t remembered() const { return seen_.size(); }
@@ -53,6 +55,7 @@ private:
     key pair;
     base::time_point since;
     etf::term message;
+    bool was_joined = false; // The node to drop was a connected member when the report came.
   };
   using unaware = std::map<etf::atom, std::vector<etf::atom>>; // who has not noticed it, by who is lost
   std::optional<doubt> drop(etf::atom const& node);            // what is to be said of it, if anything
@@ -69,6 +72,10 @@ private:
   bool is_ours(etf::atom const& node) const {
     return node == s_.us || (s_.nodes.is_app(node) && !s_.app_hangs);
   }
+  etf::atom const& node_to_drop(key const& loss) const {
+    return is_ours(loss.second) ? loss.first : loss.second;
+  }
+  bool is_joined(etf::atom const& node) const { return s_.nodes.is_up(node) && s_.nodes.is_known(node); }
   bool connected_after(etf::atom const& node, base::time_point time) const;
   void request_part(etf::atom const& removed);
 

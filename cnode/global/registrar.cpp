@@ -100,8 +100,8 @@ void registrar::on_check() {
 
 void registrar::lock_boss() {
   uncovered_since_.reset();
-  auto const grants = [](queued const& r) { return r.wanted == request::what::register_name; };
-  if (s_.missing_rows.are_expected(s_.now()) && std::ranges::any_of(queue_, grants))
+  auto const needs_rows = [](queued const& r) { return r.wanted != request::what::re_register_name; };
+  if (s_.missing_rows.are_expected(s_.now()) && std::ranges::any_of(queue_, needs_rows))
     return pause(check_pause);
   gone_.clear();
   for (auto const& [node, version] : s_.nodes.known()) members_.push_back(node);
@@ -166,8 +166,9 @@ registrar::done registrar::apply(queued const& r, std::vector<etf::term>& out) {
     return d;
   }
   if (r.wanted == request::what::unregister_name && old == nullptr) {
-    // A node that ended in the middle of its round may have reached only some members.
-    return r.holders && r.holders->empty() ? repeat(r, out) : d;
+    // A node that ended in the middle of its round may have reached only some members, and this node may
+    // still lack the rows of a member that has returned.
+    return !r.holders || r.holders->empty() ? repeat(r, out) : d;
   }
   d.name = r.name;
   if (old != nullptr) d.before = *old;

@@ -156,6 +156,7 @@ void state::insert(entry e, authority who) {
   } else {
     watch_pid(e.pid);
   }
+  e.inserted_at = now_;
   names_.put(std::move(e));
 }
 
@@ -164,10 +165,12 @@ void state::erase(etf::view name) {
   remove(name);
 }
 
-void state::drop_rows_of(std::set<etf::atom> const& holders) {
+void state::drop_rows_of(std::map<etf::atom, base::time_point> const& holders) {
   std::vector<etf::term> names;
   for (auto const& row : names_)
-    if (holders.contains(row.pid.node)) names.push_back(row.name);
+    if (auto const holder = holders.find(row.pid.node);
+        holder != holders.end() && row.inserted_at <= holder->second)
+      names.push_back(row.name);
   for (auto const& name : names) remove(*name);
 }
 

@@ -15,6 +15,7 @@
 #include <boost/unordered/unordered_flat_set.hpp>
 
 #include <array>
+#include <map>
 #include <set>
 #include <string>
 #include <string_view>
@@ -93,7 +94,8 @@ public:
   void del_lock(etf::view resource, etf::view requester, etf::pid const& holder);
   void insert(entry e, authority who);
   void erase(etf::view name);
-  void drop_rows_of(std::set<etf::atom> const& holders);                             // Of other nodes.
+  // Drops the rows of each of these other nodes that were inserted by its time.
+  void drop_rows_of(std::map<etf::atom, base::time_point> const& holders);
   void missed_a_node() { claims_.has_missed_a_node = claims_.displaced.size() > 0; } // Of a join.
   void ended(etf::pid const& p); // a watched process: its locks and names
 

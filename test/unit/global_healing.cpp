@@ -51,6 +51,38 @@ TEST_CASE("global: a round that loses a member grants no name before the others 
   CHECK(s.did("{register,name"));
 }
 
+TEST_CASE("global: a node that is about to be dropped gets no lock to write names") {
+  member_of s({"app@h", "p@h", "q@h"});
+  SUBCASE("it has lost the VM") { s.hears("p@h", "{lost_connection,'p@h',99,7,'app@h'}"); }
+  SUBCASE("another member has lost it") { s.hears("q@h", "{lost_connection,'q@h',99,7,'p@h'}"); }
+  CHECK(s.call("{set_lock,{global,x}}") == "false");
+  CHECK(s.call("{set_lock,{other,x}}") == "true");
+}
+
+TEST_CASE("global: a name that this node lacks is unregistered on the other members") {
+  member_of s({"a@h"});
+  s.feed(global::request{1, global::request::what::unregister_name, *etf::parse("name")});
+  s.answers("a@h", "set_lock", "true");
+  CHECK(s.did("{unregister,name}"));
+}
+
+TEST_CASE("global: a join passes on only the rows of a former member that came after it left") {
+  member_of s({"p@h"});
+  s.call("{register,stale,#Pid<p@h.20.0.7>,none}");
+  s.hears("p@h", "{remove_connection,'p@h'}");
+  s.pass(10ms);
+  s.call("{register,fresh,#Pid<p@h.21.0.7>,none}");
+  REQUIRE(s.core.tables().names().size() == 2);
+  s.feed(global::node_up{etf::atom("q@h"), 7});
+  auto const session = s.my_tag();
+  s.hears("q@h", init_connect_of("q@h"));
+  s.pass(500ms);
+  REQUIRE_FALSE(s.tag_of("q@h", "set_lock").empty());
+  s.hears("q@h", "{" + s.tag_of("q@h", "set_lock") + ",true}", role::locker);
+  s.hears("q@h", fmt::format("{{'$gen_cast',{{lock_set,#Pid<q@h.2.0.7>,true,[],{}}}}}", session));
+  CHECK(s.did("{exchange,m@h,[{fresh,#Pid<p@h.21.0.7>,none}],"));
+}
+
 TEST_CASE("global: a locker that waits in a session that this node has dropped is refused, and reconnected") {
   member_of s({"p@h"});
   s.hears("p@h", "{'$gen_cast',{lock_set,#Pid<p@h.2.0.7>,true,[],5}}");

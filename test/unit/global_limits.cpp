@@ -532,6 +532,15 @@ TEST_CASE("global: of a node that has ended only those hear who have not noticed
     s.wait_until_noticed();
     CHECK(s.out.empty());
   }
+  SUBCASE("it has joined again, and loses its next connection within a second") {
+    s.wait_until_noticed();
+    s.gets("{'$gen_cast',{new_nodes,'p@h',[],[],[{'b@h',8}],[{vsn,8},{lock,{global,x}}]}}");
+    s.feed(global::node_up{s.b});
+    s.now += 50ms;
+    s.hears("a@h", "{lost_connection,'a@h',99,8,'b@h'}");
+    s.wait_until_noticed();
+    CHECK_FALSE(s.sent("{global_name_server,b@h} | {remove_connection,m@h}").empty());
+  }
   SUBCASE("it is back before: nobody is to drop it") {
     s.now += 50ms;
     s.gets("{'$gen_cast',{new_nodes,'p@h',[],[],[{'b@h',8}],[{vsn,8},{lock,{global,x}}]}}");
