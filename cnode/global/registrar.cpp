@@ -100,7 +100,9 @@ void registrar::on_check() {
 
 void registrar::lock_boss() {
   uncovered_since_.reset();
-  auto const needs_rows = [](queued const& r) { return r.wanted != request::what::re_register_name; };
+  auto const needs_rows = [](queued const& r) {
+    return !r.is_repeat && r.wanted != request::what::re_register_name;
+  };
   if (s_.missing_rows.are_expected(s_.now()) && std::ranges::any_of(queue_, needs_rows))
     return pause(check_pause);
   gone_.clear();

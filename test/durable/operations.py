@@ -68,4 +68,4 @@ def cut_off(cluster, host):
     return {f'{len(delays)} timers elsewhere are at most 2.5 s late ({max(delays)} ms)': max(delays) < 2500}
 
 
-FAULTS = [switch_over, raise_tokens, refuse_host, fail_over, lock_table, silence_host, cut_off]
+FAULTS = [switch_over, raise_tokens, refuse_host, fail_over, silence_host, lock_table, cut_off]
