@@ -6,6 +6,8 @@ import network
 import replica
 from hosts import HOSTS, others, wait_until
 
+KINDS = 2  # Each host runs auctions and accounts.
+
 
 def refuse_host(cluster, host):
     database.primary.admit(*[f'{network.address(each)}/32' for each in others(host)])
@@ -45,10 +47,16 @@ def fail_over(*_):
 
 
 def lock_table(*_):
-    waiting = database.query(
-        'LOCK remora_durable_entities; SELECT pg_sleep(25); '
-        'SELECT count(DISTINCT pid) FROM pg_locks WHERE NOT granted')
-    return {f'at most four statements of each host wait for a table ({waiting})': int(waiting) <= 4 * len(HOSTS)}
+    """A kind has five lanes on a host. The advisory lock of a lane admits one statement at a time."""
+    counts = database.query("""
+        LOCK remora_durable_entities;
+        SELECT pg_sleep(25);
+        SELECT count(*) || ' ' || count(*) FILTER (WHERE NOT has_lane)
+        FROM (SELECT bool_or(locktype = 'advisory') AS has_lane FROM pg_locks
+              GROUP BY pid HAVING bool_or(NOT granted)) AS waiting""")
+    waiting, without_lane = map(int, counts.split())
+    return {f'at most five statements of a kind and host wait ({waiting})': 0 < waiting <= 5 * KINDS * len(HOSTS),
+            f'none waits outside a lane ({without_lane})': without_lane == 0}
 
 
 def cut_off(cluster, host):
