@@ -6,6 +6,7 @@ import durable_support.{
   After, Append, Cancel, Delete, Require, Stop, Tell, await, call, execute,
   holding, in_background, once, patience, running, trouble,
 } as support
+import gleam/bool
 import gleam/erlang/process
 import gleam/int
 import gleam/list
@@ -17,6 +18,7 @@ import remora
 import remora/cluster
 import remora/durable
 import remora/durable/internal/postgres.{type Query}
+import remora/durable/internal/system
 import remora/testing
 import tests
 
@@ -318,6 +320,9 @@ fn spying(query: Query, polls: process.Subject(List(String))) -> durable.Store {
 }
 
 pub fn a_standalone_vm_that_reads_takes_no_timer_of_a_cluster(query: Query) {
+  // Any call fires a timer that is due, so a read that came late proves nothing.
+  use <- await
+  execute(query, "DELETE FROM remora_durable_entities")
   let #(polls, inbox) = #(process.new_subject(), process.new_subject())
   let blind = fn(sql, parameters) {
     case string.contains(sql, "take_due") {
@@ -329,16 +334,15 @@ pub fn a_standalone_vm_that_reads_takes_no_timer_of_a_cluster(query: Query) {
     assert call("a", [After("t", 2000, [Tell(inbox)])]) == Ok("")
   })
   let assert ["claimed", ..] = claim_as_schema_1(query, 7)
-  let is_within = fn(milliseconds) {
-    let sql =
-      "SELECT (wake_at - remora_durable_now() < $1::text::bigint)::text
-       FROM remora_durable_entities"
-    query(sql, [int.to_string(milliseconds)]) != Ok(["false"])
-  }
+  let assert Ok([due]) =
+    query("SELECT coalesce(wake_at, 0)::text FROM remora_durable_entities", [])
+  let assert Ok(due) = int.parse(due)
+  let is_within = fn(milliseconds) { due - system.now() < milliseconds }
   use <- running(spying(query, polls))
   // An entity would not leave a timer that is so near to the polls.
   await(fn() { is_within(900) })
   assert call("a", []) == Ok("")
+  use <- bool.guard(is_within(300), False)
   // The standalone VM takes it only when a cluster has had its time.
   await(fn() {
     case process.receive(polls, 0) {
@@ -352,6 +356,7 @@ pub fn a_standalone_vm_that_reads_takes_no_timer_of_a_cluster(query: Query) {
     }
   })
   assert process.receive(inbox, 0) == Error(Nil)
+  True
 }
 
 pub fn a_timer_behind_a_lock_is_reported(query: Query) {
