@@ -13,7 +13,7 @@ cases() ->
      stale_reports_disconnect_nobody, guard_returns_after_debugging, restarted_repair_finds_a_lost_name,
      names_are_repaired_without_a_node_change, missed_name_is_not_granted_again, loser_does_not_take_its_name_back,
      companions_follow_the_vm_of_the_holder, half_joined_vms_join_again, two_holders_meet_their_policy,
-     stuck_join_begins_again, locks_that_global_left_behind_are_freed].
+     stuck_join_begins_again, locks_that_global_left_behind_are_freed, unregister_outlasts_the_row_of_the_companion].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -178,6 +178,27 @@ companions_follow_the_vm_of_the_holder(Config) ->
                        =:= [[{ok, undefined}], [{ok, Missed}], [{ok, undefined}]]
                end, 2 * ?WAIT),
     ok = rcall(Holder, shimnode, kill, [Pids]).
+
+%% While partitions overlap, another node can write to a companion without its VM.
+unregister_outlasts_the_row_of_the_companion(Config) ->
+    Vms = remora_ct:peers(Config),
+    [unregister_while_row_is_lost(Vm, Vms) || Vm <- Vms, shim_ct:is_visible(Vm)].
+
+unregister_while_row_is_lost(Vm, Vms) ->
+    [Pid] = rcall(Vm, shimnode, spawn_idle, [1]),
+    ok = rcall(Vm, remora_registry, register, [dropped, Pid, random_exit, ?WAIT]),
+    Server = {global_name_server, companion(Vm)},
+    IsSent = fun() -> lists:any(fun(Field) -> store_state:read(Vm, log, Field) =/= {ok, #{}} end, [calls, in_vm]) end,
+    wait_until(fun() -> not IsSent() end, ?WAIT),
+    Lock = {global, Pid},
+    {Locker, true} = rcall(Vm, shimnode, hear, [fun() -> global:set_lock(Lock) end]),
+    {_, Monitor} = spawn_monitor(fun() -> exit(rcall(Vm, remora_registry, unregister, [dropped, ?WAIT])) end),
+    wait_until(IsSent, ?WAIT),
+    _ = rcall(Vm, gen_server, call, [Server, {unregister, dropped}]),
+    ok = rcall(Vm, shimnode, kill, [[Locker]]),
+    receive {'DOWN', Monitor, process, _, Answer} -> ?assertEqual(ok, Answer) end,
+    ?assertEqual([undefined], lists:usort([rcall(Each, global, whereis_name, [dropped]) || Each <- Vms])),
+    ok = rcall(Vm, shimnode, kill, [[Pid]]).
 
 %% An introduction that crosses the report of a lost connection leaves this state in OTP's `global'.
 half_joined_vms_join_again(Config) -> join_again(Config, fun(_Pid) -> ok end).

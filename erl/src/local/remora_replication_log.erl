@@ -466,7 +466,7 @@ name_answered(#request{from = From, write = Write, is_repeated = IsRepeated} = R
         %% An older companion has no conditional requests.
         {_, {error, {unknown_request, _}}} -> call_vm(Request, Log);
         {_, expired} -> emit({reply, From, {error, timeout}}, Log);
-        %% Either way, the registration that it meant is gone.
+        %% Either way, whoever answered no longer has the registration that it meant.
         {unregister, ok} -> unregistered(Request, Route, Read, Log);
         {unregister, {no, _}} -> unregistered(Request, Route, Read, Log);
         {_, yes} -> reply(Request, yes, registered(Write, Route, Read, Log));
@@ -487,8 +487,14 @@ registered(#name_write{name = Name, pid = Pid, policy = Policy}, Route, Read, Lo
         _ -> Log
     end.
 
-unregistered(#request{write = #name_write{name = Name}} = Request, Route, Read, Log) ->
-    reply(Request, ok, forget_unless_held(Name, holder(Name, Route, Read), Log)).
+%% The companion may have lost its row while the request waited for the lock, and has then removed nothing.
+unregistered(#request{write = #name_write{name = Name, meant = Meant}} = Request, Route, Read, Log) ->
+    IsLeft = Route =:= companion andalso Log#log.shares_global
+        andalso lists:member(Read({otp_registration, Name}), Meant),
+    case IsLeft of
+        true -> call_vm(Request, Log);
+        false -> reply(Request, ok, forget_unless_held(Name, holder(Name, Route, Read), Log))
+    end.
 
 pass_on(Name, Holder, Log) -> forget_unless_held(Name, Holder, report_if_replaced(Name, Holder, Log)).
 
