@@ -128,23 +128,31 @@ outlasts_a_restart(Config) ->
     Db = db(Config),
     [Leader, Follower] = Vms = remora_ct:peers(Config),
     start(Leader, Db),
-    Token = await_token(Leader),
+    _ = await_token(Leader),
     start_follower(Follower, Leader, Db),
     Hosts = [remora_ct:run(Vm, fun host_entities/0) || Vm <- Vms],
-    Entities = fun() -> [rcall(Leader, remora_entity, whereis, [rooms, Key]) || Key <- lists:seq(1, 20)] end,
-    Before = wait_until(fun() ->
-                            All = Entities(),
-                            Nodes = [node(Pid) || {ok, Pid} <- All],
-                            length(Nodes) =:= 20 andalso length(lists:usort(Nodes)) =:= 2 andalso All
-                        end, ?WAIT),
-    postgres_server:stop(Db),
-    timer:sleep(8_000), % This is the fault.
-    postgres_server:start(Db),
+    Before = wait_until(fun() -> owners_before_a_restart(Vms, Db) end, 3 * ?WAIT),
+    ?assertEqual(Before, owners(Vms)),
+    [rcall(Vm, gen_server, stop, [Host]) || {Vm, Host} <- lists:zip(Vms, Hosts)].
+
+%% A busy disk can stretch a restart beyond the 10 s that a holder outlasts. That returns false.
+owners_before_a_restart(Vms, Db) ->
+    Before = wait_until(fun() -> owners(Vms) end, ?WAIT),
+    Restart = postgres_server:restart_for(Db, 8),
     Version = fun() -> sql(Db, "SELECT version FROM remora_leases") end,
     Old = Version(),
     wait_until(fun() -> Version() =/= Old end, ?WAIT),
-    ?assertEqual({Before, Token}, {Entities(), await_token(Leader)}),
-    [rcall(Vm, gen_server, stop, [Host]) || {Vm, Host} <- lists:zip(Vms, Hosts)].
+    Restart =:= in_time andalso Before.
+
+%% Returns the leader's token and 20 entities, or false unless each node has some of them.
+owners([Asker, _] = Vms) ->
+    Entities = [rcall(Asker, remora_entity, whereis, [rooms, Key]) || Key <- lists:seq(1, 20)],
+    Nodes = [node(Pid) || {ok, Pid} <- Entities],
+    Tokens = [election(Vm, fencing_token, []) || Vm <- Vms],
+    case {lists:keyfind(ok, 1, Tokens), length(Nodes), lists:usort(Nodes)} of
+        {{ok, Token}, 20, [_, _]} -> {Token, Entities};
+        _ -> false
+    end.
 
 %% The holder's writes reach the database only when the other node has taken over.
 late_writes_change_nothing(Config) ->

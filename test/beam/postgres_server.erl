@@ -6,7 +6,7 @@
 %% `url' is that role's, with sslmode=verify-full. All texts are strings.
 -module(postgres_server).
 
--export([create/0, remove/1, start/1, stop/1, restart/1, start_pooler/1, sql/2]).
+-export([create/0, remove/1, restart/1, restart_for/2, start_pooler/1, sql/2]).
 
 %% The new server is running.
 create() ->
@@ -19,13 +19,12 @@ create() ->
 
 remove(Server) -> call(Server, ["remove"]).
 
-start(Server) -> call(Server, ["start"]).
-
-stop(Server) -> call(Server, ["stop"]).
-
 restart(Server) ->
-    stop(Server),
-    start(Server).
+    _ = call(Server, ["stop"]),
+    call(Server, ["start"]).
+
+%% Returns `in_time' if the pooler was without the server for this long, and `late' if for longer.
+restart_for(Server, Seconds) -> list_to_atom(call(Server, ["restart_for", integer_to_list(Seconds)])).
 
 %% Starts PgBouncer in transaction mode, with the same roles and certificate. Returns its URL.
 start_pooler(Server) ->

@@ -12,6 +12,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import time
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -59,15 +60,27 @@ class Server:
         primary.run('pg_basebackup', '--pgdata', self.data, '--write-recovery-conf', '--checkpoint=fast', '--no-sync')
         self.start()
 
-    def start(self):
+    def start(self, sockets=None):
         self.run('pg_ctl', 'start', '--wait', '--timeout=300', '--log=log',
-                 '--options', f'-h {self.addresses} -k {self.directory}')
+                 '--options', f'-h {self.addresses} -k {sockets or self.directory}')
 
     def stop(self, mode='fast'):
         self.run('pg_ctl', 'stop', '--wait', '--timeout=300', f'--mode={mode}')
 
     def crash(self):
         self.stop('immediate')
+
+    def restart_for(self, seconds):
+        """Keeps the socket, which the pooler uses, away for this long. Returns 'late' if the restart took longer."""
+        end = time.monotonic() + float(seconds)
+        socket = self.directory / f'.s.PGSQL.{self.port}'
+        self.stop()
+        socket.unlink(missing_ok=True)
+        self.start(sockets=self.data)
+        left = end - time.monotonic()
+        time.sleep(max(left, 0))
+        socket.symlink_to(self.data / socket.name)
+        return 'in_time' if left > 0 else 'late'
 
     def remove(self):
         with contextlib.suppress(FileNotFoundError):
