@@ -285,7 +285,7 @@ remora_test(durable.postgres full 45 ${with_gleam} RUN ${durable} postgres)
 remora_test(durable.pgbouncer full 45 ${with_gleam} RUN ${durable} pgbouncer)
 remora_test(durable.checker full 25 ${with_gleam} COMPUTES RUN ${durable} planted)
 remora_test(durable.chaos full 90 ${with_gleam} COMPUTES RUN ${durable} chaos 6)
-# The last fault is left to `make chaos` and `make pog`.
+# The last fault, cut_off, judges by the clock, so it is left to `make chaos` and `make pog`.
 remora_test(durable.operations full 150 ${with_gleam} COMPUTES RUN ${durable} operations 6)
 remora_test(durable.rollback full 90 ${with_gleam} COMPUTES NEEDS last_release RUN ${durable} rollback)
 remora_test(durable.recommended full 60 ${with_gleam} COMPUTES RUN ${durable} recommended)

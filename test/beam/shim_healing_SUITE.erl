@@ -182,7 +182,10 @@ companions_follow_the_vm_of_the_holder(Config) ->
 %% While partitions overlap, another node can write to a companion without its VM.
 unregister_outlasts_the_row_of_the_companion(Config) ->
     Vms = remora_ct:peers(Config),
-    [unregister_while_row_is_lost(Vm, Vms) || Vm <- Vms, shim_ct:is_visible(Vm)].
+    case lists:filter(fun shim_ct:is_visible/1, Vms) of
+        [] -> {skip, "a hidden companion has no rows"};
+        Visible -> [unregister_while_row_is_lost(Vm, Vms) || Vm <- Visible]
+    end.
 
 unregister_while_row_is_lost(Vm, Vms) ->
     [Pid] = rcall(Vm, shimnode, spawn_idle, [1]),

@@ -51,11 +51,13 @@ def lock_table(*_):
     counts = database.query("""
         LOCK remora_durable_entities;
         SELECT pg_sleep(25);
-        SELECT count(*) || ' ' || count(*) FILTER (WHERE NOT has_lane)
-        FROM (SELECT bool_or(locktype = 'advisory') AS has_lane FROM pg_locks
-              GROUP BY pid HAVING bool_or(NOT granted)) AS waiting""")
-    waiting, without_lane = map(int, counts.split())
-    return {f'at most five statements of a kind and host wait ({waiting})': 0 < waiting <= 5 * KINDS * len(HOSTS),
+        SELECT coalesce(max(statements) || ' ' || sum(without_lane), '0 0')
+        FROM (SELECT count(*) AS statements, count(*) FILTER (WHERE NOT has_lane) AS without_lane
+              FROM (SELECT pid, bool_or(locktype = 'advisory') AS has_lane FROM pg_locks
+                    GROUP BY pid HAVING bool_or(NOT granted)) AS waiting
+              JOIN pg_stat_activity USING (pid) GROUP BY client_addr) AS hosts""")
+    most, without_lane = map(int, counts.split())
+    return {f'no host has more waiting statements than lanes ({most})': 0 < most <= 5 * KINDS,
             f'none waits outside a lane ({without_lane})': without_lane == 0}
 
 
