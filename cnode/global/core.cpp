@@ -236,9 +236,10 @@ std::optional<etf::term> core::answer(etf::pid const& caller, etf::view request)
   if ((*tag == "set_lock" || *tag == "del_lock") && *arity == 2) {
     auto const id = request.element(1)->tuple<2>();
     if (!id) return std::nullopt;
-    if (*tag == "set_lock" && (*id)[0].is_atom("global") && partitions_.is_reported(caller.node))
-      return make(false);
-    if (*tag == "set_lock") return make(state_.set_lock((*id)[0], (*id)[1], caller));
+    if (*tag == "set_lock") {
+      bool const is_refused = (*id)[0].is_atom("global") && partitions_.is_reported(caller.node);
+      return make(!is_refused && state_.set_lock((*id)[0], (*id)[1], caller));
+    }
     state_.del_lock((*id)[0], (*id)[1], caller);
     return make(true);
   }

@@ -488,6 +488,7 @@ registered(#name_write{name = Name, pid = Pid, policy = Policy}, Route, Read, Lo
     end.
 
 %% The companion may have lost its row while the request waited for the lock, and has then removed nothing.
+%% Only an exact stamp counts here, because `any' would also match a later registration.
 unregistered(#request{write = #name_write{name = Name, meant = Meant}} = Request, Route, Read, Log) ->
     IsLeft = Route =:= companion andalso Log#log.shares_global
         andalso lists:member(Read({otp_registration, Name}), Meant),
