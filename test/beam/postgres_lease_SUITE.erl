@@ -128,14 +128,16 @@ outlasts_a_restart(Config) ->
     Db = db(Config),
     [Leader, Follower] = Vms = remora_ct:peers(Config),
     start(Leader, Db),
-    _ = await_token(Leader),
+    Token = await_token(Leader),
     start_follower(Follower, Leader, Db),
     Hosts = [remora_ct:run(Vm, fun host_entities/0) || Vm <- Vms],
+    ?assertMatch({Token, _}, wait_until(fun() -> owners(Vms) end, ?WAIT)),
     Before = wait_until(fun() -> owners_before_a_restart(Vms, Db) end, 3 * ?WAIT),
     ?assertEqual(Before, owners(Vms)),
     [rcall(Vm, gen_server, stop, [Host]) || {Vm, Host} <- lists:zip(Vms, Hosts)].
 
-%% A busy disk can stretch a restart beyond the 10 s that a holder outlasts. That returns false.
+%% A holder outlasts an outage of 10 s. This returns false if a busy disk has stretched the restart
+%% beyond the 8 s that it is given.
 owners_before_a_restart(Vms, Db) ->
     Before = wait_until(fun() -> owners(Vms) end, ?WAIT),
     Restart = postgres_server:restart_for(Db, 8),
