@@ -20,7 +20,8 @@ class Cache:
         self.build = os.path.abspath(build)
         entries = json.loads(Path(build, "compile_commands.json").read_text(encoding="utf-8"))
         self.flags = {entry["file"]: self._relative(entry["command"].split(" -o ")[0]) for entry in entries}
-        all_flags = sorted(set(self.flags.values()))  # A header gets those of some source file.
+        # A header gets the flags of some source file. Only version.cpp reads the version, and its entry has it.
+        all_flags = sorted({re.sub(r"-DREMORA_VERSION=\S+", "", flags) for flags in self.flags.values()})
         directories = {"/usr/include", "/usr/local/include"}
         directories.update(re.findall(r"(?:-isystem |-I)(/\S+)", " ".join(all_flags)))
         installed = [Path(shutil.which("clang-tidy"))]
