@@ -464,13 +464,14 @@ fn finish(
     runs ->
       batch.next_runs_max(runs, system.monotonic() - began, batch_duration_max)
   }
+  let snapshot =
+    batch.Snapshot(version, batch.state, batch.timers, batch.outbox)
+  // A caller that has cancelled a failing timer must not find it still reported.
+  let instance = report_failing(instance, snapshot)
   list.each(calls, fn(call) {
     result.map(batch.answer_to(batch, call.task), reply(call, _))
   })
-  let snapshot =
-    batch.Snapshot(version, batch.state, batch.timers, batch.outbox)
   Instance(..instance, phase: Ready(snapshot), runs_max:, conflict_since: None)
-  |> report_failing(snapshot)
   |> announce(timers.next(batch.timers))
 }
 
