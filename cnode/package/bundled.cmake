@@ -1,7 +1,7 @@
-# remora_bundled: the program of priv/, which goes into shipments and releases. It has the objects of remora_program, and on
+# remora_bundled: the program of priv/, which goes into shipments and releases. It has the code of remora_program, and on
 # Linux also the libraries that a server with only Erlang lacks. libc, libstdc++ and OpenSSL stay shared, because Erlang needs them.
-add_executable(remora_bundled EXCLUDE_FROM_ALL $<TARGET_OBJECTS:remora_program>)
-set_target_properties(remora_bundled PROPERTIES OUTPUT_NAME remora RUNTIME_OUTPUT_DIRECTORY bundled LINKER_LANGUAGE CXX)
+add_executable(remora_bundled EXCLUDE_FROM_ALL main.cpp)
+set_target_properties(remora_bundled PROPERTIES OUTPUT_NAME remora RUNTIME_OUTPUT_DIRECTORY bundled)
 
 function(remora_stays_shared library reason)
   add_custom_command(TARGET remora_bundled POST_BUILD VERBATIM COMMAND ${CMAKE_COMMAND} -E echo
@@ -26,4 +26,4 @@ if(NOT APPLE)
     remora_stays_shared(c-ares "${directory} has no libcares.a")
   endif()
 endif()
-target_link_libraries(remora_bundled PRIVATE remora_cli remora_flags spdlog::spdlog tomlplusplus::tomlplusplus)
+target_link_libraries(remora_bundled PRIVATE remora_commands remora_flags spdlog::spdlog tomlplusplus::tomlplusplus)
