@@ -71,9 +71,8 @@ table(Behaviour, Libraries) ->
 %% The tests' own installations of later releases lack it.
 has_inets() -> erlang:system_info(otp_release) =:= "25" orelse code:which(httpc) =/= non_existing.
 
-%% On a busy machine, ticks can take long enough for `auto' to take them for the steps of a job.
 may_lose({queue, _Library, _Ending}) -> false;
-may_lose({auto, Library, _Ending}) -> Library =:= helper orelse Library =:= ticker;
+may_lose({auto, Library, _Ending}) -> Library =:= helper;
 may_lose({direct, _Library, Ending}) -> Ending =/= crash andalso Ending =/= remora.
 
 cell(Kind, Mode, Ending) ->

@@ -8,6 +8,7 @@
 -define(MIB, 1_048_576).
 -define(CALLERS, 16).
 -define(EACH, 5).
+-define(BURST, 10_000).
 
 cases() -> [rpc_casts, shim_casts, shim_casts_while_dialling, shim_sends, shim_broadcasts, results,
             bursts_are_read_at_once].
@@ -73,10 +74,30 @@ results(Config) ->
     remora_ct:thaw(Vm),
     assert_done(Vm, Done, Count).
 
-%% With the default buffer, a busy VM needs hundreds of polls to reach a renewal behind a burst of locks.
+%% A busy VM polls seldom, so the number of polls decides how long a renewal waits behind a burst of
+%% small answers. With the default buffer, this burst needs about 2,500 instead of 20.
 bursts_are_read_at_once(Config) ->
-    {ok, [{buffer, Bytes}]} = rcall(peer(1, Config), net_kernel, getopts, [companion(Config), [buffer]]),
-    ?assert(Bytes >= 262_144).
+    {[Vm, Far], C} = {remora_ct:peers(Config), companion(Config)},
+    [Receiver, Tracer] = [rcall(Vm, erlang, spawn, [timer, sleep, [infinity]]) || _ <- [1, 2]],
+    run(Vm, fun() ->
+        {C, Port} = lists:keyfind(C, 1, erlang:system_info(dist_ctrl)),
+        1 = erlang:trace(Port, true, [running_ports, {tracer, Tracer}])
+    end),
+    remora_ct:freeze(Vm),
+    pong = run(Far, fun() ->
+        Ping = {'$gen_call', {Receiver, <<0:100/unit:8>>}, {is_auth, node()}},
+        lists:foreach(fun(_) -> {net_kernel, C} ! Ping end, lists:seq(1, ?BURST)),
+        net_adm:ping(C)
+    end),
+    remora_ct:thaw(Vm),
+    await_messages(Vm, Receiver, ?BURST),
+    Polls = run(Vm, fun() ->
+        Delivered = erlang:trace_delivered(all),
+        receive {trace_delivered, all, Delivered} -> ok end,
+        {messages, Events} = process_info(Tracer, messages),
+        length([poll || {trace, _, in, _} <- Events])
+    end),
+    ?assertMatch(Few when Few > 0 andalso Few < 250, Polls).
 
 answer(Sink) ->
     Sink ! self(),

@@ -89,6 +89,7 @@ class Cluster:
         return ['source', listing if self._node_file else fixed_list,
                 'election', election,
                 'is_deployed', 'true' if self._node_file else 'false',
+                'call_pause_ms', str(self.settings.call_pause_ms),
                 'log_dir', f'"{self.log_dir}"',
                 'accounts', str(self.settings.accounts),
                 'database', f'"{database.ADDRESS}"',

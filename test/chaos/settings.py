@@ -19,6 +19,8 @@ class Settings:
     listing: str = 'file'
     # With 0, deploys leave out the slow rounds in which old and new pods cannot meet.
     splits: int = 1
+    # In deploys, each of the five callers of a VM pauses this long after a call.
+    call_pause_ms: int = 10
     net_ticktime: int = 60
     # This many processes per VM make random calls, from the step `work` to the next quiet point. With any
     # workers, six more per VM hand names over to each other.

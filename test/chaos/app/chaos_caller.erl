@@ -6,7 +6,6 @@
 -export([child_specs/0, start_link/1, is_whole/1, log/2]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
--define(PAUSE_MS, 100).
 -define(TIMEOUT_MS, 30_000).
 
 child_specs() ->
@@ -39,7 +38,7 @@ handle_cast(_Request, Kind) -> {noreply, Kind}.
 
 handle_info(call, Kind) ->
     chaos_workload:unless_suspended(fun() -> call(Kind) end, suspended),
-    erlang:send_after(?PAUSE_MS, self(), call),
+    erlang:send_after(chaos_app:setting(call_pause_ms), self(), call),
     {noreply, Kind}.
 
 call(rpc) ->
