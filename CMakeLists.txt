@@ -75,7 +75,7 @@ endfunction()
 # Messages name files as the repository does, not folders of the machine that compiled them, nor as ccache hands them on.
 add_compile_options(-fmacro-prefix-map=${PROJECT_SOURCE_DIR}/= -fmacro-prefix-map=../../=)
 
-# The presets make a warning an error. What a compiler says that is newer than those of `make portable` stops nobody's build.
+# The presets make a warning an error. What a compiler says that is newer than those of portable.sh stops nobody's build.
 set(untried_GNU 15)
 set(untried_Clang 20)
 if(CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL "${untried_${CMAKE_CXX_COMPILER_ID}}")

@@ -5,8 +5,16 @@ SUITES ?=
 SEED ?= 1
 RUNS ?= 2000
 MINUTES ?= 5
+SIMS = cluster claims discovery election churn membership scopes shards
+RECORD = build/release-check.txt
+# These are not taken from the environment, where an unrelated variable would select no test.
+T =
+CASE =
+EXCEPT =
+TIER = quick
+FILES =
 
-.PHONY: docs reference all deps build installable programs run test test-full test-repeats retest test-list api model unit sim sim-discovery sim-election sim-membership sim-scopes beam chaos compare deploys otp-suites asan otp27 otp29 bench fuzz lint fmt clean install help static static-arm64 package deb real-gleam-libraries release-check portable posix test-posix macos
+.PHONY: all help deps build installable programs run test ci release-check retest test-list beam sim chaos compare bench fuzz lint fmt api docs reference install static static-arm64 package deb clean
 # Ninja and ctest use every core, and two of them must not share a directory.
 .NOTPARALLEL:
 all: build
@@ -14,45 +22,32 @@ all: build
 help:
 	@echo "make                 priv/remora, a Release build; with REMORA_STATIC=1 it runs on any Linux"
 	@echo "make run             a small cluster, shown step by step"
-	@echo "make test            the quick tier; T=scope CASE=name selects tests"
-	@echo "make fmt             formats the sources"
-	@echo "make lint            the linters, on new files or FILES=..."
 	@echo "make docs            the Gleam and Erlang API reference, in build/docs"
 	@echo "make install         the program and the libraries, in PREFIX=/usr/local"
 	@echo "make clean           removes build/ and priv/remora"
-	@echo; echo "More tests:"
-	@echo "make test-full       all other tests that CI runs"
-	@echo "make test-list       the names of the tests"
+	@echo; echo "Three commands run every check:"
+	@echo "make test            the quick tests; T=scope CASE=name selects some, and TIER=ci or release another tier"
+	@echo "make ci              what CI runs at every commit, in under an hour; needs root"
+	@echo "make release-check   all the others, for hours; a second run resumes, and T=name repeats some; needs root"
+	@echo; echo "While you work:"
+	@echo "make test-list       the names of the tests in TIER=quick"
 	@echo "make retest          the tests that failed last time"
-	@echo "make test-repeats    more seeds of the simulators, and more combinations of OTP releases"
-	@echo "make test-posix      the quick tier on the POSIX implementation"
-	@echo "make unit            doctest units only"
-	@echo "make beam            Common Test, SUITES=\"link call\""
-	@echo "make otp27 otp29     newer OTPs beside the machine's own"
-	@echo "make otp-suites      OTP's own test suites with native nodes as their peers, for most of an hour"
-	@echo "make fuzz            each fuzz target for SECONDS_EACH=60"
-	@echo "make bench           speed beside OTP and other peers; fails below a floor"
-	@echo "make model           spin on the models of elections, scopes and shards, for a quarter of an hour"
-	@echo "make portable        the units with the compilers and libraries of newer Debians; TOOLS=trixie/g++/1.83 is one"
-	@echo "make macos           compiles and links for macOS, on Linux"
-	@echo; echo "Faults:"
-	@echo "make sim             simulated clusters, SEED=1 RUNS=2000; build/release/test/sim --seed N --trace shows one"
-	@echo "make sim-discovery   the same of discovery: sources that fail and lie, nodes that die and return"
-	@echo "make sim-election    the same of election: disks, clocks and links that fail, voters that change"
-	@echo "make sim-scopes      the same of native scopes: connections that fail, companions that hang, die and return"
-	@echo "make sim-membership  detection times, traffic and false deaths of membership, up to 10,000 members"
-	@echo "make chaos           random faults in a cluster of real VMs, SEED=1 MINUTES=5, and then compare; needs root"
-	@echo "make compare         the same faults with plain OTP, visible and hidden companions, SEED=1 REPEATS=1 FAULTS=a,b MODES=a,b"
-	@echo "make deploys         a singleton and entities through rolling restarts of five VMs, ROUNDS=20; for over half an hour"
-	@echo "make pog             durable entities through the adapter for pog, POG_DEPS=DIRECTORY; needs root"
-	@echo; echo "Releases:"
+	@echo "make fmt             formats the sources"
+	@echo "make lint            the linters, on new files or FILES=..."
 	@echo "make api             adds new entries to the API listing"
 	@echo "make reference       regenerates priv/remora.toml, and the settings and metrics in the manual"
+	@echo; echo "To search for faults, and to measure:"
+	@echo "make sim             simulated clusters, SEED=1 RUNS=2000 SIMS=\"$(SIMS)\""
+	@echo "make fuzz            each fuzz target for SECONDS_EACH=60"
+	@echo "make chaos           random faults in a cluster of real VMs, SEED=1 MINUTES=5, and then compare; needs root"
+	@echo "make compare         the same faults with plain OTP, visible and hidden companions, SEED=1 REPEATS=1 FAULTS=a,b MODES=a,b"
+	@echo "make bench           speed beside OTP and other peers; fails below a floor"
+	@echo "make beam            whole suites with their output, SUITES=\"link call\""
+	@echo; echo "Packages:"
 	@echo "make static          a program for any Linux"
 	@echo "make static-arm64    the same for 64-bit ARM"
 	@echo "make package         the packages for Hex, in build/package"
 	@echo "make deb             a Debian package, in build/deb"
-	@echo "make release-check   tries all of these as users do; needs root"
 
 # Each target installs what it needs, and no more: .ci/packages says what for. Where it cannot, the machine may have the
 # same software from elsewhere, so the build goes on and CMake reports what is really missing.
@@ -68,83 +63,69 @@ CMakeUserPresets.json:
 build/%/build.ninja: CMakeUserPresets.json | deps-build
 	@cnode/package/configure.sh $*
 
+# A target names what else it builds in with_program, so that Ninja keeps all cores busy.
+with_program =
 # A rename leaves a running program its file.
 into_priv = mkdir -p priv && cp -f $(1) priv/remora.new && mv -f priv/remora.new priv/remora
 ifeq ($(REMORA_STATIC),1)
 build: static
 	@$(call into_priv,build/static/cnode/remora)
 else
+# Huge pages save a compiler up to a tenth of its time.
 build: build/release/build.ninja
-	@cmake --build build/release --target remora_bundled
+	@GLIBC_TUNABLES=glibc.malloc.hugetlb=1 cmake --build build/release --target remora_bundled $(with_program)
 	@$(call into_priv,build/release/cnode/bundled/remora)
 endif
 
+installable: with_program = installable
 installable: build build/release/build.ninja
 	@cmake --build build/release --target installable
 
+programs: with_program = all
 programs: build build/release/build.ninja
 	@cmake --build build/release
 
+run: with_program = calc
 run: deps-run build build/release/build.ninja
 	@cmake --build build/release --target calc
 	@test/support/run.sh
 
+needs_quick = deps-test
+needs_ci = $(needs_quick) deps-full deps-lint
+needs_release = $(needs_ci) deps-docs deps-model deps-bench deps-package deps-deb deps-release
+$(if $(needs_$(TIER)),,$(error TIER is "$(TIER)"; use quick, ci or release))
+
 # T and CASE reach the shell unexpanded and as variables, so that a `$` or a quote in them keeps its meaning.
-test test-full test-repeats test-posix: export REMORA_TESTS := $(value T)
-test test-full test-repeats test-posix: export REMORA_CASE := $(value CASE)
-test test-full test-repeats test-posix: export REMORA_EXCEPT := $(value EXCEPT)
-select_tests = test/support/test.sh $${REMORA_TESTS:+--tests-regex "$$REMORA_TESTS"} \
-  $${REMORA_EXCEPT:+--exclude-regex "$$REMORA_EXCEPT"}
+test release-check: export REMORA_TESTS := $(value T)
+test release-check: export REMORA_CASE := $(value CASE)
+test release-check: export REMORA_EXCEPT := $(value EXCEPT)
+selection = $${REMORA_TESTS:+--tests-regex "$$REMORA_TESTS"} $${REMORA_EXCEPT:+--exclude-regex "$$REMORA_EXCEPT"}
 
-test: deps-test programs
-	@$(select_tests) --label-regex quick
+test: $(needs_$(TIER)) programs
+	@test/support/test.sh --label-regex $(TIER) $(selection)
 
-test-full: deps-test deps-full deps-lint deps-docs deps-deb deps-model programs
-	@$(select_tests) --label-regex full
+ci:
+	@.ci/run
 
-test-repeats: deps-test deps-full programs
-	@$(select_tests) --label-regex repeats
-
-posix: build/posix/build.ninja
-	@cmake --build build/posix --target remora_program
-
-test-posix: deps-test posix
-	@cmake --build build/posix
-	@REMORA_PRESET=posix REMORA_BIN="$(CURDIR)/build/posix/cnode/remora" REMORA_CALC="$(CURDIR)/build/posix/test/examples/calc" \
-	  REMORA_TESTNODE="$(CURDIR)/build/posix/test/support/testnode" $(select_tests) --label-regex quick
+release-check:
+	@test/release/preconditions.sh
+	@$(MAKE) -s $(needs_release) programs
+	@python3 -B test/release/check.py "$(RECORD)" $(selection)
 
 retest: deps-test programs
 	@test/support/test.sh --rerun-failed
 
 test-list: build/release/build.ninja
 	@cmake --build build/release --target build.ninja > /dev/null
-	@for tier in quick full repeats; do echo "$$tier:"; \
-	  ctest --test-dir build/release --show-only --label-regex $$tier --fixture-exclude-any '.*' | sed -n 's/.*#[0-9]*: /  /p'; done
+	@ctest --test-dir build/release --show-only --label-regex $(TIER) --fixture-exclude-any '.*' | sed -n 's/.*#[0-9]*: //p'
 
-unit: programs
-	@build/release/test/unit
+sim: programs
+	@for name in $(SIMS); do \
+	  case $$name in cluster) flags= ;; claims) flags="--only claims" ;; *) flags=--$$name ;; esac; \
+	  build/release/test/sim $$flags --seed $(SEED) --runs $(RUNS) || exit 1; done
 
-sim: programs sim-election
-	@build/release/test/sim --seed $(SEED) --runs $(RUNS)
-	@build/release/test/sim --only claims --seed $(SEED) --runs $(RUNS)
-	@build/release/test/sim --shards --seed $(SEED) --runs $(RUNS)
-
-sim-election: RUNS = 10000
-sim-election: programs
-	@build/release/test/sim --election --seed $(SEED) --runs $(RUNS)
-	@build/release/test/sim --churn --seed $(SEED) --runs $(RUNS)
-
-sim-discovery: programs
-	@build/release/test/sim --discovery --seed $(SEED) --runs $(RUNS)
-
-sim-membership: programs
-	@build/release/test/sim --membership --table --seed $(SEED)
-
-sim-scopes: RUNS = 10000
-sim-scopes: programs
-	@build/release/test/sim --scopes --seed $(SEED) --runs $(RUNS)
-
-beam: programs otp27 otp29
+beam: deps-test deps-full programs
+	@test/support/otp.sh 27 && test/support/otp.sh 29
 	@test/beam/run.sh $(SUITES)
 
 chaos: ARBITER = voters
@@ -163,34 +144,6 @@ compare: REPEATS = 1
 compare: deps-chaos build
 	@test/chaos/run.sh --compare $(SEED) --repeats $(REPEATS) $(if $(FAULTS),--faults $(FAULTS)) $(if $(MODES),--modes $(MODES))
 
-deploys: ROUNDS = 20
-deploys: deps-chaos build
-	@test/chaos/run.sh --deploys $(ROUNDS) --set hosts=5 --set splits=0
-	@for arbiter in automatic lease postgres; do for size in 1 2 3 5; do \
-	  test/chaos/run.sh --deploys $(ROUNDS) --set hosts=$$size --set arbiter=$$arbiter --set listing=kubernetes || exit 1; done; done
-	@for arbiter in automatic lease postgres; do test/chaos/run.sh --deploys $(ROUNDS) --set arbiter=$$arbiter --set accounts=100 || exit 1; done
-	@test/chaos/run.sh --deploys 4 --set hosts=2 --set arbiter=postgres --set pgbouncer=1
-	@test/gleam/on_otp27.sh test/durable/run.sh deploys $(ROUNDS)
-	@test/gleam/on_otp27.sh test/durable/run.sh upgrade
-	@test/gleam/on_otp27.sh test/durable/run.sh rollback
-	@test/gleam/on_otp27.sh test/durable/run.sh moves
-
-.PHONY: pog
-pog: deps-chaos build
-	@test -n "$(POG_DEPS)" || { echo "set POG_DEPS to a directory with pog 4.1, pgo 0.20 and their dependencies, each as NAME/ebin"; exit 1; }
-	@test/gleam/on_otp27.sh test/gleam/build.sh
-	@for mode in postgres pgbouncer "operations 7"; do \
-	  BEAMS=$(CURDIR)/build/gleam/beams POG_DEPS=$(POG_DEPS) test/gleam/on_otp27.sh test/durable/run.sh $$mode || exit 1; done
-
-otp-suites: programs otp27 otp29
-	@failed=0; for otp in 25 27 29; do test/otp/run.sh $$otp || failed=1; done; exit $$failed
-
-asan: deps-test deps-full build/asan/build.ninja
-	@cmake --build build/asan --target sanitized
-
-otp27 otp29: deps-test deps-full
-	@test/support/otp.sh $(@:otp%=%) build/$@
-
 bench: deps-test deps-full deps-bench programs
 	@test/bench/run.sh
 
@@ -199,9 +152,6 @@ fuzz: deps-build deps-test deps-full
 
 lint: deps-build deps-lint
 	@test/support/lint.sh $(FILES)
-
-model: deps-model
-	@test/model/run.sh
 
 api: build
 	@test/compat/api.sh --add
@@ -234,28 +184,12 @@ static-arm64: deps-build deps-arm64
 	@cmake --build build/static-arm64 --target remora_program
 	@install -D build/static-arm64/cnode/remora build/programs/aarch64-linux
 
-# The linker fails for any symbol that neither a library nor the system defines.
-macos: deps-build
-	@cnode/package/macos.sh
-	@$(MAKE) -s build/macos/build.ninja
-	@cmake --build build/macos --target remora_program calc lines double_remora
-
 package: deps-package static $(if $(filter aarch64,$(shell uname -m)),,static-arm64)
 	@cnode/package/package.sh build/package build/programs/$$(uname -m)-linux \
 	  $$(find build/programs -name '*-linux' ! -name "$$(uname -m)-linux")
 
 deb: deps-deb installable
 	@cnode/package/deb.sh build/deb
-
-real-gleam-libraries:
-	@test/gleam/libraries.sh --real > /dev/null
-
-release-check: real-gleam-libraries deps-release deps-test deps-full pog lint package deb programs otp27 otp29
-	@test/support/test.sh --tests-regex '^(install\.|lint\.findings)'
-	@test/support/release.sh
-
-portable:
-	@test/support/portable.sh $(TOOLS)
 
 clean:
 	@rm -rf build priv/remora CMakeUserPresets.json

@@ -1,18 +1,21 @@
-# Every test that ctest runs, in two tiers: the label `quick` is `make test`, and `full` is `make test-full`.
-# The label `repeats` is `make test-repeats`, which CI does not run.
+# The tests that ctest runs, in three tiers. `make test` runs `quick`, `make ci` adds `ci`, and `make release-check` runs `release`.
+# release.cmake has the last tier, except for the further runs of the simulators and suites.
 #
 # support/test.sh gives ctest four slots per core. A test that mostly waits for nodes takes one slot, and a test that computes
 # takes four, so that it cannot starve tests with timeouts. COST is the usual duration in seconds: ctest starts long tests first.
 # One more slot is for the tests marked BUILDS, which run one at a time on the CPU time that the others leave.
+# A test that judges by the clock runs ALONE.
 
-# remora_test(NAME TIER COST [COMPUTES] [BUILDS] [NEEDS fixture...] [PROVIDES fixture] [LOCKS resource...] [ENV name=value...]
-#             RUN command...)
+# remora_test(NAME TIER COST [COMPUTES] [BUILDS] [ALONE] [NEEDS fixture...] [PROVIDES fixture] [LOCKS resource...]
+#             [ENV name=value...] RUN command...)
 #
 # The command runs in the top directory. If its output ends with `N passed, N failed`, those are its cases; otherwise it is one.
 function(remora_test name tier cost)
-  cmake_parse_arguments(PARSE_ARGV 3 test "COMPUTES;BUILDS" "PROVIDES" "NEEDS;LOCKS;ENV;RUN")
+  cmake_parse_arguments(PARSE_ARGV 3 test "COMPUTES;BUILDS;ALONE" "PROVIDES" "NEEDS;LOCKS;ENV;RUN")
+  math(EXPR timeout "600 + 6 * ${cost}") # It ends a test that hangs, and must not be reached on a busy machine.
   if(test_BUILDS)
-    list(PREPEND test_RUN test/support/in_idle_time.sh 10) # Lint has 19, because no test waits for it.
+    math(EXPR timeout "${timeout} + 7200") # The others may leave it little time.
+    list(PREPEND test_RUN test/support/in_idle_time.sh)
     list(APPEND test_LOCKS idle_time)
   endif()
   if(TARGET timed)
@@ -23,14 +26,16 @@ function(remora_test name tier cost)
     list(PREPEND test_RUN timed ${PROJECT_BINARY_DIR}/times.txt ${name} ${program})
   endif()
   add_test(NAME ${name} COMMAND ${test_RUN} WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
-  math(EXPR timeout "600 + 6 * ${cost}") # It ends a test that hangs, and must not be reached on a busy machine.
   set(slots 1)
   if(test_COMPUTES)
     set(slots 4)
   endif()
-  set_tests_properties(${name} PROPERTIES LABELS ${tier} COST ${cost} TIMEOUT ${timeout} PROCESSORS ${slots}
+  if(tier STREQUAL quick)
+    list(APPEND tier ci)
+  endif()
+  set_tests_properties(${name} PROPERTIES LABELS "${tier}" COST ${cost} TIMEOUT ${timeout} PROCESSORS ${slots}
     FIXTURES_REQUIRED "${test_NEEDS}" FIXTURES_SETUP "${test_PROVIDES}"
-    RESOURCE_LOCK "${test_LOCKS}" ENVIRONMENT "${test_ENV}")
+    RUN_SERIAL ${test_ALONE} RESOURCE_LOCK "${test_LOCKS}" ENVIRONMENT "${test_ENV}")
 endfunction()
 
 # ---- Units ----------------------------------------------------------------------------------------------------------
@@ -52,42 +57,47 @@ remora_units(unit quick $<TARGET_FILE:unit>)
 
 # ---- Simulators -----------------------------------------------------------------------------------------------------
 
-# The numbers are seeds to run: in the quick tier, in all tiers together, twice each to compare the traces, and under sanitizers.
-# The last number is for `make test-repeats`; the full tier runs a quarter as many other seeds.
-function(remora_simulator name quick full repeated sanitized)
+# Splits the seeds after DONE, up to LAST, among tests that are named after their first seed.
+function(remora_seeds name tier cost done last each)
+  while(done LESS last)
+    math(EXPR first "${done} + 1")
+    remora_test(sim.${name}.from_${first} ${tier} ${cost} COMPUTES RUN sim ${ARGN} --seed ${first} --runs ${each} --keep-going)
+    math(EXPR done "${done} + ${each}")
+  endwhile()
+endfunction()
+
+# Each tier goes on up to its seed. The last two numbers count seeds that run twice to compare the traces, and under sanitizers.
+function(remora_simulator name quick ci release repeated sanitized)
   remora_test(sim.${name} quick 3 COMPUTES RUN sim ${ARGN} --runs ${quick} --keep-going)
-  math(EXPR next "${quick} + 1")
-  math(EXPR rest "(${full} - ${quick} + 1) / 2")
-  remora_test(sim.${name}.long repeats 20 COMPUTES RUN sim ${ARGN} --seed ${next} --runs ${rest} --keep-going)
-  math(EXPR next "${next} + ${rest}")
-  remora_test(sim.${name}.longer repeats 20 COMPUTES RUN sim ${ARGN} --seed ${next} --runs ${rest} --keep-going)
-  remora_test(sim.${name}.repeats full 3 COMPUTES RUN sim ${ARGN} --seed 5000 --runs ${repeated} --repeat)
-  remora_test(sim.${name}.checkers full 5 COMPUTES RUN sim ${ARGN} --self-test)
+  math(EXPR rest "${ci} - ${quick}")
+  remora_seeds(${name} ci 40 ${quick} ${ci} ${rest} ${ARGN})
+  math(EXPR quarter "(${release} - ${ci}) / 4")
+  remora_seeds(${name} release 200 ${ci} ${release} ${quarter} ${ARGN})
+  remora_test(sim.${name}.repeats ci 3 COMPUTES RUN sim ${ARGN} --seed 5000 --runs ${repeated} --repeat)
+  remora_test(sim.${name}.checkers ci 5 COMPUTES RUN sim ${ARGN} --self-test)
   if(is_release)
-    math(EXPR first "(${sanitized} + 3) / 4")
-    math(EXPR next "10000 + ${first}")
-    remora_test(asan.sim.${name} full 15 COMPUTES NEEDS asan
-      RUN build/asan/test/sim ${ARGN} --seed 10000 --runs ${first} --keep-going)
-    remora_test(asan.sim.${name}.long repeats 40 COMPUTES NEEDS asan
-      RUN build/asan/test/sim ${ARGN} --seed ${next} --runs ${sanitized} --keep-going)
+    remora_test(asan.sim.${name} release 60 COMPUTES NEEDS asan
+      RUN build/asan/test/sim ${ARGN} --seed 10000 --runs ${sanitized} --keep-going)
   endif()
 endfunction()
 
 # The scripts look for their programs in build/release, so other builds have only units, simulators and fuzz corpora.
 string(COMPARE EQUAL "${PROJECT_BINARY_DIR}" "${PROJECT_SOURCE_DIR}/build/release" is_release)
 
-remora_simulator(cluster 200 2000 50 150)
+remora_simulator(cluster 200 2000 2000 50 190)
 remora_test(sim.claims quick 3 COMPUTES RUN sim --only claims --runs 200 --keep-going)
-remora_test(sim.claims.long repeats 15 COMPUTES RUN sim --only claims --seed 201 --runs 800 --keep-going)
-remora_simulator(discovery 50 500 50 100 --discovery)
-remora_simulator(election 50 500 50 60 --election)
-remora_simulator(churn 50 1000 50 60 --churn)
-remora_simulator(load 1 5 1 1 --load)
-remora_test(sim.load.large full 20 COMPUTES RUN sim --load --nodes 256 --lines 0)
-remora_simulator(membership 40 400 20 40 --membership)
-remora_simulator(scopes 200 2000 50 100 --scopes)
-remora_simulator(shards 30 300 10 15 --shards)
-remora_test(sim.membership.table full 20 COMPUTES RUN sim --membership --table --short)
+remora_seeds(claims ci 15 200 1000 800 --only claims)
+remora_seeds(claims release 20 1000 2000 1000 --only claims)
+remora_simulator(discovery 50 500 2000 50 125 --discovery)
+remora_simulator(election 50 500 10000 50 75 --election)
+remora_simulator(churn 50 1000 10000 50 75 --churn)
+remora_simulator(load 1 5 5 1 2 --load)
+remora_test(sim.load.large ci 20 COMPUTES RUN sim --load --nodes 256 --lines 0)
+remora_simulator(membership 40 400 400 20 50 --membership)
+remora_simulator(scopes 200 2000 10000 50 125 --scopes)
+remora_simulator(shards 30 300 2000 10 20 --shards)
+remora_test(sim.membership.table ci 20 COMPUTES RUN sim --membership --table --short)
+remora_test(sim.membership.table.whole release 600 COMPUTES RUN sim --membership --table)
 
 file(GLOB fuzz_targets CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}/fuzz fuzz/fuzz_*.cpp)
 list(TRANSFORM fuzz_targets REPLACE "fuzz_(.*)\\.cpp" "\\1")
@@ -95,31 +105,26 @@ foreach(target ${fuzz_targets})
   if(REMORA_SANITIZE)
     remora_test(corpus.${target} quick 1 COMPUTES RUN replay_${target} test/fuzz/corpus/${target})
   elseif(is_release)
-    remora_test(asan.corpus.${target} full 1 COMPUTES NEEDS asan
+    remora_test(asan.corpus.${target} release 1 COMPUTES NEEDS asan
       RUN build/asan/test/replay_${target} test/fuzz/corpus/${target})
   endif()
 endforeach()
 
-if(NOT is_release AND NOT REMORA_POSIX) # `make test-posix` tells the scripts of the quick tier where its programs are.
+if(NOT is_release AND NOT REMORA_POSIX) # The test `posix` tells the scripts of the quick tier where its programs are.
   return()
 endif()
 
 # ---- What other tests need ------------------------------------------------------------------------------------------
 
+set(beams REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam)
 remora_test(setup.suites quick 1000 PROVIDES suites RUN test/beam/run.sh --compile)
 remora_test(setup.gleam quick 1000 PROVIDES gleam RUN test/gleam/if_installed.sh test/gleam/build.sh)
-remora_test(setup.otp27 full 1000 PROVIDES otp RUN test/support/otp.sh 27)
-remora_test(setup.otp29 full 1000 PROVIDES otp RUN test/support/otp.sh 29)
-# The builds whose tests take longest come first.
-remora_test(setup.asan full 1200 BUILDS PROVIDES asan RUN make -s asan)
-remora_test(setup.static full 1100 BUILDS PROVIDES static RUN make -s static)
-remora_test(setup.last_release full 1000 BUILDS PROVIDES last_release RUN test/compat/release.sh)
-remora_test(setup.release_0.4 repeats 1000 BUILDS PROVIDES release_0.4 ENV REMORA_RELEASE=e087d880 RUN test/compat/release.sh)
-remora_test(setup.posix full 1000 BUILDS PROVIDES posix RUN make -s posix)
+remora_test(setup.otp27 ci 1000 PROVIDES otp RUN test/support/otp.sh 27)
+remora_test(setup.otp29 ci 1000 PROVIDES otp RUN test/support/otp.sh 29)
 
 # ---- Common Test ----------------------------------------------------------------------------------------------------
 
-# The quick tier runs each suite on the machine's OTP. The full tier runs it on other releases, and runs the cases and groups
+# The quick tier runs each suite on the machine's OTP. CI also runs it on other releases, and runs the cases and groups
 # that are named here: they need root, Chromium, Prometheus, Elixir or Gleam, or take minutes. `all` is the whole suite.
 set(full_only_companion_fault connection_outlasts_a_lost_route)
 set(full_only_discovery epmd_of_other_hosts multicast_with_secret multicast_of_ipv6 partition_heals attempts_leave_nothing)
@@ -140,8 +145,9 @@ set(full_only_shim_guard other_users_listeners)
 set(full_only_tls_parity variants)
 set(full_only_vm_life network_comes_later)
 
-# Besides the machine's OTP, the full tier runs a suite on the newest release, or on the groups that are named here. Its other
-# groups repeat the same cases, and run in `make test-repeats`.
+# Besides the machine's OTP, CI runs a suite on the newest release, or on the groups that are named here. The release check
+# repeats the cases in all of these groups, on the versions that Debian has at the time.
+set(other_releases "otp27 otp29 otp25+27 otp27+29")
 foreach(suite call global link pg)
   set(releases_${suite} otp29 otp25+27)
 endforeach()
@@ -168,7 +174,7 @@ set(costs shim_singleton 190 entity_cluster 220 entity 50 entity_insight 45 scop
 set(with_mixed automatic_voters companion_absence scope scope_fence shim_api shim_election shim_membership)
 set(with_hidden ${with_mixed} entity_cluster entity_insight names shim_discovery shim_guard shim_healing shim_local shim_race
   shim_singleton tls vm_settings)
-# These runs are repeats. Each suite has the same expectations in every visibility, or runs in the other one in the full tier.
+# These runs are left to the release check. Each suite has the same expectations in every visibility, or runs in the other one in CI.
 set(repeats_hidden automatic_voters entity_insight scope scope_fence shim_election shim_membership shim_singleton tls)
 set(repeats_mixed automatic_voters companion_absence scope_fence shim_api)
 
@@ -180,6 +186,7 @@ foreach(suite ${suites})
   if(";${costs};" MATCHES ";${suite};([0-9]+);")
     set(cost ${CMAKE_MATCH_1})
   endif()
+  math(EXPR longer "3 * ${cost}")
   list(JOIN full_only_${suite} " " full_only)
   file(STRINGS beam/${suite}_SUITE.erl runs_on_each_release REGEX "suite\\.hrl|remora_ct:all")
   set(releases none)
@@ -189,14 +196,15 @@ foreach(suite ${suites})
     if(DEFINED releases_${suite})
       set(releases ${releases_${suite}})
     endif()
-    set(repeats otp27 otp29 otp25+27 otp27+29)
+    string(REPLACE " " ";" repeats ${other_releases})
     list(REMOVE_ITEM repeats ${releases})
     list(JOIN repeats " " repeats)
   endif()
-  set(environment REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam REMORA_FULL_ONLY=${full_only} REMORA_REPEATS=${repeats})
-  if(repeats)
-    remora_test(suite.${suite}.repeats repeats ${cost} NEEDS suites otp
-      ENV ${environment} REMORA_TIER=repeats REMORA_LANE=-${suite}.repeats RUN test/beam/run.sh ${suite})
+  set(environment ${beams} REMORA_FULL_ONLY=${full_only})
+  if(runs_on_each_release)
+    remora_test(suite.${suite}.repeats release ${longer} NEEDS suites debian_otp
+      ENV ${environment} REMORA_TIER=repeats REMORA_REPEATS=${other_releases} REMORA_OTP_ROOTS=${PROJECT_SOURCE_DIR}/build/debian
+      REMORA_LANE=-${suite}.repeats RUN test/beam/run.sh ${suite})
   endif()
   if(NOT full_only STREQUAL all)
     remora_test(suite.${suite} quick ${cost} NEEDS suites
@@ -204,133 +212,78 @@ foreach(suite ${suites})
   endif()
   foreach(visibility hidden mixed)
     if(suite IN_LIST with_${visibility})
-      set(tier full)
+      set(tier ci)
       if(suite IN_LIST repeats_${visibility})
-        set(tier repeats)
+        set(tier release)
       endif()
       remora_test(suite.${suite}.${visibility} ${tier} ${cost} NEEDS suites ENV ${environment} REMORA_TIER=quick
         REMORA_VISIBILITY=${visibility} REMORA_LANE=-${suite}.${visibility} RUN test/beam/run.sh ${suite})
     endif()
   endforeach()
   if(full_only OR NOT releases STREQUAL none)
-    math(EXPR cost "3 * ${cost}")
-    remora_test(suite.${suite}.full full ${cost} NEEDS suites otp
-      ENV ${environment} REMORA_TIER=full REMORA_LANE=-${suite}.full RUN test/beam/run.sh ${suite})
+    remora_test(suite.${suite}.full ci ${longer} NEEDS suites otp
+      ENV ${environment} REMORA_TIER=full REMORA_REPEATS=${repeats} REMORA_LANE=-${suite}.full RUN test/beam/run.sh ${suite})
   endif()
 endforeach()
 
-set(on_posix NEEDS suites posix
-  ENV REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam REMORA_BIN=${PROJECT_SOURCE_DIR}/build/posix/cnode/remora REMORA_TIER=quick)
-remora_test(posix.entities full 60 ${on_posix} REMORA_CASE=graceful_changes REMORA_LANE=-posix RUN test/beam/run.sh entity_cluster)
-remora_test(posix.owner_socket full 10 ${on_posix} REMORA_LANE=-posix.owner_socket RUN test/beam/run.sh owner_socket)
+remora_test(harness.selection ci 15 NEEDS suites ENV ${beams} RUN test/beam/selection.sh)
+remora_test(harness.commands ci 10 RUN test/release/commands_test.sh)
 
-remora_test(harness.selection full 15 NEEDS suites ENV REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam RUN test/beam/selection.sh)
-remora_test(harness.rebar3 full 90 COMPUTES LOCKS checkout RUN rebar3 ct --dir test/beam --suite shim_api_SUITE)
-
-remora_test(otp.25 full 100 RUN test/otp/run.sh --short 25)
-remora_test(otp.27 repeats 100 NEEDS otp RUN test/otp/run.sh --short 27)
-remora_test(otp.29 full 100 NEEDS otp RUN test/otp/run.sh --short 29)
-remora_test(otp.in_turn full 300 NEEDS otp ENV REMORA_LANE=-in_turn RUN test/support/in_turn.sh 25,27,29
-  pg,distribution,erl_link,signal,monitor,process,node_container,erpc,rpc,global,erl_distribution -- test/otp/run.sh)
-remora_test(otp.in_turn.ei full 20 ENV REMORA_LANE=-ei RUN test/support/in_turn.sh ei_connect,ei_accept -- test/otp/run.sh 25)
-remora_test(otp.package_compiles full 20 COMPUTES NEEDS otp RUN test/support/package_compiles.sh build/otp27 build/otp29)
+remora_test(otp.25.short ci 100 RUN test/otp/run.sh --short 25)
+remora_test(otp.package_compiles ci 20 COMPUTES NEEDS otp RUN test/support/package_compiles.sh build/otp27 build/otp29)
 
 # ---- Fault injection ------------------------------------------------------------------------------------------------
 
-# Each cluster runs with the default leases, so it takes four slots, and only one runs at a time. The seed plays a fixed number
-# of rounds, so that a busy machine gets the same faults.
-set(one_cluster COMPUTES LOCKS chaos NEEDS suites ENV REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam)
-remora_test(chaos.checker full 35 ${one_cluster} RUN test/chaos/run.sh --self-test)
-remora_test(chaos.seed full 60 ${one_cluster} RUN test/chaos/run.sh --seed 1 --rounds 3)
-remora_test(chaos.seed.mixed full 60 ${one_cluster} RUN test/chaos/run.sh --seed 1 --rounds 3 --set visibility=mixed)
-remora_test(chaos.seed.postgres full 60 ${one_cluster} RUN test/chaos/run.sh --seed 1 --rounds 3 --set arbiter=postgres)
-remora_test(chaos.seed.hidden repeats 60 ${one_cluster} RUN test/chaos/run.sh --seed 1 --rounds 3 --set visibility=hidden)
+# Each cluster runs with the default leases, so it takes four slots, and only one runs at a time.
+function(remora_chaos name tier cost)
+  remora_test(chaos.${name} ${tier} ${cost} COMPUTES LOCKS chaos NEEDS suites ENV ${beams} RUN test/chaos/run.sh ${ARGN})
+endfunction()
+
+remora_chaos(checker ci 35 --self-test)
+# The seed plays a fixed number of rounds, so that a busy machine gets the same faults.
+remora_chaos(seed ci 60 --seed 1 --rounds 3)
+remora_chaos(seed.postgres ci 60 --seed 1 --rounds 3 --set arbiter=postgres)
 # These faults need no tick, so the default net_ticktime keeps a busy machine from breaking connections.
-remora_test(chaos.compare full 100 ${one_cluster}
-  RUN test/chaos/run.sh --compare 1 --faults name_churn,one_reset,companion_kill,companion_reset --set net_ticktime=60)
-remora_test(chaos.compare.in_turn full 70 ${one_cluster}
-  RUN test/support/in_turn.sh storm,fast_storm,broken_link,partition,vm_kill,rolling,vm_pause,companion_stop --
-    test/chaos/run.sh --compare 1 --modes visible,hidden --faults)
-remora_test(chaos.deploys.automatic full 90 ${one_cluster}
-  RUN test/chaos/run.sh --deploys 4 --set hosts=2 --set arbiter=automatic --set listing=kubernetes)
-remora_test(chaos.deploys.lease full 120 ${one_cluster}
-  RUN test/chaos/run.sh --deploys 2 --set hosts=2 --set arbiter=lease)
-remora_test(chaos.deploys.postgres full 120 ${one_cluster}
-  RUN test/chaos/run.sh --deploys 2 --set hosts=2 --set arbiter=postgres --set splits=0)
-remora_test(chaos.deploys.voters full 90 ${one_cluster} RUN test/chaos/run.sh --deploys 4 --set splits=0)
-remora_test(chaos.deploys.accounts full 60 ${one_cluster}
-  RUN test/chaos/run.sh --deploys 1 --set arbiter=automatic --set accounts=100 --set splits=0)
-file(GLOB scenarios CONFIGURE_DEPENDS chaos/scenarios/*.steps)
-foreach(script ${scenarios})
-  get_filename_component(scenario ${script} NAME_WE)
-  remora_test(chaos.${scenario} full 70 ${one_cluster} RUN test/chaos/run.sh --script ${script})
-endforeach()
-
-# ---- Discovery against glibc and a real Kubernetes control plane -----------------------------------------------------
-
-remora_test(discovery.resolver full 30 RUN test/discovery/run.sh resolver)
-remora_test(discovery.kubernetes full 60 COMPUTES RUN test/discovery/run.sh kubernetes)
+remora_chaos(compare ci 100 --compare 1 --faults name_churn,one_reset,companion_kill,companion_reset --set net_ticktime=60)
+# A tenth of the traffic saves CPU time. The deploys of the release check have all of it.
+remora_chaos(deploys.postgres ci 120 --deploys 2 --set hosts=2 --set arbiter=postgres --set splits=0 --set call_pause_ms=100)
 
 # ---- The package, its examples and the manual -----------------------------------------------------------------------
 
-set(with_gleam NEEDS gleam ENV BEAMS=${PROJECT_SOURCE_DIR}/build/gleam/beams)
+set(gleam_beams BEAMS=${PROJECT_SOURCE_DIR}/build/gleam/beams)
+set(with_gleam NEEDS gleam ENV ${gleam_beams} POG_DEPS=) # The release check has that variable, which changes the driver.
 remora_test(gleam.package quick 75 LOCKS gleam_test RUN test/gleam/if_installed.sh test/gleam/run.sh)
 remora_test(gleam.docs quick 120 ${with_gleam} LOCKS gleam_docs RUN test/gleam/if_installed.sh test/gleam/docs.sh)
-remora_test(gleam.package.otp27 full 75 LOCKS gleam_test RUN test/gleam/on_otp27.sh test/gleam/run.sh)
-remora_test(gleam.docs.otp27 full 120 ${with_gleam} LOCKS gleam_docs RUN test/gleam/on_otp27.sh test/gleam/docs.sh)
+remora_test(gleam.package.otp27 ci 75 LOCKS gleam_test RUN test/gleam/on_otp27.sh test/gleam/run.sh)
+remora_test(gleam.docs.otp27 ci 120 ${with_gleam} LOCKS gleam_docs RUN test/gleam/on_otp27.sh test/gleam/docs.sh)
 set(durable test/gleam/on_otp27.sh test/durable/run.sh)
 remora_test(durable.memory quick 10 ${with_gleam} RUN test/gleam/if_installed.sh test/durable/run.sh memory)
-remora_test(durable.memory.otp27 full 10 ${with_gleam} RUN ${durable} memory)
-remora_test(durable.postgres full 45 ${with_gleam} RUN ${durable} postgres)
-remora_test(durable.pgbouncer full 45 ${with_gleam} RUN ${durable} pgbouncer)
-remora_test(durable.checker full 25 ${with_gleam} COMPUTES RUN ${durable} planted)
-remora_test(durable.chaos full 90 ${with_gleam} COMPUTES RUN ${durable} chaos 6)
-# The last fault, cut_off, judges by the clock, so it is left to `make chaos` and `make pog`.
-remora_test(durable.operations full 150 ${with_gleam} COMPUTES RUN ${durable} operations 6)
-remora_test(durable.rollback full 90 ${with_gleam} COMPUTES NEEDS last_release RUN ${durable} rollback)
-remora_test(durable.recommended full 60 ${with_gleam} COMPUTES RUN ${durable} recommended)
-remora_test(durable.deploys full 45 ${with_gleam} COMPUTES RUN ${durable} deploys 1)
-remora_test(examples full 100 ${with_gleam} LOCKS checkout RUN test/support/examples.sh)
-remora_test(production full 70 RUN test/package/production.sh)
-remora_test(shipment full 70 RUN test/package/shipment.sh)
-remora_test(local_node full 20 NEEDS suites RUN test/package/local_node.sh)
-remora_test(api_reference full 15 COMPUTES RUN cnode/package/docs.sh build/docs)
-remora_test(readme full 60 LOCKS checkout RUN test/support/readme.sh)
-remora_test(demo.without_gleam full 20 ENV GLEAM= RUN test/support/run.sh)
-remora_test(install.prefix full 30 COMPUTES LOCKS checkout RUN test/support/install.sh)
-remora_test(install.native full 120 COMPUTES LOCKS checkout RUN test/package/native.sh)
-remora_test(install.fetch_content full 150 COMPUTES RUN test/package/fetch_content.sh)
-remora_test(install.archive full 150 COMPUTES RUN test/package/archive.sh)
-remora_test(install.sources full 200 COMPUTES RUN test/package/sources.sh)
-remora_test(install.hex full 150 COMPUTES NEEDS static RUN test/package/hex.sh)
+remora_test(durable.memory.otp27 ci 10 ${with_gleam} RUN ${durable} memory)
+remora_test(durable.postgres ci 45 ${with_gleam} RUN ${durable} postgres)
+remora_test(durable.chaos ci 90 ${with_gleam} COMPUTES RUN ${durable} chaos 6)
+remora_test(durable.recommended ci 60 ${with_gleam} COMPUTES RUN ${durable} recommended)
+
+# These tests compile the package again and again, to check how it is built and used. Without its SSA optimiser, Erlang's compiler
+# takes a third less time. The suites, the Gleam tests and install.hex run optimised code.
+set(unoptimised ENV ERL_COMPILER_OPTIONS=no_ssa_opt)
+remora_test(examples ci 100 ${with_gleam} ${unoptimised} LOCKS checkout RUN test/support/examples.sh)
+remora_test(shipment ci 70 ${unoptimised} RUN test/package/shipment.sh)
+remora_test(readme ci 60 ${unoptimised} LOCKS checkout RUN test/support/readme.sh)
 
 # ---- Compatibility with the baseline --------------------------------------------------------------------------------
 
 remora_test(compat.state quick 5 RUN test/compat/state.sh)
-remora_test(compat.api full 15 COMPUTES RUN test/compat/api.sh)
-remora_test(compat.api_breaks full 15 COMPUTES RUN test/compat/api_breaks.sh)
-remora_test(compat.sidecar full 40 RUN test/compat/sidecar.sh)
-remora_test(compat.cluster full 150 NEEDS suites last_release
-  ENV REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam REMORA_LANE=-upgrade RUN test/beam/run.sh upgrade)
-remora_test(compat.cluster.0.4 repeats 150 NEEDS suites release_0.4
-  ENV REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam REMORA_RELEASE=e087d880 REMORA_LANE=-upgrade.0.4 RUN test/beam/run.sh upgrade)
-remora_test(compat.headers full 30 COMPUTES LOCKS checkout RUN test/compat/headers.sh)
-remora_test(compat.examples full 120 RUN test/compat/examples.sh)
-remora_test(compat.native full 30 COMPUTES NEEDS suites LOCKS checkout ENV REMORA_BEAMS=${PROJECT_SOURCE_DIR}/build/beam
-  RUN test/compat/native.sh)
-
-# These tests compile the package again and again, to check how it is built and used. Without its SSA optimiser, Erlang's compiler
-# takes a third less time. The suites, the Gleam tests and install.hex run optimised code.
-set_property(TEST api_reference compat.api compat.api_breaks compat.examples demo.without_gleam examples harness.rebar3
-  install.native install.sources production readme shipment APPEND PROPERTY ENVIRONMENT ERL_COMPILER_OPTIONS=no_ssa_opt)
+remora_test(compat.api ci 15 COMPUTES ${unoptimised} RUN test/compat/api.sh)
+remora_test(compat.headers ci 30 COMPUTES LOCKS checkout RUN test/compat/headers.sh)
+remora_test(compat.examples ci 120 ${unoptimised} RUN test/compat/examples.sh)
 
 # ---- Everything else ------------------------------------------------------------------------------------------------
 
-remora_units(asan.unit full build/asan/test/unit NEEDS asan)
-remora_test(cost.reconcile full 5 COMPUTES RUN test/bench/reconcile.sh)
-remora_test(cost.instructions full 20 COMPUTES RUN test/bench/instructions.sh)
+remora_test(lint ci 1000 BUILDS RUN test/support/lint.sh)
+remora_test(local_node ci 20 NEEDS suites RUN test/package/local_node.sh)
+remora_test(discovery.resolver ci 30 RUN test/discovery/run.sh resolver)
+remora_test(cost.reconcile ci 5 COMPUTES RUN test/bench/reconcile.sh)
+remora_test(cost.instructions ci 20 COMPUTES RUN test/bench/instructions.sh)
 remora_test(cost.floors quick 2 RUN test/bench/judge_test.sh)
-foreach(model election extension reading scope shard)
-  remora_test(model.${model} full 300 COMPUTES ENV MODEL=${model} RUN test/model/run.sh)
-endforeach()
-remora_test(lint.findings full 90 COMPUTES RUN test/support/lint_findings.sh)
+
+include(release.cmake)

@@ -1,4 +1,5 @@
-// `make macos` compiles and links this file, but no test runs it. The comments name the sources in Apple's xnu and Libc.
+// The release check compiles and links this file, but no test runs it. The comments name the sources in Apple's xnu and
+// Libc.
 #ifdef __APPLE__
 #include "os/socket_calls.hpp"
 #include "os/system.hpp"

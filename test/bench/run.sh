@@ -4,6 +4,7 @@
 #
 #   BENCH_RUNS=15         runs to take the median of
 #   BENCH_CLUSTER_RUNS=5  the same of the measures in a cluster and of the package; 0 leaves them out
+#   BENCH_ONLY=calls      the main table: a single node, clusters, and all parts of the next line
 #   BENCH_ONLY=shim       the package's measures alone; also many, scopes, writes, discovery, and tls
 #   BENCH_ONLY=scale      native scopes with up to a million names, a table of its own (scale.erl); BENCH_VMS="2 4 8"
 #                         and BENCH_SIZES="1000 1000000" among how many VMs, and with how many names
@@ -80,6 +81,7 @@ case ${BENCH_ONLY:-} in
     draw fleet fleet "time until a cluster has formed, on shared cores" VMs seconds
     [ -e "$BENCH_RESULTS" ] || exit 0 # Other sizes have no limits.
     ;;
+  calls) (unset BENCH_ONLY && calls) ;;
   native) native ;;
   durable) durable ;;
   entities | broadcast) run "$BENCH_ONLY" ;;

@@ -1,5 +1,5 @@
 #!/bin/sh
-# released_tests.sh [PART...]: runs the last release's own Gleam tests and API suites, unchanged, on today's product. A part is
+# released_tests.sh PART...: runs the last release's own Gleam tests and API suites, unchanged, on today's product. A part is
 # `gleam` or a suite. Exactly the cases of differences.txt must fail. Ends with `N passed, N failed`.
 set -u
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -9,8 +9,7 @@ root=$(cd "$(dirname "$0")/../.." && pwd)
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 tree=$dir/tree
-[ $# -gt 0 ] || set -- gleam shim_api shim_alone shim_discovery shim_membership shim_election shim_singleton singleton_life \
-  standalone scope entity entity_life entity_insight errors native program
+: "${1:?name the parts, as test/release.cmake does}"
 
 # The tree has today's product, and today's build for its tools and test programs.
 "$root/test/support/copy_tree.sh" "$tree"

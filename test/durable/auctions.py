@@ -105,6 +105,12 @@ def rollback(cluster: Cluster) -> dict[str, bool]:
     return {**audit.expect_none(*cluster.finish()), f'sends waited under 0.5.0 ({waiting})': waiting > 0}
 
 
+def last_release(cluster: Cluster) -> dict[str, bool]:
+    for tree in None, os.environ['OLD_RELEASE'], None:
+        replace_remora(cluster, tree)
+    return audit.expect_none(*cluster.finish())
+
+
 def moves(cluster: Cluster) -> dict[str, bool]:
     replace_remora(cluster, None)
     return audit.expect_none(*cluster.finish())
@@ -141,8 +147,9 @@ def planted(cluster):
 
 
 PLAYS = {'chaos': chaos, 'deploys': deploys, 'planted': planted, 'operations': operate, 'upgrade': upgrade,
-         'pooled': chaos, 'recommended': recommended.play, 'rollback': rollback, 'moves': moves}
-WITH_TRANSFERS = ['chaos', 'pooled', 'operations', 'rollback', 'moves']
+         'pooled': chaos, 'recommended': recommended.play, 'rollback': rollback, 'moves': moves,
+         'last_release': last_release}
+WITH_TRANSFERS = ['chaos', 'pooled', 'operations', 'rollback', 'last_release', 'moves']
 
 
 def run(mode, *arguments):

@@ -9,12 +9,14 @@
 #   operations ROUNDS [SEED]  the same with a replica that is promoted, locks, and hosts that lose the database
 #   upgrade               the same from release 0.4.0 and schema 1 to this one, back, and forth again
 #   rollback              the same from release 0.5.0 on schema 3, with sends that wait while it is back
+#   last_release          the same from the last release to this one, back, and forth again
 #   moves                 the same through a graceful restart of each host, to see how late sends are
 #   planted               the same with faults in the store, which the checker must find
 #   recommended           the same on two hosts with a lease, through a restart and a failover to a new address
 #   bench                 speed beside the recipe of entity_state.md
 #
-# chaos, pooled, operations, rollback and moves also run transfers between accounts. The hosts log in by URL, with TLS and SCRAM.
+# chaos, pooled, operations, rollback, last_release and moves also run transfers between accounts.
+# The hosts log in by URL, with TLS and SCRAM.
 # BEAMS is the result of test/gleam/build.sh, if that has run already. POG_DEPS makes pog the driver. It names a directory
 # with pog 4.1, pgo 0.20 and their dependencies, each compiled as NAME/ebin.
 set -eu
@@ -22,14 +24,18 @@ root=$(cd "$(dirname "$0")/../.." && pwd)
 [ -n "${BEAMS:-}" ] || "$root/test/gleam/build.sh"
 REMORA_BIN=$(realpath "${REMORA_BIN:-$root/priv/remora}")
 export REMORA_BIN BEAMS="${BEAMS:-$root/build/gleam/beams}" PYTHONPATH="$root/test/chaos:$root/test/support"
-if [ -n "${POG_DEPS:-}" ]; then
-  [ -e "$POG_DEPS/pog/ebin/pog.beam" ] || { echo "run.sh: POG_DEPS has no pog/ebin/pog.beam" >&2; exit 1; }
+if [ -n "${POG_DEPS:-}" ] || [ "${DURABLE_DRIVER:-}" = durable_pog ]; then
+  [ -e "${POG_DEPS:-}/pog/ebin/pog.beam" ] || {
+    echo "run.sh: set POG_DEPS to a directory with pog 4.1, pgo 0.20 and their dependencies, each as NAME/ebin" >&2
+    exit 1
+  }
   BEAMS="$BEAMS $(realpath "$POG_DEPS"/*/ebin | xargs)"
   export DURABLE_DRIVER=durable_pog
 fi
 case $1 in
 upgrade) OLD_RELEASE=$("$root/test/durable/old_release.sh" e087d880) ;;
 rollback) OLD_RELEASE=$("$root/test/durable/old_release.sh" d6237fc1) ;;
+last_release) . "$root/test/support/baseline.sh" && OLD_RELEASE=$("$root/test/durable/old_release.sh" "$last_release") ;;
 *) OLD_RELEASE= ;;
 esac
 export OLD_RELEASE

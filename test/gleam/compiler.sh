@@ -10,5 +10,5 @@ if [ "${1:-}" = --required ]; then
 fi
 [ -z "${GLEAM+set}" ] || { echo "$GLEAM"; exit 0; }
 if command -v gleam || ! command -v micromamba >/dev/null; then exit 0; fi
-prefix=$("$(dirname "$0")/conda.sh" gleam-compiler gleam)
+prefix=$("$(dirname "$0")/../support/conda.sh" gleam)
 echo "$prefix/bin/gleam"

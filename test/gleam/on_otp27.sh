@@ -4,7 +4,7 @@
 set -eu
 is_supported() { ERL_FLAGS='' erl -noinput -eval 'halt(max(0, 27 - list_to_integer(erlang:system_info(otp_release)))).'; }
 if ! is_supported; then
-  ! command -v micromamba >/dev/null || PATH=$("$(dirname "$0")/conda.sh" gleam-otp erlang=27)/lib/erlang/bin:$PATH
+  ! command -v micromamba >/dev/null || PATH=$("$(dirname "$0")/../support/conda.sh" otp27)/lib/erlang/bin:$PATH
   is_supported || { echo "on_otp27.sh: put OTP 27 or later, or micromamba, into PATH" >&2; exit 1; }
 fi
 exec "$@"

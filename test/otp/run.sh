@@ -1,6 +1,6 @@
 #!/bin/sh
 # run.sh [--short] RELEASE [SUITE [CASE...]]: OTP's own test suites, of OTP 25, 27 or 29, run against remora. Ends with a
-# line `N passed, N failed'.
+# line `N passed, N failed'. REMORA_OTP_EXCEPT leaves out one case.
 #
 # cases.txt lists the cases, which of their peers are native, and where and why a case fails. `passed' are those that end as
 # listed; `failed' are all others, also one that passes against the list.
@@ -19,14 +19,14 @@ short=
 otp=${1:-}
 case $otp in
 25) machine=$root/build; inside=$root/build/otp_tests; enter= ;;
-27 | 29) machine=$root/build/otp$otp; inside=/opt/otp_tests; enter="$root/test/support/in_otp.sh $machine" ;;
+27 | 29) machine=$root/build/debian/otp$otp; inside=/opt/otp_tests; enter="$root/test/support/in_otp.sh $machine" ;;
 *) echo "usage: run.sh [--short] 25|27|29 [SUITE [CASE...]]" >&2; exit 2 ;;
 esac
 shift
 peer=$root/build/release/test/otp/otp_peer
 [ -x "$peer" ] || { echo "run.sh: no program $peer: run 'make programs' first" >&2; exit 1; }
 if [ -n "$enter" ]; then
-  "$root/test/support/otp.sh" "$otp" "$machine" >/dev/null
+  "$root/test/support/otp.sh" --debian "$otp" >/dev/null
   peer=$("$root/test/support/into_otp.sh" "$machine" "$peer")
 fi
 
@@ -42,8 +42,8 @@ mkdir -p "$to/bin" "$to/logs"
 # What cases.txt says of this release: SUITE NAME PEERS pass | fail ERLANG, for those that are asked for.
 suite=${1:-}
 [ $# -eq 0 ] || shift
-awk -v otp="$otp" -v suite="${suite%_SUITE}" -v only=" $* " -v short="$short" -f "$here/cases.awk" "$here/cases.txt" \
-  >"$to/cases"
+awk -v otp="$otp" -v suite="${suite%_SUITE}" -v only=" $* " -v except="${REMORA_OTP_EXCEPT:-}" -v short="$short" \
+  -f "$here/cases.awk" "$here/cases.txt" >"$to/cases"
 [ -s "$to/cases" ] || { echo "run.sh: cases.txt has no such case of OTP $otp" >&2; exit 2; }
 
 export ERL_CRASH_DUMP=/dev/null

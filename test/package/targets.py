@@ -27,7 +27,7 @@ def with_scripts(step):
 def built_by(step):
     if step.endswith(" priv/remora"):
         return {"priv/remora"}
-    build = re.match(r"cmake --build build/release(?: --target ([\w. ]+))?", step)
+    build = re.match(r"(?:\w+=\S+ )?cmake --build build/release(?: --target ([\w. ]+))?", step)
     if not build:
         return set()
     commands = output("ninja", "-C", "build/release", "-t", "commands", *(build[1] or "all").split())

@@ -20,7 +20,7 @@
 
 END {
   if (all_failed) print "`make retest` runs the failed tests again."
-  else if (!all_passed) print "No case matches in this tier. `make test-list` shows whether `make test` or `make test-full` has a test."
+  else if (!all_passed) print "No case matches in this tier. TIER=ci or TIER=release selects another, also for `make test-list`."
   printf "%d passed, %d failed\n", all_passed, all_failed
   exit all_failed || !all_passed
 }

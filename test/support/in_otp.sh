@@ -6,7 +6,7 @@ set -eu
 root=$1
 shift
 [ -x "$root/usr/bin/erl" ] || {
-  echo "in_otp: no OTP in $root: run 'make otp27' or 'make otp29'" >&2
+  echo "in_otp: no OTP in $root: run test/support/otp.sh" >&2
   exit 1
 }
 tmp=$root/${TMPDIR:-tmp} # by the same name inside

@@ -1,6 +1,9 @@
 #!/bin/sh
-# lint.sh [FILE...]: runs the linters on these files, by default on all that were added after the baseline. A moved file keeps its
-# age. The default also has the C++ lines that older files have gained since the last release, for the static analyser.
+# lint.sh [--analyser] [FILE...]: runs the linters on these files, by default on all that were added after the baseline.
+# A moved file keeps its age.
+#
+# With --analyser it runs only clang's static analyser, which takes too long for CI. The default then also has the
+# lines that older files have gained since the last release, and REMORA_LINT_PATHS may select paths by a regular expression.
 # Ends with `N passed, N failed`, one for each linter that had files.
 set -u
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -11,9 +14,9 @@ trap 'rm -rf "$dir"' EXIT
 . test/support/no_busy_wait.sh
 . test/support/baseline.sh
 
+analyser=
+[ "${1:-}" != --analyser ] || { analyser=yes; shift; }
 if [ $# -gt 0 ]; then printf '%s\n' "$@"; else test/support/new_files.sh || exit 1; fi >"$dir/files"
-older=
-[ $# -gt 0 ] || older=$(git diff --name-only --diff-filter=d "$last_passed" -- '*.[ch]' '*.[ch]pp' | grep -vxFf "$dir/files")
 
 # lint NAME PATTERN COMMAND...: runs the command on the files whose paths match.
 lint() {
@@ -27,7 +30,7 @@ lint() {
 # The fuzz preset compiles each file alone with clang, as clang-tidy needs it.
 tidy() {
   make -s CMakeUserPresets.json && cmake --preset fuzz -B "$dir/cmake" >/dev/null &&
-    python3 -B test/support/tidy.py "$dir/cmake" "$last_passed" "$older" "$@"
+    python3 -B test/support/tidy.py "$dir/cmake" "$@"
 }
 
 gleam_format() { gleam=$(test/gleam/compiler.sh --required) && "$gleam" format --check "$@"; }
@@ -45,6 +48,18 @@ types() {
     erlc -Werror +no_ssa_opt +debug_info +warn_missing_spec -o "$dir/package" "$@" || return 1
   dialyzer --plt "$plt" --fullpath -Wunmatched_returns -Werror_handling -Wunknown "$dir"/package/*.beam
 }
+
+if [ -n "$analyser" ]; then
+  paths="(${REMORA_LINT_PATHS:-^}).*\.(cpp|hpp|c|h)$"
+  lint "the analyser" "$paths" tidy --analyser
+  if [ $# -eq 0 ]; then
+    mv "$dir/files" "$dir/new"
+    git diff --name-only --diff-filter=d "$last_release" | grep -vxFf "$dir/new" >"$dir/files"
+    lint "the analyser of new lines" "$paths" tidy --analyser --since "$last_release"
+  fi
+  finish
+  exit
+fi
 
 lint clang-format '\.(cpp|hpp|c|h)$' clang-format --dry-run -Werror
 # SC2119 objects to leaving out optional arguments, and SC2317 takes functions that `check` or a trap calls for unreachable.

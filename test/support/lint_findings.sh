@@ -21,29 +21,15 @@ accepts_clean_files() {
 }
 
 # Each directory has one mistake, in a file that clang-tidy reads as an include of a clean neighbour.
-finds_in_units() {
-  divides='int f() {\n  int zero = 0;\n  return 1 / zero;\n}'
-  large_header='#include "etf/term.hpp"\n'
+finds_in_units() { # [--analyser], with lines of FILE FINDING TEXT as input
+  rm -rf "$dir/units"
   while read -r file finding text; do
     mkdir -p "$dir/units/${file%/*}"
     echo 'int clean();' | tee "$dir/units/${file%/*}/clean.cpp" >"$dir/units/${file%/*}/clean_too.cpp"
     printf '%b\n' "$text" >"$dir/units/$file"
     echo "$file:.*$finding"
-  done >"$dir/expected" <<END
-a/name.cpp identifier-naming struct BadName {};
-b/name.hpp identifier-naming struct BadName {};
-c/path.cpp DivideZero $divides
-d/path.hpp DivideZero inline $divides
-e/using.cpp unused-using-decls namespace n { int f(); } using n::f;
-f/leans.cpp undeclared int f() { return clean(); }
-g/alias.cpp unused-alias-decls namespace n {} namespace m = n;
-h/twice.hpp redundant-preprocessor #ifndef A\\n#ifndef A\\n#endif\\n#endif
-i/padded.hpp Excessive.padding struct s { char a; long double b; char c; long double d; char e; long double f; char g; };
-j/precompiled.cpp DivideZero $large_header$divides
-k/precompiled.hpp DivideZero ${large_header}inline $divides
-l/precompiled.cpp undeclared ${large_header}int f() { return clean(); }
-END
-  test/support/lint.sh "$dir"/units/*/* >"$dir/report" 2>&1
+  done >"$dir/expected"
+  test/support/lint.sh "$@" "$dir"/units/*/* >"$dir/report" 2>&1 && return 1
   while read -r pattern; do grep "$pattern" "$dir/report" || { cat "$dir/report"; return 1; }; done <"$dir/expected"
 }
 
@@ -54,24 +40,27 @@ finds_only_in_new_lines() {
   (
     export GIT_DIR="$root/$dir/git" GIT_WORK_TREE="$root"
     git init -q && git update-index --add --cacheinfo "100644,$(head -n 1 "$dir/older.cpp" | git hash-object -w --stdin),$dir/older.cpp" &&
-      ! python3 -B test/support/tidy.py "$dir/cmake" "$(git write-tree)" "$dir/older.cpp" >"$dir/report" 2>&1
+      ! python3 -B test/support/tidy.py "$dir/cmake" --analyser --since "$(git write-tree)" "$dir/older.cpp" >"$dir/report" 2>&1
   ) && grep 'older.cpp:2:.*DivideZero' "$dir/report" && ! grep 'older.cpp:1:' "$dir/report"
-}
-
-finds_after_a_cached_pass() {
-  printf '#include "divisor.hpp"\nint f() { return 1 / divisor(); }\n' >"$dir/cached.cpp"
-  echo 'inline int divisor() { return 1; }' >"$dir/divisor.hpp"
-  test/support/lint.sh "$dir/cached.cpp" || return 1
-  sed -i s/1/0/ "$dir/divisor.hpp"
-  test/support/lint.sh "$dir/cached.cpp" 2>&1 | grep DivideZero
 }
 
 check "clean files pass" accepts_clean_files
 check clang-format finds format.cpp 'int  f();' clang-format-violations
 check clang-tidy finds tidy.hpp 'struct BadName {};' readability-identifier-naming
-check "clang-tidy, in every file of a directory" finds_in_units
+check "clang-tidy, in every file of a directory" finds_in_units <<'END'
+a/name.cpp identifier-naming struct BadName {};
+b/name.hpp identifier-naming struct BadName {};
+c/using.cpp unused-using-decls namespace n { int f(); } using n::f;
+d/alias.cpp unused-alias-decls namespace n {} namespace m = n;
+e/twice.hpp redundant-preprocessor #ifndef A\n#ifndef A\n#endif\n#endif
+END
+check "the analyser" finds_in_units --analyser <<'END'
+a/path.cpp DivideZero int f() { int zero = 0; return 1 / zero; }
+b/path.hpp DivideZero inline int f() { int zero = 0; return 1 / zero; }
+c/leans.cpp undeclared int f() { return clean(); }
+d/padded.hpp Excessive.padding struct s { char a; long double b; char c; long double d; char e; long double f; char g; };
+END
 check "the analyser, in the new lines of an older file" finds_only_in_new_lines
-check "clang-tidy, when a header has changed since a pass" finds_after_a_cached_pass
 check shellcheck finds script.sh '#!/bin/sh\ncd somewhere\nls' SC2164
 check flake8 finds unused.py 'import os' F401
 check "gleam format" finds format.gleam 'pub fn  main() { Nil }' "FAILED  gleam format"

@@ -1,7 +1,7 @@
 #!/bin/sh
-# portable.sh [SUITE/COMPILER/BOOST...]: builds the program, the example and the units with the compilers and libraries of other
-# Debians, and runs the units there. A warning is an error, as it is for `make build`. Takes five minutes for each: run by hand
-# before a release, by `make portable'. Needs root. Ends with `N passed, N failed`.
+# portable.sh SUITE/COMPILER/BOOST...: builds the program, the example and the units with the compilers and libraries of other
+# Debians, and runs the units there. A warning is an error, as it is for `make build`. Takes five minutes for each, so only
+# the release check runs it. Needs root. Ends with `N passed, N failed`.
 #
 # Each has a root of its own below build/portable, whose packages are unpacked and not installed (debian.sh). What it builds stays
 # there, for the next time.
@@ -11,8 +11,7 @@ dir=$top/build/portable
 mkdir -p "$dir"
 . "$top/test/support/checks.sh"
 . "$top/test/support/debian.sh"
-# Debian 13 as it comes; the compiler and the Boost of Ubuntu 24.04; Debian 13's clang and its newest Boost.
-[ $# -gt 0 ] || set -- trixie/g++/1.83 trixie/g++-13/1.83 trixie/clang++/1.88
+: "${1:?name SUITE/COMPILER/BOOST, as test/release.cmake does}"
 libraries=$(awk '/^[a-z0-9]+:/ { inside = $1 == "build:"; next } inside && !/^#/' "$top/.ci/packages" | sed 's/libboost[^ ]*//')
 
 inside() { # COMMAND...: in the root, with nothing of this machine's environment

@@ -127,7 +127,7 @@ runs_example() (
 has_targets() {
   code=0
   for target in $(sed -n 's/^\.PHONY://p' Makefile); do
-    case $target in all | deps | installable | programs | real-gleam-libraries | help) continue ;; esac
+    case $target in all | deps | installable | programs | help) continue ;; esac
     grep -q "\`make ${target}[\` ]" "$dir/text" || { echo "no make $target"; code=1; }
   done
   return $code

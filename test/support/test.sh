@@ -8,7 +8,7 @@ export TMPDIR="$root/build/tmp" UBSAN_OPTIONS=print_stacktrace=1
 . "$root/test/support/no_busy_wait.sh"
 unset MAKEFLAGS MAKELEVEL # Tests that run make must not inherit the variables of `make test`.
 failures=$build/Testing/Temporary/LastTestsFailed.log
-# Without this file, ctest's --rerun-failed runs every test of both tiers.
+# Without this file, ctest's --rerun-failed runs every test of all tiers.
 if [ "${1:-}" = --rerun-failed ] && [ ! -s "$failures" ]; then
   echo "No failed test is left to run again."
   exit 0

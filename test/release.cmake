@@ -1,0 +1,172 @@
+# The tests of `make release-check`. An interruption loses the tests that are running, so a long check is split into several.
+
+# ---- Other builds ---------------------------------------------------------------------------------------------------
+
+remora_test(setup.asan release 1200 BUILDS PROVIDES asan RUN test/release/build.sh asan sanitized)
+remora_units(asan.unit release build/asan/test/unit NEEDS asan)
+
+remora_test(setup.fuzzers release 1000 BUILDS PROVIDES fuzzers RUN test/fuzz/run.sh 1)
+foreach(target ${fuzz_targets})
+  remora_test(fuzz.${target} release 60 COMPUTES NEEDS fuzzers LOCKS fuzz RUN test/fuzz/run.sh 60 ${target})
+endforeach()
+
+# This runs the quick tier again, with a ctest of its own that uses the whole machine.
+set(posix ${PROJECT_SOURCE_DIR}/build/posix)
+remora_test(setup.posix release 1000 BUILDS PROVIDES posix RUN test/release/build.sh posix all)
+remora_test(posix release 600 ALONE NEEDS posix
+  ENV REMORA_PRESET=posix REMORA_BIN=${posix}/cnode/remora REMORA_CALC=${posix}/test/examples/calc
+  REMORA_TESTNODE=${posix}/test/support/testnode RUN test/support/test.sh --label-regex quick)
+
+# The linker fails for any symbol that neither a library nor the system defines.
+remora_test(setup.macos release 100 PROVIDES macos RUN cnode/package/macos.sh)
+remora_test(macos release 400 BUILDS NEEDS macos RUN test/release/build.sh macos remora_program calc lines double_remora)
+
+# These are Debian 13 as it comes, the compiler and Boost of Ubuntu 24.04, and Debian 13's clang with its newest Boost.
+remora_test(portable.gcc release 600 BUILDS RUN test/support/portable.sh trixie/g++/1.83)
+remora_test(portable.gcc13 release 600 BUILDS RUN test/support/portable.sh trixie/g++-13/1.83)
+remora_test(portable.clang release 600 BUILDS RUN test/support/portable.sh trixie/clang++/1.88)
+
+# ---- Static analysis and models -------------------------------------------------------------------------------------
+
+# Together, the patterns match every path.
+set(part 0)
+foreach(paths "^cnode/[a-c]" "^cnode/[d-g]" "^cnode/[h-m]" "^cnode/[^a-m]" "^test/u" "^test/[^u]|^[^ct]")
+  math(EXPR part "${part} + 1")
+  remora_test(analyser.${part} release 400 BUILDS ENV REMORA_LINT_PATHS=${paths} RUN test/support/lint.sh --analyser)
+endforeach()
+remora_test(lint.findings release 90 COMPUTES RUN test/support/lint_findings.sh)
+foreach(model election extension reading scope shard)
+  remora_test(model.${model} release 300 COMPUTES ENV MODEL=${model} RUN test/model/run.sh)
+endforeach()
+
+# ---- OTP's own suites -----------------------------------------------------------------------------------------------
+
+foreach(otp 27 29)
+  remora_test(setup.debian_otp${otp} release 1000 PROVIDES debian_otp RUN test/support/otp.sh --debian ${otp})
+endforeach()
+remora_test(otp.package_compiles.debian release 20 COMPUTES NEEDS debian_otp
+  RUN test/support/package_compiles.sh build/debian/otp27 build/debian/otp29)
+
+file(STRINGS otp/cases.txt otp_suites REGEX "^[a-z_]+_SUITE$")
+list(TRANSFORM otp_suites REPLACE _SUITE "")
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS otp/cases.txt)
+foreach(otp 25 27 29)
+  foreach(suite ${otp_suites})
+    if(otp EQUAL 25 OR NOT suite MATCHES ^ei_) # Only the machine's own release has ei.
+      remora_test(otp.${otp}.${suite} release 300 LOCKS otp${otp} ENV REMORA_LANE=-${suite} REMORA_OTP_EXCEPT=stress_partition
+        RUN test/otp/run.sh ${otp} ${suite})
+    endif()
+  endforeach()
+  # It times out on a busy machine, with plain OTP too.
+  remora_test(otp.${otp}.stress_partition release 60 ALONE RUN test/otp/run.sh ${otp} global stress_partition)
+endforeach()
+
+# ---- Faults and deploys ---------------------------------------------------------------------------------------------
+
+remora_chaos(seed.long release 400 --seed 1 --minutes 5 --set accounts=100)
+foreach(visibility hidden mixed)
+  remora_chaos(seed.${visibility} release 60 --seed 1 --rounds 3 --set visibility=${visibility})
+endforeach()
+remora_chaos(compare.all release 900 --compare 1)
+file(GLOB scenarios CONFIGURE_DEPENDS chaos/scenarios/*.steps)
+foreach(script ${scenarios})
+  get_filename_component(scenario ${script} NAME_WE)
+  remora_chaos(${scenario} release 70 --script ${script})
+endforeach()
+
+remora_chaos(deploys.voters.3 release 90 --deploys 4 --set splits=0)
+remora_chaos(deploys.voters.5 release 600 --deploys 20 --set hosts=5 --set splits=0)
+remora_chaos(deploys.lease.file release 120 --deploys 2 --set hosts=2 --set arbiter=lease)
+remora_chaos(deploys.pgbouncer release 200 --deploys 4 --set hosts=2 --set arbiter=postgres --set pgbouncer=1)
+foreach(arbiter automatic lease postgres)
+  set(deploys --deploys 20 --set arbiter=${arbiter})
+  foreach(size 1 2 3 5)
+    remora_chaos(deploys.${arbiter}.${size} release 600 ${deploys} --set hosts=${size} --set listing=kubernetes)
+  endforeach()
+  remora_chaos(deploys.${arbiter}.accounts release 600 ${deploys} --set accounts=100)
+endforeach()
+
+remora_test(discovery.kubernetes release 60 COMPUTES RUN test/discovery/run.sh kubernetes)
+
+# ---- Durable entities -----------------------------------------------------------------------------------------------
+
+remora_test(durable.pgbouncer release 45 ${with_gleam} RUN ${durable} pgbouncer)
+remora_test(durable.checker release 25 ${with_gleam} COMPUTES RUN ${durable} planted)
+remora_test(durable.chaos.long release 270 ${with_gleam} COMPUTES RUN ${durable} chaos 18)
+remora_test(durable.pooled release 90 ${with_gleam} COMPUTES RUN ${durable} pooled 6)
+remora_test(durable.deploys release 600 ${with_gleam} COMPUTES RUN ${durable} deploys 20)
+remora_test(durable.moves release 45 ${with_gleam} COMPUTES RUN ${durable} moves)
+remora_test(durable.operations release 250 ${with_gleam} ALONE RUN ${durable} operations 10)
+
+set(with_pog NEEDS gleam ENV ${gleam_beams} DURABLE_DRIVER=durable_pog)
+remora_test(pog.postgres release 45 ${with_pog} RUN ${durable} postgres)
+remora_test(pog.pgbouncer release 45 ${with_pog} RUN ${durable} pgbouncer)
+remora_test(pog.operations release 200 ${with_pog} ALONE RUN ${durable} operations 7)
+
+# ---- Earlier releases -----------------------------------------------------------------------------------------------
+
+# An empty commit stands for the last release, which baseline.sh names.
+function(remora_earlier_release name commit durable_mode)
+  remora_test(setup.${name} release 1100 BUILDS PROVIDES ${name} ENV REMORA_RELEASE=${commit} RUN test/compat/release.sh)
+  remora_test(compat.cluster.${name} release 150 NEEDS suites ${name}
+    ENV ${beams} REMORA_RELEASE=${commit} REMORA_LANE=-upgrade.${name} RUN test/beam/run.sh upgrade)
+  remora_test(compat.durable.${name} release 90 ${with_gleam} COMPUTES NEEDS ${name} RUN ${durable} ${durable_mode})
+endfunction()
+
+remora_earlier_release(last_release "" last_release)
+remora_earlier_release(0.5 d6237fc1 rollback)
+remora_earlier_release(0.4 e087d880 upgrade)
+
+set(released release 300 RUN test/compat/released_tests.sh)
+remora_test(compat.released.gleam ${released} gleam)
+remora_test(compat.released.api ${released} shim_api shim_alone standalone scope errors native program)
+remora_test(compat.released.cluster ${released} shim_discovery shim_membership shim_election)
+remora_test(compat.released.entities ${released} shim_singleton singleton_life entity entity_life entity_insight)
+remora_test(compat.api_breaks release 15 COMPUTES ${unoptimised} RUN test/compat/api_breaks.sh)
+remora_test(compat.sidecar release 40 RUN test/compat/sidecar.sh)
+remora_test(compat.native release 30 COMPUTES NEEDS suites LOCKS checkout ENV ${beams} RUN test/compat/native.sh)
+
+# ---- Installation and guides ----------------------------------------------------------------------------------------
+
+remora_test(production release 70 ${unoptimised} RUN test/package/production.sh)
+remora_test(api_reference release 15 COMPUTES ${unoptimised} RUN cnode/package/docs.sh build/docs)
+remora_test(demo.without_gleam release 20 ${unoptimised} GLEAM= RUN test/support/run.sh)
+remora_test(harness.rebar3 release 90 COMPUTES ${unoptimised} LOCKS checkout RUN rebar3 ct --dir test/beam --suite shim_api_SUITE)
+remora_test(install.prefix release 30 COMPUTES LOCKS checkout RUN test/support/install.sh)
+remora_test(install.native release 120 COMPUTES ${unoptimised} LOCKS checkout RUN test/package/native.sh)
+remora_test(install.fetch_content release 400 BUILDS RUN test/package/fetch_content.sh)
+remora_test(install.archive release 400 BUILDS RUN test/package/archive.sh)
+remora_test(install.sources release 400 COMPUTES ${unoptimised} RUN test/package/sources.sh)
+foreach(suite bookworm trixie)
+  # It compiles on all cores and then runs a cluster, which idle time would starve.
+  remora_test(newcomer.${suite} release 600 ALONE RUN test/support/newcomer.sh ${suite})
+endforeach()
+# CI may have only the stand-ins for Gleam's libraries.
+remora_test(gleam.entities release 200 NEEDS suites otp ENV ${beams} REMORA_LANE=-gleam.entities
+  RUN test/beam/run.sh entity_parity entity_delivery)
+
+# ---- The static program and the packages ----------------------------------------------------------------------------
+
+set(static build/programs/${CMAKE_HOST_SYSTEM_PROCESSOR}-linux)
+remora_test(setup.static release 1100 BUILDS PROVIDES static RUN make -s static)
+remora_test(static.anywhere release 60 NEEDS static RUN test/support/static.sh ${static})
+remora_test(static.probes release 200 COMPUTES NEEDS static RUN test/support/probe_others.sh ${static})
+remora_test(static.same_bytes release 500 BUILDS NEEDS static RUN test/release/same_bytes.sh)
+remora_test(static.gleam.package release 75 NEEDS static ENV REMORA_BIN=${static} RUN test/gleam/on_otp27.sh test/gleam/run.sh)
+remora_test(static.gleam.docs release 120 ${with_gleam} REMORA_BIN=${static} NEEDS static
+  RUN test/gleam/on_otp27.sh test/gleam/docs.sh)
+remora_test(install.hex release 150 COMPUTES NEEDS static LOCKS users RUN test/package/hex.sh)
+
+# Other tests are running the static program, so it must not be replaced.
+remora_test(setup.packages release 1000 BUILDS NEEDS static PROVIDES packages RUN make -s --assume-old=static package)
+remora_test(package.hex release 300 COMPUTES NEEDS packages LOCKS users RUN test/package/run.sh build/package)
+remora_test(package.arm64 release 200 COMPUTES NEEDS packages RUN test/package/arm64.sh build/package)
+remora_test(package.deb release 300 COMPUTES LOCKS checkout RUN test/support/deb.sh)
+remora_test(package.manifests release 20 RUN test/release/manifests.sh)
+
+# ---- The floors of the benchmarks -----------------------------------------------------------------------------------
+
+foreach(part calls fleet native entities broadcast)
+  remora_test(bench.${part} release 900 ALONE ENV BENCH_ONLY=${part} RUN test/bench/run.sh)
+endforeach()
+remora_test(bench.durable release 300 ALONE ENV BENCH_ONLY=durable ${with_gleam} RUN test/bench/run.sh)

@@ -1,0 +1,19 @@
+#!/bin/sh
+# preconditions.sh: refuses a release check whose results would not be those of the commit, before anything is built.
+set -eu
+cd "$(dirname "$0")/../.."
+
+refuse() {
+  echo "release-check: $*" >&2
+  exit 1
+}
+
+test/gleam/libraries.sh --real >/dev/null
+changes=$(git status --porcelain) || refuse "each result belongs to a commit, so this needs a git clone"
+[ -z "$changes" ] || refuse "each result belongs to a commit, so commit or remove these changes first:
+$changes"
+[ -z "${REMORA_CASE:-}" ] || refuse "only whole tests are recorded; use CASE with \`make test TIER=release\`"
+# The selection of whole tests, and the peers of the benchmarks, leave each result valid.
+settings=$(env | sed -nE 's/^((REMORA|BENCH)_[A-Z_]*)=.+/\1/p' |
+  grep -vxE 'REMORA_(TESTS|EXCEPT)|BENCH_(SYN|GROUP|HORDE|PHOENIX|ELIXIR|STRICT)' | xargs)
+[ -z "$settings" ] || refuse "these variables change what the tests run, so unset them: $settings"
