@@ -109,8 +109,7 @@ ci:
 
 release-check:
 	@test/release/preconditions.sh
-	@$(MAKE) -s $(needs_release) programs
-	@python3 -B test/release/check.py "$(RECORD)" $(selection)
+	@python3 -B test/release/check.py "$(RECORD)" $(selection) --make $(needs_release) programs
 
 retest: deps-test programs
 	@test/support/test.sh --rerun-failed

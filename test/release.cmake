@@ -52,9 +52,11 @@ list(TRANSFORM otp_suites REPLACE _SUITE "")
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS otp/cases.txt)
 foreach(otp 25 27 29)
   foreach(suite ${otp_suites})
-    if(otp EQUAL 25 OR NOT suite MATCHES ^ei_) # Only the machine's own release has ei.
+    if(NOT suite MATCHES ^ei_)
       remora_test(otp.${otp}.${suite} release 300 LOCKS otp${otp} ENV REMORA_LANE=-${suite} REMORA_OTP_EXCEPT=stress_partition
         RUN test/otp/run.sh ${otp} ${suite})
+    elseif(otp EQUAL 25) # These install the library, which is built with the machine's own ei.
+      remora_test(otp.25.${suite} release 20 LOCKS otp25 checkout RUN test/otp/run.sh 25 ${suite})
     endif()
   endforeach()
   # It times out on a busy machine, with plain OTP too.
@@ -63,9 +65,10 @@ endforeach()
 
 # ---- Faults and deploys ---------------------------------------------------------------------------------------------
 
-remora_chaos(seed.long release 400 --seed 1 --minutes 5 --set accounts=100)
-foreach(visibility hidden mixed)
-  remora_chaos(seed.${visibility} release 60 --seed 1 --rounds 3 --set visibility=${visibility})
+remora_chaos(workers.long release 400 --seed 1 --minutes 5 --set accounts=100)
+remora_chaos(workers.postgres release 60 --seed 1 --rounds 3 --set arbiter=postgres)
+foreach(visibility visible hidden mixed)
+  remora_chaos(workers.${visibility} release 60 --seed 1 --rounds 3 --set visibility=${visibility})
 endforeach()
 remora_chaos(compare.all release 900 --compare 1)
 file(GLOB scenarios CONFIGURE_DEPENDS chaos/scenarios/*.steps)
@@ -141,6 +144,7 @@ foreach(suite bookworm trixie)
   # It compiles on all cores and then runs a cluster, which idle time would starve.
   remora_test(newcomer.${suite} release 600 ALONE RUN test/support/newcomer.sh ${suite})
 endforeach()
+remora_test(gleam.docs.otp27 release 120 ${with_gleam} LOCKS gleam_docs RUN test/gleam/on_otp27.sh test/gleam/docs.sh)
 # CI may have only the stand-ins for Gleam's libraries.
 remora_test(gleam.entities release 200 NEEDS suites otp ENV ${beams} REMORA_LANE=-gleam.entities
   RUN test/beam/run.sh entity_parity entity_delivery)
@@ -153,7 +157,7 @@ remora_test(static.anywhere release 60 NEEDS static RUN test/support/static.sh $
 remora_test(static.probes release 200 COMPUTES NEEDS static RUN test/support/probe_others.sh ${static})
 remora_test(static.same_bytes release 500 BUILDS NEEDS static RUN test/release/same_bytes.sh)
 remora_test(static.gleam.package release 75 NEEDS static ENV REMORA_BIN=${static} RUN test/gleam/on_otp27.sh test/gleam/run.sh)
-remora_test(static.gleam.docs release 120 ${with_gleam} REMORA_BIN=${static} NEEDS static
+remora_test(static.gleam.docs release 120 ${with_gleam} REMORA_BIN=${static} NEEDS static LOCKS gleam_docs
   RUN test/gleam/on_otp27.sh test/gleam/docs.sh)
 remora_test(install.hex release 150 COMPUTES NEEDS static LOCKS users RUN test/package/hex.sh)
 

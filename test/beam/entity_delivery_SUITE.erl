@@ -68,7 +68,7 @@ table(Behaviour, Libraries) ->
                        {Row, may_lose(Row), result(Cell)}) || {Row, Cell} <- Cells]
      end || Library <- Libraries, Library =/= httpc orelse has_inets()].
 
-%% The tests' own installations of later releases lack it.
+%% The roots with Debian's later releases lack it.
 has_inets() -> erlang:system_info(otp_release) =:= "25" orelse code:which(httpc) =/= non_existing.
 
 may_lose({queue, _Library, _Ending}) -> false;

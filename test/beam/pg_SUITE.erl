@@ -11,11 +11,13 @@
 -define(ROUNDS, 5).
 -define(QUIET_MS, 10_000).
 
+%% command_line needs a scope that has had no other groups; see local_view/1.
 cases() ->
-    [we_first, we_last, join_and_leave, duplicates, groups_of_any_term, member_dies, app_process_dies, app_node_dies,
+    [command_line,
+     we_first, we_last, join_and_leave, duplicates, groups_of_any_term, member_dies, app_process_dies, app_node_dies,
      our_scope_restarts, their_scope_restarts, our_node_dies, their_node_dies, cut_and_heal, churn_while_meeting,
      two_scopes, absent_scope, otp_monitor_sees_exactly, our_monitor_sees_exactly, broadcast,
-     nonsense_is_ignored, door_errors, command_line, many_memberships, join_latency].
+     nonsense_is_ignored, door_errors, many_memberships, join_latency].
 
 peers() -> [pg_peer(), pg_peer(), pg_peer(), #{hidden => true}].
 
@@ -555,7 +557,13 @@ kill_and_wait(Name) ->
     exit(Pid, kill),
     receive {'DOWN', Ref, _, _, _} -> ok end.
 
-local_view(Scope) -> [{G, pg:get_members(Scope, G)} || G <- pg:which_groups(Scope)].
+%% The pg of OTP 29.0.1 goes on listing a group that has lost its members, without remora too.
+local_view(Scope) ->
+    View = [{G, pg:get_members(Scope, G)} || G <- pg:which_groups(Scope)],
+    case erlang:system_info(version) of
+        "17.0.1" -> [Group || {_, [_ | _]} = Group <- View];
+        _ -> View
+    end.
 remote_view(Node, Scope) ->
     [{G, erpc:call(Node, pg, get_members, [Scope, G])} || G <- erpc:call(Node, pg, which_groups, [Scope])].
 

@@ -87,7 +87,7 @@ start_group(Group, Config, Peers) ->
     Releases = releases_of(Group),
     case [R || R <- Releases, R =/= ?OTP_RELEASE, not filelib:is_file(filename:join(otp_root(R), ".otp"))] of
         [Missing | _] ->
-            Why = lists:concat(["no OTP ", Missing, " in ", otp_root(Missing), ": run 'test/support/otp.sh ", Missing, "'"]),
+            Why = lists:concat(["no OTP ", Missing, " in ", otp_root(Missing), ": see test/support/otp.sh"]),
             os:getenv("REMORA_OTP", "") =:= "" orelse ct:fail(Why),
             lacks(Why);
         [] ->

@@ -1,9 +1,10 @@
 """Runs the tests of the release tier that have not passed yet, and prints the state of them all.
 
-The record has a line `VERSION COMMIT STATE TEST` for each change of state. The last line of a test counts, among those
-of this version and of commits that HEAD contains. So a fix keeps the other results, and a new version has none.
+The record has a line `VERSION COMMIT STATE TEST` for each change of state. A test's last line of this version counts,
+if HEAD contains its commit. So a fix keeps the other results, and a new version has none.
 """
 import argparse
+import fcntl
 import json
 import os
 import re
@@ -16,6 +17,7 @@ from pathlib import Path
 # ctest writes its reports only at the end, which an interrupted run does not reach.
 RESULT = re.compile(r" *\d+/\d+ Test +#\d+: (?P<test>\S+) \.* *(?P<outcome>Passed|\*\*\*|\w)")
 STATES = ["passed", "pending", "failed"]
+PENDING = ("pending", "")
 
 
 def output(*command: str) -> str:
@@ -39,11 +41,11 @@ class Record:
     def read(self, tests: list[str]) -> dict[str, tuple[str, str]]:
         """Returns the state of each test, and its commit."""
         history = set(output("git", "rev-list", self.commit).split())
-        results = dict.fromkeys(tests, ("pending", ""))
+        results = dict.fromkeys(tests, PENDING)
         for line in self.path.read_text(encoding="utf-8-sig").splitlines():
             match line.split():
-                case [self.version, commit, state, test] if commit in history and state in STATES and test in results:
-                    results[test] = (state, "" if state == "pending" else commit[:8])
+                case [self.version, commit, state, test] if state in STATES and test in results:
+                    results[test] = (state, commit[:8]) if commit in history and state != "pending" else PENDING
         return results
 
     def add(self, state: str, tests: list[str]) -> None:
@@ -67,6 +69,7 @@ def run(tests: list[str], record: Record) -> None:
                 if result and result["test"] in tests:
                     if not record.matches_checkout():
                         print("release-check: the checkout has changed, so this and later results do not count")
+                        print(output("git", "status", "--short"))
                         return
                     record.add("passed" if result["outcome"] == "Passed" else "failed", [result["test"]])
             ctest.wait()
@@ -89,17 +92,28 @@ def summarise(tests: list[str], record: Record) -> bool:
     return 0 < counts["passed"] == len(tests)
 
 
+def lock_checkout() -> None:
+    try:
+        fcntl.flock(os.open(".", os.O_RDONLY), fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        sys.exit("release-check: another one is running in this checkout")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("record", type=Path)
     parser.add_argument("--tests-regex", help="run only these tests, even if they have passed")
     parser.add_argument("--exclude-regex", default="^$", help="leave these tests for another run")
+    parser.add_argument("--make", nargs="+", required=True, metavar="TARGET", help="what the tests need")
     options = parser.parse_args()
     for number in signal.SIGTERM, signal.SIGHUP:
         if signal.getsignal(number) != signal.SIG_IGN:  # nohup ignores SIGHUP.
             signal.signal(number, signal.default_int_handler)
 
-    record = Record(options.record)
+    lock_checkout()
+    record = Record(options.record.expanduser())  # It takes the commit before the build does.
+    if subprocess.call(["make", "-s", *options.make]):
+        sys.exit("release-check: the build failed")
     selected = release_tests("-R", options.tests_regex or ".", "-E", options.exclude_regex)
     if not options.tests_regex:
         selected = [test for test, (state, _) in record.read(selected).items() if state != "passed"]

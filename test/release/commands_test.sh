@@ -47,11 +47,12 @@ is_gone() { ! ps -o stat= -p "$1" | grep -v Z; }
 
 is_interrupted() {
   echo "echo \$\$ >$dir/sleeper; exec sleep 600" >"$dir/b"
-  python3 -B test/release/check.py build/release-check.txt >"$dir/report" &
+  python3 -B test/release/check.py build/release-check.txt --make programs >"$dir/interrupted" &
   running=$!
   wait_for grep "passed a" build/release-check.txt && wait_for test -s "$dir/sleeper"
+  runs 2 "" make release-check
   kill "$running"
-  ! wait "$running" && shows "^pending +b" && wait_for is_gone "$(cat "$dir/sleeper")"
+  ! wait "$running" && shows "another one" && grep -E "^pending +b" "$dir/interrupted" && wait_for is_gone "$(cat "$dir/sleeper")"
 }
 resumes_and_fails() { echo false >"$dir/b" && runs 2 "b setup.b" make release-check && shows "^failed +$first b"; }
 passes_after_a_fix() {
@@ -63,14 +64,14 @@ fails_with_its_fixture() {
     : >"$dir/setup.b" && runs 0 "b setup.b" make release-check
 }
 notices_an_edit() { echo "touch $PWD/edited" >"$dir/a" && runs 2 a make release-check T=a && shows "^pending +a"; }
-forgets_other_branches() { git reset -q --hard "$first" && runs 0 "b setup.b" make release-check; }
+forgets_other_branches() { git reset -q --hard "$first" && runs 0 "a b setup.b" make release-check; }
 forgets_other_versions() { echo 'version = "9.0.0"' >erl/gleam.toml && commit version && runs 0 "a b setup.b" make release-check; }
 
 git init -q -b main
 first=$(commit first)
 check "make test takes no selection from the environment" runs 0 fast T=other EXCEPT=. TIER=release make test
 check "it takes one from its command line" runs 0 a make test TIER=release 'T=^a$'
-check "an interruption ends the tests of the release check" is_interrupted
+check "a release check excludes a second one, and ends its tests when interrupted" is_interrupted
 check "the next run does only the rest, and can fail" resumes_and_fails
 check "each result keeps its commit after a fix" passes_after_a_fix
 check "nothing runs once all have passed" runs 0 "" T=a CASE=other make release-check
@@ -83,6 +84,6 @@ check "uncommitted changes are refused" runs 2 "" make release-check
 rm edited
 : >"$dir/a"
 check "a test that is left out keeps the check from passing" runs 2 "" make release-check EXCEPT=a
-check "the results of another branch do not count" forgets_other_branches
+check "a result of a dropped commit does not count, nor does the pass before it" forgets_other_branches
 check "a new version begins again" forgets_other_versions
 finish

@@ -67,6 +67,7 @@ unpack_into "$root" $packages
 if [ "$origin" = conda ]; then # Its files contain their own path, so they keep it in the root.
   mkdir -p "$root$prefix"
   cp -a "$prefix/lib" "$root$prefix"
+  cp --parents /etc/ssl/certs/ca-certificates.crt "$root" # httpc loads them, even without TLS.
   for program in erl erlc epmd escript; do ln -s "$prefix/lib/erlang/bin/$program" "$root/usr/bin"; done
 fi
 cp /etc/hosts "$root/etc/hosts" 2>/dev/null || true

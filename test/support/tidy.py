@@ -72,12 +72,13 @@ def new_lines(release, file):
     return [[int(first), int(first) + int(count or 1) - 1] for first, count in hunks if count != "0"]
 
 
-def check(pool, build, files):
+def check(pool, build, files, checks):
     def check_alone(file):
+        if file not in clean:
+            return tidy(build, [file], [ANALYSER])
         text = Path(file).read_text(encoding="utf-8")
-        if file in clean and not any(re.search(pattern, text) for pattern in NEEDS_TEXT.values()):
-            return ""
-        return tidy(build, [file], [ANALYSER])
+        needed = {name for name, pattern in NEEDS_TEXT.items() if re.search(pattern, text)}
+        return tidy(build, [file], [ANALYSER, *set(checks) - needed]) if needed else ""
 
     units = sorted(group_by(large_unit_of, files).values(), key=len, reverse=True)
     clean = sum(pool.map(lambda unit: clean_in_unit(build, unit, [ANALYSER, *NEEDS_TEXT]), units), [])
@@ -107,7 +108,7 @@ def main():
         if options.analyser:
             findings = pool.map(lambda file: analyse(options.build, file, others, options.since), options.files)
         else:
-            findings = check(pool, options.build, options.files)
+            findings = check(pool, options.build, options.files, others)
         sys.exit("".join(findings) or 0)
 
 
