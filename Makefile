@@ -93,7 +93,7 @@ run: deps-run build build/release/build.ninja
 needs_quick = deps-test
 needs_ci = $(needs_quick) deps-full deps-lint
 needs_release = $(needs_ci) deps-docs deps-model deps-bench deps-package deps-deb deps-release
-$(if $(needs_$(TIER)),,$(error TIER is "$(TIER)"; use quick, ci or release))
+tier = $(if $(needs_$(TIER)),$(TIER),$(error TIER is "$(TIER)"; use quick, ci or release))
 
 # T and CASE reach the shell unexpanded and as variables, so that a `$` or a quote in them keeps its meaning.
 test release-check: export REMORA_TESTS := $(value T)
@@ -102,7 +102,7 @@ test release-check: export REMORA_EXCEPT := $(value EXCEPT)
 selection = $${REMORA_TESTS:+--tests-regex "$$REMORA_TESTS"} $${REMORA_EXCEPT:+--exclude-regex "$$REMORA_EXCEPT"}
 
 test: $(needs_$(TIER)) programs
-	@test/support/test.sh --label-regex $(TIER) $(selection)
+	@test/support/test.sh --label-regex $(tier) $(selection)
 
 ci:
 	@.ci/run
@@ -116,7 +116,7 @@ retest: deps-test programs
 
 test-list: build/release/build.ninja
 	@cmake --build build/release --target build.ninja > /dev/null
-	@ctest --test-dir build/release --show-only --label-regex $(TIER) --fixture-exclude-any '.*' | sed -n 's/.*#[0-9]*: //p'
+	@ctest --test-dir build/release --show-only --label-regex $(tier) --fixture-exclude-any '.*' | sed -n 's/.*#[0-9]*: //p'
 
 sim: programs
 	@for name in $(SIMS); do \
