@@ -15,7 +15,8 @@ all() -> [{group, alone}, {group, hosts}].
 groups() ->
     [{alone, [], [voters_given, resigning, bootstrap_expect, minority_has_no_leader, add_and_remove, state_survives, broken_state,
                   read_only_state, read_only_disk, full_disk, hanging_disk, observer, candidates, hanging_vm, requests, command_line]},
-     {hosts, [], [leader_killed, leader_stopped, leader_cut, hears_nothing, lossy, transfer, random_faults]}].
+     {hosts, [], [leader_killed, leader_stopped, leader_cut, hears_nothing, restarted_unnoticed, lossy, transfer,
+                  random_faults]}].
 suite() -> [{timetrap, {minutes, 5}}].
 
 init_per_suite(Config) ->
@@ -147,6 +148,15 @@ hears_nothing(Config) ->
         Ms = new_leader_after(Config, Watch, Term, now(Config)),
         ct:pal("the leader hears nothing: another one after ~.1f ms", [Ms])
     after discovery_parts:filter_off(hosts(Config), Leader)
+    end,
+    settle(Config).
+
+%% The voter's FIN is lost, so the other nodes still have their old connections when it is back.
+restarted_unnoticed(Config) ->
+    Others = lists:seq(2, ?VOTERS + 1),
+    [discovery_parts:filter(hosts(Config), I, "tcp flags & (fin|rst) != 0 drop") || I <- Others],
+    try fault(Config, kill, 1, 2_000)
+    after [discovery_parts:filter_off(hosts(Config), I) || I <- Others]
     end,
     settle(Config).
 
@@ -300,16 +310,21 @@ overlaps([{From, To, Node, Token} = Span | Rest], Open) ->
 %% ---- leaders -----------------------------------------------------------------------------------------------------
 
 status(Config, Node) ->
-    try door(Config, Node, {election, status}) of
+    case door(Config, Node, {election, status}) of
         {ok, Status} -> Status;
         Other -> Other
-    catch error:_ -> none
+    end.
+
+%% The first call to a restarted voter can still go over the connection to its predecessor.
+status_if_connected(Config, Node) ->
+    try status(Config, Node)
+    catch exit:{{nodedown, Node}, _} -> none
     end.
 
 %% All voters know it, and it surely leads: {Number, Term}.
 await_leader(Config) ->
     wait_until(fun() ->
-        All = [status(Config, name(I)) || I <- lists:seq(1, ?VOTERS)],
+        All = [status_if_connected(Config, name(I)) || I <- lists:seq(1, ?VOTERS)],
         case lists:usort([{L, T} || #{leader := L, term := T} <- All]) of
             [{Leader, Term}] when Leader =/= none ->
                 Leads = [I || {I, #{role := leader, lease_left := Left}} <- lists:enumerate(All), Left > 0],
