@@ -65,6 +65,9 @@ endforeach()
 
 # ---- Faults and deploys ---------------------------------------------------------------------------------------------
 
+remora_test(suite.election.new_seed release 130 NEEDS suites
+  ENV ${beams} REMORA_SEED=random REMORA_CASE=random_faults REMORA_LANE=-election.new_seed RUN test/beam/run.sh election)
+
 remora_chaos(workers.long release 400 --seed 1 --minutes 5 --set accounts=100)
 remora_chaos(workers.postgres release 60 --seed 1 --rounds 3 --set arbiter=postgres)
 foreach(visibility visible hidden mixed)

@@ -148,7 +148,7 @@ set(full_only_tls_parity variants)
 set(full_only_vm_life network_comes_later)
 
 # Besides the machine's OTP, CI runs a suite on the newest release, or on the groups that are named here. The release check
-# repeats the cases in all of these groups, on the versions that Debian has at the time.
+# repeats the cases in all of these groups, on the versions that Debian has at the time, and with a new seed.
 set(other_releases "otp27 otp29 otp25+27 otp27+29")
 foreach(suite call global link pg)
   set(releases_${suite} otp29 otp25+27)
@@ -206,7 +206,7 @@ foreach(suite ${suites})
   if(runs_on_each_release)
     remora_test(suite.${suite}.repeats release ${longer} NEEDS suites debian_otp
       ENV ${environment} REMORA_TIER=repeats REMORA_REPEATS=${other_releases} REMORA_OTP_ROOTS=${PROJECT_SOURCE_DIR}/build/debian
-      REMORA_LANE=-${suite}.repeats RUN test/beam/run.sh ${suite})
+      REMORA_SEED=random REMORA_LANE=-${suite}.repeats RUN test/beam/run.sh ${suite})
   endif()
   if(NOT full_only STREQUAL all)
     remora_test(suite.${suite} quick ${cost} NEEDS suites

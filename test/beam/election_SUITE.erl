@@ -202,7 +202,7 @@ transferred_once(Config) ->
 random_faults(Config) ->
     Seconds = list_to_integer(os:getenv("REMORA_FAULT_SECONDS", "120")),
     ct:timetrap({seconds, Seconds + 180}),
-    Seed = list_to_integer(os:getenv("REMORA_FAULT_SEED", integer_to_list(erlang:system_time()))),
+    Seed = remora_ct:seed(),
     rand:seed(exsss, Seed),
     ct:pal("faults for ~b s, seed ~b", [Seconds, Seed]),
     Recorders = [rcall(driver(Config), ?MODULE, start_recorder, [name(I)]) || I <- lists:seq(1, ?VOTERS)],

@@ -4,7 +4,7 @@
 %%
 %%    REMORA_HOSTILE_SECONDS=3600 REMORA_TESTNODE=build/asan/test/support/testnode test/beam/run.sh hostile
 %%
-%% The seed is printed; REMORA_HOSTILE_SEED makes the same sessions again. The figures that are printed compare the
+%% The seed is printed; REMORA_SEED makes the same sessions again. The figures that are printed compare the
 %% calls during the attack with those during the same attack on another node of this machine: what is left is what our
 %% node costs others while it is attacked, and not what the attackers take from the machine.
 -module(hostile_SUITE).
@@ -20,7 +20,7 @@ nut_opts(_) -> #{}.
 
 sessions(Config) ->
     ct:timetrap({seconds, 2 * seconds() + 120}),
-    Seed = list_to_integer(os:getenv("REMORA_HOSTILE_SEED", integer_to_list(erlang:system_time(millisecond)))),
+    Seed = remora_ct:seed(),
     Other = remora_ct:start_node_like_nut(Config, #{}),
     Elsewhere = attacked(Other, Seed, Config),
     _ = remora_ct:stop(Other),

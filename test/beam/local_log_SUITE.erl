@@ -23,7 +23,7 @@ all() -> [properties_hold, a_re_register_without_stamps_replaces_once, a_seed_re
 suite() -> [{timetrap, {hours, 2}}].
 
 properties_hold(Config) ->
-    First = setting("REMORA_SEED", 1),
+    First = remora_ct:seed(),
     lists:foreach(fun(Seed) -> check(Seed, Config) end, lists:seq(First, First + setting("REMORA_RUNS", ?RUNS) - 1)).
 
 a_re_register_without_stamps_replaces_once(Config) -> check(2533, Config).

@@ -58,6 +58,7 @@ common() ->
 
 agree_when_quiet(Config, Command) ->
     ct:timetrap({minutes, 10}),
+    rand:seed(exsss, remora_ct:seed()), % PropEr draws from this process's generator.
     Runs = list_to_integer(os:getenv("REMORA_RUNS", "20")),
     Property = proper:forall(resize(30, list(Command)), fun(Commands) -> held(Config, Commands) end),
     Options = [{numtests, Runs}, {max_shrinks, 30}, long_result, {on_output, fun(F, A) -> ct:log(F, A) end}],

@@ -17,7 +17,7 @@
 -export([all/0, all/1, groups/1, groups/2, start_suite/2, stop_suite/1, start_group/3, stop_group/1,
          start_nut/1, start_nut/2, stop_nut/1, start_node_like_nut/2, unique/1, lacks/1]).
 %% what a case asks for
--export([nut/1, nut_kind/0, peer/2, peers/1, epmd_port/1, cookie/1, opts/1]).
+-export([nut/1, nut_kind/0, peer/2, peers/1, epmd_port/1, cookie/1, opts/1, seed/0]).
 %% real things
 -export([start_epmd/1, start_epmd/2, start_peer/1, start_remora/1, start_ready/4, start_program/4, start_guarded/4,
          await_line/2, stop/1, kill/1, freeze/1, thaw/1,
@@ -131,6 +131,17 @@ start_node_like_nut(Config, Opts0) ->
 %% A name that no other node of this run has.
 unique(Prefix) ->
     list_to_atom(Prefix ++ integer_to_list(erlang:unique_integer([positive]))).
+
+%% The default is fixed, so that every commit meets the same faults and histories.
+seed() ->
+    case os:getenv("REMORA_SEED", "1") of
+        "random" ->
+            Seed = rand:uniform(1 bsl 32),
+            io:format(standard_error, "REMORA_SEED=~b~n", [Seed]),
+            Seed;
+        Number ->
+            list_to_integer(Number)
+    end.
 
 start_beam_nut(Opts) ->
     Nut = start_peer(Opts),

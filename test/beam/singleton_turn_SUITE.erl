@@ -13,7 +13,7 @@
 all() -> [turns, planted_faults_are_found, late_renewals_count, handovers].
 
 seeds() ->
-    First = list_to_integer(os:getenv("REMORA_SEED", "1")),
+    First = remora_ct:seed(),
     lists:seq(First, First + list_to_integer(os:getenv("REMORA_RUNS", "20000")) - 1).
 
 turns(_) ->
