@@ -1,13 +1,12 @@
 # cases.awk: the lines of cases.txt that a run is about, as `SUITE NAME PEERS pass|fail ERLANG'.
-# Variables: otp (a release), suite (without _SUITE) and only (names), both may be empty, except (a name), short.
+# Variables: otp (a release), suite (without _SUITE) and only (names), both may be empty, except (a name).
 /^#/ || NF == 0 { next }
 $1 ~ /_SUITE$/ { in_suite = $1; next }
 {
   if (suite != "" && in_suite != suite "_SUITE") next
   name = $1
-  brief = sub(/\*$/, "", name)
   if (name == except) next
-  if (only ~ /[^ ]/ ? index(only, " " name " ") == 0 : short != "" && !brief) next
+  if (only ~ /[^ ]/ && index(only, " " name " ") == 0) next
   result = index("," $3 ",", "," otp ",") ? "pass" : index("," $4 ",", "," otp ",") ? "fail" : ""
   if (result == "") next # this release has no such case
   slash = index(name, "/")

@@ -1,5 +1,5 @@
 #!/bin/sh
-# run.sh [--short] RELEASE [SUITE [CASE...]]: OTP's own test suites, of OTP 25, 27 or 29, run against remora. Ends with a
+# run.sh RELEASE [SUITE [CASE...]]: OTP's own test suites, of OTP 25, 27 or 29, run against remora. Ends with a
 # line `N passed, N failed'. REMORA_OTP_EXCEPT leaves out one case.
 #
 # cases.txt lists the cases, which of their peers are native, and where and why a case fails. `passed' are those that end as
@@ -14,13 +14,11 @@
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
 here=$root/test/otp
-short=
-[ "${1:-}" != --short ] || { short=yes; shift; }
 otp=${1:-}
 case $otp in
 25) machine=$root/build; inside=$root/build/otp_tests; enter= ;;
 27 | 29) machine=$root/build/debian/otp$otp; inside=/opt/otp_tests; enter="$root/test/support/in_otp.sh $machine" ;;
-*) echo "usage: run.sh [--short] 25|27|29 [SUITE [CASE...]]" >&2; exit 2 ;;
+*) echo "usage: run.sh 25|27|29 [SUITE [CASE...]]" >&2; exit 2 ;;
 esac
 shift
 peer=$root/build/release/test/otp/otp_peer
@@ -42,7 +40,7 @@ mkdir -p "$to/bin" "$to/logs"
 # What cases.txt says of this release: SUITE NAME PEERS pass | fail ERLANG, for those that are asked for.
 suite=${1:-}
 [ $# -eq 0 ] || shift
-awk -v otp="$otp" -v suite="${suite%_SUITE}" -v only=" $* " -v except="${REMORA_OTP_EXCEPT:-}" -v short="$short" \
+awk -v otp="$otp" -v suite="${suite%_SUITE}" -v only=" $* " -v except="${REMORA_OTP_EXCEPT:-}" \
   -f "$here/cases.awk" "$here/cases.txt" >"$to/cases"
 [ -s "$to/cases" ] || { echo "run.sh: cases.txt has no such case of OTP $otp" >&2; exit 2; }
 
