@@ -13,7 +13,8 @@ cases() ->
      stale_reports_disconnect_nobody, guard_returns_after_debugging, restarted_repair_finds_a_lost_name,
      names_are_repaired_without_a_node_change, missed_name_is_not_granted_again, loser_does_not_take_its_name_back,
      companions_follow_the_vm_of_the_holder, half_joined_vms_join_again, two_holders_meet_their_policy,
-     stuck_join_begins_again, locks_that_global_left_behind_are_freed, unregister_outlasts_the_row_of_the_companion].
+     stuck_join_begins_again, locks_that_global_left_behind_are_freed, unregister_outlasts_the_row_of_the_companion,
+     unregister_outlasts_a_conflict].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -191,17 +192,52 @@ unregister_while_row_is_lost(Vm, Vms) ->
     [Pid] = rcall(Vm, shimnode, spawn_idle, [1]),
     ok = rcall(Vm, remora_registry, register, [dropped, Pid, random_exit, ?WAIT]),
     Server = {global_name_server, companion(Vm)},
-    IsSent = fun() -> lists:any(fun(Field) -> store_state:read(Vm, log, Field) =/= {ok, #{}} end, [calls, in_vm]) end,
-    wait_until(fun() -> not IsSent() end, ?WAIT),
+    wait_until(fun() -> not has_write_in_flight(Vm) end, ?WAIT),
     Lock = {global, Pid},
     {Locker, true} = rcall(Vm, shimnode, hear, [fun() -> global:set_lock(Lock) end]),
-    {_, Monitor} = spawn_monitor(fun() -> exit(rcall(Vm, remora_registry, unregister, [dropped, ?WAIT])) end),
-    wait_until(IsSent, ?WAIT),
+    Unregister = begin_unregister(Vm, dropped),
     _ = rcall(Vm, gen_server, call, [Server, {unregister, dropped}]),
     ok = rcall(Vm, shimnode, kill, [[Locker]]),
-    receive {'DOWN', Monitor, process, _, Answer} -> ?assertEqual(ok, Answer) end,
-    ?assertEqual([undefined], lists:usort([rcall(Each, global, whereis_name, [dropped]) || Each <- Vms])),
+    await_unregister(Unregister, Vms),
     ok = rcall(Vm, shimnode, kill, [[Pid]]).
+
+%% The winner keeps the registration that the unregister means, whichever VM decides or calls.
+unregister_outlasts_a_conflict(Config) ->
+    [First, Second, Third] = Vms = remora_ct:peers(Config),
+    [unregister_during_conflict(Caller, Home, RivalHome, Vms)
+     || {Home, RivalHome} <- [{First, Second}, {Second, First}], Caller <- [Home, Third]].
+
+unregister_during_conflict(Caller, Home, RivalHome, Vms) ->
+    [[Winner], [Rival]] = [rcall(Vm, shimnode, spawn_idle, [1]) || Vm <- [Home, RivalHome]],
+    {Gate, ok} = rcall(Home, shimnode, hear, [fun() -> ok end]),
+    Resolver = fun(_Name, _Pid, _OtherPid) ->
+                   Monitor = monitor(process, Gate),
+                   Gate ! deciding,
+                   receive {'DOWN', Monitor, process, Gate, _} -> Winner end
+               end,
+    wait_until(fun() -> not has_write_in_flight(Caller) end, ?WAIT),
+    yes = rcall(Home, global, register_name, [contested, Winner, Resolver]),
+    ?assertEqual(Rival, plant(RivalHome, {register, contested, Rival, Resolver})),
+    report_reconnect(Home, node(Rival)),
+    report_reconnect(RivalHome, node(Winner)),
+    wait_until(fun() -> rcall(Home, shimnode, heard, [Gate]) =/= [] end, 2 * ?WAIT),
+    Unregister = begin_unregister(Caller, contested),
+    ok = rcall(Home, shimnode, kill, [[Gate]]),
+    await_unregister(Unregister, Vms),
+    ok = rcall(Home, shimnode, kill, [[Winner, Rival]]).
+
+begin_unregister(Vm, Name) ->
+    Unregister = fun() -> exit(rcall(Vm, remora_registry, unregister, [Name, ?WAIT])) end,
+    {_, Monitor} = spawn_monitor(Unregister),
+    wait_until(fun() -> has_write_in_flight(Vm) end, ?WAIT),
+    {Name, Monitor}.
+
+await_unregister({Name, Monitor}, Vms) ->
+    receive {'DOWN', Monitor, process, _, Answer} -> ?assertEqual(ok, Answer) end,
+    ?assertEqual([undefined], lists:usort([rcall(Vm, global, whereis_name, [Name]) || Vm <- Vms])).
+
+has_write_in_flight(Vm) ->
+    lists:any(fun(Field) -> store_state:read(Vm, log, Field) =/= {ok, #{}} end, [calls, in_vm]).
 
 %% An introduction that crosses the report of a lost connection leaves this state in OTP's `global'.
 half_joined_vms_join_again(Config) -> join_again(Config, fun(_Pid) -> ok end).

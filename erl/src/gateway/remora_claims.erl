@@ -120,17 +120,32 @@ answer({error, _}) -> none.
 resolve(Name, Ours, Theirs, TheirResolver) ->
     WhileLocked =
         fun(Locked) ->
+            %% This can wait, so it must not come between the resolver and its result.
+            Holders = holders_on(remora_global:members(Locked), Name),
             There = call(node(Theirs), global, whereis_name, [Name]),
             case remora_global:rows([node()], [Name]) of
                 [{_, Ours, Resolver}] when There =:= {ok, Theirs} ->
                     Change = decide(Name, {Ours, Resolver}, {Theirs, TheirResolver}),
-                    remora_global:change(Locked, Change);
+                    Outdated = remora_global:members(Locked) -- up_to_date(Holders, Change),
+                    remora_global:change(Outdated, Change);
                 _ ->
                     ok
             end
         end,
     _ = remora_global:while_all_locked(WhileLocked),
     ok.
+
+%% Unlike remora_erpc, this raises nothing in the registrar when the process table is full.
+holders_on(Nodes, Name) ->
+    Answers = erpc:multicall(Nodes, global, whereis_name, [Name], ?ASK_MS),
+    [{Node, Holder} || {Node, {ok, Holder}} <- lists:zip(Nodes, Answers)].
+
+%% As in a join, a node that has the winner keeps its row. A new row would have a new stamp, so an
+%% unregister that waits for the lock would take it for a later registration and leave it.
+up_to_date(Holders, {register, _Name, Winner, _Resolver}) ->
+    [Node || {Node, Holder} <- Holders, Holder =:= Winner];
+up_to_date(_Holders, {unregister, _Name}) ->
+    [].
 
 decide(Name, {Ours, Resolver}, {Theirs, TheirResolver}) ->
     remora_log:own(warning, "global: ~p and ~p on ~ts both have the name ~0tP, so its policy decides",

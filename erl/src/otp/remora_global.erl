@@ -7,8 +7,8 @@
 -module(remora_global).
 
 -export([start_link/0, submit/5, write/3, release/1, held/1, registration/1, is_meant/2, known_nodes/0]).
--export([while_all_locked/1, change/2, while_locked/2, delete_on/3, joins/1, rows/2, select_arguments/1]).
--export([whereis/1]).
+-export([while_all_locked/1, members/1, change/2, while_locked/2, delete_on/3]).
+-export([joins/1, rows/2, select_arguments/1, whereis/1]).
 -export([init/1]).
 
 -export_type([request/0, registration/0, answer/0, row/0]).
@@ -128,10 +128,10 @@ commit({register, Name, Pid, Resolve}, Locked) ->
         [Holder | _] -> {no, {taken, Holder}}
     end;
 commit({re_register, Name, Pid, Resolve}, Locked) ->
-    ok = change(Locked, {register, Name, Pid, Resolve}),
+    ok = change(members(Locked), {register, Name, Pid, Resolve}),
     yes;
 commit({unregister, _} = Request, Locked) ->
-    change(Locked, Request).
+    change(members(Locked), Request).
 
 %% @doc Runs Fun in the registrar of `global', where an exception would stop the VM. It begins only if all nodes answer,
 %% because `global' would wait for a silent one without naming it.
@@ -144,14 +144,19 @@ while_all_locked(Fun) ->
         [Node | _] -> {error, {timeout, Node}}
     end.
 
-%% @doc It must run in while_all_locked/1. `global' also lists the nodes that it lost while it took the lock. The check has
-%% not seen their names, so the write would replace one without telling its holder. The next join compares the names instead.
-%% The connections are read first, because the name server hears of a loss before the node can connect again.
--spec change(Locked :: [node()], {register, term(), pid(), term()} | {unregister, term()}) -> ok.
-change(Locked, Change) ->
+%% @doc The nodes that a write may change. `global' also lists those that it lost while it took the
+%% lock. The check has not seen their names, so the write would replace one without telling its
+%% holder. The next join compares the names instead. The connections are read first, because the
+%% name server hears of a loss before the node can connect again.
+-spec members(Locked :: [node()]) -> [node()].
+members(Locked) ->
     Connected = ordsets:from_list(connected(Locked)),
-    Members = ordsets:intersection(Connected, ordsets:from_list(known_nodes())),
-    _ = gen_server:multi_call([node() | Members], global_name_server, Change),
+    [node() | ordsets:intersection(Connected, ordsets:from_list(known_nodes()))].
+
+%% @doc It must run in while_all_locked/1.
+-spec change(Members :: [node()], {register, term(), pid(), term()} | {unregister, term()}) -> ok.
+change(Members, Change) ->
+    _ = gen_server:multi_call(Members, global_name_server, Change),
     ok.
 
 %% Returns the answer if the write would change nothing.
