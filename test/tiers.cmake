@@ -242,7 +242,7 @@ endfunction()
 
 remora_chaos(checker ci 35 --self-test)
 # The seed plays a fixed number of rounds, so that a busy machine gets the same faults. Only the release check adds the workers,
-# which sometimes find a known fault: an unregister that crosses a name conflict at a rejoin returns ok and leaves the name.
+# which sometimes find a known fault: a name that is released while a VM and its companion rejoin can return.
 remora_chaos(seed ci 60 --seed 1 --rounds 3 --set workers=0)
 remora_chaos(seed.postgres ci 60 --seed 1 --rounds 3 --set workers=0 --set arbiter=postgres)
 # These faults need no tick, so the default net_ticktime keeps a busy machine from breaking connections.
