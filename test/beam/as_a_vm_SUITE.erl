@@ -22,7 +22,7 @@ stopped_node_is_down(Config) ->
         #{node := SlowNode} = Slow = vm(Config, #{hidden => true}),
         pong = ping(Slow, Subject),
         ok = rcall(Slow, sys, suspend, [net_kernel]),
-        Callers = [start_call(Owner, Module, Function, [To, net_adm, ping, [SlowNode]])
+        Callers = [start_call(Owner, Module, Function, [To | unanswered_ping(Subject, SlowNode)])
                    || {Module, Function, To} <- [{rpc, call, Node}, {erpc, call, Node},
                                                  {rpc, multicall, [Node]}]],
         wait_until(fun() -> run(Slow, fun waiting_pings/0) =:= length(Callers) end, ?WAIT),
@@ -31,6 +31,14 @@ stopped_node_is_down(Config) ->
                      [result_of(Owner, Caller) || Caller <- Callers]),
         ok = rcall(Slow, sys, resume, [net_kernel])
     end).
+
+%% A VM closes its connections in any order, so its net_adm:ping/1 could still return `pang'.
+unanswered_ping(#{kind := peer}, Node) -> [?MODULE, ping_and_hang, [Node]];
+unanswered_ping(_CNode, Node) -> [net_adm, ping, [Node]].
+
+ping_and_hang(Node) ->
+    _ = gen_server:send_request({net_kernel, Node}, {is_auth, node()}),
+    timer:sleep(infinity).
 
 allow_keeps_strangers_out(Config) ->
     [#{node := FriendNode} = Friend, Stranger] = [vm(Config, #{hidden => true}) || _ <- [1, 2]],
