@@ -47,14 +47,24 @@ std::optional<etf::atom> node_of(etf::view request) {
 }
 
 // A registration before the join would be granted, and the conflict could then kill the name's running holder.
+node::task<etf::term> reach_and_join(node::self me, std::optional<hosts::names> n, etf::atom peer) {
+  auto const reached = co_await me.reach(peer);
+  if (reached && n) co_await n->await_join(me, peer);
+  co_return reached ? make(am("ok")) : error(reached.error().word);
+}
+
 answer connect(node::self me, ticket const& to, std::optional<hosts::names> const& n, etf::view request) {
   auto const peer = node_of(request);
   if (!peer) return error("badarg");
   if (*peer == me.node().name()) return make(am("ok"));
   bool const room = spawn_for(me, to, [to, n, peer = *peer](node::self worker) -> node::task<> {
-    auto const reached = co_await worker.reach(peer);
-    if (reached && n) co_await n->await_join(worker, peer);
-    to.reply(reached ? make(am("ok")) : error(reached.error().word));
+    bool const was_parted = n && n->is_kept_apart(peer);
+    auto result = co_await reach_and_join(worker, n, peer);
+    // A busy name server reads the notice of that parting late, and closes the new connection instead.
+    // The peer is still kept apart if the dial has failed, or if somebody has disconnected it again.
+    if (was_parted && !n->is_kept_apart(peer) && !worker.node().connected(peer.text()))
+      result = co_await reach_and_join(worker, n, peer);
+    to.reply(result);
   });
   return room ? std::nullopt : answer(error("system_limit"));
 }

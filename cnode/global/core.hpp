@@ -49,6 +49,7 @@ public:
   std::size_t sessions() const { return joining_.sessions(); }
   std::size_t remembered_losses() const { return partitions_.remembered(); }
   std::vector<missing_link> missing_links() const { return mesh_.missing(); }
+  bool is_kept_apart(etf::atom const& node) const { return mesh_.is_kept_apart(node); }
 
 private:
   void on(node_up const& e);

@@ -458,6 +458,9 @@ base::histogram const& names::requests() const { return all_->took; }
 
 void names::part(etf::atom const& node) const { all_->handle(global::part{node}); }
 void names::keep_apart(etf::atom const& node) const { all_->handle(global::keep_apart{node}); }
+bool names::is_kept_apart(etf::atom const& node) const {
+  return all_->core() != nullptr && all_->core()->is_kept_apart(node);
+}
 void names::set_dialler(mesh_dialler dialler) const { all_->dialler = std::move(dialler); }
 void names::note_companion(etf::atom const& node, etf::atom const& vm) const {
   all_->handle(global::companion_of{node, vm});

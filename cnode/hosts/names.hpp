@@ -100,6 +100,7 @@ public:
   void part(etf::atom const& node) const;
   // That node is not redialled as a missing link until it connects again. Call it before the connection closes.
   void keep_apart(etf::atom const& node) const;
+  bool is_kept_apart(etf::atom const& node) const;
   void set_discovery(global::discovery_state now) const;
   void set_dialler(mesh_dialler dialler) const;
   void turn_off_connect_all() const;

@@ -6,7 +6,9 @@
 
 -define(WAIT, 20_000).
 
-cases() -> [names, connect_brings_the_names, process_groups, rpc, monitors, only_the_owner_writes, stop_is_nodedown].
+cases() ->
+    [names, connect_brings_the_names, connect_outlasts_an_earlier_disconnect, process_groups, rpc,
+     monitors, only_the_owner_writes, stop_is_nodedown].
 
 peers() -> [#{modules => [?MODULE, remora_shim]}, #{modules => [?MODULE]}].
 
@@ -80,6 +82,28 @@ stop_is_nodedown(Config) ->
         Stop = fun() -> os:cmd(lists:concat(["kill -TERM ", OsPid])), timer:sleep(?WAIT) end,
         ?assertExit({{nodedown, C}, _}, remora_shim:rpc(C, Plain, erlang, apply, [Stop, []], infinity, #{}))
     end).
+
+%% The peer reads the request to close the first connection when the second one is up.
+connect_outlasts_an_earlier_disconnect(Config) ->
+    Options = (remora_ct:opts(Config))#{modules => [?MODULE, remora_shim]},
+    #{node := App} = Vm = remora_ct:start_peer(Options#{name => remora_ct:unique("vm"), hidden => true}),
+    #{node := Node} = Busy = remora_ct:start_peer(Options#{name => remora_ct:unique("busy")}),
+    #{node := C} = Nut =
+        remora_ct:start_remora(Options#{name => remora_ct:unique("c"), app_nodes => [atom_to_list(App)]}),
+    Await = fun(Nodes) -> wait_until(fun() -> rcall(Busy, erlang, nodes, []) =:= Nodes end, ?WAIT) end,
+    Connect = fun() -> {remora_shim:connect(C, Node), erpc:call(C, erlang, nodes, [])} end,
+    try
+        ?assertEqual({ok, [Node]}, run(Vm, Connect)),
+        ok = rcall(Busy, sys, suspend, [global_name_server]),
+        ok = rcall(Vm, remora_shim, disconnect, [C, Node]),
+        Await([]),
+        {_, Monitor} = spawn_monitor(fun() -> exit(run(Vm, Connect)) end),
+        Await([C]),
+        ok = rcall(Busy, sys, resume, [global_name_server]),
+        receive {'DOWN', Monitor, process, _, Result} -> ?assertEqual({ok, [Node]}, Result) end
+    after
+        lists:foreach(fun remora_ct:stop/1, [Nut, Busy, Vm])
+    end.
 
 process_groups(Config) ->
     on_vm(Config, fun(C, Plain) ->
