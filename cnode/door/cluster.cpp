@@ -61,7 +61,7 @@ answer connect(node::self me, ticket const& to, std::optional<hosts::names> cons
     bool const was_parted = n && n->is_kept_apart(peer);
     auto result = co_await reach_and_join(worker, n, peer);
     // A busy name server reads the notice of that parting late, and closes the new connection instead.
-    // The peer is still kept apart if the dial has failed, or if somebody has disconnected it again.
+    // The peer is still kept apart if the dial has failed, or after another `disconnect` request.
     if (was_parted && !n->is_kept_apart(peer) && !worker.node().connected(peer.text()))
       result = co_await reach_and_join(worker, n, peer);
     to.reply(result);

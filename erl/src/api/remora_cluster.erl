@@ -127,6 +127,7 @@ connect(Node) -> connect(Node, remora_state:call_timeout()).
 
 %% @doc The companion dials, and then this VM if the companion cannot find the node or is not admitted. As always on the
 %% BEAM, the nodes that both know meet each other too. A visible companion waits up to 4 s for that node's global names.
+%% After disconnect/1, it dials and waits once more if the new connection closes during that wait.
 -spec connect(node(), timeout()) -> ok | {error, connect_error()}.
 connect(Node, Timeout) ->
     Deadline = remora_time:deadline(Timeout),
