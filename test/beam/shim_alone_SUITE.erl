@@ -13,10 +13,9 @@ cases() ->
 peers() -> [#{modules => [?MODULE, remora_shim]}, #{modules => [?MODULE]}].
 
 init_per_testcase(_, Config) ->
-    [#{node := App} = Vm, #{node := Node} = Plain] = remora_ct:peers(Config),
+    [Vm, #{node := Node} = Plain] = remora_ct:peers(Config),
     _ = rcall(Plain, pg, start, [pg]),
-    Options = #{name => remora_ct:unique("c"), app_nodes => [atom_to_list(App)]},
-    #{node := CNode} = Nut = remora_ct:start_remora(maps:merge(remora_ct:opts(Config), Options)),
+    #{node := CNode} = Nut = start_c_node(Config, Vm),
     ok = rcall(Vm, remora_shim, connect, [CNode, Node]),
     [ok = rcall(Peer, global, sync, []) || Peer <- [Vm, Plain]],
     [{nut, Nut} | Config].
@@ -29,6 +28,10 @@ end_per_testcase(_, Config) ->
         [remora_shim] -> ok;
         Others -> {fail, {loaded, Others}}
     end.
+
+start_c_node(Config, #{node := App}) ->
+    Options = #{name => remora_ct:unique("c"), app_nodes => [atom_to_list(App)]},
+    remora_ct:start_remora(maps:merge(remora_ct:opts(Config), Options)).
 
 %% Test runs on the VM, and gets the names of the C-node and of the plain node.
 on_vm(Config, Test) ->
@@ -85,11 +88,9 @@ stop_is_nodedown(Config) ->
 
 %% The peer reads the request to close the first connection when the second one is up.
 connect_outlasts_an_earlier_disconnect(Config) ->
-    Options = (remora_ct:opts(Config))#{modules => [?MODULE, remora_shim]},
-    #{node := App} = Vm = remora_ct:start_peer(Options#{name => remora_ct:unique("vm"), hidden => true}),
-    #{node := Node} = Busy = remora_ct:start_peer(Options#{name => remora_ct:unique("busy")}),
-    #{node := C} = Nut =
-        remora_ct:start_remora(Options#{name => remora_ct:unique("c"), app_nodes => [atom_to_list(App)]}),
+    Vm = shim_ct:start_vm(Config, "vm", #{modules => [?MODULE, remora_shim], hidden => true}),
+    #{node := Node} = Busy = shim_ct:start_vm(Config, "busy", #{}),
+    #{node := C} = Nut = start_c_node(Config, Vm),
     Await = fun(Nodes) -> wait_until(fun() -> rcall(Busy, erlang, nodes, []) =:= Nodes end, ?WAIT) end,
     Connect = fun() -> {remora_shim:connect(C, Node), erpc:call(C, erlang, nodes, [])} end,
     try
