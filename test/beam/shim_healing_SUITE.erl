@@ -14,7 +14,7 @@ cases() ->
      names_are_repaired_without_a_node_change, missed_name_is_not_granted_again, loser_does_not_take_its_name_back,
      companions_follow_the_vm_of_the_holder, half_joined_vms_join_again, two_holders_meet_their_policy,
      stuck_join_begins_again, locks_that_global_left_behind_are_freed, unregister_outlasts_the_row_of_the_companion,
-     unregister_outlasts_a_conflict].
+     unregister_outlasts_a_conflict, unregister_outlasts_a_join].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -225,6 +225,36 @@ unregister_during_conflict(Caller, Home, RivalHome, Vms) ->
     ok = rcall(Home, shimnode, kill, [[Gate]]),
     await_unregister(Unregister, Vms),
     ok = rcall(Home, shimnode, kill, [[Winner, Rival]]).
+
+%% A join can bring a row that the VM already has. Only a write makes a new registration.
+unregister_outlasts_a_join(Config) ->
+    [Vm, Other, _] = Vms = remora_ct:peers(Config),
+    [unregister_during_join(Vm, Home, Vms) || Home <- [Vm, Other]].
+
+unregister_during_join(Vm, Home, Vms) ->
+    [Pid] = rcall(Home, shimnode, spawn_idle, [1]),
+    Row = {insert, {rejoined, Pid, fun global:random_exit_name/3}},
+    Registration = fun() ->
+                       _ = rcall(Vm, remora_global, known_nodes, []), % It has handled the join.
+                       rcall(Vm, remora_global, registration, [rejoined])
+                   end,
+    yes = rcall(Home, global, register_name, [rejoined, Pid]),
+    plant_join(Vm, [Row]),
+    First = Registration(),
+    yes = rcall(Home, global, re_register_name, [rejoined, Pid]),
+    Second = Registration(),
+    ?assertNotEqual(First, Second),
+    wait_until(fun() -> not has_write_in_flight(Vm) end, ?WAIT),
+    Lock = {global, Pid},
+    {Locker, true} = rcall(Vm, shimnode, hear, [fun() -> global:set_lock(Lock) end]),
+    Unregister = begin_unregister(Vm, rejoined),
+    Join = {new_nodes, node(Locker), [Row], [], [], [{vsn, 8}, {lock, Lock}]},
+    [ok = rcall(Vm, gen_server, cast, [global_name_server, Join]) || _ <- [1, 2]],
+    AfterJoins = Registration(),
+    ok = rcall(Vm, shimnode, kill, [[Locker]]),
+    await_unregister(Unregister, Vms),
+    ?assertEqual(Second, AfterJoins),
+    ok = rcall(Home, shimnode, kill, [[Pid]]).
 
 begin_unregister(Vm, Name) ->
     Unregister = fun() -> exit(rcall(Vm, remora_registry, unregister, [Name, ?WAIT])) end,

@@ -76,6 +76,7 @@ kept() ->
      {remora_kept_names, set},            % the same
      {remora_displaced, set},             % see remora_own_names
      {remora_released, set},              %
+     {remora_stamps, set},                % see remora_stamps
      {remora_scopes, set},                % {Scope}
      {remora_nodes, set},                 % {Node, visible | hidden}
      {remora_members, set},               % {Node, Status, Incarnation, Map, LearntMs}

@@ -71,6 +71,7 @@ flush_transfers() ->
 %% Only what is in this VM's `global' and `pg' outlasts the companion. They may wait for a node that hangs, so the names
 %% are released in a process of their own, and only if they have not been registered again by then.
 end_all() ->
+    ok = remora_stamps:forget_all(),
     Names = lists:filtermap(fun remora_global:held/1, remora_rows:global_names()),
     remora_pg:stop(),
     lists:foreach(fun ets:delete/1, [Table || Table <- remora_state:kept_tables(), ets:whereis(Table) =/= undefined]),

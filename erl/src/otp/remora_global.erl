@@ -244,7 +244,8 @@ registration(Name) ->
         [] -> none
     end.
 
-registration_of(Row) -> {element(2, Row), element(tuple_size(Row), Row)}.
+registration_of(Row) ->
+    remora_stamps:original(element(1, Row), {element(2, Row), element(tuple_size(Row), Row)}).
 
 -spec is_meant(registration() | none, [registration()] | any) -> boolean().
 is_meant(none, _Meant) -> false;

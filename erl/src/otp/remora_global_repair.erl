@@ -61,6 +61,7 @@ handle_info(period, #state{recent = Recent, turns = Turns} = State) ->
     _ = remora_time:send_on_grid(?PERIOD_MS, period),
     ok = remora_own_names:watch(),
     ok = remora_own_names:expire(),
+    ok = remora_stamps:expire(),
     IsNew = fun(Node) -> lists:member(Node, Recent) orelse is_unreached_member(Node) end,
     ok = remora_state:set_newcomers(lists:filter(IsNew, remora_state:newcomers())),
     Waiting = case Turns of [] -> nodes(); _ -> Turns end,

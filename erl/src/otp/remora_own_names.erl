@@ -137,6 +137,7 @@ decider([_ | Extra]) -> decider(Extra);
 decider(_) -> unknown.
 
 written(Name, Successor) ->
+    ok = remora_stamps:forget(Name),
     Displaced = [Pid || {_, #displaced{pid = Pid}} <- ets:take(?DISPLACED, Name)],
     Holders = [Pid || {_, Pid, _} <- remora_global:rows([node()], [Name])],
     lists:foreach(fun(Pid) -> release(Name, Pid, Successor) end,
@@ -157,6 +158,10 @@ joined(Operations, Decider) ->
 
 %% Returns the nodes whose rows it changes.
 joined_one({insert, {Name, Pid, _Resolver}}, Decider) ->
+    ok = case remora_global:registration(Name) of
+             {Pid, _} = Same -> remora_stamps:keep(Name, Same);
+             _ -> remora_stamps:forget(Name)
+         end,
     lists:foreach(fun(Row) -> displace(Row, {replaced, Pid}, Decider) end, claimed_rows(Name)),
     [node(Holder) || Holder <- [Pid, global:whereis_name(Name)], is_pid(Holder)];
 joined_one({delete, Name}, Decider) ->
