@@ -35,7 +35,7 @@ foreach(paths "^cnode/[a-c]" "^cnode/[d-g]" "^cnode/[h-m]" "^cnode/[^a-m]" "^tes
   remora_test(analyser.${part} release 400 BUILDS ENV REMORA_LINT_PATHS=${paths} RUN test/support/lint.sh --analyser)
 endforeach()
 remora_test(lint.findings release 90 COMPUTES RUN test/support/lint_findings.sh)
-foreach(model election extension reading scope shard)
+foreach(model election extension names reading scope shard)
   remora_test(model.${model} release 300 COMPUTES ENV MODEL=${model} RUN test/model/run.sh)
 endforeach()
 
@@ -69,8 +69,7 @@ remora_test(suite.election.new_seed release 130 NEEDS suites
   ENV ${beams} REMORA_SEED=random REMORA_CASE=random_faults REMORA_LANE=-election.new_seed RUN test/beam/run.sh election)
 
 remora_chaos(workers.long release 400 --seed 1 --minutes 5 --set accounts=100)
-remora_chaos(workers.postgres release 60 --seed 1 --rounds 3 --set arbiter=postgres)
-foreach(visibility visible hidden mixed)
+foreach(visibility hidden mixed)
   remora_chaos(workers.${visibility} release 60 --seed 1 --rounds 3 --set visibility=${visibility})
 endforeach()
 remora_chaos(compare.all release 900 --compare 1)

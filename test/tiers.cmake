@@ -241,10 +241,9 @@ function(remora_chaos name tier cost)
 endfunction()
 
 remora_chaos(checker ci 35 --self-test)
-# The seed plays a fixed number of rounds, so that a busy machine gets the same faults. Only the release check adds the workers,
-# which sometimes find a known fault: a name that is released while a VM and its companion rejoin can return.
-remora_chaos(seed ci 60 --seed 1 --rounds 3 --set workers=0)
-remora_chaos(seed.postgres ci 60 --seed 1 --rounds 3 --set workers=0 --set arbiter=postgres)
+# The seed plays a fixed number of rounds, so that a busy machine gets the same faults.
+remora_chaos(seed ci 60 --seed 1 --rounds 3)
+remora_chaos(seed.postgres ci 60 --seed 1 --rounds 3 --set arbiter=postgres)
 # These faults need no tick, so the default net_ticktime keeps a busy machine from breaking connections.
 remora_chaos(compare ci 100 --compare 1 --faults name_churn,one_reset,companion_kill,companion_reset --set net_ticktime=60)
 # A tenth of the traffic saves CPU time. The deploys of the release check have all of it.

@@ -101,7 +101,10 @@ void core::on(node_up const& e) {
 void core::on(part const& e) { partitions_.part(e.node); }
 
 void core::on(node_down const& e) {
-  if (state_.nodes.is_app(e.node)) registrar_.withdraw_all_of(e.node);
+  if (state_.nodes.is_app(e.node)) {
+    registrar_.withdraw_all_of(e.node);
+    recall_.vm_lost();
+  }
   state_.nodes.disconnected(e.node);
   state_.unsettle();
   reconciler_.lost(e.node);
@@ -161,7 +164,7 @@ void core::on(message const& e) {
   case role::locker: return locker_.heard(*e.what);
   case role::registrar:
     if (!reconciler_.heard(*e.what) && !rejoining_.heard(*e.what) && !mutual_.heard(*e.what) &&
-        !mesh_.heard(*e.what) && !lock_expiry_.heard(*e.what))
+        !mesh_.heard(*e.what) && !lock_expiry_.heard(*e.what) && !recall_.heard(*e.what))
       registrar_.heard(*e.what);
     return;
   }
@@ -195,7 +198,8 @@ void core::call(etf::view from, etf::view request) {
   auto const pair = from.tuple<2>();
   auto const caller = pair ? (*pair)[0].as_pid() : std::nullopt;
   if (!caller) return state_.complain("a call of another shape", from);
-  if (auto said = answer(*caller, request)) return state_.emit(reply{etf::term(from), std::move(*said)});
+  if (auto said = answer(*caller, request))
+    return recall_.answer(*caller, {etf::term(from), std::move(*said)});
   state_.complain("an unexpected call", request);
 }
 
@@ -209,6 +213,7 @@ std::optional<etf::term> core::register_call(etf::pid const& caller, etf::view r
     e.registrar_node = etf::atom(*request.element(4)->atom_text());
   }
   e.stamp = registrar_.next_stamp();
+  recall_.before_write(caller, *e.name, &e.pid);
   state_.insert(std::move(e), {.caller = &caller});
   return make(am("yes"));
 }
@@ -246,6 +251,7 @@ std::optional<etf::term> core::answer(etf::pid const& caller, etf::view request)
   if ((*tag == "register" && *arity == 4) || (*tag == "register_ext" && *arity == 5))
     return register_call(caller, request);
   if (*tag == "unregister" && *arity == 2) {
+    recall_.before_write(caller, *request.element(1), nullptr);
     state_.erase(*request.element(1));
     return make(am("ok"));
   }

@@ -9,7 +9,8 @@
 //
 // The parts: names and locks are tables (state), the locker and joining bring partitions together, the
 // registrar puts names in, partitions drops nodes that others have lost, the reconciler repairs names, mutual and
-// rejoining repair joins, mesh redials missing connections, and lock_expiry frees a lock that was left behind.
+// rejoining repair joins, mesh redials missing connections, lock_expiry frees a lock that was left behind, and recall
+// completes the releases of a VM that is cut off.
 // Calls to the name server are answered at once, whatever the locker and the registrar wait for: two joining
 // nodes would wait for each other otherwise.
 #pragma once
@@ -20,6 +21,7 @@
 #include "global/mesh.hpp"
 #include "global/mutual.hpp"
 #include "global/partitions.hpp"
+#include "global/recall.hpp"
 #include "global/reconciler.hpp"
 #include "global/registrar.hpp"
 #include "global/rejoining.hpp"
@@ -85,6 +87,7 @@ private:
   mutual mutual_;
   mesh mesh_;
   lock_expiry lock_expiry_;
+  recall recall_{state_};
   bool joined_ = false;
 };
 

@@ -44,6 +44,7 @@ struct entry {
   etf::atom registrar_node{};          // of an external name (register_ext), else empty
   std::uint64_t stamp = 0;             // From registrar::next_stamp() if another node registered it.
   base::time_point inserted_at{};
+  bool is_written_here = false; // This node has registered it on its members.
 };
 
 // What became of a name.

@@ -180,7 +180,7 @@ registrar::done registrar::apply(queued const& r, std::vector<etf::term>& out) {
     return d;
   }
   d.after = r.pid;
-  entry e{.name = r.name, .pid = r.pid, .method = method_of(r.method.how)};
+  entry e{.name = r.name, .pid = r.pid, .method = method_of(r.method.how), .is_written_here = true};
   if (r.method.how == policy::kind::node_priority || r.method.how == policy::kind::callback)
     e.own = std::make_shared<policy const>(r.method);
   if (is_external) {

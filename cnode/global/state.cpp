@@ -149,6 +149,7 @@ void state::insert(entry e, authority who) {
   }
   if (old != nullptr) {
     if (old->pid == e.pid && !e.own && *old->method == *e.method) e.own = old->own;
+    if (old->pid == e.pid && old->is_written_here) e.is_written_here = true;
     if (old->pid != e.pid) {
       unwatch_pid(old->pid);
       watch_pid(e.pid);

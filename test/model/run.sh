@@ -60,5 +60,9 @@ check reading whole 0
 for rule in TERM COUNT_FROM_READ REVIVE CONFIRM WAIT RETURN; do
   check reading "$rule" 1 "-DBREAK_$rule"
 done
+check names whole 0
+for rule in COVERAGE COMPANION_RECALL VM_RECALL; do
+  check names "$rule" 1 "-DBREAK_$rule"
+done
 echo "$passed passed, $failed failed"
 [ "$failed" -eq 0 ]

@@ -320,4 +320,39 @@ TEST_CASE("claims: a write that a lost member may have missed is repeated before
   CHECK_FALSE(s.tag_of("b@h", "{unregister,n}").empty());
 }
 
+TEST_CASE("claims: a release by the VM reaches the members that only the companion has") {
+  companion s;
+  auto const vm_calls = [&](std::string const& request) {
+    s.hears("app@h", fmt::format("{{'$gen_call',{{{},t}},{}}}", pid("app@h", 9), request));
+  };
+  auto const vm_registers = [&](int id) {
+    vm_calls(fmt::format("{{register,n,{},{}}}", pid("app@h", id), exit_method));
+  };
+  s.feed(
+      global::request{1, global::request::what::register_name, *etf::parse("n"), test::pid_of("app@h", 50)});
+  s.answers("app@h", "get_known", "['m@h','b@h']");
+  s.gets_locks();
+  auto const committing = s.out;
+  for (auto const* const node : {"app@h", "b@h", "z@h"}) {
+    s.out = committing;
+    s.answers(node, "register", "yes");
+  }
+  vm_calls("{set_lock,{global,vm}}");
+  vm_registers(50);
+  CHECK_FALSE(s.did("get_known"));
+
+  SUBCASE("it unregisters the name") { vm_calls("{unregister,n}"); }
+  SUBCASE("it gives the name to a successor") { vm_registers(51); }
+  CHECK_FALSE(s.did("reply"));
+  s.answers("app@h", "get_known", "['m@h','b@h']");
+  REQUIRE(s.out.size() == 2);
+  CHECK_FALSE(s.tag_of("z@h", "{unregister,n}").empty());
+  CHECK(std::holds_alternative<global::reply>(s.out.back()));
+
+  // The other side never had this registration, and may have its own.
+  vm_registers(52);
+  vm_calls("{unregister,n}");
+  CHECK(s.did("reply"));
+}
+
 } // namespace global_claims_test

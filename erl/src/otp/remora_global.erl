@@ -8,7 +8,7 @@
 
 -export([start_link/0, submit/5, write/3, release/1, held/1, registration/1, is_meant/2, known_nodes/0]).
 -export([while_all_locked/1, members/1, change/2, while_locked/2, delete_on/3]).
--export([joins/1, rows/2, select_arguments/1, whereis/1]).
+-export([joins/1, joins_all/1, rows/2, select_arguments/1, whereis/1]).
 -export([init/1]).
 
 -export_type([request/0, registration/0, answer/0, row/0]).
@@ -204,9 +204,12 @@ delete_on(Nodes, Name, Timeout) ->
 
 %% @doc Whether this VM's `global' exchanges names with a visible node of that name.
 -spec joins(node()) -> boolean().
-joins(Node) ->
-    lists:member(Node, nodes()) andalso application:get_env(kernel, connect_all) =/= {ok, false}
-        andalso application:get_env(kernel, global_groups, []) =:= [].
+joins(Node) -> lists:member(Node, nodes()) andalso joins_all(application:get_all_env(kernel)).
+
+-spec joins_all(KernelParameters :: [{atom(), term()}]) -> boolean().
+joins_all(Kernel) ->
+    not lists:member({connect_all, false}, Kernel)
+        andalso proplists:get_value(global_groups, Kernel, []) =:= [].
 
 -spec whereis(Name :: term()) -> {ok, pid()} | {error, not_found}.
 whereis(Name) ->

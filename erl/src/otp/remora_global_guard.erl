@@ -8,6 +8,8 @@
 %%%
 %%% A node that a VM admits may be unable to reach its companion, and reports that after each join.
 %%% So a companion stays for as long as its VM is a member, unless the report is that VM's.
+%%%
+%%% The same debug function serves remora_global_recall.
 %%% @private
 -module(remora_global_guard).
 
@@ -57,6 +59,9 @@ observe(#guard{known = Known} = Guard, {in, {lost_connection, Author, Creation, 
         true -> mark_as_seen({Author, Lost}, Creation, Id);
         false -> ok
     end,
+    Guard;
+observe(#guard{known = Known} = Guard, {in, {'$gen_call', _From, Request}}, _Name) ->
+    ok = remora_global_recall:before_request(Request, Known),
     Guard;
 observe(Guard, _Event, _Name) ->
     Guard.

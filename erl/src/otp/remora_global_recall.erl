@@ -1,0 +1,84 @@
+%%% @doc Removes a released name from the nodes that are connected to this VM and have not joined it.
+%%%
+%%% A write reaches only members, and a node drops this VM's rows only with its connection. But a
+%%% node that gets a row from the companion, or just as it is dropped, connects to monitor the
+%%% holder. Its join would bring the name back. The companion tells the nodes that it still has
+%%% (cnode/global/recall.hpp), and this module finds the others by those monitors.
+%%% @private
+-module(remora_global_recall).
+
+-export([before_request/2]).
+
+-define(CALL_MS, 5_000).
+-define(RETRY_MS, 10).
+
+%% @doc It runs in the name server, so it waits for nothing.
+-spec before_request(Request :: term(), Known :: map()) -> ok.
+before_request({unregister, Name}, Known) -> before_write(Name, undefined, Known);
+before_request({register, Name, Pid, _Resolver}, Known) -> before_write(Name, Pid, Known);
+before_request(_Other, _Known) -> ok.
+
+before_write(Name, Successor, Known) ->
+    case remora_global:rows([node()], [Name]) of
+        [{_, Pid, _}] when Pid =/= Successor ->
+            recall(Name, Pid, [Node || Node <- nodes(), not is_map_key(Node, Known)]);
+        _ ->
+            ok
+    end.
+
+recall(_Name, _Pid, []) ->
+    ok;
+recall(Name, Pid, Unjoined) ->
+    Deadline = remora_time:deadline(?CALL_MS),
+    Start = fun(Node) -> spawn(fun() -> recall_from(Node, Name, Pid, Deadline) end) end,
+    _ = spawn(fun() -> lists:foreach(Start, monitoring(Pid, Unjoined)) end),
+    ok.
+
+monitoring(Pid, Nodes) ->
+    case process_info(Pid, monitored_by) of
+        {monitored_by, Monitors} -> Nodes -- (Nodes -- [node(By) || By <- Monitors, is_pid(By)]);
+        undefined -> []
+    end.
+
+%% The lock would make writers back off, so it is taken only for a row that is there. A node that
+%% never joins has registered the process itself.
+recall_from(Node, Name, Pid, Deadline) ->
+    case is_stale_on(Node, Name, Pid, Deadline) andalso not has_own_names(Node, Deadline) of
+        true -> lock_and_delete(Node, Name, Pid, Deadline);
+        false -> ok
+    end.
+
+%% Without the lock, the row could be a successor's by the time of the request. The recalls of one
+%% VM share it. Unlocking a lost node would dial it.
+lock_and_delete(Node, Name, Pid, Deadline) ->
+    Lock = {global, {?MODULE, node()}},
+    case global:set_lock(Lock, [Node], 0) of
+        true ->
+            ok = case is_stale_on(Node, Name, Pid, Deadline) of
+                     true -> remora_global:delete_on([Node], Name, ?CALL_MS);
+                     false -> ok
+                 end,
+            true = global:del_lock(Lock, [Node || lists:member(Node, nodes())]),
+            ok;
+        false ->
+            timer:sleep(?RETRY_MS),
+            recall_from(Node, Name, Pid, Deadline)
+    end.
+
+is_stale_on(Node, Name, Pid, Deadline) ->
+    ask(Node, global, whereis_name, [Name], Deadline) =:= {ok, Pid}
+        andalso not remora_own_names:is_claimed(Name, Pid).
+
+%% Native nodes do not have the function.
+has_own_names(Node, Deadline) ->
+    case ask(Node, application, get_all_env, [kernel], Deadline) of
+        {ok, Kernel} -> not remora_global:joins_all(Kernel);
+        {error, {undef, _}} -> false;
+        {error, _} -> true
+    end.
+
+ask(Node, Module, Function, Arguments, Deadline) ->
+    case {remora_global:joins(Node), remora_time:left(Deadline)} of
+        {true, Ms} when Ms > 0 -> remora_erpc:call(Node, Module, Function, Arguments, Ms);
+        _ -> {error, not_asked}
+    end.

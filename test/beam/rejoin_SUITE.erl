@@ -1,0 +1,93 @@
+%% rejoin_SUITE: global names while a VM is cut off and its visible companion is not.
+-module(rejoin_SUITE).
+-define(OWN_TESTCASE, true).
+-include("suite.hrl").
+
+-define(WAIT, 30_000).
+
+cases() ->
+    [released_names_stay_released, release_overtakes_the_reconnection,
+     release_reaches_a_node_that_has_not_joined].
+
+peers() -> shim_ct:peers(?MODULE, 3).
+
+init_per_testcase(_, Config) -> Config.
+
+end_per_testcase(_, Config) ->
+    [rcall(Vm, shimnode, forget, []) || Vm <- remora_ct:peers(Config)],
+    [shim_ct:stop(Vm) || Vm <- remora_ct:peers(Config)],
+    shim_ct:apart(Config).
+
+released_names_stay_released(Config) ->
+    release_while_cut_off(Config, fun(Others) ->
+        Held = lists:map(fun hold/1, ways_to_release()),
+        lists:foreach(fun net_kernel:connect_node/1, Others),
+        _ = sys:get_state(remora_global_repair),
+        lists:map(fun pass_on/1, Held)
+    end).
+
+%% The nodes that get a row dial the VM, which accepts no connection before it has released the name.
+release_overtakes_the_reconnection(Config) ->
+    release_while_cut_off(Config, fun(_Others) ->
+        ok = sys:suspend(net_kernel),
+        try [pass_on(hold(Way)) || Way <- ways_to_release()] after sys:resume(net_kernel) end
+    end).
+
+ways_to_release() ->
+    [{remora_registry, unregister}, {remora_registry, re_register},
+     {global, unregister_name}, {global, re_register_name}].
+
+%% A row that returned would meet its successor in a conflict, which kills one of the two.
+release_while_cut_off(Config, Release) ->
+    [Vm | Others] = Vms = remora_ct:peers(Config),
+    [{ok, _} = shim_ct:start(Each, #{call_timeout => ?WAIT}) || Each <- Vms],
+    shim_ct:await_global(Vms),
+    Nodes = [Node || #{node := Node} <- Others],
+    rcall(Vm, ?MODULE, hold, [first]),
+    true = rcall(Vm, erlang, disconnect_node, [hd(Nodes)]),
+    timer:sleep(400), % The other nodes drop the VM meanwhile. The checks hold even if they have not.
+    Passed = remora_ct:run(Vm, fun() -> Release(Nodes) end, 3 * ?WAIT),
+    shim_ct:await_global(Vms),
+    ?assertEqual([], [Name || {Name, Old, New} <- Passed, Pid <- [Old, New],
+                              not rcall(Vm, erlang, is_process_alive, [Pid])]),
+    [await_holder(Each, Name, New) || Each <- Vms, {Name, _, New} <- Passed].
+
+hold(Name) ->
+    [Pid] = shimnode:spawn_idle(1),
+    ok = remora_registry:register(Name, Pid),
+    {Name, Pid}.
+
+pass_on({{Module, Function} = Name, Old}) ->
+    [New] = shimnode:spawn_idle(1),
+    case erlang:function_exported(Module, Function, 1) of
+        true -> ok = Module:Function(Name), yes = global:register_name(Name, New);
+        false -> true = lists:member(Module:Function(Name, New), [ok, yes])
+    end,
+    {Name, Old, New}.
+
+%% The companion has neither node. The one that never joins keeps the name that it gave the process.
+release_reaches_a_node_that_has_not_joined(Config) ->
+    [Vm, Plain | _] = remora_ct:peers(Config),
+    Aloof = shim_ct:start_vm(Config, "aloof", #{otp_args => ["-connect_all", "false"]}),
+    try
+        {ok, _} = shim_ct:start(Vm),
+        {Name, Pid} = rcall(Vm, ?MODULE, hold, [feed]),
+        [rcall(Each, shimnode, hear, [fun() -> erlang:suspend_process(locker()) end])
+         || Each <- [Vm, Plain]],
+        [yes = rcall(Each, global, register_name, [Name, Pid]) || Each <- [Aloof, Plain]],
+        wait_until(fun() ->
+                       {_, Monitors} = rcall(Vm, erlang, process_info, [Pid, monitored_by]),
+                       [Node || #{node := Node} <- [Aloof, Plain]] -- [node(By) || By <- Monitors] =:= []
+                   end, ?WAIT),
+        ok = rcall(Vm, remora_registry, unregister, [Name, ?WAIT]),
+        await_holder(Plain, Name, undefined),
+        wait_until(fun() -> not rcall(Plain, ets, member, [global_locks, global]) end, ?WAIT),
+        ?assertEqual(Pid, rcall(Aloof, global, whereis_name, [Name]))
+    after
+        remora_ct:stop(Aloof)
+    end.
+
+locker() -> element(8, global:info()).
+
+await_holder(Vm, Name, Holder) ->
+    wait_until(fun() -> rcall(Vm, global, whereis_name, [Name]) =:= Holder end, ?WAIT).
