@@ -61,7 +61,7 @@ names(Config) ->
 
 %% The lock delays the join. A node that never joins is connected all the same.
 connect_brings_the_names(Config) ->
-    Start = fun(Args) -> shim_ct:start_vm(Config, "other", #{modules => [?MODULE], args => Args}) end,
+    Start = fun(Args) -> shim_ct:start_vm(Config, "other", #{modules => [?MODULE], otp_args => Args}) end,
     [#{node := Node} = Other, #{node := Aloof}] = Vms = lists:map(Start, [[], ["-connect_all", "false"]]),
     try
         Holder = run(Other, fun() ->
