@@ -657,6 +657,7 @@ void joining::on_new_nodes(etf::view message) {
   auto const ops = operations(etf::term(m[2]));
   kill_revoked_holders(ops);
   apply(ops, m[3], requester);
+  locker_.members_added();
 }
 
 // sync_other/2: a node of the other partition that we must reach, or the cluster drops it.

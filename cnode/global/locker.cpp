@@ -15,6 +15,8 @@ using etf::tup;
 
 namespace {
 
+constexpr std::uint64_t follow_up_ms = 20;
+
 // Known: plain names (protocol.md 7.6).
 etf::term lock_set_message(state const& s, bool set, etf::term const* tag) {
   etf::builder b;
@@ -45,6 +47,18 @@ void locker::set_timer() {
   auto const most = just_synced ? 0 : known == 0 ? 200 : std::min<std::int64_t>(1000 + 100 * known, 3000);
   auto const half = static_cast<std::uint64_t>(most / 2);
   deadline_ = s_.now() + std::chrono::milliseconds(half + s_.random.below(half + 1));
+}
+
+// Partitions overlap in their companions, so a join can leave out the VM of one. That VM now knows other nodes, and its
+// own locker would wait for over a second. The pause lets the two that have just joined go first.
+void locker::members_added() {
+  auto const is_without_its_vm = [&](auto const& member) {
+    auto const vm = s_.nodes.vm_of(member.first);
+    return vm && candidates_.contains(*vm) && !s_.nodes.is_known(*vm);
+  };
+  if (phase_ != phase::idle || std::ranges::none_of(s_.nodes.known(), is_without_its_vm)) return;
+  auto const pause = std::chrono::milliseconds(follow_up_ms + s_.random.below(follow_up_ms));
+  deadline_ = base::earliest(deadline_, s_.now() + pause);
 }
 
 void locker::wake() {

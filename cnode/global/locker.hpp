@@ -40,6 +40,7 @@ public:
   std::function<void(etf::atom const&)> on_stalled;
 
   void add(candidate peer);
+  void members_added(); // By the join of two other nodes.
   void cancel(etf::atom const& node, std::uint64_t my_tag, announcement const* last_words = nullptr);
   void lock_set(etf::pid const& peer_locker, bool set, std::uint64_t my_tag);
   void refuse(etf::pid const& peer_locker);

@@ -7,7 +7,7 @@
 
 cases() ->
     [released_names_stay_released, release_overtakes_the_reconnection,
-     release_reaches_a_node_that_has_not_joined].
+     release_reaches_a_node_that_has_not_joined, lone_vm_rejoins_as_a_plain_one].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -86,6 +86,26 @@ release_reaches_a_node_that_has_not_joined(Config) ->
     after
         remora_ct:stop(Aloof)
     end.
+
+%% OTP's locker has its short wait while it knows no node. The first attempt finds the other VM locked.
+lone_vm_rejoins_as_a_plain_one(Config) ->
+    [Vm, #{node := Node} = Plain | _] = remora_ct:peers(Config),
+    {ok, _} = shim_ct:start(Vm),
+    shim_ct:await_global([Vm, Plain]),
+    Companion = rcall(Vm, remora_state, companion, []),
+    true = rcall(Vm, erlang, disconnect_node, [Node]),
+    wait_until(fun() -> rcall(Plain, erlang, nodes, []) =:= [] end, ?WAIT),
+    Lock = shim_ct:lock_global(Plain),
+    {Tracer, 1} = rcall(Vm, shimnode, hear, [fun() -> erlang:trace(locker(), true, [send, 'receive']) end]),
+    Trace = fun() -> rcall(Vm, shimnode, heard, [Tracer]) end,
+    Count = fun(Message) -> length([got || {trace, _, 'receive', Got} <- Trace(), Got =:= Message]) end,
+    connect(Vm, Plain),
+    wait_until(fun() -> Count({remove_from_known, Companion}) >= 2 end, ?WAIT),
+    ok = rcall(Plain, shimnode, kill, [[Lock]]),
+    shim_ct:await_global([Vm, Plain]),
+    ?assertEqual(Count({remove_from_known, Companion}), Count({add_to_known, [Companion]})),
+    Locked = [Known || {trace, _, send, {'$gen_cast', {lock_set, _, true, Known, _}}, _} <- Trace()],
+    ?assertEqual([], lists:usort(Locked) -- [[Companion]]).
 
 locker() -> element(8, global:info()).
 

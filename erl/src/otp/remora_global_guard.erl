@@ -9,7 +9,7 @@
 %%% A node that a VM admits may be unable to reach its companion, and reports that after each join.
 %%% So a companion stays for as long as its VM is a member, unless the report is that VM's.
 %%%
-%%% The same debug function serves remora_global_recall.
+%%% The same debug function serves remora_global_recall and remora_global_haste.
 %%% @private
 -module(remora_global_guard).
 
@@ -23,7 +23,8 @@
     owner :: pid(),
     known = #{} :: map(),
     %% These nodes have not joined since they last connected.
-    newcomers = [] :: [node()]
+    newcomers = [] :: [node()],
+    haste = remora_global_haste:new() :: remora_global_haste:haste()
 }).
 
 %% @doc The guard removes itself once Owner has exited. Installing it twice changes nothing.
@@ -41,29 +42,38 @@ install(Owner) ->
 set_companion(Node) -> persistent_term:put(?MODULE, Node).
 
 -spec observe(#guard{}, sys:system_event(), term()) -> #guard{} | done.
-observe(#guard{owner = Owner, newcomers = Newcomers} = Guard, {noreply, ServerState}, _Name) ->
+observe(#guard{owner = Owner, haste = Before} = Guard, Event, _Name) ->
+    Haste = remora_global_haste:observe(Event, companion(), Before),
+    case element(1, Event) =/= noreply orelse is_process_alive(Owner) of
+        true ->
+            handle(Event, Guard#guard{haste = Haste});
+        false ->
+            _ = remora_global_haste:stop(Haste),
+            done
+    end.
+
+companion() -> persistent_term:get(?MODULE, none).
+
+handle({noreply, ServerState}, #guard{newcomers = Newcomers} = Guard) ->
     Known = remora_global_parting:known_in(ServerState),
     IsNew = fun(Node) -> is_map_key({connection_id, Node}, Known) andalso not is_map_key(Node, Known) end,
-    case is_process_alive(Owner) of
-        true -> Guard#guard{known = Known, newcomers = lists:filter(IsNew, Newcomers)};
-        false -> done
-    end;
-observe(#guard{newcomers = Newcomers} = Guard, {in, {nodeup, Node, _Info}}, _Name) ->
+    Guard#guard{known = Known, newcomers = lists:filter(IsNew, Newcomers)};
+handle({in, {nodeup, Node, _Info}}, #guard{newcomers = Newcomers} = Guard) ->
     Guard#guard{newcomers = [Node | Newcomers]};
-observe(#guard{known = Known} = Guard, {in, {lost_connection, Author, Creation, Id, Lost}}, _Name) ->
+handle({in, {lost_connection, Author, Creation, Id, Lost}}, #guard{known = Known} = Guard) ->
     IsAboutMember = Lost =:= node() orelse is_map_key(Lost, Known),
     IsStale = IsAboutMember andalso lists:member(Author, Guard#guard.newcomers),
-    IsOwnCompanion = Lost =:= persistent_term:get(?MODULE, none),
+    IsOwnCompanion = Lost =:= companion(),
     _ = IsOwnCompanion andalso erlang:send({remora_store, node()}, {unheard, Author}),
     case IsStale orelse IsOwnCompanion orelse is_spared(Lost, Author, Known) of
         true -> mark_as_seen({Author, Lost}, Creation, Id);
         false -> ok
     end,
     Guard;
-observe(#guard{known = Known} = Guard, {in, {'$gen_call', _From, Request}}, _Name) ->
+handle({in, {'$gen_call', _From, Request}}, #guard{known = Known} = Guard) ->
     ok = remora_global_recall:before_request(Request, Known),
     Guard;
-observe(Guard, _Event, _Name) ->
+handle(_Event, Guard) ->
     Guard.
 
 %% A companion that has just started may not have said yet whose it is. If a visitor has instead lost
