@@ -60,6 +60,13 @@ bool asking::answered(question_id id, answer const& said, question_id& last_id, 
   return open_.empty();
 }
 
+void asking::list_awaited(std::vector<awaited_answer>& out) const {
+  for (auto const& [id, q] : open_) {
+    auto const* const epmd = std::get_if<epmd_names>(&q.asked);
+    out.push_back({epmd != nullptr ? epmd->host : label_});
+  }
+}
+
 void asking::add(piece p) {
   if (p.warning) warning_ = std::move(p.warning);
   keeps_connected_ = keeps_connected_ || p.keeps_connected;

@@ -14,6 +14,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -40,6 +41,8 @@ public:
   void begin(question_id& last_id, base::time_point now, options const& o, effects& out);
   void begin_again_after() { again_ = open_.empty() ? again_ : true; }
   bool open() const { return !open_.empty(); }
+  void list_awaited(std::vector<awaited_answer>& out) const;
+  std::span<std::string const> nodes_so_far() const { return nodes_; }
   bool wants_again() const { return again_; }
 
   bool asks(question_id id) const { return open_.contains(id); }

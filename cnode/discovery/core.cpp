@@ -60,6 +60,7 @@ public:
 
   discovery::status status() const;
   discovery::roster roster() const;
+  std::vector<awaited_answer> awaited() const;
   bool running() const { return state_ == state::running; }
   bool is_behind() const { return dialler_.is_behind(); }
   std::size_t known_count() const { return nodes_.all().size(); }
@@ -111,7 +112,7 @@ private:
   void ask_between_polls(asking& s);
   void take_listing(asking& s);
   void follow_events(asking& s);
-  std::optional<failed> list(asking& s, std::vector<std::string> const& nodes);
+  std::optional<failed> list(asking& s, std::span<std::string const> nodes);
   bool allowed(std::string const& name) const;
   void unlisted(known_node& n);
   void set_trouble(asking& s, std::optional<failed> const& trouble);
@@ -411,7 +412,7 @@ void core::machine::follow_events(asking& s) {
     ask_between_polls(s);
 }
 
-std::optional<failed> core::machine::list(asking& s, std::vector<std::string> const& nodes) {
+std::optional<failed> core::machine::list(asking& s, std::span<std::string const> nodes) {
   std::optional<failed> trouble;
   std::vector<known_node*> added;
   for (auto const& name : nodes) {
@@ -453,7 +454,11 @@ void core::machine::set_warning(asking& s, std::optional<failed> const& warning)
 
 void core::machine::on(answered const& e) {
   if (auto* const s = find_source(e.id, false)) {
-    if (s->answered(e.id, e.what, last_id_, now_, o_, *out_)) take_listing(*s);
+    auto const earlier = s->nodes_so_far().size();
+    if (s->answered(e.id, e.what, last_id_, now_, o_, *out_))
+      take_listing(*s);
+    else if (std::holds_alternative<names>(e.what))
+      (void)list(*s, s->nodes_so_far().subspan(earlier)); // The whole listing reports any trouble.
     follow_events(*s);
   } else if (auto* const standing = find_source(e.id, true)) {
     standing_failed(*standing, e.what);
@@ -515,7 +520,7 @@ void core::machine::on(packet const& e) {
   auto const heard = s->group()->receive(e.bytes, now_, e.wall.unix_ms);
   switch (heard.what) {
   case gossip::outcome::joined:
-    if (auto const trouble = list(*s, {heard.node})) complain(*s, e.from, trouble->why, trouble->text);
+    if (auto const trouble = list(*s, {&heard.node, 1})) complain(*s, e.from, trouble->why, trouble->text);
     return announce(*s);
   case gossip::outcome::known:
   case gossip::outcome::own:
@@ -661,6 +666,14 @@ discovery::roster core::machine::roster() const {
   return out;
 }
 
+std::vector<awaited_answer> core::machine::awaited() const {
+  std::vector<awaited_answer> out;
+  if (round_.at == stage::none) return out;
+  for (auto const& s : sources_) s->list_awaited(out);
+  dialler_.list_awaited(out);
+  return out;
+}
+
 core::core(identity self, options o, signer crypto, std::uint64_t seed)
     : machine_(std::make_unique<machine>(std::move(self), std::move(o), std::move(crypto), seed)) {}
 
@@ -673,6 +686,8 @@ std::optional<base::time_point> core::next_deadline() const { return machine_->n
 discovery::status core::status() const { return machine_->status(); }
 
 discovery::roster core::roster() const { return machine_->roster(); }
+
+std::vector<awaited_answer> core::awaited() const { return machine_->awaited(); }
 
 bool core::running() const { return machine_->running(); }
 

@@ -11,7 +11,8 @@
 // What it promises (test/sim/discovery.hpp checks each of these):
 //
 //  - A round asks all sources at once: at the start, after each poll_interval (with jitter), and on a refresh. The
-//    nodes of a source are dialled as soon as that source has answered, however slow another one is.
+//    nodes of a source are dialled as soon as that source has answered, however slow another one is. The same holds
+//    for each epmd of one source.
 //  - An answer that is empty, partial or an error can only add nodes. After `grace` complete answers without a node,
 //    the source has dropped that node. (A multicast group never gives a complete answer: a member that falls silent
 //    is not dialled any more, and is not disconnected.)
@@ -58,6 +59,7 @@ public:
 
   discovery::status status() const;
   discovery::roster roster() const;
+  std::vector<awaited_answer> awaited() const;
   bool running() const;            // It is started and not paused.
   bool is_behind() const;          // Handshakes are slow, and links still wait for their first attempt.
   std::size_t known_count() const; // nodes of which anything is kept

@@ -367,6 +367,13 @@ void dialler::begin_waiting() {
     }
 }
 
+void dialler::list_awaited(std::vector<awaited_answer>& out) const {
+  for (auto const& [name, n] : nodes_.all())
+    for (auto const s : each_side)
+      if (auto const& l = n.of(s); wanted(n, s) && attempt_ahead(l) && (l.awaited || !l.tried))
+        out.push_back({name, s});
+}
+
 void dialler::end_waiting() {
   awaited_ = 0;
   for (auto& [name, n] : nodes_.all())

@@ -90,6 +90,8 @@ public:
   void begin_waiting();
   void end_waiting();
   std::size_t awaited() const { return awaited_; }
+  void
+  list_awaited(std::vector<awaited_answer>& out) const; // Also the first attempts before begin_waiting().
   std::vector<unreached> take_drop_failures() { return std::exchange(drop_failures_, {}); }
 
 private:

@@ -432,6 +432,12 @@ struct status {
 };
 std::string_view name_of(status::state s);
 
+// A question or a dial that the current round still waits for.
+struct awaited_answer {
+  std::string from; // A node, the host of an epmd, or else the label of a source.
+  side by = side::companion;
+};
+
 // What the sources said last, as evidence of which nodes run.
 struct roster {
   bool has_sources = false;

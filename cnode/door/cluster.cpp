@@ -144,6 +144,9 @@ void install_cluster(node::core& node, router& requests, otp::about const& progr
   requests.on("connect", 2, by_mode(way, [n](node::self me, ticket const& to, etf::view request) {
                 return connect(me, to, n, request);
               }));
+  requests.on("global_outsiders", 0, [n](node::self me, ticket const&, etf::view) -> answer {
+    return make(n ? n->outsiders(me) : std::vector<etf::atom>());
+  });
   requests.on("ping", 2, by_mode(way, ping));
   requests.on("disconnect", 2, by_mode(way, [n](node::self me, ticket const&, etf::view request) {
                 return disconnect(me, n, request);

@@ -12,6 +12,7 @@ constexpr std::array all{
             "{ok, #{protocol, version, node, creation, scopes, os_pid, owner, entries, hidden}}; owner: "
             "whether the caller is"},
     request{"nodes", 2, allowed::anyone, "{nodes, visible | hidden | connected}", "[Node]"},
+    request{"global_outsiders", 0, allowed::owner, "global_outsiders", "[Node]"},
     request{"connect", 2, allowed::owner, "{connect, Node}", "ok | {error, Reason}"},
     request{"ping", 2, allowed::owner, "{ping, Node}", "pong | pang"},
     request{"disconnect", 2, allowed::owner, "{disconnect, Node}", "ok | {error, not_connected}"},

@@ -7,6 +7,8 @@
 //   {discovery, refresh}                  Result
 //   {discovery, pause}                    ok | {error, ..}; so resume and shutdown
 //   {discovery, status}                   {ok, Map}
+//   {discovery, awaited}                  {ok, [{Side, Name}]}: the sources, epmds and nodes that the round waits for,
+//                                         except those on hosts that this node finds silent
 //   {discovery, {report, Ref, Report}}    ok | {error, unknown_front}; a cast will do
 //
 //   Result: {ok, [Node]}
@@ -14,7 +16,7 @@
 //         | {error, {connect_failed | disconnect_failed, [{Node, Reason}]}}
 //         | {error, paused | shut_down | busy}
 //
-// All but configure, once, report and status answer {error, not_configured} while nobody has given settings,
+// All but configure, once, report, status and awaited answer {error, not_configured} while nobody has given settings,
 // and {error, badarg} to terms of another kind.
 //
 // Options: a map, all keys optional, over those of the program's command line, whose sources are kept beside the
@@ -140,12 +142,19 @@ answer once(hosts::discoverer& d, given const& all, ticket const& to, etf::view 
   return std::nullopt;
 }
 
+etf::term awaited_answers(hosts::discoverer const& d) {
+  std::vector<etf::term> all;
+  for (auto const& one : d.awaited()) all.push_back(make(tup(am(discovery::name_of(one.by)), one.from)));
+  return make(tup(am("ok"), all));
+}
+
 answer plain(hosts::discoverer& d, node::core const& node, ticket const& to, std::string_view what) {
   auto const with_nodes = [to](discovery::result const& r) { to.reply(to_term(r)); };
   auto const without = [to](discovery::result const& r) {
     to.reply(r.was == discovery::result::what::ok ? make(am("ok")) : to_term(r));
   };
   if (what == "status") return make(tup(am("ok"), to_term(d.status(), d.configured(), node.now())));
+  if (what == "awaited") return awaited_answers(d);
   bool known = true;
   if (what == "refresh")
     known = d.refresh(with_nodes);

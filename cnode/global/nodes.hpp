@@ -33,6 +33,9 @@ public:
   bool does_app_join() const { return does_app_join_; }
   bool has_had_app() const { return has_had_app_; } // The same, on any connection.
 
+  // It stays true while a failed attempt is begun again.
+  bool has_begun_to_join(etf::atom const& n) const { return begun_.contains(n); }
+
   // Nobody is about to join, and all that others have told of are there.
   bool whole() const {
     return pending_.empty() && std::ranges::all_of(known_, [&](auto const& n) { return is_up(n.first); });
@@ -64,6 +67,7 @@ public:
 
   void begin_to_join(etf::atom const& n, int version) {
     pending_[n] = version;
+    begun_.insert(n);
     note_join(n);
   }
   bool stop_joining(etf::atom const& n) { return pending_.erase(n) > 0; } // whether it had begun
@@ -78,6 +82,7 @@ public:
   void forget(etf::atom const& n) {
     known_.erase(n);
     synced_.erase(n);
+    begun_.erase(n);
   }
 
   // A connection that is closed on purpose: its loss is not reported to others.
@@ -93,6 +98,7 @@ private:
   bool has_had_app_ = false;
   versions known_;
   versions pending_;
+  std::set<etf::atom> begun_;
   std::set<etf::atom> synced_;
   std::map<etf::atom, std::uint32_t> up_;
   std::map<etf::atom, etf::atom> vm_of_;

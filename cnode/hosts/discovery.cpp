@@ -584,6 +584,17 @@ discovery::roster discoverer::roster() const {
   return configured() ? all_->main->core.roster() : discovery::roster{};
 }
 
+std::vector<discovery::awaited_answer> discoverer::awaited() const {
+  if (!all_->main) return {};
+  auto out = all_->main->core.awaited();
+  auto const& is_silent = all_->outside.is_silent;
+  // A hidden companion dials the companion of a listed VM first.
+  std::erase_if(out, [&](auto const& answer) {
+    return is_silent && (is_silent(answer.from) || is_silent(base::default_companion_of(answer.from)));
+  });
+  return out;
+}
+
 void discoverer::observe(std::function<void(discovery::news const&)> told) {
   all_->news.add(std::move(told));
 }

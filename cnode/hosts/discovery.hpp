@@ -45,6 +45,7 @@ struct discovery_outside {
   std::function<std::optional<discovery::wrong_option>(discovery_settings const&)>
       find_wrong;                         // beyond the core's
   std::function<std::uint64_t()> boot_id; // another for each core: drawn by the operating system
+  std::function<bool(std::string const& node_or_host)> is_silent{};
 };
 
 class discoverer {
@@ -85,6 +86,7 @@ public:
   bool configured() const;
   discovery::status status() const;
   discovery::roster roster() const;
+  std::vector<discovery::awaited_answer> awaited() const; // It leaves out the hosts that are silent.
   // Every piece of news, of run_once() too. Several observers may.
   void observe(std::function<void(discovery::news const&)> told);
   // That this node does not reach it was news (connect_failed); and for that reason not for the first time.

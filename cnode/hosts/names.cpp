@@ -58,7 +58,8 @@ struct names::shared : std::enable_shared_from_this<shared> {
   global::discovery_state discovery; // Discovery may start before the core does.
   std::optional<vm_names> of_vm;
   mesh_dialler dialler;
-  std::optional<names_sync> sync;
+  std::shared_ptr<names_sync> sync = std::make_shared<names_sync>();
+  std::function<bool()> is_starting;
   global::names_table linked; // The external names that were registered through this node.
 
   global::core const* core() const { return run_now ? &run_now->core : nullptr; }
@@ -361,11 +362,19 @@ std::optional<etf::term> names::list_claims(etf::view arguments) const {
 }
 
 void names::sync_before_requests(std::function<bool()> is_starting) const {
-  all_->sync.emplace(std::move(is_starting));
+  all_->is_starting = std::move(is_starting);
 }
 
 node::task<> names::await_join(node::self me, etf::atom peer) const {
-  if (auto const running = all_->run_now) co_await wait_for_join(me, running->core.tables(), peer);
+  auto const running = all_->run_now;
+  if (!running) co_return;
+  auto joined = all_->sync->wait(me, running->core.tables(), peer, all_->node.now() + options().call_timeout);
+  (void)co_await std::move(joined);
+}
+
+std::vector<etf::atom> names::outsiders(node::self me) const {
+  if (all_->core() == nullptr) return {};
+  return all_->sync->find_unjoined(me, all_->core()->tables()).outsiders;
 }
 
 void names::set_gateway(gateway const& way) const {
@@ -407,8 +416,11 @@ node::task<names::outcome> names::register_name_external(node::self me, etf::ter
 node::task<names::outcome> names::request(node::self me, global::request::what wanted, etf::term name,
                                           etf::pid pid, global::policy method,
                                           etf::term external_method) const {
-  if (auto const running = all_->run_now; running && all_->sync && !all_->node.options().hidden) {
-    auto const late = co_await all_->sync->wait(me, running->core.tables());
+  if (auto const running = all_->run_now; running && all_->is_starting && !all_->node.options().hidden) {
+    auto const deadline = all_->node.now() + names_sync::time_max;
+    while (all_->is_starting() && all_->node.now() < deadline) co_await me.sleep(names_sync::poll_interval);
+    auto joined = all_->sync->wait(me, running->core.tables(), std::nullopt, deadline);
+    auto const late = co_await std::move(joined);
     if (late) co_return outcome{outcome::what::timeout, *late};
   }
   auto const said = std::make_shared<awaited<outcome>>(me);

@@ -77,10 +77,12 @@ public:
                                                                      etf::pid theirs, etf::pid ours)>;
   global::policy policy_by(callback decide) const;
 
-  // Turns on the wait of hosts/names_sync.hpp.
+  // Turns on the wait of hosts/names_sync.hpp. `is_starting` says whether the node still expects its first connections.
   void sync_before_requests(std::function<bool()> is_starting) const;
   // Waits until this node has the names of a connected peer, for call_timeout at most.
   node::task<> await_join(node::self me, etf::atom peer) const;
+  // The visible peers that have been found to take no part in `global`. It asks the others that have not joined.
+  std::vector<etf::atom> outsiders(node::self me) const;
 
   // Once that gateway is active, the names are those of the VM.
   void set_gateway(gateway const& way) const;

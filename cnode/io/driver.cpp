@@ -5,6 +5,7 @@
 #include "io/clock.hpp"
 #include "io/descriptor.hpp"
 #include "io/resolve.hpp"
+#include "io/silence.hpp"
 #include "io/sockets.hpp"
 #include "os/facilities.hpp"
 #include "os/system.hpp"
@@ -196,7 +197,7 @@ asio::awaitable<void> driver::reach(node::connection_id id, std::string node, st
   };
   auto found = co_await find(node, given_port);
   if (!found.error.empty()) co_return fail(std::move(found.error), found.word);
-  auto c = co_await connect_any(found.addresses, found.port, options_.source);
+  auto c = co_await connect_for(node, found.addresses, found.port, options_.source);
   if (!c.socket.is_open())
     co_return fail((given_port != 0 ? "it does not accept: " : "it is registered but does not accept: ") +
                        c.error,

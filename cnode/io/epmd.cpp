@@ -3,6 +3,7 @@
 #include "base/node_name.hpp"
 #include "io/clock.hpp"
 #include "io/resolve.hpp"
+#include "io/silence.hpp"
 
 #include <fmt/format.h>
 
@@ -57,7 +58,8 @@ struct at_epmd {
   std::string error;
   std::string_view word;
 };
-asio::awaitable<at_epmd> connect_epmd(std::string host, std::uint16_t epmd_port, dns_options dns) {
+asio::awaitable<at_epmd> connect_epmd(std::string subject, std::string host, std::uint16_t epmd_port,
+                                      dns_options dns) {
   auto const executor = co_await asio::this_coro::executor;
   at_epmd out(executor);
   auto found = co_await resolve(host, dns);
@@ -65,7 +67,7 @@ asio::awaitable<at_epmd> connect_epmd(std::string host, std::uint16_t epmd_port,
   out.error = found.error;
   out.word = "host_unknown";
   if (found.addresses.empty()) co_return out;
-  auto c = co_await connect_any(found.addresses, epmd_port);
+  auto c = co_await connect_for(subject, found.addresses, epmd_port);
   out.socket = std::move(c.socket);
   out.word = "no_epmd";
   if (!c.error.empty()) out.error = fmt::format("no epmd on {} ({})", host, c.error);
@@ -100,7 +102,7 @@ asio::awaitable<lookup_result> lookup(std::string node, std::uint16_t epmd_port,
   lookup_result out;
   std::string const name(base::basename_of(node));
   std::string const host(base::host_of(node));
-  auto epmd = co_await connect_epmd(host, epmd_port, dns);
+  auto epmd = co_await connect_epmd(node, host, epmd_port, dns);
   out.addresses = epmd.addresses;
   if (!epmd.socket.is_open()) {
     out.error = epmd.error;
@@ -143,7 +145,7 @@ asio::awaitable<std::optional<dist::kind>> kind_of(std::string node, lookup_resu
 
 asio::awaitable<names_result> names(std::string host, std::uint16_t epmd_port, dns_options dns) {
   names_result out;
-  auto epmd = co_await connect_epmd(host, epmd_port, dns);
+  auto epmd = co_await connect_epmd(host, host, epmd_port, dns);
   if (!epmd.socket.is_open()) {
     out.error = epmd.error;
     out.word = epmd.word;
@@ -168,7 +170,7 @@ asio::awaitable<names_answer> names_at(std::string host, std::vector<asio::ip::a
     return names_answer(boost::system::in_place_error,
                         discovery::failed{.why = why, .text = std::move(text)});
   };
-  auto c = co_await connect_any(std::move(addresses), epmd_port);
+  auto c = co_await connect_for(host, std::move(addresses), epmd_port);
   if (!c.socket.is_open()) co_return failed(cause::no_epmd, fmt::format("no epmd on {} ({})", host, c.error));
   auto answer = co_await ask(c.socket, dist::epmd::names_request(), [](base::bytes_view) { return false; });
   if (!answer.error.empty())

@@ -224,7 +224,8 @@ bool runtime::parts::expects_first_peers() const {
       core.now() < core.started_at() + options.net_setup_time)
     return true;
   auto const found = installed->discoverer.status();
-  return !found.sources.empty() && !found.first_round_over && found.now <= discovery::status::state::running;
+  if (found.sources.empty() || found.first_round_over) return false;
+  return found.now == discovery::status::state::idle || !installed->discoverer.awaited().empty();
 }
 
 // ---- the facade

@@ -3,6 +3,7 @@
 #include "base/node_name.hpp"
 #include "io/https.hpp"
 #include "io/resolve.hpp"
+#include "io/silence.hpp"
 
 #include <fmt/format.h>
 
@@ -51,7 +52,8 @@ void runtime::parts::look_up_for_discovery() {
                                                   "asks others for theirs is this node"};
          return std::nullopt;
        },
-       .boot_id = io::entropy});
+       .boot_id = io::entropy,
+       .is_silent = [this](std::string const& subject) { return io::is_silent(context, subject); }});
 }
 
 void runtime::parts::serve_membership() {

@@ -8,7 +8,8 @@
 cases() ->
     [only_writers_take_the_lock, lookups_see_finished_writes, events_follow_the_lookups,
      newcomer_finds_the_name_taken, newcomer_waits_for_a_slow_join, lone_node_waits_for_nobody,
-     slow_resolver_decides].
+     silent_host_is_not_waited_for, begun_handshake_is_waited_for, slow_source_is_waited_for,
+     outsider_is_not_waited_for, slow_resolver_decides].
 
 peers() -> shim_ct:peers(?MODULE, 2).
 
@@ -101,7 +102,7 @@ newcomer_finds_the_name_taken(Config) ->
 %% The lock keeps the two from joining. A name that is free does not have to wait for that.
 newcomer_waits_for_a_slow_join(Config) ->
     [New, Old] = remora_ct:peers(Config),
-    Holder = run(Old, fun() -> [Pid] = shimnode:spawn_idle(1), yes = global:register_name(feed, Pid), Pid end),
+    Holder = hold_plainly(Old, feed),
     Locker = shim_ct:lock_global(Old),
     {ok, _} = shim_ct:start(New),
     shim_ct:await_global([New]),
@@ -118,6 +119,65 @@ lone_node_waits_for_nobody(Config) ->
          hold(Vm, alone),
          ?assertEqual(done, rcall(Vm, remora_state, name_sync, []))
      end) || Options <- [#{}, #{discovery => #{sources => [{nodes, ['absent@127.0.0.1']}]}}]].
+
+%% The round is still waiting for the silent host, because no attempt times out during this test.
+silent_host_is_not_waited_for(Config) ->
+    #{node := Node} = Old = peer(1, Config),
+    Holder = hold_plainly(Old, feed),
+    Port = remora_ct:free_port(),
+    Hole = discovery_parts:black_holes(["127.0.0.1"], Port),
+    [beside_listener(Config, Port, Side, [Node], fun(New) ->
+         wait_until(fun() -> rcall(New, remora_state, first_round, []) =:= over end, ?WAIT),
+         ?assertEqual({error, {taken, Holder}}, rcall(New, ?MODULE, try_name, [feed, ?WAIT]))
+     end) || Side <- [both, app]],
+    Hole ! stop.
+
+begun_handshake_is_waited_for(Config) ->
+    {Listener, Port} = raw_dist:listen(),
+    [beside_listener(Config, Port, Side, [], fun(New) ->
+         _ = rcall(New, ?MODULE, try_name, [free, 2_000]),
+         ?assertEqual(running, rcall(New, remora_state, first_round, []))
+     end) || Side <- [both, app]],
+    gen_tcp:close(Listener).
+
+%% Starts a VM whose discovery lists these nodes, and one that has this port.
+beside_listener(Config, Port, Side, Nodes, Test) ->
+    Name = lists:concat([remora_ct:unique("listed")]),
+    {ok, Registration, _} = raw_dist:epmd_register(remora_ct:epmd_port(Config), Name, Port),
+    Options = shim_ct:peer_opts(?MODULE),
+    Vm = shim_ct:start_vm(Config, "new", Options#{otp_args => ["-kernel", "net_setuptime", "120"]}),
+    Sources = [{nodes, [list_to_atom(Name ++ "@127.0.0.1") | Nodes]}],
+    Discovery = #{sources => Sources, side => Side, dial_timeout => 120_000},
+    try
+        shim_ct:with(Vm, #{discovery => Discovery}, fun() -> Test(Vm) end)
+    after
+        remora_ct:stop(Vm),
+        gen_tcp:close(Registration)
+    end.
+
+slow_source_is_waited_for(Config) ->
+    Vm = peer(1, Config),
+    Discovery = #{sources => [{custom, fun() -> timer:sleep(infinity) end}], ask_timeout => 120_000},
+    {ok, _} = shim_ct:start(Vm, #{discovery => Discovery}),
+    _ = rcall(Vm, ?MODULE, try_name, [free, 2_000]),
+    ?assertEqual(running, rcall(Vm, remora_state, first_round, [])).
+
+%% The outsider has the same name, for which a node that joins would be awaited until the timeout.
+outsider_is_not_waited_for(Config) ->
+    Vm = peer(1, Config),
+    Options = (shim_ct:peer_opts(?MODULE))#{otp_args => ["-connect_all", "false"]},
+    #{node := Node} = Outsider = shim_ct:start_vm(Config, "outsider", Options),
+    try
+        hold_plainly(Outsider, feed),
+        [shim_ct:with(Vm, #{discovery => #{sources => [{nodes, [Node]}], side => Side}}, fun() ->
+             wait_until(fun() ->
+                            ok = rcall(Vm, ?MODULE, try_name, [feed, 20_000]),
+                            rcall(Vm, remora_state, name_sync, []) =:= done
+                        end, 20_000)
+         end) || Side <- [companion, both]]
+    after
+        remora_ct:stop(Outsider)
+    end.
 
 %% The first conflict is resolved by OTP's join, and the second is one that no join has seen.
 slow_resolver_decides(Config) ->
@@ -151,6 +211,11 @@ cluster(Config) ->
 hold(Vm, Name) ->
     [Pid] = rcall(Vm, shimnode, spawn_idle, [1]),
     ok = rcall(Vm, remora_registry, register, [Name, Pid, random_exit, ?WAIT]),
+    Pid.
+
+hold_plainly(Vm, Name) ->
+    [Pid] = rcall(Vm, shimnode, spawn_idle, [1]),
+    yes = rcall(Vm, global, register_name, [Name, Pid]),
     Pid.
 
 try_name(Name, Timeout) -> remora_registry:register(Name, self(), random_exit, Timeout).

@@ -608,15 +608,34 @@ TEST_CASE("discovery: a slow source holds up nobody else's nodes") {
   CHECK(p.lists(1, {}) == lines{"tell refreshed ok [b@h2]"});
 }
 
+TEST_CASE("discovery: a round names what it waits for, and one epmd does not hold up another's nodes") {
+  auto o = custom_only();
+  o.sources.emplace_back(epmd_hosts{{"off", "on"}});
+  paper p(o);
+  auto const awaited = [&] {
+    lines out;
+    for (auto const& one : p.c.awaited()) out.push_back(one.from);
+    return out;
+  };
+  p.start();
+  CHECK(awaited() == lines{"custom", "off", "on"});
+  CHECK(p.answer(3, names{{"b"}}) == lines{"connect companion b@on"});
+  p.lists(1, {});
+  CHECK(awaited() == lines{"off", "b@on"});
+  p.up("b@on");
+  CHECK(awaited() == lines{"off"});
+  p.answer(2, failed{cause::no_epmd, "off: no route to host"});
+  CHECK(awaited().empty());
+}
+
 TEST_CASE("discovery: .hosts.erlang is two steps: its hosts, then their epmds") {
   options o = custom_only();
   o.sources = {hosts_file{"/h"}};
   paper p(o);
   CHECK(p.start() == lines{"ask 1 read_file /h"});
   CHECK(p.answer(1, text{"'h1'. 'h2'. oops"}) == lines{"ask 2 epmd_names h1", "ask 3 epmd_names h2"});
-  p.answer(2, names{{"a", "b"}});
+  CHECK(paper::count(p.answer(2, names{{"a", "b"}}), "connect companion ") == 2);
   auto const out = p.answer(3, failed{cause::no_epmd, "h2: connection refused"});
-  CHECK(paper::count(out, "connect companion ") == 2);
   CHECK(paper::count(out, "tell source_failed hosts-file /h: bad_file: line 1: it is not") == 1);
 }
 

@@ -128,6 +128,9 @@ handle_info({nodedown, Node, Info}, State) ->
     {noreply, node_event(Node, {down, Node, remora_link:down_reason(Info)}, State)};
 handle_info(again, #state{ref = undefined, asked = undefined} = State) ->
     {noreply, ask(State)};
+handle_info({hosts_have_answered, Ref, ok}, #state{ref = Ref} = State) ->
+    ok = end_first_round(State),
+    {noreply, State};
 handle_info(first_round_over, State) ->
     ok = remora_state:set_first_round(over),
     {noreply, State};
@@ -195,6 +198,7 @@ later(State) ->
 
 configured({ok, {ok, Ref}}, #state{early = Early} = State) when is_reference(Ref) ->
     remora_state:discovery() =:= new andalso whereis(?NAME) =:= self() andalso remora_state:set_discovery(running),
+    ok = watch_first_round(Ref),
     Told = tell(pause_too() ++ [remora_door:report_discovery(Ref, {up, Node}) || Node <- connected(State)],
                 State#state{ref = Ref, early = []}),
     lists:foldr(fun({R, News}, S) when R =:= Ref -> news(News, S);
@@ -247,7 +251,7 @@ news({list, Id}, State) -> % a custom source that we do not have
     report({listed, Id, {error, <<"this VM has no function that finds nodes">>}}, State);
 news(_OfNoConcern, #state{user = User} = State) when is_pid(User) -> State;
 news({refreshed, Result}, State) ->
-    _ = remora_state:first_round() =:= running andalso end_first_round(State),
+    ok = end_first_round(State),
     remora_subscriptions:event({refreshed, remora_discovery_result:tidy(Result)}),
     State;
 news(News, State) ->
@@ -257,11 +261,20 @@ news(News, State) ->
     end,
     State.
 
+watch_first_round(Ref) ->
+    Front = self(),
+    Watch = fun() -> Front ! {hosts_have_answered, Ref, remora_first_round:await_answering_hosts()} end,
+    case {remora_state:first_round(), remora_state:discovery()} of
+        {running, running} -> _ = spawn_link(Watch), ok;
+        _ -> ok
+    end.
+
 %% A round does not wait for the members of a multicast group, because there may be none.
 end_first_round(#state{checked = Checked}) ->
-    case remora_discovery_options:has_multicast(Checked) of
-        true -> erlang:send_after(?MULTICAST_MS, self(), first_round_over);
-        false -> remora_state:set_first_round(over)
+    case {remora_state:first_round(), remora_discovery_options:has_multicast(Checked)} of
+        {running, true} -> _ = erlang:send_after(?MULTICAST_MS, self(), first_round_over), ok;
+        {running, false} -> remora_state:set_first_round(over);
+        _ -> ok
     end.
 
 known({connect_failed, Side, Node, Reason, Ms}) -> {connect_failed, Side, remora_atoms:known_node(Node), Reason, Ms};

@@ -1,9 +1,9 @@
 %%% @doc Holds a VM's first registrations until it has the cluster's names. Before that, a name in use
 %%% would be granted, and the conflict could kill its running holder.
 %%%
-%%% They wait for the first round of discovery, and then until `global' has joined the connected
-%%% nodes. A node may hang or never join, so that wait is short. It goes on only for a name that one
-%%% of those nodes is seen to have.
+%%% They wait for the first round of discovery, except for its silent hosts, and then until `global'
+%%% has joined the connected nodes that take part in it. A node may hang, so that wait is short. It
+%%% goes on only for a name that one of those nodes is seen to have.
 %%% @private
 -module(remora_name_sync).
 
@@ -12,7 +12,9 @@
 -define(PATIENCE_MS, 2_500).
 -define(LIMIT_MS, 30_000).
 -define(ASK_MS, 500).
+-define(ASK_MIN_MS, 50).
 -define(POLL_MS, 10).
+-define(BEGIN_MS, 200). % The nodes of a global group begin their join after an exchange of their own.
 
 -spec await(Names :: [term()], remora_time:deadline()) -> ok | {error, timeout}.
 await(Names, Deadline) ->
@@ -32,13 +34,13 @@ await(Names, Began, Deadline) ->
     Limit = Began + ?LIMIT_MS,
     Patience = min(Began + ?PATIENCE_MS, halfway_to(Deadline)),
     IsRoundOver = await_first_round(Patience),
-    case remora_time:left(Limit) > 0 andalso await_joins(Patience, halfway_to(Deadline)) of
+    case remora_time:left(Limit) > 0 andalso await_joins(Began, Patience, halfway_to(Deadline)) of
         [] when not IsRoundOver ->
             ok;
         [_ | _] = Nodes ->
             Until = min(Limit, Deadline),
             IsTaken = have_any(Nodes, Names, halfway_to(Deadline)),
-            case IsTaken andalso await_joins(Until, Until) of
+            case IsTaken andalso await_joins(Began, Until, Until) of
                 [_ | _] when Deadline < Limit -> {error, timeout};
                 _ -> ok
             end;
@@ -63,12 +65,19 @@ await_first_round(Until) ->
         andalso remora_write:ask(remora_door:hello(), remora_time:left(Until)),
     IsOver().
 
--spec await_joins(Until :: integer(), AnswerBy :: remora_time:deadline()) -> Unjoined :: [node()].
-await_joins(Until, AnswerBy) ->
-    case {unjoined(AnswerBy), remora_time:left(Until)} of
+-spec await_joins(Began :: integer(), Until :: integer(), AnswerBy :: remora_time:deadline()) ->
+    Unjoined :: [node()].
+await_joins(Began, Until, AnswerBy) ->
+    Unjoined = unjoined(AnswerBy),
+    Ms = min(ask_ms(AnswerBy), max(?ASK_MIN_MS, remora_time:left(Until))),
+    Outsiders = case remora_time:left(Began + ?BEGIN_MS) of
+                    0 -> remora_outsiders:among(Unjoined, Ms);
+                    _ -> []
+                end,
+    case {Unjoined -- Outsiders, remora_time:left(Until)} of
         {[_ | _], Left} when Left > 0 ->
             timer:sleep(min(Left, ?POLL_MS)),
-            await_joins(Until, AnswerBy);
+            await_joins(Began, Until, AnswerBy);
         {Nodes, _} ->
             Nodes
     end.
