@@ -21,6 +21,7 @@ core::core(std::array<etf::pid, roles> pids, std::uint32_t creation, options opt
     joining_.forget(node);
     registrar_.forget(node);
   };
+  registrar_.on_awaiting_join = [this](etf::atom const& node) { locker_.hurry(node); };
   registrar_.set_kept_apart([this](etf::atom const& node) { return mesh_.is_kept_apart(node); });
   reconciler_.on_half_joined = [this](etf::atom const& node) { joining_.doubt(node); };
   reconciler_.rejoin = [this](etf::atom const& node) { rejoining_.begin(node); };

@@ -193,6 +193,7 @@ void joining::forget(etf::atom const& node) {
     forgotten_.insert_or_assign(node, s_.now());
   }
   s_.nodes.forget(node);
+  s_.missing_rows.end_wait(node); // They will not come, and no write reaches that node any more.
 }
 
 void joining::open_anew(etf::atom const& node) {

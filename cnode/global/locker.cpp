@@ -16,6 +16,7 @@ using etf::tup;
 namespace {
 
 constexpr std::uint64_t follow_up_ms = 20;
+constexpr std::uint64_t hurried_ms = 100; // It is the wait of a node that knows no other.
 
 // Known: plain names (protocol.md 7.6).
 etf::term lock_set_message(state const& s, bool set, etf::term const* tag) {
@@ -56,8 +57,16 @@ void locker::members_added() {
     auto const vm = s_.nodes.vm_of(member.first);
     return vm && candidates_.contains(*vm) && !s_.nodes.is_known(*vm);
   };
-  if (phase_ != phase::idle || std::ranges::none_of(s_.nodes.known(), is_without_its_vm)) return;
-  auto const pause = std::chrono::milliseconds(follow_up_ms + s_.random.below(follow_up_ms));
+  if (std::ranges::any_of(s_.nodes.known(), is_without_its_vm)) try_after(follow_up_ms);
+}
+
+void locker::hurry(etf::atom const& node) {
+  if (candidates_.contains(node)) try_after(hurried_ms);
+}
+
+void locker::try_after(std::uint64_t least_ms) {
+  if (phase_ != phase::idle) return;
+  auto const pause = std::chrono::milliseconds(least_ms + s_.random.below(least_ms));
   deadline_ = base::earliest(deadline_, s_.now() + pause);
 }
 

@@ -40,7 +40,8 @@ public:
   std::function<void(etf::atom const&)> on_stalled;
 
   void add(candidate peer);
-  void members_added(); // By the join of two other nodes.
+  void hurry(etf::atom const& node); // A write waits for the join with it.
+  void members_added();              // By the join of two other nodes.
   void cancel(etf::atom const& node, std::uint64_t my_tag, announcement const* last_words = nullptr);
   void lock_set(etf::pid const& peer_locker, bool set, std::uint64_t my_tag);
   void refuse(etf::pid const& peer_locker);
@@ -70,6 +71,7 @@ private:
   void answer(candidate const& peer, bool set);
   void take_words();
   void set_timer();
+  void try_after(std::uint64_t least_ms);
   bool choose();
 
   state& s_;

@@ -18,7 +18,7 @@ public:
     drop_overdue(now);
     until_.insert_or_assign(holder, now + wait_max);
   }
-  void arrived(etf::atom const& holder) { until_.erase(holder); }
+  void end_wait(etf::atom const& holder) { until_.erase(holder); }
   bool are_expected(base::time_point now) {
     drop_overdue(now);
     return !until_.empty();

@@ -29,6 +29,13 @@ constexpr std::size_t suspects_per_round_max = 4096;
 
 std::string shown(etf::view term) { return etf::print(term, {.depth = 10, .bytes_max = 200}); }
 
+bool has_all(names_table const& table, listing const& listed) {
+  return listed.claims && std::ranges::all_of(*listed.claims, [&](claim const& c) {
+           auto const* const row = table.find(*c.row.name);
+           return row != nullptr && row->pid == c.row.pid;
+         });
+}
+
 } // namespace
 
 void reconciler::compare_with(etf::atom const& holder) {
@@ -219,6 +226,8 @@ void reconciler::find_suspects() {
     mute_.erase(holder);
     auto const& listed = found->second;
     if (s_.nodes.is_known(holder) && !vouches(holder, s_.us)) on_half_joined(holder);
+    // A write checks only this node's table, so it need not wait for that of the VM.
+    if (vouches(holder, s_.us) && has_all(s_.names(), listed)) s_.missing_rows.end_wait(holder);
     agreed_.erase(holder);
     if (!compare(holder, listed)) continue;
     round_.settled.insert(holder);
@@ -398,7 +407,7 @@ void reconciler::end() {
     if (vm_) tell_vm(*make(tup(am("del_lock"), lock)));
     s_.del_lock(*make(am("global")), *requester(), s_.pid(role::registrar));
   }
-  for (auto const& holder : round_.settled) s_.missing_rows.arrived(holder);
+  for (auto const& holder : round_.settled) s_.missing_rows.end_wait(holder);
   for (auto const& [holder, tries] : round_.holders) {
     if (round_.settled.contains(holder) || tries + 1 >= tries_max) continue;
     auto const pause = first_pause * (2U << tries);

@@ -90,6 +90,7 @@ void registrar::on_check() {
   if (!awaited) return lock_boss();
   if (s_.now() - uncovered_since_.value_or(s_.now()) < s_.opts.call_timeout) {
     uncovered_since_ = uncovered_since_.value_or(s_.now());
+    on_awaiting_join(*awaited);
     return pause(check_pause);
   }
   s_.log(notice::level::warning, fmt::format("global: {} has not joined this node in time; {} requests fail",

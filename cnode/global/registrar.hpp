@@ -31,6 +31,7 @@ base::duration back_off(int attempt, base::random& random);
 class registrar {
 public:
   explicit registrar(state& s);
+  std::function<void(etf::atom const&)> on_awaiting_join;
 
   void submit(request r);
   void withdraw(withdrawal const& w);

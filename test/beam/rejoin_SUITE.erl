@@ -7,7 +7,8 @@
 
 cases() ->
     [released_names_stay_released, release_overtakes_the_reconnection,
-     release_reaches_a_node_that_has_not_joined, lone_vm_rejoins_as_a_plain_one].
+     release_reaches_a_node_that_has_not_joined, release_reaches_a_node_that_connects_later,
+     nodes_that_drop_each_other_disconnect, lone_vm_rejoins_as_a_plain_one].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -72,8 +73,7 @@ release_reaches_a_node_that_has_not_joined(Config) ->
     try
         {ok, _} = shim_ct:start(Vm),
         {Name, Pid} = rcall(Vm, ?MODULE, hold, [feed]),
-        [rcall(Each, shimnode, hear, [fun() -> erlang:suspend_process(locker()) end])
-         || Each <- [Vm, Plain]],
+        prevent_joins([Vm, Plain]),
         [yes = rcall(Each, global, register_name, [Name, Pid]) || Each <- [Aloof, Plain]],
         wait_until(fun() ->
                        {_, Monitors} = rcall(Vm, erlang, process_info, [Pid, monitored_by]),
@@ -86,6 +86,31 @@ release_reaches_a_node_that_has_not_joined(Config) ->
     after
         remora_ct:stop(Aloof)
     end.
+
+release_reaches_a_node_that_connects_later(Config) ->
+    [Vm, Plain | _] = remora_ct:peers(Config),
+    {ok, _} = shim_ct:start(Vm),
+    [{_, Released}, {_, Held}] = [rcall(Vm, ?MODULE, hold, [Name]) || Name <- [released, held]],
+    prevent_joins([Vm, Plain]),
+    ok = rcall(Vm, sys, suspend, [net_kernel]),
+    yes = rcall(Plain, global, register_name, [held, Held]),
+    yes = rcall(Plain, global, register_name, [released, Released]),
+    ok = rcall(Vm, remora_registry, unregister, [released, ?WAIT]),
+    ok = rcall(Vm, sys, resume, [net_kernel]),
+    await_holder(Plain, released, undefined),
+    ?assertEqual(Held, rcall(Plain, global, whereis_name, [held])).
+
+%% Each name server reads a report about the other before that one's request to disconnect. The
+%% companion is hidden, because a visible one would pass the reports on.
+nodes_that_drop_each_other_disconnect(Config) ->
+    [Vm, Plain | _] = remora_ct:peers(Config),
+    {ok, _} = shim_ct:start(Vm, #{visibility => hidden}),
+    shim_ct:await_global([Vm, Plain]),
+    [ok = rcall(Each, sys, suspend, [global_name_server]) || Each <- [Vm, Plain]],
+    [rcall(Each, erlang, send, [global_name_server, {lost_connection, 'third@127.0.0.1', 1, 1, Node}])
+     || {Each, #{node := Node}} <- [{Vm, Plain}, {Plain, Vm}]],
+    [ok = rcall(Each, sys, resume, [global_name_server]) || Each <- [Vm, Plain]],
+    wait_until(fun() -> rcall(Vm, erlang, nodes, []) =:= [] end, ?WAIT).
 
 %% OTP's locker has its short wait while it knows no node. The first attempt finds the other VM locked.
 lone_vm_rejoins_as_a_plain_one(Config) ->
@@ -106,6 +131,9 @@ lone_vm_rejoins_as_a_plain_one(Config) ->
     ?assertEqual(Count({remove_from_known, Companion}), Count({add_to_known, [Companion]})),
     Locked = [Known || {trace, _, send, {'$gen_cast', {lock_set, _, true, Known, _}}, _} <- Trace()],
     ?assertEqual([], lists:usort(Locked) -- [[Companion]]).
+
+prevent_joins(Vms) ->
+    [rcall(Vm, shimnode, hear, [fun() -> erlang:suspend_process(locker()) end]) || Vm <- Vms].
 
 locker() -> element(8, global:info()).
 

@@ -295,6 +295,42 @@ TEST_CASE("claims: a name is not granted before a member that has returned has l
     s.pass(50ms);
   }
   SUBCASE("it does not answer") { s.pass(1s); }
+  SUBCASE("it is lost again") {
+    s.feed(global::node_down{etf::atom("b@h")});
+    s.pass(50ms);
+  }
+  CHECK(s.did("set_lock"));
+}
+
+TEST_CASE("claims: a write does not wait for a returned member to know the VM") {
+  companion s;
+  s.feed(global::node_down{etf::atom("b@h")});
+  s.pass(1min);
+  s.join("b@h");
+  s.asks_about("b@h");
+  s.is_told(listing("b@h", "", "vm", "['m@h']"), "");
+  s.registers();
+  s.answers("app@h", "get_known", "['m@h','z@h']");
+  CHECK(s.did("set_lock"));
+}
+
+TEST_CASE("claims: a join begins early where only one of a VM and its companion has a member") {
+  companion s;
+  s.feed(global::node_up{etf::atom("c@h"), 7, false});
+  s.hears("c@h", test::init_connect_of("c@h"));
+  s.join("d@h");
+  s.pass(200ms);
+  CHECK_FALSE(s.did("set_lock"));
+  SUBCASE("a write waits for a member of the VM") {
+    s.registers();
+    s.answers("app@h", "get_known", "['m@h','c@h']");
+  }
+  SUBCASE("another node has brought the companion of a VM that waits") {
+    s.feed(global::node_up{etf::atom("c_remora@h"), 7, false});
+    s.feed(global::companion_of{etf::atom("c_remora@h"), etf::atom("c@h")});
+    s.hears("b@h", "{'$gen_cast',{new_nodes,'b@h',[],[],[{'c_remora@h',8}],[]}}");
+  }
+  s.pass(200ms);
   CHECK(s.did("set_lock"));
 }
 

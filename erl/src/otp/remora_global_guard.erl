@@ -59,6 +59,7 @@ handle({noreply, ServerState}, #guard{newcomers = Newcomers} = Guard) ->
     IsNew = fun(Node) -> is_map_key({connection_id, Node}, Known) andalso not is_map_key(Node, Known) end,
     Guard#guard{known = Known, newcomers = lists:filter(IsNew, Newcomers)};
 handle({in, {nodeup, Node, _Info}}, #guard{newcomers = Newcomers} = Guard) ->
+    ok = remora_global_recall:connected(Node),
     Guard#guard{newcomers = [Node | Newcomers]};
 handle({in, {lost_connection, Author, Creation, Id, Lost}}, #guard{known = Known} = Guard) ->
     IsAboutMember = Lost =:= node() orelse is_map_key(Lost, Known),
@@ -73,8 +74,22 @@ handle({in, {lost_connection, Author, Creation, Id, Lost}}, #guard{known = Known
 handle({in, {'$gen_call', _From, Request}}, #guard{known = Known} = Guard) ->
     ok = remora_global_recall:before_request(Request, Known),
     Guard;
+%% Two nodes that drop each other at the same time both ignore this request. Their connection would
+%% stay, and with it rows that no write reaches.
+handle({in, {remove_connection, Node}}, #guard{known = Known} = Guard)
+  when is_map_key({removing, Node}, Known), not is_map_key(Node, Known),
+       not is_map_key({pending, Node}, Known) ->
+    Connection = {Node, #{connection_id => maps:get({connection_id, Node}, Known, none)}},
+    _ = spawn(fun() -> close_if_current(Connection) end),
+    Guard;
 handle(_Event, Guard) ->
     Guard.
+
+close_if_current({Node, _Id} = Connection) ->
+    case lists:member(Connection, nodes(visible, #{connection_id => true})) of
+        true -> erlang:disconnect_node(Node);
+        false -> false
+    end.
 
 %% A companion that has just started may not have said yet whose it is. If a visitor has instead lost
 %% a VM, that VM's own report removes the visitor, so no partitions overlap.

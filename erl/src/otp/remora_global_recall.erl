@@ -3,11 +3,12 @@
 %%% A write reaches only members, and a node drops this VM's rows only with its connection. But a
 %%% node that gets a row from the companion, or just as it is dropped, connects to monitor the
 %%% holder. Its join would bring the name back. The companion tells the nodes that it still has
-%%% (cnode/global/recall.hpp), and this module finds the others by those monitors.
+%%% (cnode/global/recall.hpp), and this module finds the others by those monitors. One that was
+%%% still dialling at the time is asked for its rows when it connects.
 %%% @private
 -module(remora_global_recall).
 
--export([before_request/2]).
+-export([before_request/2, connected/1]).
 
 -define(CALL_MS, 5_000).
 -define(RETRY_MS, 10).
@@ -18,19 +19,50 @@ before_request({unregister, Name}, Known) -> before_write(Name, undefined, Known
 before_request({register, Name, Pid, _Resolver}, Known) -> before_write(Name, Pid, Known);
 before_request(_Other, _Known) -> ok.
 
+-spec connected(node()) -> ok.
+connected(Node) ->
+    _ = spawn(fun() -> recall_all(Node, remora_time:deadline(?CALL_MS)) end),
+    ok.
+
+recall_all(Node, Deadline) ->
+    Rows = case remora_own_names:has_released_any() of
+               true -> rows_on(Node, Deadline);
+               false -> []
+           end,
+    Recall = fun({Name, Pid, _}) -> spawn(fun() -> recall_from(Node, Name, Pid, Deadline) end) end,
+    lists:foreach(Recall, lists:filter(fun remora_own_names:is_released/1, Rows)).
+
+rows_on(Node, Deadline) ->
+    case ask(Node, ets, select, remora_global:select_arguments([node()]), Deadline) of
+        {ok, Rows} -> Rows;
+        {error, {undef, _}} -> rows_on_native_node(Node, Deadline);
+        {error, _} -> []
+    end.
+
+rows_on_native_node(Node, Deadline) ->
+    case ask(Node, remora_claims, list, [node(), all, #{}, []], Deadline) of
+        {ok, {_, _, _, Claims}} -> [{Name, Pid, Resolver} || {Name, Pid, Resolver, _} <- Claims];
+        _ -> []
+    end.
+
 before_write(Name, Successor, Known) ->
     case remora_global:rows([node()], [Name]) of
         [{_, Pid, _}] when Pid =/= Successor ->
-            recall(Name, Pid, [Node || Node <- nodes(), not is_map_key(Node, Known)]);
+            recall(Name, Pid, [Node || Node <- nodes(), not is_map_key(Node, Known)], Known);
         _ ->
             ok
     end.
 
-recall(_Name, _Pid, []) ->
+%% A node that may begin a join at any moment is locked first, and asked afterwards.
+recall(_Name, _Pid, [], _Known) ->
     ok;
-recall(Name, Pid, Unjoined) ->
+recall(Name, Pid, Unjoined, Known) ->
     Deadline = remora_time:deadline(?CALL_MS),
-    Start = fun(Node) -> spawn(fun() -> recall_from(Node, Name, Pid, Deadline) end) end,
+    Start = fun(Node) when is_map_key({pending, Node}, Known); is_map_key({removing, Node}, Known) ->
+                    spawn(fun() -> lock_and_delete(Node, Name, Pid, Deadline) end);
+               (Node) ->
+                    spawn(fun() -> recall_from(Node, Name, Pid, Deadline) end)
+            end,
     _ = spawn(fun() -> lists:foreach(Start, monitoring(Pid, Unjoined)) end),
     ok.
 
@@ -40,8 +72,7 @@ monitoring(Pid, Nodes) ->
         undefined -> []
     end.
 
-%% The lock would make writers back off, so it is taken only for a row that is there. A node that
-%% never joins has registered the process itself.
+%% A node that never joins has registered the process itself.
 recall_from(Node, Name, Pid, Deadline) ->
     case is_stale_on(Node, Name, Pid, Deadline) andalso not has_own_names(Node, Deadline) of
         true -> lock_and_delete(Node, Name, Pid, Deadline);
@@ -49,21 +80,24 @@ recall_from(Node, Name, Pid, Deadline) ->
     end.
 
 %% Without the lock, the row could be a successor's by the time of the request. The recalls of one
-%% VM share it. Unlocking a lost node would dial it.
+%% VM share it.
 lock_and_delete(Node, Name, Pid, Deadline) ->
     Lock = {global, {?MODULE, node()}},
-    case global:set_lock(Lock, [Node], 0) of
+    case global:set_lock(Lock, if_connected(Node), 0) of
         true ->
             ok = case is_stale_on(Node, Name, Pid, Deadline) of
-                     true -> remora_global:delete_on([Node], Name, ?CALL_MS);
+                     true -> remora_global:delete_on(if_connected(Node), Name, ?CALL_MS);
                      false -> ok
                  end,
-            true = global:del_lock(Lock, [Node || lists:member(Node, nodes())]),
+            true = global:del_lock(Lock, if_connected(Node)),
             ok;
         false ->
             timer:sleep(?RETRY_MS),
             recall_from(Node, Name, Pid, Deadline)
     end.
+
+%% A call would dial a node that `global' has just dropped.
+if_connected(Node) -> [Node || lists:member(Node, nodes())].
 
 is_stale_on(Node, Name, Pid, Deadline) ->
     ask(Node, global, whereis_name, [Name], Deadline) =:= {ok, Pid}

@@ -14,7 +14,7 @@
 %%% @private
 -module(remora_own_names).
 
--export([watch/0, expire/0, claims/1, as_held/1, is_claimed/2]).
+-export([watch/0, expire/0, claims/1, as_held/1, is_claimed/2, is_released/1, has_released_any/0]).
 %% The name server calls this one.
 -export([observe/3]).
 
@@ -77,6 +77,15 @@ as_held(Rows) -> [{Name, Pid, Resolver, held} || {Name, Pid, Resolver} <- Rows].
 -spec is_claimed(Name :: term(), pid()) -> boolean().
 is_claimed(Name, Pid) -> lists:keymember(Pid, 2, claims([Name])).
 
+-spec is_released(remora_global:row()) -> boolean().
+is_released({Name, Pid, _Resolver}) ->
+    try ets:member(?RELEASED, release_key(Name, Pid))
+    catch error:badarg -> false % remora has stopped.
+    end.
+
+-spec has_released_any() -> boolean().
+has_released_any() -> not lists:member(ets:info(?RELEASED, size), [0, undefined]).
+
 as_claims(#displaced{how = revoked, is_unsure = false}) ->
     [];
 as_claims(#displaced{name = Name, pid = Pid, resolver = Resolver, is_unsure = IsUnsure} = Displaced) ->
@@ -95,8 +104,7 @@ has_lost_unseen(#displaced{how = {replaced, Rival}, resolver = Resolver}) ->
 kills(Resolver) ->
     lists:member(Resolver, [fun global:random_exit_name/3, fun remora_policy:kill_both/3]).
 
-unreleased(Rows) ->
-    [Row || {Name, Pid, _} = Row <- Rows, not ets:member(?RELEASED, release_key(Name, Pid))].
+unreleased(Rows) -> [Row || Row <- Rows, not is_released(Row)].
 
 %% A name can be large.
 release_key(Name, Pid) -> {Pid, erlang:phash2(Name, 1 bsl 32)}.
