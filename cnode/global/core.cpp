@@ -14,6 +14,7 @@ core::core(std::array<etf::pid, roles> pids, std::uint32_t creation, options opt
       mutual_(state_, joining_, partitions_), mesh_(state_), lock_expiry_(state_) {
   locker_.on_stalled = [this](etf::atom const& node) { joining_.abort(node); };
   joining_.on_doubt = [this] { mutual_.look_soon(); };
+  joining_.on_rejoined = [this] { mesh_.rejoined(); };
   locker_.on_locked = [this](etf::atom const& node, std::uint64_t tag, lock_id const& id) {
     joining_.locked(node, tag, id);
   };

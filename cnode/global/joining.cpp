@@ -628,8 +628,10 @@ void joining::finish(etf::atom const& node) {
   s_.unsettle();
   // Known grows before the locker goes on: what it does next counts the new ones in.
   s_.nodes.in_sync(node);
+  bool const has_returned = forgotten_.contains(node);
   add_known(added);
   drop(node, false, &last_words);
+  if (has_returned) on_rejoined();
 }
 
 std::vector<etf::atom> joining::add_known(std::vector<std::pair<etf::atom, int>> const& nodes) {

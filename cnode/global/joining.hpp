@@ -22,7 +22,8 @@ struct operation { // {insert, {Name, Pid, Method}} or {delete, Name}
 class joining {
 public:
   joining(state& s, locker& l, partitions& p);
-  std::function<void()> on_doubt; // doubted() has grown.
+  std::function<void()> on_doubt;    // doubted() has grown.
+  std::function<void()> on_rejoined; // This node has itself joined one that it had lost.
 
   void node_up(etf::atom const& node);
   void open_deferred(); // state::may_join() may have changed for connected nodes.

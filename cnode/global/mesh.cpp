@@ -21,6 +21,13 @@ void mesh::unsettled() {
   next_ = base::earliest(next_, s_.now() + backoff_);
 }
 
+void mesh::rejoined() {
+  auto const app = s_.nodes.app();
+  if (!app) return;
+  has_rejoined_ = true;
+  ask(*app);
+}
+
 void mesh::set_discovery(discovery_state now) {
   if (std::exchange(s_.discovery, now) != now) unsettled();
 }
@@ -92,12 +99,14 @@ void mesh::compare(etf::atom const& with, std::set<etf::atom> const& members) {
 }
 
 void mesh::compare_app(etf::atom const& app, std::set<etf::atom> const& members) {
+  bool const connects =
+      std::exchange(has_rejoined_, false) || (s_.discovery.running && s_.discovery.connects_app);
   absences missing;
   for (auto const& [node, version] : s_.nodes.known()) {
     if (node == app || members.contains(node) || !s_.nodes.is_up(node) || apart_.contains(node)) continue;
     auto const before = missing_in_app_.find(node);
     missing.emplace(node, before == missing_in_app_.end() ? 1 : before->second + 1);
-    if (s_.discovery.running && s_.discovery.connects_app) s_.emit(connect_app{app, node});
+    if (connects) s_.emit(connect_app{app, node});
   }
   missing_in_app_ = std::move(missing);
 }

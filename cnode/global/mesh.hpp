@@ -8,6 +8,8 @@
 //   - A companion connects to every member that its VM knows. The application decides the shape of the cluster.
 //   - While discovery runs, the node also asks one other member at a time, and has its VM connect to the members that only
 //     the companion knows.
+//   - It has its VM do that once after it has itself joined a lost node. That node takes the VM and the other members for
+//     one partition, so no later join would introduce them to each other.
 //
 // It compares shortly after each change and then with exponential backoff, for as long as it runs. A node that the owner or
 // discovery disconnected on purpose is left alone until it connects again; `{apart, 1, Node}` asks a native peer to do the same.
@@ -33,6 +35,7 @@ public:
   explicit mesh(state& s) : s_(s) {}
 
   void unsettled(); // A connection or the set of members has changed.
+  void rejoined();
   void set_discovery(discovery_state now);
   void connected(etf::atom const& node) { apart_.erase(node); }
   void keep_apart(etf::atom const& node);
@@ -60,6 +63,7 @@ private:
   std::set<etf::atom> apart_;
   absences missing_here_;
   absences missing_in_app_;
+  bool has_rejoined_ = false; // Since the last comparison with the VM.
 };
 
 } // namespace remora::global

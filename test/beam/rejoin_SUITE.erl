@@ -8,7 +8,8 @@
 cases() ->
     [released_names_stay_released, release_overtakes_the_reconnection,
      release_reaches_a_node_that_has_not_joined, release_reaches_a_node_that_connects_later,
-     nodes_that_drop_each_other_disconnect, lone_vm_rejoins_as_a_plain_one].
+     nodes_that_drop_each_other_disconnect, join_with_a_companion_brings_its_vm_back,
+     lone_vm_rejoins_as_a_plain_one].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -40,18 +41,25 @@ ways_to_release() ->
 
 %% A row that returned would meet its successor in a conflict, which kills one of the two.
 release_while_cut_off(Config, Release) ->
-    [Vm | Others] = Vms = remora_ct:peers(Config),
-    [{ok, _} = shim_ct:start(Each, #{call_timeout => ?WAIT}) || Each <- Vms],
-    shim_ct:await_global(Vms),
+    [Vm | Others] = Vms = cut_off_first_vm(Config),
     Nodes = [Node || #{node := Node} <- Others],
-    rcall(Vm, ?MODULE, hold, [first]),
-    true = rcall(Vm, erlang, disconnect_node, [hd(Nodes)]),
-    timer:sleep(400), % The other nodes drop the VM meanwhile. The checks hold even if they have not.
     Passed = remora_ct:run(Vm, fun() -> Release(Nodes) end, 3 * ?WAIT),
     shim_ct:await_global(Vms),
     ?assertEqual([], [Name || {Name, Old, New} <- Passed, Pid <- [Old, New],
                               not rcall(Vm, erlang, is_process_alive, [Pid])]),
     [await_holder(Each, Name, New) || Each <- Vms, {Name, _, New} <- Passed].
+
+%% The loss of one connection leaves each of its two VMs with only its companion.
+cut_off_first_vm(Config) ->
+    [Vm, #{node := Node} = Second, _] = Vms = remora_ct:peers(Config),
+    [{ok, _} = shim_ct:start(Each, #{call_timeout => ?WAIT}) || Each <- Vms],
+    shim_ct:await_global(Vms),
+    rcall(Vm, ?MODULE, hold, [first]),
+    true = rcall(Vm, erlang, disconnect_node, [Node]),
+    %% A message in flight can reconnect them instead, and the checks hold then too.
+    IsAlone = fun(Each) -> length(rcall(Each, erlang, nodes, [])) =:= 1 end,
+    remora_time:await_by_clock(fun() -> lists:all(IsAlone, [Vm, Second]) end, 2_000),
+    Vms.
 
 hold(Name) ->
     [Pid] = shimnode:spawn_idle(1),
@@ -111,6 +119,16 @@ nodes_that_drop_each_other_disconnect(Config) ->
      || {Each, #{node := Node}} <- [{Vm, Plain}, {Plain, Vm}]],
     [ok = rcall(Each, sys, resume, [global_name_server]) || Each <- [Vm, Plain]],
     wait_until(fun() -> rcall(Vm, erlang, nodes, []) =:= [] end, ?WAIT).
+
+%% The second VM is cut off from the third one too, and nothing else would connect those two.
+join_with_a_companion_brings_its_vm_back(Config) ->
+    [Vm, Second, Third] = Vms = cut_off_first_vm(Config),
+    Companion = rcall(Second, remora_state, companion, []),
+    wait_until(fun() ->
+                   _ = rcall(Vm, net_kernel, connect_node, [Companion]),
+                   lists:member(maps:get(node, Third), rcall(Second, remora_global, known_nodes, []))
+               end, ?WAIT),
+    shim_ct:await_global(Vms).
 
 %% OTP's locker has its short wait while it knows no node. The first attempt finds the other VM locked.
 lone_vm_rejoins_as_a_plain_one(Config) ->
