@@ -50,6 +50,7 @@ class History:
         tables = [set(table) for view in self._views for table in view['tables']]
         notices = {(vm_of(record.pid), record.key) for record in self._records['name_lost']}
         return {'releases': sum(call.operation == 'unregister' and is_ok(call.result) for call in self.calls),
+                'first_registration': max((record.ms for record in self._records['first_registration']), default=0),
                 'returned': len(self._records['returned']),
                 'killed': sum(not self._had_rival(record) for record in self._records['killed']),
                 'silent_losers': sum((vm_of(view['pid']), key) not in notices

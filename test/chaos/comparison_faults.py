@@ -17,6 +17,7 @@ PARTITION_SECONDS = 16
 BROKEN_LINK_SECONDS = 22
 # The damage of a restart begins this much earlier and ends this much later, for the messages on their way.
 IN_FLIGHT_SECONDS = 0.3
+DEAD_HOST = 200  # No host has this number.
 
 
 # ---- No fault ----
@@ -57,6 +58,11 @@ def newcomer(trial):
     return [damage]
 
 
+def start_beside_dead_host(trial):
+    trial.hosts[0].application_flags += ['dead_hosts', f'["{network.address(DEAD_HOST)}"]']
+    return newcomer(trial)
+
+
 # ---- Faults of VMs and their links ----
 
 def storm(trial, gaps=(0.1, 1.4)):
@@ -76,6 +82,12 @@ def fast_storm(trial):
 def one_reset(trial):
     near, far = trial.random.sample(trial.hosts, 2)
     _reset_under_load(trial, near, near.vm_pids, far, far.vm_pids)
+    return [Damage({near.number}, {far.number})]
+
+
+def release_in_rejoin(trial):
+    near, far = trial.random.sample(trial.hosts, 2)
+    trial.check(near, f"comparison_stress:release_in_rejoin('{far.vm_node}')")
     return [Damage({near.number}, {far.number})]
 
 
@@ -133,9 +145,10 @@ def companion_reset(trial):
 
 
 COMPANION_FAULTS = {fault.__name__: fault for fault in (companion_kill, companion_stop, companion_reset)}
-NO_FAULTS = {fault.__name__: fault for fault in (none, bulk_rpc, busy_vm, name_churn, visitor, newcomer)}
-FAULTS = NO_FAULTS | {fault.__name__: fault for fault in (storm, fast_storm, one_reset, broken_link, partition, vm_kill,
-                                                          rolling, vm_pause)} | COMPANION_FAULTS
+NO_FAULTS = {fault.__name__: fault for fault in (none, bulk_rpc, busy_vm, name_churn, visitor, newcomer,
+                                                 start_beside_dead_host)}
+FAULTS = NO_FAULTS | {fault.__name__: fault for fault in (storm, fast_storm, one_reset, release_in_rejoin, broken_link,
+                                                          partition, vm_kill, rolling, vm_pause)} | COMPANION_FAULTS
 
 
 def _reset_under_load(trial, near, near_pids, far, far_pids):

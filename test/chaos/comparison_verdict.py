@@ -14,7 +14,7 @@ COLUMNS = {
     'register_name_blocked': '`global:register_name`, s', 'trans_blocked': '`global:trans`, s',
     'rpc_blocked': 'RPC, s', 'nodedowns': 'nodedowns', 'reported_down': 'reported down',
     'missed': 'missed broadcasts', 'failed_rpcs': 'failed RPCs', 'not_found': 'names not found',
-    'wrong': 'wrong results',
+    'wrong': 'wrong results', 'first_registration': 'first registration, ms',
 }
 
 # With remora these counts must be zero. None of them grows when the machine is merely slow.
@@ -63,14 +63,14 @@ def missed_targets(results):
 
 
 def table(results, modes):
-    """Counts are sums over the trials, and seconds are those of the worst. A value that misses the target is bold."""
+    """Counts are sums over the trials, and times are those of the worst. A value that misses the target is bold."""
     misses = missed_targets(results)
 
     def value(fault, mode, name):
         numbers = [counts[name] for counts in results.get((fault, mode), [])]
         if not numbers or (mode, name) == ('plain', 'reported_down'):
             return '-'
-        text = str(max(numbers) if name in BLOCKING else sum(numbers))
+        text = str(max(numbers) if name in (*BLOCKING, 'first_registration') else sum(numbers))
         return f'**{text}**' if (fault, mode, name) in misses else text
 
     def cell(fault, name):

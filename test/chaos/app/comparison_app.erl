@@ -29,7 +29,8 @@ init(plain) ->
     {ok, {#{}, [#{id => pg, start => {pg, start_link, []}}]}};
 %% With epmd as the source, companions redial each other at once, which a list of VMs would hide.
 init(Visibility) ->
-    Hosts = [lists:last(string:split(atom_to_list(Vm), "@")) || Vm <- setting(vms)],
+    Hosts = [lists:last(string:split(atom_to_list(Vm), "@")) || Vm <- setting(vms)]
+        ++ application:get_env(chaos, dead_hosts, []),
     Options = #{visibility => Visibility, discovery => #{sources => [{epmd, Hosts}]}},
     {ok, {#{}, [remora:child_spec(Options)]}}.
 

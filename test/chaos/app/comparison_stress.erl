@@ -1,7 +1,8 @@
-%% The work of the comparison's rows without a fault. Each function returns how many of its results were wrong.
+%% The work of the comparison's rows, besides the usual traffic. Each function returns how many of its results were wrong.
 -module(comparison_stress).
 
 -export([cast_bulk/2, compute_and_listen/1, broadcast_then_send/2, churn/2, visit/1, claim/1]).
+-export([release_in_rejoin/1]).
 -export([took/2]).
 
 -define(WAIT_MS, 30_000).
@@ -71,8 +72,32 @@ visit([Cookie | Vms]) ->
 
 %% A VM that has just started must not be granted the name that a running one holds.
 claim(Vm) ->
-    comparison_api:meet(Vm),
-    length([granted || ok <- [comparison_api:register(atom_to_binary(Vm), spawn(timer, sleep, [infinity]))]]).
+    Claim = fun() ->
+                comparison_api:meet(Vm),
+                comparison_api:register(atom_to_binary(Vm), spawn(timer, sleep, [infinity]))
+            end,
+    {Microseconds, Result} = timer:tc(Claim),
+    chaos_log:history(first_registration, #{ms => Microseconds div 1_000}),
+    length([granted || Result =:= ok]).
+
+%% This VM's own `global' gives each name to a successor. If the name returned, one of the two would be killed.
+release_in_rejoin(Vm) ->
+    Turn = fun(Number) ->
+               Key = comparison_names:key("rejoin", Number),
+               [First, Second] = Pair = [spawn(timer, sleep, [infinity]) || _ <- [1, 2]],
+               case comparison_api:register(Key, First) of
+                   ok -> global:unregister_name(Key), global:register_name(Key, Second);
+                   {error, _} -> no
+               end,
+               timer:sleep(20),
+               Pair
+           end,
+    erlang:disconnect_node(Vm),
+    Holders = lists:append(repeat(2, Turn)),
+    global:sync(),
+    Killed = [Pid || Pid <- Holders, not is_process_alive(Pid)],
+    [exit(Pid, shutdown) || Pid <- Holders],
+    length(Killed).
 
 count_missing(_Message, 0) ->
     0;
