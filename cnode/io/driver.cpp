@@ -197,7 +197,10 @@ asio::awaitable<void> driver::reach(node::connection_id id, std::string node, st
   };
   auto found = co_await find(node, given_port);
   if (!found.error.empty()) co_return fail(std::move(found.error), found.word);
-  auto c = co_await connect_for(node, found.addresses, found.port, options_.source);
+  // A host whose epmd has answered is not silent.
+  auto connecting = options_.peer_port ? connect_for(node, found.addresses, found.port, options_.source)
+                                       : connect_any(found.addresses, found.port, options_.source);
+  auto c = co_await std::move(connecting);
   if (!c.socket.is_open())
     co_return fail((given_port != 0 ? "it does not accept: " : "it is registered but does not accept: ") +
                        c.error,

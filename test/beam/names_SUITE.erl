@@ -120,45 +120,47 @@ lone_node_waits_for_nobody(Config) ->
          ?assertEqual(done, rcall(Vm, remora_state, name_sync, []))
      end) || Options <- [#{}, #{discovery => #{sources => [{nodes, ['absent@127.0.0.1']}]}}]].
 
-%% The round is still waiting for the silent host, because no attempt times out during this test.
+%% The suite's epmd listens on all addresses, so this test has its own.
 silent_host_is_not_waited_for(Config) ->
-    #{node := Node} = Old = peer(1, Config),
-    Holder = hold_plainly(Old, feed),
-    Port = remora_ct:free_port(),
-    Hole = discovery_parts:black_holes(["127.0.0.1"], Port),
-    [beside_listener(Config, Port, Side, [Node], fun(New) ->
-         wait_until(fun() -> rcall(New, remora_state, first_round, []) =:= over end, ?WAIT),
-         ?assertEqual({error, {taken, Holder}}, rcall(New, ?MODULE, try_name, [feed, ?WAIT]))
-     end) || Side <- [both, app]],
-    Hole ! stop.
-
-begun_handshake_is_waited_for(Config) ->
-    {Listener, Port} = raw_dist:listen(),
-    [beside_listener(Config, Port, Side, [], fun(New) ->
-         _ = rcall(New, ?MODULE, try_name, [free, 2_000]),
-         ?assertEqual(running, rcall(New, remora_state, first_round, []))
-     end) || Side <- [both, app]],
-    gen_tcp:close(Listener).
-
-%% Starts a VM whose discovery lists these nodes, and one that has this port.
-beside_listener(Config, Port, Side, Nodes, Test) ->
-    Name = lists:concat([remora_ct:unique("listed")]),
-    {ok, Registration, _} = raw_dist:epmd_register(remora_ct:epmd_port(Config), Name, Port),
-    Options = shim_ct:peer_opts(?MODULE),
-    Vm = shim_ct:start_vm(Config, "new", Options#{otp_args => ["-kernel", "net_setuptime", "120"]}),
-    Sources = [{nodes, [list_to_atom(Name ++ "@127.0.0.1") | Nodes]}],
-    Discovery = #{sources => Sources, side => Side, dial_timeout => 120_000},
+    true = os:putenv("ERL_EPMD_ADDRESS", "127.0.0.1"),
+    #{port := Port} = Epmd = remora_ct:start_epmd(proplists:get_value(priv_dir, Config)),
+    true = os:unsetenv("ERL_EPMD_ADDRESS"),
+    Own = [{epmd, Epmd} | Config],
+    Hole = discovery_parts:black_holes(["127.0.1.9"], Port),
+    #{node := Node} = Old = shim_ct:start_vm(Own, "old", shim_ct:peer_opts(?MODULE)),
+    Listed = {nodes, ['off@127.0.1.9', Node]},
     try
-        shim_ct:with(Vm, #{discovery => Discovery}, fun() -> Test(Vm) end)
+        Holder = hold_plainly(Old, feed),
+        [with_patient_vm(Own, Source, Side, fun(New) ->
+             wait_until(fun() -> rcall(New, remora_state, first_round, []) =:= over end, ?WAIT),
+             ?assertEqual({error, {taken, Holder}}, rcall(New, ?MODULE, try_name, [feed, ?WAIT]))
+         end) || {Source, Side} <- [{Listed, both}, {Listed, app}, {{epmd, ["127.0.1.9", "127.0.0.1"]}, both}]]
     after
-        remora_ct:stop(Vm),
-        gen_tcp:close(Registration)
+        Hole ! stop,
+        lists:foreach(fun remora_ct:stop/1, [Old, Epmd])
     end.
 
+%% The node's epmd has answered, and its own port does not.
+begun_handshake_is_waited_for(Config) ->
+    Port = remora_ct:free_port(),
+    Hole = discovery_parts:black_holes(["127.0.0.1"], Port),
+    {ok, Registration, _} = raw_dist:epmd_register(remora_ct:epmd_port(Config), "slow", Port),
+    [with_patient_vm(Config, {nodes, ['slow@127.0.0.1']}, Side, fun assert_round_is_awaited/1)
+     || Side <- [both, app]],
+    Hole ! stop,
+    gen_tcp:close(Registration).
+
 slow_source_is_waited_for(Config) ->
-    Vm = peer(1, Config),
-    Discovery = #{sources => [{custom, fun() -> timer:sleep(infinity) end}], ask_timeout => 120_000},
-    {ok, _} = shim_ct:start(Vm, #{discovery => Discovery}),
+    with_patient_vm(Config, {custom, fun() -> timer:sleep(infinity) end}, both, fun assert_round_is_awaited/1).
+
+%% No question or dial of this VM times out during a test, so only an answer can end its first round.
+with_patient_vm(Config, Source, Side, Test) ->
+    Options = shim_ct:peer_opts(?MODULE),
+    Vm = shim_ct:start_vm(Config, "new", Options#{otp_args => ["-kernel", "net_setuptime", "120"]}),
+    Discovery = #{sources => [Source], side => Side, ask_timeout => 120_000, dial_timeout => 120_000},
+    try shim_ct:with(Vm, #{discovery => Discovery}, fun() -> Test(Vm) end) after remora_ct:stop(Vm) end.
+
+assert_round_is_awaited(Vm) ->
     _ = rcall(Vm, ?MODULE, try_name, [free, 2_000]),
     ?assertEqual(running, rcall(Vm, remora_state, first_round, [])).
 

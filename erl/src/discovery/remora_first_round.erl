@@ -42,6 +42,12 @@ unanswered_socket(Name) ->
         {ok, Handshake} = net_kernel:node_info(binary_to_existing_atom(Name), owner),
         {links, Links} = process_info(Handshake, links),
         [Socket] = lists:filter(fun erlang:is_port/1, Links),
-        [Socket || lists:member(connecting, maps:get(states, inet:info(Socket)))]
+        [Socket || lists:member(connecting, maps:get(states, inet:info(Socket))),
+                   is_first_request(Socket)]
     catch error:_ -> [] % The attempt has ended, has yet to open a socket, or uses another carrier.
     end.
+
+%% A host whose epmd has answered is not silent. Only the connection to epmd has no packet header.
+is_first_request(Socket) ->
+    inet:getopts(Socket, [packet]) =:= {ok, [{packet, 0}]}
+        orelse erl_epmd:listen_port_please("", "") =/= {ok, 0}.
