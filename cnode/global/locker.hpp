@@ -8,6 +8,7 @@
 // of our partition. While locks are asked for, what arrives waits; the latest word of each node is kept.
 #pragma once
 
+#include "base/lapsing_map.hpp"
 #include "global/locking.hpp"
 
 #include <functional>
@@ -40,7 +41,7 @@ public:
   std::function<void(etf::atom const&)> on_stalled;
 
   void add(candidate peer);
-  void hurry(etf::atom const& node); // A write waits for the join with it.
+  void hurry(etf::atom const& node); // The next attempt comes soon, if that node waits to join.
   void members_added();              // By the join of two other nodes.
   void cancel(etf::atom const& node, std::uint64_t my_tag, announcement const* last_words = nullptr);
   void lock_set(etf::pid const& peer_locker, bool set, std::uint64_t my_tag);
@@ -78,7 +79,8 @@ private:
   calls calls_;
   locking locking_;
   std::map<etf::atom, candidate> candidates_;
-  std::map<etf::atom, word> words_; // that wait
+  std::map<etf::atom, word> words_;           // that wait
+  base::lapsing_map<etf::atom, bool> recent_; // These have lately become candidates.
 
   phase phase_ = phase::idle;
   candidate peer_;

@@ -9,7 +9,7 @@ cases() ->
     [released_names_stay_released, release_overtakes_the_reconnection,
      release_reaches_a_node_that_has_not_joined, release_reaches_a_node_that_connects_later,
      nodes_that_drop_each_other_disconnect, join_with_a_companion_brings_its_vm_back,
-     lone_vm_rejoins_as_a_plain_one].
+     replaced_holder_is_on_another_vm, lone_vm_rejoins_as_a_plain_one, vm_follows_an_expulsion].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -23,8 +23,7 @@ end_per_testcase(_, Config) ->
 released_names_stay_released(Config) ->
     release_while_cut_off(Config, fun(Others) ->
         Held = lists:map(fun hold/1, ways_to_release()),
-        lists:foreach(fun net_kernel:connect_node/1, Others),
-        _ = sys:get_state(remora_global_repair),
+        reconnect(Others),
         lists:map(fun pass_on/1, Held)
     end).
 
@@ -34,6 +33,20 @@ release_overtakes_the_reconnection(Config) ->
         ok = sys:suspend(net_kernel),
         try [pass_on(hold(Way)) || Way <- ways_to_release()] after sys:resume(net_kernel) end
     end).
+
+replaced_holder_is_on_another_vm(Config) ->
+    [Old] = rcall(peer(3, Config), shimnode, spawn_idle, [1]),
+    release_while_cut_off(Config, fun(Others) ->
+        Name = {remora_registry, re_register},
+        ok = remora_registry:register(Name, Old),
+        reconnect(Others),
+        [pass_on({Name, Old})]
+    end).
+
+%% Afterwards remora writes through the VM, because the companion lacks one of these.
+reconnect(Nodes) ->
+    lists:foreach(fun net_kernel:connect_node/1, Nodes),
+    sys:get_state(remora_global_repair).
 
 ways_to_release() ->
     [{remora_registry, unregister}, {remora_registry, re_register},
@@ -46,7 +59,7 @@ release_while_cut_off(Config, Release) ->
     Passed = remora_ct:run(Vm, fun() -> Release(Nodes) end, 3 * ?WAIT),
     shim_ct:await_global(Vms),
     ?assertEqual([], [Name || {Name, Old, New} <- Passed, Pid <- [Old, New],
-                              not rcall(Vm, erlang, is_process_alive, [Pid])]),
+                              not rcall(Vm, erpc, call, [node(Pid), erlang, is_process_alive, [Pid]])]),
     [await_holder(Each, Name, New) || Each <- Vms, {Name, _, New} <- Passed].
 
 %% The loss of one connection leaves each of its two VMs with only its companion.
@@ -149,6 +162,16 @@ lone_vm_rejoins_as_a_plain_one(Config) ->
     ?assertEqual(Count({remove_from_known, Companion}), Count({add_to_known, [Companion]})),
     Locked = [Known || {trace, _, send, {'$gen_cast', {lock_set, _, true, Known, _}}, _} <- Trace()],
     ?assertEqual([], lists:usort(Locked) -- [[Companion]]).
+
+%% Unlike the companion's locker, that of the VM would wait for the hung one until net_ticktime.
+vm_follows_an_expulsion(Config) ->
+    [Vm, _, Hung] = Vms = remora_ct:peers(Config),
+    [{ok, _} = shim_ct:start(Each, #{membership => #{expel => dead}}) || Each <- Vms],
+    shim_ct:await_global(Vms),
+    wait_until(fun() -> rcall(Vm, remora_health, alive_count, []) =:= {ok, 3} end, ?WAIT),
+    rcall(Hung, ?MODULE, hold, [feed]),
+    remora_ct:freeze(Hung),
+    try await_holder(Vm, feed, undefined) after remora_ct:thaw(Hung) end.
 
 prevent_joins(Vms) ->
     [rcall(Vm, shimnode, hear, [fun() -> erlang:suspend_process(locker()) end]) || Vm <- Vms].

@@ -334,6 +334,30 @@ TEST_CASE("claims: a join begins early where only one of a VM and its companion 
   CHECK(s.did("set_lock"));
 }
 
+TEST_CASE("claims: a companion begins a join before a lone VM would") {
+  member_of s({"app@h"});
+  SUBCASE("its own VM is alone") {}
+  SUBCASE("the VM of another companion returns") {
+    s.join("c_remora@h");
+    s.feed(global::companion_of{etf::atom("c_remora@h"), etf::atom("c@h")});
+  }
+  s.feed(global::node_up{etf::atom("c@h"), 7, false});
+  s.hears("c@h", test::init_connect_of("c@h"));
+  s.pass(199ms);
+  CHECK(s.did("set_lock"));
+}
+
+TEST_CASE("claims: a companion does not hurry to join a node that flaps") {
+  member_of s({"app@h"});
+  s.feed(global::node_up{etf::atom("c@h"), 7, false});
+  s.hears("c@h", test::init_connect_of("c@h"));
+  s.feed(global::node_down{etf::atom("c@h")});
+  s.feed(global::node_up{etf::atom("c@h"), 7, false});
+  s.hears("c@h", test::init_connect_of("c@h"));
+  s.pass(500ms);
+  CHECK_FALSE(s.did("set_lock"));
+}
+
 TEST_CASE("claims: a write that a lost member may have missed is repeated before it is answered") {
   companion s;
   s.has_row(pid("app@h"));

@@ -33,6 +33,9 @@ change({up, Node, Type}, {_, Services, Nodes} = Tables) ->
 change({down, Node, Reason}, {_, Services, _} = Tables) ->
     true = ets:delete(Services, {peer, Node}),
     case Tables =:= ?LIVE andalso is_peer_of_vm(Node) of
+        true when Reason =:= expelled ->
+            _ = spawn(remora_link, disconnect, [Node]), % This VM's `global' would go on waiting for it.
+            [];
         true -> [];
         false -> down(Node, Reason, Tables)
     end;

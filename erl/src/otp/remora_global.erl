@@ -128,10 +128,19 @@ commit({register, Name, Pid, Resolve}, Locked) ->
         [Holder | _] -> {no, {taken, Holder}}
     end;
 commit({re_register, Name, Pid, Resolve}, Locked) ->
-    ok = change(members(Locked), {register, Name, Pid, Resolve}),
+    Members = members(Locked),
+    ok = change(companion_to_release(Name, Pid, Members), {unregister, Name}),
+    ok = change(Members, {register, Name, Pid, Resolve}),
     yes;
 commit({unregister, _} = Request, Locked) ->
     change(members(Locked), Request).
+
+%% The companion passes on the end of a holder on a node that this VM lacks only for an `unregister'
+%% (cnode/global/recall.cpp).
+companion_to_release(Name, Successor, Members) ->
+    [Node || {Holder, _} <- [registration(Name)], Holder =/= Successor,
+             not lists:member(node(Holder), Members ++ nodes(hidden)),
+             Node <- Members, Node =:= remora_state:companion()].
 
 %% @doc Runs Fun in the registrar of `global', where an exception would stop the VM. It begins only if all nodes answer,
 %% because `global' would wait for a silent one without naming it.

@@ -1,4 +1,4 @@
-%%% @doc Lets a VM that has lost all members but its companion rejoin as soon as a plain VM would.
+%%% @doc Lets a VM that knows only its companion join others as soon as a plain VM would.
 %%%
 %%% OTP's locker begins a join after 200 ms if it knows no node, and after more than a second
 %%% otherwise. So while such a VM waits to join, the locker's copy of the members leaves the
@@ -20,8 +20,6 @@
 -record(haste, {
     locker :: pid() | undefined,
     known = #{} :: map(),
-    %% A first join is left to the companion, which gives up on a member that hangs.
-    had_members = false :: boolean(),
     phase = off :: off | {awaiting_idle_locker | left_out, Companion :: node()},
     timer :: reference() | undefined
 }).
@@ -54,13 +52,13 @@ stop(#haste{phase = {left_out, Companion}, known = Known, locker = Locker} = Has
 stop(Haste) ->
     Haste#haste{phase = off}.
 
-update(Companion, #haste{known = Known, had_members = HadMembers, phase = Phase} = Haste) ->
+update(Companion, #haste{known = Known, phase = Phase} = Haste) ->
     {Members, Marks} = lists:partition(fun erlang:is_atom/1, maps:keys(Known)),
-    IsWanted = HadMembers andalso Members =:= [Companion] andalso lists:keymember(pending, 1, Marks),
+    IsWanted = Members =:= [Companion] andalso lists:keymember(pending, 1, Marks),
     case {IsWanted, Phase} of
         {true, off} -> await_idle_locker(Companion, Haste);
         {true, _} -> Haste;
-        {false, _} -> stop(Haste#haste{had_members = HadMembers orelse Members -- [Companion] =/= []})
+        {false, _} -> stop(Haste)
     end.
 
 %% The name server ignores the timers that it does not know.
