@@ -186,7 +186,10 @@ void core::at_name_server(etf::view m) {
   }
   if (*tag == "remove_connection" && *arity == 2 && m.element(1)->is_atom()) {
     etf::atom const node(*m.element(1)->atom_text());
-    return state_.potentially_known(node) ? partitions_.on_remove_connection(node) : joining_.doubt(node);
+    if (state_.potentially_known(node)) return partitions_.on_remove_connection(node);
+    // The connection stays, but no write of that node reaches its rows here any more.
+    state_.drop_rows_of({{node, state_.now()}});
+    return joining_.doubt(node);
   }
   if (*tag == "whereis" && *arity == 3) { // obsolete: {whereis, Name, From}
     auto const* const e = find(*m.element(1));

@@ -358,6 +358,15 @@ TEST_CASE("claims: a companion does not hurry to join a node that flaps") {
   CHECK_FALSE(s.did("set_lock"));
 }
 
+TEST_CASE("claims: the rows of a node go when it drops this one, also if it had not joined") {
+  companion s;
+  s.feed(global::node_up{etf::atom("c@h"), 7, false});
+  s.has_row(pid("c@h"));
+  REQUIRE(s.holder() == pid("c@h"));
+  s.hears("c@h", "{remove_connection,'c@h'}");
+  CHECK(s.holder().empty());
+}
+
 TEST_CASE("claims: a write that a lost member may have missed is repeated before it is answered") {
   companion s;
   s.has_row(pid("app@h"));
