@@ -17,7 +17,7 @@ namespace {
 
 constexpr std::uint64_t follow_up_ms = 20;
 constexpr std::uint64_t hurried_ms = 100; // It is the wait of a node that knows no other.
-constexpr auto flap_time = std::chrono::seconds(2);
+constexpr auto flap_time = std::chrono::seconds(10);
 
 // Known: plain names (protocol.md 7.6).
 etf::term lock_set_message(state const& s, bool set, etf::term const* tag) {
@@ -40,14 +40,14 @@ void locker::add(candidate peer) {
   auto const node = peer.node;
   candidates_.insert_or_assign(node, std::move(peer));
   if (phase_ == phase::idle) set_timer(); // anew, as global.erl: its connections to others are as young
-  recent_.lapse(s_.now());
-  bool const flaps = recent_.find(node) != nullptr;
-  recent_.put(node, true, s_.now());
-  if (flaps) return; // An early join would not last, and would only hold up the writers.
   // A VM that knows only its companion begins after 200 ms. This locker goes first, because it gives up on a hung member.
+  if (s_.nodes.app() && !s_.nodes.knows_others()) return hurry(node);
   auto const is_its_companion = [&](auto const& member) { return s_.nodes.vm_of(member.first) == node; };
-  bool const has_only_its_vm = s_.nodes.app() && !s_.nodes.knows_others();
-  if (has_only_its_vm || std::ranges::any_of(s_.nodes.known(), is_its_companion)) hurry(node);
+  if (std::ranges::none_of(s_.nodes.known(), is_its_companion)) return;
+  // If that VM keeps returning, an early join would not last, and would only hold up the writers.
+  recent_.lapse(s_.now());
+  if (recent_.find(node) == nullptr) hurry(node);
+  recent_.put(node, true, s_.now());
 }
 
 // What global.erl waits, and up to half of it less: two nodes that collided do not collide for ever.

@@ -348,7 +348,8 @@ TEST_CASE("claims: a companion begins a join before a lone VM would") {
 }
 
 TEST_CASE("claims: a companion does not hurry to join a node that flaps") {
-  member_of s({"app@h"});
+  member_of s({"app@h", "c_remora@h"});
+  s.feed(global::companion_of{etf::atom("c_remora@h"), etf::atom("c@h")});
   s.feed(global::node_up{etf::atom("c@h"), 7, false});
   s.hears("c@h", test::init_connect_of("c@h"));
   s.feed(global::node_down{etf::atom("c@h")});
