@@ -33,6 +33,8 @@ core::core(std::array<etf::pid, roles> pids, std::uint32_t creation, options opt
   };
   rejoining_.anew = [this](etf::atom const& node, bool ours) {
     if (!ours && joining_.begun_anew(node)) return; // both began
+    // Its writes stop reaching this node, and a join drops only the rows of former members.
+    if (!state_.nodes.is_known(node)) state_.drop_rows_of({{node, state_.now()}});
     joining_.forget(node);
     registrar_.forget(node);
     joining_.open_anew(node);
