@@ -105,7 +105,7 @@ unknown_to(Member, Nodes, Deadline) ->
 %% It dials no node.
 -spec have_any([node()], Names :: [term()], remora_time:deadline()) -> boolean().
 have_any(Nodes, Names, Deadline) ->
-    Connected = Nodes -- (Nodes -- nodes()),
+    Connected = remora_global:connected(Nodes),
     Answers = remora_erpc:multicall(Connected, global, registered_names, [], ask_ms(Deadline)),
     Names -- lists:append([Theirs || {ok, Theirs} <- Answers]) =/= Names.
 

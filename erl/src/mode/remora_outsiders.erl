@@ -11,7 +11,7 @@
 %% @doc A node that does not answer within Ms is not among them.
 -spec among(Unjoined :: [node()], Ms :: non_neg_integer()) -> [node()].
 among(Unjoined, Ms) ->
-    OfVm = [Node || remora_state:shares_global(), Node <- Unjoined, lists:member(Node, nodes())],
+    OfVm = [Node || remora_state:shares_global(), Node <- remora_global:connected(Unjoined)],
     of_vm(OfVm, Ms) ++ of_companion(Unjoined -- OfVm, Ms).
 
 %% A node's request to join comes before its answer, so the joins are read again afterwards.

@@ -8,7 +8,7 @@
 
 -export([start_link/0, submit/5, write/3, release/1, held/1, registration/1, is_meant/2, known_nodes/0]).
 -export([while_all_locked/1, members/1, change/2, while_locked/2, delete_on/3]).
--export([joins/1, joins_all/1, rows/2, select_arguments/1, whereis/1]).
+-export([connected/1, joins/1, joins_all/1, rows/2, select_arguments/1, whereis/1]).
 -export([init/1]).
 
 -export_type([request/0, registration/0, answer/0, row/0]).
@@ -195,6 +195,8 @@ silent_nodes() ->
     {_, Failed} = gen_server:multi_call(connected(known_nodes()), global_name_server, get_protocol_version, ?ANSWER_MS),
     lists:sort(connected(Failed)).
 
+%% @doc A call to any of the others would dial it.
+-spec connected([node()]) -> [node()].
 connected(Nodes) -> Nodes -- (Nodes -- nodes()).
 
 %% @doc Runs Fun with the lock of this VM's `global', which keeps out writes and joins. Fun is told whether the lock was

@@ -83,21 +83,18 @@ recall_from(Node, Name, Pid, Deadline) ->
 %% VM share it.
 lock_and_delete(Node, Name, Pid, Deadline) ->
     Lock = {global, {?MODULE, node()}},
-    case global:set_lock(Lock, if_connected(Node), 0) of
+    case global:set_lock(Lock, remora_global:connected([Node]), 0) of
         true ->
             ok = case is_stale_on(Node, Name, Pid, Deadline) of
-                     true -> remora_global:delete_on(if_connected(Node), Name, ?CALL_MS);
+                     true -> remora_global:delete_on(remora_global:connected([Node]), Name, ?CALL_MS);
                      false -> ok
                  end,
-            true = global:del_lock(Lock, if_connected(Node)),
+            true = global:del_lock(Lock, remora_global:connected([Node])),
             ok;
         false ->
             timer:sleep(?RETRY_MS),
             recall_from(Node, Name, Pid, Deadline)
     end.
-
-%% A call would dial a node that `global' has just dropped.
-if_connected(Node) -> [Node || lists:member(Node, nodes())].
 
 is_stale_on(Node, Name, Pid, Deadline) ->
     ask(Node, global, whereis_name, [Name], Deadline) =:= {ok, Pid}
