@@ -87,7 +87,8 @@ public:
   void close(effects& out); // these and what stands
 
   // For the status and the news, kept by the core.
-  bool has_answered = false;
+  bool has_answered = false; // One host of several is enough.
+  bool has_finished = false; // All its questions have been answered or have failed, at least once.
   std::optional<failure> trouble{};
   std::optional<failure> warning{};
   std::uint64_t answers = 0; // complete or not

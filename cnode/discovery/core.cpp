@@ -369,7 +369,7 @@ void core::machine::remove_source(asking& s) {
 
 void core::machine::ask_source(asking& s) {
   if (std::holds_alternative<multicast>(s.what())) { // what it lists comes by itself
-    s.has_answered = true;
+    s.has_answered = s.has_finished = true;
     return set_trouble(s, s.standing_trouble());
   }
   if (s.is_held()) return;
@@ -381,6 +381,7 @@ void core::machine::ask_source(asking& s) {
 void core::machine::take_listing(asking& s) {
   auto l = s.take();
   ++s.answers;
+  s.has_finished = true;
   auto too_many = list(s, l.nodes);
   for (auto const& name : l.kept) nodes_.keep(s.slot(), name, s.answers);
   if (l.keeps_connected) nodes_.keep_connected(s.slot(), s.answers);
@@ -459,6 +460,7 @@ void core::machine::on(answered const& e) {
       take_listing(*s);
     else if (std::holds_alternative<names>(e.what))
       (void)list(*s, s->nodes_so_far().subspan(earlier)); // The whole listing reports any trouble.
+    if (std::holds_alternative<names>(e.what)) s->has_answered = true;
     follow_events(*s);
   } else if (auto* const standing = find_source(e.id, true)) {
     standing_failed(*standing, e.what);
@@ -655,7 +657,7 @@ discovery::roster core::machine::roster() const {
     if (s->omits_running_nodes()) out.partial_sources.push_back(s->label());
     if (out.gap.empty() && s->trouble)
       out.gap = fmt::format("the discovery source `{}` has failed ({})", s->label(), s->trouble->text);
-    if (out.gap.empty() && !s->has_answered)
+    if (out.gap.empty() && !s->has_finished)
       out.gap = fmt::format("the discovery source `{}` has not answered yet", s->label());
     s->evidence.add_to(out, s->label());
     if (s->group() == nullptr) continue;

@@ -628,6 +628,20 @@ TEST_CASE("discovery: a round names what it waits for, and one epmd does not hol
   CHECK(awaited().empty());
 }
 
+TEST_CASE("discovery: each epmd counts as it answers, but the roster needs them all") {
+  auto o = custom_only();
+  o.sources = {epmd_hosts{{"off", "on"}}};
+  paper p(o);
+  p.start();
+  CHECK_FALSE(p.c.status().sources.front().answered);
+  p.answer(2, names{{"b"}});
+  CHECK(p.c.status().sources.front().answered);
+  CHECK_FALSE(p.c.roster().gap.empty());
+  p.answer(1, failed{cause::no_epmd, "off: no route to host"});
+  CHECK(p.c.status().sources.front().answered);
+  CHECK_FALSE(p.c.roster().gap.empty());
+}
+
 TEST_CASE("discovery: .hosts.erlang is two steps: its hosts, then their epmds") {
   options o = custom_only();
   o.sources = {hosts_file{"/h"}};
