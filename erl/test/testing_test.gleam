@@ -78,6 +78,8 @@ pub fn a_peer_runs_the_libraries_of_its_caller_test() {
   let assert Ok([_, ..]) = start_inets()
   let assert Ok(peer) = testing.start_peer("with_inets")
   let assert Ok(Ok([])) = testing.run(peer, start_inets)
+  let assert Ok(bare) = testing.start_peer_without_libraries("without_inets")
+  let assert Ok(Ok([_, ..])) = testing.run(bare, start_inets)
 }
 
 @external(erlang, "application", "ensure_all_started")

@@ -2,7 +2,7 @@
 %%% @private
 -module(remora_testing_ffi).
 
--export([with_supervisor/2, has_peers/0, start_peer/1, run/2, stop_peer/2]).
+-export([with_supervisor/2, has_peers/0, start_peer/2, run/2, stop_peer/2]).
 -export([run_and_stay/3]).
 
 -import(remora_text, [shown/1]).
@@ -54,24 +54,24 @@ has_peers() ->
     Own = remora_options:companion_name(atom_to_binary(node())),
     lists:any(fun(Node) -> atom_to_binary(Node) =/= Own end, nodes()).
 
--spec start_peer(text()) -> {ok, {pid(), text()}} | {error, text()}.
-start_peer(_) when node() =:= nonode@nohost -> {error, <<"this VM is not a node; call cluster.start_node first">>};
-start_peer(Name) ->
+-spec start_peer(text(), WithLibraries :: boolean()) -> {ok, {pid(), text()}} | {error, text()}.
+start_peer(_, _) when node() =:= nonode@nohost -> {error, <<"this VM is not a node; call cluster.start_node first">>};
+start_peer(Name, WithLibraries) ->
     [_, Host] = string:split(atom_to_binary(node()), "@"),
     Node = <<Name/binary, "@", Host/binary>>,
     Path = [filename:absname(Directory) || Directory <- code:get_path(), not lists:prefix(code:lib_dir(), Directory)],
     try
         {ok, Peer, _} = peer:start(#{connection => standard_io, wait_boot => ?BOOT_MS, args => ["-pa" | Path]}),
         stop_with(self(), Peer),
-        join(Peer, Node)
+        join(Peer, Node, [Library || WithLibraries, Library <- libraries()])
     catch _:Reason -> {error, <<"the VM for ", Node/binary, " did not start: ", (shown(Reason))/binary>>}
     end.
 
 %% The VM gets its name after the boot, so that the cookie goes through its standard input and not its arguments.
-join(Peer, Node) ->
+join(Peer, Node, Libraries) ->
     case peer:call(Peer, remora_cluster, start_node, [Node, atom_to_binary(erlang:get_cookie())], ?BOOT_MS) of
         ok ->
-            lists:foreach(fun(Library) -> start_library(Peer, Library) end, libraries()),
+            lists:foreach(fun(Library) -> start_library(Peer, Library) end, Libraries),
             true = net_kernel:connect_node(binary_to_atom(Node)),
             ok = global:sync(),
             {ok, {Peer, Node}};

@@ -75,7 +75,17 @@ pub opaque type Peer {
 /// The peer starts the OTP applications that run in this VM, with their default
 /// settings, except those that depend on remora.
 pub fn start_peer(name: String) -> Result(Peer, String) {
-  use started <- result.map(do_start(name))
+  start(name, with_libraries: True)
+}
+
+/// As `start_peer`, but starts none of this VM's OTP applications. Use it when
+/// the test must set one up first, as with a schema for mnesia.
+pub fn start_peer_without_libraries(name: String) -> Result(Peer, String) {
+  start(name, with_libraries: False)
+}
+
+fn start(name: String, with_libraries libraries: Bool) -> Result(Peer, String) {
+  use started <- result.map(do_start(name, libraries))
   Peer(started.0, started.1)
 }
 
@@ -98,7 +108,7 @@ pub fn stop_peer(peer: Peer) -> Nil {
 }
 
 @external(erlang, "remora_testing_ffi", "start_peer")
-fn do_start(name: String) -> Result(#(Pid, String), String)
+fn do_start(name: String, libraries: Bool) -> Result(#(Pid, String), String)
 
 @external(erlang, "remora_testing_ffi", "run")
 fn do_run(node: String, function: fn() -> a) -> Result(a, String)
