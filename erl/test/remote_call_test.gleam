@@ -5,9 +5,27 @@ import gleam/dynamic/decode
 import gleam/erlang/process
 import gleam/list
 import gleam/string
+import remora/native
 import remora/remote_call.{RaisedError, RaisedExit, RaisedThrow, RpcRaised}
 import remora/settings
+import remora/unavailable
 import tests
+
+pub fn errors_say_that_the_function_may_have_run_test() {
+  let errors = [
+    remote_call.RpcTimeout,
+    remote_call.RpcNodeDown(tests.other),
+    remote_call.RpcBadRpc("{signal,killed}"),
+    remote_call.Unavailable(unavailable.NotRunning),
+  ]
+  let assert True =
+    list.map(errors, remote_call.describe_rpc_error)
+    |> list.append([
+      native.describe_call_error(native.Timeout),
+      native.describe_call_error(native.Unreachable),
+    ])
+    |> list.all(string.ends_with(_, "the function may have run"))
+}
 
 pub fn a_result_is_decoded_test() {
   tests.together()

@@ -2,12 +2,13 @@
 %% from the compiled specs and types, so a new one without a sentence fails here.
 -module(errors_SUITE).
 -include_lib("stdlib/include/assert.hrl").
--export([all/0, every_error_has_a_sentence/1, errors_are_found_in_types/1, no_scope_covers_both_kinds/1]).
+-export([all/0, every_error_has_a_sentence/1, errors_are_found_in_types/1, no_scope_covers_both_kinds/1,
+         rpc_may_have_run/1]).
 
 %% Nested types are followed this deep, which also ends recursive ones.
 -define(DEPTH, 8).
 
-all() -> [every_error_has_a_sentence, errors_are_found_in_types, no_scope_covers_both_kinds].
+all() -> [every_error_has_a_sentence, errors_are_found_in_types, no_scope_covers_both_kinds, rpc_may_have_run].
 
 every_error_has_a_sentence(_) ->
     ?assertEqual([], [{Module, Reason, Text} || Module <- public_modules(), Reason <- reasons(Module),
@@ -24,6 +25,11 @@ errors_are_found_in_types(_) ->
 no_scope_covers_both_kinds(_) ->
     Text = remora_error:format({no_scope, devices}),
     [?assertNotEqual(nomatch, string:find(Text, Words)) || Words <- ["devices", "remora_scope:start/1", "remora_groups:start_scope/1"]].
+
+rpc_may_have_run(_) ->
+    Killed = remora_erpc:call(node(), erlang, apply, [fun() -> exit(self(), kill) end, []], infinity),
+    [?assertMatch({_, {match, _}}, {Error, re:run(remora_error:format(Error), "may have run|is not known")})
+     || Error <- [Killed, {badrpc, system_limit}, {nodedown, node()}, not_running, timeout]].
 
 %% Users of the package have no checkout, so a path into it is of no help.
 is_sentence(Text) -> re:run(Text, "Unexpected|cnode/|erl/(doc|src)") =:= nomatch.

@@ -118,10 +118,11 @@ text({companion, {lost, Node, Reason}}) ->
 
 text(not_running) ->
     "Remora is not started, or the call needs the companion (status, connecting) and the companion is restarting. "
-    "remora_events reports when it is up.";
+    "remora_events reports when it is up. An RPC that was in flight when the companion ended may have run.";
 text(timeout) ->
     "The companion, or the node behind it, did not answer in time. For a write, it can also mean that a restarting "
-    "companion was not back in time. Whether the request was carried out is not known; check, or repeat it.";
+    "companion was not back in time. Whether the request was carried out is not known; check before you "
+    "repeat one that must not run twice.";
 text({taken, Pid}) -> ["The name belongs to the process ", term(Pid), " on ", text_of(node(Pid)), "."];
 text(already_named) ->
     "The process already has a global name, and can have only one. Unregister that name first.";
@@ -145,11 +146,14 @@ text(badarg) -> "An argument is of the wrong type.";
 text({badarg, {_Name, _Message}}) -> text(not_found);
 text(not_sent) -> "The C-node is not connected to that node and was told not to dial it, so nothing has run.";
 text(unknown_stream) -> "The C-node has no stream with this reference.";
-text({nodedown, Node}) -> ["The node ", text_of(Node), " is not connected, and could not be reached."];
+text({nodedown, Node}) ->
+    ["The node ", text_of(Node), " could not be reached, or was lost before it answered. The request may have run."];
 text({undef, {Module, Function, Arity}}) ->
     ["There is no function ", text_of(Module), ":", text_of(Function), "/", term(Arity), " on that node."];
 text({raised, Class, Reason}) -> ["The function raised ", text_of(Class), ": ", term(Reason), "."];
-text({badrpc, Reason}) -> ["The node refused the call: ", term(Reason), "."];
+text({badrpc, {signal, Reason}}) ->
+    ["The function was ended by the exit signal ", term(Reason), ". It may have run in part or in full."];
+text({badrpc, Reason}) -> ["The call has no result: ", term(Reason), ". The function may have run."];
 text({too_large, Bytes, Max}) ->
     ["The message takes ", term(Bytes), " bytes, more than ", term(Max), ". Send less at a time, or raise "
      "remora_settings:set_max_message_size/1."];

@@ -129,8 +129,9 @@ pub fn call_unchecked(
 /// The error as a sentence.
 pub fn describe_call_error(error: CallError) -> String {
   case error {
-    Timeout -> "the service did not answer in time"
-    Unreachable -> "the service is not running"
+    Timeout -> "the service did not answer in time; the function may have run"
+    Unreachable ->
+      "the service is not running, or exited during the call; the function may have run"
     Overloaded -> "the service is overloaded; try again later"
     Undefined -> "the service has no such function; generate its module again"
     BadArgument(position, expected) ->

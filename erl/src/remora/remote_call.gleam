@@ -46,9 +46,10 @@ pub type RpcError {
   RpcUndefined(module: String, function: String, arity: Int)
   /// The function raised: `reason` as Erlang prints it.
   RpcRaised(class: RaiseClass, reason: String)
-  /// The node refused the call for another reason.
+  /// Any other failure, such as an exit signal that ended the function. It may
+  /// have run.
   RpcBadRpc(reason: String)
-  /// The result is not what was expected.
+  /// The function has run, and its result is not what was expected.
   RpcBadResult(errors: List(decode.DecodeError))
   /// The arguments are too large; see `settings.set_max_message_size`. Nothing
   /// was sent.
@@ -58,7 +59,8 @@ pub type RpcError {
   RpcNoSuchAtom(text: String)
   /// The budget of new atoms is used up; see `settings.set_max_new_atoms`.
   RpcAtomBudgetSpent(limit: Int)
-  /// Remora is not started, or the companion ended while the call was in flight.
+  /// Remora is not started, or the companion ended while the call was in flight;
+  /// then the function may have run.
   Unavailable(why: Unavailable)
 }
 
@@ -160,7 +162,8 @@ pub fn call_typed(
 }
 
 /// Has a function run without waiting for it. `Ok` says that the request is on
-/// its way; what becomes of the call is not reported.
+/// its way; what becomes of the call is not reported. A hung node holds the
+/// caller once, for about a second, and further casts to it queue.
 ///
 /// ```gleam
 /// import remora/remote_call
@@ -207,9 +210,9 @@ pub fn multicall(
 /// ```
 pub fn describe_rpc_error(error: RpcError) -> String {
   case error {
-    RpcTimeout -> "the call timed out; the function may have run"
+    RpcTimeout -> "the call timed out" <> may_have_run
     RpcNodeDown(node) ->
-      node <> " is unreachable, or disconnected during the call"
+      node <> " is unreachable, or disconnected during the call" <> may_have_run
     RpcUndefined(module, function, arity) ->
       "the node has no function "
       <> module
@@ -218,7 +221,7 @@ pub fn describe_rpc_error(error: RpcError) -> String {
       <> "/"
       <> int.to_string(arity)
     RpcRaised(class, reason) -> class_text(class) <> ": " <> reason
-    RpcBadRpc(reason) -> "the node refused the call: " <> reason
+    RpcBadRpc(reason) -> "the call has no result: " <> reason <> may_have_run
     RpcBadResult(errors) ->
       "the result could not be decoded: " <> text.unexpected_shape(errors)
     RpcTooLarge(bytes, limit) -> text.too_large(bytes, limit)
@@ -226,9 +229,14 @@ pub fn describe_rpc_error(error: RpcError) -> String {
       "check the spelling (the Gleam module a/b is a@b): "
       <> text.no_such_atom(name)
     RpcAtomBudgetSpent(limit) -> text.atom_budget_spent(limit)
+    Unavailable(unavailable.NotRunning) ->
+      "remora is not running, or its companion ended during the call"
+      <> may_have_run
     Unavailable(why) -> unavailable.describe(why)
   }
 }
+
+const may_have_run = "; the function may have run"
 
 fn class_text(class: RaiseClass) -> String {
   case class {

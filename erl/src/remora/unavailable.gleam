@@ -24,7 +24,8 @@
 /// Why the companion did not do what it was asked.
 pub type Unavailable {
   /// Remora is not started, or the call needs the companion (status, connecting)
-  /// and it is restarting. `remora.CompanionUp` reports its return.
+  /// and it is restarting. `remora.CompanionUp` reports its return. A remote call
+  /// that was in flight when the companion ended may have run.
   NotRunning
   /// The companion did not answer in time. It may have done what it was asked.
   /// For a write, it can also mean that the companion was not back in time.
