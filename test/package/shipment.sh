@@ -51,7 +51,7 @@ ends_quietly() { # NAME PID PEER_PID
 # OTP logs the signal just before it begins to stop, and keeps its output for another second.
 ends_as_its_peer_dies() { # NAME PID PEER_PID
   prints "$1" rpc: && prints "$1" name: && kill -STOP "$3" && kill -TERM "$2" && prints "$1" SIGTERM &&
-    kill -KILL "$3" && wait "$2" && ! grep -iE 'lost|error|crash' "$dir/$1.log"
+    kill -KILL "$3" && wait "$2" && ! grep -iE 'error|crash' "$dir/$1.log"
 }
 explains() { # NAME SED_SCRIPT PATTERN
   LC_ALL=C sed "$2" "$server/app/remora/priv/remora" >"$server/app/$1" && chmod +x "$server/app/$1" || return 1
@@ -72,7 +72,7 @@ check "a command follows a VM to its companion" command_says "^b_remora@127.0.0.
 check "SIGTERM ends a node quietly" ends_quietly b "$b" "$a"
 check "its peer reports the loss" prints a "monitor: lost b@127.0.0.1"
 start c
-check "a node ends quietly while its peer goes too" ends_as_its_peer_dies c $! "$a"
+check "a node ends without a crash while its peer goes too" ends_as_its_peer_dies c $! "$a"
 check "a start names a missing loader, as on Alpine" explains no_loader 's|/ld-linux|/ld-other|' "needs the loader /.*ld-other"
 check "a start names a missing library" explains no_library 's|libssl\.so|libxyz.so|' libxyz
 check "a start names a C library that is too old" explains old_libc 's|GLIBC_2\.34|GLIBC_9.99|' GLIBC_9.99

@@ -7,7 +7,7 @@
 -module(remora_subscriptions).
 
 -export([subscribe/2, unsubscribe/1]).
--export([is_any/1, exists/2, subscribers/1, features/0, tell/3, tell_running/3, tell_of_key/4, event/1]).
+-export([is_any/1, exists/2, subscribers/1, features/0, tell/3, tell_loss/3, tell_of_key/4, event/1]).
 %% remora_subscribers
 -export([to_row/1]).
 
@@ -63,14 +63,17 @@ tell(Topics, Tag, Event) ->
     Rows = lists:append([ets:lookup(?TABLE, Topic) || Topic <- Topics]),
     lists:foreach(fun({_, Ref, Pid}) -> Pid ! {Tag, Ref, Event} end, Rows).
 
-%% @doc As tell/3, but a VM that stops tells only the processes of applications. The others, such as Gleam's `main',
-%% outlive its connections and its standard output, and would crash if they printed the event.
--spec tell_running([topic()], Tag :: atom(), Event :: term()) -> ok.
-tell_running(Topics, Tag, Event) ->
+%% @doc As tell/3, for a lost node. A VM that stops ends its standard output and then its connections. Processes
+%% outside applications, such as Gleam's `main', outlive both, and would crash if they printed such a loss.
+-spec tell_loss([topic()], Tag :: atom(), {atom(), node(), Reason :: term()}) -> ok.
+tell_loss(Topics, Tag, {_, _, Reason} = Event) ->
     Subscribers = lists:flatmap(fun subscribers/1, Topics),
-    IsStopping = Subscribers =/= [] andalso element(1, init:get_status()) =:= stopping,
-    IsRunning = fun({_, Pid}) -> not IsStopping orelse application:get_application(Pid) =/= undefined end,
-    lists:foreach(fun({Ref, Pid}) -> Pid ! {Tag, Ref, Event} end, lists:filter(IsRunning, Subscribers)).
+    IsEnding = Subscribers =/= [] andalso element(1, init:get_status()) =:= stopping
+        andalso (Reason =:= net_kernel_terminated orelse has_lost_output()),
+    IsTold = fun({_, Pid}) -> not IsEnding orelse application:get_application(Pid) =/= undefined end,
+    lists:foreach(fun({Ref, Pid}) -> Pid ! {Tag, Ref, Event} end, lists:filter(IsTold, Subscribers)).
+
+has_lost_output() -> whereis(user) =:= undefined andalso init:get_argument(nouser) =:= error.
 
 %% @doc As tell/3, to those who listen to keys that begin as this one does.
 -spec tell_of_key(atom(), Key :: term(), Tag :: atom(), Event :: term()) -> ok.

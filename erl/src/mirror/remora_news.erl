@@ -71,8 +71,8 @@ tell_one({reachable, Node}) ->
     remora_subscriptions:event({node_up, Node}),
     to([nodes, {node, Node}], remora_node, {up, Node});
 tell_one({unreachable, Node, Reason}) ->
-    remora_subscriptions:tell_running([events], remora_event, {node_down, Node, Reason}),
-    remora_subscriptions:tell_running([nodes, {node, Node}], remora_node, {down, Node, Reason});
+    remora_subscriptions:tell_loss([events], remora_event, {node_down, Node, Reason}),
+    remora_subscriptions:tell_loss([nodes, {node, Node}], remora_node, {down, Node, Reason});
 tell_one({native, Scope, {_, Key} = Of, Event}) ->
     case remora_state:scope_subscriptions() of
         0 -> ok;
