@@ -6,6 +6,7 @@
 #include "etf/json.hpp"
 #include "etf/parse.hpp"
 #include "etf/reader.hpp"
+#include "face/key_spelling.hpp"
 #include "face/reading.hpp"
 #include "io/clock.hpp"
 #include "io/cookie.hpp"
@@ -130,10 +131,11 @@ int call(client_options const& o, std::string const& node, std::string const& mo
   if (terms.size() > 255) return refused("a function has at most 255 arguments", exit_usage);
   return visit(o, node).run([&](node::self me) -> node::task<int> {
     auto const answer = co_await me.rpc(etf::atom(node), module, function, make(terms), timeout_of(o));
-    if (!answer)
-      co_return refused(why_failed(fmt::format("{}:{}/{} on {}", module, function, terms.size(), node),
-                                   answer.error().reason));
-    co_return print_term(o, *answer);
+    if (answer) co_return print_term(o, *answer);
+    auto const& reason = answer.error().reason;
+    co_return refused(
+        why_failed(fmt::format("{}:{}/{} on {}", module, function, terms.size(), node), reason) +
+        (is_undefined(reason) ? "" : "; the function may have run"));
   });
 }
 
@@ -191,19 +193,14 @@ std::string why_pg_failed(std::string const& node, std::string const& function, 
   return why_failed(fmt::format("asking {} for pg:{}", node, function), reason);
 }
 
-// What pg:Function(Scope, ...) answers, one term a line.
-node::task<int> ask_pg(node::self me, client_options const& o, std::string const& node,
-                       std::string const& function, etf::term arguments, std::string const& scope) {
-  auto const answer = co_await me.rpc(etf::atom(node), "pg", function, arguments, timeout_of(o));
-  if (!answer) co_return refused(why_pg_failed(node, function, scope, answer.error().reason));
-  if (o.json) {
-    co_return print_term(o, *answer);
-  }
+int print_sorted(client_options const& o, std::vector<etf::view> const& items) {
+  if (o.json) return print_term(o, make(items));
   std::vector<std::string> lines;
-  for (auto const item : face::items_in(*answer)) lines.push_back(etf::print(item));
+  lines.reserve(items.size());
+  for (auto const item : items) lines.push_back(etf::print(item));
   std::sort(lines.begin(), lines.end());
   for (auto const& line : lines) print_line(line);
-  co_return exit_ok;
+  return exit_ok;
 }
 
 bool is_scope(std::string const& scope) {
@@ -212,22 +209,60 @@ bool is_scope(std::string const& scope) {
   return false;
 }
 
+struct pg_query {
+  client_options const& o;
+  std::string node;
+  std::string scope;
+
+  node::task<node::call_result> ask(node::self me, std::string module, std::string function,
+                                    etf::term arguments) const {
+    co_return co_await me.rpc(etf::atom(node), module, function, arguments, timeout_of(o));
+  }
+
+  // OTP 29.0.1 goes on listing groups that have lost their members, so the package is asked if the node has it.
+  node::task<int> list_groups(node::self me, etf::term listed) const {
+    auto const arguments = make(etf::lst(am(scope)));
+    auto const in_use = co_await ask(me, "remora_pg", "groups", arguments);
+    auto const groups = face::items_in(in_use ? *in_use : listed);
+    if (groups.empty()) complain(fmt::format("{} has no groups in the pg scope {}", node, scope));
+    co_return print_sorted(o, groups);
+  }
+
+  // The first reading that has members counts. The Erlang term comes before the text that Gleam uses.
+  node::task<int> list_members(node::self me, std::string group, std::vector<etf::term> readings,
+                               bool is_term) const {
+    for (auto const& reading : readings) {
+      auto const arguments = make(etf::lst(am(scope), *reading));
+      auto const found = co_await ask(me, "pg", "get_members", arguments);
+      if (!found) co_return refused(why_pg_failed(node, "get_members", scope, found.error().reason));
+      if (auto const members = face::items_in(*found); !members.empty()) co_return print_sorted(o, members);
+    }
+    complain(fmt::format("{} has no members of the group {} in the pg scope {}", node, group, scope));
+    co_return is_term ? print_sorted(o, {}) : exit_usage;
+  }
+};
+
 } // namespace
 
 int groups(client_options const& o, std::string const& node, std::string const& scope,
            std::string const& group) {
-  auto const wanted = group.empty() ? std::nullopt : one_term("group", group);
-  if ((!group.empty() && !wanted) || !is_scope(scope)) return exit_usage;
-  auto asked = node;
+  if (!is_scope(scope)) return exit_usage;
+  auto const parsed = etf::parse_arguments(group);
+  bool const is_term = parsed && parsed->size() == 1;
+  auto readings = face::read_key(group).terms;
+  if (is_term && *parsed->front() != *readings.front()) readings.insert(readings.begin(), parsed->front());
+  pg_query query{o, node, scope};
   auto const list = [&](node::self me) -> node::task<int> {
-    if (!wanted) co_return co_await ask_pg(me, o, asked, "which_groups", make(etf::lst(am(scope))), scope);
     // A scope that does not run has no members either, and only this question fails.
-    auto const runs =
-        co_await me.rpc(etf::atom(asked), "pg", "which_groups", make(etf::lst(am(scope))), timeout_of(o));
-    if (!runs) co_return refused(why_pg_failed(asked, "which_groups", scope, runs.error().reason));
-    co_return co_await ask_pg(me, o, asked, "get_members", make(etf::lst(am(scope), *wanted)), scope);
+    auto const arguments = make(etf::lst(am(scope)));
+    auto const listed = co_await query.ask(me, "pg", "which_groups", arguments);
+    if (!listed) co_return refused(why_pg_failed(query.node, "which_groups", scope, listed.error().reason));
+    if (group.empty()) co_return co_await query.list_groups(me, *listed);
+    co_return co_await query.list_members(me, group, readings, is_term);
   };
-  return visit_companion(o, asked, list, exit_failed, scope);
+  int const code = visit_companion(o, query.node, list, exit_failed, scope);
+  // A text that names no group is a usage error unless it is a term.
+  return code == exit_ok || group.empty() || one_term("group", group) ? code : exit_usage;
 }
 
 } // namespace remora::cli

@@ -258,7 +258,7 @@ void add_names(command_line& l) {
     l.shift_unless_node({group.get()});
     return groups(l.client, l.named_or_usual_node(), *pg_scope, *group);
   });
-  lists.add_option("GROUP", *group, "Group whose members to list, as an Erlang term");
+  lists.add_option("GROUP", *group, "Group whose members to list, as an Erlang term or a plain name");
   lists.add_option("--scope", *pg_scope, "The pg scope. Default: pg");
 
   l.inspect("scopes", "List a companion's native scopes, with entry counts",
@@ -273,7 +273,8 @@ void add_names(command_line& l) {
     return scope(l.client, l.named_or_usual_node(), of->scope, of->key, of->prefix);
   });
   native.add_option("SCOPE", of->scope, "Scope name");
-  native.add_option("KEY", of->key, "Key whose holder and members to list, as an Erlang term");
+  native.add_option("KEY", of->key,
+                    "Key whose holder and members to list, as an Erlang term or a plain name");
   native.add_option("--prefix", of->prefix, "List only binary keys with this prefix");
 }
 

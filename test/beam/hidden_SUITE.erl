@@ -16,7 +16,8 @@ cases() ->
      companion_faults_cost_no_connection, hung_vm_blames_nobody, changes_over_node_by_node, native_service_takes_part,
      resumed_vm_keeps_no_foreign_companion, connects_through_the_vm, discovery_leaves_one_hidden_connection, status_of_all,
      write_spares_a_node_lost_while_locking, dead_member_leaves_once, restart_repeats_no_queued_leave,
-     overtaken_leave_is_not_announced, leave_survives_a_missing_scope, barrier_waits_for_pg, starting_scope_is_not_a_taken_name].
+     overtaken_leave_is_not_announced, leave_survives_a_missing_scope, barrier_waits_for_pg, starting_scope_is_not_a_taken_name,
+     empty_groups_are_not_listed].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -38,6 +39,18 @@ end_per_testcase(_, Config) ->
     [rcall(Vm, shimnode, forget, []) || Vm <- Vms],
     [remora_ct:run(Vm, fun() -> [gen_server:stop(pg) || whereis(pg) =/= undefined] end) || Vm <- Vms],
     shim_ct:apart(Config).
+
+%% The `pg' of OTP 29.0.1 goes on listing them.
+empty_groups_are_not_listed(Config) ->
+    [A, B, _] = remora_ct:peers(Config),
+    Member = idle(B),
+    ok = rcall(B, remora_groups, join, [emptied, Member]),
+    Lists = fun(Groups) -> rcall(A, remora_groups, groups, []) =:= {ok, Groups} end,
+    wait_until(fun() -> Lists([emptied]) end, ?WAIT),
+    true = rcall(B, erlang, exit, [Member, kill]),
+    wait_until(fun() -> Lists([]) end, ?WAIT),
+    {0, Listing} = remora_ct:command(Config, [groups, name(A)]),
+    ?assertMatch({match, _}, re:run(Listing, "has no groups")).
 
 %% The first clause is the application callback of pg_outlives_the_application.
 start(normal, {application, Program}) -> remora:start_link(#{visibility => hidden, binary => {at, Program}});

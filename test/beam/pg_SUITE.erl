@@ -502,6 +502,12 @@ command_line(Config) ->
          ?assertMatch({2, []}, client(Config, ["groups", Node, "{room"]))
      end || N <- [Ours, Theirs]],
     ?assertEqual({0, ["only_here"]}, client(Config, ["groups", atom_to_list(Ours), "--scope", "second"])),
+    [begin
+         ok = door(Config, nut(Config), {join, pg, list_to_binary(OfGleam), A}),
+         ?assertMatch({0, [_]}, client(Config, ["groups", atom_to_list(Ours), OfGleam]))
+     end || OfGleam <- ["lobby", "Room 1", "room:1", "42"]],
+    {0, Said} = remora_ct:command(Config, [groups, Ours, nobody]),
+    ?assertMatch({match, _}, re:run(Said, [atom_to_list(Ours), " has no members of the group nobody"])),
     ?assertMatch({2, []}, client(Config, ["groups"])).
 
 %% ---- speed -----------------------------------------------------------------------------------------------

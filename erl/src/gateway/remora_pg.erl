@@ -13,6 +13,8 @@
 
 -export([start_link/2, change/1, reply/2, backlog/0, stop/0]).
 -export([is_in_use/0, set_in_use/1, ensure_scope/1, is_name_taken/1, await_scope/1, call_pg/4]).
+%% `remora groups' calls this too.
+-export([groups/1]).
 -export([init/1, handle_continue/2, handle_call/3, handle_cast/2, handle_info/2]).
 
 -type membership() :: {Scope :: atom(), Group :: term(), [pid()]}.
@@ -34,6 +36,15 @@ change(Change) -> gen_server:cast(?MODULE, Change).
 %% @doc Answers a caller once `pg' has the earlier changes.
 -spec reply(gen_server:from(), term()) -> ok.
 reply(From, Answer) -> gen_server:cast(?MODULE, {reply, From, Answer}).
+
+%% @doc Those with members. The `pg' of OTP 29.0.1 also lists the groups that have lost theirs.
+-spec groups(Scope :: atom()) -> [term()].
+groups(Scope) ->
+    Listed = pg:which_groups(Scope),
+    case list_to_integer(erlang:system_info(otp_release)) >= 29 of
+        true -> [Group || Group <- Listed, pg:get_members(Scope, Group) =/= []];
+        false -> Listed
+    end.
 
 -spec backlog() -> non_neg_integer().
 backlog() ->

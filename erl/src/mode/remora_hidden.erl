@@ -54,7 +54,7 @@ members(Scope, Group) ->
 members_fresh(Scope, Group) -> members(Scope, Group).
 
 -spec groups(atom()) -> remora_mode:read([term()]).
-groups(Scope) -> read_pg(Scope, fun() -> pg:which_groups(Scope) end).
+groups(Scope) -> read_pg(Scope, fun() -> remora_pg:groups(Scope) end).
 
 %% The VM may run a scope that remora does not take part in.
 read_pg(Scope, Read) ->
