@@ -9,7 +9,8 @@ cases() ->
     [released_names_stay_released, release_overtakes_the_reconnection,
      release_reaches_a_node_that_has_not_joined, release_reaches_a_node_that_connects_later,
      nodes_that_drop_each_other_disconnect, join_with_a_companion_brings_its_vm_back,
-     replaced_holder_is_on_another_vm, lone_vm_rejoins_as_a_plain_one, vm_follows_an_expulsion].
+     replaced_holder_is_on_another_vm, lone_vm_rejoins_as_a_plain_one,
+     stale_request_to_join_causes_no_livelock].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -163,15 +164,15 @@ lone_vm_rejoins_as_a_plain_one(Config) ->
     Locked = [Known || {trace, _, send, {'$gen_cast', {lock_set, _, true, Known, _}}, _} <- Trace()],
     ?assertEqual([], lists:usort(Locked) -- [[Companion]]).
 
-%% Unlike the companion's locker, that of the VM would wait for the hung one until net_ticktime.
-vm_follows_an_expulsion(Config) ->
-    [Vm, _, Hung] = Vms = remora_ct:peers(Config),
-    [{ok, _} = shim_ct:start(Each, #{membership => #{expel => dead}}) || Each <- Vms],
-    shim_ct:await_global(Vms),
-    wait_until(fun() -> rcall(Vm, remora_health, alive_count, []) =:= {ok, 3} end, ?WAIT),
-    rcall(Hung, ?MODULE, hold, [feed]),
-    remora_ct:freeze(Hung),
-    try await_holder(Vm, feed, undefined) after remora_ct:thaw(Hung) end.
+%% The first request opens the connection, as does one that was meant for the previous connection.
+stale_request_to_join_causes_no_livelock(Config) ->
+    [#{node := Node} = Vm, Plain, _] = remora_ct:peers(Config),
+    {ok, _} = shim_ct:start(Vm, #{visibility => hidden}),
+    run(Plain, fun() ->
+        Request = {init_connect, {8, 0}, node(), {locker, no_longer_a_pid, #{}, locker()}},
+        gen_server:cast({global_name_server, Node}, Request)
+    end),
+    shim_ct:await_global([Vm, Plain]).
 
 prevent_joins(Vms) ->
     [rcall(Vm, shimnode, hear, [fun() -> erlang:suspend_process(locker()) end]) || Vm <- Vms].

@@ -9,7 +9,7 @@
 %%% A node that a VM admits may be unable to reach its companion, and reports that after each join.
 %%% So a companion stays for as long as its VM is a member, unless the report is that VM's.
 %%%
-%%% The same debug function serves remora_global_recall and remora_global_haste.
+%%% The same debug function serves remora_global_recall, remora_global_haste and remora_global_livelock.
 %%% @private
 -module(remora_global_guard).
 
@@ -24,7 +24,8 @@
     known = #{} :: map(),
     %% These nodes have not joined since they last connected.
     newcomers = [] :: [node()],
-    haste = remora_global_haste:new() :: remora_global_haste:haste()
+    haste = remora_global_haste:new() :: remora_global_haste:haste(),
+    cancels = remora_global_livelock:new() :: remora_global_livelock:cancels()
 }).
 
 %% @doc The guard removes itself once Owner has exited. Installing it twice changes nothing.
@@ -46,7 +47,8 @@ observe(#guard{owner = Owner, haste = Before} = Guard, Event, _Name) ->
     Haste = remora_global_haste:observe(Event, companion(), Before),
     case element(1, Event) =/= noreply orelse is_process_alive(Owner) of
         true ->
-            handle(Event, Guard#guard{haste = Haste});
+            Cancels = remora_global_livelock:observe(Event, Guard#guard.known, Guard#guard.cancels),
+            handle(Event, Guard#guard{haste = Haste, cancels = Cancels});
         false ->
             _ = remora_global_haste:stop(Haste),
             done
