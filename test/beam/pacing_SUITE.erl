@@ -15,7 +15,7 @@ cases() -> [rpc_casts, shim_casts, shim_casts_while_dialling, shim_sends, shim_b
 
 peers() -> shim_ct:peers(?MODULE, 2).
 
-init_per_testcase(_, Config) ->
+init_per_testcase(Case, Config) ->
     [Vm, Far] = remora_ct:peers(Config),
     Args = ["--outbox-bytes-max", integer_to_list(8 * ?MIB)],
     {ok, _} = shim_ct:start(Vm, #{visibility => visible, args => Args}),
@@ -23,7 +23,11 @@ init_per_testcase(_, Config) ->
     shim_ct:await_global([Vm, Far]),
     {ok, Companion} = rcall(Vm, remora_cluster, companion, []),
     Sink = rcall(Far, erlang, spawn, [timer, sleep, [infinity]]),
-    [{companion, Companion}, {sink, Sink} | Config].
+    [{companion, Companion}, {sink, Sink}, {queued_max, queued_max(Case)} | Config].
+
+%% After a second, casts fill up to three quarters of the outbox.
+queued_max(Case) when Case =:= rpc_casts; Case =:= shim_casts -> 6 * ?MIB + 65_536;
+queued_max(_) -> 3 * ?MIB.
 
 end_per_testcase(_, Config) ->
     lists:foreach(fun remora_ct:thaw/1, remora_ct:peers(Config)),
@@ -113,7 +117,7 @@ flood(Config, Far, Sink, Send) ->
     wait_until(fun() -> metric(Vm, C, bytes_in) > ?CALLERS * ?MIB end, ?WAIT),
     %% The callers that wait hold up no other request.
     ?assertEqual(undefined, rcall(Vm, remora_shim, whereis_name, [C, nobody])),
-    ?assert(metric(Vm, C, outbox_bytes) < 3 * ?MIB),
+    ?assert(metric(Vm, C, outbox_bytes) < proplists:get_value(queued_max, Config)),
     remora_ct:thaw(Far),
     assert_done(Vm, Done, ?CALLERS),
     await_messages(Far, Sink, ?CALLERS * ?EACH).

@@ -14,7 +14,8 @@
 -export_type([error/0]).
 
 %% undef: the function of the call itself is not there; one that it calls is raised. raised: what it did not catch.
-%% badrpc: the node refused for another reason.
+%% badrpc: any other failure, such as {signal, Reason} for a function that an exit signal has ended.
+%% Only undef, badarg and too_large mean that the function has not run.
 -type error() :: timeout | {nodedown, node()} | {undef, {module(), atom(), arity()}}
                | {raised, error | exit | throw, Reason :: term()} | {badrpc, term()}
                | not_running | badarg | remora_messaging:too_large().
@@ -39,13 +40,25 @@ call(Node, Module, Function, Args, Timeout) ->
             Deadline = remora_time:deadline(remora_barrier:await([Node], Timeout)),
             Call = #call{module = Module, function = Function, args = Args, deadline = Deadline},
             Send = fun() -> remora_door:try_call(request(Node, Call), remora_time:left(Deadline)) end,
-            Result = finish(Node, Call, fall_back(Node, Call, offer(route(Deadline), Send, Deadline))),
+            Result = finish(Node, Call, fall_back(Node, Call, offer(route_to(Node, route(Deadline)), Send, Deadline))),
             ok = remora_telemetry:call(Began, Node, {Module, Function, length(Args)}, Result),
             Result;
         {error, _} = Error -> Error
     end.
 
 route(Deadline) -> (remora_mode:current()):route(Deadline).
+
+route_to(Node, Route) ->
+    case Route =:= this_vm andalso companion_dials(Node) of
+        true -> companion;
+        false -> Route
+    end.
+
+%% Whether a new connection is made, and with which cookie, is for this VM's settings to decide, unless
+%% the companion has been told to connect where they forbid it.
+companion_dials(Node) ->
+    remora_state:companion_always_dials() andalso remora_vm_settings:limits_auto_connect()
+        andalso not lists:member(Node, nodes([this, connected])).
 
 %% Returns `not_sent' if this VM has to make the call itself.
 offer(companion, Send, Deadline) ->
@@ -58,7 +71,9 @@ offer(this_vm, _Send, _Deadline) -> not_sent;
 offer({error, _} = Error, _Send, _Deadline) -> Error.
 
 fall_back(Node, #call{module = Module, function = Function, args = Args}, not_sent) ->
-    {from_this_vm, remora_erpc:request(Node, Module, Function, Args)};
+    Caller = self(),
+    AfterCasts = fun() -> remora_cast_backlog:await_sent(Node, Caller) end,
+    {from_this_vm, remora_erpc:request(Node, Module, Function, Args, AfterCasts)};
 fall_back(_Node, _Call, Outcome) -> Outcome.
 
 finish(Node, #call{deadline = Deadline} = Call, {from_this_vm, Request}) ->
@@ -73,10 +88,9 @@ log_call(Node, #call{module = Module, function = Function, args = Args}, Answer,
     remora_door:tell(remora_door:log(debug, unicode:characters_to_binary(Text), Meta#{node => Node})).
 
 request(Node, #call{module = Module, function = Function, args = Args, deadline = Deadline}) ->
-    remora_shim:rpc(remora_door:deferred(), Node, Module, Function, Args, remora_time:left(Deadline), meta()).
+    remora_shim:rpc(remora_door:deferred(), Node, Module, Function, Args, remora_time:left(Deadline), meta(Node)).
 
-%% Whether a new connection is made, and with which cookie, is for this VM's settings to decide.
-meta() -> (remora_log:correlation_meta())#{group_leader => group_leader(), dial => false}.
+meta(Node) -> (remora_log:correlation_meta())#{group_leader => group_leader(), dial => companion_dials(Node)}.
 
 check(Node, Module, Function, Args) ->
     case is_atom(Node) andalso is_atom(Module) andalso is_atom(Function) andalso is_list(Args) of
@@ -89,9 +103,10 @@ answer({ok, {error, _} = Error}) -> Error;
 answer({ok, Other}) -> {error, {badrpc, Other}};
 answer({error, _} = Error) -> Error.
 
-%% @doc Without an answer. `ok' means that the request is on its way. Like `erpc:cast/4', it waits for as
-%% long as the connection is full. It gives `timeout' if the companion hangs, or if the cast goes straight from this VM and
-%% has waited for the call timeout. The function may then still run.
+%% @doc Without an answer. `ok' means that the request is on its way. It waits while the connection is
+%% full, but only for about a second if the node reads nothing. Casts then queue, and wait only near the queue's limit.
+%% It gives `timeout' if the companion hangs, or if the cast goes straight from this VM and has waited for the call
+%% timeout. The function may then still run.
 -spec cast(node(), module(), atom(), [term()]) ->
     ok | {error, badarg | not_running | timeout | remora_messaging:too_large()}.
 cast(Node, Module, Function, Args) ->
@@ -100,8 +115,8 @@ cast(Node, Module, Function, Args) ->
         ok ->
             Deadline = remora_time:deadline(remora_state:call_timeout()),
             Request = fun(Meta) -> remora_shim:rpc_cast(remora_door:deferred(), Node, Module, Function, Args, Meta) end,
-            case offer(route(Deadline), fun() -> send_cast(Request) end, Deadline) of
-                not_sent -> remora_proxy:cast(Node, Module, Function, Args, remora_state:call_timeout());
+            case offer(route_to(Node, route(Deadline)), fun() -> send_cast(Request, meta(Node)) end, Deadline) of
+                not_sent -> remora_casts:cast(Node, Module, Function, Args, remora_state:call_timeout());
                 {ok, ok} -> ok;
                 {ok, _} -> {error, badarg};
                 {error, _} = Error -> Error
@@ -110,9 +125,9 @@ cast(Node, Module, Function, Args) ->
     end.
 
 %% A request without a timeout cannot share a message with others, so the first attempt does not wait for room.
-send_cast(Request) ->
-    case remora_door:try_call(Request((meta())#{wait => false}), remora_state:call_timeout()) of
-        {ok, {error, busy}} -> remora_door:try_call(Request(meta()), infinity);
+send_cast(Request, Meta) ->
+    case remora_door:try_call(Request(Meta#{wait => false}), remora_state:call_timeout()) of
+        {ok, {error, busy}} -> remora_door:try_call(Request(Meta), infinity);
         Outcome -> Outcome
     end.
 
@@ -138,7 +153,7 @@ ask(Node, #call{module = Module, function = Function, args = Args, deadline = De
                    end
            end,
     case check(Node, Module, Function, Args) of
-        ok -> fall_back(Node, Call, offer(Route, Send, Deadline));
+        ok -> fall_back(Node, Call, offer(route_to(Node, Route), Send, Deadline));
         {error, _} = Error -> Error
     end.
 

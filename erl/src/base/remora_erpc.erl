@@ -2,7 +2,7 @@
 %%% @private
 -module(remora_erpc).
 
--export([call/5, multicall/5, request/4, await/2]).
+-export([call/5, multicall/5, request/4, request/5, await/2]).
 -export_type([request/0]).
 
 -type answer() :: {ok, Result :: term()} | {error, Reason :: term()}.
@@ -19,8 +19,12 @@ multicall(Nodes, Module, Function, Args, Timeout) ->
     [await(Request, Deadline) || Request <- Requests].
 
 -spec request(node(), module(), atom(), [term()]) -> request().
-request(Node, Module, Function, Args) ->
-    {Node, {Module, Function, Args}, remora_proxy:send_request(Node, Module, Function, Args)}.
+request(Node, Module, Function, Args) -> request(Node, Module, Function, Args, fun() -> ok end).
+
+%% @doc The request is sent when Before has returned, for which the caller does not wait.
+-spec request(node(), module(), atom(), [term()], Before :: fun(() -> ok)) -> request().
+request(Node, Module, Function, Args, Before) ->
+    {Node, {Module, Function, Args}, remora_proxy:send_request(Node, Module, Function, Args, Before)}.
 
 -spec await(request(), remora_time:deadline()) -> answer().
 await({Node, {Module, Function, Args}, Request}, Deadline) ->

@@ -5,7 +5,8 @@
 %%% @private
 -module(remora_proxy).
 
--export([ask/3, call/5, cast/5, send_request/4, receive_response/2]).
+-export([ask/3, call/5, cast/4, send_request/4, send_request/5, receive_response/2, outcome/1,
+         cancel/1]).
 %% These are spawned.
 -export([stand_in/2, run/3]).
 
@@ -13,7 +14,7 @@
 
 -define(LARGE_BYTES, 4096).
 
--opaque request() :: {pid(), reference()}.
+-type request() :: {Proxy :: pid(), Monitor :: reference()}.
 -type outcome() :: {reply, term()} | {down, Reason :: term()} | timeout.
 
 -dialyzer({no_improper_lists, await_reply/2}).
@@ -77,20 +78,22 @@ call(Node, Module, Function, Args, Timeout)
 call(Node, Module, Function, Args, Timeout) ->
     erpc:call(Node, Module, Function, Args, Timeout).
 
-%% @doc As `erpc:cast/4'. After a timeout the function may still run.
--spec cast(node(), module(), atom(), [term()], timeout()) -> ok | {error, timeout}.
-cast(Node, Module, Function, Args, Timeout) ->
-    Cast = fun() -> erpc:cast(Node, Module, Function, Args) end,
-    try receive_response(start(Node, Args, Cast), Timeout)
-    catch error:{erpc, timeout} -> {error, timeout}
-    end.
+%% @doc The proxy exits when the connection has taken the cast.
+-spec cast(node(), module(), atom(), [term()]) -> request().
+cast(Node, Module, Function, Args) ->
+    start(Node, Args, fun() -> erpc:cast(Node, Module, Function, Args) end).
 
 %% @doc As `erpc:send_request/4'. The proxy exits with the caller, which cancels a native function.
 -spec send_request(node(), module(), atom(), [term()]) -> request().
-send_request(Node, Module, Function, Args) ->
+send_request(Node, Module, Function, Args) -> send_request(Node, Module, Function, Args, fun() -> ok end).
+
+%% @doc The proxy runs Before first.
+-spec send_request(node(), module(), atom(), [term()], Before :: fun(() -> ok)) -> request().
+send_request(Node, Module, Function, Args, Before) ->
     Caller = self(),
     Call = fun() ->
                    _ = monitor(process, Caller, [{tag, caller_down}]),
+                   ok = Before(),
                    await_response(erpc:send_request(Node, Module, Function, Args))
            end,
     start(Node, Args, Call).
@@ -118,13 +121,22 @@ run(Node, Bytes, Run) ->
 
 %% @doc As `erpc:receive_response/2'.
 -spec receive_response(request(), timeout()) -> term().
-receive_response({Proxy, Monitor}, Timeout) ->
+receive_response({_Proxy, Monitor} = Request, Timeout) ->
     receive
-        {'DOWN', Monitor, process, _, {returned, Result}} -> Result;
-        {'DOWN', Monitor, process, _, {raised, Class, Why, Stack}} -> erlang:raise(Class, Why, Stack);
-        {'DOWN', Monitor, process, _, Reason} -> exit({signal, Reason})
+        {'DOWN', Monitor, process, _, Reason} -> outcome(Reason)
     after Timeout ->
-        true = exit(Proxy, kill),
-        true = demonitor(Monitor, [flush]),
+        ok = cancel(Request),
         error({erpc, timeout})
     end.
+
+%% @doc Returns or raises what the proxy with this exit reason did.
+-spec outcome(term()) -> term().
+outcome({returned, Result}) -> Result;
+outcome({raised, Class, Why, Stack}) -> erlang:raise(Class, Why, Stack);
+outcome(Reason) -> exit({signal, Reason}).
+
+-spec cancel(request()) -> ok.
+cancel({Proxy, Monitor}) ->
+    true = exit(Proxy, kill),
+    true = demonitor(Monitor, [flush]),
+    ok.

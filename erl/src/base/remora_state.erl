@@ -32,6 +32,7 @@
 -export([read_service/2, beats/0, set_beats/1, shares_global/0, set_shares_global/1, newcomers/0, set_newcomers/1]).
 -export([discovery/0, set_discovery/1, incarnation/0, is_first_time/1, was_asked/1]).
 -export([name_sync/0, set_name_sync/1, first_round/0, set_first_round/1]).
+-export([companion_always_dials/0, set_companion_always_dials/1]).
 -export([set_vm_stopping/0, is_vm_stopping/0]).
 -export([scope_subscriptions/0, set_scope_subscriptions/1]).
 
@@ -45,7 +46,8 @@
 -define(HEALTH, 8).
 -define(SCOPE_SUBSCRIPTIONS, 9).
 -define(SHARES_GLOBAL, 10).
--define(CALL_TIMEOUT, 11).
+-define(ALWAYS_DIALS, 11).
+-define(CALL_TIMEOUT, 12).
 
 -define(DOWN, 0).
 -define(LIVE, 1).
@@ -61,6 +63,12 @@ create(CallTimeout) ->
     ok = atomics:put(numbers(), ?UP, ?DOWN),
     ok = set_health(answering),
     atomics:put(numbers(), ?CALL_TIMEOUT, CallTimeout).
+
+-spec companion_always_dials() -> boolean().
+companion_always_dials() -> number(?ALWAYS_DIALS) =/= 0.
+
+-spec set_companion_always_dials(boolean()) -> ok.
+set_companion_always_dials(Dials) -> set_flag(?ALWAYS_DIALS, Dials).
 
 -spec kept_tables() -> [atom()].
 kept_tables() -> [Table || {Table, _} <- kept()].

@@ -5,6 +5,7 @@
 -module(remora_vm_settings).
 
 -export([check/1, do_without_epmd/0, warn/0, arguments/1, environment/0, connect_rules/1, cookie/1, follow/2]).
+-export([limits_auto_connect/0, always_dials/1]).
 -export_type([problem/0, followed/0]).
 
 -type problem() :: {vm_setting, Name :: atom(), Why :: string()}.
@@ -130,8 +131,15 @@ kernel(Name, Default) -> application:get_env(kernel, Name, Default).
 connect_rules(Args) ->
     Mode = kernel(dist_auto_connect, always),
     maps:from_list([{connect_all, false} || not connects_all(), not has_flag("--connect-all", Args)]
-                   ++ [{dist_auto_connect, Mode} || Mode =:= once orelse Mode =:= never,
+                   ++ [{dist_auto_connect, Mode} || limits_auto_connect(),
                                                     not has_flag("--dist-auto-connect", Args)]).
+
+-spec limits_auto_connect() -> boolean().
+limits_auto_connect() -> lists:member(kernel(dist_auto_connect, always), [once, never]).
+
+%% @doc Whether `Args' tell the companion to connect even where this VM does not.
+-spec always_dials([unicode:chardata()]) -> boolean().
+always_dials(Args) -> string:find(lists:join("=", Args), "--dist-auto-connect=always") =/= nomatch.
 
 connects_all() ->
     kernel(connect_all, true) =/= false andalso init:get_argument(connect_all) =/= {ok, [["false"]]}.

@@ -46,7 +46,7 @@
                          wait => boolean()}.
 %% The function's output goes to the group leader, by default to the C-node's log. That log names the
 %% call by its correlation id. With `dial => false', a call to an unconnected node is `not_sent'.
-%% With `wait => false', a cast over a full connection is `busy'.
+%% With `wait => false', a cast that would wait is `busy'.
 
 -type rpc_error() :: timeout | not_sent | {nodedown, node()} | {undef, mfa()}
                    | {raised, error | exit | throw, Reason :: term()} | {badrpc, term()}.
@@ -127,7 +127,8 @@ broadcast(CNode, Scope, Group, Message) -> forward(CNode, {broadcast, Scope, Gro
 rpc(CNode, Node, Module, Function, Args, Timeout, Options) ->
     forward(CNode, {rpc, Node, Module, Function, Args, Timeout, Options}).
 
-%% @doc Starts the call, and does not wait for its result.
+%% @doc Starts the call, and does not wait for its result. It waits for a hung node only for about a
+%% second, or while the queue for that node is nearly full.
 -spec rpc_cast(cnode(R), node(), module(), atom(), [term()], rpc_options()) ->
     ok | error(not_sent | busy) | R.
 rpc_cast(CNode, Node, Module, Function, Args, Options) ->
