@@ -103,10 +103,12 @@ finding check_port(client_options const& o, std::string const& node) {
   });
   if (error.empty())
     return {"port", health::well, fmt::format("{} accepts connections on port {}", node, at.port)};
+  bool const is_ipv6 = at.error.empty() && !at.addresses.empty() &&
+                       std::ranges::all_of(at.addresses, [](auto const& address) { return address.is_v6(); });
   return {"port", health::ill,
           at.port == 0 ? error
                        : fmt::format("port {} of {} does not accept connections: {}", at.port, node, error),
-          todo_for(at.error.empty() ? "unreachable" : at.word)};
+          is_ipv6 ? std::string(face::ipv6_todo) : todo_for(at.error.empty() ? "unreachable" : at.word)};
 }
 
 // To be a standby is no fault, so the node's problems do not say what it waits for.

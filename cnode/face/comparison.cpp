@@ -48,6 +48,36 @@ void compare_clocks(std::vector<etf::view> const& views, std::vector<difference>
   }
 }
 
+// A node that was not asked is no difference. One that answers some nodes and not others does not hang.
+void compare_answers(std::vector<etf::view> const& views, std::vector<difference>& out) {
+  std::map<std::string, std::vector<std::string>> unanswered_callers;
+  std::set<std::string> running;
+  for (auto const v : views) {
+    if (is_true(v, "answered")) running.insert(text_of(v, "node"));
+    if (part_of(v, "unanswered_by").empty()) continue;
+    auto const silent = texts_of(v, "unanswered_by");
+    for (auto const& peer : texts_of(v, "sees")) {
+      if (std::ranges::find(silent, peer) == silent.end())
+        running.insert(peer);
+      else
+        unanswered_callers[peer].push_back(text_of(v, "node"));
+    }
+  }
+  for (auto const v : views) {
+    auto const node = text_of(v, "node");
+    auto const callers = name_a_few(unanswered_callers[node]);
+    if (running.contains(node) && !callers.empty())
+      out.push_back({"links", fmt::format("{} did not answer {} in time", node, callers),
+                     "it answers other nodes, so their connection is full or its packets are dropped; check "
+                     "the network between them"});
+    else if (!is_true(v, "answered"))
+      out.push_back({"links",
+                     fmt::format("{} did not answer in time{}", node,
+                                 callers.empty() ? "" : ", when called by " + callers),
+                     "it is hung, or connected only to other nodes; run `remora status` with its name"});
+  }
+}
+
 } // namespace
 
 matrix who_sees_whom(etf::view views) {
@@ -94,10 +124,7 @@ std::vector<difference> compare(etf::view views) {
                      "discovery connects the nodes that it lists; run `remora status` on that node to see "
                      "why one is missing"});
   }
-  for (auto const v : all) // who was not asked is no difference
-    if (!is_true(v, "answered"))
-      out.push_back({"links", fmt::format("{} did not answer in time", text_of(v, "node")),
-                     "it is hung, or connected only to other nodes; run `remora status` with its name"});
+  compare_answers(all, out);
   auto const setting = [](std::string key) {
     return [key = std::move(key)](etf::view v) { return text_in(part_of(part_of(v, "settings"), key)); };
   };

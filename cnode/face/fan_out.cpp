@@ -1,7 +1,6 @@
 #include "face/fan_out.hpp"
 
 #include "face/reading.hpp"
-#include "face/views.hpp"
 
 namespace remora::face {
 
@@ -15,12 +14,12 @@ node::task<> ask_peer(node::self me, etf::pid to, etf::term ref, std::string pee
 } // namespace
 
 node::task<std::map<std::string, etf::term>> ask_each(node::self me, std::vector<std::string> peers,
-                                                      peer_question ask) {
+                                                      peer_question ask, base::duration timeout) {
   auto const ref = etf::make(me.make_ref());
   for (auto const& peer : peers)
     me.spawn(
         [to = me.pid(), ref, peer, ask](node::self asker) { return ask_peer(asker, to, ref, peer, ask); });
-  auto const until = me.node().now() + view_time;
+  auto const until = me.node().now() + timeout;
   auto const is_answer = [&ref](etf::view m) { return m.arity() == 3U && *m.element(0) == *ref; };
   std::map<std::string, etf::term> answers;
   for (std::size_t left = peers.size(); left > 0; --left) {

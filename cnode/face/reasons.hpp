@@ -14,6 +14,10 @@ struct reason {
   std::string_view todo; // empty: nothing
 };
 
+// For a node that does not accept connections at an IPv6 address.
+inline constexpr std::string_view ipv6_todo = "a VM listens on IPv6 only with -proto_dist inet6_tcp or "
+                                              "inet6_tls; if it has that, check what blocks its port";
+
 etf::term reasons_term();                         // all of them, for the page
 reason const* find_reason(std::string_view word); // nullptr: it speaks for itself
 

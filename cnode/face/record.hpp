@@ -11,6 +11,12 @@ namespace remora::face {
 
 class record {
 public:
+  record() = default;
+  explicit record(etf::view map) { // It begins with the pairs of another record.
+    for (auto all = map.map(); auto const pair = all ? all->next() : std::nullopt; ++count_)
+      pairs_.copy(pair->key).copy(pair->value);
+  }
+
   template <class Value>
   record& add(std::string_view key, Value const& value) {
     ++count_;

@@ -7,6 +7,7 @@
 #include "face/record.hpp"
 #include "face/report.hpp"
 #include "face/verdict.hpp"
+#include "face/vm_calls.hpp"
 
 #include <map>
 #include <memory>
@@ -87,6 +88,11 @@ node::task<etf::term> collect_views(node::self me, subject const& s, bool settin
   };
   auto seen = co_await ask_each(me, peers, ask);
   for (auto const& peer : peers) seen.emplace(peer, silent_view(peer));
+  // Nothing is known of the VMs that were asked through one that does not answer.
+  if (auto const own = seen.find(way.vm());
+      own != seen.end() ? !is_true(own->second, "answered") : s.hosts.application.hangs())
+    std::erase_if(seen, [&](auto const& one) { return way.is_behind_vm(one.first); });
+  if (settings) co_await add_unanswered_calls(me, way, seen);
   std::vector<etf::term> out{own_view(s)};
   for (auto const& [peer, view] : seen) out.push_back(view);
   co_return make(out);
