@@ -77,6 +77,8 @@ constexpr std::array all{
     request{"discovery", 2, allowed::owner, "{discovery, What}", "as door/discovery.cpp says", "status"},
     request{"membership", 2, allowed::owner, "{membership, What}", "as door/membership.cpp says",
             "members metrics health"},
+    request{"vm_joins", 3, allowed::owner, "{vm_joins, [Node], IsJoining}", "ok"},
+    request{"expel", 2, allowed::owner, "{expel, Node}", "true | false, as door/expulsion.cpp says"},
     request{"election", 2, allowed::owner, "{election, What}", "as door/election.cpp says", "status leader"},
     request{"shards", 7, allowed::owner, "{shards, Kind, Count, Hosts, Seen, [Stopping], Entities}",
             "as door/shards.cpp says"},

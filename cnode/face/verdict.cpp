@@ -40,6 +40,10 @@ std::string explain_no_leader(hosts::election const& e) {
   return fmt::format("{}{}{}", no_leader, why.empty() ? "" : ": ", why);
 }
 
+bool has_ipv6_name(std::string const& node) {
+  return base::host_of(node).find(':') != std::string_view::npos;
+}
+
 bool is_unavailable(shard::kind_status const& kind) { return kind.problem_for >= shards_placed_within; }
 
 class examination {
@@ -78,15 +82,22 @@ private:
            hosts_.gateway.vm_sees(node);
   }
 
+  bool lacks_ipv6() const {
+    auto const vm = hosts_.application.vm();
+    return vm && has_ipv6_name(*vm) && !hosts_.application.uses_ipv6();
+  }
+
   void check_start() {
     if (hosts_.drainer.draining()) add(problem_kind::draining, "it is draining");
     auto const& sources = discovery_.sources;
     if (!sources.empty() && std::ranges::none_of(sources, &discovery::source_status::answered))
       add(problem_kind::starting, "no discovery source has answered yet");
-    else if (discovery_.now == discovery::status::state::running && !discovery_.first_round_over)
+    else if (discovery_.now == discovery::status::state::running && !hosts_.discoverer.has_tried_all())
       add(problem_kind::starting, "it is still connecting to the nodes that discovery has found");
     // A hidden companion only copies its VM's names, so no newcomer holds those up.
-    if (hosts_.names && !hosts_.names->joined() && (!*hosts_.has_joined || hosts_.gateway.active()))
+    bool const lacks_names =
+        hosts_.names && !hosts_.names->joined() && (!*hosts_.has_joined || hosts_.gateway.active());
+    if (lacks_names || (hosts_.gateway.is_vm_joining() && !*hosts_.has_joined))
       add(problem_kind::starting, "its `global` is not in sync with the cluster yet");
     if (hosts_.membership.started() && !hosts_.membership.joined() && !*hosts_.has_joined)
       add(problem_kind::starting, "it has not received the member list yet");
@@ -187,6 +198,10 @@ private:
       add(problem_kind::starting, "its application's VM has not connected yet");
     else if (absent)
       add(problem_kind::vm, fmt::format("its application's VM, {}, is not connected", *absent), todo);
+    else if (vm && lacks_ipv6())
+      add(problem_kind::link,
+          fmt::format("no node can connect to {}: its name is an IPv6 address, but it uses IPv4", *vm),
+          "start the VM with -proto_dist inet6_tcp or inet6_tls");
   }
 
   // A VM and its companion count as one.
@@ -203,9 +218,9 @@ private:
       add(problem_kind::minority, fmt::format("{} of {} nodes are alive: no quorum", alive, quorum_of));
   }
 
-  // Only `global` needs a connection to every member.
+  // Only `global` needs a connection to every member. A companion cannot dial while its VM hangs, which check_vm() reports.
   void check_links() {
-    if (!hosts_.names) return;
+    if (!hosts_.names || hosts_.application.hangs()) return;
     std::string const own_name(subject_.node.name().text());
     std::map<std::string, std::set<std::string>> missing;
     for (auto const& link : hosts_.names->missing_links())
@@ -219,7 +234,9 @@ private:
       bool const is_isolated = from == own_name && to.size() > hosts_.gateway.cluster_nodes().size() + 1;
       add(is_isolated ? problem_kind::minority : problem_kind::link,
           fmt::format("{} is not connected to {}", from, name_a_few({to.begin(), to.end()})),
-          "if this lasts, check the firewall between the two; a name can have two holders meanwhile");
+          lacks_ipv6()
+              ? ipv6_todo
+              : "if this lasts, check the firewall between the two; a name can have two holders meanwhile");
     }
   }
 
@@ -231,6 +248,7 @@ private:
   }
 
   void check_listed_nodes() {
+    if (hosts_.application.hangs()) return;
     std::map<std::string_view, node_names> by_reason;
     for (auto const& one : discovery_.nodes) {
       auto const& link = one.companion ? one.companion : one.app;
@@ -242,10 +260,12 @@ private:
     }
     for (auto const& [reason, nodes] : by_reason) {
       auto const* const known = find_reason(reason);
+      auto todo = known != nullptr ? known->todo : std::string_view();
+      if (reason == "unreachable" && std::ranges::all_of(nodes, has_ipv6_name)) todo = ipv6_todo;
       add(problem_kind::discovery,
           fmt::format("{} listed and not connected: {}", are(nodes),
                       known != nullptr ? known->means : reason),
-          known != nullptr ? known->todo : std::string_view());
+          todo);
     }
   }
 

@@ -139,7 +139,7 @@ application::application(node::core& node) : all_(std::make_shared<shared>(node)
       all->lost_in_silence = false;
     if (auto const* const down = std::get_if<node::peer_down>(&e);
         down != nullptr && down->node == all->judged_for) {
-      all->lost_in_silence = down->reason == "net_tick_timeout";
+      all->lost_in_silence = down->reason == "net_tick_timeout" || down->reason == "expelled";
       all->later([a = all.get()] { a->guard_again(); });
     }
   });
@@ -228,6 +228,13 @@ std::optional<std::string> application::vm() const {
   return all_->who ? std::optional(all_->who->vm) : std::nullopt;
 }
 std::uint32_t application::creation() const { return all_->who ? all_->who->pid.creation : 0; }
+bool application::uses_ipv6() const {
+  auto const name = vm();
+  for (auto const& peer : all_->node().figures())
+    if (peer.name == name) return peer.address.find(':') != std::string::npos;
+  return false;
+}
+
 bool application::silent() const { return all_->who && all_->who->silent; }
 bool application::hangs() const { return all_->hangs; }
 void application::observe_hanging(std::function<void(bool)> told) { all_->hanging.add(std::move(told)); }

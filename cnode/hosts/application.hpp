@@ -57,8 +57,9 @@ public:
 
   std::optional<std::string> vm() const; // its node's name
   std::uint32_t creation() const;        // 0 without a VM
+  bool uses_ipv6() const; // A VM speaks only one family, so its connection to this node shows which.
   bool silent() const;
-  // It is silent, or its connection has timed out since.
+  // It is silent, or has timed out or been expelled since.
   bool hangs() const;
   void observe_hanging(std::function<void(bool hangs)> told);
   // The VM that started this node or last stood for it, while nobody does. Its name is empty before it first came.

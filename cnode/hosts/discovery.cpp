@@ -595,6 +595,11 @@ std::vector<discovery::awaited_answer> discoverer::awaited() const {
   return out;
 }
 
+bool discoverer::has_tried_all() const {
+  auto const now = status();
+  return now.first_round_over || (now.now == discovery::status::state::running && awaited().empty());
+}
+
 void discoverer::observe(std::function<void(discovery::news const&)> told) {
   all_->news.add(std::move(told));
 }

@@ -87,6 +87,7 @@ public:
   discovery::status status() const;
   discovery::roster roster() const;
   std::vector<discovery::awaited_answer> awaited() const; // It leaves out the hosts that are silent.
+  bool has_tried_all() const; // The first round is over, or waits only for silent hosts.
   // Every piece of news, of run_once() too. Several observers may.
   void observe(std::function<void(discovery::news const&)> told);
   // That this node does not reach it was news (connect_failed); and for that reason not for the first time.

@@ -32,6 +32,8 @@ struct gateway::shared : host {
   std::set<std::string> dialled{}; // This node has opened the connections to these peers.
   observers<change const&> changes{};
   mesh_dialler dialler{};
+  bool is_vm_joining = false;
+  observers<> joins_begin{};
 
   void on_peer(node::effect const& e);
   void came(std::string const& peer);
@@ -124,6 +126,7 @@ void gateway::shared::hear(etf::term const& message) {
   auto const down = message->tuple<5>();
   if (!down || !(*down)[0].is_atom("DOWN") || !who || (*down)[1].as_reference() != who->monitor) return;
   who.reset();
+  is_vm_joining = false;
   lose_all_but({});
   changes.tell({.kind = change::what::detached});
 }
@@ -167,6 +170,15 @@ void gateway::report_peer(std::string const& node, global::hidden_mesh::vm_peer 
 }
 
 void gateway::report_loss(std::string const& node, std::string const& reason) { all_->lost(node, reason); }
+
+void gateway::set_vm_joining(bool is_joining) const {
+  if (!all_->node().options().hidden) return;
+  if (is_joining && !all_->is_vm_joining) all_->joins_begin.tell();
+  all_->is_vm_joining = is_joining;
+}
+
+bool gateway::is_vm_joining() const { return all_->is_vm_joining; }
+void gateway::before_vm_joins(std::function<void()> told) const { all_->joins_begin.add(std::move(told)); }
 
 // A hidden node without a gateway, such as a command, stays outside the cluster.
 void gateway::hear_member(std::string const& peer) {

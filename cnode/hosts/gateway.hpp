@@ -48,6 +48,11 @@ public:
   void report_peer(std::string const& node, global::hidden_mesh::vm_peer const& peer);
   void report_loss(std::string const& node, std::string const& reason);
 
+  // Whether the VM's `global` has yet to join one of its peers.
+  void set_vm_joining(bool is_joining) const;
+  bool is_vm_joining() const;
+  void before_vm_joins(std::function<void()> told) const;
+
   // What other remora nodes say of themselves.
   void hear_member(std::string const& peer);
   void hear_companion(std::string const& peer, std::string const& vm);

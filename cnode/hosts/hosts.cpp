@@ -48,7 +48,7 @@ struct neighbours {
   void peer_arrives() {
     bool const is_settled = node.now() >= std::exchange(last_arrival, node.now()) + arrival_settles_in;
     if (*has_joined || !is_settled || application.absent_vm()) return;
-    *has_joined = (!discoverer.configured() || discoverer.status().first_round_over) &&
+    *has_joined = (!discoverer.configured() || discoverer.has_tried_all()) && !gateway.is_vm_joining() &&
                   (!names || names->joined()) && (!membership.started() || membership.joined());
   }
   void warn_of_sources() {
@@ -126,6 +126,9 @@ void introduce(node::core& node, all& hosts) {
   std::weak_ptr const weak(us);
   hosts.gateway.observe([weak](gateway::change const& c) {
     if (auto const now = weak.lock(); now && c.kind == gateway::change::what::vm_sees) now->peer_arrives();
+  });
+  hosts.gateway.before_vm_joins([weak] {
+    if (auto const now = weak.lock()) now->peer_arrives();
   });
   hosts.application.observe([weak](application::change what, std::string const& vm) {
     if (auto const now = weak.lock()) now->hear(what, vm);

@@ -77,6 +77,7 @@ struct membership::shared : peer_host {
   void change(membership_settings s);
   void stop();
   void renew();
+  void disconnect(std::string const& expelled);
   void handle(swim::event const& e);
   void follow_vm(std::string const& peer, std::string const& reason);
   node::task<> probe_through_vm(node::self me, swim::probe_beam e);
@@ -239,9 +240,13 @@ node::task<> membership::shared::probe_through_vm(node::self me, swim::probe_bea
 
 void membership::shared::perform(swim::expel const& e) {
   if (behind_vm.contains(e.node)) way->send(*make(tup(am("disconnect"), am(e.node))));
-  if (!node().connected(e.node)) return;
-  if (names) names->part(etf::atom(e.node));
-  node().disconnect(e.node, "expelled");
+  disconnect(e.node);
+}
+
+void membership::shared::disconnect(std::string const& expelled) {
+  if (!node().connected(expelled)) return;
+  if (names) names->part(etf::atom(expelled));
+  node().disconnect(expelled, "expelled");
 }
 
 std::string sentence_of(swim::member_changed const& c) {
@@ -395,6 +400,18 @@ void membership::app_here(std::string vm) {
 void membership::app_gone() {
   all_->vm.reset();
   all_->handle(swim::app_gone{});
+}
+
+void membership::joins_wait(std::vector<std::string> nodes) {
+  all_->handle(swim::joins_wait{std::move(nodes)});
+}
+
+bool membership::confirm_expulsion(std::string const& node) {
+  if (started() && all_->settings.core.expels() == swim::expelling::never) return false;
+  auto const member = find(node);
+  if (member ? member->status == swim::status::alive : all_->node().is_owner(etf::atom(node))) return false;
+  all_->disconnect(node);
+  return true;
 }
 
 void membership::packet(std::string_view datagram, swim::address const& from) {

@@ -95,6 +95,10 @@ public:
   // From outside.
   void app_here(std::string vm);
   void app_gone();
+  void joins_wait(std::vector<std::string> nodes); // The VM's `global` has begun to join these.
+  // Follows an expulsion, and returns whether the VM should. Neither does if the member is alive, or `expel` is `never`.
+  // An owner is disconnected only if this node's own membership doubts it.
+  bool confirm_expulsion(std::string const& node);
   void reopen(); // The address of this node's host has changed: it leaves, and joins with the new one.
   void packet(std::string_view datagram, swim::address const& from);
   void keys(base::result<std::vector<std::string>, std::string> found);

@@ -135,7 +135,7 @@ bool is_for_others(base::result<ip::address, std::string> const& found) {
 }
 
 asio::awaitable<base::result<ip::address, std::string>> look_up_own_address(std::string host, dns_options dns,
-                                                                            bool hurry) {
+                                                                            bool hurry, bool prefers_ipv6) {
   using result = base::result<ip::address, std::string>;
   dns_answer found;
   if (dns.first != nullptr) found.addresses = co_await (*dns.first)(host);
@@ -143,6 +143,13 @@ asio::awaitable<base::result<ip::address, std::string>> look_up_own_address(std:
     auto looking = hurry ? look_up_briefly(host, dns) : look_up(host, dns);
     found = co_await std::move(looking);
   }
+  // Many systems also resolve their own name to IPv6 addresses that no other host can use.
+  bool const is_local_name = std::ranges::all_of(
+      found.addresses, [](auto const& a) { return a.is_loopback() && !is_placeholder(a); });
+  for (auto const& address : found.addresses)
+    if (prefers_ipv6 && address.is_v6() && (is_local_name || !address.is_loopback()) &&
+        !address.to_v6().is_link_local())
+      co_return result(boost::system::in_place_value, address);
   for (bool const v4 : {true, false})
     for (auto const& address : found.addresses)
       if (address.is_v4() == v4)

@@ -62,9 +62,9 @@ swim::address to_swim(asio::ip::address const& ip, std::uint16_t port);
 // if it is one; nothing is looked up for that. Nothing is found where a name is to be looked up.
 base::result<std::optional<asio::ip::address>, std::string>
 own_address(std::string const& given, asio::ip::address const& listen, std::string const& host);
-// What the host's name resolves to here, IPv4 first. With `hurry` it uses look_up_briefly().
+// What the host's name resolves to here, IPv4 first unless `prefers_ipv6`. With `hurry` it uses look_up_briefly().
 asio::awaitable<base::result<asio::ip::address, std::string>>
-look_up_own_address(std::string host, dns_options dns, bool hurry = false);
+look_up_own_address(std::string host, dns_options dns, bool hurry = false, bool prefers_ipv6 = false);
 // False if the lookup failed, or found only the placeholder of a host without a network.
 bool is_for_others(base::result<asio::ip::address, std::string> const& found);
 

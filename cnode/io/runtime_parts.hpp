@@ -100,6 +100,7 @@ struct runtime::parts {
   void warn_of_secret(std::string const& text);
   io::asio::awaitable<void> prepare_membership(hosts::membership_settings s);
   base::result<swim::address, std::string> open_datagrams(hosts::membership_settings const& s);
+  void look_up_own_address_again();
   io::asio::awaitable<void> await_own_address();
   io::asio::awaitable<void> read_keys(std::string path);
   void serve_election();

@@ -59,6 +59,11 @@ void runtime::parts::look_up_for_discovery() {
 void runtime::parts::serve_membership() {
   auto& m = installed->membership;
   m.set_defaults(options.membership);
+  // Membership that the command line has started has chosen its address without the VM.
+  installed->application.observe([this](hosts::application::change what, std::string const&) {
+    if (what == hosts::application::change::here && own_address && installed->application.uses_ipv6())
+      look_up_own_address_again();
+  });
   m.set_outside({.prepare =
                      [this](hosts::membership_settings const& s, std::function<void()> then) {
                        io::asio::co_spawn(context, prepare_membership(s),
@@ -109,16 +114,20 @@ io::asio::awaitable<void> runtime::parts::prepare_membership(hosts::membership_s
   auto const own = io::own_address(s.address, listen_address(ec), host());
   if (!own || *own) co_return;
   auto const resolver = dns();
-  auto found = co_await io::look_up_own_address(host(), resolver, is_companion());
+  auto found =
+      co_await io::look_up_own_address(host(), resolver, is_companion(), installed->application.uses_ipv6());
   if (!io::is_for_others(found) && is_companion()) {
     if (!found) {
       tell({io::level::warning, "own_host", "membership uses loopback for now: " + found.error(), {}});
       found = io::this_machine().front();
     }
-    if (!std::exchange(awaits_own_address, true))
-      io::asio::co_spawn(context, await_own_address(), io::rethrow);
+    look_up_own_address_again();
   }
   own_address.emplace(std::move(found));
+}
+
+void runtime::parts::look_up_own_address_again() {
+  if (!std::exchange(awaits_own_address, true)) io::asio::co_spawn(context, await_own_address(), io::rethrow);
 }
 
 // Members learn a node's address when it joins, so membership restarts once the network has given it one.
@@ -128,7 +137,8 @@ io::asio::awaitable<void> runtime::parts::await_own_address() {
     timer.expires_after(pause);
     (void)co_await timer.async_wait(io::as_result);
     auto const resolver = dns();
-    auto found = co_await io::look_up_own_address(host(), resolver, false);
+    auto found =
+        co_await io::look_up_own_address(host(), resolver, false, installed->application.uses_ipv6());
     if (leaving || !started || !io::is_for_others(found)) continue;
     bool const is_news = !own_address || *own_address != found;
     own_address.emplace(std::move(found));

@@ -47,14 +47,14 @@ void take_addresses(etf::view answer, std::vector<io::asio::ip::address>& out) {
     if (auto const address = address_of(*one)) out.push_back(*address);
 }
 
-node::task<> ask_vm(node::self me, etf::atom vm, std::string epmd_module, std::string node,
+node::task<> ask_vm(node::self me, etf::atom vm, std::string epmd_module, std::string node, bool is_ipv6,
                     std::shared_ptr<vm_lookup> lookup) {
   auto const name = charlist(base::basename_of(node));
   auto const host = charlist(base::host_of(node));
   bool const by_inet = epmd_module.empty();
   std::string const module = by_inet ? "inet" : epmd_module;
   std::string const function = by_inet ? "getaddrs" : "address_please";
-  for (auto const* const family : {"inet", "inet6"}) {
+  for (auto const* const family : {is_ipv6 ? "inet6" : "inet", is_ipv6 ? "inet" : "inet6"}) {
     auto const arguments = by_inet ? etf::make(etf::lst(host, etf::am(family)))
                                    : etf::make(etf::lst(name, host, etf::am(family)));
     auto const answer = co_await me.rpc(vm, module, function, arguments, vm_resolves_within);
@@ -119,7 +119,8 @@ io::asio::awaitable<std::vector<io::asio::ip::address>> runtime::parts::resolve_
   if (vm_epmd_module.empty() && base::read_address(base::host_of(node))) co_return lookup->addresses;
   // It is posted, because the node may be in the middle of a step.
   io::asio::post(context, [this, vm = etf::atom(*vm), module = vm_epmd_module, node, lookup] {
-    enter([&] { core.spawn([=](node::self me) { return ask_vm(me, vm, module, node, lookup); }); });
+    bool const is_ipv6 = installed->application.uses_ipv6();
+    enter([&] { core.spawn([=](node::self me) { return ask_vm(me, vm, module, node, is_ipv6, lookup); }); });
   });
   (void)co_await lookup->done.async_wait(io::as_result);
   co_return lookup->addresses;

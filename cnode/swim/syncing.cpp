@@ -77,16 +77,20 @@ void core::machine::on(peer_is_silent const& e) {
 // A dead member never grants the lock, so the newcomer would wait until that connection times out. One that has connected since
 // its death is about to refute it.
 void core::machine::on(joins_wait const& e) {
-  auto const is_alive = [&](std::string const& node) {
-    auto const* const joiner = entry_of(names_.find(node));
-    return joiner != nullptr && joiner->at == status::alive;
+  auto const hangs = [&](id n) {
+    auto const* const member = entry_of(n);
+    auto const p = peers_.find(n);
+    return member != nullptr && member->at == status::dead && p != peers_.end() &&
+           p->second.greeted < member->since;
   };
-  bool const expels_blocking = o_.expel == expelling::blocking && !o_.is_expel_given;
-  if (!running_ || !expels_blocking || std::ranges::none_of(e.nodes, is_alive)) return;
+  // A node that has reached only the VM is unknown here, or still dead from its previous run.
+  auto const waits = [&](std::string const& node) {
+    auto const* const joiner = entry_of(names_.find(node));
+    return joiner == nullptr || (joiner->at != status::suspect && !hangs(names_.find(node)));
+  };
+  if (!running_ || o_.expels() != expelling::blocking || std::ranges::none_of(e.nodes, waits)) return;
   for (auto const& [n, p] : peers_)
-    if (auto const* const member = entry_of(n); member != nullptr && member->at == status::dead &&
-                                                p.greeted < member->since && names_.name(n) != app_)
-      out_->emplace_back(expel{names_.name(n)});
+    if (hangs(n) && names_.name(n) != app_) out_->emplace_back(expel{names_.name(n)});
 }
 
 void core::machine::greeting_timers() {

@@ -72,6 +72,9 @@ struct options {
   bool lifeguard = true; // false: plain SWIM, to compare with
   // Deprecated: it makes `blocking` mean `never`. Set `expel` instead.
   bool is_expel_given = false;
+  expelling expels() const {
+    return is_expel_given && expel == expelling::blocking ? expelling::never : expel;
+  }
   friend bool operator==(options const&, options const&) = default;
 };
 

@@ -9,7 +9,7 @@
 cases() ->
     [hub_keeps_clusters_apart, rpc_obeys_auto_connect, cookie_set_just_before, visitor_of_the_vms,
      visitor_of_one_companion, default_cookie_changes, hosts_of_an_epmd_module, bound_to_another_address,
-     trace_token].
+     trace_token, companion_may_dial_for_rpc, membership_has_the_vms_family, ipv6_flag_is_missing].
 
 peers() -> [].
 
@@ -27,6 +27,38 @@ rpc_obeys_auto_connect(Config) ->
     Other = name(vm(Config, #{})),
     ?assertEqual(pang, rcall(Vm, remora_cluster, ping, [Other])),
     ?assertEqual({error, {nodedown, Other}}, rcall(Vm, remora_rpc, call, [Other, erlang, node, []])).
+
+companion_may_dial_for_rpc(Config) ->
+    [begin
+         Vm = app(Config, #{otp_args => ["-kernel", "dist_auto_connect", "never"]},
+                  #{args => Args, visibility => Visibility}),
+         [One, Another] = [name(vm(Config, #{hidden => true})) || _ <- [1, 2]],
+         ?assertEqual({ok, One}, rcall(Vm, remora_rpc, call, [One, erlang, node, []])),
+         ?assertEqual([{ok, Another}], rcall(Vm, remora_rpc, multicall, [[Another], erlang, node, []]))
+     end || {Visibility, Args} <- [{visible, ["--dist-auto-connect", "always"]},
+                                   {hidden, [<<"--dist-auto-connect=always">>]}]].
+
+membership_has_the_vms_family(Config) ->
+    Vm = vm(Config, #{host => "::1"}),
+    ok = rcall(Vm, application, unset_env, [kernel, inet_dist_use_interface]),
+    [ok = rcall(Vm, inet_db, add_host, [Address, ["both.invalid"]])
+     || Address <- [{127, 0, 0, 1}, {0, 0, 0, 0, 0, 0, 0, 1}]],
+    ok = rcall(Vm, inet_db, set_lookup, [[file]]),
+    {ok, _} = shim_ct:start(Vm, #{companion => <<"dual@both.invalid">>, membership => #{}}),
+    wait_until(fun() ->
+        {ok, Members} = rcall(Vm, remora_membership, members, []),
+        [Member || #{address := <<"[::1]:", _/binary>>} = Member <- Members] =/= []
+    end, ?WAIT).
+
+ipv6_flag_is_missing(Config) ->
+    Vm = vm(Config, #{named => false}),
+    {ok, _} = rcall(Vm, net_kernel, start, [['flagless@::1', longnames]]),
+    ok = rcall(Vm, application, unset_env, [kernel, inet_dist_use_interface]),
+    {ok, _} = shim_ct:start(Vm),
+    [begin
+         {1, Text} = remora_ct:command(Config, [doctor, "--json", Node]),
+         ?assertMatch({{match, _}, nomatch}, {re:run(Text, "inet6_tcp"), re:run(Text, "firewall")})
+     end || Node <- ['flagless@::1', 'flagless_remora@::1']].
 
 cookie_set_just_before(Config) ->
     Vm = app(Config, #{}),

@@ -1,6 +1,7 @@
 // What discovery's look-ups are made of, where no server is needed: addresses of servers, files that are
 // none, watched files, groups of one machine. The rest is in test/beam/discovery_SUITE, with the real
 // servers.
+#include "io/datagrams.hpp"
 #include "io/discovery.hpp"
 #include "io/dns.hpp"
 #include "io/files.hpp"
@@ -276,6 +277,25 @@ TEST_CASE("look-ups: one that is forgotten ends, and nothing of it is told") {
   std::sort(told.begin(), told.end());
   CHECK(told.front().first == 1);
   CHECK(told.back().first == 3);
+}
+
+TEST_CASE("io: a node's own address is of its VM's family, unless no other host could use that") {
+  using addresses = std::vector<io::asio::ip::address>;
+  auto const chosen = [](char const* v4, char const* v6, bool prefers_ipv6) {
+    addresses const both{io::asio::ip::make_address(v4), io::asio::ip::make_address(v6)};
+    io::host_finder const finder = [&](std::string) -> io::asio::awaitable<addresses> { co_return both; };
+    io::asio::io_context context;
+    std::string out;
+    io::asio::co_spawn(context, io::look_up_own_address("h", {.first = &finder}, false, prefers_ipv6),
+                       [&](std::exception_ptr const&, auto const& found) { out = found->to_string(); });
+    context.run();
+    return out;
+  };
+  CHECK(chosen("10.0.0.7", "fd00::7", false) == "10.0.0.7");
+  CHECK(chosen("10.0.0.7", "fd00::7", true) == "fd00::7");
+  CHECK(chosen("10.0.0.7", "fe80::7", true) == "10.0.0.7");
+  CHECK(chosen("10.0.0.7", "::1", true) == "10.0.0.7");
+  CHECK(chosen("127.0.0.1", "::1", true) == "::1");
 }
 
 } // namespace io_discovery_test

@@ -547,7 +547,8 @@ TEST_CASE("swim: a dead member is expelled when a living one waits to join, unle
     p.pass(1ms);
     p.gossip({paper::dead("c@h")});
     CHECK(p.on(swim::joins_wait{{"c@h"}}).empty());
-    CHECK(paper::count(p.on(swim::joins_wait{{"b@h"}}), "expel c@h") == (is_kept ? 0 : 1));
+    for (auto const* const joiner : {"b@h", "unknown@h"})
+      CHECK(paper::count(p.on(swim::joins_wait{{joiner}}), "expel c@h") == (is_kept ? 0 : 1));
     p.on(swim::peer_up{.node = "c@h", .creation = 1});
     CHECK(p.on(swim::joins_wait{{"b@h"}}).empty());
   }

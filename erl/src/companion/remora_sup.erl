@@ -14,6 +14,8 @@
 %%%   remora_discovery   finding and connecting other nodes (remora_discovery_front)
 %%%   remora_fences      stands for names of native scopes that are won by an election
 %%%   remora_together    campaigns for being the first of the VMs that start together
+%%%   remora_expulsion   disconnects the cluster from the members that the companion expels
+%%%   remora_global_joins    tells the companion which joins of this VM's `global' wait
 %%%   remora_global_repair   has the companion compare this VM's `global' with the holders of its names
 %%%   remora_global_yield    gives up the global names that others took while this VM hung
 %%%
@@ -143,6 +145,7 @@ release(Deadline) ->
     {ok, {supervisor:sup_flags(), []}}.
 init({Given, #{restart_intensity := {Restarts, Seconds}, call_timeout := CallTimeout, pg_scopes := Scopes} = Options, Parent}) ->
     ok = remora_state:create(CallTimeout),
+    ok = remora_state:set_companion_always_dials(remora_vm_settings:always_dials(maps:get(args, Options))),
     Wanted = [{{pg_scope, Scope}, []} || Scope <- Scopes]
         ++ [{{service, Service}, Value} || {Service, Value} <- maps:to_list(maps:with([membership, election], Options))],
     _ = [remora_rows:store({set, Id, Value}) || remora_table_heir:take_tables(Given) =:= new, {Id, Value} <- Wanted],
@@ -169,5 +172,7 @@ children(Given, #{restart_intensity := Intensity} = Options) ->
      remora_rename:child_spec(remora_discovery, remora_discovery_front, Given, Options),
      #{id => remora_fences, start => {remora_fences, start_link, []}},
      #{id => remora_together, start => {remora_together, start_link, []}},
+     #{id => remora_expulsion, start => {remora_expulsion, start_link, []}},
+     #{id => remora_global_joins, start => {remora_global_joins, start_link, []}},
      #{id => remora_global_repair, start => {remora_global_repair, start_link, []}},
      #{id => remora_global_yield, start => {remora_global_yield, start_link, [fun remora_beat:has_just_resumed/0]}}].

@@ -153,7 +153,7 @@ serve({request, Id, Request}, #state{attachment = Attachment, writer = Writer} =
     remora_global:submit(Writer, {Attachment, Id, element(2, Request)}, Request, any, infinity),
     State;
 serve({probe, Node, ReplyTo}, State) -> _ = spawn(fun() -> probe(Node, ReplyTo) end), State;
-serve({disconnect, Node}, State) -> _ = spawn(remora_link, disconnect, [Node]), State;
+serve({disconnect, Node}, State) -> _ = remora_expulsion:expel(Node), State;
 serve({scope, _}, #state{attachment = none} = State) -> State;
 %% A new feed would make all members leave and join, so one that still has its peer stays.
 serve({scope, Scope}, #state{companion = Companion} = State) ->

@@ -34,7 +34,7 @@ change({down, Node, Reason}, {_, Services, _} = Tables) ->
     true = ets:delete(Services, {peer, Node}),
     case Tables =:= ?LIVE andalso is_peer_of_vm(Node) of
         true when Reason =:= expelled ->
-            _ = spawn(remora_link, disconnect, [Node]), % This VM's `global' would go on waiting for it.
+            gen_server:cast(remora_expulsion, {expel, Node}),
             [];
         true -> [];
         false -> down(Node, Reason, Tables)

@@ -27,12 +27,9 @@ lacks_this_vm(_NoAnswer) -> false.
 not_joining([], _Ms) ->
     [];
 not_joining(Nodes, Ms) ->
-    case ask_name_servers([node() || remora_otp:is_known()], info, Ms) of
-        [{ok, ServerState}] ->
-            Known = remora_global_parting:known_in(ServerState),
-            [Node || Node <- Nodes, not is_map_key({pending, Node}, Known)];
-        _ ->
-            []
+    case remora_global_parting:known(Ms) of
+        {ok, Known} -> [Node || Node <- Nodes, not is_map_key({pending, Node}, Known)];
+        error -> []
     end.
 
 %% A call blocks on a full connection, so each runs in a process of its own.

@@ -3,7 +3,7 @@
 %%% @private
 -module(remora_global_parting).
 
--export([ask_to_close/2, known_in/1]).
+-export([ask_to_close/2, ask_to_part/2, known/1, known_in/1]).
 
 -define(CALL_MS, 200).
 -define(NOTICES, 5).
@@ -14,6 +14,15 @@
 -spec ask_to_close(node(), ClosesSoon :: fun(() -> boolean())) -> boolean().
 ask_to_close(Node, ClosesSoon) ->
     remora_otp:is_known() andalso part(Node, ClosesSoon).
+
+%% @doc Has the `global' of a VM close its connection to a hung node, which gets its notice first.
+-spec ask_to_part(Vm :: node(), Hung :: node()) -> ok.
+ask_to_part(Vm, Hung) ->
+    Notify = fun({To, About}) ->
+                 Notice = [{global_name_server, To}, {remove_connection, About}, [noconnect, nosuspend]],
+                 remora_erpc:call(Vm, erlang, send, Notice, ?SETTLE_MS)
+             end,
+    lists:foreach(Notify, [{Hung, Vm}, {Vm, Hung}]).
 
 part(Node, ClosesSoon) ->
     ok = remora_time:await_by_clock(fun() -> is_settled(Node) end, ?SETTLE_MS),
@@ -44,6 +53,15 @@ expect_loss(Node, State) ->
     case map_size(maps:with([Node, {pending, Node}, {connection_id, Node}], Known)) of
         0 -> State; % It has already seen the loss.
         _ -> setelement(?KNOWN, State, Known#{{removing, Node} => yes})
+    end.
+
+%% @doc As known_in/1, of this VM's name server if that answers in time.
+-spec known(timeout()) -> {ok, map()} | error.
+known(Timeout) ->
+    try remora_otp:is_known() andalso gen_server:call(global_name_server, info, Timeout) of
+        false -> error;
+        State -> {ok, known_in(State)}
+    catch exit:{_, {gen_server, call, _}} -> error
     end.
 
 %% @doc What the state of global_name_server has about other nodes.

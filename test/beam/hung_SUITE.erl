@@ -1,0 +1,271 @@
+%% hung_SUITE: the other nodes go on beside one that hangs or is switched off. It stays so until the
+%% verdict, and no connection or dial times out meanwhile, so the verdicts need no clock.
+-module(hung_SUITE).
+-define(OWN_TESTCASE, true).
+-include("suite.hrl").
+
+-define(WAIT, 30_000).
+-define(MIB, 1_048_576).
+
+cases() ->
+    [dead_vm_loses_its_names, newcomer_joins, plain_newcomer_joins, hung_vm_holds_the_lock,
+     plain_node_holds_the_lock, never_keeps_the_connection, living_member_is_not_expelled,
+     newcomer_is_ready_after_its_join, host_is_off, casts_queue, casts_wait_near_the_limit,
+     casts_end_with_the_connection, doctor_blames_only_its_own_vm, doctor_names_a_stuck_connection,
+     loss_is_reported_while_the_vm_stops].
+
+peers() -> [#{}].
+
+init_per_testcase(_, Config) -> Config.
+
+end_per_testcase(_, _Config) ->
+    lists:foreach(fun remora_ct:kill/1, [Vm || {{vm, _}, Vm} <- get()]).
+
+%% ---- Expulsion ----------------------------------------------------------------------------------
+
+%% The write has begun, so it dials the hung VM again.
+dead_vm_loses_its_names(Config) ->
+    Options = #{membership => #{expel => dead}},
+    [Vm, Other, Plain, Hung] = cluster(Config, [Options, Options, plain, Options]),
+    hold(Hung, feed),
+    remora_ct:freeze(Hung),
+    hold(Vm, another),
+    [await_holder(Each, feed, undefined) || Each <- [Vm, Other, Plain]],
+    Successor = hold(Other, feed),
+    [await_holder(Each, feed, Successor) || Each <- [Vm, Plain]].
+
+%% The newcomer reaches only one VM, and another one's write holds the lock.
+newcomer_joins(Config) ->
+    join_beside_hung_vm(Config, membership(), membership(), fun hang_during_write/2).
+
+plain_newcomer_joins(Config) ->
+    join_beside_hung_vm(Config, membership(), plain, fun(_Other, Hung) -> remora_ct:freeze(Hung) end).
+
+plain_node_holds_the_lock(Config) ->
+    join_beside_hung_vm(Config, plain, membership(), fun hang_during_write/2).
+
+hung_vm_holds_the_lock(Config) ->
+    join_beside_hung_vm(Config, membership(), membership(), fun(_Other, Hung) ->
+        shim_ct:lock_global(Hung),
+        remora_ct:freeze(Hung)
+    end).
+
+hang_during_write(Writer, Hung) ->
+    remora_ct:freeze(Hung),
+    run(Writer, fun() -> spawn(fun() -> global:register_name(late, self()) end) end).
+
+join_beside_hung_vm(Config, OfOther, OfNewcomer, Hang) ->
+    [Hung, Other, Vm] = cluster(Config, [membership(), OfOther, membership()]),
+    New = vm(Config, OfNewcomer),
+    Holder = hold(Vm, feed),
+    {Watcher, ok} = rcall(Vm, shimnode, hear, [fun() -> net_kernel:monitor_nodes(true) end]),
+    Hang(Other, Hung),
+    await_death(Vm, Hung),
+    ?assert(is_connected(Vm, Hung)),
+    connect(New, Vm),
+    await_holder(New, feed, Holder),
+    await_holder(Other, fresh, hold(New, fresh)),
+    ?assertNot(lists:member({nodedown, name(Other)}, rcall(Vm, shimnode, heard, [Watcher]))),
+    remora_ct:thaw(Hung),
+    rcall(Hung, shimnode, forget, []),
+    shim_ct:await_global([Vm, Hung]),
+    await_holder(Hung, feed, Holder),
+    wait_until(fun() -> rcall(Hung, remora_registry, whereis_fresh, [feed]) =:= {ok, Holder} end, ?WAIT).
+
+never_keeps_the_connection(Config) ->
+    [Vm, Keeper, Hung] = cluster(Config, [#{membership => #{expel => How}} || How <- [dead, never, never]]),
+    remora_ct:freeze(Hung),
+    wait_until(fun() -> not is_connected(Vm, Hung) end, ?WAIT),
+    await_death(Keeper, Hung),
+    assert_refuses_expulsion(Keeper, Hung).
+
+living_member_is_not_expelled(Config) ->
+    [Vm, Other] = cluster(Config, [membership(), membership()]),
+    assert_refuses_expulsion(Vm, Other),
+    %% A companion without a verdict of its own keeps its VM, whoever asks.
+    ok = rcall(Vm, remora_membership, stop_service, []),
+    ?assertNot(rcall(Other, erpc, call, [companion(Vm), remora_expulsion, expel, [name(Vm)]])).
+
+assert_refuses_expulsion(Vm, Other) ->
+    ok = rcall(Vm, remora_expulsion, expel, [name(Other)]),
+    wait_until(fun() -> rcall(Vm, sys, get_state, [remora_expulsion]) =:= [] end, ?WAIT),
+    ?assert(is_connected(Vm, Other)).
+
+%% ---- Readiness ----------------------------------------------------------------------------------
+
+newcomer_is_ready_after_its_join(Config) ->
+    [Vm] = cluster(Config, [#{}]),
+    Lock = shim_ct:lock_global(Vm),
+    New = vm(Config, #{discovery => #{sources => [{nodes, [name(Vm)]}]}}),
+    Reason = <<"its `global` is not in sync with the cluster yet">>,
+    wait_until(fun() -> is_connected(New, Vm) andalso why_not_ready(New) =:= [Reason] end, ?WAIT),
+    timer:sleep(500),
+    ?assertEqual([Reason], why_not_ready(New)),
+    ok = rcall(Vm, shimnode, kill, [[Lock]]),
+    wait_until(fun() -> why_not_ready(New) =:= [] end, ?WAIT).
+
+host_is_off(Config) ->
+    true = os:putenv("ERL_EPMD_ADDRESS", "127.0.0.1"),
+    #{port := Port} = Epmd = remora_ct:start_epmd(proplists:get_value(priv_dir, Config)),
+    true = os:unsetenv("ERL_EPMD_ADDRESS"),
+    Hole = discovery_parts:black_holes(["127.0.1.9"], Port),
+    Discovery = #{sources => [{epmd, ["127.0.1.9", "127.0.0.1"]}], ask_timeout => 4 * ?WAIT},
+    try
+        [Vm, Other] = [vm([{epmd, Epmd} | Config], #{discovery => Discovery}) || _ <- [1, 2]],
+        wait_until(fun() -> why_not_ready(Vm) ++ why_not_ready(Other) =:= [] end, ?WAIT),
+        ?assert(is_connected(Vm, Other))
+    after
+        Hole ! stop,
+        remora_ct:stop(Epmd)
+    end.
+
+why_not_ready(Vm) -> rcall(Vm, erpc, call, [companion(Vm), remora, why_not_ready, [0]]).
+
+%% ---- Casts --------------------------------------------------------------------------------------
+
+%% The pids of the functions show in which order they began, and that of the call is the last.
+casts_queue(Config) ->
+    [Vm, Healthy, Hung] = cluster(Config, [#{}, plain, plain]),
+    [Near, Far] = [sink(Each) || Each <- [Healthy, Hung]],
+    remora_ct:freeze(Hung),
+    Caller = fun() ->
+                 [ok = cast(Sink, N, 100_000) || N <- lists:seq(1, 300), Sink <- [Far, Near]],
+                 remora_rpc:call(node(Far), ?MODULE, note, [Far, 301, <<>>], 2 * ?WAIT)
+             end,
+    Leader = run(Vm, fun() -> spawn(Caller), group_leader() end),
+    await_notes(Healthy, Near, 300),
+    remora_ct:thaw(Hung),
+    ?assertEqual([{N, Leader} || N <- lists:seq(1, 301)], await_notes(Hung, Far, 301)).
+
+casts_wait_near_the_limit(Config) ->
+    Args = ["--outbox-bytes-max", integer_to_list(88 * ?MIB)],
+    [Vm, Hung] = cluster(Config, [#{args => Args, call_timeout => 2 * ?WAIT}, plain]),
+    [Done, Far] = [sink(Each) || Each <- [Vm, Hung]],
+    remora_ct:freeze(Hung),
+    Caller = fun() -> [Done ! ok = cast(Far, N, ?MIB) || N <- lists:seq(1, 120)] end,
+    rcall(Vm, erlang, spawn, [Caller]),
+    wait_until(fun() -> length(messages(Vm, Done)) >= 60 end, ?WAIT),
+    timer:sleep(1_500),
+    ?assertMatch(Count when Count < 100, length(messages(Vm, Done))),
+    remora_ct:thaw(Hung),
+    ?assertEqual(lists:seq(1, 120), [N || {N, _} <- await_notes(Hung, Far, 120)]),
+    wait_until(fun() -> not rcall(Vm, remora_cast_backlog, exists, [name(Hung)]) end, ?WAIT).
+
+casts_end_with_the_connection(Config) ->
+    [Vm, #{opts := Same} = Hung] = cluster(Config, [#{}, plain]),
+    Node = name(Hung),
+    Cast = fun(Message) -> ok = remora_rpc:cast(Node, erlang, send, [sink, Message]) end,
+    remora_ct:freeze(Hung),
+    remora_ct:run(Vm, fun() -> lists:foreach(Cast, lists:duplicate(30, <<0:?MIB/unit:8>>)) end, ?WAIT),
+    remora_ct:kill(Hung),
+    wait_until(fun() -> rcall(Vm, remora_epmd, has, [Node]) =:= false end, ?WAIT),
+    Next = keep(remora_ct:start_peer(Same)),
+    Sink = sink(Next),
+    true = rcall(Next, erlang, register, [sink, Sink]),
+    run(Vm, fun() -> Cast(again) end),
+    wait_until(fun() -> messages(Next, Sink) =:= [again] end, ?WAIT).
+
+cast(Sink, N, Bytes) -> remora_rpc:cast(node(Sink), ?MODULE, note, [Sink, N, <<0:Bytes/unit:8>>]).
+
+note(Sink, N, _Data) -> Sink ! {self(), {N, group_leader()}}.
+
+sink(Vm) -> rcall(Vm, erlang, spawn, [timer, sleep, [infinity]]).
+
+messages(Vm, Pid) -> element(2, rcall(Vm, erlang, process_info, [Pid, messages])).
+
+await_notes(Vm, Sink, Count) ->
+    wait_until(fun() -> length(messages(Vm, Sink)) =:= Count end, ?WAIT),
+    [Note || {_Pid, Note} <- lists:sort(messages(Vm, Sink))].
+
+%% ---- What is reported ---------------------------------------------------------------------------
+
+doctor_blames_only_its_own_vm(Config) ->
+    [Vm, Other] = cluster(Config, [#{}, #{}]),
+    Companion = companion(Vm),
+    remora_ct:freeze(Vm),
+    wait_until(fun() -> blamed(Config, Companion, [Vm, Other]) =:= [{name(Vm), "in time"}] end, ?WAIT).
+
+doctor_names_a_stuck_connection(Config) ->
+    [Vm, Other, _] = Vms = cluster(Config, [#{}, #{}, #{}]),
+    ?assertEqual([], blamed(Config, companion(Vm), Vms)),
+    run(Vm, fun() ->
+        {_, Socket} = lists:keyfind(name(Other), 1, erlang:system_info(dist_ctrl)),
+        ok = inet:setopts(Socket, [{active, false}])
+    end),
+    Wanted = {name(Other), atom_to_list(name(Vm)) ++ " in time"},
+    [wait_until(fun() -> lists:member(Wanted, blamed(Config, companion(Asked), Vms)) end, ?WAIT)
+     || Asked <- Vms -- [Other]].
+
+blamed(Config, Companion, Vms) ->
+    {_, Json} = remora_ct:command(Config, [doctor, "--json", "--timeout", 30, Companion]),
+    [{Node, Whom} || #{node := Node} <- Vms,
+                     {match, [Whom]} <- [re:run(Json, [atom_to_list(Node), " did not answer (.*?in time)"],
+                                                [{capture, all_but_first, list}])]].
+
+%% The listener is outside any application, as Gleam's `main' is, and an application delays the stop.
+loss_is_reported_while_the_vm_stops(Config) ->
+    [Vm, Lost, Witness] = cluster(Config, [#{}, plain, plain]),
+    Sink = sink(Witness),
+    Listen = fun() ->
+                 true = group_leader(whereis(init), self()),
+                 {ok, _} = remora_monitor:monitor_node(name(Lost)),
+                 ok = application:load({application, slow, [{mod, {?MODULE, Sink}}]}),
+                 ok = application:start(slow),
+                 ok = init:stop(),
+                 receive {remora_node, _, {down, _, _}} -> Sink ! told end
+             end,
+    rcall(Vm, erlang, spawn, [Listen]),
+    wait_until(fun() -> messages(Witness, Sink) =:= [stopping] end, ?WAIT),
+    remora_ct:kill(Lost),
+    wait_until(fun() -> messages(Witness, Sink) =:= [stopping, told] end, ?WAIT).
+
+start(normal, Sink) -> {ok, spawn_link(timer, sleep, [infinity]), Sink}.
+
+prep_stop(Sink) ->
+    Sink ! stopping,
+    timer:sleep(infinity).
+
+%% ---- The cluster --------------------------------------------------------------------------------
+
+membership() -> #{membership => #{}}.
+
+cluster(Config, AllOptions) ->
+    Vms = lists:map(fun keep/1, remora_ct:pmap(fun(Options) -> boot(Config, Options) end, AllOptions)),
+    shim_ct:await_global(Vms),
+    [wait_until(fun() -> rcall(Vm, remora_health, alive_count, []) =:= {ok, length(Vms)} end, ?WAIT)
+     || {Vm, #{membership := _}} <- lists:zip(Vms, AllOptions)],
+    Vms.
+
+vm(Config, Options) -> keep(boot(Config, Options)).
+
+keep(Vm) ->
+    put({vm, name(Vm)}, Vm),
+    Vm.
+
+boot(Config, Options) ->
+    Patient = #{otp_args => ["-kernel", "net_ticktime", "600", "-kernel", "net_setuptime", "120"]},
+    case Options of
+        plain ->
+            shim_ct:start_vm(Config, "vm", Patient#{modules => [?MODULE, shim_ct, shimnode]});
+        #{} ->
+            Vm = shim_ct:start_vm(Config, "vm", maps:merge(shim_ct:peer_opts(?MODULE), Patient)),
+            {ok, _} = shim_ct:start(Vm, Options),
+            Vm
+    end.
+
+name(#{node := Node}) -> Node.
+
+companion(Vm) -> rcall(Vm, remora_state, companion, []).
+
+is_connected(Vm, Other) -> lists:member(name(Other), rcall(Vm, erlang, nodes, [])).
+
+await_death(Vm, Hung) ->
+    wait_until(fun() -> rcall(Vm, remora_mirror, state_of, [name(Hung)]) =:= died end, ?WAIT).
+
+hold(Vm, Name) ->
+    Holder = sink(Vm),
+    yes = remora_ct:rcall(Vm, global, register_name, [Name, Holder], ?WAIT),
+    Holder.
+
+await_holder(Vm, Name, Holder) ->
+    wait_until(fun() -> rcall(Vm, global, whereis_name, [Name]) =:= Holder end, ?WAIT).
