@@ -249,7 +249,8 @@ int groups(client_options const& o, std::string const& node, std::string const& 
   if (!is_scope(scope)) return exit_usage;
   auto const parsed = etf::parse_arguments(group);
   bool const is_term = parsed && parsed->size() == 1;
-  auto readings = face::read_key(group).terms;
+  auto spelling = face::read_key(group);
+  auto& readings = spelling.terms;
   if (is_term && *parsed->front() != *readings.front()) readings.insert(readings.begin(), parsed->front());
   pg_query query{o, node, scope};
   auto const list = [&](node::self me) -> node::task<int> {
@@ -262,7 +263,9 @@ int groups(client_options const& o, std::string const& node, std::string const& 
   };
   int const code = visit_companion(o, query.node, list, exit_failed, scope);
   // A text that names no group is a usage error unless it is a term.
-  return code == exit_ok || group.empty() || one_term("group", group) ? code : exit_usage;
+  if (code == exit_ok || group.empty() || is_term) return code;
+  if (spelling.is_doubtful) one_term("group", group);
+  return exit_usage;
 }
 
 } // namespace remora::cli

@@ -1,7 +1,7 @@
 // The VM's part in the expulsion of dead members (erl/src/otp/remora_expulsion.erl):
 //
 //   {vm_joins, [Node], IsJoining}   ok. The VM's `global` has begun to join these nodes; it repeats that while they wait.
-//                                   IsJoining is also true while a new peer may be about to begin
+//                                   IsJoining says that its first joins are under way, or may be about to begin
 //   {expel, Node}                   true: this node has disconnected it, and the VM should. false: it stays
 //
 // Other VMs ask the same with remora_expulsion:expel/1. That includes the hung VM's own companion, which would otherwise

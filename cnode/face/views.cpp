@@ -77,6 +77,12 @@ node::task<etf::term> view_of(node::self me, hosts::gateway way, std::string pee
   co_return co_await otp_view(me, way, std::move(peer), settings);
 }
 
+std::vector<std::string> vms_among(subject const& s, std::vector<std::string> nodes) {
+  for (auto const& peer : s.node.figures())
+    if (s.is_remora(peer)) std::erase(nodes, peer.name);
+  return nodes;
+}
+
 } // namespace
 
 node::task<etf::term> collect_views(node::self me, subject const& s, bool settings) {
@@ -86,13 +92,27 @@ node::task<etf::term> collect_views(node::self me, subject const& s, bool settin
   peer_question const ask = [=](node::self asker, std::string const& peer) {
     return view_of(asker, way, peer, settings);
   };
+  // The VMs call their peers meanwhile, so that a hung node costs only one timeout.
+  auto const unanswered = std::make_shared<std::map<std::string, etf::term>>();
+  auto const calls_done = make(me.make_ref());
+  me.spawn([=, vms = settings ? vms_among(s, peers) : std::vector<std::string>(),
+            to = me.pid()](node::self caller) -> node::task<> {
+    peer_question const call = [=](node::self asker, std::string const& vm) {
+      return unanswered_by(asker, way, etf::atom(vm), peers);
+    };
+    *unanswered = co_await ask_each(caller, vms, call);
+    caller.send(to, calls_done, false);
+  });
   auto seen = co_await ask_each(me, peers, ask);
   for (auto const& peer : peers) seen.emplace(peer, silent_view(peer));
   // Nothing is known of the VMs that were asked through one that does not answer.
   if (auto const own = seen.find(way.vm());
       own != seen.end() ? !is_true(own->second, "answered") : s.hosts.application.hangs())
     std::erase_if(seen, [&](auto const& one) { return way.is_behind_vm(one.first); });
-  if (settings) co_await add_unanswered_calls(me, way, seen);
+  auto const calls = co_await me.receive_within(view_time, [&](etf::view m) { return m == *calls_done; });
+  for (auto& [peer, view] : seen)
+    if (calls && unanswered->contains(peer) && text_of(view, "kind") == "otp")
+      view = record(view).add("unanswered_by", unanswered->at(peer)).take();
   std::vector<etf::term> out{own_view(s)};
   for (auto const& [peer, view] : seen) out.push_back(view);
   co_return make(out);

@@ -3,12 +3,14 @@
 
 #include "hosts/gateway.hpp"
 
-#include <map>
 #include <string>
+#include <vector>
 
 namespace remora::face {
 
-// `views` are by node (views.hpp). That of a VM gets `unanswered_by`: the peers whose answer did not reach it in time.
-node::task<> add_unanswered_calls(node::self me, hosts::gateway way, std::map<std::string, etf::term>& views);
+// The list of the VM's peers among `nodes` whose answer does not reach it in time. It takes longer than view_time if the VM
+// itself hangs, so that ask_each() has no entry and no peer is blamed.
+node::task<etf::term> unanswered_by(node::self me, hosts::gateway way, etf::atom vm,
+                                    std::vector<std::string> nodes);
 
 } // namespace remora::face

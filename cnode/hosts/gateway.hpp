@@ -48,7 +48,7 @@ public:
   void report_peer(std::string const& node, global::hidden_mesh::vm_peer const& peer);
   void report_loss(std::string const& node, std::string const& reason);
 
-  // Whether the VM's `global` has yet to join one of its peers.
+  // Whether the VM's `global` has yet to finish its first joins.
   void set_vm_joining(bool is_joining) const;
   bool is_vm_joining() const;
   void before_vm_joins(std::function<void()> told) const;

@@ -22,6 +22,7 @@ constexpr auto last_words_time = std::chrono::seconds(1); // a hung-up connectio
 constexpr auto unread_time =
     std::chrono::seconds(60); // what a lost peer had sent waits so long for who takes it
 constexpr auto overdue_time = std::chrono::milliseconds(100);
+constexpr auto write_retry_period = std::chrono::milliseconds(250);
 constexpr auto output_check_period = std::chrono::seconds(1);
 constexpr auto output_check_slack = std::chrono::seconds(2); // The check usually shares another wake-up.
 constexpr int read_soon_rounds = 16;                         // then the other connections have their turn
@@ -48,12 +49,14 @@ std::vector<std::uint8_t> address_bytes(tcp::socket const& socket) {
 struct driver::session : std::enable_shared_from_this<session> {
   session(node::connection_id an_id, io::stream a_stream)
       : id(an_id), stream(std::move(a_stream)), wake_reader(stream.socket().get_executor()),
-        last_words(stream.socket().get_executor()) {}
+        last_words(stream.socket().get_executor()), write_retry(stream.socket().get_executor()) {}
 
   node::connection_id id;
   io::stream stream;
   asio::steady_timer wake_reader; // sleeps while the core does not want to read
   asio::steady_timer last_words;  // running once it is hung up, or broken and not read
+  asio::steady_timer write_retry;
+  bool will_retry_write = false;
   bool waiting_to_write = false;
   bool hung_up = false;
   bool broken = false; // a write has failed
@@ -400,7 +403,10 @@ stream* driver::find_stream(node::connection_id id) {
 // Writes at once what the socket takes; only when it takes no more does anybody wait for it.
 void driver::flush(session& s) {
   core_.release_held();
-  if (s.waiting_to_write) return;
+  if (!s.waiting_to_write) write_what_fits(s);
+}
+
+void driver::write_what_fits(session& s) {
   while (true) {
     auto* const wire = core_.connection(s.id);
     if (wire == nullptr) break;
@@ -418,9 +424,9 @@ void driver::flush(session& s) {
       core_.written(s.id, count, now());
     }
     if (ec == asio::error::would_block || ec == asio::error::try_again) {
-      s.waiting_to_write = true;
-      asio::co_spawn(context_, write_when_ready(s.shared_from_this()), rethrow);
-      return;
+      if (!std::exchange(s.waiting_to_write, true))
+        asio::co_spawn(context_, write_when_ready(s.shared_from_this()), rethrow);
+      return retry_write_later(s);
     }
     if (ec) { // the read loop hears of the same error; a hung-up one ends here
       if (s.hung_up) return finish(s);
@@ -429,6 +435,20 @@ void driver::flush(session& s) {
     }
   }
   if (s.hung_up) part(s);
+}
+
+// The kernel reports room only when a third of its buffer is free. On a slow link that takes seconds, and the peer would
+// count as stalled (node/backpressure.cpp).
+void driver::retry_write_later(session& s) {
+  if (std::exchange(s.will_retry_write, true)) return;
+  s.write_retry.expires_after(write_retry_period);
+  s.write_retry.async_wait([this, s = s.shared_from_this()](error_code ec) {
+    s->will_retry_write = false;
+    if (ec || s->hung_up || !s->waiting_to_write) return;
+    core_.release_held();
+    write_what_fits(*s);
+    settle();
+  });
 }
 
 // Nobody reads, because a process here takes no more: it may be waiting for the very peer that is gone.
@@ -484,6 +504,7 @@ void driver::finish(session& s) {
   sessions_.erase(found);
   keep->hung_up = true;
   keep->last_words.cancel();
+  keep->write_retry.cancel();
   keep->wake_reader.cancel();
   keep->stream.close();
   core_.closed(keep->id, {}, now());

@@ -81,6 +81,8 @@ private:
   session_ptr open(node::connection_id id, io::stream stream);
   bool read_soon(session& s);
   void flush(session& s);
+  void write_what_fits(session& s);
+  void retry_write_later(session& s);
   void flush_id(node::connection_id id);
   io::stream* find_stream(node::connection_id id);
   void end_unread(session& s, std::string why);

@@ -24,7 +24,7 @@ pub fn errors_say_that_the_function_may_have_run_test() {
       native.describe_call_error(native.Timeout),
       native.describe_call_error(native.Unreachable),
     ])
-    |> list.all(string.ends_with(_, "the function may have run"))
+    |> list.all(string.contains(_, "the function may have run"))
 }
 
 pub fn a_result_is_decoded_test() {

@@ -10,8 +10,10 @@
 cases() ->
     [dead_vm_loses_its_names, newcomer_joins, plain_newcomer_joins, hung_vm_holds_the_lock,
      plain_node_holds_the_lock, never_keeps_the_connection, living_member_is_not_expelled,
-     newcomer_is_ready_after_its_join, host_is_off, casts_queue, casts_wait_near_the_limit,
-     casts_end_with_the_connection, doctor_blames_only_its_own_vm, doctor_names_a_stuck_connection,
+     newcomer_is_ready_after_its_join, joined_vm_stays_ready_when_its_companion_restarts,
+     host_is_off, casts_queue, casts_wait_near_the_limit,
+     casts_keep_their_order_after_a_dial, casts_end_with_the_connection,
+     doctor_blames_only_its_own_vm, doctor_names_a_stuck_connection,
      loss_is_reported_while_the_vm_stops].
 
 peers() -> [#{}].
@@ -104,6 +106,15 @@ newcomer_is_ready_after_its_join(Config) ->
     ok = rcall(Vm, shimnode, kill, [[Lock]]),
     wait_until(fun() -> why_not_ready(New) =:= [] end, ?WAIT).
 
+joined_vm_stays_ready_when_its_companion_restarts(Config) ->
+    [Vm, Other] = cluster(Config, [#{visibility => hidden}, plain]),
+    shim_ct:lock_global(Other),
+    connect(vm(Config, plain), Vm),
+    shim_ct:kill_companion(Vm),
+    shim_ct:await_up(Vm),
+    timer:sleep(500),
+    wait_until(fun() -> why_not_ready(Vm) =:= [] end, ?WAIT).
+
 host_is_off(Config) ->
     true = os:putenv("ERL_EPMD_ADDRESS", "127.0.0.1"),
     #{port := Port} = Epmd = remora_ct:start_epmd(proplists:get_value(priv_dir, Config)),
@@ -123,19 +134,21 @@ why_not_ready(Vm) -> rcall(Vm, erpc, call, [companion(Vm), remora, why_not_ready
 
 %% ---- Casts --------------------------------------------------------------------------------------
 
-%% The pids of the functions show in which order they began, and that of the call is the last.
+%% The pids of the functions show in which order they began. A companion sends the call when less
+%% than 256 KiB are left, and it can pass between their fragments.
 casts_queue(Config) ->
     [Vm, Healthy, Hung] = cluster(Config, [#{}, plain, plain]),
     [Near, Far] = [sink(Each) || Each <- [Healthy, Hung]],
     remora_ct:freeze(Hung),
     Caller = fun() ->
                  [ok = cast(Sink, N, 100_000) || N <- lists:seq(1, 300), Sink <- [Far, Near]],
-                 remora_rpc:call(node(Far), ?MODULE, note, [Far, 301, <<>>], 2 * ?WAIT)
+                 remora_rpc:call(node(Far), ?MODULE, note, [Far, call, <<>>], 2 * ?WAIT)
              end,
     Leader = run(Vm, fun() -> spawn(Caller), group_leader() end),
     await_notes(Healthy, Near, 300),
     remora_ct:thaw(Hung),
-    ?assertEqual([{N, Leader} || N <- lists:seq(1, 301)], await_notes(Hung, Far, 301)).
+    {Early, Last} = lists:split(297, await_notes(Hung, Far, 301)),
+    ?assertEqual([{N, Leader} || N <- lists:seq(1, 300)], Early ++ lists:keydelete(call, 1, Last)).
 
 casts_wait_near_the_limit(Config) ->
     Args = ["--outbox-bytes-max", integer_to_list(88 * ?MIB)],
@@ -150,6 +163,22 @@ casts_wait_near_the_limit(Config) ->
     remora_ct:thaw(Hung),
     ?assertEqual(lists:seq(1, 120), [N || {N, _} <- await_notes(Hung, Far, 120)]),
     wait_until(fun() -> not rcall(Vm, remora_cast_backlog, exists, [name(Hung)]) end, ?WAIT).
+
+%% The first casts go straight from the VM, and a visible companion connects while those are queued.
+casts_keep_their_order_after_a_dial(Config) ->
+    [Vm, Hung] = [vm(Config, Options) || Options <- [#{call_timeout => ?WAIT}, plain]],
+    Far = sink(Hung),
+    remora_ct:freeze(Hung),
+    remora_ct:run(Vm, fun() -> [ok = cast(Far, N, 10_000) || N <- lists:seq(1, 300)] end, ?WAIT),
+    Backlog = list_to_atom("remora_casts_to_" ++ atom_to_list(name(Hung))),
+    ok = rcall(Vm, sys, suspend, [Backlog]),
+    remora_ct:thaw(Hung),
+    shim_ct:await_global([Vm, Hung]),
+    run(Vm, fun() -> spawn(fun() -> cast(Far, 301, 1) end) end),
+    timer:sleep(200),
+    ?assertEqual([], [N || {_, {N, _}} <- messages(Hung, Far), N =:= 301]),
+    ok = rcall(Vm, sys, resume, [Backlog]),
+    await_notes(Hung, Far, 301).
 
 casts_end_with_the_connection(Config) ->
     [Vm, #{opts := Same} = Hung] = cluster(Config, [#{}, plain]),

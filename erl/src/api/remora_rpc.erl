@@ -48,10 +48,13 @@ call(Node, Module, Function, Args, Timeout) ->
 
 route(Deadline) -> (remora_mode:current()):route(Deadline).
 
+%% Through the companion, a request would overtake the casts that are queued in this VM.
+route_to(_Node, {error, _} = Error) -> Error;
 route_to(Node, Route) ->
-    case Route =:= this_vm andalso companion_dials(Node) of
-        true -> companion;
-        false -> Route
+    case {companion_dials(Node), remora_cast_backlog:exists(Node)} of
+        {true, _} -> companion;
+        {false, true} -> this_vm;
+        {false, false} -> Route
     end.
 
 %% Whether a new connection is made, and with which cookie, is for this VM's settings to decide, unless

@@ -71,8 +71,15 @@ disconnect(Node) ->
 pass_on(Peer, Node) ->
     case call(Peer, ?MODULE, expel, [Node]) of
         {ok, not_running} -> disconnect_plain(Peer, Node);
-        {error, {undef, _}} -> disconnect_plain(Peer, Node);
+        {error, {undef, _}} -> disconnect_unless_kept(Peer, Node);
         _ -> ok
+    end.
+
+%% The peer may run remora 0.6.
+disconnect_unless_kept(Peer, Node) ->
+    case call(Peer, remora_rows, desired, [{service, membership}]) of
+        {ok, {ok, #{expel := never}}} -> ok;
+        _ -> disconnect_plain(Peer, Node)
     end.
 
 %% An older native node has no controllers, and does not wait for a hung member.

@@ -5,7 +5,7 @@
 -behaviour(gen_server).
 
 -export([start_link/0]).
--export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
+-export([init/1, handle_continue/2, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(LOOK_MS, 100).
 -define(ASK_MS, 1_000).
@@ -14,17 +14,26 @@
 -record(state, {
     %% These are connected, and have not been seen to join.
     unjoined = #{} :: #{node() => BeginsBy :: remora_time:deadline()},
+    %% A VM that has the names of a cluster stays ready, also when its companion restarts.
+    has_joined :: boolean(),
     is_looking = false :: boolean()
 }).
 
 -spec start_link() -> gen_server:start_ret().
 start_link() -> gen_server:start_link({local, ?MODULE}, ?MODULE, [], []).
 
--spec init([]) -> {ok, #state{}}.
+-spec init([]) -> {ok, #state{}, {continue, existing_nodes}}.
 init([]) ->
     ok = net_kernel:monitor_nodes(true),
     self() ! look,
-    {ok, #state{unjoined = maps:from_keys(nodes(), remora_time:deadline(?BEGIN_MS)), is_looking = true}}.
+    {ok, #state{has_joined = false, is_looking = true}, {continue, existing_nodes}}.
+
+-spec handle_continue(existing_nodes, #state{}) -> {noreply, #state{}}.
+handle_continue(existing_nodes, State) ->
+    Nodes = nodes(),
+    {Joined, _Waiting} = joins(Nodes),
+    {noreply, State#state{unjoined = maps:from_keys(Nodes -- Joined, remora_time:deadline(?BEGIN_MS)),
+                          has_joined = Joined =/= []}}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}}.
 handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
@@ -34,15 +43,17 @@ handle_cast(_Other, State) -> {noreply, State}.
 
 -spec handle_info(term(), #state{}) -> {noreply, #state{}}.
 handle_info({nodeup, Node}, #state{unjoined = Unjoined} = State) ->
-    _ = report([], sees_joins()),
+    _ = report([], sees_joins(), State),
     {noreply, look_later(State#state{unjoined = Unjoined#{Node => remora_time:deadline(?BEGIN_MS)}})};
-handle_info(look, #state{unjoined = Before}) ->
+handle_info(look, #state{unjoined = Before, has_joined = HadJoined}) ->
     {Joined, Waiting} = joins(remora_global:connected(maps:keys(Before))),
     IsOpen = fun(Node, BeginsBy) -> lists:member(Node, Waiting) orelse remora_time:left(BeginsBy) > 0 end,
     Unjoined = maps:filter(IsOpen, maps:with(nodes() -- Joined, Before)),
-    case report(Waiting, Waiting =/= []) of
-        ok when map_size(Unjoined) =:= 0 -> {noreply, #state{}};
-        _ -> {noreply, look_later(#state{unjoined = Unjoined})}
+    HasJoined = HadJoined orelse (Joined =/= [] andalso Waiting =:= []),
+    State = #state{unjoined = Unjoined, has_joined = HasJoined},
+    case report(Waiting, Waiting =/= [], State) of
+        ok when map_size(Unjoined) =:= 0 -> {noreply, State};
+        _ -> {noreply, look_later(State)}
     end;
 handle_info(_Other, State) ->
     {noreply, State}.
@@ -71,4 +82,5 @@ joins(Nodes) ->
 
 sees_joins() -> remora_state:shares_global() andalso remora_otp:is_known().
 
-report(Waiting, IsJoining) -> remora_door:try_tell(remora_door:vm_joins(Waiting, IsJoining)).
+report(Waiting, IsJoining, #state{has_joined = HasJoined}) ->
+    remora_door:try_tell(remora_door:vm_joins(Waiting, IsJoining andalso not HasJoined)).
