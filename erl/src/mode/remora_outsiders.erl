@@ -17,7 +17,7 @@ among(Unjoined, Ms) ->
 %% A node's request to join comes before its answer, so the joins are read again afterwards.
 of_vm(Nodes, Ms) ->
     Asked = not_joining(Nodes, Ms),
-    Answers = ask_name_servers(Asked, get_known, Ms),
+    Answers = ask_name_servers(Asked, Ms),
     not_joining([Node || {Node, Answer} <- lists:zip(Asked, Answers), lacks_this_vm(Answer)], Ms).
 
 lacks_this_vm({ok, Known}) when is_list(Known) -> not lists:member(node(), Known);
@@ -33,10 +33,10 @@ not_joining(Nodes, Ms) ->
     end.
 
 %% A call blocks on a full connection, so each runs in a process of its own.
-ask_name_servers(Nodes, Request, Ms) ->
+ask_name_servers(Nodes, Ms) ->
     Deadline = remora_time:deadline(Ms),
     Ask = fun(Node) ->
-              remora_erpc:request(node(), gen_server, call, [{global_name_server, Node}, Request, Ms])
+              remora_erpc:request(node(), gen_server, call, [{global_name_server, Node}, get_known, Ms])
           end,
     [remora_erpc:await(Asked, Deadline) || Asked <- lists:map(Ask, Nodes)].
 
