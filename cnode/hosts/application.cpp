@@ -73,6 +73,9 @@ struct application::shared : host {
     bool const has_judge = !who ? vm_may_live() : h.challenge ? who->ask != nullptr : who->judge != nullptr;
     if (!has_judge || is_own_vm(h))
       return h.challenge ? node().answer_challenge(h.id) : node().give_verdict(h.id, std::nullopt);
+    // A newcomer's `global` would hold the cluster's lock while it waits for this node, for several dials.
+    if (!h.challenge && !who && lost_in_silence)
+      return node().give_verdict(h.id, "the VM hangs, so no certificate can be judged");
     if (!who || who->silent) return waiting.push_back(h);
     asked.emplace(++last_question, h);
     self().send(who->pid,

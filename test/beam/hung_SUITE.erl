@@ -9,7 +9,7 @@
 
 cases() ->
     [dead_vm_loses_its_names, newcomer_joins, plain_newcomer_joins, hung_vm_holds_the_lock,
-     plain_node_holds_the_lock, never_keeps_the_connection, living_member_is_not_expelled,
+     newcomer_joins_under_tls, plain_node_holds_the_lock, never_keeps_the_connection, living_member_is_not_expelled,
      newcomer_is_ready_after_its_join, joined_vm_stays_ready_when_its_companion_restarts,
      host_is_off, casts_queue, casts_wait_near_the_limit,
      casts_keep_their_order_after_a_dial, casts_end_with_the_connection,
@@ -52,12 +52,26 @@ hung_vm_holds_the_lock(Config) ->
         remora_ct:freeze(Hung)
     end).
 
+%% The hung VM's companion can admit nobody, and the newcomer's write dials it.
+newcomer_joins_under_tls(Config) ->
+    Authority = authority:new(filename:join(proplists:get_value(priv_dir, Config), remora_ct:unique("ca"))),
+    Key = remora_ct:tmp_path(atom_to_list(remora_ct:unique("key"))),
+    Outside = remora_ct:outside(maps:get(release, peer(1, Config)), Key),
+    ok = file:write_file(Outside, binary:encode_hex(crypto:strong_rand_bytes(32))),
+    ok = file:change_mode(Outside, 8#600),
+    Options = #{membership => #{key_file => Key}},
+    WithTls = [{tls, authority:issue(Authority, "node", #{})}, {options, Options} | Config],
+    try join_beside_hung_vm(WithTls, Options, Options, fun hang_during_write/2)
+    after file:delete(Outside)
+    end.
+
 hang_during_write(Writer, Hung) ->
     remora_ct:freeze(Hung),
     run(Writer, fun() -> spawn(fun() -> global:register_name(late, self()) end) end).
 
 join_beside_hung_vm(Config, OfOther, OfNewcomer, Hang) ->
-    [Hung, Other, Vm] = cluster(Config, [membership(), OfOther, membership()]),
+    Options = proplists:get_value(options, Config, membership()),
+    [Hung, Other, Vm] = cluster(Config, [Options, OfOther, Options]),
     New = vm(Config, OfNewcomer),
     Holder = hold(Vm, feed),
     {Watcher, ok} = rcall(Vm, shimnode, hear, [fun() -> net_kernel:monitor_nodes(true) end]),
