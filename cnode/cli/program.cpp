@@ -273,8 +273,7 @@ void add_names(command_line& l) {
     return scope(l.client, l.named_or_usual_node(), of->scope, of->key, of->prefix);
   });
   native.add_option("SCOPE", of->scope, "Scope name");
-  native.add_option("KEY", of->key,
-                    "Key whose holder and members to list, as an Erlang term or a plain name");
+  native.add_option("KEY", of->key, "Key whose holder and members to list, as an Erlang term");
   native.add_option("--prefix", of->prefix, "List only binary keys with this prefix");
 }
 

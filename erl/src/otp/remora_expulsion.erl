@@ -1,6 +1,6 @@
 %%% @doc Disconnects the cluster from a member that this VM's companion has expelled.
 %%%
-%%% All of them must follow, because one that still waits for the member can hold the lock of
+%%% All nodes must follow, because one that still waits for the member can hold the lock of
 %%% `global' on the others. A VM with remora first asks its own companion, which refuses for a member
 %%% that is alive and under `expel => never'.
 %%% @private
