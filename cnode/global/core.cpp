@@ -184,6 +184,7 @@ void core::at_name_server(etf::view m) {
   if (*tag == "cancel_connect") return joining_.cancel_connect(m);
   if (*tag == "lost_connection") {
     mesh_.unsettled(); // The VM may drop a node that this one keeps.
+    state_.missing_rows.note_loss(state_.now());
     return partitions_.on_lost_connection(m);
   }
   if (*tag == "remove_connection" && *arity == 2 && m.element(1)->is_atom()) {

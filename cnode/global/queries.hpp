@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string_view>
 #include <utility>
 
@@ -41,7 +42,16 @@ public:
     return out;
   }
 
+  std::set<Subject> unanswered() const {
+    std::set<Subject> out;
+    for (auto const& [tag, subject] : open_) out.insert(subject);
+    return out;
+  }
+
   void abandon() { open_.clear(); }
+  void abandon(Subject const& subject) {
+    std::erase_if(open_, [&](auto const& call) { return call.second == subject; });
+  }
 
 private:
   static etf::atom node_of(etf::atom const& node) { return node; }

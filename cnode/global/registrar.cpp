@@ -139,7 +139,31 @@ void registrar::on_all(locking::result r) {
     free_locks();
     return refused();
   }
-  commit();
+  look_up();
+}
+
+void registrar::look_up() {
+  due_ = std::min(queue_.size(), s_.opts.limit.round_requests_max);
+  lookup_.begin(members_, doubted_names());
+  if (!lookup_.waiting()) return commit();
+  phase_ = phase::lookup;
+  deadline_ = s_.now() + holder_lookup::answer_time;
+}
+
+std::vector<etf::term> registrar::doubted_names() const {
+  std::vector<etf::term> names;
+  if (!s_.nodes.app() || !s_.missing_rows.are_possible(s_.now()) || !gone_.empty()) return names;
+  for (std::size_t i = 0; i < due_; ++i) {
+    auto const& r = queue_[i];
+    if (r.wanted == request::what::register_name && (r.is_repeat || s_.names().find(*r.name) == nullptr))
+      names.push_back(r.name);
+  }
+  return names;
+}
+
+std::optional<etf::pid> registrar::rival_of(queued const& r) const {
+  auto holder = r.wanted == request::what::register_name ? lookup_.holder_of(*r.name) : std::nullopt;
+  return holder != r.pid ? holder : std::nullopt;
 }
 
 void registrar::refused() { pause(back_off(attempt_++, s_.random)); }
@@ -157,8 +181,16 @@ bool registrar::queued::may_change(entry const& current) const {
 
 registrar::done registrar::apply(queued const& r, std::vector<etf::term>& out) {
   if (r.is_withdrawn) return {r.id, {outcome::what::busy, {}}, {}, {}};
-  if (r.is_repeat) return repeat(r, out);
   done d{r.id, {}, {}, {}};
+  if (auto const rival = rival_of(r)) {
+    s_.doubt_rows_of(rival->node);
+    // A repeat has been granted already, so the comparison finds a conflict, and the policy decides.
+    if (r.is_repeat) return d;
+    d.result.said = outcome::what::no;
+    d.result.holder = rival;
+    return d;
+  }
+  if (r.is_repeat) return repeat(r, out);
   auto const* const old = s_.names().find(*r.name);
   bool const is_external = !r.external_method.empty();
   bool const is_second_name =
@@ -214,10 +246,11 @@ void registrar::commit() {
   phase_ = phase::commit;
   wait_for_answers();
   std::vector<etf::term> out;
-  auto const count = std::min(queue_.size(), s_.opts.limit.round_requests_max);
-  batch_.reserve(count);
-  for (std::size_t i = 0; i < count; ++i) {
-    batch_.push_back(apply(queue_.front(), out));
+  batch_.reserve(due_);
+  for (std::size_t i = 0; i < due_; ++i) {
+    auto& d = batch_.emplace_back(apply(queue_.front(), out));
+    d.wanted = queue_.front().wanted;
+    if (!d.name.empty()) lookup_.forget(*d.name);
     dequeue();
   }
   if (out.empty() || members_.empty()) return finish();
@@ -244,8 +277,7 @@ void registrar::on_commit() {
 void registrar::queue_repeats() {
   for (auto d = batch_.rbegin(); d != batch_.rend(); ++d) {
     if (d->name.empty()) continue;
-    auto const wanted = d->after ? request::what::re_register_name : request::what::unregister_name;
-    queue_.push_front({{d->id, wanted, d->name, d->after.value_or(etf::pid())}, stamp_});
+    queue_.push_front({{d->id, d->wanted, d->name, d->after.value_or(etf::pid())}, stamp_});
     queue_.front().is_repeat = true;
   }
   std::erase_if(batch_, [](done const& d) { return !d.name.empty(); });
@@ -276,6 +308,7 @@ void registrar::free_locks() {
 }
 
 void registrar::heard(etf::view message) {
+  if (lookup_.heard(message) && phase_ == phase::lookup) return go_on();
   if (calls_.heard(message)) go_on(); // else of a call that nobody waits for
 }
 
@@ -284,6 +317,9 @@ void registrar::go_on() {
   case phase::check: return on_check();
   case phase::boss: return on_boss(locking_.look());
   case phase::all: return on_all(locking_.look());
+  case phase::lookup:
+    if (!lookup_.waiting()) commit();
+    return;
   case phase::commit: return on_commit();
   case phase::release:
     if (!calls_.waiting()) next();
@@ -303,9 +339,11 @@ void registrar::forget(etf::atom const& node) {
 
 void registrar::gone(etf::atom const& node, bool watch_fired) {
   coverage_.member_lost();
+  s_.missing_rows.note_loss(s_.now());
   if (asks()) gone_.insert(node); // known may still have it: the name server's word comes later
   if (watch_fired) calls_.forget(node);
-  if (calls_.gone(node)) go_on();
+  lookup_.gone(node);
+  if (calls_.gone(node) || phase_ == phase::lookup) go_on();
 }
 
 std::optional<base::time_point> registrar::next_deadline() const { return deadline_; }
@@ -314,7 +352,8 @@ void registrar::wake() {
   if (!deadline_ || *deadline_ > s_.now()) return;
   deadline_.reset();
   if (phase_ == phase::back_off) return attempt();
-  if (phase_ == phase::release) return next(); // the calls that follow will tell
+  if (phase_ == phase::lookup) return commit(); // A silent member does not stop the round.
+  if (phase_ == phase::release) return next();  // the calls that follow will tell
   if (phase_ != phase::idle) timed_out();
 }
 

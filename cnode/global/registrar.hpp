@@ -1,6 +1,6 @@
 // Registers, re-registers and unregisters names on all known nodes, many in one lock round: *group commit*.
 //
-//   idle -> [check ->] boss -> all -> commit -> release -> idle       back_off follows a check or a lock that failed
+//   idle -> [check ->] boss -> all -> [lookup ->] commit -> release -> idle    back_off follows a check or a lock that failed
 //
 // global.erl's registrar does one operation at a time (trans_all_known/1): lock the boss, lock all, call
 // {register, ..} on all, unlock. Here everything that waits when the locks are held goes through that round,
@@ -14,6 +14,7 @@
 #pragma once
 
 #include "global/coverage.hpp"
+#include "global/holder_lookup.hpp"
 #include "global/locking.hpp"
 
 #include <deque>
@@ -54,7 +55,7 @@ private:
     bool is_repeat = false; // It is done here, and only brings the members up to date.
     bool may_change(entry const& current) const;
   };
-  enum class phase : std::uint8_t { idle, check, boss, all, commit, release, back_off };
+  enum class phase : std::uint8_t { idle, check, boss, all, lookup, commit, release, back_off };
   struct done { // of the batch, in order
     std::uint64_t id;
     outcome result;
@@ -62,6 +63,7 @@ private:
     std::optional<entry> before; // what the table had
     std::optional<etf::pid> after{};
     bool is_repeat = false;
+    request::what wanted{};
   };
 
   bool asks() const { return phase_ != phase::idle && phase_ != phase::back_off; }
@@ -73,6 +75,9 @@ private:
   void go_on(); // after an answer, or without one from a node that is gone
   void on_boss(locking::result r);
   void on_all(locking::result r);
+  void look_up();
+  std::vector<etf::term> doubted_names() const;
+  std::optional<etf::pid> rival_of(queued const& r) const;
   void on_commit();
   void commit();
   done apply(queued const& r, std::vector<etf::term>& calls_out);
@@ -92,6 +97,7 @@ private:
   calls calls_;
   locking locking_;
   coverage coverage_;
+  holder_lookup lookup_{s_};
   lock_id id_;
 
   phase phase_ = phase::idle;
@@ -99,6 +105,7 @@ private:
   std::multimap<etf::pid, queued*> by_pid_; // The same requests. Those of one process keep their order.
   std::uint64_t stamp_ = 0;
   std::size_t joined_ = 0; // of the queue: they were there when the round began
+  std::size_t due_ = 0;    // So many of the queue were there when the locks were held.
   std::vector<done> batch_;
   int attempt_ = 0;
   std::vector<etf::atom> members_; // without us

@@ -26,7 +26,7 @@ only_writers_take_the_lock(Config) ->
     Tracers = [{Each, run(Each, fun trace_locks/0)} || Each <- Vms],
     Write = fun(N) ->
                 yes = global:register_name(N, spawn(timer, sleep, [100])),
-                rpc:abcast([Node, Other], remora_global_repair, {joined_rows, [Node]})
+                rpc:abcast([Node, Other], remora_global_repair, {doubted_rows, [Node]})
             end,
     remora_ct:run(Vm, fun() -> lists:foreach(Write, lists:seq(1, 2_000)) end, 3 * ?WAIT),
     [?assertEqual([], rcall(Each, shimnode, heard, [Tracer])) || {Each, Tracer} <- Tracers].

@@ -14,7 +14,7 @@ cases() ->
      names_are_repaired_without_a_node_change, missed_name_is_not_granted_again, loser_does_not_take_its_name_back,
      companions_follow_the_vm_of_the_holder, half_joined_vms_join_again, two_holders_meet_their_policy,
      stuck_join_begins_again, locks_that_global_left_behind_are_freed, unregister_outlasts_the_row_of_the_companion,
-     unregister_outlasts_a_conflict, unregister_outlasts_a_join].
+     unregister_outlasts_a_conflict, unregister_outlasts_a_join, name_of_a_torn_write_is_not_granted_again].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -349,6 +349,27 @@ missed_name_is_not_granted_again(Config) ->
     end),
     ?assertEqual({error, {taken, Pid}}, Answer),
     ?assertEqual(Pid, rcall(Holder, global, whereis_name, [missed])).
+
+%% The holder's VM stays a member throughout, and only the writer is lost. The name is planted just
+%% before each attempt, because the repair would bring it.
+name_of_a_torn_write_is_not_granted_again(Config) ->
+    [Vm, #{node := Node} = Holder, _] = remora_ct:peers(Config),
+    [First, Second] = Pids = rcall(Holder, shimnode, spawn_idle, [2]),
+    [Rival] = rcall(Vm, shimnode, spawn_idle, [1]),
+    wait_until(fun() -> rcall(Vm, remora_state, newcomers, []) =:= [] end, ?WAIT),
+    Resolve = fun global:random_exit_name/3,
+    ByApi = fun(Name) -> remora_registry:register(Name, Rival, random_exit, ?WAIT) end,
+    ByVm = fun(Name) -> remora_global:write({register, Name, Rival, Resolve}, [], infinity) end,
+    Attempt = fun(Write, Pid) ->
+        Report = {lost_connection, Node, 1, erlang:unique_integer([monotonic]), 'writer@127.0.0.1'},
+        Plant = fun() -> gen_server:call({global_name_server, Node}, {register, Pid, Pid, Resolve}) end,
+        [{global_name_server, To} ! Report || To <- [node() | nodes()]],
+        yes = global:trans({global, self()}, Plant),
+        Write(Pid)
+    end,
+    ?assertEqual({error, {taken, First}}, rcall(Vm, erlang, apply, [Attempt, [ByApi, First]])),
+    ?assertEqual({no, {taken, Second}}, rcall(Vm, erlang, apply, [Attempt, [ByVm, Second]])),
+    ok = rcall(Holder, shimnode, kill, [Pids]).
 
 %% A node that has missed an unregister brings the row back with its next join.
 stale_row_costs_the_holder_nothing(Config) ->

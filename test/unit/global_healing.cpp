@@ -51,6 +51,77 @@ TEST_CASE("global: a round that loses a member grants no name before the others 
   CHECK(s.did("{register,name"));
 }
 
+TEST_CASE("global: after a loss, a companion grants no name that a member's own process has") {
+  member_of s({"app@h", "b@h", "c@h"});
+  s.feed(global::node_down{etf::atom("c@h")});
+  auto const all_answer = [&](std::string const& request, std::string const& reply) {
+    auto const asked = s.out;
+    s.answers("app@h", request, reply);
+    s.out = asked;
+    s.answers("b@h", request, reply);
+  };
+  auto const lock = [&] {
+    s.registers();
+    s.answers("app@h", "get_known", "['m@h','b@h']");
+    all_answer("set_lock", "true");
+  };
+  auto const registers_another = [&] {
+    s.feed(global::request{2, global::request::what::register_name, *etf::parse("late"),
+                           test::pid_of("m@h", 10)});
+  };
+  SUBCASE("a member that is lost meanwhile ends the round") {
+    lock();
+    s.answers("app@h", "whereis_name", "[undefined]");
+    s.feed(global::node_down{etf::atom("b@h")});
+    CHECK_FALSE(s.did("{register,name"));
+    CHECK_FALSE(s.is_locked());
+  }
+  SUBCASE("a write that is repeated for a lost member spares a holder too") {
+    lock();
+    all_answer("whereis_name", "[undefined]");
+    s.answers("app@h", "{register,name", "yes");
+    s.feed(global::node_down{etf::atom("b@h")});
+    s.answers("app@h", "get_known", "['m@h']");
+    s.answers("app@h", "set_lock", "true");
+    s.answers("app@h", "whereis_name", "[#Pid<app@h.5.0.7>]");
+    CHECK_FALSE(s.did("{register,name"));
+    CHECK_FALSE(s.is_locked());
+  }
+  SUBCASE("it is taken") {
+    lock();
+    all_answer("whereis_name", "[#Pid<b@h.5.0.7>]");
+    CHECK_FALSE(s.did("{register,name"));
+    CHECK_FALSE(s.is_locked());
+  }
+  SUBCASE("the row of a lost node is no claim") {
+    lock();
+    all_answer("whereis_name", "[#Pid<c@h.5.0.7>]");
+    CHECK(s.did("{register,name"));
+  }
+  SUBCASE("a request that came meanwhile waits for its own lookup") {
+    lock();
+    auto const asked = s.out;
+    registers_another();
+    s.out = asked;
+    all_answer("whereis_name", "[undefined]");
+    CHECK(s.did("{register,name"));
+    CHECK_FALSE(s.did("{register,late"));
+  }
+  SUBCASE("a member that does not answer delays one round") {
+    lock();
+    s.pass(500ms);
+    all_answer("{register,name", "yes");
+    registers_another();
+    all_answer("set_lock", "true");
+    CHECK(s.did("{register,late"));
+  }
+  SUBCASE("nobody is asked once the names have been compared") {
+    s.pass(10s);
+    lock();
+    CHECK(s.did("{register,name"));
+  }
+}
+
 TEST_CASE("global: a node that is about to be dropped gets no lock to write names") {
   member_of s({"app@h", "p@h", "q@h"});
   SUBCASE("it has lost the VM") { s.hears("p@h", "{lost_connection,'p@h',99,7,'app@h'}"); }

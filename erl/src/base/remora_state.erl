@@ -30,6 +30,7 @@
 -export([health/0, set_health/1, is_responsive/0]).
 -export([shared/0, set_shared/1, take_turn/2, give_back_turn/1]).
 -export([read_service/2, beats/0, set_beats/1, shares_global/0, set_shares_global/1, newcomers/0, set_newcomers/1]).
+-export([names_in_doubt_until/0, set_names_in_doubt_until/1]).
 -export([discovery/0, set_discovery/1, incarnation/0, is_first_time/1, was_asked/1]).
 -export([name_sync/0, set_name_sync/1, first_round/0, set_first_round/1]).
 -export([companion_always_dials/0, set_companion_always_dials/1]).
@@ -295,6 +296,13 @@ newcomers() -> info(newcomers, []).
 set_newcomers(Nodes) ->
     true = ets:insert(remora_info, {newcomers, Nodes}),
     ok.
+
+%% @doc After a loss, this VM may lack global names of any member until then.
+-spec names_in_doubt_until() -> remora_time:deadline().
+names_in_doubt_until() -> info(names_in_doubt_until, remora_time:deadline(0)).
+
+-spec set_names_in_doubt_until(remora_time:deadline()) -> ok.
+set_names_in_doubt_until(Deadline) -> set_info(names_in_doubt_until, Deadline).
 
 %% @doc Which companion it is, or was last: another one knows nothing of what that one had learnt.
 %% Other companions call this too, also those of other releases (cnode/hosts/election_survey.cpp).

@@ -118,14 +118,17 @@ write_publicly({unregister, Name}) ->
     _ = global:unregister_name(Name),
     ok.
 
-%% Two nodes that a third one introduces exchange no names, so this VM may lack those of a newcomer until its companion has
-%% compared them. `register' would replace such a holder without a conflict.
+%% `register' would replace a holder that this VM lacks without a conflict.
 commit({register, Name, Pid, Resolve}, Locked) ->
-    Newcomers = ordsets:intersection(remora_state:newcomers(), ordsets:from_list(connected(Locked))),
-    Answers = remora_erpc:multicall(Newcomers, global, whereis_name, [Name], ?LOOKUP_MS),
-    case [Holder || {Node, {ok, Holder}} <- lists:zip(Newcomers, Answers), is_pid(Holder), node(Holder) =:= Node] of
-        [] -> commit({re_register, Name, Pid, Resolve}, Locked);
-        [Holder | _] -> {no, {taken, Holder}}
+    Doubted = doubted(Locked),
+    Answers = remora_erpc:multicall(Doubted, global, whereis_name, [Name], ?LOOKUP_MS),
+    case [Holder || {Node, {ok, Holder}} <- lists:zip(Doubted, Answers),
+                    is_pid(Holder), node(Holder) =:= Node, Holder =/= Pid] of
+        [] ->
+            commit({re_register, Name, Pid, Resolve}, Locked);
+        [Holder | _] ->
+            {remora_global_repair, node()} ! {doubted_rows, [node(Holder)]},
+            {no, {taken, Holder}}
     end;
 commit({re_register, Name, Pid, Resolve}, Locked) ->
     Members = members(Locked),
@@ -134,6 +137,15 @@ commit({re_register, Name, Pid, Resolve}, Locked) ->
     yes;
 commit({unregister, _} = Request, Locked) ->
     change(members(Locked), Request).
+
+%% The nodes whose names this VM may lack until its companion has compared them. Two nodes that a
+%% third one introduces exchange none, and after a loss, a write for any member may have missed it.
+doubted(Locked) ->
+    Connected = ordsets:from_list(connected(Locked)),
+    case remora_time:left(remora_state:names_in_doubt_until()) of
+        0 -> ordsets:intersection(remora_state:newcomers(), Connected);
+        _ -> Connected
+    end.
 
 %% The companion passes on the end of a holder on a node that this VM lacks only for an `unregister'
 %% (cnode/global/recall.cpp).

@@ -10,6 +10,7 @@
 %%% So a companion stays for as long as its VM is a member, unless the report is that VM's.
 %%%
 %%% The same debug function serves remora_global_recall, remora_global_haste and remora_global_livelock.
+%%% It also notes each loss for remora_global, which must know of it before its next write.
 %%% @private
 -module(remora_global_guard).
 
@@ -18,6 +19,7 @@
 -export([observe/3]).
 
 -define(SEEN_MS, 60_000).
+-define(DOUBT_MS, 10_000). % The nodes have usually joined again by then, and compared their names.
 
 -record(guard, {
     owner :: pid(),
@@ -63,7 +65,11 @@ handle({noreply, ServerState}, #guard{newcomers = Newcomers} = Guard) ->
 handle({in, {nodeup, Node, _Info}}, #guard{newcomers = Newcomers} = Guard) ->
     ok = remora_global_recall:connected(Node),
     Guard#guard{newcomers = [Node | Newcomers]};
+handle({in, {nodedown, _Node, _Info}}, Guard) ->
+    ok = note_loss(),
+    Guard;
 handle({in, {lost_connection, Author, Creation, Id, Lost}}, #guard{known = Known} = Guard) ->
+    ok = note_loss(),
     IsAboutMember = Lost =:= node() orelse is_map_key(Lost, Known),
     IsStale = IsAboutMember andalso lists:member(Author, Guard#guard.newcomers),
     IsOwnCompanion = Lost =:= companion(),
@@ -86,6 +92,8 @@ handle({in, {remove_connection, Node}}, #guard{known = Known} = Guard)
     Guard;
 handle(_Event, Guard) ->
     Guard.
+
+note_loss() -> remora_state:set_names_in_doubt_until(remora_time:deadline(?DOUBT_MS)).
 
 close_if_current({Node, _Id} = Connection) ->
     case lists:member(Connection, nodes(visible, #{connection_id => true})) of

@@ -1,7 +1,7 @@
 %%% @doc The timer of the repairs of this VM's `global'.
 %%%
 %%% It names the holders whose claims the companion is to compare with its table and this VM's
-%%% (cnode/global/reconciler.hpp): those that have connected or whose rows a join has changed, and a
+%%% (cnode/global/reconciler.hpp): those that have connected or whose rows are in doubt, and a
 %%% few others in each period. After nodes have come or gone, it also looks for joins that did not
 %%% finish (remora_global_rejoin) and for locks that OTP has left behind (remora_global_locks).
 %%% @private
@@ -55,7 +55,7 @@ handle_info({nodeup, Node}, State) ->
 handle_info({nodedown, _Node}, #state{supervisor = Sup} = State) ->
     ok = remora_global_guard:install(Sup), % Somebody may have called sys:no_debug/1.
     {noreply, compare([node()], State#state{looks_left = ?LOOKS})};
-handle_info({joined_rows, Holders}, State) ->
+handle_info({doubted_rows, Holders}, State) ->
     {noreply, compare(Holders, State)};
 handle_info(period, #state{recent = Recent, turns = Turns} = State) ->
     _ = remora_time:send_on_grid(?PERIOD_MS, period),

@@ -10,7 +10,7 @@
 %%% </ul>
 %%%
 %%% remora_store gets `{claim_ended, Name, Pid, Successor | undefined}', and remora_global_repair
-%%% gets `{joined_rows, Holders}'.
+%%% gets `{doubted_rows, Holders}'.
 %%% @private
 -module(remora_own_names).
 
@@ -199,5 +199,5 @@ displace({Name, Pid, Resolver}, How, Decider) ->
     ets:insert(?DISPLACED, {Name, Displaced}).
 
 compare_with(Holders) ->
-    {remora_global_repair, node()} ! {joined_rows, Holders},
+    {remora_global_repair, node()} ! {doubted_rows, Holders},
     ok.
