@@ -6,6 +6,7 @@
 #include <fmt/format.h>
 
 #include <cerrno>
+#include <cstdlib>
 #include <cstring>
 #include <fcntl.h>
 #include <sys/resource.h>
@@ -41,6 +42,15 @@ void exit_after_stdin_closes(std::chrono::seconds grace, int status) {
     ::_exit(status);
   }).detach();
   pthread_sigmask(SIG_SETMASK, &before, nullptr);
+}
+
+void exit_after_parent(pid_t parent) {
+  static pid_t const awaited = parent;
+  (void)std::atexit([] {
+    auto const deadline = std::chrono::steady_clock::now() + std::chrono::seconds(1);
+    while (::getppid() == awaited && std::chrono::steady_clock::now() < deadline)
+      std::this_thread::sleep_for(std::chrono::milliseconds(1));
+  });
 }
 
 std::string raise_descriptor_limit() {

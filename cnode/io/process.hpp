@@ -6,6 +6,7 @@
 #include <chrono>
 #include <csignal>
 #include <string>
+#include <sys/types.h>
 
 namespace remora::io {
 
@@ -25,6 +26,10 @@ int duplicate_stdin(); // The copy is close-on-exec. It is negative on failure.
 // Ends the process with `status` this long after the other end of its standard input has closed, whatever its
 // threads are doing.
 void exit_after_stdin_closes(std::chrono::seconds grace, int status);
+
+// Makes the exit of this process wait until `parent` has ended, for a second at most. An Erlang VM prints an
+// error if a port program exits while the VM halts, because it has already closed the port that reports exits.
+void exit_after_parent(pid_t parent);
 
 face::process_usage usage_now(); // what the system counts for it
 

@@ -180,6 +180,7 @@ void runtime::parts::fail(run_status status, std::string detail) {
 void runtime::parts::end() {
   if (std::exchange(has_ended, true)) return;
   release_threads();
+  database->reset();
   if (own_context) return context.stop();
   leaving = true;
   boost::system::error_code ignored;

@@ -77,11 +77,13 @@ io::asio::awaitable<void> runtime::parts::read_lifeline() {
     pause.expires_after(std::chrono::milliseconds(1));
     (void)co_await pause.async_wait(io::as_result);
   }
-  if (!vm_stays && !has_owner())
+  if (!vm_stays && !has_owner()) {
     enter([this] {
       installed->shards.app_ended();
       installed->election.app_ended();
     });
+    if (vm_spawner) io::exit_after_parent(*vm_spawner);
+  }
   leave();
 }
 
@@ -91,6 +93,7 @@ io::asio::awaitable<void> runtime::parts::read_lifeline() {
 //   dial NAME@HOST PORT [IP] that VM listens there and cannot dial this node: it has another epmd, or none, or
 //                            its host's name does not lead to this machine
 //   given HANDLE HEX         a path or a secret, in hexadecimal (door/given.hpp)
+//   port-pid PID             the process that the VM has started: this one, or a wrapper that waits for it
 //   vm-settings HEX          the settings that a running VM can change, as a term (remora_vm_settings.erl)
 //   vm-stays                 the lifeline ends next, and that VM goes on: else its end is the VM's
 //
@@ -127,6 +130,9 @@ void runtime::parts::hear_line(std::string line) {
     // Others may introduce it to us first. Whose its challenge is only it can say, and our attempt would take the place of its own.
     core.leave_dialling_to(etf::atom(rest));
     installed->application.expect();
+    known = true;
+  } else if (word == "port-pid") {
+    if (rest == std::to_string(::getpid())) vm_spawner = ::getppid();
     known = true;
   } else if (word == "dial") {
     auto const end = rest.find(' ');

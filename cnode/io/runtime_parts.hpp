@@ -185,9 +185,10 @@ struct runtime::parts {
   io::asio::steady_timer leave_timer;
   io::asio::posix::stream_descriptor lifeline;
   bool lifeline_open = false;
-  bool vm_resolves = false;  // Its inetrc may know hosts that DNS does not.
-  bool vm_stays = false;     // though it closes the lifeline
-  std::string lifeline_line; // as far as it has come
+  bool vm_resolves = false;        // Its inetrc may know hosts that DNS does not.
+  bool vm_stays = false;           // though it closes the lifeline
+  std::string lifeline_line;       // as far as it has come
+  std::optional<pid_t> vm_spawner; // The parent process, if a VM has started this one directly.
   std::optional<io::tcp::acceptor> acceptor;
   std::uint16_t port = 0;
   bool started = false;

@@ -11,7 +11,7 @@ cases() ->
      no_such_node, no_such_function, wrong_arguments, says_what_is_wrong, client_with_wrong_cookie, node_with_wrong_cookie,
      no_epmd, mute_epmd, global_names, name_taken, address_in_use, no_such_address, wrong_names,
      a_service_is_killed, leaves_on_sigterm, leaves_on_sigint, leaves_at_once, leaves_when_told_twice, leaves_when_told_until_the_end,
-     leaves_with_lifeline, no_lifeline_to_watch, reads_again,
+     leaves_with_lifeline, exit_waits_for_a_halting_vm, no_lifeline_to_watch, reads_again,
      tells_its_service_manager,
      config_file, config_mistakes, command_line_wins,
      cookie_is_created, cookie_in_xdg_place, cookie_order, cookie_file_mistakes, cookie_behind_a_link, cookie_of_somebody_else,
@@ -389,6 +389,16 @@ leaves_with_lifeline(Config) ->
     match(remora_ct:log_lines(Shell), "lifeline ended"),
     gone(Config, list_to_atom(Name)),
     remora_ct:stop(Shell).
+
+%% This VM stands for one that never finishes its halt. A wrapper waits for the program, which must not wait for it.
+exit_waits_for_a_halting_vm(Config) ->
+    Wrapper = "\"$0\" run --name halts@127.0.0.1 --lifeline stdin <<END\nport-pid $$\nEND\nexit $?",
+    Waits = fun(Script) ->
+                {Ms, {0, _, _}} = remora_ct:elapsed(fun() -> shell(Config, Script) end),
+                Ms >= 1_000
+            end,
+    ?assert(Waits("exec " ++ Wrapper)),
+    wait_until(fun() -> not Waits(Wrapper) end, 60_000).
 
 %% What is closed, or at its end already, has ended.
 %% SIGHUP: the log level of the file counts from then on, and the log says what was done.

@@ -178,11 +178,12 @@ open(Path, Node, Options) ->
     #state{port = Port, process = remora_process:of_port(Port), node = Node, vm = node(),
            args = maps:get(args, Options), has_our_cookie = remora_options:wants_cookie(Options)}.
 
-give_cookie(#state{port = Port, node = Node, args = Args, has_our_cookie = HasOurCookie}) ->
+give_cookie(#state{port = Port, process = Process, node = Node, args = Args, has_our_cookie = HasOurCookie}) ->
     Cookie = [remora_program:cookie_line(Node) || HasOurCookie],
     Tls = [remora_vm_tls:handover() || remora_vm_tls:is_used()],
     {Settings, _} = remora_vm_settings:follow(new, remora_vm_settings:connect_rules(Args)),
-    remora_process:tell_port(Port, [Tls, Cookie, "app-node ", atom_to_binary(node()), $\n, Settings]),
+    Pid = io_lib:format("port-pid ~w~n", [remora_process:number(Process)]),
+    remora_process:tell_port(Port, [Tls, Cookie, "app-node ", atom_to_binary(node()), $\n, Pid, Settings]),
     ok.
 
 follow(#state{port = Port, node = Node, args = Args, followed = Before} = State) ->
@@ -268,8 +269,10 @@ terminate(_Reason, State) ->
     remora_presence:down(stopped),
     leave(State).
 
+%% Outside an application, this can also run while `init' kills the last processes of the VM.
 leave(#state{port = Port, node = Node, process = Process}) ->
-    _ = try port_command(Port, "vm-stays\n", [nosuspend]) % one that hangs reads nothing
+    Stays = ["vm-stays\n" || whereis(application_controller) =/= undefined],
+    _ = try port_command(Port, Stays, [nosuspend]) % one that hangs reads nothing
         catch error:badarg -> false
         end,
     remora_program:stop(Port, Process, ["the companion ", atom_to_binary(Node)]).
