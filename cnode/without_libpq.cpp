@@ -13,6 +13,8 @@ std::optional<std::string> find_wrong_postgres_url(std::string const&, bool) {
 
 postgres_pool::postgres_pool(asio::io_context& context, std::string const&) : context_(context) {}
 
+postgres_pool::~postgres_pool() = default;
+
 void postgres_pool::run(hosts::sql_statement, std::function<void(hosts::sql_result)> done) {
   asio::post(context_, [done = std::move(done)] { done({.error = *find_wrong_postgres_url({})}); });
 }

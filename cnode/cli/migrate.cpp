@@ -33,8 +33,16 @@ std::string table_exists(std::string_view name) {
   return fmt::format("EXISTS (SELECT FROM pg_class WHERE relname = '{}' AND pg_table_is_visible(oid))", name);
 }
 
-std::string apply_unless(std::string const& condition, std::string_view file) {
-  return fmt::format("\nIF NOT {} THEN\nEXECUTE $file$\n{}$file$;\nEND IF;\n", condition, file);
+// A block returns nothing, so it leaves its lines in a setting of the transaction.
+std::string report_step(std::string const& line) {
+  return fmt::format(
+      "PERFORM set_config('remora.steps', concat(current_setting('remora.steps', true), {}, chr(10)), true);",
+      sql_literal(line));
+}
+
+std::string apply_unless(std::string const& condition, std::string_view file, std::string const& name) {
+  return fmt::format("\nIF NOT {} THEN\nEXECUTE $file$\n{}$file$;\n{}\nEND IF;\n", condition, file,
+                     report_step("applied " + name));
 }
 
 std::string lease_steps(std::string const& name) {
@@ -45,18 +53,23 @@ IF EXISTS (SELECT FROM pg_trigger
   SELECT {0}, random()::text, '', 1, {1}, true, false, now()
   WHERE NOT EXISTS (SELECT FROM remora_lease_names WHERE name = {0})
   ON CONFLICT DO NOTHING;
+  IF FOUND THEN
+    {2}
+  END IF;
 END IF;
 )";
-  return apply_unless(table_exists("remora_leases"), fmt::format("{}", fmt::join(lease_sql(), "\n"))) +
-         fmt::format(first_row, sql_literal(name), base::ms_of(raft::options{}.kubernetes_lease_duration));
+  return apply_unless(table_exists("remora_leases"), fmt::format("{}", fmt::join(lease_sql(), "\n")),
+                      "the tables of leases") +
+         fmt::format(first_row, sql_literal(name), base::ms_of(raft::options{}.kubernetes_lease_duration),
+                     report_step("created the lease " + name));
 }
 
 std::string durable_steps() {
   auto const files = durable_sql();
-  auto out = apply_unless(table_exists("remora_durable_schema"), files.front());
+  auto out = apply_unless(table_exists("remora_durable_schema"), files.front(), "durable schema 1");
   for (std::size_t version = 2; version <= files.size(); ++version)
     out += apply_unless(fmt::format("EXISTS (SELECT FROM remora_durable_schema WHERE version = {})", version),
-                        files[version - 1]);
+                        files[version - 1], fmt::format("durable schema {}", version));
   return out;
 }
 
@@ -70,12 +83,14 @@ std::string migration_script(migrate_options const& wanted) {
                      wanted.durable ? durable_steps() : "");
 }
 
-// Only at this isolation level does the second of two runs see what the first has done. It returns a row if the lease has none.
+// Only at this isolation level does the second of two runs see what the first has done. Its first row has the steps, and
+// a second one says that the lease has no row.
 std::string migration_transaction(migrate_options const& wanted) {
   auto const check =
       fmt::format("SELECT 'missing' WHERE NOT EXISTS (SELECT FROM remora_leases WHERE name = {});",
                   sql_literal(wanted.lease));
-  return fmt::format("BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL statement_timeout = {};\n{}{} COMMIT",
+  return fmt::format("BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL statement_timeout = {};\n{}"
+                     "SELECT concat(current_setting('remora.steps', true)); {} COMMIT",
                      base::ms_of(migration_time - std::chrono::seconds(5)), migration_script(wanted),
                      wanted.lease.empty() ? "" : check);
 }
@@ -105,11 +120,14 @@ int migrate(migrate_options const& wanted) {
   io::postgres_pool database(context, url);
   hosts::sql_result result;
   database.run({.sql = migration_transaction(wanted), .timeout = migration_time},
-               [&result](hosts::sql_result answer) { result = std::move(answer); });
+               [&](hosts::sql_result answer) {
+                 result = std::move(answer);
+                 context.stop();
+               });
   context.run();
   if (!result.error.empty()) return fail(exit_failed, "the migration failed: " + result.error);
-  write_output("the schema is up to date\n");
-  if (!result.rows.empty())
+  write_output("the schema is up to date\n" + result.rows.at(0));
+  if (result.rows.size() > 1)
     write_output(
         fmt::format("the lease {} has no row, which may have been deleted under a running holder, so "
                     "its next start waits about 20 s\n",

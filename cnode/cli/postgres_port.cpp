@@ -49,7 +49,8 @@ void answer_port(std::string const& tag, Answer const& answer) {
 hosts::sql_statement read_statement(etf::view v) {
   auto const [sql, parameters, timeout] = required(v.tuple<3>());
   hosts::sql_statement out{.sql = required_text(sql),
-                           .timeout = std::chrono::milliseconds(required(timeout.integer()))};
+                           .timeout = std::chrono::milliseconds(required(timeout.integer())),
+                           .times_only_silence = true};
   auto list = required(parameters.list());
   while (auto const one = list.next()) out.parameters.push_back(required_text(*one));
   return out;
@@ -83,6 +84,7 @@ private:
     auto const parts = required(request.tuple<3>());
     auto const tag = required_text(parts[0]);
     auto const url = required_text(parts[1]);
+    if (parts[2].is_atom("ping")) return answer_port(tag, etf::am("ok"));
     if (parts[2].is_atom("check")) {
       auto const wrong = io::find_wrong_postgres_url(url);
       return wrong ? answer_port(tag, etf::tup(etf::am("error"), *wrong)) : answer_port(tag, etf::am("ok"));

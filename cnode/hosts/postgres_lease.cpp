@@ -42,11 +42,18 @@ constexpr std::string_view returning =
 // A statement cannot limit its own wait, because the server locks its table before it runs any of it. So each has a mark, by
 // which a later one finds it. No node waits for longer than 5 s. A mere cancel would confirm a commit that no standby has.
 constexpr std::string_view statement_mark = "/* remora lease */";
+// A role that the session has set can neither see nor end the sessions of the role that has logged in.
 constexpr std::string_view end_abandoned_statements =
-    R"(SELECT left($1::text, 0) || count(pg_terminate_backend(pid))
-  FROM pg_stat_activity WHERE datname = current_database() AND usename = session_user AND state = 'active'
-  AND query LIKE '%{}' AND query_start < statement_timestamp() - interval '5 s')";
+    R"(SELECT left($1::text, 0) || CASE
+  WHEN current_setting('role') = 'none' OR set_config('role', 'none', true) = 'none'
+  THEN (SELECT count(pg_terminate_backend(pid))
+    FROM pg_stat_activity WHERE datname = current_database() AND usename = session_user AND state = 'active'
+    AND query LIKE '%{}' AND query_start < statement_timestamp() - interval '5 s') END)";
 
+constexpr std::string_view undefined_table = "42P01";
+constexpr std::string_view insufficient_privilege = "42501";
+// Under `serializable`, a write to another application's row can cause this. The statement has been rolled back.
+constexpr std::string_view serialization_failure = "40001";
 constexpr int serialization_attempts = 5;
 
 etf::term failure(std::string const& text) { return etf::make(etf::tup(etf::am("error"), text)); }
@@ -76,15 +83,7 @@ std::optional<raft::lease_record> read_row(std::string_view text) try {
   return std::nullopt;
 }
 
-// Drivers report the SQLSTATE, its name or the server's message.
-std::string explain(std::string message) {
-  auto const has = [&](std::string_view part) { return message.find(part) != std::string::npos; };
-  bool const lacks_table =
-      has("42P01") || has("undefined_table") || (has("remora_leases") && has("does not exist"));
-  bool const lacks_right = (has("42501") || has("insufficient_privilege") || has("permission denied")) &&
-                           !has("permission denied for database");
-  if (lacks_table) return fmt::format("the table remora_leases does not exist; {}", apply_schema);
-  if (lacks_right) return std::string(grant_rights);
+std::string printable(std::string message) {
   std::ranges::replace_if(
       message, [](char c) { return c < ' ' || c > '~'; }, ' ');
   return message.empty() ? "the query failed" : message.substr(0, driver_message_max);
@@ -100,11 +99,20 @@ std::optional<std::string> error_in(etf::view result) {
   return text_of((*pair)[1]);
 }
 
-// Under `serializable`, a write to another application's row can cause this. The statement has been rolled back.
-bool is_serialization_failure(etf::view result) {
-  auto const text = error_in(result).value_or("");
-  auto const has = [&](std::string_view part) { return text.find(part) != std::string::npos; };
-  return has("40001") || has("serialization_failure") || has("could not serialize");
+std::string sqlstate_in(etf::view result) {
+  auto const parts = result.tuple<3>();
+  return parts ? text_of((*parts)[2]) : std::string();
+}
+
+// The result may go to a peer of an earlier release, so it leaves here without its SQLSTATE.
+etf::term explained(etf::term const& result) {
+  auto const parts = result->tuple<3>();
+  if (!parts) return result;
+  auto const sqlstate = sqlstate_in(*result);
+  auto const message = text_of((*parts)[1]);
+  if (sqlstate == undefined_table)
+    return failure(fmt::format("the table remora_leases does not exist; {}", apply_schema));
+  return failure(sqlstate == insufficient_privilege ? fmt::format("{}: {}", grant_rights, message) : message);
 }
 
 node::task<etf::term> ask_vm(node::self me, std::string vm, sql_statement s) {
@@ -145,7 +153,8 @@ driver query_function_in(std::string vm) {
 }
 
 etf::term to_term(sql_result const& result) {
-  return result.error.empty() ? etf::make(etf::tup(etf::am("ok"), result.rows)) : failure(result.error);
+  if (result.error.empty()) return etf::make(etf::tup(etf::am("ok"), result.rows));
+  return etf::make(etf::tup(etf::am("error"), result.error, result.sqlstate));
 }
 
 node::task<etf::term> run(node::self me, driver by, query q) {
@@ -160,7 +169,7 @@ node::task<etf::term> run(node::self me, driver by, query q) {
                                  .needs_new_connection = true};
     auto asking = by(me, clean_up);
     auto const cleaned = co_await std::move(asking);
-    if (error_in(*cleaned)) said = cleaned;
+    if (error_in(*explained(cleaned))) said = cleaned;
   }
   sql_statement statement{.sql = fmt::format("{} {}", statement_of(q.verb), statement_mark),
                           .parameters = q.parameters};
@@ -168,9 +177,9 @@ node::task<etf::term> run(node::self me, driver by, query q) {
     statement.timeout = deadline - me.node().now();
     auto asking = by(me, statement);
     said = co_await std::move(asking);
-    if (!is_serialization_failure(*said)) break;
+    if (sqlstate_in(*said) != serialization_failure) break;
   }
-  co_return said;
+  co_return explained(said);
 }
 
 node::task<etf::term> relay(node::self me, std::string companion, query q) {
@@ -182,7 +191,7 @@ node::task<etf::term> relay(node::self me, std::string companion, query q) {
 
 raft::lease_answer from_result(raft::lease_request const& r, etf::view result) {
   using enum raft::lease_outcome;
-  if (auto const error = error_in(result)) return {.id = r.id, .problem = explain(*error)};
+  if (auto const error = error_in(result)) return {.id = r.id, .problem = printable(*error)};
   auto const pair = result.tuple<2>();
   auto rows = pair && (*pair)[0].is_atom("ok") ? (*pair)[1].list() : std::nullopt;
   bool const reads = r.verb == raft::lease_verb::get;

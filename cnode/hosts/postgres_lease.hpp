@@ -30,7 +30,7 @@ struct query {
 query to_query(std::string const& name, raft::lease_request const& r, std::uint64_t random);
 std::string statement_of(raft::lease_verb verb);
 
-// A result is {ok, [Text]} or {error, Text}.
+// A result is {ok, [Text]} or {error, Text}. A driver's may also be {error, Text, Sqlstate}.
 using driver = std::function<node::task<etf::term>(node::self, sql_statement)>;
 driver query_function_in(std::string vm);
 etf::term to_term(sql_result const& result);

@@ -1,16 +1,15 @@
 #include "io/postgres.hpp"
 
 #include "io/clock.hpp"
-#include "io/postgres_connection.hpp"
-#include "io/postgres_url.hpp"
-#include "io/resolve.hpp"
+#include "io/postgres_login.hpp"
 
 #include <boost/asio/post.hpp>
 
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <map>
+#include <chrono>
+#include <deque>
 #include <utility>
 #include <vector>
 
@@ -19,161 +18,251 @@ namespace remora::io {
 namespace {
 
 using hosts::sql_result;
-using postgres_session = std::unique_ptr<postgres_connection>;
 
-constexpr std::size_t silent_hosts_max = 256;
+constexpr auto review_period = std::chrono::seconds(2);
+constexpr auto wait_before_login = std::chrono::milliseconds(50);
+constexpr auto pause_after_refusal = std::chrono::seconds(1);
+constexpr auto silence_step = std::chrono::seconds(1);
+// Firewalls forget idle connections. The last one outlasts the pause between two renewals of a lease.
+constexpr auto spare_idle_max = std::chrono::seconds(4);
+constexpr auto last_idle_max = std::chrono::seconds(30);
 
-asio::awaitable<std::optional<sql_result>> unless_late(asio::awaitable<sql_result> work,
-                                                       base::time_point until) {
-  using namespace asio::experimental::awaitable_operators;
-  asio::steady_timer limit(co_await asio::this_coro::executor, to_steady(until));
-  auto first = co_await (std::move(work) || limit.async_wait(as_result));
-  std::optional<sql_result> out;
-  if (auto* const result = std::get_if<sql_result>(&first)) out = std::move(*result);
-  co_return out;
-}
+// How many connections the statements of this period or the last would keep busy for a third of the time.
+class connection_demand {
+public:
+  void set(std::size_t statements, base::time_point at) {
+    this_period_ += statements_ * (at - std::exchange(since_, at));
+    statements_ = static_cast<int>(statements);
+  }
+  void begin_period() { last_period_ = std::exchange(this_period_, {}); }
+  std::size_t connections() const {
+    return 1 + static_cast<std::size_t>(3 * std::max(this_period_, last_period_) / review_period);
+  }
 
-asio::awaitable<sql_result> addresses_as_rows(std::string host) {
-  dns_options const system_resolver;
-  auto const found = co_await resolve(host, system_resolver);
-  sql_result out{.error = found.error};
-  for (auto const& address : found.addresses) out.rows.push_back(address.to_string());
-  co_return out;
-}
+private:
+  int statements_ = 0;
+  base::time_point since_;
+  base::duration this_period_{};
+  base::duration last_period_{};
+};
 
-// target_session_attrs would trust what a pooler remembers of an earlier server.
-asio::awaitable<sql_result> log_in_to_write(postgres_connection& connection, postgres_url const& url,
-                                            postgres_host const& host) {
-  auto const connection_string = url.for_host(host);
-  auto out = co_await connection.log_in(connection_string);
-  hosts::sql_statement const question{.sql = "SHOW transaction_read_only"};
-  if (out.error.empty()) out = co_await connection.run(question);
-  if (out.error.empty() && (out.rows.empty() || out.rows.front() != "off"))
-    out.error =
-        fmt::format("the database at {} is a standby or read-only; connect to the primary", host.text());
-  co_return out;
+struct sql_job {
+  hosts::sql_statement statement;
+  std::function<void(sql_result)> done;
+  base::time_point arrived_at;
+
+  base::time_point deadline() const { return arrived_at + statement.timeout; }
+};
+
+struct pooled_session {
+  postgres_session connection;
+  base::time_point opened_at;
+  std::optional<base::time_point> used_at{};
+};
+
+asio::awaitable<void> wait_until_late(postgres_connection& connection, sql_job const& job) {
+  bool const is_extended = job.statement.times_only_silence;
+  asio::steady_timer timer(co_await asio::this_coro::executor);
+  for (auto until = is_extended ? now() + job.statement.timeout : job.deadline(); now() < until;) {
+    timer.expires_at(to_steady(std::min(until, now() + silence_step)));
+    if (auto const [cancelled] = co_await timer.async_wait(as_result); cancelled) co_return;
+    if (is_extended && connection.has_moved()) until = now() + job.statement.timeout;
+  }
 }
 
 } // namespace
 
-struct postgres_pool::state {
+class postgres_pool::state : public std::enable_shared_from_this<state> {
+public:
   state(asio::io_context& context, std::string const& text)
-      : url(read_postgres_url(text)), freed(context, asio::steady_timer::time_point::max()) {}
+      : context_(context), url_(read_postgres_url(text)), timer_(context) {}
 
-  asio::awaitable<sql_result> run(hosts::sql_statement statement);
-  asio::awaitable<sql_result> wait_for_turn();
-  asio::awaitable<sql_result> run_in_turn(hosts::sql_statement const& statement, base::time_point deadline);
-  asio::awaitable<postgres_session> connect(std::vector<postgres_host> candidates, base::time_point deadline,
-                                            std::string& errors);
-  postgres_session take_idle();
+  void add(sql_job job);
+  void close();
 
-  base::result<postgres_url, std::string> url;
-  std::vector<postgres_session> idle;
-  std::size_t running = 0;
-  asio::steady_timer freed; // It is cancelled when a statement ends.
-  std::map<std::string, base::time_point> silent_at;
+private:
+  void advance();
+  void fail(sql_job job, std::string const& why);
+  void fail_late_jobs();
+  void start_jobs();
+  asio::awaitable<void> run(sql_job job, pooled_session session);
+  void start_logins();
+  asio::awaitable<void> log_in(std::shared_ptr<postgres_login> login);
+  std::size_t awaited_logins() const;
+  void close_unneeded();
+  void wake_at(base::time_point at);
+  void spawn(asio::awaitable<void> work);
+
+  asio::io_context& context_;
+  base::result<postgres_url, std::string> url_;
+  std::deque<sql_job> waiting_;
+  std::size_t running_ = 0;
+  // The oldest is at the back, and is used first. Its server has the plans cached, and the others become idle.
+  std::deque<pooled_session> idle_;
+  std::vector<std::shared_ptr<postgres_login>> logins_;
+  std::shared_ptr<postgres_login> last_login_;
+  slow_postgres_hosts slow_hosts_;
+  connection_demand demand_;
+  base::time_point next_login_at_;
+  base::time_point next_review_at_;
+  base::time_point wakes_at_ = base::time_point::max();
+  asio::steady_timer timer_;
+  bool is_closed_ = false;
 };
 
-asio::awaitable<sql_result> postgres_pool::state::run(hosts::sql_statement statement) {
-  auto const deadline = now() + statement.timeout;
-  while (running >= connections_max && now() < deadline) {
-    auto waiting = unless_late(wait_for_turn(), deadline);
-    co_await std::move(waiting);
-  }
-  sql_result out;
-  if (now() >= deadline) {
-    out.error =
-        fmt::format("none of the {} connections to the database became free in time", connections_max);
-    co_return out;
-  }
-  ++running;
-  out = co_await run_in_turn(statement, deadline);
-  --running;
-  freed.cancel();
-  co_return out;
+void postgres_pool::state::add(sql_job job) {
+  if (!url_) return fail(std::move(job), url_.error());
+  if (job.statement.needs_new_connection)
+    std::erase_if(idle_, [](auto const& one) { return one.used_at.has_value(); });
+  waiting_.push_back(std::move(job));
+  advance();
 }
 
-asio::awaitable<sql_result> postgres_pool::state::wait_for_turn() {
-  if (running >= connections_max) co_await freed.async_wait(as_result);
-  co_return sql_result();
+void postgres_pool::state::close() {
+  is_closed_ = true;
+  advance();
 }
 
-asio::awaitable<sql_result> postgres_pool::state::run_in_turn(hosts::sql_statement const& statement,
-                                                              base::time_point deadline) {
-  if (statement.needs_new_connection) idle.clear();
-  sql_result failed;
-  auto connection = take_idle();
-  if (!connection) connection = co_await connect(url->hosts, deadline, failed.error);
-  if (!connection) co_return failed;
-  auto asking = unless_late(connection->run(statement), deadline);
-  auto result = co_await std::move(asking);
-  if (result && connection->is_reusable())
-    idle.push_back(std::move(connection));
-  else
-    idle.clear();
-  if (result) co_return std::move(*result);
-  failed.error = "the database did not answer in time";
-  co_return failed;
+void postgres_pool::state::advance() {
+  fail_late_jobs();
+  start_jobs();
+  // Statements that wait for a database that is away say nothing about the load.
+  demand_.set(running_ == 0 ? 0 : running_ + waiting_.size(), now());
+  close_unneeded();
+  start_logins();
+  if (!is_closed_ || !waiting_.empty()) return;
+  idle_.clear();
+  for (auto const& login : logins_) login->give_up();
+  timer_.cancel();
 }
 
-// The candidates are hosts, or the addresses of one. Each but the last gets half of the time that is left, and one that has
-// been silent is tried after the others.
-asio::awaitable<postgres_session> postgres_pool::state::connect(std::vector<postgres_host> candidates,
-                                                                base::time_point deadline,
-                                                                std::string& errors) {
-  if (silent_at.size() > silent_hosts_max) silent_at.clear();
-  std::stable_sort(candidates.begin(), candidates.end(), [this](auto const& a, auto const& b) {
-    return silent_at[a.text()] < silent_at[b.text()];
-  });
-  auto const succeeded = [&errors](std::optional<sql_result> const& result, std::string const& server) {
-    auto const error = result ? result->error : server + " did not answer in time";
-    if (!error.empty()) errors += (errors.empty() ? "" : "; ") + error;
-    return error.empty();
-  };
-  for (auto const& host : candidates) {
-    auto until = &host == &candidates.back() ? deadline : now() + (deadline - now()) / 2;
-    postgres_session connection;
-    if (host.needs_lookup()) {
-      auto looking = unless_late(addresses_as_rows(host.name), until);
-      auto const found = co_await std::move(looking);
-      std::vector<postgres_host> addresses;
-      if (succeeded(found, "the name server for " + host.name))
-        for (auto const& address : found->rows) addresses.push_back({host.name, address, host.port});
-      connection = co_await connect(addresses, until, errors);
-    } else {
-      if (url->connect_timeout) until = std::min(until, now() + *url->connect_timeout);
-      connection = std::make_unique<postgres_connection>();
-      auto logging_in = unless_late(log_in_to_write(*connection, *url, host), until);
-      auto const result = co_await std::move(logging_in);
-      if (!succeeded(result, "the database at " + host.text())) connection.reset();
+void postgres_pool::state::fail(sql_job job, std::string const& why) {
+  asio::post(context_, [done = std::move(job.done), why] { done({.error = why}); });
+}
+
+void postgres_pool::state::fail_late_jobs() {
+  auto const at = now();
+  for (auto job = waiting_.begin(); job != waiting_.end();) {
+    if (at < job->deadline()) {
+      wake_at((job++)->deadline());
+      continue;
     }
-    silent_at[host.text()] = !connection && now() >= until ? now() : base::time_point();
-    if (connection) co_return connection;
+    fail(std::move(*job), last_login_
+                              ? last_login_->problems()
+                              : fmt::format("none of the {} connections to the database became free in time",
+                                            connections_max));
+    job = waiting_.erase(job);
   }
-  co_return nullptr;
 }
 
-postgres_session postgres_pool::state::take_idle() {
-  while (!idle.empty()) {
-    auto connection = std::move(idle.back());
-    idle.pop_back();
-    if (connection->is_reusable()) return connection;
+void postgres_pool::state::start_jobs() {
+  while (!waiting_.empty() && !idle_.empty()) {
+    auto session = std::move(idle_.back());
+    idle_.pop_back();
+    if (!session.connection->is_reusable()) continue;
+    ++running_;
+    auto work = run(std::move(waiting_.front()), std::move(session));
+    waiting_.pop_front();
+    spawn(std::move(work));
   }
-  return nullptr;
+}
+
+asio::awaitable<void> postgres_pool::state::run(sql_job job, pooled_session session) {
+  using namespace asio::experimental::awaitable_operators;
+  auto asking = session.connection->run(job.statement);
+  auto watching = wait_until_late(*session.connection, job);
+  auto first = co_await (std::move(asking) || std::move(watching));
+  auto* const result = std::get_if<sql_result>(&first);
+  --running_;
+  session.used_at = now();
+  auto const place =
+      std::ranges::find_if(idle_, [&](auto const& one) { return one.opened_at < session.opened_at; });
+  if (result != nullptr && session.connection->is_reusable())
+    idle_.insert(place, std::move(session));
+  else
+    idle_.clear();
+  if (result != nullptr)
+    job.done(std::move(*result));
+  else
+    fail(std::move(job), "the database did not answer in time");
+}
+
+// A busy connection is usually free again sooner than a login ends.
+void postgres_pool::state::start_logins() {
+  for (auto begun = awaited_logins(); begun < waiting_.size() && running_ + begun < connections_max;
+       ++begun) {
+    auto const& job = waiting_[begun];
+    auto const open = running_ + begun;
+    auto const wanted_at = open < demand_.connections() ? job.arrived_at : job.arrived_at + wait_before_login;
+    if (auto const at = std::max(wanted_at, next_login_at_); open > 0 && now() < at) return wake_at(at);
+    last_login_ = std::make_shared<postgres_login>(context_, *url_, slow_hosts_, job.deadline());
+    logins_.push_back(last_login_);
+    spawn(log_in(last_login_));
+  }
+}
+
+asio::awaitable<void> postgres_pool::state::log_in(std::shared_ptr<postgres_login> login) {
+  auto connection = co_await login->run();
+  std::erase(logins_, login);
+  if (connection) {
+    last_login_.reset();
+    if (running_ + idle_.size() < connections_max)
+      idle_.push_front({.connection = std::move(connection), .opened_at = now()});
+  } else if (now() < login->wanted_by()) {
+    last_login_ = login;
+    next_login_at_ = now() + pause_after_refusal;
+    if (running_ + awaited_logins() == 0)
+      for (auto& job : std::exchange(waiting_, {})) fail(std::move(job), login->problems());
+  }
+}
+
+// A login that is overdue has probably met a dead server, so no statement relies on it.
+std::size_t postgres_pool::state::awaited_logins() const {
+  auto const is_awaited = [at = now()](auto const& login) { return at < login->wanted_by(); };
+  return static_cast<std::size_t>(std::ranges::count_if(logins_, is_awaited));
+}
+
+void postgres_pool::state::close_unneeded() {
+  if (now() >= next_review_at_) {
+    next_review_at_ = now() + review_period;
+    demand_.begin_period();
+    for (; !idle_.empty(); idle_.pop_front()) {
+      auto const open = running_ + idle_.size();
+      auto const idle_max = open == 1 ? last_idle_max : spare_idle_max;
+      auto const since = idle_.front().used_at.value_or(idle_.front().opened_at);
+      if (open <= demand_.connections() && now() - since < idle_max) break;
+    }
+  }
+  if (running_ + idle_.size() + waiting_.size() > 0) wake_at(next_review_at_);
+}
+
+void postgres_pool::state::wake_at(base::time_point at) {
+  if (at >= wakes_at_) return;
+  wakes_at_ = at;
+  timer_.expires_at(to_steady(at));
+  timer_.async_wait([self = shared_from_this()](error_code cancelled) {
+    if (cancelled) return;
+    self->wakes_at_ = base::time_point::max();
+    self->advance();
+  });
+}
+
+void postgres_pool::state::spawn(asio::awaitable<void> work) {
+  asio::co_spawn(context_, std::move(work), [self = shared_from_this()](std::exception_ptr problem) {
+    rethrow(std::move(problem));
+    self->advance();
+  });
 }
 
 postgres_pool::postgres_pool(asio::io_context& context, std::string const& url)
     : context_(context), state_(std::make_shared<state>(context, url)) {}
 
+postgres_pool::~postgres_pool() {
+  asio::post(context_, [closing = state_] { closing->close(); });
+}
+
 void postgres_pool::run(hosts::sql_statement statement, std::function<void(sql_result)> done) {
-  if (!state_->url)
-    return asio::post(context_,
-                      [done = std::move(done), why = state_->url.error()] { done({.error = why}); });
-  asio::co_spawn(context_, state_->run(std::move(statement)),
-                 [kept = state_, done = std::move(done)](std::exception_ptr problem, sql_result result) {
-                   rethrow(std::move(problem));
-                   done(std::move(result));
-                 });
+  state_->add({.statement = std::move(statement), .done = std::move(done), .arrived_at = now()});
 }
 
 std::optional<std::string> find_wrong_postgres_url(std::string const& url, bool may_have_password) {

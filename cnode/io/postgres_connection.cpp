@@ -12,6 +12,8 @@
 #include <memory>
 #include <poll.h>
 #include <string_view>
+#include <sys/ioctl.h>
+#include <utility>
 #include <vector>
 
 namespace remora::io {
@@ -53,12 +55,15 @@ asio::awaitable<hosts::sql_result> postgres_connection::run(hosts::sql_statement
     out.error = "a statement and its parameters must not contain a zero byte";
     co_return out;
   }
+  was_ready_ = false;
+  unacknowledged_ = 0;
   if (!send(statement)) co_return failure();
   while (true) {
     int const unsent = pq.PQflush(handle_);
     if (unsent < 0) break;
     if (unsent > 0 || pq.PQisBusy(handle_) != 0) {
       co_await wait_until_ready(true, unsent > 0);
+      was_ready_ = true;
       if (pq.PQconsumeInput(handle_) == 0) break;
       continue;
     }
@@ -78,6 +83,13 @@ bool postgres_connection::is_reusable() const {
   pollfd input{.fd = os::libpq().PQsocket(handle_), .events = POLLIN, .revents = 0};
   return !is_read_only_ && os::libpq().PQtransactionStatus(handle_) == PQTRANS_IDLE &&
          ::poll(&input, 1, 0) == 0;
+}
+
+// The kernel can hold megabytes, so a socket may be sending for long without becoming writable. Only Linux tells.
+bool postgres_connection::has_moved() {
+  int const before = std::exchange(unacknowledged_, 0);
+  ::ioctl(os::libpq().PQsocket(handle_), TIOCOUTQ, &unacknowledged_);
+  return std::exchange(was_ready_, false) || unacknowledged_ < before;
 }
 
 asio::awaitable<void> postgres_connection::wait_until_ready(bool reads, bool writes) {
@@ -125,7 +137,7 @@ void postgres_connection::add(pg_result const* part, hosts::sql_result& to) {
     is_read_only_ = code == read_only_transaction;
     // The other fields may quote the parameters.
     auto const message = libpq_message(pq.PQresultErrorField(part, PG_DIAG_MESSAGE_PRIMARY));
-    to = {.error = fmt::format("{} (SQLSTATE {})", message, code)};
+    to = {.error = fmt::format("{} (SQLSTATE {})", message, code), .sqlstate = code};
   } else {
     to = {.error = libpq_message(pq.PQresultErrorMessage(part))};
   }

@@ -24,6 +24,9 @@ public:
   // A server sends to an idle session only to end it, so unread input counts against it.
   bool is_reusable() const;
 
+  // Whether data has arrived, or the server has acknowledged some, since the statement began or this was last asked.
+  bool has_moved();
+
 private:
   asio::awaitable<void> wait_until_ready(bool reads, bool writes);
   bool send(hosts::sql_statement const& statement);
@@ -33,6 +36,8 @@ private:
 
   pg_conn* handle_ = nullptr;
   bool is_read_only_ = false;
+  bool was_ready_ = false;
+  int unacknowledged_ = 0;
 };
 
 } // namespace remora::io

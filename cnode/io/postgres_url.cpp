@@ -2,6 +2,8 @@
 
 #include "base/text_file.hpp"
 #include "base/utf8.hpp"
+#include "io/postgres_security.hpp"
+#include "io/postgres_url_syntax.hpp"
 #include "os/libpq.hpp"
 
 #include <fmt/format.h>
@@ -16,47 +18,6 @@
 namespace remora::io {
 
 namespace {
-
-using libpq_options = std::map<std::string, std::string>;
-
-constexpr char const* malformed_url =
-    "the URL is malformed; write postgres://USER:PASSWORD@HOST:PORT/DATABASE, and percent-encode any @, /, ? "
-    "or % in its parts";
-
-libpq_options take_options(PQconninfoOption* all) {
-  libpq_options out;
-  for (auto const* one = all; one != nullptr && one->keyword != nullptr; ++one)
-    if (one->val != nullptr) out.emplace(one->keyword, one->val);
-  os::libpq().PQconninfoFree(all);
-  return out;
-}
-
-// libpq ends the password at the first @ or /. If another @ or a password parameter follows, a part of a password
-// could be taken for a host, a database or a parameter, which errors quote.
-std::string_view after_credentials(std::string_view url) {
-  if (!url.starts_with("postgres://") && !url.starts_with("postgresql://")) return {};
-  auto const end = url.find_first_of("@/", url.find("//") + 2);
-  return end == std::string_view::npos ? std::string_view() : url.substr(end + 1);
-}
-
-base::result<libpq_options, std::string> parse_options(std::string const& url) {
-  auto const rest = after_credentials(url);
-  auto const secret_at = std::min(rest.find('@'), rest.find("password="));
-  if (secret_at < rest.find('?') || url.find('\0') != std::string::npos) return std::string(malformed_url);
-  char* error = nullptr;
-  if (auto* const parsed = os::libpq().PQconninfoParse(url.c_str(), &error)) return take_options(parsed);
-  auto const message = libpq_message(error);
-  os::libpq().PQfreemem(error);
-  // Its other messages quote the URL.
-  bool const names_parameter =
-      message.starts_with("invalid URI query parameter") && secret_at == std::string_view::npos;
-  return names_parameter ? message : std::string(malformed_url);
-}
-
-std::string value_in(libpq_options const& options, char const* key) {
-  auto const found = options.find(key);
-  return found == options.end() ? std::string() : found->second;
-}
 
 std::vector<std::string> list_in(libpq_options const& options, char const* key) {
   std::vector<std::string> out;
@@ -87,7 +48,7 @@ base::result<std::vector<postgres_host>, std::string> hosts_in(libpq_options con
   for (std::size_t i = 0; i < count; ++i) {
     if (auto const port = whole_number_of(ports[i]).value_or(0);
         !ports[i].empty() && (port < 1 || port > 65'535))
-      return fmt::format("its port is no number from 1 to 65535, or {}", malformed_url);
+      return fmt::format("its port is no number from 1 to 65535, or {}", malformed_postgres_url);
     out.push_back({names[i], addresses[i], ports[i]});
   }
   return out;
@@ -150,11 +111,10 @@ base::result<postgres_url, std::string> read_postgres_url(std::string const& tex
   if (!os::libpq().problem.empty()) return os::libpq().problem;
   auto const trimmed = base::trim(text); // A secret that comes from a file ends with a newline.
   if (trimmed.empty()) return std::string("the URL is empty");
-  auto given = parse_options(std::string(trimmed));
+  auto given = parse_postgres_url(std::string(trimmed));
   if (!given) return given.error();
 
-  // These come from PGHOST and its like, and libpq has applied PGSERVICE to them.
-  auto defaults = take_options(os::libpq().PQconndefaults());
+  auto defaults = libpq_defaults();
   defaults.erase("service");
   defaults.erase("client_encoding");
   auto effective = *given;
@@ -162,8 +122,10 @@ base::result<postgres_url, std::string> read_postgres_url(std::string const& tex
   if (auto const unsupported = find_unsupported(effective)) return *unsupported;
   auto hosts = hosts_in(effective);
   if (!hosts) return hosts.error();
+  auto options = with_later_security(*given, effective);
+  if (!options) return options.error();
 
-  postgres_url out{.options = *given,
+  postgres_url out{.options = std::move(*options),
                    .hosts = std::move(*hosts),
                    .has_password = given->contains("password") || given->contains("sslpassword")};
   if (auto const timeout = value_in(effective, "connect_timeout"); !timeout.empty()) {

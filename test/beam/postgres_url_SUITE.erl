@@ -19,7 +19,9 @@ end_per_suite(Config) -> remora_ct:stop_suite(Config).
 
 cases() ->
     [urls_reach_the_server, failures_have_the_reason, bad_urls_are_refused, statements,
-     connections_are_replaced, migrations_repeat, only_a_new_lease_is_released,
+     mistakes_are_named, system_roots_verify, a_url_without_tls_needs_no_roots,
+     errors_have_their_sqlstate, a_small_plan_is_shared,
+     slow_links_work, connections_are_replaced, migrations_repeat, only_a_new_lease_is_released,
      the_companion_releases, settings_of_the_program, statements_do_not_pile_up,
      commits_as_configured, an_outage_logs_little, a_follower_reports_its_failures].
 
@@ -35,7 +37,8 @@ end_per_group(_, Config) ->
 
 init_per_testcase(_, Config) ->
     sql(db(Config), "SET client_min_messages = error; DROP SCHEMA public CASCADE; "
-                    "CREATE SCHEMA public AUTHORIZATION app; ALTER ROLE app RESET ALL"),
+                    "CREATE SCHEMA public AUTHORIZATION app; ALTER ROLE app RESET ALL; "
+                    "ALTER ROLE app CONNECTION LIMIT -1"),
     Config.
 
 end_per_testcase(_, Config) ->
@@ -98,6 +101,102 @@ bad_urls_are_refused(Config) ->
      || Term <- [remora:child_spec(#{election => Lease}), remora_options:check(Lease),
                  remora_options:check([{election, maps:to_list(Lease)}])]].
 
+mistakes_are_named(Config) ->
+    Db = db(Config),
+    [begin
+         {error, Text} = remora_postgres:check(fun() -> filled(Url, Db) end),
+         says(Text, Words, Db)
+     end || {Url, Words} <- [{"'postgres://app:PASSWORD@localhost/db?sslmode=require'", "quote"},
+                             {"ecto://app:PASSWORD@localhost/db?ssl=true", "scheme"},
+                             {"app:PASSWORD@localhost/db?sslmode=require", "postgres://USER"},
+                             {"postgres://app:PASSWORD@localhost/db?port=1&amp;x=1", "amp;x"},
+                             {"host=localhost unheard_of=1 password=PASSWORD", "unheard_of"},
+                             {"host=localhost password=PASSWORD pool_size=3", "pool_size"},
+                             {"postgres:///db?password=PASSWORD&ssl_mode=require", "mean sslmode"},
+                             {"host=localhost password=a PASSWORD=b", "not shown"},
+                             {"postgres://app:PASSWORD@localhost/db?options=-ca=b", "%3D"},
+                             {"user=app host= password=PASSWORD", "value of host"},
+                             {"host=localhost user= password=PASSWORD", "value of user"},
+                             {"host=localhost;user=app;Password=PASSWORD", "value of host"},
+                             {"host=app:PASSWORD@localhost", "value of host"},
+                             {"dbname=postgres://app:PASSWORD@localhost/db", "value of dbname"}]].
+
+system_roots_verify(Config) ->
+    #{certificate := Certificate, dir := Dir} = Db = db(Config),
+    "" = os:cmd(["cd ", Dir, " && mkdir roots && cp server.crt roots && openssl rehash roots"]),
+    Trusted = [{"SSL_CERT_FILE", Certificate}],
+    [begin
+         Url = filled(["postgres://app:PASSWORD@", Host, ":PORT/postgres?sslrootcert=system"], Db),
+         {_, Text} = migrate(Db#{url := binary_to_list(Url)}, ["--durable"], Variables),
+         says(Text, Words, Db)
+     end || {Host, Variables, Words} <-
+                [{"localhost", Trusted, "up to date"},
+                 {"localhost", [{"SSL_CERT_DIR", Dir ++ "/roots"}], "up to date"},
+                 {"localhost", [], "certificate verify failed"},
+                 {"127.0.0.1", Trusted, "does not match host name"},
+                 {"localhost", [{"PGSSLMODE", "disable"} | Trusted], "needs sslmode=verify-full"},
+                 {"localhost", [{"PGSSLMODE", "require"} | Trusted], "up to date"},
+                 {"localhost", [{"PGSSLMODE", "prefer"}], "certificate verify failed"},
+                 {"127.0.0.1", [{"PGSSLMODE", "require"} | Trusted], "does not match host name"},
+                 {"localhost", [{"PGREQUIREAUTH", "scram-sha-256"} | Trusted], "up to date"},
+                 {"localhost", [{"PGREQUIREAUTH", "md5"} | Trusted], "require"},
+                 {"localhost", [{"SSL_CERT_FILE", "/none"}, {"SSL_CERT_DIR", "/none"}], "no root"}]].
+
+a_url_without_tls_needs_no_roots(Config) ->
+    Db = db(Config),
+    [begin
+         Url = filled(["postgres://app:PASSWORD@localhost:PORT/postgres", Query], Db),
+         Variables = [{"PGSSLROOTCERT", "system"}],
+         {_, Text} = migrate(Db#{url := binary_to_list(Url)}, ["--durable"], Variables),
+         says(Text, Words, Db)
+     end || {Query, Words} <- [{"?sslmode=disable", "up to date"},
+                               {"?sslmode=disable&sslrootcert=system", "contradicts"},
+                               {"", "certificate verify failed"}]].
+
+errors_have_their_sqlstate(Config) ->
+    #{url := Url} = db(Config),
+    Sql = <<"SELECT 'could not serialize access (SQLSTATE 40001)'::int">>,
+    {error, {Text, <<"22P02">>}} = remora_postgres:run(fun() -> list_to_binary(Url) end, Sql, []),
+    [?assertEqual(Sqlstate, remora_sqlstate:of_text(Supplied))
+     || {Supplied, Sqlstate} <- [{Text, <<"22P02">>},
+                                 {<<"localhost:42501, port 40001 refused">>, <<>>},
+                                 {<<"PostgresqlError(\"42501\")">>, <<"42501">>},
+                                 {<<"could not serialize access">>, <<"40001">>}]].
+
+%% The pool works with what it gets. Under a light load it then leaves the rest to others, even if
+%% its few statements always come together.
+a_small_plan_is_shared(Config) ->
+    #{url := Url} = Db = db(Config),
+    Sessions = fun() -> sql(Db, "SELECT count(*) FROM pg_stat_activity WHERE usename = 'app'") end,
+    Together = fun(Count, Sql) ->
+                   lists:usort(at_once(fun(_) -> query(Url, Sql) end, lists:seq(1, Count)))
+               end,
+    sql(Db, "ALTER ROLE app CONNECTION LIMIT 4; "
+            "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE usename = 'app'"),
+    {ok, _} = query(Url, "SELECT 1"),
+    wait_until(fun() ->
+                   ?assertEqual([{ok, [<<"1">>]}], Together(8, "SELECT 1 FROM pg_sleep(0.2)")),
+                   Sessions() =/= "1"
+               end, ?WAIT),
+    wait_until(fun() -> [{ok, _}] = Together(4, "SELECT 1"), Sessions() =:= "1" end, ?WAIT).
+
+slow_links_work(Config) ->
+    #{port := Port} = Db = db(Config),
+    Through = fun(Links) ->
+                  Hosts = [["127.0.0.1:", integer_to_list(slow_proxy:start(Port, How))] || How <- Links],
+                  filled(["postgres://app:PASSWORD@", lists:join(",", Hosts), "/postgres"], Db)
+              end,
+    Slow = #{delay => 3_000},
+    Logins = [Through([Slow, Slow, Slow]), Through([#{delay => ?WAIT}, Slow, Slow])],
+    at_once(fun(Url) -> wait_until(fun() -> query(Url, "SELECT 1") =:= {ok, [<<"1">>]} end, ?WAIT) end,
+            Logins),
+    %% Each takes longer than a statement may be silent.
+    Narrow = Through([#{rate => 200}]),
+    Large = binary:copy(<<"x">>, 1_800_000),
+    ?assert([{ok, [Large]}, {ok, [<<"x">>]}] =:=
+                at_once(fun({Sql, Parameter}) -> query(Narrow, Sql, [Parameter]) end,
+                        [{"SELECT repeat($1, 1800000)", <<"x">>}, {"SELECT left($1, 1)", Large}])).
+
 statements(Config) ->
     #{url := Url} = Db = db(Config),
     Large = binary:copy(<<"é'\\"/utf8>>, 2_000_000),
@@ -142,7 +241,10 @@ migrations_repeat(Config) ->
     sql(Db, "ALTER ROLE app SET default_transaction_isolation = serializable"),
     Name = "it's \\ $migration$",
     Flags = ["--lease", Name, "--durable"],
-    ?assertMatch([{0, _}, {0, _}, {0, _}], at_once(fun(_) -> migrate(Db, Flags) end, [1, 2, 3])),
+    [{0, Nothing}, {0, Nothing}, {0, Steps}] =
+        lists:sort(at_once(fun(_) -> migrate(Db, Flags) end, [1, 2, 3])),
+    ?assertEqual(nomatch, string:find(Nothing, "applied")),
+    [says(Steps, Step, Db) || Step <- ["created the lease " ++ Name, "applied durable schema 3"]],
     State = "SELECT name FROM remora_leases; SELECT * FROM remora_durable_schema WHERE version < 3",
     ?assertEqual(Name ++ "\n1\n2", sql(Db, State)),
     {0, Script} = migrate(Db#{url := ""}, ["--print" | Flags]),
@@ -208,9 +310,12 @@ settings_of_the_program(Config) ->
     {0, Status} = remora_ct:command(Config, [status, "--json", Companion]),
     says(Status, "the PostgreSQL lease shop", Db).
 
-%% The first lock holds up only writes, and the second reads too.
+%% The first lock holds up only writes, and the second reads too. The role that the sessions set
+%% cannot see them.
 statements_do_not_pile_up(Config) ->
     #{url := Url} = Db = db(Config),
+    sql(Db, "CREATE ROLE owner ROLE app; GRANT ALL ON SCHEMA public TO owner; "
+            "ALTER ROLE app SET role = owner"),
     Vm = start_holder(Config),
     Waiting = fun() ->
                   string:lexemes(sql(Db, "SELECT pid FROM pg_locks WHERE NOT granted"), "\n")
@@ -295,9 +400,10 @@ at_once(Fun, Arguments) ->
     Requests = [erpc:send_request(node(), fun() -> Fun(Argument) end) || Argument <- Arguments],
     [erpc:receive_response(Request) || Request <- Requests].
 
-migrate(#{url := Url}, Flags) ->
+migrate(Db, Flags) -> migrate(Db, Flags, []).
+migrate(#{url := Url}, Flags, Variables) ->
     Port = open_port({spawn_executable, os:getenv("REMORA_BIN")},
-                     [{args, ["migrate" | Flags]}, {env, [{"DATABASE_URL", Url}]}, binary,
+                     [{args, ["migrate" | Flags]}, {env, [{"DATABASE_URL", Url} | Variables]}, binary,
                       exit_status, stderr_to_stdout]),
     remora_ct:command_output(Port, []).
 

@@ -4,23 +4,38 @@
 -module(remora_postgres).
 -behaviour(gen_server).
 
--export([query/3, check/1, set_program/1]).
+-export([run/3, query/3, check/1, set_program/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -export_type([url/0]).
 
 %% No report shows what a fun holds.
 -type url() :: fun(() -> binary()).
--type request() :: check | {Sql :: binary(), Parameters :: [binary()], timeout()}.
+-type request() :: check | ping | {Sql :: binary(), Parameters :: [binary()], SilenceMs :: timeout()}.
 
 -record(state, {port :: port(), process :: remora_process:process()}).
 
--define(QUERY_MS, 5_000).
+-define(SILENCE_MS, 5_000).
 -define(GRACE_MS, 3_000).
 -define(IDLE_MS, 30_000).
 
+%% @doc A statement may take as long as its data keeps moving.
+-spec run(url(), Sql :: binary(), [binary()]) ->
+    {ok, [binary()]} | {error, {Text :: binary(), remora_sqlstate:sqlstate()}}.
+run(Url, Sql, Parameters) ->
+    case call(Url, {Sql, Parameters, ?SILENCE_MS}) of
+        {ok, Rows} -> {ok, Rows};
+        {error, Text, Sqlstate} -> {error, {Text, Sqlstate}};
+        {error, Text} -> {error, {Text, <<>>}}
+    end.
+
+%% @doc As run/3, with the result of a query function.
 -spec query(url(), Sql :: binary(), [binary()]) -> {ok, [binary()]} | {error, binary()}.
-query(Url, Sql, Parameters) -> call(Url, {Sql, Parameters, ?QUERY_MS}).
+query(Url, Sql, Parameters) ->
+    case run(Url, Sql, Parameters) of
+        {ok, Rows} -> {ok, Rows};
+        {error, {Text, _Sqlstate}} -> {error, Text}
+    end.
 
 %% @doc Says whether the program can use the URL. It connects to nothing.
 -spec check(url()) -> ok | {error, binary()}.
@@ -34,7 +49,7 @@ set_program(_) -> persistent_term:put(?MODULE, search).
 call(Url, Request) ->
     case server() of
         {ok, Server} ->
-            case await(gen_server:send_request(Server, {Url, Request})) of
+            case await(gen_server:send_request(Server, {Url, Request}), Server, Url) of
                 {reply, Answer} ->
                     Answer;
                 %% It has ended before it took the request.
@@ -50,12 +65,18 @@ call(Url, Request) ->
             {error, remora_error:format(Problem)}
     end.
 
-%% The program answers by the deadline, whatever the database does. The grace is a wait of its own,
-%% because a pause of this VM can use up the first.
-await(Request) ->
-    case gen_server:wait_response(Request, ?QUERY_MS) of
-        timeout -> gen_server:receive_response(Request, ?GRACE_MS);
-        Response -> Response
+%% The program ends each statement by itself, whatever the database does. So the only question is
+%% whether it still runs. The pings also keep it from ending as idle.
+await(Request, Server, Url) ->
+    case gen_server:wait_response(Request, ?SILENCE_MS) of
+        timeout ->
+            Ping = gen_server:send_request(Server, {Url, ping}),
+            case gen_server:receive_response(Ping, ?GRACE_MS) of
+                timeout -> gen_server:receive_response(Request, 0);
+                _ -> await(Request, Server, Url)
+            end;
+        Response ->
+            Response
     end.
 
 server() ->
@@ -68,6 +89,8 @@ server() ->
 -spec init([]) -> {ok, #state{}, timeout()} | {stop, {shutdown, term()}}.
 init([]) ->
     process_flag(trap_exit, true),
+    %% It only forwards, and the database idles meanwhile.
+    process_flag(priority, high),
     case remora_program:find(persistent_term:get(?MODULE, search)) of
         {ok, Path} -> open(Path);
         {error, Problem} -> {stop, {shutdown, Problem}}

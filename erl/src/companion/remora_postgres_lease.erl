@@ -5,7 +5,7 @@
 
 -export([run/3, release/0]).
 
--type result() :: {ok, [binary()]} | {error, binary()}.
+-type result() :: {ok, [binary()]} | {error, binary()} | {error, binary(), remora_sqlstate:sqlstate()}.
 
 -define(OPTIONS_MS, 1_000).
 -define(RELEASE_MS, 3_000).
@@ -43,7 +43,7 @@ queries() ->
     end.
 
 checked({ok, Rows}) when is_list(Rows) -> {ok, Rows};
-checked({error, Text}) when is_binary(Text) -> {error, Text};
+checked({error, Text}) when is_binary(Text) -> {error, Text, remora_sqlstate:of_text(Text)};
 checked(_) -> {error, <<"the query function must return {ok, [Binary]} or {error, Binary}">>}.
 
 %% Only the tag is reported, because the rest may hold the pool's password.
