@@ -95,7 +95,7 @@ remora_test(discovery.kubernetes release 60 COMPUTES RUN test/discovery/run.sh k
 
 # ---- Durable entities -----------------------------------------------------------------------------------------------
 
-remora_test(durable.pgbouncer release 45 ${with_gleam} RUN ${durable} pgbouncer)
+remora_test(durable.pgbouncer release 150 ${with_gleam} RUN ${durable} pgbouncer)
 remora_test(durable.checker release 25 ${with_gleam} COMPUTES RUN ${durable} planted)
 remora_test(durable.chaos.long release 270 ${with_gleam} COMPUTES RUN ${durable} chaos 18)
 remora_test(durable.pooled release 90 ${with_gleam} COMPUTES RUN ${durable} pooled 6)
@@ -104,8 +104,8 @@ remora_test(durable.moves release 45 ${with_gleam} COMPUTES RUN ${durable} moves
 remora_test(durable.operations release 250 ${with_gleam} ALONE RUN ${durable} operations 10)
 
 set(with_pog NEEDS gleam ENV ${gleam_beams} DURABLE_DRIVER=durable_pog)
-remora_test(pog.postgres release 45 ${with_pog} RUN ${durable} postgres)
-remora_test(pog.pgbouncer release 45 ${with_pog} RUN ${durable} pgbouncer)
+remora_test(pog.postgres release 150 ${with_pog} RUN ${durable} postgres)
+remora_test(pog.pgbouncer release 150 ${with_pog} RUN ${durable} pgbouncer)
 remora_test(pog.operations release 200 ${with_pog} ALONE RUN ${durable} operations 7)
 
 # ---- Earlier releases -----------------------------------------------------------------------------------------------

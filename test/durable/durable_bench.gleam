@@ -1,6 +1,6 @@
 //// Deposits through remora_durable and through the recipe of entity_state.md, on
 //// one node and one pool, in alternating runs. Then queries and sends beside calls,
-//// and the lateness of timers.
+//// the lateness of timers, and a sale at two sizes.
 
 import durable_support.{in_parallel, numbers, patience} as support
 import gleam/erlang/process.{type Subject}
@@ -34,6 +34,7 @@ pub fn main() -> Nil {
   deposits(query)
   queries_and_sends(query)
   timers(query)
+  sale(query)
 }
 
 fn deposits(query: Query) -> Nil {
@@ -95,6 +96,26 @@ fn queries_and_sends(query: Query) -> Nil {
   io.println(int.to_string(callers) <> " callers, each with a key")
   use way <- list.each(["call", "query", "call and send"])
   report(way <> ", a second", list.filter_map(runs, list.key_find(_, way)))
+}
+
+// Orders of one item are timed from the first call until the last answer's commit.
+fn sale(query: Query) -> Nil {
+  use <- support.running(store(query))
+  io.println("a sale of one item")
+  use #(way, orders, runs) <- list.each([
+    #("small", 1000, 3),
+    #("large", 10_000, 1),
+  ])
+  report(int.to_string(orders) <> " orders, a second", {
+    use run <- list.map(numbers(1, runs))
+    let #(inbox, began) = #(process.new_subject(), system.monotonic())
+    support.place_orders(way <> int.to_string(run), orders, [], [
+      support.Tell(inbox),
+    ])
+    list.each(numbers(1, orders), fn(_) { process.receive_forever(inbox) })
+    1000 * orders / { system.monotonic() - began }
+  })
+  |> record("durable_sale", way, _)
 }
 
 fn start_account(

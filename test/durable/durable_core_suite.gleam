@@ -11,6 +11,7 @@ import gleam/option.{None, Some}
 import remora/codec
 import remora/durable
 import remora/durable/internal/batch
+import remora/durable/internal/line
 import remora/durable/internal/memory
 import remora/durable/internal/outbox
 import remora/durable/internal/protocol.{type Send, type Task}
@@ -77,6 +78,49 @@ pub fn receivers_take_turns_beyond_500(_store: durable.Store) {
     outbox.dispatch(outbox.settle(pending, failed, 502).0, 2000).1
 }
 
+pub fn a_deferred_sender_makes_way_and_fails_if_nothing_moves(
+  _store: durable.Store,
+) {
+  let assert [first, second] = {
+    use key <- list.map(["a", "b"])
+    protocol.Attempt(#("k", key), [protocol.Send(<<key:utf8>>, <<1>>, <<>>)])
+  }
+  let deferred = [line.Deferred(first, protocol.Outcome(#("k", "c"), [], None))]
+  let assert Ok(#(asking, _)) =
+    line.new(0) |> line.join(first, 0) |> line.join(second, 0) |> line.ask
+  assert line.ask(asking) == Error(Nil)
+  assert line.answered(asking, deferred, protocol.send_patience).1 == deferred
+  let assert #(waiting, []) = line.answered(asking, deferred, 1)
+  let assert Ok(#(_, attempts)) = line.ask(waiting)
+  assert attempts == [second, first]
+}
+
+pub fn only_its_answers_make_a_key_take_no_more_sends(_store: durable.Store) {
+  let number = value.term_to_bytes
+  let rules = {
+    use _, to, _ <- batch.Rules(codec.int, codec.int, codec.int, new_id, fn() {
+      0
+    })
+    #(0, [batch.Send(#("k", int.to_string(to)), Ok(value.message(number(0))))])
+  }
+  let version = store.Version(1, 1, True)
+  let assert Ok(empty) =
+    batch.load(version, store.Contents(None, None, None), codec.int)
+  let calls = {
+    use to <- list.map(numbers(1, 600))
+    protocol.Handle(protocol.Command(new_id(), 1, number(to), False))
+  }
+  let sends =
+    list.map(numbers(601, 1200), fn(to) {
+      protocol.Send(new_id(), number(to), <<>>)
+    })
+  let run = fn(from, tasks) { batch.run(rules, from, tasks, 0, fn(_) { True }) }
+  let last =
+    batch.to_snapshot(run(empty, calls), version)
+    |> run([protocol.Deliver(#("k", "a"), sends)])
+  assert list.length(last.tickets.received) == 500
+}
+
 fn disturb(world: World) -> World {
   let key = pick(keys)
   case int.random(12), world.attempts {
@@ -134,13 +178,7 @@ fn run(world: World, key: String, tasks: List(Task)) -> World {
     store.Spent(ids), _ ->
       run(world, key, list.map(tasks, batch.without_spent(_, ids)))
     store.Committed, False -> {
-      let next =
-        batch.Snapshot(
-          store.next(from.version),
-          batch.state,
-          batch.timers,
-          batch.outbox,
-        )
+      let next = batch.to_snapshot(batch, store.next(from.version))
       let world = World(..world, owners: dict.insert(world.owners, key, next))
       use world, effect <- list.fold(batch.effects, world)
       case effect {

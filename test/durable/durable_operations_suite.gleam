@@ -90,11 +90,33 @@ pub fn the_server_ends_what_waits_for_a_table(query: Query) {
 }
 
 pub fn the_server_ends_a_statement_that_was_given_up(query: Query) {
+  give_up_a_statement(query, query)
+}
+
+pub fn the_server_ends_it_under_set_role_too(query: Query) {
+  let url = fn() { url() <> "&options=-crole%3Dapp" }
+  // PgBouncer refuses this option.
+  use <- bool.guard(string.contains(url(), ":6432/"), Nil)
+  give_up_a_statement(query, fn(sql, values) { query_url(url, sql, values) })
+}
+
+@external(erlang, "remora_postgres", "query")
+fn query_url(
+  url: fn() -> String,
+  sql: String,
+  parameters: List(String),
+) -> Result(List(String), String)
+
+fn give_up_a_statement(query: Query, as_application: Query) -> Nil {
+  execute(query, "DROP SEQUENCE IF EXISTS commits")
   let sleepers = fn() { sessions(query, "wait_event = 'PgSleep'") }
   execute(query, "CREATE SEQUENCE commits")
+  execute(query, "GRANT ALL ON commits TO app")
   let impatient = fn(sql, parameters) {
     let answer = process.new_subject()
-    process.spawn_unlinked(fn() { process.send(answer, query(sql, parameters)) })
+    process.spawn_unlinked(fn() {
+      process.send(answer, as_application(sql, parameters))
+    })
     process.receive(answer, 1000) |> result.unwrap(Error("gave up"))
   }
   use <- running(durable.postgres(impatient))

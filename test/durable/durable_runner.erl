@@ -17,14 +17,14 @@ start() ->
 
 cases("memory") ->
     cases([durable_suite, durable_types_suite, durable_sends_suite, durable_memory_suite,
-           durable_fields_suite, durable_core_suite],
+           durable_fields_suite, durable_core_suite, durable_wire_suite],
           fun remora@durable:memory/0);
 cases("postgres") ->
     Query = query_function(),
     %% Every other case needs the migration, so this one cannot be left out.
     durable_migration:run(Query, fun migrate/0),
     cases([durable_suite, durable_types_suite, durable_sends_suite], fun() -> store(emptied(Query)) end)
-        ++ cases([durable_postgres_suite, durable_operations_suite | drivers()],
+        ++ cases([durable_postgres_suite, durable_operations_suite, durable_backlog_suite | drivers()],
                  fun() -> emptied(Query) end).
 
 cases(Modules, Argument) ->

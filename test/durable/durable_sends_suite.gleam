@@ -15,6 +15,7 @@ import remora/durable/internal/failure
 import remora/durable/internal/protocol
 import remora/entity
 import remora/messaging
+import remora/settings
 
 pub fn sends_arrive_once_and_in_order_through_kills(store: Store) {
   use <- running(store)
@@ -60,13 +61,88 @@ pub fn a_slow_receiver_holds_up_no_other(store: Store) {
   use <- running(store)
   let gate = process.spawn_unlinked(process.sleep_forever)
   let slow = Send("slow", [Append("x"), Wait(gate)])
-  assert call("a", list.repeat(slow, 1000)) == Ok("")
+  assert support.once("a", "1", list.repeat(slow, 1000)) == Ok("")
+  assert support.once("a", "1", [slow]) == Ok("")
   let assert Error(NotApplied("too_large", why)) = call("a", [slow])
   assert string.contains(why, "\"slow\": the number of pending sends")
   assert call("a", [Send("b", [Append("y")])]) == Ok("")
   await_state("b", "y")
   process.kill(gate)
   await_state("slow", string.repeat("x", 1000))
+}
+
+pub fn callers_timers_and_sends_wait_for_room(store: Store) {
+  use <- running(store)
+  let gate = process.spawn_unlinked(process.sleep_forever)
+  let sends = list.repeat(Send("b", [Append("x"), Wait(gate)]), _)
+  assert call("a", [After("t", 0, sends(10)), ..sends(1000)]) == Ok("")
+  assert call("c", list.repeat(Send("a", sends(600)), 2)) == Ok("")
+  // On a busy machine, the refusal can come too late.
+  await(fn() {
+    let assert Error(error) =
+      durable.call(support.kind(), "a", 600, sends(1000))
+    error.code == "too_large"
+  })
+  let replies =
+    support.in_background(fn() {
+      support.in_parallel(300, fn(_) { call("a", sends(5)) })
+    })
+  await(fn() { support.trouble("a", support.Queue) >= 300 })
+  assert read("a", []) == Ok("")
+  process.kill(gate)
+  assert process.receive_forever(replies) == list.repeat(Ok(""), 300)
+  await_state("b", string.repeat("x", 10 + 1000 + 2 * 600 + 300 * 5))
+  assert list.map(["a", "c"], support.trouble(_, support.Restarts)) == [0, 0]
+}
+
+pub fn a_failing_sender_holds_up_no_other_in_its_line(store: Store) {
+  use <- running(store)
+  let gate = process.spawn_unlinked(process.sleep_forever)
+  assert call("first", [Send("b", [Wait(gate)])]) == Ok("")
+  list.each(list.map(numbers(1, 20), int.to_string), fn(number) {
+    assert call("bad " <> number, [Send("b", [Require("never")])]) == Ok("")
+    assert call("good " <> number, [Send("b", [Append("x")])]) == Ok("")
+  })
+  assert call("deadly", [Send("b", [support.Die])]) == Ok("")
+  process.kill(gate)
+  await_state("b", string.repeat("x", 20))
+  await(fn() { shows("bad 20", "the handler panicked") })
+  await(fn() { shows("deadly", "the process exited") })
+  assert support.trouble("good 1", support.Restarts) == 0
+}
+
+pub fn a_send_arrives_although_an_effect_kills_its_sender(store: Store) {
+  use <- running(store)
+  process.spawn_unlinked(fn() {
+    call("a", [Send("b", [Append("x")]), support.DieAfterCommit(process.self())])
+  })
+  await_state("b", "x")
+}
+
+pub fn callers_leave_senders_their_share(store: Store) {
+  use <- running(store)
+  let slow = fn(text) { [Append(text), support.Sleep(55)] }
+  support.in_parallel(20, fn(number) {
+    let assert Ok(_) = call("b", slow("c"))
+    assert call(int.to_string(number), [Send("b", slow("s"))]) == Ok("")
+    list.each([1, 2], fn(_) { call("b", slow("c")) })
+  })
+  // With one send in each round of callers, the others would all come at the end.
+  let assert Ok(state) = read("b", [])
+  let assert [_, ..between_calls] = list.reverse(string.split(state, "c"))
+  assert string.byte_size(string.join(between_calls, "")) > 4
+}
+
+pub fn a_sale_fits_into_small_messages(store: Store) {
+  use <- running(store)
+  let usual = settings.max_message_size()
+  assert settings.set_max_message_size(2000) == Ok(Nil)
+  let gate = process.spawn_unlinked(process.sleep_forever)
+  support.place_orders("item", 200, [Append("x"), Wait(gate)], [])
+  process.kill(gate)
+  await_state("item", string.repeat("x", 200))
+  assert settings.set_max_message_size(usual) == Ok(Nil)
+  assert support.trouble("item 201", support.Restarts) == 0
 }
 
 pub fn an_overloaded_receiver_is_no_failure_of_the_sender(store: Store) {

@@ -1,6 +1,7 @@
 //// An entity whose commands spell out their steps, and what its tests share.
 
 import gleam/erlang/process.{type Subject}
+import gleam/int
 import gleam/list
 import gleam/otp/supervision.{type ChildSpecification}
 import gleam/string
@@ -29,6 +30,9 @@ pub type Action {
   Sleep(Int)
   SleepAfterCommit(Int)
   PanicAfterCommit
+  Die
+  /// It also kills this process, which keeps a caller from retrying.
+  DieAfterCommit(with: process.Pid)
   Stop
   Delete
 }
@@ -41,7 +45,7 @@ pub fn kind_with(state: Codec(String)) -> Kind(String, List(Action), String) {
   durable.new("notes", state, codec.list(codec.unchecked()), codec.string)
 }
 
-fn away() -> Kind(String, List(Action), String) {
+pub fn away() -> Kind(String, List(Action), String) {
   durable.new("away", codec.string, codec.list(codec.unchecked()), codec.string)
 }
 
@@ -83,6 +87,14 @@ fn handle(
     SleepAfterCommit(milliseconds) ->
       durable.after_commit(step, fn() { process.sleep(milliseconds) })
     PanicAfterCommit -> durable.after_commit(step, fn() { panic })
+    Die -> {
+      process.kill(process.self())
+      step
+    }
+    DieAfterCommit(other) ->
+      durable.after_commit(step, fn() {
+        list.each([other, process.self()], process.kill)
+      })
     Stop -> durable.stop(step)
     Delete -> durable.delete(step)
   }
@@ -187,6 +199,21 @@ pub fn in_background(run: fn() -> a) -> Subject(a) {
 pub fn in_parallel(count: Int, run: fn(Int) -> a) -> List(a) {
   list.map(numbers(1, count), fn(number) { in_background(fn() { run(number) }) })
   |> list.map(process.receive_forever)
+}
+
+/// A sale: 100 buyers place the orders. Each order sends to the item, which does
+/// `first` and then answers it.
+pub fn place_orders(
+  item: String,
+  orders: Int,
+  first: List(Action),
+  answer: List(Action),
+) -> List(Nil) {
+  use buyer <- in_parallel(100)
+  use round <- list.each(numbers(1, orders / 100))
+  let order = item <> " " <> int.to_string(100 * round + buyer)
+  assert call(order, [Send(item, list.append(first, [Send(order, answer)]))])
+    == Ok("")
 }
 
 pub type Figure {

@@ -3,9 +3,10 @@
 -module(remora_durable_ffi).
 
 -export([now/0, monotonic/0, new_id/0, vm_id/0, rescue/1, isolate/2, to_term/1, range/3]).
--export([register_store/2, find_store/1, check_url/1]).
+-export([register_store/2, find_store/1, check_url/1, exit_as_shut_down/0, tune_for_batches/0, iodata/1]).
 
 -define(TEXT_MAX, 500).
+-define(BATCH_WORDS, 28_000).
 
 -spec now() -> integer().
 now() -> os:system_time(millisecond).
@@ -44,6 +45,15 @@ isolate(Ms, Run) ->
     demonitor(Monitor, [flush]),
     receive {Alias, Late} -> Late after 0 -> Result end.
 
+-spec tune_for_batches() -> nil.
+tune_for_batches() ->
+    _ = process_flag(priority, high),
+    _ = process_flag(min_heap_size, ?BATCH_WORDS),
+    nil.
+
+-spec exit_as_shut_down() -> no_return().
+exit_as_shut_down() -> exit(shutdown).
+
 %% Values and arguments are left out, because they may be large or secret.
 describe(#{gleam_error := _, message := Message, module := Module, line := Line} = Panic, _Stack) ->
     format("~ts (~ts:~b)", [Message, maps:get(file, Panic, Module), Line]);
@@ -62,6 +72,9 @@ to_term(Bytes) ->
         _ -> {error, nil}
     catch error:badarg -> {error, nil}
     end.
+
+-spec iodata(iodata()) -> iodata().
+iodata(Data) -> Data.
 
 -spec range(gb_sets:set(Element), Element, non_neg_integer()) -> [Element].
 range(Set, First, Limit) -> take(gb_sets:next(gb_sets:iterator_from(First, Set)), Limit).

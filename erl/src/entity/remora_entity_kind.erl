@@ -17,8 +17,8 @@
                      buffer_size := pos_integer(), idle_timeout := timeout(), shutdown := timeout(),
                      keep := fun(() -> [term()]) | none, decode := remora_entity_mailbox:decode(),
                      mailbox := remora_entity_delivery:mode()}.
--type row() :: {sender | owner | inbox, shard()} | host | keeper | problem | is_leaving | is_departing
-             | handoff | start_creates_tables | next_table_search
+-type row() :: {sender | owner | inbox | is_closing, shard()} | host | keeper | problem | is_leaving
+             | is_departing | handoff | start_creates_tables | next_table_search
              | reporter | telemetry | skipped_posts | {crash_reports, Label :: term()}
              | starts | store_answers | failed_keys | patience | {heard_from, node()}.
 -type counted() :: entities | parents.
@@ -164,6 +164,7 @@ add(What, Shard, Number, #kind{counts = Counts}) ->
 -spec clear(shard(), kind()) -> ok.
 clear(Shard, #kind{counts = #{entities := Entities, parents := Parents}} = Kind) ->
     put({inbox, Shard}, none, Kind),
+    delete({is_closing, Shard}, true, Kind),
     atomics:put(Entities, Shard + 1, 0),
     atomics:put(Parents, Shard + 1, 0).
 

@@ -3,10 +3,10 @@
 %%% @private
 -module(remora_entity_report_ffi).
 
--export([load_failed/3, failed/3, expired/3, backlog/4, store_answered/1, store_failed/2]).
+-export([load_failed/3, failed/3, expired/3, backlogs/2, store_answered/1, store_failed/2]).
 -export([store_failed_load/3, store_failed_commit/3, outage_began/1, outage_ended/1]).
 -export([timer_failing/3, timers_recovered/2, timer_overdue/2]).
--export([check_key/1, shard_of/2, own_shards/1, is_leaving/1]).
+-export([check_key/1, shard_of/2, own_shards/1, running_shards/1, is_moving/2, is_leaving/1]).
 
 -spec load_failed(Kind :: binary(), Key :: term(), Text :: binary()) -> nil.
 load_failed(Name, Key, Text) ->
@@ -29,18 +29,25 @@ timers_recovered(Name, Key) ->
 %% @doc Another host would do no better, so this is no evidence against this one.
 -spec timer_overdue(Kind :: binary(), Key :: term()) -> nil.
 timer_overdue(Name, Key) ->
-    Text = <<"a timer or send is over 5 s late, because its row is locked or too many are due">>,
+    Text = <<"a timer or send is over 5 s late, because its row is locked">>,
     report(Name, Key, {start_failed, Text}).
 
 -spec expired(Kind :: binary(), Key :: term(), Calls :: non_neg_integer()) -> nil.
 expired(_Name, _Key, 0) -> nil;
 expired(Name, Key, Calls) -> report(Name, Key, {expired, Calls}).
 
-%% @doc The entity calls it. The backlog counts until its next report or its exit.
--spec backlog(Kind :: binary(), Key :: term(), non_neg_integer(), WaitingMs :: integer()) -> nil.
-backlog(Name, Key, Length, Waiting) ->
-    Row = #{key => Key, state => running, queue => Length, waiting_ms => Waiting, busy_ms => 0},
-    remora_entity_reporter:set_backlog({Length, [Row || Length > 0]}, kind(Name)),
+%% @doc They count until the caller's next report or its exit. A sender reports on its receiver,
+%% whose kind this VM may lack.
+-spec backlogs(Kind :: binary(),
+               [{backlog, Key :: term(), non_neg_integer(), WaitingMs :: integer()}]) -> nil.
+backlogs(Name, Backlogs) ->
+    Rows = [#{key => Key, state => running, queue => Length, waiting_ms => Waiting, busy_ms => 0}
+            || {backlog, Key, Length, Waiting} <- Backlogs, Length > 0],
+    Sample = {lists:sum([Length || #{queue := Length} <- Rows]), remora_entity_backlog:worst(Rows)},
+    case remora_entity_kind:find(Name) of
+        {ok, Kind} -> remora_entity_reporter:set_backlog(Sample, Kind);
+        error -> ok
+    end,
     nil.
 
 %% @doc Each host polls its store all the time. So the polls take the place of starts as the
@@ -88,9 +95,18 @@ shard_of(Name, Key) -> remora_entity_kind:shard_of(Key, kind(Name)).
 own_shards(Name) ->
     Kind = kind(Name),
     Now = remora_lease_clock:now(millisecond),
-    [Shard || Shard <- remora_entity_kind:shards(Kind),
-              remora_entity_kind:get({inbox, Shard}, Kind, none) =/= none,
-              Now < remora_entity_kind:lease(Shard, Kind)].
+    [Shard || Shard <- maps:keys(running_shards(Name)), Now < remora_entity_kind:lease(Shard, Kind)].
+
+%% @doc The shards that may have entities on this VM. The kind need not have started.
+-spec running_shards(Kind :: binary()) -> #{remora_entity_kind:shard() => Server :: pid()}.
+running_shards(Name) ->
+    maps:from_list([{Shard, Server}
+                    || {ok, Kind} <- [remora_entity_kind:find(Name)],
+                       Shard <- remora_entity_kind:shards(Kind),
+                       {Server, _} <- [remora_entity_kind:get({inbox, Shard}, Kind, none)]]).
+
+-spec is_moving(Kind :: binary(), Key :: term()) -> boolean().
+is_moving(Name, Key) -> remora_entity_kind:get({is_closing, shard_of(Name, Key)}, kind(Name), false).
 
 -spec is_leaving(Kind :: binary()) -> boolean().
 is_leaving(Name) -> remora_entity_kind:is_leaving(kind(Name)).

@@ -93,8 +93,9 @@ check_time(#state{kind = Kind, shard = Shard} = Before) ->
         false -> stop(State)
     end.
 
-obey(close, #state{phase = running, now = Now} = State) ->
+obey(close, #state{phase = running, now = Now, kind = Kind, shard = Shard} = State) ->
     self() ! poll,
+    remora_entity_kind:put({is_closing, Shard}, true, Kind),
     Closing = remora_entity_closing:new(handoff(State), remora_entity_inbox:mark(), Now),
     State#state{phase = {closing, Closing}};
 obey(close, State) ->

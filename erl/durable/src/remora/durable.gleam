@@ -48,6 +48,7 @@ import remora/codec.{type Codec}
 import remora/durable/internal/batch
 import remora/durable/internal/clock
 import remora/durable/internal/delivery
+import remora/durable/internal/driver
 import remora/durable/internal/failure.{type Failure}
 import remora/durable/internal/host
 import remora/durable/internal/memory
@@ -87,7 +88,7 @@ pub type Context {
 
 /// Where entities are kept. Several kinds can share a store.
 pub opaque type Store {
-  Postgres(postgres.Driver)
+  Postgres(driver.Driver)
   Memory(memory.Memory)
 }
 
@@ -299,8 +300,9 @@ pub fn cancel_timer(
 /// step, and changes the receiver exactly once, after this key's earlier sends to
 /// it. Each node that hosts the sender needs a child for the receiver's kind.
 ///
-/// PostgreSQL needs schema 3. A call fails with `"too_large"` while 1,000 sends
-/// wait for the same receiver, or 10,000 for all.
+/// PostgreSQL needs schema 3. A call waits while 1,000 sends are pending for the
+/// same receiver, or 10,000 for all. It fails with `"too_large"` if those are
+/// failing, or when its time is up.
 ///
 /// ```gleam
 /// import remora/codec
@@ -476,15 +478,15 @@ pub fn postgres_url(url: String) -> Store {
   // Crash reports and `string.inspect` do not show what a function holds.
   let url = fn() { url }
   let query = fn(sql, parameters) { query_url(url, sql, parameters) }
-  Postgres(postgres.Own(query, fn() { check_url(url) }))
+  Postgres(driver.Own(query, fn() { check_url(url) }))
 }
 
-@external(erlang, "remora_postgres", "query")
+@external(erlang, "remora_postgres", "run")
 fn query_url(
   url: fn() -> String,
   sql: String,
   parameters: List(String),
-) -> Result(List(String), String)
+) -> Result(List(String), driver.Problem)
 
 @external(erlang, "remora_durable_ffi", "check_url")
 fn check_url(url: fn() -> String) -> Result(Nil, String)
@@ -505,7 +507,7 @@ fn check_url(url: fn() -> String) -> Result(Nil, String)
 pub fn postgres(
   query: fn(String, List(String)) -> Result(List(String), String),
 ) -> Store {
-  Postgres(postgres.Supplied(query))
+  Postgres(driver.Supplied(query))
 }
 
 /// A new, empty store that lasts as long as the VM, for tests and a single node.

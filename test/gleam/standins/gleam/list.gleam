@@ -201,3 +201,21 @@ pub fn try_fold(
 
 @external(erlang, "gleam_standin_ffi", "list_strict_zip")
 pub fn strict_zip(a: List(a), with b: List(b)) -> Result(List(#(a, b)), Nil)
+
+pub fn zip(list: List(a), with other: List(b)) -> List(#(a, b)) {
+  case list, other {
+    [a, ..list], [b, ..other] -> [#(a, b), ..zip(list, other)]
+    _, _ -> []
+  }
+}
+
+pub fn key_filter(in pairs: List(#(k, v)), find key: k) -> List(v) {
+  filter(pairs, fn(pair) { pair.0 == key }) |> map(fn(pair) { pair.1 })
+}
+
+pub fn sized_chunk(in list: List(a), into count: Int) -> List(List(a)) {
+  case list {
+    [] -> []
+    _ -> [take(list, count), ..sized_chunk(drop(list, count), count)]
+  }
+}

@@ -5,6 +5,9 @@
 //// knows, and the batch then runs again without that command. So no id is kept in
 //// memory, and a new command needs one round trip. The same goes for a send whose
 //// ticket is spent.
+////
+//// A step whose sends exceed a limit changes nothing. It waits if the queues in its
+//// way are moving, and fails otherwise.
 
 import gleam/bit_array
 import gleam/bool
@@ -15,10 +18,10 @@ import gleam/option.{type Option, None, Some}
 import gleam/result
 import gleam/string
 import remora/codec.{type Codec}
-import remora/durable/internal/failure.{type Failure}
+import remora/durable/internal/failure.{type Failure, Failure}
 import remora/durable/internal/outbox.{type Outbox}
 import remora/durable/internal/protocol.{
-  type Address, type Answer, type Command, type Send, type Task,
+  type Address, type Answer, type Command, type Send, type Task, type Wait,
 }
 import remora/durable/internal/state.{type State}
 import remora/durable/internal/store
@@ -63,6 +66,8 @@ pub type Snapshot(state) {
     state: State(state),
     timers: Timers,
     outbox: Outbox,
+    /// The steps of sends have added these receivers. This is not stored.
+    answering: Dict(Address, Nil),
   )
 }
 
@@ -72,6 +77,14 @@ pub type Batch(state) {
     state_column: store.Column(Encoded),
     timers: Timers,
     outbox: Outbox,
+    answering: Dict(Address, Nil),
+    /// The part of the outbox that does not move.
+    failing: Outbox,
+    /// These commands and timers wait for room in the outbox.
+    waits: Dict(BitArray, Wait),
+    waiting_timers: Timers,
+    /// It takes no further sends.
+    is_crowded: Bool,
     tickets: store.Tickets,
     answers: Dict(BitArray, Answer),
     receipts: List(store.Receipt),
@@ -93,6 +106,11 @@ type Pass(state, command, reply) {
   )
 }
 
+type Refusal {
+  Failed(Failure)
+  NoRoom(outbox.Full)
+}
+
 type Cause {
   CallOrTimer
   Query
@@ -109,7 +127,15 @@ pub fn load(
   use state <- result.try(state.decode(contents.state, codec))
   use timers <- result.try(timers.decode(contents.timers))
   use outbox <- result.map(outbox.decode(contents.sends))
-  Snapshot(version:, state:, timers:, outbox:)
+  Snapshot(version:, state:, timers:, outbox:, answering: dict.new())
+}
+
+pub fn to_snapshot(
+  batch: Batch(state),
+  version: store.Version,
+) -> Snapshot(state) {
+  let Batch(state:, timers:, outbox:, answering:, ..) = batch
+  Snapshot(version:, state:, timers:, outbox:, answering:)
 }
 
 /// Answers the first task, and further ones while there is room and time.
@@ -127,6 +153,11 @@ pub fn run(
       state_column: store.Keep,
       timers: from.timers,
       outbox: from.outbox,
+      answering: from.answering,
+      failing: outbox.new(),
+      waits: dict.new(),
+      waiting_timers: dict.new(),
+      is_crowded: False,
       tickets: store.Tickets([], [], []),
       answers: dict.new(),
       receipts: [],
@@ -137,13 +168,18 @@ pub fn run(
   // This comes first, because it makes room for new sends.
   let empty =
     list.fold(tasks, empty, fn(batch, task) { settle(batch, task, now) })
+  let answering =
+    dict.filter(empty.answering, fn(to, _) {
+      outbox.is_busy_with(empty.outbox, to, now)
+    })
+  let empty = Batch(..empty, answering:, failing: outbox.failing(empty.outbox))
   let tasks = list.filter(tasks, fn(task) { answer_id(task) != None })
   let has_sends = from.version.has_sends
   let run_all = fn(checks_each_step) {
     let pass = Pass(rules:, now:, has_time:, checks_each_step:, has_sends:)
     timers.due(from.timers, now)
     |> list.fold(empty, fn(batch, due) { fire(pass, batch, due.0, due.1) })
-    |> answer_all(pass, _, list.take(tasks, commands_max))
+    |> answer_all(pass, _, tasks)
   }
   // Encoding a large state costs more than a step, so only the last state is
   // encoded. If that fails, a second pass finds the steps to blame.
@@ -162,9 +198,23 @@ pub fn answer_to(batch: Batch(state), task: Task) -> Result(Answer, Nil) {
   }
 }
 
+/// Whether the task has waited, and the outbox has no more room than it had then.
+pub fn must_wait(batch: Batch(state), task: Task) -> Bool {
+  case task {
+    protocol.Resume(wait:, ..) ->
+      moving_weight(batch, wait.receiver) >= wait.weight
+    _ -> False
+  }
+}
+
+fn moving_weight(batch: Batch(state), receiver: Option(Address)) -> Int {
+  outbox.weight_to(batch.outbox, receiver)
+  - outbox.weight_to(batch.failing, receiver)
+}
+
 fn answer_id(task: Task) -> Option(BitArray) {
   case task {
-    protocol.Handle(command) -> Some(command.id)
+    protocol.Handle(command) | protocol.Resume(command:, ..) -> Some(command.id)
     protocol.Deliver(sends: [first, ..], ..) -> Some(first.id)
     _ -> None
   }
@@ -187,13 +237,15 @@ pub fn only_reads(
   tasks: List(Task),
   now: Int,
 ) -> Bool {
-  let is_query = fn(task) {
+  let changes_nothing = fn(task) {
     case task {
       protocol.Handle(command) -> command.is_query
+      protocol.Deliver(..) ->
+        from.version.has_sends && batch.tickets.received == []
       _ -> False
     }
   }
-  list.all(tasks, is_query)
+  list.all(tasks, changes_nothing)
   && timers.due(from.timers, now) == []
   && batch.outbox == from.outbox
 }
@@ -204,6 +256,29 @@ pub fn next_runs_max(runs: Int, took: Int, duration_max: Int) -> Int {
   int.clamp(runs * duration_max / int.max(took, 1), 1, 2 * runs)
 }
 
+/// A timer that waits for room needs no call, because each outcome brings one.
+pub fn next_timer(batch: Batch(state)) -> Option(Int) {
+  timers.next({
+    use name, timer <- dict.filter(batch.timers)
+    dict.get(batch.waiting_timers, name) != Ok(timer)
+  })
+}
+
+fn next_work(batch: Batch(state), now: Int) -> Option(Int) {
+  timers.earlier(next_timer(batch), outbox.next(batch.outbox, now))
+}
+
+/// Describes the row after the commit, if it has attempts in flight.
+pub fn waiting(
+  batch: Batch(state),
+  from: Snapshot(state),
+  now: Int,
+) -> Option(store.Waiting) {
+  use pause <- option.map(outbox.pause(batch.outbox, now))
+  let latest = option.unwrap(next_work(batch, now), now)
+  store.Waiting(store.next(from.version), since: now, pause:, latest:)
+}
+
 /// A batch that changes nothing is written too, which shows that the row is still
 /// the one in memory. After a restore, it may have timers that the entity lacks.
 pub fn to_write(
@@ -212,8 +287,10 @@ pub fn to_write(
   claim: store.Claim,
   now: Int,
 ) -> store.Write {
-  let first_timer = timers.next(batch.timers)
-  let wake_at = timers.earlier(first_timer, outbox.next(batch.outbox, now))
+  let wake_at = case waiting(batch, from, now) {
+    Some(waiting) -> Some(store.wake_at(waiting))
+    None -> next_work(batch, now)
+  }
   store.Write(
     key: claim.key,
     token: claim.token,
@@ -228,7 +305,7 @@ pub fn to_write(
       False -> outbox.encode(batch.outbox)
     },
     tickets: batch.tickets,
-    first_timer:,
+    first_timer: next_timer(batch),
     wake_at:,
     is_empty: batch.state == state.Initial && wake_at == None,
     receipts: batch.receipts,
@@ -267,7 +344,12 @@ fn fire(
     step(pass, without, value.Encoded(timer.command, timer.labels), CallOrTimer)
   {
     Ok(#(batch, _reply)) -> batch
-    Error(failure) ->
+    Error(NoRoom(_)) ->
+      Batch(
+        ..batch,
+        waiting_timers: dict.insert(batch.waiting_timers, name, timer),
+      )
+    Error(Failed(failure)) ->
       Batch(
         ..batch,
         timers: timers.postpone(batch.timers, name, timer, pass.now),
@@ -289,18 +371,28 @@ fn answer_all(
   case tasks {
     [] -> batch
     [task, ..rest] -> {
+      let is_skipped = must_wait(batch, task)
       let batch = case task, answer_to(batch, task) {
-        protocol.Handle(command), Error(Nil) -> answer(pass, batch, command)
+        _, _ if is_skipped -> batch
+        protocol.Handle(command), Error(Nil)
+        | protocol.Resume(command:, ..), Error(Nil)
+        -> answer(pass, batch, command)
         protocol.Deliver(from:, sends:), Error(Nil) ->
           receive(pass, batch, from, sends)
         _, _ -> batch
       }
-      case batch.reply_bytes < value.bytes_max && pass.has_time(batch.runs) {
+      case is_skipped || takes_more(pass, batch) {
         True -> answer_all(pass, batch, rest)
         False -> batch
       }
     }
   }
+}
+
+fn takes_more(pass: Pass(state, command, reply), batch: Batch(state)) -> Bool {
+  dict.size(batch.answers) < commands_max
+  && batch.reply_bytes < value.bytes_max
+  && pass.has_time(batch.runs)
 }
 
 // The sender reports a failure, and repeats what is left. Attempts can overlap.
@@ -329,16 +421,39 @@ fn receive_one(
   send: Send,
 ) -> Batch(state) {
   use <- bool.guard(dict.has_key(batch.answers, send.id), batch)
-  let outcome = {
-    use Nil <- result.try(require_sends(pass))
-    let command = value.Encoded(send.command, send.labels)
-    use #(batch, _) <- result.map(step(pass, batch, command, SentBy(from)))
-    let received = [send.id, ..batch.tickets.received]
-    Batch(..batch, tickets: store.Tickets(..batch.tickets, received:))
+  let conclude = fn(batch: Batch(state), answer) {
+    Batch(..batch, answers: dict.insert(batch.answers, send.id, answer))
   }
-  let answers =
-    dict.insert(batch.answers, send.id, result.replace(outcome, <<>>))
-  Batch(..result.unwrap(outcome, batch), answers:)
+  let outcome = {
+    use <- bool.guard(batch.is_crowded, Error(Failed(failure.overloaded())))
+    use Nil <- or_fail(require_sends(pass))
+    step(pass, batch, value.Encoded(send.command, send.labels), SentBy(from))
+  }
+  case outcome {
+    Error(Failed(failure)) -> conclude(batch, Error(failure))
+    Error(NoRoom(full)) ->
+      conclude(batch, Error(Failure(..full.limit, is_retryable: True)))
+    Ok(#(after, _)) ->
+      case is_crowding(batch, after) {
+        True ->
+          conclude(
+            Batch(..batch, is_crowded: True),
+            Error(failure.overloaded()),
+          )
+        False -> {
+          let received = [send.id, ..after.tickets.received]
+          Batch(..after, tickets: store.Tickets(..after.tickets, received:))
+          |> conclude(Ok(<<>>))
+        }
+      }
+  }
+}
+
+// Each commit writes all pending sends. So a key that answers takes sends only as
+// fast as its answers leave, and the backlog stays with the senders.
+fn is_crowding(before: Batch(state), after: Batch(state)) -> Bool {
+  let receivers = dict.size(before.answering)
+  receivers >= outbox.active_max && dict.size(after.answering) > receivers
 }
 
 fn require_sends(pass: Pass(state, command, reply)) -> Result(Nil, Failure) {
@@ -361,12 +476,18 @@ fn answer(
   let outcome = {
     let message = value.message(command.bytes)
     use #(batch, reply) <- result.try(step(pass, batch, message, cause))
-    use reply <- result.map(value.encode(value.Reply, pass.rules.reply, reply))
-    record(batch, command, Ok(reply))
+    use reply <- or_fail(value.encode(value.Reply, pass.rules.reply, reply))
+    Ok(record(batch, command, Ok(reply)))
   }
   case outcome {
     Ok(batch) -> batch
-    Error(failure) ->
+    // Its id is looked up all the same, so a repeated call does not wait.
+    Error(NoRoom(outbox.Full(receiver:, limit:))) -> {
+      let wait = protocol.Wait(receiver, moving_weight(batch, receiver), limit)
+      Batch(..batch, waits: dict.insert(batch.waits, command.id, wait))
+      |> record(command, Error(limit))
+    }
+    Error(Failed(failure)) ->
       record(batch, command, Error(failure))
       |> add(Report("a command failed: " <> failure.detail))
   }
@@ -397,19 +518,36 @@ fn step(
   before: Batch(state),
   encoded: Encoded,
   cause: Cause,
-) -> Result(#(Batch(state), reply), Failure) {
+) -> Result(#(Batch(state), reply), Refusal) {
   let rules = pass.rules
-  use command <- result.try(value.decode(value.Command, rules.command, encoded))
-  use #(reply, changes) <- result.try(handle(pass, before.state, command))
-  use after <- result.try({
-    use batch, change <- list.try_fold(changes, before)
+  use command <- or_fail(value.decode(value.Command, rules.command, encoded))
+  use #(reply, changes) <- or_fail(handle(pass, before.state, command))
+  let apply_all = fn(batch) {
+    use batch, change <- list.try_fold(changes, batch)
     apply(pass, batch, change, cause)
+  }
+  use after <- result.try(case apply_all(before) {
+    // Waiting helps only if the step fits once the moving queues are empty.
+    Error(NoRoom(_) as refusal) ->
+      case apply_all(Batch(..before, outbox: before.failing)) {
+        Ok(_) -> Error(refusal)
+        Error(NoRoom(full)) -> Error(Failed(full.limit))
+        Error(other) -> Error(other)
+      }
+    other -> other
   })
-  use after <- result.map(case pass.checks_each_step {
+  use after <- or_fail(case pass.checks_each_step {
     True -> seal(rules, before, after)
     False -> Ok(after)
   })
-  #(after, reply)
+  Ok(#(after, reply))
+}
+
+fn or_fail(
+  result: Result(a, Failure),
+  next: fn(a) -> Result(b, Refusal),
+) -> Result(b, Refusal) {
+  result.try(result.map_error(result, Failed), next)
 }
 
 fn handle(
@@ -434,37 +572,46 @@ fn apply(
   batch: Batch(state),
   change: Change(state, command),
   cause: Cause,
-) -> Result(Batch(state), Failure) {
+) -> Result(Batch(state), Refusal) {
   let commands = pass.rules.command
   case change {
     _ if cause == Query ->
-      Error(failure.lasting("not_read_only", "a query's step may only reply"))
+      Error(
+        Failed(failure.lasting("not_read_only", "a query's step may only reply")),
+      )
     Save(new) -> Ok(Batch(..batch, state: state.set(batch.state, new)))
     SetTimer(name:, due:, command:) -> {
-      use encoded <- result.try(value.encode(value.Command, commands, command))
-      use timers <- result.map(timers.set(batch.timers, name, due, encoded))
-      Batch(..batch, timers:)
+      use encoded <- or_fail(value.encode(value.Command, commands, command))
+      use timers <- or_fail(timers.set(batch.timers, name, due, encoded))
+      Ok(Batch(..batch, timers:))
     }
     CancelTimer(name) ->
       Ok(Batch(..batch, timers: dict.delete(batch.timers, name)))
     Delete -> Ok(Batch(..batch, state: state.Initial, timers: dict.new()))
     Send(to:, command:) -> {
-      use Nil <- result.try(require_sends(pass))
-      use value.Encoded(bytes:, labels:) <- result.try(command)
+      use Nil <- or_fail(require_sends(pass))
+      use value.Encoded(bytes:, labels:) <- or_fail(command)
       let send = protocol.Send(pass.rules.new_id(), bytes, labels)
       let sender = case cause {
         SentBy(sender) -> Some(sender)
         _ -> None
       }
-      use outbox <- result.map(outbox.add(
-        batch.outbox,
-        to,
-        send,
-        sender,
-        pass.now,
-      ))
+      let add_to = fn(pending) {
+        outbox.add(pending, to, send, sender, pass.now)
+        |> result.map_error(NoRoom)
+      }
+      use outbox <- result.try(add_to(batch.outbox))
+      use failing <- result.map(case dict.has_key(batch.failing.queues, to) {
+        True -> add_to(batch.failing)
+        False -> Ok(batch.failing)
+      })
       let issued = [send.id, ..batch.tickets.issued]
-      Batch(..batch, outbox:, tickets: store.Tickets(..batch.tickets, issued:))
+      let tickets = store.Tickets(..batch.tickets, issued:)
+      let answering = case sender, dict.has_key(batch.outbox.queues, to) {
+        Some(_), False -> dict.insert(batch.answering, to, Nil)
+        _, _ -> batch.answering
+      }
+      Batch(..batch, outbox:, answering:, failing:, tickets:)
     }
     AfterCommit(Run(_) as effect) ->
       Ok(add(Batch(..batch, runs: batch.runs + 1), effect))

@@ -75,6 +75,6 @@ fn is_running(memory: Memory, kind: String) -> Bool {
 
 fn wake(address: Address) -> Result(BitArray, String) {
   let #(kind, key) = address
-  protocol.call(protocol.route(kind), key, protocol.Wake, patience)
+  protocol.wake(address, patience)
   |> result.map_error(fn(failure) { failure.about(kind, key, failure.detail) })
 }

@@ -3,10 +3,12 @@
 
 import gleam/bool
 import gleam/erlang/process.{type Name, type Subject}
+import gleam/int
 import gleam/list
 import gleam/otp/actor
 import gleam/result
 import remora/durable/internal/failure.{type Failure}
+import remora/durable/internal/system
 
 pub type Operation(request, answer) {
   Operation(
@@ -33,6 +35,7 @@ type State(request, answer) {
   State(
     jobs: List(Job(request, answer)),
     weight: Int,
+    weight_max: Int,
     health: failure.Health,
     is_aborting: Bool,
   )
@@ -40,11 +43,19 @@ type State(request, answer) {
 
 const abort_delay = 1000
 
+// This is under half of the usual timeout of a statement.
+const slow_run = 2000
+
 pub fn start(
   name: Name(Message(request, answer)),
   operation: Operation(request, answer),
 ) -> actor.StartResult(Subject(Message(request, answer))) {
-  actor.new(State([], 0, failure.Working, False))
+  actor.new_with_initialiser(5000, fn(self) {
+    system.tune_for_batches()
+    actor.initialised(State([], 0, operation.weight_max, failure.Working, False))
+    |> actor.returning(self)
+    |> Ok
+  })
   |> actor.named(name)
   |> actor.on_message(fn(state, message) {
     let self = process.named_subject(name)
@@ -84,7 +95,7 @@ fn add(
   }
   let weight = state.weight + operation.weigh(job.request)
   let state = State(..state, jobs: [job, ..state.jobs], weight:)
-  case weight >= operation.weight_max {
+  case weight >= state.weight_max {
     True -> flush(state, operation, self)
     False -> state
   }
@@ -97,6 +108,7 @@ fn flush(
 ) -> State(request, answer) {
   use <- bool.guard(list.is_empty(state.jobs), state)
   let jobs = list.reverse(state.jobs)
+  let began = system.monotonic()
   let outcome = {
     use answers <- result.try(
       operation.run(list.map(jobs, fn(job) { job.request })),
@@ -112,7 +124,14 @@ fn flush(
     Error(failure) -> list.each(jobs, fn(job) { job.done(Error(failure)) })
   }
   let health = failure.track(state.health, operation.task, outcome)
-  State(..state, jobs: [], weight: 0, health:) |> abort_if_failed(outcome, self)
+  // The size of a load is unknown beforehand, and may be why it has timed out.
+  let weight_max = case outcome, system.monotonic() - began > slow_run {
+    Error(_), True -> int.max(state.weight_max / 4, operation.weight_max / 64)
+    Ok(_), False -> int.min(2 * state.weight_max, operation.weight_max)
+    _, _ -> state.weight_max
+  }
+  State(..state, jobs: [], weight: 0, weight_max:, health:)
+  |> abort_if_failed(outcome, self)
 }
 
 // The run may hold the rows that its entities need before they can submit again.

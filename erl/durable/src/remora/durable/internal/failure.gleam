@@ -19,6 +19,10 @@ pub fn passing(code: String, detail: String) -> Failure {
   Failure(code:, detail:, is_retryable: True, is_uncertain: False)
 }
 
+pub fn overloaded() -> Failure {
+  passing("overloaded", "too many commands are waiting for this key")
+}
+
 pub fn uncertain(failure: Failure) -> Failure {
   Failure(..failure, is_uncertain: True)
 }

@@ -7,7 +7,9 @@ import gleam/otp/supervision.{type ChildSpecification}
 import gleam/result
 import remora/durable/internal/batch.{type Rules}
 import remora/durable/internal/combiner.{Operation}
+import remora/durable/internal/courier
 import remora/durable/internal/failure.{Failure}
+import remora/durable/internal/handover
 import remora/durable/internal/instance
 import remora/durable/internal/protocol.{type Request}
 import remora/durable/internal/store.{type Store}
@@ -35,6 +37,8 @@ pub fn supervised(
       loader: process.new_name("remora_durable_loader"),
       writer: process.new_name("remora_durable_writer"),
       checker: process.new_name("remora_durable_checker"),
+      courier: process.new_name("remora_durable_courier"),
+      handover: process.new_name("remora_durable_handover"),
       waker: process.new_name("remora_durable_waker"),
     )
   let load =
@@ -66,14 +70,20 @@ pub fn supervised(
     instance.start(host, rules(key), store.Claim(key:, token:))
   }
 
-  // The entities restart with a combiner, whose answer they may be waiting for.
+  // The entities restart with a combiner or the courier, whose answer
+  // they may be waiting for.
   let tree =
     supervisor.new(supervisor.RestForOne)
     |> add_worker(fn() { combiner.start(host.loader, load) })
     |> add_worker(fn() { combiner.start(host.writer, write) })
     |> add_worker(fn() { combiner.start(host.checker, verify) })
+    |> add_worker(fn() { courier.start(host.courier, kind, host.checker) })
+    |> supervisor.add(
+      supervision.worker(fn() { handover.start(host.handover, kind, store) })
+      |> supervision.timeout(handover.shutdown),
+    )
     |> supervisor.add(entity.supervised(entities, start_instance))
-    |> add_worker(fn() { waker.start(host.waker, kind, store) })
+    |> add_worker(fn() { waker.start(host.waker, kind, store, host.handover) })
     |> add_worker(fn() { sweeper.start(kind, store) })
 
   use <- supervision.supervisor

@@ -12,6 +12,9 @@
 //// share the next. Every commit has a caller, even that of a timer, and remora
 //// waits for a caller's reply before it stops or moves an entity. A batch of
 //// queries takes the same path, with a check of the version in place of the write.
+////
+//// A call whose sends find no room is set aside. It goes first in each batch that
+//// has the outcome of an attempt.
 
 import gleam/bool
 import gleam/dict.{type Dict}
@@ -22,11 +25,14 @@ import gleam/option.{type Option, None, Some}
 import gleam/otp/actor
 import gleam/result
 import remora/durable/internal/batch.{type Batch, type Rules, type Snapshot}
+import remora/durable/internal/call.{type Call, Call, fail, reply}
 import remora/durable/internal/combiner
+import remora/durable/internal/courier
 import remora/durable/internal/delivery
 import remora/durable/internal/failure.{type Failure, Failure}
+import remora/durable/internal/handover
 import remora/durable/internal/outbox
-import remora/durable/internal/protocol.{type Answer, type Request}
+import remora/durable/internal/protocol.{type Request}
 import remora/durable/internal/report
 import remora/durable/internal/store
 import remora/durable/internal/system
@@ -35,7 +41,6 @@ import remora/durable/internal/value.{type Encoded}
 import remora/durable/internal/waker
 import remora/entity
 import remora/log
-import remora/messaging
 
 /// What the entities of one kind share on a node.
 pub type Host {
@@ -45,6 +50,8 @@ pub type Host {
     loader: Name(combiner.Message(store.Claim, store.Claimed)),
     writer: Name(combiner.Message(store.Write, store.Written)),
     checker: delivery.Checker,
+    courier: Name(courier.Message),
+    handover: Name(handover.Message),
     waker: Name(waker.Message),
   )
 }
@@ -59,6 +66,12 @@ type Instance(s, c, r) {
     // The latest comes first.
     queue: List(Call),
     queue_length: Int,
+    // These wait for room in the outbox.
+    aside: List(Call),
+    is_reviewing: Bool,
+    // A whole line of senders has one place in the queue. So it gets as much time as
+    // the callers have had since its last turn.
+    owed_to_senders: Int,
     // The waker has been told of a timer with this time.
     announced: Option(Int),
     resolve_timer: Option(process.Timer),
@@ -90,17 +103,14 @@ type Doubt {
   Doubt(revision: Int, effects: List(batch.Effect))
 }
 
-type Call {
-  Call(request: Request, task: protocol.Task, arrived_at: Int)
-}
-
 type Message {
   Requested(Request)
   // The effects of an uncertain write must not wait for the next request.
   Resolve
   Sample
+  Review
   Loaded(Result(store.Claimed, Failure))
-  Written(Result(store.Written, Failure))
+  Written(Result(store.Written, Failure), began_at: Int)
   Verified(Result(Bool, Failure))
 }
 
@@ -109,9 +119,13 @@ const queue_max = 10_000
 // A slow handler or effect must not keep the first caller waiting for all others.
 const batch_duration_max = 50
 
+const owed_max = 1000
+
 const reload_delay = 1000
 
 const sample_interval = 1000
+
+const review_interval = 100
 
 // A waker locks rows for a moment, which is not worth a report.
 const conflict_patience = 1000
@@ -135,6 +149,9 @@ pub fn start(
       phase: Unloaded(None),
       queue: [],
       queue_length: 0,
+      aside: [],
+      is_reviewing: False,
+      owed_to_senders: 0,
       announced: None,
       resolve_timer: None,
       runs_max: 1,
@@ -158,8 +175,9 @@ fn handle(instance: Instance(s, c, r), message: Message) -> Instance(s, c, r) {
     Requested(request), _ ->
       enqueue(
         watch_backlog(instance),
-        Call(request, protocol.task(request), system.monotonic()),
+        Call(request, protocol.tasks(request), system.monotonic()),
       )
+    Review, _ -> review(Instance(..instance, is_reviewing: False))
     Sample, _ -> sample_backlog(instance)
     Loaded(Ok(claimed)), Loading(doubt) -> loaded(instance, claimed, doubt)
     Loaded(Error(failure)), Loading(doubt) -> {
@@ -170,8 +188,18 @@ fn handle(instance: Instance(s, c, r), message: Message) -> Instance(s, c, r) {
       )
       unloaded(instance, failure, doubt)
     }
-    Written(outcome), Committing(from:, batch:, calls:) ->
-      written(instance, outcome, from, batch, calls)
+    Written(outcome, began_at:), Committing(from:, batch:, calls:) -> {
+      // An effect can kill this process before the courier has the attempts. The
+      // row must then become due, so the handover hears of it last.
+      let instance = written(instance, outcome, from, batch, calls)
+      case outcome, from.outbox.weight + batch.outbox.weight {
+        Ok(store.Committed), weight if weight > 0 ->
+          batch.waiting(batch, from, began_at)
+          |> handover.committed(instance.host.handover, instance.claim.key, _)
+        _, _ -> Nil
+      }
+      instance
+    }
     Verified(outcome), Committing(from:, batch:, calls:) ->
       case outcome {
         Ok(True) -> finish(instance, from.version, batch, calls)
@@ -183,7 +211,7 @@ fn handle(instance: Instance(s, c, r), message: Message) -> Instance(s, c, r) {
       }
     Resolve, Unloaded(Some(_) as doubt) -> load(resolve_later(instance), doubt)
     Resolve, Loading(Some(_)) -> resolve_later(instance)
-    Resolve, _ | Loaded(_), _ | Written(_), _ | Verified(_), _ -> instance
+    Resolve, _ | Loaded(_), _ | Written(..), _ | Verified(_), _ -> instance
   }
 }
 
@@ -191,13 +219,24 @@ fn advance(instance: Instance(s, c, r)) -> Instance(s, c, r) {
   case instance.phase, instance.queue {
     Unloaded(doubt), [_, ..] -> load(instance, doubt)
     Ready(snapshot), [_, ..] ->
-      commit(with_queue(instance, []), snapshot, list.reverse(instance.queue))
+      case
+        list.partition(instance.queue, call.is_of_a_line),
+        instance.owed_to_senders
+      {
+        #([_, ..] as lines, others), owed if owed > batch_duration_max ->
+          Instance(..with_queue(instance, others), owed_to_senders: 0)
+          |> commit(snapshot, list.reverse(lines), owed)
+        _, _ ->
+          with_queue(instance, [])
+          |> commit(snapshot, list.reverse(instance.queue), batch_duration_max)
+      }
     _, _ -> instance
   }
 }
 
 fn enqueue(instance: Instance(s, c, r), call: Call) -> Instance(s, c, r) {
-  case instance.queue_length < queue_max {
+  let length = instance.queue_length + list.length(instance.aside)
+  case length < queue_max || call.is_settling(call) {
     True ->
       Instance(
         ..instance,
@@ -222,18 +261,16 @@ fn sample_backlog(instance: Instance(s, c, r)) -> Instance(s, c, r) {
     Committing(calls:, ..) -> list.append(calls, instance.queue)
     _ -> instance.queue
   }
+  let calls = list.append(instance.aside, calls)
   let now = system.monotonic()
   let age =
     list.fold(calls, 0, fn(age, call) { int.max(age, now - call.arrived_at) })
   case calls, instance.backlog {
     [], Watched -> Nil
     _, _ ->
-      report.backlog(
-        instance.host.kind,
-        instance.claim.key,
-        list.length(calls),
-        age,
-      )
+      report.backlogs(instance.host.kind, [
+        report.Backlog(instance.claim.key, list.length(calls), age),
+      ])
   }
   use <- bool.guard(
     list.is_empty(calls),
@@ -341,46 +378,104 @@ fn commit(
   instance: Instance(s, c, r),
   from: Snapshot(s),
   calls: List(Call),
+  duration: Int,
 ) -> Instance(s, c, r) {
   let began = system.monotonic()
+  let #(instance, calls) = resume(instance, calls)
   let #(calls, expired) =
-    list.partition(calls, fn(call) {
-      began - call.arrived_at <= call.request.patience
-    })
+    list.partition(calls, fn(call) { call.time_left(call, began) >= 0 })
   report.expired(instance.host.kind, instance.claim.key, list.length(expired))
   use <- bool.guard(
     list.is_empty(calls),
     Instance(..instance, phase: Ready(from)),
   )
   let Instance(host:, claim:, self:, ..) = instance
-  let #(tasks, now) = #(list.map(calls, fn(call) { call.task }), host.now())
+  let #(tasks, now) = #(
+    list.flat_map(calls, fn(call) { call.tasks }),
+    host.now(),
+  )
   let has_time = fn(runs) {
-    runs < instance.runs_max && system.monotonic() - began < batch_duration_max
+    runs < instance.runs_max * duration / batch_duration_max
+    && system.monotonic() - began < duration
   }
   let batch = batch.run(instance.rules, from, tasks, now, has_time)
-  let #(calls, others) =
-    list.partition(calls, fn(call) {
-      result.is_ok(batch.answer_to(batch, call.task))
-    })
-  let instance = put_back(instance, others)
+  let #(calls, others) = list.partition(calls, call.is_handled(_, batch))
+  let #(waiting, others) = list.partition(others, call.must_wait(_, batch))
+  let instance =
+    put_back(instance, others) |> set_aside(waiting) |> count_time(calls, began)
   case batch.only_reads(batch, from, tasks, now) {
     True ->
       store.IsCurrent(claim, from.version)
       |> combiner.submit(host.checker, _, self, Verified)
     False ->
       batch.to_write(batch, from, claim, now)
-      |> combiner.submit(host.writer, _, self, Written)
+      |> combiner.submit(host.writer, _, self, Written(_, now))
   }
   Instance(..instance, phase: Committing(from:, batch:, calls:))
 }
 
+fn count_time(
+  instance: Instance(s, c, r),
+  calls: List(Call),
+  began: Int,
+) -> Instance(s, c, r) {
+  use <- bool.guard(list.any(calls, call.is_of_a_line), instance)
+  let owed = instance.owed_to_senders + system.monotonic() - began
+  Instance(..instance, owed_to_senders: int.min(owed, owed_max))
+}
+
+fn resume(
+  instance: Instance(s, c, r),
+  calls: List(Call),
+) -> #(Instance(s, c, r), List(Call)) {
+  use <- bool.guard(!list.any(calls, call.is_settling), #(instance, calls))
+  let oldest_first =
+    list.sort(instance.aside, fn(a, b) {
+      int.compare(a.arrived_at, b.arrived_at)
+    })
+  #(Instance(..instance, aside: []), list.append(oldest_first, calls))
+}
+
+// A call fails a little before its deadline, so that its caller learns that it has
+// changed nothing.
+fn set_aside(
+  instance: Instance(s, c, r),
+  calls: List(Call),
+) -> Instance(s, c, r) {
+  use <- bool.guard(list.is_empty(calls), instance)
+  let now = system.monotonic()
+  let #(late, calls) = {
+    use call <- list.partition(calls)
+    call.time_left(call, now) < 2 * review_interval + call.request.patience / 20
+  }
+  report.expired(instance.host.kind, instance.claim.key, list.length(late))
+  list.each(late, fn(call) { result.map(call.limit(call), fail([call], _)) })
+  let instance = Instance(..instance, aside: list.append(calls, instance.aside))
+  use <- bool.guard(instance.is_reviewing, instance)
+  process.send_after(instance.self, review_interval, Review)
+  Instance(..instance, is_reviewing: True)
+}
+
+// A move waits for all replies, so these callers are told to ask again.
+fn review(instance: Instance(s, c, r)) -> Instance(s, c, r) {
+  let emptied = Instance(..instance, aside: [])
+  case system.is_moving(instance.host.kind, instance.claim.key) {
+    False -> set_aside(emptied, instance.aside)
+    True -> {
+      fail(instance.aside, failure.overloaded())
+      emptied
+    }
+  }
+}
+
 // Under overload, the oldest calls would all be answered just too late. So those
-// that have used up half of their time make way.
+// that have used up half of their time make way, unless they have waited for room.
 fn put_back(instance: Instance(s, c, r), calls: List(Call)) -> Instance(s, c, r) {
   let now = system.monotonic()
   let #(fresh, old) =
     list.partition(calls, fn(call) {
-      now - call.arrived_at < call.request.patience / 2
+      call.time_left(call, now) > call.request.patience / 2
+      || result.is_ok(call.limit(call))
     })
   shed(instance, old)
   with_queue(instance, list.append(instance.queue, list.reverse(fresh)))
@@ -406,12 +501,12 @@ fn written(
     // Newer calls stay in the queue, or a stream of repeats could starve these.
     Ok(store.Known(replies)) ->
       answer_repeats(instance, calls, dict.from_list(replies))
-      |> commit(instance, from, _)
+      |> commit(instance, from, _, batch_duration_max)
     Ok(store.Spent(ids)) ->
       list.map(calls, fn(call) {
-        Call(..call, task: batch.without_spent(call.task, ids))
+        Call(..call, tasks: list.map(call.tasks, batch.without_spent(_, ids)))
       })
-      |> commit(instance, from, _)
+      |> commit(instance, from, _, batch_duration_max)
     Ok(store.Stale) -> {
       fail(calls, conflict())
       Instance(..note_conflict(instance), phase: Unloaded(None))
@@ -464,15 +559,14 @@ fn finish(
     runs ->
       batch.next_runs_max(runs, system.monotonic() - began, batch_duration_max)
   }
-  let snapshot =
-    batch.Snapshot(version, batch.state, batch.timers, batch.outbox)
+  let snapshot = batch.to_snapshot(batch, version)
   // A caller that has cancelled a failing timer must not find it still reported.
   let instance = report_failing(instance, snapshot)
-  list.each(calls, fn(call) {
-    result.map(batch.answer_to(batch, call.task), reply(call, _))
-  })
+  let waiting = call.conclude(calls, batch)
   Instance(..instance, phase: Ready(snapshot), runs_max:, conflict_since: None)
-  |> announce(timers.next(batch.timers))
+  |> set_aside(waiting)
+  |> count_time(calls, began)
+  |> announce(batch.next_timer(batch))
 }
 
 // A timer that a standalone VM has only found may be a cluster's, so it is left
@@ -515,7 +609,7 @@ fn perform(instance: Instance(s, c, r), effects: List(batch.Effect)) -> Nil {
       }
     batch.Deliver(to:, sends:) -> {
       let from = #(instance.host.kind, instance.claim.key)
-      delivery.start(instance.host.checker, from, to, sends)
+      courier.post(instance.host.courier, to, protocol.Attempt(from, sends))
     }
     batch.Stop -> {
       // This fails only if the entity is being stopped already.
@@ -526,24 +620,13 @@ fn perform(instance: Instance(s, c, r), effects: List(batch.Effect)) -> Nil {
   }
 }
 
-fn fail(calls: List(Call), failure: Failure) -> Nil {
-  list.each(calls, reply(_, Error(failure)))
-}
-
-// If the reply cannot be sent, remora fails the call with the reason.
-fn reply(call: Call, answer: Answer) -> Nil {
-  let _ = messaging.reply(call.request.caller, answer)
-  Nil
-}
-
 fn about(instance: Instance(s, c, r), text: String) -> String {
   failure.about(instance.host.kind, instance.claim.key, text)
 }
 
 fn shed(instance: Instance(s, c, r), calls: List(Call)) -> Nil {
   report.expired(instance.host.kind, instance.claim.key, list.length(calls))
-  failure.passing("overloaded", "too many commands are waiting for this key")
-  |> fail(calls, _)
+  fail(calls, failure.overloaded())
 }
 
 fn conflict() -> Failure {

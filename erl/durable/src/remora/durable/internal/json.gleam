@@ -5,20 +5,32 @@ import gleam/bit_array
 import gleam/int
 import gleam/list
 import gleam/option.{type Option}
-import gleam/string_tree.{type StringTree, concat, from_string, from_strings}
 
-pub type Json =
-  StringTree
+/// This is iodata. A `StringTree` would be checked for UTF-8 when it is joined.
+pub type Json
 
-pub fn to_string(json: Json) -> String {
-  string_tree.to_string(json)
-}
+@external(erlang, "erlang", "iolist_to_binary")
+pub fn to_string(json: Json) -> String
 
+@external(erlang, "remora_durable_ffi", "iodata")
+fn text(text: String) -> Json
+
+@external(erlang, "remora_durable_ffi", "iodata")
+fn concat(parts: List(Json)) -> Json
+
+@external(erlang, "lists", "join")
+fn separate(separator: Json, items: List(Json)) -> List(Json)
+
+/// It leaves out the fields that are null, which SQL reads in the same way.
 pub fn object(fields: List(#(String, Json))) -> Json {
-  list.map(fields, fn(field) {
-    concat([from_strings(["\"", field.0, "\":"]), field.1])
-  })
-  |> enclose("{", "}")
+  let items = {
+    use items, #(name, value) <- list.fold(fields, [])
+    case value == null() {
+      True -> items
+      False -> [concat([text("\""), text(name), text("\":"), value]), ..items]
+    }
+  }
+  enclose(items, "{", "}")
 }
 
 pub fn array(items: List(a), to_json: fn(a) -> Json) -> Json {
@@ -26,7 +38,7 @@ pub fn array(items: List(a), to_json: fn(a) -> Json) -> Json {
 }
 
 fn enclose(items: List(Json), open: String, close: String) -> Json {
-  concat([from_string(open), string_tree.join(items, ","), from_string(close)])
+  concat([text(open), concat(separate(text(","), items)), text(close)])
 }
 
 pub fn nullable(value: Option(a), to_json: fn(a) -> Json) -> Json {
@@ -34,20 +46,20 @@ pub fn nullable(value: Option(a), to_json: fn(a) -> Json) -> Json {
 }
 
 pub fn null() -> Json {
-  from_string("null")
+  text("null")
 }
 
 pub fn bool(value: Bool) -> Json {
   case value {
-    True -> from_string("true")
-    False -> from_string("false")
+    True -> text("true")
+    False -> text("false")
   }
 }
 
 pub fn int(value: Int) -> Json {
-  from_string(int.to_string(value))
+  text(int.to_string(value))
 }
 
 pub fn bytea(bytes: BitArray) -> Json {
-  from_strings(["\"\\\\x", bit_array.base16_encode(bytes), "\""])
+  concat([text("\"\\\\x"), text(bit_array.base16_encode(bytes)), text("\"")])
 }

@@ -79,6 +79,20 @@ pub fn store(memory: Memory, kind: String) -> Store {
       use rows, now <- with_table(memory, kind)
       table.take_due(rows, limit, now)
     },
+    reschedule: fn(senders) {
+      use rows, _ <- with_table(memory, kind)
+      table.reschedule(rows, senders)
+    },
+    senders: fn(shards) {
+      use rows, _ <- with_table(memory, kind)
+      let is_asked = fn(key) {
+        list.contains(shards, system.shard_of(kind, key))
+      }
+      #(
+        rows,
+        list.map(table.senders(rows), fn(it) { it.0 }) |> list.filter(is_asked),
+      )
+    },
     sweep: fn() {
       use rows, now <- with_table(memory, kind)
       #(table.sweep(rows, now), False)

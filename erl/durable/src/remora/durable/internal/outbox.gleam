@@ -41,14 +41,21 @@ const queue_weight_max = 1000
 
 const weight_max = 10_000
 
-const attempt_weight_max = 250
+pub const attempt_weight_max = 250
 
-// A move ends the attempts in flight, so a poll wakes the key this soon. It is
-// beyond the polls' lookahead, so an attempt that is quick causes no such call.
-const watch_interval = 750
+// The courier keeps an attempt until it ends, so this only guards against a fault.
+const attempt_lifetime = 3_600_000
 
-// More attempts of one key would only make each other time out.
-const in_flight_max = 500
+/// One key must not flood the hosts of its receivers.
+pub const active_max = 500
+
+// An older attempt waits in a line, and must not hold up other receivers.
+const active_time = 3000
+
+/// There is no room for another send to this receiver, or to any.
+pub type Full {
+  Full(receiver: Option(Address), limit: Failure)
+}
 
 pub fn new() -> Outbox {
   Outbox(dict.new(), 0)
@@ -66,7 +73,7 @@ pub fn add(
   send: Send,
   cause: Option(Address),
   now: Int,
-) -> Result(Outbox, Failure) {
+) -> Result(Outbox, Full) {
   let queue = dict.get(outbox.queues, to) |> result.unwrap(fresh(now))
   let limit = case cause {
     None -> queue_weight_max
@@ -74,14 +81,18 @@ pub fn add(
     Some(_) -> weight_max
   }
   let what = "the number of pending sends (one for each KiB)"
-  use Nil <- result.try(failure.check_limit(what, outbox.weight + 1, weight_max))
+  use Nil <- result.try(
+    failure.check_limit(what, outbox.weight + 1, weight_max)
+    |> result.map_error(Full(None, _)),
+  )
   use Nil <- result.map({
     use full <- result.map_error(failure.check_limit(
       what,
       queue.weight + 1,
       limit,
     ))
-    Failure(..full, detail: "to " <> failure.about(to.0, to.1, full.detail))
+    let detail = "to " <> failure.about(to.0, to.1, full.detail)
+    Full(Some(to), Failure(..full, detail:))
   })
   let queue =
     Queue(
@@ -96,6 +107,42 @@ fn weigh(send: Send) -> Int {
   { bit_array.byte_size(send.command) + 1023 } / 1024
 }
 
+pub fn weigh_all(sends: List(Send)) -> Int {
+  list.fold(sends, 0, fn(sum, send) { sum + weigh(send) })
+}
+
+/// The queues whose last attempt has failed. Waiting makes no room in them.
+pub fn failing(outbox: Outbox) -> Outbox {
+  let queues = dict.filter(outbox.queues, fn(_, queue) { queue.failures > 0 })
+  Outbox(queues, dict.fold(queues, 0, fn(sum, _, queue) { sum + queue.weight }))
+}
+
+/// The weight of the sends to one receiver, or to all.
+pub fn weight_to(outbox: Outbox, receiver: Option(Address)) -> Int {
+  case option.map(receiver, dict.get(outbox.queues, _)) {
+    None -> outbox.weight
+    Some(Ok(queue)) -> queue.weight
+    Some(Error(Nil)) -> 0
+  }
+}
+
+/// Whether an attempt to this receiver is about to begin, or likely to end soon.
+pub fn is_busy_with(outbox: Outbox, to: Address, now: Int) -> Bool {
+  case dict.get(outbox.queues, to) {
+    Ok(queue) ->
+      queue.failures == 0 && { queue.due <= now || is_active(queue, now) }
+    Error(Nil) -> False
+  }
+}
+
+fn is_active(queue: Queue, now: Int) -> Bool {
+  queue.is_in_flight && age(queue, now) < active_time
+}
+
+fn age(queue: Queue, now: Int) -> Int {
+  now - { queue.due - attempt_lifetime }
+}
+
 /// Begins the attempts that have been due longest, and returns the sends of each.
 pub fn dispatch(
   outbox: Outbox,
@@ -104,13 +151,12 @@ pub fn dispatch(
   let #(due, later) =
     dict.to_list(outbox.queues)
     |> list.partition(fn(it) { { it.1 }.due <= now })
-  let in_flight = list.filter(later, fn(it) { { it.1 }.is_in_flight })
+  let active = list.filter(later, fn(it) { is_active(it.1, now) })
   let chosen =
     list.sort(due, fn(a, b) { int.compare({ a.1 }.due, { b.1 }.due) })
-    |> list.take(in_flight_max - list.length(in_flight))
+    |> list.take(active_max - list.length(active))
   use outbox, #(to, queue) <- list.map_fold(chosen, outbox)
-  let begun =
-    Queue(..queue, due: now + 2 * store.redelivery, is_in_flight: True)
+  let begun = Queue(..queue, due: now + attempt_lifetime, is_in_flight: True)
   let sends = take(list.reverse(queue.sends), attempt_weight_max)
   #(put(outbox, to, begun), #(to, sends))
 }
@@ -131,9 +177,10 @@ pub fn settle(
 ) -> #(Outbox, Option(String)) {
   let to = outcome.to
   let queue = dict.get(outbox.queues, to) |> result.unwrap(fresh(now))
-  let is_spent = fn(send: Send) { list.contains(outcome.spent, send.id) }
+  let spent = dict.from_list(list.map(outcome.spent, fn(id) { #(id, Nil) }))
+  let is_spent = fn(send: Send) { dict.has_key(spent, send.id) }
   let sends = list.filter(queue.sends, fn(send) { !is_spent(send) })
-  let weight = list.fold(sends, 0, fn(sum, send) { sum + weigh(send) })
+  let weight = weigh_all(sends)
   let outbox = Outbox(..outbox, weight: outbox.weight - queue.weight + weight)
   let keep = fn(queue) { put(outbox, to, Queue(..queue, sends:, weight:)) }
   case list.reverse(queue.sends) {
@@ -160,10 +207,19 @@ fn put(outbox: Outbox, to: Address, queue: Queue) -> Outbox {
 /// When the entity must next be called.
 pub fn next(outbox: Outbox, now: Int) -> Option(Int) {
   use first, _, queue <- dict.fold(outbox.queues, None)
-  timers.earlier(first, case queue.is_in_flight || queue.due <= now {
-    True -> Some(now + watch_interval)
+  timers.earlier(first, case queue.due <= now {
+    True -> Some(now + active_time)
     False -> Some(queue.due)
   })
+}
+
+/// After so long, the attempts in flight may have been lost with their host.
+pub fn pause(outbox: Outbox, now: Int) -> Option(Int) {
+  use shortest, _, queue <- dict.fold(outbox.queues, None)
+  use <- bool.guard(!queue.is_in_flight, shortest)
+  int.clamp(2 * age(queue, now), store.pause_min, store.pause_max)
+  |> Some
+  |> timers.earlier(shortest)
 }
 
 /// The next attempt of a send that keeps failing.
@@ -192,10 +248,11 @@ pub fn describe_problem(to: Address, queue: Queue) -> String {
   <> failure.about(to.0, to.1, queue.problem)
 }
 
+/// The record is its own stored form, which saves a walk over all sends.
 pub fn encode(outbox: Outbox) -> store.Column(BitArray) {
   case outbox.weight {
     0 -> store.Clear
-    _ -> store.Put(value.term_to_bytes(codec.to_term(stored(), outbox)))
+    _ -> store.Put(value.term_to_bytes(outbox))
   }
 }
 
@@ -211,9 +268,12 @@ pub fn decode(column: Option(BitArray)) -> Result(Outbox, Failure) {
 }
 
 fn stored() -> Codec(Outbox) {
+  let bytes = codec.bit_array
+  let send =
+    codec.variants([codec.variant3(protocol.Send, bytes, bytes, bytes)])
   let queue =
     codec.record({
-      use sends <- codec.field("sends", protocol.sends_codec())
+      use sends <- codec.field("sends", codec.list(send))
       use weight <- codec.field("weight", codec.int)
       use due <- codec.field("due", codec.int)
       use is_in_flight <- codec.field("is_in_flight", codec.bool)
@@ -221,6 +281,6 @@ fn stored() -> Codec(Outbox) {
       use problem <- codec.field("problem", codec.string)
       codec.success(Queue(sends, weight, due, is_in_flight, failures, problem))
     })
-  let queues = codec.dict(protocol.address_codec(), queue)
+  let queues = codec.dict(codec.pair(codec.string, codec.string), queue)
   codec.variants([codec.variant2(Outbox, queues, codec.int)])
 }

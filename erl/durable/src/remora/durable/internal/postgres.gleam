@@ -3,12 +3,14 @@
 
 import gleam/bit_array
 import gleam/bool
-import gleam/erlang/process
 import gleam/int
 import gleam/list
 import gleam/option.{type Option, None, Some}
 import gleam/result
 import gleam/string
+import remora/durable/internal/driver.{
+  type Driver, Own, Supplied, insufficient_privilege, undefined_function,
+}
 import remora/durable/internal/failure.{type Failure}
 import remora/durable/internal/json.{type Json}
 import remora/durable/internal/store.{type Store}
@@ -16,23 +18,12 @@ import remora/durable/internal/system
 import remora/durable/internal/value.{type Encoded, Encoded}
 
 pub type Query =
-  fn(String, List(String)) -> Result(List(String), String)
-
-pub type Driver {
-  Own(query: Query, check_url: fn() -> Result(Nil, String))
-  /// An application's function gets only `SELECT`, because it may wrap the
-  /// statement in another one, or in a transaction.
-  Supplied(query: Query)
-}
-
-const timeout = 10_000
+  driver.Query
 
 const other_schema = "this release needs schema 2; "
   <> "run `remora migrate --durable`, or apply priv/schema/2.sql"
 
 const sweep_rows = 2000
-
-const attempts_max = 50
 
 // The default can change at any time, so each statement tests it.
 const is_read_committed = "current_setting('transaction_isolation')"
@@ -47,6 +38,26 @@ const verify_on_schema_2 = "unnest(ARRAY(
     WHERE kind = $2::text AND key = item.key) IS TRUE)::text
   FROM jsonb_to_recordset($3::text::jsonb)
     AS item (key bytea, token bigint, claim bigint, revision bigint)))"
+
+// A query function that wraps its statements cannot run this one.
+const reschedule_rows = "WITH changed AS (
+  UPDATE remora_durable_entities AS entity SET wake_at = item.wake_at
+  FROM remora_durable_begin(2, $1::text),
+    jsonb_to_recordset($3::text::jsonb)
+      AS item (key bytea, claim bigint, revision bigint, wake_at bigint),
+    LATERAL (SELECT ctid FROM remora_durable_entities
+             WHERE kind = $2::text AND key = item.key AND claim = item.claim
+               AND revision = item.revision FOR UPDATE SKIP LOCKED) AS found
+  WHERE entity.ctid = found.ctid RETURNING entity.key)
+  SELECT encode(key, 'hex') FROM changed"
+
+// Rows beyond the limit are found at their own times.
+const select_senders = "unnest(ARRAY(
+  SELECT encode(key, 'hex') FROM remora_durable_entities
+  WHERE kind = $2::text AND wake_at <= remora_durable_now() + $5::text::bigint
+    AND sends IS NOT NULL AND shard = ANY ($3::text::integer[])
+    AND (NOT $4::text::boolean OR has_standalone_timers)
+  ORDER BY wake_at LIMIT 100000))"
 
 pub fn store(driver: Driver, kind: String) -> Store {
   store.Store(
@@ -66,6 +77,8 @@ pub fn store(driver: Driver, kind: String) -> Store {
     abort_claim: fn() { abort(driver, lane(kind, "claim")) },
     abort_commit: fn() { abort(driver, lane(kind, "commit")) },
     take_due: take_due(driver, kind, _),
+    reschedule: reschedule(driver, kind, _),
+    senders: senders(driver, kind, _),
     sweep: fn() { sweep(driver, kind) },
     read: read(driver, kind, _),
     keys: fn(first, limit) { keys(driver, kind, first, limit) },
@@ -197,13 +210,8 @@ fn take_due(
   let function =
     "remora_durable_take_due($2::text, $3::text::integer[], $4::text::boolean,
        $5::text::bigint, $6::text::bigint, $7::text::bigint)"
-  let shards = list.map(system.own_shards(kind), int.to_string)
-  let parameters = [
-    kind,
-    "{" <> string.join(shards, ",") <> "}",
-    json.to_string(json.bool(system.is_standalone())),
-    ..list.map([store.lookahead, store.redelivery, limit], int.to_string)
-  ]
+  let numbers = [store.lookahead, store.redelivery, limit]
+  let parameters = search(kind, system.own_shards(kind), numbers)
   use rows <- result.try({
     use words <- call(driver, lane(kind, "timers"), function, parameters)
     case words {
@@ -228,6 +236,15 @@ fn take_due(
   set_shards(driver, kind, without_shard) |> result.replace(due)
 }
 
+fn search(kind: String, shards: List(Int), numbers: List(Int)) -> List(String) {
+  [
+    kind,
+    "{" <> string.join(list.map(shards, int.to_string), ",") <> "}",
+    json.to_string(json.bool(system.is_standalone())),
+    ..list.map(numbers, int.to_string)
+  ]
+}
+
 type Found {
   Taken(store.Due)
   WithoutShard(key: String)
@@ -245,6 +262,41 @@ fn set_shards(
   call(driver, lane(kind, "timers"), function, [kind, json.to_string(rows)], Ok)
 }
 
+fn reschedule(
+  driver: Driver,
+  kind: String,
+  senders: List(#(String, store.Waiting)),
+) -> Result(List(String), Failure) {
+  let rows = {
+    use #(key, waiting) <- json.array(senders)
+    json.object([
+      #("key", json.bytea(<<key:utf8>>)),
+      #("claim", json.int(waiting.version.claim)),
+      #("revision", json.int(waiting.version.revision)),
+      #("wake_at", json.int(store.wake_at(waiting))),
+    ])
+  }
+  let parameters = [lane(kind, "senders"), kind, json.to_string(rows)]
+  run(driver, reschedule_rows, parameters, list.try_map(_, parse_key))
+}
+
+fn senders(
+  driver: Driver,
+  kind: String,
+  shards: List(Int),
+) -> Result(List(String), Failure) {
+  use has_schema_3 <- result.try(has_schema_3(driver))
+  use <- bool.guard(!has_schema_3, Ok([]))
+  let parameters = search(kind, shards, [store.pause_max + store.pause_min])
+  use words <- call(driver, lane(kind, "senders"), select_senders, parameters)
+  result.try(list.first(words), parse_key)
+}
+
+fn has_schema_3(driver: Driver) -> Result(Bool, Failure) {
+  let sql = "SELECT (to_regproc('remora_durable_read_all') IS NOT NULL)::text"
+  run(driver, sql, [], parse_bool)
+}
+
 fn sweep(driver: Driver, kind: String) -> Result(Bool, Failure) {
   let function = "remora_durable_sweep($2::text::bigint)"
   let limit = int.to_string(sweep_rows)
@@ -257,8 +309,7 @@ fn read(
   kind: String,
   key: String,
 ) -> Result(store.Contents, Failure) {
-  let sql = "SELECT (to_regproc('remora_durable_read_all') IS NOT NULL)::text"
-  use has_schema_3 <- result.try(run(driver, sql, [], parse_bool))
+  use has_schema_3 <- result.try(has_schema_3(driver))
   let function = case has_schema_3 {
     True -> "remora_durable_read_all($2::text, decode($3::text, 'hex'))"
     False -> "remora_durable_read($2::text, decode($3::text, 'hex'))"
@@ -289,8 +340,19 @@ fn lane(kind: String, task: String) -> String {
   system.vm_id() <> " " <> task <> " " <> kind
 }
 
+// A role that the session has set may not end the sessions of the one that has
+// logged in.
 fn abort(driver: Driver, lane: String) -> Result(Nil, Failure) {
-  call(driver, lane, "''::text", [], Ok) |> result.replace(Nil)
+  let as_login_role =
+    "SELECT ''::text FROM remora_durable_begin(
+       2, $1::text || left(set_config('role', 'none', true), 0))"
+  case driver.run(driver, select("''::text"), [lane]) {
+    Error(#(_, sqlstate)) if sqlstate == insufficient_privilege ->
+      driver.run(driver, as_login_role, [lane])
+    other -> other
+  }
+  |> result.replace(Nil)
+  |> result.map_error(to_failure)
 }
 
 // As `call`, for a function that always returns rows. Callers wait for it, so the
@@ -377,53 +439,43 @@ fn run(
   parameters: List(String),
   parse: fn(List(String)) -> Result(a, Nil),
 ) -> Result(a, Failure) {
-  attempt(1, fn() {
-    use rows <- result.try(driver.query(sql, parameters))
-    parse(rows)
-    |> result.replace_error("the query function returned an unexpected row")
-  })
-  |> result.map_error(fn(why) {
-    let detail = "the database query failed: " <> string.slice(why, 0, 500)
-    failure.passing("store_failed", case lacks_function(why) {
-      True -> other_schema <> "; " <> detail
-      False -> detail
-    })
-  })
-}
-
-// The query has a process of its own, because a driver may hang, crash, or join
-// a transaction that its caller has open. Applications' adapters also rely on the
-// end of that process to discard a dead connection.
-fn attempt(number: Int, query: fn() -> Result(a, String)) -> Result(a, String) {
-  use why <- result.try_recover(result.flatten(system.isolate(timeout, query)))
-  use <- bool.guard(
-    number == attempts_max || !is_serialization_failure(why),
-    Error(why),
-  )
-  process.sleep(int.random(2 * number))
-  attempt(number + 1, query)
-}
-
-// The server has undone such a statement. Drivers give the error's code, its name
-// or its message.
-fn is_serialization_failure(why: String) -> Bool {
-  ["SQLSTATE 40001", "serialization_failure", "could not serialize access"]
-  |> list.any(string.contains(why, _))
+  case driver.run(driver, sql, parameters) {
+    Ok(rows) ->
+      parse(rows)
+      |> result.replace_error(#(
+        "the query function returned an unexpected row",
+        "",
+      ))
+    Error(problem) -> Error(problem)
+  }
+  |> result.map_error(to_failure)
 }
 
 // The database may have been down during the check at the start. Another attempt
 // may succeed, because a restore also removes the functions for a moment.
-fn lacks_function(why: String) -> Bool {
-  string.contains(why, "remora_durable_begin")
-  && list.any(["42883", "does not exist"], string.contains(why, _))
+fn to_failure(problem: driver.Problem) -> Failure {
+  let #(why, sqlstate) = problem
+  let detail = "the database query failed: " <> string.slice(why, 0, 500)
+  failure.passing("store_failed", case sqlstate == undefined_function {
+    True -> other_schema <> "; " <> detail
+    False -> detail
+  })
 }
 
 fn parse_rows(
   rows: List(String),
   parse: fn(List(String)) -> Result(a, Nil),
 ) -> Result(List(a), Nil) {
-  list.try_map(rows, fn(row) { parse(string.split(row, " ")) })
+  list.try_map(rows, fn(row) { parse(split(row, " ", [Global])) })
 }
+
+type SplitOption {
+  Global
+}
+
+// Rows are ASCII, and `string.split` looks for graphemes.
+@external(erlang, "binary", "split")
+fn split(text: String, on: String, options: List(SplitOption)) -> List(String)
 
 fn parse_bool(words: List(String)) -> Result(Bool, Nil) {
   list.key_find([#(["true"], True), #(["false"], False)], words)

@@ -2,23 +2,35 @@
 //// releases exchange these terms, so they may gain only optional fields.
 
 import gleam/bool
+import gleam/dynamic.{type Dynamic}
+import gleam/dynamic/decode
 import gleam/erlang/process
 import gleam/int
+import gleam/list
 import gleam/option.{type Option, None, Some}
 import gleam/result
 import remora/codec.{type Codec}
 import remora/durable/internal/failure.{type Failure, Failure}
+import remora/durable/internal/store
 import remora/durable/internal/system
+import remora/durable/internal/value
 import remora/entity.{type Entities}
 import remora/messaging.{type ReplyTo}
 
 /// `patience` is the time that the caller has left. Release 0.5 ignores `task`.
+///
+/// A courier joins several attempts into one `Deliver`, and `senders` says how many
+/// of its sends each has. Release 0.6 ignores that, so it stops at the first failure
+/// and answers only for the first send. It also ignores the further `outcomes` of a
+/// `Settle`, which reach it only after a move, and so after their attempts have ended.
 pub type Request {
   Request(
     command: Option(Command),
     patience: Int,
     caller: ReplyTo(Answer),
     task: Option(Task),
+    senders: List(#(Address, Int)),
+    outcomes: List(Outcome),
   )
 }
 
@@ -28,6 +40,18 @@ pub type Task {
   Handle(Command)
   Deliver(from: Address, sends: List(Send))
   Settle(Outcome)
+  /// A command that has waited. This task never leaves its entity.
+  Resume(command: Command, wait: Wait)
+}
+
+/// A step had no room beside this weight of sends, to one receiver or to all.
+pub type Wait {
+  Wait(receiver: Option(Address), weight: Int, limit: Failure)
+}
+
+/// The oldest sends of one key to one receiver.
+pub type Attempt {
+  Attempt(from: Address, sends: List(Send))
 }
 
 /// Release 0.5 handles a query as a call.
@@ -61,77 +85,130 @@ pub type Route {
   Route(entities: Entities(Request), answer: Codec(Answer))
 }
 
+/// A receiver that takes no send for so long counts as failing.
+pub const send_patience = 30_000
+
 const backoff_min = 10
 
 const backoff_max = 500
 
 pub fn route(kind: String) -> Route {
-  let answer = codec.result(codec.bit_array, failure_codec())
-  let command =
-    codec.record({
-      use id <- codec.field("id", codec.bit_array)
-      use retention <- codec.field("retention", codec.int)
-      use bytes <- codec.field("bytes", codec.bit_array)
-      use is_query <- codec.optional_field("is_query", False, codec.bool)
-      codec.success(Command(id:, retention:, bytes:, is_query:))
-    })
-  codec.record({
-    use command <- codec.field("command", codec.option(command))
-    use patience <- codec.field("patience", codec.int)
-    use caller <- codec.field("caller", messaging.reply_codec(answer))
-    use task <- codec.optional_field("task", None, codec.option(task_codec()))
-    codec.success(Request(command:, patience:, caller:, task:))
-  })
+  let answer = answer_codec()
+  let caller = messaging.reply_codec(answer)
+  let read = read_request(_, codec.from_term(caller, _))
+  codec.new(
+    fn(request: Request) {
+      write_request(request, codec.to_term(caller, request.caller))
+    },
+    decode.new_primitive_decoder("Request", read),
+  )
   |> entity.new(kind, _)
   |> entity.with_queue_mailbox
   |> Route(answer)
 }
 
-pub fn task(request: Request) -> Task {
-  option.map(request.command, Handle)
-  |> option.unwrap(option.unwrap(request.task, Wake))
+pub fn tasks(request: Request) -> List(Task) {
+  case request.command, request.task, request.senders {
+    Some(command), _, _ -> [Handle(command)]
+    None, Some(Deliver(sends:, ..)), [_, ..] as senders -> {
+      let #(_, tasks) = {
+        use sends, #(from, count) <- list.map_fold(senders, sends)
+        #(list.drop(sends, count), Deliver(from, list.take(sends, count)))
+      }
+      tasks
+    }
+    None, task, _ -> [
+      option.unwrap(task, Wake),
+      ..list.map(request.outcomes, Settle)
+    ]
+  }
 }
 
-fn task_codec() -> Codec(Task) {
-  use <- codec.lazy
-  let ids = codec.list(codec.bit_array)
-  let failed = codec.option(codec.pair(codec.bit_array, codec.string))
-  let outcome = codec.variant3(Outcome, address_codec(), ids, failed)
-  codec.variants([
-    codec.variant2(Deliver, address_codec(), sends_codec()),
-    codec.variant1(Settle, codec.variants([outcome])),
-  ])
+/// The reply to a request whose first tasks have these answers.
+pub fn answer(request: Request, answers: List(Answer)) -> Answer {
+  case request.senders, answers {
+    [], [first, ..] -> first
+    _, _ -> Ok(value.term_to_bytes(answers))
+  }
 }
 
-pub fn address_codec() -> Codec(Address) {
-  codec.pair(codec.string, codec.string)
+fn answer_codec() -> Codec(Answer) {
+  codec.from_decoder(decode.new_primitive_decoder("Answer", read_answer))
 }
 
-pub fn sends_codec() -> Codec(List(Send)) {
-  let bytes = codec.bit_array
-  codec.list(codec.variants([codec.variant3(Send, bytes, bytes, bytes)]))
-}
+@external(erlang, "remora_durable_wire", "write_request")
+fn write_request(request: Request, caller: Dynamic) -> Dynamic
 
-fn failure_codec() -> Codec(Failure) {
-  // This is rarely needed, and would be copied to each process of a call.
-  use <- codec.lazy
-  codec.record({
-    use code <- codec.field("code", codec.string)
-    use detail <- codec.field("detail", codec.string)
-    use is_retryable <- codec.field("is_retryable", codec.bool)
-    use is_uncertain <- codec.field("is_uncertain", codec.bool)
-    codec.success(Failure(code:, detail:, is_retryable:, is_uncertain:))
-  })
-}
+@external(erlang, "remora_durable_wire", "read_request")
+fn read_request(
+  term: Dynamic,
+  read_caller: fn(Dynamic) -> Result(ReplyTo(Answer), codec.DecodeError),
+) -> Result(Request, Request)
+
+@external(erlang, "remora_durable_wire", "read_answer")
+fn read_answer(term: Dynamic) -> Result(Answer, Answer)
 
 /// Repeats a request until it succeeds, fails for good or runs out of time.
 pub fn call(route: Route, key: String, task: Task, timeout: Int) -> Answer {
   use patience <- retry(system.monotonic() + timeout, backoff_min, None)
-  let request = case task {
-    Wake -> Request(None, patience, _, None)
-    Handle(command) -> Request(Some(command), patience, _, None)
-    Deliver(..) | Settle(_) -> Request(None, patience, _, Some(task))
+  let #(command, task) = case task {
+    Wake -> #(None, None)
+    Handle(command) | Resume(command:, ..) -> #(Some(command), None)
+    Deliver(..) | Settle(_) -> #(None, Some(task))
   }
+  call_once(route, key, patience, Request(command, patience, _, task, [], []))
+}
+
+pub fn wake(address: Address, timeout: Int) -> Answer {
+  call(route(address.0), address.1, Wake, timeout)
+}
+
+/// Returns the answers to the attempts that the receiver has had time for, or
+/// nothing if its release does not tell them apart.
+pub fn deliver(
+  to: Address,
+  attempts: List(Attempt),
+) -> Result(Option(List(Answer)), Failure) {
+  let senders = list.map(attempts, fn(it) { #(it.from, list.length(it.sends)) })
+  let #(from, _) = result.unwrap(list.first(senders), #(to, 0))
+  let task = Deliver(from, list.flat_map(attempts, fn(it) { it.sends }))
+  use reply <- result.try(wait_for_turn(to, task, senders, []))
+  use <- bool.guard(reply == <<>>, Ok(None))
+  value.decode(value.Reply, codec.list(answer_codec()), value.message(reply))
+  |> result.map(Some)
+}
+
+pub fn settle(sender: Address, outcomes: List(Outcome)) -> Answer {
+  case outcomes {
+    [] -> Ok(<<>>)
+    [first, ..others] -> wait_for_turn(sender, Settle(first), [], others)
+  }
+}
+
+// It waits long for an entity that is busy, but gives up soon on one that fails.
+fn wait_for_turn(
+  address: Address,
+  task: Task,
+  senders: List(#(Address, Int)),
+  outcomes: List(Outcome),
+) -> Answer {
+  let route = route(address.0)
+  let request = Request(None, send_patience, _, Some(task), senders, outcomes)
+  use _ <- retry(system.monotonic() + store.redelivery, backoff_min, None)
+  case call_once(route, address.1, send_patience, request), task {
+    // One of the sends may be the cause, and would hold up the others.
+    Error(Failure(code: "exited", ..) as exit), Deliver(..) ->
+      Error(Failure(..exit, is_retryable: False))
+    answer, _ -> answer
+  }
+}
+
+fn call_once(
+  route: Route,
+  key: String,
+  patience: Int,
+  request: fn(ReplyTo(Answer)) -> Request,
+) -> Answer {
   entity.call(route.entities, key, patience, route.answer, request)
   |> result.map_error(from_entity_error)
   |> result.flatten

@@ -24,9 +24,14 @@ pub fn timer_overdue(kind: String, key: String) -> Nil
 @external(erlang, "remora_entity_report_ffi", "expired")
 pub fn expired(kind: String, key: String, calls: Int) -> Nil
 
-/// It counts until the calling process reports again or exits.
-@external(erlang, "remora_entity_report_ffi", "backlog")
-pub fn backlog(kind: String, key: String, calls: Int, oldest_age: Int) -> Nil
+/// `age` is how long the oldest has waited.
+pub type Backlog {
+  Backlog(key: String, length: Int, age: Int)
+}
+
+/// They count until the calling process reports on that kind again, or exits.
+@external(erlang, "remora_entity_report_ffi", "backlogs")
+pub fn backlogs(kind: String, backlogs: List(Backlog)) -> Nil
 
 @external(erlang, "remora_entity_report_ffi", "store_answered")
 pub fn store_answered(kind: String) -> Nil

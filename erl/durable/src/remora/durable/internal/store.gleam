@@ -1,6 +1,7 @@
 //// What a store does. It knows only bytes, and has one row for each key.
 
 import gleam/bit_array
+import gleam/int
 import gleam/list
 import gleam/option.{type Option}
 import remora/durable/internal/failure.{type Failure}
@@ -26,6 +27,11 @@ pub type Store {
     /// `lookahead`, the earliest first. A key is given out again after its next
     /// commit or `redelivery`.
     take_due: fn(Int) -> Result(List(Due), Failure),
+    /// Sets when these keys are next given out, and returns those whose rows still
+    /// had their version. It changes nothing else, not even the version.
+    reschedule: fn(List(#(String, Waiting))) -> Result(List(String), Failure),
+    /// The keys of these shards that have pending sends.
+    senders: fn(List(Int)) -> Result(List(String), Failure),
     /// Removes some of what has expired, and says whether there may be more.
     sweep: fn() -> Result(Bool, Failure),
     read: fn(String) -> Result(Contents, Failure),
@@ -38,6 +44,22 @@ pub type Store {
 pub const lookahead = 500
 
 pub const redelivery = 3000
+
+pub const overdue = 5000
+
+pub const pause_min = 5000
+
+pub const pause_max = 300_000
+
+/// A row with attempts in flight is due after a pause, or else at `latest`, when its
+/// entity has other work.
+pub type Waiting {
+  Waiting(version: Version, since: Int, pause: Int, latest: Int)
+}
+
+pub fn wake_at(waiting: Waiting) -> Int {
+  int.min(waiting.since + waiting.pause, waiting.latest)
+}
 
 pub type Contents {
   Contents(
@@ -118,7 +140,7 @@ pub type Written {
 
 pub type Due {
   Due(key: String, delay: Int)
-  /// The key was not taken, although its timer has been due for seconds.
+  /// The key was not taken, although its timer is `overdue`.
   Overdue(key: String)
 }
 

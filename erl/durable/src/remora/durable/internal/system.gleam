@@ -1,6 +1,9 @@
 //// Clocks, this node's place in the cluster, and ways to run the application's
 //// code without sharing its fate.
 
+import gleam/dict.{type Dict}
+import gleam/erlang/process.{type Pid}
+
 /// Milliseconds since 1970.
 @external(erlang, "remora_durable_ffi", "now")
 pub fn now() -> Int
@@ -17,6 +20,11 @@ pub fn rescue(run: fn() -> a) -> Result(a, String)
 @external(erlang, "remora_durable_ffi", "isolate")
 pub fn isolate(timeout: Int, run: fn() -> a) -> Result(a, String)
 
+/// The database idles while the calling process waits behind its entities, or collects
+/// garbage. So it gets a high priority, and a heap that holds a usual batch.
+@external(erlang, "remora_durable_ffi", "tune_for_batches")
+pub fn tune_for_batches() -> Nil
+
 /// No other running VM has the same text.
 @external(erlang, "remora_durable_ffi", "vm_id")
 pub fn vm_id() -> String
@@ -30,6 +38,19 @@ pub fn shard_of(kind: String, key: String) -> Int
 /// The shards of the kind that run on this node, and whose lease holds.
 @external(erlang, "remora_entity_report_ffi", "own_shards")
 pub fn own_shards(kind: String) -> List(Int)
+
+/// The shards that may have entities on this node, each with its process. A shard
+/// that starts again has another one.
+@external(erlang, "remora_entity_report_ffi", "running_shards")
+pub fn running_shards(kind: String) -> Dict(Int, Pid)
+
+/// Whether this node is handing off the key's shard.
+@external(erlang, "remora_entity_report_ffi", "is_moving")
+pub fn is_moving(kind: String, key: String) -> Bool
+
+/// A supervisor reports any other end of a child that it has told to stop.
+@external(erlang, "remora_durable_ffi", "exit_as_shut_down")
+pub fn exit_as_shut_down() -> never
 
 /// Whether this host drains or stops.
 @external(erlang, "remora_entity_report_ffi", "is_leaving")

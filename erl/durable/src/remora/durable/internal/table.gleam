@@ -159,6 +159,17 @@ pub fn take_due(table: Table, limit: Int, now: Int) -> #(Table, List(store.Due))
   #(Table(..table, deliveries:), store.Due(key, time - now))
 }
 
+pub fn reschedule(
+  table: Table,
+  senders: List(#(String, store.Waiting)),
+) -> #(Table, List(String)) {
+  let current =
+    list.filter(senders, fn(it) { row(table, it.0).version == { it.1 }.version })
+  use table, #(key, waiting) <- list.map_fold(current, table)
+  let time = Some(store.wake_at(waiting))
+  #(Table(..table, deliveries: schedule.set(table.deliveries, key, time)), key)
+}
+
 /// The time and key of the earliest timer, if it is due by then.
 pub fn first_timer(table: Table, until: Int) -> Result(#(Int, String), Nil) {
   list.first(schedule.first(table.timers, until:, limit: 1))

@@ -11,6 +11,7 @@ import gleam/list
 import gleam/otp/actor
 import gleam/result
 import remora/durable/internal/failure
+import remora/durable/internal/handover
 import remora/durable/internal/protocol
 import remora/durable/internal/report
 import remora/durable/internal/store.{type Store}
@@ -28,6 +29,7 @@ type State {
     self: Subject(Message),
     kind: String,
     store: Store,
+    handover: Name(handover.Message),
     in_flight: Int,
     health: failure.Health,
     quiet_until: Int,
@@ -45,6 +47,7 @@ pub fn start(
   name: Name(Message),
   kind: String,
   store: Store,
+  handover: Name(handover.Message),
 ) -> actor.StartResult(Nil) {
   actor.new_with_initialiser(5000, fn(named) {
     // Unlike the name, this subject gets nothing that a predecessor has left.
@@ -54,6 +57,7 @@ pub fn start(
       self,
       kind,
       store,
+      handover,
       0,
       failure.Working,
       system.monotonic(),
@@ -82,26 +86,30 @@ fn handle(state: State, message: Message) -> State {
     Poll -> {
       let taken = state.store.take_due(in_flight_max - state.in_flight)
       case taken {
-        Ok(_) -> report.store_answered(kind)
+        Ok(_) -> {
+          report.store_answered(kind)
+          handover.polled(state.handover)
+        }
         Error(failure) ->
           report.store_failed(kind, "finding timers fails: " <> failure.detail)
       }
-      let in_flight = {
-        use count, due <- list.fold(result.unwrap(taken, []), state.in_flight)
+      let #(in_flight, overdue) = {
+        use #(count, overdue), due <- list.fold(
+          result.unwrap(taken, []),
+          #(state.in_flight, []),
+        )
         case due {
           store.Due(key:, delay:) -> {
             process.spawn(fn() {
               process.sleep(pause(delay))
               process.send(self, Finished(key, wake(kind, key)))
             })
-            count + 1
+            #(count + 1, overdue)
           }
-          store.Overdue(key:) -> {
-            report.timer_overdue(kind, key)
-            count
-          }
+          store.Overdue(key:) -> #(count, [key, ..overdue])
         }
       }
+      report_overdue(kind, overdue, in_flight)
       process.send_after(self, poll_interval, Poll)
       State(
         ..state,
@@ -120,8 +128,18 @@ fn handle(state: State, message: Message) -> State {
   }
 }
 
+// A poll that had room for a key has skipped it because its row is locked.
+fn report_overdue(kind: String, keys: List(String), in_flight: Int) -> Nil {
+  let #(locked, waiting) = case in_flight < in_flight_max {
+    True -> #(keys, [])
+    False -> #([], keys)
+  }
+  list.each(locked, report.timer_overdue(kind, _))
+  report.backlogs(kind, list.map(waiting, report.Backlog(_, 1, store.overdue)))
+}
+
 fn wake(kind: String, key: String) -> protocol.Answer {
-  protocol.call(protocol.route(kind), key, protocol.Wake, store.redelivery)
+  protocol.wake(#(kind, key), store.redelivery)
 }
 
 fn warn_if_late(state: State, key: String, answer: protocol.Answer) -> State {

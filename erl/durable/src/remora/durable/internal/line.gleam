@@ -1,0 +1,164 @@
+//// The senders of one kind and host that wait for one receiver, as a pure core.
+////
+//// A line has one request at a time, with the attempts at its front. The receiver
+//// takes as many as it has time for, and its answer starts the next request. So
+//// the receiver sets the pace, and the length of the line costs it nothing.
+
+import gleam/bool
+import gleam/dict.{type Dict}
+import gleam/int
+import gleam/list
+import gleam/option.{None, Some}
+import gleam/result
+import remora/durable/internal/outbox
+import remora/durable/internal/protocol.{
+  type Address, type Attempt, type Outcome,
+}
+import remora/durable/internal/schedule.{type Schedule}
+
+pub opaque type Line {
+  Line(
+    places: Dict(Address, Place),
+    turns: Schedule(Address),
+    last_turn: Int,
+    is_asking: Bool,
+    // The next request may weigh so much. It follows what the receiver last took.
+    room: Int,
+    // So many senders have left, and have not yet committed their outcome.
+    settling: Int,
+    // A send last arrived then.
+    moved_at: Int,
+  )
+}
+
+type Place {
+  Place(attempt: Attempt, since: Int)
+}
+
+/// What a request has done for an attempt. Those without one keep their places.
+pub type Progress {
+  Ended(attempt: Attempt, outcome: Outcome)
+  /// The receiver's step waits for room among its own sends.
+  Deferred(attempt: Attempt, outcome: Outcome)
+}
+
+// More commits at once would hold up the other keys of the senders' kind.
+const settling_max = 250
+
+const room_max = 4000
+
+pub fn new(now: Int) -> Line {
+  Line(dict.new(), schedule.new(), 0, False, outbox.attempt_weight_max, 0, now)
+}
+
+/// A sender that is in the line already keeps its place.
+pub fn join(line: Line, attempt: Attempt, now: Int) -> Line {
+  let #(line, since) = case dict.get(line.places, attempt.from) {
+    Ok(place) -> #(line, place.since)
+    Error(Nil) -> #(to_back(line, attempt.from), now)
+  }
+  let place = Place(attempt:, since:)
+  Line(..line, places: dict.insert(line.places, attempt.from, place))
+}
+
+fn to_back(line: Line, sender: Address) -> Line {
+  let last_turn = line.last_turn + 1
+  let turns = schedule.set(line.turns, sender, Some(last_turn))
+  Line(..line, turns:, last_turn:)
+}
+
+fn leave(line: Line, sender: Address) -> Line {
+  Line(
+    ..line,
+    places: dict.delete(line.places, sender),
+    turns: schedule.set(line.turns, sender, None),
+  )
+}
+
+/// Begins the next request, if it is time for one.
+pub fn ask(line: Line) -> Result(#(Line, List(Attempt)), Nil) {
+  use <- bool.guard(line.is_asking || line.settling > settling_max, Error(Nil))
+  case front(line, settling_max) {
+    [] -> Error(Nil)
+    [Place(attempt:, ..), ..rest] -> {
+      let room = line.room - outbox.weigh_all(attempt.sends)
+      Ok(#(Line(..line, is_asking: True), [attempt, ..fitting(rest, room)]))
+    }
+  }
+}
+
+fn front(line: Line, count: Int) -> List(Place) {
+  schedule.first(line.turns, until: line.last_turn, limit: count)
+  |> list.filter_map(fn(turn) { dict.get(line.places, turn.1) })
+}
+
+fn fitting(places: List(Place), room: Int) -> List(Attempt) {
+  case places {
+    [] -> []
+    [Place(attempt:, ..), ..rest] ->
+      case room - outbox.weigh_all(attempt.sends) {
+        left if left < 0 -> []
+        left -> [attempt, ..fitting(rest, left)]
+      }
+  }
+}
+
+/// Ends the request, and returns what its senders must be told. A deferred sender
+/// lets the others pass, since one of them may make the room that it waits for. It
+/// fails once the whole line stands still, as in a ring of full queues.
+pub fn answered(
+  line: Line,
+  progress: List(Progress),
+  now: Int,
+) -> #(Line, List(Progress)) {
+  let taken =
+    outbox.weigh_all({
+      use one <- list.flat_map(progress)
+      list.take(one.attempt.sends, list.length(one.outcome.spent))
+    })
+  let room = int.min(outbox.attempt_weight_max + 2 * taken, room_max)
+  let moved_at = case taken > 0 {
+    True -> now
+    False -> line.moved_at
+  }
+  let is_moving = now - moved_at < protocol.send_patience
+  let line = Line(..line, is_asking: False, room:, moved_at:)
+  use #(line, ended), one <- list.fold(progress, #(line, []))
+  let settle = fn(line: Line) {
+    #(Line(..line, settling: line.settling + 1), [one, ..ended])
+  }
+  case one, is_current(line, one.attempt) {
+    Deferred(..), True if is_moving -> #(to_back(line, one.attempt.from), ended)
+    _, True -> settle(leave(line, one.attempt.from))
+    _, False -> #(line, ended)
+  }
+}
+
+// The sender may have moved away, or begun a later attempt after a discard.
+fn is_current(line: Line, attempt: Attempt) -> Bool {
+  dict.get(line.places, attempt.from)
+  |> result.try(fn(place) { list.first(place.attempt.sends) })
+  == list.first(attempt.sends)
+}
+
+/// A sender that could not be told joins again, because it is still waiting.
+pub fn settled(line: Line, attempt: Attempt, is_told: Bool, now: Int) -> Line {
+  let line = Line(..line, settling: line.settling - 1)
+  use <- bool.guard(is_told || dict.has_key(line.places, attempt.from), line)
+  join(line, attempt, now)
+}
+
+pub fn keep_only(line: Line, is_kept: fn(Address) -> Bool) -> Line {
+  list.filter(dict.keys(line.places), fn(sender) { !is_kept(sender) })
+  |> list.fold(line, leave)
+}
+
+pub fn is_finished(line: Line) -> Bool {
+  dict.size(line.places) == 0 && !line.is_asking && line.settling == 0
+}
+
+/// How many senders wait, and how long the first has waited.
+pub fn backlog(line: Line, now: Int) -> Result(#(Int, Int), Nil) {
+  use first <- result.map(list.first(front(line, 1)))
+  #(dict.size(line.places), now - first.since)
+}

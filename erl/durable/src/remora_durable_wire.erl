@@ -1,0 +1,82 @@
+%%% @doc The terms of protocol.gleam between nodes. They are those of `codec.record', so a record's
+%%% optional fields are in a map at its end. Every call passes here, and patterns take a fraction of
+%%% the time and memory of decoders.
+%%% @private
+-module(remora_durable_wire).
+
+-export([write_request/2, read_request/2, read_answer/1]).
+
+-define(OPTIONAL, '$optional').
+
+-spec write_request(tuple(), Caller :: term()) -> tuple().
+write_request({request, Command, Patience, _ReplyTo, Task, Senders, Outcomes}, Caller) ->
+    {request, write_command(Command), Patience, Caller,
+     {?OPTIONAL, #{<<"task">> => Task, <<"senders">> => Senders, <<"outcomes">> => Outcomes}}}.
+
+write_command(none) ->
+    none;
+write_command({some, {command, Id, Retention, Bytes, IsQuery}}) ->
+    {some, {command, Id, Retention, Bytes, {?OPTIONAL, #{<<"is_query">> => IsQuery}}}}.
+
+-spec read_request(term(), fun((term()) -> {ok | error, term()})) -> {ok, tuple()} | {error, nil}.
+read_request(Term, ReadCaller) ->
+    try
+        {{request, Command, Patience, Caller}, Optional} = split(Term),
+        {ok, ReplyTo} = ReadCaller(Caller),
+        {ok, {request, command(Command), integer(Patience), ReplyTo,
+              task(maps:get(<<"task">>, Optional, none)),
+              lists:map(fun sender/1, maps:get(<<"senders">>, Optional, [])),
+              lists:map(fun outcome/1, maps:get(<<"outcomes">>, Optional, []))}}
+    catch error:_ -> {error, nil}
+    end.
+
+-spec read_answer(term()) -> {ok, {ok | error, term()}} | {error, nil}.
+read_answer(Term) ->
+    try {ok, answer(Term)}
+    catch error:_ -> {error, nil}
+    end.
+
+answer({ok, Reply}) ->
+    {ok, bytes(Reply)};
+answer({error, Failure}) ->
+    {{failure, Code, Detail, IsRetryable, IsUncertain}, _} = split(Failure),
+    {error, {failure, bytes(Code), bytes(Detail), boolean(IsRetryable), boolean(IsUncertain)}}.
+
+command(none) ->
+    none;
+command({some, Command}) ->
+    {{command, Id, Retention, Bytes}, Optional} = split(Command),
+    IsQuery = boolean(maps:get(<<"is_query">>, Optional, false)),
+    {some, {command, bytes(Id), integer(Retention), bytes(Bytes), IsQuery}}.
+
+task(none) ->
+    none;
+task({some, Task}) ->
+    case split(Task) of
+        {{deliver, From, Sends}, _} -> {some, {deliver, pair(From), lists:map(fun send/1, Sends)}};
+        {{settle, Outcome}, _} -> {some, {settle, outcome(Outcome)}}
+    end.
+
+send(Send) ->
+    {{send, Id, Command, Labels}, _} = split(Send),
+    {send, bytes(Id), bytes(Command), bytes(Labels)}.
+
+outcome(Outcome) ->
+    {{outcome, To, Spent, Failed}, _} = split(Outcome),
+    {outcome, pair(To), lists:map(fun bytes/1, Spent), failed(Failed)}.
+
+failed(none) -> none;
+failed({some, IdAndReason}) -> {some, pair(IdAndReason)}.
+
+sender({From, Count}) -> {pair(From), integer(Count)}.
+
+split(Record) ->
+    case element(tuple_size(Record), Record) of
+        {?OPTIONAL, Optional} -> {erlang:delete_element(tuple_size(Record), Record), Optional};
+        _ -> {Record, #{}}
+    end.
+
+pair({First, Second}) -> {bytes(First), bytes(Second)}.
+bytes(Term) when is_binary(Term) -> Term.
+integer(Term) when is_integer(Term) -> Term.
+boolean(Term) when is_boolean(Term) -> Term.
