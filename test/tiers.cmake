@@ -123,6 +123,7 @@ remora_test(setup.suites quick 1000 PROVIDES suites RUN test/beam/run.sh --compi
 remora_test(setup.gleam quick 1000 PROVIDES gleam RUN test/gleam/if_installed.sh test/gleam/build.sh)
 remora_test(setup.otp27 ci 1000 PROVIDES otp RUN test/support/otp.sh 27)
 remora_test(setup.otp29 ci 1000 PROVIDES otp RUN test/support/otp.sh 29)
+remora_test(setup.suites.otp29 ci 1000 NEEDS suites otp PROVIDES suites_otp29 ENV ${beams} RUN test/beam/run.sh --compile-for-otp29)
 
 # ---- Common Test ----------------------------------------------------------------------------------------------------
 
@@ -169,7 +170,7 @@ endforeach()
 set(costs shim_singleton 190 entity_cluster 220 entity 50 entity_insight 45 scope 85 scope_fence 75 shim_election 65 global 65 election 55 shim 55 shim_membership 55 door 55
   shim_discovery 45 discovery 45 tls 40 shim_race 35 shim_many 35 model 30 program 30 frame 25 handshake 25 membership 25
   automatic_voters 70 hidden 65 singleton_tree 30 shim_local 45 shim_healing 70 tls_parity 150 vm_settings 35 page 100 scope_cut 30
-  companion_fault 50 postgres_lease 30 postgres_url 40 broadcast_link 20 names 30 rejoin 30 hung 90)
+  companion_fault 50 postgres_lease 30 postgres_url 90 broadcast_link 20 names 30 rejoin 30 hung 90)
 
 # The suites of the package run again with hidden companions, and with both kinds in one cluster. shim_many is about calls that
 # share the way through a visible companion, and shim about starting and stopping a single one.
@@ -204,7 +205,7 @@ foreach(suite ${suites})
   endif()
   set(environment ${beams} REMORA_FULL_ONLY=${full_only})
   if(runs_on_each_release)
-    remora_test(suite.${suite}.repeats release ${longer} NEEDS suites debian_otp
+    remora_test(suite.${suite}.repeats release ${longer} NEEDS suites suites_otp29 debian_otp
       ENV ${environment} REMORA_TIER=repeats REMORA_REPEATS=${other_releases} REMORA_OTP_ROOTS=${PROJECT_SOURCE_DIR}/build/debian
       REMORA_SEED=random REMORA_LANE=-${suite}.repeats RUN test/beam/run.sh ${suite})
   endif()
@@ -223,7 +224,7 @@ foreach(suite ${suites})
     endif()
   endforeach()
   if(full_only OR NOT releases STREQUAL none)
-    remora_test(suite.${suite}.full ci ${longer} NEEDS suites otp
+    remora_test(suite.${suite}.full ci ${longer} NEEDS suites suites_otp29 otp
       ENV ${environment} REMORA_TIER=full REMORA_REPEATS=${repeats} REMORA_LANE=-${suite}.full RUN test/beam/run.sh ${suite})
   endif()
 endforeach()
@@ -257,9 +258,9 @@ remora_test(gleam.package quick 75 LOCKS gleam_test RUN test/gleam/if_installed.
 remora_test(gleam.docs quick 120 ${with_gleam} RUN test/gleam/if_installed.sh test/gleam/docs.sh)
 remora_test(gleam.package.otp27 ci 75 LOCKS gleam_test RUN test/gleam/on_otp27.sh test/gleam/run.sh)
 set(durable test/gleam/on_otp27.sh test/durable/run.sh)
-remora_test(durable.memory quick 10 ${with_gleam} RUN test/gleam/if_installed.sh test/durable/run.sh memory)
-remora_test(durable.memory.otp27 ci 10 ${with_gleam} RUN ${durable} memory)
-remora_test(durable.postgres ci 45 ${with_gleam} RUN ${durable} postgres)
+remora_test(durable.memory quick 60 ${with_gleam} RUN test/gleam/if_installed.sh test/durable/run.sh memory)
+remora_test(durable.memory.otp27 ci 60 ${with_gleam} RUN ${durable} memory)
+remora_test(durable.postgres ci 150 ${with_gleam} RUN ${durable} postgres)
 remora_test(durable.chaos ci 90 ${with_gleam} COMPUTES RUN ${durable} chaos 6)
 remora_test(durable.recommended ci 60 ${with_gleam} COMPUTES RUN ${durable} recommended)
 

@@ -6,7 +6,7 @@
 #   REMORA_CASE=ping           only this case            REMORA_TIER=quick|full   see select_cth.erl
 #   REMORA_BIN, REMORA_TESTNODE, REMORA_CALC, REMORA_OTP_ROOTS   other places
 #   REMORA_LANE=-a           added to the folders of build/ that it writes, for two runs at once
-#   REMORA_BEAMS=DIR         what `run.sh --compile` has compiled, for several runs
+#   REMORA_BEAMS=DIR         what `run.sh --compile` and `--compile-for-otp29` have compiled, for several runs
 #
 # Erlang's own erlc and common_test do all of it. The test node is not distributed, so the machine's epmd is
 # neither needed nor seen. Everything is written below build/: beams in beam, logs in ct.
@@ -51,6 +51,9 @@ changed() { # SOURCE...
   echo "$inputs" >"$beams/inputs"
 }
 [ "${1:-}" != --compile ] || exit 0
+export TMPDIR="${TMPDIR:-$root/build/tmp}"
+mkdir -p "$TMPDIR"
+[ "${1:-}" != --compile-for-otp29 ] || exec erl -noinput -pa "$beams" -s shim_ct compile_for_otp29 -s erlang halt
 rm -rf "$logs"
 mkdir -p "$logs"
 
@@ -63,8 +66,6 @@ for suite in "$@"; do
   suites="$suites${suites:+,}$name"
 done
 
-export TMPDIR="${TMPDIR:-$root/build/tmp}"
-mkdir -p "$TMPDIR"
 cd "$logs"
 erl -noshell -noinput -pa "$beams" -eval "
   ct:run_test([{dir, \"$beams\"}, {suite, [$suites]}, {logdir, \"$logs\"}, {ct_hooks, [select_cth, plain_cth]},

@@ -6,7 +6,7 @@
          heard/3, error_text/1]).
 -include_lib("stdlib/include/assert.hrl").
 -export([doc_example/2, beside_a_stand/4, odd_answers/3, reconnect/2, apart/1, is_visible/1, await_global/1, lock_global/1]).
--export([freeze_unnoticed/1, thaw_unnoticed/1]).
+-export([freeze_unnoticed/1, thaw_unnoticed/1, compile_for_otp29/0]).
 -import(remora_ct, [rcall/4, wait_until/2]).
 
 %% Options of a peer that has the package: its modules, and those of a suite.
@@ -20,6 +20,12 @@ modules() ->
     Here = filename:dirname(code:which(remora_sup)),
     [list_to_atom(filename:basename(File, ".beam"))
      || File <- filelib:wildcard("remora*.beam", Here), File =/= "remora_ct.beam"].
+
+%% OTP 29 compiles each module that it is given, which can take longer than a case may. remora_ct keeps the results.
+compile_for_otp29() ->
+    Options = #{name => compiler, named => false, release => 29, cookie => "unused", epmd_port => 0,
+                dir => filename:dirname(code:which(?MODULE))},
+    remora_ct:stop(remora_ct:start_peer(maps:merge(peer_opts(?MODULE), Options))).
 
 %% One more VM than the suite has, of the release of its first. Options: peer_opts/1, and more.
 start_vm(Config, Name, Options) ->
