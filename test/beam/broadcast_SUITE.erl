@@ -134,7 +134,8 @@ delivery_asks_no_member(Config) ->
         erlang:trace_pattern({erlang, process_info, 2}, [{[Pid, '_'], [], []} || Pid <- Pids], [])
     end]),
     try
-        send_many(A, {pg, busy}, 20, 10_000, #{}),
+        %% The starved VM sets the sender's pace, so the limit of send_many/5 would judge the machine.
+        rcall(A, ?MODULE, send_numbered, [{pg, busy}, 20, 10_000, #{}]),
         await(Members, lists:seq(1, 20)),
         ?assertEqual([], rcall(B, shimnode, heard, [Tracer]))
     after
@@ -402,8 +403,11 @@ send({pg, Group}, Message, Options) -> remora_groups:broadcast(pg, Group, Messag
 send({scope, Group}, Message, Options) -> remora_scope:broadcast(rooms, Group, Message, Options).
 
 send_many(Vm, Group, Count, Bytes, Options) ->
+    remora_ct:rcall(Vm, ?MODULE, send_numbered, [Group, Count, Bytes, Options], ?WAIT).
+
+send_numbered(Group, Count, Bytes, Options) ->
     Send = fun(N) -> {ok, Reached} = send(Group, {N, text(Bytes)}, Options), Reached end,
-    remora_ct:run(Vm, fun() -> lists:map(Send, lists:seq(1, Count)) end, ?WAIT).
+    lists:map(Send, lists:seq(1, Count)).
 
 text(Bytes) -> <<0:Bytes/unit:8>>.
 
@@ -441,12 +445,16 @@ member(Seen) ->
         {Tag, _Text} -> member([Tag | Seen])
     end.
 
-%% Each member has received exactly these since the last check.
+%% Each member has received exactly these since the last check. All are asked before the first
+%% answer is awaited, because the delays of starved members would add up.
 await(Members, Expected) ->
     Count = length(Expected),
-    Take = fun(Pid) -> Pid ! {take, Count, self()}, receive {Pid, Seen} -> Seen end end,
-    [?assertEqual([Expected], remora_ct:run(Vm, fun() -> lists:usort(lists:map(Take, Pids)) end, ?WAIT))
+    [?assertEqual([Expected], remora_ct:rcall(Vm, ?MODULE, take, [Pids, Count], ?WAIT))
      || {Vm, Pids} <- Members].
+
+take(Pids, Count) ->
+    [Pid ! {take, Count, self()} || Pid <- Pids],
+    lists:usort([receive {Pid, Seen} -> Seen end || Pid <- Pids]).
 
 watch_log(Vm) ->
     {Listener, ok} = rcall(Vm, shimnode, hear, [fun() ->
