@@ -26,7 +26,8 @@ figures(native_call) -> #{reductions => 235, messages => 2.1, packets => 0.1}.
 all() -> [{group, list_to_atom(lists:concat([otp, ?OTP_RELEASE]))}].
 
 groups() ->
-    Cases = [entity_call, scope_join, pg_join, small_broadcast, large_broadcast, typed_broadcast, native_call],
+    Cases = [entity_call, scope_join, pg_join, small_broadcast, large_broadcast, typed_broadcast, native_call,
+             lobby],
     [{Group, [], Cases} || {group, Group} <- all()].
 
 suite() -> [{timetrap, {minutes, 3}}].
@@ -68,6 +69,37 @@ check_joins(Name, Config, Join, Members) ->
         IsThere = fun() -> Members({Round, ?COUNT}) =/= {ok, []} end,
         ok = erpc:call(Other, remora_time, await, [IsThere, ?WAIT])
     end).
+
+%% Ten times the members may cost 15 times as much. Reductions miss what ETS copies, so the words
+%% that are collected count too.
+lobby(Config) ->
+    Vms = remora_ct:peers(Config),
+    [Small, Large] = [lobby_costs(Vms, Size) || Size <- [3_000, 30_000]],
+    Growth = maps:map(fun(What, Cost) -> Cost / map_get(What, Small) end, Large),
+    ct:log("~p", [Growth]),
+    ?assertEqual(#{}, maps:filter(fun(_, Factor) -> Factor > 15 end, Growth)).
+
+%% Each member joins or leaves by itself, and the oldest leaves first.
+lobby_costs([A, B] = Vms, Size) ->
+    Pids = rcall(A, shimnode, spawn_idle, [Size]),
+    Count = fun(What) -> lists:sum([rcall(Vm, ?MODULE, stop_counting, [What]) || Vm <- Vms]) end,
+    Measure = fun({Change, Members}) ->
+        Before = [{What, Count(What)} || What <- [reductions, words]],
+        ok = rcall(A, ?MODULE, change_each, [Change, Pids]),
+        wait_until(fun() -> rcall(B, remora_groups, members, [{Change, Size}]) =/= {ok, []} end, ?WAIT),
+        _ = rcall(B, sys, statistics, [remora_store, get, ?WAIT]), % It has stored the whole message.
+        Costs = [{{Change, What}, Count(What) - Start} || {What, Start} <- Before],
+        [?assert({ok, Members} =:= rcall(Vm, remora_groups, members, [lobby])) || Vm <- Vms],
+        Costs
+    end,
+    Costs = lists:flatmap(Measure, [{join, lists:reverse(Pids)}, {leave, []}]),
+    ok = rcall(A, shimnode, kill, [Pids]),
+    maps:from_list(Costs).
+
+%% The other VM gets the last join after all the changes, and that small group is cheap to poll.
+change_each(Change, Pids) ->
+    lists:foreach(fun(Pid) -> ok = remora_groups:Change(lobby, Pid) end, Pids),
+    remora_groups:join({Change, length(Pids)}, hd(Pids)).
 
 small_broadcast(Config) -> check_broadcasts(small_broadcast, Config, 3, ?COUNT, fun(Pid) -> Pid end).
 large_broadcast(Config) -> check_broadcasts(large_broadcast, Config, ?MEMBERS, 32, fun(Pid) -> Pid end).
@@ -145,6 +177,9 @@ start_counting(What) ->
 
 stop_counting(reductions) ->
     element(1, statistics(exact_reductions));
+stop_counting(words) ->
+    true = garbage_collect(whereis(remora_store)),
+    element(2, statistics(garbage_collection));
 stop_counting(packets) ->
     lists:sum([In || Node <- nodes(connected), {ok, In} <- [net_kernel:node_info(Node, in)]]);
 stop_counting(messages) ->

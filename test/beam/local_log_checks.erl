@@ -378,7 +378,9 @@ entries() ->
         ++ [{Scope, {member, Group, Pid}, Pid, Metadata, Stamp}
             || {{Scope, _, Group, Pid}, Metadata, Stamp, _} <- ets:tab2list(remora_scope_members)].
 
-groups() -> [{Scope, Group, Pid} || {{Scope, Group}, Foreign, Own} <- ets:tab2list(remora_groups), Pid <- Foreign ++ Own].
+groups() ->
+    [{Scope, Group, Pid} || Row <- ets:tab2list(remora_groups), {Scope, Group} <- [element(1, Row)],
+                            Pid <- remora_pg_rows:members(Scope, Group)].
 
 %% This holds between any two messages to the store.
 check_tables() ->

@@ -35,7 +35,7 @@
 -export([name_sync/0, set_name_sync/1, first_round/0, set_first_round/1]).
 -export([companion_always_dials/0, set_companion_always_dials/1]).
 -export([set_vm_stopping/0, is_vm_stopping/0]).
--export([scope_subscriptions/0, set_scope_subscriptions/1]).
+-export([subscriptions/1, set_subscriptions/2]).
 
 -define(UP, 1).
 -define(VERSION, 2).
@@ -48,7 +48,8 @@
 -define(SCOPE_SUBSCRIPTIONS, 9).
 -define(SHARES_GLOBAL, 10).
 -define(ALWAYS_DIALS, 11).
--define(CALL_TIMEOUT, 12).
+-define(GROUP_SUBSCRIPTIONS, 12).
+-define(CALL_TIMEOUT, 13).
 
 -define(DOWN, 0).
 -define(LIVE, 1).
@@ -81,6 +82,8 @@ create_kept_tables(Heir) ->
 kept() ->
     [{remora_names, set},                 % {Name, Pid}
      {remora_groups, set},                % see remora_pg_rows
+     {remora_group_snapshots, set},       % see remora_pg_journal
+     {remora_group_changes, set},         % the same
      {remora_kept_members, set},          % see remora_unheard
      {remora_kept_names, set},            % the same
      {remora_displaced, set},             % see remora_own_names
@@ -126,12 +129,14 @@ has_backlog() -> number(?BACKLOG) =:= 1.
 -spec set_backlog(boolean()) -> ok.
 set_backlog(Any) -> set_flag(?BACKLOG, Any).
 
-%% @doc Without any, a change in a native scope needs no search for its subscribers.
--spec scope_subscriptions() -> non_neg_integer().
-scope_subscriptions() -> number(?SCOPE_SUBSCRIPTIONS).
+%% @doc Without any, a change in a native scope or a pg scope needs no search for its subscribers.
+-spec subscriptions(native | pg) -> non_neg_integer().
+subscriptions(native) -> number(?SCOPE_SUBSCRIPTIONS);
+subscriptions(pg) -> number(?GROUP_SUBSCRIPTIONS).
 
--spec set_scope_subscriptions(non_neg_integer()) -> ok.
-set_scope_subscriptions(Count) -> atomics:put(numbers(), ?SCOPE_SUBSCRIPTIONS, Count).
+-spec set_subscriptions(native | pg, non_neg_integer()) -> ok.
+set_subscriptions(native, Count) -> atomics:put(numbers(), ?SCOPE_SUBSCRIPTIONS, Count);
+set_subscriptions(pg, Count) -> atomics:put(numbers(), ?GROUP_SUBSCRIPTIONS, Count).
 
 -spec is_standalone() -> boolean().
 is_standalone() -> info(companion, undefined) =:= nonode@nohost.

@@ -17,7 +17,8 @@ start_link() -> gen_server:start_link({local, ?MODULE}, ?MODULE, [], []).
 -spec init([]) -> {ok, state()}.
 init([]) ->
     Rows = ets:tab2list(?TABLE),
-    ok = remora_state:set_scope_subscriptions(length(lists:filter(fun is_of_scope/1, Rows))),
+    Count = fun(Kind) -> length([Row || Row <- Rows, kind(element(1, Row)) =:= Kind]) end,
+    lists:foreach(fun(Kind) -> remora_state:set_subscriptions(Kind, Count(Kind)) end, [native, pg]),
     {ok, lists:foldl(fun watch/2, #{}, Rows)}.
 
 -spec handle_call(term(), gen_server:from(), state()) -> {reply, term(), state()}.
@@ -53,10 +54,13 @@ remove(Ref, State) ->
 
 -spec count(tuple(), 1 | -1) -> ok.
 count(Row, Change) ->
-    case is_of_scope(Row) of
-        true -> remora_state:set_scope_subscriptions(remora_state:scope_subscriptions() + Change);
-        false -> ok
+    case kind(element(1, Row)) of
+        other -> ok;
+        Kind -> remora_state:set_subscriptions(Kind, remora_state:subscriptions(Kind) + Change)
     end.
 
--spec is_of_scope(tuple()) -> boolean().
-is_of_scope(Row) -> is_tuple(element(1, Row)) andalso element(1, element(1, Row)) =:= native.
+-spec kind(Topic :: term()) -> native | pg | other.
+kind(Topic) when element(1, Topic) =:= native -> native;
+kind({scope, _}) -> pg;
+kind({group, _, _}) -> pg;
+kind(_Topic) -> other.

@@ -167,9 +167,7 @@ ended_names() -> ended_names(remora_unheard:nodes()).
 
 ended_names(Nodes) -> [{unregistered, Name} || Name <- remora_unheard:settle_names(Nodes)].
 
-write_kept(Changes) ->
-    Gather = fun({What, Scope, Group, Pids}, Members) -> gather(What, {Scope, Group}, Pids, Members) end,
-    write_members(lists:foldl(Gather, #{}, Changes), ?LIVE).
+write_kept(Changes) -> write_members(lists:foldl(fun gather/2, #{}, Changes), ?LIVE).
 
 %% A hidden companion only copies what this VM's own `pg' hears.
 unheard(Nodes) -> remora_unheard:add([Node || not remora_state:is_hidden(), Node <- Nodes]).
@@ -300,18 +298,35 @@ new_store(Mark) ->
            nodes = New(staged_nodes), members = New(staged_members), services = New(staged_services), mark = Mark}.
 
 delete_store(#store{names = N, groups = G, scopes = S, nodes = O, members = M, services = E}) ->
-    lists:foreach(fun ets:delete/1, [N, G, S, O, M, E]).
+    ok = remora_pg_rows:delete_stage(G),
+    lists:foreach(fun ets:delete/1, [N, S, O, M, E]).
 
 tables(#store{members = Members, services = Services, nodes = Nodes}) -> {Members, Services, Nodes}.
 
 %% Carries changes out; what came of them, for listeners, in their order. Members are gathered for each group, so that
 %% a list of many is written once for a message.
 write(Changes, Store) ->
-    {Told, Members} = lists:foldl(fun(Change, Acc) -> change(Change, Store, Acc) end, {[], #{}}, Changes),
+    {Told, Members} = change_all(Changes, Store, {[], #{}}),
     %% The end of a scope has written members already, and their news must stay first.
-    {Earlier, Others} = lists:partition(fun(News) -> element(1, News) =:= join orelse element(1, News) =:= leave end,
-                                        lists:reverse(Told)),
+    {Earlier, Others} = lists:partition(fun is_of_members/1, lists:reverse(Told)),
     Earlier ++ write_members(Members, Store) ++ Others.
+
+change_all([], _Store, Acc) ->
+    Acc;
+change_all([First | Later] = Changes, Store, {Told, Members} = Acc) ->
+    case is_of_members(First) of
+        true ->
+            {Run, Rest} = lists:splitwith(fun is_of_members/1, Changes),
+            change_all(Rest, Store, {Told, lists:foldl(fun gather/2, Members, without_kept(Run, Store))});
+        false ->
+            change_all(Later, Store, change(First, Store, Acc))
+    end.
+
+is_of_members({What, _Scope, _Group, _Pids}) -> What =:= join orelse What =:= leave;
+is_of_members(_Other) -> false.
+
+without_kept(Changes, #store{groups = remora_groups}) -> remora_unheard:without_kept(Changes);
+without_kept(Changes, _Stage) -> Changes.
 
 change({name, Name, Pid}, #store{names = T}, {Told, Members}) when is_pid(Pid) ->
     true = ets:insert(T, {Name, Pid}),
@@ -324,12 +339,6 @@ change({unname, Name}, #store{names = T}, {Told, Members}) ->
              end,
     _ = IsKept andalso remora_unheard:count_names() =:= 1 andalso start_timer(1, {kept_names, 1}),
     {[{unregistered, Name} || not IsKept] ++ Told, Members};
-change({join, Scope, Group, Pids}, #store{groups = remora_groups}, {Told, Members}) ->
-    {Told, gather(join, {Scope, Group}, remora_unheard:take_back(Scope, Group, Pids), Members)};
-change({leave, Scope, Group, Pids}, #store{groups = remora_groups}, {Told, Members}) ->
-    {Told, gather(leave, {Scope, Group}, remora_unheard:keep(Scope, Group, Pids), Members)};
-change({join, Scope, Group, Pids}, _, {Told, Members}) -> {Told, gather(join, {Scope, Group}, Pids, Members)};
-change({leave, Scope, Group, Pids}, _, {Told, Members}) -> {Told, gather(leave, {Scope, Group}, Pids, Members)};
 change({scope, Scope}, #store{scopes = T}, Acc) ->
     true = ets:insert(T, {Scope}),
     Acc;
@@ -359,8 +368,9 @@ other_change(Change, #store{mark = Mark} = Store) ->
         News -> News
     end.
 
-gather(_What, _Key, [], Members) -> Members;
-gather(What, Key, Pids, Members) ->
+gather({_What, _Scope, _Group, []}, Members) -> Members;
+gather({What, Scope, Group, Pids}, Members) ->
+    Key = {Scope, Group},
     case Members of
         #{Key := [{What, There} | Rest]} -> Members#{Key := [{What, Pids ++ There} | Rest]};
         #{Key := Before} -> Members#{Key := [{What, Pids} | Before]};

@@ -64,8 +64,11 @@ tell_features(Before) ->
          || {Feature, Has} <- maps:to_list(Now), Has =/= maps:get(Feature, Before)],
     Now.
 
-tell_one({join, Scope, Group, Pids}) -> to([{scope, Scope}, {group, Scope, Group}], remora_groups, {join, Group, Pids});
-tell_one({leave, Scope, Group, Pids}) -> to([{scope, Scope}, {group, Scope, Group}], remora_groups, {leave, Group, Pids});
+tell_one({What, Scope, Group, Pids}) when What =:= join; What =:= leave ->
+    case remora_state:subscriptions(pg) of
+        0 -> ok;
+        _ -> to([{scope, Scope}, {group, Scope, Group}], remora_groups, {What, Group, Pids})
+    end;
 %% Listeners hear whether a node can be reached, which depends on membership as well as on its connection.
 tell_one({reachable, Node}) ->
     remora_subscriptions:event({node_up, Node}),
@@ -74,7 +77,7 @@ tell_one({unreachable, Node, Reason}) ->
     remora_subscriptions:tell_loss([events], remora_event, {node_down, Node, Reason}),
     remora_subscriptions:tell_loss([nodes, {node, Node}], remora_node, {down, Node, Reason});
 tell_one({native, Scope, {_, Key} = Of, Event}) ->
-    case remora_state:scope_subscriptions() of
+    case remora_state:subscriptions(native) of
         0 -> ok;
         _ ->
             to([{native, Scope}, {native, Scope, Of}], remora_scope, Event),

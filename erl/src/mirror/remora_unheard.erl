@@ -9,7 +9,7 @@
 %%% @private
 -module(remora_unheard).
 
--export([nodes/0, add/1, keep/3, take_back/3, forget_kept/0, forget_kept/1, settle/1, forget/1]).
+-export([nodes/0, add/1, without_kept/1, forget_kept/0, forget_kept/1, settle/1, forget/1]).
 -export([withhold_name/2, take_back_name/2, settle_names/1, count_names/0, members/3]).
 
 -compile({no_auto_import, [nodes/0]}).
@@ -21,7 +21,7 @@
 -type answer() :: {Announcer :: node() | undefined, [{key(), [pid()]}]} | unknown.
 -type change() :: {join | leave, Scope :: atom(), Group :: term(), [pid()]}.
 
--define(KEPT, remora_kept_members). % {key(), [pid()]}
+-define(KEPT, remora_kept_members). % {key(), [pid()], TheirNodes}
 -define(NAMES, remora_kept_names).  % {Name, pid()}
 -define(STATE, remora_services).    % {unheard, [node()]}
 
@@ -55,27 +55,36 @@ set_nodes(Nodes) ->
     true = ets:insert(?STATE, {unheard, Nodes}),
     ok.
 
-%% @doc Takes a leave that the companion reports, and returns the processes that do leave.
--spec keep(atom(), term(), [pid()]) -> [pid()].
-keep(Scope, Group, Pids) ->
-    case unheard_now() of
-        [] ->
-            Pids;
-        Nodes ->
-            {Kept, Gone} = lists:partition(fun(Pid) -> lists:member(node(Pid), Nodes) end, Pids),
-            ok = set_kept({Scope, Group}, Kept ++ kept({Scope, Group})),
-            Gone
+%% @doc Takes changes that the companion reports, and leaves in them only the processes that do leave
+%% or are new. The kept members may be many, so a change of other nodes' members does not read them.
+-spec without_kept([change()]) -> [change()].
+without_kept(Changes) ->
+    case {unheard_now(), ets:info(?KEPT, size)} of
+        {[], 0} ->
+            Changes;
+        {Nodes, _} ->
+            Add = fun(Change, Earlier) -> [without_kept(Change, Nodes) | Earlier] end,
+            lists:reverse(lists:foldl(Add, [], Changes))
     end.
 
-%% @doc Takes a join that the companion reports, and returns the processes that are new.
--spec take_back(atom(), term(), [pid()]) -> [pid()].
-take_back(Scope, Group, Pids) ->
-    case kept({Scope, Group}) of
-        [] ->
-            Pids;
-        Kept ->
+-spec without_kept(change(), Unheard :: [node()]) -> change().
+without_kept({leave, Scope, Group, Pids} = Leave, Unheard) ->
+    case lists:partition(fun(Pid) -> lists:member(node(Pid), Unheard) end, Pids) of
+        {[], _} ->
+            Leave;
+        {Kept, Gone} ->
+            ok = set_kept({Scope, Group}, Kept ++ kept({Scope, Group})),
+            {leave, Scope, Group, Gone}
+    end;
+without_kept({join, Scope, Group, Pids} = Join, _Unheard) ->
+    Nodes = nodes_of_kept({Scope, Group}),
+    case lists:any(fun(Pid) -> lists:member(node(Pid), Nodes) end, Pids) of
+        true ->
+            Kept = kept({Scope, Group}),
             ok = set_kept({Scope, Group}, Kept -- Pids),
-            Pids -- Kept
+            {join, Scope, Group, Pids -- Kept};
+        false ->
+            Join
     end.
 
 %% @doc Takes a name that the companion has dropped, and returns whether it is kept.
@@ -108,7 +117,7 @@ forget_kept() ->
 %% @doc The scope has ended.
 -spec forget_kept(atom()) -> ok.
 forget_kept(Scope) ->
-    _ = ets:select_delete(?KEPT, [{{{'$1', '_'}, '_'}, [{'=:=', '$1', {const, Scope}}], [true]}]),
+    _ = ets:select_delete(?KEPT, [{{{'$1', '_'}, '_', '_'}, [{'=:=', '$1', {const, Scope}}], [true]}]),
     ok.
 
 %% @doc Returns the changes that give the tables the members which the nodes have listed.
@@ -121,7 +130,7 @@ settle(Answers) ->
                                (_Node, _Answer) -> true
                             end, Current),
     Changes = replace(maps:map(fun(_, {_, Members}) -> Members end, Listed)),
-    Lacking = lists:usort([node(Pid) || {_, Pids} <- ets:tab2list(?KEPT), Pid <- Pids]
+    Lacking = lists:usort([Node || {_, _, Nodes} <- ets:tab2list(?KEPT), Node <- Nodes]
                           ++ [node(Pid) || {_, Pid} <- ets:tab2list(?NAMES)]),
     Heard = [Node || {Node, {Announcer, _}} <- maps:to_list(Listed), IsHeard(Announcer)],
     ok = set_nodes(nodes() -- (Heard -- Lacking)),
@@ -161,14 +170,21 @@ replace(Listed) ->
 
 kept(Key) ->
     case ets:lookup(?KEPT, Key) of
-        [{_, Pids}] -> Pids;
+        [{_, Pids, _}] -> Pids;
         [] -> []
+    end.
+
+-spec nodes_of_kept(key()) -> [node()].
+nodes_of_kept(Key) ->
+    case ets:member(?KEPT, Key) of
+        true -> ets:lookup_element(?KEPT, Key, 3);
+        false -> []
     end.
 
 set_kept(Key, Pids) ->
     true = case Pids of
                [] -> ets:delete(?KEPT, Key);
-               _ -> ets:insert(?KEPT, {Key, Pids})
+               _ -> ets:insert(?KEPT, {Key, Pids, lists:usort([node(Pid) || Pid <- Pids])})
            end,
     ok.
 
