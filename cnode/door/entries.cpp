@@ -36,6 +36,7 @@ public:
       refused.tuple(2).copy(*operation).atom(*why);
       ++count;
     }
+    batch_in(std::nullopt);
     etf::builder b;
     b.list(count).raw().append(refused.bytes());
     return b.nil().take();
@@ -45,9 +46,10 @@ private:
   using refusal = std::optional<std::string_view>;
 
   refusal apply(etf::view operation, etf::atom const& vm) {
+    if (auto const all = operation.tuple<4>()) return join_or_leave(*all);
+    batch_in(std::nullopt);
     if (auto const all = operation.tuple<7>(); all && (*all)[0].is_atom("put")) return put(*all);
     if (auto const all = operation.tuple<6>(); all && (*all)[0].is_atom("drop")) return drop(*all);
-    if (auto const all = operation.tuple<4>()) return join_or_leave(*all);
     if (auto const all = operation.tuple<2>(); all && (*all)[0].is_atom("replay"))
       return begin_replay((*all)[1], vm);
     if (!operation.is_atom("replayed")) return "badarg";
@@ -103,6 +105,7 @@ private:
     auto const name = all[1].atom_text();
     auto const pids = pg::read_pids(all[3]);
     if (!name || !pids) return "badarg";
+    batch_in(name);
     if (all[0].is_atom("leave")) {
       groups_.leave_logged(*name, all[2], *pids);
       return std::nullopt;
@@ -111,6 +114,14 @@ private:
     auto const done = groups_.join_logged(*name, all[2], *pids);
     if (done == hosts::groups::outcome::ok) return std::nullopt;
     return done == hosts::groups::outcome::no_scope ? "no_scope" : "system_limit";
+  }
+
+  // A batch ends before any operation outside its pg scope, so other nodes get them all in the log's order.
+  void batch_in(std::optional<std::string_view> pg_scope) {
+    if (batched_ == pg_scope) return;
+    if (batched_) groups_.end_batch(*batched_);
+    batched_ = pg_scope;
+    if (batched_) groups_.begin_batch(*batched_);
   }
 
   static std::optional<scope::reason> read_reason(etf::view v) {
@@ -122,6 +133,7 @@ private:
   hosts::scopes scopes_;
   hosts::groups groups_;
   std::shared_ptr<logged_entry> logged_;
+  std::optional<std::string> batched_;
   scope::outcome outcome_ = scope::outcome::ok;
 };
 

@@ -101,6 +101,11 @@ public:
     carry_out();
     return done ? outcome::ok : outcome::not_joined;
   }
+  void begin_batch() { run_->core.begin_batch(); }
+  void end_batch() {
+    run_->core.end_batch(run_->out);
+    carry_out();
+  }
   bool is_logged(etf::pid const& who) const { return logged_.contains(who); }
   void mark_stale() {
     stale_.clear();
@@ -387,6 +392,12 @@ void groups::begin_replay(etf::pid const& keeper) {
 }
 void groups::end_replay() {
   for (auto const& name : scopes()) all_->find(name)->leave_stale();
+}
+void groups::begin_batch(std::string_view scope) {
+  if (auto* const p = all_->find(scope)) p->begin_batch();
+}
+void groups::end_batch(std::string_view scope) {
+  if (auto* const p = all_->find(scope)) p->end_batch();
 }
 
 std::span<etf::pid const> groups::members(std::string_view scope, etf::view group) const {

@@ -65,6 +65,9 @@ public:
   // Those that are not joined again between these two calls are left. All are left when `keeper` ends or stays unreachable.
   void begin_replay(etf::pid const& keeper);
   void end_replay();
+  // See pg::scope::begin_batch(). The caller must not wait between the two.
+  void begin_batch(std::string_view scope);
+  void end_batch(std::string_view scope);
 
   // Valid until the process waits; in no order, with repetitions. Empty where there is no such scope or
   // group.

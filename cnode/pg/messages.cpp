@@ -180,15 +180,26 @@ etf::term write_leave(etf::pid const& scope, std::span<etf::pid const> pids, boo
 
 etf::term write_update(etf::pid const& scope, std::span<etf::view const> groups,
                        std::span<etf::pid const> joined, std::span<etf::pid const> left) {
-  etf::builder b;
-  b.tuple(3).atom("update").pid(scope).list(groups.size());
+  update_writer update;
+  update.add(groups, joined, left);
+  return update.write(scope);
+}
+
+void update_writer::add(std::span<etf::view const> groups, std::span<etf::pid const> joined,
+                        std::span<etf::pid const> left) {
   for (auto const group : groups) {
-    b.tuple(3).copy(group);
-    put_pids(b, joined);
-    put_pids(b, left);
+    entries_.tuple(3).copy(group);
+    put_pids(entries_, joined);
+    put_pids(entries_, left);
   }
-  b.nil();
-  return b.take();
+  count_ += groups.size();
+}
+
+etf::term update_writer::write(etf::pid const& scope) const {
+  etf::builder b;
+  b.tuple(3).atom("update").pid(scope).list(count_);
+  b.raw().append(entries_.bytes());
+  return b.nil().take();
 }
 
 } // namespace remora::pg

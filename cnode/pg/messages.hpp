@@ -78,4 +78,17 @@ etf::term write_update(etf::pid const& scope, std::span<etf::view const> groups,
                        std::span<etf::pid const> joined, std::span<etf::pid const> left);
 void put_pids(etf::builder& b, std::span<etf::pid const> pids);
 
+// Collects the entries of one update. A receiver applies them in order, so a group may be in several.
+class update_writer {
+public:
+  void add(std::span<etf::view const> groups, std::span<etf::pid const> joined,
+           std::span<etf::pid const> left);
+  std::size_t bytes() const { return entries_.size(); }
+  etf::term write(etf::pid const& scope) const;
+
+private:
+  etf::builder entries_;
+  std::size_t count_ = 0;
+};
+
 } // namespace remora::pg

@@ -32,6 +32,9 @@ struct scope::peer {
 
 namespace {
 
+// An update of this size takes no further change of a batch.
+constexpr std::size_t update_bytes_full = 32U << 10U;
+
 // Of a peer: its entry, and the monitor of its process.
 constexpr std::size_t peer_bytes = 512;
 // Each membership is in two multisets, its peer's and the group's, with a place in the list and one in the
@@ -63,6 +66,7 @@ scope::~scope() = default;
 
 void scope::handle(event const& e, base::time_point now, output& out) {
   now_ = now;
+  send_update(out); // A peer that gets a sync now must not get the earlier changes too.
   std::visit([&](auto const& what) { on(what, out); }, e);
 }
 
@@ -286,32 +290,47 @@ void scope::forget_peer(etf::pid const& who, output& out) {
   }
 }
 
-// Each form is made once, and only if somebody wants it.
-template <class Old, class New>
-void scope::broadcast(Old older, New newer, output& out) {
-  etf::term old_form;
-  etf::term new_form;
-  for (auto const* const entry : base::in_order(peers_)) {
-    auto const& p = *entry->second;
-    if (!p.synced) continue;
-    auto& message = p.version >= update_version ? new_form : old_form;
-    if (message.empty()) message = p.version >= update_version ? newer() : older();
-    out.emplace_back(send{.to = entry->first, .message = message});
-  }
+// Sends to the peers of one version. The message is made only if there is one.
+template <class Write>
+void scope::broadcast(std::uint32_t version, Write write, output& out) {
+  auto const wants = [version](auto const& entry) {
+    return entry.second->synced && entry.second->version == version;
+  };
+  if (std::none_of(peers_.begin(), peers_.end(), wants)) return;
+  etf::term const message = write();
+  for (auto const* const entry : base::in_order(peers_))
+    if (wants(*entry)) out.emplace_back(send{.to = entry->first, .message = message});
 }
 
 void scope::tell_joined(etf::view name, std::span<etf::pid const> pids, bool list, output& out) {
-  broadcast([&] { return write_join(self_, name, pids, list); },
-            [&] {
-              return write_update(self_, {&name, 1}, pids, {});
-            },
-            out);
+  add_update({&name, 1}, pids, {}, out);
+  auto const write = [&] { return write_join(self_, name, pids, list); };
+  broadcast(0, write, out);
 }
 
 void scope::tell_left(std::span<etf::view const> names, std::span<etf::pid const> pids, bool list,
                       output& out) {
-  broadcast([&] { return write_leave(self_, pids, list, names); },
-            [&] { return write_update(self_, names, {}, pids); }, out);
+  add_update(names, {}, pids, out);
+  auto const write = [&] { return write_leave(self_, pids, list, names); };
+  broadcast(0, write, out);
+}
+
+void scope::add_update(std::span<etf::view const> names, std::span<etf::pid const> joined,
+                       std::span<etf::pid const> left, output& out) {
+  update_.add(names, joined, left);
+  if (!is_batching_ || update_.bytes() >= update_bytes_full) send_update(out);
+}
+
+void scope::send_update(output& out) {
+  if (update_.bytes() == 0) return;
+  auto const write = [this] { return update_.write(self_); };
+  broadcast(update_version, write, out);
+  update_ = {};
+}
+
+void scope::end_batch(output& out) {
+  is_batching_ = false;
+  send_update(out);
 }
 
 etf::term scope::all_we_have(std::uint32_t version) const {

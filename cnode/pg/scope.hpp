@@ -101,6 +101,10 @@ public:
   joined join(etf::view group, std::span<etf::pid const> pids, bool list, std::vector<effect>& out);
   // False, OTP's not_joined: none of them is a member by us.
   bool leave(etf::view group, std::span<etf::pid const> pids, bool list, std::vector<effect>& out);
+  // The joins and leaves between these two calls share their messages to the peers that take updates.
+  // Subscribers still hear of each one, here and there.
+  void begin_batch() { is_batching_ = true; }
+  void end_batch(std::vector<effect>& out);
 
   // Valid until something changes; in no order, with repetitions. Empty for a group that is none.
   std::span<etf::pid const> members(etf::view group) const;
@@ -160,8 +164,11 @@ private:
   // To each scope as its version wants it: these pids joined, or left, each of the groups.
   void tell_joined(etf::view group_term, std::span<etf::pid const> pids, bool list, output& out);
   void tell_left(std::span<etf::view const> groups, std::span<etf::pid const> pids, bool list, output& out);
-  template <class Old, class New>
-  void broadcast(Old older, New newer, output& out);
+  void add_update(std::span<etf::view const> groups, std::span<etf::pid const> joined,
+                  std::span<etf::pid const> left, output& out);
+  void send_update(output& out);
+  template <class Write>
+  void broadcast(std::uint32_t version, Write write, output& out);
   etf::term all_we_have(std::uint32_t version) const;
   void tell(group const& g, std::string_view what, std::span<etf::pid const> pids, output& out);
   void refuse(std::string why, output& out);
@@ -186,6 +193,8 @@ private:
   std::vector<etf::reference> scope_subscribers_;
   bool keeps_changes_ = false;
   std::vector<change> changes_;
+  bool is_batching_ = false;
+  update_writer update_; // It has not been sent yet.
 };
 
 } // namespace remora::pg

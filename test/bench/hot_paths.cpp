@@ -7,6 +7,8 @@
 //   call    gen_server:call, there and back
 //   rpc     erpc:call, there and back
 //   door    one of 64 questions to the door that come in one message, there and back
+//   room    a join and a leave from the VM's log, in a group of 3,000
+//   lobby   the same in a group of 30,000
 #include "door/install.hpp"
 #include "node/server.hpp"
 #include "support/world.hpp"
@@ -35,6 +37,24 @@ class echo final : public node::server {
 
 node::task<> sink(node::self me) {
   while (true) co_await me.receive();
+}
+
+// Once the group has its size, the oldest member leaves for each one that joins.
+node::task<> churn(node::self me, int size, int count) {
+  auto const change = [&](std::string_view what, int id) {
+    auto member = me.pid();
+    member.id = static_cast<std::uint32_t>(1'000 + id);
+    return make(tup(am(what), am("pg"), am("group"), std::vector{member}));
+  };
+  std::vector log{make(tup(am("replay"), me.pid())), make(am("replayed"))};
+  for (int i = 0; i < size + count; ++i) {
+    log.push_back(change("join", i));
+    if (i >= size) log.push_back(change("leave", i - size));
+    if (i % per_message != 0) continue;
+    auto const request = make(tup(am("entries"), std::exchange(log, {})));
+    auto const refused = co_await me.call({"remora", "us@h"}, request, 5s);
+    base::check(refused && (*refused)->what() == etf::kind::nil, "hot_paths: the log is accepted");
+  }
 }
 
 node::task<> ask(node::self me, std::string_view kind, int count) {
@@ -74,6 +94,10 @@ int main(int argc, char** argv) {
   std::string const kind = argv[1]; // NOLINT(cppcoreguidelines-pro-bounds-pointer-arithmetic)
   int const count =
       std::atoi(argv[2]); // NOLINT(cppcoreguidelines-pro-bounds-pointer-arithmetic,cert-err34-c)
-  w.spawn(them, [&](node::self me) { return ask(me, kind, count); });
+  w.spawn(them, [&](node::self me) {
+    if (kind == "room") return churn(me, 3'000, count);
+    if (kind == "lobby") return churn(me, 30'000, count);
+    return ask(me, kind, count);
+  });
   w.run();
 }

@@ -145,6 +145,42 @@ TEST_CASE(
   CHECK(p.hear("{update,b1,[{h,b9,[]}]}").size() == 1); // refused: not a list
 }
 
+TEST_CASE("pg: the changes of a batch share one update, and an older scope gets each at once") {
+  paper p;
+  p.hear("{discover,b1,1}");
+  p.hear("{discover,c1}");
+  p.s.begin_batch();
+  CHECK(p.join("g", "p1") == lines{"watch p1", "send c1 {join,us1,g,p1}"});
+  CHECK(p.join("f", "p1") == lines{"send c1 {join,us1,f,p1}"});
+  CHECK(p.leave("g", "p1") == lines{"send c1 {leave,us1,p1,[g]}"});
+  p.s.end_batch(p.effects);
+  CHECK(p.take() == lines{"send b1 {update,us1,[{g,[p1],[]},{f,[p1],[]},{g,[],[p1]}]}"});
+  CHECK(p.join("g", "p1") == lines{"send b1 {update,us1,[{g,[p1],[]}]}", "send c1 {join,us1,g,p1}"});
+}
+
+TEST_CASE("pg: a scope that is met during a batch hears of each join once") {
+  paper p;
+  p.s.begin_batch();
+  p.join("g", "p1");
+  CHECK(p.hear("{discover,b1,1}").front() == "send b1 {'$gen_cast',{local_data,us1,1,#{g => [p1]}}}");
+  p.s.end_batch(p.effects);
+  CHECK(p.take().empty());
+}
+
+TEST_CASE("pg: a large batch is sent in parts") {
+  paper p;
+  p.hear("{discover,b1,1}");
+  p.join("g", "p1");
+  auto const group = etf::make(std::string(20'000, 'g'));
+  p.s.begin_batch();
+  for (int i = 0; i < 5; ++i) p.s.join(group, paper::pids("p1"), false, p.effects);
+  p.s.end_batch(p.effects);
+  std::vector<std::size_t> entries;
+  for (auto const& e : p.effects)
+    entries.push_back(std::get<pg::update>(*pg::read(std::get<pg::send>(e).message)).groups.size());
+  CHECK(entries == std::vector<std::size_t>{2, 2, 1});
+}
+
 TEST_CASE("pg: a discover is answered by all that is local, and by a discover if it is of a stranger") {
   paper p;
   CHECK(p.hear("{discover,b1}") ==
