@@ -3,6 +3,9 @@
 %%% To the companion this process is a peer in the protocol of `pg', and its only one. Events never pile up for a
 %%% companion that does not read: they are dropped, and the whole scope is sent when the connection takes data again.
 %%%
+%%% A lone change is sent at once. Those after it share a message: all of the next millisecond, or
+%%% only those that have already arrived if this VM has subscribers, who must not wait.
+%%%
 %%% The companion announces members only if it was sent the control request `join'. They are joined in `pg' from here.
 %%% @private
 -module(remora_pg_feed).
@@ -11,16 +14,25 @@
 -export([start_link/2, stop/1, flush/2, has_peer/1]).
 -export([init/1, handle_continue/2, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
+-type change() :: {Group :: term(), Joined :: [pid()], Left :: [pid()]}.
+
 -record(state, {
     scope :: atom(),
     %% The companion's process for the scope.
     peer :: {atom(), node()},
     %% The subscription to `pg', or `none' while the connection is full.
     events = none :: reference() | none,
+    %% The changes that have not been sent, newest first, and their size.
+    unsent = [] :: [change()],
+    unsent_bytes = 0 :: non_neg_integer(),
+    %% Whether the message `gathered' is on its way.
+    is_gathering = false :: boolean(),
     %% The members that the companion has announced. It must not hear of them again from here.
     announced = #{} :: #{Group :: term() => [pid()]}
 }).
 
+-define(GATHER_MS, 1).
+-define(UPDATE_BYTES_MAX, 32 bsl 10).
 -define(RETRY_MS, 50).
 -define(STOP_MS, 2_000).
 
@@ -59,7 +71,7 @@ handle_continue(meet, #state{scope = Scope, peer = Peer} = State) ->
     {noreply, send_scope(State)}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, ok, #state{}}.
-handle_call(_Flush, _From, State) -> {reply, ok, State}.
+handle_call(_Flush, _From, State) -> {reply, ok, send_update(State)}.
 
 -spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
 handle_cast({sync, _Peer, Groups}, #state{announced = Announced} = State) ->
@@ -69,9 +81,11 @@ handle_cast(_Other, State) -> {noreply, State}.
 
 -spec handle_info(term(), #state{}) -> {noreply, #state{}} | {stop, term(), #state{}}.
 handle_info({Events, join, Group, Pids}, #state{events = Events} = State) ->
-    {noreply, send({join, self(), Group, Pids}, State)};
+    {noreply, add({Group, Pids, []}, State)};
 handle_info({Events, leave, Group, Pids}, #state{events = Events} = State) ->
-    {noreply, send({leave, self(), Pids, [Group]}, State)};
+    {noreply, add({Group, [], Pids}, State)};
+handle_info(gathered, #state{unsent = []} = State) -> {noreply, State#state{is_gathering = false}};
+handle_info(gathered, State) -> {noreply, gather(send_update(State))};
 %% An empty join changes nothing, and shows whether the connection takes data.
 handle_info(retry, #state{peer = Peer} = State) ->
     case erlang:send(Peer, {join, self(), none, []}, [noconnect, nosuspend]) of
@@ -88,6 +102,31 @@ handle_info(_Other, State) -> {noreply, State}.
 -spec terminate(term(), #state{}) -> ok.
 terminate(_Reason, #state{scope = Scope, announced = Announced}) ->
     maps:foreach(fun(Group, Pids) -> remora_pg:call_pg(leave, Scope, Group, Pids) end, Announced).
+
+-spec add(change(), #state{}) -> #state{}.
+add(_Change, #state{events = none} = State) ->
+    State; % The whole scope will be sent.
+add(Change, #state{is_gathering = false} = State) ->
+    gather(send_update(State#state{unsent = [Change]}));
+add(Change, #state{unsent = Unsent, unsent_bytes = Before} = State) ->
+    case Before + erlang:external_size(Change) of
+        Bytes when Bytes > ?UPDATE_BYTES_MAX, Unsent =/= [] -> add(Change, send_update(State));
+        Bytes -> State#state{unsent = [Change | Unsent], unsent_bytes = Bytes}
+    end.
+
+-spec gather(#state{}) -> #state{}.
+gather(State) ->
+    _ = case remora_state:subscriptions(pg) of
+            0 -> erlang:send_after(?GATHER_MS, self(), gathered);
+            _ -> self() ! gathered
+        end,
+    State#state{is_gathering = true}.
+
+-spec send_update(#state{}) -> #state{}.
+send_update(#state{unsent = []} = State) ->
+    State;
+send_update(#state{unsent = Unsent} = State) ->
+    send({update, self(), lists:reverse(Unsent)}, State#state{unsent = [], unsent_bytes = 0}).
 
 send_scope(#state{scope = Scope, announced = Announced} = State) ->
     {Events, Groups} = pg:monitor_scope(Scope),

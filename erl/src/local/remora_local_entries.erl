@@ -308,17 +308,17 @@ from_operation(_Other) -> none.
 %% @doc Also returns the processes that need a monitor from now on.
 -spec record(change(), entries()) -> {[pid()], entries()}.
 record(#entry{scope = Scope, kind = Kind, key = Key, pid = Pid, metadata = Metadata, stamp = Stamp}, Entries) ->
-    #entries{index = Index, stamp = Last} = Entries,
+    #entries{index = Index, usage = Usage, stamp = Last} = Entries,
     {Item, Size} = {{Kind, Scope, Key}, bytes(Key) + bytes(Metadata)},
     {New, Items} = case Index of
                        #{Pid := Held} -> {[], Held};
                        #{} -> {[Pid], #{}}
                    end,
     Counted = case Items of
-                  #{Item := Before} -> use({scope, Scope}, 0, Size - Before, Entries);
-                  #{} -> use({scope, Scope}, 1, Size, Entries)
+                  #{Item := Before} -> use({scope, Scope}, 0, Size - Before, Usage);
+                  #{} -> use({scope, Scope}, 1, Size, Usage)
               end,
-    {New, Counted#entries{index = Index#{Pid => Items#{Item => Size}}, stamp = latest(Stamp, Last)}};
+    {New, Entries#entries{index = Index#{Pid => Items#{Item => Size}}, usage = Counted, stamp = latest(Stamp, Last)}};
 record(#removal{scope = Scope, kind = Kind, key = Key, pid = Pid}, Entries) ->
     {[], remove({Kind, Scope, Key}, Pid, Entries)};
 record({moved, Scope, Key, From}, Entries) -> {[], remove({name, Scope, Key}, From, Entries)};
@@ -342,16 +342,17 @@ record({clear, Id}, #entries{index = Index, usage = Usage} = Entries) ->
 latest(Stamp, Last) when Stamp >= ?FENCED -> Last;
 latest(Stamp, Last) -> max(Stamp, Last).
 
-remove({_, Scope, _} = Item, Pid, #entries{index = Index} = Entries) ->
+remove({_, Scope, _} = Item, Pid, #entries{index = Index, usage = Usage} = Entries) ->
     case Index of
         #{Pid := #{Item := Size} = Items} ->
-            use({scope, Scope}, -1, -Size, Entries#entries{index = Index#{Pid := maps:remove(Item, Items)}});
+            Entries#entries{index = Index#{Pid := maps:remove(Item, Items)},
+                            usage = use({scope, Scope}, -1, -Size, Usage)};
         #{} -> Entries
     end.
 
-count_joins(Scope, Group, Pids, By, #entries{index = Index} = Entries) ->
+count_joins(Scope, Group, Pids, By, #entries{index = Index, usage = Usage} = Entries) ->
     {New, Indexed} = count({group, Scope, Group}, By, Pids, Index),
-    {New, use({pg_scope, Scope}, By * length(Pids), 0, Entries#entries{index = Indexed})}.
+    {New, Entries#entries{index = Indexed, usage = use({pg_scope, Scope}, By * length(Pids), 0, Usage)}}.
 
 %% Returns the processes that are new in the index, and the index.
 count(Item, By, Pids, Index) -> lists:foldl(fun(Pid, Acc) -> add(Item, By, Pid, Acc) end, {[], Index}, Pids).
@@ -363,9 +364,9 @@ add(Item, By, Pid, {New, Index}) ->
         #{} -> {[Pid | New], Index#{Pid => #{Item => By}}}
     end.
 
-use(Id, MoreCount, MoreBytes, #entries{usage = Usage} = Entries) ->
+use(Id, MoreCount, MoreBytes, Usage) ->
     {Count, Bytes} = maps:get(Id, Usage, {0, 0}),
-    Entries#entries{usage = Usage#{Id => {Count + MoreCount, Bytes + MoreBytes}}}.
+    Usage#{Id => {Count + MoreCount, Bytes + MoreBytes}}.
 
 owners({global, _}, #global_name{pid = Pid}) -> [Pid];
 owners({campaign, _, Pid}, _) -> [Pid];
@@ -376,15 +377,30 @@ scope_of({Kind, Scope, _}) when Kind =:= name; Kind =:= member -> {scope, Scope}
 scope_of(_) -> none.
 
 %% @doc Removes all that these processes held; the changes are recorded already. There is one leave for each group,
-%% because a change rewrites the group's whole row.
+%% because each change costs an event and a message to every node.
 -spec ended([pid()], entries()) -> {[change()], entries()}.
-ended(Pids, #entries{index = Index} = Entries) ->
-    Held = items(maps:with(Pids, Index)),
+ended(Pids, #entries{index = Before, usage = Usage, desired = Desired} = Entries) ->
+    {Held, Index} = take_items(Pids, [], Before),
     Removals = [#removal{scope = Scope, kind = Kind, key = Key, pid = Pid, reason = ended}
                 || {Scope, Kind, Key, Pid} <- entry_ids_of(Held)],
-    Changes = Removals ++ by_group(leave, Held) ++ [{unset, Id} || {_, Id, _} <- Held, scope_of(Id) =:= none],
-    Recorded = lists:foldl(fun(Change, Before) -> element(2, record(Change, Before)) end, Entries, Changes),
-    {Changes, Recorded#entries{index = maps:without(Pids, Recorded#entries.index)}}.
+    Ids = [Id || {_, Id, _} <- Held, scope_of(Id) =:= none],
+    {Removals ++ by_group(leave, Held) ++ [{unset, Id} || Id <- Ids],
+     Entries#entries{index = Index, usage = lists:foldl(fun free/2, Usage, Held),
+                     desired = maps:without(Ids, Desired)}}.
+
+take_items([Pid | Pids], Held, Index) ->
+    case maps:take(Pid, Index) of
+        {Items, Others} -> take_items(Pids, items(Pid, Items) ++ Held, Others);
+        error -> take_items(Pids, Held, Index)
+    end;
+take_items([], Held, Index) -> {Held, Index}.
+
+free({_Pid, Item, SizeOrJoins}, Usage) ->
+    case scope_of(Item) of
+        {scope, _} = Id -> use(Id, -1, -SizeOrJoins, Usage);
+        {pg_scope, _} = Id -> use(Id, -SizeOrJoins, 0, Usage);
+        none -> Usage
+    end.
 
 %% ---- What a replay needs --------------------------------------------------------------------------------------------
 
@@ -405,7 +421,9 @@ memberships(#entries{index = Index}) -> by_group(join, items(Index)).
 -spec entry_ids(entries()) -> [entry_id()].
 entry_ids(#entries{index = Index}) -> entry_ids_of(items(Index)).
 
-items(Index) -> [{Pid, Item, Count} || {Pid, Items} <- maps:to_list(Index), {Item, Count} <- maps:to_list(Items)].
+items(Index) -> [Item || {Pid, Items} <- maps:to_list(Index), Item <- items(Pid, Items)].
+
+items(Pid, Items) -> [{Pid, Item, Count} || {Item, Count} <- maps:to_list(Items)].
 
 entry_ids_of(Items) ->
     [{Scope, Kind, Key, Pid} || {Pid, {Kind, Scope, Key}, _} <- Items, Kind =:= name orelse Kind =:= member].

@@ -62,12 +62,14 @@
 -define(RECONNECT_MS, 1_000). % A companion that ended its scopes because it shuts down is gone by then.
 -define(ENDED_MAX, 10_000).
 -define(AT_ONCE, 4_096).
+-define(HEAP_WORDS, 46_000).  % A full message of the stream fits, so that a burst needs few collections.
 -define(UNSEEN_MS, 5_000).    % After this long, other nodes are taken to have a write.
 -define(UNSEEN, {?MODULE, unseen}).
 -define(TIME_MAX, 1 bsl 59).  % No clock gives a greater stamp. Skipping those early avoids arithmetic on big integers.
 
 -spec start_link() -> gen_server:start_ret().
-start_link() -> gen_server:start_link({local, ?MODULE}, ?MODULE, [], []).
+start_link() ->
+    gen_server:start_link({local, ?MODULE}, ?MODULE, [], [{spawn_opt, [{min_heap_size, ?HEAP_WORDS}]}]).
 
 %% ---- In the caller --------------------------------------------------------------------------------------------------
 
@@ -272,7 +274,7 @@ handle_info({remora_mirror, _, _, _, Changes} = Message, #state{mirror = Mirror,
         gap -> {noreply, fill_gap(State)};
         Received -> {noreply, publish(Received, observe_stamps(Changes, 0, State))}
     end;
-handle_info({{?MODULE, ended}, _, process, Pid, _}, State) -> {noreply, step({ended, more_ended([Pid], 1)}, State)};
+handle_info({holder_ended, _, process, Pid, _}, State) -> {noreply, step({ended, more_ended([Pid], 1)}, State)};
 handle_info({claim_ended, _, _, _} = Event, State) -> {noreply, step(Event, State)};
 handle_info(companion_silent, #state{link = #link{node = Node}, pg = none} = State) ->
     ok = remora_mirror:companion_silent(Node),
@@ -315,7 +317,7 @@ format_status(Status) -> Status.
 
 more_ended(Pids, ?ENDED_MAX) -> Pids;
 more_ended(Pids, Count) ->
-    receive {{?MODULE, ended}, _, process, Pid, _} -> more_ended([Pid | Pids], Count + 1)
+    receive {holder_ended, _, process, Pid, _} -> more_ended([Pid | Pids], Count + 1)
     after 0 -> Pids
     end.
 
@@ -360,6 +362,10 @@ perform({store, Change}, State) ->
         none -> tell(News, State);
         ForPg -> remora_pg:change(ForPg), State % Subscribers hear of it from the companion's copy of `pg'.
     end;
+perform({store_exit, {leave, Scope, Group, Pids} = Leave}, State) ->
+    _ = remora_rows:store(Leave),
+    remora_pg:change({exited, Scope, Group, Pids}),
+    State;
 perform({reply_after_pg, From, Answer}, State) -> remora_pg:reply(From, Answer), State;
 perform({global, Id, Request, Meant, Deadline}, #state{global = Global} = State) ->
     remora_global:submit(Global, Id, Request, Meant, Deadline),
@@ -368,7 +374,7 @@ perform({reply, From, Answer}, State) ->
     Told = tell([], State), % The event of a write comes before its answer.
     gen_server:reply(From, Answer),
     Told;
-perform({monitor, Pid}, State) -> _ = monitor(process, Pid, [{tag, {?MODULE, ended}}]), State;
+perform({monitor, Pid}, State) -> _ = monitor(process, Pid, [{tag, holder_ended}]), State;
 perform(ship, State) -> self() ! ship, State;
 perform(gather, State) -> _ = erlang:send_after(1, self(), gathered), State;
 perform({backlog, Any}, State) -> remora_state:set_backlog(Any), State;
