@@ -14,6 +14,7 @@
 #   BENCH_ONLY=native     one function as a remora service, a port, a plain ei C-node and a NIF, a table of its own (native.erl)
 #   BENCH_ONLY=entities   calls, starts, memory and failover of entities (entities.erl); BENCH_PARTS="calls many" selects parts
 #   BENCH_ONLY=broadcast  broadcasts beside one relay for each VM (broadcast.erl); BENCH_MODES="hidden" selects modes
+#   BENCH_ONLY=crowd      many processes join, register and exit, beside pg and syn (crowd.erl)
 #   BENCH_PHOENIX="DIR.." the ebins of github.com/phoenixframework/phoenix_pubsub and of Elixir with its logger
 #   BENCH_ONLY=durable    durable entities beside the recipe of entity_state.md, on PostgreSQL; needs root
 #   BENCH_HORDE="DIR.."   the ebins of github.com/elixir-horde/horde, of its dependencies, and of Elixir with its logger
@@ -69,7 +70,7 @@ calls() {
 }
 durable() { "$root/test/gleam/on_otp27.sh" "$root/test/durable/run.sh" bench; }
 
-complete=${BENCH_ONLY:-calls fleet native entities broadcast}
+complete=${BENCH_ONLY:-calls fleet native entities broadcast crowd}
 case ${BENCH_ONLY:-} in
   scale)
     run scale
@@ -84,13 +85,14 @@ case ${BENCH_ONLY:-} in
   calls) (unset BENCH_ONLY && calls) ;;
   native) native ;;
   durable) durable ;;
-  entities | broadcast) run "$BENCH_ONLY" ;;
+  entities | broadcast | crowd) run "$BENCH_ONLY" ;;
   '')
     calls
     [ "${BENCH_CLUSTER_RUNS:-}" = 0 ] || run fleet
     native
     run entities
     run broadcast
+    run crowd
     if [ "$(id -u)" = 0 ]; then
       durable
       complete="$complete durable"

@@ -1,0 +1,142 @@
+%% crowd: on each of three VMs, many processes start, join or register, stay, and then exit together.
+%% 64 arrive at a time, and a phase ends when all VMs have its result. Each way gets a new cluster,
+%% the ways take turns, and the figures are medians in operations a second.
+%%
+%%   rooms, own, lobby   2,000 processes of each VM join 100 groups, 2,000 groups or one. The ways
+%%                       are visible and hidden companions, and pg on VMs without remora.
+%%   large_lobby         10,000 of each VM join one group, with visible companions.
+%%   names, members      20,000 of each VM register in a native scope or join 100 of its groups,
+%%                       beside syn on VMs without remora.
+-module(crowd).
+-export([main/0]).
+%% These run on the VMs.
+-export([start/1, arrive/2, depart/0, await/3]).
+
+-define(VMS, 3).
+-define(AT_ONCE, 64).
+-define(ROUNDS, 5).
+-define(SCOPE, crowd).
+-define(POLL_MS, 5).
+-define(LONG_MS, 300_000).
+
+loads(visible) -> loads(pg) ++ [large_lobby];
+loads(Way) when Way =:= hidden; Way =:= pg -> [rooms, own, lobby];
+loads(arbitrated) -> [names];
+loads(Way) when Way =:= eventual; Way =:= syn -> [names, members].
+
+%% Returns the processes of each VM, and the number of their keys.
+size_of(warm_up) -> {1, 1};
+size_of(rooms) -> {2_000, 100};
+size_of(own) -> {2_000, 2_000};
+size_of(lobby) -> {2_000, 1};
+size_of(large_lobby) -> {10_000, 1};
+size_of(names) -> {20_000, 20_000};
+size_of(members) -> {20_000, 100}.
+
+main() ->
+    Dir = os:getenv("BENCH_DIR"),
+    Epmd = remora_ct:start_epmd(Dir),
+    %% Schedulers that spin would take the shared cores from the other VMs.
+    Args = ["+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none"],
+    Opts = (shim_ct:peer_opts(?MODULE))#{epmd_port => maps:get(port, Epmd), cookie => "bench",
+                                         dir => Dir, otp_args => Args},
+    Ways = [visible, hidden, pg, eventual, arbitrated | scopes:syn()],
+    Results = [Result || _ <- lists:seq(1, ?ROUNDS), Way <- Ways, Result <- measure(Way, Opts)],
+    io:format("crowd, operations a second~n"),
+    [report(Row, proplists:get_all_values(Row, Results))
+     || Row <- lists:sort(proplists:get_keys(Results))],
+    remora_ct:stop(Epmd),
+    halt(0).
+
+report({Load, Phase, Way}, Rates) ->
+    Median = lists:nth(length(Rates) div 2 + 1, lists:sort(Rates)),
+    bench:record(lists:concat([crowd_, Load, "_", Phase]), Way, Median),
+    io:format("  ~-12s ~-7s ~-11s ~7b~n", [Load, Phase, Way, round(Median)]).
+
+measure(Way, Opts) ->
+    Vms = [remora_ct:start_peer(Opts#{name => remora_ct:unique("vm")}) || _ <- lists:seq(1, ?VMS)],
+    Companions = [start_companion(Vm, Way) || Way =/= pg, Way =/= syn, Vm <- Vms],
+    shim_ct:await_global(Vms),
+    on_all(Vms, start, [Way]),
+    _ = phases(Vms, Way, warm_up), % All scopes have met after this.
+    Results = [Result || Load <- loads(Way), Result <- phases(Vms, Way, Load)],
+    lists:foreach(fun remora_ct:kill/1, Vms),
+    lists:foreach(fun shim_ct:gone/1, Companions),
+    Results.
+
+start_companion(Vm, Way) ->
+    {ok, _} = shim_ct:start(Vm, #{visibility => case Way of hidden -> hidden; _ -> visible end}),
+    #{os_pid => shim_ct:os_pid(Vm)}.
+
+phases(Vms, Way, Load) ->
+    All = ?VMS * element(1, size_of(Load)),
+    Rate = fun(Step, Arguments, Total) ->
+               timer:sleep(300), % The previous phase may have left work, such as a hidden copy.
+               Run = fun() -> on_all(Vms, Step, Arguments), on_all(Vms, await, [Way, Load, Total]) end,
+               All * 1_000_000 / element(1, timer:tc(Run))
+           end,
+    Arrivals = Rate(arrive, [Way, Load], All),
+    [{{Load, arrive, Way}, Arrivals}, {{Load, exit, Way}, Rate(depart, [], 0)}].
+
+on_all(Vms, Function, Arguments) ->
+    remora_ct:pmap(fun(Vm) -> ok = remora_ct:rcall(Vm, ?MODULE, Function, Arguments, ?LONG_MS) end, Vms).
+
+%% ---- On the VMs ---------------------------------------------------------------------------------
+
+start(pg) ->
+    {ok, _} = pg:start(pg),
+    ok;
+start(syn) ->
+    true = code:add_patha(os:getenv("BENCH_SYN")),
+    {ok, _} = application:ensure_all_started(syn),
+    syn:add_node_to_scopes([?SCOPE]);
+start(_Way) ->
+    remora_scope:start(?SCOPE).
+
+arrive(Way, Load) ->
+    {Count, Keys} = size_of(Load),
+    Start = fun(N) ->
+                Parent = self(),
+                Pid = spawn(fun() -> Parent ! enter(Way, Load, N rem Keys), timer:sleep(infinity) end),
+                receive Result -> ok = Result, Pid end
+            end,
+    Chains = remora_ct:pmap(fun(First) -> lists:map(Start, lists:seq(First, Count, ?AT_ONCE)) end,
+                            lists:seq(1, min(Count, ?AT_ONCE))),
+    Keep = fun() -> receive depart -> [exit(Pid, kill) || Pids <- Chains, Pid <- Pids] end end,
+    true = register(?MODULE, spawn(Keep)),
+    ok.
+
+depart() ->
+    ?MODULE ! depart,
+    ok.
+
+enter(pg, _, N) -> pg:join({room, N}, self());
+enter(Way, _, N) when Way =:= visible; Way =:= hidden -> remora_groups:join({room, N}, self());
+enter(syn, names, N) -> syn:register(?SCOPE, name(N), self(), #{n => N});
+enter(syn, _, N) -> syn:join(?SCOPE, integer_to_binary(N), self(), #{n => N});
+enter(Mode, names, N) -> remora_scope:register(?SCOPE, name(N), self(), #{n => N}, #{mode => Mode});
+enter(_, _, N) -> remora_scope:join(?SCOPE, integer_to_binary(N), self(), #{n => N}).
+
+name(N) -> <<(atom_to_binary(node()))/binary, $-, (integer_to_binary(N))/binary>>.
+
+%% It waits for one group after the other, so that the polling costs little.
+await(Way, Load, Total) when Way =:= visible; Way =:= hidden; Way =:= pg ->
+    {_, Groups} = size_of(Load),
+    Await = fun(N) -> poll(fun() -> length(members(Way, {room, N})) =:= Total div Groups end) end,
+    lists:foreach(Await, lists:seq(0, Groups - 1));
+await(Way, Load, Total) ->
+    poll(fun() -> ets:info(table(Way, Load), size) =:= Total end).
+
+poll(IsDone) ->
+    case IsDone() of
+        true -> ok;
+        false -> timer:sleep(?POLL_MS), poll(IsDone)
+    end.
+
+members(pg, Group) -> pg:get_members(Group);
+members(_, Group) -> element(2, remora_groups:members(Group)).
+
+table(syn, names) -> syn_backbone:get_table_name(syn_registry_by_name, ?SCOPE);
+table(syn, _) -> syn_backbone:get_table_name(syn_pg_by_name, ?SCOPE);
+table(_, names) -> remora_scope_names;
+table(_, _) -> remora_scope_members.
