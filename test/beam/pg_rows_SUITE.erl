@@ -7,7 +7,7 @@
 
 all() ->
     [rows_equal_lists, readers_see_whole_changes_in_order, a_second_read_replays_nothing,
-     a_stage_takes_its_journals_along].
+     a_stage_takes_its_journals_along, kept_members_cost_the_same_among_many].
 
 suite() -> [{timetrap, {minutes, 2}}].
 
@@ -89,8 +89,7 @@ readers_see_whole_changes_in_order(_) ->
 a_second_read_replays_nothing(_) ->
     own(join, pids(1, 10_000)),
     [own(leave, [Pid]) || Pid <- pids(1, 4_000)],
-    Reductions = fun() -> element(2, process_info(self(), reductions)) end,
-    Read = fun() -> Before = Reductions(), [_ | _] = members(), exit(Reductions() - Before) end,
+    Read = fun() -> Before = reductions(), [_ | _] = members(), exit(reductions() - Before) end,
     Cost = fun() ->
                {_, Ref} = spawn_opt(Read, [monitor, {min_heap_size, 1_000_000}]),
                receive {'DOWN', Ref, _, _, Count} -> Count end
@@ -107,6 +106,24 @@ a_stage_takes_its_journals_along(_) ->
     ?assertEqual([1, 1, 1], sizes()),
     ?assertEqual(pids(1, 500), members()).
 
+%% Each process of an unheard node leaves twice and then joins three times, so one join is new.
+kept_members_cost_the_same_among_many(_) ->
+    [ets:new(Table, [named_table]) || Table <- [remora_services, remora_kept_members]],
+    true = ets:insert(remora_services, {unheard, [node()]}),
+    Report = fun(What, Pids, Passed) ->
+                 ?assertEqual([{What, scope, group, Passed}],
+                              remora_unheard:without_kept([{What, scope, group, Pids}]))
+             end,
+    Cost = fun(Pids) ->
+               Before = reductions(),
+               [Report(leave, [Pid, Pid], []) || Pid <- Pids],
+               [Report(join, [Pid, Pid, Pid], [Pid]) || Pid <- Pids],
+               reductions() - Before
+           end,
+    ?assert(Cost(pids(1, 5_000)) =< 15 * Cost(pids(1, 500))),
+    ?assertEqual([], ets:tab2list(remora_kept_members)).
+
+reductions() -> element(2, process_info(self(), reductions)).
 foreign(Changes) -> ok = remora_pg_rows:change_foreign(remora_groups, ?KEY, Changes).
 own(What, Pids) -> remora_pg_rows:change_own(What, scope, group, Pids).
 members() -> remora_pg_rows:members(scope, group).

@@ -18,8 +18,7 @@
 -export([init/1, handle_continue/2, handle_call/3, handle_cast/2, handle_info/2]).
 
 -type membership() :: {Scope :: atom(), Group :: term(), [pid()]}.
--type change() :: {join | leave | exited, Scope :: atom(), Group :: term(), [pid()]}
-                | {start | clear, Scope :: atom()}.
+-type change() :: {join | leave, Scope :: atom(), Group :: term(), [pid()]} | {start | clear, Scope :: atom()}.
 -type monitors() :: #{Scope :: atom() => reference()}.
 
 -define(RESTART_MS, 1_000). % The supervisor of the application's own scope gets the first chance to restart it.
@@ -185,10 +184,6 @@ handle_cast({join, Scope, Group, Pids}, Monitors) ->
     end;
 handle_cast({leave, Scope, Group, Pids}, Monitors) ->
     _ = call_pg(leave, Scope, Group, Pids),
-    count(Scope, Group, Pids, -1),
-    {noreply, Monitors};
-%% `pg' monitors its members too, so it needs no call.
-handle_cast({exited, Scope, Group, Pids}, Monitors) ->
     count(Scope, Group, Pids, -1),
     {noreply, Monitors};
 handle_cast({clear, Scope}, Monitors) ->

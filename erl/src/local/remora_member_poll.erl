@@ -78,7 +78,7 @@ poll() ->
             Scopes = [Scope || {Scope} <- ets:tab2list(remora_scopes)],
             Results = remora_erpc:multicall(Nodes, ?MODULE, announced, [Scopes], ?ASK_MS),
             Answers = lists:flatmap(fun answer/1, lists:zip(Nodes, Results)),
-            {Us, ok} = timer:tc(remora_store, settle_members, [maps:from_list(Answers), Gone]),
+            Us = remora_store:settle_members(maps:from_list(Answers), Gone),
             _ = erlang:send_after(max(?PAUSE_MS, ?PAUSE_PER_WORK * Us div 1_000), self(), poll),
             polling
     end.

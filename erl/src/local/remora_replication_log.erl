@@ -49,7 +49,6 @@
                | {claim_ended, Name :: term(), pid(), Successor :: pid() | undefined}
                | {scope_ended, scope()}.
 -type effect() :: {store, remora_local_entries:change()}
-                | {store_exit, remora_local_entries:change()} % A leave that this VM's `pg' notices itself.
                 | {monitor, pid()}
                 | {reply, From :: term(), {ok, Answer :: term()} | {error, timeout}}
                 | {reply_after_pg, From :: term(), {ok, Answer :: term()}} % Once this VM's `pg' has the stored changes.
@@ -171,7 +170,7 @@ on({global_answer, Id, Answer}, Read, #log{in_vm = InVm} = Log) ->
     name_answered(Request, Answer, vm, Read, untrack(Request, Log#log{in_vm = Others}));
 on({ended, Pids}, _Read, #log{entries = Before} = Log) ->
     {Changes, Entries} = remora_local_entries:ended(Pids, Before),
-    lists:foldl(fun commit_exit/2, Log#log{entries = Entries}, Changes);
+    lists:foldl(fun(Change, Acc) -> log(Change, emit({store, Change}, Acc)) end, Log#log{entries = Entries}, Changes);
 %% The removal is logged too, because a later put of the same entry may be on its way to the companion.
 on({lost, Scope, Key, Pid, Holder}, Read, Log) ->
     Removal = #removal{scope = Scope, kind = name, key = Key, pid = Pid, reason = conflict},
@@ -528,12 +527,6 @@ forget_unless_held(Name, Holder, #log{entries = Entries} = Log) ->
 %% ---- The log --------------------------------------------------------------------------------------------------------
 
 commit(Changes, Log) -> lists:foldl(fun log/2, store(Changes, Log), Changes).
-
-commit_exit(Change, Log) ->
-    case is_for_vm_pg(Change, Log) of
-        true -> emit({store_exit, Change}, Log);
-        false -> log(Change, emit({store, Change}, Log))
-    end.
 
 store(Changes, Log) -> lists:foldl(fun(Change, Acc) -> record(Change, emit({store, Change}, Acc)) end, Log, Changes).
 

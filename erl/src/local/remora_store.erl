@@ -198,11 +198,14 @@ await_names_of_sidecar(Companion) ->
                  end,
     remora_time:await_by_clock(IsReadable, ?NAMES_MS).
 
-%% @doc Returns when the tables have the members that unheard nodes have listed.
--spec settle_members(#{node() => remora_unheard:answer()}, Gone :: [node()]) -> ok.
+%% @doc Returns when the tables have the members that unheard nodes have listed. The result is the time that the
+%% store has spent on it, without the wait in its mailbox.
+-spec settle_members(#{node() => remora_unheard:answer()}, Gone :: [node()]) -> Us :: integer().
 settle_members(Answers, Gone) ->
-    _ = call({settle_members, Answers, Gone}, infinity),
-    ok.
+    case call({settle_members, Answers, Gone}, infinity) of
+        {ok, Us} -> Us;
+        {error, _} -> 0
+    end.
 
 %% A request that found no process was not carried out, so it is safe to repeat while the supervisor restarts this one.
 call(Request, Timeout) ->
@@ -250,7 +253,8 @@ handle_call({subscribe, Topic, Pid}, _From, #state{features = Before} = State) -
         false -> {reply, {error, not_running}, State}
     end;
 handle_call({settle_members, Answers, Gone}, _From, State) ->
-    {reply, ok, tell(remora_mirror:settle(Answers, Gone), State)};
+    {Us, Settled} = timer:tc(fun() -> tell(remora_mirror:settle(Answers, Gone), State) end),
+    {reply, {ok, Us}, Settled};
 handle_call({follow, Node, Line}, From, State) ->
     Disconnected = follow_visibility(remora_state:is_hidden(), disconnect(State)),
     true = link(Line),
@@ -362,10 +366,6 @@ perform({store, Change}, State) ->
         none -> tell(News, State);
         ForPg -> remora_pg:change(ForPg), State % Subscribers hear of it from the companion's copy of `pg'.
     end;
-perform({store_exit, {leave, Scope, Group, Pids} = Leave}, State) ->
-    _ = remora_rows:store(Leave),
-    remora_pg:change({exited, Scope, Group, Pids}),
-    State;
 perform({reply_after_pg, From, Answer}, State) -> remora_pg:reply(From, Answer), State;
 perform({global, Id, Request, Meant, Deadline}, #state{global = Global} = State) ->
     remora_global:submit(Global, Id, Request, Meant, Deadline),

@@ -21,7 +21,7 @@
 -type answer() :: {Announcer :: node() | undefined, [{key(), [pid()]}]} | unknown.
 -type change() :: {join | leave, Scope :: atom(), Group :: term(), [pid()]}.
 
--define(KEPT, remora_kept_members). % {key(), [pid()], TheirNodes}
+-define(KEPT, remora_kept_members). % {{key(), pid()}, Memberships}
 -define(NAMES, remora_kept_names).  % {Name, pid()}
 -define(STATE, remora_services).    % {unheard, [node()]}
 
@@ -56,7 +56,7 @@ set_nodes(Nodes) ->
     ok.
 
 %% @doc Takes changes that the companion reports, and leaves in them only the processes that do leave
-%% or are new. The kept members may be many, so a change of other nodes' members does not read them.
+%% or are new.
 -spec without_kept([change()]) -> [change()].
 without_kept(Changes) ->
     case {unheard_now(), ets:info(?KEPT, size)} of
@@ -68,24 +68,12 @@ without_kept(Changes) ->
     end.
 
 -spec without_kept(change(), Unheard :: [node()]) -> change().
-without_kept({leave, Scope, Group, Pids} = Leave, Unheard) ->
-    case lists:partition(fun(Pid) -> lists:member(node(Pid), Unheard) end, Pids) of
-        {[], _} ->
-            Leave;
-        {Kept, Gone} ->
-            ok = set_kept({Scope, Group}, Kept ++ kept({Scope, Group})),
-            {leave, Scope, Group, Gone}
-    end;
-without_kept({join, Scope, Group, Pids} = Join, _Unheard) ->
-    Nodes = nodes_of_kept({Scope, Group}),
-    case lists:any(fun(Pid) -> lists:member(node(Pid), Nodes) end, Pids) of
-        true ->
-            Kept = kept({Scope, Group}),
-            ok = set_kept({Scope, Group}, Kept -- Pids),
-            {join, Scope, Group, Pids -- Kept};
-        false ->
-            Join
-    end.
+without_kept({leave, Scope, Group, Pids}, Unheard) ->
+    {Kept, Gone} = lists:partition(fun(Pid) -> lists:member(node(Pid), Unheard) end, Pids),
+    ok = keep({Scope, Group}, Kept),
+    {leave, Scope, Group, Gone};
+without_kept({join, Scope, Group, Pids}, _Unheard) ->
+    {join, Scope, Group, take_back({Scope, Group}, Pids)}.
 
 %% @doc Takes a name that the companion has dropped, and returns whether it is kept.
 -spec withhold_name(Name :: term(), pid()) -> boolean().
@@ -117,7 +105,7 @@ forget_kept() ->
 %% @doc The scope has ended.
 -spec forget_kept(atom()) -> ok.
 forget_kept(Scope) ->
-    _ = ets:select_delete(?KEPT, [{{{'$1', '_'}, '_', '_'}, [{'=:=', '$1', {const, Scope}}], [true]}]),
+    _ = ets:select_delete(?KEPT, [{{{{'$1', '_'}, '_'}, '_'}, [{'=:=', '$1', {const, Scope}}], [true]}]),
     ok.
 
 %% @doc Returns the changes that give the tables the members which the nodes have listed.
@@ -130,7 +118,7 @@ settle(Answers) ->
                                (_Node, _Answer) -> true
                             end, Current),
     Changes = replace(maps:map(fun(_, {_, Members}) -> Members end, Listed)),
-    Lacking = lists:usort([Node || {_, _, Nodes} <- ets:tab2list(?KEPT), Node <- Nodes]
+    Lacking = lists:usort([node(Pid) || {{_, Pid}, _} <- ets:tab2list(?KEPT)]
                           ++ [node(Pid) || {_, Pid} <- ets:tab2list(?NAMES)]),
     Heard = [Node || {Node, {Announcer, _}} <- maps:to_list(Listed), IsHeard(Announcer)],
     ok = set_nodes(nodes() -- (Heard -- Lacking)),
@@ -154,13 +142,15 @@ replace(Listed) ->
                                    lists:append(maps:values(Listed))),
     Shown = maps:from_list([Row || {_, Pids} = Row <- remora_pg_rows:foreign(remora_groups),
                                    lists:any(IsListed, Pids)]),
+    AllKept = kept(),
     Replace = fun({Scope, Group} = Key) ->
                   Before = lists:filter(IsListed, maps:get(Key, Shown, [])),
-                  {Kept, KeptOfOthers} = lists:partition(IsListed, kept(Key)),
+                  Kept = lists:filter(IsListed, maps:get(Key, AllKept, [])),
                   Reported = [Pid || remora_state:is_up(), Pid <- Before -- Kept],
                   Actual = lists:filter(IsListed, lists:append(maps:get(Key, Wanted, []))),
                   Unreported = Actual -- Reported,
-                  ok = set_kept(Key, Unreported ++ KeptOfOthers),
+                  [] = take_back(Key, Kept -- Unreported),
+                  ok = keep(Key, Unreported -- Kept),
                   After = Reported ++ Unreported,
                   [{leave, Scope, Group, Before -- After}, {join, Scope, Group, After -- Before}]
               end,
@@ -168,25 +158,30 @@ replace(Listed) ->
                    ets:member(remora_scopes, Scope)],
     [Change || {_, _, _, [_ | _]} = Change <- lists:flatmap(Replace, Keys)].
 
-kept(Key) ->
-    case ets:lookup(?KEPT, Key) of
-        [{_, Pids, _}] -> Pids;
-        [] -> []
-    end.
+-spec kept() -> #{key() => [pid()]}.
+kept() ->
+    maps:groups_from_list(fun({Key, _}) -> Key end, fun({_, Pid}) -> Pid end,
+                          [Id || {Id, Count} <- ets:tab2list(?KEPT), _ <- lists:seq(1, Count)]).
 
--spec nodes_of_kept(key()) -> [node()].
-nodes_of_kept(Key) ->
-    case ets:member(?KEPT, Key) of
-        true -> ets:lookup_element(?KEPT, Key, 3);
-        false -> []
-    end.
+-spec keep(key(), [pid()]) -> ok.
+keep(Key, Pids) ->
+    lists:foreach(fun(Pid) -> ets:update_counter(?KEPT, {Key, Pid}, 1, {{Key, Pid}, 0}) end, Pids).
 
-set_kept(Key, Pids) ->
-    true = case Pids of
-               [] -> ets:delete(?KEPT, Key);
-               _ -> ets:insert(?KEPT, {Key, Pids, lists:usort([node(Pid) || Pid <- Pids])})
-           end,
-    ok.
+%% Returns the processes that were not kept.
+-spec take_back(key(), [pid()]) -> [pid()].
+take_back(_Key, []) ->
+    [];
+take_back(Key, [Pid | Pids]) ->
+    case ets:lookup(?KEPT, {Key, Pid}) of
+        [] ->
+            [Pid | take_back(Key, Pids)];
+        [{Id, 1}] ->
+            true = ets:delete(?KEPT, Id),
+            take_back(Key, Pids);
+        [{Id, Count}] ->
+            true = ets:insert(?KEPT, {Id, Count - 1}),
+            take_back(Key, Pids)
+    end.
 
 %% @doc Completes what this VM's own `pg' has, beside a hidden companion.
 -spec members(atom(), term(), InPg :: [pid()]) -> [pid()].
