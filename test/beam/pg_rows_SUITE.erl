@@ -7,6 +7,7 @@
 
 all() ->
     [rows_equal_lists, readers_see_whole_changes_in_order, a_second_read_replays_nothing,
+     own_members_cost_the_same_beside_many_others,
      a_stage_takes_its_journals_along, kept_members_cost_the_same_among_many].
 
 suite() -> [{timetrap, {minutes, 2}}].
@@ -89,22 +90,30 @@ readers_see_whole_changes_in_order(_) ->
 a_second_read_replays_nothing(_) ->
     own(join, pids(1, 10_000)),
     [own(leave, [Pid]) || Pid <- pids(1, 4_000)],
-    Read = fun() -> Before = reductions(), [_ | _] = members(), exit(reductions() - Before) end,
-    Cost = fun() ->
-               {_, Ref} = spawn_opt(Read, [monitor, {min_heap_size, 1_000_000}]),
-               receive {'DOWN', Ref, _, _, Count} -> Count end
-           end,
-    ?assert(Cost() > 4_000),
-    ?assert(Cost() < 100).
+    ?assert(cost_of(fun members/0) > 4_000),
+    ?assert(cost_of(fun members/0) < 100).
+
+own_members_cost_the_same_beside_many_others(_) ->
+    own(join, pids(1, 5)),
+    foreign([{join, pids(6, 10_000)}]),
+    [foreign([{leave, [Pid]}]) || Pid <- pids(6, 4_000)],
+    ?assert(cost_of(fun() -> remora_pg_rows:own(scope, group) end) < 100).
+
+%% The large heap keeps collections out of the count.
+cost_of(Read) ->
+    Count = fun() -> Before = reductions(), [_ | _] = Read(), exit(reductions() - Before) end,
+    {_, Ref} = spawn_opt(Count, [monitor, {min_heap_size, 1_000_000}]),
+    receive {'DOWN', Ref, _, _, Reductions} when is_integer(Reductions) -> Reductions end.
 
 a_stage_takes_its_journals_along(_) ->
     Stage = ets:new(stage, []),
     [remora_pg_rows:change_foreign(Table, ?KEY, [{join, Pids}])
      || Table <- [remora_groups, Stage], Pids <- [pids(2, 500), pids(1, 1)]],
-    ?assertEqual([1, 2, 2], sizes()),
+    own(join, pids(501, 1_000)),
+    ?assertEqual([1, 3, 2], sizes()),
     ok = remora_pg_rows:delete_stage(Stage),
-    ?assertEqual([1, 1, 1], sizes()),
-    ?assertEqual(pids(1, 500), members()).
+    ?assertEqual([1, 2, 1], sizes()),
+    ?assertEqual(pids(501, 1_000) ++ pids(1, 500), members()).
 
 %% Each process of an unheard node leaves twice and then joins three times, so one join is new.
 kept_members_cost_the_same_among_many(_) ->

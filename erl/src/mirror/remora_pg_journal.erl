@@ -1,4 +1,4 @@
-%%% @doc The members of a large group, as a snapshot and a journal of the changes since.
+%%% @doc A long list of members, as a snapshot and a journal of the changes since.
 %%%
 %%% ETS copies a whole row at each write, so a change only appends a small one. Whoever reads the
 %%% members applies the new changes, and stores the result as the snapshot for the next reader. All
@@ -9,35 +9,33 @@
 
 -export([new/1, append/2, read/1, delete/1, delete_all_except/1, apply_changes/2]).
 
--export_type([journal/0, members/0, change/0]).
+-export_type([journal/0, change/0]).
 
 %% They are two tables, so that a reader which copies a snapshot delays no change.
--define(SNAPSHOTS, remora_group_snapshots). % {Id, Position, members()}
+-define(SNAPSHOTS, remora_group_snapshots). % {Id, Position, [pid()]}
 -define(CHANGES, remora_group_changes).     % {{Id, Position}, [change()]}
 
-%% A process is listed once for each membership, and the latest join comes first.
--type members() :: {Foreign :: [pid()], Own :: [pid()]}.
-%% In a list of changes, the latest comes first too.
--type change() :: {foreign | own, join | leave, [pid()]}.
+%% In lists of changes and of members, the latest comes first.
+-type change() :: {join | leave, [pid()]}.
 
 -record(journal, {id :: integer(),
                   last = 0 :: non_neg_integer(),
                   %% How many more processes may join or leave.
                   room :: non_neg_integer()}).
--opaque journal() :: #journal{}.
+-type journal() :: #journal{}.
 
 %% @doc The room is half of the members. The cost of the next journal is thus spread over that many
-%% changes, and a group that has a journal is never empty.
--spec new(members()) -> journal().
-new({Foreign, Own} = Members) ->
+%% changes, and a list that has a journal is never empty.
+-spec new([pid(), ...]) -> journal().
+new(Members) ->
     Id = erlang:unique_integer(),
     true = ets:insert(?SNAPSHOTS, {Id, 0, Members}),
-    #journal{id = Id, room = (length(Foreign) + length(Own)) div 2}.
+    #journal{id = Id, room = length(Members) div 2}.
 
 %% @doc Readers see the changes only through the journal that is returned.
 -spec append([change()], journal()) -> {ok, journal()} | full.
 append(Changes, #journal{id = Id, last = Last, room = Room} = Journal) ->
-    case Room - lists:sum([length(Pids) || {_, _, Pids} <- Changes]) of
+    case Room - lists:sum([length(Pids) || {_, Pids} <- Changes]) of
         Left when Left >= 0 ->
             true = ets:insert(?CHANGES, {{Id, Last + 1}, Changes}),
             {ok, Journal#journal{last = Last + 1, room = Left}};
@@ -45,7 +43,8 @@ append(Changes, #journal{id = Id, last = Last, room = Room} = Journal) ->
             full
     end.
 
--spec read(journal()) -> members() | deleted.
+%% @doc The result may include later changes, if another reader has already applied them.
+-spec read(journal()) -> [pid()] | deleted.
 read(#journal{id = Id, last = Last}) ->
     case ets:lookup(?SNAPSHOTS, Id) of
         [{_, Position, Members}] when Position >= Last -> Members;
@@ -53,17 +52,28 @@ read(#journal{id = Id, last = Last}) ->
         [] -> deleted
     end.
 
--spec catch_up(integer(), non_neg_integer(), pos_integer(), [change()], members()) ->
-          members() | deleted.
+-spec catch_up(integer(), non_neg_integer(), pos_integer(), [change()], [pid()]) ->
+          [pid()] | deleted.
 catch_up(Id, Last, Last, Changes, Before) ->
     Members = apply_changes(Changes, Before),
-    %% Unlike an insert, this cannot bring a deleted snapshot back.
-    _ = ets:update_element(?SNAPSHOTS, Id, [{2, Last}, {3, Members}]),
+    ok = store_snapshot(Id, Last, Members),
     Members;
 catch_up(Id, Position, Last, Changes, Before) ->
     case ets:lookup(?CHANGES, {Id, Position + 1}) of
         [{_, Later}] -> catch_up(Id, Position + 1, Last, Later ++ Changes, Before);
         [] -> deleted
+    end.
+
+%% One change often wakes many readers, and those that finish later need not copy the list again.
+%% Unlike an insert, an update cannot bring a deleted snapshot back.
+-spec store_snapshot(integer(), pos_integer(), [pid()]) -> ok.
+store_snapshot(Id, Position, Members) ->
+    case ets:select_count(?SNAPSHOTS, [{{Id, '$1', '_'}, [], [{'<', '$1', Position}]}]) of
+        0 ->
+            ok;
+        1 ->
+            _ = ets:update_element(?SNAPSHOTS, Id, [{2, Position}, {3, Members}]),
+            ok
     end.
 
 -spec delete(journal()) -> ok.
@@ -80,12 +90,11 @@ delete_all_except(Journals) ->
     ok.
 
 %% @doc As in `pg', a leave ends the latest earlier join, if any.
--spec apply_changes([change()], members()) -> members().
-apply_changes([{foreign, What, Pids}], {Foreign, Own}) -> {changed(What, Pids, Foreign), Own};
-apply_changes([{own, What, Pids}], {Foreign, Own}) -> {Foreign, changed(What, Pids, Own)};
-apply_changes(Changes, {Foreign, Own}) ->
-    {replay([{What, Pid} || {foreign, What, Pids} <- Changes, Pid <- Pids], #{}, Foreign),
-     replay([{What, Pid} || {own, What, Pids} <- Changes, Pid <- Pids], #{}, Own)}.
+-spec apply_changes([change()], [pid()]) -> [pid()].
+apply_changes([{join, Pids}], Members) -> Pids ++ Members;
+apply_changes([{leave, Pids}], Members) -> without(Pids, Members);
+apply_changes(Changes, Members) ->
+    replay([{What, Pid} || {What, Pids} <- Changes, Pid <- Pids], #{}, Members).
 
 %% It collects the leaves, so that the old members are searched only once.
 -spec replay([{join | leave, pid()}], #{pid() => [pid()]}, [pid()]) -> [pid()].
@@ -97,10 +106,9 @@ replay([{join, Pid} | Earlier], Leaves, Old) ->
         #{} -> [Pid | replay(Earlier, Leaves, Old)]
     end;
 replay([], Leaves, Old) ->
-    changed(leave, lists:append(maps:values(Leaves)), Old).
+    without(lists:append(maps:values(Leaves)), Old).
 
--spec changed(join | leave, [pid()], [pid()]) -> [pid()].
-changed(join, Pids, All) -> Pids ++ All;
-changed(leave, [], All) -> All;
-changed(leave, [Pid], All) -> lists:delete(Pid, All);
-changed(leave, Pids, All) -> All -- Pids.
+-spec without([pid()], [pid()]) -> [pid()].
+without([], Members) -> Members;
+without([Pid], Members) -> lists:delete(Pid, Members);
+without(Pids, Members) -> Members -- Pids.

@@ -1,10 +1,8 @@
-%%% @doc The members of pg groups, with one pid for each membership. Own are those that were joined
-%%% in this VM, and Foreign are all others, which the companion reports.
+%%% @doc The members of pg groups, as rows `{{Scope, Group}, Foreign, Own}' with one pid for each
+%%% membership. Own are those that were joined in this VM; the companion reports all others.
 %%%
-%%%   {{Scope, Group}, Foreign, Own}   a small group, which each change rewrites
-%%%   {{Scope, Group}, Journal}        a large one, see remora_pg_journal
-%%%
-%%% A change takes effect with the write of that row. A group without members has none.
+%%% Each of the two parts is a short list, which a change rewrites, or else a remora_pg_journal.
+%%% A change takes effect with the write of the row. A group without members has none.
 %%%
 %%% A hidden companion copies this VM's `pg', so its Foreign includes Own. Only subscribers use that copy.
 %%% @private
@@ -14,9 +12,13 @@
 -export([read/2, none_in/1, foreign/2, foreign/1, change_foreign/3, delete_stage/1]).
 
 -define(TABLE, remora_groups).
--define(SMALL_MAX, 128). % Beside a copy of more members, the lookup of a snapshot hardly counts.
+-define(FOREIGN, 2).
+-define(OWN, 3).
+-define(LIST_MAX, 128). % Beside a copy of more members, the lookup of a snapshot hardly counts.
 
 -type key() :: {Scope :: atom(), Group :: term()}.
+-type part() :: [pid()] | remora_pg_journal:journal().
+-type position() :: ?FOREIGN | ?OWN.
 
 %% @doc Returns what Read finds, while remora and the scope run.
 -spec read(atom(), fun(() -> [Found])) -> {ok, [Found]} | {error, not_running | {no_scope, atom()}}.
@@ -39,21 +41,15 @@ none_in(Scope) ->
 
 -spec members(atom(), term()) -> [pid()].
 members(Scope, Group) ->
-    case ets:lookup(?TABLE, {Scope, Group}) of
-        [{_, [], Own}] -> Own;
-        [{_, Foreign, Own}] -> Own ++ Foreign;
-        [Large] -> own_first(members_of(?TABLE, Large));
-        [] -> []
+    case both({Scope, Group}) of
+        {[], Own} -> Own;
+        {Foreign, Own} -> Own ++ Foreign
     end.
-
--spec own_first(remora_pg_journal:members()) -> [pid()].
-own_first({[], Own}) -> Own;
-own_first({Foreign, Own}) -> Own ++ Foreign.
 
 %% @doc Includes the given foreign members, whether or not the companion has reported them yet.
 -spec members(atom(), term(), [pid()]) -> [pid()].
 members(Scope, Group, Joined) ->
-    {Foreign, Own} = both(?TABLE, {Scope, Group}),
+    {Foreign, Own} = both({Scope, Group}),
     Own ++ (Joined -- Foreign) ++ Foreign.
 
 %% @doc The members that subscribers have been notified of.
@@ -74,88 +70,93 @@ set_own_reported(IsReported) ->
     lists:foreach(fun({Scope, Group, Pids}) -> change_foreign(?TABLE, {Scope, Group}, [{Change, Pids}]) end, own()).
 
 -spec own(atom(), term()) -> [pid()].
-own(Scope, Group) -> element(2, both(?TABLE, {Scope, Group})).
+own(Scope, Group) -> part(?TABLE, {Scope, Group}, ?OWN).
 
 -spec groups(atom()) -> [term()].
-groups(Scope) ->
-    ets:select(?TABLE, [{Row, [{'=:=', '$1', {const, Scope}}], ['$2']}
-                        || Row <- [{{'$1', '$2'}, '_', '_'}, {{'$1', '$2'}, '_'}]]).
+groups(Scope) -> ets:select(?TABLE, [{{{'$1', '$2'}, '_', '_'}, [{'=:=', '$1', {const, Scope}}], ['$2']}]).
 
 -spec own() -> [{atom(), term(), [pid()]}].
-own() ->
-    Small = {{'$1', '_', '$2'}, [{'=/=', '$2', []}], [{{'$1', [], '$2'}}]},
-    [{Scope, Group, Own} || {{Scope, Group}, {_, [_ | _] = Own}} <- select(?TABLE, Small)].
+own() -> [{Scope, Group, Pids} || {{Scope, Group}, Pids} <- parts(?TABLE, ?OWN)].
 
 %% @doc Returns the news for subscribers.
 -spec change_own(join | leave, atom(), term(), [pid()]) -> [term()].
 change_own(What, Scope, Group, Pids) ->
-    ok = change(?TABLE, {Scope, Group}, [{own, What, Pids}]),
+    ok = change(?TABLE, {Scope, Group}, ?OWN, [{What, Pids}]),
     [{What, Scope, Group, Pids}].
 
 -spec foreign(ets:table(), key()) -> [pid()].
-foreign(Table, Key) -> element(1, both(Table, Key)).
+foreign(Table, Key) -> part(Table, Key, ?FOREIGN).
 
 -spec foreign(ets:table()) -> [{key(), [pid()]}].
-foreign(Table) ->
-    Small = {{'$1', '$2', '_'}, [{'=/=', '$2', []}], [{{'$1', '$2', []}}]},
-    [{Key, Foreign} || {Key, {[_ | _] = Foreign, _}} <- select(Table, Small)].
+foreign(Table) -> parts(Table, ?FOREIGN).
 
--spec change_foreign(ets:table(), key(), [{join | leave, [pid()]}]) -> ok.
-change_foreign(Table, Key, Changes) ->
-    change(Table, Key, [{foreign, What, Pids} || {What, Pids} <- lists:reverse(Changes)]).
+%% @doc The earliest change comes first.
+-spec change_foreign(ets:table(), key(), [remora_pg_journal:change()]) -> ok.
+change_foreign(Table, Key, Changes) -> change(Table, Key, ?FOREIGN, lists:reverse(Changes)).
 
 %% @doc Deletes the table in which a stream was gathered. Its journals go too, and with them any
 %% that a crash of the store has left behind.
 -spec delete_stage(ets:table()) -> ok.
 delete_stage(Table) ->
     true = ets:delete(Table),
-    remora_pg_journal:delete_all_except(ets:select(?TABLE, [{{'_', '$1'}, [], ['$1']}])).
+    Journals = fun(Row) -> ets:select(?TABLE, [{Row, [{is_tuple, '$1'}], ['$1']}]) end,
+    remora_pg_journal:delete_all_except(Journals({'_', '$1', '_'}) ++ Journals({'_', '_', '$1'})).
 
-%% Returns all large groups, and the small ones as the clause of a match specification gives them.
--spec select(ets:table(), tuple()) -> [{key(), remora_pg_journal:members()}].
-select(Table, Small) ->
-    [{element(1, Row), members_of(Table, Row)}
-     || Row <- ets:select(Table, [Small, {{'_', '_'}, [], ['$_']}])].
-
--spec both(ets:table(), key()) -> remora_pg_journal:members().
-both(Table, Key) ->
+-spec row(ets:table(), key()) -> {key(), part(), part()}.
+row(Table, Key) ->
     case ets:lookup(Table, Key) of
-        [Row] -> members_of(Table, Row);
-        [] -> {[], []}
+        [Row] -> Row;
+        [] -> {Key, [], []}
     end.
 
--spec members_of(ets:table(), tuple()) -> remora_pg_journal:members().
-members_of(_Table, {_, Foreign, Own}) ->
-    {Foreign, Own};
-members_of(Table, {Key, Journal}) ->
+-spec both(key()) -> {Foreign :: [pid()], Own :: [pid()]}.
+both(Key) ->
+    {_, Foreign, Own} = row(?TABLE, Key),
+    {pids(Foreign, ?TABLE, Key, ?FOREIGN), pids(Own, ?TABLE, Key, ?OWN)}.
+
+-spec part(ets:table(), key(), position()) -> [pid()].
+part(Table, Key, Position) -> pids(element(Position, row(Table, Key)), Table, Key, Position).
+
+%% Returns those that are not empty.
+-spec parts(ets:table(), position()) -> [{key(), [pid(), ...]}].
+parts(Table, Position) ->
+    Row = setelement(Position, {'$1', '_', '_'}, '$2'),
+    [{Key, Pids} || {Key, Part} <- ets:select(Table, [{Row, [{'=/=', '$2', []}], [{{'$1', '$2'}}]}]),
+                    [_ | _] = Pids <- [pids(Part, Table, Key, Position)]].
+
+-spec pids(part(), ets:table(), key(), position()) -> [pid()].
+pids(Pids, _Table, _Key, _Position) when is_list(Pids) ->
+    Pids;
+pids(Journal, Table, Key, Position) ->
     case remora_pg_journal:read(Journal) of
-        deleted -> both(Table, Key); % The store has replaced the row since it was read.
-        Members -> Members
+        deleted -> part(Table, Key, Position); % The store has replaced it since the row was read.
+        Pids -> Pids
     end.
 
--spec change(ets:table(), key(), [remora_pg_journal:change()]) -> ok.
-change(Table, Key, Changes) ->
-    case ets:lookup(Table, Key) of
-        [] -> rewrite(Table, Key, Changes, {[], []});
-        [{_, Foreign, Own}] -> rewrite(Table, Key, Changes, {Foreign, Own});
-        [{_, Journal} = Row] ->
+-spec change(ets:table(), key(), position(), [remora_pg_journal:change()]) -> ok.
+change(Table, Key, Position, Changes) ->
+    Row = row(Table, Key),
+    case element(Position, Row) of
+        Pids when is_list(Pids) ->
+            write(Table, setelement(Position, Row, new_part(Changes, Pids)));
+        Journal ->
             case remora_pg_journal:append(Changes, Journal) of
                 {ok, Longer} ->
-                    true = ets:insert(Table, {Key, Longer}),
-                    ok;
+                    write(Table, setelement(Position, Row, Longer));
                 full ->
-                    ok = rewrite(Table, Key, Changes, members_of(Table, Row)),
+                    Part = new_part(Changes, pids(Journal, Table, Key, Position)),
+                    ok = write(Table, setelement(Position, Row, Part)),
                     remora_pg_journal:delete(Journal)
             end
     end.
 
--spec rewrite(ets:table(), key(), [remora_pg_journal:change()], remora_pg_journal:members()) ->
-          ok.
-rewrite(Table, Key, Changes, Before) ->
-    {Foreign, Own} = Members = remora_pg_journal:apply_changes(Changes, Before),
-    true = case length(Foreign) + length(Own) of
-               0 -> ets:delete(Table, Key);
-               Count when Count =< ?SMALL_MAX -> ets:insert(Table, {Key, Foreign, Own});
-               _ -> ets:insert(Table, {Key, remora_pg_journal:new(Members)})
-           end,
-    ok.
+-spec new_part([remora_pg_journal:change()], [pid()]) -> part().
+new_part(Changes, Before) ->
+    case remora_pg_journal:apply_changes(Changes, Before) of
+        Pids when length(Pids) =< ?LIST_MAX -> Pids;
+        Pids -> remora_pg_journal:new(Pids)
+    end.
+
+-spec write(ets:table(), {key(), part(), part()}) -> ok.
+write(Table, {Key, [], []}) -> true = ets:delete(Table, Key), ok;
+write(Table, Row) -> true = ets:insert(Table, Row), ok.
