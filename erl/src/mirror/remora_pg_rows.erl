@@ -18,6 +18,7 @@
 
 -type key() :: {Scope :: atom(), Group :: term()}.
 -type part() :: [pid()] | remora_pg_journal:journal().
+-type row() :: {key(), Foreign :: part(), Own :: part()}.
 -type position() :: ?FOREIGN | ?OWN.
 
 %% @doc Returns what Read finds, while remora and the scope run.
@@ -41,15 +42,21 @@ none_in(Scope) ->
 
 -spec members(atom(), term()) -> [pid()].
 members(Scope, Group) ->
-    case both({Scope, Group}) of
-        {[], Own} -> Own;
-        {Foreign, Own} -> Own ++ Foreign
+    case ets:lookup(?TABLE, {Scope, Group}) of
+        [{_, [], Own}] when is_list(Own) -> Own;
+        [{_, Foreign, Own}] when is_list(Foreign), is_list(Own) -> Own ++ Foreign;
+        [Large] -> own_first(both(Large));
+        [] -> []
     end.
+
+-spec own_first({Foreign :: [pid()], Own :: [pid()]}) -> [pid()].
+own_first({[], Own}) -> Own;
+own_first({Foreign, Own}) -> Own ++ Foreign.
 
 %% @doc Includes the given foreign members, whether or not the companion has reported them yet.
 -spec members(atom(), term(), [pid()]) -> [pid()].
 members(Scope, Group, Joined) ->
-    {Foreign, Own} = both({Scope, Group}),
+    {Foreign, Own} = both(row(?TABLE, {Scope, Group})),
     Own ++ (Joined -- Foreign) ++ Foreign.
 
 %% @doc The members that subscribers have been notified of.
@@ -102,16 +109,15 @@ delete_stage(Table) ->
     Journals = fun(Row) -> ets:select(?TABLE, [{Row, [{is_tuple, '$1'}], ['$1']}]) end,
     remora_pg_journal:delete_all_except(Journals({'_', '$1', '_'}) ++ Journals({'_', '_', '$1'})).
 
--spec row(ets:table(), key()) -> {key(), part(), part()}.
+-spec row(ets:table(), key()) -> row().
 row(Table, Key) ->
     case ets:lookup(Table, Key) of
         [Row] -> Row;
         [] -> {Key, [], []}
     end.
 
--spec both(key()) -> {Foreign :: [pid()], Own :: [pid()]}.
-both(Key) ->
-    {_, Foreign, Own} = row(?TABLE, Key),
+-spec both(row()) -> {Foreign :: [pid()], Own :: [pid()]}.
+both({Key, Foreign, Own}) ->
     {pids(Foreign, ?TABLE, Key, ?FOREIGN), pids(Own, ?TABLE, Key, ?OWN)}.
 
 -spec part(ets:table(), key(), position()) -> [pid()].
@@ -157,6 +163,6 @@ new_part(Changes, Before) ->
         Pids -> remora_pg_journal:new(Pids)
     end.
 
--spec write(ets:table(), {key(), part(), part()}) -> ok.
+-spec write(ets:table(), row()) -> ok.
 write(Table, {Key, [], []}) -> true = ets:delete(Table, Key), ok;
 write(Table, Row) -> true = ets:insert(Table, Row), ok.
