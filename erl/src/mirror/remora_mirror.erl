@@ -305,22 +305,26 @@ tables(#store{members = Members, services = Services, nodes = Nodes}) -> {Member
 
 %% Carries changes out; what came of them, for listeners, in their order. Members are gathered for each group, so that
 %% a list of many is written once for a message.
-write(Changes, Store) ->
-    {Told, Members} = change_all(Changes, Store, {[], #{}}),
-    %% The end of a scope has written members already, and their news must stay first.
-    {Earlier, Others} = lists:partition(fun is_of_members/1, lists:reverse(Told)),
-    Earlier ++ write_members(Members, Store) ++ Others.
+write(Changes, Store) -> write(Changes, Store, [], #{}).
 
-change_all([], _Store, Acc) ->
-    Acc;
-change_all([First | Later] = Changes, Store, {Told, Members} = Acc) ->
-    case is_of_members(First) of
-        true ->
-            {Run, Rest} = lists:splitwith(fun is_of_members/1, Changes),
-            change_all(Rest, Store, {Told, lists:foldl(fun gather/2, Members, without_kept(Run, Store))});
-        false ->
-            change_all(Later, Store, change(First, Store, Acc))
-    end.
+%% The news of members come before all others, which Told has in reverse.
+write([], Store, Told, Members) ->
+    write_members(Members, Store) ++ lists:reverse(Told);
+write([{What, _Scope, _Group, _Pids} | _] = Changes, Store, Told, Members) when What =:= join; What =:= leave ->
+    {Run, Later} = lists:splitwith(fun is_of_members/1, Changes),
+    write(Later, Store, Told, lists:foldl(fun gather/2, Members, without_kept(Run, Store)));
+write([{unscope, Scope} | Later], Store, Told, Members) ->
+    Before = write_members(Members, Store),
+    Left = end_scope(Scope, Store),
+    Before ++ Left ++ write(Later, Store, Told, #{});
+write([Change | Later], Store, Told, Members) ->
+    write(Later, Store, change(Change, Store, Told), Members).
+
+end_scope(Scope, #store{scopes = T} = Store) ->
+    true = ets:delete(T, Scope),
+    _ = T =:= remora_scopes andalso remora_unheard:forget_kept(Scope),
+    Gone = [{Key, [{leave, Pids}]} || {{Of, _} = Key, Pids} <- remora_pg_rows:foreign(Store#store.groups), Of =:= Scope],
+    write_members(maps:from_list(Gone), Store).
 
 is_of_members({What, _Scope, _Group, _Pids}) -> What =:= join orelse What =:= leave;
 is_of_members(_Other) -> false.
@@ -328,30 +332,24 @@ is_of_members(_Other) -> false.
 without_kept(Changes, #store{groups = remora_groups}) -> remora_unheard:without_kept(Changes);
 without_kept(Changes, _Stage) -> Changes.
 
-change({name, Name, Pid}, #store{names = T}, {Told, Members}) when is_pid(Pid) ->
+change({name, Name, Pid}, #store{names = T}, Told) when is_pid(Pid) ->
     true = ets:insert(T, {Name, Pid}),
     WasKept = T =:= remora_names andalso remora_unheard:take_back_name(Name, Pid),
-    {[{registered, Name, Pid} || not WasKept] ++ Told, Members};
-change({unname, Name}, #store{names = T}, {Told, Members}) ->
+    [{registered, Name, Pid} || not WasKept] ++ Told;
+change({unname, Name}, #store{names = T}, Told) ->
     IsKept = case ets:take(T, Name) of
                  [{_, Pid}] when T =:= remora_names -> remora_unheard:withhold_name(Name, Pid);
                  _ -> false
              end,
     _ = IsKept andalso remora_unheard:count_names() =:= 1 andalso start_timer(1, {kept_names, 1}),
-    {[{unregistered, Name} || not IsKept] ++ Told, Members};
-change({scope, Scope}, #store{scopes = T}, Acc) ->
+    [{unregistered, Name} || not IsKept] ++ Told;
+change({scope, Scope}, #store{scopes = T}, Told) ->
     true = ets:insert(T, {Scope}),
-    Acc;
-change({unscope, Scope}, #store{scopes = T} = Store, {Told, Members}) ->
-    Before = write_members(Members, Store),
-    true = ets:delete(T, Scope),
-    _ = T =:= remora_scopes andalso remora_unheard:forget_kept(Scope),
-    Gone = [{Key, [{leave, Pids}]} || {{Of, _} = Key, Pids} <- remora_pg_rows:foreign(Store#store.groups), Of =:= Scope],
-    {lists:reverse(Before ++ write_members(maps:from_list(Gone), Store), Told), #{}};
-change(Other, Store, {Told, Members}) ->
+    Told;
+change(Other, Store, Told) ->
     case other_change(Other, Store) of
-        no -> {Told, Members}; % synced, or what a newer companion says
-        News -> {lists:reverse(News, Told), Members}
+        no -> Told; % synced, or what a newer companion says
+        News -> lists:reverse(News, Told)
     end.
 
 %% The companion reports a lost node before the leaves that the loss causes.
