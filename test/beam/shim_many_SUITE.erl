@@ -241,7 +241,10 @@ running() -> length([P || P <- processes(), {_, {remora_runner, run, 5}} <- [pro
 through(Config, Errors, Happens) ->
     Callers = callers(Config),
     grows(Config, 4 * ?CALLERS),
+    %% The callers share their messages, so all of them can be between two calls at one moment.
+    Held = rcall(there(Config), ?MODULE, hold_a_call, []),
     Happens(),
+    release = rcall(there(Config), erlang, send, [Held, release]),
     grows(Config, 4 * ?CALLERS),
     {_, Failed} = ended(Config, Callers),
     ct:pal("~p", [maps:from_list([{E, length([x || F <- Failed, F =:= E])} || E <- lists:usort(Failed)])]),
@@ -321,7 +324,15 @@ close_ledger() ->
 
 enter(Pid, N) ->
     true = ets:insert(ledger, {{erlang:unique_integer([monotonic]), Pid, N}}),
-    N.
+    case ets:take(ledger, hold) of
+        [{hold, Asker}] -> Asker ! {held, self()}, receive release -> N end;
+        [] -> N
+    end.
+
+%% Returns the process of the next call, which waits for the message `release'.
+hold_a_call() ->
+    true = ets:insert(ledger, {hold, self()}),
+    receive {held, Pid} -> Pid end.
 
 entries() -> ets:info(ledger, size).
 
