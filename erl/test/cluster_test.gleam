@@ -55,7 +55,19 @@ pub fn what_is_no_name_test() {
     let assert False = cluster.ping(name)
   })
   let long = string.repeat("a", times: 300) <> "@127.0.0.1"
-  let assert Error(cluster.NoSuchAtom(_)) = cluster.connect(long)
+  let assert Error(cluster.NoSuchAtom(_) as error) = cluster.connect(long)
+  assert string.contains(cluster.describe_connect_error(error), "at most 255")
+}
+
+pub fn the_advice_for_a_new_node_works_test() {
+  settings.set_allow_atom_creation(False)
+  let node = tests.unique("new") <> "@127.0.0.1"
+  let assert Error(cluster.NoSuchAtom(_) as error) = cluster.connect(node)
+  let advice = cluster.describe_connect_error(error)
+  assert string.contains(advice, "remora.with_max_new_atoms")
+  assert string.contains(advice, "settings.set_max_new_atoms")
+  let assert Ok(Nil) = settings.set_max_new_atoms(10_000)
+  let assert Error(cluster.NotReached(..)) = cluster.connect(node)
 }
 
 pub fn a_vm_is_a_node_once_test() {

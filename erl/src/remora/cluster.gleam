@@ -55,8 +55,8 @@ pub type ConnectError {
   ConnectTimeout(node: String)
   /// This is no name of a node.
   InvalidNode(node: String)
-  /// No atom has this text, and none may be made; see
-  /// `settings.set_allow_atom_creation`.
+  /// The node is new to this VM, so its name would be a new atom. Allow some
+  /// with `remora.with_max_new_atoms`, or list the node in a discovery source.
   NoSuchAtom(text: String)
   /// The budget of new atoms is used up; see `settings.set_max_new_atoms`.
   AtomBudgetSpent(limit: Int)
@@ -141,6 +141,9 @@ pub fn stop_node() -> Result(Nil, StopError)
 
 /// Has the companion connect to a node. It tries again by itself when the
 /// connection is lost only where discovery says that the node is there.
+///
+/// A node that this VM has never met gives `NoSuchAtom`, unless you have
+/// allowed new atoms with `remora.with_max_new_atoms`.
 ///
 /// ```gleam
 /// import remora/cluster
@@ -332,7 +335,10 @@ pub fn describe_connect_error(error: ConnectError) -> String {
     ConnectTimeout(node) -> node <> " did not answer in time"
     InvalidNode(node) ->
       "\"" <> node <> "\" is not a valid node name; it has to be name@host"
-    NoSuchAtom(name) -> text.no_such_atom(name)
+    NoSuchAtom(node) ->
+      node
+      <> " is new to this VM, and its name must become an atom; "
+      <> text.how_to_make_atom(node)
     AtomBudgetSpent(limit) -> text.atom_budget_spent(limit)
     Unavailable(why) -> unavailable.describe(why)
   }

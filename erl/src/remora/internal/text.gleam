@@ -21,9 +21,16 @@ pub fn too_large(bytes: Int, limit: Int) -> String {
 }
 
 pub fn no_such_atom(text: String) -> String {
-  "the atom \""
-  <> text
-  <> "\" does not exist; allow new atoms with settings.set_max_new_atoms"
+  "the atom \"" <> text <> "\" does not exist; " <> how_to_make_atom(text)
+}
+
+pub fn how_to_make_atom(text: String) -> String {
+  case string.length(text) > 255 {
+    True -> "an atom has at most 255 characters"
+    False ->
+      "allow new atoms with remora.with_max_new_atoms(100) at the start, or "
+      <> "with settings.set_max_new_atoms"
+  }
 }
 
 pub fn atom_budget_spent(limit: Int) -> String {
