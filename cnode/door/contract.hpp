@@ -1,5 +1,5 @@
 // The requests of the door, each declared once: its name and size, which nodes may ask it, what it is answered. The
-// router serves no other; cnode/doc/door.md describes how to call them. How to add a request:
+// router serves no other; cnode/doc/architecture.md describes how to call them. How to add a request:
 // a row here, a handler in the file of its topic.
 #pragma once
 

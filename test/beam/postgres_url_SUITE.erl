@@ -22,7 +22,7 @@ cases() ->
      mistakes_are_named, system_roots_verify, a_url_without_tls_needs_no_roots,
      errors_have_their_sqlstate, a_small_plan_is_shared,
      slow_links_work, connections_are_replaced, migrations_repeat, only_a_new_lease_is_released,
-     the_companion_releases, settings_of_the_program, statements_do_not_pile_up,
+     a_schema_of_their_own, the_companion_releases, settings_of_the_program, statements_do_not_pile_up,
      commits_as_configured, an_outage_logs_little, a_follower_reports_its_failures].
 
 init_per_group(Group, Config) ->
@@ -275,6 +275,20 @@ only_a_new_lease_is_released(Config) ->
     ?assertNot(Seeds("shop")),
     sql(Db, ["SET ROLE app; DROP TABLE remora_leases;", shipped("priv/lease/1.sql")]),
     ?assertNot(Seeds("unknown")).
+
+%% The manual tells users to make a schema with the name of remora's role.
+a_schema_of_their_own(Config) ->
+    #{url := Url} = Db = db(Config),
+    sql(Db, "CREATE SCHEMA app AUTHORIZATION app"),
+    try
+        {0, _} = migrate(Db, ["--lease", "shop", "--durable"]),
+        start_holder(Config),
+        ?assertEqual({ok, [<<"3">>]}, query(Url, "SELECT max(version)::text FROM remora_durable_schema")),
+        ?assertEqual("app", sql(Db, "SELECT relnamespace::regnamespace FROM pg_class WHERE relname ~ '^remora' "
+                                    "UNION SELECT pronamespace::regnamespace FROM pg_proc WHERE proname ~ '^remora'"))
+    after
+        sql(Db, "SET client_min_messages = error; DROP SCHEMA app CASCADE")
+    end.
 
 %% ---- The lease ----------------------------------------------------------------------------------
 

@@ -37,10 +37,12 @@ prints() { [ "$(grep -c "$2" "$dir/printed")" -eq "$1" ] || { cat "$dir/printed"
 bids() { sed -n 's/^Ok(Ok(\([0-9]*\)))$/\1/p' "$dir/house/$1.log"; }
 # Each node begins with a bid of 1, which only an auction that has lost its state accepts.
 keeps_the_price() { [ "$(bids c | head -n 1)" -gt "$(bids b | tail -n 1)" ] || { tail "$dir"/house/*.log; return 1; }; }
+stops_cleanly() { ! grep -i 'runtime error\|crash' "$dir"/house/*.log; }
 
 check "every step succeeds" runs
 check "each node of the shipment bids, and one does after the drain" prints 4 '^Ok(Ok'
 check "the price outlasts a stop of both nodes" keeps_the_price
 check "the status shows the auctions" prints 1 'Entities: auctions'
+check "no node crashes as it stops" stops_cleanly
 check "each node of the release takes a ticket" prints 3 '^{:ok, '
 finish

@@ -20,16 +20,30 @@ starts_a_companion() { # COMMAND...
   grep -q "${success:-every node finds the printer}" "$dir/printed"
 }
 
-mix_project() ( # NAME OPTIONS
-  cp -R "$root/test/package/mix" "$dir/$1" && cd "$dir/$1" && sed -i "s|{:remora, [^}]*}|{:remora, $2}|" mix.exs &&
+# The line of a page that depends on the repository at URL, with the clone of this test in its place.
+git_dependency() { # PAGE
+  grep -m 1 'git.*"URL"' "$root/erl/doc/$1" | sed "s|URL|file://$dir/remora|"
+}
+
+mix_project() ( # NAME DEPENDENCY
+  cp -R "$root/test/package/mix" "$dir/$1" && cd "$dir/$1" && sed -i "s|{:remora, [^}]*}|$2|" mix.exs &&
     mix deps.get && mix compile && starts_a_companion elixir --name "$1@127.0.0.1" -S mix run
 )
 
+rebar3_project() { # NAME
+  cp -R "$root/test/package/rebar3" "$dir/$1" && cd "$dir/$1" && git_dependency erlang.md >rebar.config && rebar3 compile
+}
+
 rebar3_by_git() (
-  cp -R "$root/test/package/rebar3" "$dir/rebar3" && cd "$dir/rebar3" &&
-    echo "{deps, [{remora, {git, \"file://$dir/remora\", {branch, \"main\"}}}]}." >rebar.config && rebar3 compile &&
+  rebar3_project rebar3 &&
     starts_a_companion erl -noinput -name rebar3@127.0.0.1 -pa _build/default/lib/*/ebin \
       -eval 'io:format("~p~n", [application:ensure_all_started(shop)]), halt(1).'
+)
+
+builds_no_program() (
+  export REMORA_BIN="$root/priv/remora"
+  rebar3_project without_program && [ -e _build/default/lib/remora/priv/remora.toml ] &&
+    [ ! -e _build/default/lib/remora/priv/remora ]
 )
 
 # The code is the first example of erl/doc/entities.md.
@@ -68,9 +82,10 @@ start_epmd || exit 1
 "$root/test/support/copy_tree.sh" "$dir/remora" && commit "$dir/remora" || exit 1
 check "a clone has priv/" has_priv
 check "rebar3 ct has every suite of the package" rebar3_lists_every_suite
-check "mix, by path" mix_project path "path: \"$root/erl\""
-check "mix, by git" mix_project git "git: \"file://$dir/remora\", branch: \"main\""
+check "mix, by path" mix_project path "{:remora, path: \"$root/erl\"}"
+check "mix, by git" mix_project git "$(git_dependency elixir.md)"
 check "rebar3, by git" rebar3_by_git
+check "with REMORA_BIN, the dependency has no program" builds_no_program
 check "Gleam, by path" gleam_project gleam_path "path = \"$root/erl\"" ""
 check "Gleam, by git" gleam_by_git
 finish

@@ -20,7 +20,7 @@ dir=$(mktemp -d)
 
 clean_up() {
   trap - EXIT INT TERM
-  stop_example a b
+  stop_example a b c
   stop_epmd
   rm -rf "$dir"
 }
@@ -110,7 +110,7 @@ stop_example() { # NAME...
 }
 # The last line that is shown appears when the second node has been killed.
 runs_example() (
-  trap 'stop_example a b; cat "$dir"/*.log' EXIT
+  trap 'stop_example a b c; tail -n 50 "$dir"/*.log' EXIT
   gleam=$(test/gleam/compiler.sh --required) && PATH=$(test/gleam/on_otp27.sh printenv PATH) &&
     test/gleam/project.sh erl/examples/hello "$dir/example" || exit 1
   first_block gleam >"$dir/example/src/hello.gleam"
@@ -121,8 +121,15 @@ runs_example() (
   start_example b
   sed '$d' "$dir/shown" | while IFS= read -r line; do wait_for has_printed "$line" || exit 1; done || exit 1
   stop_example b
-  wait_for has_printed "$(tail -n 1 "$dir/shown")"
+  wait_for has_printed "$(tail -n 1 "$dir/shown")" && stop_example a && stops_while_printing
 )
+# With a line in every millisecond, one comes after SIGTERM has closed the output.
+stops_while_printing() {
+  sed -i 's/within: 3000)/within: 1)/' "$dir/example/src/hello.gleam"
+  start_example c
+  wait_for grep -q '^broadcast:' "$dir/c.log" && pkill -TERM -g "$(cat "$dir/c.pid")" beam &&
+    wait "$(cat "$dir/c.pid")" && ! grep -i error "$dir/c.log"
+}
 
 has_targets() {
   code=0

@@ -51,9 +51,10 @@ OWN_MEANINGS = {
     "visibility": "Whether the companion is `visible` in `nodes()`, or [`hidden`](hidden.md).",
     "require": 'Connect only to nodes that publish the same values, such as `#{release => "1.4"}`.',
     "log_level": "Minimum level of the companion's log: `debug`, `info`, `notice`, `warning` or `error`.",
-    "name_lease": "Duration of the lease on a named election. With entities, the default is [longer](leases.md).",
+    "name_lease": "Duration of the lease on a named election. With entities, the default is "
+                  "[longer](arbiters.md#the-name-lease).",
     "postgres_lease": "`{Name, Url}` or `{Name, Query}`. Instead of voters: the holder of this "
-                      "[lease in PostgreSQL](postgres_lease.md) leads.",
+                      "[lease in PostgreSQL](postgres.md#the-lease) leads.",
     "voters": "List of the initial voters' node names; give every node the same list.",
 }
 

@@ -949,6 +949,9 @@ pub fn term() -> Codec(Dynamic) {
 /// - Protection from other senders. Any process of the cluster that finds the
 ///   name or group can send the actor any term.
 ///
+/// A subject from `process.named_subject` is no reply address, because the
+/// receiver looks its name up on its own node. Use `process.new_subject`.
+///
 /// ```gleam
 /// import gleam/option.{Some}
 /// import remora/codec

@@ -40,7 +40,8 @@ import remora/unavailable.{type Unavailable}
 
 /// Who leads.
 pub type ElectionResult {
-  /// This companion does. The token grows with each leader.
+  /// `node` is the leading companion, and never its VM; `am_i_leader` says
+  /// whether it is this VM's. The token grows with each leader.
   Leader(node: String, token: Int)
   /// Nobody does now.
   NoLeader

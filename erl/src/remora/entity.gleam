@@ -384,6 +384,9 @@ pub fn describe_error(error: EntityError) -> String {
 /// Whether the cause may pass, so that the same request is worth another attempt.
 /// After `MaybeHandled`, retry only a request that does no harm when it is
 /// handled twice.
+///
+/// It is false for a message, key or reply that is invalid or too large, for
+/// another number of shards, and for a start that returns `ignore`.
 pub fn is_retryable(error: EntityError) -> Bool {
   do_is_retryable(error.code, error.detail)
 }
