@@ -73,6 +73,9 @@ add_library(remora::remora ALIAS remora)
 # The static program has to fit into a package, which is worth the longer build of -Os.
 target_compile_options(remora_steady PRIVATE $<$<CONFIG:Release>:$<IF:$<BOOL:${REMORA_STATIC}>,-Os,-O1>>
   $<$<CXX_COMPILER_ID:GNU>:-Wno-mismatched-new-delete>) # gcc for ARM: half of Asio's pair inlined
+if(REMORA_STATIC) # At link time the compiler also drops and merges code across directories.
+  set_target_properties(remora_steady PROPERTIES INTERPROCEDURAL_OPTIMIZATION ON)
+endif()
 foreach(part ${parts})
   target_include_directories(${part} BEFORE PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
   target_include_directories(${part} INTERFACE
