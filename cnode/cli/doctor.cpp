@@ -9,6 +9,7 @@
 #include "face/diagnosis.hpp"
 #include "face/reading.hpp"
 #include "face/reasons.hpp"
+#include "face/vm_calls.hpp"
 #include "io/cookie.hpp"
 #include "io/epmd.hpp"
 #include "io/resolve.hpp"
@@ -140,7 +141,12 @@ std::optional<std::string> ask_nodes(client_options const& o, std::string const&
     if (companion) co_return exit_ok;
     auto const none = etf::make(std::vector<int>{});
     auto const report = co_await me.rpc(etf::atom(node), "remora", "status", none, timeout_of(o));
-    auto const views = co_await me.rpc(etf::atom(node), "remora", "views", none, timeout_of(o));
+    auto views = co_await me.rpc(etf::atom(node), "remora", "views", none, timeout_of(o));
+    if (views && face::needs_confirmation(*views)) {
+      auto const time = timeout_of(o) + face::confirmation_time;
+      auto confirmed = co_await me.rpc(etf::atom(node), "remora", "confirmed_views", none, time);
+      if (confirmed) views = std::move(confirmed);
+    }
     if (report && views) {
       for (auto& f : face::examine(*report, *views)) out.push_back(std::move(f));
       if (!face::text_of(face::part_of(*report, "election"), "lease_holder").empty())

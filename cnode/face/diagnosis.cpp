@@ -124,6 +124,16 @@ void examine_voters(etf::view election, std::vector<finding>& out) {
                                                             : "votes that the majority needs")});
 }
 
+// It is advice and no fault, because a VM that runs alone or dials its peers works.
+void examine_address_family(etf::view vm, std::vector<finding>& out) {
+  if (!is_true(vm, "lacks_ipv6")) return;
+  out.push_back(
+      {"IPv6", health::well,
+       fmt::format("no node can connect to {}: its name is an IPv6 address, but it uses IPv4; if it is to "
+                   "have peers, start it with -proto_dist inet6_tcp or inet6_tls",
+                   text_of(vm, "node"))});
+}
+
 // A shard has no owner for a moment in each move. The node reports a problem if that lasts.
 void examine_entities(etf::view kind, std::vector<finding>& out) {
   std::vector<std::string> hosts;
@@ -149,6 +159,7 @@ std::vector<finding> examine(etf::view report, etf::view views) {
   examine_voters(part_of(report, "election"), out);
   for (auto const kind : items_of(report, "entities")) examine_entities(kind, out);
   examine_size(report, out);
+  examine_address_family(part_of(report, "vm"), out);
   if (auto const tls = part_of(report, "tls"); !tls.empty()) {
     auto const left = number_of(tls, "days_left");
     out.push_back({"certificate", left < days_left_min ? health::ill : health::well,

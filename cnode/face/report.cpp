@@ -238,7 +238,11 @@ etf::term report(subject const& s) {
   out.add("problems", problems_term(problems));
   out.add("not_ready", not_ready).add("limits", limit_records(s)).add("peers", peer_records(s));
   if (h.application.vm())
-    out.add("vm", record().add("node", *h.application.vm()).add("silent", h.application.silent()).take());
+    out.add("vm", record()
+                      .add("node", *h.application.vm())
+                      .add("silent", h.application.silent())
+                      .add("lacks_ipv6", vm_lacks_ipv6(s))
+                      .take());
   if (h.names) out.add("names", names_record(*h.names));
   out.add("scopes", scope_records(h.groups));
   if (auto native = native_records(h.scopes); !native.empty()) out.add("native_scopes", std::move(native));

@@ -82,11 +82,6 @@ private:
            hosts_.gateway.vm_sees(node);
   }
 
-  bool lacks_ipv6() const {
-    auto const vm = hosts_.application.vm();
-    return vm && has_ipv6_name(*vm) && !hosts_.application.uses_ipv6();
-  }
-
   void check_start() {
     if (hosts_.drainer.draining()) add(problem_kind::draining, "it is draining");
     auto const& sources = discovery_.sources;
@@ -198,10 +193,6 @@ private:
       add(problem_kind::starting, "its application's VM has not connected yet");
     else if (absent)
       add(problem_kind::vm, fmt::format("its application's VM, {}, is not connected", *absent), todo);
-    else if (vm && lacks_ipv6())
-      add(problem_kind::link,
-          fmt::format("no node can connect to {}: its name is an IPv6 address, but it uses IPv4", *vm),
-          "start the VM with -proto_dist inet6_tcp or inet6_tls");
   }
 
   // A VM and its companion count as one.
@@ -234,7 +225,7 @@ private:
       bool const is_isolated = from == own_name && to.size() > hosts_.gateway.cluster_nodes().size() + 1;
       add(is_isolated ? problem_kind::minority : problem_kind::link,
           fmt::format("{} is not connected to {}", from, name_a_few({to.begin(), to.end()})),
-          lacks_ipv6()
+          vm_lacks_ipv6(subject_)
               ? ipv6_todo
               : "if this lasts, check the firewall between the two; a name can have two holders meanwhile");
     }
@@ -417,6 +408,11 @@ std::vector<problem> find_entity_problems(subject const& s, std::vector<shard::k
     out.push_back(
         {problem_kind::entities, fmt::format("entities of {} are unavailable: {}", name_a_few(names), why)});
   return out;
+}
+
+bool vm_lacks_ipv6(subject const& s) {
+  auto const vm = s.hosts.application.vm();
+  return vm && has_ipv6_name(*vm) && !s.hosts.application.uses_ipv6();
 }
 
 etf::term problems_term(std::vector<problem> const& all) {

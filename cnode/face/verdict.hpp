@@ -56,6 +56,9 @@ std::vector<problem> find_problems(subject const& s, std::size_t quorum_of = 0);
 // These are among the above.
 std::vector<problem> find_entity_problems(subject const& s, std::vector<shard::kind_status> const& kinds);
 
+// Whether the VM is named by an IPv6 address, but uses IPv4.
+bool vm_lacks_ipv6(subject const& s);
+
 etf::term problems_term(std::vector<problem> const& all); // [#{kind, text, todo, blocks_readiness}]
 
 // "a, b, c and 7 more".

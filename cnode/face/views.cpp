@@ -85,7 +85,8 @@ std::vector<std::string> vms_among(subject const& s, std::vector<std::string> no
 
 } // namespace
 
-node::task<etf::term> collect_views(node::self me, subject const& s, bool settings) {
+node::task<etf::term> collect_views(node::self me, subject const& s, bool settings,
+                                    base::duration calls_time) {
   auto const way = s.hosts.gateway;
   auto peers = way.cluster_nodes();
   if (peers.size() > asked_max) peers.resize(asked_max);
@@ -98,9 +99,9 @@ node::task<etf::term> collect_views(node::self me, subject const& s, bool settin
   me.spawn([=, vms = settings ? vms_among(s, peers) : std::vector<std::string>(),
             to = me.pid()](node::self caller) -> node::task<> {
     peer_question const call = [=](node::self asker, std::string const& vm) {
-      return unanswered_by(asker, way, etf::atom(vm), peers);
+      return unanswered_by(asker, way, etf::atom(vm), peers, calls_time);
     };
-    *unanswered = co_await ask_each(caller, vms, call);
+    *unanswered = co_await ask_each(caller, vms, call, calls_time);
     caller.send(to, calls_done, false);
   });
   auto seen = co_await ask_each(me, peers, ask);
@@ -109,11 +110,11 @@ node::task<etf::term> collect_views(node::self me, subject const& s, bool settin
   if (auto const own = seen.find(way.vm());
       own != seen.end() ? !is_true(own->second, "answered") : s.hosts.application.hangs())
     std::erase_if(seen, [&](auto const& one) { return way.is_behind_vm(one.first); });
-  auto const calls = co_await me.receive_within(view_time, [&](etf::view m) { return m == *calls_done; });
+  std::vector<etf::term> out{own_view(s)}; // After the wait, its clock would seem to be ahead.
+  auto const calls = co_await me.receive_within(calls_time, [&](etf::view m) { return m == *calls_done; });
   for (auto& [peer, view] : seen)
     if (calls && unanswered->contains(peer) && text_of(view, "kind") == "otp")
       view = record(view).add("unanswered_by", unanswered->at(peer)).take();
-  std::vector<etf::term> out{own_view(s)};
   for (auto const& [peer, view] : seen) out.push_back(view);
   co_return make(out);
 }
@@ -128,6 +129,8 @@ void install(subject const& s) {
   f.add("remora", "problems", [shared] { return problems_term(find_problems(*shared)); });
   f.add("remora", "views", 0,
         [shared](node::self me, etf::term) { return collect_views(me, *shared, true); });
+  f.add("remora", "confirmed_views", 0,
+        [shared](node::self me, etf::term) { return collect_views(me, *shared, true, confirmation_time); });
   install_entities(s);
 }
 

@@ -13,7 +13,7 @@ cases() ->
      newcomer_is_ready_after_its_join, joined_vm_stays_ready_when_its_companion_restarts,
      host_is_off, casts_queue, casts_wait_near_the_limit,
      casts_keep_their_order_after_a_dial, casts_end_with_the_connection,
-     doctor_blames_only_its_own_vm, doctor_names_a_stuck_connection,
+     doctor_blames_only_its_own_vm, doctor_names_a_stuck_connection, doctor_accepts_a_slow_connection,
      loss_is_reported_while_the_vm_stops].
 
 peers() -> [#{}].
@@ -231,16 +231,35 @@ doctor_blames_only_its_own_vm(Config) ->
 doctor_names_a_stuck_connection(Config) ->
     [Vm, Other, _] = Vms = cluster(Config, [#{}, #{}, #{}]),
     ?assertEqual([], blamed(Config, companion(Vm), Vms)),
-    run(Vm, fun() ->
-        {_, Socket} = lists:keyfind(name(Other), 1, erlang:system_info(dist_ctrl)),
-        ok = inet:setopts(Socket, [{active, false}])
-    end),
+    run(Vm, fun() -> stop_reading(Other, infinity) end),
     Wanted = {name(Other), atom_to_list(name(Vm)) ++ " in time"},
     [wait_until(fun() -> lists:member(Wanted, blamed(Config, companion(Asked), Vms)) end, ?WAIT)
-     || Asked <- Vms -- [Other]].
+     || Asked <- Vms -- [Other]],
+    {Code, Text} = doctor(Config, companion(Vm)),
+    ?assertEqual({1, nomatch}, {Code, re:run(Text, "the clock of")}).
+
+%% A call with the default timeout would succeed.
+doctor_accepts_a_slow_connection(Config) ->
+    [Vm, Other, Asked] = cluster(Config, [#{}, #{}, #{}]),
+    wait_until(fun() ->
+        run(Vm, fun() -> stop_reading(Other, 4_000) end),
+        {Code, _} = doctor(Config, companion(Asked)),
+        pong = remora_ct:rcall(Vm, net_adm, ping, [name(Other)], ?WAIT),
+        Code =:= 0
+    end, ?WAIT).
+
+stop_reading(Peer, Time) ->
+    {_, Socket} = lists:keyfind(name(Peer), 1, erlang:system_info(dist_ctrl)),
+    ok = inet:setopts(Socket, [{active, false}]),
+    spawn(fun() ->
+        timer:sleep(Time),
+        ok = inet:setopts(Socket, [{active, true}])
+    end).
+
+doctor(Config, Companion) -> remora_ct:command(Config, [doctor, "--json", "--timeout", 30, Companion]).
 
 blamed(Config, Companion, Vms) ->
-    {_, Json} = remora_ct:command(Config, [doctor, "--json", "--timeout", 30, Companion]),
+    {_, Json} = doctor(Config, Companion),
     [{Node, Whom} || #{node := Node} <- Vms,
                      {match, [Whom]} <- [re:run(Json, [atom_to_list(Node), " did not answer (.*?in time)"],
                                                 [{capture, all_but_first, list}])]].

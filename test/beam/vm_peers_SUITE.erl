@@ -56,9 +56,10 @@ ipv6_flag_is_missing(Config) ->
     ok = rcall(Vm, application, unset_env, [kernel, inet_dist_use_interface]),
     {ok, _} = shim_ct:start(Vm),
     [begin
-         {1, Text} = remora_ct:command(Config, [doctor, "--json", Node]),
+         {Code, Text} = remora_ct:command(Config, [doctor, "--json", Node]),
          ?assertMatch({{match, _}, nomatch}, {re:run(Text, "inet6_tcp"), re:run(Text, "firewall")})
-     end || Node <- ['flagless@::1', 'flagless_remora@::1']].
+     end || {Node, Code} <- [{'flagless@::1', 1}, {'flagless_remora@::1', 0}]],
+    ?assertMatch({0, _}, remora_ct:command(Config, [probe, "--healthy", 'flagless_remora@::1'])).
 
 cookie_set_just_before(Config) ->
     Vm = app(Config, #{}),
