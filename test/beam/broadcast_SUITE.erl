@@ -12,7 +12,7 @@ cases() ->
     [one_copy_on_the_wire, once_for_each_membership_in_order, later_signals_do_not_overtake,
      sees_earlier_joins_and_leaves, large_scope_group_changes, bad_options,
      off_heap_members_keep_the_order, delivery_asks_no_member, forgotten_members_keep_the_order,
-     subjects_cost_the_same_in_any_group,
+     subjects_cost_the_same_in_any_group, unchanged_members_are_sorted_once,
      relays_are_bypassed_in_order, many_groups, flood_loses_nothing,
      paused_node_stops_nobody, full_connection_keeps_order_and_timeouts, restarts,
      native_member, stop_delivers_or_reports, lost_connection_is_reported].
@@ -68,6 +68,24 @@ bytes_of(From, Group, Size, Options, [{To, _} | _] = Members) ->
 received_bytes() ->
     lists:sum([Bytes || {_, Port} <- erlang:system_info(dist_ctrl),
                         {ok, [{_, Bytes}]} <- [inet:getstat(Port, [recv_oct])]]).
+
+%% Among so many groups, a cache that is indexed by hash alone would confuse the lists of two nodes.
+unchanged_members_are_sorted_once(Config) ->
+    [A | _] = Vms = remora_ct:peers(Config),
+    Lists = [run(Vm, fun() -> [spawn(timer, sleep, [infinity]) || _ <- lists:seq(1, 70)] end) || Vm <- Vms],
+    Sort = {remora_broadcast_sharing, sort, 1},
+    1 = rcall(A, erlang, trace_pattern, [Sort, true, [call_count]]),
+    IsRemembered = fun(Pids) ->
+        1 = erlang:trace_pattern(Sort, restart, [call_count]),
+        [{ok, _} = remora_broadcast:send(hd(Pids), {ok, Pids}, news, ?NO_WAIT) || _ <- [1, 2]],
+        {call_count, Count} = erlang:trace_info(Sort, call_count),
+        Count =< length(Vms)
+    end,
+    [wait_until(fun() -> run(A, fun() -> IsRemembered(Pids) end) end, ?WAIT)
+     || First <- lists:seq(1, 25), Length <- lists:seq(20, 44),
+        Pids <- [lists:append([lists:sublist(List, First, Length) || List <- Lists])]],
+    rcall(A, erlang, trace_pattern, [Sort, false, [call_count]]),
+    rcall(A, shimnode, kill, [lists:append(Lists)]).
 
 %% Small messages go directly and large ones through the queue, so the paths alternate.
 once_for_each_membership_in_order(Config) ->

@@ -36,6 +36,7 @@
 -record(send, {message :: term(),
                bytes :: pos_integer(),
                wait :: boolean(),
+               list_number = 0 :: non_neg_integer(), % Each node of the group has its own.
                queued :: remora_broadcast_server:queued()}).
 
 %% @doc Takes the result of reading the members. Group identifies their list between broadcasts.
@@ -85,7 +86,8 @@ send_by_node(Group, Members, #send{message = Message, wait = Wait} = Send) ->
     DeliverLocal = fun() -> remora_broadcast_members:deliver(Local, [Message]) end,
     try
         %% All nodes are asked before the first answer is awaited.
-        Plans = [plan(Way, Node, Pids, Send) || {Way, Node, Pids} <- Ways, Way =/= local],
+        Plans = [plan(Way, Node, Pids, Send#send{list_number = Number})
+                 || {Number, {Way, Node, Pids}} <- lists:enumerate(erlang:phash2(Group), Ways), Way =/= local],
         Deadline = remora_time:deadline(?LATE_MS),
         lists:flatmap(fun(Plan) -> carry_out(Plan, Deadline, Send) end, Plans)
     of
@@ -116,7 +118,7 @@ plan(queue, Node, Pids, Send) ->
     true = remora_broadcast_sharing:make_room(),
     Generation = remora_broadcast_sharing:generation(),
     [{_, #{members := Encoded}}] = Whole = part(Node, Pids, Generation, false),
-    case remora_broadcast_sharing:sort(Pids, Encoded) of
+    case remora_broadcast_sharing:sort(Pids, Encoded, Send#send.list_number) of
         {_, [], []} -> {queue, Whole};
         {_, _, Unknown} ->
             case can_send_copies(Node, Generation, Send) of

@@ -8,7 +8,7 @@
 %%% @private
 -module(remora_broadcast_sharing).
 
--export([create_table/0, generation/0, make_room/0, sort/1, sort/2, ask/2, ask_later/2, await/2]).
+-export([create_table/0, generation/0, make_room/0, sort/1, sort/3, ask/2, ask_later/2, await/2]).
 
 -export_type([generation/0]).
 
@@ -35,10 +35,11 @@ make_room() -> ets:info(?MODULE, size) < ?ROWS_MAX orelse ets:delete_all_objects
 -spec sort([pid()]) -> sorted().
 sort(Pids) -> lists:foldr(fun sort_one/2, {[], [], []}, Pids).
 
-%% @doc This is faster for a list that it has seen.
--spec sort([pid()], Encoded :: binary()) -> sorted().
-sort(Pids, Encoded) ->
-    Slot = {list, erlang:adler32(Encoded) rem ?LISTS_MAX},
+%% @doc This is faster for the list that it has last seen under this number. Lists with consecutive
+%% numbers do not evict each other.
+-spec sort([pid()], Encoded :: binary(), Number :: non_neg_integer()) -> sorted().
+sort(Pids, Encoded, Number) ->
+    Slot = {list, Number rem ?LISTS_MAX},
     Row = {Slot, generation(), Encoded},
     case ets:lookup(?MODULE, Slot) =:= [Row] orelse sort(Pids) of
         true -> {Pids, [], []};
