@@ -7,7 +7,7 @@
 -compile([export_all, nowarn_export_all]).
 
 -define(LONG_MS, 300_000).
--define(ROUNDS, 7).
+-define(ROUNDS, 15).
 
 main() ->
     Dir = os:getenv("BENCH_DIR"),
