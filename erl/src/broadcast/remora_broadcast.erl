@@ -45,14 +45,15 @@
 send(Group, Members, Message, Options) ->
     case {wait_option(Options), remora_message_size:measure(Message), Members} of
         {{ok, Wait}, {ok, Bytes}, {ok, Pids}} ->
+            Count = length(Pids), % A later count would keep the list alive while the caller waits.
             Queued = remora_broadcast_server:queued_nodes(),
-            Unsent = case Queued =:= [] andalso is_small(length(Pids), Bytes) of
+            Unsent = case Queued =:= [] andalso is_small(Count, Bytes) of
                          true -> element(2, send_until_full(Pids, Message));
                          false -> Pids
                      end,
             Send = #send{message = Message, bytes = Bytes, wait = Wait, queued = Queued},
             case remora_trace:keep_token(fun() -> send_by_node(Group, Unsent, Send) end) of
-                {ok, Skipped} -> {ok, length(Pids) - Skipped};
+                {ok, Skipped} -> {ok, Count - Skipped};
                 {error, _} = Error -> Error
             end;
         {{error, _} = Error, _, _} -> Error;
