@@ -9,6 +9,7 @@
 #include "face/diagnosis.hpp"
 #include "face/reading.hpp"
 #include "face/reasons.hpp"
+#include "face/views.hpp"
 #include "face/vm_calls.hpp"
 #include "io/cookie.hpp"
 #include "io/epmd.hpp"
@@ -141,7 +142,7 @@ std::optional<std::string> ask_nodes(client_options const& o, std::string const&
     if (companion) co_return exit_ok;
     auto const none = etf::make(std::vector<int>{});
     auto const report = co_await me.rpc(etf::atom(node), "remora", "status", none, timeout_of(o));
-    auto views = co_await me.rpc(etf::atom(node), "remora", "views", none, timeout_of(o));
+    auto views = co_await me.rpc(etf::atom(node), "remora", "views", none, timeout_of(o) + face::view_time);
     if (views && face::needs_confirmation(*views)) {
       auto const time = timeout_of(o) + face::confirmation_time;
       auto confirmed = co_await me.rpc(etf::atom(node), "remora", "confirmed_views", none, time);

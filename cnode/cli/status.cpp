@@ -6,6 +6,7 @@
 #include "cli/visit.hpp"
 #include "etf/builder.hpp"
 #include "face/screen.hpp"
+#include "face/views.hpp"
 
 #include <fmt/format.h>
 
@@ -56,8 +57,8 @@ node::task<node::call_result> otp_report(node::self me, client_options const& o,
 node::task<node::call_result> ask_report(node::self me, client_options const& o, std::string const& node,
                                          bool all) {
   auto const function = all ? "views" : "status";
-  auto const answer =
-      co_await me.rpc(etf::atom(node), "remora", function, make(std::vector<int>{}), timeout_of(o));
+  auto const time = all ? timeout_of(o) + face::view_time : timeout_of(o); // The node waits for its peers.
+  auto const answer = co_await me.rpc(etf::atom(node), "remora", function, make(std::vector<int>{}), time);
   // A VM with the package has a remora:status/0 too, which returns a tuple.
   bool const is_vm = answer ? (*answer)->arity().has_value() : is_undefined(answer.error().reason);
   if (all || !is_vm) co_return answer;

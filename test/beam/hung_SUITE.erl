@@ -241,12 +241,13 @@ doctor_names_a_stuck_connection(Config) ->
 %% A call with the default timeout would succeed.
 doctor_accepts_a_slow_connection(Config) ->
     [Vm, Other, Asked] = cluster(Config, [#{}, #{}, #{}]),
-    wait_until(fun() ->
+    Succeeds = fun(Command) ->
         run(Vm, fun() -> stop_reading(Other, 4_000) end),
-        {Code, _} = doctor(Config, companion(Asked)),
+        {Code, _} = remora_ct:command(Config, Command ++ ["--timeout", 1, companion(Asked)]),
         pong = remora_ct:rcall(Vm, net_adm, ping, [name(Other)], ?WAIT),
         Code =:= 0
-    end, ?WAIT).
+    end,
+    [wait_until(fun() -> Succeeds(Command) end, ?WAIT) || Command <- [[doctor], [status, "--all"]]].
 
 stop_reading(Peer, Time) ->
     {_, Socket} = lists:keyfind(name(Peer), 1, erlang:system_info(dist_ctrl)),
