@@ -13,9 +13,9 @@ class ResourceChecker:
         self._report = report
         self._samples = defaultdict(list)
 
-    def sample(self, host, snapshot):
+    def sample(self, host, usage):
         for pid in host.vm_pids():
-            self.add(f'VM {pid} of {host.name}', snapshot['resources'] | {'descriptors': _descriptors(pid)})
+            self.add(f'VM {pid} of {host.name}', usage | {'descriptors': _descriptors(pid)})
         for pid in host.companion_pids():
             self.add(f'companion {pid} of {host.name}',
                      {'descriptors': _descriptors(pid), 'resident_kb': _resident_kb(pid)})

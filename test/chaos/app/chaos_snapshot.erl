@@ -1,7 +1,7 @@
 %% Collects what one VM believes about the cluster, for the checks at a quiet point.
 -module(chaos_snapshot).
 
--export([take/0, global_state/0]).
+-export([take/0, resources/0, global_state/0]).
 
 take() ->
     try
@@ -21,8 +21,7 @@ take() ->
           leader => remora_election:current_leader(),
           singletons => [Pid || Pid <- [whereis(chaos_singleton)], is_pid(Pid)],
           singleton_lookup => remora_singleton:whereis(chaos_singleton),
-          has_first_supervisor => chaos_app:has_first_supervisor(),
-          resources => resources()}
+          has_first_supervisor => chaos_app:has_first_supervisor()}
     catch
         throw:{unreadable, _} = Unreadable -> Unreadable
     end.
