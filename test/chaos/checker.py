@@ -119,11 +119,7 @@ class Checker:
         self.roles = {'singleton': singleton, 'leader': leader, 'other': other}
 
     def _sample_resources(self):
-        """Channels to shards close in a move and open on demand, so samples are comparable only if all are open."""
-        if self._cluster.settings.accounts:
-            for host in self.snapshots:
-                host.ask('chaos_account:open_channels()')
-        for host in self.snapshots:
-            if usage := host.ask('chaos_snapshot:resources()'):
-                with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # The process has just exited.
-                    self.resources.sample(host, usage)
+        channel_ends = Counter(node for snapshot in self.snapshots.values() for node in snapshot['channel_ends'])
+        for host, snapshot in self.snapshots.items():
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # The process has just exited.
+                self.resources.sample(host, snapshot, channel_ends[host.vm_node])

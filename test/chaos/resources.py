@@ -13,7 +13,9 @@ class ResourceChecker:
         self._report = report
         self._samples = defaultdict(list)
 
-    def sample(self, host, usage):
+    def sample(self, host, snapshot, channel_ends):
+        """Channels to shards close in a move and open on demand, so only those that no sender holds can be a leak."""
+        usage = snapshot['resources'] | {'processes': snapshot['resources']['processes'] - channel_ends}
         for pid in host.vm_pids():
             self.add(f'VM {pid} of {host.name}', usage | {'descriptors': _descriptors(pid)})
         for pid in host.companion_pids():

@@ -5,7 +5,7 @@
 -module(chaos_account).
 -behaviour(gen_server).
 
--export([child_spec/0, start_link/2, open_channels/0]).
+-export([child_spec/0, start_link/2]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 -define(ALIVE_EVERY_MS, 250).
@@ -18,12 +18,6 @@ child_spec() ->
     remora_entity:child_spec(accounts, {?MODULE, start_link, []}, #{idle_timeout => 1_000, keep => fun kept/0}).
 
 kept() -> [integer_to_binary(Number) || Number <- lists:seq(1, 12)].
-
-%% Looks up one key of each shard, which starts no account.
-open_channels() ->
-    {ok, Kind} = remora_entity_kind:find(<<"accounts">>),
-    Keys = maps:from_list([{remora_entity_kind:shard_of(Key, Kind), Key} || Key <- lists:seq(1, 2_000)]),
-    lists:all(fun(Key) -> remora_entity:lookup(accounts, Key) =:= {ok, undefined} end, maps:values(Keys)).
 
 start_link(Key, Token) -> gen_server:start_link(?MODULE, {Key, Token}, []).
 

@@ -1,7 +1,7 @@
 %% Collects what one VM believes about the cluster, for the checks at a quiet point.
 -module(chaos_snapshot).
 
--export([take/0, resources/0, global_state/0]).
+-export([take/0, global_state/0]).
 
 take() ->
     try
@@ -21,7 +21,9 @@ take() ->
           leader => remora_election:current_leader(),
           singletons => [Pid || Pid <- [whereis(chaos_singleton)], is_pid(Pid)],
           singleton_lookup => remora_singleton:whereis(chaos_singleton),
-          has_first_supervisor => chaos_app:has_first_supervisor()}
+          has_first_supervisor => chaos_app:has_first_supervisor(),
+          channel_ends => [node(End) || Sender <- senders(), End <- channel_ends(Sender)],
+          resources => resources()}
     catch
         throw:{unreadable, _} = Unreadable -> Unreadable
     end.
@@ -45,6 +47,20 @@ global_names() ->
 pg_members() ->
     [{pg, Group, Pid, 0} || Group <- value(remora_groups:groups()), is_binary(Group),
                             Pid <- value(remora_groups:members(Group))].
+
+senders() ->
+    [Pid || Pid <- processes(), proc_lib:translate_initial_call(Pid) =:= {remora_entity_sender, init, 1}].
+
+%% A sender is entitled to one channel. It monitors the near end, which monitors the far end.
+channel_ends(Sender) ->
+    Carrying = {current_function, {remora_entity_channel, pass_events, 2}},
+    case [Pid || Pid <- monitored(Sender), node(Pid) =:= node(), process_info(Pid, current_function) =:= Carrying] of
+        [Near | _] -> [Near | monitored(Near) -- [Sender]];
+        [] -> []
+    end.
+
+monitored(Pid) ->
+    [Other || {monitors, All} <- [process_info(Pid, monitors)], {process, Other} <- All, is_pid(Other)].
 
 resources() ->
     OwnTables = [Table || Table <- ets:all(), is_atom(Table), lists:prefix("remora", atom_to_list(Table))],
