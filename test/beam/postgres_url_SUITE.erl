@@ -161,6 +161,7 @@ errors_have_their_sqlstate(Config) ->
      || {Supplied, Sqlstate} <- [{Text, <<"22P02">>},
                                  {<<"localhost:42501, port 40001 refused">>, <<>>},
                                  {<<"PostgresqlError(\"42501\")">>, <<"42501">>},
+                                 {<<"canceling statement due to lock timeout">>, <<"55P03">>},
                                  {<<"could not serialize access">>, <<"40001">>}]].
 
 %% The pool works with what it gets. Under a light load it then leaves the rest to others, even if

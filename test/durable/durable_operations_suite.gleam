@@ -17,7 +17,9 @@ import gleam/string
 import remora
 import remora/cluster
 import remora/durable
+import remora/durable/internal/driver
 import remora/durable/internal/postgres.{type Query}
+import remora/durable/internal/store
 import remora/durable/internal/system
 import remora/testing
 import tests
@@ -89,15 +91,52 @@ pub fn the_server_ends_what_waits_for_a_table(query: Query) {
   assert process.receive_forever(reply) == Ok("x")
 }
 
+pub fn statements_that_name_a_locked_table_end_too(query: Query) {
+  name_a_locked_table(query, query)
+}
+
+pub fn statements_that_name_it_end_under_set_role_too(query: Query) {
+  with_set_role(name_a_locked_table(query, _))
+}
+
+fn name_a_locked_table(query: Query, as_application: Query) -> Nil {
+  let other = postgres.store(driver.Supplied(as_application), "other")
+  let version = store.Version(claim: 1, revision: 0, has_sends: False)
+  let check = store.IsCurrent(store.Claim("a", 1), version)
+  let waiting = fn(text) {
+    sessions(query, "wait_event = 'relation' AND query LIKE '%" <> text <> "%'")
+  }
+  use <- running(durable.postgres(as_application))
+  use <- holding("LOCK remora_durable_entities")
+  process.spawn_unlinked(fn() {
+    query("SELECT kind AS bystander FROM remora_durable_entities", [])
+  })
+  await(fn() { waiting("bystander") == 1 })
+  let failures =
+    [
+      fn() { result.is_error(other.reschedule([])) },
+      fn() { result.is_error(other.senders([0])) },
+      fn() { result.is_error(other.verify([check])) },
+    ]
+    |> list.map(in_background)
+  assert list.all(failures, process.receive_forever)
+  await(fn() { waiting("remora_durable_entities") == 1 })
+  assert waiting("bystander") == 1
+}
+
 pub fn the_server_ends_a_statement_that_was_given_up(query: Query) {
   give_up_a_statement(query, query)
 }
 
 pub fn the_server_ends_it_under_set_role_too(query: Query) {
+  with_set_role(give_up_a_statement(query, _))
+}
+
+fn with_set_role(run: fn(Query) -> Nil) -> Nil {
   let url = fn() { url() <> "&options=-crole%3Dapp" }
   // PgBouncer refuses this option.
   use <- bool.guard(string.contains(url(), ":6432/"), Nil)
-  give_up_a_statement(query, fn(sql, values) { query_url(url, sql, values) })
+  run(fn(sql, values) { query_url(url, sql, values) })
 }
 
 @external(erlang, "remora_postgres", "query")

@@ -47,7 +47,7 @@ def fail_over(*_):
 
 
 def lock_table(*_):
-    """A kind has five lanes on a host. The advisory lock of a lane admits one statement at a time."""
+    """Five of a kind's six lanes keep trying. The advisory lock of a lane admits one statement at a time."""
     counts = database.query("""
         LOCK remora_durable_entities;
         SELECT pg_sleep(25);

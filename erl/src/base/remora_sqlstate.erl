@@ -23,7 +23,8 @@ known() ->
     [{<<"40001">>, "serialization_failure|could not serialize"},
      {<<"42883">>, "undefined_function|function .* does not exist"},
      {<<"42P01">>, "undefined_table|relation .* does not exist"},
-     {<<"42501">>, "insufficient_privilege|permission denied"}].
+     {<<"42501">>, "insufficient_privilege|permission denied"},
+     {<<"55P03">>, "lock_not_available|due to lock timeout"}].
 
 %% A port can look like a code.
 shows(Text, Code, Words) ->

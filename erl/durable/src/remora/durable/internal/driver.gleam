@@ -25,6 +25,8 @@ pub type Driver {
 
 pub const insufficient_privilege = "42501"
 
+pub const lock_not_available = "55P03"
+
 pub const undefined_function = "42883"
 
 // The server has undone such a statement.

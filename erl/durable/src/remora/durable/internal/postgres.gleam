@@ -9,7 +9,8 @@ import gleam/option.{type Option, None, Some}
 import gleam/result
 import gleam/string
 import remora/durable/internal/driver.{
-  type Driver, Own, Supplied, insufficient_privilege, undefined_function,
+  type Driver, Own, Supplied, insufficient_privilege, lock_not_available,
+  undefined_function,
 }
 import remora/durable/internal/failure.{type Failure}
 import remora/durable/internal/json.{type Json}
@@ -58,6 +59,17 @@ const select_senders = "unnest(ARRAY(
     AND sends IS NOT NULL AND shard = ANY ($3::text::integer[])
     AND (NOT $4::text::boolean OR has_standalone_timers)
   ORDER BY wake_at LIMIT 100000))"
+
+// The three statements above name the table, so they wait for its lock before
+// `remora_durable_begin` sets their timeout and takes their lane. This one gives
+// them that timeout. Only the role that has logged in sees what its sessions run.
+const cancel_untimed_waits = "SELECT pg_cancel_backend(pid)::text
+  FROM pg_stat_activity
+  WHERE (SELECT set_config('role', 'none', true)) = 'none'
+    AND usename = session_user AND datname = current_database()
+    AND wait_event = 'relation' AND query_start < now() - interval '2s'
+    AND strpos(query, 'remora_durable_entities') > 0
+    AND strpos(query, 'remora_durable_begin(2, ') > 0"
 
 pub fn store(driver: Driver, kind: String) -> Store {
   store.Store(
@@ -446,6 +458,11 @@ fn run(
         "the query function returned an unexpected row",
         "",
       ))
+    // The poll for timers keeps coming here for as long as the table is locked.
+    Error(#(_, sqlstate) as problem) if sqlstate == lock_not_available -> {
+      let _ = driver.run(driver, cancel_untimed_waits, [])
+      Error(problem)
+    }
     Error(problem) -> Error(problem)
   }
   |> result.map_error(to_failure)
