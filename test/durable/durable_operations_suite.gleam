@@ -112,14 +112,17 @@ fn name_a_locked_table(query: Query, as_application: Query) -> Nil {
     query("SELECT kind AS bystander FROM remora_durable_entities", [])
   })
   await(fn() { waiting("bystander") == 1 })
-  let failures =
-    [
-      fn() { result.is_error(other.reschedule([])) },
-      fn() { result.is_error(other.senders([0])) },
-      fn() { result.is_error(other.verify([check])) },
-    ]
-    |> list.map(in_background)
-  assert list.all(failures, process.receive_forever)
+  [
+    fn() { other.reschedule([]) |> result.replace(Nil) },
+    fn() { other.senders([0]) |> result.replace(Nil) },
+    fn() { other.verify([check]) |> result.replace(Nil) },
+  ]
+  |> list.map(in_background)
+  |> list.each(fn(answer) {
+    let assert Error(failure) = process.receive_forever(answer)
+    // A session whose driver still waits may be the application's a moment later.
+    assert !string.contains(failure.detail, "SQLSTATE")
+  })
   await(fn() { waiting("remora_durable_entities") == 1 })
   assert waiting("bystander") == 1
 }

@@ -34,7 +34,8 @@ const serialization_failure = "40001"
 
 const attempts_max = 50
 
-const supplied_timeout = 10_000
+/// No driver waits longer for a silent server.
+pub const timeout_max = 10_000
 
 pub fn run(
   driver: Driver,
@@ -48,7 +49,7 @@ pub fn run(
     // that its caller has open. Applications' adapters also rely on the end of that
     // process to discard a dead connection.
     Supplied(query) ->
-      system.isolate(supplied_timeout, fn() { query(sql, parameters) })
+      system.isolate(timeout_max, fn() { query(sql, parameters) })
       |> result.flatten
       |> result.map_error(fn(why) { #(why, sqlstate_of(why)) })
   }

@@ -101,8 +101,8 @@ pub fn committed(
   process.send(process.named_subject(handover), Committed(key, waiting))
 }
 
-/// Its statements wait for a locked table until another one cancels them. So they
-/// follow a poll that has just had the same lock.
+/// Its statements cannot limit their wait for a locked table. So they follow a poll
+/// that has just had the same lock.
 pub fn polled(handover: Name(Message)) -> Nil {
   process.send(process.named_subject(handover), Polled)
 }

@@ -3,6 +3,7 @@
 
 import gleam/bit_array
 import gleam/bool
+import gleam/erlang/process
 import gleam/int
 import gleam/list
 import gleam/option.{type Option, None, Some}
@@ -61,13 +62,15 @@ const select_senders = "unnest(ARRAY(
   ORDER BY wake_at LIMIT 100000))"
 
 // The three statements above name the table, so they wait for its lock before
-// `remora_durable_begin` sets their timeout and takes their lane. This one gives
-// them that timeout. Only the role that has logged in sees what its sessions run.
-const cancel_untimed_waits = "SELECT pg_cancel_backend(pid)::text
+// `remora_durable_begin` sets their timeout and takes their lane. This one ends those
+// that their driver has given up. Any sooner, the signal could reach the session's
+// next user. Only the role that has logged in sees what its sessions run.
+const end_abandoned_waits = "SELECT pg_terminate_backend(pid)::text
   FROM pg_stat_activity
   WHERE (SELECT set_config('role', 'none', true)) = 'none'
     AND usename = session_user AND datname = current_database()
-    AND wait_event = 'relation' AND query_start < now() - interval '2s'
+    AND wait_event = 'relation'
+    AND query_start < now() - $1::text::integer * interval '1 ms'
     AND strpos(query, 'remora_durable_entities') > 0
     AND strpos(query, 'remora_durable_begin(2, ') > 0"
 
@@ -460,7 +463,10 @@ fn run(
       ))
     // The poll for timers keeps coming here for as long as the table is locked.
     Error(#(_, sqlstate) as problem) if sqlstate == lock_not_available -> {
-      let _ = driver.run(driver, cancel_untimed_waits, [])
+      let age = int.to_string(driver.timeout_max)
+      process.spawn_unlinked(fn() {
+        driver.run(driver, end_abandoned_waits, [age])
+      })
       Error(problem)
     }
     Error(problem) -> Error(problem)
