@@ -99,7 +99,7 @@ remora_simulator(membership 40 400 400 20 50 --membership)
 remora_simulator(scopes 200 2000 10000 50 125 --scopes)
 remora_simulator(shards 30 300 2000 10 20 --shards)
 remora_test(sim.membership.table release 20 COMPUTES RUN sim --membership --table --short)
-remora_test(sim.membership.table.whole release 600 COMPUTES RUN sim --membership --table)
+remora_test(sim.membership.table.whole release 1700 COMPUTES RUN sim --membership --table)
 
 file(GLOB fuzz_targets CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}/fuzz fuzz/fuzz_*.cpp)
 list(TRANSFORM fuzz_targets REPLACE "fuzz_(.*)\\.cpp" "\\1")

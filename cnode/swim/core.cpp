@@ -263,8 +263,9 @@ base::duration core::machine::suspicion_min() {
   return base::duration(static_cast<std::int64_t>(static_cast<double>(interval().count()) * factor));
 }
 
+// Gossip takes about one interval to reach every member, so views that differ for longer have missed something.
 base::duration core::machine::patience() const {
-  return std::max<base::duration>(2 * o_.interval, 1s) * slowdown();
+  return std::max<base::duration>(o_.interval, 1s) * slowdown();
 }
 
 void core::machine::forget_old() {
