@@ -243,8 +243,8 @@ void runtime::parts::run_sql(std::string const& url, hosts::sql_statement statem
                              std::function<void(hosts::sql_result)> done) {
   if (std::exchange(database_url, url) != url || !*database) database->emplace(context, url);
   (*database)->run(std::move(statement),
-                   [this, alive = std::weak_ptr(database), done = std::move(done)](hosts::sql_result result) {
-                     if (!alive.expired()) enter([&] { done(std::move(result)); });
+                   [this, alive = std::weak_ptr(database), done = std::move(done)](hosts::sql_result answer) {
+                     if (!alive.expired()) enter([&] { done(std::move(answer)); });
                    });
 }
 
