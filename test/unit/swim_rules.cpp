@@ -648,6 +648,10 @@ TEST_CASE("swim: what packets cannot hold at once is told more often") {
     CAPTURE(count);
     paper p;
     p.with({"b@h", "c@h", "d@h"});
+    // A probe carries the news too, so the rounds must fit between two probes.
+    while (paper::count(p.wake(), " ping") == 0) {
+    }
+    p.answer_all();
     std::vector<std::string> names;
     for (int i = 0; i < count; ++i) names.push_back(fmt::format("n{}@h", i));
     std::vector<swim::update> news;
