@@ -13,7 +13,7 @@
 function(remora_test name tier cost)
   cmake_parse_arguments(PARSE_ARGV 3 test "COMPUTES;BUILDS;ALONE" "PROVIDES" "NEEDS;LOCKS;ENV;RUN")
   math(EXPR timeout "600 + 6 * ${cost}") # It ends a test that hangs, and must not be reached on a busy machine.
-  if(test_BUILDS AND tier STREQUAL release)
+  if(test_BUILDS AND tier STREQUAL "release")
     math(EXPR timeout "${timeout} + 7200") # The others may leave it little time for hours.
   endif()
   if(test_BUILDS)
@@ -32,7 +32,7 @@ function(remora_test name tier cost)
   if(test_COMPUTES)
     set(slots 4)
   endif()
-  if(tier STREQUAL quick)
+  if(tier STREQUAL "quick")
     list(APPEND tier ci)
   endif()
   set_tests_properties(${name} PROPERTIES LABELS "${tier}" COST ${cost} TIMEOUT ${timeout} PROCESSORS ${slots}
