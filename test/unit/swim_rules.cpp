@@ -649,8 +649,7 @@ TEST_CASE("swim: what packets cannot hold at once is told more often") {
     paper p;
     p.with({"b@h", "c@h", "d@h"});
     // A probe carries the news too, so the rounds must fit between two probes.
-    while (paper::count(p.wake(), " ping") == 0) {
-    }
+    until_sent(p, " ping ");
     p.answer_all();
     std::vector<std::string> names;
     for (int i = 0; i < count; ++i) names.push_back(fmt::format("n{}@h", i));
