@@ -5,6 +5,7 @@
 
 #include "base/bytes.hpp"
 
+#include <mutex>
 #include <string>
 
 using namespace remora;
@@ -12,11 +13,22 @@ using fuzz::must;
 
 static constexpr std::uint64_t epoch = 1'700'000'000'000;
 
+static void introduce(swim::envelope& sender, swim::envelope& bystander) {
+  std::string sealed;
+  sender.seal("hello", {.node = "c@h", .epoch = epoch}, sealed);
+  must(bystander.open(sealed, epoch).has_value(), "the bystander knows the sender");
+}
+
 extern "C" int LLVMFuzzerTestOneInput(std::uint8_t const* data, std::size_t size) {
   static swim::envelope sender({"a key of sixteen"}, 1, "a@h");
   static swim::envelope reader({"a key of sixteen", "another one of.."}, 2, "b@h");
+  // libFuzzer copies compared strings into its corpus, so an input can be a datagram that an earlier run
+  // sealed for the reader. Arbitrary datagrams therefore go to a node that has had its only one.
+  static swim::envelope bystander({"a key of sixteen", "another one of.."}, 3, "c@h");
+  static std::once_flag introduced;
+  std::call_once(introduced, [] { introduce(sender, bystander); });
   std::string const bytes(base::as_text({data, size}));
-  must(!reader.open(bytes, epoch), "nobody has sealed that");
+  must(!bystander.open(bytes, epoch), "nobody has sealed that");
   std::string sealed;
   sender.seal(bytes.substr(0, 100), {.node = "b@h", .epoch = epoch}, sealed);
   auto changed = sealed;
