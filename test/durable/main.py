@@ -10,6 +10,8 @@ import database
 import network
 from hosts import apply_schema, erl, wait_until
 
+SUITE_MODES = ('postgres', 'pgbouncer')
+
 
 def migrate_sample():
     """Takes rows of schema 1 through the migration, and sets them aside for a case of the suite."""
@@ -51,8 +53,11 @@ def create_schema(mode):
 def main(mode, *arguments):
     os.environ['HOME'] = '/run'  # A VM that becomes a node writes a cookie there.
     network.create_switch()
-    # The data is on a disk, so that commits cost what they do for users. The test of connections saves that time.
-    directory = '/run/postgres' if mode == 'recommended' else os.environ['TMPDIR']
+    # Most modes keep the data on a disk, so that commits cost what they do for users. The test of
+    # connections saves that time. The suite counts commits and restarts, and a busy disk would add
+    # both by holding up a statement for seconds.
+    is_in_memory = mode == 'recommended' or mode in SUITE_MODES
+    directory = '/run/postgres' if is_in_memory else os.environ['TMPDIR']
     database.create(Path(directory), is_pooled=mode in ('pgbouncer', 'pooled'))
     create_schema(mode)
     if mode in auctions.PLAYS:
@@ -60,7 +65,7 @@ def main(mode, *arguments):
     os.environ.update(database.superuser_environment())  # The cases alter tables and end sessions.
     if mode == 'bench':
         return subprocess.call(erl('-s', 'durable_bench', 'main', '-s', 'init', 'stop'))
-    if mode not in ('postgres', 'pgbouncer'):
+    if mode not in SUITE_MODES:
         raise ValueError(f'unknown mode {mode}')
     cases = [*arguments, *os.environ.get('REMORA_CASE', '').split()]
     return subprocess.call(erl('-s', 'durable_runner', '-extra', 'postgres', *cases))
