@@ -27,7 +27,7 @@ end_per_testcase(_, _Config) ->
 
 %% The write has begun, so it dials the hung VM again.
 dead_vm_loses_its_names(Config) ->
-    Options = #{membership => #{expel => dead}},
+    Options = expelling(dead),
     [Vm, Other, Plain, Hung] = cluster(Config, [Options, Options, plain, Options]),
     hold(Hung, feed),
     remora_ct:freeze(Hung),
@@ -38,16 +38,17 @@ dead_vm_loses_its_names(Config) ->
 
 %% The newcomer reaches only one VM, and another one's write holds the lock.
 newcomer_joins(Config) ->
-    join_beside_hung_vm(Config, membership(), membership(), fun hang_during_write/2).
+    join_beside_hung_vm(Config, expelling(blocking), expelling(blocking), fun hang_during_write/2).
 
 plain_newcomer_joins(Config) ->
-    join_beside_hung_vm(Config, membership(), plain, fun(_Other, Hung) -> remora_ct:freeze(Hung) end).
+    Hang = fun(_Other, Hung) -> remora_ct:freeze(Hung) end,
+    join_beside_hung_vm(Config, expelling(blocking), plain, Hang).
 
 plain_node_holds_the_lock(Config) ->
-    join_beside_hung_vm(Config, plain, membership(), fun hang_during_write/2).
+    join_beside_hung_vm(Config, plain, expelling(blocking), fun hang_during_write/2).
 
 hung_vm_holds_the_lock(Config) ->
-    join_beside_hung_vm(Config, membership(), membership(), fun(_Other, Hung) ->
+    join_beside_hung_vm(Config, expelling(blocking), expelling(blocking), fun(_Other, Hung) ->
         shim_ct:lock_global(Hung),
         remora_ct:freeze(Hung)
     end).
@@ -59,7 +60,7 @@ newcomer_joins_under_tls(Config) ->
     Outside = remora_ct:outside(maps:get(release, peer(1, Config)), Key),
     ok = file:write_file(Outside, binary:encode_hex(crypto:strong_rand_bytes(32))),
     ok = file:change_mode(Outside, 8#600),
-    Options = #{membership => #{key_file => Key}},
+    Options = #{membership => #{expel => blocking, key_file => Key}},
     WithTls = [{tls, authority:issue(Authority, "node", #{})}, {options, Options} | Config],
     try join_beside_hung_vm(WithTls, Options, Options, fun hang_during_write/2)
     after file:delete(Outside)
@@ -70,7 +71,7 @@ hang_during_write(Writer, Hung) ->
     run(Writer, fun() -> spawn(fun() -> global:register_name(late, self()) end) end).
 
 join_beside_hung_vm(Config, OfOther, OfNewcomer, Hang) ->
-    Options = proplists:get_value(options, Config, membership()),
+    Options = proplists:get_value(options, Config, expelling(blocking)),
     [Hung, Other, Vm] = cluster(Config, [Options, OfOther, Options]),
     New = vm(Config, OfNewcomer),
     Holder = hold(Vm, feed),
@@ -89,14 +90,14 @@ join_beside_hung_vm(Config, OfOther, OfNewcomer, Hang) ->
     wait_until(fun() -> rcall(Hung, remora_registry, whereis_fresh, [feed]) =:= {ok, Holder} end, ?WAIT).
 
 never_keeps_the_connection(Config) ->
-    [Vm, Keeper, Hung] = cluster(Config, [#{membership => #{expel => How}} || How <- [dead, never, never]]),
+    [Vm, Keeper, Hung] = cluster(Config, [expelling(How) || How <- [dead, never, never]]),
     remora_ct:freeze(Hung),
     wait_until(fun() -> not is_connected(Vm, Hung) end, ?WAIT),
     await_death(Keeper, Hung),
     assert_refuses_expulsion(Keeper, Hung).
 
 living_member_is_not_expelled(Config) ->
-    [Vm, Other] = cluster(Config, [membership(), membership()]),
+    [Vm, Other] = cluster(Config, [expelling(blocking), expelling(blocking)]),
     assert_refuses_expulsion(Vm, Other),
     %% A companion without a verdict of its own keeps its VM, whoever asks.
     ok = rcall(Vm, remora_membership, stop_service, []),
@@ -290,7 +291,7 @@ prep_stop(Sink) ->
 
 %% ---- The cluster --------------------------------------------------------------------------------
 
-membership() -> #{membership => #{}}.
+expelling(How) -> #{membership => #{expel => How}}.
 
 cluster(Config, AllOptions) ->
     Vms = lists:map(fun keep/1, remora_ct:pmap(fun(Options) -> boot(Config, Options) end, AllOptions)),
