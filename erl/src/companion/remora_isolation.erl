@@ -2,6 +2,10 @@
 %%%
 %%% When one node loses it, `global' on the others only asks it to close, so their calls and its
 %%% locks would stay until net_ticktime.
+%%%
+%%% This module prevents redials, whereas remora_expulsion ends them once they have begun, which
+%%% delays `global'. An expelled VM needs that method, because after this one no send or ping
+%%% connects to the node, even when it has restarted. A companion rejoins by explicit connects.
 %%% @private
 -module(remora_isolation).
 
