@@ -65,15 +65,23 @@ release_while_cut_off(Config, Release) ->
 
 %% The loss of one connection leaves each of its two VMs with only its companion.
 cut_off_first_vm(Config) ->
-    [Vm, #{node := Node} = Second, _] = Vms = remora_ct:peers(Config),
+    [Vm | _] = Vms = remora_ct:peers(Config),
     [{ok, _} = shim_ct:start(Each, #{call_timeout => ?WAIT}) || Each <- Vms],
     shim_ct:await_global(Vms),
     rcall(Vm, ?MODULE, hold, [first]),
-    true = rcall(Vm, erlang, disconnect_node, [Node]),
-    %% A message in flight can reconnect them instead, and the checks hold then too.
-    IsAlone = fun(Each) -> length(rcall(Each, erlang, nodes, [])) =:= 1 end,
-    remora_time:await_by_clock(fun() -> lists:all(IsAlone, [Vm, Second]) end, 2_000),
+    wait_until(fun() -> try_to_cut_off(Vms) end, ?WAIT),
     Vms.
+
+%% Returns false if a message in flight has reconnected one of the two instead.
+try_to_cut_off([Vm, #{node := Node} = Second, _] = Vms) ->
+    shim_ct:await_global(Vms),
+    true = rcall(Vm, erlang, disconnect_node, [Node]),
+    AreCutOff = fun() -> lists:all(fun has_only_its_companion/1, [Vm, Second]) end,
+    ok = remora_time:await_by_clock(AreCutOff, 2_000),
+    AreCutOff().
+
+has_only_its_companion(Vm) ->
+    run(Vm, fun() -> nodes(connected) =:= [remora_state:companion()] end).
 
 hold(Name) ->
     [Pid] = shimnode:spawn_idle(1),
