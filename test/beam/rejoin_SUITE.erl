@@ -10,7 +10,7 @@ cases() ->
      release_reaches_a_node_that_has_not_joined, release_reaches_a_node_that_connects_later,
      nodes_that_drop_each_other_disconnect, join_with_a_companion_brings_its_vm_back,
      replaced_holder_is_on_another_vm, lone_vm_rejoins_as_a_plain_one,
-     stale_request_to_join_causes_no_livelock].
+     busy_locker_keeps_the_companion, stale_request_to_join_causes_no_livelock].
 
 peers() -> shim_ct:peers(?MODULE, 3).
 
@@ -171,6 +171,28 @@ lone_vm_rejoins_as_a_plain_one(Config) ->
     ?assertEqual(Count({remove_from_known, Companion}), Count({add_to_known, [Companion]})),
     Locked = [Known || {trace, _, send, {'$gen_cast', {lock_set, _, true, Known, _}}, _} <- Trace()],
     ?assertEqual([], lists:usort(Locked) -- [[Companion]]).
+
+%% The VM's locker has taken its locks, and waits for the other locker.
+busy_locker_keeps_the_companion(Config) ->
+    [Vm, Plain | _] = remora_ct:peers(Config),
+    {ok, _} = shim_ct:start(Vm),
+    shim_ct:await_global([Vm]),
+    Locker = rcall(Vm, ?MODULE, locker, []),
+    Info = fun(Item) -> element(2, rcall(Vm, erlang, process_info, [Locker, Item])) end,
+    prevent_joins([Plain]),
+    connect(Vm, Plain),
+    wait_until(fun() -> Info(current_function) =:= {global, lock_is_set, 5} end, ?WAIT),
+    Trace = fun() -> erlang:trace(whereis(global_name_server), true, ['receive']) end,
+    {Tracer, 1} = rcall(Vm, shimnode, hear, [Trace]),
+    IsTold = fun() -> lists:keymember(remove_from_known, 1, Info(messages)) end,
+    wait_until(fun() -> IsTold() orelse count_looks_at_locker(Vm, Tracer) >= 2 end, ?WAIT),
+    ?assertNot(IsTold()),
+    rcall(Plain, shimnode, forget, []),
+    shim_ct:await_global([Vm, Plain]).
+
+count_looks_at_locker(Vm, Tracer) ->
+    length([Timer || {trace, _, 'receive', {timeout, Timer, remora_global_haste}}
+                         <- rcall(Vm, shimnode, heard, [Tracer])]).
 
 %% The first request opens the connection, as does one that was meant for the previous connection.
 stale_request_to_join_causes_no_livelock(Config) ->
