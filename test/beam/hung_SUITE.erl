@@ -232,31 +232,39 @@ doctor_blames_only_its_own_vm(Config) ->
 doctor_names_a_stuck_connection(Config) ->
     [Vm, Other, _] = Vms = cluster(Config, [#{}, #{}, #{}]),
     ?assertEqual([], blamed(Config, companion(Vm), Vms)),
-    run(Vm, fun() -> stop_reading(Other, infinity) end),
+    run(Vm, fun() -> stop_reading(Other) end),
     Wanted = {name(Other), atom_to_list(name(Vm)) ++ " in time"},
     [wait_until(fun() -> lists:member(Wanted, blamed(Config, companion(Asked), Vms)) end, ?WAIT)
      || Asked <- Vms -- [Other]],
     {Code, Text} = doctor(Config, companion(Vm)),
     ?assertEqual({1, nomatch}, {Code, re:run(Text, "the clock of")}).
 
-%% A call with the default timeout would succeed.
+%% The connection delays doctor's first call until it is repeated, and the second one for longer
+%% than `--timeout'. A call with the default timeout would succeed. `status' repeats no call.
 doctor_accepts_a_slow_connection(Config) ->
     [Vm, Other, Asked] = cluster(Config, [#{}, #{}, #{}]),
-    Succeeds = fun(Command) ->
-        run(Vm, fun() -> stop_reading(Other, 4_000) end),
-        {Code, _} = remora_ct:command(Config, Command ++ ["--timeout", 1, companion(Asked)]),
-        pong = remora_ct:rcall(Vm, net_adm, ping, [name(Other)], ?WAIT),
-        Code =:= 0
-    end,
-    [wait_until(fun() -> Succeeds(Command) end, ?WAIT) || Command <- [[doctor], [status, "--all"]]].
+    Arguments = ["--timeout", 2, companion(Asked)],
+    Command = fun(Words) -> remora_ct:command(Config, Words ++ Arguments) end,
+    Socket = run(Vm, fun() -> stop_reading(Other) end),
+    ?assertMatch({0, _}, Command([status, "--all"])),
+    Reader = run(Vm, fun() -> read_after_second_call(Socket, name(Other), 2_200) end),
+    ?assertMatch({0, _}, Command([doctor])),
+    ?assertEqual(ok, remora_ct:rcall(Vm, shimnode, result, [Reader], ?WAIT)).
 
-stop_reading(Peer, Time) ->
+stop_reading(Peer) ->
     {_, Socket} = lists:keyfind(name(Peer), 1, erlang:system_info(dist_ctrl)),
     ok = inet:setopts(Socket, [{active, false}]),
-    spawn(fun() ->
-        timer:sleep(Time),
-        ok = inet:setopts(Socket, [{active, true}])
-    end).
+    Socket.
+
+read_after_second_call(Socket, Node, DelayMs) ->
+    Reader = shimnode:in_background(fun() ->
+        [receive {trace, _, call, {gen_server, call, _}} -> ok end || _ <- [first, second]],
+        timer:sleep(DelayMs),
+        inet:setopts(Socket, [{active, true}])
+    end),
+    1 = erlang:trace_pattern({gen_server, call, 3}, [{[{net_kernel, Node}, '_', '_'], [], []}], []),
+    erlang:trace(new_processes, true, [call, {tracer, Reader}]),
+    Reader.
 
 doctor(Config, Companion) -> remora_ct:command(Config, [doctor, "--json", "--timeout", 30, Companion]).
 
