@@ -10,6 +10,7 @@
 cases() ->
     [dead_vm_loses_its_names, newcomer_joins, plain_newcomer_joins, hung_vm_holds_the_lock,
      newcomer_joins_under_tls, plain_node_holds_the_lock, never_keeps_the_connection, living_member_is_not_expelled,
+     plain_node_has_a_full_connection, release_0_6_keeps_its_never, default_follows_an_expulsion,
      newcomer_is_ready_after_its_join, joined_vm_stays_ready_when_its_companion_restarts,
      host_is_off, casts_queue, casts_wait_near_the_limit,
      casts_keep_their_order_after_a_dial, casts_end_with_the_connection,
@@ -46,6 +47,15 @@ plain_newcomer_joins(Config) ->
 
 plain_node_holds_the_lock(Config) ->
     join_beside_hung_vm(Config, plain, expelling(blocking), fun hang_during_write/2).
+
+%% On OTP 25 the reply blocks the plain node's `global', which then cannot close the connection.
+plain_node_has_a_full_connection(Config) ->
+    join_beside_hung_vm(Config, plain, expelling(blocking), fun(Plain, Hung) ->
+        Call = {'$gen_call', {sink(Hung), tag}, get_known},
+        remora_ct:freeze(Hung),
+        full_connection:fill(Plain, name(Hung)),
+        rcall(Plain, erlang, send, [global_name_server, Call])
+    end).
 
 hung_vm_holds_the_lock(Config) ->
     join_beside_hung_vm(Config, expelling(blocking), expelling(blocking), fun(_Other, Hung) ->
@@ -95,6 +105,38 @@ never_keeps_the_connection(Config) ->
     wait_until(fun() -> not is_connected(Vm, Hung) end, ?WAIT),
     await_death(Keeper, Hung),
     assert_refuses_expulsion(Keeper, Hung).
+
+release_0_6_keeps_its_never(Config) ->
+    [Vm, Keeper, Follower, Hung] =
+        cluster(Config, [expelling(dead), expelling(never), default(), default()]),
+    [remove_expulsion(Each) || Each <- [Keeper, Follower]],
+    Tracer = trace(Vm, remora_expulsion, [procs, set_on_spawn]),
+    remora_ct:freeze(Hung),
+    wait_until(fun() -> have_spawned_processes_exited(Vm, Tracer) end, ?WAIT),
+    wait_until(fun() -> not is_connected(Follower, Hung) end, ?WAIT),
+    ?assert(is_connected(Keeper, Hung)).
+
+%% Release 0.6 does not have this module.
+remove_expulsion(Vm) ->
+    run(Vm, fun() ->
+        {dictionary, Dictionary} = process_info(whereis(remora_expulsion), dictionary),
+        [Supervisor | _] = proplists:get_value('$ancestors', Dictionary),
+        ok = supervisor:terminate_child(Supervisor, remora_expulsion),
+        true = code:delete(remora_expulsion),
+        non_existing = code:which(remora_expulsion)
+    end).
+
+have_spawned_processes_exited(Vm, Tracer) ->
+    Trace = rcall(Vm, shimnode, heard, [Tracer]),
+    Spawned = [Pid || {trace, _, spawn, Pid, _} <- Trace, node(Pid) =:= name(Vm)],
+    Exited = [Pid || {trace, Pid, exit, _} <- Trace],
+    Spawned =/= [] andalso Spawned -- Exited =:= [].
+
+default_follows_an_expulsion(Config) ->
+    [Vm, Follower, Hung] = cluster(Config, [expelling(dead), default(), default()]),
+    remora_ct:freeze(Hung),
+    [wait_until(fun() -> not is_connected(Each, Hung) end, ?WAIT) || Each <- [Vm, Follower]],
+    await_holder(Vm, fresh, hold(Follower, fresh)).
 
 living_member_is_not_expelled(Config) ->
     [Vm, Other] = cluster(Config, [expelling(blocking), expelling(blocking)]),
@@ -299,6 +341,8 @@ prep_stop(Sink) ->
 
 %% ---- The cluster --------------------------------------------------------------------------------
 
+default() -> #{membership => #{}}.
+
 expelling(How) -> #{membership => #{expel => How}}.
 
 cluster(Config, AllOptions) ->
@@ -330,6 +374,10 @@ name(#{node := Node}) -> Node.
 companion(Vm) -> rcall(Vm, remora_state, companion, []).
 
 is_connected(Vm, Other) -> lists:member(name(Other), rcall(Vm, erlang, nodes, [])).
+
+trace(Vm, Name, Flags) ->
+    {Tracer, 1} = rcall(Vm, shimnode, hear, [fun() -> erlang:trace(whereis(Name), true, Flags) end]),
+    Tracer.
 
 await_death(Vm, Hung) ->
     wait_until(fun() -> rcall(Vm, remora_mirror, state_of, [name(Hung)]) =:= died end, ?WAIT).
