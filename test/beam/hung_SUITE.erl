@@ -11,6 +11,7 @@ cases() ->
     [dead_vm_loses_its_names, newcomer_joins, plain_newcomer_joins, hung_vm_holds_the_lock,
      newcomer_joins_under_tls, plain_node_holds_the_lock, never_keeps_the_connection, living_member_is_not_expelled,
      plain_node_has_a_full_connection, release_0_6_keeps_its_never, default_follows_an_expulsion,
+     default_expels_nobody,
      newcomer_is_ready_after_its_join, joined_vm_stays_ready_when_its_companion_restarts,
      host_is_off, casts_queue, casts_wait_near_the_limit,
      casts_keep_their_order_after_a_dial, casts_end_with_the_connection,
@@ -85,7 +86,7 @@ join_beside_hung_vm(Config, OfOther, OfNewcomer, Hang) ->
     [Hung, Other, Vm] = cluster(Config, [Options, OfOther, Options]),
     New = vm(Config, OfNewcomer),
     Holder = hold(Vm, feed),
-    {Watcher, ok} = rcall(Vm, shimnode, hear, [fun() -> net_kernel:monitor_nodes(true) end]),
+    Watcher = watch_nodes(Vm),
     Hang(Other, Hung),
     await_death(Vm, Hung),
     ?assert(is_connected(Vm, Hung)),
@@ -137,6 +138,29 @@ default_follows_an_expulsion(Config) ->
     remora_ct:freeze(Hung),
     [wait_until(fun() -> not is_connected(Each, Hung) end, ?WAIT) || Each <- [Vm, Follower]],
     await_holder(Vm, fresh, hold(Follower, fresh)).
+
+default_expels_nobody(Config) ->
+    [Vm, Other, Hung] = cluster(Config, [default(), default(), default()]),
+    New = vm(Config, default()),
+    Holders = [{Name, hold(Each, Name)} || {Name, Each} <- [{feed, Vm}, {stalled, Hung}]],
+    Watchers = [{Each, watch_nodes(Each)} || Each <- [Vm, Other, Hung, New]],
+    remora_ct:freeze(Hung),
+    [await_death(Each, Hung) || Each <- [Vm, Other]],
+    Tracer = trace(Vm, remora_global_joins, [send]),
+    connect(New, Vm),
+    %% Under `blocking', the first of these reports would have expelled the hung VM.
+    wait_until(fun() -> count_reports_of_join(Vm, Tracer, New) >= 10 end, ?WAIT),
+    ?assertEqual([], losses(lists:keydelete(Hung, 1, Watchers))),
+    ?assertEqual(undefined, rcall(New, global, whereis_name, [feed])),
+    remora_ct:thaw(Hung),
+    [await_holder(New, Name, Holder) || {Name, Holder} <- Holders],
+    shim_ct:await_global([Vm, Other, Hung, New]),
+    ?assertEqual([], losses(Watchers)).
+
+count_reports_of_join(Vm, Tracer, New) ->
+    length([Waiting || {trace, _, send, {_, _, {vm_joins, Waiting, _}}, _}
+                           <- rcall(Vm, shimnode, heard, [Tracer]),
+                       lists:member(name(New), Waiting)]).
 
 living_member_is_not_expelled(Config) ->
     [Vm, Other] = cluster(Config, [expelling(blocking), expelling(blocking)]),
@@ -374,6 +398,14 @@ name(#{node := Node}) -> Node.
 companion(Vm) -> rcall(Vm, remora_state, companion, []).
 
 is_connected(Vm, Other) -> lists:member(name(Other), rcall(Vm, erlang, nodes, [])).
+
+watch_nodes(Vm) ->
+    {Watcher, ok} = rcall(Vm, shimnode, hear, [fun() -> net_kernel:monitor_nodes(true) end]),
+    Watcher.
+
+losses(Watchers) ->
+    [{name(Vm), Node} || {Vm, Watcher} <- Watchers,
+                         {nodedown, Node} <- rcall(Vm, shimnode, heard, [Watcher])].
 
 trace(Vm, Name, Flags) ->
     {Tracer, 1} = rcall(Vm, shimnode, hear, [fun() -> erlang:trace(whereis(Name), true, Flags) end]),
