@@ -7,7 +7,7 @@ namespace remora::swim {
 
 namespace {
 using namespace std::chrono_literals;
-constexpr std::array<std::string_view, 3> expellings{"never", "dead", "blocking"};
+constexpr std::array<std::string_view, 4> expellings{"never", "dead", "blocking", "follow"};
 } // namespace
 
 std::vector<base::setting> settings_of(options& o) {
@@ -37,7 +37,9 @@ std::vector<base::setting> settings_of(options& o) {
        .fits = {1, 86'400}},
       {.key = "expel",
        .at = base::enumerator_at(o.expel),
-       .help = "Which dead members are disconnected; blocking ones are those that a new node waits for",
+       .help =
+           "Which dead members are disconnected; blocking takes those that a new node waits for, and follow "
+           "only those that another node expels",
        .words = expellings},
   };
 }

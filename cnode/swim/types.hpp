@@ -58,8 +58,8 @@ struct member {
 
 // ---- options
 
-// Which dead members are disconnected: none, all, or those that a new node waits for.
-enum class expelling : std::uint8_t { never, dead, blocking };
+// Which dead members are disconnected: none, all, those that a new node waits for, or only those that another node expels.
+enum class expelling : std::uint8_t { never, dead, blocking, follow };
 
 struct options {
   base::duration interval = std::chrono::milliseconds(300); // between two probes
@@ -68,13 +68,11 @@ struct options {
   base::duration suspicion_min{};         // 0: as the interval and the number of members say
   std::uint32_t suspicion_max_factor = 6; // without confirmations: so many times suspicion_min
   base::duration sync_interval = std::chrono::seconds(30); // of push-pull; scaled with the number of members
-  expelling expel = expelling::blocking;
+  expelling expel = expelling::follow;
   bool lifeguard = true; // false: plain SWIM, to compare with
-  // Deprecated: it makes `blocking` mean `never`. Set `expel` instead.
+  // Deprecated: it makes `blocking` and `follow` mean `never`. Set `expel` instead.
   bool is_expel_given = false;
-  expelling expels() const {
-    return is_expel_given && expel == expelling::blocking ? expelling::never : expel;
-  }
+  expelling expels() const { return is_expel_given && expel != expelling::dead ? expelling::never : expel; }
   friend bool operator==(options const&, options const&) = default;
 };
 

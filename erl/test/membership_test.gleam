@@ -255,6 +255,10 @@ pub fn wrong_options_test() {
     |> membership.with_expelling(False)
     |> membership.start_service_with
   let assert Ok(Nil) = membership.stop_service()
+  let assert Ok(Nil) =
+    membership.with_expelling_when_blocking(options)
+    |> membership.start_service_with
+  let assert Ok(Nil) = membership.stop_service()
 }
 
 pub fn a_companion_is_killed_test() {

@@ -223,7 +223,7 @@ TEST_CASE("membership: wrong settings are refused by their key, and nothing runs
   CHECK_FALSE(n.at(1).membership.started());
   CHECK(n.ask("{membership, members}") == "{error,not_started}");
   CHECK(n.ask("{membership, {start, #{expel => x}}}") ==
-        "{error,{option,expel,<<\"x is unknown; there are: never, dead, blocking\">>}}");
+        "{error,{option,expel,<<\"x is unknown; there are: never, dead, blocking, follow\">>}}");
 }
 
 TEST_CASE("membership: a datagram under another key is counted, and said once") {

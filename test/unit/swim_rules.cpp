@@ -532,14 +532,15 @@ TEST_CASE("swim: hearsay is told to another, and of this node it objects") {
   CHECK(p.find("me@h").incarnation == 6);
 }
 
-TEST_CASE("swim: a dead member is expelled when a living one waits to join, unless expel is never") {
+TEST_CASE("swim: a dead member is expelled when a living one waits to join only if expel is blocking") {
   for (std::string const expel : {"unset", "blocking", "never", "is_expel_given"}) {
     auto o = test::paper_options();
     o.is_expel_given = expel == "is_expel_given";
     for (auto const& one : swim::settings_of(o))
       if (one.key == "expel" && (expel == "blocking" || expel == "never"))
         REQUIRE_FALSE(base::assign(one, expel, base::time_unit::seconds));
-    bool const is_kept = expel == "never" || o.is_expel_given;
+    if (o.is_expel_given) o.expel = swim::expelling::blocking;
+    bool const is_kept = expel != "blocking";
     paper p(o);
     p.start();
     p.gossip({paper::alive("b@h"), paper::alive("c@h")});
@@ -555,7 +556,7 @@ TEST_CASE("swim: a dead member is expelled when a living one waits to join, unle
 }
 
 TEST_CASE("swim: the dead are expelled only when that is wanted, and only who is connected") {
-  for (auto const e : {swim::expelling::never, swim::expelling::dead}) {
+  for (auto const e : {swim::expelling::never, swim::expelling::follow, swim::expelling::dead}) {
     auto o = test::paper_options();
     o.expel = e;
     paper p(o);

@@ -17,8 +17,8 @@
 %%% probes, 300), `probe_timeout' (ms; two fifths of the interval), `indirect_probes' (how many others are asked to
 %%% probe a node that did not answer, 3), `suspicion_min' (ms that a suspected node has at least; by the number of
 %%% members), `suspicion_max_factor' (so many times as long without confirmations, 6), `sync_interval' (ms between two
-%%% exchanges of all, 30,000), `expel' (which dead nodes are disconnected: `never', all that are `dead', or by
-%%% default those `blocking' a new node's join), `port' (of
+%%% exchanges of all, 30,000), `expel' (which dead nodes are disconnected: all that are `dead', those
+%%% `blocking' a new node's join, or `never' any; by default, `follow', only those that another node expels), `port' (of
 %%% the datagrams; that of the distribution),
 %%% `address' (as others reach it), `key_file' (a key in each line; else one is made of the cookie), `metadata'.
 %%%
@@ -44,7 +44,7 @@
                      suspicion_min => non_neg_integer(),
                      suspicion_max_factor => pos_integer(),
                      sync_interval => pos_integer(),
-                     expel => never | dead | blocking,
+                     expel => never | dead | blocking | follow,
                      port => inet:port_number(),
                      address => text(),
                      key_file => file:name_all(),

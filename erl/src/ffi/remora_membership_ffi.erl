@@ -32,6 +32,7 @@ options(Settings) -> maps:from_list([setting(Setting) || Setting <- lists:revers
 
 setting({expel, expel_never}) -> {expel, never};
 setting({expel, expel_dead}) -> {expel, dead};
+setting({expel, expel_blocking}) -> {expel, blocking};
 setting({metadata, Pairs}) -> {metadata, maps:from_list(Pairs)};
 setting(Setting) -> Setting.
 

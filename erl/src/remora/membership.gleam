@@ -100,6 +100,7 @@ type Setting {
 type Expelling {
   ExpelNever
   ExpelDead
+  ExpelBlocking
 }
 
 /// Counts since the service was started.
@@ -298,8 +299,12 @@ pub fn with_sync_interval(options: Options, milliseconds: Int) -> Options {
   with(options, SyncInterval(milliseconds))
 }
 
-/// Whether a node that the members found dead is disconnected as well. Without
-/// this option, it is disconnected only when a new node waits for it.
+/// Whether a node that the members found dead is disconnected as well. That
+/// frees its global names within seconds, but a VM that has only stalled for
+/// 3 s then loses its links and monitors, and mnesia stays split.
+///
+/// Without this option, a node expels nobody itself, and follows the nodes that
+/// do. With `False`, it does not follow them either.
 ///
 /// ```gleam
 /// import remora
@@ -316,6 +321,24 @@ pub fn with_expelling(options: Options, expel: Bool) -> Options {
     True -> with(options, Expel(ExpelDead))
     False -> with(options, Expel(ExpelNever))
   }
+}
+
+/// Disconnects a dead node only when a new node waits for it to join `global`.
+/// A VM that stalls during a deploy then pays the price of `with_expelling`,
+/// whose value this replaces.
+///
+/// ```gleam
+/// import remora
+/// import remora/membership
+///
+/// remora.new()
+/// |> remora.with_membership(
+///   membership.default_options() |> membership.with_expelling_when_blocking,
+/// )
+/// |> remora.supervised
+/// ```
+pub fn with_expelling_when_blocking(options: Options) -> Options {
+  with(options, Expel(ExpelBlocking))
 }
 
 /// The port for datagrams. Defaults to the number of the distribution's port.
