@@ -17,15 +17,6 @@ node::task<bool> await_room(node::self me, etf::atom peer, std::optional<base::t
   co_return true;
 }
 
-bool takes_cast(node::self me, etf::atom const& peer, std::size_t bytes) {
-  return has_room(me, peer) || me.node().time_until_queueing(peer.text(), bytes) == base::duration();
-}
-
-node::task<> await_room_for_cast(node::self me, etf::atom peer, std::size_t bytes) {
-  while (!takes_cast(me, peer, bytes))
-    co_await me.writable(peer, me.node().now() + me.node().time_until_queueing(peer.text(), bytes));
-}
-
 namespace {
 
 node::task<> work_and_reply(node::self me, ticket to, waiting_work work) {

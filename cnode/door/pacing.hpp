@@ -15,10 +15,6 @@ bool has_room(node::self me, etf::atom const& peer);
 // Returns false if the deadline comes first.
 node::task<bool> await_room(node::self me, etf::atom peer, std::optional<base::time_point> deadline);
 
-// A cast's caller may serve other nodes too, so it does not wait for a peer that has stalled (node/backpressure.cpp).
-bool takes_cast(node::self me, etf::atom const& peer, std::size_t bytes);
-node::task<> await_room_for_cast(node::self me, etf::atom peer, std::size_t bytes);
-
 // A request that nobody waits for cannot slow its sender by a late answer. It is carried out at once, and slows the
 // control API instead (node/backpressure.cpp).
 bool must_wait(node::self door, ticket const& to, etf::atom const& peer);

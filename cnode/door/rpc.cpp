@@ -1,7 +1,7 @@
 // Calls on other nodes for the application beside us:
 //
 //   {rpc, Node, M, F, Args, Timeout, Meta}     as door/rpc_outcome.hpp says; Timeout in ms, or infinity
-//   {rpc_cast, Node, M, F, Args, Meta}         ok, once it is queued (door/pacing.hpp); the node is dialled if need be
+//   {rpc_cast, Node, M, F, Args, Meta}         ok, once the connection has room; the node is dialled if need be
 //
 // Node may be this node. Meta is a map; under `correlation` it may have a text of at most 256 bytes, which
 // stands in the log line about this call, of a failed one always, else where there is such a text. Terms of
@@ -183,19 +183,12 @@ etf::term send_cast(node::self sender, asked const& a) {
   return ok();
 }
 
-node::task<etf::term> cast_later(node::self sender, asked a) {
-  co_await await_room_for_cast(sender, a.target.node, a.arguments.bytes().size());
-  co_return send_cast(sender, a);
-}
-
 answer rpc_cast(node::self me, ticket const& to, etf::view request) {
   auto const all = *request.tuple<6>();
   auto const a = read(me, std::span(all).subspan(1, 4), all[5]);
   if (!a) return error("badarg");
-  if (takes_cast(me, a->target.node, a->arguments.bytes().size())) return send_cast(me, *a);
-  if (!a->may_wait) return error("busy");
-  if (!must_wait(me, to, a->target.node)) return send_cast(me, *a);
-  return send_aside(me, to, [a = *a](node::self sender) { return cast_later(sender, a); });
+  if (!a->may_wait && !has_room(me, a->target.node)) return error("busy");
+  return send_when_room(me, to, a->target.node, [a = *a](node::self sender) { return send_cast(sender, a); });
 }
 
 } // namespace

@@ -9,7 +9,6 @@
 // closes if the outbox reaches its limit.
 #include "node/core.hpp"
 
-#include <algorithm>
 #include <chrono>
 #include <utility>
 
@@ -21,9 +20,7 @@ constexpr auto stall_time =
 } // namespace
 
 void core::note_congestion(peer& p, std::size_t added) {
-  if (!p.silent_since) p.silent_since = now_;
-  if (!p.stalls_at && p.wire->wire->out().bytes() > congestion_mark())
-    p.stalls_at = *p.silent_since + stall_time;
+  if (!p.stalls_at && p.wire->wire->out().bytes() > congestion_mark()) p.stalls_at = now_ + stall_time;
   if (!p.stalls_at || running_ == nullptr || running_->sends_first) return;
   for (auto* const sender : {running_, find_process(running_->sends_with)}) {
     if (sender == nullptr) continue;
@@ -33,27 +30,11 @@ void core::note_congestion(peer& p, std::size_t added) {
 }
 
 void core::note_progress(peer& p) {
-  p.silent_since = p.wire->wire->out().busy() ? std::optional(now_) : std::nullopt;
   if (!p.stalls_at) return;
   p.stalls_at = now_ + stall_time;
   if (p.wire->wire->out().bytes() > congestion_mark() / 2) return;
   p.stalls_at.reset();
   release_throttled(std::exchange(p.throttled, {}));
-}
-
-// The last quarter of each limit is left for the signals that cannot wait.
-base::duration core::time_until_queueing(std::string_view name, std::size_t bytes) {
-  auto const* const p = find_peer(name);
-  if (p == nullptr || !p->silent_since) return stall_time;
-  auto const fits = [bytes](std::size_t used, std::size_t limit) { return used + bytes <= limit / 4 * 3; };
-  auto const& limit = options_.limits;
-  bool const has_space =
-      p->where == peer::state::up
-          ? fits(p->wire->wire->out().bytes(), limit.connection.out.bytes_max)
-          : fits(p->queued_bytes, std::min(limit.peer_queue_bytes_max, limit.connection.out.bytes_max)) &&
-                fits(queued_bytes_, limit.queue_bytes_max);
-  if (!has_space) return stall_time;
-  return std::max<base::duration>(*p->silent_since + stall_time - now_, {});
 }
 
 bool core::throttle(process& p) {

@@ -221,9 +221,6 @@ public:
   bool shares(std::string_view peer,
               std::uint64_t flag) const;       // a connected one, which has a dist::flag as we have
   std::vector<std::string> busy_peers() const; // whose outbox is above its high mark
-  // How much longer a busy peer must read nothing before so many bytes may be queued for it all the same. It is never zero
-  // near the queue's limit.
-  base::duration time_until_queueing(std::string_view name, std::size_t bytes);
   std::vector<std::string> registered() const; // sorted
   process* find_process(local_id id);
   process* find_process(etf::pid const& p); // nullptr also for pids of others and of earlier incarnations

@@ -186,7 +186,6 @@ void core::set_tick_time(base::duration time, base::duration transition) {
 peer& core::new_peer(etf::atom const& name) {
   auto p = std::make_unique<peer>();
   p->name = name;
-  p->silent_since = now_;
   auto const account = ledger_.of(name.text());
   p->kept = base::tally(account);
   p->links.charge(base::tally(account));
@@ -547,7 +546,6 @@ void core::on_up(connection_id id, dist::handshake::up const& up) {
   c.owner = p;
   c.up_since = now_;
   p->deadline.reset();
-  p->silent_since.reset();
   p->flags = up.flags;
   p->hidden = (up.flags & dist::flag::published) == 0;
   p->command = c.command;

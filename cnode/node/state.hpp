@@ -219,8 +219,6 @@ struct peer {
   // Set while its outbox is congested. If it reads nothing until then, it counts as stalled.
   std::optional<base::time_point> stalls_at;
   std::vector<local_id> throttled;
-  // Since when it has read nothing, while it is being connected or its outbox is busy.
-  std::optional<base::time_point> silent_since;
 
   void add_orphan(etf::reference const& ref, etf::term const& reason) {
     if (orphans.emplace(ref, reason).second) kept.add(orphan_bytes(reason));

@@ -1,11 +1,11 @@
 %% hung_SUITE: the other nodes go on beside one that hangs or is switched off. It stays so until the
 %% verdict, and no connection or dial times out meanwhile, so the verdicts need no clock.
 -module(hung_SUITE).
+-import(patient_cluster, [cluster/2, vm/2, name/1, companion/1, sink/1, messages/2]).
 -define(OWN_TESTCASE, true).
 -include("suite.hrl").
 
 -define(WAIT, 30_000).
--define(MIB, 1_048_576).
 
 cases() ->
     [dead_vm_loses_its_names, newcomer_joins, plain_newcomer_joins, hung_vm_holds_the_lock,
@@ -13,17 +13,15 @@ cases() ->
      plain_node_has_a_full_connection, release_0_6_keeps_its_never, default_follows_an_expulsion,
      default_expels_nobody,
      newcomer_is_ready_after_its_join, joined_vm_stays_ready_when_its_companion_restarts,
-     host_is_off, casts_queue, casts_wait_near_the_limit,
-     casts_keep_their_order_after_a_dial, casts_end_with_the_connection,
+     host_is_off,
      doctor_blames_only_its_own_vm, doctor_names_a_stuck_connection, doctor_accepts_a_slow_connection,
      loss_is_reported_while_the_vm_stops].
 
 peers() -> [#{}].
 
-init_per_testcase(_, Config) -> Config.
+init_per_testcase(_, Config) -> [{suite, ?MODULE} | Config].
 
-end_per_testcase(_, _Config) ->
-    lists:foreach(fun remora_ct:kill/1, [Vm || {{vm, _}, Vm} <- get()]).
+end_per_testcase(_, _Config) -> patient_cluster:kill_all().
 
 %% ---- Expulsion ----------------------------------------------------------------------------------
 
@@ -213,80 +211,6 @@ host_is_off(Config) ->
 
 why_not_ready(Vm) -> rcall(Vm, erpc, call, [companion(Vm), remora, why_not_ready, [0]]).
 
-%% ---- Casts --------------------------------------------------------------------------------------
-
-%% The pids of the functions show in which order they began. A companion sends the call when less
-%% than 256 KiB are left, and it can pass between their fragments.
-casts_queue(Config) ->
-    [Vm, Healthy, Hung] = cluster(Config, [#{}, plain, plain]),
-    [Near, Far] = [sink(Each) || Each <- [Healthy, Hung]],
-    remora_ct:freeze(Hung),
-    Caller = fun() ->
-                 [ok = cast(Sink, N, 100_000) || N <- lists:seq(1, 300), Sink <- [Far, Near]],
-                 remora_rpc:call(node(Far), ?MODULE, note, [Far, call, <<>>], 2 * ?WAIT)
-             end,
-    Leader = run(Vm, fun() -> spawn(Caller), group_leader() end),
-    await_notes(Healthy, Near, 300),
-    remora_ct:thaw(Hung),
-    {Early, Last} = lists:split(297, await_notes(Hung, Far, 301)),
-    ?assertEqual([{N, Leader} || N <- lists:seq(1, 300)], Early ++ lists:keydelete(call, 1, Last)).
-
-casts_wait_near_the_limit(Config) ->
-    Args = ["--outbox-bytes-max", integer_to_list(88 * ?MIB)],
-    [Vm, Hung] = cluster(Config, [#{args => Args, call_timeout => 2 * ?WAIT}, plain]),
-    [Done, Far] = [sink(Each) || Each <- [Vm, Hung]],
-    remora_ct:freeze(Hung),
-    Caller = fun() -> [Done ! ok = cast(Far, N, ?MIB) || N <- lists:seq(1, 120)] end,
-    rcall(Vm, erlang, spawn, [Caller]),
-    wait_until(fun() -> length(messages(Vm, Done)) >= 60 end, ?WAIT),
-    timer:sleep(1_500),
-    ?assertMatch(Count when Count < 100, length(messages(Vm, Done))),
-    remora_ct:thaw(Hung),
-    ?assertEqual(lists:seq(1, 120), [N || {N, _} <- await_notes(Hung, Far, 120)]),
-    wait_until(fun() -> not rcall(Vm, remora_cast_backlog, exists, [name(Hung)]) end, ?WAIT).
-
-%% The first casts go straight from the VM, and a visible companion connects while those are queued.
-casts_keep_their_order_after_a_dial(Config) ->
-    [Vm, Hung] = [vm(Config, Options) || Options <- [#{call_timeout => ?WAIT}, plain]],
-    Far = sink(Hung),
-    remora_ct:freeze(Hung),
-    remora_ct:run(Vm, fun() -> [ok = cast(Far, N, 10_000) || N <- lists:seq(1, 300)] end, ?WAIT),
-    Backlog = list_to_atom("remora_casts_to_" ++ atom_to_list(name(Hung))),
-    ok = rcall(Vm, sys, suspend, [Backlog]),
-    remora_ct:thaw(Hung),
-    shim_ct:await_global([Vm, Hung]),
-    run(Vm, fun() -> spawn(fun() -> cast(Far, 301, 1) end) end),
-    timer:sleep(200),
-    ?assertEqual([], [N || {_, {N, _}} <- messages(Hung, Far), N =:= 301]),
-    ok = rcall(Vm, sys, resume, [Backlog]),
-    await_notes(Hung, Far, 301).
-
-casts_end_with_the_connection(Config) ->
-    [Vm, #{opts := Same} = Hung] = cluster(Config, [#{}, plain]),
-    Node = name(Hung),
-    Cast = fun(Message) -> ok = remora_rpc:cast(Node, erlang, send, [sink, Message]) end,
-    remora_ct:freeze(Hung),
-    remora_ct:run(Vm, fun() -> lists:foreach(Cast, lists:duplicate(30, <<0:?MIB/unit:8>>)) end, ?WAIT),
-    remora_ct:kill(Hung),
-    wait_until(fun() -> rcall(Vm, remora_epmd, has, [Node]) =:= false end, ?WAIT),
-    Next = keep(remora_ct:start_peer(Same)),
-    Sink = sink(Next),
-    true = rcall(Next, erlang, register, [sink, Sink]),
-    run(Vm, fun() -> Cast(again) end),
-    wait_until(fun() -> messages(Next, Sink) =:= [again] end, ?WAIT).
-
-cast(Sink, N, Bytes) -> remora_rpc:cast(node(Sink), ?MODULE, note, [Sink, N, <<0:Bytes/unit:8>>]).
-
-note(Sink, N, _Data) -> Sink ! {self(), {N, group_leader()}}.
-
-sink(Vm) -> rcall(Vm, erlang, spawn, [timer, sleep, [infinity]]).
-
-messages(Vm, Pid) -> element(2, rcall(Vm, erlang, process_info, [Pid, messages])).
-
-await_notes(Vm, Sink, Count) ->
-    wait_until(fun() -> length(messages(Vm, Sink)) =:= Count end, ?WAIT),
-    [Note || {_Pid, Note} <- lists:sort(messages(Vm, Sink))].
-
 %% ---- What is reported ---------------------------------------------------------------------------
 
 doctor_blames_only_its_own_vm(Config) ->
@@ -368,34 +292,6 @@ prep_stop(Sink) ->
 default() -> #{membership => #{}}.
 
 expelling(How) -> #{membership => #{expel => How}}.
-
-cluster(Config, AllOptions) ->
-    Vms = lists:map(fun keep/1, remora_ct:pmap(fun(Options) -> boot(Config, Options) end, AllOptions)),
-    shim_ct:await_global(Vms),
-    [wait_until(fun() -> rcall(Vm, remora_health, alive_count, []) =:= {ok, length(Vms)} end, ?WAIT)
-     || {Vm, #{membership := _}} <- lists:zip(Vms, AllOptions)],
-    Vms.
-
-vm(Config, Options) -> keep(boot(Config, Options)).
-
-keep(Vm) ->
-    put({vm, name(Vm)}, Vm),
-    Vm.
-
-boot(Config, Options) ->
-    Patient = #{otp_args => ["-kernel", "net_ticktime", "600", "-kernel", "net_setuptime", "120"]},
-    case Options of
-        plain ->
-            shim_ct:start_vm(Config, "vm", Patient#{modules => [?MODULE, shim_ct, shimnode]});
-        #{} ->
-            Vm = shim_ct:start_vm(Config, "vm", maps:merge(shim_ct:peer_opts(?MODULE), Patient)),
-            {ok, _} = shim_ct:start(Vm, Options),
-            Vm
-    end.
-
-name(#{node := Node}) -> Node.
-
-companion(Vm) -> rcall(Vm, remora_state, companion, []).
 
 is_connected(Vm, Other) -> lists:member(name(Other), rcall(Vm, erlang, nodes, [])).
 

@@ -10,12 +10,12 @@
 -define(EACH, 5).
 -define(BURST, 10_000).
 
-cases() -> [rpc_casts, shim_casts, shim_casts_while_dialling, shim_sends, shim_broadcasts, results,
+cases() -> [shim_casts, shim_casts_while_dialling, shim_sends, shim_broadcasts, results,
             bursts_are_read_at_once].
 
 peers() -> shim_ct:peers(?MODULE, 2).
 
-init_per_testcase(Case, Config) ->
+init_per_testcase(_, Config) ->
     [Vm, Far] = remora_ct:peers(Config),
     Args = ["--outbox-bytes-max", integer_to_list(8 * ?MIB)],
     {ok, _} = shim_ct:start(Vm, #{visibility => visible, args => Args}),
@@ -23,20 +23,12 @@ init_per_testcase(Case, Config) ->
     shim_ct:await_global([Vm, Far]),
     {ok, Companion} = rcall(Vm, remora_cluster, companion, []),
     Sink = rcall(Far, erlang, spawn, [timer, sleep, [infinity]]),
-    [{companion, Companion}, {sink, Sink}, {queued_max, queued_max(Case)} | Config].
-
-%% After a second, casts fill up to three quarters of the outbox.
-queued_max(Case) when Case =:= rpc_casts; Case =:= shim_casts -> 6 * ?MIB + 65_536;
-queued_max(_) -> 3 * ?MIB.
+    [{companion, Companion}, {sink, Sink} | Config].
 
 end_per_testcase(_, Config) ->
     lists:foreach(fun remora_ct:thaw/1, remora_ct:peers(Config)),
     true = rcall(peer(2, Config), erlang, exit, [sink(Config), kill]),
     shim_ct:stop(peer(1, Config)).
-
-rpc_casts(Config) ->
-    Sink = sink(Config),
-    flood(Config, fun(Data) -> ok = remora_rpc:cast(node(Sink), erlang, send, [Sink, Data]) end).
 
 shim_casts(Config) -> flood(Config, shim_cast(Config, sink(Config))).
 
@@ -117,7 +109,7 @@ flood(Config, Far, Sink, Send) ->
     wait_until(fun() -> metric(Vm, C, bytes_in) > ?CALLERS * ?MIB end, ?WAIT),
     %% The callers that wait hold up no other request.
     ?assertEqual(undefined, rcall(Vm, remora_shim, whereis_name, [C, nobody])),
-    ?assert(metric(Vm, C, outbox_bytes) < proplists:get_value(queued_max, Config)),
+    ?assert(metric(Vm, C, outbox_bytes) < 3 * ?MIB),
     remora_ct:thaw(Far),
     assert_done(Vm, Done, ?CALLERS),
     await_messages(Far, Sink, ?CALLERS * ?EACH).

@@ -5,7 +5,7 @@
 %%% companion's log line about the call.
 %%%
 %%% The call goes straight from this VM if the companion is hidden, is restarting, has not answered for about a second, or
-%%% is not connected to the node. No call is sent twice, so one that is in flight through a companion fails with it.
+%%% is not connected to the node. So does one that follows a cast. No call is sent twice, so one that is in flight through a companion fails with it.
 %%%
 %%% The function sees the joins, leaves and scope writes that the caller has made before.
 -module(remora_rpc).
@@ -19,6 +19,8 @@
 -type error() :: timeout | {nodedown, node()} | {undef, {module(), atom(), arity()}}
                | {raised, error | exit | throw, Reason :: term()} | {badrpc, term()}
                | not_running | badarg | remora_messaging:too_large().
+
+-define(ARITY_MAX, 255).
 
 -record(call, {
     module :: module(),
@@ -40,7 +42,8 @@ call(Node, Module, Function, Args, Timeout) ->
             Deadline = remora_time:deadline(remora_barrier:await([Node], Timeout)),
             Call = #call{module = Module, function = Function, args = Args, deadline = Deadline},
             Send = fun() -> remora_door:try_call(request(Node, Call), remora_time:left(Deadline)) end,
-            Result = finish(Node, Call, fall_back(Node, Call, offer(route_to(Node, route(Deadline)), Send, Deadline))),
+            Outcome = offer(route_to(Node, route(Deadline), Deadline), Send, Deadline),
+            Result = finish(Node, Call, fall_back(Node, Call, Outcome)),
             ok = remora_telemetry:call(Began, Node, {Module, Function, length(Args)}, Result),
             Result;
         {error, _} = Error -> Error
@@ -48,20 +51,19 @@ call(Node, Module, Function, Args, Timeout) ->
 
 route(Deadline) -> (remora_mode:current()):route(Deadline).
 
-%% Through the companion, a request would overtake the casts that are queued in this VM.
-route_to(_Node, {error, _} = Error) -> Error;
-route_to(Node, Route) ->
-    case {companion_dials(Node), remora_cast_backlog:exists(Node)} of
+%% A call follows the caller's casts.
+route_to(_Node, {error, _} = Error, _Deadline) -> Error;
+route_to(Node, Route, Deadline) ->
+    case {remora_cast_route:companion_dials(Node), remora_casts:route_of_caller(Node)} of
+        {_, companion} ->
+            case remora_cast_backlog:await_sent({companion, Node}, self(), Deadline) of
+                ok -> companion;
+                {error, timeout} = Late -> Late
+            end;
         {true, _} -> companion;
-        {false, true} -> this_vm;
-        {false, false} -> Route
+        {false, this_vm} -> remora_cast_route:choose(Node);
+        {false, undefined} -> Route
     end.
-
-%% Whether a new connection is made, and with which cookie, is for this VM's settings to decide, unless
-%% the companion has been told to connect where they forbid it.
-companion_dials(Node) ->
-    remora_state:companion_always_dials() andalso remora_vm_settings:limits_auto_connect()
-        andalso not lists:member(Node, nodes([this, connected])).
 
 %% Returns `not_sent' if this VM has to make the call itself.
 offer(companion, Send, Deadline) ->
@@ -75,15 +77,24 @@ offer({error, _} = Error, _Send, _Deadline) -> Error.
 
 fall_back(Node, #call{module = Module, function = Function, args = Args}, not_sent) ->
     Caller = self(),
-    AfterCasts = fun() -> remora_cast_backlog:await_sent(Node, Caller) end,
+    AfterCasts = fun() -> remora_cast_backlog:await_sent({this_vm, Node}, Caller, infinity) end,
     {from_this_vm, remora_erpc:request(Node, Module, Function, Args, AfterCasts)};
 fall_back(_Node, _Call, Outcome) -> Outcome.
 
-finish(Node, #call{deadline = Deadline} = Call, {from_this_vm, Request}) ->
+finish(Node, Call, Outcome) ->
+    case result(Node, Call, Outcome) of
+        {ok, _} = Result ->
+            ok = remora_casts:forget_route(Node),
+            Result;
+        {error, _} = Error ->
+            Error
+    end.
+
+result(Node, #call{deadline = Deadline} = Call, {from_this_vm, Request}) ->
     Answer = remora_erpc:await(Request, Deadline),
     _ = [log_call(Node, Call, Answer, Meta) || #{correlation := _} = Meta <- [remora_log:correlation_meta()]],
     Answer;
-finish(_Node, _Call, Outcome) -> answer(Outcome).
+result(_Node, _Call, Outcome) -> answer(Outcome).
 
 log_call(Node, #call{module = Module, function = Function, args = Args}, Answer, Meta) ->
     Outcome = case Answer of {ok, _} -> ok; {error, Reason} -> Reason end,
@@ -93,7 +104,8 @@ log_call(Node, #call{module = Module, function = Function, args = Args}, Answer,
 request(Node, #call{module = Module, function = Function, args = Args, deadline = Deadline}) ->
     remora_shim:rpc(remora_door:deferred(), Node, Module, Function, Args, remora_time:left(Deadline), meta(Node)).
 
-meta(Node) -> (remora_log:correlation_meta())#{group_leader => group_leader(), dial => companion_dials(Node)}.
+meta(Node) ->
+    (remora_log:correlation_meta())#{group_leader => group_leader(), dial => remora_cast_route:companion_dials(Node)}.
 
 check(Node, Module, Function, Args) ->
     case is_atom(Node) andalso is_atom(Module) andalso is_atom(Function) andalso is_list(Args) of
@@ -107,32 +119,19 @@ answer({ok, Other}) -> {error, {badrpc, Other}};
 answer({error, _} = Error) -> Error.
 
 %% @doc Without an answer. `ok' means that the request is on its way. It waits while the connection is
-%% full, but only for about a second if the node reads nothing. Casts then queue, and wait only near the queue's limit.
-%% It gives `timeout' if the companion hangs, or if the cast goes straight from this VM and has waited for the call
-%% timeout. The function may then still run.
+%% full, but only for about a second if the node reads nothing. Casts then queue in this VM, and wait only at the
+%% queue's limit. Beside a hidden companion, that wait ends with `timeout' after the call timeout.
 -spec cast(node(), module(), atom(), [term()]) ->
     ok | {error, badarg | not_running | timeout | remora_messaging:too_large()}.
-cast(Node, Module, Function, Args) ->
+cast(Node, Module, Function, Args) when length(Args) =< ?ARITY_MAX ->
     _ = remora_barrier:await([Node], infinity),
-    case check(Node, Module, Function, Args) of
-        ok ->
-            Deadline = remora_time:deadline(remora_state:call_timeout()),
-            Request = fun(Meta) -> remora_shim:rpc_cast(remora_door:deferred(), Node, Module, Function, Args, Meta) end,
-            case offer(route_to(Node, route(Deadline)), fun() -> send_cast(Request, meta(Node)) end, Deadline) of
-                not_sent -> remora_casts:cast(Node, Module, Function, Args, remora_state:call_timeout());
-                {ok, ok} -> ok;
-                {ok, _} -> {error, badarg};
-                {error, _} = Error -> Error
-            end;
-        {error, _} = Error -> Error
-    end.
-
-%% A request without a timeout cannot share a message with others, so the first attempt does not wait for room.
-send_cast(Request, Meta) ->
-    case remora_door:try_call(Request(Meta#{wait => false}), remora_state:call_timeout()) of
-        {ok, {error, busy}} -> remora_door:try_call(Request(Meta), infinity);
-        Outcome -> Outcome
-    end.
+    case {check(Node, Module, Function, Args), remora_state:is_running()} of
+        {ok, true} -> remora_casts:cast(Node, Module, Function, Args);
+        {ok, false} -> {error, not_running};
+        {{error, _} = Error, _} -> Error
+    end;
+cast(_Node, _Module, _Function, _Args) ->
+    {error, badarg}.
 
 %% @equiv multicall(Nodes, Module, Function, Args, 5_000)
 -spec multicall([node()], module(), atom(), [term()]) -> [{ok, Result :: term()} | {error, error()}].
@@ -156,7 +155,7 @@ ask(Node, #call{module = Module, function = Function, args = Args, deadline = De
                    end
            end,
     case check(Node, Module, Function, Args) of
-        ok -> fall_back(Node, Call, offer(route_to(Node, Route), Send, Deadline));
+        ok -> fall_back(Node, Call, offer(route_to(Node, Route, Deadline), Send, Deadline));
         {error, _} = Error -> Error
     end.
 

@@ -3,7 +3,7 @@
 %%% @private
 -module(remora_os).
 
--export([uptime/0, start_time/1, kill/2, list_processes/0, list_processes/1, acknowledged_bytes/1]).
+-export([uptime/0, start_time/1, kill/2, list_processes/0, list_processes/1, delivered_packets/1]).
 -export_type([start_time/0, processes/0]).
 
 -type start_time() :: binary() | unknown.
@@ -14,14 +14,14 @@
 
 -define(IPPROTO_TCP, 6).
 -define(TCP_INFO, 11).
--define(BYTES_ACKED_AT, 120). % The offset of `tcpi_bytes_acked' in Linux's struct tcp_info.
+-define(DELIVERED_AT, 192). % The offset of `tcpi_delivered' in Linux's struct tcp_info.
 
-%% @doc How much of a TCP socket's output the other host has taken.
--spec acknowledged_bytes(port()) -> {ok, non_neg_integer()} | error.
-acknowledged_bytes(Socket) ->
-    Option = {raw, ?IPPROTO_TCP, ?TCP_INFO, ?BYTES_ACKED_AT + 8},
+%% @doc How many packets of a TCP socket the other host has taken, also those that follow a lost one.
+-spec delivered_packets(port()) -> {ok, non_neg_integer()} | error.
+delivered_packets(Socket) ->
+    Option = {raw, ?IPPROTO_TCP, ?TCP_INFO, ?DELIVERED_AT + 4},
     case os:type() =:= {unix, linux} andalso inet:getopts(Socket, [Option]) of
-        {ok, [{raw, _, _, <<_:?BYTES_ACKED_AT/binary, Bytes:64/native>>}]} when Bytes > 0 -> {ok, Bytes};
+        {ok, [{raw, _, _, <<_:?DELIVERED_AT/binary, Count:32/native>>}]} when Count > 0 -> {ok, Count};
         _ -> error
     end.
 

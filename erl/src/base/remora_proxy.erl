@@ -5,8 +5,7 @@
 %%% @private
 -module(remora_proxy).
 
--export([ask/3, call/5, cast/4, send_request/4, send_request/5, receive_response/2, outcome/1,
-         cancel/1]).
+-export([ask/3, call/5, send_request/4, send_request/5, receive_response/2, cancel/1]).
 %% These are spawned.
 -export([stand_in/2, run/3]).
 
@@ -78,11 +77,6 @@ call(Node, Module, Function, Args, Timeout)
 call(Node, Module, Function, Args, Timeout) ->
     erpc:call(Node, Module, Function, Args, Timeout).
 
-%% @doc The proxy exits when the connection has taken the cast.
--spec cast(node(), module(), atom(), [term()]) -> request().
-cast(Node, Module, Function, Args) ->
-    start(Node, Args, fun() -> erpc:cast(Node, Module, Function, Args) end).
-
 %% @doc As `erpc:send_request/4'. The proxy exits with the caller, which cancels a native function.
 -spec send_request(node(), module(), atom(), [term()]) -> request().
 send_request(Node, Module, Function, Args) -> send_request(Node, Module, Function, Args, fun() -> ok end).
@@ -96,7 +90,7 @@ send_request(Node, Module, Function, Args, Before) ->
                    ok = Before(),
                    await_response(erpc:send_request(Node, Module, Function, Args))
            end,
-    start(Node, Args, Call).
+    spawn_monitor(?MODULE, run, [Node, erlang:external_size(Args), Call]).
 
 -spec await_response(erpc:request_id()) -> term().
 await_response(Request) ->
@@ -108,9 +102,6 @@ await_response(Request) ->
                 no_response -> await_response(Request)
             end
     end.
-
--spec start(node(), [term()], fun(() -> term())) -> request().
-start(Node, Args, Run) -> spawn_monitor(?MODULE, run, [Node, erlang:external_size(Args), Run]).
 
 %% A signal is buffered before its sender is suspended. A small one therefore goes ahead of a large
 %% request, so that requests which time out do not pile up in a full connection.
@@ -129,7 +120,7 @@ receive_response({_Proxy, Monitor} = Request, Timeout) ->
         error({erpc, timeout})
     end.
 
-%% @doc Returns or raises what the proxy with this exit reason did.
+%% Returns or raises what the proxy with this exit reason did.
 -spec outcome(term()) -> term().
 outcome({returned, Result}) -> Result;
 outcome({raised, Class, Why, Stack}) -> erlang:raise(Class, Why, Stack);

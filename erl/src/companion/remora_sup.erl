@@ -126,6 +126,7 @@ stop() ->
     case whereis(?MODULE) of
         undefined -> ok = remora_table_heir:finish(), {error, not_running};
         Sup ->
+            ok = remora_linger:flush_all(),
             _ = remora_state:is_up() andalso release(remora_time:deadline(?RELEASE_MS)),
             remora_presence:down(stopped),
             end_sup(Sup),

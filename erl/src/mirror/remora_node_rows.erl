@@ -15,7 +15,7 @@
 -module(remora_node_rows).
 
 -export([change/2, difference/2, vm_change/1, companion_lost/0]).
--export([visible/0, is_heard/1, is_only_peer_of_vm/1]).
+-export([visible/0, type/1, is_heard/1, is_only_peer_of_vm/1]).
 -export([vm_of/1, companions_of/1, without_visible_companion/0]).
 
 -define(LIVE, {remora_members, remora_services, remora_nodes}).
@@ -90,6 +90,12 @@ companion_lost() ->
 visible() ->
     try ets:select(remora_nodes, [{{'$1', visible}, [], ['$1']}])
     catch error:badarg -> [] % remora has stopped.
+    end.
+
+-spec type(node()) -> visible | hidden | none.
+type(Node) ->
+    try ets:lookup_element(remora_nodes, Node, 2)
+    catch error:badarg -> none
     end.
 
 %% @doc Whether the companion reports what that node tells it.

@@ -127,8 +127,8 @@ broadcast(CNode, Scope, Group, Message) -> forward(CNode, {broadcast, Scope, Gro
 rpc(CNode, Node, Module, Function, Args, Timeout, Options) ->
     forward(CNode, {rpc, Node, Module, Function, Args, Timeout, Options}).
 
-%% @doc Starts the call, and does not wait for its result. It waits for a hung node only for about a
-%% second, or while the queue for that node is nearly full.
+%% @doc Starts the call, and does not wait for its result. As `erpc:cast/4' does, it waits for as
+%% long as the connection is full.
 -spec rpc_cast(cnode(R), node(), module(), atom(), [term()], rpc_options()) ->
     ok | error(not_sent | busy) | R.
 rpc_cast(CNode, Node, Module, Function, Args, Options) ->

@@ -114,9 +114,6 @@ request({shards, _Kind, Count, Hosts, Seen, Stopping, _Entities}, S) -> {shards(
 request(hello, #state{running = Running, first_token = Creation} = S) ->
     {{ok, #{protocol => 2, entries => true, version => unicode:characters_to_binary(remora_binary:wanted()), node => nonode@nohost,
             creation => Creation, os_pid => list_to_integer(os:getpid()), scopes => [Scope || {scope, Scope} <- maps:keys(Running)]}}, S};
-request({rpc_cast, Node, Module, Function, Args, Meta}, S) ->
-    _ = [spawn_for(Meta, fun() -> erpc:cast(Node, Module, Function, Args) end) || Node =:= node()],
-    {ok, S};
 request({ping, Node}, S) when Node =:= node() -> {pong, S};
 request({ping, _}, S) -> {pang, S};
 request({connect, _}, S) -> {{error, not_distributed}, S};

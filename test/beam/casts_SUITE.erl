@@ -1,0 +1,414 @@
+%% casts_SUITE: RPC casts to a node that hangs or reads slowly, and what a VM still holds when it stops.
+-module(casts_SUITE).
+-import(patient_cluster, [cluster/2, vm/2, keep/1, name/1, companion/1, sink/1, messages/2]).
+-define(OWN_TESTCASE, true).
+-include("suite.hrl").
+
+-define(WAIT, 30_000).
+-define(MIB, 1_048_576).
+
+cases() ->
+    [hung_node_holds_no_caller, callers_wait_at_the_limit, hidden_caller_times_out_at_the_limit,
+     call_follows_the_casts, order_survives_a_dial, casts_end_with_the_connection,
+     companion_route_queues_too, slow_node_sets_the_pace, caller_waits_while_the_queue_drains,
+     others_pass_a_long_queue,
+     stop_waits_for_casts, stop_waits_for_the_companion_route, vm_may_halt_after_remora_stops,
+     stop_gives_up_and_counts, stop_waits_for_broadcasts, short_queues_delay_no_stop, bad_arguments_are_refused,
+     callers_take_turns, window_follows_the_link].
+
+peers() -> [#{}].
+
+init_per_testcase(_, Config) -> [{suite, ?MODULE} | Config].
+
+end_per_testcase(_, _Config) -> patient_cluster:kill_all().
+
+%% ---- A node that hangs --------------------------------------------------------------------------
+
+hung_node_holds_no_caller(Config) ->
+    [Vm, Healthy, Hung] = cluster(Config, [#{}, plain, plain]),
+    [Near, Far] = [sink(Each) || Each <- [Healthy, Hung]],
+    remora_ct:freeze(Hung),
+    Caller = fun() ->
+                 [ok = cast(Sink, N, 100_000) || N <- lists:seq(1, 300), Sink <- [Far, Near]],
+                 remora_rpc:call(node(Far), ?MODULE, note, [Far, 301, <<>>], 2 * ?WAIT)
+             end,
+    Leader = run(Vm, fun() -> spawn(Caller), group_leader() end),
+    await_notes(Healthy, Near, 300),
+    Metrics = rcall(Vm, erpc, call, [companion(Vm), remora, metrics, []]),
+    ?assertMatch(#{outbox_bytes := Bytes} when Bytes < ?MIB, Metrics),
+    ?assertEqual(ok, rcall(Vm, erlang, send, [{nobody, name(Hung)}, direct, [nosuspend]])),
+    remora_ct:thaw(Hung),
+    ?assertEqual([{N, Leader} || N <- lists:seq(1, 301)], await_notes(Hung, Far, 301)).
+
+%% Beside a visible companion, a cast has no timeout.
+callers_wait_at_the_limit(Config) ->
+    [Vm, Hung] = cluster(Config, [#{visibility => visible, call_timeout => 1_000}, plain]),
+    [Done, Far] = [sink(Each) || Each <- [Vm, Hung]],
+    remora_ct:freeze(Hung),
+    Caller = fun() -> [Done ! ok = cast(Far, N, ?MIB) || N <- lists:seq(1, 120)] end,
+    rcall(Vm, erlang, spawn, [Caller]),
+    wait_until(fun() -> length(messages(Vm, Done)) >= 64 end, ?WAIT),
+    timer:sleep(1_500),
+    ?assertMatch(Count when Count < 100, length(messages(Vm, Done))),
+    remora_ct:thaw(Hung),
+    ?assertEqual(lists:seq(1, 120), await_numbers(Hung, Far, 120)),
+    wait_until(fun() -> backlog(Vm, Hung) =:= undefined end, ?WAIT).
+
+hidden_caller_times_out_at_the_limit(Config) ->
+    [Vm, Hung] = cluster(Config, [#{visibility => hidden, call_timeout => 2_000}, plain]),
+    Far = sink(Hung),
+    remora_ct:freeze(Hung),
+    Fill = fun() -> lists:takewhile(fun(N) -> cast(Far, N, ?MIB) =:= ok end, lists:seq(1, 120)) end,
+    Accepted = remora_ct:run(Vm, Fill, ?WAIT),
+    ?assertMatch(Count when Count >= 64 andalso Count < 100, length(Accepted)),
+    remora_ct:thaw(Hung),
+    wait_until(fun() -> backlog(Vm, Hung) =:= undefined end, ?WAIT),
+    ?assertEqual(Accepted, await_numbers(Hung, Far, length(Accepted))).
+
+%% The node does not read from the VM, but would from a visible companion.
+call_follows_the_casts(Config) ->
+    [Vm, Other] = cluster(Config, [#{}, plain]),
+    Far = sink(Other),
+    set_reading(Other, Vm, false),
+    Calls = fun() ->
+                ok = cast(Far, 1, 10),
+                [remora_rpc:call(node(Far), ?MODULE, note, [Far, 2, <<>>], 300)
+                 | remora_rpc:multicall([node(Far)], ?MODULE, note, [Far, 3, <<>>], 300)]
+            end,
+    ?assertEqual([{error, timeout}, {error, timeout}], run(Vm, Calls)),
+    set_reading(Other, Vm, true),
+    ?assertEqual([1, 2, 3], await_numbers(Other, Far, 3)).
+
+order_survives_a_dial(Config) ->
+    [Vm, Hung] = [vm(Config, Options) || Options <- [#{}, plain]],
+    Far = sink(Hung),
+    remora_ct:freeze(Hung),
+    Caller = start_caller(Vm, Far, 300, 10_000),
+    Backlog = backlog(Vm, Hung),
+    ok = rcall(Vm, sys, suspend, [Backlog]),
+    remora_ct:thaw(Hung),
+    shim_ct:await_global([Vm, Hung]),
+    rcall(Vm, erlang, send, [Caller, one_more]),
+    timer:sleep(200),
+    ok = rcall(Vm, sys, resume, [Backlog]),
+    ?assertEqual(lists:seq(1, 301), await_numbers(Hung, Far, 301)).
+
+casts_end_with_the_connection(Config) ->
+    [Vm, #{opts := Same} = Hung] = cluster(Config, [#{}, plain]),
+    Node = name(Hung),
+    Log = log_to_file(Config, Vm),
+    Cast = fun(Message) -> ok = remora_rpc:cast(Node, erlang, send, [sink, Message]) end,
+    remora_ct:freeze(Hung),
+    remora_ct:run(Vm, fun() -> lists:foreach(Cast, lists:duplicate(30, <<0:?MIB/unit:8>>)) end, ?WAIT),
+    remora_ct:kill(Hung),
+    wait_until(fun() -> logged_count(Log, "no connection") > 15 end, ?WAIT),
+    wait_until(fun() -> rcall(Vm, remora_epmd, has, [Node]) =:= false end, ?WAIT),
+    Next = keep(remora_ct:start_peer(Same)),
+    Sink = sink(Next),
+    true = rcall(Next, erlang, register, [sink, Sink]),
+    run(Vm, fun() -> Cast(again) end),
+    wait_until(fun() -> messages(Next, Sink) =:= [again] end, ?WAIT).
+
+companion_route_queues_too(Config) ->
+    {Vm, Hung, Far} = hang_behind_the_companion(Config),
+    Caller = start_caller(Vm, Far, 300, 100_000),
+    rcall(Vm, erlang, send, [Caller, call]),
+    remora_ct:thaw(Hung),
+    %% The call can pass between the fragments of the last casts in the companion's outbox.
+    {Early, Last} = lists:split(297, await_numbers(Hung, Far, 301)),
+    ?assertEqual(lists:seq(1, 301), Early ++ lists:sort(Last)),
+    ?assertNot(lists:member(name(Hung), rcall(Vm, erlang, nodes, [connected]))).
+
+hang_behind_the_companion(Config) ->
+    Vm = vm([{otp_args, ["-kernel", "dist_auto_connect", "never"]} | Config],
+            #{args => ["--dist-auto-connect", "always"]}),
+    Hung = vm([{otp_args, ["-hidden"]} | Config], plain),
+    {ok, _} = rcall(Vm, remora_rpc, call, [name(Hung), erlang, node, []]),
+    Far = sink(Hung),
+    remora_ct:freeze(Hung),
+    {Vm, Hung, Far}.
+
+%% ---- A node that is only slow -------------------------------------------------------------------
+
+%% A real slow link would stand still whenever the test's machine does, so here the kernel only
+%% claims that packets are delivered. The comparison with plain OTP has the real one.
+slow_node_sets_the_pace(Config) ->
+    [Vm, Slow] = cluster(Config, [#{call_timeout => 2 * ?WAIT}, plain]),
+    [Done, Far] = [sink(Each) || Each <- [Vm, Slow]],
+    Delivered = fun() -> run(Vm, fun() -> remora_os:delivered_packets(socket_to(Slow)) end) end,
+    {ok, Before} = Delivered(),
+    connect(Vm, Slow),
+    ?assertMatch({ok, After} when After > Before, Delivered()),
+    pretend_progress(Vm),
+    remora_ct:freeze(Slow),
+    rcall(Vm, erlang, spawn, [fun() -> [Done ! ok = cast(Far, N, ?MIB) || N <- lists:seq(1, 50)] end]),
+    await_looks(Vm, 12),
+    ?assertMatch(Count when Count < 30, length(messages(Vm, Done))),
+    remora_ct:thaw(Slow),
+    ?assertEqual(lists:seq(1, 50), await_numbers(Slow, Far, 50)).
+
+caller_waits_while_the_queue_drains(Config) ->
+    [Vm, Slow] = cluster(Config, [#{call_timeout => 2 * ?WAIT}, plain]),
+    Far = sink(Slow),
+    remora_ct:freeze(Slow),
+    Caller = start_caller(Vm, Far, 30, ?MIB),
+    pretend_progress(Vm),
+    await_looks(Vm, 2),
+    rcall(Vm, erlang, send, [Caller, one_more]),
+    await_looks(Vm, 8),
+    ?assert(rcall(Vm, erlang, is_process_alive, [Caller])),
+    remora_ct:thaw(Slow),
+    ?assertEqual(lists:seq(1, 31), await_numbers(Slow, Far, 31)),
+    wait_until(fun() -> not rcall(Vm, erlang, is_process_alive, [Caller]) end, ?WAIT).
+
+pretend_progress(Vm) ->
+    Source = ["-module(remora_os).", "-export([delivered_packets/1, uptime/0]).", "uptime() -> error.",
+              "delivered_packets(_) -> looks ! look, {ok, erlang:unique_integer()}."],
+    true = rcall(Vm, erlang, register, [looks, sink(Vm)]),
+    {module, _} = run(Vm, fun() ->
+        Parse = fun(Text) -> element(2, erl_parse:parse_form(element(2, erl_scan:string(Text)))) end,
+        {ok, Module, Code} = compile:forms(lists:map(Parse, Source)),
+        code:load_binary(Module, "", Code)
+    end).
+
+await_looks(Vm, Count) ->
+    wait_until(fun() -> length(messages(Vm, rcall(Vm, erlang, whereis, [looks]))) >= Count end, ?WAIT).
+
+%% The link carries 2 MB a second, so the queue lasts for half a minute, and longer on a busy machine.
+others_pass_a_long_queue(Config) ->
+    Slow = vm(Config, plain),
+    Epmd = remora_ct:start_epmd(proplists:get_value(priv_dir, Config)),
+    Link = slow_link:start(Slow, maps:get(port, Epmd)),
+    try
+        Vm = vm([{epmd, Epmd} | Config], #{visibility => hidden, call_timeout => 2 * ?WAIT}),
+        shim_ct:await_global([Vm, Slow]),
+        [Far, Other] = [sink(Slow) || _ <- [1, 2]],
+        slow_link:set(Link, #{bytes_per_ms => 2_000}),
+        remora_ct:freeze(Slow),
+        start_caller(Vm, Far, 600, 100_000),
+        remora_ct:thaw(Slow),
+        wait_until(fun() -> length(messages(Slow, Far)) > 200 end, 2 * ?WAIT),
+        Use = fun() ->
+                  ok = remora_registry:register(printer, self()),
+                  ok = cast(Other, 1, 10),
+                  {ok, _} = remora_rpc:call(node(Other), ?MODULE, note, [Other, 2, <<>>])
+              end,
+        remora_ct:run(Vm, Use, 2 * ?WAIT),
+        ?assertEqual([1, 2], await_numbers(Slow, Other, 2)),
+        ?assertMatch(Count when Count < 500, length(messages(Slow, Far))),
+        slow_link:set(Link, #{}),
+        ?assertEqual(lists:seq(1, 600), await_numbers(Slow, Far, 600))
+    after
+        remora_ct:stop(Epmd)
+    end.
+
+%% ---- Stops --------------------------------------------------------------------------------------
+
+%% The caller belongs to an application, whose processes are killed when it stops.
+stop_waits_for_casts(Config) ->
+    [Vm, Hung] = cluster(Config, [#{}, plain]),
+    Far = sink(Hung),
+    remora_ct:freeze(Hung),
+    start_application(Vm, fun() -> [ok = cast(Far, N, 100_000) || N <- lists:seq(1, 400)] end),
+    stop_and_resume(Vm, Hung),
+    ?assertEqual(lists:seq(1, 400), await_numbers(Hung, Far, 400)).
+
+stop_waits_for_the_companion_route(Config) ->
+    {Vm, Hung, Far} = hang_behind_the_companion(Config),
+    ok = shim_ct:stop(Vm),
+    Options = #{binary => {at, shim_ct:program(Vm)}, args => ["--dist-auto-connect", "always"]},
+    start_application(Vm, fun() ->
+        {ok, _} = remora:start_link(Options),
+        [ok = cast(Far, N, 100_000) || N <- lists:seq(1, 100)]
+    end, {child, remora_sup}),
+    stop_and_resume(Vm, Hung),
+    ?assertEqual(lists:seq(1, 100), await_numbers(Hung, Far, 100)).
+
+vm_may_halt_after_remora_stops(Config) ->
+    [Vm, Hung] = cluster(Config, [#{}, plain]),
+    Far = sink(Hung),
+    remora_ct:freeze(Hung),
+    start_caller(Vm, Far, 400, 100_000),
+    rcall(Vm, erlang, spawn, [fun() -> ok = remora:stop(), halt() end]),
+    resume_later(Vm, Hung),
+    ?assertEqual(lists:seq(1, 400), await_numbers(Hung, Far, 400)).
+
+%% The two nodes share one limit.
+stop_gives_up_and_counts(Config) ->
+    [Vm | Hung] = cluster(Config, [#{}, plain, plain]),
+    Log = log_to_file(Config, Vm),
+    Sinks = [sink(Each) || Each <- Hung],
+    lists:foreach(fun remora_ct:freeze/1, Hung),
+    [start_caller(Vm, Far, 40, ?MIB) || Far <- Sinks],
+    ok = rcall(Vm, init, stop, []),
+    wait_until(fun() -> logged_count(Log, "remora stopped") > 40 end, 3 * ?WAIT),
+    lists:foreach(fun remora_ct:thaw/1, Hung),
+    await_exit(Vm).
+
+stop_waits_for_broadcasts(Config) ->
+    [begin
+         {Vm, Hung, Far} = hang_after_a_broadcast(Config, Options),
+         broadcast_and_stop_remora(Vm, 40, ?MIB),
+         stop_and_resume(Vm, Hung),
+         await_broadcasts(Hung, Far, 40)
+     end || Options <- [#{}, plain]].
+
+%% What the connection takes at once needs no confirmation, as in plain OTP.
+short_queues_delay_no_stop(Config) ->
+    {Vm, Hung, Far} = hang_after_a_broadcast(Config, #{}),
+    ok = run(Vm, fun() -> cast(Far, 0, 10) end),
+    broadcast_and_stop_remora(Vm, 5, 10),
+    IsHeld = fun() -> [Id || {{remora_linger, _, _} = Id, _, _, _} <- supervisor:which_children(kernel_sup)] =/= [] end,
+    wait_until(fun() -> not run(Vm, IsHeld) end, ?WAIT),
+    remora_ct:thaw(Hung),
+    await_broadcasts(Hung, Far, 5).
+
+hang_after_a_broadcast(Config, OfHung) ->
+    [Vm, Hung] = cluster(Config, [#{}, OfHung]),
+    Far = sink(Hung),
+    run(Vm, fun() -> persistent_term:put(members, lists:duplicate(20, Far)) end),
+    broadcast(Vm, [0], ?MIB),
+    await_broadcasts(Hung, Far, 0),
+    remora_ct:freeze(Hung),
+    {Vm, Hung, Far}.
+
+broadcast_and_stop_remora(Vm, Count, Bytes) ->
+    broadcast(Vm, lists:seq(1, Count), Bytes),
+    ok = remora_ct:rcall(Vm, remora, stop, [], ?WAIT).
+
+broadcast(Vm, Numbers, Bytes) ->
+    Send = fun(N) ->
+               Members = {ok, persistent_term:get(members)},
+               {ok, 20} = remora_broadcast:send(g, Members, {broadcast, N, <<0:Bytes/unit:8>>}, #{wait => false})
+           end,
+    remora_ct:run(Vm, fun() -> lists:foreach(Send, Numbers) end, ?WAIT).
+
+await_broadcasts(Vm, Sink, Last) ->
+    Numbers = fun() -> [N || {broadcast, N, _} <- element(2, process_info(Sink, messages))] end,
+    Wanted = [N || N <- lists:seq(0, Last), _ <- lists:seq(1, 20)],
+    wait_until(fun() -> run(Vm, Numbers) =:= Wanted end, ?WAIT).
+
+stop_and_resume(Vm, Hung) ->
+    ok = rcall(Vm, init, stop, []),
+    resume_later(Vm, Hung).
+
+%% Without a wait, the VM has discarded its queues within this time.
+resume_later(Vm, Hung) ->
+    timer:sleep(3_000),
+    remora_ct:thaw(Hung),
+    await_exit(Vm).
+
+await_exit(Vm) -> wait_until(fun() -> not remora_ct:alive(Vm) end, ?WAIT).
+
+start_application(Vm, Work) -> start_application(Vm, Work, idle).
+
+start_application(Vm, Work, Top) ->
+    ok = rcall(Vm, application, load, [{application, job, [{mod, {?MODULE, {Work, Top}}}]}]),
+    ok = remora_ct:rcall(Vm, application, start, [job], ?WAIT).
+
+start(normal, {Work, Top}) ->
+    Work(),
+    case Top of
+        idle -> {ok, spawn_link(timer, sleep, [infinity])};
+        {child, Name} -> {ok, whereis(Name)}
+    end.
+
+stop(_State) -> ok.
+
+log_to_file(Config, Vm) ->
+    File = remora_ct:tmp_path(atom_to_list(remora_ct:unique("casts_log"))),
+    Handler = #{config => #{file => File, filesync_repeat_interval => 100}},
+    ok = rcall(Vm, logger, add_handler, [?MODULE, logger_std_h, Handler]),
+    remora_ct:outside(maps:get(release, peer(1, Config)), File).
+
+logged_count(Log, Why) ->
+    {ok, Text} = file:read_file(Log),
+    case re:run(Text, ["(\\d+) RPC cast.*", Why], [global, {capture, all_but_first, list}]) of
+        {match, Counts} -> lists:sum([list_to_integer(Count) || [Count] <- Counts]);
+        nomatch -> 0
+    end.
+
+bad_arguments_are_refused(Config) ->
+    Vm = vm(Config, #{}),
+    [?assertEqual({error, badarg}, rcall(Vm, remora_rpc, cast, [name(Vm), erlang, node, Args]))
+     || Args <- [none, [a | b], lists:seq(1, 256)]].
+
+%% ---- The core -----------------------------------------------------------------------------------
+
+callers_take_turns(_Config) ->
+    Casts = [{bulk, 1}, {bulk, 2}, {bulk, 3}, {first, 1}, {second, 1}, {first, 2}],
+    Add = fun({Caller, N}, Queue) -> remora_cast_queue:add(Caller, N, 10, Queue) end,
+    {Window, Sent} = take_window(0, lists:foldl(Add, remora_cast_queue:new(), Casts)),
+    ?assertEqual([{bulk, 1}, {first, 1}, {second, 1}, {bulk, 2}, {first, 2}, {bulk, 3}], Window),
+    ?assertEqual(6, remora_cast_queue:unconfirmed(Sent)),
+    ?assertEqual(idle, remora_cast_queue:next(1, remora_cast_queue:confirm(1, Sent))).
+
+%% Others wait for about a second at most behind a window, and the queue gets a third of any link.
+window_follows_the_link(_Config) ->
+    Add = fun(N, Queue) -> remora_cast_queue:add(bulk, N, 10_000, Queue) end,
+    Queue = lists:foldl(Add, remora_cast_queue:new(), lists:seq(1, 6_000)),
+    [begin
+         Windows = drain(0, Queue, RoundTripMs, BytesPerMs),
+         ?assertMatch(Longest when Longest =< 1_000, lists:max(Windows)),
+         Ramp = 13 * RoundTripMs,
+         ?assert(lists:sum(Windows) + length(Windows) * RoundTripMs - Ramp < 3 * lists:sum(Windows))
+     end || RoundTripMs <- [1, 50, 300], BytesPerMs <- [45, 1_000, 100_000]].
+
+%% Returns the time for which each window occupies the link.
+drain(Now, Queue, RoundTripMs, BytesPerMs) ->
+    case take_window(Now, Queue) of
+        {[], _} ->
+            [];
+        {Window, Sent} ->
+            Ms = 1 + 10_000 * length(Window) div BytesPerMs,
+            Later = Now + Ms + RoundTripMs,
+            [Ms | drain(Later, remora_cast_queue:confirm(Later, Sent), RoundTripMs, BytesPerMs)]
+    end.
+
+take_window(Now, Queue) ->
+    case remora_cast_queue:next(Now, Queue) of
+        {Caller, Cast, Rest} ->
+            {Others, Sent} = take_window(Now, Rest),
+            {[{Caller, Cast} | Others], Sent};
+        _ ->
+            {[], Queue}
+    end.
+
+%% ---- Casts and their notes ----------------------------------------------------------------------
+
+%% Returns when the casts have returned. The caller then sends one more request when it is told to.
+start_caller(Vm, Sink, Count, Bytes) ->
+    Start = fun() ->
+                Starter = self(),
+                Caller = spawn(fun() ->
+                                   [ok = cast(Sink, N, Bytes) || N <- lists:seq(1, Count)],
+                                   Starter ! done,
+                                   send_last(Sink, Count + 1)
+                               end),
+                receive done -> Caller end
+            end,
+    remora_ct:run(Vm, Start, ?WAIT).
+
+send_last(Sink, N) ->
+    receive
+        one_more -> cast(Sink, N, 10);
+        call -> remora_rpc:call(node(Sink), ?MODULE, note, [Sink, N, <<>>], ?WAIT)
+    end.
+
+cast(Sink, N, Bytes) -> remora_rpc:cast(node(Sink), ?MODULE, note, [Sink, N, <<0:Bytes/unit:8>>]).
+
+note(Sink, N, _Data) -> Sink ! {self(), {N, group_leader()}}.
+
+%% The pids of the functions show in which order they began.
+await_notes(Vm, Sink, Count) ->
+    wait_until(fun() -> length(messages(Vm, Sink)) =:= Count end, ?WAIT),
+    [Note || {_Pid, Note} <- lists:sort(messages(Vm, Sink))].
+
+await_numbers(Vm, Sink, Count) -> [N || {N, _Leader} <- await_notes(Vm, Sink, Count)].
+
+backlog(Vm, Other) ->
+    rcall(Vm, erlang, whereis, [list_to_atom(lists:concat([remora_casts_by_this_vm_to_, name(Other)]))]).
+
+socket_to(Peer) -> proplists:get_value(name(Peer), erlang:system_info(dist_ctrl)).
+
+set_reading(Vm, Peer, IsReading) -> ok = run(Vm, fun() -> inet:setopts(socket_to(Peer), [{active, IsReading}]) end).
