@@ -9,13 +9,17 @@ cases() ->
     [only_writers_take_the_lock, lookups_see_finished_writes, events_follow_the_lookups,
      newcomer_finds_the_name_taken, newcomer_waits_for_a_slow_join, lone_node_waits_for_nobody,
      silent_host_is_not_waited_for, begun_handshake_is_waited_for, slow_source_is_waited_for,
-     outsider_is_not_waited_for, slow_resolver_decides].
+     outsider_is_not_waited_for, slow_resolver_decides,
+     running_holder_outlives_a_late_newcomer, first_node_does_not_yield_to_a_plain_newcomer,
+     early_name_keeps_its_policy, early_name_ignores_an_outsider, early_names_end_with_the_first_join,
+     stalled_holder_outlives_a_restarted_peer].
 
 peers() -> shim_ct:peers(?MODULE, 2).
 
 init_per_testcase(_, Config) -> Config.
 
 end_per_testcase(_, Config) ->
+    lists:foreach(fun remora_ct:thaw/1, remora_ct:peers(Config)),
     [rcall(Vm, shimnode, forget, []) || Vm <- remora_ct:peers(Config)],
     [shim_ct:stop(Vm) || Vm <- remora_ct:peers(Config)],
     shim_ct:apart(Config).
@@ -180,6 +184,109 @@ outsider_is_not_waited_for(Config) ->
     after
         remora_ct:stop(Outsider)
     end.
+
+%% Neither VM finds the other, so both are granted the name. OTP would keep the holder on the smaller
+%% node, so the two take both roles. The connection begins at the VM or at its companion.
+running_holder_outlives_a_late_newcomer(Config) ->
+    [A, B] = remora_ct:peers(Config),
+    [begin
+         Holder = case Kind of
+                      plain -> hold_plainly(Old, feed);
+                      remora -> hold_early(Old, feed, random_exit)
+                  end,
+         Rival = hold_early(New, feed, random_exit),
+         Free = hold(New, free),
+         meet(How, New, Old),
+         shim_ct:await_global([Old, New]),
+         [await_holder(Each, Name, Pid) || Each <- [Old, New], {Name, Pid} <- [{feed, Holder}, {free, Free}]],
+         ?assertEqual({Kind, How, true, false}, {Kind, How, is_alive(Old, Holder), is_alive(New, Rival)}),
+         end_per_testcase(round, Config)
+     end || {Old, New} <- [{A, B}, {B, A}], Kind <- [plain, remora],
+            How <- [vm] ++ [companion || shim_ct:is_visible(New)]].
+
+meet(vm, Vm, Other) ->
+    connect(Vm, Other);
+meet(companion, Vm, #{node := Node}) ->
+    ok = rcall(Vm, remora_shim, connect, [rcall(Vm, remora_state, companion, []), Node]).
+
+first_node_does_not_yield_to_a_plain_newcomer(Config) ->
+    First = peer(1, Config),
+    Holder = hold_early(First, feed, random_exit),
+    New = shim_ct:start_vm(Config, "zz", shim_ct:peer_opts(?MODULE)),
+    try
+        hold_plainly(New, feed),
+        shim_ct:await_global([First, New]),
+        await_holder(New, feed, Holder),
+        ?assert(is_alive(First, Holder))
+    after
+        remora_ct:stop(New)
+    end.
+
+early_name_keeps_its_policy(Config) ->
+    [Old, #{node := Node} = New] = Vms = remora_ct:peers(Config),
+    [_, Preferred] = [hold_early(Vm, feed, {node_priority, [Node]}) || Vm <- Vms],
+    shim_ct:await_global([Old, New]),
+    [await_holder(Vm, feed, Preferred) || Vm <- Vms].
+
+early_name_ignores_an_outsider(Config) ->
+    Vm = peer(1, Config),
+    Options = (shim_ct:peer_opts(?MODULE))#{otp_args => ["-connect_all", "false"]},
+    Outsider = shim_ct:start_vm(Config, "outsider", Options),
+    try
+        hold_plainly(Outsider, feed),
+        Holder = hold_early(Vm, feed, random_exit),
+        connect(Vm, Outsider),
+        Asked = fun() -> maps:values(element(3, rcall(Vm, sys, get_state, [remora_early_names]))) end,
+        wait_until(fun() -> Asked() =:= [asked] end, ?WAIT),
+        ?assert(is_alive(Vm, Holder))
+    after
+        remora_ct:stop(Outsider)
+    end.
+
+%% A later partition is left to the policy, although the smaller node is the newer one.
+early_names_end_with_the_first_join(Config) ->
+    [New, Old] = Vms = lists:sort(fun(#{node := A}, #{node := B}) -> A < B end, remora_ct:peers(Config)),
+    hold_early(New, first, random_exit),
+    shim_ct:await_global(Vms),
+    wait_until(fun() -> rcall(New, remora_state, early_names, []) =:= joined end, ?WAIT),
+    ok = rcall(Old, erlang, apply, [fun() -> lists:foreach(fun remora_link:disconnect/1, nodes()) end, []]),
+    wait_until(fun() -> rcall(Old, remora_global, known_nodes, []) =:= [] end, ?WAIT),
+    Holder = hold(New, feed),
+    hold_plainly(Old, feed),
+    shim_ct:await_global(Vms),
+    await_holder(Old, feed, Holder).
+
+%% The stalled VM finds the old connection closed when it resumes, as it would after a long hang.
+stalled_holder_outlives_a_restarted_peer(Config) ->
+    Stalled = peer(1, Config),
+    #{opts := Same} = Before = shim_ct:start_vm(Config, "aa", shim_ct:peer_opts(?MODULE)),
+    {ok, _} = shim_ct:start(Stalled),
+    shim_ct:await_global([Stalled, Before]),
+    Holder = hold(Stalled, feed),
+    remora_ct:freeze(Stalled),
+    remora_ct:kill(Before),
+    timer:sleep(3_000),
+    New = remora_ct:start_peer(Same),
+    try
+        Rival = hold_early(New, feed, random_exit),
+        remora_ct:thaw(Stalled),
+        shim_ct:await_global([Stalled, New]),
+        await_holder(New, feed, Holder),
+        ?assertEqual({true, false}, {is_alive(Stalled, Holder), is_alive(New, Rival)})
+    after
+        remora_ct:stop(New)
+    end.
+
+hold_early(Vm, Name, Policy) ->
+    {ok, _} = shim_ct:start(Vm, #{discovery => #{sources => [{nodes, ['absent@127.0.0.1']}]}}),
+    [Pid] = rcall(Vm, shimnode, spawn_idle, [1]),
+    ok = rcall(Vm, remora_registry, register, [Name, Pid, Policy, ?WAIT]),
+    Pid.
+
+is_alive(Vm, Pid) -> rcall(Vm, erlang, is_process_alive, [Pid]).
+
+await_holder(Vm, Name, Holder) ->
+    wait_until(fun() -> rcall(Vm, global, whereis_name, [Name]) =:= Holder end, ?WAIT).
 
 %% The first conflict is resolved by OTP's join, and the second is one that no join has seen.
 slow_resolver_decides(Config) ->

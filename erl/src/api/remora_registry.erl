@@ -56,7 +56,7 @@ register(_, _, _, _) -> {error, badarg}.
 
 write_in_sync({_, Name, _, _} = Write, Deadline) ->
     case remora_name_sync:await([Name], Deadline) of
-        ok -> remora_store:write(Write, remora_time:left(Deadline));
+        ok -> remora_early_names:grant(fun() -> remora_store:write(Write, remora_time:left(Deadline)) end);
         {error, timeout} = Late -> Late
     end.
 
@@ -91,7 +91,7 @@ register_all(Pairs, TimeoutOfPart) ->
     Writes = [{register_name, Name, Pid, ?POLICY} || {Name, Pid} <- Pairs, is_pid(Pid)],
     Names = [Name || {_, Name, _, _} <- Writes],
     Answers = case remora_name_sync:await(Names, remora_time:deadline(TimeoutOfPart())) of
-                  ok -> (remora_mode:current()):register_all(Writes, TimeoutOfPart);
+                  ok -> remora_early_names:grant(fun() -> (remora_mode:current()):register_all(Writes, TimeoutOfPart) end);
                   {error, timeout} = Late -> [Late || _ <- Writes]
               end,
     in_order(Pairs, lists:zip(Writes, Answers), remora_time:deadline(TimeoutOfPart())).

@@ -32,7 +32,7 @@
 -export([read_service/2, beats/0, set_beats/1, shares_global/0, set_shares_global/1, newcomers/0, set_newcomers/1]).
 -export([names_in_doubt_until/0, set_names_in_doubt_until/1]).
 -export([discovery/0, set_discovery/1, incarnation/0, is_first_time/1, was_asked/1]).
--export([name_sync/0, set_name_sync/1, first_round/0, set_first_round/1]).
+-export([name_sync/0, set_name_sync/1, first_round/0, set_first_round/1, early_names/0, set_early_names/1]).
 -export([companion_always_dials/0, set_companion_always_dials/1]).
 -export([set_vm_stopping/0, is_vm_stopping/0]).
 -export([subscriptions/1, set_subscriptions/2]).
@@ -292,6 +292,17 @@ first_round() -> info(first_round, none).
 
 -spec set_first_round(running | over) -> ok.
 set_first_round(State) -> set_info(first_round, State).
+
+%% @doc When this VM first registered a name without having joined another node, in the system's time. Other VMs ask this.
+-spec early_names() -> none | {since, Ms :: integer()} | joined.
+early_names() -> info(early_names, none).
+
+-spec set_early_names({since, integer()} | joined) -> ok.
+set_early_names({since, _} = Since) ->
+    try ets:insert_new(remora_info, {early_names, Since}) of _ -> ok
+    catch error:badarg -> ok
+    end;
+set_early_names(joined) -> set_info(early_names, joined).
 
 %% @doc The nodes that have connected so recently that their global names may not have been compared yet.
 -spec newcomers() -> ordsets:ordset(node()).

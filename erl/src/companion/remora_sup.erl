@@ -18,6 +18,7 @@
 %%%   remora_global_joins    tells the companion which joins of this VM's `global' wait
 %%%   remora_global_repair   has the companion compare this VM's `global' with the holders of its names
 %%%   remora_global_yield    gives up the global names that others took while this VM hung
+%%%   remora_early_names     gives up those that were in use when this VM took them before its first join
 %%%
 %%% rest_for_one: a new program has a new stream and is told everything again; a crash of the store or the connection
 %%% leaves the program running.
@@ -176,4 +177,5 @@ children(Given, #{restart_intensity := Intensity} = Options) ->
      #{id => remora_expulsion, start => {remora_expulsion, start_link, []}},
      #{id => remora_global_joins, start => {remora_global_joins, start_link, []}},
      #{id => remora_global_repair, start => {remora_global_repair, start_link, []}},
-     #{id => remora_global_yield, start => {remora_global_yield, start_link, [fun remora_beat:has_just_resumed/0]}}].
+     #{id => remora_global_yield, start => {remora_global_yield, start_link, [fun remora_beat:has_just_resumed/0]}},
+     #{id => remora_early_names, start => {remora_early_names, start_link, []}}].

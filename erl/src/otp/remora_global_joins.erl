@@ -4,7 +4,7 @@
 -module(remora_global_joins).
 -behaviour(gen_server).
 
--export([start_link/0]).
+-export([start_link/0, note_joined/1]).
 -export([init/1, handle_continue/2, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(LOOK_MS, 100).
@@ -32,6 +32,7 @@ init([]) ->
 handle_continue(existing_nodes, State) ->
     Nodes = nodes(),
     {Joined, _Waiting} = joins(Nodes),
+    ok = note_joined(Joined),
     {noreply, State#state{unjoined = maps:from_keys(Nodes -- Joined, remora_time:deadline(?BEGIN_MS)),
                           has_joined = Joined =/= []}}.
 
@@ -47,6 +48,7 @@ handle_info({nodeup, Node}, #state{unjoined = Unjoined} = State) ->
     {noreply, look_later(State#state{unjoined = Unjoined#{Node => remora_time:deadline(?BEGIN_MS)}})};
 handle_info(look, #state{unjoined = Before, has_joined = HadJoined}) ->
     {Joined, Waiting} = joins(remora_global:connected(maps:keys(Before))),
+    ok = note_joined(Joined),
     IsOpen = fun(Node, BeginsBy) -> lists:member(Node, Waiting) orelse remora_time:left(BeginsBy) > 0 end,
     Unjoined = maps:filter(IsOpen, maps:with(nodes() -- Joined, Before)),
     HasJoined = HadJoined orelse (Joined =/= [] andalso Waiting =:= []),
@@ -57,6 +59,14 @@ handle_info(look, #state{unjoined = Before, has_joined = HadJoined}) ->
     end;
 handle_info(_Other, State) ->
     {noreply, State}.
+
+%% @doc Records that this VM has joined a cluster, unless that is only its own companion.
+-spec note_joined([node()]) -> ok.
+note_joined(Nodes) ->
+    case Nodes -- [Companion || {Companion, _} <- [remora_state:incarnation()]] of
+        [] -> ok;
+        _ -> remora_state:set_early_names(joined)
+    end.
 
 look_later(#state{is_looking = true} = State) ->
     State;

@@ -7,13 +7,16 @@
 -module(remora_global_yield).
 -behaviour(gen_server).
 
--export([start_link/1]).
+-export([start_link/1, own_names/0, is_arbitrary/1, give_up/3]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(CALL_MS, 1_000).
 -define(ASK_MS, 3_000). % Registrations wait this long if a lost node does not run.
 -define(PAUSE_MS, 100).
 
+-export_type([own_name/0]).
+
+-type own_name() :: {Name :: term(), pid(), Resolver :: atom()}.
 -type state() :: HasJustResumed :: fun(() -> boolean()).
 
 %% @doc The function tells whether this VM has hung until a moment ago.
@@ -45,8 +48,9 @@ handle_info({nodedown, Node}, HasJustResumed) ->
     {noreply, HasJustResumed};
 handle_info(_Other, State) -> {noreply, State}.
 
-%% The store may have forgotten a name already, because the companion has reported its new holder. So they are read from
+%% @doc The store may have forgotten a name already, because the companion has reported its new holder. So they are read from
 %% `global', where those of remora have one of its policies. The default of global:register_name/2 is a local function.
+-spec own_names() -> [own_name()].
 own_names() ->
     [{Name, Pid, Function}
      || {Name, Pid, Resolve} <- remora_global:rows([node()], all), is_function(Resolve),
@@ -64,7 +68,7 @@ yield_to(Nodes, Names, Deadline) ->
     after ?PAUSE_MS ->
         Arguments = [fun global:whereis_name/1, [Name || {Name, _, _} <- Names]],
         Answers = erpc:multicall(Nodes, lists, map, Arguments, min(?CALL_MS, remora_time:left(Deadline))),
-        _ = [lists:foreach(fun yield/1, lists:zip(Names, Holders)) || {ok, Holders} <- Answers],
+        _ = [yield(Node, lists:zip(Names, Holders)) || {Node, {ok, Holders}} <- lists:zip(Nodes, Answers)],
         Silent = [Node || {Node, {error, {erpc, _}}} <- lists:zip(Nodes, Answers)], % A companion answers with an error.
         lists:foreach(fun close_if_hidden/1, [Node || {Node, {error, _}} <- lists:zip(Nodes, Answers)] -- Silent),
         case Silent =/= [] andalso remora_time:left(Deadline) > 0 of
@@ -80,16 +84,28 @@ close_if_hidden(Node) ->
         _ -> lists:member(Node, nodes(hidden)) andalso remora_link:disconnect(Node)
     end.
 
-yield({{Name, Pid, Resolver}, Holder}) when is_pid(Holder), node(Holder) =/= node() ->
+%% A VM that has restarted meanwhile and could join nobody gives way itself (remora_early_names).
+yield(Node, Holders) ->
+    Taken = [Pair || {_Own, Holder} = Pair <- Holders, is_pid(Holder), node(Holder) =/= node()],
+    Lost = case Taken =/= [] andalso remora_erpc:call(Node, remora_state, early_names, [], ?CALL_MS) of
+               {ok, {since, _}} -> [Pair || {Own, _} = Pair <- Taken, not is_arbitrary(Own)];
+               _ -> Taken
+           end,
+    lists:foreach(fun({Own, Holder}) -> give_up(Own, Holder, "registered it while this VM hung") end, Lost).
+
+%% @doc Whether the name's policy leaves open which holder keeps it.
+-spec is_arbitrary(own_name()) -> boolean().
+is_arbitrary({_Name, _Pid, Resolver}) -> lists:member(Resolver, [random_exit_name, random_notify_name]).
+
+-spec give_up(own_name(), Holder :: pid(), Why :: string()) -> term().
+give_up({Name, Pid, Resolver}, Holder, Why) ->
     case global:whereis_name(Name) of
         Pid ->
             remora_global:delete_on(nodes_with(Name, Pid), Name, ?CALL_MS),
-            remora_log:own(warning, "~p lost the name ~0tP to ~p, which registered it while this VM hung",
-                           [Pid, Name, 10, Holder]),
+            remora_log:own(warning, "~p lost the name ~0tP to ~p, which ~ts", [Pid, Name, 10, Holder, Why]),
             notify_loser(Resolver, Name, Pid, Holder);
         _ -> ok
-    end;
-yield(_Free) -> ok.
+    end.
 
 %% A visible companion may have stayed with this VM, or with the others.
 nodes_with(Name, Pid) ->
