@@ -18,8 +18,8 @@ namespace {
 
 constexpr std::int64_t days_left_min = 14;
 constexpr std::size_t visible_peers_large = 31; // That is 16 VMs with their companions.
-constexpr double probes_lost_max = 0.5;         // of all: datagrams do not come through
-constexpr std::int64_t probes_judged = 5;       // fewer say nothing
+constexpr double probes_lost_max = 0.5;   // of all: datagrams do not come through
+constexpr std::int64_t probes_judged = 5; // fewer say nothing
 
 std::string_view name_of(health h) {
   switch (h) {

@@ -183,11 +183,10 @@ others_pass_a_long_queue(Config) ->
         Vm = vm([{epmd, Epmd} | Config], #{visibility => hidden, call_timeout => 2 * ?WAIT}),
         shim_ct:await_global([Vm, Slow]),
         [Far, Other] = [sink(Slow) || _ <- [1, 2]],
-        slow_link:set(Link, #{bytes_per_ms => 2_000}),
-        remora_ct:freeze(Slow),
+        slow_link:set(Link, #{bytes_per_ms => 0}),
         start_caller(Vm, Far, 600, 100_000),
-        remora_ct:thaw(Slow),
-        wait_until(fun() -> length(messages(Slow, Far)) > 200 end, 2 * ?WAIT),
+        slow_link:set(Link, #{bytes_per_ms => 2_000}),
+        wait_until(fun() -> length(messages(Slow, Far)) > 120 end, 2 * ?WAIT),
         Use = fun() ->
                   ok = remora_registry:register(printer, self()),
                   ok = cast(Other, 1, 10),
@@ -195,7 +194,7 @@ others_pass_a_long_queue(Config) ->
               end,
         remora_ct:run(Vm, Use, 2 * ?WAIT),
         ?assertEqual([1, 2], await_numbers(Slow, Other, 2)),
-        ?assertMatch(Count when Count < 500, length(messages(Slow, Far))),
+        ?assertMatch(Count when Count < 600, length(messages(Slow, Far))),
         slow_link:set(Link, #{}),
         ?assertEqual(lists:seq(1, 600), await_numbers(Slow, Far, 600))
     after

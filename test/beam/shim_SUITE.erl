@@ -770,9 +770,11 @@ frozen_and_full(Config) ->
                 Asked = [shimnode:in_background(fun() -> remora_rpc:call(node(), erlang, size, [Large]) end) || _ <- lists:seq(1, 30)],
                 [shimnode:result(Pid) || Pid <- Asked]
                     ++ remora_rpc:multicall([node(), node()], erlang, node, [], 500)
-                    ++ [remora_rpc:cast(node(), erlang, node, []), remora_registry:register(full, Listener)]
+                    ++ [remora_registry:register(full, Listener)]
             end),
-            ?assertEqual([{error, timeout}], lists:usort(Results))
+            ?assertEqual([{error, timeout}], lists:usort(Results)),
+            ok = rcall(Vm, remora_rpc, cast, [node(Listener), erlang, send, [Listener, cast]]),
+            ?assertEqual([cast], shim_ct:heard(Vm, Listener, 1))
         after shim_ct:thaw_unnoticed(Vm)
         end,
         wait_until(fun() -> {ok, node(Listener)} =:= rcall(Vm, remora_rpc, call, [node(Listener), erlang, node, []]) end, 10_000)

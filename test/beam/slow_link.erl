@@ -15,7 +15,7 @@ start(#{node := Node, port := Port}, EpmdPort) ->
     end),
     receive {Link, Shape} -> set(Shape, #{}), Shape end.
 
-%% Shape may have `delay_ms' for each direction, and `bytes_per_ms'.
+%% Shape may have `delay_ms' for each direction, and `bytes_per_ms', of which 0 stops the link.
 set(Link, Shape) -> ets:insert(Link, {shape, maps:merge(#{delay_ms => 0, bytes_per_ms => 1 bsl 30}, Shape)}).
 
 options() -> [binary, {active, false}, {nodelay, true}, {buffer, 1 bsl 20}].
@@ -37,12 +37,21 @@ accept(Listener, Port, Shape) ->
 read(Socket, Writer, Shape, Debt) ->
     case gen_tcp:recv(Socket, 0) of
         {ok, Bytes} ->
-            #{delay_ms := Delay, bytes_per_ms := Rate} = ets:lookup_element(Shape, shape, 2),
+            #{delay_ms := Delay, bytes_per_ms := Rate} = await_rate(Shape),
             timer:sleep((Debt + byte_size(Bytes)) div Rate),
             Writer ! {erlang:monotonic_time(millisecond) + Delay, Bytes},
             read(Socket, Writer, Shape, (Debt + byte_size(Bytes)) rem Rate);
         {error, _} ->
             Writer ! closed
+    end.
+
+await_rate(Shape) ->
+    case ets:lookup_element(Shape, shape, 2) of
+        #{bytes_per_ms := 0} ->
+            timer:sleep(10),
+            await_rate(Shape);
+        Moving ->
+            Moving
     end.
 
 write(Socket) ->

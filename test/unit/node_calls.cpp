@@ -191,7 +191,8 @@ TEST_CASE("rpc: what each end of the function looks like") {
         "<<\"expected -9223372036854775808..9223372036854775807\">>},module => remora_native}}]}]}}");
   CHECK(s.rpc("b@h", "m", "raise", "[throw,ball]") == "failed: {throw,ball}");
   CHECK(s.rpc("b@h", "m", "raise", "[exit,bye]") == "failed: {exit,{exception,bye}}");
-  CHECK(s.rpc("b@h", "m", "raise", "[error,{x,1}]") == "failed: {error,{exception,{x,1},[{m,raise,2,[]}]}}");
+  CHECK(s.rpc("b@h", "m", "raise", "[error,{x,1}]") ==
+        "failed: {error,{exception,{x,1},[{m,raise,2,[]}]}}");
   CHECK(s.rpc("b@h", "nomod", "nof", "[1]") == "failed: {error,{exception,undef,[{nomod,nof,[1],[]}]}}");
   s.check_clean();
   CHECK(s.rpc("b@h", "m", "die", "[]") == "failed: {exit,{signal,killed}}");

@@ -91,7 +91,7 @@ finish(Node, Call, Outcome) ->
     end.
 
 result(Node, #call{deadline = Deadline} = Call, {from_this_vm, Request}) ->
-    Answer = remora_erpc:await(Request, Deadline),
+    Answer = remora_trace:keep_token(fun() -> remora_erpc:await(Request, Deadline) end),
     _ = [log_call(Node, Call, Answer, Meta) || #{correlation := _} = Meta <- [remora_log:correlation_meta()]],
     Answer;
 result(_Node, _Call, Outcome) -> answer(Outcome).

@@ -31,14 +31,8 @@ add(Supervisor, Pid, Flush) ->
 -spec flush_all() -> ok.
 flush_all() ->
     Deadline = remora_time:deadline(?LIMIT_MS),
-    Children = lists:flatmap(fun children/1, [kernel_sup, remora_sup]),
-    _ = [Flush(Deadline) || {{?MODULE, _, Flush}, _, _, _} <- Children],
+    _ = [Flush(Deadline) || {{?MODULE, _, Flush}, _, _, _} <- supervisor:which_children(kernel_sup)],
     ok.
-
-children(Supervisor) ->
-    try supervisor:which_children(Supervisor)
-    catch exit:{_, {gen_server, call, _}} -> []
-    end.
 
 %% @doc An application that stops kills the processes that have its group leader.
 -spec leave_application(pid()) -> ok.

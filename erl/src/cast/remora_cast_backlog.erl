@@ -92,9 +92,12 @@ start({Route, Node} = Path) ->
 init({Route, _Node} = Path) ->
     Backlog = self(),
     ok = remora_linger:leave_application(Backlog),
-    Supervisor = map_get(Route, #{this_vm => kernel_sup, companion => remora_sup}),
+    Supervisors = case Route of
+                      this_vm -> [kernel_sup];
+                      companion -> [kernel_sup, remora_sup]
+                  end,
     Flush = fun(Deadline) -> flush(Path, Backlog, Deadline) end,
-    _ = spawn(remora_linger, add, [Supervisor, Backlog, Flush]),
+    _ = [spawn(remora_linger, add, [Supervisor, Backlog, Flush]) || Supervisor <- Supervisors],
     {ok, #state{path = Path}, ?UNREACHABLE_MS}.
 
 flush(Path, Backlog, Deadline) ->
