@@ -256,7 +256,8 @@ early_names_end_with_the_first_join(Config) ->
     shim_ct:await_global(Vms),
     await_holder(Old, feed, Holder).
 
-%% The stalled VM finds the old connection closed when it resumes, as it would after a long hang.
+%% The stalled VM finds the old connection closed when it resumes, as it would after a long hang, and
+%% dials that node to ask for its names.
 stalled_holder_outlives_a_restarted_peer(Config) ->
     Stalled = peer(1, Config),
     #{opts := Same} = Before = shim_ct:start_vm(Config, "aa", shim_ct:peer_opts(?MODULE)),
@@ -270,6 +271,7 @@ stalled_holder_outlives_a_restarted_peer(Config) ->
     try
         Rival = hold_early(New, feed, random_exit),
         remora_ct:thaw(Stalled),
+        wait_until(fun() -> lists:member(node(Holder), rcall(New, erlang, nodes, [])) end, ?WAIT),
         shim_ct:await_global([Stalled, New]),
         await_holder(New, feed, Holder),
         ?assertEqual({true, false}, {is_alive(Stalled, Holder), is_alive(New, Rival)})
