@@ -1,11 +1,15 @@
 """One network namespace per host, all on one bridge, and the nftables rules that drop packets between them."""
 import contextlib
+import fcntl
+import struct
 import subprocess
 
 LOSS_PERCENT = 20
 SWITCH = 254  # The harness itself, and so the API server, has this number.
 DATABASE = 253  # PostgreSQL has its own address, so that an outage of the API server spares it.
 NEXT_DATABASE = 252
+# These are from linux/if_tun.h.
+TUNSETIFF, IFF_TAP, IFF_NO_PI = 0x400454CA, 0x0002, 0x1000
 
 
 def address(number):
@@ -54,6 +58,15 @@ def drop(senders, receivers):
             _nft(receiver, f'add rule inet chaos faults ip saddr {address(sender)} drop')
 
 
+@contextlib.contextmanager
+def cut(near, far):
+    drop(senders=near, receivers=far)
+    drop(senders=far, receivers=near)
+    yield
+    for number in *near, *far:
+        heal(number)
+
+
 def lose_packets(number):
     _nft(number, f'add rule inet chaos faults iifname eth0 numgen random mod 100 < {LOSS_PERCENT} drop')
 
@@ -68,6 +81,22 @@ def narrow(number, megabits):
     subprocess.run(['tc', 'qdisc', 'delete', *port], check=True)
 
 
+@contextlib.contextmanager
+def detour(number):
+    """Takes a host off the switch. Yields two TAP devices, between which the caller must carry its frames."""
+    _ip('link add name detour up type bridge')
+    with _open_tap('inner', bridge='switch') as inner, _open_tap('outer', bridge='detour') as outer:
+        _ip(f'link set port{number} master detour')
+        yield inner, outer
+        _ip(f'link set port{number} master switch')
+    _ip('link delete detour')
+
+
+def use_cubic(number):
+    """This is Linux's default for new connections. A machine may have BBR instead, which hardly reacts to loss."""
+    _ip(f'-n host{number} route change {address(0)}/24 dev eth0 congctl cubic')
+
+
 def heal(number):
     _nft(number, 'flush chain inet chaos faults')
 
@@ -79,6 +108,13 @@ def reset_connection(near, near_pids, far, far_pids):
         return False
     source, destination = min(shared)
     return bool(_ss(near, '--kill', 'src', source, 'dst', destination))
+
+
+def _open_tap(name, bridge):
+    tap = open('/dev/net/tun', 'r+b', buffering=0)
+    fcntl.ioctl(tap, TUNSETIFF, struct.pack('16sH22x', name.encode(), IFF_TAP | IFF_NO_PI))
+    _ip(f'link set {name} master {bridge} up')
+    return tap
 
 
 def _connections(number, pids):
