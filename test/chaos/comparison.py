@@ -2,6 +2,7 @@
 
 Each trial is one fault in one mode, on a new cluster. comparison_faults.py has the faults, comparison_counts.py counts
 what they cost, and comparison_verdict.py judges the counts. The application is app/comparison_app.erl.
+survival.py has the comparison's second part.
 """
 import itertools
 import random
@@ -26,6 +27,10 @@ def settings_for(seed):
     return Settings(seed=seed, hosts=4, net_ticktime=8, patience=60)
 
 
+def vm_nodes(hosts):
+    return erlang_atoms(host.vm_node for host in hosts)
+
+
 def play(cluster, report, faults, modes, repeats):
     log = Log(cluster.log_dir / 'history')
     results = defaultdict(list)
@@ -35,18 +40,22 @@ def play(cluster, report, faults, modes, repeats):
         report.say(f'> {fault}, {mode}')
         counts = Trial(cluster, mode, log).play(FAULTS[fault])
         results[fault, mode].append(counts)
-        report.say(', '.join(f'{name} {value}' for name, value in counts.items() if value))
-        violations = comparison_verdict.violations(fault, mode, counts)
-        for violation in violations:
-            report.write(f'        {violation}')
-        report.case(f'{fault}, {mode}', passed=not violations)
-    report.end_case('no VM exits by itself')
+        report_trial(report, f'{fault}, {mode}', counts, comparison_verdict.violations(fault, mode, counts))
     report.write(f'\n{comparison_verdict.table(results, modes)}\n')
     misses = comparison_verdict.missed_targets(results)
     report.write(f'{len(misses)} values, in bold, are worse than plain OTP beyond its spread. That fails no case.')
 
 
+def report_trial(report, name, counts, violations):
+    report.say(', '.join(f'{count} {value}' for count, value in counts.items() if value))
+    for violation in violations:
+        report.write(f'        {violation}')
+    report.case(name, passed=not violations)
+
+
 class Trial:
+    LOAD = 'comparison_load'
+
     def __init__(self, cluster, mode, log):
         self.cluster = cluster
         self.hosts = cluster.hosts
@@ -65,8 +74,7 @@ class Trial:
         damage = fault(self) or []
         self.await_whole()
         self.cluster.sleep(RECOVERY_SECONDS)
-        for host in self.hosts:
-            host.ask('comparison_load:stop()')
+        self.stop_traffic()
         counts = self._settle(since, damage)
         kill_vms(self.hosts, with_companions=True)
         return counts
@@ -83,22 +91,35 @@ class Trial:
             host.start_vm()
         self.await_whole()
         for host in hosts:
-            if (answer := host.ask('comparison_load:start()')) != 'ok':
+            if (answer := host.ask(f'{self.LOAD}:start()')) != 'ok':
                 raise RuntimeError(f'the traffic of {host.name} did not start: {answer}')
+
+    def stop_traffic(self):
+        for host in self.hosts:
+            host.ask('comparison_load:stop()')
+
+    def set_rival(self, host, rival):
+        """Whenever the host's VM boots, it registers the name that the rival holds, unless that is taken."""
+        host.application_flags += ['rival', f"'{rival.vm_node}'"]
 
     def await_whole(self):
         """A cluster that stays split is counted at the end, so that one trial cannot end the comparison."""
         self.cluster.wait_until(self._is_whole, POLL_SECONDS)
 
     def _is_whole(self):
-        return all(host.ask('comparison_app:is_whole()') is True for host in self.hosts)
+        question = f'comparison_app:is_whole({vm_nodes(self.hosts)})'
+        return all(host.ask(question) is True for host in self.hosts)
+
+    def _read_records(self):
+        self._records += self._log.new_records()
+        return self._records
 
     def _configure(self):
         self._log.new_records()  # These belong to the previous trial.
         for host in self.hosts:
             host.application = 'comparison_app'
             host.application_flags = ['mode', self.mode, 'log_dir', f'"{self.cluster.log_dir}"',
-                                      'vms', erlang_atoms(other.vm_node for other in self.hosts)]
+                                      'vms', vm_nodes(self.hosts)]
 
     def _settle(self, since, damage):
         """Views are not atomic, so it takes two clean polls in a row."""
@@ -109,8 +130,7 @@ class Trial:
         def is_settled():
             views = [host.ask('comparison_names:view()') for host in self.hosts]
             is_whole = self._is_whole()
-            self._records += self._log.new_records()
-            polls.append(comparison_counts.count(self._records, views, is_whole, since, damage, self.wrong))
+            polls.append(comparison_counts.count(self._read_records(), views, is_whole, since, damage, self.wrong))
             return len(polls) > 1 and not any(counts[name] for counts in polls[-2:] for name in names)
 
         self.cluster.wait_until(is_settled, POLL_SECONDS)

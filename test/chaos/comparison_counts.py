@@ -18,9 +18,7 @@ NOTICE_SECONDS = 5
 
 def count(records, views, is_whole, since, damage, wrong):
     """The fault began at the time `since`. Names are counted on all VMs, and the rest only between healthy ones."""
-    history = History(records, views, since, damage)
-    return history.names() | history.blocking() | history.nodes() | history.messages() | {
-        'wrong': wrong, 'split': int(not is_whole), 'unfinished': sum(call.result is None for call in history.calls)}
+    return History(records, views, since, damage).counts(is_whole, wrong)
 
 
 class History:
@@ -45,6 +43,10 @@ class History:
                 end = ends.get(start.id, pending)
                 calls.append(SimpleNamespace(**vars(start), host=host_of(start.pid), until=end.time, result=end.result))
         return calls
+
+    def counts(self, is_whole, wrong):
+        return self.names() | self.blocking() | self.nodes() | self.messages() | {
+            'wrong': wrong, 'split': int(not is_whole), 'unfinished': sum(call.result is None for call in self.calls)}
 
     def names(self):
         tables = [set(table) for view in self._views for table in view['tables']]

@@ -52,7 +52,7 @@ def visitor(trial):
 def newcomer(trial):
     """It has the smallest name, so its process would win a conflict."""
     host, *_, rival = trial.hosts
-    host.application_flags += ['rival', f"'{rival.vm_node}'"]
+    trial.set_rival(host, rival)
     damage = _restart(trial, host, host.stop_vm)
     trial.check(host, 'persistent_term:get(claimed)')
     return [damage]
@@ -162,11 +162,8 @@ def _reset_under_load(trial, near, near_pids, far, far_pids):
 
 
 def _cut(trial, near, far, seconds):
-    network.drop(senders=_numbers(near), receivers=_numbers(far))
-    network.drop(senders=_numbers(far), receivers=_numbers(near))
-    trial.cluster.sleep(seconds)
-    for host in near + far:
-        network.heal(host.number)
+    with network.cut(_numbers(near), _numbers(far)):
+        trial.cluster.sleep(seconds)
     return [Damage(_numbers(near), _numbers(far))]
 
 

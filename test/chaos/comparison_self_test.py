@@ -2,6 +2,8 @@
 from types import SimpleNamespace
 
 import comparison_verdict
+import survival_counts
+import survival_verdict
 from comparison_counts import Damage, count
 from comparison_verdict import FIRM, FIRM_BETWEEN_CONNECTED_VMS
 
@@ -63,11 +65,61 @@ CASES = {
 }
 
 
+def cast(number, host=1, to=2, result='ok'):
+    return call((PIDS[host], number), 'cast', host, result, node=f'n{to}@h')
+
+
+def cast_ran(number, rank, host=1):
+    return [record('cast_ran', 2, id=(PIDS[host], number), rank=rank)]
+
+
+def replica(running=('n1@h', 'n2@h'), keys=('write',)):
+    return {'table': {'running': running, 'keys': keys}}
+
+
+# In these cases the first two VMs stay, and the third is the guest. It has joined at the time 5.
+SURVIVAL_TRAFFIC = [*TRAFFIC, *cast(1), *cast_ran(1, rank=1), *call('write', 'write', 2)]
+GUEST_LEAVES = {'leaver': 3, 'absence': Damage({3}, set(PIDS))}
+SURVIVAL_CASES = {
+    'a healthy history': (None, [], {}),
+    'a nodedown of a VM that stays': ('nodedowns', [record('nodedown', 1, node='n2@h', is_vm=True)], GUEST_LEAVES),
+    'a nodedown of a guest that joins': ('nodedowns', [record('nodedown', 1, 1, node='n3@h', is_vm=True)], {}),
+    'a nodedown of a guest that leaves': (None, NODEDOWN, GUEST_LEAVES),
+    'a nodedown on a guest that leaves': (None, [record('nodedown', 3, node='n1@h', is_vm=True)], GUEST_LEAVES),
+    'the loser of a conflict': ('killed', KILLED + call('rival', 'register', 3, key='k'), {}),
+    'a notified loser': ('lost_names', [record('name_lost', 1, key='k')], {'view': NAMELESS}),
+    'a name that is not found': ('not_found', [record('not_found', 1, node='n2@h')], {}),
+    'a broken link': ('broken_links', [], {'view': {'links': []}}),
+    'a lost cast': ('lost_casts', cast(2), {}),
+    'a refused cast': ('lost_casts', cast(2, result=FAILURE), {}),
+    'a cast that timed out': (None, cast(2, result=('error', 'timeout')), {}),
+    'a lost cast to a guest that has joined': ('lost_casts', cast(2, to=3), {}),
+    'a lost cast to a guest that leaves': (None, cast(2, to=3), GUEST_LEAVES),
+    'a cast that ran twice': ('repeated_casts', cast_ran(1, rank=2), {}),
+    'a cast that overtook': ('reordered_casts', cast(2) + cast_ran(2, rank=0), {}),
+    'casts of two callers': (None, cast(2, host=3) + cast_ran(2, rank=0, host=3), {}),
+    'a split table': ('lost_replicas', [], {'view': replica(running=['n1@h'])}),
+    'a lost write': ('lost_writes', [], {'view': replica(keys=[])}),
+    'an aborted write': (None, call('aborted', 'write', 1, FAILURE), {}),
+} | {name: CASES[name] for name in ('a returned name', 'tables that differ', 'a wrong result', 'a split cluster',
+                                    'a call that hangs', 'a missed broadcast', 'an RPC that ran twice')}
+
+
+def views_of(first, common):
+    views = [{'pid': pid, 'tables': [[]], 'nameless': []} | common for pid in PIDS.values()]
+    views[0] |= first or {}
+    return views
+
+
+def survival_counts_of(records, view=None, is_whole=True, absence=Damage({3}, set(PIDS), until=5), leaver=None,
+                       wrong=0):
+    views = views_of(view, {'links': ['n1@h', 'n2@h']} | replica())
+    return survival_counts.count(SURVIVAL_TRAFFIC + records, views, is_whole, absence, leaver, {1, 2}, wrong)
+
+
 def counts_of(records, view=None, is_whole=True, damage=(), wrong=0):
     """`view` changes the view of the first VM."""
-    views = [{'pid': pid, 'tables': [[]], 'nameless': []} for pid in PIDS.values()]
-    views[0] |= view or {}
-    return count(TRAFFIC + records, views, is_whole, 0, damage, wrong)
+    return count(TRAFFIC + records, views_of(view, {}), is_whole, 0, damage, wrong)
 
 
 def run(report):
@@ -94,3 +146,19 @@ def run(report):
     results = {('storm', mode): [healthy | {'missed': number} for number in missed[mode]] for mode in missed}
     check('the target', comparison_verdict.missed_targets(results) == [('storm', 'visible', 'missed')]
           and '| 30/**52**/50 |' in comparison_verdict.table(results, list(missed)))
+    run_survival(report)
+
+
+def run_survival(report):
+    def check(name, passed):
+        report.case(f'the survival run judges {name}', passed)
+
+    losses = survival_verdict.LOSSES
+    for name, (violated, records, arguments) in SURVIVAL_CASES.items():
+        counts = survival_counts_of(records, **arguments)
+        wanted = [f'{counts[violated]} {losses[violated]}'] if violated else []
+        check(name, survival_verdict.violations(counts) == wanted)
+    check('each loss', {violated for violated, _, _ in SURVIVAL_CASES.values()} >= set(losses))
+    check('idle traffic', all(survival_verdict.violations(survival_counts_of([]) | {name: 0})
+                              for name in survival_verdict.TRAFFIC))
+    check('only after a late cast has had its time', not survival_verdict.is_final(survival_counts_of(cast(2))))

@@ -50,6 +50,7 @@ class Host:
         self.application = 'chaos_app'
         self.application_flags = []
         self.environment = {}
+        self.net_ticktime = settings.net_ticktime
         self.launches = 0
         self.failed_boots = 0
         self._settings = settings
@@ -85,7 +86,7 @@ class Host:
         """Runs a function on a further VM, whose own cookie is another one, and returns its exit status."""
         name = vm_node(self.number, f'{self.name}_visitor')
         return self._spawn('erl', *VM_FLAGS, '-setcookie', 'visitor', '-name', name,
-                           '-kernel', 'net_ticktime', str(self._settings.net_ticktime),
+                           '-kernel', 'net_ticktime', str(self.net_ticktime),
                            '-pa', os.environ['CHAOS_EBIN'], '-s', *call).wait()
 
     def start_vm(self):
@@ -183,7 +184,7 @@ class Host:
         self._control = Control(f'/run/{self.name}.{self.launches}')
         self._vm = self._spawn(
             'erl', *VM_FLAGS, '-setcookie', self.cookie, '-name', self.vm_node, '-pa', os.environ['CHAOS_EBIN'],
-            '-kernel', 'net_ticktime', str(self._settings.net_ticktime), 'logger_level', 'info', 'logger', LOGGER,
+            '-kernel', 'net_ticktime', str(self.net_ticktime), 'logger_level', 'info', 'logger', LOGGER,
             '-chaos', 'control_socket', f'"{self._control.path}"', *self.application_flags,
             'visibility', 'hidden' if self.is_hidden else 'visible', '-s', self.application, 'main')
 

@@ -11,12 +11,14 @@ import traceback
 from pathlib import Path
 
 import comparison
+import comparison_faults
 import schedule
 import script
 import self_test
+import survival
+import survival_faults
 from checker import Checker
 from cluster import Cluster
-from comparison_faults import FAULTS
 from comparison_verdict import MODES
 from deploys import Deploys
 from report import Report
@@ -24,14 +26,16 @@ from settings import Settings
 from steps import Steps
 
 LOG_ROOT = Path(__file__).resolve().parents[2] / 'build' / 'chaos'
+PARTS = {'single': comparison_faults.FAULTS, 'survival': survival_faults.FAULTS}
+FAULTS = [fault for faults in PARTS.values() for fault in faults]
 
 
-def names_from(choices):
-    """Returns the type of an option that lists some of the choices."""
+def names_from(choices, groups):
+    """Returns the type of an option that lists some of the choices, or groups of them."""
     def parse(text):
-        names = text.split(',')
+        names = [name for word in text.split(',') for name in groups.get(word, [word])]
         if not set(names) <= set(choices):
-            raise argparse.ArgumentTypeError(f'choose from {",".join(choices)}')
+            raise argparse.ArgumentTypeError(f'choose from {",".join([*groups, *choices])}')
         return [name for name in choices if name in names]
     return parse
 
@@ -47,9 +51,9 @@ def argument_parser():
     length = parser.add_mutually_exclusive_group()
     length.add_argument('--minutes', type=float, default=5, help='with --seed: start no round after this time (5)')
     length.add_argument('--rounds', type=int, help='with --seed: play this many rounds')
-    for option, choices in ('--faults', FAULTS), ('--modes', MODES):
-        parser.add_argument(option, type=names_from(choices), default=list(choices), metavar='A,B',
-                            help=f'with --compare: some of {", ".join(choices)} (all)')
+    for option, choices, groups in ('--faults', FAULTS, PARTS), ('--modes', MODES, {}):
+        parser.add_argument(option, type=names_from(choices, groups), default=list(choices), metavar='A,B',
+                            help=f'with --compare: some of {", ".join([*groups, *choices])} (all)')
     parser.add_argument('--repeats', type=int, default=1, help='with --compare: runs of each fault in each mode (1)')
     parser.add_argument('--set', action='append', default=[], metavar='NAME=VALUE', help='see settings.py')
     return parser
@@ -94,6 +98,13 @@ def play_seed(steps, settings, options, report):
             return
 
 
+def play_comparison(cluster, options, report):
+    for part, play_part in ('single', comparison.play), ('survival', survival.play):
+        if faults := [fault for fault in options.faults if fault in PARTS[part]]:
+            play_part(cluster, report, faults, options.modes, options.repeats)
+    report.end_case('no VM exits by itself')
+
+
 def play(options, settings, lines, log_dir, report):
     report.say(settings)
     if options.deploys:
@@ -103,7 +114,7 @@ def play(options, settings, lines, log_dir, report):
     for _ in range(settings.hosts):
         cluster.add_host()
     if options.compare is not None:
-        return comparison.play(cluster, report, options.faults, options.modes, options.repeats)
+        return play_comparison(cluster, options, report)
     checker = Checker(cluster, report)
     steps = Steps(cluster, checker, report)
     if options.self_test:

@@ -3,7 +3,7 @@
 
 -export([register/2, unregister/1, whereis/1, names/0]).
 -export([join/0, join/2, members/0, members/1, broadcast/1, broadcast/2]).
--export([rpc/4, cast/4, meet/1, subscribe/0, other_companions/0]).
+-export([rpc/4, cast/4, meet/1, subscribe/0, other_companions/0, living_members/0]).
 
 -define(GROUP, listeners).
 %% A busy machine must not make a call fail, and a hung companion is replaced long before this.
@@ -56,11 +56,19 @@ cast(Node, Module, Function, Arguments) ->
            fun() -> remora_rpc:cast(Node, Module, Function, Arguments) end).
 
 %% An application does this before its first registration.
-meet(Vm) -> either(fun() -> net_kernel:connect_node(Vm), global:sync() end, fun() -> ok end).
+meet(Vm) -> either(fun() -> connect(Vm), global:sync() end, fun() -> ok end).
+
+connect(Vm) ->
+    case net_kernel:connect_node(Vm) of
+        true -> ok;
+        false -> timer:sleep(100), connect(Vm)
+    end.
 
 subscribe() -> either(fun() -> ok end, fun remora_events:subscribe/0).
 
 other_companions() -> either(fun() -> [] end, fun() -> value(remora_cluster:companions(), []) end).
+
+living_members() -> [binary_to_atom(Node) || Node <- value(remora_membership:alive(), [])].
 
 either(WithOtp, WithRemora) ->
     case chaos_app:setting(mode) of

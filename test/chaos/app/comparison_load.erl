@@ -1,24 +1,25 @@
 %% The traffic of the comparison on one VM. Each activity is one process, which makes one call at a time.
 -module(comparison_load).
 
--export([start/0, stop/0, is_running/0, recorded/3, serve/1]).
+-export([start/0, stop/0, resume/0, is_running/0, every/3, every_peer/2, recorded/3, serve/1]).
 
 -define(SERVE_MS, 50).
 
 %% Returns once the other VMs can look up this VM's name.
 start() ->
     chaos_tables:until_ok(fun() -> comparison_names:hold(key_of(node())) end),
-    persistent_term:put(?MODULE, running),
+    resume(),
     every(2_000, 0, fun(Turn) -> comparison_names:hold(comparison_names:key("contested", Turn)) end),
     every(2_000, 125, fun comparison_names:hold_briefly/1),
     every(2_000, 375, fun(_) -> register_with_global() end),
     every(1_000, 30, fun(_) -> lock() end),
     every(100, 0, fun(_) -> broadcast() end),
-    [every(200, 0, fun(_) -> look_up(Vm) end) || Vm <- chaos_app:setting(vms) -- [node()]],
-    [every(200, 0, fun(_) -> rpc(Vm) end) || Vm <- chaos_app:setting(vms) -- [node()]],
-    ok.
+    every_peer(200, fun look_up/1),
+    every_peer(200, fun rpc/1).
 
 stop() -> persistent_term:put(?MODULE, stopped).
+
+resume() -> persistent_term:put(?MODULE, running).
 
 is_running() -> persistent_term:get(?MODULE) =:= running.
 
@@ -28,17 +29,29 @@ every(Period, Offset, Fun) ->
     Rank = length([Vm || Vm <- Vms, Vm < node()]),
     spawn(fun() -> repeat(Period, Offset + Rank * Period div length(Vms), Fun) end).
 
+every_peer(Period, Fun) ->
+    Peers = chaos_app:setting(vms) -- [node()],
+    lists:foreach(fun(Vm) -> every(Period, 0, fun(_) -> if_present(Vm, Fun) end) end, Peers).
+
+if_present(Vm, Fun) ->
+    case lists:member(Vm, comparison_app:staying() ++ nodes()) of
+        true -> Fun(Vm);
+        false -> ok
+    end.
+
 repeat(Period, Offset, Fun) ->
     Now = os:system_time(millisecond) - Offset,
     timer:sleep(Period - Now rem Period),
     case is_running() of
-        true -> Fun(Now div Period), repeat(Period, Offset, Fun);
+        true -> Fun(Now div Period);
         false -> ok
-    end.
+    end,
+    repeat(Period, Offset, Fun).
 
-%% The start has its own record, so that a call that never returns is counted too.
+%% The start has its own record, so that a call that never returns is counted too. The id numbers
+%% the calls of a process.
 recorded(Operation, Fields, Fun) ->
-    Id = {self(), erlang:unique_integer([positive])},
+    Id = {self(), erlang:unique_integer([positive, monotonic])},
     chaos_log:history(began, Fields#{id => Id, operation => Operation}),
     Result = Fun(Id),
     chaos_log:history(ended, #{id => Id, result => Result}),

@@ -2,7 +2,7 @@
 %% so that the name can return to it.
 -module(comparison_names).
 
--export([init/0, key/2, hold/1, hold_briefly/1, hold_batch/0, release_batch/0, view/0]).
+-export([init/0, key/2, own_key/0, hold/1, hold_briefly/1, hold_batch/0, release_batch/0, view/0]).
 
 -define(TABLE, ?MODULE).
 -define(BRIEF_MS, 1_500).

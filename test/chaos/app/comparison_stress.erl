@@ -72,13 +72,22 @@ visit([Cookie | Vms]) ->
 
 %% A VM that has just started must not be granted the name that a running one holds.
 claim(Vm) ->
-    Claim = fun() ->
+    Claim = fun(_) ->
                 comparison_api:meet(Vm),
-                comparison_api:register(atom_to_binary(Vm), spawn(timer, sleep, [infinity]))
+                register_unless_taken(atom_to_binary(Vm), spawn(timer, sleep, [infinity]))
             end,
-    {Microseconds, Result} = timer:tc(Claim),
+    {Microseconds, Result} = timer:tc(comparison_load, recorded, [claim, #{}, Claim]),
     chaos_log:history(first_registration, #{ms => Microseconds div 1_000}),
     length([granted || Result =:= ok]).
+
+register_unless_taken(Key, Pid) ->
+    chaos_tables:until_ok(fun() ->
+                              case comparison_api:register(Key, Pid) of
+                                  {error, taken} -> taken;
+                                  {error, {taken, _}} -> taken;
+                                  Result -> Result
+                              end
+                          end).
 
 %% This VM's own `global' gives each name to a successor. If the name returned, one of the two would be killed.
 release_in_rejoin(Vm) ->

@@ -1,0 +1,55 @@
+"""Adds what survival.py must not lose to the counts of comparison_counts.py. These functions have no effects."""
+from collections import Counter, defaultdict
+from itertools import pairwise
+
+from comparison_counts import History
+from records import error_of, host_of, is_ok
+
+
+def count(records, views, is_whole, absence, leaver, staying, wrong):
+    """`absence` excuses messages from and to the guest. Only the host `leaver` may lose connections and processes."""
+    history = SurvivalHistory([record for record in records if host_of(record.pid) != leaver], views, absence)
+    return (history.counts(is_whole, wrong) | history.connections(leaver) | history.processes(staying)
+            | history.casts() | history.table(staying))
+
+
+class SurvivalHistory(History):
+    def __init__(self, records, views, absence):
+        super().__init__(records, views, 0, [absence])
+
+    def connections(self, leaver):
+        return {'nodedowns': sum(record.is_vm and host_of(record.node) != leaver
+                                 for record in self._records['nodedown'])}
+
+    def processes(self, staying):
+        """The VMs stay connected, so no name can have two holders, and a rival excuses nothing."""
+        return {'killed': len(self._records['killed']),
+                'lost_names': sum(len(view['nameless']) for view in self._views),
+                'granted': sum(call.operation == 'claim' and is_ok(call.result) for call in self.calls),
+                'broken_links': sum(len(staying - {host_of(view['pid']), *map(host_of, view['links'])})
+                                    for view in self._views)}
+
+    def casts(self):
+        """A timeout depends on the clock, and tells the caller that the cast may not run."""
+        casts = self._healthy_calls('cast')
+        due = [call for call in casts if error_of(call.result) != 'timeout']
+        runs = Counter(record.id for record in self._records['cast_ran'])
+        return {'casts': len(casts), 'timed_out_casts': len(casts) - len(due),
+                'lost_casts': sum(call.id not in runs for call in due),
+                'repeated_casts': sum(number > 1 for number in runs.values()),
+                'reordered_casts': self._count_reordered({call.id for call in due})}
+
+    def _count_reordered(self, ids):
+        numbers = defaultdict(list)
+        for record in sorted(self._records['cast_ran'], key=lambda record: record.rank):
+            if record.id in ids:
+                caller, number = record.id
+                numbers[caller, host_of(record.pid)].append(number)
+        return sum(later < earlier for each in numbers.values() for earlier, later in pairwise(each))
+
+    def table(self, staying):
+        written = {call.id for call in self.calls if call.operation == 'write' and is_ok(call.result)}
+        replicas = [view['table'] for view in self._views if host_of(view['pid']) in staying]
+        return {'writes': len(written),
+                'lost_writes': sum(len(written - set(replica['keys'])) for replica in replicas),
+                'lost_replicas': sum(len(staying - set(map(host_of, replica['running']))) for replica in replicas)}
