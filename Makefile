@@ -40,7 +40,7 @@ help:
 	@echo "make sim             simulated clusters, SEED=1 RUNS=2000 SIMS=\"$(SIMS)\""
 	@echo "make fuzz            each fuzz target for SECONDS_EACH=60"
 	@echo "make chaos           random faults in a cluster of real VMs, SEED=1 MINUTES=5, and then compare; needs root"
-	@echo "make compare         the same faults with plain OTP, visible and hidden companions, SEED=1 REPEATS=1 FAULTS=a,b MODES=a,b"
+	@echo "make compare         the same faults with plain OTP, visible and hidden companions, SEED=1 REPEATS=1 FAULTS=single|survival|a,b MODES=a,b"
 	@echo "make bench           speed beside OTP and other peers; fails below a floor"
 	@echo "make beam            whole suites with their output, SUITES=\"link call\""
 	@echo; echo "Packages:"
