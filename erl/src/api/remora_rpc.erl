@@ -5,7 +5,8 @@
 %%% companion's log line about the call.
 %%%
 %%% The call goes straight from this VM if the companion is hidden, is restarting, has not answered for about a second, or
-%%% is not connected to the node. So does one that follows a cast. No call is sent twice, so one that is in flight through a companion fails with it.
+%%% is not connected to the node. So does a call that follows a cast. No call is sent twice, so one that is in flight through
+%%% a companion fails with it.
 %%%
 %%% The function sees the joins, leaves and scope writes that the caller has made before.
 -module(remora_rpc).

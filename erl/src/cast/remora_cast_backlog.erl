@@ -1,6 +1,6 @@
 %%% @doc Runs the remora_cast_queue of one node whose connection is full, and watches whether that
 %%% node reads. While it does, callers wait for their casts to be sent. Once it has stalled, they do
-%%% not. Only senders of their own touch the connection, so the node cannot suspend this process.
+%%% not. Each cast is sent by another process, so the node cannot suspend this one.
 %%%
 %%% It has no supervisor, because what it has accepted must outlast a restart of remora. It exits
 %%% when the node has confirmed everything.
@@ -87,7 +87,8 @@ start({Route, Node} = Path) ->
     ok = persistent_term:put({?MODULE, Path}, Name),
     gen_server:start({local, Name}, ?MODULE, Path, []).
 
-%% The supervisor may be stopping a child that casts, so another process waits for it.
+%% Casts through the companion must leave before it stops. A supervisor may be stopping the child
+%% that casts, so another process waits for it.
 -spec init(path()) -> {ok, #state{}, timeout()}.
 init({Route, _Node} = Path) ->
     Backlog = self(),

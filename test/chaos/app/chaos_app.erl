@@ -54,9 +54,13 @@ bank(Accounts) ->
 options() ->
     #{discovery => #{sources => [setting(source)]},
       visibility => setting(visibility),
-      membership => #{},
+      membership => membership(setting(workers), setting(seed)),
       election => election(setting(election)),
       drain_timeout => 5_000}.
+
+%% Random faults cover both the default and the expulsion of members.
+membership(Workers, Seed) when Workers > 0, Seed rem 2 =:= 1 -> #{expel => blocking};
+membership(_Workers, _Seed) -> #{}.
 
 election(postgres) -> #{postgres_lease => {app, os:getenv("DATABASE_URL")}};
 election(Options) -> Options.
