@@ -111,15 +111,18 @@ remora_test(pog.operations release 200 ${with_pog} ALONE RUN ${durable} operatio
 
 # ---- Earlier releases -----------------------------------------------------------------------------------------------
 
-# An empty commit stands for the last release, which baseline.sh names.
-function(remora_earlier_release name commit durable_mode)
+# An empty commit stands for the last release, which baseline.sh names. A mode of the durable test may follow.
+function(remora_earlier_release name commit)
   remora_test(setup.${name} release 1100 BUILDS PROVIDES ${name} ENV REMORA_RELEASE=${commit} RUN test/compat/release.sh)
   remora_test(compat.cluster.${name} release 150 NEEDS suites ${name}
     ENV ${beams} REMORA_RELEASE=${commit} REMORA_LANE=-upgrade.${name} RUN test/beam/run.sh upgrade)
-  remora_test(compat.durable.${name} release 90 ${with_gleam} COMPUTES NEEDS ${name} RUN ${durable} ${durable_mode})
+  foreach(mode ${ARGN})
+    remora_test(compat.durable.${name} release 90 ${with_gleam} COMPUTES NEEDS ${name} RUN ${durable} ${mode})
+  endforeach()
 endfunction()
 
 remora_earlier_release(last_release "" last_release)
+remora_earlier_release(0.6 58aaba34)
 remora_earlier_release(0.5 d6237fc1 rollback)
 remora_earlier_release(0.4 e087d880 upgrade)
 
