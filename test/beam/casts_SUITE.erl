@@ -8,13 +8,13 @@
 -define(MIB, 1_048_576).
 
 cases() ->
-    [hung_node_holds_no_caller, callers_wait_at_the_limit, hidden_caller_times_out_at_the_limit,
+    [hung_node_holds_no_caller, crowd_of_callers_fills_no_connection,
+     callers_wait_at_the_limit, hidden_caller_times_out_at_the_limit,
      call_follows_the_casts, order_survives_a_dial, casts_end_with_the_connection,
      companion_route_queues_too, slow_node_sets_the_pace, caller_waits_while_the_queue_drains,
-     others_pass_a_long_queue,
-     stop_waits_for_casts, stop_waits_for_the_companion_route, vm_may_halt_after_remora_stops,
-     stop_gives_up_and_counts, stop_waits_for_broadcasts, short_queues_delay_no_stop, bad_arguments_are_refused,
-     callers_take_turns, window_follows_the_link].
+     others_pass_a_long_queue, stop_waits_for_casts, stop_waits_for_the_companion_route,
+     vm_may_halt_after_remora_stops, stop_gives_up_and_counts, few_casts_delay_no_stop,
+     bad_arguments_and_nodes, callers_take_turns, window_follows_the_link].
 
 peers() -> [#{}].
 
@@ -39,6 +39,24 @@ hung_node_holds_no_caller(Config) ->
     ?assertEqual(ok, rcall(Vm, erlang, send, [{nobody, name(Hung)}, direct, [nosuspend]])),
     remora_ct:thaw(Hung),
     ?assertEqual([{N, Leader} || N <- lists:seq(1, 301)], await_notes(Hung, Far, 301)).
+
+%% They are more than the queue takes.
+crowd_of_callers_fills_no_connection(Config) ->
+    [Vm, Hung] = cluster(Config, [#{call_timeout => 2 * ?WAIT}, plain]),
+    Far = sink(Hung),
+    remora_ct:freeze(Hung),
+    Processes = fun() -> rcall(Vm, erlang, system_info, [process_count]) end,
+    Before = Processes(),
+    run(Vm, fun() -> [spawn(fun() -> ok = cast(Far, N, 10_000) end) || N <- lists:seq(1, 15_000)], ok end),
+    Reductions = fun() -> rcall(Vm, erlang, process_info, [backlog(Vm, Hung), reductions]) end,
+    IsEmpty = fun() -> rcall(Vm, erlang, process_info, [backlog(Vm, Hung), message_queue_len]) =:= {message_queue_len, 0} end,
+    wait_until(fun() -> backlog(Vm, Hung) =/= undefined andalso IsEmpty() end, ?WAIT),
+    ?assertEqual(ok, rcall(Vm, erlang, send, [{nobody, name(Hung)}, direct, [nosuspend]])),
+    ?assertMatch(Count when Count < Before + 15_100, Processes()),
+    {_, Start} = Reductions(),
+    remora_ct:thaw(Hung),
+    ?assertEqual(lists:seq(1, 15_000), lists:sort(await_numbers(Hung, Far, 15_000))),
+    ?assertMatch({_, End} when End - Start < 15_000 * 1_000, Reductions()).
 
 %% Beside a visible companion, a cast has no timeout.
 callers_wait_at_the_limit(Config) ->
@@ -101,7 +119,7 @@ casts_end_with_the_connection(Config) ->
     remora_ct:freeze(Hung),
     remora_ct:run(Vm, fun() -> lists:foreach(Cast, lists:duplicate(30, <<0:?MIB/unit:8>>)) end, ?WAIT),
     remora_ct:kill(Hung),
-    wait_until(fun() -> logged_count(Log, "no connection") > 15 end, ?WAIT),
+    wait_until(fun() -> logged_count(Log, "no connection") =:= 30 end, ?WAIT),
     wait_until(fun() -> rcall(Vm, remora_epmd, has, [Node]) =:= false end, ?WAIT),
     Next = keep(remora_ct:start_peer(Same)),
     Sink = sink(Next),
@@ -142,7 +160,7 @@ slow_node_sets_the_pace(Config) ->
     pretend_progress(Vm),
     remora_ct:freeze(Slow),
     rcall(Vm, erlang, spawn, [fun() -> [Done ! ok = cast(Far, N, ?MIB) || N <- lists:seq(1, 50)] end]),
-    await_looks(Vm, 12),
+    await_looks(Vm, 35),
     ?assertMatch(Count when Count < 30, length(messages(Vm, Done))),
     remora_ct:thaw(Slow),
     ?assertEqual(lists:seq(1, 50), await_numbers(Slow, Far, 50)).
@@ -155,7 +173,7 @@ caller_waits_while_the_queue_drains(Config) ->
     pretend_progress(Vm),
     await_looks(Vm, 2),
     rcall(Vm, erlang, send, [Caller, one_more]),
-    await_looks(Vm, 8),
+    await_looks(Vm, 20),
     ?assert(rcall(Vm, erlang, is_process_alive, [Caller])),
     remora_ct:thaw(Slow),
     ?assertEqual(lists:seq(1, 31), await_numbers(Slow, Far, 31)),
@@ -232,60 +250,31 @@ vm_may_halt_after_remora_stops(Config) ->
     resume_later(Vm, Hung),
     ?assertEqual(lists:seq(1, 400), await_numbers(Hung, Far, 400)).
 
-%% The two nodes share one limit.
+%% The first cast to each node is more than the kernel takes, which would keep the VM from exiting.
 stop_gives_up_and_counts(Config) ->
     [Vm | Hung] = cluster(Config, [#{}, plain, plain]),
     Log = log_to_file(Config, Vm),
     Sinks = [sink(Each) || Each <- Hung],
     lists:foreach(fun remora_ct:freeze/1, Hung),
-    [start_caller(Vm, Far, 40, ?MIB) || Far <- Sinks],
+    [start_caller(Vm, Far, 2, 9 * ?MIB) || Far <- Sinks],
     ok = rcall(Vm, init, stop, []),
-    wait_until(fun() -> logged_count(Log, "remora stopped") > 40 end, 3 * ?WAIT),
-    lists:foreach(fun remora_ct:thaw/1, Hung),
+    wait_until(fun() -> logged_count(Log, "remora stopped") =:= 4 end, 3 * ?WAIT),
     await_exit(Vm).
 
-stop_waits_for_broadcasts(Config) ->
-    [begin
-         {Vm, Hung, Far} = hang_after_a_broadcast(Config, Options),
-         broadcast_and_stop_remora(Vm, 40, ?MIB),
-         stop_and_resume(Vm, Hung),
-         await_broadcasts(Hung, Far, 40)
-     end || Options <- [#{}, plain]].
-
-%% What the connection takes at once needs no confirmation, as in plain OTP.
-short_queues_delay_no_stop(Config) ->
-    {Vm, Hung, Far} = hang_after_a_broadcast(Config, #{}),
-    ok = run(Vm, fun() -> cast(Far, 0, 10) end),
-    broadcast_and_stop_remora(Vm, 5, 10),
-    IsHeld = fun() -> [Id || {{remora_linger, _, _} = Id, _, _, _} <- supervisor:which_children(kernel_sup)] =/= [] end,
-    wait_until(fun() -> not run(Vm, IsHeld) end, ?WAIT),
-    remora_ct:thaw(Hung),
-    await_broadcasts(Hung, Far, 5).
-
-hang_after_a_broadcast(Config, OfHung) ->
-    [Vm, Hung] = cluster(Config, [#{}, OfHung]),
+%% What the kernel takes needs no confirmation, as in plain OTP. A stop that waited would give up.
+few_casts_delay_no_stop(Config) ->
+    [Vm, Hung] = cluster(Config, [#{}, plain]),
     Far = sink(Hung),
-    run(Vm, fun() -> persistent_term:put(members, lists:duplicate(20, Far)) end),
-    broadcast(Vm, [0], ?MIB),
-    await_broadcasts(Hung, Far, 0),
+    Log = log_to_file(Config, Vm),
     remora_ct:freeze(Hung),
-    {Vm, Hung, Far}.
+    start_caller(Vm, Far, 20, 1_000),
+    wait_until(fun() -> is_awaited_at_stop(Vm) end, ?WAIT),
+    ok = rcall(Vm, init, stop, []),
+    await_exit(Vm),
+    ?assertEqual(0, logged_count(Log, "")).
 
-broadcast_and_stop_remora(Vm, Count, Bytes) ->
-    broadcast(Vm, lists:seq(1, Count), Bytes),
-    ok = remora_ct:rcall(Vm, remora, stop, [], ?WAIT).
-
-broadcast(Vm, Numbers, Bytes) ->
-    Send = fun(N) ->
-               Members = {ok, persistent_term:get(members)},
-               {ok, 20} = remora_broadcast:send(g, Members, {broadcast, N, <<0:Bytes/unit:8>>}, #{wait => false})
-           end,
-    remora_ct:run(Vm, fun() -> lists:foreach(Send, Numbers) end, ?WAIT).
-
-await_broadcasts(Vm, Sink, Last) ->
-    Numbers = fun() -> [N || {broadcast, N, _} <- element(2, process_info(Sink, messages))] end,
-    Wanted = [N || N <- lists:seq(0, Last), _ <- lists:seq(1, 20)],
-    wait_until(fun() -> run(Vm, Numbers) =:= Wanted end, ?WAIT).
+is_awaited_at_stop(Vm) ->
+    [Id || {{remora_linger, _, _} = Id, _, _, _} <- rcall(Vm, supervisor, which_children, [kernel_sup])] =/= [].
 
 stop_and_resume(Vm, Hung) ->
     ok = rcall(Vm, init, stop, []),
@@ -327,49 +316,58 @@ logged_count(Log, Why) ->
         nomatch -> 0
     end.
 
-bad_arguments_are_refused(Config) ->
+bad_arguments_and_nodes(Config) ->
     Vm = vm(Config, #{}),
     [?assertEqual({error, badarg}, rcall(Vm, remora_rpc, cast, [name(Vm), erlang, node, Args]))
-     || Args <- [none, [a | b], lists:seq(1, 256)]].
+     || Args <- [none, [a | b], lists:seq(1, 256)]],
+    Large = [<<0:100_000/unit:8>>],
+    [?assertEqual(ok, rcall(Vm, remora_rpc, cast, [Node, erlang, size, Large]))
+     || Node <- ['absent@127.0.0.1', no_host], _ <- [1, 2, 3]].
 
 %% ---- The core -----------------------------------------------------------------------------------
 
 callers_take_turns(_Config) ->
-    Casts = [{bulk, 1}, {bulk, 2}, {bulk, 3}, {first, 1}, {second, 1}, {first, 2}],
+    Casts = [{bulk, 1}, {bulk, 2}, {bulk, 3}, {gone, 1}, {first, 1}, {second, 1}, {first, 2}, {bulk, 4}],
     Add = fun({Caller, N}, Queue) -> remora_cast_queue:add(Caller, N, 10, Queue) end,
-    {Window, Sent} = take_window(0, lists:foldl(Add, remora_cast_queue:new(), Casts)),
-    ?assertEqual([{bulk, 1}, {first, 1}, {second, 1}, {bulk, 2}, {first, 2}, {bulk, 3}], Window),
-    ?assertEqual(6, remora_cast_queue:unconfirmed(Sent)),
-    ?assertEqual(idle, remora_cast_queue:next(1, remora_cast_queue:confirm(1, Sent))).
+    Added = lists:foldl(Add, remora_cast_queue:new(), Casts),
+    {Taken, Sent} = take_all(lists:foldl(fun remora_cast_queue:withdraw/2, Added, [gone, bulk])),
+    ?assertEqual([{bulk, 1}, {first, 1}, {second, 1}, {bulk, 2}, {first, 2}, {bulk, 3}], Taken),
+    ?assertEqual({0, 6}, {remora_cast_queue:queued(Sent), remora_cast_queue:unconfirmed(Sent)}),
+    ?assertEqual(none, remora_cast_queue:begin_trip(0, false, Sent)),
+    Confirmed = remora_cast_queue:end_trip(1, remora_cast_queue:begin_trip(0, true, Sent)),
+    ?assertEqual(0, remora_cast_queue:unconfirmed(Confirmed)).
 
-%% Others wait for about a second at most behind a window, and the queue gets a third of any link.
+%% Others wait for 1.5 s at most behind the casts, which get at least half of the link.
 window_follows_the_link(_Config) ->
     Add = fun(N, Queue) -> remora_cast_queue:add(bulk, N, 10_000, Queue) end,
     Queue = lists:foldl(Add, remora_cast_queue:new(), lists:seq(1, 6_000)),
     [begin
-         Windows = drain(0, Queue, RoundTripMs, BytesPerMs),
-         ?assertMatch(Longest when Longest =< 1_000, lists:max(Windows)),
-         Ramp = 13 * RoundTripMs,
-         ?assert(lists:sum(Windows) + length(Windows) * RoundTripMs - Ramp < 3 * lists:sum(Windows))
-     end || RoundTripMs <- [1, 50, 300], BytesPerMs <- [45, 1_000, 100_000]].
+         {Ms, LongestWait} = drain({0, 0, none}, Queue, {RoundTripMs, 10_000 / BytesPerMs}, 0),
+         ?assertMatch({_, _, Wait} when Wait =< 1_500, {RoundTripMs, BytesPerMs, LongestWait}),
+         Limit = 2 * 60_000_000 / BytesPerMs + 20 * RoundTripMs,
+         ?assertMatch({_, _, Took} when Took < Limit, {RoundTripMs, BytesPerMs, Ms})
+     end || RoundTripMs <- [1, 50, 300], BytesPerMs <- [45, 1_000, 10_000]].
 
-%% Returns the time for which each window occupies the link.
-drain(Now, Queue, RoundTripMs, BytesPerMs) ->
-    case take_window(Now, Queue) of
-        {[], _} ->
-            [];
-        {Window, Sent} ->
-            Ms = 1 + 10_000 * length(Window) div BytesPerMs,
-            Later = Now + Ms + RoundTripMs,
-            [Ms | drain(Later, remora_cast_queue:confirm(Later, Sent), RoundTripMs, BytesPerMs)]
+%% The link is busy until FreeAt, and the round trip ends at TripAt.
+drain({Now, FreeAt, TripAt}, Queue, {RoundTripMs, CastMs} = Link, LongestWait) ->
+    case {remora_cast_queue:begin_trip(round(Now), false, Queue), remora_cast_queue:take(Queue), TripAt} of
+        {none, none, none} ->
+            {Now, LongestWait};
+        {none, none, _} ->
+            drain({TripAt, FreeAt, none}, remora_cast_queue:end_trip(round(TripAt), Queue), Link, LongestWait);
+        {none, {_, _, Rest}, _} ->
+            Later = max(Now, FreeAt) + CastMs,
+            drain({Now, Later, TripAt}, Rest, Link, max(LongestWait, Later - Now));
+        {Begun, _, _} ->
+            drain({Now, FreeAt, max(Now, FreeAt) + RoundTripMs}, Begun, Link, LongestWait)
     end.
 
-take_window(Now, Queue) ->
-    case remora_cast_queue:next(Now, Queue) of
+take_all(Queue) ->
+    case remora_cast_queue:take(Queue) of
         {Caller, Cast, Rest} ->
-            {Others, Sent} = take_window(Now, Rest),
+            {Others, Sent} = take_all(Rest),
             {[{Caller, Cast} | Others], Sent};
-        _ ->
+        none ->
             {[], Queue}
     end.
 

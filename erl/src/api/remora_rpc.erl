@@ -57,7 +57,7 @@ route_to(_Node, {error, _} = Error, _Deadline) -> Error;
 route_to(Node, Route, Deadline) ->
     case {remora_cast_route:companion_dials(Node), remora_casts:route_of_caller(Node)} of
         {_, companion} ->
-            case remora_cast_backlog:await_sent({companion, Node}, self(), Deadline) of
+            case remora_cast_backlog:await_sent({companion, Node}, self(), remora_time:left(Deadline)) of
                 ok -> companion;
                 {error, timeout} = Late -> Late
             end;
@@ -119,8 +119,8 @@ answer({ok, {error, _} = Error}) -> Error;
 answer({ok, Other}) -> {error, {badrpc, Other}};
 answer({error, _} = Error) -> Error.
 
-%% @doc Without an answer. `ok' means that the request is on its way. It waits while the connection is
-%% full, but only for about a second if the node reads nothing. Casts then queue in this VM, and wait only at the
+%% @doc Without an answer. `ok' means that the request is on its way. A slow node sets the caller's
+%% pace, but one that reads nothing holds it only for about a second. Casts then queue in this VM, and wait only at the
 %% queue's limit. Beside a hidden companion, that wait ends with `timeout' after the call timeout.
 -spec cast(node(), module(), atom(), [term()]) ->
     ok | {error, badarg | not_running | timeout | remora_messaging:too_large()}.

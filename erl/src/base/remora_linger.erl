@@ -1,4 +1,4 @@
-%%% @doc Makes an orderly stop of this VM wait for messages that remora has accepted and not yet sent.
+%%% @doc Makes an orderly stop wait for the casts that remora has accepted and not yet sent.
 %%%
 %%% The processes that hold them outlive remora and the application that started it. Each is watched
 %%% by a temporary child of a supervisor. OTP stops `kernel_sup' after all other applications, and its
@@ -6,21 +6,20 @@
 %%% @private
 -module(remora_linger).
 
--export([add/3, flush_all/0, leave_application/1]).
+-export([add/4, flush_all/0]).
 %% The supervisor starts this.
--export([init/3]).
+-export([init/4]).
 
 -define(LIMIT_MS, 20_000).
 -define(REPORT_MS, 2_000).
 
--type flush() :: fun((remora_time:deadline()) -> term()).
+-type flush() :: fun((timeout()) -> given_up | term()).
 
-%% @doc Runs Flush if the VM's stop reaches the supervisor while Pid lives. All get the same deadline.
--spec add(Supervisor :: kernel_sup | remora_sup, pid(), flush()) -> ok.
-add(Supervisor, Pid, Flush) ->
-    ok = leave_application(Pid),
+%% @doc Runs Flush if the VM's stop reaches the supervisor while Pid lives. All share one limit.
+-spec add(Supervisor :: kernel_sup | remora_sup, pid(), node(), flush()) -> ok.
+add(Supervisor, Pid, Node, Flush) ->
     Child = #{id => {?MODULE, Pid, Flush},
-              start => {proc_lib, start_link, [?MODULE, init, [whereis(Supervisor), Pid, Flush]]},
+              start => {proc_lib, start_link, [?MODULE, init, [whereis(Supervisor), Pid, Node, Flush]]},
               restart => temporary, shutdown => ?LIMIT_MS + ?REPORT_MS, modules => [?MODULE]},
     try supervisor:start_child(Supervisor, Child) of
         _ -> ok
@@ -31,19 +30,11 @@ add(Supervisor, Pid, Flush) ->
 -spec flush_all() -> ok.
 flush_all() ->
     Deadline = remora_time:deadline(?LIMIT_MS),
-    _ = [Flush(Deadline) || {{?MODULE, _, Flush}, _, _, _} <- supervisor:which_children(kernel_sup)],
+    _ = [Flush(remora_time:left(Deadline)) || {{?MODULE, _, Flush}, _, _, _} <- supervisor:which_children(kernel_sup)],
     ok.
 
-%% @doc An application that stops kills the processes that have its group leader.
--spec leave_application(pid()) -> ok.
-leave_application(Pid) ->
-    try group_leader(whereis(init), Pid) of
-        true -> ok
-    catch error:badarg -> ok % It has exited.
-    end.
-
--spec init(Supervisor :: pid(), pid(), flush()) -> term().
-init(Supervisor, Pid, Flush) ->
+-spec init(Supervisor :: pid(), pid(), node(), flush()) -> ok.
+init(Supervisor, Pid, Node, Flush) ->
     _ = process_flag(trap_exit, true),
     Monitor = monitor(process, Pid),
     proc_lib:init_ack({ok, self()}),
@@ -51,9 +42,9 @@ init(Supervisor, Pid, Flush) ->
         {'DOWN', Monitor, process, _, _} ->
             ok;
         {'EXIT', Supervisor, Reason} ->
-            case remora_state:is_vm_stopping() of
-                true -> Flush(deadline());
-                false -> ok
+            case remora_state:is_vm_stopping() andalso Flush(remora_time:left(deadline())) of
+                given_up -> close(Node);
+                _ -> ok
             end,
             exit(Reason)
     end.
@@ -62,3 +53,8 @@ deadline() ->
     Deadline = persistent_term:get(?MODULE, remora_time:deadline(?LIMIT_MS)),
     ok = persistent_term:put(?MODULE, Deadline),
     Deadline.
+
+%% A VM does not exit while a socket has unsent data.
+close(Node) ->
+    _ = [exit(Controller, kill) || {Peer, Controller} <- erlang:system_info(dist_ctrl), Peer =:= Node],
+    ok.

@@ -7,7 +7,7 @@
 %%% @private
 -module(remora_broadcast_channel).
 
--export([start_link/1, write/2, finish/3]).
+-export([start_link/1, write/2]).
 %% Other VMs call this.
 -export([start_receiver/1]).
 %% These are spawned, or resumed after hibernation.
@@ -31,25 +31,6 @@ write(Writer, Runs) ->
     Writer ! {write, Runs},
     ok.
 
-%% @doc Unlinks the writer, which exits when the connection has taken these batches too. Only a full
-%% connection therefore delays a stop of this VM, as it would have delayed the senders in plain OTP.
--spec finish(node(), pid(), [[remora_broadcast_queue:run()]]) -> ok.
-finish(Node, Writer, Batches) ->
-    true = unlink(Writer),
-    lists:foreach(fun(Runs) -> write(Writer, Runs) end, Batches),
-    Writer ! finish,
-    remora_linger:add(kernel_sup, Writer, fun(Deadline) -> await_arrival(Node, Writer, Deadline) end).
-
--spec await_arrival(node(), pid(), remora_time:deadline()) -> term().
-await_arrival(Node, Writer, Deadline) ->
-    Monitor = monitor(process, Writer),
-    receive
-        {'DOWN', Monitor, process, _, noconnection} -> ok;
-        {'DOWN', Monitor, process, _, _} ->
-            remora_erpc:call(Node, erlang, node, [], remora_time:left(Deadline))
-    after remora_time:left(Deadline) -> ok
-    end.
-
 -spec init_writer(pid(), node()) -> no_return().
 init_writer(Server, Node) ->
     Confirm = fun() -> Server ! {delivered, Node} end,
@@ -69,7 +50,6 @@ init_writer(Server, Node) ->
 write_copies(Confirm) ->
     receive
         {write, Runs} -> lists:foreach(fun send_copies/1, Runs);
-        finish -> exit(normal);
         {nodedown, _} -> exit(noconnection)
     after ?IDLE_MS -> erlang:hibernate(?MODULE, write_copies, [Confirm])
     end,
@@ -96,8 +76,6 @@ write_batches(Receiver, Confirm, Known) ->
         delivered ->
             _ = Confirm(),
             write_batches(Receiver, Confirm, Known);
-        finish ->
-            exit(normal);
         {'DOWN', _, process, Receiver, Reason} ->
             exit(Reason)
     after ?IDLE_MS -> erlang:hibernate(?MODULE, write_batches, [Receiver, Confirm, Known])

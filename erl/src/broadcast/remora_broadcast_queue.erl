@@ -10,7 +10,7 @@
 %%% @private
 -module(remora_broadcast_queue).
 
--export([new/0, add/3, take/1, unsent/1, confirm/1, overdue/1, stop_waiting/2, fail/2, is_empty/1]).
+-export([new/0, add/3, take/1, confirm/1, overdue/1, stop_waiting/2, fail/2, is_empty/1]).
 
 -export_type([queue/0, broadcast/0, run/0, step/0]).
 
@@ -95,18 +95,11 @@ is_crowded(#queue{bytes = Bytes}) -> Bytes > ?CROWDED_BYTES.
 %% @doc Returns the next batch, unless one is in flight.
 -spec take(queue()) -> {[run()], queue()} | none.
 take(#queue{flight = none, newest = Newest, finished = Finished} = Queue) when Newest > Finished ->
-    {{value, Batch}, Batches} = queue:out(Queue#queue.batches),
-    {runs(Batch), Queue#queue{flight = {on_time, Batch}, batches = Batches}};
+    {{value, #batch{runs = Runs} = Batch}, Batches} = queue:out(Queue#queue.batches),
+    {[{Group, Members, lists:reverse(Newer)} || {Group, Members, Newer} <- lists:reverse(Runs)],
+     Queue#queue{flight = {on_time, Batch}, batches = Batches}};
 take(_) ->
     none.
-
-%% @doc The batches behind the one in flight.
--spec unsent(queue()) -> [[run()]].
-unsent(#queue{batches = Batches}) -> lists:map(fun runs/1, queue:to_list(Batches)).
-
--spec runs(#batch{}) -> [run()].
-runs(#batch{runs = Runs}) ->
-    [{Group, Members, lists:reverse(Newer)} || {Group, Members, Newer} <- lists:reverse(Runs)].
 
 %% @doc The batch in flight has been delivered.
 -spec confirm(queue()) -> step().

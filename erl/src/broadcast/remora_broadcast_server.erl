@@ -163,18 +163,9 @@ handle_info(_, State) ->
 -spec terminate(term(), #state{}) -> ok.
 terminate(_, Before) ->
     Flushed = flush(remora_time:deadline(?FLUSH_MS), Before),
-    maps:foreach(fun close/2, Flushed#state.peers),
+    _ = [exit(Pid, kill) || #peer{writer = Pid} <- maps:values(Flushed#state.peers), is_pid(Pid)],
     State = lists:foldl(fun(Node, Acc) -> fail(Node, all, stopped, Acc) end, Flushed, busy(Flushed)),
     maps:foreach(fun report/2, State#state.unreported).
-
--spec close(node(), #peer{}) -> ok.
-close(_Node, #peer{writer = none}) ->
-    ok;
-close(Node, #peer{writer = Writer, queue = Queue}) ->
-    case remora_broadcast_queue:is_empty(Queue) of
-        true -> true = exit(Writer, kill), ok;
-        false -> remora_broadcast_channel:finish(Node, Writer, remora_broadcast_queue:unsent(Queue))
-    end.
 
 -spec flush(remora_time:deadline(), #state{}) -> #state{}.
 flush(Deadline, State) ->

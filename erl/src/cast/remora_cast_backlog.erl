@@ -1,247 +1,282 @@
-%%% @doc Runs the remora_cast_queue of one node whose connection is full, and watches whether that
-%%% node reads. While it does, callers wait for their casts to be sent. Once it has stalled, they do
-%%% not. Each cast is sent by another process, so the node cannot suspend this one.
+%%% @doc Runs the remora_cast_queue of one node, and watches whether that node reads. While it does,
+%%% each caller waits until its cast has been sent. Once it has stalled, callers wait only if the queue
+%%% is full. Each cast is sent by another process, so the node cannot suspend this one.
 %%%
 %%% It has no supervisor, because what it has accepted must outlast a restart of remora. It exits
-%%% when the node has confirmed everything.
+%%% when it has been idle for a while.
 %%% @private
 -module(remora_cast_backlog).
 -behaviour(gen_server).
 
--export([is_in_the_way/1, adopt/3, add/3, await_sent/3]).
+-export([cast/3, await_sent/3]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
--define(LOOK_MS, 250).
--define(LOOKS, 4). % A node has stalled if so many in a row find the same progress.
+-define(LOOK_MS, 100).
+-define(IDLE_MS, 5_000).
 -define(UNREACHABLE_MS, 60_000). % For so long, no caller waits while a lost node is dialled again.
 
 -type path() :: remora_cast_route:path().
--type wait() :: sent | sent_or_stalled.
 
 -record(state, {
     path :: path(),
     status = reading :: reading | stalled,
-    is_monitored = false :: boolean(),
-    was_lost = false :: boolean(),
     queue = remora_cast_queue:new() :: remora_cast_queue:queue(),
-    %% Each caller has at most one sender. A round trip counts as one of this process.
-    senders = #{} :: #{Caller :: pid() => remora_proxy:request()},
-    adopted = 0 :: non_neg_integer(), % Since the last round trip began.
-    waiting = #{} :: #{Caller :: pid() => [{wait(), gen_server:from()}]},
-    %% The latest readings, as long as they are the same.
-    progress = [] :: [term()],
-    is_looking = false :: boolean()
+    sender = none :: {Caller :: pid(), remora_proxy:request()} | none,
+    trip = none :: remora_proxy:request() | none,
+    %% The casts and the calls that wait for the queued casts of their caller.
+    casts = #{} :: #{Caller :: pid() => gen_server:from()},
+    calls = #{} :: #{Caller :: pid() => [gen_server:from()]},
+    stop = none :: none | watched | {waiting, [gen_server:from()]} | given_up,
+    progress = idle :: idle | due | {Reading :: term(), SameForMs :: non_neg_integer()}
 }).
 
-%% @doc Whether a cast of the caller must be added, instead of being sent at once.
--spec is_in_the_way(path()) -> boolean().
-is_in_the_way(Path) -> call(Path, is_in_the_way, infinity) =:= true.
-
-%% @doc Takes over a process that has begun to send a cast of the caller.
--spec adopt(path(), Sender :: pid(), remora_time:deadline()) -> ok.
-adopt(Path, Sender, Deadline) -> request(Path, {adopt, Sender}, Deadline).
-
-%% @doc It waits while the queue is full.
--spec add(path(), remora_cast_route:cast(), remora_time:deadline()) -> ok | {error, timeout}.
-add(Path, {Module, Function, Args, Leader, Token}, Deadline) ->
-    request(Path, {add, {Module, Function, term_to_binary(Args), Leader, Token}}, Deadline).
-
-request(Path, Request, Deadline) ->
-    case call(Path, Request, infinity) of
-        stalled ->
-            ok;
-        reading ->
-            _ = call(Path, {await, sent_or_stalled, self()}, remora_time:left(Deadline)),
-            ok;
-        full ->
-            remora_door:again(Deadline, fun() -> request(Path, Request, Deadline) end);
+-spec cast(path(), remora_cast_route:cast(), timeout()) -> ok | {error, term()}.
+cast(Path, Cast, Timeout) ->
+    case call(Path, {cast, Cast, erlang:external_size(Cast)}, Timeout) of
         none ->
             _ = start(Path),
-            request(Path, Request, Deadline)
+            cast(Path, Cast, Timeout);
+        timeout ->
+            case call(Path, stop_waiting, infinity) of
+                withdrawn -> {error, timeout};
+                _ -> ok
+            end;
+        Result ->
+            Result
     end.
 
 %% @doc Returns when the backlog has no cast of that caller.
--spec await_sent(path(), Caller :: pid(), remora_time:deadline()) -> ok | {error, timeout}.
-await_sent(Path, Caller, Deadline) ->
-    Await = fun() -> call(Path, {await, sent, Caller}, remora_time:left(Deadline)) end,
-    case remora_trace:keep_token(Await) of
+-spec await_sent(path(), Caller :: pid(), timeout()) -> ok | {error, timeout}.
+await_sent(Path, Caller, Timeout) ->
+    case call(Path, {await_sent, Caller}, Timeout) of
         timeout -> {error, timeout};
         _ -> ok
     end.
 
 call(Path, Request, Timeout) ->
     case whereis(persistent_term:get({?MODULE, Path}, undefined)) of
-        undefined ->
-            none;
-        Backlog ->
-            try gen_server:call(Backlog, Request, Timeout)
-            catch
-                exit:{timeout, {gen_server, call, _}} -> timeout;
-                exit:{_, {gen_server, call, _}} -> none
-            end
+        undefined -> none;
+        Backlog -> remora_trace:keep_token(fun() -> call_backlog(Backlog, Request, Timeout) end)
     end.
 
-%% Each cast looks for a backlog, and only a node whose connection has been full costs an atom.
+call_backlog(Backlog, Request, Timeout) ->
+    try gen_server:call(Backlog, Request, Timeout)
+    catch
+        exit:{timeout, {gen_server, call, _}} -> timeout;
+        exit:{Idle, {gen_server, call, _}} when Idle =:= normal; Idle =:= noproc -> none
+    end.
+
 start({Route, Node} = Path) ->
     Name = list_to_atom(lists:sublist(lists:concat([remora_casts_by_, Route, "_to_", Node]), 255)),
     ok = persistent_term:put({?MODULE, Path}, Name),
     gen_server:start({local, Name}, ?MODULE, Path, []).
 
+%% An application that stops kills the processes that have its group leader.
+-spec init(path()) -> {ok, #state{}, timeout()}.
+init(Path) ->
+    _ = process_flag(priority, high), % All callers depend on it, also in an overloaded VM.
+    true = group_leader(whereis(init), self()),
+    {ok, #state{path = Path}, ?IDLE_MS}.
+
+-spec handle_call(term(), gen_server:from(), #state{}) -> {noreply, #state{}, timeout()}.
+handle_call({cast, Cast, Size}, {Caller, _} = From, #state{queue = Queue, casts = Casts} = State) ->
+    Longer = remora_cast_queue:add(Caller, to_queued(Cast, State), Size, Queue),
+    step(release_casts([Caller], State#state{queue = Longer, casts = Casts#{Caller => From}}));
+handle_call(stop_waiting, {Caller, _} = From, #state{queue = Queue, casts = Casts} = State) ->
+    IsWaiting = is_map_key(Caller, Casts) andalso remora_cast_queue:has_casts_of(Caller, Queue),
+    Next = State#state{casts = maps:remove(Caller, Casts)},
+    case IsWaiting andalso remora_cast_queue:is_full(Queue) of
+        true ->
+            Shorter = remora_cast_queue:withdraw(Caller, Queue),
+            reply(From, withdrawn, release(Caller, ok, Next#state{queue = Shorter}));
+        false ->
+            reply(From, kept, watch_stop(Next))
+    end;
+handle_call({await_sent, Caller}, {Pid, _} = From, #state{calls = Calls} = State) ->
+    %% Those that have timed out would pile up.
+    Earlier = [Each || {Other, _} = Each <- maps:get(Caller, Calls, []), Other =/= Pid, is_process_alive(Other)],
+    step(release(Caller, ok, State#state{calls = Calls#{Caller => [From | Earlier]}}));
+handle_call(flush, From, #state{queue = Queue, stop = Stop} = State) ->
+    case {Stop, remora_cast_queue:is_light(Queue)} of
+        {_, true} -> reply(From, ok, State);
+        {given_up, false} -> reply(From, given_up, State);
+        {{waiting, Others}, false} -> step(State#state{stop = {waiting, [From | Others]}});
+        {_, false} -> step(State#state{stop = {waiting, [From]}})
+    end;
+handle_call(give_up, From, State) ->
+    ok = report("remora stopped before the node confirmed them", State),
+    reply(From, given_up, State#state{stop = given_up}).
+
+reply(From, Reply, State) ->
+    gen_server:reply(From, Reply),
+    step(State).
+
+-spec handle_cast(term(), #state{}) -> {noreply, #state{}, timeout()}.
+handle_cast(_Other, State) -> step(State).
+
+-spec handle_info(term(), #state{}) -> {noreply, #state{}, timeout()} | {stop, normal, #state{}}.
+handle_info({'DOWN', Monitor, _, _, Reason}, #state{sender = {Caller, {_, Monitor}}} = State) ->
+    Result = case Reason of
+                 {error, _} -> Reason;
+                 _ -> ok
+             end,
+    step(release(Caller, Result, State#state{sender = none}));
+handle_info({'DOWN', Monitor, _, _, noconnection}, #state{trip = {_, Monitor}} = State) ->
+    step(look_afresh(lose(State#state{trip = none})));
+handle_info({'DOWN', Monitor, _, _, _}, #state{trip = {_, Monitor}, queue = Queue} = State) ->
+    Confirmed = remora_cast_queue:end_trip(erlang:monotonic_time(millisecond), Queue),
+    step(look_afresh(State#state{trip = none, queue = Confirmed, status = reading}));
+handle_info(look, #state{sender = none, trip = none} = State) ->
+    step(State#state{progress = idle});
+handle_info(look, State) ->
+    _ = erlang:send_after(?LOOK_MS, self(), look),
+    step(look(State));
+handle_info(timeout, #state{sender = none, trip = none} = State) ->
+    {stop, normal, State};
+handle_info(_Other, State) ->
+    step(State).
+
+%% A term can take many times its external size, and a part of a binary keeps the whole.
+to_queued(Cast, #state{status = reading}) -> Cast;
+to_queued(Cast, #state{}) -> remora_cast_route:compact(Cast).
+
+%% ---- Sending ------------------------------------------------------------------------------------
+
+step(Before) ->
+    State = watch_node(send_next(begin_trip(release_stop(Before)))),
+    case State of
+        #state{status = stalled} -> {noreply, State, ?UNREACHABLE_MS};
+        #state{} -> {noreply, State, ?IDLE_MS}
+    end.
+
+%% A round trip could pass a cast that is being sent, but only it notices the loss of a stalled node.
+begin_trip(#state{sender = {_, _}, status = reading} = State) ->
+    State;
+begin_trip(#state{path = Path, queue = Queue, status = Status, stop = Stop} = State) ->
+    IsUrgent = Status =:= stalled orelse is_tuple(Stop),
+    case remora_cast_queue:begin_trip(erlang:monotonic_time(millisecond), IsUrgent, Queue) of
+        none -> State;
+        Begun -> State#state{queue = Begun, trip = spawn_for(round_trip, [Path])}
+    end.
+
+send_next(#state{sender = none, path = Path, queue = Queue} = State) ->
+    case remora_cast_queue:take(Queue) of
+        none -> State;
+        {Caller, Cast, Rest} ->
+            begin_trip(State#state{queue = Rest, sender = {Caller, spawn_for(send, [Path, Cast])}})
+    end;
+send_next(State) ->
+    State.
+
+spawn_for(Function, Args) -> spawn_opt(remora_cast_route, run, [Function, Args], [monitor, {priority, high}]).
+
+%% A cast whose caller still waits goes to the next connection, as one that is made a moment later.
+lose(#state{queue = Queue, status = Status, casts = Casts} = State) ->
+    case Status =:= reading andalso remora_cast_queue:queued(Queue) =< map_size(Casts) of
+        true -> State#state{queue = remora_cast_queue:lose_unconfirmed(Queue)};
+        false -> discard(State)
+    end.
+
+discard(#state{sender = {_Caller, Sender}} = State) ->
+    ok = remora_proxy:cancel(Sender),
+    discard(State#state{sender = none});
+discard(#state{casts = Casts, calls = Calls, progress = Progress} = State) ->
+    ok = report("there is no connection to the node", State),
+    %% A dial that is refused at once holds no caller.
+    Status = case Progress of
+                 {_, Ms} when Ms > 2 * ?LOOK_MS -> stalled;
+                 _ -> reading
+             end,
+    Empty = State#state{queue = remora_cast_queue:new(), status = Status},
+    lists:foldl(fun(Caller, Acc) -> release(Caller, ok, Acc) end, Empty, maps:keys(maps:merge(Casts, Calls))).
+
+%% What the kernel has taken is lost in silence, as in plain OTP.
+report(Why, #state{path = {_, Node}, queue = Queue, stop = Stop}) ->
+    case Stop =:= given_up orelse remora_cast_queue:is_light(Queue) of
+        true ->
+            ok;
+        false ->
+            Count = remora_cast_queue:queued(Queue) + remora_cast_queue:unconfirmed(Queue),
+            remora_log:own(warning, "~b RPC cast(s) to ~ts may be lost: ~ts", [Count, Node, Why])
+    end.
+
+%% ---- Whether the node reads ---------------------------------------------------------------------
+
+watch_node(#state{progress = idle, sender = Sender, trip = Trip} = State) when Sender =/= none; Trip =/= none ->
+    _ = erlang:send_after(?LOOK_MS, self(), look),
+    State#state{progress = due};
+watch_node(State) ->
+    State.
+
+%% It counts its looks, so a pause of this VM is not held against the node.
+look(#state{path = Path, progress = Progress, queue = Queue, status = Status} = State) ->
+    Reading = remora_cast_route:progress(Path, ?LOOK_MS),
+    case Progress of
+        due ->
+            State#state{progress = {Reading, ?LOOK_MS}};
+        {Reading, Ms} ->
+            Next = watch_stop(State#state{progress = {Reading, Ms + ?LOOK_MS}}),
+            case Status =:= reading andalso Ms + ?LOOK_MS >= remora_cast_queue:stall_ms(Queue) of
+                true -> release_casts(maps:keys(State#state.casts), Next#state{status = stalled});
+                false -> Next
+            end;
+        {_Other, _} ->
+            State#state{progress = {Reading, 0}, status = reading}
+    end.
+
+look_afresh(#state{progress = idle} = State) -> State;
+look_afresh(State) -> State#state{progress = due}.
+
+%% ---- Who waits ----------------------------------------------------------------------------------
+
+release_casts(Callers, #state{status = Status, queue = Queue, casts = Casts} = State) ->
+    case Status =:= reading orelse remora_cast_queue:is_full(Queue) of
+        true ->
+            State;
+        false ->
+            lists:foreach(fun(Caller) -> gen_server:reply(map_get(Caller, Casts), ok) end, Callers),
+            State#state{casts = maps:without(Callers, Casts)}
+    end.
+
+%% It does nothing while the caller has casts here.
+release(Caller, _Result, #state{sender = {Caller, _}} = State) ->
+    State;
+release(Caller, Result, #state{queue = Queue, casts = Casts, calls = Calls} = State) ->
+    case remora_cast_queue:has_casts_of(Caller, Queue) of
+        true ->
+            State;
+        false ->
+            _ = [gen_server:reply(From, Result) || #{Caller := From} <- [Casts]],
+            _ = [gen_server:reply(From, ok) || From <- maps:get(Caller, Calls, [])],
+            State#state{casts = maps:remove(Caller, Casts), calls = maps:remove(Caller, Calls)}
+    end.
+
 %% Casts through the companion must leave before it stops. A supervisor may be stopping the child
 %% that casts, so another process waits for it.
--spec init(path()) -> {ok, #state{}, timeout()}.
-init({Route, _Node} = Path) ->
-    Backlog = self(),
-    ok = remora_linger:leave_application(Backlog),
+watch_stop(#state{stop = none, path = {Route, Node} = Path} = State) ->
     Supervisors = case Route of
                       this_vm -> [kernel_sup];
                       companion -> [kernel_sup, remora_sup]
                   end,
-    Flush = fun(Deadline) -> flush(Path, Backlog, Deadline) end,
-    _ = [spawn(remora_linger, add, [Supervisor, Backlog, Flush]) || Supervisor <- Supervisors],
-    {ok, #state{path = Path}, ?UNREACHABLE_MS}.
+    Flush = fun(Timeout) -> flush(Path, Timeout) end,
+    _ = [spawn(remora_linger, add, [Supervisor, self(), Node, Flush]) || Supervisor <- Supervisors],
+    State#state{stop = watched};
+watch_stop(State) ->
+    State.
 
-flush(Path, Backlog, Deadline) ->
-    case await_sent(Path, Backlog, Deadline) of
-        ok -> ok;
-        {error, timeout} -> call(Path, report, infinity)
+flush(Path, Timeout) ->
+    case call(Path, flush, Timeout) of
+        timeout -> call(Path, give_up, infinity);
+        Result -> Result
     end.
 
--spec handle_call(term(), gen_server:from(), #state{}) ->
-    {reply, term(), #state{}, timeout()} | {noreply, #state{}, timeout()}.
-handle_call(is_in_the_way, {Caller, _}, #state{status = Status, queue = Queue} = State) ->
-    IsClear = Status =:= reading andalso remora_cast_queue:is_empty(Queue),
-    reply(not IsClear orelse has_casts_of(Caller, State), State);
-handle_call({adopt, Sender}, {Caller, _}, #state{status = Status, adopted = Count} = State) ->
-    reply(Status, watch_sender(Caller, Sender, State#state{adopted = Count + 1}));
-handle_call({add, Cast}, {Caller, _}, #state{status = Status, queue = Queue} = State) ->
-    case remora_cast_queue:is_full(Queue) of
-        true ->
-            reply(full, State);
-        false ->
-            Longer = remora_cast_queue:add(Caller, Cast, erlang:external_size(Cast), Queue),
-            reply(Status, send_next(State#state{queue = Longer}))
-    end;
-handle_call({await, Wait, Caller}, {Pid, _} = From, #state{waiting = Waiting} = State) ->
-    %% Those that have timed out would pile up.
-    Earlier = [Each || {_, {Other, _}} = Each <- maps:get(Caller, Waiting, []),
-                       Other =/= Pid, is_process_alive(Other)],
-    noreply(release([Caller], State#state{waiting = Waiting#{Caller => [{Wait, From} | Earlier]}}));
-handle_call(report, _From, State) ->
-    reply(report("remora stopped before the node confirmed them", State), State).
-
--spec handle_cast(term(), #state{}) -> {noreply, #state{}, timeout()}.
-handle_cast(_Other, State) -> noreply(State).
-
--spec handle_info(term(), #state{}) -> {noreply, #state{}, timeout()} | {stop, normal, #state{}}.
-handle_info({{sent, Caller}, Monitor, process, Sender, Reason}, #state{senders = Senders} = State)
-  when map_get(Caller, Senders) =:= {Sender, Monitor} ->
-    Next = send_next(sent(Caller, Reason, State#state{senders = maps:remove(Caller, Senders)})),
-    noreply(release([Caller], Next));
-handle_info({nodedown, _Node}, State) ->
-    noreply(lose(State#state{is_monitored = false}));
-handle_info(look, #state{senders = Senders} = State) when map_size(Senders) > 0 ->
-    noreply(look(State));
-handle_info(look, State) ->
-    noreply(State#state{is_looking = false, progress = []});
-handle_info(timeout, #state{senders = Senders} = State) when map_size(Senders) =:= 0 ->
-    {stop, normal, State};
-handle_info(_Other, State) ->
-    noreply(State).
-
-reply(Reply, State) -> {reply, Reply, State, lifetime(State)}.
-
-noreply(State) -> {noreply, State, lifetime(State)}.
-
-lifetime(#state{senders = Senders}) when map_size(Senders) > 0 -> infinity;
-lifetime(#state{was_lost = true}) -> ?UNREACHABLE_MS;
-lifetime(#state{}) -> 0.
-
-%% ---- Sending ------------------------------------------------------------------------------------
-
-send_next(#state{senders = Senders} = State) when map_size(Senders) > 0 ->
+release_stop(#state{stop = Stop} = State) when Stop =:= none; Stop =:= watched ->
     State;
-send_next(#state{path = Path, queue = Queue, adopted = Adopted} = State) ->
-    case remora_cast_queue:next(erlang:monotonic_time(millisecond), Queue) of
-        {Caller, Cast, Rest} ->
-            Sender = spawn(remora_cast_route, send, [Path, Cast]),
-            watch_sender(Caller, Sender, State#state{queue = Rest});
-        idle when Adopted =:= 0 ->
-            State;
-        _Unconfirmed ->
-            Sender = spawn(erlang, apply, [fun round_trip/1, [Path]]),
-            watch_sender(self(), Sender, State#state{adopted = 0})
+release_stop(#state{stop = Stop, queue = Queue} = State) ->
+    case remora_cast_queue:queued(Queue) + remora_cast_queue:unconfirmed(Queue) of
+        0 ->
+            _ = [gen_server:reply(From, ok) || {waiting, All} <- [Stop], From <- All],
+            State#state{stop = watched};
+        _ ->
+            State
     end.
-
--spec round_trip(path()) -> no_return().
-round_trip(Path) -> exit(remora_cast_route:round_trip(Path)).
-
-watch_sender(Caller, Sender, #state{senders = Senders} = State) ->
-    Monitor = monitor(process, Sender, [{tag, {sent, Caller}}]),
-    Next = watch_node(State#state{senders = Senders#{Caller => {Sender, Monitor}}}),
-    case Next of
-        #state{is_looking = true} -> Next;
-        #state{is_looking = false} -> look(Next)
-    end.
-
-watch_node(#state{path = {this_vm, Node}, is_monitored = false} = State) when node() =/= nonode@nohost ->
-    State#state{is_monitored = monitor_node(Node, true)};
-watch_node(State) ->
-    State.
-
-sent(Backlog, noconnection, State) when Backlog =:= self() ->
-    lose(State);
-sent(Backlog, _Reason, #state{queue = Queue} = State) when Backlog =:= self() ->
-    Confirmed = remora_cast_queue:confirm(erlang:monotonic_time(millisecond), Queue),
-    State#state{queue = Confirmed, status = reading, was_lost = false, progress = []};
-sent(_Caller, _Reason, State) ->
-    State.
-
-look(#state{path = Path, progress = Before} = State) ->
-    Now = remora_cast_route:progress(Path, ?LOOK_MS),
-    _ = erlang:send_after(?LOOK_MS, self(), look),
-    Same = [Now | [Earlier || Earlier <- Before, Earlier =:= Now]],
-    Next = State#state{progress = lists:sublist(Same, ?LOOKS), is_looking = true},
-    case length(Same) of
-        ?LOOKS -> release_all(Next#state{status = stalled});
-        1 when Before =/= [], not State#state.was_lost -> Next#state{status = reading};
-        _ -> Next
-    end.
-
-%% Each failed dial would repeat the warning.
-lose(#state{senders = Senders, was_lost = WasLost} = State) ->
-    case WasLost of
-        true -> ok;
-        false -> report("there is no connection to the node", State)
-    end,
-    lists:foreach(fun remora_proxy:cancel/1, maps:values(Senders)),
-    release_all(State#state{queue = remora_cast_queue:new(), senders = #{}, adopted = 0,
-                            status = stalled, was_lost = true}).
-
-report(Why, #state{path = {_, Node}, queue = Queue, adopted = Adopted}) ->
-    case remora_cast_queue:unconfirmed(Queue) + Adopted of
-        0 -> ok;
-        Count -> remora_log:own(warning, "~b RPC cast(s) to ~ts may be lost: ~ts", [Count, Node, Why])
-    end.
-
-%% ---- Waiting ------------------------------------------------------------------------------------
-
-release_all(#state{waiting = Waiting} = State) -> release(maps:keys(Waiting), State).
-
-release(Callers, State) -> lists:foldl(fun release_caller/2, State, Callers).
-
-release_caller(Caller, #state{waiting = Waiting, status = Status} = State) ->
-    IsSent = not has_casts_of(Caller, State),
-    IsOver = fun({Wait, _From}) -> IsSent orelse {Wait, Status} =:= {sent_or_stalled, stalled} end,
-    {Over, Others} = lists:partition(IsOver, maps:get(Caller, Waiting, [])),
-    lists:foreach(fun({_, From}) -> gen_server:reply(From, ok) end, Over),
-    case Others of
-        [] -> State#state{waiting = maps:remove(Caller, Waiting)};
-        _ -> State#state{waiting = Waiting#{Caller := Others}}
-    end.
-
-%% The last thing that this process sends is a round trip, so it stands for all callers.
-has_casts_of(Backlog, #state{senders = Senders}) when Backlog =:= self() ->
-    map_size(Senders) > 0;
-has_casts_of(Caller, #state{senders = Senders, queue = Queue}) ->
-    is_map_key(Caller, Senders) orelse remora_cast_queue:has_casts_of(Caller, Queue).

@@ -4,15 +4,13 @@
 %%% @private
 -module(remora_cast_route).
 
--export([choose/1, companion_dials/1, send/2, send_and_drain/2, round_trip/1, progress/2]).
+-export([choose/1, companion_dials/1, compact/1, progress/2]).
+%% This is spawned.
+-export([run/2]).
 -export_type([route/0, path/0, cast/0]).
-
--define(DRAIN_BYTES_MAX, (256 bsl 10)).
--define(DRAIN_PAUSE_MS_MAX, 32).
 
 -type route() :: this_vm | companion.
 -type path() :: {route(), node()}.
-%% A queued cast has its arguments in the external term format.
 -type cast() :: {module(), atom(), [term()] | binary(), Leader :: pid(), TraceToken :: term()}.
 
 -spec choose(node()) -> route().
@@ -41,71 +39,50 @@ companion_dials(Node) ->
 
 is_connected(Node) -> lists:member(Node, nodes([this, connected])).
 
-%% @doc Returns when the connection has taken the cast. It changes the caller's group leader.
--spec send(path(), cast()) -> ok.
-send(Path, {Module, Function, Args, Leader, Token}) when is_binary(Args) ->
+-spec compact(cast()) -> cast().
+compact({Module, Function, Args, Leader, Token}) -> {Module, Function, term_to_binary(Args), Leader, Token}.
+
+%% @doc `send' exits with its result when the connection has taken the cast. `round_trip' exits with
+%% `ok' when the node has got all that was sent on this route, or with `noconnection'.
+-spec run(send | round_trip, [path() | cast()]) -> no_return().
+run(send, [Path, {Module, Function, Args, Leader, Token}]) ->
     _ = seq_trace:set_token(Token),
-    send(Path, {Module, Function, binary_to_term(Args), leader_now(Leader), Token});
-send({this_vm, Node}, {Module, Function, Args, Leader, _Token}) ->
-    true = group_leader(Leader, self()),
-    erpc:cast(Node, Module, Function, Args);
-send({companion, Node} = Path, {Module, Function, Args, Leader, _Token} = Cast) ->
-    ok = remora_linger:leave_application(self()),
-    Meta = #{group_leader => Leader, dial => companion_dials(Node)},
-    Request = remora_shim:rpc_cast(remora_door:deferred(), Node, Module, Function, Args, Meta),
-    case remora_state:is_responsive() andalso remora_door:try_call(Request, infinity) of
-        full -> remora_door:again(infinity, fun() -> send(Path, Cast) end);
-        Unsent when Unsent =:= not_sent; Unsent =:= false -> send({this_vm, Node}, Cast);
-        _Sent -> ok
-    end.
-
-%% @doc As send/2, and then waits until the kernel has all that this VM holds for the node, or a good
-%% part if other processes keep adding to it. If the VM's own buffer filled up, it would suspend every
-%% process that addresses the node, among them the name server, until all of it had left.
--spec send_and_drain(path(), cast()) -> ok.
-send_and_drain(Path, Cast) ->
-    ok = send(Path, Cast),
-    ok = remora_linger:leave_application(self()),
-    case output(socket(Path)) of
-        {queued, Socket, Written} -> drain(Socket, Written + ?DRAIN_BYTES_MAX, 1);
-        drained -> ok
-    end.
-
-drain(Socket, Enough, Pause) ->
-    timer:sleep(Pause),
-    case output(Socket) of
-        {queued, _, Written} when Written < Enough -> drain(Socket, Enough, min(2 * Pause, ?DRAIN_PAUSE_MS_MAX));
-        _ -> ok
-    end.
-
-output(none) ->
-    drained;
-output(Socket) ->
-    case inet:getstat(Socket, [send_pend, send_oct]) of
-        {ok, [{send_pend, Pending}, {send_oct, Bytes}]} when Pending > 0 -> {queued, Socket, Bytes - Pending};
-        _ -> drained
-    end.
-
-%% Under TLS, a process controls the connection.
-socket({Route, Node}) ->
-    case {Route, lists:keyfind(Node, 1, erlang:system_info(dist_ctrl))} of
-        {this_vm, {_, Socket}} when is_port(Socket) -> Socket;
-        _ -> none
-    end.
+    case is_binary(Args) of
+        true -> exit(send(Path, Module, Function, binary_to_term(Args), late_leader(Leader)));
+        false -> exit(send(Path, Module, Function, Args, Leader))
+    end;
+run(round_trip, [Path]) ->
+    _ = seq_trace:set_token([]),
+    exit(round_trip(Path)).
 
 %% An application that stops kills every process that has its group leader, even before it has sent.
-leader_now(Leader) ->
-    case {remora_state:is_vm_stopping(), whereis(user)} of
+late_leader(Leader) ->
+    IsStopping = not remora_state:is_running() orelse remora_trace:keep_token(fun remora_state:is_vm_stopping/0),
+    case {IsStopping, whereis(user)} of
         {true, User} when is_pid(User) -> User;
         _ -> Leader
     end.
 
-%% @doc Returns when the node has got all that was sent to it on this route.
--spec round_trip(path()) -> ok | noconnection.
+send({this_vm, Node}, Module, Function, Args, Leader) ->
+    true = group_leader(Leader, self()),
+    erpc:cast(Node, Module, Function, Args);
+send({companion, Node} = Path, Module, Function, Args, Leader) ->
+    Meta = #{group_leader => Leader, dial => companion_dials(Node)},
+    Request = remora_shim:rpc_cast(remora_door:deferred(), Node, Module, Function, Args, Meta),
+    case remora_state:is_responsive() andalso remora_door:try_call(Request, infinity) of
+        full -> remora_door:again(infinity, fun() -> send(Path, Module, Function, Args, Leader) end);
+        Unsent when Unsent =:= not_sent; Unsent =:= false -> send({this_vm, Node}, Module, Function, Args, Leader);
+        {ok, ok} -> ok;
+        {ok, _} -> {error, badarg};
+        {error, _} = Error -> Error
+    end.
+
+%% A node answers a spawn request before the process runs, so its load does not count.
 round_trip({this_vm, Node}) ->
-    case remora_erpc:call(Node, erlang, node, [], infinity) of
-        {error, {nodedown, _}} -> noconnection;
-        _ -> ok
+    Request = spawn_request(Node, erlang, node, []),
+    receive
+        {spawn_reply, Request, error, noconnection} -> noconnection;
+        {spawn_reply, Request, _, _} -> ok
     end;
 round_trip({companion, Node}) ->
     Meta = #{dial => companion_dials(Node)},
@@ -115,12 +92,12 @@ round_trip({companion, Node}) ->
         {error, _} -> round_trip({this_vm, Node})
     end.
 
-%% @doc A value that changes while the node reads. OTP counts packets as they enter a buffer, which
-%% on a slow link has room only every few seconds. But it also counts the node's answer to each cast.
+%% @doc A value that changes while the node reads. Without the kernel's count, it has the node's answer
+%% to each cast, and the packets that enter a buffer.
 -spec progress(path(), timeout()) -> term().
-progress({this_vm, Node} = Path, Timeout) ->
-    Socket = socket(Path),
-    case Socket =/= none andalso remora_os:delivered_packets(Socket) of
+progress({this_vm, Node}, Timeout) ->
+    Controller = proplists:get_value(Node, erlang:system_info(dist_ctrl)),
+    case is_port(Controller) andalso remora_os:delivered_packets(Controller) of
         {ok, Packets} -> Packets;
         _ -> remora_erpc:call(node(), net_kernel, node_info, [Node], Timeout)
     end;

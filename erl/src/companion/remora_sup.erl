@@ -127,11 +127,11 @@ stop() ->
     case whereis(?MODULE) of
         undefined -> ok = remora_table_heir:finish(), {error, not_running};
         Sup ->
-            ok = remora_linger:flush_all(),
             _ = remora_state:is_up() andalso release(remora_time:deadline(?RELEASE_MS)),
             remora_presence:down(stopped),
             end_sup(Sup),
-            remora_table_heir:finish()
+            ok = remora_table_heir:finish(),
+            remora_linger:flush_all()
     end.
 
 %% Memberships of pg groups end with this supervisor. The services of a companion that is managed elsewhere go on. The holder of an
