@@ -8,12 +8,13 @@
 -define(MIB, 1_048_576).
 
 cases() ->
-    [hung_node_holds_no_caller, crowd_of_callers_fills_no_connection,
+    [hung_node_holds_no_caller, other_traffic_hides_no_hang, crowd_of_callers_fills_no_connection,
      callers_wait_at_the_limit, hidden_caller_times_out_at_the_limit,
      call_follows_the_casts, order_survives_a_dial, casts_end_with_the_connection,
      companion_route_queues_too, slow_node_sets_the_pace, caller_waits_while_the_queue_drains,
      others_pass_a_long_queue, stop_waits_for_casts, stop_waits_for_the_companion_route,
      vm_may_halt_after_remora_stops, stop_gives_up_and_counts, few_casts_delay_no_stop,
+     stop_waits_for_a_large_cast, stop_does_not_wait_for_later_casts,
      bad_arguments_and_nodes, callers_take_turns, window_follows_the_link].
 
 peers() -> [#{}].
@@ -39,6 +40,21 @@ hung_node_holds_no_caller(Config) ->
     ?assertEqual(ok, rcall(Vm, erlang, send, [{nobody, name(Hung)}, direct, [nosuspend]])),
     remora_ct:thaw(Hung),
     ?assertEqual([{N, Leader} || N <- lists:seq(1, 301)], await_notes(Hung, Far, 301)).
+
+%% The hung VM's kernel keeps taking the messages.
+other_traffic_hides_no_hang(Config) ->
+    [Vm, Hung] = cluster(Config, [#{call_timeout => 2 * ?WAIT}, plain]),
+    [Far, Other] = [sink(Hung) || _ <- [1, 2]],
+    remora_ct:freeze(Hung),
+    rcall(Vm, erlang, spawn, [?MODULE, chat, [Other]]),
+    start_caller(Vm, Far, 100, 1_000),
+    remora_ct:thaw(Hung),
+    ?assertEqual(lists:seq(1, 100), await_numbers(Hung, Far, 100)).
+
+chat(Pid) ->
+    Pid ! hello,
+    timer:sleep(150),
+    chat(Pid).
 
 %% They are more than the queue takes.
 crowd_of_callers_fills_no_connection(Config) ->
@@ -130,6 +146,11 @@ casts_end_with_the_connection(Config) ->
 companion_route_queues_too(Config) ->
     {Vm, Hung, Far} = hang_behind_the_companion(Config),
     Caller = start_caller(Vm, Far, 300, 100_000),
+    Multicall = fun() ->
+                    ok = remora_rpc:cast(node(Far), erlang, node, []),
+                    remora_rpc:multicall([node(Far), node()], timer, sleep, [20], 3_000)
+                end,
+    ?assertEqual([{error, timeout}, {ok, ok}], remora_ct:run(Vm, Multicall, ?WAIT)),
     rcall(Vm, erlang, send, [Caller, call]),
     remora_ct:thaw(Hung),
     %% The call can pass between the fragments of the last casts in the companion's outbox.
@@ -153,10 +174,10 @@ hang_behind_the_companion(Config) ->
 slow_node_sets_the_pace(Config) ->
     [Vm, Slow] = cluster(Config, [#{call_timeout => 2 * ?WAIT}, plain]),
     [Done, Far] = [sink(Each) || Each <- [Vm, Slow]],
-    Delivered = fun() -> run(Vm, fun() -> remora_os:delivered_packets(socket_to(Slow)) end) end,
-    {ok, Before} = Delivered(),
+    Progress = fun() -> run(Vm, fun() -> remora_os:tcp_progress(socket_to(Slow)) end) end,
+    {ok, Before} = Progress(),
     connect(Vm, Slow),
-    ?assertMatch({ok, After} when After > Before, Delivered()),
+    ?assertMatch({ok, After} when After =/= Before, Progress()),
     pretend_progress(Vm),
     remora_ct:freeze(Slow),
     rcall(Vm, erlang, spawn, [fun() -> [Done ! ok = cast(Far, N, ?MIB) || N <- lists:seq(1, 50)] end]),
@@ -180,8 +201,8 @@ caller_waits_while_the_queue_drains(Config) ->
     wait_until(fun() -> not rcall(Vm, erlang, is_process_alive, [Caller]) end, ?WAIT).
 
 pretend_progress(Vm) ->
-    Source = ["-module(remora_os).", "-export([delivered_packets/1, uptime/0]).", "uptime() -> error.",
-              "delivered_packets(_) -> looks ! look, {ok, erlang:unique_integer()}."],
+    Source = ["-module(remora_os).", "-export([tcp_progress/1, uptime/0]).", "uptime() -> error.",
+              "tcp_progress(_) -> looks ! look, {ok, erlang:unique_integer()}."],
     true = rcall(Vm, erlang, register, [looks, sink(Vm)]),
     {module, _} = run(Vm, fun() ->
         Parse = fun(Text) -> element(2, erl_parse:parse_form(element(2, erl_scan:string(Text)))) end,
@@ -250,6 +271,31 @@ vm_may_halt_after_remora_stops(Config) ->
     resume_later(Vm, Hung),
     ?assertEqual(lists:seq(1, 400), await_numbers(Hung, Far, 400)).
 
+%% A round trip passes between its fragments.
+stop_waits_for_a_large_cast(Config) ->
+    [Vm, Hung] = cluster(Config, [#{}, plain]),
+    Far = sink(Hung),
+    remora_ct:freeze(Hung),
+    start_caller(Vm, Far, 1, 10_000_000),
+    rcall(Vm, erlang, spawn, [fun() -> ok = remora:stop(), halt() end]),
+    resume_later(Vm, Hung),
+    ?assertEqual([1], await_numbers(Hung, Far, 1)).
+
+%% remora is outside any application, so it takes casts until the VM's end.
+stop_does_not_wait_for_later_casts(Config) ->
+    [Vm, Other] = cluster(Config, [#{}, plain]),
+    Log = log_to_file(Config, Vm),
+    Node = name(Other),
+    Flood = fun Flood() ->
+                _ = remora_rpc:cast(Node, erlang, size, [<<0:200_000/unit:8>>]),
+                Flood()
+            end,
+    [rcall(Vm, erlang, spawn, [Flood]) || _ <- [1, 2, 3]],
+    wait_until(fun() -> backlog(Vm, Other) =/= undefined end, ?WAIT),
+    ok = rcall(Vm, init, stop, []),
+    await_exit(Vm),
+    ?assertEqual(0, logged_count(Log, "remora stopped")).
+
 %% The first cast to each node is more than the kernel takes, which would keep the VM from exiting.
 stop_gives_up_and_counts(Config) ->
     [Vm | Hung] = cluster(Config, [#{}, plain, plain]),
@@ -268,13 +314,10 @@ few_casts_delay_no_stop(Config) ->
     Log = log_to_file(Config, Vm),
     remora_ct:freeze(Hung),
     start_caller(Vm, Far, 20, 1_000),
-    wait_until(fun() -> is_awaited_at_stop(Vm) end, ?WAIT),
+    timer:sleep(500),
     ok = rcall(Vm, init, stop, []),
     await_exit(Vm),
     ?assertEqual(0, logged_count(Log, "")).
-
-is_awaited_at_stop(Vm) ->
-    [Id || {{remora_linger, _, _} = Id, _, _, _} <- rcall(Vm, supervisor, which_children, [kernel_sup])] =/= [].
 
 stop_and_resume(Vm, Hung) ->
     ok = rcall(Vm, init, stop, []),
@@ -333,8 +376,8 @@ callers_take_turns(_Config) ->
     {Taken, Sent} = take_all(lists:foldl(fun remora_cast_queue:withdraw/2, Added, [gone, bulk])),
     ?assertEqual([{bulk, 1}, {first, 1}, {second, 1}, {bulk, 2}, {first, 2}, {bulk, 3}], Taken),
     ?assertEqual({0, 6}, {remora_cast_queue:queued(Sent), remora_cast_queue:unconfirmed(Sent)}),
-    ?assertEqual(none, remora_cast_queue:begin_trip(0, false, Sent)),
-    Confirmed = remora_cast_queue:end_trip(1, remora_cast_queue:begin_trip(0, true, Sent)),
+    ?assertEqual(none, remora_cast_queue:begin_trip(0, usual, Sent)),
+    Confirmed = remora_cast_queue:end_trip(1, remora_cast_queue:begin_trip(0, urgent, Sent)),
     ?assertEqual(0, remora_cast_queue:unconfirmed(Confirmed)).
 
 %% Others wait for 1.5 s at most behind the casts, which get at least half of the link.
@@ -350,7 +393,7 @@ window_follows_the_link(_Config) ->
 
 %% The link is busy until FreeAt, and the round trip ends at TripAt.
 drain({Now, FreeAt, TripAt}, Queue, {RoundTripMs, CastMs} = Link, LongestWait) ->
-    case {remora_cast_queue:begin_trip(round(Now), false, Queue), remora_cast_queue:take(Queue), TripAt} of
+    case {remora_cast_queue:begin_trip(round(Now), usual, Queue), remora_cast_queue:take(Queue), TripAt} of
         {none, none, none} ->
             {Now, LongestWait};
         {none, none, _} ->

@@ -43,8 +43,7 @@ call(Node, Module, Function, Args, Timeout) ->
             Deadline = remora_time:deadline(remora_barrier:await([Node], Timeout)),
             Call = #call{module = Module, function = Function, args = Args, deadline = Deadline},
             Send = fun() -> remora_door:try_call(request(Node, Call), remora_time:left(Deadline)) end,
-            Outcome = offer(route_to(Node, route(Deadline), Deadline), Send, Deadline),
-            Result = finish(Node, Call, fall_back(Node, Call, Outcome)),
+            Result = finish(Node, Call, fall_back(Node, Call, offer(route_to(Node, route(Deadline)), Send, Deadline))),
             ok = remora_telemetry:call(Began, Node, {Module, Function, length(Args)}, Result),
             Result;
         {error, _} = Error -> Error
@@ -53,14 +52,10 @@ call(Node, Module, Function, Args, Timeout) ->
 route(Deadline) -> (remora_mode:current()):route(Deadline).
 
 %% A call follows the caller's casts.
-route_to(_Node, {error, _} = Error, _Deadline) -> Error;
-route_to(Node, Route, Deadline) ->
+route_to(_Node, {error, _} = Error) -> Error;
+route_to(Node, Route) ->
     case {remora_cast_route:companion_dials(Node), remora_casts:route_of_caller(Node)} of
-        {_, companion} ->
-            case remora_cast_backlog:await_sent({companion, Node}, self(), remora_time:left(Deadline)) of
-                ok -> companion;
-                {error, timeout} = Late -> Late
-            end;
+        {_, companion} -> companion_after_casts;
         {true, _} -> companion;
         {false, this_vm} -> remora_cast_route:choose(Node);
         {false, undefined} -> Route
@@ -73,14 +68,23 @@ offer(companion, Send, Deadline) ->
         full -> remora_door:again(Deadline, fun() -> offer(companion, Send, Deadline) end);
         Outcome -> Outcome
     end;
+offer(companion_after_casts, _Send, _Deadline) -> after_casts;
 offer(this_vm, _Send, _Deadline) -> not_sent;
 offer({error, _} = Error, _Send, _Deadline) -> Error.
 
 fall_back(Node, #call{module = Module, function = Function, args = Args}, not_sent) ->
-    Caller = self(),
-    AfterCasts = fun() -> remora_cast_backlog:await_sent({this_vm, Node}, Caller, infinity) end,
-    {from_this_vm, remora_erpc:request(Node, Module, Function, Args, AfterCasts)};
+    {from_this_vm, remora_erpc:request(Node, Module, Function, Args, after_casts({this_vm, Node}))};
+%% Another process waits for the casts, so that a multicall goes on to its other nodes.
+fall_back(Node, #call{deadline = Deadline} = Call, after_casts) ->
+    Request = request(Node, Call),
+    Send = fun() -> remora_door:try_call(Request, remora_time:left(Deadline)) end,
+    Relay = fun() -> result(Node, Call, fall_back(Node, Call, offer(companion, Send, Deadline))) end,
+    {relayed, remora_erpc:request(node(), erlang, apply, [Relay, []], after_casts({companion, Node}))};
 fall_back(_Node, _Call, Outcome) -> Outcome.
+
+after_casts(Path) ->
+    Caller = self(),
+    fun() -> remora_cast_backlog:await_sent(Path, Caller) end.
 
 finish(Node, Call, Outcome) ->
     case result(Node, Call, Outcome) of
@@ -95,6 +99,8 @@ result(Node, #call{deadline = Deadline} = Call, {from_this_vm, Request}) ->
     Answer = remora_trace:keep_token(fun() -> remora_erpc:await(Request, Deadline) end),
     _ = [log_call(Node, Call, Answer, Meta) || #{correlation := _} = Meta <- [remora_log:correlation_meta()]],
     Answer;
+result(_Node, #call{deadline = Deadline}, {relayed, Request}) ->
+    answer(remora_trace:keep_token(fun() -> remora_erpc:await(Request, Deadline) end));
 result(_Node, _Call, Outcome) -> answer(Outcome).
 
 log_call(Node, #call{module = Module, function = Function, args = Args}, Answer, Meta) ->
@@ -156,7 +162,7 @@ ask(Node, #call{module = Module, function = Function, args = Args, deadline = De
                    end
            end,
     case check(Node, Module, Function, Args) of
-        ok -> fall_back(Node, Call, offer(route_to(Node, Route, Deadline), Send, Deadline));
+        ok -> fall_back(Node, Call, offer(route_to(Node, Route), Send, Deadline));
         {error, _} = Error -> Error
     end.
 

@@ -8,10 +8,11 @@
 -module(remora_cast_backlog).
 -behaviour(gen_server).
 
--export([cast/3, await_sent/3]).
+-export([cast/3, await_sent/2]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(LOOK_MS, 100).
+-define(STOP_TRIPS, 2). % The first may have begun before the last cast was sent.
 -define(IDLE_MS, 5_000).
 -define(UNREACHABLE_MS, 60_000). % For so long, no caller waits while a lost node is dialled again.
 
@@ -26,7 +27,7 @@
     %% The casts and the calls that wait for the queued casts of their caller.
     casts = #{} :: #{Caller :: pid() => gen_server:from()},
     calls = #{} :: #{Caller :: pid() => [gen_server:from()]},
-    stop = none :: none | watched | {waiting, [gen_server:from()]} | given_up,
+    stop = none :: none | watched | {waiting, TripsLeft :: integer(), [gen_server:from()]} | given_up,
     progress = idle :: idle | due | {Reading :: term(), SameForMs :: non_neg_integer()}
 }).
 
@@ -46,12 +47,10 @@ cast(Path, Cast, Timeout) ->
     end.
 
 %% @doc Returns when the backlog has no cast of that caller.
--spec await_sent(path(), Caller :: pid(), timeout()) -> ok | {error, timeout}.
-await_sent(Path, Caller, Timeout) ->
-    case call(Path, {await_sent, Caller}, Timeout) of
-        timeout -> {error, timeout};
-        _ -> ok
-    end.
+-spec await_sent(path(), Caller :: pid()) -> ok.
+await_sent(Path, Caller) ->
+    _ = call(Path, {await_sent, Caller}, infinity),
+    ok.
 
 call(Path, Request, Timeout) ->
     case whereis(persistent_term:get({?MODULE, Path}, undefined)) of
@@ -90,18 +89,18 @@ handle_call(stop_waiting, {Caller, _} = From, #state{queue = Queue, casts = Cast
             Shorter = remora_cast_queue:withdraw(Caller, Queue),
             reply(From, withdrawn, release(Caller, ok, Next#state{queue = Shorter}));
         false ->
-            reply(From, kept, watch_stop(Next))
+            reply(From, kept, Next)
     end;
-handle_call({await_sent, Caller}, {Pid, _} = From, #state{calls = Calls} = State) ->
-    %% Those that have timed out would pile up.
-    Earlier = [Each || {Other, _} = Each <- maps:get(Caller, Calls, []), Other =/= Pid, is_process_alive(Other)],
+handle_call({await_sent, Caller}, From, #state{calls = Calls} = State) ->
+    %% The process of a call that has timed out is killed.
+    Earlier = [Each || {Pid, _} = Each <- maps:get(Caller, Calls, []), is_process_alive(Pid)],
     step(release(Caller, ok, State#state{calls = Calls#{Caller => [From | Earlier]}}));
 handle_call(flush, From, #state{queue = Queue, stop = Stop} = State) ->
     case {Stop, remora_cast_queue:is_light(Queue)} of
         {_, true} -> reply(From, ok, State);
         {given_up, false} -> reply(From, given_up, State);
-        {{waiting, Others}, false} -> step(State#state{stop = {waiting, [From | Others]}});
-        {_, false} -> step(State#state{stop = {waiting, [From]}})
+        {{waiting, _, Others}, false} -> step(State#state{stop = {waiting, ?STOP_TRIPS, [From | Others]}});
+        {_, false} -> step(State#state{stop = {waiting, ?STOP_TRIPS, [From]}})
     end;
 handle_call(give_up, From, State) ->
     ok = report("remora stopped before the node confirmed them", State),
@@ -125,7 +124,7 @@ handle_info({'DOWN', Monitor, _, _, noconnection}, #state{trip = {_, Monitor}} =
     step(look_afresh(lose(State#state{trip = none})));
 handle_info({'DOWN', Monitor, _, _, _}, #state{trip = {_, Monitor}, queue = Queue} = State) ->
     Confirmed = remora_cast_queue:end_trip(erlang:monotonic_time(millisecond), Queue),
-    step(look_afresh(State#state{trip = none, queue = Confirmed, status = reading}));
+    step(count_trip(look_afresh(State#state{trip = none, queue = Confirmed, status = reading})));
 handle_info(look, #state{sender = none, trip = none} = State) ->
     step(State#state{progress = idle});
 handle_info(look, State) ->
@@ -143,18 +142,21 @@ to_queued(Cast, #state{}) -> remora_cast_route:compact(Cast).
 %% ---- Sending ------------------------------------------------------------------------------------
 
 step(Before) ->
-    State = watch_node(send_next(begin_trip(release_stop(Before)))),
+    State = watch_stop(watch_node(send_next(begin_trip(release_stop(Before))))),
     case State of
         #state{status = stalled} -> {noreply, State, ?UNREACHABLE_MS};
         #state{} -> {noreply, State, ?IDLE_MS}
     end.
 
-%% A round trip could pass a cast that is being sent, but only it notices the loss of a stalled node.
-begin_trip(#state{sender = {_, _}, status = reading} = State) ->
-    State;
-begin_trip(#state{path = Path, queue = Queue, status = Status, stop = Stop} = State) ->
-    IsUrgent = Status =:= stalled orelse is_tuple(Stop),
-    case remora_cast_queue:begin_trip(erlang:monotonic_time(millisecond), IsUrgent, Queue) of
+%% A round trip can pass a cast that is being sent, but only it notices the loss of a stalled node.
+begin_trip(#state{sender = {_, _}, status = reading} = State) -> State;
+begin_trip(#state{sender = {_, _}, status = stalled} = State) -> begin_trip(probe, State);
+begin_trip(#state{status = stalled} = State) -> begin_trip(urgent, State);
+begin_trip(#state{stop = {waiting, _, _}} = State) -> begin_trip(urgent, State);
+begin_trip(State) -> begin_trip(usual, State).
+
+begin_trip(Kind, #state{path = Path, queue = Queue} = State) ->
+    case remora_cast_queue:begin_trip(erlang:monotonic_time(millisecond), Kind, Queue) of
         none -> State;
         Begun -> State#state{queue = Begun, trip = spawn_for(round_trip, [Path])}
     end.
@@ -171,8 +173,8 @@ send_next(State) ->
 spawn_for(Function, Args) -> spawn_opt(remora_cast_route, run, [Function, Args], [monitor, {priority, high}]).
 
 %% A cast whose caller still waits goes to the next connection, as one that is made a moment later.
-lose(#state{queue = Queue, status = Status, casts = Casts} = State) ->
-    case Status =:= reading andalso remora_cast_queue:queued(Queue) =< map_size(Casts) of
+lose(#state{queue = Queue, status = Status} = State) ->
+    case Status =:= reading andalso not owes_casts(State) of
         true -> State#state{queue = remora_cast_queue:lose_unconfirmed(Queue)};
         false -> discard(State)
     end.
@@ -215,7 +217,7 @@ look(#state{path = Path, progress = Progress, queue = Queue, status = Status} = 
         due ->
             State#state{progress = {Reading, ?LOOK_MS}};
         {Reading, Ms} ->
-            Next = watch_stop(State#state{progress = {Reading, Ms + ?LOOK_MS}}),
+            Next = State#state{progress = {Reading, Ms + ?LOOK_MS}},
             case Status =:= reading andalso Ms + ?LOOK_MS >= remora_cast_queue:stall_ms(Queue) of
                 true -> release_casts(maps:keys(State#state.casts), Next#state{status = stalled});
                 false -> Next
@@ -251,18 +253,34 @@ release(Caller, Result, #state{queue = Queue, casts = Casts, calls = Calls} = St
             State#state{casts = maps:remove(Caller, Casts), calls = maps:remove(Caller, Calls)}
     end.
 
+%% Whether a cast that has returned is still to be sent. Each caller that waits has one that has not.
+owes_casts(#state{queue = Queue, sender = Sender, casts = Casts}) ->
+    Sending = case Sender of
+                  none -> 0;
+                  _ -> 1
+              end,
+    remora_cast_queue:queued(Queue) + Sending > map_size(Casts).
+
+%% ---- Stops --------------------------------------------------------------------------------------
+
+watch_stop(#state{stop = none, queue = Queue} = State) ->
+    case remora_cast_queue:is_light(Queue) of
+        true -> State;
+        false -> start_watchers(State)
+    end;
+watch_stop(State) ->
+    State.
+
 %% Casts through the companion must leave before it stops. A supervisor may be stopping the child
 %% that casts, so another process waits for it.
-watch_stop(#state{stop = none, path = {Route, Node} = Path} = State) ->
+start_watchers(#state{path = {Route, Node} = Path} = State) ->
     Supervisors = case Route of
                       this_vm -> [kernel_sup];
                       companion -> [kernel_sup, remora_sup]
                   end,
     Flush = fun(Timeout) -> flush(Path, Timeout) end,
     _ = [spawn(remora_linger, add, [Supervisor, self(), Node, Flush]) || Supervisor <- Supervisors],
-    State#state{stop = watched};
-watch_stop(State) ->
-    State.
+    State#state{stop = watched}.
 
 flush(Path, Timeout) ->
     case call(Path, flush, Timeout) of
@@ -270,12 +288,22 @@ flush(Path, Timeout) ->
         Result -> Result
     end.
 
+count_trip(#state{stop = {waiting, TripsLeft, Waiting}} = State) ->
+    State#state{stop = {waiting, TripsLeft - 1, Waiting}};
+count_trip(State) ->
+    State.
+
+%% A stop does not wait for the callers that go on casting to a node that reads.
 release_stop(#state{stop = Stop} = State) when Stop =:= none; Stop =:= watched ->
     State;
 release_stop(#state{stop = Stop, queue = Queue} = State) ->
-    case remora_cast_queue:queued(Queue) + remora_cast_queue:unconfirmed(Queue) of
-        0 ->
-            _ = [gen_server:reply(From, ok) || {waiting, All} <- [Stop], From <- All],
+    case {Stop, owes_casts(State), remora_cast_queue:unconfirmed(Queue)} of
+        {given_up, false, 0} ->
+            State#state{stop = watched};
+        {{waiting, _, Waiting}, true, _} ->
+            State#state{stop = {waiting, ?STOP_TRIPS, Waiting}};
+        {{waiting, TripsLeft, Waiting}, false, Unconfirmed} when TripsLeft =:= 0; Unconfirmed =:= 0 ->
+            lists:foreach(fun(From) -> gen_server:reply(From, ok) end, Waiting),
             State#state{stop = watched};
         _ ->
             State

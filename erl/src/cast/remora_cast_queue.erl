@@ -78,12 +78,15 @@ take(Caller, #queue{casts = Casts, queued = Queued, unconfirmed = Unconfirmed} =
 await_turn(Caller, Own, #queue{turns = Turns, casts = Casts} = Queue) ->
     Queue#queue{turns = queue:in(Caller, Turns), casts = Casts#{Caller => Own}}.
 
-%% @doc Returns `none' unless a round trip is due. An urgent one confirms however little.
--spec begin_trip(NowMs :: integer(), IsUrgent :: boolean(), queue()) -> queue() | none.
-begin_trip(Now, IsUrgent, #queue{trip = none, unconfirmed = #amount{bytes = Bytes} = Covered} = Queue)
-  when Bytes >= ?TRIP_BYTES; Bytes > 0, IsUrgent ->
+%% @doc Returns `none' unless a round trip is due. An `urgent' one confirms however little, and a
+%% `probe' confirms nothing.
+-spec begin_trip(NowMs :: integer(), usual | urgent | probe, queue()) -> queue() | none.
+begin_trip(Now, probe, #queue{trip = none} = Queue) ->
+    Queue#queue{trip = {Now, #amount{}}};
+begin_trip(Now, Kind, #queue{trip = none, unconfirmed = #amount{bytes = Bytes} = Covered} = Queue)
+  when Bytes >= ?TRIP_BYTES; Bytes > 0, Kind =:= urgent ->
     Queue#queue{trip = {Now, Covered}};
-begin_trip(_Now, _IsUrgent, _Queue) ->
+begin_trip(_Now, _Kind, _Queue) ->
     none.
 
 -spec end_trip(NowMs :: integer(), queue()) -> queue().

@@ -92,14 +92,14 @@ round_trip({companion, Node}) ->
         {error, _} -> round_trip({this_vm, Node})
     end.
 
-%% @doc A value that changes while the node reads. Without the kernel's count, it has the node's answer
-%% to each cast, and the packets that enter a buffer.
+%% @doc A value that changes while the node reads. A node answers each cast, and only the kernel
+%% sees how a large one advances.
 -spec progress(path(), timeout()) -> term().
 progress({this_vm, Node}, Timeout) ->
     Controller = proplists:get_value(Node, erlang:system_info(dist_ctrl)),
-    case is_port(Controller) andalso remora_os:delivered_packets(Controller) of
-        {ok, Packets} -> Packets;
-        _ -> remora_erpc:call(node(), net_kernel, node_info, [Node], Timeout)
+    case is_port(Controller) andalso remora_os:tcp_progress(Controller) of
+        {ok, Progress} -> Progress;
+        _ -> remora_erpc:call(node(), net_kernel, node_info, [Node, in], Timeout)
     end;
 progress({companion, _Node}, _Timeout) ->
     unknown.

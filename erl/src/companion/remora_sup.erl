@@ -125,13 +125,13 @@ child_spec(Options) ->
 -spec stop() -> ok | {error, not_running}.
 stop() ->
     case whereis(?MODULE) of
-        undefined -> ok = remora_table_heir:finish(), {error, not_running};
+        undefined -> ok = remora_linger:flush_all(), ok = remora_table_heir:finish(), {error, not_running};
         Sup ->
             _ = remora_state:is_up() andalso release(remora_time:deadline(?RELEASE_MS)),
+            ok = remora_linger:flush_all(),
             remora_presence:down(stopped),
             end_sup(Sup),
-            ok = remora_table_heir:finish(),
-            remora_linger:flush_all()
+            remora_table_heir:finish()
     end.
 
 %% Memberships of pg groups end with this supervisor. The services of a companion that is managed elsewhere go on. The holder of an
