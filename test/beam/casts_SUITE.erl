@@ -64,15 +64,14 @@ crowd_of_callers_fills_no_connection(Config) ->
     Processes = fun() -> rcall(Vm, erlang, system_info, [process_count]) end,
     Before = Processes(),
     run(Vm, fun() -> [spawn(fun() -> ok = cast(Far, N, 10_000) end) || N <- lists:seq(1, 15_000)], ok end),
-    Reductions = fun() -> rcall(Vm, erlang, process_info, [backlog(Vm, Hung), reductions]) end,
-    IsEmpty = fun() -> rcall(Vm, erlang, process_info, [backlog(Vm, Hung), message_queue_len]) =:= {message_queue_len, 0} end,
-    wait_until(fun() -> backlog(Vm, Hung) =/= undefined andalso IsEmpty() end, ?WAIT),
+    Info = fun(Item) -> element(2, rcall(Vm, erlang, process_info, [backlog(Vm, Hung), Item])) end,
+    wait_until(fun() -> backlog(Vm, Hung) =/= undefined andalso Info(message_queue_len) =:= 0 end, ?WAIT),
     ?assertEqual(ok, rcall(Vm, erlang, send, [{nobody, name(Hung)}, direct, [nosuspend]])),
     ?assertMatch(Count when Count < Before + 15_100, Processes()),
-    {_, Start} = Reductions(),
+    Start = Info(reductions),
     remora_ct:thaw(Hung),
     ?assertEqual(lists:seq(1, 15_000), lists:sort(await_numbers(Hung, Far, 15_000))),
-    ?assertMatch({_, End} when End - Start < 15_000 * 1_000, Reductions()).
+    ?assertMatch(End when End - Start < 15_000 * 1_000, Info(reductions)).
 
 %% Beside a visible companion, a cast has no timeout.
 callers_wait_at_the_limit(Config) ->

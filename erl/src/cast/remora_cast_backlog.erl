@@ -192,7 +192,7 @@ discard(#state{casts = Casts, calls = Calls, progress = Progress} = State) ->
     Empty = State#state{queue = remora_cast_queue:new(), status = Status},
     lists:foldl(fun(Caller, Acc) -> release(Caller, ok, Acc) end, Empty, maps:keys(maps:merge(Casts, Calls))).
 
-%% What the kernel has taken is lost in silence, as in plain OTP.
+%% A few casts that the kernel has taken are lost in silence, as in plain OTP.
 report(Why, #state{path = {_, Node}, queue = Queue, stop = Stop}) ->
     case Stop =:= given_up orelse remora_cast_queue:is_light(Queue) of
         true ->
