@@ -228,6 +228,7 @@ early_name_keeps_its_policy(Config) ->
     shim_ct:await_global([Old, New]),
     [await_holder(Vm, feed, Preferred) || Vm <- Vms].
 
+%% Its name server is slow to say that it takes no part in `global'.
 early_name_ignores_an_outsider(Config) ->
     Vm = peer(1, Config),
     Options = (shim_ct:peer_opts(?MODULE))#{otp_args => ["-connect_all", "false"]},
@@ -235,7 +236,10 @@ early_name_ignores_an_outsider(Config) ->
     try
         hold_plainly(Outsider, feed),
         Holder = hold_early(Vm, feed, random_exit),
-        connect(Vm, Outsider),
+        while_suspended(Outsider, global_name_server, fun() ->
+            connect(Vm, Outsider),
+            timer:sleep(2_500)
+        end),
         Asked = fun() -> maps:values(element(3, rcall(Vm, sys, get_state, [remora_early_names]))) end,
         wait_until(fun() -> Asked() =:= [asked] end, ?WAIT),
         ?assert(is_alive(Vm, Holder))

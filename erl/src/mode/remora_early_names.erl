@@ -15,7 +15,6 @@
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(LOCK_MS, 3_000). % Registrations wait this long for a node that connects and then hangs.
--define(ASK_MS, 1_000).
 
 -record(state, {
     subscription = none :: reference() | none,
@@ -164,7 +163,7 @@ yield_to(Node, OwnNames) ->
     Conflicts = conflicts(Node, [Own || {Name, _, _} = Own <- OwnNames, is_map_key(Name, Theirs)]),
     Earlier = lists:filter(fun is_earlier/1, lists:usort([node(Holder) || {_, Holder} <- Conflicts])),
     Lost = [Own || {Own, Holder} <- Conflicts, lists:member(node(Holder), Earlier)],
-    case Lost =/= [] andalso remora_outsiders:among([Node], ?ASK_MS) of
+    case Lost =/= [] andalso remora_outsiders:among([Node], infinity) of
         %% A holder of an earlier release that has hung may have given way meanwhile.
         [] -> lists:foreach(fun give_up/1, conflicts(Node, Lost));
         _ -> ok

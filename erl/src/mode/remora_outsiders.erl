@@ -9,7 +9,7 @@
 -export([among/2]).
 
 %% @doc A node that does not answer within Ms is not among them.
--spec among(Unjoined :: [node()], Ms :: non_neg_integer()) -> [node()].
+-spec among(Unjoined :: [node()], Ms :: timeout()) -> [node()].
 among(Unjoined, Ms) ->
     OfVm = [Node || remora_state:shares_global(), Node <- remora_global:connected(Unjoined)],
     of_vm(OfVm, Ms) ++ of_companion(Unjoined -- OfVm, Ms).
