@@ -10,7 +10,8 @@
 
 cases() ->
     [queue_survives_exits, queue_survives_a_lost_lease, calls_of_gone_callers_are_dropped,
-     burst_takes_no_buffer, work_is_not_idleness, stop_from_outside, stop_from_inside, listing,
+     burst_takes_no_buffer, work_is_not_idleness, stop_from_outside, stop_from_inside,
+     stop_from_inside_beside_a_late_shard, listing,
      messages_outlast_failing_starts, exit_before_the_first_message, keep_revives_what_it_lists,
      calls_from_terminate, stop_beside_a_slow_start, start_function_leaks_nothing, plain_processes,
      handler_empties_its_mailbox, stop_during_the_start, own_mailbox_costs_nothing, retryable_errors,
@@ -127,6 +128,28 @@ end_per_testcase(_, Config) ->
     _ = pid(a),
     ?assertEqual([started, {ran, ok}, {ran, ok}, {stopped, shutdown},
                   started, 1, {ran, ok}, {stopped, shutdown}, started, 2], events(a)).
+
+%% The shard gets no CPU time for a while, and then has a timer to handle before the request.
+?ON_VM(stop_from_inside_beside_a_late_shard) ->
+    host(#{shards => 1, mailbox => queue}),
+    Test = self(),
+    cast(a, {run, fun() -> entity_app:gate(block, {block, Test}), remora_entity:stop(things, a) end}),
+    Pid = waiting(),
+    cast(a, 1),
+    {ok, Pid} = remora_entity:lookup(things, a),
+    {Shard, _Token} = entity_app:row({inbox, 0}),
+    HasMessage = fun(Pattern) ->
+                         {messages, Messages} = process_info(Shard, messages),
+                         string:find(io_lib:format("~w", [Messages]), Pattern) =/= nomatch
+                 end,
+    true = erlang:suspend_process(Shard),
+    await(fun() -> HasMessage("{tick,a}") end),
+    Pid ! go,
+    await(fun() -> HasMessage("{stop,a}") end),
+    await(fun() -> process_info(Pid, status) =:= {status, waiting} end),
+    true = erlang:resume_process(Shard),
+    _ = pid(a),
+    ?assertEqual([started, {ran, ok}, {stopped, shutdown}, started, 1], events(a)).
 
 ?ON_VM(listing) ->
     host(#{shards => 3}),

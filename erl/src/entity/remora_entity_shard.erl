@@ -11,8 +11,7 @@
 -include("remora_entity.hrl").
 
 %% With `close' the entities finish their work first. With `stop' there is no time for that.
--type order() :: close | stop | {stop, Key :: term()}
-               | {keep, Keys :: [term()], ListedAtMs :: integer()}.
+-type order() :: close | stop | {keep, Keys :: [term()], ListedAtMs :: integer()}.
 
 -define(KEPT_STARTS_MAX, 4). % This many kept entities start at a time, to spare their store.
 -define(IDLE_STOPS_MAX, 128).
@@ -49,14 +48,19 @@ start(Shard, Token, #kind{processes = Processes} = Kind) ->
 tell(Server, Order) -> gen_server:cast(Server, Order).
 
 %% @doc Asks for the stop of the key, and returns true, if the caller is part of its entity. The
-%% request bypasses the queue, so it arrives before the current message counts as handled.
+%% request bypasses the queue. The caller waits until the shard has read it, because a shard that is
+%% behind could otherwise find the entity idle, and give it the next message.
 -spec stop_own(remora_entity_kind:id(), Key :: term()) -> boolean().
 stop_own(Id, Name) ->
     case [remora_entity_kind:get({inbox, remora_entity_kind:shard_of(Name, Kind)}, Kind, none)
           || {ok, Kind} <- [remora_entity_kind:find(Id)],
              remora_entity_process:is_part_of(Name, Kind)] of
-        [{Server, _Token}] -> tell(Server, {stop, Name}) =:= ok;
-        _ -> false
+        [{Server, _Token}] ->
+            try gen_server:call(Server, {stop, Name}, infinity)
+            catch exit:_ShardHasEnded -> true % Its entities end with it.
+            end;
+        _ ->
+            false
     end.
 
 -spec inspect(pid(), Key :: term(), timeout()) -> map().
@@ -69,7 +73,12 @@ init({Shard, Token, Kind}) ->
                    children = remora_entity_children:new(Shard, Token, Kind)},
     {ok, sweep([], State)}.
 
--spec handle_call({inspect, term()}, gen_server:from(), #state{}) -> {reply, map(), #state{}}.
+-spec handle_call({inspect | stop, Key :: term()}, gen_server:from(), #state{}) ->
+    {reply, map(), #state{}} | result().
+handle_call({stop, Name}, From, Before) ->
+    State = update(Name, stop, check_time(Before)),
+    gen_server:reply(From, true),
+    proceed(State);
 handle_call({inspect, Name}, _From, #state{keys = Keys} = State) ->
     Key = maps:get(Name, Keys, new_key(State)),
     {reply, remora_entity_backlog:measure(Name, Key, erlang:monotonic_time(millisecond)), State}.
@@ -102,8 +111,6 @@ obey(close, State) ->
     State;
 obey(stop, State) ->
     stop(State);
-obey({stop, Name}, State) ->
-    update(Name, stop, State);
 obey({keep, Names, ListedAt}, #state{kept = Before} = State) ->
     Stopped = maps:filter(fun(_, Status) -> Status =/= listed andalso Status >= {stopped, ListedAt} end,
                           maps:with(Names, Before)),
