@@ -644,6 +644,8 @@ discovery::status core::machine::status() const {
       (s == side::companion ? one.companion : one.app) = std::move(told);
     }
     one.is_newcomer = n.is_newcomer;
+    one.is_only_in_epmd = std::ranges::all_of(
+        sources_, [&n = n](auto const& s) { return asks_epmd(s->what()) || !n.is_listed_by(s->slot()); });
     out.nodes.push_back(std::move(one));
   }
   return out;
@@ -662,7 +664,7 @@ discovery::roster core::machine::roster() const {
     s->evidence.add_to(out, s->label());
     if (s->group() == nullptr) continue;
     for (auto const& [name, n] : nodes_.all())
-      if (n.by.size() > s->slot() && n.by[s->slot()].listed) out.nodes.push_back(name);
+      if (n.is_listed_by(s->slot())) out.nodes.push_back(name);
   }
   std::erase_if(out.nodes, [&](auto const& name) { return !allowed(name); });
   return out;

@@ -11,12 +11,16 @@
 
 namespace remora::discovery {
 
+bool asks_epmd(source const& s) {
+  return std::holds_alternative<epmd_hosts>(s) || std::holds_alternative<hosts_file>(s);
+}
+
 void source_evidence::record(source const& from, std::vector<std::string> nodes, bool is_complete,
                              std::size_t nodes_max, base::time_point now) {
   // Only these two name their nodes or hosts in the options, so nothing can have emptied them by accident.
   bool const is_fixed = std::holds_alternative<node_list>(from) || std::holds_alternative<epmd_hosts>(from);
   is_empty_ = nodes.empty() && !is_fixed;
-  if (std::holds_alternative<epmd_hosts>(from) || std::holds_alternative<hosts_file>(from)) {
+  if (asks_epmd(from)) {
     remember_missing(nodes, nodes_max, now);
     auto const since = complete_since_.value_or(now);
     auto const trusted_from = since + base::epmd_unknown_node_wait;

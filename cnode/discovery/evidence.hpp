@@ -16,6 +16,8 @@
 
 namespace remora::discovery {
 
+bool asks_epmd(source const& s);
+
 class source_evidence {
 public:
   // `nodes` are in any state, ready or not.

@@ -72,6 +72,7 @@ struct known_node {
   std::optional<base::time_point> reported_at{};  // This node has told its peers that it probes it.
 
   bool listed() const { return listed_by > 0; }
+  bool is_listed_by(std::size_t slot) const { return slot < by.size() && by[slot].listed; }
   bool connected() const { return of(side::companion).at == phase::up || of(side::app).at == phase::up; }
   bool missing() const { return gone && !listed(); }
   link& of(side s) { return links.at(static_cast<std::size_t>(s)); }

@@ -420,7 +420,8 @@ struct node_status {
   std::string node;
   std::optional<link_status> companion{}; // none: that side is not asked for
   std::optional<link_status> app{};
-  bool is_newcomer = false; // It was first listed after the first round.
+  bool is_newcomer = false;     // It was first listed after the first round.
+  bool is_only_in_epmd = false; // Every source that lists it does so only while it runs.
 };
 struct status {
   enum class state : std::uint8_t { idle, running, paused, stopped };

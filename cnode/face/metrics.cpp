@@ -28,6 +28,7 @@ struct look {
   process_usage process;
   base::histogram const& loop_delay;
   std::map<std::string, std::uint64_t> const& losses;
+  std::uint64_t reconnections;
   std::uint64_t elections;
   swim::metrics members;
   raft::status election;
@@ -222,10 +223,12 @@ constexpr std::array all{
            [](look const& l, samples& to) {
              each_peer(l, to, [](auto const& f) { return f.busy ? 1.0 : 0.0; });
            }},
-    metric{"remora_peer_losses", type::counter, "", "reason", "Connections lost",
+    metric{"remora_peer_losses", type::counter, "", "reason", "Connections lost, except those of local commands",
            [](look const& l, samples& to) {
              for (auto const& [reason, count] : l.losses) to.add(number(count), {reason});
            }},
+    metric{"remora_peer_reconnections", type::counter, "", "", "Connections made again to a peer that had not restarted",
+           [](look const& l, samples& to) { to.add(number(l.reconnections)); }},
     metric{"remora_connections", type::counter, "", "", "Connections established",
            [](look const& l, samples& to) { to.add(number(l.of.node.counts().connections)); }},
     metric{"remora_handshakes_failed", type::counter, "", "", "Failed handshakes, as from a wrong cookie",
@@ -472,10 +475,19 @@ constexpr std::array all{
 
 } // namespace
 
+void metrics::counted::connected(std::string const& peer, std::uint32_t creation) {
+  if (peers_seen.size() >= peers_seen_max) peers_seen.clear();
+  bool const is_new =
+      peers_seen.insert(std::hash<std::string>{}(fmt::format("{} {}", peer, creation))).second;
+  if (!is_new) ++reconnections;
+}
+
 metrics::metrics(subject s) : subject_(std::move(s)), counted_(std::make_shared<counted>()) {
-  subject_.node.observe_peers([c = counted_](node::effect const& e) {
+  subject_.node.observe_peers([c = counted_, &node = subject_.node](node::effect const& e) {
+    if (auto const* const up = std::get_if<node::peer_up>(&e); up != nullptr && !up->command)
+      c->connected(up->node, node.creation_of(up->node));
     auto const* const down = std::get_if<node::peer_down>(&e);
-    if (down == nullptr) return;
+    if (down == nullptr || down->command) return;
     auto const& reason = down->word.empty() ? down->reason : down->word;
     bool const room = c->losses.size() < reasons_max || c->losses.contains(reason);
     ++c->losses[room ? reason : std::string(peer_labels::other)];
@@ -495,6 +507,7 @@ std::string metrics::write(exposition::form f) {
                   .process = subject_.system.usage(),
                   .loop_delay = loop_delay_,
                   .losses = counted_->losses,
+                  .reconnections = counted_->reconnections,
                   .elections = counted_->elections,
                   .members = h.membership.started() ? h.membership.metrics() : swim::metrics{},
                   .election = h.election.started() ? h.election.status() : raft::status{},

@@ -12,6 +12,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -23,6 +24,9 @@ public:
   static constexpr std::size_t reasons_max = 32; // of lost connections
   static constexpr std::size_t scopes_max = 50;  // further ones are `other` together
 
+  // At this limit the node forgets its earlier peers, so it misses one reconnection of each.
+  static constexpr std::size_t peers_seen_max = 16'384;
+
   explicit metrics(subject s);                                 // listens to the node from now on
   void looped_late(base::duration by) { loop_delay_.add(by); } // a timer of the program's loop
   std::string write(exposition::form f);
@@ -31,6 +35,10 @@ private:
   struct counted { // what nobody else counts
     std::map<std::string, std::uint64_t> losses{};
     std::uint64_t elections = 0;
+    std::uint64_t reconnections = 0;
+    std::set<std::size_t> peers_seen{}; // Each is the hash of a name and a creation.
+
+    void connected(std::string const& peer, std::uint32_t creation);
   };
 
   subject subject_;

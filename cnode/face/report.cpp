@@ -3,6 +3,7 @@
 #include "base/node_name.hpp"
 #include "dist/flags.hpp"
 #include "door/discovery_terms.hpp"
+#include "face/counted_nodes.hpp"
 #include "face/entity_summary.hpp"
 #include "face/limits.hpp"
 #include "face/record.hpp"
@@ -114,9 +115,16 @@ etf::term names_record(hosts::names const& n) {
       .take();
 }
 
-terms member_records(hosts::membership const& m) {
+terms member_records(hosts::membership const& m, discovery::status const& discovered) {
+  auto const members = m.members();
+  counted_nodes const counted(m, members, discovered);
+  // The members that do not count get only the places that the others leave.
+  auto const needed = std::ranges::count_if(members, [&](auto const& one) { return counted.counts(one); });
+  auto spare = static_cast<std::ptrdiff_t>(reported_max) - needed;
   terms out;
-  for (auto const& one : m.members()) {
+  for (auto const& one : members) {
+    bool const counts = counted.counts(one);
+    if (!counts && --spare < 0) continue;
     if (out.size() == reported_max) break;
     out.push_back(record()
                       .add("node", one.node)
@@ -124,12 +132,13 @@ terms member_records(hosts::membership const& m) {
                       .add("status", am(swim::name_of(one.status)))
                       .add("for_ms", ms_of(one.for_so_long))
                       .add("companion", text_or_none(one.companion))
+                      .add("counts", counts)
                       .take());
   }
   return out;
 }
 
-etf::term membership_record(hosts::membership const& m) {
+etf::term membership_record(hosts::membership const& m, discovery::status const& discovered) {
   record out;
   for (auto const s : {swim::status::alive, swim::status::suspect, swim::status::dead, swim::status::left})
     out.add(swim::name_of(s), m.count(s));
@@ -140,7 +149,7 @@ etf::term membership_record(hosts::membership const& m) {
       .add("probes_failed", seen.probes_failed)
       .add("datagrams_in", seen.packets_in);
   out.add("datagrams_refused", refused.unknown_key + refused.not_authentic);
-  return out.add("members", member_records(m)).take();
+  return out.add("members", member_records(m, discovered)).take();
 }
 
 // The hosts without which the voters that this node reaches would be no majority.
@@ -246,12 +255,13 @@ etf::term report(subject const& s) {
   if (h.names) out.add("names", names_record(*h.names));
   out.add("scopes", scope_records(h.groups));
   if (auto native = native_records(h.scopes); !native.empty()) out.add("native_scopes", std::move(native));
+  auto const discovered = h.discoverer.configured() ? h.discoverer.status() : discovery::status{};
   if (h.discoverer.configured()) {
-    auto status = h.discoverer.status();
+    auto status = discovered;
     if (status.nodes.size() > reported_max) status.nodes.resize(reported_max);
     out.add("discovery", door::to_term(status, true, node.now()));
   }
-  if (h.membership.started()) out.add("membership", membership_record(h.membership));
+  if (h.membership.started()) out.add("membership", membership_record(h.membership, discovered));
   if (h.election.started()) out.add("election", election_record(node, h.election));
   if (auto kinds = entity_records(h.shards); !kinds.empty()) out.add("entities", std::move(kinds));
   if (s.program.own_certificate) {

@@ -184,12 +184,18 @@ void put_members(etf::view m, sheet& to) {
   auto all = items_of(m, "members");
   std::stable_partition(all.begin(), all.end(),
                         [](etf::view one) { return text_of(one, "status") != "alive"; });
+  auto const is_departed = [](etf::view one) {
+    return text_of(one, "status") != "alive" && part_of(one, "counts").is_atom("false");
+  };
+  std::stable_partition(all.begin(), all.end(), std::not_fn(is_departed));
   auto const shown = std::min(all.size(), members_shown_max);
   for (std::size_t i = 0; i < shown; ++i) {
     auto const status = text_of(all[i], "status");
     auto const companion = text_of(all[i], "companion");
     to.row({{"  " + text_of(all[i], "node")},
-            {status, status == "alive" ? paint::good : paint::bad},
+            {status, status == "alive"     ? paint::good
+                     : is_departed(all[i]) ? paint::dim
+                                           : paint::bad},
             right(show_time(number_of(all[i], "for_ms"))),
             {companion == "none" ? text_of(all[i], "kind") : "companion " + companion}});
   }

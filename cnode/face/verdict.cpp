@@ -1,6 +1,7 @@
 #include "face/verdict.hpp"
 
 #include "base/node_name.hpp"
+#include "face/counted_nodes.hpp"
 #include "face/entity_verdict.hpp"
 #include "face/limits.hpp"
 #include "face/reasons.hpp"
@@ -50,7 +51,8 @@ class examination {
 public:
   explicit examination(subject const& s)
       : subject_(s), hosts_(s.hosts), members_(hosts_.membership.members()),
-        discovery_(hosts_.discoverer.configured() ? hosts_.discoverer.status() : discovery::status{}) {
+        discovery_(hosts_.discoverer.configured() ? hosts_.discoverer.status() : discovery::status{}),
+        counted_(hosts_.membership, members_, discovery_) {
     for (auto const& one : discovery_.nodes) listed_.insert(one.node);
   }
 
@@ -98,41 +100,6 @@ private:
       add(problem_kind::starting, "it has not received the member list yet");
   }
 
-  // A fixed list may hold only seeds, and a multicast group forgets the other side of a partition.
-  bool discovery_lists_all_nodes() const {
-    return !listed_.empty() && std::ranges::all_of(discovery_.sources, [](auto const& s) {
-      return s.answered && !s.trouble &&
-             (s.source.starts_with("kubernetes") || s.source.starts_with("dns") ||
-              s.source.starts_with("srv"));
-    });
-  }
-
-  // Dead members that discovery no longer lists have been replaced. Otherwise a pod that keeps crashing under new names would
-  // outnumber the living, and no node would be ready.
-  std::set<std::string_view> replaced_members() const {
-    std::set<std::string_view> out;
-    if (!discovery_lists_all_nodes()) return out;
-    for (auto const& one : members_)
-      if (one.status == swim::status::dead && !listed_.contains(one.node)) out.insert(one.node);
-    for (auto const& vm : members_) {
-      if (listed_.contains(vm.node)) out.erase(vm.companion);
-      if (listed_.contains(vm.companion)) out.erase(vm.node);
-    }
-    return out;
-  }
-
-  // A VM that stops without a drain is reported as dead, but its companion then leaves gracefully.
-  std::set<std::string_view> departed_members() const {
-    auto out = replaced_members();
-    std::set<std::string_view> left;
-    for (auto const& one : members_)
-      if (one.status == swim::status::left) left.insert(one.node);
-    for (auto const& one : members_)
-      if (one.status != swim::status::alive && left.contains(one.companion)) out.insert(one.node);
-    out.merge(left);
-    return out;
-  }
-
   // A node that is still booting, or that has stopped, is not on the other side of a partition. Nor is an unrelated one.
   static bool comes_or_goes(discovery::node_status const& node, discovery::link_status const& link) {
     if (link.up) return false;
@@ -166,8 +133,12 @@ private:
     std::size_t seen = 1;
     std::size_t known = 1;
     if (hosts_.membership.started()) {
-      seen = hosts_.membership.count(swim::status::alive);
-      known = members_.size() - departed_members().size();
+      seen = known = 0;
+      for (auto const& one : members_) {
+        if (!counted_.counts_for_majority(one)) continue;
+        ++known;
+        if (one.status == swim::status::alive) ++seen;
+      }
     } else {
       for (auto const& one : discovery_.nodes) {
         if (!one.companion || is_counted_already(one.node) || is_of_previous_deploy(*one.companion) ||
@@ -217,12 +188,17 @@ private:
     for (auto const& link : hosts_.names->missing_links())
       missing[std::string(link.from.text())].emplace(link.to.text());
     for (auto const& node : hosts_.gateway.missing()) missing[own_name].insert(node);
-    for (auto const& one : members_)
-      if (one.status == swim::status::alive && one.for_so_long >= time_to_settle && !reaches(one.node))
-        missing[own_name].insert(one.node);
+    std::size_t visitors = 0;
+    for (auto const& one : members_) {
+      if (one.status != swim::status::alive || one.for_so_long < time_to_settle || reaches(one.node))
+        continue;
+      missing[own_name].insert(one.node);
+      if (!counted_.counts(one)) ++visitors;
+    }
     for (auto const& [from, to] : missing) {
       // A node that misses most of the living is itself the fault.
-      bool const is_isolated = from == own_name && to.size() > hosts_.gateway.cluster_nodes().size() + 1;
+      bool const is_isolated =
+          from == own_name && to.size() > visitors + hosts_.gateway.cluster_nodes().size() + 1;
       add(is_isolated ? problem_kind::minority : problem_kind::link,
           fmt::format("{} is not connected to {}", from, name_a_few({to.begin(), to.end()})),
           vm_lacks_ipv6(subject_)
@@ -243,7 +219,8 @@ private:
     std::map<std::string_view, node_names> by_reason;
     for (auto const& one : discovery_.nodes) {
       auto const& link = one.companion ? one.companion : one.app;
-      if (!link || link->up) continue;
+      if (!link || link->up || counted_.has_just_stopped(one)) continue;
+      if (one.is_newcomer && link->reason.empty()) continue; // Its first dial has no outcome yet.
       bool const has_room = find_reason(link->reason) != nullptr || by_reason.size() < reasons_named_max ||
                             by_reason.contains(link->reason);
       auto const reason = link->reason.empty() ? std::string_view("not tried yet") : link->reason;
@@ -264,13 +241,15 @@ private:
     node_names dead;
     node_names suspect;
     for (auto const& one : members_) {
+      // A node that is still connected hangs, and holds up `global` whether it counts or not.
+      bool const is_connected = reaches(one.node);
+      if (!is_connected && !counted_.counts(one)) continue;
       if (one.status == swim::status::suspect) suspect.push_back(one.node);
-      if (one.status == swim::status::dead && (one.for_so_long < death_reported_for || reaches(one.node)))
+      if (one.status == swim::status::dead && (one.for_so_long < death_reported_for || is_connected))
         dead.push_back(one.node);
     }
     if (!dead.empty())
-      add(problem_kind::member, are(dead) + " dead",
-          "it crashed, hangs or cannot be reached; a VM that is drained before it stops is not reported");
+      add(problem_kind::member, are(dead) + " dead", "it crashed, hangs or cannot be reached");
     if (!suspect.empty())
       add(problem_kind::member, are(suspect) + " suspect",
           "it missed a probe, and is declared dead unless it answers soon");
@@ -375,6 +354,7 @@ private:
   hosts::all const& hosts_;
   std::vector<swim::member> members_;
   discovery::status discovery_;
+  counted_nodes counted_;
   std::set<std::string_view> listed_;
   std::vector<problem> found_;
 };

@@ -3,6 +3,7 @@
 #include "etf/builder.hpp"
 #include "hosts/core_host.hpp"
 #include "hosts/peer_host.hpp"
+#include "swim/losses.hpp"
 
 #include <fmt/format.h>
 
@@ -32,6 +33,7 @@ struct membership::shared : peer_host {
         : core_host(self, s.core, swim::make_directory(), seed),
           envelope(std::move(keys), boot_id, self.node) {}
     swim::envelope envelope;
+    swim::losses losses{};
     std::string datagram{};
     bool told_refused = false; // that somebody has another key
     bool told_version = false; // that somebody speaks another version
@@ -290,6 +292,7 @@ node::notice line_of(swim::news const& n) {
 }
 
 void membership::shared::perform(swim::tell const& e) {
+  if (auto const* const c = std::get_if<swim::member_changed>(&e.news)) now->losses.handle(*c, node().now());
   node().tell(line_of(e.news));
   news.tell(e.news);
 }
@@ -349,6 +352,10 @@ std::optional<swim::member> membership::find(std::string_view node) const {
 bool membership::joined() const { return all_->now && all_->now->core.joined(); }
 std::size_t membership::count(swim::status s) const { return all_->now ? all_->now->core.count(s) : 0; }
 std::string membership::leader() const { return all_->now ? all_->now->core.leader() : std::string(); }
+bool membership::is_lost(std::string_view node) const {
+  return all_->now && all_->now->losses.contains(node, all_->node().now());
+}
+bool membership::is_outnumbered() const { return all_->now && all_->now->losses.outnumber_the_living(); }
 swim::metrics membership::metrics() const { return all_->now ? all_->now->core.metrics() : swim::metrics(); }
 swim::refusals membership::refusals() const {
   return all_->now ? all_->now->envelope.refused_so_far() : swim::refusals();

@@ -77,6 +77,9 @@ public:
   std::size_t count(swim::status s) const;
   bool joined() const; // swim/core.hpp; false: it does not run
   std::string leader() const;
+  // These two tell a partition from earlier deaths; see swim/losses.hpp.
+  bool is_lost(std::string_view node) const;
+  bool is_outnumbered() const;
   swim::metrics metrics() const;
   swim::refusals refusals() const;
   membership_health health() const;

@@ -6,8 +6,11 @@ namespace remora::io {
 
 namespace {
 
+// A probe comes every few seconds.
 event marked(event e, bool is_command) {
-  if (is_command) e.fields.emplace_back("command", "true");
+  if (!is_command) return e;
+  e.level = level::debug;
+  e.fields.emplace_back("command", "true");
   return e;
 }
 

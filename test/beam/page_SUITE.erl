@@ -7,7 +7,7 @@
 -define(WAIT, 30_000).
 -define(NAMES, 100_000).
 
-cases() -> [shows_the_cluster, shows_a_cut, finds_a_name, viewers_are_bounded, shows_entities].
+cases() -> [shows_the_cluster, omits_a_visitor_that_has_gone, shows_a_cut, finds_a_name, viewers_are_bounded, shows_entities].
 
 peers() -> [#{}, #{}, #{}].
 
@@ -54,6 +54,20 @@ killed(Config, Page, First, Node, Tries) ->
             killed(Config, Page, First, Next, Tries - 1);
         Ms -> Ms
     end.
+
+omits_a_visitor_that_has_gone(Config) ->
+    {Port, Node} = start(Config, []),
+    #{node := Name} = Visitor = remora_ct:start_peer((remora_ct:opts(Config))#{name => remora_ct:unique("visitor")}),
+    connect(Visitor, Node),
+    Page = browser:open(url(Port)),
+    IsDrawn = ["!!document.querySelector('#graph ", key([Name]), "')"],
+    Shows = fun(Figure) -> ["/", Figure, "/.test(document.body.textContent) && "] end,
+    browser:await(Page, [Shows("alive2"), IsDrawn], ?WAIT),
+    ok = remora_ct:kill(Visitor),
+    browser:await(Page, [Shows("dead1"), "!", IsDrawn], ?WAIT),
+    browser:await(Page, "document.getElementById('problems').hidden", ?WAIT),
+    browser:close(Page),
+    ?assertEqual(0, remora_ct:stop(Node)).
 
 %% The cable of a host is pulled out: nobody is told, and the page says it all the same.
 shows_a_cut(Config) ->

@@ -73,7 +73,7 @@ function cluster() {
     node(peer.node, { kind: peer.kind === 'otp' ? 'vm' : 'companion', status: peer.state === 'up' ? 'up' : 'gone' });
   for (const member of members()) {
     const status = { alive: 'up', suspect: 'suspect', dead: 'gone', left: 'left' }[member.status];
-    if (status !== 'left') node(member.node, { kind: member.kind === 'beam' ? 'vm' : 'companion', status });
+    if (member.counts) node(member.node, { kind: member.kind === 'beam' ? 'vm' : 'companion', status });
   }
   if (state.report.vm) node(state.report.vm.node, { kind: 'vm' });
   for (const one of missing)

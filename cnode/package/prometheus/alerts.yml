@@ -63,7 +63,11 @@ groups:
           summary: "messages for {{ $labels.name }} were lost on {{ $labels.instance }}"
           description: "The VM's log has the keys and the cause. Use a call with retries where a message must not be lost."
       - alert: RemoraConnectionsFlap
-        expr: sum by (instance) (rate(remora_peer_losses_total[10m])) * 600 > 10
+        # A node that stops or restarts is no flap. An older release counts only the losses.
+        expr: >
+          sum by (instance) (rate(remora_peer_reconnections_total[10m])) * 600 > 10
+          or sum by (instance) (rate(remora_peer_losses_total[10m])) * 600 > 10
+          unless on (instance) remora_peer_reconnections_total
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -57,6 +57,25 @@ tests:
               description: "Senders wait for it. At outbox-bytes-max its connection is closed."
   - interval: 30s
     input_series:
+      - {series: 'remora_peer_losses_total{instance="visited",reason="connection_closed"}', values: '0+5x40'}
+      - {series: 'remora_peer_reconnections_total{instance="visited"}', values: '0x40'}
+      - {series: 'remora_peer_losses_total{instance="flapping",reason="connection_closed"}', values: '0+1x40'}
+      - {series: 'remora_peer_reconnections_total{instance="flapping"}', values: '0+1x40'}
+      - {series: 'remora_peer_losses_total{instance="older",reason="connection_closed"}', values: '0+1x40'}
+    alert_rule_test:
+      - eval_time: 18m
+        alertname: RemoraConnectionsFlap
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: flapping}
+            exp_annotations:
+              summary: "flapping keeps losing connections"
+              description: "The label reason of remora_peer_losses_total says why."
+          - exp_labels: {severity: warning, instance: older}
+            exp_annotations:
+              summary: "older keeps losing connections"
+              description: "The label reason of remora_peer_losses_total says why."
+  - interval: 30s
+    input_series:
       - {series: 'remora_problems{instance="a",kind="entity_starts"}', values: '0x10 1x20'}
       - {series: 'remora_problems{instance="a",kind="entity_crashes"}', values: '0x10 1x20'}
       - {series: 'remora_problems{instance="a",kind="entity_overload"}', values: '0x10 1x20'}
