@@ -53,7 +53,7 @@ key_kind kind_of_key(std::uint8_t const* at) {
     return base::is_utf8(base::as_text(text)) ? key_kind::binary : key_kind::other;
   }
   case tag::string:
-  case tag::list: return is_printable_list(at) ? key_kind::characters : key_kind::other;
+  case tag::list: return prints_as_string(at) ? key_kind::characters : key_kind::other;
   default: return key_kind::other;
   }
 }
@@ -207,7 +207,7 @@ private:
   }
 
   void list(std::size_t nesting) {
-    if (is_printable_list(at_)) return characters(take());
+    if (prints_as_string(at_)) return characters(take());
     bool const improper = std::binary_search(known_.improper.begin(), known_.improper.end(), at_);
     out_ += improper ? "{\"l\":[" : "[";
     bool first = true;

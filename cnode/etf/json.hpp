@@ -6,7 +6,7 @@
 //   integers within +-2^53               number; others "decimal" or, from print_decimal_bytes_max, "16#hex"
 //   floats                               number
 //   []                                   []
-//   lists of printable characters        "text"
+//   lists of printable Latin-1           "text"
 //   other proper lists                   [...]
 //   [a|b]                                {"l": ["a"], "tail": "b"}
 //   tuples                               {"t": [...]}

@@ -166,8 +166,7 @@ private:
   }
 
   void list(std::int64_t depth, std::size_t nesting) {
-    if (options_.strings && depth != 1 && is_printable_list(at_, options_.unicode && options_.wide))
-      return characters();
+    if (depth != 1 && prints_as_string(at_, options_)) return characters();
     if (depth == 1) return end_early("[...]", 1);
     out_ += '[';
     bool first = true;
@@ -427,6 +426,11 @@ bool is_printable_list(std::uint8_t const* at, bool wide) {
       at += small ? 2 : 5;
     }
   }
+}
+
+bool prints_as_string(std::uint8_t const* canonical, print_options const& options) {
+  return options.strings &&
+         is_printable_list(canonical, options.unicode && options.wide && options.wide_lists);
 }
 
 bool is_printable(std::uint32_t c, bool wide) {

@@ -30,9 +30,11 @@ inline constexpr std::size_t print_decimal_bytes_max = 1024;
 struct print_options {
   bool strings = true;     // lists and binaries of printable characters in quotes: ~p; false is ~w
   bool unicode = true;     // the t of ~tp and ~tw: UTF-8 binaries, atoms beyond latin1 as they are
-  bool wide = true;        // code points above 255 are printable in lists and binaries (erl +pc unicode)
+  bool wide = true;        // code points above 255 are printable in binaries (erl +pc unicode)
   std::int64_t depth = -1; // the depth of ~P and ~W; negative: all
   std::size_t bytes_max = print_bytes_max; // what is longer is cut, and ends with ...
+  // They are printable in lists too. As in OTP, this is off by default, because [4369,8080] is rarely a text.
+  bool wide_lists = false;
 };
 
 std::string print(view v, print_options const& options = {});
@@ -44,5 +46,7 @@ std::string print_atom(std::string_view text);
 bool is_printable(std::uint32_t c, bool wide = true);
 // Is the term at the front of canonical bytes a list of them? [] is.
 bool is_printable_list(std::uint8_t const* canonical, bool wide = true);
+// Whether that term is a list that print and to_json write in quotes.
+bool prints_as_string(std::uint8_t const* canonical, print_options const& options = {});
 
 } // namespace remora::etf

@@ -339,7 +339,7 @@ std::string io_format(view format, view args, format_limits const& limits) {
   if (text && list) {
     if (auto out = formatter(*text, *list, limits).run()) return cut(std::move(*out), limits.bytes_max);
   }
-  etf::print_options const each{.bytes_max = limits.bytes_max};
+  etf::print_options const each{.bytes_max = limits.bytes_max, .wide_lists = true};
   return cut(fmt::format("FORMAT ERROR: {} - {}", etf::print(format, each), etf::print(args, each)),
              limits.bytes_max);
 }

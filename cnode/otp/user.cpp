@@ -128,7 +128,8 @@ node::task<> run_logger_proxy(node::self me) {
     auto const level = message->element(1)->atom_text();
     if (!level) continue;
     auto const what = *message->element(2);
-    std::string text = arity == 5U ? io_format(what, *message->element(3)) : etf::print(what);
+    std::string text =
+        arity == 5U ? io_format(what, *message->element(3)) : etf::print(what, {.wide_lists = true});
     std::string node;
     if (auto const meta = message->element(*arity - 1)->map())
       if (auto const pid = meta->find("pid")) node = pid->node_text().value_or("");

@@ -88,12 +88,14 @@ logger_proxy_takes_events(Config) ->
     on_peer(Config, fun(Node) ->
         Meta = #{gl => group_leader(), pid => self(), time => erlang:system_time(microsecond)},
         {logger_proxy, Node} ! {log, error, "from ~p~n", [node()], Meta},
-        {logger_proxy, Node} ! {log, notice, {string, "a string"}, Meta},
+        {logger_proxy, Node} ! {log, notice, {string, "a string: дом"}, Meta},
         {logger_proxy, Node} ! {log, notice, {report, #{a => 1}}, Meta},
         {logger_proxy, Node} ! nothing_it_knows,
         ?assertEqual(Node, rpc:call(Node, erlang, node, [])),
         ?assertEqual(nothing, receive Msg -> Msg after 0 -> nothing end)
-    end).
+    end),
+    IsLogged = fun() -> string:find(remora_ct:log_lines(nut(Config)), "a string: дом") =/= nomatch end,
+    ?assert(wait_until(IsLogged, 10_000)).
 
 %% ---- helpers ---------------------------------------------------------------------------------------
 

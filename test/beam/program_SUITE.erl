@@ -7,7 +7,8 @@
 
 cases() ->
     [ping, visitors_have_few_names, names, nodes, status, status_in_a_terminal, call, call_out_of_memory, times_with_units,
-     call_arguments, json_of_every_command, reserved_words, lost_output,
+     call_arguments, call_prints_lists_as_otp,
+     json_of_every_command, reserved_words, lost_output,
      no_such_node, no_such_function, wrong_arguments, says_what_is_wrong, client_with_wrong_cookie, node_with_wrong_cookie,
      no_epmd, mute_epmd, global_names, name_taken, address_in_use, no_such_address, wrong_names,
      a_service_is_killed, leaves_on_sigterm, leaves_on_sigint, leaves_at_once, leaves_when_told_twice, leaves_when_told_until_the_end,
@@ -145,6 +146,27 @@ call_arguments(Config) ->
     ?assertEqual({0, ["{-1,'an Atom',<<\"bin\">>,\"text\",#{a => [b|c]}}"], []},
                  Echo(["[-1, 'an Atom', <<\"bin\">>, \"text\", #{a => [b | c]}]"])),
     ?assertEqual({0, ["[255,1]"], []}, client(Config, ["call", text(Node), "lists", "append", "[16#ff], [1]"])).
+
+%% The lists have each character around the limits of Latin-1 and Unicode: alone, in a text, and nested.
+call_prints_lists_as_otp(Config) ->
+    #{node := Node} = peer(1, Config),
+    Codes = lists:seq(-1, 257) ++ [16#D7FF, 16#D800, 16#E000, 16#FFFD, 16#FFFE, 16#10000, 16#10FFFF, 16#110000],
+    Lists = [[4369, 9100, 8080] | [List || Code <- Codes, List <- [[Code], [$a, Code, $z], ["a", [[Code]], []]]]],
+    Echo = ["call", text(Node), "lists", "append", "[]", lists:flatten(io_lib:format("~w", [Lists]))],
+    ?assertEqual(latin1, io:printable_range()),
+    ?assertEqual({0, [lists:flatten(io_lib:format("~0p", [Lists]))], []}, client(Config, Echo)),
+    {0, [Json], []} = client(Config, Echo ++ ["--json"]),
+    ?assertEqual({ok, strings_to_binaries(Lists)}, json_text:decode(unicode:characters_to_binary(Json))),
+    Binary = ["call", text(Node), "unicode", "characters_to_binary", "[1076,1086,1084]"],
+    ?assertEqual({0, ["<<\"дом\"/utf8>>"], []}, client(Config, Binary)),
+    ?assertEqual({0, ["\"дом\""], []}, client(Config, Binary ++ ["--json"])).
+
+strings_to_binaries([_ | _] = List) ->
+    case io_lib:printable_list(List) of
+        true -> unicode:characters_to_binary(List);
+        false -> lists:map(fun strings_to_binaries/1, List)
+    end;
+strings_to_binaries(Other) -> Other.
 
 reserved_words(Config) ->
     #{node := Node} = peer(1, Config),

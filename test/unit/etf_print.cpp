@@ -57,9 +57,9 @@ TEST_CASE("identifiers say all that they are, with the node as an atom") {
         "#Ref<a@h.9.1.2.3>");
 }
 
-TEST_CASE("the code points of Unicode are printable unless latin1 is asked for") {
-  CHECK(print(make(etf::str("дом"))) == "\"дом\"");
-  CHECK(print(make(etf::str("дом")), {.wide = false}) == "[1076,1086,1084]");
+TEST_CASE("code points above 255 are text in a binary, and in a list only on request") {
+  CHECK(print(make(etf::str("дом"))) == "[1076,1086,1084]");
+  CHECK(print(make(etf::str("дом")), {.wide_lists = true}) == "\"дом\"");
   CHECK(print(make("дом")) == "<<\"дом\"/utf8>>");
 }
 
@@ -82,10 +82,10 @@ TEST_CASE("large integers are decimal up to a limit and hexadecimal above it") {
 }
 
 TEST_CASE("printing ends at its limit, between characters") {
-  auto const text = make(etf::str("дддддддддд"));
-  CHECK(print(text, {.bytes_max = 22}) == "\"дддддддддд\"");
-  CHECK(print(text, {.bytes_max = 21}) == "\"дддддддд...");
-  CHECK(print(text, {.bytes_max = 10}) == "\"ддд...");
+  auto const text = make(etf::str("éééééééééé"));
+  CHECK(print(text, {.bytes_max = 22}) == "\"éééééééééé\"");
+  CHECK(print(text, {.bytes_max = 21}) == "\"éééééééé...");
+  CHECK(print(text, {.bytes_max = 10}) == "\"ééé...");
   CHECK(print(text, {.bytes_max = 0}) == "...");
   base::random random(7);
   for (int i = 0; i < 2000; ++i) {

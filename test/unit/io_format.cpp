@@ -39,6 +39,7 @@ TEST_CASE("a format that does not fit its arguments is shown with them") {
   CHECK(format("\"~w ~w~n\"", "[a]") == "FORMAT ERROR: \"~w ~w~n\" - [a]");
   CHECK(format("\"~s\"", "[{a, <<1>>}]") == "FORMAT ERROR: \"~s\" - [{a,<<1>>}]");
   CHECK(format("{no, format}", "nothing") == "FORMAT ERROR: {no,format} - nothing");
+  CHECK(format("\"жук ~w\"", "[]") == "FORMAT ERROR: \"жук ~w\" - []");
   CHECK(format("[a]", "[]") == "FORMAT ERROR: [a] - []");
 }
 
