@@ -3,6 +3,7 @@
 #include "cli/exit_code.hpp"
 #include "cli/log.hpp"
 #include "cli/visit.hpp"
+#include "door/rpc_outcome.hpp"
 #include "etf/json.hpp"
 #include "etf/parse.hpp"
 #include "etf/reader.hpp"
@@ -133,9 +134,10 @@ int call(client_options const& o, std::string const& node, std::string const& mo
     auto const answer = co_await me.rpc(etf::atom(node), module, function, make(terms), timeout_of(o));
     if (answer) co_return print_term(o, *answer);
     auto const& reason = answer.error().reason;
+    door::rpc_target const asked{etf::atom(node), etf::atom(module), etf::atom(function), terms.size()};
     co_return refused(
         why_failed(fmt::format("{}:{}/{} on {}", module, function, terms.size(), node), reason) +
-        (is_undefined(reason) ? "" : "; the function may have run"));
+        (door::is_missing_function(asked, reason) ? "" : "; the function may have run"));
   });
 }
 

@@ -27,13 +27,6 @@ bool is_its_own(rpc_target const& asked, etf::view stack) {
   return list && list->left() == asked.arity && place.what() == etf::kind::nil;
 }
 
-// {exception, Reason, Stack}
-etf::term raised_error(rpc_target const& asked, etf::view reason, etf::view stack) {
-  if (reason.is_atom("undef") && is_its_own(asked, stack))
-    return failed_with(tup(am("undef"), tup(asked.module, asked.function, asked.arity)));
-  return failed_with(tup(am("raised"), am("error"), reason));
-}
-
 // {erpc, Why}
 etf::term refused(rpc_target const& asked, etf::view why) {
   if (why.is_atom("timeout")) return failed_with(am("timeout"));
@@ -42,12 +35,14 @@ etf::term refused(rpc_target const& asked, etf::view why) {
 }
 
 etf::term failed(rpc_target const& asked, etf::view failure) {
+  if (is_missing_function(asked, failure))
+    return failed_with(tup(am("undef"), tup(asked.module, asked.function, asked.arity)));
   auto const pair = failure.tuple<2>();
   if (!pair) return failed_with(tup(am("badrpc"), failure));
   auto const [kind, what] = *pair;
   if (kind.is_atom("throw")) return failed_with(tup(am("raised"), am("throw"), what));
   if (auto const three = what.tuple<3>(); three && (*three)[0].is_atom("exception") && kind.is_atom("error"))
-    return raised_error(asked, (*three)[1], (*three)[2]);
+    return failed_with(tup(am("raised"), am("error"), (*three)[1]));
   auto const two = what.tuple<2>();
   if (two && kind.is_atom("exit") && (*two)[0].is_atom("exception"))
     return failed_with(tup(am("raised"), am("exit"), (*two)[1]));
@@ -56,6 +51,14 @@ etf::term failed(rpc_target const& asked, etf::view failure) {
 }
 
 } // namespace
+
+bool is_missing_function(rpc_target const& asked, etf::view failure) {
+  auto const pair = failure.tuple<2>();
+  auto const raised = pair && (*pair)[0].is_atom("error") ? (*pair)[1].tuple<3>() : std::nullopt;
+  if (!raised) return false;
+  auto const [tag, reason, stack] = *raised;
+  return tag.is_atom("exception") && reason.is_atom("undef") && is_its_own(asked, stack);
+}
 
 etf::term rpc_answer(rpc_target const& asked, node::call_result const& ended) {
   return ended ? make(tup(am("ok"), *ended)) : failed(asked, ended.error().reason);

@@ -27,4 +27,7 @@ struct rpc_target {
 
 etf::term rpc_answer(rpc_target const& asked, node::call_result const& ended);
 
+// Whether the called function itself is undefined, and so has not run.
+bool is_missing_function(rpc_target const& asked, etf::view failure);
+
 } // namespace remora::door

@@ -7,7 +7,7 @@
 
 cases() ->
     [ping, visitors_have_few_names, names, nodes, status, status_in_a_terminal, call, call_out_of_memory, times_with_units,
-     call_arguments, call_prints_lists_as_otp,
+     call_arguments, call_prints_lists_as_otp, call_says_whether_it_may_have_run,
      json_of_every_command, reserved_words, lost_output,
      no_such_node, no_such_function, wrong_arguments, says_what_is_wrong, client_with_wrong_cookie, node_with_wrong_cookie,
      no_epmd, mute_epmd, global_names, name_taken, address_in_use, no_such_address, wrong_names,
@@ -167,6 +167,20 @@ strings_to_binaries([_ | _] = List) ->
         false -> lists:map(fun strings_to_binaries/1, List)
     end;
 strings_to_binaries(Other) -> Other.
+
+%% A tail call leaves no frame of the function that ran.
+call_says_whether_it_may_have_run(Config) ->
+    #{node := Node} = peer(1, Config),
+    MayHaveRun = fun(Target, Call) ->
+        {1, [], [Error]} = client(Config, ["call", text(Target) | Call]),
+        match(Error, "undef"),
+        lists:suffix("; the function may have run", Error)
+    end,
+    Missing = [["nomod", "nofun"], ["lists", "nofun", "1"], ["lists", "reverse"]],
+    Deeper = [["lists", "map", "fun nomod:nofun/1", "[1]"], ["erlang", "apply", "nomod", "nofun", "[]"],
+              ["erlang", "apply", "erlang", "nofun", "[1,2,3]"], ["erlang", "apply", "erlang", "apply", "[]"]],
+    ?assertEqual(Deeper, [Call || Call <- Missing ++ Deeper, MayHaveRun(Node, Call)]),
+    with_remora(Config, [], fun(#{node := Remora}) -> ?assertNot(MayHaveRun(Remora, ["nomod", "nofun", "1"])) end).
 
 reserved_words(Config) ->
     #{node := Node} = peer(1, Config),
