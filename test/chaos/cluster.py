@@ -30,8 +30,8 @@ class Cluster:
             database.migrate(os.environ['CHAOS_PROGRAM'], '--lease', 'app')
             self._environment.update(database.environment())
 
-    def add_host(self):
-        host = Host(len(self.hosts) + 1, self.settings, self.log_dir, self._report)
+    def add_host(self, basename=None):
+        host = Host(len(self.hosts) + 1, self.settings, self.log_dir, self._report, basename)
         self.hosts.append(host)
         network.create_host(host.number)
         host.application_flags = self._application_flags()

@@ -79,10 +79,12 @@ def replica(running=('n1@h', 'n2@h'), keys=('write',)):
 
 # In these cases the first two VMs stay, and the third is the guest. It has joined at the time 5.
 SURVIVAL_TRAFFIC = [*TRAFFIC, *cast(1), *cast_ran(1, rank=1), *call('write', 'write', 2)]
-GUEST_LEAVES = {'leaver': 3, 'absence': Damage({3}, set(PIDS))}
+GUEST_LEAVES = {'leavers': {3}, 'absence': Damage({3}, set(PIDS))}
 SURVIVAL_CASES = {
     'a healthy history': (None, [], {}),
     'a nodedown of a VM that stays': ('nodedowns', [record('nodedown', 1, node='n2@h', is_vm=True)], GUEST_LEAVES),
+    'a nodedown of a VM that DNS names': ('nodedowns', [record('nodedown', 1, node='app@10.77.0.2', is_vm=True)],
+                                          GUEST_LEAVES),
     'a nodedown of a guest that joins': ('nodedowns', [record('nodedown', 1, 1, node='n3@h', is_vm=True)], {}),
     'a nodedown of a guest that leaves': (None, NODEDOWN, GUEST_LEAVES),
     'a nodedown on a guest that leaves': (None, [record('nodedown', 3, node='n1@h', is_vm=True)], GUEST_LEAVES),
@@ -105,16 +107,37 @@ SURVIVAL_CASES = {
                                     'a call that hangs', 'a missed broadcast', 'an RPC that ran twice')}
 
 
+def alert(name: str, state: str) -> dict[str, str]:
+    return {'alertname': name, 'alertstate': state, 'instance': 'n1'}
+
+
+CALM_DAY = survival_verdict.Day(passed_probes=1, failed_probes=[], diagnoses=[], alerts=[], unscraped=[],
+                                has_shown_outage=True)
+# Each case has the one violation that it must cause or None, and what distinguishes it from a calm day.
+DAY_CASES = {
+    'a calm day': (None, {}),
+    'a failed probe': ('1 probes failed, first: not ready', {'failed_probes': ['not ready']}),
+    'a day without probes': ('no probe passed', {'passed_probes': 0}),
+    'a failed doctor': ('doctor fails:\na member is dead', {'diagnoses': ['a member is dead']}),
+    'an alert that has fired': ('RemoraCutOff is firing for n1', {'alerts': [alert('RemoraCutOff', 'firing')]}),
+    'a pending alert':
+        ('RemoraConnectionsFlap is pending for n1', {'alerts': [alert('RemoraConnectionsFlap', 'pending')]}),
+    'a busy machine': (None, {'alerts': [alert('RemoraLoopLate', 'pending')]}),
+    'a node without metrics': ('Prometheus does not scrape n1', {'unscraped': ['n1']}),
+    'alerts that miss a fault': ('no alert was pending for some node while DNS failed', {'has_shown_outage': False}),
+}
+
+
 def views_of(first, common):
     views = [{'pid': pid, 'tables': [[]], 'nameless': []} | common for pid in PIDS.values()]
     views[0] |= first or {}
     return views
 
 
-def survival_counts_of(records, view=None, is_whole=True, absence=Damage({3}, set(PIDS), until=5), leaver=None,
+def survival_counts_of(records, view=None, is_whole=True, absence=Damage({3}, set(PIDS), until=5), leavers=(),
                        wrong=0):
     views = views_of(view, {'links': ['n1@h', 'n2@h']} | replica())
-    return survival_counts.count(SURVIVAL_TRAFFIC + records, views, is_whole, absence, leaver, {1, 2}, wrong)
+    return survival_counts.count(SURVIVAL_TRAFFIC + records, views, is_whole, absence, leavers, {1, 2}, wrong)
 
 
 def counts_of(records, view=None, is_whole=True, damage=(), wrong=0):
@@ -162,3 +185,5 @@ def run_survival(report):
     check('idle traffic', all(survival_verdict.violations(survival_counts_of([]) | {name: 0})
                               for name in survival_verdict.TRAFFIC))
     check('only after a late cast has had its time', not survival_verdict.is_final(survival_counts_of(cast(2))))
+    for name, (violation, changes) in DAY_CASES.items():
+        check(name, survival_verdict.day_violations(CALM_DAY._replace(**changes)) == ([violation] if violation else []))

@@ -38,11 +38,11 @@ def companion_node(number, basename=None):
 
 
 class Host:
-    def __init__(self, number, settings, log_dir, report):
+    def __init__(self, number, settings, log_dir, report, basename=None):
         self.number = number
         self.name = f'n{number}'
-        # The Kubernetes source gives all pods one basename.
-        basename = 'app' if settings.listing == 'kubernetes' else None
+        if settings.listing == 'kubernetes':  # That source gives all pods one basename.
+            basename = 'app'
         self.vm_node = vm_node(number, basename)
         self.companion_node = companion_node(number, basename)
         self.cookie = 'chaos'
@@ -80,7 +80,13 @@ class Host:
 
     def command(self, *arguments):
         """Runs the program on this host, and returns its exit status."""
-        return self._spawn('env', f'REMORA_COOKIE={self.cookie}', self.program, *arguments).wait()
+        return self._spawn_program(*arguments).wait()
+
+    def complaint(self, *arguments: str) -> str | None:
+        """Runs the program with a timeout that a busy machine does not reach, and returns its output if it fails."""
+        process = self._spawn_program(*arguments, '--timeout', str(self._settings.patience), output=subprocess.PIPE)
+        text = process.communicate()[0].decode().strip()
+        return text if process.returncode else None
 
     def run_visitor(self, *call):
         """Runs a function on a further VM, whose own cookie is another one, and returns its exit status."""
@@ -188,11 +194,14 @@ class Host:
             '-chaos', 'control_socket', f'"{self._control.path}"', *self.application_flags,
             'visibility', 'hidden' if self.is_hidden else 'visible', '-s', self.application, 'main')
 
-    def _spawn(self, *command):
+    def _spawn_program(self, *arguments, output=None):
+        return self._spawn('env', f'REMORA_COOKIE={self.cookie}', self.program, *arguments, output=output)
+
+    def _spawn(self, *command, output=None):
         """The caller's environment is left out, because variables such as ERL_FLAGS would change the defaults."""
         environment = {'PATH': os.environ['PATH'], 'HOME': self._home, 'TMPDIR': self._home, 'LANG': 'C.UTF-8',
                        'REMORA_BIN': self.program, 'ERL_CRASH_DUMP_SECONDS': '0', **self.environment}
         with self._log_path.open('a') as log:
             print(f'==== {command[0]} starts at {self._report.clock(time.time())}', file=log, flush=True)
             return subprocess.Popen(network.command_on(self.number, *command), cwd=self._home, env=environment,
-                                    stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+                                    stdin=subprocess.DEVNULL, stdout=output or log, stderr=subprocess.STDOUT)

@@ -16,6 +16,7 @@ import schedule
 import script
 import self_test
 import survival
+import survival_day
 import survival_faults
 from checker import Checker
 from cluster import Cluster
@@ -26,7 +27,7 @@ from settings import Settings
 from steps import Steps
 
 LOG_ROOT = Path(__file__).resolve().parents[2] / 'build' / 'chaos'
-PARTS = {'single': comparison_faults.FAULTS, 'survival': survival_faults.FAULTS}
+PARTS = {'single': comparison_faults.FAULTS, 'survival': [*survival_faults.FAULTS, *survival_day.FAULTS]}
 FAULTS = [fault for faults in PARTS.values() for fault in faults]
 
 
@@ -99,8 +100,10 @@ def play_seed(steps, settings, options, report):
 
 
 def play_comparison(cluster, options, report):
-    for part, play_part in ('single', comparison.play), ('survival', survival.play):
-        if faults := [fault for fault in options.faults if fault in PARTS[part]]:
+    """The day comes last, because it adds hosts."""
+    for known, play_part in ((comparison_faults.FAULTS, comparison.play), (survival_faults.FAULTS, survival.play),
+                             (survival_day.FAULTS, survival_day.play)):
+        if faults := [fault for fault in options.faults if fault in known]:
             play_part(cluster, report, faults, options.modes, options.repeats)
     report.end_case('no VM exits by itself')
 

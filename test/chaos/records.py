@@ -21,8 +21,8 @@ def frozen(value):
 
 
 def host_of(name):
-    """Returns the number of the host of a pid or a node name."""
-    return int(re.match(r'n(\d+)', name)[1])
+    """Returns the number of the host of a pid or a node name. A name that lacks it ends with the host's address."""
+    return int((re.match(r'n(\d+)', name) or re.search(r'\.(\d+)$', name))[1])
 
 
 def vm_of(pid):

@@ -2,7 +2,7 @@
 
 Three VMs stay, and a fourth comes and goes. The faults of one mode share a cluster until one of them fails.
 survival_faults.py has the faults, survival_counts.py counts what they cost, and survival_verdict.py judges the counts.
-The workload is app/survival_load.erl.
+The workload is app/survival_load.erl, and survival_day.py runs it through an ordinary day.
 """
 import itertools
 import time
@@ -17,7 +17,7 @@ from records import Log
 from settings import Settings
 from survival_faults import FAULTS
 
-OPTIONS = '#{membership=>#{}}'
+STAYING = 3
 # The traffic runs for this long before and after each fault.
 TRAFFIC_SECONDS = 1
 
@@ -25,7 +25,7 @@ TRAFFIC_SECONDS = 1
 def play(cluster, report, faults, modes, repeats):
     log = Log(cluster.log_dir / 'history')
     for _, mode in itertools.product(range(repeats), modes):
-        trial = SurvivalTrial(cluster, mode, log)
+        trial = SurvivalTrial(cluster, mode, log, cluster.hosts)
         for fault in faults:
             report.say(f'> {fault}, {mode}')
             trial.random.seed(f'{cluster.settings.seed} {fault}')  # A fault hits the same host in every selection.
@@ -41,10 +41,11 @@ class SurvivalTrial(Trial):
     """`hosts` has those whose VM is meant to run."""
     LOAD = 'survival_load'
 
-    def __init__(self, cluster, mode, log):
+    def __init__(self, cluster, mode, log, all_hosts):
         super().__init__(cluster, mode, log)
         # The guest has the smallest name, so its process would win a conflict.
-        self.guest, *self.staying = cluster.hosts
+        self.guest, self.staying = all_hosts[0], all_hosts[-STAYING:]
+        self._all_hosts = all_hosts
         self.hosts = []
         self._guest_has_left = False
         self._guest_is_whole_at = None
@@ -106,14 +107,17 @@ class SurvivalTrial(Trial):
         self._resume_traffic()
 
     def _configure(self):
-        self.hosts = self.cluster.hosts
+        self.hosts = self._all_hosts
         super()._configure()
         for host in self.hosts:
-            host.application_flags += ['options', OPTIONS, 'staying', vm_nodes(self.staying)]
+            host.application_flags += ['options', self._options(), 'staying', vm_nodes(self.staying)]
             host.net_ticktime = Settings.net_ticktime
             network.use_cubic(host.number)
         self.set_rival(self.guest, self.staying[0])
         self.hosts = self.staying
+
+    def _options(self):
+        return '#{membership=>#{}}'
 
     def _resume_traffic(self):
         for host in self.hosts:
@@ -132,14 +136,16 @@ class SurvivalTrial(Trial):
             return absence
         return absence._replace(until=self._guest_is_whole_at)
 
+    def _leavers(self):
+        return {self.guest.number} if self._guest_has_left else set()
+
     def _settle(self):
         """Waits for what may still arrive. Views are not atomic, so it takes two equal polls in a row."""
-        leaver = self.guest.number if self._guest_has_left else None
         polls = []
 
         def is_settled():
             views, is_whole = self._views(), self._is_whole()
-            polls.append(survival_counts.count(self._read_records(), views, is_whole, self._absence(), leaver,
+            polls.append(survival_counts.count(self._read_records(), views, is_whole, self._absence(), self._leavers(),
                                                {host.number for host in self.staying}, self.wrong))
             return polls[-2:] == 2 * polls[-1:] and survival_verdict.is_final(polls[-1])
 

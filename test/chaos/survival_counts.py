@@ -6,10 +6,10 @@ from comparison_counts import History
 from records import error_of, host_of, is_ok
 
 
-def count(records, views, is_whole, absence, leaver, staying, wrong):
-    """`absence` excuses messages from and to the guest. Only the host `leaver` may lose connections and processes."""
-    history = SurvivalHistory([record for record in records if host_of(record.pid) != leaver], views, absence)
-    return (history.counts(is_whole, wrong) | history.connections(leaver) | history.processes(staying)
+def count(records, views, is_whole, absence, leavers, staying, wrong):
+    """`absence` excuses messages from and to guests. Only the hosts `leavers` may lose connections and processes."""
+    history = SurvivalHistory([record for record in records if host_of(record.pid) not in leavers], views, absence)
+    return (history.counts(is_whole, wrong) | history.connections(leavers) | history.processes(staying)
             | history.casts() | history.table(staying))
 
 
@@ -17,8 +17,8 @@ class SurvivalHistory(History):
     def __init__(self, records, views, absence):
         super().__init__(records, views, 0, [absence])
 
-    def connections(self, leaver):
-        return {'nodedowns': sum(record.is_vm and host_of(record.node) != leaver
+    def connections(self, leavers):
+        return {'nodedowns': sum(record.is_vm and host_of(record.node) not in leavers
                                  for record in self._records['nodedown'])}
 
     def processes(self, staying):

@@ -2,6 +2,8 @@
 
 The verdict is the same in every mode: plain OTP is the control, and a loss there fails its case too.
 """
+from typing import NamedTuple
+
 from comparison_verdict import FIRM, FIRM_BETWEEN_CONNECTED_VMS
 
 TRAFFIC = ('broadcasts', 'rpcs', 'casts', 'writes')
@@ -32,3 +34,38 @@ def violations(counts):
 def is_final(counts):
     """Returns whether waiting cannot change the verdict."""
     return any(counts[name] for name in IRREVERSIBLE) or not any(counts[name] for name in LOSSES)
+
+
+# ---- The ordinary day ----
+
+# This alert measures how busy the machine is.
+CLOCK_ALERTS = ('RemoraLoopLate',)
+
+
+class Day(NamedTuple):
+    """The probes are those of the whole day. `diagnoses` has the output of each `doctor` that fails at its end."""
+    passed_probes: int
+    failed_probes: list[str]
+    diagnoses: list[str]
+    alerts: list[dict[str, str]]
+    unscraped: list[str]
+    has_shown_outage: bool
+
+
+def day_violations(day: Day) -> list[str]:
+    found = []
+    if day.failed_probes:
+        found.append(f'{len(day.failed_probes)} probes failed, first: {day.failed_probes[0]}')
+    if not day.passed_probes:
+        found.append('no probe passed')
+    if not day.has_shown_outage:
+        found.append('no alert was pending for some node while DNS failed')
+    return found + unrest(day)
+
+
+def unrest(day: Day) -> list[str]:
+    """Returns the violations that waiting may end. A pending alert counts, as the day is shorter than most `for`."""
+    return ([f'doctor fails:\n{text}' for text in day.diagnoses]
+            + [f'Prometheus does not scrape {name}' for name in day.unscraped]
+            + [f'{alert["alertname"]} is {alert["alertstate"]} for {alert["instance"]}'
+               for alert in day.alerts if alert['alertname'] not in CLOCK_ALERTS])
