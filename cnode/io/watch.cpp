@@ -1,6 +1,7 @@
 #include "io/watch.hpp"
 
 #include "io/descriptor.hpp"
+#include "io/file_poll.hpp"
 #include "os/facilities.hpp"
 
 #include <boost/asio/posix/stream_descriptor.hpp>
@@ -8,11 +9,10 @@
 #include <array>
 #include <cerrno>
 #include <fcntl.h>
-#include <filesystem>
+#include <optional>
 #include <set>
 #include <string_view>
 #include <sys/stat.h>
-#include <tuple>
 #include <unistd.h>
 #include <utility>
 
@@ -23,15 +23,6 @@ constexpr auto gather = std::chrono::milliseconds(20); // a change is often seve
 constexpr auto look_again = std::chrono::seconds(1);   // for a folder that is not there
 constexpr std::string_view exchanged_link = "..data";
 constexpr auto compare_period = std::chrono::milliseconds(200);
-constexpr int unsettled_periods_max = 5; // A file that keeps changing is reported all the same.
-
-auto stamp_of(std::string const& path) {
-  struct stat info {};
-  (void)::stat(path.c_str(), &info);
-  std::error_code missing;
-  return std::tuple(info.st_ino, info.st_size, info.st_ctime,
-                    std::filesystem::last_write_time(path, missing));
-}
 } // namespace
 
 class file_watch::state : public std::enable_shared_from_this<state> {
@@ -47,6 +38,7 @@ public:
   void start() { asio::co_spawn(events_.get_executor(), run(shared_from_this()), rethrow); }
   void stop() {
     changed_ = {};
+    poll_.reset();
     pause_.cancel();
     error_code ignored;
     events_.close(ignored);
@@ -73,19 +65,10 @@ private:
     }
   }
 
-  // Nothing shows when a writer has finished, so a change counts once the file has stayed the same for a period.
   asio::awaitable<void> compare_periodically() {
-    auto const look = [path = folder_ + "/" + name_] { return stamp_of(path); };
-    auto before = co_await files_.run(folder_, look);
-    int unsettled = 0;
-    while (changed_) {
-      co_await sleep(compare_period);
-      if (!changed_) co_return;
-      auto const stamp = co_await files_.run(folder_, look);
-      bool const differs = std::exchange(before, stamp) != stamp;
-      if (differs && ++unsettled < unsettled_periods_max) continue;
-      if (std::exchange(unsettled, 0) > 0) tell();
-    }
+    auto const look = [path = folder_ + "/" + name_] { return read_stamps({path}); };
+    auto known = co_await files_.run(folder_, look);
+    if (changed_) poll_.emplace(events_.get_executor(), files_, std::move(known), compare_period, changed_);
   }
 
   asio::awaitable<bool> open(int fd) {
@@ -177,6 +160,7 @@ private:
   asio::posix::stream_descriptor events_;
   asio::steady_timer pause_;
   std::function<void()> changed_;
+  std::optional<file_poll> poll_;
   std::string folder_;
   std::string name_;
   std::array<char, 16U << 10U> room_{};
