@@ -10,16 +10,17 @@
 
 %% From the companion: the name's host is not known; no epmd there, or one that does not answer as one; the node is not
 %% registered with it; its cluster_id is another; nothing listens; it closed the handshake (most likely the cookies differ) or failed it in one of
-%% the other ways; the connection ended.
+%% the other ways; the connection ended; the port closed it before the first byte, as a proxy does.
 -type connect_error() :: host_unknown | no_epmd | epmd_failed | not_registered | other_cluster | unreachable | handshake_closed
                        | bad_cookie | name_in_use | wrong_name | not_allowed | missing_flags | malformed | bad_name | system_limit
-                       | leaving | connection_closed | badarg | timeout | not_running | atom().
+                       | leaving | connection_closed | closed_unanswered | badarg | timeout | not_running | atom().
 -type start_node_error() :: already_started | bad_name | bad_cookie | no_epmd | {name_taken, node()} | {failed, term()}.
 -type health() :: healthy | isolated.
 
 -define(STOP_MS, 2000).
 %% This VM may have a cookie, a permission or a way to the node that its companion lacks.
--define(VM_MAY_SUCCEED, [handshake_closed, bad_cookie, not_allowed, host_unknown, no_epmd, not_registered, unreachable]).
+-define(VM_MAY_SUCCEED, [handshake_closed, closed_unanswered, bad_cookie, not_allowed, host_unknown, no_epmd,
+                         not_registered, unreachable]).
 
 %% ---- this VM ----------------------------------------------------------------------------------------------------------
 

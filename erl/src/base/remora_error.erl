@@ -90,6 +90,10 @@ text({companion, {timeout, Ms}}) ->
 text({companion, {cookie_mismatch, Node}}) ->
     ["The node ", text_of(Node), " refused the handshake, most likely because its cookie differs. Give both the same one, "
      "with -setcookie, erlang:set_cookie/2 or ~/.erlang.cookie."];
+text({companion, {closed_unanswered, Node, Port}}) ->
+    ["Port ", term(Port), " of ", text_of(Node), " accepts the connection and closes it unanswered. A proxy or "
+     "service mesh must pass that port as well as the VM's: give inet_dist_listen_min and _max a range of "
+     "two ports, and list both."];
 text({companion, {hung, Node}}) ->
     ["The companion ", text_of(Node), " hangs: its port accepts connections, but it does not answer. Resume or restart its "
      "process."];
@@ -251,6 +255,9 @@ text(epmd_failed) -> "The service on the epmd port of the node's host does not a
 text(not_registered) -> "epmd answers, but does not know such a node.";
 text(other_cluster) -> "Its cluster_id or requirements differ from this node's.";
 text(unreachable) -> "Nothing listens at the node's port.";
+text(closed_unanswered) ->
+    "The node's port accepts the connection and closes it unanswered. A proxy or service mesh may not "
+    "pass that port, or only one of the two nodes uses TLS.";
 text(handshake_closed) -> "The node closed the handshake; most likely the cookies differ.";
 text(bad_cookie) -> "The cookies differ.";
 text(name_in_use) -> "Another node with this node's name is connected there. Give one of them another name.";

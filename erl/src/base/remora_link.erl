@@ -8,6 +8,7 @@
 -define(ANY_IPV4, {0, 0, 0, 0}).
 -define(ANY_IPV6, {0, 0, 0, 0, 0, 0, 0, 0}).
 -define(ASK_MS, 2_000). % each question to epmd or the port
+-define(PROXY_MS, 500). % A proxy has this long to close a connection that it does not pass on.
 -define(CLOSE_MS, 200). % Each attempt to close a connection has this long.
 
 %% @doc Takes as long as net_kernel does: net_setuptime, 7 s, where nobody answers. The words are the companion's
@@ -16,15 +17,29 @@
 connect(Node) ->
     case net_kernel:connect_node(Node) of
         true -> ok;
-        false -> {error, why_not(Node)};
+        false ->
+            case why_not(Node) of
+                {closed_unanswered, _Port} -> {error, closed_unanswered};
+                Why -> {error, Why}
+            end;
         ignored -> {error, not_distributed}
     end.
 
-%% @doc OTP says only that it did not connect. A node that listens and yet does not become a peer closed the handshake.
--spec why_not(node()) -> host_unknown | no_epmd | not_registered | unreachable | handshake_closed | bad_name.
+%% @doc OTP says only that it did not connect. A node that listens and yet does not become a peer
+%% closed the handshake. A port that closes before the handshake has begun cannot have compared cookies.
+-spec why_not(node()) -> host_unknown | no_epmd | not_registered | unreachable | handshake_closed | bad_name
+                       | {closed_unanswered, inet:port_number()}.
 why_not(Node) ->
     case open_socket(Node) of
-        {ok, Socket} -> gen_tcp:close(Socket), handshake_closed;
+        {ok, Socket, Port} ->
+            %% Some proxies wait for a first byte. After this one a node waits for more, also under TLS.
+            _ = gen_tcp:send(Socket, <<22>>),
+            Received = gen_tcp:recv(Socket, 0, ?PROXY_MS),
+            ok = gen_tcp:close(Socket),
+            case Received of
+                {error, Why} when Why =/= timeout -> {closed_unanswered, Port};
+                _ -> handshake_closed
+            end;
         {error, Why} -> Why
     end.
 
@@ -36,7 +51,7 @@ hangs(Node) -> hangs(Node, ?ASK_MS).
 -spec hangs(node(), timeout()) -> boolean().
 hangs(Node, Timeout) ->
     case open_socket(Node) of
-        {ok, Socket} ->
+        {ok, Socket, _Port} ->
             _ = gen_tcp:shutdown(Socket, write),
             Received = gen_tcp:recv(Socket, 0, Timeout),
             ok = gen_tcp:close(Socket),
@@ -58,7 +73,7 @@ open_socket(Name, Host, Address) ->
     case (net_kernel:epmd_module()):port_please(Name, Address, ?ASK_MS) of
         {port, Port, _} ->
             case gen_tcp:connect(Address, Port, [{active, false}], ?ASK_MS) of
-                {ok, _} = Opened -> Opened;
+                {ok, Socket} -> {ok, Socket, Port};
                 {error, _} -> {error, unreachable}
             end;
         _ -> % erl_epmd says noport for both

@@ -196,6 +196,7 @@ why_unreachable(Node) ->
 why_unreachable(Node, IfItListens) ->
     case remora_link:why_not(Node) of
         handshake_closed -> IfItListens;
+        {closed_unanswered, Port} -> {closed_unanswered, Node, Port};
         _ -> {unreachable, Node}
     end.
 

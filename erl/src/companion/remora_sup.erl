@@ -42,6 +42,7 @@
                      | {companion, {not_started, term()}}
                      | {companion, {timeout, Ms :: pos_integer()}}
                      | {companion, {tls, node(), binary()}}
+                     | {companion, {closed_unanswered, node(), inet:port_number()}}
                      | {companion, {cookie_mismatch | hung | unreachable | no_door | not_owner | too_old, node()}}
                      | {companion, {protocol, Found :: term(), Wanted :: pos_integer()}}
                      | {companion, {lost, node(), term()}}

@@ -355,6 +355,8 @@ fn reason_in_words(reason: String) -> String {
     "cookie_mismatch" -> "its cookie differs"
     "handshake_closed" ->
       "it closed the handshake; check the cookie and, with TLS, the certificates"
+    "closed_unanswered" ->
+      "its port closes connections unanswered; a proxy may not pass that port"
     "name_in_use" -> "another node with this one's name is connected to it"
     _ -> reason
   }
