@@ -14,6 +14,7 @@
 #include "io/cookie.hpp"
 #include "io/epmd.hpp"
 #include "io/resolve.hpp"
+#include "io/tls.hpp"
 
 #include <fmt/format.h>
 
@@ -42,6 +43,17 @@ finding check_cookie(client_options const& o) {
     return {"cookie", health::ill, cookie.error(),
             "put the cluster's cookie in a file that only this user can read"};
   return {"cookie", health::well, "found, and private to this user"};
+}
+
+// It needs no connection, so it still works after an expiry. The node reports on its own certificates.
+void check_own_chain(client_options const& o, std::vector<finding>& out) {
+  auto const tls = read_tls(o.tls);
+  if (!tls || !*tls) return; // The visit reports options that are wrong.
+  auto const first = io::own_expiry(**tls);
+  if (!first) return out.push_back({"TLS files", health::ill, first.error()});
+  bool const is_due = dist::due_warning(first->seconds_left()).has_value();
+  out.push_back({"TLS files", is_due ? health::ill : health::well, "this command's " + first->describe(),
+                 is_due ? todo_for("certificate_ends") : std::string()});
 }
 
 finding check_descriptors() {
@@ -124,6 +136,18 @@ node::task<finding> check_standby(node::self me, client_options o, std::string n
   co_return found;
 }
 
+std::string todo_for_failure(visit::failure cause, bool follows_vm) {
+  switch (cause) {
+  case visit::failure::unanswered: return todo_for(node::closed_unanswered);
+  case visit::failure::refused: return "both sides need certificates that are valid for each other";
+  case visit::failure::expired: return todo_for("certificate_ends");
+  case visit::failure::other: break;
+  }
+  return follows_vm ? "read the VM's log"
+                    : "check the cookie, then TLS, then whether the node is hung; a hung VM's companion "
+                      "still answers";
+}
+
 // Adds what the node and its peers report. For a VM with a companion, it returns that companion instead.
 std::optional<std::string> ask_nodes(client_options const& o, std::string const& node, bool follows_vm,
                                      std::vector<finding>& out) {
@@ -131,10 +155,7 @@ std::optional<std::string> ask_nodes(client_options const& o, std::string const&
   visit guest(o, node);
   if (follows_vm) guest.trust_cookie();
   guest.on_failure([&](std::string const& why) {
-    out.push_back({"connection", health::ill, why,
-                   follows_vm ? "read the VM's log"
-                              : "check the cookie, then TLS, then whether the node is hung; a hung VM's "
-                                "companion still answers"});
+    out.push_back({"connection", health::ill, why, todo_for_failure(guest.cause(), follows_vm)});
   });
   guest.run([&](node::self me) -> node::task<int> {
     out.push_back({"connection", health::well, "it accepts the cookie and answers"});
@@ -194,7 +215,9 @@ int doctor(client_options const& o, std::string const& node) {
   if (node.find('@') == std::string::npos)
     return refused(fmt::format("{} is not a valid node name; a node name is NAME@HOST", node), exit_usage);
   std::string const host(base::host_of(node));
-  std::vector<finding> found{check_descriptors(), check_cookie(o), check_host(o, host)};
+  std::vector<finding> found{check_descriptors(), check_cookie(o)};
+  check_own_chain(o, found);
+  found.push_back(check_host(o, host));
   if (found.back().is == health::well && o.port == 0) found.push_back(check_epmd(o, host));
   if (found.back().is == health::well) check_node_and_companion(o, node, found);
   print_findings(o, found);
@@ -204,6 +227,7 @@ int doctor(client_options const& o, std::string const& node) {
 int doctor_here(client_options o, std::string usual_node) {
   std::vector<finding> found{check_descriptors(), check_cookie(o), check_epmd(o, "127.0.0.1"),
                              check_host(o, short_host())};
+  check_own_chain(o, found);
   int const code = exit_code_of(found);
   if (usual_node.empty())
     if (auto const here = find_node_here(o, usual_node); !here)

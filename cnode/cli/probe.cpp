@@ -9,6 +9,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <optional>
 
 namespace remora::cli {
 
@@ -73,6 +74,13 @@ node::task<reasons> other_problems(probing p) {
   co_return out;
 }
 
+// All nodes share a refused certificate, and keep serving on their open connections. A restart cannot help, and a restarted
+// node could not connect. After an expiry, a node that cannot be asked whether it is ready therefore counts as ready.
+bool excuses(probe_options const& how, visit::failure cause) {
+  if (how.alive) return cause == visit::failure::refused || cause == visit::failure::expired;
+  return !how.healthy && cause == visit::failure::expired;
+}
+
 int say(client_options const& o, std::string const& node, std::string_view what, reasons const& why,
         reasons const& problems = {}) {
   if (o.json) {
@@ -97,19 +105,24 @@ int probe(client_options o, std::string node, probe_options const& how) {
   if (node.empty())
     if (auto const found = find_node_here(o, node); !found) return refused(found.error());
   visit one(o, node);
-  one.on_failure([&](std::string const& why) { (void)say(o, node, what, {why}); });
-  return one.run([&](node::self me) -> node::task<int> {
+  std::optional<std::string> failure;
+  one.on_failure([&](std::string const& why) { failure = why; });
+  if (!how.alive) one.outlast_expiry();
+  int const code = one.run([&](node::self me) -> node::task<int> {
     probing const p{.me = me, .options = o, .node = node, .how = how};
     if (!how.alive) {
       auto why = co_await why_not_ready(p);
       reasons problems;
       if (why.empty()) problems = co_await other_problems(p);
+      if (!one.outlasted().empty()) problems.push_back("new TLS connections fail: " + one.outlasted());
       if (how.healthy) why.insert(why.end(), problems.begin(), problems.end());
       co_return say(o, node, what, why, problems);
     }
     auto const answer = co_await ask_presence(me, o, node);
     co_return say(o, node, what, answer ? reasons{} : reasons{"it does not answer"});
   });
+  if (!failure) return code;
+  return excuses(how, one.cause()) ? say(o, node, what, {}, {*failure}) : say(o, node, what, {*failure});
 }
 
 } // namespace remora::cli

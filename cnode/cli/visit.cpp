@@ -121,7 +121,9 @@ int ask_as_owner(client_options const& o, std::string const& node, etf::term con
                  base::duration time, std::function<int(node::call_result const&)> const& say) {
   auto const token = owner_token(o, node);
   if (!token) return refused(token.error() + ". For a VM, name its companion, such as app_remora@HOST");
-  return visit(o, node).run([&](node::self me) -> node::task<int> {
+  visit one(o, node);
+  one.outlast_expiry();
+  return one.run([&](node::self me) -> node::task<int> {
     auto const owned = etf::make(etf::tup(etf::am("owner"), *token, *request));
     co_return say(co_await me.call(node::destination("remora", node), owned, time));
   });
@@ -155,9 +157,37 @@ void print_foreign(std::string_view text) {
   }
 }
 
+// An alert need not say that the cause is an expiry, so io::tls adds that of this side's own chain.
+visit::failure classify(std::string_view why) {
+  auto const has = [why](std::string_view words) { return why.find(words) != std::string_view::npos; };
+  if (has(dist::closed_unanswered_text)) return visit::failure::unanswered;
+  if (!has(dist::refused_by_us) && !has(dist::refused_by_peer)) return visit::failure::other;
+  return has(" expired") ? visit::failure::expired : visit::failure::refused;
+}
+
 } // namespace
 
 int visit::run(std::function<node::task<int>(node::self)> const& work, exit_code interrupted) {
+  int code = attempt(work, interrupted, false);
+  if (!has_tried_ || connected_) return code;
+  cause_ = classify(why_);
+  if (cause_ == failure::expired && outlasts_expiry_) {
+    outlasted_ = std::exchange(why_, {});
+    code = attempt(work, interrupted, true);
+    if (!has_tried_ || connected_) return code;
+    if (why_ == io::lacks_owner_socket)
+      why_ = outlasted_;
+    else
+      cause_ = failure::other;
+  }
+  if (!failed_) return refused(no_connection());
+  failed_(no_connection());
+  return exit_failed;
+}
+
+int visit::attempt(std::function<node::task<int>(node::self)> const& work, exit_code interrupted,
+                   bool by_owner_socket) {
+  has_tried_ = false;
   if (!etf::is_node_text(node_))
     return refused(fmt::format("{} is not a valid node name; a node name is NAME@HOST", node_), exit_usage);
   auto cookie = io::find_cookie(options_.cookie_file);
@@ -188,7 +218,8 @@ int visit::run(std::function<node::task<int>(node::self)> const& work, exit_code
               .pg_scopes = {},
               .registry = {},
               .listener_users = users,
-              .is_command = true});
+              .is_command = true,
+              .dials_owner_socket = by_owner_socket});
   us.warn_of_slow_handlers({});
   us.on_event([this](io::event const& e) { hear(e); });
   int code = interrupted;
@@ -203,8 +234,8 @@ int visit::run(std::function<node::task<int>(node::self)> const& work, exit_code
   });
   if (auto const ended = us.run(); ended.status == run_status::bad_tls)
     return refused(ended.detail, exit_usage);
-  if (!connected_ && failed_) return failed_(no_connection()), exit_failed;
-  return connected_ ? code : refused(no_connection());
+  has_tried_ = true;
+  return code;
 }
 
 void visit::hear(io::event const& e) {
@@ -215,7 +246,8 @@ void visit::hear(io::event const& e) {
   if (e.name != "handshake_failed" && e.name != "dial_failed") return;
   if (!why_.empty()) return; // the first cause
   for (auto const& [key, value] : e.fields)
-    if ((key == "reason" || key == "detail") && !value.empty()) why_ += (why_.empty() ? "" : ": ") + value;
+    if ((key == "reason" || key == "detail") && !value.empty() && value != node::closed_unanswered)
+      why_ += (why_.empty() ? "" : ": ") + value;
   handshake_ = e.name == "handshake_failed";
 }
 
@@ -223,7 +255,9 @@ std::string visit::no_connection() const {
   auto text =
       fmt::format("cannot connect to {}: {}", node_, why_.empty() ? "it did not answer in time" : why_);
   bool const is_closed = handshake_ && why_.starts_with("connection_closed");
-  if (is_closed && is_cookie_trusted_)
+  if (cause_ == failure::unanswered && !over_tls_)
+    text += " (see --dist-tls-optfile)";
+  else if (is_closed && is_cookie_trusted_ && cause_ == failure::other)
     text =
         fmt::format("{} closed the connection during the handshake, although its VM answers; the VM may be "
                     "replacing it, so try again",

@@ -10,6 +10,7 @@
 #include "io/event.hpp"
 #include "node/process.hpp"
 
+#include <cstdint>
 #include <functional>
 #include <optional>
 #include <string>
@@ -49,10 +50,24 @@ public:
   void on_failure(std::function<void(std::string const& why)> told) { failed_ = std::move(told); }
   // The node's VM has just accepted the cookie, so a failure does not blame it.
   void trust_cookie() { is_cookie_trusted_ = true; }
+  // If TLS fails because of an expiry, it tries the node's UNIX socket for commands (io/owner_socket.hpp).
+  void outlast_expiry() { outlasts_expiry_ = true; }
   // What `work` answers is the exit code; without a connection it is never asked, and why is said.
   int run(std::function<node::task<int>(node::self)> const& work, exit_code interrupted = exit_failed);
 
+  enum class failure : std::uint8_t {
+    other,
+    unanswered, // The port closed the connection before its first byte.
+    refused,    // The node answered the TLS handshake, and one side refused the other.
+    expired,    // The same, because a certificate or a revocation list has expired.
+  };
+  failure cause() const { return cause_; }
+  // The refusal that outlast_expiry() has got around, or an empty text.
+  std::string const& outlasted() const { return outlasted_; }
+
 private:
+  int attempt(std::function<node::task<int>(node::self)> const& work, exit_code interrupted,
+              bool by_owner_socket);
   void hear(io::event const& e);
   std::string no_connection() const;
 
@@ -61,6 +76,10 @@ private:
   std::string own_host_; // In the name of this command.
   std::string why_;
   std::function<void(std::string const&)> failed_{};
+  std::string outlasted_;
+  failure cause_ = failure::other;
+  bool outlasts_expiry_ = false;
+  bool has_tried_ = false; // Its options were valid, so it has dialled.
   bool handshake_ = false;
   bool connected_ = false;
   bool over_tls_ = false;

@@ -3,6 +3,7 @@
 //   hello                    {ok, #{protocol, version, node, creation, scopes, os_pid, owner}}: whether the asking node is
 //   {connect, Node}          ok | {error, Reason}: one word, what the dial or the handshake ended with
 //                              host_unknown, no_epmd, epmd_failed, not_registered, other_cluster, unreachable; timeout;
+//                              closed_unanswered (before the first byte, as a proxy does),
 //                              handshake_closed (most likely the cookies differ), bad_cookie, wrong_name, not_allowed,
 //                              name_in_use (there, by a node that lives), missing_flags, malformed; bad_name,
 //                              system_limit, leaving, connection_closed

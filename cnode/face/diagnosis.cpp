@@ -18,8 +18,8 @@ namespace {
 
 constexpr std::int64_t days_left_min = 14;
 constexpr std::size_t visible_peers_large = 31; // That is 16 VMs with their companions.
-constexpr double probes_lost_max = 0.5;   // of all: datagrams do not come through
-constexpr std::int64_t probes_judged = 5; // fewer say nothing
+constexpr double probes_lost_max = 0.5;         // of all: datagrams do not come through
+constexpr std::int64_t probes_judged = 5;       // fewer say nothing
 
 std::string_view name_of(health h) {
   switch (h) {
@@ -145,7 +145,24 @@ void examine_entities(etf::view kind, std::vector<finding>& out) {
                              hosts.empty() ? "there is no host" : name_a_few(hosts))});
 }
 
+// One that has expired is among the node's problems.
+void examine_certificate(etf::view tls, std::vector<finding>& out) {
+  if (tls.empty() || is_true(tls, "expired")) return;
+  bool const is_due = number_of(tls, "days_left") < days_left_min;
+  out.push_back({"certificate", is_due ? health::ill : health::well, describe_certificate(tls),
+                 is_due ? "issue a new one; the node reloads it automatically" : ""});
+}
+
 } // namespace
+
+// Older nodes report only their own certificate, and not its name.
+std::string describe_certificate(etf::view tls) {
+  auto name = text_of(tls, "certificate");
+  if (name.empty()) name = "certificate";
+  auto const until = text_of(tls, "certificate_until");
+  if (is_true(tls, "expired")) return fmt::format("its {} expired at {}", name, until);
+  return fmt::format("its {} expires in {} days, at {}", name, number_of(tls, "days_left"), until);
+}
 
 std::vector<finding> examine(etf::view report, etf::view views) {
   std::vector<finding> out;
@@ -154,18 +171,15 @@ std::vector<finding> examine(etf::view report, etf::view views) {
   for (auto const w : items_of(report, "warnings"))
     if (auto const event = text_of(w, "event"); event == "own_host" || event == "name_in_use")
       out.push_back({"its name", health::ill, text_of(w, "text")});
+    else if (event == "port_range") // It is no fault where all ports are open.
+      out.push_back({"port range", health::well, text_of(w, "text")});
   if (auto const m = part_of(report, "membership"); !m.empty()) examine_membership(m, out);
   examine_views(views, out);
   examine_voters(part_of(report, "election"), out);
   for (auto const kind : items_of(report, "entities")) examine_entities(kind, out);
   examine_size(report, out);
   examine_address_family(part_of(report, "vm"), out);
-  if (auto const tls = part_of(report, "tls"); !tls.empty()) {
-    auto const left = number_of(tls, "days_left");
-    out.push_back({"certificate", left < days_left_min ? health::ill : health::well,
-                   fmt::format("it is valid for another {} days", left),
-                   left < days_left_min ? "issue a new one; the node reloads it automatically" : ""});
-  }
+  examine_certificate(part_of(report, "tls"), out);
   return out;
 }
 

@@ -20,6 +20,7 @@ struct finding {
 };
 
 std::vector<finding> examine(etf::view report, etf::view views);
+std::string describe_certificate(etf::view tls); // It takes that part of a report.
 
 sheet show_findings(std::vector<finding> const& all);
 etf::term findings_term(std::vector<finding> const& all); // for --json

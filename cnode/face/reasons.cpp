@@ -31,6 +31,11 @@ constexpr std::array reasons_known{
            "give both the same --cluster-id and --require, or remove it from the discovery source"},
     reason{"timeout", "it did not answer in time", "check for dropped packets or a hung node"},
     // The handshake came to nothing.
+    reason{"closed_unanswered",
+           "its port, or its companion's, accepts connections and closes them unanswered",
+           "a proxy or service mesh must pass the ports of both VM and companion, which inet_dist_listen_min "
+           "and "
+           "_max fix; without one, check that both nodes or neither use TLS"},
     reason{"handshake_closed", "it closed the connection during the handshake",
            "the cookies most likely differ; give both nodes the same one"},
     reason{"bad_cookie", "the cookies differ", "give both nodes the same cookie"},
@@ -75,6 +80,8 @@ constexpr std::array reasons_known{
            "the losing process should register again, or continue without the name"},
     reason{"membership_refused", "its datagrams use a different key",
            "give all nodes the same cookie, or the same key file"},
+    reason{"certificate_ends", "a certificate in this node's chain expires soon, or has expired",
+           "renew it; nodes reload their files and keep their open connections, so do not restart them"},
     reason{"own_host", "this node's host name does not lead to this machine",
            "give the node a name with an address of this machine"},
     reason{"process_crashed", "a native process crashed", "see its exit reason in the log"},

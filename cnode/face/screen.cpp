@@ -1,6 +1,7 @@
 #include "face/screen.hpp"
 
 #include "face/comparison.hpp"
+#include "face/diagnosis.hpp"
 #include "face/entity_screen.hpp"
 #include "face/reading.hpp"
 #include "face/reasons.hpp"
@@ -61,8 +62,7 @@ void put_head(etf::view r, sheet& to) {
                         is_true(vm, "silent") ? ", which does not answer" : ""),
             is_true(vm, "silent") ? paint::bad : paint::plain);
   if (auto const tls = part_of(r, "tls"); !tls.empty())
-    to.line(fmt::format("  its certificate expires in {} days", number_of(tls, "days_left")),
-            number_of(tls, "days_left") < 14 ? paint::bad : paint::plain);
+    to.line("  " + describe_certificate(tls), number_of(tls, "days_left") < 14 ? paint::bad : paint::plain);
 }
 
 // Of a counter: since the connection is there, or in each second since `before`.

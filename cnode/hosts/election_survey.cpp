@@ -18,10 +18,10 @@ namespace {
 
 using raft::inquiry_outcome;
 
-// Only a node that runs can end a dial in one of these ways.
-constexpr std::array<std::string_view, 9> refusal_words{"bad_cookie", "handshake_closed", "other_cluster",
-                                                        "tls",        "wrong_name",       "not_allowed",
-                                                        "not_proved", "name_in_use",      "foreign_user"};
+// Only a node that runs can end a dial in one of these ways, or a proxy that may hide one.
+constexpr std::array<std::string_view, 10> refusal_words{
+    "bad_cookie",  "handshake_closed", "other_cluster", "tls",          "wrong_name",
+    "not_allowed", "not_proved",       "name_in_use",   "foreign_user", node::closed_unanswered};
 
 // Only epmd's own word suggests that a node does not run. A closed port may be a firewall, or an epmd that has exited.
 raft::inquiry_answer read_failed_dial(raft::inquiry const& what, node::no_connection const& why) {

@@ -4,6 +4,7 @@
 #include "base/origins.hpp"
 #include "io/clock.hpp"
 #include "io/descriptor.hpp"
+#include "io/owner_socket.hpp"
 #include "io/resolve.hpp"
 #include "io/silence.hpp"
 #include "io/sockets.hpp"
@@ -11,6 +12,8 @@
 #include "os/system.hpp"
 
 #include <boost/asio/socket_base.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
@@ -56,6 +59,7 @@ struct driver::session : std::enable_shared_from_this<session> {
   asio::steady_timer wake_reader; // sleeps while the core does not want to read
   asio::steady_timer last_words;  // running once it is hung up, or broken and not read
   asio::steady_timer write_retry;
+  std::string if_unanswered; // What a close means, from a plain dial until the peer's first byte.
   bool will_retry_write = false;
   bool waiting_to_write = false;
   bool hung_up = false;
@@ -92,6 +96,8 @@ void driver::serve(tcp::acceptor acceptor) {
   acceptor_.emplace(std::move(acceptor));
   asio::co_spawn(context_, accept_loop(), rethrow);
 }
+
+void driver::serve_owner(tcp::socket socket) { take({.stream = io::stream(std::move(socket))}, {}); }
 
 void driver::know_port(std::string node, std::uint16_t port, std::optional<asio::ip::address> address) {
   known_ = {std::move(node), port};
@@ -200,6 +206,7 @@ asio::awaitable<void> driver::reach(node::connection_id id, std::string node, st
   };
   auto found = co_await find(node, given_port);
   if (!found.error.empty()) co_return fail(std::move(found.error), found.word);
+  if (options_.dials_owner_socket) co_return reach_by_owner_socket(id, node, found.port);
   // A host whose epmd has answered is not silent.
   auto connecting = options_.peer_port ? connect_for(node, found.addresses, found.port, options_.source)
                                        : connect_any(found.addresses, found.port, options_.source);
@@ -223,14 +230,46 @@ asio::awaitable<void> driver::reach(node::connection_id id, std::string node, st
   if (options_.tls == nullptr) {
     made.stream.emplace(std::move(c.socket));
   } else {
-    auto securing = secure(std::move(c.socket), std::move(node));
+    auto securing = secure(std::move(c.socket), node);
     made = co_await std::move(securing);
   }
+  if (made.is_closed_unanswered)
+    co_return fail(describe_unanswered(node, found.port), node::closed_unanswered);
   if (!made.stream) co_return fail(std::move(made.error), "tls");
   core_.dialled(id, static_cast<std::uint32_t>(entropy()), now(), to, std::move(made.chain), std::move(pass),
                 std::move(made.check_name));
-  if (core_.connection(id) != nullptr) open(id, std::move(*made.stream));
+  if (core_.connection(id) != nullptr) {
+    auto const s = open(id, std::move(*made.stream));
+    if (options_.tls == nullptr) s->if_unanswered = describe_unanswered(node, found.port);
+  }
   settle();
+}
+
+void driver::reach_by_owner_socket(node::connection_id id, std::string const& node, std::uint16_t port) {
+  auto socket = dial_owner_socket(context_, node, port);
+  if (socket.is_open()) {
+    core_.dialled(id, static_cast<std::uint32_t>(entropy()), now(), {}, {}, options_.pass_for(node, port),
+                  {});
+    if (core_.connection(id) != nullptr) open(id, io::stream(std::move(socket)));
+  } else {
+    core_.dial_failed(id, std::string(lacks_owner_socket), now());
+  }
+  settle();
+}
+
+std::string driver::describe_unanswered(std::string const& node, std::uint16_t port) const {
+  return fmt::format("port {} of {} {}; a proxy or service mesh may not pass that port, or {}", port, node,
+                     dist::closed_unanswered_text,
+                     options_.tls != nullptr ? "its distribution may be plain"
+                                             : "it speaks TLS and this node does not");
+}
+
+// In TLS 1.3 only the client can be refused after its part of the handshake, so an alert here is about that role.
+void driver::report_closed(session const& s, error_code const& ec) {
+  if (!s.if_unanswered.empty() && is_closed_by_peer(ec))
+    return core_.closed(s.id, s.if_unanswered, now(), node::closed_unanswered);
+  core_.closed(
+      s.id, options_.tls != nullptr ? options_.tls->explain_alert(describe(ec), false) : describe(ec), now());
 }
 
 // Where it listens, if it is one to be met.
@@ -301,9 +340,10 @@ asio::awaitable<void> driver::read_loop(session_ptr s) {
     auto [ec, count] = co_await s->stream.async_read_some(room);
     if (s->hung_up) co_return co_await await_end(std::move(s), ec);
     if (ec) {
-      core_.closed(s->id, describe(ec), now());
+      report_closed(*s, ec);
       finish(*s);
     } else {
+      s->if_unanswered.clear();
       core_.received(s->id, count, now());
     }
     settle();

@@ -36,6 +36,7 @@ struct driver_options {
   std::optional<asio::ip::address> source{};
   // What to send after this node's name to a node of this machine (node::command_pass).
   std::function<std::string(std::string const& node, std::uint16_t port)> pass_for{};
+  bool dials_owner_socket = false; // See runtime_options.
 };
 
 // Where a node listens in a cluster without epmd.
@@ -49,7 +50,8 @@ public:
   driver(driver const&) = delete;
   driver& operator=(driver const&) = delete;
 
-  void serve(tcp::acceptor acceptor); // accepts from now on
+  void serve(tcp::acceptor acceptor);   // accepts from now on
+  void serve_owner(tcp::socket socket); // Takes a connection from the owner's socket.
   void settle(); // after the core was touched from outside: carries out, flushes, arms the timer
   // Of one node of this machine: nobody is asked for it any more. With an address, its host is not resolved.
   void know_port(std::string node, std::uint16_t port, std::optional<asio::ip::address> address = {});
@@ -73,11 +75,14 @@ private:
   void take(tls::greeted made, std::vector<std::uint8_t> const& from);
   asio::awaitable<void> dial(node::connection_id id, std::string node, std::uint16_t given_port);
   asio::awaitable<void> reach(node::connection_id id, std::string node, std::uint16_t given_port);
+  void reach_by_owner_socket(node::connection_id id, std::string const& node, std::uint16_t port);
   asio::awaitable<lookup_result> find(std::string node, std::uint16_t given_port);
   asio::awaitable<void> read_loop(session_ptr s);
   asio::awaitable<void> write_when_ready(session_ptr s);
   asio::awaitable<void> await_end(session_ptr s, error_code end);
   asio::awaitable<tls::greeted> secure(tcp::socket socket, std::string node);
+  std::string describe_unanswered(std::string const& node, std::uint16_t port) const;
+  void report_closed(session const& s, error_code const& ec);
   session_ptr open(node::connection_id id, io::stream stream);
   bool read_soon(session& s);
   void flush(session& s);

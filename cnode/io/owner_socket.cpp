@@ -13,6 +13,7 @@
 #include <cerrno>
 #include <charconv>
 #include <cstring>
+#include <fcntl.h>
 #include <memory>
 #include <poll.h>
 #include <unistd.h>
@@ -31,6 +32,21 @@ constexpr auto file_check_period = std::chrono::seconds(2);
 // A long name is cut, so the port comes first: it alone tells apart nodes of one address.
 std::string name_of(std::string const& node, std::uint16_t port) { return fmt::format("{}/{}", port, node); }
 
+// nodes_here() skips this name, because it does not begin with a port.
+std::string commands_name_of(std::string const& node, std::uint16_t port) {
+  return "c" + name_of(node, port);
+}
+
+// Reading and writing are the same for all stream sockets, and the driver ignores the failure of a TCP option.
+tcp::socket as_tcp(asio::any_io_executor const& executor, int local) {
+  tcp::socket out(executor);
+  int const copy = ::fcntl(local, F_DUPFD_CLOEXEC, 0);
+  error_code ec;
+  if (copy >= 0) out.assign(tcp::v4(), copy, ec);
+  if (ec) ::close(copy);
+  return out;
+}
+
 // Whoever is at the other end is of our user, or root.
 bool is_of_ours(int socket) {
   auto const user = os::peer_user(socket);
@@ -43,11 +59,10 @@ bool may_ask(int socket) { return ::geteuid() == 0 || is_of_ours(socket); }
 struct owner_listener {
   protocol::acceptor acceptor;
   std::string name;
-  std::string answer; // The token, and then the node's whole name.
+  std::function<void(protocol::socket)> take;
   os::name_claim claim{};
 };
 
-// The answer always fits into the socket's buffer, so nobody is waited for.
 asio::awaitable<void> serve(std::shared_ptr<owner_listener> listener) {
   auto& acceptor = listener->acceptor;
   auto const executor = co_await asio::this_coro::executor;
@@ -60,10 +75,7 @@ asio::awaitable<void> serve(std::shared_ptr<owner_listener> listener) {
       co_await pause.async_wait(as_result);
       continue;
     }
-    if (!is_of_ours(socket.native_handle())) continue;
-    error_code ignored;
-    socket.non_blocking(true, ignored);
-    socket.write_some(asio::buffer(listener->answer), ignored);
+    if (is_of_ours(socket.native_handle())) listener->take(std::move(socket));
   }
 }
 
@@ -97,6 +109,16 @@ asio::awaitable<void> keep_open(std::shared_ptr<owner_listener> listener, error_
   }
 }
 
+base::result<void, std::string> open_listener(owner_listener wanted,
+                                              owner_socket::failure_handler on_failure) {
+  auto const listener = std::make_shared<owner_listener>(std::move(wanted));
+  auto const failure = start_serving(listener);
+  asio::co_spawn(listener->acceptor.get_executor(), keep_open(listener, failure, std::move(on_failure)),
+                 rethrow);
+  if (failure) return {boost::system::in_place_error, describe_failure(failure)};
+  return {boost::system::in_place_value};
+}
+
 // Releases before 0.4 send only the token. Returns nothing if the node hangs.
 std::optional<std::string> read_owner_answer(int socket) {
   std::array<char, 2'048> room{};
@@ -114,12 +136,31 @@ std::optional<std::string> read_owner_answer(int socket) {
 base::result<void, std::string> owner_socket::open(asio::io_context& context, std::string const& node,
                                                    std::uint16_t port, std::string token,
                                                    failure_handler on_failure) {
-  auto const listener = std::make_shared<owner_listener>(
-      owner_listener{protocol::acceptor(context), name_of(node, port), std::move(token) + node});
-  auto const failure = start_serving(listener);
-  asio::co_spawn(context, keep_open(listener, failure, std::move(on_failure)), rethrow);
-  if (failure) return {boost::system::in_place_error, describe_failure(failure)};
-  return {boost::system::in_place_value};
+  // The answer always fits into the socket's buffer, so nobody is waited for.
+  auto give = [answer = std::move(token) + node](protocol::socket socket) {
+    error_code ignored;
+    socket.non_blocking(true, ignored);
+    socket.write_some(asio::buffer(answer), ignored);
+  };
+  return open_listener({protocol::acceptor(context), name_of(node, port), std::move(give)},
+                       std::move(on_failure));
+}
+
+base::result<void, std::string> owner_socket::open_for_commands(asio::io_context& context,
+                                                                std::string const& node, std::uint16_t port,
+                                                                std::function<void(tcp::socket)> take) {
+  auto hand_over = [take = std::move(take)](protocol::socket socket) {
+    if (auto converted = as_tcp(socket.get_executor(), socket.native_handle()); converted.is_open())
+      take(std::move(converted));
+  };
+  return open_listener({protocol::acceptor(context), commands_name_of(node, port), std::move(hand_over)}, {});
+}
+
+// Even root dials no other user's socket, because the side that connects proves the cookie first.
+tcp::socket dial_owner_socket(asio::io_context& context, std::string const& node, std::uint16_t port) {
+  descriptor const socket(os::connect_to_name(commands_name_of(node, port)));
+  if (socket.number < 0 || !is_of_ours(socket.number)) return tcp::socket(context);
+  return as_tcp(context.get_executor(), socket.number);
 }
 
 base::result<std::string, std::string> ask_owner_token(std::string const& node, std::uint16_t port) {

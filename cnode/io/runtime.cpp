@@ -141,6 +141,7 @@ io::driver_options runtime::parts::dialling_options() {
     auto const there = io::listeners();
     return there && io::belongs_to(*there, at, options.listener_users);
   };
+  out.dials_owner_socket = options.is_command && options.dials_owner_socket;
   if (options.is_command)
     out.pass_for = [this](std::string const& node, std::uint16_t at) {
       auto const token = io::ask_owner_token(node, at);
@@ -192,6 +193,7 @@ void runtime::parts::end() {
   if (acceptor) acceptor->close(ignored);
   if (registration) registration->stop();
   if (web) web->stop();
+  takes_commands.reset();
   driver.stop();
   if (on_end) io::asio::post(context, [this] { on_end(result); });
   running.reset();
@@ -522,6 +524,14 @@ void runtime::parts::serve_owner() {
   core.set_owner_token(token);
   auto const warn = [this](std::string const& why) { tell({io::level::warning, "owner_socket", why, {}}); };
   if (auto const opened = io::owner_socket::open(context, options.name, port, std::move(token), warn);
+      !opened)
+    warn(opened.error());
+  if (!tls) return;
+  takes_commands = std::make_shared<bool>();
+  auto take = [this, wanted = std::weak_ptr(takes_commands)](io::tcp::socket socket) {
+    if (!wanted.expired()) driver.serve_owner(std::move(socket));
+  };
+  if (auto const opened = io::owner_socket::open_for_commands(context, options.name, port, std::move(take));
       !opened)
     warn(opened.error());
 }

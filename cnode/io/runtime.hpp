@@ -98,6 +98,8 @@ struct runtime_options {
   // True for a short-lived client: it proves to the same user's nodes on this machine that it is their owner's, so that they
   // admit it whatever their VMs allow. Getting that proof from a node that hangs blocks for up to a second.
   bool is_command = false;
+  // Of such a client under TLS: it dials the node's UNIX socket for commands instead of its port (io/owner_socket.hpp).
+  bool dials_owner_socket = false;
   // As OTP's kernel parameter. Explicit connects, discovery and elections dial whatever it says.
   node::auto_connect dist_auto_connect = node::auto_connect::always;
 };

@@ -169,7 +169,8 @@ struct runtime::parts {
   io::asio::steady_timer loop_timer{context};
   std::shared_ptr<io::datagram_socket> datagrams;
   std::optional<io::file_watch> keys_watch;
-  std::string keys_path; // that it watches
+  std::shared_ptr<bool> takes_commands; // In a shared context, the owner's sockets outlive the node.
+  std::string keys_path;                // that it watches
   io::state_files state_files{context};
   std::string database_url;
   std::shared_ptr<std::optional<io::postgres_pool>> const database =

@@ -1,6 +1,7 @@
 #include "io/stream.hpp"
 
 #include "dist/proved_names.hpp"
+#include "io/tls_expiry.hpp"
 
 #include <boost/asio/post.hpp>
 #include <boost/asio/ssl/error.hpp>
@@ -118,13 +119,25 @@ std::string_view advice_for(long verdict) {
   default: return {};
   }
 }
+
+// After a failed verification, OpenSSL keeps the chain as far as it has built it.
+std::string name_expired(SSL const* ssl) {
+  auto const first = first_expiry(SSL_get0_verified_chain(ssl));
+  if (!first.has_passed()) return {};
+  return fmt::format("; {} {}", first.is_root ? "this node's trusted" : "the peer's", first.describe());
+}
 } // namespace
+
+bool is_closed_by_peer(error_code const& ec) {
+  return ec == asio::error::eof || ec == asio::error::connection_reset || ec == asio::error::broken_pipe;
+}
 
 std::string why_refused(SSL* ssl, error_code const& ec) {
   long const verdict = SSL_get_verify_result(ssl);
   if (verdict != X509_V_OK && SSL_get_verify_mode(ssl) != SSL_VERIFY_NONE)
-    return fmt::format("its certificate was refused: {}{}", X509_verify_cert_error_string(verdict),
-                       advice_for(verdict));
+    return fmt::format("{}: {}{}", dist::refused_by_us, X509_verify_cert_error_string(verdict),
+                       verdict == X509_V_ERR_CERT_HAS_EXPIRED ? name_expired(ssl)
+                                                              : std::string(advice_for(verdict)));
   if (ec == asio::error::eof) return "it closed the connection during the TLS handshake";
   return describe(ec);
 }

@@ -82,6 +82,7 @@ private:
 };
 
 bool is_here(tcp::socket const& socket); // Whether its other end is on this machine.
+bool is_closed_by_peer(error_code const& ec);
 
 // `ssl` knows its side, and what to ask of the other one. Nothing but an error: a stream can be made of the two.
 asio::awaitable<error_code> shake_hands(tcp::socket& socket, SSL* ssl);

@@ -8,26 +8,15 @@
 #include <fmt/chrono.h>
 #include <fmt/format.h>
 
-#include <algorithm>
-#include <ctime>
 #include <set>
+#include <utility>
 
 namespace remora::io {
 
 namespace {
 
-// Files behind a link into another folder, or on a server, change without a word.
-constexpr auto renew_time = std::chrono::minutes(10);
-
-std::int64_t end_of(X509 const* certificate) {
-  std::tm at{};
-  if (certificate == nullptr || ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &at) != 1) return 0;
-  return ::timegm(&at);
-}
-
-std::int64_t seconds_until(std::int64_t unix_time) {
-  return unix_time - static_cast<std::int64_t>(std::time(nullptr));
-}
+constexpr auto file_poll_period = std::chrono::seconds(1);
+constexpr auto expiry_check_period = std::chrono::minutes(1);
 
 event tls_event(io::level level, std::string name, std::string text) {
   return {.level = level, .name = std::move(name), .text = std::move(text), .fields = {}};
@@ -50,74 +39,88 @@ tls::made tls::make_contexts(dist::tls_options const& o) {
   auto out = std::make_shared<contexts>();
   out->server = std::move(*server);
   out->client = std::move(*client);
-  out->until = std::min(end_of(SSL_CTX_get0_certificate(out->server.get())),
-                        end_of(SSL_CTX_get0_certificate(out->client.get())));
+  out->of_server = own_expiry(out->server.get(), out->client.get());
+  out->of_client = own_expiry(out->client.get(), out->server.get());
   return {boost::system::in_place_value, std::move(out)};
 }
 
 std::string tls::begin() {
-  auto first = make_contexts(options_);
-  if (!first) return first.error();
-  now_used_ = std::move(**first);
   std::set<std::string> paths;
   for (auto const* const side : {&options_.server, &options_.client}) {
     paths.insert({side->certfile, side->keyfile, side->cacertfile, side->crlfile, side->dhfile});
     for (auto const& other : side->more_identities) paths.insert({other.certfile, other.keyfile});
   }
   paths.erase("");
-  for (auto const& path : paths)
-    watches_.emplace_back(context_.get_executor(), files_, path,
-                          [this] { asio::co_spawn(context_, renew(), rethrow); });
+  auto stamps = read_stamps(paths); // They come first, so that no later change is missed.
+  auto first = make_contexts(options_);
+  if (!first) return first.error();
+  now_used_ = std::move(**first);
+  poll_.emplace(context_.get_executor(), files_, std::move(stamps), file_poll_period, [this] { reload(); });
   warn_of_end();
-  asio::co_spawn(context_, renew_in_time(), rethrow);
+  asio::co_spawn(context_, check_periodically(), rethrow);
   return {};
 }
 
-void tls::reload() { asio::co_spawn(context_, renew(), rethrow); }
+void tls::reload() {
+  file_problem_.clear();
+  asio::co_spawn(context_, renew(), rethrow);
+}
 
-asio::awaitable<void> tls::renew_in_time() {
+asio::awaitable<void> tls::check_periodically() {
   auto const pause = pause_;
   while (true) {
-    pause->expires_after(renew_time);
+    pause->expires_after(expiry_check_period);
     auto [ended] = co_await pause->async_wait(as_result);
     if (ended) co_return;
-    co_await renew();
+    // A cause such as a lack of descriptors can end without a change of the files.
+    if (!file_problem_.empty()) co_await renew();
+    warn_of_end();
   }
 }
 
-// A certificate is often exchanged before its key, or the other way round: between the two they do not fit, and the
-// change of the second is told, too.
+// A certificate and its key are often replaced one after the other, and do not match in between.
 asio::awaitable<void> tls::renew() {
   auto const read = [o = options_] { return make_contexts(o); };
   auto found = co_await files_.run("tls", read);
   if (!found) {
-    told_(tls_event(level::warning, "tls_files",
-                    fmt::format("{}; new connections keep using the previous files", found.error())));
+    if (std::exchange(file_problem_, found.error()) != found.error())
+      told_(tls_event(level::warning, "tls_files",
+                      fmt::format("{}; new connections keep using the previous files", found.error())));
     co_return;
   }
-  bool const other = (*found)->until != now_used_.until;
+  file_problem_.clear();
+  bool const other = (*found)->first() != now_used_.first();
   now_used_ = std::move(**found);
-  if (other) told_(tls_event(level::notice, "tls_files", "new connections use another certificate"));
+  if (!other) co_return;
+  told_(tls_event(level::notice, "tls_files", "new connections use another certificate"));
+  warned_.reset();
   warn_of_end();
 }
 
 otp::about::certificate tls::own_certificate() const {
-  return {.until = fmt::format("{:%Y-%m-%dT%H:%M:%SZ}", fmt::gmtime(now_used_.until)),
-          .days_left = seconds_until(now_used_.until) / 86'400};
+  auto const first = now_used_.first();
+  return {.name = first.certificate,
+          .until = fmt::format("{:%Y-%m-%dT%H:%M:%SZ}", fmt::gmtime(first.at)),
+          .unix_time = first.at,
+          .days_left = first.seconds_left() / 86'400,
+          .has_expired = first.has_passed()};
 }
 
 void tls::warn_of_end() {
-  auto const left = seconds_until(now_used_.until);
-  auto const due = dist::due_warning(left);
+  auto const first = now_used_.first();
+  auto const due = dist::due_warning(first.seconds_left());
   if (due && due != warned_)
-    told_(tls_event(level::warning, "certificate_ends",
-                    left <= 0 ? fmt::format("this node's certificate expired on {:%Y-%m-%d %H:%M} UTC, so no "
-                                            "node can connect; replace it",
-                                            fmt::gmtime(now_used_.until))
-                              : fmt::format("this node's certificate expires on {:%Y-%m-%d %H:%M} UTC, in "
-                                            "less than {} days; replace it",
-                                            fmt::gmtime(now_used_.until), *due)));
+    told_(tls_event(
+        level::warning, "certificate_ends",
+        fmt::format("this node's {}, {}; replace it", first.describe(),
+                    *due == 0 ? "so no node can connect" : fmt::format("in less than {} days", *due))));
   warned_ = due;
+}
+
+std::string tls::explain_alert(std::string why, bool is_server) const {
+  auto const& own = is_server ? now_used_.of_server : now_used_.of_client;
+  if (!why.starts_with(dist::refused_by_peer) || !own.has_passed()) return why;
+  return fmt::format("{}; this node's {}", why, own.describe());
 }
 
 asio::awaitable<tls::greeted> tls::accept(tcp::socket socket) {
@@ -145,7 +148,9 @@ asio::awaitable<tls::greeted> tls::greet(tcp::socket socket, ssl_ptr ssl, std::s
   }
   verify_by(ssl.get(), options_);
   auto const failed = co_await shake_hands(socket, ssl.get());
-  out.error = failed ? why_refused(ssl.get(), failed) : why_group_is_refused(ssl.get(), side);
+  out.error = failed ? explain_alert(why_refused(ssl.get(), failed), dialled.empty())
+                     : why_group_is_refused(ssl.get(), side);
+  out.is_closed_unanswered = is_closed_by_peer(failed) && BIO_number_read(SSL_get_rbio(ssl.get())) == 0;
   auto* const certificate = SSL_get0_peer_certificate(ssl.get());
   if (out.error.empty() && certificate != nullptr && side.verifies) {
     dist::certificate_names const names{.hosts = names_in(certificate, dist::tls_names::host),
@@ -169,6 +174,12 @@ std::vector<std::string> own_hosts(dist::tls_options const& options) {
   auto const context = make_tls_context(options, false);
   if (!context) return {};
   return names_in(SSL_CTX_get0_certificate(context->get()), dist::tls_names::host);
+}
+
+base::result<expiry, std::string> own_expiry(dist::tls_options const& options) {
+  auto const made = tls::make_contexts(options);
+  if (!made) return made.error();
+  return (*made)->first();
 }
 
 } // namespace remora::io

@@ -6,8 +6,8 @@
 //   if (auto const wrong = t.begin(); !wrong.empty()) ..          reads the files, and watches them from now on
 //   auto const greeting = t.accept(std::move(socket));            or dial(socket, "app@db1")
 //
-// A file that changes, and every file once in a while, is read anew: new connections use what it says, old ones stay as
-// they are. What cannot be used leaves everything as it was, with a warning. The end of a certificate is warned of, too.
+// When a file changes, all are read again. New connections use them, and open ones stay. Files that cannot be used cause
+// a warning and change nothing. The node also warns before a certificate of its own chains expires.
 //
 // The cancellation of the awaiting coroutine ends a handshake and closes its socket.
 #pragma once
@@ -15,15 +15,15 @@
 #include "dist/proved_names.hpp"
 #include "dist/tls_options.hpp"
 #include "io/event.hpp"
+#include "io/file_poll.hpp"
 #include "io/stream.hpp"
 #include "io/tls_context.hpp"
-#include "io/watch.hpp"
+#include "io/tls_expiry.hpp"
 #include "io/worker.hpp"
 #include "otp/otp.hpp"
 
 #include <cstdint>
 #include <functional>
-#include <list>
 #include <memory>
 #include <optional>
 #include <string>
@@ -46,18 +46,26 @@ public:
     dist::proved_names proved{};      // by the other side
     std::string error{};
     dist::shown_chain chain{};
-    dist::name_check check_name{}; // Of a node that was dialled as @HOST, whose name is not known yet.
+    dist::name_check check_name{};     // Of a node that was dialled as @HOST, whose name is not known yet.
+    bool is_closed_unanswered = false; // The peer closed the connection before its first byte.
   };
   asio::awaitable<greeted> accept(tcp::socket socket);
   asio::awaitable<greeted> dial(tcp::socket socket, std::string node);
 
-  otp::about::certificate own_certificate() const; // the one that ends first
+  otp::about::certificate own_certificate() const; // The one that expires first.
+  // A peer's alert does not say which certificate it refuses, so this adds the one of ours that has expired.
+  std::string explain_alert(std::string why, bool is_server) const;
 
 private:
+  friend base::result<expiry, std::string> own_expiry(dist::tls_options const& options);
+
   struct contexts {
     tls_context server;
     tls_context client;
-    std::int64_t until = 0; // when the first of our certificates ends, in s of Unix time
+    expiry of_server;
+    expiry of_client;
+
+    expiry first() const { return earlier(of_server, of_client); }
   };
   using made = base::result<std::shared_ptr<contexts>, std::string>;
 
@@ -65,7 +73,7 @@ private:
   asio::awaitable<greeted> greet(tcp::socket socket, ssl_ptr ssl,
                                  std::string dialled); // Empty when accepting.
   asio::awaitable<void> renew();
-  asio::awaitable<void> renew_in_time();
+  asio::awaitable<void> check_periodically();
   void warn_of_end();
 
   asio::io_context& context_;
@@ -74,11 +82,14 @@ private:
   std::function<void(event const&)> told_;
   contexts now_used_;
   std::optional<int> warned_; // of so many days
-  std::list<file_watch> watches_;
+  std::string file_problem_;  // Why the files could not be used when they were last read.
+  std::optional<file_poll> poll_;
   std::shared_ptr<asio::steady_timer> pause_; // outlives this, as its last word may
 };
 
 // The hosts in the certificate that a node with these options shows when it dials. Empty if it cannot be read.
 std::vector<std::string> own_hosts(dist::tls_options const& options);
+// Of both sides of a node with these options. The error is a sentence.
+base::result<expiry, std::string> own_expiry(dist::tls_options const& options);
 
 } // namespace remora::io

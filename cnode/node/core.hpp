@@ -94,7 +94,8 @@ public:
   // More follows within microseconds: the last signal was a monitor, behind which gen:call writes its
   // request.
   bool more_expected(connection_id id) const;
-  void closed(connection_id id, std::string why, base::time_point now);
+  // `word` is for those that wait for a dial, if the driver knows the cause.
+  void closed(connection_id id, std::string why, base::time_point now, std::string_view word = {});
   dist::connection* connection(connection_id id); // nullptr when the node has given it up
   void written(connection_id id, std::size_t count, base::time_point now);
   void wake(base::time_point now);

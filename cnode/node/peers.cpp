@@ -603,7 +603,7 @@ bool core::more_expected(connection_id id) const {
   return found != connections_.end() && found->second->more_expected;
 }
 
-void core::closed(connection_id id, std::string why, base::time_point now) {
+void core::closed(connection_id id, std::string why, base::time_point now, std::string_view word) {
   now_ = now;
   auto* const c = find_connection(id);
   if (c == nullptr) return;
@@ -611,7 +611,7 @@ void core::closed(connection_id id, std::string why, base::time_point now) {
     connections_.erase(id);
     return;
   }
-  on_closed(id, "connection_closed", std::move(why), false);
+  on_closed(id, std::string(word.empty() ? "connection_closed" : word), std::move(why), false, word);
   run_ready();
 }
 
@@ -638,6 +638,7 @@ void core::on_closed(connection_id id, std::string reason, std::string detail, b
   // In TLS 1.3 a peer refuses our certificate only after our part of that handshake is over.
   if (word.empty() && options_.over_tls && detail.starts_with(dist::refused_by_peer)) word = "tls";
   if (word.empty()) word = "handshake_closed"; // by the peer, without a word: most likely the cookies differ
+  auto text = word == "tls" || word == closed_unanswered ? detail : std::string();
   // So ends an attempt that lost a race: closed before it has said its name, or where another one of that
   // name is up.
   bool const lost_race = !socket_lives && (name.empty() || (p != nullptr && p->where == peer::state::up));
@@ -648,7 +649,7 @@ void core::on_closed(connection_id id, std::string reason, std::string detail, b
                                            .detail = std::move(detail)});
   bool const incoming = c.incoming;
   drop_connection(id, socket_lives);
-  if (owns) return dial_over(name, {.word = std::string(word)});
+  if (owns) return dial_over(name, {.word = std::string(word), .text = std::move(text)});
   if (incoming && p != nullptr && p->where == peer::state::awaited && !somebody_says(name.text()))
     awaited_in_vain(*p);
 }

@@ -44,6 +44,9 @@ struct no_connection { // why there is none
   std::string text{}; // a sentence, where one was said
 };
 
+// The word for a dialled port that closed the connection before its first byte. Cookies are compared only later.
+inline constexpr std::string_view closed_unanswered = "closed_unanswered";
+
 // Ends the process that throws it. me.exit(reason) does.
 struct exit_process {
   etf::term reason;

@@ -18,10 +18,13 @@ struct about {
     return std::uint64_t{0};
   }; // as the system counts them
   std::int64_t os_pid = 0;
-  // Of the certificate by which it speaks TLS to others; none: it does not.
+  // The certificate that expires first in the node's own chains. The function is empty without TLS.
   struct certificate {
+    std::string name;  // "root certificate CN=ours"
     std::string until; // 2027-01-31T12:00:00Z
+    std::int64_t unix_time = 0;
     std::int64_t days_left = 0;
+    bool has_expired = false;
   };
   std::function<certificate()> own_certificate{};
 };

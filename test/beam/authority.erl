@@ -1,7 +1,7 @@
 %% authority: certificates of a test's own, made by openssl, and OTP's option file that names them. Each certificate is for
 %% this machine's addresses unless it says otherwise; OTP wants an address as DNS, others as IP.
 -module(authority).
--export([new/1, issue/3, revoke/2, revoked/1, optfile/3]).
+-export([new/1, issue/3, certify/3, revoke/2, revoked/1, optfile/3]).
 -export_type([certificate/0]).
 
 -type authority() :: #{dir := file:filename(), conf := file:filename()}.
@@ -33,6 +33,16 @@ issue(#{dir := Dir, conf := Conf}, Name, Opts) ->
     ok = file:rename(At ++ ".newkey", At ++ ".key"),
     ok = file:rename(At ++ ".new", At ++ ".pem"),
     #{certfile => At ++ ".pem", keyfile => At ++ ".key", cacertfile => filename:join(Dir, "ca.pem")}.
+
+%% Another certificate for the subject and key of a CA, as PEM. It is a root if the CA is its own issuer.
+certify(#{dir := Dir}, #{dir := IssuerDir, conf := Conf}, Dates) ->
+    At = filename:join(Dir, "again"),
+    ok = file:write_file(At ++ ".ext", "basicConstraints=critical,CA:true\nsubjectKeyIdentifier=hash\n"),
+    openssl(["req -new -key ", Dir, "/ca.key -subj /CN=", filename:basename(Dir), " -out ", At, ".csr"]),
+    openssl(["ca -batch -notext -config ", Conf, " -extfile ", At, ".ext -in ", At, ".csr -out ", At, ".pem ",
+             [" -selfsign " || Dir =:= IssuerDir], Dates]),
+    {ok, Pem} = file:read_file(At ++ ".pem"),
+    Pem.
 
 revoke(#{conf := Conf}, #{certfile := File}) -> openssl(["ca -config ", Conf, " -revoke ", File]).
 

@@ -9,7 +9,10 @@ cases() ->
     [both_ways, versions, refuses_who_proves_nothing, refuses_who_is_revoked, dials_only_whom_it_proves,
      names_of_nodes, plain_dials_tls, tls_dials_plain, stalled_handshakes, new_certificate_under_load,
      large_messages, another_handshake_on_the_way, status_and_end, leaves_at_once, companion_of_a_vm, ciphers, connection_age,
-     disconnects_hung_node].
+     disconnects_hung_node, first_expiry_of_the_chain, expiry_of_each_role, refusal_names_the_expired,
+     probes_outlast_expiry, hung_node_fails_despite_expiry, file_behind_a_link, port_closes_unanswered].
+
+-define(EXPIRED, "-startdate 20200101000000Z -enddate 20210101000000Z").
 
 %% One speaks TLS 1.2 alone, OTP's default, and the other one 1.3 with whoever does.
 peers() ->
@@ -85,7 +88,7 @@ refuses_who_proves_nothing(Config) ->
     says(nut(Config), "it showed no certificate"),
     _ = connect_tls(Config, (stranger(Config))#{cacertfile := maps:get(cacertfile, Good)}, []),
     says(nut(Config), "its certificate was refused: unable to get local issuer certificate"),
-    Old = authority:issue(Authority, "old", #{more => "-startdate 20200101000000Z -enddate 20210101000000Z"}),
+    Old = authority:issue(Authority, "old", #{more => ?EXPIRED}),
     _ = connect_tls(Config, Old, []),
     says(nut(Config), "its certificate was refused: certificate has expired"),
     %% Others come all the same.
@@ -113,7 +116,7 @@ dials_only_whom_it_proves(Config) ->
     Authority = proplists:get_value(authority, Config),
     Good = proplists:get_value(tls, Config),
     Elsewhere = authority:issue(Authority, "elsewhere", #{names => "DNS.1=db1.example.com\n"}),
-    Old = authority:issue(Authority, "old", #{more => "-startdate 20200101000000Z -enddate 20210101000000Z"}),
+    Old = authority:issue(Authority, "old", #{more => ?EXPIRED}),
     [begin
          Said = ping_listener(Config, Certificate),
          ?assertMatch({match, _}, re:run(Said, Words), Said)
@@ -231,7 +234,7 @@ status_and_end(Config) ->
     Authority = proplists:get_value(authority, Config),
     Short = authority:issue(Authority, "short", #{more => "-days 2"}),
     Nut = remora_ct:start_node_like_nut(Config, #{tls => Short}),
-    says(Nut, "this node's certificate expires on .* in less than 3 days"),
+    says(Nut, "this node's certificate CN=short expires on .* in less than 3 days"),
     #{tls := #{days_left := Left, certificate_until := <<"20", _/binary>>}} =
         rcall(peer(1, Config), rpc, call, [maps:get(node, Nut), remora, status, []]),
     ?assert(Left =:= 1 orelse Left =:= 2),
@@ -260,12 +263,188 @@ companion_of_a_vm(Config) ->
          ?assertMatch({match, _}, re:run(Text, "required with TLS"))
      end || [Vm, Other] <- [remora_ct:peers(Config), lists:reverse(remora_ct:peers(Config))]].
 
+%% ---- expiry -------------------------------------------------------------------------------------------
+
+first_expiry_of_the_chain(Config) ->
+    [Root, Issuer, Old] = [new_authority(Config, Name) || Name <- ["root", "issuer", "old"]],
+    Leaf = authority:issue(Issuer, "leaf", #{more => "-days 20"}),
+    [LongRoot, ShortRoot, ExpiredRoot] = [authority:certify(Root, Root, D) || D <- ["-days 30", "-days 2", ?EXPIRED]],
+    [LongIssuer, ShortIssuer] = [authority:certify(Issuer, Root, D) || D <- ["-days 30", "-days 2"]],
+    [ShortOld, ExpiredOld] = [authority:certify(Old, Old, D) || D <- ["-days 2", ?EXPIRED]],
+    Cross = authority:certify(Root, Old, "-days 2"),
+    [begin
+         {_, Said} = command(Config, files(Config, Leaf, Sent, Trusted), ["doctor", "nobody@127.0.0.1"]),
+         matches(Said, ["this command's ", First])
+     end || {Sent, Trusted, First} <- [
+        {[LongIssuer], [LongRoot], "certificate CN=leaf expires"},
+        {[ShortIssuer], [LongRoot], "intermediate certificate CN=issuer expires"},
+        {[], [ShortIssuer, LongRoot], "intermediate certificate CN=issuer expires"},
+        {[LongIssuer], [ShortRoot], "root certificate CN=root expires"},
+        {[LongIssuer], [ExpiredRoot], "root certificate CN=root expired on 2021-01-01"},
+        {[LongIssuer], [ExpiredOld, ExpiredRoot, LongRoot], "certificate CN=leaf expires"},
+        {[LongIssuer], [ShortRoot, LongRoot], "certificate CN=leaf expires"},
+        {[LongIssuer], [LongRoot, ShortRoot], "certificate CN=leaf expires"},
+        {[LongIssuer, Cross], [ExpiredOld, LongRoot], "certificate CN=leaf expires"},
+        {[LongIssuer, Cross], [ShortOld, LongRoot], "certificate CN=leaf expires"},
+        {[LongIssuer, Cross], [ShortOld], "\\w+ certificate CN=(old|root) expires"}]],
+    Tls = files(Config, Leaf, [LongIssuer], [ShortRoot]),
+    Nut = remora_ct:start_node_like_nut(Config, #{tls => Tls}),
+    says(Nut, "this node's root certificate CN=root expires on .* in less than 3 days"),
+    [matches(element(2, command(Config, Tls, [Command, name(Nut)])), "its root certificate CN=root expires in [12] days")
+     || Command <- ["status", "doctor"]],
+    0 = remora_ct:stop(Nut).
+
+expiry_of_each_role(Config) ->
+    Good = maps:to_list(proplists:get_value(tls, Config)),
+    Short = maps:to_list(authority:issue(proplists:get_value(authority, Config), "role", #{more => "-days 2"})),
+    File = filename:join(proplists:get_value(priv_dir, Config), "roles.conf"),
+    [begin
+         ok = file:write_file(File, io_lib:format("~p.~n", [[{server, Server}, {client, Client}]])),
+         {_, Said} = program(Config, ["doctor", "nobody@127.0.0.1", "--dist-tls-optfile", File]),
+         matches(Said, "certificate CN=role expires")
+     end || {Server, Client} <- [{Good, Short}, {Short, Good}]].
+
+%% A VM that answers the handshake is alive, whichever side refuses and in both versions of TLS.
+refusal_names_the_expired(Config) ->
+    Authority = proplists:get_value(authority, Config),
+    Good = proplists:get_value(tls, Config),
+    Issuer = new_authority(Config, "lapsed"),
+    Below = files(Config, authority:issue(Issuer, "below", #{}), [authority:certify(Issuer, Authority, ?EXPIRED)],
+                  [authority:certify(Authority, Authority, "")]),
+    Cases = [{authority:issue(Authority, "old", #{more => ?EXPIRED}), "this node's certificate CN=old"},
+             {Below, "this node's intermediate certificate CN=lapsed"},
+             {files(Config, Good, [], [authority:certify(Authority, Authority, ?EXPIRED)]),
+              "this node's trusted root certificate CN=\\S+"}],
+    [begin
+         Expired = [Which, " expired on 2021-01-01"],
+         {1, Doctor} = command(Config, Tls, ["doctor", name(Node)]),
+         matches(Doctor, Expired),
+         ?assertEqual(nomatch, string:find(Doctor, "check the cookie")),
+         ?assertMatch({0, _}, command(Config, Tls, ["probe", "--alive", name(Node)])),
+         ?assertMatch({0, _}, command(Config, Tls, ["probe", name(Node)])),
+         {1, Healthy} = command(Config, Tls, ["probe", "--healthy", name(Node)]),
+         matches(Healthy, Expired)
+     end || {Tls, Which} <- Cases, Node <- [nut(Config) | remora_ct:peers(Config)]],
+    says(nut(Config), "the peer's certificate CN=old expired on 2021-01-01").
+
+%% Readiness stays the node's own word, so a drain still takes the node out of the load balancer.
+probes_outlast_expiry(Config) ->
+    Root = new_authority(Config, "ending"),
+    #{cacertfile := Trusted} = Tls = authority:issue(Root, "serving", #{}),
+    Nut = remora_ct:start_node_like_nut(Config, #{tls => Tls}),
+    Run = fun(Words) -> command(Config, Tls, Words ++ [name(Nut)]) end,
+    ok = file:write_file(Trusted, authority:certify(Root, Root, ?EXPIRED)),
+    says(Nut, "this node's root certificate CN=ending expired on 2021-01-01"),
+    ?assertMatch({1, _}, Run(["ping"])),
+    ?assertMatch({0, _}, Run(["probe", "--alive"])),
+    ?assertMatch({0, _}, Run(["probe"])),
+    ?assertMatch({1, _}, Run(["probe", "--healthy"])),
+    ?assertMatch({1, _}, Run(["probe", "--sees", "nobody@127.0.0.1"])),
+    Cookie = filename:join(proplists:get_value(priv_dir, Config), remora_ct:unique("cookie")),
+    ok = file:write_file(Cookie, "another"),
+    ok = file:change_mode(Cookie, 8#400),
+    ?assertMatch({1, _}, Run(["probe", "--cookie-file", Cookie])),
+    ?assertMatch({0, _}, Run(["drain"])),
+    {1, Draining} = Run(["probe"]),
+    matches(Draining, "it is draining"),
+    0 = remora_ct:stop(Nut),
+    ?assertMatch({1, _}, Run(["probe", "--alive"])).
+
+hung_node_fails_despite_expiry(Config) ->
+    Old = authority:issue(proplists:get_value(authority, Config), "old", #{more => ?EXPIRED}),
+    %% The kernel accepts connections for a process that hangs, as it does for this socket.
+    {ok, Listener} = gen_tcp:listen(0, [{ip, {127, 0, 0, 1}}]),
+    {ok, Port} = inet:port(Listener),
+    [?assertMatch({1, _}, command(Config, Old, ["probe", Flag, "x@127.0.0.1", "--timeout", "0.3",
+                                                "--port", integer_to_list(Port)]))
+     || Flag <- ["--alive", "--ready"]],
+    ok = gen_tcp:close(Listener).
+
+%% Nothing happens in the directory of the links, as with files that are mounted alone.
+file_behind_a_link(Config) ->
+    Authority = proplists:get_value(authority, Config),
+    #{certfile := Target} = Real = authority:issue(Authority, "linked", #{}),
+    Dir = filename:join(proplists:get_value(priv_dir, Config), remora_ct:unique("links")),
+    ok = filelib:ensure_path(Dir),
+    Links = maps:map(fun(Key, _) -> filename:join(Dir, Key) end, Real),
+    [ok = file:make_symlink(File, maps:get(Key, Links)) || {Key, File} <- maps:to_list(Real)],
+    Nut = remora_ct:start_node_like_nut(Config, #{tls => Links}),
+    Before = shown(Config, Nut),
+    {ok, Pem} = file:read_file(Target),
+    ok = file:write_file(Target, binary:part(Pem, 0, 200)),
+    says(Nut, "new connections keep using the previous files"),
+    ?assertEqual(Before, shown(Config, Nut)),
+    _ = authority:issue(Authority, "linked", #{}),
+    wait_until(fun() -> shown(Config, Nut) =/= Before end, 20_000),
+    0 = remora_ct:stop(Nut).
+
+%% A service mesh accepts connections to a port that it does not pass, and closes them.
+port_closes_unanswered(Config) ->
+    {ok, Listener} = gen_tcp:listen(0, [{ip, {127, 0, 0, 1}}, {active, false}]),
+    {ok, Port} = inet:port(Listener),
+    spawn_link(fun() -> close_each(Listener) end),
+    {ok, Epmd} = gen_tcp:connect("127.0.0.1", remora_ct:epmd_port(Config), [binary, {active, false}]),
+    Request = <<120, Port:16, 77, 0, 6:16, 6:16, 6:16, "meshed", 0:16>>,
+    ok = gen_tcp:send(Epmd, [<<(byte_size(Request)):16>>, Request]),
+    {ok, <<118, 0, _/binary>>} = gen_tcp:recv(Epmd, 0, 10_000),
+    Node = 'meshed@127.0.0.1',
+    Tls = proplists:get_value(tls, Config),
+    Named = io_lib:format("port ~b of ~s accepts the connection and closes it unanswered", [Port, Node]),
+    [begin
+         matches(Said, Named),
+         ?assertEqual(nomatch, re:run(Said, "(the|its) cookie"))
+     end || Command <- ["ping", "doctor"], Words <- [[Command, atom_to_list(Node)]],
+            {_, Said} <- [program(Config, Words), command(Config, Tls, Words)]],
+    ?assertMatch({1, _}, command(Config, Tls, ["probe", "--alive", atom_to_list(Node)])),
+    ?assertEqual(pang, rcall(peer(1, Config), rpc, call, [maps:get(node, nut(Config)), net_adm, ping, [Node]])),
+    says(nut(Config), Named),
+    Voter = remora_ct:start_remora((remora_ct:opts(Config))#{name => remora_ct:unique("voter"),
+        args => ["--discover", "nodes:meshed@127.0.0.1", "--election", "--cluster-size", "3"]}),
+    Explains = fun(Words) -> re:run(Words, ["no leader.*", Named]) =/= nomatch end,
+    wait_until(fun() -> Explains(element(2, command(Config, Tls, ["probe", "--healthy", name(Voter)]))) end,
+               30_000),
+    0 = remora_ct:stop(Voter),
+    [?assertEqual(handshake_closed, rcall(peer(1, Config), remora_link, why_not, [maps:get(node, Real)]))
+     || Real <- [nut(Config), peer(2, Config)]],
+    Refusal = {companion, {closed_unanswered, Node, Port}},
+    %% On a busy machine the port may close later than the VM waits.
+    wait_until(fun() -> shim_ct:start(peer(1, Config), #{binary => {managed_elsewhere, Node}}) =:= {error, Refusal} end,
+               60_000),
+    matches(shim_ct:error_text(Refusal), ["Port ", integer_to_list(Port)]),
+    [ok = gen_tcp:close(Socket) || Socket <- [Epmd, Listener]].
+
+close_each(Listener) ->
+    case gen_tcp:accept(Listener) of
+        {ok, Socket} -> ok = gen_tcp:close(Socket), close_each(Listener);
+        {error, _} -> ok
+    end.
+
 %% ---- helpers ------------------------------------------------------------------------------------------
 
 %% Of an authority that nobody here knows.
 stranger(Config) ->
     Dir = filename:join(proplists:get_value(priv_dir, Config), "stranger"),
     authority:issue(authority:new(Dir), "stranger", #{}).
+
+new_authority(Config, Name) ->
+    authority:new(filename:join([proplists:get_value(priv_dir, Config), remora_ct:unique("ca"), Name])).
+
+%% The files of a node that sends these certificates after its own, and trusts those.
+files(Config, #{certfile := Own} = Certificate, Sent, Trusted) ->
+    At = filename:join(proplists:get_value(priv_dir, Config), remora_ct:unique("chain")),
+    {ok, Pem} = file:read_file(Own),
+    ok = file:write_file(At ++ ".pem", [Pem | Sent]),
+    ok = file:write_file(At ++ ".ca", Trusted),
+    {ok, _} = file:copy(maps:get(keyfile, Certificate), At ++ ".key"),
+    #{certfile => At ++ ".pem", keyfile => At ++ ".key", cacertfile => At ++ ".ca"}.
+
+command(Config, Certificate, Words) ->
+    program(Config, Words ++ ["--dist-tls-optfile", authority:optfile(?OTP_RELEASE, Certificate, [])]).
+
+name(#{node := Node}) -> atom_to_list(Node).
+
+%% Commands wrap their lines.
+matches(Text, Pattern) -> ?assertMatch({match, _}, re:run(re:replace(Text, "\\s+", " ", [global]), Pattern), Text).
 
 %% To the node under test, as no node.
 connect_tls(Config, Certificate, More) ->
@@ -298,7 +477,13 @@ program(Config, Args) ->
     Env = [{"REMORA_TLS_OPTFILE", false}, {"REMORA_COOKIE", remora_ct:cookie(Config)}, {"ERL_EPMD_PORT", integer_to_list(remora_ct:epmd_port(Config))}],
     Program = remora_ct:start_program(remora_ct:remora_program(), Args, Env, Log),
     Status = remora_ct:await_exit(Program, 20_000),
-    {Status, iolist_to_binary(lists:join("\n", remora_ct:log_lines(Program)))}.
+    {Status, iolist_to_binary(lists:join("\n", output(Program) ++ remora_ct:log_lines(Program)))}.
+
+output(Program) ->
+    case remora_ct:await_line(Program, 10_000) of
+        {line, Line} -> [Line | output(Program)];
+        {exit_status, _} -> []
+    end.
 
 says(Node, Words) ->
     wait_until(fun() -> re:run(lists:join("\n", remora_ct:log_lines(Node)), Words, [{capture, none}]) =:= match end, 10_000).
