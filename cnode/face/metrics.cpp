@@ -255,6 +255,11 @@ constexpr std::array all{
                to.add(static_cast<double>(count), {problem_kinds.at(i)});
              }
            }},
+    metric{"remora_certificate_expiry_timestamp_seconds", type::gauge, "seconds", "",
+           "Under TLS, the Unix time at which the first certificate in this node's own chains expires",
+           [](look const& l, samples& to) {
+             if (auto const& first = l.of.program.own_certificate) to.add(static_cast<double>(first().unix_time));
+           }},
     metric{"remora_limit_used_ratio", type::gauge, "ratio", "limit",
            "Fraction of a limit in use, for the fullest peer or process",
            [](look const& l, samples& to) {

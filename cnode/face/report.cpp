@@ -266,7 +266,12 @@ etf::term report(subject const& s) {
   if (auto kinds = entity_records(h.shards); !kinds.empty()) out.add("entities", std::move(kinds));
   if (s.program.own_certificate) {
     auto const ours = s.program.own_certificate();
-    out.add("tls", record().add("certificate_until", ours.until).add("days_left", ours.days_left).take());
+    out.add("tls", record()
+                       .add("certificate", ours.name)
+                       .add("certificate_until", ours.until)
+                       .add("days_left", ours.days_left)
+                       .add("expired", ours.has_expired)
+                       .take());
   }
   return out.add("warnings", warning_records(*s.events)).take();
 }

@@ -70,6 +70,7 @@ public:
     check_singletons();
     check_entities();
     check_limits();
+    check_certificate();
     std::stable_partition(found_.begin(), found_.end(),
                           [](problem const& p) { return p.blocks_readiness(); });
     return std::move(found_);
@@ -110,8 +111,8 @@ private:
   // Automatic voters and the standbys of a Lease wait for nodes that refuse them. A rolling deploy stops those only when this
   // node is ready, so a refusal must not count as a partition.
   bool is_of_previous_deploy(discovery::link_status const& link) const {
-    static constexpr std::array<std::string_view, 4> refusals{"bad_cookie", "handshake_closed",
-                                                              "other_cluster", "tls"};
+    static constexpr std::array<std::string_view, 5> refusals{
+        "bad_cookie", "handshake_closed", node::closed_unanswered, "other_cluster", "tls"};
     return hosts_.election.started() && raft::chooses_voters(hosts_.election.settings().core) && !link.up &&
            std::ranges::find(refusals, link.reason) != refusals.end();
   }
@@ -337,6 +338,14 @@ private:
 
   void check_entities() {
     for (auto& one : find_entity_problems(subject_, hosts_.shards.status())) found_.push_back(std::move(one));
+  }
+
+  // All nodes may share it, and their open connections still work.
+  void check_certificate() {
+    if (!subject_.program.own_certificate) return;
+    if (auto const first = subject_.program.own_certificate(); first.has_expired)
+      add(problem_kind::certificate, fmt::format("its {} expired at {}", first.name, first.until),
+          find_reason("certificate_ends")->todo);
   }
 
   void check_limits() {

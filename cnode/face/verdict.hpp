@@ -36,12 +36,13 @@ enum class problem_kind : std::uint8_t {
   entity_crashes,
   entity_overload,
   entity_messages,
+  certificate,
 };
-inline constexpr std::array<std::string_view, 18> problem_kinds{
-    "draining",       "starting",        "minority",       "vm",       "link",
-    "discovery",      "member",          "scope",          "leader",   "voter",
-    "election_name",  "limits",          "singleton",      "entities", "entity_starts",
-    "entity_crashes", "entity_overload", "entity_messages"};
+inline constexpr std::array<std::string_view, 19> problem_kinds{
+    "draining",       "starting",        "minority",        "vm",         "link",
+    "discovery",      "member",          "scope",           "leader",     "voter",
+    "election_name",  "limits",          "singleton",       "entities",   "entity_starts",
+    "entity_crashes", "entity_overload", "entity_messages", "certificate"};
 
 struct problem {
   problem_kind kind;

@@ -235,7 +235,8 @@ status_and_end(Config) ->
     Short = authority:issue(Authority, "short", #{more => "-days 2"}),
     Nut = remora_ct:start_node_like_nut(Config, #{tls => Short}),
     says(Nut, "this node's certificate CN=short expires on .* in less than 3 days"),
-    #{tls := #{days_left := Left, certificate_until := <<"20", _/binary>>}} =
+    #{tls := #{certificate := <<"certificate CN=short">>, expired := false, days_left := Left,
+               certificate_until := <<"20", _/binary>>}} =
         rcall(peer(1, Config), rpc, call, [maps:get(node, Nut), remora, status, []]),
     ?assert(Left =:= 1 orelse Left =:= 2),
     0 = remora_ct:stop(Nut).
@@ -331,10 +332,16 @@ refusal_names_the_expired(Config) ->
 probes_outlast_expiry(Config) ->
     Root = new_authority(Config, "ending"),
     #{cacertfile := Trusted} = Tls = authority:issue(Root, "serving", #{}),
-    Nut = remora_ct:start_node_like_nut(Config, #{tls => Tls}),
+    Port = remora_ct:free_port(),
+    Nut = remora_ct:start_remora((remora_ct:opts(Config))#{name => remora_ct:unique("serving"), tls => Tls,
+                                                           args => ["--metrics", integer_to_list(Port)]}),
     Run = fun(Words) -> command(Config, Tls, Words ++ [name(Nut)]) end,
     ok = file:write_file(Trusted, authority:certify(Root, Root, ?EXPIRED)),
     says(Nut, "this node's root certificate CN=ending expired on 2021-01-01"),
+    {200, _, Metrics} = web_client:get(Port, "/metrics"),
+    matches(Metrics, "remora_certificate_expiry_timestamp_seconds 1609459200 "),
+    matches(Metrics, "remora_problems{kind=\"certificate\"} 1"),
+    ?assertMatch({200, _, _}, web_client:get(Port, "/readyz")),
     ?assertMatch({1, _}, Run(["ping"])),
     ?assertMatch({0, _}, Run(["probe", "--alive"])),
     ?assertMatch({0, _}, Run(["probe"])),

@@ -94,6 +94,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: {{ $labels.source }} does not answer"
           description: "Existing connections stay, but new nodes are not found. `remora status` has the last answer."
+      - alert: RemoraCertificateExpires
+        expr: remora_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "a certificate in the chain of {{ $labels.instance }} has less than 14 days left"
+          description: "`remora status` names it. After its end no node can connect, and no application can start."
       - alert: RemoraLimitNear
         expr: remora_limit_used_ratio > 0.8
         for: 5m

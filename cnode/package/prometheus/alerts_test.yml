@@ -113,3 +113,16 @@ tests:
             exp_annotations:
               summary: "messages for lots were lost on a"
               description: "The VM's log has the keys and the cause. Use a call with retries where a message must not be lost."
+  - interval: 1m
+    input_series:
+      # That is 14 days and five minutes.
+      - {series: 'remora_certificate_expiry_timestamp_seconds{instance="a"}', values: '1209900x10'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: RemoraCertificateExpires, exp_alerts: []}
+      - eval_time: 8m
+        alertname: RemoraCertificateExpires
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: "a certificate in the chain of a has less than 14 days left"
+              description: "`remora status` names it. After its end no node can connect, and no application can start."
