@@ -137,7 +137,6 @@ base::result<void, std::string> find_node_here(client_options& o, std::string& n
     return {boost::system::in_place_value};
   }
   std::vector<std::string> names;
-  names.reserve(all.size());
   for (auto const& one : all) names.push_back(one.node);
   return {boost::system::in_place_error,
           all.empty()

@@ -34,8 +34,7 @@ constexpr std::array reasons_known{
     reason{"closed_unanswered",
            "its port, or its companion's, accepts connections and closes them unanswered",
            "a proxy or service mesh must pass the ports of both VM and companion, which inet_dist_listen_min "
-           "and "
-           "_max fix; without one, check that both nodes or neither use TLS"},
+           "and _max fix; without one, check that both nodes or neither use TLS"},
     reason{"handshake_closed", "it closed the connection during the handshake",
            "the cookies most likely differ; give both nodes the same one"},
     reason{"bad_cookie", "the cookies differ", "give both nodes the same cookie"},

@@ -5,6 +5,7 @@
 //
 // A node under TLS has a second such socket, which carries the distribution protocol. It lets the owner's probes and drain
 // reach the node while an expired certificate refuses every TLS connection. The kernel authenticates both of its ends.
+// A probe that passed unasked would let a rolling deploy replace serving nodes with nodes that cannot connect.
 #pragma once
 
 #include "base/result.hpp"

@@ -99,10 +99,10 @@ asio::awaitable<void> tls::renew() {
 
 otp::about::certificate tls::own_certificate() const {
   auto const first = now_used_.first();
-  return {.name = first.certificate,
-          .until = fmt::format("{:%Y-%m-%dT%H:%M:%SZ}", fmt::gmtime(first.at)),
-          .unix_time = first.at,
+  return {.until = fmt::format("{:%Y-%m-%dT%H:%M:%SZ}", fmt::gmtime(first.at)),
           .days_left = first.seconds_left() / 86'400,
+          .name = first.certificate,
+          .unix_time = first.at,
           .has_expired = first.has_passed()};
 }
 

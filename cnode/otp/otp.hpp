@@ -20,10 +20,10 @@ struct about {
   std::int64_t os_pid = 0;
   // The certificate that expires first in the node's own chains. The function is empty without TLS.
   struct certificate {
-    std::string name;  // "root certificate CN=ours"
     std::string until; // 2027-01-31T12:00:00Z
-    std::int64_t unix_time = 0;
     std::int64_t days_left = 0;
+    std::string name{}; // "root certificate CN=ours"
+    std::int64_t unix_time = 0;
     bool has_expired = false;
   };
   std::function<certificate()> own_certificate{};
