@@ -139,6 +139,8 @@ node::task<finding> check_standby(node::self me, client_options o, std::string n
 std::string todo_for_failure(visit::failure cause, bool follows_vm) {
   switch (cause) {
   case visit::failure::unanswered: return todo_for(node::closed_unanswered);
+  case visit::failure::needs_tls:
+    return "give this command the node's --dist-tls-optfile, or REMORA_TLS_OPTFILE";
   case visit::failure::refused: return "both sides need certificates that are valid for each other";
   case visit::failure::expired: return todo_for("certificate_ends");
   case visit::failure::other: break;

@@ -74,11 +74,10 @@ node::task<reasons> other_problems(probing p) {
   co_return out;
 }
 
-// All nodes share a refused certificate, and keep serving on their open connections. A restart cannot help, and a restarted
-// node could not connect. After an expiry, a node that cannot be asked whether it is ready therefore counts as ready.
-bool excuses(probe_options const& how, visit::failure cause) {
-  if (how.alive) return cause == visit::failure::refused || cause == visit::failure::expired;
-  return !how.healthy && cause == visit::failure::expired;
+// All nodes may share a refused certificate, and keep serving on their open connections. A restart cannot help. But only the
+// node knows whether it is ready: one that has started after an expiry answers the handshake too.
+bool shows_life(visit::failure cause) {
+  return cause == visit::failure::refused || cause == visit::failure::expired;
 }
 
 int say(client_options const& o, std::string const& node, std::string_view what, reasons const& why,
@@ -122,7 +121,8 @@ int probe(client_options o, std::string node, probe_options const& how) {
     co_return say(o, node, what, answer ? reasons{} : reasons{"it does not answer"});
   });
   if (!failure) return code;
-  return excuses(how, one.cause()) ? say(o, node, what, {}, {*failure}) : say(o, node, what, {*failure});
+  if (how.alive && shows_life(one.cause())) return say(o, node, what, {}, {*failure});
+  return say(o, node, what, {*failure});
 }
 
 } // namespace remora::cli

@@ -161,6 +161,7 @@ void print_foreign(std::string_view text) {
 visit::failure classify(std::string_view why) {
   auto const has = [why](std::string_view words) { return why.find(words) != std::string_view::npos; };
   if (has(dist::closed_unanswered_text)) return visit::failure::unanswered;
+  if (has("it speaks TLS")) return visit::failure::needs_tls;
   if (!has(dist::refused_by_us) && !has(dist::refused_by_peer)) return visit::failure::other;
   return has(" expired") ? visit::failure::expired : visit::failure::refused;
 }

@@ -58,6 +58,7 @@ public:
   enum class failure : std::uint8_t {
     other,
     unanswered, // The port closed the connection before its first byte.
+    needs_tls,  // The node speaks TLS, and this command does not.
     refused,    // The node answered the TLS handshake, and one side refused the other.
     expired,    // The same, because a certificate or a revocation list has expired.
   };

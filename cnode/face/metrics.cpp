@@ -26,6 +26,7 @@ struct look {
   std::vector<node::peer_figures> peers;
   std::vector<peer_labels::row> rows;
   process_usage process;
+  double start_time;
   base::histogram const& loop_delay;
   std::map<std::string, std::uint64_t> const& losses;
   std::uint64_t reconnections;
@@ -421,10 +422,7 @@ constexpr std::array all{
     metric{"process_max_fds", type::gauge, "", "", "File descriptor limit",
            [](look const& l, samples& to) { to.add(number(l.process.descriptors_max)); }},
     metric{"process_start_time_seconds", type::gauge, "seconds", "", "Start time since the Unix epoch",
-           [](look const& l, samples& to) {
-             to.add(number(static_cast<std::uint64_t>(l.of.system.unix_ms())) / 1e3 -
-                    seconds(l.now() - l.of.node.started_at()));
-           }},
+           [](look const& l, samples& to) { to.add(l.start_time); }},
 
     // The names of prometheus.erl, and what the Erlang-Distribution dashboard joins them with.
     metric{"rabbitmq_identity", type::info, "", "rabbitmq_node rabbitmq_cluster",
@@ -481,10 +479,9 @@ constexpr std::array all{
 } // namespace
 
 void metrics::counted::connected(std::string const& peer, std::uint32_t creation) {
-  if (peers_seen.size() >= peers_seen_max) peers_seen.clear();
-  bool const is_new =
-      peers_seen.insert(std::hash<std::string>{}(fmt::format("{} {}", peer, creation))).second;
-  if (!is_new) ++reconnections;
+  if (creations.size() >= peers_remembered_max) creations.clear();
+  auto const [known, is_new] = creations.try_emplace(peer, creation);
+  if (!is_new && std::exchange(known->second, creation) == creation) ++reconnections;
 }
 
 metrics::metrics(subject s) : subject_(std::move(s)), counted_(std::make_shared<counted>()) {
@@ -493,6 +490,8 @@ metrics::metrics(subject s) : subject_(std::move(s)), counted_(std::make_shared<
       c->connected(up->node, node.creation_of(up->node));
     auto const* const down = std::get_if<node::peer_down>(&e);
     if (down == nullptr || down->command) return;
+    // While a VM starts, a hidden companion may dial it and hang up several times.
+    if (down->reason == "has_companion") c->creations.erase(down->node);
     auto const& reason = down->word.empty() ? down->reason : down->word;
     bool const room = c->losses.size() < reasons_max || c->losses.contains(reason);
     ++c->losses[room ? reason : std::string(peer_labels::other)];
@@ -506,10 +505,14 @@ std::string metrics::write(exposition::form f) {
   auto const& h = subject_.hosts;
   auto peers = subject_.node.figures();
   auto rows = peers_.fold(peers);
+  if (!start_time_)
+    start_time_ = number(static_cast<std::uint64_t>(subject_.system.unix_ms())) / 1e3 -
+                  seconds(subject_.node.now() - subject_.node.started_at());
   look const seen{.of = subject_,
                   .peers = std::move(peers),
                   .rows = std::move(rows),
                   .process = subject_.system.usage(),
+                  .start_time = *start_time_,
                   .loop_delay = loop_delay_,
                   .losses = counted_->losses,
                   .reconnections = counted_->reconnections,

@@ -12,7 +12,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
-#include <set>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -25,7 +25,7 @@ public:
   static constexpr std::size_t scopes_max = 50;  // further ones are `other` together
 
   // At this limit the node forgets its earlier peers, so it misses one reconnection of each.
-  static constexpr std::size_t peers_seen_max = 16'384;
+  static constexpr std::size_t peers_remembered_max = 4'096;
 
   explicit metrics(subject s);                                 // listens to the node from now on
   void looped_late(base::duration by) { loop_delay_.add(by); } // a timer of the program's loop
@@ -36,7 +36,7 @@ private:
     std::map<std::string, std::uint64_t> losses{};
     std::uint64_t elections = 0;
     std::uint64_t reconnections = 0;
-    std::set<std::size_t> peers_seen{}; // Each is the hash of a name and a creation.
+    std::map<std::string, std::uint32_t> creations{}; // Each peer had this one when it last connected.
 
     void connected(std::string const& peer, std::uint32_t creation);
   };
@@ -44,6 +44,7 @@ private:
   subject subject_;
   peer_labels peers_;
   base::histogram loop_delay_;
+  std::optional<double> start_time_; // It is computed once, because any change reads as a restart.
   std::shared_ptr<counted> counted_;
 };
 

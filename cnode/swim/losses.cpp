@@ -13,7 +13,10 @@ void losses::handle(member_changed const& change, base::time_point now) {
   alive_.erase(one.node);
   suspect_.erase(one.node);
   dead_.erase(one.node);
-  if (change.what == change::died) dead_[one.node] = {now, takes_part ? cluster_size : 0};
+  if (change.what == change::died) {
+    auto& added = dead_[one.node] = {.at = now, .cluster_size = takes_part ? cluster_size : 0};
+    if (takes_part) added.missing = shrunk_by();
+  }
   if (takes_part && one.status == status::alive) alive_.insert(one.node);
   if (takes_part && one.status == status::suspect) suspect_.insert(one.node);
   if (missing() >= alive_.size())
@@ -27,16 +30,22 @@ bool losses::contains(std::string_view node, base::time_point now) const {
   return found != dead_.end() && !is_written_off(found->second, now);
 }
 
-// No more can be missing than the cluster has shrunk by. So a node that keeps crashing under new names is
-// missing once, and not once for each name.
+// A node that keeps crashing under new names shrinks the cluster by one, and not by one for each name.
+std::size_t losses::shrunk_by() const {
+  auto largest = alive_.size() + suspect_.size();
+  for (auto const& [node, one] : dead_) largest = std::max(largest, one.cluster_size);
+  return largest - alive_.size();
+}
+
+// A new member does not make the other side of a partition smaller, so this is the most at any one time.
 std::size_t losses::missing() const {
   auto lost = suspect_.size();
-  auto largest = alive_.size() + suspect_.size();
+  auto most = shrunk_by();
   for (auto const& [node, one] : dead_) {
     if (one.cluster_size > 0) ++lost;
-    largest = std::max(largest, one.cluster_size);
+    most = std::max(most, one.missing);
   }
-  return std::min(lost, largest - alive_.size());
+  return std::min(lost, most);
 }
 
 bool losses::is_written_off(death const& one, base::time_point now) const {

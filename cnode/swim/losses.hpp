@@ -35,8 +35,10 @@ private:
   struct death {
     base::time_point at;
     std::size_t cluster_size = 0; // It includes this member, and is 0 for a VM.
+    std::size_t missing = 0;      // So many were missing just after it.
   };
 
+  std::size_t shrunk_by() const;
   std::size_t missing() const;
   bool is_written_off(death const& one, base::time_point now) const;
   void write_off(base::time_point now);

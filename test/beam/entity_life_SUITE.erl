@@ -142,12 +142,12 @@ end_per_testcase(_, Config) ->
                          {messages, Messages} = process_info(Shard, messages),
                          string:find(io_lib:format("~w", [Messages]), Pattern) =/= nomatch
                  end,
-    true = erlang:suspend_process(Shard),
+    ok = sys:suspend(Shard),
     await(fun() -> HasMessage("{tick,a}") end),
     Pid ! go,
     await(fun() -> HasMessage("{stop,a}") end),
     await(fun() -> process_info(Pid, status) =:= {status, waiting} end),
-    true = erlang:resume_process(Shard),
+    ok = sys:resume(Shard),
     _ = pid(a),
     ?assertEqual([started, {ran, ok}, {stopped, shutdown}, started, 1], events(a)).
 

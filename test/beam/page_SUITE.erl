@@ -61,7 +61,7 @@ omits_a_visitor_that_has_gone(Config) ->
     connect(Visitor, Node),
     Page = browser:open(url(Port)),
     IsDrawn = ["!!document.querySelector('#graph ", key([Name]), "')"],
-    Shows = fun(Figure) -> ["/", Figure, "/.test(document.body.textContent) && "] end,
+    Shows = fun(Figure) -> ["/", Figure, "/.test(document.body?.textContent) && "] end,
     browser:await(Page, [Shows("alive2"), IsDrawn], ?WAIT),
     ok = remora_ct:kill(Visitor),
     browser:await(Page, [Shows("dead1"), "!", IsDrawn], ?WAIT),

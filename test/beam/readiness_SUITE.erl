@@ -10,7 +10,7 @@
 
 cases() ->
     [visitors_and_stops, visitors_that_epmd_has_listed, commands_are_no_connections,
-     only_a_reconnection_is_a_flap].
+     only_a_reconnection_is_a_flap, start_time_is_constant].
 
 peers() -> [#{}].
 
@@ -64,6 +64,11 @@ only_a_reconnection_is_a_flap(Config) ->
             end,
     ?assertEqual([0, 1, 2], lists:map(Visit, [1, 2, 3])).
 
+%% The alert RemoraRestarts counts its changes.
+start_time_is_constant(Config) ->
+    Vm = observed_vm(Config),
+    ?assertMatch([[_]], lists:usort([samples(Vm, "process_start_time_seconds") || _ <- lists:seq(1, 50)])).
+
 observed_vm(Config) ->
     Port = remora_ct:free_port(),
     (patient_cluster:vm(Config, #{metrics => Port}))#{metrics => Port}.
@@ -89,9 +94,11 @@ command(Config, Words, Vm) -> remora_ct:command(Config, Words ++ [companion(Vm)]
 logged(Vm, Text) ->
     [Line || Line <- remora_ct:log_lines(Vm), string:find(Line, Text) =/= nomatch].
 
-metric(#{metrics := Port}, Name) ->
+metric(Vm, Name) -> lists:sum(lists:map(fun binary_to_integer/1, samples(Vm, Name))).
+
+samples(#{metrics := Port}, Name) ->
     {200, _, Text} = web_client:get(Port, "/metrics"),
-    case re:run(Text, ["^", Name, "\\S* ([0-9]+)"], [global, multiline, {capture, [1], binary}]) of
-        {match, Samples} -> lists:sum([binary_to_integer(Value) || [Value] <- Samples]);
-        nomatch -> 0
+    case re:run(Text, ["^", Name, "\\S* (\\S+)"], [global, multiline, {capture, [1], binary}]) of
+        {match, Values} -> lists:append(Values);
+        nomatch -> []
     end.

@@ -322,11 +322,15 @@ refusal_names_the_expired(Config) ->
          matches(Doctor, Expired),
          ?assertEqual(nomatch, string:find(Doctor, "check the cookie")),
          ?assertMatch({0, _}, command(Config, Tls, ["probe", "--alive", name(Node)])),
-         ?assertMatch({0, _}, command(Config, Tls, ["probe", name(Node)])),
+         %% A VM cannot be asked, and may be one that has never joined its cluster.
+         {Ready, _} = command(Config, Tls, ["probe", name(Node)]),
+         ?assertEqual(Node =:= nut(Config), Ready =:= 0),
          {1, Healthy} = command(Config, Tls, ["probe", "--healthy", name(Node)]),
          matches(Healthy, Expired)
      end || {Tls, Which} <- Cases, Node <- [nut(Config) | remora_ct:peers(Config)]],
-    says(nut(Config), "the peer's certificate CN=old expired on 2021-01-01").
+    says(nut(Config), "the peer's certificate CN=old expired on 2021-01-01"),
+    {1, WithoutTls} = program(Config, ["doctor", name(peer(1, Config))]),
+    ?assertEqual(nomatch, string:find(WithoutTls, "check the cookie")).
 
 %% Readiness stays the node's own word, so a drain still takes the node out of the load balancer.
 probes_outlast_expiry(Config) ->

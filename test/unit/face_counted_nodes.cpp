@@ -258,6 +258,16 @@ TEST_CASE("counted nodes: a node that keeps crashing under new names is reported
   }
 }
 
+TEST_CASE("counted nodes: a majority that was killed at once stops counting when it has been replaced") {
+  cluster c({"a", "b", "c"});
+  for (auto const* const machine : {"b", "c"}) c.kill(machine);
+  c.pass(30s);
+  CHECK(c.stays_unready(2min));
+  for (auto const* const machine : {"d", "e"}) c.start(machine);
+  CHECK(c.pass(65s));
+  CHECK(c.problems() == lines{});
+}
+
 TEST_CASE("counted nodes: the last answer of a failing source stands") {
   cluster c({"a", "b", "c", "10.0.0.1"});
   c.answer = discovery::addresses{{"10.0.0.1"}};
@@ -293,6 +303,13 @@ TEST_CASE("counted nodes: the smaller side of a partition is unready for as long
   SUBCASE("visitors keep it company") {
     c.partition({"c", "d", "e"});
     for (int i = 0; i < 7; ++i) c.start_plain(fmt::format("shell{}@a", i));
+  }
+  SUBCASE("a deploy replaces one of its machines") {
+    c.partition({"c", "d", "e"});
+    c.pass(30s);
+    c.start("f");
+    CHECK(c.pass(2min));
+    c.stop_without_drain("b");
   }
   SUBCASE("it heals for a moment") {
     c.partition({"c", "d", "e"});

@@ -73,6 +73,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} keeps losing connections"
           description: "The label reason of remora_peer_losses_total says why."
+      - alert: RemoraRestarts
+        # Its peers cannot tell a VM that keeps crashing from one that is deployed.
+        expr: changes(process_start_time_seconds{job=~".*remora.*"}[10m]) > 3
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps restarting"
+          description: "The program or its VM keeps exiting. Check the VM's log."
       - alert: RemoraSlowPeer
         expr: max by (instance, peer) (remora_peer_busy) == 1
         for: 2m

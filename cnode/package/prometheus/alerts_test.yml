@@ -62,7 +62,16 @@ tests:
       - {series: 'remora_peer_losses_total{instance="flapping",reason="connection_closed"}', values: '0+1x40'}
       - {series: 'remora_peer_reconnections_total{instance="flapping"}', values: '0+1x40'}
       - {series: 'remora_peer_losses_total{instance="older",reason="connection_closed"}', values: '0+1x40'}
+      - {series: 'process_start_time_seconds{job="remora",instance="deployed"}', values: '1x30 2x10'}
+      - {series: 'process_start_time_seconds{job="remora",instance="crashing"}', values: '0+30x40'}
     alert_rule_test:
+      - eval_time: 18m
+        alertname: RemoraRestarts
+        exp_alerts:
+          - exp_labels: {severity: warning, job: remora, instance: crashing}
+            exp_annotations:
+              summary: "crashing keeps restarting"
+              description: "The program or its VM keeps exiting. Check the VM's log."
       - eval_time: 18m
         alertname: RemoraConnectionsFlap
         exp_alerts:
