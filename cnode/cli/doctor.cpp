@@ -45,15 +45,16 @@ finding check_cookie(client_options const& o) {
   return {"cookie", health::well, "found, and private to this user"};
 }
 
-// It needs no connection, so it still works after an expiry. The node reports on its own certificates.
+// It needs no connection, so it still works after an expiry. The node warns of its own certificates, and a
+// command's may be short-lived on purpose.
 void check_own_chain(client_options const& o, std::vector<finding>& out) {
   auto const tls = read_tls(o.tls);
   if (!tls || !*tls) return; // The visit reports options that are wrong.
   auto const first = io::own_expiry(**tls);
   if (!first) return out.push_back({"TLS files", health::ill, first.error()});
-  bool const is_due = dist::due_warning(first->seconds_left()).has_value();
-  out.push_back({"TLS files", is_due ? health::ill : health::well, "this command's " + first->describe(),
-                 is_due ? todo_for("certificate_ends") : std::string()});
+  bool const has_expired = first->has_passed();
+  out.push_back({"TLS files", has_expired ? health::ill : health::well, "this command's " + first->describe(),
+                 has_expired ? todo_for("certificate_ends") : std::string()});
 }
 
 finding check_descriptors() {

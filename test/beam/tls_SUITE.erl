@@ -302,7 +302,7 @@ expiry_of_each_role(Config) ->
     [begin
          ok = file:write_file(File, io_lib:format("~p.~n", [[{server, Server}, {client, Client}]])),
          {_, Said} = program(Config, ["doctor", "nobody@127.0.0.1", "--dist-tls-optfile", File]),
-         matches(Said, "certificate CN=role expires")
+         matches(Said, "fine TLS files this command's certificate CN=role expires")
      end || {Server, Client} <- [{Good, Short}, {Short, Good}]].
 
 %% A VM that answers the handshake is alive, whichever side refuses and in both versions of TLS.
@@ -320,6 +320,7 @@ refusal_names_the_expired(Config) ->
          Expired = [Which, " expired on 2021-01-01"],
          {1, Doctor} = command(Config, Tls, ["doctor", name(Node)]),
          matches(Doctor, Expired),
+         matches(Doctor, "wrong TLS files"),
          ?assertEqual(nomatch, string:find(Doctor, "check the cookie")),
          ?assertMatch({0, _}, command(Config, Tls, ["probe", "--alive", name(Node)])),
          %% A VM cannot be asked, and may be one that has never joined its cluster.
