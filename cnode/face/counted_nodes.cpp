@@ -28,7 +28,8 @@ bool has_left_epmd(discovery::node_status const& node) {
 
 counted_nodes::counted_nodes(hosts::membership const& membership, std::vector<swim::member> const& members,
                              discovery::status const& discovery)
-    : membership_(membership), members_(members), is_listing_complete_(lists_all_nodes(discovery)) {
+    : membership_(membership), members_(members), is_listing_complete_(lists_all_nodes(discovery)),
+      is_outnumbered_(membership.is_outnumbered()) {
   for (auto const& one : discovery.nodes)
     if (!has_left_epmd(one)) listed_.insert(one.node);
   for (auto const& vm : members_) {
@@ -53,7 +54,7 @@ bool counted_nodes::counts(swim::member const& member) const {
 
 bool counted_nodes::counts_for_majority(swim::member const& member) const {
   if (!counts(member)) return false;
-  return member.status != swim::status::dead || listed_.contains(member.node) || membership_.is_outnumbered();
+  return member.status != swim::status::dead || listed_.contains(member.node) || is_outnumbered_;
 }
 
 bool counted_nodes::has_just_stopped(discovery::node_status const& node) const {

@@ -16,7 +16,7 @@ namespace remora::face {
 
 class counted_nodes {
 public:
-  // The members are sorted by name. All arguments must outlive this object.
+  // The members are sorted by name. They and the membership must outlive this object.
   counted_nodes(hosts::membership const& membership, std::vector<swim::member> const& members,
                 discovery::status const& discovery);
 
@@ -34,6 +34,7 @@ private:
   std::vector<swim::member> const& members_;
   std::set<std::string, std::less<>> listed_; // It has both a VM and its companion if either is listed.
   bool is_listing_complete_;
+  bool is_outnumbered_;
 };
 
 } // namespace remora::face

@@ -258,6 +258,17 @@ TEST_CASE("counted nodes: a node that keeps crashing under new names is reported
   }
 }
 
+TEST_CASE("counted nodes: a member that was written off counts again when it returns") {
+  cluster c({"a", "b", "c"});
+  c.partition({"c"});
+  CHECK(c.pass(3min));
+  REQUIRE(c.counted().size() == 4);
+  c.heal();
+  CHECK(c.pass(30s));
+  CHECK(c.counted() == three_machines());
+  CHECK(c.problems() == lines{});
+}
+
 TEST_CASE("counted nodes: a majority that was killed at once stops counting when it has been replaced") {
   cluster c({"a", "b", "c"});
   for (auto const* const machine : {"b", "c"}) c.kill(machine);
