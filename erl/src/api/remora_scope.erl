@@ -30,13 +30,13 @@
 -export([lookup/2, whereis/2, is_reachable/2, token/2, holds/2, holds/3, names/2, count/1]).
 -export([join/3, join/4, join_many/2, leave/3, members/2, local_members/2, count_members/2, groups/2]).
 -export([broadcast/3, broadcast/4, broadcast_local/3, multi_call/3, multi_call/4]).
--export([subscribe/1, subscribe/2, unsubscribe/1]).
+-export([subscribe/1, subscribe/2, watch/2, unsubscribe/1]).
 %% via
 -export([register_name/2, unregister_name/1, whereis_name/1, send/2]).
 
 -compile({no_auto_import, [register/2, unregister/1, whereis/1]}).
 
--export_type([scope/0, key/0, metadata/0, options/0, mode/0, error/0, event/0]).
+-export_type([scope/0, key/0, metadata/0, options/0, mode/0, error/0, event/0, member_event/0]).
 
 -type scope() :: atom().
 -type key() :: term().
@@ -56,6 +56,9 @@
 -type event() :: {registered, key(), pid(), metadata()} | {unregistered, key(), pid(), reason()}
                | {joined, key(), pid(), metadata()} | {left, key(), pid(), reason()}.
 -type reason() :: dropped | ended | conflict | gone.
+-type member_event() :: {joined, pid(), metadata()}
+                      | {updated, pid(), metadata(), Previous :: metadata()}
+                      | {left, pid(), metadata()}.
 
 %% ---- scopes -----------------------------------------------------------------------------------------------------------
 
@@ -343,6 +346,13 @@ subscribe(Scope, {prefix, Prefix} = Of) when is_binary(Prefix) ->
     remora_subscriptions:subscribe({native, Scope, Of}, self());
 subscribe(Scope, {What, _} = Of) when What =:= name; What =:= group ->
     remora_subscriptions:subscribe({native, Scope, Of}, self()).
+
+%% @doc Returns the members of a group, and sends the caller `{remora_scope, Ref, Event}' with a
+%% {@type member_event()} for each later change. Applying the events to the list always gives what
+%% {@link members/2} returns. {@link unsubscribe/1} ends the watch.
+-spec watch(scope(), Group :: key()) ->
+    {ok, reference(), [{pid(), metadata()}]} | {error, not_running | {no_scope, scope()}}.
+watch(Scope, Group) -> remora_store:subscribe({native, Scope, {watch, Group}}, self()).
 
 %% @doc No more of them. Those that are in the caller's mailbox are taken out.
 -spec unsubscribe(reference()) -> ok | {error, not_running}.

@@ -15,7 +15,7 @@
 
 -type topic() :: sigterm | sigterm_last | events | names | {name, term()} | {scope, atom()} | {group, atom(), term()} | nodes | {node, node()}
                | members | {feature, binary()} | leader | {leader, binary()} | {native, atom()} | {native, atom(), {name | group, term()}}
-               | {native, atom(), {prefix, binary()}}.
+               | {native, atom(), {prefix, binary()}} | {native, atom(), {watch, Group :: term()}}.
 -type subscription() :: {topic(), reference(), pid()}.
 
 -define(TABLE, remora_subscriptions).

@@ -37,6 +37,11 @@ now_of({group, Scope, Group}) -> in_scope(Scope, remora_pg_rows:subscribed(Scope
 now_of({scope, Scope}) ->
     Groups = [{Group, remora_pg_rows:subscribed(Scope, Group)} || Group <- remora_pg_rows:groups(Scope)],
     in_scope(Scope, maps:from_list([Row || {_, [_ | _]} = Row <- Groups]));
+now_of({native, Scope, {watch, Group}}) ->
+    case remora_scopes:is_started(Scope) of
+        true -> {ok, remora_scopes:members(Scope, Group)};
+        false -> {error, {no_scope, Scope}}
+    end;
 now_of({node, Node}) -> {ok, remora_mirror:state_of(Node)};
 now_of({feature, Feature}) -> {ok, remora_services:all_have(Feature, ?SERVICES)}.
 
@@ -76,9 +81,10 @@ tell_one({reachable, Node}) ->
 tell_one({unreachable, Node, Reason}) ->
     remora_subscriptions:tell_loss([events], remora_event, {node_down, Node, Reason}),
     remora_subscriptions:tell_loss([nodes, {node, Node}], remora_node, {down, Node, Reason});
-tell_one({native, Scope, {_, Key} = Of, Event}) ->
+tell_one({native, Scope, {Kind, Key} = Of, Event}) ->
     case remora_state:subscriptions(native) of
         0 -> ok;
+        _ when Kind =:= watch -> to([{native, Scope, Of}], remora_scope, Event);
         _ ->
             to([{native, Scope}, {native, Scope, Of}], remora_scope, Event),
             remora_subscriptions:tell_of_key(Scope, Key, remora_scope, Event)

@@ -138,14 +138,29 @@ put_entry(Scope, name, Key, Pid, Metadata, Stamp, Mark) ->
             [registered(Scope, Key, Pid, Metadata) || {Holder, Before} =/= {Pid, Metadata}]
     end;
 put_entry(Scope, member, Group, Pid, Metadata, Stamp, Mark) ->
-    Id = member_id(Scope, Group, Pid),
-    Row = {Id, Metadata, Stamp, Mark},
-    IsNews = ets:insert_new(?MEMBERS, Row) orelse begin
-                                                      Before = ets:lookup_element(?MEMBERS, Id, 2),
-                                                      ets:insert(?MEMBERS, Row) andalso Before =/= Metadata
-                                                  end,
+    Replaced = replace_member({member_id(Scope, Group, Pid), Metadata, Stamp, Mark}),
     forget_pids(Scope, Group),
-    [{native, Scope, {group, Group}, {joined, Group, Pid, Metadata}} || IsNews].
+    Joined = {joined, Group, Pid, Metadata},
+    case Replaced of
+        none -> member_news(Scope, Joined, {joined, Pid, Metadata});
+        {ok, Metadata} -> [];
+        {ok, Previous} -> member_news(Scope, Joined, {updated, Pid, Metadata, Previous})
+    end.
+
+-spec replace_member(Row :: tuple()) -> {ok, Previous :: term()} | none.
+replace_member({Id, _, _, _} = Row) ->
+    case ets:insert_new(?MEMBERS, Row) of
+        true ->
+            none;
+        false ->
+            [{_, Previous, _, _}] = ets:lookup(?MEMBERS, Id),
+            true = ets:insert(?MEMBERS, Row),
+            {ok, Previous}
+    end.
+
+-spec member_news(atom(), ForSubscribers :: tuple(), ForWatchers :: tuple()) -> [term()].
+member_news(Scope, {_, Group, _, _} = ForSubscribers, ForWatchers) ->
+    [{native, Scope, {group, Group}, ForSubscribers}, {native, Scope, {watch, Group}, ForWatchers}].
 
 hide({{Scope, Key}, _, _, _, _} = Row) -> ets:insert(?NATIVE, setelement(1, Row, {hidden, Scope, Key})).
 
@@ -163,7 +178,10 @@ drop_name(Scope, Key, Pid, Why) ->
 drop_member(Scope, Group, Pid, Why) ->
     Dropped = ets:take(?MEMBERS, member_id(Scope, Group, Pid)),
     forget_pids(Scope, Group),
-    [{native, Scope, {group, Group}, {left, Group, Pid, Why}} || _ <- Dropped].
+    case Dropped of
+        [] -> [];
+        [{_, Metadata, _, _}] -> member_news(Scope, {left, Group, Pid, Why}, {left, Pid, Metadata})
+    end.
 
 %% Few groups have a cached list, and the lock for a write costs far more than that for a read.
 -spec forget_pids(atom(), Group :: term()) -> boolean().
