@@ -85,6 +85,8 @@ constexpr std::array all{
             "as door/shards.cpp says"},
     request{"entity_starts", 4, allowed::owner, "{entity_starts, Kind, Starts, [FailedKeyHash]}",
             "ok; a host that cannot start entities gives up its shards"},
+    request{"stream_read", 2, allowed::owner, "{stream_read, Version}",
+            "ok; a new host gets shards when its VM has read its scopes"},
     request{"entity_troubles", 3, allowed::owner, "{entity_troubles, Kind, Troubles}",
             "ok; door/shards.cpp has the map"},
     request{"entity_losses", 4, allowed::owner, "{entity_losses, Kind, ForcedStops, AbandonedMessages}",

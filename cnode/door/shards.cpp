@@ -5,10 +5,11 @@
 //   {entity_troubles, Kind, Troubles}
 //   {entity_losses, Kind, ForcedStops, AbandonedMessages}      earlier packages send this instead
 //   {entity_starts, Kind, Starts, [FailedKeyHash]}
+//   {stream_read, Version}                                     while the view has `catching_up`
 //       ok | {error, badarg}
 //
 //   View = #{run | close => [{Shard, Token}], routes => [{Shard, Vm, Token}], problem => Text | none,
-//            refused | draining | successor => Boolean, patience => Ms}
+//            refused | draining | successor | catching_up => Boolean, patience => Ms}
 //   Troubles = Counts#{keys => [Counts#{key, shard, state, waiting_ms, busy_ms, last_exit, last_exit_ms}],
 //                      keep_failure => Text}
 //   Counts = #{queue | Counter => Total, recent => #{Counter => InTheLastTenSeconds}}, where a missing number is 0
@@ -74,12 +75,13 @@ etf::term shard_answer_term(shard::answer const& a) {
   etf::builder b;
   b.tuple(4).atom("ok").unsigned_integer(a.version).integer(a.lease / std::chrono::milliseconds(1));
   if (!a.view) return b.atom("same").take();
-  put_grants(b.map(8).atom("run"), a.view->run);
+  put_grants(b.map(9).atom("run"), a.view->run);
   put_grants(b.atom("close"), a.view->close);
   b.atom("routes").list(a.view->routes.size());
   for (auto const& one : a.view->routes) put(b, etf::tup(one.shard, one.vm, one.token));
   put_text_or_none(b.nil().atom("problem"), a.view->problem);
   b.atom("draining").boolean(a.view->is_draining).atom("successor").boolean(a.view->has_successor);
+  b.atom("catching_up").boolean(a.view->is_catching_up);
   b.atom("patience").integer(a.patience / std::chrono::milliseconds(1));
   return b.atom("refused").boolean(a.view->is_refused).take();
 }
@@ -87,6 +89,14 @@ etf::term shard_answer_term(shard::answer const& a) {
 } // namespace
 
 void install_shards(router& requests, hosts::shards const& s) {
+  hosts::shards(s).set_sent_version([&stream = requests.mirror()] { return stream.version(); });
+  requests.on("stream_read", 2,
+              [s = hosts::shards(s)](node::self, ticket const&, etf::view request) mutable -> answer {
+                auto const version = request.element(1)->unsigned_integer();
+                if (!version) return error("badarg");
+                s.report_read_version(*version);
+                return ok();
+              });
   requests.on(
       "shards", 7, [s = hosts::shards(s)](node::self, ticket const& to, etf::view request) mutable -> answer {
         auto const from = to.caller();

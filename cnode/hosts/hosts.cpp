@@ -168,6 +168,7 @@ void introduce(node::core& node, all& hosts) {
 all install(node::core& node, begin const& now) {
   hosts::membership const membership(node);
   hosts::election const election(node);
+  hosts::scopes const scopes(node);
   all out{.groups = hosts::groups(node),
           .names = {},
           .discoverer = hosts::discoverer(node),
@@ -175,9 +176,9 @@ all install(node::core& node, begin const& now) {
           .membership = membership,
           .election = election,
           .drainer = hosts::drainer(node, membership, election),
-          .scopes = hosts::scopes(node),
+          .scopes = scopes,
           .gateway = hosts::gateway(node),
-          .shards = hosts::shards(node, election)};
+          .shards = hosts::shards(node, election, scopes)};
   out.groups.set_gateway(out.gateway);
   out.discoverer.set_gateway(out.gateway);
   for (auto const& scope : now.pg_scopes)

@@ -8,6 +8,7 @@
 #include <boost/container/small_vector.hpp>
 #include <boost/unordered/unordered_flat_map.hpp>
 
+#include <algorithm>
 #include <map>
 #include <optional>
 #include <set>
@@ -270,6 +271,12 @@ scope::core const* scopes::find(std::string_view scope) const {
   auto const r = all_->find(scope);
   return r ? &r->core : nullptr;
 }
+
+std::size_t scopes::count() const { return all_->runs.size(); }
+bool scopes::are_whole() const {
+  return std::ranges::all_of(all_->runs, [](auto const& one) { return one.second->core.is_whole(); });
+}
+void scopes::recheck() { all_->handle_all(scope::recheck{}); }
 
 bool scopes::put(std::string_view scope, scope::put p, done answered) {
   return all_->ask(scope, std::move(p), std::move(answered));

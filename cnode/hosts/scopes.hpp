@@ -42,6 +42,9 @@ public:
   void stop_all();
   std::vector<std::string> names() const; // sorted
   scope::core const* find(std::string_view scope) const;
+  std::size_t count() const;
+  bool are_whole() const; // See scope::core::is_whole().
+  void recheck();
 
   // False: there is no such scope, and nobody is answered. The ids of these events are set here.
   bool put(std::string_view scope, scope::put p, done told);

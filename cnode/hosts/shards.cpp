@@ -16,10 +16,14 @@ static_assert(shard::names_max == raft::limits{}.names_max);
 constexpr auto troubles_valid_for = std::chrono::seconds(5); // The VM repeats them each second.
 
 struct shards::shared : peer_host {
-  shared(node::core& node, hosts::election e)
-      : peer_host(node, "remora_shards", "remora_shard", "remora_shards:init/1"), election(std::move(e)) {}
+  shared(node::core& node, hosts::election e, hosts::scopes s)
+      : peer_host(node, "remora_shards", "remora_shard", "remora_shards:init/1"), election(std::move(e)),
+        scopes(std::move(s)) {}
 
   hosts::election election;
+  hosts::scopes scopes;
+  std::function<std::uint64_t()> sent_version = [] { return std::uint64_t{0}; };
+  std::optional<std::uint64_t> read_version{};
   std::optional<core_host<shard::core, shard::effects>> run{};
   std::map<std::string, etf::pid> reporters{}; // The key is the kind.
   std::map<std::string, std::pair<base::time_point, etf::term>> troubles{};
@@ -27,8 +31,8 @@ struct shards::shared : peer_host {
 
   void began() override { self().raw().sends_first = true; }
   bool wants_peers() const override { return true; }
-  void peer_came(std::string const&) override { handle(shard::peer_up{}); }
-  void peer_went(std::string const&, std::string const&) override {}
+  void peer_came(std::string const& peer) override { handle(shard::peer_up{peer}); }
+  void peer_went(std::string const& peer, std::string const&) override { queue(shard::peer_down{peer}); }
   // An assignment must not overtake the news of the election that came before it.
   void peer_said(std::string peer, std::string bytes) override {
     queue(shard::message{std::move(peer), std::move(bytes)});
@@ -57,6 +61,7 @@ struct shards::shared : peer_host {
   }
   void perform(shard::withdraw const& e) { election.withdraw(e.name, self().pid()); }
   void perform(shard::look_for const& e) { look_for(e.node); }
+  void perform(shard::recheck_scopes const&) { scopes.recheck(); }
   void perform(shard::answer e) {
     e.patience =
         raft::has_default_name_lease(election.settings().core) ? raft::shard_loan : election.name_lease();
@@ -119,7 +124,8 @@ struct shards::shared : peer_host {
   }
 };
 
-shards::shards(node::core& node, hosts::election election) : all_(std::make_shared<shared>(node, election)) {
+shards::shards(node::core& node, hosts::election election, hosts::scopes scopes)
+    : all_(std::make_shared<shared>(node, election, std::move(scopes))) {
   std::weak_ptr const weak(all_);
   election.observe_running([weak](bool on) {
     if (auto const us = weak.lock()) us->election_runs(on);
@@ -135,10 +141,16 @@ shards::shards(node::core& node, hosts::election election) : all_(std::make_shar
   });
 }
 
+void shards::set_sent_version(std::function<std::uint64_t()> current) {
+  all_->sent_version = std::move(current);
+}
+void shards::report_read_version(std::uint64_t version) { all_->read_version = version; }
+
 void shards::report(shard::report r, etf::pid const& from, std::function<void(shard::answer const&)> told) {
   all_->start();
   all_->later([&us = *all_, r = std::move(r), from, told = std::move(told)]() mutable {
     r.lease = us.lease_of(r.kind);
+    r.replica = {us.scopes.count(), us.scopes.are_whole(), us.sent_version(), us.read_version};
     us.answer_to = std::move(told);
     us.handle(r);
     if (us.run->core.is_used(r.kind)) us.reporters.insert_or_assign(r.kind, from);

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "hosts/election.hpp"
+#include "hosts/scopes.hpp"
 #include "node/core.hpp"
 #include "shard/types.hpp"
 
@@ -16,7 +17,11 @@ class shards {
 public:
   shards() =
       default; // It belongs to no node, and is there for code that names the other members of hosts::all.
-  shards(node::core& node, hosts::election election);
+  shards(node::core& node, hosts::election election, hosts::scopes scopes);
+
+  // These give the versions of shard::replica.
+  void set_sent_version(std::function<std::uint64_t()> current);
+  void report_read_version(std::uint64_t version);
 
   // `from` gets the atom `remora_shards_changed` when it should report again.
   void report(shard::report r, etf::pid const& from, std::function<void(shard::answer const&)> told);

@@ -94,6 +94,7 @@ void core::on(scope::peer_up const& e) {
   p->met = now_;
   p->passed_over = false;
   p->until.reset();
+  each_peer([&](peer& other) { std::erase(other.unmet_owners, e.node); });
   ask(*p);
   if (!check_at_) check_at_ = now_ + options_.check_interval;
 }
@@ -112,6 +113,16 @@ void core::on(peer_down const& e) {
 void core::keep_for_grace(peer& p) {
   p.prolonged = false;
   p.until = now_ + options_.grace;
+  mark_unreachable(p);
+}
+
+// The mark tells the VM that the entries go on a suspicion, so that its broadcasts still reach the members.
+void core::drop_as_dead(peer& p) {
+  mark_unreachable(p);
+  drop_all(p, reason::gone);
+}
+
+void core::mark_unreachable(peer& p) {
   if (p.entries.count > 0 && !std::exchange(p.marked, true))
     emit(unreachable{.node = p.node, .vm = p.vm, .now = true});
 }
@@ -120,7 +131,7 @@ void core::keep_for_grace(peer& p) {
 void core::on(peer_dead const& e) {
   auto* const p = find_peer(e.node);
   if (p == nullptr) return;
-  drop_all(*p, reason::gone);
+  drop_as_dead(*p);
   if (p->state == peer::link::asked || p->state == peer::link::follows) return ask(*p);
   forget_if_empty(*p);
 }
@@ -134,8 +145,15 @@ void core::on(vm_verdict const& e) {
   each_peer([&](peer& p) {
     bool const takes_part = p.state == peer::link::asked || p.state == peer::link::follows;
     if (p.vm != e.vm) return;
-    if (e.dead) drop_all(p, reason::gone);
+    if (e.dead) drop_as_dead(p);
     if (takes_part) ask(p);
+  });
+}
+
+// A connection that has stalled looks like one without news. Only a new answer shows that the log is here up to now.
+void core::on(recheck const& /*e*/) {
+  each_peer([&](peer& p) {
+    if (follows(p.node)) ask(p);
   });
 }
 
@@ -245,6 +263,13 @@ std::vector<etf::atom> core::synced() const {
     if (!p.vm.empty()) out.push_back(p.vm);
   });
   return out;
+}
+
+bool core::is_whole() const {
+  return std::ranges::all_of(peers_, [this](auto const& p) {
+    bool const has_no_log = !p || p->state == peer::link::gone || p->state == peer::link::absent;
+    return has_no_log || (follows(p->node) && p->unmet_owners.empty());
+  });
 }
 
 std::vector<etf::atom> core::out_of_sync(base::time_point asked_before) const {

@@ -87,6 +87,8 @@ public:
   std::optional<progress> follows(etf::atom const& node) const;
   // The companions whose entries are all here, this one included, and their VMs.
   std::vector<etf::atom> synced() const;
+  // The entries of every connected companion are here, and these know of no owner that this one has yet to meet.
+  bool is_whole() const;
   // Connected nodes whose log this one has asked for since before that time and still lacks, or has refused.
   std::vector<etf::atom> out_of_sync(base::time_point asked_before) const;
 
@@ -132,6 +134,7 @@ private:
   void on(peer_down const& e);
   void on(peer_dead const& e);
   void on(vm_verdict const& e);
+  void on(recheck const& e);
   void on(peer_absent const& e);
   void on(received const& e);
   void on(tick const& e);
@@ -201,6 +204,7 @@ private:
   void on(peer& p, want const& m);
   void answer_have(peer& p, have const& m);
   void answer_early(peer& p);
+  void name_owners(peer const& to);
   void begin_log(peer& p, have const& m);
   std::optional<base::time_point> flush_due() const;
   void flush();
@@ -209,6 +213,7 @@ private:
   void compare_at_rest();
 
   // following.cpp: theirs
+  void on(peer& p, owners const& m);
   void on(peer& p, log_begins const& m);
   bool may_speak_for(peer const& p, std::string_view vm);
   void on(peer& p, ops const& m);
@@ -239,6 +244,8 @@ private:
   void absent(peer& p);
   void not_there_yet(peer& p);
   void keep_for_grace(peer& p);
+  void drop_as_dead(peer& p);
+  void mark_unreachable(peer& p);
 
   peer* find_peer(etf::atom const& node) const;
   void forget_if_empty(peer& p);

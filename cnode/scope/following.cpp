@@ -31,6 +31,7 @@ void core::ask(peer& p) {
 void core::send_have(peer& p, base::duration backoff) {
   stop_following(p);
   p.session = p.fetch = ++last_session_;
+  p.unmet_owners.clear();
   p.retry_backoff = backoff;
   p.retry_at = now_ + backoff;
   emit(send{
@@ -51,6 +52,19 @@ void core::stop_following(peer& p) {
   p.ack_at.reset();
   p.unacknowledged = 0;
   if (std::exchange(p.fetching, std::nullopt)) p.incarnation = 0;
+}
+
+void core::on(peer& p, owners const& m) {
+  p.unmet_owners.clear();
+  auto nodes = m.nodes;
+  while (auto const item = nodes.next()) {
+    auto const name = item->atom_text();
+    if (!name) return refuse(p, "an owner that is no node name");
+    if (p.unmet_owners.size() >= limits_.peers_max) return refuse(p, "more owners than peers_max");
+    etf::atom node(*name);
+    auto const* const owner = find_peer(node);
+    if (owner == nullptr || !owner->connected()) p.unmet_owners.push_back(std::move(node));
+  }
 }
 
 void core::on(peer& p, log_begins const& m) {

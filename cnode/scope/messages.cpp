@@ -1,5 +1,7 @@
 #include "scope/messages.hpp"
 
+#include "etf/lists.hpp"
+
 #include <array>
 #include <span>
 
@@ -141,7 +143,8 @@ part read_part(elements& e) {
 
 std::optional<std::string_view> scope_of(etf::view whole) {
   auto const three = whole.tuple<3>();
-  return three && (*three)[0].is_atom(message_tag) ? (*three)[1].atom_text() : std::nullopt;
+  bool const is_ours = three && ((*three)[0].is_atom(message_tag) || (*three)[0].is_atom(advice_tag));
+  return is_ours ? (*three)[1].atom_text() : std::nullopt;
 }
 
 std::optional<said> read(etf::view message) {
@@ -168,6 +171,8 @@ std::optional<said> read(etf::view message) {
     out = read_want(e);
   else if (e.tag() == "part")
     out = read_part(e);
+  else if (e.tag() == "owners")
+    out = owners{e.list()};
   else if (e.tag() == "check")
     out = check{.incarnation = e.number<std::uint64_t>(),
                 .seq = e.number<std::uint64_t>(),
@@ -290,6 +295,10 @@ etf::term writer::part(scope::part const& m, std::size_t count, base::bytes_view
 etf::term writer::operator()(check const& m) const {
   auto b = begin(4, "check");
   return b.unsigned_integer(m.incarnation).unsigned_integer(m.seq).unsigned_integer(m.sum).take();
+}
+
+etf::term writer::owners(std::vector<etf::atom> const& nodes) const {
+  return etf::make(etf::tup(etf::am(advice_tag), scope_, etf::tup(etf::am("owners"), nodes)));
 }
 
 etf::term writer::operator()(bye const& /*m*/) const { return begin().atom("bye").take(); }

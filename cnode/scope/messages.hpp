@@ -14,10 +14,13 @@
 #include <optional>
 #include <string_view>
 #include <variant>
+#include <vector>
 
 namespace remora::scope {
 
 inline constexpr std::string_view message_tag = "remora_scope";
+// Releases before 0.8.0 refuse a peer for an unknown message under the first tag, and ignore this one.
+inline constexpr std::string_view advice_tag = "remora_scope_advice";
 
 struct have {
   std::uint32_t session = 0;     // of the follower; the answer has it, so that none is taken for another's
@@ -68,9 +71,12 @@ struct check {
   std::uint64_t seq = 0;
   std::uint64_t sum = 0;
 };
+struct owners { // It precedes `log`, and names the other companions that the follower should follow.
+  etf::list_view nodes;
+};
 struct bye {};
 struct none {};
-using said = std::variant<have, log_begins, ops, ack, held, want, part, check, bye, none>;
+using said = std::variant<have, log_begins, ops, ack, held, want, part, check, bye, none, owners>;
 
 // The message within {remora_scope, Scope, Message}.
 std::optional<said> read(etf::view message);
@@ -115,6 +121,7 @@ public:
   etf::term operator()(want const& m) const;
   etf::term part(scope::part const& m, std::size_t count, base::bytes_view items) const;
   etf::term operator()(check const& m) const;
+  etf::term owners(std::vector<etf::atom> const& nodes) const;
   etf::term operator()(bye const& m) const;
   etf::term operator()(none const& m) const;
 

@@ -48,7 +48,8 @@ struct core::peer {
   bool open = false;                          // it has answered in this session
   std::optional<base::time_point> retry_at{}; // Without an answer by then, the request is sent again.
   base::duration retry_backoff{};
-  base::time_point asked_at{}; // Retries do not move it.
+  base::time_point asked_at{};           // Retries do not move it.
+  std::vector<etf::atom> unmet_owners{}; // Its answer has named these, and they are not connected.
   etf::atom vm{};
   std::uint64_t incarnation = 0;
   std::uint64_t seq = 0;

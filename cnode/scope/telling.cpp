@@ -21,8 +21,19 @@ void core::on(peer& p, have const& m) {
     p.until.reset();
   }
   if (m.incarnation != log_.incarnation()) notice_release();
+  name_owners(p);
   answer_have(p, m);
   if (is_new) ask(p);
+}
+
+// A companion that has just started or returned cannot know whom it has yet to meet. An owner that hangs may have entries too.
+void core::name_owners(peer const& to) {
+  std::vector<etf::atom> nodes;
+  each_peer([&](peer const& p) {
+    bool const may_have_entries = p.entries.count > 0 || !follows(p.node);
+    if (p.id != to.id && p.state == peer::link::follows && may_have_entries) nodes.push_back(p.node);
+  });
+  if (!nodes.empty()) emit(send{to.node, write_.owners(nodes)});
 }
 
 // A follower that has dropped our names must not get them back with their old stamps.

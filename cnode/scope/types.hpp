@@ -124,6 +124,7 @@ struct vm_verdict { // Membership has declared another companion's VM dead, or a
   etf::atom vm;
   bool dead;
 };
+struct recheck {};   // core::is_whole() is to vouch for everything that was written until now.
 struct peer_absent { // it is connected, and has no native scopes
   etf::atom node;
 };
@@ -136,7 +137,7 @@ struct stop {
   bool vm_stays = false; // Its next companion restores the entries, so peers keep them for the grace period.
 };
 using event = std::variant<put, drop, restore, restored, ended, vm_here, vm_gone, peer_up, peer_down,
-                           peer_dead, vm_verdict, peer_absent, received, tick, stop, vm_beat>;
+                           peer_dead, vm_verdict, peer_absent, received, tick, stop, vm_beat, recheck>;
 
 // ---- what comes of it
 

@@ -58,9 +58,9 @@ void core::on(name_led const& e, effects&) {
   state.has_changed = true;
 }
 
-void core::on(name_held const& e, effects&) {
+void core::on(name_held const& e, effects& out) {
   auto const name = parse_name(e.name);
-  if (auto* const own = name ? change_holder(name->kind) : nullptr) own->held(*name, e.token);
+  if (auto* const own = name ? change_holder(name->kind) : nullptr) own->held(*name, e.token, out);
 }
 
 void core::on(campaign_failed const& e, effects& out) {
@@ -75,9 +75,13 @@ void core::on(asked_back const& e, effects& out) {
 
 // ---- peers
 
-void core::on(peer_up const&, effects&) {
+void core::on(peer_up const& e, effects& out) {
   for (auto& [kind, state] : kinds_)
-    if (state.holder) state.holder->peer_came(now_);
+    if (state.holder) state.holder->peer_came(e.node, now_, out);
+}
+
+void core::on(peer_down const& e, effects&) {
+  for (auto& [kind, state] : kinds_) state.table.set_catching_up(e.node, false);
 }
 
 void core::on(message const& e, effects& out) {
@@ -92,6 +96,10 @@ void core::on(message const& e, effects& out) {
                               if (state.table.is_on_trial(e.node) != m.record.is_on_trial)
                                 state.has_changed = true;
                               state.table.set_starts(e.node, m.record);
+                            },
+                            [&](wire::catching_up const& m) {
+                              state.table.set_catching_up(e.node, m.is_pending);
+                              state.has_changed = true;
                             },
                             [&](wire::deploy const& m) {
                               state.rollout.adopt(m.first_new_token, std::chrono::milliseconds(m.left_ms),
@@ -191,6 +199,7 @@ void core::reconcile(std::string const& kind, kind_state& state, effects& out) {
   state.moves.observe(state.table.routes(), now_);
   state.moves.flush_if_due(kind, now_, out);
   if (state.holder) state.table.set_starts(node_, state.holder->starts());
+  state.table.set_catching_up(node_, state.holder && state.holder->is_catching_up());
   follow_rollout(kind, state, out);
   if (leader_.node == node_) plan(kind, state, out);
   if (!state.holder) return;

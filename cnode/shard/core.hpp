@@ -48,7 +48,8 @@ private:
   void on(name_held const& e, effects& out);
   void on(campaign_failed const& e, effects& out);
   void on(asked_back const& e, effects& out);
-  void on(peer_up const&, effects& out);
+  void on(peer_up const& e, effects& out);
+  void on(peer_down const& e, effects& out);
   void on(message const& e, effects& out);
   void on(report const& e, effects& out);
   void on(vm_ended const&, effects& out);

@@ -37,6 +37,8 @@ void holder::reported(report const& r, base::time_point now, effects& out) {
   last_ = r;
   is_awake_ = true;
   if (!r.hosts) withdraw_host(out);
+  catch_up_.observe(r.replica, is_host_);
+  tell_catching_up(out); // The leader has to know before this node is a host.
   if (r.hosts && !fitness_.is_resting() && !std::exchange(is_campaigning_, true))
     out.emplace_back(campaign{host_name()});
   std::set const stopping(r.stopping.begin(), r.stopping.end());
@@ -60,10 +62,13 @@ void holder::assigned(wire::assignment const& a, base::time_point now, effects& 
 }
 
 // A shard that is won again after a loss stays lost, because its old processes may still run.
-void holder::held(election_name const& name, std::uint64_t token) {
+void holder::held(election_name const& name, std::uint64_t token, effects& out) {
   if (name.count != last_.count) return;
   if (name.vm == last_.vm) {
     is_host_ = is_campaigning_ && token != 0;
+    catch_up_.restart();
+    tell_catching_up(out);
+    if (is_host_ && catch_up_.is_pending()) out.emplace_back(recheck_scopes{});
     if (starts().is_on_trial) census_at_ = base::time_point(); // The leader has to know before it rebalances.
   }
   auto const found = shards_.find(name.shard);
@@ -85,6 +90,7 @@ void holder::campaign_failed(election_name const& name, effects& out) {
 // The next report campaigns again. The election lets no candidate win while the node drains.
 void holder::withdraw_host(effects& out) {
   is_host_ = false;
+  catch_up_.restart();
   if (std::exchange(is_campaigning_, false)) out.emplace_back(withdraw{host_name()});
 }
 
@@ -96,9 +102,18 @@ void holder::election_stopped(effects& out) {
 void holder::release_all(effects& out) {
   withdraw_host(out);
   release_if([](number, shard_state const&) { return true; }, out);
+  catch_up_ = {};
+  tell_catching_up(out);
 }
 
-void holder::peer_came(base::time_point now) {
+void holder::tell_catching_up(effects& out) {
+  bool const is_pending = last_.hosts && catch_up_.is_pending();
+  if (std::exchange(told_catching_up_, is_pending) != is_pending)
+    out.emplace_back(send{{}, wire::write(wire::catching_up{last_.kind, is_pending})});
+}
+
+void holder::peer_came(std::string const& node, base::time_point now, effects& out) {
+  if (told_catching_up_) out.emplace_back(send{node, wire::write(wire::catching_up{last_.kind, true})});
   if (last_.entities != 0 || starts() != start_record{}) census_at_ = now + census_delay;
 }
 
@@ -157,6 +172,7 @@ view holder::make_view(table const& rows, std::string const& obstacle) const {
   }
   out.is_draining = !is_host_;
   out.has_successor = rows.has_host_besides(last_.vm);
+  out.is_catching_up = told_catching_up_;
   out.is_refused = !rows.empty() && rows.count() != last_.count;
   if (out.is_refused) {
     out.problem =

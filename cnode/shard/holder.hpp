@@ -4,6 +4,7 @@
 // that the VM was given has run out. So a VM that hangs, a lost connection and a crashed process are one case.
 #pragma once
 
+#include "shard/catch_up.hpp"
 #include "shard/fitness.hpp"
 #include "shard/messages.hpp"
 #include "shard/table.hpp"
@@ -29,12 +30,12 @@ public:
   void reported(report const& r, base::time_point now, effects& out);
   void reported(starts_reported const& e, base::time_point now) { fitness_.record(e, now); }
   void assigned(wire::assignment const& a, base::time_point now, effects& out);
-  void held(election_name const& name, std::uint64_t token);
+  void held(election_name const& name, std::uint64_t token, effects& out);
   void campaign_failed(election_name const& name, effects& out);
   void withdraw_host(effects& out);
   void election_stopped(effects& out);
   void release_all(effects& out);
-  void peer_came(base::time_point now);
+  void peer_came(std::string const& node, base::time_point now, effects& out);
 
   // It follows all of the above, and each change of the table. `obstacle` says why no leader can assign shards.
   void reconcile(table const& rows, std::string const& obstacle, base::time_point now, effects& out);
@@ -43,6 +44,7 @@ public:
   base::time_point next_deadline() const;
   number count() const { return last_.count; }
   start_record starts() const { return fitness_.summary(); }
+  bool is_catching_up() const { return told_catching_up_; }
   std::vector<lease> leased() const;
   void complete(kind_status& status, base::time_point now) const;
 
@@ -67,6 +69,7 @@ private:
   void release_if(auto const& is_done, effects& out);
   void advance_shards(table const& rows, base::time_point now, effects& out);
   void send_census(base::time_point now, effects& out);
+  void tell_catching_up(effects& out);
   view make_view(table const& rows, std::string const& obstacle) const;
 
   report last_;
@@ -81,6 +84,8 @@ private:
   std::optional<base::time_point> first_campaign_ends_;
   fitness fitness_;
   start_record told_starts_;
+  catch_up catch_up_;
+  bool told_catching_up_ = false;
   std::optional<base::time_point> census_at_;
   base::time_point problem_since_{};
 };

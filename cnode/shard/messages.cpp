@@ -42,6 +42,11 @@ void fields(auto& io, base::one<deploy> auto& m) {
   io.number(m.left_ms);
 }
 
+void fields(auto& io, base::one<catching_up> auto& m) {
+  io.text8(m.kind, kind_bytes_max);
+  io.flag(m.is_pending);
+}
+
 } // namespace
 
 std::string write(body const& message) {
@@ -57,7 +62,8 @@ std::optional<body> read(std::string_view bytes) {
   base::field_reader in(bytes.substr(magic.size()));
   std::uint8_t index = 0;
   in.number(index);
-  std::array<body, std::variant_size_v<body>> const blanks{assignment{}, census{}, starts{}, deploy{}};
+  std::array<body, std::variant_size_v<body>> const blanks{assignment{}, census{}, starts{}, deploy{},
+                                                           catching_up{}};
   if (index >= blanks.size()) return std::nullopt;
   auto message = blanks.at(index);
   std::visit([&](auto& m) { fields(in, m); }, message);

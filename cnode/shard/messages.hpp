@@ -26,7 +26,7 @@ struct census {
   friend bool operator==(census const&, census const&) = default;
 };
 
-// Earlier releases drop the next two.
+// Earlier releases drop the messages that follow.
 struct starts {
   std::string kind{};
   start_record record{};
@@ -40,7 +40,13 @@ struct deploy { // See rollout.hpp.
   friend bool operator==(deploy const&, deploy const&) = default;
 };
 
-using body = std::variant<assignment, census, starts, deploy>;
+struct catching_up { // See catch_up.hpp. It holds until the next one, or until the connection ends.
+  std::string kind{};
+  bool is_pending = false;
+  friend bool operator==(catching_up const&, catching_up const&) = default;
+};
+
+using body = std::variant<assignment, census, starts, deploy, catching_up>;
 
 std::string write(body const& message);
 std::optional<body> read(std::string_view bytes);

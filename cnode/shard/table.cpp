@@ -27,6 +27,13 @@ void table::set_starts(std::string const& node, start_record const& record) {
   if (before && record.starts > before->starts) starts_ += record.starts - before->starts;
 }
 
+void table::set_catching_up(std::string const& node, bool is_pending) {
+  if (is_pending)
+    catching_up_.insert(node);
+  else
+    catching_up_.erase(node);
+}
+
 void table::settle() {
   if (auto const count = choose_count(); std::exchange(count_, count) != count) last_owners_.clear();
   std::set<std::string_view> named;

@@ -28,6 +28,7 @@ public:
   void update(election_name const& name, row const& holder); // An empty node removes the row.
   void set_entities(std::string const& node, std::uint64_t entities);
   void set_starts(std::string const& node, start_record const& record);
+  void set_catching_up(std::string const& node, bool is_pending); // The node need not be a host yet.
   // It follows a batch of updates, because it reads all rows.
   void settle();
 
@@ -43,6 +44,7 @@ public:
   other_hosts hosts_besides(std::string const& vm) const;
   bool has_host_besides(std::string const& vm) const { return hosts_besides(vm).count > 0; }
   bool is_on_trial(std::string const& node) const;
+  bool is_catching_up(std::string const& node) const { return catching_up_.contains(node); }
   row const* owner(number shard) const;
   std::vector<route> routes() const;
   kind_status status() const;
@@ -59,6 +61,7 @@ private:
   std::map<std::pair<number, std::string>, row> hosts_; // The key is the count and the VM.
   std::map<std::pair<number, number>, row> owners_;     // The key is the count and the shard.
   std::map<std::string, known_node> nodes_;             // A host that leaves stays here while it has shards.
+  std::set<std::string> catching_up_;
   std::map<number, std::string> last_owners_;
   number count_ = 0;
   std::uint64_t moves_ = 0;

@@ -24,6 +24,8 @@ inline constexpr number count_max = 1'024;
 inline constexpr std::size_t moves_max = 4;        // So many shards of a kind are rebalanced at a time.
 inline constexpr std::size_t failed_keys_max = 16; // It limits one report of starts.
 inline constexpr auto census_delay = std::chrono::seconds(2);
+inline constexpr auto catch_up_max =
+    std::chrono::seconds(30); // The leader waits so long for a new host's scopes.
 
 // How the starts of entities go on a host (fitness.hpp).
 struct start_record {
@@ -56,7 +58,16 @@ struct view {
   // Rebalancing waits for busy entities, and a drain does not. Without a successor, queues cannot move.
   bool is_draining = false;
   bool has_successor = false;
+  bool is_catching_up = false; // The VM is to report how much of the companion's stream it has read.
   friend bool operator==(view const&, view const&) = default;
+};
+
+// This node's copy of its native scopes (catch_up.hpp). The versions are those of the stream from the companion to its VM.
+struct replica {
+  std::size_t scopes = 0;
+  bool is_whole = true;
+  std::uint64_t sent_version = 0;
+  std::optional<std::uint64_t> read_version{}; // Packages before 0.8.0 do not report it.
 };
 
 // ---- events
@@ -87,7 +98,12 @@ struct
 struct asked_back { // This node drains.
   std::string name;
 };
-struct peer_up {};
+struct peer_up {
+  std::string node{};
+};
+struct peer_down {
+  std::string node;
+};
 struct message {
   std::string node;
   std::string bytes;
@@ -102,7 +118,8 @@ struct report {
   std::uint64_t seen = 0;         // The VM has acted on the view of this version.
   std::vector<number> stopping{}; // These shards are not to run in that view, and still have processes.
   std::uint64_t entities = 0;
-  base::duration lease{}; // The adapter fills in how long all of core::leased() are guaranteed.
+  base::duration lease{};   // The adapter fills in how long all of core::leased() are guaranteed.
+  shard::replica replica{}; // It fills this in too.
 };
 struct losses { // These are totals since the VM started the kind.
   std::uint64_t forced_stops = 0;
@@ -121,7 +138,7 @@ struct vm_ended {}; // Its operating system process has exited.
 
 using event = std::variant<tick, leader_changed, leader_is_too_old, election_stopped, name_led, name_held,
                            campaign_failed, asked_back, peer_up, message, report, vm_ended, losses_reported,
-                           starts_reported>;
+                           starts_reported, peer_down>;
 
 // ---- effects
 
@@ -138,7 +155,8 @@ struct send {
 struct look_for { // It asks whether that node has a shard core.
   std::string node;
 };
-struct wake { // The view has changed since the VM's last report.
+struct recheck_scopes {}; // `is_whole` in later reports is to cover everything that was written until now.
+struct wake {             // The view has changed since the VM's last report.
   std::string kind;
 };
 struct answer {
@@ -153,7 +171,7 @@ struct notice { // It is for the log.
   bool is_warning = false;
 };
 
-using effect = std::variant<campaign, withdraw, send, look_for, wake, answer, notice>;
+using effect = std::variant<campaign, withdraw, send, look_for, wake, answer, notice, recheck_scopes>;
 using effects = std::vector<effect>;
 
 // ---- status

@@ -247,6 +247,7 @@ private:
     world_.feed(*n.host, raft::withdraw{n.candidates.at(e.name)});
   }
   void perform(shard_node&, shard::look_for const&) {}
+  void perform(shard_node&, shard::recheck_scopes const&) {}
   void perform(shard_node&, shard::notice const&) {}
   void perform(shard_node& n, shard::wake const&) {
     world_.after(world_.between(0ms, 2ms), [this, &n] { report(n); });

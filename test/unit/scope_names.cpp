@@ -728,7 +728,7 @@ TEST_CASE("scope: a companion that is dead, as membership is sure, has nothing, 
   c.deaf = {{"a", "b"}, {"b", "a"}};
   c.on("b", scope::peer_dead{etf::atom("a@h")});
   c.run();
-  CHECK(c.take("b") == lines{"no name k: a1 gone"});
+  CHECK(c.take("b") == lines{"unreachable a@h", "no name k: a1 gone", "reachable a@h"});
   c.deaf.clear(); // it only hung
   c.run();
   CHECK(c.take("b") == lines{"name k: a1"});

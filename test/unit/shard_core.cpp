@@ -83,8 +83,9 @@ TEST_CASE("shard names: each has one spelling, and the longest fits an election"
 
 TEST_CASE("shard messages: only whole ones within the limits are read") {
   using namespace shard::wire;
-  for (body const& message : {body(assignment{"k", 4, {1, 3}, {{2, 9}}}), body(census{"k", 7}),
-                              body(starts{"k", {7, true, false}}), body(deploy{"k", 9, 100})}) {
+  for (body const& message :
+       {body(assignment{"k", 4, {1, 3}, {{2, 9}}}), body(census{"k", 7}), body(starts{"k", {7, true, false}}),
+        body(deploy{"k", 9, 100}), body(catching_up{"k", true})}) {
     auto const bytes = shard::wire::write(message);
     CHECK((shard::wire::read(bytes) == message));
     CHECK_FALSE(shard::wire::read(bytes + "x"));
@@ -158,6 +159,44 @@ TEST_CASE("shard core: the view says whether the node drains, and whether it has
   s.tell(shard::asked_back{"$remora/host/2/vm@h/k"});
   CHECK(s.view().is_draining);
   CHECK(s.view().has_successor);
+}
+
+TEST_CASE("shard core: a new host catches up when its VM has read a copy that was whole after it joined") {
+  subject s;
+  auto const is_catching_up = [&](shard::replica const& copy) {
+    return s.view({.kind = "k", .count = 2, .vm = "vm@h", .creation = 1, .hosts = true, .replica = copy})
+        .is_catching_up;
+  };
+  s.tell(shard::leader_changed{"b@h"});
+  CHECK_FALSE(is_catching_up({.scopes = 0}));
+  for (std::uint64_t const token : {1U, 2U}) {
+    CHECK(is_catching_up({1, true, 10, 10}));
+    CHECK(s.feed<shard::recheck_scopes>(shard::name_held{"$remora/host/2/vm@h/k", token}).size() == 1);
+    CHECK(is_catching_up({1, false, 20, 20}));
+    CHECK(is_catching_up({1, true, 30, 29}));
+    CHECK_FALSE(is_catching_up({1, true, 40, 30}));
+    CHECK_FALSE(is_catching_up({1, false, 50, 30})); // Another node hangs.
+    s.tell(shard::name_held{"$remora/host/2/vm@h/k", 0});
+  }
+  s.tell(shard::name_held{"$remora/host/2/vm@h/k", 3});
+  CHECK_FALSE(is_catching_up({1, true, 60, std::nullopt}));
+  CHECK(is_catching_up({2, false, 70, 70}));
+}
+
+TEST_CASE("shard core: the leader hears that a host catches up before its campaign, and on each connection") {
+  subject s;
+  s.tell(shard::leader_changed{"b@h"});
+  auto const pending = shard::wire::write(shard::wire::catching_up{"k", true});
+  shard::effects out;
+  s.core.handle(shard::report{.kind = "k", .count = 2, .vm = "vm@h", .hosts = true, .replica = {.scopes = 1}},
+                s.now, out);
+  CHECK(std::get<shard::send>(out.at(0)).bytes == pending);
+  CHECK(std::holds_alternative<shard::campaign>(out.at(1)));
+  auto const again = s.feed<shard::send>(shard::peer_up{"b@h"}).at(0);
+  CHECK(again.node == "b@h");
+  CHECK(again.bytes == pending);
+  CHECK(s.feed<shard::send>(shard::vm_ended{}).at(0).bytes ==
+        shard::wire::write(shard::wire::catching_up{"k", false}));
 }
 
 TEST_CASE("shard planner: shards that do not leave hold up no others") {

@@ -115,6 +115,45 @@ TEST_CASE("shard placement: a host on trial gets four shards") {
   CHECK(c.is_even());
 }
 
+TEST_CASE("shard placement: a host gets shards for balance when it has caught up, or after 30 s") {
+  for (bool const catches_up : {true, false}) {
+    obedient_hosts c(3);
+    c.rows.set_catching_up("3", true);
+    c.pass(5min); // The time of a partition does not count.
+    c.join(3);
+    c.pass(29s);
+    CHECK(c.moved_to.empty());
+    CHECK(c.planner.next_deadline() == c.now + 1s);
+    if (catches_up) c.rows.set_catching_up("3", false);
+    c.pass(catches_up ? 900ms : 2s);
+    CHECK(c.is_even());
+  }
+}
+
+TEST_CASE("shard placement: a drain goes to hosts that have caught up, and else to any at once") {
+  obedient_hosts c(2);
+  c.rows.set_catching_up("2", true);
+  c.join(2);
+  c.pass(1s);
+  c.leave(0);
+  c.pass(100ms);
+  CHECK(c.moved_to == std::vector(64, 1));
+  c.moved_to.clear();
+  c.leave(1);
+  c.pass(100ms);
+  CHECK(c.moved_to == std::vector(128, 2));
+}
+
+TEST_CASE("shard placement: a cold start does not give everything to the first host that has caught up") {
+  obedient_hosts c(0);
+  c.rows.set_catching_up("1", true);
+  c.join(0);
+  c.join(1);
+  c.pass(1s);
+  CHECK(c.is_even());
+  CHECK(c.moved_to.size() == 128);
+}
+
 TEST_CASE("shard fitness: a host gives up only if others do better") {
   auto const rests = [](std::uint64_t keys, std::uint64_t own_entities, std::size_t working,
                         std::uint64_t starts) {

@@ -23,6 +23,8 @@
     %% These two come from the view: the node drains, and another host could take its shards.
     is_draining = false :: boolean(),
     has_successor = true :: boolean(),
+    %% The companion waits for this VM's copy of the native scopes.
+    is_catching_up = false :: boolean(),
     last_owners = #{} :: #{remora_entity_kind:shard() => node()},
     told_starts = 0 :: non_neg_integer(),
     is_report_due = true :: boolean(),
@@ -95,12 +97,17 @@ proceed(#state{tenure = Tenure} = State) ->
     end.
 
 report(#state{kind = #kind{id = Name, options = #{shards := Count}} = Kind, seen = Seen, tenure = Tenure} = State) ->
+    ok = report_stream(State),
     At = now_ms(),
     Request = remora_door:shards(Name, Count, hosts(Kind), Seen, remora_entity_tenure:stopping(Tenure), entities(State)),
     case remora_door:ask_for_lease(Request) of
         {error, _} = Error -> schedule_report(answered(Error, At, State));
         Asked -> report_starts(State#state{report = {Asked, At}})
     end.
+
+-spec report_stream(#state{}) -> ok.
+report_stream(#state{is_catching_up = true}) -> remora_door:tell(remora_door:stream_read(remora_state:version()));
+report_stream(#state{is_catching_up = false}) -> ok.
 
 %% A durable entity starts without its store, so only the store's answers show that its host works.
 report_starts(#state{kind = #kind{id = Name} = Kind, told_starts = Told} = State) ->
@@ -134,8 +141,9 @@ answered({ok, {error, Why}}, At, State) ->
 answered({error, not_running}, _At, State) -> set_problem(explain(not_running), State#state{seen = 0}).
 
 %% A standalone VM does not say, so the shards have to show it.
-note_hosts(#{draining := IsDraining, successor := HasSuccessor}, State) ->
-    State#state{is_draining = IsDraining, has_successor = HasSuccessor};
+note_hosts(#{draining := IsDraining, successor := HasSuccessor} = View, State) ->
+    State#state{is_draining = IsDraining, has_successor = HasSuccessor,
+                is_catching_up = maps:get(catching_up, View, false)};
 note_hosts(#{run := Run, close := Close, routes := Routes}, State) ->
     State#state{is_draining = Run =:= [], has_successor = length(Routes) > length(Run) + length(Close)}.
 

@@ -23,4 +23,5 @@ set_gateway(Companion) ->
 init({Restarts, Seconds}) ->
     {ok, {#{strategy => one_for_one, intensity => Restarts, period => Seconds},
           [#{id => Module, start => {Module, start_link, []}}
-           || Module <- [remora_runner, remora_subscribers, remora_store, remora_member_poll, remora_broadcast_server]]}}.
+           || Module <- [remora_runner, remora_subscribers, remora_store, remora_member_poll, remora_kept_poll,
+                         remora_broadcast_server]]}}.

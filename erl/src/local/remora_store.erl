@@ -15,6 +15,8 @@
 -export([follow/3, replay/1]).
 %% For remora_member_poll.
 -export([settle_members/2]).
+%% For remora_kept_poll.
+-export([forget_kept/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2, format_status/1]).
 
 -include("remora_store.hrl").
@@ -207,6 +209,12 @@ settle_members(Answers, Gone) ->
         {error, _} -> 0
     end.
 
+%% @doc These kept members of native scopes have left, and get no more broadcasts.
+-spec forget_kept([remora_scopes:member()]) -> ok.
+forget_kept(Members) ->
+    _ = call({forget_kept, Members}, infinity),
+    ok.
+
 %% A request that found no process was not carried out, so it is safe to repeat while the supervisor restarts this one.
 call(Request, Timeout) ->
     try remora_trace:keep_token(fun() -> gen_server:call(?MODULE, Request, Timeout) end)
@@ -255,6 +263,8 @@ handle_call({subscribe, Topic, Pid}, _From, #state{features = Before} = State) -
 handle_call({settle_members, Answers, Gone}, _From, State) ->
     {Us, Settled} = timer:tc(fun() -> tell(remora_mirror:settle(Answers, Gone), State) end),
     {reply, {ok, Us}, Settled};
+handle_call({forget_kept, Members}, _From, State) ->
+    {reply, lists:foreach(fun remora_scopes:forget_kept/1, Members), State};
 handle_call({follow, Node, Line}, From, State) ->
     Disconnected = follow_visibility(remora_state:is_hidden(), disconnect(State)),
     true = link(Line),
@@ -530,6 +540,9 @@ tell(News, #state{features = Features, name_news = Held} = State) ->
     State#state{name_news = remora_name_news:tell(News, Held), features = remora_news:tell(News, Features)}.
 
 react({native, _, _, _}, State) -> State;
+react({kept, _Node} = Kept, State) ->
+    ok = gen_server:cast(remora_kept_poll, Kept),
+    State;
 react({registered, Name, _}, State) -> step({name_changed, Name}, State);
 react({unregistered, Name}, State) -> step({name_changed, Name}, State);
 react({ask_synced, Scope}, #state{link = #link{outbox = Outbox}} = State) ->

@@ -253,7 +253,7 @@ met({join, Scope, _, Pids}, Awaited) -> maps:without([{Scope, node(Pid)} || Pid 
 met(_, Awaited) -> Awaited.
 
 is_in_no_stage({membership, {event, _, _, _}}) -> true;
-is_in_no_stage(News) -> lists:member(element(1, News), [native, lost, confirmed, scope_ended]).
+is_in_no_stage(News) -> lists:member(element(1, News), [native, kept, lost, confirmed, scope_ended]).
 
 swap_if_ready(Before, #mirror{stage = #stage{synced = true, swap = at_once, awaited = Awaited}} = Mirror) when map_size(Awaited) =:= 0 ->
     {Told, Swapped} = swap(Mirror),

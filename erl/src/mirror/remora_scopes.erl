@@ -12,15 +12,22 @@
 %%%
 %%% The mark of any other row is that of the stream which reported it last. Readers keep these rows while a new companion
 %%% catches up, so its restart is no event; the rows that it does not report again are swept.
+%%%
+%%% A member that goes only because its node is not heard leaves all lists. While its VM is connected, its row stays with the
+%%% mark `kept', so that broadcasts still reach it. The row lasts until the companion reports the member again, or until
+%%% remora_kept_poll finds that it has left.
 %%% @private
 -module(remora_scopes).
 
 -export([entry/4, put_own/6, drop_own/5, clear/1, own/0]).
 -export([begin_stream/0, change/2, is_said_again/2, is_empty/0, sweep/1, sweep/3]).
+-export([kept/0, forget_kept/1, count_rows/0]).
 %% readers, in the caller
 -export([find/2, find_stamped/2, own_fenced/1, names/2, groups/2, count/1, members/2, member_pids/2, count_members/2, is_started/1, started/0, is_reachable/2]).
 
--export_type([stamp/0]).
+-export_type([stamp/0, member/0]).
+
+-type member() :: {Scope :: atom(), Group :: term(), pid()}.
 
 %% When it was registered, by its owner's clock in us; or the token of the election that it was won by.
 -type stamp() :: {time, non_neg_integer()} | {token, non_neg_integer()}.
@@ -30,6 +37,7 @@
 -define(NAMES, remora_scope_names).
 -define(MEMBERS, remora_scope_members).
 -define(NATIVE, remora_native).
+-define(IS_LISTED, {'=/=', '$9', kept}).
 
 %% ---- This VM's entries ----------------------------------------------------------------------------------------------
 
@@ -82,7 +90,11 @@ change({entered, Scope, Kind, Key, Pid, Metadata, Stamp}, Mark) when node(Pid) =
 change({entered, Scope, name, Key, Pid, _, Stamp}, _) when is_pid(Pid) ->
     drop_foreign_name(Scope, Key, conflict) ++ [{confirmed, Scope, Key, Pid, Stamp}];
 change({left, Scope, name, Key, Pid, Reason}, _) when node(Pid) =/= node() -> drop_foreign_name(Scope, Key, Reason);
-change({left, Scope, member, Group, Pid, Reason}, _) when node(Pid) =/= node() -> drop_member(Scope, Group, Pid, Reason);
+change({left, Scope, member, Group, Pid, Reason}, _) when node(Pid) =/= node() ->
+    case {Reason, is_reachable(Scope, Pid)} of
+        {gone, false} -> lose_member(Scope, Group, Pid);
+        _ -> drop_member(Scope, Group, Pid, Reason)
+    end;
 change({lost, _, _, Pid, _} = Lost, _) when node(Pid) =:= node() -> [Lost];
 change({unreachable, Scope, Node, Vm, Now}, Mark) when is_boolean(Now) ->
     [case Now of
@@ -117,13 +129,41 @@ is_empty() -> ets:info(?NAMES, size) + ets:info(?MEMBERS, size) =:= 0.
 -spec sweep(Mark :: pos_integer()) -> [term()].
 sweep(Mark) ->
     _ = ets:select_delete(?NATIVE, [{{Key, '$1'}, [{'<', '$1', Mark}], [true]} || Key <- [{unreachable, '_', '_'}, {scope, '_'}]]),
-    drop_all([{'<', '$9', Mark}], gone).
+    Guards = [{'<', '$9', Mark}],
+    Lost = [lose_member(Scope, Group, Pid) || {Scope, Group, Pid} <- find_members(Guards)],
+    drop_names(Guards, gone) ++ lists:append(Lost).
 
 %% @doc The same for the nodes whose entries the companion has all reported.
 -spec sweep(atom(), [node()], Mark :: pos_integer()) -> [term()].
 sweep(Scope, Nodes, Mark) ->
     [ets:delete_object(?NATIVE, Row) || Node <- Nodes, Row <- ets:lookup(?NATIVE, {unreachable, Scope, Node}), is_old([Row], Mark)],
     drop_all([{'<', '$9', Mark}, {'=:=', '$1', {const, Scope}}, {is_map_key, {node, '$3'}, {const, maps:from_keys(Nodes, [])}}], gone).
+
+%% ---- Kept members ---------------------------------------------------------------------------------------------------
+
+-spec lose_member(atom(), Group :: term(), pid()) -> [term()].
+lose_member(Scope, Group, Pid) ->
+    Id = member_id(Scope, Group, Pid),
+    case {lists:member(node(Pid), nodes()), ets:lookup(?MEMBERS, Id)} of
+        {true, [Row]} ->
+            true = ets:insert(?MEMBERS, {Id, [], 0, kept}),
+            [{kept, node(Pid)} | left_news(Row, gone)];
+        _ ->
+            drop_member(Scope, Group, Pid, gone)
+    end.
+
+-spec kept() -> [member()].
+kept() -> find_members([{'=:=', '$9', kept}]).
+
+%% @doc A member that the companion has reported again stays.
+-spec forget_kept(member()) -> ok.
+forget_kept({Scope, Group, Pid}) ->
+    true = ets:delete_object(?MEMBERS, {member_id(Scope, Group, Pid), [], 0, kept}),
+    _ = forget_pids(Scope, Group),
+    ok.
+
+-spec count_rows() -> non_neg_integer().
+count_rows() -> ets:info(?MEMBERS, size).
 
 %% ---- Rows -----------------------------------------------------------------------------------------------------------
 
@@ -153,9 +193,12 @@ replace_member({Id, _, _, _} = Row) ->
         true ->
             none;
         false ->
-            [{_, Previous, _, _}] = ets:lookup(?MEMBERS, Id),
+            [Replaced] = ets:lookup(?MEMBERS, Id),
             true = ets:insert(?MEMBERS, Row),
-            {ok, Previous}
+            case Replaced of
+                {_, _, _, kept} -> none;
+                {_, Previous, _, _} -> {ok, Previous}
+            end
     end.
 
 -spec member_news(atom(), ForSubscribers :: tuple(), ForWatchers :: tuple()) -> [term()].
@@ -178,10 +221,13 @@ drop_name(Scope, Key, Pid, Why) ->
 drop_member(Scope, Group, Pid, Why) ->
     Dropped = ets:take(?MEMBERS, member_id(Scope, Group, Pid)),
     forget_pids(Scope, Group),
-    case Dropped of
-        [] -> [];
-        [{_, Metadata, _, _}] -> member_news(Scope, {left, Group, Pid, Why}, {left, Pid, Metadata})
-    end.
+    lists:flatmap(fun(Row) -> left_news(Row, Why) end, Dropped).
+
+-spec left_news(Row :: tuple(), Why :: atom()) -> [term()].
+left_news({_, _, _, kept}, _Why) ->
+    [];
+left_news({{Scope, _, Group, Pid}, Metadata, _, _}, Why) ->
+    member_news(Scope, {left, Group, Pid, Why}, {left, Pid, Metadata}).
 
 %% Few groups have a cached list, and the lock for a write costs far more than that for a read.
 -spec forget_pids(atom(), Group :: term()) -> boolean().
@@ -195,11 +241,18 @@ end_scope(Scope, Guards) ->
 
 %% The guards see the scope as $1, the process as $3 and the mark as $9.
 drop_all(Guards, Why) ->
+    Dropped = [drop_member(Scope, Group, Pid, Why) || {Scope, Group, Pid} <- find_members(Guards)],
+    drop_names(Guards, Why) ++ lists:append(Dropped).
+
+-spec drop_names(Guards :: [tuple()], Why :: atom()) -> [term()].
+drop_names(Guards, Why) ->
     _ = ets:select_delete(?NATIVE, [{{{hidden, '$1', '_'}, '$3', '_', '_', '$9'}, Guards, [true]}]),
     Names = ets:select(?NAMES, [{{{'$1', '$2'}, '$3', '_', '_', '$9'}, Guards, [{{'$1', '$2', '$3'}}]}]),
-    Members = ets:select(?MEMBERS, [{{{'$1', '_', '$2', '$3'}, '_', '_', '$9'}, Guards, [{{'$1', '$2', '$3'}}]}]),
-    lists:append([drop_name(Scope, Key, Pid, Why) || {Scope, Key, Pid} <- Names]
-                 ++ [drop_member(Scope, Group, Pid, Why) || {Scope, Group, Pid} <- Members]).
+    lists:append([drop_name(Scope, Key, Pid, Why) || {Scope, Key, Pid} <- Names]).
+
+-spec find_members(Guards :: [tuple()]) -> [member()].
+find_members(Guards) ->
+    ets:select(?MEMBERS, [{{{'$1', '_', '$2', '$3'}, '_', '_', '$9'}, Guards, [{{'$1', '$2', '$3'}}]}]).
 
 registered(Scope, Key, Pid, Metadata) -> {native, Scope, {name, Key}, {registered, Key, Pid, Metadata}}.
 unregistered(Scope, Key, Pid, Why) -> {native, Scope, {name, Key}, {unregistered, Key, Pid, Why}}.
@@ -237,7 +290,7 @@ names(Scope, Prefix) ->
 
 -spec groups(atom(), Prefix :: binary()) -> [Group :: binary()].
 groups(Scope, Prefix) ->
-    lists:usort(ets:select(?MEMBERS, [{{{Scope, '_', '$1', '_'}, '_', '_', '_'}, begins('$1', Prefix), ['$1']}])).
+    lists:usort(ets:select(?MEMBERS, [{{{Scope, '_', '$1', '_'}, '_', '_', '$9'}, [?IS_LISTED | begins('$1', Prefix)], ['$1']}])).
 
 %% What is shorter fails the guard.
 begins(Key, Prefix) -> [{is_binary, Key}, {'=:=', {binary_part, Key, 0, byte_size(Prefix)}, Prefix}].
@@ -245,17 +298,18 @@ begins(Key, Prefix) -> [{is_binary, Key}, {'=:=', {binary_part, Key, 0, byte_siz
 -spec count(atom()) -> {Names :: non_neg_integer(), Memberships :: non_neg_integer()}.
 count(Scope) ->
     {ets:select_count(?NAMES, [{{{Scope, '_'}, '_', '_', '_', '_'}, [], [true]}]),
-     ets:select_count(?MEMBERS, [{{{Scope, '_', '_', '_'}, '_', '_', '_'}, [], [true]}])}.
+     ets:select_count(?MEMBERS, [{{{Scope, '_', '_', '_'}, '_', '_', '$9'}, [?IS_LISTED], [true]}])}.
 
 -spec count_members(atom(), Group :: term()) -> non_neg_integer().
 count_members(Scope, Group) ->
-    Pattern = {{Scope, erlang:phash2(Group), '$1', '_'}, '_', '_', '_'},
-    ets:select_count(?MEMBERS, [{Pattern, [{'=:=', '$1', {const, Group}}], [true]}]).
+    Pattern = {{Scope, erlang:phash2(Group), '$1', '_'}, '_', '_', '$9'},
+    ets:select_count(?MEMBERS, [{Pattern, [{'=:=', '$1', {const, Group}}, ?IS_LISTED], [true]}]).
 
 -spec members(atom(), Group :: term()) -> [{pid(), Metadata :: term()}].
-members(Scope, Group) -> select_members(Scope, Group, {{'$2', '$3'}}).
+members(Scope, Group) -> select_members(Scope, Group, [?IS_LISTED], {{'$2', '$3'}}).
 
-%% @doc Readers cache the list of a large group in a row that each change deletes. A list is valid
+%% @doc Returns the receivers of a broadcast, which include the kept members.
+%% Readers cache the list of a large group in a row that each change deletes. A list is valid
 %% only in the row that existed before it was read, which the reference identifies.
 -spec member_pids(atom(), Group :: term()) -> [pid()].
 member_pids(Scope, Group) ->
@@ -264,7 +318,7 @@ member_pids(Scope, Group) ->
         [{_, Ref, {Ref, Pids}}] ->
             Pids;
         Rows ->
-            Pids = select_members(Scope, Group, '$2'),
+            Pids = select_members(Scope, Group, [], '$2'),
             _ = case Rows of
                     [{_, Ref, _}] -> ets:update_element(?NATIVE, Key, {3, {Ref, sort_by_node(Pids)}});
                     [] -> length(Pids) >= ?CACHED_MEMBERS_MIN
@@ -277,10 +331,10 @@ member_pids(Scope, Group) ->
 -spec sort_by_node([pid()]) -> [pid()].
 sort_by_node(Pids) -> lists:append(maps:values(maps:groups_from_list(fun erlang:node/1, Pids))).
 
--spec select_members(atom(), Group :: term(), Result :: term()) -> [term()].
-select_members(Scope, Group, Result) ->
-    Pattern = {{Scope, erlang:phash2(Group), '$1', '$2'}, '$3', '_', '_'},
-    ets:select(?MEMBERS, [{Pattern, [{'=:=', '$1', {const, Group}}], [Result]}]).
+-spec select_members(atom(), Group :: term(), Guards :: [tuple()], Result :: term()) -> [term()].
+select_members(Scope, Group, Guards, Result) ->
+    Pattern = {{Scope, erlang:phash2(Group), '$1', '$2'}, '$3', '_', '$9'},
+    ets:select(?MEMBERS, [{Pattern, [{'=:=', '$1', {const, Group}} | Guards], [Result]}]).
 
 -spec is_started(atom()) -> boolean().
 is_started(Scope) -> ets:member(?NATIVE, {scope, Scope}).
