@@ -26,7 +26,7 @@ host_waits_for_its_tables(Config) ->
     ok = rcall(New, sys, suspend, [remora_store]),
     ok = rcall(Old, ?MODULE, fill_rooms, [2]),
     ok = rcall(New, ?MODULE, start_rooms, []),
-    stays_with(Old, 2),
+    stays_with([Old], 2),
     ok = rcall(New, sys, resume, [remora_store]),
     talk_until_shared(Old, [Old, New], 2).
 
@@ -37,7 +37,7 @@ host_waits_for_a_hung_node(Config) ->
     lead(Old),
     ok = shim_ct:freeze_unnoticed(Hung),
     ok = rcall(New, ?MODULE, start_rooms, []),
-    stays_with(Old, 0),
+    stays_with([Old], 0),
     ok = shim_ct:thaw_unnoticed(Hung),
     await_owners(Old, [Old, New]).
 
@@ -50,7 +50,7 @@ drains_do_not_wait(Config) ->
     timer:sleep(?WATCH_MS),
     ok = rcall(First, remora_cluster, drain, [?WAIT]),
     await_owners(Second, [Second]),
-    stays_with(Second, 2),
+    stays_with([Second], 2),
     ok = rcall(Second, remora_cluster, drain, [?WAIT]),
     await_owners(Second, [New]).
 
@@ -58,13 +58,17 @@ host_returns_from_a_hang(Config) ->
     [A, B, Hung] = Vms = cluster(Config, #{membership => #{}}),
     start_rooms(Vms),
     Host = [Hung, #{os_pid => shim_ct:os_pid(Hung)}],
+    ok = rcall(Hung, sys, suspend, [remora_store]),
     lists:foreach(fun remora_ct:freeze/1, Host),
     await_owners(A, [A, B]),
-    ok = rcall(A, ?MODULE, fill_rooms, [1_000]),
-    wait_until(fun() -> rcall(B, remora_scope, count, [chat]) =:= rcall(A, remora_scope, count, [chat]) end,
-               ?WAIT),
+    ok = rcall(A, ?MODULE, fill_rooms, [2]),
+    Filled = rcall(A, remora_scope, count, [chat]),
+    wait_until(fun() -> rcall(B, remora_scope, count, [chat]) =:= Filled end, ?WAIT),
     lists:foreach(fun remora_ct:thaw/1, Host),
-    talk_until_shared(A, Vms, 1_000).
+    await_owners(Hung, [A, B]),
+    stays_with([A, B], 2),
+    ok = rcall(Hung, sys, resume, [remora_store]),
+    talk_until_shared(A, Vms, 2).
 
 %% ---- Helpers ----
 
@@ -101,9 +105,9 @@ names(Vms) -> lists:sort([name(Vm) || Vm <- Vms]).
 
 await_owners(Vm, Hosts) -> wait_until(fun() -> owners(Vm) =:= names(Hosts) end, ?WAIT).
 
-stays_with(Vm, Members) ->
+stays_with(Hosts, Members) ->
     timer:sleep(?WATCH_MS),
-    ?assertEqual([name(Vm)], talk(Vm, Members)).
+    ?assertEqual(names(Hosts), talk(hd(Hosts), Members)).
 
 talk_until_shared(Vm, Hosts, Members) -> talk_until_shared(Vm, Hosts, Members, []).
 
