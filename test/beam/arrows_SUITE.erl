@@ -27,7 +27,7 @@
                  cast => [shim, base, mirror, companion],
                  broadcast => [base],
                  api => [shim, base, mirror, otp, local, discovery, gateway, companion, mode, cast, broadcast],
-                 entity => [base],
+                 entity => [base, api],
                  singleton => [base, api, entity],
                  native => [base, companion],
                  ffi => [base, broadcast, mirror, companion, api, entity, singleton, native],

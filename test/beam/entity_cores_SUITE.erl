@@ -52,7 +52,7 @@ history(Seed, Faults) ->
     Steps = [pick([submit, submit, open, deliver, deliver, ack, retry, pick(Faults)]) || _ <- lists:seq(1, 400)],
     lists:foldl(fun act/2, feed({owner, {n, 1}}, #world{}), Steps ++ [close, retry, open] ++ lists:duplicate(8, deliver) ++ [ack]).
 
-act(submit, #world{next = Id} = W) -> feed({submit, #letter{id = Id}, {call, infinity}, self(), Id}, W#world{next = Id + 1});
+act(submit, #world{next = Id} = W) -> feed({submit, #letter{id = Id}, {call, infinity}, self(), Id, none}, W#world{next = Id + 1});
 act(cancel, #world{next = Next} = W) when Next > 1 -> feed({cancel, Next - 1, Next - 1}, W);
 act(open, #world{channel = connecting} = W) -> feed(opened, W#world{channel = open});
 act(deliver, #world{wire = [Id | Wire]} = W) -> W#world{wire = Wire, acks = [Id | W#world.acks], delivered = W#world.delivered ++ [Id]};

@@ -7,8 +7,12 @@
 -module(remora_barrier).
 
 -export([await/2, await_copy/1]).
+-export([writes/0, behind/2, await_for/3, inherit/1]).
 %% Other VMs call this.
 -export([catch_up/3]).
+-export_type([writes/0]).
+
+-type writes() :: remora_store:unseen().
 
 -define(WAIT_MS, 1_000).
 -define(GATHER_MS, 1). % A busy companion holds the operations of a scope back for this long (cnode/scope/types.hpp).
@@ -16,12 +20,42 @@
 %% @doc Returns what is left of the caller's timeout, of which it uses at most half.
 -spec await([node()], timeout()) -> timeout().
 await(Nodes, Timeout) ->
-    case remora_store:take_unseen_writes(Nodes) of
-        none -> Timeout;
-        {Scopes, Behind} ->
+    Writes = writes(),
+    case behind(Nodes, Writes) of
+        [] ->
+            Timeout;
+        Behind ->
+            {Scopes, At, Seen} = Writes,
+            ok = remora_store:set_unseen_writes({Scopes, At, Behind ++ Seen}),
             Deadline = remora_time:deadline(Timeout),
-            remora_trace:keep_token(fun() -> await(Behind, Scopes, remora_time:deadline(within(Timeout))) end),
+            remora_trace:keep_token(fun() -> await(Behind, Scopes, within(Timeout)) end),
             remora_time:left(Deadline)
+    end.
+
+%% @doc The caller's recent writes, for a process that will pass its message on.
+-spec writes() -> writes() | none.
+writes() -> remora_store:unseen_writes().
+
+%% @doc Those of the nodes that are connected, and for which the writer has not waited.
+-spec behind([node()], writes() | none) -> [node()].
+behind(_Nodes, none) ->
+    [];
+behind(Nodes, {_Scopes, _At, Seen}) ->
+    [Node || Node <- lists:usort(Nodes) -- [node() | Seen], lists:member(Node, nodes())].
+
+%% @doc As await/2, for the writes of other processes.
+-spec await_for([writes()], node(), timeout()) -> ok.
+await_for(Writes, Node, Timeout) ->
+    await([Node], lists:umerge([Scopes || {Scopes, _, _} <- Writes]), within(Timeout)).
+
+%% @doc The caller makes one request for that process, and takes its writes for its own. The writer
+%% cannot learn of the wait, so only the writes of the last second count: it meets a hang just once.
+-spec inherit(pid()) -> ok.
+inherit(Writer) ->
+    Since = erlang:monotonic_time(millisecond) - ?WAIT_MS,
+    case remora_store:unseen_writes(Writer) of
+        {_, At, _} = Writes when At > Since -> remora_store:set_unseen_writes(Writes);
+        _ -> ok
     end.
 
 %% @doc Subscribers use a hidden companion's copy of `global' and `pg'. This lets it catch up, so that a new subscriber
@@ -33,7 +67,8 @@ within(infinity) -> ?WAIT_MS;
 within(Timeout) -> min(?WAIT_MS, Timeout div 2).
 
 %% A node without remora answers `undef'; its `pg' gets a join as directly as from OTP.
-await(Nodes, Scopes, Deadline) ->
+await(Nodes, Scopes, Ms) ->
+    Deadline = remora_time:deadline(Ms),
     Companion = send_writes(Scopes, Deadline),
     Arguments = [Companion, [Scope || {pg_scope, Scope} <- Scopes], remora_time:left(Deadline)],
     _ = remora_erpc:multicall(Nodes, ?MODULE, catch_up, Arguments, remora_time:left(Deadline)),

@@ -50,7 +50,12 @@ register(Scope, Key, Pid, Metadata, Timeout) ->
         ok ->
             Request = {register, {Scope, Key}, Pid, Metadata, Deadline},
             Within = case remora_time:left(Deadline) of infinity -> infinity; Left -> Left + ?ANSWER_MS end,
-            try gen_server:call(?MODULE, Request, Within)
+            try gen_server:call(?MODULE, Request, Within) of
+                {ok, _Token} = Registered ->
+                    ok = remora_store:note_unseen({scope, Scope}), % The server has written for the caller.
+                    Registered;
+                {error, _} = Error ->
+                    Error
             catch
                 exit:{timeout, _} -> {error, timeout};
                 exit:_ -> % This process is restarted with the companion.

@@ -124,9 +124,18 @@ start_link(Given, {_, _, _} = Start, GivenOptions) ->
 
 %% ---- for everybody --------------------------------------------------------------------------------------------------
 
-%% @doc Where it runs now, on any node.
+%% @doc Where it runs now, on any node. After a join, a leave or a scope write, the caller first waits
+%% until that node has the write, for at most a second.
 -spec whereis(unicode:chardata() | atom()) -> {ok, pid()} | {error, nobody | badarg | not_running}.
-whereis(Given) ->
+whereis(Given) -> after_writes(find(Given), infinity).
+
+after_writes({ok, Pid}, Deadline) ->
+    _ = remora_barrier:await([node(Pid)], remora_time:left(Deadline)),
+    {ok, Pid};
+after_writes({error, _} = Error, _Deadline) ->
+    Error.
+
+find(Given) ->
     case remora_text:word(Given) of
         {ok, Name} -> holder(Name);
         _ -> {error, badarg}
@@ -141,12 +150,16 @@ holder(Name) ->
 %% @doc The same, and waits for it while nobody runs it.
 -spec whereis(unicode:chardata() | atom(), timeout()) -> {ok, pid()} | {error, timeout | badarg | not_running}.
 whereis(Given, Timeout) ->
-    case ?MODULE:whereis(Given) of
+    Deadline = remora_time:deadline(Timeout),
+    after_writes(find(Given, Deadline), Deadline).
+
+find(Given, Deadline) ->
+    case find(Given) of
         {error, nobody} ->
             {ok, Name} = remora_text:word(Given),
             case remora_groups:subscribe(remora_turn_server:group(Name)) of
                 {ok, Ref, _} ->
-                    Answer = await(Name, Ref, remora_time:deadline(Timeout)),
+                    Answer = await(Name, Ref, Deadline),
                     _ = remora_groups:unsubscribe(Ref),
                     Answer;
                 {error, timeout} -> {error, timeout};
@@ -175,7 +188,7 @@ call(Name, Request) -> call(Name, Request, ?CALL_MS).
 -spec call(unicode:chardata() | atom(), term(), timeout()) ->
     {ok, Answer :: term()} | {error, timeout | badarg | not_running | {lost, term()}}.
 call(Given, Request, Timeout) ->
-    case ?MODULE:whereis(Given) of
+    case find(Given) of
         {error, Why} when Why =/= nobody -> {error, Why};
         {ok, Pid} when Pid =:= self() -> {error, {lost, calling_self}};
         Found ->

@@ -11,6 +11,9 @@
 %%% because a paused VM can run the old process for a moment when it resumes. `{via, remora_entity, {accounts, Key}}' works as a
 %%% name too. The page "Entities" of the manual has the guarantees and the limits.
 %%%
+%%% An entity sees the joins, leaves and scope writes that the sender has made before. For that, the
+%%% first message after such a write waits for the owner's node, for at most a second.
+%%%
 %%% Options:
 %%% <ul>
 %%% <li>`shards': keys hash to this many shards (128, at most 1,024). It must be the same on all nodes.</li>

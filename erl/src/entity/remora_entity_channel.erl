@@ -2,7 +2,8 @@
 %%%
 %%% Each end has a process that carries the inbox's events, and the two monitor each other. The
 %%% sender writes its letters itself, until the connection is full. A helper then waits with one
-%%% letter, so that the sender never blocks, and knows which letters have not left.
+%%% letter, so that the sender never blocks, and knows which letters have not left. A helper also
+%%% waits for the writes of callers that expected another owner, or none (remora_barrier).
 %%%
 %%% The inbox gets `{open, Channel, BufferSize}', answers `opened' or `closed', and then gets:
 %%%
@@ -23,7 +24,8 @@
 
 -include("remora_entity.hrl").
 
--type request() :: {#letter{}, remora_entity_outbox:mode()} | {calls_ended, list()} | release.
+-type request() :: {#letter{}, remora_entity_outbox:mode()} | {calls_ended, list()} | release
+                 | {barrier, [remora_barrier:writes()], remora_time:deadline()}.
 
 -record(channel, {
     near :: pid(),
@@ -104,6 +106,15 @@ send_backlog(#channel{helper = Helper, backlog = Backlog} = Channel) ->
     end.
 
 -spec send(request(), channel()) -> channel().
+send({barrier, Writes, Deadline}, #channel{helper = none, node = Node} = Channel) ->
+    case [Due || Due <- Writes, remora_barrier:behind([Node], Due) =/= []] of
+        [] ->
+            Channel;
+        Unseen ->
+            Arguments = [Unseen, Node, remora_time:left(Deadline)],
+            {Helper, _} = spawn_monitor(remora_barrier, await_for, Arguments),
+            Channel#channel{helper = Helper}
+    end;
 send(Request, #channel{helper = none, target = Target, near = Near} = Channel) ->
     case encode(Request, Target) of
         {message, Message} ->

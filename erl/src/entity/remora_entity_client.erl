@@ -13,7 +13,7 @@
 -include("remora_entity.hrl").
 
 -type id() :: remora_entity_kind:id().
--opaque ticket() :: {LetterId :: integer(), Caller :: pid()}.
+-opaque ticket() :: {LetterId :: integer(), Caller :: pid(), remora_barrier:writes() | none}.
 -type result(Value) :: {ok, Value} | {error, remora_entity_error:error()}.
 
 -define(KEY_BYTES_MAX, 1_024).
@@ -30,13 +30,16 @@
     letter :: #letter{},
     mode :: remora_entity_outbox:mode(),
     caller :: pid(),
+    writes :: remora_barrier:writes() | none,
     began_at :: integer(),
     %% The monitor of the entity, once the sender no longer follows the call.
     monitor = none :: reference() | none
 }).
 
 -spec send(id(), Key :: term(), Message :: term()) -> ok | {error, remora_entity_error:error()}.
-send(Id, Key, Message) -> request(Id, {key, Key}, fun(_) -> message(Message) end, send, ticket(self())).
+send(Id, Key, Message) ->
+    Target = {key, Key},
+    request(Id, Target, fun(_) -> message(Message) end, send, ticket(Id, Target, self(), infinity)).
 
 %% @doc The message has the alias in it. The answer to it is that of `gen:reply/2' or of
 %% {@link remora_reply}.
@@ -57,15 +60,16 @@ call_server(Id, Key, Request, Timeout) ->
     call(Id, Key, fun(Alias) -> {ok, {'$gen_call', {self(), [alias | Alias]}, Request}} end, Timeout).
 
 %% @doc Reserves the place of a call among the caller's letters. It is followed by forward/5 or
-%% withdraw/3.
+%% withdraw/3. The call's timeout is unknown, and has not begun yet, so the wait for the caller's
+%% writes cannot make it fail.
 -spec expect(id(), Key :: term(), Caller :: pid()) -> ticket().
 expect(Id, Key, Caller) ->
-    {LetterId, _} = Ticket = ticket(Caller),
+    {LetterId, _, _} = Ticket = ticket(Id, {key, Key}, Caller, infinity),
     tell_sender(Id, Key, {expect, LetterId, Caller}),
     Ticket.
 
 -spec withdraw(id(), Key :: term(), ticket()) -> ok.
-withdraw(Id, Key, {LetterId, _Caller}) -> tell_sender(Id, Key, {abandoned, LetterId}).
+withdraw(Id, Key, {LetterId, _Caller, _Writes}) -> tell_sender(Id, Key, {abandoned, LetterId}).
 
 tell_sender(Id, Key, Message) ->
     case find_sender(remora_entity_kind:find(Id), {key, Key}) of
@@ -73,7 +77,25 @@ tell_sender(Id, Key, Message) ->
         error -> ok
     end.
 
-ticket(Caller) -> {erlang:unique_integer([monotonic]), Caller}.
+%% The caller waits until the key's owner has its writes, so that no other letter has to. The writes
+%% go with the letter, in case it reaches another owner.
+ticket(Id, Target, Caller, Timeout) ->
+    Writes = await_owner(remora_barrier:writes(), Id, Target, Timeout),
+    {erlang:unique_integer([monotonic]), Caller, Writes}.
+
+await_owner(none, _Id, _Target, _Timeout) ->
+    none;
+await_owner(_Writes, _Id, {shard, _}, _Timeout) ->
+    none; % A listing runs no code of the application.
+await_owner(_Writes, Id, {key, Key}, Timeout) ->
+    _ = remora_barrier:await(owner_nodes(Id, Key), Timeout),
+    remora_barrier:writes().
+
+owner_nodes(Id, Key) ->
+    [Node || {ok, Kind} <- [remora_entity_kind:find(Id)],
+             {Node, Token} <- [owner(Key, Kind)], is_integer(Token)].
+
+owner(Key, Kind) -> remora_entity_kind:get({owner, remora_entity_kind:shard_of(Key, Kind)}, Kind, none).
 
 %% @doc Routes the call of another process, which gets the reply itself and monitors this one for
 %% as long as it waits. Returns `ok' when it has stopped waiting.
@@ -133,16 +155,17 @@ message(Message) ->
     end.
 
 request(Id, Target, MakeBody, Timeout) ->
-    request(Id, Target, MakeBody, {call, remora_time:deadline(Timeout)}, ticket(self())).
+    Mode = {call, remora_time:deadline(Timeout)},
+    request(Id, Target, MakeBody, Mode, ticket(Id, Target, self(), Timeout)).
 
-request(Id, {_, Key} = Target, MakeBody, Mode, {LetterId, Caller}) ->
+request(Id, {_, Key} = Target, MakeBody, Mode, {LetterId, Caller, Writes}) ->
     case find_sender(remora_entity_kind:find(Id), Target) of
         {ok, Kind, Sender} ->
             Alias = monitor(process, Sender, [{alias, demonitor}]),
             case make_letter(LetterId, Key, check_key(Key), MakeBody(Alias)) of
                 {ok, Letter} ->
                     submit(Alias, #request{kind = Kind, sender = Sender, letter = Letter, mode = Mode,
-                                           caller = Caller, began_at = now_ms()});
+                                           caller = Caller, writes = Writes, began_at = now_ms()});
                 {error, Why} ->
                     true = demonitor(Alias, [flush]),
                     {error, {not_delivered, Why}}
@@ -172,7 +195,7 @@ own_copy(Key) when is_binary(Key), byte_size(Key) > ?HEAP_BINARY_BYTES -> binary
 own_copy(Key) -> Key.
 
 submit(Alias, #request{sender = Sender, letter = Letter, mode = Mode, caller = Caller} = Request) ->
-    ok = gen_server:cast(Sender, {submit, Letter, Mode, Caller, Alias}),
+    ok = gen_server:cast(Sender, {submit, Letter, Mode, Caller, Alias, Request#request.writes}),
     await(Alias, Request).
 
 await(Alias, #request{letter = #letter{body = Body}} = Request) ->
@@ -241,7 +264,7 @@ await_reply(Alias, Node, GiveUpAt, Request) ->
     end.
 
 give_up_time(From, #request{kind = Kind, letter = #letter{key = Key}}) ->
-    case remora_entity_kind:get({owner, remora_entity_kind:shard_of(Key, Kind)}, Kind, none) of
+    case owner(Key, Kind) of
         {Node, Token} when is_integer(Token), Node =/= From -> now_ms() + ?ASK_MS;
         _ -> infinity
     end.

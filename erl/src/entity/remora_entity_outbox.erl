@@ -29,13 +29,16 @@
 %% `delivered' a caller has to monitor it.
 -type outcome() :: queued | handled | kept | {delivered, pid()} | {reply, term()}
                  | {not_delivered | maybe_handled, Why :: term()}.
--type event() :: {submit, #letter{}, mode(), Caller :: pid(), Alias :: reference()}
+-type event() :: {submit, #letter{}, mode(), Caller :: pid(), Alias :: reference(),
+                  remora_barrier:writes() | none}
                | {answered | abandoned, id()} | {cancel, id(), Alias :: reference()}
                | {owner, owner()} | seal
                | opened | {acks, [{id(), outcome()}]} | closed | {broken, Unsent :: [id()]} | timeout.
 -type effect() :: {connect, {node(), Token :: integer()}} | disconnect
                 | check_owner % It is answered by `broken' if the last owner has fallen silent.
                 | {transmit, {#letter{}, mode()} | {calls_ended, [{term(), id()}]} | release}
+                %% The letters after this one wait until the owner has their callers' writes.
+                | {transmit, {barrier, [remora_barrier:writes(), ...], remora_time:deadline()}}
                 | {set_timer, Ms :: pos_integer()} % It replaces the last one.
                 | {watch, id(), Caller :: pid()}   % The caller's exit gives `abandoned'.
                 | {tell, Alias :: reference(), outcome() | accepted | shard_is_full | key_is_full}
@@ -51,6 +54,7 @@
     mode :: mode(),
     caller :: pid(),
     alias :: reference(),
+    writes :: remora_barrier:writes() | none,
     place :: remora_entity_buffer:place(),
     %% A call that has `ended' keeps its place until it is acknowledged, as it may be on the way.
     stage = unacknowledged :: unacknowledged | ended | queued | handled
@@ -77,14 +81,15 @@ count_before(Mark, #outbox{waiting = Waiting, sent = Sent, is_sealed = IsSealed}
                   Stage =:= unacknowledged orelse (IsSealed andalso Mode =:= send)]).
 
 -spec handle(event(), NowMs :: integer(), outbox()) -> {[effect()], outbox()}.
-handle({submit, _, _, _, Alias}, _Now, #outbox{is_sealed = true} = Box) ->
+handle({submit, _, _, _, Alias, _}, _Now, #outbox{is_sealed = true} = Box) ->
     {[{tell, Alias, remora_entity_error:node_is_stopping()}], Box};
-handle({submit, _, _, _, Alias}, _Now, #outbox{owner = {failed, Why}} = Box) ->
+handle({submit, _, _, _, Alias, _}, _Now, #outbox{owner = {failed, Why}} = Box) ->
     {[{tell, Alias, {not_delivered, Why}}], Box};
-handle({submit, Letter, Mode, Caller, Alias}, Now, #outbox{channel = Channel} = Box) ->
+handle({submit, Letter, Mode, Caller, Alias, Writes}, Now, #outbox{channel = Channel} = Box) ->
     case remora_entity_buffer:reserve(Letter, Now, Box#outbox.buffer) of
         {Place, Buffer} ->
-            Item = #item{letter = Letter, mode = Mode, caller = Caller, alias = Alias, place = Place},
+            Item = #item{letter = Letter, mode = Mode, caller = Caller, alias = Alias,
+                         writes = Writes, place = Place},
             submit(Item, [{tell, Alias, accepted} || Mode =:= send], Box#outbox{buffer = Buffer});
         key_is_full -> {[{tell, Alias, key_is_full}], Box};
         shard_is_full when Channel =:= open; Channel =:= connecting ->
@@ -146,8 +151,8 @@ change_owner(Owner, Box) ->
     proceed([disconnect], Box#outbox{owner = Owner, channel = idle, backoff = ?BACKOFF_MS}).
 
 open(#outbox{waiting = Waiting, sent = Sent, is_sealed = IsSealed} = Box) ->
-    {[transmit(Item) || {_, Item} <- lists:keysort(1, maps:to_list(Waiting))]
-         ++ [{transmit, release} || IsSealed],
+    Items = [Item || {_, Item} <- lists:keysort(1, maps:to_list(Waiting))],
+    {barrier(Items) ++ lists:map(fun transmit/1, Items) ++ [{transmit, release} || IsSealed],
      Box#outbox{channel = open, waiting = #{}, sent = maps:merge(Sent, Waiting)}}.
 
 proceed(Effects, #outbox{owner = {failed, Why}, waiting = Waiting} = Before) ->
@@ -162,11 +167,23 @@ proceed(Effects, Box) ->
 %% ---- Letters -----------------------------------------------------------------------------------
 
 submit(#item{letter = #letter{id = Id}} = Item, Effects, #outbox{channel = open, sent = Sent} = Box) ->
-    {[transmit(Item) | Effects], Box#outbox{sent = Sent#{Id => Item}}};
+    {barrier([Item]) ++ [transmit(Item) | Effects], Box#outbox{sent = Sent#{Id => Item}}};
 submit(#item{letter = #letter{id = Id}} = Item, Effects, #outbox{waiting = Waiting} = Box) ->
     proceed(Effects ++ watch([Item]), Box#outbox{waiting = Waiting#{Id => Item}}).
 
 transmit(#item{letter = Letter, mode = Mode}) -> {transmit, {Letter, Mode}}.
+
+%% One wait serves all of these letters, so the call that has the least time left limits it.
+barrier([#item{writes = none}]) ->
+    [];
+barrier(Items) ->
+    case [Writes || #item{writes = Writes} <- Items, Writes =/= none] of
+        [] ->
+            [];
+        All ->
+            Deadlines = [At || #item{mode = {call, At}} <- Items, is_integer(At)],
+            [{transmit, {barrier, All, lists:min([infinity | Deadlines])}}]
+    end.
 
 %% Only a call that takes a while is worth a monitor.
 watch(Items) ->

@@ -59,10 +59,10 @@ handle_call({count_before, Mark}, _From, #state{outbox = Outbox} = State) ->
 handle_cast({expect, Id, Caller}, Before) ->
     #state{forwarded = Ids, forwarders = Callers} = State = end_forwarded(Caller, Id, Before),
     {noreply, State#state{forwarded = Ids#{Caller => Id}, forwarders = Callers#{Id => Caller}}};
-handle_cast({submit, #letter{id = Id}, _, _, Alias}, #state{forwarders = Callers} = State)
+handle_cast({submit, #letter{id = Id}, _, _, Alias, _}, #state{forwarders = Callers} = State)
   when map_get(Id, Callers) =:= superseded ->
     {noreply, perform({tell, Alias, {maybe_handled, timeout}}, State)};
-handle_cast({submit, #letter{id = Id}, _, Caller, _} = Event, State) ->
+handle_cast({submit, #letter{id = Id}, _, Caller, _, _} = Event, State) ->
     {noreply, step(Event, end_forwarded(Caller, Id, State))};
 handle_cast({How, Id} = Event, State) when How =:= answered; How =:= abandoned ->
     {noreply, step(Event, forget_call(Id, State))};

@@ -16,7 +16,10 @@ whereis(Id, Key) ->
     case {get(?MODULE) =:= {Id, Key}, remora_entity_process:is_starting(Caller, Id, Key), caller()} of
         {true, _, _} -> Caller; % A gen_statem looks its own name up before it runs.
         {_, true, _} -> undefined; % OTP refuses to start a server whose name resolves.
-        {_, _, {ok, Sender}} -> spawn_proxy(Id, Key, remora_entity_client:expect(Id, Key, Sender));
+        {_, _, {ok, Caller}} -> spawn_proxy(Id, Key, remora_entity_client:expect(Id, Key, Caller));
+        {_, _, {ok, Parent}} ->
+            ok = remora_barrier:inherit(Parent),
+            spawn_proxy(Id, Key, remora_entity_client:expect(Id, Key, Parent));
         {_, _, error} ->
             case remora_entity_client:locate(Id, Key, remora_state:call_timeout()) of
                 {ok, Pid} -> Pid;

@@ -9,7 +9,9 @@
 -behaviour(gen_server).
 
 -export([start_link/0]).
--export([write/1, write/2, write_all/2, write_all/3, flush/1, call_after_writes/2, take_unseen_writes/1]).
+-export([write/1, write/2, write_all/2, write_all/3, flush/1, call_after_writes/2]).
+%% For remora_barrier.
+-export([note_unseen/1, unseen_writes/0, unseen_writes/1, set_unseen_writes/1]).
 -export([await/2, subscribe/2]).
 %% For remora_server.
 -export([follow/3, replay/1]).
@@ -23,7 +25,10 @@
 
 -type answer() :: {ok, Answer :: term()} | remora_door:failure().
 -type version() :: {Epoch :: non_neg_integer(), non_neg_integer()}.
--export_type([answer/0, version/0]).
+%% The scopes that a process has written lately, when it last did, and the nodes that it has waited
+%% for since.
+-type unseen() :: {ordsets:ordset(remora_local_entries:scope()), AtMs :: integer(), Seen :: [node()]}.
+-export_type([answer/0, version/0, unseen/0]).
 
 -record(link, {
     %% It tags the answers and timers of this connection.
@@ -113,36 +118,46 @@ conclude(Write, {error, timeout} = Answer) ->
     Answer;
 conclude(Write, Answer) -> note_unseen(Write, Answer).
 
-%% The caller's dictionary has the scopes that it has written lately, until when that matters, and the nodes that it has
-%% waited for since.
-note_unseen(#put{scope = Scope}, {ok, ok}) -> note_unseen({scope, Scope});
-note_unseen(#drop{scope = Scope}, {ok, ok}) -> note_unseen({scope, Scope});
-note_unseen({Change, Scope, _, _}, {ok, ok}) when Change =:= join; Change =:= leave -> note_unseen({pg_scope, Scope});
+note_unseen(#put{scope = Scope}, {ok, ok}) -> {ok, note_unseen({scope, Scope})};
+note_unseen(#drop{scope = Scope}, {ok, ok}) -> {ok, note_unseen({scope, Scope})};
+note_unseen({Change, Scope, _, _}, {ok, ok}) when Change =:= join; Change =:= leave ->
+    {ok, note_unseen({pg_scope, Scope})};
 note_unseen(_Write, Answer) -> Answer.
 
+%% @doc Records in the caller's dictionary that it has written to this scope.
+-spec note_unseen(remora_local_entries:scope()) -> ok.
 note_unseen(Scope) ->
-    Now = erlang:monotonic_time(millisecond),
-    Earlier = case get(?UNSEEN) of
-                  {Scopes, Until, _} when Until > Now -> Scopes;
-                  _ -> []
+    Earlier = case unseen_writes() of
+                  {Scopes, _, _} -> Scopes;
+                  none -> []
               end,
-    _ = put(?UNSEEN, {ordsets:add_element(Scope, Earlier), Now + ?UNSEEN_MS, []}),
-    {ok, ok}.
+    set_unseen_writes({ordsets:add_element(Scope, Earlier), erlang:monotonic_time(millisecond), []}).
 
-%% @doc Returns the scopes that the caller has written lately, and those of the nodes that are connected and may not
-%% have the writes yet. Each node is returned once after a write.
--spec take_unseen_writes([node()]) -> {[remora_local_entries:scope()], [node(), ...]} | none.
-take_unseen_writes(Nodes) ->
+%% @doc The caller's writes that other nodes may not have yet.
+-spec unseen_writes() -> unseen() | none.
+unseen_writes() ->
     case get(?UNSEEN) of
-        undefined -> none;
-        {Scopes, Until, Seen} ->
-            Others = [Node || Node <- lists:usort(Nodes) -- Seen, Node =/= node()],
-            case {remora_time:left(Until), [Node || Node <- Others, lists:member(Node, nodes())]} of
-                {0, _} -> _ = erase(?UNSEEN), none;
-                {_, []} -> none;
-                {_, Behind} -> _ = put(?UNSEEN, {Scopes, Until, Behind ++ Seen}), {Scopes, Behind}
+        undefined ->
+            none;
+        {_, At, _} = Unseen ->
+            case remora_time:left(At + ?UNSEEN_MS) of
+                0 -> _ = erase(?UNSEEN), none;
+                _ -> Unseen
             end
     end.
+
+%% @doc The last writes of another local process, however old they are.
+-spec unseen_writes(pid()) -> unseen() | none.
+unseen_writes(Pid) ->
+    case process_info(Pid, dictionary) of
+        {dictionary, Entries} -> proplists:get_value(?UNSEEN, Entries, none);
+        undefined -> none
+    end.
+
+-spec set_unseen_writes(unseen()) -> ok.
+set_unseen_writes(Unseen) ->
+    _ = put(?UNSEEN, Unseen),
+    ok.
 
 %% @doc Returns when the companion has all earlier writes, or there is none.
 -spec flush(timeout()) -> ok | remora_door:failure().

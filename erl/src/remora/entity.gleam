@@ -310,6 +310,9 @@ pub fn typed_call(
 /// a move, a stop or a crash of the actor. The loss of its node can lose them, so
 /// use `call` when you need to know. While the key's queue is full, this waits
 /// for as long as the actor makes progress.
+///
+/// The actor sees the sender's earlier joins, leaves and scope writes. The first
+/// message after one waits for the actor's node, for at most a second.
 pub fn send(
   entities: Entities(message),
   key: String,

@@ -340,6 +340,9 @@ pub fn call(
 
 /// Sends to that actor. This node keeps up to 10,000 messages while it runs
 /// nowhere, and they arrive in order.
+///
+/// The actor sees the sender's earlier joins, leaves and scope writes. The first
+/// message after one waits for the actor's node, for at most a second.
 pub fn send(
   address: Address(message),
   message: message,
@@ -368,7 +371,8 @@ fn send_term(
   encoded: Result(Dynamic, String),
 ) -> Result(Nil, EntityError)
 
-/// Where it runs now, on any node.
+/// Where it runs now, on any node. After a join, a leave or a scope write, this
+/// waits until that node has the write, for at most a second.
 @external(erlang, "remora_singleton_ffi", "whereis")
 pub fn whereis(name: String) -> Result(Pid, SingletonError)
 
