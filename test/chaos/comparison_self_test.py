@@ -77,8 +77,25 @@ def replica(running=('n1@h', 'n2@h'), keys=('write',)):
     return {'table': {'running': running, 'keys': keys}}
 
 
+def say(line, host, time, room=1, result=('ok', 1), seconds=0.5):
+    return [record('began', host, time, id=line, operation='say', room=room),
+            record('ended', host, time + seconds, id=line, result=result)]
+
+
+def hear(line, *hosts):
+    return [record('heard_line', host, id=line) for host in hosts]
+
+
+def online(*watched, local=()):
+    return {'rooms': [{'room': 1, 'watched': watched, 'local': local}]}
+
+
+ANN = (PIDS[2], 'known')
+# The members on the first two VMs have spoken by the time 4.
+CHAT = [*say('first', 1, 1), *hear('first', 1), *say('second', 2, 3), *hear('second', 1, 2)]
+
 # In these cases the first two VMs stay, and the third is the guest. It has joined at the time 5.
-SURVIVAL_TRAFFIC = [*TRAFFIC, *cast(1), *cast_ran(1, rank=1), *call('write', 'write', 2)]
+SURVIVAL_TRAFFIC = [*TRAFFIC, *cast(1), *cast_ran(1, rank=1), *call('write', 'write', 2), *CHAT]
 GUEST_LEAVES = {'leavers': {3}, 'absence': Damage({3}, set(PIDS))}
 SURVIVAL_CASES = {
     'a healthy history': (None, [], {}),
@@ -103,6 +120,23 @@ SURVIVAL_CASES = {
     'a split table': ('lost_replicas', [], {'view': replica(running=['n1@h'])}),
     'a lost write': ('lost_writes', [], {'view': replica(keys=[])}),
     'an aborted write': (None, call('aborted', 'write', 1, FAILURE), {}),
+    'a missed line': ('missed_lines', say('line', 1, 5) + hear('line', 1), {}),
+    'a line that its speaker missed': ('missed_lines', say('line', 1, 5) + hear('line', 2), {}),
+    'a line of a guest that leaves': ('missed_lines', say('line', 3, 5) + hear('line', 1, 3), GUEST_LEAVES),
+    'a line that a leaving guest missed':
+        (None, say('hello', 3, 5) + hear('hello', 1, 2) + say('line', 1, 7) + hear('line', 1, 2), GUEST_LEAVES),
+    'a line that was not confirmed': (None, say('line', 1, 5, result=FAILURE), {}),
+    'a line in another room': (None, say('line', 3, 5, room=2) + hear('line', 3), {}),
+    'a line after a leave': (None, [record('leaving', 2, 5)] + say('line', 1, 5) + hear('line', 1), {}),
+    'a line before a leave': ('missed_lines', [record('leaving', 2, 7)] + say('line', 1, 5) + hear('line', 1), {}),
+    'a newcomer that missed its line': ('missed_first_lines', say('hello', 3, 5) + hear('hello', 1, 2), {}),
+    'a delayed newcomer that missed its line':
+        ('missed_by_delayed', say('hello', 3, 5, seconds=1) + hear('hello', 1, 2), {}),
+    'a line that came twice': ('repeated_lines', hear('second', 1), {}),
+    'an event that does not fit': ('unfit_events', [record('unfit_event', 1)], {}),
+    'a list that lacks a member': ('wrong_lists', [], {'view': online()}),
+    'a list with a member that has left': ('wrong_lists', [], {'view': online(ANN, (PIDS[3], 'known'))}),
+    'a list with old metadata': ('wrong_lists', [], {'view': online((PIDS[2], 'new'))}),
 } | {name: CASES[name] for name in ('a returned name', 'tables that differ', 'a wrong result', 'a split cluster',
                                     'a call that hangs', 'a missed broadcast', 'an RPC that ran twice')}
 
@@ -136,7 +170,7 @@ def views_of(first, common):
 
 def survival_counts_of(records, view=None, is_whole=True, absence=Damage({3}, set(PIDS), until=5), leavers=(),
                        wrong=0):
-    views = views_of(view, {'links': ['n1@h', 'n2@h']} | replica())
+    views = views_of(view, {'links': ['n1@h', 'n2@h']} | replica() | online(ANN, local=[ANN]))
     return survival_counts.count(SURVIVAL_TRAFFIC + records, views, is_whole, absence, leavers, {1, 2}, wrong)
 
 
@@ -180,10 +214,11 @@ def run_survival(report):
     for name, (violated, records, arguments) in SURVIVAL_CASES.items():
         counts = survival_counts_of(records, **arguments)
         wanted = [f'{counts[violated]} {losses[violated]}'] if violated else []
-        check(name, survival_verdict.violations(counts) == wanted)
+        check(name, survival_verdict.violations(counts, 'visible') == wanted)
     check('each loss', {violated for violated, _, _ in SURVIVAL_CASES.values()} >= set(losses))
-    check('idle traffic', all(survival_verdict.violations(survival_counts_of([]) | {name: 0})
-                              for name in survival_verdict.TRAFFIC))
+    check('idle traffic', all(survival_verdict.violations(survival_counts_of([]) | {name: 0}, 'visible')
+                              for name in survival_verdict.TRAFFIC + survival_verdict.ROOM_TRAFFIC))
+    check('plain OTP without rooms', not survival_verdict.violations(survival_counts_of([]) | {'lines': 0}, 'plain'))
     check('only after a late cast has had its time', not survival_verdict.is_final(survival_counts_of(cast(2))))
     for name, (violation, changes) in DAY_CASES.items():
         check(name, survival_verdict.day_violations(CALM_DAY._replace(**changes)) == ([violation] if violation else []))

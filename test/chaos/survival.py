@@ -10,6 +10,7 @@ import time
 import network
 import survival_counts
 import survival_verdict
+from cluster import erlang_atoms
 from comparison import POLL_SECONDS, Trial, report_trial, vm_nodes
 from comparison_counts import Damage
 from host import kill_vms
@@ -30,7 +31,7 @@ def play(cluster, report, faults, modes, repeats):
             report.say(f'> {fault}, {mode}')
             trial.random.seed(f'{cluster.settings.seed} {fault}')  # A fault hits the same host in every selection.
             counts = trial.play(FAULTS[fault])
-            violations = survival_verdict.violations(counts)
+            violations = survival_verdict.violations(counts, mode)
             report_trial(report, f'{fault}, {mode}', counts, violations)
             if violations:  # The damage would fail every later fault too.
                 trial.end()
@@ -110,14 +111,17 @@ class SurvivalTrial(Trial):
         self.hosts = self._all_hosts
         super()._configure()
         for host in self.hosts:
-            host.application_flags += ['options', self._options(), 'staying', vm_nodes(self.staying)]
+            host.application_flags += ['options', self._options(), 'staying', vm_nodes(self.staying),
+                                       'has_rooms', 'true']
             host.net_ticktime = Settings.net_ticktime
             network.use_cubic(host.number)
         self.set_rival(self.guest, self.staying[0])
         self.hosts = self.staying
 
     def _options(self):
-        return '#{membership=>#{}}'
+        """Automatic voters would first wait some seconds for the guest's host."""
+        voters = erlang_atoms(host.companion_node for host in self.staying)
+        return f'#{{membership=>#{{}},election=>#{{voters=>{voters},state_dir=>"state"}}}}'
 
     def _resume_traffic(self):
         for host in self.hosts:

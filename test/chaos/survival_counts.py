@@ -1,16 +1,21 @@
 """Adds what survival.py must not lose to the counts of comparison_counts.py. These functions have no effects."""
+import math
 from collections import Counter, defaultdict
 from itertools import pairwise
 
 from comparison_counts import History
 from records import error_of, host_of, is_ok
 
+# A message waits at most this long for its sender's join to reach the room's node.
+BARRIER_SECONDS = 1
+
 
 def count(records, views, is_whole, absence, leavers, staying, wrong):
     """`absence` excuses messages from and to guests. Only the hosts `leavers` may lose connections and processes."""
     history = SurvivalHistory([record for record in records if host_of(record.pid) not in leavers], views, absence)
     return (history.counts(is_whole, wrong) | history.connections(leavers) | history.processes(staying)
-            | history.casts() | history.table(staying))
+            | history.casts() | history.table(staying) | history.lists()
+            | SurvivalHistory(records, views, absence).lines(leavers))
 
 
 class SurvivalHistory(History):
@@ -53,3 +58,31 @@ class SurvivalHistory(History):
         return {'writes': len(written),
                 'lost_writes': sum(len(written - set(replica['keys'])) for replica in replicas),
                 'lost_replicas': sum(len(staying - set(map(host_of, replica['running']))) for replica in replicas)}
+
+    def lines(self, leavers):
+        """Replication takes time, so a member is owed the lines of others only once its first line is confirmed."""
+        said = sorted((call for call in self.calls if call.operation == 'say' and is_ok(call.result)),
+                      key=lambda call: call.time)
+        firsts = {call.pid: call for call in reversed(said) if call.host not in leavers}
+        left_at = {record.pid: record.time for record in self._records['leaving']}
+        due = [(call.id, member) for member, first in firsts.items() for call in said
+               if call.room == first.room and first.until <= call.time and call.until < left_at.get(member, math.inf)]
+        own = [(first.id, member) for member, first in firsts.items()]
+        heard = Counter((record.id, record.pid) for record in self._records['heard_line'])
+        late = {member for member, first in firsts.items() if first.until - first.time >= BARRIER_SECONDS}
+
+        def missed(copies, members):
+            return sum(member in members and (line, member) not in heard for line, member in copies)
+
+        return {'lines': len(due), 'missed_lines': missed(due, firsts.keys() - late),
+                'missed_first_lines': missed(own, firsts.keys() - late), 'missed_by_delayed': missed(own + due, late),
+                'repeated_lines': sum(number > 1 for number in heard.values())}
+
+    def lists(self):
+        """A group consists of the members that each VM has itself."""
+        lists = [each for view in self._views for each in view['rooms']]
+        groups = defaultdict(set)
+        for each in lists:
+            groups[each['room']].update(each['local'])
+        return {'listed_members': sum(map(len, groups.values())), 'unfit_events': len(self._records['unfit_event']),
+                'wrong_lists': sum(set(each['watched']) != groups[each['room']] for each in lists)}

@@ -34,7 +34,7 @@ def play(cluster: Cluster, report: Report, faults: list[str], modes: list[str], 
             continue
         report.say(f'> {fault}, {mode}')
         counts, day = DayTrial(cluster, mode, log, report).play_day()
-        violations = survival_verdict.violations(counts) + survival_verdict.day_violations(day)
+        violations = survival_verdict.violations(counts, mode) + survival_verdict.day_violations(day)
         report_trial(report, f'{fault}, {mode}', counts | {'probes': day.passed_probes}, violations)
 
 

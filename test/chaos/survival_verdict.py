@@ -1,12 +1,13 @@
 """Judges the counts of survival_counts.py. These functions have no effects.
 
-The verdict is the same in every mode: plain OTP is the control, and a loss there fails its case too.
+The verdict is the same in every mode: plain OTP is the control, and a loss there fails its case too. It has no rooms.
 """
 from typing import NamedTuple
 
 from comparison_verdict import FIRM, FIRM_BETWEEN_CONNECTED_VMS
 
 TRAFFIC = ('broadcasts', 'rpcs', 'casts', 'writes')
+ROOM_TRAFFIC = ('lines', 'listed_members')
 
 # These counts must be zero. None of them grows when the machine is merely slow.
 LOSSES = {name: (FIRM | FIRM_BETWEEN_CONNECTED_VMS)[name]
@@ -20,14 +21,22 @@ LOSSES = {name: (FIRM | FIRM_BETWEEN_CONNECTED_VMS)[name]
     'reordered_casts': 'casts overtook an earlier one of their caller',
     'lost_replicas': "times a VM's mnesia did not see another as running",
     'lost_writes': 'copies of acknowledged writes were missing',
+    'missed_lines': 'times a member missed a line that its room had confirmed',
+    'missed_first_lines': 'newcomers missed their own first line',
+    'missed_by_delayed': 'lines were missed by newcomers whose first call took a second or more',
+    'repeated_lines': 'times a member heard a line twice',
+    'unfit_events': 'events did not fit the list of their watcher',
+    'wrong_lists': 'watched lists differed from their group',
     'wrong': 'link served no registration and call after the bulk casts',
 }
 # Waiting cannot bring these counts back to zero.
-IRREVERSIBLE = ('nodedowns', 'killed', 'broken_links', 'not_found', 'reordered_casts', 'wrong')
+IRREVERSIBLE = ('nodedowns', 'killed', 'broken_links', 'not_found', 'reordered_casts', 'repeated_lines',
+                'unfit_events', 'wrong')
 
 
-def violations(counts):
-    idle = [f'the traffic had no {name}' for name in TRAFFIC if not counts[name]]
+def violations(counts, mode):
+    traffic = TRAFFIC if mode == 'plain' else TRAFFIC + ROOM_TRAFFIC
+    idle = [f'the traffic had no {name}' for name in traffic if not counts[name]]
     return idle + [f'{counts[name]} {text}' for name, text in LOSSES.items() if counts[name]]
 
 

@@ -32,7 +32,11 @@ init(Visibility) ->
     Hosts = [lists:last(string:split(atom_to_list(Vm), "@")) || Vm <- setting(vms)]
         ++ application:get_env(chaos, dead_hosts, []),
     Options = #{visibility => Visibility, discovery => #{sources => [{epmd, Hosts}]}},
-    {ok, {#{}, [remora:child_spec(maps:merge(Options, further_options()))]}}.
+    Rooms = case application:get_env(chaos, has_rooms, false) of
+                true -> survival_rooms:children();
+                false -> []
+            end,
+    {ok, {#{}, [remora:child_spec(maps:merge(Options, further_options())) | Rooms]}}.
 
 further_options() -> application:get_env(chaos, options, #{}).
 
