@@ -13,7 +13,8 @@
 cases() ->
     [every_way_follows_a_join, every_write_is_followed, an_entity_is_a_sender_too, a_late_owner_is_awaited,
      many_newcomers_at_once, only_writers_wait_and_only_for_the_owner, a_hung_owner_costs_one_wait,
-     a_hung_companion_fails_no_call, a_waiting_entity_keeps_its_queue].
+     a_hung_companion_fails_no_call, a_waiting_entity_keeps_its_queue,
+     a_node_that_was_declared_dead_is_awaited].
 
 peers() -> lists:duplicate(3, shim_ct:peer_opts(?MODULE, [entity_app])).
 
@@ -136,6 +137,19 @@ a_late_owner_is_awaited(Config) ->
     end).
 
 await_acknowledgements() -> remora_entity_sender:flush(entity_app:kind(), ?LONG_MS) =:= 0.
+
+%% The owner's companion ignores the writes of a dead VM, although it answers that VM's companion.
+a_node_that_was_declared_dead_is_awaited(Config) ->
+    [#{node := Node} = A, B, _] = Vms = remora_ct:peers(Config),
+    [ok = rcall(Vm, remora_membership, start_service, [#{}]) || Vm <- Vms],
+    IsAlive = fun() -> lists:member(atom_to_binary(Node), element(2, rcall(B, remora_membership, alive, []))) end,
+    wait_until(IsAlive, ?LONG_MS),
+    ok = rcall(A, sys, suspend, [net_kernel]), % It answers the probes.
+    wait_until(fun() -> rcall(B, remora_scope, whereis, [chat, first]) =:= undefined end, ?LONG_MS),
+    on_sender(Config, fun(_Owner) ->
+        {ok, _} = timer:apply_after(?LAG_MS, sys, resume, [net_kernel]),
+        ?assert(is_seen(join(scope), fun cast/1))
+    end).
 
 many_newcomers_at_once(Config) ->
     on_sender(Config, fun(_Owner) ->

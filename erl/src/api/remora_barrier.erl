@@ -70,7 +70,8 @@ within(Timeout) -> min(?WAIT_MS, Timeout div 2).
 await(Nodes, Scopes, Ms) ->
     Deadline = remora_time:deadline(Ms),
     Companion = send_writes(Scopes, Deadline),
-    Arguments = [Companion, [Scope || {pg_scope, Scope} <- Scopes], remora_time:left(Deadline)],
+    Written = [Scope || {pg_scope, Scope} <- Scopes] ++ [Scope || {scope, _} = Scope <- Scopes],
+    Arguments = [Companion, Written, remora_time:left(Deadline)],
     _ = remora_erpc:multicall(Nodes, ?MODULE, catch_up, Arguments, remora_time:left(Deadline)),
     ok.
 
@@ -86,12 +87,29 @@ send_writes(Scopes, Deadline) ->
             remora_state:companion()
     end.
 
-%% @doc Returns when this VM can read what the caller's node has sent so far.
--spec catch_up(Companion :: node() | undefined, PgScopes :: [atom()], timeout()) -> ok.
-catch_up(Companion, PgScopes, Timeout) ->
+%% @doc Returns when this VM can read what the caller's node has sent so far. The native scopes
+%% come last, because releases before 0.8.0 know only the names of `pg' scopes, and stop at the first.
+-spec catch_up(Companion :: node() | undefined, [PgScope :: atom() | {scope, atom()}], timeout()) -> ok.
+catch_up(Companion, Scopes, Timeout) ->
+    Deadline = remora_time:deadline(Timeout),
     _ = case Companion of
             undefined -> (remora_mode:current()):await_joins(Timeout);
             %% The other companion's answer follows its writes on the connection between the two.
             _ -> remora_shim:rpc(remora_write:within(Timeout), Companion, erlang, node, [], Timeout, #{})
         end,
-    lists:foreach(fun remora_pg:await_scope/1, PgScopes).
+    lists:foreach(fun(Scope) -> await_scope(Scope, Companion, Deadline) end, Scopes).
+
+await_scope({scope, _}, undefined, _Deadline) ->
+    ok;
+await_scope({scope, Scope}, Companion, Deadline) ->
+    remora_time:await_by_clock(fun() -> not lacks_log(Scope, Companion, Deadline) end, remora_time:left(Deadline));
+await_scope(PgScope, _Companion, _Deadline) ->
+    remora_pg:await_scope(PgScope).
+
+%% A companion ignores the writes of a node that membership has declared dead, until that is refuted
+%% and it has fetched the node's entries again.
+lacks_log(Scope, Companion, Deadline) ->
+    case remora_write:ask(remora_door:native_synced(Scope), remora_time:left(Deadline)) of
+        {ok, {ok, Nodes}} -> not lists:member(Companion, Nodes);
+        _ -> false
+    end.
