@@ -1,14 +1,16 @@
 //// Native scopes: typed names and groups, and the writes for many entries.
 
+import gleam/erlang/atom.{type Atom}
 import gleam/erlang/process.{type Subject}
 import gleam/list
 import gleam/option.{None, Some}
 import gleam/otp/actor
 import gleam/otp/static_supervisor as supervisor
 import gleam/string
+import remora
 import remora/codec
 import remora/messaging
-import remora/scope.{type Scope, Entry}
+import remora/scope.{type Scope, Entry, MemberJoined, MemberLeft, MemberUpdated}
 import remora/settings
 import tests
 
@@ -217,4 +219,149 @@ pub fn each_of_many_names_has_its_own_result_test() {
   let absent = scope.new(tests.unique("absent"), codec.string, codec.int)
   let assert [Error(scope.NoScope(_)), _, _] =
     scope.register_many(absent, entries)
+}
+
+fn next(subject: Subject(message)) -> message {
+  let assert Ok(message) = process.receive(subject, within: 60_000)
+  message
+}
+
+pub fn a_watch_returns_the_members_and_sends_each_change_once_test() {
+  let users = started()
+  let room = scope.group(users, "room", codec.string)
+  let inbox = process.new_subject()
+  let assert Ok(Nil) = scope.join_subject(room, inbox, 1)
+  let changes = process.new_subject()
+  let assert Ok(#(subscription, [Entry(ann, 1)])) = scope.watch(room, changes)
+  let assert True = scope.members(users, "room") == Ok([Entry(ann, 1)])
+
+  // Another group, a name with the same key and equal metadata cause no event.
+  let ben = tests.collector()
+  let assert Ok(Nil) = scope.join(users, "hall", ben, 2)
+  let assert Ok(Nil) = scope.register(users, "room", ben, 2)
+  let assert Ok(Nil) = scope.join_subject(room, inbox, 1)
+  let assert Ok(Nil) = scope.join(users, "room", ben, 3)
+  let assert True = next(changes) == MemberJoined(Entry(ben, 3))
+  let assert Ok(Nil) = scope.join_subject(room, inbox, 4)
+  let assert True = next(changes) == MemberUpdated(Entry(ann, 4), previous: 1)
+  let assert Ok(Nil) = scope.leave_subject(room, inbox)
+  let assert True = next(changes) == MemberLeft(Entry(ann, 4))
+  process.kill(ben)
+  let assert True = next(changes) == MemberLeft(Entry(ben, 3))
+
+  // The second watch shows when the first would have had the event.
+  scope.unsubscribe(subscription)
+  let later = process.new_subject()
+  let assert Ok(#(_, [])) = scope.watch(room, later)
+  let assert Ok(Nil) = scope.join_subject(room, inbox, 5)
+  let assert MemberJoined(Entry(_, 5)) = next(later)
+  let assert Error(Nil) = process.receive(changes, within: 0)
+}
+
+pub fn a_watch_leaves_out_members_whose_metadata_does_not_decode_test() {
+  let users = started()
+  let other_release =
+    scope.new(scope.to_string(users), codec.string, codec.string)
+  let ann = tests.collector()
+  let ben = tests.collector()
+  let assert Ok(Nil) = scope.join(other_release, "room", ann, "a")
+  let changes = process.new_subject()
+  let assert Ok(#(_, [])) =
+    scope.watch(scope.group(users, "room", codec.string), changes)
+
+  let assert Ok(Nil) = scope.join(other_release, "room", ben, "a")
+  let assert Ok(Nil) = scope.join(other_release, "room", ben, "b")
+  let assert Ok(Nil) = scope.leave(other_release, "room", ben)
+  let assert Ok(Nil) = scope.join(users, "room", ann, 1)
+  let assert True = next(changes) == MemberJoined(Entry(ann, 1))
+  let assert Ok(Nil) = scope.join(other_release, "room", ann, "b")
+  let assert True = next(changes) == MemberLeft(Entry(ann, 1))
+  let assert Ok(Nil) = scope.leave(users, "room", ann)
+  let assert Ok(Nil) = scope.join(users, "room", ben, 2)
+  let assert True = next(changes) == MemberJoined(Entry(ben, 2))
+  let assert True = scope.members(users, "room") == Ok([Entry(ben, 2)])
+}
+
+pub fn groups_are_listed_by_prefix_and_counted_test() {
+  let users = started()
+  let me = process.self()
+  let entries = [#("a/1", me, 0), #("a/1", tests.collector(), 0)]
+  let assert [Ok(Nil), Ok(Nil), Ok(Nil), Ok(Nil)] =
+    scope.join_many(users, [#("a/2", me, 0), #("b/1", me, 0), ..entries])
+  let assert Ok(Nil) = scope.register(users, "a/3", me, 0)
+  let not_text = tests.believe(<<"a/", 255>>)
+  let assert Ok(Nil) = scope.join(users, not_text, me, 0)
+  let assert Ok(found) = scope.groups(users, beginning: "a/")
+  let assert ["a/1", "a/2"] = list.sort(found, string.compare)
+  let assert Ok(2) = scope.count_members(users, "a/1")
+  let assert Ok(0) = scope.count_members(users, "a/3")
+}
+
+pub fn a_scope_that_is_not_started_has_no_groups_to_read_or_watch_test() {
+  let stopped = started()
+  let assert Ok(Nil) = scope.stop(stopped)
+  let unknown = scope.new(tests.unique("absent"), codec.string, codec.int)
+  use users <- list.each([stopped, unknown])
+  let error = scope.NoScope(scope.to_string(users))
+  let room = scope.group(users, "room", codec.string)
+  let assert True = scope.watch(room, process.new_subject()) == Error(error)
+  let assert True = scope.groups(users, beginning: "") == Error(error)
+  let assert True = scope.count_members(users, "room") == Error(error)
+}
+
+@external(erlang, "sys", "suspend")
+fn suspend(name: Atom) -> Atom
+
+@external(erlang, "sys", "resume")
+fn resume(name: Atom) -> Atom
+
+pub fn a_watch_follows_another_node_through_a_restart_of_its_companion_test() {
+  tests.together()
+  let users =
+    scope.new(tests.unique("scope"), codec.string, codec.int)
+    |> scope.with_grace(3_600_000)
+  let assert Ok(Nil) = scope.start(users)
+  // remora stops with the process that started it.
+  let ready = process.new_subject()
+  let starter =
+    tests.on_other(fn() {
+      use <- process.spawn_unlinked
+      process.send(
+        ready,
+        remora.new() |> remora.with_scope(users) |> remora.start,
+      )
+      process.sleep_forever()
+    })
+  let assert Ok(_) = next(ready)
+  let ann = tests.on_other(tests.collector)
+  let join = fn(metadata) {
+    tests.on_other(fn() { scope.join(users, "room", ann, metadata) })
+  }
+  let changes = process.new_subject()
+  let assert Ok(#(_, [])) =
+    scope.watch(scope.group(users, "room", codec.string), changes)
+  let assert Ok(Nil) = join(1)
+  let assert True = next(changes) == MemberJoined(Entry(ann, 1))
+  let assert Ok(["room"]) = scope.groups(users, beginning: "")
+  let assert True = scope.is_reachable(users, ann)
+
+  // A suspended supervisor starts no new companion, so the outage lasts.
+  tests.on_other(fn() {
+    suspend(atom.create("remora_sup"))
+    tests.kill_companion()
+  })
+  let assert Ok(Nil) =
+    tests.eventually(60_000, fn() { !scope.is_reachable(users, ann) })
+  let assert Ok(1) = scope.count_members(users, "room")
+  let assert Ok(Nil) = join(2)
+  tests.on_other(fn() { resume(atom.create("remora_sup")) })
+  let assert True = next(changes) == MemberUpdated(Entry(ann, 2), previous: 1)
+  let assert Ok(Nil) =
+    tests.eventually(60_000, fn() { scope.is_reachable(users, ann) })
+
+  process.kill(ann)
+  let assert True = next(changes) == MemberLeft(Entry(ann, 2))
+  let assert Ok([]) = scope.members(users, "room")
+  let assert Ok(Nil) = tests.on_other(fn() { remora.shutdown(within: 20_000) })
+  process.kill(starter)
 }

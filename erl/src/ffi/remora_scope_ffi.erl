@@ -5,6 +5,7 @@
 -export([start/2, stop/1, register/5, register_fenced/4, holds/3, re_register/4, unregister/2, lookup/2]).
 -export([names/2, count/1, join/4, leave/3, members/2, broadcast/4, broadcast_local/3, subscribe/3]).
 -export([token/2, update_metadata/3, register_many/2, join_many/2, local_members/2, await/3]).
+-export([count_members/2, groups/2, is_reachable/2, watch/4]).
 -export([enter_name/4, enter_fenced/4, enter_moved/4, enter_group/4, leave_subject/3]).
 -compile({no_auto_import, [register/2, unregister/1]}).
 
@@ -128,6 +129,15 @@ leave(Scope, Group, Pid) -> in(Scope, fun(S) -> remora_scope:leave(S, Group, Pid
 -spec members(text(), term()) -> result([{pid(), term()}]).
 members(Scope, Group) -> in(Scope, fun(S) -> remora_scope:members(S, Group) end).
 
+-spec count_members(text(), term()) -> result(non_neg_integer()).
+count_members(Scope, Group) -> in(Scope, fun(S) -> remora_scope:count_members(S, Group) end).
+
+-spec groups(text(), text()) -> result([text()]).
+groups(Scope, Prefix) -> in(Scope, fun(S) -> remora_scope:groups(S, Prefix) end).
+
+-spec is_reachable(text(), pid()) -> result(boolean()).
+is_reachable(Scope, Pid) -> in(Scope, fun(S) -> {ok, remora_scope:is_reachable(S, Pid)} end).
+
 %% The inner result tells of the message's size, which Gleam puts into words.
 -spec broadcast(text(), term(), term(), boolean()) -> result(result(non_neg_integer())).
 broadcast(Scope, Group, Message, Wait) ->
@@ -168,6 +178,18 @@ change({registered, Key, Pid, Metadata}) -> {entered, name, Key, Pid, Metadata};
 change({joined, Group, Pid, Metadata}) -> {entered, member, Group, Pid, Metadata};
 change({unregistered, Key, Pid, Reason}) -> {exited, name, Key, Pid, Reason};
 change({left, Group, Pid, Reason}) -> {exited, member, Group, Pid, Reason}.
+
+%% Tell gets the type MemberEvent of scope.gleam, with metadata that is not yet decoded.
+-spec watch(text(), term(), pid(), fun((tuple()) -> term())) -> result({pid(), [{pid(), term()}]}).
+watch(Scope, Group, Owner, Tell) ->
+    in(Scope, fun(S) ->
+        remora_relay:listen(Owner, fun() -> remora_scope:watch(S, Group) end,
+                            fun(Event) -> Tell(member_event(Event)) end, fun() -> ok end)
+    end).
+
+member_event({joined, Pid, Metadata}) -> {member_joined, {entry, Pid, Metadata}};
+member_event({updated, Pid, Metadata, Previous}) -> {member_updated, {entry, Pid, Metadata}, Previous};
+member_event({left, Pid, Metadata}) -> {member_left, {entry, Pid, Metadata}}.
 
 %% ---- Subjects -------------------------------------------------------------------------------------------------------
 

@@ -3,7 +3,23 @@
 ////
 //// A scope has one codec for its keys and one for its metadata. Declare it with
 //// `remora.with_scope`, or call `start`. A `Name` or a `Group` adds the codec of
-//// the messages, so that an actor or a subject can receive them:
+//// the messages, so that an actor or a subject can receive them. Start with
+//// these typed functions:
+////
+//// | to | a name | a group |
+//// |---|---|---|
+//// | declare it | [`name`](#name) | [`group`](#group) |
+//// | add a subject | [`register_subject`](#register_subject) | [`join_subject`](#join_subject) |
+//// | start an actor in it | [`start_actor`](#start_actor), [`supervised`](#supervised) | [`start_member`](#start_member), [`supervised_member`](#supervised_member) |
+//// | send to it | [`remote`](#remote) or [`await`](#await), then `messaging.send` | [`publish`](#publish) |
+//// | read it | [`lookup`](#lookup) | [`members`](#members), [`watch`](#watch) |
+//// | remove a subject | [`unregister`](#unregister) | [`leave_subject`](#leave_subject) |
+////
+//// **A Gleam actor discards what is sent to its plain pid.** `register`, `join`,
+//// `re_register` and their `_many`, `_fenced` and `_eventually` forms take such
+//// a pid. `broadcast` and `publish` count that member and return `Ok`, but the
+//// actor's handler never runs. Use these functions only for Erlang processes,
+//// and for entries that receive no messages.
 ////
 //// ```gleam
 //// import gleam/erlang/process
@@ -25,9 +41,8 @@
 //// ```
 ////
 //// Each subject gets a relay process per name or group, which decodes messages
-//// and is the pid that the scope lists; see `messaging.actor_pid`. `register`
-//// and `join` take a plain pid and need no relay, but an actor that is entered
-//// that way discards what is sent to it.
+//// and is the pid that the scope lists; see `messaging.actor_pid`. A plain
+//// pid needs no relay.
 ////
 //// If several processes register a name at the same time, one gets it. Both
 //// sides of a partition may grant a name; when they meet, one holder exits (see
@@ -105,6 +120,16 @@ pub type Event(key, metadata) {
   Joined(group: key, entry: Entry(metadata))
   /// A group has this member no longer.
   Left(group: key, pid: Pid, reason: Reason)
+}
+
+/// A change of the group that `watch` follows.
+pub type MemberEvent(metadata) {
+  /// The process is a new member.
+  MemberJoined(entry: Entry(metadata))
+  /// The member has joined again with other metadata.
+  MemberUpdated(entry: Entry(metadata), previous: metadata)
+  /// The process is no longer a member. The entry has its last metadata.
+  MemberLeft(entry: Entry(metadata))
 }
 
 /// Why an entry has gone.
@@ -275,8 +300,8 @@ pub fn stop(scope: Scope(key, metadata)) -> Result(Nil, ScopeError) {
 }
 
 /// Gives a name to a process of this VM, once all companions have been heard.
-/// A process that has it already gets the metadata. For an actor that is to
-/// receive messages, use `register_subject` or `supervised`.
+/// A process that has it already gets the metadata. A Gleam actor discards
+/// what is sent to such a name, so use `register_subject` or `supervised` for it.
 ///
 /// ```gleam
 /// import gleam/erlang/process
@@ -575,7 +600,8 @@ pub fn count(scope: Scope(key, metadata)) -> Result(Count, ScopeError) {
 }
 
 /// Makes a process of this VM a member of a group, once. Joining again changes
-/// its metadata. For an actor that is to receive messages, use `join_subject`.
+/// its metadata. A Gleam actor that joins this way discards the group's
+/// messages, so use `join_subject` for it.
 ///
 /// ```gleam
 /// import gleam/erlang/process
@@ -648,6 +674,46 @@ pub fn local_members(
 ) -> Result(List(Entry(metadata)), ScopeError) {
   do_local_members(scope.name, codec.to_term(scope.keys, group))
   |> result.try(list.try_map(_, entry(scope, _)))
+}
+
+/// The number of a group's members on all nodes, read from this VM's copy.
+/// `groups` has an example.
+pub fn count_members(
+  scope: Scope(key, metadata),
+  group: key,
+) -> Result(Int, ScopeError) {
+  do_count_members(scope.name, codec.to_term(scope.keys, group))
+}
+
+/// The groups that have members, and whose keys are text, or other binaries,
+/// with this prefix. Keys that the scope's codec cannot decode are left out.
+///
+/// ```gleam
+/// import gleam/erlang/process
+/// import remora/codec
+/// import remora/scope
+///
+/// let rooms = scope.new("listed_rooms", codec.string, codec.string)
+/// let assert Ok(Nil) = scope.start(rooms)
+/// let lobby = scope.group(rooms, "public/lobby", codec.string)
+/// let assert Ok(Nil) = scope.join_subject(lobby, process.new_subject(), "ann")
+/// let assert Ok(["public/lobby"]) = scope.groups(rooms, beginning: "public/")
+/// let assert Ok(1) = scope.count_members(rooms, "public/lobby")
+/// ```
+pub fn groups(
+  scope: Scope(key, metadata),
+  beginning prefix: String,
+) -> Result(List(key), ScopeError) {
+  do_groups(scope.name, prefix)
+  |> result.map(list.filter_map(_, codec.from_term(scope.keys, _)))
+}
+
+/// `False` while the companion has lost its connection to the node of an entry's
+/// process, and keeps the entry for the grace period; see `with_grace`. The
+/// entry may then be out of date. It is also `False` if remora is not running.
+/// This reads the VM's copy, and does not check that the process is alive.
+pub fn is_reachable(scope: Scope(key, metadata), pid: Pid) -> Bool {
+  do_is_reachable(scope.name, pid) == Ok(True)
 }
 
 /// Sends a message to every member, and returns their number. A pid that entered
@@ -1161,6 +1227,64 @@ pub fn actors(
   |> result.try(list.try_map(_, entry(group.scope, _)))
 }
 
+/// Returns a group's members, and sends each later change to a subject, until
+/// its owner exits or `unsubscribe` is called. Applying the events to the list
+/// gives the current members: no change is missed or reported twice.
+///
+/// A member is left out while the scope's codec cannot decode its metadata, so
+/// an update to or from such metadata arrives as `MemberLeft` or `MemberJoined`.
+///
+/// ```gleam
+/// import gleam/erlang/process
+/// import remora/codec
+/// import remora/scope
+///
+/// let rooms = scope.new("watched_rooms", codec.string, codec.string)
+/// let assert Ok(Nil) = scope.start(rooms)
+/// let lobby = scope.group(rooms, "lobby", codec.string)
+/// let inbox = process.new_subject()
+/// let assert Ok(Nil) = scope.join_subject(lobby, inbox, "here")
+///
+/// let changes = process.new_subject()
+/// let assert Ok(#(subscription, [scope.Entry(_pid, "here")])) =
+///   scope.watch(lobby, changes)
+/// let assert Ok(Nil) = scope.join_subject(lobby, inbox, "away")
+/// let assert Ok(scope.MemberUpdated(scope.Entry(_pid, "away"), "here")) =
+///   process.receive(changes, within: 5000)
+/// scope.unsubscribe(subscription)
+/// ```
+pub fn watch(
+  group: Group(key, metadata, message),
+  listener: Subject(MemberEvent(metadata)),
+) -> Result(#(Subscription, List(Entry(metadata))), ScopeError) {
+  let TypedGroup(scope:, key:, ..) = group
+  let forward = subscription.forward(to: listener)
+  let tell = fn(change) { result.map(member_event(scope, change), forward) }
+  let key = codec.to_term(scope.keys, key)
+  let owner = subscription.owner(listener)
+  use #(pid, found) <- result.map(do_watch(scope.name, key, owner, tell))
+  #(Subscription(pid), list.filter_map(found, entry(scope, _)))
+}
+
+fn member_event(
+  scope: Scope(key, metadata),
+  change: MemberEvent(Dynamic),
+) -> Result(MemberEvent(metadata), ScopeError) {
+  let decode = fn(term) { entry(scope, #(change.entry.pid, term)) }
+  let current = decode(change.entry.metadata)
+  case change {
+    MemberJoined(_) -> result.map(current, MemberJoined)
+    MemberLeft(_) -> result.map(current, MemberLeft)
+    // The listener knows the member only if its previous metadata decoded.
+    MemberUpdated(_, previous) ->
+      case decode(previous), current {
+        Ok(known), Ok(current) -> Ok(MemberUpdated(current, known.metadata))
+        Ok(known), Error(_) -> Ok(MemberLeft(known))
+        Error(_), _ -> result.map(current, MemberJoined)
+      }
+  }
+}
+
 // ---- errors -----------------------------------------------------------------
 
 /// The error as text, for a log or a user.
@@ -1293,6 +1417,23 @@ fn do_subscribe(
   owner: Pid,
   tell: fn(Change) -> Nil,
 ) -> Result(Pid, ScopeError)
+
+@external(erlang, "remora_scope_ffi", "watch")
+fn do_watch(
+  scope: String,
+  group: Dynamic,
+  owner: Pid,
+  tell: fn(MemberEvent(Dynamic)) -> ignored,
+) -> Result(#(Pid, List(#(Pid, Dynamic))), ScopeError)
+
+@external(erlang, "remora_scope_ffi", "count_members")
+fn do_count_members(scope: String, group: Dynamic) -> Result(Int, ScopeError)
+
+@external(erlang, "remora_scope_ffi", "groups")
+fn do_groups(scope: String, prefix: String) -> Result(List(Dynamic), ScopeError)
+
+@external(erlang, "remora_scope_ffi", "is_reachable")
+fn do_is_reachable(scope: String, pid: Pid) -> Result(Bool, ScopeError)
 
 @external(erlang, "remora_scope_ffi", "token")
 fn do_token(scope: String, key: Dynamic) -> Result(Int, ScopeError)
