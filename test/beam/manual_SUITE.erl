@@ -73,8 +73,8 @@ start_unsupervised(Options) ->
 -spec stop_set_up([tuple()], map()) -> [term()].
 stop_set_up(Config, Options) ->
     [Vm, #{node := Observer} = Other] = Vms = peers(Config),
-    Election = #{election => #{cluster_size => 2, name_lease => 10_000}},
-    Remora = fun(More) -> remora_sup:child_spec(maps:merge(Election, More)) end,
+    Common = #{election => #{cluster_size => 2, name_lease => 10_000}, membership => #{}},
+    Remora = fun(More) -> remora_sup:child_spec(maps:merge(Common, More)) end,
     Kind = fun(Name) -> remora_entity:child_spec(Name, {entity_app, start_link, []}) end,
     [true = rcall(Each, os, putenv, ["REMORA_BIN", shim_ct:program(Each)]) || Each <- Vms],
     true = rcall(Vm, net_kernel, connect_node, [Observer]),

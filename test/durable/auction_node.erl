@@ -43,7 +43,8 @@ options(voters, Nodes) ->
 options(lease, Nodes) ->
     Defaults = remora@election:default_options(),
     Election = remora@election:with_postgres_lease_url(Defaults, <<"auction">>, url()),
-    remora:with_election(remora:epmd(Nodes), Election).
+    Options = remora:with_election(remora:epmd(Nodes), Election),
+    remora:with_membership(Options, remora@membership:default_options()).
 
 store() ->
     case lists:member({postgres_url, 1}, remora@durable:module_info(exports)) of

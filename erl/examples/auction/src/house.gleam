@@ -12,6 +12,7 @@ import remora
 import remora/cluster
 import remora/durable
 import remora/election
+import remora/membership
 
 pub fn main() {
   let url = "postgres://postgres@127.0.0.1:5432/postgres"
@@ -21,6 +22,7 @@ pub fn main() {
   let options =
     remora.local_epmd()
     |> remora.with_election(lease)
+    |> remora.with_membership(membership.default_options())
     |> remora.with_ordered_shutdown
   let store = durable.postgres_url(url)
   let assert Ok(_) =
