@@ -6,6 +6,7 @@
 #   patience  the seconds after which `await` fails (120)
 #   log_level the level of the nodes' loggers (error)
 #   output    one file for the output of all nodes
+#   input     a named pipe for the standard input of the next node
 # shellcheck shell=sh
 
 full() { echo "$1${suffix:-}@127.0.0.1"; }
@@ -17,7 +18,8 @@ start() { # NAME EXPRESSIONS [FLAG...]
   touch "${output:-$node}"
   # shellcheck disable=SC2086 # BEAMS is a list.
   HOME=$dir erl +Bd -noinput -name "$(full "$node")" -kernel logger_level "${log_level:-error}" \
-    -kernel inet_dist_use_interface '{127,0,0,1}' "$@" -pa $BEAMS -eval "$expressions." >>"${output:-$node}" 2>&1 &
+    -kernel inet_dist_use_interface '{127,0,0,1}' "$@" -pa $BEAMS -eval "$expressions." \
+    <>"${input:-/dev/null}" >>"${output:-$node}" 2>&1 &
   echo $! >"pids/$node"
 }
 

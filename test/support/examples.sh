@@ -4,7 +4,7 @@
 # with `N passed, N failed`.
 #
 #   examples.sh tls    all VMs speak TLS with each other, by two flags in ERL_FLAGS: the examples know nothing of it. But
-#                      membership, which has a key to be given then, and shim, whose C-node would need flags of its own.
+#                      membership and chat, which need a key then, and shim, whose C-node would need flags of its own.
 set -u
 tls=${1:-}
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -44,7 +44,7 @@ fi
 # write.
 prints() {
   cat >"$dir/expected"
-  case $tls$1 in tlsmembership | tlsshim) return 0 ;; esac
+  case $tls$1 in tlsmembership | tlschat | tlsshim) return 0 ;; esac
   launcher="env"
   [ ! -e "$root/erl/examples/$1/gleam.toml" ] || launcher=$root/test/gleam/on_otp27.sh
   timeout 600 "$launcher" "$root/erl/examples/$1/run.sh" >"$dir/$1.all" 2>"$dir/$1.errors"
@@ -127,6 +127,19 @@ prints bank <<'END'
 three nodes pay into one account
 the account's VM is killed with SIGKILL
 the account has moved to another node, with every confirmed deposit
+END
+
+prints chat <<'END'
+ann, ben and cyd are in the lobby, each on another node, and see each other
+a newcomer sees its own first line in each of 20 rooms
+all three see 60 concurrent lines in the same order
+all three see ben's new status
+a second login of ann is refused
+cyd's node stalls, and cyd leaves the lists
+it resumes: cyd has missed no line, and is listed again
+it stalls again, and cyd logs in on another node
+it resumes: the old login is closed, and cyd is listed once
+ann's VM is killed: she leaves the list, and the lobby goes on
 END
 
 prints auction <<'END'
