@@ -93,6 +93,7 @@ def online(*watched, local=()):
 ANN = (PIDS[2], 'known')
 # The members on the first two VMs have spoken by the time 4.
 CHAT = [*say('first', 1, 1), *hear('first', 1), *say('second', 2, 3), *hear('second', 1, 2)]
+DELAYED_HELLO = say('hello', 3, 5, seconds=1) + hear('hello', 1, 2)
 
 # In these cases the first two VMs stay, and the third is the guest. It has joined at the time 5.
 SURVIVAL_TRAFFIC = [*TRAFFIC, *cast(1), *cast_ran(1, rank=1), *call('write', 'write', 2), *CHAT]
@@ -130,8 +131,10 @@ SURVIVAL_CASES = {
     'a line after a leave': (None, [record('leaving', 2, 5)] + say('line', 1, 5) + hear('line', 1), {}),
     'a line before a leave': ('missed_lines', [record('leaving', 2, 7)] + say('line', 1, 5) + hear('line', 1), {}),
     'a newcomer that missed its line': ('missed_first_lines', say('hello', 3, 5) + hear('hello', 1, 2), {}),
-    'a delayed newcomer that missed its line':
-        ('missed_by_delayed', say('hello', 3, 5, seconds=1) + hear('hello', 1, 2), {}),
+    'a line that overtook a join after a second': (None, DELAYED_HELLO, {}),
+    'a line that a delayed member missed later':
+        ('missed_lines', DELAYED_HELLO + say('one', 1, 7) + hear('one', 1, 2) + [record('heard_line', 3, 7, id='one')]
+         + say('two', 1, 8) + hear('two', 1, 2), {}),
     'a line that came twice': ('repeated_lines', hear('second', 1), {}),
     'an event that does not fit': ('unfit_events', [record('unfit_event', 1)], {}),
     'a list that lacks a member': ('wrong_lists', [], {'view': online()}),

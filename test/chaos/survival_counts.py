@@ -60,22 +60,24 @@ class SurvivalHistory(History):
                 'lost_replicas': sum(len(staying - set(map(host_of, replica['running']))) for replica in replicas)}
 
     def lines(self, leavers):
-        """Replication takes time, so a member is owed the lines of others only once its first line is confirmed."""
+        """A member is owed its first line, and all lines of its room from the time at which the room had its join."""
         said = sorted((call for call in self.calls if call.operation == 'say' and is_ok(call.result)),
                       key=lambda call: call.time)
         firsts = {call.pid: call for call in reversed(said) if call.host not in leavers}
         left_at = {record.pid: record.time for record in self._records['leaving']}
+        hearings = sorted(self._records['heard_line'], key=lambda record: record.time)
+        heard = Counter((record.id, record.pid) for record in hearings)
+        first_heard_at = {record.pid: record.time for record in reversed(hearings)}
+        # A call may leave without the join after a second. Only a line that arrives then shows that the room has it.
+        delayed = {member for member, first in firsts.items() if first.until - first.time >= BARRIER_SECONDS}
+        known_at = {member: first_heard_at.get(member, math.inf) if member in delayed else first.until
+                    for member, first in firsts.items()}
         due = [(call.id, member) for member, first in firsts.items() for call in said
-               if call.room == first.room and first.until <= call.time and call.until < left_at.get(member, math.inf)]
-        own = [(first.id, member) for member, first in firsts.items()]
-        heard = Counter((record.id, record.pid) for record in self._records['heard_line'])
-        late = {member for member, first in firsts.items() if first.until - first.time >= BARRIER_SECONDS}
-
-        def missed(copies, members):
-            return sum(member in members and (line, member) not in heard for line, member in copies)
-
-        return {'lines': len(due), 'missed_lines': missed(due, firsts.keys() - late),
-                'missed_first_lines': missed(own, firsts.keys() - late), 'missed_by_delayed': missed(own + due, late),
+               if call.room == first.room and known_at[member] <= call.time
+               and call.until < left_at.get(member, math.inf)]
+        unheard = {member for member, first in firsts.items() if (first.id, member) not in heard}
+        return {'lines': len(due), 'missed_lines': sum(copy not in heard for copy in due),
+                'missed_first_lines': len(unheard - delayed), 'overtaken_joins': len(unheard & delayed),
                 'repeated_lines': sum(number > 1 for number in heard.values())}
 
     def lists(self):

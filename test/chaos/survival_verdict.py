@@ -23,7 +23,6 @@ LOSSES = {name: (FIRM | FIRM_BETWEEN_CONNECTED_VMS)[name]
     'lost_writes': 'copies of acknowledged writes were missing',
     'missed_lines': 'times a member missed a line that its room had confirmed',
     'missed_first_lines': 'newcomers missed their own first line',
-    'missed_by_delayed': 'lines were missed by newcomers whose first call took a second or more',
     'repeated_lines': 'times a member heard a line twice',
     'unfit_events': 'events did not fit the list of their watcher',
     'wrong_lists': 'watched lists differed from their group',
