@@ -5,7 +5,7 @@
 //   {entity_troubles, Kind, Troubles}
 //   {entity_losses, Kind, ForcedStops, AbandonedMessages}      earlier packages send this instead
 //   {entity_starts, Kind, Starts, [FailedKeyHash]}
-//   {stream_read, Version}                                     while the view has `catching_up`
+//   {scope_progress, StreamVersion, [ConnectedNode] | any}     while the view has `catching_up`
 //       ok | {error, badarg}
 //
 //   View = #{run | close => [{Shard, Token}], routes => [{Shard, Vm, Token}], problem => Text | none,
@@ -65,6 +65,21 @@ std::optional<shard::starts_reported> read_starts(etf::view request) {
   return report;
 }
 
+std::optional<hosts::shards::progress> read_progress(etf::view request) {
+  auto const fields = *request.tuple<3>();
+  auto const version = fields[1].unsigned_integer();
+  if (version && fields[2].is_atom("any")) return hosts::shards::progress{*version};
+  auto nodes = fields[2].list();
+  if (!version || !nodes) return std::nullopt;
+  std::set<etf::atom> connected;
+  while (auto const one = nodes->next()) {
+    auto const name = one->atom_text();
+    if (!name || connected.size() >= scope::limits{}.peers_max) return std::nullopt;
+    connected.emplace(*name);
+  }
+  return hosts::shards::progress{*version, std::move(connected)};
+}
+
 void put_grants(etf::builder& b, std::vector<shard::grant> const& all) {
   b.list(all.size());
   for (auto const& one : all) put(b, etf::tup(one.shard, one.token));
@@ -90,11 +105,11 @@ etf::term shard_answer_term(shard::answer const& a) {
 
 void install_shards(router& requests, hosts::shards const& s) {
   hosts::shards(s).set_sent_version([&stream = requests.mirror()] { return stream.version(); });
-  requests.on("stream_read", 2,
+  requests.on("scope_progress", 3,
               [s = hosts::shards(s)](node::self, ticket const&, etf::view request) mutable -> answer {
-                auto const version = request.element(1)->unsigned_integer();
-                if (!version) return error("badarg");
-                s.report_read_version(*version);
+                auto progress = read_progress(request);
+                if (!progress) return error("badarg");
+                s.report_progress(std::move(*progress));
                 return ok();
               });
   requests.on(

@@ -276,6 +276,12 @@ std::size_t scopes::count() const { return all_->runs.size(); }
 bool scopes::are_whole() const {
   return std::ranges::all_of(all_->runs, [](auto const& one) { return one.second->core.is_whole(); });
 }
+bool scopes::are_all_vms_among(std::set<etf::atom> const& nodes) const {
+  return std::ranges::all_of(all_->runs, [&](auto const& one) {
+    return std::ranges::all_of(one.second->core.vms_with_entries(),
+                               [&](auto const& vm) { return nodes.contains(vm); });
+  });
+}
 void scopes::recheck() { all_->handle_all(scope::recheck{}); }
 
 bool scopes::put(std::string_view scope, scope::put p, done answered) {

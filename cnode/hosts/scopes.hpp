@@ -17,6 +17,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -43,7 +44,8 @@ public:
   std::vector<std::string> names() const; // sorted
   scope::core const* find(std::string_view scope) const;
   std::size_t count() const;
-  bool are_whole() const; // See scope::core::is_whole().
+  bool are_whole() const;                                         // See scope::core::is_whole().
+  bool are_all_vms_among(std::set<etf::atom> const& nodes) const; // See scope::core::vms_with_entries().
   void recheck();
 
   // False: there is no such scope, and nobody is answered. The ids of these events are set here.

@@ -23,7 +23,7 @@ struct shards::shared : peer_host {
   hosts::election election;
   hosts::scopes scopes;
   std::function<std::uint64_t()> sent_version = [] { return std::uint64_t{0}; };
-  std::optional<std::uint64_t> read_version{};
+  std::optional<progress> vm_progress{};
   std::optional<core_host<shard::core, shard::effects>> run{};
   std::map<std::string, etf::pid> reporters{}; // The key is the kind.
   std::map<std::string, std::pair<base::time_point, etf::term>> troubles{};
@@ -113,6 +113,16 @@ struct shards::shared : peer_host {
 
   bool is_own(election::holding const& h) const { return running() && h.pid == self().pid(); }
 
+  // A broadcast goes from VM to VM, so it is lost if the member's VM hangs before the two have met.
+  shard::replica replica() const {
+    shard::replica now{
+        .scopes = scopes.count(), .is_whole = scopes.are_whole(), .sent_version = sent_version()};
+    if (!vm_progress) return now;
+    now.read_version = vm_progress->read_version;
+    if (vm_progress->connected && !scopes.are_all_vms_among(*vm_progress->connected)) now.is_whole = false;
+    return now;
+  }
+
   base::duration lease_of(std::string const& kind) const {
     std::optional<base::duration> least;
     for (auto const& [name, token] : run->core.leased(kind)) {
@@ -144,13 +154,13 @@ shards::shards(node::core& node, hosts::election election, hosts::scopes scopes)
 void shards::set_sent_version(std::function<std::uint64_t()> current) {
   all_->sent_version = std::move(current);
 }
-void shards::report_read_version(std::uint64_t version) { all_->read_version = version; }
+void shards::report_progress(progress now) { all_->vm_progress = std::move(now); }
 
 void shards::report(shard::report r, etf::pid const& from, std::function<void(shard::answer const&)> told) {
   all_->start();
   all_->later([&us = *all_, r = std::move(r), from, told = std::move(told)]() mutable {
     r.lease = us.lease_of(r.kind);
-    r.replica = {us.scopes.count(), us.scopes.are_whole(), us.sent_version(), us.read_version};
+    r.replica = us.replica();
     us.answer_to = std::move(told);
     us.handle(r);
     if (us.run->core.is_used(r.kind)) us.reporters.insert_or_assign(r.kind, from);

@@ -9,6 +9,8 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
+#include <set>
 #include <vector>
 
 namespace remora::hosts {
@@ -19,9 +21,13 @@ public:
       default; // It belongs to no node, and is there for code that names the other members of hosts::all.
   shards(node::core& node, hosts::election election, hosts::scopes scopes);
 
-  // These give the versions of shard::replica.
+  // What a VM reports while it catches up with its scopes. One that does not connect to all others names no nodes.
+  struct progress {
+    std::uint64_t read_version = 0;
+    std::optional<std::set<etf::atom>> connected{};
+  };
   void set_sent_version(std::function<std::uint64_t()> current);
-  void report_read_version(std::uint64_t version);
+  void report_progress(progress now);
 
   // `from` gets the atom `remora_shards_changed` when it should report again.
   void report(shard::report r, etf::pid const& from, std::function<void(shard::answer const&)> told);

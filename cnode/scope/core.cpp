@@ -272,6 +272,14 @@ bool core::is_whole() const {
   });
 }
 
+std::vector<etf::atom> core::vms_with_entries() const {
+  std::vector<etf::atom> out;
+  each_peer([&](peer const& p) {
+    if (p.connected() && p.entries.count > 0 && !p.vm.empty()) out.push_back(p.vm);
+  });
+  return out;
+}
+
 std::vector<etf::atom> core::out_of_sync(base::time_point asked_before) const {
   std::vector<etf::atom> out;
   each_peer([&](peer const& p) {

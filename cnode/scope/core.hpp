@@ -89,6 +89,7 @@ public:
   std::vector<etf::atom> synced() const;
   // The entries of every connected companion are here, and these know of no owner that this one has yet to meet.
   bool is_whole() const;
+  std::vector<etf::atom> vms_with_entries() const; // These are the VMs of connected companions.
   // Connected nodes whose log this one has asked for since before that time and still lacks, or has refused.
   std::vector<etf::atom> out_of_sync(base::time_point asked_before) const;
 

@@ -1,6 +1,7 @@
 // Decides when a new host has caught up with its native scopes. Until then, its entities would broadcast to a part of each group.
 //
-// The companion must have every entry as of a moment after the node became a host, and then the VM must have read them.
+// The companion must have every entry as of a moment after the node became a host, and the VM must be connected to the
+// entries' VMs. Then the VM must have read them all.
 #pragma once
 
 #include "shard/types.hpp"

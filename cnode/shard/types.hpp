@@ -58,7 +58,7 @@ struct view {
   // Rebalancing waits for busy entities, and a drain does not. Without a successor, queues cannot move.
   bool is_draining = false;
   bool has_successor = false;
-  bool is_catching_up = false; // The VM is to report how much of the companion's stream it has read.
+  bool is_catching_up = false; // The VM is to report its progress with the scopes.
   friend bool operator==(view const&, view const&) = default;
 };
 

@@ -12,8 +12,8 @@
 -define(WATCH_MS, 1_500).
 
 cases() ->
-    [host_waits_for_its_tables, host_waits_for_a_hung_node, drains_do_not_wait,
-     host_returns_from_a_hang].
+    [host_waits_for_its_tables, host_waits_for_a_hung_node, host_waits_for_a_connection,
+     drains_do_not_wait, host_returns_from_a_hang].
 
 peers() -> [#{}].
 
@@ -40,6 +40,25 @@ host_waits_for_a_hung_node(Config) ->
     stays_with([Old], 0),
     ok = shim_ct:thaw_unnoticed(Hung),
     await_owners(Old, [Old, New]).
+
+%% The companions know each other, but the member's VM hangs before the new VM has met it.
+host_waits_for_a_connection(Config) ->
+    [Old, Hung] = patient_cluster:cluster(Config, [#{election => #{cluster_size => 1}}, #{}]),
+    [ok = rcall(Vm, remora_scope, start, [chat]) || Vm <- [Old, Hung]],
+    ok = rcall(Hung, ?MODULE, fill_rooms, [2]),
+    start_rooms([Old]),
+    wait_until(fun() -> rcall(Old, remora_scope, count, [chat]) =:= {ok, #{names => 0, members => 100}} end,
+               ?WAIT),
+    Companions = [patient_cluster:companion(Vm) || Vm <- [Old, Hung]],
+    ok = remora_ct:freeze(Hung),
+    New = patient_cluster:vm(Config, #{election => #{cluster_size => 1},
+                                       discovery => #{sources => [{nodes, Companions}]}}),
+    ok = rcall(New, remora_scope, start, [chat]),
+    ok = rcall(New, ?MODULE, start_rooms, []),
+    await_owners(New, [Old]),
+    stays_with([Old], 2),
+    ok = remora_ct:thaw(Hung),
+    talk_until_shared(Old, [Old, New], 2).
 
 drains_do_not_wait(Config) ->
     [First, Second, New] = cluster(Config, #{}),

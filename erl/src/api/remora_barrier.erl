@@ -15,6 +15,7 @@
 -type writes() :: remora_store:unseen().
 
 -define(WAIT_MS, 1_000).
+-define(POLL_MS, 20). % Thousands of callers may wait for a companion that is busy catching up.
 -define(GATHER_MS, 1). % A busy companion holds the operations of a scope back for this long (cnode/scope/types.hpp).
 
 %% @doc Returns what is left of the caller's timeout, of which it uses at most half.
@@ -70,10 +71,17 @@ within(Timeout) -> min(?WAIT_MS, Timeout div 2).
 await(Nodes, Scopes, Ms) ->
     Deadline = remora_time:deadline(Ms),
     Companion = send_writes(Scopes, Deadline),
-    Written = [Scope || {pg_scope, Scope} <- Scopes] ++ [Scope || {scope, _} = Scope <- Scopes],
+    Written = [Scope || {pg_scope, Scope} <- Scopes] ++ still_running(Scopes),
     Arguments = [Companion, Written, remora_time:left(Deadline)],
     _ = remora_erpc:multicall(Nodes, ?MODULE, catch_up, Arguments, remora_time:left(Deadline)),
     ok.
+
+%% No node follows a native scope that this VM has stopped.
+-spec still_running([remora_local_entries:scope()]) -> [{scope, atom()}].
+still_running(Scopes) ->
+    try [{scope, Scope} || {scope, Scope} <- Scopes, remora_scopes:is_started(Scope)]
+    catch error:badarg -> [] % remora has stopped.
+    end.
 
 %% Returns the companion that passes the writes on, or `undefined' if this VM's `pg' has sent them itself.
 send_writes(Scopes, Deadline) ->
@@ -101,8 +109,14 @@ catch_up(Companion, Scopes, Timeout) ->
 
 await_scope({scope, _}, undefined, _Deadline) ->
     ok;
-await_scope({scope, Scope}, Companion, Deadline) ->
-    remora_time:await_by_clock(fun() -> not lacks_log(Scope, Companion, Deadline) end, remora_time:left(Deadline));
+await_scope({scope, Name} = Scope, Companion, Deadline) ->
+    case {lacks_log(Name, Companion, Deadline), remora_time:left(Deadline)} of
+        {true, Left} when Left > ?POLL_MS ->
+            timer:sleep(?POLL_MS),
+            await_scope(Scope, Companion, Deadline);
+        _ ->
+            ok
+    end;
 await_scope(PgScope, _Companion, _Deadline) ->
     remora_pg:await_scope(PgScope).
 

@@ -24,7 +24,7 @@
 -export([app/1, start_service/2, stop_service/1, membership/1, set_metadata/1, user_event/2, merge/1, tell_hearsay/2]).
 -export([election/1, transfer/1, add_voter/1, remove_voter/1, check_token/1, campaign/2, resign_name/2, holds/2]).
 -export([abandon/2, singleton_problem/2, gateway/1, shards/6, entity_troubles/2]).
--export([entity_starts/3, stream_read/1, ask_for_lease/1]).
+-export([entity_starts/3, scope_progress/2, ask_for_lease/1]).
 
 -type request() :: term().
 -type failure() :: {error, not_running | timeout}.
@@ -401,5 +401,5 @@ entity_troubles(Kind, Troubles) -> {entity_troubles, Kind, Troubles}.
     request().
 entity_starts(Kind, Starts, Hashes) -> {entity_starts, Kind, Starts, Hashes}.
 
--spec stream_read(Version :: non_neg_integer()) -> request().
-stream_read(Version) -> {stream_read, Version}.
+-spec scope_progress(StreamVersion :: non_neg_integer(), Connected :: [node()] | any) -> request().
+scope_progress(Version, Connected) -> {scope_progress, Version, Connected}.

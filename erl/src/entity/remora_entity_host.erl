@@ -97,7 +97,7 @@ proceed(#state{tenure = Tenure} = State) ->
     end.
 
 report(#state{kind = #kind{id = Name, options = #{shards := Count}} = Kind, seen = Seen, tenure = Tenure} = State) ->
-    ok = report_stream(State),
+    ok = report_scopes(State),
     At = now_ms(),
     Request = remora_door:shards(Name, Count, hosts(Kind), Seen, remora_entity_tenure:stopping(Tenure), entities(State)),
     case remora_door:ask_for_lease(Request) of
@@ -105,9 +105,16 @@ report(#state{kind = #kind{id = Name, options = #{shards := Count}} = Kind, seen
         Asked -> report_starts(State#state{report = {Asked, At}})
     end.
 
--spec report_stream(#state{}) -> ok.
-report_stream(#state{is_catching_up = true}) -> remora_door:tell(remora_door:stream_read(remora_state:version()));
-report_stream(#state{is_catching_up = false}) -> ok.
+%% A VM that takes no part in `global' connects to others only when it has a message for them.
+-spec report_scopes(#state{}) -> ok.
+report_scopes(#state{is_catching_up = false}) ->
+    ok;
+report_scopes(#state{is_catching_up = true}) ->
+    Connected = case remora_state:shares_global() of
+                    true -> nodes(connected);
+                    false -> any
+                end,
+    remora_door:tell(remora_door:scope_progress(remora_state:version(), Connected)).
 
 %% A durable entity starts without its store, so only the store's answers show that its host works.
 report_starts(#state{kind = #kind{id = Name} = Kind, told_starts = Told} = State) ->
