@@ -51,8 +51,8 @@ private:
   number count_ = 0;
   std::set<std::string> hosts_;
   std::map<std::string, base::time_point> joined_at_; // It has the same nodes.
-  std::set<std::string>
-      late_hosts_; // Their scopes have yet to catch up, so they get only what no other can take.
+  // Their scopes have yet to catch up, so they get only the shards that no other host can take.
+  std::set<std::string> late_hosts_;
   base::time_point first_joined_{};
   base::time_point last_joined_{};
   std::set<std::string> new_hosts_; // It is empty outside a rolling deploy.

@@ -24,8 +24,8 @@ inline constexpr number count_max = 1'024;
 inline constexpr std::size_t moves_max = 4;        // So many shards of a kind are rebalanced at a time.
 inline constexpr std::size_t failed_keys_max = 16; // It limits one report of starts.
 inline constexpr auto census_delay = std::chrono::seconds(2);
-inline constexpr auto catch_up_max =
-    std::chrono::seconds(30); // The leader waits so long for a new host's scopes.
+// The leader waits so long for a new host's scopes.
+inline constexpr auto catch_up_max = std::chrono::seconds(30);
 
 // How the starts of entities go on a host (fitness.hpp).
 struct start_record {
