@@ -95,6 +95,7 @@ enter b "/login cyd lobby"
 await lists b "ann, cyd"
 echo "it stalls again, and cyd logs in on another node"
 resume
+await grep -aq "^closed: .*NameConflict" c
 is_logged_out() { enter c "" && shows c "type /login USER ROOM"; }
 await is_logged_out
 enter c "/login ben lobby"

@@ -8,7 +8,6 @@ import gleam/list
 import gleam/otp/actor
 import gleam/result
 import gleam/string
-import remora/scope
 
 type Connection =
   actor.Started(Subject(session.Message))
@@ -24,7 +23,7 @@ fn read(connections: List(Connection)) -> Nil {
     Ok(["/login", user, room]), _ -> {
       list.each(open, fn(one) { process.kill(one.pid) })
       let assert Ok(connection) = connect(user, room)
-      // The terminal outlives a connection that loses its login in a conflict.
+      // The terminal outlives the connection, which the next login kills.
       process.unlink(connection.pid)
       read([connection])
     }
@@ -56,7 +55,7 @@ fn connect(user: String, room: String) -> Result(Connection, actor.StartError) {
         actor.continue(state)
       }
       Error(error) -> {
-        io.println("closed: " <> scope.describe_scope_error(error))
+        io.println("closed: " <> error)
         actor.stop()
       }
     }
