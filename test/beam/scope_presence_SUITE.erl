@@ -13,7 +13,7 @@ cases() ->
     [watch_reports_each_change, watch_begins_during_churn, watch_outlasts_companions,
      hung_vm_gets_broadcasts, hung_host_gets_broadcasts, hung_companion_loses_no_broadcast,
      restart_beside_a_hung_host, former_members_get_none, stopped_scope_gets_none,
-     lost_vm_gets_none].
+     lost_vm_gets_none, dead_host_blocks_no_other_sender].
 
 peers() -> [#{}].
 
@@ -155,6 +155,20 @@ lost_vm_gets_none(Config) ->
     ?assertEqual({ok, 1}, broadcast(Here, 1)),
     ok = remora_ct:kill(There),
     await_receivers(Here, 0).
+
+%% As copies, these lines would be 40 MB, which no connection holds.
+dead_host_blocks_no_other_sender(Config) ->
+    [Here, There] = cluster(Config, #{membership => #{}}, #{}),
+    Members = [member(There, Number) || Number <- lists:seq(1, 10)],
+    await_members(Here, Members),
+    Lines = [{Number, binary:copy(<<0>>, 400)} || Number <- lists:seq(1, 10_000)],
+    while_frozen(host(There), fun() ->
+        await_members(Here, []),
+        Broadcast = fun(Line) -> remora_scope:broadcast(chat, ?ROOM, {line, Line}) end,
+        ?assertEqual([{ok, 10}], lists:usort(rcall(Here, lists, map, [Broadcast, Lines]))),
+        ?assertEqual(ok, rcall(Here, erlang, send, [hd(Members), direct, [nosuspend]]))
+    end),
+    await_lines(There, lists:last(Members), Lines).
 
 %% ---- Helpers ----
 

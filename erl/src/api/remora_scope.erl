@@ -306,7 +306,8 @@ broadcast(Scope, Group, Message) -> broadcast(Scope, Group, Message, #{}).
     | {error, badarg | not_running | {no_scope, scope()} | remora_messaging:too_large()}.
 broadcast(Scope, Group, Message, Options) ->
     Members = listed(Scope, fun() -> remora_scopes:member_pids(Scope, Group) end),
-    remora_broadcast:send({scope, Scope, Group}, Members, Message, Options).
+    remora_broadcast:send({scope, Scope, Group}, Members, Message, Options,
+                          remora_scopes:kept_nodes()).
 
 %% @doc To those of this VM.
 -spec broadcast_local(scope(), key(), term()) ->

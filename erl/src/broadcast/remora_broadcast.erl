@@ -10,7 +10,7 @@
 %%% @private
 -module(remora_broadcast).
 
--export([send/4]).
+-export([send/4, send/5]).
 
 -export_type([options/0]).
 
@@ -42,11 +42,17 @@
 %% @doc Takes the result of reading the members. Group identifies their list between broadcasts.
 -spec send(Group :: term(), {ok, [pid()]} | {error, term()}, Message :: term(), options()) ->
     result().
-send(Group, Members, Message, Options) ->
+send(Group, Members, Message, Options) -> send(Group, Members, Message, Options, []).
+
+%% @doc Suspects are nodes that may be dead. They get broadcasts only through their queue, because
+%% copies would fill the connection, and block every process of this VM that sends to the node.
+-spec send(Group :: term(), {ok, [pid()]} | {error, term()}, Message :: term(), options(),
+           Suspects :: [node()]) -> result().
+send(Group, Members, Message, Options, Suspects) ->
     case {wait_option(Options), remora_message_size:measure(Message), Members} of
         {{ok, Wait}, {ok, Bytes}, {ok, Pids}} ->
             Count = length(Pids), % A later count would keep the list alive while the caller waits.
-            Queued = remora_broadcast_server:queued_nodes(),
+            Queued = [{Node, none} || Node <- Suspects] ++ remora_broadcast_server:queued_nodes(),
             Unsent = case Queued =:= [] andalso is_small(Count, Bytes) of
                          true -> element(2, send_until_full(Pids, Message));
                          false -> Pids

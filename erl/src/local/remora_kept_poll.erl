@@ -24,27 +24,32 @@ start_link() -> gen_server:start_link({local, ?MODULE}, ?MODULE, [], []).
 init([]) ->
     process_flag(trap_exit, true),
     Nodes = [node(Pid) || {_, _, Pid} <- remora_scopes:kept()],
-    {ok, lists:foldl(fun ensure_asker/2, #{}, Nodes)}.
+    {ok, start_askers(lists:usort(Nodes), #{})}.
 
 -spec handle_call(term(), gen_server:from(), state()) -> {reply, term(), state()}.
 handle_call(_Other, _From, Askers) -> {reply, {error, unknown_request}, Askers}.
 
 -spec handle_cast(term(), state()) -> {noreply, state()}.
-handle_cast({kept, Node}, Askers) -> {noreply, ensure_asker(Node, Askers)};
-handle_cast(_Other, Askers) -> {noreply, Askers}.
+handle_cast({kept, Node}, Askers) when not is_map_key(Node, Askers) ->
+    {noreply, start_askers([Node], Askers)};
+handle_cast(_Other, Askers) ->
+    {noreply, Askers}.
 
 %% More members may have been kept after the asker last read the table.
 -spec handle_info(term(), state()) -> {noreply, state()}.
 handle_info({'EXIT', Asker, _}, Askers) ->
     Others = maps:filter(fun(_, Pid) -> Pid =/= Asker end, Askers),
     Unfinished = [Node || Node <- maps:keys(Askers) -- maps:keys(Others), kept_on(Node) =/= []],
-    {noreply, lists:foldl(fun ensure_asker/2, Others, Unfinished)};
+    {noreply, start_askers(Unfinished, Others)};
 handle_info(_Other, Askers) ->
     {noreply, Askers}.
 
--spec ensure_asker(node(), state()) -> state().
-ensure_asker(Node, Askers) when is_map_key(Node, Askers) -> Askers;
-ensure_asker(Node, Askers) -> Askers#{Node => spawn_link(fun() -> ask_until_none(Node) end)}.
+-spec start_askers([node()], state()) -> state().
+start_askers(Nodes, Running) ->
+    Started = [{Node, spawn_link(fun() -> ask_until_none(Node) end)} || Node <- Nodes],
+    Askers = maps:merge(Running, maps:from_list(Started)),
+    ok = remora_scopes:set_kept_nodes(maps:keys(Askers)),
+    Askers.
 
 -spec ask_until_none(node()) -> ok.
 ask_until_none(Node) ->

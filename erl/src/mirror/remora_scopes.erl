@@ -6,6 +6,7 @@
 %%%   remora_native          {{scope, Scope}, Mark}     {{unreachable, Scope, Node}, Mark}     {mark, Mark}
 %%%                          {{hidden, Scope, Key}, Pid, Metadata, Stamp, Mark}
 %%%                          {{pids, Scope, Group}, Ref, none | {Ref, Pids}}     see member_pids/2
+%%%                          {kept_nodes, [Node]}
 %%%
 %%% The stream never changes a row whose Mark is `own'. Another node's holder of the same name is kept as hidden until the
 %%% companion has settled the conflict.
@@ -21,7 +22,7 @@
 
 -export([entry/4, put_own/6, drop_own/5, clear/1, own/0]).
 -export([begin_stream/0, change/2, is_said_again/2, is_empty/0, sweep/1, sweep/3]).
--export([kept/0, forget_kept/1, count_rows/0]).
+-export([kept/0, forget_kept/1, count_rows/0, kept_nodes/0, set_kept_nodes/1]).
 %% readers, in the caller
 -export([find/2, find_stamped/2, own_fenced/1, names/2, groups/2, count/1, members/2, member_pids/2, count_members/2, is_started/1, started/0, is_reachable/2]).
 
@@ -160,6 +161,21 @@ kept() -> find_members([{'=:=', '$9', kept}]).
 forget_kept({Scope, Group, Pid}) ->
     true = ets:delete_object(?MEMBERS, {member_id(Scope, Group, Pid), [], 0, kept}),
     _ = forget_pids(Scope, Group),
+    ok.
+
+%% @doc The nodes that have kept members, or have had some until a moment ago.
+-spec kept_nodes() -> [node()].
+kept_nodes() ->
+    try ets:lookup(?NATIVE, kept_nodes) of
+        [{_, Nodes}] -> Nodes;
+        [] -> []
+    catch error:badarg -> [] % remora is not running.
+    end.
+
+%% @doc Only remora_kept_poll calls this.
+-spec set_kept_nodes([node()]) -> ok.
+set_kept_nodes(Nodes) ->
+    true = ets:insert(?NATIVE, {kept_nodes, Nodes}),
     ok.
 
 -spec count_rows() -> non_neg_integer().
