@@ -14,7 +14,7 @@ cases() ->
     [every_way_follows_a_join, every_write_is_followed, an_entity_is_a_sender_too, a_late_owner_is_awaited,
      many_newcomers_at_once, only_writers_wait_and_only_for_the_owner, a_hung_owner_costs_one_wait,
      a_hung_companion_fails_no_call, a_waiting_entity_keeps_its_queue,
-     a_node_that_was_declared_dead_is_awaited].
+     callers_that_missed_a_move_share_a_wait, a_node_that_was_declared_dead_is_awaited].
 
 peers() -> lists:duplicate(3, shim_ct:peer_opts(?MODULE, [entity_app])).
 
@@ -208,6 +208,23 @@ a_hung_owner_costs_one_wait(Config) ->
     end),
     {ok, _} = rcall(A, entity_app, call, [hung, who]),
     ?assertEqual([started, 1, 2, 3, 4, 5], rcall(B, entity_app, events, [hung])).
+
+%% The callers read an outdated owner, while the channel to the actual one is open.
+callers_that_missed_a_move_share_a_wait(Config) ->
+    on_sender(Config, fun(Owner) ->
+        {ok, _} = entity_app:call(room, who),
+        Actual = entity_app:row({owner, 0}),
+        Crowd = fun() ->
+                    join(),
+                    timer:sleep(2), % The time of a write is in milliseconds.
+                    [cast(Number) || Number <- lists:seq(1, 50)],
+                    true = await_acknowledgements()
+                end,
+        remora_entity_kind:put({owner, 0}, {node(), 0}, entity_app:kind()),
+        try ?assertEqual([{[Owner], ?BARRIER_MS}], waits(Crowd))
+        after remora_entity_kind:put({owner, 0}, Actual, entity_app:kind())
+        end
+    end).
 
 %% On OTP 25, each call of gen_statem has a process of its own, which must not wait again.
 a_hung_companion_fails_no_call(Config) ->

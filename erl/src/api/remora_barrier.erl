@@ -7,12 +7,14 @@
 -module(remora_barrier).
 
 -export([await/2, await_copy/1]).
--export([writes/0, behind/2, await_for/3, inherit/1]).
+-export([writes/0, is_due/3, await_for/3, inherit/1]).
 %% Other VMs call this.
 -export([catch_up/3]).
--export_type([writes/0]).
+-export_type([writes/0, awaited/0]).
 
 -type writes() :: remora_store:unseen().
+%% A wait covers the earlier writes of all processes to these scopes.
+-type awaited() :: #{remora_local_entries:scope() => BeganAtMs :: integer()}.
 
 -define(WAIT_MS, 1_000).
 -define(POLL_MS, 20). % Thousands of callers may wait for a companion that is busy catching up.
@@ -37,17 +39,32 @@ await(Nodes, Timeout) ->
 -spec writes() -> writes() | none.
 writes() -> remora_store:unseen_writes().
 
-%% @doc Those of the nodes that are connected, and for which the writer has not waited.
+%% Those of the nodes that are connected, and for which the writer has not waited.
 -spec behind([node()], writes() | none) -> [node()].
 behind(_Nodes, none) ->
     [];
 behind(Nodes, {_Scopes, _At, Seen}) ->
     [Node || Node <- lists:usort(Nodes) -- [node() | Seen], lists:member(Node, nodes())].
 
-%% @doc As await/2, for the writes of other processes.
--spec await_for([writes()], node(), timeout()) -> ok.
+%% @doc Whether these writes need a wait for the node, after those that are done.
+-spec is_due(writes(), node(), awaited()) -> boolean().
+is_due({Scopes, At, _} = Writes, Node, Awaited) ->
+    case behind([Node], Writes) of
+        [] -> false;
+        [_] -> lists:any(fun(Scope) -> maps:get(Scope, Awaited, At) =< At end, Scopes)
+    end.
+
+%% @doc As await/2, for the writes of other processes. A wait that a timeout cuts short covers nothing.
+-spec await_for([writes()], node(), timeout()) -> awaited().
 await_for(Writes, Node, Timeout) ->
-    await([Node], lists:umerge([Scopes || {Scopes, _, _} <- Writes]), within(Timeout)).
+    Scopes = lists:umerge([Scopes || {Scopes, _, _} <- Writes]),
+    Began = erlang:monotonic_time(millisecond),
+    Ms = within(Timeout),
+    ok = await([Node], Scopes, Ms),
+    case remora_time:left(Began + Ms) of
+        0 when Ms < ?WAIT_MS -> #{};
+        _ -> maps:from_keys(Scopes, Began)
+    end.
 
 %% @doc The caller makes one request for that process, and takes its writes for its own. The writer
 %% cannot learn of the wait, so only the writes of the last second count: it meets a hang just once.

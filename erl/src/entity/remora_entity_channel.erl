@@ -20,6 +20,8 @@
 -export([open/3, send/2, handle/2, check/1, close/1]).
 %% Other VMs call these. The first argument of accept/4 is the version of the protocol.
 -export([version/0, accept/4]).
+%% This is spawned.
+-export([await_writes/3]).
 -export_type([channel/0]).
 
 -include("remora_entity.hrl").
@@ -36,6 +38,8 @@
     %% A singleton beyond its node's limit of routes has no inbox, so its callers use its pid.
     target = no_inbox :: {Version :: 2..3, Far :: pid(), Inbox :: pid()} | no_inbox,
     helper = none :: pid() | none,
+    %% After a failover, a whole crowd of callers has waited for the wrong node. One wait serves all.
+    awaited = #{} :: remora_barrier:awaited(),
     backlog = queue:new() :: queue:queue(request())
 }).
 -opaque channel() :: #channel{}.
@@ -94,8 +98,12 @@ handle({?MODULE, Near, Event}, #channel{near = Near} = Channel) ->
     {[Event], note_heard(Channel)};
 handle({'DOWN', _, process, Near, _}, #channel{near = Near} = Channel) ->
     {[{broken, unsent(Channel)}], Channel};
-handle({'DOWN', _, process, Helper, _}, #channel{helper = Helper} = Channel) ->
-    {[], send_backlog(Channel#channel{helper = none})};
+handle({'DOWN', _, process, Helper, Reason}, #channel{helper = Helper, awaited = Before} = Channel) ->
+    Awaited = case Reason of
+                  {awaited, More} -> maps:merge(Before, More);
+                  _ -> Before
+              end,
+    {[], send_backlog(Channel#channel{helper = none, awaited = Awaited})};
 handle(_Outdated, Channel) ->
     {[], Channel}.
 
@@ -106,13 +114,12 @@ send_backlog(#channel{helper = Helper, backlog = Backlog} = Channel) ->
     end.
 
 -spec send(request(), channel()) -> channel().
-send({barrier, Writes, Deadline}, #channel{helper = none, node = Node} = Channel) ->
-    case [Due || Due <- Writes, remora_barrier:behind([Node], Due) =/= []] of
+send({barrier, Writes, Deadline}, #channel{helper = none, node = Node, awaited = Awaited} = Channel) ->
+    case [Due || Due <- Writes, remora_barrier:is_due(Due, Node, Awaited)] of
         [] ->
             Channel;
         Unseen ->
-            Arguments = [Unseen, Node, remora_time:left(Deadline)],
-            {Helper, _} = spawn_monitor(remora_barrier, await_for, Arguments),
+            {Helper, _} = spawn_monitor(?MODULE, await_writes, [Unseen, Node, Deadline]),
             Channel#channel{helper = Helper}
     end;
 send(Request, #channel{helper = none, target = Target, near = Near} = Channel) ->
@@ -127,6 +134,10 @@ send(Request, #channel{helper = none, target = Target, near = Near} = Channel) -
     end;
 send(Request, #channel{backlog = Backlog} = Channel) ->
     Channel#channel{backlog = queue:in(Request, Backlog)}.
+
+-spec await_writes([remora_barrier:writes()], node(), remora_time:deadline()) -> no_return().
+await_writes(Writes, Node, Deadline) ->
+    exit({awaited, remora_barrier:await_for(Writes, Node, remora_time:left(Deadline))}).
 
 write(Inbox, Message, Channel) ->
     case erlang:send(Inbox, Message, [nosuspend, noconnect]) of
