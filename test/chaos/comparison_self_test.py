@@ -77,7 +77,7 @@ def replica(running=('n1@h', 'n2@h'), keys=('write',)):
     return {'table': {'running': running, 'keys': keys}}
 
 
-def say(line, host, time, room=1, result=('ok', 1), seconds=0.5):
+def say(line, host, time, room=1, result=('ok', ('n1@h', 2)), seconds=0.5):
     return [record('began', host, time, id=line, operation='say', room=room),
             record('ended', host, time + seconds, id=line, result=result)]
 
@@ -93,6 +93,7 @@ def online(*watched, local=()):
 ANN = (PIDS[2], 'known')
 # The members on the first two VMs have spoken by the time 4.
 CHAT = [*say('first', 1, 1), *hear('first', 1), *say('second', 2, 3), *hear('second', 1, 2)]
+LAST_LINE_OF_GUEST = say('line', 1, 5, result=('ok', ('n3@h', 2))) + hear('line', 1)
 DELAYED_HELLO = say('hello', 3, 5, seconds=1) + hear('hello', 1, 2)
 
 # In these cases the first two VMs stay, and the third is the guest. It has joined at the time 5.
@@ -126,6 +127,10 @@ SURVIVAL_CASES = {
     'a line of a guest that leaves': ('missed_lines', say('line', 3, 5) + hear('line', 1, 3), GUEST_LEAVES),
     'a line that a leaving guest missed':
         (None, say('hello', 3, 5) + hear('hello', 1, 2) + say('line', 1, 7) + hear('line', 1, 2), GUEST_LEAVES),
+    'a line of a stopping room': ('missed_lines', LAST_LINE_OF_GUEST, GUEST_LEAVES | {'troubled': {1}}),
+    'a line of a stopping room to a hung member': (None, LAST_LINE_OF_GUEST, GUEST_LEAVES | {'troubled': {2}}),
+    'a line of a staying room to a hung member':
+        ('missed_lines', say('line', 1, 5) + hear('line', 1), GUEST_LEAVES | {'troubled': {2}}),
     'a line that was not confirmed': (None, say('line', 1, 5, result=FAILURE), {}),
     'a line in another room': (None, say('line', 3, 5, room=2) + hear('line', 3), {}),
     'a line after a leave': (None, [record('leaving', 2, 5)] + say('line', 1, 5) + hear('line', 1), {}),
@@ -172,9 +177,10 @@ def views_of(first, common):
 
 
 def survival_counts_of(records, view=None, is_whole=True, absence=Damage({3}, set(PIDS), until=5), leavers=(),
-                       wrong=0):
+                       wrong=0, troubled=()):
     views = views_of(view, {'links': ['n1@h', 'n2@h']} | replica() | online(ANN, local=[ANN]))
-    return survival_counts.count(SURVIVAL_TRAFFIC + records, views, is_whole, absence, leavers, {1, 2}, wrong)
+    return survival_counts.count(SURVIVAL_TRAFFIC + records, views, is_whole, absence, leavers, {1, 2}, wrong,
+                                 troubled)
 
 
 def counts_of(records, view=None, is_whole=True, damage=(), wrong=0):

@@ -48,6 +48,7 @@ class SurvivalTrial(Trial):
         self.guest, self.staying = all_hosts[0], all_hosts[-STAYING:]
         self._all_hosts = all_hosts
         self.hosts = []
+        self.troubled = set()
         self._guest_has_left = False
         self._guest_is_whole_at = None
 
@@ -103,6 +104,7 @@ class SurvivalTrial(Trial):
         self._log.new_records()
         self._records = []
         self.wrong = 0
+        self.troubled = set()
         self._guest_has_left = False
         self._guest_is_whole_at = 0 if with_guest else None
         self._resume_traffic()
@@ -150,7 +152,7 @@ class SurvivalTrial(Trial):
         def is_settled():
             views, is_whole = self._views(), self._is_whole()
             polls.append(survival_counts.count(self._read_records(), views, is_whole, self._absence(), self._leavers(),
-                                               {host.number for host in self.staying}, self.wrong))
+                                               {host.number for host in self.staying}, self.wrong, self.troubled))
             return polls[-2:] == 2 * polls[-1:] and survival_verdict.is_final(polls[-1])
 
         self.cluster.wait_until(is_settled, POLL_SECONDS)

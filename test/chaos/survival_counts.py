@@ -10,12 +10,13 @@ from records import error_of, host_of, is_ok
 BARRIER_SECONDS = 1
 
 
-def count(records, views, is_whole, absence, leavers, staying, wrong):
-    """`absence` excuses messages from and to guests. Only the hosts `leavers` may lose connections and processes."""
+def count(records, views, is_whole, absence, leavers, staying, wrong, troubled=()):
+    """`absence` excuses messages from and to guests. Only the hosts `leavers` may lose connections and processes.
+    The hosts `troubled` hung or were cut off."""
     history = SurvivalHistory([record for record in records if host_of(record.pid) not in leavers], views, absence)
     return (history.counts(is_whole, wrong) | history.connections(leavers) | history.processes(staying)
             | history.casts() | history.table(staying) | history.lists()
-            | SurvivalHistory(records, views, absence).lines(leavers))
+            | SurvivalHistory(records, views, absence).lines(leavers, troubled))
 
 
 class SurvivalHistory(History):
@@ -59,7 +60,7 @@ class SurvivalHistory(History):
                 'lost_writes': sum(len(written - set(replica['keys'])) for replica in replicas),
                 'lost_replicas': sum(len(staying - set(map(host_of, replica['running']))) for replica in replicas)}
 
-    def lines(self, leavers):
+    def lines(self, leavers, troubled):
         """A member is owed its first line, and all lines of its room from the time at which the room had its join."""
         said = sorted((call for call in self.calls if call.operation == 'say' and is_ok(call.result)),
                       key=lambda call: call.time)
@@ -72,10 +73,16 @@ class SurvivalHistory(History):
         delayed = {member for member, first in firsts.items() if first.until - first.time >= BARRIER_SECONDS}
         known_at = {member: first_heard_at.get(member, math.inf) if member in delayed else first.until
                     for member, first in firsts.items()}
+
+        # As in plain OTP, a VM that stops takes along the messages that a hung node has not read.
+        def is_stranded(line, member):
+            return host_of(line.result[1][0]) in leavers and host_of(member) in troubled
+
         due = [(call.id, member) for member, first in firsts.items() for call in said
                if call.room == first.room and known_at[member] <= call.time
-               and call.until < left_at.get(member, math.inf)]
-        unheard = {member for member, first in firsts.items() if (first.id, member) not in heard}
+               and call.until < left_at.get(member, math.inf) and not is_stranded(call, member)]
+        unheard = {member for member, first in firsts.items()
+                   if (first.id, member) not in heard and not is_stranded(first, member)}
         return {'lines': len(due), 'missed_lines': sum(copy not in heard for copy in due),
                 'missed_first_lines': len(unheard - delayed), 'overtaken_joins': len(unheard & delayed),
                 'repeated_lines': sum(number > 1 for number in heard.values())}

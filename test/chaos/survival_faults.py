@@ -45,7 +45,9 @@ def lossy_link(trial, host):
 # ---- The faults ----
 
 def while_guest_moves(trouble, seconds, is_stopping, trial):
-    with trouble(trial, trial.random.choice(trial.staying)):
+    host = trial.random.choice(trial.staying)
+    trial.troubled = {host.number}
+    with trouble(trial, host):
         if is_stopping:
             trial.stop_guest()
         else:

@@ -47,7 +47,7 @@ start_link(Room, _Token) -> gen_server:start_link(?MODULE, Room, []).
 
 init(Room) -> {ok, Room}.
 
-%% The answer names the node and the number of members, which helps to explain a loss.
+%% The verdict needs the node, and the number of members helps to explain a loss.
 handle_call({say, Id}, _From, Room) ->
     {ok, Count} = remora_scope:broadcast(?SCOPE, Room, {line, Id}),
     {reply, {node(), Count}, Room}.
