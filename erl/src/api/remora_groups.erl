@@ -144,7 +144,7 @@ broadcast(Scope, Group, Message) -> broadcast(Scope, Group, Message, #{}).
 -spec broadcast(scope(), group(), term(), #{wait => boolean()}) ->
     {ok, Count :: non_neg_integer()} | {error, error() | remora_messaging:too_large()}.
 broadcast(Scope, Group, Message, Options) ->
-    remora_broadcast:send({pg, Scope, Group}, (remora_mode:current()):recipients(Scope, Group), Message, Options).
+    remora_broadcast:send({pg, Scope, Group}, (remora_mode:current()):recipients(Scope, Group), Message, Options, []).
 
 -spec broadcast_local(group(), term()) ->
     {ok, Count :: non_neg_integer()} | {error, not_running | {no_scope, scope()} | remora_messaging:too_large()}.

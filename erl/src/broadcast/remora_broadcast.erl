@@ -52,7 +52,11 @@ send(Group, Members, Message, Options, Suspects) ->
     case {wait_option(Options), remora_message_size:measure(Message), Members} of
         {{ok, Wait}, {ok, Bytes}, {ok, Pids}} ->
             Count = length(Pids), % A later count would keep the list alive while the caller waits.
-            Queued = [{Node, none} || Node <- Suspects] ++ remora_broadcast_server:queued_nodes(),
+            Own = remora_broadcast_server:queued_nodes(),
+            Queued = case Suspects of
+                         [] -> Own;
+                         _ -> [{Node, none} || Node <- Suspects] ++ Own
+                     end,
             Unsent = case Queued =:= [] andalso is_small(Count, Bytes) of
                          true -> element(2, send_until_full(Pids, Message));
                          false -> Pids

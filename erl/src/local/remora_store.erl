@@ -23,6 +23,9 @@
 
 -include("remora_store.hrl").
 
+%% Every write calls these.
+-compile({inline, [unseen_writes/0, set_unseen_writes/1]}).
+
 -type answer() :: {ok, Answer :: term()} | remora_door:failure().
 -type version() :: {Epoch :: non_neg_integer(), non_neg_integer()}.
 %% The scopes that a process has written lately, when it last did, and the nodes that it has waited

@@ -81,17 +81,22 @@ tell_one({reachable, Node}) ->
 tell_one({unreachable, Node, Reason}) ->
     remora_subscriptions:tell_loss([events], remora_event, {node_down, Node, Reason}),
     remora_subscriptions:tell_loss([nodes, {node, Node}], remora_node, {down, Node, Reason});
-tell_one({native, Scope, {Kind, Key} = Of, Event}) ->
+tell_one({native, Scope, Of, Event}) ->
     case remora_state:subscriptions(native) of
         0 -> ok;
-        _ when Kind =:= watch -> to([{native, Scope, Of}], remora_scope, Event);
-        _ ->
-            to([{native, Scope}, {native, Scope, Of}], remora_scope, Event),
-            remora_subscriptions:tell_of_key(Scope, Key, remora_scope, Event)
+        _ -> tell_native(Scope, Of, Event)
     end;
 tell_one({membership, Event}) -> to([members], remora_membership, Event);
 tell_one({election, Event}) -> to([leader], remora_election, Event);
 tell_one({named, Name, Event}) -> to([{leader, Name}], remora_election, Event);
 tell_one(_ForTheStore) -> ok.
+
+-spec tell_native(atom(), {name | group, term()} | {group, term(), ForWatchers :: tuple()}, tuple()) -> ok.
+tell_native(Scope, {group, Group, ForWatchers}, Event) ->
+    to([{native, Scope, {watch, Group}}], remora_scope, ForWatchers),
+    tell_native(Scope, {group, Group}, Event);
+tell_native(Scope, {_, Key} = Of, Event) ->
+    to([{native, Scope}, {native, Scope, Of}], remora_scope, Event),
+    remora_subscriptions:tell_of_key(Scope, Key, remora_scope, Event).
 
 to(Topics, Tag, Event) -> remora_subscriptions:tell(Topics, Tag, Event).

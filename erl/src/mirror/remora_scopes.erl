@@ -28,6 +28,9 @@
 
 -export_type([stamp/0, member/0]).
 
+%% Every join calls this on every node.
+-compile({inline, [member_news/3]}).
+
 -type member() :: {Scope :: atom(), Group :: term(), pid()}.
 
 %% When it was registered, by its owner's clock in us; or the token of the election that it was won by.
@@ -194,7 +197,11 @@ put_entry(Scope, name, Key, Pid, Metadata, Stamp, Mark) ->
             [registered(Scope, Key, Pid, Metadata) || {Holder, Before} =/= {Pid, Metadata}]
     end;
 put_entry(Scope, member, Group, Pid, Metadata, Stamp, Mark) ->
-    Replaced = replace_member({member_id(Scope, Group, Pid), Metadata, Stamp, Mark}),
+    Row = {member_id(Scope, Group, Pid), Metadata, Stamp, Mark},
+    Replaced = case ets:insert_new(?MEMBERS, Row) of
+                   true -> none;
+                   false -> replace_member(Row)
+               end,
     forget_pids(Scope, Group),
     Joined = {joined, Group, Pid, Metadata},
     case Replaced of
@@ -205,21 +212,16 @@ put_entry(Scope, member, Group, Pid, Metadata, Stamp, Mark) ->
 
 -spec replace_member(Row :: tuple()) -> {ok, Previous :: term()} | none.
 replace_member({Id, _, _, _} = Row) ->
-    case ets:insert_new(?MEMBERS, Row) of
-        true ->
-            none;
-        false ->
-            [Replaced] = ets:lookup(?MEMBERS, Id),
-            true = ets:insert(?MEMBERS, Row),
-            case Replaced of
-                {_, _, _, kept} -> none;
-                {_, Previous, _, _} -> {ok, Previous}
-            end
+    [Replaced] = ets:lookup(?MEMBERS, Id),
+    true = ets:insert(?MEMBERS, Row),
+    case Replaced of
+        {_, _, _, kept} -> none;
+        {_, Previous, _, _} -> {ok, Previous}
     end.
 
 -spec member_news(atom(), ForSubscribers :: tuple(), ForWatchers :: tuple()) -> [term()].
 member_news(Scope, {_, Group, _, _} = ForSubscribers, ForWatchers) ->
-    [{native, Scope, {group, Group}, ForSubscribers}, {native, Scope, {watch, Group}, ForWatchers}].
+    [{native, Scope, {group, Group, ForWatchers}, ForSubscribers}].
 
 hide({{Scope, Key}, _, _, _, _} = Row) -> ets:insert(?NATIVE, setelement(1, Row, {hidden, Scope, Key})).
 
