@@ -148,6 +148,8 @@ listeners_hear_no_restart(Config) ->
     %% What comes after it is heard, and is the first that is heard.
     New = idle(Vm),
     ok = rcall(Vm, remora_groups, join, [workers, New]),
+    %% Separate processes feed names and groups to a hidden companion, so their events have no common order.
+    _ = shim_ct:is_visible(Vm) orelse shim_ct:heard(Vm, Listener, 2),
     ok = rcall(Vm, remora_registry, register, [{worker, New}, New]),
     Heard = [Event || {_, _, Event} <- shim_ct:heard(Vm, Listener, 3)],
     ?assertEqual([{join, workers, [New]}, {join, workers, [New]}, {registered, {worker, New}, New}], Heard),
