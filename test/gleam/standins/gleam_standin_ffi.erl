@@ -126,6 +126,8 @@ call(S, Timeout, Make) ->
 new_selector() -> #{}.
 select_map(Sel, S, F) -> Sel#{{tag(S), 2} => fun({_, M}) -> F(M) end}.
 select_record(Sel, Tag, Fields, F) -> Sel#{{Tag, Fields + 1} => F}.
+select_trapped_exits(Sel, F) ->
+    select_record(Sel, 'EXIT', 2, fun({_, Pid, R}) -> F({exit_message, Pid, reason(R)}) end).
 select_other(Sel, F) -> Sel#{other => F}.
 select_specific_monitor(Sel, Ref, F) -> Sel#{{down, Ref} => fun(D) -> F(down(D)) end}.
 down({'DOWN', Ref, process, Pid, R}) -> {process_down, Ref, Pid, reason(R)};

@@ -115,6 +115,16 @@ pub fn select_record(
   mapping transform: fn(dynamic.Dynamic) -> payload,
 ) -> Selector(payload)
 
+pub type ExitMessage {
+  ExitMessage(pid: Pid, reason: ExitReason)
+}
+
+@external(erlang, "gleam_standin_ffi", "select_trapped_exits")
+pub fn select_trapped_exits(
+  selector: Selector(payload),
+  handler: fn(ExitMessage) -> payload,
+) -> Selector(payload)
+
 @external(erlang, "gleam_standin_ffi", "select_other")
 pub fn select_other(
   selector: Selector(payload),
