@@ -1,6 +1,7 @@
 #!/bin/sh
 # api.sh [--add] [TREE]: compares the public API of TREE (this checkout by default) and of the program REMORA_BIN with api.txt.
 # It fails if an entry is gone or changed, or if a new one is not listed yet. --add lists the new ones and never removes any.
+# The private functions of remora that remora_durable calls count too, because a project may update only remora.
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
 . "$root/test/support/baseline.sh"
@@ -25,7 +26,8 @@ grep -L '^%%% @private' "$package"/src/*/*.erl "$package"/erlang/*.erl | xargs e
 erlc -o "$dir" "$root/test/compat/api_listing.erl" "$root/test/beam/json_text.erl"
 program=$(realpath "${REMORA_BIN:-$root/priv/remora}")
 cd "$dir"
-erl -noinput -pa "$dir" -run api_listing main "$dir/interface.json" "$dir/documented" "$program" >"$dir/found" ||
+erl -noinput -pa "$dir" -run api_listing main "$dir/interface.json" "$dir/documented" \
+  "$dir/gleam/build/prod/erlang/remora/ebin" "$listing" "$program" >"$dir/found" ||
   { cat "$dir/found"; exit 1; }
 sort -o "$dir/found" "$dir/found"
 

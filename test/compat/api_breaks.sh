@@ -12,6 +12,9 @@ sed -i 's/^pub fn get_node_basename(/fn get_node_basename(/; s/^\(pub fn refresh
 sed -i 's/^pub type Conflict {/&\n  Planted/' src/remora/registry.gleam
 printf '\npub fn planted() -> Nil {\n  Nil\n}\n' >>src/remora/registry.gleam
 sed -i 's|^\(-export(\[\)locate/1, |\1|' src/companion/remora_binary.erl
+sed -i 's|^\(-export(.*\) backlog/4,|\1|' src/entity/remora_entity_report_ffi.erl
+printf '\n@external(erlang, "remora_time", "deadline")\npub fn planted(ms: Int) -> Int\n' \
+  >>durable/src/remora/durable/internal/report.gleam
 cat >"$dir/remora" <<END
 #!/bin/sh
 "$root/priv/remora" "\$@" 2>&1 | grep -vE '^  (undrain|--watch) |^#name-lease |remora_peer_up' | sed 's/^  HOST TEXT/& REQUIRED/'
@@ -27,6 +30,9 @@ check "a changed label" reports "gone or changed: gleam remora fn refresh(within
 check "a new constructor" reports "gone or changed: gleam remora/registry type Conflict/0"
 check "a function that is not listed" reports "not listed: gleam remora/registry fn planted()"
 check "a removed Erlang export" reports "gone or changed: erlang remora_binary function locate/1"
+check "a function that only an earlier remora_durable calls" \
+  reports "gone or changed: durable calls remora_entity_report_ffi:backlog/4"
+check "a new call of remora_durable" reports "not listed: durable calls remora_time:deadline/1"
 check "a removed command" reports "gone or changed: command remora undrain"
 check "a removed flag" reports "gone or changed: flag remora status --watch"
 check "an argument that becomes required" reports "gone or changed: argument remora names 1 HOST"

@@ -2,17 +2,17 @@
 -module(api_listing).
 -export([main/1]).
 
-main([GleamInterface, Beams, Program]) ->
-    Entries = gleam(GleamInterface) ++ erlang(Beams) ++ command(Program, "") ++ toml(Program) ++ sources(Program)
-        ++ metrics(Program),
+main([GleamInterface, Beams, GleamBeams, Listing, Program]) ->
+    {ok, Text} = file:read_file(GleamInterface),
+    {ok, #{<<"modules">> := Interface}} = json_text:decode(Text),
+    Entries = gleam(Interface) ++ erlang(Beams) ++ durable(GleamBeams, Listing, Interface)
+        ++ command(Program, "") ++ toml(Program) ++ sources(Program) ++ metrics(Program),
     io:put_chars([[Entry, $\n] || Entry <- lists:usort([unicode:characters_to_list(E) || E <- Entries])]),
     halt().
 
 %% ---- Gleam: the output of `gleam export package-interface' ----------------------------------------------------------
 
-gleam(File) ->
-    {ok, Text} = file:read_file(File),
-    {ok, #{<<"modules">> := Modules}} = json_text:decode(Text),
+gleam(Modules) ->
     [["gleam ", Module, " ", Entry]
      || {Module, Items} <- maps:to_list(Modules), Kind <- [<<"functions">>, <<"constants">>, <<"type-aliases">>, <<"types">>],
         {Name, Item} <- maps:to_list(maps:get(Kind, Items)), Entry <- gleam_item(Kind, Name, Item)].
@@ -52,6 +52,29 @@ module(Beam) ->
     [io_lib:format("erlang ~s ~s ~s/~b", [Module, Kind, Name, Arity])
      || {Attribute, Kind} <- [{export, function}, {export_type, type}], {attribute, _, A, Exports} <- Forms, A =:= Attribute,
         {Name, Arity} <- Exports -- Callbacks].
+
+%% ---- What remora_durable calls in remora, besides the public Gleam API ----------------------------------------------
+
+%% A function stays listed when today's package no longer calls it, because an earlier one does.
+durable(Beams, Listing, Interface) ->
+    {ok, Xref} = xref:start([]),
+    {ok, _} = xref:add_directory(Xref, Beams, [{warnings, false}]),
+    Durable = "\"remora[_@]durable.*\" : Mod",
+    {ok, Exported} = xref:q(Xref, "X - " ++ Durable),
+    {ok, Called} = xref:q(Xref, "range (XC | " ++ Durable ++ ")"),
+    {ok, Text} = file:read_file(Listing),
+    Listed = [{list_to_atom(Module), list_to_atom(Name), list_to_integer(Arity)}
+              || [Module, Name, Arity] <- matches("^durable calls (\\S+):(\\S+)/(\\d+)$", Text, [1, 2, 3])],
+    [io_lib:format("durable calls ~s:~s/~b", [Module, Name, Arity])
+     || {Module, Name, Arity} = Function <- Exported, lists:member(Function, Called ++ Listed),
+        not is_public(Module, Name, Interface)].
+
+is_public(Module, Name, Interface) ->
+    Path = binary:replace(atom_to_binary(Module), <<"@">>, <<"/">>, [global]),
+    case Interface of
+        #{Path := #{<<"functions">> := Functions}} -> is_map_key(atom_to_binary(Name), Functions);
+        #{} -> false
+    end.
 
 %% ---- The program: its help, its sample configuration and its table of metrics ---------------------------------------
 

@@ -1,6 +1,7 @@
 #!/bin/sh
 # released_tests.sh PART...: runs the last release's own Gleam tests and API suites, unchanged, on today's product. A part is
-# `gleam` or a suite. Exactly the cases of differences.txt must fail. Ends with `N passed, N failed`.
+# `gleam`, a suite, or `durable.MODE`, which runs that release's remora_durable with its tests on today's remora. Exactly the
+# cases of differences.txt must fail. REMORA_RELEASE names another release. Ends with `N passed, N failed`.
 set -u
 root=$(cd "$(dirname "$0")/../.." && pwd)
 . "$root/test/support/baseline.sh"
@@ -9,12 +10,15 @@ root=$(cd "$(dirname "$0")/../.." && pwd)
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 tree=$dir/tree
+release=${REMORA_RELEASE:-$last_release}
 : "${1:?name the parts, as test/release.cmake does}"
 
 # The tree has today's product, and today's build for its tools and test programs.
 "$root/test/support/copy_tree.sh" "$tree"
-rm -r "$tree/erl/test" "$tree/test/beam"
-git -C "$root" archive "$last_release" erl/test test/beam | tar -x -C "$tree"
+take_from_release() { # PATH...
+  (cd "$tree" && rm -r "$@") && git -C "$root" archive "$release" "$@" | tar -x -C "$tree"
+}
+take_from_release erl/test test/beam
 cp "$root/priv/remora" "$tree/priv"
 mkdir "$tree/build"
 ln -s "$root/build/release" "$tree/build"
@@ -24,6 +28,9 @@ export GLEAM GLEAM_DEPS
 differs_as_listed() { # PART
   case $1 in
     gleam) "$root/test/gleam/on_otp27.sh" "$tree/test/gleam/run.sh" ;;
+    # The build includes the examples, and today's may need more than that remora_durable has.
+    durable.*) take_from_release erl/durable test/durable erl/examples erl/doc erl/README.md README.md &&
+      BEAMS='' "$root/test/gleam/on_otp27.sh" "$tree/test/durable/run.sh" "${1#durable.}" ;;
     *) REMORA_TIER=quick "$tree/test/beam/run.sh" "$1" ;;
   esac >"$dir/log" 2>&1
   cat "$dir/log"
@@ -32,5 +39,5 @@ differs_as_listed() { # PART
     grep -qx "[1-9][0-9]* passed, $(wc -l <"$dir/listed") failed" "$dir/log"
 }
 
-for part in "$@"; do check "$part of $last_release" differs_as_listed "$part"; done
+for part in "$@"; do check "$part of $release" differs_as_listed "$part"; done
 finish
