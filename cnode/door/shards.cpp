@@ -11,9 +11,10 @@
 //   View = #{run | close => [{Shard, Token}], routes => [{Shard, Vm, Token}], problem => Text | none,
 //            refused | draining | successor | catching_up => Boolean, patience => Ms}
 //   Troubles = Counts#{keys => [Counts#{key, shard, state, waiting_ms, busy_ms, last_exit, last_exit_ms}],
-//                      keep_failure => Text}
+//                      keep_failure => Text, pending_sends => #{count, age_ms}}, where only a durable kind has sends
 //   Counts = #{queue | Counter => Total, recent => #{Counter => InTheLastTenSeconds}}, where a missing number is 0
 //   Counter = restarts | failed_starts | expired_calls | dropped_messages | forced_stops | abandoned_messages
+//           | store_failures
 #include "door/answers.hpp"
 #include "door/option_terms.hpp"
 #include "door/topics.hpp"

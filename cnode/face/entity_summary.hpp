@@ -12,8 +12,8 @@
 
 namespace remora::face {
 
-inline constexpr std::array<std::string_view, 5> key_measures{"queue", "restarts", "failed_starts",
-                                                              "expired_calls", "dropped_messages"};
+inline constexpr std::array<std::string_view, 6> key_measures{
+    "queue", "restarts", "failed_starts", "expired_calls", "dropped_messages", "store_failures"};
 
 // This part needs no other node, so `remora status` has it too.
 record kind_record(shard::kind_status const& kind);

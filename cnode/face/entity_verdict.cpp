@@ -39,6 +39,12 @@ bool is_overloaded(etf::view key) {
   return queue_of(key) >= overloaded_queue || number_of(key, "waiting_ms") >= overloaded_wait_ms ||
          recent_count(key, "expired_calls") >= 3 || is_stuck(key);
 }
+// A single failure is a problem only if it holds up callers.
+bool store_fails(etf::view key) {
+  auto const recent = recent_count(key, "store_failures");
+  return recent > 0 && (std::max(recent, number_of(key, "store_failures")) > 1 || is_overloaded(key));
+}
+bool cannot_work(etf::view key) { return fails_to_start(key) || store_fails(key); }
 bool loses_messages(etf::view key) { return recent_count(key, "dropped_messages") > 0; }
 
 std::string last_exit_of(etf::view key) { return text_of(key, "last_exit"); }
@@ -71,15 +77,20 @@ struct entity_symptom {
   std::int64_t (*extra_weight)(etf::view key) = [](etf::view) { return std::int64_t{0}; };
 };
 
-constexpr std::array<entity_symptom, 4> entity_symptoms{{
+constexpr std::array<entity_symptom, 5> entity_symptoms{{
+    {problem_kind::entity_store, "store fails", "cannot use their store", store_fails, "store_failures", 3,
+     last_exit_of,
+     "check the database and the connection to it; the VM's log has the beginning and end of each outage"},
     {problem_kind::entity_starts, "fails to start", "fail to start", fails_to_start, "failed_starts", 3,
      start_trouble_of,
      "check what the start function needs, such as its database; a call to the key returns the whole reason"},
     {problem_kind::entity_crashes, "crash loop", "keep crashing", keeps_crashing, "restarts", 20,
      last_exit_of, "fix the code, or the state or message that causes it; the VM's log has the crash report"},
     {problem_kind::entity_overload, "overloaded", "are overloaded", is_overloaded, "expired_calls", 20,
-     backlog_of, "make the handler faster, send less, or spread the work over more keys", fails_to_start,
-     queue_of},
+     backlog_of,
+     "unless they wait for a slow database, make the handler faster, send less, or spread the work over "
+     "more keys",
+     cannot_work, queue_of},
     {problem_kind::entity_messages, "drops messages", "have lost messages", loses_messages,
      "dropped_messages", 1, losses_of,
      "the VM's log has the cause; use a call with retries where a message must not be lost"},

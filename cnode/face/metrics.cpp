@@ -131,6 +131,15 @@ void add_troubles(look const& l, samples& to, std::string_view count) {
       to.add(static_cast<double>(number_of(troubles, count)), {kind.kind});
 }
 
+// Only durable kinds report their sends.
+void add_sends(look const& l, samples& to, std::string_view figure, double divisor) {
+  for (auto const& kind : l.kinds) {
+    auto const troubles = l.hosts().shards.troubles(kind.kind);
+    if (auto const sends = part_of(troubles, "pending_sends"); !sends.empty())
+      to.add(static_cast<double>(number_of(sends, figure)) / divisor, {kind.kind});
+  }
+}
+
 void add_claims(look const& l, samples& to) {
   auto const& scopes = l.hosts().scopes;
   auto const names = scopes.names();
@@ -372,6 +381,8 @@ constexpr std::array all{
            [](look const& l, samples& to) { add_troubles(l, to, "expired_calls"); }},
     metric{"remora_entity_dropped_messages", type::counter, "", "name", "Sent messages that were, or may have been, lost",
            [](look const& l, samples& to) { add_troubles(l, to, "dropped_messages"); }},
+    metric{"remora_entity_store_failures", type::counter, "", "name", "Loads, commits, sends and polls that failed in the store",
+           [](look const& l, samples& to) { add_troubles(l, to, "store_failures"); }},
     metric{"remora_entity_forced_stops", type::counter, "", "name", "Busy entities that this node had to stop",
            [](look const& l, samples& to) {
              each_kind(l, to, [](auto const& kind, auto const&) { return kind.losses.forced_stops; });
@@ -380,6 +391,10 @@ constexpr std::array all{
            [](look const& l, samples& to) {
              each_kind(l, to, [](auto const& kind, auto const&) { return kind.losses.abandoned_messages; });
            }},
+    metric{"remora_durable_pending_sends", type::gauge, "", "name", "Pending sends of this node's durable entities",
+           [](look const& l, samples& to) { add_sends(l, to, "count", 1); }},
+    metric{"remora_durable_oldest_send_age_seconds", type::gauge, "seconds", "name", "Age of this node's oldest pending send, or 0",
+           [](look const& l, samples& to) { add_sends(l, to, "age_ms", 1'000); }},
     metric{"remora_shards", type::gauge, "", "name", "Shards that this node owns",
            [](look const& l, samples& to) {
              each_kind(l, to, [](auto const&, auto const& own) { return own.shards; });

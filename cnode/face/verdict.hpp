@@ -36,13 +36,14 @@ enum class problem_kind : std::uint8_t {
   entity_crashes,
   entity_overload,
   entity_messages,
+  entity_store,
   certificate,
 };
-inline constexpr std::array<std::string_view, 19> problem_kinds{
-    "draining",       "starting",        "minority",        "vm",         "link",
-    "discovery",      "member",          "scope",           "leader",     "voter",
-    "election_name",  "limits",          "singleton",       "entities",   "entity_starts",
-    "entity_crashes", "entity_overload", "entity_messages", "certificate"};
+inline constexpr std::array<std::string_view, 20> problem_kinds{
+    "draining",       "starting",        "minority",        "vm",           "link",
+    "discovery",      "member",          "scope",           "leader",       "voter",
+    "election_name",  "limits",          "singleton",       "entities",     "entity_starts",
+    "entity_crashes", "entity_overload", "entity_messages", "entity_store", "certificate"};
 
 struct problem {
   problem_kind kind;

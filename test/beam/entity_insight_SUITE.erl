@@ -9,7 +9,7 @@
 cases() ->
     [lookups, typed_keys, bad_keys, stuck_keys, repeats_are_counted, metadata, odd_keys_are_formatted,
      caught_failures, failures_have_a_place, values_stay_private, elixir_logs, possible_losses,
-     counts_are_bounded, losses_outlive_their_node, telemetry_events].
+     counts_are_bounded, store_failures, pending_sends, losses_outlive_their_node, telemetry_events].
 
 peers() -> lists:duplicate(2, shim_ct:peer_opts(?MODULE, [entity_app])).
 
@@ -108,7 +108,7 @@ bad_keys(Config) ->
 %% Scripts read these, so a release may only add to them.
 has_released_keys(Kind, Key) ->
     [[Listed | _], [Problem | _], [Shard | _]] = fields([keys, problems, placement], Kind),
-    Counts = [queue, expired_calls, restarts, failed_starts, dropped_messages],
+    Counts = [queue, expired_calls, restarts, failed_starts, dropped_messages, store_failures],
     OfKey = [key, shard, node, waiting_ms, last_exit, last_exit_ms | Counts],
     [?assertEqual([], lists:map(fun atom_to_binary/1, Names) -- maps:keys(Object))
      || {Object, Names} <- [{Kind, [name, shards, unowned, moves, hosts, silent | Counts]},
@@ -137,6 +137,63 @@ stuck_keys(Config) ->
     [true = rcall(Host, erlang, exit, [Caller, kill]) || Caller <- Callers],
     await(fun() -> fields([queue], entities(Config, [things])) =:= [0] orelse timer:sleep(300) =/= ok end),
     [go = rcall(Host, erlang, send, [To, go]) || To <- [Blocked, hangs]].
+
+%% The reports are those of remora_durable while its database stalls.
+store_failures(Config) ->
+    Kind = <<"stored">>,
+    Report = fun(Function, Args) -> nil = report(Config, Function, [Kind | Args]) end,
+    with_kind(Config, Kind, fun() ->
+        [Report(store_failed_commit, [Key, <<"no answer">>]) || Key <- [b | lists:duplicate(20, a)]],
+        %% Their sends wait for another attempt, so the keys stay troubled however slow the test is.
+        [Report(timer_failing, [Key, 600_000]) || Key <- [a, b]],
+        Report(expired, [a, 3]),
+        says(Config, ["doctor", companion(2, Config)], 1,
+             "stored cannot use their store: the key . \\(no answer\\), and others\n +-> .*check the database"),
+        says(Config, ["entities", "stored", "--node", companion(2, Config)], 0, "a .* store fails +3 +20 "),
+        ?assertMatch([[#{<<"kind">> := <<"entity_store">>}], 0, 21],
+                     fields([problems, restarts, store_failures], entities(Config, [stored]))),
+        ?assertEqual([0, 20], fields([restarts, store_failures], entities(Config, [stored, a]))),
+        says(Config, ["probe", companion(1, Config)], 0, "ready"),
+
+        %% A failing store does not hide a timer whose handler fails.
+        Report(failed, [b, <<"a bug">>]),
+        says(Config, ["doctor", companion(2, Config)], 1, "stored keep crashing: the key b \\(a bug"),
+
+        Report(store_failed_load, [c, <<"no answer">>]),
+        Report(store_failed, [<<"no answer">>]),
+        await(fun() -> samples(Config, "entity_store_failures_total", Kind) =:= [23] end),
+        ?assertEqual([2], samples(Config, "entity_failed_starts_total", Kind))
+    end).
+
+pending_sends(Config) ->
+    {Host, Kind} = {peer(1, Config), <<"senders">>},
+    Report = fun(Count, Oldest) -> nil = report(Config, pending_sends, [Kind, Count, Oldest]) end,
+    Count = fun() -> samples(Config, "durable_pending_sends", Kind) end,
+    Age = fun() -> samples(Config, "durable_oldest_send_age_seconds", Kind) end,
+    Report(1, none),
+    with_kind(Config, Kind, fun() ->
+        await(fun() -> samples(Config, "entity_queued_messages", Kind) =:= [0] end),
+        ?assertEqual({[], []}, {Count(), Age()}),
+
+        Report(7, {some, rcall(Host, erlang, monotonic_time, [millisecond]) - 1_000_000}),
+        await(fun() -> Count() =:= [7] end),
+        [First] = Age(),
+        ?assert(First >= 1_000 andalso First < 2_000),
+        await(fun() -> Age() > [First] end),
+
+        %% The one report outlasts the process that passes it on, and the companion.
+        run(Host, fun() ->
+            {ok, Found} = remora_entity_kind:find(Kind),
+            exit(remora_entity_kind:get(reporter, Found, none), kill)
+        end),
+        shim_ct:gone(shim_ct:kill_companion(Host)),
+        await(fun() -> (catch Count()) =:= [7] end),
+
+        Report(0, none),
+        await(fun() -> {Count(), Age()} =:= {[0], [0]} end)
+    end),
+    Report(1, none),
+    await(fun() -> Count() =:= [] end).
 
 %% However many periods this takes, the lines account for every failure.
 repeats_are_counted(Config) ->
@@ -333,24 +390,15 @@ counts_are_bounded(_Config) ->
 %% The second VM hosts this kind alone, so it passes its losses to a node that only calls.
 losses_outlive_their_node(Config) ->
     [Survivor, Leaver] = remora_ct:peers(Config),
-    Start = fun(Vm, Function) ->
-                    run(Vm, fun() ->
-                        {ok, Sup} = remora_entity:start_link(busy, Function, #{shards => 1, shutdown => 100}),
-                        unlink(Sup),
-                        Sup
-                    end)
-            end,
-    Calls = Start(Survivor, none),
-    Hosts = Start(Leaver, {entity_app, start_link, []}),
+    Calls = start_kind(Survivor, busy, none),
+    Hosts = start_kind(Leaver, busy, {entity_app, start_link, []}),
     run(Leaver, fun() ->
         ok = remora_entity:cast(busy, stuck, {block, self()}),
         entity_app:waiting(),
         gen_server:stop(Hosts, shutdown, infinity)
     end),
-    [await(fun() ->
-               {200, _, Metrics} = web_client:get(proplists:get_value(port, Config), "/metrics"),
-               re:run(Metrics, ["\nremora_entity_", Name, "_total{name=\"busy\"} 1\n"]) =/= nomatch
-           end) || Name <- ["forced_stops", "abandoned_messages"]],
+    [await(fun() -> samples(Config, Metric, "busy") =:= [1] end)
+     || Metric <- ["entity_forced_stops_total", "entity_abandoned_messages_total"]],
     run(Survivor, fun() ->
         {ok, Kind} = remora_entity_kind:find(<<"busy">>),
         ?assertMatch(#{forced_stops := 1}, remora_entity_reporter:last_losses(Kind)),
@@ -400,6 +448,32 @@ check_telemetry(Config) ->
     ?assertMatch({_, #{shards := [_ | _]}}, First([shard, lease_lost])).
 
 %% ---- helpers -----------------------------------------------------------------------------------
+
+%% The second companion knows the kind's owner when the test begins.
+with_kind(Config, Name, Test) ->
+    Sup = start_kind(peer(1, Config), Name, {entity_app, start_link, []}),
+    try
+        says(Config, ["entities", binary_to_list(Name), "--node", companion(2, Config)], 0,
+             "p1@127.0.0.1 +1 shards"),
+        Test()
+    after rcall(peer(1, Config), gen_server, stop, [Sup])
+    end.
+
+start_kind(Vm, Name, Function) ->
+    run(Vm, fun() ->
+        {ok, Sup} = remora_entity:start_link(Name, Function, #{shards => 1, shutdown => 100}),
+        unlink(Sup),
+        Sup
+    end).
+
+report(Config, Function, Args) -> rcall(peer(1, Config), remora_entity_report_ffi, Function, Args).
+
+samples(Config, Metric, Kind) ->
+    {200, _, Text} = web_client:get(proplists:get_value(port, Config), "/metrics"),
+    case re:run(Text, ["\nremora_", Metric, "{name=\"", Kind, "\"} (.*)"], [{capture, [1], binary}]) of
+        {match, [Number]} -> [element(2, json_text:decode(Number))];
+        nomatch -> []
+    end.
 
 %% A module in the place of the library writes the events into the journal.
 with_telemetry(Vm, Test) ->

@@ -577,7 +577,7 @@ async function show_rows() {
 
 // ---- entities
 
-const measures = ['queue', 'restarts', 'failed_starts', 'expired_calls', 'dropped_messages'];
+const measures = ['queue', 'restarts', 'failed_starts', 'expired_calls', 'dropped_messages', 'store_failures'];
 const heading = field => field.replace('_', ' ');
 const last_exit = key => key.last_exit && `${time(key.last_exit_ms)} ago: ${key.last_exit}`;
 

@@ -29,7 +29,7 @@ groups:
           summary: "{{ $labels.instance }} sees less than half of the members"
           description: "It is on the minority side of a partition, so /readyz fails."
       - alert: RemoraUnhealthy
-        expr: remora_problems{kind=~"starting|vm|link|scope|voter|election_name|singleton|entities"} > 0
+        expr: remora_problems{kind=~"starting|vm|link|scope|voter|election_name|singleton|entities|entity_store"} > 0
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -55,13 +55,21 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "entities are overloaded on {{ $labels.instance }}"
-          description: "`remora entities` names the keys. Make the handler faster, send less, or spread the work over more keys."
+          description: "`remora entities` names the keys. Unless they wait for a slow database, make the handler faster, send less, or spread the work over more keys."
       - alert: RemoraEntitiesLoseMessages
         expr: increase(remora_entity_dropped_messages_total[5m]) > 0 or increase(remora_entity_abandoned_messages_total[5m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "messages for {{ $labels.name }} were lost on {{ $labels.instance }}"
           description: "The VM's log has the keys and the cause. Use a call with retries where a message must not be lost."
+      - alert: RemoraDurableSendsLate
+        # Callers are refused only when a backlog is full, so the age warns first. A burst or a deploy ends within the minute.
+        expr: remora_durable_oldest_send_age_seconds > 10
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "sends of {{ $labels.name }} have waited for {{ $value | humanizeDuration }} on {{ $labels.instance }}"
+          description: "`remora doctor` names a failing send, a slow receiver or a failing database. remora_durable_pending_sends shows whether the backlog grows."
       - alert: RemoraConnectionsFlap
         # A node that stops or restarts is no flap. An older release counts only the losses.
         expr: >

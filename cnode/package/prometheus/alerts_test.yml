@@ -113,7 +113,7 @@ tests:
           - exp_labels: {severity: warning, instance: a, kind: entity_overload}
             exp_annotations:
               summary: "entities are overloaded on a"
-              description: "`remora entities` names the keys. Make the handler faster, send less, or spread the work over more keys."
+              description: "`remora entities` names the keys. Unless they wait for a slow database, make the handler faster, send less, or spread the work over more keys."
       - {eval_time: 4m, alertname: RemoraEntitiesLoseMessages, exp_alerts: []}
       - eval_time: 8m
         alertname: RemoraEntitiesLoseMessages
@@ -122,6 +122,38 @@ tests:
             exp_annotations:
               summary: "messages for lots were lost on a"
               description: "The VM's log has the keys and the cause. Use a call with retries where a message must not be lost."
+  - interval: 30s
+    input_series:
+      - {series: 'remora_problems{instance="a",kind="entity_store"}', values: '0x10 1x20'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: RemoraUnhealthy, exp_alerts: []}
+      - eval_time: 8m
+        alertname: RemoraUnhealthy
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, kind: entity_store}
+            exp_annotations:
+              summary: "a has a problem of the kind entity_store"
+              description: "`remora status` of that node names it, and says what to do."
+  - interval: 15s
+    input_series:
+      - {series: 'remora_durable_oldest_send_age_seconds{instance="a",name="stuck"}', values: '0+15x12'}
+      - {series: 'remora_durable_oldest_send_age_seconds{instance="a",name="behind"}', values: '0 20x11'}
+      - {series: 'remora_durable_oldest_send_age_seconds{instance="a",name="burst"}', values: '0 15 30 45 60 0x7'}
+      - {series: 'remora_durable_oldest_send_age_seconds{instance="a",name="deploy"}', values: '0 12 27 stale _ 14 2 16 1 0x3'}
+      - {series: 'remora_durable_oldest_send_age_seconds{instance="a",name="busy"}', values: '3x12'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: RemoraDurableSendsLate, exp_alerts: []}
+      - eval_time: 2m
+        alertname: RemoraDurableSendsLate
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, name: stuck}
+            exp_annotations:
+              summary: "sends of stuck have waited for 2m 0s on a"
+              description: "`remora doctor` names a failing send, a slow receiver or a failing database. remora_durable_pending_sends shows whether the backlog grows."
+          - exp_labels: {severity: warning, instance: a, name: behind}
+            exp_annotations:
+              summary: "sends of behind have waited for 20s on a"
+              description: "`remora doctor` names a failing send, a slow receiver or a failing database. remora_durable_pending_sends shows whether the backlog grows."
   - interval: 1m
     input_series:
       # That is 14 days and five minutes.

@@ -20,7 +20,7 @@
 -type row() :: {sender | owner | inbox | is_closing, shard()} | host | keeper | problem | is_leaving
              | is_departing | handoff | start_creates_tables | next_table_search
              | reporter | telemetry | skipped_posts | {crash_reports, Label :: term()}
-             | starts | store_answers | failed_keys | patience | {heard_from, node()}.
+             | starts | store_answers | pending_sends | failed_keys | patience | {heard_from, node()}.
 -type counted() :: entities | parents.
 
 -define(SHARDS_MAX, 1_024). % It is count_max in cnode/shard/types.hpp.

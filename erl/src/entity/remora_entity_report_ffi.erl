@@ -6,7 +6,7 @@
 
 -export([load_failed/3, failed/3, expired/3, backlogs/2, store_answered/1, store_failed/2]).
 -export([store_failed_load/3, store_failed_commit/3, outage_began/1, outage_ended/1]).
--export([timer_failing/3, timers_recovered/2, timer_overdue/2, backlog/4]).
+-export([timer_failing/3, timers_recovered/2, timer_overdue/2, backlog/4, pending_sends/3]).
 -export([check_key/1, shard_of/2, own_shards/1, running_shards/1, is_moving/2, is_leaving/1]).
 
 -spec load_failed(Kind :: binary(), Key :: term(), Text :: binary()) -> nil.
@@ -56,6 +56,17 @@ backlogs(Name, Backlogs) ->
 -spec backlog(Kind :: binary(), Key :: term(), non_neg_integer(), WaitingMs :: integer()) -> nil.
 backlog(Name, Key, Length, Waiting) -> backlogs(Name, [{backlog, Key, Length, Waiting}]).
 
+%% @doc The totals of this host hold until its next report or the kind's end. The time of the oldest
+%% send is that of `erlang:monotonic_time/1'. A report is dropped while the kind does not run.
+-spec pending_sends(Kind :: binary(), Count :: non_neg_integer(),
+                    Oldest :: none | {some, MonotonicMs :: integer()}) -> nil.
+pending_sends(Name, Count, Oldest) ->
+    case remora_entity_kind:find(Name) of
+        {ok, Kind} -> remora_entity_reporter:set_pending_sends(Count, Oldest, Kind);
+        error -> ok
+    end,
+    nil.
+
 %% @doc Each host polls its store all the time. So the polls take the place of starts as the
 %% evidence of which hosts work, also where no key is being loaded.
 -spec store_answered(Kind :: binary()) -> nil.
@@ -68,15 +79,16 @@ store_answered(Name) ->
 store_failed(Name, Text) ->
     remora_entity_kind:increment(store_answers, 0, kind(Name)),
     remora_entity_kind:note_failed_start(make_ref(), kind(Name)),
-    count(Name, remora_entity_reporter:any_key(), {start_failed, Text}).
+    count(Name, remora_entity_reporter:any_key(), {store_failed, load, Text}).
 
 -spec store_failed_load(Kind :: binary(), Key :: term(), Text :: binary()) -> nil.
 store_failed_load(Name, Key, Text) ->
     remora_entity_kind:note_failed_start(Key, kind(Name)),
-    count(Name, Key, {start_failed, Text}).
+    count(Name, Key, {store_failed, load, Text}).
 
+%% @doc The store has failed a commit of this key, or the commit that would deliver one of its sends.
 -spec store_failed_commit(Kind :: binary(), Key :: term(), Text :: binary()) -> nil.
-store_failed_commit(Name, Key, Text) -> count(Name, Key, {crashed, handler, Text}).
+store_failed_commit(Name, Key, Text) -> count(Name, Key, {store_failed, commit, Text}).
 
 %% @doc An outage fails every key, perhaps with another text each time. So the failures of a store
 %% are only counted, and the log gets their beginning and their end.

@@ -5,7 +5,7 @@
 -behaviour(gen_server).
 
 -export([start_link/1, report/3, set_backlog/2, history/2, backlogs/2, flush/1, last_losses/1, inherit/2]).
--export([count/3, set_failing_timer/3, any_key/0]).
+-export([count/3, set_failing_timer/3, set_pending_sends/3, any_key/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -include("remora_entity.hrl").
@@ -18,7 +18,7 @@
 -define(FAILING_TIMERS_MAX, 1_000).
 -define(SHOWN_TIMERS, 10).
 -define(ATTEMPT_MS, 10_000). % A timer's attempt may come so late.
--define(CRASH_LOOP, 3). % The companion takes so many recent restarts for a crash loop.
+-define(REPEATED, 3). % The companion takes so many recent failures of a key for a problem.
 -define(ANY_KEY, "(any on ").
 -define(NO_SHARD, -1).
 
@@ -56,17 +56,24 @@ emit_drop(_Key, _Report, _Kind) ->
     ok.
 
 %% @doc As report/3, for a failure whose cause is logged elsewhere.
--spec count(Key :: term(), remora_entity_log:report(), #kind{}) -> ok.
+-spec count(Key :: term(), remora_entity_tally:report(), #kind{}) -> ok.
 count(Key, Report, Kind) -> remora_entity_kind:post(reporter, {count, Key, Report}, Kind).
 
 %% @doc A shard calls it, and so does an entity that has a queue of its own.
 -spec set_backlog(sample(), #kind{}) -> ok.
 set_backlog(Sample, Kind) -> gen_server:cast(server(Kind), {backlog, self(), Sample}).
 
-%% @doc The key is in a crash loop until its timer's next attempt, even if its entity stops.
+%% @doc The key counts as failing until its timer's next attempt, even if its entity stops.
 -spec set_failing_timer(Key :: term(), NextAttemptMs :: non_neg_integer() | none, #kind{}) -> ok.
 set_failing_timer(Key, Delay, Kind) ->
     remora_entity_kind:post(reporter, {failing_timer, Key, Delay}, Kind).
+
+%% @doc The table keeps them through a crash of this process, and forgets them when the kind stops.
+-spec set_pending_sends(non_neg_integer(), Oldest :: none | {some, AtMs :: integer()}, #kind{}) -> ok.
+set_pending_sends(Count, Oldest, Kind) ->
+    try remora_entity_kind:put(pending_sends, {Count, Oldest}, Kind)
+    catch error:badarg -> ok
+    end.
 
 %% @doc Takes the place of the key in a failure of this whole VM.
 -spec any_key() -> atom().
@@ -166,6 +173,7 @@ current_timers(#state{failing_timers = Timers, kind = Kind}) ->
 
 outline({start_failed, Reason}) -> {start_failed, remora_failure:brief(Reason)};
 outline({crashed, During, Reason}) -> {crashed, During, remora_failure:brief(Reason)};
+outline({store_failed, During, Text}) -> {store_failed, During, remora_failure:brief(Text)};
 outline(Report) -> Report.
 
 %% A start function that returns `ignore' says that the key does not exist.
@@ -214,17 +222,32 @@ tell_companion(#state{kind = #kind{id = Name} = Kind, tally = Tally, backlogs = 
                       || Key <- Failing -- [Its || #{key := Its} <- Listed]],
     Troubles = Summary#{queue => lists:sum(Totals), keys := [complete(Row, State) || Row <- Rows],
                         keep_failure => remora_entity_kind:get(keep_failure, Kind, <<>>)},
-    _ = remora_door:try_tell(remora_door:entity_troubles(Name, Troubles)),
+    _ = remora_door:try_tell(remora_door:entity_troubles(Name, with_sends(Troubles, Kind))),
     ok.
 
+%% The age is computed here, so it grows while the process that reports it waits for the store.
+with_sends(Troubles, Kind) ->
+    case remora_entity_kind:get(pending_sends, Kind, unreported) of
+        {Count, Oldest} -> Troubles#{pending_sends => #{count => Count, age_ms => age(Oldest)}};
+        unreported -> Troubles
+    end.
+
+age({some, At}) -> max(0, now_ms() - At);
+age(none) -> 0.
+
 complete(#{key := Key} = Counted, #state{kind = Kind, failing_timers = Timers}) ->
-    Row = case is_map_key(Key, Timers) of true -> as_crash_loop(Counted); false -> Counted end,
+    Row = case is_map_key(Key, Timers) of true -> as_failing(Counted); false -> Counted end,
     Row#{key := remora_entity_log:visible_key(Key), shard => shard_of(Key, Kind)}.
 
 %% The totals stay as they are, so the metrics count only real attempts.
-as_crash_loop(#{recent := Recent} = Row) ->
+as_failing(#{recent := Recent} = Row) ->
+    Counter = cause_of_failing(Row),
     maps:merge(#{last_exit => <<"a timer or send keeps failing">>, last_exit_ms => 0},
-               Row#{recent := Recent#{restarts => max(?CRASH_LOOP, maps:get(restarts, Recent, 0))}}).
+               Row#{recent := Recent#{Counter => max(?REPEATED, maps:get(Counter, Recent, 0))}}).
+
+%% The store is blamed only if nothing else has failed, so that an outage hides no crash loop.
+cause_of_failing(#{store_failures := _} = Row) when not is_map_key(restarts, Row) -> store_failures;
+cause_of_failing(#{}) -> restarts.
 
 %% A listing shows the owner of a key's shard, who is not to blame for this VM.
 shard_of(Key, Kind) ->

@@ -4,10 +4,12 @@
 -module(remora_entity_tally).
 
 -export([new/0, add/4, add_totals/2, increments/1, expire/2, summary/3, row/3]).
--export_type([tally/0, totals/0]).
+-export_type([tally/0, totals/0, report/0]).
 
 -type counter() :: restarts | failed_starts | expired_calls | dropped_messages | forced_stops
-                 | abandoned_messages.
+                 | abandoned_messages | store_failures.
+%% The failures of a durable kind's store have no log line of their own.
+-type report() :: remora_entity_log:report() | {store_failed, load | commit, Text :: binary()}.
 -type totals() :: #{counter() => non_neg_integer()}.
 %% The list has the counts of the recent seconds, the newest first.
 -type counts() :: #{counter() => {Total :: non_neg_integer(), [{Second :: integer(), pos_integer()}]}}.
@@ -32,12 +34,13 @@
 new() -> #tally{}.
 
 %% @doc The reason in the report is kept, so it should be small.
--spec add(Key :: term(), remora_entity_log:report(), NowMs :: integer(), tally()) -> tally().
+-spec add(Key :: term(), report(), NowMs :: integer(), tally()) -> tally().
 add(Key, Report, Now, #tally{counts = OfKind, keys = Keys}) ->
     #history{counts = Counts, last_exit = Before} = maps:get(Key, Keys, #history{}),
     LastExit = case Report of
                    {start_failed, Reason} -> {Now, Reason};
                    {crashed, _During, Reason} -> {Now, Reason};
+                   {store_failed, _During, Text} -> {Now, Text};
                    {forced, Cause, _Loss} -> {Now, remora_failure:brief({stopped_by_force, Cause})};
                    _ -> Before
                end,
@@ -66,10 +69,12 @@ add_to_second(Second, Number, Older) -> lists:sublist([{Second, Number} | Older]
 
 second(Ms) -> floor(Ms / 1_000).
 
--spec increments(remora_entity_log:report()) -> [{counter(), non_neg_integer()}].
+-spec increments(report()) -> [{counter(), non_neg_integer()}].
 increments(ignored) -> [];
 increments({start_failed, _}) -> [{failed_starts, 1}];
 increments({crashed, _, _}) -> [{restarts, 1}];
+increments({store_failed, load, _}) -> [{store_failures, 1}, {failed_starts, 1}];
+increments({store_failed, commit, _}) -> [{store_failures, 1}];
 increments({expired, Count}) -> [{expired_calls, Count}];
 increments({possibly_lost, _, Count}) -> [{dropped_messages, Count}];
 increments({send_failed, _, Count}) -> [{dropped_messages, Count}];
@@ -98,8 +103,8 @@ expire(Now, #tally{keys = Keys} = Tally) ->
 -spec summary([remora_entity_backlog:backlog()], NowMs :: integer(), tally()) ->
     #{keys := [map()], atom() => term()}.
 summary(Backlogs, Now, #tally{counts = Counts, keys = Keys} = Tally) ->
-    Worst = [{Key, #{}} || Counter <- [restarts, failed_starts, expired_calls, dropped_messages],
-                           Key <- worst(Counter, Now, Keys)],
+    Shown = [restarts, failed_starts, expired_calls, dropped_messages, store_failures],
+    Worst = [{Key, #{}} || Counter <- Shown, Key <- worst(Counter, Now, Keys)],
     Queued = [{Key, Backlog} || #{key := Key} = Backlog <- Backlogs],
     Rows = [maps:merge(row(Key, Now, Tally), Queue)
             || {Key, Queue} <- maps:to_list(maps:from_list(Worst ++ Queued))],
