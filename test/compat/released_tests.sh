@@ -25,12 +25,18 @@ ln -s "$root/build/release" "$tree/build"
 GLEAM=$("$root/test/gleam/compiler.sh" --required) && GLEAM_DEPS=$("$root/test/gleam/libraries.sh") || exit 1
 export GLEAM GLEAM_DEPS
 
+# The build includes the examples, and today's may need more than that remora_durable has. It allows only the imports that
+# have a stand-in, so those of both releases are there.
+run_durable() { # MODE
+  take_from_release erl/durable test/durable erl/examples erl/doc erl/README.md README.md &&
+    git -C "$root" archive "$release" test/gleam/standins | tar -x --skip-old-files -C "$tree" &&
+    BEAMS='' "$root/test/gleam/on_otp27.sh" "$tree/test/durable/run.sh" "$1"
+}
+
 differs_as_listed() { # PART
   case $1 in
     gleam) "$root/test/gleam/on_otp27.sh" "$tree/test/gleam/run.sh" ;;
-    # The build includes the examples, and today's may need more than that remora_durable has.
-    durable.*) take_from_release erl/durable test/durable erl/examples erl/doc erl/README.md README.md &&
-      BEAMS='' "$root/test/gleam/on_otp27.sh" "$tree/test/durable/run.sh" "${1#durable.}" ;;
+    durable.*) run_durable "${1#durable.}" ;;
     *) REMORA_TIER=quick "$tree/test/beam/run.sh" "$1" ;;
   esac >"$dir/log" 2>&1
   cat "$dir/log"
