@@ -1,9 +1,9 @@
 //// A property of the pure core. Keys send and forward, while attempts and their
 //// outcomes are lost, repeated and reordered, owners are replaced, handlers fail,
-//// sends are discarded, and years pass. In the end, each key has received what
-//// each other has sent and not discarded, once and in order.
+//// sends are discarded or the store loses commits, and years pass. In the end, each
+//// key has received what each other has sent and not discarded, once and in order.
 
-import durable_support.{numbers}
+import durable_support.{type Saved, new_id, numbers, pick, restore, save, seed}
 import gleam/dict.{type Dict}
 import gleam/int
 import gleam/list
@@ -14,7 +14,9 @@ import remora/durable/internal/batch
 import remora/durable/internal/line
 import remora/durable/internal/memory
 import remora/durable/internal/outbox
-import remora/durable/internal/protocol.{type Send, type Task}
+import remora/durable/internal/protocol.{
+  type Attempt, type Send, type Task, Attempt,
+}
 import remora/durable/internal/state
 import remora/durable/internal/store
 import remora/durable/internal/value
@@ -33,10 +35,12 @@ type World {
     store: store.Store,
     owners: Dict(String, batch.Snapshot(Log)),
     // Nothing leaves these, so each can happen again at any time.
-    attempts: List(#(String, String, List(Send))),
+    attempts: List(#(String, Attempt)),
     tasks: List(#(String, Task)),
     discarded: List(Note),
     has_faults: Bool,
+    // A store with a standby may go back to this, and gets no discards.
+    standby: option.Option(Saved),
   )
 }
 
@@ -46,12 +50,24 @@ const year = 31_536_000_000
 
 pub fn sends_take_effect_once_and_in_order(_store: durable.Store) {
   use number <- list.each(numbers(1, 60))
-  seed(Exsss, number)
+  disturb_and_check(number, new_world())
+}
+
+pub fn sends_keep_their_order_when_commits_are_lost(_store: durable.Store) {
+  use number <- list.each(numbers(1, 200))
+  let world = new_world()
+  disturb_and_check(number, World(..world, standby: Some(save(world.memory))))
+}
+
+fn new_world() -> World {
   let memory = memory.start()
-  let world =
-    World(memory, memory.store(memory, "k"), dict.new(), [], [], [], True)
-    |> list.fold(keys, _, load)
-    |> list.fold(numbers(1, 200), _, fn(world, _) { disturb(world) })
+  World(memory, memory.store(memory, "k"), dict.new(), [], [], [], True, None)
+  |> list.fold(keys, _, load)
+}
+
+fn disturb_and_check(number: Int, world: World) -> Nil {
+  seed(number)
+  let world = list.fold(numbers(1, 200), world, fn(world, _) { disturb(world) })
   let world = heal(World(..world, has_faults: False))
   use from <- list.each(keys)
   use to <- list.each(keys)
@@ -74,7 +90,7 @@ pub fn receivers_take_turns_beyond_500(_store: durable.Store) {
   assert list.length(attempts) == 500
   assert outbox.dispatch(pending, 502).1 == []
   let failed = protocol.Outcome(#("k", "1"), [], Some(#(<<1:16>>, "slow")))
-  let assert [#(#("k", "501"), _)] =
+  let assert [#(#("k", "501"), _, _)] =
     outbox.dispatch(outbox.settle(pending, failed, 502).0, 2000).1
 }
 
@@ -83,16 +99,18 @@ pub fn a_deferred_sender_makes_way_and_fails_if_nothing_moves(
 ) {
   let assert [first, second] = {
     use key <- list.map(["a", "b"])
-    protocol.Attempt(#("k", key), [protocol.Send(<<key:utf8>>, <<1>>, <<>>)])
+    Attempt(#("k", key), [protocol.Send(<<key:utf8>>, <<1>>, <<>>)], None, 0)
   }
   let deferred = [line.Deferred(first, protocol.Outcome(#("k", "c"), [], None))]
   let assert Ok(#(asking, _)) =
-    line.new(0) |> line.join(first, 0) |> line.join(second, 0) |> line.ask
-  assert line.ask(asking) == Error(Nil)
+    line.new() |> line.join(first, 0) |> line.join(second, 0) |> line.ask(0)
+  assert line.ask(asking, 0) == Error(Nil)
   assert line.answered(asking, deferred, protocol.send_patience).1 == deferred
   let assert #(waiting, []) = line.answered(asking, deferred, 1)
-  let assert Ok(#(_, attempts)) = line.ask(waiting)
+  // The wait for its turn in the window is not the receiver's fault.
+  let assert Ok(#(asking, attempts)) = line.ask(waiting, year)
   assert attempts == [second, first]
+  assert line.answered(asking, deferred, year).1 == []
 }
 
 pub fn only_its_answers_make_a_key_take_no_more_sends(_store: durable.Store) {
@@ -117,7 +135,7 @@ pub fn only_its_answers_make_a_key_take_no_more_sends(_store: durable.Store) {
   let run = fn(from, tasks) { batch.run(rules, from, tasks, 0, fn(_) { True }) }
   let last =
     batch.to_snapshot(run(empty, calls), version)
-    |> run([protocol.Deliver(#("k", "a"), sends)])
+    |> run([protocol.Deliver(Attempt(#("k", "a"), sends, None, 0))])
   assert list.length(last.tickets.received) == 500
 }
 
@@ -128,7 +146,16 @@ fn disturb(world: World) -> World {
     // The owner does not learn that it has been replaced.
     1, _ -> World(..load(world, key), owners: world.owners)
     2, _ -> wake(world, key)
-    3, [_, ..] -> discard(world, pick(pick_mostly_recent(world.attempts).2))
+    3, [_, ..] ->
+      case world.standby, int.random(3) {
+        None, _ ->
+          discard(world, pick({ pick_mostly_recent(world.attempts).1 }.sends))
+        Some(saved), 0 -> {
+          restore(world.memory, saved)
+          world
+        }
+        Some(_), _ -> World(..world, standby: Some(save(world.memory)))
+      }
     n, [_, ..] if n < 6 -> {
       let outcome = outcome(world, pick_mostly_recent(world.attempts))
       World(..world, tasks: [outcome, ..world.tasks])
@@ -149,9 +176,11 @@ fn disturb(world: World) -> World {
 }
 
 fn heal(world: World) -> World {
+  // A row without a state expires meanwhile, so the loads come later.
+  memory.move_clock(world.memory, world.store.now() + year)
   let world =
     list.fold(keys, World(..world, attempts: []), load)
-    |> list.fold(keys, _, wake)
+    |> list.fold(keys, _, fn(world, key) { run(world, key, [protocol.Wake]) })
   case world.attempts {
     [] -> {
       assert list.all(dict.values(world.owners), fn(it) {
@@ -161,9 +190,9 @@ fn heal(world: World) -> World {
     }
     attempts ->
       heal({
-        use world, #(from, to, sends) as attempt <- list.fold(attempts, world)
-        let world = run(world, to, [protocol.Deliver(#("k", from), sends)])
-        run(world, from, [outcome(world, attempt).1])
+        use world, #(to, attempt) <- list.fold(attempts, world)
+        let world = run(world, to, [protocol.Deliver(attempt)])
+        run(world, attempt.from.1, [outcome(world, #(to, attempt)).1])
       })
   }
 }
@@ -182,12 +211,13 @@ fn run(world: World, key: String, tasks: List(Task)) -> World {
       let world = World(..world, owners: dict.insert(world.owners, key, next))
       use world, effect <- list.fold(batch.effects, world)
       case effect {
-        batch.Deliver(#(_, to), sends) ->
-          World(
-            ..world,
-            attempts: [#(key, to, sends), ..world.attempts],
-            tasks: [#(to, protocol.Deliver(#("k", key), sends)), ..world.tasks],
-          )
+        batch.Deliver(#(_, to), sends, after) -> {
+          let attempt = Attempt(#("k", key), sends, after, 0)
+          World(..world, attempts: [#(to, attempt), ..world.attempts], tasks: [
+            #(to, protocol.Deliver(attempt)),
+            ..world.tasks
+          ])
+        }
         _ -> world
       }
     }
@@ -218,11 +248,8 @@ fn rules(world: World) -> batch.Rules(Log, Note, Nil) {
   })
 }
 
-fn outcome(
-  world: World,
-  attempt: #(String, String, List(Send)),
-) -> #(String, Task) {
-  let #(from, to, sends) = attempt
+fn outcome(world: World, attempt: #(String, Attempt)) -> #(String, Task) {
+  let #(to, Attempt(from: #(_, from), sends:, ..)) = attempt
   let assert [first, ..] as ids = list.map(sends, fn(send) { send.id })
   let spent =
     list.filter(ids, fn(id) {
@@ -254,31 +281,17 @@ fn load(world: World, key: String) -> World {
 }
 
 fn log(world: World, key: String) -> Log {
-  let assert Ok(batch.Snapshot(state: state.Saved(value:, ..), ..)) =
-    dict.get(world.owners, key)
-  value
+  let assert Ok(snapshot) = dict.get(world.owners, key)
+  case snapshot.state {
+    state.Saved(value:, ..) -> value
+    state.Initial -> Log([], [])
+  }
 }
 
 fn fails(world: World) -> Bool {
   world.has_faults && int.random(6) == 0
 }
 
-fn pick(items: List(a)) -> a {
-  let assert [item, ..] = list.drop(items, int.random(list.length(items)))
-  item
-}
-
 fn pick_mostly_recent(items: List(a)) -> a {
   pick(list.take(items, 1 + int.random(list.length(items))))
 }
-
-fn new_id() -> BitArray {
-  <<int.random(1_000_000_000_000_000):64>>
-}
-
-type Algorithm {
-  Exsss
-}
-
-@external(erlang, "rand", "seed")
-fn seed(algorithm: Algorithm, seed: Int) -> anything

@@ -15,6 +15,7 @@ import gleam/string
 import remora/codec
 import remora/durable.{type Store, NotApplied}
 import remora/durable/internal/failure
+import remora/durable/internal/memory
 import remora/durable/internal/system
 import remora/log
 import shop
@@ -67,6 +68,19 @@ pub fn advancing_names_a_send_that_cannot_arrive(store: Store) {
 
 pub fn the_shop_of_the_guide_works(_store: Store) {
   shop.main()
+}
+
+pub fn sends_that_have_left_the_store_are_not_counted_for_ever(store: Store) {
+  let memory = memory_of(store)
+  use <- running(store)
+  assert call("a", []) == Ok("")
+  let saved = support.save(memory)
+  assert call("a", [support.SendAway("b", [])]) == Ok("")
+  await(fn() { support.shows("a", "failed to send") })
+  await(fn() { support.pending_sends().0 == 1 })
+  support.restore(memory, saved)
+  memory.move_clock(memory, memory.now(memory) + 7_200_000)
+  await(fn() { support.pending_sends() == #(0, 0) })
 }
 
 pub fn an_id_is_kept_for_a_day(store: Store) {
@@ -229,3 +243,6 @@ fn suspend_if_sleeping(pid: process.Pid) -> Bool
 
 @external(erlang, "erlang", "resume_process")
 fn resume(pid: process.Pid) -> Bool
+
+@external(erlang, "durable_history", "memory_of")
+fn memory_of(store: Store) -> memory.Memory

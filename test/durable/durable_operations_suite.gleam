@@ -84,7 +84,8 @@ pub fn the_server_ends_what_waits_for_a_table(query: Query) {
     let reply = in_background(fn() { call("a", [Append("x")]) })
     let assert Error(why) = durable.inspect("notes", "a")
     assert string.contains(why, "lock timeout")
-    await(fn() { trouble("a", support.Restarts) > 0 })
+    await(fn() { trouble("a", support.StoreFailures) > 0 })
+    assert trouble("a", support.Restarts) == 0
     assert sessions(query, "wait_event_type = 'Lock'") <= 4
     reply
   }
@@ -191,7 +192,7 @@ pub fn an_open_insert_holds_up_only_its_own_key(query: Query) {
       |> list.each(process.receive_forever)
       // A key whose batch had failed would have counted that.
       assert list.all(keys, fn(key) {
-        trouble(key, support.FailedStarts) + trouble(key, support.Restarts) == 0
+        trouble(key, support.FailedStarts) + support.failures(key) == 0
       })
       list.all(["row", "id"], fn(key) { trouble(key, support.FailedStarts) > 0 })
     })
@@ -295,7 +296,7 @@ pub fn on_schema_2_a_serialization_failure_is_repeated(query: Query) {
       "IF nextval('attempts') < 4 THEN RAISE serialization_failure; END IF",
     )
     assert call("a", [Append("x")]) == Ok("x")
-    assert trouble("a", support.Restarts) == 0
+    assert support.failures("a") == 0
   })
   execute(query, "INSERT INTO remora_durable_schema VALUES (3)")
   execute(query, "ALTER PROCEDURE gone RENAME TO remora_durable_read_committed")

@@ -161,7 +161,7 @@ pub fn an_outage_gives_its_cause(_query: Query) {
 
 pub fn an_outage_logs_one_line_for_each_task(query: Query) {
   use #(failing, figure, lines_max) <- list.each([
-    #("remora_durable_commit(", support.Restarts, 1),
+    #("remora_durable_commit(", support.StoreFailures, 1),
     // These are the check at the start, loads, timers and the sweep.
     #("SELECT", support.FailedStarts, 4),
   ])

@@ -2,6 +2,7 @@
 -module(durable_probe).
 
 -export([suspend_if_sleeping/1, trouble/2, keeps_crashing/1, blames_only_this_vm/0, holding/2, reductions/2]).
+-export([pending_sends/0]).
 
 -spec trouble(binary(), atom()) -> non_neg_integer().
 trouble(Key, Figure) -> maps:get(Figure, remora_entity_inspection:on_owner(<<"notes">>, Key), 0).
@@ -16,6 +17,14 @@ blames_only_this_vm() ->
     case history(list_to_atom("(any on " ++ atom_to_list(node()) ++ ")")) of
         #{failed_starts := _, shard := Shard} -> Shard < 0;
         #{} -> false
+    end.
+
+%% The number and the age that the metrics get.
+pending_sends() ->
+    {ok, Kind} = remora_entity_kind:find(<<"notes">>),
+    case remora_entity_kind:get(pending_sends, Kind, {-1, none}) of
+        {Count, {some, At}} -> {Count, erlang:monotonic_time(millisecond) - At};
+        {Count, none} -> {Count, 0}
     end.
 
 history(Key) ->

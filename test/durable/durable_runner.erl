@@ -17,7 +17,7 @@ start() ->
 
 cases("memory") ->
     cases([durable_suite, durable_types_suite, durable_sends_suite, durable_memory_suite,
-           durable_fields_suite, durable_core_suite, durable_wire_suite],
+           durable_fields_suite, durable_core_suite, durable_flow_suite, durable_wire_suite],
           fun remora@durable:memory/0);
 cases("postgres") ->
     Query = query_function(),

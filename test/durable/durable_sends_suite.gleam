@@ -12,7 +12,10 @@ import gleam/result
 import gleam/string
 import remora/durable.{type Store, NotApplied}
 import remora/durable/internal/failure
+import remora/durable/internal/outbox
 import remora/durable/internal/protocol
+import remora/durable/internal/system
+import remora/durable/internal/window
 import remora/entity
 import remora/messaging
 import remora/settings
@@ -92,7 +95,7 @@ pub fn callers_timers_and_sends_wait_for_room(store: Store) {
   process.kill(gate)
   assert process.receive_forever(replies) == list.repeat(Ok(""), 300)
   await_state("b", string.repeat("x", 10 + 1000 + 2 * 600 + 300 * 5))
-  assert list.map(["a", "c"], support.trouble(_, support.Restarts)) == [0, 0]
+  assert list.map(["a", "c"], support.failures) == [0, 0]
 }
 
 pub fn a_failing_sender_holds_up_no_other_in_its_line(store: Store) {
@@ -108,7 +111,7 @@ pub fn a_failing_sender_holds_up_no_other_in_its_line(store: Store) {
   await_state("b", string.repeat("x", 20))
   await(fn() { shows("bad 20", "the handler panicked") })
   await(fn() { shows("deadly", "the process exited") })
-  assert support.trouble("good 1", support.Restarts) == 0
+  assert support.failures("good 1") == 0
 }
 
 pub fn a_send_arrives_although_an_effect_kills_its_sender(store: Store) {
@@ -142,7 +145,32 @@ pub fn a_sale_fits_into_small_messages(store: Store) {
   process.kill(gate)
   await_state("item", string.repeat("x", 200))
   assert settings.set_max_message_size(usual) == Ok(Nil)
-  assert support.trouble("item 201", support.Restarts) == 0
+  assert support.failures("item 201") == 0
+}
+
+pub fn a_receiver_that_always_exits_fails_its_line_at_once(store: Store) {
+  let gate = process.spawn_unlinked(process.sleep_forever)
+  let heads = process.new_subject()
+  let receiver = {
+    use _, _ <- entity.supervised(protocol.route("away").entities)
+    actor.new(Nil)
+    |> actor.on_message(fn(_, request: protocol.Request) {
+      await(fn() { !process.is_alive(gate) })
+      list.each(list.take(request.senders, 1), process.send(heads, _))
+      process.kill(process.self())
+      actor.stop()
+    })
+    |> actor.start
+  }
+  use <- support.with_children([receiver, support.child(support.kind(), store)])
+  let keys = list.map(numbers(1, 40), int.to_string)
+  list.each(keys, fn(key) {
+    assert call(key, [SendAway("b", [])]) == Ok("")
+  })
+  process.kill(gate)
+  list.each(keys, fn(key) { await(fn() { shows(key, "failed to send") }) })
+  let suspects = list.map(support.received(heads), fn(it) { it.from })
+  assert list.length(list.unique(suspects)) < 20
 }
 
 pub fn an_overloaded_receiver_is_no_failure_of_the_sender(store: Store) {
@@ -184,6 +212,47 @@ pub fn keys_with_full_queues_can_answer_each_other(store: Store) {
   list.each(["a", "b"], await_state(_, string.repeat("x", 1998)))
 }
 
+pub fn keys_that_calls_have_filled_can_answer_each_other(store: Store) {
+  use <- running(store)
+  let gate = process.spawn_unlinked(process.sleep_forever)
+  let stuck = {
+    use number <- list.flat_map(numbers(1, 9))
+    list.repeat(SendAway(int.to_string(number), []), 1000)
+  }
+  let calls = {
+    use #(from, to) <- list.map([#("a", "b"), #("b", "a")])
+    let payments = list.repeat(Send(to, [Send(from, [Append("x")])]), 1000)
+    use <- support.in_background
+    call(from, [Wait(gate), ..list.append(payments, stuck)])
+  }
+  await(fn() { support.running_entities() == 2 })
+  process.kill(gate)
+  assert list.map(calls, process.receive_forever) == [Ok(""), Ok("")]
+  use key <- list.each(["a", "b"])
+  await(fn() { read(key, []) == Ok(string.repeat("x", 1000)) })
+}
+
+pub fn silent_receivers_are_few_and_hold_up_no_other_key(store: Store) {
+  use <- running(store)
+  let gate = process.spawn_unlinked(process.sleep_forever)
+  let began = system.monotonic()
+  support.in_parallel(8, fn(list) {
+    let sends = {
+      use number <- list.map(numbers(1, 500))
+      Send(int.to_string(1000 * list + number), [Wait(gate), Stop])
+    }
+    assert call("list " <> int.to_string(list), sends) == Ok("")
+  })
+  assert call("a", [Send("b", [Append("x")])]) == Ok("")
+  await_state("b", "x")
+  let receivers = support.running_entities() - 10
+  let rounds = 1 + { system.monotonic() - began } / outbox.active_time
+  assert receivers <= rounds * window.recent_max
+  process.kill(gate)
+  use list <- list.each(numbers(1, 8))
+  await(fn() { !shows("list " <> int.to_string(list), "; send ") })
+}
+
 pub fn pending_sends_are_limited_in_number_and_size(store: Store) {
   use <- running(store)
   let assert Error(NotApplied("too_large", why)) =
@@ -196,6 +265,25 @@ pub fn pending_sends_are_limited_in_number_and_size(store: Store) {
   assert call("a", large) == Ok("")
   assert call("a", large) == Ok("")
   let assert Error(NotApplied("too_large", _)) = call("a", large)
+}
+
+pub fn pending_sends_are_counted_with_their_age_by_each_owner(store: Store) {
+  let began = system.monotonic()
+  running(store, fn() {
+    await(fn() { support.pending_sends() == #(0, 0) })
+    assert call("a", [SendAway("b", []), SendAway("c", []), Stop]) == Ok("")
+    assert call("d", [SendAway("b", [Append(string.repeat("x", 5000))])])
+      == Ok("")
+    await(fn() { support.pending_sends().1 > 1500 })
+    assert support.pending_sends().0 == 3
+  })
+  running(store, fn() {
+    await(fn() { support.pending_sends().0 == 3 })
+    let age = support.pending_sends().1
+    assert age > 1400 && age < system.monotonic() - began + 100
+  })
+  use <- support.running_both(store, store)
+  await(fn() { support.pending_sends() == #(0, 0) })
 }
 
 pub fn a_failing_send_is_shown_and_can_be_discarded(store: Store) {

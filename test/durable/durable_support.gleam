@@ -8,6 +8,7 @@ import gleam/string
 import remora
 import remora/codec.{type Codec}
 import remora/durable.{type CallError, type Kind, type Step, type Store}
+import remora/durable/internal/memory
 import remora/durable/internal/postgres.{type Query}
 import remora/entity
 import remora/testing
@@ -137,6 +138,19 @@ pub fn entities() -> entity.Entities(Nil) {
   entity.new("notes", codec.nil())
 }
 
+pub fn running_entities() -> Int {
+  let assert Ok(status) = entity.status(entities())
+  status.local_entities
+}
+
+/// The messages that have arrived so far.
+pub fn received(subject: Subject(a)) -> List(a) {
+  case process.receive(subject, 0) {
+    Ok(message) -> [message, ..received(subject)]
+    Error(Nil) -> []
+  }
+}
+
 pub fn await(condition: fn() -> Bool) -> Nil {
   assert tests.eventually(patience, condition) == Ok(Nil)
 }
@@ -219,6 +233,7 @@ pub fn place_orders(
 pub type Figure {
   Restarts
   FailedStarts
+  StoreFailures
   ExpiredCalls
   Queue
 }
@@ -226,6 +241,15 @@ pub type Figure {
 /// What `remora entities` shows for a key.
 @external(erlang, "durable_probe", "trouble")
 pub fn trouble(key: String, figure: Figure) -> Int
+
+/// Their number on this host, and the age of the oldest.
+@external(erlang, "durable_probe", "pending_sends")
+pub fn pending_sends() -> #(Int, Int)
+
+/// The failed commands, effects, timers, sends and commits of a key.
+pub fn failures(key: String) -> Int {
+  trouble(key, Restarts) + trouble(key, StoreFailures)
+}
 
 @external(erlang, "durable_probe", "keeps_crashing")
 pub fn keeps_crashing(key: String) -> Bool
@@ -236,3 +260,34 @@ pub fn blames_only_this_vm() -> Bool
 
 @external(erlang, "lists", "seq")
 pub fn numbers(first: Int, last: Int) -> List(Int)
+
+/// Makes the random numbers of this process repeat.
+pub fn seed(number: Int) -> Nil {
+  let _ = do_seed(Exsss, number)
+  Nil
+}
+
+type Algorithm {
+  Exsss
+}
+
+@external(erlang, "rand", "seed")
+fn do_seed(algorithm: Algorithm, seed: Int) -> anything
+
+pub fn pick(items: List(a)) -> a {
+  let assert [item, ..] = list.drop(items, int.random(list.length(items)))
+  item
+}
+
+pub fn new_id() -> BitArray {
+  <<int.random(1_000_000_000_000_000):64>>
+}
+
+/// The contents of a memory store.
+pub type Saved
+
+@external(erlang, "durable_history", "save")
+pub fn save(memory: memory.Memory) -> Saved
+
+@external(erlang, "durable_history", "restore")
+pub fn restore(memory: memory.Memory, saved: Saved) -> Nil

@@ -1,13 +1,19 @@
-//// Nodes of release 0.6 read and write requests with these codecs. Never change them.
+//// Nodes of releases 0.6 and 0.7 read and write requests and pending sends with these
+//// codecs. Never change them.
 
+import gleam/dict.{type Dict}
 import gleam/dynamic.{type Dynamic}
 import gleam/list
 import gleam/option.{type Option, None, Some}
 import remora/codec.{type Codec}
 import remora/durable
+import remora/durable/internal/outbox
 import remora/durable/internal/protocol.{
-  type Command, type Task, Command, Deliver, Outcome, Send, Settle,
+  type Address, type Command, type Outcome, type Send, Attempt, Command, Outcome,
+  Send, Sender,
 }
+import remora/durable/internal/store
+import remora/durable/internal/value
 import tests
 
 type Request {
@@ -17,6 +23,15 @@ type Request {
     caller: Int,
     task: Option(Task),
   )
+}
+
+type Task {
+  Deliver(from: Address, sends: List(Send))
+  Settle(Outcome)
+}
+
+type Outbox {
+  Outbox(queues: Dict(Dynamic, Dynamic), weight: Int)
 }
 
 fn old_codec() -> Codec(Request) {
@@ -53,17 +68,45 @@ fn old_codec() -> Codec(Request) {
 pub fn requests_pass_between_the_releases(_store: durable.Store) {
   let address = #("kind", "key")
   assert read_request(tests.term(#("junk")), Ok) == Error(Nil)
-  use #(command, task) <- list.each([
-    #(None, None),
-    #(Some(Command(<<1>>, 2, <<3>>, True)), None),
-    #(None, Some(Deliver(address, [Send(<<1>>, <<2>>, <<3>>)]))),
-    #(None, Some(Settle(Outcome(address, [<<1>>], Some(#(<<2>>, "why")))))),
+  let sends = [Send(<<1>>, <<2>>, <<3>>)]
+  let attempt = Attempt(address, sends, None, 0)
+  let outcome = Outcome(address, [<<1>>], Some(#(<<2>>, "why")))
+  use #(command, old_task, task) <- list.each([
+    #(None, None, None),
+    #(Some(Command(<<1>>, 2, <<3>>, True)), None, None),
+    #(None, Some(Deliver(address, sends)), Some(protocol.Deliver(attempt))),
+    #(None, Some(Settle(outcome)), Some(protocol.Settle(outcome))),
   ])
-  let old = Request(command, 5, 7, task)
+  let old = Request(command, 5, 7, old_task)
   let assert Ok(new) = read_request(codec.to_term(old_codec(), old), Ok)
   assert #(new.command, new.patience, new.task) == #(command, 5, task)
-  let joined = protocol.Request(..new, senders: [#(address, 1)])
+  let senders = [Sender(address, 1, Some(<<4>>), 5)]
+  let joined = protocol.Request(..new, senders:)
   assert codec.from_term(old_codec(), write_request(joined, 7)) == Ok(old)
+  assert read_request(write_request(joined, 7), Ok) == Ok(joined)
+}
+
+pub fn release_0_7_takes_a_take_over_for_a_wake(_store: durable.Store) {
+  let wake = Request(None, 5, 7, None)
+  let assert Ok(new) = read_request(codec.to_term(old_codec(), wake), Ok)
+  let take_over = protocol.Request(..new, task: Some(protocol.TakeOver))
+  assert codec.from_term(old_codec(), write_request(take_over, 7)) == Ok(wake)
+  assert read_request(write_request(take_over, 7), Ok) == Ok(take_over)
+}
+
+pub fn release_0_7_reads_sends_with_a_settled_id(_store: durable.Store) {
+  let to = #("kind", "key")
+  let assert Ok(both) = {
+    use pending, id <- list.try_fold([<<1>>, <<2>>], outbox.new())
+    outbox.add(pending, to, Send(id, <<3>>, <<>>), None, 0)
+  }
+  let #(second, _) = outbox.settle(both, Outcome(to, [<<1>>], None), 0)
+  let assert store.Put(bytes) = outbox.encode(second)
+  assert outbox.decode(Some(bytes)) == Ok(second)
+  let queues = codec.dict(codec.term(), codec.term())
+  let old = codec.variants([codec.variant2(Outbox, queues, codec.int)])
+  let assert Ok(read) = value.decode(value.Sends, old, value.message(bytes))
+  assert read.weight == 1
 }
 
 @external(erlang, "remora_durable_wire", "read_request")

@@ -10,8 +10,23 @@
 
 -spec write_request(tuple(), Caller :: term()) -> tuple().
 write_request({request, Command, Patience, _ReplyTo, Task, Senders, Outcomes}, Caller) ->
-    {request, write_command(Command), Patience, Caller,
-     {?OPTIONAL, #{<<"task">> => Task, <<"senders">> => Senders, <<"outcomes">> => Outcomes}}}.
+    Optional = write_senders(Senders, write_task(Task, #{<<"outcomes">> => Outcomes})),
+    {request, write_command(Command), Patience, Caller, {?OPTIONAL, Optional}}.
+
+%% Older releases refuse an unknown task or a longer tuple, but ignore an unknown field.
+write_task({some, take_over}, Optional) ->
+    Optional#{<<"is_take_over">> => true};
+write_task({some, {deliver, {attempt, From, Sends, _After, _Backlog}}}, Optional) ->
+    Optional#{<<"task">> => {some, {deliver, From, Sends}}};
+write_task(Task, Optional) ->
+    Optional#{<<"task">> => Task}.
+
+write_senders([], Optional) ->
+    Optional;
+write_senders(Senders, Optional) ->
+    {Counts, Queues} = lists:unzip([{{From, Count}, {After, Backlog}}
+                                    || {sender, From, Count, After, Backlog} <- Senders]),
+    Optional#{<<"senders">> => Counts, <<"queues">> => Queues}.
 
 write_command(none) ->
     none;
@@ -24,8 +39,7 @@ read_request(Term, ReadCaller) ->
         {{request, Command, Patience, Caller}, Optional} = split(Term),
         {ok, ReplyTo} = ReadCaller(Caller),
         {ok, {request, command(Command), integer(Patience), ReplyTo,
-              task(maps:get(<<"task">>, Optional, none)),
-              lists:map(fun sender/1, maps:get(<<"senders">>, Optional, [])),
+              task(Optional), senders(Optional),
               lists:map(fun outcome/1, maps:get(<<"outcomes">>, Optional, []))}}
     catch error:_ -> {error, nil}
     end.
@@ -49,13 +63,18 @@ command({some, Command}) ->
     IsQuery = boolean(maps:get(<<"is_query">>, Optional, false)),
     {some, {command, bytes(Id), integer(Retention), bytes(Bytes), IsQuery}}.
 
-task(none) ->
-    none;
-task({some, Task}) ->
+task(#{<<"is_take_over">> := true}) ->
+    {some, take_over};
+task(#{<<"task">> := Field}) when Field =/= none ->
+    {some, Task} = Field,
     case split(Task) of
-        {{deliver, From, Sends}, _} -> {some, {deliver, pair(From), lists:map(fun send/1, Sends)}};
-        {{settle, Outcome}, _} -> {some, {settle, outcome(Outcome)}}
-    end.
+        {{deliver, From, Sends}, _} ->
+            {some, {deliver, {attempt, pair(From), lists:map(fun send/1, Sends), none, 0}}};
+        {{settle, Outcome}, _} ->
+            {some, {settle, outcome(Outcome)}}
+    end;
+task(#{}) ->
+    none.
 
 send(Send) ->
     {{send, Id, Command, Labels}, _} = split(Send),
@@ -68,7 +87,16 @@ outcome(Outcome) ->
 failed(none) -> none;
 failed({some, IdAndReason}) -> {some, pair(IdAndReason)}.
 
-sender({From, Count}) -> {pair(From), integer(Count)}.
+senders(#{<<"senders">> := Counts, <<"queues">> := Queues}) ->
+    lists:zipwith(fun sender/2, Counts, Queues);
+senders(Optional) ->
+    [sender(Count, {none, 0}) || Count <- maps:get(<<"senders">>, Optional, [])].
+
+sender({From, Count}, {After, Backlog}) ->
+    {sender, pair(From), integer(Count), optional_id(After), integer(Backlog)}.
+
+optional_id(none) -> none;
+optional_id({some, Id}) -> {some, bytes(Id)}.
 
 split(Record) ->
     case element(tuple_size(Record), Record) of

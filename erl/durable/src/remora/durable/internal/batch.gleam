@@ -21,7 +21,8 @@ import remora/codec.{type Codec}
 import remora/durable/internal/failure.{type Failure, Failure}
 import remora/durable/internal/outbox.{type Outbox}
 import remora/durable/internal/protocol.{
-  type Address, type Answer, type Command, type Send, type Task, type Wait,
+  type Address, type Answer, type Attempt, type Command, type Send, type Task,
+  type Wait, Attempt,
 }
 import remora/durable/internal/state.{type State}
 import remora/durable/internal/store
@@ -53,10 +54,12 @@ pub type Change(state, command) {
 pub type Effect {
   Run(fn() -> Nil)
   Stop
-  Deliver(to: Address, sends: List(Send))
+  Deliver(to: Address, sends: List(Send), after: Option(BitArray))
   Log(String)
   /// The user's rules have failed.
   Report(String)
+  /// An attempt has failed because its receiver's store has.
+  ReportStore(String)
 }
 
 /// What a row holds.
@@ -114,7 +117,7 @@ type Refusal {
 type Cause {
   CallOrTimer
   Query
-  SentBy(Address)
+  Sent(attempt: Attempt, send: Send)
 }
 
 const commands_max = 1000
@@ -215,7 +218,7 @@ fn moving_weight(batch: Batch(state), receiver: Option(Address)) -> Int {
 fn answer_id(task: Task) -> Option(BitArray) {
   case task {
     protocol.Handle(command) | protocol.Resume(command:, ..) -> Some(command.id)
-    protocol.Deliver(sends: [first, ..], ..) -> Some(first.id)
+    protocol.Deliver(Attempt(sends: [first, ..], ..)) -> Some(first.id)
     _ -> None
   }
 }
@@ -223,9 +226,11 @@ fn answer_id(task: Task) -> Option(BitArray) {
 /// What is left of a task after the store has found these tickets spent.
 pub fn without_spent(task: Task, ids: List(BitArray)) -> Task {
   case task {
-    protocol.Deliver(from:, sends:) ->
-      list.filter(sends, fn(send) { !list.contains(ids, send.id) })
-      |> protocol.Deliver(from, _)
+    protocol.Deliver(attempt) -> {
+      let sends =
+        list.filter(attempt.sends, fn(send) { !list.contains(ids, send.id) })
+      protocol.Deliver(Attempt(..attempt, sends:))
+    }
     _ -> task
   }
 }
@@ -315,20 +320,30 @@ pub fn to_write(
 fn settle(batch: Batch(state), task: Task, now: Int) -> Batch(state) {
   case task {
     protocol.Settle(outcome) -> {
-      let #(outbox, problem) = outbox.settle(batch.outbox, outcome, now)
+      let #(outbox, failed) = outbox.settle(batch.outbox, outcome, now)
       let settled = list.append(outcome.spent, batch.tickets.settled)
       let tickets = store.Tickets(..batch.tickets, settled:)
-      option.values([option.map(problem, Report)])
+      option.values([option.map(failed, report(outcome.to, _))])
       |> list.fold(Batch(..batch, outbox:, tickets:), add)
     }
+    protocol.TakeOver ->
+      Batch(..batch, outbox: outbox.take_over(batch.outbox, now))
     _ -> batch
+  }
+}
+
+fn report(to: Address, failed: outbox.Queue) -> Effect {
+  let text = outbox.describe_problem(to, failed)
+  case failure.blames_store(failed.problem) {
+    True -> ReportStore(text)
+    False -> Report(text)
   }
 }
 
 fn dispatch(batch: Batch(state), now: Int) -> Batch(state) {
   let #(outbox, attempts) = outbox.dispatch(batch.outbox, now)
-  use batch, #(to, sends) <- list.fold(attempts, Batch(..batch, outbox:))
-  add(batch, Deliver(to, sends))
+  use batch, #(to, sends, after) <- list.fold(attempts, Batch(..batch, outbox:))
+  add(batch, Deliver(to:, sends:, after:))
 }
 
 fn fire(
@@ -377,8 +392,9 @@ fn answer_all(
         protocol.Handle(command), Error(Nil)
         | protocol.Resume(command:, ..), Error(Nil)
         -> answer(pass, batch, command)
-        protocol.Deliver(from:, sends:), Error(Nil) ->
-          receive(pass, batch, from, sends)
+        protocol.Deliver(attempt), Error(Nil) ->
+          receive(pass, batch, attempt, attempt.sends)
+          |> require_order(task, attempt.after)
         _, _ -> batch
       }
       case is_skipped || takes_more(pass, batch) {
@@ -399,25 +415,40 @@ fn takes_more(pass: Pass(state, command, reply), batch: Batch(state)) -> Bool {
 fn receive(
   pass: Pass(state, command, reply),
   batch: Batch(state),
-  from: Address,
+  attempt: Attempt,
   sends: List(Send),
 ) -> Batch(state) {
   case sends {
     [] -> batch
     [send, ..rest] -> {
-      let batch = receive_one(pass, batch, from, send)
+      let batch = receive_one(pass, batch, attempt, send)
       case dict.get(batch.answers, send.id), pass.has_time(batch.runs) {
-        Ok(Ok(_)), True -> receive(pass, batch, from, rest)
+        Ok(Ok(_)), True -> receive(pass, batch, attempt, rest)
         _, _ -> batch
       }
     }
   }
 }
 
+// The store refuses the write if the send before the attempt is pending again.
+fn require_order(
+  batch: Batch(state),
+  task: Task,
+  after: Option(BitArray),
+) -> Batch(state) {
+  case after, answer_to(batch, task) {
+    Some(id), Ok(Ok(_)) if batch.tickets.received != [] -> {
+      let settled = [id, ..batch.tickets.settled]
+      Batch(..batch, tickets: store.Tickets(..batch.tickets, settled:))
+    }
+    _, _ -> batch
+  }
+}
+
 fn receive_one(
   pass: Pass(state, command, reply),
   batch: Batch(state),
-  from: Address,
+  attempt: Attempt,
   send: Send,
 ) -> Batch(state) {
   use <- bool.guard(dict.has_key(batch.answers, send.id), batch)
@@ -427,7 +458,8 @@ fn receive_one(
   let outcome = {
     use <- bool.guard(batch.is_crowded, Error(Failed(failure.overloaded())))
     use Nil <- or_fail(require_sends(pass))
-    step(pass, batch, value.Encoded(send.command, send.labels), SentBy(from))
+    let command = value.Encoded(send.command, send.labels)
+    step(pass, batch, command, Sent(attempt, send))
   }
   case outcome {
     Error(Failed(failure)) -> conclude(batch, Error(failure))
@@ -522,6 +554,12 @@ fn step(
   let rules = pass.rules
   use command <- or_fail(value.decode(value.Command, rules.command, encoded))
   use #(reply, changes) <- or_fail(handle(pass, before.state, command))
+  use <- bool.guard(cause == Query && changes != [], Error(not_read_only()))
+  let cause = case cause {
+    Sent(attempt:, send:) ->
+      Some(outbox.Cause(attempt, send, count_sends(changes) == 1))
+    CallOrTimer | Query -> None
+  }
   let apply_all = fn(batch) {
     use batch, change <- list.try_fold(changes, batch)
     apply(pass, batch, change, cause)
@@ -541,6 +579,18 @@ fn step(
     False -> Ok(after)
   })
   Ok(#(after, reply))
+}
+
+fn not_read_only() -> Refusal {
+  Failed(failure.lasting("not_read_only", "a query's step may only reply"))
+}
+
+fn count_sends(changes: List(Change(state, command))) -> Int {
+  use count, change <- list.fold(changes, 0)
+  case change {
+    Send(..) -> count + 1
+    _ -> count
+  }
 }
 
 fn or_fail(
@@ -571,14 +621,10 @@ fn apply(
   pass: Pass(state, command, reply),
   batch: Batch(state),
   change: Change(state, command),
-  cause: Cause,
+  cause: Option(outbox.Cause),
 ) -> Result(Batch(state), Refusal) {
   let commands = pass.rules.command
   case change {
-    _ if cause == Query ->
-      Error(
-        Failed(failure.lasting("not_read_only", "a query's step may only reply")),
-      )
     Save(new) -> Ok(Batch(..batch, state: state.set(batch.state, new)))
     SetTimer(name:, due:, command:) -> {
       use encoded <- or_fail(value.encode(value.Command, commands, command))
@@ -592,12 +638,8 @@ fn apply(
       use Nil <- or_fail(require_sends(pass))
       use value.Encoded(bytes:, labels:) <- or_fail(command)
       let send = protocol.Send(pass.rules.new_id(), bytes, labels)
-      let sender = case cause {
-        SentBy(sender) -> Some(sender)
-        _ -> None
-      }
       let add_to = fn(pending) {
-        outbox.add(pending, to, send, sender, pass.now)
+        outbox.add(pending, to, send, cause, pass.now)
         |> result.map_error(NoRoom)
       }
       use outbox <- result.try(add_to(batch.outbox))
@@ -607,7 +649,7 @@ fn apply(
       })
       let issued = [send.id, ..batch.tickets.issued]
       let tickets = store.Tickets(..batch.tickets, issued:)
-      let answering = case sender, dict.has_key(batch.outbox.queues, to) {
+      let answering = case cause, dict.has_key(batch.outbox.queues, to) {
         Some(_), False -> dict.insert(batch.answering, to, Nil)
         _, _ -> batch.answering
       }

@@ -5,16 +5,21 @@ import gleam/bool
 import gleam/dict.{type Dict}
 import gleam/erlang/process.{type Name, type Pid, type Subject}
 import gleam/list
+import gleam/option.{type Option, None}
 import gleam/otp/actor
 import gleam/result
+import remora/durable/internal/census.{type Census}
 import remora/durable/internal/delivery
 import remora/durable/internal/line.{type Line, type Progress}
-import remora/durable/internal/protocol.{type Address, type Attempt}
+import remora/durable/internal/protocol.{type Address, type Attempt, Attempt}
 import remora/durable/internal/report
+import remora/durable/internal/store
 import remora/durable/internal/system
+import remora/durable/internal/window.{type Window}
 
 pub opaque type Message {
   Posted(to: Address, attempt: Attempt)
+  Counted(key: String, summary: Option(census.Summary))
   Answered(to: Address, progress: List(Progress))
   Settled(sender: Address, ended: List(Progress), is_told: Bool)
   Tick
@@ -24,10 +29,16 @@ type State {
   State(
     self: Subject(Message),
     kind: String,
+    now: fn() -> Int,
     checker: delivery.Checker,
     lines: Dict(Address, Line),
-    // These senders are being told of outcomes, and will then get these.
+    // The other lines only wait for their turn, and there may be very many.
+    active: Dict(Address, Nil),
+    // Each kind of receiver has its own, so one that hangs delays no other.
+    asking: Dict(String, Window),
+    telling: Window,
     untold: Dict(Address, List(Progress)),
+    census: Census,
     shards: Dict(Int, Pid),
     // The last report had backlogs of these kinds.
     reported: List(String),
@@ -36,9 +47,12 @@ type State {
 
 const tick_interval = 1000
 
+const recounts_max = 100
+
 pub fn start(
   name: Name(Message),
   kind: String,
+  now: fn() -> Int,
   checker: delivery.Checker,
 ) -> actor.StartResult(Nil) {
   actor.new_with_initialiser(5000, fn(named) {
@@ -49,9 +63,14 @@ pub fn start(
       State(
         self:,
         kind:,
+        now:,
         checker:,
         lines: dict.new(),
+        active: dict.new(),
+        asking: dict.new(),
+        telling: window.new(),
         untold: dict.new(),
+        census: census.new(),
         shards: dict.new(),
         reported: [],
       ),
@@ -63,7 +82,11 @@ pub fn start(
   })
   |> actor.named(name)
   |> actor.on_message(fn(state, message) {
-    actor.continue(handle(state, message, system.monotonic()))
+    let now = system.monotonic()
+    handle(state, message, now)
+    |> begin_asking(now)
+    |> begin_telling(now)
+    |> actor.continue
   })
   |> actor.start
 }
@@ -72,93 +95,148 @@ pub fn post(courier: Name(Message), to: Address, attempt: Attempt) -> Nil {
   process.send(process.named_subject(courier), Posted(to, attempt))
 }
 
+pub fn count(
+  courier: Name(Message),
+  key: String,
+  summary: Option(census.Summary),
+) -> Nil {
+  process.send(process.named_subject(courier), Counted(key, summary))
+}
+
 fn handle(state: State, message: Message, now: Int) -> State {
-  let find = fn(state: State, to) {
-    result.unwrap(dict.get(state.lines, to), line.new(now))
-  }
   case message {
     Posted(to:, attempt:) ->
-      advance(state, to, line.join(find(state, to), attempt, now))
+      put(state, to, line.join(find(state, to), attempt, now))
+    Counted(key:, summary:) ->
+      State(..state, census: census.set(state.census, key, summary))
     Answered(to:, progress:) -> {
       let #(line, ended) = line.answered(find(state, to), progress, now)
-      use state, one <- list.fold(ended, advance(state, to, line))
-      tell(state, one.attempt.from, [one])
+      change_window(state, to, window.end(_, to))
+      |> put(to, line)
+      |> list.fold(ended, _, tell)
     }
     Settled(sender:, ended:, is_told:) -> {
-      let later = result.unwrap(dict.get(state.untold, sender), [])
-      let state =
-        State(..state, untold: dict.delete(state.untold, sender))
-        |> tell(sender, list.reverse(later))
-      use state, one <- list.fold(ended, state)
+      let telling = window.end(state.telling, sender)
+      let telling = case dict.has_key(state.untold, sender) {
+        True -> window.join(telling, sender, sender)
+        False -> telling
+      }
+      use state, one <- list.fold(ended, State(..state, telling:))
       let to = one.outcome.to
-      advance(
-        state,
-        to,
-        line.settled(find(state, to), one.attempt, is_told, now),
-      )
+      put(state, to, line.settled(find(state, to), one.attempt, is_told, now))
     }
     Tick -> {
       process.send_after(state.self, tick_interval, Tick)
-      follow_shards(state) |> report_backlogs(now)
+      follow_shards(state) |> report_backlogs(now) |> report_pending(now)
+    }
+  }
+}
+
+fn find(state: State, to: Address) -> Line {
+  result.unwrap(dict.get(state.lines, to), line.new())
+}
+
+fn put(state: State, to: Address, line: Line) -> State {
+  let lines = case line.is_finished(line) {
+    True -> dict.delete(state.lines, to)
+    False -> dict.insert(state.lines, to, line)
+  }
+  let active = case line.is_active(line) {
+    True -> dict.insert(state.active, to, Nil)
+    False -> dict.delete(state.active, to)
+  }
+  let state = State(..state, lines:, active:)
+  case line.next_sender(line) {
+    Ok(sender) -> change_window(state, to, window.join(_, to, sender))
+    Error(Nil) -> state
+  }
+}
+
+fn change_window(
+  state: State,
+  to: Address,
+  change: fn(Window) -> Window,
+) -> State {
+  let window = result.unwrap(dict.get(state.asking, to.0), window.new())
+  State(..state, asking: dict.insert(state.asking, to.0, change(window)))
+}
+
+// A host that leaves asks no more, because the outcomes would hold up its stop.
+fn begin_asking(state: State, now: Int) -> State {
+  use state, kind, window <- dict.fold(state.asking, state)
+  use <- bool.guard(!window.has_waiting(window), state)
+  use <- bool.guard(system.is_leaving(state.kind), state)
+  let #(window, receivers) = window.admit(window, now)
+  let state = State(..state, asking: dict.insert(state.asking, kind, window))
+  list.fold(receivers, state, fn(state, to) { ask(state, to, now) })
+}
+
+fn ask(state: State, to: Address, now: Int) -> State {
+  let State(self:, kind:, checker:, ..) = state
+  case line.ask(find(state, to), now) {
+    Ok(#(line, attempts)) -> {
+      // The sender's backlog may have changed while its attempt has waited.
+      let attempts = {
+        use attempt <- list.map(attempts)
+        Attempt(..attempt, backlog: census.weight(state.census, attempt.from.1))
+      }
+      process.spawn(fn() {
+        let progress = delivery.deliver(checker, kind, to, attempts)
+        process.send(self, Answered(to, progress))
+      })
+      put(state, to, line)
+    }
+    // Its senders have moved away. The message lets the next line have the turn.
+    Error(Nil) -> {
+      process.send(self, Answered(to, []))
+      state
     }
   }
 }
 
 // An entity takes one message at a time, which is slow on a busy VM. So a key with many
 // receivers gets their outcomes together.
-fn tell(state: State, sender: Address, ended: List(Progress)) -> State {
-  use <- bool.guard(ended == [], state)
+fn tell(state: State, progress: Progress) -> State {
+  let sender = progress.attempt.from
+  let earlier = result.unwrap(dict.get(state.untold, sender), [])
+  State(
+    ..state,
+    untold: dict.insert(state.untold, sender, [progress, ..earlier]),
+    telling: window.join(state.telling, sender, sender),
+  )
+}
+
+fn begin_telling(state: State, now: Int) -> State {
   let self = state.self
-  let untold = case dict.get(state.untold, sender) {
-    Ok(earlier) -> list.append(ended, earlier)
-    Error(Nil) -> {
-      process.spawn(fn() {
-        process.send(
-          self,
-          Settled(sender, ended, delivery.settle(sender, ended)),
-        )
-      })
-      []
-    }
-  }
-  State(..state, untold: dict.insert(state.untold, sender, untold))
-}
-
-// A host that leaves asks no more, because the outcomes would hold up its stop.
-fn advance(state: State, to: Address, line: Line) -> State {
-  let State(self:, kind:, checker:, ..) = state
-  let line = case line.ask(line), system.is_leaving(kind) {
-    Ok(#(asking, attempts)), False -> {
-      process.spawn(fn() {
-        let progress = delivery.deliver(checker, kind, to, attempts)
-        process.send(self, Answered(to, progress))
-      })
-      asking
-    }
-    _, _ -> line
-  }
-  State(..state, lines: case line.is_finished(line) {
-    True -> dict.delete(state.lines, to)
-    False -> dict.insert(state.lines, to, line)
+  let #(telling, senders) = window.admit(state.telling, now)
+  use state, sender <- list.fold(senders, State(..state, telling:))
+  let ended = list.reverse(result.unwrap(dict.get(state.untold, sender), []))
+  process.spawn(fn() {
+    process.send(self, Settled(sender, ended, delivery.settle(sender, ended)))
   })
+  State(..state, untold: dict.delete(state.untold, sender))
 }
 
-// The next owner of a shard repeats its attempts. The other lines continue if a
-// drain has been called off.
+// The next owner of a shard repeats its attempts, and counts its sends.
 fn follow_shards(before: State) -> State {
   let shards = system.running_shards(before.kind)
-  use state, to, line <- dict.fold(before.lines, State(..before, shards:))
-  advance(state, to, {
-    use <- bool.guard(shards == before.shards, line)
-    use #(kind, key) <- line.keep_only(line)
-    dict.has_key(shards, system.shard_of(kind, key))
-  })
+  use <- bool.guard(shards == before.shards, before)
+  let state = State(..before, shards:)
+  let census = census.keep_only(state.census, is_own(state, _))
+  use state, to, line <- dict.fold(state.lines, State(..state, census:))
+  put(state, to, line.keep_only(line, fn(sender) { is_own(state, sender.1) }))
+}
+
+fn is_own(state: State, key: String) -> Bool {
+  // Without shards, the kind may not be running, and then has no shard for a key.
+  dict.size(state.shards) > 0
+  && dict.has_key(state.shards, system.shard_of(state.kind, key))
 }
 
 fn report_backlogs(state: State, now: Int) -> State {
   let backlogs = {
-    use #(#(kind, key), line) <- list.filter_map(dict.to_list(state.lines))
-    use #(length, age) <- result.map(line.backlog(line, now))
+    use #(kind, key) as to <- list.filter_map(dict.keys(state.active))
+    use #(length, age) <- result.map(line.backlog(find(state, to), now))
     #(kind, report.Backlog(key:, length:, age:))
   }
   let kinds = list.unique(list.map(backlogs, fn(it) { it.0 }))
@@ -166,4 +244,20 @@ fn report_backlogs(state: State, now: Int) -> State {
     report.backlogs(kind, list.key_filter(backlogs, kind))
   })
   State(..state, reported: kinds)
+}
+
+fn report_pending(state: State, now: Int) -> State {
+  let #(kind, time) = #(state.kind, state.now())
+  let #(count, oldest) = census.totals(state.census)
+  option.map(oldest, fn(made_at) { now - { system.now() - made_at } })
+  |> report.pending_sends(kind, count, _)
+  let #(census, keys) = census.doubtful(state.census, time, recounts_max)
+  use state, key <- list.fold(keys, State(..state, census:))
+  case is_own(state, key) {
+    True -> {
+      process.spawn(fn() { protocol.wake(#(kind, key), store.redelivery) })
+      state
+    }
+    False -> State(..state, census: census.set(state.census, key, None))
+  }
 }

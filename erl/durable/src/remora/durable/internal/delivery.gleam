@@ -6,7 +6,7 @@ import gleam/bool
 import gleam/dict.{type Dict}
 import gleam/erlang/process.{type Name}
 import gleam/list
-import gleam/option.{type Option, None, Some}
+import gleam/option.{None, Some}
 import gleam/result
 import gleam/string
 import remora/durable/internal/combiner
@@ -20,9 +20,15 @@ import remora/durable/internal/system
 pub type Checker =
   Name(combiner.Message(store.Check, Bool))
 
-// An attempt that the receiver may have handled, and what went wrong if it has not.
-type Tried =
-  #(Attempt, Option(Failure))
+// What the receiver has said about an attempt.
+type Reply {
+  Taken
+  Refused(Failure)
+  Unknown
+}
+
+type Tickets =
+  Dict(BitArray, Bool)
 
 // A receiver that has taken nothing is asked again after this time.
 const pause = 100
@@ -34,6 +40,8 @@ const outage_pause = 1000
 
 const leaving_interval = 500
 
+const elsewhere = "it uses another store, or its node runs remora 0.5 or earlier"
+
 /// One request of a line. The tickets say what has arrived. The receiver's answer
 /// may be lost or late, so it only explains a failure.
 pub fn deliver(
@@ -42,8 +50,8 @@ pub fn deliver(
   to: Address,
   attempts: List(Attempt),
 ) -> List(Progress) {
-  let tried = offer(kind, to, attempts, exits_max)
-  let progress = case check_tickets(checker, tried) {
+  let tried = offer(checker, kind, to, attempts, exits_max, others: [])
+  let progress = case check_attempts(checker, tried) {
     Ok(spent) -> list.filter_map(tried, judge(_, to, spent))
     Error(_) -> {
       process.sleep(outage_pause)
@@ -64,82 +72,174 @@ fn has_ended(progress: Progress) -> Bool {
   }
 }
 
+// `others` were in the request before it was halved.
 fn offer(
+  checker: Checker,
   kind: String,
   to: Address,
   attempts: List(Attempt),
   exits: Int,
-) -> List(Tried) {
-  let elsewhere =
-    failure.lasting(
-      "store_refused",
-      "it uses another store, or its node runs remora 0.5 or earlier",
-    )
-  let blame_first = fn(failure) {
-    use attempt, index <- list.index_map(attempts)
-    #(attempt, bool.guard(index > 0, None, fn() { Some(failure) }))
-  }
+  others others: List(Attempt),
+) -> List(#(Attempt, Reply)) {
+  let all = fn(attempts, reply) { list.map(attempts, fn(it) { #(it, reply) }) }
+  let first = fn(reply) { all(list.take(attempts, 1), reply) }
   let count = list.length(attempts)
-  case unless_leaving(kind, fn() { protocol.deliver(to, attempts) }) {
+  let request = fn() {
+    protocol.deliver(to, attempts, review(_, checker, attempts))
+  }
+  case unless_leaving(kind, request) {
     Ok(Some(answers)) -> {
       use #(attempt, answer) <- list.filter_map(list.zip(attempts, answers))
       case answer {
-        Ok(_) -> Ok(#(attempt, Some(elsewhere)))
+        Ok(_) -> Ok(#(attempt, Taken))
         Error(Failure(code: "overloaded", ..)) -> Error(Nil)
-        Error(failure) -> Ok(#(attempt, Some(failure)))
+        Error(failure) -> Ok(#(attempt, Refused(failure)))
       }
     }
-    Ok(None) -> blame_first(elsewhere)
-    Error(Failure(code: "overloaded", ..))
-    | Error(Failure(code: "buffer_full", ..)) -> []
-    // One send may kill the receiver, or the request or its reply may exceed
-    // `max_message_size`.
-    Error(Failure(code: "exited", ..))
-      | Error(Failure(code: "too_large", ..))
-      | Error(Failure(code: "no_reply", ..))
-      if count > 1
-    -> offer(kind, to, list.take(attempts, count / 2), exits)
-    Error(Failure(code: "exited", ..)) if exits > 1 ->
-      offer(kind, to, attempts, exits - 1)
-    Error(Failure(is_retryable: False, ..) as failure) -> blame_first(failure)
-    Error(failure) -> list.map(attempts, fn(it) { #(it, Some(failure)) })
+    Ok(None) -> list.append(first(Taken), all(list.drop(attempts, 1), Unknown))
+    Error(failure) ->
+      case failure.code {
+        "overloaded" | "buffer_full" -> []
+        "outdated" -> all(attempts, Unknown)
+        // One send may kill the receiver, or the request or its reply may exceed
+        // `max_message_size`.
+        "exited" | "too_large" | "no_reply" if count > 1 -> {
+          let others = list.append(list.drop(attempts, count / 2), others)
+          let attempts = list.take(attempts, count / 2)
+          offer(checker, kind, to, attempts, exits, others:)
+        }
+        "exited" if exits > 1 ->
+          offer(checker, kind, to, attempts, exits - 1, others:)
+        "exited" ->
+          case others != [] && exits_without_sends(kind, to) {
+            True -> all(list.append(attempts, others), Refused(failure))
+            False -> first(Refused(failure))
+          }
+        // Release 0.6 fails the request for the step of its first send.
+        "panicked" | "bad_command" | "key_too_large" -> first(Refused(failure))
+        _ -> all(attempts, Refused(failure))
+      }
   }
 }
 
-fn check_tickets(
+// A request is not repeated as it is if one of its attempts may hold up the others.
+fn review(
+  failure: Failure,
   checker: Checker,
-  tried: List(Tried),
-) -> Result(Dict(BitArray, Bool), Failure) {
-  let sends = list.flat_map(tried, fn(it) { { it.0 }.sends })
+  attempts: List(Attempt),
+) -> Failure {
+  case failure.code {
+    "exited" -> Failure(..failure, is_retryable: False)
+    "conflict" -> {
+      let earlier = option.values(list.map(attempts, fn(it) { it.after }))
+      let tickets =
+        result.unwrap(check(checker, earlier, dict.new()), dict.new())
+      case list.any(attempts, is_outdated(_, tickets)) {
+        True -> outdated()
+        False -> failure
+      }
+    }
+    _ -> failure
+  }
+}
+
+fn is_outdated(attempt: Attempt, tickets: Tickets) -> Bool {
+  option.map(attempt.after, dict.get(tickets, _)) == Some(Ok(False))
+}
+
+fn outdated() -> Failure {
+  failure.lasting(
+    "outdated",
+    "the store has lost commits, and an earlier send is pending again",
+  )
+}
+
+// A due timer, for example, can kill the receiver whatever the request is.
+fn exits_without_sends(kind: String, to: Address) -> Bool {
+  case unless_leaving(kind, fn() { protocol.wake(to, store.redelivery) }) {
+    Error(Failure(code: "exited", ..)) -> True
+    _ -> False
+  }
+}
+
+// No send arrives before the head of its attempt. So a failure costs one lookup, or
+// two, however many sends it affects.
+fn check_attempts(
+  checker: Checker,
+  tried: List(#(Attempt, Reply)),
+) -> Result(Tickets, Failure) {
+  let first = {
+    use #(attempt, reply) <- list.flat_map(tried)
+    case reply {
+      Taken -> ids(attempt)
+      Refused(_) | Unknown ->
+        list.append(option.values([attempt.after]), list.take(ids(attempt), 1))
+    }
+  }
+  use tickets <- result.try(check(checker, first, dict.new()))
+  let rest = {
+    use #(attempt, reply) <- list.flat_map(tried)
+    case reply != Taken && has_begun(attempt, tickets) {
+      True -> list.drop(ids(attempt), 1)
+      False -> []
+    }
+  }
+  check(checker, rest, tickets)
+}
+
+fn ids(attempt: Attempt) -> List(BitArray) {
+  list.map(attempt.sends, fn(send) { send.id })
+}
+
+fn has_begun(attempt: Attempt, tickets: Tickets) -> Bool {
+  case attempt.sends {
+    [head, ..] -> dict.get(tickets, head.id) == Ok(True)
+    [] -> False
+  }
+}
+
+// Adds for each id whether its ticket is spent.
+fn check(
+  checker: Checker,
+  ids: List(BitArray),
+  tickets: Tickets,
+) -> Result(Tickets, Failure) {
   let answers = process.new_subject()
-  list.each(sends, fn(send) {
-    let id = send.id
+  list.each(ids, fn(id) {
     use answer <- combiner.submit(checker, store.IsSpent(id), answers)
     result.map(answer, fn(is_spent) { #(id, is_spent) })
   })
-  list.try_map(sends, fn(_) { process.receive_forever(answers) })
-  |> result.map(dict.from_list)
+  use tickets, _ <- list.try_fold(ids, tickets)
+  use #(id, is_spent) <- result.map(process.receive_forever(answers))
+  dict.insert(tickets, id, is_spent)
 }
 
 fn judge(
-  tried: Tried,
+  tried: #(Attempt, Reply),
   to: Address,
-  tickets: Dict(BitArray, Bool),
+  tickets: Tickets,
 ) -> Result(Progress, Nil) {
-  let #(attempt, problem) = tried
-  let is_spent = fn(id) { dict.get(tickets, id) == Ok(True) }
-  let ids = list.map(attempt.sends, fn(send) { send.id })
-  use head <- result.try(list.first(ids))
+  let #(attempt, reply) = tried
+  use head <- result.try(list.first(attempt.sends))
   let failed = fn(why) {
-    Outcome(to, [], Some(#(head, string.slice(why, 0, 500))))
+    Outcome(to, [], Some(#(head.id, string.slice(why, 0, 500))))
   }
-  case is_spent(head), problem {
-    True, _ ->
-      Ok(line.Ended(attempt, Outcome(to, list.filter(ids, is_spent), None)))
-    False, Some(Failure(code: "too_large", is_retryable: True, detail:, ..)) ->
-      Ok(line.Deferred(attempt, failed(detail)))
-    False, Some(failure) -> Ok(line.Ended(attempt, failed(failure.detail)))
-    False, None -> Error(Nil)
+  case has_begun(attempt, tickets), is_outdated(attempt, tickets), reply {
+    True, _, _ -> {
+      let spent =
+        list.filter(ids(attempt), fn(id) { dict.get(tickets, id) == Ok(True) })
+      Ok(line.Ended(attempt, Outcome(to, spent, None)))
+    }
+    // The sender's commit of this outcome is stale, so it loads its earlier queue.
+    False, True, _ -> Ok(line.Ended(attempt, failed(outdated().detail)))
+    False, False, Taken -> Ok(line.Ended(attempt, failed(elsewhere)))
+    False,
+      False,
+      Refused(Failure(code: "too_large", is_retryable: True, ..) as full)
+    -> Ok(line.Deferred(attempt, failed(full.detail)))
+    False, False, Refused(failure) ->
+      Ok(line.Ended(attempt, failed(failure.detail)))
+    False, False, Unknown -> Error(Nil)
   }
 }
 

@@ -23,6 +23,17 @@ pub fn overloaded() -> Failure {
   passing("overloaded", "too many commands are waiting for this key")
 }
 
+const query_failed = "the database query failed: "
+
+pub fn of_query(why: String) -> Failure {
+  passing("store_failed", query_failed <> string.slice(why, 0, 500))
+}
+
+/// Only the detail of a send's failure is stored, and not its code.
+pub fn blames_store(detail: String) -> Bool {
+  string.starts_with(detail, query_failed)
+}
+
 pub fn uncertain(failure: Failure) -> Failure {
   Failure(..failure, is_uncertain: True)
 }

@@ -208,10 +208,10 @@ fn wake_inherited(state: State) -> State {
   case state.inherited, system.is_leaving(kind) {
     [key, ..inherited], False if waking < waking_max -> {
       process.spawn_unlinked(fn() {
-        process.send(
-          self,
-          Woken(key, protocol.wake(#(kind, key), store.redelivery)),
-        )
+        let route = protocol.route(kind)
+        let answer =
+          protocol.call(route, key, protocol.TakeOver, store.redelivery)
+        process.send(self, Woken(key, answer))
       })
       wake_inherited(State(..state, inherited:, waking: waking + 1))
     }

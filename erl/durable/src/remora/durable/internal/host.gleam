@@ -77,7 +77,9 @@ pub fn supervised(
     |> add_worker(fn() { combiner.start(host.loader, load) })
     |> add_worker(fn() { combiner.start(host.writer, write) })
     |> add_worker(fn() { combiner.start(host.checker, verify) })
-    |> add_worker(fn() { courier.start(host.courier, kind, host.checker) })
+    |> add_worker(fn() {
+      courier.start(host.courier, kind, store.now, host.checker)
+    })
     |> supervisor.add(
       supervision.worker(fn() { handover.start(host.handover, kind, store) })
       |> supervision.timeout(handover.shutdown),

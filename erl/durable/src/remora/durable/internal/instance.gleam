@@ -26,6 +26,7 @@ import gleam/otp/actor
 import gleam/result
 import remora/durable/internal/batch.{type Batch, type Rules, type Snapshot}
 import remora/durable/internal/call.{type Call, Call, fail, reply}
+import remora/durable/internal/census
 import remora/durable/internal/combiner
 import remora/durable/internal/courier
 import remora/durable/internal/delivery
@@ -191,14 +192,17 @@ fn handle(instance: Instance(s, c, r), message: Message) -> Instance(s, c, r) {
     Written(outcome, began_at:), Committing(from:, batch:, calls:) -> {
       // An effect can kill this process before the courier has the attempts. The
       // row must then become due, so the handover hears of it last.
-      let instance = written(instance, outcome, from, batch, calls)
+      let finish = fn() { written(instance, outcome, from, batch, calls) }
       case outcome, from.outbox.weight + batch.outbox.weight {
-        Ok(store.Committed), weight if weight > 0 ->
+        Ok(store.Committed), weight if weight > 0 -> {
+          count_pending(instance, batch.outbox)
+          let instance = finish()
           batch.waiting(batch, from, began_at)
           |> handover.committed(instance.host.handover, instance.claim.key, _)
-        _, _ -> Nil
+          instance
+        }
+        _, _ -> finish()
       }
-      instance
     }
     Verified(outcome), Committing(from:, batch:, calls:) ->
       case outcome {
@@ -309,6 +313,13 @@ fn loaded(
     store.Fenced(by_token:) -> Error(fenced(instance.claim.token, by_token))
     store.Locked -> Error(conflict())
   }
+  // The sends of a key that cannot run are pending too.
+  let _ = case snapshot, claimed {
+    Ok(snapshot), _ -> Ok(count_pending(instance, snapshot.outbox))
+    Error(_), store.Claimed(contents:, ..) ->
+      result.map(outbox.decode(contents.sends), count_pending(instance, _))
+    Error(failure), _ -> Error(failure)
+  }
   case snapshot {
     Error(failure) if claimed == store.Locked ->
       unloaded(note_conflict(instance), failure, doubt)
@@ -327,6 +338,11 @@ fn loaded(
       |> report_failing(snapshot)
     }
   }
+}
+
+fn count_pending(instance: Instance(s, c, r), pending: outbox.Outbox) -> Nil {
+  census.summarise(pending, instance.host.now())
+  |> courier.count(instance.host.courier, instance.claim.key, _)
 }
 
 // The attempts of a timer or send are soon too rare to show as recent failures.
@@ -607,9 +623,12 @@ fn perform(instance: Instance(s, c, r), effects: List(batch.Effect)) -> Nil {
         Ok(_) -> Nil
         Error(why) -> report_failure(instance, "an effect panicked: " <> why)
       }
-    batch.Deliver(to:, sends:) -> {
+    batch.ReportStore(text) ->
+      report.store_failed_commit(instance.host.kind, instance.claim.key, text)
+    batch.Deliver(to:, sends:, after:) -> {
       let from = #(instance.host.kind, instance.claim.key)
-      courier.post(instance.host.courier, to, protocol.Attempt(from, sends))
+      protocol.Attempt(from:, sends:, after:, backlog: 0)
+      |> courier.post(instance.host.courier, to, _)
     }
     batch.Stop -> {
       // This fails only if the entity is being stopped already.

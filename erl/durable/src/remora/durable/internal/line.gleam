@@ -8,7 +8,7 @@ import gleam/bool
 import gleam/dict.{type Dict}
 import gleam/int
 import gleam/list
-import gleam/option.{None, Some}
+import gleam/option.{type Option, None, Some}
 import gleam/result
 import remora/durable/internal/outbox
 import remora/durable/internal/protocol.{
@@ -21,13 +21,14 @@ pub opaque type Line {
     places: Dict(Address, Place),
     turns: Schedule(Address),
     last_turn: Int,
-    is_asking: Bool,
+    // The request in flight began then.
+    asked_at: Option(Int),
     // The next request may weigh so much. It follows what the receiver last took.
     room: Int,
     // So many senders have left, and have not yet committed their outcome.
     settling: Int,
-    // A send last arrived then.
-    moved_at: Int,
+    // The requests have taken so long since a send last arrived.
+    stalled_for: Int,
   )
 }
 
@@ -47,8 +48,8 @@ const settling_max = 250
 
 const room_max = 4000
 
-pub fn new(now: Int) -> Line {
-  Line(dict.new(), schedule.new(), 0, False, outbox.attempt_weight_max, 0, now)
+pub fn new() -> Line {
+  Line(dict.new(), schedule.new(), 0, None, outbox.attempt_weight_max, 0, 0)
 }
 
 /// A sender that is in the line already keeps its place.
@@ -75,14 +76,25 @@ fn leave(line: Line, sender: Address) -> Line {
   )
 }
 
+/// The first sender, if it is time for a request.
+pub fn next_sender(line: Line) -> Result(Address, Nil) {
+  use <- bool.guard(must_wait(line), Error(Nil))
+  use first <- result.map(list.first(front(line, 1)))
+  first.attempt.from
+}
+
+fn must_wait(line: Line) -> Bool {
+  line.asked_at != None || line.settling > settling_max
+}
+
 /// Begins the next request, if it is time for one.
-pub fn ask(line: Line) -> Result(#(Line, List(Attempt)), Nil) {
-  use <- bool.guard(line.is_asking || line.settling > settling_max, Error(Nil))
+pub fn ask(line: Line, now: Int) -> Result(#(Line, List(Attempt)), Nil) {
+  use <- bool.guard(must_wait(line), Error(Nil))
   case front(line, settling_max) {
     [] -> Error(Nil)
     [Place(attempt:, ..), ..rest] -> {
       let room = line.room - outbox.weigh_all(attempt.sends)
-      Ok(#(Line(..line, is_asking: True), [attempt, ..fitting(rest, room)]))
+      Ok(#(Line(..line, asked_at: Some(now)), [attempt, ..fitting(rest, room)]))
     }
   }
 }
@@ -105,7 +117,7 @@ fn fitting(places: List(Place), room: Int) -> List(Attempt) {
 
 /// Ends the request, and returns what its senders must be told. A deferred sender
 /// lets the others pass, since one of them may make the room that it waits for. It
-/// fails once the whole line stands still, as in a ring of full queues.
+/// fails once the whole line stands still, as among keys that multiply their sends.
 pub fn answered(
   line: Line,
   progress: List(Progress),
@@ -117,12 +129,12 @@ pub fn answered(
       list.take(one.attempt.sends, list.length(one.outcome.spent))
     })
   let room = int.min(outbox.attempt_weight_max + 2 * taken, room_max)
-  let moved_at = case taken > 0 {
-    True -> now
-    False -> line.moved_at
+  let stalled_for = case taken > 0 {
+    True -> 0
+    False -> line.stalled_for + now - option.unwrap(line.asked_at, now)
   }
-  let is_moving = now - moved_at < protocol.send_patience
-  let line = Line(..line, is_asking: False, room:, moved_at:)
+  let is_moving = stalled_for < protocol.send_patience
+  let line = Line(..line, asked_at: None, room:, stalled_for:)
   use #(line, ended), one <- list.fold(progress, #(line, []))
   let settle = fn(line: Line) {
     #(Line(..line, settling: line.settling + 1), [one, ..ended])
@@ -153,8 +165,13 @@ pub fn keep_only(line: Line, is_kept: fn(Address) -> Bool) -> Line {
   |> list.fold(line, leave)
 }
 
+/// Whether the receiver or a sender has a request of this line.
+pub fn is_active(line: Line) -> Bool {
+  line.asked_at != None || line.settling > 0
+}
+
 pub fn is_finished(line: Line) -> Bool {
-  dict.size(line.places) == 0 && !line.is_asking && line.settling == 0
+  dict.size(line.places) == 0 && !is_active(line)
 }
 
 /// How many senders wait, and how long the first has waited.

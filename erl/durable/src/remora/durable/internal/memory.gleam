@@ -114,7 +114,11 @@ fn commit(
   write: store.Write,
   now: Int,
 ) -> #(State, store.Written) {
-  let store.Tickets(issued:, received:, ..) = write.tickets
+  let store.Tickets(issued:, received:, settled:) = write.tickets
+  use <- bool.guard(!list.all(settled, is_spent(state, _)), #(
+    state,
+    store.Stale,
+  ))
   let spent = list.filter(received, is_spent(state, _))
   use <- bool.guard(spent != [], #(state, store.Spent(spent)))
   let #(rows, written) =

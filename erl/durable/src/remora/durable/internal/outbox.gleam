@@ -3,25 +3,34 @@
 //// A send commits with a ticket in the store, which the receiver's commit spends.
 //// Tickets never expire, so a send can be repeated at any time and takes effect
 //// once. Each attempt begins at the head of its queue, and the receiver stops at
-//// the first failure, which keeps the order.
+//// the first failure, which keeps the order. A store that loses commits moves that
+//// head back, so an attempt also names the send before it.
 
 import gleam/bit_array
 import gleam/bool
 import gleam/dict.{type Dict}
+import gleam/erlang/atom
 import gleam/int
 import gleam/list
 import gleam/option.{type Option, None, Some}
 import gleam/result
 import remora/codec.{type Codec}
 import remora/durable/internal/failure.{type Failure, Failure}
-import remora/durable/internal/protocol.{type Address, type Outcome, type Send}
+import remora/durable/internal/protocol.{
+  type Address, type Attempt, type Outcome, type Send,
+}
 import remora/durable/internal/store
 import remora/durable/internal/timers
 import remora/durable/internal/value
 
 /// This is a stored format. A send weighs one for each KiB that it begins.
 pub type Outbox {
-  Outbox(queues: Dict(Address, Queue), weight: Int)
+  Outbox(
+    queues: Dict(Address, Queue),
+    weight: Int,
+    /// The id of the send that was last at the head of a queue.
+    settled: Dict(Address, BitArray),
+  )
 }
 
 pub type Queue {
@@ -41,6 +50,9 @@ const queue_weight_max = 1000
 
 const weight_max = 10_000
 
+// Answers that are heavier than their sends end here, before a row is too large to write.
+const growing_weight_max = 50_000
+
 pub const attempt_weight_max = 250
 
 // The courier keeps an attempt until it ends, so this only guards against a fault.
@@ -49,35 +61,69 @@ const attempt_lifetime = 3_600_000
 /// One key must not flood the hosts of its receivers.
 pub const active_max = 500
 
-// An older attempt waits in a line, and must not hold up other receivers.
-const active_time = 3000
+/// An older attempt has a slow receiver, and must not hold up the others.
+pub const active_time = 3000
 
 /// There is no room for another send to this receiver, or to any.
 pub type Full {
   Full(receiver: Option(Address), limit: Failure)
 }
 
+/// The send that a step handles, and the attempt that has brought it.
+pub type Cause {
+  Cause(attempt: Attempt, send: Send, makes_one_send: Bool)
+}
+
 pub fn new() -> Outbox {
-  Outbox(dict.new(), 0)
+  Outbox(dict.new(), 0, dict.new())
 }
 
 fn fresh(now: Int) -> Queue {
   Queue([], 0, now, False, 0, "")
 }
 
-/// `cause` is the key whose send is being handled. Such a step has more room, and
-/// its answer has the most, or full queues could wait for each other for ever.
 pub fn add(
   outbox: Outbox,
   to: Address,
   send: Send,
-  cause: Option(Address),
+  cause: Option(Cause),
   now: Int,
 ) -> Result(Outbox, Full) {
   let queue = dict.get(outbox.queues, to) |> result.unwrap(fresh(now))
+  use Nil <- result.map(case is_exempt(outbox, send, cause) {
+    True -> Ok(Nil)
+    False -> check_room(outbox, to, queue, cause)
+  })
+  let sends = [send, ..queue.sends]
+  let queue = Queue(..queue, sends:, weight: queue.weight + weigh(send))
+  Outbox(..put(outbox, to, queue), weight: outbox.weight + weigh(send))
+}
+
+// A step that makes one send only moves a place in the backlog from its sender to
+// this key. The fullest key can therefore always deliver, so no set of keys waits
+// for itself. And no key gets more than an attempt fuller than its senders, so the
+// limits of calls still slow the callers.
+fn is_exempt(outbox: Outbox, send: Send, cause: Option(Cause)) -> Bool {
+  case cause {
+    Some(Cause(attempt:, send: taken, makes_one_send: True)) -> {
+      let is_bounded =
+        weigh(send) <= weigh(taken) || outbox.weight < growing_weight_max
+      is_bounded && outbox.weight < attempt.backlog + attempt_weight_max
+    }
+    _ -> False
+  }
+}
+
+// The step of a send has more room than a call, and its answer has the most.
+fn check_room(
+  outbox: Outbox,
+  to: Address,
+  queue: Queue,
+  cause: Option(Cause),
+) -> Result(Nil, Full) {
   let limit = case cause {
     None -> queue_weight_max
-    Some(sender) if sender != to -> 2 * queue_weight_max
+    Some(cause) if cause.attempt.from != to -> 2 * queue_weight_max
     Some(_) -> weight_max
   }
   let what = "the number of pending sends (one for each KiB)"
@@ -85,22 +131,13 @@ pub fn add(
     failure.check_limit(what, outbox.weight + 1, weight_max)
     |> result.map_error(Full(None, _)),
   )
-  use Nil <- result.map({
-    use full <- result.map_error(failure.check_limit(
-      what,
-      queue.weight + 1,
-      limit,
-    ))
-    let detail = "to " <> failure.about(to.0, to.1, full.detail)
-    Full(Some(to), Failure(..full, detail:))
-  })
-  let queue =
-    Queue(
-      ..queue,
-      sends: [send, ..queue.sends],
-      weight: queue.weight + weigh(send),
-    )
-  Outbox(dict.insert(outbox.queues, to, queue), outbox.weight + weigh(send))
+  use full <- result.map_error(failure.check_limit(
+    what,
+    queue.weight + 1,
+    limit,
+  ))
+  let detail = "to " <> failure.about(to.0, to.1, full.detail)
+  Full(Some(to), Failure(..full, detail:))
 }
 
 fn weigh(send: Send) -> Int {
@@ -114,7 +151,8 @@ pub fn weigh_all(sends: List(Send)) -> Int {
 /// The queues whose last attempt has failed. Waiting makes no room in them.
 pub fn failing(outbox: Outbox) -> Outbox {
   let queues = dict.filter(outbox.queues, fn(_, queue) { queue.failures > 0 })
-  Outbox(queues, dict.fold(queues, 0, fn(sum, _, queue) { sum + queue.weight }))
+  let weight = dict.fold(queues, 0, fn(sum, _, queue) { sum + queue.weight })
+  Outbox(..outbox, queues:, weight:)
 }
 
 /// The weight of the sends to one receiver, or to all.
@@ -143,11 +181,12 @@ fn age(queue: Queue, now: Int) -> Int {
   now - { queue.due - attempt_lifetime }
 }
 
-/// Begins the attempts that have been due longest, and returns the sends of each.
+/// Begins the attempts that have been due longest. Returns the receiver of each, its
+/// sends, and the id before them.
 pub fn dispatch(
   outbox: Outbox,
   now: Int,
-) -> #(Outbox, List(#(Address, List(Send)))) {
+) -> #(Outbox, List(#(Address, List(Send), Option(BitArray)))) {
   let #(due, later) =
     dict.to_list(outbox.queues)
     |> list.partition(fn(it) { { it.1 }.due <= now })
@@ -158,7 +197,8 @@ pub fn dispatch(
   use outbox, #(to, queue) <- list.map_fold(chosen, outbox)
   let begun = Queue(..queue, due: now + attempt_lifetime, is_in_flight: True)
   let sends = take(list.reverse(queue.sends), attempt_weight_max)
-  #(put(outbox, to, begun), #(to, sends))
+  let after = option.from_result(dict.get(outbox.settled, to))
+  #(put(outbox, to, begun), #(to, sends, after))
 }
 
 fn take(sends: List(Send), room: Int) -> List(Send) {
@@ -168,13 +208,13 @@ fn take(sends: List(Send), room: Int) -> List(Send) {
   }
 }
 
-/// Also returns a report, if the attempt has failed. An outcome may come late or
+/// Also returns the queue, if its attempt has failed. An outcome may come late or
 /// twice, so only one about the head of the queue ends the attempt in flight.
 pub fn settle(
   outbox: Outbox,
   outcome: Outcome,
   now: Int,
-) -> #(Outbox, Option(String)) {
+) -> #(Outbox, Option(Queue)) {
   let to = outcome.to
   let queue = dict.get(outbox.queues, to) |> result.unwrap(fresh(now))
   let spent = dict.from_list(list.map(outcome.spent, fn(id) { #(id, Nil) }))
@@ -184,20 +224,57 @@ pub fn settle(
   let outbox = Outbox(..outbox, weight: outbox.weight - queue.weight + weight)
   let keep = fn(queue) { put(outbox, to, Queue(..queue, sends:, weight:)) }
   case list.reverse(queue.sends) {
-    [head, ..] if sends != [] ->
+    [head, ..rest] if sends != [] ->
       case is_spent(head), outcome.failed {
-        True, _ -> #(keep(fresh(now)), None)
+        True, _ -> {
+          let last = last_in_a_row(head, rest, is_spent)
+          let settled = dict.insert(outbox.settled, to, last.id)
+          #(Outbox(..keep(fresh(now)), settled:), None)
+        }
         False, Some(#(id, problem)) if id == head.id && queue.is_in_flight -> {
           let due = now + timers.backoff(queue.failures)
           let failures = queue.failures + 1
           let queue =
             Queue(..queue, due:, is_in_flight: False, failures:, problem:)
-          #(keep(queue), Some(describe_problem(to, queue)))
+          #(keep(queue), Some(queue))
         }
         False, _ -> #(keep(queue), None)
       }
-    _ -> #(Outbox(..outbox, queues: dict.delete(outbox.queues, to)), None)
+    // A later send is lost with any commit before it, so it need not name one.
+    _ -> {
+      let queues = dict.delete(outbox.queues, to)
+      #(
+        Outbox(..outbox, queues:, settled: dict.delete(outbox.settled, to)),
+        None,
+      )
+    }
   }
+}
+
+fn last_in_a_row(
+  first: Send,
+  rest: List(Send),
+  is_spent: fn(Send) -> Bool,
+) -> Send {
+  case rest {
+    [] -> first
+    [next, ..rest] ->
+      case is_spent(next) {
+        True -> last_in_a_row(next, rest, is_spent)
+        False -> first
+      }
+  }
+}
+
+/// A new owner may bring a fix, and the receiver may get it a little later. So the
+/// failed sends are due, and their pauses begin again at the shortest.
+pub fn take_over(outbox: Outbox, now: Int) -> Outbox {
+  use outbox, to, queue <- dict.fold(failing(outbox).queues, outbox)
+  let due = case queue.is_in_flight {
+    True -> queue.due
+    False -> now
+  }
+  put(outbox, to, Queue(..queue, due:, failures: 0, problem: ""))
 }
 
 fn put(outbox: Outbox, to: Address, queue: Queue) -> Outbox {
@@ -248,12 +325,19 @@ pub fn describe_problem(to: Address, queue: Queue) -> String {
   <> failure.about(to.0, to.1, queue.problem)
 }
 
-/// The record is its own stored form, which saves a walk over all sends.
+/// This is the term of `stored`, without that codec's walk over all sends.
 pub fn encode(outbox: Outbox) -> store.Column(BitArray) {
-  case outbox.weight {
-    0 -> store.Clear
-    _ -> store.Put(value.term_to_bytes(outbox))
-  }
+  let Outbox(queues:, weight:, settled:) = outbox
+  use <- bool.guard(weight == 0, store.Clear)
+  let tag = atom.create("outbox")
+  store.Put(case dict.size(settled) {
+    0 -> value.term_to_bytes(#(tag, queues, weight))
+    _ -> {
+      let fields = dict.from_list([#("settled", settled)])
+      let optional = #(atom.create("$optional"), fields)
+      value.term_to_bytes(#(tag, queues, weight, optional))
+    }
+  })
 }
 
 /// The attempts in flight may have ended with the last owner, so they are due.
@@ -281,6 +365,12 @@ fn stored() -> Codec(Outbox) {
       use problem <- codec.field("problem", codec.string)
       codec.success(Queue(sends, weight, due, is_in_flight, failures, problem))
     })
-  let queues = codec.dict(codec.pair(codec.string, codec.string), queue)
-  codec.variants([codec.variant2(Outbox, queues, codec.int)])
+  let address = codec.pair(codec.string, codec.string)
+  let ids = codec.dict(address, bytes)
+  codec.record({
+    use queues <- codec.field("queues", codec.dict(address, queue))
+    use weight <- codec.field("weight", codec.int)
+    use settled <- codec.optional_field("settled", dict.new(), ids)
+    codec.success(Outbox(queues:, weight:, settled:))
+  })
 }

@@ -13,7 +13,7 @@ import remora/durable/internal/driver.{
   type Driver, Own, Supplied, insufficient_privilege, lock_not_available,
   undefined_function,
 }
-import remora/durable/internal/failure.{type Failure}
+import remora/durable/internal/failure.{type Failure, Failure}
 import remora/durable/internal/json.{type Json}
 import remora/durable/internal/store.{type Store}
 import remora/durable/internal/system
@@ -478,11 +478,11 @@ fn run(
 // may succeed, because a restore also removes the functions for a moment.
 fn to_failure(problem: driver.Problem) -> Failure {
   let #(why, sqlstate) = problem
-  let detail = "the database query failed: " <> string.slice(why, 0, 500)
-  failure.passing("store_failed", case sqlstate == undefined_function {
-    True -> other_schema <> "; " <> detail
-    False -> detail
-  })
+  let failure = failure.of_query(why)
+  case sqlstate == undefined_function {
+    True -> Failure(..failure, detail: other_schema <> "; " <> failure.detail)
+    False -> failure
+  }
 }
 
 fn parse_rows(

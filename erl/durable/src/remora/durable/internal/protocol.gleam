@@ -19,8 +19,8 @@ import remora/messaging.{type ReplyTo}
 
 /// `patience` is the time that the caller has left. Release 0.5 ignores `task`.
 ///
-/// A courier joins several attempts into one `Deliver`, and `senders` says how many
-/// of its sends each has. Release 0.6 ignores that, so it stops at the first failure
+/// A courier joins several attempts into one `Deliver`, and `senders` tells them
+/// apart again. Release 0.6 ignores that, so it stops at the first failure
 /// and answers only for the first send. It also ignores the further `outcomes` of a
 /// `Settle`, which reach it only after a move, and so after their attempts have ended.
 pub type Request {
@@ -29,16 +29,23 @@ pub type Request {
     patience: Int,
     caller: ReplyTo(Answer),
     task: Option(Task),
-    senders: List(#(Address, Int)),
+    senders: List(Sender),
     outcomes: List(Outcome),
   )
+}
+
+/// An attempt with the number of its sends. Release 0.7 has only the first two fields.
+pub type Sender {
+  Sender(from: Address, count: Int, after: Option(BitArray), backlog: Int)
 }
 
 pub type Task {
   /// It only starts the timers and sends that are due, as every task does.
   Wake
+  /// The key has a new owner. For release 0.7, this is a `Wake`.
+  TakeOver
   Handle(Command)
-  Deliver(from: Address, sends: List(Send))
+  Deliver(Attempt)
   Settle(Outcome)
   /// A command that has waited. This task never leaves its entity.
   Resume(command: Command, wait: Wait)
@@ -51,7 +58,14 @@ pub type Wait {
 
 /// The oldest sends of one key to one receiver.
 pub type Attempt {
-  Attempt(from: Address, sends: List(Send))
+  Attempt(
+    from: Address,
+    sends: List(Send),
+    /// The id of the send before these. They count only while its ticket is spent.
+    after: Option(BitArray),
+    /// The weight of all pending sends of the key.
+    backlog: Int,
+  )
 }
 
 /// Release 0.5 handles a query as a call.
@@ -110,10 +124,12 @@ pub fn route(kind: String) -> Route {
 pub fn tasks(request: Request) -> List(Task) {
   case request.command, request.task, request.senders {
     Some(command), _, _ -> [Handle(command)]
-    None, Some(Deliver(sends:, ..)), [_, ..] as senders -> {
+    None, Some(Deliver(joined)), [_, ..] as senders -> {
       let #(_, tasks) = {
-        use sends, #(from, count) <- list.map_fold(senders, sends)
-        #(list.drop(sends, count), Deliver(from, list.take(sends, count)))
+        use sends, sender <- list.map_fold(senders, joined.sends)
+        let Sender(from:, count:, after:, backlog:) = sender
+        let attempt = Attempt(from, list.take(sends, count), after, backlog)
+        #(list.drop(sends, count), Deliver(attempt))
       }
       tasks
     }
@@ -154,7 +170,7 @@ pub fn call(route: Route, key: String, task: Task, timeout: Int) -> Answer {
   let #(command, task) = case task {
     Wake -> #(None, None)
     Handle(command) | Resume(command:, ..) -> #(Some(command), None)
-    Deliver(..) | Settle(_) -> #(None, Some(task))
+    TakeOver | Deliver(_) | Settle(_) -> #(None, Some(task))
   }
   call_once(route, key, patience, Request(command, patience, _, task, [], []))
 }
@@ -164,15 +180,24 @@ pub fn wake(address: Address, timeout: Int) -> Answer {
 }
 
 /// Returns the answers to the attempts that the receiver has had time for, or
-/// nothing if its release does not tell them apart.
+/// nothing if its release does not tell them apart. `review` gets each failure, and
+/// decides whether the request is repeated.
 pub fn deliver(
   to: Address,
   attempts: List(Attempt),
+  review: fn(Failure) -> Failure,
 ) -> Result(Option(List(Answer)), Failure) {
-  let senders = list.map(attempts, fn(it) { #(it.from, list.length(it.sends)) })
-  let #(from, _) = result.unwrap(list.first(senders), #(to, 0))
-  let task = Deliver(from, list.flat_map(attempts, fn(it) { it.sends }))
-  use reply <- result.try(wait_for_turn(to, task, senders, []))
+  let senders = {
+    use Attempt(from:, sends:, after:, backlog:) <- list.map(attempts)
+    Sender(from:, count: list.length(sends), after:, backlog:)
+  }
+  let from = case attempts {
+    [first, ..] -> first.from
+    [] -> to
+  }
+  let sends = list.flat_map(attempts, fn(it) { it.sends })
+  let task = Deliver(Attempt(from:, sends:, after: None, backlog: 0))
+  use reply <- result.try(wait_for_turn(to, task, senders, [], review))
   use <- bool.guard(reply == <<>>, Ok(None))
   value.decode(value.Reply, codec.list(answer_codec()), value.message(reply))
   |> result.map(Some)
@@ -181,7 +206,8 @@ pub fn deliver(
 pub fn settle(sender: Address, outcomes: List(Outcome)) -> Answer {
   case outcomes {
     [] -> Ok(<<>>)
-    [first, ..others] -> wait_for_turn(sender, Settle(first), [], others)
+    [first, ..others] ->
+      wait_for_turn(sender, Settle(first), [], others, fn(failure) { failure })
   }
 }
 
@@ -189,18 +215,15 @@ pub fn settle(sender: Address, outcomes: List(Outcome)) -> Answer {
 fn wait_for_turn(
   address: Address,
   task: Task,
-  senders: List(#(Address, Int)),
+  senders: List(Sender),
   outcomes: List(Outcome),
+  review: fn(Failure) -> Failure,
 ) -> Answer {
   let route = route(address.0)
   let request = Request(None, send_patience, _, Some(task), senders, outcomes)
   use _ <- retry(system.monotonic() + store.redelivery, backoff_min, None)
-  case call_once(route, address.1, send_patience, request), task {
-    // One of the sends may be the cause, and would hold up the others.
-    Error(Failure(code: "exited", ..) as exit), Deliver(..) ->
-      Error(Failure(..exit, is_retryable: False))
-    answer, _ -> answer
-  }
+  call_once(route, address.1, send_patience, request)
+  |> result.map_error(review)
 }
 
 fn call_once(

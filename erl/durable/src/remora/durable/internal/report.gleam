@@ -1,6 +1,8 @@
 //// Tells remora of trouble, whatever the application's log settings are. remora
 //// logs and counts it, and shows it in `doctor` and `remora entities`.
 
+import gleam/option.{type Option}
+
 /// This counts as a failed start.
 @external(erlang, "remora_entity_report_ffi", "load_failed")
 pub fn load_failed(kind: String, key: String, text: String) -> Nil
@@ -33,6 +35,10 @@ pub type Backlog {
 @external(erlang, "remora_entity_report_ffi", "backlogs")
 pub fn backlogs(kind: String, backlogs: List(Backlog)) -> Nil
 
+/// The totals of this host. `oldest` is a time of the monotonic clock.
+@external(erlang, "remora_entity_report_ffi", "pending_sends")
+pub fn pending_sends(kind: String, count: Int, oldest: Option(Int)) -> Nil
+
 @external(erlang, "remora_entity_report_ffi", "store_answered")
 pub fn store_answered(kind: String) -> Nil
 
@@ -44,7 +50,7 @@ pub fn store_failed(kind: String, text: String) -> Nil
 @external(erlang, "remora_entity_report_ffi", "store_failed_load")
 pub fn store_failed_load(kind: String, key: String, text: String) -> Nil
 
-/// As `failed`, without a line in the log.
+/// This is no fault of the handler, and has no line in the log.
 @external(erlang, "remora_entity_report_ffi", "store_failed_commit")
 pub fn store_failed_commit(kind: String, key: String, text: String) -> Nil
 

@@ -102,8 +102,8 @@ pub type Write {
   )
 }
 
-/// The ids of the sends that a write makes, receives and forgets. It is stale if
-/// one that it forgets still has a ticket, as after a restore.
+/// The ids of the sends that a write makes, receives, and takes to be settled. It is
+/// stale if a settled one still has a ticket, as after a failover or a restore.
 pub type Tickets {
   Tickets(
     issued: List(BitArray),

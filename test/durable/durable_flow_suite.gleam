@@ -1,0 +1,340 @@
+//// A seeded simulation of the cores under backlogs, at the real limits. Callers fill
+//// keys that answer each other or pass sends on, while lines and outcomes take their
+//// turns in a random order.
+
+import durable_support.{new_id, numbers, pick, seed}
+import gleam/bool
+import gleam/dict.{type Dict}
+import gleam/int
+import gleam/list
+import gleam/option.{None, Some}
+import gleam/result
+import gleam/string
+import remora/codec
+import remora/durable
+import remora/durable/internal/batch
+import remora/durable/internal/line.{type Line, type Progress}
+import remora/durable/internal/outbox
+import remora/durable/internal/protocol.{
+  type Address, type Attempt, type Task, Attempt, Outcome,
+}
+import remora/durable/internal/store
+import remora/durable/internal/value
+import remora/durable/internal/window
+
+/// A step sends to each route's first key, which gets the rest of that route.
+type Note {
+  Note(routes: List(List(Address)), padding: String)
+}
+
+type World {
+  World(
+    keys: List(Address),
+    owners: Dict(Address, batch.Snapshot(Nil)),
+    lines: Dict(Address, Line),
+    untold: List(Progress),
+    now: Int,
+    scene: Scene,
+    arrived: Int,
+    refused_calls: Int,
+    fullest: Int,
+  )
+}
+
+type Scene {
+  Scene(
+    // The padding of a send weighs so much, and that of its answer.
+    weight: Int,
+    answer_weight: Int,
+    copies: Int,
+    // Release 0.7 does not tell a receiver the sender's backlog.
+    tells_backlog: Bool,
+    unreachable: List(Address),
+  )
+}
+
+const seeds = 12
+
+const limit = 10_000
+
+pub fn handlers_with_one_send_never_lock_up(_store: durable.Store) {
+  use number <- list.each(numbers(1, seeds))
+  let world = fill(seeded(number, tells_backlog: True)) |> drain
+  assert #(number, pending(world)) == #(number, 0)
+  assert world.refused_calls > 0
+  assert world.fullest < 2 * limit
+}
+
+pub fn a_locked_backlog_of_release_0_7_drains(_store: durable.Store) {
+  let locked =
+    list.map(numbers(1, seeds), fn(number) {
+      fill(seeded(number, tells_backlog: False)) |> drain
+    })
+    |> list.filter(fn(world) { pending(world) > 0 })
+  assert list.length(locked) >= seeds / 2
+  use old <- list.each(locked)
+  let scene = Scene(..old.scene, tells_backlog: True)
+  let world = World(..old, scene:, lines: dict.new())
+  let world = list.fold(world.keys, world, take_over) |> drain
+  assert pending(world) == 0
+  assert world.fullest < 2 * limit
+}
+
+pub fn heavier_answers_do_not_lock_up(_store: durable.Store) {
+  use number <- list.each(numbers(1, 3))
+  let world = seeded(number, tells_backlog: True)
+  let scene = Scene(..world.scene, answer_weight: 2 * world.scene.weight)
+  assert pending(drain(fill(World(..world, scene:)))) == 0
+}
+
+pub fn a_receiver_that_never_takes_a_send_stops_the_callers(_: durable.Store) {
+  use number <- list.each(numbers(1, 3))
+  let world = seeded(number, tells_backlog: True)
+  let scene = Scene(..world.scene, unreachable: list.take(world.keys, 1))
+  let world = World(..world, scene:) |> fill |> drain |> fill |> drain
+  assert world.refused_calls > 0
+  assert world.fullest < 2 * limit
+}
+
+pub fn handlers_that_multiply_sends_meet_the_limit(_store: durable.Store) {
+  use number <- list.each(numbers(1, 3))
+  let world = seeded(number, tells_backlog: True)
+  let world = World(..world, scene: Scene(..world.scene, copies: 3))
+  let world = drain(fill(world))
+  assert world.fullest < limit + world.scene.weight
+}
+
+pub fn a_window_is_fair_and_outlasts_silent_receivers(_store: durable.Store) {
+  let address = fn(number) { #("k", int.to_string(number)) }
+  let full = {
+    use all, number <- list.fold(numbers(1, 9000), window.new())
+    window.join(all, address(number), #("list", "long"))
+  }
+  let #(full, first) = window.admit(full, 0)
+  assert first == list.map(numbers(1, window.recent_max), address)
+  let full = window.join(full, #("k", "other"), #("list", "short"))
+  assert window.admit(full, outbox.active_time - 1).1 == []
+  let #(full, next) =
+    list.fold([1, 2], full, fn(all, it) { window.end(all, address(it)) })
+    |> window.admit(1)
+  assert list.contains(next, #("k", "other"))
+  let #(_, later) = {
+    use all, round <- list.map_fold(numbers(1, 20), full)
+    window.admit(all, round * outbox.active_time + 1)
+  }
+  let assert [second, ..] = later
+  assert list.length(second) == window.recent_max
+  assert list.length(list.flatten(later))
+    == window.in_flight_max - window.recent_max
+}
+
+fn seeded(number: Int, tells_backlog tells_backlog: Bool) -> World {
+  seed(number)
+  let keys =
+    list.map(numbers(1, pick([3, 4, 13, 15])), fn(it) {
+      #("k", int.to_string(it))
+    })
+  let weight = pick([40, 70, 100])
+  let assert Ok(empty) = load(None)
+  let owners = dict.from_list(list.map(keys, fn(key) { #(key, empty) }))
+  let scene = Scene(weight, weight, 1, tells_backlog, [])
+  World(keys, owners, dict.new(), [], 0, scene, 0, 0, 0)
+}
+
+fn load(sends: option.Option(BitArray)) {
+  let contents = store.Contents(None, None, sends)
+  batch.load(store.Version(1, 1, True), contents, codec.nil())
+}
+
+// The callers take all the room that the sends make.
+fn fill(world: World) -> World {
+  use world, _ <- list.fold(numbers(1, 40 * list.length(world.keys)), world)
+  case int.random(3), world.untold {
+    0, _ | _, [] ->
+      serve(call_until_refused(world, pick(world.keys)), pick(world.keys))
+    _, _ -> {
+      let one = pick(world.untold)
+      let untold = list.filter(world.untold, fn(it) { it != one })
+      tell(World(..world, untold:), one) |> call_until_refused(one.attempt.from)
+    }
+  }
+}
+
+fn call_until_refused(world: World, key: Address) -> World {
+  let after = list.fold(numbers(1, 4), world, fn(all, _) { call(all, key) })
+  case after.refused_calls - world.refused_calls {
+    4 -> after
+    _ -> call_until_refused(after, key)
+  }
+}
+
+fn call(world: World, key: Address) -> World {
+  let routes = {
+    use _ <- list.map(numbers(1, pick([1, 1, 5])))
+    let to = pick(list.filter(world.keys, fn(it) { it != key }))
+    case list.length(world.keys) > 4 || int.random(2) == 0 {
+      True -> [to, key, ..pick([[], [to]])]
+      False -> {
+        let second = next_in_ring(world, key)
+        let third = next_in_ring(world, second)
+        [second, third, next_in_ring(world, third)]
+      }
+    }
+  }
+  let bytes = value.term_to_bytes(Note(routes, ""))
+  let task = protocol.Handle(protocol.Command(new_id(), 1, bytes, False))
+  let #(world, batch) = run(world, key, [task])
+  case batch.answer_to(batch, task) {
+    Ok(Ok(_)) -> world
+    _ -> World(..world, refused_calls: world.refused_calls + 1)
+  }
+}
+
+fn next_in_ring(world: World, key: Address) -> Address {
+  let assert Ok(number) = int.parse(key.1)
+  #("k", int.to_string(number % list.length(world.keys) + 1))
+}
+
+// It ends when every line has turned twice without an arrival, although all pauses
+// have passed.
+fn drain(world: World) -> World {
+  let world = World(..world, now: world.now + store.pause_max)
+  let world =
+    list.fold(world.keys, world, fn(all, key) {
+      run(all, key, [protocol.Wake]).0
+    })
+  let after = {
+    use world, _ <- list.fold(numbers(1, 2 * list.length(world.keys)), world)
+    let world = list.fold(world.keys, world, serve)
+    list.fold(world.untold, World(..world, untold: []), tell)
+  }
+  case after.arrived > world.arrived {
+    True -> drain(after)
+    False -> after
+  }
+}
+
+fn serve(world: World, to: Address) -> World {
+  case line.ask(find(world, to), world.now) {
+    Error(Nil) -> world
+    Ok(#(asking, attempts)) -> {
+      let world = World(..world, lines: dict.insert(world.lines, to, asking))
+      let attempts = list.map(attempts, with_backlog(world, _))
+      let #(world, batch) = run(world, to, list.map(attempts, protocol.Deliver))
+      let now = world.now + pick([10, 100, 5000])
+      let progress = list.filter_map(attempts, judge(_, to, batch))
+      let #(line, ended) = line.answered(find(world, to), progress, now)
+      World(
+        ..world,
+        now:,
+        lines: dict.insert(world.lines, to, line),
+        untold: list.append(ended, world.untold),
+        arrived: world.arrived + list.length(batch.tickets.received),
+      )
+    }
+  }
+}
+
+fn with_backlog(world: World, attempt: Attempt) -> Attempt {
+  use <- bool.guard(!world.scene.tells_backlog, attempt)
+  Attempt(..attempt, backlog: owner(world, attempt.from).outbox.weight)
+}
+
+fn judge(
+  attempt: Attempt,
+  to: Address,
+  batch: batch.Batch(Nil),
+) -> Result(Progress, Nil) {
+  let assert [head, ..] as ids = list.map(attempt.sends, fn(send) { send.id })
+  let failed = Outcome(to, [], Some(#(head, "failed")))
+  use answer <- result.map(batch.answer_to(batch, protocol.Deliver(attempt)))
+  case answer {
+    Ok(_) -> {
+      let spent = list.filter(ids, list.contains(batch.tickets.received, _))
+      line.Ended(attempt, Outcome(to, spent, None))
+    }
+    Error(failure) if failure.is_retryable -> line.Deferred(attempt, failed)
+    Error(_) -> line.Ended(attempt, failed)
+  }
+}
+
+fn tell(world: World, one: Progress) -> World {
+  let to = one.outcome.to
+  let line = line.settled(find(world, to), one.attempt, True, world.now)
+  let world = World(..world, lines: dict.insert(world.lines, to, line))
+  run(world, one.attempt.from, [protocol.Settle(one.outcome)]).0
+}
+
+fn take_over(world: World, key: Address) -> World {
+  let assert Ok(loaded) = case outbox.encode(owner(world, key).outbox) {
+    store.Put(bytes) -> load(Some(bytes))
+    _ -> load(None)
+  }
+  let world = World(..world, owners: dict.insert(world.owners, key, loaded))
+  run(world, key, [protocol.TakeOver]).0
+}
+
+fn run(
+  world: World,
+  key: Address,
+  tasks: List(Task),
+) -> #(World, batch.Batch(Nil)) {
+  let from = owner(world, key)
+  let batch =
+    batch.run(rules(world.scene, key), from, tasks, world.now, fn(_) { True })
+  let owners =
+    dict.insert(world.owners, key, batch.to_snapshot(batch, from.version))
+  let fullest = int.max(world.fullest, batch.outbox.weight)
+  let world = {
+    use world, effect <- list.fold(batch.effects, world)
+    case effect {
+      batch.Deliver(to:, sends:, after:) -> {
+        let attempt = Attempt(from: key, sends:, after:, backlog: 0)
+        let line = line.join(find(world, to), attempt, world.now)
+        World(..world, lines: dict.insert(world.lines, to, line))
+      }
+      _ -> world
+    }
+  }
+  #(World(..world, owners:, fullest:), batch)
+}
+
+fn rules(scene: Scene, key: Address) -> batch.Rules(Nil, Note, Nil) {
+  let nothing = codec.nil()
+  use _, note: Note, _ <- batch.Rules(
+    nothing,
+    codec.unchecked(),
+    nothing,
+    new_id,
+    fn() { Nil },
+  )
+  assert !list.contains(scene.unreachable, key)
+  let #(weight, copies) = case note.padding {
+    "" -> #(scene.weight, 1)
+    _ -> #(scene.answer_weight, scene.copies)
+  }
+  let padding = string.repeat(string.repeat("x", 1024), weight - 1)
+  #(Nil, {
+    use route <- list.flat_map(note.routes)
+    case route {
+      [] -> []
+      [to, ..rest] -> {
+        let bytes = value.term_to_bytes(Note([rest], padding))
+        list.repeat(batch.Send(to, Ok(value.message(bytes))), copies)
+      }
+    }
+  })
+}
+
+fn owner(world: World, key: Address) -> batch.Snapshot(Nil) {
+  let assert Ok(snapshot) = dict.get(world.owners, key)
+  snapshot
+}
+
+fn find(world: World, to: Address) -> Line {
+  result.unwrap(dict.get(world.lines, to), line.new())
+}
+
+fn pending(world: World) -> Int {
+  dict.fold(world.owners, 0, fn(sum, _, it) { sum + it.outbox.weight })
+}
