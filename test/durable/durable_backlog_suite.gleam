@@ -142,7 +142,7 @@ pub fn a_kept_attempt_waits_for_the_sends_that_a_restore_undoes(query: Query) {
   restore()
   process.kill(second)
   await_state("b", "12")
-  await_state("a", "")
+  await(fn() { !support.shows("a", "; send ") })
 }
 
 // Returns what restores the backup.

@@ -104,6 +104,31 @@ pub fn handlers_that_multiply_sends_meet_the_limit(_store: durable.Store) {
   assert world.fullest < limit + world.scene.weight
 }
 
+pub fn a_slow_or_broken_receiver_keeps_its_limit(_store: durable.Store) {
+  let to = #("k", "receiver")
+  let send = protocol.Send(<<1>>, <<1>>, <<>>)
+  let of_full_key = Attempt(#("k", "sender"), [send], None, backlog: limit)
+  let add = fn(pending, now) {
+    outbox.add(
+      pending,
+      to,
+      send,
+      Some(outbox.Cause(of_full_key, send, True)),
+      now,
+    )
+  }
+  let assert Ok(full) =
+    list.try_fold(numbers(1, 2000), outbox.new(), fn(all, _) { add(all, 0) })
+  let #(asked, _) = outbox.dispatch(full, 0)
+  let assert Error(refusal) = add(asked, outbox.active_time - 1)
+  assert result.is_ok(add(asked, outbox.active_time))
+  let after = fn(why) {
+    outbox.settle(asked, Outcome(to, [], Some(#(send.id, why))), 0).0
+  }
+  assert result.is_ok(add(after(refusal.limit.detail), 0))
+  assert result.is_error(add(after("the handler panicked"), outbox.active_time))
+}
+
 pub fn a_window_is_fair_and_outlasts_silent_receivers(_store: durable.Store) {
   let address = fn(number) { #("k", int.to_string(number)) }
   let full = {
@@ -246,15 +271,16 @@ fn judge(
   batch: batch.Batch(Nil),
 ) -> Result(Progress, Nil) {
   let assert [head, ..] as ids = list.map(attempt.sends, fn(send) { send.id })
-  let failed = Outcome(to, [], Some(#(head, "failed")))
+  let failed = fn(why) { Outcome(to, [], Some(#(head, why))) }
   use answer <- result.map(batch.answer_to(batch, protocol.Deliver(attempt)))
   case answer {
     Ok(_) -> {
       let spent = list.filter(ids, list.contains(batch.tickets.received, _))
       line.Ended(attempt, Outcome(to, spent, None))
     }
-    Error(failure) if failure.is_retryable -> line.Deferred(attempt, failed)
-    Error(_) -> line.Ended(attempt, failed)
+    Error(failure) if failure.is_retryable ->
+      line.Deferred(attempt, failed(failure.detail))
+    Error(failure) -> line.Ended(attempt, failed(failure.detail))
   }
 }
 

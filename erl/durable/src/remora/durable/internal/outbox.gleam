@@ -14,6 +14,7 @@ import gleam/int
 import gleam/list
 import gleam/option.{type Option, None, Some}
 import gleam/result
+import gleam/string
 import remora/codec.{type Codec}
 import remora/durable/internal/failure.{type Failure, Failure}
 import remora/durable/internal/protocol.{
@@ -64,6 +65,11 @@ pub const active_max = 500
 /// An older attempt has a slow receiver, and must not hold up the others.
 pub const active_time = 3000
 
+// The error of a limit begins with one of these. A queue stores only that text.
+const limited = "the number of pending sends (one for each KiB)"
+
+const to_one = "to "
+
 /// There is no room for another send to this receiver, or to any.
 pub type Full {
   Full(receiver: Option(Address), limit: Failure)
@@ -90,13 +96,32 @@ pub fn add(
   now: Int,
 ) -> Result(Outbox, Full) {
   let queue = dict.get(outbox.queues, to) |> result.unwrap(fresh(now))
-  use Nil <- result.map(case is_exempt(outbox, send, cause) {
-    True -> Ok(Nil)
-    False -> check_room(outbox, to, queue, cause)
+  let is_exempt = is_exempt(outbox, send, cause)
+  use Nil <- result.try({
+    use <- bool.guard(is_exempt, Ok(Nil))
+    failure.check_limit(limited, outbox.weight + 1, weight_max)
+    |> result.map_error(Full(None, _))
+  })
+  use Nil <- result.map({
+    use <- bool.guard(is_exempt && may_wait_for_room(queue, now), Ok(Nil))
+    failure.check_limit(limited, queue.weight + 1, queue_limit(to, cause))
+    |> result.map_error(fn(full) {
+      let detail = to_one <> failure.about(to.0, to.1, full.detail)
+      Full(Some(to), Failure(..full, detail:))
+    })
   })
   let sends = [send, ..queue.sends]
   let queue = Queue(..queue, sends:, weight: queue.weight + weigh(send))
   Outbox(..put(outbox, to, queue), weight: outbox.weight + weigh(send))
+}
+
+// The step of a send has more room than a call, and its answer has the most.
+fn queue_limit(to: Address, cause: Option(Cause)) -> Int {
+  case cause {
+    None -> queue_weight_max
+    Some(cause) if cause.attempt.from != to -> 2 * queue_weight_max
+    Some(_) -> weight_max
+  }
 }
 
 // A step that makes one send only moves a place in the backlog from its sender to
@@ -114,30 +139,13 @@ fn is_exempt(outbox: Outbox, send: Send, cause: Option(Cause)) -> Bool {
   }
 }
 
-// The step of a send has more room than a call, and its answer has the most.
-fn check_room(
-  outbox: Outbox,
-  to: Address,
-  queue: Queue,
-  cause: Option(Cause),
-) -> Result(Nil, Full) {
-  let limit = case cause {
-    None -> queue_weight_max
-    Some(cause) if cause.attempt.from != to -> 2 * queue_weight_max
-    Some(_) -> weight_max
+// Any other queue is in no cycle of full keys. It keeps its limit, so that a slow or
+// broken receiver does not take the room of the others.
+fn may_wait_for_room(queue: Queue, now: Int) -> Bool {
+  case queue.failures {
+    0 -> queue.is_in_flight && !is_active(queue, now)
+    _ -> list.any([limited, to_one], string.starts_with(queue.problem, _))
   }
-  let what = "the number of pending sends (one for each KiB)"
-  use Nil <- result.try(
-    failure.check_limit(what, outbox.weight + 1, weight_max)
-    |> result.map_error(Full(None, _)),
-  )
-  use full <- result.map_error(failure.check_limit(
-    what,
-    queue.weight + 1,
-    limit,
-  ))
-  let detail = "to " <> failure.about(to.0, to.1, full.detail)
-  Full(Some(to), Failure(..full, detail:))
 }
 
 fn weigh(send: Send) -> Int {
