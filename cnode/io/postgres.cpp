@@ -2,6 +2,7 @@
 
 #include "io/clock.hpp"
 #include "io/postgres_login.hpp"
+#include "io/postgres_room.hpp"
 
 #include <boost/asio/post.hpp>
 
@@ -23,9 +24,10 @@ constexpr auto review_period = std::chrono::seconds(2);
 constexpr auto wait_before_login = std::chrono::milliseconds(50);
 constexpr auto pause_after_refusal = std::chrono::seconds(1);
 constexpr auto silence_step = std::chrono::seconds(1);
-// Firewalls forget idle connections. The last one outlasts the pause between two renewals of a lease.
-constexpr auto spare_idle_max = std::chrono::seconds(4);
-constexpr auto last_idle_max = std::chrono::seconds(30);
+// A connection is spare if the load needs fewer, or after this long. The last outlasts the pause between two renewals of a lease.
+constexpr auto spare_after = std::chrono::seconds(4);
+constexpr auto last_spare_after = std::chrono::seconds(30);
+constexpr auto spare_idle_max = std::chrono::seconds(70); // Bursts can be a minute apart.
 
 // How many connections the statements of this period or the last would keep busy for a third of the time.
 class connection_demand {
@@ -57,7 +59,8 @@ struct sql_job {
 struct pooled_session {
   postgres_session connection;
   base::time_point opened_at;
-  std::optional<base::time_point> used_at{};
+  base::time_point used_at = opened_at;
+  base::time_point heard_at = opened_at; // This also counts the pool's own question.
 };
 
 asio::awaitable<void> wait_until_late(postgres_connection& connection, sql_job const& job) {
@@ -68,6 +71,17 @@ asio::awaitable<void> wait_until_late(postgres_connection& connection, sql_job c
     if (auto const [cancelled] = co_await timer.async_wait(as_result); cancelled) co_return;
     if (is_extended && connection.has_moved()) until = now() + job.statement.timeout;
   }
+}
+
+// The result is empty if the job is late.
+asio::awaitable<std::optional<sql_result>> run_in_time(pooled_session& session, sql_job const& job) {
+  using namespace asio::experimental::awaitable_operators;
+  auto asking = session.connection->run(job.statement);
+  auto watching = wait_until_late(*session.connection, job);
+  auto first = co_await (std::move(asking) || std::move(watching));
+  session.heard_at = now();
+  auto* const result = std::get_if<sql_result>(&first);
+  co_return result != nullptr ? std::optional(std::move(*result)) : std::nullopt;
 }
 
 } // namespace
@@ -86,10 +100,13 @@ private:
   void fail_late_jobs();
   void start_jobs();
   asio::awaitable<void> run(sql_job job, pooled_session session);
+  void put_back(pooled_session session);
   void start_logins();
   asio::awaitable<void> log_in(std::shared_ptr<postgres_login> login);
   std::size_t awaited_logins() const;
-  void close_unneeded();
+  void review();
+  void review_spares();
+  asio::awaitable<void> keep_if_room(pooled_session spare);
   void wake_at(base::time_point at);
   void spawn(asio::awaitable<void> work);
 
@@ -102,7 +119,10 @@ private:
   std::vector<std::shared_ptr<postgres_login>> logins_;
   std::shared_ptr<postgres_login> last_login_;
   slow_postgres_hosts slow_hosts_;
+  login_limit login_limit_;
   connection_demand demand_;
+  postgres_room room_;
+  base::time_point crowded_until_;
   base::time_point next_login_at_;
   base::time_point next_review_at_;
   base::time_point wakes_at_ = base::time_point::max();
@@ -113,7 +133,7 @@ private:
 void postgres_pool::state::add(sql_job job) {
   if (!url_) return fail(std::move(job), url_.error());
   if (job.statement.needs_new_connection)
-    std::erase_if(idle_, [](auto const& one) { return one.used_at.has_value(); });
+    std::erase_if(idle_, [](auto const& one) { return one.heard_at != one.opened_at; });
   waiting_.push_back(std::move(job));
   advance();
 }
@@ -128,8 +148,9 @@ void postgres_pool::state::advance() {
   start_jobs();
   // Statements that wait for a database that is away say nothing about the load.
   demand_.set(running_ == 0 ? 0 : running_ + waiting_.size(), now());
-  close_unneeded();
+  review();
   start_logins();
+  if (waiting_.empty()) login_limit_.end_overdue_repeats(now());
   if (!is_closed_ || !waiting_.empty()) return;
   idle_.clear();
   for (auto const& login : logins_) login->give_up();
@@ -168,23 +189,23 @@ void postgres_pool::state::start_jobs() {
 }
 
 asio::awaitable<void> postgres_pool::state::run(sql_job job, pooled_session session) {
-  using namespace asio::experimental::awaitable_operators;
-  auto asking = session.connection->run(job.statement);
-  auto watching = wait_until_late(*session.connection, job);
-  auto first = co_await (std::move(asking) || std::move(watching));
-  auto* const result = std::get_if<sql_result>(&first);
+  auto result = co_await run_in_time(session, job);
   --running_;
   session.used_at = now();
-  auto const place =
-      std::ranges::find_if(idle_, [&](auto const& one) { return one.opened_at < session.opened_at; });
-  if (result != nullptr && session.connection->is_reusable())
-    idle_.insert(place, std::move(session));
+  if (result && session.connection->is_reusable())
+    put_back(std::move(session));
   else
     idle_.clear();
-  if (result != nullptr)
+  if (result)
     job.done(std::move(*result));
   else
     fail(std::move(job), "the database did not answer in time");
+}
+
+void postgres_pool::state::put_back(pooled_session session) {
+  auto const place =
+      std::ranges::find_if(idle_, [&](auto const& one) { return one.opened_at < session.opened_at; });
+  idle_.insert(place, std::move(session));
 }
 
 // A busy connection is usually free again sooner than a login ends.
@@ -195,7 +216,8 @@ void postgres_pool::state::start_logins() {
     auto const open = running_ + begun;
     auto const wanted_at = open < demand_.connections() ? job.arrived_at : job.arrived_at + wait_before_login;
     if (auto const at = std::max(wanted_at, next_login_at_); open > 0 && now() < at) return wake_at(at);
-    last_login_ = std::make_shared<postgres_login>(context_, *url_, slow_hosts_, job.deadline());
+    last_login_ =
+        std::make_shared<postgres_login>(context_, *url_, slow_hosts_, login_limit_, job.deadline());
     logins_.push_back(last_login_);
     spawn(log_in(last_login_));
   }
@@ -211,6 +233,8 @@ asio::awaitable<void> postgres_pool::state::log_in(std::shared_ptr<postgres_logi
   } else if (now() < login->wanted_by()) {
     last_login_ = login;
     next_login_at_ = now() + pause_after_refusal;
+    // The server works, so this is a limit, and it may be one that it does not show.
+    if (running_ + idle_.size() > 0) crowded_until_ = now() + spare_idle_max;
     if (running_ + awaited_logins() == 0)
       for (auto& job : std::exchange(waiting_, {})) fail(std::move(job), login->problems());
   }
@@ -222,18 +246,45 @@ std::size_t postgres_pool::state::awaited_logins() const {
   return static_cast<std::size_t>(std::ranges::count_if(logins_, is_awaited));
 }
 
-void postgres_pool::state::close_unneeded() {
+void postgres_pool::state::review() {
   if (now() >= next_review_at_) {
     next_review_at_ = now() + review_period;
     demand_.begin_period();
-    for (; !idle_.empty(); idle_.pop_front()) {
-      auto const open = running_ + idle_.size();
-      auto const idle_max = open == 1 ? last_idle_max : spare_idle_max;
-      auto const since = idle_.front().used_at.value_or(idle_.front().opened_at);
-      if (open <= demand_.connections() && now() - since < idle_max) break;
-    }
+    review_spares();
   }
   if (running_ + idle_.size() + waiting_.size() > 0) wake_at(next_review_at_);
+}
+
+void postgres_pool::state::review_spares() {
+  std::erase_if(idle_, [](auto const& one) {
+    return now() - one.used_at >= spare_idle_max || !one.connection->is_reusable();
+  });
+  auto needed = idle_.begin();
+  for (auto open = running_ + idle_.size(); needed != idle_.end(); ++needed, --open)
+    if (open <= demand_.connections() &&
+        now() - needed->used_at < (open == 1 ? last_spare_after : spare_after))
+      break;
+  if (now() < crowded_until_) {
+    idle_.erase(idle_.begin(), needed);
+  } else if (needed != idle_.begin()) {
+    // The spares take turns, because firewalls forget silent connections.
+    auto const next = std::ranges::min_element(idle_.begin(), needed, {}, &pooled_session::heard_at);
+    ++running_;
+    auto work = keep_if_room(std::move(*next));
+    idle_.erase(next);
+    spawn(std::move(work));
+  }
+}
+
+// Without room or an answer, only this one closes, and the next spare is asked at once.
+asio::awaitable<void> postgres_pool::state::keep_if_room(pooled_session spare) {
+  sql_job const job{.statement = postgres_room::question(), .done = {}, .arrived_at = now()};
+  auto const answer = co_await run_in_time(spare, job);
+  --running_;
+  if (answer && room_.has_room(*spare.connection, *answer))
+    put_back(std::move(spare));
+  else
+    review_spares();
 }
 
 void postgres_pool::state::wake_at(base::time_point at) {

@@ -4,8 +4,8 @@
 // the idle ones, because they lead to the same server. The next statement looks the hosts up again, and logs in at the first
 // that takes writes. Nothing is repeated here: after an error that is not the server's, a statement may have committed.
 //
-// A small hosted plan has few connections for all nodes and their leases. So the pool keeps only what its recent load has needed,
-// and a statement takes whichever connection is free first. While one works, a refused login fails no statement.
+// A small hosted plan has few connections for all nodes and their leases. So the pool keeps spare ones for the next burst only
+// while the server has room. A statement takes whichever is free first, and while one works, a refused login fails no statement.
 #pragma once
 
 #include "hosts/sql.hpp"

@@ -31,17 +31,35 @@ struct borrowed_socket {
 
 } // namespace
 
-postgres_connection::~postgres_connection() { os::libpq().PQfinish(handle_); }
+// A step of the login may still run when the connection is destroyed.
+struct postgres_connection::shared_handle {
+  pg_conn* handle = nullptr;
+  PostgresPollingStatusType step = PGRES_POLLING_WRITING;
+};
+
+postgres_connection::postgres_connection(asio::io_context& context)
+    : thread_(asio::use_service<postgres_thread>(context)), shared_(std::make_shared<shared_handle>()) {}
+
+postgres_connection::~postgres_connection() {
+  thread_.post([shared = shared_] { os::libpq().PQfinish(shared->handle); });
+}
 
 asio::awaitable<hosts::sql_result> postgres_connection::log_in(std::string connection_string) {
   auto const& pq = os::libpq();
-  handle_ = pq.PQconnectStart(connection_string.c_str());
+  auto starting = thread_.run([shared = shared_, text = std::move(connection_string)] {
+    shared->handle = os::libpq().PQconnectStart(text.c_str());
+  });
+  co_await std::move(starting);
+  handle_ = shared_->handle;
   if (pq.PQstatus(handle_) == CONNECTION_BAD) co_return failure();
   auto const ignore_notice = [](void*, char const*) {};
   pq.PQsetNoticeProcessor(handle_, ignore_notice, nullptr);
-  for (auto step = PGRES_POLLING_WRITING; step != PGRES_POLLING_OK; step = pq.PQconnectPoll(handle_)) {
+  for (auto step = shared_->step; step != PGRES_POLLING_OK; step = shared_->step) {
     if (step == PGRES_POLLING_FAILED) co_return failure();
     co_await wait_until_ready(step == PGRES_POLLING_READING, step != PGRES_POLLING_READING);
+    auto polling =
+        thread_.run([shared = shared_] { shared->step = os::libpq().PQconnectPoll(shared->handle); });
+    co_await std::move(polling);
   }
   if (pq.PQsetnonblocking(handle_, 1) != 0) co_return failure();
   co_return hosts::sql_result();
@@ -90,6 +108,10 @@ bool postgres_connection::has_moved() {
   int const before = std::exchange(unacknowledged_, 0);
   ::ioctl(os::libpq().PQsocket(handle_), TIOCOUTQ, &unacknowledged_);
   return std::exchange(was_ready_, false) || unacknowledged_ < before;
+}
+
+std::string postgres_connection::announced_backend() const {
+  return std::to_string(os::libpq().PQbackendPID(handle_));
 }
 
 asio::awaitable<void> postgres_connection::wait_until_ready(bool reads, bool writes) {

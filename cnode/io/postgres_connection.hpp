@@ -3,7 +3,9 @@
 
 #include "hosts/sql.hpp"
 #include "io/asio.hpp"
+#include "io/postgres_thread.hpp"
 
+#include <memory>
 #include <string>
 
 struct pg_conn;
@@ -13,7 +15,7 @@ namespace remora::io {
 
 class postgres_connection {
 public:
-  postgres_connection() = default;
+  explicit postgres_connection(asio::io_context& context);
   postgres_connection(postgres_connection const&) = delete;
   postgres_connection& operator=(postgres_connection const&) = delete;
   ~postgres_connection();
@@ -27,13 +29,21 @@ public:
   // Whether data has arrived, or the server has acknowledged some, since the statement began or this was last asked.
   bool has_moved();
 
+  // The pid that the server gave at the login. A pooler makes one up.
+  std::string announced_backend() const;
+  std::string first_backend; // The pid of the backend that ran the first statement.
+
 private:
+  struct shared_handle;
+
   asio::awaitable<void> wait_until_ready(bool reads, bool writes);
   bool send(hosts::sql_statement const& statement);
   bool has_decrypted_input() const;
   void add(pg_result const* part, hosts::sql_result& to);
   hosts::sql_result failure() const;
 
+  postgres_thread& thread_;
+  std::shared_ptr<shared_handle> shared_;
   pg_conn* handle_ = nullptr;
   bool is_read_only_ = false;
   bool was_ready_ = false;

@@ -13,7 +13,7 @@
   EACH(PQgetResult) EACH(PQgetisnull) EACH(PQgetvalue) EACH(PQisBusy) EACH(PQnfields) EACH(PQntuples) \
   EACH(PQping) EACH(PQresultErrorField) EACH(PQresultErrorMessage) EACH(PQresultStatus) EACH(PQsendQuery) \
   EACH(PQsendQueryParams) EACH(PQsetNoticeProcessor) EACH(PQsetnonblocking) EACH(PQsocket) EACH(PQsslStruct) \
-  EACH(PQstatus) EACH(PQlibVersion) EACH(PQtransactionStatus)
+  EACH(PQstatus) EACH(PQbackendPID) EACH(PQlibVersion) EACH(PQtransactionStatus)
 // clang-format on
 
 namespace remora::os {

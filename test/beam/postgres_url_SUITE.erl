@@ -20,7 +20,9 @@ end_per_suite(Config) -> remora_ct:stop_suite(Config).
 cases() ->
     [urls_reach_the_server, failures_have_the_reason, bad_urls_are_refused, statements,
      mistakes_are_named, system_roots_verify, a_url_without_tls_needs_no_roots,
-     errors_have_their_sqlstate, a_small_plan_is_shared,
+     errors_have_their_sqlstate, a_small_plan_is_shared, spares_wait_for_the_next_burst,
+     spares_leave_room, a_silent_spare_closes_alone,
+     a_login_stalls_no_statement, logins_have_one_limit,
      slow_links_work, connections_are_replaced, migrations_repeat, only_a_new_lease_is_released,
      a_schema_of_their_own, the_companion_releases, settings_of_the_program, statements_do_not_pile_up,
      commits_as_configured, an_outage_logs_little, a_follower_reports_its_failures].
@@ -28,7 +30,9 @@ cases() ->
 init_per_group(Group, Config) ->
     case remora_ct:start_group(Group, Config, shim_ct:peers(?MODULE, 1)) of
         {skip, _} = Skip -> Skip;
-        Started -> [{db, postgres_server:create()} | Started]
+        Started ->
+            Db = postgres_server:create(),
+            [{db, Db#{pooled => postgres_server:start_pooler(Db)}} | Started]
     end.
 
 end_per_group(_, Config) ->
@@ -38,20 +42,20 @@ end_per_group(_, Config) ->
 init_per_testcase(_, Config) ->
     sql(db(Config), "SET client_min_messages = error; DROP SCHEMA public CASCADE; "
                     "CREATE SCHEMA public AUTHORIZATION app; ALTER ROLE app RESET ALL; "
-                    "ALTER ROLE app CONNECTION LIMIT -1"),
+                    "ALTER ROLE app CONNECTION LIMIT -1; ALTER DATABASE postgres CONNECTION LIMIT -1"),
     Config.
 
 end_per_testcase(_, Config) ->
-    _ = [gen_server:stop(Pid, shutdown, ?WAIT) || Pid <- [whereis(remora_postgres)], is_pid(Pid)],
+    stop_program(),
     catch shim_ct:stop(peer(1, Config)).
 
 %% ---- Statements, from this VM, which has no name ------------------------------------------------
 
 urls_reach_the_server(Config) ->
-    #{url := Verified, dir := Dir} = Db = db(Config),
+    #{url := Verified, pooled := Pooled, dir := Dir} = Db = db(Config),
     {ok, Listener} = gen_tcp:listen(0, [{ip, {127, 0, 0, 1}}]),
     {ok, Silent} = inet:port(Listener),
-    Urls = [Verified, Verified ++ "\r\n", postgres_server:start_pooler(Db),
+    Urls = [Verified, Verified ++ "\r\n", Pooled,
             "postgresql://app:PASSWORD@[::1]:PORT/postgres?sslmode=disable",
             "postgres://%61pp:PASSWORD@/postgres?port=PORT&host=" ++ Dir,
             "postgres://app:PASSWORD@db.invalid:PORT/postgres?hostaddr=127.0.0.1",
@@ -168,31 +172,103 @@ errors_have_their_sqlstate(Config) ->
 %% its few statements always come together.
 a_small_plan_is_shared(Config) ->
     #{url := Url} = Db = db(Config),
-    Sessions = fun() -> sql(Db, "SELECT count(*) FROM pg_stat_activity WHERE usename = 'app'") end,
-    Together = fun(Count, Sql) ->
-                   lists:usort(at_once(fun(_) -> query(Url, Sql) end, lists:seq(1, Count)))
-               end,
-    sql(Db, "ALTER ROLE app CONNECTION LIMIT 4; "
-            "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE usename = 'app'"),
+    limit_sessions(Db, "ROLE app", 4),
     {ok, _} = query(Url, "SELECT 1"),
     wait_until(fun() ->
-                   ?assertEqual([{ok, [<<"1">>]}], Together(8, "SELECT 1 FROM pg_sleep(0.2)")),
-                   Sessions() =/= "1"
+                   ?assertEqual([{ok, [<<"1">>]}], together(Url, 8, "SELECT 1 FROM pg_sleep(0.2)")),
+                   sessions(Db) =/= 1
                end, ?WAIT),
-    wait_until(fun() -> [{ok, _}] = Together(4, "SELECT 1"), Sessions() =:= "1" end, ?WAIT).
+    wait_until(fun() -> [{ok, _}] = together(Url, 4, "SELECT 1"), sessions(Db) =:= 1 end, ?WAIT).
+
+%% The pause is longer than a connection takes to count as spare. Behind the pooler, the first few
+%% may close before one of them proves the mode.
+spares_wait_for_the_next_burst(Config) ->
+    #{url := Url, pooled := Pooled} = db(Config),
+    [burst(One) || One <- [Url, Pooled]],
+    timer:sleep(8_000),
+    ?assertEqual(10, sockets_to(Url)),
+    ?assert(sockets_to(Pooled) > 2).
+
+%% Nine connections and a lease's would fill the plan without any refusal. Each wait is shorter than
+%% a spare connection lasts where there is room.
+spares_leave_room(Config) ->
+    #{url := Url, pooled := Pooled} = Db = db(Config),
+    [begin
+         limit_sessions(Db, Limited, 10),
+         wait_until(fun() -> together(Url, 9, "SELECT 1 FROM pg_sleep(0.2)"), sessions(Db) >= 9 end, ?WAIT),
+         wait_until(fun() -> sessions(Db) < 5 end, ?WAIT),
+         stop_program(),
+         limit_sessions(Db, Limited, -1)
+     end || Limited <- ["ROLE app", "DATABASE postgres"]],
+    %% Neither a pooler in session mode nor a proxy shows its limit. This proxy takes three connections.
+    Count = atomics:new(1, []),
+    Proxied = through([#{delay => fun() -> atomics:add_get(Count, 1, 1) =< 3 orelse exit(normal), 0 end}], Db),
+    burst(string:replace(Pooled, "/postgres?", "/session?")),
+    await_answer(Proxied),
+    wait_until(fun() -> together(Proxied, 9, "SELECT 1 FROM pg_sleep(0.2)"), atomics:get(Count, 1) > 3 end, ?WAIT),
+    wait_until(fun() -> sockets_to(Pooled) =< 1 andalso sockets_to(Proxied) =< 1 end, ?WAIT).
+
+a_silent_spare_closes_alone(Config) ->
+    #{url := Url} = db(Config),
+    Backend = "SELECT pg_backend_pid()",
+    First = query(Url, Backend),
+    Others = fun() -> together(Url, 2, Backend ++ " FROM pg_sleep(0.5)") -- [First] end,
+    [{ok, [Spare]}] = wait_until(fun() -> Found = Others(), Found =/= [] andalso Found end, ?WAIT),
+    [] = os:cmd("kill -STOP " ++ binary_to_list(Spare)),
+    try
+        wait_until(fun() -> ?assertEqual(First, query(Url, Backend)), sockets_to(Url) =:= 1 end, ?WAIT),
+        ?assertEqual(First, query(Url, Backend))
+    after
+        os:cmd("kill -CONT " ++ binary_to_list(Spare))
+    end.
+
+%% A pipe in place of the roots holds a login for as long as the case likes.
+a_login_stalls_no_statement(Config) ->
+    #{dir := Dir} = Db = db(Config),
+    Shell = fun(Command) -> "" = os:cmd(["cd ", Dir, " && ", Command]) end,
+    Url = filled(["postgres://app:PASSWORD@localhost:PORT/postgres?sslmode=verify-full&sslrootcert=", Dir, "/link"], Db),
+    Shell("mkfifo pipe && ln -s server.crt link"),
+    {ok, _} = query(Url, "SELECT 1"),
+    Shell("ln -sf pipe link"),
+    Burst = erpc:send_request(node(), fun() -> together(Url, 3, "SELECT 1 FROM pg_sleep(0.3)") end),
+    {ok, Pipe} = file:open(Dir ++ "/pipe", [write, raw]),
+    ?assertEqual([{ok, [<<"1">>]}], erpc:receive_response(Burst)),
+    Program = program(),
+    stop_program(),
+    Shell("ln -sf server.crt link"),
+    ok = file:close(Pipe),
+    shim_ct:gone(#{os_pid => Program}).
+
+%% Each URL has a pool. The servers come back slow, and no statement waits for as long as a login takes.
+logins_have_one_limit(Config) ->
+    Db = db(Config),
+    Table = ets:new(link, []),
+    ets:insert(Table, {delay, infinity}),
+    Link = #{delay => fun() -> ets:lookup_element(Table, delay, 2) end},
+    Urls = [through(lists:duplicate(Count, Link), Db) || Count <- [1, 30]],
+    ok = remora_postgres:check(fun() -> hd(Urls) end),
+    Hasty = fun(Url) ->
+                Ask = fun(Ms) -> gen_server:call(remora_postgres, {fun() -> Url end, {<<"SELECT 1">>, [], Ms}}, ?WAIT) end,
+                lists:member({ok, [<<"1">>]}, at_once(Ask, lists:seq(5, 100, 5)))
+            end,
+    at_once(fun(Url) ->
+                [false = Hasty(Url) || _ <- lists:seq(1, 20)],
+                %% An attempt that has been ended may take a moment to close.
+                wait_until(fun() -> false = Hasty(Url), sockets_to(Url) =< 10 end, 5_000)
+            end, Urls),
+    ets:insert(Table, {delay, 3_000}),
+    at_once(fun(Url) -> wait_until(fun() -> Hasty(Url) end, ?WAIT) end, Urls).
 
 slow_links_work(Config) ->
-    #{port := Port} = Db = db(Config),
-    Through = fun(Links) ->
-                  Hosts = [["127.0.0.1:", integer_to_list(slow_proxy:start(Port, How))] || How <- Links],
-                  filled(["postgres://app:PASSWORD@", lists:join(",", Hosts), "/postgres"], Db)
-              end,
+    Db = db(Config),
     Slow = #{delay => 3_000},
-    Logins = [Through([Slow, Slow, Slow]), Through([#{delay => ?WAIT}, Slow, Slow])],
-    at_once(fun(Url) -> wait_until(fun() -> query(Url, "SELECT 1") =:= {ok, [<<"1">>]} end, ?WAIT) end,
-            Logins),
+    Silent = #{delay => infinity},
+    Logins = [through(Links, Db) || Links <- [[Slow, Slow, Slow], [Silent, Slow, Slow], lists:duplicate(30, Slow),
+                                              lists:duplicate(12, Silent) ++ [Slow],
+                                              lists:duplicate(30, #{delay => 8_000})]],
+    at_once(fun await_answer/1, Logins),
     %% Each takes longer than a statement may be silent.
-    Narrow = Through([#{rate => 200}]),
+    Narrow = through([#{rate => 200}], Db),
     Large = binary:copy(<<"x">>, 1_800_000),
     ?assert([{ok, [Large]}, {ok, [<<"x">>]}] =:=
                 at_once(fun({Sql, Parameter}) -> query(Narrow, Sql, [Parameter]) end,
@@ -229,10 +305,8 @@ connections_are_replaced(Config) ->
     {ok, []} = query(Url, "SET default_transaction_read_only = on"),
     ?assertMatch([{error, _}, {ok, []}], [query(Url, "CREATE TABLE t ()") || _ <- [1, 2]]),
     [begin
-         {links, [Port]} = process_info(whereis(remora_postgres), links),
-         {os_pid, Program} = erlang:port_info(Port, os_pid),
-         [] = os:cmd(lists:concat(["kill -", Signal, " ", Program])),
-         wait_until(fun() -> query(Url, "SELECT 1") =:= {ok, [<<"1">>]} end, ?WAIT)
+         [] = os:cmd(lists:concat(["kill -", Signal, " ", program()])),
+         await_answer(Url)
      end || Signal <- ["KILL", "STOP"]].
 
 %% ---- remora migrate -----------------------------------------------------------------------------
@@ -410,6 +484,38 @@ says(Text, Words, #{password := Password}) ->
 query(Url, Sql) -> query(Url, Sql, []).
 query(Url, Sql, Parameters) ->
     remora_postgres:query(fun() -> iolist_to_binary(Url) end, list_to_binary(Sql), Parameters).
+
+await_answer(Url) -> wait_until(fun() -> query(Url, "SELECT 1") =:= {ok, [<<"1">>]} end, ?WAIT).
+
+together(Url, Count, Sql) -> lists:usort(at_once(fun(_) -> query(Url, Sql) end, lists:seq(1, Count))).
+
+%% Fills the pool.
+burst(Url) ->
+    wait_until(fun() -> together(Url, 10, "SELECT 1 FROM pg_sleep(0.2)"), sockets_to(Url) =:= 10 end, ?WAIT).
+
+through(Links, #{port := Port} = Db) ->
+    Hosts = [["127.0.0.1:", integer_to_list(slow_proxy:start(Port, How))] || How <- Links],
+    filled(["postgres://app:PASSWORD@", lists:join(",", Hosts), "/postgres"], Db).
+
+limit_sessions(Db, Limited, Count) ->
+    sql(Db, ["ALTER ", Limited, " CONNECTION LIMIT ", integer_to_list(Count), "; "
+             "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE usename = 'app'"]).
+
+sessions(Db) -> list_to_integer(sql(Db, "SELECT count(*) FROM pg_stat_activity WHERE usename = 'app'")).
+
+%% Counts the program's connections to the ports of a URL.
+sockets_to(Url) ->
+    {match, Ports} = re:run(Url, ":\\d+(?=[,/])", [global, {capture, first, list}]),
+    Filter = lists:join(" or ", [["dport = ", Port] || Port <- Ports]),
+    Lines = string:lexemes(os:cmd(["ss -Htnp '", Filter, "'"]), "\n"),
+    length([Line || Line <- Lines, string:find(Line, lists:concat(["pid=", program(), ","])) =/= nomatch]).
+
+program() ->
+    {links, [Port]} = process_info(whereis(remora_postgres), links),
+    {os_pid, Program} = erlang:port_info(Port, os_pid),
+    Program.
+
+stop_program() -> [gen_server:stop(Pid, shutdown, ?WAIT) || Pid <- [whereis(remora_postgres)], is_pid(Pid)].
 
 at_once(Fun, Arguments) ->
     Requests = [erpc:send_request(node(), fun() -> Fun(Argument) end) || Argument <- Arguments],

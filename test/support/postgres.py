@@ -95,11 +95,14 @@ class Server:
         self.run('pg_ctl', 'reload')
 
     def start_pooler(self, port):
-        """Each transaction gets the next connection, and finds nothing of the one before."""
+        """Each transaction gets the next connection, and finds nothing of the one before.
+
+        Under the name `session`, the same database is pooled in session mode."""
         (self.directory / 'pooler.users').write_text(f'"postgres" ""\n"app" "{PASSWORD}"\n')
         (self.directory / 'pooler.rules').write_text(_host_rules(['0.0.0.0/0', '::/0']))
         (self.directory / 'pooler.ini').write_text('\n'.join([
             '[databases]', f'postgres = host={self.directory} port={self.port}',
+            f'session = host={self.directory} port={self.port} dbname=postgres pool_mode=session',
             '[pgbouncer]', f'listen_addr = {self.addresses}', f'listen_port = {port}',
             f'unix_socket_dir = {self.directory}', 'pidfile = pooler.pid', 'logfile = pooler.log',
             'auth_type = hba', 'auth_hba_file = pooler.rules', 'auth_file = pooler.users',

@@ -17,7 +17,8 @@
 
 -define(SILENCE_MS, 5_000).
 -define(GRACE_MS, 3_000).
--define(IDLE_MS, 30_000).
+%% The program keeps its connections for bursts that are a minute apart.
+-define(IDLE_MS, 70_000).
 
 %% @doc A statement may take as long as its data keeps moving.
 -spec run(url(), Sql :: binary(), [binary()]) ->
