@@ -34,6 +34,19 @@ std::optional<int> whole_number_of(std::string const& text) {
   return read.ec == std::errc() && read.ptr == end ? std::optional(number) : std::nullopt;
 }
 
+// As in libpq, zero or less means no timeout, and one second means two before version 17.
+base::result<std::optional<base::duration>, std::string> connect_timeout_in(libpq_options const& options) {
+  auto const given = value_in(options, "connect_timeout");
+  auto text = base::trim(given);
+  if (text.starts_with('+') && !text.starts_with("+-")) text.remove_prefix(1);
+  auto const seconds = given.empty() ? 0 : whole_number_of(std::string(text));
+  if (!seconds) return std::string("connect_timeout must be a whole number of seconds");
+  int const seconds_min = os::libpq().PQlibVersion() < 170'000 ? 2 : 1;
+  std::optional<base::duration> out;
+  if (*seconds > 0) out = std::chrono::seconds(std::max(*seconds, seconds_min));
+  return out;
+}
+
 base::result<std::vector<postgres_host>, std::string> hosts_in(libpq_options const& options) {
   auto names = list_in(options, "host");
   auto addresses = list_in(options, "hostaddr");
@@ -124,15 +137,13 @@ base::result<postgres_url, std::string> read_postgres_url(std::string const& tex
   if (!hosts) return hosts.error();
   auto options = with_later_security(*given, effective);
   if (!options) return options.error();
+  auto const connect_timeout = connect_timeout_in(effective);
+  if (!connect_timeout) return connect_timeout.error();
 
   postgres_url out{.options = std::move(*options),
                    .hosts = std::move(*hosts),
+                   .connect_timeout = *connect_timeout,
                    .has_password = given->contains("password") || given->contains("sslpassword")};
-  if (auto const timeout = value_in(effective, "connect_timeout"); !timeout.empty()) {
-    auto const seconds = whole_number_of(timeout);
-    if (!seconds) return std::string("connect_timeout must be a whole number of seconds");
-    if (*seconds > 0) out.connect_timeout = std::chrono::seconds(*seconds);
-  }
   out.options["client_encoding"] = "UTF8";
   out.options["gssencmode"] = "disable"; // Asking Kerberos would block the thread.
   out.options.emplace("fallback_application_name", "remora");

@@ -22,7 +22,7 @@ cases() ->
      mistakes_are_named, system_roots_verify, a_url_without_tls_needs_no_roots,
      errors_have_their_sqlstate, a_small_plan_is_shared, spares_wait_for_the_next_burst,
      spares_leave_room, a_silent_spare_closes_alone,
-     a_login_stalls_no_statement, logins_have_one_limit,
+     a_login_stalls_no_statement, logins_have_one_limit, connect_timeouts,
      slow_links_work, connections_are_replaced, migrations_repeat, only_a_new_lease_is_released,
      a_schema_of_their_own, the_companion_releases, settings_of_the_program, statements_do_not_pile_up,
      commits_as_configured, an_outage_logs_little, a_follower_reports_its_failures].
@@ -258,6 +258,15 @@ logins_have_one_limit(Config) ->
             end, Urls),
     ets:insert(Table, {delay, 3_000}),
     at_once(fun(Url) -> wait_until(fun() -> Hasty(Url) end, ?WAIT) end, Urls).
+
+%% Before version 17, libpq takes one second for two.
+connect_timeouts(Config) ->
+    Db = db(Config),
+    {match, [Version]} = re:run(os:cmd("psql --version"), "\\d+", [{capture, first, list}]),
+    Url = fun(Timeout, Delay) -> [through([#{delay => Delay}], Db), "?connect_timeout=", Timeout] end,
+    Patient = [{"0", 2_100}, {"-1", 2_100}, {"%20+9%20", 2_100}] ++ [{"1", 1_100} || list_to_integer(Version) < 17],
+    at_once(fun await_answer/1, [Url(Timeout, Delay) || {Timeout, Delay} <- Patient]),
+    ?assertMatch({error, _}, query(Url("1", 2_100), "SELECT 1")).
 
 slow_links_work(Config) ->
     Db = db(Config),
