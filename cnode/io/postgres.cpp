@@ -11,6 +11,8 @@
 #include <algorithm>
 #include <chrono>
 #include <deque>
+#include <functional>
+#include <iterator>
 #include <utility>
 #include <vector>
 
@@ -28,6 +30,11 @@ constexpr auto silence_step = std::chrono::seconds(1);
 constexpr auto spare_after = std::chrono::seconds(4);
 constexpr auto last_spare_after = std::chrono::seconds(30);
 constexpr auto spare_idle_max = std::chrono::seconds(70); // Bursts can be a minute apart.
+
+constexpr auto spare_check_timeout = std::chrono::milliseconds(500);
+// A login is a repeat if it began this soon after one that is not. At the limit, repeats make way once they are old enough.
+constexpr auto repeat_span = std::chrono::seconds(4);
+constexpr auto repeat_age_min = std::chrono::seconds(1);
 
 // How many connections the statements of this period or the last would keep busy for a third of the time.
 class connection_demand {
@@ -60,7 +67,11 @@ struct pooled_session {
   postgres_session connection;
   base::time_point opened_at;
   base::time_point used_at = opened_at;
-  base::time_point heard_at = opened_at; // This also counts the pool's own question.
+  base::time_point heard_at = opened_at; // This also counts the pool's own questions.
+
+  bool needs_check() const {
+    return now() - used_at >= spare_after && now() - heard_at >= spare_check_timeout;
+  }
 };
 
 asio::awaitable<void> wait_until_late(postgres_connection& connection, sql_job const& job) {
@@ -100,8 +111,12 @@ private:
   void fail_late_jobs();
   void start_jobs();
   asio::awaitable<void> run(sql_job job, pooled_session session);
+  asio::awaitable<void> check(pooled_session spare);
   void put_back(pooled_session session);
+  std::size_t open_connections() const { return running_ + checking_ + idle_.size(); }
   void start_logins();
+  bool make_room_for_login();
+  bool end_a_repeat(base::duration age_min);
   asio::awaitable<void> log_in(std::shared_ptr<postgres_login> login);
   std::size_t awaited_logins() const;
   void review();
@@ -114,12 +129,12 @@ private:
   base::result<postgres_url, std::string> url_;
   std::deque<sql_job> waiting_;
   std::size_t running_ = 0;
+  std::size_t checking_ = 0;
   // The oldest is at the back, and is used first. Its server has the plans cached, and the others become idle.
   std::deque<pooled_session> idle_;
   std::vector<std::shared_ptr<postgres_login>> logins_;
   std::shared_ptr<postgres_login> last_login_;
   slow_postgres_hosts slow_hosts_;
-  login_limit login_limit_;
   connection_demand demand_;
   postgres_room room_;
   base::time_point crowded_until_;
@@ -150,7 +165,7 @@ void postgres_pool::state::advance() {
   demand_.set(running_ == 0 ? 0 : running_ + waiting_.size(), now());
   review();
   start_logins();
-  if (waiting_.empty()) login_limit_.end_overdue_repeats(now());
+  while (waiting_.empty() && end_a_repeat({})) continue;
   if (!is_closed_ || !waiting_.empty()) return;
   idle_.clear();
   for (auto const& login : logins_) login->give_up();
@@ -176,11 +191,25 @@ void postgres_pool::state::fail_late_jobs() {
   }
 }
 
+// The server may have died since the last burst. A statement that is lost with a connection may have committed, so spare ones are
+// checked first. Only the one that a quiet pool keeps anyway is not.
 void postgres_pool::state::start_jobs() {
   while (!waiting_.empty() && !idle_.empty()) {
-    auto session = std::move(idle_.back());
-    idle_.pop_back();
+    auto const is_trusted = [this](pooled_session const& one) {
+      return !one.needs_check() || (running_ + checking_ == 0 && now() - one.used_at < last_spare_after);
+    };
+    auto const trusted = std::find_if(idle_.rbegin(), idle_.rend(), is_trusted);
+    bool const needs_check = trusted == idle_.rend();
+    if (needs_check && checking_ >= waiting_.size()) return;
+    auto const chosen = std::prev(needs_check ? idle_.end() : trusted.base());
+    auto session = std::move(*chosen);
+    idle_.erase(chosen);
     if (!session.connection->is_reusable()) continue;
+    if (needs_check) {
+      ++checking_;
+      spawn(check(std::move(session)));
+      continue;
+    }
     ++running_;
     auto work = run(std::move(waiting_.front()), std::move(session));
     waiting_.pop_front();
@@ -202,6 +231,18 @@ asio::awaitable<void> postgres_pool::state::run(sql_job job, pooled_session sess
     fail(std::move(job), "the database did not answer in time");
 }
 
+// Without an answer, the statements get new connections.
+asio::awaitable<void> postgres_pool::state::check(pooled_session spare) {
+  sql_job const job{
+      .statement = {.sql = "SELECT 1", .timeout = spare_check_timeout}, .done = {}, .arrived_at = now()};
+  auto const answer = co_await run_in_time(spare, job);
+  --checking_;
+  if (answer && answer->error.empty())
+    put_back(std::move(spare));
+  else
+    std::erase_if(idle_, std::mem_fn(&pooled_session::needs_check));
+}
+
 void postgres_pool::state::put_back(pooled_session session) {
   auto const place =
       std::ranges::find_if(idle_, [&](auto const& one) { return one.opened_at < session.opened_at; });
@@ -210,17 +251,39 @@ void postgres_pool::state::put_back(pooled_session session) {
 
 // A busy connection is usually free again sooner than a login ends.
 void postgres_pool::state::start_logins() {
-  for (auto begun = awaited_logins(); begun < waiting_.size() && running_ + begun < connections_max;
-       ++begun) {
+  for (auto begun = checking_ + awaited_logins();
+       begun < waiting_.size() && running_ + begun < connections_max; ++begun) {
     auto const& job = waiting_[begun];
     auto const open = running_ + begun;
     auto const wanted_at = open < demand_.connections() ? job.arrived_at : job.arrived_at + wait_before_login;
     if (auto const at = std::max(wanted_at, next_login_at_); open > 0 && now() < at) return wake_at(at);
-    last_login_ =
-        std::make_shared<postgres_login>(context_, *url_, slow_hosts_, login_limit_, job.deadline());
+    if (!make_room_for_login()) return wake_at(now() + wait_before_login);
+    last_login_ = std::make_shared<postgres_login>(context_, *url_, slow_hosts_, job.deadline());
     logins_.push_back(last_login_);
     spawn(log_in(last_login_));
   }
+}
+
+bool postgres_pool::state::make_room_for_login() {
+  return logins_.size() < connections_max || end_a_repeat(repeat_age_min);
+}
+
+// A slow server looks like a dead one. So some old logins keep their time, while new ones look for a server that is back. Once a
+// connection works, the server is only slow, and all keep theirs.
+bool postgres_pool::state::end_a_repeat(base::duration age_min) {
+  if (open_connections() > 0) return false;
+  base::time_point repeats_until;
+  for (auto const& one : logins_) {
+    if (one->began_at() >= repeats_until) {
+      repeats_until = one->began_at() + repeat_span;
+    } else if (now() >= std::max(one->wanted_by(), one->began_at() + age_min)) {
+      auto const ended = one;
+      std::erase(logins_, ended);
+      ended->give_up();
+      return true;
+    }
+  }
+  return false;
 }
 
 asio::awaitable<void> postgres_pool::state::log_in(std::shared_ptr<postgres_login> login) {
@@ -228,14 +291,14 @@ asio::awaitable<void> postgres_pool::state::log_in(std::shared_ptr<postgres_logi
   std::erase(logins_, login);
   if (connection) {
     last_login_.reset();
-    if (running_ + idle_.size() < connections_max)
+    if (open_connections() < connections_max)
       idle_.push_front({.connection = std::move(connection), .opened_at = now()});
   } else if (now() < login->wanted_by()) {
     last_login_ = login;
     next_login_at_ = now() + pause_after_refusal;
     // The server works, so this is a limit, and it may be one that it does not show.
-    if (running_ + idle_.size() > 0) crowded_until_ = now() + spare_idle_max;
-    if (running_ + awaited_logins() == 0)
+    if (open_connections() > 0) crowded_until_ = now() + spare_idle_max;
+    if (running_ + checking_ + awaited_logins() == 0)
       for (auto& job : std::exchange(waiting_, {})) fail(std::move(job), login->problems());
   }
 }
@@ -252,7 +315,7 @@ void postgres_pool::state::review() {
     demand_.begin_period();
     review_spares();
   }
-  if (running_ + idle_.size() + waiting_.size() > 0) wake_at(next_review_at_);
+  if (open_connections() + waiting_.size() > 0) wake_at(next_review_at_);
 }
 
 void postgres_pool::state::review_spares() {
@@ -260,7 +323,7 @@ void postgres_pool::state::review_spares() {
     return now() - one.used_at >= spare_idle_max || !one.connection->is_reusable();
   });
   auto needed = idle_.begin();
-  for (auto open = running_ + idle_.size(); needed != idle_.end(); ++needed, --open)
+  for (auto open = open_connections(); needed != idle_.end(); ++needed, --open)
     if (open <= demand_.connections() &&
         now() - needed->used_at < (open == 1 ? last_spare_after : spare_after))
       break;
@@ -276,11 +339,12 @@ void postgres_pool::state::review_spares() {
   }
 }
 
-// Without room or an answer, only this one closes, and the next spare is asked at once.
+// Without room, this one closes, and the next spare is asked at once. A server that cannot say is not asked again for a while.
 asio::awaitable<void> postgres_pool::state::keep_if_room(pooled_session spare) {
   sql_job const job{.statement = postgres_room::question(), .done = {}, .arrived_at = now()};
   auto const answer = co_await run_in_time(spare, job);
   --running_;
+  if (!answer || !answer->sqlstate.empty()) crowded_until_ = now() + spare_idle_max;
   if (answer && room_.has_room(*spare.connection, *answer))
     put_back(std::move(spare));
   else

@@ -33,20 +33,28 @@ struct borrowed_socket {
 
 // A step of the login may still run when the connection is destroyed.
 struct postgres_connection::shared_handle {
+  shared_handle() = default;
+  shared_handle(shared_handle const&) = delete;
+  shared_handle& operator=(shared_handle const&) = delete;
+  ~shared_handle() { finish(); }
+
+  void finish() { os::libpq().PQfinish(std::exchange(handle, nullptr)); }
+  std::string key() const { return fmt::to_string(fmt::ptr(this)); }
+
   pg_conn* handle = nullptr;
   PostgresPollingStatusType step = PGRES_POLLING_WRITING;
 };
 
 postgres_connection::postgres_connection(asio::io_context& context)
-    : thread_(asio::use_service<postgres_thread>(context)), shared_(std::make_shared<shared_handle>()) {}
+    : worker_(asio::use_service<postgres_worker>(context)), shared_(std::make_shared<shared_handle>()) {}
 
 postgres_connection::~postgres_connection() {
-  thread_.post([shared = shared_] { os::libpq().PQfinish(shared->handle); });
+  worker_.post(shared_->key(), [shared = shared_] { shared->finish(); });
 }
 
 asio::awaitable<hosts::sql_result> postgres_connection::log_in(std::string connection_string) {
   auto const& pq = os::libpq();
-  auto starting = thread_.run([shared = shared_, text = std::move(connection_string)] {
+  auto starting = worker_.run(shared_->key(), [shared = shared_, text = std::move(connection_string)] {
     shared->handle = os::libpq().PQconnectStart(text.c_str());
   });
   co_await std::move(starting);
@@ -57,8 +65,8 @@ asio::awaitable<hosts::sql_result> postgres_connection::log_in(std::string conne
   for (auto step = shared_->step; step != PGRES_POLLING_OK; step = shared_->step) {
     if (step == PGRES_POLLING_FAILED) co_return failure();
     co_await wait_until_ready(step == PGRES_POLLING_READING, step != PGRES_POLLING_READING);
-    auto polling =
-        thread_.run([shared = shared_] { shared->step = os::libpq().PQconnectPoll(shared->handle); });
+    auto polling = worker_.run(
+        shared_->key(), [shared = shared_] { shared->step = os::libpq().PQconnectPoll(shared->handle); });
     co_await std::move(polling);
   }
   if (pq.PQsetnonblocking(handle_, 1) != 0) co_return failure();

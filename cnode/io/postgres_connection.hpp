@@ -3,7 +3,7 @@
 
 #include "hosts/sql.hpp"
 #include "io/asio.hpp"
-#include "io/postgres_thread.hpp"
+#include "io/postgres_worker.hpp"
 
 #include <memory>
 #include <string>
@@ -42,7 +42,7 @@ private:
   void add(pg_result const* part, hosts::sql_result& to);
   hosts::sql_result failure() const;
 
-  postgres_thread& thread_;
+  postgres_worker& worker_;
   std::shared_ptr<shared_handle> shared_;
   pg_conn* handle_ = nullptr;
   bool is_read_only_ = false;

@@ -21,8 +21,8 @@ cases() ->
     [urls_reach_the_server, failures_have_the_reason, bad_urls_are_refused, statements,
      mistakes_are_named, system_roots_verify, a_url_without_tls_needs_no_roots,
      errors_have_their_sqlstate, a_small_plan_is_shared, spares_wait_for_the_next_burst,
-     spares_leave_room, a_silent_spare_closes_alone,
-     a_login_stalls_no_statement, logins_have_one_limit, connect_timeouts,
+     spares_leave_room, a_silent_spare_closes_alone, dead_spares_fail_no_statement,
+     slow_spares_fail_no_statement, a_login_stalls_no_statement, logins_have_one_limit, connect_timeouts,
      slow_links_work, connections_are_replaced, migrations_repeat, only_a_new_lease_is_released,
      a_schema_of_their_own, the_companion_releases, settings_of_the_program, statements_do_not_pile_up,
      commits_as_configured, an_outage_logs_little, a_follower_reports_its_failures].
@@ -222,6 +222,32 @@ a_silent_spare_closes_alone(Config) ->
         os:cmd("kill -CONT " ++ binary_to_list(Spare))
     end.
 
+%% Only the oldest connection is used without a check, as if the pool had no others.
+dead_spares_fail_no_statement(Config) ->
+    #{url := Url} = Db = db(Config),
+    Resume = pause_spares(Db),
+    try
+        Answers = at_once(fun(_) -> query(Url, "SELECT 1") end, lists:seq(1, 30)),
+        ?assertMatch(Errors when length(Errors) =< 1, [Error || {error, _} = Error <- Answers])
+    after
+        Resume()
+    end.
+
+slow_spares_fail_no_statement(Config) ->
+    #{url := Url} = Db = db(Config),
+    Resume = pause_spares(Db),
+    spawn_link(fun() -> timer:sleep(1_000), Resume() end),
+    ?assertEqual([{ok, [<<"1">>]}], together(Url, 30, "SELECT 1 FROM pg_sleep(0.3)")).
+
+pause_spares(#{url := Url} = Db) ->
+    burst(Url),
+    timer:sleep(4_000),
+    Backends = sql(Db, "SELECT string_agg(pid::text, ' ') FROM pg_stat_activity WHERE usename = 'app'"),
+    [] = os:cmd("kill -STOP " ++ Backends),
+    %% An answer of the last half second counts as a check.
+    timer:sleep(600),
+    fun() -> os:cmd("kill -CONT " ++ Backends) end.
+
 %% A pipe in place of the roots holds a login for as long as the case likes.
 a_login_stalls_no_statement(Config) ->
     #{dir := Dir} = Db = db(Config),
@@ -233,11 +259,12 @@ a_login_stalls_no_statement(Config) ->
     Burst = erpc:send_request(node(), fun() -> together(Url, 3, "SELECT 1 FROM pg_sleep(0.3)") end),
     {ok, Pipe} = file:open(Dir ++ "/pipe", [write, raw]),
     ?assertEqual([{ok, [<<"1">>]}], erpc:receive_response(Burst)),
+    %% The read holds up neither another login nor the program's exit.
+    await_answer(maps:get(url, Db)),
     Program = program(),
     stop_program(),
-    Shell("ln -sf server.crt link"),
-    ok = file:close(Pipe),
-    shim_ct:gone(#{os_pid => Program}).
+    shim_ct:gone(#{os_pid => Program}),
+    ok = file:close(Pipe).
 
 %% Each URL has a pool. The servers come back slow, and no statement waits for as long as a login takes.
 logins_have_one_limit(Config) ->
@@ -245,19 +272,19 @@ logins_have_one_limit(Config) ->
     Table = ets:new(link, []),
     ets:insert(Table, {delay, infinity}),
     Link = #{delay => fun() -> ets:lookup_element(Table, delay, 2) end},
-    Urls = [through(lists:duplicate(Count, Link), Db) || Count <- [1, 30]],
-    ok = remora_postgres:check(fun() -> hd(Urls) end),
+    Urls = [{through(lists:duplicate(Count, Link), Db), Count} || Count <- [1, 12]],
+    ok = remora_postgres:check(fun() -> list_to_binary(maps:get(url, Db)) end),
     Hasty = fun(Url) ->
                 Ask = fun(Ms) -> gen_server:call(remora_postgres, {fun() -> Url end, {<<"SELECT 1">>, [], Ms}}, ?WAIT) end,
                 lists:member({ok, [<<"1">>]}, at_once(Ask, lists:seq(5, 100, 5)))
             end,
-    at_once(fun(Url) ->
+    at_once(fun({Url, Addresses}) ->
                 [false = Hasty(Url) || _ <- lists:seq(1, 20)],
                 %% An attempt that has been ended may take a moment to close.
-                wait_until(fun() -> false = Hasty(Url), sockets_to(Url) =< 10 end, 5_000)
+                wait_until(fun() -> false = Hasty(Url), sockets_to(Url) =< 10 * Addresses end, 5_000)
             end, Urls),
     ets:insert(Table, {delay, 3_000}),
-    at_once(fun(Url) -> wait_until(fun() -> Hasty(Url) end, ?WAIT) end, Urls).
+    at_once(fun({Url, _}) -> wait_until(fun() -> Hasty(Url) end, ?WAIT) end, Urls).
 
 %% Before version 17, libpq takes one second for two.
 connect_timeouts(Config) ->
