@@ -14,6 +14,7 @@ import gleam/result
 import gleam/string
 import remora/codec
 import remora/durable.{type Store, NotApplied}
+import remora/durable/internal/combiner
 import remora/durable/internal/failure
 import remora/durable/internal/memory
 import remora/durable/internal/system
@@ -81,6 +82,29 @@ pub fn sends_that_have_left_the_store_are_not_counted_for_ever(store: Store) {
   support.restore(memory, saved)
   memory.move_clock(memory, memory.now(memory) + 7_200_000)
   await(fn() { support.pending_sends() == #(0, 0) })
+}
+
+pub fn a_backlog_fills_the_operations_of_a_combiner(_store: Store) {
+  let #(sizes, answers) = #(process.new_subject(), process.new_subject())
+  let name = process.new_name("combiner")
+  let submit = fn(_) { combiner.submit(name, Nil, answers, fn(_) { Nil }) }
+  // A few more requests arrive during each operation than the next can take.
+  let run = fn(requests) {
+    process.send(sizes, list.length(requests))
+    list.each(support.numbers(1, 11), submit)
+    process.sleep(1)
+    Ok(requests)
+  }
+  let operation = combiner.Operation("", run, fn() { Ok(Nil) }, fn(_) { 1 }, 10)
+  let assert Ok(started) = combiner.start(name, operation)
+  submit(0)
+  let taken = {
+    use sum, _ <- list.fold(support.numbers(1, 100), 0)
+    sum + process.receive_forever(sizes)
+  }
+  process.unlink(started.pid)
+  process.kill(started.pid)
+  assert taken > 850
 }
 
 pub fn an_id_is_kept_for_a_day(store: Store) {

@@ -37,6 +37,7 @@ type State(request, answer) {
     weight: Int,
     weight_max: Int,
     health: failure.Health,
+    is_flushing: Bool,
     is_aborting: Bool,
   )
 }
@@ -52,7 +53,8 @@ pub fn start(
 ) -> actor.StartResult(Subject(Message(request, answer))) {
   actor.new_with_initialiser(5000, fn(self) {
     system.tune_for_batches()
-    actor.initialised(State([], 0, operation.weight_max, failure.Working, False))
+    State([], 0, operation.weight_max, failure.Working, False, False)
+    |> actor.initialised
     |> actor.returning(self)
     |> Ok
   })
@@ -61,7 +63,7 @@ pub fn start(
     let self = process.named_subject(name)
     actor.continue(case message {
       Submit(job) -> add(state, job, operation, self)
-      Flush -> flush(state, operation, self)
+      Flush -> flush(State(..state, is_flushing: False), operation, self)
       Abort ->
         State(..state, is_aborting: False)
         |> abort_if_failed(operation.abort(), self)
@@ -88,13 +90,15 @@ fn add(
   operation: Operation(request, answer),
   self: Subject(Message(request, answer)),
 ) -> State(request, answer) {
-  // The flush comes after all jobs that are already in the mailbox.
-  case state.jobs {
-    [] -> process.send(self, Flush)
-    _ -> Nil
+  // The flush comes after all jobs that are already in the mailbox. Each further one
+  // would cut an operation short.
+  case state.is_flushing {
+    False -> process.send(self, Flush)
+    True -> Nil
   }
   let weight = state.weight + operation.weigh(job.request)
-  let state = State(..state, jobs: [job, ..state.jobs], weight:)
+  let state =
+    State(..state, jobs: [job, ..state.jobs], weight:, is_flushing: True)
   case weight >= state.weight_max {
     True -> flush(state, operation, self)
     False -> state
