@@ -13,6 +13,7 @@ import gleam/string
 import remora/codec
 import remora/durable
 import remora/durable/internal/batch
+import remora/durable/internal/census
 import remora/durable/internal/line.{type Line, type Progress}
 import remora/durable/internal/outbox
 import remora/durable/internal/protocol.{
@@ -47,9 +48,11 @@ type Scene {
     weight: Int,
     answer_weight: Int,
     copies: Int,
-    // Release 0.7 does not tell a receiver the sender's backlog.
-    tells_backlog: Bool,
+    // Release 0.7 gives a receiver no margin.
+    tells_margin: Bool,
     unreachable: List(Address),
+    // A request takes one of these times.
+    delays: List(Int),
   )
 }
 
@@ -59,7 +62,7 @@ const limit = 10_000
 
 pub fn handlers_with_one_send_never_lock_up(_store: durable.Store) {
   use number <- list.each(numbers(1, seeds))
-  let world = fill(seeded(number, tells_backlog: True)) |> drain
+  let world = fill(seeded(number, tells_margin: True)) |> drain
   assert #(number, pending(world)) == #(number, 0)
   assert world.refused_calls > 0
   assert world.fullest < 2 * limit
@@ -68,12 +71,12 @@ pub fn handlers_with_one_send_never_lock_up(_store: durable.Store) {
 pub fn a_locked_backlog_of_release_0_7_drains(_store: durable.Store) {
   let locked =
     list.map(numbers(1, seeds), fn(number) {
-      fill(seeded(number, tells_backlog: False)) |> drain
+      fill(seeded(number, tells_margin: False)) |> drain
     })
     |> list.filter(fn(world) { pending(world) > 0 })
   assert list.length(locked) >= seeds / 2
   use old <- list.each(locked)
-  let scene = Scene(..old.scene, tells_backlog: True)
+  let scene = Scene(..old.scene, tells_margin: True)
   let world = World(..old, scene:, lines: dict.new())
   let world = list.fold(world.keys, world, take_over) |> drain
   assert pending(world) == 0
@@ -82,14 +85,14 @@ pub fn a_locked_backlog_of_release_0_7_drains(_store: durable.Store) {
 
 pub fn heavier_answers_do_not_lock_up(_store: durable.Store) {
   use number <- list.each(numbers(1, 3))
-  let world = seeded(number, tells_backlog: True)
+  let world = seeded(number, tells_margin: True)
   let scene = Scene(..world.scene, answer_weight: 2 * world.scene.weight)
   assert pending(drain(fill(World(..world, scene:)))) == 0
 }
 
 pub fn a_receiver_that_never_takes_a_send_stops_the_callers(_: durable.Store) {
   use number <- list.each(numbers(1, 3))
-  let world = seeded(number, tells_backlog: True)
+  let world = seeded(number, tells_margin: True)
   let scene = Scene(..world.scene, unreachable: list.take(world.keys, 1))
   let world = World(..world, scene:) |> fill |> drain |> fill |> drain
   assert world.refused_calls > 0
@@ -98,35 +101,83 @@ pub fn a_receiver_that_never_takes_a_send_stops_the_callers(_: durable.Store) {
 
 pub fn handlers_that_multiply_sends_meet_the_limit(_store: durable.Store) {
   use number <- list.each(numbers(1, 3))
-  let world = seeded(number, tells_backlog: True)
+  let world = seeded(number, tells_margin: True)
   let world = World(..world, scene: Scene(..world.scene, copies: 3))
   let world = drain(fill(world))
   assert world.fullest < limit + world.scene.weight
 }
 
-pub fn a_slow_or_broken_receiver_keeps_its_limit(_store: durable.Store) {
+pub fn a_silent_receiver_leaves_room_for_the_others(_store: durable.Store) {
+  let world = quick_world(12)
+  let assert [first, middle, silent, ..others] = world.keys
+  // The first key is at its limit, because no other receiver takes its sends.
+  let world = {
+    use world, to <- list.fold(others, world)
+    call_while_accepted(world, first, [to])
+  }
+  let world = {
+    use world, _ <- list.fold(numbers(1, 100), world)
+    World(..world, now: world.now + outbox.active_time)
+    |> call_while_accepted(first, [middle, silent])
+    |> serve(middle)
+    |> tell_all
+  }
+  assert world.fullest >= limit
+  assert owner(world, middle).outbox.weight < 2500
+}
+
+pub fn a_ring_that_other_keys_fill_moves_in_each_round(_: durable.Store) {
+  let world = quick_world(6)
+  let assert [a, b, c, ..feeders] = world.keys
+  let routes = list.zip(feeders, [[a, b, c, a], [b, c, a, b], [c, a, b, c]])
+  let world = {
+    use world, round <- list.fold(numbers(1, 60), world)
+    let fed = {
+      use world, #(feeder, route) <- list.fold(routes, world)
+      call_while_accepted(world, feeder, route)
+    }
+    let served = list.fold([a, b, c], fed, serve)
+    assert #(round, served.arrived > fed.arrived) == #(round, True)
+    tell_all(served)
+  }
+  assert world.fullest > 2000
+  assert world.fullest < 4000
+}
+
+pub fn a_broken_receiver_gets_no_margin(_store: durable.Store) {
   let to = #("k", "receiver")
   let send = protocol.Send(<<1>>, <<1>>, <<>>)
-  let of_full_key = Attempt(#("k", "sender"), [send], None, backlog: limit)
-  let add = fn(pending, now) {
-    outbox.add(
-      pending,
-      to,
-      send,
-      Some(outbox.Cause(of_full_key, send, True)),
-      now,
-    )
+  let add = fn(pending, margin) {
+    let attempt = Attempt(#("k", "sender"), [send], None, margin:)
+    outbox.add(pending, to, send, Some(outbox.Cause(attempt, send, True)), 0)
   }
   let assert Ok(full) =
     list.try_fold(numbers(1, 2000), outbox.new(), fn(all, _) { add(all, 0) })
   let #(asked, _) = outbox.dispatch(full, 0)
-  let assert Error(refusal) = add(asked, outbox.active_time - 1)
-  assert result.is_ok(add(asked, outbox.active_time))
+  let assert Error(refusal) = add(asked, 0)
   let after = fn(why) {
     outbox.settle(asked, Outcome(to, [], Some(#(send.id, why))), 0).0
   }
-  assert result.is_ok(add(after(refusal.limit.detail), 0))
-  assert result.is_error(add(after("the handler panicked"), outbox.active_time))
+  assert result.is_ok(add(after(refusal.limit.detail), 1))
+  assert result.is_error(add(after("the handler panicked"), 1))
+}
+
+pub fn a_window_soon_passes_receivers_that_are_all_silent(_: durable.Store) {
+  let address = fn(number) { #("k", int.to_string(number)) }
+  let #(full, _) =
+    list.fold(numbers(1, 9000), window.new(), fn(all, number) {
+      window.join(all, address(number), address(number))
+    })
+    |> window.admit(0)
+  let #(busy, next) =
+    window.admit(window.review(window.end(full, address(1))), 1)
+  assert list.length(next) == 1
+  let #(_, later) = {
+    use all, _ <- list.map_fold(numbers(1, 20), busy)
+    window.admit(window.review(all), 1)
+  }
+  assert list.length(list.flatten(later))
+    == window.in_flight_max - window.recent_max
 }
 
 pub fn a_window_is_fair_and_outlasts_silent_receivers(_store: durable.Store) {
@@ -153,16 +204,22 @@ pub fn a_window_is_fair_and_outlasts_silent_receivers(_store: durable.Store) {
     == window.in_flight_max - window.recent_max
 }
 
-fn seeded(number: Int, tells_backlog tells_backlog: Bool) -> World {
+fn seeded(number: Int, tells_margin tells_margin: Bool) -> World {
   seed(number)
-  let keys =
-    list.map(numbers(1, pick([3, 4, 13, 15])), fn(it) {
-      #("k", int.to_string(it))
-    })
+  let count = pick([3, 4, 13, 15])
   let weight = pick([40, 70, 100])
+  new_world(count, Scene(weight, weight, 1, tells_margin, [], [10, 100, 5000]))
+}
+
+fn quick_world(count: Int) -> World {
+  seed(1)
+  new_world(count, Scene(50, 50, 1, True, [], delays: [10]))
+}
+
+fn new_world(count: Int, scene: Scene) -> World {
+  let keys = list.map(numbers(1, count), fn(it) { #("k", int.to_string(it)) })
   let assert Ok(empty) = load(None)
   let owners = dict.from_list(list.map(keys, fn(key) { #(key, empty) }))
-  let scene = Scene(weight, weight, 1, tells_backlog, [])
   World(keys, owners, dict.new(), [], 0, scene, 0, 0, 0)
 }
 
@@ -206,6 +263,22 @@ fn call(world: World, key: Address) -> World {
       }
     }
   }
+  call_with(world, key, routes)
+}
+
+fn call_while_accepted(
+  world: World,
+  key: Address,
+  route: List(Address),
+) -> World {
+  let after = call_with(world, key, [route])
+  case after.refused_calls == world.refused_calls {
+    True -> call_while_accepted(after, key, route)
+    False -> after
+  }
+}
+
+fn call_with(world: World, key: Address, routes: List(List(Address))) -> World {
   let bytes = value.term_to_bytes(Note(routes, ""))
   let task = protocol.Handle(protocol.Command(new_id(), 1, bytes, False))
   let #(world, batch) = run(world, key, [task])
@@ -230,8 +303,7 @@ fn drain(world: World) -> World {
     })
   let after = {
     use world, _ <- list.fold(numbers(1, 2 * list.length(world.keys)), world)
-    let world = list.fold(world.keys, world, serve)
-    list.fold(world.untold, World(..world, untold: []), tell)
+    tell_all(list.fold(world.keys, world, serve))
   }
   case after.arrived > world.arrived {
     True -> drain(after)
@@ -244,9 +316,9 @@ fn serve(world: World, to: Address) -> World {
     Error(Nil) -> world
     Ok(#(asking, attempts)) -> {
       let world = World(..world, lines: dict.insert(world.lines, to, asking))
-      let attempts = list.map(attempts, with_backlog(world, _))
+      let attempts = list.map(attempts, with_margin(world, _, to))
       let #(world, batch) = run(world, to, list.map(attempts, protocol.Deliver))
-      let now = world.now + pick([10, 100, 5000])
+      let now = world.now + pick(world.scene.delays)
       let progress = list.filter_map(attempts, judge(_, to, batch))
       let #(line, ended) = line.answered(find(world, to), progress, now)
       World(
@@ -260,9 +332,13 @@ fn serve(world: World, to: Address) -> World {
   }
 }
 
-fn with_backlog(world: World, attempt: Attempt) -> Attempt {
-  use <- bool.guard(!world.scene.tells_backlog, attempt)
-  Attempt(..attempt, backlog: owner(world, attempt.from).outbox.weight)
+fn with_margin(world: World, attempt: Attempt, to: Address) -> Attempt {
+  use <- bool.guard(!world.scene.tells_margin, attempt)
+  let margin =
+    census.summarise(owner(world, attempt.from).outbox, world.now)
+    |> census.set(census.new(), attempt.from.1, _)
+    |> census.margin(attempt.from.1, to)
+  Attempt(..attempt, margin:)
 }
 
 fn judge(
@@ -282,6 +358,10 @@ fn judge(
       line.Deferred(attempt, failed(failure.detail))
     Error(failure) -> line.Ended(attempt, failed(failure.detail))
   }
+}
+
+fn tell_all(world: World) -> World {
+  list.fold(world.untold, World(..world, untold: []), tell)
 }
 
 fn tell(world: World, one: Progress) -> World {
@@ -315,7 +395,7 @@ fn run(
     use world, effect <- list.fold(batch.effects, world)
     case effect {
       batch.Deliver(to:, sends:, after:) -> {
-        let attempt = Attempt(from: key, sends:, after:, backlog: 0)
+        let attempt = Attempt(from: key, sends:, after:, margin: 0)
         let line = line.join(find(world, to), attempt, world.now)
         World(..world, lines: dict.insert(world.lines, to, line))
       }

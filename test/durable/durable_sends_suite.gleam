@@ -12,7 +12,6 @@ import gleam/result
 import gleam/string
 import remora/durable.{type Store, NotApplied}
 import remora/durable/internal/failure
-import remora/durable/internal/outbox
 import remora/durable/internal/protocol
 import remora/durable/internal/system
 import remora/durable/internal/window
@@ -236,20 +235,25 @@ pub fn silent_receivers_are_few_and_hold_up_no_other_key(store: Store) {
   use <- running(store)
   let gate = process.spawn_unlinked(process.sleep_forever)
   let began = system.monotonic()
-  support.in_parallel(8, fn(list) {
+  let post = fn(list) {
     let sends = {
       use number <- list.map(numbers(1, 500))
       Send(int.to_string(1000 * list + number), [Wait(gate), Stop])
     }
     assert call("list " <> int.to_string(list), sends) == Ok("")
-  })
+  }
+  support.in_parallel(8, post)
   assert call("a", [Send("b", [Append("x")])]) == Ok("")
   await_state("b", "x")
-  let receivers = support.running_entities() - 10
-  let rounds = 1 + { system.monotonic() - began } / outbox.active_time
-  assert receivers <= rounds * window.recent_max
+  list.each(numbers(9, 12), post)
+  let receivers = fn() { support.running_entities() - 14 }
+  await(fn() { receivers() >= window.in_flight_max })
+  process.sleep(3 * window.review_interval)
+  let count = receivers()
+  let rounds = 1 + { system.monotonic() - began } / protocol.send_patience
+  assert count <= rounds * window.in_flight_max
   process.kill(gate)
-  use list <- list.each(numbers(1, 8))
+  use list <- list.each(numbers(1, 12))
   await(fn() { !shows("list " <> int.to_string(list), "; send ") })
 }
 

@@ -16,7 +16,7 @@ write_request({request, Command, Patience, _ReplyTo, Task, Senders, Outcomes}, C
 %% Older releases refuse an unknown task or a longer tuple, but ignore an unknown field.
 write_task({some, take_over}, Optional) ->
     Optional#{<<"is_take_over">> => true};
-write_task({some, {deliver, {attempt, From, Sends, _After, _Backlog}}}, Optional) ->
+write_task({some, {deliver, {attempt, From, Sends, _After, _Margin}}}, Optional) ->
     Optional#{<<"task">> => {some, {deliver, From, Sends}}};
 write_task(Task, Optional) ->
     Optional#{<<"task">> => Task}.
@@ -24,8 +24,8 @@ write_task(Task, Optional) ->
 write_senders([], Optional) ->
     Optional;
 write_senders(Senders, Optional) ->
-    {Counts, Queues} = lists:unzip([{{From, Count}, {After, Backlog}}
-                                    || {sender, From, Count, After, Backlog} <- Senders]),
+    {Counts, Queues} = lists:unzip([{{From, Count}, {After, Margin}}
+                                    || {sender, From, Count, After, Margin} <- Senders]),
     Optional#{<<"senders">> => Counts, <<"queues">> => Queues}.
 
 write_command(none) ->
@@ -92,8 +92,8 @@ senders(#{<<"senders">> := Counts, <<"queues">> := Queues}) ->
 senders(Optional) ->
     [sender(Count, {none, 0}) || Count <- maps:get(<<"senders">>, Optional, [])].
 
-sender({From, Count}, {After, Backlog}) ->
-    {sender, pair(From), integer(Count), optional_id(After), integer(Backlog)}.
+sender({From, Count}, {After, Margin}) ->
+    {sender, pair(From), integer(Count), optional_id(After), integer(Margin)}.
 
 optional_id(none) -> none;
 optional_id({some, Id}) -> {some, bytes(Id)}.

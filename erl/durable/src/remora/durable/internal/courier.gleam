@@ -23,6 +23,7 @@ pub opaque type Message {
   Answered(to: Address, progress: List(Progress))
   Settled(sender: Address, ended: List(Progress), is_told: Bool)
   Tick
+  Review
 }
 
 type State {
@@ -37,6 +38,7 @@ type State {
     // Each kind of receiver has its own, so one that hangs delays no other.
     asking: Dict(String, Window),
     telling: Window,
+    is_reviewing: Bool,
     untold: Dict(Address, List(Progress)),
     census: Census,
     shards: Dict(Int, Pid),
@@ -69,6 +71,7 @@ pub fn start(
         active: dict.new(),
         asking: dict.new(),
         telling: window.new(),
+        is_reviewing: False,
         untold: dict.new(),
         census: census.new(),
         shards: dict.new(),
@@ -86,6 +89,7 @@ pub fn start(
     handle(state, message, now)
     |> begin_asking(now)
     |> begin_telling(now)
+    |> review_later
     |> actor.continue
   })
   |> actor.start
@@ -129,7 +133,23 @@ fn handle(state: State, message: Message, now: Int) -> State {
       process.send_after(state.self, tick_interval, Tick)
       follow_shards(state) |> report_backlogs(now) |> report_pending(now)
     }
+    Review ->
+      State(
+        ..state,
+        asking: dict.map_values(state.asking, fn(_, it) { window.review(it) }),
+        telling: window.review(state.telling),
+        is_reviewing: False,
+      )
   }
+}
+
+// The message queues behind the answers, so a busy courier takes none for silence.
+fn review_later(state: State) -> State {
+  use <- bool.guard(state.is_reviewing, state)
+  let windows = [state.telling, ..dict.values(state.asking)]
+  use <- bool.guard(!list.any(windows, window.has_waiting), state)
+  process.send_after(state.self, window.review_interval, Review)
+  State(..state, is_reviewing: True)
 }
 
 fn find(state: State, to: Address) -> Line {
@@ -178,7 +198,10 @@ fn ask(state: State, to: Address, now: Int) -> State {
       // The sender's backlog may have changed while its attempt has waited.
       let attempts = {
         use attempt <- list.map(attempts)
-        Attempt(..attempt, backlog: census.weight(state.census, attempt.from.1))
+        Attempt(
+          ..attempt,
+          margin: census.margin(state.census, attempt.from.1, to),
+        )
       }
       process.spawn(fn() {
         let progress = delivery.deliver(checker, kind, to, attempts)

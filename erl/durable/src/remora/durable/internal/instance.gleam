@@ -627,7 +627,7 @@ fn perform(instance: Instance(s, c, r), effects: List(batch.Effect)) -> Nil {
       report.store_failed_commit(instance.host.kind, instance.claim.key, text)
     batch.Deliver(to:, sends:, after:) -> {
       let from = #(instance.host.kind, instance.claim.key)
-      protocol.Attempt(from:, sends:, after:, backlog: 0)
+      protocol.Attempt(from:, sends:, after:, margin: 0)
       |> courier.post(instance.host.courier, to, _)
     }
     batch.Stop -> {

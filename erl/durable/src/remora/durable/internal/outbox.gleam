@@ -49,6 +49,8 @@ pub type Queue {
 
 const queue_weight_max = 1000
 
+const passed_weight_max = 2000
+
 const weight_max = 10_000
 
 // Answers that are heavier than their sends end here, before a row is too large to write.
@@ -96,15 +98,17 @@ pub fn add(
   now: Int,
 ) -> Result(Outbox, Full) {
   let queue = dict.get(outbox.queues, to) |> result.unwrap(fresh(now))
-  let is_exempt = is_exempt(outbox, send, cause)
-  use Nil <- result.try({
-    use <- bool.guard(is_exempt, Ok(Nil))
-    failure.check_limit(limited, outbox.weight + 1, weight_max)
-    |> result.map_error(Full(None, _))
-  })
+  let margin = usable_margin(send, cause)
+  use Nil <- result.try(
+    failure.check_limit(limited, outbox.weight + 1, weight_max + margin)
+    |> result.map_error(Full(None, _)),
+  )
+  let limit = case is_broken(queue) {
+    True -> queue_limit(to, cause)
+    False -> queue_limit(to, cause) + margin
+  }
   use Nil <- result.map({
-    use <- bool.guard(is_exempt && may_wait_for_room(queue, now), Ok(Nil))
-    failure.check_limit(limited, queue.weight + 1, queue_limit(to, cause))
+    failure.check_limit(limited, queue.weight + 1, limit)
     |> result.map_error(fn(full) {
       let detail = to_one <> failure.about(to.0, to.1, full.detail)
       Full(Some(to), Failure(..full, detail:))
@@ -119,33 +123,38 @@ pub fn add(
 fn queue_limit(to: Address, cause: Option(Cause)) -> Int {
   case cause {
     None -> queue_weight_max
-    Some(cause) if cause.attempt.from != to -> 2 * queue_weight_max
+    Some(cause) if cause.attempt.from != to -> passed_weight_max
     Some(_) -> weight_max
   }
 }
 
-// A step that makes one send only moves a place in the backlog from its sender to
-// this key. The fullest key can therefore always deliver, so no set of keys waits
-// for itself. And no key gets more than an attempt fuller than its senders, so the
-// limits of calls still slow the callers.
-fn is_exempt(outbox: Outbox, send: Send, cause: Option(Cause)) -> Bool {
+/// By how much a receiver may exceed its limits for the sends of a queue, given the
+/// weights of the sender's outbox and of that queue.
+///
+/// A step that makes one send only moves a place in the backlog to its own key. With
+/// this margin, a queue waits only for queues that are nearer to a limit or further
+/// beyond it, so no queues wait in a circle. Calls get no margin, and are still slowed.
+pub fn margin(weight: Int, queue_weight: Int) -> Int {
+  let excess = int.max(weight - weight_max, queue_weight - passed_weight_max)
+  int.max(0, excess + attempt_weight_max)
+}
+
+fn usable_margin(send: Send, cause: Option(Cause)) -> Int {
   case cause {
-    Some(Cause(attempt:, send: taken, makes_one_send: True)) -> {
-      let is_bounded =
-        weigh(send) <= weigh(taken) || outbox.weight < growing_weight_max
-      is_bounded && outbox.weight < attempt.backlog + attempt_weight_max
-    }
-    _ -> False
+    Some(Cause(attempt:, send: taken, makes_one_send: True)) ->
+      case weigh(send) > weigh(taken) {
+        True -> int.min(attempt.margin, growing_weight_max - weight_max)
+        False -> attempt.margin
+      }
+    _ -> 0
   }
 }
 
-// Any other queue is in no cycle of full keys. It keeps its limit, so that a slow or
-// broken receiver does not take the room of the others.
-fn may_wait_for_room(queue: Queue, now: Int) -> Bool {
-  case queue.failures {
-    0 -> queue.is_in_flight && !is_active(queue, now)
-    _ -> list.any([limited, to_one], string.starts_with(queue.problem, _))
-  }
+// Such a queue waits for no other, and must not take the room of the healthy ones.
+fn is_broken(queue: Queue) -> Bool {
+  let lacks_room =
+    list.any([limited, to_one], string.starts_with(queue.problem, _))
+  queue.failures > 0 && !lacks_room
 }
 
 fn weigh(send: Send) -> Int {

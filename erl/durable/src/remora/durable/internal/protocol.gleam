@@ -36,7 +36,7 @@ pub type Request {
 
 /// An attempt with the number of its sends. Release 0.7 has only the first two fields.
 pub type Sender {
-  Sender(from: Address, count: Int, after: Option(BitArray), backlog: Int)
+  Sender(from: Address, count: Int, after: Option(BitArray), margin: Int)
 }
 
 pub type Task {
@@ -63,8 +63,8 @@ pub type Attempt {
     sends: List(Send),
     /// The id of the send before these. They count only while its ticket is spent.
     after: Option(BitArray),
-    /// The weight of all pending sends of the key.
-    backlog: Int,
+    /// The receiver may exceed its limits by so much. See `outbox.margin`.
+    margin: Int,
   )
 }
 
@@ -127,8 +127,8 @@ pub fn tasks(request: Request) -> List(Task) {
     None, Some(Deliver(joined)), [_, ..] as senders -> {
       let #(_, tasks) = {
         use sends, sender <- list.map_fold(senders, joined.sends)
-        let Sender(from:, count:, after:, backlog:) = sender
-        let attempt = Attempt(from, list.take(sends, count), after, backlog)
+        let Sender(from:, count:, after:, margin:) = sender
+        let attempt = Attempt(from, list.take(sends, count), after, margin)
         #(list.drop(sends, count), Deliver(attempt))
       }
       tasks
@@ -188,15 +188,15 @@ pub fn deliver(
   review: fn(Failure) -> Failure,
 ) -> Result(Option(List(Answer)), Failure) {
   let senders = {
-    use Attempt(from:, sends:, after:, backlog:) <- list.map(attempts)
-    Sender(from:, count: list.length(sends), after:, backlog:)
+    use Attempt(from:, sends:, after:, margin:) <- list.map(attempts)
+    Sender(from:, count: list.length(sends), after:, margin:)
   }
   let from = case attempts {
     [first, ..] -> first.from
     [] -> to
   }
   let sends = list.flat_map(attempts, fn(it) { it.sends })
-  let task = Deliver(Attempt(from:, sends:, after: None, backlog: 0))
+  let task = Deliver(Attempt(from:, sends:, after: None, margin: 0))
   use reply <- result.try(wait_for_turn(to, task, senders, [], review))
   use <- bool.guard(reply == <<>>, Ok(None))
   value.decode(value.Reply, codec.list(answer_codec()), value.message(reply))

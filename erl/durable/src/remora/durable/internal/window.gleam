@@ -2,7 +2,8 @@
 ////
 //// The senders take turns, so a key with many receivers delays another key by one
 //// request. A request that gets no answer soon stops counting among the recent ones,
-//// so silent receivers do not hold up the others until their timeout.
+//// so silent receivers do not hold up the others until their timeout. That happens
+//// sooner if no request at all is answered, which tells silence from a busy host.
 
 import gleam/bool
 import gleam/dict.{type Dict}
@@ -26,6 +27,8 @@ pub opaque type Window {
     last_turns: Dict(Address, Int),
     in_flight: Int,
     recent: Schedule(Address),
+    // A request has ended since the last review.
+    has_moved: Bool,
   )
 }
 
@@ -34,8 +37,11 @@ pub const recent_max = 500
 /// Silent receivers time out at about the pace that reaches this.
 pub const in_flight_max = 5000
 
+/// While requests wait, the window is reviewed so often.
+pub const review_interval = 250
+
 pub fn new() -> Window {
-  Window(dict.new(), ordered.empty(), 0, dict.new(), 0, schedule.new())
+  Window(dict.new(), ordered.empty(), 0, dict.new(), 0, schedule.new(), False)
 }
 
 /// Nothing changes if a request to that key waits or is in flight.
@@ -102,5 +108,13 @@ pub fn end(window: Window, to: Address) -> Window {
     requests: dict.delete(window.requests, to),
     in_flight: window.in_flight - 1,
     recent: schedule.set(window.recent, to, None),
+    has_moved: True,
   )
+}
+
+pub fn review(window: Window) -> Window {
+  case window.has_moved || !has_waiting(window) {
+    True -> Window(..window, has_moved: False)
+    False -> Window(..window, recent: schedule.new())
+  }
 }
