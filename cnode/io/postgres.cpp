@@ -68,10 +68,9 @@ struct pooled_session {
   base::time_point opened_at;
   base::time_point used_at = opened_at;
   base::time_point heard_at = opened_at; // This also counts the pool's own questions.
+  bool is_spare = false;
 
-  bool needs_check() const {
-    return now() - used_at >= spare_after && now() - heard_at >= spare_check_timeout;
-  }
+  bool needs_check() const { return is_spare && now() - heard_at >= spare_check_timeout; }
 };
 
 asio::awaitable<void> wait_until_late(postgres_connection& connection, sql_job const& job) {
@@ -137,7 +136,7 @@ private:
   slow_postgres_hosts slow_hosts_;
   connection_demand demand_;
   postgres_room room_;
-  base::time_point crowded_until_;
+  base::time_point keeps_no_spares_until_;
   base::time_point next_login_at_;
   base::time_point next_review_at_;
   base::time_point wakes_at_ = base::time_point::max();
@@ -192,13 +191,11 @@ void postgres_pool::state::fail_late_jobs() {
 }
 
 // The server may have died since the last burst. A statement that is lost with a connection may have committed, so spare ones are
-// checked first. Only the one that a quiet pool keeps anyway is not.
+// checked first.
 void postgres_pool::state::start_jobs() {
   while (!waiting_.empty() && !idle_.empty()) {
-    auto const is_trusted = [this](pooled_session const& one) {
-      return !one.needs_check() || (running_ + checking_ == 0 && now() - one.used_at < last_spare_after);
-    };
-    auto const trusted = std::find_if(idle_.rbegin(), idle_.rend(), is_trusted);
+    auto const trusted =
+        std::find_if_not(idle_.rbegin(), idle_.rend(), std::mem_fn(&pooled_session::needs_check));
     bool const needs_check = trusted == idle_.rend();
     if (needs_check && checking_ >= waiting_.size()) return;
     auto const chosen = std::prev(needs_check ? idle_.end() : trusted.base());
@@ -221,6 +218,7 @@ asio::awaitable<void> postgres_pool::state::run(sql_job job, pooled_session sess
   auto result = co_await run_in_time(session, job);
   --running_;
   session.used_at = now();
+  session.is_spare = false;
   if (result && session.connection->is_reusable())
     put_back(std::move(session));
   else
@@ -231,16 +229,18 @@ asio::awaitable<void> postgres_pool::state::run(sql_job job, pooled_session sess
     fail(std::move(job), "the database did not answer in time");
 }
 
-// Without an answer, the statements get new connections.
+// Without an answer, the statements get new connections. On a link that is only slow, later checks would fail too.
 asio::awaitable<void> postgres_pool::state::check(pooled_session spare) {
   sql_job const job{
       .statement = {.sql = "SELECT 1", .timeout = spare_check_timeout}, .done = {}, .arrived_at = now()};
   auto const answer = co_await run_in_time(spare, job);
   --checking_;
-  if (answer && answer->error.empty())
+  if (answer && answer->error.empty()) {
     put_back(std::move(spare));
-  else
+  } else {
     std::erase_if(idle_, std::mem_fn(&pooled_session::needs_check));
+    keeps_no_spares_until_ = now() + spare_idle_max;
+  }
 }
 
 void postgres_pool::state::put_back(pooled_session session) {
@@ -297,7 +297,7 @@ asio::awaitable<void> postgres_pool::state::log_in(std::shared_ptr<postgres_logi
     last_login_ = login;
     next_login_at_ = now() + pause_after_refusal;
     // The server works, so this is a limit, and it may be one that it does not show.
-    if (open_connections() > 0) crowded_until_ = now() + spare_idle_max;
+    if (open_connections() > 0) keeps_no_spares_until_ = now() + spare_idle_max;
     if (running_ + checking_ + awaited_logins() == 0)
       for (auto& job : std::exchange(waiting_, {})) fail(std::move(job), login->problems());
   }
@@ -327,7 +327,8 @@ void postgres_pool::state::review_spares() {
     if (open <= demand_.connections() &&
         now() - needed->used_at < (open == 1 ? last_spare_after : spare_after))
       break;
-  if (now() < crowded_until_) {
+  std::for_each(idle_.begin(), needed, [](auto& one) { one.is_spare = true; });
+  if (now() < keeps_no_spares_until_) {
     idle_.erase(idle_.begin(), needed);
   } else if (needed != idle_.begin()) {
     // The spares take turns, because firewalls forget silent connections.
@@ -344,7 +345,7 @@ asio::awaitable<void> postgres_pool::state::keep_if_room(pooled_session spare) {
   sql_job const job{.statement = postgres_room::question(), .done = {}, .arrived_at = now()};
   auto const answer = co_await run_in_time(spare, job);
   --running_;
-  if (!answer || !answer->sqlstate.empty()) crowded_until_ = now() + spare_idle_max;
+  if (!answer || !answer->sqlstate.empty()) keeps_no_spares_until_ = now() + spare_idle_max;
   if (answer && room_.has_room(*spare.connection, *answer))
     put_back(std::move(spare));
   else

@@ -241,7 +241,7 @@ slow_spares_fail_no_statement(Config) ->
 
 pause_spares(#{url := Url} = Db) ->
     burst(Url),
-    timer:sleep(4_000),
+    timer:sleep(6_000),
     Backends = sql(Db, "SELECT string_agg(pid::text, ' ') FROM pg_stat_activity WHERE usename = 'app'"),
     [] = os:cmd("kill -STOP " ++ Backends),
     %% An answer of the last half second counts as a check.
