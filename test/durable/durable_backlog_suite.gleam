@@ -97,7 +97,7 @@ pub fn the_next_owner_tries_a_failed_send_at_once(query: Query) {
   let queue = outbox.Queue([send], 1, later, False, 12, "the handler panicked")
   let queues = dict.from_list([#(#("notes", "b"), queue)])
   let assert store.Put(sends) =
-    outbox.encode(outbox.Outbox(queues, 1, dict.new()))
+    outbox.encode(outbox.Outbox(..outbox.new(), queues:, weight: 1))
   running(durable.postgres(query), fn() {
     assert call("a", [Append("a")]) == Ok("a")
   })

@@ -144,22 +144,20 @@ pub fn a_ring_that_other_keys_fill_moves_in_each_round(_: durable.Store) {
   assert world.fullest < 4000
 }
 
-pub fn a_broken_receiver_gets_no_margin(_store: durable.Store) {
-  let to = #("k", "receiver")
-  let send = protocol.Send(<<1>>, <<1>>, <<>>)
-  let add = fn(pending, margin) {
-    let attempt = Attempt(#("k", "sender"), [send], None, margin:)
-    outbox.add(pending, to, send, Some(outbox.Cause(attempt, send, True)), 0)
+pub fn a_long_queue_of_answers_raises_no_limit_much(_store: durable.Store) {
+  let world = quick_world(3)
+  let assert [client, hub, silent] = world.keys
+  let world = {
+    use world, _ <- list.fold(numbers(1, 100), world)
+    call_while_accepted(world, client, [hub, client, silent])
+    |> serve(hub)
+    |> serve(client)
+    |> tell_all
+    |> take_over(client)
+    |> take_over(hub)
   }
-  let assert Ok(full) =
-    list.try_fold(numbers(1, 2000), outbox.new(), fn(all, _) { add(all, 0) })
-  let #(asked, _) = outbox.dispatch(full, 0)
-  let assert Error(refusal) = add(asked, 0)
-  let after = fn(why) {
-    outbox.settle(asked, Outcome(to, [], Some(#(send.id, why))), 0).0
-  }
-  assert result.is_ok(add(after(refusal.limit.detail), 1))
-  assert result.is_error(add(after("the handler panicked"), 1))
+  assert owner(world, hub).outbox.weight >= limit
+  assert owner(world, client).outbox.weight < 3500
 }
 
 pub fn a_window_soon_passes_receivers_that_are_all_silent(_: durable.Store) {
@@ -171,7 +169,7 @@ pub fn a_window_soon_passes_receivers_that_are_all_silent(_: durable.Store) {
     |> window.admit(0)
   let #(busy, next) =
     window.admit(window.review(window.end(full, address(1))), 1)
-  assert list.length(next) == 1
+  assert next == [address(window.recent_max + 1)]
   let #(_, later) = {
     use all, _ <- list.map_fold(numbers(1, 20), busy)
     window.admit(window.review(all), 1)
@@ -255,7 +253,7 @@ fn call(world: World, key: Address) -> World {
     use _ <- list.map(numbers(1, pick([1, 1, 5])))
     let to = pick(list.filter(world.keys, fn(it) { it != key }))
     case list.length(world.keys) > 4 || int.random(2) == 0 {
-      True -> [to, key, ..pick([[], [to]])]
+      True -> [to, key, ..pick([[], [to], [next_in_ring(world, key)]])]
       False -> {
         let second = next_in_ring(world, key)
         let third = next_in_ring(world, second)

@@ -6,7 +6,6 @@ import gleam/dict.{type Dict}
 import gleam/int
 import gleam/list
 import gleam/option.{type Option, None, Some}
-import gleam/result
 import remora/durable/internal/outbox.{type Outbox}
 import remora/durable/internal/protocol.{type Address, type Send}
 import remora/durable/internal/timers
@@ -16,14 +15,7 @@ pub opaque type Census {
 }
 
 pub opaque type Summary {
-  Summary(
-    count: Int,
-    weight: Int,
-    // The weights of the few queues that have a margin of their own.
-    long_queues: Dict(Address, Int),
-    oldest: Int,
-    doubtful_at: Int,
-  )
+  Summary(count: Int, margins: outbox.Margins, oldest: Int, doubtful_at: Int)
 }
 
 // A key that has not counted so long after its next attempt may have lost its row.
@@ -35,15 +27,11 @@ pub fn new() -> Census {
 
 pub fn summarise(outbox: Outbox, now: Int) -> Option(Summary) {
   use next <- option.map(outbox.next(outbox, now))
-  let empty = Summary(0, outbox.weight, dict.new(), now, next + patience)
-  use summary, to, queue <- dict.fold(outbox.queues, empty)
+  let empty = Summary(0, outbox.margins(outbox), now, next + patience)
+  use summary, _, queue <- dict.fold(outbox.queues, empty)
   Summary(
     ..summary,
     count: summary.count + list.length(queue.sends),
-    long_queues: case outbox.margin(0, queue.weight) {
-      0 -> summary.long_queues
-      _ -> dict.insert(summary.long_queues, to, queue.weight)
-    },
     oldest: int.min(summary.oldest, made_at(queue.sends, now)),
   )
 }
@@ -70,9 +58,7 @@ pub fn keep_only(census: Census, is_kept: fn(String) -> Bool) -> Census {
 
 pub fn margin(census: Census, key: String, to: Address) -> Int {
   case dict.get(census.keys, key) {
-    Ok(summary) ->
-      result.unwrap(dict.get(summary.long_queues, to), 0)
-      |> outbox.margin(summary.weight, _)
+    Ok(summary) -> outbox.margin(summary.margins, to)
     Error(Nil) -> 0
   }
 }

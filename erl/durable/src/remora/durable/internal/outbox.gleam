@@ -14,7 +14,6 @@ import gleam/int
 import gleam/list
 import gleam/option.{type Option, None, Some}
 import gleam/result
-import gleam/string
 import remora/codec.{type Codec}
 import remora/durable/internal/failure.{type Failure, Failure}
 import remora/durable/internal/protocol.{
@@ -31,6 +30,8 @@ pub type Outbox {
     weight: Int,
     /// The id of the send that was last at the head of a queue.
     settled: Dict(Address, BitArray),
+    /// By how much sends other than answers have taken a queue beyond their limit.
+    overdrawn: Dict(Address, Int),
   )
 }
 
@@ -67,10 +68,7 @@ pub const active_max = 500
 /// An older attempt has a slow receiver, and must not hold up the others.
 pub const active_time = 3000
 
-// The error of a limit begins with one of these. A queue stores only that text.
 const limited = "the number of pending sends (one for each KiB)"
-
-const to_one = "to "
 
 /// There is no room for another send to this receiver, or to any.
 pub type Full {
@@ -82,8 +80,13 @@ pub type Cause {
   Cause(attempt: Attempt, send: Send, makes_one_send: Bool)
 }
 
+/// By how much the receivers may exceed their limits for the sends of one key.
+pub opaque type Margins {
+  Margins(common: Int, of_long_queues: Dict(Address, Int))
+}
+
 pub fn new() -> Outbox {
-  Outbox(dict.new(), 0, dict.new())
+  Outbox(dict.new(), 0, dict.new(), dict.new())
 }
 
 fn fresh(now: Int) -> Queue {
@@ -103,20 +106,34 @@ pub fn add(
     failure.check_limit(limited, outbox.weight + 1, weight_max + margin)
     |> result.map_error(Full(None, _)),
   )
-  let limit = case is_broken(queue) {
-    True -> queue_limit(to, cause)
-    False -> queue_limit(to, cause) + margin
-  }
   use Nil <- result.map({
-    failure.check_limit(limited, queue.weight + 1, limit)
+    use <- bool.guard(overdraft(outbox, to) < margin, Ok(Nil))
+    failure.check_limit(limited, queue.weight + 1, queue_limit(to, cause))
     |> result.map_error(fn(full) {
-      let detail = to_one <> failure.about(to.0, to.1, full.detail)
+      let detail = "to " <> failure.about(to.0, to.1, full.detail)
       Full(Some(to), Failure(..full, detail:))
     })
   })
   let sends = [send, ..queue.sends]
   let queue = Queue(..queue, sends:, weight: queue.weight + weigh(send))
-  Outbox(..put(outbox, to, queue), weight: outbox.weight + weigh(send))
+  let outbox =
+    Outbox(..put(outbox, to, queue), weight: outbox.weight + weigh(send))
+  let excess = int.clamp(queue.weight - passed_weight_max, 0, weigh(send))
+  case cause {
+    Some(cause) if cause.attempt.from == to -> outbox
+    _ -> overdraw(outbox, to, excess)
+  }
+}
+
+fn overdraft(outbox: Outbox, to: Address) -> Int {
+  result.unwrap(dict.get(outbox.overdrawn, to), 0)
+}
+
+fn overdraw(outbox: Outbox, to: Address, change: Int) -> Outbox {
+  Outbox(..outbox, overdrawn: case overdraft(outbox, to) + change {
+    left if left > 0 -> dict.insert(outbox.overdrawn, to, left)
+    _ -> dict.delete(outbox.overdrawn, to)
+  })
 }
 
 // The step of a send has more room than a call, and its answer has the most.
@@ -128,15 +145,22 @@ fn queue_limit(to: Address, cause: Option(Cause)) -> Int {
   }
 }
 
-/// By how much a receiver may exceed its limits for the sends of a queue, given the
-/// weights of the sender's outbox and of that queue.
-///
-/// A step that makes one send only moves a place in the backlog to its own key. With
-/// this margin, a queue waits only for queues that are nearer to a limit or further
-/// beyond it, so no queues wait in a circle. Calls get no margin, and are still slowed.
-pub fn margin(weight: Int, queue_weight: Int) -> Int {
-  let excess = int.max(weight - weight_max, queue_weight - passed_weight_max)
-  int.max(0, excess + attempt_weight_max)
+/// A step that makes one send only moves a place in the backlog to its own key. So it
+/// may exceed a limit by an attempt more than its sender does. A queue then waits only
+/// for fuller ones, and no queues wait in a circle. Calls get no margin, and are slowed.
+pub fn margins(outbox: Outbox) -> Margins {
+  let common = int.max(0, outbox.weight - weight_max + attempt_weight_max)
+  Margins(common, {
+    use long, to, queue <- dict.fold(outbox.queues, dict.new())
+    let excess = queue.weight - passed_weight_max
+    use <- bool.guard(excess + attempt_weight_max <= common, long)
+    let own = int.min(excess, overdraft(outbox, to)) + attempt_weight_max
+    dict.insert(long, to, int.max(own, common))
+  })
+}
+
+pub fn margin(margins: Margins, to: Address) -> Int {
+  result.unwrap(dict.get(margins.of_long_queues, to), margins.common)
 }
 
 fn usable_margin(send: Send, cause: Option(Cause)) -> Int {
@@ -148,13 +172,6 @@ fn usable_margin(send: Send, cause: Option(Cause)) -> Int {
       }
     _ -> 0
   }
-}
-
-// Such a queue waits for no other, and must not take the room of the healthy ones.
-fn is_broken(queue: Queue) -> Bool {
-  let lacks_room =
-    list.any([limited, to_one], string.starts_with(queue.problem, _))
-  queue.failures > 0 && !lacks_room
 }
 
 fn weigh(send: Send) -> Int {
@@ -238,7 +255,9 @@ pub fn settle(
   let is_spent = fn(send: Send) { dict.has_key(spent, send.id) }
   let sends = list.filter(queue.sends, fn(send) { !is_spent(send) })
   let weight = weigh_all(sends)
-  let outbox = Outbox(..outbox, weight: outbox.weight - queue.weight + weight)
+  let outbox =
+    Outbox(..outbox, weight: outbox.weight - queue.weight + weight)
+    |> overdraw(to, weight - queue.weight)
   let keep = fn(queue) { put(outbox, to, Queue(..queue, sends:, weight:)) }
   case list.reverse(queue.sends) {
     [head, ..rest] if sends != [] ->
@@ -344,13 +363,17 @@ pub fn describe_problem(to: Address, queue: Queue) -> String {
 
 /// This is the term of `stored`, without that codec's walk over all sends.
 pub fn encode(outbox: Outbox) -> store.Column(BitArray) {
-  let Outbox(queues:, weight:, settled:) = outbox
+  let Outbox(queues:, weight:, settled:, overdrawn:) = outbox
   use <- bool.guard(weight == 0, store.Clear)
   let tag = atom.create("outbox")
-  store.Put(case dict.size(settled) {
+  store.Put(case dict.size(settled) + dict.size(overdrawn) {
     0 -> value.term_to_bytes(#(tag, queues, weight))
     _ -> {
-      let fields = dict.from_list([#("settled", settled)])
+      let fields =
+        dict.from_list([
+          #("settled", codec.to_term(codec.unchecked(), settled)),
+          #("overdrawn", codec.to_term(codec.unchecked(), overdrawn)),
+        ])
       let optional = #(atom.create("$optional"), fields)
       value.term_to_bytes(#(tag, queues, weight, optional))
     }
@@ -384,10 +407,12 @@ fn stored() -> Codec(Outbox) {
     })
   let address = codec.pair(codec.string, codec.string)
   let ids = codec.dict(address, bytes)
+  let weights = codec.dict(address, codec.int)
   codec.record({
     use queues <- codec.field("queues", codec.dict(address, queue))
     use weight <- codec.field("weight", codec.int)
     use settled <- codec.optional_field("settled", dict.new(), ids)
-    codec.success(Outbox(queues:, weight:, settled:))
+    use overdrawn <- codec.optional_field("overdrawn", dict.new(), weights)
+    codec.success(Outbox(queues:, weight:, settled:, overdrawn:))
   })
 }

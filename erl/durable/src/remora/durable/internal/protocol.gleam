@@ -63,7 +63,7 @@ pub type Attempt {
     sends: List(Send),
     /// The id of the send before these. They count only while its ticket is spent.
     after: Option(BitArray),
-    /// The receiver may exceed its limits by so much. See `outbox.margin`.
+    /// The receiver may exceed its limits by so much. See `outbox.margins`.
     margin: Int,
   )
 }

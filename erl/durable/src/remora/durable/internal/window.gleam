@@ -21,8 +21,9 @@ pub opaque type Window {
   Window(
     // These wait or are in flight.
     requests: Dict(Address, Nil),
-    // Each has its turn, its address and its sender.
-    waiting: Ordered(#(Int, Address, Address)),
+    // Each has its turn, the number of its arrival, its address and its sender.
+    waiting: Ordered(#(Int, Int, Address, Address)),
+    arrivals: Int,
     turn: Int,
     last_turns: Dict(Address, Int),
     in_flight: Int,
@@ -41,7 +42,16 @@ pub const in_flight_max = 5000
 pub const review_interval = 250
 
 pub fn new() -> Window {
-  Window(dict.new(), ordered.empty(), 0, dict.new(), 0, schedule.new(), False)
+  Window(
+    dict.new(),
+    ordered.empty(),
+    0,
+    0,
+    dict.new(),
+    0,
+    schedule.new(),
+    False,
+  )
 }
 
 /// Nothing changes if a request to that key waits or is in flight.
@@ -51,7 +61,8 @@ pub fn join(window: Window, to: Address, sender: Address) -> Window {
   Window(
     ..window,
     requests: dict.insert(window.requests, to, Nil),
-    waiting: ordered.add(#(turn, to, sender), window.waiting),
+    waiting: ordered.add(#(turn, window.arrivals, to, sender), window.waiting),
+    arrivals: window.arrivals + 1,
     last_turns: dict.insert(window.last_turns, sender, turn),
   )
 }
@@ -83,7 +94,7 @@ fn take(
   case room > 0 && has_waiting(window) {
     False -> #(window, list.reverse(taken))
     True -> {
-      let #(#(turn, to, sender), waiting) =
+      let #(#(turn, _, to, sender), waiting) =
         ordered.take_smallest(window.waiting)
       let last_turns = case dict.get(window.last_turns, sender) == Ok(turn) {
         True -> dict.delete(window.last_turns, sender)
