@@ -161,45 +161,38 @@ pub fn a_long_queue_of_answers_raises_no_limit_much(_store: durable.Store) {
 }
 
 pub fn a_window_soon_passes_receivers_that_are_all_silent(_: durable.Store) {
-  let address = fn(number) { #("k", int.to_string(number)) }
-  let #(full, _) =
-    list.fold(numbers(1, 9000), window.new(), fn(all, number) {
-      window.join(all, address(number), address(number))
-    })
-    |> window.admit(0)
-  let #(busy, next) =
-    window.admit(window.review(window.end(full, address(1))), 1)
+  let #(busy, next) = window.end(full_window(address), address(1), 1)
   assert next == [address(window.recent_max + 1)]
-  let #(_, later) = {
-    use all, _ <- list.map_fold(numbers(1, 20), busy)
-    window.admit(window.review(all), 1)
-  }
+  let #(_, later) =
+    list.map_fold(numbers(1, 20), busy, fn(all, _) { window.review(all, 1) })
+  let assert [[], second, ..] = later
+  assert list.length(second) == window.recent_max
   assert list.length(list.flatten(later))
     == window.in_flight_max - window.recent_max
 }
 
-pub fn a_window_is_fair_and_outlasts_silent_receivers(_store: durable.Store) {
-  let address = fn(number) { #("k", int.to_string(number)) }
-  let full = {
-    use all, number <- list.fold(numbers(1, 9000), window.new())
-    window.join(all, address(number), #("list", "long"))
+pub fn a_window_is_fair_and_passes_old_requests(_store: durable.Store) {
+  let full = full_window(fn(_) { #("list", "long") })
+  let assert #(full, []) =
+    window.join(full, #("k", "other"), #("list", "short"), 0)
+  let assert #(full, [_]) = window.end(full, address(1), 1)
+  let assert #(full, [#("k", "other")]) = window.end(full, address(2), 1)
+  assert window.review(full, outbox.active_time - 1).1 == []
+  assert list.length(window.review(full, outbox.active_time).1)
+    == window.recent_max - 2
+}
+
+fn full_window(sender: fn(Int) -> Address) -> window.Window {
+  let #(full, begun) = {
+    use all, number <- list.map_fold(numbers(1, 9000), window.new())
+    window.join(all, address(number), sender(number), 0)
   }
-  let #(full, first) = window.admit(full, 0)
-  assert first == list.map(numbers(1, window.recent_max), address)
-  let full = window.join(full, #("k", "other"), #("list", "short"))
-  assert window.admit(full, outbox.active_time - 1).1 == []
-  let #(full, next) =
-    list.fold([1, 2], full, fn(all, it) { window.end(all, address(it)) })
-    |> window.admit(1)
-  assert list.contains(next, #("k", "other"))
-  let #(_, later) = {
-    use all, round <- list.map_fold(numbers(1, 20), full)
-    window.admit(all, round * outbox.active_time + 1)
-  }
-  let assert [second, ..] = later
-  assert list.length(second) == window.recent_max
-  assert list.length(list.flatten(later))
-    == window.in_flight_max - window.recent_max
+  assert list.flatten(begun) == list.map(numbers(1, window.recent_max), address)
+  full
+}
+
+fn address(number: Int) -> Address {
+  #("k", int.to_string(number))
 }
 
 fn seeded(number: Int, tells_margin tells_margin: Bool) -> World {
@@ -215,7 +208,7 @@ fn quick_world(count: Int) -> World {
 }
 
 fn new_world(count: Int, scene: Scene) -> World {
-  let keys = list.map(numbers(1, count), fn(it) { #("k", int.to_string(it)) })
+  let keys = list.map(numbers(1, count), address)
   let assert Ok(empty) = load(None)
   let owners = dict.from_list(list.map(keys, fn(key) { #(key, empty) }))
   World(keys, owners, dict.new(), [], 0, scene, 0, 0, 0)
@@ -288,7 +281,7 @@ fn call_with(world: World, key: Address, routes: List(List(Address))) -> World {
 
 fn next_in_ring(world: World, key: Address) -> Address {
   let assert Ok(number) = int.parse(key.1)
-  #("k", int.to_string(number % list.length(world.keys) + 1))
+  address(number % list.length(world.keys) + 1)
 }
 
 // It ends when every line has turned twice without an arrival, although all pauses

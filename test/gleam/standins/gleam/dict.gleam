@@ -34,10 +34,6 @@ pub fn has_key(dict: Dict(k, v), key: k) -> Bool {
 @external(erlang, "gleam_standin_ffi", "dict_fold")
 pub fn fold(over dict: Dict(k, v), from first: a, with f: fn(a, k, v) -> a) -> a
 
-pub fn map_values(in dict: Dict(k, v), with f: fn(k, v) -> a) -> Dict(k, a) {
-  from_list(fold(dict, [], fn(pairs, k, v) { [#(k, f(k, v)), ..pairs] }))
-}
-
 pub fn filter(in dict: Dict(k, v), keeping f: fn(k, v) -> Bool) -> Dict(k, v) {
   do_filter(f, dict)
 }

@@ -39,6 +39,8 @@ type State {
     asking: Dict(String, Window),
     telling: Window,
     is_reviewing: Bool,
+    // These receivers have had their turn while the host was leaving.
+    held: List(Address),
     untold: Dict(Address, List(Progress)),
     census: Census,
     shards: Dict(Int, Pid),
@@ -72,6 +74,7 @@ pub fn start(
         asking: dict.new(),
         telling: window.new(),
         is_reviewing: False,
+        held: [],
         untold: dict.new(),
         census: census.new(),
         shards: dict.new(),
@@ -85,12 +88,7 @@ pub fn start(
   })
   |> actor.named(name)
   |> actor.on_message(fn(state, message) {
-    let now = system.monotonic()
-    handle(state, message, now)
-    |> begin_asking(now)
-    |> begin_telling(now)
-    |> review_later
-    |> actor.continue
+    actor.continue(handle(state, message, system.monotonic()))
   })
   |> actor.start
 }
@@ -110,50 +108,77 @@ pub fn count(
 fn handle(state: State, message: Message, now: Int) -> State {
   case message {
     Posted(to:, attempt:) ->
-      put(state, to, line.join(find(state, to), attempt, now))
+      advance(state, to, line.join(find(state, to), attempt, now), now)
     Counted(key:, summary:) ->
       State(..state, census: census.set(state.census, key, summary))
     Answered(to:, progress:) -> {
       let #(line, ended) = line.answered(find(state, to), progress, now)
-      change_window(state, to, window.end(_, to))
-      |> put(to, line)
-      |> list.fold(ended, _, tell)
+      let state =
+        window.end(asking(state, to), to, now)
+        |> begin_asking(state, to.0, _, now)
+        |> advance(to, line, now)
+      list.fold(ended, state, fn(state, one) { tell(state, one, now) })
     }
     Settled(sender:, ended:, is_told:) -> {
-      let telling = window.end(state.telling, sender)
-      let telling = case dict.has_key(state.untold, sender) {
-        True -> window.join(telling, sender, sender)
-        False -> telling
+      let state = begin_telling(state, window.end(state.telling, sender, now))
+      let state = case dict.has_key(state.untold, sender) {
+        True ->
+          begin_telling(state, window.join(state.telling, sender, sender, now))
+        False -> state
       }
-      use state, one <- list.fold(ended, State(..state, telling:))
+      use state, one <- list.fold(ended, state)
       let to = one.outcome.to
-      put(state, to, line.settled(find(state, to), one.attempt, is_told, now))
+      line.settled(find(state, to), one.attempt, is_told, now)
+      |> advance(state, to, _, now)
     }
     Tick -> {
       process.send_after(state.self, tick_interval, Tick)
-      follow_shards(state) |> report_backlogs(now) |> report_pending(now)
+      list.fold(state.held, State(..state, held: []), fn(state, to) {
+        ask(state, to, now)
+      })
+      |> follow_shards(now)
+      |> report_backlogs(now)
+      |> report_pending(now)
     }
-    Review ->
-      State(
-        ..state,
-        asking: dict.map_values(state.asking, fn(_, it) { window.review(it) }),
-        telling: window.review(state.telling),
-        is_reviewing: False,
-      )
+    Review -> {
+      let state =
+        State(..state, is_reviewing: False)
+        |> begin_telling(window.review(state.telling, now))
+      use state, kind, window <- dict.fold(state.asking, state)
+      begin_asking(state, kind, window.review(window, now), now)
+    }
   }
 }
 
 // The message queues behind the answers, so a busy courier takes none for silence.
-fn review_later(state: State) -> State {
-  use <- bool.guard(state.is_reviewing, state)
-  let windows = [state.telling, ..dict.values(state.asking)]
-  use <- bool.guard(!list.any(windows, window.has_waiting), state)
+fn review_later(state: State, window: Window) -> State {
+  use <- bool.guard(state.is_reviewing || !window.has_waiting(window), state)
   process.send_after(state.self, window.review_interval, Review)
   State(..state, is_reviewing: True)
 }
 
 fn find(state: State, to: Address) -> Line {
-  result.unwrap(dict.get(state.lines, to), line.new())
+  case dict.get(state.lines, to) {
+    Ok(line) -> line
+    Error(Nil) -> line.new()
+  }
+}
+
+fn asking(state: State, to: Address) -> Window {
+  case dict.get(state.asking, to.0) {
+    Ok(window) -> window
+    Error(Nil) -> window.new()
+  }
+}
+
+fn advance(state: State, to: Address, line: Line, now: Int) -> State {
+  let state = put(state, to, line)
+  case line.next_sender(line) {
+    Ok(sender) ->
+      window.join(asking(state, to), to, sender, now)
+      |> begin_asking(state, to.0, _, now)
+    Error(Nil) -> state
+  }
 }
 
 fn put(state: State, to: Address, line: Line) -> State {
@@ -165,43 +190,32 @@ fn put(state: State, to: Address, line: Line) -> State {
     True -> dict.insert(state.active, to, Nil)
     False -> dict.delete(state.active, to)
   }
-  let state = State(..state, lines:, active:)
-  case line.next_sender(line) {
-    Ok(sender) -> change_window(state, to, window.join(_, to, sender))
-    Error(Nil) -> state
-  }
+  State(..state, lines:, active:)
 }
 
-fn change_window(
+fn begin_asking(
   state: State,
-  to: Address,
-  change: fn(Window) -> Window,
+  kind: String,
+  admitted: #(Window, List(Address)),
+  now: Int,
 ) -> State {
-  let window = result.unwrap(dict.get(state.asking, to.0), window.new())
-  State(..state, asking: dict.insert(state.asking, to.0, change(window)))
+  let #(window, receivers) = admitted
+  let state = State(..state, asking: dict.insert(state.asking, kind, window))
+  use state, to <- list.fold(receivers, review_later(state, window))
+  ask(state, to, now)
 }
 
 // A host that leaves asks no more, because the outcomes would hold up its stop.
-fn begin_asking(state: State, now: Int) -> State {
-  use state, kind, window <- dict.fold(state.asking, state)
-  use <- bool.guard(!window.has_waiting(window), state)
-  use <- bool.guard(system.is_leaving(state.kind), state)
-  let #(window, receivers) = window.admit(window, now)
-  let state = State(..state, asking: dict.insert(state.asking, kind, window))
-  list.fold(receivers, state, fn(state, to) { ask(state, to, now) })
-}
-
 fn ask(state: State, to: Address, now: Int) -> State {
   let State(self:, kind:, checker:, ..) = state
-  case line.ask(find(state, to), now) {
-    Ok(#(line, attempts)) -> {
+  case system.is_leaving(kind), line.ask(find(state, to), now) {
+    True, _ -> State(..state, held: [to, ..state.held])
+    False, Ok(#(line, attempts)) -> {
       // The sender's backlog may have changed while its attempt has waited.
       let attempts = {
         use attempt <- list.map(attempts)
-        Attempt(
-          ..attempt,
-          margin: census.margin(state.census, attempt.from.1, to),
-        )
+        let margin = census.margin(state.census, attempt.from.1, to)
+        Attempt(..attempt, margin:)
       }
       process.spawn(fn() {
         let progress = delivery.deliver(checker, kind, to, attempts)
@@ -210,7 +224,7 @@ fn ask(state: State, to: Address, now: Int) -> State {
       put(state, to, line)
     }
     // Its senders have moved away. The message lets the next line have the turn.
-    Error(Nil) -> {
+    False, Error(Nil) -> {
       process.send(self, Answered(to, []))
       state
     }
@@ -219,20 +233,19 @@ fn ask(state: State, to: Address, now: Int) -> State {
 
 // An entity takes one message at a time, which is slow on a busy VM. So a key with many
 // receivers gets their outcomes together.
-fn tell(state: State, progress: Progress) -> State {
+fn tell(state: State, progress: Progress, now: Int) -> State {
   let sender = progress.attempt.from
   let earlier = result.unwrap(dict.get(state.untold, sender), [])
-  State(
-    ..state,
-    untold: dict.insert(state.untold, sender, [progress, ..earlier]),
-    telling: window.join(state.telling, sender, sender),
-  )
+  let untold = dict.insert(state.untold, sender, [progress, ..earlier])
+  State(..state, untold:)
+  |> begin_telling(window.join(state.telling, sender, sender, now))
 }
 
-fn begin_telling(state: State, now: Int) -> State {
+fn begin_telling(state: State, admitted: #(Window, List(Address))) -> State {
   let self = state.self
-  let #(telling, senders) = window.admit(state.telling, now)
-  use state, sender <- list.fold(senders, State(..state, telling:))
+  let #(telling, senders) = admitted
+  let state = review_later(State(..state, telling:), telling)
+  use state, sender <- list.fold(senders, state)
   let ended = list.reverse(result.unwrap(dict.get(state.untold, sender), []))
   process.spawn(fn() {
     process.send(self, Settled(sender, ended, delivery.settle(sender, ended)))
@@ -241,13 +254,14 @@ fn begin_telling(state: State, now: Int) -> State {
 }
 
 // The next owner of a shard repeats its attempts, and counts its sends.
-fn follow_shards(before: State) -> State {
+fn follow_shards(before: State, now: Int) -> State {
   let shards = system.running_shards(before.kind)
   use <- bool.guard(shards == before.shards, before)
   let state = State(..before, shards:)
   let census = census.keep_only(state.census, is_own(state, _))
   use state, to, line <- dict.fold(state.lines, State(..state, census:))
-  put(state, to, line.keep_only(line, fn(sender) { is_own(state, sender.1) }))
+  line.keep_only(line, fn(sender) { is_own(state, sender.1) })
+  |> advance(state, to, _, now)
 }
 
 fn is_own(state: State, key: String) -> Bool {

@@ -9,6 +9,7 @@
 import gleam/bit_array
 import gleam/bool
 import gleam/dict.{type Dict}
+import gleam/dynamic.{type Dynamic}
 import gleam/erlang/atom
 import gleam/int
 import gleam/list
@@ -366,18 +367,26 @@ pub fn encode(outbox: Outbox) -> store.Column(BitArray) {
   let Outbox(queues:, weight:, settled:, overdrawn:) = outbox
   use <- bool.guard(weight == 0, store.Clear)
   let tag = atom.create("outbox")
-  store.Put(case dict.size(settled) + dict.size(overdrawn) {
+  let fields =
+    dict.new()
+    |> add_field("settled", settled)
+    |> add_field("overdrawn", overdrawn)
+  store.Put(case dict.size(fields) {
     0 -> value.term_to_bytes(#(tag, queues, weight))
     _ -> {
-      let fields =
-        dict.from_list([
-          #("settled", codec.to_term(codec.unchecked(), settled)),
-          #("overdrawn", codec.to_term(codec.unchecked(), overdrawn)),
-        ])
       let optional = #(atom.create("$optional"), fields)
       value.term_to_bytes(#(tag, queues, weight, optional))
     }
   })
+}
+
+fn add_field(
+  fields: Dict(String, Dynamic),
+  label: String,
+  entries: Dict(Address, a),
+) -> Dict(String, Dynamic) {
+  use <- bool.guard(dict.size(entries) == 0, fields)
+  dict.insert(fields, label, codec.to_term(codec.unchecked(), entries))
 }
 
 /// The attempts in flight may have ended with the last owner, so they are due.

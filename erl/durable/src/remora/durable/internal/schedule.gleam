@@ -30,10 +30,6 @@ pub fn set(
   }
 }
 
-pub fn size(schedule: Schedule(item)) -> Int {
-  dict.size(schedule.times)
-}
-
 /// The earliest items up to a time.
 pub fn first(
   schedule: Schedule(item),
