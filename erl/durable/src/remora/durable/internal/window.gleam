@@ -24,7 +24,7 @@ pub opaque type Window {
     last_turns: Dict(Address, Int),
     // These are in flight, and the recent ones have the time at which they began.
     recent: Dict(Address, Int),
-    older: Dict(Address, Int),
+    older: Dict(Address, Nil),
     // A request has ended since the last review.
     has_moved: Bool,
   )
@@ -38,8 +38,16 @@ pub const in_flight_max = 5000
 pub const review_interval = 250
 
 pub fn new() -> Window {
-  let none = dict.new()
-  Window(ordered.empty(), dict.new(), 0, 0, none, none, none, False)
+  Window(
+    waiting: ordered.empty(),
+    waiting_for: dict.new(),
+    arrivals: 0,
+    turn: 0,
+    last_turns: dict.new(),
+    recent: dict.new(),
+    older: dict.new(),
+    has_moved: False,
+  )
 }
 
 /// Like `end` and `review`, it returns the requests that begin now. Each of them must
@@ -96,7 +104,7 @@ pub fn review(window: Window, now: Int) -> #(Window, List(Address)) {
   let window = {
     use window, to, began_at <- dict.fold(window.recent, window)
     use <- bool.guard(!is_silent && now - began_at < outbox.active_time, window)
-    let older = dict.insert(window.older, to, began_at)
+    let older = dict.insert(window.older, to, Nil)
     Window(..window, recent: dict.delete(window.recent, to), older:)
   }
   admit(Window(..window, has_moved: False), now)
