@@ -272,7 +272,7 @@ logins_have_one_limit(Config) ->
     Table = ets:new(link, []),
     ets:insert(Table, {delay, infinity}),
     Link = #{delay => fun() -> ets:lookup_element(Table, delay, 2) end},
-    Urls = [{through(lists:duplicate(Count, Link), Db), Count} || Count <- [1, 12]],
+    Urls = [{through(lists:duplicate(Count, Link), Db), Count} || Count <- [1, 30]],
     ok = remora_postgres:check(fun() -> list_to_binary(maps:get(url, Db)) end),
     Hasty = fun(Url) ->
                 Ask = fun(Ms) -> gen_server:call(remora_postgres, {fun() -> Url end, {<<"SELECT 1">>, [], Ms}}, ?WAIT) end,
