@@ -126,6 +126,21 @@ pub fn a_silent_receiver_leaves_room_for_the_others(_store: durable.Store) {
   assert owner(world, middle).outbox.weight < 2500
 }
 
+pub fn silent_receivers_behind_relays_refuse_no_other_call(_: durable.Store) {
+  let world = quick_world(9)
+  let assert [first, relay, next, hub, healthy, ..silent] = world.keys
+  let world = {
+    use world, _ <- list.fold(numbers(1, 100), world)
+    let fed = {
+      use world, to <- list.fold(silent, world)
+      call_with(world, first, [[relay, next, hub, to]])
+    }
+    tell_all(list.fold([relay, next, hub], fed, serve))
+  }
+  assert owner(world, hub).outbox.weight >= limit
+  assert call_with(world, hub, [[healthy]]).refused_calls == world.refused_calls
+}
+
 pub fn a_ring_that_other_keys_fill_moves_in_each_round(_: durable.Store) {
   let world = quick_world(6)
   let assert [a, b, c, ..feeders] = world.keys
@@ -168,6 +183,18 @@ pub fn a_window_soon_passes_receivers_that_are_all_silent(_: durable.Store) {
   let assert [[], second, ..] = later
   assert list.length(second) == window.recent_max
   assert list.length(list.flatten(later))
+    >= window.quick_max - window.recent_max
+}
+
+pub fn a_window_has_room_until_silent_requests_time_out(_: durable.Store) {
+  let reviews = protocol.send_patience / window.review_interval
+  let full = full_window(address)
+  let #(_, begun) = {
+    use all, number <- list.map_fold(numbers(1, 2 * reviews), full)
+    window.review(all, number * window.review_interval)
+  }
+  assert !list.contains(list.take(begun, reviews), [])
+  assert list.length(list.flatten(begun))
     == window.in_flight_max - window.recent_max
 }
 
@@ -184,7 +211,7 @@ pub fn a_window_is_fair_and_passes_old_requests(_store: durable.Store) {
 
 fn full_window(sender: fn(Int) -> Address) -> window.Window {
   let #(full, begun) = {
-    use all, number <- list.map_fold(numbers(1, 9000), window.new())
+    use all, number <- list.map_fold(numbers(1, 12_000), window.new())
     window.join(all, address(number), sender(number), 0)
   }
   assert list.flatten(begun) == list.map(numbers(1, window.recent_max), address)

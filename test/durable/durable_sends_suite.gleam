@@ -247,11 +247,13 @@ pub fn silent_receivers_are_few_and_hold_up_no_other_key(store: Store) {
   await_state("b", "x")
   list.each(numbers(9, 12), post)
   let receivers = fn() { support.running_entities() - 14 }
-  await(fn() { receivers() >= window.in_flight_max })
+  await(fn() { receivers() >= window.quick_max })
   process.sleep(3 * window.review_interval)
   let count = receivers()
-  let rounds = 1 + { system.monotonic() - began } / protocol.send_patience
-  assert count <= rounds * window.in_flight_max
+  let elapsed = system.monotonic() - began
+  let rounds = 1 + elapsed / protocol.send_patience
+  let reviews = elapsed / window.review_interval
+  assert count <= rounds * window.quick_max + reviews * window.slow_step
   process.kill(gate)
   use list <- list.each(numbers(1, 12))
   await(fn() { !shows("list " <> int.to_string(list), "; send ") })

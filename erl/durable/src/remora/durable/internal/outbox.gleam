@@ -31,7 +31,7 @@ pub type Outbox {
     weight: Int,
     /// The id of the send that was last at the head of a queue.
     settled: Dict(Address, BitArray),
-    /// By how much sends other than answers have taken a queue beyond their limit.
+    /// By how much a margin has taken a queue beyond its limit. Answers do not count.
     overdrawn: Dict(Address, Int),
   )
 }
@@ -103,8 +103,9 @@ pub fn add(
 ) -> Result(Outbox, Full) {
   let queue = dict.get(outbox.queues, to) |> result.unwrap(fresh(now))
   let margin = usable_margin(send, cause)
+  let limit = weight_max + int.max(margin, exempt_weight(outbox))
   use Nil <- result.try(
-    failure.check_limit(limited, outbox.weight + 1, weight_max + margin)
+    failure.check_limit(limited, outbox.weight + 1, limit)
     |> result.map_error(Full(None, _)),
   )
   use Nil <- result.map({
@@ -121,9 +122,17 @@ pub fn add(
     Outbox(..put(outbox, to, queue), weight: outbox.weight + weigh(send))
   let excess = int.clamp(queue.weight - passed_weight_max, 0, weigh(send))
   case cause {
-    Some(cause) if cause.attempt.from == to -> outbox
-    _ -> overdraw(outbox, to, excess)
+    Some(cause) if margin > 0 && cause.attempt.from != to ->
+      overdraw(outbox, to, excess)
+    _ -> outbox
   }
+}
+
+// A queue to a broken receiver keeps its overdraft, which must not take the room of
+// the healthy ones.
+fn exempt_weight(outbox: Outbox) -> Int {
+  dict.fold(outbox.overdrawn, 0, fn(sum, _, weight) { sum + weight })
+  |> int.min(weight_max)
 }
 
 fn overdraft(outbox: Outbox, to: Address) -> Int {
@@ -187,7 +196,9 @@ pub fn weigh_all(sends: List(Send)) -> Int {
 pub fn failing(outbox: Outbox) -> Outbox {
   let queues = dict.filter(outbox.queues, fn(_, queue) { queue.failures > 0 })
   let weight = dict.fold(queues, 0, fn(sum, _, queue) { sum + queue.weight })
-  Outbox(..outbox, queues:, weight:)
+  let overdrawn =
+    dict.filter(outbox.overdrawn, fn(to, _) { dict.has_key(queues, to) })
+  Outbox(..outbox, queues:, weight:, overdrawn:)
 }
 
 /// The weight of the sends to one receiver, or to all.

@@ -32,7 +32,14 @@ pub opaque type Window {
 
 pub const recent_max = 500
 
-pub const in_flight_max = 5000
+/// Up to so many requests in flight, all recent ones can make way at once.
+pub const quick_max = 5000
+
+/// Beyond that, so many make way at a review. This spreads the remaining places over
+/// the timeout of a request, so that each review has some for healthy receivers.
+pub const slow_step = 40
+
+pub const in_flight_max = 10_000
 
 /// While requests wait, the window is reviewed so often.
 pub const review_interval = 250
@@ -101,8 +108,11 @@ pub fn end(window: Window, to: Address, now: Int) -> #(Window, List(Address)) {
 
 pub fn review(window: Window, now: Int) -> #(Window, List(Address)) {
   let is_silent = has_waiting(window) && !window.has_moved
+  let older_max =
+    int.max(quick_max - recent_max, dict.size(window.older) + slow_step)
   let window = {
     use window, to, began_at <- dict.fold(window.recent, window)
+    use <- bool.guard(dict.size(window.older) >= older_max, window)
     use <- bool.guard(!is_silent && now - began_at < outbox.active_time, window)
     let older = dict.insert(window.older, to, Nil)
     Window(..window, recent: dict.delete(window.recent, to), older:)
