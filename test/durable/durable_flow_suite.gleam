@@ -182,8 +182,10 @@ pub fn a_window_soon_passes_receivers_that_are_all_silent(_: durable.Store) {
     list.map_fold(numbers(1, 20), busy, fn(all, _) { window.review(all, 1) })
   let assert [[], second, ..] = later
   assert list.length(second) == window.recent_max
-  assert list.length(list.flatten(later))
-    >= window.quick_max - window.recent_max
+  let #(quick, slow) = #(list.take(later, 10), list.drop(later, 10))
+  assert list.length(list.flatten(quick))
+    == window.quick_max - window.recent_max
+  assert list.map(slow, list.length) == list.repeat(window.slow_step, 10)
 }
 
 pub fn a_window_has_room_until_silent_requests_time_out(_: durable.Store) {
