@@ -17,6 +17,7 @@ import remora/durable/internal/protocol
 import remora/durable/internal/store
 import remora/durable/internal/system
 import remora/durable/internal/value
+import remora/durable/internal/window
 
 // An aggregate over the rows whose keys begin so.
 fn measure(query: Query, what: String, prefix: String) -> Int {
@@ -45,6 +46,36 @@ pub fn waiting_costs_no_commits_and_is_called_overload(query: Query) {
   // One commit makes the send, and one forgets it.
   assert measure(query, "sum(revision)", receiver <> " ") < 3 * senders
   assert support.failures(receiver <> " 1") == 0
+}
+
+pub fn silent_receivers_have_a_limit_and_hold_up_no_other_key(query: Query) {
+  use <- running(durable.postgres(query))
+  let gate = process.spawn_unlinked(process.sleep_forever)
+  let began = system.monotonic()
+  let lists = support.numbers(1, 70)
+  support.post(lists, 500, [Wait(gate), Stop])
+  let receivers = fn() { support.running_entities() - 72 }
+  let limit = window.blocked_max + window.quick_max
+  await(fn() { receivers() >= limit })
+  assert call("a", [Send("b", [Append("x")])]) == Ok("")
+  await_state("b", "x")
+  process.sleep(outbox.active_time)
+  let count = receivers()
+  let elapsed = system.monotonic() - began
+  let rounds = 1 + elapsed / protocol.send_patience
+  let reviews = elapsed / window.review_interval
+  assert count <= rounds * limit + reviews * window.slow_step
+  process.kill(gate)
+  support.await_posted(lists)
+}
+
+pub fn a_list_commits_the_outcomes_of_its_sends_together(query: Query) {
+  use <- running(durable.postgres(query))
+  let began = system.monotonic()
+  support.in_parallel(100, fn(number) { support.post([number], 200, [Stop]) })
+  await(fn() { measure(query, "count(sends)", "list ") == 0 })
+  let seconds = { system.monotonic() - began } / 1000
+  assert measure(query, "sum(revision)", "list ") < 100 * { 15 + seconds }
 }
 
 pub fn a_sale_costs_the_same_for_each_order(query: Query) {

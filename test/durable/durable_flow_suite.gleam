@@ -197,7 +197,31 @@ pub fn a_window_has_room_until_silent_requests_time_out(_: durable.Store) {
   }
   assert !list.contains(list.take(begun, reviews), [])
   assert list.length(list.flatten(begun))
-    == window.in_flight_max - window.recent_max
+    == window.unblocked_max - window.recent_max
+}
+
+pub fn a_window_passes_blocked_receivers_at_once(_store: durable.Store) {
+  let keys = [address(1), address(2), address(window.recent_max + 9)]
+  let #(full, next) = window.block(full_window(address), keys, 1)
+  assert next == list.map([1, 2], fn(n) { address(window.recent_max + n) })
+  assert window.review(full, 2).1 == []
+  // A blocked request has given up its place, and its key still has only one.
+  assert window.end(full, address(1), 2).1 == []
+  assert window.join(full, address(2), address(2), 2) == #(full, [])
+}
+
+pub fn a_window_limits_its_blocked_receivers(_store: durable.Store) {
+  let #(full, begun) = {
+    use all, _ <- list.map_fold(numbers(1, 50), full_window(address))
+    window.block(all, window.in_the_way(all), 1)
+  }
+  let begun = list.flatten(begun)
+  assert list.length(begun) == window.blocked_max
+  assert window.block(full, begun, 1).1 == []
+  assert list.length(window.review(full, 1 + outbox.active_time).1)
+    == window.recent_max
+  let assert #(full, []) = window.end(full, address(1), 2)
+  assert list.length(window.block(full, begun, 2).1) == 1
 }
 
 pub fn a_window_is_fair_and_passes_old_requests(_store: durable.Store) {
@@ -213,7 +237,7 @@ pub fn a_window_is_fair_and_passes_old_requests(_store: durable.Store) {
 
 fn full_window(sender: fn(Int) -> Address) -> window.Window {
   let #(full, begun) = {
-    use all, number <- list.map_fold(numbers(1, 12_000), window.new())
+    use all, number <- list.map_fold(numbers(1, 35_000), window.new())
     window.join(all, address(number), sender(number), 0)
   }
   assert list.flatten(begun) == list.map(numbers(1, window.recent_max), address)

@@ -17,6 +17,7 @@ import remora/durable.{type Store, NotApplied}
 import remora/durable/internal/combiner
 import remora/durable/internal/failure
 import remora/durable/internal/memory
+import remora/durable/internal/steps
 import remora/durable/internal/system
 import remora/log
 import shop
@@ -65,6 +66,44 @@ pub fn advancing_names_a_send_that_cannot_arrive(store: Store) {
   use <- support.running_both(store, store)
   assert durable.advance(store, by: hour) == Ok(Nil)
   assert durable.inspect("away", "b") == Ok("state: \"y\"")
+}
+
+pub fn only_keys_that_wait_in_the_application_are_blocked(store: Store) {
+  use <- running(store)
+  let gate = process.spawn_unlinked(process.sleep_forever)
+  let track = fn(key, run) {
+    process.spawn_unlinked(fn() { steps.track("notes", key, run) })
+  }
+  assert call("idle", []) == Ok("")
+  let busy = track("busy", spin)
+  let killed = track("killed", process.sleep_forever)
+  let replies = [
+    support.in_background(fn() { call("handler", [support.Wait(gate)]) }),
+    support.in_background(fn() {
+      call("effect", [support.WaitAfterCommit(gate)])
+    }),
+  ]
+  let keys = ["absent", "busy", "effect", "handler", "idle", "killed"]
+  let addresses = [
+    #("away", "a"),
+    ..list.map(keys, fn(key) { #("notes", key) })
+  ]
+  let assert [#(owner, _)] = dict.to_list(steps.by_owner(addresses))
+  let blocked = fn() {
+    list.map(steps.blocked(owner, addresses, support.patience), fn(it) { it.1 })
+  }
+  await(fn() { blocked() == ["effect", "handler", "killed"] })
+  process.kill(killed)
+  await(fn() { blocked() == ["effect", "handler"] })
+  steps.forget_killed("notes")
+  assert support.tracked_steps() == 3
+  list.each([gate, busy], process.kill)
+  assert list.map(replies, process.receive_forever) == [Ok(""), Ok("")]
+  assert blocked() == []
+}
+
+fn spin() -> Nil {
+  spin()
 }
 
 pub fn the_shop_of_the_guide_works(_store: Store) {

@@ -2,7 +2,7 @@
 -module(durable_probe).
 
 -export([suspend_if_sleeping/1, trouble/2, keeps_crashing/1, blames_only_this_vm/0, holding/2, reductions/2]).
--export([pending_sends/0]).
+-export([pending_sends/0, tracked_steps/0]).
 
 -spec trouble(binary(), atom()) -> non_neg_integer().
 trouble(Key, Figure) -> maps:get(Figure, remora_entity_inspection:on_owner(<<"notes">>, Key), 0).
@@ -26,6 +26,8 @@ pending_sends() ->
         {Count, {some, At}} -> {Count, erlang:monotonic_time(millisecond) - At};
         {Count, none} -> {Count, 0}
     end.
+
+tracked_steps() -> ets:info(persistent_term:get({remora_durable_steps, <<"notes">>}), size).
 
 history(Key) ->
     {ok, Kind} = remora_entity_kind:find(<<"notes">>),

@@ -14,7 +14,6 @@ import remora/durable.{type Store, NotApplied}
 import remora/durable/internal/failure
 import remora/durable/internal/protocol
 import remora/durable/internal/system
-import remora/durable/internal/window
 import remora/entity
 import remora/messaging
 import remora/settings
@@ -231,32 +230,18 @@ pub fn keys_that_calls_have_filled_can_answer_each_other(store: Store) {
   await(fn() { read(key, []) == Ok(string.repeat("x", 1000)) })
 }
 
-pub fn silent_receivers_are_few_and_hold_up_no_other_key(store: Store) {
+pub fn slow_receivers_run_together_and_hold_up_no_other_key(store: Store) {
   use <- running(store)
   let gate = process.spawn_unlinked(process.sleep_forever)
-  let began = system.monotonic()
-  let post = fn(list) {
-    let sends = {
-      use number <- list.map(numbers(1, 500))
-      Send(int.to_string(1000 * list + number), [Wait(gate), Stop])
-    }
-    assert call("list " <> int.to_string(list), sends) == Ok("")
-  }
-  support.in_parallel(8, post)
+  let lists = numbers(1, 22)
+  support.post(lists, 500, [Wait(gate), Stop])
+  await(fn() { support.running_entities() == 22 + 22 * 500 })
   assert call("a", [Send("b", [Append("x")])]) == Ok("")
   await_state("b", "x")
-  list.each(numbers(9, 12), post)
-  let receivers = fn() { support.running_entities() - 14 }
-  await(fn() { receivers() >= window.quick_max })
-  process.sleep(3 * window.review_interval)
-  let count = receivers()
-  let elapsed = system.monotonic() - began
-  let rounds = 1 + elapsed / protocol.send_patience
-  let reviews = elapsed / window.review_interval
-  assert count <= rounds * window.quick_max + reviews * window.slow_step
   process.kill(gate)
-  use list <- list.each(numbers(1, 12))
-  await(fn() { !shows("list " <> int.to_string(list), "; send ") })
+  support.await_posted(lists)
+  // No request had to time out before the last one could begin.
+  assert support.failures("list 1") == 0
 }
 
 pub fn pending_sends_are_limited_in_number_and_size(store: Store) {

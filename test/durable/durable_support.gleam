@@ -26,6 +26,7 @@ pub type Action {
   SendAway(key: String, actions: List(Action))
   /// The handler waits until this process has exited.
   Wait(process.Pid)
+  WaitAfterCommit(process.Pid)
   Tell(Subject(String))
   Require(state: String)
   Sleep(Int)
@@ -75,9 +76,10 @@ fn handle(
     Send(key, actions) -> durable.send(step, kind(), key, actions)
     SendAway(key, actions) -> durable.send(step, away(), key, actions)
     Wait(pid) -> {
-      await(fn() { !process.is_alive(pid) })
+      await_exit(pid)
       step
     }
+    WaitAfterCommit(pid) -> durable.after_commit(step, fn() { await_exit(pid) })
     Tell(inbox) -> durable.after_commit(step, fn() { process.send(inbox, new) })
     Require(state) if state == old -> step
     Require(_) -> panic as "another state"
@@ -99,6 +101,12 @@ fn handle(
     Stop -> durable.stop(step)
     Delete -> durable.delete(step)
   }
+}
+
+fn await_exit(pid: process.Pid) -> Nil {
+  process.new_selector()
+  |> process.select_specific_monitor(process.monitor(pid), fn(_) { Nil })
+  |> process.selector_receive_forever
 }
 
 pub fn with_children(
@@ -230,6 +238,25 @@ pub fn place_orders(
     == Ok("")
 }
 
+/// Each of these lists sends the actions to so many receivers of its own.
+pub fn post(lists: List(Int), receivers: Int, actions: List(Action)) -> Nil {
+  use number <- list.each(lists)
+  let sends = {
+    use receiver <- list.map(numbers(1, receivers))
+    Send(int.to_string(1000 * number + receiver), actions)
+  }
+  assert call(list_key(number), sends) == Ok("")
+}
+
+pub fn await_posted(lists: List(Int)) -> Nil {
+  use number <- list.each(lists)
+  await(fn() { !shows(list_key(number), "; send ") })
+}
+
+fn list_key(number: Int) -> String {
+  "list " <> int.to_string(number)
+}
+
 pub type Figure {
   Restarts
   FailedStarts
@@ -245,6 +272,9 @@ pub fn trouble(key: String, figure: Figure) -> Int
 /// Their number on this host, and the age of the oldest.
 @external(erlang, "durable_probe", "pending_sends")
 pub fn pending_sends() -> #(Int, Int)
+
+@external(erlang, "durable_probe", "tracked_steps")
+pub fn tracked_steps() -> Int
 
 /// The failed commands, effects, timers, sends and commits of a key.
 pub fn failures(key: String) -> Int {

@@ -88,14 +88,8 @@ await_owner(none, _Id, _Target, _Timeout) ->
 await_owner(_Writes, _Id, {shard, _}, _Timeout) ->
     none; % A listing runs no code of the application.
 await_owner(_Writes, Id, {key, Key}, Timeout) ->
-    _ = remora_barrier:await(owner_nodes(Id, Key), Timeout),
+    _ = remora_barrier:await(remora_entity_kind:owner_nodes(Id, Key), Timeout),
     remora_barrier:writes().
-
-owner_nodes(Id, Key) ->
-    [Node || {ok, Kind} <- [remora_entity_kind:find(Id)],
-             {Node, Token} <- [owner(Key, Kind)], is_integer(Token)].
-
-owner(Key, Kind) -> remora_entity_kind:get({owner, remora_entity_kind:shard_of(Key, Kind)}, Kind, none).
 
 %% @doc Routes the call of another process, which gets the reply itself and monitors this one for
 %% as long as it waits. Returns `ok' when it has stopped waiting.
@@ -264,7 +258,7 @@ await_reply(Alias, Node, GiveUpAt, Request) ->
     end.
 
 give_up_time(From, #request{kind = Kind, letter = #letter{key = Key}}) ->
-    case owner(Key, Kind) of
+    case remora_entity_kind:owner(Key, Kind) of
         {Node, Token} when is_integer(Token), Node =/= From -> now_ms() + ?ASK_MS;
         _ -> infinity
     end.

@@ -5,7 +5,7 @@
 
 -export([check/1, create/2, find/1, all/0, name/1, shard_of/2, shards/1, note_failed_start/2, post/3]).
 -export([put/3, get/3, delete/3, increment/3, set_owner/3, lease/2, set_lease/3, add/4, clear/2, total/2]).
--export([is_leaving/1, other_owners/1]).
+-export([is_leaving/1, owner/2, owner_nodes/2, other_owners/1]).
 -export_type([kind/0, id/0, options/0, shard/0, counted/0]).
 
 -include("remora_entity.hrl").
@@ -137,6 +137,14 @@ set_owner(Shard, Owner, Kind) ->
             put({owner, Shard}, Owner, Kind),
             gen_server:cast(get({sender, Shard}, Kind, none), {owner, Owner})
     end.
+
+-spec owner(Key :: term(), kind()) -> remora_entity_outbox:owner().
+owner(Key, Kind) -> get({owner, shard_of(Key, Kind)}, Kind, none).
+
+%% @doc The list is empty if the kind does not run, or if the key's shard has no owner.
+-spec owner_nodes(id(), Key :: term()) -> [node()].
+owner_nodes(Id, Key) ->
+    [Node || {ok, Kind} <- [find(Id)], {Node, Token} <- [owner(Key, Kind)], is_integer(Token)].
 
 %% @doc The other nodes that own shards. The one that has last taken a shard comes first.
 -spec other_owners(kind()) -> [node()].

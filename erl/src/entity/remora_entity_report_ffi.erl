@@ -7,7 +7,8 @@
 -export([load_failed/3, failed/3, expired/3, backlogs/2, store_answered/1, store_failed/2]).
 -export([store_failed_load/3, store_failed_commit/3, outage_began/1, outage_ended/1]).
 -export([timer_failing/3, timers_recovered/2, timer_overdue/2, backlog/4, pending_sends/3]).
--export([check_key/1, shard_of/2, own_shards/1, running_shards/1, is_moving/2, is_leaving/1]).
+-export([check_key/1, shard_of/2, owner_of/2, own_shards/1, running_shards/1]).
+-export([is_moving/2, is_leaving/1]).
 
 -spec load_failed(Kind :: binary(), Key :: term(), Text :: binary()) -> nil.
 load_failed(Name, Key, Text) ->
@@ -107,6 +108,14 @@ check_key(Key) ->
 
 -spec shard_of(Kind :: binary(), Key :: term()) -> remora_entity_kind:shard().
 shard_of(Name, Key) -> remora_entity_kind:shard_of(Key, kind(Name)).
+
+%% @doc The kind need not have started.
+-spec owner_of(Kind :: binary(), Key :: term()) -> {ok, node()} | {error, nil}.
+owner_of(Name, Key) ->
+    case remora_entity_kind:owner_nodes(Name, Key) of
+        [Node] -> {ok, Node};
+        [] -> {error, nil}
+    end.
 
 %% @doc The shards that run on this VM, and whose lease holds.
 -spec own_shards(Kind :: binary()) -> [remora_entity_kind:shard()].

@@ -13,8 +13,9 @@ import remora/durable/internal/delivery
 import remora/durable/internal/line.{type Line, type Progress}
 import remora/durable/internal/protocol.{type Address, type Attempt, Attempt}
 import remora/durable/internal/report
+import remora/durable/internal/steps
 import remora/durable/internal/store
-import remora/durable/internal/system
+import remora/durable/internal/system.{type Node}
 import remora/durable/internal/window.{type Window}
 
 pub opaque type Message {
@@ -24,6 +25,7 @@ pub opaque type Message {
   Settled(sender: Address, ended: List(Progress), is_told: Bool)
   Tick
   Review
+  Surveyed(owner: Node, blocked: List(Address))
 }
 
 type State {
@@ -39,9 +41,13 @@ type State {
     asking: Dict(String, Window),
     telling: Window,
     is_reviewing: Bool,
+    // Each of these nodes is being asked which keys are blocked.
+    surveying: Dict(Node, Nil),
     // These receivers have had their turn while the host was leaving.
     held: List(Address),
     untold: Dict(Address, List(Progress)),
+    // These senders are told as soon as the window allows, and the others at a tick.
+    due: Dict(Address, Nil),
     census: Census,
     shards: Dict(Int, Pid),
     // The last report had backlogs of these kinds.
@@ -53,6 +59,12 @@ const tick_interval = 1000
 
 const recounts_max = 100
 
+// The requests that have just begun get so long to reach their handlers.
+const survey_delay = 50
+
+// Only a node that hangs takes so long, and its requests make way by their age.
+const survey_timeout = 10_000
+
 pub fn start(
   name: Name(Message),
   kind: String,
@@ -63,6 +75,7 @@ pub fn start(
     // Unlike the name, this subject gets nothing that a predecessor has left.
     let self = process.new_subject()
     process.send(self, Tick)
+    steps.start_tracking(kind)
     actor.initialised(
       State(
         self:,
@@ -74,8 +87,10 @@ pub fn start(
         asking: dict.new(),
         telling: window.new(),
         is_reviewing: False,
+        surveying: dict.new(),
         held: [],
         untold: dict.new(),
+        due: dict.new(),
         census: census.new(),
         shards: dict.new(),
         reported: [],
@@ -117,13 +132,12 @@ fn handle(state: State, message: Message, now: Int) -> State {
         window.end(asking(state, to), to, now)
         |> begin_asking(state, to.0, _, now)
         |> advance(to, line, now)
-      list.fold(ended, state, fn(state, one) { tell(state, one, now) })
+      list.fold(ended, state, fn(state, one) { collect(state, one, line, now) })
     }
     Settled(sender:, ended:, is_told:) -> {
       let state = begin_telling(state, window.end(state.telling, sender, now))
-      let state = case dict.has_key(state.untold, sender) {
-        True ->
-          begin_telling(state, window.join(state.telling, sender, sender, now))
+      let state = case dict.has_key(state.due, sender) {
+        True -> tell(state, sender, now)
         False -> state
       }
       use state, one <- list.fold(ended, state)
@@ -136,18 +150,48 @@ fn handle(state: State, message: Message, now: Int) -> State {
       list.fold(state.held, State(..state, held: []), fn(state, to) {
         ask(state, to, now)
       })
+      |> tell_all(now)
       |> follow_shards(now)
       |> report_backlogs(now)
       |> report_pending(now)
     }
-    Review -> {
-      let state =
-        State(..state, is_reviewing: False)
-        |> begin_telling(window.review(state.telling, now))
-      use state, kind, window <- dict.fold(state.asking, state)
-      begin_asking(state, kind, window.review(window, now), now)
+    Review ->
+      State(..state, is_reviewing: False)
+      |> update_windows(window.review(_, now), now)
+      |> survey
+    Surveyed(owner:, blocked:) -> {
+      let state = State(..state, surveying: dict.delete(state.surveying, owner))
+      use <- bool.guard(list.is_empty(blocked), state)
+      update_windows(state, window.block(_, blocked, now), now) |> survey
     }
   }
+}
+
+fn update_windows(
+  state: State,
+  update: fn(Window) -> #(Window, List(Address)),
+  now: Int,
+) -> State {
+  let state = begin_telling(state, update(state.telling))
+  use state, kind, window <- dict.fold(state.asking, state)
+  begin_asking(state, kind, update(window), now)
+}
+
+// Each owner has one survey at a time, so one that hangs delays no other.
+fn survey(state: State) -> State {
+  let self = state.self
+  let owners =
+    [state.telling, ..dict.values(state.asking)]
+    |> list.flat_map(window.in_the_way)
+    |> steps.by_owner
+  use state, owner, keys <- dict.fold(owners, state)
+  use <- bool.guard(dict.has_key(state.surveying, owner), state)
+  process.spawn(fn() {
+    process.sleep(survey_delay)
+    let blocked = steps.blocked(owner, keys, survey_timeout)
+    process.send(self, Surveyed(owner, blocked))
+  })
+  State(..state, surveying: dict.insert(state.surveying, owner, Nil))
 }
 
 // The message queues behind the answers, so a busy courier takes none for silence.
@@ -231,13 +275,29 @@ fn ask(state: State, to: Address, now: Int) -> State {
   }
 }
 
-// An entity takes one message at a time, which is slow on a busy VM. So a key with many
-// receivers gets their outcomes together.
-fn tell(state: State, progress: Progress, now: Int) -> State {
+// Each commit of a key writes all its sends, so a key with many receivers gets their
+// outcomes together. There is no hurry while its next attempt would wait for its turn,
+// unless other senders depend on the line.
+fn collect(state: State, progress: Progress, line: Line, now: Int) -> State {
   let sender = progress.attempt.from
   let earlier = result.unwrap(dict.get(state.untold, sender), [])
   let untold = dict.insert(state.untold, sender, [progress, ..earlier])
-  State(..state, untold:)
+  let state = State(..state, untold:)
+  let is_behind =
+    window.has_waiting_from(asking(state, progress.outcome.to), sender)
+  case is_behind && !line.is_shared(line) {
+    True -> state
+    False -> tell(state, sender, now)
+  }
+}
+
+fn tell_all(state: State, now: Int) -> State {
+  use state, sender, _ <- dict.fold(state.untold, state)
+  tell(state, sender, now)
+}
+
+fn tell(state: State, sender: Address, now: Int) -> State {
+  State(..state, due: dict.insert(state.due, sender, Nil))
   |> begin_telling(window.join(state.telling, sender, sender, now))
 }
 
@@ -250,7 +310,8 @@ fn begin_telling(state: State, admitted: #(Window, List(Address))) -> State {
   process.spawn(fn() {
     process.send(self, Settled(sender, ended, delivery.settle(sender, ended)))
   })
-  State(..state, untold: dict.delete(state.untold, sender))
+  let untold = dict.delete(state.untold, sender)
+  State(..state, untold:, due: dict.delete(state.due, sender))
 }
 
 // The next owner of a shard repeats its attempts, and counts its sends.

@@ -35,6 +35,7 @@ import remora/durable/internal/handover
 import remora/durable/internal/outbox
 import remora/durable/internal/protocol.{type Request}
 import remora/durable/internal/report
+import remora/durable/internal/steps
 import remora/durable/internal/store
 import remora/durable/internal/system
 import remora/durable/internal/timers
@@ -414,7 +415,10 @@ fn commit(
     runs < instance.runs_max * duration / batch_duration_max
     && system.monotonic() - began < duration
   }
-  let batch = batch.run(instance.rules, from, tasks, now, has_time)
+  let batch = {
+    use <- steps.track(host.kind, claim.key)
+    batch.run(instance.rules, from, tasks, now, has_time)
+  }
   let #(calls, others) = list.partition(calls, call.is_handled(_, batch))
   let #(waiting, others) = list.partition(others, call.must_wait(_, batch))
   let instance =
@@ -618,11 +622,13 @@ fn perform(instance: Instance(s, c, r), effects: List(batch.Effect)) -> Nil {
   case effect {
     batch.Log(text) -> log.error(about(instance, text), [])
     batch.Report(text) -> report_failure(instance, text)
-    batch.Run(run) ->
+    batch.Run(run) -> {
+      use <- steps.track(instance.host.kind, instance.claim.key)
       case system.rescue(run) {
         Ok(_) -> Nil
         Error(why) -> report_failure(instance, "an effect panicked: " <> why)
       }
+    }
     batch.ReportStore(text) ->
       report.store_failed_commit(instance.host.kind, instance.claim.key, text)
     batch.Deliver(to:, sends:, after:) -> {

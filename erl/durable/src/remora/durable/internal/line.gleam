@@ -170,6 +170,11 @@ pub fn is_active(line: Line) -> Bool {
   line.asked_at != None || line.settling > 0
 }
 
+/// Whether more than one sender waits in the line, or has yet to commit its outcome.
+pub fn is_shared(line: Line) -> Bool {
+  dict.size(line.places) + line.settling > 1
+}
+
 pub fn is_finished(line: Line) -> Bool {
   dict.size(line.places) == 0 && !is_active(line)
 }

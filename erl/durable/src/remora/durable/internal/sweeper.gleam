@@ -1,8 +1,10 @@
-//// Removes expired replies and empty rows from the store.
+//// Removes expired replies and empty rows from the store, and forgets the steps of
+//// entities that were killed.
 
 import gleam/erlang/process
 import gleam/otp/actor
 import remora/durable/internal/failure
+import remora/durable/internal/steps
 import remora/durable/internal/store.{type Store}
 
 const interval = 10_000
@@ -14,6 +16,7 @@ pub fn start(kind: String, store: Store) -> actor.StartResult(Nil) {
   })
   |> actor.on_message(fn(state, _) {
     let #(self, health) = state
+    steps.forget_killed(kind)
     let has_more = store.sweep()
     let pause = case has_more {
       Ok(True) -> 0

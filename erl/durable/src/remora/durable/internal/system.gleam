@@ -4,6 +4,8 @@
 import gleam/dict.{type Dict}
 import gleam/erlang/process.{type Pid}
 
+pub type Node
+
 /// Milliseconds since 1970.
 @external(erlang, "remora_durable_ffi", "now")
 pub fn now() -> Int
@@ -34,6 +36,9 @@ pub fn is_standalone() -> Bool
 
 @external(erlang, "remora_entity_report_ffi", "shard_of")
 pub fn shard_of(kind: String, key: String) -> Int
+
+@external(erlang, "remora_entity_report_ffi", "owner_of")
+pub fn owner_of(kind: String, key: String) -> Result(Node, Nil)
 
 /// The shards of the kind that run on this node, and whose lease holds.
 @external(erlang, "remora_entity_report_ffi", "own_shards")

@@ -1,13 +1,17 @@
 //// Limits the requests that a courier has in flight, as a pure core.
 ////
 //// The senders take turns, so a key with many receivers delays another key by one
-//// request. A request that gets no answer soon stops counting among the recent ones,
-//// so silent receivers do not hold up the others until their timeout. That happens
-//// sooner if no request at all is answered, which tells silence from a busy host.
+//// request. Only the recent requests are few, since they may all keep a host busy. One
+//// makes way as soon as its key is known to be blocked in the application's code.
+////
+//// Any other request that gets no answer soon makes way too, so silent receivers do not
+//// hold up the others until their timeout. That happens sooner if no request at all
+//// makes progress, which tells silence from a busy host.
 
 import gleam/bool
 import gleam/dict.{type Dict}
 import gleam/int
+import gleam/list
 import gleam/result
 import remora/durable/internal/ordered.{type Ordered}
 import remora/durable/internal/outbox
@@ -24,22 +28,27 @@ pub opaque type Window {
     last_turns: Dict(Address, Int),
     // These are in flight, and the recent ones have the time at which they began.
     recent: Dict(Address, Int),
+    blocked: Dict(Address, Nil),
     older: Dict(Address, Nil),
-    // A request has ended since the last review.
+    // A request has ended, or has been found blocked, since the last review.
     has_moved: Bool,
   )
 }
 
 pub const recent_max = 500
 
-/// Up to so many requests in flight, all recent ones can make way at once.
+/// These cost only memory. Any further one makes way as other silent requests do.
+pub const blocked_max = 20_000
+
+/// Up to so many other requests in flight, all recent ones can make way at once.
 pub const quick_max = 5000
 
 /// Beyond that, so many make way at a review. This spreads the remaining places over
 /// the timeout of a request, so that each review has some for healthy receivers.
 pub const slow_step = 40
 
-pub const in_flight_max = 10_000
+/// The limit of the recent and the older requests together.
+pub const unblocked_max = 10_000
 
 /// While requests wait, the window is reviewed so often.
 pub const review_interval = 250
@@ -52,12 +61,13 @@ pub fn new() -> Window {
     turn: 0,
     last_turns: dict.new(),
     recent: dict.new(),
+    blocked: dict.new(),
     older: dict.new(),
     has_moved: False,
   )
 }
 
-/// Like `end` and `review`, it returns the requests that begin now. Each of them must
+/// Like `end`, `block` and `review`, it returns the requests that begin now. Each of them must
 /// be ended. Nothing changes if a request to that key waits or is in flight.
 pub fn join(
   window: Window,
@@ -67,6 +77,7 @@ pub fn join(
 ) -> #(Window, List(Address)) {
   let is_known =
     dict.has_key(window.recent, to)
+    || dict.has_key(window.blocked, to)
     || dict.has_key(window.older, to)
     || dict.has_key(window.waiting_for, to)
   case is_known, room(window) > 0 {
@@ -77,7 +88,7 @@ pub fn join(
 }
 
 fn room(window: Window) -> Int {
-  int.min(recent_max, in_flight_max - dict.size(window.older))
+  int.min(recent_max, unblocked_max - dict.size(window.older))
   - dict.size(window.recent)
 }
 
@@ -100,10 +111,40 @@ pub fn has_waiting(window: Window) -> Bool {
   dict.size(window.waiting_for) > 0
 }
 
+pub fn has_waiting_from(window: Window, sender: Address) -> Bool {
+  dict.has_key(window.last_turns, sender)
+}
+
 pub fn end(window: Window, to: Address, now: Int) -> #(Window, List(Address)) {
   let recent = dict.delete(window.recent, to)
+  let blocked = dict.delete(window.blocked, to)
   let older = dict.delete(window.older, to)
-  admit(Window(..window, recent:, older:, has_moved: True), now)
+  admit(Window(..window, recent:, blocked:, older:, has_moved: True), now)
+}
+
+/// The requests that would let another one begin if their keys were blocked.
+pub fn in_the_way(window: Window) -> List(Address) {
+  case has_waiting(window) && dict.size(window.blocked) < blocked_max {
+    True -> dict.keys(window.recent)
+    False -> []
+  }
+}
+
+/// These keys are blocked. Those without a recent request are ignored.
+pub fn block(
+  window: Window,
+  keys: List(Address),
+  now: Int,
+) -> #(Window, List(Address)) {
+  let window = {
+    use window, to <- list.fold(keys, window)
+    use <- bool.guard(dict.size(window.blocked) >= blocked_max, window)
+    use <- bool.guard(!dict.has_key(window.recent, to), window)
+    let recent = dict.delete(window.recent, to)
+    let blocked = dict.insert(window.blocked, to, Nil)
+    Window(..window, recent:, blocked:, has_moved: True)
+  }
+  admit(window, now)
 }
 
 pub fn review(window: Window, now: Int) -> #(Window, List(Address)) {
