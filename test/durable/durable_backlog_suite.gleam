@@ -72,10 +72,23 @@ pub fn silent_receivers_have_a_limit_and_hold_up_no_other_key(query: Query) {
 pub fn a_list_commits_the_outcomes_of_its_sends_together(query: Query) {
   use <- running(durable.postgres(query))
   let began = system.monotonic()
-  support.in_parallel(100, fn(number) { support.post([number], 200, [Stop]) })
+  in_parallel(100, fn(number) { support.post([number], 200, [Stop]) })
   await(fn() { measure(query, "count(sends)", "list ") == 0 })
   let seconds = { system.monotonic() - began } / 1000
   assert measure(query, "sum(revision)", "list ") < 100 * { 15 + seconds }
+}
+
+pub fn a_growing_queue_does_not_wait_for_its_turn(query: Query) {
+  use <- running(durable.postgres(query))
+  let mail = [Append("x"), Stop]
+  in_parallel(60, fn(number) { support.post([number], 400, mail) })
+  // The first send to the busy key has its turn after all the others.
+  support.post([61], 400, mail)
+  list.each(support.numbers(1, 3), fn(_) {
+    assert call("list 61", [Send("busy", [Append("x")])]) == Ok("")
+  })
+  await_state("busy", "xxx")
+  assert measure(query, "count(state)", "") < 20_000
 }
 
 pub fn a_sale_costs_the_same_for_each_order(query: Query) {

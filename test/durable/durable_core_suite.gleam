@@ -94,6 +94,22 @@ pub fn receivers_take_turns_beyond_500(_store: durable.Store) {
     outbox.dispatch(outbox.settle(pending, failed, 502).0, 2000).1
 }
 
+pub fn a_line_knows_whether_more_waits_for_an_outcome(_store: durable.Store) {
+  let attempt = fn(key, count) {
+    let sends = list.repeat(protocol.Send(<<>>, <<1>>, <<>>), count)
+    Attempt(#("k", key), sends, None, 0)
+  }
+  let #(short, full) = #(
+    attempt("a", 2),
+    attempt("a", outbox.attempt_weight_max),
+  )
+  let alone = line.join(line.new(), short, 0)
+  assert !line.has_more_than(alone, short)
+  assert line.has_more_than(line.grow(alone, 3), short)
+  assert line.has_more_than(line.join(alone, attempt("b", 1), 0), short)
+  assert line.has_more_than(line.join(line.new(), full, 0), full)
+}
+
 pub fn a_deferred_sender_makes_way_and_fails_if_nothing_moves(
   _store: durable.Store,
 ) {

@@ -20,6 +20,7 @@ import remora/durable/internal/protocol.{
   type Address, type Attempt, type Task, Attempt, Outcome,
 }
 import remora/durable/internal/store
+import remora/durable/internal/turns
 import remora/durable/internal/value
 import remora/durable/internal/window
 
@@ -233,6 +234,42 @@ pub fn a_window_is_fair_and_passes_old_requests(_store: durable.Store) {
   assert window.review(full, outbox.active_time - 1).1 == []
   assert list.length(window.review(full, outbox.active_time).1)
     == window.recent_max - 2
+}
+
+pub fn every_other_place_goes_to_the_heaviest_request(_store: durable.Store) {
+  let waiting = {
+    use all, number <- list.fold(numbers(1, 7), turns.new())
+    turns.add(all, address(number), address(number))
+  }
+  let weights = [#(5, 2), #(6, 9), #(7, 3), #(5, 4), #(6, 2), #(8, 99)]
+  let waiting = {
+    use all, #(number, weight) <- list.fold(weights, waiting)
+    turns.weigh(all, address(number), weight)
+  }
+  assert take_all(waiting) == list.map([6, 1, 5, 2, 7, 3, 4], address)
+}
+
+pub fn a_heavy_request_costs_its_sender_no_turn(_store: durable.Store) {
+  let #(hub, other) = #(#("list", "hub"), #("list", "other"))
+  let assert Ok(#(waiting, #("k", "2"))) =
+    turns.new()
+    |> turns.add(address(1), hub)
+    |> turns.add(address(2), hub)
+    |> turns.weigh(address(2), 2)
+    |> turns.take
+  assert turns.has_sender(waiting, hub)
+  let waiting =
+    turns.add(waiting, address(3), hub)
+    |> turns.add(address(4), other)
+    |> turns.add(address(5), other)
+  assert take_all(waiting) == list.map([1, 4, 3, 5], address)
+}
+
+fn take_all(waiting: turns.Turns) -> List(Address) {
+  case turns.take(waiting) {
+    Ok(#(rest, to)) -> [to, ..take_all(rest)]
+    Error(Nil) -> []
+  }
 }
 
 fn full_window(sender: fn(Int) -> Address) -> window.Window {

@@ -21,6 +21,7 @@ import remora/durable/internal/window.{type Window}
 pub opaque type Message {
   Posted(to: Address, attempt: Attempt)
   Counted(key: String, summary: Option(census.Summary))
+  Grown(key: String, queues: List(#(Address, Int)))
   Answered(to: Address, progress: List(Progress))
   Settled(sender: Address, ended: List(Progress), is_told: Bool)
   Tick
@@ -120,19 +121,36 @@ pub fn count(
   process.send(process.named_subject(courier), Counted(key, summary))
 }
 
+/// These queues of a key have new weights, while their attempts are with the courier.
+pub fn grow(
+  courier: Name(Message),
+  key: String,
+  queues: List(#(Address, Int)),
+) -> Nil {
+  use <- bool.guard(list.is_empty(queues), Nil)
+  process.send(process.named_subject(courier), Grown(key, queues))
+}
+
 fn handle(state: State, message: Message, now: Int) -> State {
   case message {
     Posted(to:, attempt:) ->
       advance(state, to, line.join(find(state, to), attempt, now), now)
     Counted(key:, summary:) ->
       State(..state, census: census.set(state.census, key, summary))
+    Grown(key:, queues:) -> {
+      use state, #(to, weight) <- list.fold(queues, state)
+      let telling = window.weigh(state.telling, #(state.kind, key), weight)
+      State(..state, telling:)
+      |> advance(to, line.grow(find(state, to), weight), now)
+    }
     Answered(to:, progress:) -> {
-      let #(line, ended) = line.answered(find(state, to), progress, now)
+      let asked = find(state, to)
+      let #(line, ended) = line.answered(asked, progress, now)
       let state =
         window.end(asking(state, to), to, now)
         |> begin_asking(state, to.0, _, now)
         |> advance(to, line, now)
-      list.fold(ended, state, fn(state, one) { collect(state, one, line, now) })
+      list.fold(ended, state, fn(state, one) { collect(state, one, asked, now) })
     }
     Settled(sender:, ended:, is_told:) -> {
       let state = begin_telling(state, window.end(state.telling, sender, now))
@@ -218,9 +236,11 @@ fn asking(state: State, to: Address) -> Window {
 fn advance(state: State, to: Address, line: Line, now: Int) -> State {
   let state = put(state, to, line)
   case line.next_sender(line) {
-    Ok(sender) ->
-      window.join(asking(state, to), to, sender, now)
-      |> begin_asking(state, to.0, _, now)
+    Ok(sender) -> {
+      let #(window, begun) = window.join(asking(state, to), to, sender, now)
+      let window = window.weigh(window, to, line.weight(line))
+      begin_asking(state, to.0, #(window, begun), now)
+    }
     Error(Nil) -> state
   }
 }
@@ -276,19 +296,24 @@ fn ask(state: State, to: Address, now: Int) -> State {
 }
 
 // Each commit of a key writes all its sends, so a key with many receivers gets their
-// outcomes together. There is no hurry while its next attempt would wait for its turn,
-// unless other senders depend on the line.
-fn collect(state: State, progress: Progress, line: Line, now: Int) -> State {
+// outcomes together. There is no hurry while other requests of the key wait for their
+// turns, unless further sends depend on this outcome.
+fn collect(state: State, progress: Progress, asked: Line, now: Int) -> State {
   let sender = progress.attempt.from
   let earlier = result.unwrap(dict.get(state.untold, sender), [])
   let untold = dict.insert(state.untold, sender, [progress, ..earlier])
   let state = State(..state, untold:)
   let is_behind =
     window.has_waiting_from(asking(state, progress.outcome.to), sender)
-  case is_behind && !line.is_shared(line) {
-    True -> state
-    False -> tell(state, sender, now)
-  }
+  use <- bool.guard(
+    is_behind && !line.has_more_than(asked, progress.attempt),
+    state,
+  )
+  let state = tell(state, sender, now)
+  State(
+    ..state,
+    telling: window.weigh(state.telling, sender, line.weight(asked)),
+  )
 }
 
 fn tell_all(state: State, now: Int) -> State {

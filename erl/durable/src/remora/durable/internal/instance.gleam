@@ -197,6 +197,8 @@ fn handle(instance: Instance(s, c, r), message: Message) -> Instance(s, c, r) {
       case outcome, from.outbox.weight + batch.outbox.weight {
         Ok(store.Committed), weight if weight > 0 -> {
           count_pending(instance, batch.outbox)
+          outbox.grown(batch.outbox, since: from.outbox)
+          |> courier.grow(instance.host.courier, instance.claim.key, _)
           let instance = finish()
           batch.waiting(batch, from, began_at)
           |> handover.committed(instance.host.handover, instance.claim.key, _)

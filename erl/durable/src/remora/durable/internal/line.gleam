@@ -29,6 +29,8 @@ pub opaque type Line {
     settling: Int,
     // The requests have taken so long since a send last arrived.
     stalled_for: Int,
+    // The weight of the longest queue that a sender has shown since the last answer.
+    longest_queue: Int,
   )
 }
 
@@ -49,7 +51,7 @@ const settling_max = 250
 const room_max = 4000
 
 pub fn new() -> Line {
-  Line(dict.new(), schedule.new(), 0, None, outbox.attempt_weight_max, 0, 0)
+  Line(dict.new(), schedule.new(), 0, None, outbox.attempt_weight_max, 0, 0, 0)
 }
 
 /// A sender that is in the line already keeps its place.
@@ -60,6 +62,17 @@ pub fn join(line: Line, attempt: Attempt, now: Int) -> Line {
   }
   let place = Place(attempt:, since:)
   Line(..line, places: dict.insert(line.places, attempt.from, place))
+  |> grow(outbox.weigh_all(attempt.sends))
+}
+
+/// A sender's queue has this weight now.
+pub fn grow(line: Line, weight: Int) -> Line {
+  Line(..line, longest_queue: int.max(line.longest_queue, weight))
+}
+
+/// At least so much waits for the receiver.
+pub fn weight(line: Line) -> Int {
+  int.max(line.longest_queue, dict.size(line.places))
 }
 
 fn to_back(line: Line, sender: Address) -> Line {
@@ -134,7 +147,7 @@ pub fn answered(
     False -> line.stalled_for + now - option.unwrap(line.asked_at, now)
   }
   let is_moving = stalled_for < protocol.send_patience
-  let line = Line(..line, asked_at: None, room:, stalled_for:)
+  let line = Line(..line, asked_at: None, room:, stalled_for:, longest_queue: 0)
   use #(line, ended), one <- list.fold(progress, #(line, []))
   let settle = fn(line: Line) {
     #(Line(..line, settling: line.settling + 1), [one, ..ended])
@@ -170,9 +183,13 @@ pub fn is_active(line: Line) -> Bool {
   line.asked_at != None || line.settling > 0
 }
 
-/// Whether more than one sender waits in the line, or has yet to commit its outcome.
-pub fn is_shared(line: Line) -> Bool {
-  dict.size(line.places) + line.settling > 1
+/// Whether any other send waits until this attempt's sender has committed the outcome.
+pub fn has_more_than(line: Line, attempt: Attempt) -> Bool {
+  let own = outbox.weigh_all(attempt.sends)
+  line.settling > 0
+  || dict.size(line.places) > 1
+  || line.longest_queue > own
+  || own >= outbox.attempt_weight_max
 }
 
 pub fn is_finished(line: Line) -> Bool {

@@ -210,6 +210,16 @@ pub fn weight_to(outbox: Outbox, receiver: Option(Address)) -> Int {
   }
 }
 
+/// The queues that have gained sends behind an attempt in flight, and their weights.
+pub fn grown(outbox: Outbox, since before: Outbox) -> List(#(Address, Int)) {
+  use grown, to, queue <- dict.fold(before.queues, [])
+  let weight = weight_to(outbox, Some(to))
+  case queue.is_in_flight && weight > queue.weight {
+    True -> [#(to, weight), ..grown]
+    False -> grown
+  }
+}
+
 /// Whether an attempt to this receiver is about to begin, or likely to end soon.
 pub fn is_busy_with(outbox: Outbox, to: Address, now: Int) -> Bool {
   case dict.get(outbox.queues, to) {

@@ -1,8 +1,7 @@
 //// Limits the requests that a courier has in flight, as a pure core.
 ////
-//// The senders take turns, so a key with many receivers delays another key by one
-//// request. Only the recent requests are few, since they may all keep a host busy. One
-//// makes way as soon as its key is known to be blocked in the application's code.
+//// Only the recent requests are few, since they may all keep a host busy. One makes way
+//// as soon as its key is known to be blocked in the application's code.
 ////
 //// Any other request that gets no answer soon makes way too, so silent receivers do not
 //// hold up the others until their timeout. That happens sooner if no request at all
@@ -12,20 +11,14 @@ import gleam/bool
 import gleam/dict.{type Dict}
 import gleam/int
 import gleam/list
-import gleam/result
-import remora/durable/internal/ordered.{type Ordered}
 import remora/durable/internal/outbox
 import remora/durable/internal/protocol.{type Address}
+import remora/durable/internal/turns.{type Turns}
 
 /// A request has the address of the key that it goes to.
 pub opaque type Window {
   Window(
-    // Each has its turn, the number of its arrival, its address and its sender.
-    waiting: Ordered(#(Int, Int, Address, Address)),
-    waiting_for: Dict(Address, Nil),
-    arrivals: Int,
-    turn: Int,
-    last_turns: Dict(Address, Int),
+    waiting: Turns,
     // These are in flight, and the recent ones have the time at which they began.
     recent: Dict(Address, Int),
     blocked: Dict(Address, Nil),
@@ -55,11 +48,7 @@ pub const review_interval = 250
 
 pub fn new() -> Window {
   Window(
-    waiting: ordered.empty(),
-    waiting_for: dict.new(),
-    arrivals: 0,
-    turn: 0,
-    last_turns: dict.new(),
+    waiting: turns.new(),
     recent: dict.new(),
     blocked: dict.new(),
     older: dict.new(),
@@ -79,11 +68,14 @@ pub fn join(
     dict.has_key(window.recent, to)
     || dict.has_key(window.blocked, to)
     || dict.has_key(window.older, to)
-    || dict.has_key(window.waiting_for, to)
+    || turns.has_request(window.waiting, to)
   case is_known, room(window) > 0 {
     True, _ -> #(window, [])
     False, True -> #(begin(window, to, now), [to])
-    False, False -> #(wait(window, to, sender), [])
+    False, False -> {
+      let waiting = turns.add(window.waiting, to, sender)
+      #(Window(..window, waiting:), [])
+    }
   }
 }
 
@@ -96,23 +88,17 @@ fn begin(window: Window, to: Address, now: Int) -> Window {
   Window(..window, recent: dict.insert(window.recent, to, now))
 }
 
-fn wait(window: Window, to: Address, sender: Address) -> Window {
-  let turn = result.unwrap(dict.get(window.last_turns, sender), window.turn) + 1
-  Window(
-    ..window,
-    waiting: ordered.add(#(turn, window.arrivals, to, sender), window.waiting),
-    waiting_for: dict.insert(window.waiting_for, to, Nil),
-    arrivals: window.arrivals + 1,
-    last_turns: dict.insert(window.last_turns, sender, turn),
-  )
+/// Sends of this weight depend on the request. It matters only while that waits.
+pub fn weigh(window: Window, to: Address, weight: Int) -> Window {
+  Window(..window, waiting: turns.weigh(window.waiting, to, weight))
 }
 
 pub fn has_waiting(window: Window) -> Bool {
-  dict.size(window.waiting_for) > 0
+  !turns.is_empty(window.waiting)
 }
 
 pub fn has_waiting_from(window: Window, sender: Address) -> Bool {
-  dict.has_key(window.last_turns, sender)
+  turns.has_sender(window.waiting, sender)
 }
 
 pub fn end(window: Window, to: Address, now: Int) -> #(Window, List(Address)) {
@@ -162,16 +148,13 @@ pub fn review(window: Window, now: Int) -> #(Window, List(Address)) {
 }
 
 fn admit(window: Window, now: Int) -> #(Window, List(Address)) {
-  use <- bool.guard(!has_waiting(window) || room(window) <= 0, #(window, []))
-  let #(#(turn, _, to, sender), waiting) = ordered.take_smallest(window.waiting)
-  let last_turns = case dict.get(window.last_turns, sender) == Ok(turn) {
-    True -> dict.delete(window.last_turns, sender)
-    False -> window.last_turns
+  use <- bool.guard(room(window) <= 0, #(window, []))
+  case turns.take(window.waiting) {
+    Error(Nil) -> #(window, [])
+    Ok(#(waiting, to)) -> {
+      let #(window, others) =
+        Window(..window, waiting:) |> begin(to, now) |> admit(now)
+      #(window, [to, ..others])
+    }
   }
-  let waiting_for = dict.delete(window.waiting_for, to)
-  let #(window, others) =
-    Window(..window, waiting:, waiting_for:, turn:, last_turns:)
-    |> begin(to, now)
-    |> admit(now)
-  #(window, [to, ..others])
 }
