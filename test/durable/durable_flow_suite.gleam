@@ -249,20 +249,19 @@ pub fn every_other_place_goes_to_the_heaviest_request(_store: durable.Store) {
   assert take_all(waiting) == list.map([6, 1, 5, 2, 7, 3, 4], address)
 }
 
-pub fn a_heavy_request_costs_its_sender_no_turn(_store: durable.Store) {
+pub fn heavy_requests_cost_their_sender_no_turn(_store: durable.Store) {
   let #(hub, other) = #(#("list", "hub"), #("list", "other"))
-  let assert Ok(#(waiting, #("k", "2"))) =
-    turns.new()
-    |> turns.add(address(1), hub)
-    |> turns.add(address(2), hub)
-    |> turns.weigh(address(2), 2)
+  let add = fn(all, numbers, sender) {
+    list.fold(numbers, all, fn(all, n) { turns.add(all, address(n), sender) })
+  }
+  let assert Ok(#(waiting, #("k", "1"))) =
+    add(turns.new(), [1, 2], hub)
+    |> add([11, 12, 13], other)
+    |> turns.weigh(address(1), 2)
     |> turns.take
   assert turns.has_sender(waiting, hub)
-  let waiting =
-    turns.add(waiting, address(3), hub)
-    |> turns.add(address(4), other)
-    |> turns.add(address(5), other)
-  assert take_all(waiting) == list.map([1, 4, 3, 5], address)
+  assert take_all(add(waiting, [3], hub))
+    == list.map([2, 11, 3, 12, 13], address)
 }
 
 fn take_all(waiting: turns.Turns) -> List(Address) {

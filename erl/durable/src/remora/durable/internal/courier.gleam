@@ -4,6 +4,7 @@
 import gleam/bool
 import gleam/dict.{type Dict}
 import gleam/erlang/process.{type Name, type Pid, type Subject}
+import gleam/int
 import gleam/list
 import gleam/option.{type Option, None}
 import gleam/otp/actor
@@ -48,7 +49,8 @@ type State {
     held: List(Address),
     untold: Dict(Address, List(Progress)),
     // These senders are told as soon as the window allows, and the others at a tick.
-    due: Dict(Address, Nil),
+    // Each has the weight of the sends that depend on it.
+    due: Dict(Address, Int),
     census: Census,
     shards: Dict(Int, Pid),
     // The last report had backlogs of these kinds.
@@ -154,9 +156,9 @@ fn handle(state: State, message: Message, now: Int) -> State {
     }
     Settled(sender:, ended:, is_told:) -> {
       let state = begin_telling(state, window.end(state.telling, sender, now))
-      let state = case dict.has_key(state.due, sender) {
-        True -> tell(state, sender, now)
-        False -> state
+      let state = case dict.get(state.due, sender) {
+        Ok(weight) -> tell(state, sender, weight, now)
+        Error(Nil) -> state
       }
       use state, one <- list.fold(ended, state)
       let to = one.outcome.to
@@ -305,25 +307,22 @@ fn collect(state: State, progress: Progress, asked: Line, now: Int) -> State {
   let state = State(..state, untold:)
   let is_behind =
     window.has_waiting_from(asking(state, progress.outcome.to), sender)
-  use <- bool.guard(
-    is_behind && !line.has_more_than(asked, progress.attempt),
-    state,
-  )
-  let state = tell(state, sender, now)
-  State(
-    ..state,
-    telling: window.weigh(state.telling, sender, line.weight(asked)),
-  )
+  case is_behind && !line.has_more_than(asked, progress.attempt) {
+    True -> state
+    False -> tell(state, sender, line.weight(asked), now)
+  }
 }
 
 fn tell_all(state: State, now: Int) -> State {
   use state, sender, _ <- dict.fold(state.untold, state)
-  tell(state, sender, now)
+  tell(state, sender, 1, now)
 }
 
-fn tell(state: State, sender: Address, now: Int) -> State {
-  State(..state, due: dict.insert(state.due, sender, Nil))
-  |> begin_telling(window.join(state.telling, sender, sender, now))
+fn tell(state: State, sender: Address, weight: Int, now: Int) -> State {
+  let weight = int.max(weight, result.unwrap(dict.get(state.due, sender), 0))
+  let #(telling, begun) = window.join(state.telling, sender, sender, now)
+  State(..state, due: dict.insert(state.due, sender, weight))
+  |> begin_telling(#(window.weigh(telling, sender, weight), begun))
 }
 
 fn begin_telling(state: State, admitted: #(Window, List(Address))) -> State {

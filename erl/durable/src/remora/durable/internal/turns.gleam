@@ -6,7 +6,6 @@
 
 import gleam/bool
 import gleam/dict.{type Dict}
-import gleam/int
 import gleam/result
 import remora/durable/internal/ordered.{type Ordered}
 import remora/durable/internal/protocol.{type Address}
@@ -15,31 +14,26 @@ import remora/durable/internal/protocol.{type Address}
 pub opaque type Turns {
   Turns(
     requests: Dict(Address, Request),
-    by_turn: Ordered(Position),
     // Only those that weigh more than one are here.
-    by_weight: Ordered(Position),
+    by_weight: Ordered(#(Int, Int, Address)),
     senders: Dict(Address, Sender),
-    arrivals: Int,
-    turn: Int,
+    by_turn: Ordered(#(Int, Address)),
+    // It numbers both the arrivals and the turns.
+    counter: Int,
     is_heaviest_next: Bool,
   )
 }
 
 type Request {
-  Request(to: Address, sender: Address, turn: Int, arrival: Int, weight: Int)
+  Request(to: Address, sender: Address, arrival: Int, weight: Int)
 }
 
 type Sender {
-  Sender(requests: Int, last_turn: Int)
-}
-
-// The earlier arrival goes first among requests of one rank.
-type Position {
-  Position(rank: Int, arrival: Int, to: Address)
+  Sender(turn: Int, by_arrival: Ordered(#(Int, Address)))
 }
 
 pub fn new() -> Turns {
-  Turns(dict.new(), ordered.empty(), ordered.empty(), dict.new(), 0, 0, True)
+  Turns(dict.new(), ordered.empty(), dict.new(), ordered.empty(), 0, True)
 }
 
 pub fn is_empty(turns: Turns) -> Bool {
@@ -56,20 +50,17 @@ pub fn has_sender(turns: Turns, sender: Address) -> Bool {
 
 /// No request to that key may be waiting.
 pub fn add(turns: Turns, to: Address, sender: Address) -> Turns {
-  let before = find_sender(turns, sender)
-  let turn = int.max(before.last_turn, turns.turn) + 1
-  let request = Request(to:, sender:, turn:, arrival: turns.arrivals, weight: 1)
+  let arrival = turns.counter
+  let request = Request(to:, sender:, arrival:, weight: 1)
+  let Sender(turn:, by_arrival:) =
+    dict.get(turns.senders, sender)
+    |> result.unwrap(Sender(arrival, ordered.empty()))
   Turns(
     ..turns,
     requests: dict.insert(turns.requests, to, request),
-    by_turn: ordered.add(turn_position(request), turns.by_turn),
-    senders: dict.insert(
-      turns.senders,
-      sender,
-      Sender(requests: before.requests + 1, last_turn: turn),
-    ),
-    arrivals: turns.arrivals + 1,
+    counter: arrival + 1,
   )
+  |> put_sender(sender, Sender(turn, ordered.add(#(arrival, to), by_arrival)))
 }
 
 /// Raises the weight of the sends that depend on a request, if that is waiting.
@@ -91,49 +82,58 @@ pub fn weigh(turns: Turns, to: Address, weight: Int) -> Turns {
 pub fn take(turns: Turns) -> Result(#(Turns, Address), Nil) {
   use <- bool.guard(is_empty(turns), Error(Nil))
   case turns.is_heaviest_next && !ordered.is_empty(turns.by_weight) {
-    True -> {
-      let #(first, _) = ordered.take_smallest(turns.by_weight)
-      remove(Turns(..turns, is_heaviest_next: False), first.to)
-    }
-    False -> {
-      let #(first, _) = ordered.take_smallest(turns.by_turn)
-      remove(Turns(..turns, turn: first.rank, is_heaviest_next: True), first.to)
-    }
+    True -> take_heaviest(Turns(..turns, is_heaviest_next: False))
+    False -> take_in_turn(Turns(..turns, is_heaviest_next: True))
   }
 }
 
+// Its sender keeps its turn.
+fn take_heaviest(turns: Turns) -> Result(#(Turns, Address), Nil) {
+  let #(#(_, _, to), _) = ordered.take_smallest(turns.by_weight)
+  remove(turns, to)
+}
+
+fn take_in_turn(turns: Turns) -> Result(#(Turns, Address), Nil) {
+  let #(#(_, address), by_turn) = ordered.take_smallest(turns.by_turn)
+  use sender <- result.try(dict.get(turns.senders, address))
+  let #(#(_, to), _) = ordered.take_smallest(sender.by_arrival)
+  Turns(..turns, by_turn:, counter: turns.counter + 1)
+  |> put_sender(address, Sender(..sender, turn: turns.counter))
+  |> remove(to)
+}
+
 fn remove(turns: Turns, to: Address) -> Result(#(Turns, Address), Nil) {
-  use request <- result.map(dict.get(turns.requests, to))
+  use request <- result.try(dict.get(turns.requests, to))
+  use sender <- result.map(dict.get(turns.senders, request.sender))
+  let by_arrival = ordered.delete(#(request.arrival, to), sender.by_arrival)
   let turns =
     Turns(
       ..turns,
       requests: dict.delete(turns.requests, to),
-      by_turn: ordered.delete(turn_position(request), turns.by_turn),
       by_weight: ordered.delete(weight_position(request), turns.by_weight),
-      senders: senders_without(turns, request),
     )
-  #(turns, to)
+  #(put_sender(turns, request.sender, Sender(..sender, by_arrival:)), to)
 }
 
-// A request that goes by its weight leaves its turn to the sender's next one.
-fn senders_without(turns: Turns, request: Request) -> Dict(Address, Sender) {
-  let Sender(requests:, last_turn:) = find_sender(turns, request.sender)
-  let keep = dict.insert(turns.senders, request.sender, _)
-  case requests - 1 {
-    0 -> dict.delete(turns.senders, request.sender)
-    left if request.turn == last_turn -> keep(Sender(left, last_turn - 1))
-    left -> keep(Sender(left, last_turn))
+// A sender without requests has no turn.
+fn put_sender(turns: Turns, address: Address, sender: Sender) -> Turns {
+  case ordered.is_empty(sender.by_arrival) {
+    True ->
+      Turns(
+        ..turns,
+        senders: dict.delete(turns.senders, address),
+        by_turn: ordered.delete(#(sender.turn, address), turns.by_turn),
+      )
+    False ->
+      Turns(
+        ..turns,
+        senders: dict.insert(turns.senders, address, sender),
+        by_turn: ordered.add(#(sender.turn, address), turns.by_turn),
+      )
   }
 }
 
-fn find_sender(turns: Turns, sender: Address) -> Sender {
-  result.unwrap(dict.get(turns.senders, sender), Sender(0, 0))
-}
-
-fn turn_position(request: Request) -> Position {
-  Position(request.turn, request.arrival, request.to)
-}
-
-fn weight_position(request: Request) -> Position {
-  Position(-request.weight, request.arrival, request.to)
+// The heaviest comes first, and the earliest among equals.
+fn weight_position(request: Request) -> #(Int, Int, Address) {
+  #(-request.weight, request.arrival, request.to)
 }
