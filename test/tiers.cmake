@@ -263,6 +263,7 @@ set(durable test/gleam/on_otp27.sh test/durable/run.sh)
 remora_test(durable.memory quick 60 ${with_gleam} RUN test/gleam/if_installed.sh test/durable/run.sh memory)
 remora_test(durable.memory.otp27 ci 60 ${with_gleam} RUN ${durable} memory)
 remora_test(durable.postgres ci 150 ${with_gleam} RUN ${durable} postgres)
+remora_test(durable.scale ci 80 ${with_gleam} ALONE RUN ${durable} scale)
 remora_test(durable.chaos ci 90 ${with_gleam} COMPUTES RUN ${durable} chaos 6)
 remora_test(durable.recommended ci 60 ${with_gleam} COMPUTES RUN ${durable} recommended)
 

@@ -2,7 +2,7 @@
 
 import durable_support.{
   Append, Send, Stop, Wait, await, await_state, call, execute, in_parallel,
-  running, trouble,
+  measure, running, trouble,
 } as support
 import gleam/bit_array
 import gleam/dict
@@ -17,16 +17,6 @@ import remora/durable/internal/protocol
 import remora/durable/internal/store
 import remora/durable/internal/system
 import remora/durable/internal/value
-import remora/durable/internal/window
-
-// An aggregate over the rows whose keys begin so.
-fn measure(query: Query, what: String, prefix: String) -> Int {
-  let rows = " FROM remora_durable_entities WHERE key LIKE $1::text::bytea"
-  let assert Ok([text]) =
-    query("SELECT " <> what <> "::text" <> rows, [prefix <> "%"])
-  let assert Ok(number) = int.parse(text)
-  number
-}
 
 pub fn waiting_costs_no_commits_and_is_called_overload(query: Query) {
   use <- running(durable.postgres(query))
@@ -46,49 +36,6 @@ pub fn waiting_costs_no_commits_and_is_called_overload(query: Query) {
   // One commit makes the send, and one forgets it.
   assert measure(query, "sum(revision)", receiver <> " ") < 3 * senders
   assert support.failures(receiver <> " 1") == 0
-}
-
-pub fn silent_receivers_have_a_limit_and_hold_up_no_other_key(query: Query) {
-  use <- running(durable.postgres(query))
-  let gate = process.spawn_unlinked(process.sleep_forever)
-  let began = system.monotonic()
-  let lists = support.numbers(1, 70)
-  support.post(lists, 500, [Wait(gate), Stop])
-  let receivers = fn() { support.running_entities() - 72 }
-  let limit = window.blocked_max + window.quick_max
-  await(fn() { receivers() >= limit })
-  assert call("a", [Send("b", [Append("x")])]) == Ok("")
-  await_state("b", "x")
-  process.sleep(outbox.active_time)
-  let count = receivers()
-  let elapsed = system.monotonic() - began
-  let rounds = 1 + elapsed / protocol.send_patience
-  let reviews = elapsed / window.review_interval
-  assert count <= rounds * limit + reviews * window.slow_step
-  process.kill(gate)
-  support.await_posted(lists)
-}
-
-pub fn a_list_commits_the_outcomes_of_its_sends_together(query: Query) {
-  use <- running(durable.postgres(query))
-  let began = system.monotonic()
-  in_parallel(100, fn(number) { support.post([number], 200, [Stop]) })
-  await(fn() { measure(query, "count(sends)", "list ") == 0 })
-  let seconds = { system.monotonic() - began } / 1000
-  assert measure(query, "sum(revision)", "list ") < 100 * { 15 + seconds }
-}
-
-pub fn a_growing_queue_does_not_wait_for_its_turn(query: Query) {
-  use <- running(durable.postgres(query))
-  let mail = [Append("x"), Stop]
-  in_parallel(60, fn(number) { support.post([number], 400, mail) })
-  // The first send to the busy key has its turn after all the others.
-  support.post([61], 400, mail)
-  list.each(support.numbers(1, 3), fn(_) {
-    assert call("list 61", [Send("busy", [Append("x")])]) == Ok("")
-  })
-  await_state("busy", "xxx")
-  assert measure(query, "count(state)", "") < 20_000
 }
 
 pub fn a_sale_costs_the_same_for_each_order(query: Query) {

@@ -25,7 +25,11 @@ cases("postgres") ->
     durable_migration:run(Query, fun migrate/0),
     cases([durable_suite, durable_types_suite, durable_sends_suite], fun() -> store(emptied(Query)) end)
         ++ cases([durable_postgres_suite, durable_operations_suite, durable_backlog_suite | drivers()],
-                 fun() -> emptied(Query) end).
+                 fun() -> emptied(Query) end);
+cases("scale") ->
+    Query = query_function(),
+    nil = migrate(),
+    cases([durable_scale_suite], fun() -> emptied(Query) end).
 
 cases(Modules, Argument) ->
     [{atom_to_list(Case), fun() -> Module:Case(Argument()) end}

@@ -188,6 +188,15 @@ pub fn execute(query: Query, sql: String) -> Nil {
   assert query(sql, []) == Ok([])
 }
 
+/// An aggregate over the rows whose keys begin so.
+pub fn measure(query: Query, what: String, prefix: String) -> Int {
+  let rows = " FROM remora_durable_entities WHERE key LIKE $1::text::bytea"
+  let assert Ok([text]) =
+    query("SELECT " <> what <> "::text" <> rows, [prefix <> "%"])
+  let assert Ok(number) = int.parse(text)
+  number
+}
+
 /// Queries of a loaded key write and lock no row, and see what another owner has
 /// committed. They leave the state "new".
 pub fn check_queries(query: Query, key: String) -> Nil {

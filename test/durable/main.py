@@ -10,7 +10,7 @@ import database
 import network
 from hosts import apply_schema, erl, wait_until
 
-SUITE_MODES = ('postgres', 'pgbouncer')
+SUITE_MODES = ('postgres', 'pgbouncer', 'scale')
 
 
 def migrate_sample():
@@ -68,7 +68,8 @@ def main(mode, *arguments):
     if mode not in SUITE_MODES:
         raise ValueError(f'unknown mode {mode}')
     cases = [*arguments, *os.environ.get('REMORA_CASE', '').split()]
-    return subprocess.call(erl('-s', 'durable_runner', '-extra', 'postgres', *cases))
+    suite = 'scale' if mode == 'scale' else 'postgres'
+    return subprocess.call(erl('-s', 'durable_runner', '-extra', suite, *cases))
 
 
 if __name__ == '__main__':

@@ -3,6 +3,7 @@
 #
 #   memory [CASE...]      the suite on the memory store
 #   postgres [CASE...]    the suite on PostgreSQL; `pgbouncer` puts that pooler in front
+#   scale [CASE...]       backlogs of tens of thousands of receivers, on PostgreSQL
 #   chaos ROUNDS [SEED]   the auction example on three hosts, with one fault in each round
 #   pooled ROUNDS [SEED]  the same through PgBouncer
 #   deploys ROUNDS        the same through rolling deploys of a release that adds a field, and back

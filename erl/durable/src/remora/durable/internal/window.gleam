@@ -30,7 +30,7 @@ pub opaque type Window {
 
 pub const recent_max = 500
 
-/// These cost only memory. Any further one makes way as other silent requests do.
+/// Any further blocked request makes way as other silent ones do.
 pub const blocked_max = 20_000
 
 /// Up to so many other requests in flight, all recent ones can make way at once.
