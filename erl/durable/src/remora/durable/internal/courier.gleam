@@ -3,6 +3,7 @@
 
 import gleam/bool
 import gleam/dict.{type Dict}
+import gleam/erlang/node.{type Node}
 import gleam/erlang/process.{type Name, type Pid, type Subject}
 import gleam/int
 import gleam/list
@@ -16,7 +17,7 @@ import remora/durable/internal/protocol.{type Address, type Attempt, Attempt}
 import remora/durable/internal/report
 import remora/durable/internal/steps
 import remora/durable/internal/store
-import remora/durable/internal/system.{type Node}
+import remora/durable/internal/system
 import remora/durable/internal/window.{type Window}
 
 pub opaque type Message {

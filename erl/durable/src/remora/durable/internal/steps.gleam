@@ -2,10 +2,11 @@
 //// use neither the CPU nor the store.
 
 import gleam/dict.{type Dict}
+import gleam/erlang/node.{type Node}
 import gleam/list
 import gleam/result
 import remora/durable/internal/protocol.{type Address}
-import remora/durable/internal/system.{type Node}
+import remora/durable/internal/system
 
 /// The steps of the kind are tracked for as long as the calling process lives.
 @external(erlang, "remora_durable_steps", "create")

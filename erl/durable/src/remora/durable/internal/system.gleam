@@ -2,9 +2,8 @@
 //// code without sharing its fate.
 
 import gleam/dict.{type Dict}
+import gleam/erlang/node.{type Node}
 import gleam/erlang/process.{type Pid}
-
-pub type Node
 
 /// Milliseconds since 1970.
 @external(erlang, "remora_durable_ffi", "now")

@@ -6,9 +6,12 @@
 
 import gleam/bool
 import gleam/dict.{type Dict}
+import gleam/list
+import gleam/option.{None, Some}
 import gleam/result
 import remora/durable/internal/ordered.{type Ordered}
 import remora/durable/internal/protocol.{type Address}
+import remora/durable/internal/schedule.{type Schedule}
 
 /// A request has the address of the key that it goes to.
 pub opaque type Turns {
@@ -16,8 +19,9 @@ pub opaque type Turns {
     requests: Dict(Address, Request),
     // Only those that weigh more than one are here.
     by_weight: Ordered(#(Int, Int, Address)),
-    senders: Dict(Address, Sender),
-    by_turn: Ordered(#(Int, Address)),
+    // Each has its requests in the order of their arrival.
+    senders: Dict(Address, Ordered(#(Int, Address))),
+    by_turn: Schedule(Address),
     // It numbers both the arrivals and the turns.
     counter: Int,
     is_heaviest_next: Bool,
@@ -28,12 +32,8 @@ type Request {
   Request(to: Address, sender: Address, arrival: Int, weight: Int)
 }
 
-type Sender {
-  Sender(turn: Int, by_arrival: Ordered(#(Int, Address)))
-}
-
 pub fn new() -> Turns {
-  Turns(dict.new(), ordered.empty(), dict.new(), ordered.empty(), 0, True)
+  Turns(dict.new(), ordered.empty(), dict.new(), schedule.new(), 0, True)
 }
 
 pub fn is_empty(turns: Turns) -> Bool {
@@ -52,15 +52,22 @@ pub fn has_sender(turns: Turns, sender: Address) -> Bool {
 pub fn add(turns: Turns, to: Address, sender: Address) -> Turns {
   let arrival = turns.counter
   let request = Request(to:, sender:, arrival:, weight: 1)
-  let Sender(turn:, by_arrival:) =
-    dict.get(turns.senders, sender)
-    |> result.unwrap(Sender(arrival, ordered.empty()))
+  let #(turns, earlier) = case dict.get(turns.senders, sender) {
+    Ok(earlier) -> #(turns, earlier)
+    Error(Nil) -> #(to_back(turns, sender), ordered.empty())
+  }
+  let own = ordered.add(#(arrival, to), earlier)
   Turns(
     ..turns,
     requests: dict.insert(turns.requests, to, request),
-    counter: arrival + 1,
+    senders: dict.insert(turns.senders, sender, own),
+    counter: turns.counter + 1,
   )
-  |> put_sender(sender, Sender(turn, ordered.add(#(arrival, to), by_arrival)))
+}
+
+fn to_back(turns: Turns, sender: Address) -> Turns {
+  let by_turn = schedule.set(turns.by_turn, sender, Some(turns.counter))
+  Turns(..turns, by_turn:, counter: turns.counter + 1)
 }
 
 /// Raises the weight of the sends that depend on a request, if that is waiting.
@@ -94,43 +101,30 @@ fn take_heaviest(turns: Turns) -> Result(#(Turns, Address), Nil) {
 }
 
 fn take_in_turn(turns: Turns) -> Result(#(Turns, Address), Nil) {
-  let #(#(_, address), by_turn) = ordered.take_smallest(turns.by_turn)
-  use sender <- result.try(dict.get(turns.senders, address))
-  let #(#(_, to), _) = ordered.take_smallest(sender.by_arrival)
-  Turns(..turns, by_turn:, counter: turns.counter + 1)
-  |> put_sender(address, Sender(..sender, turn: turns.counter))
-  |> remove(to)
+  let first = schedule.first(turns.by_turn, until: turns.counter, limit: 1)
+  use #(_, sender) <- result.try(list.first(first))
+  use own <- result.try(dict.get(turns.senders, sender))
+  let #(#(_, to), _) = ordered.take_smallest(own)
+  remove(to_back(turns, sender), to)
 }
 
 fn remove(turns: Turns, to: Address) -> Result(#(Turns, Address), Nil) {
-  use request <- result.try(dict.get(turns.requests, to))
-  use sender <- result.map(dict.get(turns.senders, request.sender))
-  let by_arrival = ordered.delete(#(request.arrival, to), sender.by_arrival)
-  let turns =
-    Turns(
-      ..turns,
-      requests: dict.delete(turns.requests, to),
-      by_weight: ordered.delete(weight_position(request), turns.by_weight),
+  use Request(sender:, arrival:, ..) as request <- result.try(dict.get(
+    turns.requests,
+    to,
+  ))
+  use own <- result.map(dict.get(turns.senders, sender))
+  let own = ordered.delete(#(arrival, to), own)
+  let #(senders, by_turn) = case ordered.is_empty(own) {
+    True -> #(
+      dict.delete(turns.senders, sender),
+      schedule.set(turns.by_turn, sender, None),
     )
-  #(put_sender(turns, request.sender, Sender(..sender, by_arrival:)), to)
-}
-
-// A sender without requests has no turn.
-fn put_sender(turns: Turns, address: Address, sender: Sender) -> Turns {
-  case ordered.is_empty(sender.by_arrival) {
-    True ->
-      Turns(
-        ..turns,
-        senders: dict.delete(turns.senders, address),
-        by_turn: ordered.delete(#(sender.turn, address), turns.by_turn),
-      )
-    False ->
-      Turns(
-        ..turns,
-        senders: dict.insert(turns.senders, address, sender),
-        by_turn: ordered.add(#(sender.turn, address), turns.by_turn),
-      )
+    False -> #(dict.insert(turns.senders, sender, own), turns.by_turn)
   }
+  let requests = dict.delete(turns.requests, to)
+  let by_weight = ordered.delete(weight_position(request), turns.by_weight)
+  #(Turns(..turns, requests:, by_weight:, senders:, by_turn:), to)
 }
 
 // The heaviest comes first, and the earliest among equals.
