@@ -43,7 +43,7 @@ call(Node, Module, Function, Args, Timeout) ->
             Deadline = remora_time:deadline(remora_barrier:await([Node], Timeout)),
             Call = #call{module = Module, function = Function, args = Args, deadline = Deadline},
             Send = fun() -> remora_door:try_call(request(Node, Call), remora_time:left(Deadline)) end,
-            Result = finish(Node, Call, fall_back(Node, Call, offer(route_to(Node, route(Deadline)), Send, Deadline))),
+            Result = finish(Node, complete(Node, Call, offer(route_to(Node, route(Deadline)), Send, Deadline))),
             ok = remora_telemetry:call(Began, Node, {Module, Function, length(Args)}, Result),
             Result;
         {error, _} = Error -> Error
@@ -72,36 +72,39 @@ offer(companion_after_casts, _Send, _Deadline) -> after_casts;
 offer(this_vm, _Send, _Deadline) -> not_sent;
 offer({error, _} = Error, _Send, _Deadline) -> Error.
 
-fall_back(Node, #call{module = Module, function = Function, args = Args}, not_sent) ->
-    {from_this_vm, remora_erpc:request(Node, Module, Function, Args, after_casts({this_vm, Node}))};
+%% Makes the call from this VM unless the companion has answered it.
+complete(_Node, _Call, {_, _} = Answered) ->
+    answer(Answered);
+complete(Node, Call, Unsent) ->
+    remora_replies:with_tag(fun(Tag) -> result(Tag, Node, Call, fall_back(Tag, Node, Call, Unsent)) end).
+
+fall_back(Tag, Node, #call{module = Module, function = Function, args = Args}, not_sent) ->
+    {from_this_vm, remora_erpc:request(Tag, Node, {Module, Function, Args}, after_casts({this_vm, Node}))};
 %% Another process waits for the casts, so that a multicall goes on to its other nodes.
-fall_back(Node, #call{deadline = Deadline} = Call, after_casts) ->
+fall_back(Tag, Node, #call{deadline = Deadline} = Call, after_casts) ->
     Request = request(Node, Call),
     Send = fun() -> remora_door:try_call(Request, remora_time:left(Deadline)) end,
-    Relay = fun() -> result(Node, Call, fall_back(Node, Call, offer(companion, Send, Deadline))) end,
-    {relayed, remora_erpc:request(node(), erlang, apply, [Relay, []], after_casts({companion, Node}))};
-fall_back(_Node, _Call, Outcome) -> Outcome.
+    Relay = fun() -> complete(Node, Call, offer(companion, Send, Deadline)) end,
+    {relayed, remora_erpc:request(Tag, node(), {erlang, apply, [Relay, []]}, after_casts({companion, Node}))};
+fall_back(_Tag, _Node, _Call, Outcome) -> Outcome.
 
 after_casts(Path) ->
     Caller = self(),
     fun() -> remora_cast_backlog:await_sent(Path, Caller) end.
 
-finish(Node, Call, Outcome) ->
-    case result(Node, Call, Outcome) of
-        {ok, _} = Result ->
-            ok = remora_casts:forget_route(Node),
-            Result;
-        {error, _} = Error ->
-            Error
-    end.
+finish(Node, {ok, _} = Result) ->
+    ok = remora_casts:forget_route(Node),
+    Result;
+finish(_Node, {error, _} = Error) ->
+    Error.
 
-result(Node, #call{deadline = Deadline} = Call, {from_this_vm, Request}) ->
-    Answer = remora_trace:keep_token(fun() -> remora_erpc:await(Request, Deadline) end),
+result(Tag, Node, #call{deadline = Deadline} = Call, {from_this_vm, Request}) ->
+    Answer = remora_trace:keep_token(fun() -> remora_erpc:await(Tag, Request, Deadline) end),
     _ = [log_call(Node, Call, Answer, Meta) || #{correlation := _} = Meta <- [remora_log:correlation_meta()]],
     Answer;
-result(_Node, #call{deadline = Deadline}, {relayed, Request}) ->
-    answer(remora_trace:keep_token(fun() -> remora_erpc:await(Request, Deadline) end));
-result(_Node, _Call, Outcome) -> answer(Outcome).
+result(Tag, _Node, #call{deadline = Deadline}, {relayed, Request}) ->
+    answer(remora_trace:keep_token(fun() -> remora_erpc:await(Tag, Request, Deadline) end));
+result(_Tag, _Node, _Call, Outcome) -> answer(Outcome).
 
 log_call(Node, #call{module = Module, function = Function, args = Args}, Answer, Meta) ->
     Outcome = case Answer of {ok, _} -> ok; {error, Reason} -> Reason end,
@@ -150,26 +153,24 @@ multicall(Nodes, Module, Function, Args, Timeout) ->
     Deadline = remora_time:deadline(remora_barrier:await(Nodes, Timeout)),
     Call = #call{module = Module, function = Function, args = Args, deadline = Deadline},
     Route = route(Deadline),
-    Begun = [{Node, ask(Node, Call, Route)} || Node <- Nodes],
-    Outcomes = collect(maps:from_list([{Asked, Node} || {Node, {pending, Asked}} <- Begun]), Call),
-    [finish(Node, Call, maps:get(State, Outcomes, State)) || {Node, State} <- Begun].
+    remora_replies:with_tag(
+      fun(Tag) ->
+              Begun = [{Node, ask(Tag, Node, Call, Route)} || Node <- Nodes],
+              Outcomes = collect(Tag, maps:from_list([{Ref, Node} || {Node, {asked, Ref}} <- Begun]), Call),
+              [finish(Node, result(Tag, Node, Call, maps:get(State, Outcomes, State))) || {Node, State} <- Begun]
+      end).
 
-ask(Node, #call{module = Module, function = Function, args = Args, deadline = Deadline} = Call, Route) ->
-    Send = fun() ->
-                   case remora_door:try_ask(request(Node, Call)) of
-                       Unsent when is_atom(Unsent) -> Unsent;
-                       Asked -> {pending, Asked}
-                   end
-           end,
+ask(Tag, Node, #call{module = Module, function = Function, args = Args, deadline = Deadline} = Call, Route) ->
+    Send = fun() -> remora_door:try_ask(Tag, request(Node, Call)) end,
     case check(Node, Module, Function, Args) of
-        ok -> fall_back(Node, Call, offer(route_to(Node, Route), Send, Deadline));
+        ok -> fall_back(Tag, Node, Call, offer(route_to(Node, Route), Send, Deadline));
         {error, _} = Error -> Error
     end.
 
 %% Answers are taken as they arrive, so that a call which the companion hands back does not wait for a slow one.
-collect(Pending, _Call) when map_size(Pending) =:= 0 -> #{};
-collect(Pending, #call{deadline = Deadline} = Call) ->
-    {Asked, Outcome} = remora_trace:keep_token(fun() -> remora_door:receive_any(Pending, Deadline) end),
-    {Node, Others} = maps:take(Asked, Pending),
-    Next = fall_back(Node, Call, Outcome),
-    (collect(Others, Call))#{{pending, Asked} => Next}.
+collect(_Tag, Pending, _Call) when map_size(Pending) =:= 0 -> #{};
+collect(Tag, Pending, #call{deadline = Deadline} = Call) ->
+    {Ref, Outcome} = remora_trace:keep_token(fun() -> remora_door:receive_any(Tag, Pending, Deadline) end),
+    {Node, Others} = maps:take(Ref, Pending),
+    Next = fall_back(Tag, Node, Call, Outcome),
+    (collect(Tag, Others, Call))#{{asked, Ref} => Next}.

@@ -46,9 +46,13 @@ as_server(Request) ->
 all([], _Question, _Timeout) -> [];
 all(Pids, Question, Timeout) ->
     Deadline = remora_time:deadline(Timeout),
-    Askers = [spawn_monitor(?MODULE, run, [self(), There, question(Question, There), Deadline])
-              || There <- maps:values(maps:groups_from_list(fun erlang:node/1, Pids))],
-    Answers = gathered(Askers, Deadline, ?LATE_LOOKS, #{}),
+    Gather = fun(Tag) ->
+                     Askers = [remora_replies:spawn_monitor(Tag, ?MODULE, run,
+                                                            [self(), There, question(Question, There), Deadline])
+                               || There <- maps:values(maps:groups_from_list(fun erlang:node/1, Pids))],
+                     gathered(Tag, Askers, Deadline, ?LATE_LOOKS, #{})
+             end,
+    Answers = remora_replies:with_tag(Gather),
     [{Pid, maps:get(Pid, Answers, {error, timeout})} || Pid <- Pids].
 
 question(Make, Pids) when is_function(Make) -> Make(Pids);
@@ -56,27 +60,25 @@ question(Question, _) -> Question.
 
 %% They end by themselves when the time is over, unless they are held up. A VM that stood still meanwhile takes one look at most:
 %% in the others they run, and tell what they have.
-gathered([], _Deadline, _Looks, Answers) -> Answers;
-gathered([{Asker, Monitor} | Others] = Askers, Deadline, Looks, Answers) ->
-    receive
-        {'DOWN', Monitor, process, Asker, {?MODULE, More}} -> gathered(Others, Deadline, Looks, maps:merge(Answers, More));
-        {'DOWN', Monitor, process, Asker, Reason} -> % what the caller gave could not make a message
-            lists:foreach(fun forget/1, Others),
-            exit(Reason)
-    after late(Deadline, Looks) ->
-        case Looks =:= 0 orelse process_info(Asker, status) =:= {status, suspended} of % Its connection is full.
-            true -> forget({Asker, Monitor}), gathered(Others, Deadline, Looks, Answers);
-            false -> gathered(Askers, Deadline, Looks - 1, Answers)
-        end
+gathered(_Tag, [], _Deadline, _Looks, Answers) -> Answers;
+gathered(Tag, [{Asker, Monitor} | Others] = Askers, Deadline, Looks, Answers) ->
+    case remora_replies:await(Tag, Monitor, late(Deadline, Looks)) of
+        {down, {?MODULE, More}} -> gathered(Tag, Others, Deadline, Looks, maps:merge(Answers, More));
+        {down, Reason} -> % what the caller gave could not make a message
+            lists:foreach(fun remora_proxy:cancel/1, Others),
+            exit(Reason);
+        timeout ->
+            case Looks =:= 0 orelse process_info(Asker, status) =:= {status, suspended} of % Its connection is full.
+                true ->
+                    ok = remora_proxy:cancel({Asker, Monitor}),
+                    gathered(Tag, Others, Deadline, Looks, Answers);
+                false -> gathered(Tag, Askers, Deadline, Looks - 1, Answers)
+            end
     end.
 
 late(infinity, _) -> infinity;
 late(_, 0) -> 0;
 late(Deadline, _) -> max(?LATE_MS, remora_time:left(Deadline + ?LATE_MS)).
-
-forget({Asker, Monitor}) ->
-    true = exit(Asker, kill),
-    true = demonitor(Monitor, [flush]).
 
 %% @private
 -spec run(pid(), [pid()], question(), remora_time:deadline()) -> no_return().

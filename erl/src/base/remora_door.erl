@@ -16,7 +16,7 @@
 -module(remora_door).
 
 -export([call/1, call/2, call_node/3, ask/2, receive_answer/2, answered/2, tell/1, try_tell/1, tell_node/2]).
--export([try_call/2, try_ask/1, receive_any/2, again/2, within/1, deferred/0]).
+-export([try_call/2, try_ask/2, receive_any/3, again/2, within/1, deferred/0]).
 -export([hello/0, entries/1, parts/2, check_claims/2, hold_joins/1, global_outsiders/0, vm_joins/2, expel/1]).
 -export([put_name/5, start_native/2, stop_native/1, native_synced/1]).
 -export([drain/1, undrain/0, log/3]).
@@ -69,7 +69,7 @@ call_companion(Request, Timeout) ->
         undefined -> not_sent;
         %% The companion answers this ahead of other requests, unless it shares their message.
         {Node, Line} when element(1, element(2, Request)) =:= holds ->
-            await_asked(ask_line(Node, Line, Request, fun remora_line:send_anyway/3), Timeout);
+            call_line(Node, Line, Request, Timeout, fun remora_line:send_anyway/3);
         {Node, Line} when Timeout =< ?SHARED_MS ->
             case remora_line:alone() of
                 no -> call_shared(Node, Line, Request, Timeout);
@@ -91,18 +91,23 @@ call_shared(Node, Line, Request, Timeout) ->
         false -> call_line(Node, Line, Request, Timeout)
     end.
 
-call_line(Node, Line, Request, Timeout) -> await_asked(ask_line(Node, Line, Request, fun remora_line:send/3), Timeout).
+call_line(Node, Line, Request, Timeout) -> call_line(Node, Line, Request, Timeout, fun remora_line:send/3).
 
-await_asked({asked, Ref}, Timeout) -> await(Ref, Timeout);
-await_asked(Unsent, _Timeout) -> Unsent.
-
-%% The monitor's reference is also the address of the answer, which takes the monitor away.
-ask_line(Node, Line, Request, Send) ->
+%% The monitor's reference is also the address of the answer, which takes the monitor away. It must
+%% reach await/2 as an argument, or the `receive' reads the caller's whole mailbox.
+call_line(Node, Line, Request, Timeout, Send) ->
     Ref = monitor(process, Line, [{alias, reply_demonitor}]),
     case Send(Node, from(Ref), Request) of
-        ok -> {asked, Ref};
-        noconnect -> true = demonitor(Ref, [flush]), not_sent;
-        nosuspend -> true = demonitor(Ref, [flush]), full
+        ok -> await(Ref, Timeout);
+        Refusal -> unsent(Refusal, Ref)
+    end.
+
+-spec unsent(noconnect | nosuspend, Monitor :: reference()) -> unsent().
+unsent(Refusal, Ref) ->
+    true = demonitor(Ref, [flush]),
+    case Refusal of
+        noconnect -> not_sent;
+        nosuspend -> full
     end.
 
 await(Ref, Timeout) ->
@@ -154,26 +159,39 @@ call_node(Node, Request, Timeout) ->
 %% @doc Asks, and does not wait; receive_answer/2 does. An error that is known at once is passed on to it.
 -spec ask(request(), remora_time:deadline()) -> asked() | {error, not_running | timeout}.
 ask(Request, Deadline) ->
-    case try_ask(Request) of
+    case ask_line(Request, fun remora_line:send/3) of
         not_sent -> {error, not_running};
         full -> again(Deadline, fun() -> ask(Request, Deadline) end);
         Asked -> Asked
     end.
 
--spec try_ask(request()) -> asked() | unsent().
-try_ask(Request) -> try_ask(Request, fun remora_line:send/3).
-
-try_ask(Request, Send) ->
+ask_line(Request, Send) ->
     case remora_state:line() of
         undefined -> not_sent;
-        {Node, Line} -> ask_line(Node, Line, Request, Send)
+        {Node, Line} ->
+            Ref = monitor(process, Line, [{alias, reply_demonitor}]),
+            asked(Send(Node, from(Ref), Request), Ref)
     end.
+
+%% @doc Asks as one of several requests, whose answers receive_any/3 takes.
+-spec try_ask(remora_replies:tag(), request()) -> {asked, Monitor :: reference()} | unsent().
+try_ask(Tag, Request) ->
+    case remora_state:line() of
+        undefined -> not_sent;
+        {Node, Line} ->
+            Ref = remora_replies:monitor(Tag, Line),
+            asked(remora_line:send(Node, remora_replies:from(Tag, Ref), Request), Ref)
+    end.
+
+-spec asked(ok | noconnect | nosuspend, Monitor) -> {asked, Monitor} | unsent() when Monitor :: reference().
+asked(ok, Ref) -> {asked, Ref};
+asked(Refusal, Ref) -> unsent(Refusal, Ref).
 
 %% @doc As ask/2, also over a full connection. After a lost connection, a lease cannot
 %% wait until the names have been replayed, so a helper then asks the companion directly.
 -spec ask_for_lease(request()) -> asked() | {error, not_running}.
 ask_for_lease(Request) ->
-    case {try_ask(Request, fun remora_line:send_anyway/3), remora_state:incarnation()} of
+    case {ask_line(Request, fun remora_line:send_anyway/3), remora_state:incarnation()} of
         {{asked, _} = Asked, _} -> Asked;
         {not_sent, {Node, _}} ->
             case lists:member(Node, nodes(connected)) of
@@ -200,17 +218,18 @@ receive_answer({error, _} = Error, _Deadline) -> Error;
 receive_answer({asked, Ref}, Deadline) -> await(Ref, remora_time:left(Deadline)).
 
 %% @doc Returns the outcome of whichever of these requests ends first. There must be one.
--spec receive_any(#{asked() => term()}, remora_time:deadline()) ->
-    {asked(), {ok, Answer :: term()} | failure() | not_sent}.
-receive_any(Requests, Deadline) ->
-    receive
-        {[alias | Ref], Answer} when is_map_key({asked, Ref}, Requests) ->
-            {{asked, Ref}, outcome(Answer)};
-        {'DOWN', Ref, process, _, _} when is_map_key({asked, Ref}, Requests) ->
-            {{asked, Ref}, {error, not_running}}
-    after remora_time:left(Deadline) ->
-        {{asked, Ref}, _, _} = maps:next(maps:iterator(Requests)),
-        {{asked, Ref}, too_late(Ref)}
+-spec receive_any(remora_replies:tag(), #{Monitor => term()}, remora_time:deadline()) ->
+    {Monitor, {ok, Answer :: term()} | failure() | not_sent} when Monitor :: reference().
+receive_any(Tag, Requests, Deadline) ->
+    case remora_replies:take(Tag, Requests, remora_time:left(Deadline)) of
+        {Ref, {reply, Answer}} ->
+            {Ref, outcome(Answer)};
+        {Ref, {down, _}} ->
+            {Ref, {error, not_running}};
+        timeout ->
+            {Ref, _, _} = maps:next(maps:iterator(Requests)),
+            true = demonitor(Ref),
+            {Ref, {error, timeout}}
     end.
 
 %% @doc As receive_answer/2, for a server that has its answers in handle_info. `no': the message is another one.

@@ -2,11 +2,11 @@
 %%% @private
 -module(remora_erpc).
 
--export([call/5, multicall/5, request/4, request/5, await/2]).
+-export([call/5, multicall/5, call_all/2, request/4, await/3]).
 -export_type([request/0]).
 
 -type answer() :: {ok, Result :: term()} | {error, Reason :: term()}.
--opaque request() :: {node(), {module(), atom(), [term()]}, remora_proxy:request()}.
+-opaque request() :: {node(), remora_proxy:call(), remora_proxy:request()}.
 
 -spec call(node(), module(), atom(), [term()], timeout()) -> answer().
 call(Node, Module, Function, Args, Timeout) -> hd(multicall([Node], Module, Function, Args, Timeout)).
@@ -14,21 +14,25 @@ call(Node, Module, Function, Args, Timeout) -> hd(multicall([Node], Module, Func
 %% @doc The function runs in a process of its own also on this node, which erpc:call/5 does not promise.
 -spec multicall([node()], module(), atom(), [term()], timeout()) -> [answer()].
 multicall(Nodes, Module, Function, Args, Timeout) ->
-    Deadline = remora_time:deadline(Timeout),
-    Requests = [request(Node, Module, Function, Args) || Node <- Nodes],
-    [await(Request, Deadline) || Request <- Requests].
+    call_all([{Node, {Module, Function, Args}} || Node <- Nodes], Timeout).
 
--spec request(node(), module(), atom(), [term()]) -> request().
-request(Node, Module, Function, Args) -> request(Node, Module, Function, Args, fun() -> ok end).
+%% @doc The calls run at the same time.
+-spec call_all([{node(), remora_proxy:call()}], timeout()) -> [answer()].
+call_all(Calls, Timeout) ->
+    Deadline = remora_time:deadline(Timeout),
+    remora_replies:with_tag(
+      fun(Tag) ->
+              Requests = [request(Tag, Node, Call, fun() -> ok end) || {Node, Call} <- Calls],
+              [await(Tag, Request, Deadline) || Request <- Requests]
+      end).
 
 %% @doc The request is sent when Before has returned, for which the caller does not wait.
--spec request(node(), module(), atom(), [term()], Before :: fun(() -> ok)) -> request().
-request(Node, Module, Function, Args, Before) ->
-    {Node, {Module, Function, Args}, remora_proxy:send_request(Node, Module, Function, Args, Before)}.
+-spec request(remora_replies:tag(), node(), remora_proxy:call(), Before :: fun(() -> ok)) -> request().
+request(Tag, Node, Call, Before) -> {Node, Call, remora_proxy:send_request(Tag, Node, Call, Before)}.
 
--spec await(request(), remora_time:deadline()) -> answer().
-await({Node, {Module, Function, Args}, Request}, Deadline) ->
-    try {ok, remora_proxy:receive_response(Request, remora_time:left(Deadline))}
+-spec await(remora_replies:tag(), request(), remora_time:deadline()) -> answer().
+await(Tag, {Node, {Module, Function, Args}, Request}, Deadline) ->
+    try {ok, remora_proxy:receive_response(Tag, Request, remora_time:left(Deadline))}
     catch
         error:{erpc, timeout} -> {error, timeout};
         error:{erpc, noconnection} -> {error, {nodedown, Node}};

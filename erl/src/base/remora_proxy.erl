@@ -5,14 +5,15 @@
 %%% @private
 -module(remora_proxy).
 
--export([ask/3, call/5, send_request/4, send_request/5, receive_response/2, cancel/1]).
+-export([ask/3, call/5, send_request/3, send_request/4, receive_response/3, cancel/1]).
 %% These are spawned.
 -export([stand_in/2, run/3]).
 
--export_type([request/0]).
+-export_type([call/0, request/0]).
 
 -define(LARGE_BYTES, 4096).
 
+-type call() :: {module(), atom(), Args :: [term()]}.
 -type request() :: {Proxy :: pid(), Monitor :: reference()}.
 -type outcome() :: {reply, term()} | {down, Reason :: term()} | timeout.
 
@@ -73,24 +74,27 @@ stand_in(Caller, Pid) ->
 -spec call(node(), module(), atom(), [term()], timeout()) -> term().
 call(Node, Module, Function, Args, Timeout)
   when is_integer(Timeout), Timeout >= 0, Timeout =< 16#FFFFFFFF ->
-    receive_response(send_request(Node, Module, Function, Args), Timeout);
+    Call = fun(Tag) ->
+                   receive_response(Tag, send_request(Tag, Node, {Module, Function, Args}), Timeout)
+           end,
+    remora_replies:with_tag(Call);
 call(Node, Module, Function, Args, Timeout) ->
     erpc:call(Node, Module, Function, Args, Timeout).
 
 %% @doc As `erpc:send_request/4'. The proxy exits with the caller, which cancels a native function.
--spec send_request(node(), module(), atom(), [term()]) -> request().
-send_request(Node, Module, Function, Args) -> send_request(Node, Module, Function, Args, fun() -> ok end).
+-spec send_request(remora_replies:tag(), node(), call()) -> request().
+send_request(Tag, Node, Call) -> send_request(Tag, Node, Call, fun() -> ok end).
 
 %% @doc The proxy runs Before first.
--spec send_request(node(), module(), atom(), [term()], Before :: fun(() -> ok)) -> request().
-send_request(Node, Module, Function, Args, Before) ->
+-spec send_request(remora_replies:tag(), node(), call(), Before :: fun(() -> ok)) -> request().
+send_request(Tag, Node, {Module, Function, Args}, Before) ->
     Caller = self(),
     Call = fun() ->
                    _ = monitor(process, Caller, [{tag, caller_down}]),
                    ok = Before(),
                    await_response(erpc:send_request(Node, Module, Function, Args))
            end,
-    spawn_monitor(?MODULE, run, [Node, erlang:external_size(Args), Call]).
+    remora_replies:spawn_monitor(Tag, ?MODULE, run, [Node, erlang:external_size(Args), Call]).
 
 -spec await_response(erpc:request_id()) -> term().
 await_response(Request) ->
@@ -111,13 +115,14 @@ run(Node, Bytes, Run) ->
     exit(try {returned, Run()} catch Class:Reason:Stack -> {raised, Class, Reason, Stack} end).
 
 %% @doc As `erpc:receive_response/2'.
--spec receive_response(request(), timeout()) -> term().
-receive_response({_Proxy, Monitor} = Request, Timeout) ->
-    receive
-        {'DOWN', Monitor, process, _, Reason} -> outcome(Reason)
-    after Timeout ->
-        ok = cancel(Request),
-        error({erpc, timeout})
+-spec receive_response(remora_replies:tag(), request(), timeout()) -> term().
+receive_response(Tag, {_Proxy, Monitor} = Request, Timeout) ->
+    case remora_replies:await(Tag, Monitor, Timeout) of
+        {down, Reason} ->
+            outcome(Reason);
+        timeout ->
+            ok = cancel(Request),
+            error({erpc, timeout})
     end.
 
 %% Returns or raises what the proxy with this exit reason did.
@@ -126,8 +131,9 @@ outcome({returned, Result}) -> Result;
 outcome({raised, Class, Why, Stack}) -> erlang:raise(Class, Why, Stack);
 outcome(Reason) -> exit({signal, Reason}).
 
+%% @doc The monitor ends first, because flushing one that has fired reads the whole mailbox.
 -spec cancel(request()) -> ok.
 cancel({Proxy, Monitor}) ->
-    true = exit(Proxy, kill),
     true = demonitor(Monitor, [flush]),
+    true = exit(Proxy, kill),
     ok.

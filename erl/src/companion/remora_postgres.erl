@@ -50,13 +50,14 @@ set_program(_) -> persistent_term:put(?MODULE, search).
 call(Url, Request) ->
     case server() of
         {ok, Server} ->
-            case await(gen_server:send_request(Server, {Url, Request}), Server, Url) of
+            Ask = fun(Tag) -> await(Tag, send(Tag, Server, {Url, Request}), Server, Url) end,
+            case remora_replies:with_tag(Ask) of
                 {reply, Answer} ->
                     Answer;
                 %% It has ended before it took the request.
-                {error, {Reason, _}} when Reason =:= noproc; Reason =:= normal ->
+                {down, Reason} when Reason =:= noproc; Reason =:= normal ->
                     call(Url, Request);
-                {error, _} ->
+                {down, _} ->
                     {error, <<"remora's program for PostgreSQL has ended">>};
                 timeout ->
                     gen_server:cast(Server, hung),
@@ -68,17 +69,29 @@ call(Url, Request) ->
 
 %% The program ends each statement by itself, whatever the database does. So the only question is
 %% whether it still runs. The pings also keep it from ending as idle.
-await(Request, Server, Url) ->
-    case gen_server:wait_response(Request, ?SILENCE_MS) of
+await(Tag, Request, Server, Url) ->
+    case remora_replies:await(Tag, Request, ?SILENCE_MS) of
         timeout ->
-            Ping = gen_server:send_request(Server, {Url, ping}),
-            case gen_server:receive_response(Ping, ?GRACE_MS) of
-                timeout -> gen_server:receive_response(Request, 0);
-                _ -> await(Request, Server, Url)
+            case finish(Tag, send(Tag, Server, {Url, ping}), ?GRACE_MS) of
+                timeout -> finish(Tag, Request, 0);
+                _ -> await(Tag, Request, Server, Url)
             end;
         Response ->
             Response
     end.
+
+-spec send(remora_replies:tag(), pid(), {url(), request()}) -> Monitor :: reference().
+send(Tag, Server, Request) ->
+    Monitor = remora_replies:monitor(Tag, Server),
+    Server ! {'$gen_call', remora_replies:from(Tag, Monitor), Request},
+    Monitor.
+
+%% A reply that comes after this is dropped.
+-spec finish(remora_replies:tag(), reference(), timeout()) -> remora_replies:outcome() | timeout.
+finish(Tag, Monitor, Timeout) ->
+    Response = remora_replies:await(Tag, Monitor, Timeout),
+    true = demonitor(Monitor),
+    Response.
 
 server() ->
     case gen_server:start({local, ?MODULE}, ?MODULE, [], []) of

@@ -33,10 +33,9 @@ decode(Reading) ->
 
 %% An atom that this VM lacks may exist where the key runs. No other atom is created here.
 find_elsewhere(Readings, Absent, Kind) ->
-    Deadline = remora_time:deadline(?DECODE_MS),
-    Requests = [remora_erpc:request(Node, erlang, binary_to_term, [Reading, [safe]])
-                || Node <- remora_entity_kind:other_owners(Kind), Reading <- Readings],
-    Answers = [remora_erpc:await(Request, Deadline) || Request <- Requests],
+    Calls = [{Node, {erlang, binary_to_term, [Reading, [safe]]}}
+             || Node <- remora_entity_kind:other_owners(Kind), Reading <- Readings],
+    Answers = remora_erpc:call_all(Calls, ?DECODE_MS),
     Unsure = [Absent#{state := unknown, problem => <<"a node that may have it does not answer">>}
               || {error, Why} <- Answers, Why =/= {raised, error, badarg}],
     best([Absent | describe_all(lists:uniq([Key || {ok, Key} <- Answers]), Kind)] ++ Unsure).

@@ -13,7 +13,7 @@
 -module(remora_relay).
 
 -export([door/3, adopt/2, is_door/2, key/1, owners/2, listen/4, listen/5, attempt/1, stop/1, await_orphan/2]).
--export([open_door/3, start_listening/6]).
+-export([open_door/4, start_listening/6]).
 
 -define(DOOR, '$remora_door').
 -define(OWNER, '$remora_owner').
@@ -26,6 +26,7 @@
                     Send :: fun((term()) -> nil)}.
 -type owner() :: pid() | fun(() -> {ok, pid()} | {error, nil}).
 -type subscribe() :: fun(() -> {ok, reference()} | {ok, reference(), Now :: term()} | {error, term()}).
+-type ack() :: fun((Result :: term()) -> ok).
 -export_type([owner/0, forward/0]).
 
 %% ---- doors --------------------------------------------------------------------------------------------------------------
@@ -33,9 +34,25 @@
 %% @doc Key says what it is the door of.
 -spec door(Owner :: pid(), Key :: term(), forward()) -> {ok, pid()} | {error, no_owner}.
 door(Owner, Key, Forward) ->
-    case proc_lib:start(?MODULE, open_door, [Owner, Key, Forward]) of
+    case start(open_door, [Owner, Key, Forward]) of
         {ok, Pid} -> {ok, Pid};
         {error, _} -> {error, no_owner}
+    end.
+
+%% As proc_lib:start/3, which would read the caller's whole mailbox. The process gets the function
+%% that acknowledges its start as its first argument.
+-spec start(atom(), [term()]) -> Acknowledged :: term() | {error, Reason :: term()}.
+start(Function, Args) ->
+    Tag = alias([reply]),
+    Ack = fun(Result) -> Tag ! {Tag, Result}, ok end,
+    {_, Monitor} = proc_lib:spawn_opt(?MODULE, Function, [Ack | Args], [{monitor, [{tag, Tag}]}]),
+    receive
+        {Tag, Result} ->
+            true = demonitor(Monitor, [flush]),
+            Result;
+        {Tag, Monitor, process, _, Reason} ->
+            _ = unalias(Tag),
+            {error, Reason}
     end.
 
 %% @doc If Pid is a relay of Owner, it is linked to the caller instead. The caller then gets an exit signal only if the
@@ -76,15 +93,19 @@ key_in(Dictionary) ->
 -spec owners([pid()], timeout()) -> [{ok, pid()} | {error, noproc | noconnection | timeout}].
 owners(Pids, Timeout) ->
     Deadline = remora_time:deadline(Timeout),
-    Requests = [{Pid, inspect(Pid)} || Pid <- Pids],
-    [owner(Pid, Request, Deadline) || {Pid, Request} <- Requests].
+    remora_replies:with_tag(
+      fun(Tag) ->
+              Requests = [{Pid, inspect(Tag, Pid)} || Pid <- Pids],
+              [owner(Tag, Pid, Request, Deadline) || {Pid, Request} <- Requests]
+      end).
 
-inspect(Pid) when node(Pid) =:= node() -> {here, process_info(Pid, [dictionary, links])};
-inspect(Pid) -> {there, remora_proxy:send_request(node(Pid), erlang, process_info, [Pid, [dictionary, links]])}.
+inspect(_Tag, Pid) when node(Pid) =:= node() -> {here, process_info(Pid, [dictionary, links])};
+inspect(Tag, Pid) ->
+    {there, remora_proxy:send_request(Tag, node(Pid), {erlang, process_info, [Pid, [dictionary, links]]})}.
 
-owner(Pid, {here, Info}, _) -> owner(Pid, Info);
-owner(Pid, {there, Request}, Deadline) ->
-    try owner(Pid, remora_proxy:receive_response(Request, remora_time:left(Deadline)))
+owner(_Tag, Pid, {here, Info}, _) -> owner(Pid, Info);
+owner(Tag, Pid, {there, Request}, Deadline) ->
+    try owner(Pid, remora_proxy:receive_response(Tag, Request, remora_time:left(Deadline)))
     catch
         error:{erpc, Why} when Why =:= timeout; Why =:= noconnection -> {error, Why};
         error:_ -> {ok, Pid} % A native node may lack process_info/2, and it has no doors.
@@ -117,14 +138,14 @@ is_orphan(Door) ->
     end.
 
 %% @private
--spec open_door(pid(), term(), forward()) -> ok.
-open_door(Owner, Key, Forward) ->
+-spec open_door(ack(), pid(), term(), forward()) -> ok.
+open_door(Ack, Owner, Key, Forward) ->
     put(?DOOR, Key),
     put(?OWNER, Owner),
     link(Owner),
     Busy = atomics:new(1, []),
     ok = record_member(Key, Owner, Forward, Busy),
-    proc_lib:init_ack({ok, self()}),
+    ok = Ack({ok, self()}),
     door_loop(#{owner => monitor(process, Owner), pid => Owner, key => Key, forward => Forward, busy => Busy,
                 logged => erlang:monotonic_time(millisecond) - ?LOG_EVERY_MS, dropped => 0}).
 
@@ -214,20 +235,16 @@ listen(Owner, Subscribe, Handle, Ended) -> listen(Owner, Subscribe, Handle, Ende
 -spec listen(owner(), subscribe(), fun((term()) -> term()), fun(() -> term()), Table :: remora_info | remora_subscriptions) ->
     {ok, pid(), Now :: term()} | {error, term()}.
 listen(Owner, Subscribe, Handle, Ended, Table) ->
-    {Pid, Monitor} = proc_lib:spawn_opt(?MODULE, start_listening, [self(), Owner, Subscribe, Handle, Ended, Table], [monitor]),
-    receive
-        {Pid, Answer} -> demonitor(Monitor, [flush]), Answer;
-        {'DOWN', Monitor, process, Pid, Reason} -> {error, Reason}
-    end.
+    start(start_listening, [Owner, Subscribe, Handle, Ended, Table]).
 
 %% @private
--spec start_listening(pid(), owner(), subscribe(), fun((term()) -> term()), fun(() -> term()), atom()) -> ok.
-start_listening(Starter, Owner, Subscribe, Handle, Ended, Table) ->
+-spec start_listening(ack(), owner(), subscribe(), fun((term()) -> term()), fun(() -> term()), atom()) -> ok.
+start_listening(Ack, Owner, Subscribe, Handle, Ended, Table) ->
     Monitors = {watch(Owner), watch_remora(ets:whereis(Table))},
     case Subscribe() of
-        {ok, Ref} -> listening(Starter, none, Ref, Monitors, {Owner, Handle, Ended});
-        {ok, Ref, Now} -> listening(Starter, Now, Ref, Monitors, {Owner, Handle, Ended});
-        {error, _} = Error -> Starter ! {self(), Error}, ok
+        {ok, Ref} -> listening(Ack, none, Ref, Monitors, {Owner, Handle, Ended});
+        {ok, Ref, Now} -> listening(Ack, Now, Ref, Monitors, {Owner, Handle, Ended});
+        {error, _} = Error -> Ack(Error)
     end.
 
 watch(Owner) when is_pid(Owner) -> monitor(process, Owner);
@@ -245,8 +262,8 @@ watch_remora(Table) ->
         Pid -> {Table, monitor(process, Pid)}
     end.
 
-listening(Starter, Now, Ref, Monitors, Listener) ->
-    Starter ! {self(), {ok, self(), Now}},
+listening(Ack, Now, Ref, Monitors, Listener) ->
+    ok = Ack({ok, self(), Now}),
     listener_loop(Ref, Monitors, Listener).
 
 listener_loop(_Ref, {_, ended}, {_, _, Ended}) -> Ended(), ok;

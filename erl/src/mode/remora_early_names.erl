@@ -172,9 +172,9 @@ yield_to(Node, OwnNames) ->
 give_up({Own, Holder}) -> remora_global_yield:give_up(Own, Holder, "had it before this VM joined").
 
 conflicts(Node, OwnNames) ->
-    Asked = [{Own, remora_erpc:request(Node, global, whereis_name, [Name])} || {Name, _, _} = Own <- OwnNames],
-    [{Own, Holder} || {Own, Request} <- Asked, {ok, Holder} <- [remora_erpc:await(Request, infinity)],
-                      is_pid(Holder), node(Holder) =/= node()].
+    Lookups = [{Node, {global, whereis_name, [Name]}} || {Name, _, _} <- OwnNames],
+    Answers = lists:zip(OwnNames, remora_erpc:call_all(Lookups, infinity)),
+    [{Own, Holder} || {Own, {ok, Holder}} <- Answers, is_pid(Holder), node(Holder) =/= node()].
 
 %% Both VMs compare the same two numbers, so they agree even if their clocks do not.
 is_earlier(Node) ->

@@ -34,11 +34,8 @@ not_joining(Nodes, Ms) ->
 
 %% A call blocks on a full connection, so each runs in a process of its own.
 ask_name_servers(Nodes, Ms) ->
-    Deadline = remora_time:deadline(Ms),
-    Ask = fun(Node) ->
-              remora_erpc:request(node(), gen_server, call, [{global_name_server, Node}, get_known, Ms])
-          end,
-    [remora_erpc:await(Asked, Deadline) || Asked <- lists:map(Ask, Nodes)].
+    Ask = fun(Node) -> {node(), {gen_server, call, [{global_name_server, Node}, get_known, Ms]}} end,
+    remora_erpc:call_all(lists:map(Ask, Nodes), Ms).
 
 of_companion([], _Ms) ->
     [];
