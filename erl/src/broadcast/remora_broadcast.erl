@@ -28,7 +28,10 @@
 -type options() :: #{wait => boolean()}.
 -type parts() :: #{node() => [pid()]}.
 -type part() :: {node(), remora_broadcast_server:part()}.
--type plan() :: {queue, [part()]} | {split, node(), [pid()], Question :: reference() | none}.
+-type way() :: local | few_copies | remora_broadcast_cost:way().
+-type plan() :: {queue, [part()]}
+              | {split, node(), remora_broadcast_sharing:generation(), remora_broadcast_sharing:sorted()}
+              | {asked, node(), [pid()], Question :: reference()}.
 -type attempt() :: fun(([pid()]) -> {ok | nosuspend | noconnect, Unsent :: [pid()]}).
 -type is_over() :: fun(() -> boolean()).
 -type result() :: {ok, Count :: non_neg_integer()} | {error, term()}.
@@ -37,7 +40,8 @@
                bytes :: pos_integer(),
                wait :: boolean(),
                list_number = 0 :: non_neg_integer(), % Each node of the group has its own.
-               queued :: remora_broadcast_server:queued()}).
+               queued :: remora_broadcast_server:queued(),
+               tag = none :: remora_replies:tag() | none}). % It is for the questions about members.
 
 %% @doc Takes the result of reading the members. Group identifies their list between broadcasts.
 -spec send(Group :: term(), {ok, [pid()]} | {error, term()}, Message :: term(), options()) ->
@@ -95,20 +99,22 @@ send_by_node(Group, Members, #send{message = Message, wait = Wait} = Send) ->
             || {Node, Pids} <- maps:to_list(by_node(Members, #{}))],
     Local = lists:append([Pids || {local, _, Pids} <- Ways]),
     DeliverLocal = fun() -> remora_broadcast_members:deliver(Local, [Message]) end,
-    try
-        %% All nodes are asked before the first answer is awaited.
-        Plans = [plan(Way, Node, Pids, Send#send{list_number = Number})
-                 || {Number, {Way, Node, Pids}} <- lists:enumerate(erlang:phash2(Group), Ways), Way =/= local],
-        Deadline = remora_time:deadline(?LATE_MS),
-        lists:flatmap(fun(Plan) -> carry_out(Plan, Deadline, Send) end, Plans)
-    of
+    try remora_replies:with_tag(fun(Tag) -> send_copies(Group, Ways, Send#send{tag = Tag}) end) of
         Parts -> remora_broadcast_server:send(Group, Parts, Message, Wait, DeliverLocal)
     catch
         error:badarg -> {error, not_running} % The server's tables are gone.
     end.
 
+%% Returns what is left for the queues. All nodes are asked before the first answer is awaited.
+-spec send_copies(term(), [{way(), node(), [pid()]}], #send{}) -> [part()].
+send_copies(Group, Ways, Send) ->
+    Plans = [plan(Way, Node, Pids, Send#send{list_number = Number})
+             || {Number, {Way, Node, Pids}} <- lists:enumerate(erlang:phash2(Group), Ways), Way =/= local],
+    Deadline = remora_time:deadline(?LATE_MS),
+    lists:flatmap(fun(Plan) -> carry_out(Plan, Deadline, Send) end, Plans).
+
 %% A caller that does not wait also queues for its own VM, because batches are faster.
--spec choose(node(), pos_integer(), #send{}) -> local | few_copies | remora_broadcast_cost:way().
+-spec choose(node(), pos_integer(), #send{}) -> way().
 choose(Node, Count, #send{bytes = Bytes, wait = Wait, queued = Queued}) ->
     case {lists:keymember(Node, 1, Queued), is_small(Count, Bytes)} of
         {true, _} -> queue;
@@ -131,9 +137,9 @@ plan(queue, Node, Pids, Send) ->
     [{_, #{members := Encoded}}] = Whole = part(Node, Pids, Generation, false),
     case remora_broadcast_sharing:sort(Pids, Encoded, Send#send.list_number) of
         {_, [], []} -> {queue, Whole};
-        {_, _, Unknown} ->
+        Sorted ->
             case can_send_copies(Node, Generation, Send) of
-                true -> {split, Node, Pids, ask(Node, Unknown, Send)};
+                true -> plan_split(Node, Pids, Generation, Sorted, Send);
                 false -> {queue, part(Node, Pids, none, false)}
             end
     end;
@@ -157,57 +163,70 @@ can_send_copies(Node, Generation, #send{queued = Queued}) ->
         andalso lists:member(Node, nodes([this, connected]))
         andalso not remora_broadcast_gauge:is_stalled(Node).
 
--spec ask(node(), Unknown :: [pid()], #send{}) -> reference() | none.
-ask(_, [], _) ->
-    none;
-ask(Node, Unknown, #send{bytes = Bytes, wait = Wait}) ->
+-spec plan_split(node(), [pid()], remora_broadcast_sharing:generation(),
+                 remora_broadcast_sharing:sorted(), #send{}) -> plan().
+plan_split(Node, Pids, Generation, {_, _, Unknown} = Sorted, #send{bytes = Bytes, wait = Wait} = Send) ->
     Count = length(Unknown),
     case is_small(Count, Bytes)
         orelse not Wait andalso remora_broadcast_cost:total(Count, Bytes) =< ?UNKNOWN_BYTES_MAX of
-        true -> ok = remora_broadcast_sharing:ask_later(Node, Unknown), none;
-        false -> remora_broadcast_sharing:ask(Node, Unknown)
+        true ->
+            ok = remora_broadcast_sharing:ask_later(Node, Unknown),
+            {split, Node, Generation, Sorted};
+        false ->
+            {asked, Node, Pids, remora_broadcast_sharing:ask(Send#send.tag, Node, Unknown)}
     end.
 
 -spec carry_out(plan(), remora_time:deadline(), #send{}) -> [part()].
 carry_out({queue, Parts}, _, _) ->
     Parts;
-carry_out({split, Node, Pids, Question}, Deadline, Send) ->
-    case Question =:= none orelse remora_broadcast_sharing:await(Question, is_late(Node, Deadline)) of
-        timeout -> give_up(Node, Pids);
-        _ -> split(Node, Pids, Send)
+carry_out({split, Node, Generation, Sorted}, _, Send) ->
+    split(Node, Generation, Sorted, Send);
+carry_out({asked, Node, Pids, Question}, Deadline, #send{tag = Tag} = Send) ->
+    case remora_broadcast_sharing:await(Tag, Question, is_late(Node, Deadline)) of
+        timeout ->
+            give_up(Node, Pids);
+        ok ->
+            Generation = remora_broadcast_sharing:generation(),
+            split(Node, Generation, remora_broadcast_sharing:sort(Pids), Send)
     end.
 
--spec split(node(), [pid()], #send{}) -> [part()].
-split(Node, Pids, Send) ->
+-spec split(node(), remora_broadcast_sharing:generation(), remora_broadcast_sharing:sorted(), #send{}) ->
+    [part()].
+split(Node, Generation, {Sharing, OffHeap, Unknown}, Send) ->
     ok = remora_broadcast_server:ensure_gauge(Node),
-    Generation = remora_broadcast_sharing:generation(),
-    {Sharing, OffHeap, Unknown} = remora_broadcast_sharing:sort(Pids),
+    Others = OffHeap ++ Unknown,
     %% The table may have been emptied meanwhile.
     case can_send_copies(Node, remora_broadcast_sharing:generation(), Send)
-        andalso send_own_copies(Node, OffHeap ++ Unknown, Send) of
-        false -> part(Node, Pids, none, false);
+        andalso send_own_copies(Node, Others, Send) of
+        false -> part(Node, Others ++ Sharing, none, false);
         {ok, []} -> part(Node, Sharing, Generation, false);
         {timeout, Unsent} -> give_up(Node, Unsent ++ Sharing);
         {_, Unsent} -> part(Node, Unsent ++ Sharing, none, false)
     end.
 
 %% A slow node slows the caller. Its backlog would otherwise grow to seconds, and make it look hung.
+%% The gauge costs more than a small copy, so it is consulted once for a few of them.
 -spec send_own_copies(node(), [pid()], #send{}) -> {atom(), Unsent :: [pid()]}.
-send_own_copies(_, [], _) ->
+send_own_copies(Node, Pids, #send{bytes = Bytes} = Send) ->
+    AtOnce = max(1, min(?DIRECT_MEMBERS_MAX, ?DIRECT_BYTES_MAX div Bytes)),
+    send_paced(Node, remora_door:parts(Pids, AtOnce), Send).
+
+-spec send_paced(node(), [[pid()]], #send{}) -> {atom(), Unsent :: [pid()]}.
+send_paced(_, [], _) ->
     {ok, []};
-send_own_copies(Node, [Pid | Others] = Pids, #send{message = Message, bytes = Bytes} = Send) ->
-    Try = fun(One) ->
-                  case remora_broadcast_gauge:has_room(Node, Bytes) of
-                      true -> send_until_full(One, Message);
-                      false -> {nosuspend, One}
+send_paced(Node, [Pids | Later], #send{message = Message, bytes = Bytes} = Send) ->
+    Try = fun(Some) ->
+                  case remora_broadcast_gauge:has_room(Node, length(Some) * Bytes) of
+                      true -> send_until_full(Some, Message);
+                      false -> {nosuspend, Some}
                   end
           end,
-    case send_within(Node, [Pid], Try, is_late(Node, remora_time:deadline(?LATE_MS))) of
+    case send_within(Node, Pids, Try, is_late(Node, remora_time:deadline(?LATE_MS))) of
         {ok, []} ->
-            _ = Node =:= node() orelse remora_broadcast_gauge:note_copies(Node, 1, Bytes),
-            send_own_copies(Node, Others, Send);
-        {Why, _} ->
-            {Why, Pids}
+            _ = Node =:= node() orelse remora_broadcast_gauge:note_copies(Node, length(Pids), Bytes),
+            send_paced(Node, Later, Send);
+        {Why, Unsent} ->
+            {Why, lists:append([Unsent | Later])}
     end.
 
 -spec is_late(node(), Deadline :: integer()) -> is_over().

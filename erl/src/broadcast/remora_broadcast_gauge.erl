@@ -34,7 +34,7 @@ choose(Node, Members, Bytes) ->
             queue
     end.
 
-%% @doc Whether one more copy fits into the window. That needs only the smallest probe.
+%% @doc Whether so many more bytes fit into the window. That needs only the smallest probe.
 -spec has_room(node(), Bytes :: pos_integer()) -> boolean().
 has_room(Node, Bytes) ->
     Fits = fun(#row{link = Link, unconfirmed = Unconfirmed} = Row) ->

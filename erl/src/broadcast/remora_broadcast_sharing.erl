@@ -8,9 +8,11 @@
 %%% @private
 -module(remora_broadcast_sharing).
 
--export([create_table/0, generation/0, make_room/0, sort/1, sort/3, ask/2, ask_later/2, await/2]).
+-export([create_table/0, generation/0, make_room/0, sort/1, sort/3, ask/3, ask_later/2, await/3]).
+%% This is spawned.
+-export([learn/2]).
 
--export_type([generation/0]).
+-export_type([generation/0, sorted/0]).
 
 -type generation() :: integer().
 -type sorted() :: {Sharing :: [pid()], OffHeap :: [pid()], Unknown :: [pid()]}.
@@ -33,7 +35,7 @@ generation() -> ets:update_counter(?MODULE, generation, 0, {generation, erlang:u
 make_room() -> ets:info(?MODULE, size) < ?ROWS_MAX orelse ets:delete_all_objects(?MODULE).
 
 -spec sort([pid()]) -> sorted().
-sort(Pids) -> lists:foldr(fun sort_one/2, {[], [], []}, Pids).
+sort(Pids) -> sort(lists:reverse(Pids), ets:whereis(?MODULE), [], [], []).
 
 %% @doc This is faster for the list that it has last seen under this number. Lists with consecutive
 %% numbers do not evict each other.
@@ -47,26 +49,30 @@ sort(Pids, Encoded, Number) ->
         Sorted -> Sorted
     end.
 
--spec sort_one(pid(), sorted()) -> sorted().
-sort_one(Pid, {Sharing, OffHeap, Unknown}) ->
-    case ets:lookup(?MODULE, Pid) of
-        [{_, on_heap}] -> {[Pid | Sharing], OffHeap, Unknown};
-        [{_, off_heap}] -> {Sharing, [Pid | OffHeap], Unknown};
-        _ -> {Sharing, OffHeap, [Pid | Unknown]}
+-spec sort([pid()], ets:table(), [pid()], [pid()], [pid()]) -> sorted().
+sort([], _Table, Sharing, OffHeap, Unknown) ->
+    {Sharing, OffHeap, Unknown};
+sort([Pid | Pids], Table, Sharing, OffHeap, Unknown) ->
+    case ets:lookup(Table, Pid) of
+        [{_, on_heap}] -> sort(Pids, Table, [Pid | Sharing], OffHeap, Unknown);
+        [{_, off_heap}] -> sort(Pids, Table, Sharing, [Pid | OffHeap], Unknown);
+        _ -> sort(Pids, Table, Sharing, OffHeap, [Pid | Unknown])
     end.
 
-%% @doc Asks the node about these members. The caller must await/2 the result.
--spec ask(node(), [pid()]) -> reference().
-ask(Node, Pids) -> element(2, spawn_monitor(fun() -> learn(Node, Pids) end)).
+%% @doc Asks the node about these members. The caller must await/3 the result.
+-spec ask(remora_replies:tag(), node(), [pid()]) -> reference().
+ask(Tag, Node, Pids) -> element(2, remora_replies:spawn_monitor(Tag, ?MODULE, learn, [Node, Pids])).
 
--spec await(reference(), IsOver :: fun(() -> boolean())) -> ok | timeout.
-await(Monitor, IsOver) ->
-    receive {'DOWN', Monitor, process, _, _} -> ok
-    after ?POLL_MS ->
-        case IsOver() of
-            true -> true = demonitor(Monitor, [flush]), timeout;
-            false -> await(Monitor, IsOver)
-        end
+-spec await(remora_replies:tag(), reference(), IsOver :: fun(() -> boolean())) -> ok | timeout.
+await(Tag, Monitor, IsOver) ->
+    case remora_replies:await(Tag, Monitor, ?POLL_MS) of
+        {down, _} ->
+            ok;
+        timeout ->
+            case IsOver() of
+                true -> true = demonitor(Monitor), timeout;
+                false -> await(Tag, Monitor, IsOver)
+            end
     end.
 
 %% @doc It skips the members that are being asked about.
