@@ -178,7 +178,7 @@ remora_test(package.manifests release 20 RUN test/release/manifests.sh)
 
 # ---- The floors of the benchmarks -----------------------------------------------------------------------------------
 
-foreach(part calls fleet native entities broadcast crowd)
+foreach(part calls fleet native entities broadcast crowd room)
   remora_test(bench.${part} release 900 ALONE ENV BENCH_ONLY=${part} RUN test/bench/run.sh)
 endforeach()
 remora_test(bench.durable release 300 ALONE ENV BENCH_ONLY=durable ${with_gleam} RUN test/bench/run.sh)

@@ -15,6 +15,7 @@
 #   BENCH_ONLY=entities   calls, starts, memory and failover of entities (entities.erl); BENCH_PARTS="calls many" selects parts
 #   BENCH_ONLY=broadcast  broadcasts beside one relay for each VM (broadcast.erl); BENCH_MODES="hidden" selects modes
 #   BENCH_ONLY=crowd      many processes join, register and exit, beside pg and syn (crowd.erl)
+#   BENCH_ONLY=room       a room of 100 in which each join and leave is announced, beside pg (room.erl)
 #   BENCH_PHOENIX="DIR.." the ebins of github.com/phoenixframework/phoenix_pubsub and of Elixir with its logger
 #   BENCH_ONLY=durable    durable entities beside the recipe of entity_state.md, on PostgreSQL; needs root
 #   BENCH_HORDE="DIR.."   the ebins of github.com/elixir-horde/horde, of its dependencies, and of Elixir with its logger
@@ -70,7 +71,7 @@ calls() {
 }
 durable() { "$root/test/gleam/on_otp27.sh" "$root/test/durable/run.sh" bench; }
 
-complete=${BENCH_ONLY:-calls fleet native entities broadcast crowd}
+complete=${BENCH_ONLY:-calls fleet native entities broadcast crowd room}
 case ${BENCH_ONLY:-} in
   scale)
     run scale
@@ -85,7 +86,7 @@ case ${BENCH_ONLY:-} in
   calls) (unset BENCH_ONLY && calls) ;;
   native) native ;;
   durable) durable ;;
-  entities | broadcast | crowd) run "$BENCH_ONLY" ;;
+  entities | broadcast | crowd | room) run "$BENCH_ONLY" ;;
   '')
     calls
     [ "${BENCH_CLUSTER_RUNS:-}" = 0 ] || run fleet
@@ -93,6 +94,7 @@ case ${BENCH_ONLY:-} in
     run entities
     run broadcast
     run crowd
+    run room
     if [ "$(id -u)" = 0 ]; then
       durable
       complete="$complete durable"
