@@ -22,9 +22,8 @@ init([]) ->
     {ok, lists:foldl(fun watch/2, #{}, Rows)}.
 
 -spec handle_call(term(), gen_server:from(), state()) -> {reply, term(), state()}.
-handle_call({subscribe, Topic, Pid}, _From, State) ->
-    Ref = make_ref(),
-    Row = remora_subscriptions:to_row({Topic, Ref, Pid}),
+handle_call({subscribe, {_, Ref, _} = Subscription}, _From, State) ->
+    Row = remora_subscriptions:to_row(Subscription),
     count(Row, 1),
     true = ets:insert(?TABLE, Row),
     {reply, {ok, Ref}, watch(Row, State)};

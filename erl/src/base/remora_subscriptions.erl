@@ -6,12 +6,12 @@
 %%% @private
 -module(remora_subscriptions).
 
--export([subscribe/2, unsubscribe/1]).
+-export([subscribe/2, new_ref/0, add/1, unsubscribe/1]).
 -export([is_any/1, exists/2, subscribers/1, features/0, tell/3, tell_loss/3, tell_of_key/4, event/1]).
 %% remora_subscribers
 -export([to_row/1]).
 
--export_type([topic/0]).
+-export_type([topic/0, subscription/0]).
 
 -type topic() :: sigterm | sigterm_last | events | names | {name, term()} | {scope, atom()} | {group, atom(), term()} | nodes | {node, node()}
                | members | {feature, binary()} | leader | {leader, binary()} | {native, atom()} | {native, atom(), {name | group, term()}}
@@ -22,7 +22,27 @@
 
 %% @doc Pid gets the messages of this topic, until it ends or unsubscribe/1.
 -spec subscribe(topic(), pid()) -> {ok, reference()} | {error, not_running}.
-subscribe(Topic, Pid) -> call({subscribe, Topic, Pid}).
+subscribe(Topic, Pid) -> add({Topic, new_ref(), Pid}).
+
+%% @doc The reference for add/1. If the subscriber makes it, unsubscribe/1 skips the messages that
+%% are older than the subscription.
+-spec new_ref() -> reference().
+new_ref() ->
+    try mark_mailbox(fun erlang:throw/1)
+    catch throw:Ref -> Ref
+    end.
+
+%% The compiler marks the end of the mailbox for a new reference that it sees reach a `receive', and
+%% clears the mark on every path but an exception. OTP 25 does not follow a returned reference.
+-spec mark_mailbox(Throw :: fun((reference()) -> term())) -> ok.
+mark_mailbox(Throw) ->
+    Ref = make_ref(),
+    _ = Throw(Ref),
+    flush(Ref).
+
+%% @doc As subscribe/2, for a process that subscribes on behalf of another.
+-spec add(subscription()) -> {ok, reference()} | {error, not_running}.
+add(Subscription) -> call({subscribe, Subscription}).
 
 %% @doc No more of them. Those that are in the caller's mailbox are taken out.
 -spec unsubscribe(reference()) -> ok | {error, not_running}.

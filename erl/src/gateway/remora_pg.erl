@@ -11,7 +11,7 @@
 -module(remora_pg).
 -behaviour(gen_server).
 
--export([start_link/2, change/1, reply/2, backlog/0, stop/0]).
+-export([start_link/2, change/1, reply/1, backlog/0, stop/0]).
 -export([is_in_use/0, set_in_use/1, ensure_scope/1, is_name_taken/1, await_scope/1, call_pg/4]).
 %% `remora groups' calls this too.
 -export([groups/1]).
@@ -19,6 +19,7 @@
 
 -type membership() :: {Scope :: atom(), Group :: term(), [pid()]}.
 -type change() :: {join | leave, Scope :: atom(), Group :: term(), [pid()]} | {start | clear, Scope :: atom()}.
+-type reply() :: fun(() -> ok).
 -type monitors() :: #{Scope :: atom() => reference()}.
 
 -define(RESTART_MS, 1_000). % The supervisor of the application's own scope gets the first chance to restart it.
@@ -34,8 +35,8 @@ start_link(Scopes, Memberships) ->
 change(Change) -> gen_server:cast(?MODULE, Change).
 
 %% @doc Answers a caller once `pg' has the earlier changes.
--spec reply(gen_server:from(), term()) -> ok.
-reply(From, Answer) -> gen_server:cast(?MODULE, {reply, From, Answer}).
+-spec reply(reply()) -> ok.
+reply(Reply) -> gen_server:cast(?MODULE, {reply, Reply}).
 
 %% @doc Those with members. The `pg' of OTP 29.0.1 also lists the groups that have lost theirs.
 -spec groups(Scope :: atom()) -> [term()].
@@ -173,7 +174,7 @@ handle_continue({Scopes, Memberships}, Monitors) ->
 handle_call(_Other, _From, Monitors) -> {reply, {error, unknown_request}, Monitors}.
 
 %% A membership is in the table for all the time that `pg' may have it.
--spec handle_cast(change() | {reply, gen_server:from(), term()}, monitors()) -> {noreply, monitors()}.
+-spec handle_cast(change() | {reply, reply()}, monitors()) -> {noreply, monitors()}.
 handle_cast({start, Scope}, Monitors) when is_map_key(Scope, Monitors) -> {noreply, Monitors};
 handle_cast({start, Scope}, Monitors) -> {noreply, restore(Scope, Monitors)};
 handle_cast({join, Scope, Group, Pids}, Monitors) ->
@@ -191,8 +192,8 @@ handle_cast({clear, Scope}, Monitors) ->
     leave_all(Joined),
     maps:foreach(fun({_, Group}, Pids) -> count(Scope, Group, Pids, -1) end, Joined),
     {noreply, forget(Scope, Monitors)};
-handle_cast({reply, From, Answer}, Monitors) ->
-    gen_server:reply(From, Answer),
+handle_cast({reply, Reply}, Monitors) ->
+    ok = Reply(),
     {noreply, Monitors}.
 
 -spec handle_info(term(), monitors()) -> {noreply, monitors()}.

@@ -24,7 +24,7 @@
 -include("remora_store.hrl").
 
 %% Every write calls these.
--compile({inline, [unseen_writes/0, set_unseen_writes/1]}).
+-compile({inline, [unseen_writes/0, set_unseen_writes/1, accept/4, reply/2]}).
 
 -type answer() :: {ok, Answer :: term()} | remora_door:failure().
 -type version() :: {Epoch :: non_neg_integer(), non_neg_integer()}.
@@ -32,6 +32,10 @@
 %% for since.
 -type unseen() :: {ordsets:ordset(remora_local_entries:scope()), AtMs :: integer(), Seen :: [node()]}.
 -export_type([answer/0, version/0, unseen/0]).
+
+%% A write of write_all/3 is answered by its number in the part.
+-type writer() :: gen_server:from() | {part, Alias :: reference(), Number :: pos_integer()}.
+-type numbered() :: [{Number :: pos_integer(), answer()}].
 
 -record(link, {
     %% It tags the answers and timers of this connection.
@@ -107,13 +111,35 @@ write_all(Writes, TimeoutOfPart, PartSize) ->
                                   end, false, remora_door:parts(Writes, PartSize)),
     lists:append(Answers).
 
+%% All answers carry one new reference, so `receive' skips the messages that were there before.
+-spec write_part([remora_replication_log:write()], remora_time:deadline()) -> [answer()].
 write_part(Writes, Deadline) ->
-    Requests = [gen_server:send_request(?MODULE, {write, Write, Deadline}) || Write <- Writes],
-    [case gen_server:receive_response(Request, remora_time:left(Deadline)) of
-         {reply, Answer} -> Answer;
-         timeout -> {error, timeout};
-         {error, _} -> {error, not_running}
-     end || Request <- Requests].
+    Alias = monitor(process, ?MODULE, [{alias, demonitor}]),
+    gen_server:cast(?MODULE, {write_part, Alias, Writes, Deadline}),
+    Count = length(Writes),
+    {Answered, Failure} = await_answers(Alias, Count, Deadline, []),
+    true = demonitor(Alias, [flush]),
+    tuple_to_list(erlang:make_tuple(Count, Failure, take_answers(Alias, Answered))).
+
+%% Also returns the failure of the writes that have no answer.
+-spec await_answers(reference(), Left :: non_neg_integer(), remora_time:deadline(), numbered()) ->
+          {numbered(), {error, timeout | not_running} | none}.
+await_answers(_Alias, 0, _Deadline, Answered) ->
+    {Answered, none};
+await_answers(Alias, Left, Deadline, Answered) ->
+    receive
+        {Alias, Number, Answer} -> await_answers(Alias, Left - 1, Deadline, [{Number, Answer} | Answered]);
+        {'DOWN', Alias, process, _, _} -> {Answered, {error, not_running}}
+    after remora_time:left(Deadline) ->
+        {Answered, {error, timeout}}
+    end.
+
+%% Answers may have arrived between the timeout and the end of the alias.
+-spec take_answers(reference(), numbered()) -> numbered().
+take_answers(Alias, Answered) ->
+    receive {Alias, Number, Answer} -> take_answers(Alias, [{Number, Answer} | Answered])
+    after 0 -> Answered
+    end.
 
 %% The caller reports its timeout, so that the store needs no timer for each write.
 conclude(Write, {error, timeout} = Answer) ->
@@ -193,7 +219,7 @@ is_reached({Epoch, Version}) -> Epoch =/= remora_state:epoch() orelse remora_sta
 
 %% @doc There is no timeout: a caller that gave up would stay subscribed, without a reference to unsubscribe with.
 -spec subscribe(remora_subscriptions:topic(), pid()) -> {ok, reference(), Now :: term()} | {error, term()}.
-subscribe(Topic, Pid) -> call({subscribe, Topic, Pid}, infinity).
+subscribe(Topic, Pid) -> call({subscribe, {Topic, remora_subscriptions:new_ref(), Pid}}, infinity).
 
 %% @doc Asks the companion for its stream. The connection ends with Line, and Line ends with this process.
 -spec follow(node(), Line :: pid(), timeout()) -> ok | {error, term()}.
@@ -266,15 +292,11 @@ init([]) ->
     end.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}} | {noreply, #state{}}.
-handle_call({write, Write, Deadline}, From, State) ->
-    case remora_state:is_running() of
-        true -> {noreply, step({write, {From, Write, Deadline}}, State)};
-        false -> {reply, {error, not_running}, State}
-    end;
+handle_call({write, Write, Deadline}, From, State) -> {noreply, accept(From, Write, Deadline, State)};
 handle_call({await, Version}, From, #state{awaiting = Awaiting} = State) ->
     {noreply, answer_awaiting(State#state{awaiting = [{Version, From} | Awaiting]})};
-handle_call({subscribe, Topic, Pid}, _From, #state{features = Before} = State) ->
-    case remora_state:is_running() andalso remora_news:subscribe(Topic, Pid, Before) of
+handle_call({subscribe, Subscription}, _From, #state{features = Before} = State) ->
+    case remora_state:is_running() andalso remora_news:subscribe(Subscription, Before) of
         {Answer, Features} -> {reply, Answer, State#state{features = Features}};
         false -> {reply, {error, not_running}, State}
     end;
@@ -295,6 +317,9 @@ handle_call({replay, _}, _From, State) -> {reply, {error, not_running}, State};
 handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
 
 -spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
+handle_cast({write_part, Alias, Writes, Deadline}, State) ->
+    Accept = fun({Number, Write}, Acc) -> accept({part, Alias, Number}, Write, Deadline, Acc) end,
+    {noreply, lists:foldl(Accept, State, lists:enumerate(Writes))};
 handle_cast({timed_out, _Write} = Event, State) -> {noreply, step(Event, State)};
 handle_cast(_Other, State) -> {noreply, State}.
 
@@ -378,6 +403,17 @@ to_pg(_Other) -> none.
 
 %% ---- The log --------------------------------------------------------------------------------------------------------
 
+-spec accept(writer(), remora_replication_log:write(), remora_time:deadline(), #state{}) -> #state{}.
+accept(From, Write, Deadline, State) ->
+    case remora_state:is_running() of
+        true -> step({write, {From, Write, Deadline}}, State);
+        false -> reply(From, {error, not_running}), State
+    end.
+
+-spec reply(writer(), answer()) -> ok.
+reply({part, Alias, Number}, Answer) -> Alias ! {Alias, Number, Answer}, ok;
+reply(From, Answer) -> gen_server:reply(From, Answer).
+
 step(Event, #state{log = Before} = State) ->
     {Effects, Log} =
         remora_replication_log:handle(Event, erlang:monotonic_time(millisecond), fun remora_rows:read/1, Before),
@@ -394,13 +430,13 @@ perform({store, Change}, State) ->
         none -> tell(News, State);
         ForPg -> remora_pg:change(ForPg), State % Subscribers hear of it from the companion's copy of `pg'.
     end;
-perform({reply_after_pg, From, Answer}, State) -> remora_pg:reply(From, Answer), State;
+perform({reply_after_pg, From, Answer}, State) -> remora_pg:reply(fun() -> reply(From, Answer) end), State;
 perform({global, Id, Request, Meant, Deadline}, #state{global = Global} = State) ->
     remora_global:submit(Global, Id, Request, Meant, Deadline),
     State;
 perform({reply, From, Answer}, State) ->
     Told = tell([], State), % The event of a write comes before its answer.
-    gen_server:reply(From, Answer),
+    reply(From, Answer),
     Told;
 perform({monitor, Pid}, State) -> _ = monitor(process, Pid, [{tag, holder_ended}]), State;
 perform(ship, State) -> self() ! ship, State;

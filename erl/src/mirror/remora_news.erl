@@ -3,7 +3,7 @@
 %%% @private
 -module(remora_news).
 
--export([features/0, subscribe/3, tell/2]).
+-export([features/0, subscribe/2, tell/2]).
 
 -export_type([features/0]).
 
@@ -15,20 +15,21 @@
 -spec features() -> features().
 features() -> maps:from_keys(remora_subscriptions:features(), unknown).
 
--spec subscribe(remora_subscriptions:topic(), pid(), features()) -> {{ok, reference(), Now :: term()} | {error, term()}, features()}.
-subscribe(Topic, Pid, Features) ->
-    Answer = subscribed(now_of(Topic), Topic, Pid),
+-spec subscribe(remora_subscriptions:subscription(), features()) ->
+          {{ok, reference(), Now :: term()} | {error, term()}, features()}.
+subscribe({Topic, Ref, Pid} = Subscription, Features) ->
+    Answer = subscribed(now_of(Topic), Subscription),
     case {Topic, Answer} of
         {{feature, Feature}, {ok, _, Now}} -> {Answer, Features#{Feature => Now}};
-        {{node, Node}, {ok, Ref, Now}} when Now =/= connected ->
+        {{node, Node}, {ok, _, Now}} when Now =/= connected ->
             Pid ! {remora_node, Ref, {down, Node, Now}},
             {Answer, Features};
         _ -> {Answer, Features}
     end.
 
-subscribed({error, _} = Error, _Topic, _Pid) -> Error;
-subscribed({ok, Now}, Topic, Pid) ->
-    case remora_subscriptions:subscribe(Topic, Pid) of
+subscribed({error, _} = Error, _Subscription) -> Error;
+subscribed({ok, Now}, Subscription) ->
+    case remora_subscriptions:add(Subscription) of
         {ok, Ref} -> {ok, Ref, Now};
         {error, _} = Error -> Error
     end.
