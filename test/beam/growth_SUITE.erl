@@ -11,7 +11,9 @@ all() -> [{group, list_to_atom(lists:concat([otp, ?OTP_RELEASE]))}].
 
 groups() ->
     Cases = [bulk_writes_skip_the_mailbox, bulk_writes_keep_the_answers_that_came_in_time,
-             bulk_writes_fail_with_the_store, unsubscribing_skips_older_messages],
+             bulk_writes_fail_with_the_store, unsubscribing_skips_older_messages,
+             subscribers_end_cheaply_among_many, large_topics_keep_their_order,
+             other_prefixes_do_not_count, prefixes_match_in_the_order_of_subscription],
     [{Group, [], Cases} || {group, Group} <- all()].
 
 suite() -> [{timetrap, {minutes, 5}}].
@@ -82,6 +84,98 @@ beside_messages(Count, Call) ->
         Cost
     end).
 
+%% ---- Subscriptions -----------------------------------------------------------------------------
+
+%% Reductions miss the work of ETS, so this compares the CPU time of the VM. The cost was ten times
+%% as high among the many. Each subscriber ends by itself, after the server has removed the last one.
+subscribers_end_cheaply_among_many(Config) ->
+    in_vm(Config, visible, fun() ->
+        Cost = fun(Topic, Size) ->
+                   Stays = spawn(fun serve/0),
+                   _ = [subscribe(Topic, Stays) || _ <- lists:seq(1, Size)],
+                   Least = least(fun() -> cpu_ms(fun() -> come_and_go(Topic, 2_000) end) end),
+                   exit(Stays, kill),
+                   await_no_subscriptions(),
+                   Least
+               end,
+        [begin
+             {Small, Large} = {Cost(Topic, 200), Cost(Topic, 20_000)},
+             ?assert(Large =< 3 * Small + 20, {Topic, Small, Large})
+         end || Topic <- [{node, 'other@127.0.0.1'}, {native, ?SCOPE, {prefix, <<"a">>}}]]
+    end).
+
+come_and_go(Topic, Count) ->
+    lists:foreach(fun(_) ->
+                      {Pid, Monitor} = spawn_monitor(fun() -> subscribe(Topic, self()) end),
+                      receive {'DOWN', Monitor, process, Pid, normal} -> ok end
+                  end, lists:seq(1, Count)).
+
+%% A match specification or an ordered table would confuse these topics.
+large_topics_keep_their_order(Config) ->
+    in_vm(Config, visible, fun() ->
+        Topics = [{name, Name} || Name <- ['_', '$1', 1, 1.0]],
+        Add = fun() -> [{Topic, subscribe(Topic, self())} || _ <- lists:seq(1, 100), Topic <- Topics] end,
+        First = Add(),
+        restart_subscribers(),
+        {Ended, Kept} = lists:partition(fun(_) -> rand:uniform(4) > 1 end, First),
+        [ok = remora_subscriptions:unsubscribe(Ref) || {_, Ref} <- Ended],
+        All = Kept ++ Add(),
+        [begin
+             ok = remora_subscriptions:tell([Topic], tag, event),
+             ?assertEqual([{tag, Ref, event} || {Of, Ref} <- All, Of =:= Topic], take_messages())
+         end || Topic <- Topics],
+        ?assertEqual(All, [One || {Topic, Ref} = One <- Ended ++ All, remora_subscriptions:exists(Topic, Ref)]),
+        [ok = remora_subscriptions:unsubscribe(Ref) || {_, Ref} <- All],
+        await_no_subscriptions()
+    end).
+
+%% The other prefixes have many lengths, and sort before and after the key.
+other_prefixes_do_not_count(Config) ->
+    in_vm(Config, visible, fun() ->
+        Key = binary:copy(<<"m">>, 500),
+        Write = fun() ->
+                    ok = remora_scope:register(?SCOPE, Key, self()),
+                    ok = remora_scope:unregister(?SCOPE, Key)
+                end,
+        Cost = fun(Size) ->
+                   [{ok, _} = remora_scope:subscribe(?SCOPE, {prefix, <<"m", N:(2 + N div 4)/little-unit:8>>})
+                    || N <- lists:seq(1, Size)],
+                   least(fun() -> reductions(whereis(remora_store), Write) end)
+               end,
+        assert_flat(Cost, 200)
+    end).
+
+prefixes_match_in_the_order_of_subscription(Config) ->
+    in_vm(Config, visible, fun() ->
+        Random = fun() -> << <<(rand:uniform(3) - 1)>> || _ <- lists:seq(2, rand:uniform(6)) >> end,
+        All = [{Scope, Prefix, subscribe({native, Scope, {prefix, Prefix}}, self())}
+               || _ <- lists:seq(1, 300), Scope <- [a, '_', z], Prefix <- [Random()]],
+        restart_subscribers(),
+        Check = fun({_, _, Ended}, Before) ->
+                    ok = remora_subscriptions:unsubscribe(Ended),
+                    {Left, Key} = {lists:keydelete(Ended, 3, Before), Random()},
+                    ok = remora_subscriptions:tell_of_key('_', Key, tag, event),
+                    ?assertEqual([{tag, Ref, event} || {'_', Prefix, Ref} <- Left,
+                                                       lists:prefix(binary_to_list(Prefix), binary_to_list(Key))],
+                                 take_messages()),
+                    Left
+                end,
+        [] = lists:foldl(Check, All, All),
+        await_no_subscriptions()
+    end).
+
+subscribe(Topic, Pid) ->
+    {ok, Ref} = remora_subscriptions:subscribe(Topic, Pid),
+    Ref.
+
+restart_subscribers() ->
+    ok = supervisor:terminate_child(remora_local_sup, remora_subscribers),
+    {ok, _} = supervisor:restart_child(remora_local_sup, remora_subscribers).
+
+await_no_subscriptions() ->
+    Tables = [Table || Table <- remora_state:kept_tables(), lists:prefix("remora_subscr", atom_to_list(Table))],
+    await(fun() -> lists:all(fun(Table) -> ets:info(Table, size) =:= 0 end, Tables) end).
+
 %% ---- Helpers -----------------------------------------------------------------------------------
 
 in_vm(Config, Visibility, Test) ->
@@ -120,6 +214,16 @@ reductions(Pid, Fun) ->
     _ = Fun(),
     {reductions, After} = process_info(Pid, reductions),
     After - Before.
+
+cpu_ms(Fun) ->
+    {Before, _} = statistics(runtime),
+    _ = Fun(),
+    element(1, statistics(runtime)) - Before.
+
+take_messages() ->
+    receive Message -> [Message | take_messages()]
+    after 0 -> []
+    end.
 
 mailbox() -> element(2, process_info(self(), messages)).
 

@@ -1,4 +1,4 @@
-%%% @doc Writes the rows of remora_subscriptions, and removes those of processes that have ended.
+%%% @doc Writes the rows of remora_subscription_rows, and removes those of processes that have ended.
 %%% @private
 -module(remora_subscribers).
 -behaviour(gen_server).
@@ -6,27 +6,24 @@
 -export([start_link/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
--define(TABLE, remora_subscriptions).
-
 %% Each subscription has a monitor, whose tag is its reference.
--type state() :: #{reference() => {Row :: tuple(), Monitor :: reference()}}.
+-type state() :: #{reference() => {remora_subscription_rows:row(), remora_subscription_rows:place(),
+                                   Monitor :: reference()}}.
 
 -spec start_link() -> gen_server:start_ret().
 start_link() -> gen_server:start_link({local, ?MODULE}, ?MODULE, [], []).
 
 -spec init([]) -> {ok, state()}.
 init([]) ->
-    Rows = ets:tab2list(?TABLE),
-    Count = fun(Kind) -> length([Row || Row <- Rows, kind(element(1, Row)) =:= Kind]) end,
+    Rows = remora_subscription_rows:recover(),
+    Count = fun(Kind) -> length([Row || {Row, _} <- Rows, kind(element(1, Row)) =:= Kind]) end,
     lists:foreach(fun(Kind) -> remora_state:set_subscriptions(Kind, Count(Kind)) end, [native, pg]),
     {ok, lists:foldl(fun watch/2, #{}, Rows)}.
 
 -spec handle_call(term(), gen_server:from(), state()) -> {reply, term(), state()}.
 handle_call({subscribe, {_, Ref, _} = Subscription}, _From, State) ->
-    Row = remora_subscriptions:to_row(Subscription),
-    count(Row, 1),
-    true = ets:insert(?TABLE, Row),
-    {reply, {ok, Ref}, watch(Row, State)};
+    count(Subscription, 1),
+    {reply, {ok, Ref}, watch(remora_subscription_rows:insert(Subscription), State)};
 handle_call({unsubscribe, Ref}, _From, State) -> {reply, ok, remove(Ref, State)};
 handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
 
@@ -37,15 +34,15 @@ handle_cast(_Other, State) -> {noreply, State}.
 handle_info({Ref, _Monitor, process, _, _}, State) -> {noreply, remove(Ref, State)};
 handle_info(_Other, State) -> {noreply, State}.
 
-watch(Row, State) ->
+watch({Row, Place}, State) ->
     {Ref, Pid} = {element(2, Row), element(3, Row)},
-    State#{Ref => {Row, monitor(process, Pid, [{tag, Ref}])}}.
+    State#{Ref => {Row, Place, monitor(process, Pid, [{tag, Ref}])}}.
 
 remove(Ref, State) ->
     case maps:take(Ref, State) of
-        {{Row, Monitor}, Others} ->
+        {{Row, Place, Monitor}, Others} ->
             true = demonitor(Monitor),
-            true = ets:delete_object(?TABLE, Row),
+            true = remora_subscription_rows:delete(Row, Place),
             count(Row, -1),
             Others;
         error -> State

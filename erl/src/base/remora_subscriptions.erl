@@ -1,15 +1,13 @@
 %%% @doc Which process listens to what. A message is `{Tag, Ref, Event}': Tag says which module describes the event,
 %%% Ref is of the subscription.
 %%%
-%%% Subscriptions are rows of a table, so they outlive companions. The process remora_subscribers writes them, and takes out
-%%% those of processes that have ended; whatever has news reads them.
+%%% Subscriptions are rows of tables (remora_subscription_rows), so they outlive companions. The process
+%%% remora_subscribers writes them, and takes out those of processes that have ended; whatever has news reads them.
 %%% @private
 -module(remora_subscriptions).
 
 -export([subscribe/2, new_ref/0, add/1, unsubscribe/1]).
 -export([is_any/1, exists/2, subscribers/1, features/0, tell/3, tell_loss/3, tell_of_key/4, event/1]).
-%% remora_subscribers
--export([to_row/1]).
 
 -export_type([topic/0, subscription/0]).
 
@@ -17,8 +15,6 @@
                | members | {feature, binary()} | leader | {leader, binary()} | {native, atom()} | {native, atom(), {name | group, term()}}
                | {native, atom(), {prefix, binary()}} | {native, atom(), {watch, Group :: term()}}.
 -type subscription() :: {topic(), reference(), pid()}.
-
--define(TABLE, remora_subscriptions).
 
 %% @doc Pid gets the messages of this topic, until it ends or unsubscribe/1.
 -spec subscribe(topic(), pid()) -> {ok, reference()} | {error, not_running}.
@@ -63,25 +59,27 @@ call(Request) ->
     end.
 
 -spec is_any(topic()) -> boolean().
-is_any(Topic) -> ets:member(?TABLE, Topic).
+is_any(Topic) -> remora_subscription_rows:is_any(Topic).
 
 -spec exists(topic(), reference() | none) -> boolean().
-exists(Topic, Ref) -> lists:keymember(Ref, 1, subscribers(Topic)).
+exists(Topic, Ref) ->
+    try remora_subscription_rows:exists(Topic, Ref)
+    catch error:badarg -> false % remora is not running.
+    end.
 
 -spec subscribers(topic()) -> [{reference(), pid()}].
 subscribers(Topic) ->
-    try [{Ref, Pid} || {_, Ref, Pid} <- ets:lookup(?TABLE, Topic)]
+    try [{Ref, Pid} || {_, Ref, Pid} <- remora_subscription_rows:of_topic(Topic)]
     catch error:badarg -> [] % remora is not running.
     end.
 
 %% @doc All that somebody wants to know whether all members have.
 -spec features() -> [binary()].
-features() -> lists:usort(lists:append(ets:match(?TABLE, {{feature, '$1'}, '_', '_'}))).
+features() -> remora_subscription_rows:features().
 
 -spec tell([topic()], Tag :: atom(), Event :: term()) -> ok.
 tell(Topics, Tag, Event) ->
-    Rows = lists:append([ets:lookup(?TABLE, Topic) || Topic <- Topics]),
-    lists:foreach(fun({_, Ref, Pid}) -> Pid ! {Tag, Ref, Event} end, Rows).
+    send(lists:append([remora_subscription_rows:of_topic(Topic) || Topic <- Topics]), Tag, Event).
 
 %% @doc As tell/3, for a lost node. A VM that stops ends its standard output and then its connections. Processes
 %% outside applications, such as Gleam's `main', outlive both, and would crash if they printed such a loss.
@@ -98,21 +96,15 @@ has_lost_output() -> whereis(user) =:= undefined andalso init:get_argument(nouse
 %% @doc As tell/3, to those who listen to keys that begin as this one does.
 -spec tell_of_key(atom(), Key :: term(), Tag :: atom(), Event :: term()) -> ok.
 tell_of_key(Scope, Key, Tag, Event) when is_binary(Key) ->
-    lists:foreach(fun({_, Ref, Pid, Prefix}) -> begins_with(Key, Prefix) andalso (Pid ! {Tag, Ref, Event}) end,
-                  ets:lookup(?TABLE, {native, Scope, prefix}));
+    send(remora_subscription_rows:of_key(Scope, Key), Tag, Event);
 tell_of_key(_, _, _, _) -> ok.
 
-begins_with(Key, Prefix) ->
-    Size = byte_size(Prefix),
-    case Key of
-        <<Prefix:Size/binary, _/binary>> -> true;
-        _ -> false
-    end.
-
-%% @doc As it stands in the table. Those of a prefix stand together: from a key it cannot be told which prefixes somebody has.
--spec to_row(subscription()) -> tuple().
-to_row({{native, Scope, {prefix, Prefix}}, Ref, Pid}) -> {{native, Scope, prefix}, Ref, Pid, Prefix};
-to_row(Subscription) -> Subscription.
+-spec send([remora_subscription_rows:row()], Tag :: atom(), Event :: term()) -> ok.
+send([Row | Rows], Tag, Event) ->
+    element(3, Row) ! {Tag, element(2, Row), Event},
+    send(Rows, Tag, Event);
+send([], _Tag, _Event) ->
+    ok.
 
 %% @doc One of those that remora_events describes.
 -spec event(remora_events:event()) -> ok.
