@@ -13,7 +13,9 @@ groups() ->
     Cases = [bulk_writes_skip_the_mailbox, bulk_writes_keep_the_answers_that_came_in_time,
              bulk_writes_fail_with_the_store, unsubscribing_skips_older_messages,
              subscribers_end_cheaply_among_many, large_topics_keep_their_order,
-             other_prefixes_do_not_count, prefixes_match_in_the_order_of_subscription],
+             other_prefixes_do_not_count, prefixes_match_in_the_order_of_subscription,
+             exits_skip_the_mailbox_of_the_store, exits_in_a_row_share_an_event,
+             announced_members_skip_the_mailbox_of_the_feed],
     [{Group, [], Cases} || {group, Group} <- all()].
 
 suite() -> [{timetrap, {minutes, 5}}].
@@ -175,6 +177,70 @@ restart_subscribers() ->
 await_no_subscriptions() ->
     Tables = [Table || Table <- remora_state:kept_tables(), lists:prefix("remora_subscr", atom_to_list(Table))],
     await(fun() -> lists:all(fun(Table) -> ets:info(Table, size) =:= 0 end, Tables) end).
+
+%% ---- Servers that fall behind ------------------------------------------------------------------
+
+%% Another message comes between any two exits.
+exits_skip_the_mailbox_of_the_store(Config) ->
+    in_vm(Config, visible, fun() ->
+        Cost = fun(Size) ->
+                   Pids = [spawn(fun serve/0) || _ <- lists:seq(1, Size)],
+                   [ok] = lists:usort(remora_scope:register_many(?SCOPE, [{Pid, Pid, []} || Pid <- Pids])),
+                   Exit = fun(Pid) -> kill(Pid), remora_store ! other end,
+                   Total = catch_up(whereis(remora_store), fun() -> lists:foreach(Exit, Pids) end),
+                   await(fun() -> remora_scope:count(?SCOPE) =:= {ok, #{names => 0, members => 0}} end),
+                   Total div Size
+               end,
+        assert_flat(Cost, 500)
+    end).
+
+%% The tick of the store may come between the exits, and so a round may have to be repeated.
+exits_in_a_row_share_an_event(Config) ->
+    in_vm(Config, visible, fun() ->
+        Events = fun() ->
+                     {Group, Pids} = {make_ref(), [spawn(fun serve/0) || _ <- lists:seq(1, 10)]},
+                     ok = remora_groups:join(Group, Pids),
+                     {ok, _, _} = remora_groups:subscribe(Group),
+                     _ = catch_up(whereis(remora_store), fun() -> lists:foreach(fun kill/1, Pids) end),
+                     await(fun() -> remora_groups:members(Group) =:= {ok, []} end),
+                     {ok, ok} = remora_store:write(ready),
+                     length(take_messages())
+                 end,
+        ?assertEqual(1, least(Events))
+    end).
+
+%% The joins look like those of the companion, which must not hear of them again. `pg' has no event
+%% for the last leave, and that must not hide the later event that equals it.
+announced_members_skip_the_mailbox_of_the_feed(Config) ->
+    in_vm(Config, hidden, fun() ->
+        await(fun() -> ets:member(remora_gateway, pg) end),
+        Feed = ets:lookup_element(remora_gateway, pg, 2),
+        {ok, Ref, _} = remora_groups:subscribe_scope(pg),
+        Announce = fun(N) -> Feed ! {join, self(), {self(), make_ref(), N}, [whereis(init)]} end,
+        assert_flat(fun(Size) ->
+                        catch_up(Feed, fun() -> lists:foreach(Announce, lists:seq(1, Size)) end) div Size
+                    end, 200),
+        _ = catch_up(Feed, fun() -> Feed ! {join, self(), group, [self()]} end),
+        ok = pg:leave(group, self()),
+        _ = catch_up(Feed, fun() -> Feed ! {leave, self(), [self()], [group]} end),
+        [ok = pg:Change(group, self()) || Change <- [join, leave]],
+        ?assertEqual([{Change, group, [self()]} || Change <- [join, leave]],
+                     [receive {remora_groups, Ref, Event} -> Event after ?WAIT -> none end || _ <- [1, 2]])
+    end).
+
+%% Returns the reductions in which the server handles the messages that Fill causes.
+catch_up(Server, Fill) ->
+    true = erlang:suspend_process(Server),
+    _ = Fill(),
+    reductions(Server, fun() ->
+        true = erlang:resume_process(Server),
+        gen_server:call(Server, flush, ?WAIT)
+    end).
+
+kill(Pid) ->
+    Monitor = monitor(process, Pid),
+    exit(Pid, kill),
+    receive {'DOWN', Monitor, process, Pid, _} -> ok end.
 
 %% ---- Helpers -----------------------------------------------------------------------------------
 

@@ -28,7 +28,9 @@
     %% Whether the message `gathered' is on its way.
     is_gathering = false :: boolean(),
     %% The members that the companion has announced. It must not hear of them again from here.
-    announced = #{} :: #{Group :: term() => [pid()]}
+    announced = #{} :: #{Group :: term() => [pid()]},
+    %% The events that `pg' may have sent for the companion's own changes, with an id for each, oldest first.
+    echoes = #{} :: #{Event :: tuple() => [reference()]}
 }).
 
 -define(GATHER_MS, 1).
@@ -80,6 +82,9 @@ handle_cast({sync, _Peer, Groups}, #state{announced = Announced} = State) ->
 handle_cast(_Other, State) -> {noreply, State}.
 
 -spec handle_info(term(), #state{}) -> {noreply, #state{}} | {stop, term(), #state{}}.
+handle_info(Event, #state{echoes = Echoes} = State) when is_map_key(Event, Echoes) ->
+    {noreply, forget_echo(Event, hd(map_get(Event, Echoes)), State)};
+handle_info({echo_overdue, Event, Id}, State) -> {noreply, forget_echo(Event, Id, State)};
 handle_info({Events, join, Group, Pids}, #state{events = Events} = State) ->
     {noreply, add({Group, Pids, []}, State)};
 handle_info({Events, leave, Group, Pids}, #state{events = Events} = State) ->
@@ -154,14 +159,26 @@ leave(Group, PidOrPids, #state{announced = Announced} = State) ->
     Left = Before -- lists:flatten([PidOrPids]),
     change(leave, Group, Before -- Left, Left, State).
 
-%% `pg' notifies its subscribers before it answers, so the echo of the change is in the mailbox.
 change(_Change, _Group, [], _Members, State) -> State;
-change(Change, Group, Pids, Members, #state{scope = Scope, events = Events, announced = Announced} = State) ->
+change(Change, Group, Pids, Members, #state{scope = Scope, events = Events, announced = Announced} = Before) ->
     _ = remora_pg:call_pg(Change, Scope, Group, Pids),
-    receive {Events, Change, Group, Pids} -> ok
-    after 0 -> ok
-    end,
+    State = expect_echo({Events, Change, Group, Pids}, Before),
     case Members of
         [] -> State#state{announced = maps:remove(Group, Announced)};
         _ -> State#state{announced = Announced#{Group => Members}}
+    end.
+
+%% `pg' notifies its subscribers before it answers, so any echo is ahead of `echo_overdue'. A
+%% `receive' would read the whole mailbox to find it.
+-spec expect_echo(Event :: tuple(), #state{}) -> #state{}.
+expect_echo(Event, #state{echoes = Echoes} = State) ->
+    Id = make_ref(),
+    self() ! {echo_overdue, Event, Id},
+    State#state{echoes = Echoes#{Event => maps:get(Event, Echoes, []) ++ [Id]}}.
+
+-spec forget_echo(Event :: tuple(), Id :: reference(), #state{}) -> #state{}.
+forget_echo(Event, Id, #state{echoes = Echoes} = State) ->
+    case lists:delete(Id, maps:get(Event, Echoes, [])) of
+        [] -> State#state{echoes = maps:remove(Event, Echoes)};
+        Ids -> State#state{echoes = Echoes#{Event := Ids}}
     end.

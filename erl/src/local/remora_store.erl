@@ -67,7 +67,10 @@
     %% The process that writes to this VM's `global'.
     global :: pid(),
     %% The one that writes to its `pg', which exists only with a hidden companion.
-    pg = none :: pid() | none
+    pg = none :: pid() | none,
+    %% The holders whose exits have arrived in a row, newest first. They share one event of the log,
+    %% which comes before any other message, or when the mailbox is empty.
+    ended = none :: {Count :: pos_integer(), [pid()]} | none
 }).
 
 -define(TICK_MS, 1_000).
@@ -292,6 +295,7 @@ init([]) ->
     end.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}} | {noreply, #state{}}.
+handle_call(Request, From, #state{ended = {_, _}} = State) -> handle_call(Request, From, remove_ended(State));
 handle_call({write, Write, Deadline}, From, State) -> {noreply, accept(From, Write, Deadline, State)};
 handle_call({await, Version}, From, #state{awaiting = Awaiting} = State) ->
     {noreply, answer_awaiting(State#state{awaiting = [{Version, From} | Awaiting]})};
@@ -317,13 +321,19 @@ handle_call({replay, _}, _From, State) -> {reply, {error, not_running}, State};
 handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
 
 -spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
+handle_cast(Request, #state{ended = {_, _}} = State) -> handle_cast(Request, remove_ended(State));
 handle_cast({write_part, Alias, Writes, Deadline}, State) ->
     Accept = fun({Number, Write}, Acc) -> accept({part, Alias, Number}, Write, Deadline, Acc) end,
     {noreply, lists:foldl(Accept, State, lists:enumerate(Writes))};
 handle_cast({timed_out, _Write} = Event, State) -> {noreply, step(Event, State)};
 handle_cast(_Other, State) -> {noreply, State}.
 
--spec handle_info(term(), #state{}) -> {noreply, #state{}} | {stop, term(), #state{}}.
+-spec handle_info(term(), #state{}) -> {noreply, #state{}} | {noreply, #state{}, 0} | {stop, term(), #state{}}.
+handle_info({holder_ended, _, process, Pid, _}, #state{ended = none} = State) ->
+    {noreply, State#state{ended = {1, [Pid]}}, 0};
+handle_info({holder_ended, _, process, Pid, _}, #state{ended = {Count, Pids}} = State) when Count < ?ENDED_MAX ->
+    {noreply, State#state{ended = {Count + 1, [Pid | Pids]}}, 0};
+handle_info(Message, #state{ended = {_, _}} = State) -> handle_info(Message, remove_ended(State));
 handle_info(Timer, State) when Timer =:= ship; Timer =:= gathered -> {noreply, step(Timer, State)};
 handle_info({{Id, Tag}, Answer}, #state{link = #link{id = Id}} = State) -> {noreply, on_link(Tag, Answer, State)};
 handle_info({remora_mirror, _, _, _, Changes} = Message, #state{mirror = Mirror, link = #link{}} = State) ->
@@ -331,7 +341,6 @@ handle_info({remora_mirror, _, _, _, Changes} = Message, #state{mirror = Mirror,
         gap -> {noreply, fill_gap(State)};
         Received -> {noreply, publish(Received, observe_stamps(Changes, 0, State))}
     end;
-handle_info({holder_ended, _, process, Pid, _}, State) -> {noreply, step({ended, more_ended([Pid], 1)}, State)};
 handle_info({claim_ended, _, _, _} = Event, State) -> {noreply, step(Event, State)};
 handle_info(companion_silent, #state{link = #link{node = Node}, pg = none} = State) ->
     ok = remora_mirror:companion_silent(Node),
@@ -372,11 +381,8 @@ terminate(Reason, State) ->
 format_status(#{state := #state{link = Link}} = Status) -> Status#{state := #{connected => Link =/= none}};
 format_status(Status) -> Status.
 
-more_ended(Pids, ?ENDED_MAX) -> Pids;
-more_ended(Pids, Count) ->
-    receive {holder_ended, _, process, Pid, _} -> more_ended([Pid | Pids], Count + 1)
-    after 0 -> Pids
-    end.
+-spec remove_ended(#state{}) -> #state{}.
+remove_ended(#state{ended = {_, Pids}} = State) -> step({ended, Pids}, State#state{ended = none}).
 
 %% ---- Hidden companions ----------------------------------------------------------------------------------------------
 
