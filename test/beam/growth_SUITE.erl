@@ -15,7 +15,9 @@ groups() ->
              subscribers_end_cheaply_among_many, large_topics_keep_their_order,
              other_prefixes_do_not_count, prefixes_match_in_the_order_of_subscription,
              exits_skip_the_mailbox_of_the_store, exits_in_a_row_share_an_event,
-             announced_members_skip_the_mailbox_of_the_feed],
+             announced_members_skip_the_mailbox_of_the_feed,
+             other_scopes_do_not_count, other_elections_do_not_count,
+             tables_of_scopes_outlive_the_store_and_end_with_the_scope],
     [{Group, [], Cases} || {group, Group} <- all()].
 
 suite() -> [{timetrap, {minutes, 5}}].
@@ -241,6 +243,66 @@ kill(Pid) ->
     Monitor = monitor(process, Pid),
     exit(Pid, kill),
     receive {'DOWN', Monitor, process, Pid, _} -> ok end.
+
+%% ---- Reads -------------------------------------------------------------------------------------
+
+other_scopes_do_not_count(Config) ->
+    in_vm(Config, visible, fun() ->
+        ok = remora_scope:start(small),
+        ok = remora_groups:start_scope(small),
+        ok = remora_scope:register(small, <<"name">>, self()),
+        ok = remora_groups:join(small, group, self()),
+        Grow = fun(Size) ->
+                   Keys = [term_to_binary(make_ref()) || _ <- lists:seq(1, Size)],
+                   [ok] = lists:usort(remora_scope:register_many(?SCOPE, [{Key, self(), []} || Key <- Keys])),
+                   [ok = remora_groups:join(Key, self()) || Key <- Keys]
+               end,
+        assert_flat_reads(Grow, 1_000, [fun() -> {ok, #{names := 1}} = remora_scope:count(small) end,
+                                        fun() -> {ok, [_]} = remora_scope:names(small, <<>>) end,
+                                        fun() -> {ok, [group]} = remora_groups:groups(small) end])
+    end).
+
+%% The rows are written as the companion's stream would write them.
+other_elections_do_not_count(Config) ->
+    in_vm(Config, visible, fun() ->
+        Change = fun(What) -> remora_services:change(What, {remora_members, remora_services, remora_nodes}) end,
+        _ = Change({election, started}),
+        Grow = fun(Size) -> [Change({held, integer_to_binary(N), self(), 1}) || N <- lists:seq(1, Size)] end,
+        assert_flat_reads(Grow, 1_000, [fun() -> {ok, _} = remora_cluster:companions() end,
+                                        fun() -> {ok, 1} = remora_health:alive_count() end,
+                                        fun() -> {error, not_held} = remora_singleton_ffi:holds(<<"a">>) end]),
+        ?assertEqual([self()], remora_services:holders(<<"1">>)),
+        _ = Change({election, stopped}),
+        ?assertEqual([], ets:match_object(remora_services, {{holders, '_'}, '_'}))
+    end).
+
+tables_of_scopes_outlive_the_store_and_end_with_the_scope(Config) ->
+    in_vm(Config, visible, fun() ->
+        Before = ets:all(),
+        [begin
+             ok = remora_scope:start(brief),
+             ok = remora_groups:start_scope(brief),
+             ?assertEqual({undefined, {ok, []}}, {remora_scope:whereis(brief, 1), remora_groups:groups(brief)}),
+             [ok = remora_scope:register(brief, Key, self()) || Key <- [1, 1.0]],
+             ok = remora_groups:join(brief, group, self()),
+             kill(whereis(remora_store)),
+             {ok, ok} = remora_store:write(ready),
+             ?assertEqual({ok, #{names => 2, members => 0}}, remora_scope:count(brief)),
+             ?assertEqual({ok, [self()]}, remora_groups:members(brief, group)),
+             ok = remora_scope:stop(brief),
+             ok = remora_groups:stop_scope(brief),
+             await(fun() -> ets:all() -- Before =:= [] end)
+         end || _ <- [first, again]]
+    end).
+
+assert_flat_reads(Grow, Size, Reads) ->
+    Costs = fun(More) ->
+                _ = Grow(More),
+                [least(fun() -> reductions(self(), Read) end) || Read <- Reads]
+            end,
+    Small = Costs(Size),
+    Large = Costs(9 * Size),
+    ?assertEqual([], [Pair || {Before, After} = Pair <- lists:zip(Small, Large), After > 2 * Before]).
 
 %% ---- Helpers -----------------------------------------------------------------------------------
 

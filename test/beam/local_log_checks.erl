@@ -374,12 +374,13 @@ own_rows() ->
                 end, #{}, remora_rows:stored()).
 
 entries() ->
-    [{Scope, {name, Name}, Pid, Metadata, Stamp} || {{Scope, Name}, Pid, Metadata, Stamp, _} <- ets:tab2list(remora_scope_names)]
+    [{Scope, {name, Name}, Pid, Metadata, Stamp}
+     || {Scope, Table} <- ets:tab2list(remora_scope_names), {Name, Pid, Metadata, Stamp, _} <- ets:tab2list(Table)]
         ++ [{Scope, {member, Group, Pid}, Pid, Metadata, Stamp}
             || {{Scope, _, Group, Pid}, Metadata, Stamp, _} <- ets:tab2list(remora_scope_members)].
 
 groups() ->
-    [{Scope, Group, Pid} || Row <- ets:tab2list(remora_groups), {Scope, Group} <- [element(1, Row)],
+    [{Scope, Group, Pid} || Scope <- remora_scope_tables:scopes(remora_groups), Group <- remora_pg_rows:groups(Scope),
                             Pid <- remora_pg_rows:members(Scope, Group)].
 
 %% This holds between any two messages to the store.

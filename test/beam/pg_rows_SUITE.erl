@@ -16,7 +16,7 @@ init_per_testcase(_, Config) ->
     [ets:new(Table, [public, named_table]) || Table <- tables()],
     Config.
 
-end_per_testcase(_, _) -> [catch ets:delete(Table) || Table <- tables()].
+end_per_testcase(_, _) -> [catch ets:delete(Table) || Table <- [rows() | tables()]].
 
 tables() -> [remora_groups, remora_group_snapshots, remora_group_changes].
 
@@ -136,7 +136,8 @@ reductions() -> element(2, process_info(self(), reductions)).
 foreign(Changes) -> ok = remora_pg_rows:change_foreign(remora_groups, ?KEY, Changes).
 own(What, Pids) -> remora_pg_rows:change_own(What, scope, group, Pids).
 members() -> remora_pg_rows:members(scope, group).
-sizes() -> [ets:info(Table, size) || Table <- tables()].
+rows() -> remora_scope_tables:for_write(remora_groups, scope).
+sizes() -> [ets:info(Table, size) || Table <- [rows(), remora_group_snapshots, remora_group_changes]].
 
 pid(N) -> c:pid(0, N, 0).
 pids(First, Last) -> lists:map(fun pid/1, lists:seq(First, Last)).

@@ -339,16 +339,16 @@ many(Config) ->
         {Us, [A || A <- Answers, A =/= ok]}
     end, 60_000),
     ?assertEqual([], Wrong),
-    wait_until(fun() -> rcall(Other, ets, info, [remora_scope_names, size]) =:= Count end, 20_000),
+    wait_until(fun() -> rcall(Other, remora_scope_tables, count, [remora_scope_names, ?SCOPE]) =:= Count end, 20_000),
     ct:pal("~b names in ~b ms", [Count, Took div 1_000]).
 
 processes_end(Config) ->
     [Vm | Others] = vms(Config),
     Pids = rcall(Vm, shimnode, spawn_idle, [1_000]),
     [ok = register(Vm, {p, Pid}, Pid) || Pid <- Pids],
-    [wait_until(fun() -> rcall(O, ets, info, [remora_scope_names, size]) =:= 1_000 end, 10_000) || O <- Others],
+    [wait_until(fun() -> rcall(O, remora_scope_tables, count, [remora_scope_names, ?SCOPE]) =:= 1_000 end, 10_000) || O <- Others],
     rcall(Vm, shimnode, kill, [Pids]),
-    [wait_until(fun() -> rcall(O, ets, info, [remora_scope_names, size]) =:= 0 end, 5_000) || O <- vms(Config)].
+    [wait_until(fun() -> rcall(O, remora_scope_tables, count, [remora_scope_names, ?SCOPE]) =:= 0 end, 5_000) || O <- vms(Config)].
 
 %% The companion takes nothing more just then: it hears of it later.
 ends_while_full(Config) ->

@@ -167,7 +167,7 @@ many(Config) ->
     end, 60_000),
     ?assertEqual(1_000, length(lists:usort([Token || {ok, Token} <- Answers]))),
     ct:pal("~b names in ~b ms", [length(Answers), Us div 1_000]),
-    wait_until(fun() -> rcall(Other, ets, info, [remora_scope_names, size]) =:= 1_001 end, 10_000),
+    wait_until(fun() -> rcall(Other, remora_scope_tables, count, [remora_scope_names, ?SCOPE]) =:= 1_001 end, 10_000),
     rcall(Vm, shimnode, forget, []),
     wait_until(fun() -> fences(Vm) =:= #{} end, 20_000),
     wait_until(fun() -> [] =:= [N || {{campaign, N, _}, _} <- rcall(Vm, remora_rows, desired, [])] end, 10_000),

@@ -301,7 +301,7 @@ no_stale_name_after_a_restart(Config) ->
     [ok = scope(Other, register, [Key, Theirs]) || Key <- [dropped, kept]],
     sees(Vm, kept, Theirs),
     Stranger = binary_to_term(<<131, 88, 119, 6, "gone@h", 1:32, 0:32, 1:32>>),
-    true = rcall(Vm, ets, insert, [remora_scope_names, {{?SCOPE, witness}, Stranger, [], 1, 1}]),
+    [_] = rcall(Vm, remora_scopes, change, [{entered, ?SCOPE, name, witness, Stranger, [], 1}, 1]),
     away(Vm, fun() -> ok = scope(Other, unregister, [dropped]) end),
     sees(Vm, dropped, undefined),
     ?assertEqual([Theirs, Stranger], [scope(Vm, whereis, [Key]) || Key <- [kept, witness]]).

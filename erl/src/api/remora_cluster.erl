@@ -235,9 +235,9 @@ of_type(Type) ->
 %% @doc Those of both that are companions of other VMs. Each of them says so as soon as it is connected.
 -spec companions() -> {ok, [node()]} | {error, not_running}.
 companions() ->
-    try remora_state:is_running() andalso ets:match(remora_services, {{companion, '$1'}}) of
+    try remora_state:is_running() andalso ets:tab2list(remora_nodes) of
         false -> {error, not_running};
-        Rows -> {ok, [Node || [Node] <- Rows, ets:member(remora_nodes, Node)]}
+        Rows -> {ok, [Node || {Node, _} <- Rows, ets:member(remora_services, {companion, Node})]}
     catch error:badarg -> {error, not_running}
     end.
 

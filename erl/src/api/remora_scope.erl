@@ -235,13 +235,13 @@ holds(Scope, Key, Pid) ->
     end.
 
 %% @doc Names whose keys are binaries that begin with Prefix, as `<<"sensor/">>'; all binaries begin with `<<>>'. It goes through
-%% the whole table: a million names take some tenths of a second.
+%% all names of the scope: a million names take some tenths of a second.
 -spec names(scope(), Prefix :: binary()) ->
     {ok, [{key(), pid(), metadata()}]} | {error, badarg | not_running | {no_scope, scope()}}.
 names(Scope, Prefix) when is_binary(Prefix) -> listed(Scope, fun() -> remora_scopes:names(Scope, Prefix) end);
 names(_, _) -> {error, badarg}.
 
-%% @doc How many names and memberships there are on all nodes, as this VM knows it. It goes through the whole tables, too.
+%% @doc How many names and memberships there are on all nodes, as this VM knows it. It goes through the scope's memberships.
 -spec count(scope()) ->
     {ok, #{names := non_neg_integer(), members := non_neg_integer()}} | {error, not_running | {no_scope, scope()}}.
 count(Scope) ->

@@ -81,7 +81,7 @@ create_kept_tables(Heir) ->
 
 kept() ->
     [{remora_names, set},                 % {Name, Pid}
-     {remora_groups, set},                % see remora_pg_rows
+     {remora_groups, set},                % see remora_pg_rows and remora_scope_tables
      {remora_group_snapshots, set},       % see remora_pg_journal
      {remora_group_changes, set},         % the same
      {remora_kept_members, set},          % see remora_unheard

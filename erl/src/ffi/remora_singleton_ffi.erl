@@ -58,9 +58,8 @@ whereis_or_wait(Name, Within) -> found(remora_singleton:whereis(Name, remora_tim
 %% The child of this VM holds the name, and not the actor that it runs.
 -spec holds(binary()) -> {ok, remora_election:token()} | {error, not_held | {hold_unknown, term()}}.
 holds(Name) ->
-    Here = fun() -> ets:match(remora_services, {{held, Name, '$1'}, '_'}) end,
-    case remora_state:read_service(election, Here) of
-        [[Pid] | _] -> remora_election_ffi:held(remora_election:holds(Name, Pid));
+    case remora_state:read_service(election, fun() -> remora_services:holders(Name) end) of
+        [Pid | _] -> remora_election_ffi:held(remora_election:holds(Name, Pid));
         [] -> {error, not_held};
         {error, _} = Error -> remora_election_ffi:held(Error)
     end.

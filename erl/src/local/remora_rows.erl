@@ -41,7 +41,9 @@ store({set, Id, Value}) -> true = ets:insert(remora_desired, {Id, Value}), [];
 store({unset, Id}) -> true = ets:delete(remora_desired, Id), [];
 store({clear, {scope, Scope}}) -> remora_scopes:clear(Scope);
 store({clear, {pg_scope, Scope}}) ->
-    lists:append([store({leave, S, Group, Pids}) || {S, Group, Pids} <- remora_pg_rows:own(), S =:= Scope]).
+    News = [store({leave, S, Group, Pids}) || {S, Group, Pids} <- remora_pg_rows:own(), S =:= Scope],
+    ok = remora_pg_rows:end_scope(Scope),
+    lists:append(News).
 
 %% @doc The changes that would produce the rows as they are.
 -spec stored() -> [remora_local_entries:change()].

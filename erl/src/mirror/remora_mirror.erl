@@ -324,7 +324,9 @@ end_scope(Scope, #store{scopes = T} = Store) ->
     true = ets:delete(T, Scope),
     _ = T =:= remora_scopes andalso remora_unheard:forget_kept(Scope),
     Gone = [{Key, [{leave, Pids}]} || {{Of, _} = Key, Pids} <- remora_pg_rows:foreign(Store#store.groups), Of =:= Scope],
-    write_members(maps:from_list(Gone), Store).
+    News = write_members(maps:from_list(Gone), Store),
+    ok = remora_pg_rows:end_scope(Scope),
+    News.
 
 is_of_members({What, _Scope, _Group, _Pids}) -> What =:= join orelse What =:= leave;
 is_of_members(_Other) -> false.

@@ -1,5 +1,8 @@
-%%% @doc The members of pg groups, as rows `{{Scope, Group}, Foreign, Own}' with one pid for each
+%%% @doc The members of pg groups, as rows `{Group, Foreign, Own}' with one pid for each
 %%% membership. Own are those that were joined in this VM; the companion reports all others.
+%%%
+%%% Each scope has its own table, in the directory remora_groups (remora_scope_tables). A stage of
+%%% remora_mirror is one table for all scopes, whose keys are `{Scope, Group}'.
 %%%
 %%% Each of the two parts is a short list, which a change rewrites, or else a remora_pg_journal.
 %%% A change takes effect with the write of the row. A group without members has none.
@@ -9,7 +12,7 @@
 -module(remora_pg_rows).
 
 -export([members/2, members/3, subscribed/2, own/2, groups/1, own/0, change_own/4, set_own_reported/1]).
--export([read/2, none_in/1, foreign/2, foreign/1, change_foreign/3, delete_stage/1]).
+-export([read/2, none_in/1, foreign/2, foreign/1, change_foreign/3, end_scope/1, delete_stage/1]).
 
 -define(TABLE, remora_groups).
 -define(FOREIGN, 2).
@@ -18,7 +21,7 @@
 
 -type key() :: {Scope :: atom(), Group :: term()}.
 -type part() :: [pid()] | remora_pg_journal:journal().
--type row() :: {key(), Foreign :: part(), Own :: part()}.
+-type row() :: {GroupOrKey :: term(), Foreign :: part(), Own :: part()}.
 -type position() :: ?FOREIGN | ?OWN.
 
 %% @doc Returns what Read finds, while remora and the scope run.
@@ -42,10 +45,10 @@ none_in(Scope) ->
 
 -spec members(atom(), term()) -> [pid()].
 members(Scope, Group) ->
-    case ets:lookup(?TABLE, {Scope, Group}) of
+    case remora_scope_tables:lookup(?TABLE, Scope, Group) of
         [{_, [], Own}] when is_list(Own) -> Own;
         [{_, Foreign, Own}] when is_list(Foreign), is_list(Own) -> Own ++ Foreign;
-        [Large] -> own_first(both(Large));
+        [Large] -> own_first(both({Scope, Group}, Large));
         [] -> []
     end.
 
@@ -56,7 +59,7 @@ own_first({Foreign, Own}) -> Own ++ Foreign.
 %% @doc Includes the given foreign members, whether or not the companion has reported them yet.
 -spec members(atom(), term(), [pid()]) -> [pid()].
 members(Scope, Group, Joined) ->
-    {Foreign, Own} = both(row(?TABLE, {Scope, Group})),
+    {Foreign, Own} = both({Scope, Group}, row(?TABLE, {Scope, Group})),
     Own ++ (Joined -- Foreign) ++ Foreign.
 
 %% @doc The members that subscribers have been notified of.
@@ -80,7 +83,7 @@ set_own_reported(IsReported) ->
 own(Scope, Group) -> part(?TABLE, {Scope, Group}, ?OWN).
 
 -spec groups(atom()) -> [term()].
-groups(Scope) -> ets:select(?TABLE, [{{{'$1', '$2'}, '_', '_'}, [{'=:=', '$1', {const, Scope}}], ['$2']}]).
+groups(Scope) -> remora_scope_tables:select(?TABLE, Scope, [{{'$1', '_', '_'}, [], ['$1']}]).
 
 -spec own() -> [{atom(), term(), [pid()]}].
 own() -> [{Scope, Group, Pids} || {{Scope, Group}, Pids} <- parts(?TABLE, ?OWN)].
@@ -101,23 +104,28 @@ foreign(Table) -> parts(Table, ?FOREIGN).
 -spec change_foreign(ets:table(), key(), [remora_pg_journal:change()]) -> ok.
 change_foreign(Table, Key, Changes) -> change(Table, Key, ?FOREIGN, lists:reverse(Changes)).
 
+%% @doc Frees the table of a scope, unless this VM or another node still has members in it.
+-spec end_scope(atom()) -> ok.
+end_scope(Scope) -> remora_scope_tables:delete_if_empty(?TABLE, Scope).
+
 %% @doc Deletes the table in which a stream was gathered. Its journals go too, and with them any
 %% that a crash of the store has left behind.
 -spec delete_stage(ets:table()) -> ok.
 delete_stage(Table) ->
     true = ets:delete(Table),
-    Journals = fun(Row) -> ets:select(?TABLE, [{Row, [{is_tuple, '$1'}], ['$1']}]) end,
-    remora_pg_journal:delete_all_except(Journals({'_', '$1', '_'}) ++ Journals({'_', '_', '$1'})).
+    Journals = fun(Position) -> [Part || {_, Part} <- select(?TABLE, Position, {is_tuple, '$2'})] end,
+    remora_pg_journal:delete_all_except(Journals(?FOREIGN) ++ Journals(?OWN)).
 
 -spec row(ets:table(), key()) -> row().
-row(Table, Key) ->
-    case ets:lookup(Table, Key) of
-        [Row] -> Row;
-        [] -> {Key, [], []}
-    end.
+row(?TABLE, {Scope, Group}) -> or_empty(remora_scope_tables:lookup(?TABLE, Scope, Group), Group);
+row(Stage, Key) -> or_empty(ets:lookup(Stage, Key), Key).
 
--spec both(row()) -> {Foreign :: [pid()], Own :: [pid()]}.
-both({Key, Foreign, Own}) ->
+-spec or_empty([row()], GroupOrKey :: term()) -> row().
+or_empty([Row], _GroupOrKey) -> Row;
+or_empty([], GroupOrKey) -> {GroupOrKey, [], []}.
+
+-spec both(key(), row()) -> {Foreign :: [pid()], Own :: [pid()]}.
+both(Key, {_, Foreign, Own}) ->
     {pids(Foreign, ?TABLE, Key, ?FOREIGN), pids(Own, ?TABLE, Key, ?OWN)}.
 
 -spec part(ets:table(), key(), position()) -> [pid()].
@@ -126,9 +134,20 @@ part(Table, Key, Position) -> pids(element(Position, row(Table, Key)), Table, Ke
 %% Returns those that are not empty.
 -spec parts(ets:table(), position()) -> [{key(), [pid(), ...]}].
 parts(Table, Position) ->
-    Row = setelement(Position, {'$1', '_', '_'}, '$2'),
-    [{Key, Pids} || {Key, Part} <- ets:select(Table, [{Row, [{'=/=', '$2', []}], [{{'$1', '$2'}}]}]),
+    [{Key, Pids} || {Key, Part} <- select(Table, Position, {'=/=', '$2', []}),
                     [_ | _] = Pids <- [pids(Part, Table, Key, Position)]].
+
+%% The guard sees the part as $2.
+-spec select(ets:table(), position(), Guard :: tuple()) -> [{key(), part()}].
+select(Table, Position, Guard) ->
+    MatchSpec = [{setelement(Position, {'$1', '_', '_'}, '$2'), [Guard], [{{'$1', '$2'}}]}],
+    case Table of
+        ?TABLE ->
+            [{{Scope, Group}, Part} || Scope <- remora_scope_tables:scopes(?TABLE),
+                                       {Group, Part} <- remora_scope_tables:select(?TABLE, Scope, MatchSpec)];
+        Stage ->
+            ets:select(Stage, MatchSpec)
+    end.
 
 -spec pids(part(), ets:table(), key(), position()) -> [pid()].
 pids(Pids, _Table, _Key, _Position) when is_list(Pids) ->
@@ -144,14 +163,14 @@ change(Table, Key, Position, Changes) ->
     Row = row(Table, Key),
     case element(Position, Row) of
         Pids when is_list(Pids) ->
-            write(Table, setelement(Position, Row, new_part(Changes, Pids)));
+            write(Table, Key, setelement(Position, Row, new_part(Changes, Pids)));
         Journal ->
             case remora_pg_journal:append(Changes, Journal) of
                 {ok, Longer} ->
-                    write(Table, setelement(Position, Row, Longer));
+                    write(Table, Key, setelement(Position, Row, Longer));
                 full ->
                     Part = new_part(Changes, pids(Journal, Table, Key, Position)),
-                    ok = write(Table, setelement(Position, Row, Part)),
+                    ok = write(Table, Key, setelement(Position, Row, Part)),
                     remora_pg_journal:delete(Journal)
             end
     end.
@@ -162,6 +181,10 @@ new_part(Changes, Before) ->
         Pids when length(Pids) =< ?LIST_MAX -> Pids;
         Pids -> remora_pg_journal:new(Pids)
     end.
+
+-spec write(ets:table(), key(), row()) -> ok.
+write(?TABLE, {Scope, _}, Row) -> write(remora_scope_tables:for_write(?TABLE, Scope), Row);
+write(Stage, _Key, Row) -> write(Stage, Row).
 
 -spec write(ets:table(), row()) -> ok.
 write(Table, {Key, [], []}) -> true = ets:delete(Table, Key), ok;

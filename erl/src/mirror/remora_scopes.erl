@@ -1,7 +1,7 @@
 %%% @doc The tables of native scopes. remora_store writes them: this VM's own entries, and those of other nodes from the
 %%% companion's stream (cnode/door/scopes.cpp has the shapes). Functions that write return the news for subscribers.
 %%%
-%%%   remora_scope_names     {{Scope, Key}, Pid, Metadata, Stamp, Mark}
+%%%   remora_scope_names     {Key, Pid, Metadata, Stamp, Mark}     a table for each scope, see remora_scope_tables
 %%%   remora_scope_members   {{Scope, Hash, Group, Pid}, Metadata, Stamp, Mark}     ordered: the members of a group are one range
 %%%   remora_native          {{scope, Scope}, Mark}     {{unreachable, Scope, Node}, Mark}     {mark, Mark}
 %%%                          {{hidden, Scope, Key}, Pid, Metadata, Stamp, Mark}
@@ -29,7 +29,7 @@
 -export_type([stamp/0, member/0]).
 
 %% Every join calls this on every node.
--compile({inline, [member_news/3]}).
+-compile({inline, [member_news/3, lookup_name/2]}).
 
 -type member() :: {Scope :: atom(), Group :: term(), pid()}.
 
@@ -47,7 +47,7 @@
 
 -spec entry(atom(), name | member, term(), pid() | any) -> {own, pid(), term(), non_neg_integer()} | {foreign, pid()} | none.
 entry(Scope, name, Key, _) ->
-    case ets:lookup(?NAMES, {Scope, Key}) of
+    case lookup_name(Scope, Key) of
         [{_, Pid, Metadata, Stamp, own}] -> {own, Pid, Metadata, Stamp};
         [{_, Pid, _, _, _}] -> {foreign, Pid};
         [] -> none
@@ -67,7 +67,7 @@ drop_own(Scope, name, Key, Pid, Why) ->
     case ets:take(?NATIVE, {hidden, Scope, Key}) of
         [] -> drop_name(Scope, Key, Pid, Why);
         [{_, Holder, Metadata, Stamp, Mark}] ->
-            true = ets:insert(?NAMES, {{Scope, Key}, Holder, Metadata, Stamp, Mark}),
+            true = ets:insert(names_for_write(Scope), {Key, Holder, Metadata, Stamp, Mark}),
             [unregistered(Scope, Key, Pid, Why) || Why =/= conflict] ++ [registered(Scope, Key, Holder, Metadata)]
     end.
 
@@ -77,7 +77,9 @@ clear(Scope) -> end_scope(Scope, []).
 
 -spec own() -> [tuple()].
 own() ->
-    ets:select(?NAMES, [{{{'$1', '$2'}, '$3', '$4', '$5', own}, [], [{{put, '$1', name, '$2', '$3', '$4', '$5'}}]}])
+    [{put, Scope, name, Key, Pid, Metadata, Stamp}
+     || Scope <- remora_scope_tables:scopes(?NAMES),
+        {Key, Pid, Metadata, Stamp, _} <- select_names(Scope, [{'=:=', '$9', own}], '$_')]
         ++ ets:select(?MEMBERS, [{{{'$1', '_', '$2', '$3'}, '$4', '$5', own}, [], [{{put, '$1', member, '$2', '$3', '$4', '$5'}}]}]).
 
 %% ---- The stream -----------------------------------------------------------------------------------------------------
@@ -119,7 +121,7 @@ change(_Other, _) -> no.
 
 %% @doc Is it an entry that a stream before this one had said?
 -spec is_said_again(term(), Mark :: pos_integer()) -> boolean().
-is_said_again({entered, Scope, name, Key, _, _, _}, Mark) -> is_old(ets:lookup(?NAMES, {Scope, Key}), Mark);
+is_said_again({entered, Scope, name, Key, _, _, _}, Mark) -> is_old(lookup_name(Scope, Key), Mark);
 is_said_again({entered, Scope, member, Group, Pid, _, _}, Mark) -> is_old(ets:lookup(?MEMBERS, member_id(Scope, Group, Pid)), Mark);
 is_said_again(_, _) -> false.
 
@@ -127,7 +129,9 @@ is_old([Row], Mark) -> element(tuple_size(Row), Row) < Mark;
 is_old([], _) -> false.
 
 -spec is_empty() -> boolean().
-is_empty() -> ets:info(?NAMES, size) + ets:info(?MEMBERS, size) =:= 0.
+is_empty() ->
+    Names = [remora_scope_tables:count(?NAMES, Scope) || Scope <- remora_scope_tables:scopes(?NAMES)],
+    lists:sum(Names) + ets:info(?MEMBERS, size) =:= 0.
 
 %% @doc What no stream has said since that one began: gone while nobody looked.
 -spec sweep(Mark :: pos_integer()) -> [term()].
@@ -135,13 +139,13 @@ sweep(Mark) ->
     _ = ets:select_delete(?NATIVE, [{{Key, '$1'}, [{'<', '$1', Mark}], [true]} || Key <- [{unreachable, '_', '_'}, {scope, '_'}]]),
     Guards = [{'<', '$9', Mark}],
     Lost = [lose_member(Scope, Group, Pid) || {Scope, Group, Pid} <- find_members(Guards)],
-    drop_names(Guards, gone) ++ lists:append(Lost).
+    lists:append([drop_names(Scope, Guards) || Scope <- remora_scope_tables:scopes(?NAMES)] ++ Lost).
 
 %% @doc The same for the nodes whose entries the companion has all reported.
 -spec sweep(atom(), [node()], Mark :: pos_integer()) -> [term()].
 sweep(Scope, Nodes, Mark) ->
     [ets:delete_object(?NATIVE, Row) || Node <- Nodes, Row <- ets:lookup(?NATIVE, {unreachable, Scope, Node}), is_old([Row], Mark)],
-    drop_all([{'<', '$9', Mark}, {'=:=', '$1', {const, Scope}}, {is_map_key, {node, '$3'}, {const, maps:from_keys(Nodes, [])}}], gone).
+    drop_all(Scope, [{'<', '$9', Mark}, {is_map_key, {node, '$3'}, {const, maps:from_keys(Nodes, [])}}]).
 
 %% ---- Kept members ---------------------------------------------------------------------------------------------------
 
@@ -187,13 +191,14 @@ count_rows() -> ets:info(?MEMBERS, size).
 %% ---- Rows -----------------------------------------------------------------------------------------------------------
 
 put_entry(Scope, name, Key, Pid, Metadata, Stamp, Mark) ->
-    Row = {{Scope, Key}, Pid, Metadata, Stamp, Mark},
-    case ets:insert_new(?NAMES, Row) orelse ets:lookup(?NAMES, {Scope, Key}) of
+    Names = names_for_write(Scope),
+    Row = {Key, Pid, Metadata, Stamp, Mark},
+    case ets:insert_new(Names, Row) orelse ets:lookup(Names, Key) of
         true -> [registered(Scope, Key, Pid, Metadata)];
-        [{_, _, _, _, own}] when Mark =/= own -> hide(Row), [];
+        [{_, _, _, _, own}] when Mark =/= own -> hide(Scope, Row), [];
         [{_, Holder, Before, _, BeforeMark} = Replaced] ->
-            Mark =:= own andalso BeforeMark =/= own andalso hide(Replaced),
-            true = ets:insert(?NAMES, Row),
+            Mark =:= own andalso BeforeMark =/= own andalso hide(Scope, Replaced),
+            true = ets:insert(Names, Row),
             [registered(Scope, Key, Pid, Metadata) || {Holder, Before} =/= {Pid, Metadata}]
     end;
 put_entry(Scope, member, Group, Pid, Metadata, Stamp, Mark) ->
@@ -223,7 +228,7 @@ replace_member({Id, _, _, _} = Row) ->
 member_news(Scope, {_, Group, _, _} = ForSubscribers, ForWatchers) ->
     [{native, Scope, {group, Group, ForWatchers}, ForSubscribers}].
 
-hide({{Scope, Key}, _, _, _, _} = Row) -> ets:insert(?NATIVE, setelement(1, Row, {hidden, Scope, Key})).
+hide(Scope, {Key, _, _, _, _} = Row) -> ets:insert(?NATIVE, setelement(1, Row, {hidden, Scope, Key})).
 
 drop_foreign_name(Scope, Key, Why) ->
     case entry(Scope, name, Key, any) of
@@ -233,7 +238,7 @@ drop_foreign_name(Scope, Key, Why) ->
     end.
 
 drop_name(Scope, Key, Pid, Why) ->
-    true = ets:delete(?NAMES, {Scope, Key}),
+    true = ets:delete(names_for_write(Scope), Key),
     [unregistered(Scope, Key, Pid, Why)].
 
 drop_member(Scope, Group, Pid, Why) ->
@@ -255,18 +260,33 @@ forget_pids(Scope, Group) ->
 end_scope(Scope, Guards) ->
     true = ets:delete(?NATIVE, {scope, Scope}),
     true = ets:match_delete(?NATIVE, {{unreachable, Scope, '_'}, '_'}),
-    drop_all([{'=:=', '$1', {const, Scope}} | Guards], gone).
+    News = drop_all(Scope, Guards),
+    ok = remora_scope_tables:delete_if_empty(?NAMES, Scope),
+    News.
 
-%% The guards see the scope as $1, the process as $3 and the mark as $9.
-drop_all(Guards, Why) ->
-    Dropped = [drop_member(Scope, Group, Pid, Why) || {Scope, Group, Pid} <- find_members(Guards)],
-    drop_names(Guards, Why) ++ lists:append(Dropped).
+%% The guards see the process as $3 and the mark as $9.
+-spec drop_all(atom(), Guards :: [tuple()]) -> [term()].
+drop_all(Scope, Guards) ->
+    Members = find_members([{'=:=', '$1', {const, Scope}} | Guards]),
+    Dropped = [drop_member(Scope, Group, Pid, gone) || {_, Group, Pid} <- Members],
+    drop_names(Scope, Guards) ++ lists:append(Dropped).
 
--spec drop_names(Guards :: [tuple()], Why :: atom()) -> [term()].
-drop_names(Guards, Why) ->
-    _ = ets:select_delete(?NATIVE, [{{{hidden, '$1', '_'}, '$3', '_', '_', '$9'}, Guards, [true]}]),
-    Names = ets:select(?NAMES, [{{{'$1', '$2'}, '$3', '_', '_', '$9'}, Guards, [{{'$1', '$2', '$3'}}]}]),
-    lists:append([drop_name(Scope, Key, Pid, Why) || {Scope, Key, Pid} <- Names]).
+-spec drop_names(atom(), Guards :: [tuple()]) -> [term()].
+drop_names(Scope, Guards) ->
+    Hidden = {{hidden, '$1', '_'}, '$3', '_', '_', '$9'},
+    _ = ets:select_delete(?NATIVE, [{Hidden, [{'=:=', '$1', {const, Scope}} | Guards], [true]}]),
+    Names = select_names(Scope, Guards, {{'$2', '$3'}}),
+    lists:append([drop_name(Scope, Key, Pid, gone) || {Key, Pid} <- Names]).
+
+-spec lookup_name(atom(), Key :: term()) -> [tuple()].
+lookup_name(Scope, Key) -> remora_scope_tables:lookup(?NAMES, Scope, Key).
+
+-spec select_names(atom(), Guards :: [tuple()], Result :: term()) -> [term()].
+select_names(Scope, Guards, Result) ->
+    remora_scope_tables:select(?NAMES, Scope, [{{'$2', '$3', '$4', '$5', '$9'}, Guards, [Result]}]).
+
+-spec names_for_write(atom()) -> ets:table().
+names_for_write(Scope) -> remora_scope_tables:for_write(?NAMES, Scope).
 
 -spec find_members(Guards :: [tuple()]) -> [member()].
 find_members(Guards) ->
@@ -282,14 +302,14 @@ member_id(Scope, Group, Pid) -> {Scope, erlang:phash2(Group), Group, Pid}.
 
 -spec find(atom(), Key :: term()) -> {ok, pid(), Metadata :: term()} | none.
 find(Scope, Key) ->
-    case ets:lookup(?NAMES, {Scope, Key}) of
+    case lookup_name(Scope, Key) of
         [{_, Pid, Metadata, _, _}] -> {ok, Pid, Metadata};
         [] -> none
     end.
 
 -spec find_stamped(atom(), Key :: term()) -> {ok, pid(), Metadata :: term(), stamp()} | none.
 find_stamped(Scope, Key) ->
-    case ets:lookup(?NAMES, {Scope, Key}) of
+    case lookup_name(Scope, Key) of
         [{_, Pid, Metadata, Stamp, _}] when Stamp >= ?TOKENS -> {ok, Pid, Metadata, {token, Stamp - ?TOKENS}};
         [{_, Pid, Metadata, Stamp, _}] -> {ok, Pid, Metadata, {time, Stamp}};
         [] -> none
@@ -297,14 +317,11 @@ find_stamped(Scope, Key) ->
 
 %% @doc Names that processes of this VM have by a token.
 -spec own_fenced(atom()) -> [{Key :: term(), pid()}].
-own_fenced(Scope) ->
-    Pattern = {{Scope, '$1'}, '$2', '_', '$3', own},
-    ets:select(?NAMES, [{Pattern, [{'>=', '$3', ?TOKENS}], [{{'$1', '$2'}}]}]).
+own_fenced(Scope) -> select_names(Scope, [{'=:=', '$9', own}, {'>=', '$5', ?TOKENS}], {{'$2', '$3'}}).
 
 %% @doc Those whose keys are binaries that begin so.
 -spec names(atom(), Prefix :: binary()) -> [{Key :: binary(), pid(), Metadata :: term()}].
-names(Scope, Prefix) ->
-    ets:select(?NAMES, [{{{Scope, '$1'}, '$2', '$3', '_', '_'}, begins('$1', Prefix), [{{'$1', '$2', '$3'}}]}]).
+names(Scope, Prefix) -> select_names(Scope, begins('$2', Prefix), {{'$2', '$3', '$4'}}).
 
 -spec groups(atom(), Prefix :: binary()) -> [Group :: binary()].
 groups(Scope, Prefix) ->
@@ -315,7 +332,7 @@ begins(Key, Prefix) -> [{is_binary, Key}, {'=:=', {binary_part, Key, 0, byte_siz
 
 -spec count(atom()) -> {Names :: non_neg_integer(), Memberships :: non_neg_integer()}.
 count(Scope) ->
-    {ets:select_count(?NAMES, [{{{Scope, '_'}, '_', '_', '_', '_'}, [], [true]}]),
+    {remora_scope_tables:count(?NAMES, Scope),
      ets:select_count(?MEMBERS, [{{{Scope, '_', '_', '_'}, '_', '_', '$9'}, [?IS_LISTED], [true]}])}.
 
 -spec count_members(atom(), Group :: term()) -> non_neg_integer().

@@ -9,6 +9,7 @@
 %%%                     {abstains, Text}
 %%%                     {{led, Name}, Node, Token}            a named election, as its leader tells everybody
 %%%                     {{held, Name, Pid}, Token}            by a process of an application at this node
+%%%                     {{holders, Name}, [Pid]}              the processes of those rows
 %%%                     and the rows of remora_node_rows and remora_unheard
 %%%
 %%% Names of nodes are text here: they come from the network, and no atom is made of them.
@@ -20,7 +21,7 @@
 -module(remora_services).
 
 -export([change/2, difference/4, gone/2, seen/1, unseen_is_over/2]).
--export([is_drained/0, set_drained/1]).
+-export([is_drained/0, set_drained/1, holders/1]).
 -export([is_dead/2, member_map/1, member/2, metadata/2, is_draining/1, greatest/1, all_have/2]).
 
 -export_type([tables/0, key/0]).
@@ -90,8 +91,10 @@ change({led, Name, Node, Token}, {_, Services, _}) when is_binary(Name), is_bina
 change({unled, Name}, {_, Services, _}) when is_binary(Name) ->
     [{named, Name, {unled, Name}} || was_there({led, Name}, Services)];
 change({held, Name, Pid, Token}, {_, Services, _}) when is_binary(Name), is_pid(Pid), is_integer(Token) ->
+    true = set_holders(Name, [Pid | lists:delete(Pid, holders(Name, Services))], Services),
     [{named, Name, {held, Name, Pid, Token}} || is_other({{held, Name, Pid}, Token}, Services)];
 change({unheld, Name, Pid}, {_, Services, _}) when is_binary(Name), is_pid(Pid) ->
+    true = set_holders(Name, lists:delete(Pid, holders(Name, Services)), Services),
     [{named, Name, {unheld, Name, Pid}} || was_there({held, Name, Pid}, Services)];
 change({asked_back, Name, Pid}, _) when is_binary(Name), is_pid(Pid) -> [{named, Name, {asked_back, Name, Pid}}];
 change({draining, Is}, _) when is_boolean(Is) -> set_drained(Is), [];
@@ -108,6 +111,18 @@ is_drained() -> ets:member(remora_services, drained).
 -spec set_drained(boolean()) -> true.
 set_drained(true) -> ets:insert(remora_services, {drained});
 set_drained(false) -> ets:delete(remora_services, drained).
+
+%% @doc The processes of this VM that hold a named election.
+-spec holders(Name :: binary()) -> [pid()].
+holders(Name) ->
+    [Pid || Pid <- holders(Name, remora_services), ets:member(remora_services, {held, Name, Pid})].
+
+-spec holders(Name :: binary(), ets:table()) -> [pid()].
+holders(Name, Services) -> [Pid || {_, Pids} <- ets:lookup(Services, {holders, Name}), Pid <- Pids].
+
+-spec set_holders(Name :: binary(), [pid()], ets:table()) -> true.
+set_holders(Name, [], Services) -> ets:delete(Services, {holders, Name});
+set_holders(Name, Pids, Services) -> ets:insert(Services, {{holders, Name}, Pids}).
 
 started(Service, Services) -> [{Service, started} || ets:insert_new(Services, {Service})].
 

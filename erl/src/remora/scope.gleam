@@ -552,7 +552,7 @@ pub fn lookup(
 }
 
 /// The names whose keys are text, or other binaries, that begin with it. It
-/// goes through all names of this VM's table: a million take some tenths of a
+/// goes through all names of the scope: a million take some tenths of a
 /// second. What the scope's codecs do not read is left out.
 ///
 /// ```gleam
@@ -582,7 +582,8 @@ pub fn names(
   })
 }
 
-/// Counts the names and memberships of all nodes. It scans the whole scope.
+/// Counts the names and memberships of all nodes. It scans the memberships of
+/// the scope.
 ///
 /// ```gleam
 /// import gleam/erlang/process

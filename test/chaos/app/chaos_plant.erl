@@ -5,7 +5,9 @@
 -export([crashed_call/0, late_call/0, second_grant/0, falling_fence/0, second_singleton/1]).
 
 %% The entry goes straight into this VM's mirror, so no event announces it and no other VM has it.
-dead_entry() -> ets:insert(remora_scope_names, {{arbitrated, <<"dead">>}, spawn(fun() -> ok end), 0, 1, 1_000}).
+dead_entry() ->
+    Table = remora_scope_tables:for_write(remora_scope_names, arbitrated),
+    ets:insert(Table, {<<"dead">>, spawn(fun() -> ok end), 0, 1, 1_000}).
 
 lost_entry() -> register_then_hide(unregister, arbitrated, <<"lost">>).
 
