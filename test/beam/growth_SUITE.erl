@@ -16,6 +16,7 @@ groups() ->
              other_prefixes_do_not_count, prefixes_match_in_the_order_of_subscription,
              exits_skip_the_mailbox_of_the_store, exits_in_a_row_share_an_event,
              announced_members_skip_the_mailbox_of_the_feed,
+             waiting_writers_resume_in_turn, local_members_copy_no_others,
              other_scopes_do_not_count, other_elections_do_not_count,
              tables_of_scopes_outlive_the_store_and_end_with_the_scope],
     [{Group, [], Cases} || {group, Group} <- all()].
@@ -230,6 +231,30 @@ announced_members_skip_the_mailbox_of_the_feed(Config) ->
                      [receive {remora_groups, Ref, Event} -> Event after ?WAIT -> none end || _ <- [1, 2]])
     end).
 
+%% The log has room for ten writes, and each acknowledgement frees one batch.
+waiting_writers_resume_in_turn(Config) ->
+    in_vm(Config, visible, fun() ->
+        Limits = maps:merge(remora_replication_log:limits(), #{backlog => 10, batch => 5}),
+        {[], New} = remora_replication_log:new([], Limits),
+        Cost = fun(Size) ->
+                   Numbers = lists:seq(1, Size),
+                   Joins = [{write, {N, {join, pg, N, [self()]}, infinity}} || N <- Numbers],
+                   Play = fun() -> Numbers = play_log([{connected, self(), true}, live | Joins], [], New) end,
+                   reductions(self(), Play) div Size
+               end,
+        assert_flat(Cost, 200)
+    end).
+
+%% Returns the callers that are answered. The companion answers when nothing else is left to do.
+play_log([Event | Events], Later, Before) ->
+    {Effects, Log} = remora_replication_log:handle(Event, 0, fun remora_rows:read/1, Before),
+    Due = [ship || ship <- Effects] ++ [gathered || gather <- Effects]
+        ++ [{answer, Id, []} || {send, Calls} <- Effects, {Id, _} <- Calls],
+    [From || {reply, From, _} <- Effects]
+        ++ play_log([Again || {again, Again} <- Effects] ++ Events, Later ++ Due, Log);
+play_log([], [Event | Later], Log) -> play_log([Event], Later, Log);
+play_log([], [], _Log) -> [].
+
 %% Returns the reductions in which the server handles the messages that Fill causes.
 catch_up(Server, Fill) ->
     true = erlang:suspend_process(Server),
@@ -260,6 +285,24 @@ other_scopes_do_not_count(Config) ->
         assert_flat_reads(Grow, 1_000, [fun() -> {ok, #{names := 1}} = remora_scope:count(small) end,
                                         fun() -> {ok, [_]} = remora_scope:names(small, <<>>) end,
                                         fun() -> {ok, [group]} = remora_groups:groups(small) end])
+    end).
+
+%% The caller is killed if its heap grows to the size of the other members' metadata.
+local_members_copy_no_others(Config) ->
+    in_vm(Config, visible, fun() ->
+        Remote = fun(N) -> binary_to_term(<<131, 88, 119, 6, "gone@h", N:32, 0:32, 1:32>>) end,
+        [remora_scopes:change({entered, ?SCOPE, member, group, Remote(N), lists:seq(1, 100), 1}, 1)
+         || N <- lists:seq(1, 2_000)],
+        Member = self(),
+        ok = remora_scope:join(?SCOPE, group, Member, metadata),
+        Read = fun() ->
+                   Members = remora_scope:local_members(?SCOPE, group),
+                   Sent = remora_scope:broadcast_local(?SCOPE, group, news),
+                   true = garbage_collect(),
+                   {Members, Sent}
+               end,
+        ?assertEqual({{ok, [{Member, metadata}]}, {ok, 1}},
+                     run_in(spawn_opt(fun serve/0, [{max_heap_size, 40_000}]), Read))
     end).
 
 %% The rows are written as the companion's stream would write them.

@@ -287,11 +287,7 @@ groups(_, _) -> {error, badarg}.
 
 %% @doc Those of this VM.
 -spec local_members(scope(), key()) -> {ok, [{pid(), metadata()}]} | {error, not_running | {no_scope, scope()}}.
-local_members(Scope, Group) ->
-    case members(Scope, Group) of
-        {ok, All} -> {ok, [Member || {Pid, _} = Member <- All, node(Pid) =:= node()]};
-        {error, _} = Error -> Error
-    end.
+local_members(Scope, Group) -> listed(Scope, fun() -> remora_scopes:local_members(Scope, Group) end).
 
 %% @equiv broadcast(Scope, Group, Message, #{})
 -spec broadcast(scope(), key(), term()) ->
@@ -313,10 +309,8 @@ broadcast(Scope, Group, Message, Options) ->
 -spec broadcast_local(scope(), key(), term()) ->
     {ok, Count :: non_neg_integer()} | {error, not_running | {no_scope, scope()} | remora_messaging:too_large()}.
 broadcast_local(Scope, Group, Message) ->
-    remora_broadcast:send({scope, Scope, Group}, pids(local_members(Scope, Group)), Message, #{}).
-
-pids({ok, Members}) -> {ok, [Pid || {Pid, _} <- Members]};
-pids({error, _} = Error) -> Error.
+    Members = listed(Scope, fun() -> remora_scopes:local_pids(Scope, Group) end),
+    remora_broadcast:send({scope, Scope, Group}, Members, Message, #{}).
 
 %% @equiv multi_call(Scope, Group, Request, CallTimeout)
 -spec multi_call(scope(), key(), term()) ->

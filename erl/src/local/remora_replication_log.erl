@@ -37,7 +37,7 @@
                | {resume, #request{}}
                | {timed_out, write()}
                | {ended, [pid()]}
-               | ship | gathered | tick
+               | ship | gathered | tick | admit
                | {hidden, boolean()}
                | {connected, Supervisor :: pid(), SharesGlobal :: boolean()} | live | disconnected
                | {answer, call_id(), Answer :: term()}
@@ -108,8 +108,9 @@
     last_in_vm = 0 :: non_neg_integer(),
     %% The registrations of each global name that are in flight, to the companion or in this VM.
     registering = #{} :: #{term() => [{pid(), remora_time:deadline()}]},
-    %% The requests that wait, by what they wait for, newest first.
-    parked = #{} :: #{backlog | companion | stop | name() => [#request{}]},
+    %% The requests that wait, by what they wait for. `room' is room in the log, and `backlog' room among the
+    %% calls or in the queue of this VM's `pg'.
+    parked = #{} :: #{room | backlog | companion | stop | name() => queue:queue(#request{})},
     %% The effects of the current event, newest first.
     effects = [] :: [effect()]
 }).
@@ -156,10 +157,19 @@ on(gathered, _Read, Log) -> ship(Log#log{gathering = false});
 on({answer, {part, _}, Refusals}, _Read, Log) -> undo(Refusals, Log);
 on({answer, {batch, Last}, Refusals}, Read, #log{batches = Batches} = Log) ->
     Acked = replay_more(Read, undo(Refusals, Log#log{acked = Last, batches = Batches - 1})),
-    wake(backlog, case Acked of
-                      #log{seq = Last} -> emit({backlog, false}, Acked);
-                      _ -> ship(Acked)
-                  end);
+    Shipped = case Acked of
+                  #log{seq = Last} -> emit({backlog, false}, Acked);
+                  _ -> ship(Acked)
+              end,
+    wake(backlog, admit_next(Shipped));
+%% Writers resume one at a time, so that those who find no room are not decided again.
+on(admit, _Read, #log{parked = #{room := Waiting} = Parked, seq = Seq, acked = Acked, backlog_max = Max} = Log)
+  when Seq - Acked < Max ->
+    case queue:out(Waiting) of
+        {{value, First}, Others} -> admit_next(resume([First], Log#log{parked = Parked#{room := Others}}));
+        {empty, _} -> Log#log{parked = maps:remove(room, Parked)}
+    end;
+on(admit, _Read, Log) -> Log;
 on({answer, Seq, Answer}, Read, #log{calls = Calls} = Log) ->
     case maps:take(Seq, Calls) of
         {Call, Others} -> answered(Call, Answer, Read, Log#log{calls = Others});
@@ -285,9 +295,9 @@ decide(#request{write = Write} = Request, Read, #log{entries = Entries, claims =
     case remora_local_entries:decide(Write, map_size(Claims), Read, Entries) of
         {answer, Answer} -> answer_or_withdraw(Request, Answer, Log);
         {commit, Changes} ->
-            case backlog(Write, Read, Log) < Log#log.backlog_max of
-                true -> reply(Request, ok, commit(Changes, Log));
-                false -> park(backlog, Request, Log)
+            case backlog(Write, Read, Log) of
+                {_, Length} when Length < Log#log.backlog_max -> reply(Request, ok, commit(Changes, Log));
+                {Cause, _} -> park(Cause, Request, Log)
             end;
         {needs_consent, #name_write{}} -> write_name(Request, Read, Log);
         {needs_consent, Decided} when Link =:= up ->
@@ -297,8 +307,8 @@ decide(#request{write = Write} = Request, Read, #log{entries = Entries, claims =
 
 backlog(Write, Read, #log{seq = Seq, acked = Acked} = Log) ->
     case is_for_vm_pg(Write, Log) of
-        true -> Read(pg_backlog);
-        false -> Seq - Acked
+        true -> {backlog, Read(pg_backlog)};
+        false -> {room, Seq - Acked}
     end.
 
 is_for_vm_pg(_WriteOrChange, #log{is_hidden = false}) -> false;
@@ -385,13 +395,17 @@ reply(#request{from = From, write = Write}, Answer, Log) ->
 release(Name, #log{claims = Claims} = Log) -> wake(Name, Log#log{claims = maps:remove(Name, Claims)}).
 
 park(Cause, Request, #log{parked = Parked} = Log) ->
-    Log#log{parked = Parked#{Cause => [Request | maps:get(Cause, Parked, [])]}}.
+    Log#log{parked = Parked#{Cause => queue:in(Request, maps:get(Cause, Parked, queue:new()))}}.
 
 wake(Cause, #log{parked = Parked} = Log) ->
     case maps:take(Cause, Parked) of
-        {Requests, Others} -> resume(lists:reverse(Requests), Log#log{parked = Others});
+        {Requests, Others} -> resume(queue:to_list(Requests), Log#log{parked = Others});
         error -> Log
     end.
+
+-spec admit_next(log()) -> log().
+admit_next(#log{parked = #{room := _}} = Log) -> emit({again, admit}, Log);
+admit_next(Log) -> Log.
 
 wake_all(#log{parked = Parked} = Log) -> lists:foldl(fun wake/2, Log, maps:keys(Parked)).
 

@@ -25,6 +25,7 @@
 -export([kept/0, forget_kept/1, count_rows/0, kept_nodes/0, set_kept_nodes/1]).
 %% readers, in the caller
 -export([find/2, find_stamped/2, own_fenced/1, names/2, groups/2, count/1, members/2, member_pids/2, count_members/2, is_started/1, started/0, is_reachable/2]).
+-export([local_members/2, local_pids/2]).
 
 -export_type([stamp/0, member/0]).
 
@@ -42,6 +43,7 @@
 -define(MEMBERS, remora_scope_members).
 -define(NATIVE, remora_native).
 -define(IS_LISTED, {'=/=', '$9', kept}).
+-define(IS_OWN, {'=:=', '$9', own}).
 
 %% ---- This VM's entries ----------------------------------------------------------------------------------------------
 
@@ -79,7 +81,7 @@ clear(Scope) -> end_scope(Scope, []).
 own() ->
     [{put, Scope, name, Key, Pid, Metadata, Stamp}
      || Scope <- remora_scope_tables:scopes(?NAMES),
-        {Key, Pid, Metadata, Stamp, _} <- select_names(Scope, [{'=:=', '$9', own}], '$_')]
+        {Key, Pid, Metadata, Stamp, _} <- select_names(Scope, [?IS_OWN], '$_')]
         ++ ets:select(?MEMBERS, [{{{'$1', '_', '$2', '$3'}, '$4', '$5', own}, [], [{{put, '$1', member, '$2', '$3', '$4', '$5'}}]}]).
 
 %% ---- The stream -----------------------------------------------------------------------------------------------------
@@ -317,7 +319,7 @@ find_stamped(Scope, Key) ->
 
 %% @doc Names that processes of this VM have by a token.
 -spec own_fenced(atom()) -> [{Key :: term(), pid()}].
-own_fenced(Scope) -> select_names(Scope, [{'=:=', '$9', own}, {'>=', '$5', ?TOKENS}], {{'$2', '$3'}}).
+own_fenced(Scope) -> select_names(Scope, [?IS_OWN, {'>=', '$5', ?TOKENS}], {{'$2', '$3'}}).
 
 %% @doc Those whose keys are binaries that begin so.
 -spec names(atom(), Prefix :: binary()) -> [{Key :: binary(), pid(), Metadata :: term()}].
@@ -342,6 +344,12 @@ count_members(Scope, Group) ->
 
 -spec members(atom(), Group :: term()) -> [{pid(), Metadata :: term()}].
 members(Scope, Group) -> select_members(Scope, Group, [?IS_LISTED], {{'$2', '$3'}}).
+
+-spec local_members(atom(), Group :: term()) -> [{pid(), Metadata :: term()}].
+local_members(Scope, Group) -> select_members(Scope, Group, [?IS_OWN], {{'$2', '$3'}}).
+
+-spec local_pids(atom(), Group :: term()) -> [pid()].
+local_pids(Scope, Group) -> select_members(Scope, Group, [?IS_OWN], '$2').
 
 %% @doc Returns the receivers of a broadcast, which include the kept members.
 %% Readers cache the list of a large group in a row that each change deletes. A list is valid
