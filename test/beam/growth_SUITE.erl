@@ -16,6 +16,7 @@ groups() ->
              other_prefixes_do_not_count, prefixes_match_in_the_order_of_subscription,
              exits_skip_the_mailbox_of_the_store, exits_in_a_row_share_an_event,
              announced_members_skip_the_mailbox_of_the_feed,
+             waiting_joins_share_a_call_of_pg,
              waiting_writers_resume_in_turn, local_members_copy_no_others,
              other_scopes_do_not_count, other_elections_do_not_count,
              tables_of_scopes_outlive_the_store_and_end_with_the_scope],
@@ -229,6 +230,26 @@ announced_members_skip_the_mailbox_of_the_feed(Config) ->
         [ok = pg:Change(group, self()) || Change <- [join, leave]],
         ?assertEqual([{Change, group, [self()]} || Change <- [join, leave]],
                      [receive {remora_groups, Ref, Event} -> Event after ?WAIT -> none end || _ <- [1, 2]])
+    end).
+
+%% The first join of a scope is alone, and other groups and leaves end a run of joins.
+waiting_joins_share_a_call_of_pg(Config) ->
+    in_vm(Config, hidden, fun() ->
+        [A, B, C, D, Dead] = [spawn(fun serve/0) || _ <- lists:seq(1, 5)],
+        kill(Dead),
+        Changes = [{join, 1, [A]}, {join, 1, [B, C]}, {join, 1, [A]}, {join, 1.0, [D]}, {leave, 1, [B]},
+                   {join, 1, [Dead]}, {join, 1, [D]}],
+        {Ref, _} = pg:monitor_scope(pg),
+        Test = self(),
+        Submit = fun({Number, {Change, Group, Pids}}) ->
+                     remora_pg:change({Change, pg, Group, Pids}),
+                     remora_pg:reply(fun() -> Test ! Number, ok end)
+                 end,
+        _ = catch_up(whereis(remora_pg), fun() -> lists:foreach(Submit, lists:enumerate(Changes)) end),
+        await(fun() -> pg:get_members(1) =:= [D, A, C, A] end),
+        ?assertEqual([{Ref, join, 1, [A]}, 1, {Ref, join, 1, [A, B, C]}, 2, 3, {Ref, join, 1.0, [D]}, 4,
+                      {Ref, leave, 1, [B]}, 5, {Ref, join, 1, [D, Dead]}, 6, 7],
+                     take_messages() -- [{Ref, leave, 1, [Dead]}])
     end).
 
 %% The log has room for ten writes, and each acknowledgement frees one batch.

@@ -7,6 +7,9 @@
 %%%   {{Scope, Group, Pid}, Count}   a membership that remora has joined
 %%%   {{started, Scope}, Pid}        a scope that remora has started
 %%%   {in_use}                       the memberships of this VM belong here, because its companion is hidden
+%%%
+%%% `pg' copies a whole group at each join, on every node. So the joins of one group that are next in
+%%% the mailbox share a call.
 %%% @private
 -module(remora_pg).
 -behaviour(gen_server).
@@ -22,6 +25,21 @@
 -type reply() :: fun(() -> ok).
 -type monitors() :: #{Scope :: atom() => reference()}.
 
+-record(joins, {
+    scope :: atom(),
+    group :: term(),
+    %% Both lists have the newest first, as a group of `pg' has.
+    pids :: [pid()],
+    replies = [] :: [reply()],
+    count :: non_neg_integer()
+}).
+-record(state, {
+    monitors = #{} :: monitors(),
+    %% They are carried out before any other message, or when the mailbox is empty.
+    joins = none :: #joins{} | none
+}).
+
+-define(MERGED_MAX, 1_000).
 -define(RESTART_MS, 1_000). % The supervisor of the application's own scope gets the first chance to restart it.
 -define(STOP_MS, 2_000).
 
@@ -159,46 +177,73 @@ stop_if_unused(Pid) ->
 
 %% ---- The process ----------------------------------------------------------------------------------------------------
 
--spec init(Start) -> {ok, monitors(), {continue, Start}} when Start :: {[atom()], [membership()]}.
-init(Start) -> {ok, #{}, {continue, Start}}.
+-spec init(Start) -> {ok, #state{}, {continue, Start}} when Start :: {[atom()], [membership()]}.
+init(Start) -> {ok, #state{}, {continue, Start}}.
 
--spec handle_continue({[atom()], [membership()]}, monitors()) -> {noreply, monitors()}.
-handle_continue({Scopes, Memberships}, Monitors) ->
+-spec handle_continue({[atom()], [membership()]}, #state{}) -> {noreply, #state{}}.
+handle_continue({Scopes, Memberships}, State) ->
     Own = maps:from_list([{{Scope, Group}, Pids} || {Scope, Group, Pids} <- Memberships]),
     leave_all(maps:map(fun(Key, Pids) -> Pids -- maps:get(Key, Own, []) end, by_group(ets:tab2list(?MODULE)))),
     true = ets:match_delete(?MODULE, {{'_', '_', '_'}, '_'}),
     lists:foreach(fun({Scope, Group, Pids}) -> count(Scope, Group, Pids, 1) end, Memberships),
-    {noreply, lists:foldl(fun restore/2, Monitors, lists:usort(Scopes ++ [Scope || {Scope, _, _} <- Memberships]))}.
+    Used = lists:usort(Scopes ++ [Scope || {Scope, _, _} <- Memberships]),
+    {noreply, State#state{monitors = lists:foldl(fun restore/2, #{}, Used)}}.
 
--spec handle_call(term(), gen_server:from(), monitors()) -> {reply, term(), monitors()}.
-handle_call(_Other, _From, Monitors) -> {reply, {error, unknown_request}, Monitors}.
+-spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}}.
+handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, finish_joins(State)}.
+
+%% restore/2 keeps no order, so the first join of a scope is carried out alone.
+-spec handle_cast(change() | {reply, reply()}, #state{}) -> {noreply, #state{}} | {noreply, #state{}, 0}.
+handle_cast({join, Scope, Group, Pids}, #state{joins = #joins{scope = Scope, group = Group} = Joins} = State)
+  when Joins#joins.count + length(Pids) =< ?MERGED_MAX, is_map_key(Scope, State#state.monitors) ->
+    Merged = Joins#joins{pids = Pids ++ Joins#joins.pids, count = Joins#joins.count + length(Pids)},
+    {noreply, State#state{joins = Merged}, 0};
+handle_cast({join, Scope, Group, Pids}, State) ->
+    Joins = #joins{scope = Scope, group = Group, pids = Pids, count = length(Pids)},
+    {noreply, (finish_joins(State))#state{joins = Joins}, 0};
+handle_cast({reply, Reply}, #state{joins = #joins{replies = Replies} = Joins} = State) ->
+    {noreply, State#state{joins = Joins#joins{replies = [Reply | Replies]}}, 0};
+handle_cast({reply, Reply}, State) ->
+    ok = Reply(),
+    {noreply, State};
+handle_cast(Change, Before) ->
+    #state{monitors = Monitors} = State = finish_joins(Before),
+    {noreply, State#state{monitors = carry_out(Change, Monitors)}}.
+
+-spec handle_info(term(), #state{}) -> {noreply, #state{}}.
+handle_info(Message, #state{joins = #joins{}} = State) -> handle_info(Message, finish_joins(State));
+handle_info({'DOWN', Monitor, process, {Scope, _}, _}, #state{monitors = Monitors} = State)
+  when map_get(Scope, Monitors) =:= Monitor ->
+    {noreply, State#state{monitors = restore(Scope, Monitors)}};
+handle_info(_Other, State) -> {noreply, State}.
+
+-spec finish_joins(#state{}) -> #state{}.
+finish_joins(#state{joins = none} = State) ->
+    State;
+finish_joins(#state{joins = #joins{scope = Scope, group = Group, pids = Pids, replies = Replies}} = State) ->
+    Monitors = carry_out({join, Scope, Group, Pids}, State#state.monitors),
+    _ = [Reply() || Reply <- lists:reverse(Replies)],
+    #state{monitors = Monitors}.
 
 %% A membership is in the table for all the time that `pg' may have it.
--spec handle_cast(change() | {reply, reply()}, monitors()) -> {noreply, monitors()}.
-handle_cast({start, Scope}, Monitors) when is_map_key(Scope, Monitors) -> {noreply, Monitors};
-handle_cast({start, Scope}, Monitors) -> {noreply, restore(Scope, Monitors)};
-handle_cast({join, Scope, Group, Pids}, Monitors) ->
+-spec carry_out(change(), monitors()) -> monitors().
+carry_out({start, Scope}, Monitors) when is_map_key(Scope, Monitors) -> Monitors;
+carry_out({start, Scope}, Monitors) -> restore(Scope, Monitors);
+carry_out({join, Scope, Group, Pids}, Monitors) ->
     count(Scope, Group, Pids, 1),
     case is_map_key(Scope, Monitors) andalso call_pg(join, Scope, Group, Pids) of
-        ok -> {noreply, Monitors};
-        _NotStartedOrDown -> {noreply, restore(Scope, Monitors)}
+        ok -> Monitors;
+        _NotStartedOrDown -> restore(Scope, Monitors)
     end;
-handle_cast({leave, Scope, Group, Pids}, Monitors) ->
+carry_out({leave, Scope, Group, Pids}, Monitors) ->
     _ = call_pg(leave, Scope, Group, Pids),
     count(Scope, Group, Pids, -1),
-    {noreply, Monitors};
-handle_cast({clear, Scope}, Monitors) ->
+    Monitors;
+carry_out({clear, Scope}, Monitors) ->
     Joined = joined(Scope),
     leave_all(Joined),
     maps:foreach(fun({_, Group}, Pids) -> count(Scope, Group, Pids, -1) end, Joined),
-    {noreply, forget(Scope, Monitors)};
-handle_cast({reply, Reply}, Monitors) ->
-    ok = Reply(),
-    {noreply, Monitors}.
-
--spec handle_info(term(), monitors()) -> {noreply, monitors()}.
-handle_info({'DOWN', _, process, {Scope, _}, _}, Monitors) -> {noreply, restore(Scope, Monitors)};
-handle_info(_Other, Monitors) -> {noreply, Monitors}.
+    forget(Scope, Monitors).
 
 %% Starts the scope if it is missing, and joins the memberships that it lacks.
 restore(Scope, Before) ->

@@ -14,6 +14,8 @@
 -export([members/2, members/3, subscribed/2, own/2, groups/1, own/0, change_own/4, set_own_reported/1]).
 -export([read/2, none_in/1, foreign/2, foreign/1, change_foreign/3, end_scope/1, delete_stage/1]).
 
+-compile({inline, [or_empty/2]}).
+
 -define(TABLE, remora_groups).
 -define(FOREIGN, 2).
 -define(OWN, 3).
@@ -21,7 +23,8 @@
 
 -type key() :: {Scope :: atom(), Group :: term()}.
 -type part() :: [pid()] | remora_pg_journal:journal().
--type row() :: {GroupOrKey :: term(), Foreign :: part(), Own :: part()}.
+-type row_key() :: key() | (Group :: term()).
+-type row() :: {row_key(), Foreign :: part(), Own :: part()}.
 -type position() :: ?FOREIGN | ?OWN.
 
 %% @doc Returns what Read finds, while remora and the scope run.
@@ -116,19 +119,19 @@ delete_stage(Table) ->
     Journals = fun(Position) -> [Part || {_, Part} <- select(?TABLE, Position, {is_tuple, '$2'})] end,
     remora_pg_journal:delete_all_except(Journals(?FOREIGN) ++ Journals(?OWN)).
 
--spec row(ets:table(), key()) -> row().
+-spec row(ets:table(), row_key()) -> row().
 row(?TABLE, {Scope, Group}) -> or_empty(remora_scope_tables:lookup(?TABLE, Scope, Group), Group);
-row(Stage, Key) -> or_empty(ets:lookup(Stage, Key), Key).
+row(Table, Key) -> or_empty(ets:lookup(Table, Key), Key).
 
--spec or_empty([row()], GroupOrKey :: term()) -> row().
-or_empty([Row], _GroupOrKey) -> Row;
-or_empty([], GroupOrKey) -> {GroupOrKey, [], []}.
+-spec or_empty([row()], row_key()) -> row().
+or_empty([Row], _Key) -> Row;
+or_empty([], Key) -> {Key, [], []}.
 
 -spec both(key(), row()) -> {Foreign :: [pid()], Own :: [pid()]}.
 both(Key, {_, Foreign, Own}) ->
     {pids(Foreign, ?TABLE, Key, ?FOREIGN), pids(Own, ?TABLE, Key, ?OWN)}.
 
--spec part(ets:table(), key(), position()) -> [pid()].
+-spec part(ets:table(), row_key(), position()) -> [pid()].
 part(Table, Key, Position) -> pids(element(Position, row(Table, Key)), Table, Key, Position).
 
 %% Returns those that are not empty.
@@ -149,7 +152,7 @@ select(Table, Position, Guard) ->
             ets:select(Stage, MatchSpec)
     end.
 
--spec pids(part(), ets:table(), key(), position()) -> [pid()].
+-spec pids(part(), ets:table(), row_key(), position()) -> [pid()].
 pids(Pids, _Table, _Key, _Position) when is_list(Pids) ->
     Pids;
 pids(Journal, Table, Key, Position) ->
@@ -159,18 +162,24 @@ pids(Journal, Table, Key, Position) ->
     end.
 
 -spec change(ets:table(), key(), position(), [remora_pg_journal:change()]) -> ok.
-change(Table, Key, Position, Changes) ->
+change(?TABLE, {Scope, Group}, Position, Changes) ->
+    change_row(remora_scope_tables:for_write(?TABLE, Scope), Group, Position, Changes);
+change(Stage, Key, Position, Changes) ->
+    change_row(Stage, Key, Position, Changes).
+
+-spec change_row(ets:table(), row_key(), position(), [remora_pg_journal:change()]) -> ok.
+change_row(Table, Key, Position, Changes) ->
     Row = row(Table, Key),
     case element(Position, Row) of
         Pids when is_list(Pids) ->
-            write(Table, Key, setelement(Position, Row, new_part(Changes, Pids)));
+            write(Table, setelement(Position, Row, new_part(Changes, Pids)));
         Journal ->
             case remora_pg_journal:append(Changes, Journal) of
                 {ok, Longer} ->
-                    write(Table, Key, setelement(Position, Row, Longer));
+                    write(Table, setelement(Position, Row, Longer));
                 full ->
                     Part = new_part(Changes, pids(Journal, Table, Key, Position)),
-                    ok = write(Table, Key, setelement(Position, Row, Part)),
+                    ok = write(Table, setelement(Position, Row, Part)),
                     remora_pg_journal:delete(Journal)
             end
     end.
@@ -181,10 +190,6 @@ new_part(Changes, Before) ->
         Pids when length(Pids) =< ?LIST_MAX -> Pids;
         Pids -> remora_pg_journal:new(Pids)
     end.
-
--spec write(ets:table(), key(), row()) -> ok.
-write(?TABLE, {Scope, _}, Row) -> write(remora_scope_tables:for_write(?TABLE, Scope), Row);
-write(Stage, _Key, Row) -> write(Stage, Row).
 
 -spec write(ets:table(), row()) -> ok.
 write(Table, {Key, [], []}) -> true = ets:delete(Table, Key), ok;

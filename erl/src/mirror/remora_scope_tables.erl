@@ -53,27 +53,28 @@ name(Directory, Scope) -> persistent_term:get({Directory, Scope}, none).
 
 -spec for_write(directory(), Scope :: atom()) -> ets:table().
 for_write(Directory, Scope) ->
-    Name = assign_name(Directory, Scope),
-    case ets:whereis(Name) of
-        undefined ->
-            true = ets:insert(Directory, {Scope, Name}),
-            ets:new(Name, [ets:info(Directory, type), public, named_table, {read_concurrency, true},
-                           heir(Directory)]);
-        Table ->
-            Table
+    case name(Directory, Scope) of
+        none ->
+            create(Directory, Scope, new_name(Directory, Scope));
+        Name ->
+            case ets:whereis(Name) of
+                undefined -> create(Directory, Scope, Name);
+                Table -> Table
+            end
     end.
 
 %% The name of a scope may be too long to be part of another atom.
--spec assign_name(directory(), Scope :: atom()) -> atom().
-assign_name(Directory, Scope) ->
-    case name(Directory, Scope) of
-        none ->
-            Name = list_to_atom(lists:concat([Directory, "_", erlang:unique_integer([positive])])),
-            ok = persistent_term:put({Directory, Scope}, Name),
-            Name;
-        Name ->
-            Name
-    end.
+-spec new_name(directory(), Scope :: atom()) -> atom().
+new_name(Directory, Scope) ->
+    Name = list_to_atom(lists:concat([Directory, "_", erlang:unique_integer([positive])])),
+    ok = persistent_term:put({Directory, Scope}, Name),
+    Name.
+
+-spec create(directory(), Scope :: atom(), Name :: atom()) -> ets:table().
+create(Directory, Scope, Name) ->
+    true = ets:insert(Directory, {Scope, Name}),
+    Options = [ets:info(Directory, type), heir(Directory), public, named_table, {read_concurrency, true}],
+    ets:new(Name, Options).
 
 -spec heir(directory()) -> {heir, none} | {heir, pid(), none}.
 heir(Directory) ->

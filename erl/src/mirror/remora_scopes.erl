@@ -30,7 +30,7 @@
 -export_type([stamp/0, member/0]).
 
 %% Every join calls this on every node.
--compile({inline, [member_news/3, lookup_name/2]}).
+-compile({inline, [member_news/3, lookup_name/2, names_for_write/1]}).
 
 -type member() :: {Scope :: atom(), Group :: term(), pid()}.
 
