@@ -241,7 +241,8 @@ holds(Scope, Key, Pid) ->
 names(Scope, Prefix) when is_binary(Prefix) -> listed(Scope, fun() -> remora_scopes:names(Scope, Prefix) end);
 names(_, _) -> {error, badarg}.
 
-%% @doc How many names and memberships there are on all nodes, as this VM knows it. It goes through the scope's memberships.
+%% @doc How many names and memberships there are on all nodes, as this VM knows it. It goes through the
+%% memberships of the scope.
 -spec count(scope()) ->
     {ok, #{names := non_neg_integer(), members := non_neg_integer()}} | {error, not_running | {no_scope, scope()}}.
 count(Scope) ->

@@ -37,6 +37,9 @@
 -export([set_vm_stopping/0, is_vm_stopping/0]).
 -export([subscriptions/1, set_subscriptions/2]).
 
+%% Every read calls this.
+-compile({inline, [number/1]}).
+
 -define(UP, 1).
 -define(VERSION, 2).
 -define(EPOCH, 3).

@@ -3,6 +3,8 @@
 %%% This process is the heir of the tables, and is outside the supervision tree because it must outlive it. A start with
 %%% the same options takes the tables back. Anything else ends all that this VM held: a shutdown, a start with other
 %%% options, or no start within ten seconds.
+%%%
+%%% It also inherits the tables of remora_scope_tables from a store that ends, and keeps them until it exits.
 %%% @private
 -module(remora_table_heir).
 
