@@ -125,7 +125,7 @@ await(Way, Load, Total) when Way =:= visible; Way =:= hidden; Way =:= pg ->
     Await = fun(N) -> poll(fun() -> length(members(Way, {room, N})) =:= Total div Groups end) end,
     lists:foreach(Await, lists:seq(0, Groups - 1));
 await(Way, Load, Total) ->
-    poll(fun() -> ets:info(table(Way, Load), size) =:= Total end).
+    poll(fun() -> entries(Way, Load) =:= Total end).
 
 poll(IsDone) ->
     case IsDone() of
@@ -136,7 +136,7 @@ poll(IsDone) ->
 members(pg, Group) -> pg:get_members(Group);
 members(_, Group) -> element(2, remora_groups:members(Group)).
 
-table(syn, names) -> syn_backbone:get_table_name(syn_registry_by_name, ?SCOPE);
-table(syn, _) -> syn_backbone:get_table_name(syn_pg_by_name, ?SCOPE);
-table(_, names) -> remora_scope_names;
-table(_, _) -> remora_scope_members.
+entries(syn, names) -> ets:info(syn_backbone:get_table_name(syn_registry_by_name, ?SCOPE), size);
+entries(syn, _) -> ets:info(syn_backbone:get_table_name(syn_pg_by_name, ?SCOPE), size);
+entries(_, names) -> remora_scope_tables:count(remora_scope_names, ?SCOPE);
+entries(_, _) -> ets:info(remora_scope_members, size).

@@ -122,4 +122,4 @@ registered(Target, Count) ->
     Pids.
 
 names(syn) -> syn:registry_count(?SCOPE);
-names(_) -> ets:info(remora_scope_names, size).
+names(_) -> remora_scope_tables:count(remora_scope_names, ?SCOPE).

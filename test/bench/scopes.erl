@@ -60,7 +60,7 @@ scope_members(Target, Vms) -> there(members, Target, Vms).
 scope_bulk(_, #{vms := [Vm | Others]}) ->
     Start = erlang:monotonic_time(millisecond),
     Pid = remora_ct:rcall(Vm, ?MODULE, bulk, [?BULK], 60_000),
-    Size = fun(Other) -> remora_ct:rcall(Other, ets, info, [remora_scope_names, size]) end,
+    Size = fun(Other) -> remora_ct:rcall(Other, remora_scope_tables, count, [remora_scope_names, ?SCOPE]) end,
     [remora_ct:wait_until(fun() -> Size(Other) >= ?BULK end, 60_000) || Other <- Others],
     Took = erlang:monotonic_time(millisecond) - Start,
     ok = remora_ct:rcall(Vm, shimnode, kill, [[Pid]]),
@@ -106,7 +106,7 @@ full(Target) ->
     Pid = bulk(?FULL),
     Us = one(Target),
     ok = shimnode:kill([Pid]),
-    remora_ct:wait_until(fun() -> ets:info(remora_scope_names, size) < ?ONES end, 60_000),
+    remora_ct:wait_until(fun() -> remora_scope_tables:count(remora_scope_names, ?SCOPE) < ?ONES end, 60_000),
     Us.
 
 bulk(Count) ->

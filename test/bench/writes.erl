@@ -192,4 +192,6 @@ names(group) ->
 names(Target) -> scale:names(Target).
 
 lookup_ns(remora, Key) -> scopes:each(fun() -> {ok, _, _} = remora_scope:lookup(?SCOPE, Key) end);
-lookup_ns(beam, Key) -> scopes:each(fun() -> [_] = ets:lookup(remora_scope_names, {?SCOPE, Key}) end).
+lookup_ns(beam, Key) ->
+    Table = ets:lookup_element(remora_scope_names, ?SCOPE, 2),
+    scopes:each(fun() -> [_] = ets:lookup(Table, Key) end).
