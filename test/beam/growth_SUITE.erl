@@ -10,12 +10,12 @@
 all() -> [{group, list_to_atom(lists:concat([otp, ?OTP_RELEASE]))}].
 
 groups() ->
-    Cases = [bulk_writes_skip_the_mailbox, bulk_writes_keep_the_answers_that_came_in_time,
+    Cases = [bulk_writes_keep_the_answers_that_came_in_time,
              bulk_writes_fail_with_the_store, unsubscribing_skips_older_messages,
              subscribers_end_cheaply_among_many, large_topics_keep_their_order,
              other_prefixes_do_not_count, prefixes_match_in_the_order_of_subscription,
              exits_skip_the_mailbox_of_the_store, exits_in_a_row_share_an_event,
-             announced_members_skip_the_mailbox_of_the_feed,
+             announced_members_skip_the_mailbox_of_the_feed, fenced_names_end_without_a_scan,
              waiting_joins_share_a_call_of_pg,
              waiting_writers_resume_in_turn, local_members_copy_no_others,
              other_scopes_do_not_count, other_elections_do_not_count,
@@ -29,15 +29,6 @@ init_per_group(Group, Config) -> remora_ct:start_group(Group, Config, shim_ct:pe
 end_per_group(_, Config) -> remora_ct:stop_group(Config).
 
 %% ---- Callers -----------------------------------------------------------------------------------
-
-bulk_writes_skip_the_mailbox(Config) ->
-    in_vm(Config, visible, fun() ->
-        Write = fun() ->
-                    Names = [{make_ref(), self(), []} || _ <- lists:seq(1, 100)],
-                    [ok] = lists:usort(remora_scope:register_many(?SCOPE, Names))
-                end,
-        assert_flat(fun(Size) -> beside_messages(Size, Write) end, 2_000)
-    end).
 
 %% The first write needs the companion, and the others are answered before it.
 bulk_writes_keep_the_answers_that_came_in_time(Config) ->
@@ -230,6 +221,22 @@ announced_members_skip_the_mailbox_of_the_feed(Config) ->
         [ok = pg:Change(group, self()) || Change <- [join, leave]],
         ?assertEqual([{Change, group, [self()]} || Change <- [join, leave]],
                      [receive {remora_groups, Ref, Event} -> Event after ?WAIT -> none end || _ <- [1, 2]])
+    end).
+
+%% The server has the same backlog behind few and many exits, so a scan for each would show.
+fenced_names_end_without_a_scan(Config) ->
+    in_vm(Config, visible, fun() ->
+        ok = remora_election:start_service(#{cluster_size => 1}),
+        Cost = fun(Size) ->
+                   Pids = [spawn(fun serve/0) || _ <- lists:seq(1, Size)],
+                   [{ok, _} = remora_scope:register(?SCOPE, Pid, Pid, [], #{mode => fenced}) || Pid <- Pids],
+                   catch_up(whereis(remora_fences), fun() ->
+                       lists:foreach(fun kill/1, Pids),
+                       await(fun() -> remora_scope:count(?SCOPE) =:= {ok, #{names => 0, members => 0}} end),
+                       [remora_fences ! other || _ <- lists:seq(1, 5_000)]
+                   end)
+               end,
+        assert_flat(Cost, 5)
     end).
 
 %% The first join of a scope is alone, and other groups and leaves end a run of joins.

@@ -183,7 +183,7 @@ renew(Key, #fence{election = Name} = Fence, #state{fences = Fences} = State) ->
 give_back(Key, #state{fences = Fences, leases = Leases} = State) ->
     case maps:take(Key, Fences) of
         {#fence{election = Name, subscription = Ref}, Others} ->
-            _ = remora_subscriptions:unsubscribe(Ref),
+            _ = remora_subscriptions:cancel(Ref),
             State#state{fences = Others, by_election = maps:remove(Name, State#state.by_election),
                         by_subscription = maps:remove(Ref, State#state.by_subscription),
                         leases = remora_lease:release(Name, Leases)};

@@ -167,7 +167,7 @@ subscribe(Name, #leases{wanted = All} = Leases) ->
 
 unsubscribe(#wanted{subscription = none}, Leases) -> Leases;
 unsubscribe(#wanted{subscription = Ref}, #leases{by_subscription = Names} = Leases) ->
-    _ = remora_election:unsubscribe(Ref),
+    _ = remora_subscriptions:cancel(Ref),
     Leases#leases{by_subscription = maps:remove(Ref, Names)}.
 
 %% A timer that is replaced still fires, and handle/2 then takes it for the owner's message, who ignores it.

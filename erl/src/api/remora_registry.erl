@@ -164,12 +164,10 @@ look_and_wait(Name, Ref, Deadline) ->
     case whereis(Name) of
         {ok, _} = Found -> Found;
         {error, _} ->
-            receive {remora_registry, Ref, _} -> look_and_wait(Name, Ref, Deadline)
-            after min((remora_mode:current()):name_poll_ms(), remora_time:left(Deadline)) ->
-                case remora_time:left(Deadline) of
-                    0 -> {error, timeout};
-                    _ -> look_and_wait(Name, Ref, Deadline)
-                end
+            Ms = min((remora_mode:current()):name_poll_ms(), remora_time:left(Deadline)),
+            case {remora_subscriptions:await_event(Ref, Ms), remora_time:left(Deadline)} of
+                {timeout, 0} -> {error, timeout};
+                _ -> look_and_wait(Name, Ref, Deadline)
             end
     end.
 

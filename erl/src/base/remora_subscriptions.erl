@@ -6,7 +6,7 @@
 %%% @private
 -module(remora_subscriptions).
 
--export([subscribe/2, new_ref/0, add/1, unsubscribe/1]).
+-export([subscribe/2, new_ref/0, add/1, await_event/2, unsubscribe/1, cancel/1]).
 -export([is_any/1, exists/2, subscribers/1, features/0, tell/3, tell_loss/3, tell_of_key/4, event/1]).
 
 -export_type([topic/0, subscription/0]).
@@ -20,8 +20,8 @@
 -spec subscribe(topic(), pid()) -> {ok, reference()} | {error, not_running}.
 subscribe(Topic, Pid) -> add({Topic, new_ref(), Pid}).
 
-%% @doc The reference for add/1. If the subscriber makes it, unsubscribe/1 skips the messages that
-%% are older than the subscription.
+%% @doc The reference for add/1. If the subscriber makes it, await_event/2 and unsubscribe/1 skip
+%% the messages that are older than the subscription. The VM keeps only a process's last few marks.
 -spec new_ref() -> reference().
 new_ref() ->
     try mark_mailbox(fun erlang:throw/1)
@@ -40,16 +40,29 @@ mark_mailbox(Throw) ->
 -spec add(subscription()) -> {ok, reference()} | {error, not_running}.
 add(Subscription) -> call({subscribe, Subscription}).
 
+%% @doc Takes the next event out of the caller's mailbox, for a caller that reads the tables afterwards.
+-spec await_event(reference(), timeout()) -> ok | timeout.
+await_event(Ref, Timeout) ->
+    receive {_, Ref, _} -> ok
+    after Timeout -> timeout
+    end.
+
 %% @doc No more of them. Those that are in the caller's mailbox are taken out.
 -spec unsubscribe(reference()) -> ok | {error, not_running}.
 unsubscribe(Ref) ->
-    Result = call({unsubscribe, Ref}),
+    Result = cancel(Ref),
     flush(Ref),
     Result.
 
+%% @doc As unsubscribe/1, for a server that ignores late events. It would otherwise read its whole
+%% mailbox for each of many subscriptions that end together.
+-spec cancel(reference()) -> ok | {error, not_running}.
+cancel(Ref) -> call({unsubscribe, Ref}).
+
 flush(Ref) ->
-    receive {_, Ref, _} -> flush(Ref)
-    after 0 -> ok
+    case await_event(Ref, 0) of
+        ok -> flush(Ref);
+        timeout -> ok
     end.
 
 %% There is no timeout: a caller that gave up would stay subscribed, without a reference to unsubscribe with.

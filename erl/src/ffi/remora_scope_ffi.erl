@@ -114,7 +114,7 @@ await_change(Scope, Key, Ms) ->
     case in(Scope, fun(S) -> remora_scope:subscribe(S, {name, Key}) end) of
         {ok, Ref} ->
             Wait = case lookup(Scope, Key) of {ok, _} -> 0; {error, _} -> Ms end,
-            receive {remora_scope, Ref, _} -> ok after Wait -> ok end,
+            _ = remora_subscriptions:await_event(Ref, Wait),
             _ = remora_scope:unsubscribe(Ref),
             ok;
         {error, _} -> timer:sleep(Ms)
