@@ -5,7 +5,7 @@
 -compile([export_all, nowarn_export_all]).
 
 all() -> [graceful_moves_lose_nothing, failures_repeat_nothing, a_forgotten_ack_is_noticed, full_queues,
-          shards_end_before_their_lease].
+          calls_expire_in_time, shards_end_before_their_lease].
 
 -define(SEEDS, lists:seq(1, 300)).
 
@@ -30,6 +30,29 @@ failures_repeat_nothing(_) ->
 a_forgotten_ack_is_noticed(_) ->
     #world{delivered = Delivered} = history(1, [close_without_acks]),
     ?assertNotEqual(lists:usort(Delivered), Delivered).
+
+%% The model is a map from each call to its deadline.
+calls_expire_in_time(_) ->
+    [begin
+         rand:seed(exsss, Seed),
+         lists:foldl(fun change_calls/2, {remora_entity_calls:new(), #{}}, lists:seq(1, 200))
+     end || Seed <- ?SEEDS].
+
+change_calls(Now, {Before, Known}) ->
+    Recent = Now - rand:uniform(20),
+    Deadline = lists:nth(rand:uniform(4), [infinity, unknown, Now + 1, Now + rand:uniform(50)]),
+    {Calls, Model} =
+        case rand:uniform(4) of
+            1 ->
+                {remora_entity_calls:expire(Now, Before), maps:filter(fun(_, At) -> At > Now end, Known)};
+            2 when is_map_key(Recent, Known) ->
+                {Recent, Rest} = remora_entity_calls:take(Recent, Before),
+                {Rest, maps:remove(Recent, Known)};
+            _ ->
+                {remora_entity_calls:add(Now, Deadline, Now, Before), Known#{Now => Deadline}}
+        end,
+    ?assertEqual(lists:sort(maps:keys(Model)), lists:sort(remora_entity_calls:refs(Calls))),
+    {Calls, Model}.
 
 %% A key's letters are limited by their number and by their bytes, and leave the shard's one place free.
 full_queues(_) ->

@@ -53,8 +53,8 @@
   | {set_timer, Ms :: non_neg_integer()}
   | {report, remora_entity_log:report()}.
 %% Why the process cannot be stopped without harm at the moment.
--type obstacle() :: backlog | starting | stopping | {handling, pos_integer()} | {replies, map()}
-                  | {lent, integer()} | checking | postponed | unchecked.
+-type obstacle() :: backlog | starting | stopping | {handling, pos_integer()} | {lent, integer()}
+                  | {replies, remora_entity_calls:calls()} | checking | postponed | unchecked.
 
 -define(QUEUE_MAX, 1_000_000). % Senders stop much earlier, but those that have left add up.
 -define(BACKOFF_MS, 100).
@@ -78,8 +78,7 @@
     queue = remora_entity_queue:new() :: remora_entity_queue:queue(),
     process = none :: process() | none,
     delivery :: remora_entity_delivery:delivery(),
-    %% The process has handled these calls, and their callers may still be waiting.
-    unanswered = #{} :: #{ref() => {SinceMs :: integer(), remora_time:deadline() | unknown}},
+    unanswered = remora_entity_calls:new() :: remora_entity_calls:calls(),
     %% This is the result of the last check, unless a message has been delivered since.
     postponed = unchecked :: {Count :: non_neg_integer(), AtMs :: integer()} | unchecked,
     stop = none :: idle | {asked, By :: [ref()]} | none,
@@ -192,7 +191,7 @@ handle(recheck, _Now, Key) ->
     {[], Key#key{postponed = unchecked}};
 handle(check, Now, #key{state = running} = Key) ->
     case is_occupied(Key) orelse has_queue(Key) of
-        true -> {[flush_acks || map_size(Key#key.unanswered) > 0], expire(Now, Key)};
+        true -> {[flush_acks || has_callers(Key)], expire(Now, Key)};
         false -> settle(Now, expire(Now, Key))
     end;
 handle(move, _Now, #key{state = running} = Key) ->
@@ -254,14 +253,15 @@ hasten(_Entry, Retry) ->
 
 handled(#entry{ref = Ref, mode = {call, Deadline}}, Now, #key{unanswered = Unanswered} = Key)
   when Deadline > Now ->
-    {[{ack, Ref, handled}], Key#key{unanswered = Unanswered#{Ref => {Now, Deadline}}}};
+    {[{ack, Ref, handled}],
+     Key#key{unanswered = remora_entity_calls:add(Ref, Deadline, Now, Unanswered)}};
 handled(#entry{ref = Ref}, _Now, Key) ->
     {[{ack, Ref, {delivered, pid(Key)}}], Key}.
 
 %% The idle time begins when a deferred reply has been given.
 call_ended(Ref, Now, #key{unanswered = Unanswered} = Key) ->
-    case maps:take(Ref, Unanswered) of
-        {{At, _}, Rest} when Now - At >= ?DEFERRED_MS -> Key#key{unanswered = Rest, used_at = Now};
+    case remora_entity_calls:take(Ref, Unanswered) of
+        {At, Rest} when Now - At >= ?DEFERRED_MS -> Key#key{unanswered = Rest, used_at = Now};
         {_, Rest} -> Key#key{unanswered = Rest};
         error -> Key#key{queue = remora_entity_queue:cancel(Ref, Now, Key#key.queue),
                          delivery = remora_entity_delivery:end_call(Ref, Now, Key#key.delivery)}
@@ -294,7 +294,7 @@ keep_messages(Channel, IsReleased, #key{delivery = Delivery} = Key) ->
 %% A sender that hangs does not report the end of its calls, and postponed events can be handled
 %% without a routed message.
 expire(Now, #key{unanswered = Unanswered, postponed = Postponed} = Key) ->
-    Key#key{unanswered = maps:filter(fun(_, {_, Deadline}) -> Deadline > Now end, Unanswered),
+    Key#key{unanswered = remora_entity_calls:expire(Now, Unanswered),
             postponed = case Postponed of
                             {Count, At} when Count > 0, Now - At >= ?RECHECK_MS,
                                              Key#key.state =:= running -> unchecked;
@@ -366,7 +366,8 @@ exited(Reason, Now, #key{state = State, was_used = WasUsed} = Before) ->
     Effects = Acks ++ report_exit(Reason, Before),
     Key = Before#key{state = stopping, process = none,
                      delivery = remora_entity_delivery:reset(Before#key.delivery),
-                     unanswered = #{}, seize_at = infinity, postponed = unchecked},
+                     unanswered = remora_entity_calls:new(), seize_at = infinity,
+                     postponed = unchecked},
     IsFailedStart = State =:= running andalso not WasUsed
         andalso (has_queue(Key)
                  orelse (is_crash(Reason) andalso Now - Key#key.used_at < ?BACKOFF_MAX_MS)),
@@ -392,9 +393,9 @@ report_exit(Reason, #key{forced_by = none} = Key) ->
     [{report, {crashed, During, Reason}} || is_crash(Reason)];
 %% When a lease ends, nobody asks about the most recent calls, which have probably been answered.
 report_exit(_Reason, #key{forced_by = Cause, unanswered = Unanswered} = Key) ->
-    Deferred = [At || {At, _} <- maps:values(Unanswered),
-                      Cause =:= drain orelse Key#key.used_at - At >= ?DEFERRED_MS],
-    Loss = #{unfinished => length([Work || Work <- [current(Key)], Work =/= none]), unanswered => length(Deferred),
+    Until = case Cause of drain -> infinity; _ -> Key#key.used_at - ?DEFERRED_MS end,
+    Loss = #{unfinished => length([Work || Work <- [current(Key)], Work =/= none]),
+             unanswered => remora_entity_calls:count_until(Until, Unanswered),
              postponed => lists:sum([Count || {Count, _} <- [Key#key.postponed]])},
     [{report, {forced, Cause, Loss}} || Cause =:= drain orelse lists:sum(maps:values(Loss)) > 0].
 
@@ -517,11 +518,14 @@ use_process(Next, Gate, Now, #key{stop = Stop, stop_number = Number} = Key)
 %% A process that asks for its stop as it starts would otherwise restart without end.
 use_process(#entry{} = Next, Gate, Now, #key{stop = {asked, []}, was_used = false} = Key) ->
     offer(Next, Gate, Now, Key);
-use_process(_Next, _Gate, _Now, #key{postponed = {0, _}, unanswered = Unanswered} = Key)
-  when map_size(Unanswered) =:= 0 ->
-    stop(Key);
+use_process(Next, Gate, Now, Key) ->
+    case {Key#key.postponed, has_callers(Key)} of
+        {{0, _}, false} -> stop(Key);
+        _ -> delay_stop(Next, Gate, Now, Key)
+    end.
+
 %% A deferred reply or a postponed event may depend on a later message, so those keep flowing.
-use_process(Next, Gate, Now, #key{stop = Stop} = Key) ->
+delay_stop(Next, Gate, Now, #key{stop = Stop} = Key) ->
     IsDeferring = is_deferring(Now, Key),
     if IsDeferring, Stop =:= idle ->
            advance(Gate, Now, Key#key{stop = none, used_at = Now});
@@ -552,12 +556,12 @@ locate(#entry{ref = Ref, number = Number} = Entry, Gate, Now, #key{delivery = De
             advance(Gate, Now, dequeue(Entry, Located))).
 
 %% Finds out whether the process has work left.
-settle(_Now, #key{unanswered = Unanswered} = Key) when map_size(Unanswered) > 0 ->
-    {[flush_acks], Key};
-settle(Now, #key{postponed = unchecked, delivery = Delivery} = Key) ->
-    deliver(remora_entity_delivery:check(Now, Delivery), Now, Key);
-settle(_Now, Key) ->
-    {[], Key}.
+settle(Now, #key{postponed = Postponed, delivery = Delivery} = Key) ->
+    case {has_callers(Key), Postponed} of
+        {true, _} -> {[flush_acks], Key};
+        {false, unchecked} -> deliver(remora_entity_delivery:check(Now, Delivery), Now, Key);
+        {false, _} -> {[], Key}
+    end.
 
 attend(Next, Gate, Now, #key{delivery = Delivery} = Key) ->
     case remora_entity_delivery:attend(Next, situation(Gate, Now, Key), Now, Delivery) of
@@ -588,12 +592,13 @@ wake_at(At, Now, Key) -> {[{set_timer, At - Now}], Key#key{timer_at = At}}.
 -spec obstacle(UpTo :: non_neg_integer(), key()) -> obstacle() | none.
 obstacle(UpTo, Key) ->
     Work = remora_entity_delivery:obstacle(Key#key.delivery),
+    HasCallers = has_callers(Key),
     case {has_obstacle(backlog, UpTo, Key), Key} of
         {true, _} -> backlog;
         {_, #key{state = State}} when State =:= starting; State =:= stopping -> State;
         {_, #key{state = State}} when State =/= running -> none;
         _ when Work =/= none -> Work;
-        {_, #key{unanswered = Calls}} when map_size(Calls) > 0 -> {replies, Calls};
+        {_, #key{unanswered = Calls}} when HasCallers -> {replies, Calls};
         {_, #key{postponed = unchecked}} -> unchecked;
         {_, #key{postponed = {0, _}}} -> none;
         {_, #key{}} -> postponed
@@ -608,7 +613,7 @@ has_obstacle(backlog, _UpTo, #key{state = backing_off, queue = Queue}) ->
 has_obstacle(backlog, UpTo, #key{queue = Queue}) ->
     remora_entity_queue:has_backlog(UpTo, Queue);
 has_obstacle({replies, Earlier}, _UpTo, Key) ->
-    any_unanswered(fun(Ref, _At) -> is_map_key(Ref, Earlier) end, Key);
+    remora_entity_calls:overlap(Earlier, Key#key.unanswered);
 has_obstacle(postponed, _UpTo, #key{state = State, postponed = Postponed}) ->
     State =:= running andalso (Postponed =:= unchecked orelse element(1, Postponed) > 0);
 has_obstacle(Obstacle, UpTo, Key) ->
@@ -632,17 +637,12 @@ current(#key{delivery = Delivery}) -> remora_entity_delivery:current(Delivery).
 order(Order, #key{process = Process}) -> {mailbox, Process, Order}.
 
 in_process(#key{delivery = Delivery, unanswered = Unanswered}) ->
-    [Ref || #entry{ref = Ref} <- remora_entity_delivery:entries(Delivery)] ++ maps:keys(Unanswered).
+    [Ref || #entry{ref = Ref} <- remora_entity_delivery:entries(Delivery)]
+        ++ remora_entity_calls:refs(Unanswered).
 
-has_deferred(Ms, Now, Key) -> any_unanswered(fun(_Ref, At) -> Now - At >= Ms end, Key).
+has_callers(#key{unanswered = Unanswered}) -> remora_entity_calls:count(Unanswered) > 0.
 
-%% It stops at the first match, because thousands of callers may wait for one key.
-any_unanswered(Predicate, #key{unanswered = Unanswered}) ->
-    any_call(Predicate, maps:next(maps:iterator(Unanswered))).
-
-any_call(_Predicate, none) -> false;
-any_call(Predicate, {Ref, {At, _}, Rest}) ->
-    Predicate(Ref, At) orelse any_call(Predicate, maps:next(Rest)).
+has_deferred(Ms, Now, Key) -> remora_entity_calls:has_any_until(Now - Ms, Key#key.unanswered).
 
 dequeue(Entry, #key{queue = Queue} = Key) -> Key#key{queue = remora_entity_queue:remove(Entry, Queue)}.
 
