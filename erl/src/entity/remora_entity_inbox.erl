@@ -13,7 +13,8 @@
 -include("remora_entity.hrl").
 
 -type ref() :: {Channel :: pid(), LetterId :: integer()}.
--type events() :: [{Key :: term(), remora_entity_key:event()}] | {all_keys, remora_entity_key:event()}.
+-type events() :: [{Key :: term(), remora_entity_key:event()}]
+                | {working_keys, remora_entity_key:event()}.
 
 -define(BATCH_MAX, 64).
 -define(BATCH_MS, 100).
@@ -48,7 +49,7 @@ handle({Pid, #letter{id = Id} = Letter, Mode}, Now, Inbox) ->
 handle({Pid, {calls_ended, Calls}}, _Now, Inbox) ->
     {[{Key, {call_ended, {Pid, Id}}} || {Key, Id} <- Calls], Inbox};
 handle({Pid, release}, _Now, Inbox) ->
-    {{all_keys, {released, Pid}}, Inbox};
+    {{working_keys, {released, Pid}}, Inbox};
 handle({open, Pid, _}, _Now, #inbox{is_closed = true} = Inbox) ->
     Pid ! closed,
     {[], Inbox};
@@ -61,7 +62,7 @@ handle({?MODULE, _, process, Pid, _}, _Now, #inbox{channels = Channels} = Before
     Inbox = Before#inbox{channels = maps:remove(Pid, Channels)},
     case Inbox#inbox.is_closed of
         true -> {[], Inbox};
-        false -> {{all_keys, {sender_lost, Pid}}, Inbox}
+        false -> {{working_keys, {sender_lost, Pid}}, Inbox}
     end;
 handle({?MODULE, flush}, Now, #inbox{channels = Channels} = Inbox) ->
     Flush = fun(Pid, #channel{acks = Acks, used_at = At} = Channel, Acc) ->

@@ -26,6 +26,8 @@
     inbox = remora_entity_inbox:new() :: remora_entity_inbox:inbox(),
     children :: remora_entity_children:children(),
     keys = #{} :: #{term() => remora_entity_key:key()},
+    %% These keys have work. The end of a sender concerns no others, however many are idle.
+    working = #{} :: #{term() => []},
     %% A key that has stopped since its listing began is revived only by the next listing.
     kept = #{} :: #{term() => listed | {stopped, AtMs :: integer()}},
     to_revive = [] :: [term()],
@@ -171,8 +173,11 @@ proceed(#state{phase = stopping, keys = Keys, inbox = Inbox, kind = Kind} = Stat
 
 feed({all_keys, Event}, #state{keys = Keys} = State) ->
     feed([{Name, Event} || Name <- maps:keys(Keys)], State);
-feed({queued_keys, Event}, #state{keys = Keys} = State) ->
-    feed([{Name, Event} || {Name, Key} <- maps:to_list(Keys), remora_entity_key:has_queue(Key)], State);
+feed({working_keys, Event}, #state{working = Working} = State) ->
+    feed([{Name, Event} || Name <- maps:keys(Working)], State);
+feed({queued_keys, Event}, #state{keys = Keys, working = Working} = State) ->
+    Queued = [Name || Name <- maps:keys(Working), remora_entity_key:has_queue(map_get(Name, Keys))],
+    feed([{Name, Event} || Name <- Queued], State);
 feed([{Name, Event} | Events], State) ->
     feed(Events, update(Name, Event, State));
 feed([], State) ->
@@ -221,11 +226,15 @@ observe(_Name, _Key, State) ->
 gate(Name, #state{phase = {closing, Closing}}) -> remora_entity_closing:gate(Name, Closing);
 gate(_Name, #state{}) -> open.
 
-store(Name, Key, #state{keys = Keys, watched = Watched} = State) ->
-    case remora_entity_key:is_forgettable(Key) of
-        true -> State#state{keys = maps:remove(Name, Keys)};
-        false -> State#state{keys = Keys#{Name => Key},
-                             watched = remora_entity_backlog:watch(Name, Key, Watched)}
+store(Name, Key, #state{keys = Keys, working = Working, watched = Watched} = State) ->
+    case {remora_entity_key:is_forgettable(Key), remora_entity_key:has_work(Key)} of
+        {true, _} ->
+            State#state{keys = maps:remove(Name, Keys), working = maps:remove(Name, Working)};
+        {false, false} ->
+            State#state{keys = Keys#{Name => Key}, working = maps:remove(Name, Working)};
+        {false, true} ->
+            State#state{keys = Keys#{Name => Key}, working = Working#{Name => []},
+                        watched = remora_entity_backlog:watch(Name, Key, Watched)}
     end.
 
 note_change(Name, Old, New, #state{kind = Kind, shard = Shard, kept = Kept} = State) ->

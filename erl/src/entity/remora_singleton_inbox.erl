@@ -92,7 +92,7 @@ handle_info(Message, #state{inbox = Inbox, key = Key} = State) ->
         {{_Helper, Events}, _} ->
             remora_entity_mailbox:dismiss(Events),
             {noreply, State};
-        {_, {{all_keys, Event}, Next}} -> proceed(update(Event, State#state{inbox = Next}));
+        {_, {{working_keys, Event}, Next}} -> proceed(update(Event, State#state{inbox = Next}));
         {_, {Events, Next}} ->
             proceed(feed([Event || {_, Event} <- Events], State#state{inbox = Next}));
         {other, other} -> {noreply, State}
