@@ -2,26 +2,110 @@
 %% Each case counts reductions or words at two sizes, on a standalone VM.
 -module(entity_growth_SUITE).
 -define(OWN_TESTCASE, true).
--import(entity_app, [host/1, call/2, await/1, pid/1, async/1, result/1, row/1]).
+-import(entity_app, [host/1, call/2, cast/2, await/1, pid/1, async/1, result/1, row/1]).
 -include("suite.hrl").
 
 -define(ON_VM(Case), Case([_ | _] = Config) -> rcall(peer(1, Config), ?MODULE, Case, [on_vm]); Case(on_vm)).
 -define(WAIT, 100_000).
+-define(MESSAGE_WORDS, 512).
 
 cases() ->
-    [callers_wait_for_an_entity, callers_wait_for_a_singleton, sender_leaves_idle_entities].
+    [backlog_behind_a_call, backlog_behind_a_receive, backlog_of_a_singleton,
+     pause_without_a_loan, loan_behind_a_backlog_returns,
+     callers_wait_for_an_entity, callers_wait_for_a_singleton, sender_leaves_idle_entities].
 
 peers() -> [(shim_ct:peer_opts(?MODULE, [entity_app]))#{named => false}].
 
 init_per_testcase(Case, Config) -> entity_life_SUITE:init_per_testcase(Case, Config).
 end_per_testcase(Case, Config) -> entity_life_SUITE:end_per_testcase(Case, Config).
 
+%% ---- Direct messages ---------------------------------------------------------------------------
+
+?ON_VM(backlog_behind_a_call) ->
+    host(#{shards => 1, mailbox => direct}),
+    assert_few_copies(shard(), fun(Request) -> call(a, Request) end, fun wait_in_a_call/1).
+
+?ON_VM(backlog_behind_a_receive) ->
+    host(#{shards => 1}),
+    assert_few_copies(shard(), fun(Request) -> call(a, Request) end, fun wait_in_a_receive/1).
+
+?ON_VM(backlog_of_a_singleton) ->
+    assert_few_copies(host_singleton(#{mailbox => direct}), fun call_singleton/1, fun wait_in_a_call/1).
+
+%% A server that begins other work during an offer pauses, even if that offer is then withdrawn.
+?ON_VM(pause_without_a_loan) ->
+    host(#{shards => 1}),
+    Shard = shard(),
+    {Pid, _} = entity_app:hold(a),
+    flood(Pid, 2_000),
+    Before = collected_words(Shard),
+    Alias = alias(),
+    [begin
+         Shard ! {remora_entity_hook, Pid, {paused, overtaken, Alias}},
+         receive {Alias, Removed} -> [] = Removed end
+     end || _ <- lists:seq(1, 20)],
+    ?assertMatch(Copies when Copies < 5, (collected_words(Shard) - Before) / (2_000 * ?MESSAGE_WORDS)),
+    exit(Pid, kill).
+
+%% The process has taken the first lent message and crashes, before any look has seen that.
+?ON_VM(loan_behind_a_backlog_returns) ->
+    host(#{mailbox => direct}),
+    {Pid, From} = entity_app:hold(a),
+    flood(Pid, 2_000),
+    [cast(a, Request) || Request <- [1, {exit, boom}, 2]],
+    await_mailbox(Pid, 2_003),
+    gen_server:reply(From, ok),
+    _ = pid(a),
+    ?assertEqual([started, {ran, ok}, 1, {stopped, boom}, started, 2], entity_app:events(a)).
+
+%% Each of the calls would cause a copy. A slow machine adds one every few seconds.
+assert_few_copies(Owner, Call, Occupy) ->
+    [Small, Large] = [beside_a_backlog(Count, Owner, Call, Occupy) || Count <- [200, 2_000]],
+    ?assertMatch(Copies when Copies < 15, (Large - Small) / (1_800 * ?MESSAGE_WORDS)).
+
+beside_a_backlog(Count, Owner, Call, Occupy) ->
+    {Pid, Release} = Occupy(Call),
+    flood(Pid, Count),
+    Before = collected_words(Owner),
+    Callers = [begin
+                   Caller = async(fun() -> Call(who) end),
+                   await_mailbox(Pid, Count + N),
+                   Caller
+               end || N <- lists:seq(1, 50)],
+    Words = collected_words(Owner) - Before,
+    Release(),
+    [{ok, _} = result(Caller) || Caller <- Callers],
+    Words.
+
+wait_in_a_call(Call) ->
+    Test = self(),
+    _ = spawn(fun() -> Call({run, fun() -> gen_server:call(Test, held, infinity) end}) end),
+    {Pid, _} = From = entity_app:held(),
+    {Pid, fun() -> gen_server:reply(From, ok) end}.
+
+wait_in_a_receive(Call) ->
+    Test = self(),
+    _ = spawn(fun() -> Call({block, Test}) end),
+    Pid = entity_app:waiting(),
+    {Pid, fun() -> Pid ! go end}.
+
+%% The entity ignores these messages.
+flood(Pid, Count) ->
+    Message = {'EXIT', self(), lists:seq(1_001, 1_000 + ?MESSAGE_WORDS div 2)},
+    lists:foreach(fun(_) -> Pid ! Message end, lists:seq(1, Count)).
+
+await_mailbox(Pid, Length) ->
+    await(fun() -> process_info(Pid, message_queue_len) =:= {message_queue_len, Length} end).
+
+collected_words(Pid) ->
+    true = garbage_collect(Pid),
+    element(2, statistics(garbage_collection)).
+
 %% ---- Callers that await a deferred reply -------------------------------------------------------
 
 ?ON_VM(callers_wait_for_an_entity) ->
     host(#{shards => 1}),
-    _ = pid(a),
-    {Shard, _} = row({inbox, 0}),
+    Shard = shard(),
     assert_flat(fun(Count) -> beside_callers(Count, Shard, fun(Request) -> call(a, Request) end) end,
                 [300, 3_000]).
 
@@ -53,7 +137,7 @@ beside_callers(Count, Owner, Call) ->
 %% A channel of its own releases its letters and ends, as that of a node that stops.
 beside_idle_entities(Count) ->
     [{ok, _} = remora_entity:whereis(things, Key) || Key <- lists:seq(1, Count)],
-    {Shard, _} = row({inbox, 0}),
+    Shard = shard(),
     Channel = fun() ->
                       Shard ! {open, self(), 1},
                       receive opened -> Shard ! {self(), release} end
@@ -65,6 +149,10 @@ beside_idle_entities(Count) ->
     lists:sum([reductions(Shard, Leave) || _Round <- lists:seq(1, 5)]).
 
 %% ---- Helpers -----------------------------------------------------------------------------------
+
+shard() ->
+    _ = pid(a),
+    element(1, row({inbox, 0})).
 
 %% Returns its inbox.
 host_singleton(Options) ->

@@ -6,9 +6,11 @@
 
 all() ->
     [each_message_once_and_in_order, a_false_answer_is_noticed, failed_starts_back_off,
-     long_loan_is_rarely_copied, old_backlog_delays_no_new_process, overload_wastes_little, closing_ends].
+     long_loan_is_rarely_copied, direct_backlog_is_rarely_copied, loan_behind_a_backlog_is_confirmed,
+     old_backlog_delays_no_new_process, overload_wastes_little, closing_ends].
 
 -define(SEEDS, lists:seq(1, 400)).
+-define(DIRECT, <<0:1_000/unit:8>>).
 -define(TRANSITIONS, #{absent => [starting], starting => [running, backing_off],
                        running => [stopping], stopping => [absent, backing_off],
                        backing_off => [starting, absent]}).
@@ -16,7 +18,7 @@ all() ->
 %% The process is `none', `starting', a #server{}, `signalled' or `exited'. What it reports waits
 %% in `news', while the answers to orders come at once.
 -record(server, {mailbox = [], offer = 0, last_taken = 0, is_busy = false, is_recalled = false,
-                 pause = none, has_peeked = false}).
+                 pause = none, has_peeked = false, reductions = 0}).
 -record(world, {key = remora_entity_key:new(auto), now = 0, next = 1, process = none, news = [],
                 starts = 0, calls = [], abandoned = [], sends = [], taken = [], acks = #{},
                 possibly_lost = 0, copied = 0, timers = []}).
@@ -40,7 +42,9 @@ each_message_once_and_in_order(_) ->
                                         {auto, [exit, crash, peek, take, tick], true},
                                         {queue, [exit, crash, peek, take], false},
                                         {queue, [exit, crash, peek, take, tick], true},
-                                        {direct, [exit, crash, take, tick], true}]].
+                                        {auto, [crash, peek, tick, {flood, 50}], false},
+                                        {queue, [crash, tick, {flood, 50}], false},
+                                        {direct, [exit, crash, take, tick, {flood, 50}], true}]].
 
 a_false_answer_is_noticed(_) ->
     ?assert(lists:any(fun(Seed) ->
@@ -63,6 +67,21 @@ long_loan_is_rarely_copied(_) ->
     Burst = lists:append(lists:duplicate(2_000, [send, {wait, 1}])),
     World = run([send, work, work | Burst], #world{key = remora_entity_key:new(direct)}),
     ?assertMatch(Copied when Copied < 100_000, World#world.copied).
+
+%% The process is stuck for 3 s.
+direct_backlog_is_rarely_copied(_) ->
+    Sends = lists:append(lists:duplicate(150, [send, {wait, 20}])),
+    [begin
+         World = run([send, work, work, {flood, Count} | Sends], #world{key = remora_entity_key:new(direct)}),
+         ?assertMatch({_, Copied} when Copied < 3_000, {Count, World#world.copied})
+     end || Count <- [2_000, 20_000]].
+
+%% The mailbox never gets short, so only the work of the process shows when to read it.
+loan_behind_a_backlog_is_confirmed(_) ->
+    Steps = [send, work, work, {flood, 20_000}, send, {wait, 50}, {flood, 20_000}, work, hear, work,
+             {wait, 100}],
+    ?assertMatch(#world{taken = [1, 2], acks = #{2 := {delivered, _}}},
+                 run(Steps, #world{key = remora_entity_key:new(direct)})).
 
 %% The process begins with a message of its own, and has no hook yet to report its end.
 old_backlog_delays_no_new_process(_) ->
@@ -106,6 +125,15 @@ serve(work, #server{is_busy = true, is_recalled = true} = S, W) ->
     pause(between, S#server{is_recalled = false}, W);
 serve(work, #server{is_busy = true} = S, W) ->
     tell({at_rest, S#server.last_taken}, W#world{process = S#server{is_busy = false}});
+serve(work, #server{mailbox = [?DIRECT | _] = Mailbox, offer = 0, reductions = Before} = S, W) ->
+    {Direct, Rest} = lists:splitwith(fun erlang:is_binary/1, Mailbox),
+    Worked = S#server{mailbox = Rest, is_busy = Rest =:= [], reductions = Before + 100 * length(Direct)},
+    case Rest of
+        [] -> W#world{process = Worked};
+        _ -> serve(work, Worked, W)
+    end;
+serve({flood, Count}, #server{is_busy = true, mailbox = Mailbox} = S, W) ->
+    W#world{process = S#server{mailbox = Mailbox ++ lists:duplicate(Count, ?DIRECT)}};
 serve(work, #server{mailbox = [Message | Rest]} = S, W) ->
     begin_handler(S#server{mailbox = Rest}, note_taken(Message, W));
 serve(tick, #server{is_busy = false} = S, W) ->
@@ -132,6 +160,7 @@ pause(Why, Server, W) -> tell({paused, Why}, W#world{process = Server#server{pau
 
 tell(Event, #world{news = News} = W) -> W#world{news = News ++ [Event]}.
 
+note_taken(?DIRECT, W) -> W;
 note_taken(N, #world{taken = Taken} = W) -> W#world{taken = Taken ++ [N]}.
 
 arrive(Body, Mode, #world{next = N, now = Now} = W) ->
@@ -184,8 +213,11 @@ obey({lend, Entries}, Process, W) ->
                exited -> exited
            end,
     feed({lent, [{Entry, {ok, Entry#entry.number}} || Entry <- Entries]}, W#world{process = Lent});
-obey({look, #{reads_mailbox := true}}, #server{mailbox = Mailbox} = S, W) ->
-    feed({seen, (sight(S))#{messages => Mailbox}}, W#world{copied = W#world.copied + length(Mailbox)});
+obey({look, #{reads_mailbox := Reading}}, #server{mailbox = Mailbox} = S, #world{copied = Copied} = W) ->
+    case remora_entity_pace:allows(length(Mailbox), sight(S), Reading) of
+        true -> feed({seen, (sight(S))#{messages => Mailbox}}, W#world{copied = Copied + length(Mailbox)});
+        false -> feed({seen, sight(S)}, W)
+    end;
 obey(Look, Process, W) when Look =:= check; element(1, Look) =:= look ->
     feed({seen, sight(Process)}, W);
 obey(recall, #server{} = S, W) ->
@@ -201,6 +233,7 @@ sight(exited) ->
     (sight(#server{}))#{activity := gone};
 sight(#server{mailbox = Mailbox, is_busy = IsBusy} = S) ->
     #{activity => case IsBusy orelse Mailbox =/= [] of true -> busy; false -> idle end,
+      reductions => S#server.reductions,
       taken => S#server.last_taken, postponed => 0, lessons => [peeked || S#server.has_peeked]}.
 
 pick(List) -> lists:nth(rand:uniform(length(List)), List).

@@ -69,6 +69,7 @@
     seen = none :: {Activity :: term(), AtMs :: integer()} | none,
     looked_at = never :: integer() | never,
     audited_at = never :: integer() | never,
+    pace = remora_entity_pace:new() :: remora_entity_pace:pace(),
     %% The sender of this entry will use the pid, and must not overtake its earlier messages.
     locating = none :: {Number :: pos_integer(), SinceMs :: integer()} | none
 }).
@@ -158,7 +159,7 @@ check(Now, Delivery) ->
 %% postpones.
 -spec rest(NowMs :: integer(), delivery()) -> result().
 rest(Now, #delivery{looked_at = At, is_watched = IsWatched} = Delivery) when At =:= never; IsWatched ->
-    look(none, Now, note(caught_up, Now, Delivery));
+    look(none, never, Now, note(caught_up, Now, Delivery));
 rest(Now, Delivery) ->
     {[], note(caught_up, Now, Delivery)}.
 
@@ -275,10 +276,13 @@ note(_Lesson, _Now, Delivery) ->
 seen(#{activity := Activity, taken := Number, lessons := Lessons} = Sight, Situation, Now, Before) ->
     Taught = lists:foldl(fun(What, Acc) -> note(What, Now, Acc) end, Before, Lessons),
     Steps = [fun(Delivery) -> audit(Mailbox, Now, Delivery) end || #{messages := Mailbox} <- [Sight]]
-        ++ [fun(Delivery) -> conclude(Sight, Situation, Now, Delivery) end],
+        ++ [fun(Delivery) -> conclude(Sight, Situation, Now, pace(Sight, Now, Delivery)) end],
     IsPlain = is_tuple(Activity) orelse (Activity =:= gone andalso Before#delivery.is_plain),
     Seen = Taught#delivery{seen = {Activity, Now}, is_plain = IsPlain},
     lists:foldl(fun(Step, Result) -> then(Result, Step) end, taken(Number, Now, Seen), Steps).
+
+pace(Sight, Now, #delivery{pace = Pace} = Delivery) ->
+    Delivery#delivery{pace = remora_entity_pace:note(Sight, lent(Delivery), Now, Pace)}.
 
 conclude(#{activity := idle, postponed := Count}, _, Now, #delivery{work = {checking, _, _}} = Old) ->
     {[{checked, Count}], note(idle, Now, Old#delivery{work = none})};
@@ -288,7 +292,8 @@ conclude(#{activity := idle}, _Situation, Now, Delivery) ->
     finish(Now, note(rested, Now, Delivery));
 conclude(#{activity := terminating}, _Situation, _Now, #delivery{loan = Loan} = Delivery) ->
     {[], Delivery#delivery{loan = remora_entity_loan:close(Loan)}};
-conclude(#{activity := receiving, messages := _}, _Situation, Now, Delivery) ->
+%% The pace withholds a copy only from a handler that has not gone through its mailbox again.
+conclude(#{activity := receiving}, _Situation, Now, #delivery{audited_at = Now} = Delivery) ->
     {[], case lent(Delivery) of 0 -> Delivery; _ -> note(refused, Now, Delivery) end};
 %% A plain process may never look idle.
 conclude(#{activity := {plain, Ms}} = Sight, #{used_at := UsedAt} = Situation, Now, Delivery) ->
@@ -359,7 +364,7 @@ attend(Next, #{queue := Queue} = Situation, Now, #delivery{seen = Seen, loan = L
              {[{order, recall} || Need =:= receiving], Delivery#delivery{loan = Lending, mode = Mode}}};
         _ when Seen =:= none orelse element(2, Seen) < Now,
                Allowance > 0 orelse Now >= LookAt orelse IsUnknown ->
-            {{wake_at, infinity}, look(Next, Now, Delivery)};
+            {{wake_at, infinity}, look(Next, reading(Situation, Now, Delivery), Now, Delivery)};
         _ ->
             {{wake_at, max(Now + 1, LookAt)}, wait(Next, Situation, Now, Delivery)}
     end.
@@ -411,18 +416,25 @@ need(_Next, #{stop := Stop} = Situation, Now, #delivery{seen = Seen, mode = Mode
 standing_need(_Now, #delivery{crowded = {_, due}}) -> turn;
 standing_need(Now, Delivery) -> case is_direct(Now, Delivery) of true -> direct; false -> none end.
 
-look(Next, Now, #delivery{is_watched = WasWatched, mode = Mode} = Delivery) ->
+%% Each message of a burst causes a look, which must not copy all earlier ones. A stop and a move
+%% give up on a process that makes no progress, so they cannot wait for the pace.
+reading(#{gate := Gate, stop := Stop}, Now, #delivery{audited_at = Last, loan = Loan} = Delivery) ->
+    case lent(Delivery) of
+        0 -> never;
+        Lent when Last =/= never, Now - Last < Lent div ?COPIES_PER_MS -> never;
+        _ when Gate =/= open; Stop =/= none -> always;
+        Lent -> remora_entity_pace:limit(Lent, remora_entity_loan:since(Loan), Now, Delivery#delivery.pace)
+    end.
+
+look(Next, Reading, Now, #delivery{is_watched = WasWatched, mode = Mode, audited_at = Last} = Delivery) ->
     IsWatched = case Mode of
                     {auto, Guess} -> remora_entity_auto:should_watch(Next, Now, Guess);
                     _ -> false
                 end,
-    %% Each message of a burst causes a look, which must not copy all earlier ones.
-    {Lent, Last} = {lent(Delivery), Delivery#delivery.audited_at},
-    IsAudit = Lent > 0 andalso (Last =:= never orelse Now - Last >= Lent div ?COPIES_PER_MS),
-    How = #{reads_mailbox => IsAudit, was_watched => WasWatched, is_watched => IsWatched},
+    How = #{reads_mailbox => Reading, was_watched => WasWatched, is_watched => IsWatched},
     {[{order, {look, How}}],
      Delivery#delivery{looked_at = Now, is_watched = IsWatched,
-                       audited_at = case IsAudit of true -> Now; false -> Last end}}.
+                       audited_at = case Reading of never -> Last; _ -> Now end}}.
 
 %% The longer something has waited, the less often the process is looked at.
 next_look(Next, #{gate := Gate, stop := Stop}, Now, Delivery) ->

@@ -17,7 +17,7 @@
 -module(remora_entity_key).
 
 -export([new/1, new/2, handle/3, advance/3]).
--export([state/1, pid/1, process/1, has_queue/1, has_work/1, lent/1]).
+-export([state/1, pid/1, process/1, has_queue/1, has_work/1, has_unread/1, lent/1]).
 -export([is_forgettable/1, is_unused_since/2]).
 -export([obstacle/2, has_obstacle/3, senders/1, busy_time/2, backlog/2]).
 -export_type([key/0, state/0, event/0, effect/0, start/0, obstacle/0]).
@@ -119,6 +119,10 @@ has_queue(#key{queue = Queue}) -> remora_entity_queue:count(Queue) > 0.
 %% @doc A key without work has no letter of any sender.
 -spec has_work(key()) -> boolean().
 has_work(Key) -> has_callers(Key) orelse is_occupied(Key) orelse has_queue(Key).
+
+%% @doc Whether an offered or lent message may still be in the mailbox.
+-spec has_unread(key()) -> boolean().
+has_unread(#key{delivery = Delivery}) -> remora_entity_delivery:unread(Delivery) =/= [].
 
 %% @doc How many routed messages may still be in the mailbox.
 -spec lent(key()) -> non_neg_integer().

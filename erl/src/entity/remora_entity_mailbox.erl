@@ -7,7 +7,7 @@
 %%% @private
 -module(remora_entity_mailbox).
 
--export([identify/3, perform/3, handle/1, dismiss/1, last_words/1]).
+-export([identify/3, perform/3, handle/1, read_paused/2, dismiss/1, last_words/1]).
 -export_type([process/0, decode/0, options/0, order/0, sight/0, last_words/0]).
 
 -include("remora_entity.hrl").
@@ -28,20 +28,24 @@
 -type order() :: {confirm, Message :: term()}
                | {offer, #entry{}} % A server answers later, with `at_rest'.
                | {lend, [#entry{}]}
-               | {look, #{reads_mailbox | was_watched | is_watched := boolean()}}
+               | {look, #{reads_mailbox := remora_entity_pace:limit(),
+                          was_watched | is_watched := boolean()}}
                | check             % This look asks whether the process has work left.
                | {follow, Ticket :: pos_integer()} | recall % They ask for `answered' and `paused'.
                | {resume, reference(), Removed :: [term()]}
                %% The process must not run again, so that its mailbox can be read for the last time.
                | {seize, unless_trapping | at_any_cost}.
 %% Nothing is known of the work of a `plain' process, so it has this long for each message.
-%% Only `auto' finds a handler `receiving'.
+%% Only `auto' finds a handler `receiving'. The reductions are read if the mailbox is not empty.
 -type sight() :: #{activity := idle | busy | receiving | suspended | terminating | gone
                              | {plain, timeout()},
                    taken := non_neg_integer(), postponed := non_neg_integer(),
-                   lessons := [remora_entity_auto:lesson()], messages => [term()]}.
+                   lessons := [remora_entity_auto:lesson()], reductions => non_neg_integer(),
+                   messages => [term()]}.
 -type last_words() :: {LastTaken :: non_neg_integer(), Postponed :: non_neg_integer()}.
 -type events() :: [remora_entity_key:event()].
+%% The owner passes it to read_paused/2.
+-type pause() :: {pause, pid(), remora_entity_hook:pause(), reference()}.
 
 %% @doc With a function that decodes messages, `Info' is the Gleam subject that takes them.
 -spec identify(pid(), Info :: term(), decode()) -> process().
@@ -83,7 +87,8 @@ perform(check, Process, Options) ->
 perform({look, How}, Process, Options) ->
     {_, _, Unread} = Found = look(Process),
     Sight = watch(How, describe(Found, Process, Options), Process),
-    case map_get(reads_mailbox, How) andalso read_mailbox(Found, Unread, Process) of
+    IsRead = remora_entity_pace:allows(Unread, Sight, map_get(reads_mailbox, How)),
+    case IsRead andalso read_mailbox(Found, Unread, Process) of
         [Messages] -> [{seen, Sight#{messages => Messages}}];
         _ -> [{seen, Sight}]
     end;
@@ -179,9 +184,10 @@ look({Pid, #target{receiver = Owner, tag = Tag, cell = Cell}} = Process) ->
             end
     end.
 
-describe(Found, {_, #target{cell = Cell, callback = Callback}}, #{mailbox := Mode} = Options) ->
-    Sight = #{activity => busy, lessons => [], taken => remora_entity_hook:last_taken(Cell),
-              postponed => remora_entity_hook:postponed(Cell)},
+describe(Found, {_, #target{cell = Cell, callback = Callback}} = Process, #{mailbox := Mode} = Options) ->
+    Sight = add_reductions(Found, receiver(Process),
+                           #{activity => busy, lessons => [], taken => remora_entity_hook:last_taken(Cell),
+                             postponed => remora_entity_hook:postponed(Cell)}),
     case Found of
         {plain, Activity, _} when Activity =/= idle, Activity =/= gone ->
             Sight#{activity := {plain, map_get(shutdown, Options)}};
@@ -190,6 +196,14 @@ describe(Found, {_, #target{cell = Cell, callback = Callback}}, #{mailbox := Mod
         {_, {waiting, _}, _} -> Sight;
         {_, Activity, _} -> Sight#{activity := Activity}
     end.
+
+add_reductions({_, _, Unread}, Pid, Sight) when Unread > 0, is_pid(Pid) ->
+    case process_info(Pid, reductions) of
+        {reductions, Count} -> Sight#{reductions => Count};
+        undefined -> Sight
+    end;
+add_reductions(_Found, _Receiver, Sight) ->
+    Sight.
 
 %% Only `auto' watches a process.
 watch(#{was_watched := WasWatched, is_watched := IsWatched}, Sight, {_, Target} = Process) ->
@@ -258,24 +272,30 @@ seize(Pid, IsTrapping) ->
 
 %% ---- Messages ----------------------------------------------------------------------------------
 
--spec handle(Message :: term()) -> {pid(), events()} | other.
-handle({remora_entity_hook, Pid, {paused, Why, Alias}}) ->
-    case messages(Pid) of
-        [Messages] ->
-            {Pid, [{paused, Why, Messages, Alias}]};
-        [] ->
-            remora_entity_hook:resume(Alias, []),
-            {Pid, []}
-    end;
+-spec handle(Message :: term()) -> {pid(), [remora_entity_key:event() | pause()]} | other.
+handle({remora_entity_hook, Pid, {paused, Why, Alias}}) -> {Pid, [{pause, Pid, Why, Alias}]};
 handle({remora_entity_hook, Pid, AtRest}) -> {Pid, [AtRest]};
 handle({{?MODULE, Pid, Ticket}, _Answer}) -> {Pid, [{answered, Ticket}]};
 handle(_Other) -> other.
 
+%% @doc The mailbox is copied only if it may have a routed message.
+-spec read_paused(pause(), HasUnread :: boolean()) -> events().
+read_paused({pause, _Pid, Why, Alias}, false) ->
+    [{paused, Why, [], Alias}];
+read_paused({pause, Pid, Why, Alias}, true) ->
+    case messages(Pid) of
+        [Messages] ->
+            [{paused, Why, Messages, Alias}];
+        [] ->
+            remora_entity_hook:resume(Alias, []),
+            []
+    end.
+
 %% @doc Answers the events of a process that belongs to no key.
--spec dismiss(events()) -> ok.
+-spec dismiss([remora_entity_key:event() | pause()]) -> ok.
 dismiss(Events) ->
     lists:foreach(fun(Alias) -> remora_entity_hook:resume(Alias, []) end,
-                  [Alias || {paused, _, _, Alias} <- Events]).
+                  [Alias || {pause, _, _, Alias} <- Events]).
 
 %% @doc What a server may not have lived to report.
 -spec last_words(process() | none) -> last_words().

@@ -200,6 +200,9 @@ update(Name, {arrived, #entry{body = Body}} = Event, #state{keys = Keys} = State
             self() ! {again, Name, Event},
             State
     end;
+update(Name, {pause, _, _, _} = Pause, #state{keys = Keys} = State) ->
+    HasUnread = remora_entity_key:has_unread(maps:get(Name, Keys, new_key(State))),
+    feed(Name, remora_entity_mailbox:read_paused(Pause, HasUnread), State);
 update(Name, {exited, Reason}, #state{kind = Kind, keys = Keys} = State) ->
     remora_entity_telemetry:emit([entity, exit], 1, #{key => Name, reason => Reason}, Kind),
     step(Name, {exited, Reason, last_words(map_get(Name, Keys))}, State);

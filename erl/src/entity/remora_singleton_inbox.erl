@@ -127,6 +127,8 @@ update({arrived, #entry{body = {message, Message}, ref = Ref}}, #state{takes_onl
   when not is_tuple(Message); tuple_size(Message) =/= 3; element(1, Message) =/= '$gen_call' ->
     Why = [atom_to_binary(node()), " owns it, but did not start it with singleton.start_actor"],
     perform({ack, Ref, {not_delivered, {no_owner, iolist_to_binary(Why)}}}, State);
+update({pause, _, _, _} = Pause, #state{key = Key} = State) ->
+    feed(remora_entity_mailbox:read_paused(Pause, remora_entity_key:has_unread(Key)), State);
 update(Event, #state{key = Old, phase = Phase} = State) ->
     Now = now_ms(),
     Gate = case Phase of {closing, UpTo, _} -> {UpTo, none}; _ -> open end,
