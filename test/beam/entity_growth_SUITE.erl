@@ -4,6 +4,7 @@
 -define(OWN_TESTCASE, true).
 -import(entity_app, [host/1, call/2, cast/2, await/1, pid/1, async/1, result/1, row/1]).
 -include("suite.hrl").
+-include("../../erl/src/entity/remora_entity.hrl").
 
 -define(ON_VM(Case), Case([_ | _] = Config) -> rcall(peer(1, Config), ?MODULE, Case, [on_vm]); Case(on_vm)).
 -define(WAIT, 100_000).
@@ -12,7 +13,8 @@
 cases() ->
     [backlog_behind_a_call, backlog_behind_a_receive, backlog_of_a_singleton,
      pause_without_a_loan, loan_behind_a_backlog_returns,
-     callers_wait_for_an_entity, callers_wait_for_a_singleton, sender_leaves_idle_entities].
+     callers_wait_for_an_entity, callers_wait_for_a_singleton, sender_leaves_idle_entities,
+     singleton_ignores_the_others].
 
 peers() -> [(shim_ct:peer_opts(?MODULE, [entity_app]))#{named => false}].
 
@@ -147,6 +149,28 @@ beside_idle_entities(Count) ->
                     sys:statistics(Shard, get, ?WAIT)
             end,
     lists:sum([reductions(Shard, Leave) || _Round <- lists:seq(1, 5)]).
+
+%% ---- Other singletons --------------------------------------------------------------------------
+
+?ON_VM(singleton_ignores_the_others) ->
+    _ = host_singleton(#{}),
+    [{_, Child, _, _}] = supervisor:which_children(entity_app),
+    {ok, Route} = remora_entity_kind:find({singleton, <<"single">>}),
+    [Departure] = [Pid || {remora_entity_departure, Pid, _, _}
+                              <- supervisor:which_children(Route#kind.supervisor)],
+    [assert_flat(fun(Count) -> beside_singletons(Count, Pid, Check) end, [200, 2_000])
+     || {Pid, Check} <- [{Child, watch}, {Departure, subscribe}]].
+
+%% These subscriptions stand for the others. The message starts the check of each second.
+beside_singletons(Count, Pid, Check) ->
+    Others = [remora_subscriptions:subscribe(sigterm, self()) || _ <- lists:seq(1, Count)],
+    Round = fun() ->
+                    Pid ! Check,
+                    sys:statistics(Pid, get, ?WAIT)
+            end,
+    Cost = lists:min([reductions(Pid, Round) || _ <- lists:seq(1, 5)]),
+    [ok = remora_subscriptions:unsubscribe(Ref) || {ok, Ref} <- Others],
+    Cost.
 
 %% ---- Helpers -----------------------------------------------------------------------------------
 

@@ -16,47 +16,54 @@
 -define(HEIR_MS, 1_000).
 -define(ALL_HEIRS_MS, 2_000).
 
+-record(state, {
+    kind :: #kind{},
+    subscriptions = #{sigterm => none, sigterm_last => none} :: #{atom() => reference() | none}
+}).
+
 -spec start_link(#kind{}) -> gen_server:start_ret().
 start_link(Kind) -> gen_server:start_link(?MODULE, Kind, []).
 
--spec init(#kind{}) -> {ok, #kind{}}.
+-spec init(#kind{}) -> {ok, #state{}}.
 init(Kind) ->
     _ = process_flag(trap_exit, true),
-    subscribe(),
-    {ok, Kind}.
+    {ok, subscribe(#state{kind = Kind})}.
 
 %% Subscriptions end when all of remora is stopped.
-subscribe() ->
-    _ = [remora_subscriptions:subscribe(Topic, self()) || Topic <- [sigterm, sigterm_last],
-                                                          not lists:keymember(self(), 2, remora_subscriptions:subscribers(Topic))],
+subscribe(#state{subscriptions = Subscriptions} = State) ->
     _ = remora_time:send_on_grid(?SUBSCRIBE_MS, subscribe),
-    ok.
+    State#state{subscriptions = maps:map(fun renew/2, Subscriptions)}.
 
--spec handle_call(term(), gen_server:from(), #kind{}) -> {reply, {error, unknown_request}, #kind{}}.
-handle_call(_Request, _From, Kind) -> {reply, {error, unknown_request}, Kind}.
+renew(Topic, Ref) ->
+    case remora_subscriptions:exists(Topic, Ref) orelse remora_subscriptions:subscribe(Topic, self()) of
+        {ok, New} -> New;
+        _ExistsOrNotRunning -> Ref
+    end.
 
--spec handle_cast(term(), #kind{}) -> {noreply, #kind{}}.
-handle_cast(_Other, Kind) -> {noreply, Kind}.
+-spec handle_call(term(), gen_server:from(), #state{}) -> {reply, {error, unknown_request}, #state{}}.
+handle_call(_Request, _From, State) -> {reply, {error, unknown_request}, State}.
 
--spec handle_info(term(), #kind{}) -> {noreply, #kind{}}.
-handle_info(subscribe, Kind) ->
-    subscribe(),
-    {noreply, Kind};
-handle_info({remora_farewell, _, {Step, Reply}}, Kind) ->
+-spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
+handle_cast(_Other, State) -> {noreply, State}.
+
+-spec handle_info(term(), #state{}) -> {noreply, #state{}}.
+handle_info(subscribe, State) ->
+    {noreply, subscribe(State)};
+handle_info({remora_farewell, _, {Step, Reply}}, #state{kind = Kind} = State) ->
     case Step of
         stop -> hand_off([Kind]);
         finish -> finish(Kind)
     end,
     Reply ! {Reply, stopped},
-    {noreply, Kind};
-handle_info(_Other, Kind) -> {noreply, Kind}.
+    {noreply, State};
+handle_info(_Other, State) -> {noreply, State}.
 
 %% Entities of different kinds may call each other. So when the VM stops, all kinds hand off before the first refuses letters.
--spec terminate(term(), #kind{}) -> ok.
-terminate(shutdown, Kind) ->
+-spec terminate(term(), #state{}) -> ok.
+terminate(shutdown, #state{kind = Kind}) ->
     hand_off(case remora_state:is_vm_stopping() of true -> remora_entity_kind:all(); false -> [Kind] end),
     finish(Kind);
-terminate(_Crash, _Kind) -> ok.
+terminate(_Crash, _State) -> ok.
 
 %% The letters go first, because this VM may be the last host.
 hand_off(Kinds) ->
