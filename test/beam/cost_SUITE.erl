@@ -15,7 +15,7 @@
 -define(MEASURED_ON, "25"). % Other releases count reductions differently.
 
 %% Messages are those that processes send, and packets those that the VMs receive from any node.
-figures(entity_call) -> #{reductions => 860, messages => 6.1, packets => 2.05};
+figures(entity_call) -> #{reductions => 640, messages => 6.1, packets => 2.05};
 figures(scope_join) -> #{reductions => 365, messages => 2.05, packets => 0.05};
 figures(pg_join) -> #{reductions => 405, messages => 2.05, packets => 0.05};
 figures(small_broadcast) -> #{reductions => 102, messages => 3.05, packets => 3.05};

@@ -5,7 +5,8 @@
 -compile([export_all, nowarn_export_all]).
 
 all() ->
-    [each_message_once_and_in_order, a_false_answer_is_noticed, failed_starts_back_off,
+    [each_message_once_and_in_order, a_false_answer_is_noticed, shortcut_changes_nothing,
+     failed_starts_back_off,
      long_loan_is_rarely_copied, direct_backlog_is_rarely_copied, loan_behind_a_backlog_is_confirmed,
      old_backlog_delays_no_new_process, overload_wastes_little, closing_ends].
 
@@ -21,7 +22,7 @@ all() ->
                  pause = none, has_peeked = false, reductions = 0}).
 -record(world, {key = remora_entity_key:new(auto), now = 0, next = 1, process = none, news = [],
                 starts = 0, calls = [], abandoned = [], sends = [], taken = [], acks = #{},
-                possibly_lost = 0, copied = 0, timers = []}).
+                possibly_lost = 0, copied = 0, timers = [], shortcuts = []}).
 
 %% A server that leaves its mailbox alone loses nothing when it stops in a handler. Another loses
 %% nothing in a crash, and at most what is reported in an exit that nobody sees.
@@ -51,6 +52,20 @@ a_false_answer_is_noticed(_) ->
                               #world{taken = Taken} = history(Seed, auto, [peek, take_and_lie]),
                               lists:usort(Taken) =/= lists:sort(Taken)
                       end, ?SEEDS)).
+
+%% Every history compares the shortcut with the full path. In these, the process is mostly at rest.
+shortcut_changes_nothing(_) ->
+    Odd = [tick, peek, crash, idle, stop, hear, send, call, expired_call, {wait, 20}, {wait, 600}],
+    Shortcuts = fun(Seed, Mode) ->
+        rand:seed(exsss, Seed),
+        Steps = [[Step | [pick(Odd) || rand:uniform(10) =:= 1]]
+                 || _ <- lists:seq(1, 50),
+                    Step <- [pick([send, call]), work, work, hear, work, work, hear, end_call]],
+        (run(lists:append(Steps), #world{key = remora_entity_key:new(Mode)}))#world.shortcuts
+    end,
+    [?assertEqual([arrived, at_rest, call_ended],
+                  lists:usort([Event || Seed <- lists:seq(1, 50), Event <- Shortcuts(Seed, Mode)]))
+     || Mode <- [auto, queue, direct]].
 
 %% Without new messages, the attempts become rare. A call causes one at once.
 failed_starts_back_off(_) ->
@@ -101,6 +116,7 @@ run(Steps, World) -> lists:foldl(fun act/2, World, Steps).
 
 act(send, #world{next = N} = W) -> arrive({message, N}, send, W#world{sends = W#world.sends ++ [N]});
 act(call, #world{next = N} = W) -> arrive({message, N}, {call, infinity}, W#world{calls = [N | W#world.calls]});
+act(expired_call, #world{next = N, now = Now} = W) -> arrive({message, N}, {call, Now}, W);
 act(ask_to_stop, W) -> arrive(stop, {call, infinity}, W);
 act(end_call, #world{calls = [_ | _] = Calls} = W) ->
     N = pick(Calls),
@@ -173,9 +189,12 @@ entry(N, Mode, Now) ->
 feed(Event, #world{key = Old, now = Now} = W) ->
     {First, Changed} = remora_entity_key:handle(Event, Now, Old),
     {Then, Key} = remora_entity_key:advance(open, Now, Changed),
+    Shortcut = remora_entity_key:shortcut(Event, Now, Old),
+    ?assertMatch({_, true}, {{Event, Old}, lists:member(Shortcut, [none, {First ++ Then, Key}])}),
     [A, B, C] = lists:map(fun remora_entity_key:state/1, [Old, Changed, Key]),
     [?assert(lists:member(To, [From | maps:get(From, ?TRANSITIONS)])) || {From, To} <- [{A, B}, {B, C}]],
-    #world{key = Last, timers = Timers} = World = lists:foldl(fun effect/2, W#world{key = Key}, First ++ Then),
+    Stepped = W#world{key = Key, shortcuts = [element(1, Event) || Shortcut =/= none] ++ W#world.shortcuts},
+    #world{key = Last, timers = Timers} = World = lists:foldl(fun effect/2, Stepped, First ++ Then),
     %% A handler that waits for a queued message would otherwise never get it.
     IsWaiting = remora_entity_key:state(Last) =:= running andalso remora_entity_key:has_queue(Last),
     ?assert(Timers =/= [] orelse not IsWaiting),

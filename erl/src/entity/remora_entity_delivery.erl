@@ -14,7 +14,7 @@
 %%% @private
 -module(remora_entity_delivery).
 
--export([new/1, reset/1, offer/3, check/2, handle/4, rest/2, attend/4, recall/3]).
+-export([new/1, reset/1, offer/3, check/2, handle/4, served/3, rest/2, attend/4, recall/3]).
 -export([end_call/3, update/2, hurry/3, locate/2, give_up/1]).
 -export([is_occupied/1, lent/1, current/1, entries/1, unread/1, busy_time/2, obstacle/1]).
 -export([is_for_a_receive/1, backlog/2, cause_of_loss/1]).
@@ -240,6 +240,18 @@ handle({lent, Results}, _Situation, Now, #delivery{loan = Loan} = Delivery) ->
 handle({paused, Why, Mailbox, Alias}, _Situation, Now, Delivery) ->
     Audited = then(find_offer(Mailbox, Now, Delivery), fun(Found) -> audit(Mailbox, Now, Found) end),
     then(Audited, fun(Paused) -> take_back(Why, Alias, Now, Paused) end).
+
+%% @doc The event `at_rest', if it ends the offered message and nothing is lent.
+-spec served(LastTaken :: non_neg_integer(), NowMs :: integer(), delivery()) ->
+    {#entry{}, delivery()} | none.
+served(Number, Now, Delivery) ->
+    case {taken(Number, Now, Delivery), lent(Delivery)} of
+        {{[used], Taken}, 0} ->
+            {[{handled, Entry, _}], Finished} = finish(Now, note(rested, Now, Taken)),
+            {Entry, Finished};
+        _ ->
+            none
+    end.
 
 taken(Number, Now, #delivery{work = {offered, #entry{number = Number} = Entry, At}} = Delivery) ->
     Loan = remora_entity_loan:unpin(Delivery#delivery.loan),

@@ -16,7 +16,7 @@
 %%% @private
 -module(remora_entity_key).
 
--export([new/1, new/2, handle/3, advance/3]).
+-export([new/1, new/2, handle/3, advance/3, shortcut/3]).
 -export([state/1, pid/1, process/1, has_queue/1, has_work/1, has_unread/1, lent/1]).
 -export([is_forgettable/1, is_unused_since/2]).
 -export([obstacle/2, has_obstacle/3, senders/1, busy_time/2, backlog/2]).
@@ -593,6 +593,51 @@ lend(Limit, IsLast, Gate, Now, #key{queue = Before} = Key) ->
 wake_at(infinity, _Now, Key) -> {[], Key};
 wake_at(At, Now, #key{timer_at = Set} = Key) when is_integer(Set), Now < Set, Set =< At -> {[], Key};
 wake_at(At, Now, Key) -> {[{set_timer, At - Now}], Key#key{timer_at = At}}.
+
+%% ---- A process at rest -------------------------------------------------------------------------
+
+%% @doc Gives what handle/3 and then advance/3 with an open gate would give, for the three events of
+%% a call to a process that has no other work. The key stays running, without a queue or a loan.
+-spec shortcut(event(), NowMs :: integer(), key()) -> {[effect()], key()} | none.
+shortcut(Event, Now, #key{state = running, stop = none, was_used = true, queue = Queue} = Key) ->
+    case remora_entity_queue:is_at_rest(Queue) of
+        true -> bypass_queue(Event, Now, Key);
+        false -> none
+    end;
+shortcut(_Event, _Now, _Key) ->
+    none.
+
+bypass_queue({arrived, #entry{mode = {call, Deadline}}}, Now, _Key) when Deadline =< Now ->
+    none;
+bypass_queue({arrived, #entry{body = {message, _}} = Entry}, Now, #key{delivery = Before} = Key) ->
+    case remora_entity_delivery:is_occupied(Before) of
+        false ->
+            {[{order, Offer}], Delivery} = remora_entity_delivery:offer(Entry, Now, Before),
+            {[order(Offer, Key)], Key#key{delivery = Delivery}};
+        true ->
+            none
+    end;
+bypass_queue({at_rest, Number}, Now, #key{delivery = Before} = Key) ->
+    case remora_entity_delivery:served(Number, Now, Before) of
+        {Entry, Delivery} ->
+            Used = Key#key{delivery = Delivery, used_at = Now, failures = 0, postponed = unchecked},
+            rest(handled(Entry, Now, Used), Now);
+        none ->
+            none
+    end;
+bypass_queue({call_ended, Ref}, Now, #key{delivery = Delivery} = Key) ->
+    case remora_entity_delivery:is_occupied(Delivery) of
+        false -> rest({[], call_ended(Ref, Now, Key)}, Now);
+        true -> none
+    end;
+bypass_queue(_Event, _Now, _Key) ->
+    none.
+
+rest({Effects, #key{delivery = Before} = Key}, Now) ->
+    case remora_entity_delivery:rest(Now, Before) of
+        {[], Delivery} -> {Effects, Key#key{delivery = Delivery}};
+        {_Look, _} -> none
+    end.
 
 %% ---- For a closing shard -----------------------------------------------------------------------
 

@@ -7,7 +7,7 @@
 %%% @private
 -module(remora_entity_queue).
 
--export([new/0, count/1, to_list/1, add/2, remove/2, next/3, take_messages/5]).
+-export([new/0, is_at_rest/1, count/1, to_list/1, add/2, remove/2, next/3, take_messages/5]).
 -export([cancel/3, extract/2]).
 -export([has_backlog/2, is_overloaded/2, note_service_time/2, waiting_time/2]).
 -export_type([queue/0, gate/0]).
@@ -39,6 +39,11 @@
 
 -spec new() -> queue().
 new() -> #queue{}.
+
+%% @doc It is empty, and has seen no overload lately.
+-spec is_at_rest(queue()) -> boolean().
+is_at_rest(#queue{waiting = Waiting, overload = none}) -> gb_trees:is_empty(Waiting);
+is_at_rest(#queue{}) -> false.
 
 -spec count(queue()) -> non_neg_integer().
 count(#queue{waiting = Waiting, set_aside = SetAside}) ->

@@ -183,7 +183,8 @@ feed([{Name, Event} | Events], State) ->
 feed([], State) ->
     State.
 
-feed(Name, Events, State) -> feed([{Name, Event} || Event <- Events], State).
+feed(Name, [Event | Events], State) -> feed(Name, Events, update(Name, Event, State));
+feed(_Name, [], State) -> State.
 
 update(_Name, {arrived, #entry{body = {list, Request}}}, #state{keys = Keys} = State) ->
     Running = [Name || {Name, Key} <- maps:to_list(Keys), remora_entity_key:state(Key) =:= running],
@@ -209,13 +210,21 @@ update(Name, {exited, Reason}, #state{kind = Kind, keys = Keys} = State) ->
 update(Name, Event, State) ->
     step(Name, Event, State).
 
-step(Name, Event, #state{keys = Keys, now = Now} = Before) ->
+step(Name, Event, #state{phase = running, keys = Keys, now = Now} = State) when is_map_key(Name, Keys) ->
+    case remora_entity_key:shortcut(Event, Now, map_get(Name, Keys)) of
+        {Effects, Key} -> perform_all(Effects, Name, put_key(Name, Key, State));
+        none -> full_step(Name, Event, State)
+    end;
+step(Name, Event, State) ->
+    full_step(Name, Event, State).
+
+full_step(Name, Event, #state{keys = Keys, now = Now} = Before) ->
     Old = case Keys of #{Name := Known} -> Known; #{} -> new_key(Before) end,
     {First, Changed} = remora_entity_key:handle(Event, Now, Old),
     Observed = observe(Name, Changed, Before),
     {Then, Key} = remora_entity_key:advance(gate(Name, Observed), Now, Changed),
     State = store(Name, Key, note_change(Name, Old, Key, observe(Name, Key, Observed))),
-    lists:foldl(fun(Effect, Acc) -> perform(Effect, Name, Acc) end, State, First ++ Then).
+    perform_all(First ++ Then, Name, State).
 
 new_key(#state{kind = #kind{options = #{mailbox := Mode}}}) -> remora_entity_key:new(Mode).
 
@@ -230,15 +239,17 @@ gate(Name, #state{phase = {closing, Closing}}) -> remora_entity_closing:gate(Nam
 gate(_Name, #state{}) -> open.
 
 store(Name, Key, #state{keys = Keys, working = Working, watched = Watched} = State) ->
-    case {remora_entity_key:is_forgettable(Key), remora_entity_key:has_work(Key)} of
-        {true, _} ->
-            State#state{keys = maps:remove(Name, Keys), working = maps:remove(Name, Working)};
-        {false, false} ->
-            State#state{keys = Keys#{Name => Key}, working = maps:remove(Name, Working)};
-        {false, true} ->
-            State#state{keys = Keys#{Name => Key}, working = Working#{Name => []},
-                        watched = remora_entity_backlog:watch(Name, Key, Watched)}
+    case remora_entity_key:is_forgettable(Key) of
+        true -> State#state{keys = maps:remove(Name, Keys), working = maps:remove(Name, Working)};
+        false -> put_key(Name, Key, State#state{watched = remora_entity_backlog:watch(Name, Key, Watched)})
     end.
+
+put_key(Name, Key, #state{keys = Keys, working = Working} = State) ->
+    State#state{keys = Keys#{Name => Key},
+                working = case remora_entity_key:has_work(Key) of
+                              true -> Working#{Name => []};
+                              false -> maps:remove(Name, Working)
+                          end}.
 
 note_change(Name, Old, New, #state{kind = Kind, shard = Shard, kept = Kept} = State) ->
     Change = processes(New) - processes(Old),
@@ -257,6 +268,9 @@ processes(Key) ->
         backing_off -> 0;
         _ -> 1
     end.
+
+perform_all([Effect | Effects], Name, State) -> perform_all(Effects, Name, perform(Effect, Name, State));
+perform_all([], _Name, State) -> State.
 
 perform({mailbox, Process, Order}, Name, #state{kind = #kind{options = Options}} = State) ->
     feed(Name, remora_entity_mailbox:perform(Order, Process, Options), State);

@@ -130,11 +130,21 @@ update({arrived, #entry{body = {message, Message}, ref = Ref}}, #state{takes_onl
 update({pause, _, _, _} = Pause, #state{key = Key} = State) ->
     feed(remora_entity_mailbox:read_paused(Pause, remora_entity_key:has_unread(Key)), State);
 update(Event, #state{key = Old, phase = Phase} = State) ->
-    Now = now_ms(),
-    Gate = case Phase of {closing, UpTo, _} -> {UpTo, none}; _ -> open end,
+    {Effects, Key} = step(Event, Phase, now_ms(), Old),
+    lists:foldl(fun perform/2, State#state{key = Key}, Effects).
+
+step(Event, {closing, UpTo, _}, Now, Key) ->
+    full_step(Event, {UpTo, none}, Now, Key);
+step(Event, _Phase, Now, Key) ->
+    case remora_entity_key:shortcut(Event, Now, Key) of
+        none -> full_step(Event, open, Now, Key);
+        Result -> Result
+    end.
+
+full_step(Event, Gate, Now, Old) ->
     {First, Changed} = remora_entity_key:handle(Event, Now, Old),
     {Then, Key} = remora_entity_key:advance(Gate, Now, Changed),
-    lists:foldl(fun perform/2, State#state{key = Key}, First ++ Then).
+    {First ++ Then, Key}.
 
 %% The turn alone ends the process, and may first ask it to hand over.
 perform({mailbox, _Process, {seize, _}}, State) ->
