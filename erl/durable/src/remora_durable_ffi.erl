@@ -2,7 +2,7 @@
 %%% @private
 -module(remora_durable_ffi).
 
--export([now/0, monotonic/0, new_id/0, vm_id/0, rescue/1, isolate/2, to_term/1, range/3]).
+-export([now/0, monotonic/0, new_id/0, vm_id/0, rescue/1, isolate/2, call/2, to_term/1, range/3]).
 -export([register_store/2, find_store/1, check_url/1, exit_as_shut_down/0, tune_for_batches/0, iodata/1]).
 
 -define(TEXT_MAX, 500).
@@ -30,20 +30,39 @@ rescue(Run) ->
     catch _:Reason:Stack -> {error, describe(Reason, Stack)}
     end.
 
+%% Every message has the alias, so the compiler lets both `receive's skip the older ones.
 -spec isolate(non_neg_integer(), fun(() -> Value)) -> {ok, Value} | {error, binary()}.
 isolate(Ms, Run) ->
     Alias = alias([reply]),
-    {Pid, Monitor} = spawn_monitor(fun() -> Alias ! {Alias, rescue(Run)} end),
+    {Pid, Monitor} = spawn_opt(fun() -> Alias ! {Alias, rescue(Run)} end, [{monitor, [{tag, Alias}]}]),
     Result = receive
                  {Alias, Returned} -> Returned;
-                 {'DOWN', Monitor, process, _, Reason} -> {error, describe(Reason, [])}
+                 {Alias, Monitor, process, _, Reason} -> {error, describe(Reason, [])}
              after Ms ->
                  exit(Pid, kill),
                  {error, format("no answer came within ~b ms", [Ms])}
              end,
     _ = unalias(Alias),
-    demonitor(Monitor, [flush]),
-    receive {Alias, Late} -> Late after 0 -> Result end.
+    true = demonitor(Monitor),
+    flush(Alias, Result).
+
+-spec flush(reference(), Result) -> Result.
+flush(Alias, Result) ->
+    receive
+        {Alias, Late} -> flush(Alias, Late);
+        {Alias, _, process, _, _} -> flush(Alias, Result)
+    after 0 -> Result
+    end.
+
+%% Send gives the process a function that answers. A Gleam call would read the caller's whole mailbox.
+-spec call(pid(), Send :: fun((fun((Answer) -> nil)) -> nil)) -> Answer.
+call(Pid, Send) ->
+    Alias = monitor(process, Pid, [{alias, reply_demonitor}]),
+    Send(fun(Answer) -> Alias ! {Alias, Answer}, nil end),
+    receive
+        {Alias, Answer} -> Answer;
+        {'DOWN', Alias, process, _, Reason} -> error({callee_exited, Reason})
+    end.
 
 -spec tune_for_batches() -> nil.
 tune_for_batches() ->

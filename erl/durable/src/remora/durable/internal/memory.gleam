@@ -3,7 +3,7 @@
 
 import gleam/bool
 import gleam/dict.{type Dict}
-import gleam/erlang/process.{type Subject}
+import gleam/erlang/process.{type Pid, type Subject}
 import gleam/int
 import gleam/list
 import gleam/result
@@ -15,7 +15,7 @@ import remora/durable/internal/system
 import remora/durable/internal/table.{type Table}
 
 pub opaque type Memory {
-  Memory(Subject(fn(State) -> State))
+  Memory(server: Pid, updates: Subject(fn(State) -> State))
 }
 
 type State {
@@ -35,7 +35,7 @@ pub fn start() -> Memory {
   let started = process.new_subject()
   process.spawn_unlinked(fn() {
     let updates = process.new_subject()
-    process.send(started, Memory(updates))
+    process.send(started, Memory(process.self(), updates))
     serve(State(dict.new(), ordered.empty(), 0), updates)
   })
   process.receive_forever(started)
@@ -207,11 +207,12 @@ fn with_state(
 }
 
 fn transact(memory: Memory, run: fn(State, Int) -> #(State, a)) -> a {
-  let Memory(updates) = memory
-  use caller <- process.call_forever(updates)
-  fn(state: State) {
-    let #(state, answer) = run(state, system.now() + state.clock_offset)
-    process.send(caller, answer)
-    state
-  }
+  use reply <- call(memory.server)
+  use state <- process.send(memory.updates)
+  let #(state, answer) = run(state, system.now() + state.clock_offset)
+  reply(answer)
+  state
 }
+
+@external(erlang, "remora_durable_ffi", "call")
+fn call(server: Pid, send: fn(fn(a) -> Nil) -> Nil) -> a
