@@ -320,10 +320,13 @@ situation(Gate, Now, #key{stop = Stop} = Key) ->
                   false -> pending
               end}.
 
-deliver({Outcomes, Delivery}, Now, Before) ->
-    {Effects, Key} = lists:mapfoldl(fun(Outcome, Acc) -> apply_outcome(Outcome, Now, Acc) end,
-                                    Before#key{delivery = Delivery}, Outcomes),
-    {lists:append(Effects), Key}.
+deliver({Outcomes, Delivery}, Now, Key) -> apply_outcomes(Outcomes, Now, Key#key{delivery = Delivery}).
+
+apply_outcomes([Outcome | Outcomes], Now, Before) ->
+    {Effects, Key} = apply_outcome(Outcome, Now, Before),
+    prepend(Effects, apply_outcomes(Outcomes, Now, Key));
+apply_outcomes([], _Now, Key) ->
+    {[], Key}.
 
 apply_outcome({order, Order}, _Now, Key) ->
     {[order(Order, Key)], Key};
