@@ -3,7 +3,7 @@
 -module(remora_durable_ffi).
 
 -export([now/0, monotonic/0, new_id/0, vm_id/0, rescue/1, isolate/2, call/2, to_term/1, range/3]).
--export([register_store/2, find_store/1, check_url/1, exit_as_shut_down/0, tune_for_batches/0, iodata/1]).
+-export([register_store/2, find_store/1, check_url/1, exit_as_shut_down/0, tune_for_batches/0]).
 
 -define(TEXT_MAX, 500).
 -define(BATCH_WORDS, 28_000).
@@ -91,9 +91,6 @@ to_term(Bytes) ->
         _ -> {error, nil}
     catch error:badarg -> {error, nil}
     end.
-
--spec iodata(iodata()) -> iodata().
-iodata(Data) -> Data.
 
 -spec range(gb_sets:set(Element), Element, non_neg_integer()) -> [Element].
 range(Set, First, Limit) -> take(gb_sets:next(gb_sets:iterator_from(First, Set)), Limit).
