@@ -15,7 +15,7 @@ import remora/durable/internal/system
 import remora/durable/internal/table.{type Table}
 
 pub opaque type Memory {
-  Memory(server: Pid, updates: Subject(fn(State) -> State))
+  Memory(Subject(fn(State) -> State))
 }
 
 type State {
@@ -35,7 +35,7 @@ pub fn start() -> Memory {
   let started = process.new_subject()
   process.spawn_unlinked(fn() {
     let updates = process.new_subject()
-    process.send(started, Memory(process.self(), updates))
+    process.send(started, Memory(updates))
     serve(State(dict.new(), ordered.empty(), 0), updates)
   })
   process.receive_forever(started)
@@ -207,8 +207,10 @@ fn with_state(
 }
 
 fn transact(memory: Memory, run: fn(State, Int) -> #(State, a)) -> a {
-  use reply <- call(memory.server)
-  use state <- process.send(memory.updates)
+  let Memory(updates) = memory
+  let assert Ok(server) = process.subject_owner(updates)
+  use reply <- call(server)
+  use state <- process.send(updates)
   let #(state, answer) = run(state, system.now() + state.clock_offset)
   reply(answer)
   state
