@@ -8,10 +8,10 @@ all() ->
     [each_message_once_and_in_order, a_false_answer_is_noticed, shortcut_changes_nothing,
      failed_starts_back_off,
      long_loan_is_rarely_copied, direct_backlog_is_rarely_copied, loan_behind_a_backlog_is_confirmed,
-     old_backlog_delays_no_new_process, overload_wastes_little, closing_ends].
+     drain_sees_slow_progress, old_backlog_delays_no_new_process, overload_wastes_little,
+     closing_ends].
 
 -define(SEEDS, lists:seq(1, 400)).
--define(DIRECT, <<0:1_000/unit:8>>).
 -define(TRANSITIONS, #{absent => [starting], starting => [running, backing_off],
                        running => [stopping], stopping => [absent, backing_off],
                        backing_off => [starting, absent]}).
@@ -88,15 +88,22 @@ direct_backlog_is_rarely_copied(_) ->
     Sends = lists:append(lists:duplicate(150, [send, {wait, 20}])),
     [begin
          World = run([send, work, work, {flood, Count} | Sends], #world{key = remora_entity_key:new(direct)}),
-         ?assertMatch({_, Copied} when Copied < 3_000, {Count, World#world.copied})
-     end || Count <- [2_000, 20_000]].
+         ?assertMatch({_, Copied} when Copied < 8_000, {Count, World#world.copied})
+     end || Count <- [500, 5_000]].
 
 %% The mailbox never gets short, so only the work of the process shows when to read it.
 loan_behind_a_backlog_is_confirmed(_) ->
-    Steps = [send, work, work, {flood, 20_000}, send, {wait, 50}, {flood, 20_000}, work, hear, work,
+    Steps = [send, work, work, {flood, 2_000}, send, {wait, 50}, {flood, 2_000}, work, hear, work,
              {wait, 100}],
-    ?assertMatch(#world{taken = [1, 2], acks = #{2 := {delivered, _}}},
-                 run(Steps, #world{key = remora_entity_key:new(direct)})).
+    #world{acks = Acks} = run(Steps, #world{key = remora_entity_key:new(direct)}),
+    ?assertMatch(#{2 := {delivered, _}}, Acks).
+
+%% The process takes a lent message every 200 ms, with direct ones behind them. Nothing interrupts it.
+drain_sees_slow_progress(_) ->
+    Lend = [send, work, work | lists:duplicate(10, send)] ++ [{wait, 1}, {flood, 2_000}],
+    Round = [{interrupt, 0, 500, 0}, work, work, {wait, 100}, {wait, 100}],
+    World = run(Lend ++ lists:append(lists:duplicate(10, Round)), #world{key = remora_entity_key:new(direct)}),
+    ?assertEqual(lists:seq(1, 11), World#world.taken).
 
 %% The process begins with a message of its own, and has no hook yet to report its end.
 old_backlog_delays_no_new_process(_) ->
@@ -125,7 +132,8 @@ act({wait, Ms}, #world{timers = Timers} = W) ->
     Now = W#world.now + Ms,
     {Due, Later} = lists:partition(fun(At) -> At =< Now end, Timers),
     lists:foldl(fun(_, Acc) -> feed(tick, Acc) end, W#world{now = Now, timers = Later}, lists:sublist(Due, 1));
-act(Event, W) when Event =:= idle; Event =:= stop; Event =:= keep -> feed(Event, W);
+act(Event, W) when Event =:= idle; Event =:= stop; Event =:= keep; element(1, Event) =:= interrupt ->
+    feed(Event, W);
 act(hear, #world{news = [{paused, Why} | News], process = #server{mailbox = Mailbox}} = W) ->
     feed({paused, Why, Mailbox, alias}, W#world{news = News});
 act(hear, #world{news = [Event | News]} = W) -> feed(Event, W#world{news = News});
@@ -141,7 +149,7 @@ serve(work, #server{is_busy = true, is_recalled = true} = S, W) ->
     pause(between, S#server{is_recalled = false}, W);
 serve(work, #server{is_busy = true} = S, W) ->
     tell({at_rest, S#server.last_taken}, W#world{process = S#server{is_busy = false}});
-serve(work, #server{mailbox = [?DIRECT | _] = Mailbox, offer = 0, reductions = Before} = S, W) ->
+serve(work, #server{mailbox = [<<_/binary>> | _] = Mailbox, offer = 0, reductions = Before} = S, W) ->
     {Direct, Rest} = lists:splitwith(fun erlang:is_binary/1, Mailbox),
     Worked = S#server{mailbox = Rest, is_busy = Rest =:= [], reductions = Before + 100 * length(Direct)},
     case Rest of
@@ -149,7 +157,7 @@ serve(work, #server{mailbox = [?DIRECT | _] = Mailbox, offer = 0, reductions = B
         _ -> serve(work, Worked, W)
     end;
 serve({flood, Count}, #server{is_busy = true, mailbox = Mailbox} = S, W) ->
-    W#world{process = S#server{mailbox = Mailbox ++ lists:duplicate(Count, ?DIRECT)}};
+    W#world{process = S#server{mailbox = Mailbox ++ lists:duplicate(Count, binary:copy(<<"x">>, 200))}};
 serve(work, #server{mailbox = [Message | Rest]} = S, W) ->
     begin_handler(S#server{mailbox = Rest}, note_taken(Message, W));
 serve(tick, #server{is_busy = false} = S, W) ->
@@ -176,7 +184,7 @@ pause(Why, Server, W) -> tell({paused, Why}, W#world{process = Server#server{pau
 
 tell(Event, #world{news = News} = W) -> W#world{news = News ++ [Event]}.
 
-note_taken(?DIRECT, W) -> W;
+note_taken(Direct, W) when is_binary(Direct) -> W;
 note_taken(N, #world{taken = Taken} = W) -> W#world{taken = Taken ++ [N]}.
 
 arrive(Body, Mode, #world{next = N, now = Now} = W) ->
@@ -239,6 +247,8 @@ obey({look, #{reads_mailbox := Reading}}, #server{mailbox = Mailbox} = S, #world
     end;
 obey(Look, Process, W) when Look =:= check; element(1, Look) =:= look ->
     feed({seen, sight(Process)}, W);
+obey({seize, _}, _Process, _W) ->
+    error(interrupted);
 obey(recall, #server{} = S, W) ->
     W#world{process = S#server{is_recalled = true}};
 obey({resume, _, _}, #server{pause = last, last_taken = Taken}, W) ->

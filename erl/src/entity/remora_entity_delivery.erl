@@ -15,7 +15,7 @@
 -module(remora_entity_delivery).
 
 -export([new/1, reset/1, offer/3, check/2, handle/4, served/3, rest/2, attend/4, recall/3]).
--export([end_call/3, update/2, hurry/3, locate/2, give_up/1]).
+-export([end_call/3, update/2, hurry/3, lift_pace/1, locate/2, give_up/1]).
 -export([is_occupied/1, lent/1, current/1, entries/1, unread/1, busy_time/2, obstacle/1]).
 -export([is_for_a_receive/1, backlog/2, cause_of_loss/1]).
 -export_type([delivery/0, mode/0, event/0, outcome/0, situation/0]).
@@ -185,6 +185,10 @@ hurry(Number, _Now, #delivery{locating = {_, Since}} = Delivery) ->
     Delivery#delivery{locating = {Number, Since}};
 hurry(Number, Now, Delivery) ->
     Delivery#delivery{locating = {Number, Now}}.
+
+%% @doc From now on, each look shows whether the process has taken some of its loan.
+-spec lift_pace(delivery()) -> delivery().
+lift_pace(Delivery) -> Delivery#delivery{pace = remora_entity_pace:lifted()}.
 
 %% @doc The sender of this entry gets the pid.
 -spec locate(Number :: pos_integer(), delivery()) -> delivery().

@@ -214,8 +214,10 @@ handle({interrupt, Since, Shutdown, _UpTo}, Now, #key{state = backing_off, queue
     {Released, Queue} = remora_entity_queue:extract(fun(E) -> E#entry.is_released end, Before),
     prepend([{pass_on, Released} || Released =/= []],
             interrupt_if_overdue(Since, Shutdown, Now, Key#key{queue = Queue}));
-handle({interrupt, Since, Shutdown, _UpTo}, Now, Key) ->
-    interrupt_if_overdue(Since, Shutdown, Now, Key);
+%% A drain must see all progress, also while the shard serves its keys again.
+handle({interrupt, Since, Shutdown, _UpTo}, Now, #key{delivery = Delivery} = Key) ->
+    interrupt_if_overdue(Since, Shutdown, Now,
+                         Key#key{delivery = remora_entity_delivery:lift_pace(Delivery)});
 %% A handler that waits in a `receive' would not return its loan, or reach `terminate', in time.
 handle(lease_lost, _Now, #key{delivery = Delivery} = Key) ->
     When = case remora_entity_delivery:is_for_a_receive(Delivery) of

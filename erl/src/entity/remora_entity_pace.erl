@@ -7,7 +7,7 @@
 %%% @private
 -module(remora_entity_pace).
 
--export([new/0, limit/4, allows/3, note/4]).
+-export([new/0, lifted/0, limit/4, allows/3, note/4]).
 -export_type([pace/0, limit/0]).
 
 -define(BYTES_PER_MS, 250).
@@ -26,14 +26,20 @@
     others :: non_neg_integer() | infinity,
     work :: {non_neg_integer(), non_neg_integer()} | unknown
 }).
--opaque pace() :: #pace{}.
+-opaque pace() :: #pace{} | lifted.
 -type limit() :: never | always | #limit{}.
 
 -spec new() -> pace().
 new() -> #pace{}.
 
+%% @doc It allows every copy until the loan has ended.
+-spec lifted() -> pace().
+lifted() -> lifted.
+
 %% @doc The terms for the next look. The loan has begun, or last made progress, at that time.
 -spec limit(Lent :: non_neg_integer(), SinceMs :: integer(), NowMs :: integer(), pace()) -> limit().
+limit(_Lent, _Since, _Now, lifted) ->
+    always;
 limit(Lent, Since, Now, #pace{copied_at = At, message_bytes = Bytes, work = Work}) ->
     Last = case At of none -> Since; _ -> max(At, Since) end,
     Others = case Now - Last of
@@ -60,6 +66,10 @@ allows(_Unread, _Sight, _Limit) ->
 %% @doc Learns from a look, after which so many messages are still lent.
 -spec note(remora_entity_mailbox:sight(), Lent :: non_neg_integer(), NowMs :: integer(), pace()) ->
     pace().
+note(Sight, 0, Now, lifted) ->
+    note(Sight, 0, Now, new());
+note(_Sight, _Lent, _Now, lifted) ->
+    lifted;
 note(#{messages := Mailbox} = Sight, Lent, Now, Pace) when length(Mailbox) > Lent ->
     Pace#pace{copied_at = Now, message_bytes = max(1, erlang:external_size(Mailbox) div length(Mailbox)),
               work = work(Sight, Lent, Pace#pace.work)};
