@@ -102,7 +102,8 @@ loan_behind_a_backlog_is_confirmed(_) ->
 drain_sees_slow_progress(_) ->
     Lend = [send, work, work | lists:duplicate(10, send)] ++ [{wait, 1}, {flood, 2_000}],
     Round = [{interrupt, 0, 500, 0}, work, work, {wait, 100}, {wait, 100}],
-    World = run(Lend ++ lists:append(lists:duplicate(10, Round)), #world{key = remora_entity_key:new(direct)}),
+    Steps = Lend ++ lists:append(lists:duplicate(10, Round)),
+    World = run(Steps, #world{key = remora_entity_key:new(direct)}),
     ?assertEqual(lists:seq(1, 11), World#world.taken).
 
 %% The process begins with a message of its own, and has no hook yet to report its end.

@@ -154,16 +154,17 @@ whereis(Given, Timeout) ->
     after_writes(find(Given, Deadline), Deadline).
 
 %% Another process waits for the events, because the caller would read its whole mailbox for each.
--dialyzer({no_return, find/2}).
 find(Given, Deadline) ->
     case find(Given) of
         {error, nobody} ->
             {ok, Name} = remora_text:word(Given),
             Caller = self(),
-            {_, Monitor} = spawn_monitor(fun() -> exit({answer, await_for(Caller, Name, Deadline)}) end),
+            Tag = make_ref(),
+            Wait = fun() -> Caller ! {Tag, await_for(Caller, Name, Deadline)} end,
+            _ = spawn_opt(Wait, [{monitor, [{tag, Tag}]}]),
             receive
-                {'DOWN', Monitor, _, _, {answer, Answer}} -> Answer;
-                {'DOWN', Monitor, _, _, Reason} -> exit(Reason)
+                {Tag, _, process, _, normal} -> receive {Tag, Answer} -> Answer end;
+                {Tag, _, process, _, Reason} -> exit(Reason)
             end;
         Found -> Found
     end.
