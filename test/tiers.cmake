@@ -175,7 +175,7 @@ set(costs shim_singleton 190 entity_cluster 220 entity 50 entity_insight 45 enti
 # The suites of the package run again with hidden companions, and with both kinds in one cluster. shim_many is about calls that
 # share the way through a visible companion, and shim about starting and stopping a single one.
 set(with_mixed automatic_voters companion_absence lobby scope scope_fence shim_api shim_election shim_membership)
-set(with_hidden ${with_mixed} casts entity_cluster entity_insight entity_order hung names readiness scope_presence scope_rooms shim_discovery shim_guard shim_healing shim_local shim_race
+set(with_hidden ${with_mixed} casts entity_cluster entity_insight entity_order hung mailbox names readiness scope_presence scope_rooms shim_discovery shim_guard shim_healing shim_local shim_race
   shim_singleton tls vm_settings)
 # These runs are left to the release check. Each suite has the same expectations in every visibility, or runs in the other one in CI.
 set(repeats_hidden automatic_voters entity_insight scope scope_fence shim_election shim_membership shim_singleton tls)

@@ -14,7 +14,7 @@ cases() ->
     [backlog_behind_a_call, backlog_behind_a_receive, backlog_of_a_singleton,
      pause_without_a_loan, loan_behind_a_backlog_returns,
      callers_wait_for_an_entity, callers_wait_for_a_singleton, sender_leaves_idle_entities,
-     singleton_ignores_the_others, wait_for_a_singleton_skips_the_mailbox].
+     singleton_ignores_the_others].
 
 peers() -> [(shim_ct:peer_opts(?MODULE, [entity_app]))#{named => false}].
 
@@ -171,16 +171,6 @@ beside_singletons(Count, Pid, Check) ->
     Cost = lists:min([reductions(Pid, Round) || _ <- lists:seq(1, 5)]),
     [ok = remora_subscriptions:unsubscribe(Ref) || {ok, Ref} <- Others],
     Cost.
-
-%% ---- The caller's mailbox ----------------------------------------------------------------------
-
-?ON_VM(wait_for_a_singleton_skips_the_mailbox) ->
-    Wait = fun() -> {error, timeout} = remora_singleton:whereis(nobody, 50) end,
-    Wait(),
-    assert_flat(fun(Count) ->
-                        flood(self(), Count),
-                        lists:min([reductions(self(), Wait) || _Round <- lists:seq(1, 5)])
-                end, [200, 2_000]).
 
 %% ---- Helpers -----------------------------------------------------------------------------------
 

@@ -153,28 +153,19 @@ whereis(Given, Timeout) ->
     Deadline = remora_time:deadline(Timeout),
     after_writes(find(Given, Deadline), Deadline).
 
-%% Another process waits for the events, because the caller would read its whole mailbox for each.
 find(Given, Deadline) ->
     case find(Given) of
         {error, nobody} ->
             {ok, Name} = remora_text:word(Given),
-            Caller = self(),
-            Tag = make_ref(),
-            Wait = fun() -> Caller ! {Tag, await_for(Caller, Name, Deadline)} end,
-            _ = spawn_opt(Wait, [{monitor, [{tag, Tag}]}]),
-            receive
-                {Tag, _, process, _, normal} -> receive {Tag, Answer} -> Answer end;
-                {Tag, _, process, _, Reason} -> exit(Reason)
+            case remora_groups:subscribe(remora_turn_server:group(Name)) of
+                {ok, Ref, _} ->
+                    Answer = await(Name, Ref, Deadline),
+                    _ = remora_groups:unsubscribe(Ref),
+                    Answer;
+                {error, timeout} -> {error, timeout};
+                {error, _} -> {error, not_running}
             end;
         Found -> Found
-    end.
-
-await_for(Caller, Name, Deadline) ->
-    _ = monitor(process, Caller, [{tag, caller_down}]),
-    case remora_groups:subscribe(remora_turn_server:group(Name)) of
-        {ok, Ref, _} -> await(Name, Ref, Deadline);
-        {error, timeout} -> {error, timeout};
-        {error, _} -> {error, not_running}
     end.
 
 %% A process that begins is told; that the name is its own may be known here a moment later.
@@ -182,11 +173,8 @@ await(Name, Ref, Deadline) ->
     case {holder(Name), remora_time:left(Deadline)} of
         {{error, nobody}, 0} -> {error, timeout};
         {{error, nobody}, Left} ->
-            receive
-                {remora_groups, Ref, _} -> await(Name, Ref, Deadline);
-                {caller_down, _, _, _, _} -> exit(normal)
-            after min(Left, ?HEARSAY_MS) -> await(Name, Ref, Deadline)
-            end;
+            _ = remora_subscriptions:await_event(Ref, min(Left, ?HEARSAY_MS)),
+            await(Name, Ref, Deadline);
         {Found, _} -> Found
     end.
 
