@@ -88,7 +88,7 @@ direct_backlog_is_rarely_copied(_) ->
     Sends = lists:append(lists:duplicate(150, [send, {wait, 20}])),
     [begin
          World = run([send, work, work, {flood, Count} | Sends], #world{key = remora_entity_key:new(direct)}),
-         ?assertMatch({_, Copied} when Copied < 8_000, {Count, World#world.copied})
+         ?assertMatch({_, Copied} when Copied < 40_000, {Count, World#world.copied})
      end || Count <- [500, 5_000]].
 
 %% The mailbox never gets short, so only the work of the process shows when to read it.
@@ -150,15 +150,15 @@ serve(work, #server{is_busy = true, is_recalled = true} = S, W) ->
     pause(between, S#server{is_recalled = false}, W);
 serve(work, #server{is_busy = true} = S, W) ->
     tell({at_rest, S#server.last_taken}, W#world{process = S#server{is_busy = false}});
-serve(work, #server{mailbox = [<<_/binary>> | _] = Mailbox, offer = 0, reductions = Before} = S, W) ->
-    {Direct, Rest} = lists:splitwith(fun erlang:is_binary/1, Mailbox),
-    Worked = S#server{mailbox = Rest, is_busy = Rest =:= [], reductions = Before + 100 * length(Direct)},
+serve(work, #server{mailbox = [[_ | _] | _] = Mailbox, offer = 0, reductions = Before} = S, W) ->
+    {Direct, Rest} = lists:splitwith(fun erlang:is_list/1, Mailbox),
+    Worked = S#server{mailbox = Rest, is_busy = Rest =:= [], reductions = Before + 20 * length(Direct)},
     case Rest of
         [] -> W#world{process = Worked};
         _ -> serve(work, Worked, W)
     end;
 serve({flood, Count}, #server{is_busy = true, mailbox = Mailbox} = S, W) ->
-    W#world{process = S#server{mailbox = Mailbox ++ lists:duplicate(Count, binary:copy(<<"x">>, 200))}};
+    W#world{process = S#server{mailbox = Mailbox ++ lists:duplicate(Count, lists:seq(1, 100))}};
 serve(work, #server{mailbox = [Message | Rest]} = S, W) ->
     begin_handler(S#server{mailbox = Rest}, note_taken(Message, W));
 serve(tick, #server{is_busy = false} = S, W) ->
@@ -185,7 +185,7 @@ pause(Why, Server, W) -> tell({paused, Why}, W#world{process = Server#server{pau
 
 tell(Event, #world{news = News} = W) -> W#world{news = News ++ [Event]}.
 
-note_taken(Direct, W) when is_binary(Direct) -> W;
+note_taken(Direct, W) when is_list(Direct) -> W;
 note_taken(N, #world{taken = Taken} = W) -> W#world{taken = Taken ++ [N]}.
 
 arrive(Body, Mode, #world{next = N, now = Now} = W) ->
@@ -242,7 +242,7 @@ obey({lend, Entries}, Process, W) ->
            end,
     feed({lent, [{Entry, {ok, Entry#entry.number}} || Entry <- Entries]}, W#world{process = Lent});
 obey({look, #{reads_mailbox := Reading}}, #server{mailbox = Mailbox} = S, #world{copied = Copied} = W) ->
-    case remora_entity_pace:allows(length(Mailbox), sight(S), Reading) of
+    case remora_entity_pace:allows(sight(S), Reading) of
         true -> feed({seen, (sight(S))#{messages => Mailbox}}, W#world{copied = Copied + length(Mailbox)});
         false -> feed({seen, sight(S)}, W)
     end;
@@ -263,7 +263,7 @@ sight(exited) ->
     (sight(#server{}))#{activity := gone};
 sight(#server{mailbox = Mailbox, is_busy = IsBusy} = S) ->
     #{activity => case IsBusy orelse Mailbox =/= [] of true -> busy; false -> idle end,
-      reductions => S#server.reductions,
+      unread => length(Mailbox), reductions => S#server.reductions,
       taken => S#server.last_taken, postponed => 0, lessons => [peeked || S#server.has_peeked]}.
 
 pick(List) -> lists:nth(rand:uniform(length(List)), List).

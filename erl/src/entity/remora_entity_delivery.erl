@@ -188,7 +188,7 @@ hurry(Number, Now, Delivery) ->
 
 %% @doc From now on, each look shows whether the process has taken some of its loan.
 -spec lift_pace(delivery()) -> delivery().
-lift_pace(Delivery) -> Delivery#delivery{pace = remora_entity_pace:lifted()}.
+lift_pace(#delivery{pace = Pace} = Delivery) -> Delivery#delivery{pace = remora_entity_pace:lift(Pace)}.
 
 %% @doc The sender of this entry gets the pid.
 -spec locate(Number :: pos_integer(), delivery()) -> delivery().
@@ -236,11 +236,12 @@ handle({declined, Sight}, Situation, Now, #delivery{work = {offered, Entry, _}} 
     then({[{returned, Entry}], Busy}, fun(Declined) -> seen(Sight, Situation, Now, Declined) end);
 handle({seen, Sight}, Situation, Now, Delivery) ->
     seen(Sight, Situation, Now, Delivery);
-handle({lent, Results}, _Situation, Now, #delivery{loan = Loan} = Delivery) ->
+handle({lent, Results}, _Situation, Now, #delivery{loan = Loan, pace = Pace} = Delivery) ->
     Items = [{Entry, Message} || {Entry, {ok, Message}} <- Results],
     {[delivered | [{refused, Entry, {bad_message, Why}} || {Entry, {error, Why}} <- Results]],
      note({lent, [Entry || {Entry, _} <- Items]}, Now,
-          Delivery#delivery{loan = remora_entity_loan:add(Items, Now, Loan)})};
+          Delivery#delivery{loan = remora_entity_loan:add(Items, Now, Loan),
+                            pace = remora_entity_pace:lend(Pace)})};
 handle({paused, Why, Mailbox, Alias}, _Situation, Now, Delivery) ->
     Audited = then(find_offer(Mailbox, Now, Delivery), fun(Found) -> audit(Mailbox, Now, Found) end),
     then(Audited, fun(Paused) -> take_back(Why, Alias, Now, Paused) end).
@@ -298,7 +299,7 @@ seen(#{activity := Activity, taken := Number, lessons := Lessons} = Sight, Situa
     lists:foldl(fun(Step, Result) -> then(Result, Step) end, taken(Number, Now, Seen), Steps).
 
 pace(Sight, Now, #delivery{pace = Pace} = Delivery) ->
-    Delivery#delivery{pace = remora_entity_pace:note(Sight, lent(Delivery), Now, Pace)}.
+    Delivery#delivery{pace = remora_entity_pace:note(Sight, Delivery#delivery.loan, Now, Pace)}.
 
 conclude(#{activity := idle, postponed := Count}, _, Now, #delivery{work = {checking, _, _}} = Old) ->
     {[{checked, Count}], note(idle, Now, Old#delivery{work = none})};
@@ -344,6 +345,7 @@ find_offer(Mailbox, Now, #delivery{work = {offered, Entry, _}, loan = Loan} = De
     #entry{number = Number, body = {message, Message}} = Entry,
     case lists:member(Message, Mailbox) of
         true -> {[], Delivery#delivery{work = {busy, none, Now},
+                                       pace = remora_entity_pace:lend(Delivery#delivery.pace),
                                        loan = remora_entity_loan:add_offered(Entry, Now, Loan)}};
         false -> taken(Number, Now, Delivery)
     end;
@@ -438,8 +440,7 @@ reading(#{gate := Gate, stop := Stop}, Now, #delivery{audited_at = Last, loan = 
     case lent(Delivery) of
         0 -> never;
         Lent when Last =/= never, Now - Last < Lent div ?COPIES_PER_MS -> never;
-        _ when Gate =/= open; Stop =/= none -> always;
-        Lent -> remora_entity_pace:limit(Lent, remora_entity_loan:since(Loan), Now, Delivery#delivery.pace)
+        _ -> remora_entity_pace:limit(Loan, Gate =/= open orelse Stop =/= none, Now, Delivery#delivery.pace)
     end.
 
 look(Next, Reading, Now, #delivery{is_watched = WasWatched, mode = Mode, audited_at = Last} = Delivery) ->

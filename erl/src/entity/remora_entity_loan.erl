@@ -8,7 +8,7 @@
 
 -export([new/0, count/1, awaited/1, entries/1, oldest/1, since/1, is_for_a_receive/1]).
 -export([allowance/4, begin_round/3, add/3, add_offered/3, pin/1, unpin/1, close/1]).
--export([end_call/2, update/2, audit/3, recall/3, take_back/3]).
+-export([end_call/2, update/2, audit/3, count_ahead/2, recall/3, take_back/3]).
 -export_type([loan/0, need/0]).
 
 -include("remora_entity.hrl").
@@ -170,6 +170,13 @@ note_expired([_ | _], #loan{terms = Terms} = Loan) when Terms =:= open; is_tuple
     Loan#loan{terms = overdue};
 note_expired(_Expired, Loan) ->
     Loan.
+
+%% @doc How many messages come before the last lent one, or before the first that equals it.
+-spec count_ahead(Mailbox :: [term()], loan()) -> non_neg_integer().
+count_ahead(_Mailbox, #loan{items = []}) ->
+    0;
+count_ahead(Mailbox, #loan{items = [{_, Last} | _]}) ->
+    length(lists:takewhile(fun(Message) -> Message =/= Last end, Mailbox)).
 
 %% @doc Whether to ask the process for its messages now.
 -spec recall(remora_entity_queue:gate(), IsStopping :: boolean(), loan()) -> {ok, loan()} | error.

@@ -36,12 +36,12 @@
                %% The process must not run again, so that its mailbox can be read for the last time.
                | {seize, unless_trapping | at_any_cost}.
 %% Nothing is known of the work of a `plain' process, so it has this long for each message.
-%% Only `auto' finds a handler `receiving'. The reductions are read if the mailbox is not empty.
+%% Only `auto' finds a handler `receiving'. The two counts are there if the mailbox is not empty.
 -type sight() :: #{activity := idle | busy | receiving | suspended | terminating | gone
                              | {plain, timeout()},
                    taken := non_neg_integer(), postponed := non_neg_integer(),
-                   lessons := [remora_entity_auto:lesson()], reductions => non_neg_integer(),
-                   messages => [term()]}.
+                   lessons := [remora_entity_auto:lesson()], unread => pos_integer(),
+                   reductions => non_neg_integer(), messages => [term()]}.
 -type last_words() :: {LastTaken :: non_neg_integer(), Postponed :: non_neg_integer()}.
 -type events() :: [remora_entity_key:event()].
 %% The owner passes it to read_paused/2.
@@ -87,7 +87,7 @@ perform(check, Process, Options) ->
 perform({look, How}, Process, Options) ->
     {_, _, Unread} = Found = look(Process),
     Sight = watch(How, describe(Found, Process, Options), Process),
-    IsRead = remora_entity_pace:allows(Unread, Sight, map_get(reads_mailbox, How)),
+    IsRead = remora_entity_pace:allows(Sight, map_get(reads_mailbox, How)),
     case IsRead andalso read_mailbox(Found, Unread, Process) of
         [Messages] -> [{seen, Sight#{messages => Messages}}];
         _ -> [{seen, Sight}]
@@ -199,7 +199,7 @@ describe(Found, {_, #target{cell = Cell, callback = Callback}} = Process, #{mail
 
 add_reductions({_, _, Unread}, Pid, Sight) when Unread > 0, is_pid(Pid) ->
     case process_info(Pid, reductions) of
-        {reductions, Count} -> Sight#{reductions => Count};
+        {reductions, Count} -> Sight#{unread => Unread, reductions => Count};
         undefined -> Sight
     end;
 add_reductions(_Found, _Receiver, Sight) ->

@@ -1,82 +1,108 @@
 %%% @doc Decides when a mailbox that has more than the loan is worth a copy, as a pure data structure.
 %%%
 %%% The VM shows a mailbox only as a whole. While the lent messages wait behind direct ones, a copy
-%%% costs much and tells nothing. So it is made when the process has done enough work to have got
-%%% through those, and otherwise at a fixed rate of bytes. A late copy delays only the news that a
-%%% message was taken: a message returns to the queue at a pause, and never by an old copy.
+%%% costs much and tells nothing, so copies are limited to a rate. But queued messages may wait for
+%%% the end of the loan. One more copy is therefore made when the process has nearly done the work
+%%% that gets it there, at the cost for each message that the last copy showed.
+%%%
+%%% A late copy delays only the news that a message was taken. A message returns to the queue at a
+%%% pause, and never by an old copy.
 %%% @private
 -module(remora_entity_pace).
 
--export([new/0, lifted/0, limit/4, allows/3, note/4]).
+-export([new/0, lift/1, lend/1, limit/4, allows/2, note/4]).
 -export_type([pace/0, limit/0]).
 
--define(BYTES_PER_MS, 250).
+-define(WORDS_PER_MS, 2_000).
 -define(PAUSE_MAX_MS, 4_000). % Senders give up on a full queue that has not moved for 5 s.
--define(REDUCTIONS_PER_MESSAGE, 64).
+-define(REDUCTIONS_MIN, 4). % No process takes a message for less.
+
+-type progress() :: {Reductions :: non_neg_integer(), Ahead :: non_neg_integer()}.
 
 -record(pace, {
+    is_lifted = false :: boolean(),
     copied_at = none :: integer() | none,
-    message_bytes = 40 :: pos_integer(),
-    %% These are the reductions of the process as the loan began, and at the last copy.
-    work = unknown :: {Began :: non_neg_integer(), Copied :: non_neg_integer()} | unknown
+    %% These two begin too low, so that the first copy comes early and corrects them.
+    message_words = 4 :: pos_integer(),
+    message_reductions = ?REDUCTIONS_MIN :: pos_integer(),
+    %% They say how far the process was from the end of the loan: if that had been lent at the last
+    %% look, when it was lent, and when that or a copy last told.
+    seen = none :: progress() | none,
+    began = none :: progress() | none,
+    known = {0, 0} :: progress()
 }).
 -record(limit, {
-    lent :: non_neg_integer(),
-    %% The time since the last copy pays for this many other messages.
-    others :: non_neg_integer() | infinity,
-    work :: {non_neg_integer(), non_neg_integer()} | unknown
+    %% The time since the last copy pays for a mailbox of this length.
+    unread :: non_neg_integer(),
+    known :: progress(),
+    message_reductions :: pos_integer(),
+    is_for_a_receive :: boolean()
 }).
--opaque pace() :: #pace{} | lifted.
+-opaque pace() :: #pace{}.
 -type limit() :: never | always | #limit{}.
 
 -spec new() -> pace().
 new() -> #pace{}.
 
 %% @doc It allows every copy until the loan has ended.
--spec lifted() -> pace().
-lifted() -> lifted.
+-spec lift(pace()) -> pace().
+lift(Pace) -> Pace#pace{is_lifted = true}.
 
-%% @doc The terms for the next look. The loan has begun, or last made progress, at that time.
--spec limit(Lent :: non_neg_integer(), SinceMs :: integer(), NowMs :: integer(), pace()) -> limit().
-limit(_Lent, _Since, _Now, lifted) ->
-    always;
-limit(Lent, Since, Now, #pace{copied_at = At, message_bytes = Bytes, work = Work}) ->
-    Last = case At of none -> Since; _ -> max(At, Since) end,
-    Others = case Now - Last of
-                 Ms when Ms < ?PAUSE_MAX_MS -> (Ms + 1) * ?BYTES_PER_MS div Bytes;
-                 _ -> infinity
-             end,
-    #limit{lent = Lent, others = Others, work = Work}.
+%% @doc More messages have been lent, behind all that the last look counted.
+-spec lend(pace()) -> pace().
+lend(#pace{seen = none} = Pace) -> Pace#pace{began = none, known = {0, 0}};
+lend(#pace{seen = Seen} = Pace) -> Pace#pace{began = Seen, known = Seen}.
 
--spec allows(Unread :: non_neg_integer(), remora_entity_mailbox:sight(), limit()) -> boolean().
-allows(_Unread, _Sight, always) ->
-    true;
-allows(Unread, _Sight, #limit{lent = Lent, others = Others}) when Unread - Lent =< Others ->
-    true;
-allows(Unread, #{activity := Activity, reductions := Now}, #limit{lent = Lent, work = {Began, Copied}}) ->
-    case Activity of
+%% @doc The terms for the next look.
+-spec limit(remora_entity_loan:loan(), IsUrgent :: boolean(), NowMs :: integer(), pace()) -> limit().
+limit(Loan, IsUrgent, Now, #pace{copied_at = At} = Pace) ->
+    Since = remora_entity_loan:since(Loan),
+    Ms = Now - case At of none -> Since; _ -> max(At, Since) end,
+    case IsUrgent orelse Pace#pace.is_lifted orelse Ms >= ?PAUSE_MAX_MS of
+        true ->
+            always;
+        false ->
+            Paid = (Ms + 1) * ?WORDS_PER_MS div Pace#pace.message_words,
+            #limit{unread = remora_entity_loan:count(Loan) + Paid, known = Pace#pace.known,
+                   message_reductions = Pace#pace.message_reductions,
+                   is_for_a_receive = remora_entity_loan:is_for_a_receive(Loan)}
+    end.
+
+-spec allows(remora_entity_mailbox:sight(), limit()) -> boolean().
+allows(_Sight, never) ->
+    false;
+allows(#{unread := Unread, reductions := Reductions, activity := Activity},
+       #limit{unread = Paid, known = {Before, Ahead}} = Limit) when Unread > Paid ->
+    case Limit#limit.is_for_a_receive orelse Activity =:= receiving of
         %% A handler that takes a message and waits again passes over all others, at a reduction each.
-        receiving -> Now - Copied >= (Unread - Lent) div 2;
-        %% A process may need far more for each message, so each copy doubles the work that is due.
-        _ -> Now - Began >= max(?REDUCTIONS_PER_MESSAGE * (Unread - Lent), 2 * (Copied - Began))
+        true -> Reductions - Before >= Ahead div 2;
+        false -> Reductions - Before >= Ahead * Limit#limit.message_reductions * 3 div 4
     end;
-allows(_Unread, _Sight, _Limit) ->
-    false.
+allows(_Sight, _AlwaysOrPaid) ->
+    true.
 
-%% @doc Learns from a look, after which so many messages are still lent.
--spec note(remora_entity_mailbox:sight(), Lent :: non_neg_integer(), NowMs :: integer(), pace()) ->
-    pace().
-note(Sight, 0, Now, lifted) ->
-    note(Sight, 0, Now, new());
-note(_Sight, _Lent, _Now, lifted) ->
-    lifted;
-note(#{messages := Mailbox} = Sight, Lent, Now, Pace) when length(Mailbox) > Lent ->
-    Pace#pace{copied_at = Now, message_bytes = max(1, erlang:external_size(Mailbox) div length(Mailbox)),
-              work = work(Sight, Lent, Pace#pace.work)};
-note(Sight, Lent, _Now, Pace) ->
-    Pace#pace{work = work(Sight, Lent, Pace#pace.work)}.
+%% @doc Learns from a look, whose copy the loan has been compared with.
+-spec note(remora_entity_mailbox:sight(), remora_entity_loan:loan(), NowMs :: integer(), pace()) -> pace().
+note(Sight, Loan, Now, #pace{is_lifted = IsLifted} = Before) ->
+    Lent = remora_entity_loan:count(Loan),
+    Pace = Before#pace{is_lifted = IsLifted andalso Lent > 0},
+    case Sight of
+        #{reductions := Reductions, messages := Mailbox} when length(Mailbox) > Lent ->
+            Known = {Reductions, remora_entity_loan:count_ahead(Mailbox, Loan)},
+            Words = erts_debug:flat_size(Mailbox) div length(Mailbox),
+            learn(Known, Pace#pace{copied_at = Now, message_words = Words, known = Known,
+                                   seen = {Reductions, length(Mailbox)}});
+        #{reductions := Reductions, unread := Unread} ->
+            Pace#pace{seen = {Reductions, Unread}};
+        #{} ->
+            Pace#pace{seen = none}
+    end.
 
-work(#{reductions := Now}, Lent, Work) when Lent =:= 0; Work =:= unknown -> {Now, Now};
-work(#{reductions := Now, messages := _}, _Lent, {Began, _}) -> {Began, Now};
-work(_Sight, 0, _Work) -> unknown;
-work(_Sight, _Lent, Work) -> Work.
+-spec learn(progress(), pace()) -> pace().
+learn({Reductions, Ahead}, #pace{began = {Before, WereAhead}} = Pace) when Ahead < WereAhead ->
+    Pace#pace{message_reductions = max(?REDUCTIONS_MIN, (Reductions - Before) div (WereAhead - Ahead))};
+%% One message has taken at least this much.
+learn({Reductions, _}, #pace{began = {Before, _}, message_reductions = Cost} = Pace) ->
+    Pace#pace{message_reductions = max(Cost, Reductions - Before)};
+learn(Known, #pace{began = none} = Pace) ->
+    Pace#pace{began = Known}.
