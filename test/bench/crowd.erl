@@ -12,12 +12,9 @@
 %% These run on the VMs.
 -export([start/1, arrive/2, depart/0, await/3]).
 
--define(VMS, 3).
 -define(AT_ONCE, 64).
--define(ROUNDS, 5).
 -define(SCOPE, crowd).
 -define(POLL_MS, 5).
--define(LONG_MS, 300_000).
 
 loads(visible) -> loads(pg) ++ [large_lobby];
 loads(Way) when Way =:= hidden; Way =:= pg -> [rooms, own, lobby];
@@ -34,42 +31,23 @@ size_of(names) -> {20_000, 20_000};
 size_of(members) -> {20_000, 100}.
 
 main() ->
-    Dir = os:getenv("BENCH_DIR"),
-    Epmd = remora_ct:start_epmd(Dir),
-    %% Schedulers that spin would take the shared cores from the other VMs.
-    Args = ["+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none"],
-    Opts = (shim_ct:peer_opts(?MODULE))#{epmd_port => maps:get(port, Epmd), cookie => "bench",
-                                         dir => Dir, otp_args => Args},
     Ways = [visible, hidden, pg, eventual, arbitrated | scopes:syn()],
-    Results = [Result || _ <- lists:seq(1, ?ROUNDS), Way <- Ways, Result <- measure(Way, Opts)],
+    Medians = fresh_cluster:run_rounds(?MODULE, Ways, fun measure/2),
     io:format("crowd, operations a second~n"),
-    [report(Row, proplists:get_all_values(Row, Results))
-     || Row <- lists:sort(proplists:get_keys(Results))],
-    remora_ct:stop(Epmd),
+    lists:foreach(fun report/1, Medians),
     halt(0).
 
-report({Load, Phase, Way}, Rates) ->
-    Median = lists:nth(length(Rates) div 2 + 1, lists:sort(Rates)),
-    bench:record(lists:concat([crowd_, Load, "_", Phase]), Way, Median),
-    io:format("  ~-12s ~-7s ~-11s ~7b~n", [Load, Phase, Way, round(Median)]).
+report({{Load, Phase, Way}, Rate}) ->
+    bench:record(lists:concat([crowd_, Load, "_", Phase]), Way, Rate),
+    io:format("  ~-12s ~-7s ~-11s ~7b~n", [Load, Phase, Way, round(Rate)]).
 
-measure(Way, Opts) ->
-    Vms = [remora_ct:start_peer(Opts#{name => remora_ct:unique("vm")}) || _ <- lists:seq(1, ?VMS)],
-    Companions = [start_companion(Vm, Way) || Way =/= pg, Way =/= syn, Vm <- Vms],
-    shim_ct:await_global(Vms),
+measure(Way, Vms) ->
     on_all(Vms, start, [Way]),
     _ = phases(Vms, Way, warm_up), % All scopes have met after this.
-    Results = [Result || Load <- loads(Way), Result <- phases(Vms, Way, Load)],
-    lists:foreach(fun remora_ct:kill/1, Vms),
-    lists:foreach(fun shim_ct:gone/1, Companions),
-    Results.
-
-start_companion(Vm, Way) ->
-    {ok, _} = shim_ct:start(Vm, #{visibility => case Way of hidden -> hidden; _ -> visible end}),
-    #{os_pid => shim_ct:os_pid(Vm)}.
+    [Result || Load <- loads(Way), Result <- phases(Vms, Way, Load)].
 
 phases(Vms, Way, Load) ->
-    All = ?VMS * element(1, size_of(Load)),
+    All = length(Vms) * element(1, size_of(Load)),
     Rate = fun(Step, Arguments, Total) ->
                timer:sleep(300), % The previous phase may have left work, such as a hidden copy.
                Run = fun() -> on_all(Vms, Step, Arguments), on_all(Vms, await, [Way, Load, Total]) end,
@@ -78,8 +56,7 @@ phases(Vms, Way, Load) ->
     Arrivals = Rate(arrive, [Way, Load], All),
     [{{Load, arrive, Way}, Arrivals}, {{Load, exit, Way}, Rate(depart, [], 0)}].
 
-on_all(Vms, Function, Arguments) ->
-    remora_ct:pmap(fun(Vm) -> ok = remora_ct:rcall(Vm, ?MODULE, Function, Arguments, ?LONG_MS) end, Vms).
+on_all(Vms, Function, Arguments) -> fresh_cluster:on_all(Vms, ?MODULE, Function, Arguments).
 
 %% ---- On the VMs ---------------------------------------------------------------------------------
 

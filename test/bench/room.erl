@@ -7,68 +7,43 @@
 -module(room).
 -export([main/0]).
 %% These run on the VMs.
--export([fill/1, await_members/1, run/1]).
+-export([fill/2, run/2]).
 
--define(VMS, 3).
 -define(CALLERS, 4).
 -define(STAYING, 17). % This and the callers are on each VM.
 -define(PASSING, 4). % Each caller keeps this many members in the room.
 -define(STEPS, 500).
--define(ROUNDS, 5).
 -define(LONG_MS, 300_000).
 
 main() ->
-    Dir = os:getenv("BENCH_DIR"),
-    Epmd = remora_ct:start_epmd(Dir),
-    %% Schedulers that spin would take the shared cores from the other VMs.
-    Args = ["+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none"],
-    Opts = (shim_ct:peer_opts(?MODULE))#{epmd_port => maps:get(port, Epmd), cookie => "bench",
-                                         dir => Dir, otp_args => Args},
-    Ways = [visible, hidden, pg],
-    Results = [{Way, measure(Way, Opts)} || _ <- lists:seq(1, ?ROUNDS), Way <- Ways],
+    Medians = fresh_cluster:run_rounds(?MODULE, [visible, hidden, pg], fun measure/2),
     io:format("an announced room, steps a second~n"),
-    [report(Way, proplists:get_all_values(Way, Results)) || Way <- Ways],
-    remora_ct:stop(Epmd),
+    lists:foreach(fun report/1, Medians),
     halt(0).
 
-report(Way, Rates) ->
-    Median = lists:nth(length(Rates) div 2 + 1, lists:sort(Rates)),
-    bench:record(announced_room, Way, Median),
-    io:format("  ~-8s ~6b~n", [Way, round(Median)]).
+report({Way, Rate}) ->
+    bench:record(announced_room, Way, Rate),
+    io:format("  ~-8s ~6b~n", [Way, round(Rate)]).
 
-measure(Way, Opts) ->
-    Vms = [remora_ct:start_peer(Opts#{name => remora_ct:unique("vm")}) || _ <- lists:seq(1, ?VMS)],
-    Companions = [start_companion(Vm, Way) || Way =/= pg, Vm <- Vms],
-    shim_ct:await_global(Vms),
-    on_all(Vms, fill, Way),
-    on_all(Vms, await_members, Way),
-    {Us, _} = timer:tc(fun() -> on_all(Vms, run, Way) end),
-    lists:foreach(fun remora_ct:kill/1, Vms),
-    lists:foreach(fun shim_ct:gone/1, Companions),
-    ?VMS * ?CALLERS * ?STEPS * 1_000_000 / Us.
-
-start_companion(Vm, Visibility) ->
-    {ok, _} = shim_ct:start(Vm, #{visibility => Visibility}),
-    #{os_pid => shim_ct:os_pid(Vm)}.
-
-on_all(Vms, Function, Way) ->
-    remora_ct:pmap(fun(Vm) -> ok = remora_ct:rcall(Vm, ?MODULE, Function, [Way], ?LONG_MS) end, Vms).
+measure(Way, Vms) ->
+    OnAll = fun(Function) -> fresh_cluster:on_all(Vms, ?MODULE, Function, [Way, length(Vms)]) end,
+    OnAll(fill),
+    {Us, _} = timer:tc(OnAll, [run]),
+    [{Way, length(Vms) * ?CALLERS * ?STEPS * 1_000_000 / Us}].
 
 %% ---- On the VMs ---------------------------------------------------------------------------------
 
-fill(Way) ->
+fill(Way, Vms) ->
     _ = [{ok, _} = pg:start(pg) || Way =:= pg],
     [Witness | _] = enter(Way, ?STAYING),
-    persistent_term:put(?MODULE, {Witness, [enter(Way, ?PASSING) || _ <- lists:seq(1, ?CALLERS)]}).
-
-await_members(Way) ->
-    All = ?VMS * (?STAYING + ?CALLERS * ?PASSING),
+    persistent_term:put(?MODULE, {Witness, [enter(Way, ?PASSING) || _ <- lists:seq(1, ?CALLERS)]}),
+    All = Vms * (?STAYING + ?CALLERS * ?PASSING),
     remora_time:await(fun() -> length(members(Way)) =:= All end, ?LONG_MS).
 
-run(Way) ->
+run(Way, Vms) ->
     {Witness, Passing} = persistent_term:get(?MODULE),
     remora_ct:pmap(fun(Pids) -> steps(Way, Pids, ?STEPS) end, Passing),
-    Witness ! {await, self(), 2 * ?VMS * ?CALLERS * ?STEPS},
+    Witness ! {await, self(), 2 * Vms * ?CALLERS * ?STEPS},
     receive complete -> ok end.
 
 steps(_Way, _Passing, 0) ->
