@@ -217,6 +217,7 @@ utilities(#{key := K, far_text := FarText}) ->
      {remora_atoms,
       [{existing, [<<"pg">>]}, {to_atom, [<<"pg">>]}, {scope, [<<"pg">>]}, {node, [FarText]},
        {known_node, [FarText]}]},
+     {remora_postgres, [{check, [fun() -> <<"postgres://shop@localhost/shop">> end]}]},
      {remora_error, [{format, [not_running]}]}].
 
 %% It ends what the call before has returned.

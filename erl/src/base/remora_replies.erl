@@ -46,7 +46,7 @@ spawn_monitor(Tag, Module, Function, Args) ->
 monitor(Tag, Pid) -> erlang:monitor(process, Pid, [{tag, Tag}, {alias, reply_demonitor}]).
 
 %% @doc The address in a call to a `gen_server' that replies to this result of monitor/2.
--spec from(tag(), Monitor :: reference()) -> gen_server:from().
+-spec from(tag(), Monitor :: reference()) -> {pid(), ReplyTag :: term()}.
 from(Tag, Monitor) -> {self(), [[alias | Monitor] | Tag]}.
 
 -spec await(tag(), Monitor :: reference(), timeout()) -> outcome() | timeout.
