@@ -58,9 +58,9 @@ listed_functions() ->
 %% The Gleam API waits only in its external functions, which are Erlang's.
 gleam_bindings() ->
     Sources = filelib:wildcard("../../erl/src/**/*.gleam", here()),
-    ?assertEqual([], [Source || Source <- Sources,
-                                matches(Source, "^(?!\\s*//).*\\b(process|actor)\\.(receive|call|selector_receive)") =/= []]),
-    Externals = lists:append([matches(Source, "@external\\(erlang, \"(remora\\w*)\", \"(\\w+)\"\\)") || Source <- Sources]),
+    Find = fun(Pattern) -> lists:append([matches(Source, Pattern) || Source <- Sources]) end,
+    ?assertEqual([], Find("^(?!\\s*//).*\\b(process|actor)\\.(receive|call|selector_receive)")),
+    Externals = Find("@external\\(erlang, \"(remora\\w*)\", \"(\\w+)\"\\)"),
     ?assertNotEqual([], Externals),
     [{Module, Function, Arity}
      || [ModuleName, Name] <- Externals, Module <- [list_to_atom(ModuleName)],

@@ -43,7 +43,8 @@ call(Node, Module, Function, Args, Timeout) ->
             Deadline = remora_time:deadline(remora_barrier:await([Node], Timeout)),
             Call = #call{module = Module, function = Function, args = Args, deadline = Deadline},
             Send = fun() -> remora_door:try_call(request(Node, Call), remora_time:left(Deadline)) end,
-            Result = finish(Node, complete(Node, Call, offer(route_to(Node, route(Deadline)), Send, Deadline))),
+            Outcome = offer(route_to(Node, route(Deadline)), Send, Deadline),
+            Result = finish(Node, complete(Node, Call, Outcome)),
             ok = remora_telemetry:call(Began, Node, {Module, Function, length(Args)}, Result),
             Result;
         {error, _} = Error -> Error
@@ -153,12 +154,12 @@ multicall(Nodes, Module, Function, Args, Timeout) ->
     Deadline = remora_time:deadline(remora_barrier:await(Nodes, Timeout)),
     Call = #call{module = Module, function = Function, args = Args, deadline = Deadline},
     Route = route(Deadline),
-    remora_replies:with_tag(
-      fun(Tag) ->
-              Begun = [{Node, ask(Tag, Node, Call, Route)} || Node <- Nodes],
-              Outcomes = collect(Tag, maps:from_list([{Ref, Node} || {Node, {asked, Ref}} <- Begun]), Call),
-              [finish(Node, result(Tag, Node, Call, maps:get(State, Outcomes, State))) || {Node, State} <- Begun]
-      end).
+    remora_replies:with_tag(fun(Tag) -> call_each(Tag, Nodes, Call, Route) end).
+
+call_each(Tag, Nodes, Call, Route) ->
+    Begun = [{Node, ask(Tag, Node, Call, Route)} || Node <- Nodes],
+    Outcomes = collect(Tag, maps:from_list([{Ref, Node} || {Node, {asked, Ref}} <- Begun]), Call),
+    [finish(Node, result(Tag, Node, Call, maps:get(State, Outcomes, State))) || {Node, State} <- Begun].
 
 ask(Tag, Node, #call{module = Module, function = Function, args = Args, deadline = Deadline} = Call, Route) ->
     Send = fun() -> remora_door:try_ask(Tag, request(Node, Call)) end,

@@ -46,14 +46,16 @@ as_server(Request) ->
 all([], _Question, _Timeout) -> [];
 all(Pids, Question, Timeout) ->
     Deadline = remora_time:deadline(Timeout),
-    Gather = fun(Tag) ->
-                     Askers = [remora_replies:spawn_monitor(Tag, ?MODULE, run,
-                                                            [self(), There, question(Question, There), Deadline])
-                               || There <- maps:values(maps:groups_from_list(fun erlang:node/1, Pids))],
-                     gathered(Tag, Askers, Deadline, ?LATE_LOOKS, #{})
-             end,
-    Answers = remora_replies:with_tag(Gather),
+    Answers = remora_replies:with_tag(fun(Tag) -> ask_nodes(Tag, Pids, Question, Deadline) end),
     [{Pid, maps:get(Pid, Answers, {error, timeout})} || Pid <- Pids].
+
+ask_nodes(Tag, Pids, Question, Deadline) ->
+    Start = fun(There) ->
+                    Args = [self(), There, question(Question, There), Deadline],
+                    remora_replies:spawn_monitor(Tag, ?MODULE, run, Args)
+            end,
+    Askers = lists:map(Start, maps:values(maps:groups_from_list(fun erlang:node/1, Pids))),
+    gathered(Tag, Askers, Deadline, ?LATE_LOOKS, #{}).
 
 question(Make, Pids) when is_function(Make) -> Make(Pids);
 question(Question, _) -> Question.
