@@ -14,7 +14,7 @@ groups() ->
              bulk_writes_fail_with_the_store, unsubscribing_skips_older_messages,
              subscribers_end_cheaply_among_many, large_topics_keep_their_order,
              other_prefixes_do_not_count, prefixes_match_in_the_order_of_subscription,
-             exits_skip_the_mailbox_of_the_store, exits_in_a_row_share_an_event,
+             exits_skip_the_mailbox_of_the_store, waiting_exits_share_an_event,
              announced_members_skip_the_mailbox_of_the_feed, fenced_names_end_without_a_scan,
              waiting_joins_share_a_call_of_pg,
              waiting_writers_resume_in_turn, local_members_copy_no_others,
@@ -189,14 +189,15 @@ exits_skip_the_mailbox_of_the_store(Config) ->
         assert_flat(Cost, 500)
     end).
 
-%% The tick of the store may come between the exits, and so a round may have to be repeated.
-exits_in_a_row_share_an_event(Config) ->
+%% Other messages come between the exits. A round is repeated if the last exit was still on its way.
+waiting_exits_share_an_event(Config) ->
     in_vm(Config, visible, fun() ->
         Events = fun() ->
                      {Group, Pids} = {make_ref(), [spawn(fun serve/0) || _ <- lists:seq(1, 10)]},
                      ok = remora_groups:join(Group, Pids),
                      {ok, _, _} = remora_groups:subscribe(Group),
-                     _ = catch_up(whereis(remora_store), fun() -> lists:foreach(fun kill/1, Pids) end),
+                     Exit = fun(Pid) -> kill(Pid), remora_store ! other end,
+                     _ = catch_up(whereis(remora_store), fun() -> lists:foreach(Exit, Pids) end),
                      await(fun() -> remora_groups:members(Group) =:= {ok, []} end),
                      {ok, ok} = remora_store:write(ready),
                      length(take_messages())
@@ -348,6 +349,7 @@ other_elections_do_not_count(Config) ->
     end).
 
 tables_of_scopes_outlive_the_store_and_end_with_the_scope(Config) ->
+    HeirCode = code:get_object_code(remora_table_heir),
     in_vm(Config, visible, fun() ->
         Before = ets:all(),
         [begin
@@ -356,6 +358,7 @@ tables_of_scopes_outlive_the_store_and_end_with_the_scope(Config) ->
              ?assertEqual({undefined, {ok, []}}, {remora_scope:whereis(brief, 1), remora_groups:groups(brief)}),
              [ok = remora_scope:register(brief, Key, self()) || Key <- [1, 1.0]],
              ok = remora_groups:join(brief, group, self()),
+             [{module, _} = reload(HeirCode) || _ <- [1, 2]],
              kill(whereis(remora_store)),
              {ok, ok} = remora_store:write(ready),
              ?assertEqual({ok, #{names => 2, members => 0}}, remora_scope:count(brief)),
@@ -365,6 +368,12 @@ tables_of_scopes_outlive_the_store_and_end_with_the_scope(Config) ->
              await(fun() -> ets:all() -- Before =:= [] end)
          end || _ <- [first, again]]
     end).
+
+%% The purge kills each process that still runs the old code.
+reload({Module, Binary, File}) ->
+    await(fun() -> process_info(whereis(Module), status) =:= {status, waiting} end),
+    _ = code:purge(Module),
+    code:load_binary(Module, File, Binary).
 
 assert_flat_reads(Grow, Size, Reads) ->
     Costs = fun(More) ->

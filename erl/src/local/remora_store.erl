@@ -68,9 +68,8 @@
     global :: pid(),
     %% The one that writes to its `pg', which exists only with a hidden companion.
     pg = none :: pid() | none,
-    %% The holders whose exits have arrived in a row, newest first. They share one event of the log,
-    %% which comes before any other message, or when the mailbox is empty.
-    ended = none :: {Count :: pos_integer(), [pid()]} | none
+    %% These holders have been removed, and the news of their exits is still in the mailbox.
+    removed = #{} :: #{Monitor :: reference() => pid()}
 }).
 
 -define(TICK_MS, 1_000).
@@ -295,7 +294,6 @@ init([]) ->
     end.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}} | {noreply, #state{}}.
-handle_call(Request, From, #state{ended = {_, _}} = State) -> handle_call(Request, From, remove_ended(State));
 handle_call({write, Write, Deadline}, From, State) -> {noreply, accept(From, Write, Deadline, State)};
 handle_call({await, Version}, From, #state{awaiting = Awaiting} = State) ->
     {noreply, answer_awaiting(State#state{awaiting = [{Version, From} | Awaiting]})};
@@ -321,25 +319,24 @@ handle_call({replay, _}, _From, State) -> {reply, {error, not_running}, State};
 handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
 
 -spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
-handle_cast(Request, #state{ended = {_, _}} = State) -> handle_cast(Request, remove_ended(State));
 handle_cast({write_part, Alias, Writes, Deadline}, State) ->
     Accept = fun({Number, Write}, Acc) -> accept({part, Alias, Number}, Write, Deadline, Acc) end,
     {noreply, lists:foldl(Accept, State, lists:enumerate(Writes))};
 handle_cast({timed_out, _Write} = Event, State) -> {noreply, step(Event, State)};
 handle_cast(_Other, State) -> {noreply, State}.
 
--spec handle_info(term(), #state{}) -> {noreply, #state{}} | {noreply, #state{}, 0} | {stop, term(), #state{}}.
-handle_info({holder_ended, _, process, Pid, _}, #state{ended = none} = State) ->
-    {noreply, State#state{ended = {1, [Pid]}}, 0};
-handle_info({holder_ended, _, process, Pid, _}, #state{ended = {Count, Pids}} = State) when Count < ?ENDED_MAX ->
-    {noreply, State#state{ended = {Count + 1, [Pid | Pids]}}, 0};
-handle_info(Message, #state{ended = {_, _}} = State) -> handle_info(Message, remove_ended(State));
+-spec handle_info(term(), #state{}) -> {noreply, #state{}} | {stop, term(), #state{}}.
 handle_info(Timer, State) when Timer =:= ship; Timer =:= gathered -> {noreply, step(Timer, State)};
 handle_info({{Id, Tag}, Answer}, #state{link = #link{id = Id}} = State) -> {noreply, on_link(Tag, Answer, State)};
 handle_info({remora_mirror, _, _, _, Changes} = Message, #state{mirror = Mirror, link = #link{}} = State) ->
     case remora_mirror:received(Message, Mirror) of
         gap -> {noreply, fill_gap(State)};
         Received -> {noreply, publish(Received, observe_stamps(Changes, 0, State))}
+    end;
+handle_info({holder_ended, Monitor, process, Pid, _}, #state{removed = Removed} = State) ->
+    case maps:take(Monitor, Removed) of
+        {_, Others} -> {noreply, State#state{removed = Others}};
+        error -> {noreply, remove_ended(Pid, State)}
     end;
 handle_info({claim_ended, _, _, _} = Event, State) -> {noreply, step(Event, State)};
 handle_info(companion_silent, #state{link = #link{node = Node}, pg = none} = State) ->
@@ -381,8 +378,16 @@ terminate(Reason, State) ->
 format_status(#{state := #state{link = Link}} = Status) -> Status#{state := #{connected => Link =/= none}};
 format_status(Status) -> Status.
 
--spec remove_ended(#state{}) -> #state{}.
-remove_ended(#state{ended = {_, Pids}} = State) -> step({ended, Pids}, State#state{ended = none}).
+%% All exits in the mailbox share their events, or each would be a message to every subscriber of its
+%% group. A `receive' for each would start at the head. This reads a message once, because the next
+%% exit that it has not seen comes after all that it has.
+-spec remove_ended(pid(), #state{}) -> #state{}.
+remove_ended(First, State) ->
+    {messages, Messages} = process_info(self(), messages),
+    Exits = [{Monitor, Pid} || {holder_ended, Monitor, process, Pid, _} <- Messages],
+    Remove = fun(Pids, Acc) -> step({ended, lists:reverse(Pids)}, Acc) end,
+    lists:foldl(Remove, State#state{removed = maps:from_list(Exits)},
+                remora_door:parts([First | [Pid || {_, Pid} <- Exits]], ?ENDED_MAX)).
 
 %% ---- Hidden companions ----------------------------------------------------------------------------------------------
 

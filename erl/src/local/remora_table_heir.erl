@@ -9,7 +9,7 @@
 -module(remora_table_heir).
 
 -export([take_tables/1, has_tables/0, finish/0]).
--export([init/2]).
+-export([init/2, idle/2]).
 
 -define(RESTART_MS, 10_000).
 -define(STUCK_MS, 3_000).
@@ -53,9 +53,19 @@ init(Supervisor, Options) ->
     proc_lib:init_ack({ok, self()}),
     await_end(Supervisor, Options).
 
-await_end(Supervisor, Options) ->
-    Monitor = monitor(process, Supervisor),
-    receive {'DOWN', Monitor, process, Supervisor, _} -> flush_transfers() end,
+await_end(Supervisor, Options) -> idle(monitor(process, Supervisor), Options).
+
+%% It hibernates, because reloading this module would otherwise kill it, and with it its tables.
+-spec idle(Monitor :: reference(), Options :: term()) -> ok.
+idle(Monitor, Options) ->
+    flush_transfers(),
+    case process_info(self(), message_queue_len) of
+        {message_queue_len, 0} -> proc_lib:hibernate(?MODULE, idle, [Monitor, Options]);
+        _ -> await_restart(Monitor, Options)
+    end.
+
+await_restart(Monitor, Options) ->
+    receive {'DOWN', Monitor, process, _, _} -> flush_transfers() end,
     receive
         {{take, Next, Options}, From, Ref} ->
             [true = ets:give_away(Table, Next, ?MODULE) || Table <- remora_state:kept_tables()],
