@@ -7,9 +7,9 @@
 all() ->
     [each_message_once_and_in_order, a_false_answer_is_noticed, shortcut_changes_nothing,
      failed_starts_back_off,
-     long_loan_is_rarely_copied, direct_backlog_is_rarely_copied, loan_behind_a_backlog_is_confirmed,
-     drain_sees_slow_progress, old_backlog_delays_no_new_process, overload_wastes_little,
-     closing_ends].
+     long_loan_is_rarely_copied, direct_backlog_is_rarely_copied,
+     queued_message_does_not_wait_for_the_pace, drain_sees_slow_progress,
+     old_backlog_delays_no_new_process, overload_wastes_little, closing_ends].
 
 -define(SEEDS, lists:seq(1, 400)).
 -define(TRANSITIONS, #{absent => [starting], starting => [running, backing_off],
@@ -91,12 +91,21 @@ direct_backlog_is_rarely_copied(_) ->
          ?assertMatch({_, Copied} when Copied < 40_000, {Count, World#world.copied})
      end || Count <- [500, 5_000]].
 
-%% The mailbox never gets short, so only the work of the process shows when to read it.
-loan_behind_a_backlog_is_confirmed(_) ->
-    Steps = [send, work, work, {flood, 2_000}, send, {wait, 50}, {flood, 2_000}, work, hear, work,
-             {wait, 100}],
-    #world{acks = Acks} = run(Steps, #world{key = remora_entity_key:new(direct)}),
-    ?assertMatch(#{2 := {delivered, _}}, Acks).
+%% The mailbox never gets short. However much work the first messages have taken, the others may be cheap.
+queued_message_does_not_wait_for_the_pace(_) ->
+    Direct = lists:duplicate(2_000, lists:seq(1, 100)),
+    Loan = remora_entity_loan:add([{entry(1, send, 0), lent}], 0, remora_entity_loan:new()),
+    Sight = fun(Reductions) -> #{activity => busy, unread => 4_001, reductions => Reductions} end,
+    Copy = (Sight(1_000_000))#{messages => Direct ++ [lent | Direct]},
+    Pace = remora_entity_pace:note(Copy, Loan, 1, remora_entity_pace:new()),
+    Allows = fun(Need, Work, Now) ->
+                     Limit = remora_entity_pace:limit(Loan, Need, Now, Pace),
+                     remora_entity_pace:allows(Sight(1_000_000 + Work), Limit)
+             end,
+    ?assert(Allows(message, 20_000, 2)),
+    ?assertNot(Allows(message, 19_000, 2)),
+    ?assertNot(Allows(nothing, 1_000_000, 2)),
+    ?assert(Allows(nothing, 0, 500)).
 
 %% The process takes a lent message every 200 ms, with direct ones behind them. Nothing interrupts it.
 drain_sees_slow_progress(_) ->

@@ -382,7 +382,8 @@ attend(Next, #{queue := Queue} = Situation, Now, #delivery{seen = Seen, loan = L
              {[{order, recall} || Need =:= receiving], Delivery#delivery{loan = Lending, mode = Mode}}};
         _ when Seen =:= none orelse element(2, Seen) < Now,
                Allowance > 0 orelse Now >= LookAt orelse IsUnknown ->
-            {{wake_at, infinity}, look(Next, reading(Situation, Now, Delivery), Now, Delivery)};
+            Reading = reading(waiting_for_loan(Next, Allowance, Situation), Now, Delivery),
+            {{wake_at, infinity}, look(Next, Reading, Now, Delivery)};
         _ ->
             {{wake_at, max(Now + 1, LookAt)}, wait(Next, Situation, Now, Delivery)}
     end.
@@ -434,13 +435,18 @@ need(_Next, #{stop := Stop} = Situation, Now, #delivery{seen = Seen, mode = Mode
 standing_need(_Now, #delivery{crowded = {_, due}}) -> turn;
 standing_need(Now, Delivery) -> case is_direct(Now, Delivery) of true -> direct; false -> none end.
 
-%% Each message of a burst causes a look, which must not copy all earlier ones. A stop and a move
-%% give up on a process that makes no progress, so they cannot wait for the pace.
-reading(#{gate := Gate, stop := Stop}, Now, #delivery{audited_at = Last, loan = Loan} = Delivery) ->
+%% A stop and a move give up on a process that makes no progress, so they cannot wait for the pace.
+waiting_for_loan(_Next, _Allowance, #{gate := Gate, stop := Stop}) when Gate =/= open; Stop =/= none ->
+    stop_or_move;
+waiting_for_loan(#entry{}, 0, _Situation) -> message;
+waiting_for_loan(_Next, _Allowance, _Situation) -> nothing.
+
+%% Each message of a burst causes a look, which must not copy all earlier ones.
+reading(Need, Now, #delivery{audited_at = Last, loan = Loan, pace = Pace} = Delivery) ->
     case lent(Delivery) of
         0 -> never;
         Lent when Last =/= never, Now - Last < Lent div ?COPIES_PER_MS -> never;
-        _ -> remora_entity_pace:limit(Loan, Gate =/= open orelse Stop =/= none, Now, Delivery#delivery.pace)
+        _ -> remora_entity_pace:limit(Loan, Need, Now, Pace)
     end.
 
 look(Next, Reading, Now, #delivery{is_watched = WasWatched, mode = Mode, audited_at = Last} = Delivery) ->

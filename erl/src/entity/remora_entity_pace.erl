@@ -1,9 +1,9 @@
 %%% @doc Decides when a mailbox that has more than the loan is worth a copy, as a pure data structure.
 %%%
 %%% The VM shows a mailbox only as a whole. While the lent messages wait behind direct ones, a copy
-%%% costs much and tells nothing, so copies are limited to a rate. But queued messages may wait for
-%%% the end of the loan. One more copy is therefore made when the process has nearly done the work
-%%% that gets it there, at the cost for each message that the last copy showed.
+%%% costs much and tells nothing, so copies are limited to a rate. A queued message that waits for
+%%% the end of the loan must not wait for that rate. It gets a copy as soon as the process has done
+%%% the least work that could have taken it there.
 %%%
 %%% A late copy delays only the news that a message was taken. A message returns to the queue at a
 %%% pause, and never by an old copy.
@@ -11,31 +11,30 @@
 -module(remora_entity_pace).
 
 -export([new/0, lift/1, lend/1, limit/4, allows/2, note/4]).
--export_type([pace/0, limit/0]).
+-export_type([pace/0, limit/0, need/0]).
 
 -define(WORDS_PER_MS, 2_000).
 -define(PAUSE_MAX_MS, 4_000). % Senders give up on a full queue that has not moved for 5 s.
--define(REDUCTIONS_MIN, 4). % No process takes a message for less.
+-define(MESSAGE_REDUCTIONS_MIN, 10). % The loop of a server or an actor alone takes more.
 
--type progress() :: {Reductions :: non_neg_integer(), Ahead :: non_neg_integer()}.
+%% How many messages were ahead of the end of the loan, when the process had done so much work.
+-type position() :: {Reductions :: non_neg_integer(), Ahead :: non_neg_integer()}.
+%% What waits for the end of the loan.
+-type need() :: stop_or_move | message | nothing.
 
 -record(pace, {
     is_lifted = false :: boolean(),
     copied_at = none :: integer() | none,
-    %% These two begin too low, so that the first copy comes early and corrects them.
+    %% It begins too low, so that the first copy comes early and corrects it.
     message_words = 4 :: pos_integer(),
-    message_reductions = ?REDUCTIONS_MIN :: pos_integer(),
-    %% They say how far the process was from the end of the loan: if that had been lent at the last
-    %% look, when it was lent, and when that or a copy last told.
-    seen = none :: progress() | none,
-    began = none :: progress() | none,
-    known = {0, 0} :: progress()
+    end_of_mailbox = {0, 0} :: position(),
+    end_of_loan = {0, 0} :: position()
 }).
 -record(limit, {
     %% The time since the last copy pays for a mailbox of this length.
     unread :: non_neg_integer(),
-    known :: progress(),
-    message_reductions :: pos_integer(),
+    end_of_loan :: position(),
+    need :: need(),
     is_for_a_receive :: boolean()
 }).
 -opaque pace() :: #pace{}.
@@ -50,33 +49,32 @@ lift(Pace) -> Pace#pace{is_lifted = true}.
 
 %% @doc More messages have been lent, behind all that the last look counted.
 -spec lend(pace()) -> pace().
-lend(#pace{seen = none} = Pace) -> Pace#pace{began = none, known = {0, 0}};
-lend(#pace{seen = Seen} = Pace) -> Pace#pace{began = Seen, known = Seen}.
+lend(Pace) -> Pace#pace{end_of_loan = Pace#pace.end_of_mailbox}.
 
 %% @doc The terms for the next look.
--spec limit(remora_entity_loan:loan(), IsUrgent :: boolean(), NowMs :: integer(), pace()) -> limit().
-limit(Loan, IsUrgent, Now, #pace{copied_at = At} = Pace) ->
+-spec limit(remora_entity_loan:loan(), need(), NowMs :: integer(), pace()) -> limit().
+limit(Loan, Need, Now, #pace{copied_at = At} = Pace) ->
     Since = remora_entity_loan:since(Loan),
     Ms = Now - case At of none -> Since; _ -> max(At, Since) end,
-    case IsUrgent orelse Pace#pace.is_lifted orelse Ms >= ?PAUSE_MAX_MS of
+    case Need =:= stop_or_move orelse Pace#pace.is_lifted orelse Ms >= ?PAUSE_MAX_MS of
         true ->
             always;
         false ->
             Paid = (Ms + 1) * ?WORDS_PER_MS div Pace#pace.message_words,
-            #limit{unread = remora_entity_loan:count(Loan) + Paid, known = Pace#pace.known,
-                   message_reductions = Pace#pace.message_reductions,
-                   is_for_a_receive = remora_entity_loan:is_for_a_receive(Loan)}
+            #limit{unread = remora_entity_loan:count(Loan) + Paid, end_of_loan = Pace#pace.end_of_loan,
+                   need = Need, is_for_a_receive = remora_entity_loan:is_for_a_receive(Loan)}
     end.
 
 -spec allows(remora_entity_mailbox:sight(), limit()) -> boolean().
 allows(_Sight, never) ->
     false;
 allows(#{unread := Unread, reductions := Reductions, activity := Activity},
-       #limit{unread = Paid, known = {Before, Ahead}} = Limit) when Unread > Paid ->
-    case Limit#limit.is_for_a_receive orelse Activity =:= receiving of
+       #limit{unread = Paid, end_of_loan = {Before, Ahead}} = Limit) when Unread > Paid ->
+    case {Limit#limit.is_for_a_receive orelse Activity =:= receiving, Limit#limit.need} of
         %% A handler that takes a message and waits again passes over all others, at a reduction each.
-        true -> Reductions - Before >= Ahead div 2;
-        false -> Reductions - Before >= Ahead * Limit#limit.message_reductions * 3 div 4
+        {true, _} -> Reductions - Before >= Ahead div 2;
+        {false, message} -> Reductions - Before >= Ahead * ?MESSAGE_REDUCTIONS_MIN;
+        {false, nothing} -> false
     end;
 allows(_Sight, _AlwaysOrPaid) ->
     true.
@@ -88,21 +86,11 @@ note(Sight, Loan, Now, #pace{is_lifted = IsLifted} = Before) ->
     Pace = Before#pace{is_lifted = IsLifted andalso Lent > 0},
     case Sight of
         #{reductions := Reductions, messages := Mailbox} when length(Mailbox) > Lent ->
-            Known = {Reductions, remora_entity_loan:count_ahead(Mailbox, Loan)},
-            Words = erts_debug:flat_size(Mailbox) div length(Mailbox),
-            learn(Known, Pace#pace{copied_at = Now, message_words = Words, known = Known,
-                                   seen = {Reductions, length(Mailbox)}});
+            Pace#pace{copied_at = Now, message_words = erts_debug:flat_size(Mailbox) div length(Mailbox),
+                      end_of_mailbox = {Reductions, length(Mailbox)},
+                      end_of_loan = {Reductions, remora_entity_loan:count_ahead(Mailbox, Loan)}};
         #{reductions := Reductions, unread := Unread} ->
-            Pace#pace{seen = {Reductions, Unread}};
+            Pace#pace{end_of_mailbox = {Reductions, Unread}};
         #{} ->
-            Pace#pace{seen = none}
+            Pace#pace{end_of_mailbox = {0, 0}}
     end.
-
--spec learn(progress(), pace()) -> pace().
-learn({Reductions, Ahead}, #pace{began = {Before, WereAhead}} = Pace) when Ahead < WereAhead ->
-    Pace#pace{message_reductions = max(?REDUCTIONS_MIN, (Reductions - Before) div (WereAhead - Ahead))};
-%% One message has taken at least this much.
-learn({Reductions, _}, #pace{began = {Before, _}, message_reductions = Cost} = Pace) ->
-    Pace#pace{message_reductions = max(Cost, Reductions - Before)};
-learn(Known, #pace{began = none} = Pace) ->
-    Pace#pace{began = Known}.
