@@ -24,7 +24,7 @@
 -spec create_table() -> ok.
 create_table() ->
     _ = code:ensure_loaded(remora_broadcast_mailboxes), % On a busy VM, that would delay the first answer.
-    ?MODULE = ets:new(?MODULE, [named_table, public, {read_concurrency, true}]),
+    ?MODULE = ets:new(?MODULE, [named_table, public]), % Each broadcast writes, so read_concurrency would slow it.
     ok.
 
 %% @doc This and the next functions raise `badarg' while the table is gone.
@@ -78,7 +78,8 @@ await(Tag, Monitor, IsOver) ->
 %% @doc It skips the members that are being asked about.
 -spec ask_later(node(), [pid()]) -> ok.
 ask_later(Node, Pids) ->
-    New = lists:filter(fun(Pid) -> ets:insert_new(?MODULE, {Pid, asked}) end, Pids),
+    Unasked = [Pid || Pid <- Pids, not ets:member(?MODULE, Pid)], % This needs no write lock.
+    New = lists:filter(fun(Pid) -> ets:insert_new(?MODULE, {Pid, asked}) end, Unasked),
     _ = New =:= [] orelse spawn(fun() -> learn(Node, New) end),
     ok.
 
