@@ -228,7 +228,7 @@ receive_any(Tag, Requests, Deadline) ->
             {Ref, {error, not_running}};
         timeout ->
             {Ref, _, _} = maps:next(maps:iterator(Requests)),
-            true = demonitor(Ref),
+            _ = remora_replies:abandon(Tag, Ref),
             {Ref, {error, timeout}}
     end.
 

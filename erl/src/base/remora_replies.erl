@@ -6,7 +6,7 @@
 %%% @private
 -module(remora_replies).
 
--export([with_tag/1, spawn_monitor/4, monitor/2, from/2, await/3, take/3]).
+-export([with_tag/1, spawn_monitor/4, monitor/2, from/2, await/3, take/3, abandon/2]).
 -export_type([tag/0, outcome/0]).
 
 -compile({no_auto_import, [spawn_monitor/4, monitor/2]}).
@@ -16,17 +16,27 @@
 
 -dialyzer({no_improper_lists, [from/2, take/3]}).
 
-%% @doc Afterwards it discards the replies that were not taken, so a request that is given up needs
-%% only `demonitor/1'.
+%% @doc Fun must take or abandon each of its requests. It does not end with a `receive' of its own,
+%% whose timeout an entity in the mode `auto' could be blamed for as a poll.
 -spec with_tag(fun((tag()) -> Result)) -> Result.
 with_tag(Fun) ->
     Tag = make_ref(),
-    try
-        Fun(Tag)
-    after
-        Token = seq_trace:get_token(), % A `receive' would replace it.
-        ok = discard(Tag),
-        seq_trace:set_token(Token)
+    case attempt(Fun, Tag) of
+        {returned, Result} ->
+            Result;
+        {raised, Class, Reason, Stack} ->
+            Token = seq_trace:get_token(), % A `receive' would replace it.
+            ok = discard(Tag),
+            _ = seq_trace:set_token(Token),
+            erlang:raise(Class, Reason, Stack)
+    end.
+
+%% The compiler does not follow a reference into a `catch', so the caller handles the exception.
+-spec attempt(fun((tag()) -> Result), tag()) ->
+    {returned, Result} | {raised, error | exit | throw, Reason :: term(), erlang:stacktrace()}.
+attempt(Fun, Tag) ->
+    try {returned, Fun(Tag)}
+    catch Class:Reason:Stack -> {raised, Class, Reason, Stack}
     end.
 
 %% Because this passes the new reference to take/3, the compiler optimises take/3 for every caller.
@@ -54,6 +64,14 @@ await(Tag, Monitor, Timeout) ->
     case take(Tag, #{Monitor => []}, Timeout) of
         {Monitor, Outcome} -> Outcome;
         timeout -> timeout
+    end.
+
+%% @doc Ends a request, and returns its outcome if that has just arrived.
+-spec abandon(tag(), Monitor :: reference()) -> outcome() | timeout.
+abandon(Tag, Monitor) ->
+    case demonitor(Monitor, [info]) of
+        true -> timeout;
+        false -> await(Tag, Monitor, 0)
     end.
 
 %% @doc Returns the first reply or exit for one of these monitors.

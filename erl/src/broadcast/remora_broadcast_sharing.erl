@@ -70,7 +70,7 @@ await(Tag, Monitor, IsOver) ->
             ok;
         timeout ->
             case IsOver() of
-                true -> true = demonitor(Monitor), timeout;
+                true -> _ = remora_replies:abandon(Tag, Monitor), timeout;
                 false -> await(Tag, Monitor, IsOver)
             end
     end.

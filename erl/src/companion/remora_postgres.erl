@@ -89,9 +89,10 @@ send(Tag, Server, Request) ->
 %% A reply that comes after this is dropped.
 -spec finish(remora_replies:tag(), reference(), timeout()) -> remora_replies:outcome() | timeout.
 finish(Tag, Monitor, Timeout) ->
-    Response = remora_replies:await(Tag, Monitor, Timeout),
-    true = demonitor(Monitor),
-    Response.
+    case remora_replies:await(Tag, Monitor, Timeout) of
+        timeout -> remora_replies:abandon(Tag, Monitor);
+        Outcome -> Outcome
+    end.
 
 server() ->
     case gen_server:start({local, ?MODULE}, ?MODULE, [], []) of

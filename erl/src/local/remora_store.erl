@@ -121,7 +121,11 @@ write_part(Writes, Deadline) ->
     Count = length(Writes),
     {Answered, Failure} = await_answers(Alias, Count, Deadline, []),
     true = demonitor(Alias, [flush]),
-    tuple_to_list(erlang:make_tuple(Count, Failure, take_answers(Alias, Answered))).
+    All = case Failure of
+              none -> Answered;
+              {error, _} -> take_answers(Alias, Answered)
+          end,
+    tuple_to_list(erlang:make_tuple(Count, Failure, All)).
 
 %% Also returns the failure of the writes that have no answer.
 -spec await_answers(reference(), Left :: non_neg_integer(), remora_time:deadline(), numbered()) ->
