@@ -9,6 +9,7 @@ all() ->
      failed_starts_back_off,
      long_loan_is_rarely_copied, direct_backlog_is_rarely_copied,
      queued_message_does_not_wait_for_the_pace, drain_sees_slow_progress,
+     slow_progress_is_seen_before_senders_give_up,
      old_backlog_delays_no_new_process, overload_wastes_little, closing_ends].
 
 -define(SEEDS, lists:seq(1, 400)).
@@ -106,6 +107,17 @@ queued_message_does_not_wait_for_the_pace(_) ->
     ?assertNot(Allows(message, 19_000, 2)),
     ?assertNot(Allows(nothing, 1_000_000, 2)),
     ?assert(Allows(nothing, 0, 500)).
+
+%% A copy has just shown no progress. Progress within the next second must still reach the senders in time.
+slow_progress_is_seen_before_senders_give_up(_) ->
+    Loan = remora_entity_loan:add([{entry(1, send, 0), lent}], 0, remora_entity_loan:new()),
+    Sight = #{activity => busy, unread => 20_001, reductions => 0},
+    Copy = Sight#{messages => lists:duplicate(20_000, lists:seq(1, 100)) ++ [lent]},
+    Allows = fun(CopiedAt, Now) ->
+                     Pace = remora_entity_pace:note(Copy, Loan, CopiedAt, remora_entity_pace:new()),
+                     remora_entity_pace:allows(Sight, remora_entity_pace:limit(Loan, nothing, Now, Pace))
+             end,
+    ?assertEqual([false, true, false], [Allows(3_000, 3_500), Allows(4_000, 4_600), Allows(5_000, 5_600)]).
 
 %% The process takes a lent message every 200 ms, with direct ones behind them. Nothing interrupts it.
 drain_sees_slow_progress(_) ->

@@ -14,7 +14,9 @@
 -export_type([pace/0, limit/0, need/0]).
 
 -define(WORDS_PER_MS, 2_000).
--define(PAUSE_MAX_MS, 4_000). % Senders give up on a full queue that has not moved for 5 s.
+-define(PAUSE_MAX_MS, 4_000).
+%% Senders give up on a full queue that has not moved for 5 s, so the second before that has no pace.
+-define(IS_LAST_CHANCE(StalledMs), (StalledMs >= 4_000 andalso StalledMs < 5_000)).
 -define(MESSAGE_REDUCTIONS_MIN, 10). % The loop of a server or an actor alone takes more.
 
 %% How many messages were ahead of the end of the loan, when the process had done so much work.
@@ -56,7 +58,8 @@ lend(Pace) -> Pace#pace{end_of_loan = Pace#pace.end_of_mailbox}.
 limit(Loan, Need, Now, #pace{copied_at = At} = Pace) ->
     Since = remora_entity_loan:since(Loan),
     Ms = Now - case At of none -> Since; _ -> max(At, Since) end,
-    case Need =:= stop_or_move orelse Pace#pace.is_lifted orelse Ms >= ?PAUSE_MAX_MS of
+    IsUrgent = Need =:= stop_or_move orelse Pace#pace.is_lifted orelse ?IS_LAST_CHANCE(Now - Since),
+    case IsUrgent orelse Ms >= ?PAUSE_MAX_MS of
         true ->
             always;
         false ->
