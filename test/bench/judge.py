@@ -32,14 +32,14 @@ def expected_limits(path: str, results: dict[tuple[str, str], float]) -> list[li
 
 def judge(results: dict[tuple[str, str], float], limit: list[str]) -> tuple[float | None, str]:
     """Returns the value or ratio that was found, and its verdict."""
-    measure, way, against, sense, target, floor = limit
+    measure, way, against, sense, target, *floor = limit
     other = tuple(against.split(':')) if ':' in against else (measure, against)
     if (measure, way) not in results:
         return None, 'FAILED'
     if against != '-' and other not in results:
         return None, 'skipped' if against in OPTIONAL_PEERS else 'FAILED'
     found = results[measure, way] / (1 if against == '-' else results[other])
-    if not SENSES[sense](found, float(floor)):
+    if floor and not SENSES[sense](found, float(floor[0])):
         return found, 'FAILED'
     return found, 'ok' if SENSES[sense](found, float(target)) else 'missed'
 
@@ -51,10 +51,10 @@ def main(results_file: str, limits_file: str = str(Path(__file__).with_name('lim
     print(line('measure', 'of', 'against', 'found', 'target', 'floor', ''))
     verdicts = collections.Counter()
     for limit in limits:
-        measure, way, against, sense, target, floor = limit
+        measure, way, against, sense, target, *floor = limit
         found, verdict = judge(results, limit)
         shown = 'missing' if found is None else f'{found:.2f}'
-        print(line(measure, way, against, shown, f'{sense} {target}', f'{sense} {floor}', verdict))
+        print(line(measure, way, against, shown, f'{sense} {target}', f'{sense} {floor[0]}' if floor else '', verdict))
         verdicts[verdict] += 1
     for measure in sorted({measure for measure, _ in results} - {limit[0] for limit in limits}):
         print(f'FAILED  {measure} has no target and floor in limits.txt')

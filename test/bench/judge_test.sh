@@ -4,7 +4,7 @@ set -u
 here=$(cd "$(dirname "$0")" && pwd)
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
-printf '%s\n' '[first]' 'rate ours peer >= 2 1' 'time ours - <= 10 20 # A comment.' \
+printf '%s\n' '[first]' 'rate ours peer >= 2 1' 'time ours - <= 10 # A comment.' \
   '[second]' 'both ours rate:peer >= 1 1' 'joins ours syn >= 2 2' >"$dir/limits"
 export BENCH_COMPLETE=
 passed=0
@@ -28,7 +28,8 @@ expect 0 1 'rate ours 20' 'rate peer 10' 'time ours 10'
 expect 0 '' 'rate ours 15' 'rate peer 10' 'time ours 15'
 expect 1 1 'rate ours 15' 'rate peer 10'
 expect 1 '' 'rate ours 9' 'rate peer 10'
-expect 1 '' 'time ours 21'
+expect 0 '' 'time ours 1000'
+expect 1 1 'time ours 11'
 expect 1 '' 'both ours 9' 'rate ours 20' 'rate peer 10'
 expect 0 '' 'joins ours 1'
 expect 1 '' 'rate ours 1'
