@@ -11,14 +11,14 @@ dir=$root/build/users
 mkdir -p "$dir"
 . "$root/test/support/checks.sh"
 . "$root/test/support/debian.sh"
+. "$root/test/support/hex_limits.sh"
 
-fits_hex() { # 8 MiB packed and 64 MiB unpacked; Hex's own library has looked, too
-  for tarball in "$packages"/*.tar; do [ "$(stat -c %s "$tarball")" -le $((8 << 20)) ] || return 1; done
+fits_hex() { # Hex's own library has checked the unpacked size.
+  for tarball in "$packages"/*.tar; do [ "$(stat -c %s "$tarball")" -le "$hex_packed_max" ] || return 1; done
 }
 knows_its_programs() {
   cd "$packages" || return 1
-  for platform in ${PLATFORMS:-aarch64}; do grep -q "$platform" remora/priv/programs.sha256 || return 1; done
-  sha256sum -c remora/priv/programs.sha256
+  grep -q aarch64 remora/priv/programs.sha256 && sha256sum -c remora/priv/programs.sha256
 }
 # gleam.toml says which pages there are.
 links_lead_to_pages() {

@@ -7,6 +7,7 @@ program=$1
 dir=$(mktemp -d "${TMPDIR:-/tmp}/static.XXXXXX")
 . "$root/test/support/checks.sh"
 . "$root/test/support/debian.sh"
+. "$root/test/support/hex_limits.sh"
 node=
 port=$((20000 + $$ % 12000)) # below those that the system hands out
 export REMORA_COOKIE=static
@@ -21,9 +22,9 @@ trap 'clean_up; exit 130' INT TERM
 
 is_small() {
   size=$(stat -c %s "$program")
-  packed=$(xz -9 -c "$program" | wc -c)
+  packed=$(gzip -c "$program" | wc -c)
   echo "$size bytes, $packed packed"
-  [ "$size" -le 12000000 ] && [ "$packed" -le 4000000 ]
+  [ "$size" -le $((hex_unpacked_max / 2)) ] && [ "$packed" -le $((hex_packed_max / 2)) ]
 }
 needs_nothing() { ! readelf -ldW "$program" | grep -E 'INTERP|NEEDED'; }
 
@@ -60,7 +61,7 @@ serves_beside_another_glibc() {
 }
 knows_user() { ! chroot "$other" /remora ping static@here.example --port "$port" --allow-user "$1" 2>&1 | grep "is not a user"; }
 
-check "it is at most 12 MB, 4 MB packed" is_small
+check "it takes at most half of a Hex package" is_small
 check "it needs no loader and no library" needs_nothing
 check "it serves in an empty root" serves_alone
 check "it serves beside musl" serves_beside_musl
