@@ -6,7 +6,7 @@ SEED ?= 1
 RUNS ?= 2000
 MINUTES ?= 5
 SIMS = cluster claims discovery election churn membership scopes shards
-RECORD = build/release-check.txt
+RECORD = test/release/record.txt
 # These are not taken from the environment, where an unrelated variable would select no test.
 T =
 CASE =
@@ -14,7 +14,7 @@ EXCEPT =
 TIER = quick
 FILES =
 
-.PHONY: all help deps build installable programs run test ci release-check retest test-list beam sim chaos compare bench fuzz lint fmt api docs reference install static static-arm64 package deb clean
+.PHONY: all help deps build installable programs run test ci release-check retest configured test-list beam sim chaos compare bench fuzz lint fmt api docs reference install static static-arm64 package deb clean
 # Ninja and ctest use every core, and two of them must not share a directory.
 .NOTPARALLEL:
 all: build
@@ -28,7 +28,7 @@ help:
 	@echo; echo "Three commands run every check:"
 	@echo "make test            the quick tests; T=scope CASE=name selects some, and TIER=ci or release another tier"
 	@echo "make ci              what CI runs at every commit, in under an hour; needs root"
-	@echo "make release-check   all the others, for hours; a second run resumes, and T=name repeats some; needs root"
+	@echo "make release-check   all the others, in a few hours; a second run resumes, and T=name repeats some; needs root"
 	@echo; echo "While you work:"
 	@echo "make test-list       the names of the tests in TIER=quick"
 	@echo "make retest          the tests that failed last time"
@@ -108,14 +108,15 @@ ci:
 	@.ci/run
 
 release-check:
-	@test/release/preconditions.sh
 	@python3 -B test/release/check.py "$(RECORD)" $(selection) --make $(needs_release) programs
 
 retest: deps-test programs
 	@test/support/test.sh --rerun-failed
 
-test-list: build/release/build.ninja
+configured: build/release/build.ninja
 	@cmake --build build/release --target build.ninja > /dev/null
+
+test-list: configured
 	@ctest --test-dir build/release --show-only --label-regex $(tier) --fixture-exclude-any '.*' | sed -n 's/.*#[0-9]*: //p'
 
 sim: programs

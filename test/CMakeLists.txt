@@ -148,8 +148,12 @@ set_target_properties(hot_paths PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURR
 
 # What runs under sanitizers: all of the library, and nothing that no test starts there.
 add_custom_target(sanitized DEPENDS unit sim)
+set(driver replay)
+if(REMORA_FUZZ)
+  set(driver fuzz)
+endif()
 foreach(source ${FUZZ_SOURCES})
-  string(REGEX REPLACE ".*/fuzz_(.*)\\.cpp" "replay_\\1" target ${source})
+  string(REGEX REPLACE ".*/fuzz_(.*)\\.cpp" "${driver}_\\1" target ${source})
   add_dependencies(sanitized ${target})
 endforeach()
 

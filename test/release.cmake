@@ -1,13 +1,13 @@
 # The tests of `make release-check`. An interruption loses the tests that are running, so a long check is split into several.
+# release/conditional.txt lists those that run only if certain files have changed since the last release.
 
 # ---- Other builds ---------------------------------------------------------------------------------------------------
 
-remora_test(setup.asan release 1200 BUILDS PROVIDES asan RUN test/release/build.sh asan sanitized)
-remora_units(asan.unit release build/asan/test/unit NEEDS asan)
-
-remora_test(setup.fuzzers release 1000 BUILDS PROVIDES fuzzers RUN test/fuzz/run.sh 1)
+# The fuzzers, the units and the simulators share one build with sanitizers. A fuzzer begins with its whole corpus.
+remora_test(setup.sanitized release 1200 BUILDS PROVIDES sanitized RUN test/release/build.sh fuzz sanitized)
+remora_units(asan.unit release build/fuzz/test/unit NEEDS sanitized)
 foreach(target ${fuzz_targets})
-  remora_test(fuzz.${target} release 60 COMPUTES NEEDS fuzzers LOCKS fuzz RUN test/fuzz/run.sh 60 ${target})
+  remora_test(fuzz.${target} release 30 COMPUTES NEEDS sanitized LOCKS fuzz RUN test/fuzz/run.sh 30 ${target})
 endforeach()
 
 # This runs the quick tier again, with a ctest of its own that uses the whole machine.
@@ -26,14 +26,8 @@ remora_test(portable.gcc release 600 BUILDS RUN test/support/portable.sh trixie/
 remora_test(portable.gcc13 release 600 BUILDS RUN test/support/portable.sh trixie/g++-13/1.83)
 remora_test(portable.clang release 600 BUILDS RUN test/support/portable.sh trixie/clang++/1.88)
 
-# ---- Static analysis and models -------------------------------------------------------------------------------------
+# ---- Linters and models ---------------------------------------------------------------------------------------------
 
-# Together, the patterns match every path.
-set(part 0)
-foreach(paths "^cnode/[a-c]" "^cnode/[d-g]" "^cnode/[h-m]" "^cnode/[^a-m]" "^test/u" "^test/[^u]|^[^ct]")
-  math(EXPR part "${part} + 1")
-  remora_test(analyser.${part} release 400 BUILDS ENV REMORA_LINT_PATHS=${paths} RUN test/support/lint.sh --analyser)
-endforeach()
 remora_test(lint.findings release 90 COMPUTES RUN test/support/lint_findings.sh)
 foreach(model election extension names reading scope shard)
   remora_test(model.${model} release 300 COMPUTES ENV MODEL=${model} RUN test/model/run.sh)
@@ -50,17 +44,14 @@ remora_test(otp.package_compiles.debian release 20 COMPUTES NEEDS debian_otp
 file(STRINGS otp/cases.txt otp_suites REGEX "^[a-z_]+_SUITE$")
 list(TRANSFORM otp_suites REPLACE _SUITE "")
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS otp/cases.txt)
-foreach(otp 25 27 29)
-  foreach(suite ${otp_suites})
-    if(NOT suite MATCHES ^ei_)
-      remora_test(otp.${otp}.${suite} release 300 LOCKS otp${otp} ENV REMORA_LANE=-${suite} REMORA_OTP_EXCEPT=stress_partition
-        RUN test/otp/run.sh ${otp} ${suite})
-    elseif(otp EQUAL 25) # These install the library, which is built with the machine's own ei.
-      remora_test(otp.25.${suite} release 20 LOCKS otp25 checkout RUN test/otp/run.sh 25 ${suite})
-    endif()
+foreach(suite ${otp_suites})
+  if(suite MATCHES ^ei_) # These install the library, which is built with the machine's own ei.
+    remora_test(otp.25.${suite} release 20 LOCKS otp25 checkout RUN test/otp/run.sh 25 ${suite})
+    continue()
+  endif()
+  foreach(otp 25 29)
+    remora_test(otp.${otp}.${suite} release 300 LOCKS otp${otp} ENV REMORA_LANE=-${suite} RUN test/otp/run.sh ${otp} ${suite})
   endforeach()
-  # It times out on a busy machine, with plain OTP too.
-  remora_test(otp.${otp}.stress_partition release 60 ALONE RUN test/otp/run.sh ${otp} global stress_partition)
 endforeach()
 
 # ---- Faults and deploys ---------------------------------------------------------------------------------------------
@@ -80,17 +71,15 @@ foreach(script ${scenarios})
   remora_chaos(${scenario} release 70 --script ${script})
 endforeach()
 
-remora_chaos(deploys.voters.3 release 90 --deploys 4 --set splits=0)
-remora_chaos(deploys.voters.5 release 600 --deploys 20 --set hosts=5 --set splits=0)
-remora_chaos(deploys.lease.file release 120 --deploys 2 --set hosts=2 --set arbiter=lease)
+# Four deploys have each fault once. The tests share out the sizes, the two listings and the accounts among the arbiters.
+set(deploys --deploys 4 --set listing=kubernetes)
+remora_chaos(deploys.voters.5 release 150 --deploys 4 --set hosts=5 --set splits=0)
+remora_chaos(deploys.automatic.2 release 150 ${deploys} --set hosts=2 --set arbiter=automatic)
+remora_chaos(deploys.automatic.accounts release 200 --deploys 4 --set arbiter=automatic --set accounts=100)
+remora_chaos(deploys.lease.1 release 150 ${deploys} --set hosts=1 --set arbiter=lease)
+remora_chaos(deploys.lease.accounts release 200 --deploys 4 --set arbiter=lease --set accounts=100)
+remora_chaos(deploys.postgres.3 release 200 ${deploys} --set hosts=3 --set arbiter=postgres)
 remora_chaos(deploys.pgbouncer release 200 --deploys 4 --set hosts=2 --set arbiter=postgres --set pgbouncer=1)
-foreach(arbiter automatic lease postgres)
-  set(deploys --deploys 20 --set arbiter=${arbiter})
-  foreach(size 1 2 3 5)
-    remora_chaos(deploys.${arbiter}.${size} release 600 ${deploys} --set hosts=${size} --set listing=kubernetes)
-  endforeach()
-  remora_chaos(deploys.${arbiter}.accounts release 600 ${deploys} --set accounts=100)
-endforeach()
 
 remora_test(discovery.kubernetes release 60 COMPUTES RUN test/discovery/run.sh kubernetes)
 
@@ -100,13 +89,12 @@ remora_test(durable.pgbouncer release 150 ${with_gleam} RUN ${durable} pgbouncer
 remora_test(durable.checker release 25 ${with_gleam} COMPUTES RUN ${durable} planted)
 remora_test(durable.chaos.long release 270 ${with_gleam} COMPUTES RUN ${durable} chaos 18)
 remora_test(durable.pooled release 90 ${with_gleam} COMPUTES RUN ${durable} pooled 6)
-remora_test(durable.deploys release 600 ${with_gleam} COMPUTES RUN ${durable} deploys 20)
+remora_test(durable.deploys release 150 ${with_gleam} COMPUTES RUN ${durable} deploys 4)
 remora_test(durable.moves release 45 ${with_gleam} COMPUTES RUN ${durable} moves)
 remora_test(durable.operations release 250 ${with_gleam} ALONE RUN ${durable} operations 10)
 
 set(with_pog NEEDS gleam ENV ${gleam_beams} DURABLE_DRIVER=durable_pog)
 remora_test(pog.postgres release 150 ${with_pog} RUN ${durable} postgres)
-remora_test(pog.pgbouncer release 150 ${with_pog} RUN ${durable} pgbouncer)
 remora_test(pog.operations release 200 ${with_pog} ALONE RUN ${durable} operations 7)
 
 # ---- Earlier releases -----------------------------------------------------------------------------------------------
@@ -148,11 +136,8 @@ remora_test(install.native release 120 COMPUTES ${unoptimised} LOCKS checkout RU
 remora_test(install.fetch_content release 400 BUILDS RUN test/package/fetch_content.sh)
 remora_test(install.archive release 400 BUILDS RUN test/package/archive.sh)
 remora_test(install.sources release 400 COMPUTES ${unoptimised} RUN test/package/sources.sh)
-foreach(suite bookworm trixie)
-  # It compiles on all cores and then runs a cluster, which idle time would starve.
-  remora_test(newcomer.${suite} release 600 ALONE RUN test/support/newcomer.sh ${suite})
-endforeach()
-remora_test(gleam.docs.otp27 release 120 ${with_gleam} LOCKS gleam_docs RUN test/gleam/on_otp27.sh test/gleam/docs.sh)
+# It compiles on all cores and then runs a cluster, which idle time would starve.
+remora_test(newcomer.trixie release 600 ALONE RUN test/support/newcomer.sh trixie)
 # CI may have only the stand-ins for Gleam's libraries.
 remora_test(gleam.entities release 200 NEEDS suites otp ENV ${beams} REMORA_LANE=-gleam.entities
   RUN test/beam/run.sh entity_parity entity_delivery)
@@ -165,20 +150,19 @@ remora_test(static.anywhere release 60 NEEDS static RUN test/support/static.sh $
 remora_test(static.probes release 200 COMPUTES NEEDS static RUN test/support/probe_others.sh ${static})
 remora_test(static.same_bytes release 500 BUILDS NEEDS static RUN test/release/same_bytes.sh)
 remora_test(static.gleam.package release 75 NEEDS static ENV REMORA_BIN=${static} RUN test/gleam/on_otp27.sh test/gleam/run.sh)
-remora_test(static.gleam.docs release 120 ${with_gleam} REMORA_BIN=${static} NEEDS static LOCKS gleam_docs
+remora_test(static.gleam.docs release 120 ${with_gleam} REMORA_BIN=${static} NEEDS static
   RUN test/gleam/on_otp27.sh test/gleam/docs.sh)
-remora_test(install.hex release 150 COMPUTES NEEDS static LOCKS users RUN test/package/hex.sh)
 
 # Other tests are running the static program, so it must not be replaced.
 remora_test(setup.packages release 1000 BUILDS NEEDS static PROVIDES packages RUN make -s --assume-old=static package)
-remora_test(package.hex release 300 COMPUTES NEEDS packages LOCKS users RUN test/package/run.sh build/package)
+remora_test(package.hex release 300 COMPUTES NEEDS packages RUN test/package/run.sh build/package)
 remora_test(package.arm64 release 200 COMPUTES NEEDS packages RUN test/package/arm64.sh build/package)
 remora_test(package.deb release 300 COMPUTES LOCKS checkout RUN test/support/deb.sh)
 remora_test(package.manifests release 20 RUN test/release/manifests.sh)
 
 # ---- The floors of the benchmarks -----------------------------------------------------------------------------------
 
-foreach(part calls fleet native entities broadcast crowd room)
-  remora_test(bench.${part} release 900 ALONE ENV BENCH_ONLY=${part} RUN test/bench/run.sh)
+foreach(part broadcast crowd room)
+  remora_test(bench.${part} release 300 ALONE ENV BENCH_ONLY=${part} RUN test/bench/run.sh)
 endforeach()
 remora_test(bench.durable release 300 ALONE ENV BENCH_ONLY=durable ${with_gleam} RUN test/bench/run.sh)

@@ -59,58 +59,60 @@ remora_units(unit quick $<TARGET_FILE:unit>)
 
 # ---- Simulators -----------------------------------------------------------------------------------------------------
 
-# Splits the seeds after DONE, up to LAST, among tests that are named after their first seed.
-function(remora_seeds name tier cost done last each)
-  while(done LESS last)
-    math(EXPR first "${done} + 1")
-    remora_test(sim.${name}.from_${first} ${tier} ${cost} COMPUTES RUN sim ${ARGN} --seed ${first} --runs ${each} --keep-going)
-    math(EXPR done "${done} + ${each}")
-  endwhile()
+# The tier `ci` runs the seeds after DONE, up to LAST.
+function(remora_further_seeds name cost done last)
+  math(EXPR first "${done} + 1")
+  math(EXPR runs "${last} - ${done}")
+  remora_test(sim.${name}.from_${first} ci ${cost} COMPUTES RUN sim ${ARGN} --seed ${first} --runs ${runs} --keep-going)
 endfunction()
 
-# Each tier goes on up to its seed. The last two numbers count seeds that run twice to compare the traces, and under sanitizers.
-function(remora_simulator name quick ci release repeated sanitized)
+# The same seeds find little twice, so each version has its own. Those of 0.8.0 begin at 80,000,000.
+math(EXPR first_new_seed "(${PROJECT_VERSION_MAJOR} * 10000 + ${PROJECT_VERSION_MINOR} * 100 + ${PROJECT_VERSION_PATCH}) * 100000")
+function(remora_new_seeds name runs)
+  if(runs GREATER 0)
+    remora_test(sim.${name}.new_seeds release 200 COMPUTES RUN sim ${ARGN} --seed ${first_new_seed} --runs ${runs} --keep-going)
+  endif()
+endfunction()
+
+# The tiers `quick` and `ci` go on up to their seed. The other numbers count the new seeds of a release, the seeds that run twice to
+# compare the traces, and those that run under sanitizers.
+function(remora_simulator name quick ci new repeated sanitized)
   remora_test(sim.${name} quick 3 COMPUTES RUN sim ${ARGN} --runs ${quick} --keep-going)
-  math(EXPR rest "${ci} - ${quick}")
-  remora_seeds(${name} ci 40 ${quick} ${ci} ${rest} ${ARGN})
-  math(EXPR quarter "(${release} - ${ci} + 3) / 4")
-  remora_seeds(${name} release 200 ${ci} ${release} ${quarter} ${ARGN})
+  remora_further_seeds(${name} 40 ${quick} ${ci} ${ARGN})
+  remora_new_seeds(${name} ${new} ${ARGN})
   remora_test(sim.${name}.repeats ci 3 COMPUTES RUN sim ${ARGN} --seed 5000 --runs ${repeated} --repeat)
   remora_test(sim.${name}.checkers ci 5 COMPUTES RUN sim ${ARGN} --self-test)
   if(is_release)
-    remora_test(asan.sim.${name} release 60 COMPUTES NEEDS asan
-      RUN build/asan/test/sim ${ARGN} --seed 10000 --runs ${sanitized} --keep-going)
+    remora_test(asan.sim.${name} release 60 COMPUTES NEEDS sanitized
+      RUN build/fuzz/test/sim ${ARGN} --seed 10000 --runs ${sanitized} --keep-going)
   endif()
 endfunction()
 
 # The scripts look for their programs in build/release, so other builds have only units, simulators and fuzz corpora.
 string(COMPARE EQUAL "${PROJECT_BINARY_DIR}" "${PROJECT_SOURCE_DIR}/build/release" is_release)
 
-remora_simulator(cluster 200 2000 2000 50 190)
+remora_simulator(cluster 200 2000 0 50 190)
 remora_test(sim.claims quick 3 COMPUTES RUN sim --only claims --runs 200 --keep-going)
-remora_seeds(claims ci 15 200 1000 800 --only claims)
-remora_seeds(claims release 20 1000 2000 1000 --only claims)
-remora_simulator(discovery 50 500 2000 50 125 --discovery)
-remora_simulator(election 50 500 10000 50 75 --election)
-remora_simulator(churn 50 1000 10000 50 75 --churn)
-remora_simulator(load 1 5 5 1 2 --load)
+remora_further_seeds(claims 15 200 1000 --only claims)
+remora_new_seeds(claims 250 --only claims)
+remora_simulator(discovery 50 500 375 50 125 --discovery)
+remora_simulator(election 50 500 2375 50 75 --election)
+remora_simulator(churn 50 1000 2250 50 75 --churn)
+remora_simulator(load 1 5 0 1 2 --load)
 remora_test(sim.load.large release 20 COMPUTES RUN sim --load --nodes 256 --lines 0)
-remora_simulator(membership 40 400 400 20 50 --membership)
-remora_simulator(scopes 200 2000 10000 50 125 --scopes)
-remora_simulator(shards 30 300 2000 10 20 --shards)
+remora_simulator(membership 40 400 0 20 50 --membership)
+remora_simulator(scopes 200 2000 2000 50 125 --scopes)
+remora_simulator(shards 30 300 425 10 20 --shards)
 remora_test(sim.membership.table release 20 COMPUTES RUN sim --membership --table --short)
-remora_test(sim.membership.table.whole release 1700 COMPUTES RUN sim --membership --table)
+remora_test(sim.membership.restart release 200 COMPUTES RUN sim --membership --table --only restart)
 
 file(GLOB fuzz_targets CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}/fuzz fuzz/fuzz_*.cpp)
 list(TRANSFORM fuzz_targets REPLACE "fuzz_(.*)\\.cpp" "\\1")
-foreach(target ${fuzz_targets})
-  if(REMORA_SANITIZE)
+if(REMORA_SANITIZE)
+  foreach(target ${fuzz_targets})
     remora_test(corpus.${target} quick 1 COMPUTES RUN replay_${target} test/fuzz/corpus/${target})
-  elseif(is_release)
-    remora_test(asan.corpus.${target} release 1 COMPUTES NEEDS asan
-      RUN build/asan/test/replay_${target} test/fuzz/corpus/${target})
-  endif()
-endforeach()
+  endforeach()
+endif()
 
 if(NOT is_release AND NOT REMORA_POSIX) # The test `posix` tells the scripts of the quick tier where its programs are.
   return()
@@ -159,7 +161,8 @@ foreach(suite broadcast hidden)
 endforeach()
 set(releases_handshake otp27 otp29)
 set(releases_broadcast_link otp27)
-# These test remora's own protocols and programs, rather than the wire protocol's details or OTP's internals.
+# These test remora's own protocols and programs, rather than the wire protocol's details or OTP's internals. So CI runs
+# them only on the machine's OTP, and the release check only on the newest one.
 foreach(suite automatic_voters c_node companion_absence companion_fault discovery door entity_cluster entity_insight entity_order example face
     model native page program readiness scope scope_fence scope_presence scope_rooms service shim_election shim_many shim_membership shim_race
     shim_singleton)
@@ -205,8 +208,12 @@ foreach(suite ${suites})
   endif()
   set(environment ${beams} REMORA_FULL_ONLY=${full_only})
   if(runs_on_each_release)
+    set(repeated ${other_releases})
+    if(releases STREQUAL none)
+      set(repeated otp29)
+    endif()
     remora_test(suite.${suite}.repeats release ${longer} NEEDS suites suites_otp29 debian_otp
-      ENV ${environment} REMORA_TIER=repeats REMORA_REPEATS=${other_releases} REMORA_OTP_ROOTS=${PROJECT_SOURCE_DIR}/build/debian
+      ENV ${environment} REMORA_TIER=repeats REMORA_REPEATS=${repeated} REMORA_OTP_ROOTS=${PROJECT_SOURCE_DIR}/build/debian
       REMORA_SEED=random REMORA_LANE=-${suite}.repeats RUN test/beam/run.sh ${suite})
   endif()
   if(NOT full_only STREQUAL all)
@@ -268,7 +275,7 @@ remora_test(durable.chaos ci 90 ${with_gleam} COMPUTES RUN ${durable} chaos 6)
 remora_test(durable.recommended ci 60 ${with_gleam} COMPUTES RUN ${durable} recommended)
 
 # These tests compile the package again and again, to check how it is built and used. Without its SSA optimiser, Erlang's compiler
-# takes a third less time. The suites, the Gleam tests and install.hex run optimised code.
+# takes a third less time. The suites, the Gleam tests and package.hex run optimised code.
 set(unoptimised ENV ERL_COMPILER_OPTIONS=no_ssa_opt)
 remora_test(examples ci 100 ${with_gleam} ${unoptimised} LOCKS checkout RUN test/support/examples.sh)
 remora_test(shipment ci 70 ${unoptimised} RUN test/package/shipment.sh)

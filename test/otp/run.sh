@@ -1,6 +1,6 @@
 #!/bin/sh
 # run.sh RELEASE [SUITE [CASE...]]: OTP's own test suites, of OTP 25, 27 or 29, run against remora. Ends with a
-# line `N passed, N failed'. REMORA_OTP_EXCEPT leaves out one case.
+# line `N passed, N failed'.
 #
 # cases.txt lists the cases, which of their peers are native, and where and why a case fails. `passed' are those that end as
 # listed; `failed' are all others, also one that passes against the list.
@@ -40,8 +40,7 @@ mkdir -p "$to/bin" "$to/logs"
 # What cases.txt says of this release: SUITE NAME PEERS pass | fail ERLANG, for those that are asked for.
 suite=${1:-}
 [ $# -eq 0 ] || shift
-awk -v otp="$otp" -v suite="${suite%_SUITE}" -v only=" $* " -v except="${REMORA_OTP_EXCEPT:-}" \
-  -f "$here/cases.awk" "$here/cases.txt" >"$to/cases"
+awk -v otp="$otp" -v suite="${suite%_SUITE}" -v only=" $* " -f "$here/cases.awk" "$here/cases.txt" >"$to/cases"
 [ -s "$to/cases" ] || { echo "run.sh: cases.txt has no such case of OTP $otp" >&2; exit 2; }
 
 export ERL_CRASH_DUMP=/dev/null

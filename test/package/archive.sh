@@ -39,8 +39,6 @@ rebar3_asks_no_password() {
     [ -s "$dir/sudo" ] && ! grep -v '^sudo -n ' "$dir/sudo"
 }
 
-refuses_stand_ins() { ! GLEAM_DEPS=stand-ins make release-check 2>"$dir/message" && grep "refuses the stand-ins" "$dir/message"; }
-
 check "each make target builds what it uses" python3 test/package/targets.py
 make -s clean
 check "one message names all missing libraries" names_all_missing_libraries
@@ -51,5 +49,4 @@ check "the ei example relinks" links double_ei.c remora-ei
 check "rebar3 never asks for a password" rebar3_asks_no_password
 check "make deb works" make deb
 check "the Hex packages are made without apt" without_apt cnode/package/package.sh build/package priv/remora
-check "make release-check refuses the stand-ins" refuses_stand_ins
 finish

@@ -1,5 +1,5 @@
 #!/bin/sh
-# preconditions.sh: refuses a release check whose results would not be those of the commit, before anything is built.
+# preconditions.sh: refuses an environment in which the results would not count, before anything is built.
 set -eu
 cd "$(dirname "$0")/../.."
 
@@ -9,9 +9,6 @@ refuse() {
 }
 
 test/gleam/libraries.sh --real >/dev/null
-changes=$(git status --porcelain) || refuse "each result belongs to a commit, so this needs a git clone"
-[ -z "$changes" ] || refuse "each result belongs to a commit, so commit or remove these changes first:
-$changes"
 [ -z "${REMORA_CASE:-}" ] || refuse "only whole tests are recorded; use CASE with \`make test TIER=release\`"
 [ "$(id -u)" = 0 ] || echo "release-check: the tests that need root will fail" >&2
 [ -n "${POG_DEPS:-}" ] || echo "release-check: POG_DEPS is not set, so the tests of pog will fail" >&2

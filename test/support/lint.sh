@@ -3,7 +3,7 @@
 # A moved file keeps its age.
 #
 # With --analyser it runs only clang's static analyser, which takes too long for CI. The default then also has the
-# lines that older files have gained since the last release, and REMORA_LINT_PATHS may select paths by a regular expression.
+# lines that older files have gained since the last release.
 # Ends with `N passed, N failed`, one for each linter that had files.
 set -u
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -50,7 +50,7 @@ types() {
 }
 
 if [ -n "$analyser" ]; then
-  paths="(${REMORA_LINT_PATHS:-^}).*\.(cpp|hpp|c|h)$"
+  paths='\.(cpp|hpp|c|h)$'
   lint "the analyser" "$paths" tidy --analyser
   if [ $# -eq 0 ]; then
     mv "$dir/files" "$dir/new"
