@@ -4,8 +4,6 @@
 -export([main/1]).
 
 main(First) ->
-    pong = net_adm:ping(First), % first the cluster and its names, then what wants one of them
-    ok = global:sync(),
     {ok, _} = application:ensure_all_started(tally),
     {ok, _} = remora_registry:await(<<"tally">>, 10_000),
     wait(fun() -> {{ok, [_, _]}, {ok, [_, _, _]}} = {remora_groups:members(tallies), remora_cluster:nodes()} end),
