@@ -16,12 +16,9 @@ install(FILES "${CMAKE_CURRENT_BINARY_DIR}/completion.fish" DESTINATION share/fi
 install(CODE "set(bindir \"\${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_BINDIR}\")
   configure_file(\"${CMAKE_CURRENT_SOURCE_DIR}/remora@.service.in\" \"${CMAKE_CURRENT_BINARY_DIR}/remora@.service\" @ONLY)")
 install(FILES "${CMAKE_CURRENT_BINARY_DIR}/remora@.service" DESTINATION lib/systemd/system)
-install(FILES ${PROJECT_SOURCE_DIR}/priv/remora.toml ${PROJECT_SOURCE_DIR}/README.md ${PROJECT_SOURCE_DIR}/CHANGELOG.md
-  ${PROJECT_SOURCE_DIR}/LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR})
-# README.md leads to them by these paths.
-install(DIRECTORY ${PROJECT_SOURCE_DIR}/cnode/doc DESTINATION ${CMAKE_INSTALL_DOCDIR}/cnode)
-install(DIRECTORY ${PROJECT_SOURCE_DIR}/erl/doc DESTINATION ${CMAKE_INSTALL_DOCDIR}/erl)
-install(DIRECTORY ${PROJECT_SOURCE_DIR}/test/examples/ DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples)
+install(CODE "execute_process(COMMAND \"${CMAKE_CURRENT_SOURCE_DIR}/manual.sh\" \"${CMAKE_CURRENT_BINARY_DIR}/manual\"
+  COMMAND_ERROR_IS_FATAL ANY)")
+install(DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/manual/ DESTINATION ${CMAKE_INSTALL_DOCDIR})
 
 # The rooms below the command line; remora.hpp is the door.
 install(TARGETS remora EXPORT remora-targets ARCHIVE)

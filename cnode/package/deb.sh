@@ -11,10 +11,7 @@ out=$(cd "$1" && pwd)
 source=$out/remora-$version
 rm -rf "$source"
 mkdir "$source"
-cp -R "$root/cnode/package/debian" "$root/README.md" "$root/CHANGELOG.md" "$source"
-mkdir "$source/cnode" "$source/erl"
-cp -R "$root/cnode/doc" "$source/cnode"
-cp -R "$root/erl/doc" "$source/erl"
+cp -R "$root/cnode/package/debian" "$source"
 sed -i "s/@packager@/$packager/" "$source/debian/control"
 when=$("$root/cnode/package/source_date.sh" -R)
 {

@@ -26,7 +26,10 @@ is_installed() { # VERSION
     [ "$(inside remora --version)" = "$version" ]
 }
 has_a_cookie() { [ "$(stat -c '%a %U %s' "$debian/etc/remora/cookie")" = "400 root 40" ]; }
-has_its_pages() { for page in README.md CHANGELOG.md cnode/doc erl/doc; do diff -r "$root/$page" "$debian/usr/share/doc/remora/$page" || return 1; done; }
+has_its_pages() {
+  "$root/cnode/package/manual.sh" "$out/manual" || return 1
+  for page in README.md CHANGELOG.md cnode erl examples; do diff -r "$out/manual/$page" "$debian/usr/share/doc/remora/$page" || return 1; done
+}
 # The machine is booted for that one command, and ends with its exit code (systemd-run-generator(8)).
 runs_under_systemd() {
   inside apt-get install -y -q --no-install-recommends systemd dbus erlang-base && cp "$root/test/package/unit.sh" "$debian/root" &&

@@ -23,7 +23,7 @@ installs() { cmake --install "$root/build/release" --prefix "$prefix"; }
 
 # Everything that is installed is told of here, so that nothing slips in or out unseen.
 is_complete() {
-  (cd "$prefix" && find . -type f ! -name '*.hpp' ! -name '*.h' ! -path './share/doc/remora/*/doc/*' | sort) >"$dir/found"
+  (cd "$prefix" && find . -type f ! -name '*.hpp' ! -name '*.h' ! -path './share/doc/remora/cnode/*' ! -path './share/doc/remora/erl/*' | sort) >"$dir/found"
   printf './%s\n' bin/remora lib/cmake/remora/cares.cmake lib/cmake/remora/ei.cmake lib/cmake/remora/remora-config-version.cmake \
     lib/cmake/remora/remora-config.cmake lib/cmake/remora/remora-service-targets-release.cmake \
     lib/cmake/remora/remora-service-targets.cmake lib/cmake/remora/remora-targets-release.cmake \
@@ -38,10 +38,8 @@ is_complete() {
     share/man/man1/remora.1 share/zsh/site-functions/_remora >"$dir/expected"
   diff "$dir/expected" "$dir/found" && [ -f "$prefix/include/remora/remora.hpp" ] && has_its_documents
 }
-# Whatever README.md and the pages lead to is there.
-has_its_documents() {
-  for page in README.md cnode/doc erl/doc; do diff -r "$root/$page" "$prefix/share/doc/remora/$page" || return 1; done
-}
+# readme.sh checks the links of this manual.
+has_its_documents() { "$root/cnode/package/manual.sh" "$dir/manual" && diff -r "$dir/manual" "$prefix/share/doc/remora"; }
 
 # So do the places that have a copy of it.
 says_its_version() {
