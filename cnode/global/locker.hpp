@@ -6,6 +6,11 @@
 //
 // First is the boss alone, second we (and the other node, when we chose it: that prevents a deadlock), third the rest
 // of our partition. While locks are asked for, what arrives waits; the latest word of each node is kept.
+//
+// OTP's locker waits 200 ms before it begins if it knows no node, and over a second otherwise. A native node begins
+// before a VM that knows only its companion, because it gives up on a member that hangs, unless that VM has already
+// returned in the last 10 s. It also begins early if a write waits for the join, or if another join has brought a
+// companion without its VM.
 #pragma once
 
 #include "base/lapsing_map.hpp"

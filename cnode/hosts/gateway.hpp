@@ -2,6 +2,7 @@
 //
 // The gateway reports the VM's connections, and acts for this node wherever a member of the cluster is needed. This class
 // keeps that view and lists the other remora nodes for the dialler. On a visible node it is never active, and has an empty view.
+// Discovery treats a VM as reached when its companion is.
 #pragma once
 
 #include "discovery/types.hpp"

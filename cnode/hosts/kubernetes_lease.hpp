@@ -1,4 +1,7 @@
 // Translates between the election's view of a Lease (raft/lease_client.hpp) and the API coordination.k8s.io/v1.
+//
+// The Lease has the annotations `remora/term` and `remora/released`. With entities, `remora/silent` lists the sessions that may
+// no longer renew their name leases by reading it, and a released Lease has the holder `remora-handover`.
 #pragma once
 
 #include "base/result.hpp"

@@ -13,6 +13,10 @@
 // The search list, the order of servers and the timeouts are in discovery/dns_search.hpp, because those of c-ares
 // differ from glibc's and between its own releases.
 //
+// LOCALDOMAIN, RES_OPTIONS and HOSTALIASES apply as in glibc. The options sortlist, trust-ad, single-request,
+// single-request-reopen and no-reload are ignored, and IPv4 addresses come first. The next server is queried while one is
+// silent, and the search list goes on after a timeout or a refusal, as in OTP's inet_res.
+//
 // The cancellation of the awaiting coroutine ends the question.
 #pragma once
 

@@ -105,6 +105,9 @@ struct runtime_options {
 };
 
 // The pool of functions::add_blocking and self::blocking.
+//
+// A job may run other programs. They inherit its priority and the service's output, but none of remora's descriptors or
+// blocked signals. The exception is a file or DNS socket that c-ares or OpenSSL is opening at that very moment.
 struct blocking_limits {
   std::size_t threads = 0;       // 0: one for each core, and at least 4
   std::size_t queued_max = 1024; // Jobs that wait for a thread. One more fails with `overloaded`.
@@ -112,6 +115,9 @@ struct blocking_limits {
 
 // Within blocking work: a stop is requested when the function's caller has exited or timed out, the process was
 // killed, or the node shuts down. Stop callbacks run on the node's thread. Elsewhere the token never stops.
+//
+// The jobs of casts and of servers do not depend on a caller. If a plain erpc:call times out before this node has
+// acknowledged it, OTP does not tell the node, and the job runs. remora_native:call has no such exception.
 std::stop_token job_stop_token();
 
 enum class run_status : std::uint8_t {
@@ -202,7 +208,8 @@ public:
   // On the node's thread: a sender whose messages come from `owner`. When the owner exits, the sender closes, and what
   // it has accepted goes out ahead of the exit signals.
   sender make_sender(node::self owner);
-  // From any thread: a sender that stays open until the node shuts down.
+  // From any thread: a sender that stays open until the node shuts down. A function needs this one, because its
+  // node::self ends with the call.
   sender make_sender();
 
   // From any thread: runs `f` on the node's thread as a new process, once the node has started, and in the order of

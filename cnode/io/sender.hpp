@@ -38,6 +38,7 @@ public:
 
   // Both wait while the queue is full, except on the node's own thread. They throw etf::invalid_term for a message
   // that cannot be sent. Pass the token of a std::jthread, so that joining that thread cannot deadlock.
+  // The node's thread waits during that join, so let the thread's other waits end on the token too.
   [[nodiscard]] status send(address to, etf::term message, std::stop_token const& stop) const;
   [[nodiscard]] status send(address to, etf::term message, base::duration timeout) const;
 

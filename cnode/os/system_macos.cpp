@@ -1,5 +1,12 @@
 // The release check compiles and links this file, but no test runs it. The comments name the sources in Apple's xnu and
 // Libc.
+//
+// Native programs differ from those on Linux in these ways:
+//
+//  - The sockets that only a node's owner may use are files in /tmp/remora-UID. A node restores its socket if that is removed.
+//  - A supervised native service has a child process, which resumes the service if it is paused when its VM ends.
+//  - A program that another thread starts just as a socket opens can inherit that socket.
+//  - pthread_cancel runs no destructors, so do not cancel a thread that is in the C API.
 #ifdef __APPLE__
 #include "os/socket_calls.hpp"
 #include "os/system.hpp"

@@ -1,5 +1,25 @@
 // The functions that the linker puts in the place of ei's (relink.cmake). Those that make a connection return a local
 // socket to the node. ei's own code then encodes and decodes the frames on it, so its results are the same as ever.
+//
+// Besides the differences from ei in cnode/doc/c_api.md, there are these:
+//
+//  - ei_connect_host_port, ei_xconnect_host_port: They and their _tmo forms fail as ei_connect does. Under TLS the
+//    certificate must fit the name of the node that answers, and need not fit the address.
+//  - Own name: It must be a valid node name. A program that would ask its peer for one, as erl_call -R does, gets a
+//    random name at its first connect.
+//  - Descriptors: They are close-on-exec, and have no TCP options or IP addresses. shutdown for writing ends the
+//    connection.
+//  - Pids: The program's pids keep its own creation, which is not the node's. VMs accept that, but other remora nodes
+//    send no exit signal to a linked program.
+//  - Threads: The node's thread keeps the program alive after pthread_exit in main.
+//  - fork: A child can use inherited connections while its parent lives, but not a published listening socket. It
+//    finishes a message that it has begun to send, even with O_NONBLOCK, and ends the connection if it times out or
+//    dies meanwhile. Become a daemon before ei_publish and ei_connect.
+//  - The listening socket: A node has one. ei_publish, or else the first ei_accept, replaces the descriptor with a
+//    local socket of the same number. Call getsockname before the replacement, and epoll_ctl after it. Its port is
+//    free a moment after close.
+//  - Reconnecting: A node has one connection to each peer, so close the old descriptor first. If that connection is
+//    half-open, ei_connect waits for its end: 5 s, or up to --net-ticktime if messages are unwritten.
 #include "c_api/call.hpp"
 #include "io/clock.hpp"
 #include "relink/nodes.hpp"

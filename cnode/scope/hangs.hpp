@@ -1,5 +1,12 @@
 // Notices that the owner's VM has hung, and chooses the stamp with which its names return afterwards.
 // cnode/doc/scope_protocol.md explains why a later stamp is all that is needed.
+//
+//  - A hang is a second without a beat from the VM, which includes a pause of the companion itself. A VM tells a new
+//    companion if it was silent for three seconds within the last minute.
+//  - Restamping costs an operation for each name, so it waits for evidence of a release: a `have` without a position,
+//    or a replay of missing entries. That `have` is answered afterwards.
+//  - A hang of under three seconds is forgotten after five, because a follower that had released the names would have
+//    asked for them by then.
 #pragma once
 
 #include "base/time.hpp"

@@ -1,5 +1,15 @@
-// What companions say to each other about a scope: {remora_scope, Scope, Message}, and cnode/doc/scope_protocol.md has a table of
-// the messages. They are terms, so the connection has validated them once, in time that their length bounds; read()
+// What companions say to each other about a scope: {remora_scope, Scope, Message}.
+//
+//   have        follower         its position; repeated with backoff from 0.5 to 30 s until answered
+//   log         owner            the tail follows, or else here are 256 bucket checksums and the open claims
+//   owners      owner            the other companions that may have entries, so a newcomer knows when its copy is whole
+//   ops, ack    owner, follower  operations, and how far they are confirmed or checked
+//   held        follower         an objection to a claim
+//   want, part  follower, owner  the entries of buckets that differ
+//   check       owner            a periodic checksum; a mismatch is repaired, and counted as a bug
+//   bye, none   both             the scope stops, or does not run here
+//
+// They are terms, so the connection has validated them once, in time that their length bounds; read()
 // takes one apart and answers nothing for what is none. The views live as long as the message.
 //
 // Operations and entries are read one by one while they are carried out (next_operation), in the order of their bytes.

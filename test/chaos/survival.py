@@ -3,6 +3,14 @@
 Three VMs stay, and a fourth comes and goes. The faults of one mode share a cluster until one of them fails.
 survival_faults.py has the faults, survival_counts.py counts what they cost, and survival_verdict.py judges the counts.
 The workload is app/survival_load.erl, and survival_day.py runs it through an ordinary day.
+
+The cluster has membership and the default net_ticktime. A VM stalls, a machine pauses or its network fails, while the
+fourth VM starts or stops. The starting VM tries to register a name that is in use. No mode may lose a connection
+between VMs, a process, a name, a broadcast, a cast or a write, except those of the VM that stops.
+
+In the rooms, a member must hear its own confirmed lines, and every line that its room confirms between its first one
+and its leave. A newcomer whose first call was held up for the second that a call waits for a join is owed lines from
+the first one that it hears. The run prints how many such newcomers missed their own line as `overtaken_joins`.
 """
 import itertools
 import time

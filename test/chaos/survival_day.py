@@ -1,7 +1,11 @@
 """An ordinary day of the survival run, compressed into minutes: a healthy cluster must also look healthy.
 
 Three VMs stay. The fourth is killed, and then replaced again and again, each time on a new host and so under a new
-name. Visitors come and go, and DNS fails at the end, when the most nodes are gone. survival_verdict.py judges the day.
+name. Visitors come and go, and DNS fails at the end, when the most nodes are gone. survival_verdict.py judges the day:
+
+- A node that has been ready passes the two probes of app.yaml every second, until it is drained or stopped.
+- `remora doctor` passes on every node at the end.
+- Prometheus evaluates the shipped alerts, and none may fire or still be pending at the end.
 """
 import contextlib
 import itertools

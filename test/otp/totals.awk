@@ -7,12 +7,12 @@ function row(name, of) {
 function add(list, passed,   all, n, k) {
   n = split(list, all, ",")
   for (k = 1; k <= n; k++) {
-    if (all[k] == "-") continue
+    if (all[k] != 25 && all[k] != 29) continue # The release check runs the oldest and the newest release.
     listed[suite, all[k]]++; listed["", all[k]]++; count++
     if (passed) { passes[suite, all[k]]++; passes["", all[k]]++; good++ }
   }
 }
-BEGIN { releases = split("25 27 29", release, " ") }
+BEGIN { releases = split("25 29", release, " ") }
 /^#/ || NF == 0 { next }
 $1 ~ /_SUITE$/ { suites[++suite_count] = suite = $1; next }
 { add($3, 1); add($4, 0) }

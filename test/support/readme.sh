@@ -6,6 +6,7 @@
 #                        output. Numbers may differ, as may the blanks around them; `...` stands for any lines. A command
 #                        that ends in & is waited for until its first line. `make test` is never run from here.
 #   <!-- file: PATH -->  the block below is that file.
+#   <!-- part of: PATH -->  the block below stands in that file.
 #
 # The Gleam example of README.md runs on two nodes, and the first must print the lines that are shown below it.
 #
@@ -32,6 +33,7 @@ split() {
   awk -v dir="$dir" '
     /^<!-- run -->$/ { mark = "run" ++runs; next }
     /^<!-- file: / { mark = "file" ++files; print $3 >(dir "/" mark ".name"); printf "" >(dir "/" mark); next }
+    /^<!-- part of: / { mark = "part" ++parts; print $4 >(dir "/" mark ".name"); next }
     /^```/ && out { out = ""; next }
     /^```/ && mark { out = dir "/" mark; mark = ""; next }
     out { print >out }' "$dir/text"
@@ -131,21 +133,24 @@ stops_while_printing() {
     wait "$(cat "$dir/c.pid")" && ! grep -i error "$dir/c.log"
 }
 
+contains() { case $(cat "$1") in *"$(cat "$2")"*) [ -s "$2" ] ;; *) false ;; esac }
+
 has_targets() {
   code=0
   for target in $(sed -n 's/^\.PHONY://p' Makefile); do
-    case $target in all | deps | installable | programs | help) continue ;; esac
+    case $target in all | deps | installable | configured | programs | help) continue ;; esac
     grep -q "\`make ${target}[\` ]" "$dir/text" || { echo "no make $target"; code=1; }
   done
   return $code
 }
 has_exit_codes() {
   sed -n 's/^ *exit_[a-z_]* = \([0-9]*\),.*/\1/p' cnode/cli/exit_code.hpp >"$dir/codes"
-  awk '/^\| exit code / { inside = 1 } !/^\|/ { inside = 0 } inside && $2 + 0 == $2 { print $2 }' "$dir/text" | diff "$dir/codes" -
+  sed -n '/^\.Sh EXIT STATUS/,/^\.El/s/^\.It //p' cnode/package/remora.1 | diff "$dir/codes" -
 }
 has_commands() {
   priv/remora --help | sed -n '/^Subcommands:/I,$s/^  \([a-z][a-z]*\)  .*/\1/p' | sort >"$dir/commands"
-  sed -n 's/^\.It Cm \([a-z]*\).*/\1/p' cnode/package/remora.1 | sort -u | diff "$dir/commands" -
+  sed -n 's/^\.It Cm \([a-z]*\).*/\1/p' cnode/package/remora.1 | sort -u | diff "$dir/commands" - &&
+    sed -n '/^\.Sh SYNOPSIS/,/^\.Sh DESCRIPTION/{/^\.Nm$/{n;s/^\.Cm //p}}' cnode/package/remora.1 | sort | diff "$dir/commands" -
 }
 has_folders() {
   code=0
@@ -157,24 +162,35 @@ has_folders() {
 
 prose() { awk '/^```/ { code = !code } !code' "$1"; }
 anchors() { prose "$1" | sed -n 's/^##* //p' | tr 'A-Z ' 'a-z-' | tr -cd 'a-z0-9_\n-'; }
-# Pages and headings that the documents link to, and files of the repository that they name.
-has_pages() {
+has_links() { # DOCUMENT...
   code=0
-  for document in README.md CHANGELOG.md erl/README.md cnode/doc/*.md erl/doc/*.md; do
-    prose "$document" >"$dir/prose"
-    for link in $(grep -o '](\([^):]*\))' "$dir/prose" | sed 's/^](//; s/)$//'); do
+  for document in "$@"; do
+    for link in $(prose "$document" | grep -o '](\([^):]*\))' | sed 's/^](//; s/)$//'); do
       case $link in '#'*) page=$document ;; *) page=$(dirname "$document")/${link%%#*} ;; esac
       case $link in
         *'#'*) anchors "$page" | grep -qxF -- "${link#*#}" ;;
         *) [ -e "$page" ] ;;
       esac || { echo "$document: no $link"; code=1; }
     done
-    for file in $(grep -oE '`(cnode|erl|test)/[A-Za-z0-9_/.]*`' "$dir/prose" | tr -d '`'); do
+  done
+  return $code
+}
+# Pages and headings that the documents link to, and files of the repository that they name.
+has_pages() {
+  set -- README.md CHANGELOG.md erl/README.md cnode/doc/*.md erl/doc/*.md
+  has_links "$@"
+  for document in "$@"; do
+    for file in $(prose "$document" | grep -oE '`(cnode|erl|test)/[A-Za-z0-9_/.]*`' | tr -d '`'); do
       [ -e "$file" ] || { echo "$document: no $file"; code=1; }
     done
   done
   return $code
 }
+has_installed_manual() (
+  cnode/package/manual.sh "$dir/manual" && cd "$dir/manual" && has_links ./*.md cnode/doc/*.md erl/doc/*.md &&
+    [ -f cnode/package/prometheus/alerts.yml ] && grep -q '](../../examples/calc.cpp)' cnode/doc/native.md &&
+    [ ! -e cnode/doc/architecture.md ] && ! grep internals cnode/doc/README.md
+)
 
 # The manual's index and the package's sidebar list every page of erl/doc, in the same order.
 has_contents() {
@@ -212,11 +228,13 @@ for name in "$dir"/file*.name; do
   block=${name%.name}
   check "shows $(cat "$name")" diff "$(cat "$name")" "$block"
 done
+for name in "$dir"/part*.name; do check "quotes $(cat "$name")" contains "$(cat "$name")" "${name%.name}"; done
 check "has every make target" has_targets
 check "has every command in the man page" has_commands
 check "has every exit code" has_exit_codes
 check "has every folder of cnode" has_folders
 check "has the pages and files that it names" has_pages
+check "installs a manual without dead links" has_installed_manual
 check "lists the pages in one order" has_contents
 check "has the sections of protocol.md that comments cite" has_sections
 check "has the start options that make reference writes" has_start_options

@@ -1,5 +1,8 @@
 %%% @doc Follows a change of this VM's name: it starts the children of remora_sup whose options depend
 %%% on the name, and frees the other nodes from their connections to the former one.
+%%%
+%%% The replacement counts as one restart. A name from the option `companion' moves to the new host
+%%% if it was on the old one.
 %%% @private
 -module(remora_rename).
 

@@ -4,6 +4,21 @@
 %%% The state is an index of the entries by process, the usage that the limits apply to, and the desired state: the
 %%% scopes, services, campaigns and global names that the next companion must have too. It can be rebuilt from the
 %%% tables at any time.
+%%%
+%%% To add a write:
+%%%
+%%% 1. Add it to `write()', and call `remora_store:write/2' from `erl/src/api'.
+%%% 2. In `decide/4', commit it if the VM can decide alone, and add its operation to
+%%%    `to_operation/1' and `cnode/door/entries.cpp'. Otherwise add a control request to `call/1',
+%%%    and its changes to `answered/5'. An older companion answers `{error, {unknown_request, _}}'.
+%%% 3. Store each change with one table operation in `remora_rows', and index it in `record/2'.
+%%%    `stored/0' must return it after a crash, and `replay_call/2' gives it to the next companion.
+%%% 4. Decide what happens when it is late or repeated. In `remora_replication_log', `bind/4' ties
+%%%    it to what it removes or replaces, `abandon/4' withdraws it, and `first_answer/2' hides a
+%%%    repeat.
+%%% 5. Answer it in `remora_standalone'.
+%%% 6. Generate it in `test/beam/local_log_run.erl', model it in `local_log_companion.erl', and
+%%%    state its property in `local_log_checks.erl'. Plant a fault that the property must find.
 %%% @private
 -module(remora_local_entries).
 

@@ -3,6 +3,11 @@
 %%% A write can be carried out long after it arrived, and a second time if its answer was lost. So it is bound on
 %%% arrival to the registrations that this VM can see, and never touches another. A registration is a holder and a
 %%% stamp, which tells two registrations of the same process apart (remora_global).
+%%%
+%%% A process can register the same global name again, so the holder is not enough. The VM compares
+%%% the monitor reference in its `global' table until it sends the write. From then on the companion
+%%% refuses the write if another node has registered the name meanwhile. A companion that dies in a
+%%% lock round may have changed the name on some nodes only, so a repeated write goes to all nodes.
 %%% @private
 -module(remora_name_writes).
 

@@ -4,6 +4,9 @@
 %%% members applies the new changes, and stores the result as the snapshot for the next reader. All
 %%% changes stay until the journal is deleted, so a slow reader that stores an old snapshot does no
 %%% harm. Only remora_store creates, extends and deletes journals.
+%%%
+%%% A row for each member, as in native scopes, would not give what `pg' does: the latest join
+%%% first, and a list of processes that joins in one step.
 %%% @private
 -module(remora_pg_journal).
 

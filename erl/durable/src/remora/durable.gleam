@@ -496,6 +496,11 @@ fn check_url(url: fn() -> String) -> Result(Nil, String)
 /// one text column of each row, in order. Each query runs in a new process, which
 /// ends with it.
 ///
+/// An error is the server's message, followed by `(SQLSTATE 40001)` or the
+/// like. Discard a connection that is lost or fails with SQLSTATE 25006, or the
+/// pool stays on a standby. One `SELECT` has an `UPDATE` in its `WITH` clause.
+/// If `query` cannot run that statement, waiting senders cost extra commits.
+///
 /// ```gleam
 /// import gleam/erlang/process
 /// import remora/database
