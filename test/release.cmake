@@ -114,7 +114,7 @@ remora_earlier_release(0.6 58aaba34)
 remora_earlier_release(0.5 d6237fc1 rollback)
 remora_earlier_release(0.4 e087d880 upgrade)
 
-set(released release 300 RUN test/compat/released_tests.sh)
+set(released release 300 ENV POG_DEPS= RUN test/compat/released_tests.sh)
 remora_test(compat.released.gleam ${released} gleam)
 remora_test(compat.released.api ${released} shim_api shim_alone standalone scope errors native program)
 remora_test(compat.released.cluster ${released} shim_discovery shim_membership shim_election)

@@ -71,11 +71,16 @@ class Check:
     def take_stock(self, tests: list[str]) -> None:
         """Gives each of the tests its present state, and forgets all others."""
         history = {commit[:COMMIT_DIGITS] for commit in output("git", "rev-list", self.commit).split()}
-        counted = {test: result for test, result in self.record.results.items()
-                   if result.commit in history or result.state == "pending"}
         unchanged = unchanged_tests(tests)
-        self.record.results = {test: counted.get(test, Result("unchanged" if test in unchanged else "pending"))
-                               for test in tests}
+
+        def present(test: str) -> Result:
+            stored = self.record.results.get(test, Result("unchanged"))
+            if stored.commit in history:
+                return stored
+            # Once a test has been started, only a pass ends it.
+            return Result("unchanged" if test in unchanged and stored.state == "unchanged" else "pending")
+
+        self.record.results = {test: present(test) for test in tests}
 
     def run(self, tests: list[str], began: float) -> None:
         seconds_before = self.record.seconds

@@ -87,7 +87,8 @@ forgets_other_versions() {
     [ "$(grep '^version' $record)" = "version 9.0.0" ]
 }
 fails_although_unchanged() {
-  echo false >"$dir/seldom" && runs 2 seldom make release-check T=seldom && : >"$dir/seldom" && runs 0 seldom make release-check
+  echo false >"$dir/seldom" && runs 2 seldom make release-check T=seldom && : >"$dir/seldom" &&
+    sed -i -E 's/^failed +[0-9a-f]+/failed deadbeef/' $record && runs 0 seldom make release-check
 }
 runs_after_a_change() { rm $record && echo new >model && commit model && runs 0 "a b seldom setup.b" make release-check; }
 reads_an_edited_record() { sed -i -e '1s/^/\xef\xbb\xbf/' -e 's/$/ \r/' $record && runs 0 "" make release-check; }
@@ -116,7 +117,7 @@ check "another machine resumes from the committed record" resumes_in_a_clone
 check "the record can be committed during a run" commits_the_record_meanwhile
 check "a result of a dropped commit does not count, nor does the pass before it" forgets_other_branches
 check "a new version begins again" forgets_other_versions
-check "a test whose files are unchanged runs on request, and its failure counts" fails_although_unchanged
+check "a test whose files are unchanged runs on request, and its failure outlasts a rebase" fails_although_unchanged
 check "it runs by itself once they have changed" runs_after_a_change
 check "a record that an editor has saved reads the same" reads_an_edited_record
 check "a damaged record is refused" refuses_a_merge_conflict
