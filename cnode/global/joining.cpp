@@ -99,7 +99,7 @@ void joining::init_connect(etf::view message) {
     return s_.complain("an init_connect of another shape", message);
   if (message.bytes().size() > s_.opts.limit.early_bytes_max)
     return s_.complain("an init_connect that is too large", *make(*node));
-  // Not of a hidden connection: nothing would ever clear it (trap 4).
+  // Not of a hidden connection: nothing would ever clear it (protocol.md 7.7).
   if (!s_.nodes.is_up(*node)) return;
   auto const found = sessions_.find(*node);
   if (s_.nodes.is_known(*node)) begun_.insert(*node);

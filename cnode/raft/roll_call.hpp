@@ -11,6 +11,10 @@
 //
 // A deploy can change the nodes' base name, so a node is not known to be absent while its host runs a companion that nobody asks.
 // That companion is never dialled, because a connection would merge two applications that share a cookie.
+//
+// A node without a companion or an election is accounted for, and so is a VM on this node's host that refuses or does
+// not answer and has no companion, because it is unrelated. A host without epmd is no evidence. Nor is a companion with
+// another cookie, other `require` values or a certificate that is refused.
 #pragma once
 
 #include "base/time.hpp"

@@ -8,7 +8,15 @@
 %%%
 %%% A request may wait, and is repeated if the connection ends before its answer. So a request that removes or replaces
 %%% a name is bound on arrival to the registration that it means, and none is sent after its deadline. A registration
-%%% that was sent in time is withdrawn when its caller gives up.
+%%% that was sent in time is withdrawn when its caller gives up. A write takes effect on these conditions:
+%%%
+%%%  - Unregistering a global name: the holder is one that the VM saw on arrival, or one whose registration had timed
+%%%    out and was still in flight.
+%%%  - `re_register': the same, or the name is free. After a refusal it is bound to the new holder, but only if its
+%%%    caller still waits and it was not repeated.
+%%%  - Unregistering a scope name: the holder and the stamp are those that it found on arrival.
+%%%  - Renewing a token: the process still has the fenced entry, from which the metadata is taken.
+%%%  - Taking a fenced name: its caller still waits. `remora_fences' withdraws a put that times out.
 %%%
 %%% With a hidden companion, global names and pg memberships go to this VM's `global' and `pg' instead of the log.
 %%%
