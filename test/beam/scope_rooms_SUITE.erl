@@ -97,7 +97,7 @@ cluster(Config, Options) ->
     Voters = [atom_to_binary(patient_cluster:companion(Vm)) || Vm <- Vms],
     [begin
          Dir = filename:join(proplists:get_value(priv_dir, Config), name(Vm)),
-         ok = filelib:ensure_path(Dir),
+         ok = rcall(Vm, filelib, ensure_path, [Dir]), % A VM of another release has its own root.
          ok = rcall(Vm, remora_election, start_service, [#{voters => Voters, state_dir => Dir}]),
          ok = rcall(Vm, remora_scope, start, [chat])
      end || Vm <- Vms],
