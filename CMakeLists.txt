@@ -41,7 +41,7 @@ if(CCACHE)
     CCACHE_BASEDIR=${ccache_base} CCACHE_NOHASHDIR=1 ${CCACHE})
 endif()
 
-# Headers of others that most files read, parsed once. A build without (the fuzz preset's) says which file leaves out
+# Headers of others that most files read, parsed once. A build without (the lint preset's) says which file leaves out
 # an #include of its own. clang's has the path of its folder in it, by which ccache knows no file of another checkout: a
 # quarter more to compile the first time, nothing the second.
 set(precompile ON)
@@ -53,7 +53,7 @@ set(REMORA_PRECOMPILED <algorithm> <array> <chrono> <cstdint> <deque> <functiona
   <string> <string_view> <utility> <variant> <vector> <boost/unordered/unordered_flat_map.hpp> <fmt/format.h>)
 
 # A room is compiled as one file: what its files include is read once for all of them, which is most of the time that a
-# build takes. So helpers of one room have different names. The fuzz preset compiles each file alone, and says which one
+# build takes. So helpers of one room have different names. The lint preset compiles each file alone, and says which one
 # leaves out an #include or leans on its neighbour.
 option(REMORA_WHOLE_ROOMS "Compile the files of a room as one" ON)
 function(remora_whole_rooms target pattern) # what \\1 of the pattern is in a file's path is its group

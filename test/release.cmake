@@ -10,19 +10,19 @@ foreach(target ${fuzz_targets})
   remora_test(fuzz.${target} release 30 COMPUTES NEEDS sanitized LOCKS fuzz RUN test/fuzz/run.sh 30 ${target})
 endforeach()
 
-# This runs the quick tier again, with a ctest of its own that uses the whole machine.
+# This repeats the quick tests that depend most on the system, with a ctest of its own that uses the whole machine.
+set(system_tests "^(unit\\..*|suite\\.(c_node|discovery|epmd|handshake|io|native|orphan|owner_socket|pressure|program|service|shim|shim_guard|suspend|tls|vm_life))$")
 set(posix ${PROJECT_SOURCE_DIR}/build/posix)
 remora_test(setup.posix release 1000 BUILDS PROVIDES posix RUN test/release/build.sh posix all)
-remora_test(posix release 600 ALONE NEEDS posix
+remora_test(posix release 100 ALONE NEEDS posix
   ENV REMORA_PRESET=posix REMORA_BIN=${posix}/cnode/remora REMORA_CALC=${posix}/test/examples/calc
-  REMORA_TESTNODE=${posix}/test/support/testnode RUN test/support/test.sh --label-regex quick)
+  REMORA_TESTNODE=${posix}/test/support/testnode RUN test/support/test.sh --tests-regex ${system_tests})
 
 # The linker fails for any symbol that neither a library nor the system defines.
 remora_test(setup.macos release 100 PROVIDES macos RUN cnode/package/macos.sh)
 remora_test(macos release 400 BUILDS NEEDS macos RUN test/release/build.sh macos remora_program calc lines double_remora)
 
-# These are Debian 13 as it comes, the compiler and Boost of Ubuntu 24.04, and Debian 13's clang with its newest Boost.
-remora_test(portable.gcc release 600 BUILDS RUN test/support/portable.sh trixie/g++/1.83)
+# These are the compiler and Boost of Ubuntu 24.04, and Debian 13's clang with its newest Boost. newcomer.trixie has its g++.
 remora_test(portable.gcc13 release 600 BUILDS RUN test/support/portable.sh trixie/g++-13/1.83)
 remora_test(portable.clang release 600 BUILDS RUN test/support/portable.sh trixie/clang++/1.88)
 

@@ -104,7 +104,7 @@ remora_simulator(membership 40 400 0 20 50 --membership)
 remora_simulator(scopes 200 2000 2000 50 125 --scopes)
 remora_simulator(shards 30 300 425 10 20 --shards)
 remora_test(sim.membership.table release 20 COMPUTES RUN sim --membership --table --short)
-remora_test(sim.membership.restart release 200 COMPUTES RUN sim --membership --table --only restart)
+remora_test(sim.membership.restart release 900 COMPUTES RUN sim --membership --table --only restart)
 
 file(GLOB fuzz_targets CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}/fuzz fuzz/fuzz_*.cpp)
 list(TRANSFORM fuzz_targets REPLACE "fuzz_(.*)\\.cpp" "\\1")

@@ -53,7 +53,7 @@ minimise() {
 if [ "$SECONDS_EACH" = minimise ]; then
   # Inlining and the checks of sanitizers multiply the edges, so this build has only those of the source.
   FOUND=$OUT/corpus OUT=build/fuzz-edges
-  build -DCMAKE_BUILD_TYPE=Debug -DCMAKE_CXX_FLAGS_DEBUG= -DREMORA_SANITIZE=leak -DREMORA_WHOLE_ROOMS=ON
+  build -DCMAKE_BUILD_TYPE=Debug -DCMAKE_CXX_FLAGS_DEBUG= -DREMORA_SANITIZE=leak
   minimise
   exit 0
 fi

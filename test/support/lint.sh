@@ -27,9 +27,9 @@ lint() {
   check "$name on $(echo "$files" | wc -l) files" "$@" $files
 }
 
-# The fuzz preset compiles each file alone with clang, as clang-tidy needs it.
+# The lint preset compiles each file alone with clang, as clang-tidy needs it.
 tidy() {
-  make -s CMakeUserPresets.json && cmake --preset fuzz -B "$dir/cmake" >/dev/null &&
+  make -s CMakeUserPresets.json && cmake --preset lint -B "$dir/cmake" >/dev/null &&
     python3 -B test/support/tidy.py "$dir/cmake" "$@"
 }
 

@@ -36,7 +36,7 @@ finds_in_units() { # [--analyser], with lines of FILE FINDING TEXT as input
 # This file stands for one that is older than the baseline, and has gained its second function since the release.
 finds_only_in_new_lines() {
   printf 'int %s() { int zero = 0; return 1 / zero; }\n' former added >"$dir/older.cpp"
-  cmake --preset fuzz -B "$dir/cmake" || return 1
+  cmake --preset lint -B "$dir/cmake" || return 1
   (
     export GIT_DIR="$root/$dir/git" GIT_WORK_TREE="$root"
     git init -q && git update-index --add --cacheinfo "100644,$(head -n 1 "$dir/older.cpp" | git hash-object -w --stdin),$dir/older.cpp" &&
