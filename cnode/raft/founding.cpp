@@ -94,6 +94,8 @@ bool core::machine::may_form() {
     form_from_ = std::max(form_from_, now_ + options_.timeout_max);
     unopposed_since_.reset();
   } else if (!unopposed_since_) {
+    // The last node of an earlier cluster may have run until now, and predecessor_ended() relies on this wait.
+    form_from_ = std::max(form_from_, now_ + options_.timeout_max);
     unopposed_since_ = now_;
   }
   // A confirmation is a wait already, so no second one follows it.

@@ -168,6 +168,27 @@ TEST_CASE("election: a new cluster's wait for earlier leases runs while it forms
   CHECK(c.told<raft::name_won>("a").size() == 1);
 }
 
+TEST_CASE("election: a new cluster waits a whole name lease after the last node that stood against it") {
+  for (auto opposed_for = 5000ms; opposed_for < 6s; opposed_for += 100ms) {
+    CAPTURE(opposed_for.count());
+    test::raft_cluster c;
+    c.o = {.cluster_size = 1};
+    c.add("a");
+    c.start("a");
+    c.on("a", raft::campaign{1, "job"});
+    raft::seen seen{.unix_ms = 1'800'000'000'000, .lists_all = true};
+    seen.unaccounted = "b@h cannot be asked";
+    c.on("a", seen);
+    c.pass(opposed_for);
+    seen.unaccounted.clear();
+    c.on("a", seen);
+    c.pass(c.o.name_lease);
+    CHECK(c.told<raft::name_won>("a").empty());
+    c.pass(500ms);
+    CHECK(c.told<raft::name_won>("a").size() == 1);
+  }
+}
+
 TEST_CASE("roll call: an answer expires, and a lost connection voids it") {
   one_vm v;
   v.answer(in_no_cluster);
