@@ -122,6 +122,8 @@ void core::machine::on_message(std::string const& from, wire::accept const& m) {
       !std::equal(m.config.voters.begin(), m.config.voters.end(), options_.voters.begin(),
                   options_.voters.end(), [](voter const& v, std::string const& n) { return v.node == n; }))
     return;
+  // Nodes give a proposal up at different times, and could otherwise hand it back to each other for ever.
+  if (forgotten_cluster_ != 0 && m.config.cluster == forgotten_cluster_) return;
   if (d_.accepted.number == 0) accepted_at_ = now_;
   auto out = on_accept(d_, m);
   highest_ballot_ = std::max(highest_ballot_, d_.promised.number);

@@ -188,6 +188,7 @@ void core::machine::forget_cluster() {
   say_all(std::move(over));
   forget_rows(limits_.term_max + 1);
   forgotten_term_ = std::max(forgotten_term_, d_.term);
+  forgotten_cluster_ = d_.config.cluster != 0 ? d_.config.cluster : d_.accepted_config.cluster;
   s_ = d_ = durable{.instance = random_.next() | 1U, .promise = lease()};
   changed_vote();
   writing_.reset();

@@ -495,6 +495,7 @@ private:
   base::time_point leaderless_since_{};
   base::time_point leaving_since_{};
   raft::term forgotten_term_ = 0;
+  std::uint64_t forgotten_cluster_ = 0;
   deadline planned_at_;
   std::optional<lease_client> lease_;
   int failing_tenure_ = 1; // It keeps the Lease for so many durations before a failing singleton moves it.

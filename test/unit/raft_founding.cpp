@@ -189,6 +189,28 @@ TEST_CASE("election: a new cluster waits a whole name lease after the last node 
   }
 }
 
+TEST_CASE("election: a node does not accept a cluster again that it has given up") {
+  test::raft_cluster c;
+  c.o.cluster_size = 3;
+  for (auto const* const letter : {"a", "b"}) {
+    c.add(letter);
+    c.start(letter);
+  }
+  c.pass(100ms);
+  auto const accepts = [&](std::uint64_t cluster) {
+    raft::configuration const config{cluster, 5, 1, {{"a@h", 1}, {"b@h", 2}, {"c@h", 3}}};
+    c.deliver("b", "a", raft::wire::accept{{1, "b@h"}, config}, 0);
+    c.pass(100ms);
+    return c.at("a").disk.value_or(raft::durable{}).accepted_config.cluster == cluster;
+  };
+  CHECK(accepts(7));
+  c.pass(1min);
+  c.on("a", raft::seen{.unix_ms = 1'800'000'000'000});
+  c.pass(100ms);
+  CHECK_FALSE(accepts(7));
+  CHECK(accepts(8));
+}
+
 TEST_CASE("roll call: an answer expires, and a lost connection voids it") {
   one_vm v;
   v.answer(in_no_cluster);
