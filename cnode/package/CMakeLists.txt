@@ -19,6 +19,8 @@ install(FILES "${CMAKE_CURRENT_BINARY_DIR}/remora@.service" DESTINATION lib/syst
 install(CODE "execute_process(COMMAND \"${CMAKE_CURRENT_SOURCE_DIR}/manual.sh\" \"${CMAKE_CURRENT_BINARY_DIR}/manual\"
   COMMAND_ERROR_IS_FATAL ANY)")
 install(DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/manual/ DESTINATION ${CMAKE_INSTALL_DOCDIR})
+# After `sudo make install`, a directory of root's would make the user's `make clean` fail.
+install(CODE "file(REMOVE_RECURSE \"${CMAKE_CURRENT_BINARY_DIR}/manual\")")
 
 # The rooms below the command line; remora.hpp is the door.
 install(TARGETS remora EXPORT remora-targets ARCHIVE)

@@ -19,7 +19,7 @@ clean_up() {
 trap clean_up EXIT
 trap 'clean_up; exit 130' INT TERM
 
-installs() { cmake --install "$root/build/release" --prefix "$prefix"; }
+installs() { cmake --install "$root/build/release" --prefix "$prefix" && [ ! -e "$root/build/release/cnode/package/manual" ]; }
 
 # Everything that is installed is told of here, so that nothing slips in or out unseen.
 is_complete() {
