@@ -1,5 +1,4 @@
-# hex_limits.sh, to be sourced: the largest package that Hex takes, as a tarball and unpacked. These are the defaults of
-# tarball_max_size and tarball_max_uncompressed_size in hex_core. Its versions before March 2024 take half of each.
+# hex_limits.sh, to be sourced: the largest tarball that Hex takes. This is the default of tarball_max_size in hex_core, whose
+# versions before March 2024 take half as much.
 # shellcheck shell=sh disable=SC2034
 hex_packed_max=$((16 << 20))
-hex_unpacked_max=$((128 << 20))

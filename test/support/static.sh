@@ -24,7 +24,7 @@ is_small() {
   size=$(stat -c %s "$program")
   packed=$(gzip -c "$program" | wc -c)
   echo "$size bytes, $packed packed"
-  [ "$size" -le $((hex_unpacked_max / 2)) ] && [ "$packed" -le $((hex_packed_max / 2)) ]
+  [ "$size" -le 12000000 ] && [ "$packed" -le $((hex_packed_max / 2)) ]
 }
 needs_nothing() { ! readelf -ldW "$program" | grep -E 'INTERP|NEEDED'; }
 
@@ -61,7 +61,7 @@ serves_beside_another_glibc() {
 }
 knows_user() { ! chroot "$other" /remora ping static@here.example --port "$port" --allow-user "$1" 2>&1 | grep "is not a user"; }
 
-check "it takes at most half of a Hex package" is_small
+check "it is at most 12 MB, and half of a Hex package when packed" is_small
 check "it needs no loader and no library" needs_nothing
 check "it serves in an empty root" serves_alone
 check "it serves beside musl" serves_beside_musl
