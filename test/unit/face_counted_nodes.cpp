@@ -176,12 +176,13 @@ private:
   }
   std::vector<face::problem> find_problems() { return face::find_problems(subject()); }
 
+  // These two outlive the world, because its nodes still send while it is destroyed.
+  std::deque<datagram> sent_;
+  std::map<discovery::question_id, discovery::question> asked_;
   world w_;
   std::set<std::string> running_;
   std::set<std::string> cut_off_;
   std::map<std::string, companion> companions_;
-  std::deque<datagram> sent_;
-  std::map<discovery::question_id, discovery::question> asked_;
   int last_port_ = 0;
 };
 
