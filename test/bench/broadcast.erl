@@ -1,43 +1,50 @@
 %% broadcast: the time of a broadcast of 1 KB on three VMs, until every member has the last one.
 %% The baseline sends one message to a relay on each VM, as Phoenix.PubSub does. The ways take turns,
-%% and each row is a median. `direct' reads the pg members and sends a copy to each. `relay_waiting' is the baseline
-%% with an answer from each relay, which is the least that keeps the default's order. `typed' members
-%% stand behind the relays of Gleam subjects, with a decoder that checks the text as Gleam's does.
+%% and each row is a median of five clusters. `direct' reads the pg members and sends a copy to each.
+%% `relay_waiting' is the baseline with an answer from each relay, which is the least that keeps the
+%% default's order. `typed' members stand behind the relays of Gleam subjects, with a decoder that
+%% checks the text as Gleam's does.
 -module(broadcast).
 -compile([export_all, nowarn_export_all]).
 
 -define(LONG_MS, 300_000).
--define(ROUNDS, 15).
+-define(TURNS, 7).
+-define(CALLERS, [1, 16]).
 
+%% The ratios differ more between clusters than within one, so each cluster has only a few turns.
 main() ->
-    Dir = os:getenv("BENCH_DIR"),
-    Epmd = remora_ct:start_epmd(Dir),
-    Opts = #{epmd_port => maps:get(port, Epmd), cookie => "bench", dir => Dir},
-    [measure(list_to_atom(Mode), maps:merge(Opts, shim_ct:peer_opts(?MODULE)))
-     || Mode <- string:lexemes(os:getenv("BENCH_MODES", "visible hidden"), " ") -- ["plain"]],
-    remora_ct:stop(Epmd),
+    Names = string:lexemes(os:getenv("BENCH_MODES", "visible hidden"), " ") -- ["plain"],
+    Modes = lists:map(fun list_to_atom/1, Names),
+    Medians = fresh_cluster:run_rounds(?MODULE, Modes, fun measure/2, []),
+    [print({Mode, Group, Callers}, 3 * Each, Ways, maps:from_list(Medians))
+     || Mode <- Modes, {Group, Each, _, Ways} <- groups(), Callers <- ?CALLERS],
     halt(0).
 
-measure(Mode, Opts) ->
-    Vms = [remora_ct:start_peer(Opts#{name => remora_ct:unique("vm")}) || _ <- [1, 2, 3]],
-    Nodes = [Node || #{node := Node} <- Vms],
-    Options = #{visibility => Mode, discovery => #{sources => [{nodes, Nodes}]}},
-    Phoenix = string:lexemes(os:getenv("BENCH_PHOENIX", ""), " "),
-    [begin {ok, _} = shim_ct:start(Vm, Options), on(Vm, boot, [Phoenix]) end || Vm <- Vms],
-    Plain = [groups, scope, groups_no_wait, scope_no_wait] ++ [phoenix || Phoenix =/= []],
-    [begin
-         [on(Vm, join, [Group, Each]) || Vm <- Vms],
-         [print(Mode, 3 * Each, Callers,
-                on(hd(Vms), rows, [Ways, {Group, 3 * Each, Nodes}, Callers, Messages div Callers]))
-          || Callers <- [1, 16]]
-     end || {Group, Each, Messages, Ways} <- [{small, 1, 4_800, [direct, relay | Plain]},
-                                              {large, 1_000, 64, [relay, relay_waiting | Plain]},
-                                              {typed, 1_000, 64, [relay | Plain -- [phoenix]]}]],
-    [remora_ct:kill(Vm) || Vm <- Vms].
+%% A group has its members on each VM, its messages in a turn, and its ways. The first is the baseline.
+groups() ->
+    Remora = [groups, scope, groups_no_wait, scope_no_wait],
+    Plain = Remora ++ [phoenix || phoenix_paths() =/= []],
+    [{small, 1, 4_800, [direct, relay | Plain]},
+     {large, 1_000, 64, [relay, relay_waiting | Plain]},
+     {typed, 1_000, 64, [relay | Remora]}].
+
+phoenix_paths() -> string:lexemes(os:getenv("BENCH_PHOENIX", ""), " ").
+
+measure(Mode, Vms) ->
+    fresh_cluster:on_all(Vms, ?MODULE, boot, [phoenix_paths()]),
+    lists:flatmap(fun(Group) -> measure(Mode, Vms, Group) end, groups()).
+
+measure(Mode, Vms, {Group, Each, Messages, Ways}) ->
+    Target = {Group, 3 * Each, [Node || #{node := Node} <- Vms]},
+    [on(Vm, join, [Group, Each]) || Vm <- Vms],
+    [{{{Mode, Group, Callers}, Way}, fresh_cluster:median(Times)}
+     || Callers <- ?CALLERS,
+        {Way, Times} <- on(hd(Vms), rows, [Ways, Target, Callers, Messages div Callers])].
 
 on(Vm, Function, Arguments) -> remora_ct:rcall(Vm, ?MODULE, Function, Arguments, ?LONG_MS).
 
-print(Mode, Members, Callers, {Group, [{_, Baseline} | _] = Rows}) ->
+print({Mode, Group, Callers} = Table, Members, Ways, Medians) ->
+    [{_, Baseline} | _] = Rows = [{Way, maps:get({Table, Way}, Medians)} || Way <- Ways],
     io:format("broadcast, ~s, ~s group of ~b, ~b callers~n", [Mode, Group, Members, Callers]),
     [bench:record(lists:concat([broadcast_, Mode, "_", Group, "_", Callers]), Way, 1 / Us) || {Way, Us} <- Rows],
     [io:format("  ~-15s ~8.1f us  speed ~.2fx~n", [Way, Us, Baseline / Us]) || {Way, Us} <- Rows].
@@ -92,9 +99,8 @@ rows(Ways, {Group, Members, Nodes}, Callers, Messages) ->
      || Read <- [fun() -> remora_groups:members(Group) end,
                  fun() -> remora_scope:members(rooms, Group) end]],
     Times = [{Way, turn(fun(M) -> send(Way, Group, Nodes, M) end, Nodes, Callers, Messages)}
-             || _ <- lists:seq(1, ?ROUNDS), Way <- Ways],
-    {Group, [{Way, lists:nth(?ROUNDS div 2 + 1, lists:sort(proplists:get_all_values(Way, Times)))}
-             || Way <- Ways]}.
+             || _ <- lists:seq(1, ?TURNS), Way <- Ways],
+    [{Way, proplists:get_all_values(Way, Times)} || Way <- Ways].
 
 turn(Send, Nodes, Callers, Messages) ->
     Text = binary:copy(<<"x">>, 1_000),

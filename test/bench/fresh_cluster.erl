@@ -1,6 +1,6 @@
-%% fresh_cluster: three new VMs for each measurement of crowd and room.
+%% fresh_cluster: three new VMs for each measurement of broadcast, crowd and room.
 -module(fresh_cluster).
--export([run_rounds/3, on_all/4]).
+-export([run_rounds/3, run_rounds/4, on_all/4, median/1]).
 
 -define(VMS, 3).
 -define(ROUNDS, 5).
@@ -9,10 +9,12 @@
 %% The ways take turns. `pg' and `syn' run without remora, and all others but `hidden' with visible
 %% companions. Measure returns `[{Row, Value}]', and the result has the median of each row.
 run_rounds(Module, Ways, Measure) ->
+    %% Schedulers that spin would take the shared cores from the other VMs.
+    run_rounds(Module, Ways, Measure, ["+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none"]).
+
+run_rounds(Module, Ways, Measure, Args) ->
     Dir = os:getenv("BENCH_DIR"),
     Epmd = remora_ct:start_epmd(Dir),
-    %% Schedulers that spin would take the shared cores from the other VMs.
-    Args = ["+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none"],
     Opts = (shim_ct:peer_opts(Module))#{epmd_port => maps:get(port, Epmd), cookie => "bench",
                                         dir => Dir, otp_args => Args},
     Results = [Result || _ <- lists:seq(1, ?ROUNDS), Way <- Ways, Result <- run(Way, Opts, Measure)],
