@@ -81,6 +81,11 @@ mirror_has(Pids) ->
         lists:all(fun(P) -> remora_registry:whereis({worker, P}) =:= {ok, P} end, Pids).
 global_has(Pids) -> lists:all(fun(P) -> global:whereis_name({worker, P}) =:= P end, Pids).
 
+%% A new subscriber waits only a second for a hidden companion's copy, which a busy machine can exceed.
+await_mirrored(Vm, Pids) ->
+    IsMirrored = fun(Pid) -> rcall(Vm, remora_mirror, peek, [{worker, Pid}]) =:= {ok, Pid} end,
+    wait_until(fun() -> lists:all(IsMirrored, Pids) end, 10_000).
+
 %% Every result is one of the specs', none takes longer than its time, and no process of the VM dies.
 callers_under_kills(Config) ->
     {Vm, #{node := There}} = {vm(Config), cluster(Config)},
@@ -139,6 +144,7 @@ listeners_hear_no_restart(Config) ->
     Vm = vm(Config),
     Pids = rcall(Vm, shimnode, spawn_idle, [50]),
     ok = rcall(Vm, ?MODULE, have, [Pids]),
+    await_mirrored(Vm, Pids),
     {Listener, _} = rcall(Vm, shimnode, hear, [fun() ->
         {ok, _} = remora_registry:subscribe(),
         {ok, _, _} = remora_groups:subscribe(workers),
@@ -380,6 +386,7 @@ crash(Config, Which, Why) ->
     Pids = rcall(Vm, shimnode, spawn_idle, [50]),
     ok = rcall(Vm, ?MODULE, have, [Pids]),
     wait_until(fun() -> has_all(Vm, Cluster, Pids, lists:sort(Pids)) end, 10_000), % the other node has joined
+    await_mirrored(Vm, Pids),
     {Listener, _} = rcall(Vm, shimnode, hear, [fun() ->
         {ok, _} = remora_registry:subscribe(),
         {ok, _, _} = remora_groups:subscribe(workers)
