@@ -22,7 +22,6 @@ namespace remora::hosts {
 namespace {
 
 constexpr auto departure_poll = std::chrono::milliseconds(2);
-constexpr auto survey_period = std::chrono::milliseconds(200);
 constexpr auto waiting_logged_after = std::chrono::seconds(5); // An ordinary start is over by then.
 constexpr int outage_lines_max = 3; // A driver may word each failure differently. The status has the latest.
 
@@ -275,7 +274,7 @@ std::optional<election::wrong> election::shared::find_wrong_database(election_se
 
 void election::shared::look_around() {
   auto const at = node().now();
-  now->survey_at = at + survey_period;
+  now->survey_at = at + raft::survey_period;
   rearm();
   std::erase_if(now->inquired,
                 [&](auto const& one) { return at > one.second + 2 * node().options().setup_time; });

@@ -87,6 +87,12 @@ std::string core::machine::why_not_forming(std::size_t needed) const {
   return obstacle.empty() ? find_unconfirmed() : obstacle;
 }
 
+// The last node of an earlier cluster may have run until the first survey that lacks it. The founder waits at least this long
+// after that survey, which adds no time unless the survey was late.
+base::duration core::machine::unopposed_min() const {
+  return std::max(options_.timeout_max - survey_period, base::duration());
+}
+
 // Nodes find each other in several steps, so it also waits until nothing has stood against it for a while.
 bool core::machine::may_form() {
   if (!is_automatic()) return true;
@@ -94,8 +100,7 @@ bool core::machine::may_form() {
     form_from_ = std::max(form_from_, now_ + options_.timeout_max);
     unopposed_since_.reset();
   } else if (!unopposed_since_) {
-    // The last node of an earlier cluster may have run until now, and predecessor_ended() relies on this wait.
-    form_from_ = std::max(form_from_, now_ + options_.timeout_max);
+    form_from_ = std::max(form_from_, now_ + unopposed_min());
     unopposed_since_ = now_;
   }
   // A confirmation is a wait already, so no second one follows it.

@@ -314,6 +314,7 @@ private:
   std::string find_obstacle(std::size_t needed) const;
   std::string find_unconfirmed() const;
   std::string why_not_forming(std::size_t needed) const;
+  base::duration unopposed_min() const;
   bool may_form();
   std::vector<std::string> lost_voters() const;
   bool is_beyond_repair() const;

@@ -204,6 +204,8 @@ struct save_failed { // it is not: the node abstains until one succeeds
 struct suspected_dead { // membership's verdict
   std::string node;
 };
+// The core gets `seen` this often, unless the program is stalled.
+inline constexpr base::duration survey_period = std::chrono::milliseconds(200);
 struct seen { // nodes that membership shows alive: for bootstrap_expect
   std::vector<std::string> nodes;
   std::int64_t unix_ms = 0;

@@ -189,6 +189,48 @@ TEST_CASE("election: a new cluster waits a whole name lease after the last node 
   }
 }
 
+TEST_CASE("election: a cluster forms although discovery fails in every other second") {
+  test::raft_cluster c;
+  c.o = {.cluster_size = 1};
+  c.add("a");
+  c.start("a");
+  for (base::duration time{}; time < 10s; time += raft::survey_period) {
+    raft::seen seen{.unix_ms = 1'800'000'000'000, .lists_all = true};
+    if (time % 2s < 1s) seen.unaccounted = "discovery has failed";
+    c.on("a", seen);
+    c.pass(raft::survey_period);
+  }
+  CHECK(c.leader() == "a@h");
+}
+
+TEST_CASE("election: the founder's successor waits a whole loan after the last node that stood against it") {
+  for (auto survey_gap = 200ms; survey_gap < 2s; survey_gap += 200ms) {
+    CAPTURE(survey_gap.count());
+    test::raft_cluster c;
+    c.o = {.cluster_size = 3};
+    raft::seen const unopposed{
+        .nodes = {"a@h", "b@h", "c@h"}, .unix_ms = 1'800'000'000'000, .lists_all = true};
+    auto opposed = unopposed;
+    opposed.unaccounted = "d@h cannot be asked";
+    for (auto const* const letter : {"a", "b", "c"}) c.add(letter);
+    for (auto const* const letter : {"a", "b", "c"}) c.start(letter);
+    c.pass(5s);
+    for (auto const* const letter : {"a", "b", "c"}) c.on(letter, opposed);
+    c.on("b", raft::campaign{1, fmt::format("{}rooms/0", raft::shard_prefix)});
+    c.pass(survey_gap);
+    auto const loans_end = c.now + raft::shard_loan;
+    c.on("a", unopposed);
+    c.pass(700ms);
+    for (auto const* const letter : {"b", "c"}) c.on(letter, unopposed);
+    while (c.told<raft::configured>("c").empty() && c.now < loans_end) c.pass(1ms);
+    c.kill("a");
+    c.pass(loans_end - c.now);
+    CHECK(c.told<raft::name_won>("b").empty());
+    c.pass(10s);
+    CHECK(c.told<raft::name_won>("b").size() == 1);
+  }
+}
+
 TEST_CASE("election: a node does not accept a cluster again that it has given up") {
   test::raft_cluster c;
   c.o.cluster_size = 3;
