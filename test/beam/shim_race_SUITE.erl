@@ -13,7 +13,7 @@ cases() ->
      gap_is_filled, former_stream, nonsense_in_the_stream, mirror_crashes, server_crashes, connection_breaks,
      breaks_in_replay, watchers_crash, listener_ends,
      writes_in_flight_at_the_end, writes_to_a_frozen_companion, replay_removes_what_is_not_held,
-     leaves_where_it_is_not,
+     leaves_where_it_is_not, new_subscriber_hears_no_earlier_name, subscriber_passes_a_stalled_store,
      churn_and_kills].
 
 peers() -> [pg_peer(), pg_peer()].
@@ -632,3 +632,37 @@ views() ->
        lists:sort(element(2, remora_groups:members_fresh(G)))} || G <- Groups]}.
 
 fresh(Node) -> [{N, P} || N <- gen_server:call({remora, Node}, registered_names), P <- [gen_server:call({remora, Node}, {whereis_name, N})]].
+
+%% The other subscriptions keep the store telling of a batch long after the tables have it.
+new_subscriber_hears_no_earlier_name(Config) ->
+    Vm = vm(Config),
+    Crowd = run(Vm, fun() -> spawn(fun Drop() -> receive _ -> Drop() end end) end),
+    run(Vm, fun() -> [{ok, _} = remora_subscriptions:subscribe(names, Crowd) || _ <- lists:seq(1, 20_000)] end),
+    Rounds = [run(Vm, fun register_then_subscribe/0) || _ <- lists:seq(1, 100)],
+    ok = rcall(Vm, shimnode, kill, [[Crowd]]),
+    %% A subscriber waits only a second for the copy.
+    ?assertEqual([], [{Ms, length(Heard)} || {Ms, [_ | _] = Heard} <- Rounds, Ms < 1_000]).
+
+register_then_subscribe() ->
+    [Holder | Earlier] = shimnode:spawn_idle(4),
+    [ok] = lists:usort(remora_registry:register_many([{Pid, Pid} || Pid <- Earlier], 60_000)),
+    {Us, {ok, Ref}} = timer:tc(fun remora_registry:subscribe/0),
+    ok = remora_registry:register(Holder, Holder),
+    {Us div 1_000, names_heard_before(Holder, Ref)}.
+
+names_heard_before(Last, Ref) ->
+    receive
+        {remora_registry, Ref, {registered, Last, _}} -> [];
+        {remora_registry, Ref, {registered, Name, _}} -> [Name | names_heard_before(Last, Ref)]
+    end.
+
+%% A subscriber may wait for a batch that is on its way, so an attempt that meets one is repeated.
+subscriber_passes_a_stalled_store(Config) ->
+    wait_until(fun() -> run(vm(Config), fun subscribes_without_the_store/0) end, 10_000).
+
+subscribes_without_the_store() ->
+    ok = sys:suspend(remora_store),
+    {ok, _} = remora_registry:subscribe(),
+    {messages, Messages} = process_info(whereis(remora_store), messages),
+    ok = sys:resume(remora_store),
+    not lists:member(self(), [Caller || {'$gen_call', {Caller, _}, _} <- Messages]).

@@ -605,8 +605,16 @@ publish({News, Mirror}, Before) ->
         false -> answer_awaiting(lists:foldl(fun react/2, tell(News, State), News))
     end.
 
-tell(News, #state{features = Features, name_news = Held} = State) ->
-    State#state{name_news = remora_name_news:tell(News, Held), features = remora_news:tell(News, Features)}.
+%% A process that has awaited the version may subscribe to names, and must not hear of this batch.
+%% The other events follow the version, because their subscribers read it.
+tell(News, #state{features = Features, name_news = Before} = State) ->
+    Held = remora_name_news:tell(News, Before),
+    ok = show_version(News),
+    State#state{name_news = Held, features = remora_news:tell(News, Features)}.
+
+-spec show_version(News :: [term()]) -> ok.
+show_version([{version, Version} | _]) -> remora_state:set_version(Version);
+show_version(_News) -> ok.
 
 react({native, _, _, _}, State) -> State;
 react({kept, _Node} = Kept, State) ->
