@@ -15,7 +15,6 @@
 
 -define(KEY_MESSAGES_MAX, 100_000).
 -define(KEY_BYTES_MAX, (256 bsl 20)).
--define(STALLED_MS, 5_000). % Senders wait at a full queue until it has not moved for this long.
 
 -record(buffer, {
     size :: pos_integer(),

@@ -13,10 +13,12 @@
 -export([new/0, lift/1, lend/1, limit/4, allows/2, note/4]).
 -export_type([pace/0, limit/0, need/0]).
 
+-include("remora_entity.hrl").
+
 -define(WORDS_PER_MS, 2_000).
 -define(PAUSE_MAX_MS, 4_000).
-%% Senders give up on a full queue that has not moved for 5 s, so the second before that has no pace.
--define(IS_LAST_CHANCE(StalledMs), (StalledMs >= 4_000 andalso StalledMs < 5_000)).
+%% The last second before senders give up on a full queue has no pace.
+-define(IS_LAST_CHANCE(Ms), (Ms >= ?STALLED_MS - 1_000 andalso Ms < ?STALLED_MS)).
 -define(MESSAGE_REDUCTIONS_MIN, 10). % The loop of a server or an actor alone takes more.
 
 %% How many messages were ahead of the end of the loan, when the process had done so much work.
