@@ -104,7 +104,8 @@ hung_companion_loses_no_broadcast(Config) ->
     await_receivers(Here, 1),
     ?assertEqual({ok, 1}, broadcast(Here, 2)),
     await_lines(There, Stays, [1, 2]),
-    await_lines(There, Leaves, [1]).
+    await_lines(There, Leaves, [1]),
+    ok = shim_ct:thaw_unnoticed(There). % A frozen companion would outlive its VM.
 
 %% The new companion never hears of the member.
 restart_beside_a_hung_host(Config) ->
