@@ -1,6 +1,7 @@
 %% broadcast: the time of a broadcast of 1 KB on three VMs, until every member has the last one.
 %% The baseline sends one message to a relay on each VM, as Phoenix.PubSub does. The ways take turns,
-%% and each row is a median of five clusters. `direct' reads the pg members and sends a copy to each.
+%% and each row is a median of all turns in five clusters. A speed compares two times of one turn,
+%% because the machine's own speed drifts. `direct' reads the pg members and sends a copy to each.
 %% `relay_waiting' is the baseline with an answer from each relay, which is the least that keeps the
 %% default's order. `typed' members stand behind the relays of Gleam subjects, with a decoder that
 %% checks the text as Gleam's does.
@@ -8,7 +9,7 @@
 -compile([export_all, nowarn_export_all]).
 
 -define(LONG_MS, 300_000).
--define(TURNS, 7).
+-define(TURNS, 11).
 -define(CALLERS, [1, 16]).
 
 %% The ratios differ more between clusters than within one, so each cluster has only a few turns.
@@ -37,17 +38,22 @@ measure(Mode, Vms) ->
 measure(Mode, Vms, {Group, Each, Messages, Ways}) ->
     Target = {Group, 3 * Each, [Node || #{node := Node} <- Vms]},
     [on(Vm, join, [Group, Each]) || Vm <- Vms],
-    [{{{Mode, Group, Callers}, Way}, fresh_cluster:median(Times)}
-     || Callers <- ?CALLERS,
-        {Way, Times} <- on(hd(Vms), rows, [Ways, Target, Callers, Messages div Callers])].
+    [Figure || Callers <- ?CALLERS,
+               Times <- on(hd(Vms), turns, [Ways, Target, Callers, Messages div Callers]),
+               Figure <- figures({Mode, Group, Callers}, Times)].
+
+figures(Table, [{_, Baseline} | _] = Times) ->
+    [{{Table, Way, us}, Us} || {Way, Us} <- Times]
+        ++ [{{Table, Way, speed}, Baseline / Us} || {Way, Us} <- Times].
 
 on(Vm, Function, Arguments) -> remora_ct:rcall(Vm, ?MODULE, Function, Arguments, ?LONG_MS).
 
 print({Mode, Group, Callers} = Table, Members, Ways, Medians) ->
-    [{_, Baseline} | _] = Rows = [{Way, maps:get({Table, Way}, Medians)} || Way <- Ways],
+    Rows = [{Way, maps:get({Table, Way, us}, Medians), maps:get({Table, Way, speed}, Medians)} || Way <- Ways],
     io:format("broadcast, ~s, ~s group of ~b, ~b callers~n", [Mode, Group, Members, Callers]),
-    [bench:record(lists:concat([broadcast_, Mode, "_", Group, "_", Callers]), Way, 1 / Us) || {Way, Us} <- Rows],
-    [io:format("  ~-15s ~8.1f us  speed ~.2fx~n", [Way, Us, Baseline / Us]) || {Way, Us} <- Rows].
+    [bench:record(lists:concat([broadcast_, Mode, "_", Group, "_", Callers]), Way, Speed)
+     || {Way, _, Speed} <- Rows],
+    [io:format("  ~-15s ~8.1f us  speed ~.2fx~n", [Way, Us, Speed]) || {Way, Us, Speed} <- Rows].
 
 boot([]) -> ok = remora_scope:start(rooms);
 boot(Phoenix) ->
@@ -94,13 +100,12 @@ count(Members, Seen) ->
         Count -> count(Members, Seen#{Sender => Count})
     end.
 
-rows(Ways, {Group, Members, Nodes}, Callers, Messages) ->
+turns(Ways, {Group, Members, Nodes}, Callers, Messages) ->
     [ok = remora_time:await(fun() -> length(element(2, Read())) =:= Members end, ?LONG_MS)
      || Read <- [fun() -> remora_groups:members(Group) end,
                  fun() -> remora_scope:members(rooms, Group) end]],
-    Times = [{Way, turn(fun(M) -> send(Way, Group, Nodes, M) end, Nodes, Callers, Messages)}
-             || _ <- lists:seq(1, ?TURNS), Way <- Ways],
-    [{Way, proplists:get_all_values(Way, Times)} || Way <- Ways].
+    [[{Way, turn(fun(M) -> send(Way, Group, Nodes, M) end, Nodes, Callers, Messages)} || Way <- Ways]
+     || _ <- lists:seq(1, ?TURNS)].
 
 turn(Send, Nodes, Callers, Messages) ->
     Text = binary:copy(<<"x">>, 1_000),

@@ -1,6 +1,6 @@
 %% fresh_cluster: three new VMs for each measurement of broadcast, crowd and room.
 -module(fresh_cluster).
--export([run_rounds/3, run_rounds/4, on_all/4, median/1]).
+-export([run_rounds/3, run_rounds/4, on_all/4]).
 
 -define(VMS, 3).
 -define(ROUNDS, 5).

@@ -16,7 +16,8 @@ import remora/durable/internal/system
 import remora/entity
 import remora/messaging.{type ReplyTo}
 
-const run_ms = 1000
+// The machine's speed drifts, so the runs that are compared are short and adjacent.
+const run_ms = 200
 
 const claim = "INSERT INTO accounts (name, token) VALUES ($1, $2::text::bigint)
   ON CONFLICT (name) DO UPDATE
@@ -51,7 +52,7 @@ fn deposits(query: Query) -> Nil {
   ])
   use #(callers, keys) <- list.each([#(1, 1), #(64, 64), #(64, 1)])
   let runs = {
-    use _ <- list.map(numbers(1, 5))
+    use _ <- list.map(numbers(1, 25))
     #(
       rate(
         callers,
@@ -67,8 +68,10 @@ fn deposits(query: Query) -> Nil {
   let measure =
     "durable_" <> int.to_string(callers) <> "_on_" <> int.to_string(keys)
   report("recipe, calls/s", list.map(runs, fn(run) { run.0 }))
-  |> record(measure, "recipe", _)
   report("durable, calls/s", list.map(runs, fn(run) { run.1 }))
+  record(measure, "recipe", "100")
+  list.map(runs, fn(run) { 100 * run.1 / run.0 })
+  |> report("durable, % of the recipe", _)
   |> record(measure, "remora", _)
 }
 
@@ -86,7 +89,7 @@ fn queries_and_sends(query: Query) -> Nil {
   }
   use callers <- list.each([1, 64])
   let runs = {
-    use _ <- list.map(numbers(1, 3))
+    use _ <- list.map(numbers(1, 15))
     [
       #("call", rate(callers, callers, durable.call(kind, _, patience, []))),
       #("query", rate(callers, callers, durable.query(kind, _, patience, []))),
