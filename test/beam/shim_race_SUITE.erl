@@ -14,7 +14,7 @@ cases() ->
      breaks_in_replay, watchers_crash, listener_ends,
      writes_in_flight_at_the_end, writes_to_a_frozen_companion, replay_removes_what_is_not_held,
      leaves_where_it_is_not, new_subscriber_hears_no_earlier_name, subscriber_passes_a_stalled_store,
-     churn_and_kills].
+     command_passes_name_events, churn_and_kills].
 
 peers() -> [pg_peer(), pg_peer()].
 pg_peer() -> maps:merge(#{otp_args => ["-kernel", "start_pg", "true"]}, shim_ct:peer_opts(?MODULE)).
@@ -663,6 +663,31 @@ subscriber_passes_a_stalled_store(Config) ->
 subscribes_without_the_store() ->
     ok = sys:suspend(remora_store),
     {ok, _} = remora_registry:subscribe(),
-    {messages, Messages} = process_info(whereis(remora_store), messages),
+    HasCalled = has_called_the_store(),
     ok = sys:resume(remora_store),
-    not lists:member(self(), [Caller || {'$gen_call', {Caller, _}, _} <- Messages]).
+    not HasCalled.
+
+has_called_the_store() ->
+    {messages, Messages} = process_info(whereis(remora_store), messages),
+    lists:member(self(), [Caller || {'$gen_call', {Caller, _}, _} <- Messages]).
+
+%% An attempt is repeated if the store has sent all events already, or another batch is on its way.
+command_passes_name_events(Config) ->
+    wait_until(fun() -> run(vm(Config), fun asks_during_name_events/0) end, 30_000).
+
+asks_during_name_events() ->
+    Subscriptions = 20_000,
+    [{ok, _} = remora_subscriptions:subscribe(names, self()) || _ <- lists:seq(1, Subscriptions)],
+    [Holder] = shimnode:spawn_idle(1),
+    spawn(fun() -> remora_registry:register(Holder, Holder) end),
+    receive {remora_registry, _, {registered, Holder, _}} -> ok end,
+    true = erlang:suspend_process(whereis(remora_store)),
+    Answer = remora_write:ask(remora_door:hello(), 1_000),
+    {messages, Messages} = process_info(self(), messages),
+    Heard = 1 + length([Name || {remora_registry, _, {registered, Name, _}} <- Messages, Name =:= Holder]),
+    Outcome = {Answer, Heard < Subscriptions, has_called_the_store()},
+    true = erlang:resume_process(whereis(remora_store)),
+    case Outcome of
+        {{ok, _}, true, false} -> true;
+        _ -> false
+    end.

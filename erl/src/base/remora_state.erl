@@ -10,6 +10,7 @@
 %%%             2 when not, and it is not yet told why
 %%%   backlog   1 while the companion has not acknowledged the whole log
 %%%   version   how far the mirror is (remora_write compares it with the version of an answer)
+%%%   notified  the version whose name events remora_store has sent to the subscribers
 %%%   shared    1 while processes share messages to the companion (remora_line)
 %%%   turn      since when one process asks alone, in ms of the system's time; 0: none does
 %%%   health    whether the companion answers this VM's beats (remora_silence)
@@ -27,6 +28,7 @@
 -export([is_running/0, stopped/0, has_backlog/0, set_backlog/1, is_standalone/0, set_hidden/1, is_hidden/0, mode/0]).
 -export([open/3, live/0, lost/0, down/0, was_live/0]).
 -export([is_up/0, companion/0, line/0, call_timeout/0, epoch/0, version/0, set_version/1]).
+-export([notified_version/0, set_notified_version/1]).
 -export([health/0, set_health/1, is_responsive/0]).
 -export([shared/0, set_shared/1, take_turn/2, give_back_turn/1]).
 -export([read_service/2, beats/0, set_beats/1, shares_global/0, set_shares_global/1, newcomers/0, set_newcomers/1]).
@@ -52,7 +54,8 @@
 -define(SHARES_GLOBAL, 10).
 -define(ALWAYS_DIALS, 11).
 -define(GROUP_SUBSCRIPTIONS, 12).
--define(CALL_TIMEOUT, 13).
+-define(NOTIFIED_VERSION, 13).
+-define(CALL_TIMEOUT, 14).
 
 -define(DOWN, 0).
 -define(LIVE, 1).
@@ -151,6 +154,7 @@ is_standalone() -> info(companion, undefined) =:= nonode@nohost.
 open(Node, Creation, Line) ->
     true = ets:insert(remora_info, [{companion, Node, Line}, {incarnation, {Node, Creation}}]),
     ok = set_version(0),
+    ok = set_notified_version(0),
     atomics:add(numbers(), ?EPOCH, 1).
 
 %% @doc From here on callers reach it, and reads are answered. False: it was so already.
@@ -238,6 +242,12 @@ version() -> number(?VERSION).
 
 -spec set_version(non_neg_integer()) -> ok.
 set_version(Version) -> atomics:put(numbers(), ?VERSION, Version).
+
+-spec notified_version() -> non_neg_integer().
+notified_version() -> number(?NOTIFIED_VERSION).
+
+-spec set_notified_version(non_neg_integer()) -> ok.
+set_notified_version(Version) -> atomics:put(numbers(), ?NOTIFIED_VERSION, Version).
 
 -spec shared() -> boolean().
 shared() -> atomics:get(numbers(), ?SHARED) =:= 1.

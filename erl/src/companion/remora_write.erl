@@ -3,7 +3,7 @@
 %%% @private
 -module(remora_write).
 
--export([ask/1, ask/2, within/1]).
+-export([ask/1, ask/2, ask/3, within/1]).
 
 %% @doc An operation of remora_shim that is given this makes an ask/2.
 -spec within(timeout()) -> fun((remora_door:request()) -> remora_store:answer()).
@@ -13,12 +13,15 @@ within(Timeout) -> fun(Request) -> ask(Request, Timeout) end.
 ask(Request) -> ask(Request, remora_state:call_timeout()).
 
 -spec ask(remora_door:request(), timeout()) -> remora_store:answer().
-ask(Request, Timeout) ->
+ask(Request, Timeout) -> ask(Request, tables, Timeout).
+
+-spec ask(remora_door:request(), remora_store:progress(), timeout()) -> remora_store:answer().
+ask(Request, Progress, Timeout) ->
     Deadline = remora_time:deadline(Timeout),
     Epoch = remora_state:epoch(),
     case remora_door:call({write, Request}, Timeout) of
         {ok, {Version, Answer}} when is_integer(Version) ->
-            ok = remora_store:await({Epoch, Version}, remora_time:left(Deadline)),
+            ok = remora_store:await(Progress, {Epoch, Version}, remora_time:left(Deadline)),
             {ok, Answer};
         Failed -> Failed
     end.

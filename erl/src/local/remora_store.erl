@@ -12,7 +12,7 @@
 -export([write/1, write/2, write_all/2, write_all/3, flush/1, call_after_writes/2]).
 %% For remora_barrier.
 -export([note_unseen/1, unseen_writes/0, unseen_writes/1, set_unseen_writes/1]).
--export([await/2, subscribe/2]).
+-export([await/3, subscribe/2]).
 %% For remora_server.
 -export([follow/3, replay/1]).
 %% For remora_member_poll.
@@ -28,10 +28,12 @@
 
 -type answer() :: {ok, Answer :: term()} | remora_door:failure().
 -type version() :: {Epoch :: non_neg_integer(), non_neg_integer()}.
+%% A batch is in the tables first, and its name events are sent afterwards.
+-type progress() :: tables | name_events.
 %% The scopes that a process has written lately, when it last did, and the nodes that it has waited
 %% for since.
 -type unseen() :: {ordsets:ordset(remora_local_entries:scope()), AtMs :: integer(), Seen :: [node()]}.
--export_type([answer/0, version/0, unseen/0]).
+-export_type([answer/0, version/0, progress/0, unseen/0]).
 
 %% A write of write_all/3 is answered by its number in the part.
 -type writer() :: gen_server:from() | {part, Alias :: reference(), Number :: pos_integer()}.
@@ -62,7 +64,7 @@
     %% What subscribers of cluster features were last notified of.
     features :: remora_news:features(),
     name_news = remora_name_news:new() :: remora_name_news:held(),
-    %% The callers of await/2.
+    %% The callers of await/3.
     awaiting = [] :: [{version(), gen_server:from()}],
     %% The process that writes to this VM's `global'.
     global :: pid(),
@@ -215,13 +217,18 @@ call_after_writes(Request, Timeout) ->
             end
     end.
 
-%% @doc Until the tables are at a version of the stream, or its companion is gone, or the time is over.
--spec await(version(), timeout()) -> ok.
-await(Version, Timeout) ->
-    _ = is_reached(Version) orelse call({await, Version}, Timeout),
+%% @doc Until a version of the stream has got that far, or its companion is gone, or the time is over.
+-spec await(progress(), version(), timeout()) -> ok.
+await(Progress, Version, Timeout) ->
+    _ = is_reached(Progress, Version) orelse call({await, Version}, Timeout),
     ok.
 
-is_reached({Epoch, Version}) -> Epoch =/= remora_state:epoch() orelse remora_state:version() >= Version.
+-spec is_reached(progress(), version()) -> boolean().
+is_reached(Progress, {Epoch, Version}) -> Epoch =/= remora_state:epoch() orelse version_of(Progress) >= Version.
+
+-spec version_of(progress()) -> non_neg_integer().
+version_of(tables) -> remora_state:version();
+version_of(name_events) -> remora_state:notified_version().
 
 %% @doc There is no timeout: a caller that gave up would stay subscribed, without a reference to unsubscribe with.
 -spec subscribe(remora_subscriptions:topic(), pid()) -> {ok, reference(), Now :: term()} | {error, term()}.
@@ -605,16 +612,10 @@ publish({News, Mirror}, Before) ->
         false -> answer_awaiting(lists:foldl(fun react/2, tell(News, State), News))
     end.
 
-%% A process that has awaited the version may subscribe to names, and must not hear of this batch.
-%% The other events follow the version, because their subscribers read it.
 tell(News, #state{features = Features, name_news = Before} = State) ->
     Held = remora_name_news:tell(News, Before),
-    ok = show_version(News),
+    ok = remora_state:set_notified_version(remora_state:version()),
     State#state{name_news = Held, features = remora_news:tell(News, Features)}.
-
--spec show_version(News :: [term()]) -> ok.
-show_version([{version, Version} | _]) -> remora_state:set_version(Version);
-show_version(_News) -> ok.
 
 react({native, _, _, _}, State) -> State;
 react({kept, _Node} = Kept, State) ->
@@ -642,6 +643,6 @@ swapped(#state{link = #link{server = Server, deferred = Deferred} = Link} = Stat
 
 answer_awaiting(#state{awaiting = []} = State) -> State;
 answer_awaiting(#state{awaiting = Awaiting, link = Link} = State) ->
-    {Reached, Later} = lists:partition(fun({Version, _}) -> Link =:= none orelse is_reached(Version) end, Awaiting),
+    {Reached, Later} = lists:partition(fun({Version, _}) -> Link =:= none orelse is_reached(tables, Version) end, Awaiting),
     lists:foreach(fun({_, From}) -> gen_server:reply(From, ok) end, Reached),
     State#state{awaiting = Later}.

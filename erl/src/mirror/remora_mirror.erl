@@ -14,7 +14,6 @@
 %%% kept as it was (remora_services).
 %%%
 %%% Functions return the news that they cause; `swapped' among them marks a swap. Their timers send `{mirror, Timer}'.
-%%% The news of a batch for the live tables begins with `{version, Version}', which remora_store shows to callers.
 %%% @private
 -module(remora_mirror).
 
@@ -220,13 +219,14 @@ drop_stage(Mirror) ->
 
 apply_changes(Changes, #mirror{stage = undefined, version = Version, unseen = Unseen, mark = Mark} = Mirror) when map_size(Unseen) =:= 0 ->
     Told = write(Changes, #store{mark = Mark}),
-    {[{version, Version} | ended_scopes(Changes) ++ Told], Mirror};
+    remora_state:set_version(Version),
+    {ended_scopes(Changes) ++ Told, Mirror};
 apply_changes(Changes, #mirror{stage = undefined, version = Version, unseen = Unseen, mark = Mark} = Mirror) ->
     Left = maps:without(lists:flatmap(fun remora_services:seen/1, Changes), Unseen),
     %% Its greatest name is not yet that of all.
     Told = write([Change || Change <- Changes, element(1, tuple(Change)) =/= member_leader], #store{mark = Mark}),
-    News = ended_scopes(Changes) ++ Told ++ lists:append([greatest() || map_size(Left) =:= 0]),
-    {[{version, Version} | News], Mirror#mirror{unseen = Left}};
+    remora_state:set_version(Version),
+    {ended_scopes(Changes) ++ Told ++ lists:append([greatest() || map_size(Left) =:= 0]), Mirror#mirror{unseen = Left}};
 apply_changes(Changes, #mirror{stage = #stage{store = Store, synced = Synced, awaited = Awaited} = Stage} = Mirror) ->
     Told = write(Changes, Store),
     swap_if_ready(ended_scopes(Changes) ++ lists:filter(fun is_in_no_stage/1, Told),

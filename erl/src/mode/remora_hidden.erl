@@ -78,8 +78,13 @@ companions_of(_Node) -> [].
 await_copy(Of, Timeout) ->
     Deadline = remora_time:deadline(Timeout),
     remora_gateway:flush(Of, Timeout),
-    _ = remora_write:ask(remora_door:hello(), remora_time:left(Deadline)),
+    _ = remora_write:ask(remora_door:hello(), awaited_progress(Of), remora_time:left(Deadline)),
     ok.
+
+%% The caller subscribes next, and must not get the events of names that the tables already have.
+-spec awaited_progress(names | {pg_scope, atom()}) -> remora_store:progress().
+awaited_progress(names) -> name_events;
+awaited_progress({pg_scope, _}) -> tables.
 
 -spec send_joins(timeout()) -> undefined.
 send_joins(_Timeout) -> undefined.
