@@ -1,9 +1,9 @@
 //// Text of strangers never fills the atom table.
 
+import gleam/bit_array
 import gleam/dynamic.{type Dynamic}
 import gleam/erlang/process
 import gleam/list
-import gleam/string
 import remora
 import remora/cluster
 import remora/codec
@@ -50,7 +50,7 @@ fn with_random_names(count: Int) {
 
 // An atom of this text in the external format.
 fn atom(text: String) -> BitArray {
-  <<131, 119, string.byte_size(text):8, text:utf8>>
+  <<131, 119, bit_array.byte_size(<<text:utf8>>):8, text:utf8>>
 }
 
 pub fn a_hundred_thousand_names_make_no_atom_test() {

@@ -1,5 +1,6 @@
 //// Codecs of two releases, and the cost of their errors.
 
+import gleam/bit_array
 import gleam/dict
 import gleam/erlang/atom
 import gleam/erlang/process
@@ -122,7 +123,7 @@ pub fn errors_take_linear_work_and_have_a_short_text_test() {
       })
     let before = process_info(process.self(), Reductions).1
     let assert Error(why) = pass(term, codec.term(), tree)
-    assert string.byte_size(why) < 4000
+    assert bit_array.byte_size(<<why:utf8>>) < 4000
     process_info(process.self(), Reductions).1 - before
   }
   assert work(3000) < 25 * work(300) + 100_000
@@ -132,7 +133,7 @@ pub fn long_names_are_cut_test() {
   let long = string.repeat("é", 50_000)
   let named = codec.tagged(_, 1, codec.int)
   let assert Error(why) = pass(1, named(long), named("price"))
-  assert string.byte_size(why) < 400
+  assert bit_array.byte_size(<<why:utf8>>) < 400
 }
 
 type Item {

@@ -1,5 +1,6 @@
 //// Codecs: what is written is read, and nothing else is.
 
+import gleam/bit_array
 import gleam/dict
 import gleam/dynamic
 import gleam/dynamic/decode
@@ -82,7 +83,7 @@ pub fn bytes_that_are_no_term_test() {
 
 pub fn no_atom_is_made_of_bytes_test() {
   let name = tests.unique("made_by_nobody")
-  let bits = <<131, 119, string.byte_size(name):8, name:utf8>>
+  let bits = <<131, 119, bit_array.byte_size(<<name:utf8>>):8, name:utf8>>
   let _ = codec.decode(codec.term(), bits)
   let before = tests.atom_count()
   let assert Error(codec.NotATerm) = codec.decode(codec.term(), bits)

@@ -4,6 +4,7 @@ import durable_support.{
   After, Append, PanicAfterCommit, Require, Send, SendAway, SleepAfterCommit,
   await, call, once, running, trouble,
 } as support
+import gleam/bit_array
 import gleam/dict
 import gleam/erlang/process
 import gleam/int
@@ -243,7 +244,7 @@ pub fn slow_effects_leave_a_key_its_capacity(store: Store) {
     |> list.filter(result.is_ok)
     |> list.length
   let assert Ok(applied) = call("a", [])
-  assert 3 * answered > string.byte_size(applied)
+  assert 3 * answered > bit_array.byte_size(<<applied:utf8>>)
   assert trouble("a", support.ExpiredCalls) > 0
 }
 

@@ -131,7 +131,7 @@ pub fn callers_leave_senders_their_share(store: Store) {
   // With one send in each round of callers, the others would all come at the end.
   let assert Ok(state) = read("b", [])
   let assert [_, ..between_calls] = list.reverse(string.split(state, "c"))
-  assert string.byte_size(string.join(between_calls, "")) > 4
+  assert string.length(string.join(between_calls, "")) > 4
 }
 
 pub fn a_sale_fits_into_small_messages(store: Store) {

@@ -36,6 +36,7 @@
 //// }
 //// ```
 
+import gleam/bit_array
 import gleam/bool
 import gleam/int
 import gleam/list
@@ -413,7 +414,9 @@ pub fn call_with_id(
   waiting milliseconds: Int,
   sending command: command,
 ) -> Result(reply, CallError) {
-  case id != "" && string.byte_size(id) <= id_bytes_max {
+  case
+    id != "" && bit_array.byte_size(bit_array.from_string(id)) <= id_bytes_max
+  {
     True ->
       request(
         kind,

@@ -1,5 +1,6 @@
 //// Sentences that several modules' errors have in common.
 
+import gleam/bit_array
 import gleam/dynamic/decode
 import gleam/int
 import gleam/list
@@ -81,7 +82,7 @@ fn both_ends(path: List(String)) -> List(String) {
 }
 
 fn shorten(text: String, bytes: Int) -> String {
-  case string.byte_size(text) > bytes {
+  case bit_array.byte_size(bit_array.from_string(text)) > bytes {
     True -> cut(text, bytes) <> "..."
     False -> text
   }

@@ -6,7 +6,6 @@ import gleam/int
 import gleam/list
 import gleam/option.{type Option, None, Some}
 import gleam/result
-import gleam/string
 import remora/codec.{type Codec}
 import remora/durable/internal/failure.{type Failure}
 import remora/durable/internal/store
@@ -92,7 +91,9 @@ pub fn check_limits(timers: Timers) -> Result(Nil, Failure) {
   ))
   let bytes = {
     use total, name, timer <- dict.fold(timers, 0)
-    total + string.byte_size(name) + bit_array.byte_size(timer.command)
+    total
+    + bit_array.byte_size(bit_array.from_string(name))
+    + bit_array.byte_size(timer.command)
   }
   failure.check_limit("the size in bytes of the timers", bytes, value.bytes_max)
 }
