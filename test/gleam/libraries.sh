@@ -25,7 +25,8 @@ report() { # DIRECTORY ORIGIN
 
 download() {
   mkdir -p "$work/download"
-  cp "$root/erl/gleam.toml" "$work/download"
+  # The tests also compile the libraries with OTP 25, which lacks the sigils that gleam_stdlib has from 1.2 on.
+  sed '/^gleam_stdlib = /s/< 2\.0\.0/< 1.2.0/' "$root/erl/gleam.toml" >"$work/download/gleam.toml"
   limit=$(! command -v timeout >/dev/null || echo timeout 60) # macOS lacks it.
   (cd "$work/download" && $limit "$("$root/test/gleam/compiler.sh")" deps download) >"$work/download.log" 2>&1 || return 1
   # Hex packages include generated Erlang, which a path dependency must not have.

@@ -93,6 +93,11 @@ fails_although_unchanged() {
 runs_after_a_change() { rm $record && echo new >model && commit model && runs 0 "a b seldom setup.b" make release-check; }
 reads_an_edited_record() { sed -i -e '1s/^/\xef\xbb\xbf/' -e 's/$/ \r/' $record && runs 0 "" make release-check; }
 refuses_a_merge_conflict() { echo ======= >>$record && runs 2 "" make release-check && shows "$record:[0-9]+: "; }
+refuses_newer_syntax() {
+  mkdir "$dir/newer" && cp -R "$dir"/gleam_* "$dir/newer" && mkdir "$dir/newer/gleam_stdlib/src" &&
+    echo '-module(newer). f() -> ~~.' >"$dir/newer/gleam_stdlib/src/newer.erl" &&
+    runs 2 "" GLEAM_DEPS="$dir/newer" make release-check T=a && shows "cannot compile the Gleam libraries"
+}
 refuses_a_lost_file() { rm model $record && commit lost && runs 2 "" make release-check && shows "files that exist"; }
 
 git init -q -b main
@@ -108,6 +113,7 @@ check "a selection of no test is refused" runs 2 "" make release-check T=other
 check "a part of a test is refused" runs 2 "" make release-check T=a CASE=other
 check "another program is refused" runs 2 "" REMORA_BIN=other make release-check T=a
 check "the stand-ins are refused" runs 2 "" GLEAM_DEPS=stand-ins make release-check T=a
+check "libraries that this OTP cannot compile are refused" refuses_newer_syntax
 check "a result after an edit does not count" notices_an_edit
 check "uncommitted changes are refused" runs 2 "" make release-check
 rm edited

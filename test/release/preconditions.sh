@@ -8,7 +8,9 @@ refuse() {
   exit 1
 }
 
-test/gleam/libraries.sh --real >/dev/null
+libraries=$(test/gleam/libraries.sh --real)
+find "$libraries"/gleam_*/ -path '*/src/*.erl' -exec erlc -W0 +strong_validation {} + >&2 ||
+  refuse "the OTP in PATH cannot compile the Gleam libraries in $libraries; before OTP 27, use gleam_stdlib 1.1"
 [ -z "${REMORA_CASE:-}" ] || refuse "only whole tests are recorded; use CASE with \`make test TIER=release\`"
 [ "$(id -u)" = 0 ] || echo "release-check: the tests that need root will fail" >&2
 [ -n "${POG_DEPS:-}" ] || echo "release-check: POG_DEPS is not set, so the tests of pog will fail" >&2
