@@ -175,6 +175,7 @@ look_and_wait(Name, Ref, Deadline) ->
 
 %% @doc The calling process gets `{remora_registry, Ref, {registered, Name, Pid} | {unregistered, Name}}' for each change
 %% from here on. It outlives companions: when one is back, what is different is told.
+%% The event of an earlier change may arrive too, if it was still on its way.
 -spec subscribe() -> {ok, reference()} | {error, not_running}.
 subscribe() ->
     remora_barrier:await_copy(names),
