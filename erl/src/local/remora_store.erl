@@ -608,14 +608,19 @@ publish({News, Mirror}, Before) ->
     case lists:member(swapped, News) of
         true ->
             remora_presence:up(),
-            swapped(lists:foldl(fun react/2, tell(News, State), News));
-        false -> answer_awaiting(lists:foldl(fun react/2, tell(News, State), News))
+            swapped(lists:foldl(fun react/2, tell_batch(News, State), News));
+        false -> answer_awaiting(lists:foldl(fun react/2, tell_batch(News, State), News))
     end.
 
-tell(News, #state{features = Features, name_news = Before} = State) ->
+%% Only the stream changes the version. A new subscriber of names need not wait for the other events.
+-spec tell_batch(News :: [term()], #state{}) -> #state{}.
+tell_batch(News, #state{features = Features, name_news = Before} = State) ->
     Held = remora_name_news:tell(News, Before),
     ok = remora_state:set_notified_version(remora_state:version()),
     State#state{name_news = Held, features = remora_news:tell(News, Features)}.
+
+tell(News, #state{features = Features, name_news = Held} = State) ->
+    State#state{name_news = remora_name_news:tell(News, Held), features = remora_news:tell(News, Features)}.
 
 react({native, _, _, _}, State) -> State;
 react({kept, _Node} = Kept, State) ->
