@@ -1026,7 +1026,7 @@ pub fn supervised(builder: Builder) -> ChildSpecification(Nil) {
   supervision.supervisor(fn() { start(builder) })
 }
 
-/// The same as `supervised`.
+/// The same as `supervised`, under barnacle's name.
 ///
 /// <!-- alone -->
 /// ```gleam
@@ -1038,7 +1038,6 @@ pub fn supervised(builder: Builder) -> ChildSpecification(Nil) {
 ///   |> supervisor.add(remora.child_spec(remora.new()))
 ///   |> supervisor.start
 /// ```
-@deprecated("It is called supervised now.")
 pub fn child_spec(builder: Builder) -> ChildSpecification(Nil) {
   supervised(builder)
 }
@@ -1190,14 +1189,13 @@ pub fn node_basename(node: String) -> Result(String, Nil) {
   }
 }
 
-/// The same as `node_basename`.
+/// The same as `node_basename`, under barnacle's name.
 ///
 /// ```gleam
 /// import remora
 ///
 /// let assert Ok("app") = remora.get_node_basename("app@10.0.0.1")
 /// ```
-@deprecated("It is called node_basename now.")
 pub fn get_node_basename(node: String) -> Result(String, Nil) {
   node_basename(node)
 }
@@ -1348,151 +1346,6 @@ fn each_source(sources: List(#(String, DiscoveryError))) -> String {
 
 fn wrong_option(name: String, words: String) -> String {
   "the option " <> name <> " of discovery is invalid: " <> words
-}
-
-// ---- names of version 0.1 ---------------------------------------------------
-
-/// The same as `new`.
-@deprecated("It is called new now.")
-pub fn none() -> Builder {
-  new()
-}
-
-/// Adds the sources of another builder, and its discovery options where this one
-/// sets none.
-@deprecated("Use remora.discover once for each source.")
-pub fn also(builder: Builder, other: Builder) -> Builder {
-  let sources = case builder.sources, other.sources {
-    None, sources | sources, None -> sources
-    Some(ours), Some(theirs) -> Some(list.append(ours, theirs))
-  }
-  let settings = list.append(builder.discovery, other.discovery)
-  Builder(..builder, sources: sources, discovery: settings)
-}
-
-/// The same as `discover` with `discovery.dns_srv`.
-@deprecated("Use remora.discover with discovery.dns_srv.")
-pub fn dns_srv(basename: String, service: String) -> Builder {
-  new() |> discover(discovery.dns_srv(basename, service))
-}
-
-/// The same as `discover` with `discovery.epmd`.
-@deprecated("Use remora.discover with discovery.epmd.")
-pub fn epmd_hosts(hosts: List(String)) -> Builder {
-  new() |> discover(discovery.epmd(hosts))
-}
-
-/// The same as `discover` with `discovery.file`.
-@deprecated("Use remora.discover with discovery.file.")
-pub fn file(path: String) -> Builder {
-  new() |> discover(discovery.file(path))
-}
-
-/// The same as `discover` with `discovery.hosts_file`.
-@deprecated("Use remora.discover with discovery.hosts_file.")
-pub fn hosts_file(path: String) -> Builder {
-  new() |> discover(discovery.hosts_file(path))
-}
-
-/// The same as `discover` with `discovery.kubernetes`.
-@deprecated("Use remora.discover with discovery.kubernetes.")
-pub fn kubernetes(
-  basename basename: String,
-  namespace namespace: String,
-  selector selector: String,
-) -> Builder {
-  discovery.kubernetes(basename, namespace)
-  |> discovery.with_selector(selector)
-  |> discover(new(), _)
-}
-
-/// The same as `discover` with `discovery.kubernetes_dns`.
-@deprecated("Use remora.discover with discovery.kubernetes_dns.")
-pub fn kubernetes_dns(
-  basename basename: String,
-  namespace namespace: String,
-  service service: String,
-) -> Builder {
-  new() |> discover(discovery.kubernetes_dns(basename, namespace, service))
-}
-
-/// The same as `discover` with `discovery.multicast`.
-@deprecated("Use remora.discover with discovery.multicast.")
-pub fn multicast(
-  group group: String,
-  port port: Int,
-  secret secret: String,
-) -> Builder {
-  new() |> discover(discovery.multicast(group, port, secret))
-}
-
-/// For `with_kubernetes_addressing`. New code uses `discovery.Addressing`.
-pub type Addressing {
-  Ip
-  Pod
-  Hostname
-}
-
-/// Sets the addressing of the builder's `kubernetes` sources.
-@deprecated("Use discovery.with_addressing on the source.")
-pub fn with_kubernetes_addressing(
-  builder: Builder,
-  addressing: Addressing,
-) -> Builder {
-  let inner = case addressing {
-    Ip -> source.Ip
-    Pod -> source.Pod
-    Hostname -> source.Hostname
-  }
-  set_on_sources(builder, source.Addressing(inner))
-}
-
-/// Sets the API server of the builder's `kubernetes` sources.
-@deprecated("Use discovery.with_api on the source.")
-pub fn with_kubernetes_api(
-  builder: Builder,
-  server server: String,
-  token_file token_file: String,
-  ca_file ca_file: String,
-) -> Builder {
-  builder
-  |> set_on_sources(source.Server(server))
-  |> set_on_sources(source.TokenFile(token_file))
-  |> set_on_sources(source.CaFile(ca_file))
-}
-
-/// Sets the domain of the builder's `kubernetes` and `kubernetes_dns` sources.
-@deprecated("Use discovery.with_domain on the source.")
-pub fn with_kubernetes_domain(builder: Builder, domain: String) -> Builder {
-  set_on_sources(builder, source.Domain(domain))
-}
-
-/// Sets the service of the builder's `kubernetes` sources.
-@deprecated("Use discovery.with_service on the source.")
-pub fn with_kubernetes_service(builder: Builder, service: String) -> Builder {
-  set_on_sources(builder, source.Service(service))
-}
-
-/// Sets the interface of the builder's `multicast` sources.
-@deprecated("Use discovery.with_interface on the source.")
-pub fn with_multicast_interface(builder: Builder, interface: String) -> Builder {
-  set_on_sources(builder, source.Interface(interface))
-}
-
-fn set_on_sources(builder: Builder, setting: source.Setting) -> Builder {
-  let set = list.map(_, fn(one) { source.set_if_supported(one, setting) })
-  Builder(..builder, sources: option.map(builder.sources, set))
-}
-
-/// The same as `unavailable.Unavailable`.
-@deprecated("Use unavailable.Unavailable.")
-pub type StatusError =
-  Unavailable
-
-/// The same as `unavailable.describe`.
-@deprecated("Use unavailable.describe.")
-pub fn describe_status_error(error: Unavailable) -> String {
-  unavailable.describe(error)
 }
 
 // ---- what Erlang does -------------------------------------------------------

@@ -55,8 +55,7 @@ const gleam = program(compiler, out, libraries)
 compile('the package', core)
 compile('remora_durable', remora)
 for (const example of examples) compile(path.dirname(example[0].file), [...remora, ...example])
-// What is deprecated has its example, too.
-for (const [name, text] of compile('everything', [...all, ...docs], /^warning: (?!Deprecated)/m))
+for (const [name, text] of compile('everything', [...all, ...docs]))
   if (!name.includes('@@')) fs.writeFileSync(path.join(out, 'erl', name), text)
 
 const quoted = (text) => `"${text.replace(/["\\]/g, '\\$&')}"`

@@ -403,14 +403,3 @@ pub fn describe_await_error(error: AwaitError) -> String {
 
 @external(erlang, "remora_cluster_ffi", "hidden_count")
 fn hidden_count() -> Result(Int, Unavailable)
-
-/// The same as `unavailable.Unavailable`.
-@deprecated("Use unavailable.Unavailable.")
-pub type ReadError =
-  Unavailable
-
-/// The same as `unavailable.describe`.
-@deprecated("Use unavailable.describe.")
-pub fn describe_read_error(error: Unavailable) -> String {
-  unavailable.describe(error)
-}

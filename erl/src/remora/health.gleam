@@ -144,20 +144,3 @@ pub fn has_quorum(expected: Int) -> Bool
 /// ```
 @external(erlang, "remora_membership_ffi", "greatest")
 pub fn greatest_node() -> Result(String, Unavailable)
-
-/// The same as `greatest_node`.
-@deprecated("It is no leader. Use election.current_leader, or greatest_node.")
-pub fn current_leader() -> Result(String, Unavailable) {
-  greatest_node()
-}
-
-/// The same as `unavailable.Unavailable`.
-@deprecated("Use unavailable.Unavailable.")
-pub type HealthError =
-  Unavailable
-
-/// The same as `unavailable.describe`.
-@deprecated("Use unavailable.describe.")
-pub fn describe_health_error(error: Unavailable) -> String {
-  unavailable.describe(error)
-}

@@ -222,18 +222,6 @@ pub fn set_level(level: Level) -> Nil
 @external(erlang, "remora_settings_ffi", "get_log_level")
 pub fn level() -> Level
 
-/// The same as `level`.
-///
-/// ```gleam
-/// import remora/log
-///
-/// let assert True = log.get_level() == log.level()
-/// ```
-@deprecated("It is called level now.")
-pub fn get_level() -> Level {
-  level()
-}
-
 /// Where lines go from now on, in the whole VM. The default is `ErlangLogger`.
 ///
 /// ```gleam
@@ -254,18 +242,6 @@ pub fn set_backend(backend: Backend) -> Nil
 /// ```
 @external(erlang, "remora_settings_ffi", "get_log_backend")
 pub fn backend() -> Backend
-
-/// The same as `backend`.
-///
-/// ```gleam
-/// import remora/log
-///
-/// let assert True = log.get_backend() == log.backend()
-/// ```
-@deprecated("It is called backend now.")
-pub fn get_backend() -> Backend {
-  backend()
-}
 
 /// Writes nothing from now on, whatever the level: for tests.
 ///

@@ -518,8 +518,15 @@ pub fn members() -> Result(List(Member), MembershipError)
 @external(erlang, "remora_membership_ffi", "leader")
 pub fn greatest_node() -> Result(String, MembershipError)
 
-/// The same as `greatest_node`.
-@deprecated("It is no leader. Use election.current_leader, or greatest_node.")
+/// The same as `greatest_node`, under distribute's name. Nobody elects this node;
+/// `election.current_leader` returns one that is elected.
+///
+/// ```gleam
+/// import remora/membership
+///
+/// let assert Ok(Nil) = membership.start_service(500)
+/// let assert Ok(_node) = membership.current_leader()
+/// ```
 pub fn current_leader() -> Result(String, MembershipError) {
   greatest_node()
 }

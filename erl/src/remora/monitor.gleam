@@ -253,14 +253,3 @@ fn subscribe_app_nodes(
   owner: Pid,
   forward: fn(NodeEvent) -> Nil,
 ) -> Result(Pid, Unavailable)
-
-/// The same as `unavailable.Unavailable`.
-@deprecated("Use unavailable.Unavailable.")
-pub type MonitorError =
-  Unavailable
-
-/// The same as `unavailable.describe`.
-@deprecated("Use unavailable.describe.")
-pub fn describe_monitor_error(error: Unavailable) -> String {
-  unavailable.describe(error)
-}

@@ -69,19 +69,6 @@ pub fn set_allow_atom_creation(allow: Bool) -> Nil
 @external(erlang, "remora_settings_ffi", "is_allow_atom_creation")
 pub fn allows_atom_creation() -> Bool
 
-/// The same as `allows_atom_creation`.
-///
-/// ```gleam
-/// import remora/settings
-///
-/// let assert True =
-///   settings.is_allow_atom_creation() == settings.allows_atom_creation()
-/// ```
-@deprecated("It is called allows_atom_creation now.")
-pub fn is_allow_atom_creation() -> Bool {
-  allows_atom_creation()
-}
-
 /// Allows so many atoms to be made out of text, in all; see
 /// `set_allow_atom_creation`. Defaults to 0. Atoms that were made before are
 /// counted, too.
@@ -111,19 +98,6 @@ pub fn set_max_new_atoms(count: Int) -> Result(Nil, SettingError) {
 @external(erlang, "remora_settings_ffi", "get_max_new_atoms")
 pub fn max_new_atoms() -> Int
 
-/// The same as `max_new_atoms`.
-///
-/// ```gleam
-/// import remora/settings
-///
-/// let assert True =
-///   settings.get_max_new_atoms() == settings.max_new_atoms()
-/// ```
-@deprecated("It is called max_new_atoms now.")
-pub fn get_max_new_atoms() -> Int {
-  max_new_atoms()
-}
-
 /// Whether correlation ids come from the system's generator for secrets, so
 /// that nobody can guess the next one. The default is `False`: they are unique
 /// in the cluster, and cheaper.
@@ -147,19 +121,6 @@ pub fn set_use_crypto_ids(use_crypto: Bool) -> Nil
 /// ```
 @external(erlang, "remora_settings_ffi", "is_use_crypto_ids")
 pub fn uses_crypto_ids() -> Bool
-
-/// The same as `uses_crypto_ids`.
-///
-/// ```gleam
-/// import remora/settings
-///
-/// let assert True =
-///   settings.is_use_crypto_ids() == settings.uses_crypto_ids()
-/// ```
-@deprecated("It is called uses_crypto_ids now.")
-pub fn is_use_crypto_ids() -> Bool {
-  uses_crypto_ids()
-}
 
 /// The largest message, in bytes of Erlang's external format, that is sent,
 /// broadcast or called with. A larger one is an error before any byte leaves.
@@ -189,19 +150,6 @@ pub fn set_max_message_size(bytes: Int) -> Result(Nil, SettingError) {
 /// ```
 @external(erlang, "remora_settings_ffi", "get_max_message_size")
 pub fn max_message_size() -> Int
-
-/// The same as `max_message_size`.
-///
-/// ```gleam
-/// import remora/settings
-///
-/// let assert True =
-///   settings.get_max_message_size() == settings.max_message_size()
-/// ```
-@deprecated("It is called max_message_size now.")
-pub fn get_max_message_size() -> Int {
-  max_message_size()
-}
 
 // A VM has room for 1,048,576 atoms by default, and ends when they are spent.
 const most_new_atoms: Int = 1_000_000

@@ -47,14 +47,3 @@ pub type Addressing {
   Pod
   Hostname
 }
-
-/// For the builder options of version 0.1, which apply to several sources.
-pub fn set_if_supported(source: Source, setting: Setting) -> Source {
-  case source, setting {
-    Multicast(options), Interface(_) -> Multicast([setting, ..options])
-    _, Interface(_) -> source
-    Kubernetes(options), _ -> Kubernetes([setting, ..options])
-    KubernetesDns(options), Domain(_) -> KubernetesDns([setting, ..options])
-    _, _ -> source
-  }
-}
