@@ -1297,9 +1297,10 @@ pub fn describe_start_error(error: StartError) -> String {
     ScopeNotAllowed(scope) -> text.no_such_atom(scope)
     InvalidDiscovery(name, words) -> wrong_option(name, words)
     InvalidMembership(name, words) ->
-      membership.describe_start_error(membership.InvalidOption(name, words))
+      membership.InvalidOption(name, words)
+      |> membership.describe_membership_error
     InvalidElection(name, words) ->
-      election.describe_start_error(election.InvalidOption(name, words))
+      election.describe_election_error(election.InvalidOption(name, words))
     StartFailed(words) -> "remora did not start: " <> words
   }
 }

@@ -2,6 +2,7 @@
 
 import gleam/erlang/process
 import gleam/list
+import gleam/result
 import remora/election
 import tests
 
@@ -38,6 +39,19 @@ pub fn it_leads_test() {
   let assert Ok(Nil) = election.check_token(token)
   let assert Error(election.UnknownToken) = election.check_token(token + 1)
   let assert Error(election.UnknownToken) = election.check_token(-1)
+}
+
+pub fn calls_chain_with_one_error_type_test() {
+  let assert Error(election.NotHeld) = {
+    use Nil <- result.try(election.start_service_with(options()))
+    use _leader <- result.try(election.elect())
+    use token <- result.try(election.fencing_token())
+    use Nil <- result.try(election.check_token(token))
+    use Nil <- result.try(election.campaign("chained"))
+    use Nil <- result.try(election.resign_name("chained"))
+    use _token <- result.try(election.holds("chained"))
+    election.resign()
+  }
 }
 
 pub fn changes_that_cannot_be_test() {
@@ -137,8 +151,7 @@ pub fn it_stops_test() {
   let assert Ok(election.ServiceStopped) = process.receive(events, within: 5000)
   let assert Error(election.NotStarted) = election.elect()
   let assert Error(election.NotStarted) = election.current_leader()
-  let assert Error(election.HoldUnknown(election.NotStarted)) =
-    election.fencing_token()
+  let assert Error(election.NotStarted) = election.fencing_token()
   let assert False = election.am_i_leader()
   election.unsubscribe(subscription)
 }

@@ -4,6 +4,7 @@
 import gleam/erlang/process
 import gleam/list
 import gleam/option.{None, Some}
+import gleam/result
 import gleam/string
 import remora/cluster
 import remora/gossip
@@ -31,6 +32,15 @@ fn start() -> Nil {
 fn find(node: String) -> Result(membership.Member, Nil) {
   let assert Ok(members) = membership.members()
   list.find(members, fn(member) { member.node == node })
+}
+
+pub fn calls_chain_with_one_error_type_test() {
+  let assert Error(membership.UnknownNode("nobody@127.0.0.1")) = {
+    use Nil <- result.try(membership.start_service(100))
+    use Nil <- result.try(membership.set_metadata([]))
+    use entries <- result.try(gossip.local_view())
+    gossip.send_to("nobody@127.0.0.1", entries)
+  }
 }
 
 pub fn who_is_a_member_test() {
@@ -189,7 +199,7 @@ pub fn gossip_test() {
   }
   let assert Ok(Nil) = tests.eventually(5000, objected)
   let assert Ok(Nil) = gossip.receive_and_merge(entries)
-  let assert Error(gossip.UnknownNode("nobody@127.0.0.1")) =
+  let assert Error(membership.UnknownNode("nobody@127.0.0.1")) =
     gossip.send_to("nobody@127.0.0.1", entries)
   let assert [] = gossip.pick_random_peers(["a", "b"], 0)
   let assert [] = gossip.pick_random_peers(["a", "b"], -1)
@@ -214,8 +224,7 @@ pub fn health_test() {
   // And by connections, without membership.
   let assert Ok(Nil) = membership.stop_service()
   let assert Error(membership.NotStarted) = membership.alive()
-  let assert Error(membership.NotTold(membership.NotStarted)) =
-    membership.set_metadata([])
+  let assert Error(membership.NotStarted) = membership.set_metadata([])
   let assert Error(membership.NotStarted) = gossip.local_view()
   let assert Ok(health.Healthy) = health.cluster_health()
   let assert Ok(2) = health.alive_count()

@@ -46,18 +46,18 @@ pub fn names_test() {
     at_once(fn() { registry.register_subject(of, process.new_subject()) })
   let found = process.new_subject()
   registry.lookup_async(of, within: 5000, to: found)
-  let assert Ok(Error(registry.LookupUnavailable(NotRunning))) =
+  let assert Ok(Error(registry.Unavailable(NotRunning))) =
     process.receive(found, within: 1000)
-  let assert Error(registry.UnregisterUnavailable(NotRunning)) =
+  let assert Error(registry.Unavailable(NotRunning)) =
     at_once(fn() { registry.unregister("n") })
-  let assert Error(registry.LookupUnavailable(NotRunning)) =
+  let assert Error(registry.Unavailable(NotRunning)) =
     at_once(fn() { registry.whereis("n") })
-  let assert Error(registry.LookupUnavailable(NotRunning)) =
+  let assert Error(registry.Unavailable(NotRunning)) =
     at_once(fn() { registry.whereis_fresh("n") })
-  let assert Error(registry.LookupUnavailable(NotRunning)) =
+  let assert Error(registry.Unavailable(NotRunning)) =
     at_once(fn() { registry.await(of, within: 5000) })
-  let assert Error(NotRunning) = at_once(registry.names)
-  let assert Error(NotRunning) =
+  let assert Error(registry.Unavailable(NotRunning)) = at_once(registry.names)
+  let assert Error(registry.Unavailable(NotRunning)) =
     at_once(fn() { registry.subscribe(process.new_subject()) })
   let assert False = registry.is_registered("n")
 }
@@ -107,7 +107,7 @@ pub fn nodes_test() {
 }
 
 pub fn membership_test() {
-  let assert Error(membership.StartFailed(membership.Unavailable(NotRunning))) =
+  let assert Error(membership.Unavailable(NotRunning)) =
     at_once(fn() { membership.start_service(500) })
   let assert Error(membership.Unavailable(NotRunning)) =
     at_once(membership.stop_service)
@@ -123,9 +123,9 @@ pub fn membership_test() {
     at_once(membership.greatest_node)
   let assert Error(membership.Unavailable(NotRunning)) =
     at_once(membership.metrics)
-  let assert Error(membership.NotTold(membership.Unavailable(NotRunning))) =
+  let assert Error(membership.Unavailable(NotRunning)) =
     at_once(fn() { membership.set_metadata([]) })
-  let assert Error(membership.NotTold(membership.Unavailable(NotRunning))) =
+  let assert Error(membership.Unavailable(NotRunning)) =
     at_once(fn() { membership.event("e", <<>>) })
   let assert Error(membership.Unavailable(NotRunning)) =
     at_once(fn() { membership.subscribe(process.new_subject()) })
@@ -136,7 +136,7 @@ pub fn membership_test() {
   let entry = gossip.GossipEntry("b@h", membership.Alive, 0, 0)
   let assert Error(membership.Unavailable(NotRunning)) =
     at_once(fn() { gossip.merge_single(entry) })
-  let assert Error(gossip.NotTold(membership.Unavailable(NotRunning))) =
+  let assert Error(membership.Unavailable(NotRunning)) =
     at_once(fn() { gossip.send_to("b@h", [entry]) })
   let assert Error(NotRunning) = at_once(health.alive_count)
   let assert Error(NotRunning) = at_once(health.suspect_count)
@@ -146,7 +146,7 @@ pub fn membership_test() {
 }
 
 pub fn election_test() {
-  let assert Error(election.StartFailed(election.Unavailable(NotRunning))) =
+  let assert Error(election.Unavailable(NotRunning)) =
     at_once(election.start_service)
   let assert Error(election.Unavailable(NotRunning)) =
     at_once(election.stop_service)
@@ -157,25 +157,24 @@ pub fn election_test() {
     at_once(election.current_term)
   let assert Error(election.Unavailable(NotRunning)) = at_once(election.status)
   let assert False = at_once(election.am_i_leader)
-  let assert Error(election.HoldUnknown(election.Unavailable(NotRunning))) =
+  let assert Error(election.Unavailable(NotRunning)) =
     at_once(election.fencing_token)
-  let assert Error(election.NotChecked(election.Unavailable(NotRunning))) =
+  let assert Error(election.Unavailable(NotRunning)) =
     at_once(fn() { election.check_token(1) })
-  let assert Error(election.NotChanged(election.Unavailable(NotRunning))) =
+  let assert Error(election.Unavailable(NotRunning)) =
     at_once(fn() { election.transfer(to: "b@h") })
-  let assert Error(election.NotChanged(election.Unavailable(NotRunning))) =
-    at_once(election.resign)
-  let assert Error(election.NotChanged(election.Unavailable(NotRunning))) =
+  let assert Error(election.Unavailable(NotRunning)) = at_once(election.resign)
+  let assert Error(election.Unavailable(NotRunning)) =
     at_once(fn() { election.add_voter("b@h") })
-  let assert Error(election.NotChanged(election.Unavailable(NotRunning))) =
+  let assert Error(election.Unavailable(NotRunning)) =
     at_once(fn() { election.remove_voter("b@h") })
-  let assert Error(election.CampaignFailed(election.Unavailable(NotRunning))) =
+  let assert Error(election.Unavailable(NotRunning)) =
     at_once(fn() { election.campaign("n") })
-  let assert Error(election.CampaignFailed(election.Unavailable(NotRunning))) =
+  let assert Error(election.Unavailable(NotRunning)) =
     at_once(fn() { election.resign_name("n") })
   let assert Error(election.Unavailable(NotRunning)) =
     at_once(fn() { election.leader("n") })
-  let assert Error(election.HoldUnknown(election.Unavailable(NotRunning))) =
+  let assert Error(election.Unavailable(NotRunning)) =
     at_once(fn() { election.holds("n") })
   let assert Error(election.Unavailable(NotRunning)) =
     at_once(fn() { election.subscribe(process.new_subject()) })

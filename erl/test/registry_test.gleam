@@ -6,6 +6,7 @@ import gleam/list
 import gleam/option
 import gleam/otp/actor
 import gleam/otp/static_supervisor as supervisor
+import gleam/result
 import gleam/string
 import remora
 import remora/codec
@@ -39,6 +40,22 @@ pub fn we_find_erlangs_test() {
   tests.exit_pid(pid, tests.term("done"))
   let assert Ok(Nil) =
     tests.eventually(5000, fn() { registry.is_registered(text) == False })
+}
+
+pub fn calls_chain_with_one_error_type_test() {
+  tests.together()
+  let pid = process.spawn(process.sleep_forever)
+  let assert Error(registry.NotFound) = {
+    use subscription <- result.try(registry.subscribe(process.new_subject()))
+    registry.unsubscribe(subscription)
+    use Nil <- result.try(registry.register("chained", pid))
+    use names <- result.try(registry.names())
+    let assert True = list.contains(names, "chained")
+    use Nil <- result.try(registry.unregister("chained"))
+    registry.whereis("chained")
+  }
+  process.unlink(pid)
+  process.kill(pid)
 }
 
 pub fn an_atom_is_found_by_its_text_test() {

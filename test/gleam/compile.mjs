@@ -72,9 +72,9 @@ fs.writeFileSync(
 )
 console.log(`${remora.length} modules, ${docs.length} examples in documentation (${docs.length - run.length} not run)`)
 
-function compile(what, sources, refused = /^warning: /m) {
+function compile(what, sources) {
   const { files, warnings, error } = gleam(sources)
-  if (files && !refused.test(warnings)) return files
+  if (files && !/^warning: /m.test(warnings)) return files
   const shown = docs.reduce((text, block) => text.replaceAll(`/src/${block.name}.gleam`, block.where), error ?? warnings)
   console.error(`${what} ${files ? 'has warnings' : 'does not compile'}:\n${shown}`)
   process.exit(1)

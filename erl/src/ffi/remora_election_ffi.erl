@@ -29,7 +29,7 @@ start(Settings) ->
     case remora_election:start_service(options(Settings)) of
         ok -> {ok, nil};
         {error, {election_option, Key, Text}} -> {error, {invalid_option, text(Key), Text}};
-        {error, Reason} -> {error, {start_failed, failure(Reason)}}
+        {error, Reason} -> {error, failure(Reason)}
     end.
 
 -spec stop() -> {ok, nil} | {error, error()}.
@@ -63,14 +63,14 @@ current_term() ->
         {error, Reason} -> {error, failure(Reason)}
     end.
 
--spec fencing_token() -> {ok, remora_election:token()} | {error, not_held | {hold_unknown, error()}}.
+-spec fencing_token() -> {ok, remora_election:token()} | {error, not_held | error()}.
 fencing_token() -> held(remora_election:fencing_token()).
 
 %% @private
--spec held({ok, remora_election:token()} | {error, term()}) -> {ok, remora_election:token()} | {error, not_held | {hold_unknown, error()}}.
+-spec held({ok, remora_election:token()} | {error, term()}) -> {ok, remora_election:token()} | {error, not_held | error()}.
 held({ok, Token}) -> {ok, Token};
 held({error, Reason}) when Reason =:= not_leader; Reason =:= not_held -> {error, not_held};
-held({error, Reason}) -> {error, {hold_unknown, failure(Reason)}}.
+held({error, Reason}) -> {error, failure(Reason)}.
 
 -spec check_token(integer()) -> {ok, nil} | {error, term()}.
 check_token(Token) when Token < 0 -> {error, unknown_token};
@@ -79,7 +79,7 @@ check_token(Token) ->
         ok -> {ok, nil};
         {error, Reason} when Reason =:= stale_token; Reason =:= unknown_token -> {error, Reason};
         {error, Reason} when Reason =:= no_leader; Reason =:= not_leader -> {error, nobody_to_ask};
-        {error, Reason} -> {error, {not_checked, failure(Reason)}}
+        {error, Reason} -> {error, failure(Reason)}
     end.
 
 -spec status() -> {ok, tuple()} | {error, error()}.
@@ -122,7 +122,7 @@ changed(Node, {error, not_voter}) -> {error, {not_voter, Node}};
 changed(_, {error, too_many}) -> {error, too_many_voters};
 changed(_, {error, busy}) -> {error, busy};
 changed(Node, {error, badarg}) -> {error, {unknown_node, Node}}; % no name at all
-changed(_, {error, Reason}) -> {error, {not_changed, failure(Reason)}}.
+changed(_, {error, Reason}) -> {error, failure(Reason)}.
 
 %% ---- named elections ------------------------------------------------------------------------------------------------
 
@@ -136,7 +136,7 @@ campaigned(_, ok) -> {ok, nil};
 campaigned(_, {error, too_many}) -> {error, too_many_campaigns};
 campaigned(_, {error, not_campaigning}) -> {error, not_campaigning};
 campaigned(Name, {error, badarg}) -> {error, {invalid_name, Name}};
-campaigned(_, {error, Reason}) -> {error, {campaign_failed, failure(Reason)}}.
+campaigned(_, {error, Reason}) -> {error, failure(Reason)}.
 
 -spec leader(binary()) -> {ok, leader()} | {error, error()}.
 leader(Name) ->
@@ -145,7 +145,7 @@ leader(Name) ->
         Result -> leads(Result)
     end.
 
--spec holds(binary()) -> {ok, remora_election:token()} | {error, not_held | {hold_unknown, error()}}.
+-spec holds(binary()) -> {ok, remora_election:token()} | {error, not_held | error()}.
 holds(Name) ->
     case remora_election:holds(Name) of
         {error, badarg} -> {error, not_held};

@@ -44,7 +44,7 @@ start(Settings) ->
         ok -> {ok, nil};
         {error, {membership_option, Key, Text}} -> {error, {invalid_option, text(Key), Text}};
         {error, {no_socket, Text}} -> {error, {no_socket, text(Text)}};
-        {error, Reason} -> {error, {start_failed, failure(Reason)}}
+        {error, Reason} -> {error, failure(Reason)}
     end.
 
 -spec stop() -> {ok, nil} | {error, error()}.
@@ -128,7 +128,7 @@ whole(Bits) -> <<Bits/bitstring, 0:(8 - bit_size(Bits) rem 8)>>.
 told(ok) -> {ok, nil};
 told({error, {metadata_too_large, Bytes, Max}}) -> {error, {too_large, Bytes, Max}};
 told({error, {event_too_large, Bytes, Max}}) -> {error, {too_large, Bytes, Max}};
-told({error, Reason}) -> {error, {not_told, failure(Reason)}}.
+told({error, Reason}) -> {error, failure(Reason)}.
 
 done(ok) -> {ok, nil};
 done({error, Reason}) -> {error, failure(Reason)}.
@@ -199,7 +199,7 @@ send_to(Node, Entries) ->
     case remora_membership:tell(Node, hearsay(Entries)) of
         ok -> {ok, nil};
         {error, unknown_node} -> {error, {unknown_node, Node}};
-        {error, Reason} -> {error, {not_told, failure(Reason)}}
+        {error, Reason} -> {error, failure(Reason)}
     end.
 
 -spec merge([tuple()]) -> {ok, nil} | {error, error()}.

@@ -23,7 +23,7 @@ send_name(Name, Term) ->
     case remora_registry_ffi:whereis(Name) of
         {ok, Pid} -> send(Pid, Term);
         {error, not_found} -> {error, {no_such_name, Name}};
-        {error, {lookup_unavailable, Why}} -> {error, {unavailable, Why}}
+        {error, {unavailable, _}} = Error -> Error
     end.
 
 %% The answer comes to an alias, which ends with it, with the time, or with the process that was asked.

@@ -13,7 +13,7 @@
 -type text() :: binary().
 -type forward() :: fun((term()) -> term()).
 -type unavailable() :: not_running | timeout.
--type lookup_error() :: not_found | {lookup_unavailable, unavailable()}.
+-type lookup_error() :: not_found | {unavailable, unavailable()}.
 
 -spec register_name(text(), pid(), term()) -> {ok, nil} | {error, term()}.
 register_name(Name, Pid, Conflict) ->
@@ -47,9 +47,7 @@ unregister_name(Name) ->
     {Spelt, Holder} = text_or_atom(Name, fun remora_registry:whereis/1),
     case remora_registry:unregister(Spelt) of
         ok -> close_door(Holder, {name, Name}), {ok, nil};
-        {error, {member_timeout, Node}} -> {error, {unregister_member_timeout, text(Node)}};
-        {error, busy} -> {error, unregister_busy};
-        {error, Reason} -> {error, {unregister_unavailable, Reason}}
+        {error, _} = Error -> registered(Error)
     end.
 
 close_door({ok, Pid}, Key) -> remora_relay:is_door(Pid, Key) andalso remora_relay:stop(Pid);
@@ -110,15 +108,15 @@ text_or_atom(Name, Find) ->
         {Result, _} -> {Name, Result}
     end.
 
-looked_up({error, Reason}) when Reason =/= not_found -> {error, {lookup_unavailable, Reason}};
+looked_up({error, Reason}) when Reason =/= not_found -> {error, {unavailable, Reason}};
 looked_up(Result) -> Result.
 
--spec names() -> {ok, [text()]} | {error, not_running}.
-names() -> name_texts(remora_registry:names()).
+-spec names() -> {ok, [text()]} | {error, lookup_error()}.
+names() -> looked_up(name_texts(remora_registry:names())).
 
--spec subscribe_names(pid(), forward()) -> {ok, pid()} | {error, not_running}.
+-spec subscribe_names(pid(), forward()) -> {ok, pid()} | {error, lookup_error()}.
 subscribe_names(Owner, Forward) ->
     Handle = fun({registered, Name, Pid}) -> [Forward({registered, Text, Pid}) || {ok, Text} <- [name_text(Name)]];
                 ({unregistered, Name}) -> [Forward({unregistered, Text}) || {ok, Text} <- [name_text(Name)]]
              end,
-    listener(remora_relay:listen(Owner, fun remora_registry:subscribe/0, Handle, fun() -> nil end)).
+    looked_up(listener(remora_relay:listen(Owner, fun remora_registry:subscribe/0, Handle, fun() -> nil end))).

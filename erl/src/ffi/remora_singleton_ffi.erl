@@ -56,7 +56,7 @@ whereis(Name) -> found(remora_singleton:whereis(Name)).
 whereis_or_wait(Name, Within) -> found(remora_singleton:whereis(Name, remora_time:limited(Within))).
 
 %% The child of this VM holds the name, and not the actor that it runs.
--spec holds(binary()) -> {ok, remora_election:token()} | {error, not_held | {hold_unknown, term()}}.
+-spec holds(binary()) -> {ok, remora_election:token()} | {error, term()}.
 holds(Name) ->
     case remora_state:read_service(election, fun() -> remora_services:holders(Name) end) of
         [Pid | _] -> remora_election_ffi:held(remora_election:holds(Name, Pid));

@@ -134,7 +134,7 @@ pub type NameEvent {
   NameAskedBack(name: String, pid: Pid)
 }
 
-/// Why there is no answer.
+/// Why a function of this module failed.
 pub type ElectionError {
   /// There are no voters yet. Set `with_cluster_size`, or wait until enough
   /// nodes are connected.
@@ -145,58 +145,33 @@ pub type ElectionError {
   Unavailable(why: Unavailable)
   /// The companion's word for why it did not do it.
   Refused(reason: String)
-}
-
-/// Why the service does not run.
-pub type StartError {
-  /// This option cannot have this value: what it is and what it should be.
+  /// The service cannot start with this value of an option.
   InvalidOption(option: String, text: String)
-  StartFailed(error: ElectionError)
-}
-
-/// Why leader or voters are the same as before.
-pub type ChangeError {
-  /// There is no leader that could do it; and only the leader can resign.
+  /// There is no leader to make the change, or `resign` was called on another node.
   NotLeader
-  /// It is not connected, or runs no election.
+  /// The node is not connected, or runs no election.
   UnknownNode(node: String)
   AlreadyVoter(node: String)
   NotVoter(node: String)
   /// There may be 31.
   TooManyVoters
-  /// Another change is under way. Repeat it.
+  /// Another change of the leader or the voters is in progress. Try again.
   Busy
-  NotChanged(error: ElectionError)
-}
-
-/// Why there is no token.
-pub type HoldError {
-  /// This node does not lead, or the process does not hold the name, or not
-  /// surely.
+  /// There is no token: this node does not lead, the process does not hold the
+  /// name, or the lease has expired.
   NotHeld
-  HoldUnknown(error: ElectionError)
-}
-
-/// Why a token is not good.
-pub type TokenError {
-  /// It is of a former leader.
+  /// The token belongs to a former leader.
   StaleToken
-  /// It is of no leader that there was.
+  /// No leader has had this token.
   UnknownToken
-  /// Nobody leads now who could say so.
+  /// There is no leader to check the token. Try again.
   NobodyToAsk
-  NotChecked(error: ElectionError)
-}
-
-/// Why a process does not campaign, or not resign.
-pub type CampaignError {
   /// There may be 10 000 campaigns of a node, and 1024 of a name.
   TooManyCampaigns
-  /// A name has 1 to 255 bytes.
+  /// The name of an election has 1 to 255 bytes.
   InvalidName(name: String)
-  /// It does not campaign for it.
+  /// The process does not campaign for the name.
   NotCampaigning
-  CampaignFailed(error: ElectionError)
 }
 
 /// What `unsubscribe` ends.
@@ -526,7 +501,7 @@ pub fn with_name_lease(options: Options, milliseconds: Int) -> Options {
 ///
 /// let assert Ok(Nil) = election.start_service()
 /// ```
-pub fn start_service() -> Result(Nil, StartError) {
+pub fn start_service() -> Result(Nil, ElectionError) {
   start_service_with(default_options())
 }
 
@@ -540,7 +515,7 @@ pub fn start_service() -> Result(Nil, StartError) {
 /// let assert Error(election.InvalidOption("heartbeat", _text)) =
 ///   election.start_service_with(options)
 /// ```
-pub fn start_service_with(options: Options) -> Result(Nil, StartError) {
+pub fn start_service_with(options: Options) -> Result(Nil, ElectionError) {
   do_start(options.settings)
 }
 
@@ -633,7 +608,7 @@ pub fn current_term() -> Result(Int, ElectionError)
 /// let assert True = same == token
 /// ```
 @external(erlang, "remora_election_ffi", "fencing_token")
-pub fn fencing_token() -> Result(Int, HoldError)
+pub fn fencing_token() -> Result(Int, ElectionError)
 
 /// Whether a token is the present leader's: the leader is asked. A store can
 /// refuse a token below one that it has seen, without asking; this is for all
@@ -644,11 +619,11 @@ pub fn fencing_token() -> Result(Int, HoldError)
 ///
 /// case election.check_token(1) {
 ///   Ok(Nil) -> "go on"
-///   Error(error) -> election.describe_token_error(error)
+///   Error(error) -> election.describe_election_error(error)
 /// }
 /// ```
 @external(erlang, "remora_election_ffi", "check_token")
-pub fn check_token(token: Int) -> Result(Nil, TokenError)
+pub fn check_token(token: Int) -> Result(Nil, ElectionError)
 
 /// What the companion says of it: it is asked.
 ///
@@ -672,7 +647,7 @@ pub fn status() -> Result(Status, ElectionError)
 /// let assert Error(_error) = election.transfer(to: "b_remora@10.0.0.2")
 /// ```
 @external(erlang, "remora_election_ffi", "transfer")
-pub fn transfer(to node: String) -> Result(Nil, ChangeError)
+pub fn transfer(to node: String) -> Result(Nil, ElectionError)
 
 /// Gives this node's leadership up, to the node that it thinks best.
 ///
@@ -681,11 +656,11 @@ pub fn transfer(to node: String) -> Result(Nil, ChangeError)
 ///
 /// case election.resign() {
 ///   Ok(Nil) -> "somebody else leads"
-///   Error(error) -> election.describe_change_error(error)
+///   Error(error) -> election.describe_election_error(error)
 /// }
 /// ```
 @external(erlang, "remora_election_ffi", "resign")
-pub fn resign() -> Result(Nil, ChangeError)
+pub fn resign() -> Result(Nil, ElectionError)
 
 /// Asks the leader to take a companion in as a voter, one at a time.
 ///
@@ -695,7 +670,7 @@ pub fn resign() -> Result(Nil, ChangeError)
 /// let assert Error(_error) = election.add_voter("unheard_of@10.0.0.2")
 /// ```
 @external(erlang, "remora_election_ffi", "add_voter")
-pub fn add_voter(node: String) -> Result(Nil, ChangeError)
+pub fn add_voter(node: String) -> Result(Nil, ElectionError)
 
 /// Asks the leader to take a voter out, one at a time.
 ///
@@ -705,7 +680,7 @@ pub fn add_voter(node: String) -> Result(Nil, ChangeError)
 /// let assert Error(_error) = election.remove_voter("unheard_of@10.0.0.2")
 /// ```
 @external(erlang, "remora_election_ffi", "remove_voter")
-pub fn remove_voter(node: String) -> Result(Nil, ChangeError)
+pub fn remove_voter(node: String) -> Result(Nil, ElectionError)
 
 // ---- named elections --------------------------------------------------------
 
@@ -729,7 +704,7 @@ pub fn remove_voter(node: String) -> Result(Nil, ChangeError)
 /// let assert Ok(Nil) = election.resign_name("billing")
 /// ```
 @external(erlang, "remora_election_ffi", "campaign")
-pub fn campaign(name: String) -> Result(Nil, CampaignError)
+pub fn campaign(name: String) -> Result(Nil, ElectionError)
 
 /// The calling process does not stand any more, and gives back what it holds.
 ///
@@ -740,7 +715,7 @@ pub fn campaign(name: String) -> Result(Nil, CampaignError)
 /// let assert Error(election.NotCampaigning) = election.resign_name("nothing")
 /// ```
 @external(erlang, "remora_election_ffi", "resign_name")
-pub fn resign_name(name: String) -> Result(Nil, CampaignError)
+pub fn resign_name(name: String) -> Result(Nil, ElectionError)
 
 /// The companion through which a name is held, and the token, as the leader last
 /// told. Read here, without a call.
@@ -763,7 +738,7 @@ pub fn leader(name: String) -> Result(ElectionResult, ElectionError)
 /// let assert Error(election.NotHeld) = election.holds("nobody's")
 /// ```
 @external(erlang, "remora_election_ffi", "holds")
-pub fn holds(name: String) -> Result(Int, HoldError)
+pub fn holds(name: String) -> Result(Int, ElectionError)
 
 // ---- what happens -----------------------------------------------------------
 
@@ -834,87 +809,18 @@ pub fn describe_election_error(error: ElectionError) -> String {
     NotStarted -> text.not_started("the election")
     Unavailable(why) -> unavailable.describe(why)
     Refused(reason) -> text.refused(reason)
-  }
-}
-
-/// The error as text, for a log or a user.
-///
-/// ```gleam
-/// import remora/election
-///
-/// let assert "the option lease of the election is invalid: too long" =
-///   election.describe_start_error(election.InvalidOption("lease", "too long"))
-/// ```
-pub fn describe_start_error(error: StartError) -> String {
-  case error {
     InvalidOption(option, words) ->
       "the option " <> option <> " of the election is invalid: " <> words
-    StartFailed(error) -> describe_election_error(error)
-  }
-}
-
-/// The error as text, for a log or a user.
-///
-/// ```gleam
-/// import remora/election
-///
-/// let assert "there is no leader to make the change; try again" =
-///   election.describe_change_error(election.NotLeader)
-/// ```
-pub fn describe_change_error(error: ChangeError) -> String {
-  case error {
     NotLeader -> "there is no leader to make the change; try again"
     UnknownNode(node) -> node <> " is not connected, or runs no election"
     AlreadyVoter(node) -> node <> " is already a voter"
     NotVoter(node) -> node <> " is not a voter"
     TooManyVoters -> "the limit of 31 voters is reached; remove one first"
     Busy -> "another change is in progress; try again"
-    NotChanged(error) -> describe_election_error(error)
-  }
-}
-
-/// The error as text, for a log or a user.
-///
-/// ```gleam
-/// import remora/election
-///
-/// let assert "the process does not hold the name, or its lease has expired" =
-///   election.describe_hold_error(election.NotHeld)
-/// ```
-pub fn describe_hold_error(error: HoldError) -> String {
-  case error {
     NotHeld -> "the process does not hold the name, or its lease has expired"
-    HoldUnknown(error) -> describe_election_error(error)
-  }
-}
-
-/// The error as text, for a log or a user.
-///
-/// ```gleam
-/// import remora/election
-///
-/// let assert "the token belongs to a former leader" =
-///   election.describe_token_error(election.StaleToken)
-/// ```
-pub fn describe_token_error(error: TokenError) -> String {
-  case error {
     StaleToken -> "the token belongs to a former leader"
     UnknownToken -> "the fencing token is unknown"
     NobodyToAsk -> "there is no leader to check the token; try again"
-    NotChecked(error) -> describe_election_error(error)
-  }
-}
-
-/// The error as text, for a log or a user.
-///
-/// ```gleam
-/// import remora/election
-///
-/// let assert "the process does not campaign for this name" =
-///   election.describe_campaign_error(election.NotCampaigning)
-/// ```
-pub fn describe_campaign_error(error: CampaignError) -> String {
-  case error {
     TooManyCampaigns ->
       "the limit of 10,000 campaigns per node or 1,024 per name is reached"
     InvalidName(name) ->
@@ -922,7 +828,6 @@ pub fn describe_campaign_error(error: CampaignError) -> String {
       <> name
       <> "\" is not a valid election name; it must have 1 to 255 bytes"
     NotCampaigning -> "the process does not campaign for this name"
-    CampaignFailed(error) -> describe_election_error(error)
   }
 }
 
@@ -963,7 +868,7 @@ fn with(options: Options, setting: Setting) -> Options {
 }
 
 @external(erlang, "remora_election_ffi", "start")
-fn do_start(settings: List(Setting)) -> Result(Nil, StartError)
+fn do_start(settings: List(Setting)) -> Result(Nil, ElectionError)
 
 @external(erlang, "remora_election_ffi", "subscribe")
 fn do_subscribe(

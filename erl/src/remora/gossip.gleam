@@ -23,13 +23,6 @@ pub type GossipEntry {
   GossipEntry(node: String, status: Status, incarnation: Int, timestamp: Int)
 }
 
-/// Why it was not told.
-pub type GossipError {
-  /// No member has this name, or it takes no part itself.
-  UnknownNode(node: String)
-  NotTold(error: MembershipError)
-}
-
 /// What this node knows of all nodes: the companion is asked.
 ///
 /// ```gleam
@@ -49,14 +42,14 @@ pub fn local_view() -> Result(List(GossipEntry), MembershipError)
 /// import remora/membership
 ///
 /// let assert Ok(Nil) = membership.start_service(500)
-/// let assert Error(gossip.UnknownNode("unheard_of@10.0.0.2")) =
+/// let assert Error(membership.UnknownNode("unheard_of@10.0.0.2")) =
 ///   gossip.send_to("unheard_of@10.0.0.2", [])
 /// ```
 @external(erlang, "remora_membership_ffi", "send_to")
 pub fn send_to(
   node: String,
   entries: List(GossipEntry),
-) -> Result(Nil, GossipError)
+) -> Result(Nil, MembershipError)
 
 /// Learns from what somebody told.
 ///
@@ -99,19 +92,3 @@ pub fn merge_single(entry: GossipEntry) -> Result(Nil, MembershipError) {
 /// ```
 @external(erlang, "remora_membership_ffi", "pick_random")
 pub fn pick_random_peers(nodes: List(String), count: Int) -> List(String)
-
-/// The error as text, for a log or a user.
-///
-/// ```gleam
-/// import remora/gossip
-///
-/// let assert "b@h is unknown, or does not run membership" =
-///   gossip.describe_gossip_error(gossip.UnknownNode("b@h"))
-/// ```
-pub fn describe_gossip_error(error: GossipError) -> String {
-  case error {
-    UnknownNode(node) ->
-      node <> " is unknown, or does not run membership"
-    NotTold(error) -> membership.describe_membership_error(error)
-  }
-}

@@ -151,7 +151,7 @@ pub type MembershipEvent {
   ServiceStopped
 }
 
-/// Why there is no answer.
+/// Why a function of this module or of `remora/gossip` failed.
 pub type MembershipError {
   /// The service is not started.
   NotStarted
@@ -159,22 +159,14 @@ pub type MembershipError {
   Unavailable(why: Unavailable)
   /// The companion's word for why it did not do it.
   Refused(reason: String)
-}
-
-/// Why the service does not run.
-pub type StartError {
-  /// This option cannot have this value: what it is and what it should be.
+  /// The service cannot start with this value of an option.
   InvalidOption(option: String, text: String)
-  /// The port for datagrams cannot be had: the system's words.
+  /// The UDP port cannot be opened. The text is the system's.
   NoSocket(text: String)
-  StartFailed(error: MembershipError)
-}
-
-/// Why it was not told to the others.
-pub type TellError {
-  /// It has so many bytes, and may have so many. Nothing was sent.
+  /// The metadata or the event exceeds its limit, and was not sent.
   TooLarge(bytes: Int, limit: Int)
-  NotTold(error: MembershipError)
+  /// In `gossip.send_to`: no member has this name, or it does not run membership.
+  UnknownNode(node: String)
 }
 
 /// What `unsubscribe` ends.
@@ -417,7 +409,7 @@ pub fn with_metadata(
 ///
 /// let assert Ok(Nil) = membership.start_service(500)
 /// ```
-pub fn start_service(interval_ms: Int) -> Result(Nil, StartError) {
+pub fn start_service(interval_ms: Int) -> Result(Nil, MembershipError) {
   default_options() |> with_interval(interval_ms) |> start_service_with
 }
 
@@ -430,7 +422,7 @@ pub fn start_service(interval_ms: Int) -> Result(Nil, StartError) {
 /// let assert Error(membership.InvalidOption("interval", _text)) =
 ///   membership.start_service_with(options)
 /// ```
-pub fn start_service_with(options: Options) -> Result(Nil, StartError) {
+pub fn start_service_with(options: Options) -> Result(Nil, MembershipError) {
   do_start(options.settings)
 }
 
@@ -558,7 +550,9 @@ pub fn metrics() -> Result(Metrics, MembershipError)
 ///   membership.set_metadata([#("zone", string.repeat("a", times: 600))])
 /// ```
 @external(erlang, "remora_membership_ffi", "set_metadata")
-pub fn set_metadata(metadata: List(#(String, String))) -> Result(Nil, TellError)
+pub fn set_metadata(
+  metadata: List(#(String, String)),
+) -> Result(Nil, MembershipError)
 
 /// Tells the subscribers at all members, this one included, as `EventHeard`. It
 /// reaches the members of this moment, and is not repeated. Name and payload may have
@@ -571,7 +565,7 @@ pub fn set_metadata(metadata: List(#(String, String))) -> Result(Nil, TellError)
 /// let assert Ok(Nil) = membership.event("deployed", <<"v12":utf8>>)
 /// ```
 @external(erlang, "remora_membership_ffi", "event")
-pub fn event(name: String, payload: BitArray) -> Result(Nil, TellError)
+pub fn event(name: String, payload: BitArray) -> Result(Nil, MembershipError)
 
 /// Does each node that is there say so of itself, by a key of its metadata? For
 /// releases that run beside older ones: who has a feature says so, and uses it
@@ -665,42 +659,15 @@ pub fn describe_membership_error(error: MembershipError) -> String {
     NotStarted -> text.not_started("membership")
     Unavailable(why) -> unavailable.describe(why)
     Refused(reason) -> text.refused(reason)
-  }
-}
-
-/// The error as text, for a log or a user.
-///
-/// ```gleam
-/// import remora/membership
-///
-/// let assert "the UDP port could not be opened: address in use" =
-///   membership.describe_start_error(membership.NoSocket("address in use"))
-/// ```
-pub fn describe_start_error(error: StartError) -> String {
-  case error {
     InvalidOption(option, words) ->
       "the option " <> option <> " of membership is invalid: " <> words
+    UnknownNode(node) -> node <> " is unknown, or does not run membership"
     NoSocket(words) -> "the UDP port could not be opened: " <> words
-    StartFailed(error) -> describe_membership_error(error)
-  }
-}
-
-/// The error as text, for a log or a user.
-///
-/// ```gleam
-/// import remora/membership
-///
-/// let assert "600 bytes exceed the limit of 512" <> _ =
-///   membership.describe_tell_error(membership.TooLarge(600, 512))
-/// ```
-pub fn describe_tell_error(error: TellError) -> String {
-  case error {
     TooLarge(bytes, limit) ->
       int.to_string(bytes)
       <> " bytes exceed the limit of "
       <> int.to_string(limit)
       <> " for data that is sent to all members"
-    NotTold(error) -> describe_membership_error(error)
   }
 }
 
@@ -712,7 +679,7 @@ fn with(options: Options, setting: Setting) -> Options {
 }
 
 @external(erlang, "remora_membership_ffi", "start")
-fn do_start(settings: List(Setting)) -> Result(Nil, StartError)
+fn do_start(settings: List(Setting)) -> Result(Nil, MembershipError)
 
 @external(erlang, "remora_membership_ffi", "subscribe")
 fn do_subscribe(

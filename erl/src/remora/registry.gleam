@@ -75,13 +75,16 @@ pub type Conflict {
   NodePriority(nodes: List(String))
 }
 
-/// Why a name was not registered.
+/// Why a function of this module failed.
 pub type RegisterError {
+  /// No process has the name now.
+  NotFound
   /// This process has it.
   Taken(by: Pid)
   /// The process has a name already: this one or another. It can have one.
   AlreadyNamed
-  /// This node did not answer while all were asked, and nobody got the name.
+  /// This node did not answer while all were asked. Try again; a registration gave
+  /// the name to no process.
   MemberTimeout(node: String)
   /// Too many requests wait for the cluster's lock already. Try again.
   Busy
@@ -94,28 +97,10 @@ pub type RegisterError {
   AtomBudgetSpent(limit: Int)
   /// The companion refused it for a reason that is remora's fault.
   Refused(reason: String)
-  /// No companion runs, or it did not answer in time. The request is withdrawn,
-  /// unless the nodes were already being given the name.
+  /// No companion runs, or it did not answer in time. A registration is withdrawn,
+  /// unless the nodes were already being given the name. A name that was to be
+  /// unregistered may be gone, or soon be.
   Unavailable(why: Unavailable)
-}
-
-/// Why a name was not taken away.
-pub type UnregisterError {
-  /// This node did not answer while all were asked. Try again.
-  UnregisterMemberTimeout(node: String)
-  /// Too many requests wait for the cluster's lock already. Try again.
-  UnregisterBusy
-  /// No companion runs, or it did not answer in time: then the name may be gone,
-  /// or soon be.
-  UnregisterUnavailable(why: Unavailable)
-}
-
-/// Why there is no process of that name.
-pub type LookupError {
-  /// Nobody has the name now.
-  NotFound
-  /// No companion runs, or it did not answer in time.
-  LookupUnavailable(why: Unavailable)
 }
 
 /// A change of the cluster's names.
@@ -388,7 +373,7 @@ pub fn register_subject_with(
 /// let assert Error(registry.NotFound) = registry.whereis("gone soon")
 /// ```
 @external(erlang, "remora_registry_ffi", "unregister_name")
-pub fn unregister(name: String) -> Result(Nil, UnregisterError)
+pub fn unregister(name: String) -> Result(Nil, RegisterError)
 
 /// The process that has a name, read in this VM. For a subject or an
 /// actor this is its relay; `whereis_actor` returns the actor.
@@ -399,7 +384,7 @@ pub fn unregister(name: String) -> Result(Nil, UnregisterError)
 /// let assert Error(registry.NotFound) = registry.whereis("nobody")
 /// ```
 @external(erlang, "remora_registry_ffi", "whereis")
-pub fn whereis(name: String) -> Result(Pid, LookupError)
+pub fn whereis(name: String) -> Result(Pid, RegisterError)
 
 /// As `whereis`, and returns the actor's own pid instead of its relay. For an
 /// actor of another node, this asks that node; see `messaging.actor_pid`.
@@ -413,12 +398,12 @@ pub fn whereis(name: String) -> Result(Pid, LookupError)
 /// let assert Ok(started) = registry.start_actor(name, actor.new(Nil))
 /// let assert True = registry.whereis_actor("doorman") == Ok(started.pid)
 /// ```
-pub fn whereis_actor(name: String) -> Result(Pid, LookupError) {
+pub fn whereis_actor(name: String) -> Result(Pid, RegisterError) {
   use pid <- result.try(whereis(name))
   case door.actors([#(pid, Nil)]) {
     Ok([#(actor, _), ..]) -> Ok(actor)
     Ok([]) -> Error(NotFound)
-    Error(why) -> Error(LookupUnavailable(why))
+    Error(why) -> Error(Unavailable(why))
   }
 }
 
@@ -431,7 +416,7 @@ pub fn whereis_actor(name: String) -> Result(Pid, LookupError) {
 /// let assert Error(registry.NotFound) = registry.whereis_fresh("nobody")
 /// ```
 @external(erlang, "remora_registry_ffi", "whereis_fresh")
-pub fn whereis_fresh(name: String) -> Result(Pid, LookupError)
+pub fn whereis_fresh(name: String) -> Result(Pid, RegisterError)
 
 /// The process that has a name, to send messages to. Read here, without a
 /// message.
@@ -445,7 +430,7 @@ pub fn whereis_fresh(name: String) -> Result(Pid, LookupError)
 /// ```
 pub fn lookup(
   name: GlobalName(message),
-) -> Result(Remote(message), LookupError) {
+) -> Result(Remote(message), RegisterError) {
   use pid <- result.map(whereis(name.name))
   messaging.remote(pid, name.codec)
 }
@@ -471,7 +456,7 @@ pub fn lookup(
 pub fn await(
   name: GlobalName(message),
   within milliseconds: Int,
-) -> Result(Remote(message), LookupError) {
+) -> Result(Remote(message), RegisterError) {
   use pid <- result.map(await_name(name.name, milliseconds))
   messaging.remote(pid, name.codec)
 }
@@ -495,7 +480,7 @@ pub fn await(
 pub fn lookup_async(
   name: GlobalName(message),
   within milliseconds: Int,
-  to listener: Subject(Result(Remote(message), LookupError)),
+  to listener: Subject(Result(Remote(message), RegisterError)),
 ) -> Nil {
   let tell = subscription.forward(listener)
   await_name_async(
@@ -534,7 +519,7 @@ pub fn is_registered(name: String) -> Bool {
 /// let assert True = list.contains(names, "listed")
 /// ```
 @external(erlang, "remora_registry_ffi", "names")
-pub fn names() -> Result(List(String), Unavailable)
+pub fn names() -> Result(List(String), RegisterError)
 
 /// Tells a subject of each change from here on, until its owner ends or it is
 /// unsubscribed. Companions may come and go meanwhile: when one is back, what
@@ -552,7 +537,7 @@ pub fn names() -> Result(List(String), Unavailable)
 /// ```
 pub fn subscribe(
   listener: Subject(NameEvent),
-) -> Result(Subscription, Unavailable) {
+) -> Result(Subscription, RegisterError) {
   subscription.owner(listener)
   |> subscribe_names(subscription.forward(listener))
   |> result.map(Subscription)
@@ -581,11 +566,13 @@ pub fn unsubscribe(subscription: Subscription) -> Nil {
 /// ```
 pub fn describe_register_error(error: RegisterError) -> String {
   case error {
+    NotFound -> "no process is registered under this name"
     Taken(by) -> "the name is already registered to " <> string.inspect(by)
     AlreadyNamed ->
       "the process already has a global name, and can have only one"
-    MemberTimeout(node) -> did_not_answer(node)
-    Busy -> locked
+    MemberTimeout(node) ->
+      "the node " <> node <> " did not answer during the update; try again"
+    Busy -> "too many requests are waiting for the cluster's lock; try again"
     NoOwner -> text.no_owner
     NoSuchAtom(name) -> text.no_such_atom(name)
     AtomBudgetSpent(limit) -> text.atom_budget_spent(limit)
@@ -594,23 +581,7 @@ pub fn describe_register_error(error: RegisterError) -> String {
   }
 }
 
-/// The error as text, for a log or a user.
-///
-/// ```gleam
-/// import remora/registry
-///
-/// let assert "the node b@h did not answer during the update; try again" =
-///   registry.describe_unregister_error(registry.UnregisterMemberTimeout("b@h"))
-/// ```
-pub fn describe_unregister_error(error: UnregisterError) -> String {
-  case error {
-    UnregisterMemberTimeout(node) -> did_not_answer(node)
-    UnregisterBusy -> locked
-    UnregisterUnavailable(why) -> unavailable.describe(why)
-  }
-}
-
-/// The error as text, for a log or a user.
+/// The same as `describe_register_error`, for the result of a lookup.
 ///
 /// ```gleam
 /// import remora/registry
@@ -618,18 +589,8 @@ pub fn describe_unregister_error(error: UnregisterError) -> String {
 /// let assert "no process is registered under this name" =
 ///   registry.describe_lookup_error(registry.NotFound)
 /// ```
-pub fn describe_lookup_error(error: LookupError) -> String {
-  case error {
-    NotFound -> "no process is registered under this name"
-    LookupUnavailable(why) -> unavailable.describe(why)
-  }
-}
-
-const locked: String =
-  "too many requests are waiting for the cluster's lock; try again"
-
-fn did_not_answer(node: String) -> String {
-  "the node " <> node <> " did not answer during the update; try again"
+pub fn describe_lookup_error(error: RegisterError) -> String {
+  describe_register_error(error)
 }
 
 @external(erlang, "remora_registry_ffi", "register_door")
@@ -641,18 +602,18 @@ fn register_door(
 ) -> Result(Nil, RegisterError)
 
 @external(erlang, "remora_registry_ffi", "await_name")
-fn await_name(name: String, milliseconds: Int) -> Result(Pid, LookupError)
+fn await_name(name: String, milliseconds: Int) -> Result(Pid, RegisterError)
 
 @external(erlang, "remora_registry_ffi", "await_name_async")
 fn await_name_async(
   owner: Pid,
   name: String,
   milliseconds: Int,
-  tell: fn(Result(Pid, LookupError)) -> Nil,
+  tell: fn(Result(Pid, RegisterError)) -> Nil,
 ) -> Nil
 
 @external(erlang, "remora_registry_ffi", "subscribe_names")
 fn subscribe_names(
   owner: Pid,
   forward: fn(NameEvent) -> Nil,
-) -> Result(Pid, Unavailable)
+) -> Result(Pid, RegisterError)

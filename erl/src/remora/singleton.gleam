@@ -393,4 +393,4 @@ pub fn whereis_or_wait(
 /// let assert Error(election.NotHeld) = singleton.holds("doc holds")
 /// ```
 @external(erlang, "remora_singleton_ffi", "holds")
-pub fn holds(name: String) -> Result(Int, election.HoldError)
+pub fn holds(name: String) -> Result(Int, election.ElectionError)
