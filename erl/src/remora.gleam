@@ -852,7 +852,8 @@ pub fn with_membership(
 /// The number of nodes that you run. Entities, singletons and fenced names need
 /// only this and a discovery source. It adds `election.with_cluster_size` to the
 /// options of an earlier `with_election`, or replaces them if they name voters or
-/// a Kubernetes Lease. A later `with_election` replaces both.
+/// a Kubernetes Lease. A later `with_election` keeps it, unless its options have
+/// their own size, voters or lease.
 ///
 /// ```gleam
 /// import remora
@@ -889,7 +890,9 @@ pub fn for_test(builder: Builder, has_peers has_peers: Bool) -> Builder {
   |> allow_standalone
 }
 
-/// Takes part in elections from the first moment; see `remora/election`.
+/// Takes part in elections from the first moment; see `remora/election`. It
+/// replaces earlier election options, but keeps an earlier `with_cluster_size`
+/// unless the options have their own size, voters or lease.
 ///
 /// ```gleam
 /// import remora
@@ -904,7 +907,11 @@ pub fn for_test(builder: Builder, has_peers has_peers: Bool) -> Builder {
 /// |> remora.supervised
 /// ```
 pub fn with_election(builder: Builder, options: election.Options) -> Builder {
-  put(builder, start_option.Election(options))
+  let merged = case election_options(builder) {
+    Ok(earlier) -> election.keep_cluster_size(options, of: earlier)
+    Error(Nil) -> options
+  }
+  put(builder, start_option.Election(merged))
 }
 
 /// How long functions without a `within` wait for the companion, in

@@ -190,6 +190,30 @@ pub fn with_cluster_size_overrides_earlier_voters_test() {
   let assert Ok(_) = options |> remora.allow_standalone |> remora.start_link
 }
 
+pub fn with_election_keeps_an_earlier_cluster_size_test() {
+  let none = election.default_options()
+  let timing = election.with_name_lease(none, 3000)
+  let sized = remora.new() |> remora.with_cluster_size(1)
+  let _ = remora.shutdown(within: 10_000)
+  let assert Error(remora.InvalidElection("name_lease", _)) =
+    remora.with_election(sized, election.with_name_lease(none, -1))
+    |> remora.start_link
+  let assert Ok(_) = remora.with_election(sized, timing) |> remora.start_link
+  let assert Ok(election.Leader(..)) = election.elect()
+}
+
+pub fn with_election_replaces_an_earlier_cluster_size_with_its_arbiter_test() {
+  let none = election.default_options()
+  let sized = remora.new() |> remora.with_cluster_size(3)
+  let voters =
+    election.with_voters(none, ["app_remora@127.0.0.1"])
+    |> election.with_state_dir("state")
+  use later <- list.each([election.with_cluster_size(none, 1), voters])
+  let _ = remora.shutdown(within: 10_000)
+  let assert Ok(_) = remora.with_election(sized, later) |> remora.start_link
+  let assert Ok(election.Leader(..)) = election.elect()
+}
+
 fn await(condition: fn() -> Bool) -> Nil {
   let assert Ok(Nil) = tests.eventually(patience, condition)
   Nil

@@ -846,8 +846,24 @@ pub fn alone(options: Options) -> Options {
   Options([ClusterSize(1), ..list.filter(options.settings, is_timing)])
 }
 
-/// Options that name voters or a Kubernetes Lease are replaced as a whole,
-/// because programs rely on `remora.with_cluster_size` to override them.
+/// The options, with the earlier cluster size unless they have an arbiter of their own.
+@internal
+pub fn keep_cluster_size(options: Options, of earlier: Options) -> Options {
+  let is_arbiter = fn(setting) {
+    case setting {
+      ClusterSize(_) | Voters(_) | BootstrapExpect(_) -> True
+      KubernetesLease(_) | PostgresLease(_) | PostgresLeaseUrl(_) -> True
+      _ -> False
+    }
+  }
+  let has_arbiter = list.any(options.settings, is_arbiter)
+  case has_arbiter, list.find(earlier.settings, is_arbiter) {
+    False, Ok(ClusterSize(nodes)) -> with_cluster_size(options, nodes)
+    _, _ -> options
+  }
+}
+
+/// Options that name voters or a Kubernetes Lease are replaced as a whole.
 @internal
 pub fn override_with_cluster_size(options: Options, nodes: Int) -> Options {
   let names_arbiter = fn(setting) {
