@@ -41,5 +41,6 @@ done
 durable=$out/remora_durable
 mkdir "$durable"
 cp -R "$erl/durable/src" "$erl/durable/priv" "$erl/durable/README.md" "$root/LICENSE" "$durable"
-sed "s/^remora = .*/remora = \">= $version and < $((${version%%.*} + 1)).0.0\"/" "$erl/durable/gleam.toml" >"$durable/gleam.toml"
+# It calls private functions of remora, which the next release may change.
+sed "s/^remora = .*/remora = \"== $version\"/" "$erl/durable/gleam.toml" >"$durable/gleam.toml"
 "$root/cnode/package/hex.escript" "$erl/remora.app.src" "$durable" "$durable-$version.tar"

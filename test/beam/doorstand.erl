@@ -70,7 +70,7 @@ handle_call({stand, asked}, _From, #{asked := Asked} = State) -> {reply, lists:r
 handle_call({stand, beats}, _From, #{beats := Beats} = State) -> {reply, Beats, State};
 handle_call(hello, _From, #{answers := #{hello := Answer}} = State) -> {reply, Answer, State};
 handle_call(hello, _From, #{creation := Creation} = State) ->
-    {reply, {ok, #{protocol => 2, entries => true, version => <<"0.1.0">>, node => node(), creation => Creation,
+    {reply, {ok, #{protocol => 2, version => remora_binary:wanted(), node => node(), creation => Creation,
                    scopes => [pg], os_pid => list_to_integer(os:getpid())}}, State};
 handle_call(mirror, {Pid, _} = From, #{version := Version, snapshot := Snapshot} = State) ->
     Ref = make_ref(),

@@ -10,7 +10,7 @@
 cases() ->
     [dead_vm_loses_its_names, newcomer_joins, plain_newcomer_joins, hung_vm_holds_the_lock,
      newcomer_joins_under_tls, plain_node_holds_the_lock, never_keeps_the_connection, living_member_is_not_expelled,
-     plain_node_has_a_full_connection, release_0_6_keeps_its_never, default_follows_an_expulsion,
+     plain_node_has_a_full_connection, default_follows_an_expulsion,
      default_expels_nobody,
      newcomer_is_ready_after_its_join, joined_vm_stays_ready_when_its_companion_restarts,
      host_is_off,
@@ -104,32 +104,6 @@ never_keeps_the_connection(Config) ->
     wait_until(fun() -> not is_connected(Vm, Hung) end, ?WAIT),
     await_death(Keeper, Hung),
     assert_refuses_expulsion(Keeper, Hung).
-
-release_0_6_keeps_its_never(Config) ->
-    [Vm, Keeper, Follower, Hung] =
-        cluster(Config, [expelling(dead), expelling(never), default(), default()]),
-    [remove_expulsion(Each) || Each <- [Keeper, Follower]],
-    Tracer = trace(Vm, remora_expulsion, [procs, set_on_spawn]),
-    remora_ct:freeze(Hung),
-    wait_until(fun() -> have_spawned_processes_exited(Vm, Tracer) end, ?WAIT),
-    wait_until(fun() -> not is_connected(Follower, Hung) end, ?WAIT),
-    ?assert(is_connected(Keeper, Hung)).
-
-%% Release 0.6 does not have this module.
-remove_expulsion(Vm) ->
-    run(Vm, fun() ->
-        {dictionary, Dictionary} = process_info(whereis(remora_expulsion), dictionary),
-        [Supervisor | _] = proplists:get_value('$ancestors', Dictionary),
-        ok = supervisor:terminate_child(Supervisor, remora_expulsion),
-        true = code:delete(remora_expulsion),
-        non_existing = code:which(remora_expulsion)
-    end).
-
-have_spawned_processes_exited(Vm, Tracer) ->
-    Trace = rcall(Vm, shimnode, heard, [Tracer]),
-    Spawned = [Pid || {trace, _, spawn, Pid, _} <- Trace, node(Pid) =:= name(Vm)],
-    Exited = [Pid || {trace, Pid, exit, _} <- Trace],
-    Spawned =/= [] andalso Spawned -- Exited =:= [].
 
 default_follows_an_expulsion(Config) ->
     [Vm, Follower, Hung] = cluster(Config, [expelling(dead), default(), default()]),

@@ -14,11 +14,12 @@ cases() ->
      late_writes_spare_successors, repeated_writes_spare_successors, half_done_writes_are_completed,
      names_stay_while_global_is_locked, abandoned_registrations_never_happen, abandoned_claim_is_withdrawn,
      shutdown_waits_for_global_names,
-     crashes_undo_nothing, unregistered_elsewhere_stays_so, supervisor_restart_keeps_all, shutdown_ends_all, older_companion].
+     crashes_undo_nothing, unregistered_elsewhere_stays_so, supervisor_restart_keeps_all, shutdown_ends_all, older_companion,
+     older_durable_package].
 
 peers() -> [maps:merge(#{otp_args => ["-kernel", "start_pg", "true"]}, Options) || Options <- shim_ct:peers(?MODULE, 2)].
 
-init_per_testcase(older_companion, Config) -> Config;
+init_per_testcase(Case, Config) when Case =:= older_companion; Case =:= older_durable_package -> Config;
 init_per_testcase(Case, Config) ->
     [Vm, Other] = vms(Config),
     connect(Vm, Other),
@@ -566,7 +567,25 @@ older_companion(Config) ->
     [Vm, #{node := Node} = Other] = vms(Config),
     ok = rcall(Other, doorstand, start, []),
     try
-        ok = rcall(Other, doorstand, answer, [hello, {ok, #{protocol => 2, creation => 1, owner => true}}]),
-        ?assertEqual({error, {companion, {too_old, Node}}}, shim_ct:start(Vm, #{binary => {managed_elsewhere, Node}}))
+        [begin
+             Hello = #{protocol => 2, entries => true, version => Version, creation => 1, owner => true},
+             ok = rcall(Other, doorstand, answer, [hello, {ok, Hello}]),
+             ?assertEqual({error, {companion, {too_old, Node}}}, shim_ct:start(Vm, #{binary => {managed_elsewhere, Node}}))
+         end || Version <- [<<"0.1.0">>, <<"0.7.0">>, <<"0.7.12-dev">>, <<"unknown">>]],
+        ?assertNotEqual(nomatch, string:find(remora_error:format({companion, {too_old, Node}}), "to 0.8.0 first")),
+        [?assert(remora_release:is_supported(Version)) || Version <- ["0.8.0", "0.9.0-dev", "0.10.0", "1.0.0"]]
     after rcall(Other, doorstand, stop, [])
     end.
+
+older_durable_package(Config) ->
+    [Vm | _] = vms(Config),
+    StartWith = fun(Version) ->
+        ok = rcall(Vm, application, load, [{application, remora_durable, [{vsn, Version}]}]),
+        try shim_ct:start(Vm, #{})
+        after ok = rcall(Vm, application, unload, [remora_durable])
+        end
+    end,
+    {error, Error} = StartWith("0.7.0"),
+    ?assertEqual({durable_too_old, "0.7.0"}, Error),
+    ?assertNotEqual(nomatch, string:find(remora_error:format(Error), "Upgrade both packages to 0.8.0")),
+    ?assertMatch({ok, _}, StartWith("0.8.0")).

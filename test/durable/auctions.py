@@ -12,7 +12,7 @@ import operations
 import recommended
 import replica
 import transfers
-from hosts import HOSTS, RELEASES, Cluster, apply_schema, others, wait_until
+from hosts import HOSTS, RELEASES, Cluster, others, wait_until
 
 
 def kill_vm(cluster, host):
@@ -83,28 +83,6 @@ def operate(cluster, rounds, seed=1):
     return {**cases, **audit.expect_none(*cluster.finish())}
 
 
-def upgrade(cluster):
-    """The cluster has started with release 0.4.0 on schema 1."""
-    apply_schema(2)
-    cluster.await_progress()
-    for tree in None, os.environ['OLD_RELEASE'], None:
-        replace_remora(cluster, tree)
-    forms = database.query('SELECT count(DISTINCT labels IS NULL) FROM remora_durable_entities WHERE state IS NOT NULL')
-    return {**audit.expect_none(*cluster.finish()), 'both releases have written rows': forms == '2'}
-
-
-def rollback(cluster: Cluster) -> dict[str, bool]:
-    """The cluster has started with release 0.5.0 on schema 3."""
-    replace_remora(cluster, None)
-    replace_remora(cluster, os.environ['OLD_RELEASE'])
-    waiting = transfers.pending()
-    commits = 'SELECT sum(revision) FROM remora_durable_entities WHERE sends IS NOT NULL'
-    before = database.query(commits)
-    wait_until('0.5.0 writes rows that have sends', lambda: database.query(commits) != before)
-    replace_remora(cluster, None)
-    return {**audit.expect_none(*cluster.finish()), f'sends waited under 0.5.0 ({waiting})': waiting > 0}
-
-
 def last_release(cluster: Cluster) -> dict[str, bool]:
     for tree in None, os.environ['OLD_RELEASE'], None:
         replace_remora(cluster, tree)
@@ -146,10 +124,9 @@ def planted(cluster):
             for lane, kind in enumerate(['bid-lost', 'bid-doubled', 'never-closed', 'closed-twice'], 1)}
 
 
-PLAYS = {'chaos': chaos, 'deploys': deploys, 'planted': planted, 'operations': operate, 'upgrade': upgrade,
-         'pooled': chaos, 'recommended': recommended.play, 'rollback': rollback, 'moves': moves,
-         'last_release': last_release}
-WITH_TRANSFERS = ['chaos', 'pooled', 'operations', 'rollback', 'last_release', 'moves']
+PLAYS = {'chaos': chaos, 'deploys': deploys, 'planted': planted, 'operations': operate,
+         'pooled': chaos, 'recommended': recommended.play, 'moves': moves, 'last_release': last_release}
+WITH_TRANSFERS = ['chaos', 'pooled', 'operations', 'last_release', 'moves']
 
 
 def run(mode, *arguments):

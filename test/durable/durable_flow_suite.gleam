@@ -49,7 +49,7 @@ type Scene {
     weight: Int,
     answer_weight: Int,
     copies: Int,
-    // Release 0.7 gives a receiver no margin.
+    // Without margins, a backlog locks up. A database may hold such a one.
     tells_margin: Bool,
     unreachable: List(Address),
     // A request takes one of these times.
@@ -69,7 +69,7 @@ pub fn handlers_with_one_send_never_lock_up(_store: durable.Store) {
   assert world.fullest < 2 * limit
 }
 
-pub fn a_locked_backlog_of_release_0_7_drains(_store: durable.Store) {
+pub fn a_stored_backlog_that_is_locked_drains(_store: durable.Store) {
   let locked =
     list.map(numbers(1, seeds), fn(number) {
       fill(seeded(number, tells_margin: False)) |> drain

@@ -19,7 +19,6 @@ import remora/cluster
 import remora/durable
 import remora/durable/internal/driver
 import remora/durable/internal/postgres.{type Query}
-import remora/durable/internal/store
 import remora/durable/internal/system
 import remora/testing
 import tests
@@ -65,8 +64,8 @@ pub fn a_timer_that_a_restore_brings_back_fires(query: Query) {
 pub fn commits_are_synchronous_whatever_the_default(query: Query) {
   let careless = fn(sql: String, parameters) {
     let setting =
-      "(SELECT 2 FROM set_config('synchronous_commit', 'off', true))"
-    query(string.replace(sql, "begin(2", "begin(" <> setting), parameters)
+      "(SELECT 3 FROM set_config('synchronous_commit', 'off', true))"
+    query(string.replace(sql, "begin(3", "begin(" <> setting), parameters)
   }
   use <- running(durable.postgres(careless))
   use <- with_trigger(
@@ -102,8 +101,6 @@ pub fn statements_that_name_it_end_under_set_role_too(query: Query) {
 
 fn name_a_locked_table(query: Query, as_application: Query) -> Nil {
   let other = postgres.store(driver.Supplied(as_application), "other")
-  let version = store.Version(claim: 1, revision: 0, has_sends: False)
-  let check = store.IsCurrent(store.Claim("a", 1), version)
   let waiting = fn(text) {
     sessions(query, "wait_event = 'relation' AND query LIKE '%" <> text <> "%'")
   }
@@ -116,7 +113,6 @@ fn name_a_locked_table(query: Query, as_application: Query) -> Nil {
   [
     fn() { other.reschedule([]) |> result.replace(Nil) },
     fn() { other.senders([0]) |> result.replace(Nil) },
-    fn() { other.verify([check]) |> result.replace(Nil) },
   ]
   |> list.map(in_background)
   |> list.each(fn(answer) {
@@ -285,9 +281,7 @@ pub fn a_query_function_gets_only_selects(query: Query) {
   assert process.receive(inbox, patience) == Ok("x")
 }
 
-pub fn on_schema_2_a_serialization_failure_is_repeated(query: Query) {
-  execute(query, "ALTER PROCEDURE remora_durable_read_committed RENAME TO gone")
-  execute(query, "DELETE FROM remora_durable_schema WHERE version = 3")
+pub fn a_serialization_failure_is_repeated(query: Query) {
   execute(query, "CREATE SEQUENCE attempts")
   with_isolation(query, "serializable", fn() {
     use <- running(durable.postgres_url(url()))
@@ -298,8 +292,6 @@ pub fn on_schema_2_a_serialization_failure_is_repeated(query: Query) {
     assert call("a", [Append("x")]) == Ok("x")
     assert support.failures("a") == 0
   })
-  execute(query, "INSERT INTO remora_durable_schema VALUES (3)")
-  execute(query, "ALTER PROCEDURE gone RENAME TO remora_durable_read_committed")
 }
 
 pub fn migrated_rows_of_schema_1_open_whole(query: Query) {
@@ -347,7 +339,7 @@ pub fn migrated_rows_of_schema_1_open_whole(query: Query) {
   == Ok(#("Zoë", auction_next.Auction(auction.Running, "noted", [#("zoë", 7)])))
 }
 
-// These are the statements of release 0.4, whose requests a cluster sends.
+// A request in the form of schema 1 is that of a node in a cluster.
 fn claim_as_schema_1(query: Query, token: Int) -> List(String) {
   let assert Ok([line]) =
     query(
@@ -463,58 +455,12 @@ pub fn calls_name_a_schema_that_the_start_could_not_check(query: Query) {
   assert string.contains(why, "run `remora migrate --durable`")
 }
 
-pub fn a_node_of_schema_1_finds_ids_and_removes_labels(query: Query) {
-  execute(
-    query,
-    "WITH reply AS (INSERT INTO remora_durable_replies
-                    VALUES ('notes', 'a', '1', 'x', 253402300799999, 'labels'))
-     INSERT INTO remora_durable_entities (kind, key, token, state, labels)
-     VALUES ('notes', 'a', 1, 'x', 'labels')",
-  )
-  let assert ["claimed", claim, "0", "78", "-"] = claim_as_schema_1(query, 1)
-  let commit = fn(id) {
-    let request =
-      "[{\"key\":\"a\",\"token\":1,\"claim\":" <> claim <> ",\"revision\":0,
-        \"state\":\"y\",\"timers\":null,\"wake_at\":null,\"is_empty\":false,
-        \"ids\":[\"" <> id <> "\"],\"replies\":[\"y\"],\"retentions\":[1000]}]"
-    query("SELECT remora_durable_commit('notes', $1::text::jsonb)", [request])
-  }
-  assert commit("1") == Ok(["known 31:78"])
-  assert commit("2") == Ok(["committed"])
-  assert query("SELECT (labels IS NULL)::text FROM remora_durable_entities", [])
-    == Ok(["true"])
-}
-
-pub fn an_older_node_that_deletes_a_key_keeps_its_sends(query: Query) {
-  let store = durable.postgres(query)
-  let sends = [support.SendAway("b", [Append("x")])]
-  assert running(store, fn() { call("a", sends) }) == Ok("")
-  let assert ["claimed", claim, revision, "-", "-"] =
-    claim_as_schema_1(query, 1)
-  let version = "\"claim\":" <> claim <> ",\"revision\":" <> revision
-  let request =
-    "[{\"key\":\"a\",\"token\":1,\"is_empty\":true,\"ids\":[],"
-    <> version
-    <> "}]"
-  assert query("SELECT remora_durable_commit('notes', $1::text::jsonb)", [
-      request,
-    ])
-    == Ok(["committed"])
-  assert query(
-      "SELECT kind FROM remora_durable_entities WHERE expires_at > 0",
-      [],
-    )
-    == Ok([])
-  use <- support.running_both(store, store)
-  await(fn() { durable.inspect("away", "b") == Ok("state: \"x\"") })
-}
-
 pub fn a_role_needs_rights_on_the_tickets_only_to_send(query: Query) {
   execute(query, "REVOKE ALL ON remora_durable_tickets FROM app")
   let store = {
     use sql, parameters <- durable.postgres
-    let role = "(SELECT 2 FROM set_config('role', 'app', true))"
-    query(string.replace(sql, "begin(2", "begin(" <> role), parameters)
+    let role = "(SELECT 3 FROM set_config('role', 'app', true))"
+    query(string.replace(sql, "begin(3", "begin(" <> role), parameters)
   }
   use <- running(store)
   assert call("a", [Append("x")]) == Ok("x")
@@ -532,9 +478,9 @@ pub fn a_database_with_only_schema_1_fails_the_start(query: Query) {
   let started = support.child(support.kind(), store).start()
   let listed = durable.keys(support.kind(), store, None, 1)
   execute(query, "ALTER FUNCTION gone RENAME TO remora_durable_begin")
-  let assert Error(actor.InitFailed("notes: this release needs schema 2" <> _)) =
+  let assert Error(actor.InitFailed("notes: this release needs schema 3" <> _)) =
     started
-  let assert Error("notes: this release needs schema 2" <> _) = listed
+  let assert Error("notes: this release needs schema 3" <> _) = listed
 }
 
 pub fn a_host_without_shards_takes_no_timers(query: Query) {

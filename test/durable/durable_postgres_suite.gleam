@@ -203,9 +203,9 @@ pub fn the_schema_is_checked_at_the_start(query: Query) {
       "apply priv/schema/1.sql",
     ),
     #(
-      "DELETE FROM remora_durable_schema WHERE version = 2",
-      "INSERT INTO remora_durable_schema VALUES (2)",
-      "needs schema 2",
+      "DELETE FROM remora_durable_schema WHERE version = 3",
+      "INSERT INTO remora_durable_schema VALUES (3)",
+      "needs schema 3",
     ),
   ])
   execute(query, damage)
@@ -252,9 +252,9 @@ pub fn a_role_that_cannot_write_fails_the_start(query: Query) {
 
 pub fn each_load_checks_the_version_of_the_schema(query: Query) {
   use <- running(durable.postgres(query))
-  execute(query, "DELETE FROM remora_durable_schema WHERE version = 2")
+  execute(query, "DELETE FROM remora_durable_schema WHERE version = 3")
   let outcome = call("a", [])
-  execute(query, "INSERT INTO remora_durable_schema VALUES (2)")
+  execute(query, "INSERT INTO remora_durable_schema VALUES (3)")
   let assert Error(NotApplied("store_refused", _)) = outcome
 }
 

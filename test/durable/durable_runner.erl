@@ -41,7 +41,7 @@ emptied(Query) ->
                         DELETE FROM remora_durable_entities">>, []),
     Query.
 
-%% The database begins with the schema of 0.5.0.
+%% The database begins with schema 2.
 -spec migrate() -> nil.
 migrate() ->
     "" = os:cmd("output=$(\"$REMORA_BIN\" migrate --durable 2>&1) || echo \"failed: $output\""),

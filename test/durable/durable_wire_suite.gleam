@@ -1,5 +1,5 @@
-//// Nodes of releases 0.6 and 0.7 read and write requests and pending sends with these
-//// codecs. Never change them.
+//// These codecs fix the forms of requests and pending sends that the last release
+//// writes. Never change them.
 
 import gleam/dict.{type Dict}
 import gleam/dynamic.{type Dynamic}
@@ -86,7 +86,7 @@ pub fn requests_pass_between_the_releases(_store: durable.Store) {
   assert read_request(write_request(joined, 7), Ok) == Ok(joined)
 }
 
-pub fn release_0_7_takes_a_take_over_for_a_wake(_store: durable.Store) {
+pub fn a_take_over_is_a_wake_with_a_further_field(_store: durable.Store) {
   let wake = Request(None, 5, 7, None)
   let assert Ok(new) = read_request(codec.to_term(old_codec(), wake), Ok)
   let take_over = protocol.Request(..new, task: Some(protocol.TakeOver))
@@ -94,7 +94,7 @@ pub fn release_0_7_takes_a_take_over_for_a_wake(_store: durable.Store) {
   assert read_request(write_request(take_over, 7), Ok) == Ok(take_over)
 }
 
-pub fn release_0_7_reads_sends_with_a_settled_id(_store: durable.Store) {
+pub fn sends_with_a_settled_id_keep_their_form(_store: durable.Store) {
   let to = #("kind", "key")
   let assert Ok(both) = {
     use pending, id <- list.try_fold([<<1>>, <<2>>], outbox.new())

@@ -44,9 +44,8 @@ def create_schema(mode):
     apply_schema(1)
     if mode == 'postgres':
         migrate_behind_a_reader()
-    if mode != 'upgrade':
-        migrate_sample()
-    if mode in auctions.WITH_TRANSFERS:  # The other modes begin on an older schema.
+    migrate_sample()
+    if mode in auctions.PLAYS:  # The other modes run `remora migrate` themselves.
         apply_schema(3)
 
 

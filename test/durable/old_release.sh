@@ -1,9 +1,9 @@
 #!/bin/sh
-# old_release.sh COMMIT: builds a release once, and prints its directory. That has priv/remora, and in `beams`
+# old_release.sh: builds the last release once, and prints its directory. That has priv/remora, and in `beams`
 # both packages, compiled by the OTP in PATH.
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
-tree=$(REMORA_RELEASE=$1 "$root/test/compat/release.sh")
+tree=$("$root/test/compat/release.sh")
 
 if [ ! -e "$tree/beams/complete" ]; then
   work=$(mktemp -d)

@@ -8,15 +8,13 @@
 #   pooled ROUNDS [SEED]  the same through PgBouncer
 #   deploys ROUNDS        the same through rolling deploys of a release that adds a field, and back
 #   operations ROUNDS [SEED]  the same with a replica that is promoted, locks, and hosts that lose the database
-#   upgrade               the same from release 0.4.0 and schema 1 to this one, back, and forth again
-#   rollback              the same from release 0.5.0 on schema 3, with sends that wait while it is back
 #   last_release          the same from the last release to this one, back, and forth again
 #   moves                 the same through a graceful restart of each host, to see how late sends are
 #   planted               the same with faults in the store, which the checker must find
 #   recommended           the same on two hosts with a lease, through a restart and a failover to a new address
 #   bench                 speed beside the recipe of entity_state.md
 #
-# chaos, pooled, operations, rollback, last_release and moves also run transfers between accounts.
+# chaos, pooled, operations, last_release and moves also run transfers between accounts.
 # The hosts log in by URL, with TLS and SCRAM.
 # BEAMS is the result of test/gleam/build.sh, if that has run already. POG_DEPS makes pog the driver. It names a directory
 # with pog 4.1, pgo 0.20 and their dependencies, each compiled as NAME/ebin.
@@ -33,12 +31,8 @@ if [ -n "${POG_DEPS:-}" ] || [ "${DURABLE_DRIVER:-}" = durable_pog ]; then
   BEAMS="$BEAMS $(realpath "$POG_DEPS"/*/ebin | xargs)"
   export DURABLE_DRIVER=durable_pog
 fi
-case $1 in
-upgrade) OLD_RELEASE=$("$root/test/durable/old_release.sh" e087d880) ;;
-rollback) OLD_RELEASE=$("$root/test/durable/old_release.sh" d6237fc1) ;;
-last_release) . "$root/test/support/baseline.sh" && OLD_RELEASE=$("$root/test/durable/old_release.sh" "$last_release") ;;
-*) OLD_RELEASE= ;;
-esac
+OLD_RELEASE=
+[ "$1" != last_release ] || OLD_RELEASE=$("$root/test/durable/old_release.sh")
 export OLD_RELEASE
 
 # shellcheck disable=SC2086 # lists of directories and of names

@@ -1,5 +1,5 @@
 %% Transfers between accounts, on the hosts of auction_node. Each account logs what it has sent and
-%% received, for transfers.py. On release 0.5.0, a transfer fails, and a host only reads.
+%% received, for transfers.py.
 -module(transfer_node).
 
 -export([child/1, transfer_until_finished/0, print_row/1]).
@@ -29,11 +29,7 @@ save(State) -> remora@durable:save(remora@durable:reply(true), State).
 transfer_until_finished() ->
     [From, To] = [integer_to_binary(rand:uniform(?ACCOUNTS)) || _ <- [from, to]],
     Id = binary:encode_hex(rand:bytes(8)),
-    Outcome = case erlang:function_exported(remora@durable, send, 4) of
-                  true -> transfer(From, To, Id);
-                  false -> {ok, false} = remora@durable:call(accounts(), From, ?CALL_MS, {has, Id}), "read"
-              end,
-    auction_node:record([Outcome, From, Id]),
+    auction_node:record([transfer(From, To, Id), From, Id]),
     timer:sleep(rand:uniform(60)),
     filelib:is_file("../finish") orelse transfer_until_finished().
 
@@ -45,7 +41,6 @@ transfer(From, To, Id) ->
                 {ok, false} -> "unseen";
                 {error, _} -> "failed"
             end;
-        {error, {_, <<"panicked">>, _}} -> "unsupported";
         {error, _} -> "failed"
     end.
 

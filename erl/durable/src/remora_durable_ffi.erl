@@ -3,7 +3,7 @@
 -module(remora_durable_ffi).
 
 -export([now/0, monotonic/0, new_id/0, vm_id/0, rescue/1, isolate/2, call/2, to_term/1, range/3]).
--export([register_store/2, find_store/1, check_url/1, exit_as_shut_down/0, tune_for_batches/0]).
+-export([register_store/2, find_store/1, check_url/1, tune_for_batches/0]).
 
 -define(TEXT_MAX, 500).
 -define(BATCH_WORDS, 28_000).
@@ -69,9 +69,6 @@ tune_for_batches() ->
     _ = process_flag(priority, high),
     _ = process_flag(min_heap_size, ?BATCH_WORDS),
     nil.
-
--spec exit_as_shut_down() -> no_return().
-exit_as_shut_down() -> exit(shutdown).
 
 %% Values and arguments are left out, because they may be large or secret.
 describe(#{gleam_error := _, message := Message, module := Module, line := Line} = Panic, _Stack) ->

@@ -32,13 +32,10 @@ forget_killed(Kind) ->
     with_table(Kind, Forget, ok),
     nil.
 
-%% @doc A node of release 0.7 or earlier cannot tell. All its keys count as blocked, so that its slow
-%% receivers keep up during an upgrade.
 -spec ask_blocked(node(), [address()], timeout()) -> [address()].
 ask_blocked(Node, Addresses, Timeout) ->
     case remora_erpc:call(Node, ?MODULE, blocked, [Addresses], Timeout) of
         {ok, Blocked} -> Blocked;
-        {error, {undef, _}} -> Addresses;
         {error, _} -> []
     end.
 

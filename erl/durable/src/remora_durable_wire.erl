@@ -13,7 +13,7 @@ write_request({request, Command, Patience, _ReplyTo, Task, Senders, Outcomes}, C
     Optional = write_senders(Senders, write_task(Task, #{<<"outcomes">> => Outcomes})),
     {request, write_command(Command), Patience, Caller, {?OPTIONAL, Optional}}.
 
-%% Older releases refuse an unknown task or a longer tuple, but ignore an unknown field.
+%% A node refuses an unknown task or a longer tuple, but ignores an unknown field.
 write_task({some, take_over}, Optional) ->
     Optional#{<<"is_take_over">> => true};
 write_task({some, {deliver, {attempt, From, Sends, _After, _Margin}}}, Optional) ->
@@ -87,10 +87,9 @@ outcome(Outcome) ->
 failed(none) -> none;
 failed({some, IdAndReason}) -> {some, pair(IdAndReason)}.
 
-senders(#{<<"senders">> := Counts, <<"queues">> := Queues}) ->
-    lists:zipwith(fun sender/2, Counts, Queues);
 senders(Optional) ->
-    [sender(Count, {none, 0}) || Count <- maps:get(<<"senders">>, Optional, [])].
+    lists:zipwith(fun sender/2, maps:get(<<"senders">>, Optional, []),
+                  maps:get(<<"queues">>, Optional, [])).
 
 sender({From, Count}, {After, Margin}) ->
     {sender, pair(From), integer(Count), optional_id(After), integer(Margin)}.

@@ -112,8 +112,8 @@ send_writes(Scopes, Deadline) ->
             remora_state:companion()
     end.
 
-%% @doc Returns when this VM can read what the caller's node has sent so far. The native scopes
-%% come last, because releases before 0.8.0 know only the names of `pg' scopes, and stop at the first.
+%% @doc Returns when this VM can read what the caller's node has sent so far. Other nodes call
+%% this, so its arguments cannot change.
 -spec catch_up(Companion :: node() | undefined, [PgScope :: atom() | {scope, atom()}], timeout()) -> ok.
 catch_up(Companion, Scopes, Timeout) ->
     Deadline = remora_time:deadline(Timeout),

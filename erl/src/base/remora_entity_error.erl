@@ -3,7 +3,7 @@
 -module(remora_entity_error).
 
 -export([format/1, is_retryable/1, is_retryable/2, code/1, map_reason/2]).
--export([node_is_stopping/0, owner_is_too_old/0, not_running/0]).
+-export([node_is_stopping/0, owner_has_no_queue/0, not_running/0]).
 -export_type([error/0]).
 
 -type error() :: {not_delivered, not_started | buffer_full | too_many_entities | {start_failed, term()}
@@ -14,9 +14,9 @@
 -spec node_is_stopping() -> error().
 node_is_stopping() -> {not_delivered, {refused, <<"this node is stopping">>}}.
 
--spec owner_is_too_old() -> error().
-owner_is_too_old() ->
-    {not_delivered, {refused, <<"its owner runs an earlier release, which lacks this request">>}}.
+-spec owner_has_no_queue() -> error().
+owner_has_no_queue() ->
+    {not_delivered, {refused, <<"the singleton's node has no queue for it; use its pid">>}}.
 
 -spec not_running() -> error().
 not_running() -> {not_delivered, {refused, <<"remora is not running on this node">>}}.
@@ -28,7 +28,7 @@ is_retryable({_Delivery, Cause} = Error) -> is_retryable(code(Cause), format(Err
 %% @doc Gleam's errors have only the code and the text.
 -spec is_retryable(Code :: binary(), Text :: binary()) -> boolean().
 is_retryable(<<"refused">>, Text) ->
-    lists:member(Text, [format(node_is_stopping()), format(owner_is_too_old()), format(not_running())]);
+    lists:member(Text, [format(node_is_stopping()), format(owner_has_no_queue()), format(not_running())]);
 is_retryable(<<"start_failed">>, Text) ->
     Text =/= format({not_delivered, {start_failed, ignore}});
 is_retryable(Code, _Text) ->

@@ -112,8 +112,11 @@ text({companion, {protocol, Found, Wanted}}) ->
     ["The companion speaks version ", term(Found), " of the protocol; this package speaks ", term(Wanted), ". Use both "
      "of the same release."];
 text({companion, {too_old, Node}}) ->
-    ["The companion ", text_of(Node), " is older than this package. Rebuild the program with `make`, or upgrade the companion "
-     "first if it is managed elsewhere."];
+    ["The companion ", text_of(Node), " runs a release before 0.8.0. Upgrade the whole cluster to 0.8.0 first, and then "
+     "each sidecar before its VM."];
+text({durable_too_old, Version}) ->
+    ["remora_durable ", Version, " is older than 0.8.0, and does not run on this remora. Upgrade both packages to 0.8.0 on "
+     "the whole cluster first, and then both together."];
 text({companion, {lost, Node, Reason}}) ->
     ["The companion ", text_of(Node), " disconnected while this VM was restoring its state: ", term(Reason), ". The package "
      "retries; see the log for the cause."];

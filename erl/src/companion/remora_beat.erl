@@ -117,7 +117,7 @@ count_silence(Elapsed, #state{kind = Kind, companion = Companion, told = IsConne
         end,
     State#state{silence = Silence}.
 
-%% Only the companion knows its own flags and file, but one of release 0.4 reports no lease.
+%% Only the companion knows its own flags and file, but it reports the lease only after a beat.
 hang_limit(#state{name_lease = Reported}) ->
     Options = case remora_rows:desired({service, election}) of
                   {ok, Given} -> Given;

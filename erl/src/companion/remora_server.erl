@@ -215,9 +215,13 @@ why_refused_under_tls(Node, Deadline) ->
 hello(Node, Deadline, Timeout) ->
     case remora_door:call_node(Node, remora_door:hello(), remora_time:left(Deadline)) of
         {ok, {ok, #{protocol := ?PROTOCOL, owner := false}}} -> {error, {companion, {not_owner, Node}}};
-        {ok, {ok, #{protocol := ?PROTOCOL, entries := true, creation := Creation} = Said}} when is_integer(Creation) ->
-            {ok, Creation, maps:get(hidden, Said, false)};
-        {ok, {ok, #{protocol := ?PROTOCOL}}} -> {error, {companion, {too_old, Node}}};
+        {ok, {ok, #{protocol := ?PROTOCOL, version := Version, creation := Creation} = Said}}
+          when is_binary(Version), is_integer(Creation) ->
+            case remora_release:is_supported(Version) of
+                true -> {ok, Creation, maps:get(hidden, Said, false)};
+                false -> {error, {companion, {too_old, Node}}}
+            end;
+        {ok, {ok, #{protocol := ?PROTOCOL}}} -> {error, {companion, {no_door, Node}}};
         {ok, {ok, #{protocol := Other}}} -> {error, {companion, {protocol, Other, ?PROTOCOL}}};
         {ok, _} -> {error, {companion, {no_door, Node}}};
         {error, noproc} -> {error, {companion, {no_door, Node}}};

@@ -46,6 +46,7 @@
                      | {companion, {cookie_mismatch | hung | unreachable | no_door | not_owner | too_old, node()}}
                      | {companion, {protocol, Found :: term(), Wanted :: pos_integer()}}
                      | {companion, {lost, node(), term()}}
+                     | {durable_too_old, Version :: string()}
                      | {already_started, pid()}.
 
 %% Under this key, remora_ffi passes a function that subscribes the listeners of a Gleam builder.
@@ -60,9 +61,10 @@ start_link(#{?SUBSCRIBE := Subscribe} = Given) -> start_link(maps:remove(?SUBSCR
 start_link(Given) -> start_link(Given, fun() -> ok end).
 
 start_link(Given, Subscribe) ->
-    case remora_options:check(Given) of
-        {ok, Options} -> start_checked(Given, Options, Subscribe);
-        {error, _} = Error -> Error
+    case {remora_options:check(Given), remora_release:check_durable()} of
+        {{ok, Options}, ok} -> start_checked(Given, Options, Subscribe);
+        {{ok, _}, {error, _} = Error} -> Error;
+        {{error, _} = Error, _} -> Error
     end.
 
 %% The children are added one by one: a supervisor whose start fails would end its caller.

@@ -25,7 +25,7 @@
 }).
 
 %% A message on its way to an entity. VMs send this record to each other, so its fields cannot
-%% change. Version 1 of the protocol has only the first two bodies, and version 2 lacks `locate'.
+%% change.
 -record(letter, {
     %% It grows with each letter of a VM, and so orders those of one sender.
     id :: integer(),

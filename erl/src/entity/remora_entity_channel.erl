@@ -12,8 +12,6 @@
 %%%   {Channel, {calls_ended, [{Key, LetterId}]}}
 %%%   {Channel, release}                                  the sender takes no message back
 %%% '''
-%%%
-%%% Release 0.4.0 has version 2 of the protocol, and version 3 adds the body `locate'.
 %%% @private
 -module(remora_entity_channel).
 
@@ -36,7 +34,7 @@
     %% The connection had received so many packets at the last check.
     packets = unchecked :: non_neg_integer() | no_connection | unchecked,
     %% A singleton beyond its node's limit of routes has no inbox, so its callers use its pid.
-    target = no_inbox :: {Version :: 2..3, Far :: pid(), Inbox :: pid()} | no_inbox,
+    target = no_inbox :: {Far :: pid(), Inbox :: pid()} | no_inbox,
     helper = none :: pid() | none,
     %% After a failover, a whole crowd of callers has waited for the wrong node. One wait serves all.
     awaited = #{} :: remora_barrier:awaited(),
@@ -125,7 +123,7 @@ send({barrier, Writes, Deadline}, #channel{helper = none, node = Node, awaited =
 send(Request, #channel{helper = none, target = Target, near = Near} = Channel) ->
     case encode(Request, Target) of
         {message, Message} ->
-            write(element(3, Target), Message, Channel);
+            write(element(2, Target), Message, Channel);
         {event, Event} ->
             self() ! {?MODULE, Near, Event},
             Channel;
@@ -148,30 +146,25 @@ write(Inbox, Message, Channel) ->
             Channel
     end.
 
-encode({#letter{id = Id, body = locate}, _}, {2, _, _}) -> refusal(Id);
-encode({#letter{} = Letter, Mode}, {_, Far, _}) -> {message, {Far, Letter, relative(Mode)}};
-encode(Request, {_, Far, _}) -> {message, {Far, Request}};
-encode({#letter{id = Id, body = {message, {'$gen_call', _, _}}}, _}, no_inbox) -> refusal(Id);
+encode({#letter{} = Letter, Mode}, {Far, _}) -> {message, {Far, Letter, relative(Mode)}};
+encode(Request, {Far, _}) -> {message, {Far, Request}};
+encode({#letter{id = Id, body = {message, {'$gen_call', _, _}}}, _}, no_inbox) ->
+    {event, {acks, [{Id, remora_entity_error:owner_has_no_queue()}]}};
 encode({#letter{}, _}, no_inbox) -> {event, closed};
 encode(_NoLetter, no_inbox) -> none.
 
 relative({call, Deadline}) when is_integer(Deadline) -> {call, remora_time:left(Deadline)};
 relative(Mode) -> Mode.
 
-refusal(Id) -> {event, {acks, [{Id, remora_entity_error:owner_is_too_old()}]}}.
-
 %% ---- The two ends ------------------------------------------------------------------------------
 
 connect(Sender, Node, {Id, _, _} = Target, Size) ->
     _ = monitor(process, Sender),
-    Version = try min(version(), erpc:call(Node, ?MODULE, version, []))
-              catch _:_ -> exit(unreachable)
-              end,
-    Request = spawn_request(Node, ?MODULE, accept, [Version, Target, Size, self()],
+    Request = spawn_request(Node, ?MODULE, accept, [version(), Target, Size, self()],
                             [monitor, {reply, error_only}]),
     receive
         {accepted, Far, Inbox} ->
-            pass_events(Sender, {accepted, {Version, Far, Inbox}});
+            pass_events(Sender, {accepted, {Far, Inbox}});
         {'DOWN', Request, _, _, normal} when element(1, Id) =:= singleton ->
             pass_events(Sender, opened);
         _Failure ->
@@ -187,11 +180,10 @@ pass_events(Sender, Event) ->
         {'DOWN', _, _, _, _} -> ok
     end.
 
--spec accept(1..3, {remora_entity_kind:id(), remora_entity_kind:shard(), Token :: integer()},
+-spec accept(Version :: pos_integer(),
+             {remora_entity_kind:id(), remora_entity_kind:shard(), Token :: integer()},
              BufferSize :: pos_integer(), Near :: pid()) -> ok.
-accept(1, _Target, _Size, _Near) ->
-    exit({unsupported_version, 1}); % The sender keeps its letters, which the inbox would drop.
-accept(_Version, {Id, Shard, Token}, Size, Near) ->
+accept(3, {Id, Shard, Token}, Size, Near) ->
     case [remora_entity_kind:get({inbox, Shard}, Kind, none)
           || {ok, Kind} <- [remora_entity_kind:find(Id)]] of
         [{Inbox, Token}] ->
@@ -203,7 +195,10 @@ accept(_Version, {Id, Shard, Token}, Size, Near) ->
             exit(shutdown);
         _ ->
             ok
-    end.
+    end;
+%% The sender keeps its letters, which the inbox might drop.
+accept(Version, _Target, _Size, _Near) ->
+    exit({unsupported_version, Version}).
 
 carry_events(Near) ->
     receive

@@ -6,7 +6,7 @@
 %%% @private
 -module(remora_entity_client).
 
--export([send/3, call/4, call_server/4, ask/4, ask_shard/4, whereis/3, locate/3]).
+-export([send/3, call/4, call_server/4, ask/4, ask_shard/4, whereis/3]).
 -export([expect/3, forward/5, withdraw/3, check_key/1, announce_flush/0]).
 -export_type([ticket/0]).
 
@@ -122,17 +122,6 @@ whereis(Id, Key, Timeout) ->
             end;
         Result ->
             Result
-    end.
-
-%% @doc As whereis/3, but all earlier messages are in the mailbox when it returns, however busy the
-%% entity is. An owner of an earlier release cannot promise that.
--spec locate(id(), Key :: term(), timeout()) -> result(pid()).
-locate(Id, Key, Timeout) ->
-    Deadline = remora_time:deadline(Timeout),
-    TooOld = {error, remora_entity_error:owner_is_too_old()},
-    case ask(Id, Key, locate, Timeout) of
-        TooOld -> whereis(Id, Key, remora_time:left(Deadline));
-        Result -> Result
     end.
 
 -spec check_key(term()) -> ok | {error, {key_too_large, pos_integer(), pos_integer()}}.

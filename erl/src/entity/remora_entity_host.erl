@@ -156,7 +156,6 @@ note_hosts(#{run := Run, close := Close, routes := Routes}, State) ->
 
 explain(not_running) -> <<"remora is not running; put its child before this one">>;
 explain(not_started) -> <<"the election is stopped">>;
-explain({unknown_request, _}) -> <<"the remora program is too old for entities; rebuild or upgrade it">>;
 explain(Other) -> remora_text:shown(Other).
 
 route(#{routes := Routes, refused := IsRefused, problem := Problem} = View, #state{kind = Kind} = State) ->

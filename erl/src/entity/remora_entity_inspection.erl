@@ -66,7 +66,6 @@ describe(Key, #kind{id = Name} = Kind) ->
 ask_owner(Node, Name, Key) ->
     case remora_erpc:call(Node, ?MODULE, on_owner, [Name, Key], ?OWNER_MS) of
         {ok, Found} -> Found;
-        {error, {undef, _}} -> #{problem => <<"its owner runs a release before 0.4">>};
         {error, _} -> #{problem => <<"its owner does not answer">>}
     end.
 

@@ -1,12 +1,12 @@
 %%% @doc What remora_durable tells remora and asks of it. Its entities start before they have loaded,
 %%% outlive their failures and queue their own commands, so a shard sees none of that.
-%%% Earlier releases of that package call this module too, so test/compat/api.txt lists its functions.
+%%% The last release of that package calls this module too, so test/compat/api.txt lists its calls.
 %%% @private
 -module(remora_entity_report_ffi).
 
 -export([load_failed/3, failed/3, expired/3, backlogs/2, store_answered/1, store_failed/2]).
 -export([store_failed_load/3, store_failed_commit/3, outage_began/1, outage_ended/1]).
--export([timer_failing/3, timers_recovered/2, timer_overdue/2, backlog/4, pending_sends/3]).
+-export([timer_failing/3, timers_recovered/2, timer_overdue/2, pending_sends/3]).
 -export([check_key/1, shard_of/2, owner_of/2, own_shards/1, running_shards/1]).
 -export([is_moving/2, is_leaving/1]).
 
@@ -29,7 +29,6 @@ timers_recovered(Name, Key) ->
     nil.
 
 %% @doc Another host would do no better, so this is no evidence against this one.
-%% Releases before 0.7.0 also call it when too many timers are due.
 -spec timer_overdue(Kind :: binary(), Key :: term()) -> nil.
 timer_overdue(Name, Key) ->
     Text = <<"a timer or send is over 5 s late, probably because its row is locked">>,
@@ -52,10 +51,6 @@ backlogs(Name, Backlogs) ->
         error -> ok
     end,
     nil.
-
-%% @doc Releases before 0.7.0 call this in place of backlogs/2.
--spec backlog(Kind :: binary(), Key :: term(), non_neg_integer(), WaitingMs :: integer()) -> nil.
-backlog(Name, Key, Length, Waiting) -> backlogs(Name, [{backlog, Key, Length, Waiting}]).
 
 %% @doc The totals of this host hold until its next report or the kind's end. The time of the oldest
 %% send is that of `erlang:monotonic_time/1'. A report is dropped while the kind does not run.

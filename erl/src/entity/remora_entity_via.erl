@@ -21,7 +21,7 @@ whereis(Id, Key) ->
             ok = remora_barrier:inherit(Parent),
             spawn_proxy(Id, Key, remora_entity_client:expect(Id, Key, Parent));
         {_, _, error} ->
-            case remora_entity_client:locate(Id, Key, remora_state:call_timeout()) of
+            case remora_entity_client:ask(Id, Key, locate, remora_state:call_timeout()) of
                 {ok, Pid} -> Pid;
                 {error, _} -> undefined
             end

@@ -115,7 +115,7 @@ owner(Pid, [{dictionary, Dictionary}, {links, Links}]) ->
     case {key_in(Dictionary), Links} of
         {error, _} -> {ok, Pid};
         {{ok, _}, []} -> {error, noproc};
-        {{ok, _}, [Link | _]} -> {ok, proplists:get_value(?OWNER, Dictionary, Link)} % Older doors have only the link.
+        {{ok, _}, _} -> {ok, proplists:get_value(?OWNER, Dictionary)}
     end;
 owner(_, undefined) -> {error, noproc}.
 

@@ -10,7 +10,7 @@
 %%% 1. Add it to `write()', and call `remora_store:write/2' from `erl/src/api'.
 %%% 2. In `decide/4', commit it if the VM can decide alone, and add its operation to
 %%%    `to_operation/1' and `cnode/door/entries.cpp'. Otherwise add a control request to `call/1',
-%%%    and its changes to `answered/5'. An older companion answers `{error, {unknown_request, _}}'.
+%%%    and its changes to `answered/5'.
 %%% 3. Store each change with one table operation in `remora_rows', and index it in `record/2'.
 %%%    `stored/0' must return it after a crash, and `replay_call/2' gives it to the next companion.
 %%% 4. Decide what happens when it is late or repeated. In `remora_replication_log', `bind/4' ties

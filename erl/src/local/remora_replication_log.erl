@@ -373,7 +373,7 @@ subject({stop, Id}) -> Id;
 subject(#name_write{name = Name}) -> {global, Name};
 subject(_) -> none.
 
-answered(withdrawal, _Answer, _Read, Log) -> Log; % An older companion does not know the request.
+answered(withdrawal, _Answer, _Read, Log) -> Log;
 answered({replay, Id}, Answer, Read, Log) -> replay_if_started(Read, replayed(Id, Answer, Read, Log));
 answered(#request{write = flush} = Request, _Answer, _Read, Log) -> reply(Request, ok, Log);
 answered(#request{write = #name_write{}} = Request, Answer, Read, Log) ->
@@ -485,8 +485,6 @@ untrack(_Request, Log) -> Log.
 name_answered(#request{from = From, write = Write, is_repeated = IsRepeated} = Request, Answer, Route, Read, Log) ->
     #name_write{action = Action, pid = Pid} = Write,
     case {Action, Answer} of
-        %% An older companion has no conditional requests.
-        {_, {error, {unknown_request, _}}} -> call_vm(Request, Log);
         {_, expired} -> emit({reply, From, {error, timeout}}, Log);
         %% Either way, whoever answered no longer has the registration that it meant.
         {unregister, ok} -> unregistered(Request, Route, Read, Log);

@@ -164,7 +164,7 @@ yield_to(Node, OwnNames) ->
     Earlier = lists:filter(fun is_earlier/1, lists:usort([node(Holder) || {_, Holder} <- Conflicts])),
     Lost = [Own || {Own, Holder} <- Conflicts, lists:member(node(Holder), Earlier)],
     case Lost =/= [] andalso remora_outsiders:among([Node], infinity) of
-        %% A holder of an earlier release that has hung may have given way meanwhile.
+        %% A holder that has hung may have given way meanwhile.
         [] -> lists:foreach(fun give_up/1, conflicts(Node, Lost));
         _ -> ok
     end.

@@ -92,7 +92,6 @@ init(Owner, Node) ->
             true = register(Node, self()),
             loop(Server, [], [], 0)
     catch
-        error:{exception, undef, _} -> exit({shutdown, unbatched}); % The service was built with an earlier release.
         _:Reason -> exit({shutdown, Reason})
     end.
 
@@ -142,9 +141,8 @@ group({Alias, Module, Function, Arguments, Caller, Leader}, [{Module, Function, 
 group({Alias, Module, Function, Arguments, Caller, Leader}, Groups) ->
     [{Module, Function, Leader, [{Alias, Caller, Arguments}]} | Groups].
 
-%% A service of release 0.4.0 answers every batch with an empty list.
 -spec reply([request()], [reply() | later]) -> ok.
-reply(_, []) -> ok;
+reply([], []) -> ok;
 reply([_ | Requests], [later | Replies]) -> reply(Requests, Replies);
 reply([{Alias, _, _, _, _, _} | Requests], [Reply | Replies]) ->
     Alias ! {Alias, Reply},

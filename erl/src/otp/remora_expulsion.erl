@@ -55,7 +55,6 @@ handle_info(_Other, UnderWay) -> {noreply, UnderWay}.
 confirm(Node) ->
     case remora_door:call(remora_door:expel(Node), ?CALL_MS) of
         {ok, true} -> disconnect(Node);
-        {ok, {error, {unknown_request, _}}} -> disconnect(Node);
         _ -> ok
     end.
 
@@ -71,18 +70,11 @@ disconnect(Node) ->
 pass_on(Peer, Node) ->
     case call(Peer, ?MODULE, expel, [Node]) of
         {ok, not_running} -> disconnect_plain(Peer, Node);
-        {error, {undef, _}} -> disconnect_unless_kept(Peer, Node);
+        {error, {undef, _}} -> disconnect_plain(Peer, Node);
         _ -> ok
     end.
 
-%% The peer may run remora 0.6.
-disconnect_unless_kept(Peer, Node) ->
-    case call(Peer, remora_rows, desired, [{service, membership}]) of
-        {ok, {ok, #{expel := never}}} -> ok;
-        _ -> disconnect_plain(Peer, Node)
-    end.
-
-%% An older native node has no controllers, and does not wait for a hung member.
+%% A native node has no controllers.
 disconnect_plain(Peer, Node) ->
     Controllers = case call(Peer, erlang, system_info, [dist_ctrl]) of
                       {ok, All} when is_list(All) -> All;

@@ -14,13 +14,7 @@ explain(not_started) ->
 explain(Why) when Why =:= not_configured; Why =:= no_leader ->
     case remora_door:call(remora_door:election(why_unheld)) of
         {ok, {ok, Text}} -> Text;
-        {ok, _Refusal} -> explain_status(remora_election:status());
+        {ok, {error, Error}} -> explain(Error);
         {error, Error} -> explain(Error)
     end;
 explain(Why) -> remora_error:format(Why).
-
-%% A companion of release 0.4 lacks the request.
-explain_status({error, Error}) -> explain(Error);
-explain_status({ok, Status}) ->
-    [maps:get(why_no_leader, Status, "its election has no voters, no leader or no winner yet"),
-     "; see `remora doctor ", atom_to_binary(remora_state:companion()), "`"].

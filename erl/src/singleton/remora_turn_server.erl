@@ -73,7 +73,7 @@ living([Pid | Pids], Token) ->
         false -> living(Pids, Token)
     end.
 
-%% These groups are shared with nodes of earlier releases.
+%% Other nodes read these groups, so their names cannot change.
 -spec group(binary()) -> term().
 group(Name) -> {remora_singleton, Name}.
 

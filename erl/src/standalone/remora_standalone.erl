@@ -112,7 +112,7 @@ request({election, Request}, S) -> election(Request, S);
 request({shards, _, _, _, _, _, _}, #state{running = Running} = S) when not is_map_key(election, Running) -> {{error, not_started}, S};
 request({shards, _Kind, Count, Hosts, Seen, Stopping, _Entities}, S) -> {shards(Count, Hosts, Seen, Stopping, S), S};
 request(hello, #state{running = Running, first_token = Creation} = S) ->
-    {{ok, #{protocol => 2, entries => true, version => unicode:characters_to_binary(remora_binary:wanted()), node => nonode@nohost,
+    {{ok, #{protocol => 2, version => unicode:characters_to_binary(remora_binary:wanted()), node => nonode@nohost,
             creation => Creation, os_pid => list_to_integer(os:getpid()), scopes => [Scope || {scope, Scope} <- maps:keys(Running)]}}, S};
 request({ping, Node}, S) when Node =:= node() -> {pong, S};
 request({ping, _}, S) -> {pang, S};
@@ -184,6 +184,7 @@ election({holds, Name, Pid}, #state{elections = Elections} = S) ->
     end;
 election(status, #state{first_token = Token} = S) ->
     {{ok, #{role => leader, term => 1, leader => ?NODE, token => Token, lease_left => ?LEASE_MS, voters => [?NODE], version => 1}}, S};
+election(why_unheld, S) -> {{ok, <<"this VM has not started it">>}, S};
 election(elect, #state{first_token = Token} = S) -> {{ok, ?NODE, Token}, S};
 election({check_token, Token}, #state{first_token = Token} = S) -> {ok, S};
 election({check_token, Token}, #state{first_token = Current} = S) when Token < Current -> {{error, stale_token}, S};

@@ -301,9 +301,8 @@ pub fn cancel_timer(
 /// step, and changes the receiver exactly once, after this key's earlier sends to
 /// it. Each node that hosts the sender needs a child for the receiver's kind.
 ///
-/// PostgreSQL needs schema 3. A call waits while 1,000 sends are pending for the
-/// same receiver, or 10,000 for all. It fails with `"too_large"` if those are
-/// failing, or when its time is up.
+/// A call waits while 1,000 sends are pending for the same receiver, or 10,000 for
+/// all. It fails with `"too_large"` if those are failing, or when its time is up.
 ///
 /// ```gleam
 /// import remora/codec

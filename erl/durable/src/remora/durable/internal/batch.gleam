@@ -492,7 +492,7 @@ fn require_sends(pass: Pass(state, command, reply)) -> Result(Nil, Failure) {
   use <- bool.guard(pass.has_sends, Ok(Nil))
   Error(failure.lasting(
     "store_refused",
-    "sends need schema 3, and a role that may use remora_durable_tickets; run `remora migrate --durable`",
+    "to send, the database role needs SELECT, INSERT, UPDATE and DELETE on remora_durable_tickets",
   ))
 }
 

@@ -40,7 +40,7 @@ const outage_pause = 1000
 
 const leaving_interval = 500
 
-const elsewhere = "it uses another store, or its node runs remora 0.5 or earlier"
+const elsewhere = "it uses another store"
 
 /// One request of a line. The tickets say what has arrived. The receiver's answer
 /// may be lost or late, so it only explains a failure.
@@ -88,7 +88,7 @@ fn offer(
     protocol.deliver(to, attempts, review(_, checker, attempts))
   }
   case unless_leaving(kind, request) {
-    Ok(Some(answers)) -> {
+    Ok(answers) -> {
       use #(attempt, answer) <- list.filter_map(list.zip(attempts, answers))
       case answer {
         Ok(_) -> Ok(#(attempt, Taken))
@@ -96,7 +96,6 @@ fn offer(
         Error(failure) -> Ok(#(attempt, Refused(failure)))
       }
     }
-    Ok(None) -> list.append(first(Taken), all(list.drop(attempts, 1), Unknown))
     Error(failure) ->
       case failure.code {
         "overloaded" | "buffer_full" -> []
@@ -115,8 +114,6 @@ fn offer(
             True -> all(list.append(attempts, others), Refused(failure))
             False -> first(Refused(failure))
           }
-        // Release 0.6 fails the request for the step of its first send.
-        "panicked" | "bad_command" | "key_too_large" -> first(Refused(failure))
         _ -> all(attempts, Refused(failure))
       }
   }

@@ -5,12 +5,10 @@
 //// keeps moving that time ahead, for many rows at once and without their entities.
 //// If it cannot, the sender is woken, and commits a later time itself.
 ////
-//// A new owner does not wait for that time, but looks for rows with sends. Release
-//// 0.6 does not look, so a host that gives up a shard also makes its rows due.
+//// A new owner does not wait for that time, but looks for rows with sends.
 
 import gleam/bool
 import gleam/dict.{type Dict}
-import gleam/erlang/atom
 import gleam/erlang/process.{type Name, type Pid, type Subject}
 import gleam/int
 import gleam/list
@@ -27,7 +25,6 @@ pub opaque type Message {
   Committed(key: String, waiting: Option(store.Waiting))
   Polled
   Woken(key: String, answer: protocol.Answer)
-  Stopping
 }
 
 type State {
@@ -45,9 +42,6 @@ type State {
   )
 }
 
-/// A stop waits so long for the store.
-pub const shutdown = 1000
-
 // A row is renewed so long before its time, which is well before a poll takes it.
 const margin = 2000
 
@@ -57,16 +51,12 @@ const search_pause = 1000
 
 const waking_max = 250
 
-// Released rows become due so far apart, which leaves the polls room for timers.
-const release_interval = 2
-
 pub fn start(
   name: Name(Message),
   kind: String,
   store: Store,
 ) -> actor.StartResult(Nil) {
   actor.new_with_initialiser(5000, fn(named) {
-    process.trap_exits(True)
     let self = process.new_subject()
     State(
       self:,
@@ -83,8 +73,7 @@ pub fn start(
     |> actor.selecting(
       process.new_selector()
       |> process.select(named)
-      |> process.select(self)
-      |> process.select_record(atom.create("EXIT"), 2, fn(_) { Stopping }),
+      |> process.select(self),
     )
     |> Ok
   })
@@ -120,10 +109,6 @@ fn handle(state: State, message: Message) -> actor.Next(State, Message) {
       actor.continue(wake_inherited(
         State(..state, inherited:, waking: state.waking - 1),
       ))
-    }
-    Stopping -> {
-      release(state, dict.to_list(state.senders))
-      system.exit_as_shut_down()
     }
   }
 }
@@ -177,7 +162,7 @@ fn follow_shards(state: State) -> State {
     dict.has_key(shards, system.shard_of(state.kind, key))
   }
   let lost = list.filter(dict.to_list(state.senders), fn(it) { !is_own(it.0) })
-  let state = release(state, lost)
+  let state = list.fold(lost, state, fn(state, it) { set(state, it.0, None) })
   let gained = {
     use shard <- list.filter(dict.keys(shards))
     dict.get(shards, shard) != dict.get(state.shards, shard)
@@ -190,17 +175,6 @@ fn follow_shards(state: State) -> State {
     Error(_) ->
       State(..state, next_search_at: system.monotonic() + search_pause)
   }
-}
-
-fn release(state: State, senders: List(#(String, store.Waiting))) -> State {
-  let since = state.store.now() - store.lookahead
-  let _ =
-    list.index_map(senders, fn(it, index) {
-      #(it.0, store.Waiting(..it.1, since:, pause: index * release_interval))
-    })
-    |> list.sized_chunk(rows_max)
-    |> list.try_map(state.store.reschedule)
-  list.fold(senders, state, fn(state, it) { set(state, it.0, None) })
 }
 
 fn wake_inherited(state: State) -> State {

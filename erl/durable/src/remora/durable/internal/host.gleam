@@ -81,8 +81,7 @@ pub fn supervised(
       courier.start(host.courier, kind, store.now, host.checker)
     })
     |> supervisor.add(
-      supervision.worker(fn() { handover.start(host.handover, kind, store) })
-      |> supervision.timeout(handover.shutdown),
+      supervision.worker(fn() { handover.start(host.handover, kind, store) }),
     )
     |> supervisor.add(entity.supervised(entities, start_instance))
     |> add_worker(fn() { waker.start(host.waker, kind, store, host.handover) })

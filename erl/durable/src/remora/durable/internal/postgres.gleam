@@ -22,8 +22,8 @@ import remora/durable/internal/value.{type Encoded, Encoded}
 pub type Query =
   driver.Query
 
-const other_schema = "this release needs schema 2; "
-  <> "run `remora migrate --durable`, or apply priv/schema/2.sql"
+const other_schema = "this release needs schema 3; "
+  <> "run `remora migrate --durable`, or apply the files of priv/schema up to 3.sql"
 
 const sweep_rows = 2000
 
@@ -31,20 +31,10 @@ const sweep_rows = 2000
 const is_read_committed = "current_setting('transaction_isolation')"
   <> " = 'read committed'"
 
-const lacks_procedure = "to_regproc('remora_durable_read_committed') IS NULL"
-
-const verify_on_schema_2 = "unnest(ARRAY(
-  SELECT (NOT pg_is_in_recovery() AND (
-    SELECT (token, claim, revision) = (item.token, item.claim, item.revision)
-    FROM remora_durable_entities
-    WHERE kind = $2::text AND key = item.key) IS TRUE)::text
-  FROM jsonb_to_recordset($3::text::jsonb)
-    AS item (key bytea, token bigint, claim bigint, revision bigint)))"
-
 // A query function that wraps its statements cannot run this one.
 const reschedule_rows = "WITH changed AS (
   UPDATE remora_durable_entities AS entity SET wake_at = item.wake_at
-  FROM remora_durable_begin(2, $1::text),
+  FROM remora_durable_begin(3, $1::text),
     jsonb_to_recordset($3::text::jsonb)
       AS item (key bytea, claim bigint, revision bigint, wake_at bigint),
     LATERAL (SELECT ctid FROM remora_durable_entities
@@ -61,7 +51,7 @@ const select_senders = "unnest(ARRAY(
     AND (NOT $4::text::boolean OR has_standalone_timers)
   ORDER BY wake_at LIMIT 100000))"
 
-// The three statements above name the table, so they wait for its lock before
+// The two statements above name the table, so they wait for its lock before
 // `remora_durable_begin` sets their timeout and takes their lane. This one ends those
 // that their driver has given up. Any sooner, the signal could reach the session's
 // next user. Only the role that has logged in sees what its sessions run.
@@ -72,7 +62,7 @@ const end_abandoned_waits = "SELECT pg_terminate_backend(pid)::text
     AND wait_event = 'relation'
     AND query_start < now() - $1::text::integer * interval '1 ms'
     AND strpos(query, 'remora_durable_entities') > 0
-    AND strpos(query, 'remora_durable_begin(2, ') > 0"
+    AND strpos(query, 'remora_durable_begin(') > 0"
 
 pub fn store(driver: Driver, kind: String) -> Store {
   store.Store(
@@ -128,7 +118,7 @@ fn check(driver: Driver) -> Result(Nil, Failure) {
     "SELECT (to_regproc('remora_durable_begin') IS NOT NULL)::text",
     other_schema,
   ))
-  require("SELECT 'true'::text FROM remora_durable_begin(2, '')", other_schema)
+  require("SELECT 'true'::text FROM remora_durable_begin(3, '')", other_schema)
 }
 
 fn claim(
@@ -153,7 +143,7 @@ fn parse_claimed(words: List(String)) -> Result(store.Claimed, Nil) {
       use claim <- result.try(int.parse(claim))
       use revision <- result.try(int.parse(revision))
       use contents <- result.map(parse_contents(columns))
-      // Only schema 3 adds a word for the sends.
+      // The word for the sends is missing if the role may not use the tickets.
       let has_sends = list.length(columns) > 3
       store.Claimed(store.Version(claim:, revision:, has_sends:), contents)
     }
@@ -196,17 +186,7 @@ fn verify(
   kind: String,
   checks: List(store.Check),
 ) -> Result(List(Bool), Failure) {
-  let has_schema_3 = {
-    use check <- list.any(checks)
-    case check {
-      store.IsCurrent(_, version) -> version.has_sends
-      store.IsSpent(_) -> True
-    }
-  }
-  let function = case has_schema_3 {
-    True -> "remora_durable_verify($2::text, $3::text::jsonb)"
-    False -> verify_on_schema_2
-  }
+  let function = "remora_durable_verify($2::text, $3::text::jsonb)"
   let checks = json.to_string(json.array(checks, check_to_json))
   call_batch(driver, lane(kind, "verify"), function, [kind, checks], parse_bool)
 }
@@ -300,16 +280,9 @@ fn senders(
   kind: String,
   shards: List(Int),
 ) -> Result(List(String), Failure) {
-  use has_schema_3 <- result.try(has_schema_3(driver))
-  use <- bool.guard(!has_schema_3, Ok([]))
   let parameters = search(kind, shards, [store.pause_max + store.pause_min])
   use words <- call(driver, lane(kind, "senders"), select_senders, parameters)
   result.try(list.first(words), parse_key)
-}
-
-fn has_schema_3(driver: Driver) -> Result(Bool, Failure) {
-  let sql = "SELECT (to_regproc('remora_durable_read_all') IS NOT NULL)::text"
-  run(driver, sql, [], parse_bool)
 }
 
 fn sweep(driver: Driver, kind: String) -> Result(Bool, Failure) {
@@ -324,11 +297,7 @@ fn read(
   kind: String,
   key: String,
 ) -> Result(store.Contents, Failure) {
-  use has_schema_3 <- result.try(has_schema_3(driver))
-  let function = case has_schema_3 {
-    True -> "remora_durable_read_all($2::text, decode($3::text, 'hex'))"
-    False -> "remora_durable_read($2::text, decode($3::text, 'hex'))"
-  }
+  let function = "remora_durable_read_all($2::text, decode($3::text, 'hex'))"
   let key = bit_array.base16_encode(<<key:utf8>>)
   use rows <- result.try(call(driver, "", function, [kind, key], parse_contents))
   list.first(rows) |> result.replace_error(schema_refused())
@@ -360,7 +329,7 @@ fn lane(kind: String, task: String) -> String {
 fn abort(driver: Driver, lane: String) -> Result(Nil, Failure) {
   let as_login_role =
     "SELECT ''::text FROM remora_durable_begin(
-       2, $1::text || left(set_config('role', 'none', true), 0))"
+       3, $1::text || left(set_config('role', 'none', true), 0))"
   case driver.run(driver, select("''::text"), [lane]) {
     Error(#(_, sqlstate)) if sqlstate == insufficient_privilege ->
       driver.run(driver, as_login_role, [lane])
@@ -393,8 +362,7 @@ fn call_batch(
 
 // Calls a function of the schema, whose parameters begin with the second. Under a
 // stricter level than read committed, the statement does nothing, and is sent again
-// through the procedure of schema 3. Without that, or with a supplied driver, it
-// runs at the default level.
+// through a procedure. With a supplied driver, it runs at the default level.
 fn call(
   driver: Driver,
   lane: String,
@@ -404,7 +372,7 @@ fn call(
 ) -> Result(List(a), Failure) {
   let #(sql, parameters) = #(select(function), [lane, ..parameters])
   let is_direct = case driver {
-    Own(..) -> "(" <> is_read_committed <> " OR " <> lacks_procedure <> ")"
+    Own(..) -> "(" <> is_read_committed <> ")"
     Supplied(_) -> "true"
   }
   let otherwise = " UNION ALL SELECT 'too strict' WHERE NOT " <> is_direct
@@ -427,7 +395,7 @@ fn call(
 }
 
 fn select(function: String) -> String {
-  "SELECT " <> function <> " FROM remora_durable_begin(2, $1::text)"
+  "SELECT " <> function <> " FROM remora_durable_begin(3, $1::text)"
 }
 
 fn procedure_call(parameters: List(String)) -> String {

@@ -17,12 +17,10 @@ import remora/durable/internal/value
 import remora/entity.{type Entities}
 import remora/messaging.{type ReplyTo}
 
-/// `patience` is the time that the caller has left. Release 0.5 ignores `task`.
+/// `patience` is the time that the caller has left.
 ///
 /// A courier joins several attempts into one `Deliver`, and `senders` tells them
-/// apart again. Release 0.6 ignores that, so it stops at the first failure
-/// and answers only for the first send. It also ignores the further `outcomes` of a
-/// `Settle`, which reach it only after a move, and so after their attempts have ended.
+/// apart again. `outcomes` follow the one of a `Settle`.
 pub type Request {
   Request(
     command: Option(Command),
@@ -34,7 +32,7 @@ pub type Request {
   )
 }
 
-/// An attempt with the number of its sends. Release 0.7 has only the first two fields.
+/// An attempt with the number of its sends.
 pub type Sender {
   Sender(from: Address, count: Int, after: Option(BitArray), margin: Int)
 }
@@ -42,7 +40,7 @@ pub type Sender {
 pub type Task {
   /// It only starts the timers and sends that are due, as every task does.
   Wake
-  /// The key has a new owner. For release 0.7, this is a `Wake`.
+  /// The key has a new owner.
   TakeOver
   Handle(Command)
   Deliver(Attempt)
@@ -68,7 +66,6 @@ pub type Attempt {
   )
 }
 
-/// Release 0.5 handles a query as a call.
 pub type Command {
   Command(id: BitArray, retention: Int, bytes: BitArray, is_query: Bool)
 }
@@ -179,14 +176,13 @@ pub fn wake(address: Address, timeout: Int) -> Answer {
   call(route(address.0), address.1, Wake, timeout)
 }
 
-/// Returns the answers to the attempts that the receiver has had time for, or
-/// nothing if its release does not tell them apart. `review` gets each failure, and
-/// decides whether the request is repeated.
+/// Returns the answers to the attempts that the receiver has had time for. `review`
+/// gets each failure, and decides whether the request is repeated.
 pub fn deliver(
   to: Address,
   attempts: List(Attempt),
   review: fn(Failure) -> Failure,
-) -> Result(Option(List(Answer)), Failure) {
+) -> Result(List(Answer), Failure) {
   let senders = {
     use Attempt(from:, sends:, after:, margin:) <- list.map(attempts)
     Sender(from:, count: list.length(sends), after:, margin:)
@@ -198,9 +194,7 @@ pub fn deliver(
   let sends = list.flat_map(attempts, fn(it) { it.sends })
   let task = Deliver(Attempt(from:, sends:, after: None, margin: 0))
   use reply <- result.try(wait_for_turn(to, task, senders, [], review))
-  use <- bool.guard(reply == <<>>, Ok(None))
   value.decode(value.Reply, codec.list(answer_codec()), value.message(reply))
-  |> result.map(Some)
 }
 
 pub fn settle(sender: Address, outcomes: List(Outcome)) -> Answer {

@@ -70,8 +70,8 @@ pub type Contents {
 }
 
 /// A write needs the row's current version. Each load takes a claim that never
-/// recurs, and each commit adds one to the revision. `has_sends` says that the store
-/// can keep sends, so an entity loads again after the migration that adds them.
+/// recurs, and each commit adds one to the revision. `has_sends` says that the role
+/// may use the tickets, so an entity loads again after it is granted them.
 pub type Version {
   Version(claim: Int, revision: Int, has_sends: Bool)
 }

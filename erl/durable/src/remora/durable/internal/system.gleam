@@ -52,10 +52,6 @@ pub fn running_shards(kind: String) -> Dict(Int, Pid)
 @external(erlang, "remora_entity_report_ffi", "is_moving")
 pub fn is_moving(kind: String, key: String) -> Bool
 
-/// A supervisor reports any other end of a child that it has told to stop.
-@external(erlang, "remora_durable_ffi", "exit_as_shut_down")
-pub fn exit_as_shut_down() -> never
-
 /// Whether this host drains or stops.
 @external(erlang, "remora_entity_report_ffi", "is_leaving")
 pub fn is_leaving(kind: String) -> Bool
