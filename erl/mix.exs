@@ -1,4 +1,4 @@
-# For Elixir: {:remora, "~> 0.8", hex: :remora_beam} or, in a checkout, {:remora, path: "../remora/erl"}. Nothing is fetched
+# For Elixir: {:remora, "~> 0.9.0-dev", hex: :remora_beam} or, in a checkout, {:remora, path: "../remora/erl"}. Nothing is fetched
 # and no program is built; see doc/elixir.md.
 defmodule Remora.MixProject do
   use Mix.Project

@@ -64,7 +64,7 @@ node::task<reasons> why_not_ready(probing p) {
   co_return out;
 }
 
-// Those that leave it ready. VMs and older releases report none.
+// Those that leave it ready. VMs report none.
 node::task<reasons> other_problems(probing p) {
   auto const problems = co_await p.ask("remora", "problems", make(std::vector<int>{}));
   reasons out;

@@ -89,8 +89,6 @@ constexpr std::array all{
             "ok; a new host gets shards when its VM has its scopes, and reaches their members"},
     request{"entity_troubles", 3, allowed::owner, "{entity_troubles, Kind, Troubles}",
             "ok; door/shards.cpp has the map"},
-    request{"entity_losses", 4, allowed::owner, "{entity_losses, Kind, ForcedStops, AbandonedMessages}",
-            "ok"},
 };
 
 } // namespace

@@ -3,7 +3,6 @@
 //   {shards, Kind, Count, Hosts, Seen, [Stopping], Entities}
 //       {ok, Version, LeaseMs, View | same} | {error, badarg}
 //   {entity_troubles, Kind, Troubles}
-//   {entity_losses, Kind, ForcedStops, AbandonedMessages}      earlier packages send this instead
 //   {entity_starts, Kind, Starts, [FailedKeyHash]}
 //   {scope_progress, StreamVersion, [ConnectedNode] | any}     while the view has `catching_up`
 //       ok | {error, badarg}
@@ -141,16 +140,6 @@ void install_shards(router& requests, hosts::shards const& s) {
                 };
                 s.report({*kind, {total("forced_stops"), total("abandoned_messages")}});
                 s.report_troubles(*kind, etf::term(fields[2]));
-                return ok();
-              });
-  requests.on("entity_losses", 4,
-              [s = hosts::shards(s)](node::self, ticket const&, etf::view request) mutable -> answer {
-                auto const fields = *request.tuple<4>();
-                auto kind = read_text(fields[1]);
-                auto const stops = fields[2].unsigned_integer();
-                auto const messages = fields[3].unsigned_integer();
-                if (!kind || !stops || !messages) return error("badarg");
-                s.report({std::move(*kind), {*stops, *messages}});
                 return ok();
               });
 }

@@ -3,6 +3,7 @@
 #include "face/reading.hpp"
 #include "face/sheet.hpp"
 #include "face/verdict.hpp"
+#include "hosts/peer_versions.hpp"
 
 #include <fmt/format.h>
 
@@ -33,6 +34,18 @@ void compare_values(std::vector<etf::view> const& views, std::string const& abou
   for (auto const& [value, nodes] : by_value)
     if (value != most->first) text += fmt::format("; {} on {}", value, name_a_few(nodes));
   out.push_back({about, text, todo});
+}
+
+void compare_versions(std::vector<etf::view> const& views, std::vector<difference>& out) {
+  auto const version_of = [](etf::view v) {
+    return text_of(v, "kind") == "remora" ? text_of(v, "version") : std::string();
+  };
+  auto const is_old = [&](etf::view v) { return hosts::is_too_old(version_of(v)); };
+  bool const has_old = std::ranges::any_of(views, is_old);
+  auto const todo = has_old ? fmt::format("a release before 0.8.0 is too old; {}", hosts::upgrade_step)
+                            : "some nodes run an older release; adjacent releases are compatible";
+  compare_values(views, "version", todo, version_of, out);
+  if (!out.empty() && out.back().about == "version") out.back().is_fault = has_old;
 }
 
 void compare_clocks(std::vector<etf::view> const& views, std::vector<difference>& out) {
@@ -128,11 +141,7 @@ std::vector<difference> compare(etf::view views) {
   auto const setting = [](std::string key) {
     return [key = std::move(key)](etf::view v) { return text_in(part_of(part_of(v, "settings"), key)); };
   };
-  compare_values(
-      all, "version", "some nodes run an older release; adjacent releases are compatible",
-      [](etf::view v) { return text_of(v, "kind") == "remora" ? text_of(v, "version") : std::string(); },
-      out);
-  if (!out.empty() && out.back().about == "version") out.back().is_fault = false;
+  compare_versions(all, out);
   compare_values(all, "net_ticktime",
                  "set the same value on all nodes and VMs: -kernel net_ticktime, --net-ticktime",
                  setting("net_ticktime"), out);

@@ -155,10 +155,8 @@ void examine_certificate(etf::view tls, std::vector<finding>& out) {
 
 } // namespace
 
-// Older nodes report only their own certificate, and not its name.
 std::string describe_certificate(etf::view tls) {
-  auto name = text_of(tls, "certificate");
-  if (name.empty()) name = "certificate";
+  auto const name = text_of(tls, "certificate");
   auto const until = text_of(tls, "certificate_until");
   if (is_true(tls, "expired")) return fmt::format("its {} expired at {}", name, until);
   return fmt::format("its {} expires in {} days, at {}", name, number_of(tls, "days_left"), until);

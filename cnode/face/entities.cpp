@@ -101,8 +101,8 @@ node::task<etf::term> inspect_entity(node::self me, subject s, std::string kind,
   if (hosts.empty()) co_return entities_error(fmt::format("no node hosts the entities of {}", kind));
   auto const own = std::ranges::find(hosts, s.node.name().text(), &shard::host_status::node);
   auto const vm = own == hosts.end() ? hosts.front().vm : own->vm;
-  auto const no_answer = entities_error(fmt::format(
-      "the VM {} does not answer, or runs a release before 0.4; ask the companion of another host", vm));
+  auto const no_answer =
+      entities_error(fmt::format("the VM {} does not answer; ask the companion of another host", vm));
   if (!etf::is_node_text(vm)) co_return no_answer;
   auto const readings = read_key(key);
   auto const arguments = etf::make(etf::lst(kind, encode_readings(readings)));

@@ -49,9 +49,7 @@ void put_kind(etf::view kind, sheet& to) {
   put_shards(kind, to);
   auto const silent = texts_of(kind, "silent");
   if (!silent.empty())
-    to.line(
-        fmt::format("  The keys of {} are missing: no answer, or a release before 0.4.", name_a_few(silent)),
-        paint::bad);
+    to.line(fmt::format("  The keys of {} are missing: no answer.", name_a_few(silent)), paint::bad);
   for (auto const p : items_of(kind, "problems"))
     to.line(fmt::format("  {}: {}", text_of(p, "companion"), text_of(p, "text")), paint::bad);
   to.line("");

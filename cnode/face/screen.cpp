@@ -215,7 +215,7 @@ void put_election(etf::view e, sheet& to) {
           leader == "none" ? paint::bad : paint::good);
   auto const voters = texts_of(e, "voters");
   auto role = "  this node is " + text_of(e, "role");
-  if (text_of(e, "has_voters") != "false") // Releases before 0.6 lack this key.
+  if (text_of(e, "has_voters") == "true")
     role += fmt::format("; {} voter{}: {}", voters.size(), voters.size() == 1 ? "" : "s",
                         fmt::join(voters, ", "));
   to.line(role);

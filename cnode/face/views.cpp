@@ -50,14 +50,11 @@ node::task<etf::term> otp_view(node::self me, hosts::gateway way, std::string pe
   auto const nodes = co_await way.rpc(me, node, "erlang", "nodes", no_arguments(), view_time);
   if (!nodes) co_return silent_view(peer);
   record out;
-  // The first release of remora has no view of its own.
-  auto const older = co_await way.rpc(me, node, "remora", "version", no_arguments(), view_time);
-  out.add("node", peer).add("kind", am(older ? "remora" : "otp")).add("answered", true);
+  out.add("node", peer).add("kind", am("otp")).add("answered", true);
   std::vector<std::string> sees;
   for (auto const one : items_in(*nodes)) sees.push_back(text_in(one));
   out.add("sees", sees);
-  if (older) out.add("version", text_in(*older));
-  if (older || !settings) co_return out.take();
+  if (!settings) co_return out.take();
   auto const release =
       co_await way.rpc(me, node, "erlang", "system_info", make(lst(am("otp_release"))), view_time);
   if (release) out.add("version", "OTP " + text_in(*release));

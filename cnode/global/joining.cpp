@@ -308,9 +308,8 @@ void joining::locked(etf::atom const& node, std::uint64_t my_tag, lock_id const&
   s.lock = id;
   s_.drop_rows_of(forgotten_);
   std::vector<entry const*> rows;
-  // A node of 0.4 rejoins to get the rows that it lacks.
   for (auto const& e : s_.names())
-    if (s.anew || !is_on_both_sides(s, e.pid.node)) rows.push_back(&e);
+    if (!is_on_both_sides(s, e.pid.node)) rows.push_back(&e);
   etf::builder b;
   b.tuple(2).atom("$gen_cast").tuple(5).atom("exchange").atom(s_.us);
   b.list(rows.size());

@@ -12,27 +12,18 @@ void rejoining::begin(etf::atom const& node) {
   if (!s_.nodes.is_up(node)) return;
   s_.log(notice::level::warning,
          fmt::format("global: {} and this node disagree; they are rejoining", node.text()));
-  tell(node, etf::make(etf::tup(etf::am("rejoin"), rejoin_version, s_.us)));
+  s_.emit(send{role::registrar, etf::destination(native_name, node.text()),
+               etf::make(etf::tup(etf::am("rejoin"), rejoin_version, s_.us)), false});
   anew(node, true);
 }
 
 bool rejoining::heard(etf::view message) {
   auto const part = [&](std::uint32_t index) { return message.element(index).value_or(message); };
-  bool const is_rejoin = part(0).is_atom("rejoin");
-  if (!is_rejoin && !part(0).is_atom("compare")) return false;
+  if (!part(0).is_atom("rejoin")) return false;
   auto const node = s_.speaker();
-  if (part(1).integer() != rejoin_version || !part(2).is_atom(node.text()) || !s_.nodes.is_up(node))
-    return true;
-  if (is_rejoin)
+  if (part(1).integer() == rejoin_version && part(2).is_atom(node.text()) && s_.nodes.is_up(node))
     anew(node, false);
-  else
-    tell(node, etf::make(etf::tup(etf::am("compared"), rejoin_version, s_.us, s_.nodes.is_known(node),
-                                  s_.names().digest())));
   return true;
-}
-
-void rejoining::tell(etf::atom const& node, etf::term message) {
-  s_.emit(send{role::registrar, etf::destination(native_name, node.text()), std::move(message), false});
 }
 
 } // namespace remora::global

@@ -1,10 +1,9 @@
 // Two native nodes can forget each other and join again (protocol.md 7.7) without closing their connection. They do so when
-// only one knows the other, or when each has its own holder of a name. Nodes of 0.4 also do when their digests differ.
+// only one knows the other, or when each has its own holder of a name.
 //
 //   {rejoin, 1, From}
-//   {compare, 1, From, Digest}     is answered with     {compared, 1, From, the asker is known, Digest}
 //
-// The messages go to a name that only native nodes have.
+// The message goes to a name that only native nodes have.
 #pragma once
 
 #include "global/state.hpp"
@@ -22,8 +21,6 @@ public:
   bool heard(etf::view message);
 
 private:
-  void tell(etf::atom const& node, etf::term message);
-
   state& s_;
 };
 

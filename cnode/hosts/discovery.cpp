@@ -410,7 +410,7 @@ node::task<> discoverer::shared::dial_from_vm(node::self me, std::shared_ptr<run
   if (r == main) handle(r, discovery::link_failed{side::app, peer, "not_connected"});
 }
 
-// VMs and older releases have no such process, and drop the message.
+// VMs have no such process, and drop the message.
 void discoverer::shared::perform(std::shared_ptr<run> const& r, discovery::probe_report const& e) {
   if (r->once || !running()) return;
   auto const report = etf::make(etf::tup(etf::am(e.is_found ? "found" : "probing"), e.node));

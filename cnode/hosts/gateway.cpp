@@ -229,7 +229,6 @@ std::vector<std::string> gateway::cluster_nodes() const {
   return out;
 }
 
-// A node of an older release never answers the introduction, so it stays awaited.
 std::vector<std::string> gateway::awaited() const {
   if (!active()) return {};
   auto out = all_->mesh->untried();

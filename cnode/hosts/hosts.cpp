@@ -1,6 +1,7 @@
 #include "hosts/hosts.hpp"
 
 #include "hosts/election_survey.hpp"
+#include "hosts/peer_versions.hpp"
 
 #include <fmt/format.h>
 
@@ -196,6 +197,7 @@ all install(node::core& node, begin const& now) {
     out.application.observe_hanging([names = *out.names](bool hangs) { names.set_app_hangs(hangs); });
   }
   introduce(node, out);
+  report_old_peers(node);
   out.membership.set_gateway(out.gateway); // It hears of a VM after peer_arrives().
   return out;
 }

@@ -414,7 +414,7 @@ void membership::joins_wait(std::vector<std::string> nodes) {
 }
 
 bool membership::confirm_expulsion(std::string const& node) {
-  if (started() && all_->settings.core.expels() == swim::expelling::never) return false;
+  if (started() && all_->settings.core.expel == swim::expelling::never) return false;
   auto const member = find(node);
   if (member ? member->status == swim::status::alive : all_->node().is_owner(etf::atom(node))) return false;
   all_->disconnect(node);

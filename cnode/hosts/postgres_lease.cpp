@@ -104,7 +104,7 @@ std::string sqlstate_in(etf::view result) {
   return parts ? text_of((*parts)[2]) : std::string();
 }
 
-// The result may go to a peer of an earlier release, so it leaves here without its SQLSTATE.
+// The result may go to a peer, which expects it without its SQLSTATE.
 etf::term explained(etf::term const& result) {
   auto const parts = result->tuple<3>();
   if (!parts) return result;

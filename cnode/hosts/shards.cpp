@@ -37,7 +37,6 @@ struct shards::shared : peer_host {
   void peer_said(std::string peer, std::string bytes) override {
     queue(shard::message{std::move(peer), std::move(bytes)});
   }
-  void peer_has_none(std::string const& peer) override { handle(shard::leader_is_too_old{peer}); }
   std::optional<base::time_point> next_deadline() const override { return run->core.next_deadline(); }
   void tick() override {
     handle(shard::tick{});
@@ -60,7 +59,6 @@ struct shards::shared : peer_host {
       queue(shard::campaign_failed{e.name});
   }
   void perform(shard::withdraw const& e) { election.withdraw(e.name, self().pid()); }
-  void perform(shard::look_for const& e) { look_for(e.node); }
   void perform(shard::recheck_scopes const&) { scopes.recheck(); }
   void perform(shard::answer e) {
     e.patience =

@@ -25,7 +25,7 @@ struct lookup_result {
   std::string error;                        // when port is 0: what was tried and what was found
   std::string_view word;                    // the same in one word
   std::optional<dist::kind> kind;           // that it says itself
-  bool is_remora = false;                   // Up to 0.4, only a node with a kind says so.
+  bool is_remora = false;                   // It says so, with a kind or without one.
 };
 // Asks the epmd of the node's host for its port.
 asio::awaitable<lookup_result> lookup(std::string node, std::uint16_t epmd_port, dns_options dns);

@@ -48,7 +48,7 @@ base::result<std::string, std::string> ask_owner_token(std::string const& node, 
 std::string new_owner_token(); // 128 random bits as text
 
 // The nodes of this user on this machine; of everybody, for root. No epmd is asked.
-// A name of more than 70 bytes may be cut if its node hangs or is older than 0.4.
+// A name of more than 70 bytes may be cut if its node hangs.
 struct node_here {
   std::string node;
   std::uint16_t port = 0;

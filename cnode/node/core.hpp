@@ -179,6 +179,10 @@ public:
   void observe_members(std::function<void(std::string const&)> told) {
     members_observers_.push_back(std::move(told));
   }
+  // Hears of each peer that says that it is a remora node, once for each connection.
+  void observe_remora_peers(std::function<void(etf::atom const&)> told) {
+    remora_observers_.push_back(std::move(told));
+  }
 
   // For processes that live outside the node (diverting.cpp). `take` sees each signal first, and returns true if the
   // node must ignore it.
@@ -449,6 +453,7 @@ private:
   etf::pid default_leader_;
   std::vector<std::function<void(effect const&)>> peers_observers_;
   std::vector<std::function<void(std::string const&)>> members_observers_;
+  std::vector<std::function<void(etf::atom const&)>> remora_observers_;
   etf::builder scratch_; // control messages on their way out
   node::functions functions_;
   node::counters counts_;

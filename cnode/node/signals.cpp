@@ -107,7 +107,8 @@ void core::on(peer& from, dist::reg_send const& m, etf::term const& payload, con
 
 // Here and now, not by a process of its own: what the same sender sends behind it must not overtake.
 void core::fan_out(peer& from, etf::term const& payload, connection_id via) {
-  if (payload->is_atom("here")) from.fans_out = true;
+  if (payload->is_atom("here") && !std::exchange(from.fans_out, true))
+    for (auto const& told : remora_observers_) told(from.name);
   auto const pair = payload->tuple<2>();
   auto pids = pair ? (*pair)[0].list() : std::nullopt;
   if (!pids) return;

@@ -3,7 +3,6 @@
 //   remora:serve_batches(Batcher)    returns the pid of a server, or `unbatched` if the node's limits are too low
 //   to the server                    [{Module, Function, GroupLeader, [{Alias, Caller, Arguments}]}], or {cancel, Alias}
 //   to the batcher, after each batch a list with a Reply for each call, or `later` for one that goes to Alias.
-//                                    Release 0.4.0 sends every Reply to Alias, and answers []
 //   to Alias                         {Alias, Reply}, if the batch is slow or the call has a process. A Reply is one of:
 //     {ok, Value}                    its result
 //     {exited, Reason}               it had a process, and this is sent when that exits. Reason is that of erpc, with

@@ -47,6 +47,6 @@ foreach(file ${pkg_configs})
   configure_file(${file}.in ${file} @ONLY)
   install(FILES ${CMAKE_CURRENT_BINARY_DIR}/${file} DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig)
 endforeach()
-# Releases only add, so a project that asks for an earlier version gets this one.
+# A release keeps the programs of the last one working, so a project that asks for that version gets this one.
 write_basic_package_version_file(remora-config-version.cmake COMPATIBILITY SameMajorVersion)
 install(FILES remora-config.cmake ei.cmake cares.cmake ${CMAKE_CURRENT_BINARY_DIR}/remora-config-version.cmake DESTINATION ${cmake_dir})

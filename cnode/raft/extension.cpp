@@ -4,7 +4,7 @@
 // Each node therefore keeps a *horizon*, the time until which extended leases may last. test/model/extension.pml checks the rules:
 //
 //  - The leader announces its horizon, and grants no lease beyond the one that a majority has confirmed.
-//  - A vote carries the voter's horizon, and the winner waits for it. Earlier releases cannot read such a vote, so they cannot win.
+//  - A vote carries the voter's horizon, and the winner waits for it.
 //  - A voter confirms only once its disk says that it has a horizon.
 //  - The voters change only if a majority of the next ones has confirmed the horizon.
 //
@@ -37,8 +37,7 @@ void core::machine::raise_horizon(base::duration left) {
   store_horizon();
 }
 
-// The state file has no field for a horizon, so it is stored as a long promise. After a rollback, an earlier release then
-// waits for it before it votes.
+// The state file has no field for a horizon, so it is stored as a long promise.
 base::duration core::machine::promise_with_horizon() const { return lease() + at_least(horizon_max); }
 
 void core::machine::store_horizon() {
@@ -69,19 +68,14 @@ void core::machine::on_message(std::string const& from, wire::horizon const& m) 
 
 // ---- The leader
 
-// A node of an earlier release must be able to lead, so the horizon runs out while one takes part.
 void core::machine::advance_horizon() {
   if (horizon_left() >= horizon_min || !(sure() || has_horizon()) || !wants_extension()) return;
-  bool const has_older_peer = std::ranges::any_of(peers_, [&](auto const& one) {
-    return !one.second.knows_horizons && answers(one.first, one.second.instance);
-  });
-  if (has_older_peer) return;
   horizon_ = now_ + horizon_max;
   store_horizon();
 }
 
 void core::machine::announce_horizon(std::string const& node, peer const& p) {
-  if (has_horizon() ? p.horizon < horizon_ : !p.knows_horizons && wants_extension())
+  if (has_horizon() && p.horizon < horizon_)
     post(node, wire::horizon{d_.term, horizon_left(),
                              static_cast<std::uint64_t>(horizon_.time_since_epoch().count())});
 }
@@ -89,7 +83,6 @@ void core::machine::announce_horizon(std::string const& node, peer const& p) {
 void core::machine::on_message(std::string const& from, wire::horizon_reply const& m) {
   auto const p = peers_.find(from);
   if (!leads() || m.term != d_.term || p == peers_.end()) return;
-  p->second.knows_horizons = true;
   p->second.horizon_instance = m.instance;
   p->second.horizon =
       std::min(horizon_, base::time_point(base::duration(static_cast<base::duration::rep>(m.mark))));

@@ -71,7 +71,7 @@ void core::machine::become_leader() {
 // the next leader.
 void core::machine::stop_leading() {
   if (!leads()) return;
-  // The Lease can then be released in the way that earlier releases and other programs know.
+  // The Lease can then be released in the way that other programs know.
   if (lease_ && desk_.settled(now_) && desk_.name_count() == 0) horizon_ = {};
   if (auto held = has_horizon() && !lease_ ? desk_.held(now_) : std::nullopt)
     left_behind_ = wire::names_held{leader_.term, std::move(*held)};
@@ -292,7 +292,7 @@ void core::machine::check_tokens() {
 
 bool core::machine::can_take_over(std::string const& node) const {
   auto const p = peers_.find(node);
-  if (p == peers_.end() || (has_horizon() && !p->second.knows_horizons)) return false;
+  if (p == peers_.end()) return false;
   if (lease_) return p->second.priority > 0 && answers(node, p->second.instance);
   auto const f = followers_.find(node);
   return f != followers_.end() && is_voter(s_.config, node, f->second.instance) && f->second.priority > 0 &&

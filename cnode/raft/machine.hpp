@@ -75,8 +75,7 @@ private:
     base::time_point told_at{};
     std::uint64_t streamed = 0; // The table has been sent up to this place.
     bool is_foreign = false;
-    bool knows_horizons = false; // Earlier releases do not.
-    base::time_point horizon{};  // It has confirmed this one in this term, with the instance below.
+    base::time_point horizon{}; // It has confirmed this one in this term, with the instance below.
     std::uint64_t horizon_instance = 0;
     // These are about its answers to this node's heartbeats.
     base::time_point heard{};

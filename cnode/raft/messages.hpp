@@ -9,7 +9,7 @@
 //   hello                       both ways when a connection opens; answers it; tells a newer configuration
 //   ask_vote, vote              an election; pre: only whether there could be one (thesis, 9.6)
 //   heartbeat, heartbeat_reply  the leader to all nodes that take part, and back (lease, check-quorum, names)
-//   horizon, horizon_reply      how long extended leases may last (extension.cpp); earlier releases drop both
+//   horizon, horizon_reply      how long extended leases may last (extension.cpp)
 //   stranded                    a node has no leader: to the voters, and from them to theirs (broken_links.cpp)
 //   timeout_now                 from the leader to the node that it hands over to (thesis, 3.10)
 //   names_held                  before that: all names that somebody holds, so that the others can be given at once

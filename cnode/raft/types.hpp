@@ -314,7 +314,7 @@ enum class failure : std::uint8_t {
   stale_token,
   unknown_token,
   stopped,
-  // These never leave the node, because earlier releases cannot read them.
+  // These never leave the node, and the wire format has no place for them.
   automatic_voters,
   not_automatic,
   has_leader,

@@ -140,9 +140,6 @@ extern "C" {
 
 decltype(ei_publish_tmo) __real_ei_publish_tmo;
 
-// The flags of 0.3.0 redirect this name, and the linker then takes former_flags.cpp before it comes to libei.a.
-[[gnu::used]] static auto* const takes_former_flags = &ei_send_encoded_tmo;
-
 int __wrap_ei_connect_tmo(ei_cnode* identity, char const* peer, unsigned ms) {
   return with_erl_errno([&] { return connect_to(*identity, peer, deadline_of(ms)); });
 }

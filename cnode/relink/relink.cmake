@@ -4,8 +4,6 @@ add_library(remora_ei STATIC ${REMORA_RELINK_SOURCES})
 add_library(remora::relink ALIAS remora_ei)
 set_target_properties(remora_ei PROPERTIES EXPORT_NAME relink)
 remora_whole_rooms(remora_ei "/(relink)/[a-z_]+\\.cpp$")
-# Each of these links only under its own flags, so it must be a member of the archive by itself.
-set_source_files_properties(relink/transfer.cpp relink/former_flags.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_include_directories(remora_ei BEFORE PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
 target_compile_options(remora_ei PUBLIC -pthread) # libei.a has an erl_errno for each thread.
 remora_follows_posix_option(remora_ei)

@@ -29,7 +29,7 @@
 namespace remora::scope {
 
 inline constexpr std::string_view message_tag = "remora_scope";
-// Releases before 0.8.0 refuse a peer for an unknown message under the first tag, and ignore this one.
+// The last release sends and expects advice under this tag.
 inline constexpr std::string_view advice_tag = "remora_scope_advice";
 
 struct have {

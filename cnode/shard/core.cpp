@@ -28,17 +28,10 @@ void core::on(leader_changed const& e, effects&) {
   has_election_ = true;
   leader_ = e;
   led_since_ = now_;
-  leader_release_ = leader_release::unknown;
   for (auto& [kind, state] : kinds_) {
     state.planner.reset();
     state.has_changed = true;
   }
-}
-
-void core::on(leader_is_too_old const& e, effects&) {
-  if (e.node != leader_.node) return;
-  leader_release_ = leader_release::too_old;
-  for (auto& [kind, state] : kinds_) state.has_changed = true;
 }
 
 void core::on(election_stopped const&, effects& out) {
@@ -205,10 +198,6 @@ void core::reconcile(std::string const& kind, kind_state& state, effects& out) {
   if (!state.holder) return;
   state.holder->reconcile(state.table, obstacle(), now_, out);
   if (state.table.is_on_trial(node_) && !state.holder->starts().is_on_trial) state.has_changed = true;
-  if (leader_release_ == leader_release::unknown && !leader_.node.empty() && leader_.node != node_) {
-    leader_release_ = leader_release::asked;
-    out.emplace_back(look_for{leader_.node});
-  }
 }
 
 void core::follow_rollout(std::string const& kind, kind_state& state, effects& out) {
@@ -235,10 +224,7 @@ std::string core::obstacle() const {
     return "no election is configured; give remora an arbiter, such as election => #{cluster_size => 3} "
            "(Gleam: remora.with_cluster_size(3))";
   if (leader_.node.empty()) return fmt::format("there is no leader; see `remora doctor {}`", node_);
-  if (leader_release_ != leader_release::too_old) return {};
-  return fmt::format(
-      "the leader {} runs a release without entities; upgrade it, or let an upgraded node lead",
-      leader_.node);
+  return {};
 }
 
 // ---- queries

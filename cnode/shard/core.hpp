@@ -38,11 +38,9 @@ private:
     shard::losses losses{};
     bool has_changed = false; // The table changes a row at a time, so the work waits for the next tick.
   };
-  enum class leader_release : std::uint8_t { unknown, asked, too_old };
 
   void on(tick const&, effects& out);
   void on(leader_changed const& e, effects& out);
-  void on(leader_is_too_old const& e, effects& out);
   void on(election_stopped const&, effects& out);
   void on(name_led const& e, effects& out);
   void on(name_held const& e, effects& out);
@@ -71,7 +69,6 @@ private:
   bool has_election_ = false;
   leader_changed leader_;
   base::time_point led_since_{};
-  leader_release leader_release_ = leader_release::unknown;
   std::map<std::string, kind_state> kinds_;
   base::time_point now_{};
 };

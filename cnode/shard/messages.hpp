@@ -26,7 +26,6 @@ struct census {
   friend bool operator==(census const&, census const&) = default;
 };
 
-// Earlier releases drop the messages that follow.
 struct starts {
   std::string kind{};
   start_record record{};

@@ -78,9 +78,6 @@ struct leader_changed {
   std::size_t expected_hosts = 1; // A cold start waits longer while fewer hosts are there.
   base::duration name_lease{};
 };
-struct leader_is_too_old { // It answers look_for.
-  std::string node;
-};
 struct election_stopped {};
 struct name_led { // The leader's table has changed. An empty node means that the name is free.
   std::string name;
@@ -136,9 +133,9 @@ struct starts_reported {
 };
 struct vm_ended {}; // Its operating system process has exited.
 
-using event = std::variant<tick, leader_changed, leader_is_too_old, election_stopped, name_led, name_held,
-                           campaign_failed, asked_back, peer_up, message, report, vm_ended, losses_reported,
-                           starts_reported, peer_down>;
+using event =
+    std::variant<tick, leader_changed, election_stopped, name_led, name_held, campaign_failed, asked_back,
+                 peer_up, message, report, vm_ended, losses_reported, starts_reported, peer_down>;
 
 // ---- effects
 
@@ -151,9 +148,6 @@ struct withdraw {
 struct send {
   std::string node; // An empty one means all peers.
   std::string bytes;
-};
-struct look_for { // It asks whether that node has a shard core.
-  std::string node;
 };
 struct recheck_scopes {}; // `is_whole` in later reports is to cover everything that was written until now.
 struct wake {             // The view has changed since the VM's last report.
@@ -171,7 +165,7 @@ struct notice { // It is for the log.
   bool is_warning = false;
 };
 
-using effect = std::variant<campaign, withdraw, send, look_for, wake, answer, notice, recheck_scopes>;
+using effect = std::variant<campaign, withdraw, send, wake, answer, notice, recheck_scopes>;
 using effects = std::vector<effect>;
 
 // ---- status

@@ -88,7 +88,7 @@ void core::machine::on(joins_wait const& e) {
     auto const* const joiner = entry_of(names_.find(node));
     return joiner == nullptr || (joiner->at != status::suspect && !hangs(names_.find(node)));
   };
-  if (!running_ || o_.expels() != expelling::blocking || std::ranges::none_of(e.nodes, waits)) return;
+  if (!running_ || o_.expel != expelling::blocking || std::ranges::none_of(e.nodes, waits)) return;
   for (auto const& [n, p] : peers_)
     if (hangs(n) && names_.name(n) != app_) out_->emplace_back(expel{names_.name(n)});
 }

@@ -70,9 +70,6 @@ struct options {
   base::duration sync_interval = std::chrono::seconds(30); // of push-pull; scaled with the number of members
   expelling expel = expelling::follow;
   bool lifeguard = true; // false: plain SWIM, to compare with
-  // Deprecated: it makes `blocking` and `follow` mean `never`. Set `expel` instead.
-  bool is_expel_given = false;
-  expelling expels() const { return is_expel_given && expel != expelling::dead ? expelling::never : expel; }
   friend bool operator==(options const&, options const&) = default;
 };
 

@@ -1,15 +1,14 @@
 /* extension.pml: a leader extends a lease beyond the time that a new leader waits by default (cnode/raft/extension.cpp).
  *
  * The election is taken as given (election.pml): any majority can choose any of its members, and the last leader has stopped
- * granting by then. Node 3 runs an earlier release, which reads neither a notice nor a vote that has a horizon. Voters
- * restart, and change one at a time. Each time is the number of ticks that are left.
+ * granting by then. Voters restart, and change one at a time.
+ * Each time is the number of ticks that are left.
  *
  * Asserted: a new leader waits until the lease has ended. run.sh takes the rules out one by one.
  */
 
 #define SHORT 1
 #define LONG 3
-#define OLD 3
 #define HAS(set, n) (((set) >> (n)) & 1)
 #define COUNT(set) (HAS(set, 0) + HAS(set, 1) + HAS(set, 2) + HAS(set, 3))
 #define IS_QUORUM(set, of) (2 * COUNT((set) & (of)) > COUNT(of))
@@ -20,9 +19,9 @@ byte voters = 7, leader = 0, lease, horizon[4];
 byte informed = 1; /* These nodes have confirmed the leader's present horizon. */
 
 inline elect(candidate, set) {
-  for (i : 0 .. 2) {
+  for (i : 0 .. 3) {
 #ifndef BREAK_VOTE
-    RAISE(horizon[candidate], HAS(set, i) * (candidate != OLD) * horizon[i]);
+    RAISE(horizon[candidate], HAS(set, i) * horizon[i]);
 #endif
     skip
   }
@@ -37,9 +36,9 @@ end:
   :: atomic {
        select (n : 0 .. 3);
        if
-       :: LESS(lease); LESS(horizon[0]); LESS(horizon[1]); LESS(horizon[2])
-       :: leader != OLD -> horizon[leader] = LONG; informed = 1 << leader
-       :: leader != OLD && n != OLD -> RAISE(horizon[n], horizon[leader]); informed = informed | (1 << n)
+       :: LESS(lease); LESS(horizon[0]); LESS(horizon[1]); LESS(horizon[2]); LESS(horizon[3])
+       :: horizon[leader] = LONG; informed = 1 << leader
+       :: RAISE(horizon[n], horizon[leader]); informed = informed | (1 << n)
        :: RAISE(lease, SHORT)
 #ifdef BREAK_MAJORITY
        :: RAISE(lease, horizon[leader])
@@ -59,11 +58,7 @@ end:
           ) -> voters = voters ^ (1 << n)
        :: select (set : 1 .. 15);
           if
-          :: (HAS(set & voters, n) && IS_QUORUM(set, voters)
-#ifndef BREAK_OLD
-             && (n != OLD || HAS(set, 0) * horizon[0] + HAS(set, 1) * horizon[1] + HAS(set, 2) * horizon[2] == 0)
-#endif
-             ) -> elect(n, set)
+          :: HAS(set & voters, n) && IS_QUORUM(set, voters) -> elect(n, set)
           :: else
           fi
        fi;

@@ -53,7 +53,7 @@ for rule in PROMISE SEEN STOPPING COUNT_FROM_REPORT KILL; do
   check shard "$rule" 1 "-DBREAK_$rule"
 done
 check extension whole 0
-for rule in MAJORITY VOTE OLD DISK CHANGE; do
+for rule in MAJORITY VOTE DISK CHANGE; do
   check extension "$rule" 1 "-DBREAK_$rule"
 done
 check reading whole 0

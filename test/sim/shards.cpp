@@ -246,7 +246,6 @@ private:
   void perform(shard_node& n, shard::withdraw const& e) {
     world_.feed(*n.host, raft::withdraw{n.candidates.at(e.name)});
   }
-  void perform(shard_node&, shard::look_for const&) {}
   void perform(shard_node&, shard::recheck_scopes const&) {}
   void perform(shard_node&, shard::notice const&) {}
   void perform(shard_node& n, shard::wake const&) {

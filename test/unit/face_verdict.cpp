@@ -387,12 +387,22 @@ TEST_CASE("verdict: ten thousand absent nodes are one problem, and status fits 8
 
 TEST_CASE("verdict: different releases are listed, and are no fault") {
   auto const views =
-      t("[#{node=>'a@h',answered=>true,kind=>remora,version=><<\"0.2.0\">>,sees=>[<<\"b@h\">>]},"
-        "#{node=>'b@h',answered=>true,kind=>remora,version=><<\"0.1.0\">>,sees=>[<<\"a@h\">>]}]");
-  auto const report = t("#{node=>'a@h',version=><<\"0.2.0\">>,not_ready=>[],problems=>[]}");
+      t("[#{node=>'a@h',answered=>true,kind=>remora,version=><<\"0.9.0\">>,sees=>[<<\"b@h\">>]},"
+        "#{node=>'b@h',answered=>true,kind=>remora,version=><<\"0.8.0\">>,sees=>[<<\"a@h\">>]}]");
+  auto const report = t("#{node=>'a@h',version=><<\"0.9.0\">>,not_ready=>[],problems=>[]}");
   auto const findings = face::examine(report, views);
   CHECK(std::ranges::none_of(findings, [](auto const& f) { return f.is == face::health::ill; }));
   CHECK(face::show_views(views).finish({}).starts_with("Releases\n"));
+}
+
+TEST_CASE("verdict: a release before the last one is a fault beside this one, and the step is named") {
+  auto const views =
+      t("[#{node=>'a@h',answered=>true,kind=>remora,version=><<\"0.10.0\">>,sees=>[<<\"b@h\">>]},"
+        "#{node=>'b@h',answered=>true,kind=>remora,version=><<\"0.7.0\">>,sees=>[<<\"a@h\">>]}]");
+  auto const differences = face::compare(views);
+  REQUIRE(differences.size() == 1);
+  CHECK(differences.front().is_fault);
+  CHECK(differences.front().todo.find("upgrade the whole cluster to 0.8.0") != std::string::npos);
 }
 
 TEST_CASE("face: a table that is too wide loses no word") {

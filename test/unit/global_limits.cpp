@@ -308,15 +308,11 @@ TEST_CASE("global: a callback decides in time, and lowest_pid when it does not; 
   }
 }
 
-TEST_CASE("global: a node of 0.4 can compare digests with this one, and have it rejoin") {
+TEST_CASE("global: a native node can have this one rejoin") {
   alone s;
   s.feed(global::node_up{etf::atom("p@h")});
   s.gets("{'$gen_cast',{new_nodes,'q@h',[],[],[{'p@h',8}],[]}}");
   s.gets("{'$gen_cast',{in_sync,'p@h',true}}");
-  SUBCASE("compare") {
-    s.registrar_gets("{compare,1,'p@h',17}");
-    CHECK(s.sent("compared") == "registrar (noconnect) -> {remora_names,p@h} | {compared,1,m@h,true,0}");
-  }
   SUBCASE("rejoin") {
     s.registrar_gets("{rejoin,1,'p@h'}");
     CHECK(!s.sent("init_connect").empty());
@@ -328,8 +324,7 @@ TEST_CASE("global: a node of 0.4 can compare digests with this one, and have it 
   }
   SUBCASE("what is not understood, or of nobody, changes nothing") {
     for (auto const* const text :
-         {"{rejoin,2,'p@h'}", "{rejoin,1,'z@h'}", "{rejoin,1,7}", "{compare,1,'z@h',0}",
-          "{compared,1,'p@h',true,-1}", "{compared,1,'p@h',maybe,0}", "{compare_with,7}"})
+         {"{rejoin,2,'p@h'}", "{rejoin,1,'z@h'}", "{rejoin,1,7}", "{compare_with,7}"})
       CHECK(s.registrar_gets(text).empty());
     CHECK(s.core.tables().nodes.known().size() == 1);
   }

@@ -32,7 +32,6 @@ public:
     bool broken = false; // its disk
     base::duration disk_time = 1ms;
     bool paused = false;
-    bool is_old = false; // It drops what releases before 0.4 cannot read.
     std::vector<std::pair<raft::request_id, raft::result>> replies;
     std::vector<raft::news> news;
     std::vector<raft::persist> persists;
@@ -187,11 +186,6 @@ public:
   base::time_point now = base::time_point{} + 1h;
 
 private:
-  static bool is_new(raft::wire::body const& b) {
-    auto const* const vote = std::get_if<raft::wire::vote>(&b);
-    return std::holds_alternative<raft::wire::horizon>(b) ||
-           std::holds_alternative<raft::wire::stranded>(b) || (vote != nullptr && vote->horizon > 0s);
-  }
   void later(base::duration in, std::string const&, std::function<void()> run) {
     queue_.emplace(std::pair(now + in, ++order_), std::move(run));
   }
@@ -208,7 +202,6 @@ private:
       if (to == members_.end() || !to->second.core || !connected(m.name, s->node) ||
           deaf_.contains({m.name, s->node}))
         return;
-      if (known && (m.is_old || to->second.is_old) && is_new(known->body)) return;
       later(1ms, s->node, [this, &t = to->second, from = m.name, bytes = s->bytes, of = to->second.life] {
         if (t.life == of) feed_unless_paused(t, raft::message{from, bytes});
       });

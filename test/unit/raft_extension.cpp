@@ -54,8 +54,8 @@ TEST_CASE("extended leases: they need shards and the default name_lease") {
   CHECK(set.left(set.second) <= 2s);
 }
 
-TEST_CASE("extended leases: they outlast a restart of all other voters, also with an earlier release") {
-  for (int const rolled_back : {0, 1, 2}) {
+TEST_CASE("extended leases: they outlast a restart of all other voters, also with another lease") {
+  for (int const changed : {0, 1, 2}) {
     three_voters c;
     c.hold(c.first);
     REQUIRE(c.left(c.first) > 6s);
@@ -64,9 +64,8 @@ TEST_CASE("extended leases: they outlast a restart of all other voters, also wit
       c.cut(c.first, node, false);
       c.kill(node);
       c.pass(1ms);
-      c.at(node).is_old = ++count <= rolled_back;
-      // With another lease, the stored promise is only a promise, as it is for an earlier release.
-      if (c.at(node).is_old) c.at(node).o.lease = 301ms;
+      // With another lease, the stored promise is only a promise.
+      if (++count <= changed) c.at(node).o.lease = 301ms;
       c.start(node);
     }
     c.on(c.second, raft::campaign{1, shard_name});
@@ -76,17 +75,14 @@ TEST_CASE("extended leases: they outlast a restart of all other voters, also wit
   }
 }
 
-TEST_CASE(
-    "extended leases: they run out before a node of an earlier release leads, and nobody loses a name") {
+TEST_CASE("extended leases: a restarted node of a higher priority takes over, and nobody loses a name") {
   three_voters c;
   c.hold(c.second);
   c.kill(c.third);
   c.pass(1ms);
-  c.at(c.third).is_old = true;
   c.at(c.third).o.priority = 2;
   c.start(c.third);
-  for (; c.left(c.second) > 2s; c.pass(50ms)) REQUIRE(c.leader() == c.first);
-  c.pass(5s);
+  c.pass(15s);
   CHECK(c.leader() == c.third);
   CHECK(c.told<raft::name_lost>(c.second).empty());
 }

@@ -117,14 +117,11 @@ TEST_CASE("shard core: a kind whose shards do not fit into the named elections i
   CHECK_FALSE(s.view({"k", 774, "vm@h", 1, true}).is_refused);
 }
 
-TEST_CASE("shard core: it names a leader that is too old") {
+TEST_CASE("shard core: it says what the election lacks") {
   subject s;
   CHECK(s.view().problem.starts_with("no election is configured"));
   s.tell(shard::leader_changed{});
   CHECK(s.view().problem.starts_with("there is no leader"));
-  CHECK(s.feed<shard::look_for>(shard::leader_changed{"old@h"}).size() == 1);
-  CHECK(s.feed<shard::wake>(shard::leader_is_too_old{"old@h"}).empty()); // The VM has been woken already.
-  CHECK(s.view().problem.starts_with("the leader old@h runs a release without entities"));
 }
 
 TEST_CASE("shard core: only the leader assigns, and a failed campaign is tried again") {

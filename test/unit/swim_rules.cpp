@@ -533,13 +533,11 @@ TEST_CASE("swim: hearsay is told to another, and of this node it objects") {
 }
 
 TEST_CASE("swim: a dead member is expelled when a living one waits to join only if expel is blocking") {
-  for (std::string const expel : {"unset", "blocking", "never", "is_expel_given"}) {
+  for (std::string const expel : {"unset", "blocking", "never"}) {
     auto o = test::paper_options();
-    o.is_expel_given = expel == "is_expel_given";
     for (auto const& one : swim::settings_of(o))
       if (one.key == "expel" && (expel == "blocking" || expel == "never"))
         REQUIRE_FALSE(base::assign(one, expel, base::time_unit::seconds));
-    if (o.is_expel_given) o.expel = swim::expelling::blocking;
     bool const is_kept = expel != "blocking";
     paper p(o);
     p.start();

@@ -638,7 +638,7 @@ function show_entities() {
       shard_grid(kind),
       shard_legend(kind),
       ...kind.silent.map(node =>
-        make('p', { class: 'bad' }, `The keys of ${node} are missing: no answer, or a release before 0.4.`),
+        make('p', { class: 'bad' }, `The keys of ${node} are missing: no answer.`),
       ),
       make('div', { class: 'scroll' }, key_table(kind)),
     ]),

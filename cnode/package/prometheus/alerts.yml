@@ -18,11 +18,7 @@ groups:
           summary: "{{ $labels.instance }} knows no leader"
           description: "A leader needs a connected majority of the voters, or the Kubernetes Lease. `remora doctor` names the cause."
       - alert: RemoraCutOff
-        # An older release has no remora_problems.
-        expr: >
-          max by (instance) (remora_problems{kind="minority"}) > 0
-          or sum by (instance) (remora_members{status=~"dead|suspect"}) > sum by (instance) (remora_members{status="alive"})
-          unless on (instance) remora_problems
+        expr: max by (instance) (remora_problems{kind="minority"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -71,11 +67,8 @@ groups:
           summary: "sends of {{ $labels.name }} have waited for {{ $value | humanizeDuration }} on {{ $labels.instance }}"
           description: "`remora doctor` names a failing send, a slow receiver or a failing database. remora_durable_pending_sends shows whether the backlog grows."
       - alert: RemoraConnectionsFlap
-        # A node that stops or restarts is no flap. An older release counts only the losses.
-        expr: >
-          sum by (instance) (rate(remora_peer_reconnections_total[10m])) * 600 > 10
-          or sum by (instance) (rate(remora_peer_losses_total[10m])) * 600 > 10
-          unless on (instance) remora_peer_reconnections_total
+        # A node that stops or restarts is no flap.
+        expr: sum by (instance) (rate(remora_peer_reconnections_total[10m])) * 600 > 10
         for: 5m
         labels: {severity: warning}
         annotations:

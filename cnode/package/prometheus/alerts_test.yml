@@ -5,9 +5,7 @@ tests:
   - interval: 30s
     input_series:
       - {series: 'remora_election_has_leader{instance="a"}', values: '1x10 0x20'}
-      - {series: 'remora_members{instance="a",status="alive"}', values: '3x10 1x20'}
-      - {series: 'remora_members{instance="a",status="suspect"}', values: '0x30'}
-      - {series: 'remora_members{instance="a",status="dead"}', values: '0x10 2x20'}
+      - {series: 'remora_problems{instance="a",kind="minority"}', values: '0x10 1x20'}
       - {series: 'remora_limit_used_ratio{instance="a",limit="processes_max"}', values: '0.5x10 0.9x20'}
       - {series: 'remora_peer_busy{instance="a",peer="b@h"}', values: '0x10 1x20'}
       - {series: 'remora_problems{instance="a2",kind="link"}', values: '0x10 1x20'}
@@ -61,7 +59,6 @@ tests:
       - {series: 'remora_peer_reconnections_total{instance="visited"}', values: '0x40'}
       - {series: 'remora_peer_losses_total{instance="flapping",reason="connection_closed"}', values: '0+1x40'}
       - {series: 'remora_peer_reconnections_total{instance="flapping"}', values: '0+1x40'}
-      - {series: 'remora_peer_losses_total{instance="older",reason="connection_closed"}', values: '0+1x40'}
       - {series: 'process_start_time_seconds{job="remora",instance="deployed"}', values: '1x30 2x10'}
       - {series: 'process_start_time_seconds{job="remora",instance="crashing"}', values: '0+30x40'}
     alert_rule_test:
@@ -78,10 +75,6 @@ tests:
           - exp_labels: {severity: warning, instance: flapping}
             exp_annotations:
               summary: "flapping keeps losing connections"
-              description: "The label reason of remora_peer_losses_total says why."
-          - exp_labels: {severity: warning, instance: older}
-            exp_annotations:
-              summary: "older keeps losing connections"
               description: "The label reason of remora_peer_losses_total says why."
   - interval: 30s
     input_series:

@@ -15,7 +15,7 @@
                  | {binary, {not_executable, Path :: string()}}
                  | {binary, {wrong_version, Found :: binary(), Wanted :: binary()}}.
 
--define(WANTED, <<"0.8.0">>).
+-define(WANTED, <<"0.9.0-dev">>).
 -define(VERSION_MS, 10_000).
 -define(OUTPUT_MAX, 1_024).
 -define(ALL_MAY_WRITE, 8#002).

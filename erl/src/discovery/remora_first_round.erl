@@ -15,7 +15,7 @@
 %% When each socket was first seen without an answer.
 -type unanswered() :: #{port() => Ms :: integer()}.
 
-%% @doc It is `unknown' if the companion is lost, or too old for the request.
+%% @doc It is `unknown' if the companion is lost.
 -spec await_answering_hosts() -> ok | unknown.
 await_answering_hosts() -> await(#{}).
 
