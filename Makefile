@@ -28,13 +28,13 @@ help:
 	@echo; echo "Three commands run every check:"
 	@echo "make test            the quick tests; T=scope CASE=name selects some, and TIER=ci or release another tier"
 	@echo "make ci              what CI runs at every commit, in under an hour; needs root"
-	@echo "make release-check   all the others, in a few hours; a second run resumes, and T=name repeats some; needs root"
+	@echo "make release-check   all the others, in about two hours; a second run resumes, and T=name repeats some; needs root"
 	@echo; echo "While you work:"
 	@echo "make test-list       the names of the tests in TIER=quick"
 	@echo "make retest          the tests that failed last time"
 	@echo "make fmt             formats the sources"
 	@echo "make lint            the linters, on new files or FILES=..."
-	@echo "make api             adds new entries to the API listing"
+	@echo "make api             renews the API listing"
 	@echo "make reference       regenerates priv/remora.toml, and the settings and metrics in the manual"
 	@echo; echo "To search for faults, and to measure:"
 	@echo "make sim             simulated clusters, SEED=1 RUNS=2000 SIMS=\"$(SIMS)\""
@@ -92,7 +92,7 @@ run: deps-run build build/release/build.ninja
 
 needs_quick = deps-test
 needs_ci = $(needs_quick) deps-full deps-lint
-needs_release = $(needs_ci) deps-docs deps-model deps-bench deps-package deps-deb deps-release
+needs_release = $(needs_ci) deps-docs deps-model deps-package deps-deb deps-release
 tier = $(if $(needs_$(TIER)),$(TIER),$(error TIER is "$(TIER)"; use quick, ci or release))
 
 # T and CASE reach the shell unexpanded and as variables, so that a `$` or a quote in them keeps its meaning.
@@ -154,7 +154,7 @@ lint: deps-build deps-lint
 	@test/support/lint.sh $(FILES)
 
 api: build
-	@test/compat/api.sh --add
+	@test/compat/api.sh --write
 
 docs: deps-docs
 	@cnode/package/docs.sh build/docs

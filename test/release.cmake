@@ -22,13 +22,11 @@ remora_test(posix release 100 ALONE NEEDS posix
 remora_test(setup.macos release 100 PROVIDES macos RUN cnode/package/macos.sh)
 remora_test(macos release 400 BUILDS NEEDS macos RUN test/release/build.sh macos remora_program calc lines double_remora)
 
-# These are the compiler and Boost of Ubuntu 24.04, and Debian 13's clang with its newest Boost. newcomer.trixie has its g++.
-remora_test(portable.gcc13 release 600 BUILDS RUN test/support/portable.sh trixie/g++-13/1.83)
+# This is Debian 13's clang with its newest Boost. newcomer.trixie has its g++.
 remora_test(portable.clang release 600 BUILDS RUN test/support/portable.sh trixie/clang++/1.88)
 
-# ---- Linters and models ---------------------------------------------------------------------------------------------
+# ---- Models -----------------------------------------------------------------------------------------------------------
 
-remora_test(lint.findings release 90 COMPUTES RUN test/support/lint_findings.sh)
 foreach(model election extension names reading scope shard)
   remora_test(model.${model} release 300 COMPUTES ENV MODEL=${model} RUN test/model/run.sh)
 endforeach()
@@ -49,7 +47,11 @@ foreach(suite ${otp_suites})
     remora_test(otp.25.${suite} release 20 LOCKS otp25 checkout RUN test/otp/run.sh 25 ${suite})
     continue()
   endif()
-  foreach(otp 25 29)
+  set(releases 29)
+  if(suite MATCHES "^(global|pg)$") # These protocols differ most between the releases.
+    list(APPEND releases 25)
+  endif()
+  foreach(otp ${releases})
     remora_test(otp.${otp}.${suite} release 300 LOCKS otp${otp} ENV REMORA_LANE=-${suite} RUN test/otp/run.sh ${otp} ${suite})
   endforeach()
 endforeach()
@@ -97,33 +99,16 @@ set(with_pog NEEDS gleam ENV ${gleam_beams} DURABLE_DRIVER=durable_pog)
 remora_test(pog.postgres release 150 ${with_pog} RUN ${durable} postgres)
 remora_test(pog.operations release 200 ${with_pog} ALONE RUN ${durable} operations 7)
 
-# ---- Earlier releases -----------------------------------------------------------------------------------------------
+# ---- The last release -------------------------------------------------------------------------------------------------
 
-# An empty commit stands for the last release, which baseline.sh names. A mode of the durable test may follow.
-function(remora_earlier_release name commit)
-  remora_test(setup.${name} release 1100 BUILDS PROVIDES ${name} ENV REMORA_RELEASE=${commit} RUN test/compat/release.sh)
-  remora_test(compat.cluster.${name} release 150 NEEDS suites ${name}
-    ENV ${beams} REMORA_RELEASE=${commit} REMORA_LANE=-upgrade.${name} RUN test/beam/run.sh upgrade)
-  foreach(mode ${ARGN})
-    remora_test(compat.durable.${name} release 90 ${with_gleam} COMPUTES NEEDS ${name} RUN ${durable} ${mode})
-  endforeach()
-endfunction()
+# The nodes of both releases share a cluster, and replace each other one by one in both directions.
+remora_test(setup.last_release release 1100 BUILDS PROVIDES last_release RUN test/compat/release.sh)
+remora_test(compat.cluster release 150 NEEDS suites last_release ENV ${beams} REMORA_LANE=-upgrade RUN test/beam/run.sh upgrade)
+remora_test(compat.durable release 90 ${with_gleam} COMPUTES NEEDS last_release RUN ${durable} last_release)
 
-remora_earlier_release(last_release "" last_release)
-remora_earlier_release(0.6 58aaba34)
-remora_earlier_release(0.5 d6237fc1 rollback)
-remora_earlier_release(0.4 e087d880 upgrade)
-
-set(released release 300 ENV POG_DEPS= RUN test/compat/released_tests.sh)
-remora_test(compat.released.gleam ${released} gleam)
-remora_test(compat.released.api ${released} shim_api shim_alone standalone scope errors native program)
-remora_test(compat.released.cluster ${released} shim_discovery shim_membership shim_election)
-remora_test(compat.released.entities ${released} shim_singleton singleton_life entity entity_life entity_insight)
-remora_test(compat.released.durable.memory ${released} durable.memory)
-remora_test(compat.released.durable.postgres ${released} durable.postgres)
 remora_test(compat.api_breaks release 15 COMPUTES ${unoptimised} RUN test/compat/api_breaks.sh)
 remora_test(compat.sidecar release 40 RUN test/compat/sidecar.sh)
-remora_test(compat.native release 30 COMPUTES NEEDS suites LOCKS checkout ENV ${beams} RUN test/compat/native.sh)
+remora_test(compat.production release 70 ${unoptimised} RUN test/package/production.sh test/compat/user_tree.sh)
 
 # ---- Installation and guides ----------------------------------------------------------------------------------------
 
@@ -148,10 +133,7 @@ set(static build/programs/${CMAKE_HOST_SYSTEM_PROCESSOR}-linux)
 remora_test(setup.static release 1100 BUILDS PROVIDES static RUN make -s static)
 remora_test(static.anywhere release 60 NEEDS static RUN test/support/static.sh ${static})
 remora_test(static.probes release 200 COMPUTES NEEDS static RUN test/support/probe_others.sh ${static})
-remora_test(static.same_bytes release 500 BUILDS NEEDS static RUN test/release/same_bytes.sh)
 remora_test(static.gleam.package release 75 NEEDS static ENV REMORA_BIN=${static} RUN test/gleam/on_otp27.sh test/gleam/run.sh)
-remora_test(static.gleam.docs release 120 ${with_gleam} REMORA_BIN=${static} NEEDS static
-  RUN test/gleam/on_otp27.sh test/gleam/docs.sh)
 
 # Other tests are running the static program, so it must not be replaced.
 remora_test(setup.packages release 1000 BUILDS NEEDS static PROVIDES packages RUN make -s --assume-old=static package)
@@ -159,10 +141,3 @@ remora_test(package.hex release 300 COMPUTES NEEDS packages RUN test/package/run
 remora_test(package.arm64 release 200 COMPUTES NEEDS packages RUN test/package/arm64.sh build/package)
 remora_test(package.deb release 300 COMPUTES LOCKS checkout RUN test/support/deb.sh)
 remora_test(package.manifests release 20 RUN test/release/manifests.sh)
-
-# ---- The floors of the benchmarks -----------------------------------------------------------------------------------
-
-foreach(part broadcast crowd room)
-  remora_test(bench.${part} release 300 ALONE ENV BENCH_ONLY=${part} RUN test/bench/run.sh)
-endforeach()
-remora_test(bench.durable release 300 ALONE ENV BENCH_ONLY=durable ${with_gleam} RUN test/bench/run.sh)

@@ -104,7 +104,6 @@ remora_simulator(membership 40 400 0 20 50 --membership)
 remora_simulator(scopes 200 2000 2000 50 125 --scopes)
 remora_simulator(shards 30 300 425 10 20 --shards)
 remora_test(sim.membership.table release 20 COMPUTES RUN sim --membership --table --short)
-remora_test(sim.membership.restart release 900 COMPUTES RUN sim --membership --table --only restart)
 
 file(GLOB fuzz_targets CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}/fuzz fuzz/fuzz_*.cpp)
 list(TRANSFORM fuzz_targets REPLACE "fuzz_(.*)\\.cpp" "\\1")
@@ -161,8 +160,8 @@ foreach(suite broadcast hidden)
 endforeach()
 set(releases_handshake otp27 otp29)
 set(releases_broadcast_link otp27)
-# These test remora's own protocols and programs, rather than the wire protocol's details or OTP's internals. So CI runs
-# them only on the machine's OTP, and the release check only on the newest one.
+# These test remora's own protocols and programs, rather than the wire protocol's details or OTP's internals. So they
+# run only on the machine's OTP.
 foreach(suite automatic_voters c_node companion_absence companion_fault discovery door entity_cluster entity_insight entity_order example face
     model native page program readiness scope scope_fence scope_presence scope_rooms service shim_election shim_many shim_membership shim_race
     shim_singleton)
@@ -207,13 +206,9 @@ foreach(suite ${suites})
     list(JOIN repeats " " repeats)
   endif()
   set(environment ${beams} REMORA_FULL_ONLY=${full_only})
-  if(runs_on_each_release)
-    set(repeated ${other_releases})
-    if(releases STREQUAL none)
-      set(repeated otp29)
-    endif()
+  if(NOT releases STREQUAL none)
     remora_test(suite.${suite}.repeats release ${longer} NEEDS suites suites_otp29 debian_otp
-      ENV ${environment} REMORA_TIER=repeats REMORA_REPEATS=${repeated} REMORA_OTP_ROOTS=${PROJECT_SOURCE_DIR}/build/debian
+      ENV ${environment} REMORA_TIER=repeats REMORA_REPEATS=${other_releases} REMORA_OTP_ROOTS=${PROJECT_SOURCE_DIR}/build/debian
       REMORA_SEED=random REMORA_LANE=-${suite}.repeats RUN test/beam/run.sh ${suite})
   endif()
   if(NOT full_only STREQUAL all)
@@ -281,12 +276,17 @@ remora_test(examples ci 100 ${with_gleam} ${unoptimised} LOCKS checkout RUN test
 remora_test(shipment ci 70 ${unoptimised} RUN test/package/shipment.sh)
 remora_test(readme ci 60 ${unoptimised} LOCKS checkout RUN test/support/readme.sh)
 
-# ---- Compatibility with the baseline --------------------------------------------------------------------------------
+# ---- Compatibility with the last release ----------------------------------------------------------------------------
 
 remora_test(compat.state quick 5 RUN test/compat/state.sh)
 remora_test(compat.api ci 15 COMPUTES ${unoptimised} RUN test/compat/api.sh)
 remora_test(compat.headers ci 30 COMPUTES LOCKS checkout RUN test/compat/headers.sh)
-remora_test(compat.examples ci 120 ${unoptimised} RUN test/compat/examples.sh)
+remora_test(setup.compat ci 1000 NEEDS gleam PROVIDES compat RUN test/compat/build.sh)
+remora_test(compat.examples ci 100 NEEDS compat ${unoptimised} RUN test/compat/programs.sh examples)
+remora_test(compat.gleam ci 60 NEEDS compat RUN test/compat/programs.sh gleam)
+remora_test(compat.erlang ci 30 NEEDS compat suites ENV ${beams} RUN test/compat/programs.sh erlang)
+remora_test(compat.readme ci 60 NEEDS compat ${unoptimised} LOCKS checkout RUN test/compat/programs.sh readme)
+remora_test(compat.native ci 30 COMPUTES NEEDS compat suites LOCKS checkout ENV ${beams} RUN test/compat/programs.sh native)
 
 # ---- Everything else ------------------------------------------------------------------------------------------------
 

@@ -1,5 +1,5 @@
 %% manual_SUITE: runs the Erlang examples of these pages on the first of two VMs, and stops the
-%% recommended set-up of production.md.
+%% recommended set-up of production.md. REMORA_PAGES names another tree to take the pages from.
 -module(manual_SUITE).
 -compile([export_all, nowarn_export_all]).
 -include_lib("stdlib/include/assert.hrl").
@@ -32,7 +32,7 @@ entities(Config) ->
     [Vm, _] = Vms = peers(Config),
     [Children | [_ | _] = Calls] = examples("entities.md"),
     Source = filename:join(proplists:get_value(priv_dir, Config), "account.erl"),
-    ok = file:write_file(Source, string:replace(read("../chaos/app/account.erl"), "database:",
+    ok = file:write_file(Source, string:replace(read("test/chaos/app/account.erl"), "database:",
                                                 ?MODULE_STRING ":", all)),
     {ok, account, Code} = compile:file(Source, [binary]),
     [begin
@@ -123,7 +123,7 @@ eval(Vm, Expressions, Bindings) -> element(2, rcall(Vm, erl_eval, exprs, [Expres
 
 %% Each example ends with a full stop, as in the shell.
 examples(Page) ->
-    {match, Blocks} = re:run(read("../../erl/doc/" ++ Page), "```erlang\n(.*?)```",
+    {match, Blocks} = re:run(read("erl/doc/" ++ Page), "```erlang\n(.*?)```",
                              [global, dotall, {capture, all_but_first, list}]),
     [begin
          {ok, Tokens, _} = erl_scan:string(Text ++ "."),
@@ -133,5 +133,6 @@ examples(Page) ->
 
 read(Path) ->
     Here = filename:dirname(proplists:get_value(source, module_info(compile))),
-    {ok, Text} = file:read_file(filename:join(Here, Path)),
+    Tree = os:getenv("REMORA_PAGES", filename:join(Here, "../..")),
+    {ok, Text} = file:read_file(filename:join(Tree, Path)),
     Text.

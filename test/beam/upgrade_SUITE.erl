@@ -1,4 +1,4 @@
-%% upgrade_SUITE: a VM with the package and the companion of an earlier release (release.sh) shares
+%% upgrade_SUITE: a VM with the package and the companion of the last release (release.sh) shares
 %% a cluster with one of this tree, as in the middle of a rolling upgrade. The group names the release
 %% of a third VM. Whatever runs on the VMs, also in entity_app, must use only functions of both releases.
 -module(upgrade_SUITE).
@@ -225,11 +225,7 @@ supervise(Start, Options) ->
 %% This function and the next call what the Gleam module remora/singleton calls.
 start_actor(#{token := Token}) ->
     {ok, Pid} = entity_app:start_link(single, Token),
-    %% In earlier releases, that module also sends what it has decoded.
-    Codec = case code:ensure_loaded(remora_entity_hook) of
-                {module, _} -> fun({encoded, Message}) -> {ok, Message} end;
-                {error, _} -> fun(_Subject, {encoded, Message}) -> Pid ! {routed, Message}, {ok, nil} end
-            end,
+    Codec = fun({encoded, Message}) -> {ok, Message} end,
     {ok, nil} = remora_entity_ffi:serve_singleton(?SINGLE, Pid, {subject, Pid, routed}, Codec),
     {ok, Pid}.
 

@@ -1,14 +1,15 @@
 #!/bin/sh
-# api.sh [--add] [TREE]: compares the public API of TREE (this checkout by default) and of the program REMORA_BIN with api.txt.
-# It fails if an entry is gone or changed, or if a new one is not listed yet. --add lists the new ones and never removes any.
-# The private functions of remora that remora_durable calls count too, because a project may update only remora.
+# api.sh [--write] [TREE]: compares the public API of TREE (this checkout by default) and of the program REMORA_BIN with api.txt.
+# It fails if the listing is outdated, or if an entry of the last release is gone or changed without an upgrade step in the
+# changelog. --write renews the listing. The private functions that the last release's remora_durable calls count too.
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
 . "$root/test/support/baseline.sh"
-listing=$root/test/compat/api.txt
-add=
-[ "${1:-}" != --add ] || { add=yes; shift; }
-package=${1:-$root}/erl
+is_writing=
+[ "${1:-}" != --write ] || { is_writing=yes; shift; }
+tree=$(realpath "${1:-$root}")
+package=$tree/erl
+listing=$tree/test/compat/api.txt
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 export LC_ALL=C.UTF-8
@@ -20,32 +21,30 @@ cp -R "$package/durable/src" "$dir/gleam"
 sed -i 's|^internal_modules = \[|&"remora/durable/internal/*", |' "$dir/gleam/gleam.toml"
 (cd "$dir/gleam" && "$gleam" export package-interface --out ../interface.json >../gleam.log 2>&1) ||
   { cat "$dir/gleam.log"; exit 1; }
-# A module is documented unless its head says otherwise. The listing keeps a module that becomes private, so that fails.
+# A module is documented unless its head says otherwise.
 mkdir "$dir/documented"
 grep -L '^%%% @private' "$package"/src/*/*.erl "$package"/erlang/*.erl | xargs erlc +debug_info -o "$dir/documented"
 erlc -o "$dir" "$root/test/compat/api_listing.erl" "$root/test/beam/json_text.erl"
 program=$(realpath "${REMORA_BIN:-$root/priv/remora}")
+git -C "$root" show "$last_release:test/compat/api.txt" | sort >"$dir/released"
 cd "$dir"
 erl -noinput -pa "$dir" -run api_listing main "$dir/interface.json" "$dir/documented" \
-  "$dir/gleam/build/prod/erlang/remora/ebin" "$listing" "$program" >"$dir/found" ||
+  "$dir/gleam/build/prod/erlang/remora/ebin" "$dir/released" "$program" >"$dir/found" ||
   { cat "$dir/found"; exit 1; }
 sort -o "$dir/found" "$dir/found"
 
-for commit in $later_releases; do git -C "$root" show "$commit:test/compat/api.txt"; done >"$dir/released"
+[ -z "$is_writing" ] || cp "$dir/found" "$listing"
 # An optional argument serves every caller that had to give it.
 sed '/^argument /{p; s/$/ REQUIRED/}' "$dir/found" | sort >"$dir/served"
-sort -u "$dir/released" "$listing" | comm -23 - "$dir/served" >"$dir/gone"
-sort "$listing" | comm -13 - "$dir/found" >"$dir/new"
-sed 's/^/gone or changed: /' "$dir/gone"
-[ -n "$add" ] || sed 's/^/not listed: /' "$dir/new"
-if [ -s "$dir/gone" ]; then
-  echo "FAILED  the released API must keep working: restore these entries, and add and deprecate instead"
+comm -23 "$dir/released" "$dir/served" >"$dir/gone"
+python3 -B "$root/test/compat/api_steps.py" "$tree/CHANGELOG.md" "$dir/gone" >"$dir/without_step"
+sed 's/^/gone or changed: /' "$dir/without_step"
+sort "$listing" | diff - "$dir/found" | sed -n 's/^</no longer there:/p; s/^>/not listed:/p' | tee "$dir/outdated"
+if [ -s "$dir/without_step" ]; then
+  echo "FAILED  restore these entries of the last release, or name each under \"Upgrade steps\" in CHANGELOG.md"
   exit 1
-elif [ -n "$add" ]; then
-  cp "$dir/found" "$listing"
-  sed 's/^/added: /' "$dir/new"
-elif [ -s "$dir/new" ]; then
-  echo "FAILED  run \`make api\` to add the new entries to test/compat/api.txt"
+elif [ -s "$dir/outdated" ]; then
+  echo "FAILED  run \`make api\` to renew test/compat/api.txt"
   exit 1
 fi
-echo "The API has all $(wc -l <"$listing") listed entries."
+echo "The API has all $(wc -l <"$listing") listed entries, and upgrade steps for $(wc -l <"$dir/gone") of the last release."

@@ -2,10 +2,10 @@
 -module(api_listing).
 -export([main/1]).
 
-main([GleamInterface, Beams, GleamBeams, Listing, Program]) ->
+main([GleamInterface, Beams, GleamBeams, Released, Program]) ->
     {ok, Text} = file:read_file(GleamInterface),
     {ok, #{<<"modules">> := Interface}} = json_text:decode(Text),
-    Entries = gleam(Interface) ++ erlang(Beams) ++ durable(GleamBeams, Listing, Interface)
+    Entries = gleam(Interface) ++ erlang(Beams) ++ durable(GleamBeams, Released)
         ++ command(Program, "") ++ toml(Program) ++ sources(Program) ++ metrics(Program),
     io:put_chars([[Entry, $\n] || Entry <- lists:usort([unicode:characters_to_list(E) || E <- Entries])]),
     halt().
@@ -53,28 +53,18 @@ module(Beam) ->
      || {Attribute, Kind} <- [{export, function}, {export_type, type}], {attribute, _, A, Exports} <- Forms, A =:= Attribute,
         {Name, Arity} <- Exports -- Callbacks].
 
-%% ---- What remora_durable calls in remora, besides the public Gleam API ----------------------------------------------
+%% ---- The private functions that the last release's remora_durable calls --------------------------------------------
 
-%% A function stays listed when today's package no longer calls it, because an earlier one does.
-durable(Beams, Listing, Interface) ->
-    {ok, Xref} = xref:start([]),
-    {ok, _} = xref:add_directory(Xref, Beams, [{warnings, false}]),
-    Durable = "\"remora[_@]durable.*\" : Mod",
-    {ok, Exported} = xref:q(Xref, "X - " ++ Durable),
-    {ok, Called} = xref:q(Xref, "range (XC | " ++ Durable ++ ")"),
-    {ok, Text} = file:read_file(Listing),
-    Listed = [{list_to_atom(Module), list_to_atom(Name), list_to_integer(Arity)}
-              || [Module, Name, Arity] <- matches("^durable calls (\\S+):(\\S+)/(\\d+)$", Text, [1, 2, 3])],
-    [io_lib:format("durable calls ~s:~s/~b", [Module, Name, Arity])
-     || {Module, Name, Arity} = Function <- Exported, lists:member(Function, Called ++ Listed),
-        not is_public(Module, Name, Interface)].
+%% That package accepts a later remora. Today's needs exactly its own, so its calls are no API.
+durable(Beams, Released) ->
+    true = code:add_pathz(Beams),
+    {ok, Text} = file:read_file(Released),
+    [Entry || [Entry, Module, Name, Arity] <- matches("^durable calls (\\S+):(\\S+)/(\\d+)$", Text, [0, 1, 2, 3]),
+              is_exported(list_to_atom(Module), list_to_atom(Name), list_to_integer(Arity))].
 
-is_public(Module, Name, Interface) ->
-    Path = binary:replace(atom_to_binary(Module), <<"@">>, <<"/">>, [global]),
-    case Interface of
-        #{Path := #{<<"functions">> := Functions}} -> is_map_key(atom_to_binary(Name), Functions);
-        #{} -> false
-    end.
+is_exported(Module, Name, Arity) ->
+    _ = code:ensure_loaded(Module),
+    erlang:function_exported(Module, Name, Arity).
 
 %% ---- The program: its help, its sample configuration and its table of metrics ---------------------------------------
 

@@ -1,4 +1,4 @@
-%% old_vm: uses the package of an earlier release with a sidecar. It stays up afterwards, so that the sidecar can be inspected.
+%% old_vm: uses the package of the last release with a sidecar. It stays up afterwards, so that the sidecar can be inspected.
 -module(old_vm).
 -export([main/1, start_link/1, init/1, handle_call/3]).
 
@@ -15,13 +15,10 @@ main([Sidecar]) ->
     {ok, 3} = remora_rpc:call(node(), erlang, '+', [1, 2]),
     {ok, _} = remora_singleton:start_link(single, {?MODULE, start_link, []}, #{}),
     {ok, pong} = remora_singleton:call(single, ping, 60_000),
-    code:which(remora_entity) =:= non_existing orelse call_entity(),
+    {ok, _} = remora_entity:start_link(things, fun(Key, _Token) -> start_link(Key) end, #{}),
+    {ok, pong} = remora_entity:call(things, key, ping, 60_000),
     io:format("all works~n"),
     timer:sleep(infinity).
-
-call_entity() ->
-    {ok, _} = remora_entity:start_link(things, fun(Key, _Token) -> start_link(Key) end, #{}),
-    {ok, pong} = remora_entity:call(things, key, ping, 60_000).
 
 start_link(_Held) -> gen_server:start_link(?MODULE, [], []).
 init([]) -> {ok, []}.

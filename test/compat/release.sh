@@ -1,15 +1,13 @@
 #!/bin/sh
-# release.sh: builds the commit REMORA_RELEASE, by default the last release, once, and prints its directory, which has
-# priv/remora and ebin.
+# release.sh: builds the last release once, and prints its directory, which has priv/remora and ebin.
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
 . "$root/test/support/baseline.sh"
-release=${REMORA_RELEASE:-$last_release}
-tree=$root/build/releases/$release
+tree=$root/build/releases/$last_release
 
 if [ ! -e "$tree/complete" ]; then
   mkdir -p "$tree/ebin"
-  git -C "$root" archive "$release" | tar -x -C "$tree"
+  git -C "$root" archive "$last_release" | tar -x -C "$tree"
   # The tests need its protocol and not its speed, and this is the quickest way to compile it.
   CC=clang CXX=clang++ cmake -S "$tree" -B "$tree/build" -G Ninja -DCMAKE_BUILD_TYPE=Unoptimised -DREMORA_TESTS=OFF \
     -DREMORA_HARDEN=OFF >&2

@@ -8,6 +8,7 @@
 //   nothing                      runs in the VM of the tests, beside its companion and the node other@127.0.0.1
 //
 // A block of a Markdown page that is run also runs on two connected nodes, one after the other (gleam_docs.erl).
+import fs from 'node:fs'
 
 // [{ name: 'doc/remora_codec_1', kind, where, text }] of a module's doc comments or of a Markdown file.
 export function blocks({ name, file, text }) {
@@ -30,6 +31,23 @@ export function blocks({ name, file, text }) {
   }
   return found
 }
+
+// The blocks of the Markdown pages below the working directory.
+export function pageBlocks() {
+  const pages = ['cnode/doc', 'erl/doc'].flatMap((folder) => fs.readdirSync(folder).sort().map((name) => `${folder}/${name}`))
+  return ['README.md', 'erl/README.md', ...pages.filter((name) => name.endsWith('.md'))].flatMap((file) => {
+    const name = file.replace(/\W/g, '_').toLowerCase()
+    return blocks({ name, file, text: fs.readFileSync(file, 'utf8') })
+  })
+}
+
+export const isRun = (block) => block.kind !== 'compile only'
+export const quoted = (text) => `"${text.replace(/["\\]/g, '\\$&')}"`
+export const atom = (text) => `'${text.replaceAll('/', '@')}'`
+
+// The blocks that are run, as gleam_docs.erl reads them.
+export const blocksTerm = (docs) =>
+  docs.filter(isRun).map((block) => `{${atom(block.name)}, ${block.kind}, ${quoted(block.where)}}.\n`).join('')
 
 function module(lines) {
   if (lines.some((line) => /^(pub |fn |type |const )/.test(line))) return lines.join('\n') + '\n'

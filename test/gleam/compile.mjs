@@ -10,8 +10,8 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import { program } from './compiler.mjs'
-import { modules } from './source.mjs'
-import { blocks } from './blocks.mjs'
+import { exampleProjects, modules } from './source.mjs'
+import { atom, blocks, blocksTerm, isRun, pageBlocks, quoted } from './blocks.mjs'
 import { externals } from './externals.mjs'
 import { findings } from './rules.mjs'
 
@@ -24,18 +24,8 @@ const standins = modules('test/gleam/standins')
 const core = modules('erl/src')
 const remora = [...core, ...modules('erl/durable/src')]
 const tests = [...modules('erl/test'), ...modules('test/durable')]
-const examples = (fs.existsSync('erl/examples') ? fs.readdirSync('erl/examples').sort() : [])
-  .map((name) => modules(`erl/examples/${name}/src`))
-  .filter((found) => found.length)
-const pages = ['cnode/doc', 'erl/doc'].flatMap((folder) => fs.readdirSync(folder).sort().map((name) => `${folder}/${name}`))
-const documents = ['README.md', 'erl/README.md', ...pages.filter((name) => name.endsWith('.md'))]
-const docs = [
-  ...remora.flatMap(blocks),
-  ...documents.flatMap((file) => {
-    const name = file.replace(/\W/g, '_').toLowerCase()
-    return blocks({ name, file, text: fs.readFileSync(file, 'utf8') })
-  }),
-]
+const examples = exampleProjects()
+const docs = [...remora.flatMap(blocks), ...pageBlocks()]
 
 const all = [...remora, ...tests, ...examples.flat()]
 const known = new Set([...standins, ...all].map((m) => m.name))
@@ -58,19 +48,13 @@ for (const example of examples) compile(path.dirname(example[0].file), [...remor
 for (const [name, text] of compile('everything', [...all, ...docs]))
   if (!name.includes('@@')) fs.writeFileSync(path.join(out, 'erl', name), text)
 
-const quoted = (text) => `"${text.replace(/["\\]/g, '\\$&')}"`
-const atom = (text) => `'${text.replaceAll('/', '@')}'`
 const lines = (list) => list.map((line) => line + '.\n').join('')
 fs.writeFileSync(
   path.join(out, 'externals.term'),
   lines(remora.flatMap(externals).map((e) => `{${atom(e.module)}, ${atom(e.function)}, ${e.arity}, ${quoted(e.where)}}`)),
 )
-const run = docs.filter((block) => block.kind !== 'compile only')
-fs.writeFileSync(
-  path.join(out, 'blocks.term'),
-  lines(run.map((block) => `{${atom(block.name)}, ${block.kind}, ${quoted(block.where)}}`)),
-)
-console.log(`${remora.length} modules, ${docs.length} examples in documentation (${docs.length - run.length} not run)`)
+fs.writeFileSync(path.join(out, 'blocks.term'), blocksTerm(docs))
+console.log(`${remora.length} modules, ${docs.length} examples in documentation (${docs.filter(isRun).length} are run)`)
 
 function compile(what, sources) {
   const { files, warnings, error } = gleam(sources)

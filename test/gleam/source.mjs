@@ -16,6 +16,10 @@ export function modules(folder) {
     })
 }
 
+// The modules of each Gleam project in erl/examples.
+export const exampleProjects = () =>
+  fs.readdirSync('erl/examples').sort().map((name) => modules(`erl/examples/${name}/src`)).filter((found) => found.length)
+
 // The same text with blanks for comments, and for what strings hold. Lines and columns stay.
 export function code(text) {
   let out = ''

@@ -7,7 +7,7 @@ function row(name, of) {
 function add(list, passed,   all, n, k) {
   n = split(list, all, ",")
   for (k = 1; k <= n; k++) {
-    if (all[k] != 25 && all[k] != 29) continue # The release check runs the oldest and the newest release.
+    if (all[k] != 25 && all[k] != 29) continue # The table has the oldest and the newest release.
     listed[suite, all[k]]++; listed["", all[k]]++; count++
     if (passed) { passes[suite, all[k]]++; passes["", all[k]]++; good++ }
   }

@@ -1,5 +1,6 @@
 #!/bin/sh
-# production.sh: runs the steps of erl/doc/production.md in one shell. Needs root, for namespaces that end all that the steps start.
+# production.sh [COPIER]: runs the steps of erl/doc/production.md in one shell, in the tree that the script COPIER makes.
+# Needs root, for namespaces that end all that the steps start.
 # Ends with `N passed, N failed`.
 set -u
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -7,7 +8,7 @@ dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 . "$root/test/support/checks.sh"
 compiler=$("$root/test/gleam/compiler.sh" --required) && libraries=$("$root/test/gleam/libraries.sh") || exit 1
-"$root/test/support/copy_tree.sh" "$dir/remora"
+"$root/${1:-test/support/copy_tree.sh}" "$dir/remora"
 cp "$root/priv/remora" "$dir/remora/priv"
 chmod a+x "$dir" # PostgreSQL runs as another user.
 
@@ -26,7 +27,7 @@ gleam() {
 }
 END
 # shellcheck disable=SC2016 # The backticks are Markdown.
-sed -n '/^<!-- step -->$/,/^```$/{/^<!--/d; /^```/d; p}' "$root/erl/doc/production.md" >>"$dir/steps"
+sed -n '/^<!-- step -->$/,/^```$/{/^<!--/d; /^```/d; p}' "$dir/remora/erl/doc/production.md" >>"$dir/steps"
 
 runs() {
   (cd "$dir" && env -u REMORA_BIN -u REMORA_COOKIE -u POD_IP HOME="$dir" compiler="$compiler" libraries="$libraries" \

@@ -1,10 +1,11 @@
 """Runs the tests of the release tier that have not passed yet, and prints the state of them all.
 
-A result counts if it is of this version, and HEAD contains its commit. So a fix keeps the other results, and a new
-version has none.
+A result counts if it is of this product, and HEAD contains its commit. So the fix of a test or a page keeps the other
+results, and any other change starts the check afresh.
 """
 import argparse
 import fcntl
+import hashlib
 import json
 import os
 import re
@@ -23,6 +24,8 @@ RESULT = re.compile(r" *\d+/\d+ Test +#\d+: (?P<test>\S+) \.* *(?P<outcome>Passe
                     r".* (?P<seconds>\d+)\.\d+ sec")
 CONDITIONS = Path("test/release/conditional.txt")
 COMMIT_DIGITS = 8
+# Every other file is a part of the product.
+NOT_PRODUCT = ["test", "erl/test", "erl/examples", "cnode/doc", "*.md", ".ci/run", ".clang-*", ".flake8"]
 
 
 def output(*command: str) -> str:
@@ -33,6 +36,12 @@ def require(*command: str) -> None:
     """The command explains its own failure."""
     if subprocess.call(command):
         sys.exit(f"release-check: {' '.join(command)} failed")
+
+
+def product_digest() -> str:
+    """The files are those of HEAD, because the check refuses uncommitted changes."""
+    files = output("git", "ls-files", "--stage", "--", *(f":(exclude){path}" for path in NOT_PRODUCT))
+    return hashlib.sha256(files.encode()).hexdigest()[:16]
 
 
 def release_tests(*selection: str) -> list[str]:
@@ -60,7 +69,7 @@ class Check:
     def __init__(self, path: Path) -> None:
         self.path = path
         self.commit = output("git", "rev-parse", "HEAD")[:COMMIT_DIGITS]
-        self.record = records.read(path, output("cnode/package/version.sh"))
+        self.record = records.read(path, output("cnode/package/version.sh"), product_digest())
 
     def changes(self) -> list[str]:
         """Returns the files that differ from the commit. The record may change, and be committed, at any time."""

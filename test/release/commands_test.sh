@@ -63,6 +63,7 @@ is_interrupted() {
 resumes_and_fails() { echo false >"$dir/b" && runs 2 "b setup.b" make release-check && shows "^failed +$first .* b$"; }
 passes_after_a_fix() {
   : >"$dir/b"
+  echo fixed | tee test/case README.md >/dev/null
   second=$(commit fix) && runs 0 "b setup.b" make release-check && shows "^passed +$first .* a$" &&
     shows "^passed +$second .* b$"
 }
@@ -86,6 +87,7 @@ forgets_other_versions() {
   echo 'version = "9.0.0"' >erl/gleam.toml && commit version && runs 0 "a b setup.b" make release-check &&
     [ "$(grep '^version' $record)" = "version 9.0.0" ]
 }
+forgets_another_product() { echo fixed >cnode/node.cpp && commit product && runs 0 "a b setup.b" make release-check; }
 fails_although_unchanged() {
   echo false >"$dir/seldom" && runs 2 seldom make release-check T=seldom && : >"$dir/seldom" &&
     sed -i -E 's/^failed +[0-9a-f]+/failed deadbeef/' $record && runs 0 seldom make release-check
@@ -106,7 +108,7 @@ check "make test takes no selection from the environment" runs 0 fast T=other EX
 check "it takes one from its command line" runs 0 a make test TIER=release 'T=^a$'
 check "a release check excludes a second one, and ends its tests when interrupted" is_interrupted
 check "the next run does only the rest, and can fail" resumes_and_fails
-check "each result keeps its commit after a fix" passes_after_a_fix
+check "each result keeps its commit after the fix of a test or a page" passes_after_a_fix
 check "nothing runs once all have passed" runs 0 "" T=a CASE=other GLEAM_DEPS=stand-ins make release-check
 check "a repeat that cannot start withdraws the pass" fails_with_its_fixture
 check "a selection of no test is refused" runs 2 "" make release-check T=other
@@ -123,6 +125,7 @@ check "another machine resumes from the committed record" resumes_in_a_clone
 check "the record can be committed during a run" commits_the_record_meanwhile
 check "a result of a dropped commit does not count, nor does the pass before it" forgets_other_branches
 check "a new version begins again" forgets_other_versions
+check "so does any other change of the product" forgets_another_product
 check "a test whose files are unchanged runs on request, and its failure outlasts a rebase" fails_although_unchanged
 check "it runs by itself once they have changed" runs_after_a_change
 check "a record that an editor has saved reads the same" reads_an_edited_record

@@ -14,7 +14,6 @@ find "$libraries"/gleam_*/ -path '*/src/*.erl' -exec erlc -W0 +strong_validation
 [ -z "${REMORA_CASE:-}" ] || refuse "only whole tests are recorded; use CASE with \`make test TIER=release\`"
 [ "$(id -u)" = 0 ] || echo "release-check: the tests that need root will fail" >&2
 [ -n "${POG_DEPS:-}" ] || echo "release-check: POG_DEPS is not set, so the tests of pog will fail" >&2
-# The selection of whole tests, and the peers of the benchmarks, leave each result valid.
-settings=$(env | sed -nE 's/^((REMORA|BENCH)_[A-Z_]*)=.+/\1/p' |
-  grep -vxE 'REMORA_(TESTS|EXCEPT)|BENCH_(SYN|GROUP|HORDE|PHOENIX|ELIXIR|STRICT)' | xargs)
+# The selection of whole tests leaves each result valid.
+settings=$(env | sed -nE 's/^(REMORA_[A-Z_]*)=.+/\1/p' | grep -vxE 'REMORA_(TESTS|EXCEPT)' | xargs)
 [ -z "$settings" ] || refuse "these variables change what the tests run, so unset them: $settings"

@@ -1,6 +1,6 @@
 #!/bin/sh
 # readme.sh: does what the documents say, and compares: README.md and the pages of cnode/doc and erl/doc. `readme.sh --write`
-# puts the examples' present text into them.
+# puts the examples' present text into them. `readme.sh --code TREE` only runs the code of another tree's documents.
 #
 #   <!-- run -->         the ```sh block below is run: `$ command` lines in one shell, what is between them is their
 #                        output. Numbers may differ, as may the blanks around them; `...` stands for any lines. A command
@@ -16,6 +16,8 @@ set -u
 root=$(cd "$(dirname "$0")/../.." && pwd)
 cd "$root" || exit 1
 dir=$(mktemp -d)
+tree=.
+[ "${1:-}" != --code ] || tree=$2
 . "$root/test/support/checks.sh"
 . "$root/test/support/epmd.sh"
 
@@ -95,7 +97,7 @@ runs() {
   compare "$1" "$1.out" || { cat "$1.err"; return 1; }
 }
 
-first_block() { sed "1,/^\`\`\`$1\$/d; /^\`\`\`\$/,\$d" README.md; }
+first_block() { sed "1,/^\`\`\`$1\$/d; /^\`\`\`\$/,\$d" "$tree/README.md"; }
 without_numbers() { sed -E 's/[0-9]+/N/g'; }
 has_printed() { without_numbers <"$dir/a.log" | grep -qxF -- "$1"; }
 # Each node has a process group of its own, because `gleam run` starts the VM as a child.
@@ -220,10 +222,13 @@ if [ "${1:-}" = --write ]; then
   write
   exit
 fi
-cat README.md cnode/doc/*.md erl/doc/*.md >"$dir/text"
+cat "$tree/README.md" "$tree"/cnode/doc/*.md "$tree"/erl/doc/*.md >"$dir/text"
 split
 mkdir "$dir/home"
 start_epmd || exit 1
+check "runs the Gleam example of README.md on two nodes" runs_example
+for block in "$dir"/run*[0-9]; do check "does $(sed -n 's/^\$ //p' "$block" | head -n 1), ..." runs "$block"; done
+[ "$tree" = . ] || { finish; exit; }
 for name in "$dir"/file*.name; do
   block=${name%.name}
   check "shows $(cat "$name")" diff "$(cat "$name")" "$block"
@@ -239,6 +244,4 @@ check "lists the pages in one order" has_contents
 check "has the sections of protocol.md that comments cite" has_sections
 check "has the start options that make reference writes" has_start_options
 check "counts OTP's own tests" has_otp_cases
-check "runs the Gleam example of README.md on two nodes" runs_example
-for block in "$dir"/run*[0-9]; do check "does $(sed -n 's/^\$ //p' "$block" | head -n 1), ..." runs "$block"; done
 finish

@@ -1,0 +1,59 @@
+"""api_steps.py CHANGELOG GONE: prints the entries of the file GONE for which the changelog has no upgrade step.
+
+The steps are the lines under the first heading "Upgrade steps" of the newest release. A step covers an entry if its code
+spans name the entry, with its module or command, or a Gleam type that the entry uses and that is gone too.
+"""
+import re
+import sys
+from pathlib import Path
+
+
+def words(text: str) -> list[str]:
+    return re.findall(r"[\w-]+", text)
+
+
+def steps_in(changelog: str) -> list[set[str]]:
+    newest = re.split(r"^## ", changelog, flags=re.MULTILINE)[1]
+    section = newest.partition("\n### Upgrade steps\n")[2].partition("\n### ")[0]
+    return [set(words(" ".join(re.findall(r"`([^`]*)`", line)))) for line in section.splitlines()]
+
+
+def name_of(entry: str) -> set[str]:
+    match entry.split():
+        case ["gleam", module, _kind, name, *_]:
+            return {words(module)[-1], words(name)[0]}
+        case ["erlang", module, _kind, name]:
+            return {module, words(name)[0]}
+        case ["durable", "calls", function]:
+            return set(words(function)[:2])
+        case ["argument", *command, _position, name, "REQUIRED"] | ["argument", *command, _position, name]:
+            return {command[-1], name}
+        case ["flag", *_, flag, "VALUE"] | ["flag", *_, flag]:
+            return {flag}
+        case ["command", *_, command]:
+            return {command}
+        case ["metric", name, "label", label]:
+            return {name, label}
+        case ["metric", name, _type]:
+            return {name}
+        case ["toml", *key]:
+            return set(words(" ".join(key)))
+    raise ValueError(f"this is not an entry of the listing: {entry}")
+
+
+def types_in(entry: str) -> list[set[str]]:
+    return [{module, name} for module, name in re.findall(r"(\w+)\.([A-Z]\w*)", entry)]
+
+
+def main(changelog: str, gone_file: str) -> None:
+    steps = steps_in(Path(changelog).read_text(encoding="utf-8"))
+    gone = Path(gone_file).read_text(encoding="utf-8").splitlines()
+    gone_types = [name_of(entry) for entry in gone if re.match(r"gleam \S+ (type|alias) ", entry)]
+    for entry in gone:
+        names = [name_of(entry), *(used for used in types_in(entry) if used in gone_types)]
+        if not any(name <= step for name in names for step in steps):
+            print(entry)
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
