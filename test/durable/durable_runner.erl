@@ -3,7 +3,7 @@
 %% names a module, which has cases too.
 -module(durable_runner).
 
--export([start/0, migrate/0, query_function/0, store/1, url/0, record_result/3]).
+-export([start/0, migrate/0, query_function/0, store/1, url/0, read_sample/1, record_result/3]).
 
 -spec start() -> no_return().
 start() ->
@@ -24,7 +24,8 @@ cases("postgres") ->
     %% Every other case needs the migration, so this one cannot be left out.
     durable_migration:run(Query, fun migrate/0),
     cases([durable_suite, durable_types_suite, durable_sends_suite], fun() -> store(emptied(Query)) end)
-        ++ cases([durable_postgres_suite, durable_operations_suite, durable_backlog_suite | drivers()],
+        ++ cases([durable_postgres_suite, durable_operations_suite, durable_backlog_suite,
+                  durable_samples_suite | drivers()],
                  fun() -> emptied(Query) end);
 cases("scale") ->
     Query = query_function(),
@@ -68,6 +69,11 @@ store(Query) ->
 
 -spec url() -> binary().
 url() -> list_to_binary(os:getenv("DATABASE_URL")).
+
+-spec read_sample(File :: binary()) -> binary().
+read_sample(File) ->
+    {ok, Sql} = file:read_file(filename:join(os:getenv("DURABLE_SAMPLES"), File)),
+    Sql.
 
 drivers() -> [list_to_atom(Name) || Name <- [os:getenv("DURABLE_DRIVER")], Name =/= false].
 

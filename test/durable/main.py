@@ -67,6 +67,7 @@ def main(mode, *arguments):
     if mode not in SUITE_MODES:
         raise ValueError(f'unknown mode {mode}')
     cases = [*arguments, *os.environ.get('REMORA_CASE', '').split()]
+    os.environ['DURABLE_SAMPLES'] = str(Path(__file__).resolve().parent)
     suite = 'scale' if mode == 'scale' else 'postgres'
     return subprocess.call(erl('-s', 'durable_runner', '-extra', suite, *cases))
 

@@ -4,6 +4,7 @@
 
 #include "door/install.hpp"
 #include "face/chronicle.hpp"
+#include "face/comparison.hpp"
 #include "face/diagnosis.hpp"
 #include "face/readiness.hpp"
 #include "face/report.hpp"

@@ -107,6 +107,18 @@ TEST_CASE("kubernetes lease: version 2 is read, and version 3 adds silent sessio
   CHECK_FALSE(stored(" 7 9", " 7 x9").silent_sessions);
 }
 
+TEST_CASE("kubernetes lease: version 3 is read") {
+  auto const record = answer(200, R"({"kind": "Lease", "apiVersion": "coordination.k8s.io/v1",
+      "metadata": {"name": "app", "resourceVersion": "241",
+                   "annotations": {"remora/term": "625716044", "remora/released": "625716044+",
+                                   "remora/silent": "625716044 7 9"}},
+      "spec": {"holderIdentity": "remora-handover", "leaseDurationSeconds": 15, "leaseTransitions": 0}})")
+                          .record;
+  CHECK(record.term == 625'716'044);
+  CHECK((record.is_released && record.has_horizon && record.holder.empty()));
+  CHECK((record.silent_sessions == std::vector<std::uint64_t>{7, 9}));
+}
+
 TEST_CASE("kubernetes lease: a label is no renewal") {
   auto const renewal = [](std::string const& version, std::string const& time) {
     return answer(200, R"({"metadata": {"resourceVersion": ")" + version + R"("}, "spec": {"renewTime": ")" +

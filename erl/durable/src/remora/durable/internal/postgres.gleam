@@ -23,7 +23,7 @@ pub type Query =
   driver.Query
 
 const other_schema = "this release needs schema 3; "
-  <> "run `remora migrate --durable`, or apply the files of priv/schema up to 3.sql"
+  <> "run `remora migrate --durable`, or apply priv/schema up to 3.sql"
 
 const sweep_rows = 2000
 
