@@ -44,11 +44,18 @@ examples(Only) ->
     Alone = [{Where, M, How} || {M, How, Where} <- Blocks, How =/= shared],
     [case Shared of
          [] -> [];
-         _ -> with_companion(fun() -> [one("the example at " ++ W, fun() -> M:main() end) || {W, M} <- Shared] end)
+         _ -> with_companion(fun() -> [one("the example at " ++ W, fun() -> run_shared(W, M) end) || {W, M} <- Shared] end)
      end,
      [one("the example at " ++ W, fun() -> in_fresh_vm(How, M) end) || {W, M, How} <- Alone],
      [one("the example at " ++ W ++ " on two nodes", fun() -> on_two_nodes(How, M) end)
-      || {M, How, W} <- Blocks, string:find(W, ".md:") =/= nomatch]].
+      || {M, How, W} <- Blocks, is_on_a_page(W)]].
+
+is_on_a_page(Where) -> string:find(Where, ".md:") =/= nomatch.
+
+%% A fragment of a page may assume membership, which the recommended set-up has.
+run_shared(Where, Module) ->
+    _ = [ok = remora_membership:start_service(#{}) || is_on_a_page(Where)],
+    Module:main().
 
 %% By the node's standard input and output: the connection is the example's business, and may end. The node before had the
 %% same name, and others that are late to hear of its end leave this one for it.

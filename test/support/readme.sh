@@ -71,7 +71,7 @@ commands() {
 # Numbers and blanks out, then every shown line in its order; only `...` may skip lines.
 compare() {
   awk '
-    function plain(s) { gsub(/[0-9]+(\.[0-9]+)*/, "N", s); gsub(/[ \t]+/, " ", s); sub(/^ /, "", s); sub(/ $/, "", s); return s }
+    function plain(s) { gsub(/[0-9]+(\.[0-9]+)*(-dev)?/, "N", s); gsub(/[ \t]+/, " ", s); sub(/^ /, "", s); sub(/ $/, "", s); return s }
     FNR == 1 { file++ }
     file == 1 && !/^\$ / { shown[++n] = plain($0); text[n] = $0; next }
     file == 2 && plain($0) != "" { seen[++m] = plain($0) }
