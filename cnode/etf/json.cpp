@@ -7,6 +7,7 @@
 #include "etf/tags.hpp"
 
 #include <fmt/format.h>
+#include <openssl/evp.h>
 
 #include <algorithm>
 #include <optional>
@@ -31,15 +32,11 @@ void append_escaped(std::string& out, std::uint32_t c) {
   }
 }
 
-// Three bytes become four characters, the last group is filled with =.
 void append_base64(std::string& out, base::bytes_view bytes) {
-  constexpr std::string_view digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-  for (; !bytes.empty(); bytes = bytes.subspan(std::min<std::size_t>(3, bytes.size()))) {
-    std::uint32_t group = 0;
-    for (std::size_t i = 0; i < 3; ++i) group = (group << 8U) | (i < bytes.size() ? bytes[i] : 0U);
-    for (std::size_t i = 0; i < 4; ++i)
-      out += i <= bytes.size() ? digits[(group >> (18U - 6U * i)) & 63U] : '=';
-  }
+  auto const had = out.size();
+  out.resize(had + (bytes.size() + 2) / 3 * 4); // OpenSSL also writes the string's final NUL.
+  EVP_EncodeBlock(reinterpret_cast<unsigned char*>(out.data() + had), bytes.data(),
+                  static_cast<int>(bytes.size()));
 }
 
 enum class key_kind : std::uint8_t { none, atom, binary, characters, other };
