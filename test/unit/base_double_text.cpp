@@ -43,7 +43,7 @@ TEST_CASE("double text: it reads what std::from_chars reads as a finite number")
     CHECK_MESSAGE(got.has_value() == (error == std::errc() && end == text.data() + text.size()), text);
     if (got) CHECK_MESSAGE(std::bit_cast<std::uint64_t>(*got) == std::bit_cast<std::uint64_t>(wanted), text);
   }
-  for (auto const* const text : {"inf", "nan"}) CHECK(!base::read_double(text));
+  for (auto const* const text : {"inf", "-infinity", "nan", "0x1p3"}) CHECK(!base::read_double(text));
 }
 
 } // namespace remora::base_double_text_test
