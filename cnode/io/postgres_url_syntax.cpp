@@ -16,30 +16,6 @@ namespace remora::io {
 
 namespace {
 
-// Other drivers, and later releases of libpq, have these.
-constexpr auto foreign_keywords = std::to_array<std::string_view>({"connection_limit",
-                                                                   "currentschema",
-                                                                   "database",
-                                                                   "database_url",
-                                                                   "gssdelegation",
-                                                                   "load_balance_hosts",
-                                                                   "pgbouncer",
-                                                                   "pool",
-                                                                   "pool_max_conns",
-                                                                   "pool_size",
-                                                                   "pool_timeout",
-                                                                   "require_auth",
-                                                                   "schema",
-                                                                   "search_path",
-                                                                   "server",
-                                                                   "ssl",
-                                                                   "sslcertmode",
-                                                                   "sslnegotiation",
-                                                                   "statement_timeout",
-                                                                   "timeout",
-                                                                   "timezone",
-                                                                   "username"});
-
 // No message quotes these, so they may hold any text.
 constexpr auto free_text_keywords = std::to_array<std::string_view>(
     {"application_name", "fallback_application_name", "options", "password", "sslpassword"});
@@ -77,33 +53,16 @@ std::optional<std::string> find_wrong_form(std::string const& url) {
   return std::nullopt;
 }
 
-// One letter is added, missing or wrong, or two neighbours are swapped.
-bool is_misspelling(std::string_view a, std::string_view b) {
-  while (!a.empty() && !b.empty() && a.front() == b.front()) {
-    a.remove_prefix(1);
-    b.remove_prefix(1);
-  }
-  while (!a.empty() && !b.empty() && a.back() == b.back()) {
-    a.remove_suffix(1);
-    b.remove_suffix(1);
-  }
-  return std::max(a.size(), b.size()) <= 1 ||
-         (a.size() == 2 && b.size() == 2 && a[0] == b[1] && a[1] == b[0]);
-}
-
 std::string describe_unknown(std::string const& keyword, std::string const& url) {
-  auto named = fmt::format("the URL has the keyword \"{}\", which libpq does not know", keyword);
   auto const lower = boost::to_lower_copy(keyword);
-  if (std::ranges::count(foreign_keywords, lower) != 0) return named;
-  for (auto const& [known, value] : libpq_defaults())
-    if (is_misspelling(lower, known)) return fmt::format("{}; did you mean {}?", named, known);
   bool const is_word =
       lower.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_-.") == std::string::npos;
   bool const may_be_secret = has_postgres_scheme(url)
                                  ? after_credentials(url).find('@') != std::string_view::npos
                                  : !is_word || url.starts_with(keyword);
   if (may_be_secret) return malformed_postgres_url;
-  if (url.rfind(keyword) < url.find("password", has_postgres_scheme(url) ? url.find('?') : 0)) return named;
+  if (url.rfind(keyword) < url.find("password", has_postgres_scheme(url) ? url.find('?') : 0))
+    return fmt::format("the URL has the keyword \"{}\", which libpq does not know", keyword);
   return url_mistake(
       "the word after its password, or a later one, is no keyword; it is not shown, because it "
       "may belong to a password that lacks its quotes or its percent-encoding");
