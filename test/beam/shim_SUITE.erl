@@ -529,7 +529,7 @@ long_and_broken_lines(Config) ->
     {error, {companion, {exit_status, 9, <<"the end">>}}} = shim_ct:start(Vm, #{binary => {at, Script}}),
     Texts = [Text || #{msg := {"~ts", [Text]}, meta := #{event := _}} <- rcall(Vm, shimnode, logs, [])],
     ?assert(lists:member(<<"no json at all">>, Texts)),
-    ?assert(lists:member(<<"ÿþ not utf8"/utf8>>, Texts)),
+    ?assert(lists:member(<<"<<\"ÿþ not utf8\">>"/utf8>>, Texts)),
     ?assert(lists:member(<<"odd level">>, Texts)),
     ?assertEqual([], [byte_size(T) || T <- Texts, byte_size(T) > 20_000]),
     #{level := notice, meta := #{fields := Fields}} = found(Vm, fun(#{msg := M}) -> M =:= {"~ts", [<<"odd level">>]} end),
@@ -561,6 +561,15 @@ output_in_any_pieces(_) ->
      {notice, #{event := <<"output">>}, <<"a line">>}, ready, {notice, _, <<"no end">>}, {info, #{time := 1}, Long},
      {notice, _, <<"{of_a_later,version}">>}, {notice, _, _}, {notice, _, _}, {notice, _, <<"zeros">>}, {notice, _, <<"last">>}] = Whole,
     [?assertEqual({Size, Whole}, {Size, Said(Size)}) || Size <- [1, 2, 3, 5, 7, 64, 4_096]],
+    %% A cut does not spoil the UTF-8 before it, and other bytes are shown as a term.
+    Text = fun(Bytes) ->
+               {Lines, Output} = remora_output:bytes(Bytes, remora_output:new()),
+               [{notice, _, Line}] = Lines ++ remora_output:rest(Output),
+               Line
+           end,
+    ?assertEqual(binary:copy(<<"拍"/utf8>>, 5_461), Text(binary:copy(<<"拍"/utf8>>, 6_000))),
+    ?assertEqual(binary:copy(<<"y">>, 190), Text(binary:part(packet(binary:copy(<<"y">>, 200)), 0, 200))),
+    ?assertEqual(<<"<<255,1>>">>, Text(<<255, 1, $\n>>)),
     %% No atom comes of what is said.
     Before = erlang:system_info(atom_count),
     [remora_output:bytes(framed(<<131, 119, 8, (integer_to_binary(10_000_000 + N))/binary>>), remora_output:new())

@@ -93,16 +93,13 @@ generate_correlation_id() ->
                 true -> crypto:strong_rand_bytes(16);
                 false -> rand:bytes(16)
             end,
-    << <<(hex(N))>> || <<N:4>> <= Bytes >>.
-
-hex(N) when N < 10 -> $0 + N;
-hex(N) -> $a + N - 10.
+    string:lowercase(binary:encode_hex(Bytes)).
 
 %% @doc Of the calling process.
 -spec correlation() -> binary() | undefined.
 correlation() -> get(?CORRELATION).
 
-%% @doc At most 256 bytes of it are kept. One that is not UTF-8 is taken for Latin-1.
+%% @doc At most 256 bytes of it are kept. One that is not UTF-8 is kept as Erlang prints it.
 -spec set_correlation(binary() | undefined) -> ok.
 set_correlation(undefined) -> _ = erase(?CORRELATION), ok;
 set_correlation(Id) when is_binary(Id) ->

@@ -25,17 +25,17 @@ word(Given) -> chars(Given).
 text(Given) ->
     case word(Given) of
         {ok, Text} -> Text;
-        error when is_binary(Given) -> unicode:characters_to_binary(Given, latin1);
         error -> shown(Given)
     end.
 
-%% @doc Of UTF-8 so many bytes at most, and no part of a character.
+%% @doc So many bytes at most, and of UTF-8 no part of a character.
 -spec cut(binary(), non_neg_integer()) -> binary().
 cut(Text, Max) when byte_size(Text) =< Max -> Text;
 cut(Text, Max) ->
-    case unicode:characters_to_binary(binary:part(Text, 0, Max)) of
+    Part = binary:part(Text, 0, Max),
+    case unicode:characters_to_binary(Part) of
         {incomplete, Whole, _} -> Whole;
-        Whole -> Whole
+        _ -> Part
     end.
 
 %% @doc For a log: one line that a terminal does not obey. The escapes are those of to_line() in cnode/base/utf8.cpp.

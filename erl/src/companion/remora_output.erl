@@ -58,7 +58,7 @@ later(Rest, Output, Said) -> {lists:reverse(Said), Output#output{rest = Rest}}.
 -spec rest(output()) -> [said()].
 rest(#output{rest = <<>>}) -> [];
 rest(#output{rest = <<0, Packet/binary>>}) ->
-    case re:run(Packet, "[^\\x00-\\x1f\\x7f]{4,}", [global, {capture, first, binary}]) of
+    case re:run(Packet, "[ -~]{4,}", [global, {capture, first, binary}]) of
         {match, Words} -> [of_text(iolist_to_binary(lists:join($\s, Words)))];
         nomatch -> []
     end;
@@ -87,5 +87,5 @@ level(Level) when ?IS_LEVEL(Level) -> Level;
 level(_) -> notice.
 
 of_text(Line) ->
-    Kept = binary:part(Line, 0, min(byte_size(Line), ?LINE_BYTES)),
+    Kept = remora_text:cut(Line, ?LINE_BYTES),
     {notice, #{remora => companion, event => <<"output">>, fields => #{}}, remora_text:line(Kept)}.
