@@ -6,6 +6,7 @@
 #include "base/text_file.hpp"
 #include "base/utf8.hpp"
 #include "discovery/node_name.hpp"
+#include "etf/parse.hpp"
 
 #include <boost/unordered/unordered_flat_set.hpp>
 
@@ -13,8 +14,6 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
-#include <cstdint>
 #include <utility>
 
 namespace remora::discovery {
@@ -45,98 +44,14 @@ private:
 
 bool is_space(char c) { return static_cast<unsigned char>(c) <= ' '; } // As in erl_scan.
 
-// The terms of .hosts.erlang, as far as hosts need Erlang's syntax.
-class hosts_reader {
-public:
-  hosts_reader(std::string_view text, std::size_t entries_max) : left_(text), found_(entries_max) {}
-
-  file_content read() {
-    for (skip(); !left_.empty(); skip()) {
-      auto const line = line_;
-      auto host = word();
-      if (host && ends()) {
-        if (is_host(*host))
-          found_.add(std::move(*host), line);
-        else
-          found_.wrong(line, "it has no host name");
-        continue;
-      }
-      found_.wrong(line, "it is not 'host'. with its dot");
-      to_next_line();
-    }
-    return found_.take();
-  }
-
-private:
-  char take() {
-    char const c = left_.front();
-    left_.remove_prefix(1);
-    if (c == '\n') ++line_;
-    return c;
-  }
-  void to_next_line() {
-    while (!left_.empty() && take() != '\n') {
-    }
-  }
-  void skip() { // spaces and comments
-    while (!left_.empty() && (is_space(left_.front()) || left_.front() == '%'))
-      left_.front() == '%' ? to_next_line() : static_cast<void>(take());
-  }
-  // An atom or a string; nothing is taken of what is neither.
-  std::optional<std::string> word() {
-    char const first = left_.front();
-    if (first == '\'' || first == '"') return quoted(first);
-    if (first < 'a' || first > 'z') return std::nullopt;
-    std::string out;
-    auto const belongs = [](char c) {
-      return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' ||
-             c == '@';
-    };
-    while (!left_.empty() && belongs(left_.front())) out += take();
-    return out;
-  }
-  std::optional<std::string> quoted(char quote) {
-    auto const before = left_; // on one line: the number of the line stays
-    take();
-    std::string out;
-    while (!left_.empty() && left_.front() != '\n') {
-      char c = take();
-      if (c == quote) return out;
-      if (c == '\\' && !left_.empty() && left_.front() != '\n') c = escaped();
-      out += c;
-    }
-    left_ = before;
-    return std::nullopt;
-  }
-  // The character after a backslash. An escape that is not printable ASCII gives a space, which no host name has.
-  char escaped() {
-    bool const braces = left_.starts_with("x{");
-    bool const hex = left_.starts_with('x');
-    if (!hex && (left_.front() < '0' || left_.front() > '7')) {
-      char const c = take();
-      return std::string_view("bdefnrstv^").find(c) == std::string_view::npos ? c : ' ';
-    }
-    left_.remove_prefix(braces ? 2 : hex ? 1 : 0);
-    auto const digits = left_.substr(0, braces ? left_.size() : hex ? 2 : 3);
-    std::uint32_t code = 0;
-    auto const read = std::from_chars(digits.data(), digits.data() + digits.size(), code, hex ? 16 : 8);
-    left_.remove_prefix(static_cast<std::size_t>(read.ptr - digits.data()));
-    if (braces && (!left_.starts_with('}') || take() != '}')) return ' ';
-    return code > ' ' && code <= '~' ? static_cast<char>(code) : ' ';
-  }
-  // A dot ends a term when something empty follows (erl_scan).
-  bool ends() {
-    skip();
-    if (left_.empty() || left_.front() != '.') return false;
-    if (left_.size() > 1 && !is_space(left_[1]) && left_[1] != '%') return false;
-    take();
-    return true;
-  }
-
-  std::string_view left_;
-  std::size_t line_ = 1;
-  collector found_;
-};
+// The text of an atom or a string that ends with its dot.
+std::optional<std::string> host_in(std::string_view term) {
+  auto const parsed = etf::parse(term);
+  if (!parsed || !term.ends_with('.')) return std::nullopt;
+  etf::view const value = *parsed;
+  if (auto const atom = value.atom_text()) return std::string(*atom);
+  return term.starts_with('"') ? value.text() : std::nullopt;
+}
 
 std::string_view without_comment(std::string_view line) {
   if (line.starts_with(';') || line.starts_with("//")) return {};
@@ -191,7 +106,21 @@ file_content unreadable(base::text_error const& error) {
 
 file_content read_hosts_file(std::string_view text, std::size_t entries_max) {
   auto const decoded = base::decode_text(text);
-  return decoded ? hosts_reader(*decoded, entries_max).read() : unreadable(decoded.error());
+  if (!decoded) return unreadable(decoded.error());
+  collector found(entries_max);
+  for (auto const& line : base::lines_of(*decoded))
+    // No host name has a % or a space.
+    for (auto rest = base::trim(line.text.substr(0, line.text.find('%'))); !rest.empty();) {
+      auto const term = rest.substr(0, std::min(rest.find(". "), rest.size()) + 1);
+      rest = base::trim(rest.substr(term.size()));
+      auto host = host_in(term);
+      if (!host || !is_host(*host)) {
+        found.wrong(line.number, host ? "it has no host name" : "it is not 'host'. with its dot");
+        break;
+      }
+      found.add(std::move(*host), line.number);
+    }
+  return found.take();
 }
 
 file_content read_node_file(std::string_view text, std::size_t entries_max) {

@@ -1,7 +1,7 @@
 // The two files that list nodes. Somebody wrote them by hand: what cannot be read is said with its line, and
 // the rest counts all the same.
 //
-//   .hosts.erlang   'host.example.org'.     Erlang terms as net_adm:host_file/0 reads them: atoms, or strings;
+//   .hosts.erlang   'host.example.org'.     atoms or strings as net_adm:host_file/0 reads them, each within a line;
 //                                           % begins a comment
 //   node file       app@host.example.org    nodes on separate lines or between commas, with or without quotes;
 //                                           # or % begins a comment, except inside a name

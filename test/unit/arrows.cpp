@@ -38,7 +38,7 @@ std::vector<room> const rooms = {
     {"swim", {"base"}},
     {"raft", {"base"}},
     {"shard", {"base"}},
-    {"discovery", {"base"}},
+    {"discovery", {"base", "etf"}},
     {"global", {"base", "etf"}},
     {"pg", {"base", "etf"}},
     {"scope", {"base", "etf"}},

@@ -197,6 +197,12 @@ TEST_CASE("discovery: what is wrong in .hosts.erlang is said with its line, the 
   auto const many = read_hosts_file("a. b. c.", 2);
   CHECK(many.entries.size() == 2);
   CHECK(many.wrong == "line 1: more than 2 entries");
+  for (auto const* const text :
+       {"'a. b. c'.", "'a'\n.", "'a' % .", R"(["a", "b"].)", R"(<<"a">>.)", "'a%b'."}) {
+    auto const read = read_hosts_file(text, 100);
+    CHECK_MESSAGE(read.entries.empty(), text);
+    CHECK(read.wrong == "line 1: it is not 'host'. with its dot");
+  }
 }
 
 TEST_CASE("discovery: a node file has a node a line") {
