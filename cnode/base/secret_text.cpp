@@ -1,12 +1,12 @@
 #include "base/secret_text.hpp"
 
-#include "base/secret_doubts.hpp"
 #include "base/utf8.hpp"
 
 #include <fmt/format.h>
 #include <openssl/crypto.h>
 
 #include <algorithm>
+#include <array>
 #include <optional>
 
 namespace remora::base {
@@ -14,6 +14,7 @@ namespace remora::base {
 namespace {
 
 constexpr std::string_view blanks = " \t";
+constexpr std::size_t wrapped_columns_min = 60;
 
 bool is_comment(std::string_view line) {
   line = trim(line);
@@ -56,22 +57,44 @@ std::optional<text_error> find_damaged_line(std::vector<text_line> const& lines)
   return std::nullopt;
 }
 
+// Hex is a part of this alphabet.
+bool is_base64(std::string_view value) {
+  constexpr std::string_view alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+  return value.find_first_not_of('=', value.find_first_not_of(alphabet)) == std::string_view::npos;
+}
+
+// In wrapped base64 any line may begin with + or /. Elsewhere in a secret, such a line may be a note such as //old.
+bool is_wrapped(std::vector<text_line> const& lines) {
+  return std::all_of(lines.begin(), lines.end() - 1,
+                     [](auto const& line) { return line.text.size() >= wrapped_columns_min; });
+}
+
+char const* find_wrong_syntax(std::string_view value) {
+  constexpr std::array quotes{"\u201c", "\u201d", "\u2018", "\u2019", "\u201e", "\u00ab"};
+  constexpr std::string_view of_names = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz_";
+  if (std::ranges::any_of(quotes, [value](auto const* quote) { return value.starts_with(quote); }))
+    return "the value is in curly quotes; remove them";
+  if (value.starts_with("export ")) value = trim(value.substr(value.find(' ')));
+  auto const name = value.substr(0, value.find_first_not_of(of_names));
+  auto const rest = trim(value.substr(name.size()));
+  bool const assigns = name.size() >= 3 && (rest.starts_with('=') || rest.starts_with(": ")) &&
+                       rest.find_first_not_of('=') != std::string_view::npos; // Base64 may end in padding.
+  return assigns ? "this looks like NAME=value; leave only the value" : nullptr;
+}
+
 // The decoded lines of a file, which are wiped when it goes out of scope.
 class secret_lines {
 public:
   explicit secret_lines(std::string_view bytes) : decoded_(decode_text(bytes)) {
-    // Random bytes may start like UTF-16, but they do not have its many NUL bytes.
-    bool const marked = bytes.starts_with("\xff\xfe") || bytes.starts_with("\xfe\xff");
-    bool const wide =
-        marked && static_cast<std::size_t>(std::ranges::count(bytes, '\0')) * 4 + 2 >= bytes.size();
-    if (!decoded_ && wide) error = decoded_.error();
-    if (!decoded_ || (marked && !wide)) return;
+    // Random bytes may start with the mark of UTF-16, but they do not have its many NUL bytes.
+    if (is_wide_text(bytes)) error = decoded_.error();
+    if (!decoded_) return;
     all = lines_of(*decoded_);
     if (is_utf8(*decoded_)) error = find_damaged_line(all);
     std::ranges::copy_if(all, std::back_inserter(values),
                          [](auto const& line) { return !is_comment(line.text); });
-    is_text = wide || (!has_binary_bytes(*decoded_) &&
-                       std::ranges::all_of(values, [](auto const& line) { return is_utf8(line.text); }));
+    is_text = !has_binary_bytes(*decoded_) &&
+              std::ranges::all_of(values, [](auto const& line) { return is_utf8(line.text); });
   }
   secret_lines(secret_lines const&) = delete;
   secret_lines& operator=(secret_lines const&) = delete;
@@ -87,12 +110,31 @@ public:
     return second == std::string_view::npos || line[second] == ' ' || line[second] == '\t' ? values : all;
   }
 
-  // `used` are lines of this file.
-  std::optional<text_error> check_meaning(std::vector<text_line> used, text_warning const& warn) const {
-    for (auto& line : used) line.text = value_in(line.text);
-    auto const found = is_text ? find_doubt(used, all) : std::nullopt;
-    if (found && found->is_error) return found->where;
-    if (found && warn) warn(found->where);
+  bool is_literal(text_line const& line) const {
+    auto const found = std::ranges::lower_bound(all, line.number, {}, &text_line::number);
+    return found != all.begin() && trim(std::prev(found)->text) == "# literal";
+  }
+
+  // `used` are the values of this file. If they form one secret, the mark belongs above the first of them, because a line
+  // between them would change the secret.
+  std::optional<text_error> check(std::vector<text_line> const& used, bool form_one_secret) const {
+    bool const is_ragged = form_one_secret && !is_wrapped(used);
+    for (auto const& line : used) {
+      auto const& first = form_one_secret ? used.front() : line;
+      if (!is_text || is_literal(first)) continue;
+      char const* cause = nullptr;
+      if (used.size() == 1)
+        cause = find_wrong_syntax(value_in(line.text));
+      else if (!is_base64(form_one_secret ? trim(line.text) : value_in(line.text)))
+        cause = "each of several lines must be hex or base64; if this is a comment, start it with #";
+      else if (is_ragged && trim(line.text).find_first_of("+/") == 0)
+        cause = "only wrapped base64 may begin a line with + or /; if this is a comment, start it with #";
+      if (cause != nullptr)
+        return text_error{
+            line.number,
+            fmt::format("{}, or if it is meant as it stands, put the line `# literal` above line {}", cause,
+                        first.number)};
+    }
     return std::nullopt;
   }
 
@@ -119,23 +161,13 @@ std::vector<text_line> binary_keys(std::string_view bytes) {
   return lines;
 }
 
-// The last line of wrapped base64 can be so short that it spells a word by chance.
-std::vector<text_line> without_base64_tail(std::vector<text_line> lines) {
-  constexpr std::size_t wrapped_min = 60;
-  constexpr std::string_view base64 = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/=";
-  if (lines.size() > 1 && lines[lines.size() - 2].text.size() >= wrapped_min &&
-      trim(lines.back().text).find_first_not_of(base64) == std::string_view::npos)
-    lines.back().text = lines[lines.size() - 2].text;
-  return lines;
-}
-
 } // namespace
 
 result<std::vector<std::string>, text_error> parse_keys(std::string_view bytes, std::size_t key_bytes_min,
-                                                        std::size_t keys_max, text_warning const& warn) {
+                                                        std::size_t keys_max) {
   secret_lines const file(bytes);
   if (file.error) return *file.error;
-  if (auto wrong = file.check_meaning(file.values, warn)) return *wrong;
+  if (auto wrong = file.check(file.values, false)) return *wrong;
   auto lines = file.is_text ? file.values : binary_keys(bytes);
   if (lines.size() > keys_max)
     return text_error{lines[keys_max].number,
@@ -152,33 +184,15 @@ result<std::vector<std::string>, text_error> parse_keys(std::string_view bytes, 
   return keys;
 }
 
-result<found_secret, text_error> parse_secret(std::string_view bytes, text_warning const& warn) {
+result<found_secret, text_error> parse_secret(std::string_view bytes) {
   secret_lines const file(bytes);
   if (file.error) return *file.error;
   if (!file.is_text) return found_secret{1, std::string(without_trailing(without_utf8_mark(bytes), "\r\n"))};
   auto const& lines = file.values_or_only_line();
   if (lines.empty()) return found_secret{};
-  if (auto wrong = file.check_meaning(without_base64_tail(lines), warn)) return *wrong;
+  if (auto wrong = file.check(lines, true)) return *wrong;
   std::string_view const all(lines.front().text.begin(), lines.back().text.end());
-  auto const value = lines.size() == 1 ? value_in(all) : trim(all);
-  auto const first = bytes.substr(0, bytes.find_first_of("\r\n"));
-  text_line const bare{lines.front().number, value_in(lines.front().text)};
-  bool const has_former = bare.number == 1 && first != value && is_utf8(first) &&
-                          !is_likely_title(bare, std::span(lines).subspan(1));
-  return found_secret{bare.number, std::string(value), std::string(has_former ? first : "")};
-}
-
-result<found_secret, text_error> parse_secret_or_first_line(std::string_view bytes,
-                                                            text_warning const& warn) {
-  auto whole = parse_secret(bytes, warn);
-  if (whole || whole.error().line == 1) return whole;
-  secret_lines const file(bytes);
-  if (file.error || file.values.empty() || file.values.front().number != 1) return whole;
-  auto first = parse_secret(bytes.substr(0, bytes.find_first_of("\r\n")));
-  if (!first || !is_likely_generated({1, first->value})) return whole;
-  warn({whole.error().line,
-        "this line does not look like a secret, so only the first line is used; remove the others"});
-  return first;
+  return found_secret{lines.front().number, std::string(lines.size() == 1 ? value_in(all) : trim(all))};
 }
 
 result<found_secret, text_error> parse_cookie(std::string_view bytes) {
@@ -188,7 +202,7 @@ result<found_secret, text_error> parse_cookie(std::string_view bytes) {
   if (lines.empty()) return found_secret{};
   if (lines.size() > 1)
     return text_error{lines[1].number, "there is more than one line; leave only the cookie"};
-  if (auto wrong = file.check_meaning(lines, {})) return *wrong;
+  if (auto wrong = file.check(lines, true)) return *wrong;
   return found_secret{lines.front().number, std::string(without_trailing(lines.front().text, blanks))};
 }
 

@@ -7,38 +7,30 @@
 // White space around a value is dropped. A value that is one word of at least
 // 16 bytes may be quoted or followed by a comment; anything else may be a passphrase, and is taken as it is.
 //
-// A line that may not be meant as a secret (base/secret_doubts.hpp) is an error, or goes to `warn`.
+// Each of several values must be hex or base64, so that a title never becomes a key. A file's only value may be anything
+// but an assignment or a text in curly quotes. The line `# literal` above a value lifts both rules.
 #pragma once
 
 #include "base/text_file.hpp"
 
 #include <cstddef>
-#include <functional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 namespace remora::base {
 
-using text_warning = std::function<void(text_error const&)>;
-
 // One key on each line. The list is empty if the file has only comments.
 result<std::vector<std::string>, text_error> parse_keys(std::string_view bytes, std::size_t key_bytes_min,
-                                                        std::size_t keys_max, text_warning const& warn = {});
+                                                        std::size_t keys_max);
 
 struct found_secret {
   std::size_t line = 1;
   std::string value; // Empty if the file has only comments.
-  // The first line as it stands, which the package took for the secret until 0.3. It is empty if that line is
-  // `value`, a comment or a title.
-  std::string former{};
 };
 
 // One secret. It may span lines, as the output of `openssl rand -base64 96` does.
-result<found_secret, text_error> parse_secret(std::string_view bytes, text_warning const& warn = {});
-
-// The same, except that a generated first line is the secret if only later lines are in doubt.
-result<found_secret, text_error> parse_secret_or_first_line(std::string_view bytes, text_warning const& warn);
+result<found_secret, text_error> parse_secret(std::string_view bytes);
 
 // One line. Quotes and leading spaces are part of the cookie, as they are for OTP.
 result<found_secret, text_error> parse_cookie(std::string_view bytes);

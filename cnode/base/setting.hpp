@@ -51,8 +51,7 @@ struct setting {
   std::string_view value{};                  // what stands for the value in help: PATH
   std::string_view option{}; // on the command line, without its dashes; else the section's name and the key
   bool confidential = false; // a path or a secret: no request has it, see door/given.hpp
-  std::string* former = nullptr; // If the value comes from a secret file, this gets found_secret::former.
-  bool* is_given = nullptr;      // It becomes true when somebody writes a value, even the default.
+  bool* is_given = nullptr;  // It becomes true when somebody writes a value, even the default.
 };
 
 // What somebody wrote.

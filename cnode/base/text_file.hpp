@@ -17,11 +17,15 @@ struct text_error {
   std::string cause;
 };
 
-// Converts UTF-16 (with or without a byte order mark) and UTF-32 (with one) to UTF-8, turns CRLF and CR into LF, and
-// drops byte order marks at the start of a line. Other bytes pass through even if they are not UTF-8, because they may
-// be in a comment. Binary data, which is anything else with a NUL byte, comes back unchanged.
+// A quarter of the bytes are NUL, as in UTF-16 or UTF-32 that is mostly ASCII, and unlike random bytes. The threshold
+// must not rise, because a secret that passed for random bytes would have another value than its text.
+bool is_wide_text(std::string_view bytes);
+
+// Turns CRLF and CR into LF, and drops UTF-8's byte order marks at the start of a line. Other bytes pass through even if
+// they are not UTF-8, because they may be in a comment. It refuses wide text, and anything with the mark of UTF-16. Other
+// data with a NUL byte comes back unchanged.
 //
-// The result is built in one allocation, so wiping it leaves no copy of a secret. Only broken UTF-16 or UTF-32 fails.
+// The result is built in one allocation, so wiping it leaves no copy of a secret.
 result<std::string, text_error> decode_text(std::string_view bytes);
 
 // Removes white space from both ends, including the no-break and zero-width spaces of text pasted from a web page.

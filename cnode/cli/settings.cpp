@@ -355,7 +355,7 @@ base::result<hosts::discovery_settings, std::string> to_discovery(settings const
                       "REMORA_DISCOVERY_SECRET, the same on all nodes");
       auto secret = secret_file.empty()
                         ? base::result<std::string, std::string>(boost::system::in_place_value, given)
-                        : io::read_discovery_secret(secret_file, complain);
+                        : io::read_discovery_secret(secret_file);
       if (!secret) return refuse(secret.error());
       m->secret = std::move(*secret);
     }

@@ -15,7 +15,6 @@ asking::asking(source what, std::size_t slot, context about, options const& o)
     gossip_ = std::make_unique<gossip>(gossip::settings{.node = about_.own_node,
                                                         .boot_id = about_.boot_id,
                                                         .secret = m->secret,
-                                                        .former_secret = m->former_secret,
                                                         .interval = o.announce_interval,
                                                         .members_max = o.limit.members_max,
                                                         .packet_bytes_max = o.limit.packet_bytes_max},

@@ -502,8 +502,6 @@ void core::machine::announce(asking& s) {
   auto bytes = s.group()->tick(now_, unix_ms());
   if (!bytes) return;
   out_->emplace_back(send_packet{s.standing(), std::move(*bytes)});
-  if (auto former = s.group()->former_packet(unix_ms()))
-    out_->emplace_back(send_packet{s.standing(), std::move(*former)});
 }
 
 void core::machine::expire(asking& s) {

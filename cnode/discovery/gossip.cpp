@@ -53,7 +53,7 @@ std::uint64_t distance(std::int64_t a, std::int64_t b) {
 gossip::gossip(settings s, signer crypto, std::uint64_t seed)
     : settings_(std::move(s)), crypto_(std::move(crypto)), random_(seed) {}
 
-std::string gossip::packet(std::string_view secret, std::int64_t unix_ms) {
+std::string gossip::packet(std::int64_t unix_ms) {
   base::buffer out;
   out.append(magic);
   out.put(settings_.boot_id);
@@ -62,7 +62,7 @@ std::string gossip::packet(std::string_view secret, std::int64_t unix_ms) {
   out.put(static_cast<std::uint32_t>(settings_.interval / 1ms));
   out.put(static_cast<std::uint16_t>(settings_.node.size()));
   out.append(settings_.node);
-  auto const proof = crypto_.sign(secret, out.view());
+  auto const proof = crypto_.sign(settings_.secret, out.view());
   out.append(base::bytes_view(proof));
   return std::string(base::as_text(out.view()));
 }
@@ -74,11 +74,7 @@ gossip::heard gossip::receive(std::string_view bytes, base::time_point now, std:
             fmt::format("{} bytes, more than {}", bytes.size(), settings_.packet_bytes_max)};
   auto const m = read(bytes);
   if (!m) return {outcome::malformed, {}, fmt::format("{} bytes that are not a valid packet", bytes.size())};
-  auto const is_signed_by = [&](auto const& secret) {
-    return crypto_.is_signed(secret, m->covered, m->signature);
-  };
-  if (!is_signed_by(settings_.secret) &&
-      (settings_.former_secret.empty() || !is_signed_by(settings_.former_secret)))
+  if (!crypto_.is_signed(settings_.secret, m->covered, m->signature))
     return {outcome::unproven, {}, "its signature is wrong; give all nodes the same secret"};
   if (!is_node_name(m->node) || m->interval_ms == 0)
     return {outcome::malformed, {}, "it is signed, but its name or interval is invalid"};
@@ -125,12 +121,7 @@ std::optional<std::string> gossip::tick(base::time_point now, std::int64_t unix_
   next_ = now + settings_.interval - settings_.interval / 10 +
           base::duration(static_cast<std::int64_t>(random_.below(spread + 1)));
   last_ = now;
-  return packet(settings_.secret, unix_ms);
-}
-
-std::optional<std::string> gossip::former_packet(std::int64_t unix_ms) {
-  if (settings_.former_secret.empty()) return std::nullopt;
-  return packet(settings_.former_secret, unix_ms);
+  return packet(unix_ms);
 }
 
 bool gossip::has_member(std::string_view node) const {

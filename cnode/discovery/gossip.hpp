@@ -42,7 +42,6 @@ public:
     std::string node; // whose name is told
     std::uint64_t boot_id = 0;
     std::string secret;
-    std::string former_secret{};
     base::duration interval = std::chrono::seconds(1);
     std::size_t members_max = 1'024;
     std::size_t packet_bytes_max = 1'400;
@@ -68,8 +67,6 @@ public:
 
   // Its deadline has come, or it begins: what is to be sent, if anything.
   std::optional<std::string> tick(base::time_point now, std::int64_t unix_ms);
-  // What follows each packet of tick(), for members that know only the former secret.
-  std::optional<std::string> former_packet(std::int64_t unix_ms);
   // Names whose last boot fell silent since the last call.
   std::vector<std::string> expired(base::time_point now);
   // It heard itself, and does no more. True once, until it has heard itself again.
@@ -87,7 +84,7 @@ private:
     bool member = true;
   };
 
-  std::string packet(std::string_view secret, std::int64_t unix_ms);
+  std::string packet(std::int64_t unix_ms);
   bool has_member(std::string_view node) const;
 
   settings settings_;

@@ -124,11 +124,7 @@ std::vector<base::setting> settings_of(source& s) {
           [](multicast& m) -> all {
             return {{.key = "group", .at = &m.group, .help = "Address of the group"},
                     {.key = "port", .at = &m.port, .help = "UDP port of the group", .fits = ports},
-                    {.key = "secret",
-                     .at = &m.secret,
-                     .help = "The same on all nodes",
-                     .confidential = true,
-                     .former = &m.former_secret},
+                    {.key = "secret", .at = &m.secret, .help = "The same on all nodes", .confidential = true},
                     {.key = "interface", .at = &m.interface, .help = "Network interface, by name or address"},
                     {.key = "ttl", .at = &m.ttl, .help = "Multicast TTL", .fits = {1, 255}}};
           },

@@ -67,7 +67,6 @@ struct multicast { // nodes that send their names to a group, signed with the se
   std::string secret{};     // never printed
   std::string interface {}; // a name or an address; empty: the system's choice
   std::uint8_t ttl = 1;
-  std::string former_secret{}; // If it is not empty, packets are also sent and accepted with this one.
   friend bool operator==(multicast const&, multicast const&) = default;
 };
 struct hosts_file { // .hosts.erlang: each host's epmd is asked

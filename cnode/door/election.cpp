@@ -69,7 +69,7 @@ read_settings(etf::view options, hosts::election_settings out, given const& all)
     if (url && (*url)[0].is_atom("url")) {
       auto const found = read_given((*url)[1], all);
       if (!found) return found.error();
-      out.postgres_url = found->value;
+      out.postgres_url = *found;
     } else {
       out.query_node = read_text((*pair)[1]).value_or("");
     }

@@ -40,7 +40,7 @@ std::optional<std::string> given::find(std::string_view handle) const {
 
 void given::read_secrets_by(secret_reader read) { state_->read_secret = std::move(read); }
 
-base::result<base::found_secret, std::string> given::secret_in(std::string const& path) const {
+base::result<std::string, std::string> given::secret_in(std::string const& path) const {
   if (!state_->read_secret) return {boost::system::in_place_error, "files cannot be read here"};
   return state_->read_secret(path);
 }

@@ -4,7 +4,6 @@
 #pragma once
 
 #include "base/result.hpp"
-#include "base/secret_text.hpp"
 
 #include <functional>
 #include <memory>
@@ -27,9 +26,9 @@ public:
   void on_missing(std::function<void()> read);
   std::optional<std::string> find(std::string_view handle) const;
   // The secret in a file whose path was given. The error is a sentence.
-  using secret_reader = std::function<base::result<base::found_secret, std::string>(std::string const& path)>;
+  using secret_reader = std::function<base::result<std::string, std::string>(std::string const& path)>;
   void read_secrets_by(secret_reader read);
-  base::result<base::found_secret, std::string> secret_in(std::string const& path) const;
+  base::result<std::string, std::string> secret_in(std::string const& path) const;
 
 private:
   struct state;

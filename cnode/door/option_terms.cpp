@@ -34,9 +34,9 @@ std::optional<std::vector<std::string>> read_texts(etf::view v, std::size_t max)
   return list->tail().what() == etf::kind::nil ? std::optional(std::move(out)) : std::nullopt;
 }
 
-base::result<base::found_secret, std::string> read_given(etf::view v, given const& all) {
+base::result<std::string, std::string> read_given(etf::view v, given const& all) {
   auto const failed = [](char const* why) {
-    return base::result<base::found_secret, std::string>(boost::system::in_place_error, why);
+    return base::result<std::string, std::string>(boost::system::in_place_error, why);
   };
   auto pair = v.tuple<2>();
   bool const names_file = pair && (*pair)[0].is_atom("secret_file");
@@ -48,7 +48,7 @@ base::result<base::found_secret, std::string> read_given(etf::view v, given cons
   auto found = all.find(base::as_text(*handle));
   if (!found) return failed("nothing was given under this handle");
   if (names_file) return all.secret_in(*found);
-  return base::found_secret{.value = std::move(*found)};
+  return {boost::system::in_place_value, std::move(*found)};
 }
 
 namespace {
@@ -75,8 +75,7 @@ problem read_option(base::setting const& s, etf::view v, given const& all) {
   if (!s.confidential) return base::assign(s, as_written(s, v), base::time_unit::milliseconds);
   auto found = read_given(v, all);
   if (!found) return found.error();
-  if (s.former != nullptr) *s.former = std::move(found->former);
-  return base::assign(s, std::move(found->value), base::time_unit::milliseconds);
+  return base::assign(s, std::move(*found), base::time_unit::milliseconds);
 }
 
 std::optional<base::wrong_option> read_options(etf::view wanted, std::vector<base::setting> const& settings,

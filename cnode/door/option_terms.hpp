@@ -30,7 +30,7 @@ struct special {
 };
 
 // A path or a secret: {given, Handle}, never a text. {secret_file, {given, Handle}} is the secret in that file.
-base::result<base::found_secret, std::string> read_given(etf::view v, given const& all);
+base::result<std::string, std::string> read_given(etf::view v, given const& all);
 
 problem read_option(base::setting const& s, etf::view v, given const& all);
 // A map of options, each into its place; times in ms.

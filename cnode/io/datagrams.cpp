@@ -162,12 +162,10 @@ asio::awaitable<base::result<ip::address, std::string>> look_up_own_address(std:
                   host, found.problem ? found.problem->text : "no address"));
 }
 
-base::result<std::vector<std::string>, std::string> read_keys(std::string const& path,
-                                                              file_warning const& warn) {
+base::result<std::vector<std::string>, std::string> read_keys(std::string const& path) {
   auto text = read_secret_file(path, "key", key_file_bytes_max);
   if (!text) return text.error().why;
-  auto keys = base::parse_keys(*text, swim::envelope::key_bytes_min, swim::envelope::keys_max,
-                               warning_about(path, warn));
+  auto keys = base::parse_keys(*text, swim::envelope::key_bytes_min, swim::envelope::keys_max);
   wipe(*text);
   if (!keys) return at_line(path, keys.error());
   if (keys->empty()) return fmt::format("there is no key in {}; write one key per line", path);

@@ -69,7 +69,6 @@ look_up_own_address(std::string host, dns_options dns, bool hurry = false, bool 
 bool is_for_others(base::result<asio::ip::address, std::string> const& found);
 
 // Reads a key file by base::parse_keys(). Each key has at least swim::envelope::key_bytes_min bytes.
-base::result<std::vector<std::string>, std::string> read_keys(std::string const& path,
-                                                              file_warning const& warn = {});
+base::result<std::vector<std::string>, std::string> read_keys(std::string const& path);
 
 } // namespace remora::io

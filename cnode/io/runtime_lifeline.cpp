@@ -50,9 +50,7 @@ bool runtime::parts::watch_lifeline() {
     ::dup2(nothing.number, STDIN_FILENO);
   lifeline_open = true;
   installed->given.on_missing([this] { read_what_is_there(); });
-  installed->given.read_secrets_by([this](std::string const& path) {
-    return io::read_application_secret(path, [this](std::string const& text) { warn_of_secret(text); });
-  });
+  installed->given.read_secrets_by(io::read_discovery_secret);
   io::asio::co_spawn(context, read_lifeline(), io::rethrow);
   return true;
 }

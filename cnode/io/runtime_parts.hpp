@@ -97,7 +97,6 @@ struct runtime::parts {
   void serve_membership();
   using keys_found = base::result<std::vector<std::string>, std::string>;
   io::asio::awaitable<keys_found> load_keys(std::string path);
-  void warn_of_secret(std::string const& text);
   io::asio::awaitable<void> prepare_membership(hosts::membership_settings s);
   base::result<swim::address, std::string> open_datagrams(hosts::membership_settings const& s);
   void look_up_own_address_again();

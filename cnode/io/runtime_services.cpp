@@ -91,17 +91,8 @@ void runtime::parts::serve_membership() {
 }
 
 io::asio::awaitable<runtime::parts::keys_found> runtime::parts::load_keys(std::string path) {
-  auto const doubt = std::make_shared<std::string>(); // The thread that reads may outlive this coroutine.
-  auto const read = [path, doubt] {
-    return io::read_keys(path, [&](std::string const& text) { *doubt = text; });
-  };
-  auto found = co_await files.run(path, read);
-  if (found && !doubt->empty()) warn_of_secret(*doubt);
-  co_return found;
-}
-
-void runtime::parts::warn_of_secret(std::string const& text) {
-  if (told.is_news(text, io::now())) tell({io::level::warning, "secret_file", text, {}});
+  auto const read = [path] { return io::read_keys(path); };
+  co_return co_await files.run(path, read);
 }
 
 io::asio::awaitable<void> runtime::parts::prepare_membership(hosts::membership_settings s) {

@@ -54,19 +54,6 @@ std::string look(struct stat const& info, std::string const& path, std::string c
 
 constexpr std::size_t one_secret_bytes_max = 64U << 10U;
 
-base::result<base::found_secret, std::string> one_secret_in(base::result<std::string, file_problem> text,
-                                                            std::string const& path, std::string const& what,
-                                                            file_warning const& warn,
-                                                            decltype(base::parse_secret)* parse) {
-  if (!text) return text.error().why;
-  auto secret = parse(*text, warning_about(path, warn));
-  wipe(*text);
-  if (!secret) return at_line(path, secret.error());
-  if (secret->value.empty())
-    return fmt::format("the {} file {} is empty or has only comments; write one into it", what, path);
-  return std::move(*secret);
-}
-
 } // namespace
 
 base::result<std::string, file_problem> read_secret_file(std::string const& path, std::string const& what,
@@ -80,34 +67,20 @@ std::string at_line(std::string const& path, base::text_error const& error) {
   return fmt::format("{} line {}: {}", path, error.line, error.cause);
 }
 
-base::text_warning warning_about(std::string const& path, file_warning const& warn) {
-  if (!warn) return {};
-  return [path, warn](base::text_error const& doubt) { warn(at_line(path, doubt)); };
+base::result<base::found_secret, std::string> read_one_secret(std::string const& path,
+                                                              std::string const& what) {
+  auto text = read_secret_file(path, what, one_secret_bytes_max);
+  if (!text) return text.error().why;
+  auto secret = base::parse_secret(*text);
+  wipe(*text);
+  if (!secret) return at_line(path, secret.error());
+  if (secret->value.empty())
+    return fmt::format("the {} file {} is empty or has only comments; write one into it", what, path);
+  return std::move(*secret);
 }
 
-base::result<base::found_secret, std::string>
-read_one_secret(std::string const& path, std::string const& what, file_warning const& warn) {
-  return one_secret_in(read_secret_file(path, what, one_secret_bytes_max), path, what, warn,
-                       base::parse_secret);
-}
-
-base::result<base::found_secret, std::string> read_application_secret(std::string const& path,
-                                                                      file_warning const& warn) {
-  auto const only_warn = [&](struct stat const& info) {
-    if (auto const wrong = look(info, path, "secret"); !wrong.empty()) warn(wrong);
-    return std::string();
-  };
-  auto found = one_secret_in(read_text_file(path, one_secret_bytes_max, {.check = only_warn, .wipes = true}),
-                             path, "secret", warn, base::parse_secret_or_first_line);
-  if (found && !found->former.empty())
-    warn(at_line(path, {1, "before 0.3 the secret was exactly this line, so this node uses both values; when "
-                           "no such node is left, put a comment line above it"}));
-  return found;
-}
-
-base::result<std::string, std::string> read_discovery_secret(std::string const& path,
-                                                             file_warning const& warn) {
-  auto found = read_one_secret(path, "secret", warn);
+base::result<std::string, std::string> read_discovery_secret(std::string const& path) {
+  auto found = read_one_secret(path, "secret");
   if (!found) return {boost::system::in_place_error, found.error()};
   return {boost::system::in_place_value, std::move(found->value)};
 }

@@ -17,20 +17,13 @@ namespace remora::io {
 base::result<std::string, file_problem> read_secret_file(std::string const& path, std::string const& what,
                                                          std::size_t bytes_max);
 
-// Hears a sentence about a file that is used although its meaning is in doubt.
-using file_warning = std::function<void(std::string const&)>;
 std::string at_line(std::string const& path, base::text_error const& error); // "PATH line N: CAUSE"
-base::text_warning warning_about(std::string const& path, file_warning const& warn);
 
 // Reads a file that holds one secret, by base::parse_secret(). A file without one is an error.
-base::result<base::found_secret, std::string>
-read_one_secret(std::string const& path, std::string const& what, file_warning const& warn = {});
-// A file that the application's options name. Its mode and owner cause only a warning, because 0.2 took any.
-base::result<base::found_secret, std::string> read_application_secret(std::string const& path,
-                                                                      file_warning const& warn);
-// The secret of a multicast group, in a file that a flag or the configuration names.
-base::result<std::string, std::string> read_discovery_secret(std::string const& path,
-                                                             file_warning const& warn = {});
+base::result<base::found_secret, std::string> read_one_secret(std::string const& path,
+                                                              std::string const& what);
+// The secret of a multicast group.
+base::result<std::string, std::string> read_discovery_secret(std::string const& path);
 
 void wipe(std::string& secret); // and empties it
 

@@ -764,7 +764,7 @@ secrets_are_hidden(Config) ->
     ?assertEqual(nomatch, string:find(io_lib:format("~tp", [Logs]), Secret)),
     rcall(Vm, shimnode, release_logs, []).
 
-%% The companion reads the file, by the rules of all its secret files, but only warns of its mode.
+%% The companion reads the file, by the rules of all its secret files.
 secret_files(Config) ->
     Vm = vm(Config),
     Path = remora_ct:tmp_path("secret"),
@@ -778,16 +778,8 @@ secret_files(Config) ->
          {error, {discovery_option, multicast, Why}} = Start(Text, Mode),
          ?assertMatch({_, {match, _}}, {Why, re:run(Why, Words)}),
          ?assertEqual(nomatch, string:find(Why, Secret))
-     end || {Text, Mode, Words} <- [{"# the secret\n", 8#600, "has only comments"}, {["SECRET=", Secret], 8#600, "line 1: .*NAME=value"}]],
-    run(Vm, fun() -> shimnode:catch_logs() end),
-    ?assertMatch({ok, _}, Start([Secret, "\n", Secret, "\n"], 8#644)),
-    IsLogged = fun(Words) ->
-        string:find(io_lib:format("~0tp", [rcall(Vm, shimnode, logs, [])]), Words) =/= nomatch
-    end,
-    wait_until(fun() -> lists:all(IsLogged, ["read by others", "uses both values"]) end, 30_000),
-    ?assertNot(IsLogged(Secret)),
-    rcall(Vm, shimnode, release_logs, []),
-    shim_ct:stop(Vm),
+     end || {Text, Mode, Words} <- [{"# the secret\n", 8#600, "has only comments"}, {["SECRET=", Secret], 8#600, "line 1: .*NAME=value"},
+                                    {[Secret, "\nrotated in May\n"], 8#600, "line 2: .*base64"}, {Secret, 8#644, "read by others"}]],
     ?assertMatch({ok, _}, Start(["# the secret\r\n", Secret, "\r\n"], 8#600)),
     ok = rcall(Vm, file, delete, [Path]).
 

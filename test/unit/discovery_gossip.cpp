@@ -52,20 +52,6 @@ TEST_CASE("discovery: the key is HKDF's (RFC 5869, test cases 1 and 3)") {
   CHECK(hex(three) == "8da4e775a563c18f715f802a063c5a31b8a11f5c5ee1879ec3454e5f3c738d2d");
 }
 
-TEST_CASE("discovery: a member with a former secret meets those that have either") {
-  gossip both({.node = "a@h", .boot_id = 1, .secret = "new", .former_secret = "old"}, openssl_signer(), 1);
-  auto older = member("b@h", 2, "old");
-  auto newer = member("c@h", 3, "new");
-  CHECK(newer.receive(*both.tick(at(0s), noon), at(0s), noon).what == outcome::joined);
-  CHECK(older.receive(*both.former_packet(noon), at(0s), noon).what == outcome::joined);
-  for (auto* const other : {&older, &newer})
-    CHECK(both.receive(*other->tick(at(0s), noon), at(0s), noon).what == outcome::joined);
-  CHECK(!newer.former_packet(noon));
-  auto const unkeyed = member("d@h", 4, "").tick(at(0s), noon);
-  for (auto* const one : {&both, &newer})
-    CHECK(one->receive(*unkeyed, at(0s), noon).what == outcome::unproven);
-}
-
 TEST_CASE("discovery: a signature is of these bytes and this secret") {
   auto const bytes = base::as_bytes("hello");
   auto const proof = sign("secret", bytes);

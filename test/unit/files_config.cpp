@@ -48,6 +48,8 @@ TEST_CASE("config: every saved form gives the settings of the clean file") {
 TEST_CASE("config: a common mistake is reported with its line and cause") {
   CHECK(refusal("port = 1\n\n# caf\xe9\n")
             .ends_with("node.toml line 3: invalid UTF-8; save the file as UTF-8"));
+  for (auto const& form : test::wide_forms("port = 1\n"))
+    CHECK(refusal(form).ends_with("node.toml " + test::wide_refusal));
   CHECK(refusal("\n% ours\n").ends_with("(line 2); comments start with #"));
   CHECK(refusal("net-setuptime = 5s\n").ends_with("(line 1); put a duration with a unit in quotes"));
   CHECK(refusal("name = \u201ca@h\u201d\n").ends_with("(line 1); use straight quotes"));

@@ -47,6 +47,15 @@ TEST_CASE("node list: .hosts.erlang in every saved form, and with Erlang's escap
   CHECK(discovery::read_hosts_file(R"('a\n'.)", 10).wrong == "line 1: it has no host name");
 }
 
+// Discovery drops no node after an answer that has a complaint.
+TEST_CASE("node list: UTF-16 and UTF-32 are reported, and are not an empty list") {
+  for (auto const read : {discovery::read_node_file, discovery::read_hosts_file})
+    for (auto const& form : test::wide_forms("'a@h'.\nb.\n")) {
+      CHECK(read(form, 10).entries.empty());
+      CHECK(read(form, 10).wrong == test::wide_refusal);
+    }
+}
+
 TEST_CASE("own name: what erl refuses is refused with the reason") {
   for (auto const* const name : {"My_app-1@host.example", "a@::1", "a@h\u00f6st"})
     CHECK_FALSE(base::find_wrong_in_own_name(name));

@@ -60,9 +60,9 @@ TEST_CASE("secret files: every saved form gives the value of the clean file") {
                                    "% Schl\xfcssel der Produktion\n{}\n"})
     for (auto const read : {keys, secret, token})
       CHECK(read(fmt::format(fmt::runtime(layout), word)) == word);
-  for (auto const& form : test::saved_forms("the first of two lines\nthe second of two lines\n")) {
-    CHECK(keys(form) == "the first of two lines|the second of two lines");
-    CHECK(secret(form) == "the first of two lines\nthe second of two lines");
+  for (auto const& form : test::saved_forms(word + "\n"s + word + "==\n")) {
+    CHECK(keys(form) == word + "|"s + word + "==");
+    CHECK(secret(form) == word + "\n"s + word + "==");
   }
 }
 
@@ -77,45 +77,44 @@ TEST_CASE("secret files: a comment is never the secret") {
     }
 }
 
-TEST_CASE("secret files: the first line is kept for older nodes, unless it is a comment or a title") {
-  auto const filled = [](std::string const& layout) { return fmt::format(fmt::runtime(layout), word); };
-  for (std::string const first : {"\"{0}\"", "{0} ", "\ufeff{0}", "{0} # new"})
-    CHECK(base::parse_secret(filled(first + "\r\n"))->former == filled(first));
-  CHECK(base::parse_secret(filled("{0}\n{0}\n"))->former == word);
-  for (auto const* const layout : {"{0}\n", "{0}\n# new\n", "# new\n{0}\n{0}", "\ufeff#new\n{0}",
-                                   "% a note\r{0}", "\n{0}\n{0}", "Production\n{0}", "a\n\x01{0}"})
-    CHECK(base::parse_secret(filled(layout))->former.empty());
-}
-
-TEST_CASE("secret files: a generated first line outlasts a doubtful second, and nothing else does") {
-  int warnings = 0;
-  auto const parse = [&](std::string const& layout) {
-    return base::parse_secret_or_first_line(fmt::format(fmt::runtime(layout), word),
-                                            [&](auto const&) { ++warnings; });
-  };
-  for (auto const* const layout : {"{0}\nrotated in May.\n", "{0}\r\nSECRET={0}\r\n"})
-    CHECK(parse(layout)->value == word);
-  CHECK(warnings == 2);
-  for (auto const* const layout : {"Production\nSECRET={0}", "#{0}\nSECRET={0}", "SECRET={0}\n{0}"})
-    CHECK(!parse(layout));
-}
-
-TEST_CASE("secret files: a line in doubt is refused with its number, unless it is marked as literal") {
-  for (auto const* const line :
-       {";the key of the shop", "//the key of the shop", "%%rotated-2026-12-01", "%rotated-2026-12-01",
-        "Membership key of the shop", "[membership-keys-prod]",
-        "production_membership_key:", "-----------------", "-- the key of the shop",
-        "REM the key of the shop", "<!--MembershipKeyOfTheShop-->"})
+TEST_CASE("secret files: each of several values is hex or base64, unless it is marked as literal") {
+  for (std::string const line :
+       {"Membership key of the shop", "[membership-keys-prod]", ";the_key_of_the_shop",
+        "2026-12-01T10:00:00Z", "KEY=0123456789abcdef", "url-safe_base64_0123"}) {
+    CAPTURE(line);
     for (auto const read : {keys, secret}) {
-      CAPTURE(line);
-      for (auto const& form : test::saved_forms(fmt::format("{}\n{}\n", line, word)))
-        CHECK(read(form).starts_with("FILE line 1: this "));
-      CHECK(read(fmt::format("# ours\n{}\n{}\n", word, line)).starts_with("FILE line 3: this "));
-      CHECK(read(fmt::format("# literal\n{}\n{}\n", line, word)).starts_with(line));
+      for (auto const& form : test::saved_forms(line + "\n" + word))
+        CHECK(read(form) == "FILE line 1: each of several lines must be hex or base64; if this is a comment, "
+                            "start it with #, "
+                            "or if it is meant as it stands, put the line `# literal` above line 1");
+      CHECK(read("# literal\n" + line + "\n" + word).starts_with(line));
     }
-  for (auto const* const layout : {"KEY={}", "export REMORA_SHARED='{}'", "secret = \"{}\"",
-                                   "membership_key: {}", "RELEASE_COOKIE={}==", "\u201c{}\u201d",
-                                   "\u2018{}\u2019", ";the-key-of-the-shop", "//the key of the shop"})
+    CHECK(keys(fmt::format("# literal\n{}\n{}\n", word, line)).starts_with("FILE line 3: each of"));
+    CHECK(keys(fmt::format("{}\n# literal\n{}\n", word, line)) == word + "|"s + line);
+  }
+  CHECK(keys(fmt::format("'{0}' # new\n//{0}+=\n", word)) == fmt::format("{0}|//{0}+=", word));
+}
+
+TEST_CASE("secret files: one mark above a secret covers all its lines, and keeps its value") {
+  for (auto const& lines : {word + "\nthe second line"s, fmt::format("{0}\n{0} # old", word)}) {
+    auto const error = secret("# ours\n" + lines);
+    CHECK(error.starts_with("FILE line 3: each of"));
+    CHECK(error.ends_with("above line 2"));
+    CHECK(secret("# ours\n# literal\n" + lines + "\n") == lines);
+  }
+  CHECK(secret(word + "\n# literal\nthe second line"s).ends_with("above line 1"));
+}
+
+TEST_CASE("secret files: only a wrapped secret may begin a line with a slash") {
+  CHECK(secret(word + "\n//old\n"s).starts_with("FILE line 2: only wrapped base64"));
+  auto const wrapped = "/" + std::string(63, 'A') + "\n+old";
+  CHECK(secret(wrapped + "\n") == wrapped);
+}
+
+TEST_CASE("secret files: an only value is no assignment and not in curly quotes, unless it is marked") {
+  for (auto const* const layout :
+       {"KEY={}", "export REMORA_SHARED='{}'", "secret = \"{}\"", "membership_key: {}",
+        "RELEASE_COOKIE={}==", "\u201c{}\u201d", "\u2018{}\u2019"})
     for (auto const read : {keys, secret, token, cookie}) {
       auto const line = fmt::format(fmt::runtime(layout), word);
       CAPTURE(line);
@@ -126,44 +125,11 @@ TEST_CASE("secret files: a line in doubt is refused with its number, unless it i
     }
 }
 
-TEST_CASE("secret files: several passphrases keep their value, with a warning") {
-  for (auto const& text : {"the first of two lines\nthe second of two lines"s,
-                           "membership-key-production\n"s + word, "2026-12-01T10:00:00Z\n"s + word,
-                           "ops@shop.example.com\n"s + word, word + " // new\nthe old passphrase"s}) {
-    std::vector<std::size_t> warned;
-    auto const warn = [&](base::text_error const& doubt) { warned.push_back(doubt.line); };
-    CHECK(base::parse_keys(text, 16, 8, warn)->size() == 2);
-    CHECK(base::parse_secret(text, warn)->value == text);
-    CHECK(warned == std::vector<std::size_t>{1, 1});
-  }
-}
-
-TEST_CASE("secret files: generated keys are never in doubt") {
-  std::mt19937 random(1); // NOLINT(cert-msc32-c,cert-msc51-cpp): The test has to repeat.
-  auto const generate = [&](std::string_view alphabet, std::size_t size) {
-    std::string out(size, ' ');
-    for (auto& c : out) c = alphabet[random() % alphabet.size()];
-    return out;
-  };
-  auto const base64 = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"s;
-  auto const warn = [](base::text_error const& doubt) { FAIL(doubt.cause); };
-  for (std::size_t round = 0; round < 10'000; ++round) {
-    for (auto const& alphabet : {"0123456789abcdef"s, base64, base64 + "!$&()*,-.:;<=>?@[]^_{|}~%"}) {
-      std::vector const two{generate(alphabet, 32), "//" + generate(alphabet, 41) + "="};
-      auto const text = two[0] + "\n" + two[1];
-      CAPTURE(text);
-      REQUIRE(base::parse_keys(text, 16, 8, warn).has_value());
-      REQUIRE(*base::parse_keys(text, 16, 8) == two);
-    }
-    auto const wrapped = generate(base64, 64) + "\n" + generate(base64, 4);
-    REQUIRE(base::parse_secret(wrapped, warn)->value == wrapped);
-  }
-}
-
 TEST_CASE("secret files: passwords and passphrases keep their value") {
   for (auto const* const value :
        {"%generated-password", "we are 100 % sure of #1", "'tis a key of the 'ring'",
-        "0123456789abcdef#0123,", "caf\xe9 in Latin-1 bytes"}) {
+        "0123456789abcdef#0123,", "caf\xe9 in Latin-1 bytes",
+        "OnlyLettersAndPaddingA==", "ab=0123456789abcdef", "user:0123456789abcdef"}) {
     CHECK(keys(value + "\n"s) == value);
     CHECK(secret(value + "\n"s) == value);
   }
@@ -191,8 +157,8 @@ TEST_CASE("secret files: an error has the file, the line and the cause") {
       token("# ours\ntwo words are not a token\n").starts_with("FILE line 2: the token has to be one word"));
   CHECK(cookie("one\n\ntwo\n") == "FILE line 3: there is more than one line; leave only the cookie");
   for (auto const read : {keys, secret, token, cookie}) {
-    CHECK(read("\xff\xfe" + test::widened(word, 0, 1) + "x") ==
-          "FILE line 1: invalid UTF-16; save the file as UTF-8");
+    for (auto const& form : test::wide_forms(word)) CHECK(read(form) == "FILE " + test::wide_refusal);
+    CHECK(read("\xff\xfe") == "FILE " + test::wide_refusal);
     CHECK(read("\x1b[32m# our key\x1b[0m\n"s + word).starts_with("FILE line 1: there is a terminal escape"));
     CHECK(read("# our key\0\n"s + word) == "FILE line 1: the line ends with a NUL byte; remove it");
     CHECK(read(std::string(65'537, 'x')) == "FILE is larger than 65536 bytes");

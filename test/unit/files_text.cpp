@@ -13,10 +13,9 @@ namespace files_text_test {
 using namespace remora;
 using namespace std::string_literals;
 
-TEST_CASE("text: every encoding and line end gives the same text") {
+TEST_CASE("text: a byte order mark and every line end give the same text") {
   for (auto const& form : test::saved_forms("one\n\ntwo\n"))
     CHECK(*base::decode_text(form) == "one\n\ntwo\n");
-  CHECK(*base::decode_text("\xff\xfe\xe9\0\x3d\xd8\x00\xde"s) == "\u00e9\U0001f600");
   CHECK(*base::decode_text("\ufeffa\r\n\ufeffb") == "a\nb");
   CHECK(base::decode_text("")->empty());
 }
@@ -27,15 +26,16 @@ TEST_CASE("text: Latin-1 and binary data pass through") {
   CHECK(*base::decode_text(der) == der);
 }
 
-TEST_CASE("text: a file is decoded on request, and broken UTF-16 is reported with its line") {
+TEST_CASE("text: a file is decoded on request, and UTF-16 and UTF-32 are refused") {
   test::folder const dir;
-  auto const bytes = "\xff\xfe" + test::widened("a\r\nb", 0, 1);
-  CHECK(*io::read_text_file(dir.write("good", bytes), 64) == bytes);
+  CHECK(*io::read_text_file(dir.write("good", "a\r\nb"), 64) == "a\r\nb");
   CHECK(*io::read_text_file(dir.at("good"), 64, {.decodes = true}) == "a\nb");
-  for (auto const& tail : {"c"s, "\x00\xd8"s, "\x00\xdc"s, "\x00\xd8x\0"s, "\0\0"s}) {
-    auto const read = io::read_text_file(dir.write("bad", bytes + tail), 64, {.decodes = true});
+  auto forms = test::wide_forms("a\r\nb");
+  forms.emplace_back("\xff\xfe\x36\x04"); // A Cyrillic letter has no NUL byte.
+  for (auto const& form : forms) {
+    auto const read = io::read_text_file(dir.write("bad", form), 64, {.decodes = true});
     REQUIRE(read.has_error());
-    CHECK(read.error().why == dir.at("bad") + " line 2: invalid UTF-16; save the file as UTF-8");
+    CHECK(read.error().why == dir.at("bad") + " " + test::wide_refusal);
   }
 }
 

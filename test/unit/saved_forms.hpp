@@ -24,11 +24,20 @@ inline std::vector<std::string> saved_forms(std::string_view clean) {
   std::vector<std::string> forms;
   for (auto const* const end : {"\n", "\r\n", "\r"}) {
     auto const text = with_line_ends(clean, end);
-    forms.insert(forms.end(), {text, "\xef\xbb\xbf" + text, "\xff\xfe" + widened(text, 0, 1),
-                               "\xfe\xff" + widened(text, 1, 0), widened(text, 0, 1), widened(text, 1, 0),
-                               std::string("\xff\xfe\0\0", 4) + widened(text, 0, 3)});
+    forms.insert(forms.end(), {text, "\xef\xbb\xbf" + text});
   }
   return forms;
 }
+
+// These are refused: UTF-16 and UTF-32 in both byte orders, with and without a mark.
+inline std::vector<std::string> wide_forms(std::string_view clean) {
+  using namespace std::string_literals;
+  std::vector forms{widened(clean, 0, 1), widened(clean, 1, 0), widened(clean, 0, 3), widened(clean, 3, 0)};
+  forms.insert(forms.end(), {"\xff\xfe" + forms[0], "\xfe\xff" + forms[1], "\xff\xfe\0\0"s + forms[2],
+                             "\0\0\xfe\xff"s + forms[3]});
+  return forms;
+}
+
+inline std::string const wide_refusal = "line 1: this looks like UTF-16 or UTF-32; save the file as UTF-8";
 
 } // namespace remora::test

@@ -27,7 +27,7 @@
 %%%     of a headless service.</li>
 %%% <li>`{multicast, #{group := IP, port := .., secret := ..}}': nodes that say so to a multicast group, signed with a
 %%%     secret that all have: text, a function that gives it, `{file, Path}' or `{env, Name}'. The companion
-%%%     reads the file, and warns if others than its owner have access to it.</li>
+%%%     reads the file, and refuses it if others than its owner can read it.</li>
 %%% <li>`{hosts_file, Path}': the hosts of a file like OTP's `.hosts.erlang'; their epmds are asked. `{file, Path}': a
 %%%     file with a node in each line, which is watched.</li>
 %%% <li>`{custom, Fun}': Fun/0 gives `{ok, [Node]}', all there are, or `{error, Why}'. `{custom, #{discover := Fun}}'
