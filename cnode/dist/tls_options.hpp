@@ -71,7 +71,7 @@ struct tls_options {
   tls_names names = tls_names::host;
   base::duration connection_age{}; // at which a connection is made anew; 0: never
   bool needs_root = false; // As in OTP, a chain must end at a root that is not the peer's own certificate.
-  bool is_of_vm = false;   // A VM reads the same files, so certificates that it skips are skipped here.
+  bool is_of_vm = false;   // A VM reads the same files, so a certificate that it would skip is an error.
   friend bool operator==(tls_options const&, tls_options const&) = default;
 };
 

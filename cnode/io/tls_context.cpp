@@ -1,6 +1,6 @@
 #include "io/tls_context.hpp"
 
-#include "dist/pem.hpp"
+#include "base/text_file.hpp"
 #include "io/secret_file.hpp"
 #include "io/tls_verify.hpp"
 
@@ -10,7 +10,6 @@
 #include <openssl/pem.h>
 
 #include <algorithm>
-#include <functional>
 #include <optional>
 #include <sstream>
 #include <utility>
@@ -30,38 +29,49 @@ using tls_problem = std::optional<std::string>;
 using certificate_ptr = std::unique_ptr<X509, freed_by<X509_free>>;
 using key_ptr = std::unique_ptr<EVP_PKEY, freed_by<EVP_PKEY_free>>;
 
-// The blocks of one file. They are wiped at the end, because one may be a key.
+std::string_view why_no_block(std::string_view text) {
+  auto const content = base::trim(text);
+  if (content.empty()) return "is empty";
+  if (text.size() > 1 && text[0] == '\x30' &&
+      (text[1] == '\x77' || static_cast<unsigned char>(text[1]) > 0x7FU ||
+       static_cast<unsigned char>(text[1]) == text.size() - 2))
+    return "is binary DER or PKCS #12, not PEM; convert it, for example with `openssl x509 -inform DER`";
+  if (content.starts_with("LS0tLS1CRUdJT"))
+    return "is PEM that was encoded once more; decode it with `base64 -d`";
+  if (text.find('\0') != std::string_view::npos)
+    return "is binary or UTF-16, not PEM; save the file as UTF-8";
+  return "is not PEM: it has no line -----BEGIN ...-----";
+}
+
+struct pem_block {
+  std::string label; // Such as CERTIFICATE.
+  std::size_t line = 1;
+  std::string_view text; // From its BEGIN line to the next one.
+};
+
+// OpenSSL silently skips a block that it does not recognise, so it gets those of a file one at a time. The text is wiped
+// at the end, because it may have a key.
 class pem_file {
 public:
   pem_file(std::string_view option, std::string const& path)
       : name_(fmt::format("{} {}", option, path)), path_(path) {}
   pem_file(pem_file const&) = delete;
   pem_file& operator=(pem_file const&) = delete;
-  ~pem_file() {
-    for (auto& block : blocks_) wipe(block.text);
-  }
+  ~pem_file() { wipe(text_); }
 
-  // With `like_otp` it sees only the blocks that OTP's reader sees.
+  // With `like_otp` it refuses a byte order mark, because OTP skips the block after one.
   tls_problem read(std::size_t bytes_max = pem_bytes_max, bool like_otp = false) {
     auto text = read_text_file(path_, bytes_max, {.wipes = true, .decodes = !like_otp});
     if (!text && text.error().what == file_problem::kind::missing) return problem("does not exist");
     if (!text) return problem("cannot be read: " + text.error().why);
-    auto blocks = dist::read_pem(*text);
+    auto wrong = split(*text, like_otp);
     wipe(*text);
-    if (!blocks) return problem(blocks.error());
-    blocks_ = std::move(*blocks);
-    auto const first_line = blocks_.front().line;
-    if (like_otp) std::erase_if(blocks_, [](auto const& block) { return !block.starts_line; });
-    if (!blocks_.empty()) return std::nullopt;
-    return problem(
-        fmt::format("has a byte order mark, indentation or joined lines in line {}, so the VM cannot read it",
-                    first_line));
+    return wrong;
   }
 
-  std::vector<std::reference_wrapper<dist::pem_block const>> all(std::string_view label) const {
-    std::vector<std::reference_wrapper<dist::pem_block const>> found;
-    for (auto const& block : blocks_)
-      if (block.label.ends_with(label)) found.emplace_back(block);
+  std::vector<pem_block> all(std::string_view label) const {
+    auto found = blocks_;
+    std::erase_if(found, [label](auto const& block) { return !block.label.ends_with(label); });
     return found;
   }
 
@@ -70,18 +80,44 @@ public:
     return problem(
         fmt::format("has no {}, but a {} in line {}", label, blocks_.front().label, blocks_.front().line));
   }
-  std::string damaged(dist::pem_block const& block) const {
+  std::string damaged(pem_block const& block) const {
     return problem(
         fmt::format("has a damaged {} in line {}: {}", block.label, block.line, last_openssl_error()));
   }
 
 private:
+  tls_problem split(std::string_view text, bool like_otp) {
+    constexpr std::string_view begin = "-----BEGIN ";
+    constexpr std::string_view dashes = "-----";
+    text_.reserve(2 * text.size() + 1); // It must not move, because the blocks point into it.
+    for (auto const& [number, whole] : base::lines_of(text)) {
+      auto const line = base::trim(whole);
+      bool const is_comment = line.starts_with('#') || line.starts_with('%') || line.starts_with("//");
+      if (!is_comment && line.find(begin) != std::string_view::npos) {
+        auto const label = line.substr(begin.size(), line.find(dashes, begin.size()) - begin.size());
+        if (!whole.starts_with(begin) || line.substr(begin.size() + label.size()) != dashes)
+          return problem(like_otp ? fmt::format("has a byte order mark, indentation or joined lines in line "
+                                                "{}, so the VM cannot read it",
+                                                number)
+                                  : fmt::format("has indentation or joined lines in line {}; give each BEGIN "
+                                                "and END marker a line of its own, without indentation",
+                                                number));
+        blocks_.push_back({std::string(label), number, std::string_view(text_).substr(text_.size())});
+      }
+      // OpenSSL allows a blank line only after the header of an encrypted key, where it needs one.
+      text_.append(line).append(line.starts_with("DEK-Info:") ? "\n\n" : "\n");
+      if (!blocks_.empty()) blocks_.back().text = {blocks_.back().text.data(), text_.data() + text_.size()};
+    }
+    return blocks_.empty() ? tls_problem(problem(why_no_block(text))) : std::nullopt;
+  }
+
   std::string name_;
   std::string path_;
-  std::vector<dist::pem_block> blocks_;
+  std::string text_;
+  std::vector<pem_block> blocks_;
 };
 
-auto open_block(dist::pem_block const& block) {
+auto open_block(pem_block const& block) {
   return std::unique_ptr<BIO, freed_by<BIO_free>>(
       BIO_new_mem_buf(block.text.data(), static_cast<int>(block.text.size())));
 }
@@ -96,7 +132,7 @@ int give_password(char* into, int size, int /*writing*/, void* password) {
 }
 
 tls_problem read_certificates(pem_file const& file, std::vector<certificate_ptr>& into) {
-  for (dist::pem_block const& block : file.all("CERTIFICATE")) {
+  for (pem_block const& block : file.all("CERTIFICATE")) {
     into.emplace_back(PEM_read_bio_X509_AUX(open_block(block).get(), nullptr, give_password, nullptr));
     if (!into.back()) return file.damaged(block);
   }
@@ -106,13 +142,15 @@ tls_problem read_certificates(pem_file const& file, std::vector<certificate_ptr>
 tls_problem read_key(pem_file const& file, std::string_view password, key_ptr& into) {
   auto keys = file.all("PRIVATE KEY");
   if (keys.empty()) return file.lacks("PRIVATE KEY");
-  dist::pem_block const& block = keys.front();
-  if (block.is_encrypted && password.empty())
+  pem_block const& block = keys.front();
+  bool const is_encrypted =
+      block.label.starts_with("ENCRYPTED") || block.text.find("\nDEK-Info:") != std::string_view::npos;
+  if (is_encrypted && password.empty())
     return file.problem(
         "is encrypted; give {password, ...} in the option file, or decrypt it with `openssl pkey`");
   into.reset(PEM_read_bio_PrivateKey(open_block(block).get(), nullptr, give_password, &password));
   if (into) return std::nullopt;
-  return block.is_encrypted ? file.problem("is encrypted, and the password is wrong") : file.damaged(block);
+  return is_encrypted ? file.problem("is encrypted, and the password is wrong") : file.damaged(block);
 }
 
 tls_problem load_identity(SSL_CTX* context, std::string const& certfile, std::string const& keyfile,
@@ -136,7 +174,7 @@ tls_problem load_identity(SSL_CTX* context, std::string const& certfile, std::st
 }
 
 tls_problem add_revoked(X509_STORE* store, pem_file const& file) {
-  for (dist::pem_block const& block : file.all("CRL")) {
+  for (pem_block const& block : file.all("CRL")) {
     std::unique_ptr<X509_CRL, freed_by<X509_CRL_free>> const list(
         PEM_read_bio_X509_CRL(open_block(block).get(), nullptr, give_password, nullptr));
     if (!list || X509_STORE_add_crl(store, list.get()) != 1) return file.damaged(block);

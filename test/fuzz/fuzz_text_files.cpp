@@ -1,10 +1,9 @@
-// Arbitrary bytes as a text file, as each kind of secret file, as PEM, as a duration and as TOML for the nesting check.
+// Arbitrary bytes as a text file, as each kind of secret file, as a duration and as TOML for the nesting check.
 #include "base/duration_text.hpp"
 #include "base/secret_text.hpp"
 #include "base/text_file.hpp"
 #include "base/toml_depth.hpp"
 #include "base/utf8.hpp"
-#include "dist/pem.hpp"
 #include "fuzz/fuzz.hpp"
 
 #include <cmath>
@@ -30,7 +29,6 @@ extern "C" int LLVMFuzzerTestOneInput(std::uint8_t const* data, std::size_t size
   for (auto const& secret :
        {base::parse_secret(bytes), base::parse_cookie(bytes), base::parse_otp_cookie(bytes)})
     if (secret) must(!secret->value.ends_with('\n'), "a secret has no line end");
-  if (auto const blocks = dist::read_pem(bytes)) must(!blocks->empty(), "PEM has a block");
   if (auto const seconds = base::parse_seconds(bytes))
     must(std::isfinite(*seconds) && *seconds >= 0, "a duration is finite and not negative");
   if (auto const deep = base::find_deep_nesting(bytes, 4))

@@ -1,5 +1,4 @@
 // What OTP's option file says of TLS, and whom a certificate speaks for.
-#include "dist/pem.hpp"
 #include "dist/proved_names.hpp"
 #include "dist/tls_options.hpp"
 
@@ -139,45 +138,6 @@ TEST_CASE("a command names itself after a host that its certificate proves") {
   CHECK(dist::provable_host({"db1", "db2"}, "db2") == "db2");
   CHECK(dist::provable_host({"*.example.com", "db1"}, "db2") == "db1");
   CHECK(dist::provable_host({"*.example.com"}, "db2") == "remora.example.com");
-}
-
-// Each of these would take minutes if a marker made the reader go over its line again.
-TEST_CASE("PEM of the greatest size is read in one pass") {
-  constexpr std::size_t half = 2U << 20U;
-  auto const repeated = [](std::string const& part) {
-    std::string out;
-    while (out.size() < half) out += part;
-    return out;
-  };
-  std::string const block = "-----BEGIN X-----QUJD-----END X-----";
-  CHECK_FALSE(dist::read_pem(std::string(half, ' ') + "#" + repeated("-----BEGIN ")).has_value());
-  CHECK(dist::read_pem(std::string(half, ' ') + repeated(block))->size() == half / block.size() + 1);
-  CHECK(dist::read_pem("-----BEGIN X-----" + repeated("\\n ") + "QUJD" + std::string(half, ' ') +
-                       "-----END X-----")
-            .has_value());
-}
-
-TEST_CASE("PEM reads the same after pasting, and an error names the line but not the text") {
-  std::string const clean = "-----BEGIN CERTIFICATE-----\nQUJD\nREVG\n-----END CERTIFICATE-----\n";
-  for (auto const* const form :
-       {"Subject: x\r\n-----BEGIN CERTIFICATE-----\r\nQUJDREVG\r\n-----END CERTIFICATE-----",
-        "  -----BEGIN CERTIFICATE----- \n\n  QUJD\xC2\xA0\n\tREVG\n  -----END CERTIFICATE-----\n",
-        "-----BEGIN CERTIFICATE----- QUJD REVG -----END CERTIFICATE-----",
-        R"("-----BEGIN CERTIFICATE-----\nQUJD\nREVG\n-----END CERTIFICATE-----\n")",
-        "# -----BEGIN CERTIFICATE-----\n# b2xk\n# -----END CERTIFICATE-----\n"
-        "-----BEGIN CERTIFICATE-----\nQUJDREVG\n-----END CERTIFICATE-----\n"}) {
-    auto const blocks = dist::read_pem(form);
-    REQUIRE_MESSAGE(blocks.has_value(), form);
-    REQUIRE(blocks->size() == 1);
-    CHECK(blocks->front().text == dist::read_pem(clean)->front().text);
-  }
-  CHECK(dist::read_pem(clean.substr(0, clean.size() - 1) + clean)->size() == 2);
-  CHECK(dist::read_pem(" \n").error() == "is empty");
-  CHECK(dist::read_pem("\x30\x82\x01\x02").error().starts_with("is binary DER"));
-  CHECK(dist::read_pem("\n-----BEGIN X-----\nQUJD\n").error() ==
-        "is truncated: the block that begins in line 2 has no END line");
-  CHECK(dist::read_pem("-----BEGIN X-----\nQUJD\nse*ret\n-----END X-----").error() ==
-        "has a character in line 3 that is not base64");
 }
 
 TEST_CASE("a certificate speaks for its hosts, or its nodes, and nobody else") {
