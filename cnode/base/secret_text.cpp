@@ -60,7 +60,14 @@ std::optional<text_error> find_damaged_line(std::vector<text_line> const& lines)
 // Hex is a part of this alphabet.
 bool is_base64(std::string_view value) {
   constexpr std::string_view alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-  return value.find_first_not_of('=', value.find_first_not_of(alphabet)) == std::string_view::npos;
+  auto const data = without_trailing(value, "=");
+  return !data.empty() && data.find_first_not_of(alphabet) == data.npos && value.size() - data.size() <= 2;
+}
+
+// Words and rulers of slashes are base64 too, but they have neither a digit nor its padding.
+bool is_encoded_key(std::string_view value) {
+  bool const is_padded = value.ends_with('=') && value.size() % 4 == 0;
+  return is_base64(value) && (is_padded || value.find_first_of("0123456789") != value.npos);
 }
 
 // In wrapped base64 any line may begin with + or /. Elsewhere in a secret, such a line may be a note such as //old.
@@ -71,9 +78,11 @@ bool is_wrapped(std::vector<text_line> const& lines) {
 
 char const* find_wrong_syntax(std::string_view value) {
   constexpr std::array quotes{"\u201c", "\u201d", "\u2018", "\u2019", "\u201e", "\u00ab"};
-  constexpr std::string_view of_names = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz_";
+  constexpr std::string_view of_names = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz_-";
   if (std::ranges::any_of(quotes, [value](auto const* quote) { return value.starts_with(quote); }))
     return "the value is in curly quotes; remove them";
+  if ((value.starts_with(';') || value.starts_with("//")) && value.find(' ') != value.npos)
+    return "this looks like a comment; start comments with #";
   if (value.starts_with("export ")) value = trim(value.substr(value.find(' ')));
   auto const name = value.substr(0, value.find_first_not_of(of_names));
   auto const rest = trim(value.substr(name.size()));
@@ -122,18 +131,22 @@ public:
     for (auto const& line : used) {
       auto const& first = form_one_secret ? used.front() : line;
       if (!is_text || is_literal(first)) continue;
+      auto const value = form_one_secret ? trim(line.text) : value_in(line.text);
+      // The last line of wrapped base64 can be very short.
+      bool const is_tail = form_one_secret && !is_ragged && &line == &used.back();
       char const* cause = nullptr;
       if (used.size() == 1)
         cause = find_wrong_syntax(value_in(line.text));
-      else if (!is_base64(form_one_secret ? trim(line.text) : value_in(line.text)))
-        cause = "each of several lines must be hex or base64; if this is a comment, start it with #";
-      else if (is_ragged && trim(line.text).find_first_of("+/") == 0)
-        cause = "only wrapped base64 may begin a line with + or /; if this is a comment, start it with #";
-      if (cause != nullptr)
-        return text_error{
-            line.number,
-            fmt::format("{}, or if it is meant as it stands, put the line `# literal` above line {}", cause,
-                        first.number)};
+      else if (!(is_tail ? is_base64(value) : is_encoded_key(value)))
+        cause =
+            "each of several lines must be hex or base64, with a digit or padding; start a comment with #";
+      else if (is_ragged && value.find_first_of("+/") == 0)
+        cause = "only wrapped base64 may begin a line with + or /; start a comment with #";
+      if (cause == nullptr) continue;
+      auto const* const meant = form_one_secret && used.size() > 1 ? "all lines together are the secret"
+                                                                   : "it is meant as it stands";
+      return text_error{line.number, fmt::format("{}, or if {}, put the line `# literal` above line {}",
+                                                 cause, meant, first.number)};
     }
     return std::nullopt;
   }

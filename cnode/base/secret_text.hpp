@@ -7,8 +7,9 @@
 // White space around a value is dropped. A value that is one word of at least
 // 16 bytes may be quoted or followed by a comment; anything else may be a passphrase, and is taken as it is.
 //
-// Each of several values must be hex or base64, so that a title never becomes a key. A file's only value may be anything
-// but an assignment or a text in curly quotes. The line `# literal` above a value lifts both rules.
+// Each of several values must be hex or base64 with a digit or padding, which keeps a title from becoming a key. A file's
+// only value may be anything but an assignment, a comment or a text in curly quotes. The line `# literal` above a value lifts
+// both rules.
 #pragma once
 
 #include "base/text_file.hpp"

@@ -78,43 +78,44 @@ TEST_CASE("secret files: a comment is never the secret") {
 }
 
 TEST_CASE("secret files: each of several values is hex or base64, unless it is marked as literal") {
-  for (std::string const line :
-       {"Membership key of the shop", "[membership-keys-prod]", ";the_key_of_the_shop",
-        "2026-12-01T10:00:00Z", "KEY=0123456789abcdef", "url-safe_base64_0123"}) {
+  for (std::string const line : {"Membership key of the shop", "[membership-keys-prod]",
+                                 ";the_key_of_the_shop", "2026-12-01T10:00:00Z", "KEY=0123456789abcdef",
+                                 "url-safe_base64_0123", "================", "////////////////",
+                                 "//productionkeys", "ProductionClusterKeys", "MembershipKeyFile="}) {
     CAPTURE(line);
     for (auto const read : {keys, secret}) {
       for (auto const& form : test::saved_forms(line + "\n" + word))
-        CHECK(read(form) == "FILE line 1: each of several lines must be hex or base64; if this is a comment, "
-                            "start it with #, "
-                            "or if it is meant as it stands, put the line `# literal` above line 1");
+        CHECK(read(form).starts_with("FILE line 1: each of several lines must be hex or base64"));
       CHECK(read("# literal\n" + line + "\n" + word).starts_with(line));
     }
     CHECK(keys(fmt::format("# literal\n{}\n{}\n", word, line)).starts_with("FILE line 3: each of"));
     CHECK(keys(fmt::format("{}\n# literal\n{}\n", word, line)) == word + "|"s + line);
   }
   CHECK(keys(fmt::format("'{0}' # new\n//{0}+=\n", word)) == fmt::format("{0}|//{0}+=", word));
+  CHECK(keys("OnlyLettersAndPaddingA==\n"s + word) == "OnlyLettersAndPaddingA==|"s + word);
 }
 
 TEST_CASE("secret files: one mark above a secret covers all its lines, and keeps its value") {
-  for (auto const& lines : {word + "\nthe second line"s, fmt::format("{0}\n{0} # old", word)}) {
+  for (auto const& lines :
+       {word + "\nthe second line"s, word + "\n====="s, fmt::format("{0}\n{0} # old", word)}) {
     auto const error = secret("# ours\n" + lines);
     CHECK(error.starts_with("FILE line 3: each of"));
-    CHECK(error.ends_with("above line 2"));
+    CHECK(error.ends_with("if all lines together are the secret, put the line `# literal` above line 2"));
     CHECK(secret("# ours\n# literal\n" + lines + "\n") == lines);
   }
   CHECK(secret(word + "\n# literal\nthe second line"s).ends_with("above line 1"));
 }
 
 TEST_CASE("secret files: only a wrapped secret may begin a line with a slash") {
-  CHECK(secret(word + "\n//old\n"s).starts_with("FILE line 2: only wrapped base64"));
-  auto const wrapped = "/" + std::string(63, 'A') + "\n+old";
+  CHECK(secret(word + "\n//2026\n"s).starts_with("FILE line 2: only wrapped base64"));
+  auto const wrapped = "/" + std::string(63, '7') + "\n+old";
   CHECK(secret(wrapped + "\n") == wrapped);
 }
 
-TEST_CASE("secret files: an only value is no assignment and not in curly quotes, unless it is marked") {
+TEST_CASE("secret files: an only value is no assignment, comment or text in curly quotes, unless marked") {
   for (auto const* const layout :
-       {"KEY={}", "export REMORA_SHARED='{}'", "secret = \"{}\"", "membership_key: {}",
-        "RELEASE_COOKIE={}==", "\u201c{}\u201d", "\u2018{}\u2019"})
+       {"KEY={}", "export REMORA_SHARED='{}'", "secret = \"{}\"", "membership_key: {}", "secret-key: {}",
+        ";put {} here", "RELEASE_COOKIE={}==", "\u201c{}\u201d", "\u2018{}\u2019"})
     for (auto const read : {keys, secret, token, cookie}) {
       auto const line = fmt::format(fmt::runtime(layout), word);
       CAPTURE(line);
