@@ -111,7 +111,7 @@ file_content read_hosts_file(std::string_view text, std::size_t entries_max) {
   for (auto const& line : base::lines_of(*decoded))
     // No host name has a % or a space.
     for (auto rest = base::trim(line.text.substr(0, line.text.find('%'))); !rest.empty();) {
-      auto const term = rest.substr(0, std::min(rest.find(". "), rest.size()) + 1);
+      auto const term = rest.substr(0, std::min({rest.find(". "), rest.find(".\t"), rest.size()}) + 1);
       rest = base::trim(rest.substr(term.size()));
       auto host = host_in(term);
       if (!host || !is_host(*host)) {

@@ -178,6 +178,7 @@ TEST_CASE("discovery: .hosts.erlang is read as net_adm reads it") {
                                    100);
   CHECK(all.entries == strings{"super.example.org", "renat.example.org", "grouse", "fd00::1", "a", "b"});
   CHECK_FALSE(all.wrong);
+  CHECK(read_hosts_file("'a'.\t'b'.", 100).entries == strings{"a", "b"});
   CHECK(read_hosts_file("", 100).entries.empty());
   CHECK_FALSE(read_hosts_file("% nothing", 100).wrong);
   CHECK(read_hosts_file("\xef\xbb\xbf'a'.\r\n'b'.", 100).entries == strings{"a", "b"});
