@@ -119,7 +119,7 @@ base::result<void, std::string> open_listener(owner_listener wanted,
   return {boost::system::in_place_value};
 }
 
-// Releases before 0.4 send only the token. Returns nothing if the node hangs.
+// Returns nothing if the node hangs.
 std::optional<std::string> read_owner_answer(int socket) {
   std::array<char, 2'048> room{};
   for (std::size_t size = 0;;) {

@@ -891,8 +891,8 @@ pub fn for_test(builder: Builder, has_peers has_peers: Bool) -> Builder {
 }
 
 /// Takes part in elections from the first moment; see `remora/election`. It
-/// replaces earlier election options, but keeps an earlier `with_cluster_size`
-/// unless the options have their own size, voters or lease.
+/// replaces earlier election options, but keeps their cluster size unless the
+/// options have their own size, voters or lease.
 ///
 /// ```gleam
 /// import remora

@@ -41,7 +41,7 @@ python3 -B "$root/test/compat/api_steps.py" "$tree/CHANGELOG.md" "$dir/gone" >"$
 sed 's/^/gone or changed: /' "$dir/without_step"
 sort "$listing" | diff - "$dir/found" | sed -n 's/^</no longer there:/p; s/^>/not listed:/p' | tee "$dir/outdated"
 if [ -s "$dir/without_step" ]; then
-  echo "FAILED  restore these entries of the last release, or name each under \"Upgrade steps\" in CHANGELOG.md"
+  echo "FAILED  restore these entries of the last release, or give each a row under \"Upgrade steps\" in CHANGELOG.md"
   exit 1
 elif [ -s "$dir/outdated" ]; then
   echo "FAILED  run \`make api\` to renew test/compat/api.txt"

@@ -24,7 +24,7 @@ passes() { REMORA_BIN=$dir/remora "$root/test/compat/api.sh" "$@" "$dir/tree" >"
 fails() { ! passes "$@"; }
 # shellcheck disable=SC2016 # The backticks are Markdown.
 add_steps() { # NAME...
-  for name in "$@"; do sed -i '0,/^### Upgrade steps$/s||&\n- `'"$name"'` has changed.|' "$dir/tree/CHANGELOG.md"; done
+  for name in "$@"; do sed -i '0,/^### Upgrade steps$/s@@&\n| `'"$name"'` | `remora_peer_up` |@' "$dir/tree/CHANGELOG.md"; done
 }
 reports() { grep -F "$1" "$dir/report" || { cat "$dir/report"; return 1; }; }
 
@@ -44,7 +44,7 @@ check "a removed metric" reports "gone or changed: metric remora_peer_up gauge"
 add_steps remora.get_node_basename remora.refresh registry.Conflict remora_binary:locate remora_entity_report_ffi:backlogs \
   "remora undrain" --watch "remora names HOST" election.name-lease
 check "a new listing does not replace a step" fails --write
-check "the entry without a step is named" reports "gone or changed: metric remora_peer_up gauge"
+check "an entry that is only named as a replacement has no step" reports "gone or changed: metric remora_peer_up gauge"
 add_steps remora_peer_up
 check "a step for each entry passes" passes
 finish

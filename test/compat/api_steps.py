@@ -1,7 +1,7 @@
 """api_steps.py CHANGELOG GONE: prints the entries of the file GONE for which the changelog has no upgrade step.
 
-The steps are the lines under the first heading "Upgrade steps" of the newest release. A step covers an entry if its code
-spans name the entry, with its module or command, or a Gleam type that the entry uses and that is gone too.
+The steps are the rows of the tables under "Upgrade steps" in the newest release. A row covers an entry if the code spans of
+its first cell name the entry, with its module or command, or a Gleam type that the entry uses and that is gone too.
 """
 import re
 import sys
@@ -15,7 +15,8 @@ def words(text: str) -> list[str]:
 def steps_in(changelog: str) -> list[set[str]]:
     newest = re.split(r"^## ", changelog, flags=re.MULTILINE)[1]
     section = newest.partition("\n### Upgrade steps\n")[2].partition("\n### ")[0]
-    return [set(words(" ".join(re.findall(r"`([^`]*)`", line)))) for line in section.splitlines()]
+    first_cells = re.findall(r"^\|([^|]*)\|", section, flags=re.MULTILINE)
+    return [set(words(" ".join(re.findall(r"`([^`]*)`", cell)))) for cell in first_cells]
 
 
 def name_of(entry: str) -> set[str]:
@@ -27,11 +28,11 @@ def name_of(entry: str) -> set[str]:
         case ["durable", "calls", function]:
             return set(words(function)[:2])
         case ["argument", *command, _position, name, "REQUIRED"] | ["argument", *command, _position, name]:
-            return {command[-1], name}
+            return {*command, name}
         case ["flag", *_, flag, "VALUE"] | ["flag", *_, flag]:
             return {flag}
-        case ["command", *_, command]:
-            return {command}
+        case ["command", *command]:
+            return set(command)
         case ["metric", name, "label", label]:
             return {name, label}
         case ["metric", name, _type]:

@@ -4,7 +4,7 @@
 
 -export([is_supported/1, check_durable/0]).
 
-%% As in cnode/hosts/peer_versions.hpp.
+%% As in cnode/hosts/peer_versions.cpp.
 -define(OLDEST, [0, 8]).
 
 %% @doc Whether the version is that of the last release, or a later one.
