@@ -161,7 +161,12 @@ void state::insert(entry e, authority who) {
   names_.put(std::move(e));
 }
 
+// After a loss, the writer may lack the holder, which then keeps its claim. A join brings the row back only to the nodes
+// that take part in it, and a node without a VM makes no regular comparisons that would find it.
 void state::erase(etf::view name) {
+  auto const* const row = names_.find(name);
+  if (row != nullptr && row->pid.node != speaker_ && !nodes.app() && missing_rows.are_possible(now_))
+    doubt_rows_of(row->pid.node);
   end_claim(name);
   remove(name);
 }

@@ -202,6 +202,18 @@ TEST_CASE("claims: of two holders that both have their row, exactly one runs the
   CHECK(resolves("a@h", "native"));
 }
 
+TEST_CASE("claims: after a loss, a node without a VM asks the holder of a name that a third node removes") {
+  for (bool const has_lost : {false, true}) {
+    member_of s({"b@h", "c@h", "z@h"});
+    s.pass(5min);
+    s.call(fmt::format("{{register,n,{},{}}}", pid("b@h"), exit_method));
+    if (has_lost) s.feed(global::node_down{etf::atom("c@h")});
+    s.call("{unregister,n}");
+    s.pass(200ms);
+    CHECK(s.did("list,[b@h,all") == has_lost);
+  }
+}
+
 TEST_CASE("claims: a node that comes is compared with, and the others are not") {
   companion s;
   s.feed(global::claims_check{etf::atom("app@h"), {}});
