@@ -1,7 +1,7 @@
 """api_steps.py CHANGELOG GONE: prints the entries of the file GONE for which the changelog has no upgrade step.
 
-The steps are the rows of the tables under "Upgrade steps" in the newest release. A row covers an entry if the code spans of
-its first cell name the entry, with its module or command, or a Gleam type that the entry uses and that is gone too.
+The steps are the rows of the tables under "Upgrade steps" in the newest release. A row covers an entry if the code
+spans of its first cell name the entry, with its module or command, or a Gleam type that it uses and that is gone too.
 """
 import re
 import sys
@@ -21,13 +21,13 @@ def steps_in(changelog: str) -> list[set[str]]:
 
 def name_of(entry: str) -> set[str]:
     match entry.split():
-        case ["gleam", module, _kind, name, *_]:
+        case ["gleam", module, _, name, *_]:
             return {words(module)[-1], words(name)[0]}
-        case ["erlang", module, _kind, name]:
+        case ["erlang", module, _, name]:
             return {module, words(name)[0]}
         case ["durable", "calls", function]:
             return set(words(function)[:2])
-        case ["argument", *command, _position, name, "REQUIRED"] | ["argument", *command, _position, name]:
+        case ["argument", *command, _, name, "REQUIRED"] | ["argument", *command, _, name]:
             return {*command, name}
         case ["flag", *_, flag, "VALUE"] | ["flag", *_, flag]:
             return {flag}
@@ -35,7 +35,7 @@ def name_of(entry: str) -> set[str]:
             return set(command)
         case ["metric", name, "label", label]:
             return {name, label}
-        case ["metric", name, _type]:
+        case ["metric", name, _]:
             return {name}
         case ["toml", *key]:
             return set(words(" ".join(key)))

@@ -152,7 +152,7 @@ TEST_CASE("secret files: random bytes keep their value") {
 }
 
 TEST_CASE("secret files: an error has the file, the line and the cause") {
-  CHECK(keys("# ours\n"s + word + "\nshort\n") ==
+  CHECK(keys("# ours\n"s + word + "\n0123\n") ==
         "FILE line 3: the key is too short; it needs at least 16 characters");
   CHECK(
       token("# ours\ntwo words are not a token\n").starts_with("FILE line 2: the token has to be one word"));

@@ -61,10 +61,13 @@ start_link(#{?SUBSCRIBE := Subscribe} = Given) -> start_link(maps:remove(?SUBSCR
 start_link(Given) -> start_link(Given, fun() -> ok end).
 
 start_link(Given, Subscribe) ->
-    case {remora_options:check(Given), remora_release:check_durable()} of
-        {{ok, Options}, ok} -> start_checked(Given, Options, Subscribe);
-        {{ok, _}, {error, _} = Error} -> Error;
-        {{error, _} = Error, _} -> Error
+    case remora_options:check(Given) of
+        {ok, Options} ->
+            case remora_release:check_durable() of
+                ok -> start_checked(Given, Options, Subscribe);
+                {error, _} = Error -> Error
+            end;
+        {error, _} = Error -> Error
     end.
 
 %% The children are added one by one: a supervisor whose start fails would end its caller.
