@@ -380,7 +380,8 @@ void reconciler::repair_row(etf::atom const& node, etf::term const& name,
     if (!is_right)
       s_.log(notice::level::info, fmt::format("global: {} lacked the name {} of {}, and has it again",
                                               node.text(), shown(*name), shown(*make(wanted.pid))));
-    if (node == wanted.pid.node) s_.announce_claims_of(node);
+    // Other nodes may have missed the same write, and those without a VM make no regular comparisons.
+    if (node == wanted.pid.node || (!vm_ && !is_right)) s_.announce_claims_of(wanted.pid.node);
     if (node != s_.us) return tell_vm(*make(tup(am("register"), name, wanted.pid, wanted.method)));
     return s_.insert(wanted, {.caller = &s_.pid(role::registrar)});
   }

@@ -131,6 +131,7 @@ void state::insert(entry e, authority who) {
   if (is_write) {
     end_claim(*e.name);
     claims_.renew(e, now_);
+    doubt_write_for(e.pid.node);
   }
   auto const* const old = names_.find(*e.name);
   if (!is_write && old != nullptr && (old->pid != e.pid || !is_locked)) displace(*old);
@@ -161,12 +162,14 @@ void state::insert(entry e, authority who) {
   names_.put(std::move(e));
 }
 
-// After a loss, the writer may lack the holder, which then keeps its claim. A join brings the row back only to the nodes
-// that take part in it, and a node without a VM makes no regular comparisons that would find it.
+// After a loss, a writer may lack the holder, whose claim then differs from the row. A join corrects only the nodes that
+// take part in it, and a node without a VM makes no regular comparisons.
+void state::doubt_write_for(etf::atom const& holder) {
+  if (holder != speaker_ && !nodes.app() && missing_rows.are_possible(now_)) doubt_rows_of(holder);
+}
+
 void state::erase(etf::view name) {
-  auto const* const row = names_.find(name);
-  if (row != nullptr && row->pid.node != speaker_ && !nodes.app() && missing_rows.are_possible(now_))
-    doubt_rows_of(row->pid.node);
+  if (auto const* const row = names_.find(name)) doubt_write_for(row->pid.node);
   end_claim(name);
   remove(name);
 }

@@ -102,6 +102,7 @@ public:
 private:
   bool lock_still_set(authority who) const;
   void ask_to_compare(etf::atom const& node, etf::atom const& holder);
+  void doubt_write_for(etf::atom const& holder);
   void remove(etf::view name);
   void end_claim(etf::view name);
   void displace(entry const& row);

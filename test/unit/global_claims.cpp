@@ -202,16 +202,33 @@ TEST_CASE("claims: of two holders that both have their row, exactly one runs the
   CHECK(resolves("a@h", "native"));
 }
 
-TEST_CASE("claims: after a loss, a node without a VM asks the holder of a name that a third node removes") {
-  for (bool const has_lost : {false, true}) {
-    member_of s({"b@h", "c@h", "z@h"});
-    s.pass(5min);
-    s.call(fmt::format("{{register,n,{},{}}}", pid("b@h"), exit_method));
-    if (has_lost) s.feed(global::node_down{etf::atom("c@h")});
-    s.call("{unregister,n}");
-    s.pass(200ms);
-    CHECK(s.did("list,[b@h,all") == has_lost);
-  }
+TEST_CASE("claims: after a loss, a node without a VM asks the holder of a name that a third node writes") {
+  auto const registration = fmt::format("{{register,n,{},{}}}", pid("b@h"), exit_method);
+  for (std::string const& write : {registration, std::string("{unregister,n}")})
+    for (bool const has_lost : {false, true}) {
+      member_of s({"b@h", "c@h", "z@h"});
+      s.pass(5min);
+      s.call(registration);
+      if (has_lost) s.feed(global::node_down{etf::atom("c@h")});
+      s.call(write);
+      s.pass(200ms);
+      CHECK(s.did("list,[b@h,all") == has_lost);
+    }
+}
+
+TEST_CASE("claims: a node without a VM that lacked a row has the others compare with its holder") {
+  member_of s({"b@h", "z@h"});
+  auto const is_told = [&] {
+    s.answers("b@h", "list", fmt::format("{{1,['m@h'],native,[{}]}}", claim("b@h", "held")));
+  };
+  s.pass(5min);
+  s.registrar_gets("{compare_with,'b@h'}");
+  s.pass(200ms);
+  is_told();
+  s.pass(50ms);
+  is_told();
+  is_told(); // This is the confirmation under the lock.
+  CHECK(s.did("{remora_names,z@h} | {compare_with,b@h}"));
 }
 
 TEST_CASE("claims: a node that comes is compared with, and the others are not") {
