@@ -37,7 +37,7 @@ sort -o "$dir/found" "$dir/found"
 # An optional argument serves every caller that had to give it.
 sed '/^argument /{p; s/$/ REQUIRED/}' "$dir/found" | sort >"$dir/served"
 comm -23 "$dir/released" "$dir/served" >"$dir/gone"
-python3 -B "$root/test/compat/api_steps.py" "$tree/CHANGELOG.md" "$dir/gone" >"$dir/without_step"
+python3 -B "$root/test/compat/api_steps.py" "$tree/CHANGELOG.md" "$dir/gone" "$dir/found" >"$dir/without_step"
 sed 's/^/gone or changed: /' "$dir/without_step"
 sort "$listing" | diff - "$dir/found" | sed -n 's/^</no longer there:/p; s/^>/not listed:/p' | tee "$dir/outdated"
 if [ -s "$dir/without_step" ]; then

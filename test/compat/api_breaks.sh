@@ -46,5 +46,6 @@ add_steps remora.get_node_basename remora.refresh registry.Conflict remora_binar
 check "a new listing does not replace a step" fails --write
 check "an entry that is only named as a replacement has no step" reports "gone or changed: metric remora_peer_up gauge"
 add_steps remora_peer_up
-check "a step for each entry passes" passes
+is_covered() { passes || { cat "$dir/report"; return 1; }; }
+check "a step for each entry passes" is_covered
 finish

@@ -1,7 +1,8 @@
-"""api_steps.py CHANGELOG GONE: prints the entries of the file GONE for which the changelog has no upgrade step.
+"""api_steps.py CHANGELOG GONE FOUND: prints the entries of the file GONE for which the changelog has no upgrade step.
 
 The steps are the rows of the tables under "Upgrade steps" in the newest release. A row covers an entry if the code
-spans of its first cell name the entry, with its module or command, or a Gleam type that it uses and that is gone too.
+spans of its first cell name the entry, with its module or command. It also covers what depends on a name that today's
+listing FOUND lacks: the functions that use a Gleam type, the flags of a command, and the labels of a metric.
 """
 import re
 import sys
@@ -42,16 +43,22 @@ def name_of(entry: str) -> set[str]:
     raise ValueError(f"this is not an entry of the listing: {entry}")
 
 
-def types_in(entry: str) -> list[set[str]]:
-    return [{module, name} for module, name in re.findall(r"(\w+)\.([A-Z]\w*)", entry)]
+def depends_on(entry: str) -> list[set[str]]:
+    types = re.findall(r"(\w+)\.([A-Z]\w*)", entry)
+    commands = re.findall(r"^(?:flag|argument) (.*?) [-\d]", entry)
+    metrics = re.findall(r"^metric (\w+) label ", entry)
+    return [*map(set, types), *(set(name.split()) for name in commands + metrics)]
 
 
-def main(changelog: str, gone_file: str) -> None:
-    steps = steps_in(Path(changelog).read_text(encoding="utf-8"))
-    gone = Path(gone_file).read_text(encoding="utf-8").splitlines()
-    gone_types = [name_of(entry) for entry in gone if re.match(r"gleam \S+ (type|alias) ", entry)]
-    for entry in gone:
-        names = [name_of(entry), *(used for used in types_in(entry) if used in gone_types)]
+def read(path: str) -> str:
+    return Path(path).read_text(encoding="utf-8")
+
+
+def main(changelog: str, gone: str, found: str) -> None:
+    steps = steps_in(read(changelog))
+    present = [name_of(entry) for entry in read(found).splitlines()]
+    for entry in read(gone).splitlines():
+        names = [name_of(entry), *(name for name in depends_on(entry) if name not in present)]
         if not any(name <= step for name in names for step in steps):
             print(entry)
 
