@@ -56,7 +56,8 @@ def read(path: str) -> str:
 
 def main(changelog: str, gone: str, found: str) -> None:
     steps = steps_in(read(changelog))
-    present = [name_of(entry) for entry in read(found).splitlines()]
+    parents = re.findall(r"^(?:gleam \S+ (?:type|alias)|command|metric) .*", read(found), flags=re.MULTILINE)
+    present = [name_of(entry) for entry in parents]
     for entry in read(gone).splitlines():
         names = [name_of(entry), *(name for name in depends_on(entry) if name not in present)]
         if not any(name <= step for name in names for step in steps):
