@@ -28,7 +28,7 @@ help:
 	@echo; echo "Three commands run every check:"
 	@echo "make test            the quick tests; T=scope CASE=name selects some, and TIER=ci or release another tier"
 	@echo "make ci              what CI runs at every commit, in under an hour; needs root"
-	@echo "make release-check   all the others, in about two hours; a second run resumes, and T=name repeats some; needs root"
+	@echo "make release-check   all the others, in two hours or more; a second run resumes, and T=name repeats some; needs root"
 	@echo; echo "While you work:"
 	@echo "make test-list       the names of the tests in TIER=quick"
 	@echo "make retest          the tests that failed last time"
