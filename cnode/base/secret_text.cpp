@@ -76,6 +76,23 @@ bool is_wrapped(std::vector<text_line> const& lines) {
                      [](auto const& line) { return line.text.size() >= wrapped_columns_min; });
 }
 
+constexpr auto const* not_encoded =
+    "each of several lines must be hex or base64, with a digit or padding; start a comment with #";
+
+// One line of a secret that has several. The last line of wrapped base64 can be very short.
+char const* find_wrong_part(std::string_view value, bool wrapped, bool is_last) {
+  if (!(wrapped && is_last ? is_base64(value) : is_encoded_key(value))) return not_encoded;
+  if (!wrapped && value.find_first_of("+/") == 0)
+    return "only wrapped base64 may begin a line with + or /; start a comment with #";
+  return nullptr;
+}
+
+text_error refusal(text_line const& line, std::string_view cause, std::string_view meant,
+                   text_line const& to_mark) {
+  return {line.number,
+          fmt::format("{}, or if {}, put the line `# literal` above line {}", cause, meant, to_mark.number)};
+}
+
 char const* find_wrong_syntax(std::string_view value) {
   constexpr std::array quotes{"\u201c", "\u201d", "\u2018", "\u2019", "\u201e", "\u00ab"};
   constexpr std::string_view of_names = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz_-";
@@ -124,30 +141,29 @@ public:
     return found != all.begin() && trim(std::prev(found)->text) == "# literal";
   }
 
-  // `used` are the values of this file. If they form one secret, the mark belongs above the first of them, because a line
-  // between them would change the secret.
-  std::optional<text_error> check(std::vector<text_line> const& used, bool form_one_secret) const {
-    bool const is_ragged = form_one_secret && !is_wrapped(used);
-    for (auto const& line : used) {
-      auto const& first = form_one_secret ? used.front() : line;
-      if (!is_text || is_literal(first)) continue;
-      auto const value = form_one_secret ? trim(line.text) : value_in(line.text);
-      // The last line of wrapped base64 can be very short.
-      bool const is_tail = form_one_secret && !is_ragged && &line == &used.back();
-      char const* cause = nullptr;
-      if (used.size() == 1)
-        cause = find_wrong_syntax(value_in(line.text));
-      else if (!(is_tail ? is_base64(value) : is_encoded_key(value)))
-        cause =
-            "each of several lines must be hex or base64, with a digit or padding; start a comment with #";
-      else if (is_ragged && value.find_first_of("+/") == 0)
-        cause = "only wrapped base64 may begin a line with + or /; start a comment with #";
-      if (cause == nullptr) continue;
-      auto const* const meant = form_one_secret && used.size() > 1 ? "all lines together are the secret"
-                                                                   : "it is meant as it stands";
-      return text_error{line.number, fmt::format("{}, or if {}, put the line `# literal` above line {}",
-                                                 cause, meant, first.number)};
-    }
+  std::optional<text_error> check_only_value(text_line const& line) const {
+    auto const* const cause = find_wrong_syntax(value_in(line.text));
+    if (!is_text || cause == nullptr || is_literal(line)) return std::nullopt;
+    return refusal(line, cause, "it is meant as it stands", line);
+  }
+
+  std::optional<text_error> check_keys() const {
+    if (!is_text) return std::nullopt;
+    if (values.size() == 1) return check_only_value(values.front());
+    for (auto const& line : values)
+      if (!is_literal(line) && !is_encoded_key(value_in(line.text)))
+        return refusal(line, not_encoded, "it is meant as it stands", line);
+    return std::nullopt;
+  }
+
+  // The mark belongs above the first line, because one between the lines would change the secret.
+  std::optional<text_error> check_secret(std::vector<text_line> const& lines) const {
+    if (lines.size() == 1) return check_only_value(lines.front());
+    if (is_literal(lines.front())) return std::nullopt;
+    bool const wrapped = is_wrapped(lines);
+    for (auto const& line : lines)
+      if (auto const* const cause = find_wrong_part(trim(line.text), wrapped, &line == &lines.back()))
+        return refusal(line, cause, "all lines together are the secret", lines.front());
     return std::nullopt;
   }
 
@@ -180,7 +196,7 @@ result<std::vector<std::string>, text_error> parse_keys(std::string_view bytes, 
                                                         std::size_t keys_max) {
   secret_lines const file(bytes);
   if (file.error) return *file.error;
-  if (auto wrong = file.check(file.values, false)) return *wrong;
+  if (auto wrong = file.check_keys()) return *wrong;
   auto lines = file.is_text ? file.values : binary_keys(bytes);
   if (lines.size() > keys_max)
     return text_error{lines[keys_max].number,
@@ -203,7 +219,7 @@ result<found_secret, text_error> parse_secret(std::string_view bytes) {
   if (!file.is_text) return found_secret{1, std::string(without_trailing(without_utf8_mark(bytes), "\r\n"))};
   auto const& lines = file.values_or_only_line();
   if (lines.empty()) return found_secret{};
-  if (auto wrong = file.check(lines, true)) return *wrong;
+  if (auto wrong = file.check_secret(lines)) return *wrong;
   std::string_view const all(lines.front().text.begin(), lines.back().text.end());
   return found_secret{lines.front().number, std::string(lines.size() == 1 ? value_in(all) : trim(all))};
 }
@@ -215,7 +231,7 @@ result<found_secret, text_error> parse_cookie(std::string_view bytes) {
   if (lines.empty()) return found_secret{};
   if (lines.size() > 1)
     return text_error{lines[1].number, "there is more than one line; leave only the cookie"};
-  if (auto wrong = file.check(lines, true)) return *wrong;
+  if (auto wrong = file.check_only_value(lines.front())) return *wrong;
   return found_secret{lines.front().number, std::string(without_trailing(lines.front().text, blanks))};
 }
 
