@@ -125,10 +125,9 @@ event(Name, Payload) -> told(remora_membership:event(Name, whole(Payload))).
 whole(Bits) when is_binary(Bits) -> Bits;
 whole(Bits) -> <<Bits/bitstring, 0:(8 - bit_size(Bits) rem 8)>>.
 
-told(ok) -> {ok, nil};
 told({error, {metadata_too_large, Bytes, Max}}) -> {error, {too_large, Bytes, Max}};
 told({error, {event_too_large, Bytes, Max}}) -> {error, {too_large, Bytes, Max}};
-told({error, Reason}) -> {error, failure(Reason)}.
+told(Result) -> done(Result).
 
 done(ok) -> {ok, nil};
 done({error, Reason}) -> {error, failure(Reason)}.
@@ -197,9 +196,8 @@ local_view() ->
 -spec send_to(text(), [tuple()]) -> {ok, nil} | {error, term()}.
 send_to(Node, Entries) ->
     case remora_membership:tell(Node, hearsay(Entries)) of
-        ok -> {ok, nil};
         {error, unknown_node} -> {error, {unknown_node, Node}};
-        {error, Reason} -> {error, failure(Reason)}
+        Result -> done(Result)
     end.
 
 -spec merge([tuple()]) -> {ok, nil} | {error, error()}.
