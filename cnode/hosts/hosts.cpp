@@ -182,6 +182,7 @@ all install(node::core& node, begin const& now) {
           .shards = hosts::shards(node, election, scopes)};
   out.groups.set_gateway(out.gateway);
   out.discoverer.set_gateway(out.gateway);
+  out.scopes.set_gateway(out.gateway);
   for (auto const& scope : now.pg_scopes)
     if (out.groups.start_scope(scope) != groups::outcome::ok)
       node.tell(node::notice{

@@ -46,6 +46,7 @@ struct scopes::shared : peer_host {
 
   scopes_limits limits;
   std::function<std::int64_t()> unix_ms{};
+  std::optional<gateway> way{};
   etf::atom vm{};
   std::uint32_t vm_creation = 0;
   bool vm_replays = false;              // The VM keeps its entries, and replays them to the next companion.
@@ -101,6 +102,8 @@ struct scopes::shared : peer_host {
   void perform(run& r, scope::watch const& e);
   void perform(run& r, scope::unwatch const& e);
   void perform(run& r, scope::refused const& e);
+  void perform(run& r, scope::ask_vm const& e);
+  node::task<> ask_vm(node::self me, std::string name, etf::atom other_vm);
   void perform(run& r, scope::entered const& e) { told.tell(r.name, scope::news(&e)); }
   void perform(run& r, scope::left const& e) { told.tell(r.name, scope::news(&e)); }
   void perform(run& r, scope::lost const& e) { told.tell(r.name, scope::news(&e)); }
@@ -225,6 +228,25 @@ void scopes::shared::perform(run& r, scope::refused const& e) {
                            .fields = {{"peer", std::string(e.node.text())}}});
 }
 
+// The core asks again, so a question may be skipped.
+void scopes::shared::perform(run& r, scope::ask_vm const& e) {
+  if (!running() || node().process_count() >= node().options().limits.processes_max) return;
+  self().spawn([all = shared_from_this(), this, name = r.name, other_vm = e.vm](node::self me) {
+    return ask_vm(me, name, other_vm);
+  });
+}
+
+// It never dials. `rpc:call` makes an answer of the exception in a VM where remora has stopped.
+node::task<> scopes::shared::ask_vm(node::self me, std::string name, etf::atom other_vm) {
+  if (way && (way->is_behind_vm(other_vm.text()) || node().connected(other_vm.text()))) {
+    auto const call = etf::make(
+        etf::lst(other_vm, etf::am("remora_scopes"), etf::am("is_started"), etf::lst(etf::am(name))));
+    auto const answer = co_await way->rpc(me, other_vm, "rpc", "call", call, scope::ask_vm_interval);
+    if (!answer || (*answer)->is_atom("true")) co_return;
+  }
+  if (auto const r = find(name)) handle(*r, scope::vm_lacks_scope{other_vm});
+}
+
 template <class Request>
 bool scopes::shared::ask(std::string_view scope, Request request, done answered) {
   auto const r = find(scope);
@@ -239,6 +261,7 @@ bool scopes::shared::ask(std::string_view scope, Request request, done answered)
 
 scopes::scopes(node::core& node, scopes_limits limits) : all_(std::make_shared<shared>(node, limits)) {}
 void scopes::set_clock(std::function<std::int64_t()> unix_ms) { all_->unix_ms = std::move(unix_ms); }
+void scopes::set_gateway(gateway const& way) { all_->way = way; }
 
 scopes::started scopes::start(std::string_view scope, scope::options const& o, bool restoring) {
   auto& a = *all_;

@@ -11,6 +11,7 @@
 #pragma once
 
 #include "base/setting.hpp"
+#include "hosts/gateway.hpp"
 #include "node/core.hpp"
 #include "scope/core.hpp"
 
@@ -36,6 +37,7 @@ public:
 
   explicit scopes(node::core& node, scopes_limits limits = {});
   void set_clock(std::function<std::int64_t()> unix_ms); // else the time since the node was made
+  void set_gateway(gateway const& way);
 
   // `restoring`: the VM will tell what it had, by restore() and then restored(). `running`: it was, and stays as it is.
   started start(std::string_view scope, scope::options const& o, bool restoring = false);

@@ -11,10 +11,6 @@ namespace remora::scope {
 
 namespace {
 
-// A tick that is so late says that we hung, and have not read what came meanwhile: once there is more time.
-constexpr auto late = std::chrono::milliseconds(10);
-constexpr auto time_to_read = std::chrono::milliseconds(250);
-
 // Incarnations are told apart, not ordered. 0 is nobody's, and 59 bits are a small integer in every VM.
 std::uint64_t draw_incarnation(base::random& random) { return (random.next() >> 5U) | 1U; }
 
@@ -47,6 +43,7 @@ std::optional<base::time_point> core::next_deadline() const {
   at(vm_back_by_);
   each_peer([&](peer const& p) {
     at(p.until);
+    at(p.ask_vm_at);
     at(p.ack_at);
     at(p.retry_at);
     if (p.sweep) at(now_);
@@ -61,10 +58,8 @@ void core::on(tick const& /*e*/) {
   if (own_sweep_) sweep_own();
   if (restamp_from_) restamp();
   each_peer([&](peer& p) {
-    if (p.until && now_ > *p.until + late && !std::exchange(p.prolonged, true))
-      p.until = now_ + time_to_read;
-    else if (p.until && now_ >= *p.until)
-      drop_all(p, reason::gone);
+    check_grace(p);
+    if (p.ask_vm_at && now_ >= *p.ask_vm_at) ask_vm_of(p);
     if (p.ack_at && now_ >= *p.ack_at) acknowledge(p, true);
     if (p.retry_at && now_ >= *p.retry_at) retry(p);
     if (p.sweep) sweep(p);
@@ -93,7 +88,7 @@ void core::on(scope::peer_up const& e) {
   p->state = peer::link::asked;
   p->met = now_;
   p->passed_over = false;
-  p->until.reset();
+  cancel_grace(*p);
   each_peer([&](peer& other) { std::erase(other.unmet_owners, e.node); });
   ask(*p);
   if (!check_at_) check_at_ = now_ + options_.check_interval;
@@ -108,46 +103,6 @@ void core::on(peer_down const& e) {
   p->early.reset();
   p->wants.reset();
   keep_for_grace(*p); // how far its log is here is worth as much
-}
-
-void core::keep_for_grace(peer& p) {
-  p.prolonged = false;
-  p.until = now_ + options_.grace;
-  mark_unreachable(p);
-}
-
-// The mark tells the VM that the entries go on a suspicion, so that its broadcasts still reach the members.
-void core::drop_as_dead(peer& p) {
-  mark_unreachable(p);
-  drop_all(p, reason::gone);
-}
-
-void core::mark_unreachable(peer& p) {
-  if (p.entries.count > 0 && !std::exchange(p.marked, true))
-    emit(unreachable{.node = p.node, .vm = p.vm, .now = true});
-}
-
-// The connection to a host that lost its power seems to stand for a minute. One that only hung is asked for what it has.
-void core::on(peer_dead const& e) {
-  auto* const p = find_peer(e.node);
-  if (p == nullptr) return;
-  drop_as_dead(*p);
-  if (p->state == peer::link::asked || p->state == peer::link::follows) return ask(*p);
-  forget_if_empty(*p);
-}
-
-// Its companion keeps the entries, for the VM may resume. Here they go as if the two hosts were partitioned.
-void core::on(vm_verdict const& e) {
-  if (e.dead)
-    dead_vms_.insert(e.vm);
-  else
-    dead_vms_.erase(e.vm);
-  each_peer([&](peer& p) {
-    bool const takes_part = p.state == peer::link::asked || p.state == peer::link::follows;
-    if (p.vm != e.vm) return;
-    if (e.dead) drop_as_dead(p);
-    if (takes_part) ask(p);
-  });
 }
 
 // A connection that has stalled looks like one without news. Only a new answer shows that the log is here up to now.
@@ -175,7 +130,7 @@ void core::on(stop const& e) {
     if (c.at != nowhere) give_up(c.at, outcome::withdrawn, {});
   if (e.vm_stays && (own_.count > 0 || !restored_)) return;
   each_peer([&](peer const& p) {
-    if (p.state == peer::link::asked || p.state == peer::link::follows) emit(send{p.node, write_(bye{})});
+    if (p.takes_part()) emit(send{p.node, write_(bye{})});
   });
 }
 
@@ -283,8 +238,7 @@ std::vector<etf::atom> core::vms_with_entries() const {
 std::vector<etf::atom> core::out_of_sync(base::time_point asked_before) const {
   std::vector<etf::atom> out;
   each_peer([&](peer const& p) {
-    bool const takes_part = p.state == peer::link::asked || p.state == peer::link::follows;
-    bool const is_behind = takes_part && (!p.caught_up() || p.fetching) && p.asked_at < asked_before;
+    bool const is_behind = p.takes_part() && (!p.caught_up() || p.fetching) && p.asked_at < asked_before;
     if (p.state == peer::link::refused || (is_behind && !dead_vms_.contains(p.vm))) out.push_back(p.node);
   });
   return out;

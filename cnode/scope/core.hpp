@@ -9,7 +9,7 @@
 //
 //   core.cpp        events, deadlines, reading          judging.cpp    names that two owners want; what readers see
 //   writing.cpp     what this owner puts and drops      following.cpp  the logs of others
-//   telling.cpp     its log, for those who follow it
+//   telling.cpp     its log, for those who follow it    outages.cpp    entries of owners that are not heard
 #pragma once
 
 #include "base/random.hpp"
@@ -26,9 +26,9 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
-#include <set>
 #include <utility>
 #include <vector>
 
@@ -114,6 +114,8 @@ private:
     std::uint64_t stamp;
     friend bool operator==(touched const&, touched const&) = default;
   };
+  // What a sweep leaves of an owner that is not heard, from the least to the most. Fenced names always go.
+  enum class spared : std::uint8_t { nothing, names_of_vm, names };
   struct content {
     scope::kind kind;
     etf::view key;
@@ -135,6 +137,7 @@ private:
   void on(peer_down const& e);
   void on(peer_dead const& e);
   void on(vm_verdict const& e);
+  void on(vm_lacks_scope const& e);
   void on(recheck const& e);
   void on(peer_absent const& e);
   void on(received const& e);
@@ -244,9 +247,19 @@ private:
   void sweep_own();
   void absent(peer& p);
   void not_there_yet(peer& p);
+
+  // outages.cpp
   void keep_for_grace(peer& p);
-  void drop_as_dead(peer& p);
+  void begin_grace(peer& p);
+  void cancel_grace(peer& p);
+  void check_grace(peer& p);
+  void end_grace(peer& p);
+  void ask_vm_of(peer& p);
+  void drop_all_but(peer& p, spared stays);
+  void release(peer& p);
   void mark_unreachable(peer& p);
+  bool is_released(etf::atom const& vm) const;
+  static bool is_spared(entry const& e, spared stays);
 
   peer* find_peer(etf::atom const& node) const;
   void forget_if_empty(peer& p);
@@ -281,7 +294,8 @@ private:
 
   std::vector<std::unique_ptr<peer>> peers_; // by owner_id - 1
   boost::unordered_flat_map<etf::atom, owner_id> ids_;
-  std::set<etf::atom> dead_vms_; // The logs of their companions are not followed.
+  // The time of each verdict. The logs of their companions are not followed.
+  std::map<etf::atom, base::time_point> dead_vms_;
   std::uint32_t
       last_session_; // from a random number on: an answer to a former start of this node is none to us
   std::uint64_t pumped_ = 0; // up to which message all have got what they may

@@ -88,6 +88,8 @@ void core::on(peer& p, log_begins const& m) {
   bool const before = p.caught_up();
   p.open = true;
   p.retry_at.reset();
+  p.until.reset();
+  p.ask_vm_at.reset();
   p.target = m.seq;
   if (std::exchange(p.marked, false)) emit(unreachable{.node = p.node, .vm = p.vm, .now = false});
   if (m.sums) {
@@ -280,7 +282,7 @@ void core::sweep(peer& p) {
   for (; s.from < end; ++s.from) {
     auto& e = table_[s.from];
     if (!e.used() || e.owner != p.id || e.mark == p.entries.mark) continue;
-    if (s.of.has(e.bucket))
+    if (s.of.has(e.bucket) && !is_spared(e, s.stays))
       remove(s.from, s.why);
     else
       e.mark = p.entries.mark;
@@ -294,6 +296,7 @@ void core::sweep(peer& p) {
 
 void core::drop_all(peer& p, reason why) {
   p.until.reset();
+  p.ask_vm_at.reset();
   p.fetching.reset();
   p.claims.clear();
   p.incarnation = p.seq = 0;

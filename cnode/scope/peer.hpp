@@ -26,6 +26,7 @@ struct core::peer {
     place from = 0;
     bucket_set of;
     reason why = reason::dropped;
+    spared stays = spared::nothing;
   };
 
   owner_id id = 0;
@@ -63,13 +64,15 @@ struct core::peer {
   std::optional<sweeping> sweep{};
   bool asks_again = false;                 // .. and then it is asked for its log
   bool marked = false;                     // readers know that it cannot be reached
-  std::optional<base::time_point> until{}; // then its entries go
+  std::optional<base::time_point> until{}; // its grace period ends
   bool prolonged = false;
+  std::optional<base::time_point> ask_vm_at{}; // It is set while names stay on the word of its VM.
   std::size_t unacknowledged = 0; // messages
   std::optional<base::time_point> ack_at{};
 
   bool caught_up() const { return open && seq >= target; }
   bool connected() const { return state != link::gone; }
+  bool takes_part() const { return state == link::asked || state == link::follows; }
 };
 
 } // namespace remora::scope

@@ -18,7 +18,7 @@ void core::on(peer& p, have const& m) {
   bool const is_new = p.state == peer::link::absent || (p.open && m.self != p.incarnation);
   if (p.state == peer::link::absent) {
     p.state = peer::link::asked;
-    p.until.reset();
+    cancel_grace(p);
   }
   if (m.incarnation != log_.incarnation()) notice_release();
   name_owners(p);
@@ -131,7 +131,7 @@ void core::on(peer& p, ack const& m) {
 
 // An objection. Of a third one's name we know better, if we hear that one ourselves: it would object itself.
 void core::on(peer& p, held const& m) {
-  if (m.incarnation != log_.incarnation() || dead_vms_.contains(m.holder.node)) return;
+  if (m.incarnation != log_.incarnation() || is_released(m.holder.node)) return;
   auto const* const c = claim_of(m.stamp);
   if (c == nullptr || m.owner == self_.node.text()) return;
   if (m.owner != p.node.text()) {

@@ -34,6 +34,7 @@ std::string line(unreachable const& e) {
 }
 std::string line(watch const& e) { return fmt::format("watch {}", text(e.who)); }
 std::string line(unwatch const& e) { return fmt::format("unwatch {}", text(e.who)); }
+std::string line(ask_vm const& e) { return fmt::format("ask_vm {}", e.vm.text()); }
 std::string line(refused const& e) { return fmt::format("refused {}: {}", e.node.text(), e.why); }
 
 } // namespace

@@ -124,6 +124,9 @@ struct vm_verdict { // Membership has declared another companion's VM dead, or a
   etf::atom vm;
   bool dead;
 };
+struct vm_lacks_scope { // It answers `ask_vm`: that VM is not connected, or does not run this scope.
+  etf::atom vm;
+};
 struct recheck {};   // core::is_whole() is to vouch for everything that was written until now.
 struct peer_absent { // it is connected, and has no native scopes
   etf::atom node;
@@ -137,7 +140,7 @@ struct stop {
   bool vm_stays = false; // Its next companion restores the entries, so peers keep them for the grace period.
 };
 using event = std::variant<put, drop, restore, restored, ended, vm_here, vm_gone, peer_up, peer_down,
-                           peer_dead, vm_verdict, peer_absent, received, tick, stop, vm_beat, recheck>;
+                           peer_dead, vm_verdict, peer_absent, received, tick, stop, vm_beat, recheck, vm_lacks_scope>;
 
 // ---- what comes of it
 
@@ -207,7 +210,12 @@ struct refused { // a companion said what cannot be; it is not heard until it is
   std::string why;
   friend bool operator==(refused const&, refused const&) = default;
 };
-using effect = std::variant<send, answer, entered, left, lost, unreachable, watch, unwatch, refused>;
+struct ask_vm { // Does it still run this scope? Only a no comes back, as `vm_lacks_scope`.
+  etf::atom vm;
+  friend bool operator==(ask_vm const&, ask_vm const&) = default;
+};
+inline constexpr base::duration ask_vm_interval = std::chrono::seconds(1);
+using effect = std::variant<send, answer, entered, left, lost, unreachable, watch, unwatch, refused, ask_vm>;
 using effects = std::vector<effect>;
 
 std::string describe(effect const& e); // one line

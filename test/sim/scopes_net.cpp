@@ -156,6 +156,12 @@ void scopes_net::feed(index n, scope::event const& e) {
           feed(to, scope::received{node(from), message});
         });
     }
+    // A VM shares the fate of its companion's connections here.
+    if (auto const* const asked = std::get_if<scope::ask_vm>(&effect))
+      if (auto const of = find(asked->vm); !of || !knows_.contains({n, *of}))
+        after(0ms, [this, n, life = c.life, vm = asked->vm] {
+          at(n, life, [=, this] { feed(n, scope::vm_lacks_scope{vm}); });
+        });
     on_effect(n, effect);
   }
   after_event(n, e);

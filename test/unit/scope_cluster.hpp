@@ -84,6 +84,9 @@ public:
     scope::effects out;
     found->second.core->handle(e, now, out);
     for (auto const& effect : out) carry_out(n, effect);
+    for (auto const& effect : out)
+      if (auto const* const asked = std::get_if<scope::ask_vm>(&effect); asked && !reaches(n, asked->vm))
+        on(n, scope::vm_lacks_scope{asked->vm});
   }
   std::uint64_t put(name const& n, scope::kind kind, std::string const& key, std::uint32_t process,
                     std::string const& metadata, bool arbitrated) {
@@ -187,12 +190,18 @@ public:
   std::size_t bytes = 0;
   std::vector<std::pair<std::pair<name, name>, etf::term>> sent; // all, in their order
   bool keeps_sent = false;
+  std::set<name> lasting_vms; // The VMs of these nodes stay connected without their companions.
 
 private:
   struct node {
     std::unique_ptr<scope::core> core;
     lines heard;
   };
+
+  bool reaches(name const& n, etf::atom const& vm) const {
+    name const other(vm.text().substr(1, vm.text().find('@') - 1));
+    return connected(n, other) || lasting_vms.contains(other);
+  }
 
   void carry_out(name const& n, scope::effect const& e) {
     auto& heard = nodes_.at(n).heard;
@@ -216,7 +225,8 @@ private:
     } else if (auto const* const l = std::get_if<scope::lost>(&e)) {
       heard.push_back(
           fmt::format("lost {}: {} to {}", etf::print(l->key), short_name(l->who), short_name(l->holder)));
-    } else if (!std::holds_alternative<scope::watch>(e) && !std::holds_alternative<scope::unwatch>(e)) {
+    } else if (!std::holds_alternative<scope::watch>(e) && !std::holds_alternative<scope::unwatch>(e) &&
+               !std::holds_alternative<scope::ask_vm>(e)) {
       heard.push_back(describe(e));
     }
   }

@@ -279,7 +279,7 @@ TEST_CASE("scope: what happened during a cut comes behind it") {
   CHECK(c.take("b") == lines{"unreachable a@h", "reachable a@h", "no name k: a1 dropped", "name m: a2"});
 }
 
-TEST_CASE("scope: behind grace the entries go, at once if membership is sure") {
+TEST_CASE("scope: behind grace the entries go, at once if membership is sure and the VM is gone") {
   for (bool const sure : {false, true}) {
     cluster c({"a", "b"});
     c.claim("a", "k", 1);
@@ -345,7 +345,7 @@ void replay(cluster& c) {
 }
 
 cluster with_a_running_vm(scope::policy policy) {
-  cluster c({"a", "b", "c"}, {.conflict = policy}, {.sweep_places_max = 1});
+  cluster c({"a", "b", "c"}, {.conflict = policy, .grace = 0s}, {.sweep_places_max = 1});
   replay(c);
   beat_for(c, 2s, {"a", "b"});
   return c;
@@ -717,21 +717,6 @@ TEST_CASE("scope: a VM that ends before it has told all of it leaves a scope tha
   c.claim("a", "m", 1);
   c.run();
   CHECK(c.take("a").back() == "3 ok");
-}
-
-TEST_CASE("scope: a companion that is dead, as membership is sure, has nothing, though its connection seems "
-          "to stand") {
-  cluster c({"a", "b"});
-  c.claim("a", "k", 1);
-  c.run();
-  c.take("b");
-  c.deaf = {{"a", "b"}, {"b", "a"}};
-  c.on("b", scope::peer_dead{etf::atom("a@h")});
-  c.run();
-  CHECK(c.take("b") == lines{"unreachable a@h", "no name k: a1 gone", "reachable a@h"});
-  c.deaf.clear(); // it only hung
-  c.run();
-  CHECK(c.take("b") == lines{"name k: a1"});
 }
 
 TEST_CASE("scope: a scope that ends and begins again while this one is restored is followed") {
