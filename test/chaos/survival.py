@@ -6,7 +6,8 @@ The workload is app/survival_load.erl, and survival_day.py runs it through an or
 
 The cluster has membership and the default net_ticktime. A VM stalls, a machine pauses or its network fails, while the
 fourth VM starts or stops. The starting VM tries to register a name that is in use. No mode may lose a connection
-between VMs, a process, a name, a broadcast, a cast or a write, except those of the VM that stops.
+between VMs, a process, a name, a broadcast, a cast or a write, except those of the VM that stops. Other faults
+add a burst beyond the limits of the queues, a stop just after a burst, and names that are started on demand.
 
 In the rooms, a member must hear its own confirmed lines, and every line that its room confirms between its first one
 and its leave. A newcomer whose first call was held up for the second that a call waits for a join is owed lines from
@@ -95,6 +96,9 @@ class SurvivalTrial(Trial):
         """Returns once the guest has begun its first registration."""
         self.cluster.wait_until(lambda: any(record.type == 'began' and record.operation == 'claim'
                                             for record in self._read_records()))
+
+    def has_record(self, kind):
+        return any(record.type == kind for record in self._read_records())
 
     def _prepare(self, with_guest):
         """Leaves the cluster whole, with running traffic and an empty history."""

@@ -26,7 +26,7 @@ LOSSES = {name: (FIRM | FIRM_BETWEEN_CONNECTED_VMS)[name]
     'repeated_lines': 'times a member heard a line twice',
     'unfit_events': 'events did not fit the list of their watcher',
     'wrong_lists': 'watched lists differed from their group',
-    'wrong': 'link served no registration and call after the bulk casts',
+    'wrong': 'messages, names or answers that the fault checks itself were lost',
 }
 # Waiting cannot bring these counts back to zero.
 IRREVERSIBLE = ('nodedowns', 'killed', 'broken_links', 'not_found', 'reordered_casts', 'repeated_lines',
