@@ -164,7 +164,7 @@ set(releases_broadcast_link otp27)
 # run only on the machine's OTP.
 foreach(suite automatic_voters c_node companion_absence companion_fault discovery door entity_cluster entity_insight entity_order example face
     model native page program readiness scope scope_fence scope_presence scope_rooms service shim_election shim_many shim_membership shim_race
-    shim_singleton)
+    shim_singleton stalls)
   set(releases_${suite} none)
 endforeach()
 
@@ -172,13 +172,13 @@ endforeach()
 set(costs shim_singleton 190 entity_cluster 220 entity 50 entity_insight 45 entity_order 45 scope 85 scope_fence 75 shim_election 65 global 65 election 55 shim 55 shim_membership 55 door 55
   shim_discovery 45 discovery 45 tls 60 shim_race 35 shim_many 35 model 30 program 30 frame 25 handshake 25 membership 25
   automatic_voters 70 hidden 65 singleton_tree 30 shim_local 45 shim_healing 70 tls_parity 150 vm_settings 35 page 100 scope_cut 30
-  companion_fault 50 postgres_lease 30 postgres_url 130 broadcast_link 20 names 45 rejoin 30 hung 100 casts 110)
+  companion_fault 50 postgres_lease 30 postgres_url 130 broadcast_link 20 names 45 rejoin 30 hung 100 casts 110 stalls 80)
 
 # The suites of the package run again with hidden companions, and with both kinds in one cluster. shim_many is about calls that
 # share the way through a visible companion, and shim about starting and stopping a single one.
 set(with_mixed automatic_voters companion_absence lobby scope scope_fence shim_api shim_election shim_membership)
 set(with_hidden ${with_mixed} casts entity_cluster entity_insight entity_order hung mailbox names readiness scope_presence scope_rooms shim_discovery shim_guard shim_healing shim_local shim_race
-  shim_singleton tls vm_settings)
+  shim_singleton stalls tls vm_settings)
 # These runs are left to the release check. Each suite has the same expectations in every visibility, or runs in the other one in CI.
 set(repeats_hidden automatic_voters entity_insight scope scope_fence shim_election shim_membership shim_singleton tls)
 set(repeats_mixed automatic_voters companion_absence scope_fence shim_api)
@@ -249,7 +249,8 @@ remora_chaos(seed ci 60 --seed 1 --rounds 3)
 remora_chaos(seed.postgres ci 60 --seed 1 --rounds 3 --set arbiter=postgres)
 # These faults need no tick, so the default net_ticktime keeps a busy machine from breaking connections.
 remora_chaos(compare ci 100 --compare 1 --faults name_churn,one_reset,companion_kill,companion_reset --set net_ticktime=60)
-remora_chaos(survival ci 110 --compare 1 --faults stall_6s_start,pause_1.5s_stop,outage_3s_start,late_network)
+remora_chaos(survival ci 170 --compare 1
+  --faults stall_6s_start,pause_1.5s_stop,outage_3s_start,late_network,broadcast_burst,stall_beside_names,stop_after_burst)
 remora_chaos(survival.day ci 65 --compare 1 --faults ordinary_day --modes visible)
 # A tenth of the traffic saves CPU time. The deploys of the release check have all of it.
 remora_chaos(deploys.postgres ci 120 --deploys 2 --set hosts=2 --set arbiter=postgres --set splits=0 --set call_pause_ms=100)

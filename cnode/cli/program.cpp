@@ -217,12 +217,12 @@ void add_health(command_line& l) {
       ->allow_extra_args(false)
       ->excludes(alive);
 
-  auto const within = std::make_shared<double>(10);
+  auto const within = std::make_shared<double>(20);
   auto& drains = l.inspect(
       "drain", "Hand off leadership, singletons and entities, and finish pending calls, before a shutdown",
       [&l, within] { return drain(l.client, l.named_node(), *within); }, own_node);
   add_seconds_option(drains, "--within", *within,
-                     "Timeout, 10 by default; held names are revoked after half of it", 0);
+                     "Timeout, 20 by default; held names are revoked after half of it", 0);
   l.inspect(
       "undrain", "Cancel a drain", [&l] { return undrain(l.client, l.named_node()); }, own_node);
   l.inspect("doctor", "Diagnose common problems and suggest fixes", [&l] {

@@ -7,7 +7,8 @@
 //                                  where Role is that of this node: server | client. The list may have both words
 //   {app, {verdict, Id, ok | Why}} ok: whether the VM would admit that peer; Why is a text
 //   {app, {here, [name_lease]}}    as `here`, and it is sent {remora_app, {name_lease, Ms}} at its first beat, and at the
-//                                  next one after each change. Ms is 0 while the election is stopped
+//                                  next one after each change. Ms is 0 while the election is stopped. It is also sent
+//                                  {remora_app, {alone, true | false}} at once after each change (hosts::election::is_alone)
 //   {app, beat}                    ok; from that process, each half second (hosts/application.hpp). The answer need not
 //                                  be waited for
 //   {app, resumed}                 ok; a beat that reports a recent long gap to a new companion
@@ -15,6 +16,8 @@
 #include "door/answers.hpp"
 #include "door/option_terms.hpp"
 #include "door/topics.hpp"
+
+#include <memory>
 
 namespace remora::door {
 
@@ -46,12 +49,19 @@ bool has(etf::list_view all, std::string_view word) {
 // The lease may come from this node's flags or file, which the VM does not read.
 struct lease_listener {
   hosts::election election;
+  hosts::application application;
   std::optional<etf::pid> pid{};
   std::optional<base::duration> told{};
 
   void listen(etf::pid const& who) {
     pid = who;
     told.reset();
+    if (election.is_alone()) tell_alone(true);
+  }
+  void tell_alone(bool is_alone) {
+    if (pid)
+      application.tell(*pid,
+                       etf::make(etf::tup(etf::am("remora_app"), etf::tup(etf::am("alone"), is_alone))));
   }
   void tell_change(node::self me, etf::pid const& who) {
     auto const lease = election.started() ? election.name_lease() : base::duration();
@@ -74,10 +84,14 @@ void install_application(router& requests, hosts::application const& a, hosts::s
                 a.report_singleton(std::move(*name), std::move(*why));
                 return ok();
               });
+  auto const lease = std::make_shared<lease_listener>(lease_listener{e, a});
+  hosts::election(e).observe_alone([weak = std::weak_ptr(lease)](bool is_alone) {
+    if (auto const listener = weak.lock()) listener->tell_alone(is_alone);
+  });
   requests.on(
       "app", 2,
-      [a = hosts::application(a), s = hosts::scopes(s),
-       lease = lease_listener{e}](node::self me, ticket const& to, etf::view request) mutable -> answer {
+      [a = hosts::application(a), s = hosts::scopes(s), lease](node::self me, ticket const& to,
+                                                               etf::view request) mutable -> answer {
         auto const what = *request.element(1);
         auto const who = to.caller();
         if (!who || who->node != *to.speaker()) return error("badarg");
@@ -92,14 +106,14 @@ void install_application(router& requests, hosts::application const& a, hosts::s
         } else if (asked_for && (*pair)[0].is_atom("here")) {
           a.here(*who, has(*asked_for, "challenges") ? whose_is : hosts::application::question(),
                  has(*asked_for, "certificates") ? is_admitted : hosts::application::certificate_question());
-          if (has(*asked_for, "name_lease")) lease.listen(*who);
+          if (has(*asked_for, "name_lease")) lease->listen(*who);
         } else if (judged) {
           a.verdict_is(*who, *judged, refusal_in((*verdict)[2]));
         } else if (question && ((*pair)[0].is_atom("ours") || (*pair)[0].is_atom("theirs"))) {
           a.challenge_is(*who, *question, (*pair)[0].is_atom("ours"));
         } else if (what.is_atom("beat") || what.is_atom("resumed")) {
           a.beat(*who);
-          lease.tell_change(me, *who);
+          lease->tell_change(me, *who);
           if (a.vm() == who->node.text()) s.vm_beat(what.is_atom("resumed"));
         } else {
           return error("badarg");

@@ -114,6 +114,7 @@ struct application::shared : host {
     guard_again();
     changes.tell(change::gone, vm);
   }
+  void began() override { self().raw().sends_first = true; }
   void hear(etf::term const& message) override {
     auto const down = message->tuple<5>();
     auto const ref = down && (*down)[0].is_atom("DOWN") ? (*down)[1].as_reference() : std::nullopt;
@@ -203,6 +204,10 @@ void application::beat(etf::pid const& who) {
   if (!std::exchange(a.who->silent, false)) return;
   a.guard_again();
   a.changes.tell(change::heard_again, a.who->vm);
+}
+
+void application::tell(etf::pid const& who, etf::term const& message) {
+  if (all_->running() && all_->who && all_->who->pid == who) all_->self().send(who, message, false);
 }
 
 void application::report_singleton(std::string name, std::string why) {

@@ -44,6 +44,7 @@ public:
   void challenge_is(etf::pid const& who, std::uint64_t id, bool ours);
   void verdict_is(etf::pid const& who, std::uint64_t id, std::optional<std::string> const& refusal);
   void beat(etf::pid const& who);
+  void tell(etf::pid const& who, etf::term const& message); // It is dropped unless `who` stands for the VM.
   // Its beats come each half second: with less than four of them, one that is late looks like a VM that hangs.
   static constexpr base::duration silence_min = std::chrono::seconds(2);
   void set_silence_max(base::duration silence); // silence_min until it is set

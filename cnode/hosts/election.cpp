@@ -108,6 +108,8 @@ struct election::shared : peer_host {
   observers<holding const&> holdings{};
   observers<holding const&> asked_back{};
   observers<bool> running_changed{};
+  bool is_alone = false;
+  observers<bool> alone_changed{};
   base::histogram saves{};
 
   void began() override;
@@ -145,6 +147,8 @@ struct election::shared : peer_host {
   void stop();
   void handle(raft::event const& e);
   void hear_role();
+  void check_alone();
+  void give_up_silent_vm();
   template <class Request>
   void request(Request r, done told);
 
@@ -341,6 +345,7 @@ void election::shared::stop() {
     holdings.tell({.name = c.name, .pid = c.pid, .token = 0});
   }
   rearm();
+  check_alone();
   running_changed.tell(false);
   for (auto const& then : std::exchange(was->after_departure, {})) then();
 }
@@ -351,7 +356,19 @@ void election::shared::handle(raft::event const& e) {
   auto const r = now; // somebody who hears the news may stop it
   if (!r || !r->handle(e, node().now(), [this](auto const& one) { perform(one); })) return;
   hear_role();
+  check_alone();
   rearm();
+}
+
+// A VM that has not heard of the change yet may still count on one lease (remora_beat).
+void election::shared::check_alone() {
+  bool const is_alone_now = now && !gives_way && now->core.is_alone();
+  if (std::exchange(is_alone, is_alone_now) == is_alone_now) return;
+  alone_changed.tell(is_alone);
+  if (is_alone || !now) return;
+  for (auto& [owner, c] : now->candidates)
+    if (c.token != 0) c.promised_until = std::max(c.promised_until, node().now() + settings.core.name_lease);
+  if (!silent_vm.empty()) give_up_silent_vm();
 }
 
 // That it votes again is no news of the core's.
@@ -802,6 +819,8 @@ void election::observe_held(std::function<void(holding const&)> told) { all_->ho
 void election::observe_running(std::function<void(bool on)> told) {
   all_->running_changed.add(std::move(told));
 }
+bool election::is_alone() const { return all_->is_alone; }
+void election::observe_alone(std::function<void(bool)> told) { all_->alone_changed.add(std::move(told)); }
 
 void election::observe_asked_back(std::function<void(holding const&)> told) {
   all_->asked_back.add(std::move(told));
@@ -812,6 +831,7 @@ void election::give_way(base::time_point ends_by) {
   if (std::exchange(a.gives_way, true)) return;
   a.leases_end_by = std::max(ends_by, a.node().now() + name_lease()); // What holds() has answered stays true.
   a.yields = !a.now;
+  a.check_alone();
   if (!a.now) return;
   a.stand_down([](auto const& c) { return c.token == 0; }, shared::ending::at_once);
   for (auto const& one : held()) a.asked_back.tell(one);
@@ -838,15 +858,18 @@ void election::stay() {
 }
 
 void election::app_silent(std::string const& vm) {
-  auto& a = *all_;
-  a.silent_vm = vm;
-  if (!a.now) return;
+  all_->silent_vm = vm;
+  if (all_->now && !all_->is_alone) all_->give_up_silent_vm();
+}
+
+void election::shared::give_up_silent_vm() {
+  auto const vm = silent_vm;
   // The silence counts from the last beat, and a holder may have renewed its lease after that.
-  a.stand_down([&](auto const& c) { return c.pid.node.text() == vm; }, shared::ending::with_promise);
-  if (a.now) a.lead_no_more();
+  stand_down([&](auto const& c) { return c.pid.node.text() == vm; }, ending::with_promise);
+  if (now) lead_no_more();
   // The release must not wait for a statement that is stuck in that VM.
-  if (auto const stuck = a.now ? std::exchange(a.now->at_own_vm, std::nullopt) : std::nullopt)
-    a.hear_lease({.id = stuck->id, .problem = vm + " does not answer"}, stuck->verb);
+  if (auto const stuck = now ? std::exchange(now->at_own_vm, std::nullopt) : std::nullopt)
+    hear_lease({.id = stuck->id, .problem = vm + " does not answer"}, stuck->verb);
 }
 
 void election::app_ended() {

@@ -144,6 +144,11 @@ public:
   void observe_held(std::function<void(holding const&)> told);
   void observe_running(std::function<void(bool on)> told);
 
+  // While this node is alone (raft::core::is_alone) and does not drain, a VM that stalls keeps its names, because no other
+  // node could use them. It keeps them for one more name_lease afterwards.
+  bool is_alone() const;
+  void observe_alone(std::function<void(bool is_alone)> told);
+
   // While this node drains, no candidate of it wins anything. Who holds a name is asked to give it back (observe_asked_back);
   // what is still held when take_back() comes is taken. Then the node gives up its leadership and an automatic vote.
   // From `ends_by` on, or after one name_lease if that is later, no holder here has a lease any more.

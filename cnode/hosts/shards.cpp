@@ -138,6 +138,9 @@ shards::shards(node::core& node, hosts::election election, hosts::scopes scopes)
   election.observe_running([weak](bool on) {
     if (auto const us = weak.lock()) us->election_runs(on);
   });
+  election.observe_alone([weak](bool is_alone) {
+    if (auto const us = weak.lock()) us->queue(shard::alone_changed{is_alone, us->election.name_lease()});
+  });
   election.observe([weak](raft::news const& n) {
     if (auto const us = weak.lock()) us->hear_news(n);
   });

@@ -27,6 +27,7 @@ std::optional<core::holder> core::leader_of(std::string const& name) const {
 base::duration core::name_lease_left(std::uint64_t owner, base::time_point now) const {
   return machine_->name_lease_left(owner, now);
 }
+bool core::is_alone() const { return machine_->is_alone(); }
 std::uint64_t core::malformed_count() const { return machine_->malformed_count(); }
 
 core::machine::machine(identity self, options o, std::uint64_t seed, limits l)
@@ -39,6 +40,10 @@ core::machine::machine(identity self, options o, std::uint64_t seed, limits l)
 void core::machine::handle(event const& e, base::time_point now, effects& out) {
   now_ = now;
   out_ = &out;
+  if (is_alone()) { // Its session is with itself, so it outlasts a pause of this node.
+    desk_.prolong(self_.node, now_ + options_.name_lease);
+    client_.prolong(now_ + surely(options_.name_lease));
+  }
   std::vector<news> over;
   client_.lapse(now_, over); // first of all: nobody may believe any longer that it holds a name
   say_all(std::move(over));
@@ -582,7 +587,14 @@ std::optional<core::holder> core::machine::leader_of(std::string const& name) co
 }
 
 base::duration core::machine::name_lease_left(std::uint64_t owner, base::time_point now) const {
-  return client_.left(owner, now);
+  auto const left = client_.left(owner, now);
+  return is_alone() && client_.holds_by_session(owner) ? std::max(left, surely(options_.name_lease)) : left;
+}
+
+bool core::machine::is_alone() const {
+  if (!started_ || !leads() || lease_ || options_.leaving) return false;
+  return s_.config.voters.size() == 1 && d_.config.voters.size() == 1 &&
+         std::ranges::none_of(peers_, [](auto const& p) { return p.second.speaks || p.second.is_foreign; });
 }
 
 } // namespace remora::raft

@@ -45,6 +45,8 @@ public:
   };
   std::optional<holder> leader_of(std::string const& name) const; // a named election, as it was last told
   base::duration name_lease_left(std::uint64_t owner, base::time_point now) const;
+  // It leads as the only voter, without an external lease, and no other node takes part in its election.
+  bool is_alone() const;
 
   std::uint64_t malformed_count() const; // messages that could not be read, or that their sender may not send
 

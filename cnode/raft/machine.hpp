@@ -51,6 +51,7 @@ public:
   base::duration lease_left(base::time_point now) const;
   std::optional<holder> leader_of(std::string const& name) const;
   base::duration name_lease_left(std::uint64_t owner, base::time_point now) const;
+  bool is_alone() const;
   std::string why_no_leader() const;
   std::string way_out() const;
   std::uint64_t malformed_count() const { return malformed_; }

@@ -142,6 +142,10 @@ base::duration name_client::left(std::uint64_t owner, base::time_point now) cons
   return until > now ? until - now : base::duration{};
 }
 
+bool name_client::holds_by_session(std::uint64_t owner) const {
+  return until_ && holding_.contains(owner) && owners_.at(owner).term == term_;
+}
+
 // ---- claims
 
 bool name_client::has_unsent_releases(base::time_point now) const {

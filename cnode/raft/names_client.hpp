@@ -50,6 +50,7 @@ public:
   void leave_cluster(std::vector<news>& out); // The candidates stay, for the next cluster.
 
   base::duration left(std::uint64_t owner, base::time_point now) const;
+  bool holds_by_session(std::uint64_t owner) const; // Its name lasts as long as the present session.
   std::optional<base::time_point> next_deadline() const;
   std::size_t size() const { return owners_.size(); }
   bool idle() const { return owners_.empty() && gone_.empty(); }

@@ -53,6 +53,11 @@ void name_desk::renew(std::string const& node, wire::session const& renewal, bas
   s.is_revoked = false;
 }
 
+void name_desk::prolong(std::string const& node, base::time_point until) {
+  if (auto const s = sessions_.find(node); s != sessions_.end())
+    s->second.until = std::max(s->second.until, until);
+}
+
 std::optional<std::vector<std::uint64_t>> name_desk::silent_sessions(base::time_point now) const {
   if (!needs_revocation_) return std::nullopt;
   std::vector<std::uint64_t> ids;

@@ -57,6 +57,7 @@ public:
 
   void renew(std::string const& node, wire::session const& renewal, base::duration lease,
              base::time_point now);
+  void prolong(std::string const& node, base::time_point until); // A session that is over stays so.
   struct standing {
     wire::session confirmed{};
     bool over = false;

@@ -67,7 +67,7 @@ struct core::peer {
   std::optional<base::time_point> until{}; // its grace period ends
   bool prolonged = false;
   std::optional<base::time_point> ask_vm_at{}; // It is set while names stay on the word of its VM.
-  std::size_t unacknowledged = 0; // messages
+  std::size_t unacknowledged = 0;              // messages
   std::optional<base::time_point> ack_at{};
 
   bool caught_up() const { return open && seq >= target; }

@@ -139,8 +139,9 @@ struct tick {};
 struct stop {
   bool vm_stays = false; // Its next companion restores the entries, so peers keep them for the grace period.
 };
-using event = std::variant<put, drop, restore, restored, ended, vm_here, vm_gone, peer_up, peer_down,
-                           peer_dead, vm_verdict, peer_absent, received, tick, stop, vm_beat, recheck, vm_lacks_scope>;
+using event =
+    std::variant<put, drop, restore, restored, ended, vm_here, vm_gone, peer_up, peer_down, peer_dead,
+                 vm_verdict, peer_absent, received, tick, stop, vm_beat, recheck, vm_lacks_scope>;
 
 // ---- what comes of it
 

@@ -43,6 +43,15 @@ void core::on(election_stopped const&, effects& out) {
   }
 }
 
+void core::on(alone_changed const& e, effects&) {
+  is_alone_ = e.is_alone;
+  for (auto& [kind, state] : kinds_) {
+    if (!state.holder) continue;
+    state.holder->await_vm(e.is_alone);
+    state.holder->prolong(now_ + e.name_lease);
+  }
+}
+
 void core::on(name_led const& e, effects&) {
   auto const name = parse_name(e.name);
   if (!name) return;
@@ -115,6 +124,7 @@ void core::on(report const& e, effects& out) {
   auto& state = kinds_[e.kind];
   if (state.holder && !state.holder->is_for(e)) {
     if (state.holder->has_shards()) {
+      state.holder->await_vm(false);
       out.emplace_back(
           answer{.view = view{.problem = "the leases of an earlier start have not run out yet"}});
       return;
@@ -123,6 +133,7 @@ void core::on(report const& e, effects& out) {
   }
   if (!state.holder) state.holder.emplace(e, (random_.next() >> 16U) + 1);
   auto const effects_before = out.size();
+  state.holder->await_vm(is_alone_);
   state.holder->reported(e, now_, out);
   // An idle report changes nothing, and must not cost a pass over the table.
   if (state.has_changed || out.size() > effects_before || !state.holder->is_current(e))

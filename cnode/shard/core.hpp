@@ -42,6 +42,7 @@ private:
   void on(tick const&, effects& out);
   void on(leader_changed const& e, effects& out);
   void on(election_stopped const&, effects& out);
+  void on(alone_changed const& e, effects& out);
   void on(name_led const& e, effects& out);
   void on(name_held const& e, effects& out);
   void on(campaign_failed const& e, effects& out);
@@ -67,6 +68,7 @@ private:
   std::string node_;
   base::random random_;
   bool has_election_ = false;
+  bool is_alone_ = false;
   leader_changed leader_;
   base::time_point led_since_{};
   std::map<std::string, kind_state> kinds_;

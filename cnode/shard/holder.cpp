@@ -32,7 +32,7 @@ void holder::release_if(auto const& is_done, effects& out) {
 }
 
 void holder::reported(report const& r, base::time_point now, effects& out) {
-  expires_ = std::max(expires_, now + std::max<base::duration>(r.lease, silence_min));
+  prolong(now + std::max<base::duration>(r.lease, silence_min));
   if (r.entities != last_.entities && !census_at_) census_at_ = now + census_delay;
   last_ = r;
   is_awake_ = true;
@@ -199,10 +199,10 @@ answer holder::answer(report const& r) {
   return {version_, r.lease, r.seen == version_ ? std::nullopt : std::optional(view_)};
 }
 
-base::time_point holder::next_deadline() const {
+std::optional<base::time_point> holder::next_deadline() const {
   auto const first =
       base::earliest(census_at_, base::earliest(first_campaign_ends_, fitness_.next_deadline()));
-  return std::min(expires_, first.value_or(expires_));
+  return is_awaiting_vm() ? first : base::earliest(first, expires_);
 }
 
 std::vector<lease> holder::leased() const {

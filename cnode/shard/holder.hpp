@@ -2,6 +2,7 @@
 //
 // A shard is released only when the VM has reported that its processes are gone, when the VM has exited, or when the last lease
 // that the VM was given has run out. So a VM that hangs, a lost connection and a crashed process are one case.
+// Only a node that is alone waits for its VM without a limit.
 #pragma once
 
 #include "shard/catch_up.hpp"
@@ -9,6 +10,7 @@
 #include "shard/messages.hpp"
 #include "shard/table.hpp"
 
+#include <algorithm>
 #include <map>
 #include <optional>
 #include <string>
@@ -25,7 +27,9 @@ public:
   bool is_for(report const& r) const;
   bool has_shards() const { return !shards_.empty(); }
   bool is_current(report const& r) const { return r.seen == version_; }
-  bool has_expired(base::time_point now) const { return now >= expires_; }
+  bool has_expired(base::time_point now) const { return !is_awaiting_vm() && now >= expires_; }
+  void await_vm(bool is_on) { awaits_vm_ = is_on; }
+  void prolong(base::time_point until) { expires_ = std::max(expires_, until); }
 
   void reported(report const& r, base::time_point now, effects& out);
   void reported(starts_reported const& e, base::time_point now) { fitness_.record(e, now); }
@@ -41,7 +45,7 @@ public:
   void reconcile(table const& rows, std::string const& obstacle, base::time_point now, effects& out);
   shard::answer answer(report const& r);
 
-  base::time_point next_deadline() const;
+  std::optional<base::time_point> next_deadline() const;
   number count() const { return last_.count; }
   start_record starts() const { return fitness_.summary(); }
   bool is_catching_up() const { return told_catching_up_; }
@@ -64,6 +68,7 @@ private:
     base::time_point wanted_until{};
   };
 
+  bool is_awaiting_vm() const { return awaits_vm_ && has_shards(); }
   std::string host_name() const { return to_text({last_.kind, last_.count, 0, last_.vm}); }
   std::string shard_name(number shard) const { return to_text({last_.kind, last_.count, shard}); }
   void release_if(auto const& is_done, effects& out);
@@ -81,6 +86,7 @@ private:
   // The VM has reported or been woken since its last answer, so it needs no other `wake`.
   bool is_awake_ = false;
   base::time_point expires_{};
+  bool awaits_vm_ = false;
   std::optional<base::time_point> first_campaign_ends_;
   fitness fitness_;
   start_record told_starts_;

@@ -132,10 +132,15 @@ struct starts_reported {
   std::vector<std::uint64_t> failed_keys{}; // These are hashes, of the failures since the last report.
 };
 struct vm_ended {}; // Its operating system process has exited.
+// While no other node could take them, the shards of a VM that is silent are not released.
+struct alone_changed {
+  bool is_alone = false;
+  base::duration name_lease{}; // The VM keeps them for so long afterwards.
+};
 
-using event =
-    std::variant<tick, leader_changed, election_stopped, name_led, name_held, campaign_failed, asked_back,
-                 peer_up, message, report, vm_ended, losses_reported, starts_reported, peer_down>;
+using event = std::variant<tick, leader_changed, election_stopped, name_led, name_held, campaign_failed,
+                           asked_back, peer_up, message, report, vm_ended, losses_reported, starts_reported,
+                           peer_down, alone_changed>;
 
 // ---- effects
 

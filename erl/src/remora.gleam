@@ -936,7 +936,7 @@ pub fn with_call_timeout(builder: Builder, milliseconds: Int) -> Builder {
 /// import remora
 ///
 /// remora.new()
-/// |> remora.with_drain_timeout(10_000)
+/// |> remora.with_drain_timeout(20_000)
 /// |> remora.supervised
 /// ```
 pub fn with_drain_timeout(builder: Builder, milliseconds: Int) -> Builder {
@@ -1079,7 +1079,7 @@ pub type DrainError {
 /// ```gleam
 /// import remora
 ///
-/// let assert Ok(Nil) = remora.drain(within: 10_000)
+/// let assert Ok(Nil) = remora.drain(within: 20_000)
 /// let assert Ok(Nil) = remora.undrain()
 /// ```
 @external(erlang, "remora_ffi", "drain")

@@ -114,21 +114,24 @@ pick(List) -> lists:nth(rand:uniform(length(List)), List).
 %% ---- the tenure, against a companion that answers anything, or nothing ------------------------------------------------
 
 %% The model has the token of each shard that has processes, and the end of the last lease that was given for each token.
+%% No process runs beyond that time unless it is suspended.
 shards_end_before_their_lease(_) ->
     [begin
          rand:seed(exsss, Seed),
-         lists:foldl(fun(_, Model) -> tenure_step(Model) end, {0, remora_entity_tenure:new([]), #{}, #{}}, lists:seq(1, 200))
+         lists:foldl(fun(_, Model) -> tenure_step(Model) end, {0, remora_entity_tenure:new([]), #{}, #{}, false}, lists:seq(1, 200))
      end || Seed <- ?SEEDS].
 
-tenure_step({Last, Before, Running, Leases}) ->
+tenure_step({Last, Before, Running, Leases, WasSuspended}) ->
     Now = max(Last, min(Last + rand:uniform(600), remora_entity_tenure:deadline(Before))),
-    [?assert(Now < maps:get(Grant, Leases)) || {_, Token} = Grant <- maps:to_list(Running), Token =/= killed],
+    [?assert(Now < maps:get(Grant, Leases)) || {_, Token} = Grant <- maps:to_list(Running), Token =/= killed,
+                                               not WasSuspended],
     Grants = [{Shard, 1 + Now div 9_000} || Shard <- [0, 1, 2], rand:uniform(8) > 1],
     {Run, Close} = lists:partition(fun(_) -> rand:uniform(8) > 1 end, Grants),
     Until = Now + rand:uniform(2_000),
     Ended = [Shard || Shard <- maps:keys(Running), rand:uniform(2) =:= 1],
     Renewed = maps:merge_with(fun(_, Old, New) -> max(Old, New) end, Leases, maps:from_keys(Grants, Until)),
     {Event, Left, Given} = pick([{tick, Running, Leases}, {{ended, Ended}, maps:without(Ended, Running), Leases},
+                                 {{solitude, pick([alone, alone, shared])}, Running, Leases},
                                  {{answer, {Run, Close}, Until, rand:uniform(100_000)}, Running, Renewed}]),
     {Effects, Tenure} = remora_entity_tenure:handle(Event, Now, Before),
     After = lists:foldl(fun({start, Shard, Token}, Shards) -> ?assertNot(is_map_key(Shard, Shards)), Shards#{Shard => Token};
@@ -136,4 +139,10 @@ tenure_step({Last, Before, Running, Leases}) ->
                            (_, Shards) -> Shards
                         end, Left, Effects),
     [?assertEqual([], maps:keys(After) -- ([Shard || {Shard, _} <- Run] ++ remora_entity_tenure:stopping(Tenure))) || {answer, _, _, _} <- [Event]],
-    {Now, Tenure, After, Given}.
+    IsSuspended = lists:foldl(fun(suspend, false) -> true;
+                                 (resume, true) -> false;
+                                 (Other, Is) when is_tuple(Other) -> Is
+                              end, WasSuspended, Effects),
+    [?assert(Now < maps:get(Grant, Given)) || {_, Token} = Grant <- maps:to_list(After), Token =/= killed,
+                                              lists:member(resume, Effects)],
+    {Now, Tenure, After, Given, IsSuspended}.

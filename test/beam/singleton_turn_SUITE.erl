@@ -4,13 +4,15 @@
 %% take, which requests and faults come, and when. REMORA_SEED is the first seed, and REMORA_RUNS their number.
 -module(singleton_turn_SUITE).
 -include_lib("stdlib/include/assert.hrl").
--export([all/0, turns/1, planted_faults_are_found/1, late_renewals_count/1, handovers/1]).
+-export([all/0, turns/1, planted_faults_are_found/1, late_renewals_count/1, the_margin_is_not_the_shutdown/1,
+         a_lone_turn_is_suspended/1, handovers/1]).
 
 -define(LEASE_MS, 2_000).
 -define(TOKEN, 7).
 -define(END_MS, 120_000).
 
-all() -> [turns, planted_faults_are_found, late_renewals_count, handovers].
+all() -> [turns, planted_faults_are_found, late_renewals_count, the_margin_is_not_the_shutdown,
+          a_lone_turn_is_suspended, handovers].
 
 seeds() ->
     First = remora_ct:seed(),
@@ -43,8 +45,38 @@ late_renewals_count(_) ->
             end,
     Start = [{won, ?TOKEN, none}, {lease, {ok, ?TOKEN, ?LEASE_MS}}, started],
     Running = lists:foldl(fun(Event, Turn) -> element(2, remora_turn:handle(Event, 0, Turn)) end,
-                          remora_turn:new(5_000, none), Start),
+                          remora_turn:new(5_000, 5_000, none), Start),
     ?assert(remora_turn:deadline(lists:foldl(Renew, Running, lists:seq(1, 20))) > 3 * ?LEASE_MS).
+
+the_margin_is_not_the_shutdown(_) ->
+    [begin
+         Turn = running(remora_turn:new(5_000, Margin, none)),
+         ?assertMatch({[], _}, feed([tick], StopsAt - 1, Turn)),
+         ?assertMatch({[shut_down], _}, feed([tick], StopsAt, Turn))
+     end || {Margin, StopsAt} <- [{100, 1_900}, {500, 1_500}, {5_000, 1_000}]].
+
+a_lone_turn_is_suspended(_) ->
+    {[], Alone} = feed([{solitude, alone}], 0, running(remora_turn:new(5_000, 500, none))),
+    ?assertMatch({[], _}, feed([tick], 1_900, Alone)),
+    {[suspend], Suspended} = feed([tick], 5_000, Alone),
+    Killed = [shut_down, out_of_time, kill],
+    [?assertMatch({Effects, _}, feed(Events, 5_010, Suspended))
+     || {Events, Effects} <- [{[{lease, unknown}], []},
+                              {[{lease, {ok, ?TOKEN, 2_250}}], []},
+                              {[{lease, {ok, ?TOKEN, 7_000}}], [resume]},
+                              {[{lease, {ok, ?TOKEN + 1, 7_000}}], Killed},
+                              {[{lease, lost}], Killed},
+                              {[unheld], Killed},
+                              {[{solitude, shared}], Killed},
+                              {[{solitude, {until, 6_000}}, unheld], [resume, shut_down]}]],
+    {[shut_down], Lost} = feed([unheld, {solitude, alone}], 100, Alone),
+    ?assertMatch({[out_of_time, kill], _}, feed([tick], 1_950, Lost)).
+
+running(New) -> element(2, feed([{won, ?TOKEN, none}, {lease, {ok, ?TOKEN, ?LEASE_MS}}, started], 0, New)).
+
+feed(Events, Now, Before) ->
+    {Effects, Turn} = lists:mapfoldl(fun(Event, T) -> remora_turn:handle(Event, Now, T) end, Before, Events),
+    {[Effect || Effect <- lists:append(Effects), is_atom(Effect)], Turn}.
 
 %% ---- A turn -----------------------------------------------------------------------------------------------------------
 
@@ -60,7 +92,7 @@ run(Seed, Fault) ->
               renews_until => Origin + pick([?END_MS, ?END_MS, rand:uniform(9_000)]), is_disturbed => false, starts => 0,
               queue => lists:sort([{Origin, {won, ?TOKEN, none}}, {Origin + 10_000, stop} | Requests])},
     Told = case Fault of short_shutdown -> 10; _ -> Shutdown end,
-    try loop(remora_turn:new(Told, pick([none, 1_000])), World)
+    try loop(remora_turn:new(Told, Told, pick([none, 1_000])), World)
     catch throw:Verdict -> Verdict
     end.
 
@@ -108,7 +140,7 @@ perform(kill, #{tree := Tree, now := Now, shutdown := Shutdown, is_disturbed := 
         {stopping, Since} when not IsDisturbed, Now - Since < Shutdown -> throw({kills_early, World});
         _ -> later(case Fault of slow_kill -> 200; _ -> rand:uniform(10) end, tree_ended, World#{tree := killed})
     end;
-perform({tell, ?TOKEN, state}, #{tree := ended} = World) -> later(pick([1, 60_000]), told, World);
+perform({tell, ?TOKEN, state}, #{tree := ended} = World) -> later(pick([1, 5_000]), told, World);
 perform({finish, Outcome}, World) ->
     is_alive(World) andalso throw({frees_the_name_early, World}),
     throw({finished, Outcome});

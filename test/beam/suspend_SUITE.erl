@@ -24,8 +24,13 @@ a_lease_runs_out(Config) ->
     ?assert(filelib:is_file(Library)),
     Options = #{name => sleeper, env => [{"LD_PRELOAD", Library}, {"SUSPENDED_FILE", Lag}]},
     Vm = remora_ct:start_peer(maps:merge(maps:merge(remora_ct:opts(Config), shim_ct:peer_opts(?MODULE)), Options)),
+    Other = remora_ct:start_peer(maps:merge(remora_ct:opts(Config), (shim_ct:peer_opts(?MODULE))#{name => rival})),
     try
         {ok, _} = shim_ct:start(Vm, #{election => #{cluster_size => 1}}),
+        %% A node that is alone would keep the name.
+        remora_ct:connect(Vm, Other),
+        {ok, _} = shim_ct:start(Other, #{election => #{cluster_size => 3}}),
+        wait_until(fun() -> element(1, rcall(Other, remora_election, current_leader, [])) =:= ok end, 30_000),
         [Holder] = rcall(Vm, shimnode, spawn_idle, [1]),
         ok = rcall(Vm, remora_election, campaign, [job, Holder]),
         Held = fun() -> rcall(Vm, remora_election, holds_until, [job, Holder, 5_000]) end,
@@ -34,7 +39,7 @@ a_lease_runs_out(Config) ->
         ?assert(rcall(Vm, remora_lease_clock, now, [millisecond]) > Until),
         ?assertNotMatch({ok, Token, _}, Held())
     after
-        remora_ct:stop(Vm)
+        lists:foreach(fun remora_ct:stop/1, [Vm, Other])
     end.
 
 %% A clock that took a pause for a suspend would jump ahead, and then back.

@@ -52,6 +52,10 @@ check shard whole 0
 for rule in PROMISE SEEN STOPPING COUNT_FROM_REPORT KILL; do
   check shard "$rule" 1 "-DBREAK_$rule"
 done
+check alone whole 0
+for rule in SUSPEND BELIEF KEEP WAIT READ; do
+  check alone "$rule" 1 "-DBREAK_$rule"
+done
 check extension whole 0
 for rule in MAJORITY VOTE DISK CHANGE; do
   check extension "$rule" 1 "-DBREAK_$rule"

@@ -54,6 +54,28 @@ TEST_CASE("extended leases: they need shards and the default name_lease") {
   CHECK(set.left(set.second) <= 2s);
 }
 
+TEST_CASE("named elections: only a node that is alone keeps its names through its own pause") {
+  for (bool const has_observer : {false, true}) {
+    test::raft_cluster c;
+    c.form({"a"});
+    if (has_observer) {
+      c.add("b", false);
+      c.start("b");
+    }
+    c.on("a", raft::campaign{1, "billing"});
+    c.pass(2s);
+    auto const& core = *c.at("a").core;
+    auto const token = core.leader_of("billing").value_or(raft::core::holder{}).token;
+    REQUIRE(token != 0);
+    CHECK(core.is_alone() != has_observer);
+    c.now += 1h;
+    CHECK((core.name_lease_left(1, c.now) > 0s) != has_observer);
+    c.on("a", raft::tick{});
+    c.pass(2s);
+    CHECK((core.leader_of("billing").value_or(raft::core::holder{}).token == token) != has_observer);
+  }
+}
+
 TEST_CASE("extended leases: they outlast a restart of all other voters, also with another lease") {
   for (int const changed : {0, 1, 2}) {
     three_voters c;

@@ -147,6 +147,26 @@ TEST_CASE("shard core: a shard does not run beside an older one of another count
   }
 }
 
+TEST_CASE("shard core: a node that is alone keeps the shards of a silent VM") {
+  subject s;
+  s.become_host();
+  s.tell(shard::alone_changed{true, 2s});
+  s.assign_from("b@h");
+  s.win("$remora/shard/2/0/k", 9);
+  REQUIRE(s.view().run.size() == 1);
+  s.now += 1h;
+  CHECK(s.feed<shard::withdraw>(shard::tick{}).empty());
+  CHECK(s.core.next_deadline().value_or(base::time_point::max()) > s.now);
+  SUBCASE("until a name lease after a second node has come") {
+    CHECK(s.feed<shard::withdraw>(shard::alone_changed{false, 2s}).empty());
+    s.now += 2s;
+    CHECK(s.feed<shard::withdraw>(shard::tick{}).size() == 2);
+  }
+  SUBCASE("until that VM is started again") {
+    CHECK(s.feed<shard::withdraw>(shard::report{"k", 2, "vm@h", 2, true}).size() == 2);
+  }
+}
+
 TEST_CASE("shard core: the view says whether the node drains, and whether it has a successor") {
   subject s;
   s.become_host();

@@ -21,11 +21,11 @@ services:
         (umask 077 && printf %s "$$REMORA_COOKIE" >~/.erlang.cookie)
         ERL_FLAGS="-name app@$$(hostname -i)" exec /app/entrypoint.sh run
     # In the application: remora.discover(discovery.dns("app", "app")), for nodes app@ADDRESS of the host name app, and
-    # remora.with_drain_timeout(10_000).
+    # remora.with_drain_timeout(20_000).
     read_only: true
     tmpfs: [/tmp]
     init: true # It reaps orphaned processes.
-    stop_grace_period: 15s
+    stop_grace_period: 45s
     restart: unless-stopped
   migrate:
     image: app

@@ -64,7 +64,7 @@ spec:
         app: app
     spec:
       serviceAccountName: app
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 45
       containers:
         - name: app
           image: app
@@ -98,7 +98,7 @@ spec:
           lifecycle:
             preStop:
               exec:
-                command: [sh, -c, 'remora drain --within 10; sleep 5']
+                command: [sh, -c, 'remora drain --within 20; sleep 5']
           securityContext:
             allowPrivilegeEscalation: false
             runAsNonRoot: true

@@ -53,6 +53,7 @@ spec:
         app: app
     spec:
       serviceAccountName: app
+      terminationGracePeriodSeconds: 45
       containers:
         - name: app
           image: app
@@ -80,7 +81,7 @@ spec:
           lifecycle:
             preStop:
               exec:
-                command: [sh, -c, 'HOME=/tmp remora drain --within 10; sleep 5']
+                command: [sh, -c, 'HOME=/tmp remora drain --within 20; sleep 5']
           securityContext:
             allowPrivilegeEscalation: false
             runAsNonRoot: true

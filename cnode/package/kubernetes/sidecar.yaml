@@ -19,7 +19,7 @@ spec:
         app: app
     spec:
       serviceAccountName: app
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 45
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -99,5 +99,5 @@ spec:
           lifecycle:
             preStop:
               exec:
-                command: [sh, -c, 'remora drain --within 10; sleep 5']
+                command: [sh, -c, 'remora drain --within 20; sleep 5']
           securityContext: *restricted

@@ -47,7 +47,7 @@ spec:
         app: voters
     spec:
       serviceAccountName: app
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 45
       securityContext:
         fsGroup: 65532
       containers:
@@ -85,7 +85,7 @@ spec:
           lifecycle:
             preStop:
               exec:
-                command: [sh, -c, 'remora drain --within 10; sleep 5']
+                command: [sh, -c, 'remora drain --within 20; sleep 5']
           volumeMounts:
             - name: data
               mountPath: /data

@@ -332,12 +332,17 @@ holds(Name) -> holds(Name, self()).
 -spec holds(text(), pid()) -> {ok, token()} | {error, not_held | error()}.
 holds(Given, Pid) when is_pid(Pid) ->
     case holds_until(Given, Pid, remora_state:call_timeout()) of
-        {ok, Token, _Until} -> {ok, Token};
+        {ok, Token, Until} ->
+            case remora_lease_clock:now(millisecond) < Until of
+                true -> {ok, Token};
+                false -> {error, not_held}
+            end;
         {error, _} = Error -> Error
     end;
 holds(_, _) -> {error, badarg}.
 
-%% @doc The same with the time until which that is sure, in ms of {@link remora_lease_clock}.
+%% @doc The same with the time until which that is sure, in ms of {@link remora_lease_clock}. After a late
+%% answer that time has passed.
 %% @private
 -spec holds_until(text(), pid(), timeout()) -> {ok, token(), UntilMs :: integer()} | {error, not_held | error()}.
 holds_until(Given, Pid, Timeout) ->
@@ -346,10 +351,7 @@ holds_until(Given, Pid, Timeout) ->
             Asked = now_us(),
             case remora_door:call(remora_door:holds(Name, Pid), Timeout) of
                 {ok, {ok, Token, Left}} when is_integer(Token), is_integer(Left) ->
-                    case is_over(Asked, Left) of
-                        false -> {ok, Token, Asked div 1_000 + Left};
-                        true -> {error, not_held}
-                    end;
+                    {ok, Token, Asked div 1_000 + Left};
                 {ok, Answer} -> failed(Answer);
                 {error, _} = Error -> Error
             end;

@@ -42,8 +42,8 @@
 -type key() :: term().
 -type metadata() :: term().
 %% conflict: who keeps a name that two have after a cut; keep_first. grace: how long entries stay when the connection to their
-%% node is lost; 5 s. claim_wait: how long a registration waits for a companion that says nothing; 1 s. All nodes should
-%% have the same.
+%% node is lost, and names when membership has declared their VM dead; 5 s. claim_wait: how long a registration waits for a
+%% companion that says nothing; 1 s. All nodes should have the same.
 -type options() :: #{conflict => keep_first | keep_last, grace => Ms :: non_neg_integer(), claim_wait => Ms :: pos_integer()}.
 -type mode() :: arbitrated | eventual | fenced.
 %% taken: another process has it. not_local: the process is not of this VM. full: this VM has as many entries as may be. busy:

@@ -2,7 +2,7 @@
 %%%
 %%% ```
 %%% init([]) -> {ok, {#{}, [remora_sup:child_spec(#{election => #{cluster_size => 3}, discovery => #{sources => [local_epmd]}}),
-%%%                         remora_singleton:child_spec(billing, {billing_server, start_link, [Options]}, #{mailbox => queue})]}}.
+%%%                         remora_singleton:child_spec(billing, {billing_server, start_link, [Options]})]}}.
 %%% '''
 %%%
 %%% Every node has this child. The children campaign for the name `billing' ({@link remora_election}), and the winner calls
@@ -24,11 +24,11 @@
 %%%
 %%% Options of {@link child_spec/3}:
 %%% <ul>
-%%% <li>`shutdown': how long the process tree has to end before it is killed, in ms (500), or `infinity'. When the name lease is
-%%%     lost, it has at most half of `name_lease'.</li>
+%%% <li>`shutdown': how long the process tree has to end before it is killed, in ms (5,000), or `infinity'. When the name lease
+%%%     is not renewed, it has half a second; if this option is given, as much as fits into half of `name_lease'.</li>
 %%% <li>`handover': a function of the pid that is called at a graceful stop. The next turn, and no later one, finds its result
 %%%     in Held. Have the process exit with that answer, so that it accepts no more work. The function has `handover_timeout'
-%%%     ms (1,000), and may return 64 KiB. With two arguments it also gets the Info of the start's `{ok, Pid, Info}'.</li>
+%%%     ms (1,000), and may return as much as a message. With two arguments it also gets the Info of the start's `{ok, Pid, Info}'.</li>
 %%% <li>`mailbox': `queue', `direct' or `auto', as for {@link remora_entity}.</li>
 %%% <li>`prefer': the nodes to run on, the best first, for example `[{metadata, region, eu}, {node, 'app@spare'}]'. A graceful
 %%%     stop passes it to the best other node, and it moves when a better node has been there for 3 s. Nodes publish metadata
@@ -53,7 +53,8 @@
 -type status() :: {runs, pid(), remora_election:token()}
                 | {waits, elsewhere | starting | ignored | {start_failed, term()} | remora_election:failure() | remora_election:error()}.
 
--define(DEFAULTS, #{shutdown => 500, handover_timeout => 1_000, prefer => [], mailbox => auto}).
+-define(DEFAULTS, #{shutdown => 5_000, handover_timeout => 1_000, prefer => [], mailbox => auto}).
+-define(MARGIN_MS, 500). % A longer default margin would stop the process after a shorter stall.
 -define(STOP_SLACK_MS, 2_000).
 -define(WATCH_MS, 1_000).    % It looks this often whether anybody runs it.
 -define(ASIDE_MS, 1_000).    % It leaves the name to a preferred node for this long at most.
@@ -102,7 +103,7 @@ child_spec(Name, Start) -> child_spec(Name, Start, #{}).
 child_spec(Name, Start, Options) ->
     Shutdown = case maps:merge(?DEFAULTS, Options) of
                    #{shutdown := Ms, handover_timeout := More} when is_integer(Ms), is_integer(More) ->
-                       2 * Ms + More + ?STOP_SLACK_MS;
+                       2 * Ms + More + remora_handover:send_time_max() + ?STOP_SLACK_MS;
                    #{} -> infinity
                end,
     #{id => {?MODULE, Name}, start => {?MODULE, start_link, [Name, Start, Options]}, shutdown => Shutdown,
@@ -118,7 +119,8 @@ start_link(Given, {_, _, _} = Start, GivenOptions) ->
         {{ok, Name}, {ok, Prefer}} when Name =/= <<>>, is_integer(Handover), is_integer(Shutdown) orelse Shutdown =:= infinity ->
             _ = [remora_log:own(warning, "the singleton ~ts has no option ~0tp", [Name, Key])
                  || Key <- maps:keys(Options) -- [handover | maps:keys(?DEFAULTS)]],
-            gen_server:start_link(?MODULE, {Name, Start, Options#{prefer => Prefer}}, []);
+            Margin = maps:get(shutdown, GivenOptions, ?MARGIN_MS),
+            gen_server:start_link(?MODULE, {Name, Start, Options#{prefer => Prefer, margin => Margin}}, []);
         _ -> {error, badarg}
     end.
 

@@ -29,7 +29,7 @@
 -export([open/3, live/0, lost/0, down/0, was_live/0]).
 -export([is_up/0, companion/0, line/0, call_timeout/0, epoch/0, version/0, set_version/1]).
 -export([notified_version/0, set_notified_version/1]).
--export([health/0, set_health/1, is_responsive/0]).
+-export([health/0, set_health/1, is_responsive/0, solitude/0, set_solitude/1]).
 -export([shared/0, set_shared/1, take_turn/2, give_back_turn/1]).
 -export([read_service/2, beats/0, set_beats/1, shares_global/0, set_shares_global/1, newcomers/0, set_newcomers/1]).
 -export([names_in_doubt_until/0, set_names_in_doubt_until/1]).
@@ -38,6 +38,12 @@
 -export([companion_always_dials/0, set_companion_always_dials/1]).
 -export([set_vm_stopping/0, is_vm_stopping/0]).
 -export([subscriptions/1, set_subscriptions/2]).
+
+-export_type([solitude/0]).
+
+%% While the companion is `alone', no other node can take its names. `{until, Ms}' is a last lease
+%% for all of them, on remora_lease_clock, after such a companion has hung.
+-type solitude() :: shared | alone | {until, integer()}.
 
 %% Every read calls this.
 -compile({inline, [number/1]}).
@@ -195,6 +201,16 @@ health() -> element(number(?HEALTH) + 1, {answering, silent, hung}).
 -spec set_health(answering | silent | hung) -> ok.
 set_health(Health) ->
     atomics:put(numbers(), ?HEALTH, map_get(Health, #{answering => 0, silent => 1, hung => 2})).
+
+-spec solitude() -> solitude().
+solitude() ->
+    case {info(solitude, shared), is_up()} of
+        {alone, false} -> shared;
+        {Solitude, _} -> Solitude
+    end.
+
+-spec set_solitude(solitude()) -> ok.
+set_solitude(Solitude) -> set_info(solitude, Solitude).
 
 %% @doc Whether a request that is sent now can expect an answer.
 -spec is_responsive() -> boolean().

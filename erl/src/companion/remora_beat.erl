@@ -7,6 +7,8 @@
 %%%
 %%% The companion answers each beat, ahead of other requests. remora_silence judges the time without an answer.
 %%%
+%%% The companion also says when it is alone (remora_state:solitude/0).
+%%%
 %%% This process has a high priority: a VM that is merely busy is not hanging.
 %%%
 %%% It also tells the companion whose a challenge is (remora_handshakes), and under TLS whether this VM would admit a peer
@@ -54,6 +56,7 @@ init(Kind) ->
     _ = process_flag(priority, high),
     _ = remora_time:send_on_grid(?BEAT_MS, beat),
     ok = remora_state:set_health(answering),
+    ok = end_solitude(shared),
     {ok, #state{kind = Kind, fired_at = remora_lease_clock:now(millisecond)}}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}}.
@@ -82,6 +85,12 @@ handle_info({remora_app, {certificates, Question, Role, Node, Address, Chain}}, 
     {noreply, State};
 handle_info({remora_app, {name_lease, Ms}}, State) when is_integer(Ms) ->
     {noreply, State#state{name_lease = Ms}};
+handle_info({remora_app, {alone, true}}, State) ->
+    ok = remora_state:set_solitude(alone),
+    {noreply, State};
+handle_info({remora_app, {alone, false}}, State) ->
+    ok = end_solitude(shared),
+    {noreply, State};
 handle_info({verdict, _Question, _Verdict} = Answer, State) ->
     _ = tell(Answer, State),
     {noreply, State};
@@ -91,7 +100,9 @@ handle_info(beat, #state{fired_at = Before} = State) ->
     {noreply, count_silence(Now - Before, Next)};
 handle_info({answered, _Answer}, State) -> {noreply, heard(State)};
 %% It has forgotten us, and the next connection may be one that nobody greets it on: global makes some, too.
-handle_info({nodedown, Companion}, #state{companion = Companion} = State) -> {noreply, State#state{told = false}};
+handle_info({nodedown, Companion}, #state{companion = Companion} = State) ->
+    ok = end_solitude(shared),
+    {noreply, State#state{told = false}};
 handle_info(_Other, State) -> {noreply, State}.
 
 note_hang(#state{fired_at = Before} = State) ->
@@ -113,9 +124,22 @@ count_silence(Elapsed, #state{kind = Kind, companion = Companion, told = IsConne
             silent ->
                 ok = remora_state:set_health(silent),
                 {remora_store, node()} ! companion_silent;
-            hung -> spawn_link(fun() -> confirm_hang(Kind, Companion, IsConnected, Limit) end)
+            hung ->
+                ok = end_solitude({until, last_lease(State)}),
+                spawn_link(fun() -> confirm_hang(Kind, Companion, IsConnected, Limit) end)
         end,
     State#state{silence = Silence}.
+
+end_solitude(Next) ->
+    case remora_state:solitude() of
+        {until, _} -> ok;
+        shared -> remora_state:set_solitude(shared);
+        alone -> remora_state:set_solitude(Next)
+    end.
+
+%% This VM has been running, so it has read all that the companion has sent. Any other node would
+%% still have to wait for a whole name lease, and half of that lets the processes stop in order.
+last_lease(#state{fired_at = Now, name_lease = Lease}) -> Now + Lease div 2.
 
 %% Only the companion knows its own flags and file, but it reports the lease only after a beat.
 hang_limit(#state{name_lease = Reported}) ->

@@ -29,7 +29,10 @@
     told_starts = 0 :: non_neg_integer(),
     is_report_due = true :: boolean(),
     report_timer = none :: reference() | none,
-    problem_timer = none :: reference() | none
+    problem_timer = none :: reference() | none,
+    solitude = shared :: remora_state:solitude(),
+    freezer = none :: pid() | none,
+    awaiting_verdict = [] :: [gen_server:from()]
 }).
 -type result() :: {noreply, #state{}, timeout()}.
 
@@ -55,13 +58,16 @@ init(Kind) ->
     Tenure = remora_entity_tenure:new([{Shard, Token, remora_entity_kind:lease(Shard, Kind)} || {Shard, _, Token} <- Found]),
     {ok, lists:foldl(fun({Shard, Pid, _}, State) -> watch(Shard, Pid, State) end, #state{kind = Kind, tenure = Tenure}, Found), 0}.
 
--spec handle_call(leave | count_entities, gen_server:from(), #state{}) -> result().
+-spec handle_call(leave | count_entities | await_verdict, gen_server:from(), #state{}) -> result().
 handle_call(leave, From, #state{kind = Kind, is_report_due = IsDue} = Before) ->
     Leaving = Before#state{is_report_due = IsDue orelse hosts(Kind)},
     remora_entity_kind:put(is_leaving, true, Kind),
     State = step(leave, Leaving),
     gen_server:reply(From, remora_entity_tenure:progress(State#state.tenure)),
     proceed(State);
+%% A shard whose lease has run out asks this, and waits while the lease may still be renewed.
+handle_call(await_verdict, From, #state{awaiting_verdict = Others} = State) ->
+    proceed(step(tick, State#state{awaiting_verdict = [From | Others]}));
 handle_call(count_entities, From, State) ->
     gen_server:reply(From, entities(State)),
     proceed(State).
@@ -145,7 +151,7 @@ answered({ok, {ok, Version, Lease, #{run := Run, close := Close, problem := Prob
 answered({ok, {error, Why}}, At, State) ->
     answered({ok, {ok, 0, 0, #{run => [], close => [], routes => [], problem => explain(Why), refused => false}}}, At, State);
 %% No answer says nothing about the shards or the routes, so they stay as they are.
-answered({error, not_running}, _At, State) -> set_problem(explain(not_running), State#state{seen = 0}).
+answered({error, not_running}, _At, State) -> set_problem(explain(not_running), step(tick, State#state{seen = 0})).
 
 %% A standalone VM does not say, so the shards have to show it.
 note_hosts(#{draining := IsDraining, successor := HasSuccessor} = View, State) ->
@@ -200,7 +206,21 @@ with_cause(Problem) ->
 
 %% ---- Shards -----------------------------------------------------------------------------------------------------------
 
-step(Event, #state{tenure = Before, kind = #kind{id = Name} = Kind} = State) ->
+step(Event, #state{solitude = Known} = Before) ->
+    Solitude = remora_state:solitude(),
+    Events = [{solitude, Solitude} || Solitude =/= Known] ++ [Event],
+    give_verdict(lists:foldl(fun handle/2, Before#state{solitude = Solitude}, Events)).
+
+give_verdict(#state{awaiting_verdict = []} = State) -> State;
+give_verdict(#state{awaiting_verdict = Servers, tenure = Tenure} = State) ->
+    case remora_entity_tenure:is_in_doubt(now_ms(), Tenure) of
+        true -> State;
+        false ->
+            lists:foreach(fun(From) -> gen_server:reply(From, ok) end, Servers),
+            State#state{awaiting_verdict = []}
+    end.
+
+handle(Event, #state{tenure = Before, kind = #kind{id = Name} = Kind} = State) ->
     remora_entity_kind:put(handoff, handoff(State), Kind),
     {Effects, Tenure} = remora_entity_tenure:handle(Event, now_ms(), Before),
     Stopped = length([Shard || {stop, Shard} <- Effects]),
@@ -247,6 +267,11 @@ perform({kill, Shards}, #state{kind = #kind{processes = Processes} = Kind, serve
     Host = self(),
     _ = spawn_opt(fun() -> remora_entity_reaper:kill_shards(Processes, Shards), Host ! {killed, Shards} end, [link, {priority, high}]),
     State;
+perform(suspend, #state{kind = #kind{processes = Processes}} = State) ->
+    State#state{freezer = remora_freezer:start_link(fun() -> remora_entity_reaper:roots(Processes) end)};
+perform(resume, #state{freezer = Freezer} = State) ->
+    ok = remora_freezer:stop(Freezer),
+    State#state{freezer = none};
 perform({Order, Shard}, #state{servers = Servers} = State) ->
     remora_entity_shard:tell(element(1, maps:get(Shard, Servers)), Order),
     State.

@@ -3,7 +3,7 @@
 %%% @private
 -module(remora_entity_reaper).
 
--export([new_table/0, kill_shards/2, suspend/1, await/2]).
+-export([new_table/0, kill_shards/2, roots/1, suspend/1, await/2]).
 
 -define(REPORT_MS, 250).
 
@@ -46,6 +46,11 @@ kill_entities(Table, Guards) ->
            end,
     Entities = Kill({entity, '_', '_'}),
     Entities ++ lists:flatmap(Kill, [ending, parent]).
+
+%% @doc The application's processes, and those that start them.
+-spec roots(ets:table()) -> [pid()].
+roots(Table) ->
+    lists:flatmap(fun(Role) -> select(Table, Role, []) end, [{entity, '_', '_'}, ending, parent]).
 
 select(Table, Role, Guards) -> ets:select(Table, [{{'$1', '$2', Role}, Guards, ['$1']}]).
 

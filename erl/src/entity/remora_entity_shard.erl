@@ -97,12 +97,25 @@ format_status(#{state := #state{kind = Kind, shard = Shard}} = Status) ->
     remora_entity_inbox:without_letters(Status#{state := {Kind#kind.id, Shard}}).
 
 %% After a pause of the VM, no letter may reach an entity whose lease has ended.
-check_time(#state{kind = Kind, shard = Shard} = Before) ->
+check_time(Before) ->
+    IsLeased = has_lease(Before) orelse is_renewed(Before),
     State = Before#state{now = erlang:monotonic_time(millisecond)},
-    case remora_lease_clock:now(millisecond) < remora_entity_kind:lease(Shard, Kind) of
+    case IsLeased of
         true -> State;
         false -> stop(State)
     end.
+
+%% On a node that is alone, the host answers only when the companion has.
+is_renewed(#state{phase = stopping}) ->
+    false;
+is_renewed(#state{kind = Kind} = State) ->
+    try gen_server:call(remora_entity_kind:get(host, Kind, none), await_verdict, infinity) of
+        ok -> has_lease(State)
+    catch exit:{_, {gen_server, call, _}} -> false
+    end.
+
+has_lease(#state{kind = Kind, shard = Shard}) ->
+    remora_lease_clock:now(millisecond) < remora_entity_kind:lease(Shard, Kind).
 
 obey(close, #state{phase = running, now = Now, kind = Kind, shard = Shard} = State) ->
     self() ! poll,

@@ -2,17 +2,19 @@
 %%%
 %%% A shard only goes forward: running, closing, stopping, killing. Without a renewal it is stopped shortly before its lease
 %%% ends, and killed just before. The margin is small, so that the lease outlasts the election of a new leader.
+%%% On a node that is alone, the entities are suspended instead, until the companion says whether their shards go on.
 %%% @private
 -module(remora_entity_tenure).
 
--export([new/1, handle/3, deadline/1, next_report/2, stopping/1, lost/1, progress/1]).
+-export([new/1, handle/3, deadline/1, next_report/2, stopping/1, lost/1, progress/1, is_in_doubt/2]).
 -export_type([tenure/0, event/0, effect/0]).
 
 -type shard() :: remora_entity_kind:shard().
 -type grants() :: [{shard(), Token :: integer()}].
 -type event() :: {answer, {Run :: grants(), Close :: grants()} | same, UntilMs :: integer(), Entities :: non_neg_integer()}
-               | {ended, [shard()]} | {crashed, shard()} | leave | tick.
+               | {ended, [shard()]} | {crashed, shard()} | {solitude, remora_state:solitude()} | leave | tick.
 -type effect() :: {lease, shard(), UntilMs :: integer()} | {start, shard(), Token :: integer()} | {close | stop, shard()}
+                | suspend | resume
                 | {kill, [shard()]}. % It is answered by `ended'.
 
 -define(STOP_AHEAD_MS, 250).
@@ -26,6 +28,8 @@
     until = 0 :: integer(),
     longest_lease = 0 :: integer(),
     entities = 0 :: non_neg_integer(),
+    is_alone = false :: boolean(),
+    is_suspended = false :: boolean(),
     is_leaving = false :: boolean()
 }).
 -opaque tenure() :: #tenure{}.
@@ -38,10 +42,29 @@ handle(Event, Now, Before) ->
     {First, Tenure} = on(Event, Now, Before),
     Changed = [{Number, Shard#shard{phase = Phase}} || {Number, Shard} <- maps:to_list(Tenure#tenure.shards),
                                                        Phase <- [phase(Number, Shard, Now, Tenure)], Phase =/= Shard#shard.phase],
-    Started = missing(Now, Tenure),
+    {Pauses, Paused} = check_suspension(Now, store(Changed, Tenure)),
+    Started = missing(Now, Paused),
     Killed = [Number || {Number, #shard{phase = killing}} <- Changed],
-    {First ++ [{kill, Killed} || Killed =/= []] ++ lists:flatmap(fun orders/1, Changed ++ Started),
-     store(Changed ++ Started, Tenure)}.
+    {Pauses ++ First ++ [{kill, Killed} || Killed =/= []] ++ lists:flatmap(fun orders/1, Changed ++ Started),
+     store(Started, Paused)}.
+
+%% The entities of a shard that is lost stay suspended until they are killed, and so do all others.
+check_suspension(Now, #tenure{is_suspended = false} = Tenure) ->
+    IsDue = is_in_doubt(Now, Tenure),
+    {[suspend || IsDue], Tenure#tenure{is_suspended = IsDue}};
+check_suspension(Now, #tenure{shards = Shards} = Tenure) ->
+    IsRenewed = lists:all(fun(#shard{until = Until}) -> Now < kill_time(Until, Tenure) end, maps:values(Shards)),
+    {[resume || IsRenewed], Tenure#tenure{is_suspended = not IsRenewed}}.
+
+%% @doc Whether a shard has run out of lease, and waits for the companion's word.
+-spec is_in_doubt(NowMs :: integer(), tenure()) -> boolean().
+is_in_doubt(_Now, #tenure{is_alone = false}) -> false;
+is_in_doubt(Now, #tenure{shards = Shards} = Tenure) ->
+    lists:any(fun(#shard{until = Until} = Shard) -> may_wait(Shard, Tenure) andalso Now >= kill_time(Until, Tenure) end,
+              maps:values(Shards)).
+
+may_wait(#shard{phase = Phase}, #tenure{is_alone = IsAlone}) ->
+    IsAlone andalso (Phase =:= running orelse Phase =:= closing).
 
 on({answer, {Run, Close}, Until, Entities}, Now, Tenure) ->
     Wanted = maps:from_list([{Shard, {run, Token}} || {Shard, Token} <- Run] ++ [{Shard, {close, Token}} || {Shard, Token} <- Close]),
@@ -55,6 +78,11 @@ on({answer, same, Until, Entities}, Now, #tenure{shards = Shards, longest_lease 
 on({ended, Numbers}, _Now, #tenure{shards = Shards} = Tenure) -> {[], Tenure#tenure{shards = maps:without(Numbers, Shards)}};
 on({crashed, Number}, _Now, #tenure{shards = Shards} = Tenure) ->
     {[{kill, [Number]}], store([{Number, (maps:get(Number, Shards))#shard{phase = killing}}], Tenure)};
+on({solitude, {until, Last}}, _Now, #tenure{shards = Shards} = Tenure) ->
+    Renewed = [{Number, Shard#shard{until = Last}} || {Number, Shard} <- maps:to_list(Shards),
+                                                      may_wait(Shard, Tenure), Shard#shard.until < Last],
+    {[{lease, Number, Last} || {Number, _} <- Renewed], store(Renewed, Tenure#tenure{is_alone = false})};
+on({solitude, Solitude}, _Now, Tenure) -> {[], Tenure#tenure{is_alone = Solitude =:= alone}};
 on(leave, _Now, Tenure) -> {[], Tenure#tenure{is_leaving = true}};
 on(tick, _Now, Tenure) -> {[], Tenure}.
 
@@ -69,13 +97,14 @@ wish(Number, #shard{token = Token}, #tenure{wanted = Wanted}) ->
 
 phase(Number, #shard{phase = Phase, until = Until} = Shard, Now, #tenure{is_leaving = IsLeaving} = Tenure) ->
     {Wish, KillAt, StopAt} = {wish(Number, Shard, Tenure), kill_time(Until, Tenure), stop_time(Until, Tenure)},
-    if Phase =:= killing; Now >= KillAt -> killing;
-       Phase =:= stopping; Now >= StopAt; Wish =:= stop -> stopping;
+    IsTimed = Wish =:= stop orelse not may_wait(Shard, Tenure),
+    if Phase =:= killing; IsTimed, Now >= KillAt -> killing;
+       Phase =:= stopping; IsTimed, Now >= StopAt; Wish =:= stop -> stopping;
        Phase =:= closing; IsLeaving; Wish =:= close -> closing;
        true -> running
     end.
 
-missing(Now, #tenure{wanted = #{} = Wanted, shards = Shards, until = Until, is_leaving = false} = Tenure) ->
+missing(Now, #tenure{wanted = #{} = Wanted, shards = Shards, until = Until, is_leaving = false, is_suspended = false} = Tenure) ->
     [{Number, #shard{token = Token, until = Until}} || Now < stop_time(Until, Tenure), {Number, {run, Token}} <- maps:to_list(Wanted),
                                                        not is_map_key(Number, Shards)];
 missing(_Now, _Tenure) -> [].
@@ -95,11 +124,17 @@ stop_time(Until, #tenure{longest_lease = Longest} = Tenure) ->
 %% @doc When `tick' is due.
 -spec deadline(tenure()) -> integer() | infinity.
 deadline(#tenure{shards = Shards} = Tenure) ->
-    lists:min([infinity | [case Phase of stopping -> kill_time(Until, Tenure); _ -> stop_time(Until, Tenure) end
-                           || #shard{phase = Phase, until = Until} <- maps:values(Shards), Phase =/= killing]]).
+    lists:min([infinity | [deadline(Shard, Tenure) || Shard <- maps:values(Shards)]]).
+
+deadline(#shard{phase = killing}, _Tenure) -> infinity;
+deadline(#shard{phase = stopping, until = Until}, Tenure) -> kill_time(Until, Tenure);
+deadline(#shard{}, #tenure{is_alone = true, is_suspended = true}) -> infinity;
+deadline(#shard{until = Until}, #tenure{is_alone = true} = Tenure) -> kill_time(Until, Tenure);
+deadline(#shard{until = Until}, Tenure) -> stop_time(Until, Tenure).
 
 %% @doc The time between reports. They come faster as the lease runs out.
 -spec next_report(NowMs :: integer(), tenure()) -> pos_integer().
+next_report(Now, #tenure{is_suspended = true}) -> remora_lease_margin:renewal_delay(Now, Now);
 next_report(Now, Tenure) -> remora_lease_margin:renewal_delay(Now, deadline(Tenure)).
 
 %% @doc The shards that are not to run in the last view, and still have processes.

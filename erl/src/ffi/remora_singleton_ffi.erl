@@ -2,6 +2,7 @@
 %%% @private
 -module(remora_singleton_ffi).
 
+-export([stop_time/1]).
 -export([start_link/3, start_link/5, start_actor/2, whereis/1, whereis_or_wait/2, holds/1]).
 
 -type error() :: nobody | {unavailable, timeout | not_running}.
@@ -35,8 +36,14 @@ received(Name, {ok, Term}, Decode) ->
             none
     end.
 
+-spec stop_time([{atom(), term()}]) -> pos_integer().
+stop_time(Settings) ->
+    map_get(shutdown, remora_singleton:child_spec(any, {?MODULE, start_actor, []}, options(Settings))).
+
+options(Settings) -> maps:from_list(lists:reverse(Settings)).
+
 start_child(Name, Settings, Start) ->
-    case remora_singleton:start_link(Name, {?MODULE, start_actor, [Start]}, maps:from_list(lists:reverse(Settings))) of
+    case remora_singleton:start_link(Name, {?MODULE, start_actor, [Start]}, options(Settings)) of
         {ok, Pid} -> {ok, Pid};
         {error, _} -> {error, <<"a name has at least one character">>}
     end.

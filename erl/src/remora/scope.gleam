@@ -251,8 +251,9 @@ pub fn with_conflict(
   Scope(..scope, options: [Policy(policy), ..scope.options])
 }
 
-/// Sets how long a node's entries stay after its connection is lost, in
-/// milliseconds. Defaults to 5000; the maximum is one hour.
+/// Sets how long a node's entries stay after its connection is lost, and its
+/// names after membership has declared its VM dead, in milliseconds. Defaults
+/// to 5000; the maximum is one hour.
 pub fn with_grace(
   scope: Scope(key, metadata),
   milliseconds: Int,
@@ -709,9 +710,9 @@ pub fn groups(
   |> result.map(list.filter_map(_, codec.from_term(scope.keys, _)))
 }
 
-/// `False` while the companion has lost its connection to the node of an entry's
-/// process, and keeps the entry for the grace period; see `with_grace`. The
-/// entry may then be out of date. It is also `False` if remora is not running.
+/// `False` while the companion does not hear the node of an entry's process,
+/// and still keeps the entry; see `with_grace`. The entry may then be out of
+/// date. It is also `False` if remora is not running.
 /// This reads the VM's copy, and does not check that the process is alive.
 pub fn is_reachable(scope: Scope(key, metadata), pid: Pid) -> Bool {
   do_is_reachable(scope.name, pid) == Ok(True)

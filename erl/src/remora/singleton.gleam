@@ -20,10 +20,9 @@
 ////       |> actor.on_message(fn(sum, bill) { actor.continue(sum + bill) }),
 ////   )
 //// }
-//// let options = singleton.default_options() |> singleton.with_queue_mailbox
 //// let assert Ok(_) =
 ////   supervisor.new(supervisor.RestForOne)
-////   |> supervisor.add(singleton.supervised_with("billing", options, billing))
+////   |> supervisor.add(singleton.supervised("billing", billing))
 ////   |> supervisor.start
 ////
 //// // On any node of the cluster:
@@ -111,7 +110,6 @@ pub fn supervised(
 /// }
 /// let options =
 ///   singleton.default_options()
-///   |> singleton.with_queue_mailbox
 ///   |> singleton.with_preferred([singleton.Metadata("region", "eu")])
 /// let _child = singleton.supervised_with("billing", options, billing)
 /// ```
@@ -128,8 +126,9 @@ pub fn supervised_with(
 ///
 /// `hand_over` gets what the actor's start returned, usually its subject, and
 /// asks it for its state. Have the actor stop with that reply, so that it accepts
-/// no more work. The state may take 64 KiB. Only the next actor gets it, and only
-/// within 10 seconds. After a crash it gets `None`, so persist the state too.
+/// no more work. The state may be as large as a message. Only the next actor gets
+/// it, and only within 10 seconds. After a crash it gets `None`, so persist the
+/// state too.
 ///
 /// ```gleam
 /// import gleam/erlang/process.{type Subject}
@@ -149,7 +148,7 @@ pub fn supervised_with(
 /// let _child =
 ///   singleton.supervised_with_handover(
 ///     "counter",
-///     singleton.default_options() |> singleton.with_queue_mailbox,
+///     singleton.default_options(),
 ///     state: codec.int,
 ///     start: counter,
 ///     hand_over: fn(subject) { process.call(subject, 1000, fn(reply) { reply }) },
@@ -186,14 +185,8 @@ fn child(
 }
 
 // The supervisor has to wait longer than the actor may take.
-fn stop_time(settings: List(Setting)) -> Int {
-  case settings {
-    [Shutdown(milliseconds), ..rest] -> milliseconds + stop_time(rest)
-    [HandoverTimeout(milliseconds), ..rest] -> milliseconds + stop_time(rest)
-    [_, ..rest] -> stop_time(rest)
-    [] -> 5000
-  }
-}
+@external(erlang, "remora_singleton_ffi", "stop_time")
+fn stop_time(settings: List(Setting)) -> Int
 
 @external(erlang, "remora_singleton_ffi", "start_link")
 fn do_start(
@@ -223,8 +216,9 @@ pub fn default_options() -> Options {
 }
 
 /// How many milliseconds the actor, and all that it has started, have to end
-/// before they are killed. Defaults to 500. When the name lease is lost, they
-/// have at most half of the election's `with_name_lease`.
+/// before they are killed. Defaults to 5000. When the name lease is not renewed,
+/// they have half a second. With this option they then have as much of it as
+/// fits into half of the election's `with_name_lease`.
 ///
 /// ```gleam
 /// import remora/singleton
@@ -236,6 +230,7 @@ pub fn with_shutdown(options: Options, milliseconds: Int) -> Options {
 }
 
 /// Gives the actor one message at a time, as `entity.with_queue_mailbox` does.
+/// This is the default.
 ///
 /// ```gleam
 /// import remora/singleton

@@ -1,8 +1,9 @@
-%%% @doc What a node keeps of a singleton's handover. It is for the turn that follows the giver's, so the news of any later turn
+%%% @doc How a singleton's handover is sent, and what a node keeps of it. It is for the turn that follows the giver's, so the news of any later turn
 %%% discards it.
 %%% @private
 -module(remora_handover).
 
+-export([send/3, send_time_max/0]).
 -export([new/0, keep/4, turn_began/2, forget/1, take/3]).
 
 -export_type([handover/0]).
@@ -10,6 +11,26 @@
 -opaque handover() :: {Latest :: remora_election:token(), {term(), AtMs :: integer()} | none}.
 
 -define(FRESH_MS, 10_000).
+%% A small state waits in the socket of a candidate that stalls, so that one need not delay the next
+%% turn. A large one arrives only while its candidate reads, and the name must not overtake it.
+-define(SMALL_BYTES, 65_536).
+-define(SMALL_MS, 200).
+-define(LARGE_MS, 5_000).
+
+%% @doc Returns when all candidates have the state, or their time is over. A full connection holds
+%% its sender, so each candidate has its own.
+-spec send([pid()], Giver :: remora_election:token(), term()) -> ok.
+send(Candidates, Token, Term) ->
+    Ms = case erlang:external_size(Term) =< ?SMALL_BYTES of
+             true -> ?SMALL_MS;
+             false -> ?LARGE_MS
+         end,
+    Send = fun(Pid) -> gen_server:wait_response(gen_server:send_request(Pid, {handed_over, Token, Term}), Ms) end,
+    Senders = [spawn(fun() -> Send(Pid) end) || Pid <- Candidates],
+    remora_entity_reaper:await(Senders, remora_time:deadline(Ms)).
+
+-spec send_time_max() -> Ms :: pos_integer().
+send_time_max() -> ?LARGE_MS.
 
 -spec new() -> handover().
 new() -> {0, none}.

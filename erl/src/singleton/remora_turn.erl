@@ -5,10 +5,11 @@
 %%% The process that runs this machine is the candidate in the election, and `finish' ends it. So the name is freed early only
 %%% after the whole process tree has ended, and every turn has a new token. The lease is renewed in every phase, which lets a
 %%% graceful stop take as long as its `shutdown' allows. Without a renewal, the tree is killed before the lease ends.
+%%% On a node that is alone it is suspended instead, until the companion says whether the turn goes on.
 %%% @private
 -module(remora_turn).
 
--export([new/2, handle/3, deadline/1]).
+-export([new/3, handle/3, deadline/1]).
 
 -export_type([turn/0, event/0, effect/0, outcome/0]).
 
@@ -16,24 +17,28 @@
 -type outcome() :: unused | stopped | lost | ignored | {start_failed, term()} | {exited, term()}.
 -type event() :: {won, remora_election:token(), gift()}
                | {lease, {ok, remora_election:token(), UntilMs :: integer()} | unknown | lost}
-               | unheld | stop | abort | tick
+               | {solitude, remora_state:solitude()} | unheld | stop | abort | tick
                | started | ignored | {start_failed, term()} | {exited, term()} | tree_ended
                | {handed_over, gift()} | told.
 -type effect() :: {ask_lease, TimeoutMs :: pos_integer()}  % It is answered by `lease'.
                 | {start, remora_election:token(), gift()} % It is answered by `started', `ignored' or `start_failed'.
-                | announce | hand_over | handover_is_late | out_of_time
+                | announce | hand_over | handover_is_late | out_of_time | suspend | resume
                 | shut_down | kill                         % They are answered by one `tree_ended'.
-                | {tell, remora_election:token(), term()}
+                | {tell, remora_election:token(), term()}  % It is answered by `told'.
                 | {finish, outcome()}.
 
 -record(turn, {
     shutdown :: timeout(),
+    margin :: timeout(), % Without a renewal, the shutdown begins so long before the lease ends.
     handover :: non_neg_integer() | none,
     phase = waiting :: waiting | confirming | starting | running | handing_over | stopping | killing | telling | finished,
     phase_ends = infinity :: integer() | infinity,
     token = 0 :: remora_election:token(),
     until = 0 :: integer(),
     longest_lease = 0 :: integer(),
+    is_alone = false :: boolean(),
+    is_held = true :: boolean(),
+    is_suspended = false :: boolean(),
     next_look = infinity :: integer() | infinity,
     gift = none :: gift(), % It holds what was received until the start, and later what is passed on.
     outcome = unused :: outcome()
@@ -42,23 +47,29 @@
 
 -define(LOOK_MS, 1_000). % A late answer still renews the lease, and a second request cannot overtake it.
 -define(RETRY_MS, 20).
--define(TELL_MS, 200).
 
--spec new(Shutdown :: timeout(), HandoverMs :: non_neg_integer() | none) -> turn().
-new(Shutdown, Handover) -> #turn{shutdown = Shutdown, handover = Handover}.
+-spec new(Shutdown :: timeout(), Margin :: timeout(), HandoverMs :: non_neg_integer() | none) -> turn().
+new(Shutdown, Margin, Handover) -> #turn{shutdown = Shutdown, margin = Margin, handover = Handover}.
 
 %% @doc When `tick' is due.
 -spec deadline(turn()) -> integer() | infinity.
-deadline(#turn{phase_ends = Ends, next_look = Look} = Turn) -> lists:min([Ends, Look, lease_deadline(Turn)]).
+deadline(#turn{phase_ends = Ends, next_look = Look} = Turn) ->
+    lists:min([Ends, Look, lease_deadline(Turn), suspension_time(Turn)]).
 
 -spec handle(event(), NowMs :: integer(), turn()) -> {[effect()], turn()}.
 handle(Event, Now, Before) ->
     {Effects, Turn} = on(Event, Now, Before),
-    {Late, Checked} = check_time(Now, Turn),
+    {Pauses, Paused} = check_suspension(Now, Turn),
+    {Late, Checked} = check_time(Now, Paused),
     {Looks, After} = look(Now, Checked),
-    {Effects ++ Late ++ Looks, After}.
+    {Effects ++ Pauses ++ Late ++ Looks, After}.
 
 on(_Event, _Now, #turn{phase = finished} = Turn) -> {[], Turn};
+on({solitude, {until, Last}}, _Now, #turn{is_alone = true, until = Until} = Turn) ->
+    {[], Turn#turn{is_alone = false, until = max(Until, Last)}};
+on({solitude, Solitude}, _Now, #turn{is_held = IsHeld} = Turn) ->
+    {[], Turn#turn{is_alone = IsHeld andalso Solitude =:= alone}};
+on(unheld, Now, #turn{is_held = true} = Turn) -> on(unheld, Now, Turn#turn{is_held = false, is_alone = false});
 on({won, Token, Gift}, Now, #turn{phase = waiting} = Turn) ->
     {[], Turn#turn{phase = confirming, token = Token, gift = Gift, next_look = Now}};
 on({lease, {ok, Token, Until}}, Now, #turn{phase = confirming, token = Token, gift = Gift} = Before) ->
@@ -85,20 +96,32 @@ on(ignored, _Now, #turn{phase = starting} = Turn) -> kill(because(ignored, Turn)
 on({start_failed, _} = Failure, _Now, #turn{phase = starting} = Turn) -> kill(because(Failure, Turn));
 on({exited, _} = Exit, Now, #turn{phase = running} = Turn) -> shut_down(Now, because(Exit, Turn));
 on({handed_over, Gift}, Now, #turn{phase = handing_over} = Turn) -> shut_down(Now, Turn#turn{gift = Gift});
-on(tree_ended, Now, #turn{phase = Phase, token = Token, gift = Gift} = Turn) when Phase =:= stopping; Phase =:= killing ->
+on(tree_ended, _Now, #turn{phase = Phase, token = Token, gift = Gift} = Turn) when Phase =:= stopping; Phase =:= killing ->
     case Gift of
-        {ok, Term} -> {[{tell, Token, Term}], Turn#turn{phase = telling, phase_ends = Now + ?TELL_MS}};
+        {ok, Term} -> {[{tell, Token, Term}], Turn#turn{phase = telling, phase_ends = infinity}};
         none -> finish(Turn)
     end;
 on(told, _Now, #turn{phase = telling} = Turn) -> finish(Turn);
 on(_Other, _Now, Turn) -> {[], Turn}.
+
+%% A tree that has lost its turn stays suspended until it is killed.
+check_suspension(Now, #turn{is_suspended = false} = Turn) ->
+    IsDue = Now >= suspension_time(Turn),
+    {[suspend || IsDue], Turn#turn{is_suspended = IsDue}};
+check_suspension(Now, #turn{until = Until} = Turn) ->
+    IsRenewed = Now < remora_lease_margin:kill_time(Until),
+    {[resume || IsRenewed], Turn#turn{is_suspended = not IsRenewed}}.
+
+suspension_time(#turn{is_alone = true, is_suspended = false, phase = Phase, until = Until})
+  when Phase =:= starting; Phase =:= running; Phase =:= handing_over; Phase =:= stopping ->
+    remora_lease_margin:kill_time(Until);
+suspension_time(_Turn) -> infinity.
 
 check_time(Now, #turn{phase = Phase, phase_ends = Ends} = Turn) ->
     case {Phase, Now >= min(Ends, lease_deadline(Turn))} of
         {_, false} -> {[], Turn};
         {running, true} -> then_check(Now, [], shut_down(Now, because(lost, Turn)));
         {handing_over, true} -> then_check(Now, [handover_is_late], shut_down(Now, Turn));
-        {telling, true} -> finish(Turn);
         {_StartingOrStopping, true} -> then_check(Now, [out_of_time], kill(because(lost, Turn)))
     end.
 
@@ -107,14 +130,15 @@ then_check(Now, First, {Effects, Turn}) ->
     {More, Checked} = check_time(Now, Turn),
     {First ++ Effects ++ More, Checked}.
 
+lease_deadline(#turn{is_alone = true}) -> infinity;
 lease_deadline(#turn{phase = Phase} = Turn) when Phase =:= running; Phase =:= handing_over -> stop_time(Turn);
 lease_deadline(#turn{phase = Phase, until = Until}) when Phase =:= starting; Phase =:= stopping ->
     remora_lease_margin:kill_time(Until);
 lease_deadline(_Turn) -> infinity.
 
-%% A `shutdown' that is longer than half a lease is cut short when the lease is lost, and only then.
-stop_time(#turn{until = Until, shutdown = Shutdown, longest_lease = Longest}) ->
-    remora_lease_margin:stop_time(Until, min(Shutdown, Longest div 2)).
+%% A `shutdown' that is longer than the margin is cut short when the lease is lost, and only then.
+stop_time(#turn{until = Until, margin = Margin, longest_lease = Longest}) ->
+    remora_lease_margin:stop_time(Until, min(Margin, Longest div 2)).
 
 renew(Until, Now, #turn{until = Before, longest_lease = Longest, phase = Phase} = Turn) ->
     Renewed = Turn#turn{until = case Phase of confirming -> Until; _ -> max(Before, Until) end,

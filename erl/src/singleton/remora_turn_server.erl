@@ -10,7 +10,7 @@
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 %% A handover function of two arguments also gets the `Info' of the start function, which is a Gleam actor's subject.
--type options() :: #{shutdown := timeout(), handover_timeout := non_neg_integer(),
+-type options() :: #{shutdown := timeout(), margin := timeout(), handover_timeout := non_neg_integer(),
                      publish := fun((Name :: binary(), Inbox :: pid(), remora_election:token()) -> term()),
                      handover => fun((pid()) -> term()) | fun((pid(), Info :: term()) -> term()), atom() => term()}.
 
@@ -30,13 +30,14 @@
     is_supervisor = false :: boolean(),
     tree = #{} :: #{pid() => []}, % These are monitored.
     is_ending = false :: boolean(),
+    solitude = shared :: remora_state:solitude(),
+    freezer = none :: pid() | none,
     helpers = #{} :: #{pid() => announce | hand_over}
 }).
 -type request() :: remora_turn:event() | {stop, IsLastCandidate :: boolean()}
                  | {receiver, remora_singleton_inbox:receiver()}.
 -type result() :: {noreply, #state{}, timeout()} | {stop, shutdown, #state{}}.
 
--define(HANDOVER_BYTES, 65_536).
 -define(ASK_MS, 200).
 -define(JOIN_AGAIN_MS, 250).
 
@@ -98,11 +99,11 @@ ask_all(Pids, Request) ->
     [{Pid, gen_server:receive_response(Id, remora_time:left(Deadline))} || {Pid, Id} <- Asked].
 
 -spec init({pid(), binary(), {module(), atom(), [term()]}, options()}) -> {ok, #state{}}.
-init({Manager, Name, Start, #{shutdown := Shutdown, handover_timeout := HandoverMs} = Options}) ->
+init({Manager, Name, Start, #{shutdown := Shutdown, margin := Margin, handover_timeout := HandoverMs} = Options}) ->
     process_flag(trap_exit, true),
     _ = process_flag(priority, high), % A VM that is merely busy must keep its lease.
     _ = monitor(process, Manager),
-    Turn = remora_turn:new(Shutdown, case Options of #{handover := _} -> HandoverMs; #{} -> none end),
+    Turn = remora_turn:new(Shutdown, Margin, case Options of #{handover := _} -> HandoverMs; #{} -> none end),
     {ok, #state{name = Name, start = Start, options = Options, manager = Manager, turn = Turn}}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> result().
@@ -149,14 +150,19 @@ handle_info({'EXIT', Pid, Reason}, #state{helpers = Helpers} = State) when map_g
     step({handed_over, none}, State);
 handle_info(_Other, State) -> step(tick, State).
 
-step(Event, #state{turn = Before} = Old) ->
-    {Effects, Turn} = remora_turn:handle(Event, remora_lease_clock:now(millisecond), Before),
-    State = lists:foldl(fun perform/2, Old#state{turn = Turn}, Effects),
-    case {lists:keymember(finish, 1, Effects), remora_turn:deadline(Turn)} of
+step(Event, #state{solitude = Known} = Old) ->
+    Solitude = remora_state:solitude(),
+    Events = [{solitude, Solitude} || Solitude =/= Known] ++ [Event],
+    {Effects, #state{turn = Turn} = State} = lists:mapfoldl(fun handle/2, Old#state{solitude = Solitude}, Events),
+    case {lists:keymember(finish, 1, lists:append(Effects)), remora_turn:deadline(Turn)} of
         {true, _} -> {stop, shutdown, State};
         {false, infinity} -> {noreply, State, infinity};
         {false, At} -> {noreply, State, max(0, At - remora_lease_clock:now(millisecond))}
     end.
+
+handle(Event, #state{turn = Before} = State) ->
+    {Effects, Turn} = remora_turn:handle(Event, remora_lease_clock:now(millisecond), Before),
+    {Effects, lists:foldl(fun perform/2, State#state{turn = Turn}, Effects)}.
 
 perform({ask_lease, Timeout}, #state{name = Name} = State) ->
     {Turn, Publish} = {self(), publisher(State)},
@@ -189,6 +195,11 @@ perform(handover_is_late, #state{name = Name} = State) ->
 perform(out_of_time, #state{name = Name} = State) ->
     _ = spawn(remora_log, own, [warning, "~ts is killed, because its shutdown time or its lease has run out", [Name]]),
     State;
+perform(suspend, #state{parent = Parent, process = Pid} = State) ->
+    State#state{freezer = remora_freezer:start_link(fun() -> [Parent | [Pid || is_pid(Pid)]] end)};
+perform(resume, #state{freezer = Freezer} = State) ->
+    ok = remora_freezer:stop(Freezer),
+    State#state{freezer = none};
 perform(shut_down, #state{parent = Parent, process = Pid} = Before) ->
     State = begin_ending(Before),
     remora_parent:signal(Parent, Pid, shutdown),
@@ -201,7 +212,10 @@ perform(kill, #state{parent = Parent} = Before) ->
 perform({tell, Token, Term}, #state{name = Name, manager = Manager} = State) ->
     Turn = self(),
     Manager ! {?MODULE, Turn, {handed_over, Token, Term}}, % It may be waiting for this process to end.
-    _ = spawn_link(fun() -> _ = ask_all(candidates(Name) -- [Manager], {handed_over, Token, Term}), tell(Turn, told) end),
+    _ = spawn_link(fun() ->
+                       ok = remora_handover:send(candidates(Name) -- [Manager], Token, Term),
+                       tell(Turn, told)
+                   end),
     State;
 perform({finish, Outcome}, State) ->
     report({finished, Outcome}, State),
@@ -225,10 +239,11 @@ join(Group, Pid) ->
     remora_groups:join(Group, Pid) =:= ok orelse receive after ?JOIN_AGAIN_MS -> join(Group, Pid) end.
 
 within_limit(Name, Term) ->
-    case erlang:external_size(Term) =< ?HANDOVER_BYTES of
-        true -> {ok, Term};
-        false ->
-            remora_log:own(warning, "the handover state of ~ts is larger than 64 KiB, and was left out", [Name]),
+    case remora_message_size:check(Term) of
+        ok -> {ok, Term};
+        {error, {too_large, Bytes, Max}} ->
+            remora_log:own(warning, "the handover state of ~ts was left out: it has ~b bytes, and "
+                                    "max_message_size is ~b", [Name, Bytes, Max]),
             none
     end.
 
