@@ -74,6 +74,7 @@
     name :: binary(),
     start :: start(),
     options :: options(),
+    margin :: timeout(), % See remora_turn.
     leases = remora_lease:new() :: remora_lease:leases(),
     sigterm = none :: reference() | none, % This subscription lets remora_farewell find the child.
     turn = none :: pid() | none, % This is the candidate, a remora_turn_server.
@@ -120,7 +121,7 @@ start_link(Given, {_, _, _} = Start, GivenOptions) ->
             _ = [remora_log:own(warning, "the singleton ~ts has no option ~0tp", [Name, Key])
                  || Key <- maps:keys(Options) -- [handover | maps:keys(?DEFAULTS)]],
             Margin = maps:get(shutdown, GivenOptions, ?MARGIN_MS),
-            gen_server:start_link(?MODULE, {Name, Start, Options#{prefer => Prefer, margin => Margin}}, []);
+            gen_server:start_link(?MODULE, {Name, Start, Options#{prefer => Prefer}, Margin}, []);
         _ -> {error, badarg}
     end.
 
@@ -239,19 +240,19 @@ token(#{name := Name, holder := Holder}) -> remora_election:holds(Name, Holder).
 
 %% ---- the child of each node -----------------------------------------------------------------------------------------
 
--spec init({binary(), start(), options()}) -> {ok, #state{}, {continue, stand}}.
-init({Name, Start, Options}) ->
+-spec init({binary(), start(), options(), Margin :: timeout()}) -> {ok, #state{}, {continue, stand}}.
+init({Name, Start, Options, Margin}) ->
     process_flag(trap_exit, true), % for terminate/2
     _ = erlang:send_after(?WATCH_MS, self(), watch),
-    {ok, #state{name = Name, start = Start, options = Options}, {continue, stand}}.
+    {ok, #state{name = Name, start = Start, options = Options, margin = Margin}, {continue, stand}}.
 
 -spec handle_continue(stand, #state{}) -> {noreply, #state{}}.
 handle_continue(stand, State) -> {noreply, stand(State)}.
 
 %% Each turn has a candidate of its own, so that its exit frees the name.
-stand(#state{name = Name, turn = none, start = Start, options = Options} = State) ->
+stand(#state{name = Name, turn = none, start = Start, options = Options, margin = Margin} = State) ->
     {Turn, _Monitor} =
-        remora_turn_server:start(Name, Start, Options#{publish => fun remora_singleton_route:publish/3}),
+        remora_turn_server:start(Name, Start, Options#{margin => Margin, publish => fun remora_singleton_route:publish/3}),
     stand(State#state{turn = Turn, status = {waits, elsewhere}, timer = none});
 stand(#state{turn = Turn} = State) -> campaign_with(Turn, enlist(State)).
 
