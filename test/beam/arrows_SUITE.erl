@@ -10,7 +10,7 @@
 
 %% From the bottom up.
 -define(LAYERS, [{shim, [shim]},
-                 {runtime, [base, mirror, otp, discovery, gateway, local, companion, standalone, mode, cast]},
+                 {runtime, [base, mirror, otp, discovery, gateway, local, companion, standalone, mode]},
                  {libraries, [broadcast, api, entity, singleton, native, ffi, erlang]}]).
 
 %% A folder of erl/src, or erl/erlang, and the folders that it calls.
@@ -24,9 +24,8 @@
                  companion => [base, mirror, otp, local, discovery, gateway],
                  standalone => [base, mirror, otp, companion],
                  mode => [shim, base, mirror, otp, gateway, local, companion],
-                 cast => [shim, base, mirror, companion],
                  broadcast => [base],
-                 api => [shim, base, mirror, otp, local, discovery, gateway, companion, mode, cast, broadcast],
+                 api => [shim, base, mirror, otp, local, discovery, gateway, companion, mode, broadcast],
                  entity => [base, api],
                  singleton => [base, api, entity],
                  native => [base, companion],

@@ -343,7 +343,6 @@ full_connection_keeps_order_and_timeouts(Config) ->
         ?assertEqual([{error, timeout}, {ok, node()}],
                      remora_rpc:multicall([Node, node()], erlang, node, [], 1_000)),
         ?assertError({erpc, timeout}, remora_native:call(Node, erlang, node, [], 50)),
-        ?assertEqual(ok, remora_rpc:cast(Node, erlang, node, [])),
         ?assertEqual(nosuspend, erlang:send(Pid, ignored, [nosuspend]))
     end,
     while_paused(A, fun() ->

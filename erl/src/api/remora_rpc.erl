@@ -5,7 +5,7 @@
 %%% companion's log line about the call.
 %%%
 %%% The call goes straight from this VM if the companion is hidden, is restarting, has not answered for about a second, or
-%%% is not connected to the node. So does a call that follows a cast. No call is sent twice, so one that is in flight through
+%%% is not connected to the node. A call that follows a cast takes that cast's route. No call is sent twice, so one that is in flight through
 %%% a companion fails with it.
 %%%
 %%% The function sees the joins, leaves and scope writes that the caller has made before.
@@ -43,8 +43,8 @@ call(Node, Module, Function, Args, Timeout) ->
             Deadline = remora_time:deadline(remora_barrier:await([Node], Timeout)),
             Call = #call{module = Module, function = Function, args = Args, deadline = Deadline},
             Send = fun() -> remora_door:try_call(request(Node, Call), remora_time:left(Deadline)) end,
-            Outcome = offer(route_to(Node, route(Deadline)), Send, Deadline),
-            Result = finish(Node, complete(Node, Call, Outcome)),
+            Outcome = offer(route_to(Node, route(Deadline), Deadline), Send, Deadline),
+            Result = remora_rpc_route:note_result(Node, complete(Node, Call, Outcome)),
             ok = remora_telemetry:call(Began, Node, {Module, Function, length(Args)}, Result),
             Result;
         {error, _} = Error -> Error
@@ -53,13 +53,13 @@ call(Node, Module, Function, Args, Timeout) ->
 route(Deadline) -> (remora_mode:current()):route(Deadline).
 
 %% A call follows the caller's casts.
-route_to(_Node, {error, _} = Error) -> Error;
-route_to(Node, Route) ->
-    case {remora_cast_route:companion_dials(Node), remora_casts:route_of_caller(Node)} of
-        {_, companion} -> companion_after_casts;
-        {true, _} -> companion;
-        {false, this_vm} -> remora_cast_route:choose(Node);
-        {false, undefined} -> Route
+route_to(_Node, {error, _} = Error, _Deadline) -> Error;
+route_to(Node, Route, Deadline) ->
+    case {remora_rpc_route:after_casts(Node, Deadline), remora_rpc_route:companion_dials(Node)} of
+        {companion, _} -> companion_after_casts;
+        {this_vm, _} -> this_vm;
+        {any, true} -> companion;
+        {any, false} -> Route
     end.
 
 %% Returns `not_sent' if this VM has to make the call itself.
@@ -69,7 +69,12 @@ offer(companion, Send, Deadline) ->
         full -> remora_door:again(Deadline, fun() -> offer(companion, Send, Deadline) end);
         Outcome -> Outcome
     end;
-offer(companion_after_casts, _Send, _Deadline) -> after_casts;
+%% A silent companion may still hold the caller's casts.
+offer(companion_after_casts, Send, Deadline) ->
+    case Send() of
+        full -> remora_door:again(Deadline, fun() -> offer(companion_after_casts, Send, Deadline) end);
+        Outcome -> Outcome
+    end;
 offer(this_vm, _Send, _Deadline) -> not_sent;
 offer({error, _} = Error, _Send, _Deadline) -> Error.
 
@@ -80,31 +85,13 @@ complete(Node, Call, Unsent) ->
     remora_replies:with_tag(fun(Tag) -> result(Tag, Node, Call, fall_back(Tag, Node, Call, Unsent)) end).
 
 fall_back(Tag, Node, #call{module = Module, function = Function, args = Args}, not_sent) ->
-    {from_this_vm, remora_erpc:request(Tag, Node, {Module, Function, Args}, after_casts({this_vm, Node}))};
-%% Another process waits for the casts, so that a multicall goes on to its other nodes.
-fall_back(Tag, Node, #call{deadline = Deadline} = Call, after_casts) ->
-    Request = request(Node, Call),
-    Send = fun() -> remora_door:try_call(Request, remora_time:left(Deadline)) end,
-    Relay = fun() -> complete(Node, Call, offer(companion, Send, Deadline)) end,
-    {relayed, remora_erpc:request(Tag, node(), {erlang, apply, [Relay, []]}, after_casts({companion, Node}))};
+    {from_this_vm, remora_erpc:request(Tag, Node, {Module, Function, Args})};
 fall_back(_Tag, _Node, _Call, Outcome) -> Outcome.
-
-after_casts(Path) ->
-    Caller = self(),
-    fun() -> remora_cast_backlog:await_sent(Path, Caller) end.
-
-finish(Node, {ok, _} = Result) ->
-    ok = remora_casts:forget_route(Node),
-    Result;
-finish(_Node, {error, _} = Error) ->
-    Error.
 
 result(Tag, Node, #call{deadline = Deadline} = Call, {from_this_vm, Request}) ->
     Answer = remora_trace:keep_token(fun() -> remora_erpc:await(Tag, Request, Deadline) end),
     _ = [log_call(Node, Call, Answer, Meta) || #{correlation := _} = Meta <- [remora_log:correlation_meta()]],
     Answer;
-result(Tag, _Node, #call{deadline = Deadline}, {relayed, Request}) ->
-    answer(remora_trace:keep_token(fun() -> remora_erpc:await(Tag, Request, Deadline) end));
 result(_Tag, _Node, _Call, Outcome) -> answer(Outcome).
 
 log_call(Node, #call{module = Module, function = Function, args = Args}, Answer, Meta) ->
@@ -116,7 +103,7 @@ request(Node, #call{module = Module, function = Function, args = Args, deadline 
     remora_shim:rpc(remora_door:deferred(), Node, Module, Function, Args, remora_time:left(Deadline), meta(Node)).
 
 meta(Node) ->
-    (remora_log:correlation_meta())#{group_leader => group_leader(), dial => remora_cast_route:companion_dials(Node)}.
+    (remora_log:correlation_meta())#{group_leader => group_leader(), dial => remora_rpc_route:companion_dials(Node)}.
 
 check(Node, Module, Function, Args) ->
     case is_atom(Node) andalso is_atom(Module) andalso is_atom(Function) andalso is_list(Args) of
@@ -129,20 +116,34 @@ answer({ok, {error, _} = Error}) -> Error;
 answer({ok, Other}) -> {error, {badrpc, Other}};
 answer({error, _} = Error) -> Error.
 
-%% @doc Without an answer. `ok' means that the request is on its way. A slow node sets the caller's
-%% pace, but one that reads nothing holds it only for about a second. Casts then queue in this VM, and wait only at the
-%% queue's limit. Beside a hidden companion, that wait ends with `timeout' after the call timeout.
+%% @doc As `erpc:cast/4': `ok' means that the request is on its way, and the caller waits while the
+%% connection is full. Its casts begin in order, and before its later calls.
 -spec cast(node(), module(), atom(), [term()]) ->
-    ok | {error, badarg | not_running | timeout | remora_messaging:too_large()}.
+    ok | {error, badarg | not_running | remora_messaging:too_large()}.
 cast(Node, Module, Function, Args) when length(Args) =< ?ARITY_MAX ->
     _ = remora_barrier:await([Node], infinity),
     case {check(Node, Module, Function, Args), remora_state:is_running()} of
-        {ok, true} -> remora_casts:cast(Node, Module, Function, Args);
+        {ok, true} -> cast(remora_rpc_route:for_cast(Node), Node, Module, Function, Args);
         {ok, false} -> {error, not_running};
         {{error, _} = Error, _} -> Error
     end;
 cast(_Node, _Module, _Function, _Args) ->
     {error, badarg}.
+
+-spec cast(remora_rpc_route:route(), node(), module(), atom(), [term()]) -> ok | {error, badarg}.
+cast(this_vm, Node, Module, Function, Args) ->
+    ok = remora_rpc_route:note_cast(Node, this_vm),
+    erpc:cast(Node, Module, Function, Args);
+cast(companion, Node, Module, Function, Args) ->
+    ok = remora_rpc_route:note_cast(Node, companion),
+    Request = remora_shim:rpc_cast(remora_door:deferred(), Node, Module, Function, Args, meta(Node)),
+    Send = fun() -> remora_door:try_call(Request, infinity) end,
+    case offer(companion_after_casts, Send, infinity) of
+        not_sent -> cast(this_vm, Node, Module, Function, Args);
+        {ok, ok} -> ok;
+        {ok, _} -> {error, badarg};
+        {error, not_running} -> ok % It may have left, as on a connection that is lost.
+    end.
 
 %% @equiv multicall(Nodes, Module, Function, Args, 5_000)
 -spec multicall([node()], module(), atom(), [term()]) -> [{ok, Result :: term()} | {error, error()}].
@@ -159,12 +160,13 @@ multicall(Nodes, Module, Function, Args, Timeout) ->
 call_each(Tag, Nodes, Call, Route) ->
     Begun = [{Node, ask(Tag, Node, Call, Route)} || Node <- Nodes],
     Outcomes = collect(Tag, maps:from_list([{Ref, Node} || {Node, {asked, Ref}} <- Begun]), Call),
-    [finish(Node, result(Tag, Node, Call, maps:get(State, Outcomes, State))) || {Node, State} <- Begun].
+    [remora_rpc_route:note_result(Node, result(Tag, Node, Call, maps:get(State, Outcomes, State)))
+     || {Node, State} <- Begun].
 
 ask(Tag, Node, #call{module = Module, function = Function, args = Args, deadline = Deadline} = Call, Route) ->
     Send = fun() -> remora_door:try_ask(Tag, request(Node, Call)) end,
     case check(Node, Module, Function, Args) of
-        ok -> fall_back(Tag, Node, Call, offer(route_to(Node, Route), Send, Deadline));
+        ok -> fall_back(Tag, Node, Call, offer(route_to(Node, Route, Deadline), Send, Deadline));
         {error, _} = Error -> Error
     end.
 

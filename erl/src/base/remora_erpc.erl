@@ -2,7 +2,7 @@
 %%% @private
 -module(remora_erpc).
 
--export([call/5, multicall/5, call_all/2, request/4, await/3]).
+-export([call/5, multicall/5, call_all/2, request/3, await/3]).
 -export_type([request/0]).
 
 -type answer() :: {ok, Result :: term()} | {error, Reason :: term()}.
@@ -22,13 +22,12 @@ call_all(Calls, Timeout) ->
     Deadline = remora_time:deadline(Timeout),
     remora_replies:with_tag(
       fun(Tag) ->
-              Requests = [request(Tag, Node, Call, fun() -> ok end) || {Node, Call} <- Calls],
+              Requests = [request(Tag, Node, Call) || {Node, Call} <- Calls],
               [await(Tag, Request, Deadline) || Request <- Requests]
       end).
 
-%% @doc The request is sent when Before has returned, for which the caller does not wait.
--spec request(remora_replies:tag(), node(), remora_proxy:call(), Before :: fun(() -> ok)) -> request().
-request(Tag, Node, Call, Before) -> {Node, Call, remora_proxy:send_request(Tag, Node, Call, Before)}.
+-spec request(remora_replies:tag(), node(), remora_proxy:call()) -> request().
+request(Tag, Node, Call) -> {Node, Call, remora_proxy:send_request(Tag, Node, Call)}.
 
 -spec await(remora_replies:tag(), request(), remora_time:deadline()) -> answer().
 await(Tag, {Node, {Module, Function, Args}, Request}, Deadline) ->

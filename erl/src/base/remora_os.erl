@@ -3,7 +3,7 @@
 %%% @private
 -module(remora_os).
 
--export([uptime/0, start_time/1, kill/2, list_processes/0, list_processes/1, tcp_progress/1]).
+-export([uptime/0, start_time/1, kill/2, list_processes/0, list_processes/1]).
 -export_type([start_time/0, processes/0]).
 
 -type start_time() :: binary() | unknown.
@@ -11,22 +11,6 @@
                                               user := binary(),
                                               program := binary(),
                                               arguments := [binary()]}}.
-
--define(IPPROTO_TCP, 6).
--define(TCP_INFO, 11).
-
-%% @doc A value that changes while a TCP socket receives, or while the link sets the pace of its output.
-%% Other deliveries show nothing, because the kernel of a stopped process takes them too.
--spec tcp_progress(port()) -> {ok, term()} | error.
-tcp_progress(Socket) ->
-    case os:type() =:= {unix, linux} andalso inet:getopts(Socket, [{raw, ?IPPROTO_TCP, ?TCP_INFO, 196}]) of
-        %% These are `tcpi_bytes_received', `tcpi_notsent_bytes' and `tcpi_delivered' of Linux's struct tcp_info.
-        {ok, [{raw, _, _, <<_:128/binary, Received:64/native, _:8/binary, Unsent:32/native,
-                            _:44/binary, Delivered:32/native>>}]} when Delivered > 0 ->
-            {ok, {Received, Unsent > 0 andalso Delivered}};
-        _ ->
-            error
-    end.
 
 %% @doc The milliseconds since the boot, including suspends.
 -spec uptime() -> {ok, integer()} | error.

@@ -162,8 +162,9 @@ pub fn call_typed(
 }
 
 /// Has a function run without waiting for it. `Ok` says that the request is on
-/// its way; what becomes of the call is not reported. A hung node holds the
-/// caller once, for about a second, and further casts to it queue.
+/// its way; what becomes of the call is not reported. As with `erpc:cast`, the
+/// caller waits while the connection is full. Its casts begin in order, and
+/// before its later calls.
 ///
 /// ```gleam
 /// import remora/remote_call
