@@ -5,7 +5,7 @@
 %%% @private
 -module(remora_proxy).
 
--export([ask/3, call/5, send_request/3, send_request/4, receive_response/3, cancel/1]).
+-export([ask/3, call/5, send_request/3, receive_response/3, cancel/1]).
 %% These are spawned.
 -export([stand_in/2, run/3]).
 
@@ -83,15 +83,10 @@ call(Node, Module, Function, Args, Timeout) ->
 
 %% @doc As `erpc:send_request/4'. The proxy exits with the caller, which cancels a native function.
 -spec send_request(remora_replies:tag(), node(), call()) -> request().
-send_request(Tag, Node, Call) -> send_request(Tag, Node, Call, fun() -> ok end).
-
-%% @doc The proxy runs Before first.
--spec send_request(remora_replies:tag(), node(), call(), Before :: fun(() -> ok)) -> request().
-send_request(Tag, Node, {Module, Function, Args}, Before) ->
+send_request(Tag, Node, {Module, Function, Args}) ->
     Caller = self(),
     Call = fun() ->
                    _ = monitor(process, Caller, [{tag, caller_down}]),
-                   ok = Before(),
                    await_response(erpc:send_request(Node, Module, Function, Args))
            end,
     remora_replies:spawn_monitor(Tag, ?MODULE, run, [Node, erlang:external_size(Args), Call]).
