@@ -8,7 +8,6 @@ import gleam/string
 import remora/native
 import remora/remote_call.{RaisedError, RaisedExit, RaisedThrow, RpcRaised}
 import remora/settings
-import remora/unavailable
 import tests
 
 pub fn errors_say_that_the_function_may_have_run_test() {
@@ -16,7 +15,7 @@ pub fn errors_say_that_the_function_may_have_run_test() {
     remote_call.RpcTimeout,
     remote_call.RpcNodeDown(tests.other),
     remote_call.RpcBadRpc("{signal,killed}"),
-    remote_call.Unavailable(unavailable.NotRunning),
+    remote_call.RpcBadRpc("companion_down"),
   ]
   let assert True =
     list.map(errors, remote_call.describe_rpc_error)

@@ -11,6 +11,7 @@
 cases() ->
     [rpc_has_the_callers_group_leader, rpc_goes_on_without_a_companion,
      rpc_avoids_a_companion_without_the_connection, rpc_runs_at_most_once,
+     rpc_in_flight_says_that_it_may_have_run,
      waiting_rpc_leaves_a_silent_companion,
      silence_counts_only_punctual_beats, stalls_replace_nothing,
      lease_of_a_flag_covers_a_stall, hung_companion_is_replaced,
@@ -104,11 +105,40 @@ rpc_runs_at_most_once(Config) ->
     shim_ct:await_up(Vm),
     [begin
          {Results, _} = rcall(Vm, shimnode, load_result, [[Caller]]),
-         ?assertMatch(Failures when Failures =:= #{}; Failures =:= #{{error, not_running} => 1},
+         ?assertMatch(Failures when Failures =:= #{};
+                                    Failures =:= #{{error, {badrpc, companion_down}} => 1},
                       maps:remove(ok, Results))
      end || Caller <- Callers],
     Runs = rcall(Other, shimnode, heard, [Ledger]),
     ?assertEqual([], Runs -- lists:usort(Runs)).
+
+%% Every function has begun when the companion dies, and none returns.
+rpc_in_flight_says_that_it_may_have_run(Config) ->
+    [Vm, #{node := There} = Other, _] = cluster(Config, #{}),
+    {Ledger, ok} = rcall(Other, shimnode, hear, [fun() -> ok end]),
+    {Monitor, _} = rcall(Vm, shimnode, hear, [fun() -> remora_monitor:monitor_node(There) end]),
+    Arguments = [?MODULE, begin_and_wait, [Ledger], ?WAIT],
+    Texts = [atom_to_binary(Each) || Each <- [There, ?MODULE, begin_and_wait]],
+    Lost = {error, {badrpc, companion_down}},
+    Forms = [{Lost, remora_rpc, call, [There | Arguments]},
+             {[Lost], remora_rpc, multicall, [[There] | Arguments]},
+             {{error, {rpc_bad_rpc, <<"companion_down">>}}, remora_messaging_ffi, rpc,
+              Texts ++ [[Ledger], ?WAIT]}],
+    run(Vm, fun() ->
+        Callers = [{Result, shimnode:in_background(fun() -> apply(Module, Function, Args) end)}
+                   || {Result, Module, Function, Args} <- Forms],
+        wait_until(fun() -> length(erpc:call(There, shimnode, heard, [Ledger])) =:= 3 end, ?WAIT),
+        {ok, OsPid} = remora_port:os_pid(),
+        ok = remora_os:kill(OsPid, unknown),
+        [?assertEqual(Result, shimnode:result(Caller)) || {Result, Caller} <- Callers]
+    end),
+    shim_ct:await_up(Vm),
+    ?assertEqual([began, began, began], rcall(Other, shimnode, heard, [Ledger])),
+    ?assertEqual([], [Down || {_, _, {down, _, _}} = Down <- rcall(Vm, shimnode, heard, [Monitor])]).
+
+begin_and_wait(Ledger) ->
+    Ledger ! began,
+    timer:sleep(?WAIT).
 
 %% One call waits for the caller's write to reach the companion, and one for room in the connection.
 waiting_rpc_leaves_a_silent_companion(Config) ->

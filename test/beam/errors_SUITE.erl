@@ -29,7 +29,8 @@ no_scope_covers_both_kinds(_) ->
 rpc_may_have_run(_) ->
     Killed = remora_erpc:call(node(), erlang, apply, [fun() -> exit(self(), kill) end, []], infinity),
     [?assertMatch({_, {match, _}}, {Error, re:run(remora_error:format(Error), "may have run|is not known")})
-     || Error <- [Killed, {badrpc, system_limit}, {nodedown, node()}, not_running, timeout]].
+     || Error <- [Killed, {badrpc, system_limit}, {badrpc, companion_down}, {nodedown, node()},
+                  timeout]].
 
 %% Users of the package have no checkout, so a path into it is of no help.
 is_sentence(Text) -> re:run(Text, "Unexpected|cnode/|erl/(doc|src)") =:= nomatch.

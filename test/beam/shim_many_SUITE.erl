@@ -97,7 +97,7 @@ late_answers(Config) ->
 
 companion_is_killed(Config) ->
     Vm = vm(Config),
-    through(Config, [not_running], fun() ->
+    through(Config, [{badrpc, companion_down}], fun() ->
         shim_ct:gone(shim_ct:kill_companion(Vm)),
         shim_ct:await_up(Vm)
     end).
@@ -112,11 +112,13 @@ companion_is_frozen(Config) ->
 
 connection_is_cut(Config) ->
     Vm = vm(Config),
-    through(Config, [not_running], fun() -> shim_ct:reconnect(Vm, #{node => rcall(Vm, remora_state, companion, [])}) end).
+    through(Config, [{badrpc, companion_down}], fun() ->
+        shim_ct:reconnect(Vm, #{node => rcall(Vm, remora_state, companion, [])})
+    end).
 
 gatherer_is_killed(Config) ->
     Vm = vm(Config),
-    through(Config, [not_running], fun() ->
+    through(Config, [{badrpc, companion_down}], fun() ->
         Epoch = rcall(Vm, remora_state, epoch, []),
         {_, Line} = rcall(Vm, remora_state, line, []),
         ok = rcall(Vm, shimnode, kill, [[Line]]),
@@ -270,7 +272,7 @@ caller(There, N, Told, Longest) ->
         Start = erlang:monotonic_time(millisecond),
         Result = remora_rpc:call(There, ?MODULE, enter, [self(), N]),
         Ms = erlang:monotonic_time(millisecond) - Start,
-        Result =:= {error, not_running} andalso receive after 5 -> ok end,
+        Result =:= {error, {badrpc, companion_down}} andalso receive after 5 -> ok end,
         caller(There, N + 1, [{N, Result} | Told], max(Longest, Ms))
     end.
 

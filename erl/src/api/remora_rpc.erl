@@ -6,7 +6,7 @@
 %%%
 %%% The call goes straight from this VM if the companion is hidden, is restarting, has not answered for about a second, or
 %%% is not connected to the node. A call that follows a cast takes that cast's route. No call is sent twice, so one that is in flight through
-%%% a companion fails with it.
+%%% a companion that is lost returns `{badrpc, companion_down}', and may have run.
 %%%
 %%% The function sees the joins, leaves and scope writes that the caller has made before.
 -module(remora_rpc).
@@ -16,7 +16,7 @@
 
 %% undef: the function of the call itself is not there; one that it calls is raised. raised: what it did not catch.
 %% badrpc: any other failure, such as {signal, Reason} for a function that an exit signal has ended.
-%% Only undef, badarg and too_large mean that the function has not run.
+%% Only undef, not_running, badarg and too_large mean that the function has not run.
 -type error() :: timeout | {nodedown, node()} | {undef, {module(), atom(), arity()}}
                | {raised, error | exit | throw, Reason :: term()} | {badrpc, term()}
                | not_running | badarg | remora_messaging:too_large().
@@ -42,7 +42,7 @@ call(Node, Module, Function, Args, Timeout) ->
             Began = erlang:monotonic_time(),
             Deadline = remora_time:deadline(remora_barrier:await([Node], Timeout)),
             Call = #call{module = Module, function = Function, args = Args, deadline = Deadline},
-            Send = fun() -> remora_door:try_call(request(Node, Call), remora_time:left(Deadline)) end,
+            Send = fun() -> send(request(Node, Call), Deadline) end,
             Outcome = offer(route_to(Node, route(Deadline), Deadline), Send, Deadline),
             Result = remora_rpc_route:note_result(Node, complete(Node, Call, Outcome)),
             ok = remora_telemetry:call(Began, Node, {Module, Function, length(Args)}, Result),
@@ -77,6 +77,12 @@ offer(companion_after_casts, Send, Deadline) ->
     end;
 offer(this_vm, _Send, _Deadline) -> not_sent;
 offer({error, _} = Error, _Send, _Deadline) -> Error.
+
+send(Request, Deadline) -> sent(remora_door:try_call(Request, remora_time:left(Deadline))).
+
+%% A caller may retry on `not_running', and the companion may have passed this request on.
+sent({error, not_running}) -> {error, {badrpc, companion_down}};
+sent(Outcome) -> Outcome.
 
 %% Makes the call from this VM unless the companion has answered it.
 complete(_Node, _Call, {_, _} = Answered) ->
@@ -175,5 +181,5 @@ collect(_Tag, Pending, _Call) when map_size(Pending) =:= 0 -> #{};
 collect(Tag, Pending, #call{deadline = Deadline} = Call) ->
     {Ref, Outcome} = remora_trace:keep_token(fun() -> remora_door:receive_any(Tag, Pending, Deadline) end),
     {Node, Others} = maps:take(Ref, Pending),
-    Next = fall_back(Tag, Node, Call, Outcome),
+    Next = fall_back(Tag, Node, Call, sent(Outcome)),
     (collect(Tag, Others, Call))#{{asked, Ref} => Next}.

@@ -125,7 +125,7 @@ text({companion, {lost, Node, Reason}}) ->
 
 text(not_running) ->
     "Remora is not started, or the call needs the companion (status, connecting) and the companion is restarting. "
-    "remora_events reports when it is up. An RPC that was in flight when the companion ended may have run.";
+    "remora_events reports when it is up.";
 text(timeout) ->
     "The companion, or the node behind it, did not answer in time. For a write, it can also mean that a restarting "
     "companion was not back in time. Whether the request was carried out is not known; check before you "
@@ -160,6 +160,8 @@ text({undef, {Module, Function, Arity}}) ->
 text({raised, Class, Reason}) -> ["The function raised ", text_of(Class), ": ", term(Reason), "."];
 text({badrpc, {signal, Reason}}) ->
     ["The function was ended by the exit signal ", term(Reason), ". It may have run in part or in full."];
+text({badrpc, companion_down}) ->
+    "This VM lost its companion during the call. The function may have run.";
 text({badrpc, Reason}) -> ["The call has no result: ", term(Reason), ". The function may have run."];
 text({too_large, Bytes, Max}) ->
     ["The message takes ", term(Bytes), " bytes, more than ", term(Max), ". Send less at a time, or raise "

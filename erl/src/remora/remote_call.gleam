@@ -47,7 +47,8 @@ pub type RpcError {
   /// The function raised: `reason` as Erlang prints it.
   RpcRaised(class: RaiseClass, reason: String)
   /// Any other failure, such as an exit signal that ended the function. It may
-  /// have run.
+  /// have run. The reason is `"companion_down"` if this VM lost its companion
+  /// during the call.
   RpcBadRpc(reason: String)
   /// The function has run, and its result is not what was expected.
   RpcBadResult(errors: List(decode.DecodeError))
@@ -59,8 +60,7 @@ pub type RpcError {
   RpcNoSuchAtom(text: String)
   /// The budget of new atoms is used up; see `settings.set_max_new_atoms`.
   RpcAtomBudgetSpent(limit: Int)
-  /// Remora is not started, or the companion ended while the call was in flight;
-  /// then the function may have run.
+  /// Remora is not started. Nothing was sent.
   Unavailable(why: Unavailable)
 }
 
@@ -230,9 +230,6 @@ pub fn describe_rpc_error(error: RpcError) -> String {
       "check the spelling (the Gleam module a/b is a@b): "
       <> text.no_such_atom(name)
     RpcAtomBudgetSpent(limit) -> text.atom_budget_spent(limit)
-    Unavailable(unavailable.NotRunning) ->
-      "remora is not running, or its companion ended during the call"
-      <> may_have_run
     Unavailable(why) -> unavailable.describe(why)
   }
 }
