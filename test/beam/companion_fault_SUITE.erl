@@ -11,7 +11,7 @@
 cases() ->
     [rpc_has_the_callers_group_leader, rpc_goes_on_without_a_companion,
      rpc_avoids_a_companion_without_the_connection, rpc_runs_at_most_once,
-     rpc_in_flight_says_that_it_may_have_run,
+     rpc_in_flight_says_that_it_may_have_run, event_in_flight_does_not_say_not_running,
      waiting_rpc_leaves_a_silent_companion,
      silence_counts_only_punctual_beats, stalls_replace_nothing,
      lease_of_a_flag_covers_a_stall, hung_companion_is_replaced,
@@ -139,6 +139,18 @@ rpc_in_flight_says_that_it_may_have_run(Config) ->
 begin_and_wait(Ledger) ->
     Ledger ! began,
     timer:sleep(?WAIT).
+
+event_in_flight_does_not_say_not_running(Config) ->
+    [Vm | _] = cluster(Config, #{call_timeout => ?WAIT}),
+    remora_ct:freeze(#{os_pid => shim_ct:os_pid(Vm)}),
+    run(Vm, fun() ->
+        Caller = shimnode:in_background(fun() -> remora_membership:event(deployed, <<>>) end),
+        Sent = {current_function, {remora_door, await, 2}},
+        wait_until(fun() -> process_info(Caller, current_function) =:= Sent end, ?WAIT),
+        {ok, OsPid} = remora_port:os_pid(),
+        ok = remora_os:kill(OsPid, unknown),
+        ?assertEqual({error, timeout}, shimnode:result(Caller))
+    end).
 
 %% One call waits for the caller's write to reach the companion, and one for room in the connection.
 waiting_rpc_leaves_a_silent_companion(Config) ->

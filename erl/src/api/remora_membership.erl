@@ -209,9 +209,10 @@ set_metadata(Given) ->
 event(Given, Payload) when is_binary(Payload) ->
     case remora_text:word(Given) of
         {ok, Name} when byte_size(Name) + byte_size(Payload) =< ?EVENT_MAX ->
-            case ask(remora_door:user_event(Name, Payload)) of
-                {error, too_large} -> {error, {event_too_large, byte_size(Name) + byte_size(Payload), ?EVENT_MAX}};
-                Answer -> done(Answer)
+            case remora_door:call_once(remora_door:user_event(Name, Payload)) of
+                {ok, {error, too_large}} ->
+                    {error, {event_too_large, byte_size(Name) + byte_size(Payload), ?EVENT_MAX}};
+                Outcome -> written(Outcome)
             end;
         {ok, Name} -> {error, {event_too_large, byte_size(Name) + byte_size(Payload), ?EVENT_MAX}};
         error -> {error, badarg}

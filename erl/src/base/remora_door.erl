@@ -16,7 +16,7 @@
 -module(remora_door).
 
 -export([call/1, call/2, call_node/3, ask/2, receive_answer/2, answered/2, tell/1, try_tell/1, tell_node/2]).
--export([try_call/2, try_ask/2, receive_any/3, again/2, within/1, deferred/0]).
+-export([call_once/1, try_call/2, try_ask/2, receive_any/3, again/2, within/1, deferred/0]).
 -export([hello/0, entries/1, parts/2, check_claims/2, hold_joins/1, global_outsiders/0, vm_joins/2, expel/1]).
 -export([put_name/5, start_native/2, stop_native/1, native_synced/1]).
 -export([drain/1, undrain/0, log/3]).
@@ -43,12 +43,19 @@
 call(Request) -> call(Request, remora_state:call_timeout()).
 
 -spec call(request(), timeout()) -> {ok, Answer :: term()} | failure().
-call(Request, Timeout) ->
+call(Request, Timeout) -> call(Request, Timeout, not_running).
+
+%% @doc For a request that must not be repeated: `not_running' means that it was never sent.
+-spec call_once(request()) -> {ok, Answer :: term()} | failure().
+call_once(Request) -> call(Request, remora_state:call_timeout(), timeout).
+
+call(Request, Timeout, IfLost) ->
     case try_call(Request, Timeout) of
         not_sent -> {error, not_running};
+        {error, not_running} -> {error, IfLost};
         full ->
             Deadline = remora_time:deadline(Timeout),
-            again(Deadline, fun() -> call(Request, remora_time:left(Deadline)) end);
+            again(Deadline, fun() -> call(Request, remora_time:left(Deadline), IfLost) end);
         Result -> Result
     end.
 

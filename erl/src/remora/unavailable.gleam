@@ -4,6 +4,11 @@
 //// `cluster.nodes`. The errors of the others hold it in a constructor whose name
 //// ends with `Unavailable`, so one function can decide for all of them.
 ////
+//// After `NotRunning`, it is safe to repeat a remote call or a membership
+//// event. A request that sets a state, such as a drain or a change of voters,
+//// may have taken effect before the companion ended, so its repeat can find
+//// the work done.
+////
 //// ```gleam
 //// import remora/groups
 //// import remora/unavailable.{type Unavailable, NotRunning, Timeout}
@@ -11,6 +16,7 @@
 //// let may_try_again = fn(why: Unavailable) {
 ////   case why {
 ////     NotRunning -> True
+////     // The request may have taken effect.
 ////     Timeout -> False
 ////   }
 //// }
@@ -25,7 +31,7 @@
 pub type Unavailable {
   /// Remora is not started, or the call needs the companion (status, connecting)
   /// and it is restarting. `remora.CompanionUp` reports its return. A remote call
-  /// that was in flight when the companion ended may have run.
+  /// with this error was never sent; one that may have run has another error.
   NotRunning
   /// The companion did not answer in time. It may have done what it was asked.
   /// For a write, it can also mean that the companion was not back in time.
