@@ -14,8 +14,8 @@ cases() ->
      off_heap_members_keep_the_order, delivery_asks_no_member, forgotten_members_keep_the_order,
      subjects_cost_the_same_in_any_group, unchanged_members_are_sorted_once,
      relays_are_bypassed_in_order, many_groups, flood_loses_nothing,
-     paused_node_stops_nobody, full_connection_keeps_order_and_timeouts, restarts,
-     native_member, stop_delivers_or_reports, lost_connection_is_reported].
+     paused_node_holds_senders_at_the_limit, full_connection_keeps_order_and_timeouts, restarts,
+     native_member, lost_connection_is_reported].
 
 init_per_group(Group, Before) ->
     Peers = shim_ct:peers(?MODULE, 2) ++ [#{modules => [?MODULE, shim_ct]}],
@@ -309,24 +309,23 @@ flood_loses_nothing(Config) ->
     await(Members, lists:seq(1, 20_000)).
 
 %% The broadcasts exceed the queue and the kernel's buffers, which can grow to 36 MiB.
-paused_node_stops_nobody(Config) ->
+paused_node_holds_senders_at_the_limit(Config) ->
     [A, B, Plain] = Vms = remora_ct:peers(Config),
     [begin
          Group = {pg, make_ref()},
          {value, Behind, Healthy} = lists:keytake(Paused, 1, members(A, Group, [{Vm, 2} || Vm <- Vms])),
-         Log = watch_log(A),
-         Counts = while_paused(Paused, fun() ->
-                                               Sent = send_many(A, Group, 110, 1 bsl 20, #{}),
-                                               await(Healthy, lists:seq(1, 110)),
-                                               Sent
-                                       end),
-         {Queued, Dropped} = lists:splitwith(fun(Count) -> Count =:= 6 end, Counts),
-         ?assertMatch({Kept, [4]} when Kept >= 64, {length(Queued), lists:usort(Dropped)}),
-         await_report(A, Log, "queue is full", length(Dropped)),
-         await([Behind], lists:seq(1, length(Queued))),
-         ?assertEqual([6], send_many(A, Group, 1, 10_000, #{})),
-         await([Behind | Healthy], [1])
-     end || Paused <- [B, Plain]].
+         Counts = rcall(A, erlang, spawn, [timer, sleep, [infinity]]),
+         Send = fun() -> [Counts ! send(Group, {N, text(1 bsl 20)}, Options) || N <- lists:seq(1, 110)] end,
+         Returned = fun() -> element(2, rcall(A, erlang, process_info, [Counts, messages])) end,
+         while_paused(Paused, fun() ->
+                                      rcall(A, erlang, spawn, [Send]),
+                                      wait_until(fun() -> length(Returned()) >= 63 end, ?WAIT),
+                                      timer:sleep(500),
+                                      ?assertMatch(Count when Count < 110, length(Returned()))
+                              end),
+         await([Behind | Healthy], lists:seq(1, 110)),
+         wait_until(fun() -> Returned() =:= lists:duplicate(110, {ok, 6}) end, ?WAIT)
+     end || {Paused, Options} <- [{B, #{}}, {Plain, ?NO_WAIT}]].
 
 %% The node stays paused until every call has returned, so the verdict needs no clock.
 full_connection_keeps_order_and_timeouts(Config) ->
@@ -396,15 +395,6 @@ native_member(Config) ->
                end)
     after remora_ct:stop(Native)
     end.
-
-stop_delivers_or_reports(Config) ->
-    [A, B, Plain] = remora_ct:peers(Config),
-    [Healthy, _] = members(B, {pg, stop}, [{A, 20}, {Plain, 20}]),
-    Log = watch_log(B),
-    while_paused(Plain, fun() -> send_many(B, {pg, stop}, 3, 4 bsl 20, ?NO_WAIT), shim_ct:stop(B) end),
-    await([Healthy], [1, 2, 3]),
-    await_report(B, Log, "remora stopped", 3),
-    start(B, hidden).
 
 lost_connection_is_reported(Config) ->
     [A, B, _] = remora_ct:peers(Config),

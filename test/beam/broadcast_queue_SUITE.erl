@@ -4,6 +4,7 @@
 -export([all/0, histories/1]).
 
 -define(SENDERS, 8).
+-define(BYTES_MAX, (64 bsl 20)).
 -define(LARGE_BYTES, (4 bsl 20)).
 
 -record(model, {queue = remora_broadcast_queue:new(),
@@ -12,18 +13,18 @@
                 held = #{},
                 is_overdue = false,
                 was_overdue = false, % This lasts until the queue is empty.
-                refused = 0}).
+                times_full = 0}).
 
 all() -> [histories].
 
 histories(_) ->
     Messages = {<<1>>, <<2>>, <<3>>, <<0:?LARGE_BYTES/unit:8>>},
-    Refused = [begin
+    Reached = [begin
                    rand:seed(exsss, Seed),
                    Step = fun(Id, Model) -> check(take(step(event(Seed, Id, Messages), Model))) end,
-                   (lists:foldl(Step, #model{}, lists:seq(1, 1_000)))#model.refused
+                   (lists:foldl(Step, #model{}, lists:seq(1, 1_000)))#model.times_full
                end || Seed <- lists:seq(1, 100)],
-    ?assert(lists:sum(Refused) > 0).
+    ?assert(lists:sum(Reached) > 0).
 
 %% With an even seed, the node is slower than its senders but never late.
 event(Seed, Id, Messages) ->
@@ -44,9 +45,6 @@ step({add, #{id := Id, sender := Sender} = Broadcast, Wait}, #model{held = Held}
     case lists:keymember(Sender, 1, maps:values(Held))
              orelse remora_broadcast_queue:add(Broadcast, Wait, Model#model.queue) of
         true -> Model;
-        full ->
-            ?assert(Model#model.was_overdue andalso bytes(Model) > 63 bsl 20),
-            Model#model{refused = Model#model.refused + 1};
         {held, Queue} -> Accepted#model{queue = Queue, held = Held#{Id => {Sender, Wait}}};
         {queued, Queue} ->
             ?assert(not Wait orelse Model#model.was_overdue),
@@ -54,11 +52,11 @@ step({add, #{id := Id, sender := Sender} = Broadcast, Wait}, #model{held = Held}
     end;
 step(_, #model{flight = 0} = Model) -> Model;
 step(stop_waiting, #model{queue = Queue, held = Held} = Model) ->
-    case [Id || {Id, {_, true}} <- maps:to_list(Held)] of
+    case [Id || Id <- held_with_room(Model), element(2, map_get(Id, Held))] of
         [] -> Model;
         [Id | _] ->
             Next = perform(remora_broadcast_queue:stop_waiting(Id, Queue), [], Model#model{was_overdue = true}),
-            ?assertEqual(#{}, Next#model.held),
+            ?assertEqual([], held_with_room(Next)),
             Next
     end;
 step(overdue, #model{queue = Queue} = Model) ->
@@ -94,9 +92,19 @@ take(#model{pending = Pending} = Model) ->
 
 check(#model{pending = Pending, held = Held} = Model) ->
     ?assertEqual(Pending =:= [], Model#model.flight =:= 0),
-    ?assert(Held =:= #{} orelse Pending =/= [] andalso not Model#model.is_overdue),
-    ?assert(bytes(Model) =< (64 bsl 20) + ?LARGE_BYTES),
-    Model.
+    ?assertEqual(length(Pending), remora_broadcast_queue:count(Model#model.queue)),
+    ?assert(held_with_room(Model) =:= [] orelse Pending =/= [] andalso not Model#model.is_overdue),
+    Beyond = beyond(?BYTES_MAX, Pending),
+    ?assertEqual([], Beyond -- maps:keys(Held)),
+    Model#model{times_full = Model#model.times_full + min(1, length(Beyond))}.
+
+%% The queue also counts its bookkeeping, for which this leaves a margin.
+held_with_room(#model{pending = Pending, held = Held}) ->
+    maps:keys(Held) -- beyond(?BYTES_MAX - (1 bsl 20), Pending).
+
+%% The ids of the broadcasts that end after so many bytes.
+beyond(_Bytes, []) -> [];
+beyond(Bytes, [#{bytes := Size} | _] = Pending) when Size > Bytes -> values(id, Pending);
+beyond(Bytes, [#{bytes := Size} | Later]) -> beyond(Bytes - Size, Later).
 
 values(Key, Broadcasts) -> lists:usort([maps:get(Key, Broadcast) || Broadcast <- Broadcasts]).
-bytes(#model{pending = Pending}) -> lists:sum([byte_size(Message) || #{message := Message} <- Pending]).

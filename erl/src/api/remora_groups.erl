@@ -139,8 +139,8 @@ broadcast(Scope, Group, Message) -> broadcast(Scope, Group, Message, #{}).
 %% faster. `#{wait => false}' gives up that order, and needs neither.
 %%
 %% A node that hangs holds the caller once, for less than a second. Up to 64 MiB of broadcasts then
-%% wait for it, and direct messages can overtake them. Beyond that limit, its members are left out
-%% of the broadcast and of the count, and a warning is logged. An unknown option is `badarg'.
+%% wait for it, and direct messages can overtake them. At that limit the caller waits, with either
+%% option, until the node reads or its connection is lost. An unknown option is `badarg'.
 -spec broadcast(scope(), group(), term(), #{wait => boolean()}) ->
     {ok, Count :: non_neg_integer()} | {error, error() | remora_messaging:too_large()}.
 broadcast(Scope, Group, Message, Options) ->

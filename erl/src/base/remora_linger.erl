@@ -1,60 +1,92 @@
-%%% @doc Makes an orderly stop wait for the casts that remora has accepted and not yet sent.
+%%% @doc Makes an orderly stop wait for the broadcasts that remora has accepted and not yet delivered.
 %%%
-%%% The processes that hold them outlive remora and the application that started it. Each is watched
-%%% by a temporary child of a supervisor. OTP stops `kernel_sup' after all other applications, and its
-%%% newest children before the connections and the logger.
+%%% The server that holds them outlives remora and the application that started it. Two of these
+%%% processes live as long as the server, and wait for its queues when their supervisor stops them:
+%%%
+%%%   remora   is the last to stop in remora's own tree, so the companion has left by then.
+%%%   vm       is a child of `kernel_sup'. OTP stops that after all other applications, and its
+%%%            newest children before the connections and the logger. A Gleam `main' has only this.
 %%% @private
 -module(remora_linger).
+-behaviour(gen_server).
 
--export([add/4, flush_all/0]).
-%% The supervisor starts this.
--export([init/4]).
+-export([start_link/1, await_vm_stop/1, shutdown_ms/0]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 -define(LIMIT_MS, 20_000).
 -define(REPORT_MS, 2_000).
 
--type flush() :: fun((timeout()) -> given_up | term()).
+-type state() :: {Stops :: remora | vm, Server :: pid()}.
 
-%% @doc Runs Flush if the VM's stop reaches the supervisor while Pid lives. All share one limit.
--spec add(Supervisor :: kernel_sup | remora_sup, pid(), node(), flush()) -> ok.
-add(Supervisor, Pid, Node, Flush) ->
-    Child = #{id => {?MODULE, Pid, Flush},
-              start => {proc_lib, start_link, [?MODULE, init, [whereis(Supervisor), Pid, Node, Flush]]},
-              restart => temporary, shutdown => ?LIMIT_MS + ?REPORT_MS, modules => [?MODULE]},
-    try supervisor:start_child(Supervisor, Child) of
+%% @doc Returns `ignore' if the server has exited.
+-spec start_link(Server :: pid()) -> gen_server:start_ret().
+start_link(Server) ->
+    ok = await_vm_stop(Server),
+    gen_server:start_link(?MODULE, {remora, Server}, []).
+
+%% @doc It adds one child for each net_kernel, because a later one would be stopped first.
+-spec await_vm_stop(Server :: pid()) -> ok.
+await_vm_stop(Server) ->
+    Child = #{id => {?MODULE, Server, whereis(net_kernel)},
+              start => {gen_server, start_link, [?MODULE, {vm, Server}, []]},
+              restart => temporary, shutdown => shutdown_ms(), modules => [?MODULE]},
+    try supervisor:start_child(kernel_sup, Child) of
         _ -> ok
     catch exit:{_, {gen_server, call, _}} -> ok % It has stopped already.
     end.
 
-%% @doc Runs every Flush now, because the caller may halt the VM next.
--spec flush_all() -> ok.
-flush_all() ->
-    Deadline = remora_time:deadline(?LIMIT_MS),
-    _ = [Flush(remora_time:left(Deadline)) || {{?MODULE, _, Flush}, _, _, _} <- supervisor:which_children(kernel_sup)],
-    ok.
+-spec shutdown_ms() -> pos_integer().
+shutdown_ms() -> ?LIMIT_MS + ?REPORT_MS.
 
--spec init(Supervisor :: pid(), pid(), node(), flush()) -> ok.
-init(Supervisor, Pid, Node, Flush) ->
+-spec init(state()) -> {ok, state()} | ignore.
+init({Stops, Server} = State) ->
     _ = process_flag(trap_exit, true),
-    Monitor = monitor(process, Pid),
-    proc_lib:init_ack({ok, self()}),
-    receive
-        {'DOWN', Monitor, process, _, _} ->
-            ok;
-        {'EXIT', Supervisor, Reason} ->
-            case remora_state:is_vm_stopping() andalso Flush(remora_time:left(deadline())) of
-                given_up -> close(Node);
-                _ -> ok
-            end,
-            exit(Reason)
+    _ = monitor(process, Server),
+    case Stops =:= remora andalso call(Server, stand_in) of
+        gone -> ignore;
+        _ -> {ok, State}
     end.
 
-deadline() ->
-    Deadline = persistent_term:get(?MODULE, remora_time:deadline(?LIMIT_MS)),
-    ok = persistent_term:put(?MODULE, Deadline),
-    Deadline.
+-spec handle_call(term(), gen_server:from(), state()) -> {reply, {error, unknown_request}, state()}.
+handle_call(_Other, _From, State) -> {reply, {error, unknown_request}, State}.
+
+-spec handle_cast(term(), state()) -> {noreply, state()}.
+handle_cast(_Other, State) -> {noreply, State}.
+
+-spec handle_info(term(), state()) -> {noreply, state()} | {stop, normal, state()}.
+handle_info({'DOWN', _, process, Server, _}, {_, Server} = State) -> {stop, normal, State};
+handle_info(_Other, State) -> {noreply, State}.
+
+-spec terminate(term(), state()) -> ok.
+terminate(shutdown, {remora, Server}) ->
+    _ = is_last_chance() andalso flush(remora, Server),
+    ok;
+terminate(shutdown, {vm, Server}) ->
+    lists:foreach(fun close/1, flush(vm, Server));
+terminate(_Reason, _State) ->
+    ok.
+
+%% The VM may halt after remora has stopped. A stop of the VM waits later instead, which delays no
+%% other application, and a supervisor that was killed is about to be restarted.
+-spec is_last_chance() -> boolean().
+is_last_chance() -> is_pid(whereis(remora_sup)) andalso not remora_state:is_vm_stopping().
+
+%% Returns the nodes that have not confirmed their broadcasts in time.
+-spec flush(remora | vm, pid()) -> [node()].
+flush(Stops, Server) ->
+    case call(Server, {flush, Stops, ?LIMIT_MS}) of
+        gone -> [];
+        Nodes -> Nodes
+    end.
+
+-spec call(pid(), term()) -> term() | gone.
+call(Server, Request) ->
+    try gen_server:call(Server, Request, infinity)
+    catch exit:{_, {gen_server, call, _}} -> gone
+    end.
 
 %% A VM does not exit while a socket has unsent data.
+-spec close(node()) -> ok.
 close(Node) ->
     _ = [exit(Controller, kill) || {Peer, Controller} <- erlang:system_info(dist_ctrl), Peer =:= Node],
     ok.

@@ -67,7 +67,7 @@ send(Group, Members, Message, Options, Suspects) ->
                      end,
             Send = #send{message = Message, bytes = Bytes, wait = Wait, queued = Queued},
             case remora_trace:keep_token(fun() -> send_by_node(Group, Unsent, Send) end) of
-                {ok, Skipped} -> {ok, Count - Skipped};
+                ok -> {ok, Count};
                 {error, _} = Error -> Error
             end;
         {{error, _} = Error, _, _} -> Error;
@@ -91,9 +91,9 @@ by_node([Pid | Pids], Node, Found, Parts) when node(Pid) =:= Node ->
 by_node(Pids, Node, Found, Parts) ->
     by_node(Pids, Parts#{Node => Found}).
 
--spec send_by_node(term(), [pid()], #send{}) -> {ok, Skipped :: non_neg_integer()} | {error, not_running}.
+-spec send_by_node(term(), [pid()], #send{}) -> ok | {error, not_running}.
 send_by_node(_, [], _) ->
-    {ok, 0};
+    ok;
 send_by_node(Group, Members, #send{message = Message, wait = Wait} = Send) ->
     Ways = [{choose(Node, length(Pids), Send), Node, Pids}
             || {Node, Pids} <- maps:to_list(by_node(Members, #{}))],

@@ -2,15 +2,19 @@
 %%%
 %%% One batch is in flight, and the broadcasts that arrive meanwhile form the next ones.
 %%%
-%%%   current      Nothing is dropped. A sender waits for its delivery if it asked to, and
-%%%                otherwise while the queue is crowded.
-%%%   late         A batch is overdue. No sender waits, and a full queue refuses broadcasts.
+%%%   current      A sender waits for its delivery if it asked to, and otherwise while the queue
+%%%                is crowded.
+%%%   late         A batch is overdue, and no sender waits for it.
 %%%   recovering   Batches are on time, but the backlog is long. A sender waits for one batch
 %%%                if the queue is crowded, so that the backlog shrinks.
+%%%
+%%% In each status, a sender also waits until its broadcast is within the queue's limit. The queue
+%%% refuses nothing, so it exceeds the limit by one broadcast for each sender that waits.
 %%% @private
 -module(remora_broadcast_queue).
 
--export([new/0, add/3, take/1, confirm/1, overdue/1, stop_waiting/2, fail/2, is_empty/1]).
+-export([new/0, add/3, take/1, confirm/1, overdue/1, stop_waiting/2, fail/2, is_empty/1,
+         count/1]).
 
 -export_type([queue/0, broadcast/0, run/0, step/0]).
 
@@ -29,7 +33,9 @@
 %% `idle' means that the sender has nothing left in this queue.
 -type effect() :: {release, Id :: term()} | {idle, Sender :: term()}.
 -type step() :: {[effect()], queue()}.
--type condition() :: {batch, non_neg_integer()} | space.
+-type condition() :: {batch, non_neg_integer()} | space | nothing.
+%% `End' is the number of bytes that had ever been added with this broadcast.
+-type hold() :: {condition(), End :: pos_integer()}.
 
 -record(batch, {runs = [] :: [run()], % Runs and their messages have the newest first.
                 bytes = 0 :: non_neg_integer(),
@@ -40,8 +46,9 @@
                 newest = 0 :: non_neg_integer(), % Batches are numbered from 1.
                 finished = 0 :: non_neg_integer(),
                 bytes = 0 :: non_neg_integer(),
+                finished_bytes = 0 :: non_neg_integer(),
                 senders = #{} :: #{term() => LastBatch :: pos_integer()},
-                held = [] :: [{condition(), Id :: term()}]}).
+                held = #{} :: #{Id :: term() => hold()}}).
 -opaque queue() :: #queue{}.
 
 -spec new() -> queue().
@@ -50,22 +57,37 @@ new() -> #queue{}.
 -spec is_empty(queue()) -> boolean().
 is_empty(#queue{newest = Newest, finished = Finished}) -> Newest =:= Finished.
 
+%% @doc The number of broadcasts that are not confirmed.
+-spec count(queue()) -> non_neg_integer().
+count(#queue{flight = none, batches = Batches}) -> count_in(queue:to_list(Batches));
+count(#queue{flight = {_, Batch}, batches = Batches}) -> count_in([Batch | queue:to_list(Batches)]).
+
+-spec count_in([#batch{}]) -> non_neg_integer().
+count_in(Batches) ->
+    lists:sum([length(Messages) || #batch{runs = Runs} <- Batches, {_, _, Messages} <- Runs]).
+
 %% @doc After `held', a later effect releases the broadcast's id.
--spec add(broadcast(), Wait :: boolean(), queue()) -> {held | queued, queue()} | full.
-add(_, _, #queue{status = Status, bytes = Bytes}) when Status =/= current, Bytes >= ?BYTES_MAX ->
-    full;
+-spec add(broadcast(), Wait :: boolean(), queue()) -> {held | queued, queue()}.
 add(#{id := Id, sender := Sender} = Broadcast, Wait, #queue{senders = Senders} = Before) ->
     {Open, Closed, Number} = open_batch(Before),
     Batch = append(Broadcast, Open),
     Queue = Before#queue{batches = queue:in(Batch, Closed), newest = Number,
                          bytes = Before#queue.bytes + Batch#batch.bytes - Open#batch.bytes,
                          senders = Senders#{Sender => Number}},
-    Hold = fun(Until) -> {held, Queue#queue{held = [{Until, Id} | Queue#queue.held]}} end,
-    case {Queue#queue.status, is_crowded(Queue)} of
-        {current, _} when Wait -> Hold({batch, Number});
-        {current, true} -> Hold(space);
-        {recovering, true} -> Hold({batch, Queue#queue.finished + 1});
-        _ -> {queued, Queue}
+    Hold = {condition(Wait, Queue), Queue#queue.finished_bytes + Queue#queue.bytes},
+    case is_over(Hold, Queue) of
+        true -> {queued, Queue};
+        false -> {held, Queue#queue{held = (Queue#queue.held)#{Id => Hold}}}
+    end.
+
+%% What the sender of the newest broadcast waits for.
+-spec condition(Wait :: boolean(), queue()) -> condition().
+condition(Wait, #queue{status = Status, newest = Newest, finished = Finished} = Queue) ->
+    case {Status, is_crowded(Queue)} of
+        {current, _} when Wait -> {batch, Newest};
+        {current, true} -> space;
+        {recovering, true} -> {batch, Finished + 1};
+        _ -> nothing
     end.
 
 -spec open_batch(queue()) -> {#batch{}, Others :: queue:queue(#batch{}), Number :: pos_integer()}.
@@ -111,46 +133,54 @@ confirm(#queue{flight = {Timing, Batch}, finished = Finished, bytes = Bytes} = Q
                  {on_time, _} -> recovering
              end,
     settle(Queue#queue{status = Status, flight = none, finished = Finished + 1,
-                       bytes = Bytes - Batch#batch.bytes}).
+                       bytes = Bytes - Batch#batch.bytes,
+                       finished_bytes = Queue#queue.finished_bytes + Batch#batch.bytes}).
 
 %% @doc The batch in flight has taken too long.
 -spec overdue(queue()) -> step().
 overdue(#queue{flight = {_, Batch}} = Queue) ->
-    settle(Queue#queue{status = late, flight = {overdue, Batch}}).
+    settle(waive(Queue#queue{status = late, flight = {overdue, Batch}})).
 
 %% @doc A sender has waited too long. If that was for its delivery, the backlog is the cause.
 -spec stop_waiting(Id :: term(), queue()) -> step().
-stop_waiting(Id, #queue{held = Held} = Queue) ->
-    case lists:keyfind(Id, 2, Held) of
-        {{batch, _}, Id} ->
-            {[{release, Each} || {_, Each} <- Held], Queue#queue{status = recovering, held = []}};
-        _ ->
+stop_waiting(Id, #queue{held = Held, finished = Finished} = Queue) ->
+    case Held of
+        #{Id := {{batch, Number}, _}} when Number > Finished ->
+            settle(waive(Queue#queue{status = recovering}));
+        #{} ->
             {[], Queue}
     end.
+
+%% Only the limit holds these senders afterwards.
+-spec waive(queue()) -> queue().
+waive(#queue{held = Held} = Queue) ->
+    Queue#queue{held = maps:map(fun(_, {_, End}) -> {nothing, End} end, Held)}.
 
 %% @doc Gives up the batch in flight, or all. A part of it may have arrived, so it is not repeated.
 -spec fail(in_flight | all, queue()) -> {Broadcasts :: non_neg_integer(), step()}.
 fail(_, #queue{flight = none} = Queue) ->
     {0, {[], Queue}};
-fail(Which, #queue{flight = {_, Batch}, batches = Batches, newest = Newest} = Before) ->
-    {Lost, Step} =
-        case Which of
-            in_flight -> {[Batch], confirm(Before)};
-            all -> {[Batch | queue:to_list(Batches)],
-                    settle(#queue{newest = Newest, finished = Newest, held = Before#queue.held,
-                                  senders = Before#queue.senders})}
-        end,
-    Count = lists:sum([length(Messages) || #batch{runs = Runs} <- Lost, {_, _, Messages} <- Runs]),
-    {Count, Step}.
+fail(in_flight, #queue{flight = {_, Batch}} = Queue) ->
+    {count_in([Batch]), confirm(Queue)};
+fail(all, #queue{newest = Newest, senders = Senders, held = Held} = Queue) ->
+    Added = Queue#queue.finished_bytes + Queue#queue.bytes,
+    {count(Queue), settle(#queue{newest = Newest, finished = Newest, finished_bytes = Added,
+                                 senders = Senders, held = Held})}.
 
 -spec settle(queue()) -> step().
-settle(#queue{finished = Finished, senders = Senders} = Queue) ->
+settle(#queue{finished = Finished, senders = Senders, held = Held} = Queue) ->
     Idle = [Sender || {Sender, Last} <- maps:to_list(Senders), Last =< Finished],
-    {Free, Held} = lists:partition(fun({Until, _}) -> is_met(Until, Queue) end, Queue#queue.held),
-    {[{idle, Sender} || Sender <- Idle] ++ [{release, Id} || {_, Id} <- lists:reverse(Free)],
-     Queue#queue{senders = maps:without(Idle, Senders), held = Held}}.
+    Over = [{End, Id} || {Id, {_, End} = Hold} <- maps:to_list(Held), is_over(Hold, Queue)],
+    Free = [Id || {_, Id} <- lists:sort(Over)],
+    {[{idle, Sender} || Sender <- Idle] ++ [{release, Id} || Id <- Free],
+     Queue#queue{senders = maps:without(Idle, Senders), held = maps:without(Free, Held)}}.
+
+%% Only earlier broadcasts count against the limit, so later senders cannot starve this one.
+-spec is_over(hold(), queue()) -> boolean().
+is_over({Condition, End}, #queue{finished_bytes = Finished} = Queue) ->
+    End - Finished =< ?BYTES_MAX andalso is_met(Condition, Queue).
 
 -spec is_met(condition(), queue()) -> boolean().
-is_met(_, #queue{status = late}) -> true;
+is_met(nothing, _) -> true;
 is_met({batch, Number}, #queue{finished = Finished}) -> Number =< Finished;
 is_met(space, Queue) -> not is_crowded(Queue).

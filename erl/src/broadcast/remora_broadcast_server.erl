@@ -1,18 +1,20 @@
 %%% @doc Runs a remora_broadcast_queue for each node, and reports what is dropped. Only the writers
 %%% of remora_broadcast_channel touch connections, so no node can suspend this process.
+%%%
+%%% It has no supervisor, because what it has accepted must outlast a restart of remora. A
+%%% remora_linger stands in for it there, and it exits when that has gone and its queues are empty.
 %%% @private
 -module(remora_broadcast_server).
 -behaviour(gen_server).
 
 -export([start_link/0, send/5, queued_nodes/0, ensure_gauge/1, add_relay/3, find_relays/1]).
--export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -export_type([part/0, queued/0]).
 
 -define(OVERDUE_MS, 800). % This leaves a margin to the second that the manual promises.
 -define(BACKLOG_MS, 5_000).
 -define(REPORT_MS, 1_000).
--define(FLUSH_MS, 1_000).
 -define(UNREACHABLE_MS, 60_000).
 
 %% `sorted_in' is `none' unless all of these members share copies. A node that has just kept the
@@ -20,26 +22,38 @@
 -type part() :: #{count := pos_integer(), members := binary(), is_late := boolean(),
                   sorted_in := remora_broadcast_sharing:generation() | none}.
 -type queued() :: [{node(), remora_broadcast_sharing:generation() | none}].
--type cause() :: queue_full | noconnection | crashed | stopped.
+-type cause() :: noconnection | crashed | stopped.
 
 -record(peer, {queue = remora_broadcast_queue:new() :: remora_broadcast_queue:queue(),
                writer = none :: pid() | none,
                timer = none :: reference() | none,
                was_lost = false :: boolean()}).
 -record(state, {peers = #{} :: #{node() => #peer{}},
-                held = #{} :: #{reference() => {Queues :: integer(), Skipped :: integer()}},
+                held = #{} :: #{reference() => Queues :: pos_integer()},
+                stand_in = none :: reference() | none,
+                stop = none :: none | {waiting, Timer :: reference(), [gen_server:from()]} | given_up,
+                is_closed = false :: boolean(),
                 unreported = #{} :: #{{node(), cause()} => non_neg_integer()}}).
 
--spec start_link() -> gen_server:start_ret().
-start_link() -> gen_server:start_link({local, ?MODULE}, ?MODULE, [], [{hibernate_after, 5_000}]).
+-type next() :: {noreply, #state{}} | {stop, shutdown, #state{}}.
 
-%% @doc Queues the message for each node, and runs Meanwhile before it waits. Returns the number of
-%% members whose queue was full.
+%% @doc Starts the stand-in, and the server unless it has outlived the last one.
+-spec start_link() -> gen_server:start_ret().
+start_link() ->
+    Server = case gen_server:start({local, ?MODULE}, ?MODULE, [], [{hibernate_after, 5_000}]) of
+                 {ok, New} -> New;
+                 {error, {already_started, Old}} -> Old
+             end,
+    case remora_linger:start_link(Server) of
+        ignore -> start_link(); % The old one has just exited.
+        Started -> Started
+    end.
+
+%% @doc Queues the message for each node, and runs Meanwhile before it waits.
 -spec send(term(), [{node(), part()}], term(), Wait :: boolean(), Meanwhile :: fun(() -> ok)) ->
-    {ok, Skipped :: non_neg_integer()} | {error, not_running}.
+    ok | {error, not_running}.
 send(_, [], _, _, Meanwhile) ->
-    ok = Meanwhile(),
-    {ok, 0};
+    Meanwhile();
 send(Group, Parts, Message, Wait, Meanwhile) ->
     Id = monitor(process, ?MODULE, [{alias, reply_demonitor}]),
     Binary = term_to_binary(Message),
@@ -53,10 +67,10 @@ send(Group, Parts, Message, Wait, Meanwhile) ->
     ok = Meanwhile(),
     await_release(Id).
 
--spec await_release(reference()) -> {ok, non_neg_integer()} | {error, not_running}.
+-spec await_release(reference()) -> ok | {error, not_running}.
 await_release(Id) ->
     receive
-        {Id, Skipped} -> {ok, Skipped};
+        {Id, released} -> ok;
         {'DOWN', Id, process, _, _} -> {error, not_running}
     after ?BACKLOG_MS ->
         gen_server:cast(?MODULE, {stop_waiting, Id}),
@@ -98,6 +112,7 @@ find_relays(Key) ->
 -spec init([]) -> {ok, #state{}}.
 init([]) ->
     process_flag(trap_exit, true),
+    true = group_leader(lasting_leader(), self()),
     ?MODULE = ets:new(?MODULE, [named_table, bag, {read_concurrency, true}]),
     ok = remora_broadcast_members:create_table(),
     ok = remora_broadcast_gauge:create_table(),
@@ -105,17 +120,37 @@ init([]) ->
     lists:foreach(fun({Key, Relay}) -> watch_relay(Key, Relay) end, ets:tab2list(remora_relays)),
     {ok, #state{}}.
 
+%% An application that stops kills the processes that have its group leader.
+-spec lasting_leader() -> pid().
+lasting_leader() ->
+    case whereis(user) of
+        undefined -> whereis(init);
+        User -> User
+    end.
+
 -spec watch_relay(term(), pid()) -> reference().
 watch_relay(Key, Relay) -> monitor(process, Relay, [{tag, {relay_down, Key}}]).
 
--spec handle_call(term(), gen_server:from(), #state{}) -> {reply, ok | {error, atom()}, #state{}}.
+-spec handle_call(term(), gen_server:from(), #state{}) ->
+    {reply, term(), #state{}} | next().
+handle_call(stand_in, {Pid, _}, #state{stop = Stop} = State) ->
+    Next = State#state{stand_in = monitor(process, Pid)},
+    case Stop of
+        given_up -> {reply, ok, Next#state{stop = none}};
+        _ -> {reply, ok, Next}
+    end;
+handle_call({flush, remora, Ms}, From, State) -> flush(From, Ms, State#state{stand_in = none});
+handle_call({flush, vm, Ms}, From, State) -> flush(From, Ms, State#state{is_closed = true});
 handle_call({start_gauge, Node}, _, State) -> {reply, remora_broadcast_gauge:start_link(Node), State};
 handle_call(_, _, State) -> {reply, {error, unknown_request}, State}.
 
 -spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
+%% The VM is about to exit, so this broadcast must not be confirmed. Its sender waits until then.
+handle_cast({send, _, _, _}, #state{is_closed = true} = State) ->
+    {noreply, State};
 handle_cast({send, Id, Copies, Wait}, #state{held = Held} = State) ->
     Add = fun({Node, Copy}, Acc) -> note_late(Node, Copy, add(Node, Copy, Wait, Acc)) end,
-    {noreply, lists:foldl(Add, State#state{held = Held#{Id => {length(Copies), 0}}}, Copies)};
+    {noreply, lists:foldl(Add, State#state{held = Held#{Id => length(Copies)}}, Copies)};
 handle_cast({stop_waiting, Id}, #state{peers = Peers} = State) ->
     Stop = fun(Node, #peer{queue = Queue} = Peer, Acc) ->
                    step(Node, remora_broadcast_queue:stop_waiting(Id, Queue), Peer, Acc)
@@ -128,11 +163,16 @@ handle_cast({add_relay, Key, Relay, Bypass}, State) ->
 handle_cast(_, State) ->
     {noreply, State}.
 
--spec handle_info(term(), #state{}) -> {noreply, #state{}}.
+-spec handle_info(term(), #state{}) -> next().
 handle_info({delivered, Node}, #state{peers = Peers} = State) ->
     Peer = cancel_timer(maps:get(Node, Peers)),
     Step = remora_broadcast_queue:confirm(Peer#peer.queue),
-    {noreply, step(Node, Step, Peer#peer{was_lost = false}, State)};
+    continue(step(Node, Step, Peer#peer{was_lost = false}, State));
+handle_info({timeout, Timer, give_up}, #state{stop = {waiting, Timer, _}} = State) ->
+    Count = fun(#peer{queue = Queue}) -> remora_broadcast_queue:count(Queue) end,
+    maps:foreach(fun(Node, Peer) -> report({Node, stopped}, Count(Peer)) end, State#state.peers),
+    ok = end_flushes(State),
+    {noreply, State#state{stop = given_up}};
 handle_info({timeout, Timer, {Event, Node}}, #state{peers = Peers} = State) ->
     {noreply, case {Event, Peers} of
                   {overdue, #{Node := #peer{timer = Timer} = Peer}} ->
@@ -144,38 +184,55 @@ handle_info({timeout, Timer, {Event, Node}}, #state{peers = Peers} = State) ->
               end};
 handle_info({'EXIT', Pid, Reason}, #state{peers = Peers} = State) ->
     case [Node || {Node, Peer} <- maps:to_list(Peers), Peer#peer.writer =:= Pid] of
-        [Node] when Reason =:= noconnection -> {noreply, fail(Node, all, noconnection, State)};
-        [Node] -> {noreply, fail(Node, in_flight, crashed, State)};
+        [Node] when Reason =:= noconnection -> continue(fail(Node, all, noconnection, State));
+        [Node] -> continue(fail(Node, in_flight, crashed, State));
         [] ->
             ok = remora_broadcast_gauge:remove(Pid),
             {noreply, State}
     end;
+handle_info({'DOWN', StandIn, process, _, _}, #state{stand_in = StandIn} = State) ->
+    continue(State#state{stand_in = none});
 handle_info({report, Key}, State) ->
     {Count, Unreported} = maps:take(Key, State#state.unreported),
     {noreply, dropped(Key, Count, State#state{unreported = Unreported})};
 handle_info({{relay_down, Key}, _, process, Relay, _}, State) ->
-    true = ets:delete_object(remora_relays, {Key, Relay}),
+    _ = try ets:delete_object(remora_relays, {Key, Relay})
+        catch error:badarg -> true % remora has stopped.
+        end,
     ok = remora_broadcast_members:remove_relay(Relay),
     {noreply, State};
 handle_info(_, State) ->
     {noreply, State}.
 
--spec terminate(term(), #state{}) -> ok.
-terminate(_, Before) ->
-    Flushed = flush(remora_time:deadline(?FLUSH_MS), Before),
-    _ = [exit(Pid, kill) || #peer{writer = Pid} <- maps:values(Flushed#state.peers), is_pid(Pid)],
-    State = lists:foldl(fun(Node, Acc) -> fail(Node, all, stopped, Acc) end, Flushed, busy(Flushed)),
-    maps:foreach(fun report/2, State#state.unreported).
+%% A stop that follows one which has given up does not wait again.
+-spec flush(gen_server:from(), Ms :: pos_integer(), #state{}) -> {reply, [node()], #state{}} | next().
+flush(From, Ms, #state{stop = none} = State) ->
+    continue(State#state{stop = {waiting, erlang:start_timer(Ms, self(), give_up), [From]}});
+flush(From, _Ms, #state{stop = {waiting, Timer, Others}} = State) ->
+    continue(State#state{stop = {waiting, Timer, [From | Others]}});
+flush(_From, _Ms, #state{stop = given_up} = State) ->
+    {reply, busy(State), State}.
 
--spec flush(remora_time:deadline(), #state{}) -> #state{}.
-flush(Deadline, State) ->
-    case busy(State) =/= [] andalso remora_time:left(Deadline) of
-        Left when is_integer(Left), Left > 0 ->
-            receive Message -> flush(Deadline, element(2, handle_info(Message, State)))
-            after Left -> State
-            end;
-        _ -> State
+-spec continue(#state{}) -> next().
+continue(#state{stand_in = StandIn, stop = none} = State) when StandIn =/= none ->
+    {noreply, State};
+continue(#state{stand_in = StandIn} = State) ->
+    case busy(State) of
+        [] when StandIn =:= none ->
+            maps:foreach(fun report/2, State#state.unreported),
+            {stop, shutdown, State};
+        [] ->
+            ok = end_flushes(State),
+            {noreply, State#state{stop = none}};
+        _ ->
+            {noreply, State}
     end.
+
+-spec end_flushes(#state{}) -> ok.
+end_flushes(#state{stop = {waiting, _, Waiting}} = State) ->
+    lists:foreach(fun(From) -> gen_server:reply(From, busy(State)) end, Waiting);
+end_flushes(#state{}) ->
+    ok.
 
 -spec busy(#state{}) -> [node()].
 busy(#state{peers = Peers}) ->
@@ -184,16 +241,12 @@ busy(#state{peers = Peers}) ->
 
 %% A scope keeps the members of a lost node for a while. No sender waits for it to be redialled.
 -spec add(node(), remora_broadcast_queue:broadcast(), boolean(), #state{}) -> #state{}.
-add(Node, #{id := Id, sender := Sender, count := Count} = Broadcast, Wait, State) ->
+add(Node, #{id := Id, sender := Sender} = Broadcast, Wait, State) ->
     Peer = maps:get(Node, State#state.peers, #peer{}),
     IsLost = Peer#peer.was_lost andalso not lists:member(Node, nodes(connected)),
-    case remora_broadcast_queue:add(Broadcast, Wait andalso not IsLost, Peer#peer.queue) of
-        full ->
-            release(Id, Count, dropped({Node, queue_full}, 1, State));
-        {Outcome, Queue} ->
-            true = ets:insert(?MODULE, {Sender, Node, map_get(sorted_in, Broadcast)}),
-            step(Node, {[{release, Id} || Outcome =:= queued], Queue}, Peer, State)
-    end.
+    {Outcome, Queue} = remora_broadcast_queue:add(Broadcast, Wait andalso not IsLost, Peer#peer.queue),
+    true = ets:insert(?MODULE, {Sender, Node, map_get(sorted_in, Broadcast)}),
+    step(Node, {[{release, Id} || Outcome =:= queued], Queue}, Peer, State).
 
 -spec note_late(node(), remora_broadcast_queue:broadcast(), #state{}) -> #state{}.
 note_late(Node, #{is_late := true}, #state{peers = Peers} = State) ->
@@ -211,7 +264,7 @@ fail(Node, Which, Cause, #state{peers = Peers} = State) ->
 
 -spec step(node(), remora_broadcast_queue:step(), #peer{}, #state{}) -> #state{}.
 step(Node, {Effects, Queue}, Peer, #state{peers = Peers} = State) ->
-    Perform = fun({release, Id}, Acc) -> release(Id, 0, Acc);
+    Perform = fun({release, Id}, Acc) -> release(Id, Acc);
                  ({idle, Sender}, Acc) -> true = ets:match_delete(?MODULE, {Sender, Node, '_'}), Acc
               end,
     Next = write(Node, Peer#peer{queue = Queue}),
@@ -223,6 +276,7 @@ write(Node, #peer{writer = Writer} = Peer) ->
         none ->
             Peer;
         _ when Writer =:= none ->
+            _ = spawn(remora_linger, await_vm_stop, [self()]), % net_kernel may have restarted.
             write(Node, Peer#peer{writer = remora_broadcast_channel:start_link(Node)});
         {Runs, Queue} ->
             ok = remora_broadcast_channel:write(Writer, Runs),
@@ -241,14 +295,14 @@ cancel_timer(#peer{timer = Timer} = Peer) ->
     Peer#peer{timer = none}.
 
 %% The caller continues when the queues of all its nodes have released it.
--spec release(reference(), Skipped :: non_neg_integer(), #state{}) -> #state{}.
-release(Id, Skipped, #state{held = Held} = State) ->
+-spec release(reference(), #state{}) -> #state{}.
+release(Id, #state{held = Held} = State) ->
     case maps:get(Id, Held) of
-        {1, Before} ->
-            Id ! {Id, Before + Skipped},
+        1 ->
+            Id ! {Id, released},
             State#state{held = maps:remove(Id, Held)};
-        {Queues, Before} ->
-            State#state{held = Held#{Id := {Queues - 1, Before + Skipped}}}
+        Queues ->
+            State#state{held = Held#{Id := Queues - 1}}
     end.
 
 %% The first loss is reported at once, and further ones as a sum each second.
@@ -269,7 +323,6 @@ report({Node, Cause}, Count) ->
     remora_log:own(warning, "~b broadcast(s) to ~ts ~ts", [Count, Node, describe(Cause)]).
 
 -spec describe(cause()) -> string().
-describe(queue_full) -> "were dropped: the node hangs or reads too slowly, and its queue is full";
 describe(noconnection) -> "may be lost: there is no connection to the node";
 describe(crashed) -> "may be lost: the process that delivered them crashed";
 describe(stopped) -> "may be lost: remora stopped before the node confirmed them".

@@ -449,9 +449,8 @@ pub fn groups_in(scope: String) -> Result(List(String), GroupError)
 /// `without_waiting`.
 ///
 /// A node that hangs holds the caller once, for less than a second. Up to 64 MiB
-/// of broadcasts then wait for it, and direct messages can overtake them. Beyond
-/// that limit, its members are left out of the broadcast and of the count, and a
-/// warning is logged.
+/// of broadcasts then wait for it, and direct messages can overtake them. At
+/// that limit the caller waits until the node reads or its connection is lost.
 ///
 /// ```gleam
 /// import remora/codec
