@@ -130,6 +130,7 @@ remora_test(setup.suites.otp29 ci 1000 NEEDS suites otp PROVIDES suites_otp29 EN
 
 # The quick tier runs each suite on the machine's OTP. CI also runs it on other releases, and runs the cases and groups
 # that are named here: they need root, Chromium, Prometheus, Elixir or Gleam, or take minutes. `all` is the whole suite.
+set(full_only_broadcast_stop stops_give_up_once_and_count)
 set(full_only_companion_fault connection_outlasts_a_lost_route)
 set(full_only_discovery epmd_of_other_hosts multicast_with_secret multicast_of_ipv6 partition_heals attempts_leave_nothing)
 set(full_only_door cookie_on_stdin)
@@ -172,7 +173,7 @@ endforeach()
 set(costs shim_singleton 190 entity_cluster 220 entity 50 entity_insight 45 entity_order 45 scope 85 scope_fence 75 shim_election 65 global 65 election 55 shim 55 shim_membership 55 door 55
   shim_discovery 45 discovery 45 tls 60 shim_race 35 shim_many 35 model 30 program 30 frame 25 handshake 25 membership 25
   automatic_voters 70 hidden 65 singleton_tree 30 shim_local 45 shim_healing 70 tls_parity 150 vm_settings 35 page 100 scope_cut 30
-  companion_fault 50 postgres_lease 30 postgres_url 130 broadcast_link 20 names 45 rejoin 30 hung 100 casts 110)
+  companion_fault 50 postgres_lease 30 postgres_url 130 broadcast_link 20 names 45 rejoin 30 hung 100 casts 20 broadcast_stop 45)
 
 # The suites of the package run again with hidden companions, and with both kinds in one cluster. shim_many is about calls that
 # share the way through a visible companion, and shim about starting and stopping a single one.
