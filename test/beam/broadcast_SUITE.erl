@@ -315,10 +315,10 @@ paused_node_holds_senders_at_the_limit(Config) ->
          Group = {pg, make_ref()},
          {value, Behind, Healthy} = lists:keytake(Paused, 1, members(A, Group, [{Vm, 2} || Vm <- Vms])),
          Counts = rcall(A, erlang, spawn, [timer, sleep, [infinity]]),
-         Send = fun() -> [Counts ! send(Group, {N, text(1 bsl 20)}, Options) || N <- lists:seq(1, 110)] end,
+         Send = fun(N) -> Counts ! send(Group, {N, text(1 bsl 20)}, Options) end,
          Returned = fun() -> element(2, rcall(A, erlang, process_info, [Counts, messages])) end,
          while_paused(Paused, fun() ->
-                                      rcall(A, erlang, spawn, [Send]),
+                                      rcall(A, erlang, spawn, [lists, foreach, [Send, lists:seq(1, 110)]]),
                                       wait_until(fun() -> length(Returned()) >= 63 end, ?WAIT),
                                       timer:sleep(500),
                                       ?assertMatch(Count when Count < 110, length(Returned()))

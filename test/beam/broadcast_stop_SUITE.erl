@@ -11,7 +11,7 @@
 
 cases() ->
     [stop_of_the_vm_waits, sigterm_waits_after_the_companion_has_left, stop_of_an_application_waits,
-     stop_confirms_no_later_broadcast, stops_give_up_once_and_count, empty_queue_delays_no_stop,
+     stop_ignores_later_broadcasts, stops_give_up_once_and_count, empty_queue_delays_no_stop,
      queue_outlasts_a_restart, lost_connection_releases_the_senders].
 
 peers() -> [#{}].
@@ -48,7 +48,7 @@ stop_of_an_application_waits(Config) ->
     await_numbers(Hung, Far, ?COUNT).
 
 %% The sender outlives the applications, and would keep the queue from ever being empty.
-stop_confirms_no_later_broadcast(Config) ->
+stop_ignores_later_broadcasts(Config) ->
     [Vm, Other] = cluster(Config, [#{}, plain]),
     Log = log_to_file(Config, Vm),
     Members = lists:duplicate(20, rcall(Other, erlang, self, [])),
@@ -103,16 +103,19 @@ lost_connection_releases_the_senders(Config) ->
     Far = fill(Vm, Hung),
     Large = <<0:(3 bsl 20)/unit:8>>,
     Send = fun(Wait) ->
-               [{ok, 1} = remora_broadcast:send(g, {ok, [Far]}, Large, #{wait => Wait})
-                || _ <- lists:seq(1, 25)]
+               lists:usort([remora_broadcast:send(g, {ok, [Far]}, Large, #{wait => Wait})
+                            || _ <- lists:seq(1, 25)])
            end,
-    [Doomed | Senders] = [rcall(Vm, erlang, spawn, [fun() -> Send(Wait) end])
+    [Doomed | Senders] = [rcall(Vm, shimnode, in_background, [fun() -> Send(Wait) end])
                           || Wait <- [true, true, false]],
-    timer:sleep(1_500),
-    ?assertEqual([true, true], [rcall(Vm, erlang, is_process_alive, [Pid]) || Pid <- Senders]),
+    Waiting = {current_function, {remora_broadcast_server, await_release, 1}},
+    IsWaiting = fun(Pid) -> process_info(Pid, current_function) =:= Waiting end,
+    timer:sleep(1_000), % Below the limit, the node would have released them by then.
+    wait_until(fun() -> rcall(Vm, lists, all, [IsWaiting, [Doomed | Senders]]) end, ?WAIT),
     rcall(Vm, erlang, exit, [Doomed, kill]),
     remora_ct:kill(Hung),
-    [wait_until(fun() -> not rcall(Vm, erlang, is_process_alive, [Pid]) end, ?WAIT) || Pid <- Senders].
+    [?assertEqual([{ok, 1}], remora_ct:rcall(Vm, shimnode, result, [Pid], ?WAIT))
+     || Pid <- Senders].
 
 %% Returns the member when the broadcasts have returned.
 fill(Vm, Hung) ->
@@ -122,7 +125,8 @@ fill(Vm, Hung) ->
     Far.
 
 send(Member, Numbers) ->
-    Send = fun(N) -> {ok, 1} = remora_broadcast:send(g, {ok, [Member]}, {N, <<0:?BYTES/unit:8>>}, #{}) end,
+    Data = <<0:?BYTES/unit:8>>,
+    Send = fun(N) -> {ok, 1} = remora_broadcast:send(g, {ok, [Member]}, {N, Data}, #{}) end,
     lists:foreach(Send, Numbers).
 
 await_numbers(Vm, Member, Count) ->
@@ -159,7 +163,8 @@ log_to_file(Config, Vm) ->
 
 logged_count(Log) ->
     {ok, Text} = file:read_file(Log),
-    case re:run(Text, "(\\d+) broadcast.*remora stopped", [global, {capture, all_but_first, list}]) of
+    Pattern = "(\\d+) broadcast.*remora stopped",
+    case re:run(Text, Pattern, [global, {capture, all_but_first, list}]) of
         {match, Counts} -> lists:sum([list_to_integer(Count) || [Count] <- Counts]);
         nomatch -> 0
     end.

@@ -134,7 +134,8 @@ rpc_in_flight_says_that_it_may_have_run(Config) ->
     end),
     shim_ct:await_up(Vm),
     ?assertEqual([began, began, began], rcall(Other, shimnode, heard, [Ledger])),
-    ?assertEqual([], [Down || {_, _, {down, _, _}} = Down <- rcall(Vm, shimnode, heard, [Monitor])]).
+    Events = rcall(Vm, shimnode, heard, [Monitor]),
+    ?assertEqual([], [Event || {_, _, {down, _, _}} = Event <- Events]).
 
 begin_and_wait(Ledger) ->
     Ledger ! began,

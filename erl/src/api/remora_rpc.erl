@@ -5,8 +5,10 @@
 %%% companion's log line about the call.
 %%%
 %%% The call goes straight from this VM if the companion is hidden, is restarting, has not answered for about a second, or
-%%% is not connected to the node. A call that follows a cast takes that cast's route. No call is sent twice, so one that is in flight through
-%%% a companion that is lost returns `{badrpc, companion_down}', and may have run.
+%%% is not connected to the node. A call that follows a cast takes that cast's route.
+%%%
+%%% No call is sent twice. One that is in flight through a companion that is lost returns
+%%% `{badrpc, companion_down}', and may have run.
 %%%
 %%% The function sees the joins, leaves and scope writes that the caller has made before.
 -module(remora_rpc).
@@ -72,8 +74,10 @@ offer(companion, Send, Deadline) ->
 %% A silent companion may still hold the caller's casts.
 offer(companion_after_casts, Send, Deadline) ->
     case Send() of
-        full -> remora_door:again(Deadline, fun() -> offer(companion_after_casts, Send, Deadline) end);
-        Outcome -> Outcome
+        full ->
+            remora_door:again(Deadline, fun() -> offer(companion_after_casts, Send, Deadline) end);
+        Outcome ->
+            Outcome
     end;
 offer(this_vm, _Send, _Deadline) -> not_sent;
 offer({error, _} = Error, _Send, _Deadline) -> Error.
@@ -109,7 +113,8 @@ request(Node, #call{module = Module, function = Function, args = Args, deadline 
     remora_shim:rpc(remora_door:deferred(), Node, Module, Function, Args, remora_time:left(Deadline), meta(Node)).
 
 meta(Node) ->
-    (remora_log:correlation_meta())#{group_leader => group_leader(), dial => remora_rpc_route:companion_dials(Node)}.
+    (remora_log:correlation_meta())#{group_leader => group_leader(),
+                                    dial => remora_rpc_route:companion_dials(Node)}.
 
 check(Node, Module, Function, Args) ->
     case is_atom(Node) andalso is_atom(Module) andalso is_atom(Function) andalso is_list(Args) of
@@ -142,7 +147,8 @@ cast(this_vm, Node, Module, Function, Args) ->
     erpc:cast(Node, Module, Function, Args);
 cast(companion, Node, Module, Function, Args) ->
     ok = remora_rpc_route:note_cast(Node, companion),
-    Request = remora_shim:rpc_cast(remora_door:deferred(), Node, Module, Function, Args, meta(Node)),
+    Meta = meta(Node),
+    Request = remora_shim:rpc_cast(remora_door:deferred(), Node, Module, Function, Args, Meta),
     Send = fun() -> remora_door:try_call(Request, infinity) end,
     case offer(companion_after_casts, Send, infinity) of
         not_sent -> cast(this_vm, Node, Module, Function, Args);

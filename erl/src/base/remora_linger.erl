@@ -1,4 +1,4 @@
-%%% @doc Makes an orderly stop wait for the broadcasts that remora has accepted and not yet delivered.
+%%% @doc Makes an orderly stop wait for the broadcasts that remora has accepted and not delivered.
 %%%
 %%% The server that holds them outlives remora and the application that started it. Two of these
 %%% processes live as long as the server, and wait for its queues when their supervisor stops them:
@@ -88,5 +88,6 @@ call(Server, Request) ->
 %% A VM does not exit while a socket has unsent data.
 -spec close(node()) -> ok.
 close(Node) ->
-    _ = [exit(Controller, kill) || {Peer, Controller} <- erlang:system_info(dist_ctrl), Peer =:= Node],
+    Controllers = erlang:system_info(dist_ctrl),
+    _ = [exit(Controller, kill) || {Peer, Controller} <- Controllers, Peer =:= Node],
     ok.

@@ -30,8 +30,9 @@
                was_lost = false :: boolean()}).
 -record(state, {peers = #{} :: #{node() => #peer{}},
                 held = #{} :: #{reference() => Queues :: pos_integer()},
-                stand_in = none :: reference() | none,
-                stop = none :: none | {waiting, Timer :: reference(), [gen_server:from()]} | given_up,
+                stand_in = none :: reference() | none, % This is its monitor.
+                stop = none :: none | {waiting, Timer :: reference(), [gen_server:from()]}
+                             | given_up,
                 is_closed = false :: boolean(),
                 unreported = #{} :: #{{node(), cause()} => non_neg_integer()}}).
 
@@ -205,7 +206,8 @@ handle_info(_, State) ->
     {noreply, State}.
 
 %% A stop that follows one which has given up does not wait again.
--spec flush(gen_server:from(), Ms :: pos_integer(), #state{}) -> {reply, [node()], #state{}} | next().
+-spec flush(gen_server:from(), Ms :: pos_integer(), #state{}) ->
+    {reply, [node()], #state{}} | next().
 flush(From, Ms, #state{stop = none} = State) ->
     continue(State#state{stop = {waiting, erlang:start_timer(Ms, self(), give_up), [From]}});
 flush(From, _Ms, #state{stop = {waiting, Timer, Others}} = State) ->
@@ -244,7 +246,8 @@ busy(#state{peers = Peers}) ->
 add(Node, #{id := Id, sender := Sender} = Broadcast, Wait, State) ->
     Peer = maps:get(Node, State#state.peers, #peer{}),
     IsLost = Peer#peer.was_lost andalso not lists:member(Node, nodes(connected)),
-    {Outcome, Queue} = remora_broadcast_queue:add(Broadcast, Wait andalso not IsLost, Peer#peer.queue),
+    ShouldWait = Wait andalso not IsLost,
+    {Outcome, Queue} = remora_broadcast_queue:add(Broadcast, ShouldWait, Peer#peer.queue),
     true = ets:insert(?MODULE, {Sender, Node, map_get(sorted_in, Broadcast)}),
     step(Node, {[{release, Id} || Outcome =:= queued], Queue}, Peer, State).
 

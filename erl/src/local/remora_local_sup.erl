@@ -22,8 +22,10 @@ set_gateway(Companion) ->
 -spec init({non_neg_integer(), pos_integer()}) -> {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
 init({Restarts, Seconds}) ->
     %% It stops last, because it may wait for a slow node.
-    Broadcasts = #{id => remora_broadcast_server, start => {remora_broadcast_server, start_link, []},
+    Broadcasts = #{id => remora_broadcast_server,
+                   start => {remora_broadcast_server, start_link, []},
                    shutdown => remora_linger:shutdown_ms(), modules => [remora_linger]},
-    Others = [remora_runner, remora_subscribers, remora_store, remora_member_poll, remora_kept_poll],
+    Others = [remora_runner, remora_subscribers, remora_store, remora_member_poll,
+              remora_kept_poll],
     {ok, {#{strategy => one_for_one, intensity => Restarts, period => Seconds},
           [Broadcasts | [#{id => Module, start => {Module, start_link, []}} || Module <- Others]]}}.
