@@ -9,6 +9,7 @@
 //
 //   group_leader => Pid   It gets what the function prints and logs. The default is this node's log.
 //   dial => false         Without a connection to Node, the answer is {error, not_sent}, and nothing has run.
+//   after_casts => true   The call stays behind earlier casts, instead of passing between their fragments.
 //   wait => false         A cast that would wait for room is answered {error, busy}, and does not run.
 //
 // Calls that come together go together (door/runners.hpp). Any other is a process of ours, so the door never
@@ -58,6 +59,7 @@ struct asked {
   etf::pid leader;
   bool may_dial = true;
   bool may_wait = true;
+  bool follows_casts = false;
 };
 
 // One that is to be answered; as long as it lives it is under way.
@@ -93,6 +95,7 @@ std::optional<asked> read(node::self me, std::span<etf::view const> parts, etf::
   }
   if (auto const dial = map->find("dial")) out.may_dial = !dial->is_atom("false");
   if (auto const wait = map->find("wait")) out.may_wait = !wait->is_atom("false");
+  if (auto const after = map->find("after_casts")) out.follows_casts = after->is_atom("true");
   return out;
 }
 
@@ -159,7 +162,7 @@ answer rpc(runners& together, hosts::open_calls const& calls, node::self me, tic
   auto const a = read_rpc(calls, me, std::span(all).subspan(1));
   if (!a) return error("badarg");
   bool const ends_soon = a->timeout && *a->timeout <= unwatched_max;
-  if (to.gathered() && ends_soon &&
+  if (to.gathered() && ends_soon && !a->follows_casts &&
       together.run(
           {a->target.node, a->target.module, a->target.function, a->arguments, a->leader, *a->timeout},
           [to, a, &node = me.node(), door = me.raw().id,
@@ -168,7 +171,10 @@ answer rpc(runners& together, hosts::open_calls const& calls, node::self me, tic
               reply_when_room(node::self(node, *process), to, finish(node, *a, ended), until);
           }))
     return std::nullopt;
-  auto work = [to, a](node::self worker) { return run(worker, to, a); };
+  auto work = [to, a, door = me.raw().id](node::self worker) {
+    if (a->follows_casts) worker.raw().sends_with = door;
+    return run(worker, to, a);
+  };
   bool const room = spawn_for(me, to, std::move(work), !ends_soon);
   return room ? std::nullopt : no_room();
 }

@@ -11,7 +11,8 @@ cases() ->
     [paused_node_holds_no_caller, casts_need_no_answer, full_connection_holds_the_caller,
      call_follows_the_casts, order_survives_a_dial,
      companion_waits_for_the_dial_of_the_vm, companion_takes_over_after_a_failed_dial,
-     caller_keeps_to_the_companion, silent_companion_is_not_overtaken, bad_arguments_and_nodes].
+     caller_keeps_to_the_companion, silent_companion_is_not_overtaken,
+     call_follows_a_large_cast_of_the_companion, bad_arguments_and_nodes].
 
 peers() -> [#{}].
 
@@ -121,6 +122,20 @@ silent_companion_is_not_overtaken(Config) ->
     remora_ct:thaw(Program),
     ?assertEqual([1, 2, 3], await_numbers(Hidden, Far, 3)),
     ?assertEqual([companion(Vm)], rcall(Hidden, erlang, nodes, [connected])).
+
+%% The cast's fragments are still in the companion's outbox when the call arrives there.
+call_follows_a_large_cast_of_the_companion(Config) ->
+    {Vm, Hidden, Far} = with_hidden_node(Config, [], #{}),
+    connect_companion(Vm, Hidden),
+    Companion = #{node => companion(Vm)},
+    Work = fun(N) -> ok = cast(Far, N, 8 * ?MIB + 50_000 * N), call(Far, N + 1, ?WAIT) end,
+    [begin
+         set_reading(Hidden, Companion, false),
+         rcall(Vm, erlang, spawn, [erlang, apply, [Work, [N]]]),
+         timer:sleep(100),
+         set_reading(Hidden, Companion, true),
+         ?assertEqual(lists:seq(1, N + 1), await_numbers(Hidden, Far, N + 1))
+     end || N <- lists:seq(1, 20, 2)].
 
 with_hidden_node(Config, OtpArgs, Options) ->
     Vm = vm([{otp_args, OtpArgs} | Config], Options#{visibility => visible}),

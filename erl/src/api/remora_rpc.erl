@@ -114,7 +114,8 @@ request(Node, #call{module = Module, function = Function, args = Args, deadline 
 
 meta(Node) ->
     (remora_log:correlation_meta())#{group_leader => group_leader(),
-                                    dial => remora_rpc_route:companion_dials(Node)}.
+                                    dial => remora_rpc_route:companion_dials(Node),
+                                    after_casts => remora_rpc_route:companion_has_casts(Node)}.
 
 check(Node, Module, Function, Args) ->
     case is_atom(Node) andalso is_atom(Module) andalso is_atom(Function) andalso is_list(Args) of

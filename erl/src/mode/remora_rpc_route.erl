@@ -7,6 +7,7 @@
 -module(remora_rpc_route).
 
 -export([for_cast/1, after_casts/2, note_cast/2, note_result/2, companion_dials/1]).
+-export([companion_has_casts/1]).
 -export_type([route/0]).
 
 -type route() :: this_vm | companion.
@@ -79,7 +80,10 @@ companion_dials(Node) ->
 
 %% Casts can wait for the companion's dial even when this VM has connected meanwhile.
 -spec needs_companion(node()) -> boolean().
-needs_companion(Node) -> get({?MODULE, Node}) =:= companion orelse not is_connected(Node).
+needs_companion(Node) -> companion_has_casts(Node) orelse not is_connected(Node).
+
+-spec companion_has_casts(node()) -> boolean().
+companion_has_casts(Node) -> get({?MODULE, Node}) =:= companion.
 
 -spec is_connected(node()) -> boolean().
 is_connected(Node) -> lists:member(Node, nodes([this, connected])).

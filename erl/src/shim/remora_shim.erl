@@ -43,10 +43,11 @@
 %% are those of `global'. The others need the module `remora_policy' on the holder's VM.
 
 -type rpc_options() :: #{group_leader => pid(), correlation => unicode:chardata(), dial => boolean(),
-                         wait => boolean()}.
+                         wait => boolean(), after_casts => boolean()}.
 %% The function's output goes to the group leader, by default to the C-node's log. That log names the
 %% call by its correlation id. With `dial => false', a call to an unconnected node is `not_sent'.
-%% With `wait => false', a cast that would wait is `busy'.
+%% With `wait => false', a cast that would wait is `busy'. With `after_casts => true', a call does
+%% not overtake large casts.
 
 -type rpc_error() :: timeout | not_sent | {nodedown, node()} | {undef, mfa()}
                    | {raised, error | exit | throw, Reason :: term()} | {badrpc, term()}.
