@@ -113,7 +113,6 @@ SURVIVAL_CASES = {
     'a broken link': ('broken_links', [], {'view': {'links': []}}),
     'a lost cast': ('lost_casts', cast(2), {}),
     'a refused cast': ('lost_casts', cast(2, result=FAILURE), {}),
-    'a cast that timed out': (None, cast(2, result=('error', 'timeout')), {}),
     'a lost cast to a guest that has joined': ('lost_casts', cast(2, to=3), {}),
     'a lost cast to a guest that leaves': (None, cast(2, to=3), GUEST_LEAVES),
     'a cast that ran twice': ('repeated_casts', cast_ran(1, rank=2), {}),

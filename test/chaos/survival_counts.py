@@ -4,7 +4,7 @@ from collections import Counter, defaultdict
 from itertools import pairwise
 
 from comparison_counts import History
-from records import error_of, host_of, is_ok
+from records import host_of, is_ok
 
 # A message waits at most this long for its sender's join to reach the room's node.
 BARRIER_SECONDS = 1
@@ -36,14 +36,12 @@ class SurvivalHistory(History):
                                     for view in self._views)}
 
     def casts(self):
-        """A timeout depends on the clock, and tells the caller that the cast may not run."""
         casts = self._healthy_calls('cast')
-        due = [call for call in casts if error_of(call.result) != 'timeout']
         runs = Counter(record.id for record in self._records['cast_ran'])
-        return {'casts': len(casts), 'timed_out_casts': len(casts) - len(due),
-                'lost_casts': sum(call.id not in runs for call in due),
+        return {'casts': len(casts),
+                'lost_casts': sum(call.id not in runs for call in casts),
                 'repeated_casts': sum(number > 1 for number in runs.values()),
-                'reordered_casts': self._count_reordered({call.id for call in due})}
+                'reordered_casts': self._count_reordered({call.id for call in casts})}
 
     def _count_reordered(self, ids):
         numbers = defaultdict(list)

@@ -80,7 +80,7 @@ def lossy_start(trial):
 
 
 def lossy_bulk(trial):
-    """A caller that the link has paced leaves a backlog of seconds. One that it has not leaves most of an hour."""
+    """The buffers of the connection pace the caller, so the backlog ends soon after the traffic."""
     near, far = trial.random.sample(trial.staying, 2)
     with lossy_link(trial, far):
         near.send(f"survival_casts:cast_bulk('{far.vm_node}')")
