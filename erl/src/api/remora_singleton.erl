@@ -29,7 +29,7 @@
 %%% <li>`handover': a function of the pid that is called at a graceful stop. The next turn, and no later one, finds its result
 %%%     in Held. Have the process exit with that answer, so that it accepts no more work. The function has `handover_timeout'
 %%%     ms (1,000), and may return 64 KiB. With two arguments it also gets the Info of the start's `{ok, Pid, Info}'.</li>
-%%% <li>`mailbox': `queue', `direct' or `auto', as for {@link remora_entity}.</li>
+%%% <li>`mailbox': `queue' or `direct', as for {@link remora_entity}.</li>
 %%% <li>`prefer': the nodes to run on, the best first, for example `[{metadata, region, eu}, {node, 'app@spare'}]'. A graceful
 %%%     stop passes it to the best other node, and it moves when a better node has been there for 3 s. Nodes publish metadata
 %%%     with {@link remora_membership:set_metadata/1}. Give all nodes the same list.</li>
@@ -49,11 +49,11 @@
 -type held() :: #{name := binary(), token := remora_election:token(), holder := pid(), handed_over := {ok, term()} | none}.
 -type options() :: #{shutdown => timeout(), handover => fun((pid()) -> term()) | fun((pid(), Info :: term()) -> term()),
                      handover_timeout => pos_integer(), prefer => [remora_preference:preference()],
-                     mailbox => queue | direct | auto}.
+                     mailbox => queue | direct}.
 -type status() :: {runs, pid(), remora_election:token()}
                 | {waits, elsewhere | starting | ignored | {start_failed, term()} | remora_election:failure() | remora_election:error()}.
 
--define(DEFAULTS, #{shutdown => 500, handover_timeout => 1_000, prefer => [], mailbox => auto}).
+-define(DEFAULTS, #{shutdown => 500, handover_timeout => 1_000, prefer => [], mailbox => queue}).
 -define(STOP_SLACK_MS, 2_000).
 -define(WATCH_MS, 1_000).    % It looks this often whether anybody runs it.
 -define(ASIDE_MS, 1_000).    % It leaves the name to a preferred node for this long at most.
@@ -109,8 +109,8 @@ child_spec(Name, Start, Options) ->
       type => supervisor, modules => [?MODULE]}.
 
 -spec start_link(unicode:chardata() | atom(), start(), options()) -> gen_server:start_ret().
-start_link(Given, _Start, #{mailbox := Mode}) when Mode =/= queue, Mode =/= direct, Mode =/= auto ->
-    remora_log:own(error, "the option mailbox of the singleton ~0tp must be queue, direct or auto, not ~0tp", [Given, Mode]),
+start_link(Given, _Start, #{mailbox := Mode}) when Mode =/= queue, Mode =/= direct ->
+    remora_log:own(error, "the option mailbox of the singleton ~0tp must be queue or direct, not ~0tp", [Given, Mode]),
     {error, badarg};
 start_link(Given, {_, _, _} = Start, GivenOptions) ->
     #{shutdown := Shutdown, handover_timeout := Handover, prefer := Nodes} = Options = maps:merge(?DEFAULTS, GivenOptions),
