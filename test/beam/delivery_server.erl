@@ -1,5 +1,5 @@
 %% delivery_server: a server and an actor that use a library for each message. They
-%% never look into their mailboxes, and run as an application of their own.
+%% never look for a routed message.
 -module(delivery_server).
 -compile([export_all, nowarn_export_all]).
 
@@ -34,8 +34,8 @@ handle_cast({work, N, Ending}, #{test := Test, library := Library} = State) ->
 handle_cast({take, Count}, #{test := Test, subject := Subject} = State) ->
     Test ! {took, gleam@list:map(lists:seq(1, Count), fun(_) -> ?PROCESS:'receive'(Subject, 60_000) end)},
     {noreply, State};
-handle_cast({apply, Module, Function, Arguments}, #{test := Test} = State) ->
-    Test ! {applied, apply(Module, Function, Arguments)},
+handle_cast(audit, State) ->
+    timer:sleep(?WORK_MS),
     {noreply, State};
 handle_cast(step, State) ->
     timer:sleep(2),
@@ -80,6 +80,15 @@ use(task, _State) ->
 use(helper, _State) ->
     {_, Monitor} = spawn_monitor(timer, sleep, [?WORK_MS]),
     receive {'DOWN', Monitor, _, _, _} -> ok end;
+use(port, _State) ->
+    Port = open_port({spawn, "sleep 0.015"}, [exit_status]),
+    receive {Port, {exit_status, _}} -> ok end;
+use(idle_timer, _State) ->
+    _ = erlang:cancel_timer(erlang:send_after(60_000, self(), idle)),
+    receive idle -> ok after 0 -> ok end,
+    timer:sleep(?WORK_MS);
+use(audits, State) ->
+    [tell_self(0, audit, State) || _ <- [1, 2]];
 use(ticker, State) ->
     [tell_self(Ms, tick, State) || Ms <- [1, 5, 10]],
     timer:sleep(?WORK_MS);

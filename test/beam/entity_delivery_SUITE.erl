@@ -5,14 +5,14 @@
 -import(entity_app, [await/1, async/1, result/1, held/0, logged/1]).
 -include("suite.hrl").
 
--define(MODES, [queue, direct, auto]).
--define(LIBRARIES, [httpc, ssl, socket, task, helper, ticker, broadcast]).
+-define(MODES, [default, direct]).
+-define(LIBRARIES, [httpc, ssl, socket, task, helper, port, ticker, idle_timer, audits, broadcast]).
 -define(ENDINGS, [stop, terminate, crash, kill, link, own_message, remora]).
 -define(SENT, 7).
 
-cases() -> [servers, actors, other_application_gets_a_late_loan, upgrade_is_read_again].
+cases() -> [servers, actors].
 
-peers() -> [(shim_ct:peer_opts(?MODULE, [entity_app, parity_idioms]))#{named => false}].
+peers() -> [(shim_ct:peer_opts(?MODULE, [entity_app, delivery_server]))#{named => false}].
 
 init_per_testcase(Case, Config) ->
     case Case =:= actors andalso os:getenv("CI") =:= false andalso entity_parity_SUITE:is_missing(gleam_actor) of
@@ -32,28 +32,14 @@ actors(Config) ->
     on_vm(Config, never_idle, [actor]),
     on_vm(Config, takes_many, []).
 
-other_application_gets_a_late_loan(Config) -> on_vm(Config, waits_elsewhere, []).
-
-upgrade_is_read_again(Config) -> on_vm(Config, upgrade, []).
-
 on_vm(Config, Function, Arguments) ->
-    {ok, {_, [{_, {_, Forms}}]}} = beam_lib:chunks(code:which(delivery_server), [abstract_code]),
-    remora_ct:rcall(peer(1, Config), ?MODULE, in_application, [Forms, Function, Arguments], 100_000).
+    remora_ct:rcall(peer(1, Config), ?MODULE, supervised, [Function, Arguments], 100_000).
 
-in_application(Forms, Function, Arguments) ->
-    put(directory, string:trim(os:cmd("mktemp -d"))),
-    install("shop-1", Forms),
+supervised(Function, Arguments) ->
     ok = entity_app:start(none, #{shards => 1}),
     try apply(?MODULE, Function, Arguments)
-    after entity_app:stop(), file:del_dir_r(get(directory))
+    after entity_app:stop()
     end.
-
-install(Application, Forms) ->
-    {ok, Module, Code} = compile:forms(Forms, [export_all]),
-    File = filename:join([get(directory), Application, "ebin", atom_to_list(Module) ++ ".beam"]),
-    ok = filelib:ensure_dir(File),
-    ok = file:write_file(File, Code),
-    {module, _} = code:load_binary(Module, File, Code).
 
 %% ---- the table ---------------------------------------------------------------------------------
 
@@ -71,8 +57,7 @@ table(Behaviour, Libraries) ->
 %% The roots with Debian's later releases lack it.
 has_inets() -> erlang:system_info(otp_release) =:= "25" orelse code:which(httpc) =/= non_existing.
 
-may_lose({queue, _Library, _Ending}) -> false;
-may_lose({auto, Library, _Ending}) -> Library =:= helper;
+may_lose({default, _Library, _Ending}) -> false;
 may_lose({direct, _Library, Ending}) -> Ending =/= crash andalso Ending =/= remora.
 
 cell(Kind, Mode, Ending) ->
@@ -94,7 +79,7 @@ cell(Kind, Mode, Ending) ->
 %% A report also counts the messages that the process took after remora's last look.
 reported(Kind, Mode) ->
     Pattern = ["([0-9]+) of the messages for the entity ", pid_to_list(self()), " of ", Kind, " may be lost",
-               [".*mailbox => queue" || Mode =/= queue]],
+               [".*mailbox => direct" || Mode =:= direct]],
     lists:sum([binary_to_integer(Count) || Line <- logged(Pattern),
                                            {match, [Count]} <- [re:run(Line, Pattern, [{capture, [1], binary}])]]).
 
@@ -103,7 +88,8 @@ host(Behaviour, Mode, State) ->
     Kind = integer_to_binary(erlang:unique_integer([positive])),
     Start = fun(Key, _) -> delivery_server:start(Behaviour, State#{kind => Kind, key => Key, test => Key}) end,
     Decode = case Behaviour of actor -> fun(Message) -> {ok, Message} end; _ -> none end,
-    Child = remora_entity:child_spec(Kind, Start, #{shards => 1, mailbox => Mode, decode => Decode}),
+    Options = maps:from_list([{shards, 1}, {decode, Decode} | [{mailbox, Mode} || Mode =/= default]]),
+    Child = remora_entity:child_spec(Kind, Start, Options),
     {ok, _} = supervisor:start_child(entity_app, Child),
     Kind.
 
@@ -137,32 +123,14 @@ serve(Transport, Accept, Listener) ->
 %% ---- processes that need their mailboxes -------------------------------------------------------
 
 never_idle(Behaviour) ->
-    Kind = host(Behaviour, queue, #{library => task}),
+    Kind = host(Behaviour, default, #{library => task}),
     cast(Kind, step),
     [cast(Kind, {work, N, case N of 4 -> kill; _ -> none end}) || N <- lists:seq(1, ?SENT)],
     ?assertEqual(lists:seq(1, ?SENT), [receive {handled, N} -> N end || _ <- lists:seq(1, ?SENT)]).
 
 %% With one message for each look, this would outlast the case.
 takes_many() ->
-    Kind = host(actor, auto, #{}),
+    Kind = host(actor, direct, #{}),
     Numbers = lists:seq(1, 90_000),
     [cast(Kind, Request) || Request <- [{take, length(Numbers)} | Numbers]],
     ?assert(receive {took, Taken} -> [N || {ok, {_, N}} <- Taken] =:= Numbers end).
-
-waits_elsewhere() ->
-    Kind = host(server, auto, #{}),
-    Wait = fun(Idiom) ->
-                   [cast(Kind, Request) || Request <- [{apply, parity_idioms, wait, [Idiom]}, release]],
-                   receive {applied, Result} -> Result end
-           end,
-    [?assertEqual(released, result(Waiting))
-     || Waiting <- [async(fun() -> Wait(Idiom) end) || Idiom <- [holds_a_lock, polls_for_cancel]]].
-
-upgrade() ->
-    [begin
-         {ok, Tokens, _} = erl_scan:string("f() -> receive x -> ok after " ++ Ms ++ " -> ok end."),
-         {ok, Function} = erl_parse:parse_form(Tokens),
-         install(Version, [{attribute, 1, module, cart}, Function]),
-         await(fun() -> remora_entity_auto_code:origin(cart, delivery_server) =:= own end),
-         ?assertEqual(Ms =:= "0", remora_entity_auto_code:may_have(after_0, cart))
-     end || {Version, Ms} <- [{"shop-1", "5"}, {"shop-2", "0"}]].

@@ -11,7 +11,7 @@
 -define(MESSAGE_WORDS, 512).
 
 cases() ->
-    [backlog_behind_a_call, backlog_behind_a_receive, backlog_of_a_singleton,
+    [backlog_behind_a_call, backlog_of_a_singleton,
      pause_without_a_loan, loan_behind_a_backlog_returns,
      callers_wait_for_an_entity, callers_wait_for_a_singleton, sender_leaves_idle_entities,
      singleton_ignores_the_others].
@@ -26,10 +26,6 @@ end_per_testcase(Case, Config) -> entity_life_SUITE:end_per_testcase(Case, Confi
 ?ON_VM(backlog_behind_a_call) ->
     host(#{shards => 1, mailbox => direct}),
     assert_few_copies(shard(), fun(Request) -> call(a, Request) end, fun wait_in_a_call/1).
-
-?ON_VM(backlog_behind_a_receive) ->
-    host(#{shards => 1}),
-    assert_few_copies(shard(), fun(Request) -> call(a, Request) end, fun wait_in_a_receive/1).
 
 ?ON_VM(backlog_of_a_singleton) ->
     assert_few_copies(host_singleton(#{mailbox => direct}), fun call_singleton/1, fun wait_in_a_call/1).
@@ -84,12 +80,6 @@ wait_in_a_call(Call) ->
     _ = spawn(fun() -> Call({run, fun() -> gen_server:call(Test, held, infinity) end}) end),
     {Pid, _} = From = entity_app:held(),
     {Pid, fun() -> gen_server:reply(From, ok) end}.
-
-wait_in_a_receive(Call) ->
-    Test = self(),
-    _ = spawn(fun() -> Call({block, Test}) end),
-    Pid = entity_app:waiting(),
-    {Pid, fun() -> Pid ! go end}.
 
 %% The entity ignores these messages.
 flood(Pid, Count) ->

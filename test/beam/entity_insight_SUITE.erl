@@ -370,7 +370,7 @@ read_until(Port, Log, Patterns) ->
 possible_losses(Config) ->
     run(peer(1, Config), fun() ->
         entity_app:pid(unsure),
-        remora_entity_reporter:report(<<"things">>, unsure, {possibly_lost, auto, 3}),
+        remora_entity_reporter:report(<<"things">>, unsure, {possibly_lost, direct, 3}),
         await_line("warning: 3 of the messages for the entity unsure of things may be lost")
     end),
     ?assertEqual([3], fields([dropped_messages], entities(Config, [things, unsure]))).

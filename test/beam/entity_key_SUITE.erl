@@ -20,8 +20,8 @@ all() ->
 %% The process is `none', `starting', a #server{}, `signalled' or `exited'. What it reports waits
 %% in `news', while the answers to orders come at once.
 -record(server, {mailbox = [], offer = 0, last_taken = 0, is_busy = false, is_recalled = false,
-                 pause = none, has_peeked = false, reductions = 0}).
--record(world, {key = remora_entity_key:new(auto), now = 0, next = 1, process = none, news = [],
+                 pause = none, reductions = 0}).
+-record(world, {key = remora_entity_key:new(queue), now = 0, next = 1, process = none, news = [],
                 starts = 0, calls = [], abandoned = [], sends = [], taken = [], acks = #{},
                 possibly_lost = 0, copied = 0, timers = [], shortcuts = []}).
 
@@ -40,23 +40,21 @@ each_message_once_and_in_order(_) ->
          ?assertEqual({Seed, []}, {Seed, Sends -- maps:keys(Acks)}),
          ?assertEqual({Seed, true}, {Seed, remora_entity_key:is_forgettable(Key)})
      end || Seed <- ?SEEDS,
-            {Mode, Habits, MayLose} <- [{auto, [exit, crash], false}, {auto, [crash, peek, take, tick], false},
-                                        {auto, [exit, crash, peek, take, tick], true},
-                                        {queue, [exit, crash, peek, take], false},
-                                        {queue, [exit, crash, peek, take, tick], true},
-                                        {auto, [crash, peek, tick, {flood, 50}], false},
+            {Mode, Habits, MayLose} <- [{queue, [exit, crash, take], false},
+                                        {queue, [exit, crash, take, tick], true},
+                                        {direct, [crash, take, tick, {flood, 50}], false},
                                         {queue, [crash, tick, {flood, 50}], false},
                                         {direct, [exit, crash, take, tick, {flood, 50}], true}]].
 
 a_false_answer_is_noticed(_) ->
     ?assert(lists:any(fun(Seed) ->
-                              #world{taken = Taken} = history(Seed, auto, [peek, take_and_lie]),
+                              #world{taken = Taken} = history(Seed, direct, [take_and_lie]),
                               lists:usort(Taken) =/= lists:sort(Taken)
                       end, ?SEEDS)).
 
 %% Every history compares the shortcut with the full path. In these, the process is mostly at rest.
 shortcut_changes_nothing(_) ->
-    Odd = [tick, peek, crash, idle, stop, hear, send, call, expired_call, {wait, 20}, {wait, 600}],
+    Odd = [tick, crash, idle, stop, hear, send, call, expired_call, {wait, 20}, {wait, 600}],
     Shortcuts = fun(Seed, Mode) ->
         rand:seed(exsss, Seed),
         Steps = [[Step | [pick(Odd) || rand:uniform(10) =:= 1]]
@@ -66,7 +64,7 @@ shortcut_changes_nothing(_) ->
     end,
     [?assertEqual([arrived, at_rest, call_ended],
                   lists:usort([Event || Seed <- lists:seq(1, 50), Event <- Shortcuts(Seed, Mode)]))
-     || Mode <- [auto, queue, direct]].
+     || Mode <- [queue, direct]].
 
 %% Without new messages, the attempts become rare. A call causes one at once.
 failed_starts_back_off(_) ->
@@ -184,8 +182,6 @@ serve(work, #server{mailbox = [Message | Rest]} = S, W) ->
     begin_handler(S#server{mailbox = Rest}, note_taken(Message, W));
 serve(tick, #server{is_busy = false} = S, W) ->
     begin_handler(S, W);
-serve(peek, S, W) ->
-    W#world{process = S#server{has_peeked = true}};
 serve(take, #server{is_busy = true, mailbox = [Message | Rest]} = S, W) ->
     note_taken(Message, W#world{process = S#server{mailbox = Rest}});
 serve(take_and_lie, #server{is_busy = true, mailbox = [Message | _]} = S, W) ->
@@ -262,7 +258,7 @@ obey({lend, Entries}, Process, W) ->
                exited -> exited
            end,
     feed({lent, [{Entry, {ok, Entry#entry.number}} || Entry <- Entries]}, W#world{process = Lent});
-obey({look, #{reads_mailbox := Reading}}, #server{mailbox = Mailbox} = S, #world{copied = Copied} = W) ->
+obey({look, Reading}, #server{mailbox = Mailbox} = S, #world{copied = Copied} = W) ->
     case remora_entity_pace:allows(sight(S), Reading) of
         true -> feed({seen, (sight(S))#{messages => Mailbox}}, W#world{copied = Copied + length(Mailbox)});
         false -> feed({seen, sight(S)}, W)
@@ -285,7 +281,7 @@ sight(exited) ->
 sight(#server{mailbox = Mailbox, is_busy = IsBusy} = S) ->
     #{activity => case IsBusy orelse Mailbox =/= [] of true -> busy; false -> idle end,
       unread => length(Mailbox), reductions => S#server.reductions,
-      taken => S#server.last_taken, postponed => 0, lessons => [peeked || S#server.has_peeked]}.
+      taken => S#server.last_taken, postponed => 0}.
 
 pick(List) -> lists:nth(rand:uniform(length(List)), List).
 
@@ -320,7 +316,7 @@ overload_step(Now, Service, Gap, {IsKnown, Timeouts}, {Before, BusyUntil, Answer
 %% Other entities never stop calling the keys, and each key is named after the time of its calls.
 closing_ends(_) ->
     [begin
-         Keys = maps:from_keys(Times, remora_entity_key:new(auto, {self(), none})),
+         Keys = maps:from_keys(Times, remora_entity_key:new(queue, {self(), none})),
          Calls = [{0, Ms, {arrived, (entry(N, {call, infinity}, 0))#entry{is_from_entity = true}}}
                   || Ms <- Times, N <- lists:seq(1, 60_000 div Ms)],
          {Busy, none, Due} = happen(0, {Keys, none, Calls}),

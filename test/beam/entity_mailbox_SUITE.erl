@@ -10,15 +10,15 @@
 -define(LOST(Count), [integer_to_list(Count), " of the messages for the entity a of things may be lost"]).
 
 cases() ->
-    [terminate_books_once, waiting_messages_outlive_a_kill, library_calls_are_no_peeks,
-     loan_returns_after_the_handler, loan_outlives_a_crash, loan_outlives_a_machine,
+    [terminate_books_once, waiting_messages_outlive_a_kill, default_is_one_message_at_a_time,
+     other_modes_are_refused, loan_outlives_a_crash, loan_outlives_a_machine,
      unknown_loan_is_not_repeated, singleton_loan_outlives_a_crash, expired_loan_is_recalled,
      direct_mailbox, name_keeps_the_order, impatient_calls_keep_the_order,
      machine_call_keeps_its_timeout, stop_copies_no_state,
-     stop_message_ends_the_loan, sensitive_loan_is_reported, postponed_events_are_counted,
+     sensitive_loan_is_reported, postponed_events_are_counted,
      shard_hides_its_queues, deep_start_gets_no_loan, mended_start_answers, nested_loop_is_served,
      timeout_is_not_taken_for_the_offer, queue_lends_nothing, singleton_queue_outlives_a_kill,
-     explicit_modes_never_guess, terminate_gets_no_loan, unread_messages_are_reported,
+     stepping_server_answers_all_callers, terminate_gets_no_loan, unread_messages_are_reported,
      dirty_call_holds_up_nothing, terminate_runs_beside_a_start, crashing_server_stays_a_server,
      retried_events_are_reported, quick_timeouts_keep_the_order].
 
@@ -52,30 +52,37 @@ end_per_testcase(Case, Config) -> entity_life_SUITE:end_per_testcase(Case, Confi
     _ = pid(a),
     ?assertEqual([started, started, 1, 2], events(a)).
 
-%% These all read process_info/2, or flush a reply.
-?ON_VM(library_calls_are_no_peeks) ->
+%% The first handler counts and polls its mailbox long after the other message has arrived.
+?ON_VM(default_is_one_message_at_a_time) ->
     host(#{}),
-    Work = fun() ->
-                   timer:sleep(2),
-                   proc_lib:spawn(fun() -> ok end),
-                   logger:error("a line"),
-                   {ok, _} = call(b, who),
-                   gen_server:call(?VIA(b), who)
+    Test = self(),
+    Look = fun() ->
+                   entity_app:gate(gate, {gate, Test}),
+                   {process_info(self(), messages), receive {'$gen_cast', N} -> N after 0 -> none end}
            end,
-    Sent = lists:append(lists:duplicate(3, lists:duplicate(30, {run, Work}) ++ [{exit, normal}])),
-    [cast(a, Request) || Request <- Sent],
+    [cast(a, Request) || Request <- [{run, Look}, 1, {run, Look}, 2]],
+    [begin
+         Pid = waiting(),
+         await(fun() -> maps:get(busy_ms, inspect(a)) > 50 end),
+         Pid ! go
+     end || _ <- [1, 2]],
     _ = pid(a),
-    ?assertEqual(90, length([Ran || {ran, Ran} <- events(a)])).
+    Nothing = {ran, {{messages, []}, none}},
+    ?assertEqual([started, Nothing, 1, Nothing, 2], events(a)).
 
-?ON_VM(loan_returns_after_the_handler) ->
+?ON_VM(other_modes_are_refused) ->
+    [begin
+         ?assertEqual({error, {bad_option, mailbox, <<"must be queue or direct">>}},
+                      remora_entity:start_link(things, none, #{mailbox => Mode})),
+         ?assertEqual({error, badarg},
+                      remora_singleton:start_link(single, {m, f, []}, #{mailbox => Mode}))
+     end || Mode <- [auto, yes]],
     host(#{}),
-    Pid = lend(block(a), [1, {exit, normal}, 2]),
-    Pid ! go,
-    _ = pid(a),
-    ?assertEqual([started, {ran, ok}, 1, {stopped, normal}, started, 2], events(a)).
+    {error, _} = remora_singleton:start_link(single, {m, f, []}, #{mailbox => auto}),
+    await(fun() -> logged("must be queue or direct, not auto") =/= [] end).
 
 ?ON_VM(loan_outlives_a_crash) ->
-    host(#{}),
+    host(#{mailbox => direct}),
     Pid = lend(take_then(a, fun() -> error(boom) end), [1, 2, 3]),
     Pid ! go,
     _ = pid(a),
@@ -95,7 +102,7 @@ end_per_testcase(Case, Config) -> entity_life_SUITE:end_per_testcase(Case, Confi
     ?assertEqual([{ok, stopped}, {ok, closed}], lists:map(fun entity_app:result/1, Calls)).
 
 ?ON_VM(unknown_loan_is_not_repeated) ->
-    host(#{}),
+    host(#{mailbox => direct}),
     Pid = lend(take_then(a, fun() -> exit(self(), kill) end), [1, 2, 3]),
     Pid ! go,
     await(fun() -> logged(?LOST(3)) ++ logged(?LOST(2)) =/= [] end),
@@ -103,7 +110,8 @@ end_per_testcase(Case, Config) -> entity_life_SUITE:end_per_testcase(Case, Confi
     ?assertEqual([started, {took, 2}, started], events(a)).
 
 ?ON_VM(singleton_loan_outlives_a_crash) ->
-    ok = entity_app:supervise(remora_singleton:child_spec(single, {entity_app, start_link, [single]})),
+    Child = remora_singleton:child_spec(single, {entity_app, start_link, [single]}, #{mailbox => direct}),
+    ok = entity_app:supervise(Child),
     Test = self(),
     Crash = fun() -> entity_app:gate(gate, {gate, Test}), error(boom) end,
     _ = async(fun() -> remora_singleton:call(single, {run, Crash}, 60_000) end),
@@ -126,11 +134,7 @@ end_per_testcase(Case, Config) -> entity_life_SUITE:end_per_testcase(Case, Confi
     ?assertMatch(Handled when Handled < 50, length([gone || gone <- events(a)])).
 
 ?ON_VM(direct_mailbox) ->
-    ?assertMatch({error, {bad_option, mailbox, _}}, remora_entity:start_link(things, none, #{mailbox => yes})),
-    ?assertEqual({error, badarg}, remora_singleton:start_link(single, {m, f, []}, #{mailbox => yes})),
     host(#{mailbox => direct}),
-    {error, _} = remora_singleton:start_link(single, {m, f, []}, #{mailbox => no}),
-    await(fun() -> logged("must be queue, direct or auto, not no") =/= [] end),
     {Pid, _} = hold(a),
     lend(Pid, [1, 2]),
     exit(Pid, kill),
@@ -138,7 +142,7 @@ end_per_testcase(Case, Config) -> entity_life_SUITE:end_per_testcase(Case, Confi
 
 %% Requests and system messages go to the pid, and the lookup must not wait for the entity.
 ?ON_VM(name_keeps_the_order) ->
-    host(#{}),
+    host(#{mailbox => direct}),
     {Pid, From} = hold(a),
     [gen_server:cast(?VIA(a), N) || N <- [1, 2]],
     Request = gen_server:send_request(?VIA(a), 3),
@@ -194,16 +198,6 @@ end_per_testcase(Case, Config) -> entity_life_SUITE:end_per_testcase(Case, Confi
     cast(Key, grow),
     ?assertEqual({ok, closed}, call(Key, state)),
     ?assertEqual(ok, remora_entity:stop(things, Key, 60_000)).
-
-?ON_VM(stop_message_ends_the_loan) ->
-    host(#{}),
-    {_, From} = hold(a),
-    Peek = {run, fun() -> timer:sleep(5), element(2, process_info(self(), message_queue_len)) end},
-    [cast(a, Request) || Request <- lists:duplicate(100, Peek) ++ [{exit, normal}, 1, 2]],
-    gen_server:reply(From, ok),
-    _ = pid(a),
-    ?assertMatch([2, 1, started, {stopped, normal}, {ran, Unread} | _] when Unread > 0,
-                 lists:reverse(events(a))).
 
 ?ON_VM(sensitive_loan_is_reported) ->
     host(#{mailbox => direct}),
@@ -297,7 +291,6 @@ end_per_testcase(Case, Config) -> entity_life_SUITE:end_per_testcase(Case, Confi
     atomics:put(IsSent, 1, 1),
     ?assertMatch({paused, overtaken, _}, receive {remora_entity_hook, Pid, Event} -> Event end).
 
-%% Each of these gets a loan from `auto'.
 ?ON_VM(queue_lends_nothing) ->
     host(#{mailbox => queue}),
     [begin
@@ -311,28 +304,24 @@ end_per_testcase(Case, Config) -> entity_life_SUITE:end_per_testcase(Case, Confi
      end || {Key, Occupy} <- [{receives, fun entity_app:block/1}, {suspended, fun(K) -> sys:suspend(pid(K)) end}]].
 
 ?ON_VM(singleton_queue_outlives_a_kill) ->
-    Child = remora_singleton:child_spec(single, {entity_app, start_singleton, []}, #{mailbox => queue}),
+    Child = remora_singleton:child_spec(single, {entity_app, start_singleton, []}),
     ok = entity_app:supervise(Child),
     Die = fun() -> receive never -> ok after 300 -> exit(self(), kill) end end,
     [ok = remora_singleton_route:send(<<"single">>, Message) || Message <- [{run, Die}, 1, 2]],
     await(fun() -> events(single) =:= [started, started, 1, 2] end).
 
-?ON_VM(explicit_modes_never_guess) ->
-    Modules = [remora_entity_auto, remora_entity_auto_evidence, remora_entity_auto_code],
-    [begin
-         host(#{mailbox => Mode}),
-         [erlang:trace_pattern({Module, '_', '_'}, true, [call_count]) || Module <- Modules],
-         Pid = block(a),
-         cast(a, 1),
-         await(fun() -> maps:get(waiting_ms, inspect(a)) > 50 end),
-         Pid ! go,
-         entity_app:stop(),
-         Called = [Module || Module <- Modules, {Function, Arity} <- Module:module_info(exports),
-                             Function =/= module_info,
-                             erlang:trace_info({Module, Function, Arity}, call_count) > {call_count, 0}],
-         [erlang:trace_pattern({Module, '_', '_'}, false, [call_count]) || Module <- Modules],
-         ?assertEqual({Mode, Mode =:= auto}, {Mode, Called =/= []})
-     end || Mode <- [queue, direct, auto]].
+%% The casts wait in the queue meanwhile, so the kill loses none.
+?ON_VM(stepping_server_answers_all_callers) ->
+    host(#{}),
+    Steps = counters:new(1, []),
+    Step = fun Step() -> timer:sleep(5), counters:add(Steps, 1, 1), gen_server:cast(self(), {run, Step}) end,
+    cast(a, {run, Step}),
+    Calls = [async(fun() -> call(a, {run, fun() -> counters:get(Steps, 1) end}) end) || _ <- lists:seq(1, 100)],
+    ?assertMatch(Rounds when Rounds < 25, length(lists:usort(lists:map(fun entity_app:result/1, Calls)))),
+    _ = async(fun() -> call(a, {run, fun() -> timer:sleep(100), exit(self(), kill) end}) end),
+    await_queue(a, 1),
+    [cast(a, N) || N <- [1, 2]],
+    await(fun() -> lists:filter(fun erlang:is_integer/1, events(a)) =:= [1, 2] end).
 
 ?ON_VM(terminate_gets_no_loan) ->
     [begin
@@ -345,7 +334,7 @@ end_per_testcase(Case, Config) -> entity_life_SUITE:end_per_testcase(Case, Confi
          Pid ! go,
          waiting() ! go,
          entity_app:stop()
-     end || Mode <- [queue, direct, auto]].
+     end || Mode <- [queue, direct]].
 
 ?ON_VM(unread_messages_are_reported) ->
     host(#{mailbox => queue, shutdown => 20}),

@@ -241,8 +241,6 @@ a_hung_companion_fails_no_call(Config) ->
         shim_ct:thaw_unnoticed(B)
     end.
 
-%% The mode `auto' must not take a wait that times out for a look into the mailbox. It would put the
-%% next message there, where a stop loses it.
 a_waiting_entity_keeps_its_queue(Config) ->
     while_frozen(peer(2, Config), fun() ->
         on_sender(Config, fun(_Owner) ->

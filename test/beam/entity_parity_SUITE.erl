@@ -70,13 +70,14 @@ host_idiom(supervisor, Language, Idiom) ->
 host_idiom(entity, Language, Idiom) ->
     Test = self(),
     ok = entity_app:start(fun(_, _) -> start_idiom(Language, Idiom, Test) end,
-                          #{shards => 1, decode => decoder(Language)}),
+                          #{shards => 1, mailbox => direct, decode => decoder(Language)}),
     {ok, Pid} = remora_entity_client:whereis(<<"things">>, key, ?LONG_MS),
     receive {started, _} -> ok end,
     #{pid => Pid, call => fun(Request) -> unwrap(remora_entity:call(things, key, Request, ?LONG_MS)) end,
       send => fun(Message) -> ok = remora_entity:send(things, key, Message) end};
 host_idiom(singleton, Language, Idiom) ->
-    ok = entity_app:supervise(remora_singleton:child_spec(single, {?MODULE, serve_idiom, [Language, Idiom, self()]})),
+    Start = {?MODULE, serve_idiom, [Language, Idiom, self()]},
+    ok = entity_app:supervise(remora_singleton:child_spec(single, Start, #{mailbox => direct})),
     {Pid, _} = receive {started, Started} -> Started end,
     #{pid => Pid, call => fun(Request) -> unwrap(remora_singleton:call(single, Request, ?LONG_MS)) end,
       send => fun(Message) -> ok = remora_singleton_route:send(<<"single">>, Message) end}.
@@ -140,7 +141,7 @@ forms(_) -> [{gen_server, ?LONG_MS}, {gen_server, infinity}, {request, gen_serve
 %% ---- running it --------------------------------------------------------------------------------
 
 compare(Config, Program) ->
-    [rcall(peer(1, Config), ?MODULE, compare_on_vm, [Program, Mode]) || Mode <- [auto, queue, direct]].
+    [rcall(peer(1, Config), ?MODULE, compare_on_vm, [Program, Mode]) || Mode <- [queue, direct]].
 
 compare_on_vm(Program, Mode) ->
     entity_app:stop(),
@@ -165,7 +166,7 @@ supervised(Program, Form, Script) ->
 
 as_entity(Program, Form, Script) ->
     {ok, Pid} = remora_entity:whereis(things, key),
-    {Expected, _Callback} = remora_entity_activity:expect(Pid),
+    Expected = remora_entity_activity:expect(Pid),
     ?assertNotMatch({_, {plain, idle, _}}, {Program, remora_entity_activity:look(Pid, Expected)}),
     play(Pid, ?ENTITY, Form, Script, fun() -> ok = remora_entity:stop(things, key, ?LONG_MS) end).
 

@@ -16,8 +16,7 @@
 
 -dialyzer({no_improper_lists, [from/2, take/3]}).
 
-%% @doc Fun must take or abandon each of its requests. It does not end with a `receive' of its own,
-%% whose timeout an entity in the mode `auto' could be blamed for as a poll.
+%% @doc Fun must take or abandon each of its requests.
 -spec with_tag(fun((tag()) -> Result)) -> Result.
 with_tag(Fun) ->
     Tag = make_ref(),

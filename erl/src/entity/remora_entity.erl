@@ -2,7 +2,7 @@
 %%%
 %%% ```
 %%% init([]) -> {ok, {#{}, [remora:child_spec(#{election => #{cluster_size => 3}, discovery => #{sources => [local_epmd]}}),
-%%%                         remora_entity:child_spec(accounts, {account, start_link, []}, #{mailbox => queue})]}}.
+%%%                         remora_entity:child_spec(accounts, {account, start_link, []}, #{})]}}.
 %%%
 %%% {ok, Balance} = remora_entity:call(accounts, <<"ann">>, {deposit, 10}).
 %%% '''
@@ -21,8 +21,9 @@
 %%% <li>`buffer_size': the most messages in flight from this node to one shard (10,000).</li>
 %%% <li>`shutdown': how long an entity has to finish its work in a drain, and then to exit, in ms (5,000).</li>
 %%% <li>`keep': a function that lists the keys to keep running without a message.</li>
-%%% <li>`mailbox': with `queue', the entity gets one message at a time, and the others outlive it. With
-%%%     `direct', all go into its mailbox at once. The default, `auto', guesses, so name one of the two.</li>
+%%% <li>`mailbox': with `queue', the default, the entity gets one message at a time, and the others
+%%%     outlive it. A handler that receives, counts or batches later messages needs `direct', which
+%%%     puts all into its mailbox at once.</li>
 %%% </ul>
 -module(remora_entity).
 
@@ -39,7 +40,7 @@
 %% The function gets the key and the token after its own arguments. With `none' this node calls entities, and hosts none.
 -type start() :: {module(), atom(), [term()]} | fun((key(), remora_election:token()) -> term()) | none.
 -type options() :: #{shards => pos_integer(), idle_timeout => timeout(), buffer_size => pos_integer(), shutdown => timeout(),
-                     keep => fun(() -> [key()]), mailbox => queue | direct | auto, atom() => term()}.
+                     keep => fun(() -> [key()]), mailbox => queue | direct, atom() => term()}.
 %% After `{not_delivered, Why}' it is safe to send the message again. After `{maybe_handled, Why}' it may not be.
 -type error() :: remora_entity_error:error().
 %% `owners' has the number of shards by node, and `entities' counts those of this node.
@@ -51,7 +52,7 @@
 
 %% ---- For supervisors --------------------------------------------------------------------------------------------------
 
-%% @doc For Elixir: `{:remora_entity, name: :accounts, start: {Account, :start_link, []}, mailbox: :queue}'.
+%% @doc For Elixir: `{:remora_entity, name: :accounts, start: {Account, :start_link, []}}'.
 -spec child_spec([{atom(), term()}] | map()) -> supervisor:child_spec().
 child_spec(Keywords) when is_list(Keywords) -> child_spec(maps:from_list(Keywords));
 child_spec(Given) -> child_spec(maps:get(name, Given, ""), maps:get(start, Given, missing), maps:without([name, start], Given)).

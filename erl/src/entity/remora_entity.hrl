@@ -4,9 +4,6 @@
 -define(LOG_PERIOD_MS, 10_000).
 -define(LOGGED_KEYS_MAX, 20).
 
--define(ACTOR, gleam@otp@actor).
--define(GLEAM_RECEIVE, gleam_erlang_ffi).
-
 %% What all processes of one kind of entities share on a VM. remora_entity_kind creates it.
 -record(kind, {
     id :: remora_entity_kind:id(),

@@ -3,32 +3,30 @@
 %%% @private
 -module(remora_entity_activity).
 
--export([expect/1, look/2, has_reached/2, is_complete/1, idle_stack/1, has_stack/2]).
+-export([expect/1, look/2, has_reached/2]).
 -export_type([behaviour/0, activity/0]).
-
--include("remora_entity.hrl").
 
 %% A `server' is a gen_server or a gen_statem, and an `actor' is one of Gleam. An `unknown' process
 %% has the callbacks of a gen_server, but its stack has not shown yet that it is one.
 -type behaviour() :: server | actor | plain | unknown.
 -type activity() ::
     idle % It waits for its next message, and its mailbox is empty.
-  | busy | {waiting, erlang:stacktrace()} % A handler runs, or waits.
-  | suspended | terminating | gone.
+  | busy | suspended | terminating | gone.
 
+-define(ACTOR, gleam@otp@actor).
+-define(GLEAM_RECEIVE, gleam_erlang_ffi).
 -define(LOOKS_MAX, 3).
 -define(SERVER_LOOPS, [loop, loop_receive, loop_hibernate, loop_wakeup]).
 
 %% @doc What the initial call says. A process that hibernates, or is deep in other code, has no
 %% better evidence.
--spec expect(pid() | undefined) -> {behaviour(), Callback :: module() | none}.
+-spec expect(pid() | undefined) -> behaviour().
 expect(Pid) ->
     case is_pid(Pid) andalso node(Pid) =:= node() andalso proc_lib:initial_call(Pid) of
-        {?ACTOR, _, _} -> {actor, none};
-        {supervisor, _, _} -> {server, none};
-        {Module, init, [_]} -> {by_callbacks(Module), Module};
-        {Module, _, _} -> {plain, Module};
-        false -> {plain, none}
+        {?ACTOR, _, _} -> actor;
+        {supervisor, _, _} -> server;
+        {Module, init, [_]} -> by_callbacks(Module);
+        _ -> plain
     end.
 
 by_callbacks(Module) ->
@@ -56,7 +54,7 @@ look(Pid, Known, LooksLeft) ->
                 false when IsInLoop, Unread > 0, Status =:= waiting -> {Behaviour, suspended, Unread};
                 false when IsInLoop, LooksLeft > 1 -> look(Pid, Known, LooksLeft - 1);
                 false when IsInLoop -> {Behaviour, busy, Unread};
-                false -> {Behaviour, in_handler(Status, Stack), Unread}
+                false -> {Behaviour, in_handler(Stack), Unread}
             end;
         undefined ->
             {Known, gone, 0}
@@ -101,9 +99,8 @@ behaviour(Frames, Known) ->
        true -> Known
     end.
 
-%% @doc Whether the stack reaches down to where proc_lib calls the process's loop. The VM shows eight
+%% Whether the stack reaches down to where proc_lib calls the process's loop. The VM shows eight
 %% frames, or fewer during a dirty call, and a process that writes its crash report has left its loop.
--spec is_complete(Frames :: [tuple()]) -> boolean().
 is_complete([]) ->
     true;
 is_complete(Frames) ->
@@ -131,28 +128,11 @@ is_in_loop(Behaviour, Frames) ->
         _ -> false
     end.
 
-in_handler(_Status, [{sys, suspend_loop, _, _} | _]) ->
+in_handler([{sys, suspend_loop, _, _} | _]) ->
     suspended;
-in_handler(Status, Stack) ->
+in_handler(Stack) ->
     case [Function || {Module, Function, _, _} <- Stack, is_of_a_server({Module, Function}),
                       Function =:= terminate orelse Function =:= try_terminate] of
         [_ | _] -> terminating;
-        [] when Status =:= waiting, Stack =/= [] -> {waiting, Stack};
         [] -> busy
     end.
-
-%% @doc The size of a server's stack while it waits in its loop, or 0. Every callback has a larger one.
--spec idle_stack(pid()) -> non_neg_integer().
-idle_stack(Pid) ->
-    case process_info(Pid, [status, stack_size, current_function]) of
-        [{_, waiting}, {_, Size}, {_, {Module, Function, _}}] ->
-            case is_server_loop([{Module, Function}]) of true -> Size; false -> 0 end;
-        _ ->
-            0
-    end.
-
-%% @doc Whether it waits with such a stack and an empty mailbox. Unlike look/2, this does not wake it.
--spec has_stack(pid(), Size :: non_neg_integer()) -> boolean().
-has_stack(Pid, Size) ->
-    process_info(Pid, [status, message_queue_len, stack_size])
-        =:= [{status, waiting}, {message_queue_len, 0}, {stack_size, Size}].

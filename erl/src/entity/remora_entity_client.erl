@@ -7,7 +7,7 @@
 -module(remora_entity_client).
 
 -export([send/3, call/4, call_server/4, ask/4, ask_shard/4, whereis/3]).
--export([expect/3, forward/5, withdraw/3, check_key/1, announce_flush/0]).
+-export([expect/3, forward/5, withdraw/3, check_key/1]).
 -export_type([ticket/0]).
 
 -include("remora_entity.hrl").
@@ -272,12 +272,7 @@ finish(Alias, Result, #request{sender = Sender, letter = #letter{id = Id}, monit
     true = demonitor(Alias),
     true = Monitor =:= none orelse demonitor(Monitor),
     Request#request.mode =/= send andalso gen_server:cast(Sender, {ending(Request), Id}),
-    ?MODULE:announce_flush(),
     flush(Alias, Result).
-
-%% @doc In the VM's list of an entity's calls, this one marks the next `receive' as remora's.
--spec announce_flush() -> ok.
-announce_flush() -> ok.
 
 %% A forwarded call may have timed out, which its owner must hear before the caller's next letter.
 ending(#request{mode = {call, unknown}}) -> abandoned;

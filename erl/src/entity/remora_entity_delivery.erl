@@ -9,20 +9,20 @@
 %%% '''
 %%%
 %%% An idle process is offered one message. While it is occupied, it is looked at from time to time,
-%%% and the mode decides on a {@link remora_entity_loan}: `direct' lends every message, `auto' asks
-%%% {@link remora_entity_auto}, and `queue' lends one only to a process that is never idle.
+%%% and the mode decides on a {@link remora_entity_loan}: `direct' lends every message, and `queue'
+%%% lends only to a process that is never idle.
 %%% @private
 -module(remora_entity_delivery).
 
 -export([new/1, reset/1, offer/3, check/2, handle/4, served/3, rest/2, attend/4, recall/3]).
 -export([end_call/3, update/2, hurry/3, lift_pace/1, locate/2, give_up/1]).
 -export([is_occupied/1, lent/1, current/1, entries/1, unread/1, busy_time/2, obstacle/1]).
--export([is_for_a_receive/1, backlog/2, cause_of_loss/1]).
+-export([backlog/2, cause_of_loss/1]).
 -export_type([delivery/0, mode/0, event/0, outcome/0, situation/0]).
 
 -include("remora_entity.hrl").
 
--type mode() :: queue | direct | auto.
+-type mode() :: queue | direct.
 -type order() :: remora_entity_mailbox:order().
 -type event() :: sent | {posted | sent_behind, Message :: term()} | {rejected, Why :: term()}
                | {answered, Ticket :: non_neg_integer()}
@@ -51,7 +51,7 @@
 -define(COPIES_PER_MS, 25).    % It bounds the share of time that copying a long loan takes.
 
 -record(delivery, {
-    mode :: queue | direct | {auto, remora_entity_auto:guess()},
+    mode :: mode(),
     %% With `queue', other work has kept the process busy since then. The first such work after a
     %% loan may be the lent message itself, so the next message is `due' only after the second.
     crowded = none :: {SinceMs :: integer(), served | passed_over | due} | none,
@@ -64,7 +64,6 @@
     ticket = 1 :: pos_integer(),
     %% The actor has got the marker of this ticket together with its offer.
     marked = none :: pos_integer() | none,
-    is_watched = false :: boolean(),
     is_plain = false :: boolean(),
     seen = none :: {Activity :: term(), AtMs :: integer()} | none,
     looked_at = never :: integer() | never,
@@ -76,21 +75,17 @@
 -opaque delivery() :: #delivery{}.
 
 -spec new(mode()) -> delivery().
-new(auto) -> #delivery{mode = {auto, remora_entity_auto:new()}};
 new(Mode) -> #delivery{mode = Mode}.
 
 %% @doc The delivery for the key's next process.
 -spec reset(delivery()) -> delivery().
-reset(Delivery) -> new(mode(Delivery)).
+reset(#delivery{mode = Mode}) -> new(Mode).
 
-mode(#delivery{mode = {auto, _}}) -> auto;
-mode(#delivery{mode = Mode}) -> Mode.
-
-%% @doc Why the unread entries are in the mailbox. Every mode gives the process its `next' message.
+%% @doc Why the unread entries are in the mailbox. Either mode gives the process its `next' message.
 -spec cause_of_loss(delivery()) -> remora_entity_log:exposure().
 cause_of_loss(#delivery{is_plain = true}) -> plain;
 cause_of_loss(#delivery{mode = queue}) -> next;
-cause_of_loss(Delivery) -> case lent(Delivery) of 0 -> next; _ -> mode(Delivery) end.
+cause_of_loss(Delivery) -> case lent(Delivery) of 0 -> next; _ -> direct end.
 
 -spec is_occupied(delivery()) -> boolean().
 is_occupied(#delivery{work = Work} = Delivery) -> Work =/= none orelse lent(Delivery) > 0.
@@ -105,9 +100,6 @@ backlog(Now, #delivery{loan = Loan}) ->
         0 -> {0, 0};
         Count -> {Count, Now - (remora_entity_loan:oldest(Loan))#entry.arrived_at}
     end.
-
--spec is_for_a_receive(delivery()) -> boolean().
-is_for_a_receive(#delivery{loan = Loan}) -> remora_entity_loan:is_for_a_receive(Loan).
 
 %% @doc The work in progress: a routed message, or something else.
 -spec current(delivery()) -> #entry{} | other | none.
@@ -158,10 +150,8 @@ check(Now, Delivery) ->
 %% @doc Nothing waits. The first look installs the hook, which has to see all that a state machine
 %% postpones.
 -spec rest(NowMs :: integer(), delivery()) -> result().
-rest(Now, #delivery{looked_at = At, is_watched = IsWatched} = Delivery) when At =:= never; IsWatched ->
-    look(none, never, Now, note(caught_up, Now, Delivery));
-rest(Now, Delivery) ->
-    {[], note(caught_up, Now, Delivery)}.
+rest(Now, #delivery{looked_at = never} = Delivery) -> look(never, Now, Delivery);
+rest(_Now, Delivery) -> {[], Delivery}.
 
 -spec end_call(remora_entity_inbox:ref(), NowMs :: integer(), delivery()) -> delivery().
 end_call(Ref, Now, #delivery{work = {Stage, #entry{ref = Ref, mode = {call, _}} = Entry, At}} = Old) ->
@@ -205,7 +195,7 @@ give_up(#delivery{work = Work} = Delivery) -> (reset(Delivery))#delivery{work = 
 
 -spec handle(event(), situation(), NowMs :: integer(), delivery()) -> result().
 handle({at_rest, Number}, _Situation, Now, Delivery) ->
-    then(taken(Number, Now, Delivery), fun(Taken) -> finish(Now, note(rested, Now, Taken)) end);
+    then(taken(Number, Now, Delivery), fun(Taken) -> finish(Now, Taken) end);
 %% A look may have found the process idle before its answer was read.
 handle({answered, Ticket}, _Situation, Now, #delivery{ticket = Ticket, is_followed = true} = Old) ->
     finish(Now, Old);
@@ -215,9 +205,9 @@ handle({taken, Number}, _Situation, Now, Delivery) ->
     taken(Number, Now, Delivery);
 %% The confirmation waits for the actor. The marker goes first, or what the actor sends itself would
 %% count as part of this message.
-handle({posted, Message}, #{queue := Queue, was_used := WasUsed}, Now, #delivery{ticket = Ticket} = Old) ->
+handle({posted, Message}, #{queue := Queue, was_used := WasUsed}, _Now, #delivery{ticket = Ticket} = Old) ->
     Confirm = {order, {confirm, Message}},
-    case WasUsed andalso remora_entity_queue:count(Queue) > 0 andalso not is_direct(Now, Old) of
+    case WasUsed andalso remora_entity_queue:count(Queue) > 0 andalso Old#delivery.mode =:= queue of
         true -> {[{order, {follow, Ticket}}, Confirm], Old#delivery{marked = Ticket}};
         false -> {[Confirm], Old}
     end;
@@ -239,9 +229,8 @@ handle({seen, Sight}, Situation, Now, Delivery) ->
 handle({lent, Results}, _Situation, Now, #delivery{loan = Loan, pace = Pace} = Delivery) ->
     Items = [{Entry, Message} || {Entry, {ok, Message}} <- Results],
     {[delivered | [{refused, Entry, {bad_message, Why}} || {Entry, {error, Why}} <- Results]],
-     note({lent, [Entry || {Entry, _} <- Items]}, Now,
-          Delivery#delivery{loan = remora_entity_loan:add(Items, Now, Loan),
-                            pace = remora_entity_pace:lend(Pace)})};
+     note(lent, Now, Delivery#delivery{loan = remora_entity_loan:add(Items, Now, Loan),
+                                       pace = remora_entity_pace:lend(Pace)})};
 handle({paused, Why, Mailbox, Alias}, _Situation, Now, Delivery) ->
     Audited = then(find_offer(Mailbox, Now, Delivery), fun(Found) -> audit(Mailbox, Now, Found) end),
     then(Audited, fun(Paused) -> take_back(Why, Alias, Now, Paused) end).
@@ -252,7 +241,7 @@ handle({paused, Why, Mailbox, Alias}, _Situation, Now, Delivery) ->
 served(Number, Now, Delivery) ->
     case {taken(Number, Now, Delivery), lent(Delivery)} of
         {{[used], Taken}, 0} ->
-            {[{handled, Entry, _}], Finished} = finish(Now, note(rested, Now, Taken)),
+            {[{handled, Entry, _}], Finished} = finish(Now, Taken),
             {Entry, Finished};
         _ ->
             none
@@ -265,17 +254,12 @@ taken(_Earlier, _Now, Delivery) ->
     {[], Delivery}.
 
 finish(Now, #delivery{work = {taken, Entry, At}} = Delivery) ->
-    {[{handled, Entry, Now - At}], note({served, Now - At}, Now, Delivery#delivery{work = none})};
+    {[{handled, Entry, Now - At}], Delivery#delivery{work = none}};
 finish(_Now, #delivery{work = {offered, _, _}} = Delivery) ->
     {[], Delivery};
 finish(_Now, Delivery) ->
     {[], Delivery#delivery{work = none}}.
 
-note(Lesson, Now, #delivery{mode = {auto, Guess}} = Delivery) ->
-    case (Lesson =:= taken orelse Lesson =:= rested) andalso lent(Delivery) > 0 of
-        true -> Delivery;
-        false -> Delivery#delivery{mode = {auto, remora_entity_auto:note(Lesson, Now, Guess)}}
-    end;
 note(overtaken, Now, #delivery{mode = queue, crowded = Crowded} = Delivery) ->
     Delivery#delivery{crowded = case Crowded of
                                     none -> {Now, passed_over};
@@ -283,15 +267,15 @@ note(overtaken, Now, #delivery{mode = queue, crowded = Crowded} = Delivery) ->
                                         {At, passed_over};
                                     {At, _} -> {At, due}
                                 end};
-note({lent, _}, _Now, #delivery{crowded = {Since, _}} = Delivery) ->
+note(lent, _Now, #delivery{crowded = {Since, _}} = Delivery) ->
     Delivery#delivery{crowded = {Since, served}};
 note(Lesson, _Now, #delivery{crowded = {_, _}} = Delivery) when Lesson =:= taken; Lesson =:= idle ->
     Delivery#delivery{crowded = none};
 note(_Lesson, _Now, Delivery) ->
     Delivery.
 
-seen(#{activity := Activity, taken := Number, lessons := Lessons} = Sight, Situation, Now, Before) ->
-    Taught = lists:foldl(fun(What, Acc) -> note(What, Now, Acc) end, Before, Lessons),
+seen(#{activity := Activity, taken := Number} = Sight, Situation, Now, Before) ->
+    Taught = case Sight of #{is_overtaken := true} -> note(overtaken, Now, Before); #{} -> Before end,
     Steps = [fun(Delivery) -> audit(Mailbox, Now, Delivery) end || #{messages := Mailbox} <- [Sight]]
         ++ [fun(Delivery) -> conclude(Sight, Situation, Now, pace(Sight, Now, Delivery)) end],
     IsPlain = is_tuple(Activity) orelse (Activity =:= gone andalso Before#delivery.is_plain),
@@ -306,12 +290,9 @@ conclude(#{activity := idle, postponed := Count}, _, Now, #delivery{work = {chec
 conclude(#{activity := idle}, Situation, Now, #delivery{work = {offered, Entry, _}} = Delivery) ->
     handle({at_rest, Entry#entry.number}, Situation, Now, Delivery);
 conclude(#{activity := idle}, _Situation, Now, Delivery) ->
-    finish(Now, note(rested, Now, Delivery));
+    finish(Now, Delivery);
 conclude(#{activity := terminating}, _Situation, _Now, #delivery{loan = Loan} = Delivery) ->
     {[], Delivery#delivery{loan = remora_entity_loan:close(Loan)}};
-%% The pace withholds a copy only from a handler that has not gone through its mailbox again.
-conclude(#{activity := receiving}, _Situation, Now, #delivery{audited_at = Now} = Delivery) ->
-    {[], case lent(Delivery) of 0 -> Delivery; _ -> note(refused, Now, Delivery) end};
 %% A plain process may never look idle.
 conclude(#{activity := {plain, Ms}} = Sight, #{used_at := UsedAt} = Situation, Now, Delivery) ->
     case {lent(Delivery), Delivery#delivery.work} of
@@ -321,8 +302,8 @@ conclude(#{activity := {plain, Ms}} = Sight, #{used_at := UsedAt} = Situation, N
         _ -> {[], Delivery}
     end;
 %% A process that is never idle sends itself the steps of a job.
-conclude(#{lessons := Lessons}, _Situation, Now, #delivery{work = {checking, _, _}} = Delivery) ->
-    case lists:member(overtaken, Lessons) andalso standing_need(Now, Delivery) =/= none of
+conclude(#{is_overtaken := true}, _Situation, _Now, #delivery{work = {checking, _, _}} = Delivery) ->
+    case standing_need(Delivery) =/= none of
         true -> {[{checked, 1}], Delivery#delivery{work = none}};
         false -> {[], Delivery}
     end;
@@ -336,8 +317,7 @@ audit(Mailbox, Now, #delivery{loan = Before} = Old) ->
         [] ->
             {Overload, Old#delivery{loan = Loan}};
         _ ->
-            Taught = case is_for_a_receive(Old) of true -> note(received, Now, Old); false -> Old end,
-            {First, Delivery} = finish(Now, Taught#delivery{loan = Loan}),
+            {First, Delivery} = finish(Now, Old#delivery{loan = Loan}),
             {[used | First] ++ [{handled, Entry, unknown} || Entry <- Taken] ++ Overload, Delivery}
     end.
 
@@ -353,13 +333,12 @@ find_offer(_Mailbox, _Now, Delivery) ->
     {[], Delivery}.
 
 take_back(Why, Alias, Now, #delivery{loan = Before} = Old) ->
-    {Entries, Messages, Loan} = remora_entity_loan:take_back(Why, is_direct(Now, Old), Before),
+    {Entries, Messages, Loan} = remora_entity_loan:take_back(Why, Old#delivery.mode =:= direct, Before),
     Delivery = Old#delivery{loan = Loan, seen = none},
     {[{order, {resume, Alias, Messages}} || Alias =/= none] ++ [{returned, Entry} || Entry <- Entries],
      case Entries of
-         _ when Messages =:= [] -> Delivery;
-         [_ | _] when Why =:= overtaken -> note(overtaken, Now, note(recalled, Now, Delivery));
-         _ -> note(recalled, Now, Delivery)
+         [_ | _] when Why =:= overtaken -> note(overtaken, Now, Delivery);
+         _ -> Delivery
      end}.
 
 %% ---- While the process is occupied -------------------------------------------------------------
@@ -367,8 +346,7 @@ take_back(Why, Alias, Now, #delivery{loan = Before} = Old) ->
 %% @doc With `lend', the key orders a loan of so many messages at most. Nothing is lent without a
 %% fresh look, because the process may have begun to exit.
 -spec attend(Next :: #entry{} | none, situation(), NowMs :: integer(), delivery()) ->
-    {{lend, pos_integer() | infinity, IsLast :: fun((#entry{}) -> boolean())}
-     | {wake_at, integer() | infinity}, result()}.
+    {{lend, pos_integer() | infinity, any | calls} | {wake_at, integer() | infinity}, result()}.
 attend(Next, #{queue := Queue} = Situation, Now, #delivery{seen = Seen, loan = Loan} = Delivery) ->
     Need = need(Next, Situation, Now, Delivery),
     Allowance = remora_entity_loan:allowance(Need, remora_entity_queue:is_overloaded(Now, Queue), Now, Loan),
@@ -376,23 +354,16 @@ attend(Next, #{queue := Queue} = Situation, Now, #delivery{seen = Seen, loan = L
     IsUnknown = Seen =:= none andalso Next =/= none andalso not Delivery#delivery.is_followed,
     case Seen of
         {Activity, Now} when Allowance > 0, Activity =/= gone ->
-            {IsLast, Mode} = begin_round(Need, Delivery),
-            Lending = remora_entity_loan:begin_round(Need, map_get(gate, Situation), Loan),
-            {{lend, Allowance, IsLast},
-             {[{order, recall} || Need =:= receiving], Delivery#delivery{loan = Lending, mode = Mode}}};
+            Lending = remora_entity_loan:begin_round(map_get(gate, Situation), Loan),
+            {{lend, Allowance, case Need of calls -> calls; _ -> any end},
+             {[], Delivery#delivery{loan = Lending}}};
         _ when Seen =:= none orelse element(2, Seen) < Now,
                Allowance > 0 orelse Now >= LookAt orelse IsUnknown ->
             Reading = reading(waiting_for_loan(Next, Allowance, Situation), Now, Delivery),
-            {{wake_at, infinity}, look(Next, Reading, Now, Delivery)};
+            {{wake_at, infinity}, look(Reading, Now, Delivery)};
         _ ->
             {{wake_at, max(Now + 1, LookAt)}, wait(Next, Situation, Now, Delivery)}
     end.
-
-begin_round(Need, #delivery{mode = {auto, Before}} = Delivery) ->
-    {IsLast, Guess} = remora_entity_auto:begin_round(Need, lent(Delivery), Before),
-    {IsLast, {auto, Guess}};
-begin_round(_Need, #delivery{mode = Mode}) ->
-    {fun(_) -> false end, Mode}.
 
 %% A plain process may leave messages in its mailbox for good, which must not prevent its stop.
 wait(_Next, #{gate := Gate, stop := Stop}, Now, #delivery{seen = {{plain, Ms}, _}, loan = Loan} = Old) ->
@@ -412,28 +383,22 @@ need(none, _Situation, _Now, _Delivery) ->
 need(#entry{number = Number}, #{stop := none}, Now, #delivery{locating = {Last, Since}})
   when Number < Last, Now - Since >= ?LOCATE_MS ->
     order;
-need(_Next, #{stop := Stop} = Situation, Now, #delivery{seen = Seen, mode = Mode} = Delivery) ->
+need(Next, #{stop := Stop}, Now, #delivery{seen = Seen, mode = Mode} = Delivery) ->
     Activity = case Seen of {Found, _} -> Found; none -> busy end,
-    BusyTime = busy_time(Now, Delivery),
-    IsAllowed = Stop =:= none orelse Stop =:= deferred orelse BusyTime >= ?ENDLESS_MS,
-    case {Activity, standing_need(Now, Delivery), Mode} of
-        {{plain, _}, _, _} when IsAllowed -> unmanaged;
-        {suspended, _, queue} -> none;
-        {suspended, _, _} when IsAllowed -> unmanaged;
-        {_, direct, {auto, Guess}} when IsAllowed ->
-            Age = Now - remora_entity_loan:since(Delivery#delivery.loan),
-            case remora_entity_auto:is_on_trial(Age, Guess) of true -> none; false -> direct end;
-        {_, Need, _} when IsAllowed, Need =/= none -> Need;
-        {receiving, _, {auto, Guess}} ->
-            #{was_used := WasUsed, queue := Queue} = Situation,
-            Copying = remora_entity_queue:count(Queue) div ?COPIES_PER_MS,
-            remora_entity_auto:need(BusyTime, Copying, WasUsed, Guess);
-        _ -> none
+    IsAllowed = Stop =:= none orelse Stop =:= deferred orelse busy_time(Now, Delivery) >= ?ENDLESS_MS,
+    case {Activity, standing_need(Delivery)} of
+        _ when not IsAllowed -> none;
+        {{plain, _}, _} -> all;
+        {suspended, _} when Mode =:= queue -> none;
+        %% One at a time, they would time out. Their callers hear of an exit, so none is lost unnoticed.
+        {_, turn} when is_tuple(Next#entry.mode) -> calls;
+        {_, Need} -> Need
     end.
 
 %% What the process needs whatever it is doing at the moment.
-standing_need(_Now, #delivery{crowded = {_, due}}) -> turn;
-standing_need(Now, Delivery) -> case is_direct(Now, Delivery) of true -> direct; false -> none end.
+standing_need(#delivery{mode = direct}) -> all;
+standing_need(#delivery{crowded = {_, due}}) -> turn;
+standing_need(#delivery{}) -> none.
 
 %% A stop and a move give up on a process that makes no progress, so they cannot wait for the pace.
 waiting_for_loan(_Next, _Allowance, #{gate := Gate, stop := Stop}) when Gate =/= open; Stop =/= none ->
@@ -449,21 +414,13 @@ reading(Need, Now, #delivery{audited_at = Last, loan = Loan, pace = Pace} = Deli
         _ -> remora_entity_pace:limit(Loan, Need, Now, Pace)
     end.
 
-look(Next, Reading, Now, #delivery{is_watched = WasWatched, mode = Mode, audited_at = Last} = Delivery) ->
-    IsWatched = case Mode of
-                    {auto, Guess} -> remora_entity_auto:should_watch(Next, Now, Guess);
-                    _ -> false
-                end,
-    How = #{reads_mailbox => Reading, was_watched => WasWatched, is_watched => IsWatched},
-    {[{order, {look, How}}],
-     Delivery#delivery{looked_at = Now, is_watched = IsWatched,
-                       audited_at = case Reading of never -> Last; _ -> Now end}}.
+look(Reading, Now, #delivery{audited_at = Last} = Delivery) ->
+    {[{order, {look, Reading}}],
+     Delivery#delivery{looked_at = Now, audited_at = case Reading of never -> Last; _ -> Now end}}.
 
 %% The longer something has waited, the less often the process is looked at.
 next_look(Next, #{gate := Gate, stop := Stop}, Now, Delivery) ->
-    IsBorrowing = is_for_a_receive(Delivery) andalso lent(Delivery) > 0,
     Since = case {Next, Delivery} of
-                _ when IsBorrowing -> remora_entity_loan:since(Delivery#delivery.loan);
                 %% Only a look finds the end of this work, such as the first of a new process.
                 {#entry{arrived_at = At}, #delivery{work = {busy, _, Began}, is_followed = false}} ->
                     max(At, Began);
@@ -474,7 +431,7 @@ next_look(Next, #{gate := Gate, stop := Stop}, Now, Delivery) ->
     Pause = min((Last - Since) div 3, ?LOOK_MAX_MS) + lent(Delivery) div ?COPIES_PER_MS,
     case {Next =/= none orelse Stop =/= none orelse Gate =/= open, lent(Delivery), Delivery} of
         {true, _, _} -> Last + 1 + Pause;
-        {false, 0, #delivery{is_followed = true, is_watched = false}} -> infinity;
+        {false, 0, #delivery{is_followed = true}} -> infinity;
         {false, _, _} -> Last + ?LEISURELY_LOOK_MS + Pause
     end.
 
@@ -483,12 +440,9 @@ last_look(_Default, #delivery{looked_at = At}) -> At.
 
 %% It may take a system message, which a process that reads its mailbox would find.
 follow(Next, #{was_used := WasUsed}, Now,
-       #delivery{work = {Stage, _, At}, seen = {busy, Now}, is_followed = false} = Delivery)
+       #delivery{mode = queue, work = {Stage, _, At}, seen = {busy, Now}, is_followed = false} = Delivery)
   when Next =/= none orelse Stage =:= checking, WasUsed orelse Now - At >= ?FIRST_FOLLOW_MS ->
-    case is_direct(Now, Delivery) of
-        true -> {[], Delivery};
-        false -> {[{order, {follow, Delivery#delivery.ticket}}], Delivery#delivery{is_followed = true}}
-    end;
+    {[{order, {follow, Delivery#delivery.ticket}}], Delivery#delivery{is_followed = true}};
 follow(_Next, _Situation, _Now, Delivery) ->
     {[], Delivery}.
 
@@ -498,9 +452,6 @@ recall(Gate, IsStopping, #delivery{loan = Before} = Delivery) ->
         {ok, Loan} -> {[{order, recall}], Delivery#delivery{loan = Loan}};
         error -> {[], Delivery}
     end.
-
-is_direct(Now, #delivery{mode = {auto, Guess}}) -> remora_entity_auto:is_direct(Now, Guess);
-is_direct(_Now, #delivery{mode = Mode}) -> Mode =:= direct.
 
 then({First, Before}, Step) ->
     {Then, Delivery} = Step(Before),

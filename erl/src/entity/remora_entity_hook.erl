@@ -9,7 +9,6 @@
 
 -export([new/0, install/3, is_installed/1, forget/1, offering/2, offered/2, follow/1, recall/1]).
 -export([last_taken/1, postponed/1, was_overtaken/1, resume/2, watch_crashes/0]).
--export([idle_stack/1, set_idle_stack/2]).
 %% These run in the process.
 -export([debug/3, filter/2]).
 -export_type([cell/0, event/0, pause/0]).
@@ -27,8 +26,7 @@
 -define(OTHERS, 4). % It counts the messages that did not come through remora.
 -define(POSTPONED, 5).
 -define(WANTED, 6).
--define(IDLE_STACK, 7).
--define(SLOTS, 7).
+-define(SLOTS, 6).
 
 %% The owner wants one of these at the end of the current callback.
 -define(NOTHING, 0).
@@ -67,8 +65,7 @@ is_installed(Cell) -> atomics:get(Cell, ?IS_INSTALLED) =:= 1.
 -spec forget(cell()) -> ok.
 forget(Cell) ->
     case atomics:get(Cell, ?OFFER) > 0 of
-        true -> lists:foreach(fun(Slot) -> atomics:put(Cell, Slot, 0) end,
-                                  [?OFFER, ?IS_INSTALLED, ?IDLE_STACK]);
+        true -> lists:foreach(fun(Slot) -> atomics:put(Cell, Slot, 0) end, [?OFFER, ?IS_INSTALLED]);
         false -> ok
     end.
 
@@ -91,12 +88,6 @@ follow(Cell) ->
 %% @doc Asks for a pause when the current callback ends.
 -spec recall(cell()) -> ok.
 recall(Cell) -> atomics:put(Cell, ?WANTED, ?PAUSE).
-
--spec idle_stack(cell()) -> non_neg_integer().
-idle_stack(Cell) -> atomics:get(Cell, ?IDLE_STACK).
-
--spec set_idle_stack(non_neg_integer(), cell()) -> ok.
-set_idle_stack(Size, Cell) -> atomics:put(Cell, ?IDLE_STACK, Size).
 
 -spec last_taken(cell()) -> non_neg_integer().
 last_taken(Cell) -> atomics:get(Cell, ?TAKEN).

@@ -218,13 +218,8 @@ handle({interrupt, Since, Shutdown, _UpTo}, Now, #key{state = backing_off, queue
 handle({interrupt, Since, Shutdown, _UpTo}, Now, #key{delivery = Delivery} = Key) ->
     interrupt_if_overdue(Since, Shutdown, Now,
                          Key#key{delivery = remora_entity_delivery:lift_pace(Delivery)});
-%% A handler that waits in a `receive' would not return its loan, or reach `terminate', in time.
-handle(lease_lost, _Now, #key{delivery = Delivery} = Key) ->
-    When = case remora_entity_delivery:is_for_a_receive(Delivery) of
-               true -> at_any_cost;
-               false -> unless_trapping
-           end,
-    {[order({seize, When}, Key)], Key#key{state = stopping}};
+handle(lease_lost, _Now, Key) ->
+    {[order({seize, unless_trapping}, Key)], Key#key{state = stopping}};
 handle({abort, {LastTaken, _}}, Now, Key) ->
     then(handle({taken, LastTaken}, Now, Key), fun(Taken) -> abort(Now, Taken) end);
 handle(turn_lost, Now, #key{state = running} = Key) ->
@@ -585,12 +580,12 @@ attend(Next, Gate, Now, #key{delivery = Delivery} = Key) ->
             use_process(Next, Gate, Now, Key);
         {{lend, _, _}, _} when Next#entry.body =:= whereis ->
             locate(Next, Gate, Now, Key);
-        {{lend, Limit, IsLast}, Result} ->
-            then(deliver(Result, Now, Key), fun(Lending) -> lend(Limit, IsLast, Gate, Now, Lending) end)
+        {{lend, Limit, Sort}, Result} ->
+            then(deliver(Result, Now, Key), fun(Lending) -> lend(Limit, Sort, Gate, Now, Lending) end)
     end.
 
-lend(Limit, IsLast, Gate, Now, #key{queue = Before} = Key) ->
-    {Entries, Queue} = remora_entity_queue:take_messages(Limit, IsLast, Gate, Now, Before),
+lend(Limit, Sort, Gate, Now, #key{queue = Before} = Key) ->
+    {Entries, Queue} = remora_entity_queue:take_messages(Limit, Sort, Gate, Now, Before),
     Expired = remora_entity_queue:count(Before) - remora_entity_queue:count(Queue) - length(Entries),
     {[{report, {expired, Expired}} || Expired > 0] ++ [order({lend, Entries}, Key)],
      Key#key{queue = Queue}}.

@@ -38,7 +38,7 @@ declared() ->
       idle_timeout => {infinity, Time, "a time from 1 ms to 49 days, or infinity"},
       shutdown => {5_000, Time, "a time from 1 ms to 49 days, or infinity"},
       keep => {none, Function(0), "a function without arguments"},
-      mailbox => {auto, fun(How) -> lists:member(How, [queue, direct, auto]) end, "queue, direct or auto"},
+      mailbox => {queue, fun(How) -> How =:= queue orelse How =:= direct end, "queue or direct"},
       decode => {none, Function(1), "a function of one argument"}}.
 
 is_within(N, Max) -> is_integer(N) andalso N >= 1 andalso N =< Max.

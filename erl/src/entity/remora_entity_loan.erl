@@ -6,17 +6,16 @@
 %%% @private
 -module(remora_entity_loan).
 
--export([new/0, count/1, awaited/1, entries/1, oldest/1, since/1, is_for_a_receive/1]).
--export([allowance/4, begin_round/3, add/3, add_offered/3, pin/1, unpin/1, close/1]).
+-export([new/0, count/1, awaited/1, entries/1, oldest/1, since/1]).
+-export([allowance/4, begin_round/2, add/3, add_offered/3, pin/1, unpin/1, close/1]).
 -export([end_call/2, update/2, audit/3, count_ahead/2, recall/3, take_back/3]).
 -export_type([loan/0, need/0]).
 
 -include("remora_entity.hrl").
 
-%% With `receiving' a handler waits for a message, and what it leaves is recalled when it returns.
-%% With `order' a sender is about to use the pid. An `unmanaged' process cannot be fed one by one.
-%% With `first' a handler gets so many, and with `turn' the process gets one, behind its other work.
--type need() :: receiving | {first, pos_integer()} | turn | order | direct | unmanaged | none.
+%% With `order' a sender is about to use the pid. With `turn' a process that is never idle gets one
+%% message behind its other work, and with `calls' the calls that come before the next such message.
+-type need() :: all | order | turn | calls | none.
 
 -define(STUCK_MS, 1_000).
 -define(SLOW_ROUND_MS, 50).
@@ -32,7 +31,7 @@
     %% This is when the loan began, or the process last took something.
     since = 0 :: integer(),
     %% Direct messages may be behind a `pinned' loan, which would overtake what is recalled.
-    terms = open :: remora_entity_queue:gate() | receiving | overdue | recalled | pinned,
+    terms = open :: remora_entity_queue:gate() | overdue | recalled | pinned,
     %% Under overload, so many are lent at a time.
     window = 2 :: pos_integer(),
     is_closed = false :: boolean()
@@ -58,29 +57,23 @@ oldest(#loan{items = Items}) -> element(1, lists:last(Items)).
 -spec since(loan()) -> integer().
 since(#loan{since = Since}) -> Since.
 
--spec is_for_a_receive(loan()) -> boolean().
-is_for_a_receive(#loan{terms = Terms}) -> Terms =:= receiving.
-
 %% @doc How many messages may be lent now. Under overload, the queue has to keep the choice.
 -spec allowance(need(), IsOverloaded :: boolean(), NowMs :: integer(), loan()) ->
     non_neg_integer() | infinity.
 allowance(Need, _IsOverloaded, _Now, #loan{is_closed = IsClosed, count = Count})
   when Need =:= none; IsClosed; Count >= ?COUNT_MAX -> 0;
-allowance(Need, _IsOverloaded, _Now, _Loan) when Need =:= receiving; Need =:= order -> infinity;
+allowance(order, _IsOverloaded, _Now, _Loan) -> infinity;
 allowance(turn, _IsOverloaded, _Now, #loan{count = Count}) -> max(0, 1 - Count);
-allowance({first, Portion}, _IsOverloaded, _Now, #loan{count = 0}) -> Portion;
-allowance({first, _}, _IsOverloaded, _Now, _Loan) -> 0;
+allowance(calls, _IsOverloaded, _Now, #loan{count = Count}) when Count > 0 -> 0;
 allowance(_Need, false, _Now, _Loan) -> infinity;
 allowance(_Need, true, _Now, #loan{count = 0, window = Window}) -> Window;
 allowance(_Need, true, Now, #loan{since = Since}) when Now - Since >= ?STUCK_MS -> infinity;
 allowance(_Need, true, _Now, _Loan) -> 0.
 
 %% @doc The terms of a loan are those of its first messages.
--spec begin_round(need(), remora_entity_queue:gate(), loan()) -> loan().
-begin_round(_Need, _Gate, #loan{count = Count} = Loan) when Count > 0 -> Loan;
-begin_round(receiving, _Gate, Loan) -> Loan#loan{terms = receiving};
-begin_round({first, _}, _Gate, Loan) -> Loan#loan{terms = receiving};
-begin_round(_Need, Gate, Loan) -> Loan#loan{terms = Gate}.
+-spec begin_round(remora_entity_queue:gate(), loan()) -> loan().
+begin_round(Gate, #loan{count = 0} = Loan) -> Loan#loan{terms = Gate};
+begin_round(_Gate, Loan) -> Loan.
 
 -spec add([{#entry{}, Message :: term()}], NowMs :: integer(), loan()) -> loan().
 add([], _Now, Loan) ->
@@ -156,8 +149,6 @@ expire(#entry{ref = Ref} = Entry, Now, #loan{calls = Calls}) ->
 %% The window grows for a server that takes its messages in batches, and shrinks for a slow one.
 note_progress([], _Now, Loan) ->
     Loan;
-note_progress(Taken, Now, #loan{terms = receiving} = Loan) ->
-    note_progress(Taken, Now, Loan#loan{terms = open});
 note_progress(Taken, Now, #loan{count = Left, window = Window, since = Since} = Loan) ->
     Loan#loan{since = Now,
               window = if Left =:= 0, length(Taken) >= Window -> min(2 * Window, ?WINDOW_MAX);
@@ -181,7 +172,7 @@ count_ahead(Mailbox, #loan{items = [{_, Last} | _]}) ->
 %% @doc Whether to ask the process for its messages now.
 -spec recall(remora_entity_queue:gate(), IsStopping :: boolean(), loan()) -> {ok, loan()} | error.
 recall(_Gate, _IsStopping, #loan{count = Count, terms = Terms})
-  when Count =< 1; Terms =:= receiving; Terms =:= recalled; Terms =:= pinned ->
+  when Count =< 1; Terms =:= recalled; Terms =:= pinned ->
     error;
 recall(Gate, IsStopping, #loan{terms = Terms} = Loan)
   when IsStopping; Terms =:= overdue; Gate =/= open, Gate =/= Terms ->
@@ -199,7 +190,6 @@ take_back(Why, IsDirect, #loan{items = Items, terms = Terms, count = Count, call
                last -> 0;
                _ when Terms =:= pinned -> Count;
                overtaken when Count =:= 1, not IsDirect -> 0;
-               between when Terms =:= receiving -> 0;
                between when Terms =:= recalled -> min(1, Count);
                _ -> Count
            end,

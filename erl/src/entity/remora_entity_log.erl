@@ -11,7 +11,7 @@
 
 -type loss() :: #{unfinished | unanswered | postponed => non_neg_integer()}.
 %% Why messages were in a process, and not in its queue.
--type exposure() :: auto | direct | next | plain | postponed.
+-type exposure() :: direct | next | plain | postponed.
 %% The caller of a call learns of the crash. After a crash in a `handler', the process runs on.
 -type report() :: {start_failed, Reason :: term()} | ignored
                 | {crashed, message | handler | other, Reason :: term()}
@@ -178,9 +178,8 @@ advice(next) ->
     "It had just been given its next message";
 advice(plain) ->
     "The option mailbox => queue keeps them only for a gen_server, a gen_statem or a Gleam actor";
-advice(Mode) ->
-    ["It has mailbox => ", atom_to_list(Mode),
-     "; mailbox => queue (Gleam: with_queue_mailbox) would have kept them"].
+advice(direct) ->
+    "It has mailbox => direct (Gleam: with_direct_mailbox); the default, queue, would have kept them".
 
 crash(message) -> "exited while it handled a message, which is not repeated";
 crash(handler) -> "caught a failure";

@@ -18,7 +18,6 @@
     receiver :: pid() | Name :: atom(),
     tag :: {subject, term()} | none,
     behaviour :: remora_entity_activity:behaviour(),
-    callback :: module() | none,
     cell :: remora_entity_hook:cell()
 }).
 -type process() :: {pid(), #target{}}.
@@ -28,19 +27,17 @@
 -type order() :: {confirm, Message :: term()}
                | {offer, #entry{}} % A server answers later, with `at_rest'.
                | {lend, [#entry{}]}
-               | {look, #{reads_mailbox := remora_entity_pace:limit(),
-                          was_watched | is_watched := boolean()}}
+               | {look, Reading :: remora_entity_pace:limit()}
                | check             % This look asks whether the process has work left.
                | {follow, Ticket :: pos_integer()} | recall % They ask for `answered' and `paused'.
                | {resume, reference(), Removed :: [term()]}
                %% The process must not run again, so that its mailbox can be read for the last time.
                | {seize, unless_trapping | at_any_cost}.
 %% Nothing is known of the work of a `plain' process, so it has this long for each message.
-%% Only `auto' finds a handler `receiving'. The two counts are there if the mailbox is not empty.
--type sight() :: #{activity := idle | busy | receiving | suspended | terminating | gone
-                             | {plain, timeout()},
+%% The two counts are there if the mailbox is not empty.
+-type sight() :: #{activity := idle | busy | suspended | terminating | gone | {plain, timeout()},
                    taken := non_neg_integer(), postponed := non_neg_integer(),
-                   lessons := [remora_entity_auto:lesson()], unread => pos_integer(),
+                   is_overtaken => boolean(), unread => pos_integer(),
                    reductions => non_neg_integer(), messages => [term()]}.
 -type last_words() :: {LastTaken :: non_neg_integer(), Postponed :: non_neg_integer()}.
 -type events() :: [remora_entity_key:event()].
@@ -55,9 +52,9 @@ identify(Pid, Info, Decode) ->
                           {subject, Owner, Ref} -> {Owner, {subject, Ref}};
                           {named_subject, Name} -> {Name, {subject, Name}}
                       end,
-    {Expected, Callback} = remora_entity_activity:expect(resolve(Receiver)),
+    Expected = remora_entity_activity:expect(resolve(Receiver)),
     Behaviour = if Expected =:= actor; Tag =:= none -> Expected; true -> plain end,
-    {Pid, #target{receiver = Receiver, tag = Tag, behaviour = Behaviour, callback = Callback,
+    {Pid, #target{receiver = Receiver, tag = Tag, behaviour = Behaviour,
                   cell = remora_entity_hook:new()}}.
 
 behaviour({_, #target{behaviour = Behaviour, cell = Cell}}) ->
@@ -66,7 +63,7 @@ behaviour({_, #target{behaviour = Behaviour, cell = Cell}}) ->
 -spec perform(order(), process(), options()) -> events().
 perform({offer, #entry{number = Number} = Entry}, {_, #target{cell = Cell}} = Process, Options) ->
     remora_entity_hook:offering(Number, Cell),
-    case glance(Process, Options) of
+    case look(Process) of
         {Behaviour, idle, _} when Behaviour =:= server; Behaviour =:= actor ->
             offer(Behaviour, Entry, Process, Options);
         Found ->
@@ -84,11 +81,10 @@ perform({lend, Entries}, Process, Options) ->
     [{lent, [{Entry, send(Entry, Process, Options)} || Entry <- Entries]}];
 perform(check, Process, Options) ->
     [{seen, compete(look(Process), Process, Options)}];
-perform({look, How}, Process, Options) ->
+perform({look, Reading}, Process, Options) ->
     {_, _, Unread} = Found = look(Process),
-    Sight = watch(How, describe(Found, Process, Options), Process),
-    IsRead = remora_entity_pace:allows(Sight, map_get(reads_mailbox, How)),
-    case IsRead andalso read_mailbox(Found, Unread, Process) of
+    Sight = describe(Found, Process, Options),
+    case remora_entity_pace:allows(Sight, Reading) andalso read_mailbox(Found, Unread, Process) of
         [Messages] -> [{seen, Sight#{messages => Messages}}];
         _ -> [{seen, Sight}]
     end;
@@ -148,22 +144,6 @@ resolve(Pid) -> Pid.
 
 %% ---- Looking -----------------------------------------------------------------------------------
 
-%% Most offers find a server idle, which the size of its stack shows sooner than a look. But on
-%% OTP 29 a suspended one has that size too, and `queue' must keep its message.
-glance(Process, #{mailbox := queue}) ->
-    look(Process);
-glance({Pid, #target{cell = Cell}} = Process, _Options) ->
-    Size = remora_entity_hook:idle_stack(Cell),
-    case Size > 0 andalso remora_entity_activity:has_stack(Pid, Size) of
-        true ->
-            {server, idle, 0};
-        false ->
-            Found = look(Process),
-            Size =:= 0 andalso Found =:= {server, idle, 0}
-                andalso remora_entity_hook:set_idle_stack(remora_entity_activity:idle_stack(Pid), Cell),
-            Found
-    end.
-
 %% The end of a callback is asked for first, so that it cannot pass unnoticed. The hook is installed
 %% while the server is idle, where no `receive' of its own can find the request.
 look({Pid, #target{receiver = Owner, tag = Tag, cell = Cell}} = Process) ->
@@ -184,18 +164,16 @@ look({Pid, #target{receiver = Owner, tag = Tag, cell = Cell}} = Process) ->
             end
     end.
 
-describe(Found, {_, #target{cell = Cell, callback = Callback}} = Process, #{mailbox := Mode} = Options) ->
-    Sight = add_reductions(Found, receiver(Process),
-                           #{activity => busy, lessons => [], taken => remora_entity_hook:last_taken(Cell),
-                             postponed => remora_entity_hook:postponed(Cell)}),
-    case Found of
-        {plain, Activity, _} when Activity =/= idle, Activity =/= gone ->
-            Sight#{activity := {plain, map_get(shutdown, Options)}};
-        {Behaviour, {waiting, Stack}, _} when Mode =:= auto ->
-            add_evidence(remora_entity_auto_evidence:wait(Behaviour, Stack, Callback), Sight);
-        {_, {waiting, _}, _} -> Sight;
-        {_, Activity, _} -> Sight#{activity := Activity}
-    end.
+describe({Behaviour, Activity, _} = Found, {_, #target{cell = Cell}} = Process, Options) ->
+    add_reductions(Found, receiver(Process),
+                   #{activity => activity(Behaviour, Activity, Options),
+                     taken => remora_entity_hook:last_taken(Cell),
+                     postponed => remora_entity_hook:postponed(Cell)}).
+
+activity(plain, Activity, #{shutdown := Ms}) when Activity =/= idle, Activity =/= gone ->
+    {plain, Ms};
+activity(_Behaviour, Activity, _Options) ->
+    Activity.
 
 add_reductions({_, _, Unread}, Pid, Sight) when Unread > 0, is_pid(Pid) ->
     case process_info(Pid, reductions) of
@@ -205,33 +183,13 @@ add_reductions({_, _, Unread}, Pid, Sight) when Unread > 0, is_pid(Pid) ->
 add_reductions(_Found, _Receiver, Sight) ->
     Sight.
 
-%% Only `auto' watches a process.
-watch(#{was_watched := WasWatched, is_watched := IsWatched}, Sight, {_, Target} = Process) ->
-    case receiver(Process) of
-        Pid when node(Pid) =:= node(), WasWatched orelse IsWatched ->
-            Evidence = remora_entity_auto_evidence:read_calls(Pid, Target#target.callback),
-            remora_entity_auto_evidence:record_calls(Pid, IsWatched),
-            add_evidence(Evidence, Sight);
-        _ ->
-            Sight
-    end.
-
-add_evidence(terminating, #{activity := Activity} = Sight) when is_atom(Activity), Activity =/= gone ->
-    Sight#{activity := terminating};
-add_evidence(peeked, #{lessons := Lessons} = Sight) ->
-    Sight#{lessons := [peeked | Lessons]};
-add_evidence({_, _, _} = Wait, #{activity := busy} = Sight) ->
-    Sight#{activity := receiving, lessons := [{waits, Wait}]};
-add_evidence(_None, Sight) ->
-    Sight.
-
 %% Its last routed message is finished, so what keeps an actor busy is other work. With `queue',
 %% only the work that a server has begun counts.
 compete({Behaviour, _, Unread} = Found, {_, #target{cell = Cell}} = Process, Options) ->
     HasOtherWork = Behaviour =:= actor orelse remora_entity_hook:was_overtaken(Cell)
-        orelse (Unread > 0 andalso map_get(mailbox, Options) =/= queue),
-    #{activity := Activity, lessons := Lessons} = Sight = describe(Found, Process, Options),
-    Sight#{lessons := Lessons ++ [overtaken || HasOtherWork, Activity =:= busy]}.
+        orelse (Unread > 0 andalso map_get(mailbox, Options) =:= direct),
+    #{activity := Activity} = Sight = describe(Found, Process, Options),
+    Sight#{is_overtaken => HasOtherWork andalso Activity =:= busy}.
 
 %% The mailbox of a process that has exited says nothing about what it took.
 read_mailbox({_, gone, _}, 0, _Process) -> [];

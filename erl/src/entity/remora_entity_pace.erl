@@ -38,8 +38,7 @@
     %% The time since the last copy pays for a mailbox of this length.
     unread :: non_neg_integer(),
     end_of_loan :: position(),
-    need :: need(),
-    is_for_a_receive :: boolean()
+    need :: need()
 }).
 -opaque pace() :: #pace{}.
 -type limit() :: never | always | #limit{}.
@@ -67,20 +66,15 @@ limit(Loan, Need, Now, #pace{copied_at = At} = Pace) ->
         false ->
             Paid = (Ms + 1) * ?WORDS_PER_MS div Pace#pace.message_words,
             #limit{unread = remora_entity_loan:count(Loan) + Paid, end_of_loan = Pace#pace.end_of_loan,
-                   need = Need, is_for_a_receive = remora_entity_loan:is_for_a_receive(Loan)}
+                   need = Need}
     end.
 
 -spec allows(remora_entity_mailbox:sight(), limit()) -> boolean().
 allows(_Sight, never) ->
     false;
-allows(#{unread := Unread, reductions := Reductions, activity := Activity},
-       #limit{unread = Paid, end_of_loan = {Before, Ahead}} = Limit) when Unread > Paid ->
-    case {Limit#limit.is_for_a_receive orelse Activity =:= receiving, Limit#limit.need} of
-        %% A handler that takes a message and waits again passes over all others, at a reduction each.
-        {true, _} -> Reductions - Before >= Ahead div 2;
-        {false, message} -> Reductions - Before >= Ahead * ?MESSAGE_REDUCTIONS_MIN;
-        {false, nothing} -> false
-    end;
+allows(#{unread := Unread, reductions := Reductions},
+       #limit{unread = Paid, end_of_loan = {Before, Ahead}, need = Need}) when Unread > Paid ->
+    Need =:= message andalso Reductions - Before >= Ahead * ?MESSAGE_REDUCTIONS_MIN;
 allows(_Sight, _AlwaysOrPaid) ->
     true.
 

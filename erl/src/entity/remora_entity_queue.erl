@@ -128,14 +128,15 @@ next(Gate, Now, Before) ->
             Chosen
     end.
 
-%% @doc Removes entries in their turn, up to the limit, the last one, or one that is not a message.
--spec take_messages(non_neg_integer() | infinity, IsLast :: fun((#entry{}) -> boolean()), gate(),
-                    NowMs :: integer(), queue()) -> {[#entry{}], queue()}.
-take_messages(Limit, IsLast, Gate, Now, Before) ->
+%% @doc Removes entries in their turn, up to the limit, or one that is not a message of that sort.
+-spec take_messages(non_neg_integer() | infinity, any | calls, gate(), NowMs :: integer(), queue()) ->
+    {[#entry{}], queue()}.
+take_messages(Limit, Sort, Gate, Now, Before) ->
     case next(Gate, Now, Before) of
-        {#entry{body = {message, _}} = Entry, Queue} when Limit > 0 ->
-            Left = case IsLast(Entry) of true -> 0; false -> min(Limit, count(Queue)) - 1 end,
-            {Entries, Rest} = take_messages(Left, IsLast, Gate, Now, remove(Entry, Queue)),
+        {#entry{body = {message, _}, mode = Mode} = Entry, Queue}
+          when Limit > 0, Sort =:= any orelse is_tuple(Mode) ->
+            Left = min(Limit, count(Queue)) - 1,
+            {Entries, Rest} = take_messages(Left, Sort, Gate, Now, remove(Entry, Queue)),
             {[Entry | Entries], Rest};
         {_, Queue} ->
             {[], Queue}

@@ -58,7 +58,7 @@ init({Turn, Name, {Pid, Info, Receives}, #{shutdown := Shutdown} = Given}) ->
     _ = monitor(process, Pid),
     remora_entity_hook:watch_crashes(),
     Decode = case Receives of calls_only -> none; _ -> Receives end,
-    Mode = maps:get(mailbox, Given, auto),
+    Mode = maps:get(mailbox, Given, queue),
     Options = #{decode => Decode, mailbox => Mode, shutdown => Shutdown, is_singleton => true},
     self() ! tick,
     {ok, #state{name = Name, turn = Turn, takes_only_calls = Receives =:= calls_only, options = Options,
@@ -151,7 +151,7 @@ perform({mailbox, _Process, {seize, _}}, State) ->
     State;
 %% A process that takes only calls has no routed work left once they are answered.
 perform({mailbox, _Process, check}, #state{takes_only_calls = true} = State) ->
-    update({seen, #{activity => idle, taken => 0, postponed => 0, lessons => []}}, State);
+    update({seen, #{activity => idle, taken => 0, postponed => 0}}, State);
 perform({mailbox, Process, Order}, #state{options = Options} = State) ->
     feed(remora_entity_mailbox:perform(Order, Process, Options), State);
 perform({ack, Ref, Outcome}, #state{inbox = Inbox} = State) ->

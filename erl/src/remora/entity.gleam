@@ -37,7 +37,6 @@
 ////       codec.variant1(Total, messaging.reply_codec(codec.int)),
 ////     ])
 ////     |> entity.new("counters", _)
-////     |> entity.with_queue_mailbox
 ////   // This is a cluster of one. In production, give the number of your nodes.
 ////   let cluster =
 ////     remora.new() |> remora.allow_standalone |> remora.with_cluster_size(1)
@@ -161,7 +160,6 @@ pub type Status {
 ///
 /// let _rooms =
 ///   entity.new("rooms", codec.string)
-///   |> entity.with_queue_mailbox
 ///   |> entity.with_shards(256)
 ///   |> entity.with_buffer_size(1000)
 ///   |> entity.with_idle_timeout(120_000)
@@ -207,9 +205,9 @@ pub fn with_shutdown(
   set(entities, Shutdown(milliseconds))
 }
 
-/// Gives the actor one message at a time. The others wait in remora, and so survive
-/// its stop, crash or kill. A handler cannot receive them from its own subject.
-/// Without this or `with_direct_mailbox`, remora guesses which the actor needs.
+/// Gives the actor one message at a time, which is the default. The others wait
+/// in remora, and so survive its stop, crash or kill. A handler that receives,
+/// counts or batches later messages needs `with_direct_mailbox`.
 pub fn with_queue_mailbox(entities: Entities(message)) -> Entities(message) {
   set(entities, Mailbox(Queue))
 }
