@@ -80,6 +80,8 @@ use(task, _State) ->
 use(helper, _State) ->
     {_, Monitor} = spawn_monitor(timer, sleep, [?WORK_MS]),
     receive {'DOWN', Monitor, _, _, _} -> ok end;
+use(subject, #{test := Test, subject := Subject}) ->
+    Test ! {subject, Subject};
 use(port, _State) ->
     Port = open_port({spawn, "sleep 0.015"}, [exit_status]),
     receive {Port, {exit_status, _}} -> ok end;

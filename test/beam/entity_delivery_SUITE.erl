@@ -30,7 +30,8 @@ servers(Config) ->
 actors(Config) ->
     on_vm(entity_parity_SUITE:load_gleam(Config), table, [actor, ?LIBRARIES]),
     on_vm(Config, never_idle, [actor]),
-    on_vm(Config, takes_many, []).
+    on_vm(Config, takes_many, []),
+    on_vm(Config, decodes_once, []).
 
 on_vm(Config, Function, Arguments) ->
     remora_ct:rcall(peer(1, Config), ?MODULE, supervised, [Function, Arguments], 100_000).
@@ -70,7 +71,7 @@ cell(Kind, Mode, Ending) ->
     _ = result(Monitor),
     await(fun() -> remora_entity:lookup(Kind, self()) =/= {ok, Pid} end),
     ok = remora_entity:stop(Kind, self(), 60_000),
-    Handled = [N || {handled, N} <- element(2, process_info(self(), messages))],
+    Handled = [N || {handled, N} <- mailbox(self())],
     ?assertEqual(lists:usort(Handled), Handled),
     Lost = ?SENT - length(Handled),
     catch remora_ct:wait_until(fun() -> reported(Kind, Mode) >= Lost end, 20_000),
@@ -84,10 +85,12 @@ reported(Kind, Mode) ->
                                            {match, [Count]} <- [re:run(Line, Pattern, [{capture, [1], binary}])]]).
 
 %% The key of an entity is the process that tests it.
-host(Behaviour, Mode, State) ->
+host(actor, Mode, State) -> host(actor, Mode, State, fun(Message) -> {ok, Message} end);
+host(Behaviour, Mode, State) -> host(Behaviour, Mode, State, none).
+
+host(Behaviour, Mode, State, Decode) ->
     Kind = integer_to_binary(erlang:unique_integer([positive])),
     Start = fun(Key, _) -> delivery_server:start(Behaviour, State#{kind => Kind, key => Key, test => Key}) end,
-    Decode = case Behaviour of actor -> fun(Message) -> {ok, Message} end; _ -> none end,
     Options = maps:from_list([{shards, 1}, {decode, Decode} | [{mailbox, Mode} || Mode =/= default]]),
     Child = remora_entity:child_spec(Kind, Start, Options),
     {ok, _} = supervisor:start_child(entity_app, Child),
@@ -134,3 +137,27 @@ takes_many() ->
     Numbers = lists:seq(1, 90_000),
     [cast(Kind, Request) || Request <- [{take, length(Numbers)} | Numbers]],
     ?assert(receive {took, Taken} -> [N || {ok, {_, N}} <- Taken] =:= Numbers end).
+
+%% While the second message is being decoded, the idle actor begins other work, and then stops.
+decodes_once() ->
+    Test = self(),
+    Decode = fun({'$gen_cast', {work, N, _}} = Message) ->
+                     Test ! {decoded, N},
+                     N =:= 2 andalso gen_server:call(Test, held, infinity),
+                     {ok, Message}
+             end,
+    Kind = host(actor, default, #{library => subject}, Decode),
+    cast(Kind, {work, 1, none}),
+    Subject = receive {subject, Own} -> Own end,
+    cast(Kind, {work, 2, none}),
+    Shard = held(),
+    [gleam@erlang@process:send(Subject, {'$gen_cast', Request}) || Request <- [hold, stop]],
+    Actor = held(),
+    gen_server:reply(Shard, true),
+    await(fun() -> maps:get(queue, remora_entity_inspection:on_owner(Kind, Test)) =:= 1 end),
+    ?assertEqual([], [Unread || {_, {_, {work, _, _}}} = Unread <- mailbox(element(1, Actor))]),
+    gen_server:reply(Actor, ok),
+    receive {handled, 2} -> ok end,
+    ?assertEqual([1, 2], [N || {decoded, N} <- mailbox(Test)]).
+
+mailbox(Pid) -> element(2, process_info(Pid, messages)).

@@ -249,8 +249,8 @@ effect(flush_acks, W) -> W.
 
 obey({offer, #entry{number = N}}, #server{mailbox = [], is_busy = false} = S, W) ->
     W#world{process = S#server{mailbox = [N], offer = N}};
-obey({offer, _}, Process, W) ->
-    feed({declined, sight(Process)}, W);
+obey({offer, Entry}, Process, W) ->
+    feed({declined, Entry, sight(Process)}, W);
 obey({lend, Entries}, Process, W) ->
     Numbers = [N || #entry{number = N} <- Entries],
     Lent = case Process of

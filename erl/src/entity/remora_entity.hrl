@@ -38,6 +38,8 @@
     %% It grows with each arrival.
     number :: pos_integer(),
     body :: term(),
+    %% A message for a Gleam subject is decoded once, however often it returns to the queue.
+    decoded = none :: {ok, term()} | {error, Why :: binary()} | none,
     is_from_entity :: boolean(),
     arrived_at :: integer(),
     %% Its sender has stopped, so no later message can overtake it.

@@ -24,10 +24,12 @@
 
 -type mode() :: queue | direct.
 -type order() :: remora_entity_mailbox:order().
--type event() :: sent | {posted | sent_behind, Message :: term()} | {rejected, Why :: term()}
+%% The entries in events have been decoded.
+-type event() :: {posted, #entry{}, Message :: term()} | sent | {sent_behind, Message :: term()}
+               | {declined, #entry{}, remora_entity_mailbox:sight()} | {rejected, Why :: term()}
                | {answered, Ticket :: non_neg_integer()}
                | {taken | at_rest, LastTaken :: non_neg_integer()}
-               | {declined | seen, remora_entity_mailbox:sight()}
+               | {seen, remora_entity_mailbox:sight()}
                | {lent, [{#entry{}, {ok, Message :: term()} | {error, Why :: binary()}}]}
                | {paused, remora_entity_hook:pause(), Mailbox :: [term()], reference() | none}.
 -type outcome() :: {order, order()}
@@ -205,7 +207,9 @@ handle({taken, Number}, _Situation, Now, Delivery) ->
     taken(Number, Now, Delivery);
 %% The confirmation waits for the actor. The marker goes first, or what the actor sends itself would
 %% count as part of this message.
-handle({posted, Message}, #{queue := Queue, was_used := WasUsed}, _Now, #delivery{ticket = Ticket} = Old) ->
+handle({posted, Entry, Message}, #{queue := Queue, was_used := WasUsed}, _Now,
+       #delivery{work = {offered, _, At}, ticket = Ticket} = Before) ->
+    Old = Before#delivery{work = {offered, Entry, At}},
     Confirm = {order, {confirm, Message}},
     case WasUsed andalso remora_entity_queue:count(Queue) > 0 andalso Old#delivery.mode =:= queue of
         true -> {[{order, {follow, Ticket}}, Confirm], Old#delivery{marked = Ticket}};
@@ -221,7 +225,7 @@ handle({sent_behind, Message}, Situation, Now, #delivery{work = {offered, Entry,
     then({[used], Busy}, fun(Used) -> handle({lent, [{Entry, {ok, Message}}]}, Situation, Now, Used) end);
 handle({rejected, Why}, _Situation, _Now, #delivery{work = {offered, Entry, _}} = Delivery) ->
     {[{refused, Entry, Why}], Delivery#delivery{work = none}};
-handle({declined, Sight}, Situation, Now, #delivery{work = {offered, Entry, _}} = Delivery) ->
+handle({declined, Entry, Sight}, Situation, Now, #delivery{work = {offered, _, _}} = Delivery) ->
     Busy = Delivery#delivery{work = {busy, none, Now}, is_followed = false},
     then({[{returned, Entry}], Busy}, fun(Declined) -> seen(Sight, Situation, Now, Declined) end);
 handle({seen, Sight}, Situation, Now, Delivery) ->

@@ -61,14 +61,16 @@ behaviour({_, #target{behaviour = Behaviour, cell = Cell}}) ->
     case remora_entity_hook:is_installed(Cell) of true -> server; false -> Behaviour end.
 
 -spec perform(order(), process(), options()) -> events().
-perform({offer, #entry{number = Number} = Entry}, {_, #target{cell = Cell}} = Process, Options) ->
-    remora_entity_hook:offering(Number, Cell),
+%% Decoding precedes the look, because an actor may begin to stop between the look and the send.
+perform({offer, Queued}, {_, #target{cell = Cell}} = Process, Options) ->
+    Entry = decode(Queued, Process, Options),
+    remora_entity_hook:offering(Entry#entry.number, Cell),
     case look(Process) of
         {Behaviour, idle, _} when Behaviour =:= server; Behaviour =:= actor ->
-            offer(Behaviour, Entry, Process, Options);
+            offer(Behaviour, Entry, Process);
         Found ->
             remora_entity_hook:offering(0, Cell),
-            decline(Found, Process, Options)
+            [{declined, Entry, decline(Found, Process, Options)}]
     end;
 %% Another message could reach the actor after the look, and stop it. The actor must not be suspended
 %% to prevent that: on OTP 28, a `receive' that is suspended and resumed may never time out.
@@ -78,7 +80,8 @@ perform({confirm, Message}, Process, _Options) ->
         false -> [{sent_behind, Message}]
     end;
 perform({lend, Entries}, Process, Options) ->
-    [{lent, [{Entry, send(Entry, Process, Options)} || Entry <- Entries]}];
+    Decoded = [decode(Entry, Process, Options) || Entry <- Entries],
+    [{lent, [{Entry, send(Entry, Process)} || Entry <- Decoded]}];
 perform(check, Process, Options) ->
     [{seen, compete(look(Process), Process, Options)}];
 perform({look, Reading}, Process, Options) ->
@@ -103,10 +106,10 @@ perform({seize, When}, {Pid, _} = Process, _Options) ->
         _ -> []
     end.
 
-offer(Behaviour, #entry{number = Number} = Entry, {_, #target{cell = Cell}} = Process, Options) ->
-    case {send(Entry, Process, Options), Behaviour} of
+offer(Behaviour, #entry{number = Number} = Entry, {_, #target{cell = Cell}} = Process) ->
+    case {send(Entry, Process), Behaviour} of
         {{error, Why}, _} -> [{rejected, {bad_message, Why}}];
-        {{ok, Message}, actor} -> [{posted, Message}];
+        {{ok, Message}, actor} -> [{posted, Entry, Message}];
         {{ok, _}, server} ->
             remora_entity_hook:offered(Number, Cell),
             []
@@ -114,27 +117,39 @@ offer(Behaviour, #entry{number = Number} = Entry, {_, #target{cell = Cell}} = Pr
 
 %% A plain process may be waiting for something else, so only a loan shows what it has taken.
 decline({plain, idle, Unread}, Process, Options) -> decline({plain, busy, Unread}, Process, Options);
-decline(Found, Process, Options) -> [{declined, compete(Found, Process, Options)}].
+decline(Found, Process, Options) -> compete(Found, Process, Options).
 
-send(#entry{body = {message, Message}}, {Pid, #target{tag = Tag}} = Process, Options) ->
-    try {wrap(Message, Tag, Options), receiver(Process)} of
-        {{ok, _}, undefined} -> {error, <<"no process has the name of its subject">>};
-        {{ok, Wrapped}, Receiver} ->
-            case Receiver =:= Pid orelse node(Receiver) =/= node() orelse is_process_alive(Receiver) of
-                true -> {ok, Receiver ! Wrapped};
-                false -> {error, <<"the owner of its subject has exited">>}
-            end;
-        {{error, _} = Error, _} -> Error
+%% A singleton's actor also gets the calls of remora_singleton, which have no codec.
+decode(#entry{body = {message, {'$gen_call', _, _}}} = Entry, _Process, #{is_singleton := true}) ->
+    Entry;
+decode(#entry{body = {message, Message}, decoded = none} = Entry, {_, #target{tag = {subject, _}}},
+       #{decode := Decode}) ->
+    Entry#entry{decoded = run_decoder(Decode, Message)};
+decode(Entry, _Process, _Options) ->
+    Entry.
+
+run_decoder(Decode, Message) ->
+    try
+        case Decode(Message) of
+            {ok, _} = Decoded -> Decoded;
+            {error, _} = Error -> Error
+        end
     catch Class:Reason:Stack -> {error, remora_failure:outline({Class, Reason, Stack})}
     end.
 
-%% A singleton's actor also gets the calls of remora_singleton, which have no codec.
-wrap({'$gen_call', _, _} = Call, _Tag, #{is_singleton := true}) -> {ok, Call};
-wrap(Message, none, _Options) -> {ok, Message};
-wrap(Message, {subject, Tag}, #{decode := Decode}) ->
-    case Decode(Message) of
-        {ok, Decoded} -> {ok, {Tag, Decoded}};
-        {error, _} = Error -> Error
+send(#entry{decoded = none, body = {message, Message}}, Process) ->
+    post(Message, receiver(Process), Process);
+send(#entry{decoded = {ok, Message}}, {_, #target{tag = {subject, Tag}}} = Process) ->
+    post({Tag, Message}, receiver(Process), Process);
+send(#entry{decoded = {error, _} = Error}, _Process) ->
+    Error.
+
+post(_Message, undefined, _Process) ->
+    {error, <<"no process has the name of its subject">>};
+post(Message, Receiver, {Pid, _}) ->
+    case Receiver =:= Pid orelse node(Receiver) =/= node() orelse is_process_alive(Receiver) of
+        true -> {ok, Receiver ! Message};
+        false -> {error, <<"the owner of its subject has exited">>}
     end.
 
 receiver({_, #target{receiver = Receiver}}) -> resolve(Receiver).
