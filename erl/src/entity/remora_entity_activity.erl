@@ -16,7 +16,10 @@
 -define(ACTOR, gleam@otp@actor).
 -define(GLEAM_RECEIVE, gleam_erlang_ffi).
 -define(LOOKS_MAX, 3).
--define(SERVER_LOOPS, [loop, loop_receive, loop_hibernate, loop_wakeup]).
+-define(IS_SERVER_LOOP(Module, Function),
+        ((Module =:= gen_server orelse Module =:= gen_statem)
+         andalso (Function =:= loop orelse Function =:= loop_receive
+                  orelse Function =:= loop_hibernate orelse Function =:= loop_wakeup))).
 
 %% @doc What the initial call says. A process that hibernates, or is deep in other code, has no
 %% better evidence.
@@ -45,6 +48,10 @@ look(Pid, Known) -> look(Pid, Known, ?LOOKS_MAX).
 %% A process answers as it wakes up, before it has taken the message that woke it.
 look(Pid, Known, LooksLeft) ->
     case process_info(Pid, [status, message_queue_len, stack_size, current_stacktrace]) of
+        %% This is the usual case, for which the top frame is enough.
+        [_, {_, 0}, _, {_, [{Module, Function, _, _} | _]}]
+          when Known =:= server, ?IS_SERVER_LOOP(Module, Function) ->
+            {server, idle, 0};
         [{_, Status}, {_, Unread}, {_, Size}, {_, Stack}] ->
             Frames = frames(Stack),
             Behaviour = behaviour(Frames, Known),
@@ -110,10 +117,8 @@ is_complete(Frames) ->
 
 is_of_a_server({Module, _}) -> Module =:= gen_server orelse Module =:= gen_statem.
 
-is_server_loop([{_, Function} = Top | _]) ->
-    is_of_a_server(Top) andalso lists:member(Function, ?SERVER_LOOPS);
-is_server_loop([]) ->
-    false.
+is_server_loop([{Module, Function} | _]) -> ?IS_SERVER_LOOP(Module, Function);
+is_server_loop([]) -> false.
 
 %% A hibernating process has no stack. A hand-written loop has nothing below it.
 is_in_loop(_Behaviour, []) ->
