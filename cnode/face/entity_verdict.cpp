@@ -89,7 +89,8 @@ constexpr std::array<entity_symptom, 5> entity_symptoms{{
     {problem_kind::entity_overload, "overloaded", "are overloaded", is_overloaded, "expired_calls", 20,
      backlog_of,
      "unless they wait for a slow database, make the handler faster, send less, or spread the work over "
-     "more keys",
+     "more keys; a handler that receives, counts or batches later messages needs mailbox => direct "
+     "(Gleam: with_direct_mailbox)",
      cannot_work, queue_of},
     {problem_kind::entity_messages, "drops messages", "have lost messages", loses_messages,
      "dropped_messages", 1, losses_of,
