@@ -1,5 +1,5 @@
-%% delivery_server: a server and an actor that use a library for each message. They
-%% never look for a routed message.
+%% delivery_server: a server, a state machine and an actor that use a library for each message.
+%% They never look for a routed message.
 -module(delivery_server).
 -compile([export_all, nowarn_export_all]).
 
@@ -9,6 +9,8 @@
 
 start(server, State) ->
     gen_server:start_link(?MODULE, State, []);
+start(machine, State) ->
+    gen_statem:start_link(delivery_machine, State, []);
 start(sleeper, State) ->
     gen_server:start_link(?MODULE, State, [{hibernate_after, 0}]);
 start(actor, State) ->
@@ -16,13 +18,20 @@ start(actor, State) ->
                   case handle_cast(Request, Before) of
                       {noreply, After} -> ?ACTOR:continue(After);
                       {stop, _, _} -> ?ACTOR:stop()
-                  end
+                  end;
+             (Before, {'$gen_call', From, notes}) ->
+                  gen_server:reply(From, notes(From, Before)),
+                  ?ACTOR:continue(Before)
           end,
     Init = fun(Subject) -> {ok, ?ACTOR:returning(?ACTOR:initialised(State#{subject => Subject}), Subject)} end,
     {ok, {started, Pid, Subject}} = ?ACTOR:start(?ACTOR:on_message(?ACTOR:new_with_initialiser(60_000, Init), Act)),
     {ok, Pid, Subject}.
 
 init(State) -> {ok, State}.
+
+handle_call(notes, From, State) -> {reply, notes(From, State), State}.
+
+notes({Caller, _}, State) -> {maps:get(steps, State), maps:get(Caller, State, [])}.
 
 handle_cast(hold, #{test := Test} = State) ->
     ok = gen_server:call(Test, held, infinity),
@@ -37,10 +46,12 @@ handle_cast({take, Count}, #{test := Test, subject := Subject} = State) ->
 handle_cast(audit, State) ->
     timer:sleep(?WORK_MS),
     {noreply, State};
-handle_cast(step, State) ->
-    timer:sleep(2),
-    tell_self(0, step, State),
-    {noreply, State};
+handle_cast({step, Ms} = Step, State) ->
+    timer:sleep(Ms),
+    tell_self(0, Step, State),
+    {noreply, State#{steps => maps:get(steps, State, 0) + 1}};
+handle_cast({note, Caller, N}, State) ->
+    {noreply, State#{Caller => maps:get(Caller, State, []) ++ [N]}};
 handle_cast(tick, State) ->
     {noreply, State};
 handle_cast(stop, State) ->

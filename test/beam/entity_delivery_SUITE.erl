@@ -12,7 +12,8 @@
 
 cases() -> [servers, actors].
 
-peers() -> [(shim_ct:peer_opts(?MODULE, [entity_app, delivery_server]))#{named => false}].
+peers() ->
+    [(shim_ct:peer_opts(?MODULE, [entity_app, delivery_server, delivery_machine]))#{named => false}].
 
 init_per_testcase(Case, Config) ->
     case Case =:= actors andalso os:getenv("CI") =:= false andalso entity_parity_SUITE:is_missing(gleam_actor) of
@@ -25,11 +26,13 @@ end_per_testcase(Case, Config) -> entity_life_SUITE:end_per_testcase(Case, Confi
 servers(Config) ->
     on_vm(Config, table, [server, ?LIBRARIES]),
     on_vm(Config, table, [sleeper, [task]]),
-    on_vm(Config, never_idle, [server]).
+    on_vm(Config, never_idle, [server]),
+    on_vm(Config, answers_between_steps, [[server, machine]]).
 
 actors(Config) ->
     on_vm(entity_parity_SUITE:load_gleam(Config), table, [actor, ?LIBRARIES]),
     on_vm(Config, never_idle, [actor]),
+    on_vm(Config, answers_between_steps, [[actor]]),
     on_vm(Config, takes_many, []),
     on_vm(Config, decodes_once, []).
 
@@ -127,9 +130,29 @@ serve(Transport, Accept, Listener) ->
 
 never_idle(Behaviour) ->
     Kind = host(Behaviour, default, #{library => task}),
-    cast(Kind, step),
+    cast(Kind, {step, 2}),
     [cast(Kind, {work, N, case N of 4 -> kill; _ -> none end}) || N <- lists:seq(1, ?SENT)],
     ?assertEqual(lists:seq(1, ?SENT), [receive {handled, N} -> N end || _ <- lists:seq(1, ?SENT)]).
+
+%% A call through the name is urgent after a fixed time, and has no timeout to miss.
+answers_between_steps(Behaviours) ->
+    Cells = [{Behaviour, Casts, async(fun() -> catch count_rounds(Behaviour, Casts) end)}
+             || Behaviour <- Behaviours, Casts <- [[], [1, 2]]],
+    [?assertMatch({_, _, Rounds} when Rounds < 100, {Behaviour, Casts, result(Cell)})
+     || {Behaviour, Casts, Cell} <- Cells].
+
+%% Returns after how many different steps the 200 callers were answered.
+count_rounds(Behaviour, Casts) ->
+    {Kind, Key} = Entity = {host(Behaviour, default, #{}), self()},
+    cast(Kind, {step, 50}),
+    Call = fun() ->
+                   [ok = remora_entity:cast(Kind, Key, {note, self(), N}) || N <- Casts],
+                   gen_server:call({via, remora_entity, Entity}, notes, infinity)
+           end,
+    Answers = lists:map(fun entity_app:result/1, [async(Call) || _ <- lists:seq(1, 200)]),
+    ?assertEqual([Casts], lists:usort([Notes || {_, Notes} <- Answers])),
+    exit(element(2, remora_entity:lookup(Kind, Key)), kill),
+    length(lists:usort(Answers)).
 
 %% With one message for each look, this would outlast the case.
 takes_many() ->

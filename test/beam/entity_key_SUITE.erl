@@ -10,6 +10,7 @@ all() ->
      long_loan_is_rarely_copied, direct_backlog_is_rarely_copied,
      queued_message_does_not_wait_for_the_pace, drain_sees_slow_progress,
      slow_progress_is_seen_before_senders_give_up,
+     steps_starve_no_caller, steps_expose_one_cast, stuck_process_collects_no_calls,
      old_backlog_delays_no_new_process, overload_wastes_little, closing_ends].
 
 -define(SEEDS, lists:seq(1, 400)).
@@ -23,7 +24,7 @@ all() ->
                  pause = none, reductions = 0}).
 -record(world, {key = remora_entity_key:new(queue), now = 0, next = 1, process = none, news = [],
                 starts = 0, calls = [], abandoned = [], sends = [], taken = [], acks = #{},
-                possibly_lost = 0, copied = 0, timers = [], shortcuts = []}).
+                possibly_lost = 0, copied = 0, timers = [], shortcuts = [], deadlines = #{}}).
 
 %% A server that leaves its mailbox alone loses nothing when it stops in a handler. Another loses
 %% nothing in a crash, and at most what is reported in an exit that nobody sees.
@@ -44,6 +45,7 @@ each_message_once_and_in_order(_) ->
                                         {queue, [exit, crash, take, tick], true},
                                         {direct, [crash, take, tick, {flood, 50}], false},
                                         {queue, [crash, tick, {flood, 50}], false},
+                                        {queue, [crash, {call, 1_500}, {step, 600}], false},
                                         {direct, [exit, crash, take, tick, {flood, 50}], true}]].
 
 a_false_answer_is_noticed(_) ->
@@ -125,6 +127,34 @@ drain_sees_slow_progress(_) ->
     World = run(Steps, #world{key = remora_entity_key:new(direct)}),
     ?assertEqual(lists:seq(1, 11), World#world.taken).
 
+%% Each of 200 callers sends some casts, and then a call that has 5 s.
+steps_starve_no_caller(_) ->
+    [begin
+         Requests = lists:append(lists:duplicate(200, lists:duplicate(Casts, send) ++ [{call, 5_000}])),
+         World = run(Requests ++ lists:duplicate(4_999 div Ms, {Step, Ms}), stepping()),
+         ?assertEqual({Step, Ms, Casts, lists:seq(1, 1 + length(Requests))},
+                      {Step, Ms, Casts, World#world.taken})
+     end || Step <- [step, step_with_gap], Ms <- [10, 50, 700, 2_400], Casts <- [0, 1, 3]].
+
+%% Until the call has used up half of its time, an exit could lose only one cast.
+steps_expose_one_cast(_) ->
+    [lists:foldl(fun(_, Before) ->
+                         #world{process = Server} = World = act({step, 50}, Before),
+                         ?assertMatch({_, N} when N =< 1, {Last, length(Server#server.mailbox)}),
+                         World
+                 end, run(lists:duplicate(200, send) ++ [Last], stepping()), lists:seq(1, 190))
+     || Last <- [send, call, {call, 20_000}]].
+
+%% After its second step, the process never reads its mailbox again.
+stuck_process_collects_no_calls(_) ->
+    Round = [{call, 1_000} | lists:duplicate(10, {wait, 100})] ++ [end_call],
+    Steps = [call, {step, 700}, {step, 700}, end_call | lists:append(lists:duplicate(20, Round))],
+    #world{process = #server{mailbox = Mailbox}} = run(Steps, stepping()),
+    ?assertMatch(Length when Length =< 2, length(Mailbox)).
+
+%% The process has handled one message, and has begun its first step.
+stepping() -> run([send, work, work, work, tick, hear], #world{}).
+
 %% The process begins with a message of its own, and has no hook yet to report its end.
 old_backlog_delays_no_new_process(_) ->
     Starting = run([send, {wait, 5_000}], #world{}),
@@ -143,6 +173,15 @@ run(Steps, World) -> lists:foldl(fun act/2, World, Steps).
 
 act(send, #world{next = N} = W) -> arrive({message, N}, send, W#world{sends = W#world.sends ++ [N]});
 act(call, #world{next = N} = W) -> arrive({message, N}, {call, infinity}, W#world{calls = [N | W#world.calls]});
+act({call, Ms}, #world{next = N, now = Now} = W) ->
+    arrive({message, N}, {call, Now + Ms},
+           W#world{calls = [N | W#world.calls], deadlines = (W#world.deadlines)#{N => Now + Ms}});
+%% The process ends a step, handles its mailbox, and begins the next step. A gap fits one offer.
+act({Step, Ms}, W) when Step =:= step; Step =:= step_with_gap ->
+    Waited = run(lists:duplicate(10, {wait, Ms div 10}), W),
+    Gap = [Act || Step =:= step_with_gap, Act <- [hear_all, work, work]],
+    run(Gap ++ [tick, hear_all], read_mailbox(act(work, Waited)));
+act(hear_all, #world{news = [_ | _]} = W) -> act(hear_all, act(hear, W));
 act(expired_call, #world{next = N, now = Now} = W) -> arrive({message, N}, {call, Now}, W);
 act(ask_to_stop, W) -> arrive(stop, {call, infinity}, W);
 act(end_call, #world{calls = [_ | _] = Calls} = W) ->
@@ -163,6 +202,11 @@ act(work, #world{process = signalled} = W) -> tell({exited, shutdown, {0, 0}}, W
 act(work, #world{process = exited, news = []} = W) -> feed(ended, W#world{process = none});
 act(Step, #world{process = #server{pause = none} = Server} = W) -> serve(Step, Server, W);
 act(_Impossible, W) -> W.
+
+read_mailbox(#world{process = #server{mailbox = [_ | _], pause = none}} = W) ->
+    read_mailbox(run([work, work], W));
+read_mailbox(W) ->
+    W.
 
 %% This follows remora_entity_hook.
 serve(work, #server{is_busy = true, is_recalled = true} = S, W) ->
@@ -235,7 +279,8 @@ effect({mailbox, _, Order}, #world{process = Process} = W) ->
     obey(Order, Process, W);
 effect({stop, _}, #world{process = exited} = W) -> W;
 effect({stop, _}, #world{process = #server{mailbox = []}, calls = Calls, acks = Acks} = W) ->
-    ?assertEqual([], [N || N <- Calls, maps:get(N, Acks, none) =:= handled]),
+    ?assertEqual([], [N || N <- Calls, maps:get(N, Acks, none) =:= handled,
+                           maps:get(N, W#world.deadlines, infinity) > W#world.now]),
     W#world{process = signalled, news = [Event || {at_rest, _} = Event <- W#world.news]};
 effect({ack, {channel, N}, Outcome}, #world{acks = Acks} = W) ->
     ?assertEqual(handled, maps:get(N, Acks, handled)),
@@ -250,7 +295,7 @@ effect(flush_acks, W) -> W.
 obey({offer, #entry{number = N}}, #server{mailbox = [], is_busy = false} = S, W) ->
     W#world{process = S#server{mailbox = [N], offer = N}};
 obey({offer, Entry}, Process, W) ->
-    feed({declined, Entry, sight(Process)}, W);
+    feed({declined, Entry, (sight(Process))#{is_overtaken => Process =/= exited}}, W);
 obey({lend, Entries}, Process, W) ->
     Numbers = [N || #entry{number = N} <- Entries],
     Lent = case Process of

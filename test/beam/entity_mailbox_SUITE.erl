@@ -18,7 +18,7 @@ cases() ->
      sensitive_loan_is_reported, postponed_events_are_counted,
      shard_hides_its_queues, deep_start_gets_no_loan, mended_start_answers, nested_loop_is_served,
      timeout_is_not_taken_for_the_offer, queue_lends_nothing, singleton_queue_outlives_a_kill,
-     stepping_server_answers_all_callers, terminate_gets_no_loan, unread_messages_are_reported,
+     stepping_singleton_answers_all_callers, terminate_gets_no_loan, unread_messages_are_reported,
      dirty_call_holds_up_nothing, terminate_runs_beside_a_start, crashing_server_stays_a_server,
      retried_events_are_reported, quick_timeouts_keep_the_order].
 
@@ -310,18 +310,19 @@ end_per_testcase(Case, Config) -> entity_life_SUITE:end_per_testcase(Case, Confi
     [ok = remora_singleton_route:send(<<"single">>, Message) || Message <- [{run, Die}, 1, 2]],
     await(fun() -> events(single) =:= [started, started, 1, 2] end).
 
-%% The casts wait in the queue meanwhile, so the kill loses none.
-?ON_VM(stepping_server_answers_all_callers) ->
-    host(#{}),
+%% With a call for each step, every caller would see another count.
+?ON_VM(stepping_singleton_answers_all_callers) ->
+    ok = entity_app:supervise(remora_singleton:child_spec(single, {entity_app, start_singleton, []})),
     Steps = counters:new(1, []),
-    Step = fun Step() -> timer:sleep(5), counters:add(Steps, 1, 1), gen_server:cast(self(), {run, Step}) end,
-    cast(a, {run, Step}),
-    Calls = [async(fun() -> call(a, {run, fun() -> counters:get(Steps, 1) end}) end) || _ <- lists:seq(1, 100)],
-    ?assertMatch(Rounds when Rounds < 25, length(lists:usort(lists:map(fun entity_app:result/1, Calls)))),
-    _ = async(fun() -> call(a, {run, fun() -> timer:sleep(100), exit(self(), kill) end}) end),
-    await_queue(a, 1),
-    [cast(a, N) || N <- [1, 2]],
-    await(fun() -> lists:filter(fun erlang:is_integer/1, events(a)) =:= [1, 2] end).
+    Step = fun Step() ->
+                   timer:sleep(50),
+                   counters:add(Steps, 1, 1),
+                   gen_server:cast(self(), {run, Step})
+           end,
+    Run = fun(Fun) -> {ok, _} = remora_singleton:call(single, {run, Fun}, 60_000) end,
+    Run(Step),
+    Calls = [async(fun() -> Run(fun() -> counters:get(Steps, 1) end) end) || _ <- lists:seq(1, 200)],
+    ?assertMatch(Rounds when Rounds < 50, length(lists:usort([{ok, _} = result(C) || C <- Calls]))).
 
 ?ON_VM(terminate_gets_no_loan) ->
     [begin

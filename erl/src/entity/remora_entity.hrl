@@ -1,5 +1,6 @@
 -define(HIBERNATE_MS, 5_000). % A server that has held a long queue then returns its memory.
 -define(STALLED_MS, 5_000). % Senders wait at a full queue until it has not moved for this long.
+-define(ENDLESS_MS, 500). % A process that is busy for longer may never become idle by itself.
 %% In each period, the log has the details of so many failures of one sort.
 -define(LOG_PERIOD_MS, 10_000).
 -define(LOGGED_KEYS_MAX, 20).

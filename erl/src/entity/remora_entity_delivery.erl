@@ -10,7 +10,7 @@
 %%%
 %%% An idle process is offered one message. While it is occupied, it is looked at from time to time,
 %%% and the mode decides on a {@link remora_entity_loan}: `direct' lends every message, and `queue'
-%%% lends only to a process that is never idle.
+%%% lends only to a process whose other work crowds them out ({@link remora_entity_crowding}).
 %%% @private
 -module(remora_entity_delivery).
 
@@ -47,16 +47,13 @@
 
 -define(LOCATE_MS, 100).       % The lookup of a `via' name waits this long for earlier messages.
 -define(FIRST_FOLLOW_MS, 100). % Until then, a server may be busy with its start.
--define(ENDLESS_MS, 500).      % A process that is busy for longer may be waiting for a message.
 -define(LOOK_MAX_MS, 100).
 -define(LEISURELY_LOOK_MS, 20).
 -define(COPIES_PER_MS, 25).    % It bounds the share of time that copying a long loan takes.
 
 -record(delivery, {
     mode :: mode(),
-    %% With `queue', other work has kept the process busy since then. The first such work after a
-    %% loan may be the lent message itself, so the next message is `due' only after the second.
-    crowded = none :: {SinceMs :: integer(), served | passed_over | due} | none,
+    crowding = remora_entity_crowding:new() :: remora_entity_crowding:crowding(),
     work = none :: {offered | taken, #entry{}, SinceMs :: integer()}
                  | {busy | checking, none, SinceMs :: integer()} | none,
     loan = remora_entity_loan:new() :: remora_entity_loan:loan(),
@@ -153,7 +150,7 @@ check(Now, Delivery) ->
 %% postpones.
 -spec rest(NowMs :: integer(), delivery()) -> result().
 rest(Now, #delivery{looked_at = never} = Delivery) -> look(never, Now, Delivery);
-rest(_Now, Delivery) -> {[], Delivery}.
+rest(Now, Delivery) -> {[], note(caught_up, Now, Delivery)}.
 
 -spec end_call(remora_entity_inbox:ref(), NowMs :: integer(), delivery()) -> delivery().
 end_call(Ref, Now, #delivery{work = {Stage, #entry{ref = Ref, mode = {call, _}} = Entry, At}} = Old) ->
@@ -258,32 +255,33 @@ taken(_Earlier, _Now, Delivery) ->
     {[], Delivery}.
 
 finish(Now, #delivery{work = {taken, Entry, At}} = Delivery) ->
-    {[{handled, Entry, Now - At}], Delivery#delivery{work = none}};
+    Ms = Now - At,
+    {[{handled, Entry, Ms}], note({finished, routed, Ms}, Now, Delivery#delivery{work = none})};
 finish(_Now, #delivery{work = {offered, _, _}} = Delivery) ->
     {[], Delivery};
+finish(Now, #delivery{work = {busy, _, At}} = Delivery) ->
+    {[], note({finished, other, Now - At}, Now, Delivery#delivery{work = none})};
 finish(_Now, Delivery) ->
     {[], Delivery#delivery{work = none}}.
 
-note(overtaken, Now, #delivery{mode = queue, crowded = Crowded} = Delivery) ->
-    Delivery#delivery{crowded = case Crowded of
-                                    none -> {Now, passed_over};
-                                    {At, Turn} when Turn =:= served; Now - At < ?ENDLESS_MS ->
-                                        {At, passed_over};
-                                    {At, _} -> {At, due}
-                                end};
-note(lent, _Now, #delivery{crowded = {Since, _}} = Delivery) ->
-    Delivery#delivery{crowded = {Since, served}};
-note(Lesson, _Now, #delivery{crowded = {_, _}} = Delivery) when Lesson =:= taken; Lesson =:= idle ->
-    Delivery#delivery{crowded = none};
-note(_Lesson, _Now, Delivery) ->
+note(Event, Now, #delivery{mode = queue, crowding = Crowding} = Delivery) ->
+    Delivery#delivery{crowding = remora_entity_crowding:note(Event, Now, Crowding)};
+note(_Event, _Now, #delivery{mode = direct} = Delivery) ->
     Delivery.
 
+note_sight(#{is_overtaken := true}, #{queue := Queue}, Now, Delivery) ->
+    note({waiting, Queue}, Now, note(overtaken, Now, Delivery));
+note_sight(_Sight, _Situation, _Now, #delivery{work = {_, #entry{}, _}} = Delivery) ->
+    Delivery;
+note_sight(_Sight, #{queue := Queue}, Now, Delivery) ->
+    note({waiting, Queue}, Now, Delivery).
+
 seen(#{activity := Activity, taken := Number} = Sight, Situation, Now, Before) ->
-    Taught = case Sight of #{is_overtaken := true} -> note(overtaken, Now, Before); #{} -> Before end,
+    Noted = note_sight(Sight, Situation, Now, Before),
     Steps = [fun(Delivery) -> audit(Mailbox, Now, Delivery) end || #{messages := Mailbox} <- [Sight]]
         ++ [fun(Delivery) -> conclude(Sight, Situation, Now, pace(Sight, Now, Delivery)) end],
     IsPlain = is_tuple(Activity) orelse (Activity =:= gone andalso Before#delivery.is_plain),
-    Seen = Taught#delivery{seen = {Activity, Now}, is_plain = IsPlain},
+    Seen = Noted#delivery{seen = {Activity, Now}, is_plain = IsPlain},
     lists:foldl(fun(Step, Result) -> then(Result, Step) end, taken(Number, Now, Seen), Steps).
 
 pace(Sight, Now, #delivery{pace = Pace} = Delivery) ->
@@ -307,7 +305,8 @@ conclude(#{activity := {plain, Ms}} = Sight, #{used_at := UsedAt} = Situation, N
     end;
 %% A process that is never idle sends itself the steps of a job.
 conclude(#{is_overtaken := true}, _Situation, _Now, #delivery{work = {checking, _, _}} = Delivery) ->
-    case standing_need(Delivery) =/= none of
+    case Delivery#delivery.mode =:= direct
+        orelse remora_entity_crowding:is_due(Delivery#delivery.crowding) of
         true -> {[{checked, 1}], Delivery#delivery{work = none}};
         false -> {[], Delivery}
     end;
@@ -347,10 +346,11 @@ take_back(Why, Alias, Now, #delivery{loan = Before} = Old) ->
 
 %% ---- While the process is occupied -------------------------------------------------------------
 
-%% @doc With `lend', the key orders a loan of so many messages at most. Nothing is lent without a
-%% fresh look, because the process may have begun to exit.
+%% @doc With `lend', the key orders a loan of so many messages at most, and of no cast behind that
+%% number. Nothing is lent without a fresh look, because the process may have begun to exit.
 -spec attend(Next :: #entry{} | none, situation(), NowMs :: integer(), delivery()) ->
-    {{lend, pos_integer() | infinity, any | calls} | {wake_at, integer() | infinity}, result()}.
+    {{lend, Limit :: pos_integer() | infinity, LastCast :: non_neg_integer() | infinity}
+     | {wake_at, integer() | infinity}, result()}.
 attend(Next, #{queue := Queue} = Situation, Now, #delivery{seen = Seen, loan = Loan} = Delivery) ->
     Need = need(Next, Situation, Now, Delivery),
     Allowance = remora_entity_loan:allowance(Need, remora_entity_queue:is_overloaded(Now, Queue), Now, Loan),
@@ -359,8 +359,7 @@ attend(Next, #{queue := Queue} = Situation, Now, #delivery{seen = Seen, loan = L
     case Seen of
         {Activity, Now} when Allowance > 0, Activity =/= gone ->
             Lending = remora_entity_loan:begin_round(map_get(gate, Situation), Loan),
-            {{lend, Allowance, case Need of calls -> calls; _ -> any end},
-             {[], Delivery#delivery{loan = Lending}}};
+            {{lend, Allowance, last_cast(Need)}, {[], Delivery#delivery{loan = Lending}}};
         _ when Seen =:= none orelse element(2, Seen) < Now,
                Allowance > 0 orelse Now >= LookAt orelse IsUnknown ->
             Reading = reading(waiting_for_loan(Next, Allowance, Situation), Now, Delivery),
@@ -368,6 +367,10 @@ attend(Next, #{queue := Queue} = Situation, Now, #delivery{seen = Seen, loan = L
         _ ->
             {{wake_at, max(Now + 1, LookAt)}, wait(Next, Situation, Now, Delivery)}
     end.
+
+last_cast(calls) -> 0;
+last_cast({urgent, Number}) -> Number;
+last_cast(_Need) -> infinity.
 
 %% A plain process may leave messages in its mailbox for good, which must not prevent its stop.
 wait(_Next, #{gate := Gate, stop := Stop}, Now, #delivery{seen = {{plain, Ms}, _}, loan = Loan} = Old) ->
@@ -390,19 +393,13 @@ need(#entry{number = Number}, #{stop := none}, Now, #delivery{locating = {Last, 
 need(Next, #{stop := Stop}, Now, #delivery{seen = Seen, mode = Mode} = Delivery) ->
     Activity = case Seen of {Found, _} -> Found; none -> busy end,
     IsAllowed = Stop =:= none orelse Stop =:= deferred orelse busy_time(Now, Delivery) >= ?ENDLESS_MS,
-    case {Activity, standing_need(Delivery)} of
+    case Activity of
         _ when not IsAllowed -> none;
-        {{plain, _}, _} -> all;
-        {suspended, _} when Mode =:= queue -> none;
-        %% One at a time, they would time out. Their callers hear of an exit, so none is lost unnoticed.
-        {_, turn} when is_tuple(Next#entry.mode) -> calls;
-        {_, Need} -> Need
+        {plain, _} -> all;
+        _ when Mode =:= direct -> all;
+        suspended -> none;
+        _ -> remora_entity_crowding:need(Next, Delivery#delivery.crowding)
     end.
-
-%% What the process needs whatever it is doing at the moment.
-standing_need(#delivery{mode = direct}) -> all;
-standing_need(#delivery{crowded = {_, due}}) -> turn;
-standing_need(#delivery{}) -> none.
 
 %% A stop and a move give up on a process that makes no progress, so they cannot wait for the pace.
 waiting_for_loan(_Next, _Allowance, #{gate := Gate, stop := Stop}) when Gate =/= open; Stop =/= none ->
@@ -424,11 +421,12 @@ look(Reading, Now, #delivery{audited_at = Last} = Delivery) ->
 
 %% The longer something has waited, the less often the process is looked at.
 next_look(Next, #{gate := Gate, stop := Stop}, Now, Delivery) ->
+    IsCrowded = remora_entity_crowding:is_crowded(Delivery#delivery.crowding),
     Since = case {Next, Delivery} of
                 %% Only a look finds the end of this work, such as the first of a new process.
                 {#entry{arrived_at = At}, #delivery{work = {busy, _, Began}, is_followed = false}} ->
                     max(At, Began);
-                {#entry{arrived_at = At}, #delivery{crowded = none}} -> At;
+                {#entry{arrived_at = At}, _} when not IsCrowded -> At;
                 _ -> Now - busy_time(Now, Delivery)
             end,
     Last = max(Since, last_look(Since, Delivery)),
