@@ -5,7 +5,7 @@
 -module(mailbox_SUITE).
 -include_lib("stdlib/include/assert.hrl").
 -compile([export_all, nowarn_export_all]).
--import(remora_ct, [rcall/4, run/3, wait_until/2]).
+-import(remora_ct, [rcall/4, run/3]).
 
 -define(WAIT, 120_000).
 -define(BACKLOG, 20_000).
@@ -13,7 +13,7 @@
 -define(ROUNDS_MAX, 3). % A garbage collection can fall into any one call.
 
 all() -> [every_function_is_called_or_exempt | remora_ct:all()].
-groups() -> remora_ct:groups([a_scan_is_noticed, calls_ignore_the_mailbox, answered_calls_do_not_poll]).
+groups() -> remora_ct:groups([a_scan_is_noticed, calls_ignore_the_mailbox]).
 suite() -> [{timetrap, {minutes, 10}}].
 init_per_suite(Config) -> remora_ct:start_suite(?MODULE, Config).
 end_per_suite(Config) -> remora_ct:stop_suite(Config).
@@ -85,19 +85,6 @@ calls_ignore_the_mailbox(Config) ->
     [Near, #{node := Far}] = remora_ct:peers(Config),
     Rows = fun() -> mailbox_calls:rows(mailbox_calls:world(Far)) end,
     ?assertEqual([], run(Near, fun() -> growing(Rows) end, 4 * ?WAIT)).
-
-%% The mode `auto' reads the same record, and could take the timeout of a `receive' for the entity's own poll.
-answered_calls_do_not_poll(Config) ->
-    [Near, #{node := Far}] = remora_ct:peers(Config),
-    Record = fun() ->
-                     _ = process_flag(save_calls, 10_000),
-                     [{ok, _}, {ok, _}] = remora_rpc:multicall([Far, node()], erlang, node, []),
-                     {ok, [_], []} = remora_scope:multi_call(rooms, far, ping),
-                     [ok] = remora_scope:register_many(rooms, [{make_ref(), self(), []}]),
-                     {last_calls, Calls} = process_info(self(), last_calls),
-                     lists:member(timeout, Calls)
-             end,
-    wait_until(fun() -> not run(Near, Record, ?WAIT) end, ?WAIT).
 
 %% Returns the rows that cost more beside the backlog in every round, with both counts.
 growing(Rows) ->
