@@ -269,6 +269,7 @@ note(Event, Now, #delivery{mode = queue, crowding = Crowding} = Delivery) ->
 note(_Event, _Now, #delivery{mode = direct} = Delivery) ->
     Delivery.
 
+%% No call becomes urgent while a routed message is the cause of the wait.
 note_sight(#{is_overtaken := true}, #{queue := Queue}, Now, Delivery) ->
     note({waiting, Queue}, Now, note(overtaken, Now, Delivery));
 note_sight(_Sight, _Situation, _Now, #delivery{work = {_, #entry{}, _}} = Delivery) ->
@@ -304,9 +305,9 @@ conclude(#{activity := {plain, Ms}} = Sight, #{used_at := UsedAt} = Situation, N
         _ -> {[], Delivery}
     end;
 %% A process that is never idle sends itself the steps of a job.
-conclude(#{is_overtaken := true}, _Situation, _Now, #delivery{work = {checking, _, _}} = Delivery) ->
-    case Delivery#delivery.mode =:= direct
-        orelse remora_entity_crowding:is_due(Delivery#delivery.crowding) of
+conclude(#{is_overtaken := true}, _Situation, _Now,
+         #delivery{work = {checking, _, _}, mode = Mode, crowding = Crowding} = Delivery) ->
+    case Mode =:= direct orelse remora_entity_crowding:is_due(Crowding) of
         true -> {[{checked, 1}], Delivery#delivery{work = none}};
         false -> {[], Delivery}
     end;
@@ -335,8 +336,8 @@ find_offer(Mailbox, Now, #delivery{work = {offered, Entry, _}, loan = Loan} = De
 find_offer(_Mailbox, _Now, Delivery) ->
     {[], Delivery}.
 
-take_back(Why, Alias, Now, #delivery{loan = Before} = Old) ->
-    {Entries, Messages, Loan} = remora_entity_loan:take_back(Why, Old#delivery.mode =:= direct, Before),
+take_back(Why, Alias, Now, #delivery{loan = Before, mode = Mode} = Old) ->
+    {Entries, Messages, Loan} = remora_entity_loan:take_back(Why, Mode =:= direct, Before),
     Delivery = Old#delivery{loan = Loan, seen = none},
     {[{order, {resume, Alias, Messages}} || Alias =/= none] ++ [{returned, Entry} || Entry <- Entries],
      case Entries of
@@ -392,7 +393,8 @@ need(#entry{number = Number}, #{stop := none}, Now, #delivery{locating = {Last, 
     order;
 need(Next, #{stop := Stop}, Now, #delivery{seen = Seen, mode = Mode} = Delivery) ->
     Activity = case Seen of {Found, _} -> Found; none -> busy end,
-    IsAllowed = Stop =:= none orelse Stop =:= deferred orelse busy_time(Now, Delivery) >= ?ENDLESS_MS,
+    IsEndless = busy_time(Now, Delivery) >= ?ENDLESS_MS,
+    IsAllowed = Stop =:= none orelse Stop =:= deferred orelse IsEndless,
     case Activity of
         _ when not IsAllowed -> none;
         {plain, _} -> all;
@@ -442,9 +444,9 @@ last_look(_Default, #delivery{looked_at = At}) -> At.
 
 %% It may take a system message, which a process that reads its mailbox would find.
 follow(Next, #{was_used := WasUsed}, Now,
-       #delivery{mode = queue, work = {Stage, _, At}, seen = {busy, Now}, is_followed = false} = Delivery)
+       #delivery{mode = queue, work = {Stage, _, At}, seen = {busy, Now}, is_followed = false} = Old)
   when Next =/= none orelse Stage =:= checking, WasUsed orelse Now - At >= ?FIRST_FOLLOW_MS ->
-    {[{order, {follow, Delivery#delivery.ticket}}], Delivery#delivery{is_followed = true}};
+    {[{order, {follow, Old#delivery.ticket}}], Old#delivery{is_followed = true}};
 follow(_Next, _Situation, _Now, Delivery) ->
     {[], Delivery}.
 

@@ -179,7 +179,7 @@ advice(next) ->
 advice(plain) ->
     "The option mailbox => queue keeps them only for a gen_server, a gen_statem or a Gleam actor";
 advice(direct) ->
-    "It has mailbox => direct (Gleam: with_direct_mailbox); the default, queue, would have kept them".
+    "It has mailbox => direct (Gleam: with_direct_mailbox); the default would have kept them".
 
 crash(message) -> "exited while it handled a message, which is not repeated";
 crash(handler) -> "caught a failure";
