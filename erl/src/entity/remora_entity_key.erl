@@ -272,6 +272,8 @@ call_ended(Ref, Now, #key{unanswered = Unanswered} = Key) ->
                          delivery = remora_entity_delivery:end_call(Ref, Now, Key#key.delivery)}
     end.
 
+report_expired(Same, Same) ->
+    [];
 report_expired(Before, After) ->
     Count = remora_entity_queue:count(Before) - remora_entity_queue:count(After),
     [{report, {expired, Count}} || Count > 0].

@@ -47,6 +47,8 @@ is_at_rest(#queue{waiting = Waiting, overload = none}) -> gb_trees:is_empty(Wait
 is_at_rest(#queue{}) -> false.
 
 -spec count(queue()) -> non_neg_integer().
+count(#queue{waiting = Waiting, overload = none}) ->
+    gb_trees:size(Waiting);
 count(#queue{waiting = Waiting, set_aside = SetAside}) ->
     gb_trees:size(Waiting) + gb_trees:size(SetAside).
 
