@@ -134,7 +134,7 @@ never_idle(Behaviour) ->
     [cast(Kind, {work, N, case N of 4 -> kill; _ -> none end}) || N <- lists:seq(1, ?SENT)],
     ?assertEqual(lists:seq(1, ?SENT), [receive {handled, N} -> N end || _ <- lists:seq(1, ?SENT)]).
 
-%% A call through the name is urgent after a fixed time, and has no timeout to miss.
+%% A call through the name has no timeout to miss. Every twentieth caller casts first.
 answers_between_steps(Behaviours) ->
     Cells = [{Behaviour, Casts, async(fun() -> catch count_rounds(Behaviour, Casts) end)}
              || Behaviour <- Behaviours, Casts <- [[], [1, 2]]],
@@ -145,12 +145,13 @@ answers_between_steps(Behaviours) ->
 count_rounds(Behaviour, Casts) ->
     {Kind, Key} = Entity = {host(Behaviour, default, #{}), self()},
     cast(Kind, {step, 50}),
-    Call = fun() ->
-                   [ok = remora_entity:cast(Kind, Key, {note, self(), N}) || N <- Casts],
-                   gen_server:call({via, remora_entity, Entity}, notes, infinity)
+    Call = fun(Own) ->
+                   [ok = remora_entity:cast(Kind, Key, {note, self(), N}) || N <- Own],
+                   {Step, Own} = gen_server:call({via, remora_entity, Entity}, notes, infinity),
+                   Step
            end,
-    Answers = lists:map(fun entity_app:result/1, [async(Call) || _ <- lists:seq(1, 200)]),
-    ?assertEqual([Casts], lists:usort([Notes || {_, Notes} <- Answers])),
+    Callers = [async(fun() -> Call([N || I rem 20 =:= 0, N <- Casts]) end) || I <- lists:seq(1, 200)],
+    Answers = lists:map(fun entity_app:result/1, Callers),
     exit(element(2, remora_entity:lookup(Kind, Key)), kill),
     length(lists:usort(Answers)).
 

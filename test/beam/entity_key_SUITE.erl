@@ -127,23 +127,25 @@ drain_sees_slow_progress(_) ->
     World = run(Steps, #world{key = remora_entity_key:new(direct)}),
     ?assertEqual(lists:seq(1, 11), World#world.taken).
 
-%% Each of 200 callers sends some casts, and then a call that has 5 s.
+%% Each of 200 calls has 5 s. With short steps, there is also time for some casts between them.
 steps_starve_no_caller(_) ->
     [begin
-         Requests = lists:append(lists:duplicate(200, lists:duplicate(Casts, send) ++ [{call, 5_000}])),
+         Run = lists:duplicate(Casts, send) ++ lists:duplicate(50, {call, 5_000}),
+         Requests = lists:append(lists:duplicate(4, Run)),
          World = run(Requests ++ lists:duplicate(4_999 div Ms, {Step, Ms}), stepping()),
          ?assertEqual({Step, Ms, Casts, lists:seq(1, 1 + length(Requests))},
                       {Step, Ms, Casts, World#world.taken})
-     end || Step <- [step, step_with_gap], Ms <- [10, 50, 700, 2_400], Casts <- [0, 1, 3]].
+     end || Step <- [step, step_with_gap], Ms <- [10, 50, 700, 1_500], Casts <- [0, 1, 3],
+            Casts =:= 0 orelse Ms =< 50].
 
-%% Until the call has used up half of its time, an exit could lose only one cast.
+%% An exit could lose only one cast, also if a call times out behind them.
 steps_expose_one_cast(_) ->
     [lists:foldl(fun(_, Before) ->
                          #world{process = Server} = World = act({step, 50}, Before),
                          ?assertMatch({_, N} when N =< 1, {Last, length(Server#server.mailbox)}),
                          World
                  end, run(lists:duplicate(200, send) ++ [Last], stepping()), lists:seq(1, 190))
-     || Last <- [send, call, {call, 20_000}]].
+     || Last <- [send, call, {call, 2_000}]].
 
 %% After its second step, the process never reads its mailbox again.
 stuck_process_collects_no_calls(_) ->

@@ -3,8 +3,7 @@
 %%%
 %%% A process that sends itself the steps of a job is never idle, so it takes no offer. It gets one
 %%% cast behind a step, or all the calls that come next, whose callers would hear of an exit.
-%%% No call may overtake a cast, because both may be of one sender. So several casts are lent
-%%% together, as plain OTP would hold them, only when a call behind them is about to time out.
+%%% No call may overtake a cast, because both may be of one sender.
 %%% @private
 -module(remora_entity_crowding).
 
@@ -17,10 +16,8 @@
     overtaken % The process has begun other work instead of a routed message.
   | lent | taken | idle
   | {finished, routed | other, Ms :: non_neg_integer()}
-  | {waiting, remora_entity_queue:queue()} % These wait behind other work.
+  | waiting % The queue waits behind other work.
   | caught_up. % Nothing waits.
-
--define(STARVED_MS, 1_000).
 
 -record(crowding, {
     %% The process has taken no offer since then. The first other work after a loan may be the lent
@@ -28,8 +25,7 @@
     turn = none :: {SinceMs :: integer(), served | passed_over | due} | none,
     %% Other work has had this much more time than the queue, also if its steps leave short gaps.
     lead_ms = 0 :: non_neg_integer(),
-    %% This is the number of the last call that has used up half of its time.
-    urgent = 0 :: non_neg_integer()
+    is_starved = false :: boolean()
 }).
 -opaque crowding() :: #crowding{}.
 
@@ -44,7 +40,7 @@ is_due(#crowding{turn = {_, due}}) -> true;
 is_due(#crowding{}) -> false.
 
 -spec need(Next :: #entry{}, crowding()) -> remora_entity_loan:need().
-need(#entry{number = Number}, #crowding{urgent = Last}) when Number =< Last -> {urgent, Last};
+need(#entry{mode = {call, _}}, #crowding{is_starved = true}) -> calls;
 need(#entry{mode = {call, _}}, #crowding{turn = {_, due}}) -> calls;
 need(#entry{}, #crowding{turn = {_, due}}) -> turn;
 need(#entry{}, #crowding{}) -> none.
@@ -57,11 +53,11 @@ note(lent, _Now, #crowding{turn = {Since, _}} = Crowding) ->
 note(Event, _Now, #crowding{lead_ms = Lead}) when Event =:= taken; Event =:= idle ->
     #crowding{lead_ms = Lead};
 note({finished, other, Ms}, _Now, #crowding{lead_ms = Lead} = Crowding) ->
-    Crowding#crowding{lead_ms = min(Lead + Ms, 2 * ?STARVED_MS)};
+    Crowding#crowding{lead_ms = min(Lead + Ms, 2 * ?ENDLESS_MS)};
 note({finished, routed, Ms}, _Now, #crowding{lead_ms = Lead} = Crowding) when Lead > 0 ->
     Crowding#crowding{lead_ms = max(Lead - Ms, 0)};
-note({waiting, Queue}, Now, #crowding{lead_ms = Lead} = Crowding) when Lead >= ?STARVED_MS ->
-    Crowding#crowding{urgent = remora_entity_queue:last_urgent_call(Now, Queue)};
+note(waiting, _Now, #crowding{lead_ms = Lead} = Crowding) when Lead >= ?ENDLESS_MS ->
+    Crowding#crowding{is_starved = true};
 note(caught_up, _Now, #crowding{turn = Turn}) ->
     #crowding{turn = Turn};
 note(_Event, _Now, Crowding) ->

@@ -269,16 +269,16 @@ note(Event, Now, #delivery{mode = queue, crowding = Crowding} = Delivery) ->
 note(_Event, _Now, #delivery{mode = direct} = Delivery) ->
     Delivery.
 
-%% No call becomes urgent while a routed message is the cause of the wait.
-note_sight(#{is_overtaken := true}, #{queue := Queue}, Now, Delivery) ->
-    note({waiting, Queue}, Now, note(overtaken, Now, Delivery));
-note_sight(_Sight, _Situation, _Now, #delivery{work = {_, #entry{}, _}} = Delivery) ->
+%% The queue is not starved while a routed message is the cause of the wait.
+note_sight(#{is_overtaken := true}, Now, Delivery) ->
+    note(waiting, Now, note(overtaken, Now, Delivery));
+note_sight(_Sight, _Now, #delivery{work = {_, #entry{}, _}} = Delivery) ->
     Delivery;
-note_sight(_Sight, #{queue := Queue}, Now, Delivery) ->
-    note({waiting, Queue}, Now, Delivery).
+note_sight(_Sight, Now, Delivery) ->
+    note(waiting, Now, Delivery).
 
 seen(#{activity := Activity, taken := Number} = Sight, Situation, Now, Before) ->
-    Noted = note_sight(Sight, Situation, Now, Before),
+    Noted = note_sight(Sight, Now, Before),
     Steps = [fun(Delivery) -> audit(Mailbox, Now, Delivery) end || #{messages := Mailbox} <- [Sight]]
         ++ [fun(Delivery) -> conclude(Sight, Situation, Now, pace(Sight, Now, Delivery)) end],
     IsPlain = is_tuple(Activity) orelse (Activity =:= gone andalso Before#delivery.is_plain),
@@ -347,10 +347,10 @@ take_back(Why, Alias, Now, #delivery{loan = Before, mode = Mode} = Old) ->
 
 %% ---- While the process is occupied -------------------------------------------------------------
 
-%% @doc With `lend', the key orders a loan of so many messages at most, and of no cast behind that
-%% number. Nothing is lent without a fresh look, because the process may have begun to exit.
+%% @doc With `lend', the key orders a loan of so many messages of that sort at most. Nothing is lent
+%% without a fresh look, because the process may have begun to exit.
 -spec attend(Next :: #entry{} | none, situation(), NowMs :: integer(), delivery()) ->
-    {{lend, Limit :: pos_integer() | infinity, LastCast :: non_neg_integer() | infinity}
+    {{lend, Limit :: pos_integer() | infinity, any | calls}
      | {wake_at, integer() | infinity}, result()}.
 attend(Next, #{queue := Queue} = Situation, Now, #delivery{seen = Seen, loan = Loan} = Delivery) ->
     Need = need(Next, Situation, Now, Delivery),
@@ -360,7 +360,7 @@ attend(Next, #{queue := Queue} = Situation, Now, #delivery{seen = Seen, loan = L
     case Seen of
         {Activity, Now} when Allowance > 0, Activity =/= gone ->
             Lending = remora_entity_loan:begin_round(map_get(gate, Situation), Loan),
-            {{lend, Allowance, last_cast(Need)}, {[], Delivery#delivery{loan = Lending}}};
+            {{lend, Allowance, sort_of(Need)}, {[], Delivery#delivery{loan = Lending}}};
         _ when Seen =:= none orelse element(2, Seen) < Now,
                Allowance > 0 orelse Now >= LookAt orelse IsUnknown ->
             Reading = reading(waiting_for_loan(Next, Allowance, Situation), Now, Delivery),
@@ -369,9 +369,8 @@ attend(Next, #{queue := Queue} = Situation, Now, #delivery{seen = Seen, loan = L
             {{wake_at, max(Now + 1, LookAt)}, wait(Next, Situation, Now, Delivery)}
     end.
 
-last_cast(calls) -> 0;
-last_cast({urgent, Number}) -> Number;
-last_cast(_Need) -> infinity.
+sort_of(calls) -> calls;
+sort_of(_Need) -> any.
 
 %% A plain process may leave messages in its mailbox for good, which must not prevent its stop.
 wait(_Next, #{gate := Gate, stop := Stop}, Now, #delivery{seen = {{plain, Ms}, _}, loan = Loan} = Old) ->

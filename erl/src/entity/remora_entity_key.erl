@@ -582,13 +582,12 @@ attend(Next, Gate, Now, #key{delivery = Delivery} = Key) ->
             use_process(Next, Gate, Now, Key);
         {{lend, _, _}, _} when Next#entry.body =:= whereis ->
             locate(Next, Gate, Now, Key);
-        {{lend, Limit, LastCast}, Result} ->
-            then(deliver(Result, Now, Key),
-                 fun(Lending) -> lend(Limit, LastCast, Gate, Now, Lending) end)
+        {{lend, Limit, Sort}, Result} ->
+            then(deliver(Result, Now, Key), fun(Lending) -> lend(Limit, Sort, Gate, Now, Lending) end)
     end.
 
-lend(Limit, LastCast, Gate, Now, #key{queue = Before} = Key) ->
-    {Entries, Queue} = remora_entity_queue:take_messages(Limit, LastCast, Gate, Now, Before),
+lend(Limit, Sort, Gate, Now, #key{queue = Before} = Key) ->
+    {Entries, Queue} = remora_entity_queue:take_messages(Limit, Sort, Gate, Now, Before),
     Expired = remora_entity_queue:count(Before) - remora_entity_queue:count(Queue) - length(Entries),
     {[{report, {expired, Expired}} || Expired > 0] ++ [order({lend, Entries}, Key)],
      Key#key{queue = Queue}}.

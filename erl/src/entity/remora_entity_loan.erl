@@ -14,9 +14,8 @@
 -include("remora_entity.hrl").
 
 %% With `order' a sender is about to use the pid. With `turn' a process that is never idle gets one
-%% cast behind its other work, and with `calls' the calls that come before the next cast. `urgent'
-%% calls cannot wait for the end of a loan, and take along the casts before the last of them.
--type need() :: all | order | turn | calls | {urgent, Last :: pos_integer()} | none.
+%% message behind its other work, and with `calls' the calls that come before the next such message.
+-type need() :: all | order | turn | calls | none.
 
 -define(STUCK_MS, 1_000).
 -define(SLOW_ROUND_MS, 50).
@@ -64,9 +63,6 @@ since(#loan{since = Since}) -> Since.
 allowance(Need, _IsOverloaded, _Now, #loan{is_closed = IsClosed, count = Count})
   when Need =:= none; IsClosed; Count >= ?COUNT_MAX -> 0;
 allowance(order, _IsOverloaded, _Now, _Loan) -> infinity;
-%% A process that lets lent calls expire is stuck, and would only collect more.
-allowance({urgent, _}, _IsOverloaded, _Now, #loan{expired = 0}) -> infinity;
-allowance({urgent, _}, _IsOverloaded, _Now, _Loan) -> 0;
 allowance(turn, _IsOverloaded, _Now, #loan{count = Count}) -> max(0, 1 - Count);
 allowance(calls, _IsOverloaded, _Now, #loan{count = Count}) when Count > 0 -> 0;
 allowance(_Need, false, _Now, _Loan) -> infinity;

@@ -9,7 +9,7 @@
 
 -export([new/0, is_at_rest/1, count/1, to_list/1, add/2, remove/2, next/3, take_messages/5]).
 -export([cancel/3, extract/2]).
--export([has_backlog/2, is_overloaded/2, note_service_time/2, waiting_time/2, last_urgent_call/2]).
+-export([has_backlog/2, is_overloaded/2, note_service_time/2, waiting_time/2]).
 -export_type([queue/0, gate/0]).
 
 -include("remora_entity.hrl").
@@ -19,7 +19,6 @@
 
 %% Overload is assumed for this many times as long as the failed call has waited.
 -define(OVERLOAD_TIMEOUTS, 20).
--define(OTP_CALL_MS, 5_000). % A call through a `via' name does not show its timeout.
 
 -record(overload, {
     until :: integer(),
@@ -55,15 +54,6 @@ count(#queue{waiting = Waiting, set_aside = SetAside}) ->
 -spec waiting_time(NowMs :: integer(), queue()) -> non_neg_integer().
 waiting_time(Now, #queue{waiting = Waiting, set_aside = SetAside}) ->
     lists:max([0 | [Now - At || #entry{arrived_at = At} <- [oldest(Waiting), oldest(SetAside)]]]).
-
-%% @doc The number of the last call that has used up half of its time, or 0.
--spec last_urgent_call(NowMs :: integer(), queue()) -> non_neg_integer().
-last_urgent_call(Now, #queue{calls = Calls}) ->
-    lists:max([0 | [Call#entry.number || Call <- maps:values(Calls), is_urgent(Call, Now)]]).
-
-is_urgent(#entry{mode = {call, infinity}}, _Now) -> false;
-is_urgent(#entry{mode = {call, unknown}, arrived_at = At}, Now) -> Now - At >= ?OTP_CALL_MS div 2;
-is_urgent(#entry{mode = {call, Deadline}, arrived_at = At}, Now) -> Now - At >= Deadline - Now.
 
 -spec to_list(queue()) -> [#entry{}].
 to_list(#queue{waiting = Waiting, set_aside = SetAside}) ->
@@ -140,15 +130,15 @@ next(Gate, Now, Before) ->
             Chosen
     end.
 
-%% @doc Removes messages in their turn, up to the limit, a request, or a cast behind that number.
--spec take_messages(Limit :: non_neg_integer() | infinity, LastCast :: non_neg_integer() | infinity,
-                    gate(), NowMs :: integer(), queue()) -> {[#entry{}], queue()}.
-take_messages(Limit, LastCast, Gate, Now, Before) ->
+%% @doc Removes entries in their turn, up to the limit, or one that is not a message of that sort.
+-spec take_messages(non_neg_integer() | infinity, any | calls, gate(), NowMs :: integer(), queue()) ->
+    {[#entry{}], queue()}.
+take_messages(Limit, Sort, Gate, Now, Before) ->
     case next(Gate, Now, Before) of
-        {#entry{body = {message, _}, number = Number, mode = Mode} = Entry, Queue}
-          when Limit > 0, is_tuple(Mode) orelse Number =< LastCast ->
+        {#entry{body = {message, _}, mode = Mode} = Entry, Queue}
+          when Limit > 0, Sort =:= any orelse is_tuple(Mode) ->
             Left = min(Limit, count(Queue)) - 1,
-            {Entries, Rest} = take_messages(Left, LastCast, Gate, Now, remove(Entry, Queue)),
+            {Entries, Rest} = take_messages(Left, Sort, Gate, Now, remove(Entry, Queue)),
             {[Entry | Entries], Rest};
         {_, Queue} ->
             {[], Queue}
