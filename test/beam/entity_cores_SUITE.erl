@@ -114,17 +114,17 @@ pick(List) -> lists:nth(rand:uniform(length(List)), List).
 %% ---- the tenure, against a companion that answers anything, or nothing ------------------------------------------------
 
 %% The model has the token of each shard that has processes, and the end of the last lease that was given for each token.
-%% No process runs beyond that time unless it is suspended.
+%% No process runs beyond that time unless its node is alone.
 shards_end_before_their_lease(_) ->
     [begin
          rand:seed(exsss, Seed),
          lists:foldl(fun(_, Model) -> tenure_step(Model) end, {0, remora_entity_tenure:new([]), #{}, #{}, false}, lists:seq(1, 200))
      end || Seed <- ?SEEDS].
 
-tenure_step({Last, Before, Running, Leases, WasSuspended}) ->
+tenure_step({Last, Before, Running, Leases, WasAlone}) ->
     Now = max(Last, min(Last + rand:uniform(600), remora_entity_tenure:deadline(Before))),
     [?assert(Now < maps:get(Grant, Leases)) || {_, Token} = Grant <- maps:to_list(Running), Token =/= killed,
-                                               not WasSuspended],
+                                               not WasAlone],
     Grants = [{Shard, 1 + Now div 9_000} || Shard <- [0, 1, 2], rand:uniform(8) > 1],
     {Run, Close} = lists:partition(fun(_) -> rand:uniform(8) > 1 end, Grants),
     Until = Now + rand:uniform(2_000),
@@ -139,10 +139,7 @@ tenure_step({Last, Before, Running, Leases, WasSuspended}) ->
                            (_, Shards) -> Shards
                         end, Left, Effects),
     [?assertEqual([], maps:keys(After) -- ([Shard || {Shard, _} <- Run] ++ remora_entity_tenure:stopping(Tenure))) || {answer, _, _, _} <- [Event]],
-    IsSuspended = lists:foldl(fun(suspend, false) -> true;
-                                 (resume, true) -> false;
-                                 (Other, Is) when is_tuple(Other) -> Is
-                              end, WasSuspended, Effects),
+    IsAlone = case Event of {solitude, Solitude} -> Solitude =:= alone; _ -> WasAlone end,
     [?assert(Now < maps:get(Grant, Given)) || {_, Token} = Grant <- maps:to_list(After), Token =/= killed,
-                                              lists:member(resume, Effects)],
-    {Now, Tenure, After, Given, IsSuspended}.
+                                              not remora_entity_tenure:is_in_doubt(Tenure)],
+    {Now, Tenure, After, Given, IsAlone}.

@@ -10,6 +10,7 @@ all() ->
      long_loan_is_rarely_copied, direct_backlog_is_rarely_copied,
      queued_message_does_not_wait_for_the_pace, drain_sees_slow_progress,
      slow_progress_is_seen_before_senders_give_up,
+     steps_starve_no_caller, steps_expose_one_cast, stuck_process_collects_no_calls,
      old_backlog_delays_no_new_process, overload_wastes_little, closing_ends].
 
 -define(SEEDS, lists:seq(1, 400)).
@@ -20,10 +21,10 @@ all() ->
 %% The process is `none', `starting', a #server{}, `signalled' or `exited'. What it reports waits
 %% in `news', while the answers to orders come at once.
 -record(server, {mailbox = [], offer = 0, last_taken = 0, is_busy = false, is_recalled = false,
-                 pause = none, has_peeked = false, reductions = 0}).
--record(world, {key = remora_entity_key:new(auto), now = 0, next = 1, process = none, news = [],
+                 pause = none, reductions = 0}).
+-record(world, {key = remora_entity_key:new(queue), now = 0, next = 1, process = none, news = [],
                 starts = 0, calls = [], abandoned = [], sends = [], taken = [], acks = #{},
-                possibly_lost = 0, copied = 0, timers = [], shortcuts = []}).
+                possibly_lost = 0, copied = 0, timers = [], shortcuts = [], deadlines = #{}}).
 
 %% A server that leaves its mailbox alone loses nothing when it stops in a handler. Another loses
 %% nothing in a crash, and at most what is reported in an exit that nobody sees.
@@ -40,23 +41,22 @@ each_message_once_and_in_order(_) ->
          ?assertEqual({Seed, []}, {Seed, Sends -- maps:keys(Acks)}),
          ?assertEqual({Seed, true}, {Seed, remora_entity_key:is_forgettable(Key)})
      end || Seed <- ?SEEDS,
-            {Mode, Habits, MayLose} <- [{auto, [exit, crash], false}, {auto, [crash, peek, take, tick], false},
-                                        {auto, [exit, crash, peek, take, tick], true},
-                                        {queue, [exit, crash, peek, take], false},
-                                        {queue, [exit, crash, peek, take, tick], true},
-                                        {auto, [crash, peek, tick, {flood, 50}], false},
+            {Mode, Habits, MayLose} <- [{queue, [exit, crash, take], false},
+                                        {queue, [exit, crash, take, tick], true},
+                                        {direct, [crash, take, tick, {flood, 50}], false},
                                         {queue, [crash, tick, {flood, 50}], false},
+                                        {queue, [crash, {call, 1_500}, {step, 600}], false},
                                         {direct, [exit, crash, take, tick, {flood, 50}], true}]].
 
 a_false_answer_is_noticed(_) ->
     ?assert(lists:any(fun(Seed) ->
-                              #world{taken = Taken} = history(Seed, auto, [peek, take_and_lie]),
+                              #world{taken = Taken} = history(Seed, direct, [take_and_lie]),
                               lists:usort(Taken) =/= lists:sort(Taken)
                       end, ?SEEDS)).
 
 %% Every history compares the shortcut with the full path. In these, the process is mostly at rest.
 shortcut_changes_nothing(_) ->
-    Odd = [tick, peek, crash, idle, stop, hear, send, call, expired_call, {wait, 20}, {wait, 600}],
+    Odd = [tick, crash, idle, stop, hear, send, call, expired_call, {wait, 20}, {wait, 600}],
     Shortcuts = fun(Seed, Mode) ->
         rand:seed(exsss, Seed),
         Steps = [[Step | [pick(Odd) || rand:uniform(10) =:= 1]]
@@ -66,7 +66,7 @@ shortcut_changes_nothing(_) ->
     end,
     [?assertEqual([arrived, at_rest, call_ended],
                   lists:usort([Event || Seed <- lists:seq(1, 50), Event <- Shortcuts(Seed, Mode)]))
-     || Mode <- [auto, queue, direct]].
+     || Mode <- [queue, direct]].
 
 %% Without new messages, the attempts become rare. A call causes one at once.
 failed_starts_back_off(_) ->
@@ -127,6 +127,36 @@ drain_sees_slow_progress(_) ->
     World = run(Steps, #world{key = remora_entity_key:new(direct)}),
     ?assertEqual(lists:seq(1, 11), World#world.taken).
 
+%% Each of 200 calls has 5 s. With short steps, there is also time for some casts between them.
+steps_starve_no_caller(_) ->
+    [begin
+         Run = lists:duplicate(Casts, send) ++ lists:duplicate(50, {call, 5_000}),
+         Requests = lists:append(lists:duplicate(4, Run)),
+         World = run(Requests ++ lists:duplicate(4_999 div Ms, {Step, Ms}), stepping()),
+         ?assertEqual({Step, Ms, Casts, lists:seq(1, 1 + length(Requests))},
+                      {Step, Ms, Casts, World#world.taken})
+     end || Step <- [step, step_with_gap], Ms <- [10, 50, 700, 1_500], Casts <- [0, 1, 3],
+            Casts =:= 0 orelse Ms =< 50].
+
+%% An exit could lose only one cast, also if a call times out behind them.
+steps_expose_one_cast(_) ->
+    [lists:foldl(fun(_, Before) ->
+                         #world{process = Server} = World = act({step, 50}, Before),
+                         ?assertMatch({_, N} when N =< 1, {Last, length(Server#server.mailbox)}),
+                         World
+                 end, run(lists:duplicate(200, send) ++ [Last], stepping()), lists:seq(1, 190))
+     || Last <- [send, call, {call, 2_000}]].
+
+%% After its second step, the process never reads its mailbox again.
+stuck_process_collects_no_calls(_) ->
+    Round = [{call, 1_000} | lists:duplicate(10, {wait, 100})] ++ [end_call],
+    Steps = [call, {step, 700}, {step, 700}, end_call | lists:append(lists:duplicate(20, Round))],
+    #world{process = #server{mailbox = Mailbox}} = run(Steps, stepping()),
+    ?assertMatch(Length when Length =< 2, length(Mailbox)).
+
+%% The process has handled one message, and has begun its first step.
+stepping() -> run([send, work, work, work, tick, hear], #world{}).
+
 %% The process begins with a message of its own, and has no hook yet to report its end.
 old_backlog_delays_no_new_process(_) ->
     Starting = run([send, {wait, 5_000}], #world{}),
@@ -145,6 +175,15 @@ run(Steps, World) -> lists:foldl(fun act/2, World, Steps).
 
 act(send, #world{next = N} = W) -> arrive({message, N}, send, W#world{sends = W#world.sends ++ [N]});
 act(call, #world{next = N} = W) -> arrive({message, N}, {call, infinity}, W#world{calls = [N | W#world.calls]});
+act({call, Ms}, #world{next = N, now = Now} = W) ->
+    arrive({message, N}, {call, Now + Ms},
+           W#world{calls = [N | W#world.calls], deadlines = (W#world.deadlines)#{N => Now + Ms}});
+%% The process ends a step, handles its mailbox, and begins the next step. A gap fits one offer.
+act({Step, Ms}, W) when Step =:= step; Step =:= step_with_gap ->
+    Waited = run(lists:duplicate(10, {wait, Ms div 10}), W),
+    Gap = [Act || Step =:= step_with_gap, Act <- [hear_all, work, work]],
+    run(Gap ++ [tick, hear_all], read_mailbox(act(work, Waited)));
+act(hear_all, #world{news = [_ | _]} = W) -> act(hear_all, act(hear, W));
 act(expired_call, #world{next = N, now = Now} = W) -> arrive({message, N}, {call, Now}, W);
 act(ask_to_stop, W) -> arrive(stop, {call, infinity}, W);
 act(end_call, #world{calls = [_ | _] = Calls} = W) ->
@@ -166,6 +205,11 @@ act(work, #world{process = exited, news = []} = W) -> feed(ended, W#world{proces
 act(Step, #world{process = #server{pause = none} = Server} = W) -> serve(Step, Server, W);
 act(_Impossible, W) -> W.
 
+read_mailbox(#world{process = #server{mailbox = [_ | _], pause = none}} = W) ->
+    read_mailbox(run([work, work], W));
+read_mailbox(W) ->
+    W.
+
 %% This follows remora_entity_hook.
 serve(work, #server{is_busy = true, is_recalled = true} = S, W) ->
     pause(between, S#server{is_recalled = false}, W);
@@ -184,8 +228,6 @@ serve(work, #server{mailbox = [Message | Rest]} = S, W) ->
     begin_handler(S#server{mailbox = Rest}, note_taken(Message, W));
 serve(tick, #server{is_busy = false} = S, W) ->
     begin_handler(S, W);
-serve(peek, S, W) ->
-    W#world{process = S#server{has_peeked = true}};
 serve(take, #server{is_busy = true, mailbox = [Message | Rest]} = S, W) ->
     note_taken(Message, W#world{process = S#server{mailbox = Rest}});
 serve(take_and_lie, #server{is_busy = true, mailbox = [Message | _]} = S, W) ->
@@ -239,7 +281,8 @@ effect({mailbox, _, Order}, #world{process = Process} = W) ->
     obey(Order, Process, W);
 effect({stop, _}, #world{process = exited} = W) -> W;
 effect({stop, _}, #world{process = #server{mailbox = []}, calls = Calls, acks = Acks} = W) ->
-    ?assertEqual([], [N || N <- Calls, maps:get(N, Acks, none) =:= handled]),
+    ?assertEqual([], [N || N <- Calls, maps:get(N, Acks, none) =:= handled,
+                           maps:get(N, W#world.deadlines, infinity) > W#world.now]),
     W#world{process = signalled, news = [Event || {at_rest, _} = Event <- W#world.news]};
 effect({ack, {channel, N}, Outcome}, #world{acks = Acks} = W) ->
     ?assertEqual(handled, maps:get(N, Acks, handled)),
@@ -253,8 +296,8 @@ effect(flush_acks, W) -> W.
 
 obey({offer, #entry{number = N}}, #server{mailbox = [], is_busy = false} = S, W) ->
     W#world{process = S#server{mailbox = [N], offer = N}};
-obey({offer, _}, Process, W) ->
-    feed({declined, sight(Process)}, W);
+obey({offer, Entry}, Process, W) ->
+    feed({declined, Entry, (sight(Process))#{is_overtaken => Process =/= exited}}, W);
 obey({lend, Entries}, Process, W) ->
     Numbers = [N || #entry{number = N} <- Entries],
     Lent = case Process of
@@ -262,7 +305,7 @@ obey({lend, Entries}, Process, W) ->
                exited -> exited
            end,
     feed({lent, [{Entry, {ok, Entry#entry.number}} || Entry <- Entries]}, W#world{process = Lent});
-obey({look, #{reads_mailbox := Reading}}, #server{mailbox = Mailbox} = S, #world{copied = Copied} = W) ->
+obey({look, Reading}, #server{mailbox = Mailbox} = S, #world{copied = Copied} = W) ->
     case remora_entity_pace:allows(sight(S), Reading) of
         true -> feed({seen, (sight(S))#{messages => Mailbox}}, W#world{copied = Copied + length(Mailbox)});
         false -> feed({seen, sight(S)}, W)
@@ -285,7 +328,7 @@ sight(exited) ->
 sight(#server{mailbox = Mailbox, is_busy = IsBusy} = S) ->
     #{activity => case IsBusy orelse Mailbox =/= [] of true -> busy; false -> idle end,
       unread => length(Mailbox), reductions => S#server.reductions,
-      taken => S#server.last_taken, postponed => 0, lessons => [peeked || S#server.has_peeked]}.
+      taken => S#server.last_taken, postponed => 0}.
 
 pick(List) -> lists:nth(rand:uniform(length(List)), List).
 
@@ -320,7 +363,7 @@ overload_step(Now, Service, Gap, {IsKnown, Timeouts}, {Before, BusyUntil, Answer
 %% Other entities never stop calling the keys, and each key is named after the time of its calls.
 closing_ends(_) ->
     [begin
-         Keys = maps:from_keys(Times, remora_entity_key:new(auto, {self(), none})),
+         Keys = maps:from_keys(Times, remora_entity_key:new(queue, {self(), none})),
          Calls = [{0, Ms, {arrived, (entry(N, {call, infinity}, 0))#entry{is_from_entity = true}}}
                   || Ms <- Times, N <- lists:seq(1, 60_000 div Ms)],
          {Busy, none, Due} = happen(0, {Keys, none, Calls}),

@@ -5,14 +5,14 @@
 -module(singleton_turn_SUITE).
 -include_lib("stdlib/include/assert.hrl").
 -export([all/0, turns/1, planted_faults_are_found/1, late_renewals_count/1, the_margin_is_not_the_shutdown/1,
-         a_lone_turn_is_suspended/1, handovers/1]).
+         a_lone_turn_waits_for_its_companion/1, handovers/1]).
 
 -define(LEASE_MS, 2_000).
 -define(TOKEN, 7).
 -define(END_MS, 120_000).
 
 all() -> [turns, planted_faults_are_found, late_renewals_count, the_margin_is_not_the_shutdown,
-          a_lone_turn_is_suspended, handovers].
+          a_lone_turn_waits_for_its_companion, handovers].
 
 seeds() ->
     First = remora_ct:seed(),
@@ -55,20 +55,23 @@ the_margin_is_not_the_shutdown(_) ->
          ?assertMatch({[shut_down], _}, feed([tick], StopsAt, Turn))
      end || {Margin, StopsAt} <- [{100, 1_900}, {500, 1_500}, {5_000, 1_000}]].
 
-a_lone_turn_is_suspended(_) ->
+a_lone_turn_waits_for_its_companion(_) ->
     {[], Alone} = feed([{solitude, alone}], 0, running(remora_turn:new(5_000, 500, none))),
     ?assertMatch({[], _}, feed([tick], 1_900, Alone)),
-    {[suspend], Suspended} = feed([tick], 5_000, Alone),
-    Killed = [shut_down, out_of_time, kill],
-    [?assertMatch({Effects, _}, feed(Events, 5_010, Suspended))
-     || {Events, Effects} <- [{[{lease, unknown}], []},
-                              {[{lease, {ok, ?TOKEN, 2_250}}], []},
-                              {[{lease, {ok, ?TOKEN, 7_000}}], [resume]},
-                              {[{lease, {ok, ?TOKEN + 1, 7_000}}], Killed},
-                              {[{lease, lost}], Killed},
-                              {[unheld], Killed},
-                              {[{solitude, shared}], Killed},
-                              {[{solitude, {until, 6_000}}, unheld], [resume, shut_down]}]],
+    {[], InDoubt} = feed([tick], 5_000, Alone),
+    ?assertMatch(At when At > 5_000 andalso At < 5_010, remora_turn:deadline(InDoubt)),
+    Killed = {[shut_down, out_of_time, kill], false},
+    [begin
+         {Effects, Turn} = feed(Events, 5_010, InDoubt),
+         ?assertEqual({Events, Expected}, {Events, {Effects, remora_turn:is_in_doubt(Turn)}})
+     end || {Events, Expected} <- [{[{lease, unknown}], {[], true}},
+                                   {[{lease, {ok, ?TOKEN, 2_250}}], {[], true}},
+                                   {[{lease, {ok, ?TOKEN, 7_000}}], {[], false}},
+                                   {[{lease, {ok, ?TOKEN + 1, 7_000}}], Killed},
+                                   {[{lease, lost}], Killed},
+                                   {[unheld], Killed},
+                                   {[{solitude, shared}], Killed},
+                                   {[{solitude, {until, 6_000}}, unheld], {[shut_down], false}}]],
     {[shut_down], Lost} = feed([unheld, {solitude, alone}], 100, Alone),
     ?assertMatch({[out_of_time, kill], _}, feed([tick], 1_950, Lost)).
 

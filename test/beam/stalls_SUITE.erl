@@ -35,7 +35,9 @@ a_second_node_replaces_a_stalled_one(Config) ->
         start_counters(First, ?LONE),
         Old = counters(First),
         {ok, Token} = rcall(First, remora_singleton, call, [counter, token, ?WAIT]),
-        Caller = rcall(First, erlang, spawn, [?MODULE, keep_calling, [[]]]),
+        Callers = [rcall(First, erlang, spawn, [?MODULE, keep_calling, [Module, Args, []]])
+                   || {Module, Args} <- [{remora_entity, [counter, key, pid, 1_000]},
+                                         {remora_singleton, [counter, pid, 1_000]}]],
         Companion = rcall(First, remora_state, companion, []),
         ok = remora_ct:freeze(First),
         {ok, _} = shim_ct:start(Second, #{election => #{cluster_size => 3, name_lease => 1_500},
@@ -48,7 +50,8 @@ a_second_node_replaces_a_stalled_one(Config) ->
         ResumedAt = os:system_time(),
         ok = remora_ct:thaw(First),
         wait_until(fun() -> not lists:any(fun(Pid) -> is_alive(First, Pid) end, Old) end, ?WAIT),
-        Answers = rcall(First, gen_server, call, [Caller, answers, ?WAIT]),
+        Answers = lists:append([rcall(First, gen_server, call, [Caller, answers, ?WAIT])
+                                || Caller <- Callers]),
         ?assertEqual([], [At || {AskedAt, Pid} = At <- Answers, AskedAt > ResumedAt,
                                 lists:member(Pid, Old)])
     end).
@@ -210,13 +213,13 @@ start_singleton(Book, Held) -> gen_server:start_link(?MODULE, Held#{book => Book
 
 large_state(_Pid) -> binary:copy(<<1>>, 4_000_000).
 
-keep_calling(Answers) ->
+keep_calling(Module, Args, Answers) ->
     receive
         {'$gen_call', From, answers} -> gen_server:reply(From, Answers)
     after 1 ->
         AskedAt = os:system_time(),
-        Answer = remora_entity:call(counter, key, pid, 1_000),
-        keep_calling([{AskedAt, Pid} || {ok, Pid} <- [Answer]] ++ Answers)
+        Answer = apply(Module, call, Args),
+        keep_calling(Module, Args, [{AskedAt, Pid} || {ok, Pid} <- [Answer]] ++ Answers)
     end.
 
 init({supervise, Specs}) ->

@@ -110,7 +110,7 @@ def stop_after_burst(trial):
     far = trial.random.choice(trial.staying)
     _start_counter(trial, trial.guest, far)
     with stall(trial, far):
-        resume_at = time.monotonic() + STALL_SECONDS
+        resume_at = time.monotonic() + LENGTHS[-1]  # The stop first spends some seconds on its handovers.
         trial.guest.send(f"survival_bursts:send(broadcast, '{far.vm_node}', 2000, 10000)")
         trial.cluster.wait_until(lambda: trial.has_record('burst_sent') or time.monotonic() > resume_at)
         if trial.has_record('burst_sent'):

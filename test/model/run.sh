@@ -53,7 +53,7 @@ for rule in PROMISE SEEN STOPPING COUNT_FROM_REPORT KILL; do
   check shard "$rule" 1 "-DBREAK_$rule"
 done
 check alone whole 0
-for rule in SUSPEND BELIEF KEEP WAIT READ; do
+for rule in GATE BELIEF KEEP TELL WAIT READ; do
   check alone "$rule" 1 "-DBREAK_$rule"
 done
 check extension whole 0

@@ -85,8 +85,9 @@ handle_info({remora_app, {certificates, Question, Role, Node, Address, Chain}}, 
     {noreply, State};
 handle_info({remora_app, {name_lease, Ms}}, State) when is_integer(Ms) ->
     {noreply, State#state{name_lease = Ms}};
-handle_info({remora_app, {alone, true}}, State) ->
-    ok = remora_state:set_solitude(alone),
+%% A network between the two could hold back the news that it is no longer alone.
+handle_info({remora_app, {alone, true}}, #state{companion = Companion} = State) ->
+    _ = host_of(Companion) =:= host_of(node()) andalso remora_state:set_solitude(alone),
     {noreply, State};
 handle_info({remora_app, {alone, false}}, State) ->
     ok = end_solitude(shared),
@@ -129,6 +130,8 @@ count_silence(Elapsed, #state{kind = Kind, companion = Companion, told = IsConne
                 spawn_link(fun() -> confirm_hang(Kind, Companion, IsConnected, Limit) end)
         end,
     State#state{silence = Silence}.
+
+host_of(Node) -> lists:last(string:split(atom_to_binary(Node), "@")).
 
 end_solitude(Next) ->
     case remora_state:solitude() of

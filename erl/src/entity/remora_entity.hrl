@@ -1,11 +1,9 @@
 -define(HIBERNATE_MS, 5_000). % A server that has held a long queue then returns its memory.
 -define(STALLED_MS, 5_000). % Senders wait at a full queue until it has not moved for this long.
+-define(ENDLESS_MS, 500). % A process that is busy for longer may never become idle by itself.
 %% In each period, the log has the details of so many failures of one sort.
 -define(LOG_PERIOD_MS, 10_000).
 -define(LOGGED_KEYS_MAX, 20).
-
--define(ACTOR, gleam@otp@actor).
--define(GLEAM_RECEIVE, gleam_erlang_ffi).
 
 %% What all processes of one kind of entities share on a VM. remora_entity_kind creates it.
 -record(kind, {
@@ -41,6 +39,8 @@
     %% It grows with each arrival.
     number :: pos_integer(),
     body :: term(),
+    %% A message for a Gleam subject is decoded once, however often it returns to the queue.
+    decoded = none :: {ok, term()} | {error, Why :: binary()} | none,
     is_from_entity :: boolean(),
     arrived_at :: integer(),
     %% Its sender has stopped, so no later message can overtake it.

@@ -31,7 +31,6 @@
     report_timer = none :: reference() | none,
     problem_timer = none :: reference() | none,
     solitude = shared :: remora_state:solitude(),
-    freezer = none :: pid() | none,
     awaiting_verdict = [] :: [gen_server:from()]
 }).
 -type result() :: {noreply, #state{}, timeout()}.
@@ -213,7 +212,7 @@ step(Event, #state{solitude = Known} = Before) ->
 
 give_verdict(#state{awaiting_verdict = []} = State) -> State;
 give_verdict(#state{awaiting_verdict = Servers, tenure = Tenure} = State) ->
-    case remora_entity_tenure:is_in_doubt(now_ms(), Tenure) of
+    case remora_entity_tenure:is_in_doubt(Tenure) of
         true -> State;
         false ->
             lists:foreach(fun(From) -> gen_server:reply(From, ok) end, Servers),
@@ -267,11 +266,6 @@ perform({kill, Shards}, #state{kind = #kind{processes = Processes} = Kind, serve
     Host = self(),
     _ = spawn_opt(fun() -> remora_entity_reaper:kill_shards(Processes, Shards), Host ! {killed, Shards} end, [link, {priority, high}]),
     State;
-perform(suspend, #state{kind = #kind{processes = Processes}} = State) ->
-    State#state{freezer = remora_freezer:start_link(fun() -> remora_entity_reaper:roots(Processes) end)};
-perform(resume, #state{freezer = Freezer} = State) ->
-    ok = remora_freezer:stop(Freezer),
-    State#state{freezer = none};
 perform({Order, Shard}, #state{servers = Servers} = State) ->
     remora_entity_shard:tell(element(1, maps:get(Shard, Servers)), Order),
     State.

@@ -2,11 +2,11 @@
 %%%
 %%% A shard only goes forward: running, closing, stopping, killing. Without a renewal it is stopped shortly before its lease
 %%% ends, and killed just before. The margin is small, so that the lease outlasts the election of a new leader.
-%%% On a node that is alone, the entities are suspended instead, until the companion says whether their shards go on.
+%%% On a node that is alone it is in doubt instead, and delivers nothing until the companion says whether it goes on.
 %%% @private
 -module(remora_entity_tenure).
 
--export([new/1, handle/3, deadline/1, next_report/2, stopping/1, lost/1, progress/1, is_in_doubt/2]).
+-export([new/1, handle/3, deadline/1, next_report/2, stopping/1, lost/1, progress/1, is_in_doubt/1]).
 -export_type([tenure/0, event/0, effect/0]).
 
 -type shard() :: remora_entity_kind:shard().
@@ -14,7 +14,6 @@
 -type event() :: {answer, {Run :: grants(), Close :: grants()} | same, UntilMs :: integer(), Entities :: non_neg_integer()}
                | {ended, [shard()]} | {crashed, shard()} | {solitude, remora_state:solitude()} | leave | tick.
 -type effect() :: {lease, shard(), UntilMs :: integer()} | {start, shard(), Token :: integer()} | {close | stop, shard()}
-                | suspend | resume
                 | {kill, [shard()]}. % It is answered by `ended'.
 
 -define(STOP_AHEAD_MS, 250).
@@ -29,7 +28,7 @@
     longest_lease = 0 :: integer(),
     entities = 0 :: non_neg_integer(),
     is_alone = false :: boolean(),
-    is_suspended = false :: boolean(),
+    now = 0 :: integer(), % This is the time of the last event.
     is_leaving = false :: boolean()
 }).
 -opaque tenure() :: #tenure{}.
@@ -39,27 +38,17 @@ new(Running) -> #tenure{shards = maps:from_list([{Shard, #shard{token = Token, u
 
 -spec handle(event(), NowMs :: integer(), tenure()) -> {[effect()], tenure()}.
 handle(Event, Now, Before) ->
-    {First, Tenure} = on(Event, Now, Before),
+    {First, Tenure} = on(Event, Now, Before#tenure{now = Now}),
     Changed = [{Number, Shard#shard{phase = Phase}} || {Number, Shard} <- maps:to_list(Tenure#tenure.shards),
                                                        Phase <- [phase(Number, Shard, Now, Tenure)], Phase =/= Shard#shard.phase],
-    {Pauses, Paused} = check_suspension(Now, store(Changed, Tenure)),
-    Started = missing(Now, Paused),
+    Started = missing(Now, Tenure),
     Killed = [Number || {Number, #shard{phase = killing}} <- Changed],
-    {Pauses ++ First ++ [{kill, Killed} || Killed =/= []] ++ lists:flatmap(fun orders/1, Changed ++ Started),
-     store(Started, Paused)}.
-
-%% The entities of a shard that is lost stay suspended until they are killed, and so do all others.
-check_suspension(Now, #tenure{is_suspended = false} = Tenure) ->
-    IsDue = is_in_doubt(Now, Tenure),
-    {[suspend || IsDue], Tenure#tenure{is_suspended = IsDue}};
-check_suspension(Now, #tenure{shards = Shards} = Tenure) ->
-    IsRenewed = lists:all(fun(#shard{until = Until}) -> Now < kill_time(Until, Tenure) end, maps:values(Shards)),
-    {[resume || IsRenewed], Tenure#tenure{is_suspended = not IsRenewed}}.
+    {First ++ [{kill, Killed} || Killed =/= []] ++ lists:flatmap(fun orders/1, Changed ++ Started),
+     store(Changed ++ Started, Tenure)}.
 
 %% @doc Whether a shard has run out of lease, and waits for the companion's word.
--spec is_in_doubt(NowMs :: integer(), tenure()) -> boolean().
-is_in_doubt(_Now, #tenure{is_alone = false}) -> false;
-is_in_doubt(Now, #tenure{shards = Shards} = Tenure) ->
+-spec is_in_doubt(tenure()) -> boolean().
+is_in_doubt(#tenure{shards = Shards, now = Now} = Tenure) ->
     lists:any(fun(#shard{until = Until} = Shard) -> may_wait(Shard, Tenure) andalso Now >= kill_time(Until, Tenure) end,
               maps:values(Shards)).
 
@@ -104,7 +93,7 @@ phase(Number, #shard{phase = Phase, until = Until} = Shard, Now, #tenure{is_leav
        true -> running
     end.
 
-missing(Now, #tenure{wanted = #{} = Wanted, shards = Shards, until = Until, is_leaving = false, is_suspended = false} = Tenure) ->
+missing(Now, #tenure{wanted = #{} = Wanted, shards = Shards, until = Until, is_leaving = false} = Tenure) ->
     [{Number, #shard{token = Token, until = Until}} || Now < stop_time(Until, Tenure), {Number, {run, Token}} <- maps:to_list(Wanted),
                                                        not is_map_key(Number, Shards)];
 missing(_Now, _Tenure) -> [].
@@ -128,13 +117,12 @@ deadline(#tenure{shards = Shards} = Tenure) ->
 
 deadline(#shard{phase = killing}, _Tenure) -> infinity;
 deadline(#shard{phase = stopping, until = Until}, Tenure) -> kill_time(Until, Tenure);
-deadline(#shard{}, #tenure{is_alone = true, is_suspended = true}) -> infinity;
-deadline(#shard{until = Until}, #tenure{is_alone = true} = Tenure) -> kill_time(Until, Tenure);
+deadline(#shard{until = Until}, #tenure{is_alone = true, now = Now} = Tenure) ->
+    remora_lease_margin:next_look(Now, kill_time(Until, Tenure));
 deadline(#shard{until = Until}, Tenure) -> stop_time(Until, Tenure).
 
 %% @doc The time between reports. They come faster as the lease runs out.
 -spec next_report(NowMs :: integer(), tenure()) -> pos_integer().
-next_report(Now, #tenure{is_suspended = true}) -> remora_lease_margin:renewal_delay(Now, Now);
 next_report(Now, Tenure) -> remora_lease_margin:renewal_delay(Now, deadline(Tenure)).
 
 %% @doc The shards that are not to run in the last view, and still have processes.

@@ -3,9 +3,10 @@
 %%% @private
 -module(remora_lease_margin).
 
--export([kill_time/1, stop_time/2, renewal_delay/2]).
+-export([kill_time/1, stop_time/2, renewal_delay/2, next_look/2]).
 
 -define(KILL_AHEAD_MS, 50).
+-define(DOUBT_MS, 2).
 -define(RENEW_MIN_MS, 20).
 -define(RENEW_MAX_MS, 250).
 
@@ -14,6 +15,12 @@ kill_time(Until) -> Until - ?KILL_AHEAD_MS.
 
 -spec stop_time(LeaseEnd :: integer(), Ahead :: non_neg_integer()) -> integer().
 stop_time(Until, Ahead) -> min(kill_time(Until), Until - Ahead).
+
+%% @doc A node that is alone kills nothing at KillTime. From then on it checks often whether it is
+%% still alone, because that news may have arrived while its VM was paused.
+-spec next_look(LastLook :: integer(), KillTime :: integer()) -> integer().
+next_look(Last, KillTime) when Last < KillTime -> KillTime;
+next_look(Last, _KillTime) -> Last + ?DOUBT_MS.
 
 %% @doc Renewals come faster as the deadline nears.
 -spec renewal_delay(Now :: integer(), Deadline :: integer() | infinity) -> pos_integer().

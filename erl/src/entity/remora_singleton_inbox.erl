@@ -5,7 +5,7 @@
 -module(remora_singleton_inbox).
 -behaviour(gen_server).
 
--export([start/3, close/3, interrupt/1, pass/2]).
+-export([start/4, close/3, interrupt/1, pass/2]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, format_status/1]).
 -export_type([receiver/0]).
 
@@ -20,6 +20,7 @@
 -record(state, {
     name :: binary(),
     turn :: pid(),
+    lease_end :: atomics:atomics_ref(),
     takes_only_calls :: boolean(),
     options :: remora_entity_mailbox:options(),
     key :: remora_entity_key:key(),
@@ -29,9 +30,9 @@
 -type result() :: {noreply, #state{}} | {stop, normal, #state{}}.
 
 %% @doc It is not linked to the turn, because it has to return its queue however that ends.
--spec start(binary(), receiver(), Options :: map()) -> pid().
-start(Name, Receiver, Options) ->
-    {ok, Pid} = gen_server:start(?MODULE, {self(), Name, Receiver, Options}, []),
+-spec start(binary(), receiver(), LeaseEnd :: atomics:atomics_ref(), Options :: map()) -> pid().
+start(Name, Receiver, LeaseEnd, Options) ->
+    {ok, Pid} = gen_server:start(?MODULE, {self(), Name, Receiver, LeaseEnd, Options}, []),
     Pid.
 
 %% @doc If no other node could take the queue, the process handles it first.
@@ -53,15 +54,16 @@ pass(Inbox, Event) ->
             remora_entity_mailbox:dismiss(element(2, remora_entity_mailbox:handle(Event)))
     end.
 
--spec init({pid(), binary(), receiver(), map()}) -> {ok, #state{}}.
-init({Turn, Name, {Pid, Info, Receives}, #{shutdown := Shutdown} = Given}) ->
+-spec init({pid(), binary(), receiver(), atomics:atomics_ref(), map()}) -> {ok, #state{}}.
+init({Turn, Name, {Pid, Info, Receives}, LeaseEnd, #{shutdown := Shutdown} = Given}) ->
     _ = monitor(process, Pid),
     remora_entity_hook:watch_crashes(),
     Decode = case Receives of calls_only -> none; _ -> Receives end,
-    Mode = maps:get(mailbox, Given, auto),
+    Mode = maps:get(mailbox, Given, queue),
     Options = #{decode => Decode, mailbox => Mode, shutdown => Shutdown, is_singleton => true},
     self() ! tick,
-    {ok, #state{name = Name, turn = Turn, takes_only_calls = Receives =:= calls_only, options = Options,
+    {ok, #state{name = Name, turn = Turn, lease_end = LeaseEnd, options = Options,
+                takes_only_calls = Receives =:= calls_only,
                 key = remora_entity_key:new(Mode, remora_entity_mailbox:identify(Pid, Info, Decode))}}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, {error, unknown_request}, #state{}}.
@@ -77,14 +79,28 @@ handle_cast({close, _, _}, State) ->
     {noreply, State}.
 
 -spec handle_info(term(), #state{}) -> result().
-handle_info({poll, Since} = Poll, #state{phase = {closing, UpTo, Shutdown}} = State) ->
+handle_info(Message, State) ->
+    ok = await_lease(State),
+    on(Message, State).
+
+%% After a pause of the VM, the turn first finds out whether the process goes on, or kills it.
+await_lease(#state{turn = Turn, lease_end = LeaseEnd}) ->
+    case remora_lease_clock:now(millisecond) < atomics:get(LeaseEnd, 1) of
+        true -> ok;
+        false ->
+            try gen_server:call(Turn, await_verdict, infinity)
+            catch exit:{_, {gen_server, call, _}} -> ok
+            end
+    end.
+
+on({poll, Since} = Poll, #state{phase = {closing, UpTo, Shutdown}} = State) ->
     _ = erlang:send_after(?POLL_MS, self(), Poll),
     proceed(feed([{interrupt, Since, Shutdown, UpTo}, check], State));
-handle_info(tick, State) ->
+on(tick, State) ->
     proceed(update(tick, State));
-handle_info({'DOWN', _, process, _, Reason}, #state{key = Key} = State) ->
+on({'DOWN', _, process, _, Reason}, #state{key = Key} = State) ->
     proceed(finish(update({exited, Reason, last_words(Key)}, State)));
-handle_info(Message, #state{inbox = Inbox, key = Key} = State) ->
+on(Message, #state{inbox = Inbox, key = Key} = State) ->
     Own = remora_entity_key:pid(Key),
     case {remora_entity_mailbox:handle(Message),
           remora_entity_inbox:handle(Message, now_ms(), Inbox)} of
@@ -151,7 +167,7 @@ perform({mailbox, _Process, {seize, _}}, State) ->
     State;
 %% A process that takes only calls has no routed work left once they are answered.
 perform({mailbox, _Process, check}, #state{takes_only_calls = true} = State) ->
-    update({seen, #{activity => idle, taken => 0, postponed => 0, lessons => []}}, State);
+    update({seen, #{activity => idle, taken => 0, postponed => 0}}, State);
 perform({mailbox, Process, Order}, #state{options = Options} = State) ->
     feed(remora_entity_mailbox:perform(Order, Process, Options), State);
 perform({ack, Ref, Outcome}, #state{inbox = Inbox} = State) ->

@@ -5,11 +5,11 @@
 %%% The process that runs this machine is the candidate in the election, and `finish' ends it. So the name is freed early only
 %%% after the whole process tree has ended, and every turn has a new token. The lease is renewed in every phase, which lets a
 %%% graceful stop take as long as its `shutdown' allows. Without a renewal, the tree is killed before the lease ends.
-%%% On a node that is alone it is suspended instead, until the companion says whether the turn goes on.
+%%% On a node that is alone the turn is in doubt instead, until the companion says whether it goes on.
 %%% @private
 -module(remora_turn).
 
--export([new/3, handle/3, deadline/1]).
+-export([new/3, handle/3, deadline/1, lease_end/1, is_in_doubt/1]).
 
 -export_type([turn/0, event/0, effect/0, outcome/0]).
 
@@ -22,7 +22,7 @@
                | {handed_over, gift()} | told.
 -type effect() :: {ask_lease, TimeoutMs :: pos_integer()}  % It is answered by `lease'.
                 | {start, remora_election:token(), gift()} % It is answered by `started', `ignored' or `start_failed'.
-                | announce | hand_over | handover_is_late | out_of_time | suspend | resume
+                | announce | hand_over | handover_is_late | out_of_time
                 | shut_down | kill                         % They are answered by one `tree_ended'.
                 | {tell, remora_election:token(), term()}  % It is answered by `told'.
                 | {finish, outcome()}.
@@ -38,7 +38,7 @@
     longest_lease = 0 :: integer(),
     is_alone = false :: boolean(),
     is_held = true :: boolean(),
-    is_suspended = false :: boolean(),
+    now = 0 :: integer(), % This is the time of the last event.
     next_look = infinity :: integer() | infinity,
     gift = none :: gift(), % It holds what was received until the start, and later what is passed on.
     outcome = unused :: outcome()
@@ -54,15 +54,22 @@ new(Shutdown, Margin, Handover) -> #turn{shutdown = Shutdown, margin = Margin, h
 %% @doc When `tick' is due.
 -spec deadline(turn()) -> integer() | infinity.
 deadline(#turn{phase_ends = Ends, next_look = Look} = Turn) ->
-    lists:min([Ends, Look, lease_deadline(Turn), suspension_time(Turn)]).
+    lists:min([Ends, Look, lease_deadline(Turn), doubt_deadline(Turn)]).
+
+-spec lease_end(turn()) -> integer().
+lease_end(#turn{until = Until}) -> Until.
+
+%% @doc Whether the tree has run out of lease, and waits for the companion's word.
+-spec is_in_doubt(turn()) -> boolean().
+is_in_doubt(#turn{now = Now, until = Until} = Turn) ->
+    may_wait(Turn) andalso Now >= remora_lease_margin:kill_time(Until).
 
 -spec handle(event(), NowMs :: integer(), turn()) -> {[effect()], turn()}.
 handle(Event, Now, Before) ->
-    {Effects, Turn} = on(Event, Now, Before),
-    {Pauses, Paused} = check_suspension(Now, Turn),
-    {Late, Checked} = check_time(Now, Paused),
+    {Effects, Turn} = on(Event, Now, Before#turn{now = Now}),
+    {Late, Checked} = check_time(Now, Turn),
     {Looks, After} = look(Now, Checked),
-    {Effects ++ Pauses ++ Late ++ Looks, After}.
+    {Effects ++ Late ++ Looks, After}.
 
 on(_Event, _Now, #turn{phase = finished} = Turn) -> {[], Turn};
 on({solitude, {until, Last}}, _Now, #turn{is_alone = true, until = Until} = Turn) ->
@@ -104,19 +111,6 @@ on(tree_ended, _Now, #turn{phase = Phase, token = Token, gift = Gift} = Turn) wh
 on(told, _Now, #turn{phase = telling} = Turn) -> finish(Turn);
 on(_Other, _Now, Turn) -> {[], Turn}.
 
-%% A tree that has lost its turn stays suspended until it is killed.
-check_suspension(Now, #turn{is_suspended = false} = Turn) ->
-    IsDue = Now >= suspension_time(Turn),
-    {[suspend || IsDue], Turn#turn{is_suspended = IsDue}};
-check_suspension(Now, #turn{until = Until} = Turn) ->
-    IsRenewed = Now < remora_lease_margin:kill_time(Until),
-    {[resume || IsRenewed], Turn#turn{is_suspended = not IsRenewed}}.
-
-suspension_time(#turn{is_alone = true, is_suspended = false, phase = Phase, until = Until})
-  when Phase =:= starting; Phase =:= running; Phase =:= handing_over; Phase =:= stopping ->
-    remora_lease_margin:kill_time(Until);
-suspension_time(_Turn) -> infinity.
-
 check_time(Now, #turn{phase = Phase, phase_ends = Ends} = Turn) ->
     case {Phase, Now >= min(Ends, lease_deadline(Turn))} of
         {_, false} -> {[], Turn};
@@ -135,6 +129,15 @@ lease_deadline(#turn{phase = Phase} = Turn) when Phase =:= running; Phase =:= ha
 lease_deadline(#turn{phase = Phase, until = Until}) when Phase =:= starting; Phase =:= stopping ->
     remora_lease_margin:kill_time(Until);
 lease_deadline(_Turn) -> infinity.
+
+doubt_deadline(#turn{now = Now, until = Until} = Turn) ->
+    case may_wait(Turn) of
+        true -> remora_lease_margin:next_look(Now, remora_lease_margin:kill_time(Until));
+        false -> infinity
+    end.
+
+may_wait(#turn{is_alone = IsAlone, phase = Phase}) ->
+    IsAlone andalso lists:member(Phase, [starting, running, handing_over, stopping]).
 
 %% A `shutdown' that is longer than the margin is cut short when the lease is lost, and only then.
 stop_time(#turn{until = Until, margin = Margin, longest_lease = Longest}) ->

@@ -31,7 +31,8 @@
     tree = #{} :: #{pid() => []}, % These are monitored.
     is_ending = false :: boolean(),
     solitude = shared :: remora_state:solitude(),
-    freezer = none :: pid() | none,
+    lease_end = atomics:new(1, []) :: atomics:atomics_ref(), % The inbox reads it.
+    awaiting_verdict = [] :: [gen_server:from()],
     helpers = #{} :: #{pid() => announce | hand_over}
 }).
 -type request() :: remora_turn:event() | {stop, IsLastCandidate :: boolean()}
@@ -107,6 +108,9 @@ init({Manager, Name, Start, #{shutdown := Shutdown, margin := Margin, handover_t
     {ok, #state{name = Name, start = Start, options = Options, manager = Manager, turn = Turn}}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> result().
+%% The inbox asks this when the lease has run out, and waits while it may still be renewed.
+handle_call(await_verdict, From, #state{awaiting_verdict = Others} = State) ->
+    step(tick, State#state{awaiting_verdict = [From | Others]});
 handle_call(Request, From, #state{manager = Manager} = State) ->
     Manager ! {'$gen_call', From, Request}, % The process knows this pid as `holder', and may ask it for the status.
     step(tick, State).
@@ -124,7 +128,8 @@ handle_cast(Event, State) -> step(Event, State).
 handle_info({remora_parent, Parent, {started, {ok, Pid, Info}, _}}, #state{name = Name} = State) ->
     Receiver = case State#state.receiver of none -> {Pid, none, calls_only}; Given -> Given end,
     Started = State#state{process = Pid, info = Info, is_supervisor = remora_tree:is_supervisor(Pid),
-                          inbox = remora_singleton_inbox:start(Name, Receiver, State#state.options)},
+                          inbox = remora_singleton_inbox:start(Name, Receiver, State#state.lease_end,
+                                                               State#state.options)},
     step(started, watch([Parent, Pid], Started));
 handle_info({remora_parent, _, {started, ignore, _}}, State) -> step(ignored, State);
 handle_info({remora_parent, _, {started, {error, Reason}, _}}, State) ->
@@ -153,11 +158,21 @@ handle_info(_Other, State) -> step(tick, State).
 step(Event, #state{solitude = Known} = Old) ->
     Solitude = remora_state:solitude(),
     Events = [{solitude, Solitude} || Solitude =/= Known] ++ [Event],
-    {Effects, #state{turn = Turn} = State} = lists:mapfoldl(fun handle/2, Old#state{solitude = Solitude}, Events),
+    {Effects, #state{turn = Turn} = Handled} = lists:mapfoldl(fun handle/2, Old#state{solitude = Solitude}, Events),
+    ok = atomics:put(Old#state.lease_end, 1, remora_turn:lease_end(Turn)),
+    State = give_verdict(Handled),
     case {lists:keymember(finish, 1, lists:append(Effects)), remora_turn:deadline(Turn)} of
         {true, _} -> {stop, shutdown, State};
         {false, infinity} -> {noreply, State, infinity};
         {false, At} -> {noreply, State, max(0, At - remora_lease_clock:now(millisecond))}
+    end.
+
+give_verdict(#state{awaiting_verdict = Waiting, turn = Turn} = State) ->
+    case remora_turn:is_in_doubt(Turn) of
+        true -> State;
+        false ->
+            lists:foreach(fun(From) -> gen_server:reply(From, ok) end, Waiting),
+            State#state{awaiting_verdict = []}
     end.
 
 handle(Event, #state{turn = Before} = State) ->
@@ -195,11 +210,6 @@ perform(handover_is_late, #state{name = Name} = State) ->
 perform(out_of_time, #state{name = Name} = State) ->
     _ = spawn(remora_log, own, [warning, "~ts is killed, because its shutdown time or its lease has run out", [Name]]),
     State;
-perform(suspend, #state{parent = Parent, process = Pid} = State) ->
-    State#state{freezer = remora_freezer:start_link(fun() -> [Parent | [Pid || is_pid(Pid)]] end)};
-perform(resume, #state{freezer = Freezer} = State) ->
-    ok = remora_freezer:stop(Freezer),
-    State#state{freezer = none};
 perform(shut_down, #state{parent = Parent, process = Pid} = Before) ->
     State = begin_ending(Before),
     remora_parent:signal(Parent, Pid, shutdown),
