@@ -10,7 +10,8 @@ all() ->
      long_loan_is_rarely_copied, direct_backlog_is_rarely_copied,
      queued_message_does_not_wait_for_the_pace, drain_sees_slow_progress,
      slow_progress_is_seen_before_senders_give_up,
-     steps_starve_no_caller, steps_expose_one_cast, stuck_process_collects_no_calls,
+     steps_starve_no_caller, steps_expose_one_cast, loan_ends_with_the_steps,
+     stuck_process_collects_no_calls,
      old_backlog_delays_no_new_process, overload_wastes_little, closing_ends].
 
 -define(SEEDS, lists:seq(1, 400)).
@@ -146,6 +147,14 @@ steps_expose_one_cast(_) ->
                          World
                  end, run(lists:duplicate(200, send) ++ [Last], stepping()), lists:seq(1, 190))
      || Last <- [send, call, {call, 2_000}]].
+
+%% The lent calls take longer than the steps did, and must not count as further ones.
+loan_ends_with_the_steps(_) ->
+    Calls = lists:duplicate(20, call),
+    Lent = run(Calls ++ [{step, 700}, {step, 700}], stepping()),
+    Busy = [Act || _ <- lists:seq(1, 200), Act <- [call, {wait, 50}, work, work, hear_all]],
+    #world{process = Server} = run(Calls ++ Busy, Lent),
+    ?assertMatch(Length when Length =< 1, length(Server#server.mailbox)).
 
 %% After its second step, the process never reads its mailbox again.
 stuck_process_collects_no_calls(_) ->

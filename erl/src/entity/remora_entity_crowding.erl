@@ -16,7 +16,6 @@
     overtaken % The process has begun other work instead of a routed message.
   | lent | taken | idle
   | {finished, routed | other, Ms :: non_neg_integer()}
-  | waiting % The queue waits behind other work.
   | caught_up. % Nothing waits.
 
 -record(crowding, {
@@ -24,8 +23,8 @@
     %% message itself, so the next message is `due' only after the second.
     turn = none :: {SinceMs :: integer(), served | passed_over | due} | none,
     %% Other work has had this much more time than the queue, also if its steps leave short gaps.
-    lead_ms = 0 :: non_neg_integer(),
-    is_starved = false :: boolean()
+    %% Lent messages look like other work, so nothing counts from a loan until the next offer.
+    lead_ms = 0 :: non_neg_integer() | after_loan
 }).
 -opaque crowding() :: #crowding{}.
 
@@ -40,7 +39,8 @@ is_due(#crowding{turn = {_, due}}) -> true;
 is_due(#crowding{}) -> false.
 
 -spec need(Next :: #entry{}, crowding()) -> remora_entity_loan:need().
-need(#entry{mode = {call, _}}, #crowding{is_starved = true}) -> calls;
+need(#entry{mode = {call, _}}, #crowding{turn = {_, _}, lead_ms = Lead})
+  when is_integer(Lead), Lead >= ?ENDLESS_MS -> calls;
 need(#entry{mode = {call, _}}, #crowding{turn = {_, due}}) -> calls;
 need(#entry{}, #crowding{turn = {_, due}}) -> turn;
 need(#entry{}, #crowding{}) -> none.
@@ -48,16 +48,16 @@ need(#entry{}, #crowding{}) -> none.
 -spec note(event(), NowMs :: integer(), crowding()) -> crowding().
 note(overtaken, Now, #crowding{turn = Turn} = Crowding) ->
     Crowding#crowding{turn = pass_over(Turn, Now)};
-note(lent, _Now, #crowding{turn = {Since, _}} = Crowding) ->
-    Crowding#crowding{turn = {Since, served}};
+note(lent, _Now, #crowding{turn = {Since, _}}) ->
+    #crowding{turn = {Since, served}, lead_ms = after_loan};
+note(Event, _Now, #crowding{lead_ms = after_loan}) when Event =:= taken; Event =:= idle ->
+    new();
 note(Event, _Now, #crowding{lead_ms = Lead}) when Event =:= taken; Event =:= idle ->
     #crowding{lead_ms = Lead};
-note({finished, other, Ms}, _Now, #crowding{lead_ms = Lead} = Crowding) ->
+note({finished, other, Ms}, _Now, #crowding{lead_ms = Lead} = Crowding) when is_integer(Lead) ->
     Crowding#crowding{lead_ms = min(Lead + Ms, 2 * ?ENDLESS_MS)};
-note({finished, routed, Ms}, _Now, #crowding{lead_ms = Lead} = Crowding) when Lead > 0 ->
+note({finished, routed, Ms}, _Now, #crowding{lead_ms = Lead} = Crowding) when is_integer(Lead) ->
     Crowding#crowding{lead_ms = max(Lead - Ms, 0)};
-note(waiting, _Now, #crowding{lead_ms = Lead} = Crowding) when Lead >= ?ENDLESS_MS ->
-    Crowding#crowding{is_starved = true};
 note(caught_up, _Now, #crowding{turn = Turn}) ->
     #crowding{turn = Turn};
 note(_Event, _Now, Crowding) ->

@@ -269,13 +269,8 @@ note(Event, Now, #delivery{mode = queue, crowding = Crowding} = Delivery) ->
 note(_Event, _Now, #delivery{mode = direct} = Delivery) ->
     Delivery.
 
-%% The queue is not starved while a routed message is the cause of the wait.
-note_sight(#{is_overtaken := true}, Now, Delivery) ->
-    note(waiting, Now, note(overtaken, Now, Delivery));
-note_sight(_Sight, _Now, #delivery{work = {_, #entry{}, _}} = Delivery) ->
-    Delivery;
-note_sight(_Sight, Now, Delivery) ->
-    note(waiting, Now, Delivery).
+note_sight(#{is_overtaken := true}, Now, Delivery) -> note(overtaken, Now, Delivery);
+note_sight(_Sight, _Now, Delivery) -> Delivery.
 
 seen(#{activity := Activity, taken := Number} = Sight, Situation, Now, Before) ->
     Noted = note_sight(Sight, Now, Before),
