@@ -3,10 +3,11 @@
 //
 //   after                          members and fenced names go   other names go
 //   a lost connection              after `grace`                 after `grace`, once the VM lacks the scope
-//   a verdict on the companion     at once                       once the VM lacks the scope
-//   a verdict on the VM            at once                       after `grace`, or once the VM lacks the scope
+//   a verdict on the companion     at once                       after `grace`, once the VM lacks the scope
+//   a verdict on the VM            at once                       after `grace`
 //
-// A VM lacks the scope if it says so or is not connected. Its silence counts only through a verdict. The names of a
+// A VM lacks the scope if it says so or is not connected. Its silence counts only through a verdict. After a verdict, the
+// names go at once if the companion is not connected either, because OTP frees them with the connection. The names of a
 // companion's own processes do not outlast `grace`.
 #include "scope/core.hpp"
 
@@ -55,9 +56,10 @@ void core::on(vm_verdict const& e) {
   });
 }
 
+// Under `connect_all false` this node may never have met the VM, so that alone does not cut the grace period short.
 void core::on(vm_lacks_scope const& e) {
   each_peer([&](peer& p) {
-    if (p.vm == e.vm && p.ask_vm_at) release(p);
+    if (p.vm == e.vm && p.ask_vm_at && (!p.until || !p.connected())) release(p);
   });
 }
 
@@ -96,6 +98,9 @@ void core::end_grace(peer& p) {
 void core::ask_vm_of(peer& p) {
   p.ask_vm_at.reset();
   if (p.vm.empty() || p.entries.count == 0) return;
+  // The VM may have started again beside a companion of another name, and would answer for that one.
+  auto const is_successor = [&](auto const& other) { return other && other->open && other->vm == p.vm; };
+  if (!p.until && std::ranges::any_of(peers_, is_successor)) return release(p);
   p.ask_vm_at = now_ + ask_vm_interval;
   emit(ask_vm{p.vm});
 }

@@ -104,6 +104,30 @@ TEST_CASE("scope: names that stay on the word of their VM go with that VM") {
   CHECK(c.at("b").figures().entries == 0);
 }
 
+TEST_CASE("scope: a VM that runs beside another companion does not keep the names of the last one") {
+  auto c = with_entries();
+  c.lasting_vms = {"a"};
+  c.end("a");
+  c.start("next");
+  c.on("next", scope::vm_here{etf::atom("va@h"), 2});
+  c.connect("next", "b");
+  c.pass(6s);
+  CHECK(c.holder("b", "cart") == "-");
+}
+
+TEST_CASE("scope: a VM that this node has never met has the grace period beside its connected companion") {
+  auto c = with_entries();
+  stall_companion(c);
+  c.on("b", companion_dies());
+  c.on("b", scope::vm_lacks_scope{etf::atom("va@h")});
+  c.pass(4s);
+  CHECK(c.holder("b", "cart") == "a1?");
+  c.pass(2s);
+  c.on("b", scope::vm_lacks_scope{etf::atom("va@h")});
+  c.run();
+  CHECK(c.holder("b", "cart") == "-");
+}
+
 TEST_CASE("scope: a companion that only stalled reports what has changed meanwhile") {
   auto c = with_entries();
   stall_companion(c);
