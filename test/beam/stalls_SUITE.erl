@@ -8,7 +8,7 @@
 -define(LONE, #{election => #{cluster_size => 1, name_lease => 1_500}, membership => #{}}).
 
 cases() ->
-    [a_lone_node_goes_on, a_second_node_replaces_a_stalled_one, a_hung_companion_leaves_time_to_stop,
+    [a_lone_node_goes_on, a_second_node_replaces_a_stalled_one, a_lost_companion_leaves_time_to_stop,
      names_outlast_a_stalled_vm, names_outlast_a_stalled_companion, names_go_after_grace,
      names_go_with_their_vm, sigterm_waits_for_a_singleton, a_large_handover_waits_for_its_reader].
 
@@ -56,13 +56,19 @@ a_second_node_replaces_a_stalled_one(Config) ->
                                 lists:member(Pid, Old)])
     end).
 
-a_hung_companion_leaves_time_to_stop(Config) ->
+%% The VM replaces a companion that hangs, unless it is killed before.
+a_lost_companion_leaves_time_to_stop(Config) ->
     with_vms(Config, 1, fun([Vm]) ->
         start_counters(Vm, #{election => #{cluster_size => 1, name_lease => 4_000}}),
-        Old = counters(Vm),
-        ok = remora_ct:freeze(companion(Vm)),
-        wait_until(fun() -> not lists:any(fun(Pid) -> is_alive(Vm, Pid) end, Old) end, ?WAIT),
-        ?assertEqual([true, true], [rcall(Vm, persistent_term, get, [Pid, false]) || Pid <- Old])
+        [begin
+             Old = counters(Vm),
+             Companion = companion(Vm),
+             ok = remora_ct:freeze(Companion),
+             timer:sleep(4_200),
+             _ = IsKilled andalso remora_ct:kill(Companion),
+             wait_until(fun() -> not lists:any(fun(Pid) -> is_alive(Vm, Pid) end, Old) end, ?WAIT),
+             ?assertEqual([true, true], [rcall(Vm, persistent_term, get, [Pid, false]) || Pid <- Old])
+         end || IsKilled <- [false, true]]
     end).
 
 start_counters(Vm, Options) ->

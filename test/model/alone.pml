@@ -18,7 +18,7 @@
 #ifdef BREAK_READ
 #define HAS_READ true
 #else
-#define HAS_READ (!news)
+#define HAS_READ (!slept)
 #endif
 #ifdef BREAK_GATE
 #define DELIVERS has_processes
@@ -31,7 +31,7 @@ mtype = { idle, asked, yes, no };
 /* The companion. */
 bool lives = true, is_alone = true, holds = true, promised = true, waits, wait_covers_last;
 /* In flight. */
-bool news, answer_lease;
+bool news, answer_lease, slept; /* The VM has been paused while the news waited. */
 mtype line = idle;
 /* The VM. */
 bool has_processes = true, is_paused, believes_alone = true, lease = true, last_lease, found_hung;
@@ -39,6 +39,7 @@ bool second_runs;
 
 /* remora_turn:check_time/2 */
 inline look_at_clock() {
+  slept = news && (slept || is_paused);
 #ifdef BREAK_BELIEF
   has_processes = has_processes && (is_paused || lease || last_lease);
 #else
@@ -52,6 +53,15 @@ inline look_at_clock() {
 /* election::shared::check_alone, or the start of the next companion */
 inline begin_wait() {
   waits = true; wait_covers_last = last_lease
+}
+
+/* remora_beat: it counts from a time at which the VM had read all news, and so has ended if the VM has slept on some. */
+inline take_last_lease() {
+  if
+  :: believes_alone && HAS_READ -> last_lease = true; wait_covers_last = !slept
+  :: else
+  fi;
+  believes_alone = false
 }
 
 active proctype node() {
@@ -75,15 +85,12 @@ end:
   :: d_step { lives -> lives = false; news = true; if :: is_alone -> begin_wait() :: else fi }
 
   /* The VM. */
-  :: d_step { is_paused = !is_paused; look_at_clock() }
+  :: d_step { slept = news && (slept || is_paused); is_paused = !is_paused; look_at_clock() }
   :: d_step { !is_paused && line == idle -> line = asked }
   :: d_step { !is_paused && line == yes -> lease = lease || answer_lease; answer_lease = false; line = idle; look_at_clock() }
   :: d_step { !is_paused && line == no -> line = idle; believes_alone = false; look_at_clock() }
-  :: d_step { !is_paused && news -> news = false; believes_alone = false; look_at_clock() }
-
-  /* remora_beat: the VM has run for seconds without an answer, so it has read all news. */
-  :: d_step { !is_paused && believes_alone && HAS_READ ->
-       found_hung = true; believes_alone = false; last_lease = true; look_at_clock() }
+  :: d_step { !is_paused && news -> take_last_lease(); news = false; look_at_clock() }
+  :: d_step { !is_paused && believes_alone -> found_hung = true; take_last_lease(); look_at_clock() }
 
   /* Leases end. */
   :: d_step { lease -> lease = false; look_at_clock() }

@@ -29,7 +29,7 @@
 -export([open/3, live/0, lost/0, down/0, was_live/0]).
 -export([is_up/0, companion/0, line/0, call_timeout/0, epoch/0, version/0, set_version/1]).
 -export([notified_version/0, set_notified_version/1]).
--export([health/0, set_health/1, is_responsive/0, solitude/0, set_solitude/1]).
+-export([health/0, set_health/1, is_responsive/0, solitude/0, last_lease/0, set_solitude/1]).
 -export([shared/0, set_shared/1, take_turn/2, give_back_turn/1]).
 -export([read_service/2, beats/0, set_beats/1, shares_global/0, set_shares_global/1, newcomers/0, set_newcomers/1]).
 -export([names_in_doubt_until/0, set_names_in_doubt_until/1]).
@@ -42,7 +42,8 @@
 -export_type([solitude/0]).
 
 %% While the companion is `alone', no other node can take its names. `{until, Ms}' is a last lease
-%% for all of them, on remora_lease_clock, after such a companion has hung.
+%% for all of them, on remora_lease_clock, after such a companion has hung, ended or met
+%% another node.
 -type solitude() :: shared | alone | {until, integer()}.
 
 %% Every read calls this.
@@ -205,11 +206,19 @@ set_health(Health) ->
 -spec solitude() -> solitude().
 solitude() ->
     case {info(solitude, shared), is_up()} of
-        {alone, false} -> shared;
-        {Solitude, _} -> Solitude
+        {{alone, _}, true} -> alone;
+        _ -> last_lease()
     end.
 
--spec set_solitude(solitude()) -> ok.
+%% @doc What is left if the companion's solitude ends now.
+-spec last_lease() -> shared | {until, integer()}.
+last_lease() ->
+    case info(solitude, shared) of
+        shared -> shared;
+        {_, Until} -> {until, Until}
+    end.
+
+-spec set_solitude(shared | {alone | until, LastLease :: integer()}) -> ok.
 set_solitude(Solitude) -> set_info(solitude, Solitude).
 
 %% @doc Whether a request that is sent now can expect an answer.

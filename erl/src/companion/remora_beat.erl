@@ -36,7 +36,8 @@
     silence = remora_silence:new() :: remora_silence:silence(),
     %% When the timer last fired, and when it last did so after a hang, on remora_lease_clock.
     fired_at :: integer(),
-    resumed_at = none :: integer() | none
+    resumed_at = none :: integer() | none,
+    read_until :: integer() % All that the companion had sent by then has arrived.
 }).
 
 -spec start_link(kind()) -> gen_server:start_ret().
@@ -56,8 +57,9 @@ init(Kind) ->
     _ = process_flag(priority, high),
     _ = remora_time:send_on_grid(?BEAT_MS, beat),
     ok = remora_state:set_health(answering),
-    ok = end_solitude(shared),
-    {ok, #state{kind = Kind, fired_at = remora_lease_clock:now(millisecond)}}.
+    ok = end_solitude(),
+    Now = remora_lease_clock:now(millisecond),
+    {ok, #state{kind = Kind, fired_at = Now, read_until = Now}}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}}.
 handle_call({greet, Companion}, _From, State) -> {reply, ok, say(State#state{companion = Companion, told = false})};
@@ -87,10 +89,10 @@ handle_info({remora_app, {name_lease, Ms}}, State) when is_integer(Ms) ->
     {noreply, State#state{name_lease = Ms}};
 %% A network between the two could hold back the news that it is no longer alone.
 handle_info({remora_app, {alone, true}}, #state{companion = Companion} = State) ->
-    _ = host_of(Companion) =:= host_of(node()) andalso remora_state:set_solitude(alone),
+    _ = host_of(Companion) =:= host_of(node()) andalso remora_state:set_solitude({alone, last_lease(State)}),
     {noreply, State};
 handle_info({remora_app, {alone, false}}, State) ->
-    ok = end_solitude(shared),
+    ok = end_solitude(),
     {noreply, State};
 handle_info({verdict, _Question, _Verdict} = Answer, State) ->
     _ = tell(Answer, State),
@@ -98,11 +100,11 @@ handle_info({verdict, _Question, _Verdict} = Answer, State) ->
 handle_info(beat, #state{fired_at = Before} = State) ->
     #state{fired_at = Now} = Next = say(note_hang(State)),
     _ = remora_time:send_on_grid(?BEAT_MS, beat),
-    {noreply, count_silence(Now - Before, Next)};
+    {noreply, count_silence(Now - Before, note_progress(Before, Next))};
 handle_info({answered, _Answer}, State) -> {noreply, heard(State)};
 %% It has forgotten us, and the next connection may be one that nobody greets it on: global makes some, too.
 handle_info({nodedown, Companion}, #state{companion = Companion} = State) ->
-    ok = end_solitude(shared),
+    ok = end_solitude(),
     {noreply, State#state{told = false}};
 handle_info(_Other, State) -> {noreply, State}.
 
@@ -126,23 +128,25 @@ count_silence(Elapsed, #state{kind = Kind, companion = Companion, told = IsConne
                 ok = remora_state:set_health(silent),
                 {remora_store, node()} ! companion_silent;
             hung ->
-                ok = end_solitude({until, last_lease(State)}),
+                ok = end_solitude(),
                 spawn_link(fun() -> confirm_hang(Kind, Companion, IsConnected, Limit) end)
         end,
     State#state{silence = Silence}.
 
 host_of(Node) -> lists:last(string:split(atom_to_binary(Node), "@")).
 
-end_solitude(Next) ->
-    case remora_state:solitude() of
-        {until, _} -> ok;
-        shared -> remora_state:set_solitude(shared);
-        alone -> remora_state:set_solitude(Next)
-    end.
+end_solitude() -> remora_state:set_solitude(remora_state:last_lease()).
 
-%% This VM has been running, so it has read all that the companion has sent. Any other node would
-%% still have to wait for a whole name lease, and half of that lets the processes stop in order.
-last_lease(#state{fired_at = Now, name_lease = Lease}) -> Now + Lease div 2.
+%% This VM has run since the last beat, so it has read what the companion had sent before that one.
+%% The first beat after a pause can follow at once, and shows nothing.
+note_progress(Before, #state{fired_at = Now} = State) when Now - Before < ?BEAT_MS div 2 -> State;
+note_progress(Before, Old) ->
+    State = Old#state{read_until = Before},
+    _ = remora_state:solitude() =:= alone andalso remora_state:set_solitude({alone, last_lease(State)}),
+    State.
+
+%% Another node waits for a whole name lease after the companion's news, or after its end.
+last_lease(#state{read_until = At, name_lease = Lease}) -> At + Lease * 9 div 10.
 
 %% Only the companion knows its own flags and file, but it reports the lease only after a beat.
 hang_limit(#state{name_lease = Reported}) ->

@@ -156,7 +156,10 @@ handle_info({'EXIT', Pid, Reason}, #state{helpers = Helpers} = State) when map_g
 handle_info(_Other, State) -> step(tick, State).
 
 step(Event, #state{solitude = Known} = Old) ->
-    Solitude = remora_state:solitude(),
+    Solitude = case Event of
+                   unheld -> remora_state:last_lease();
+                   _ -> remora_state:solitude()
+               end,
     Events = [{solitude, Solitude} || Solitude =/= Known] ++ [Event],
     {Effects, #state{turn = Turn} = Handled} = lists:mapfoldl(fun handle/2, Old#state{solitude = Solitude}, Events),
     ok = atomics:put(Old#state.lease_end, 1, remora_turn:lease_end(Turn)),
