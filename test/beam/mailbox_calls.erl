@@ -254,7 +254,7 @@ exempt() ->
                              "set_allow_atom_creation/1 set_log_backend/1 set_log_level/1 set_use_crypto_ids/1"},
        {remora_shim, "demirror/2 mirror/1 start_scope/2 stop_scope/2"},
        {remora_singleton, "child_spec/2 child_spec/3 start_link/3"},
-       {remora_singleton_ffi, "start_link/3 start_link/5"},
+       {remora_singleton_ffi, "start_link/3 start_link/5 stop_time/1"},
        {remora_standby, "new/2 start_link/2"},
        {remora_sup, "child_spec/1 start_link/1 stop/0"},
        {remora_together, "await/2 start_link/0"}]},

@@ -16,18 +16,28 @@
 -define(SMALL_BYTES, 65_536).
 -define(SMALL_MS, 200).
 -define(LARGE_MS, 5_000).
+%% By default, a candidate whose VM stalls for so long is withdrawn from the election.
+-define(STRAGGLER_MS, 2_000).
 
 %% @doc Returns when all candidates have the state, or their time is over. A full connection holds
-%% its sender, so each candidate has its own.
+%% its sender, so each candidate has its own. The caller must have no other monitors.
 -spec send([pid()], Giver :: remora_election:token(), term()) -> ok.
 send(Candidates, Token, Term) ->
     Ms = case erlang:external_size(Term) =< ?SMALL_BYTES of
              true -> ?SMALL_MS;
              false -> ?LARGE_MS
          end,
-    Send = fun(Pid) -> gen_server:wait_response(gen_server:send_request(Pid, {handed_over, Token, Term}), Ms) end,
-    Senders = [spawn(fun() -> Send(Pid) end) || Pid <- Candidates],
-    remora_entity_reaper:await(Senders, remora_time:deadline(Ms)).
+    Send = fun(Pid) -> exit(gen_server:wait_response(gen_server:send_request(Pid, {handed_over, Token, Term}), Ms)) end,
+    _ = [spawn_monitor(fun() -> Send(Pid) end) || Pid <- Candidates],
+    await_senders(length(Candidates), remora_time:deadline(Ms)).
+
+await_senders(0, _Deadline) -> ok;
+await_senders(Count, Deadline) ->
+    receive
+        {'DOWN', _, process, _, {reply, _}} -> await_senders(Count - 1, min(Deadline, remora_time:deadline(?STRAGGLER_MS)));
+        {'DOWN', _, process, _, _} -> await_senders(Count - 1, Deadline)
+    after remora_time:left(Deadline) -> ok
+    end.
 
 -spec send_time_max() -> Ms :: pos_integer().
 send_time_max() -> ?LARGE_MS.
